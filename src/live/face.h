@@ -13,14 +13,17 @@
 
 struct worker;
 
+enum { FACE_CHANNELS_MAX = 64 };
+
 /* Where, and what is special there. */
 struct face_options {
     const char *uri, *queue;
-    bool reports; /* AMQP: a report of each attempt goes to lab.prodflow.reports */
-    bool streams; /* gRPC: one call for many messages */
-    bool
-        requeues; /* AMQP: a failed message is rejected, for Harbinger to count and order it; else it is
-                      published anew, behind all others, for a rejected one would be in front again */
+    unsigned channels; /* workers in one process: 1; AMQP: up to FACE_CHANNELS_MAX */
+    bool reports;      /* AMQP: a report of each attempt goes to lab.prodflow.reports */
+    bool streams;      /* gRPC: one call for many messages */
+    /* AMQP: a failed message is rejected, for Harbinger to count and order it; else it is published anew,
+     * behind all others, for a rejected one would be in front again. */
+    bool requeues;
 };
 
 struct face_header {
@@ -43,7 +46,7 @@ struct face {
     int (*send)(void *link, const struct face_message *m, struct err *e);
     /* Waits until all is safe, and closes. 0, or negative with *e. */
     int (*close)(void *link, struct err *e);
-    /* Serves one message at a time until it is ended by a signal. Returns an error only. */
+    /* Serves one message at a time on each channel until a signal ends it. Returns an error only. */
     int (*serve)(const struct face_options *o, struct worker *w, struct err *e);
 };
 

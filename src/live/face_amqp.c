@@ -11,6 +11,7 @@
 #include <amqp_tcp_socket.h>
 
 #include <math.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -48,6 +49,12 @@ static int answered(amqp_connection_state_t c, const char *doing, struct err *e)
     return r.reply_type == AMQP_RESPONSE_NORMAL ? 0 : refused(e, doing, r);
 }
 
+static int open_channel(amqp_connection_state_t c, amqp_channel_t channel, struct err *e)
+{
+    amqp_channel_open(c, channel);
+    return answered(c, "channel", e);
+}
+
 static int log_in(amqp_connection_state_t c, const struct uri *to, struct err *e)
 {
     amqp_socket_t *socket = amqp_tcp_socket_new(c);
@@ -59,8 +66,7 @@ static int log_in(amqp_connection_state_t c, const struct uri *to, struct err *e
         amqp_login(c, to->vhost, 0, 131072, 0, AMQP_SASL_METHOD_PLAIN, to->user, to->password);
     if (r.reply_type != AMQP_RESPONSE_NORMAL)
         return refused(e, "login", r);
-    amqp_channel_open(c, 1);
-    return answered(c, "channel", e);
+    return open_channel(c, 1, e);
 }
 
 /* Read as harbingerd reads its own URI: to librabbitmq, amqp://host/ has a virtual host without a name. */
@@ -197,9 +203,18 @@ static int close_link(void *link, struct err *e)
 
 /* ---- workers ---- */
 
+/* A worker: a channel with prefetch 1, and what it has in hand. */
+struct hand {
+    bool busy;
+    amqp_envelope_t job;
+    struct worker_attempt attempt;
+};
+
 struct consumer {
     const struct face_options *o;
+    struct worker *worker;
     amqp_connection_state_t work, reports; /* reports: NULL where nobody asks for them */
+    struct hand *hands;                    /* of channel 1 and those after it */
 };
 
 /* A failed job goes behind all others of its priority; publish and ack are taken in their order. */
@@ -207,55 +222,105 @@ static int settle(const struct consumer *c, const amqp_envelope_t *job, bool don
 {
     int status = AMQP_STATUS_OK;
     if (!done && c->o->requeues) {
-        status = amqp_basic_reject(c->work, 1, job->delivery_tag, 1);
+        status = amqp_basic_reject(c->work, job->channel, job->delivery_tag, 1);
         return status == AMQP_STATUS_OK ? 0 : failed(e, "reject", status);
     }
     if (!done)
-        status = amqp_basic_publish(c->work, 1, amqp_empty_bytes, amqp_cstring_bytes(c->o->queue),
-                                    0, 0, &job->message.properties, job->message.body);
+        status = amqp_basic_publish(c->work, job->channel, amqp_empty_bytes,
+                                    amqp_cstring_bytes(c->o->queue), 0, 0, &job->message.properties,
+                                    job->message.body);
     if (status == AMQP_STATUS_OK)
-        status = amqp_basic_ack(c->work, 1, job->delivery_tag, 0);
+        status = amqp_basic_ack(c->work, job->channel, job->delivery_tag, 0);
     return status == AMQP_STATUS_OK ? 0 : failed(e, "ack", status);
 }
 
-/* Reports are whole milliseconds, as the reference's. */
-static int serve_one(const struct consumer *c, struct worker *w, struct err *e)
+/* Waits for a delivery. */
+static int begin_job(const struct consumer *c, struct err *e)
 {
     amqp_envelope_t job;
     amqp_maybe_release_buffers(c->work);
     amqp_rpc_reply_t r = amqp_consume_message(c->work, &job, NULL, 0);
     if (r.reply_type != AMQP_RESPONSE_NORMAL)
         return refused(e, "consume", r);
+    if (job.channel < 1 || job.channel > c->o->channels || c->hands[job.channel - 1].busy) {
+        amqp_destroy_envelope(&job);
+        return err_set(e, ERR_PROTOCOL, "a delivery to a channel that has no room for one");
+    }
+    struct hand *h = &c->hands[job.channel - 1];
+    *h = (struct hand){.busy = true, .job = job};
+    return worker_begin(c->worker, job.message.body.bytes, job.message.body.len, &h->attempt, e);
+}
+
+/* Reports are whole milliseconds, as the reference's. */
+static int end_job(const struct consumer *c, struct hand *h, struct err *e)
+{
     double ms = 0;
-    int done = worker_handle(w, job.message.body.bytes, job.message.body.len, &ms, e);
+    bool done = worker_end(c->worker, &h->attempt, &ms);
     int status = AMQP_STATUS_OK;
-    if (done >= 0 && c->reports != NULL)
-        status = harbinger_report(c->reports, &job.message.properties.headers, floor(ms),
-                                  done > 0 ? "ok" : "error");
-    if (status != AMQP_STATUS_OK)
-        done = failed(e, "report", status);
-    if (done >= 0)
-        done = settle(c, &job, done > 0, e);
-    amqp_destroy_envelope(&job);
-    return done;
+    if (c->reports != NULL)
+        status = harbinger_report(c->reports, &h->job.message.properties.headers, floor(ms),
+                                  done ? "ok" : "error");
+    int code = status == AMQP_STATUS_OK ? settle(c, &h->job, done, e) : failed(e, "report", status);
+    amqp_destroy_envelope(&h->job);
+    h->busy = false;
+    return code;
+}
+
+/* NULL: all are idle. */
+static struct hand *first_due(const struct consumer *c)
+{
+    struct hand *first = NULL;
+    for (struct hand *h = c->hands; h < c->hands + c->o->channels; h++)
+        if (h->busy && (first == NULL || h->attempt.due_at < first->attempt.due_at))
+            first = h;
+    return first;
+}
+
+/* Whether something has come, after at most so long. librabbitmq would wait in whole milliseconds; and
+ * Linux lets a poll last a thousandth longer, so that only one of up to 50 ms is as exact as a sleep. */
+static bool await_input(amqp_connection_state_t c, mono_t at_most)
+{
+    struct pollfd socket = {.fd = amqp_get_sockfd(c), .events = POLLIN};
+    struct timespec limit = {.tv_nsec = mono_min(at_most, 50 * MONO_MS)};
+    return amqp_frames_enqueued(c) || amqp_data_in_buffer(c) || ppoll(&socket, 1, &limit, NULL) > 0;
+}
+
+static int serve_next(const struct consumer *c, struct err *e)
+{
+    struct hand *h = first_due(c);
+    if (h == NULL)
+        return begin_job(c, e);
+    mono_t left = h->attempt.due_at - clock_now();
+    if (left <= 0)
+        return end_job(c, h, e);
+    return await_input(c->work, left) ? begin_job(c, e) : 0;
+}
+
+static int subscribe(const struct consumer *c, amqp_channel_t channel, struct err *e)
+{
+    if (channel > 1 && open_channel(c->work, channel, e) < 0)
+        return e->code;
+    amqp_basic_qos(c->work, channel, 0, 1, 0); /* what a worker holds can no longer be overtaken */
+    if (answered(c->work, "basic.qos", e) < 0)
+        return e->code;
+    amqp_basic_consume(c->work, channel, amqp_cstring_bytes(c->o->queue), amqp_empty_bytes, 0, 0, 0,
+                       amqp_empty_table);
+    return answered(c->work, c->o->queue, e);
 }
 
 static int serve(const struct face_options *o, struct worker *w, struct err *e)
 {
-    struct consumer c = {.o = o, .work = connect_to(o->uri, e)};
+    struct hand hands[FACE_CHANNELS_MAX] = {0};
+    struct consumer c = {.o = o, .worker = w, .work = connect_to(o->uri, e), .hands = hands};
     if (c.work == NULL || (o->reports && (c.reports = connect_to(o->uri, e)) == NULL))
         return e->code;
-    amqp_basic_qos(c.work, 1, 0, 1, 0); /* what a worker holds can no longer be overtaken */
-    int code = answered(c.work, "basic.qos", e);
-    if (code == 0) {
-        amqp_basic_consume(c.work, 1, amqp_cstring_bytes(o->queue), amqp_empty_bytes, 0, 0, 0,
-                           amqp_empty_table);
-        code = answered(c.work, o->queue, e);
-    }
+    int code = 0;
+    for (unsigned channel = 1; code == 0 && channel <= o->channels; channel++)
+        code = subscribe(&c, (amqp_channel_t)channel, e);
     if (code == 0)
         (void)ledger_ready(w->ledger);
     while (code == 0)
-        code = serve_one(&c, w, e);
+        code = serve_next(&c, e);
     return code;
 }
 

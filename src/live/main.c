@@ -175,6 +175,7 @@ static bool take_words(struct words *w, char **words)
     w->run.workers = w->trace.workers = (unsigned)w->workers;
     w->trace.parts = (unsigned)w->windows;
     w->run.when_due = w->trace_path != NULL || w->rate > 0;
+    w->run.only_sleep = w->trace_path != NULL;
     w->run.every = (unsigned)w->every;
     w->run.to.streams = w->run.from.streams;
     if (w->snapshot != NULL)

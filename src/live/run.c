@@ -72,8 +72,12 @@ static int start_all(struct crew *c, struct err *e)
     for (unsigned i = 0; code == 0 && i < c->live->jobs.n_services; i++)
         code = start(c, c->live->jobs.services[i], e);
     c->n_producers = c->n;
-    for (unsigned i = 0; code == 0 && i < c->live->o.workers; i++)
+    struct live_options *o = &c->live->o;
+    unsigned most = o->only_sleep && face_of(o->from.uri) == &face_amqp ? FACE_CHANNELS_MAX : 1;
+    for (unsigned left = o->workers; code == 0 && left > 0; left -= o->from.channels) {
+        o->from.channels = left < most ? left : most;
         code = start(c, NULL, e);
+    }
     return code;
 }
 

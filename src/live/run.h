@@ -19,7 +19,8 @@ struct live_options {
     struct face_options to, from; /* producers', workers' */
     const char *table;            /* file for one line per message, */
     unsigned every;               /* or for each so many-th; 0: as 1 */
-    bool when_due; /* messages count as submitted when they were due, not when they were sent */
+    bool when_due;   /* messages count as submitted when they were due, not when they were sent */
+    bool only_sleep; /* jobs do, so that workers can share a process where there are channels */
 };
 
 struct live {

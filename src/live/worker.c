@@ -40,40 +40,47 @@ static int compute(struct worker *w, uint64_t seq, struct err *e)
 }
 
 /* The first attempt at a job that fails is a timeout; the second one is as all others. */
-static int handle(struct worker *w, uint64_t seq, bool fails, struct err *e)
+int worker_begin(struct worker *w, const char *body, size_t n, struct worker_attempt *out,
+                 struct err *e)
 {
-    const struct live_job *job = &w->jobs[seq];
-    double sleep_ms = fails ? PRODFLOW_TIMEOUT_MS : job->sleep_ms;
-    if (job->units > 0 && compute(w, seq, e) < 0)
+    if (find(w, body, n, &out->seq, e) < 0)
         return e->code;
-    if (sleep_ms > 0)
-        clock_sleep_until(clock_now() + (mono_t)(sleep_ms * (double)MONO_MS));
+    const struct live_job *job = &w->jobs[out->seq];
+    struct ledger_entry *entry = &w->ledger->entries[out->seq];
+    out->fails = atomic_fetch_add(&entry->attempts, 1) == 0 && job->fails;
+    out->started_at = entry->start_at = clock_now();
+    if (entry->first_start_at == 0)
+        entry->first_start_at = out->started_at;
+    if (job->units > 0 && compute(w, out->seq, e) < 0)
+        return e->code;
+    double sleep_ms = out->fails ? PRODFLOW_TIMEOUT_MS : job->sleep_ms;
+    out->due_at = clock_now() + (mono_t)(sleep_ms * (double)MONO_MS);
     return 0;
+}
+
+bool worker_end(struct worker *w, const struct worker_attempt *a, double *ms)
+{
+    struct ledger_entry *entry = &w->ledger->entries[a->seq];
+    mono_t end = clock_now();
+    *ms = mono_to_ms(end - a->started_at);
+    entry->busy_for += end - a->started_at;
+    if (a->fails)
+        return false;
+    if (atomic_fetch_add(&entry->successes, 1) > 0) {
+        atomic_fetch_add(&w->ledger->n_repeated, 1);
+        return true;
+    }
+    entry->ended_at = end;
+    atomic_fetch_add(&w->ledger->n_done, 1);
+    return true;
 }
 
 int worker_handle(struct worker *w, const char *body, size_t n, double *ms, struct err *e)
 {
-    uint64_t seq = 0;
-    if (find(w, body, n, &seq, e) < 0)
+    struct worker_attempt a = {0};
+    if (worker_begin(w, body, n, &a, e) < 0)
         return e->code;
-    struct ledger_entry *entry = &w->ledger->entries[seq];
-    bool fails = atomic_fetch_add(&entry->attempts, 1) == 0 && w->jobs[seq].fails;
-    mono_t start = clock_now();
-    entry->start_at = start;
-    if (entry->first_start_at == 0)
-        entry->first_start_at = start;
-    if (handle(w, seq, fails, e) < 0)
-        return e->code;
-    mono_t end = clock_now();
-    *ms = mono_to_ms(end - start);
-    entry->busy_for += end - start;
-    if (fails)
-        return 0;
-    if (atomic_fetch_add(&entry->successes, 1) > 0) {
-        atomic_fetch_add(&w->ledger->n_repeated, 1);
-        return 1;
-    }
-    entry->ended_at = end;
-    atomic_fetch_add(&w->ledger->n_done, 1);
-    return 1;
+    if (a.due_at > clock_now())
+        clock_sleep_until(a.due_at);
+    return worker_end(w, &a, ms);
 }

@@ -20,6 +20,19 @@ struct worker {
 int worker_handle(struct worker *w, const char *body, size_t n, double *ms,
                   struct err *e) MUST_CHECK;
 
+/* The same in two steps, for who has several jobs in hand and sleeps for all of them. */
+struct worker_attempt {
+    uint64_t seq;
+    bool fails;
+    mono_t started_at, due_at; /* due: when its sleep is over */
+};
+
+/* The CPU work. 0, or negative with *e, as above. */
+int worker_begin(struct worker *w, const char *body, size_t n, struct worker_attempt *out,
+                 struct err *e) MUST_CHECK;
+/* When it is due. Whether the job is done; *ms as above. */
+bool worker_end(struct worker *w, const struct worker_attempt *a, double *ms);
+
 /* The message body of job `seq`, whose content stands for a real one's. */
 void worker_body(uint32_t seq, char out[64]);
 

@@ -1,5 +1,6 @@
 """harbinger lab prodflow and lab replay with arrivals of a second: each protocol loses nothing, and finished runs are kept."""
 import csv
+import itertools
 import json
 import pathlib
 import re
@@ -87,6 +88,20 @@ def the_jobs_of_a_log_find_a_harbinger_that_knows_them():
             log = (folder / "seed-1" / arm / "harbingerd.log").read_text(encoding="utf-8")
             assert re.search(r"event=snapshot\.load .* keys=[23] dropped=0", log), log
         assert "28 windows" in said, said
+
+
+def as_many_jobs_are_in_hand_as_there_are_workers():
+    """More workers than one process has channels, and ten times the jobs that they can do."""
+    arms, workers = ("rabbitmq-fifo", "proxy-sept"), 70
+    with tempfile.TemporaryDirectory() as name:
+        folder = pathlib.Path(name)
+        _lab("replay", _log(folder, 800), "--uri", harness.AMQP, "--out", name, "--arms", ",".join(arms), "--late-ms", "60000",
+             "--workers", str(workers), "--speed", "0.02", "--load", "10")
+        for arm in arms:
+            rows = _rows(folder, arm, 1)
+            steps = sorted((int(row[column]), step) for row in rows for column, step in (("start_ns", 1), ("end_ns", -1)))
+            equal(max(itertools.accumulate(step for _, step in steps)), workers, f"jobs at once in {arm}")
+            equal([row for row in rows if float(row["handler_ms"]) < float(row["planned_ms"])], [], f"cut short in {arm}")
 
 
 def empty_messages_are_counted_at_each_rate():
