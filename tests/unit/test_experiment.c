@@ -3,6 +3,7 @@
 
 #include "lib/testmain.h"
 
+#include <pthread.h>
 #include <semaphore.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -38,35 +39,66 @@ static void add_job(struct trace_set *set, int64_t arrival_us)
     ck_assert_int_eq(trace_set_add(set, &job), 0);
 }
 
-/* On the command line only a terminal is told. */
-START_TEST(progress_is_told_while_a_run_goes_on)
+/* So many jobs of 1 ms, 5 ms apart, by each arm. */
+static void run_jobs(struct simulate *s, unsigned n_jobs)
 {
-    struct simulate_keys keys;
-    struct simulate s = {.keys = &keys, .n_arms = 1, .n_loads = 1, .n_threads = 1};
+    static struct simulate_keys keys;
     struct sim_options o;
     struct err e;
     sim_options_init(&o);
     simulate_keys_init(&keys);
-    trace_set_init(&s.input.set);
-    add_job(&s.input.set, 0);
-    add_job(&s.input.set, 5000);
-    s.input.name = "two jobs";
-    s.arms[0] = "fifo";
-    s.split = (struct sim_split){.by = SIM_BY_ROWS, .windows = 1, .windows_by = SIM_BY_ROWS};
-    s.decided = hold;
-    s.log = &told;
-    s.progress = tell;
+    trace_set_init(&s->input.set);
+    for (int64_t i = 0; i < n_jobs; i++)
+        add_job(&s->input.set, 5000 * i);
+    s->keys = &keys;
+    s->input.name = "mails";
+    s->n_loads = 1;
+    s->split = (struct sim_split){.by = SIM_BY_ROWS, .windows = 1, .windows_by = SIM_BY_ROWS};
+    ck_assert_int_eq(simulate_make_runs(s, &o, &e), 0);
+    ck_assert_int_eq(simulate_make_plan(s, &e), 0);
+    ck_assert_int_eq(simulate_run_all(s, &e), 0);
+    for (unsigned i = 0; i < s->n_arms; i++)
+        ck_assert_uint_eq(s->runs[i].result.all.n, n_jobs);
+    simulate_fini(s);
+    simulate_input_fini(&s->input);
+    simulate_keys_fini(&keys);
+}
+
+/* On the command line only a terminal is told. */
+START_TEST(progress_is_told_while_a_run_goes_on)
+{
+    struct simulate s = {.arms = {"fifo"},
+                         .n_arms = 1,
+                         .n_threads = 1,
+                         .decided = hold,
+                         .log = &told,
+                         .progress = tell};
     ck_assert_int_eq(sem_init(&told, 0, 0), 0);
-    ck_assert_int_eq(simulate_make_runs(&s, &o, &e), 0);
-    ck_assert_int_eq(simulate_make_plan(&s, &e), 0);
-    ck_assert_int_eq(simulate_run_all(&s, &e), 0);
+    run_jobs(&s, 2);
     ck_assert_uint_eq(first.n_runs, 1);
     ck_assert_uint_eq(first.n_ended, 0);
     ck_assert(first.share >= 0 && first.share < 1);
-    ck_assert_uint_eq(s.runs[0].result.all.n, 2);
-    simulate_fini(&s);
-    simulate_input_fini(&s.input);
-    simulate_keys_fini(&keys);
+}
+END_TEST
+
+static void meet(void *log, const struct sim_decision *d)
+{
+    if (d->job == 0)
+        pthread_barrier_wait(log);
+}
+
+/* None goes on before all have begun, so that ThreadSanitizer sees whatever they share. */
+START_TEST(runs_go_on_side_by_side)
+{
+    pthread_barrier_t all;
+    struct simulate s = {.arms = {"predictive", "predictive", "sept", "sept"},
+                         .n_arms = 4,
+                         .n_threads = 4,
+                         .decided = meet,
+                         .log = &all};
+    ck_assert_int_eq(pthread_barrier_init(&all, NULL, s.n_threads), 0);
+    run_jobs(&s, 2000);
+    pthread_barrier_destroy(&all);
 }
 END_TEST
 
@@ -160,7 +192,7 @@ END_TEST
 
 Suite *suite(void)
 {
-    const TTest *const tests[] = {progress_is_told_while_a_run_goes_on,
+    const TTest *const tests[] = {progress_is_told_while_a_run_goes_on, runs_go_on_side_by_side,
                                   windows_count_that_both_arms_have,
                                   folder_may_have_a_pattern_for_a_name, NULL};
     return suite_of("experiment", tests);
