@@ -16,6 +16,10 @@
  * alone with it so often. */
 #define MAX_BLAMES 3
 
+/* What one queue has nacked, others of the same routing key have taken, and take again with each try. So
+ * one message of a key tries, and each that gets through lets so many follow, as in TCP's slow start. */
+#define TRIES_PER_CONFIRM 2
+
 struct backend_rabbitmq {
     struct backend port;
     const struct log_sink *log;
@@ -29,6 +33,7 @@ struct backend_rabbitmq {
     struct list all;
     struct list resend;   /* for `main`, oldest first */
     struct list later;    /* refused by a named exchange; to `resend` when the retry timer fires */
+    struct list nacked;   /* by a queue behind it; to `resend` a few at a time */
     struct list suspects; /* for `single` */
     struct buf props;
     struct backend_rabbitmq_stats stats;
@@ -121,12 +126,13 @@ static void wait_for_destination(struct backend_rabbitmq *b, struct dispatch *d,
 
 /* Behind a named exchange others may get through meanwhile, and must come for that, however large this
  * one is. */
-static void wait_alone(struct backend_rabbitmq *b, struct dispatch *d, const char *why)
+static void wait_alone(struct backend_rabbitmq *b, struct list *lane, struct dispatch *d,
+                       const char *why)
 {
     d->has_waited = true;
     destination_refused(&b->destination, message_routing_key(&d->held->message), why);
     held_set_aside(d->held);
-    wait_in(b, &b->later, d);
+    wait_in(b, lane, d);
 }
 
 /* Behind a named exchange one message's routing key may be what leads nowhere, or what we may not
@@ -139,7 +145,7 @@ static void blame_or_wait(struct backend_rabbitmq *b, struct dispatch *d, const 
         return;
     }
     d->refused_at = b->stats.confirmed + 1;
-    wait_alone(b, d, why);
+    wait_alone(b, &b->later, d, why);
 }
 
 /* ---- the publishers' events ---- */
@@ -150,6 +156,8 @@ static void on_confirmed(void *ctx, void *cookie)
     struct dispatch *d = cookie;
     b->stats.confirmed++;
     destination_works(&b->destination, d->has_waited);
+    for (unsigned i = 0; d->has_waited && i < TRIES_PER_CONFIRM; i++)
+        lane_move_like(&b->nacked, &b->resend, d);
     dispatch_settle(d, HELD_ACK);
 }
 
@@ -175,7 +183,7 @@ static void on_nacked(void *ctx, void *cookie)
     struct backend_rabbitmq *b = ctx;
     b->stats.nacked++;
     if (has_exchange(b))
-        wait_alone(b, cookie, why);
+        wait_alone(b, &b->nacked, cookie, why);
     else
         wait_for_destination(b, cookie, why);
 }
@@ -280,7 +288,11 @@ static void on_retry(evutil_socket_t fd, short what, void *ctx)
 {
     struct backend_rabbitmq *b = ctx;
     lane_move_all(&b->later, &b->resend);
+    lane_drop_useless(b, &b->nacked, loop_now());
+    lane_move_one_of_each(&b->nacked, &b->resend);
     destination_try(&b->destination);
+    if (!list_empty(&b->nacked)) /* whatever becomes of those that try */
+        destination_retry(&b->destination);
     pump(b);
 }
 
@@ -373,6 +385,7 @@ int backend_rabbitmq_new(struct link *l, const struct log_sink *log,
     list_init(&b->all);
     list_init(&b->resend);
     list_init(&b->later);
+    list_init(&b->nacked);
     list_init(&b->suspects);
     b->retry = evtimer_new(link_base(l), on_retry, b);
     destination_init(&b->destination, o->conf, log, b->retry);
@@ -408,7 +421,7 @@ struct backend *backend_rabbitmq_port(struct backend_rabbitmq *b)
 
 void backend_rabbitmq_drop_stale(struct backend_rabbitmq *b)
 {
-    struct list *const lanes[] = {&b->resend, &b->later, &b->suspects};
+    struct list *const lanes[] = {&b->resend, &b->later, &b->nacked, &b->suspects};
     for (size_t i = 0; i < ARRAY_SIZE(lanes); i++)
         lane_drop_useless(b, lanes[i], loop_now());
     parking_drop_useless(b->parking);
@@ -441,7 +454,7 @@ void backend_rabbitmq_stats(const struct backend_rabbitmq *b, struct backend_rab
     out->without_headers += parking.without_headers;
     out->parked = parking.parked;
     out->parking_failed = parking.failed;
-    out->n_resend = lane_count(&b->resend) + lane_count(&b->later);
+    out->n_resend = lane_count(&b->resend) + lane_count(&b->later) + lane_count(&b->nacked);
     out->n_suspects = lane_count(&b->suspects) + parking.n_waiting;
     out->n_stuck = parking.n_stuck;
     out->unconfirmed = publisher_pending(b->main) + publisher_pending(b->single);

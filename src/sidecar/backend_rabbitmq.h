@@ -18,7 +18,7 @@
  *   with a named exchange   a message that is returned or nacked, or that we may not write (403), is
  *                           tried again later, and the others go on; returned or forbidden a second
  *                           time while others got through, it is the message's own fault, and it is
- *                           parked
+ *                           parked. Of the nacked ones of a routing key one tries for all
  *   parking fails           the message stays unacked in its one slot of the window, and keeps no
  *                           bytes from the others; an alert is logged; it is tried again every 30 s
  *

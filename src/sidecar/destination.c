@@ -64,9 +64,10 @@ void destination_failed(struct destination *d, const char *why)
 void destination_refused(struct destination *d, struct text routing_key, const char *why)
 {
     say(d, why);
-    if (event_pending(d->retry, EV_TIMEOUT, NULL))
-        return; /* the first one is told for all that wait with it */
     destination_retry(d);
+    if (d->told)
+        return;
+    d->told = true;
     log_event(d->log, LOG_WARN, "work.refused",
               "exchange=" LOG_Q " routing_key=" LOG_QN " reason=" LOG_Q, d->conf->work.exchange,
               (int)routing_key.n, routing_key.p, why);
@@ -74,6 +75,7 @@ void destination_refused(struct destination *d, struct text routing_key, const c
 
 void destination_try(struct destination *d)
 {
+    d->told = false;
     if (d->sm.state == DESTINATION_PAUSED)
         sm_move(&d->sm, DESTINATION_TRIAL);
 }

@@ -29,6 +29,7 @@ struct destination {
     struct backoff backoff;
     mono_t next_try; /* or the last one, when none is due */
     char why[448];   /* for people: what fails, and how; "" when nothing does */
+    bool told;       /* a refusal since the last try: the first stands for all in the log */
     uint64_t n_pauses;
 };
 

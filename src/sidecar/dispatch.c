@@ -66,6 +66,40 @@ void lane_move_all(struct list *from, struct list *to)
         lane_put(to, d);
 }
 
+static struct dispatch *find_like(struct list *lane, const struct dispatch *like)
+{
+    struct text key = message_routing_key(&like->held->message);
+    for (struct list *node = lane->next; node != lane; node = node->next) {
+        struct dispatch *d = LIST_ENTRY(node, struct dispatch, lane);
+        if (text_equal(message_routing_key(&d->held->message), key))
+            return d;
+    }
+    return NULL;
+}
+
+void lane_move_one_of_each(struct list *from, struct list *to)
+{
+    struct list chosen;
+    unsigned n = 0;
+    list_init(&chosen);
+    for (struct list *node = from->next; node != from && n < LANE_KEYS_MAX;) {
+        struct dispatch *d = LIST_ENTRY(node, struct dispatch, lane);
+        node = node->next;
+        if (find_like(&chosen, d) == NULL) {
+            lane_put(&chosen, d);
+            n++;
+        }
+    }
+    lane_move_all(&chosen, to);
+}
+
+void lane_move_like(struct list *from, struct list *to, const struct dispatch *like)
+{
+    struct dispatch *d = find_like(from, like);
+    if (!list_empty(from))
+        lane_put(to, d != NULL ? d : lane_first(from));
+}
+
 size_t lane_count(const struct list *lane)
 {
     size_t n = 0;

@@ -17,6 +17,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+enum { LANE_KEYS_MAX = 64 };
+
 struct dispatch {
     struct list all; /* every dispatch of a backend */
     struct list lane;
@@ -67,6 +69,10 @@ struct dispatch *lane_first(struct list *lane);
 
 /* All of `from` to the end of `to`. */
 void lane_move_all(struct list *from, struct list *to);
+/* The first of each routing key, of LANE_KEYS_MAX keys at most. */
+void lane_move_one_of_each(struct list *from, struct list *to);
+/* The first with the routing key of `like`; where there is none, the first of all. */
+void lane_move_like(struct list *from, struct list *to, const struct dispatch *like);
 
 size_t lane_count(const struct list *lane);
 

@@ -167,8 +167,9 @@ def one_forbidden_routing_key_is_parked_and_stops_nobody():
     harness.delete_queues("jobs", exchanges=["jobs", "in"])
 
 
-def a_full_queue_behind_the_exchange_stops_no_other():
-    count = 200
+@contextlib.contextmanager
+def _a_full_queue_and_a_free_one():
+    """Behind the work exchange, each with its name as the routing key; the first has room for 50."""
     harness.delete_topology()
     harness.delete_queues("full", "free", exchanges=["jobs", "in"])
     with harness.connect() as connection:
@@ -181,18 +182,44 @@ def a_full_queue_behind_the_exchange_stops_no_other():
             channel.queue_bind(INTAKE, "in")
             for queue in ("full", "free"):
                 channel.queue_bind(queue, "jobs", queue)
-            _publish(channel, count, routing_key="full", exchange="in")
-            wait_until(lambda: daemon.status()["work"]["nacked"] > 0, what="a full queue")
-            _publish(channel, count, routing_key="free", exchange="in")
-            wait_until(lambda: queue_ready("free") == count, what=lambda: f"work for the other: {daemon.status()['work']}")
-            equal(queue_ready(PARKED), 0, "parked")
-            got = set()
-
-            def all_came():
-                got.update(body for _, _, body in harness.get_all(channel, "full"))
-                return len(got) == count
-            wait_until(all_came, 90, lambda: f"the rest, as there is room: {len(got)}")
+            yield channel, daemon
     harness.delete_queues("full", "free", exchanges=["jobs", "in"])
+
+
+def _empty_the_full_queue(channel, count):
+    got = set()
+
+    def all_came():
+        got.update(body for _, _, body in harness.get_all(channel, "full"))
+        return len(got) == count
+    wait_until(all_came, 90, lambda: f"the rest, as there is room: {len(got)}")
+
+
+def a_full_queue_behind_the_exchange_stops_no_other():
+    count = 200
+    with _a_full_queue_and_a_free_one() as (channel, daemon):
+        _publish(channel, count, routing_key="full", exchange="in")
+        wait_until(lambda: daemon.status()["work"]["nacked"] > 0, what="a full queue")
+        _publish(channel, count, routing_key="free", exchange="in")
+        wait_until(lambda: queue_ready("free") == count, what=lambda: f"work for the other: {daemon.status()['work']}")
+        equal(queue_ready(PARKED), 0, "parked")
+        _empty_the_full_queue(channel, count)
+
+
+def a_full_queue_does_not_flood_another_of_the_same_routing_key():
+    """RabbitMQ nacks a message that one queue rejects, and the other has it all the same."""
+    count = 200
+    with _a_full_queue_and_a_free_one() as (channel, daemon):
+        def rounds():
+            return daemon.log().count("event=work.refused")
+        channel.queue_bind("free", "jobs", "full")
+        _publish(channel, count, routing_key="full", exchange="in")
+        wait_until(lambda: rounds() >= 3, what="two more tries")
+        copies = queue_ready("free") - count
+        assert copies <= rounds(), f"{copies} copies in {rounds()} rounds"
+        _empty_the_full_queue(channel, count)
+        copies = queue_ready("free") - count
+        assert copies <= 2 * count + rounds(), f"{copies} copies in the end"
 
 
 def a_queue_that_does_not_confirm_stops_no_other():
