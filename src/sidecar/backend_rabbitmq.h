@@ -7,7 +7,7 @@
  *
  *   the destination fails   queue missing (returned), full or dead (nacked), exchange missing
  *                           (404), no right to it (403): everything waits; after 1..30 s one
- *                           message tries again (trial), then the rest
+ *                           message tries again (trial), then the rest; at a named exchange all do
  *   the link is lost        what was unconfirmed is published again when it is back, from memory
  *   a message is refused    RabbitMQ closes the channel (406 user id, 311 too large, ...) and does
  *                           not say which one it was: all that were published after the newest one

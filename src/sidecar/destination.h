@@ -40,11 +40,12 @@ void destination_init(struct destination *d, const struct conf *conf, const stru
 /* Else it is a queue. */
 bool destination_is_exchange(const struct destination *d);
 
-/* Whether one more message may go, beside those that are unconfirmed: in a trial one goes at a time. */
+/* Whether one more message may go, beside those that are unconfirmed: in the trial of a queue one goes at
+ * a time. Behind an exchange that one might meet a queue that confirms nothing, and hold up all others. */
 static inline bool destination_takes(const struct destination *d, uint32_t n_unconfirmed)
 {
     return d->sm.state == DESTINATION_FLOWING ||
-           (d->sm.state == DESTINATION_TRIAL && n_unconfirmed == 0);
+           (d->sm.state == DESTINATION_TRIAL && (n_unconfirmed == 0 || destination_is_exchange(d)));
 }
 
 /* It refuses whatever comes. */

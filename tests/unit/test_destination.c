@@ -120,10 +120,27 @@ START_TEST(a_queue_that_works_again_starts_over)
 }
 END_TEST
 
+/* The first message may go to a queue that never confirms it. */
+START_TEST(the_trial_of_an_exchange_waits_for_no_confirm)
+{
+    struct world w;
+    char exchange[] = "jobs";
+    open_world(&w, exchange);
+    destination_failed(&w.d, "no exchange");
+    ck_assert(!destination_takes(&w.d, 0));
+    destination_try(&w.d);
+    ck_assert(destination_takes(&w.d, 1));
+    close_world(&w);
+}
+END_TEST
+
 Suite *suite(void)
 {
-    const TTest *const tests[] = {
-        others_do_not_shorten_the_delay, a_refusal_long_after_the_last_one_is_a_new_one,
-        what_was_refused_beside_the_first_comes_soon, a_queue_that_works_again_starts_over, NULL};
+    const TTest *const tests[] = {others_do_not_shorten_the_delay,
+                                  a_refusal_long_after_the_last_one_is_a_new_one,
+                                  what_was_refused_beside_the_first_comes_soon,
+                                  a_queue_that_works_again_starts_over,
+                                  the_trial_of_an_exchange_waits_for_no_confirm,
+                                  NULL};
     return suite_of("destination", tests);
 }
