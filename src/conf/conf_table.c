@@ -68,7 +68,8 @@ static const struct conf_option rows[] = {
     {ROW("amqp.connect_timeout", DURATION, amqp.connect_timeout, "10s"), RANGE("100ms", "5min"),
      HELP("Limit for connecting and opening a link.")},
     {ROW("amqp.confirm_timeout", DURATION, amqp.confirm_timeout, "30s"), RANGE("1s", "1h"),
-     HELP("A publish that RabbitMQ has not confirmed for this long counts as a lost link.")},
+     HELP("A publish that RabbitMQ has not confirmed for this long, nor anything else meanwhile, counts as a lost "
+          "link.")},
     {ROW("amqp.reconnect_min", DURATION, amqp.reconnect_min, "500ms"), RANGE("1ms", "1h"),
      HELP("First pause before connecting again; it doubles, with jitter.")},
     {ROW("amqp.reconnect_max", DURATION, amqp.reconnect_max, "30s"), RANGE("1ms", "1h"),

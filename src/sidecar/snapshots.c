@@ -15,7 +15,7 @@
 
 #define FILE_NAME "predictor.snapshot"
 
-#define LAST_SAVE_MS 5000 /* beyond shutdown.timeout, at the worst; a second signal ends it */
+#define LAST_SAVE_MS 5000 /* for the last save, and for one that ran before it; a signal ends it */
 
 struct snapshots {
     const struct log_sink *log;
