@@ -1,4 +1,5 @@
 """Policy sept on real servers: what it learns, whom it serves first, and what it says about it."""
+import itertools
 import json
 import pathlib
 import re
@@ -118,28 +119,36 @@ def the_harbinger_backend_serves_the_short_ones_within_the_budget():
         equal(daemon.stop(), 0, "exit code")
 
 
+def _serve_through(port, count, prefetch):
+    """The kinds in the order in which an AMQP worker gets them."""
+    served = []
+    with harness.connect(f"amqp://guest:guest@127.0.0.1:{port}/%2f") as worker:
+        consumer = worker.channel()
+        consumer.basic_qos(prefetch_count=prefetch)
+        for method, _, body in itertools.islice(consumer.consume(WORK, inactivity_timeout=60), count):
+            time.sleep(0.003)  # below 1 ms it would be taken for an early ack
+            served.append(body.decode())
+            consumer.basic_ack(method.delivery_tag)
+    return served
+
+
 def amqp_workers_get_the_short_ones_first():
+    """Reports teach, and the worker takes all at once: so no pause of the machine makes a quick job a slow one."""
     harness.delete_topology()
     settings = {"policy": "sept", "backend": "harbinger", "rpc.listen": "", "proxy.listen": "127.0.0.1:0",
-                "intake.idle_after": "0", "sept.grace": "1h"}  # what the worker's pauses cost must not use up a budget
+                "intake.idle_after": "0", "sept.grace": "1h"}
     with Daemon(settings) as daemon, harness.connect() as connection:
         channel = connection.channel()
         port = wait_until(lambda: re.findall(r"event=proxy.up address=\S*:(\d+)", daemon.log()), what="proxy.up")[-1]
-        with harness.connect(f"amqp://guest:guest@127.0.0.1:{port}/%2f") as worker:
-            consumer = worker.channel()
-            consumer.basic_qos(prefetch_count=1)
-            for kinds in (["quick"] * 4 + ["slow"]) * 8, ["slow"] + ["quick"] * 40 + ["slow"]:
-                _publish(channel, kinds)
-                wait_until(lambda wanted=len(kinds): daemon.status()["broker"]["waiting"] == wanted, what="all in the broker")
-                served = []
-                for method, _, body in consumer.consume(WORK, inactivity_timeout=60):
-                    time.sleep(0.05 if body == b"slow" else 0.003)  # below 1 ms it would be taken for an early ack
-                    served.append(body.decode())
-                    consumer.basic_ack(method.delivery_tag)
-                    if len(served) == len(kinds):
-                        break
-                consumer.cancel()
-            equal(served, ["quick"] * 40 + ["slow"] * 2, "order of service")
+        reports = [{"key": f"shop/{kind}", "duration_ms": MS[kind]} for kind in (["quick"] * 4 + ["slow"]) * 40]
+        channel.basic_publish("harbinger.reports", "", json.dumps(reports).encode())
+        wait_until(lambda: daemon.status()["predictor"]["learned"] == len(reports), what="the durations")
+        _publish(channel, ["slow"] + ["quick"] * 40 + ["slow"])
+        wait_until(lambda: daemon.status()["broker"]["waiting"] == 42, what="all in the broker")
+        equal(_serve_through(port, 42, prefetch=42), ["quick"] * 40 + ["slow"] * 2, "order of service")
+        _publish(channel, ["quick"] * 5)
+        _serve_through(port, 5, prefetch=1)
+        wait_until(lambda: daemon.status()["predictor"]["learned"] == len(reports) + 5, what="what acks teach")
         equal(daemon.stop(), 0, "exit code")
 
 
