@@ -291,8 +291,7 @@ def a_deleted_vhost_is_waited_for_and_made_use_of_again():
             before = len(side.daemon.log())
             _add_vhost()
             _wait_back(side.daemon)
-            side.daemon.wait_log("event=consumer.up queue=harbinger.intake")
-            assert "was created" in side.daemon.log()[before:], side.daemon.log()[before:]
+            wait_until(lambda: "was created" in side.daemon.log()[before:], what="the queues, made again")
             handled = side.handled()
             oracle.publish(100, 100, uri=uri)
             wait_until(lambda: side.handled() == handled + 100, what=lambda: f"100 more: {side.daemon.status()}")
