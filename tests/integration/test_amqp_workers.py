@@ -170,7 +170,8 @@ def without_consumers_all_goes_back():
 
 
 def an_ack_while_the_intake_is_away_counts():
-    with _daemon() as daemon, _Worker(daemon, prefetch=5) as worker:
+    """One channel: RabbitMQ ends several one by one, and may deliver to the last what the first still holds."""
+    with _daemon({"intake.channels": "1"}) as daemon, _Worker(daemon, prefetch=5) as worker:
         _publish(*[b"%d" % i for i in range(10)])
         took = worker.take(5)
         wait_until(lambda: _intake(daemon)["held"] == 10, what="all held")
@@ -185,7 +186,8 @@ def an_ack_while_the_intake_is_away_counts():
         rest = worker.take(5)
         for message in rest:
             worker.ack(message)
-        wait_until(lambda: _intake(daemon)["acked"] == 10 and _intake(daemon)["unbacked"] == 0, what="all acked")
+        wait_until(lambda: _intake(daemon)["acked"] == 10 and _intake(daemon)["unbacked"] == 0,
+                   what=lambda: f"all acked: {daemon.status()}")
         equal(sorted(int(body) for _, _, body in took + rest), list(range(10)), "each once")
         wait_until(lambda: queue_ready(INTAKE) == 0, what="an empty intake")
 
