@@ -8,6 +8,7 @@ import runpy
 import subprocess
 import sys
 import tempfile
+import types
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import harness  # noqa: E402
@@ -56,6 +57,7 @@ def each_way_serves_the_same_flow_and_goes_on_where_it_stopped():
         summary = (folder / "summary.txt").read_text(encoding="utf-8")
         assert said.endswith(summary) and all(arm in summary for arm in ARMS), summary
         assert "\nevery message of these runs was done, 0 more than once\n" in summary, summary
+        assert "\n1 s of arrivals, rate scale 1.8, 4 workers\n" in summary, summary
         assert summary.endswith(f"runs that did not count:\nseed {SEED}, {ARMS[-1]}: prodflow: workers=0\n"), summary
         assert "runs with seconds 1" in _lab("prodflow", *words[:-1], "2", "--arms", ARMS[0], code=1)
         said = _lab("prodflow", "--uri", "amqp://me:secret@rabbit.example/", *words[2:], "--arms", ARMS[0], code=1)
@@ -120,9 +122,27 @@ def empty_messages_are_counted_at_each_rate():
             equal(int(rows[-1]["submit_ns"]) - int(rows[0]["submit_ns"]), 996666000, f"{arm}: from the first to the last")
 
 
-def a_sample_of_many_messages_has_all_producers_and_levels():
+def _of_script(script, name):
     sys.path.insert(0, str(harness.ROOT / "scripts"))
-    stride = runpy.run_path(str(harness.ROOT / "scripts/lab-cost"))["stride"]
+    return runpy.run_path(str(harness.ROOT / "scripts" / script))[name]
+
+
+def the_advised_rates_suit_both_phases():
+    correction = _of_script("lab-prodflow", "correction")
+    for steady, flash in ((0.65, 1.6), (0.65, 1.1), (0.8, 1.4), (0.3, 0.6)):
+        factor = correction({"steady": steady, "flash": flash})
+        assert 0.55 < factor * steady < 0.75 and 1.2 < factor * flash < 1.5, f"{factor} for {steady} and {flash}"
+    equal(correction({"steady": 0.8, "flash": 1.1}), None, "one too high, one too low")
+
+
+def a_longer_flow_has_longer_for_its_backlog():
+    prodflow = _of_script("lab-prodflow", "Prodflow")
+    for seconds, drain in ((1, 180), (300, 180), (1800, 1080)):
+        equal(prodflow(types.SimpleNamespace(uri=harness.AMQP, seconds=seconds)).words(SEED), {"drain": drain}, f"{seconds} s")
+
+
+def a_sample_of_many_messages_has_all_producers_and_levels():
+    stride = _of_script("lab-cost", "stride")
     for count in (300, 60000, 150000, 600000):
         equal(len({(i % 4, i % 3) for i in range(0, count, stride(count))}), 12, f"producers with their levels, of {count}")
 
