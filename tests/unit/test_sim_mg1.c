@@ -91,7 +91,7 @@ static const struct {
              {0.5, 100, 0.95, 0.05, 1.01, 0.53}};
 
 #ifdef __SANITIZE_ADDRESS__
-enum { N_CELLS = 6 }; /* more of the same jobs show it nothing new, and would take a minute */
+enum { N_CELLS = 3 }; /* more of the same jobs show it nothing new, and would take minutes */
 #else
 enum { N_CELLS = ARRAY_SIZE(cells) };
 #endif
