@@ -15,7 +15,8 @@ import urllib.parse
 import zlib
 
 from lab_arms import WAYS, clear_queues
-from lab_servers import HERE, Failed, Harbinger, beside_a_private_node, end_by_signals, find, start, stop, version_of
+from lab_servers import (HERE, Failed, Harbinger, alone_in, beside_a_private_node, end_by_signals, failures_in_words, find, start, stop,
+                         version_of)
 
 # In the folder of the results: a run that does not count is made anew, and who loses messages now and then must not look as
 # if nothing had been.
@@ -133,6 +134,17 @@ def node_of(uri):
     return urllib.parse.urlsplit(uri).netloc.rpartition("@")[2]
 
 
+def read_run(path):
+    """A run.json. It may be empty or cut short where the machine has lost its power."""
+    try:
+        run = json.loads(path.read_text(encoding="utf-8"))
+    except ValueError:
+        run = None
+    if not isinstance(run, dict) or "seed" not in run:
+        raise Failed(f"{path} is damaged; delete it, and the same command makes that run anew")
+    return {"node": PRIVATE, **run}  # the first runs did not say where
+
+
 def machine(uri):
     with open("/proc/cpuinfo", encoding="utf-8", errors="replace") as file:
         models = [line.split(":", 1)[1].strip() for line in file if line.startswith("model name")]
@@ -218,7 +230,7 @@ class Lab:
         """What is there, by seed and arm. Runs of another flow, or on another RabbitMQ, must not be compared with ours."""
         runs = {}
         for path in sorted(self.options.out.glob("seed-*/*/run.json")):
-            there = {"node": PRIVATE, **json.loads(path.read_text(encoding="utf-8"))}  # the first runs did not say where
+            there = read_run(path)
             runs[path.parent.parent.name, path.parent.name] = there
             for name, value in {"node": self.node, **self.flow(there["seed"])}.items():
                 if there.get(name) != value:
@@ -333,10 +345,9 @@ def main(lab, parser, program):
     options = parser.parse_args()
     if options.uri and not options.uri.startswith("amqp://"):
         parser.error("--uri: amqp://... is expected; producers and workers speak no TLS")
-    try:
+    with failures_in_words(lab.name):
         if not options.uri:
             beside_a_private_node(program)
         end_by_signals()
-        lab(options).run_all()
-    except (Failed, OSError) as failure:
-        sys.exit(f"lab {lab.name}: {failure}")
+        with alone_in(options.out):
+            lab(options).run_all()

@@ -1,4 +1,6 @@
 """Servers for experiments: a harbingerd, a Redis, a private RabbitMQ. They end with the program that uses them."""
+import contextlib
+import fcntl
 import json
 import os
 import pathlib
@@ -18,6 +20,36 @@ READY_S = 60
 
 class Failed(Exception):
     """A sentence for the user."""
+
+
+@contextlib.contextmanager
+def failures_in_words(name):
+    """Around a whole experiment: what is no fault of the program ends it with one sentence."""
+    try:
+        yield
+    except (Failed, OSError) as failure:
+        sys.exit(f"lab {name}: {failure}")
+    except (pika.exceptions.ChannelClosedByBroker, pika.exceptions.ConnectionClosedByBroker) as closed:
+        sys.exit(f"lab {name}: RabbitMQ says: {closed.reply_text}")
+    except pika.exceptions.AMQPError as why:
+        sys.exit(f"lab {name}: the connection to RabbitMQ failed: {why!r}")
+
+
+@contextlib.contextmanager
+def alone_in(folder):
+    """Makes the folder of the results, and keeps other experiments out: each would write over the other's unfinished run."""
+    folder.mkdir(parents=True, exist_ok=True)
+    descriptor = os.open(folder, os.O_RDONLY)
+    try:
+        try:
+            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            raise Failed(f"another experiment is writing to {folder}; wait for it, or give another --out") from None
+        except OSError:
+            pass  # NFS locks no folders, and is a fine place for results all the same
+        yield
+    finally:
+        os.close(descriptor)
 
 
 def find(name):

@@ -1,7 +1,9 @@
 """harbinger lab prodflow and lab replay with arrivals of a second: each protocol loses nothing, and finished runs are kept."""
 import csv
+import fcntl
 import itertools
 import json
+import os
 import pathlib
 import re
 import runpy
@@ -151,7 +153,39 @@ def what_is_wrong_is_one_sentence():
     assert "'x' is not one of rabbitmq-fifo" in _lab("prodflow", "--arms", "x", code=2)
     assert "speak no TLS" in _lab("prodflow", "--uri", "amqps://rabbit.example", code=2)
     assert "there is no file 'none.hbt'" in _lab("replay", "none.hbt", code=2)
-    assert "no connection to 127.0.0.1:1" in _lab("prodflow", "--uri", "amqp://127.0.0.1:1", "--out", "/nowhere", code=1)
+    with tempfile.TemporaryDirectory() as name:
+        assert "no connection to 127.0.0.1:1" in _lab("prodflow", "--uri", "amqp://127.0.0.1:1", "--out", name, code=1)
+
+
+def _refusal(folder):
+    """The one line with which a short flow ends."""
+    said = _lab("prodflow", "--uri", harness.AMQP, "--out", folder, "--arms", "rabbitmq-fifo", "--seeds", str(SEED), "--seconds", "1",
+                code=1)
+    equal(len(said.splitlines()), 1, f"lines of '{said}'")
+    return said
+
+
+def a_damaged_run_is_named():
+    with tempfile.TemporaryDirectory() as name:
+        path = pathlib.Path(name, "seed-1/redis-fifo/run.json")
+        path.parent.mkdir(parents=True)
+        for content in (b"", b'{"seed": 1', b"\xff", b"[]", b"{}"):
+            path.write_bytes(content)
+            assert f"{path} is damaged" in _refusal(name), content
+
+
+def two_experiments_do_not_share_a_folder():
+    with tempfile.TemporaryDirectory() as name:
+        other = os.open(name, os.O_RDONLY)
+        fcntl.flock(other, fcntl.LOCK_EX)
+        assert f"another experiment is writing to {name}" in _refusal(name)
+        os.close(other)
+
+
+def what_rabbitmq_refuses_is_told_in_its_words():
+    with tempfile.TemporaryDirectory() as name, harness.connect() as connection:
+        connection.channel().queue_declare("lab.prodflow", exclusive=True)
+        assert "RabbitMQ says: RESOURCE_LOCKED" in _refusal(name)
 
 
 harness.main(globals())
