@@ -70,9 +70,21 @@ def sept_learns_it_as_well():
         assert max(before) < LEARNED_BACKLOG, before
 
 
+def a_part_of_a_run_is_no_result():
+    with tempfile.TemporaryDirectory() as name, harness.connect() as connection:
+        words = ("--uri", harness.AMQP, "--quick", "--arms", "C", "--service-ms", "20", "--out", name)
+        with subprocess.Popen([CLI, "lab", "hol", *words], text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as lab:
+            assert any(" consumed" in line for line in lab.stdout), "no progress was told"
+            connection.channel().queue_delete("lab.hol")
+            said = lab.stdout.read()
+        equal((lab.returncode, list(pathlib.Path(name).iterdir())), (1, []), f"exit code and files ({said})")
+        assert "lab.hol was deleted" in said, said
+
+
 def what_is_wrong_is_one_sentence():
-    assert "no connection to 127.0.0.1:1" in _hol("--uri", "amqp://127.0.0.1:1", "--out", "/tmp", code=1)
-    assert "--uri: Unexpected URL scheme 'localhost'" in _hol("--uri", "localhost:5672", "--out", "/tmp", code=1)
+    with tempfile.TemporaryDirectory() as name:
+        assert "no connection to 127.0.0.1:1" in _hol("--uri", "amqp://127.0.0.1:1", "--out", name, code=1)
+        assert "--uri: Unexpected URL scheme 'localhost'" in _hol("--uri", "localhost:5672", "--out", name, code=1)
     assert "'Z' is not one of A, B" in _hol("--arms", "A,Z", code=2)
     assert "unexpected argument 'x'" in _hol("x", code=2)
     assert "above 0 and at most 1000" in _hol("--service-ms", "0", code=2)
