@@ -307,6 +307,15 @@ struct daemon *daemon_new(const struct conf_from *from, struct conf *conf, struc
     return NULL;
 }
 
+/* There is nothing to reload any more, and a signal would end the wait for the last snapshot. */
+static void block_hangup(void)
+{
+    sigset_t hangup;
+    sigemptyset(&hangup);
+    sigaddset(&hangup, SIGHUP);
+    pthread_sigmask(SIG_BLOCK, &hangup, NULL);
+}
+
 int daemon_run(struct daemon *d)
 {
     log_event(log_of(d), LOG_INFO, "starting", "instance=" LOG_Q " version=%s config=" LOG_Q,
@@ -320,6 +329,7 @@ int daemon_run(struct daemon *d)
     link_start(d->publish);
     if (event_base_dispatch(d->base) < 0)
         d->result = ERR_SYSTEM;
+    block_hangup();
     log_event(log_of(d), d->result == 0 ? LOG_INFO : LOG_ERROR, "stopped", "result=" LOG_Q,
               err_name(d->result));
     return d->result;

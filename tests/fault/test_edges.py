@@ -428,13 +428,16 @@ def what_was_learned_outlives_a_restart_and_a_damaged_file():
             equal(_keys_after_restart(daemon, file, before), 0, "keys without a whole file")
 
 
+def _no_sync_while(path):
+    """The environment of a daemon whose disk does not sync while this file is there."""
+    return {**harness.preload(harness.BUILD / "tests/lib/libslowsync.so"), "SLOWSYNC": str(path)}
+
+
 def a_disk_that_does_not_sync_stops_no_message():
     harness.delete_topology()
-    library = harness.BUILD / "tests/lib/libslowsync.so"
     with tempfile.TemporaryDirectory() as folder:
         stuck, file = pathlib.Path(folder, "stuck"), pathlib.Path(folder, "snapshot")
-        env = {**harness.preload(library), "SLOWSYNC": str(stuck)}
-        with Daemon({"snapshot.path": file, "snapshot.interval": "1s"}, env=env) as daemon:
+        with Daemon({"snapshot.path": file, "snapshot.interval": "1s"}, env=_no_sync_while(stuck)) as daemon:
             wait_until(file.exists, what="a snapshot")
             stuck.touch()
             wait_until(lambda: stuck.stat().st_size > 0, what="a save that waits for the disk")
@@ -449,6 +452,22 @@ def a_disk_that_does_not_sync_stops_no_message():
             equal(daemon.stop(), 0, "exit code")
             assert "the disk does not answer" in daemon.log(), daemon.log()[-2000:]
             stuck.unlink()
+
+
+def a_late_sighup_does_not_cost_the_last_snapshot():
+    harness.delete_topology()
+    with tempfile.TemporaryDirectory() as folder:
+        stuck, file = pathlib.Path(folder, "stuck"), pathlib.Path(folder, "snapshot")
+        with Daemon({"snapshot.path": file}, env=_no_sync_while(stuck)) as daemon:
+            stuck.touch()
+            daemon.signal(signal.SIGTERM)
+            wait_until(lambda: "event=stopped" in daemon.log(), what="the end of the loop")
+            for _ in range(10):  # one of them meets the wait for the disk
+                daemon.signal(signal.SIGHUP)
+                time.sleep(0.03)
+            stuck.unlink()
+            equal(daemon.process.wait(40), 0, "exit code")
+            assert file.exists(), daemon.log()[-2000:]
 
 
 def _fresh(settings=None):
