@@ -98,12 +98,14 @@ def call(command):
     return done.stdout
 
 
-def serve(words, folder, progress):
+def serve(words, folder, server, progress):
     """Producers and workers, until all is done; what they have measured."""
     process = start([find("prodflow"), *as_words(words)], folder / "prodflow.log", stdout=subprocess.PIPE)
     last = {}
     try:
         for line in process.stdout:
+            if server and server.process.poll() is not None:  # a sidecar has no client that would notice
+                raise Failed(f"{type(server).__name__} has ended with code {server.process.returncode}")
             last = json.loads(line)
             if "at_s" in last:
                 progress.show(last)
@@ -206,7 +208,7 @@ class Lab:
                         f"{name}:{level}" for name, level in arm.levels.items())
                 used = ServersCpu(server)
                 words = {**self.flow(seed), **self.words(seed), **words, "table": folder / "messages.tsv"}
-                result = serve(words, folder, progress)
+                result = serve(words, folder, server, progress)
                 if why := self.refuse(result):
                     raise Failed(why)
                 result["cpu_s"].update(used.used())
@@ -237,6 +239,15 @@ class Lab:
                     raise Failed(f"{self.options.out} has runs with {name.replace('_', '-')} {shown(there.get(name))}, not "
                                  f"{shown(value)}; another --out is needed")
         return runs
+
+    def check_tables(self):
+        """A table that was cut at the end of a line looks whole, and lacks just the messages of the backlog."""
+        for (seed, arm), run in self.finished().items():
+            table = self.options.out / seed / arm / "messages.tsv"
+            rows = len(table.read_bytes().splitlines()[1:])
+            written = len(range(0, run["messages"], self.words(run["seed"]).get("every", 1)))
+            if rows != written:
+                raise Failed(f"{table} has {rows} of {written} rows; delete its folder, and the same command makes that run anew")
 
     def plan(self):
         """Each seed begins with another arm, so that none always has the machine as it is at the start."""
@@ -271,6 +282,7 @@ class Lab:
         return text
 
     def run_all(self):
+        self.check_tables()
         runs, failures = self.plan(), 0
         self.machine = machine(self.options.uri)
         progress = Progress(self, len(runs))

@@ -64,6 +64,19 @@ def each_way_serves_the_same_flow_and_goes_on_where_it_stopped():
         assert "runs with seconds 1" in _lab("prodflow", *words[:-1], "2", "--arms", ARMS[0], code=1)
         said = _lab("prodflow", "--uri", "amqp://me:secret@rabbit.example/", *words[2:], "--arms", ARMS[0], code=1)
         assert "runs with node private, not rabbit.example;" in said, said
+        table = held_up.with_name("messages.tsv")
+        table.write_bytes(b"".join(table.read_bytes().splitlines(keepends=True)[:51]))
+        assert f"{table} has 50 of " in _lab("prodflow", *words, "--arms", ARMS[0], code=1)
+
+
+def a_run_ends_with_its_sidecar():
+    with tempfile.TemporaryDirectory() as name:
+        words = ("--uri", harness.AMQP, "--out", name, "--arms", "sidecar-sept", "--seeds", str(SEED), "--seconds", "30")
+        with subprocess.Popen([CLI, "lab", "prodflow", *words], text=True, stderr=subprocess.PIPE) as lab:
+            harness.wait_until(pathlib.Path(name, f"seed-{SEED}/sidecar-sept/prodflow.log").exists, what="the run")
+            subprocess.run(["pkill", "-KILL", "--parent", str(lab.pid), "harbingerd"], check=True)
+            said = lab.stderr.read()
+        assert lab.returncode == 1 and "does not count: Harbinger has ended with code -9" in said, said
 
 
 def _log(folder, n):
