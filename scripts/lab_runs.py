@@ -15,8 +15,7 @@ import urllib.parse
 import zlib
 
 from lab_arms import WAYS, clear_queues
-from lab_servers import (HERE, Failed, Harbinger, alone_in, beside_a_private_node, end_by_signals, failures_in_words, find, start, stop,
-                         version_of)
+from lab_servers import HERE, Failed, Harbinger, conducted, find, start, stop, version_of
 
 # In the folder of the results: a run that does not count is made anew, and who loses messages now and then must not look as
 # if nothing had been.
@@ -357,9 +356,5 @@ def main(lab, parser, program):
     options = parser.parse_args()
     if options.uri and not options.uri.startswith("amqp://"):
         parser.error("--uri: amqp://... is expected; producers and workers speak no TLS")
-    with failures_in_words(lab.name):
-        if not options.uri:
-            beside_a_private_node(program)
-        end_by_signals()
-        with alone_in(options.out):
-            lab(options).run_all()
+    with conducted(lab.name, program, options):
+        lab(options).run_all()

@@ -23,10 +23,14 @@ class Failed(Exception):
 
 
 @contextlib.contextmanager
-def failures_in_words(name):
-    """Around a whole experiment: what is no fault of the program ends it with one sentence."""
+def conducted(name, program, options):
+    """Around a whole experiment: it has a RabbitMQ and its folder, and what is no fault of the program ends it with one sentence."""
     try:
-        yield
+        if not options.uri:
+            beside_a_private_node(program)
+        end_by_signals()
+        with alone_in(options.out):
+            yield
     except (Failed, OSError) as failure:
         sys.exit(f"lab {name}: {failure}")
     except (pika.exceptions.ChannelClosedByBroker, pika.exceptions.ConnectionClosedByBroker) as closed:
