@@ -350,6 +350,11 @@ bool conn_is_up(const struct conn *c)
     return c->sm.state == CONN_UP;
 }
 
+struct server_version conn_server_version(const struct conn *c)
+{
+    return c->version;
+}
+
 size_t conn_pending_bytes(const struct conn *c)
 {
     return c->tx.n + (c->bev != NULL ? evbuffer_get_length(bufferevent_get_output(c->bev)) : 0);

@@ -21,6 +21,7 @@
 #define HARBINGER_AMQP_CONN_H
 
 #include "amqp/loss.h"
+#include "amqp/server_version.h"
 #include "base/buf.h"
 #include "base/compiler.h"
 #include "base/mono.h"
@@ -74,6 +75,8 @@ void conn_close(struct conn *c);
 void conn_abort(struct conn *c, const struct loss *why);
 
 bool conn_is_up(const struct conn *c);
+/* All zero until connection.start has arrived, and for a server that is not RabbitMQ. */
+struct server_version conn_server_version(const struct conn *c);
 size_t conn_pending_bytes(const struct conn *c);
 uint64_t conn_bytes_in(const struct conn *c);
 uint64_t conn_bytes_out(const struct conn *c);

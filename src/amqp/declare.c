@@ -1,6 +1,6 @@
 #include "amqp/declare.h"
 
-enum { MAX_ARGS = DECLARE_ARGS + SHAPE_EXTRAS };
+enum { MAX_ARGS = DECLARE_ARGS + SHAPE_EXTRAS + 2 /* probes */ };
 
 static void fill_arg(amqp_table_entry_t *e, const struct topology_arg *a)
 {
@@ -12,6 +12,23 @@ static void fill_arg(amqp_table_entry_t *e, const struct topology_arg *a)
         e->value.kind = AMQP_FIELD_KIND_I64;
         e->value.value.i64 = a->number;
     }
+}
+
+/* Returns the number of entries written. queue_facts.h explains the probes. */
+static int fill_probe(amqp_table_entry_t *e, enum queue_probe probe)
+{
+    switch (probe) {
+    case QUEUE_PROBE_TYPE:
+        fill_arg(e, &(struct topology_arg){.name = "x-queue-type", .text = "classic"});
+        e->value.kind = AMQP_FIELD_KIND_BYTES;
+        return 1;
+    case QUEUE_PROBE_UNTYPED:
+        fill_arg(&e[0], &(struct topology_arg){.name = QUEUE_PROBE_QUORUM_ARG, .text = "probe"});
+        fill_arg(&e[1], &(struct topology_arg){.name = QUEUE_PROBE_STREAM_ARG, .text = "probe"});
+        return 2;
+    case QUEUE_PROBE_NONE: break;
+    }
+    return 0;
 }
 
 /* What is configured, and what has turned out to be there besides. */
@@ -30,6 +47,7 @@ static amqp_table_t arguments(const struct declaration *d, amqp_table_entry_t en
         }
         n++;
     }
+    n += fill_probe(&entries[n], d->probe);
     return (amqp_table_t){n, entries};
 }
 

@@ -9,6 +9,7 @@ struct declaration {
     const struct topology_object *object;
     size_t n_args;             /* so many of its arguments, at most DECLARE_ARGS */
     const struct shape *shape; /* what it has turned out to be besides */
+    enum queue_probe probe;    /* arguments added to find out the type of a queue */
     bool passive;              /* only asks whether a queue or an exchange is there */
 };
 

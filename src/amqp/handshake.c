@@ -84,6 +84,28 @@ static int say_start_ok(struct conn *c, struct text mechanism)
     return r;
 }
 
+/* A string among the server's properties; empty when it is missing. */
+static struct text property(const amqp_table_t *properties, const char *name)
+{
+    for (int i = 0; i < properties->num_entries; i++) {
+        const amqp_table_entry_t *e = &properties->entries[i];
+        if (e->value.kind == AMQP_FIELD_KIND_UTF8 && text_equal(lib_text(e->key), text_of(name)))
+            return lib_text(e->value.value.bytes);
+    }
+    return text_of("");
+}
+
+/* The version numbers of other brokers say nothing about RabbitMQ's behaviour. Commercial editions have
+ * RabbitMQ somewhere in their name. */
+static struct server_version version_of(const amqp_table_t *properties)
+{
+    static const char name[] = "RabbitMQ";
+    struct text product = property(properties, "product");
+    if (memmem(product.p, product.n, name, sizeof name - 1) == NULL)
+        return (struct server_version){0};
+    return server_version_parse(property(properties, "version"));
+}
+
 static int on_start(struct conn *c, const amqp_connection_start_t *start)
 {
     struct text mechanism = text_of(c->uri.mechanism == URI_EXTERNAL ? "EXTERNAL" : "PLAIN");
@@ -93,6 +115,7 @@ static int on_start(struct conn *c, const amqp_connection_start_t *start)
         conn_fail(c, LOSS_ACCESS, "the broker does not offer the mechanism %s", mechanism.p);
         return 0;
     }
+    c->version = version_of(&start->server_properties);
     sm_move(&c->sm, CONN_TUNE);
     return say_start_ok(c, mechanism);
 }

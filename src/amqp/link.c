@@ -51,6 +51,7 @@ struct link {
     bool blocked, stop_told;
     bool hurried;   /* while it was connecting */
     char said[320]; /* why it was lost last */
+    struct server_version version;
     struct link_stats stats;
     uint64_t n_answers;
 };
@@ -193,6 +194,7 @@ static void on_conn_up(void *ctx)
     struct link *l = ctx;
     life_enter(&l->life);
     sm_move(&l->sm, UP);
+    l->version = conn_server_version(l->conn);
     l->hurried = false;
     l->stats.n_ups++;
     l->n_tried = 0;
@@ -412,6 +414,11 @@ const char *link_state_name(const struct link *l)
 const char *link_peer(const struct link *l)
 {
     return l->peer;
+}
+
+struct server_version link_server_version(const struct link *l)
+{
+    return l->version;
 }
 
 const char *link_name(const struct link *l)

@@ -19,6 +19,7 @@
 #define HARBINGER_AMQP_LINK_H
 
 #include "amqp/loss.h"
+#include "amqp/server_version.h"
 #include "base/buf.h"
 #include "base/compiler.h"
 #include "base/err.h"
@@ -107,6 +108,9 @@ const char *link_state_name(const struct link *l);
 /* Where it is connected, or tries to be: "amqp://user@host:port/vhost". Valid until the next event.
  */
 const char *link_peer(const struct link *l);
+/* The version of the node that the link is connected to, or was connected to last. All zero before the
+ * first connection and when the server announces no version of RabbitMQ. */
+struct server_version link_server_version(const struct link *l);
 const char *link_name(const struct link *l);
 void link_stats(const struct link *l, struct link_stats *out);
 /* Bytes waiting to be written: what back-pressure looks at. */

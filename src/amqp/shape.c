@@ -118,3 +118,11 @@ bool shape_take(struct shape *s, const struct difference *d)
     copy(s->type, d->exists);
     return true;
 }
+
+const struct shape_extra *shape_find(const struct shape *s, const char *name)
+{
+    for (size_t i = 0; i < s->n_extra; i++)
+        if (strcmp(s->extra[i].name, name) == 0)
+            return &s->extra[i];
+    return NULL;
+}

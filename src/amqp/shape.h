@@ -52,4 +52,7 @@ void shape_init(struct shape *s);
  * bool, or something that is taken over already. */
 bool shape_take(struct shape *s, const struct difference *d);
 
+/* The argument with this name, or NULL. */
+const struct shape_extra *shape_find(const struct shape *s, const char *name);
+
 #endif

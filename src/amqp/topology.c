@@ -35,9 +35,11 @@ struct topology {
     enum topology_result result; /* so far */
     struct channel *ch;
     struct event *deadline;
-    struct event *kick; /* the result, when it is there before the first question */
-    struct shape shape; /* of the current object */
-    uint32_t n_ready;   /* of the current queue */
+    struct event *kick;            /* the result, when it is there before the first question */
+    struct shape shape;            /* of the current object */
+    enum queue_probe probe;        /* sent with the next comparison of the current queue */
+    enum topology_queue_type type; /* of the current queue, as far as it is known */
+    uint32_t n_ready;              /* of the current queue */
     struct buf problems, warnings, notes;
     bool no_memory, done;
 };
@@ -171,22 +173,17 @@ static void report_difference(struct topology *t, const char *words)
     problem(t, said);
 }
 
-/* The one thing about a user's own queue or exchange that matters. True: nothing else will. */
-static bool report_user_trap(struct topology *t, const struct difference *d)
+/* The one thing about a user's own exchange that matters. True: nothing else will. */
+static bool report_alternate(struct topology *t, const struct difference *d)
 {
     char said[512];
-    if (text_equal(d->arg, text_of("alternate-exchange"))) {
-        (void)shape_take(&t->shape, d);
-        snprintf(said, sizeof said,
-                 "has the alternate exchange '%.*s': what it takes counts as delivered",
-                 (int)d->exists.n, d->exists.p);
-        line(t, &t->warnings, said);
-        return true;
-    }
-    if (!text_equal(d->arg, text_of("x-queue-type")) || !text_equal(d->exists, text_of("stream")))
+    if (!text_equal(d->arg, text_of("alternate-exchange")))
         return false;
     (void)shape_take(&t->shape, d);
-    problem(t, "is a stream, where an ack means nothing and a restart skips messages; use a queue");
+    snprintf(said, sizeof said,
+             "has the alternate exchange '%.*s': what it takes counts as delivered",
+             (int)d->exists.n, d->exists.p);
+    line(t, &t->warnings, said);
     return true;
 }
 
@@ -202,16 +199,17 @@ static bool name_classic(struct topology *t)
     return shape_take(&t->shape, &d);
 }
 
-/* It is not of the type that was named for its priorities. */
-static bool take_other_type(struct topology *t, const struct difference *d)
+/* A probe has been answered. True: go on comparing. */
+static bool judge_type(struct topology *t)
 {
-    struct shape_extra *type = &t->shape.extra[0];
-    if (!has_priorities(current(t)) || !text_equal(d->arg, text_of("x-queue-type")) ||
-        strcmp(type->text, "classic") != 0)
+    if (t->type == TOPOLOGY_STREAM) {
+        problem(
+            t, "is a stream, where an ack means nothing and a restart skips messages; use a queue");
         return false;
-    snprintf(type->text, sizeof type->text, "%.*s", (int)d->exists.n, d->exists.p);
-    line(t, &t->warnings,
-         "is a quorum queue, which has no priorities of its own (two from RabbitMQ 4.0 on)");
+    }
+    if (t->type == TOPOLOGY_QUORUM && has_priorities(current(t)))
+        line(t, &t->warnings,
+             "is a quorum queue, which has no priorities of its own (two from RabbitMQ 4.0 on)");
     return true;
 }
 
@@ -221,10 +219,10 @@ static bool take_difference(struct topology *t, const char *words)
     const struct topology_object *o = current(t);
     struct difference d;
     bool known = difference_read(words, &d);
-    if (known && report_user_trap(t, &d))
+    if (known && report_alternate(t, &d))
         return false;
-    if (known && take_other_type(t, &d))
-        return true;
+    if (known && queue_probe_take(&t->probe, &d, &t->shape, &t->type))
+        return judge_type(t);
     if (known && !is_configured(o, d.arg) && shape_take(&t->shape, &d))
         return true;
     if (!is_users_own(o))
@@ -240,36 +238,47 @@ static void next_object(struct topology *t)
 {
     if (t->job.found != NULL)
         t->job.found[t->at].shape = t->shape;
+    if (t->job.facts != NULL)
+        t->job.facts[t->at] = queue_facts_of(t->type, &t->shape);
     t->at++;
     shape_init(&t->shape);
+    t->probe = QUEUE_PROBE_NONE;
+    t->type = TOPOLOGY_UNKNOWN;
     t->step = EXISTS;
     ask(t);
 }
 
-/* Declared as it turned out to be: what it is besides is in the shape. A queue that says nothing of
- * its type is of the virtual host's default one, classic unless an administrator changed it. */
-static void keep_type(struct topology *t)
+/* The type that the object's arguments demand of a queue that exists, or NULL. */
+static const char *configured_type(const struct topology_object *o)
 {
-    if (t->job.types == NULL || current(t)->kind != TOPOLOGY_QUEUE)
-        return;
-    const struct topology_object *o = current(t);
-    enum topology_queue_type type = TOPOLOGY_CLASSIC;
-    for (size_t i = 0; i < o->n_args; i++)
+    for (size_t i = 0; i < o->n_args && !is_users_own(o); i++)
         if (strcmp(o->args[i].name, "x-queue-type") == 0)
-            type = TOPOLOGY_OTHER;
-    for (size_t i = 0; i < t->shape.n_extra; i++)
-        if (strcmp(t->shape.extra[i].name, "x-queue-type") == 0 &&
-            strcmp(t->shape.extra[i].text, "classic") != 0)
-            type = TOPOLOGY_OTHER;
-    t->job.types[t->at] = type;
+            return o->args[i].text;
+    return NULL;
 }
 
-static const struct shape_extra *extra(const struct topology *t, const char *name)
+/* The object exists: it is declared again to learn how it differs, and a queue's type. */
+static void start_comparing(struct topology *t)
 {
-    for (size_t i = 0; i < t->shape.n_extra; i++)
-        if (strcmp(t->shape.extra[i].name, name) == 0)
-            return &t->shape.extra[i];
-    return NULL;
+    const struct topology_object *o = current(t);
+    t->step = COMPARE;
+    shape_init(&t->shape);
+    if (o->kind == TOPOLOGY_QUEUE && configured_type(o) == NULL)
+        t->probe = QUEUE_PROBE_TYPE;
+    ask(t);
+}
+
+/* RabbitMQ has accepted the declaration. Only a classic queue accepts a probe. */
+static void finish_object(struct topology *t)
+{
+    const char *configured = configured_type(current(t));
+    if (t->probe != QUEUE_PROBE_NONE)
+        t->type = TOPOLOGY_CLASSIC;
+    else if (configured != NULL)
+        t->type = queue_type_named(text_of(configured));
+    if (t->job.found != NULL)
+        t->job.found[t->at].exists = t->job.found[t->at].whole = true;
+    next_object(t);
 }
 
 /* RabbitMQ confirms what it then throws away, the highest priorities first. (A policy does the same,
@@ -278,7 +287,7 @@ static void warn_of_drops(struct topology *t)
 {
     static const char *const bounds[] = {"x-max-length", "x-max-length-bytes"};
     static const char reject[] = "reject-publish";
-    const struct shape_extra *overflow = extra(t, "x-overflow");
+    const struct shape_extra *overflow = shape_find(&t->shape, "x-overflow");
     if (is_users_own(current(t)) ||
         (overflow != NULL && strncmp(overflow->text, reject, sizeof reject - 1) == 0))
         return;
@@ -287,7 +296,7 @@ static void warn_of_drops(struct topology *t)
         snprintf(said, sizeof said,
                  "has %s without x-overflow %s: messages are lost when it is full", bounds[i],
                  reject);
-        if (extra(t, bounds[i]) != NULL)
+        if (shape_find(&t->shape, bounds[i]) != NULL)
             line(t, &t->warnings, said);
     }
 }
@@ -296,22 +305,16 @@ static void answered(void *ctx, const amqp_method_t *reply)
 {
     struct topology *t = ctx;
     life_enter(&t->life);
-    if (t->step == EXISTS) {
-        if (current(t)->kind == TOPOLOGY_QUEUE)
-            t->n_ready = ((const amqp_queue_declare_ok_t *)reply->decoded)->message_count;
-        t->step = COMPARE;
-        /* A quorum queue does not compare its priorities, so that it would equal any. */
-        if (has_priorities(current(t)))
-            (void)name_classic(t);
-        ask(t);
+    bool queue = current(t)->kind == TOPOLOGY_QUEUE;
+    if (queue)
+        t->n_ready = ((const amqp_queue_declare_ok_t *)reply->decoded)->message_count;
+    if (t->step == CREATE)
+        line(t, &t->notes, "was created");
+    if (t->step == EXISTS || (t->step == CREATE && queue)) {
+        start_comparing(t);
     } else {
-        keep_type(t);
         warn_of_drops(t);
-        if (t->job.found != NULL)
-            t->job.found[t->at].exists = t->job.found[t->at].whole = true;
-        if (t->step == CREATE)
-            line(t, &t->notes, "was created");
-        next_object(t);
+        finish_object(t);
     }
     leave(t);
 }
@@ -421,6 +424,7 @@ static int ask_current(struct topology *t)
         .object = o,
         .n_args = is_users_own(o) && t->step != CREATE ? 0 : o->n_args,
         .shape = &t->shape,
+        .probe = t->probe,
         .passive = t->step == EXISTS,
     };
     return declare_object(t->ch, &d, answered);
@@ -480,8 +484,6 @@ int topology_run(struct link *l, const struct topology_job *job, struct topology
     t->link = l;
     t->job = *job;
     shape_init(&t->shape);
-    for (size_t i = 0; job->types != NULL && i < job->n_objects; i++)
-        job->types[i] = TOPOLOGY_UNKNOWN;
     for (size_t i = 0; job->found != NULL && i < job->n_objects; i++)
         job->found[i] = (struct topology_found){0};
     t->deadline = evtimer_new(link_base(l), on_deadline, t);

@@ -13,12 +13,18 @@
  *     confirmed and never returned.
  *   - 403 (no configure permission) leaves what the passive question told, with a note.
  *   - Bindings cannot be asked for: `declare` binds (idempotent), `check` notes nothing.
+ *
+ * A queue's type, auto-delete flag and x-delivery-limit (struct queue_facts) are written to
+ * `job.facts`, one per object, as each object is finished. Until then an entry keeps the value of the
+ * previous run, so the caller starts them zeroed and may read them at any time. The daemon has the
+ * intake's in `d->objects.facts[0]`, fresh whenever daemon_intake_is() is called.
  */
 #ifndef HARBINGER_AMQP_TOPOLOGY_H
 #define HARBINGER_AMQP_TOPOLOGY_H
 
 #include "amqp/link.h"
 #include "amqp/loss.h"
+#include "amqp/queue_facts.h"
 #include "amqp/shape.h"
 #include "base/compiler.h"
 
@@ -55,11 +61,7 @@ struct topology_object {
                            do about it; or NULL */
 };
 
-/* What a queue that is there was found to be. Where it could not be asked (no right to configure
- * it, mode off) it is unknown. */
-enum topology_queue_type { TOPOLOGY_UNKNOWN, TOPOLOGY_CLASSIC, TOPOLOGY_OTHER };
-
-/* The same in full, for whoever judges it by more than the configuration. */
+/* All that was found out about an object, for a caller that judges more than the configuration. */
 struct topology_found {
     bool exists;
     bool away;  /* it is there and cannot be reached now, which is all that is known */
@@ -90,8 +92,9 @@ struct topology_job {
     enum topology_mode mode;
     const struct topology_object *objects;
     size_t n_objects;
-    enum topology_queue_type *types; /* NULL, or one per object, written before `done` */
-    struct topology_found *found;    /* the same; what was configured and is there is not in it */
+    struct queue_facts *facts;    /* NULL, or one per object; see the top of this file */
+    struct topology_found *found; /* NULL, or one per object, written before `done`; its shape
+                                     leaves out the configured arguments */
     void (*done)(void *ctx, const struct topology_report *report);
     void *ctx;
 };

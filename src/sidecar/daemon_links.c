@@ -50,7 +50,7 @@ static void on_topology(void *ctx, const struct topology_report *report)
     log_lines(d, refused ? LOG_ERROR : LOG_WARN, "topology.problem", report->problems);
     keep_problem(d, report->problems);
     if (!first) {
-        daemon_intake_is(d, d->objects.types[0]);
+        daemon_intake_is(d, d->objects.facts[0].type);
         return;
     }
     if (refused) {
@@ -64,7 +64,7 @@ static void on_topology(void *ctx, const struct topology_report *report)
     if (r < 0)
         daemon_fail(d, r);
     else
-        daemon_intake_is(d, d->objects.types[0]);
+        daemon_intake_is(d, d->objects.facts[0].type);
 }
 
 static enum topology_mode topology_mode(const struct conf *c)
@@ -85,7 +85,7 @@ void daemon_ask_topology(struct daemon *d)
         .mode = topology_mode(&d->conf),
         .objects = d->objects.objects,
         .n_objects = d->objects.n,
-        .types = d->objects.types,
+        .facts = d->objects.facts,
         .done = on_topology,
         .ctx = d,
     };

@@ -11,7 +11,7 @@
 
 struct topology_of {
     struct topology_object objects[TOPOLOGY_OF_MAX]; /* the intake first */
-    enum topology_queue_type types[TOPOLOGY_OF_MAX]; /* found out by whoever asks */
+    struct queue_facts facts[TOPOLOGY_OF_MAX];       /* filled in by topology_run */
     size_t n;
     struct topology_arg work_args[1], report_args[3];
 };

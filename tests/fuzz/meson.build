@@ -20,6 +20,7 @@ fuzz_targets = {
   'proto': rpc_world_dep,
   'proxy_chan': proxy_world_dep,
   'report': flow_dep,
+  'server_version': amqp_dep,
   'snapshot': predict_dep,
   'split': proxy_dep,
   'trace': trace_dep,

@@ -242,7 +242,8 @@ void rig_free(struct rig *r)
 void run_topology(struct rig *r, enum topology_mode mode, const struct topology_object *o, size_t n)
 {
     struct topology_job job = {
-        .mode = mode, .objects = o, .n_objects = n, .done = on_report, .ctx = r};
+        .mode = mode, .objects = o, .n_objects = n, .facts = r->facts, .done = on_report, .ctx = r};
+    ck_assert_uint_le(n, ARRAY_SIZE(r->facts));
     int before = r->n_reports;
     ck_assert_int_eq(topology_run(r->link, &job, &r->topology), 0);
     ck_assert_int_eq(r->n_reports, before);

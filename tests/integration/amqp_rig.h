@@ -50,6 +50,7 @@ struct rig {
     enum topology_result result;
     char problems[2000], notes[2000];
     char warnings[1024];
+    struct queue_facts facts[8]; /* by object */
 
     int password_bytes;
     bool free_in_callback;

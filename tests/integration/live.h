@@ -21,7 +21,7 @@ struct live {
     struct link *link;
     struct publisher *publisher;
     struct topology *topology;
-    enum topology_queue_type type; /* of the queue asked about last */
+    struct queue_facts facts; /* of the queue asked about last */
     int n_confirmed, n_reports;
 };
 
@@ -91,7 +91,7 @@ static inline void live_on_report(void *ctx, const struct topology_report *repor
 static inline void live_ask(struct live *l, const struct topology_object *o)
 {
     struct topology_job job = {
-        .objects = o, .n_objects = 1, .types = &l->type, .done = live_on_report, .ctx = l};
+        .objects = o, .n_objects = 1, .facts = &l->facts, .done = live_on_report, .ctx = l};
     int before = l->n_reports;
     ck_assert_int_eq(topology_run(l->link, &job, &l->topology), 0);
     LIVE_UNTIL(l, l->n_reports > before);

@@ -172,11 +172,83 @@ START_TEST(priorities_need_no_default_type)
 }
 END_TEST
 
+static struct rig *rig_in_vhost(const char *vhost, const char *default_type)
+{
+    struct rig *r = rig_new();
+    char text[200];
+    snprintf(text, sizeof text, "add_vhost %s --default-queue-type %s", vhost, default_type);
+    live_ctl(text);
+    snprintf(text, sizeof text, "set_permissions -p %s guest '.*' '.*' '.*'", vhost);
+    live_ctl(text);
+    snprintf(text, sizeof text, "%.*s/%s", (int)(strrchr(broker(), '/') - broker()), broker(),
+             vhost);
+    ck_assert_int_eq(new_link(r, text), 0);
+    link_start(r->link);
+    WAIT_UNTIL(r, r->n_link_up == 1);
+    return r;
+}
+
+/* Creates a queue with these arguments, then asks about it as about a queue of the user's. */
+static struct queue_facts facts_of(struct rig *r, const char *name, const struct topology_arg *args,
+                                   size_t n_args)
+{
+    struct topology_object o = {
+        .kind = TOPOLOGY_QUEUE, .name = name, .args = args, .n_args = n_args};
+    run_topology(r, TOPOLOGY_DECLARE, &o, 1);
+    enum topology_queue_type when_created = r->facts[0].type;
+    o = (struct topology_object){.kind = TOPOLOGY_QUEUE, .name = name, .any_arguments = true};
+    run_topology(r, TOPOLOGY_CHECK, &o, 1);
+    ck_assert_int_eq(r->facts[0].type, when_created);
+    return r->facts[0];
+}
+
+static const struct topology_arg limited[] = {{.name = "x-queue-type", .text = "quorum"},
+                                              {.name = "x-dead-letter-exchange", .text = "t.dead"},
+                                              {.name = "x-delivery-limit", .number = 5}};
+
+/* A queue that accepts a declaration without a type is not thereby classic. */
+START_TEST(the_default_type_does_not_hide_a_queues_type)
+{
+    const struct topology_arg classic[] = {{.name = "x-queue-type", .text = "classic"}};
+    const struct topology_arg stream[] = {{.name = "x-queue-type", .text = "stream"}};
+    struct rig *r = rig_in_vhost("t.facts", "quorum");
+    ck_assert_uint_ge(link_server_version(r->link).major, 3);
+    struct queue_facts f = facts_of(r, "t.default", NULL, 0);
+    ck_assert_int_eq(f.type, TOPOLOGY_QUORUM);
+    ck_assert(!f.has_delivery_limit && !f.auto_delete);
+    f = facts_of(r, "t.limited", limited, 3);
+    ck_assert_int_eq(f.type, TOPOLOGY_QUORUM);
+    ck_assert(f.has_delivery_limit);
+    ck_assert_int_eq(f.delivery_limit, 5);
+    ck_assert_int_eq(facts_of(r, "t.classic", classic, 1).type, TOPOLOGY_CLASSIC);
+    ck_assert_int_eq(facts_of(r, "t.stream", stream, 1).type, TOPOLOGY_STREAM);
+    rig_free(r);
+}
+END_TEST
+
+/* With relaxed checks a quorum queue accepts a declaration as classic. RabbitMQ 3.10 ignores the setting. */
+START_TEST(relaxed_checks_do_not_hide_a_queues_type)
+{
+    live_ctl("eval 'application:set_env(rabbit, quorum_relaxed_checks_on_redeclaration, true).'");
+    struct rig *r = rig_up();
+    struct queue_facts quorum = facts_of(r, "t.relaxed", limited, 3);
+    struct queue_facts untyped = facts_of(r, "t.untyped", NULL, 0);
+    live_ctl("eval 'application:unset_env(rabbit, quorum_relaxed_checks_on_redeclaration).'");
+    ck_assert_int_eq(quorum.type, TOPOLOGY_QUORUM);
+    ck_assert_int_eq(quorum.delivery_limit, 5);
+    ck_assert_int_eq(untyped.type, TOPOLOGY_CLASSIC);
+    rig_free(r);
+}
+END_TEST
+
 TCase *topology_case(void)
 {
     const TTest *const tests[] = {other_arguments_do_not_matter_and_hide_nothing,
                                   users_exchange_may_be_anything_and_its_alternate_is_told,
                                   topology_is_made_checked_and_never_changed,
-                                  priorities_need_no_default_type, NULL};
+                                  priorities_need_no_default_type,
+                                  the_default_type_does_not_hide_a_queues_type,
+                                  relaxed_checks_do_not_hide_a_queues_type,
+                                  NULL};
     return case_of("topology", tests);
 }

@@ -122,7 +122,7 @@ START_TEST(a_quorum_queue_is_not_renewed_for_long)
     struct end *e = &r->end[0];
     struct topology_object o = {.kind = TOPOLOGY_QUEUE, .name = "i.quorum", .any_arguments = true};
     live_ask(&r->live, &o);
-    ck_assert_int_eq(r->live.type, TOPOLOGY_OTHER);
+    ck_assert_int_eq(r->live.facts.type, TOPOLOGY_QUORUM);
     start(r, e, "i.quorum", 1, 20);
     live_publish(&r->live, "i.quorum", 20, false, (struct text){NULL, 0});
     LIVE_UNTIL(&r->live, e->n_got == 20);

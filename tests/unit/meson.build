@@ -52,6 +52,7 @@ unit_tests = {
   'codec': amqp_dep,
   'confirms': amqp_dep,
   'props': amqp_dep,
+  'server_version': amqp_dep,
   'settle': amqp_dep,
   'shape': amqp_dep,
   'uri': amqp_dep,
