@@ -1,0 +1,10 @@
+# What release 0.1.0 wrote is still read, and its public names still exist. See README.md.
+compat_depends = [harbingerd, harbinger_cli, libharbinger, libharbinger_client]
+
+foreach name : ['names', 'formats']
+  test('compat-' + name, python, args: files('test_@0@.py'.format(name)),
+    suite: 'compat', protocol: 'tap', env: live_env + {'CC': ' '.join(cc.cmd_array())}, timeout: 120, depends: compat_depends)
+endforeach
+
+test('compat-with-rabbitmq', with_rabbit, args: [python.full_path(), files('test_with_rabbitmq.py')],
+  suite: ['compat', 'integration'], protocol: 'tap', env: live_env, timeout: 180, depends: [compat_depends, prodflow])

@@ -1,0 +1,141 @@
+"""The public names that a build shows with RabbitMQ, and the messages that it parks."""
+import collections
+import functools
+import json
+import os
+
+import pika
+
+import harness
+import parse
+import product
+from oracle import INTAKE, PARKED, WORK
+
+EXCHANGE, ROUTING_KEY = "compat.jobs", "mail.send"
+
+Names = collections.namedtuple("Names", "metrics label_values status log_fields headers")
+
+
+def _user():
+    return pika.URLParameters(harness.AMQP).credentials.username
+
+
+def _publish_job(channel, user):
+    """A job with all that Harbinger moves into headers of its own."""
+    channel.exchange_declare(EXCHANGE, "fanout", auto_delete=True)
+    channel.queue_bind(INTAKE, EXCHANGE)
+    channel.basic_publish(EXCHANGE, ROUTING_KEY, b"job", pika.BasicProperties(
+        type="mail", content_type="text/plain", user_id=user, expiration="86400000", delivery_mode=2,
+        headers={"CC": ["audit"], "attempt": 7}))
+
+
+def _connect_worker(daemon):
+    if daemon.settings["backend"] == "rabbitmq":
+        return harness.connect()
+    return harness.connect(port=int(product.address(daemon, "proxy").split(":")[1]))
+
+
+def _receive(channel):
+    method, properties, body = next(channel.consume(WORK, inactivity_timeout=60))
+    harness.equal(body, b"job", "the delivery")
+    return method.delivery_tag, properties
+
+
+def typed_headers(headers):
+    return {f"{name} {type(value).__name__}" for name, value in headers.items() if name.startswith("x-harbinger-")}
+
+
+@functools.cache
+def names_after_a_job(backend, policy):
+    """Starts a daemon, runs one job through it, and stops it."""
+    harness.delete_topology()
+    with harness.Daemon({**product.listeners(backend), "policy": policy}) as daemon:
+        with _connect_worker(daemon) as connection:
+            channel = connection.channel()
+            _publish_job(channel, _user())
+            tag, properties = _receive(channel)
+            if backend == "rabbitmq":
+                report = {"id": properties.headers["x-harbinger-id"], "duration_ms": 12.5, "outcome": "ok"}
+                channel.basic_publish("harbinger.reports", "", json.dumps(report))
+                harness.wait_until(lambda: daemon.status()["predictor"]["learned"] == 1, what="the report is learned")
+                harness.wait_until(lambda: daemon.status()["work"]["waiting"] is not None, what="the work queue's depth")
+            channel.basic_ack(tag)
+            metrics, status = daemon.http("/metrics")[1], daemon.status()
+        harness.equal(daemon.stop(), 0, "the daemon's exit status")
+        return Names(parse.metrics(metrics), parse.label_values(metrics), parse.json_members(status),
+                     parse.log_fields(daemon.log()), typed_headers(properties.headers))
+
+
+def names(kind):
+    """One kind of Names for each backend, under either policy, in the form of a list of a release."""
+    return {f"{backend} {name}" for backend in ("rabbitmq", "harbinger") for policy in ("sept", "paper")
+            for name in getattr(names_after_a_job(backend, policy), kind)}
+
+
+def harbinger(*words, **options):
+    """A command that talks to the test's RabbitMQ."""
+    return product.harbinger(*words, "-c", os.devnull, "--set", f"amqp.uri={harness.AMQP}", **options)
+
+
+def json_of_check():
+    """With a finding: the work queue has no priorities."""
+    harness.delete_topology()
+    with harness.connect() as connection:
+        connection.channel().queue_declare(WORK, durable=True)
+    return parse.json_members(json.loads(harbinger("check", "--json", statuses=(1,))))
+
+
+def take_message(queue):
+    """The queue's only message as a JSON value: its body, and the properties that are set."""
+    with harness.connect() as connection:
+        channel = connection.channel()
+        (_, properties, body), = harness.wait_until(lambda: harness.get_all(channel, queue), what=f"a message in {queue}")
+    return {"body": body.decode(), "properties": {name: value for name, value in vars(properties).items() if value is not None}}
+
+
+def park_a_failed_job():
+    """The message that backend harbinger parks when a worker has failed at a job."""
+    harness.delete_topology()
+    with harness.Daemon({**product.listeners("harbinger"), "broker.max_attempts": 1}) as daemon:
+        with _connect_worker(daemon) as connection:
+            channel = connection.channel()
+            _publish_job(channel, _user())
+            channel.basic_nack(_receive(channel)[0], requeue=True)
+            return take_message(PARKED)
+
+
+def park_a_refused_job():
+    """The message that backend rabbitmq parks when RabbitMQ does not let it publish in another user's name."""
+    harness.delete_topology()
+    vhost = pika.URLParameters(harness.AMQP).virtual_host
+    harness.ctl("add_user", "compat", "secret")
+    try:
+        harness.ctl("set_permissions", "-p", vhost, "compat", ".*", ".*", ".*")
+        with harness.Daemon({"work.impersonate": "true"}):
+            with harness.connect(credentials=pika.PlainCredentials("compat", "secret")) as connection:
+                _publish_job(connection.channel(), "compat")
+            return take_message(PARKED)
+    finally:
+        harness.ctl("delete_user", "compat")
+
+
+def put_in_parked_queue(message):
+    harness.delete_topology()
+    with harness.connect() as connection:
+        channel = connection.channel()
+        channel.confirm_delivery()
+        for queue in INTAKE, PARKED:
+            channel.queue_declare(queue, durable=True)
+        channel.basic_publish("", PARKED, message["body"], pika.BasicProperties(**message["properties"]), mandatory=True)
+
+
+def listed(message):
+    put_in_parked_queue(message)
+    return {"list": json.loads(harbinger("parked", "list", "--json")),
+            "show": json.loads(harbinger("parked", "show", "1", "--json"))}
+
+
+def redriven(message):
+    put_in_parked_queue(message)
+    harbinger("parked", "redrive", "all")
+    return take_message(INTAKE)

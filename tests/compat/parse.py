@@ -1,0 +1,74 @@
+"""Turns what the programs print into sets of names, in the form of the release's lists."""
+import re
+
+
+def json_members(value, path=""):
+    """Every member as a path, such as ".broker.levels[].waiting"."""
+    found = set()
+    if isinstance(value, dict):
+        for key, inner in value.items():
+            found |= {f"{path}.{key}"} | json_members(inner, f"{path}.{key}")
+    elif isinstance(value, list):
+        for inner in value:
+            found |= json_members(inner, path + "[]")
+    return found
+
+
+def _labels(text):
+    for name, labels in re.findall(r"^(\w+)\{(.*)\} ", text, re.M):
+        for label, value in re.findall(r'(\w+)="((?:[^"\\]|\\.)*)"', labels):
+            yield name, label, value
+
+
+def metrics(text):
+    """Each family with its type, and each with the names of its labels."""
+    families = {f"{name} {kind}" for name, kind in re.findall(r"^# TYPE (\S+) (\S+)", text, re.M)}
+    return families | {f"{name}{{{label}}}" for name, label, _ in _labels(text)}
+
+
+def label_values(text):
+    """The label values that queries select by. Bucket bounds and the version are free to change."""
+    return {f'{name}{{{label}="{value}"}}' for name, label, value in _labels(text) if label not in ("le", "version")}
+
+
+def log_fields(text):
+    """Each event with each of its fields, as "link.up peer"."""
+    unquoted = re.sub(r'"(?:[^"\\\n]|\\.)*"', "", text)
+    return {f"{event} {field}" for event, rest in re.findall(r" event=(\S+)(.*)", unquoted)
+            for field in re.findall(r" (\w+)=", rest)}
+
+
+def options(text):
+    """The output of --print-config, as "section.key = value"."""
+    found, section = set(), ""
+    for indent, key, value in re.findall(r"^( *)(\w+):(.*?)(?: # [^#\n]*)?$", text, re.M):
+        if not indent:
+            section = "" if value else key + "."
+        if value:
+            found.add(f"{section}{key} ={value}")
+    return found
+
+
+def option_choices(text):
+    """(option, word) for each word that the comments of a sample configuration offer, as in "(auto, always or never)"."""
+    section = ""
+    for comment, indent, key, value in re.findall(r"((?:^ *#.*\n)+)( *)(\w+):(.*)", text, re.M):
+        if not indent:
+            section = "" if value else key + "."
+        offered = re.search(r"\(((?:\w+, )*\w+ or \w+)\)", " ".join(comment.replace("#", "").split()))
+        for word in re.split(", | or ", offered[1]) if offered else ():
+            yield section + key, word
+
+
+def proto(text):
+    """The package, calls, fields and enum values of a .proto file, each with the message that contains it."""
+    found, scope = set(), []
+    for statement, end in re.findall(r"([^{};]*)([{};])", re.sub(r"//.*", "", text)):
+        statement = " ".join(statement.split())
+        if end == "{":
+            scope.append(statement)
+        elif end == "}":
+            scope.pop()
+        if statement:
+            found.add(": ".join(scope + [statement] * (end == ";")))
+    return found
