@@ -732,10 +732,11 @@ def a_worker_sees_where_a_message_was_published_to():
 
 def bodies_of_any_size_arrive():
     with _Case() as case:
-        sizes = [0, 1, 4087, 4088, 4089, 131064, 131065, 400000]
+        small = harness.smallest_frame_max()
+        sizes = [0, 1, small - 9, small - 8, small - 7, 131064, 131065, 400000]
         for size in sizes:
             case.send(bytes(n % 251 for n in range(size)), pika.BasicProperties(delivery_mode=2))
-        for frame_max in (131072, 4096):
+        for frame_max in (131072, small):
             channel = case.connect(frame_max=frame_max).channel()
             got, _ = case.consume(channel)
             case.exactly(got, len(sizes), channel)

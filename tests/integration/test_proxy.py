@@ -167,7 +167,7 @@ def large_bodies_are_cut_to_the_frame_size():
     with Proxied(work=QUEUE) as p:
         p.put(1, 400_000)
         p.put(1, 3_000_000)
-        for frame_max in (4096, 131072):
+        for frame_max in (harness.smallest_frame_max(), 131072):
             w = Worker(p, prefetch=2, frame_max=frame_max)
             w.wait_for(2)
             equal([len(b) for b in w.bodies], [400_000, 3_000_000])

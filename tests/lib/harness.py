@@ -128,6 +128,11 @@ def ctl(*args, check=True):
     return rabbit_node("ctl", "-q", *args, check=check)
 
 
+def evaluate(expression):
+    """The value of an Erlang expression on the node, as text. Unlike ctl("eval", ...) it costs almost no CPU."""
+    return rabbit_node("eval", expression).strip()
+
+
 def fact(name):
     return dict(line.split("=", 1) for line in rabbit_node("facts").split())[name]
 
@@ -146,11 +151,20 @@ def connect(uri=None, **options):
 
 
 @functools.cache
-def rabbitmq_major():
-    """The first number of the broker's version."""
+def rabbitmq_version():
+    """The first two numbers of the broker's version, as in (4, 2)."""
     with connect() as connection:
         version = connection._impl.server_properties["version"]  # pylint: disable=protected-access
-    return int(version.split(".")[0])
+    return tuple(int(number) for number in version.split(".")[:2])
+
+
+def rabbitmq_major():
+    return rabbitmq_version()[0]
+
+
+def smallest_frame_max():
+    """The smallest frame size that the broker accepts from a client."""
+    return 8192 if rabbitmq_version() >= (4, 1) else 4096
 
 
 def as_delivered(headers):
@@ -192,18 +206,32 @@ def delete_queues(*queues, exchanges=()):
             channel.exchange_delete(exchange)
 
 
+def message_count(queue):
+    """Ready and unacked messages together: 0 if there is no such queue, -1 while it is down."""
+    return int(evaluate(f"""
+        case rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{queue}">>)) of
+            {{error, not_found}} -> 0;
+            {{ok, Q}} -> case catch rabbit_amqqueue:info(Q, [messages]) of
+                             [{{messages, N}}] when is_integer(N) -> N;
+                             _ -> -1
+                         end
+        end."""))
+
+
 def set_queue_state(queue, state):
     """What RabbitMQ believes of a queue, which itself is well: "crashed", and it says that it cannot be reached; "live"."""
-    ctl("eval", f'{{ok, Q}} = rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{queue}">>)), {{atomic, _}} = '
-        f"mnesia:transaction(fun() -> rabbit_amqqueue:store_queue(amqqueue:set_state(Q, {state})) end).")
+    store = f"rabbit_amqqueue:store_queue(amqqueue:set_state(Q, {state}))"
+    if rabbitmq_major() < 4:  # later versions make their own transaction, and may have Khepri instead of Mnesia
+        store = f"{{atomic, _}} = mnesia:transaction(fun() -> {store} end)"
+    evaluate(f'{{ok, Q}} = rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{queue}">>)), {store}.')
 
 
 @contextlib.contextmanager
 def delivery_timeout(seconds):
     """RabbitMQ closes channels over what was not acked for so long, and looks once a second."""
     def put(timeout_ms, tick_ms):
-        ctl("eval", f"application:set_env(rabbit, consumer_timeout, {timeout_ms}), "
-                    f"application:set_env(rabbit, channel_tick_interval, {tick_ms}).")
+        evaluate(f"application:set_env(rabbit, consumer_timeout, {timeout_ms}), "
+                 f"application:set_env(rabbit, channel_tick_interval, {tick_ms}).")
     put(seconds * 1000, 1000)
     try:
         yield
@@ -213,8 +241,8 @@ def delivery_timeout(seconds):
 
 def suspend_queue(queue, what="suspend"):
     """Who asks it anything waits until "resume"."""
-    ctl("eval", f'{{ok, Q}} = rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{queue}">>)), '
-        f"sys:{what}(amqqueue:get_pid(Q)).")
+    evaluate(f'{{ok, Q}} = rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{queue}">>)), '
+             f"sys:{what}(amqqueue:get_pid(Q)).")
 
 
 def preload(library):

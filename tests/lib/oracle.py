@@ -210,10 +210,7 @@ def queue_ready(queue):
 
 def unsettled():
     """Messages of the intake, with those that were delivered and not acked: they may still be on the wire."""
-    for line in harness.ctl("list_queues", "name", "messages").splitlines():
-        if line.startswith(INTAKE + "\t"):
-            return int(line.split("\t")[1] or -1)  # it does not say while the queue is down
-    return 0
+    return harness.message_count(INTAKE)
 
 
 def is_forwarded(daemon):
