@@ -11,10 +11,10 @@ client_tests = {
 foreach name, command : client_tests
   foreach arm : ['direct', 'proxy']
     test('clients-@0@-@1@'.format(name, arm), with_rabbit, args: command,
-      suite: ['clients'] + (arm == 'direct' ? ['peer'] : []), protocol: 'tap',
+      suite: ['clients'] + (arm == 'direct' ? ['peer'] : ['rabbitmq4']), protocol: 'tap',
       env: live_env + {'HARBINGER_TEST_ARM': arm}, timeout: 240, depends: [harbingerd, flood, load])
   endforeach
 endforeach
 
 test('clients-celery-page', with_rabbit, args: [python.full_path(), files('test_celery_page.py')],
-  suite: 'clients', protocol: 'tap', env: live_env, timeout: 180, depends: harbingerd)
+  suite: ['clients', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 180, depends: harbingerd)

@@ -7,4 +7,4 @@ foreach name : ['names', 'formats']
 endforeach
 
 test('compat-with-rabbitmq', with_rabbit, args: [python.full_path(), files('test_with_rabbitmq.py')],
-  suite: ['compat', 'integration'], protocol: 'tap', env: live_env, timeout: 180, depends: [compat_depends, prodflow])
+  suite: ['compat', 'integration', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 180, depends: [compat_depends, prodflow])

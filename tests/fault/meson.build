@@ -8,9 +8,9 @@ if plain
     depends: [fewmalloc, worker])
 endif
 
-foreach name : ['kill', 'both', 'hold', 'broker', 'edges', 'messages', 'reports']
+foreach name : ['both', 'edges', 'broker', 'hold', 'messages', 'kill', 'reports']
   test('fault-' + name, with_rabbit, args: [python.full_path(), files('test_@0@.py'.format(name))],
-    suite: 'fault', protocol: 'tap', env: live_env, timeout: 600, priority: 1,
+    suite: ['fault', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 600, priority: 1,
     depends: [faultproxy, load, slowsync, worker])
 endforeach
 
@@ -23,6 +23,6 @@ endif
 # AMQP workers of their own; the same must hold on RabbitMQ alone and through the proxy.
 foreach arm : ['direct', 'proxy']
   test('fault-proxy-' + arm, with_rabbit, args: [python.full_path(), files('test_proxy.py')],
-    suite: ['fault'] + (arm == 'direct' ? ['peer'] : []), protocol: 'tap',
-    env: live_env + {'HARBINGER_TEST_ARM': arm}, timeout: 300, depends: [faultproxy, harbingerd])
+    suite: ['fault'] + (arm == 'direct' ? ['peer'] : ['rabbitmq4']), protocol: 'tap',
+    env: live_env + {'HARBINGER_TEST_ARM': arm}, timeout: 300, priority: 1, depends: [faultproxy, harbingerd])
 endforeach

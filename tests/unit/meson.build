@@ -84,10 +84,11 @@ unit_tests = {
   'sim_mg1': [sim_model_dep, trace_dep],
 }
 
+# These need only the processor, so they start last and fill the time in which the last tests with a broker wait.
 foreach name, dep : unit_tests
   test(name,
     executable('test_' + name, 'test_@0@.c'.format(name), dependencies: [dep, testmain_dep]),
-    suite: 'unit', protocol: 'tap', env: tap_env, timeout: 240)
+    suite: 'unit', protocol: 'tap', env: tap_env, timeout: 240, priority: -1)
 endforeach
 
 failing_malloc = ['-Wl,--wrap=malloc', '-Wl,--wrap=calloc', '-Wl,--wrap=realloc', '-Wl,--wrap=aligned_alloc']

@@ -1,0 +1,134 @@
+# shellcheck shell=bash
+# Runs the steps of scripts/test, several at a time, and counts their results. The caller sets `logs` to a folder.
+#
+# A run consists of phases, one after the other. A phase is a shell function that starts its steps with `need` or
+# `beside`. Because these run in subshells, results are collected in files under $logs: each step appends its counts to
+# `counts`, and NAME.running exists while the step NAME runs.
+
+: "${logs:?}"
+mkdir -p "$logs"
+rm -f "$logs"/*.running
+: > "$logs/counts"
+
+groups=() # the process groups of the running phase
+
+# Ends what `beside` has started, with all its processes. A terminal's Ctrl-C does not reach their process groups.
+stop_groups() {
+    local group
+    for group in "${groups[@]}"; do kill -TERM -- "-$group" 2> /dev/null; done
+    wait
+}
+
+interrupted() { # EXIT-CODE
+    trap '' HUP INT TERM
+    stop_groups
+    echo "interrupted"
+    exit "$1"
+}
+trap 'interrupted 129' HUP
+trap 'interrupted 130' INT
+trap 'interrupted 143' TERM
+
+# beside COMMAND...: runs it in the background, in a process group of its own, until the end of the phase at the latest.
+beside() {
+    set -m
+    (
+        set +m
+        trap 'exit 143' TERM # bash runs the trap after the current command, which lets that command clean up
+        "$@"
+    ) < /dev/null &
+    groups+=($!)
+    set +m
+}
+
+add_counts() { # PASSED FAILED SKIPPED
+    echo "$*" >> "$logs/counts"
+}
+
+# step NAME COMMAND...: prints one line when the command has ended, and the end of its output if it failed.
+step() {
+    local name=$1 started=$SECONDS status=0
+    shift
+    touch "$logs/$name.running"
+    "$@" > "$logs/$name.log" 2>&1 || status=$?
+    rm "$logs/$name.running"
+    if [ $status -eq 0 ]; then
+        printf '%-24sok      %d s\n' "$name" $((SECONDS - started))
+        return
+    fi
+    printf '%-24sFAILED  %d s, exit code %d; the end of %s:\n%s\n' "$name" $((SECONDS - started)) $status "$logs/$name.log" \
+        "$(tail -n 40 "$logs/$name.log" | sed 's/^/    /')"
+    return 1
+}
+
+# check NAME COMMAND...: a step that counts as one test.
+check() {
+    if step "$@"; then add_counts 1 0 0; else add_counts 0 1 0; fi
+}
+
+# suites NAME BUILD-DIR COMMAND...: a step that runs `meson test --logbase NAME`, and counts the single tests that meson
+# recorded. A failure that left no record is counted all the same.
+suites() {
+    local name=$1 records=$2/meson-logs/$1 since status=0 passed failed skipped
+    since=$(date +%s)
+    step "$name" "${@:3}" || status=$?
+    read -r passed failed skipped < <(/usr/bin/python3 scripts/lib/count.py "$since" "$records.junit.xml")
+    if [ $status -ne 0 ]; then /usr/bin/python3 scripts/lib/failures.py "$since" "$records.json"; fi
+    if [ -z "$failed" ] || { [ $status -ne 0 ] && [ "$failed" -eq 0 ]; }; then failed=1; fi
+    add_counts "${passed:-0}" "$failed" "${skipped:-0}"
+}
+
+# need NAME COMMAND...: a step without which nothing else makes sense. The run ends if it fails.
+need() {
+    local status=0
+    beside step "$@"
+    await "${groups[-1]}" || status=$?
+    unset 'groups[-1]'
+    [ $status -ne 0 ] || return 0
+    add_counts 0 1 0
+    stop_groups
+    finish
+}
+
+next_progress=300
+
+# Waits for a background job and returns its exit code. Every five minutes it prints the last line of each running step.
+await() { # PID
+    local file
+    while kill -0 "$1" 2> /dev/null; do
+        sleep 0.5
+        [ $SECONDS -ge $next_progress ] || continue
+        for file in "$logs"/*.running; do
+            [ -e "$file" ] || continue
+            printf '%-24safter %d min: %s\n' "$(basename "$file" .running)" $((SECONDS / 60)) \
+                "$(grep -a . "${file%.running}.log" | tail -n 1 | tr -s ' ' | cut -c 1-100)"
+        done
+        next_progress=$((next_progress + 300))
+    done
+    wait "$1"
+}
+
+# The CPU seconds that the whole machine has used. A shell's own accounting would miss the brokers, which are detached.
+cpu_seconds() {
+    awk -v ticks="$(getconf CLK_TCK)" '$1 == "cpu" { printf "%d\n", ($2 + $3 + $4 + $7 + $8) / ticks }' /proc/stat
+}
+
+# phase TITLE FUNCTION: runs the function, waits for all that it started, and prints how long that took.
+phase() {
+    local started=$SECONDS cpu group took
+    cpu=$(cpu_seconds)
+    "$2"
+    for group in "${groups[@]}"; do
+        await "$group" || add_counts 0 1 0 # it was killed before it could count
+    done
+    groups=()
+    took=$((SECONDS - started))
+    printf '== %s: %d min %02d s; the machine used %d CPU seconds\n' "$1" $((took / 60)) $((took % 60)) $(($(cpu_seconds) - cpu))
+}
+
+# Prints the last line and ends the run.
+finish() {
+    awk '{ passed += $1; failed += $2; skipped += $3 }
+        END { printf "%d passed, %d failed, %d skipped\n", passed, failed, skipped; exit failed > 0 }' "$logs/counts"
+    exit
+}
