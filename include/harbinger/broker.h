@@ -235,6 +235,13 @@ HB_API bool hb_broker_waits(const struct hb_message *message);
  * nothing would be forgotten with it. */
 HB_API uint32_t hb_broker_failures(const struct hb_message *message);
 
+/* The failed attempts alone. An owner that withdraws a message and submits it again, to this broker or
+ * another, carries them over with hb_broker_set_failed_attempts. A message with max_attempts or more
+ * still gets one attempt. */
+HB_API uint32_t hb_broker_failed_attempts(const struct hb_message *message);
+HB_API void hb_broker_set_failed_attempts(struct hb_broker *b, struct hb_message *message,
+                                          uint32_t n);
+
 /*
  * Holds an owned message that waits back from pulls, until its owner knows whether it is still the
  * one to hand it out; and lets it go again. It waits meanwhile as all do: it keeps its place, so that

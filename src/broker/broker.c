@@ -244,6 +244,16 @@ uint32_t hb_broker_failures(const struct hb_message *m)
     return m->failures + m->abandoned;
 }
 
+uint32_t hb_broker_failed_attempts(const struct hb_message *m)
+{
+    return m->failures;
+}
+
+void hb_broker_set_failed_attempts(struct hb_broker *b, struct hb_message *m, uint32_t n)
+{
+    m->failures = n < b->options.max_attempts ? n : b->options.max_attempts - 1;
+}
+
 int hb_broker_hold(struct hb_broker *b, struct hb_message *m)
 {
     if (m->state != RECORD_WAITING)
