@@ -85,6 +85,7 @@ struct chan {
     bool recovering; /* until recover-ok what it gets would be of before: it may throw it away */
     bool deaf; /* RabbitMQ has closed it, or its connection: what is published there may be lost */
     bool tx;
+    bool delete_refused;      /* RabbitMQ is about to close it in place of a queue.delete */
     enum queue_kind declared; /* the queue that an empty name means */
     struct qos each, all;     /* of each new consumer; of all together */
     uint32_t counted;         /* unsettled deliveries of ours to consumers: `all` bounds them */

@@ -166,6 +166,25 @@ static int on_declare(struct call *c)
     return FORWARD;
 }
 
+/* RabbitMQ counts only ready messages for if-empty, so it would delete the intake with the jobs that wait
+ * here. An ack of an unknown tag makes it close the channel with the same code as a refusal, and the
+ * client is told the true reason (upstream.c). */
+static int on_delete(struct call *c)
+{
+    enum { IF_EMPTY = 2 };
+    const struct proxy_station *station = &c->s->world->station;
+    args_u16(&c->a);
+    struct text name = args_short(&c->a);
+    uint8_t bits = args_u8(&c->a);
+    if (c->a.cut || (bits & IF_EMPTY) == 0 || chan_queue_kind(c->ch, name) != QUEUE_INTAKE ||
+        station->waiting == NULL || station->waiting(station->ctx) == 0)
+        return FORWARD;
+    c->ch->delete_refused = true;
+    session_touch(c->s);
+    int r = frames_put_ack(&c->s->out[SIDE_UPSTREAM].bytes, c->ch->number, NO_TAG);
+    return r < 0 ? r : SWALLOW;
+}
+
 static int on_qos(struct call *c)
 {
     args_u32(&c->a); /* a size, which RabbitMQ does not implement */
@@ -405,6 +424,7 @@ static const struct handler rows[] = {
     {AMQP_BASIC_RECOVER_METHOD, .handle = on_recover_with_answer},
     {AMQP_BASIC_RECOVER_ASYNC_METHOD, .handle = on_recover},
     {AMQP_QUEUE_DECLARE_METHOD, .handle = on_declare},
+    {AMQP_QUEUE_DELETE_METHOD, .handle = on_delete},
     {AMQP_TX_SELECT_METHOD, .handle = on_tx_select},
     {AMQP_CHANNEL_OPEN_METHOD, .always = true, .handle = on_channel_open},
     {AMQP_CHANNEL_FLOW_METHOD, .handle = on_flow},

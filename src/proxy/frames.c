@@ -141,16 +141,36 @@ int frames_put_flow(struct buf *out, uint16_t channel)
     return put_small(out, channel, AMQP_CHANNEL_FLOW_METHOD, 1);
 }
 
-int frames_put_close(struct buf *out, uint16_t code, const char *text, uint32_t method)
+int frames_put_ack(struct buf *out, uint16_t channel, uint64_t tag)
+{
+    char *w = buf_extend(out, 4 + 8 + 1 + CODEC_FRAME_OVERHEAD);
+    if (w == NULL)
+        return ERR_NOMEM;
+    w = put32(put_head(w, AMQP_FRAME_METHOD, channel, 4 + 8 + 1), AMQP_BASIC_ACK_METHOD);
+    wire_put64(w, tag);
+    w[8] = 0;
+    put_end(w + 9);
+    return 0;
+}
+
+/* Channel 0 is the connection's, whose close has the same arguments. */
+int frames_put_channel_close(struct buf *out, uint16_t channel, uint16_t code, const char *text,
+                             uint32_t method)
 {
     struct text words = cut_short(text_of(text));
     size_t n = 4 + 2 + 1 + words.n + 4;
     char *w = buf_extend(out, n + CODEC_FRAME_OVERHEAD);
     if (w == NULL)
         return ERR_NOMEM;
-    w = put32(put_head(w, AMQP_FRAME_METHOD, 0, n), AMQP_CONNECTION_CLOSE_METHOD);
+    w = put32(put_head(w, AMQP_FRAME_METHOD, channel, n),
+              channel > 0 ? AMQP_CHANNEL_CLOSE_METHOD : AMQP_CONNECTION_CLOSE_METHOD);
     put_end(put32(put_short(put16(w, code), words), method));
     return 0;
+}
+
+int frames_put_close(struct buf *out, uint16_t code, const char *text, uint32_t method)
+{
+    return frames_put_channel_close(out, 0, code, text, method);
 }
 
 int frames_put_close_ok(struct buf *out)

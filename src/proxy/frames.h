@@ -31,8 +31,14 @@ int frames_put_get_empty(struct buf *out, uint16_t channel) MUST_CHECK;
 /* channel.flow with active = 1. */
 int frames_put_flow(struct buf *out, uint16_t channel) MUST_CHECK;
 
+/* basic.ack of one delivery. */
+int frames_put_ack(struct buf *out, uint16_t channel, uint64_t tag) MUST_CHECK;
+
 /* connection.close; `method` is the one to blame, 0 for none. `text` is cut to 255 bytes. */
 int frames_put_close(struct buf *out, uint16_t code, const char *text, uint32_t method) MUST_CHECK;
+/* channel.close, in the same way. */
+int frames_put_channel_close(struct buf *out, uint16_t channel, uint16_t code, const char *text,
+                             uint32_t method) MUST_CHECK;
 int frames_put_close_ok(struct buf *out) MUST_CHECK;
 
 /* A method frame with another short text in place of the one of `n_old` bytes at `offset` of its

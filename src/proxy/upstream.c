@@ -2,6 +2,9 @@
 #include "amqp/codec.h"
 #include "base/err.h"
 #include "proxy/chan.h"
+#include "proxy/frames.h"
+
+#include <stdio.h>
 
 /* ---- connection ---- */
 
@@ -63,11 +66,26 @@ static int on_close_ok(struct call *c)
 
 /* ---- channel ---- */
 
+/* The close that RabbitMQ would have sent if it had seen the jobs that wait here. */
+static int tell_not_empty(struct call *c)
+{
+    const struct proxy_station *station = &c->s->world->station;
+    char text[256];
+    snprintf(text, sizeof text, "PRECONDITION_FAILED - queue '%.100s' in vhost '%.100s' not empty",
+             station->intake, station->vhost);
+    session_touch(c->s);
+    int r = frames_put_channel_close(&c->s->out[SIDE_CLIENT].bytes, c->ch->number,
+                                     AMQP_PRECONDITION_FAILED, text, AMQP_QUEUE_DELETE_METHOD);
+    return r < 0 ? r : SWALLOW;
+}
+
 static int on_channel_close(struct call *c)
 {
     c->ch->deaf = true;
     if (c->ch->state == CHAN_OPEN)
         c->ch->state = CHAN_EVICTED;
+    if (c->ch->delete_refused && args_u16(&c->a) == AMQP_PRECONDITION_FAILED)
+        return tell_not_empty(c);
     return FORWARD;
 }
 
