@@ -41,8 +41,8 @@ struct content {
     uint64_t tag;
     bool redelivered;
     uint16_t code;
-    char why[256], exchange[256], routing_key[256];
-    size_t n_why, n_exchange, n_routing_key;
+    char why[256], consumer_tag[256], exchange[256], routing_key[256];
+    size_t n_why, n_consumer_tag, n_exchange, n_routing_key;
     struct message *m; /* NULL until the header came, or while it is skipped */
     bool has_header;
     uint64_t body_bytes, got_bytes;
@@ -319,8 +319,14 @@ static void begin_delivery(struct channel *ch, const amqp_basic_deliver_t *d)
     c->what = AMQP_BASIC_DELIVER_METHOD;
     c->tag = d->delivery_tag;
     c->redelivered = d->redelivered != 0;
+    c->n_consumer_tag = keep(d->consumer_tag, c->consumer_tag);
     c->n_exchange = keep(d->exchange, c->exchange);
     c->n_routing_key = keep(d->routing_key, c->routing_key);
+}
+
+struct text channel_consumer_tag(const struct channel *ch)
+{
+    return (struct text){ch->content.consumer_tag, ch->content.n_consumer_tag};
 }
 
 static void begin_return(struct channel *ch, const amqp_basic_return_t *r)

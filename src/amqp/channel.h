@@ -66,6 +66,9 @@ int channel_send(struct channel *ch, amqp_method_number_t id, void *decoded) MUS
 int channel_publish(struct channel *ch, struct text exchange, struct text routing_key,
                     const struct codec_content *content) MUST_CHECK;
 
+/* In on_delivery: the consumer tag of that delivery. */
+struct text channel_consumer_tag(const struct channel *ch);
+
 void channel_want_flush(struct channel *ch);
 /* In on_flush, for what is not urgent. True: it waits, so that one write takes more, and on_flush
  * comes again by itself. False: now is the time. `after_pause` as conn_put_off. */

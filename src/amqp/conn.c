@@ -154,6 +154,11 @@ void conn_wake(struct conn *c)
     }
 }
 
+bool conn_is_closing(const struct conn *c)
+{
+    return c->close_pending;
+}
+
 bool conn_put_off(struct conn *c, bool after_pause)
 {
     bool waits = c->holding || (after_pause && !c->close_pending);

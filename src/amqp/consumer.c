@@ -3,10 +3,12 @@
 #include "amqp/backoff.h"
 #include "amqp/channel.h"
 #include "amqp/clock.h"
+#include "amqp/conn.h"
 #include "amqp/life.h"
 #include "amqp/settle.h"
+#include "amqp/subscriptions.h"
 #include "base/err.h"
-#include "base/sm.h"
+#include "base/num.h"
 
 #include <event2/event.h>
 
@@ -14,23 +16,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-/*
- * down        no channel: the link is down, the backoff timer runs, or it is paused
- * opening     channel.open, basic.qos and basic.consume are under way (also for a resume)
- * consuming   consume-ok came
- * pausing     basic.cancel is under way
- * paused      cancelled by us; the channel lives for the settlements
- */
-enum state { DOWN, OPENING, CONSUMING, PAUSING, PAUSED };
-
-static const struct sm_state states[] = {
-    [DOWN] = {"down", SM_TO(OPENING)},
-    [OPENING] = {"opening", SM_TO(CONSUMING) | SM_TO(PAUSED) | SM_TO(DOWN)},
-    [CONSUMING] = {"consuming", SM_TO(PAUSING) | SM_TO(DOWN)},
-    [PAUSING] = {"pausing", SM_TO(PAUSED) | SM_TO(DOWN)},
-    [PAUSED] = {"paused", SM_TO(OPENING) | SM_TO(DOWN)},
-};
 
 /* Acks may wait for an eighth of the prefetch: both sides pay per frame and per packet, and the
  * broker would otherwise deliver, and we forward, a handful at a time. */
@@ -43,21 +28,39 @@ enum { ACK_PART = 8 };
 /* For the answers to channel.open, basic.qos and basic.consume, or to basic.cancel. */
 #define ANSWER_LIMIT (30 * MONO_S)
 
+/* With quorum care: a subscription is quiet when no delivery, settlement or subscription has passed for
+ * QUIET_FOR. A steady trickle never is, so it is cancelled after QUIET_LIMIT in any case; the messages
+ * of a trickle have not been returned before. */
+#define QUIET_FOR   (100 * MONO_MS)
+#define QUIET_LIMIT (500 * MONO_MS)
+
+/* With quorum care: this many single requeues are sent in each STEP. */
+enum { REQUEUES_PER_STEP = 8 };
+#define STEP (20 * MONO_MS)
+
+#define TAG_PREFIX "harbinger."
+
 struct consumer {
     struct link_user user;
-    struct sm sm;
     struct life life;
     struct link *link;
     struct consumer_options o; /* texts are copied below */
-    uint16_t prefetch;         /* of the next basic.consume, at most o.prefetch */
-    char queue[256], wanted_tag[256], tag[256];
-    struct channel *ch;
+    uint16_t prefetch;         /* wanted unless paused, at most o.prefetch */
+    char queue[256];
+    struct channel *ch; /* NULL: down */
+    struct subscriptions subs;
     struct settle settle;
-    mono_t older_until; /* acks wait for older ones; 0: none does */
+    unsigned n_calls;     /* subscriptions and cancels that RabbitMQ has not answered */
+    mono_t older_until;   /* acks wait for older ones; 0: none does */
+    mono_t active_at;     /* with quorum care: the latest delivery, settlement or subscription */
+    mono_t surplus_since; /* a subscription has waited to be cancelled since; 0: none waits */
     struct backoff backoff;
-    struct event *timer; /* down: the next attempt; opening and pausing: the limit of the answers */
+    struct event *timer; /* down: the next attempt; else the limit of the answers */
+    struct event *step;  /* looks again at cancels and requeues that wait */
     bool want_paused, down_told;
     bool up_said; /* since it was down: a full window pauses and resumes it many times a second */
+    bool quorum_care;
+    bool minimal; /* see consumer_delivery_is_minimal */
 };
 
 /* Off the link and the loop, at once: the owner may free the link next, while the memory here waits
@@ -69,7 +72,9 @@ static void shut(struct consumer *c)
     c->ch = NULL;
     if (c->timer != NULL)
         event_free(c->timer);
-    c->timer = NULL;
+    if (c->step != NULL)
+        event_free(c->step);
+    c->timer = c->step = NULL;
 }
 
 static void release(struct consumer *c)
@@ -107,7 +112,9 @@ static void go_down(struct consumer *c, const struct loss *why)
 {
     channel_free(c->ch);
     c->ch = NULL;
-    sm_move(&c->sm, DOWN);
+    subscriptions_clear(&c->subs);
+    c->n_calls = 0;
+    c->surplus_since = 0;
     c->up_said = false;
     mono_t delay = backoff_down(&c->backoff, clock_read(), link_jitter(c->link));
     char words[320];
@@ -150,59 +157,60 @@ static void end_here(struct consumer *c, enum loss_kind kind, const char *text)
         channel_abort(c->ch, &why);
 }
 
-/* Pause and resume. */
+/* Subscriptions. */
 
-static void cancelled(void *ctx, const amqp_method_t *reply);
-static int say_qos(struct consumer *c, void (*done)(void *ctx, const amqp_method_t *reply));
-static int consume(struct consumer *c);
-
-static void settle_state(struct consumer *c)
+static uint16_t wanted_prefetch(const struct consumer *c)
 {
-    int r = 0;
-    if (c->sm.state == CONSUMING && c->want_paused) {
-        amqp_basic_cancel_t cancel = {.consumer_tag = lib_bytes(text_of(c->tag))};
-        sm_move(&c->sm, PAUSING);
+    return c->want_paused ? 0 : c->prefetch;
+}
+
+static void note_activity(struct consumer *c)
+{
+    if (c->quorum_care)
+        c->active_at = clock_read();
+}
+
+static void step_soon(struct consumer *c)
+{
+    if (!evtimer_pending(c->step, NULL))
+        arm(c->step, STEP);
+}
+
+static amqp_bytes_t tag_of(const struct subscription *sub, char out[32])
+{
+    snprintf(out, 32, TAG_PREFIX "%u", sub->serial);
+    return lib_bytes(text_of(out));
+}
+
+/* NULL for a tag that is not, or no longer, one of ours. */
+static struct subscription *subscription_of(struct consumer *c, struct text tag)
+{
+    const size_t skip = sizeof TAG_PREFIX - 1;
+    uint64_t serial;
+    if (tag.n <= skip || num_parse_u64(tag.p + skip, tag.n - skip, &serial) < 0)
+        return NULL;
+    return subscriptions_find(&c->subs, (uint32_t)serial);
+}
+
+static int call(struct consumer *c, amqp_method_number_t id, void *decoded,
+                void (*done)(void *ctx, const amqp_method_t *reply))
+{
+    if (c->n_calls++ == 0)
         arm(c->timer, ANSWER_LIMIT);
-        r = channel_call(c->ch, AMQP_BASIC_CANCEL_METHOD, &cancel, cancelled);
-    } else if (c->sm.state == PAUSED && !c->want_paused && c->settle.n_held <= c->o.prefetch) {
-        consumer_flush(c); /* what is settled and not sent has no room beside another prefetch */
-        sm_move(&c->sm, OPENING);
+    return channel_call(c->ch, id, decoded, done);
+}
+
+static void answered(struct consumer *c)
+{
+    if (--c->n_calls > 0)
         arm(c->timer, ANSWER_LIMIT);
-        r = say_qos(c, NULL);
-        if (r == 0)
-            r = consume(c);
-    }
-    if (r < 0)
-        end_here(c, LOSS_NOMEM, "pause or resume");
+    else
+        evtimer_del(c->timer);
+    channel_want_flush(c->ch); /* settlements may have waited for this answer */
 }
 
-static void become_paused(struct consumer *c)
+static void tell_up(struct consumer *c)
 {
-    sm_move(&c->sm, PAUSED);
-    evtimer_del(c->timer);
-}
-
-static void cancelled(void *ctx, const amqp_method_t *reply)
-{
-    struct consumer *c = ctx;
-    (void)reply;
-    life_enter(&c->life);
-    become_paused(c);
-    settle_state(c);
-    leave(c);
-}
-
-/* Opening. */
-
-static void consuming(void *ctx, const amqp_method_t *reply)
-{
-    struct consumer *c = ctx;
-    const amqp_basic_consume_ok_t *ok = reply->decoded;
-    struct text tag = lib_text(ok->consumer_tag);
-    life_enter(&c->life);
-    snprintf(c->tag, sizeof c->tag, "%.*s", (int)tag.n, tag.p);
-    sm_move(&c->sm, CONSUMING);
-    evtimer_del(c->timer);
     backoff_up(&c->backoff, clock_read());
     c->down_told = false;
     log_event(link_log(c->link), c->up_said ? LOG_DEBUG : LOG_INFO, "consumer.up",
@@ -210,51 +218,136 @@ static void consuming(void *ctx, const amqp_method_t *reply)
     c->up_said = true;
     if (c->o.on_up != NULL)
         c->o.on_up(c->o.ctx);
-    if (!c->life.dead)
-        settle_state(c);
-    leave(c);
 }
 
-/* The broker holds a consumer to the prefetch that its channel had at basic.consume. */
-static int say_qos(struct consumer *c, void (*done)(void *ctx, const amqp_method_t *reply))
-{
-    amqp_basic_qos_t qos = {.prefetch_count = c->prefetch};
-    return channel_call(c->ch, AMQP_BASIC_QOS_METHOD, &qos, done);
-}
-
-static int consume(struct consumer *c)
-{
-    amqp_basic_consume_t consume = {
-        .queue = lib_bytes(text_of(c->queue)),
-        .consumer_tag = lib_bytes(text_of(c->wanted_tag)),
-        .no_ack = c->o.no_ack,
-    };
-    return channel_call(c->ch, AMQP_BASIC_CONSUME_METHOD, &consume, consuming);
-}
-
-static void qos_set(void *ctx, const amqp_method_t *reply)
+static void on_subscribed(void *ctx, const amqp_method_t *reply)
 {
     struct consumer *c = ctx;
-    (void)reply;
+    const amqp_basic_consume_ok_t *ok = reply->decoded;
+    struct subscription *sub = subscription_of(c, lib_text(ok->consumer_tag));
+    if (sub == NULL) {
+        end_here(c, LOSS_PROTOCOL, "consume-ok for another consumer tag");
+        return;
+    }
+    bool was_up = subscriptions_are_up(&c->subs);
     life_enter(&c->life);
-    if (c->want_paused)
-        become_paused(c);
-    else if (consume(c) < 0)
-        end_here(c, LOSS_NOMEM, "basic.consume");
+    sub->confirmed = true;
+    note_activity(c);
+    answered(c);
+    if (!was_up)
+        tell_up(c);
     leave(c);
+}
+
+static void on_cancelled(void *ctx, const amqp_method_t *reply)
+{
+    struct consumer *c = ctx;
+    const amqp_basic_cancel_ok_t *ok = reply->decoded;
+    struct subscription *sub = subscription_of(c, lib_text(ok->consumer_tag));
+    if (sub == NULL) {
+        end_here(c, LOSS_PROTOCOL, "cancel-ok for another consumer tag");
+        return;
+    }
+    subscriptions_remove(&c->subs, sub);
+    answered(c);
+}
+
+/* The broker holds a subscription to the prefetch that its channel had at basic.consume. */
+static int subscribe(struct consumer *c, const struct subscription *sub)
+{
+    char tag[32];
+    amqp_basic_qos_t qos = {.prefetch_count = sub->prefetch};
+    amqp_basic_consume_t consume = {
+        .queue = lib_bytes(text_of(c->queue)),
+        .consumer_tag = tag_of(sub, tag),
+        .no_ack = c->o.no_ack,
+    };
+    int r = channel_call(c->ch, AMQP_BASIC_QOS_METHOD, &qos, NULL);
+    return r < 0 ? r : call(c, AMQP_BASIC_CONSUME_METHOD, &consume, on_subscribed);
+}
+
+/* Whether no delivery can be in flight to the subscription, as far as a client can tell. */
+static bool has_gone_quiet(const struct consumer *c, const struct subscription *sub, mono_t now)
+{
+    if (settle_unacked_of(&c->settle, sub->serial) >= sub->prefetch)
+        return true;
+    return sub->confirmed &&
+           (now - c->active_at >= QUIET_FOR || now - c->surplus_since >= QUIET_LIMIT);
+}
+
+static int cancel_surplus(struct consumer *c)
+{
+    mono_t now = clock_read();
+    bool waits = false;
+    if (c->surplus_since == 0)
+        c->surplus_since = now;
+    for (unsigned i = c->subs.n; i-- > 0;) {
+        struct subscription *sub = &c->subs.v[i];
+        if (!subscriptions_may_cancel(&c->subs, sub, wanted_prefetch(c)))
+            continue;
+        if (c->quorum_care && !has_gone_quiet(c, sub, now)) {
+            waits = true;
+            continue;
+        }
+        char tag[32];
+        amqp_basic_cancel_t cancel = {.consumer_tag = tag_of(sub, tag)};
+        sub->cancelling = true;
+        int r = call(c, AMQP_BASIC_CANCEL_METHOD, &cancel, on_cancelled);
+        if (r < 0)
+            return r;
+    }
+    if (waits)
+        step_soon(c);
+    else
+        c->surplus_since = 0;
+    return 0;
+}
+
+static bool is_cancelling(const struct consumer *c)
+{
+    for (unsigned i = 0; i < c->subs.n; i++)
+        if (c->subs.v[i].cancelling)
+            return true;
+    return c->surplus_since != 0;
+}
+
+static uint32_t count_orphans(const struct consumer *c)
+{
+    uint32_t n = settle_unacked(&c->settle);
+    for (unsigned i = 0; i < c->subs.n; i++)
+        n -= settle_unacked_of(&c->settle, c->subs.v[i].serial);
+    return n;
+}
+
+/* Subscribes and cancels until the subscriptions add up to the wanted prefetch. */
+static void adjust(struct consumer *c, bool any_room)
+{
+    if (c->ch == NULL || subscriptions_match(&c->subs, wanted_prefetch(c)))
+        return;
+    struct subscriptions_goal goal = {wanted_prefetch(c), count_orphans(c), any_room};
+    const struct subscription *added = subscriptions_plan(&c->subs, &goal);
+    if ((added != NULL && subscribe(c, added) < 0) || cancel_surplus(c) < 0)
+        end_here(c, LOSS_NOMEM, "changing the prefetch");
 }
 
 static void on_delivery(void *ctx, uint64_t tag, bool redelivered, struct message *m)
 {
     struct consumer *c = ctx;
+    struct subscription *sub = subscription_of(c, channel_consumer_tag(c->ch));
     struct delivery_id id = {0};
-    life_enter(&c->life);
     if (!c->o.no_ack && settle_add(&c->settle, tag, &id) != 0) {
         message_free(m);
         end_here(c, LOSS_PROTOCOL, "more deliveries than the prefetch allows");
-    } else {
-        c->o.on_delivery(c->o.ctx, id, redelivered, m);
+        return;
     }
+    if (!c->o.no_ack)
+        settle_set_source(&c->settle, id, sub != NULL ? sub->serial : 0);
+    if (sub != NULL)
+        subscriptions_note_delivery(&c->subs, sub);
+    c->minimal = sub == &c->subs.v[0] && sub->prefetch == 1;
+    note_activity(c);
+    life_enter(&c->life);
+    c->o.on_delivery(c->o.ctx, id, redelivered, m);
     leave(c);
 }
 
@@ -262,11 +355,13 @@ static void on_delivery(void *ctx, uint64_t tag, bool redelivered, struct messag
 
 static int send_settlement(struct consumer *c, const struct settle_frame *f)
 {
+    note_activity(c);
     if (f->verdict == SETTLE_ACK) {
         amqp_basic_ack_t ack = {.delivery_tag = f->tag, .multiple = f->multiple};
         return channel_send(c->ch, AMQP_BASIC_ACK_METHOD, &ack);
     }
-    amqp_basic_nack_t nack = {.delivery_tag = f->tag, .requeue = f->verdict == SETTLE_REQUEUE};
+    amqp_basic_nack_t nack = {
+        .delivery_tag = f->tag, .multiple = f->multiple, .requeue = f->verdict == SETTLE_REQUEUE};
     return channel_send(c->ch, AMQP_BASIC_NACK_METHOD, &nack);
 }
 
@@ -283,6 +378,24 @@ static void send_gathered(struct consumer *c, bool all)
             return;
         }
     }
+}
+
+/* Sends the deferred requeues: all that one nack covers, and at most `singles` others. */
+static void send_requeues(struct consumer *c, uint32_t singles)
+{
+    struct settle_frame f;
+    if (c->settle.n_deferred == 0 || c->ch == NULL || !channel_is_open(c->ch))
+        return;
+    send_gathered(c, true);
+    while (c->settle.n_done == 0 && settle_next_requeue(&c->settle, singles > 0, &f) == 1) {
+        singles -= !f.multiple;
+        if (send_settlement(c, &f) < 0) {
+            end_here(c, LOSS_NOMEM, "a requeue found no memory");
+            return;
+        }
+    }
+    if (c->settle.n_deferred > 0)
+        step_soon(c);
 }
 
 /* True when what is gathered should not wait for more. */
@@ -306,26 +419,45 @@ static void send_due(struct consumer *c)
 {
     if (c->o.in_order)
         send_gathered(c, false);
-    if (!c->o.in_order || c->settle.n_done == 0 || !waits_for_older(c))
-        consumer_flush(c);
+    if (c->o.in_order && c->settle.n_done > 0 && waits_for_older(c))
+        return;
+    c->older_until = 0;
+    send_gathered(c, true);
+}
+
+static void send_and_adjust(struct consumer *c, uint32_t single_requeues)
+{
+    if (!is_cancelling(c)) {
+        if (c->settle.n_done > 0 && (is_urgent(c) || !channel_put_off(c->ch, false)))
+            send_due(c);
+        send_requeues(c, single_requeues);
+    }
+    adjust(c, false);
 }
 
 static void on_flush(void *ctx)
 {
     struct consumer *c = ctx;
-    life_enter(&c->life);
-    if (c->settle.n_done > 0 && (is_urgent(c) || !channel_put_off(c->ch, false)))
-        send_due(c);
-    settle_state(c);
-    leave(c);
+    if (conn_is_closing(channel_conn(c->ch)))
+        consumer_flush(c);
+    else
+        send_and_adjust(c, 0);
+}
+
+static void on_step(evutil_socket_t fd, short what, void *ctx)
+{
+    struct consumer *c = ctx;
+    if (c->ch != NULL && channel_is_open(c->ch))
+        send_and_adjust(c, REQUEUES_PER_STEP);
+    else if (c->ch != NULL && c->surplus_since != 0)
+        step_soon(c);
 }
 
 static void open_channel(struct consumer *c)
 {
     struct conn *conn = link_conn(c->link);
-    if (conn == NULL || c->sm.state != DOWN || c->want_paused)
+    if (conn == NULL || c->ch != NULL || c->want_paused)
         return;
-    arm(c->timer, ANSWER_LIMIT);
     struct channel_options options = {
         .max_message_bytes = (uint64_t)c->o.max_message_bytes,
         .cut_larger = c->o.cut_larger,
@@ -336,14 +468,13 @@ static void open_channel(struct consumer *c)
         .on_flush = on_flush,
         .ctx = c,
     };
-    sm_move(&c->sm, OPENING);
     int r = channel_new(conn, &options, &c->ch);
-    if (r == 0)
-        r = say_qos(c, qos_set);
     if (r < 0) {
         struct loss why = channel_refusal(conn, r);
         go_down(c, &why);
+        return;
     }
+    adjust(c, false);
 }
 
 static void on_timer(evutil_socket_t fd, short what, void *arg)
@@ -352,7 +483,7 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
     (void)fd;
     (void)what;
     life_enter(&c->life);
-    if (c->sm.state == DOWN)
+    if (c->ch == NULL)
         open_channel(c);
     else if (link_is_blocked(c->link)) /* RabbitMQ does not read what has published */
         arm(c->timer, ANSWER_LIMIT);
@@ -387,21 +518,22 @@ int consumer_new(struct link *l, const struct consumer_options *options, struct 
     struct consumer *c = calloc(1, sizeof *c);
     if (c == NULL)
         return ERR_NOMEM;
-    sm_init(&c->sm, states, DOWN);
     list_init(&c->user.node);
     c->user.on_up = on_link_up;
     c->user.on_down = on_link_down;
     c->link = l;
     c->o = *options;
-    c->prefetch = options->prefetch;
+    c->prefetch = c->subs.most = options->prefetch;
+    c->subs.anchored = options->anchored;
     if (c->o.max_message_bytes <= 0)
         c->o.max_message_bytes = INT64_C(512) << 20;
     backoff_init(&c->backoff, options->backoff_min_for > 0 ? options->backoff_min_for : MONO_S,
                  options->backoff_max_for > 0 ? options->backoff_max_for : 30 * MONO_S);
     snprintf(c->queue, sizeof c->queue, "%s", options->queue);
-    snprintf(c->wanted_tag, sizeof c->wanted_tag, "%s", options->tag != NULL ? options->tag : "");
     c->timer = evtimer_new(link_base(l), on_timer, c);
-    if (c->timer == NULL || settle_init(&c->settle, 2u * options->prefetch) < 0) {
+    c->step = evtimer_new(link_base(l), on_step, c);
+    if (c->timer == NULL || c->step == NULL ||
+        settle_init(&c->settle, subscriptions_capacity(options->prefetch)) < 0) {
         consumer_free(c);
         return ERR_NOMEM;
     }
@@ -428,7 +560,11 @@ void consumer_each(struct consumer *c, bool (*each)(void *ctx, void *owner, mono
 
 static int settle(struct consumer *c, struct delivery_id id, enum settle_verdict verdict)
 {
-    if (!consumer_holds(c, id) || settle_decide(&c->settle, id, verdict) != 0)
+    if (!consumer_holds(c, id))
+        return CONSUMER_STALE;
+    bool deferred = verdict == SETTLE_REQUEUE && c->quorum_care;
+    if ((deferred ? settle_defer_requeue(&c->settle, id)
+                  : settle_decide(&c->settle, id, verdict)) != 0)
         return CONSUMER_STALE;
     channel_want_flush(c->ch);
     return 0;
@@ -448,40 +584,81 @@ void consumer_flush(struct consumer *c)
 {
     c->older_until = 0;
     send_gathered(c, true);
+    send_requeues(c, 0); /* the others go back when the channel closes, or with the next steps */
 }
 
 void consumer_pause(struct consumer *c)
 {
     c->want_paused = true;
-    settle_state(c);
+    adjust(c, false);
 }
 
 void consumer_resume(struct consumer *c)
 {
     c->want_paused = false;
     /* An attempt that was due meanwhile has been let pass. */
-    if (c->sm.state == DOWN && !evtimer_pending(c->timer, NULL))
+    if (c->ch == NULL && !evtimer_pending(c->timer, NULL))
         arm(c->timer, 0);
-    settle_state(c);
+    adjust(c, false);
 }
 
 void consumer_set_prefetch(struct consumer *c, uint16_t n)
 {
     assert(n >= 1 && n <= c->o.prefetch);
     c->prefetch = n;
+    adjust(c, false);
+}
+
+void consumer_top_up(struct consumer *c)
+{
+    adjust(c, true);
+}
+
+void consumer_use_quorum_care(struct consumer *c, bool on)
+{
+    c->quorum_care = on;
+}
+
+bool consumer_delivery_is_minimal(const struct consumer *c)
+{
+    return c->minimal;
+}
+
+uint32_t consumer_unsettled(const struct consumer *c)
+{
+    return c->ch != NULL ? c->settle.n_held : 0;
+}
+
+int consumer_subscriptions(const struct consumer *c)
+{
+    return c->n_calls > 0 ? -1 : (int)c->subs.n;
+}
+
+bool consumer_is_at_rest(const struct consumer *c)
+{
+    if (c->ch == NULL || !c->quorum_care)
+        return true;
+    return c->subs.n == 0 && settle_unacked(&c->settle) == c->settle.n_held &&
+           clock_read() - c->active_at >= QUIET_FOR;
 }
 
 bool consumer_is_up(const struct consumer *c)
 {
-    return c->sm.state == CONSUMING;
+    return subscriptions_are_up(&c->subs);
 }
 
 bool consumer_is_paused(const struct consumer *c)
 {
-    return c->sm.state == PAUSED || c->sm.state == PAUSING;
+    return c->ch != NULL && !consumer_is_up(c) && c->up_said;
 }
 
 const char *consumer_state_name(const struct consumer *c)
 {
-    return sm_name(&c->sm);
+    if (c->ch == NULL)
+        return "down";
+    if (consumer_is_up(c))
+        return "consuming";
+    if (c->subs.n == 0)
+        return "paused";
+    return c->subs.v[c->subs.n - 1].surplus ? "pausing" : "opening";
 }

@@ -3,8 +3,6 @@
  * again after every loss of the channel, the consumer (basic.cancel from the broker) or the link,
  * with jittered backoff.
  *
- *   down -> opening -> consuming <-> paused -> ... -> down
- *
  * Rules
  *   - A delivery is settled exactly once, by consumer_ack or consumer_nack with its own id. From
  *     on_down on all ids are stale: RabbitMQ delivers those messages again by itself, and settling
@@ -15,11 +13,13 @@
  *     pays per frame, not per message). Stopping the link sends them first.
  *   - Any other ack has RabbitMQ look through all that is older. With `in_order` it waits for the
  *     older ones, as long as some are settled every 20 ms.
- *   - Paused: the consumer is cancelled, its channel and unsettled deliveries stay; deliveries that
- *     were under way still come (they may be nacked with requeue). Resumed, it consumes again once
- *     at most a prefetch of deliveries is unsettled, so at most two prefetches are ever held.
- *   - RabbitMQ has 30 s to answer an opening, a pause or a resume; then the channel is given up as
- *     lost (not while it says `blocked`).
+ *   - The prefetch can change at any time, by adding and cancelling subscriptions (subscriptions.h).
+ *     Pausing cancels them all. The channel and its unsettled deliveries stay, and deliveries that
+ *     were in flight still arrive.
+ *   - Settlements wait while a subscription is being cancelled. They would give it credit, and a
+ *     requeued message would come straight back.
+ *   - RabbitMQ has 30 s to answer a subscription or a cancel; then the channel is given up as lost
+ *     (not while it says `blocked`).
  *   - No function here runs a callback before it returns. consumer_free may be called in a
  *     callback.
  */
@@ -44,11 +44,11 @@ enum { CONSUMER_STALE = 1 };
 
 struct consumer_options {
     const char *queue;
-    const char *tag;           /* consumer tag; NULL: the broker makes one */
-    uint16_t prefetch;         /* at least 1: unlimited would be unbounded memory; the most that
+    uint16_t prefetch; /* at least 1: unlimited would be unbounded memory; the most that
                                   consumer_set_prefetch may ask for */
-    bool no_ack;               /* deliveries need no settling, ids are {0, 0} */
-    bool in_order;             /* they are settled nearly in the order they came */
+    bool no_ack;       /* deliveries need no settling, ids are {0, 0} */
+    bool anchored;     /* a change of prefetch never leaves the queue without a subscription */
+    bool in_order;     /* they are settled nearly in the order they came */
     int64_t max_message_bytes; /* 0 means 512 MiB, the most RabbitMQ allows; a larger one breaks the
                                   channel (on_down says so), */
     bool cut_larger;           /* or, with this, comes without its body (message->body_cut) */
@@ -93,9 +93,28 @@ void consumer_each(struct consumer *c, bool (*each)(void *ctx, void *owner, mono
 void consumer_pause(struct consumer *c);
 void consumer_resume(struct consumer *c);
 
-/* Another prefetch, 1 to that of the options; holds from the next basic.consume on (a resume, or
- * after a loss). */
+/* Changes the prefetch: 1 to that of the options. A higher one takes effect as far as the unsettled
+ * deliveries leave room; consumer_top_up uses that room even if it is small. */
 void consumer_set_prefetch(struct consumer *c, uint16_t n);
+void consumer_top_up(struct consumer *c);
+
+/* Takes the care that a quorum queue needs, from now on:
+ *   - A subscription is cancelled only when its prefetch is full or it has gone quiet. RabbitMQ returns
+ *     deliveries that cross the cancel without showing them to us, and counts that against the limit.
+ *   - Requeues leave as one nack with `multiple` where possible, and else a few at a time. A channel
+ *     with over 32 commands pending at the queue buffers the next ones, and drops them if it closes. */
+void consumer_use_quorum_care(struct consumer *c, bool on);
+
+/* In on_delivery: whether the delivery came through the oldest subscription and that has a prefetch of
+ * 1. Such a delivery only replaces one that was settled. */
+bool consumer_delivery_is_minimal(const struct consumer *c);
+/* Deliveries that the owner has not settled. */
+uint32_t consumer_unsettled(const struct consumer *c);
+/* How many consumers RabbitMQ counts for this one; -1 while that is changing. */
+int consumer_subscriptions(const struct consumer *c);
+/* Whether its channel can close without losing a settlement or returning a delivery unseen: nothing is
+ * subscribed, and RabbitMQ has had time to apply all settlements. */
+bool consumer_is_at_rest(const struct consumer *c);
 
 bool consumer_is_up(const struct consumer *c);
 /* Paused by us, its channel open. */

@@ -26,7 +26,7 @@ void settle_reset(struct settle *s)
     list_init(&s->free);
     list_init(&s->held);
     list_init(&s->done);
-    s->n_held = s->n_done = 0;
+    s->n_held = s->n_done = s->n_deferred = 0;
     s->covered = s->urgent = false;
     for (uint32_t i = 0; i < s->n_slots; i++) {
         s->slots[i] = (struct settle_slot){0};
@@ -98,6 +98,42 @@ int settle_decide(struct settle *s, struct delivery_id id, enum settle_verdict v
     return 0;
 }
 
+int settle_defer_requeue(struct settle *s, struct delivery_id id)
+{
+    if (!settle_holds(s, id))
+        return SETTLE_STALE;
+    s->slots[id.slot].held = false;
+    s->slots[id.slot].owner = NULL;
+    s->n_held--;
+    s->n_deferred++;
+    return 0;
+}
+
+void settle_set_source(struct settle *s, struct delivery_id id, uint32_t source)
+{
+    assert(settle_holds(s, id));
+    s->slots[id.slot].source = source;
+}
+
+uint32_t settle_unacked(const struct settle *s)
+{
+    return s->n_held + s->n_done + s->n_deferred;
+}
+
+static uint32_t count_of(const struct list *list, uint32_t source)
+{
+    uint32_t n = 0;
+    for (const struct list *node = list->next; node != list; node = node->next)
+        n += ((const struct settle_slot *)(const void *)node)->source == source;
+    return n;
+}
+
+uint32_t settle_unacked_of(const struct settle *s, uint32_t source)
+{
+    static_assert(offsetof(struct settle_slot, node) == 0, "a node is its slot");
+    return count_of(&s->held, source) + count_of(&s->done, source);
+}
+
 static void release(struct settle *s, struct settle_slot *slot)
 {
     slot->tag = 0;
@@ -149,4 +185,32 @@ int settle_next(struct settle *s, bool all, struct settle_frame *out)
         return 0;
     release(s, slot);
     return 1;
+}
+
+static void take_deferred(struct settle *s, struct settle_slot *slot, struct settle_frame *out)
+{
+    out->tag = slot->tag;
+    slot->tag = 0;
+    s->n_deferred--;
+    move(slot, &s->free);
+}
+
+int settle_next_requeue(struct settle *s, bool singles, struct settle_frame *out)
+{
+    assert(s->n_done == 0);
+    *out = (struct settle_frame){.multiple = true, .verdict = SETTLE_REQUEUE};
+    for (struct list *at = s->held.next, *next; s->n_deferred > 0; at = next) {
+        struct settle_slot *slot = LIST_ENTRY(at, struct settle_slot, node);
+        next = at->next;
+        if (!slot->held) {
+            take_deferred(s, slot, out);
+            if (!out->multiple)
+                break;
+        } else if (out->tag != 0 || !singles) {
+            break;
+        } else {
+            out->multiple = false; /* a held delivery is older than the next requeue */
+        }
+    }
+    return out->tag != 0;
 }

@@ -135,11 +135,10 @@ static int pull(void *ctx, uint64_t consumer, struct proxy_delivery *out)
     return r;
 }
 
-static int settle(void *ctx, const struct proxy_settlement *s)
+static int settle_at_broker(const struct amqp_workers *w, const struct proxy_settlement *s)
 {
     static const char failed[] = "requeued by its worker, or the worker's connection broke";
     static const char refused[] = "by its worker, without requeue";
-    const struct amqp_workers *w = ctx;
     struct hb_settlement h = {
         .consumer = s->consumer, .id = s->id, .token = s->token, .duration_ms = s->duration_ms};
     switch (s->outcome) {
@@ -155,6 +154,15 @@ static int settle(void *ctx, const struct proxy_settlement *s)
         return hb_broker_reject(broker_of(w), &h, loop_now());
     default: return hb_broker_return(broker_of(w), &h, loop_now());
     }
+}
+
+static int settle(void *ctx, const struct proxy_settlement *s)
+{
+    const struct amqp_workers *w = ctx;
+    int r = settle_at_broker(w, s);
+    if (s->outcome != PROXY_ACK && s->outcome != PROXY_DISCARD)
+        backend_harbinger_put_back(w->options.backend);
+    return r;
 }
 
 static void touched(void *ctx)

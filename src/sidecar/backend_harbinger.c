@@ -36,6 +36,7 @@ struct grave {
     struct list all;
     struct held *held;
     struct parking_job job;
+    enum held_settlement once_parked;
 };
 
 static struct hb_broker *broker_of(const struct backend_harbinger *b)
@@ -76,6 +77,12 @@ void backend_harbinger_touched(struct backend_harbinger *b)
         b->options.used(b->options.ctx);
 }
 
+void backend_harbinger_put_back(struct backend_harbinger *b)
+{
+    if (b->options.put_back != NULL)
+        b->options.put_back(b->options.ctx);
+}
+
 /* ---- the end of a message ---- */
 
 static void grave_free(struct grave *g)
@@ -94,7 +101,8 @@ static void grave_settle(struct grave *g, enum held_settlement how)
 
 static void on_parked(void *ctx, struct parking_job *job)
 {
-    grave_settle(LIST_ENTRY(job, struct grave, job), HELD_ACK);
+    struct grave *g = LIST_ENTRY(job, struct grave, job);
+    grave_settle(g, g->once_parked);
 }
 
 static bool is_useless(void *ctx, struct parking_job *job)
@@ -106,12 +114,13 @@ static bool is_useless(void *ctx, struct parking_job *job)
 }
 
 /* False when memory is short. */
-static bool bury(struct backend_harbinger *b, struct held *h, const char *why)
+static bool bury(struct backend_harbinger *b, struct held *h, const char *why,
+                 enum held_settlement once_parked)
 {
     struct grave *g = malloc(sizeof *g);
     if (g == NULL)
         return false;
-    *g = (struct grave){.held = h, .job = {.held = h}};
+    *g = (struct grave){.held = h, .job = {.held = h}, .once_parked = once_parked};
     list_init(&g->job.lane);
     list_push_back(&b->graves, &g->all);
     parking_put(b->parking, &g->job, why);
@@ -122,10 +131,22 @@ static void bury_dead(struct backend_harbinger *b, struct held *h, const struct 
 {
     char why[1400];
     snprintf(why, sizeof why, "%s: %s", hb_dead_reason_name(end->reason), end->details);
-    if (bury(b, h, why))
+    held_set_failures(h, end->failures);
+    if (bury(b, h, why, HELD_ACK))
         return;
     b->n_begun_anew++;
     held_settle(h, HELD_REQUEUE);
+}
+
+/* A dead-letter exchange may find no route for a copy that has lost its routing key, and would drop it. */
+static void reject(struct backend_harbinger *b, struct held *h)
+{
+    static const char why[] = "rejected by its worker, and dead-lettered with the queue's name in "
+                              "place of its routing key";
+    if (!h->misrouted)
+        held_settle(h, HELD_DISCARD);
+    else if (!bury(b, h, why, HELD_DISCARD))
+        held_settle(h, HELD_REQUEUE);
 }
 
 static bool has_expiration(const struct held *h)
@@ -144,7 +165,7 @@ static void on_ended(void *ctx, void *owner, const struct hb_end *end, int64_t n
     if (end->how == HB_ENDED_ACKED) {
         held_settle(h, HELD_ACK);
     } else if (end->how == HB_ENDED_REJECTED) {
-        held_settle(h, HELD_DISCARD);
+        reject(b, h);
     } else if (end->reason == HB_DEAD_TTL_EXPIRED && has_expiration(h)) {
         b->n_expired++;
         held_expire(h);
@@ -184,7 +205,7 @@ static int park_too_large(struct backend_harbinger *b, struct held *h)
     char why[120];
     snprintf(why, sizeof why, "its %zu bytes are too many for rpc.max_connection_bytes",
              message_bytes(&h->message));
-    return bury(b, h, why) ? 0 : ERR_NOMEM;
+    return bury(b, h, why, HELD_ACK) ? 0 : ERR_NOMEM;
 }
 
 static int submit(void *ctx, struct held *h, const struct job *job, mono_t now)
@@ -206,6 +227,7 @@ static int submit(void *ctx, struct held *h, const struct job *job, mono_t now)
         return r;
     }
     h->cookie = m.message;
+    hb_broker_set_failed_attempts(broker_of(b), m.message, h->failures);
     list_push_back(&b->all, &h->link);
     if (!evtimer_pending(b->tick, NULL))
         arm(b, TICK_MOST);
@@ -220,8 +242,10 @@ static bool waits(void *ctx, const struct held *h)
 static bool withdraw(void *ctx, struct held *h)
 {
     struct backend_harbinger *b = ctx;
-    if (h->cookie == NULL || hb_broker_withdraw(broker_of(b), h->cookie) != HB_BROKER_OK)
+    if (!waits(b, h))
         return false;
+    held_set_failures(h, hb_broker_failed_attempts(h->cookie));
+    (void)hb_broker_withdraw(broker_of(b), h->cookie);
     list_remove(&h->link);
     h->cookie = NULL;
     return true;
@@ -260,7 +284,8 @@ static void give_back_what_waits(struct backend_harbinger *b, uint32_t most_fail
     for (struct list *node = b->all.next, *next; node != &b->all; node = next) {
         struct held *h = LIST_ENTRY(node, struct held, link);
         next = node->next;
-        if (hb_broker_failures(h->cookie) <= most_failures && withdraw(b, h))
+        if (hb_broker_failures(h->cookie) <= (uint64_t)most_failures + h->failures &&
+            withdraw(b, h))
             held_settle(h, HELD_REQUEUE);
     }
 }

@@ -42,6 +42,7 @@ struct backend_harbinger_options {
     void (*on_room)(void *ctx);   /* it takes messages again; from the loop */
     void (*available)(void *ctx); /* as in struct hb_broker_events; may be NULL */
     void (*used)(void *ctx);      /* as backend_harbinger_touched; may be NULL */
+    void (*put_back)(void *ctx);  /* as backend_harbinger_put_back; may be NULL */
     void *ctx;
 };
 
@@ -67,6 +68,9 @@ struct station *backend_harbinger_station(struct backend_harbinger *b);
 
 /* The broker was used: its deadlines may be others now. */
 void backend_harbinger_touched(struct backend_harbinger *b);
+
+/* A worker has given a message back, and no other has pulled it yet. */
+void backend_harbinger_put_back(struct backend_harbinger *b);
 
 /* Nobody here works: what waits goes back to the intake, for others, but what has failed here before,
  * whose attempts would be forgotten. */

@@ -182,8 +182,7 @@ static void on_tick(evutil_socket_t fd, short what, void *ctx)
 {
     struct daemon *d = ctx;
     if (d->sm.state == DAEMON_RUNNING) {
-        intake_look(d->intake);
-        daemon_size_intake(d);
+        daemon_look_at_intake(d);
         heal(d);
     }
     if (sd_watchdog_for() > 0)
@@ -216,7 +215,8 @@ const char *daemon_obstacle(const struct daemon *d)
     if (publishes && link_is_blocked(d->publish))
         return "RabbitMQ has blocked publishing (memory or disk alarm)";
     if (!intake_is_up(d->intake))
-        return "the intake queue is not consumed";
+        return publishes && d->intake_advice[0] != '\0' ? d->intake_advice
+                                                        : "the intake queue is not consumed";
     if (is_full_of_stuck(d))
         return "messages that cannot be parked fill the intake's window";
     return publishes ? backend_rabbitmq_reason(d->rabbitmq) : "";
@@ -348,6 +348,7 @@ void daemon_free(struct daemon *d)
     reports_free(d->reports);
     intake_free(d->intake);
     backlog_free(d->backlog);
+    backlog_free(d->intake_backlog);
     link_free(d->publish);
     link_free(d->consume);
     tls_caller_fini(&d->tls);

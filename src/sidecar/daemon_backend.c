@@ -15,6 +15,13 @@ static void on_used(void *ctx)
         daemon_size_intake(d);
 }
 
+static void on_put_back(void *ctx)
+{
+    struct daemon *d = ctx;
+    if (d->intake != NULL)
+        intake_hold_back_unbacked(d->intake);
+}
+
 static void on_available(void *ctx)
 {
     struct daemon *d = ctx;
@@ -72,11 +79,12 @@ static bool is_stopping(void *ctx)
     return d->sm.state > DAEMON_RUNNING;
 }
 
-/* Asleep, or with its channels still opening: who asks for a message wakes it. */
+/* A basic.get has found nothing here. It waits if jobs may be on their way. */
 static bool is_waking(void *ctx)
 {
-    const struct daemon *d = ctx;
-    return d->sm.state == DAEMON_RUNNING && !d->held_off && intake_channels_up(d->intake) == 0;
+    struct daemon *d = ctx;
+    d->get_in_vain = true;
+    return d->sm.state == DAEMON_RUNNING && !d->held_off && intake_expects_more(d->intake);
 }
 
 static int make_amqp_workers(struct daemon *d, struct err *err)
@@ -101,6 +109,7 @@ int daemon_make_backend(struct daemon *d, struct err *err)
                                               .on_room = on_room,
                                               .available = on_available,
                                               .used = on_used,
+                                              .put_back = on_put_back,
                                               .ctx = d};
         int r = backend_harbinger_new(d->publish, &d->log.sink, &o, &d->harbinger, err);
         if (r == 0 && d->conf.rpc.listen[0] != '\0')

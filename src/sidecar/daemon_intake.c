@@ -1,6 +1,13 @@
 /* What the daemon takes from the intake queue: how much at a time, and to which backend. */
+#include "amqp/uri.h"
 #include "sidecar/daemon_internal.h"
 #include "sidecar/loop.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* Another replica that restarts or reconnects is away for a moment only. */
+#define SHARED_FOR (60 * MONO_S)
 
 /* Idle is told from deep inside a settlement: closing waits for the end of the turn, when the acks
  * are written. */
@@ -24,8 +31,21 @@ static int submit(void *ctx, struct held *h, const struct job *job, mono_t now)
     return flow_submit(d->flow, backend_rabbitmq_port(d->rabbitmq), h, job, now);
 }
 
+static void on_change(void *ctx)
+{
+    daemon_size_intake(ctx);
+}
+
 int daemon_start_intake(struct daemon *d)
 {
+    struct uri uri;
+    struct err ignored = {0};
+    int r = uri_parse(d->conf.amqp.uri.v[0], &uri, &ignored);
+    explicit_bzero(uri.password, sizeof uri.password);
+    if (r == 0 && d->harbinger != NULL)
+        r = backlog_new(d->consume, d->conf.intake.queue, &d->intake_backlog);
+    if (r < 0)
+        return r;
     struct intake_sink rabbitmq = {.submit = submit, .ctx = d};
     struct intake_options o = {
         .queue = d->conf.intake.queue,
@@ -33,11 +53,39 @@ int daemon_start_intake(struct daemon *d)
         .window = (uint16_t)conf_channel_window(&d->conf),
         .window_bytes = d->conf.intake.window_bytes,
         .sink = d->harbinger != NULL ? backend_harbinger_sink(d->harbinger) : rabbitmq,
+        .copies = {.link = d->publish,
+                   .queue = d->conf.intake.queue,
+                   .login = uri.user,
+                   .impersonate = d->conf.work.impersonate,
+                   .may_declare = d->conf.amqp.topology == CONF_TOPOLOGY_DECLARE,
+                   .window_bytes = d->conf.intake.window_bytes,
+                   .confirm_timeout_for = d->conf.amqp.confirm_timeout},
+        .on_change = on_change,
         .on_lost = on_intake_lost,
         .on_idle = on_idle,
         .ctx = d,
     };
     return intake_new(d->consume, &o, &d->intake);
+}
+
+static bool may_count_deliveries(const struct daemon *d)
+{
+    return d->objects.facts[0].type != TOPOLOGY_CLASSIC;
+}
+
+static void describe_queue(struct daemon *d)
+{
+    const struct queue_facts *facts = &d->objects.facts[0];
+    bool unlimited = facts->delivery_limit < 0 && link_server_version(d->consume).major >= 4;
+    struct intake_queue queue = {
+        .may_count = may_count_deliveries(d),
+        .quorum = facts->type == TOPOLOGY_QUORUM,
+        .has_limit = facts->has_delivery_limit && !unlimited,
+        .limit = facts->delivery_limit > 0 ? (uint64_t)facts->delivery_limit : 0,
+        .auto_delete = facts->auto_delete,
+        .shared = loop_now() < d->shared_until,
+    };
+    intake_set_queue(d->intake, &queue);
 }
 
 /* RabbitMQ's limit holds for classic and quorum queues, and a quorum queue counts what is given back
@@ -47,7 +95,11 @@ void daemon_intake_is(struct daemon *d, enum topology_queue_type type)
 {
     bool renewed = d->harbinger != NULL && type == TOPOLOGY_CLASSIC;
     mono_t age = renewed ? d->conf.intake.delivery_timeout / 3 : 0;
-    if (d->intake == NULL || d->harbinger == NULL || age == d->renew_after)
+    if (d->intake == NULL)
+        return;
+    describe_queue(d);
+    daemon_size_intake(d);
+    if (d->harbinger == NULL || age == d->renew_after)
         return;
     d->renew_after = age;
     intake_renew_after(d->intake, age);
@@ -70,10 +122,79 @@ static uint64_t slots_of(const struct daemon *d)
     return slots > 0 ? slots : asked;
 }
 
-void daemon_size_intake(struct daemon *d)
+/* Logs when the intake begins and ends to take less for the safety of the jobs. */
+static void advise(struct daemon *d, const char *effect)
 {
-    if (d->harbinger == NULL || d->intake == NULL || d->sm.state != DAEMON_RUNNING)
+    const char *obstacle = intake_obstacle(d->intake);
+    char advice[sizeof d->intake_advice] = "";
+    if (obstacle[0] != '\0')
+        snprintf(advice, sizeof advice,
+                 "%s, because it cannot publish to the intake to reset delivery counts: %s", effect,
+                 obstacle);
+    else if (d->harbinger != NULL && intake_has_small_limit(d->intake))
+        snprintf(advice, sizeof advice,
+                 "%s, because the intake's delivery limit is too small for a backlog; set it to 3 "
+                 "or more",
+                 effect);
+    if (strcmp(advice, d->intake_advice) == 0)
         return;
+    memcpy(d->intake_advice, advice, sizeof advice);
+    if (advice[0] != '\0')
+        log_event(&d->log.sink, LOG_WARN, "intake.limited", "queue=" LOG_Q " reason=" LOG_Q,
+                  d->conf.intake.queue, advice);
+    else
+        log_event(&d->log.sink, LOG_INFO, "intake.unlimited", "queue=" LOG_Q, d->conf.intake.queue);
+}
+
+/* Trying a full work queue takes a job. While that job cannot be copied either, each lost channel costs it a
+ * delivery, so the next try waits until the work queue has become shorter. */
+static bool work_queue_stays_full(struct daemon *d, bool cannot_copy)
+{
+    struct backlog_size size;
+    if (!cannot_copy || (backlog_size(d->backlog, &size) && size.waiting < d->stalled_depth))
+        d->stalled_depth = 0;
+    else if (backlog_size(d->backlog, &size) && backend_rabbitmq_reason(d->rabbitmq)[0] != '\0' &&
+             intake_stats(d->intake)->held > 0)
+        d->stalled_depth = size.waiting;
+    return d->stalled_depth > 0;
+}
+
+/* This backend gets rid of a job only by publishing it. From a queue that counts deliveries it takes
+ * nothing while that is known to fail. With work.exchange it may lack only the permission for the probe. */
+static void size_for_publishing(struct daemon *d)
+{
+    bool cannot_copy = intake_obstacle(d->intake)[0] != '\0';
+    bool may_forward = cannot_copy && d->conf.work.exchange[0] != '\0' && link_is_up(d->publish) &&
+                       !link_is_blocked(d->publish);
+    bool stays_full = work_queue_stays_full(d, cannot_copy);
+    intake_suspend(d->intake, may_count_deliveries(d) &&
+                                  (stays_full || !(intake_can_publish(d->intake) || may_forward)));
+    if (!cannot_copy)
+        intake_limit(d->intake, UINT32_MAX);
+    else if (backend_rabbitmq_reason(d->rabbitmq)[0] == '\0')
+        intake_limit_exactly(d->intake, REPUBLISHER_WINDOW);
+    else
+        intake_limit_exactly(d->intake, 1);
+    advise(d, "Harbinger takes only jobs that it can forward at once");
+}
+
+/* Without copies, a held backlog would be at risk. Workers are still served, because that is what empties
+ * a full queue and ends an alarm. */
+static void limit_to_demand(struct daemon *d, struct demand *demand)
+{
+    advise(d, "Harbinger takes only jobs that workers can start at once and does not reorder them");
+    if (d->intake_advice[0] == '\0') {
+        intake_limit(d->intake, demand_limit(demand, loop_now()));
+    } else {
+        uint32_t lean = demand_lean_limit(demand, loop_now());
+        size_t more = d->get_in_vain + intake_n_copying(d->intake);
+        intake_limit_exactly(d->intake, lean > 0 ? lean + (uint32_t)more : 0);
+    }
+    d->get_in_vain = false;
+}
+
+static void size_for_workers(struct daemon *d)
+{
     uint32_t before = intake_limit_now(d->intake);
     struct demand demand = {
         .slots = slots_of(d),
@@ -84,9 +205,9 @@ void daemon_size_intake(struct daemon *d)
         .per_worker = d->conf.intake.per_worker,
         .idle_after = d->conf.intake.idle_after,
     };
-    uint32_t limit = demand_limit(&demand, loop_now());
+    limit_to_demand(d, &demand);
     d->worked_at = demand.worked_at;
-    intake_limit(d->intake, limit);
+    uint32_t limit = intake_limit_now(d->intake);
     if (before > 0 && limit == 0) {
         backend_harbinger_give_back(d->harbinger);
         log_event(&d->log.sink, LOG_INFO, "intake.sleeps", "queue=" LOG_Q " reason=" LOG_Q,
@@ -95,4 +216,38 @@ void daemon_size_intake(struct daemon *d)
         log_event(&d->log.sink, LOG_INFO, "intake.wakes", "queue=" LOG_Q " limit=%u",
                   d->conf.intake.queue, intake_limit_now(d->intake));
     }
+}
+
+void daemon_size_intake(struct daemon *d)
+{
+    if (d->intake == NULL || d->sm.state != DAEMON_RUNNING)
+        return;
+    if (d->harbinger != NULL)
+        size_for_workers(d);
+    else
+        size_for_publishing(d);
+}
+
+/* RabbitMQ's answer is to the question of a second ago. It counts if our own consumers have not changed
+ * since. A quorum queue is treated as shared without asking. */
+static void count_other_consumers(struct daemon *d)
+{
+    struct backlog_size size;
+    int own = intake_subscriptions(d->intake);
+    if (d->intake_backlog == NULL || d->objects.facts[0].type == TOPOLOGY_QUORUM)
+        return;
+    if (own > 0 && own == d->own_consumers && backlog_size(d->intake_backlog, &size) &&
+        size.consumers > (uint32_t)own)
+        d->shared_until = loop_now() + SHARED_FOR;
+    d->own_consumers = own;
+    if (own > 0)
+        backlog_look(d->intake_backlog, loop_now());
+}
+
+void daemon_look_at_intake(struct daemon *d)
+{
+    count_other_consumers(d);
+    describe_queue(d);
+    intake_look(d->intake);
+    daemon_size_intake(d);
 }

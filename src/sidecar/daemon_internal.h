@@ -70,7 +70,13 @@ struct daemon {
     struct intake *intake;             /* NULL until running */
     mono_t worked_at;                  /* the last time that workers had or wanted something */
     mono_t renew_after;                /* of the intake's deliveries; 0: never */
-    struct reports *reports;           /* NULL until running */
+    bool get_in_vain;               /* a basic.get has found nothing since the intake was sized */
+    char intake_advice[720];        /* why the intake takes less than it could; "" if it does not */
+    uint32_t stalled_depth;         /* of the work queue when it was found full; 0: it is not */
+    struct backlog *intake_backlog; /* counts the intake's consumers; NULL: backend rabbitmq */
+    int own_consumers;              /* ours among them when RabbitMQ was asked; -1: not known */
+    mono_t shared_until;            /* the intake counts as having other consumers until then */
+    struct reports *reports;        /* NULL until running */
     struct snapshots *snapshots;
     struct face *face; /* NULL: http.listen is "" */
 
@@ -96,9 +102,11 @@ int daemon_make_backend(struct daemon *d, struct err *err) MUST_CHECK;
 
 /* daemon_intake.c: begins to consume. 0 or a negative code. */
 int daemon_start_intake(struct daemon *d) MUST_CHECK;
-/* Takes as much as the workers of our own backend need. */
+/* Takes as much as the backend and its workers can use without risk to the jobs. */
 void daemon_size_intake(struct daemon *d);
-/* The type of the intake queue may have become known. */
+/* Call once a second while running. */
+void daemon_look_at_intake(struct daemon *d);
+/* The type of the intake queue, and the rest of `objects.facts[0]`, may have become known. */
 void daemon_intake_is(struct daemon *d, enum topology_queue_type type);
 
 /* daemon.c: the topology is there; 0 or a negative code. */

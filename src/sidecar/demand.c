@@ -21,3 +21,11 @@ uint32_t demand_limit(struct demand *d, mono_t now)
     bool patient = d->awaiting || now - d->worked_at < d->idle_after;
     return patient ? d->limit : 0;
 }
+
+uint32_t demand_lean_limit(struct demand *d, mono_t now)
+{
+    if (d->slots == 0)
+        return d->limit > 0 && now - d->worked_at < d->idle_after;
+    d->worked_at = now;
+    return d->slots < d->window ? (uint32_t)d->slots : d->window;
+}

@@ -26,4 +26,8 @@ struct demand {
  * follow every pull; it becomes 0 when there were no slots for idle_after. */
 uint32_t demand_limit(struct demand *d, mono_t now);
 
+/* The limit while no backlog may be held: only what workers can start at once. Without slots it stays at
+ * 1 for idle_after, for a worker that is between two jobs. */
+uint32_t demand_lean_limit(struct demand *d, mono_t now);
+
 #endif

@@ -47,6 +47,13 @@ static void write_intake(struct metrics *m, const struct daemon *d)
                  "Deliveries that came again and were still held here.", s->recognised);
     face_counter(m, "harbinger_intake_withdrawn_total",
                  "Messages given up since they did not come again.", s->withdrawn);
+    face_counter(m, "harbinger_intake_republished_total",
+                 "Jobs replaced by a copy in the intake queue to reset their delivery count.",
+                 s->republished);
+    face_gauge(
+        m, "harbinger_intake_limited",
+        "1 while the intake holds no backlog, because its jobs could reach the delivery limit.",
+        d->intake_advice[0] != '\0');
     face_gauge(m, "harbinger_intake_unbacked",
                "Messages that RabbitMQ is to deliver again, those settled meanwhile included.",
                (double)s->unbacked);

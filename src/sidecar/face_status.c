@@ -25,7 +25,8 @@ static json_t *intake_status(const struct daemon *d)
         return json_pack("{s:s, s:s}", "queue", d->conf.intake.queue, "state", "not started");
     const struct intake_stats *s = intake_stats(d->intake);
     return json_pack(
-        "{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}",
+        "{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
+        "s:I, s:I, s:I, s:b, s:o}",
         "queue", d->conf.intake.queue, "state", intake_state_name(d->intake), "limit",
         (json_int_t)intake_limit_now(d->intake), "channels",
         (json_int_t)conf_intake_channels(&d->conf), "channels_up",
@@ -34,7 +35,10 @@ static json_t *intake_status(const struct daemon *d)
         (json_int_t)s->stale, "held", (json_int_t)s->held, "held_bytes", (json_int_t)s->held_bytes,
         "aside_bytes", (json_int_t)s->aside_bytes, "waiting", (json_int_t)s->waiting, "unbacked",
         (json_int_t)s->unbacked, "renewed", (json_int_t)s->renewed, "recognised",
-        (json_int_t)s->recognised, "withdrawn", (json_int_t)s->withdrawn);
+        (json_int_t)s->recognised, "withdrawn", (json_int_t)s->withdrawn, "prefetch",
+        (json_int_t)s->prefetch, "republished", (json_int_t)s->republished, "republishing",
+        (json_int_t)intake_n_copying(d->intake), "shared", loop_now() < d->shared_until, "limited",
+        text_json(d->intake_advice));
 }
 
 static json_t *backlog_status(const struct daemon *d)
@@ -150,6 +154,8 @@ static json_t *advice(const struct daemon *d)
         json_array_append_new(a, json_string(daemon_how_to_report(d)));
     if (d->topology_problem[0] != '\0')
         json_array_append_new(a, text_json(d->topology_problem));
+    if (d->intake_advice[0] != '\0')
+        json_array_append_new(a, text_json(d->intake_advice));
     if (d->advice.flow.one_key)
         json_array_append_new(a, json_string(advice_one_key));
     if (d->advice.large_prefetch != NULL)

@@ -3,6 +3,24 @@
 #include "base/num.h"
 #include "sidecar/intake_internal.h"
 
+#include <string.h>
+
+struct held *held_of(struct message *m)
+{
+    struct held *h = CONTAINER_OF(m, struct held, message);
+    memset(h, 0, offsetof(struct held, message));
+    list_init(&h->link);
+    return h;
+}
+
+void held_set_failures(struct held *h, uint32_t failures)
+{
+    if (failures <= h->failures)
+        return;
+    h->failures = failures < UINT16_MAX ? (uint16_t)failures : UINT16_MAX;
+    h->failed_here = true;
+}
+
 bool held_is_stale(const struct held *h)
 {
     return !consumer_holds(h->channel->consumer, h->id);
@@ -29,5 +47,5 @@ bool held_is_expired(const struct held *h, mono_t now)
 
 void held_expire(struct held *h)
 {
-    held_settle(h, h->unbacked || h->came_again ? HELD_REQUEUE : HELD_DISCARD);
+    intake_settle(h, h->unbacked || h->came_again ? HELD_REQUEUE : HELD_DISCARD);
 }

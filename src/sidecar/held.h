@@ -20,7 +20,7 @@ struct awaited;
 enum held_settlement {
     HELD_ACK,     /* the backend owns the message now */
     HELD_DISCARD, /* nack without requeue: its owner's dead-letter exchange gets it */
-    HELD_REQUEUE, /* nack with requeue: back into the intake */
+    HELD_REQUEUE, /* back into the intake: a nack with requeue, or a copy (intake_wear.c) */
 };
 
 struct held {
@@ -32,14 +32,28 @@ struct held {
         struct awaited
             *awaited; /* while `unbacked`; NULL: RabbitMQ's next delivery will not be known */
     };
-    mono_t received_at;
-    bool redelivered : 1; /* as RabbitMQ said when it came first */
-    bool waiting : 1;     /* for the backend */
-    bool unbacked : 1;    /* RabbitMQ does not know it any more; it comes again (unbacked.h) */
-    bool came_again : 1;  /* and did: what RabbitMQ has may be an equal one that lives longer */
-    bool aside : 1;       /* held_set_aside */
+    mono_t received_at;     /* of a copy: when its original was first received */
+    uint16_t failures;      /* attempts that failed at workers; see held_set_failures */
+    uint8_t delivery_count; /* RabbitMQ's x-delivery-count of the latest delivery */
+    uint8_t generation;     /* struct copy_history */
+    bool redelivered : 1;   /* as RabbitMQ said when it came first */
+    bool waiting : 1;       /* for the backend */
+    bool unbacked : 1;      /* RabbitMQ does not know it any more; it comes again (unbacked.h) */
+    bool came_again : 1;    /* and did: what RabbitMQ has may be an equal one that lives longer */
+    bool aside : 1;         /* held_set_aside */
+    bool copying : 1;       /* the republisher has it */
+    bool via_exchange : 1;  /* the republisher's: its copy goes through the fanout exchange */
+    bool misrouted : 1;     /* RabbitMQ has a copy with another routing key than the job's */
+    bool failed_here : 1;   /* `failures` is more than RabbitMQ's message says */
     struct message message;
 };
+
+/* The zeroed struct held in the room before a delivered message. */
+struct held *held_of(struct message *m);
+
+/* Records the failed attempts so far, before a job is given back. On a quorum queue they travel with
+ * the job, so that a job that always fails is parked in the end. */
+void held_set_failures(struct held *h, uint32_t failures);
 
 /* Settles and frees. When the delivery's channel is gone nothing is sent: RabbitMQ delivers the
  * message again, and what was kept over that is settled then. */

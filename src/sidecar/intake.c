@@ -6,6 +6,8 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#define REST_EVERY (20 * MONO_MS)
+
 /* ---- one delivery ---- */
 
 static void stop_waiting(struct held *h)
@@ -23,76 +25,42 @@ void intake_forget(struct held *h)
     stop_waiting(h);
     if (h->unbacked && h->awaited != NULL)
         unbacked_remove(&i->unbacked, h->awaited);
-    i->stats.unbacked = i->unbacked.n;
+    i->stats.unbacked = i->unbacked.n - i->unbacked.n_copied;
     i->stats.held--;
     *(h->aside ? &i->stats.aside_bytes : &i->stats.held_bytes) -= message_bytes(&h->message);
     message_free(&h->message);
 }
 
-uint16_t intake_share(const struct intake *i, const struct intake_channel *c)
+bool intake_take_back(struct held *h)
 {
-    uint32_t before = (uint32_t)(c - i->channels) * i->options.window;
-    uint32_t left = i->stats.prefetch > before ? i->stats.prefetch - before : 0;
-    return left < i->options.window ? (uint16_t)left : i->options.window;
-}
-
-static void pause_all(struct intake *i)
-{
-    for (unsigned k = 0; k < i->options.channels; k++)
-        consumer_pause(i->channels[k].consumer);
-}
-
-/* Each with its part of the prefetch. */
-static void resume_all(struct intake *i)
-{
-    for (unsigned k = 0; k < i->options.channels; k++) {
-        struct intake_channel *c = &i->channels[k];
-        if (intake_share(i, c) == 0) {
-            consumer_pause(c->consumer);
-            continue;
-        }
-        consumer_set_prefetch(c->consumer, intake_share(i, c));
-        consumer_resume(c->consumer);
-    }
-}
-
-void intake_unpause(struct intake *i)
-{
-    if (!i->paused_for_bytes || i->draining)
-        return;
-    i->paused_for_bytes = false;
-    resume_all(i);
-}
-
-void intake_make_room(struct intake *i, size_t messages)
-{
-    size_t window = intake_whole_window(&i->options), wanted = i->stats.held + messages;
-    if (wanted > i->stats.prefetch && !intake_sleeps(i))
-        i->stats.prefetch = (uint32_t)(wanted < window ? wanted : window);
-    i->paused_for_bytes = false;
-    if (!i->draining)
-        resume_all(i);
-}
-
-static bool half_is_free(const struct intake *i)
-{
-    return i->stats.held_bytes <= i->options.window_bytes / 2;
-}
-
-static void resume_if_room(struct intake *i)
-{
-    if (half_is_free(i))
-        intake_unpause(i);
+    const struct intake_sink *sink = &intake_of(h)->options.sink;
+    if (!h->waiting)
+        return !h->copying && sink->withdraw != NULL && sink->withdraw(sink->ctx, h);
+    stop_waiting(h);
+    return true;
 }
 
 void intake_tell_if_idle(struct intake *i)
 {
+    bool at_rest = true;
     if (!i->draining || i->stats.held > 0)
         return;
+    for (unsigned k = 0; k < i->options.channels; k++)
+        at_rest = at_rest && consumer_is_at_rest(i->channels[k].consumer);
+    if (!at_rest) {
+        struct timeval tv = mono_timeval(REST_EVERY);
+        evtimer_add(i->rest, &tv);
+        return;
+    }
     for (unsigned k = 0; k < i->options.channels; k++)
         consumer_flush(i->channels[k].consumer);
     if (i->options.on_idle != NULL)
         i->options.on_idle(i->options.ctx);
+}
+
+static void on_rest(evutil_socket_t fd, short what, void *ctx)
+{
+    intake_tell_if_idle(ctx);
 }
 
 /* Sends one settlement. Short of memory it cannot be sent: the delivery then stays with RabbitMQ as
@@ -113,17 +81,24 @@ void intake_settle_id(struct intake_channel *c, struct delivery_id id, enum held
     }
 }
 
-void held_settle(struct held *h, enum held_settlement how)
+void intake_settle(struct held *h, enum held_settlement how)
 {
     struct intake *i = intake_of(h);
+    intake_flow_note_use(i);
     if (h->unbacked) {
         intake_keep_settlement(h, how);
     } else {
         intake_settle_id(h->channel, h->id, how);
         intake_forget(h);
     }
-    resume_if_room(i);
+    intake_flow_freed(i);
     intake_tell_if_idle(i);
+}
+
+void held_settle(struct held *h, enum held_settlement how)
+{
+    if (how != HELD_REQUEUE || !intake_spare_return(h))
+        intake_settle(h, how);
 }
 
 void held_set_aside(struct held *h)
@@ -134,7 +109,7 @@ void held_set_aside(struct held *h)
     h->aside = true;
     i->stats.held_bytes -= message_bytes(&h->message);
     i->stats.aside_bytes += message_bytes(&h->message);
-    resume_if_room(i);
+    intake_flow_freed(i);
 }
 
 /* ---- job ---- */
@@ -177,6 +152,11 @@ static void wait_for_sink(struct held *h, bool first)
         list_push_back(&i->waiting, &h->link);
 }
 
+void intake_enqueue(struct held *h)
+{
+    wait_for_sink(h, false);
+}
+
 void intake_pump(struct intake *i)
 {
     const struct intake_sink *sink = &i->options.sink;
@@ -184,7 +164,7 @@ void intake_pump(struct intake *i)
         struct held *h = LIST_ENTRY(list_first(&i->waiting), struct held, link);
         struct job job = job_of(&h->message);
         mono_t now = loop_now();
-        bool renewing = intake_is_renewing(h); /* what is not may be gone after submit */
+        bool held_back = intake_is_held_back(h); /* what is not may be gone after submit */
         stop_waiting(h);
         if (held_is_expired(h, now)) {
             i->stats.expired++;
@@ -192,104 +172,58 @@ void intake_pump(struct intake *i)
         } else if (sink->submit(sink->ctx, h, &job, now) != 0) {
             wait_for_sink(h, true);
             return;
-        } else if (renewing) {
+        } else if (held_back) {
             sink->hold(sink->ctx, h);
         }
     }
-}
-
-/* ---- the consumer's events ---- */
-
-/* RabbitMQ's prefetch counts messages, and each refusal is a redelivery that a quorum queue counts
- * against its delivery limit: so the prefetch shrinks to what fits, at least by half each time, and
- * grows again step by step. */
-static void shrink(struct intake *i)
-{
-    size_t fits = i->stats.held / 2;
-    size_t half = i->stats.prefetch / 2u;
-    size_t prefetch = fits < half ? fits : half;
-    i->stats.prefetch = prefetch > 1 ? (uint32_t)prefetch : 1;
-    i->n_accepted = 0;
-    i->paused_for_bytes = true;
-    pause_all(i);
-}
-
-static void grow(struct intake *i)
-{
-    uint32_t doubled = 2 * i->stats.prefetch;
-    i->stats.prefetch = doubled < i->limit ? doubled : i->limit;
-    i->n_accepted = 0;
-    pause_all(i);
-    resume_all(i);
-}
-
-static void grow_if_proven(struct intake *i)
-{
-    if (i->stats.prefetch < i->limit && ++i->n_accepted >= 4 * i->stats.prefetch && !i->draining)
-        grow(i);
 }
 
 void intake_look(struct intake *i)
 {
     bool silent = i->stats.received == i->received_before;
     i->received_before = i->stats.received;
-    resume_if_room(i); /* what was withdrawn has told nobody */
-    /* All that may come is here and stays: some of it may wait for others to get through. */
-    if (silent && i->stats.held >= i->stats.prefetch && i->stats.prefetch < i->limit &&
-        !i->paused_for_bytes && !i->draining)
-        grow(i);
+    intake_wear_look(i, silent);
+    intake_flow_look(i, silent);
     intake_pump(i);
 }
 
-/* While half is free, which is where a pause ends, the next one is taken however large it is. Else it
- * would be refused again and again, until a quorum queue drops it; or wait for what is held, which may
- * itself wait for others to get through. */
-static bool refuse_for_bytes(struct intake *i, const struct message *m)
-{
-    if (half_is_free(i) || i->stats.held_bytes + message_bytes(m) <= i->options.window_bytes)
-        return false;
-    if (!i->paused_for_bytes)
-        shrink(i);
-    return true;
-}
+/* ---- the consumer's events ---- */
 
-/* The room before the message becomes what we know of it. */
-static struct held *hold(struct intake_channel *c, struct delivery_id id, bool redelivered,
-                         struct message *m)
+/* A worn job is taken in any case, since a requeue might drop it. */
+static void take(struct intake *i, struct held *h)
 {
-    struct held *h = CONTAINER_OF(m, struct held, message);
-    list_init(&h->link);
-    h->channel = c;
-    h->cookie = NULL;
-    h->id = id;
-    h->received_at = loop_now();
-    h->redelivered = redelivered;
-    h->waiting = h->unbacked = h->came_again = h->aside = false;
-    consumer_own(c->consumer, id, h, h->received_at);
-    return h;
+    struct intake_channel *c = h->channel;
+    size_t bytes = message_bytes(&h->message);
+    bool worn = intake_needs_copy(i, h);
+    if (!intake_flow_admit(c, bytes, worn)) {
+        i->stats.overflow++;
+        intake_settle_id(c, h->id, HELD_REQUEUE);
+        message_free(&h->message);
+        return;
+    }
+    i->stats.held++;
+    i->stats.held_bytes += bytes;
+    consumer_own(c->consumer, h->id, h, loop_now());
+    if (worn && intake_can_copy(i))
+        intake_copy(h);
+    else if (i->draining || intake_share(i, &i->channels[0]) == 0)
+        held_settle(h, HELD_REQUEUE);
+    else
+        intake_enqueue(h);
 }
 
 static void on_delivery(void *ctx, struct delivery_id id, bool redelivered, struct message *m)
 {
     struct intake_channel *c = ctx;
     struct intake *i = c->intake;
+    struct held *h = intake_unwrap(i, m, redelivered);
     i->stats.received++;
     i->stats.redelivered += redelivered;
-
-    if (intake_recognise(c, id, redelivered, m))
-        return;
-    bool overflow = refuse_for_bytes(i, m);
-    if (overflow || i->draining || intake_sleeps(i)) {
-        i->stats.overflow += overflow;
-        intake_settle_id(c, id, HELD_REQUEUE);
-        message_free(m);
-        return;
-    }
-    i->stats.held++;
-    i->stats.held_bytes += message_bytes(m);
-    wait_for_sink(hold(c, id, redelivered, m), false);
-    if (!i->paused_for_bytes)
-        grow_if_proven(i);
+    h->channel = c;
+    h->id = id;
+    if (!intake_recognise(h))
+        take(i, h);
+    intake_flow_arrived(i);
     intake_pump(i);
 }
 
@@ -326,10 +260,10 @@ static void on_down(void *ctx, const struct loss *why)
         intake_keep_all(c);
     } else {
         drop_stale(c);
-        resume_if_room(i);
         if (i->options.on_lost != NULL)
             i->options.on_lost(i->options.ctx);
     }
+    intake_flow_lost(i);
     intake_tell_if_idle(i);
 }
 
@@ -342,6 +276,7 @@ static int open_channels(struct intake *i, struct link *l)
         struct consumer_options consumer = {
             .queue = i->options.queue,
             .prefetch = i->options.window,
+            .anchored = k == 0,
             .in_order = !intake_keeps(i),
             .room = offsetof(struct held, message),
             .on_delivery = on_delivery,
@@ -362,18 +297,21 @@ int intake_new(struct link *l, const struct intake_options *o, struct intake **o
     if (i == NULL)
         return ERR_NOMEM;
     i->options = *o;
-    i->stats.prefetch = i->limit = intake_whole_window(o);
     list_init(&i->waiting);
     i->channels = calloc(o->channels, sizeof *i->channels);
     for (unsigned k = 0; i->channels != NULL && k < o->channels; k++)
         i->channels[k].intake = i;
-    int r = i->channels != NULL ? open_channels(i, l) : ERR_NOMEM;
+    i->rest = evtimer_new(link_base(l), on_rest, i);
+    int r = i->channels != NULL && i->rest != NULL ? open_channels(i, l) : ERR_NOMEM;
+    if (r == 0)
+        r = intake_wear_init(i);
     if (r == 0 && intake_keeps(i))
         r = intake_keep_init(i, l);
     if (r < 0) {
         intake_free(i);
         return r;
     }
+    intake_flow_init(i);
     *out = i;
     return 0;
 }
@@ -386,14 +324,25 @@ void intake_free(struct intake *i)
         consumer_free(i->channels[k].consumer);
     while (!list_empty(&i->waiting))
         intake_forget(LIST_ENTRY(list_first(&i->waiting), struct held, link));
+    republisher_free(i->republisher, intake_forget);
     intake_keep_fini(i);
+    if (i->rest != NULL)
+        event_free(i->rest);
     free(i->channels);
     free(i);
 }
 
-static void give_back_what_waits(struct intake *i)
+void intake_set_queue(struct intake *i, const struct intake_queue *queue)
 {
-    while (!list_empty(&i->waiting)) {
+    i->queue = *queue;
+    for (unsigned k = 0; k < i->options.channels; k++)
+        consumer_use_quorum_care(i->channels[k].consumer, queue->may_count);
+}
+
+/* A worn job that cannot be copied joins the list again, so the loop counts. */
+void intake_give_back_waiting(struct intake *i)
+{
+    for (size_t left = i->stats.waiting; left > 0; left--) {
         struct held *h = LIST_ENTRY(list_first(&i->waiting), struct held, link);
         stop_waiting(h);
         held_settle(h, HELD_REQUEUE);
@@ -403,37 +352,9 @@ static void give_back_what_waits(struct intake *i)
 void intake_drain(struct intake *i)
 {
     i->draining = true;
-    pause_all(i);
-    give_back_what_waits(i);
+    intake_flow_stop(i);
+    intake_give_back_waiting(i);
     intake_tell_if_idle(i);
-}
-
-static uint32_t in_whole_channels(const struct intake *i, uint32_t messages)
-{
-    uint32_t whole = intake_whole_window(&i->options), window = i->options.window;
-    return messages >= whole ? whole : (messages + window - 1) / window * window;
-}
-
-void intake_limit(struct intake *i, uint32_t messages)
-{
-    uint32_t before = i->limit;
-    i->limit = in_whole_channels(i, messages);
-    bool by_bytes = i->stats.prefetch < before;
-    bool too_many = i->stats.prefetch > i->limit && (i->unbacked.n == 0 || intake_sleeps(i));
-    if (too_many || (i->limit != before && !by_bytes && i->stats.prefetch < i->limit))
-        i->stats.prefetch = i->limit;
-    else if (i->limit == before)
-        return;
-    i->n_accepted = 0;
-    if (!i->paused_for_bytes && !i->draining)
-        resume_all(i);
-    if (intake_sleeps(i))
-        give_back_what_waits(i);
-}
-
-uint32_t intake_limit_now(const struct intake *i)
-{
-    return i->limit;
 }
 
 /* NULL when all consume that should. */
@@ -441,7 +362,8 @@ static const struct consumer *odd_one(const struct intake *i, bool paused_is_fin
 {
     for (unsigned k = 0; k < i->options.channels; k++) {
         const struct consumer *c = i->channels[k].consumer;
-        if (intake_share(i, &i->channels[k]) > 0 && !consumer_is_up(c) &&
+        bool being_added = k > 0 && !i->channels[k].lost;
+        if (intake_share(i, &i->channels[k]) > 0 && !consumer_is_up(c) && !being_added &&
             !(paused_is_fine && consumer_is_paused(c)))
             return c;
     }
@@ -453,9 +375,16 @@ bool intake_is_up(const struct intake *i)
     return odd_one(i, true) == NULL;
 }
 
-bool intake_is_full(const struct intake *i)
+int intake_subscriptions(const struct intake *i)
 {
-    return i->paused_for_bytes || i->stats.held >= intake_whole_window(&i->options);
+    int sum = 0;
+    for (unsigned k = 0; k < i->options.channels; k++) {
+        int n = consumer_subscriptions(i->channels[k].consumer);
+        if (n < 0)
+            return -1;
+        sum += n;
+    }
+    return sum;
 }
 
 unsigned intake_channels_up(const struct intake *i)
@@ -473,6 +402,8 @@ const char *intake_state_name(const struct intake *i)
         return "draining";
     if (intake_sleeps(i))
         return "sleeping";
+    if (odd == NULL && i->paused_for_bytes)
+        return "paused";
     return consumer_state_name(odd != NULL ? odd : i->channels[0].consumer);
 }
 

@@ -6,15 +6,16 @@
  * channel for each ack that is not of its oldest delivery: many small windows cost less than a
  * large one.
  *
- * Bounded by `window` messages per channel (the prefetch) and by `window_bytes` over all of them: a
- * delivery that comes when the held bytes have reached the bound is requeued at once, all channels
- * are paused until half of it is free, and the prefetches lowered to what fits. While half is free, a
- * message of any size is let through. What may have to stay for long (held_set_aside) has as many bytes
- * for itself.
+ * It holds at most `window` messages per channel and `window_bytes` over all of them. The prefetch grows
+ * as far as the sizes of the messages allow (prefetch.h). When they turn out larger, it falls to 1 until
+ * half of the bytes are free, and deliveries beyond the bound are requeued. One message may exceed the
+ * bound. What may have to stay for long (held_set_aside) has as many bytes for itself.
  *
  * Within that it takes what its owner says is of use (intake_limit), so that a sidecar with few
- * workers leaves messages to others: of the channels so many consume as the limit needs. With a limit
- * of 0 the intake sleeps.
+ * workers leaves messages to others. With a limit of 0 the intake sleeps.
+ *
+ * A quorum queue counts every return against a message's delivery limit. The intake replaces a job by a
+ * fresh copy before its own returns can use that limit up (intake_wear.c).
  *
  * A sink that holds messages for long keeps them when a channel is lost: RabbitMQ delivers them
  * again, and they are recognised (unbacked.h), so that nobody has to begin anew. For it, deliveries
@@ -30,6 +31,7 @@
 #include "base/compiler.h"
 #include "flow/job.h"
 #include "sidecar/held.h"
+#include "sidecar/republisher.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -60,22 +62,35 @@ struct intake_options {
     uint16_t window;   /* messages, each channel */
     uint64_t window_bytes;
     struct intake_sink sink;
-    void (*on_lost)(void *ctx); /* deliveries went stale (not with a sink that keeps them) */
-    void (*on_idle)(void *ctx); /* draining, and nothing is held any more */
+    struct republisher_options copies; /* without a link, no job is ever copied */
+    void (*on_change)(void *ctx);      /* of intake_obstacle or intake_can_publish; may be NULL */
+    void (*on_lost)(void *ctx);        /* deliveries went stale (not with a sink that keeps them) */
+    void (*on_idle)(void *ctx);        /* draining, and nothing is held any more */
     void *ctx;
+};
+
+/* What is known about the queue. All zero: a classic queue that is not auto-delete. */
+struct intake_queue {
+    bool may_count;   /* it is a quorum queue, or its type is not known */
+    bool quorum;      /* it is known to be one */
+    bool has_limit;   /* its argument x-delivery-limit is known, */
+    uint64_t limit;   /* and is this */
+    bool auto_delete; /* it would be deleted with our last subscription */
+    bool shared;      /* it has other consumers */
 };
 
 struct intake_stats {
     uint64_t received, redelivered;
     uint64_t acked, discarded, requeued;
-    uint64_t stale;      /* settled too late: delivered again by RabbitMQ */
-    uint64_t expired;    /* their own expiration passed before the backend took them */
-    uint64_t overflow;   /* requeued because the window's bytes were full */
-    uint64_t downs;      /* times a channel's consumer was lost */
-    uint64_t renewed;    /* given back so that their time starts anew */
-    uint64_t recognised; /* came again, and were still held here */
-    uint64_t withdrawn;  /* did not come again */
-    uint32_t prefetch;   /* now, of all channels together */
+    uint64_t stale;       /* settled too late: delivered again by RabbitMQ */
+    uint64_t expired;     /* their own expiration passed before the backend took them */
+    uint64_t overflow;    /* requeued because the window's bytes were full */
+    uint64_t downs;       /* times a channel's consumer was lost */
+    uint64_t renewed;     /* given back so that their time starts anew */
+    uint64_t recognised;  /* came again, and were still held here */
+    uint64_t withdrawn;   /* did not come again */
+    uint64_t republished; /* replaced by a copy; the originals count as acked */
+    uint32_t prefetch;    /* now, of all channels together */
     size_t held;
     uint64_t held_bytes, aside_bytes; /* of these messages; the latter of those set aside */
     size_t waiting;                   /* held and not yet taken by the backend */
@@ -90,8 +105,8 @@ void intake_free(struct intake *i);
 /* Offers waiting messages to the sink until it is full. Call it when the sink has room again. */
 void intake_pump(struct intake *i);
 
-/* The same, about once a second; and sees to it that what stays does not use up a prefetch that bytes have
- * lowered. */
+/* Call about once a second. It pumps, retries copies, and raises a prefetch that is full of deliveries
+ * that stay. */
 void intake_look(struct intake *i);
 
 /* Consumes with a prefetch of at most so many messages, rounded up to whole channels, from now on; the
@@ -99,7 +114,31 @@ void intake_look(struct intake *i);
  * nothing is consumed, what comes all the same and what the sink has not taken is given back. Cheap
  * when nothing changes; with nothing unbacked a prefetch that a loss has raised falls again. */
 void intake_limit(struct intake *i, uint32_t messages);
+/* The same without rounding, and no loss raises it: for taking only what workers can start at once. */
+void intake_limit_exactly(struct intake *i, uint32_t messages);
 uint32_t intake_limit_now(const struct intake *i);
+
+/* While suspended, the prefetch does not grow and a lost channel does not consume again. What is held
+ * stays. */
+void intake_suspend(struct intake *i, bool suspended);
+
+/* Call whenever something is learned about the queue. */
+void intake_set_queue(struct intake *i, const struct intake_queue *queue);
+
+/* Why worn jobs cannot be replaced by copies, with the fix; "" when nothing is in the way. The owner
+ * should take as little as possible meanwhile. */
+const char *intake_obstacle(const struct intake *i);
+/* Whether RabbitMQ is known to take publishes on the link for copies. The first call starts the probes
+ * that find this out. */
+bool intake_can_publish(struct intake *i);
+/* Whether the queue's delivery limit is known to be too small for holding a backlog. */
+bool intake_has_small_limit(const struct intake *i);
+/* Jobs whose copies are not confirmed yet. */
+size_t intake_n_copying(const struct intake *i);
+
+/* A worker has given a job back to the sink. If its delivery tag is gone and the queue has other
+ * consumers, nobody here may start it again. */
+void intake_hold_back_unbacked(struct intake *i);
 
 /* Deliveries older than this are renewed; 0: never, as it is at first. Only for a sink that keeps
  * its messages. */
@@ -114,6 +153,11 @@ void intake_drain(struct intake *i);
 bool intake_is_up(const struct intake *i);
 /* No more comes until something is settled: it holds as many messages as it may, or bytes. */
 bool intake_is_full(const struct intake *i);
+/* Whether deliveries may be about to arrive although none is here: the intake is waking, copying, or has
+ * just had a full prefetch. */
+bool intake_expects_more(const struct intake *i);
+/* How many consumers RabbitMQ counts for this intake; -1 while that is changing. */
+int intake_subscriptions(const struct intake *i);
 /* Channels that consume now. */
 unsigned intake_channels_up(const struct intake *i);
 /* "consuming", "paused", "sleeping", ... for people: of the first channel that does not consume. */

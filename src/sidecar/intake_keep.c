@@ -2,6 +2,7 @@
  * delivery timeout. */
 #include "sidecar/intake_internal.h"
 #include "sidecar/loop.h"
+#include "sidecar/prefetch.h"
 
 /* What RabbitMQ gives back comes at once. What has not come so long after all channels consume again
  * is with another consumer. */
@@ -17,21 +18,14 @@ enum { RENEWALS = 256 };
 static bool nobody_has_begun(const struct held *h)
 {
     const struct intake_sink *sink = &intake_of(h)->options.sink;
-    return h->waiting || sink->waits(sink->ctx, h);
+    return h->waiting || (!h->copying && sink->waits(sink->ctx, h));
 }
 
 /* ---- what is awaited ---- */
 
 static void count(struct intake *i)
 {
-    i->stats.unbacked = i->unbacked.n;
-}
-
-/* The intake's again, if nobody has begun with it. */
-static bool take_back(struct held *h)
-{
-    const struct intake_sink *sink = &intake_of(h)->options.sink;
-    return h->waiting || sink->withdraw(sink->ctx, h);
+    i->stats.unbacked = i->unbacked.n - i->unbacked.n_copied;
 }
 
 /* It does not come again. What somebody has begun with stays until that is over. */
@@ -39,7 +33,7 @@ static void give_up(struct intake *i, struct awaited *a, mono_t now)
 {
     if (a->held == NULL) {
         unbacked_remove(&i->unbacked, a);
-    } else if (take_back(a->held)) {
+    } else if (intake_take_back(a->held)) {
         i->stats.withdrawn++;
         intake_forget(a->held);
     } else {
@@ -47,15 +41,56 @@ static void give_up(struct intake *i, struct awaited *a, mono_t now)
     }
 }
 
+/* Nobody may start the job until it is here again. A job that is at a worker goes on. */
+static void hold_back(struct intake *i, struct awaited *a)
+{
+    const struct intake_sink *sink = &i->options.sink;
+    if (a->held == NULL || a->held_back || !nobody_has_begun(a->held))
+        return;
+    a->held_back = true;
+    if (!a->held->waiting)
+        sink->hold(sink->ctx, a->held);
+}
+
+/* RabbitMQ gives the jobs of a lost channel to other consumers at once. A quorum queue is assumed to have
+ * some, because workers fail over to a replica that slept until then. */
+static bool others_may_get_them(const struct intake *i)
+{
+    return i->queue.shared || i->queue.quorum || i->counts_deliveries;
+}
+
+void intake_hold_back_unbacked(struct intake *i)
+{
+    if (i->unbacked.n == 0 || !others_may_get_them(i))
+        return;
+    for (struct list *node = i->unbacked.order.next; node != &i->unbacked.order; node = node->next)
+        hold_back(i, LIST_ENTRY(node, struct awaited, order));
+}
+
+void intake_keep_free_bytes(struct intake *i, size_t bytes)
+{
+    struct list *node = i->unbacked.order.prev;
+    for (size_t left = i->unbacked.n; left > 0; left--) {
+        struct held *h = LIST_ENTRY(node, struct awaited, order)->held;
+        node = node->prev;
+        if (!prefetch_must_pause(i->stats.held_bytes + bytes, i->options.window_bytes))
+            return;
+        if (h != NULL && intake_take_back(h)) {
+            i->stats.withdrawn++;
+            intake_forget(h);
+        }
+    }
+}
+
 /* Without memory to know it again, it is left to RabbitMQ: what somebody has begun with will be done
  * twice. */
-static void await(struct held *h, bool renewing, mono_t now)
+static void await(struct held *h, bool holds_back, mono_t now)
 {
     struct intake *i = intake_of(h);
     struct awaited *a = unbacked_add(&i->unbacked, h, now);
-    if (a != NULL)
-        a->renewing = renewing;
-    else if (take_back(h))
+    if (a != NULL && holds_back)
+        hold_back(i, a);
+    else if (a == NULL && intake_take_back(h))
         intake_forget(h);
     if (i->unbacked.n > 2 * (size_t)intake_whole_window(&i->options))
         give_up(i, unbacked_oldest(&i->unbacked), now);
@@ -73,44 +108,59 @@ void intake_keep_settlement(struct held *h, enum held_settlement how)
     intake_forget(h);
 }
 
-bool intake_is_renewing(const struct held *h)
+bool intake_is_held_back(const struct held *h)
 {
-    return h->unbacked && h->awaited != NULL && h->awaited->renewing;
+    return h->unbacked && h->awaited != NULL && h->awaited->held_back;
 }
 
-/* A delivery that is here again. */
-static void back_again(struct held *h, struct intake_channel *c, struct delivery_id id,
-                       bool renewed)
+/* The job takes over the new delivery. */
+static void back_again(struct intake *i, struct held *h, const struct held *arrival, bool held_back)
 {
-    const struct intake_sink *sink = &c->intake->options.sink;
-    h->channel = c;
-    h->id = id;
+    const struct intake_sink *sink = &i->options.sink;
+    h->channel = arrival->channel;
+    h->id = arrival->id;
+    h->delivery_count = arrival->delivery_count;
+    h->generation = arrival->generation;
+    h->misrouted = arrival->misrouted;
     h->came_again = true;
-    consumer_own(c->consumer, id, h, loop_now());
-    if (renewed && !h->waiting)
+    consumer_own(h->channel->consumer, h->id, h, loop_now());
+    if (intake_needs_copy(i, h) && intake_can_copy(i) && intake_take_back(h))
+        intake_copy(h);
+    else if (held_back && !h->waiting)
         sink->release(sink->ctx, h);
 }
 
-bool intake_recognise(struct intake_channel *c, struct delivery_id id, bool redelivered,
-                      struct message *m)
+/* A job at a worker is not copied, because another consumer could run the copy. But when one more lost
+ * channel would drop the job, that risk is the smaller one. */
+static bool must_copy_running_job(const struct intake *i, const struct awaited *a,
+                                  const struct held *arrival)
 {
-    struct intake *i = c->intake;
-    struct awaited *found = unbacked_find(&i->unbacked, m, redelivered, nobody_has_begun);
+    return a->held != NULL && !a->held->copying && !nobody_has_begun(a->held) &&
+           intake_is_last_delivery(i, arrival) && intake_can_copy(i);
+}
+
+bool intake_recognise(struct held *arrival)
+{
+    struct intake *i = intake_of(arrival);
+    struct awaited *found = unbacked_find(&i->unbacked, arrival, nobody_has_begun);
     if (found == NULL)
         return false;
+    if (must_copy_running_job(i, found, arrival)) {
+        unbacked_await_copy(&i->unbacked, found);
+        count(i);
+        return false;
+    }
     struct awaited was = *found;
-    struct props props = message_props(m);
-    struct header ignored;
-    if (props_header(&props, text_of("x-delivery-count"), &ignored))
+    if (was.held != NULL && arrival->delivery_count > was.held->delivery_count)
         i->counts_deliveries = true;
-    message_free(m);
     unbacked_remove(&i->unbacked, found);
     i->stats.recognised++;
     count(i);
     if (was.held != NULL)
-        back_again(was.held, c, id, was.renewing);
+        back_again(i, was.held, arrival, was.held_back);
     else
-        intake_settle_id(c, id, was.settled);
+        intake_settle_id(arrival->channel, arrival->id, was.settled);
+    message_free(&arrival->message);
     return true;
 }
 
@@ -144,14 +194,17 @@ static void give_up_the_overdue(struct intake *i, mono_t now)
         mono_t from = a->since > since ? a->since : since;
         if (mono_add(from, patience) > now)
             return;
-        give_up(i, a, now);
+        if (a->copied && a->held == NULL && !takes_nothing(i))
+            unbacked_touch(&i->unbacked, a, now); /* the copy is behind the whole backlog */
+        else
+            give_up(i, a, now);
     }
 }
 
 static bool keep(void *ctx, void *owner, mono_t since)
 {
     const mono_t *now = ctx;
-    await(owner, false, *now);
+    await(owner, others_may_get_them(intake_of(owner)), *now);
     return true;
 }
 
@@ -163,25 +216,20 @@ void intake_keep_all(struct intake_channel *c)
     if (takes_nothing(i))
         give_up_the_overdue(i, now);
     count(i);
-    intake_make_room(i, i->unbacked.n);
 }
 
 /* For good: it would not be taken again. */
-static void give_back(struct intake *i, struct held *h)
+static void give_back(struct held *h)
 {
-    const struct intake_sink *sink = &i->options.sink;
-    if (sink->withdraw(sink->ctx, h))
+    if (intake_take_back(h))
         held_settle(h, HELD_REQUEUE);
 }
 
 static void renew(struct held *h, mono_t now)
 {
     struct intake *i = intake_of(h);
-    const struct intake_sink *sink = &i->options.sink;
     if (consumer_nack(h->channel->consumer, h->id, true) == 0)
         i->stats.renewed++;
-    if (!h->waiting)
-        sink->hold(sink->ctx, h);
     await(h, true, now);
 }
 
@@ -199,7 +247,7 @@ static bool renew_if_due(void *ctx, void *owner, mono_t since)
         return false;
     if (nobody_has_begun(owner)) {
         if (takes_nothing(i))
-            give_back(i, owner);
+            give_back(owner);
         else
             renew(owner, r->now);
     }
@@ -250,10 +298,7 @@ static void on_timer(evutil_socket_t fd, short what, void *ctx)
     struct intake *i = ctx;
     mono_t now = loop_now();
     give_up_the_overdue(i, now);
-    /* Others came first, RabbitMQ not having noticed the loss yet, and did not fit. They may come first
-     * again: what is awaited can lie anywhere among them. */
-    if (i->unbacked.n > 0 && i->paused_for_bytes)
-        intake_make_room(i, intake_whole_window(&i->options));
+    intake_hold_back_unbacked(i);
     renew_the_due(i, now);
     count(i);
     arm(i);

@@ -10,6 +10,13 @@ mono_t loop_now(void)
     return t.tv_sec * MONO_S + t.tv_nsec;
 }
 
+int64_t loop_unix_ms(void)
+{
+    struct timespec t;
+    clock_gettime(CLOCK_REALTIME, &t);
+    return t.tv_sec * 1000 + t.tv_nsec / MONO_MS;
+}
+
 uint64_t loop_random(void)
 {
     uint64_t v = 0;

@@ -10,6 +10,9 @@
 /* CLOCK_MONOTONIC. */
 mono_t loop_now(void);
 
+/* The wall clock, for times that other processes read. */
+int64_t loop_unix_ms(void);
+
 /* From the kernel's generator. */
 uint64_t loop_random(void);
 

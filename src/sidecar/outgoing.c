@@ -20,10 +20,6 @@ static const struct text removed[] = {
 };
 enum { N_ALWAYS_REMOVED = 2 };
 
-/* A client of AMQP 0-9-1 that asks for answers here gets an address of its own put in the place of this. Who
- * publishes over AMQP 1.0 can bring it in as it is, and no other channel may publish it. */
-#define REPLY_TO_CHANNEL "amq.rabbitmq.reply-to"
-
 /* Of a reason, beside short properties alone: with them all it fits the smallest frame. */
 #define SHORT_REASON_BYTES 255
 
@@ -112,7 +108,8 @@ int outgoing_props(const struct outgoing *o, enum outgoing_form form, struct buf
         a.headers[a.n++] = header_int32(OUTGOING_LEFT_OUT, (uint32_t)own.n, a.left_out);
     struct props_edit edit = {
         .priority = form < OUTGOING_LEAST ? o->priority : -1,
-        .drop_reply_to = text_equal(props_text(&props, PROP_REPLY_TO), text_of(REPLY_TO_CHANNEL)),
+        .drop_reply_to =
+            text_equal(props_text(&props, PROP_REPLY_TO), text_of(OUTGOING_REPLY_TO_CHANNEL)),
         .drop_user_id = !o->impersonate,
         .drop_expiration = parked,
         .strip_prefix = text_of(headless ? "" : OUTGOING_PREFIX),

@@ -39,6 +39,10 @@
 #define OUTGOING_PROPERTIES    "x-harbinger-properties"
 #define OUTGOING_LEFT_OUT      "x-harbinger-left-out"
 
+/* A client of AMQP 0-9-1 that asks for answers here gets an address of its own put in the place of this. Who
+ * publishes over AMQP 1.0 can bring it in as it is, and no other channel may publish it. */
+#define OUTGOING_REPLY_TO_CHANNEL "amq.rabbitmq.reply-to"
+
 /* How much of it is done: a header frame cannot be split, so a message whose headers nearly fill
  * one goes out with fewer additions. The first that fits is used. What must go is removed in each. */
 enum outgoing_form {

@@ -1,6 +1,7 @@
 #include "sidecar/unbacked.h"
 
 #include "base/err.h"
+#include "sidecar/copy.h"
 
 #include <stdlib.h>
 
@@ -34,6 +35,12 @@ static bool counts_deliveries(struct text name)
            text_equal(name, text_of("x-acquired-count"));
 }
 
+static void add_header(struct digesting *d, const struct header *h)
+{
+    add(d, PROP_COUNT + 1u, h->name.p, h->name.n);
+    add(d, (uint64_t)(unsigned char)h->type << 8, h->value.p, h->value.n);
+}
+
 static void add_props(struct digesting *d, const struct props *props)
 {
     struct header h;
@@ -48,9 +55,11 @@ static void add_props(struct digesting *d, const struct props *props)
     while (props_header_next(props, &at, &h)) {
         if (counts_deliveries(h.name))
             continue;
-        add(d, PROP_COUNT + 1u, h.name.p, h.name.n);
-        add(d, (uint64_t)(unsigned char)h.type << 8, h.value.p, h.value.n);
+        if (!text_equal(h.name, text_of("CC")))
+            add_header(d, &h);
     }
+    if (props_header(props, text_of("CC"), &h)) /* a restored copy has it at another place */
+        add_header(d, &h);
 }
 
 static void digest_of(const struct unbacked *u, const struct message *m, uint64_t out[2])
@@ -99,7 +108,7 @@ struct awaited *unbacked_add(struct unbacked *u, struct held *h, mono_t now)
     h->awaited = a;
     if (a == NULL)
         return NULL;
-    *a = (struct awaited){.since = now, .held = h};
+    *a = (struct awaited){.since = now, .held = h, .generation = h->generation};
     digest_of(u, &h->message, a->digest);
     list_push_back(&bucket_of(u, a->digest)->all, &a->bucket);
     list_push_back(&bucket_of(u, a->digest)->unsettled, &a->unsettled);
@@ -115,6 +124,7 @@ void unbacked_remove(struct unbacked *u, struct awaited *a)
     list_remove(&a->order);
     if (a->held != NULL)
         a->held->unbacked = false;
+    u->n_copied -= a->copied;
     free(a);
     u->n--;
 }
@@ -128,6 +138,13 @@ void unbacked_settle(struct unbacked *u, struct awaited *a, enum held_settlement
     unbacked_touch(u, a, now);
 }
 
+void unbacked_await_copy(struct unbacked *u, struct awaited *a)
+{
+    u->n_copied += !a->copied;
+    a->copied = true;
+    a->generation = copy_next_generation(a->generation);
+}
+
 void unbacked_touch(struct unbacked *u, struct awaited *a, mono_t now)
 {
     a->since = now;
@@ -135,29 +152,29 @@ void unbacked_touch(struct unbacked *u, struct awaited *a, mono_t now)
     list_push_back(&u->order, &a->order);
 }
 
-static bool is_equal(const struct awaited *a, const uint64_t digest[2])
+static bool is_equal(const struct awaited *a, const uint64_t digest[2], uint8_t generation)
 {
-    return a->digest[0] == digest[0] && a->digest[1] == digest[1];
+    return a->digest[0] == digest[0] && a->digest[1] == digest[1] && a->generation == generation;
 }
 
-struct awaited *unbacked_find(struct unbacked *u, const struct message *m, bool redelivered,
+struct awaited *unbacked_find(struct unbacked *u, const struct held *arrival,
                               bool (*is_untouched)(const struct held *h))
 {
     uint64_t digest[2];
     if (u->n == 0)
         return NULL;
-    digest_of(u, m, digest);
+    digest_of(u, &arrival->message, digest);
     const struct unbacked_bucket *b = bucket_of(u, digest);
     for (struct list *node = b->unsettled.next; node != &b->unsettled; node = node->next) {
         struct awaited *a = LIST_ENTRY(node, struct awaited, unsettled);
-        if (is_equal(a, digest) && is_untouched(a->held))
+        if (is_equal(a, digest, arrival->generation) && is_untouched(a->held))
             return a;
     }
-    if (!redelivered)
+    if (!arrival->redelivered)
         return NULL;
     for (struct list *node = b->all.next; node != &b->all; node = node->next) {
         struct awaited *a = LIST_ENTRY(node, struct awaited, bucket);
-        if (is_equal(a, digest))
+        if (is_equal(a, digest, arrival->generation))
             return a;
     }
     return NULL;

@@ -27,7 +27,9 @@ struct awaited {
     mono_t since;
     struct held *held;            /* NULL: it was settled meanwhile, */
     enum held_settlement settled; /* so */
-    bool renewing;                /* we gave it back: nobody may begin with it */
+    bool held_back;               /* another consumer may have it, so nobody here may start it */
+    bool copied;                  /* see unbacked_await_copy */
+    uint8_t generation; /* a copy is not taken for its original, nor the other way round */
 };
 
 struct unbacked {
@@ -35,6 +37,7 @@ struct unbacked {
     struct unbacked_bucket *buckets;
     struct list order; /* by `since`, the oldest first */
     size_t n;
+    size_t n_copied; /* of these: unbacked_await_copy */
 };
 
 /* The seed is random. 0 or ERR_NOMEM. */
@@ -49,15 +52,18 @@ struct awaited *unbacked_add(struct unbacked *u, struct held *h, mono_t now);
 void unbacked_remove(struct unbacked *u, struct awaited *a);
 /* Its delivery was settled so, and goes. The entry waits on, touched. */
 void unbacked_settle(struct unbacked *u, struct awaited *a, enum held_settlement how, mono_t now);
+/* The message is being replaced by a copy, so the entry waits for that one. The copy joins the tail of
+ * the queue and can take long. */
+void unbacked_await_copy(struct unbacked *u, struct awaited *a);
 /* As if it had joined just now, for unbacked_oldest. */
 void unbacked_touch(struct unbacked *u, struct awaited *a, mono_t now);
 
-/* The one that `m` is again; NULL when there is none. Of equal ones the oldest that `is_untouched`:
+/* The one that `arrival` is again; NULL when there is none. Of equal ones the oldest that `is_untouched`:
  * one that somebody has begun with may have expired at RabbitMQ, and would settle a younger one,
  * which nobody would begin with then. Without such a one the oldest of the others, but only if
- * RabbitMQ says that it has delivered `m` before (`redelivered`): a new message is never settled by
+ * RabbitMQ says that it has delivered it before (`redelivered`): a new message is never settled by
  * work that was begun before it came. The search passes over equal ones that somebody works on. */
-struct awaited *unbacked_find(struct unbacked *u, const struct message *m, bool redelivered,
+struct awaited *unbacked_find(struct unbacked *u, const struct held *arrival,
                               bool (*is_untouched)(const struct held *h));
 
 /* NULL when it is empty. */

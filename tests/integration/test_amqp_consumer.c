@@ -237,63 +237,62 @@ START_TEST(a_paused_consumer_keeps_what_it_holds)
 }
 END_TEST
 
-/* With a prefetch held and an ack still gathered it consumes again: there is room for what comes
- * then, also when that is before the ack would have gone by itself. */
+/* Resumed with a full prefetch held, it takes no more. Each ack then makes room for one delivery at most,
+ * and the whole prefetch is back once all that it held is settled. */
 START_TEST(a_resumed_consumer_has_room)
 {
-    enum { PREFETCH = 16 }; /* so that one ack may wait */
+    enum { PREFETCH = 16 };
     struct rig *r = rig_up();
-    int done = 0;
     make_queue(r, "t.room");
     start_publisher(r, 50);
     start_consumer(r, "t.room", PREFETCH);
     for (uintptr_t i = 0; i < 3 * PREFETCH; i++)
         publish(r, "t.room", i);
-    for (int i = 1; i <= 2; i++) {
-        WAIT_UNTIL(r, r->n_deliveries == i * PREFETCH);
-        consumer_pause(r->consumer);
-        WAIT_UNTIL(r, strcmp(consumer_state_name(r->consumer), "paused") == 0);
-        consumer_resume(r->consumer);
-    }
-    for (; done < PREFETCH - 1; done++)
+    WAIT_UNTIL(r, r->n_deliveries == PREFETCH);
+    consumer_pause(r->consumer);
+    WAIT_UNTIL(r, strcmp(consumer_state_name(r->consumer), "paused") == 0);
+    consumer_resume(r->consumer);
+    run_for(r, 100);
+    ck_assert_int_eq(r->n_deliveries, PREFETCH);
+    for (int done = 0; done < PREFETCH; done++) {
         ck_assert_int_eq(consumer_ack(r->consumer, r->ids[done]), 0);
+        run_for(r, 10);
+        ck_assert_int_le(r->n_deliveries, PREFETCH + done + 1);
+    }
+    WAIT_UNTIL(r, r->n_deliveries == 2 * PREFETCH);
     run_for(r, 100);
     ck_assert_int_eq(r->n_deliveries, 2 * PREFETCH);
-    publish(r, "t.room", 0); /* right after a write it does */
-    event_base_loop(r->base, EVLOOP_NONBLOCK);
-    ck_assert_int_eq(consumer_ack(r->consumer, r->ids[done]), 0);
-    WAIT_UNTIL(r, r->n_deliveries == 3 * PREFETCH);
-    run_for(r, 100);
     ck_assert_int_eq(r->n_consumer_down, 0);
     rig_free(r);
 }
 END_TEST
 
-/* Another prefetch holds from the next basic.consume on: after a resume, and after a loss. */
-START_TEST(prefetch_changes_with_the_next_consume)
+/* A lower prefetch lets what is held end, a higher one adds exactly the difference, and the latest one
+ * holds after a loss. */
+START_TEST(the_prefetch_changes_at_once)
 {
     struct rig *r = rig_up();
     make_queue(r, "t.prefetch");
     start_publisher(r, 50);
     start_consumer(r, "t.prefetch", 8);
-    consumer_set_prefetch(r->consumer, 3);
     for (uintptr_t i = 0; i < 20; i++)
         publish(r, "t.prefetch", i);
     WAIT_UNTIL(r, r->n_deliveries == 8);
-    consumer_pause(r->consumer);
-    WAIT_UNTIL(r, strcmp(consumer_state_name(r->consumer), "paused") == 0);
+    consumer_set_prefetch(r->consumer, 3);
     for (int i = 0; i < 8; i++)
         ck_assert_int_eq(consumer_ack(r->consumer, r->ids[i]), 0);
-    consumer_resume(r->consumer);
     WAIT_UNTIL(r, r->n_deliveries == 11);
     run_for(r, 200);
     ck_assert_int_eq(r->n_deliveries, 11);
     consumer_set_prefetch(r->consumer, 5);
+    WAIT_UNTIL(r, r->n_deliveries == 13);
+    run_for(r, 200);
+    ck_assert_int_eq(r->n_deliveries, 13);
     struct loss why = {.kind = LOSS_CLOSED};
     link_abort(r->link, &why);
-    WAIT_UNTIL(r, r->n_deliveries == 16);
+    WAIT_UNTIL(r, r->n_deliveries == 18);
     run_for(r, 200);
-    ck_assert_int_eq(r->n_deliveries, 16);
+    ck_assert_int_eq(r->n_deliveries, 18);
     rig_free(r);
 }
 END_TEST
@@ -308,7 +307,7 @@ TCase *consumer_case(void)
                                   a_deleted_queue_is_seen_and_awaited,
                                   a_paused_consumer_keeps_what_it_holds,
                                   a_resumed_consumer_has_room,
-                                  prefetch_changes_with_the_next_consume,
+                                  the_prefetch_changes_at_once,
                                   NULL};
     return case_of("consumer", tests);
 }

@@ -118,13 +118,14 @@ START_TEST(a_loss_while_paused_for_bytes_ends)
     e->link = live_link(&r->live, "consume");
     ck_assert_int_eq(intake_new(e->link, &o, &e->intake), 0);
     live_publish(&r->live, "i.bytes", 150, false, (struct text){NULL, 0});
-    LIVE_UNTIL(&r->live, stats(e)->overflow > 0);
-    ck_assert(intake_is_full(e->intake));
+    LIVE_UNTIL(&r->live, intake_is_full(e->intake));
+    live_run_for(&r->live, 200);
+    ck_assert_uint_eq(stats(e)->overflow, 0);
     size_t held = stats(e)->held;
     for (size_t i = 0; i < held; i++)
         e->begun[i] = true;
     link_abort(e->link, &cut);
-    LIVE_UNTIL(&r->live, stats(e)->downs >= 2);
+    LIVE_UNTIL(&r->live, stats(e)->downs >= 1);
     LIVE_UNTIL(&r->live, stats(e)->recognised >= held && stats(e)->unbacked == 0);
     ck_assert_uint_le(stats(e)->held_bytes, 5000);
     for (int rounds = 0; stats(e)->acked < 150 && rounds < 1000; rounds++) {
@@ -168,17 +169,17 @@ START_TEST(what_stays_keeps_nothing_away)
     LIVE_UNTIL(&r->live, e->n_got == 2);
     ck_assert_uint_eq(stats(e)->overflow, 0);
     live_publish(&r->live, "i.large", 2, false, (struct text){NULL, 0});
-    LIVE_UNTIL(&r->live, stats(e)->overflow > 0);
     LIVE_UNTIL(&r->live, strcmp(intake_state_name(e->intake), "paused") == 0);
     ck_assert_uint_eq(stats(e)->prefetch, 1);
+    live_run_for(&r->live, 200);
+    ck_assert_int_eq(e->n_got, 2);
     held_set_aside(e->got[1]);
     ck_assert_uint_gt(stats(e)->aside_bytes, 5000);
-    LIVE_UNTIL(&r->live, e->n_got == 3);
-    live_run_for(&r->live, 200);
-    ck_assert_int_eq(e->n_got, 3);
-    intake_look(e->intake);
-    intake_look(e->intake);
-    LIVE_UNTIL(&r->live, e->n_got == 4);
+    for (int looks = 0; e->n_got < 4 && looks < 1000; looks++) {
+        intake_look(e->intake);
+        live_run_for(&r->live, 20);
+    }
+    ck_assert_int_eq(e->n_got, 4);
     settle_all(e);
     LIVE_UNTIL(&r->live, stats(e)->acked == 4);
     expect_empty(r, "i.large");

@@ -84,9 +84,24 @@ START_TEST(it_is_bounded)
 }
 END_TEST
 
+START_TEST(a_lean_limit_is_the_slots)
+{
+    struct demand d = demand();
+    d.slots = 7;
+    d.limit = demand_lean_limit(&d, MONO_S);
+    ck_assert_uint_eq(d.limit, 7);
+    d.slots = 0;
+    ck_assert_uint_eq(demand_lean_limit(&d, 5 * MONO_S), 1);
+    ck_assert_uint_eq(demand_lean_limit(&d, 6 * MONO_S), 0);
+    d.slots = UINT64_MAX;
+    ck_assert_uint_eq(demand_lean_limit(&d, 7 * MONO_S), 4000);
+}
+END_TEST
+
 Suite *suite(void)
 {
-    const TTest *const tests[] = {it_is_in_proportion_to_the_slots,
+    const TTest *const tests[] = {a_lean_limit_is_the_slots,
+                                  it_is_in_proportion_to_the_slots,
                                   it_falls_when_half_would_do,
                                   it_sleeps_after_the_time_without_workers,
                                   it_does_not_sleep_while_something_is_awaited,

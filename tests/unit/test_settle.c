@@ -235,9 +235,37 @@ START_TEST(owners_are_told_of_what_is_held)
 }
 END_TEST
 
+/* 1, 2, 4 and 6 are requeued, 3 is at a worker, and 5 is done. */
+START_TEST(deferred_requeues_become_one_nack_where_nothing_older_is_held)
+{
+    struct settle s;
+    struct delivery_id id[7];
+    struct settle_frame f;
+    ck_assert_int_eq(settle_init(&s, 6), 0);
+    for (uint64_t tag = 1; tag <= 6; tag++) {
+        ck_assert_int_eq(settle_add(&s, tag, &id[tag]), 0);
+        if (tag != 3 && tag != 5)
+            ck_assert_int_eq(settle_defer_requeue(&s, id[tag]), 0);
+    }
+    ck_assert_int_eq(settle_decide(&s, id[1], SETTLE_ACK), SETTLE_STALE);
+    ck_assert_int_eq(settle_decide(&s, id[5], SETTLE_ACK), 0);
+    ck_assert_uint_eq(settle_unacked(&s), 6);
+    ck_assert(settle_next(&s, true, &f) == 1 && f.tag == 5 && !f.multiple);
+    ck_assert(settle_next_requeue(&s, false, &f) == 1 && f.tag == 2 && f.multiple);
+    ck_assert_int_eq(settle_next_requeue(&s, false, &f), 0);
+    ck_assert(settle_next_requeue(&s, true, &f) == 1 && f.tag == 4 && !f.multiple);
+    ck_assert_int_eq(settle_decide(&s, id[3], SETTLE_ACK), 0);
+    ck_assert(settle_next(&s, true, &f) == 1 && f.tag == 3 && f.verdict == SETTLE_ACK);
+    ck_assert(settle_next_requeue(&s, false, &f) == 1 && f.tag == 6 && f.verdict == SETTLE_REQUEUE);
+    ck_assert_uint_eq(settle_unacked(&s), 0);
+    settle_fini(&s);
+}
+END_TEST
+
 Suite *suite(void)
 {
-    const TTest *const tests[] = {acks_without_a_gap_are_one,
+    const TTest *const tests[] = {deferred_requeues_become_one_nack_where_nothing_older_is_held,
+                                  acks_without_a_gap_are_one,
                                   a_held_delivery_is_never_covered,
                                   acks_may_wait_for_older_ones,
                                   nacks_go_first,

@@ -33,10 +33,7 @@ static struct message *message(const char *body, const char *name, char number)
 
 static struct held *held(struct message *m)
 {
-    struct held *h = CONTAINER_OF(m, struct held, message);
-    h->cookie = NULL;
-    h->unbacked = false;
-    return h;
+    return held_of(m);
 }
 
 static void release(struct held *h)
@@ -49,10 +46,16 @@ static bool untouched(const struct held *h)
     return h->cookie == NULL;
 }
 
+static struct awaited *find(struct unbacked *u, struct held *arrival, bool redelivered)
+{
+    arrival->redelivered = redelivered;
+    return unbacked_find(u, arrival, untouched);
+}
+
 /* Finds with a message that is freed, and takes it out. */
 static struct held *take(struct unbacked *u, struct message *m, bool redelivered)
 {
-    struct awaited *a = unbacked_find(u, m, redelivered, untouched);
+    struct awaited *a = find(u, held(m), redelivered);
     struct held *h = a != NULL ? a->held : NULL;
     if (a != NULL)
         unbacked_remove(u, a);
@@ -161,9 +164,9 @@ START_TEST(a_settled_one_keeps_its_turn)
     }
     unbacked_settle(&u, h[1]->awaited, HELD_DISCARD, 5);
     ck_assert_ptr_null(h[1]->awaited);
-    ck_assert_ptr_null(unbacked_find(&u, &h[1]->message, false, untouched));
+    ck_assert_ptr_null(find(&u, h[1], false));
     ck_assert_ptr_eq(take(&u, message("same", "n", 1), true), h[0]);
-    struct awaited *a = unbacked_find(&u, &h[1]->message, true, untouched);
+    struct awaited *a = find(&u, h[1], true);
     ck_assert_ptr_nonnull(a);
     ck_assert(a->held == NULL && a->settled == HELD_DISCARD && a->since == 5);
     unbacked_remove(&u, a);
@@ -187,9 +190,9 @@ START_TEST(equal_ones_that_were_settled_cost_no_search)
         ck_assert_ptr_nonnull(a);
         unbacked_settle(&u, a, HELD_ACK, i);
     }
-    ck_assert_ptr_null(unbacked_find(&u, &h->message, false, untouched));
+    ck_assert_ptr_null(find(&u, h, false));
     for (int i = 0; i < AWAITED_MOST; i++) {
-        struct awaited *a = unbacked_find(&u, &h->message, true, untouched);
+        struct awaited *a = find(&u, h, true);
         ck_assert_ptr_nonnull(a);
         ck_assert_int_eq(a->since, i);
         unbacked_remove(&u, a);
@@ -219,9 +222,30 @@ START_TEST(the_oldest_is_first)
 }
 END_TEST
 
+/* Else the ack that is owed to the original could end the copy, after RabbitMQ has dropped the original. */
+START_TEST(a_copy_is_not_taken_for_its_original)
+{
+    struct unbacked u;
+    struct held *original = held(message("a", "n", 1)), *copy = held(message("a", "n", 1));
+    copy->generation = 1;
+    ck_assert_int_eq(unbacked_init(&u, &seed), 0);
+    struct awaited *a = unbacked_add(&u, original, 0);
+    ck_assert_ptr_null(find(&u, copy, true));
+    unbacked_await_copy(&u, a);
+    ck_assert_ptr_eq(find(&u, copy, true), a);
+    ck_assert_ptr_null(find(&u, original, true));
+    unbacked_remove(&u, a);
+    ck_assert_uint_eq(u.n_copied, 0);
+    release(original);
+    release(copy);
+    unbacked_fini(&u);
+}
+END_TEST
+
 Suite *suite(void)
 {
-    const TTest *const tests[] = {what_differs_in_anything_is_not_taken,
+    const TTest *const tests[] = {a_copy_is_not_taken_for_its_original,
+                                  what_differs_in_anything_is_not_taken,
                                   the_count_of_deliveries_makes_no_difference,
                                   equal_messages_are_interchangeable,
                                   a_new_message_is_taken_only_for_an_untouched_one,

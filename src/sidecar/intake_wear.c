@@ -1,0 +1,177 @@
+/*
+ * Keeps Harbinger's own returns from using up a job's deliveries.
+ *
+ * A quorum queue drops a message when a return raises its delivery count above the limit. The limit may
+ * come from a policy, which AMQP does not show, so it is assumed to be 3 unless a smaller one is known. A
+ * job is "worn" when it has fewer than two returns left. The intake replaces a worn job by a fresh copy
+ * as soon as it arrives, and never requeues it. So every job that it holds survives a crash, and so does
+ * a crash in the middle of the replacement.
+ *
+ * When the copy cannot be published, the worn job goes to the sink, because being done is the other way
+ * out. The owner then limits the intake (intake_obstacle), and the other worn jobs stay in RabbitMQ.
+ */
+#include "sidecar/intake_internal.h"
+#include "sidecar/loop.h"
+
+enum { ASSUMED_LIMIT = 3 };
+
+static int returns_left(const struct intake *i, const struct held *h)
+{
+    bool known = i->queue.has_limit && i->queue.limit < ASSUMED_LIMIT;
+    return (known ? (int)i->queue.limit : ASSUMED_LIMIT) - h->delivery_count;
+}
+
+static bool is_worn(const struct intake *i, const struct held *h)
+{
+    return i->republisher != NULL && i->queue.may_count && returns_left(i, h) < 2;
+}
+
+bool intake_needs_copy(const struct intake *i, const struct held *h)
+{
+    return h->delivery_count > 0 && is_worn(i, h);
+}
+
+bool intake_is_last_delivery(const struct intake *i, const struct held *h)
+{
+    return intake_needs_copy(i, h) && returns_left(i, h) < 1;
+}
+
+bool intake_can_copy(const struct intake *i)
+{
+    return i->republisher != NULL && republisher_accepts(i->republisher);
+}
+
+size_t intake_n_copying(const struct intake *i)
+{
+    return i->republisher != NULL ? republisher_pending(i->republisher) : 0;
+}
+
+const char *intake_obstacle(const struct intake *i)
+{
+    return i->republisher != NULL ? republisher_obstacle(i->republisher) : "";
+}
+
+bool intake_can_publish(struct intake *i)
+{
+    republisher_keep_proven(i->republisher);
+    return republisher_is_proven(i->republisher);
+}
+
+bool intake_has_small_limit(const struct intake *i)
+{
+    return i->queue.may_count && i->queue.has_limit && i->queue.limit < ASSUMED_LIMIT;
+}
+
+/* ---- arrivals ---- */
+
+struct held *intake_unwrap(struct intake *i, struct message *m, bool redelivered)
+{
+    /* On a first delivery the header is the producer's, or that of another queue. */
+    uint8_t count = redelivered ? copy_delivery_count(m) : 0;
+    struct copy_restored restored = {0};
+    i->saw_first_delivery = i->saw_first_delivery || !redelivered;
+    if (i->republisher != NULL) {
+        struct copy_route route = republisher_route(i->republisher);
+        /* Short of memory the copy goes on as it is. */
+        if (copy_restore(m, &route, &restored) == 0 && restored.message != NULL) {
+            message_free(m);
+            m = restored.message;
+        }
+    }
+    struct held *h = held_of(m);
+    const struct copy_history *history = &restored.history;
+    int64_t age_ms = history->received_ms > 0 ? loop_unix_ms() - history->received_ms : 0;
+    h->received_at = loop_now() - (age_ms > 0 ? age_ms : 0) * MONO_MS;
+    h->delivery_count = count;
+    h->generation = history->generation;
+    h->failures = history->failures;
+    h->misrouted = restored.misrouted;
+    h->redelivered = redelivered || history->received_ms > 0;
+    return h;
+}
+
+/* ---- copying ---- */
+
+void intake_copy(struct held *h)
+{
+    h->copying = true;
+    republisher_put(intake_of(h)->republisher, h);
+}
+
+bool intake_spare_return(struct held *h)
+{
+    struct intake *i = intake_of(h);
+    bool worn = is_worn(i, h);
+    if (h->unbacked || held_is_stale(h) || !(worn || (h->failed_here && i->queue.may_count)))
+        return false;
+    if (intake_can_copy(i))
+        intake_copy(h);
+    else if (worn && !i->draining)
+        intake_enqueue(h);
+    else
+        return false;
+    return true;
+}
+
+static void on_done(void *ctx, struct held *h, bool copied)
+{
+    struct intake *i = ctx;
+    h->copying = false;
+    if (copied) {
+        i->stats.republished++;
+        intake_flow_copied(i);
+        intake_settle(h, HELD_ACK);
+    } else if (h->unbacked || held_is_stale(h) || i->draining) {
+        intake_settle(h, HELD_REQUEUE);
+    } else {
+        intake_enqueue(h);
+        intake_pump(i);
+    }
+}
+
+static void on_changed(void *ctx)
+{
+    const struct intake *i = ctx;
+    if (i->options.on_change != NULL)
+        i->options.on_change(i->options.ctx);
+}
+
+struct search {
+    struct intake *intake;
+    size_t n_worn;
+};
+
+static bool copy_if_worn(void *ctx, void *owner, mono_t since)
+{
+    struct search *s = ctx;
+    struct held *h = owner;
+    if (!intake_needs_copy(s->intake, h))
+        return true;
+    s->n_worn++;
+    if (!h->copying && intake_can_copy(s->intake) && intake_take_back(h))
+        intake_copy(h);
+    return true;
+}
+
+void intake_wear_look(struct intake *i, bool silent)
+{
+    struct search s = {.intake = i};
+    if (i->republisher == NULL || !i->queue.may_count)
+        return;
+    for (unsigned k = 0; k < i->options.channels; k++)
+        consumer_each(i->channels[k].consumer, copy_if_worn, &s);
+    /* A queue delivers returned messages first. After a first delivery, or when it is empty, no worn job
+     * is left in it. */
+    bool is_empty = silent && intake_channels_up(i) > 0 && i->stats.held < i->stats.prefetch;
+    if (s.n_worn == 0 && (i->saw_first_delivery || is_empty))
+        republisher_forget_refusal(i->republisher);
+    i->saw_first_delivery = false;
+}
+
+int intake_wear_init(struct intake *i)
+{
+    struct republisher_events events = {.done = on_done, .changed = on_changed, .ctx = i};
+    if (i->options.copies.link == NULL)
+        return 0;
+    return republisher_new(&i->options.copies, &events, &i->republisher);
+}
