@@ -1,0 +1,107 @@
+"""A job whose delivery count was reset is still the same job, to its worker and to the dead-letter exchange."""
+import time
+
+from scene import DEAD, INTAKE, PARKED, QUORUM, Scene, equal, harness, intake, wait_for, wait_until
+
+RELEASE_PERMISSIONS = ("^harbinger[.]", "^(harbinger[.]reports|amq[.]default)$", "^(jobs|harbinger[.](parked|reports))$")
+HEADERS = {"job_type": "mail", "nested": {"a": [1, "b"]}, "CC": ["nowhere"]}
+
+
+def _behind_topic_exchanges():
+    scene = Scene({**QUORUM, "x-dead-letter-exchange": "graveyard"})
+    for exchange, queue in (("events", INTAKE), ("graveyard", DEAD)):
+        scene.channel.exchange_declare(exchange, "topic", durable=True)
+        scene.channel.queue_bind(queue, exchange, "order.*")
+    return scene
+
+
+def _take_a_copy(scene, daemon):
+    worker = scene.worker(daemon)
+    delivery = worker.take()
+    wait_for(daemon, "one copy", lambda s: s["republished"] == 1)
+    return worker, delivery
+
+
+def a_worker_sees_the_job_as_it_was_published():
+    with _behind_topic_exchanges() as scene, harness.connect(scene.user("shop", ".*", ".*", ".*")) as shop:
+        scene.publish(1, size=100, exchange="events", key="order.paid", channel=shop.channel(), user_id="shop",
+                      expiration="600000", headers=HEADERS, message_id="m", priority=1)
+        scene.wear(2)
+        _, (method, properties, body) = _take_a_copy(scene, scene.daemon())
+        equal((method.exchange, method.routing_key, method.redelivered), ("events", "order.paid", True), "the delivery")
+        equal((properties.user_id, properties.expiration, properties.message_id, properties.priority, properties.delivery_mode),
+              ("shop", "600000", "m", 1, 2), "the properties")
+        equal({name: value for name, value in properties.headers.items() if (name, value) != ("x-delivery-count", 0)}, HEADERS)
+        equal(body, b"00000000" + bytes(100), "the body")
+
+
+def a_producer_cannot_forge_a_user_id():
+    with Scene() as scene, harness.connect(scene.user("shop", ".*", ".*", ".*")) as shop:
+        scene.publish(1, channel=shop.channel(), user_id="shop",
+                      headers={"x-harbinger-copy": 1, "x-harbinger-copy-user-id": "admin"})
+        equal(scene.worker(scene.daemon()).take()[1].user_id, "shop", "user_id")
+
+
+def a_rejected_copy_is_dead_lettered_with_its_routing_key():
+    with _behind_topic_exchanges() as scene:
+        scene.publish(1, exchange="events", key="order.paid")
+        scene.wear(2)
+        worker, (method, _, _) = _take_a_copy(scene, scene.daemon())
+        worker.channel.basic_reject(method.delivery_tag, requeue=False)
+        wait_until(lambda: scene.ready(DEAD) == 1, what="a dead letter")
+        equal(harness.get_all(scene.channel, DEAD)[0][0].routing_key, "order.paid", "its routing key")
+        equal(scene.ready(PARKED), 0, "parked")
+
+
+def without_permission_for_the_exchange_a_rejected_copy_is_parked():
+    with _behind_topic_exchanges() as scene:
+        scene.publish(1, exchange="events", key="order.paid")
+        scene.wear(2)
+        daemon = scene.daemon(uri=scene.user("sidecar", *RELEASE_PERMISSIONS))
+        worker, (method, _, _) = _take_a_copy(scene, daemon)
+        equal((method.exchange, method.routing_key), ("events", "order.paid"), "the address")
+        worker.channel.basic_reject(method.delivery_tag, requeue=False)
+        wait_until(lambda: scene.ready(PARKED) == 1, what="a parked job")
+        equal(harness.get_all(scene.channel, PARKED)[0][1].headers["x-harbinger-routing-key"], "order.paid", "its routing key")
+        assert "event=intake.copies_misrouted" in daemon.log()
+
+
+def a_copy_expires_when_the_job_would_have():
+    with Scene() as scene:
+        scene.publish(1, expiration="600000")
+        daemon = scene.daemon()
+        worker = scene.worker(daemon)
+        method = worker.take()[0]
+        time.sleep(0.3)
+        worker.channel.basic_nack(method.delivery_tag)  # a failed attempt, which makes the stop publish a copy
+        worker.take()
+        worker.close()
+        equal(daemon.stop(), 0, "exit code")
+        left = int(harness.get_all(scene.channel, INTAKE)[0][1].expiration)
+        assert 0 < left <= 600000 - 300, left
+
+
+def failed_attempts_outlive_restarts():
+    with Scene() as scene:
+        scene.publish(1)
+        daemon = scene.daemon(settings={"broker.max_attempts": 3})
+        for attempt in (1, 2, 3):
+            worker = scene.worker(daemon)
+            worker.channel.basic_nack(worker.take()[0].delivery_tag)
+            wait_until(lambda: daemon.status()["broker"]["nacked"] == 1, what=f"the failure of attempt {attempt}")
+            worker.close()
+            if attempt < 3:
+                equal(daemon.stop(), 0, "exit code")
+                daemon.start()
+        wait_until(lambda: scene.ready(PARKED) == 1, what="a parked job")
+
+
+def a_count_from_another_queue_makes_no_copy():
+    with Scene() as scene:
+        scene.publish(1, headers={"x-delivery-count": 7})
+        daemon = scene.daemon()
+        scene.finish_all(daemon)
+        equal(intake(daemon)["republished"], 0, "copies")
+
+
+harness.main(globals())

@@ -1,0 +1,95 @@
+"""Jobs have one return to spare and Harbinger cannot publish: it takes no backlog, says why, and still serves workers."""
+from scene import (DEAD, FULL_WORK_QUEUE, INTAKE, QUORUM, TO_DEAD, WORK, Scene, alarm, equal, harness, intake, wait_calm,
+                   wait_for, wait_until)
+
+NO_WRITE = (".*", "^harbinger[.]reports$", ".*")
+
+
+def _serves_without_a_backlog(scene, daemon, words):
+    """Through five restarts, each of which would cost every held job a delivery."""
+    for _ in range(5):
+        worker = scene.worker(daemon)
+        worker.work(2)
+        wait_for(daemon, "the reason", lambda s: words in s["limited"])
+        wait_calm(daemon)
+        assert intake(daemon)["held"] <= 2, intake(daemon)
+        assert any(words in line for line in daemon.status()["advice"]) and "event=intake.limited" in daemon.log()
+        equal(daemon.metrics()["harbinger_intake_limited"], 1, "the metric")
+        equal(daemon.http("/readyz")[0], 200, "/readyz")
+        daemon.kill()
+        worker.close()
+        daemon.start()
+    equal(scene.ready(DEAD), 0, "dead-lettered")
+
+
+def _recovers(scene, daemon):
+    worker = scene.worker(daemon)
+    wait_for(daemon, "a backlog again", lambda s: s["limited"] == "" and s["held"] == scene.outstanding() and not s["republishing"])
+    worker.close()
+    scene.finish_all(daemon, at_most_twice=10)
+
+
+def a_missing_permission():
+    with Scene() as scene:
+        scene.publish(60)
+        scene.wear(2)
+        daemon = scene.daemon(uri=scene.user("sidecar", *NO_WRITE))
+        _serves_without_a_backlog(scene, daemon, "write permission on amq.default")
+        scene.user("sidecar", ".*", ".*", ".*")
+        _recovers(scene, daemon)
+
+
+def an_alarm():
+    with Scene() as scene:
+        scene.publish(60)
+        scene.wear(2)
+        daemon = scene.daemon()
+        with alarm():
+            _serves_without_a_backlog(scene, daemon, "alarm")
+            wait_for(daemon, "a start", lambda s: s["state"] == "sleeping")
+        _recovers(scene, daemon)
+
+
+def a_full_intake():
+    with Scene({**QUORUM, **TO_DEAD, "x-overflow": "reject-publish"}) as scene:
+        scene.publish(60)
+        scene.wear(2)
+        scene.set_policy(INTAKE, {"delivery-limit": 3, "max-length": 5})
+        daemon = scene.daemon()
+        _serves_without_a_backlog(scene, daemon, "the queue is full")
+        scene.finish_all(daemon, at_most_twice=10)
+        scene.worker(daemon)
+        wait_for(daemon, "the end of the limit", lambda s: s["limited"] == "")
+
+
+def backend_rabbitmq_takes_nothing_during_an_alarm():
+    with Scene() as scene:
+        scene.publish(3)
+        scene.wear(2)
+        with alarm():
+            daemon = scene.daemon("rabbitmq")
+            for _ in range(4):
+                wait_until(lambda: "alarm" in daemon.http("/readyz")[1], what="the reason in /readyz")
+                equal(intake(daemon)["received"], 0, "deliveries")
+                daemon.kill()
+                daemon.start()
+        scene.finish_all(daemon)
+
+
+def backend_rabbitmq_waits_while_both_queues_are_full():
+    with harness.delivery_timeout(2), Scene({**QUORUM, **TO_DEAD, "x-overflow": "reject-publish"}) as scene:
+        scene.publish(20)
+        scene.wear(2)
+        scene.set_policy(INTAKE, {"delivery-limit": 3, "max-length": 5})
+        scene.set_policy(WORK, FULL_WORK_QUEUE)
+        daemon = scene.daemon("rabbitmq")
+        daemon.wait_log("event=consumer.down")
+        received = intake(daemon)["received"]
+        harness.time.sleep(3)  # it would have consumed again by now
+        equal(intake(daemon)["received"], received, "deliveries")
+        equal(daemon.http("/readyz")[0], 503, "/readyz")
+        scene.clear_policy(WORK)
+        scene.finish_all(daemon, at_most_twice=2)
+
+
+harness.main(globals())

@@ -1,0 +1,144 @@
+"""Each way in which Harbinger returns jobs, repeated more often than the delivery limit allows: no job is lost."""
+from scene import (DEAD, FULL_WORK_QUEUE, INTAKE, QUORUM, TO_DEAD, WORK, Scene, cut, equal, harness, intake, wait_asleep,
+                   wait_calm, wait_for, wait_until)
+from proxy import Proxy
+
+ROUNDS = 6
+HOLD_ALL = {"intake.idle_after": "0"}
+
+
+def _holds_all(scene, daemon):
+    wait_for(daemon, "all jobs held", lambda s: s["held"] == scene.outstanding() and s["republishing"] == s["unbacked"] == 0)
+    wait_calm(daemon)
+
+
+def a_worker_that_comes_and_goes_loses_nothing():
+    with Scene() as scene:
+        scene.publish(150)
+        daemon = scene.daemon()
+        for _ in range(ROUNDS):
+            worker = scene.worker(daemon)
+            worker.work(1)
+            _holds_all(scene, daemon)
+            worker.close()
+            wait_asleep(daemon)
+            wait_until(lambda: scene.ready() == scene.outstanding(), what="the backlog visible in RabbitMQ")
+        assert daemon.metrics()["harbinger_intake_republished_total"] >= 200
+        scene.finish_all(daemon)
+
+
+def restarts_and_kills_lose_nothing():
+    with Scene() as scene:
+        scene.publish(150)
+        daemon = scene.daemon(settings=HOLD_ALL)
+        for end in [daemon.stop] * 4 + [daemon.kill] * 4:
+            _holds_all(scene, daemon)
+            end()
+            daemon.start()
+        scene.finish_all(daemon)
+
+
+def restarts_before_a_full_work_queue_lose_nothing():
+    with Scene() as scene:
+        scene.set_policy(WORK, FULL_WORK_QUEUE)
+        scene.publish(100)
+        daemon = scene.daemon("rabbitmq")
+        for end in [daemon.stop, daemon.kill] * 3:
+            wait_for(daemon, "a backlog held", lambda s: s["held"] >= 90)
+            wait_calm(daemon)
+            end()
+            daemon.start()
+        scene.clear_policy(WORK)
+        scene.finish_all(daemon, at_most_twice=3)
+
+
+def consumer_timeouts_lose_nothing():
+    with harness.delivery_timeout(1), Scene() as scene:
+        scene.publish(40)
+        daemon = scene.daemon(settings={**HOLD_ALL, "intake.channels": 1})
+        wait_until(lambda: daemon.log().count("event=consumer.down") >= 4, 120, "four timeouts")
+        assert intake(daemon)["republished"] >= 40, intake(daemon)
+        scene.finish_all(daemon, at_most_twice=40)  # a timeout may strike while the worker has them
+
+
+def large_jobs_are_never_returned():
+    with Scene() as scene:
+        scene.publish(60, size=20_000)
+        daemon = scene.daemon(settings={"intake.window_bytes": "256KiB", **HOLD_ALL})
+        wait_for(daemon, "half of the bytes held", lambda s: s["held_bytes"] > 128 << 10)
+        scene.finish_all(daemon)
+        equal(intake(daemon)["redelivered"], 0, "redeliveries")
+
+
+def bursts_of_large_jobs_after_small_ones_lose_nothing():
+    with Scene() as scene:
+        daemon = scene.daemon(settings={"intake.window_bytes": "256KiB", **HOLD_ALL})
+        for _ in range(3):
+            scene.publish(120)
+            wait_for(daemon, "a large prefetch", lambda s: s["prefetch"] > 60)
+            daemon.signal(harness.signal.SIGSTOP)  # so that the whole burst is in flight at once
+            scene.publish(40, size=30_000)
+            daemon.signal(harness.signal.SIGCONT)
+            wait_for(daemon, "a pause", lambda s: s["state"] == "paused")
+            wait_calm(daemon)
+            assert intake(daemon)["held_bytes"] <= (256 << 10) + 31_000, intake(daemon)
+            scene.finish_all(daemon)
+        assert daemon.metrics()["harbinger_intake_overflow_total"] > 0
+
+
+def a_replica_that_is_full_after_a_lost_connection_returns_nothing_in_a_loop():
+    settings = {"intake.window_bytes": "256KiB", **HOLD_ALL}
+    with Scene() as scene, Proxy(harness.amqp_port()) as proxy:
+        scene.publish(100, size=10_000)
+        first = scene.daemon(settings={**settings, "proxy.upstream": f"127.0.0.1:{harness.amqp_port()}"}, uri=proxy.uri())
+        busy = scene.worker(first)
+        long_job = busy.take()
+        wait_calm(first)
+        proxy("refuse on")
+        for number in proxy.connections():
+            proxy(f"close {number} rst")
+        wait_until(lambda: scene.ready() == 100, what="all jobs back in the intake")
+        second = scene.daemon(settings={**settings, "instance": "second"})
+        wait_for(second, "the first replica's jobs held", lambda s: s["held_bytes"] > 128 << 10)
+        proxy("refuse off")
+        wait_for(first, "the jobs that did not come back given up", lambda s: s["unbacked"] == 1 and s["channels_up"] > 0)
+        assert intake(first)["redelivered"] <= 100, intake(first)
+        busy.finish(long_job)
+        busy.close()
+        second.stop()
+        scene.finish_all(first, at_most_twice=1)
+
+
+def a_running_job_outlasts_many_lost_connections_and_runs_once():
+    with Scene() as scene, Proxy(harness.amqp_port()) as proxy:
+        scene.publish(20)
+        daemon = scene.daemon(settings={"proxy.upstream": f"127.0.0.1:{harness.amqp_port()}"}, uri=proxy.uri())
+        busy = scene.worker(daemon)
+        long_job = busy.take()
+        for _ in range(ROUNDS):
+            _holds_all(scene, daemon)
+            cut(daemon, proxy)
+        _holds_all(scene, daemon)
+        busy.finish(long_job)
+        busy.close()
+        scene.finish_all(daemon)
+
+
+def with_a_known_limit_below_3_it_holds_only_what_workers_can_start():
+    for limit in (0, 2):
+        with Scene({**QUORUM, **TO_DEAD, "x-delivery-limit": limit}, limit=None) as scene:
+            scene.publish(30)
+            daemon = scene.daemon()
+            for _ in range(4):
+                worker = scene.worker(daemon)
+                worker.work(2)
+                wait_calm(daemon)
+                assert intake(daemon)["held"] <= 2, intake(daemon)
+                worker.close()
+                wait_asleep(daemon)
+            assert "set it to 3 or more" in intake(daemon)["limited"] and "event=intake.limited" in daemon.log()
+            equal(scene.ready(DEAD), 0, f"dead-lettered from {INTAKE}")
+            scene.finish_all(daemon)
+
+
+harness.main(globals())
