@@ -159,6 +159,13 @@ static bool work_queue_stays_full(struct daemon *d, bool cannot_copy)
     return d->stalled_depth > 0;
 }
 
+static bool is_forwarding(const struct daemon *d)
+{
+    struct backend_rabbitmq_stats s;
+    backend_rabbitmq_stats(d->rabbitmq, &s);
+    return s.confirmed > 0 && backend_rabbitmq_reason(d->rabbitmq)[0] == '\0';
+}
+
 /* This backend gets rid of a job only by publishing it. From a queue that counts deliveries it takes
  * nothing while that is known to fail. With work.exchange it may lack only the permission for the probe. */
 static void size_for_publishing(struct daemon *d)
@@ -171,7 +178,7 @@ static void size_for_publishing(struct daemon *d)
                                   (stays_full || !(intake_can_publish(d->intake) || may_forward)));
     if (!cannot_copy)
         intake_limit(d->intake, UINT32_MAX);
-    else if (backend_rabbitmq_reason(d->rabbitmq)[0] == '\0')
+    else if (is_forwarding(d))
         intake_limit_exactly(d->intake, REPUBLISHER_WINDOW);
     else
         intake_limit_exactly(d->intake, 1);

@@ -78,7 +78,7 @@ def backend_rabbitmq_takes_nothing_during_an_alarm():
 
 def backend_rabbitmq_waits_while_both_queues_are_full():
     with harness.delivery_timeout(2), Scene({**QUORUM, **TO_DEAD, "x-overflow": "reject-publish"}) as scene:
-        scene.publish(20)
+        scene.publish(100)
         scene.wear(2)
         scene.set_policy(INTAKE, {"delivery-limit": 3, "max-length": 5})
         scene.set_policy(WORK, FULL_WORK_QUEUE)
