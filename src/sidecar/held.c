@@ -3,6 +3,7 @@
 #include "base/num.h"
 #include "sidecar/intake_internal.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 struct held *held_of(struct message *m)
@@ -11,6 +12,19 @@ struct held *held_of(struct message *m)
     memset(h, 0, offsetof(struct held, message));
     list_init(&h->link);
     return h;
+}
+
+struct held *held_clone(const struct held *h)
+{
+    size_t bytes = message_bytes(&h->message); /* with the struct before it */
+    struct held *clone = malloc(bytes);
+    if (clone == NULL)
+        return NULL;
+    memcpy(clone, h, bytes);
+    list_init(&clone->link);
+    clone->cookie = NULL;
+    clone->aside = false;
+    return clone;
 }
 
 void held_set_failures(struct held *h, uint32_t failures)

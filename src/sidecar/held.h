@@ -51,6 +51,9 @@ struct held {
 /* The zeroed struct held in the room before a delivered message. */
 struct held *held_of(struct message *m);
 
+/* A second job with the same message and delivery, which nobody owns; NULL when memory is short. */
+struct held *held_clone(const struct held *h);
+
 /* Records the failed attempts so far, before a job is given back. On a quorum queue they travel with
  * the job, so that a job that always fails is parked in the end. */
 void held_set_failures(struct held *h, uint32_t failures);

@@ -113,11 +113,11 @@ int intake_wear_init(struct intake *i) MUST_CHECK;
 /* Takes a delivered message and returns the job, restored if it was a copy. It has no channel yet. */
 struct held *intake_unwrap(struct intake *i, struct message *m, bool redelivered);
 bool intake_needs_copy(const struct intake *i, const struct held *h);
-/* The next return would drop it. */
-bool intake_is_last_delivery(const struct intake *i, const struct held *h);
 bool intake_can_copy(const struct intake *i);
 /* Replaces a job that nobody owns by a copy. */
 void intake_copy(struct held *h);
+/* The same for a job that the sink may own, if it needs a copy and one can be made. */
+void intake_copy_if_worn(struct held *h);
 /* For a job that is to go back to the queue. True: it is copied or kept instead of being requeued. */
 bool intake_spare_return(struct held *h);
 void intake_wear_look(struct intake *i, bool silent);
@@ -136,6 +136,9 @@ void intake_keep_settlement(struct held *h, enum held_settlement how);
 bool intake_is_held_back(const struct held *h);
 /* True: the delivery is one that was awaited, and `arrival` is freed. */
 bool intake_recognise(struct held *arrival);
+/* For a job at a worker that must be copied: returns a twin that owns its delivery, or NULL when memory
+ * is short. The job itself then awaits the twin's copy. */
+struct held *intake_split_off_delivery(struct held *h);
 /* Gives up awaited jobs that nobody has started until a delivery of this size fits. RabbitMQ has them. */
 void intake_keep_free_bytes(struct intake *i, size_t bytes);
 

@@ -124,19 +124,24 @@ static void back_again(struct intake *i, struct held *h, const struct held *arri
     h->misrouted = arrival->misrouted;
     h->came_again = true;
     consumer_own(h->channel->consumer, h->id, h, loop_now());
-    if (intake_needs_copy(i, h) && intake_can_copy(i) && intake_take_back(h))
-        intake_copy(h);
-    else if (held_back && !h->waiting)
+    if (held_back && !h->waiting)
         sink->release(sink->ctx, h);
+    intake_copy_if_worn(h);
 }
 
-/* A job at a worker is not copied, because another consumer could run the copy. But when one more lost
- * channel would drop the job, that risk is the smaller one. */
-static bool must_copy_running_job(const struct intake *i, const struct awaited *a,
-                                  const struct held *arrival)
+struct held *intake_split_off_delivery(struct held *h)
 {
-    return a->held != NULL && !a->held->copying && !nobody_has_begun(a->held) &&
-           intake_is_last_delivery(i, arrival) && intake_can_copy(i);
+    struct intake *i = intake_of(h);
+    struct held *twin = held_clone(h);
+    if (twin == NULL)
+        return NULL;
+    struct awaited *a = unbacked_add(&i->unbacked, h, loop_now());
+    if (a != NULL)
+        unbacked_await_copy(&i->unbacked, a);
+    consumer_own(twin->channel->consumer, twin->id, twin, loop_now());
+    i->stats.held++;
+    i->stats.held_bytes += message_bytes(&twin->message);
+    return twin;
 }
 
 bool intake_recognise(struct held *arrival)
@@ -145,11 +150,6 @@ bool intake_recognise(struct held *arrival)
     struct awaited *found = unbacked_find(&i->unbacked, arrival, nobody_has_begun);
     if (found == NULL)
         return false;
-    if (must_copy_running_job(i, found, arrival)) {
-        unbacked_await_copy(&i->unbacked, found);
-        count(i);
-        return false;
-    }
     struct awaited was = *found;
     if (was.held != NULL && arrival->delivery_count > was.held->delivery_count)
         i->counts_deliveries = true;

@@ -31,11 +31,6 @@ bool intake_needs_copy(const struct intake *i, const struct held *h)
     return h->delivery_count > 0 && is_worn(i, h);
 }
 
-bool intake_is_last_delivery(const struct intake *i, const struct held *h)
-{
-    return intake_needs_copy(i, h) && returns_left(i, h) < 1;
-}
-
 bool intake_can_copy(const struct intake *i)
 {
     return i->republisher != NULL && republisher_accepts(i->republisher);
@@ -98,6 +93,19 @@ void intake_copy(struct held *h)
     republisher_put(intake_of(h)->republisher, h);
 }
 
+/* A job at a worker is not copied, because another consumer could run the copy. But when one more lost
+ * channel would drop the job, that risk is the smaller one. */
+void intake_copy_if_worn(struct held *h)
+{
+    const struct intake *i = intake_of(h);
+    if (h->copying || !intake_needs_copy(i, h) || !intake_can_copy(i))
+        return;
+    if (!intake_take_back(h))
+        h = intake_keeps(i) && returns_left(i, h) < 1 ? intake_split_off_delivery(h) : NULL;
+    if (h != NULL)
+        intake_copy(h);
+}
+
 bool intake_spare_return(struct held *h)
 {
     struct intake *i = intake_of(h);
@@ -136,34 +144,25 @@ static void on_changed(void *ctx)
         i->options.on_change(i->options.ctx);
 }
 
-struct search {
-    struct intake *intake;
-    size_t n_worn;
-};
-
-static bool copy_if_worn(void *ctx, void *owner, mono_t since)
+static bool count_and_copy(void *ctx, void *owner, mono_t since)
 {
-    struct search *s = ctx;
-    struct held *h = owner;
-    if (!intake_needs_copy(s->intake, h))
-        return true;
-    s->n_worn++;
-    if (!h->copying && intake_can_copy(s->intake) && intake_take_back(h))
-        intake_copy(h);
+    size_t *n_worn = ctx;
+    *n_worn += intake_needs_copy(intake_of(owner), owner);
+    intake_copy_if_worn(owner);
     return true;
 }
 
 void intake_wear_look(struct intake *i, bool silent)
 {
-    struct search s = {.intake = i};
+    size_t n_worn = 0;
     if (i->republisher == NULL || !i->queue.may_count)
         return;
     for (unsigned k = 0; k < i->options.channels; k++)
-        consumer_each(i->channels[k].consumer, copy_if_worn, &s);
+        consumer_each(i->channels[k].consumer, count_and_copy, &n_worn);
     /* A queue delivers returned messages first. After a first delivery, or when it is empty, no worn job
      * is left in it. */
     bool is_empty = silent && intake_channels_up(i) > 0 && i->stats.held < i->stats.prefetch;
-    if (s.n_worn == 0 && (i->saw_first_delivery || is_empty))
+    if (n_worn == 0 && (i->saw_first_delivery || is_empty))
         republisher_forget_refusal(i->republisher);
     i->saw_first_delivery = false;
 }

@@ -39,6 +39,19 @@ def a_missing_permission():
         _recovers(scene, daemon)
 
 
+def a_running_job_on_its_last_delivery_is_copied_when_the_obstacle_ends():
+    with Scene() as scene:
+        scene.publish(1)
+        scene.wear(3)
+        daemon = scene.daemon(uri=scene.user("sidecar", *NO_WRITE))
+        scene.worker(daemon).take()
+        scene.user("sidecar", ".*", ".*", ".*")
+        wait_for(daemon, "the copy here", lambda s: s["republished"] == s["recognised"] == 1)
+        daemon.kill()
+        daemon.start()
+        scene.finish_all(daemon)
+
+
 def an_alarm():
     with Scene() as scene:
         scene.publish(60)
