@@ -34,6 +34,13 @@ groups:
           summary: "{{ $value }} jobs can neither be delivered nor parked. They are still in RabbitMQ; the log says why."
           action: "Look for event=parking.failed, and mend the parked queue: it is missing, full or forbidden. With event=publisher.waits
             it does not confirm: look at its node. Then it goes on by itself."
+      - alert: HarbingerIntakeLimited
+        expr: harbinger_intake_limited == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Harbinger holds no backlog and does not reorder jobs, because they could reach the queue's delivery limit.
+          action: "intake.limited in /status has the cause and the fix; see quorum-queues.md."
       - alert: HarbingerParked
         expr: increase(harbinger_parked_total[10m]) > 0
         labels: {severity: warning}

@@ -108,3 +108,16 @@ tests:
             exp_annotations:
               summary: Harbinger has started more than twice in 15 minutes.
               action: "The end of the log before each start says why: journalctl -u harbingerd, or kubectl logs --previous."
+  - name: the intake is limited for long, not only during a short alarm
+    interval: 1m
+    input_series:
+      - {series: 'harbinger_intake_limited{job="harbinger", instance="h"}', values: '0 1 1 0 1x10'}
+    alert_rule_test:
+      - {eval_time: 7m, alertname: HarbingerIntakeLimited}
+      - eval_time: 10m
+        alertname: HarbingerIntakeLimited
+        exp_alerts:
+          - exp_labels: {severity: warning, job: harbinger, instance: h}
+            exp_annotations:
+              summary: Harbinger holds no backlog and does not reorder jobs, because they could reach the queue's delivery limit.
+              action: "intake.limited in /status has the cause and the fix; see quorum-queues.md."
