@@ -609,9 +609,16 @@ void consumer_set_prefetch(struct consumer *c, uint16_t n)
     adjust(c, false);
 }
 
-void consumer_top_up(struct consumer *c)
+void consumer_unstall(struct consumer *c)
 {
+    if (c->subs.n > 0)
+        subscriptions_note_silence(&c->subs, settle_unacked_of(&c->settle, c->subs.v[0].serial));
     adjust(c, true);
+}
+
+void consumer_expect_single_active(struct consumer *c)
+{
+    c->subs.single_active = true;
 }
 
 void consumer_use_quorum_care(struct consumer *c, bool on)

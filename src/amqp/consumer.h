@@ -94,9 +94,13 @@ void consumer_pause(struct consumer *c);
 void consumer_resume(struct consumer *c);
 
 /* Changes the prefetch: 1 to that of the options. A higher one takes effect as far as the unsettled
- * deliveries leave room; consumer_top_up uses that room even if it is small. */
+ * deliveries leave room. */
 void consumer_set_prefetch(struct consumer *c, uint16_t n);
-void consumer_top_up(struct consumer *c);
+/* Call when no delivery has arrived for a while. It uses any room, however small, and cancels a full
+ * subscription that may be shutting out the newer ones as a single active consumer. */
+void consumer_unstall(struct consumer *c);
+/* The queue is known to have a single active consumer (subscriptions.h). */
+void consumer_expect_single_active(struct consumer *c);
 
 /* Takes the care that a quorum queue needs, from now on:
  *   - A subscription is cancelled only when its prefetch is full or it has gone quiet. RabbitMQ returns

@@ -30,10 +30,12 @@ bool queue_probe_take(enum queue_probe *probe, const struct difference *d, struc
 struct queue_facts queue_facts_of(enum topology_queue_type type, const struct shape *shape)
 {
     const struct shape_extra *limit = shape_find(shape, "x-delivery-limit");
+    const struct shape_extra *single = shape_find(shape, "x-single-active-consumer");
     bool limited = limit != NULL && limit->kind == SHAPE_NUMBER;
     return (struct queue_facts){
         .type = type,
         .auto_delete = shape->auto_delete,
+        .single_active = single != NULL && single->number != 0,
         .has_delivery_limit = limited,
         .delivery_limit = limited ? limit->number : 0,
     };

@@ -29,6 +29,7 @@ enum topology_queue_type { TOPOLOGY_UNKNOWN, TOPOLOGY_CLASSIC, TOPOLOGY_QUORUM, 
 struct queue_facts {
     enum topology_queue_type type;
     bool auto_delete;
+    bool single_active;      /* x-single-active-consumer */
     bool has_delivery_limit; /* the argument x-delivery-limit was seen */
     int64_t
         delivery_limit; /* its value; a negative one means unlimited only from RabbitMQ 4.0 on */

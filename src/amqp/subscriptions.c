@@ -82,13 +82,21 @@ struct subscription *subscriptions_find(struct subscriptions *s, uint32_t serial
     return NULL;
 }
 
+static bool second_is_unserved(const struct subscriptions *s)
+{
+    return s->n > 1 && s->v[1].confirmed && !s->v[1].delivered && !s->v[1].surplus;
+}
+
+void subscriptions_note_silence(struct subscriptions *s, uint32_t unacked_of_oldest)
+{
+    if (second_is_unserved(s) && unacked_of_oldest >= s->v[0].prefetch)
+        s->v[0].surplus = true;
+}
+
 void subscriptions_note_delivery(struct subscriptions *s, struct subscription *sub)
 {
     sub->delivered = true;
-    const struct subscription *second = &s->v[1];
-    bool unshared =
-        sub == &s->v[0] && s->n > 1 && second->confirmed && !second->delivered && !second->surplus;
-    s->n_unshared = unshared ? s->n_unshared + 1 : 0;
+    s->n_unshared = sub == &s->v[0] && second_is_unserved(s) ? s->n_unshared + 1 : 0;
     if (s->n_unshared >= (uint32_t)sub->prefetch + UNSHARED_PROOF)
         s->single_active = true;
 }

@@ -63,6 +63,10 @@ bool subscriptions_may_cancel(const struct subscriptions *s, const struct subscr
 /* NULL when there is none with that serial. */
 struct subscription *subscriptions_find(struct subscriptions *s, uint32_t serial);
 void subscriptions_note_delivery(struct subscriptions *s, struct subscription *sub);
+/* Nothing has arrived for a while. If the oldest subscription is full and the next has never been served,
+ * the queue is empty or has a single active consumer. Cancelling the oldest is right in both cases, so it
+ * becomes surplus. */
+void subscriptions_note_silence(struct subscriptions *s, uint32_t unacked_of_oldest);
 void subscriptions_remove(struct subscriptions *s, struct subscription *sub);
 /* The channel is gone. What was learned about the queue stays. */
 void subscriptions_clear(struct subscriptions *s);

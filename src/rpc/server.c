@@ -39,6 +39,7 @@ static void on_end_of_turn(evutil_socket_t fd, short what, void *ctx)
     struct rpc_server *s = ctx;
     if (s->pump) {
         s->pump = false;
+        s->station.touched(s->station.ctx); /* it may hold back what a worker has just returned */
         if (!s->shut)
             rpc_pull_pump(s);
         s->station.touched(s->station.ctx);

@@ -11,7 +11,10 @@ static void on_room(void *ctx)
 static void on_used(void *ctx)
 {
     struct daemon *d = ctx;
-    if (d->intake != NULL && intake_limit_now(d->intake) == 0)
+    if (d->intake == NULL)
+        return;
+    intake_hold_back_unbacked(d->intake);
+    if (intake_limit_now(d->intake) == 0)
         daemon_size_intake(d);
 }
 

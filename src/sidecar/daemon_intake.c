@@ -83,6 +83,7 @@ static void describe_queue(struct daemon *d)
         .has_limit = facts->has_delivery_limit && !unlimited,
         .limit = facts->delivery_limit > 0 ? (uint64_t)facts->delivery_limit : 0,
         .auto_delete = facts->auto_delete,
+        .single_active = facts->single_active,
         .shared = loop_now() < d->shared_until,
     };
     intake_set_queue(d->intake, &queue);
@@ -159,11 +160,15 @@ static bool work_queue_stays_full(struct daemon *d, bool cannot_copy)
     return d->stalled_depth > 0;
 }
 
-static bool is_forwarding(const struct daemon *d)
+/* Behind work.exchange, a job that waits for its own queue must not keep the others out. */
+static uint32_t forwardable_at_once(const struct daemon *d)
 {
     struct backend_rabbitmq_stats s;
     backend_rabbitmq_stats(d->rabbitmq, &s);
-    return s.confirmed > 0 && backend_rabbitmq_reason(d->rabbitmq)[0] == '\0';
+    if (s.confirmed > 0 && backend_rabbitmq_reason(d->rabbitmq)[0] == '\0')
+        return REPUBLISHER_WINDOW + (uint32_t)s.n_stuck;
+    size_t waiting = d->conf.work.exchange[0] != '\0' ? s.n_resend + s.n_suspects + s.n_stuck : 0;
+    return waiting < REPUBLISHER_WINDOW ? 1 + (uint32_t)waiting : REPUBLISHER_WINDOW;
 }
 
 /* This backend gets rid of a job only by publishing it. From a queue that counts deliveries it takes
@@ -178,10 +183,8 @@ static void size_for_publishing(struct daemon *d)
                                   (stays_full || !(intake_can_publish(d->intake) || may_forward)));
     if (!cannot_copy)
         intake_limit(d->intake, UINT32_MAX);
-    else if (is_forwarding(d))
-        intake_limit_exactly(d->intake, REPUBLISHER_WINDOW);
     else
-        intake_limit_exactly(d->intake, 1);
+        intake_limit_exactly(d->intake, forwardable_at_once(d));
     advise(d, "Harbinger takes only jobs that it can forward at once");
 }
 
@@ -194,7 +197,10 @@ static void limit_to_demand(struct daemon *d, struct demand *demand)
         intake_limit(d->intake, demand_limit(demand, loop_now()));
     } else {
         uint32_t lean = demand_lean_limit(demand, loop_now());
-        size_t more = d->get_in_vain + intake_n_copying(d->intake);
+        struct backend_harbinger_stats s; /* what cannot be parked either must not keep jobs out */
+        backend_harbinger_stats(d->harbinger, &s);
+        size_t more = d->get_in_vain + intake_n_stuck_copies(d->intake) + s.parking.n_waiting +
+                      s.parking.n_stuck;
         intake_limit_exactly(d->intake, lean > 0 ? lean + (uint32_t)more : 0);
     }
     d->get_in_vain = false;

@@ -42,6 +42,7 @@ struct held {
     bool came_again : 1;    /* and did: what RabbitMQ has may be an equal one that lives longer */
     bool aside : 1;         /* held_set_aside */
     bool copying : 1;       /* the republisher has it */
+    bool twin : 1;          /* it stands in for a job at a worker (intake_split_off_delivery) */
     bool via_exchange : 1;  /* the republisher's: its copy goes through the fanout exchange */
     bool misrouted : 1;     /* RabbitMQ has a copy with another routing key than the job's */
     bool failed_here : 1;   /* `failures` is more than RabbitMQ's message says */

@@ -189,13 +189,11 @@ void intake_look(struct intake *i)
 
 /* ---- the consumer's events ---- */
 
-/* A worn job is taken in any case, since a requeue might drop it. */
 static void take(struct intake *i, struct held *h)
 {
     struct intake_channel *c = h->channel;
     size_t bytes = message_bytes(&h->message);
-    bool worn = intake_needs_copy(i, h);
-    if (!intake_flow_admit(c, bytes, worn)) {
+    if (!intake_flow_admit(c, bytes, intake_must_take(i, h))) {
         i->stats.overflow++;
         intake_settle_id(c, h->id, HELD_REQUEUE);
         message_free(&h->message);
@@ -204,7 +202,7 @@ static void take(struct intake *i, struct held *h)
     i->stats.held++;
     i->stats.held_bytes += bytes;
     consumer_own(c->consumer, h->id, h, loop_now());
-    if (worn && intake_can_copy(i))
+    if (intake_needs_copy(i, h) && intake_can_copy(i))
         intake_copy(h);
     else if (i->draining || intake_share(i, &i->channels[0]) == 0)
         held_settle(h, HELD_REQUEUE);
@@ -334,9 +332,15 @@ void intake_free(struct intake *i)
 
 void intake_set_queue(struct intake *i, const struct intake_queue *queue)
 {
+    bool newly_single = queue->single_active && !i->queue.single_active;
     i->queue = *queue;
-    for (unsigned k = 0; k < i->options.channels; k++)
+    for (unsigned k = 0; k < i->options.channels; k++) {
         consumer_use_quorum_care(i->channels[k].consumer, queue->may_count);
+        if (newly_single)
+            consumer_expect_single_active(i->channels[k].consumer);
+    }
+    if (newly_single)
+        intake_flow_start_over(i);
 }
 
 /* A worn job that cannot be copied joins the list again, so the loop counts. */

@@ -9,7 +9,7 @@
  * It holds at most `window` messages per channel and `window_bytes` over all of them. The prefetch grows
  * as far as the sizes of the messages allow (prefetch.h). When they turn out larger, it falls to 1 until
  * half of the bytes are free, and deliveries beyond the bound are requeued. One message may exceed the
- * bound. What may have to stay for long (held_set_aside) has as many bytes for itself.
+ * bound, and so may jobs that a requeue could drop. What may have to stay for long (held_set_aside) has as many bytes for itself.
  *
  * Within that it takes what its owner says is of use (intake_limit), so that a sidecar with few
  * workers leaves messages to others. With a limit of 0 the intake sleeps.
@@ -71,12 +71,13 @@ struct intake_options {
 
 /* What is known about the queue. All zero: a classic queue that is not auto-delete. */
 struct intake_queue {
-    bool may_count;   /* it is a quorum queue, or its type is not known */
-    bool quorum;      /* it is known to be one */
-    bool has_limit;   /* its argument x-delivery-limit is known, */
-    uint64_t limit;   /* and is this */
-    bool auto_delete; /* it would be deleted with our last subscription */
-    bool shared;      /* it has other consumers */
+    bool may_count;     /* it is a quorum queue, or its type is not known */
+    bool quorum;        /* it is known to be one */
+    bool has_limit;     /* its argument x-delivery-limit is known, */
+    uint64_t limit;     /* and is this */
+    bool auto_delete;   /* it would be deleted with our last subscription */
+    bool single_active; /* only its oldest consumer gets messages */
+    bool shared;        /* it has other consumers */
 };
 
 struct intake_stats {
@@ -135,6 +136,8 @@ bool intake_can_publish(struct intake *i);
 bool intake_has_small_limit(const struct intake *i);
 /* Jobs whose copies are not confirmed yet. */
 size_t intake_n_copying(const struct intake *i);
+/* Those of them that RabbitMQ neither confirms nor refuses, so that they can neither run nor leave. */
+size_t intake_n_stuck_copies(const struct intake *i);
 
 /* A worker has given a job back to the sink. If its delivery tag is gone and the queue has other
  * consumers, nobody here may start it again. */

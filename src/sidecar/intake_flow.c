@@ -159,9 +159,10 @@ void intake_flow_freed(struct intake *i)
         intake_unpause(i);
 }
 
-static void start_over(struct intake *i)
+/* A queue with a single active consumer would serve no subscription that is added later. */
+void intake_flow_start_over(struct intake *i)
 {
-    set_prefetch(i, ceiling(i) > 0);
+    set_prefetch(i, i->queue.single_active && !i->paused_for_bytes ? ceiling(i) : ceiling(i) > 0);
 }
 
 /* What the channel had delivered comes again, so the prefetch may exceed the limit until it has. On a
@@ -174,7 +175,7 @@ void intake_flow_lost(struct intake *i)
         i->paused_for_bytes = false;
     }
     if (i->queue.may_count && intake_channels_up(i) == 0)
-        start_over(i);
+        intake_flow_start_over(i);
     else
         apply(i);
     intake_flow_freed(i);
@@ -189,13 +190,13 @@ void intake_flow_look(struct intake *i, bool silent)
      * would send no more, so use whatever room there is. */
     grow_unless_copying(i, true);
     for (unsigned k = 0; k < i->options.channels; k++)
-        consumer_top_up(i->channels[k].consumer);
+        consumer_unstall(i->channels[k].consumer);
 }
 
 void intake_flow_init(struct intake *i)
 {
     i->limit = intake_whole_window(&i->options);
-    start_over(i);
+    intake_flow_start_over(i);
 }
 
 void intake_flow_stop(struct intake *i)
@@ -213,7 +214,7 @@ static void set_limit(struct intake *i, uint32_t limit, bool exact)
     if (i->stats.prefetch > ceiling(i))
         set_prefetch(i, ceiling(i));
     else if (i->stats.prefetch == 0 && limit > 0)
-        start_over(i);
+        intake_flow_start_over(i);
     else if (raised)
         grow_unless_copying(i, false);
     if (intake_sleeps(i))

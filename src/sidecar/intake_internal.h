@@ -90,6 +90,8 @@ void intake_tell_if_idle(struct intake *i);
 /* intake_flow.c */
 
 void intake_flow_init(struct intake *i);
+/* Sets the prefetch that growth begins with. */
+void intake_flow_start_over(struct intake *i);
 /* Whether a new delivery of this size is taken. It may pause the intake. */
 bool intake_flow_admit(struct intake_channel *c, size_t bytes, bool must_take);
 /* These tell of events that may change the prefetch. */
@@ -113,6 +115,8 @@ int intake_wear_init(struct intake *i) MUST_CHECK;
 /* Takes a delivered message and returns the job, restored if it was a copy. It has no channel yet. */
 struct held *intake_unwrap(struct intake *i, struct message *m, bool redelivered);
 bool intake_needs_copy(const struct intake *i, const struct held *h);
+/* Whether a requeue is too dangerous for this delivery, although its bytes do not fit. */
+bool intake_must_take(const struct intake *i, const struct held *h);
 bool intake_can_copy(const struct intake *i);
 /* Replaces a job that nobody owns by a copy. */
 void intake_copy(struct held *h);
@@ -139,6 +143,9 @@ bool intake_recognise(struct held *arrival);
 /* For a job at a worker that must be copied: returns a twin that owns its delivery, or NULL when memory
  * is short. The job itself then awaits the twin's copy. */
 struct held *intake_split_off_delivery(struct held *h);
+/* The twin could not be copied: its job gets the delivery back, and the twin is freed. False when that
+ * job was given up meanwhile. */
+bool intake_rejoin(struct held *twin);
 /* Gives up awaited jobs that nobody has started until a delivery of this size fits. RabbitMQ has them. */
 void intake_keep_free_bytes(struct intake *i, size_t bytes);
 

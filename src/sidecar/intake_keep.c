@@ -122,11 +122,12 @@ static void back_again(struct intake *i, struct held *h, const struct held *arri
     h->delivery_count = arrival->delivery_count;
     h->generation = arrival->generation;
     h->misrouted = arrival->misrouted;
-    h->came_again = true;
+    h->came_again = h->came_again || !arrival->twin;
     consumer_own(h->channel->consumer, h->id, h, loop_now());
     if (held_back && !h->waiting)
         sink->release(sink->ctx, h);
-    intake_copy_if_worn(h);
+    if (!arrival->twin)
+        intake_copy_if_worn(h);
 }
 
 struct held *intake_split_off_delivery(struct held *h)
@@ -137,11 +138,35 @@ struct held *intake_split_off_delivery(struct held *h)
         return NULL;
     struct awaited *a = unbacked_add(&i->unbacked, h, loop_now());
     if (a != NULL)
-        unbacked_await_copy(&i->unbacked, a);
+        unbacked_await_copy(&i->unbacked, a, loop_now());
+    twin->twin = true;
     consumer_own(twin->channel->consumer, twin->id, twin, loop_now());
     i->stats.held++;
     i->stats.held_bytes += message_bytes(&twin->message);
     return twin;
+}
+
+/* The entry's job takes over the arrival's delivery, or its recorded settlement is applied to it. */
+static void resolve(struct intake *i, struct awaited *found, const struct held *arrival)
+{
+    struct awaited was = *found;
+    unbacked_remove(&i->unbacked, found);
+    count(i);
+    if (was.held != NULL)
+        back_again(i, was.held, arrival, was.held_back);
+    else
+        intake_settle_id(arrival->channel, arrival->id, was.settled);
+}
+
+bool intake_rejoin(struct held *twin)
+{
+    struct intake *i = intake_of(twin);
+    struct awaited *found = unbacked_find_original(&i->unbacked, twin);
+    if (found == NULL)
+        return false;
+    resolve(i, found, twin);
+    intake_forget(twin);
+    return true;
 }
 
 bool intake_recognise(struct held *arrival)
@@ -150,16 +175,10 @@ bool intake_recognise(struct held *arrival)
     struct awaited *found = unbacked_find(&i->unbacked, arrival, nobody_has_begun);
     if (found == NULL)
         return false;
-    struct awaited was = *found;
-    if (was.held != NULL && arrival->delivery_count > was.held->delivery_count)
+    if (found->held != NULL && arrival->delivery_count > found->held->delivery_count)
         i->counts_deliveries = true;
-    unbacked_remove(&i->unbacked, found);
     i->stats.recognised++;
-    count(i);
-    if (was.held != NULL)
-        back_again(i, was.held, arrival, was.held_back);
-    else
-        intake_settle_id(arrival->channel, arrival->id, was.settled);
+    resolve(i, found, arrival);
     message_free(&arrival->message);
     return true;
 }

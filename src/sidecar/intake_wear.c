@@ -4,11 +4,12 @@
  * A quorum queue drops a message when a return raises its delivery count above the limit. The limit may
  * come from a policy, which AMQP does not show, so it is assumed to be 3 unless a smaller one is known. A
  * job is "worn" when it has fewer than two returns left. The intake replaces a worn job by a fresh copy
- * as soon as it arrives, and never requeues it. So every job that it holds survives a crash, and so does
+ * as soon as it arrives, and does not requeue it. So every job that it holds survives a crash, and so does
  * a crash in the middle of the replacement.
  *
  * When the copy cannot be published, the worn job goes to the sink, because being done is the other way
  * out. The owner then limits the intake (intake_obstacle), and the other worn jobs stay in RabbitMQ.
+ * A worn job is requeued only by a stop that cannot copy it, or when memory would be at risk.
  */
 #include "sidecar/intake_internal.h"
 #include "sidecar/loop.h"
@@ -31,6 +32,12 @@ bool intake_needs_copy(const struct intake *i, const struct held *h)
     return h->delivery_count > 0 && is_worn(i, h);
 }
 
+bool intake_must_take(const struct intake *i, const struct held *h)
+{
+    bool has_memory = i->stats.held_bytes < 2 * i->options.window_bytes;
+    return is_worn(i, h) && (returns_left(i, h) < 1 || (h->delivery_count > 0 && has_memory));
+}
+
 bool intake_can_copy(const struct intake *i)
 {
     return i->republisher != NULL && republisher_accepts(i->republisher);
@@ -39,6 +46,11 @@ bool intake_can_copy(const struct intake *i)
 size_t intake_n_copying(const struct intake *i)
 {
     return i->republisher != NULL ? republisher_pending(i->republisher) : 0;
+}
+
+size_t intake_n_stuck_copies(const struct intake *i)
+{
+    return i->republisher != NULL ? republisher_stuck(i->republisher) : 0;
 }
 
 const char *intake_obstacle(const struct intake *i)
@@ -129,9 +141,16 @@ static void on_done(void *ctx, struct held *h, bool copied)
         i->stats.republished++;
         intake_flow_copied(i);
         intake_settle(h, HELD_ACK);
-    } else if (h->unbacked || held_is_stale(h) || i->draining) {
+        return;
+    }
+    bool is_gone = h->unbacked || held_is_stale(h);
+    if (h->twin && !is_gone && intake_rejoin(h)) {
+        intake_flow_freed(i);
+        intake_tell_if_idle(i);
+    } else if (is_gone || i->draining) {
         intake_settle(h, HELD_REQUEUE);
     } else {
+        h->twin = false;
         intake_enqueue(h);
         intake_pump(i);
     }

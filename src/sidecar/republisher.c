@@ -503,6 +503,11 @@ size_t republisher_pending(const struct republisher *r)
     return r->n_pending;
 }
 
+size_t republisher_stuck(const struct republisher *r)
+{
+    return loop_now() - r->waiting_since >= MONO_S ? r->n_pending : 0;
+}
+
 const char *republisher_obstacle(const struct republisher *r)
 {
     return r->obstacle;

@@ -10,7 +10,7 @@
  * During a resource alarm RabbitMQ neither takes nor refuses a message, so the job could neither run nor
  * be given up. Therefore an unroutable probe goes first, and jobs are sent only when it has come back.
  *
- * No function here runs a callback before it returns.
+ * Callbacks come from the loop, except that republisher_forget_refusal calls `changed` itself.
  */
 #ifndef HARBINGER_SIDECAR_REPUBLISHER_H
 #define HARBINGER_SIDECAR_REPUBLISHER_H
@@ -62,6 +62,8 @@ void republisher_put(struct republisher *r, struct held *h);
 bool republisher_accepts(const struct republisher *r);
 /* Jobs that it has. */
 size_t republisher_pending(const struct republisher *r);
+/* The same if RabbitMQ has left them without an answer for a second, else 0. */
+size_t republisher_stuck(const struct republisher *r);
 
 /* Why copies cannot be published and how to fix it; "" when nothing is known to be in the way. An alarm,
  * a permission and a lost connection are probed until they end. A refusal by the queue ends with the next

@@ -138,8 +138,9 @@ void unbacked_settle(struct unbacked *u, struct awaited *a, enum held_settlement
     unbacked_touch(u, a, now);
 }
 
-void unbacked_await_copy(struct unbacked *u, struct awaited *a)
+void unbacked_await_copy(struct unbacked *u, struct awaited *a, mono_t now)
 {
+    a->copied_at = now;
     u->n_copied += !a->copied;
     a->copied = true;
     a->generation = copy_next_generation(a->generation);
@@ -157,6 +158,26 @@ static bool is_equal(const struct awaited *a, const uint64_t digest[2], uint8_t 
     return a->digest[0] == digest[0] && a->digest[1] == digest[1] && a->generation == generation;
 }
 
+/* The awaited copy may have gone to another consumer. An identical job that Harbinger first received after
+ * that copy was made must not be taken for it. The copy tells that time in whole milliseconds. */
+static bool is_later_job(const struct awaited *a, const struct held *arrival)
+{
+    return a->copied && arrival->received_at > a->copied_at + 2 * MONO_MS;
+}
+
+struct awaited *unbacked_find_original(struct unbacked *u, const struct held *twin)
+{
+    uint64_t digest[2];
+    digest_of(u, &twin->message, digest);
+    const struct unbacked_bucket *b = bucket_of(u, digest);
+    for (struct list *node = b->all.prev; node != &b->all; node = node->prev) {
+        struct awaited *a = LIST_ENTRY(node, struct awaited, bucket);
+        if (a->copied && is_equal(a, digest, copy_next_generation(twin->generation)))
+            return a;
+    }
+    return NULL;
+}
+
 struct awaited *unbacked_find(struct unbacked *u, const struct held *arrival,
                               bool (*is_untouched)(const struct held *h))
 {
@@ -167,14 +188,15 @@ struct awaited *unbacked_find(struct unbacked *u, const struct held *arrival,
     const struct unbacked_bucket *b = bucket_of(u, digest);
     for (struct list *node = b->unsettled.next; node != &b->unsettled; node = node->next) {
         struct awaited *a = LIST_ENTRY(node, struct awaited, unsettled);
-        if (is_equal(a, digest, arrival->generation) && is_untouched(a->held))
+        if (is_equal(a, digest, arrival->generation) && !is_later_job(a, arrival) &&
+            is_untouched(a->held))
             return a;
     }
     if (!arrival->redelivered)
         return NULL;
     for (struct list *node = b->all.next; node != &b->all; node = node->next) {
         struct awaited *a = LIST_ENTRY(node, struct awaited, bucket);
-        if (is_equal(a, digest, arrival->generation))
+        if (is_equal(a, digest, arrival->generation) && !is_later_job(a, arrival))
             return a;
     }
     return NULL;

@@ -25,6 +25,7 @@ struct awaited {
     struct list order, bucket, unsettled; /* the last one while it has `held` */
     uint64_t digest[2];
     mono_t since;
+    mono_t copied_at;             /* with `copied` */
     struct held *held;            /* NULL: it was settled meanwhile, */
     enum held_settlement settled; /* so */
     bool held_back;               /* another consumer may have it, so nobody here may start it */
@@ -54,7 +55,9 @@ void unbacked_remove(struct unbacked *u, struct awaited *a);
 void unbacked_settle(struct unbacked *u, struct awaited *a, enum held_settlement how, mono_t now);
 /* The message is being replaced by a copy, so the entry waits for that one. The copy joins the tail of
  * the queue and can take long. */
-void unbacked_await_copy(struct unbacked *u, struct awaited *a);
+void unbacked_await_copy(struct unbacked *u, struct awaited *a, mono_t now);
+/* The entry that awaits the copy of `twin`; NULL when there is none. */
+struct awaited *unbacked_find_original(struct unbacked *u, const struct held *twin);
 /* As if it had joined just now, for unbacked_oldest. */
 void unbacked_touch(struct unbacked *u, struct awaited *a, mono_t now);
 

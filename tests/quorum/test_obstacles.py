@@ -52,6 +52,44 @@ def a_running_job_on_its_last_delivery_is_copied_when_the_obstacle_ends():
         scene.finish_all(daemon)
 
 
+def a_running_job_whose_copy_is_refused_runs_once():
+    with Scene({**QUORUM, **TO_DEAD, "x-overflow": "reject-publish"}) as scene:
+        scene.publish(30)
+        scene.wear(3)
+        scene.set_policy(INTAKE, {"delivery-limit": 3, "max-length": 5})
+        daemon = scene.daemon()
+        worker = scene.worker(daemon)
+        job = worker.take()
+        sent = daemon.status()["links"]["publish"]["bytes_out"]
+        wait_until(lambda: daemon.status()["links"]["publish"]["bytes_out"] > sent + 1000, what="several refused copies")
+        equal(daemon.status()["broker"]["submitted"], 1, "jobs given to the broker")
+        worker.finish(job)
+        worker.work(29)
+        scene.finish_all(daemon)
+
+
+def a_job_that_cannot_be_parked_either_keeps_no_job_out():
+    with Scene() as scene:
+        scene.publish(5)
+        scene.wear(2)
+        daemon = scene.daemon(settings={"broker.max_attempts": 1}, uri=scene.user("sidecar", *NO_WRITE))
+        worker = scene.worker(daemon)
+        worker.channel.basic_nack(worker.take()[0].delivery_tag)
+        worker.work(4)
+        equal(daemon.status()["broker"]["parking"]["stuck"], 1, "jobs that cannot be parked")
+
+
+def behind_an_exchange_an_unroutable_job_keeps_no_job_out():
+    with Scene() as scene:
+        for exchange, kind, queue in (("in", "fanout", INTAKE), ("out", "direct", DEAD)):
+            scene.channel.exchange_declare(exchange, kind, durable=True)
+            scene.channel.queue_bind(queue, exchange, "good")
+        scene.publish(1, exchange="in", key="nowhere")
+        scene.publish(5, exchange="in", key="good")
+        scene.daemon("rabbitmq", {"work.exchange": "out"}, uri=scene.user("sidecar", ".*", "^(out|harbinger[.].*)$", ".*"))
+        wait_until(lambda: scene.ready(DEAD) == 5, what="the routable jobs forwarded")
+
+
 def an_alarm():
     with Scene() as scene:
         scene.publish(60)

@@ -96,16 +96,21 @@ def delete_if_empty_is_refused_while_jobs_are_held():
 
 
 def a_single_active_consumer_queue_gets_a_whole_window():
+    """Although the first job is never acknowledged, and also where the daemon cannot see the queue's arguments."""
     for kind in ("classic", "quorum"):
-        with Scene({"x-queue-type": kind, "x-single-active-consumer": True}, limit=None) as scene:
-            scene.publish(300)
-            daemon = scene.daemon(settings={"intake.channels": 1, "intake.window": 50})
-            worker = scene.worker(daemon)
-            worker.work(100)
-            wait_for(daemon, "a whole window", lambda s: s["held"] >= 50)
-            assert intake(daemon)["held"] <= 101, intake(daemon)
-            worker.close()
-            scene.finish_all(daemon)
+        for configure in (".*", "^harbinger[.]"):
+            with Scene({"x-queue-type": kind, "x-single-active-consumer": True}, limit=None) as scene:
+                scene.publish(200)
+                daemon = scene.daemon(settings={"intake.channels": 1, "intake.window": 50},
+                                      uri=scene.user("sidecar", configure, ".*", ".*"))
+                worker = scene.worker(daemon, 2)
+                endless = worker.take()
+                worker.work(100)
+                wait_for(daemon, "a whole window", lambda s: s["held"] >= 50)
+                assert intake(daemon)["held"] <= 101, intake(daemon)
+                worker.finish(endless)
+                worker.close()
+                scene.finish_all(daemon)
 
 
 harness.main(globals())

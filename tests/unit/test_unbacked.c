@@ -231,7 +231,11 @@ START_TEST(a_copy_is_not_taken_for_its_original)
     ck_assert_int_eq(unbacked_init(&u, &seed), 0);
     struct awaited *a = unbacked_add(&u, original, 0);
     ck_assert_ptr_null(find(&u, copy, true));
-    unbacked_await_copy(&u, a);
+    unbacked_await_copy(&u, a, MONO_S);
+    ck_assert_ptr_eq(unbacked_find_original(&u, original), a);
+    copy->received_at = 2 * MONO_S; /* an identical job that came later */
+    ck_assert_ptr_null(find(&u, copy, true));
+    copy->received_at = 0;
     ck_assert_ptr_eq(find(&u, copy, true), a);
     ck_assert_ptr_null(find(&u, original, true));
     unbacked_remove(&u, a);
