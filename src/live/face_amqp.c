@@ -8,7 +8,11 @@
 #define HARBINGER_REPORTS "lab.prodflow.reports"
 #include <harbinger_report.h>
 
+#if __has_include(<rabbitmq-c/tcp_socket.h>)
+#include <rabbitmq-c/tcp_socket.h>
+#else
 #include <amqp_tcp_socket.h>
+#endif
 
 #include <math.h>
 #include <poll.h>

@@ -14,7 +14,12 @@
  * Prints one line of JSON: seconds from the first submission to the last settlement, and the CPU
  * time of all producers and of all consumers per message.
  */
+#if __has_include(<rabbitmq-c/tcp_socket.h>)
+#include <rabbitmq-c/tcp_socket.h>
+#else
 #include <amqp_tcp_socket.h>
+#endif
+
 #include <err.h>
 #include <harbinger/client.h>
 #include <hiredis/hiredis.h>

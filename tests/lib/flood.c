@@ -18,7 +18,12 @@
  * Prints one line of JSON. Each message must come out: `again` counts those that came more than
  * once. A latency is the time from just before the publish to receipt.
  */
+#if __has_include(<rabbitmq-c/tcp_socket.h>)
+#include <rabbitmq-c/tcp_socket.h>
+#else
 #include <amqp_tcp_socket.h>
+#endif
+
 #include <dirent.h>
 #include <err.h>
 #include <inttypes.h>

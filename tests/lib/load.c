@@ -17,7 +17,12 @@
  */
 #include "../../deploy/examples/c/harbinger_report.h"
 
+#if __has_include(<rabbitmq-c/tcp_socket.h>)
+#include <rabbitmq-c/tcp_socket.h>
+#else
 #include <amqp_tcp_socket.h>
+#endif
+
 #include <err.h>
 #include <inttypes.h>
 #include <stdbool.h>

@@ -2,7 +2,13 @@
 #ifndef HARBINGER_REPORT_H
 #define HARBINGER_REPORT_H
 
+/* rabbitmq-c 0.12 moved its headers. */
+#if __has_include(<rabbitmq-c/amqp.h>)
+#include <rabbitmq-c/amqp.h>
+#else
 #include <amqp.h>
+#endif
+
 #include <poll.h>
 #include <string.h>
 #include <time.h>

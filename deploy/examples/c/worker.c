@@ -2,7 +2,12 @@
  * With librabbitmq's blocking calls. A lost connection ends it: its supervisor starts it again. */
 #include "harbinger_report.h"
 
+#if __has_include(<rabbitmq-c/tcp_socket.h>)
+#include <rabbitmq-c/tcp_socket.h>
+#else
 #include <amqp_tcp_socket.h>
+#endif
+
 #include <err.h>
 #include <signal.h>
 #include <stdio.h>
