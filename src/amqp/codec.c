@@ -145,17 +145,37 @@ static void put_head(char *p, uint8_t type, uint16_t channel, size_t n)
     wire_put32(p + 3, (uint32_t)n);
 }
 
-int codec_put_method(struct buf *out, uint16_t channel, amqp_method_number_t id, void *decoded)
+/* Returns the frame's length, or 0 when it does not fit into `size` bytes. */
+static size_t encode_method(char *frame, size_t size, uint16_t channel, amqp_method_number_t id,
+                            void *decoded)
 {
-    char frame[CODEC_FRAME_MIN];
-    amqp_bytes_t room = {sizeof frame - HEAD - 4 - 1, frame + HEAD + 4};
+    amqp_bytes_t room = {size - HEAD - 4 - 1, frame + HEAD + 4};
     int n = amqp_encode_method(id, decoded, room);
     if (n < 0)
-        return ERR_INVALID;
+        return 0;
     put_head(frame, AMQP_FRAME_METHOD, channel, (size_t)n + 4);
     wire_put32(frame + HEAD, id);
     frame[HEAD + 4 + n] = (char)AMQP_FRAME_END;
-    return buf_append(out, frame, (size_t)n + HEAD + 4 + 1);
+    return (size_t)n + HEAD + 4 + 1;
+}
+
+int codec_put_method(struct buf *out, uint16_t channel, amqp_method_number_t id, void *decoded)
+{
+    char frame[CODEC_FRAME_MIN];
+    size_t n = encode_method(frame, sizeof frame, channel, id, decoded);
+    return n > 0 ? buf_append(out, frame, n) : ERR_INVALID;
+}
+
+int codec_put_long_method(struct buf *out, amqp_method_number_t id, void *decoded, size_t limit)
+{
+    size_t before = out->n;
+    char *frame = buf_extend(out, limit);
+    if (frame == NULL)
+        return ERR_NOMEM;
+    size_t n = encode_method(frame, limit, 0, id, decoded);
+    out->n = before + n;
+    out->p[out->n] = '\0';
+    return n > 0 ? 0 : ERR_INVALID;
 }
 
 static int put_body(struct buf *out, uint32_t frame_max, uint16_t channel, struct text body)

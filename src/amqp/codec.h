@@ -64,6 +64,11 @@ amqp_method_number_t codec_method_id(const struct codec_frame *frame);
 int codec_put_method(struct buf *out, uint16_t channel, amqp_method_number_t id,
                      void *decoded) MUST_CHECK;
 
+/* The same for a frame of up to `limit` bytes, which is encoded in place: for connection.start-ok, whose
+ * password may be a long token. */
+int codec_put_long_method(struct buf *out, amqp_method_number_t id, void *decoded,
+                          size_t limit) MUST_CHECK;
+
 /* What a content consists of: raw property flags and list (props.h), and the body. */
 struct codec_content {
     struct text props;

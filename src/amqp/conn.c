@@ -61,6 +61,13 @@ static void free_events(struct conn *c)
             event_free(events[i]);
 }
 
+void conn_wipe_login(struct conn *c)
+{
+    if (c->login.p != NULL)
+        explicit_bzero(c->login.p, c->login.cap);
+    buf_fini(&c->login);
+}
+
 static void release(struct conn *c)
 {
     for (unsigned i = 1; i <= CONN_CHANNELS; i++)
@@ -71,7 +78,7 @@ static void release(struct conn *c)
     empty_amqp_pool(&c->pool);
     buf_fini(&c->tx);
     free(c->rx);
-    explicit_bzero(c->password, sizeof c->password);
+    conn_wipe_login(c);
     free(c);
 }
 
@@ -103,13 +110,14 @@ void conn_finish(struct conn *c, const struct loss *why)
     if (c->sm.state == CONN_CLOSED)
         return;
     struct loss kept = *why; /* `why` may live in what a callback frees */
+    conn_explain_login(c, &kept);
     sm_move(&c->sm, CONN_CLOSED);
     drop_socket(c);
     evtimer_del(c->deadline);
     evtimer_del(c->beat);
     event_del(c->turn);
     evtimer_del(c->late);
-    explicit_bzero(c->password, sizeof c->password);
+    conn_wipe_login(c);
     for (unsigned i = 1; i <= CONN_CHANNELS && !c->life.dead; i++)
         if (c->channels[i] != NULL)
             channel_lost(c->channels[i], &kept);
@@ -310,7 +318,7 @@ int conn_new(struct event_base *base, const struct conn_options *options, struct
     c->timeout_for = c->uri.connection_timeout_ms > 0 ? c->uri.connection_timeout_ms * MONO_MS
                                                       : options->connect_timeout_for;
     snprintf(c->name, sizeof c->name, "%s", options->name);
-    snprintf(c->password, sizeof c->password, "%s", password);
+    int r = buf_printf(&c->login, "%c%s%c%s", '\0', c->uri.user, '\0', password);
     explicit_bzero(c->uri.password, sizeof c->uri.password);
     c->o.uri = NULL;
     c->o.password = c->o.name = NULL;
@@ -321,7 +329,7 @@ int conn_new(struct event_base *base, const struct conn_options *options, struct
     c->late = evtimer_new(base, on_turn, c);
     c->rx = malloc(CONN_RX_BYTES);
     c->rx_bytes = CONN_RX_BYTES;
-    if (c->deadline == NULL || c->beat == NULL || c->turn == NULL || c->late == NULL ||
+    if (r < 0 || c->deadline == NULL || c->beat == NULL || c->turn == NULL || c->late == NULL ||
         c->rx == NULL) {
         release(c);
         return ERR_NOMEM;

@@ -38,8 +38,9 @@ struct tls_caller;
 struct uri;
 
 enum {
-    CONN_CHANNELS = 64,       /* channel numbers 1..64; the broker may tune them down */
-    CONN_PASSWORD_MAX = 3072, /* bytes: what is said with it must fit the smallest frame */
+    CONN_CHANNELS = 64, /* channel numbers 1..64; the broker may tune them down */
+    CONN_PASSWORD_MAX =
+        65536, /* bytes; the server's initial_frame_max is usually the tighter limit */
 };
 
 struct conn_options {

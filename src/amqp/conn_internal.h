@@ -42,7 +42,8 @@ struct conn {
     struct conn_options o; /* uri, name and password are copied below */
     struct uri uri;        /* without its password */
     char name[128];
-    char password[CONN_PASSWORD_MAX + 1]; /* wiped when it has been sent */
+    struct buf login;   /* the response for PLAIN; wiped when it has been sent */
+    size_t login_bytes; /* size of the frame that carried it */
     mono_t timeout_for;
 
     struct evdns_base *dns;   /* while resolving a name */
@@ -83,6 +84,7 @@ struct conn {
 /* Ends the connection and tells everyone; inside life_enter only. */
 void conn_fail(struct conn *c, enum loss_kind kind, const char *fmt, ...) PRINTF_LIKE(3, 4);
 void conn_finish(struct conn *c, const struct loss *why);
+void conn_wipe_login(struct conn *c);
 void conn_push_output(struct conn *c);
 void conn_start_beat(struct conn *c);
 /* After life_enter: frees it when that was asked for meanwhile. */
@@ -110,6 +112,9 @@ bool conn_meets_tls(const struct conn *c);
 
 /* handshake.c: a method on channel 0. Returns 0, ERR_PROTOCOL or ERR_NOMEM. */
 int conn_handle(struct conn *c, const struct codec_frame *frame) MUST_CHECK;
+/* Adds the likely cause and its fix to `why` when the server hung up on a login frame that is larger than
+ * it accepts by default. */
+void conn_explain_login(const struct conn *c, struct loss *why);
 /* Writes connection.close. Returns 0 or ERR_NOMEM. */
 int conn_say_close(struct conn *c) MUST_CHECK;
 

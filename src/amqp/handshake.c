@@ -44,15 +44,6 @@ static bool offers(struct text mechanisms, struct text word)
     return false;
 }
 
-/* PLAIN: NUL user NUL password. EXTERNAL: nothing, the transport knows. */
-static size_t sasl_response(const struct conn *c, char *out, size_t size)
-{
-    if (c->uri.mechanism == URI_EXTERNAL)
-        return 0;
-    int n = snprintf(out, size, "%c%s%c%s", '\0', c->uri.user, '\0', c->password);
-    return n > 0 && (size_t)n < size ? (size_t)n : 0;
-}
-
 static int say_start_ok(struct conn *c, struct text mechanism)
 {
     /* Without these RabbitMQ hides alarms, cancels and nacks from us. */
@@ -70,18 +61,31 @@ static int say_start_ok(struct conn *c, struct text mechanism)
          .value = {.kind = AMQP_FIELD_KIND_TABLE,
                    .value = {.table = {ARRAY_SIZE(capabilities), capabilities}}}},
     };
-    char response[sizeof c->uri.user + sizeof c->password + 2];
-    size_t n = sasl_response(c, response, sizeof response);
+    /* EXTERNAL sends nothing: the client certificate names the user. */
+    struct text response = {c->login.p, c->uri.mechanism == URI_EXTERNAL ? 0 : c->login.n};
     amqp_connection_start_ok_t ok = {
         .client_properties = {ARRAY_SIZE(properties), properties},
         .mechanism = lib_bytes(mechanism),
-        .response = {n, response},
+        .response = lib_bytes(response),
         .locale = lib_bytes(text_of("en_US")),
     };
-    int r = say(c, AMQP_CONNECTION_START_OK_METHOD, &ok);
-    explicit_bzero(response, sizeof response);
-    explicit_bzero(c->password, sizeof c->password);
+    size_t before = c->tx.n;
+    conn_wake(c);
+    int r = codec_put_long_method(&c->tx, AMQP_CONNECTION_START_OK_METHOD, &ok,
+                                  CODEC_FRAME_MIN + response.n);
+    c->login_bytes = c->tx.n - before;
+    conn_wipe_login(c);
     return r;
+}
+
+void conn_explain_login(const struct conn *c, struct loss *why)
+{
+    bool hung_up = c->sm.state == CONN_TUNE && why->code == 0 && why->kind != LOSS_CLOSED;
+    if (hung_up && c->login_bytes > server_version_frame_min(c->version))
+        snprintf(why->text, sizeof why->text,
+                 "RabbitMQ did not answer a login of %zu bytes; for a password this long, set "
+                 "initial_frame_max in rabbitmq.conf to at least that",
+                 c->login_bytes);
 }
 
 /* A string among the server's properties; empty when it is missing. */
@@ -145,6 +149,8 @@ static int on_tune(struct conn *c, const amqp_connection_tune_t *tune)
     uint32_t ours = c->o.frame_max > 0 ? c->o.frame_max : CODEC_FRAME_MAX;
     if (c->uri.frame_max > 0)
         ours = (uint32_t)c->uri.frame_max;
+    if (ours < server_version_frame_min(c->version))
+        ours = server_version_frame_min(c->version);
     c->frame_max = smaller(ours, tune->frame_max);
     c->frames_are_largest = c->frame_max == tune->frame_max;
     c->channel_max =

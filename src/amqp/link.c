@@ -253,8 +253,8 @@ static void attempt(struct link *l)
     if (l->o.password != NULL && l->o.password(l->o.ctx, &password) < 0) {
         fail_attempt(l, LOSS_ACCESS, "the password cannot be read");
     } else if ((r = make_conn(l, password.p)) == ERR_INVALID) {
-        static_assert(CONN_PASSWORD_MAX == 3072, "the number below");
-        fail_attempt(l, LOSS_ACCESS, "the password is over the limit of 3072 bytes");
+        static_assert(CONN_PASSWORD_MAX == 65536, "the number below");
+        fail_attempt(l, LOSS_ACCESS, "the password is over the limit of 65536 bytes");
     } else if (r < 0) {
         fail_attempt(l, LOSS_NOMEM, "no memory for a connection");
     } else {

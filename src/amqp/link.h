@@ -58,7 +58,7 @@ struct link_options {
 
     /* Called at each attempt to log in; writes the password, terminated, to `out` (which is wiped
      * after use) and returns 0, or negative: the attempt counts as refused, as it does with more
-     * than 3072 bytes. NULL: the URI's password. */
+     * than CONN_PASSWORD_MAX bytes. NULL: the URI's password. */
     int (*password)(void *ctx, struct buf *out);
 
     void (*on_up)(void *ctx);

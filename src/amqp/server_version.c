@@ -43,3 +43,8 @@ bool server_version_at_least(struct server_version v, unsigned major, unsigned m
     return server_version_is_known(v) &&
            (v.major > major || (v.major == major && v.minor >= minor));
 }
+
+uint32_t server_version_frame_min(struct server_version v)
+{
+    return server_version_at_least(v, 4, 1) ? 8192 : 4096;
+}

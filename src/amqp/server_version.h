@@ -5,6 +5,7 @@
 #include "base/text.h"
 
 #include <stdbool.h>
+#include <stdint.h>
 
 /* All zero when the version is unknown. */
 struct server_version {
@@ -19,5 +20,9 @@ bool server_version_is_known(struct server_version v);
 
 /* True from major.minor.0 on. False for the unknown version. */
 bool server_version_at_least(struct server_version v, unsigned major, unsigned minor);
+
+/* The smallest frame_max that this version lets a client choose. By default it is also the largest frame
+ * that it accepts before the login has succeeded. */
+uint32_t server_version_frame_min(struct server_version v);
 
 #endif

@@ -17,6 +17,9 @@ static int decode(struct text in, const char *part, char out[256], struct err *e
         if (c <= 0)
             return err_set(e, ERR_CONFIG,
                            "the %s has a bad percent-encoding (%% itself is written %%25)", part);
+        if (n == 255 && strcmp(part, "password") == 0)
+            return err_set(e, ERR_CONFIG,
+                           "the password is longer than 255 bytes; put it into amqp.password_file");
         if (n == 255)
             return err_set(e, ERR_CONFIG, "the %s is longer than 255 bytes", part);
         out[n++] = (char)c;

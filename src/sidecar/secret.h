@@ -6,7 +6,9 @@
 #include "base/compiler.h"
 #include "base/err.h"
 
-/* Appends the file's first line, without its end. 0; ERR_SYSTEM, or ERR_INVALID where it is empty, with the reason in *err;
+enum { SECRET_MAX = 65536 }; /* bytes; OAuth tokens can have several thousand */
+
+/* Appends the file's first line, without its end. 0; ERR_SYSTEM, or ERR_INVALID where it is empty or too long, with the reason in *err;
  * or ERR_NOMEM. */
 int secret_read(const char *path, struct buf *out, struct err *err) MUST_CHECK;
 

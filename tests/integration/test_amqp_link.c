@@ -85,13 +85,13 @@ START_TEST(a_password_is_never_cut)
             .ctx = r,
         };
         struct err e;
-        r->password_bytes = 3072 + more;
+        r->password_bytes = more ? 65537 : 3500;
         ck_assert_int_eq(link_new(r->base, &rig_sink, &options, &r->link, &e), 0);
         link_start(r->link);
         WAIT_UNTIL(r, r->n_link_down == 1);
         ck_assert_int_eq(r->link_why.kind, LOSS_ACCESS);
         ck_assert_int_eq(r->link_why.code, more ? 0 : 403);
-        ck_assert_int_eq(strstr(r->link_why.text, "3072 bytes") != NULL, more);
+        ck_assert_int_eq(strstr(r->link_why.text, "65536 bytes") != NULL, more);
         rig_free(r);
     }
 }
