@@ -76,7 +76,7 @@ static int declare_exchange(struct channel *ch, const struct declaration *d,
         .type = lib_bytes(text_of(type)),
         .passive = d->passive,
         .durable = !d->object->transient && !d->shape->transient,
-        .auto_delete = d->shape->auto_delete,
+        .auto_delete = d->object->auto_delete || d->shape->auto_delete,
         .internal = d->shape->internal,
     };
     if (!d->passive)
@@ -95,12 +95,40 @@ static int bind_queue(struct channel *ch, const struct topology_object *o,
     return channel_call(ch, AMQP_QUEUE_BIND_METHOD, &bind, answered);
 }
 
+/* AMQP cannot ask for a permission. Removing a binding that does not exist needs the same permissions as
+ * creating it, and changes nothing. */
+#define NO_SUCH_BINDING "harbinger.permission-probe"
+
+static int probe_exchange(struct channel *ch, const struct topology_object *o,
+                          void (*answered)(void *ctx, const amqp_method_t *reply))
+{
+    amqp_exchange_unbind_t unbind = {
+        .destination = lib_bytes(text_of(o->name)),
+        .source = lib_bytes(text_of(o->name)),
+        .routing_key = lib_bytes(text_of(NO_SUCH_BINDING)),
+    };
+    return channel_call(ch, AMQP_EXCHANGE_UNBIND_METHOD, &unbind, answered);
+}
+
+static int probe_queue(struct channel *ch, const struct topology_object *o,
+                       void (*answered)(void *ctx, const amqp_method_t *reply))
+{
+    amqp_queue_unbind_t unbind = {
+        .queue = lib_bytes(text_of(o->name)),
+        .exchange = lib_bytes(text_of(o->type)),
+        .routing_key = lib_bytes(text_of(NO_SUCH_BINDING)),
+    };
+    return channel_call(ch, AMQP_QUEUE_UNBIND_METHOD, &unbind, answered);
+}
+
 int declare_object(struct channel *ch, const struct declaration *d,
                    void (*answered)(void *ctx, const amqp_method_t *reply))
 {
     switch (d->object->kind) {
     case TOPOLOGY_QUEUE: return declare_queue(ch, d, answered);
     case TOPOLOGY_EXCHANGE: return declare_exchange(ch, d, answered);
+    case TOPOLOGY_EXCHANGE_ACCESS: return probe_exchange(ch, d->object, answered);
+    case TOPOLOGY_QUEUE_ACCESS: return probe_queue(ch, d->object, answered);
     default: return bind_queue(ch, d->object, answered);
     }
 }

@@ -40,3 +40,33 @@ struct queue_facts queue_facts_of(enum topology_queue_type type, const struct sh
         .delivery_limit = limited ? limit->number : 0,
     };
 }
+
+const char *queue_quorum_priorities(struct server_version v, int64_t highest)
+{
+    if (highest == 0)
+        return NULL;
+    if (server_version_at_least(v, 4, 3))
+        return highest > 31 ? "is a quorum queue, which treats all priorities above 31 as 31"
+                            : NULL;
+    if (server_version_at_least(v, 4, 0))
+        return "is a quorum queue, which has only two priorities before RabbitMQ 4.3: it serves "
+               "two messages above 4 for each other one";
+    return "is a quorum queue, which has no priorities before RabbitMQ 4.0";
+}
+
+bool queue_rejects_when_full(enum topology_queue_type type, const char *overflow)
+{
+    /* A quorum queue accepts reject-publish-dlx and then acts as with drop-head. */
+    return overflow != NULL &&
+           (strcmp(overflow, "reject-publish") == 0 ||
+            (strcmp(overflow, "reject-publish-dlx") == 0 && type != TOPOLOGY_QUORUM));
+}
+
+void queue_shape_like(struct shape *shape, enum topology_queue_type like, struct server_version v)
+{
+    bool quorum = like != TOPOLOGY_CLASSIC && server_version_at_least(v, 3, 8);
+    shape_add(shape, "x-queue-type", quorum ? "quorum" : "classic", 0);
+    /* Before 4.0 there is no default limit, and -1 would drop a message at its first return. */
+    if (quorum && server_version_at_least(v, 4, 0))
+        shape_add(shape, "x-delivery-limit", NULL, -1);
+}

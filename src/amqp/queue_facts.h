@@ -16,6 +16,7 @@
 #ifndef HARBINGER_AMQP_QUEUE_FACTS_H
 #define HARBINGER_AMQP_QUEUE_FACTS_H
 
+#include "amqp/server_version.h"
 #include "amqp/shape.h"
 
 #include <stdbool.h>
@@ -50,5 +51,17 @@ bool queue_probe_take(enum queue_probe *probe, const struct difference *d, struc
 
 /* The facts of a queue of this type and shape. */
 struct queue_facts queue_facts_of(enum topology_queue_type type, const struct shape *shape);
+
+/* Adds the arguments for a new queue that keeps messages as safely as a queue of type `like`, however often
+ * they are returned. */
+void queue_shape_like(struct shape *shape, enum topology_queue_type like, struct server_version v);
+
+/* What a quorum queue of this version lacks for priorities up to `highest`, as words that follow its name.
+ * NULL when it keeps them all apart. */
+const char *queue_quorum_priorities(struct server_version v, int64_t highest);
+
+/* Whether this value of x-overflow (NULL: not set) makes a full queue of this type refuse new messages
+ * instead of dropping old ones. */
+bool queue_rejects_when_full(enum topology_queue_type type, const char *overflow);
 
 #endif

@@ -126,3 +126,13 @@ const struct shape_extra *shape_find(const struct shape *s, const char *name)
             return &s->extra[i];
     return NULL;
 }
+
+void shape_add(struct shape *s, const char *name, const char *text, int64_t number)
+{
+    if (s->n_extra == SHAPE_EXTRAS)
+        return;
+    struct shape_extra *e = &s->extra[s->n_extra++];
+    *e = (struct shape_extra){.kind = text != NULL ? SHAPE_TEXT : SHAPE_NUMBER, .number = number};
+    snprintf(e->name, sizeof e->name, "%s", name);
+    snprintf(e->text, sizeof e->text, "%s", text != NULL ? text : "");
+}

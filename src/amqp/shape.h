@@ -52,6 +52,9 @@ void shape_init(struct shape *s);
  * bool, or something that is taken over already. */
 bool shape_take(struct shape *s, const struct difference *d);
 
+/* Adds an argument; `text` NULL means the number. Nothing happens when there is no room. */
+void shape_add(struct shape *s, const char *name, const char *text, int64_t number);
+
 /* The argument with this name, or NULL. */
 const struct shape_extra *shape_find(const struct shape *s, const char *name);
 

@@ -24,6 +24,7 @@ enum step {
     CREATE,  /* it was missing */
     COMPARE, /* it was there: declared as configured, to hear of differences */
     BIND,
+    ACCESS, /* a probe for permissions */
 };
 
 struct topology {
@@ -39,8 +40,9 @@ struct topology {
     struct shape shape;            /* of the current object */
     enum queue_probe probe;        /* sent with the next comparison of the current queue */
     enum topology_queue_type type; /* of the current queue, as far as it is known */
-    uint32_t n_ready;              /* of the current queue */
-    struct buf problems, warnings, notes;
+    enum topology_queue_type first_type; /* of the first object */
+    uint32_t n_ready;                    /* of the current queue */
+    struct buf problems, warnings, notes, unmet;
     bool no_memory, done;
 };
 
@@ -61,6 +63,7 @@ static void release(struct topology *t)
     buf_fini(&t->problems);
     buf_fini(&t->warnings);
     buf_fini(&t->notes);
+    buf_fini(&t->unmet);
     free(t);
 }
 
@@ -86,9 +89,14 @@ static const struct topology_object *current(const struct topology *t)
 
 static const char *kind_name(const struct topology_object *o)
 {
-    return o->kind == TOPOLOGY_QUEUE      ? "queue"
-           : o->kind == TOPOLOGY_EXCHANGE ? "exchange"
-                                          : "binding of queue";
+    switch (o->kind) {
+    case TOPOLOGY_QUEUE: return "queue";
+    case TOPOLOGY_EXCHANGE: return "exchange";
+    case TOPOLOGY_EXCHANGE_ACCESS: return "access to exchange";
+    case TOPOLOGY_QUEUE_ACCESS:
+    case TOPOLOGY_BINDING: break;
+    }
+    return "binding of queue";
 }
 
 /* The result. */
@@ -106,6 +114,7 @@ static void finish(struct topology *t, enum topology_result result)
         .problems = t->problems.p != NULL ? t->problems.p : "",
         .warnings = t->warnings.p != NULL ? t->warnings.p : "",
         .notes = t->notes.p != NULL ? t->notes.p : "",
+        .unmet = t->unmet.p != NULL ? t->unmet.p : "",
     };
     t->job.done(t->job.ctx, &report);
 }
@@ -119,6 +128,10 @@ static void line(struct topology *t, struct buf *to, const char *what)
 
 static void problem(struct topology *t, const char *what)
 {
+    if (current(t)->optional) {
+        line(t, &t->unmet, what);
+        return;
+    }
     t->result = TOPOLOGY_PROBLEMS;
     line(t, &t->problems, what);
 }
@@ -187,16 +200,13 @@ static bool report_alternate(struct topology *t, const struct difference *d)
     return true;
 }
 
-static bool has_priorities(const struct topology_object *o)
+/* The highest priority that a queue of ours is configured with; 0 when it needs none. */
+static int64_t highest_priority(const struct topology_object *o)
 {
-    return !is_users_own(o) && has_arg(o, text_of("x-max-priority"));
-}
-
-/* Classic queues are the type that has priorities. False: it was named already. */
-static bool name_classic(struct topology *t)
-{
-    struct difference d = {.arg = text_of("x-queue-type"), .exists = text_of("classic")};
-    return shape_take(&t->shape, &d);
+    for (size_t i = 0; i < o->n_args && !is_users_own(o); i++)
+        if (strcmp(o->args[i].name, "x-max-priority") == 0)
+            return o->args[i].number;
+    return 0;
 }
 
 /* A probe has been answered. True: go on comparing. */
@@ -207,9 +217,10 @@ static bool judge_type(struct topology *t)
             t, "is a stream, where an ack means nothing and a restart skips messages; use a queue");
         return false;
     }
-    if (t->type == TOPOLOGY_QUORUM && has_priorities(current(t)))
-        line(t, &t->warnings,
-             "is a quorum queue, which has no priorities of its own (two from RabbitMQ 4.0 on)");
+    const char *lack =
+        queue_quorum_priorities(link_server_version(t->link), highest_priority(current(t)));
+    if (t->type == TOPOLOGY_QUORUM && lack != NULL)
+        line(t, &t->warnings, lack);
     return true;
 }
 
@@ -236,10 +247,14 @@ static void ask(struct topology *t);
 
 static void next_object(struct topology *t)
 {
-    if (t->job.found != NULL)
+    if (t->job.found != NULL) {
         t->job.found[t->at].shape = t->shape;
+        t->job.found[t->at].type = t->type;
+    }
     if (t->job.facts != NULL)
         t->job.facts[t->at] = queue_facts_of(t->type, &t->shape);
+    if (t->at == 0)
+        t->first_type = t->type;
     t->at++;
     shape_init(&t->shape);
     t->probe = QUEUE_PROBE_NONE;
@@ -289,7 +304,7 @@ static void warn_of_drops(struct topology *t)
     static const char reject[] = "reject-publish";
     const struct shape_extra *overflow = shape_find(&t->shape, "x-overflow");
     if (is_users_own(current(t)) ||
-        (overflow != NULL && strncmp(overflow->text, reject, sizeof reject - 1) == 0))
+        queue_rejects_when_full(t->type, overflow != NULL ? overflow->text : NULL))
         return;
     for (size_t i = 0; i < ARRAY_SIZE(bounds); i++) {
         char said[120];
@@ -299,6 +314,17 @@ static void warn_of_drops(struct topology *t)
         if (shape_find(&t->shape, bounds[i]) != NULL)
             line(t, &t->warnings, said);
     }
+}
+
+static void warn_of_negative_limit(struct topology *t)
+{
+    struct queue_facts facts = queue_facts_of(t->type, &t->shape);
+    struct server_version v = link_server_version(t->link);
+    if (facts.has_delivery_limit && facts.delivery_limit < 0 && server_version_is_known(v) &&
+        !server_version_at_least(v, 4, 0))
+        line(t, &t->warnings,
+             "has a negative x-delivery-limit, which before RabbitMQ 4.0 drops a message at its "
+             "first return; declare the queue without that argument");
 }
 
 static void answered(void *ctx, const amqp_method_t *reply)
@@ -314,16 +340,22 @@ static void answered(void *ctx, const amqp_method_t *reply)
         start_comparing(t);
     } else {
         warn_of_drops(t);
+        warn_of_negative_limit(t);
         finish_object(t);
     }
     leave(t);
 }
 
-/* Where the virtual host's default type has no priorities, the queue is made of the type that has
- * them. False when that is not it, or did not help. */
-static bool take_classic(struct topology *t, const char *words)
+/* The object is missing. A new queue gets its type as an argument. */
+static void start_creating(struct topology *t)
 {
-    return strstr(words, "invalid arg 'x-max-priority'") != NULL && name_classic(t);
+    const struct topology_object *o = current(t);
+    t->step = CREATE;
+    if (o->creation == TOPOLOGY_AS_FIRST)
+        queue_shape_like(&t->shape, t->first_type, link_server_version(t->link));
+    else if (o->creation == TOPOLOGY_AS_CLASSIC || has_arg(o, text_of("x-max-priority")))
+        shape_add(&t->shape, "x-queue-type", "classic", 0);
+    ask(t);
 }
 
 /* RabbitMQ says 404 of a queue that is there, too, while its node or its process is down. */
@@ -343,6 +375,8 @@ static bool is_away(const struct loss *why)
 
 static void tell_away(struct topology *t, const char *said)
 {
+    if (current(t)->optional) /* its queue has been reported already */
+        return;
     if (t->result == TOPOLOGY_OK)
         t->result = TOPOLOGY_AWAY;
     if (t->job.found != NULL)
@@ -362,21 +396,22 @@ static void on_refused(struct topology *t, const struct loss *why)
         tell_away(t, said);
     } else if (t->step == EXISTS && why->code == 404) {
         if (t->job.mode == TOPOLOGY_DECLARE && !o->must_exist) {
-            t->step = CREATE;
-            ask(t);
+            start_creating(t);
             return;
         }
-        problem(t, "does not exist");
-    } else if (t->step == CREATE && take_classic(t, why->text)) {
-        ask(t);
-        return;
+        problem(t, TOPOLOGY_MISSING);
+    } else if (t->step == EXISTS && why->code == 403 && !o->optional) {
+        line(t, &t->notes,
+             "is assumed to exist: this RabbitMQ shows it only to a user with a permission on it "
+             "(4.2.6 and 4.3.0: configure)");
     } else if (t->step == COMPARE && why->code == 406) {
         if (take_difference(t, why->text)) {
             ask(t);
             return;
         }
-    } else if (t->step == COMPARE && is_users_own(o)) {
-        /* It exists; more was only asked to warn. */
+    } else if ((t->step == COMPARE && is_users_own(o)) || (t->step == ACCESS && why->code == 404)) {
+        /* The user's object exists, and more was only asked to warn; or a probe got past the
+         * permission checks, which come first. */
     } else if (t->step == COMPARE && why->code == 403) {
         line(t, &t->notes,
              "exists; its arguments cannot be compared without the right to configure it");
@@ -420,6 +455,8 @@ static int ask_current(struct topology *t)
     evtimer_add(t->deadline, &limit);
     if (o->kind == TOPOLOGY_BINDING)
         t->step = BIND;
+    if (o->kind == TOPOLOGY_EXCHANGE_ACCESS || o->kind == TOPOLOGY_QUEUE_ACCESS)
+        t->step = ACCESS;
     struct declaration d = {
         .object = o,
         .n_args = is_users_own(o) && t->step != CREATE ? 0 : o->n_args,
@@ -430,13 +467,18 @@ static int ask_current(struct topology *t)
     return declare_object(t->ch, &d, answered);
 }
 
+static bool is_skipped(const struct topology *t)
+{
+    const struct topology_object *o = current(t);
+    /* The default exchange is always there and may not be declared; bindings cannot be asked for. */
+    return (o->kind == TOPOLOGY_EXCHANGE && o->name[0] == '\0') ||
+           (o->kind == TOPOLOGY_BINDING && t->job.mode == TOPOLOGY_CHECK) ||
+           (o->optional && t->unmet.n > 0);
+}
+
 static void ask(struct topology *t)
 {
-    /* The default exchange is always there and may not be declared; bindings cannot be asked for.
-     */
-    while (t->at < t->job.n_objects &&
-           ((current(t)->kind == TOPOLOGY_EXCHANGE && current(t)->name[0] == '\0') ||
-            (current(t)->kind == TOPOLOGY_BINDING && t->job.mode == TOPOLOGY_CHECK)))
+    while (t->at < t->job.n_objects && is_skipped(t))
         t->at++;
     if (t->at == t->job.n_objects)
         finish(t, t->result);

@@ -12,6 +12,8 @@
  *     stream as a queue is a problem, and an alternate exchange a warning: what that takes is
  *     confirmed and never returned.
  *   - 403 (no configure permission) leaves what the passive question told, with a note.
+ *   - From RabbitMQ 4.2.6 on even the passive question needs a permission. A 403 to it is a note too:
+ *     the object is assumed to exist.
  *   - Bindings cannot be asked for: `declare` binds (idempotent), `check` notes nothing.
  *
  * A queue's type, auto-delete flag and x-delivery-limit (struct queue_facts) are written to
@@ -34,7 +36,25 @@
 
 struct topology;
 
-enum topology_kind { TOPOLOGY_QUEUE, TOPOLOGY_EXCHANGE, TOPOLOGY_BINDING };
+/* How the line about a missing object ends. */
+#define TOPOLOGY_MISSING "does not exist"
+
+enum topology_kind {
+    TOPOLOGY_QUEUE,
+    TOPOLOGY_EXCHANGE,
+    TOPOLOGY_BINDING,
+    TOPOLOGY_EXCHANGE_ACCESS, /* the read and write permissions on an exchange, which need not exist */
+    TOPOLOGY_QUEUE_ACCESS,    /* the permissions to bind a queue to the exchange `type` */
+};
+
+/* The type that a missing queue is created with. A queue that exists may have any type. */
+enum topology_creation {
+    TOPOLOGY_AS_DEFAULT, /* what the arguments say; classic for priorities; else the vhost's default */
+    TOPOLOGY_AS_CLASSIC,
+    /* As safe as the job's first object: classic if that queue is classic, otherwise a quorum queue
+     * without a delivery limit. */
+    TOPOLOGY_AS_FIRST,
+};
 
 /* One queue argument; text NULL means the number. */
 struct topology_arg {
@@ -54,6 +74,9 @@ struct topology_object {
     bool any_arguments;      /* a queue of the user's own: only that it exists matters, whatever its
                                 arguments */
     bool must_exist;         /* never created: missing is a problem under declare too */
+    bool auto_delete;        /* of an exchange */
+    bool optional;           /* a failure is no problem: see topology_report.unmet */
+    enum topology_creation creation;
     const struct topology_arg *args; /* with any_arguments: only for one that is created */
     size_t n_args;
     const char *
@@ -63,6 +86,7 @@ struct topology_object {
 
 /* All that was found out about an object, for a caller that judges more than the configuration. */
 struct topology_found {
+    enum topology_queue_type type;
     bool exists;
     bool away;  /* it is there and cannot be reached now, which is all that is known */
     bool whole; /* `shape` has everything; false: no right to ask, or more than it can hold */
@@ -86,6 +110,8 @@ struct topology_report {
     const char *warnings; /* what works and yet may lose messages or their order: an alternate
                              exchange, a queue that drops what is too much or has no priorities */
     const char *notes;    /* what was created, what could not be compared */
+    const char *unmet;    /* why the first optional object that failed did, "" when none did; the
+                             optional objects after it were skipped */
 };
 
 struct topology_job {

@@ -5,6 +5,7 @@
 #ifndef HARBINGER_CLI_CHECK_H
 #define HARBINGER_CLI_CHECK_H
 
+#include "amqp/server_version.h"
 #include "base/compiler.h"
 #include "base/err.h"
 #include "conf/conf.h"
@@ -20,7 +21,7 @@ struct check {
     struct err no_management;      /* why */
     json_t *findings;              /* objects: where, what, fix */
     json_t *unseen;                /* objects: what, why */
-    int major;                     /* RabbitMQ's version; 0: not known */
+    struct server_version version; /* from connection.start */
 };
 
 /* One line of the result: what is wrong at `where`, and what to do. */
@@ -45,6 +46,12 @@ struct check_queue {
 };
 
 void check_queue(struct check *c, const struct check_queue *q);
+
+bool check_is_quorum(const struct check_queue *q);
+
+/* Jobs cannot keep their routing keys in the work queue, for this reason. `work` is NULL when nothing is known
+ * about that queue. */
+void check_lost_keys(struct check *c, const struct check_queue *work, const char *reason);
 
 /* Messages are dead-lettered by the queue that workers take them from: with the harbinger backend that is the intake, else
  * the work queue. */

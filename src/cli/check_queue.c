@@ -1,6 +1,9 @@
 /* The traps of one queue (docs/amqp.md, "What RabbitMQ does"). */
 #include "cli/check.h"
 
+#include "amqp/queue_facts.h"
+#include "sidecar/route.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -12,18 +15,39 @@
 /* RabbitMQ's own for quorum queues, from 4.0 on. */
 #define DELIVERY_LIMIT 20
 
-/* A setting and who made it: the queue's argument, or else a policy. */
+/* With a smaller limit the daemon cannot reset a job's delivery count before RabbitMQ drops the job. */
+#define SAFE_DELIVERY_LIMIT 3
+
+/* A setting and who made it: the queue's argument or a policy, whichever RabbitMQ applies. */
 struct setting {
     const json_t *value; /* NULL: it is not set */
     char words[160];     /* "x-max-length 5", "max-length 5 by a policy" */
 };
 
+bool check_is_quorum(const struct check_queue *q)
+{
+    const char *type = json_string_value(json_object_get(q->arguments, "queue-type"));
+    return type != NULL && strcmp(type, "quorum") == 0;
+}
+
+/* Which one RabbitMQ applies when both set the same thing: of two numbers the smaller, and of two texts the
+ * argument, except for the overflow of a quorum queue. */
+static bool argument_wins(const struct check_queue *q, const char *name, const json_t *argument,
+                          const json_t *policy)
+{
+    if (argument == NULL || policy == NULL)
+        return argument != NULL;
+    if (json_is_integer(argument) && json_is_integer(policy))
+        return json_integer_value(argument) <= json_integer_value(policy);
+    return !check_is_quorum(q) || strcmp(name, "overflow") != 0;
+}
+
 static struct setting look_up(const struct check_queue *q, const char *name)
 {
-    struct setting s = {.value = json_object_get(q->arguments, name)};
-    bool argument = s.value != NULL;
-    if (!argument)
-        s.value = json_object_get(q->policy, name);
+    const json_t *own = json_object_get(q->arguments, name),
+                 *policy = json_object_get(q->policy, name);
+    bool argument = argument_wins(q, name, own, policy);
+    struct setting s = {.value = argument ? own : policy};
     if (s.value == NULL)
         return s;
     char text[64];
@@ -72,8 +96,12 @@ static void check_length(struct check *c, const struct check_queue *q)
 {
     static const char *const bounds[] = {"max-length", "max-length-bytes"};
     const char *overflow = text_of_setting(q, "overflow");
-    if (strncmp(overflow, "reject-publish", strlen("reject-publish")) == 0)
+    if (queue_rejects_when_full(check_is_quorum(q) ? TOPOLOGY_QUORUM : TOPOLOGY_CLASSIC, overflow))
         return;
+    const char *fix = strcmp(overflow, "reject-publish-dlx") == 0
+                          ? "set overflow to reject-publish: a quorum queue treats "
+                            "reject-publish-dlx as drop-head"
+                          : "remove it, or set overflow to reject-publish";
     for (size_t i = 0; i < ARRAY_SIZE(bounds); i++) {
         struct setting s = look_up(q, bounds[i]);
         char what[400];
@@ -81,7 +109,7 @@ static void check_length(struct check *c, const struct check_queue *q)
             continue;
         snprintf(what, sizeof what, "when it is full, %s with drop-head throws away %s", s.words,
                  victims(q->role));
-        found(c, q, "remove it, or set overflow to reject-publish", what);
+        found(c, q, fix, what);
     }
 }
 
@@ -92,7 +120,12 @@ static void check_life(struct check *c, const struct check_queue *q)
     if (q->transient)
         found(c, q, "declare it durable", "is not durable: a restart of RabbitMQ takes it away");
     if (q->auto_delete)
-        found(c, q, "declare it without auto-delete", "goes when its last consumer does");
+        found(
+            c, q, "declare it without auto-delete",
+            q->role == CHECK_INTAKE && c->conf.backend == CONF_BACKEND_RABBITMQ
+                ? "goes when its last consumer does: with backend rabbitmq that is harbingerd, so "
+                  "the queue and its jobs do not survive a restart of the daemon"
+                : "goes when its last consumer does");
     if (expires.value != NULL) {
         snprintf(what, sizeof what, "%s: it goes when nobody has used it for so many ms",
                  expires.words);
@@ -105,36 +138,70 @@ static void check_life(struct check *c, const struct check_queue *q)
     }
 }
 
-/* -1: none, as far as is known. */
-static int64_t delivery_limit(const struct check *c, const struct check_queue *q)
+/* The limit that a quorum queue applies. False when it has none, as far as is known. */
+static bool delivery_limit(const struct check *c, const struct check_queue *q, int64_t *out)
 {
-    const json_t *limit = look_up(q, "delivery-limit").value;
-    if (limit != NULL)
-        return json_integer_value(limit);
-    return c->major >= 4 ? DELIVERY_LIMIT : -1;
+    const json_t *smaller = look_up(q, "delivery-limit").value;
+    *out = smaller != NULL ? json_integer_value(smaller) : DELIVERY_LIMIT;
+    if (!server_version_at_least(c->version, 4, 0))
+        return smaller != NULL;
+    /* From 4.0 on a negative value means unlimited, and yields to a limit from the other source. */
+    const json_t *both[] = {json_object_get(q->arguments, "delivery-limit"),
+                            json_object_get(q->policy, "delivery-limit")};
+    for (size_t i = 0; i < ARRAY_SIZE(both) && *out < 0; i++)
+        if (both[i] != NULL)
+            *out = json_integer_value(both[i]);
+    return *out >= 0;
 }
 
-/* A quorum queue counts deliveries, and those that a restart gives back are among them. */
+/* Any limit from SAFE_DELIVERY_LIMIT up counts only the workers' failures, as without Harbinger. */
+static void check_intake_limit(struct check *c, const struct check_queue *q, int64_t limit)
+{
+    char what[300];
+    if (limit >= SAFE_DELIVERY_LIMIT)
+        return;
+    snprintf(what, sizeof what,
+             "is a quorum queue with a delivery limit of %" PRId64
+             ": harbingerd takes only the jobs that workers can start at once, and a restart or "
+             "crash costs such a job one of its few deliveries",
+             limit);
+    found(c, q, "raise the delivery limit to 3 or more, in the argument and in any policy", what);
+}
+
+static void check_parked_limit(struct check *c, const struct check_queue *q, int64_t limit)
+{
+    char what[300];
+    if (has_dead_letters(q))
+        return;
+    snprintf(what, sizeof what,
+             "is a quorum queue that drops a message after %" PRId64
+             " deliveries%s; 'harbinger parked' avoids that, but other tools that look at messages "
+             "do not",
+             limit, q->policy == NULL ? ", unless a policy changes that" : "");
+    found(c, q,
+          server_version_at_least(c->version, 4, 0)
+              ? "set delivery-limit -1 by a policy; an x-delivery-limit of 0 or more overrides it "
+                "and must be removed"
+              : "remove the delivery limit from its arguments and policies",
+          what);
+}
+
 static void check_quorum(struct check *c, const struct check_queue *q)
 {
-    int64_t limit = delivery_limit(c, q);
-    char what[300];
-    if (limit < 0)
+    const char *lack = queue_quorum_priorities(c->version, conf_highest_priority(&c->conf));
+    int64_t limit;
+    if (q->role == CHECK_WORK && c->conf.backend == CONF_BACKEND_RABBITMQ && lack != NULL)
+        found(c, q, "use a classic queue, or backend: harbinger", lack);
+    if (!delivery_limit(c, q, &limit))
         return;
-    if (!has_dead_letters(q)) {
-        snprintf(what, sizeof what,
-                 "is a quorum queue that drops a message after %" PRId64
-                 " deliveries, and what is given back counts",
-                 limit);
-        found(c, q, "set a policy with delivery-limit -1, or with a dead-letter-exchange", what);
-    } else if (q->role == CHECK_INTAKE && c->conf.backend == CONF_BACKEND_HARBINGER &&
-               c->conf.intake.idle_after > 0) {
-        snprintf(what, sizeof what,
-                 "is a quorum queue with a delivery limit of %" PRId64
-                 ", and each time without workers counts as one",
-                 limit);
-        found(c, q, "set a policy with delivery-limit -1, or intake.idle_after: 0", what);
-    }
+    if (limit < 0)
+        found(c, q, "remove the delivery limit from its arguments and policies",
+              "has a negative delivery limit, which before RabbitMQ 4.0 drops a message at its "
+              "first return");
+    else if (q->role == CHECK_INTAKE)
+        check_intake_limit(c, q, limit);
+    else if (q->role == CHECK_PARKED)
+        check_parked_limit(c, q, limit);
 }
 
 static void check_type(struct check *c, const struct check_queue *q)
@@ -143,11 +210,7 @@ static void check_type(struct check *c, const struct check_queue *q)
     if (strcmp(type, "stream") == 0)
         found(c, q, "use a classic or a quorum queue",
               "is a stream, where an ack means nothing and a restart skips messages");
-    else if (strcmp(type, "quorum") == 0 && q->role == CHECK_WORK &&
-             c->conf.backend == CONF_BACKEND_RABBITMQ)
-        found(c, q, "use a classic queue, or backend: harbinger",
-              "is a quorum queue, which has no priorities of its own (two from RabbitMQ 4.0 on)");
-    else if (strcmp(type, "quorum") == 0 && (q->role == CHECK_INTAKE || q->role == CHECK_PARKED))
+    else if (check_is_quorum(q))
         check_quorum(c, q);
 }
 
@@ -230,4 +293,20 @@ void check_dead_letters(struct check *c, const struct check_queue *intake,
         check_dead_letters_of_work(c, intake, work);
     else
         check_dead_letters_of_intake(c, intake, work);
+}
+
+void check_lost_keys(struct check *c, const struct check_queue *work, const char *reason)
+{
+    char text[700];
+    if (work == NULL) {
+        snprintf(text, sizeof text, "if it has a dead-letter exchange, " ROUTE_EFFECT " (%s)",
+                 reason);
+        check_unseen(c, "dead letters of work.queue", text);
+        return;
+    }
+    bool key_is_replaced = look_up(work, "dead-letter-routing-key").value != NULL;
+    if (key_is_replaced || (work->policy != NULL && !has_dead_letters(work)))
+        return;
+    snprintf(text, sizeof text, ROUTE_EFFECT ", and is lost if no binding matches (%s)", reason);
+    found(c, work, ROUTE_FIX, text);
 }

@@ -17,6 +17,7 @@ struct asked {
     struct topology_of wanted;
     struct topology_object objects[TOPOLOGY_OF_MAX]; /* the same, whatever they are */
     struct topology_found found[TOPOLOGY_OF_MAX];
+    char unmet[400]; /* why the fanout exchange (route.h) cannot be used; "" when it can */
     bool done, lost;
 };
 
@@ -24,6 +25,7 @@ static void on_topology(void *ctx, const struct topology_report *report)
 {
     struct asked *a = ctx;
     a->done = true;
+    snprintf(a->unmet, sizeof a->unmet, "%.*s", (int)strcspn(report->unmet, "\n"), report->unmet);
     a->lost = report->result == TOPOLOGY_LOST;
 }
 
@@ -42,7 +44,7 @@ static bool ask(struct check *c, struct asked *a)
         a->objects[i] = a->wanted.objects[i];
         a->objects[i].any_arguments = true;
         a->objects[i].n_args = 0;
-        if (a->objects[i].kind == TOPOLOGY_EXCHANGE)
+        if (a->objects[i].kind == TOPOLOGY_EXCHANGE && !a->objects[i].optional)
             a->objects[i].type = NULL;
     }
     bool done = rabbit_open(&r, &c->conf) == 0 && topology_run(r.link, &job, &t) == 0 &&
@@ -54,6 +56,8 @@ static bool ask(struct check *c, struct asked *a)
                     "%s", r.why.msg);
     else if (!done)
         check_unseen(c, "RabbitMQ", r.why.code != 0 ? r.why.msg : "it did not answer");
+    if (done)
+        c->version = link_server_version(r.link);
     topology_free(t);
     rabbit_close(&r);
     return done;
@@ -122,6 +126,8 @@ static bool look(struct check *c, enum check_role role, const char *name,
         out->q.auto_delete = json_is_true(json_object_get(out->info, "auto_delete"));
     } else if (found != NULL && !is_hidden(found)) {
         out->arguments = arguments_of_shape(&found->shape);
+        if (found->type == TOPOLOGY_QUORUM) /* it may be one without the argument */
+            json_object_set_new(out->arguments, "queue-type", json_string("quorum"));
         out->q.transient = found->shape.transient;
         out->q.auto_delete = found->shape.auto_delete;
     }
@@ -172,6 +178,8 @@ static void compare(struct check *c, const struct topology_object *wanted, const
     for (size_t i = 0; i < wanted->n_args && !wanted->any_arguments; i++) {
         const struct topology_arg *a = &wanted->args[i];
         char exists[64], configured[64];
+        if (check_is_quorum(&l->q) && strcmp(a->name, "x-max-priority") == 0)
+            continue; /* its priorities need no argument */
         format(json_object_get(l->arguments, bare(a->name)), exists);
         if (a->text != NULL)
             snprintf(configured, sizeof configured, "%s", a->text);
@@ -197,7 +205,7 @@ static void check_behind(struct check *c, const json_t *binding)
     json_int_t there = json_integer_value(json_object_get(l.arguments, "max-priority"));
     char where[300];
     snprintf(where, sizeof where, "queue '%.255s'", name);
-    if (there < (json_int_t)highest)
+    if (there < (json_int_t)highest && !check_is_quorum(&l.q))
         check_found(c, where, "declare it anew with that x-max-priority",
                     "has x-max-priority %" JSON_INTEGER_FORMAT ", and the levels need %u", there,
                     highest);
@@ -305,13 +313,24 @@ static enum check_role role_of(const struct conf *c, const char *queue)
                                                   : CHECK_WORK;
 }
 
+/* Why the daemon could not publish through its fanout exchange; "" when it could. */
+static const char *route_obstacle(const struct check *c, const struct asked *a)
+{
+    const char *obstacle = route_obstacle_in(&c->conf);
+    if (obstacle[0] != '\0')
+        return obstacle;
+    bool will_be_created = c->conf.amqp.topology == CONF_TOPOLOGY_DECLARE &&
+                           strstr(a->unmet, "' " TOPOLOGY_MISSING) != NULL;
+    return will_be_created ? "" : a->unmet;
+}
+
 static void judge(struct check *c, const struct asked *a)
 {
     struct looked of[4] = {0}; /* by role */
     for (size_t i = 0; i < a->wanted.n; i++) {
         const struct topology_object *o = &a->wanted.objects[i];
         const struct topology_found *found = &a->found[i];
-        if (o->kind == TOPOLOGY_BINDING)
+        if (o->kind == TOPOLOGY_BINDING || o->optional)
             continue;
         if (found->away) {
             check_away(c, o);
@@ -332,6 +351,9 @@ static void judge(struct check *c, const struct asked *a)
     }
     if (of[CHECK_INTAKE].arguments != NULL && of[CHECK_WORK].arguments != NULL)
         check_dead_letters(c, &of[CHECK_INTAKE].q, &of[CHECK_WORK].q);
+    if (route_is_wanted(&c->conf) && route_obstacle(c, a)[0] != '\0')
+        check_lost_keys(c, of[CHECK_WORK].arguments != NULL ? &of[CHECK_WORK].q : NULL,
+                        route_obstacle(c, a));
     for (size_t i = 0; i < ARRAY_SIZE(of); i++)
         forget(&of[i]);
 }
@@ -346,8 +368,6 @@ void check_rabbit(struct check *c)
         c->management = NULL;
         check_unseen(c, "what policies set", c->no_management.msg);
         check_unseen(c, "the consumers' prefetch", c->no_management.msg);
-    } else {
-        c->major = management_major(c->management);
     }
     judge(c, &a);
     management_free(c->management);

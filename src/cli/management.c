@@ -16,9 +16,8 @@ struct management {
     struct tls_caller tls;
     bool is_secure;
     char address[300], vhost[256];
-    char prefix[256];         /* before /api, where the plugin has a path of its own */
-    char authorization[2048]; /* "Basic ..." */
-    int major;
+    char prefix[256];                   /* before /api, where the plugin has a path of its own */
+    char authorization[2 * SECRET_MAX]; /* "Basic ..." */
 };
 
 /* "user:password" as the header wants it. */
@@ -131,15 +130,13 @@ json_t *management_get(struct management *m, const char *kind, const char *name,
     return answer;
 }
 
-static int ask_version(struct management *m, struct err *e)
+static int ask_overview(struct management *m, struct err *e)
 {
     char path[sizeof m->prefix + 16];
     snprintf(path, sizeof path, "%s/api/overview", m->prefix);
     json_t *o = ask(m, path, e);
     if (o == NULL)
         return e->code;
-    const char *version = json_string_value(json_object_get(o, "rabbitmq_version"));
-    m->major = version != NULL ? atoi(version) : 0;
     json_decref(o);
     return 0;
 }
@@ -157,7 +154,7 @@ int management_new(const struct conf *c, struct management **out, struct err *e)
     if (u != NULL)
         evhttp_uri_free(u);
     if (r == 0)
-        r = ask_version(m, e);
+        r = ask_overview(m, e);
     if (r < 0)
         management_free(m);
     else
@@ -172,9 +169,4 @@ void management_free(struct management *m)
         explicit_bzero(m, sizeof *m);
     }
     free(m);
-}
-
-int management_major(const struct management *m)
-{
-    return m->major;
 }

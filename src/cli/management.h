@@ -10,7 +10,7 @@
 
 struct management;
 
-/* Asks once, for the version. 0; or negative with the reason in *e: no URI, a wrong one, no password, no answer. */
+/* Asks once, to see that the API answers. 0; or negative with the reason in *e: no URI, a wrong one, no password, no answer. */
 int management_new(const struct conf *c, struct management **out, struct err *e) MUST_CHECK;
 void management_free(struct management *m);
 
@@ -18,8 +18,5 @@ void management_free(struct management *m);
  * the reason is in *e, ERR_REFUSED where the API said so. */
 json_t *management_get(struct management *m, const char *kind, const char *name, const char *rest,
                        struct err *e);
-
-/* Of RabbitMQ's version: 3, 4; 0 when it does not say. */
-int management_major(const struct management *m);
 
 #endif

@@ -42,6 +42,7 @@ enum conf_order { CONF_ORDER_AUTO, CONF_ORDER_LEVELS, CONF_ORDER_FIFO };
 enum conf_pause { CONF_PAUSE_AUTO, CONF_PAUSE_ALWAYS, CONF_PAUSE_NEVER };
 enum conf_dead { CONF_DEAD_DROP_OLDEST, CONF_DEAD_REFUSE };
 enum conf_topology { CONF_TOPOLOGY_DECLARE, CONF_TOPOLOGY_CHECK, CONF_TOPOLOGY_OFF };
+enum conf_routing_key { CONF_KEY_BOTH, CONF_KEY_ORIGINAL, CONF_KEY_QUEUE };
 enum conf_respect { CONF_RESPECT_NEVER, CONF_RESPECT_NONZERO, CONF_RESPECT_ALWAYS };
 enum conf_summary { CONF_SUMMARY_MEDIAN, CONF_SUMMARY_P75, CONF_SUMMARY_MEAN };
 enum conf_log_format { CONF_LOG_TEXT, CONF_LOG_JSON };
@@ -177,7 +178,8 @@ struct conf {
 
     struct {
         char *queue;
-        char *exchange;                 /* "" = the default exchange with the queue's name */
+        char *exchange; /* "" = the default exchange with the queue's name */
+        enum conf_routing_key routing_key;
         struct conf_numbers priorities; /* empty, or one per level; conf_priority resolves it */
         enum conf_respect respect_priority;
         bool impersonate;

@@ -10,6 +10,7 @@ static const char *const order_names[] = {"auto", "levels", "fifo", NULL};
 static const char *const pause_names[] = {"auto", "always", "never", NULL};
 static const char *const dead_names[] = {"drop_oldest", "refuse_submits", NULL};
 static const char *const topology_names[] = {"declare", "check", "off", NULL};
+static const char *const routing_key_names[] = {"both", "original", "queue", NULL};
 static const char *const respect_names[] = {"never", "nonzero", "always", NULL};
 static const char *const summary_names[] = {"median", "p75", "mean", NULL};
 static const char *const log_names[] = {"error", "warning", "info", "debug", NULL};
@@ -63,8 +64,8 @@ static const struct conf_option rows[] = {
     {ROW("amqp.heartbeat", DURATION, amqp.heartbeat, "20s"), RANGE("0", "1h"),
      HELP("Heartbeat interval in whole seconds; a link is dead after two silent ones; 0 = what RabbitMQ proposes.")},
     {ROW("amqp.frame_max", SIZE, amqp.frame_max, "128KiB"), RANGE("4KiB", "16MiB"),
-     HELP("Largest frame to ask for; RabbitMQ's own limit counts too. A message whose headers do not fit in one is "
-          "parked, or stays unacked while a larger one would save them.")},
+     HELP("Largest frame to ask for; RabbitMQ's own limit counts too, and from RabbitMQ 4.1 on at least 8KiB are used. "
+          "A message whose headers do not fit in one is parked, or stays unacked while a larger one would save them.")},
     {ROW("amqp.connect_timeout", DURATION, amqp.connect_timeout, "10s"), RANGE("100ms", "5min"),
      HELP("Limit for connecting and opening a link.")},
     {ROW("amqp.confirm_timeout", DURATION, amqp.confirm_timeout, "30s"), RANGE("1s", "1h"),
@@ -102,6 +103,9 @@ static const struct conf_option rows[] = {
      HELP("Priority queue that workers consume from.")},
     {ROW("work.exchange", TEXT, work.exchange, ""), .syntax = CONF_S_NAME_OR_EMPTY, .example = "tasks",
      HELP("Exchange to publish to with the original routing key; \"\" = straight into work.queue.")},
+    {ROW("work.routing_key", ENUM, work.routing_key, "both"), .names = routing_key_names,
+     HELP("Routing key of a job in work.queue, which its dead-letter exchange routes by: the job's original key, the name "
+          "of work.queue, or both, so that a binding on either matches. Ignored with work.exchange.")},
     {ROW("work.priorities", NUMBERS, work.priorities, "[]"), RANGE("0", "255"), .example = "[9, 5, 1]",
      HELP("AMQP priority of each level, shortest work first; [] = levels-1 down to 0.")},
     {ROW("work.respect_priority", ENUM, work.respect_priority, "never"), .names = respect_names, R,

@@ -7,6 +7,7 @@
 #include "sidecar/loop.h"
 #include "sidecar/outgoing.h"
 #include "sidecar/parking.h"
+#include "sidecar/route.h"
 
 #include <event2/event.h>
 #include <stdio.h>
@@ -28,7 +29,9 @@ struct backend_rabbitmq {
     struct publisher *single; /* suspects, one by one */
     struct parking *parking;
     struct destination destination;
-    struct event *retry; /* the destination's next try */
+    struct event *retry;  /* the destination's next try */
+    const char *fanout;   /* the exchange that leads to work.queue; "": the default exchange */
+    bool fanout_returned; /* it has returned a job, and none was confirmed since */
     bool draining;
     struct list all;
     struct list resend;   /* for `main`, oldest first */
@@ -84,6 +87,7 @@ static int publish(struct backend_rabbitmq *b, struct publisher *p, struct dispa
 {
     const struct conf *conf = b->options.conf;
     enum outgoing_form form;
+    struct route route = route_of(conf, b->fanout, message_routing_key(&d->held->message));
     struct outgoing o = {
         .message = &d->held->message,
         .id = dispatch_reported(d),
@@ -92,13 +96,10 @@ static int publish(struct backend_rabbitmq *b, struct publisher *p, struct dispa
         .priority = d->keep_priority ? -1 : (int)conf_priority(conf, d->level),
         .impersonate = conf->work.impersonate,
         .add_address = !has_exchange(b),
+        .second_key = route.second_key,
     };
     struct outgoing_target to = {
-        .exchange = text_of(conf->work.exchange),
-        .routing_key =
-            has_exchange(b) ? message_routing_key(&d->held->message) : text_of(conf->work.queue),
-        .cookie = d,
-    };
+        .exchange = route.exchange, .routing_key = route.routing_key, .cookie = d};
     int r = outgoing_publish(p, &o, &to, &b->props, &form);
     if (r == 0) {
         list_remove(&d->lane);
@@ -155,6 +156,7 @@ static void on_confirmed(void *ctx, void *cookie)
     struct backend_rabbitmq *b = ctx;
     struct dispatch *d = cookie;
     b->stats.confirmed++;
+    b->fanout_returned = false;
     destination_works(&b->destination, d->has_waited);
     for (unsigned i = 0; d->has_waited && i < TRIES_PER_CONFIRM; i++)
         lane_move_like(&b->nacked, &b->resend, d);
@@ -169,6 +171,7 @@ static void on_returned(void *ctx, void *cookie, uint16_t code, struct text why)
     struct dispatch *d = cookie;
     char text[200];
     b->stats.returned++;
+    b->fanout_returned = b->fanout[0] != '\0';
     snprintf(text, sizeof text, "returned (%u): %.*s", code, (int)why.n, why.p);
     if (has_exchange(b))
         blame_or_wait(b, d, text);
@@ -312,6 +315,13 @@ bool backend_rabbitmq_has_room(const struct backend_rabbitmq *b, const struct he
            publisher_has_room(b->main, message_bytes(&h->message));
 }
 
+/* See route.h. While work.queue refuses messages it may have refused the other copy, so this one is kept. */
+static bool is_echo(const struct backend_rabbitmq *b, const struct held *h)
+{
+    return b->destination.sm.state == DESTINATION_FLOWING &&
+           route_is_echo(b->options.conf, &h->message);
+}
+
 static int submit(struct backend *port, void *message, const struct ticket *ticket)
 {
     struct backend_rabbitmq *b = CONTAINER_OF(port, struct backend_rabbitmq, port);
@@ -321,6 +331,12 @@ static int submit(struct backend *port, void *message, const struct ticket *tick
     struct dispatch *d = dispatch_new(&b->all, h, ticket);
     if (d == NULL)
         return ERR_NOMEM;
+    if (is_echo(b, h)) {
+        log_event(b->log, LOG_DEBUG, "work.echo", "queue=" LOG_Q " effect=" LOG_Q,
+                  b->options.conf->work.queue, "a retried job is in that queue already");
+        dispatch_settle(d, HELD_ACK);
+        return 0;
+    }
     int r = publish(b, b->main, d);
     if (r == 0)
         return 0;
@@ -382,6 +398,7 @@ int backend_rabbitmq_new(struct link *l, const struct log_sink *log,
     b->port.ops = &ops;
     b->log = log;
     b->options = *o;
+    b->fanout = "";
     list_init(&b->all);
     list_init(&b->resend);
     list_init(&b->later);
@@ -417,6 +434,16 @@ void backend_rabbitmq_free(struct backend_rabbitmq *b)
 struct backend *backend_rabbitmq_port(struct backend_rabbitmq *b)
 {
     return &b->port;
+}
+
+void backend_rabbitmq_use_fanout(struct backend_rabbitmq *b, const char *exchange)
+{
+    b->fanout = exchange;
+}
+
+bool backend_rabbitmq_fanout_returns(const struct backend_rabbitmq *b)
+{
+    return b->fanout_returned;
 }
 
 void backend_rabbitmq_drop_stale(struct backend_rabbitmq *b)

@@ -77,6 +77,12 @@ struct backend *backend_rabbitmq_port(struct backend_rabbitmq *b);
  * of what is held waits for room. */
 bool backend_rabbitmq_has_room(const struct backend_rabbitmq *b, const struct held *h);
 
+/* From now on jobs reach work.queue through this exchange (route.h), or through the default exchange if it
+ * is "", as at the start. The name is borrowed. */
+void backend_rabbitmq_use_fanout(struct backend_rabbitmq *b, const char *exchange);
+/* Whether that exchange has returned a job as unroutable since the last confirm. */
+bool backend_rabbitmq_fanout_returns(const struct backend_rabbitmq *b);
+
 /* From now on nothing is tried again: what is not at RabbitMQ goes back to the intake. */
 void backend_rabbitmq_drain(struct backend_rabbitmq *b);
 

@@ -33,6 +33,32 @@ static void keep_problem(struct daemon *d, const char *problems)
              problems);
 }
 
+/* Why jobs cannot go through the fanout exchange, up to the first newline; "" when they can. */
+static const char *route_obstacle(const struct daemon *d, const struct topology_report *report)
+{
+    const char *obstacle = route_obstacle_in(&d->conf);
+    if (obstacle[0] != '\0')
+        return obstacle;
+    /* `check` cannot see a binding. If the queue exists and jobs come back, there is none. */
+    if (d->conf.amqp.topology == CONF_TOPOLOGY_CHECK && report->result == TOPOLOGY_OK &&
+        backend_rabbitmq_fanout_returns(d->rabbitmq))
+        return "the exchange is not bound to work.queue";
+    return report->unmet;
+}
+
+static void choose_route(struct daemon *d, const struct topology_report *report)
+{
+    if (!route_is_wanted(&d->conf))
+        return;
+    const char *obstacle = route_obstacle(d, report);
+    backend_rabbitmq_use_fanout(d->rabbitmq, obstacle[0] == '\0' ? d->objects.route_exchange : "");
+    if (obstacle[0] == '\0')
+        return;
+    log_event(&d->log.sink, LOG_WARN, "work.routing_key",
+              "queue=" LOG_Q " reason=" LOG_QN " effect=" LOG_Q " fix=" LOG_Q, d->conf.work.queue,
+              (int)strcspn(obstacle, "\n"), obstacle, ROUTE_EFFECT, ROUTE_FIX);
+}
+
 static void on_topology(void *ctx, const struct topology_report *report)
 {
     struct daemon *d = ctx;
@@ -49,6 +75,8 @@ static void on_topology(void *ctx, const struct topology_report *report)
     bool refused = first && report->result == TOPOLOGY_PROBLEMS; /* what is away is waited for */
     log_lines(d, refused ? LOG_ERROR : LOG_WARN, "topology.problem", report->problems);
     keep_problem(d, report->problems);
+    if (!refused)
+        choose_route(d, report);
     if (!first) {
         daemon_intake_is(d, d->objects.facts[0].type);
         return;

@@ -4,7 +4,7 @@ sidecar_lib = static_library('sidecar',
   'face_broker.c', 'face_budget.c', 'face_keys.c', 'face_metrics.c', 'face_process.c', 'face_proxy.c', 'face_status.c',
   'held.c', 'intake.c', 'intake_flow.c', 'intake_keep.c', 'intake_wear.c', 'copy.c', 'prefetch.c', 'republisher.c',
   'journal.c', 'lesson.c', 'logfile.c', 'loop.c', 'outgoing.c', 'parking.c',
-  'reload.c', 'reports.c', 'rules.c', 'sd.c', 'secret.c', 'snapshots.c', 'text_json.c', 'topology_of.c', 'trust.c',
+  'reload.c', 'reports.c', 'route.c', 'rules.c', 'sd.c', 'secret.c', 'snapshots.c', 'text_json.c', 'topology_of.c', 'trust.c',
   'unbacked.c', 'workers.c',
   dependencies: [flow_dep, conf_dep, amqp_dep, http_dep, store_dep, rpc_dep, proxy_dep, dep_event, dep_jansson])
 sidecar_dep = declare_dependency(link_with: sidecar_lib,

@@ -1,5 +1,7 @@
 #include "sidecar/outgoing.h"
 
+#include "amqp/wire.h"
+
 #include <harbinger/predictor.h>
 
 #include <string.h>
@@ -45,14 +47,23 @@ static bool tells_address(const struct outgoing *o)
 
 /* The headers that we add. */
 struct additions {
-    struct header headers[12];
+    struct header headers[13];
     size_t n;
     char level[4], left_out[4];
+    char bcc[5 + 255]; /* an array of one string */
 };
 
 static void add(struct additions *a, const char *name, struct text value)
 {
     a->headers[a->n++] = header_text(name, value);
+}
+
+static void add_bcc(struct additions *a, struct text key)
+{
+    a->bcc[0] = 'S';
+    wire_put32(a->bcc + 1, (uint32_t)key.n);
+    memcpy(a->bcc + 5, key.p, key.n);
+    a->headers[a->n++] = (struct header){text_of("BCC"), 'A', {a->bcc, 5 + key.n}};
 }
 
 /* Beside the message's own headers; or in their place, where everything has to be short. */
@@ -104,6 +115,8 @@ int outgoing_props(const struct outgoing *o, enum outgoing_form form, struct buf
     }
     if (form == OUTGOING_WHOLE || headless)
         add_all(&a, o, &props, headless);
+    if (o->second_key.n > 0 && form < OUTGOING_LEAST)
+        add_bcc(&a, o->second_key);
     if (headless)
         a.headers[a.n++] = header_int32(OUTGOING_LEFT_OUT, (uint32_t)own.n, a.left_out);
     struct props_edit edit = {

@@ -63,6 +63,7 @@ struct outgoing {
     int priority;              /* -1 keeps the producer's */
     bool impersonate;          /* keep user_id */
     bool add_address;          /* tell the original exchange and routing key */
+    struct text second_key;    /* another routing key, sent as BCC; absent = none */
     const char *parked_reason; /* NULL unless it is being parked */
 };
 

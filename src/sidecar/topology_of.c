@@ -17,9 +17,30 @@ static void add_work_queue(const struct conf *c, struct topology_of *t)
     add(t, (struct topology_object){.kind = TOPOLOGY_QUEUE,
                                     .name = c->work.queue,
                                     .any_arguments = c->backend != CONF_BACKEND_RABBITMQ,
+                                    .creation = TOPOLOGY_AS_CLASSIC,
                                     .args = t->work_args,
                                     .n_args = highest > 0 ? 1 : 0,
                                     .option = "work.queue"});
+}
+
+/* The exchange through which jobs keep their routing keys (route.h). The permissions are probed first, so
+ * that no exchange is created which cannot be used. */
+static void add_route(const struct conf *c, struct topology_of *t)
+{
+    const char *exchange = t->route_exchange, *queue = c->work.queue;
+    add(t, (struct topology_object){
+               .kind = TOPOLOGY_EXCHANGE_ACCESS, .name = exchange, .optional = true});
+    if (c->amqp.topology == CONF_TOPOLOGY_DECLARE)
+        add(t,
+            (struct topology_object){
+                .kind = TOPOLOGY_QUEUE_ACCESS, .name = queue, .type = exchange, .optional = true});
+    add(t, (struct topology_object){.kind = TOPOLOGY_EXCHANGE,
+                                    .name = exchange,
+                                    .type = "fanout",
+                                    .auto_delete = true,
+                                    .optional = true});
+    add(t, (struct topology_object){
+               .kind = TOPOLOGY_BINDING, .name = queue, .type = exchange, .optional = true});
 }
 
 /* The work queue is ours to describe only when we publish to it by name; behind a named exchange
@@ -32,6 +53,8 @@ static void add_destination(const struct conf *c, struct topology_of *t)
         return;
     }
     add_work_queue(c, t);
+    if (route_exchange(c, t->route_exchange))
+        add_route(c, t);
 }
 
 static void add_reports(const struct conf *c, struct topology_of *t)
@@ -43,6 +66,7 @@ static void add_reports(const struct conf *c, struct topology_of *t)
                .kind = TOPOLOGY_EXCHANGE, .name = c->reports.exchange, .type = "fanout"});
     add(t, (struct topology_object){.kind = TOPOLOGY_QUEUE,
                                     .name = c->reports.queue,
+                                    .creation = TOPOLOGY_AS_CLASSIC,
                                     .args = t->report_args,
                                     .n_args = ARRAY_SIZE(t->report_args),
                                     .option = "reports.queue"});
@@ -53,10 +77,14 @@ static void add_reports(const struct conf *c, struct topology_of *t)
 void topology_of(const struct conf *c, struct topology_of *out)
 {
     *out = (struct topology_of){.n = 0};
+    /* The intake is the application's queue: created with the vhost's default type, it equals what the
+     * application declares later. */
     add(out, (struct topology_object){
                  .kind = TOPOLOGY_QUEUE, .name = c->intake.queue, .any_arguments = true});
-    add(out, (struct topology_object){
-                 .kind = TOPOLOGY_QUEUE, .name = c->parked.queue, .any_arguments = true});
+    add(out, (struct topology_object){.kind = TOPOLOGY_QUEUE,
+                                      .name = c->parked.queue,
+                                      .any_arguments = true,
+                                      .creation = TOPOLOGY_AS_FIRST});
     if (c->backend == CONF_BACKEND_RABBITMQ)
         add_destination(c, out);
     else if (c->proxy.listen[0] != '\0')

@@ -54,6 +54,7 @@ unit_tests = {
   'codec': amqp_dep,
   'confirms': amqp_dep,
   'props': amqp_dep,
+  'queue_facts': amqp_dep,
   'server_version': amqp_dep,
   'settle': amqp_dep,
   'subscriptions': amqp_dep,
