@@ -1,15 +1,15 @@
 #include "cli/parked.h"
 
-#include "amqp/topology.h"
+#include "amqp/codec.h"
 #include "base/num.h"
 #include "cli/cli.h"
+#include "cli/parked_rotate.h"
 #include "flow/id.h"
 #include "sidecar/outgoing.h"
 
 #include <inttypes.h>
 #include <string.h>
 
-#define SILENCE_FOR      (5 * MONO_S) /* then the rest is somebody else's */
 #define SMALL_BODY_BYTES 4096
 
 static void on_count(void *ctx, const void *decoded)
@@ -18,7 +18,7 @@ static void on_count(void *ctx, const void *decoded)
     p->n_there = ((const amqp_queue_declare_ok_t *)decoded)->message_count;
 }
 
-static int failed(const struct parked *p)
+int parked_failed(const struct parked *p)
 {
     cli_failed(&p->rabbit.why);
     return p->rabbit.why.code == ERR_REFUSED ? CLI_FAILED : CLI_UNREACHABLE;
@@ -28,8 +28,11 @@ static int count(struct parked *p)
 {
     amqp_queue_declare_t declare = {.queue = lib_bytes(text_of(p->conf.parked.queue)),
                                     .passive = true};
-    return rabbit_call(&p->rabbit, AMQP_QUEUE_DECLARE_METHOD, &declare, on_count, p) ? CLI_OK
-                                                                                     : failed(p);
+    if (rabbit_call(&p->rabbit, AMQP_QUEUE_DECLARE_METHOD, &declare, on_count, p))
+        return CLI_OK;
+    /* RabbitMQ 4.2.6 and 4.3.0 answer only users with the configure permission. */
+    p->n_there = PARKED_UNCOUNTED;
+    return p->rabbit.refused_with == AMQP_ACCESS_REFUSED ? CLI_OK : parked_failed(p);
 }
 
 int parked_open(struct parked *p, const struct words *w)
@@ -37,65 +40,9 @@ int parked_open(struct parked *p, const struct words *w)
     struct conf_errors errors = {0};
     if (rabbit_conf(w, true, &p->conf, &errors) < 0)
         return rabbit_conf_failed(&errors);
-    return rabbit_open(&p->rabbit, &p->conf) < 0 ? failed(p) : count(p);
-}
-
-struct kind {
-    struct topology_found found;
-    bool done;
-};
-
-static void on_topology(void *ctx, const struct topology_report *report)
-{
-    struct kind *k = ctx;
-    k->done = true;
-}
-
-/* Why a message may be gone after so many deliveries; NULL: the queue's arguments say that it is not. */
-static const char *counts_deliveries(const struct topology_found *found)
-{
-    const struct shape *s = &found->shape;
-    bool quorum = false, endless = false;
-    if (found->exists && !found->whole && s->n_extra == 0)
-        return "may be a quorum queue, which this user has no right to see (--yes if it is none)";
-    for (size_t i = 0; i < s->n_extra; i++) {
-        const struct shape_extra *x = &s->extra[i];
-        quorum = quorum || (strcmp(x->name, "x-queue-type") == 0 && strcmp(x->text, "quorum") == 0);
-        endless = endless || (strcmp(x->name, "x-delivery-limit") == 0 && x->number < 0);
-    }
-    return quorum && !endless ? "is a quorum queue" : NULL;
-}
-
-int parked_may_look(struct parked *p, const struct words *w)
-{
-    struct topology_object queue = {
-        .kind = TOPOLOGY_QUEUE, .name = p->conf.parked.queue, .any_arguments = true};
-    struct kind k = {.done = false};
-    struct topology_job job = {.mode = TOPOLOGY_CHECK,
-                               .objects = &queue,
-                               .n_objects = 1,
-                               .found = &k.found,
-                               .done = on_topology,
-                               .ctx = &k};
-    struct topology *t = NULL;
-    if (words_given(w, "yes"))
-        return CLI_OK;
-    bool asked = topology_run(p->rabbit.link, &job, &t) == 0 &&
-                 rabbit_run(&p->rabbit, &k.done, p->conf.amqp.confirm_timeout);
-    topology_free(t);
-    if (!asked) {
-        cli_failed(&p->rabbit.why);
-        return CLI_UNREACHABLE;
-    }
-    const char *why = counts_deliveries(&k.found);
-    if (why == NULL)
-        return CLI_OK;
-    fprintf(stderr,
-            "harbinger: '%s' %s: there each look counts as a delivery, and a message that passes "
-            "the delivery limit (20 from RabbitMQ 4 on) is gone; say --yes if a policy sets "
-            "delivery-limit -1, or if it is not often\n",
-            p->conf.parked.queue, why);
-    return CLI_FAILED;
+    p->conf.amqp.frame_max =
+        CODEC_FRAME_MOST; /* whatever was parked must fit when it is published */
+    return rabbit_open(&p->rabbit, &p->conf) < 0 ? parked_failed(p) : count(p);
 }
 
 void parked_close(struct parked *p)
@@ -117,12 +64,31 @@ static void on_delivery(void *ctx, struct delivery_id id, bool redelivered, stru
         return;
     }
     p->each(p->ctx, ++p->n_seen, id, m);
+    message_free(m);
     p->over = p->n_seen >= p->last && p->n_pending == 0;
+}
+
+bool parked_remove(struct parked *p, struct delivery_id id)
+{
+    if (p->rotates)
+        return p->rotation != NULL && parked_rotate_remove(p->rotation, id);
+    return consumer_ack(p->consumer, id) == 0;
+}
+
+void parked_await_pending(struct parked *p)
+{
+    uint64_t before;
+    do {
+        before = p->n_pending;
+        p->settled = p->n_pending == 0;
+    } while (!rabbit_run(&p->rabbit, &p->settled, p->conf.amqp.confirm_timeout) &&
+             !p->rabbit.lost && p->n_pending != before);
 }
 
 void parked_settled(struct parked *p)
 {
     p->n_pending--;
+    p->settled = p->n_pending == 0;
     p->over = p->n_seen >= p->last && p->n_pending == 0;
 }
 
@@ -141,7 +107,7 @@ static void wait(struct parked *p)
     do {
         seen = p->n_seen;
         pending = p->n_pending;
-        mono_t limit = pending > 0 ? p->conf.amqp.confirm_timeout : SILENCE_FOR;
+        mono_t limit = pending > 0 ? p->conf.amqp.confirm_timeout : PARKED_SILENCE_FOR;
         if (rabbit_run(&p->rabbit, &p->over, limit) || p->rabbit.lost)
             return;
     } while (p->n_seen != seen || p->n_pending != pending);
@@ -161,10 +127,16 @@ int parked_walk(struct parked *p, const struct parked_walk *w)
     p->last = w->last < p->n_there ? w->last : p->n_there;
     if (p->last == 0)
         return CLI_OK;
+    if (p->rotates)
+        return parked_rotate(p, w->removes);
+    if (p->n_there == PARKED_UNCOUNTED && p->last > PARKED_MAX)
+        p->last = PARKED_MAX; /* redriven jobs may be parked again without end */
     if (consumer_new(p->rabbit.link, &o, &p->consumer) < 0)
         return cli_no_memory();
     wait(p);
-    return p->rabbit.lost ? failed(p) : CLI_OK;
+    if (p->n_there == PARKED_UNCOUNTED)
+        p->n_there = p->n_seen;
+    return p->rabbit.lost ? parked_failed(p) : CLI_OK;
 }
 
 static uint64_t number_of(const char *operand)

@@ -6,15 +6,18 @@
 #include "amqp/uri.h"
 #include "cli/cli.h"
 #include "cli/parked.h"
+#include "cli/parked_copy.h"
 #include "sidecar/loop.h"
 #include "sidecar/outgoing.h"
+#include "sidecar/route.h"
 
 #include <inttypes.h>
 #include <string.h>
 
-#define AT_ONCE 32 /* between RabbitMQ and us, and back */
+#define AT_ONCE PARKED_GROUP /* between RabbitMQ and us, and back */
 
-/* Leads to the intake alone, and leaves the routing key as it was, which work.exchange goes by. */
+/* Leads to the intake alone, and leaves the routing key as it was, which work.exchange and a dead-letter
+ * exchange route by. */
 #define DETOUR "harbinger.redrive"
 
 const struct command_option cli_parked_redrive_options[] = {RABBIT_OPTIONS, PARKED_YES, {0}};
@@ -30,8 +33,9 @@ struct redrive {
     const char *operand; /* NULL: all */
     struct publisher *publisher;
     bool up, found;
-    bool detour;
-    char user[256]; /* of this connection */
+    bool detour;        /* the exchange has been declared */
+    bool detour_usable; /* and it is bound, and this user may publish to it */
+    char user[256];     /* of this connection */
     uint64_t n_done, n_incomplete;
     struct err why; /* some could not be */
     struct buf props;
@@ -51,7 +55,7 @@ static void settled(struct job *job, const char *failure)
     if (failure != NULL) {
         err_set(&r->why, ERR_REFUSED, "%s", failure);
         stop(r);
-    } else if (consumer_ack(r->p.consumer, job->id) == 0) {
+    } else if (parked_remove(&r->p, job->id)) {
         r->n_done++;
     }
     job->redrive = NULL;
@@ -104,6 +108,8 @@ static int original(struct redrive *r, const struct props *props)
     struct props_edit edit = {
         .priority = -1,
         .strip_prefix = text_of(OUTGOING_PREFIX),
+        .strip = parked_copy_stripped,
+        .n_strip = PARKED_COPY_N_STRIPPED,
         .user_id = may && user.n > 0 ? user : (struct text){NULL, 0},
         .expiration = props_header_text(props, text_of(OUTGOING_EXPIRATION)),
     };
@@ -122,9 +128,11 @@ static int publish(struct redrive *r, const struct message *m, struct job *job)
     int code = original(r, &props);
     if (code < 0)
         return code;
+    bool has_own_key = key.p != NULL && !text_equal(key, text_of(r->p.conf.intake.queue));
+    bool detour = r->detour_usable && (has_own_key || r->p.conf.work.exchange[0] != '\0');
     struct publish what = {
-        .exchange = text_of(r->detour ? DETOUR : ""),
-        .routing_key = r->detour ? key : text_of(r->p.conf.intake.queue),
+        .exchange = text_of(detour ? DETOUR : ""),
+        .routing_key = detour ? key : text_of(r->p.conf.intake.queue),
         .props = {r->props.p, r->props.n},
         .body = message_body(m),
         .cookie = job,
@@ -140,7 +148,7 @@ static struct job *free_job(struct redrive *r)
     return job;
 }
 
-static void redrive_one(void *ctx, uint64_t number, struct delivery_id id, struct message *m)
+static void redrive_one(void *ctx, uint64_t number, struct delivery_id id, const struct message *m)
 {
     struct redrive *r = ctx;
     struct props props = message_props(m);
@@ -148,7 +156,7 @@ static void redrive_one(void *ctx, uint64_t number, struct delivery_id id, struc
         struct job *job = free_job(r);
         r->found = true;
         if (is_incomplete(&props)) {
-            if (++r->n_incomplete == AT_ONCE) /* nothing more is delivered */
+            if (++r->n_incomplete == AT_ONCE) /* they fill the prefetch */
                 stop(r);
         } else if (publish(r, m, job) == 0) {
             *job = (struct job){r, id};
@@ -160,7 +168,6 @@ static void redrive_one(void *ctx, uint64_t number, struct delivery_id id, struc
         if (r->operand != NULL)
             stop(r);
     }
-    message_free(m);
 }
 
 /* ---- the way back ---- */
@@ -184,6 +191,15 @@ static bool make_detour(struct redrive *r)
     return r->detour && rabbit_call(&r->p.rabbit, AMQP_QUEUE_BIND_METHOD, &bind, NULL, NULL);
 }
 
+/* Removing a binding that does not exist needs the read and write permissions, and changes nothing. */
+static bool may_use_detour(struct redrive *r)
+{
+    amqp_exchange_unbind_t probe = {.destination = lib_bytes(text_of(DETOUR)),
+                                    .source = lib_bytes(text_of(DETOUR))};
+    return rabbit_call(&r->p.rabbit, AMQP_EXCHANGE_UNBIND_METHOD, &probe, NULL, NULL) ||
+           r->p.rabbit.refused_with == AMQP_NOT_FOUND;
+}
+
 static void remove_detour(struct redrive *r)
 {
     if (r->detour && link_is_up(r->p.rabbit.link) && !delete_detour(r))
@@ -198,7 +214,8 @@ static bool open_publisher(struct redrive *r)
         .name = "redrive",
         .window_messages = AT_ONCE,
         .window_bytes = UINT64_MAX,
-        .confirm_timeout_for = r->p.conf.amqp.confirm_timeout,
+        /* The walk gives up first: the publisher would end the connection, which returns all messages. */
+        .confirm_timeout_for = 3 * r->p.conf.amqp.confirm_timeout,
         .seed = loop_random(),
         .on_confirmed = on_confirmed,
         .on_returned = on_returned,
@@ -211,8 +228,13 @@ static bool open_publisher(struct redrive *r)
         return false;
     snprintf(r->user, sizeof r->user, "%s", uri.user);
     explicit_bzero(&uri, sizeof uri);
-    if (r->p.conf.work.exchange[0] != '\0' && !make_detour(r))
-        return false;
+    if (r->p.conf.work.exchange[0] != '\0') {
+        r->detour_usable = make_detour(r);
+        if (!r->detour_usable)
+            return false;
+    } else if (route_is_wanted(&r->p.conf)) {
+        r->detour_usable = may_use_detour(r) && make_detour(r);
+    }
     int code = publisher_new(r->p.rabbit.link, &o, &r->publisher);
     if (code < 0)
         err_set(why, code, "%s", err_name(code));
@@ -224,6 +246,7 @@ static int run(struct redrive *r)
     struct parked_walk walk = {.last = UINT64_MAX, .prefetch = AT_ONCE};
     if (r->operand != NULL)
         walk = parked_walk_to(r->operand);
+    walk.removes = true;
     if (!open_publisher(r))
         return cli_failed(&r->p.rabbit.why);
     int code = parked_walk(&r->p, &walk);
@@ -253,8 +276,8 @@ int cli_parked_redrive(struct words *w)
     r.p.each = redrive_one;
     r.p.ctx = &r;
     int code = parked_open(&r.p, w);
-    if (code == CLI_OK && r.operand != NULL) /* those before it are given back */
-        code = parked_may_look(&r.p, w);
+    if (code == CLI_OK)
+        code = parked_choose_way(&r.p, w);
     if (code == CLI_OK)
         code = run(&r);
     stop(&r); /* what else is delivered until the end goes back */

@@ -91,7 +91,7 @@ static json_t *describe(uint64_t number, const struct message *m, bool whole)
 
 /* ---- list ---- */
 
-static void list_one(void *ctx, uint64_t number, struct delivery_id id, struct message *m)
+static void list_one(void *ctx, uint64_t number, struct delivery_id id, const struct message *m)
 {
     struct view *v = ctx;
     if (v->json) {
@@ -107,7 +107,6 @@ static void list_one(void *ctx, uint64_t number, struct delivery_id id, struct m
         print_column(props_header_text(&props, text_of(OUTGOING_PARKED_REASON)), 0);
         puts("");
     }
-    message_free(m);
 }
 
 static void print_list(const struct view *v)
@@ -137,7 +136,7 @@ int cli_parked_list(struct words *w)
     struct parked_walk walk = {.last = limit, .prefetch = (uint16_t)limit, .without_bodies = true};
     int code = parked_open(&v.p, w);
     if (code == CLI_OK)
-        code = parked_may_look(&v.p, w);
+        code = parked_choose_way(&v.p, w);
     if (code == CLI_OK)
         code = parked_walk(&v.p, &walk);
     if (code == CLI_OK)
@@ -176,7 +175,7 @@ static void print_message(const struct message *m)
     puts("");
 }
 
-static void show_one(void *ctx, uint64_t number, struct delivery_id id, struct message *m)
+static void show_one(void *ctx, uint64_t number, struct delivery_id id, const struct message *m)
 {
     struct view *v = ctx;
     if (parked_is(v->operand, number, m)) {
@@ -191,7 +190,6 @@ static void show_one(void *ctx, uint64_t number, struct delivery_id id, struct m
             print_message(m);
         }
     }
-    message_free(m);
 }
 
 int cli_parked_show(struct words *w)
@@ -205,7 +203,7 @@ int cli_parked_show(struct words *w)
     struct parked_walk walk = parked_walk_to(v.operand);
     int code = parked_open(&v.p, w);
     if (code == CLI_OK)
-        code = parked_may_look(&v.p, w);
+        code = parked_choose_way(&v.p, w);
     if (code == CLI_OK)
         code = parked_walk(&v.p, &walk);
     if (code == CLI_OK && !v.found)

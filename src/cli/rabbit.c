@@ -107,6 +107,7 @@ static void on_closed(void *ctx, const struct loss *why)
 {
     struct call *call = ctx;
     err_set(&call->rabbit->why, ERR_REFUSED, "%s", why->text);
+    call->rabbit->refused_with = why->code;
     call->done = call->refused = true;
 }
 
@@ -117,6 +118,7 @@ bool rabbit_call(struct rabbit *r, amqp_method_number_t id, void *decoded,
     struct channel_options o = {.on_closed = on_closed, .ctx = &call};
     struct channel *ch = NULL;
     struct conn *conn = link_conn(r->link);
+    r->refused_with = 0;
     int code = conn != NULL ? channel_new(conn, &o, &ch) : ERR_LOST;
     if (code == 0)
         code = channel_call(ch, id, decoded, on_reply);

@@ -38,7 +38,8 @@ struct rabbit {
     const struct conf *conf;
     size_t n_failed;
     bool up, lost;
-    struct err why; /* it was lost */
+    struct err why;        /* it was lost */
+    uint16_t refused_with; /* the reply code, when RabbitMQ refused the last rabbit_call; else 0 */
 };
 
 /* 0; or negative with the reason in r->why, which names the address; ERR_REFUSED: the login. Borrows the

@@ -270,7 +270,7 @@ def check_names_what_goes_wrong_and_the_fix():
     with harness.connect() as connection:
         channel = connection.channel()
         channel.queue_declare("harbinger.intake", durable=True,
-                              arguments={"x-queue-type": "quorum", "x-delivery-limit": 5})
+                              arguments={"x-queue-type": "quorum", "x-delivery-limit": 2})
         channel.queue_declare("harbinger.work", durable=True, arguments={"x-max-priority": 9, "x-max-length": 100})
         channel.queue_declare("harbinger.parked", durable=True, arguments={"x-overflow": "reject-publish", "x-max-length": 9})
         channel.basic_qos(prefetch_count=250)
@@ -279,7 +279,7 @@ def check_names_what_goes_wrong_and_the_fix():
         equal(code, 1)
         found = _found(result)
         equal(set(found), {"queue 'harbinger.intake'", "queue 'harbinger.work'"}, "policies and consumers are not seen")
-        assert "drops a message after 5 deliveries" in found["queue 'harbinger.intake'"][0], found
+        assert "a delivery limit of 2" in found["queue 'harbinger.intake'"][0], found
         equal(found["queue 'harbinger.work'"],
               ["exists with x-max-priority 9, configured 2",
                "when it is full, x-max-length 100 with drop-head throws away the highest priorities first"])
@@ -306,10 +306,10 @@ def check_knows_the_traps_of_each_queue():
         ("intake", {"x-max-length-bytes": 9}, {}, "x-max-length-bytes 9 with drop-head throws away the oldest messages"),
         ("intake", {"x-message-ttl": 9000}, {}, "x-message-ttl 9000: what waits for longer"),
         ("intake", {"x-expires": 900000}, {}, "x-expires 900000: it goes"),
-        ("intake", {**quorum, "x-delivery-limit": 9}, {}, "drops a message after 9 deliveries"),
-        ("intake", {**quorum, "x-delivery-limit": 9, "x-dead-letter-exchange": "x"}, serving, "without workers counts as one"),
+        ("parked", {**quorum, "x-delivery-limit": 9}, {}, "drops a message after 9 deliveries"),
+        ("intake", {**quorum, "x-delivery-limit": 2, "x-dead-letter-exchange": "x"}, serving, "one of its few deliveries"),
         ("parked", {"x-max-length": 9}, {}, "throws away the oldest parked messages"),
-        ("work", quorum, {}, "has no priorities of its own"),
+        ("work", quorum, {}, "priorities before RabbitMQ 4"),
         ("work", {"x-dead-letter-exchange": "x"}, serving, "what workers reject goes to that of the intake, none"),
         ("work", {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "x"}, serving, "goes to that of the intake, none"),
     )
@@ -319,6 +319,7 @@ def check_knows_the_traps_of_each_queue():
         ("intake", {"x-message-ttl": 9000, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "x"}, {}),
         ("intake", {**quorum, "x-delivery-limit": 9, "x-dead-letter-exchange": "x"}, {}),
         ("work", {"x-max-priority": 2, "x-max-length": 9, "x-overflow": "reject-publish-dlx"}, {}),
+        ("intake", {**quorum, "x-delivery-limit": 9}, serving),
         ("work", {}, serving),
     )
     harness.delete_topology()
@@ -502,23 +503,17 @@ def parked_messages_are_looked_at_and_stay():
         equal([m[2] for m in harness.get_all(channel, "harbinger.parked")], [b"body %d" % n for n in range(1, 31)])
 
 
-def a_queue_that_counts_looks_is_not_looked_at_unasked():
+def a_user_who_may_not_read_the_parked_queue_is_told():
     with harness.connect() as connection:
         channel = connection.channel()
         channel.queue_declare("t.parked", durable=True, arguments={"x-queue-type": "quorum"})
         channel.basic_publish("", "t.parked", b"x")
         wait_until(lambda: harness.ready_count(channel, "t.parked") == 1)
-        for words in (["list"], ["show", "1"], ["redrive", "1"]):
-            assert "each look counts" in _beside("parked", *words, code=1, parked__queue="t.parked")
-        assert "payload           1 bytes" in _beside("parked", "show", "1", "--yes", parked__queue="t.parked")
-        wait_until(lambda: harness.ready_count(channel, "t.parked") == 1, 60, "the message in its old place")
         _manage("users/t.reader", {"password": "r", "tags": ""})
-        _manage("permissions/%2F/t.reader", {"configure": "^$", "write": "^$", "read": "^t"})
         reader = {"amqp__uri": f"amqp://t.reader:r@127.0.0.1:{harness.amqp_port()}/", "parked__queue": "t.parked"}
-        assert "may be a quorum queue" in _beside("parked", "list", code=1, **reader)
-        assert "1 messages in 't.parked'" in _beside("parked", "list", "--yes", **reader)
-        _manage("permissions/%2F/t.reader", {"configure": "^$", "write": "^$", "read": "^$"})
-        assert "access to queue 't.parked'" in _beside("parked", "list", "--yes", code=1, **reader)
+        for write in ("^$", ".*"):
+            _manage("permissions/%2F/t.reader", {"configure": "^$", "write": write, "read": "^$"})
+            assert "access to queue 't.parked'" in _beside("parked", "list", "--yes", code=1, **reader)
         channel.queue_delete("t.parked")
 
 
