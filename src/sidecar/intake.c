@@ -332,14 +332,14 @@ void intake_free(struct intake *i)
 
 void intake_set_queue(struct intake *i, const struct intake_queue *queue)
 {
-    bool newly_single = queue->single_active && !i->queue.single_active;
+    bool was_gradual = intake_starts_gradually(i);
     i->queue = *queue;
     for (unsigned k = 0; k < i->options.channels; k++) {
         consumer_use_quorum_care(i->channels[k].consumer, queue->may_count);
-        if (newly_single)
+        if (queue->single_active)
             consumer_expect_single_active(i->channels[k].consumer);
     }
-    if (newly_single)
+    if (intake_starts_gradually(i) != was_gradual)
         intake_flow_start_over(i);
 }
 

@@ -159,10 +159,18 @@ void intake_flow_freed(struct intake *i)
         intake_unpause(i);
 }
 
-/* A queue with a single active consumer would serve no subscription that is added later. */
+/* A queue with a single active consumer would serve no subscription that is added later. And where jobs are
+ * only forwarded from a classic queue, a requeue costs nothing, while a full prefetch would let jobs go to
+ * the workers that consume the intake as a fallback. */
+bool intake_starts_gradually(const struct intake *i)
+{
+    return !i->queue.single_active && (i->queue.may_count || intake_keeps(i));
+}
+
 void intake_flow_start_over(struct intake *i)
 {
-    set_prefetch(i, i->queue.single_active && !i->paused_for_bytes ? ceiling(i) : ceiling(i) > 0);
+    set_prefetch(i,
+                 intake_starts_gradually(i) || i->paused_for_bytes ? ceiling(i) > 0 : ceiling(i));
 }
 
 /* What the channel had delivered comes again, so the prefetch may exceed the limit until it has. On a

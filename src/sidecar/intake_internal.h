@@ -90,6 +90,7 @@ void intake_tell_if_idle(struct intake *i);
 /* intake_flow.c */
 
 void intake_flow_init(struct intake *i);
+bool intake_starts_gradually(const struct intake *i);
 /* Sets the prefetch that growth begins with. */
 void intake_flow_start_over(struct intake *i);
 /* Whether a new delivery of this size is taken. It may pause the intake. */

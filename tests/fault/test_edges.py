@@ -113,10 +113,7 @@ def several_channels_hold_a_window_each():
             channel.queue_delete(WORK)
             _publish(channel, count)
             wait_until(lambda: daemon.status()["intake"]["held"] == channels * window, what="full windows")
-            equal(daemon.status()["intake"]["channels_up"], channels, "channels that consume")
-            growth_steps = 3  # prefetches of 1, 9 and 81 before 160: each may have added a consumer to a channel
-            consumers = channel.queue_declare(INTAKE, passive=True).method.consumer_count
-            assert channels <= consumers <= channels + growth_steps, f"{consumers} consumers"
+            equal(channel.queue_declare(INTAKE, passive=True).method.consumer_count, channels, "consumers")
             wait_until(lambda: queue_ready(INTAKE) == count - channels * window, what="the rest to be left with RabbitMQ")
             channel.queue_declare(WORK, durable=True, arguments={"x-max-priority": 2})
             wait_until(lambda: is_forwarded(daemon), 40, lambda: f"an empty intake: {daemon.status()['intake']}")

@@ -24,7 +24,8 @@ def _serves_without_a_backlog(scene, daemon, words):
 
 def _recovers(scene, daemon):
     worker = scene.worker(daemon)
-    wait_for(daemon, "a backlog again", lambda s: s["limited"] == "" and s["held"] == scene.outstanding() and not s["republishing"])
+    wait_for(daemon, "a backlog again",
+             lambda s: s["limited"] == "" and s["held"] == scene.outstanding() and not s["republishing"])
     worker.close()
     scene.finish_all(daemon, at_most_twice=10)
 
