@@ -82,7 +82,8 @@ static const struct conf_option rows[] = {
      HELP("Queue that producers publish to.")},
     {ROW("intake.channels", UNSIGNED, intake.channels, "0"), RANGE("0", "32"),
      HELP("Channels that consume: what is held long and acked in any order costs RabbitMQ less on several. 0 = 8 with "
-          "the harbinger backend, else 1.")},
+          "the harbinger backend, else 1. Unless the intake is known to be a classic queue, one channel holds the windows "
+          "of all.")},
     {ROW("intake.window", UNSIGNED, intake.window, "0"), RANGE("0", "65535"),
      HELP("Messages held unacked at a time on each channel; at most 200000 on all of them. 0 = 500 with the harbinger "
           "backend, else 2000.")},

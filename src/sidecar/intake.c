@@ -228,6 +228,7 @@ static void on_delivery(void *ctx, struct delivery_id id, bool redelivered, stru
 static void on_up(void *ctx)
 {
     struct intake_channel *c = ctx;
+    c->subscribed_at = loop_now();
     if (c->lost)
         c->up_at = loop_now();
     c->lost = false;
@@ -273,7 +274,7 @@ static int open_channels(struct intake *i, struct link *l)
         struct intake_channel *c = &i->channels[k];
         struct consumer_options consumer = {
             .queue = i->options.queue,
-            .prefetch = i->options.window,
+            .prefetch = k == 0 ? intake_widest_channel(&i->options) : i->options.window,
             .anchored = k == 0,
             .in_order = !intake_keeps(i),
             .room = offsetof(struct held, message),
@@ -332,14 +333,14 @@ void intake_free(struct intake *i)
 
 void intake_set_queue(struct intake *i, const struct intake_queue *queue)
 {
-    bool was_gradual = intake_starts_gradually(i);
+    bool was_gradual = intake_starts_gradually(i), counted = i->queue.may_count;
     i->queue = *queue;
     for (unsigned k = 0; k < i->options.channels; k++) {
         consumer_use_quorum_care(i->channels[k].consumer, queue->may_count);
         if (queue->single_active)
             consumer_expect_single_active(i->channels[k].consumer);
     }
-    if (intake_starts_gradually(i) != was_gradual)
+    if (intake_starts_gradually(i) != was_gradual || queue->may_count != counted)
         intake_flow_start_over(i);
 }
 

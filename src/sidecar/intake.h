@@ -4,7 +4,7 @@
  *
  * It consumes over several channels, since RabbitMQ takes time proportional to what is unacked on a
  * channel for each ack that is not of its oldest delivery: many small windows cost less than a
- * large one.
+ * large one. A queue that may count deliveries gets the whole window on one channel instead.
  *
  * It holds at most `window` messages per channel and `window_bytes` over all of them. The prefetch grows
  * as far as the sizes of the messages allow (prefetch.h). When they turn out larger, it falls to 1 until

@@ -8,9 +8,27 @@ enum { GROWTH = 8 }; /* each step adds at most this many times the prefetch */
 /* A full prefetch means that more may wait in RabbitMQ. It arrives within a round trip or two. */
 #define MORE_ARRIVES_WITHIN (100 * MONO_MS)
 
+/* When a connection ends, RabbitMQ closes its channels one by one and delivers the jobs of each to those
+ * that are still open. A quorum queue would count a return for every channel, so it gets only one. */
+static unsigned channels_in_use(const struct intake *i)
+{
+    return i->queue.may_count ? 1 : i->options.channels;
+}
+
+static uint16_t channel_window(const struct intake *i)
+{
+    return i->queue.may_count ? intake_widest_channel(&i->options) : i->options.window;
+}
+
+static uint32_t whole_window(const struct intake *i)
+{
+    return channels_in_use(i) * (uint32_t)channel_window(i);
+}
+
 uint16_t intake_share(const struct intake *i, const struct intake_channel *c)
 {
-    return prefetch_share(i->stats.prefetch, i->options.window, (unsigned)(c - i->channels));
+    unsigned k = (unsigned)(c - i->channels);
+    return k < channels_in_use(i) ? prefetch_share(i->stats.prefetch, channel_window(i), k) : 0;
 }
 
 static void apply(struct intake *i)
@@ -39,7 +57,8 @@ static uint32_t ceiling(const struct intake *i)
 {
     if (intake_sleeps(i))
         return intake_keeps_queue_alive(i);
-    return i->recovering > i->limit && !i->exact ? i->recovering : i->limit;
+    uint32_t wanted = i->recovering > i->limit && !i->exact ? i->recovering : i->limit;
+    return wanted < whole_window(i) ? wanted : whole_window(i);
 }
 
 static uint32_t n_unsettled(const struct intake *i)
@@ -63,8 +82,8 @@ static bool half_is_free(const struct intake *i)
 static uint32_t prefetch_with(const struct intake *i, uint32_t most_more)
 {
     struct prefetch_load load = {
-        .channels = i->options.channels,
-        .window = i->options.window,
+        .channels = channels_in_use(i),
+        .window = channel_window(i),
         .window_bytes = i->options.window_bytes,
         .held_bytes = i->stats.held_bytes,
         .typical_bytes = i->typical_bytes,
@@ -115,7 +134,7 @@ static void pause_for_bytes(struct intake *i)
 
 void intake_flow_note_use(struct intake *i)
 {
-    if (i->stats.prefetch < intake_whole_window(&i->options) && i->stats.held >= i->stats.prefetch)
+    if (i->stats.prefetch < whole_window(i) && i->stats.held >= i->stats.prefetch)
         i->saturated_at = loop_now();
 }
 
@@ -177,9 +196,8 @@ void intake_flow_start_over(struct intake *i)
  * queue that counts deliveries these jobs have one delivery less, and a few of them go first. */
 void intake_flow_lost(struct intake *i)
 {
-    uint32_t whole = intake_whole_window(&i->options);
     if (i->stats.unbacked > 0) {
-        i->recovering = i->stats.held < whole ? (uint32_t)i->stats.held : whole;
+        i->recovering = (uint32_t)i->stats.held;
         i->paused_for_bytes = false;
     }
     if (i->queue.may_count && intake_channels_up(i) == 0)
@@ -257,7 +275,7 @@ void intake_suspend(struct intake *i, bool suspended)
 
 bool intake_is_full(const struct intake *i)
 {
-    return i->paused_for_bytes || i->stats.held >= intake_whole_window(&i->options) ||
+    return i->paused_for_bytes || i->stats.held >= whole_window(i) ||
            (!half_is_free(i) && is_saturated(i));
 }
 

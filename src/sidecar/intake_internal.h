@@ -11,8 +11,9 @@
 struct intake_channel {
     struct intake *intake;
     struct consumer *consumer;
-    bool lost;    /* not up since */
-    mono_t up_at; /* after a loss */
+    bool lost;            /* not up since */
+    mono_t up_at;         /* after a loss */
+    mono_t subscribed_at; /* after a loss or a pause */
 };
 
 struct intake {
@@ -42,6 +43,8 @@ struct intake {
 
     /* intake_wear.c */
     struct republisher *republisher; /* NULL: no copies */
+    mono_t worn_at;                  /* the latest time that a job was handed to the republisher */
+    mono_t copy_from;                /* copies that can wait are deferred until then */
     bool saw_first_delivery;         /* since the latest look */
 };
 
@@ -58,6 +61,12 @@ static inline bool intake_keeps(const struct intake *i)
 static inline uint32_t intake_whole_window(const struct intake_options *o)
 {
     return o->channels * (uint32_t)o->window;
+}
+
+/* The most that the first channel may hold when it is the only one. AMQP's prefetch has 16 bits. */
+static inline uint16_t intake_widest_channel(const struct intake_options *o)
+{
+    return intake_whole_window(o) < UINT16_MAX ? (uint16_t)intake_whole_window(o) : UINT16_MAX;
 }
 
 static inline bool intake_sleeps(const struct intake *i)

@@ -16,6 +16,9 @@
 
 enum { ASSUMED_LIMIT = 3 };
 
+#define STEADY_AFTER (1 * MONO_S)
+#define DEFER_FOR    (500 * MONO_MS)
+
 static int returns_left(const struct intake *i, const struct held *h)
 {
     bool known = i->queue.has_limit && i->queue.limit < ASSUMED_LIMIT;
@@ -99,10 +102,19 @@ struct held *intake_unwrap(struct intake *i, struct message *m, bool redelivered
 
 /* ---- copying ---- */
 
+/* Worn jobs that suddenly arrive on a steady channel come from another replica that has just lost its
+ * connection. If the cause is a node that drains, ours is next, and copies made in that moment would be
+ * confirmed without their originals being acknowledged. So a job with a return to spare waits a little. */
 void intake_copy(struct held *h)
 {
+    struct intake *i = intake_of(h);
+    mono_t now = loop_now();
+    if (now - i->worn_at >= STEADY_AFTER && now - h->channel->subscribed_at >= STEADY_AFTER)
+        i->copy_from = now + DEFER_FOR;
+    i->worn_at = now;
     h->copying = true;
-    republisher_put(intake_of(h)->republisher, h);
+    bool can_wait = !i->draining && returns_left(i, h) >= 1;
+    republisher_put(i->republisher, h, can_wait ? i->copy_from : 0);
 }
 
 /* A job at a worker is not copied, because another consumer could run the copy. But when one more lost

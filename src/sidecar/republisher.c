@@ -30,7 +30,8 @@ struct republisher {
     struct publisher *publisher;
     struct channel *setup; /* declares the exchange */
     struct event *timer;
-    struct list unsent, sent; /* struct held */
+    struct list deferred, unsent, sent; /* struct held */
+    mono_t deferred_until;
     size_t n_pending;
     struct buf props;
 
@@ -277,7 +278,7 @@ static void answered(struct republisher *r, const struct held *h)
     run_in(r, 0);
 }
 
-static void send_again(struct republisher *r, struct held *h)
+static void queue_for_sending(struct republisher *r, struct held *h)
 {
     list_remove(&h->link);
     list_push_back(&r->unsent, &h->link);
@@ -327,7 +328,7 @@ static void on_returned(void *ctx, void *cookie, uint16_t code, struct text why)
         probe_came_back(r);
         return;
     }
-    send_again(r, h);
+    queue_for_sending(r, h);
     if (h->via_exchange)
         exchange_failed(r, "the exchange is not bound to the queue");
     else
@@ -339,7 +340,7 @@ static void on_nacked(void *ctx, void *cookie)
     struct republisher *r = ctx;
     answered(r, cookie);
     if (cookie != NULL)
-        send_again(r, cookie);
+        queue_for_sending(r, cookie);
     meet_obstacle(r, true,
                   "the queue is full and rejects publishes; add workers or raise its length limit");
 }
@@ -353,7 +354,7 @@ static void on_lost(void *ctx, void *cookie, const struct loss *why)
     answered(r, h);
     r->proven_at = 0;
     if (h != NULL)
-        send_again(r, h);
+        queue_for_sending(r, h);
     if (why->kind != LOSS_CHANNEL && !loss_blames_message(why))
         return;
     if (h == NULL)
@@ -424,6 +425,8 @@ static void on_timer(evutil_socket_t fd, short what, void *ctx)
 {
     struct republisher *r = ctx;
     mono_t now = loop_now();
+    for (struct held *h; now >= r->deferred_until && (h = first_of(&r->deferred)) != NULL;)
+        queue_for_sending(r, h);
     watch(r, now);
     if (r->publisher != NULL || open_publisher(r) == 0)
         send_due(r, now);
@@ -448,6 +451,7 @@ int republisher_new(const struct republisher_options *o, const struct republishe
     r->o = *o;
     r->events = *events;
     r->user = o->impersonate ? COPY_USER_KEEP : COPY_USER_VOUCH;
+    list_init(&r->deferred);
     list_init(&r->unsent);
     list_init(&r->sent);
     snprintf(r->login, sizeof r->login, "%s", o->login);
@@ -473,6 +477,7 @@ void republisher_free(struct republisher *r, void (*drop)(struct held *h))
     publisher_free(r->publisher);
     channel_free(r->setup);
     event_free(r->timer);
+    drop_all(&r->deferred, drop);
     drop_all(&r->unsent, drop);
     drop_all(&r->sent, drop);
     buf_fini(&r->props);
@@ -486,10 +491,12 @@ static void begin_work(struct republisher *r)
     run_in(r, 0);
 }
 
-void republisher_put(struct republisher *r, struct held *h)
+void republisher_put(struct republisher *r, struct held *h, mono_t not_before)
 {
     begin_work(r);
-    list_push_back(&r->unsent, &h->link);
+    if (not_before > r->deferred_until)
+        r->deferred_until = not_before;
+    list_push_back(not_before > loop_now() ? &r->deferred : &r->unsent, &h->link);
     r->n_pending++;
 }
 

@@ -56,8 +56,8 @@ int republisher_new(const struct republisher_options *o, const struct republishe
 void republisher_free(struct republisher *r, void (*drop)(struct held *h));
 
 /* Takes a job until `done`, and uses its `link` meanwhile. A job whose channel is lost before its turn
- * is not copied. */
-void republisher_put(struct republisher *r, struct held *h);
+ * is not copied. It waits at least until `not_before`. */
+void republisher_put(struct republisher *r, struct held *h, mono_t not_before);
 /* False while an obstacle makes it pointless to put a job. */
 bool republisher_accepts(const struct republisher *r);
 /* Jobs that it has. */

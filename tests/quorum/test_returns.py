@@ -38,6 +38,17 @@ def restarts_and_kills_lose_nothing():
         scene.finish_all(daemon)
 
 
+def a_kill_costs_one_delivery_whatever_the_number_of_channels():
+    with Scene() as scene:
+        scene.publish(90)
+        daemon = scene.daemon(settings={**HOLD_ALL, "intake.channels": 8, "intake.window": 40})
+        _holds_all(scene, daemon)
+        daemon.kill()
+        wait_until(lambda: scene.ready() + scene.ready(DEAD) == 90, what="all jobs returned")
+        counts = [properties.headers["x-delivery-count"] for _, properties, _ in harness.get_all(scene.channel, INTAKE)]
+        equal(counts, [1] * 90, "delivery counts")
+
+
 def restarts_before_a_full_work_queue_lose_nothing():
     with Scene() as scene:
         scene.set_policy(WORK, FULL_WORK_QUEUE)
