@@ -8,6 +8,7 @@ import collections
 import hashlib
 import random
 import threading
+import time
 
 import pika
 import pika.data
@@ -210,7 +211,10 @@ def queue_ready(queue):
 
 def unsettled():
     """Messages of the intake, with those that were delivered and not acked: they may still be on the wire."""
-    return harness.message_count(INTAKE)
+    count = harness.message_count(INTAKE)
+    if count != 0:
+        time.sleep(0.1)  # callers poll for 0, and each question starts several processes
+    return count
 
 
 def is_forwarded(daemon):
