@@ -110,9 +110,18 @@ def sigkill_between_publish_and_confirm_duplicates_at_most_a_window():
 def sigkill_between_confirm_and_ack_duplicates_at_most_a_window():
     producer = _start_and_fill(6000)
     with Proxy(harness.amqp_port()) as proxy, Daemon(SETTINGS, uri=proxy.uri()) as daemon:
+        proxy(SLOWLY)
         _, consume = _link_that_sends_most(proxy)
+        # The prefetch grows in steps, which have to reach RabbitMQ before the link drops anything.
+        wait_until(lambda: daemon.status()["intake"]["acked"] >= WINDOW, what="a flow with the full prefetch")
+        acked = daemon.status()["intake"]["acked"]
         proxy(f"drop {consume} up")  # acks vanish on the way
-        wait_until(lambda: daemon.status()["intake"]["held"] == 0, what="all confirmed, and acked in vain")
+        proxy("rate all up 0")
+
+        def acked_in_vain():
+            intake = daemon.status()["intake"]
+            return intake["acked"] >= acked + WINDOW // 2 and intake["held"] == 0
+        wait_until(acked_in_vain, what="all confirmed, and acked in vain")
         harness.must_count(*_kill(daemon))
         daemon.start()
         oracle.settle(daemon, [producer], at_least_duplicated=100, at_most_duplicated=WINDOW)
