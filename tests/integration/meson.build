@@ -74,8 +74,10 @@ test('proxy edges', with_rabbit, args: [python.full_path(), files('test_proxy_ed
 # What depends on RabbitMQ's version, its delivery limits and its dead-lettering.
 foreach name : ['parked', 'routing_key']
   test(name, with_rabbit, args: [python.full_path(), files('test_@0@.py'.format(name))],
-    suite: ['integration', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
+    suite: ['integration', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 300, priority: 1,
+    depends: [harbinger_cli, harbingerd])
 endforeach
 test('versions', with_rabbit, args: ['--plugins', 'rabbitmq_management', '--conf', 'collect_statistics_interval = 300',
     python.full_path(), files('test_versions.py')],
-  suite: ['integration', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
+  suite: ['integration', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 300, priority: 1,
+    depends: [harbinger_cli, harbingerd])

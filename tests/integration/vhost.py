@@ -46,12 +46,11 @@ class Vhost:
 
     def __exit__(self, *_):
         self.connection.close()
-        harness.ctl("delete_vhost", self.name)
+        self._eval(f"ok = rabbit_vhost:delete({erlang(self.name)}, {erlang('test')})")
 
     @staticmethod
     def _eval(*calls):
-        """One rabbitmqctl for several calls, since each costs a second."""
-        return harness.ctl("eval", ", ".join(calls) + ".")
+        return harness.evaluate(", ".join(calls) + ".")
 
     def _permit(self, user, *permissions):
         return f"rabbit_auth_backend_internal:set_permissions({', '.join(map(erlang, (user, self.name, *permissions, 'test')))})"
@@ -70,7 +69,8 @@ class Vhost:
         self._eval(self._permit(user, *permissions))
 
     def policy(self, queue, definition):
-        harness.ctl("set_policy", "-p", self.name, "--apply-to", "queues", queue, f"^{queue}$", json.dumps(definition))
+        words = (self.name, queue, f"^{queue}$", json.dumps(definition), "0", "queues", "test")
+        self._eval(f"ok = rabbit_policy:parse_set({', '.join(map(erlang, words))})")
 
     def declare(self, queue, arguments=None, **flags):
         self.channel.queue_declare(queue, durable=True, arguments=arguments, **flags)
