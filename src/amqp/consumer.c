@@ -401,7 +401,8 @@ static void send_requeues(struct consumer *c, uint32_t singles)
 /* True when what is gathered should not wait for more. */
 static bool is_urgent(const struct consumer *c)
 {
-    return c->settle.urgent || c->settle.n_done >= c->prefetch / ACK_PART;
+    return (c->quorum_care && !c->o.in_order) || c->settle.urgent ||
+           c->settle.n_done >= c->prefetch / ACK_PART;
 }
 
 /* Whether the acks that are left go on waiting for older ones. Not when they are most of the

@@ -106,7 +106,9 @@ void consumer_expect_single_active(struct consumer *c);
  *   - A subscription is cancelled only when its prefetch is full or it has gone quiet. RabbitMQ returns
  *     deliveries that cross the cancel without showing them to us, and counts that against the limit.
  *   - Requeues leave as one nack with `multiple` where possible, and else a few at a time. A channel
- *     with over 32 commands pending at the queue buffers the next ones, and drops them if it closes. */
+ *     with over 32 commands pending at the queue buffers the next ones, and drops them if it closes.
+ *   - Unless `in_order`, acks leave at the end of the turn. An ack that still waits here when its node is
+ *     drained makes another replica run the job again. */
 void consumer_use_quorum_care(struct consumer *c, bool on);
 
 /* In on_delivery: whether the delivery came through the oldest subscription and that has a prefetch of
