@@ -1,16 +1,9 @@
 #include "amqp/consumer.h"
 
-#include "amqp/backoff.h"
-#include "amqp/channel.h"
 #include "amqp/clock.h"
 #include "amqp/conn.h"
-#include "amqp/life.h"
-#include "amqp/settle.h"
-#include "amqp/subscriptions.h"
+#include "amqp/consumer_internal.h"
 #include "base/err.h"
-#include "base/num.h"
-
-#include <event2/event.h>
 
 #include <assert.h>
 #include <stdio.h>
@@ -25,43 +18,8 @@ enum { ACK_PART = 8 };
  * each priority by itself, some milliseconds apart. */
 #define OLDER_LIMIT (20 * MONO_MS)
 
-/* For the answers to channel.open, basic.qos and basic.consume, or to basic.cancel. */
-#define ANSWER_LIMIT (30 * MONO_S)
-
-/* With quorum care: a subscription is quiet when no delivery, settlement or subscription has passed for
- * QUIET_FOR. A steady trickle never is, so it is cancelled after QUIET_LIMIT in any case; the messages
- * of a trickle have not been returned before. */
-#define QUIET_FOR   (100 * MONO_MS)
-#define QUIET_LIMIT (500 * MONO_MS)
-
 /* With quorum care: this many single requeues are sent in each STEP. */
 enum { REQUEUES_PER_STEP = 8 };
-#define STEP (20 * MONO_MS)
-
-#define TAG_PREFIX "harbinger."
-
-struct consumer {
-    struct link_user user;
-    struct life life;
-    struct link *link;
-    struct consumer_options o; /* texts are copied below */
-    uint16_t prefetch;         /* wanted unless paused, at most o.prefetch */
-    char queue[256];
-    struct channel *ch; /* NULL: down */
-    struct subscriptions subs;
-    struct settle settle;
-    unsigned n_calls;     /* subscriptions and cancels that RabbitMQ has not answered */
-    mono_t older_until;   /* acks wait for older ones; 0: none does */
-    mono_t active_at;     /* with quorum care: the latest delivery, settlement or subscription */
-    mono_t surplus_since; /* a subscription has waited to be cancelled since; 0: none waits */
-    struct backoff backoff;
-    struct event *timer; /* down: the next attempt; else the limit of the answers */
-    struct event *step;  /* looks again at cancels and requeues that wait */
-    bool want_paused, down_told;
-    bool up_said; /* since it was down: a full window pauses and resumes it many times a second */
-    bool quorum_care;
-    bool minimal; /* see consumer_delivery_is_minimal */
-};
 
 /* Off the link and the loop, at once: the owner may free the link next, while the memory here waits
  * for the stack. */
@@ -83,7 +41,7 @@ static void release(struct consumer *c)
     free(c);
 }
 
-static void leave(struct consumer *c)
+void consumer_leave(struct consumer *c)
 {
     if (life_leave(&c->life))
         release(c);
@@ -97,12 +55,6 @@ void consumer_free(struct consumer *c)
     shut(c);
     if (life_end(&c->life))
         release(c);
-}
-
-static void arm(struct event *timer, mono_t for_ns)
-{
-    struct timeval tv = mono_timeval(for_ns);
-    evtimer_add(timer, &tv);
 }
 
 /* Ends. */
@@ -122,7 +74,7 @@ static void go_down(struct consumer *c, const struct loss *why)
     log_event(link_log(c->link), loss_level(why), "consumer.down",
               "queue=%s retry_ms=%.0f reason=" LOG_Q, c->queue, mono_to_ms(delay), words);
     /* With the link gone its next up starts it; the timer does no harm then. */
-    arm(c->timer, delay);
+    consumer_arm(c->timer, delay);
     if (!c->down_told && c->o.on_down != NULL) {
         c->down_told = true;
         c->o.on_down(c->o.ctx, why);
@@ -136,7 +88,7 @@ static void on_closed(void *ctx, const struct loss *why)
     struct consumer *c = ctx;
     life_enter(&c->life);
     go_down(c, why);
-    leave(c);
+    consumer_leave(c);
 }
 
 static void on_cancel(void *ctx)
@@ -146,10 +98,10 @@ static void on_cancel(void *ctx)
     snprintf(why.text, sizeof why.text, "queue '%.200s' was deleted or moved", c->queue);
     life_enter(&c->life);
     go_down(c, &why);
-    leave(c);
+    consumer_leave(c);
 }
 
-static void end_here(struct consumer *c, enum loss_kind kind, const char *text)
+void consumer_end_here(struct consumer *c, enum loss_kind kind, const char *text)
 {
     struct loss why = {.kind = kind};
     snprintf(why.text, sizeof why.text, "%s", text);
@@ -157,205 +109,11 @@ static void end_here(struct consumer *c, enum loss_kind kind, const char *text)
         channel_abort(c->ch, &why);
 }
 
-/* Subscriptions. */
-
-static uint16_t wanted_prefetch(const struct consumer *c)
-{
-    return c->want_paused ? 0 : c->prefetch;
-}
-
-static void note_activity(struct consumer *c)
-{
-    if (c->quorum_care)
-        c->active_at = clock_read();
-}
-
-static void step_soon(struct consumer *c)
-{
-    if (!evtimer_pending(c->step, NULL))
-        arm(c->step, STEP);
-}
-
-static amqp_bytes_t tag_of(const struct subscription *sub, char out[32])
-{
-    snprintf(out, 32, TAG_PREFIX "%u", sub->serial);
-    return lib_bytes(text_of(out));
-}
-
-/* NULL for a tag that is not, or no longer, one of ours. */
-static struct subscription *subscription_of(struct consumer *c, struct text tag)
-{
-    const size_t skip = sizeof TAG_PREFIX - 1;
-    uint64_t serial;
-    if (tag.n <= skip || num_parse_u64(tag.p + skip, tag.n - skip, &serial) < 0)
-        return NULL;
-    return subscriptions_find(&c->subs, (uint32_t)serial);
-}
-
-static int call(struct consumer *c, amqp_method_number_t id, void *decoded,
-                void (*done)(void *ctx, const amqp_method_t *reply))
-{
-    if (c->n_calls++ == 0)
-        arm(c->timer, ANSWER_LIMIT);
-    return channel_call(c->ch, id, decoded, done);
-}
-
-static void answered(struct consumer *c)
-{
-    if (--c->n_calls > 0)
-        arm(c->timer, ANSWER_LIMIT);
-    else
-        evtimer_del(c->timer);
-    channel_want_flush(c->ch); /* settlements may have waited for this answer */
-}
-
-static void tell_up(struct consumer *c)
-{
-    backoff_up(&c->backoff, clock_read());
-    c->down_told = false;
-    log_event(link_log(c->link), c->up_said ? LOG_DEBUG : LOG_INFO, "consumer.up",
-              "queue=%s prefetch=%u", c->queue, c->prefetch);
-    c->up_said = true;
-    if (c->o.on_up != NULL)
-        c->o.on_up(c->o.ctx);
-}
-
-static void on_subscribed(void *ctx, const amqp_method_t *reply)
-{
-    struct consumer *c = ctx;
-    const amqp_basic_consume_ok_t *ok = reply->decoded;
-    struct subscription *sub = subscription_of(c, lib_text(ok->consumer_tag));
-    if (sub == NULL) {
-        end_here(c, LOSS_PROTOCOL, "consume-ok for another consumer tag");
-        return;
-    }
-    bool was_up = subscriptions_are_up(&c->subs);
-    life_enter(&c->life);
-    sub->confirmed = true;
-    note_activity(c);
-    answered(c);
-    if (!was_up)
-        tell_up(c);
-    leave(c);
-}
-
-static void on_cancelled(void *ctx, const amqp_method_t *reply)
-{
-    struct consumer *c = ctx;
-    const amqp_basic_cancel_ok_t *ok = reply->decoded;
-    struct subscription *sub = subscription_of(c, lib_text(ok->consumer_tag));
-    if (sub == NULL) {
-        end_here(c, LOSS_PROTOCOL, "cancel-ok for another consumer tag");
-        return;
-    }
-    subscriptions_remove(&c->subs, sub);
-    answered(c);
-}
-
-/* The broker holds a subscription to the prefetch that its channel had at basic.consume. */
-static int subscribe(struct consumer *c, const struct subscription *sub)
-{
-    char tag[32];
-    amqp_basic_qos_t qos = {.prefetch_count = sub->prefetch};
-    amqp_basic_consume_t consume = {
-        .queue = lib_bytes(text_of(c->queue)),
-        .consumer_tag = tag_of(sub, tag),
-        .no_ack = c->o.no_ack,
-    };
-    int r = channel_call(c->ch, AMQP_BASIC_QOS_METHOD, &qos, NULL);
-    return r < 0 ? r : call(c, AMQP_BASIC_CONSUME_METHOD, &consume, on_subscribed);
-}
-
-/* Whether no delivery can be in flight to the subscription, as far as a client can tell. */
-static bool has_gone_quiet(const struct consumer *c, const struct subscription *sub, mono_t now)
-{
-    if (settle_unacked_of(&c->settle, sub->serial) >= sub->prefetch)
-        return true;
-    return sub->confirmed &&
-           (now - c->active_at >= QUIET_FOR || now - c->surplus_since >= QUIET_LIMIT);
-}
-
-static int cancel_surplus(struct consumer *c)
-{
-    mono_t now = clock_read();
-    bool waits = false;
-    if (c->surplus_since == 0)
-        c->surplus_since = now;
-    for (unsigned i = c->subs.n; i-- > 0;) {
-        struct subscription *sub = &c->subs.v[i];
-        if (!subscriptions_may_cancel(&c->subs, sub, wanted_prefetch(c)))
-            continue;
-        if (c->quorum_care && !has_gone_quiet(c, sub, now)) {
-            waits = true;
-            continue;
-        }
-        char tag[32];
-        amqp_basic_cancel_t cancel = {.consumer_tag = tag_of(sub, tag)};
-        sub->cancelling = true;
-        int r = call(c, AMQP_BASIC_CANCEL_METHOD, &cancel, on_cancelled);
-        if (r < 0)
-            return r;
-    }
-    if (waits)
-        step_soon(c);
-    else
-        c->surplus_since = 0;
-    return 0;
-}
-
-static bool is_cancelling(const struct consumer *c)
-{
-    for (unsigned i = 0; i < c->subs.n; i++)
-        if (c->subs.v[i].cancelling)
-            return true;
-    return c->surplus_since != 0;
-}
-
-static uint32_t count_orphans(const struct consumer *c)
-{
-    uint32_t n = settle_unacked(&c->settle);
-    for (unsigned i = 0; i < c->subs.n; i++)
-        n -= settle_unacked_of(&c->settle, c->subs.v[i].serial);
-    return n;
-}
-
-/* Subscribes and cancels until the subscriptions add up to the wanted prefetch. */
-static void adjust(struct consumer *c, bool any_room)
-{
-    if (c->ch == NULL || subscriptions_match(&c->subs, wanted_prefetch(c)))
-        return;
-    struct subscriptions_goal goal = {wanted_prefetch(c), count_orphans(c), any_room};
-    const struct subscription *added = subscriptions_plan(&c->subs, &goal);
-    if ((added != NULL && subscribe(c, added) < 0) || cancel_surplus(c) < 0)
-        end_here(c, LOSS_NOMEM, "changing the prefetch");
-}
-
-static void on_delivery(void *ctx, uint64_t tag, bool redelivered, struct message *m)
-{
-    struct consumer *c = ctx;
-    struct subscription *sub = subscription_of(c, channel_consumer_tag(c->ch));
-    struct delivery_id id = {0};
-    if (!c->o.no_ack && settle_add(&c->settle, tag, &id) != 0) {
-        message_free(m);
-        end_here(c, LOSS_PROTOCOL, "more deliveries than the prefetch allows");
-        return;
-    }
-    if (!c->o.no_ack)
-        settle_set_source(&c->settle, id, sub != NULL ? sub->serial : 0);
-    if (sub != NULL)
-        subscriptions_note_delivery(&c->subs, sub);
-    c->minimal = sub == &c->subs.v[0] && sub->prefetch == 1;
-    note_activity(c);
-    life_enter(&c->life);
-    c->o.on_delivery(c->o.ctx, id, redelivered, m);
-    leave(c);
-}
-
 /* Settling. */
 
 static int send_settlement(struct consumer *c, const struct settle_frame *f)
 {
-    note_activity(c);
+    consumer_note_activity(c);
     if (f->verdict == SETTLE_ACK) {
         amqp_basic_ack_t ack = {.delivery_tag = f->tag, .multiple = f->multiple};
         return channel_send(c->ch, AMQP_BASIC_ACK_METHOD, &ack);
@@ -374,7 +132,7 @@ static void send_gathered(struct consumer *c, bool all)
         if (f.multiple)
             c->older_until = 0; /* older ones have come: the wait begins anew */
         if (send_settlement(c, &f) < 0) {
-            end_here(c, LOSS_NOMEM, "an ack found no memory");
+            consumer_end_here(c, LOSS_NOMEM, "an ack found no memory");
             return;
         }
     }
@@ -390,12 +148,12 @@ static void send_requeues(struct consumer *c, uint32_t singles)
     while (c->settle.n_done == 0 && settle_next_requeue(&c->settle, singles > 0, &f) == 1) {
         singles -= !f.multiple;
         if (send_settlement(c, &f) < 0) {
-            end_here(c, LOSS_NOMEM, "a requeue found no memory");
+            consumer_end_here(c, LOSS_NOMEM, "a requeue found no memory");
             return;
         }
     }
     if (c->settle.n_deferred > 0)
-        step_soon(c);
+        consumer_step_soon(c);
 }
 
 /* True when what is gathered should not wait for more. */
@@ -428,12 +186,12 @@ static void send_due(struct consumer *c)
 
 static void send_and_adjust(struct consumer *c, uint32_t single_requeues)
 {
-    if (!is_cancelling(c)) {
+    if (!consumer_is_cancelling(c)) {
         if (c->settle.n_done > 0 && (is_urgent(c) || !channel_put_off(c->ch, false)))
             send_due(c);
         send_requeues(c, single_requeues);
     }
-    adjust(c, false);
+    consumer_adjust(c, false);
 }
 
 static void on_flush(void *ctx)
@@ -451,7 +209,7 @@ static void on_step(evutil_socket_t fd, short what, void *ctx)
     if (c->ch != NULL && channel_is_open(c->ch))
         send_and_adjust(c, REQUEUES_PER_STEP);
     else if (c->ch != NULL && c->surplus_since != 0)
-        step_soon(c);
+        consumer_step_soon(c);
 }
 
 static void open_channel(struct consumer *c)
@@ -464,7 +222,7 @@ static void open_channel(struct consumer *c)
         .cut_larger = c->o.cut_larger,
         .room = c->o.room,
         .on_closed = on_closed,
-        .on_delivery = on_delivery,
+        .on_delivery = consumer_on_delivery,
         .on_cancel = on_cancel,
         .on_flush = on_flush,
         .ctx = c,
@@ -475,7 +233,7 @@ static void open_channel(struct consumer *c)
         go_down(c, &why);
         return;
     }
-    adjust(c, false);
+    consumer_adjust(c, false);
 }
 
 static void on_timer(evutil_socket_t fd, short what, void *arg)
@@ -487,10 +245,10 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
     if (c->ch == NULL)
         open_channel(c);
     else if (link_is_blocked(c->link)) /* RabbitMQ does not read what has published */
-        arm(c->timer, ANSWER_LIMIT);
+        consumer_arm(c->timer, ANSWER_LIMIT);
     else
-        end_here(c, LOSS_TIMEOUT, "opening or pausing the consumer");
-    leave(c);
+        consumer_end_here(c, LOSS_TIMEOUT, "opening or pausing the consumer");
+    consumer_leave(c);
 }
 
 static void on_link_up(struct link_user *u)
@@ -498,7 +256,7 @@ static void on_link_up(struct link_user *u)
     struct consumer *c = CONTAINER_OF(u, struct consumer, user);
     life_enter(&c->life);
     open_channel(c);
-    leave(c);
+    consumer_leave(c);
 }
 
 static void on_link_down(struct link_user *u, const struct loss *why)
@@ -591,7 +349,7 @@ void consumer_flush(struct consumer *c)
 void consumer_pause(struct consumer *c)
 {
     c->want_paused = true;
-    adjust(c, false);
+    consumer_adjust(c, false);
 }
 
 void consumer_resume(struct consumer *c)
@@ -599,22 +357,22 @@ void consumer_resume(struct consumer *c)
     c->want_paused = false;
     /* An attempt that was due meanwhile has been let pass. */
     if (c->ch == NULL && !evtimer_pending(c->timer, NULL))
-        arm(c->timer, 0);
-    adjust(c, false);
+        consumer_arm(c->timer, 0);
+    consumer_adjust(c, false);
 }
 
 void consumer_set_prefetch(struct consumer *c, uint16_t n)
 {
     assert(n >= 1 && n <= c->o.prefetch);
     c->prefetch = n;
-    adjust(c, false);
+    consumer_adjust(c, false);
 }
 
 void consumer_unstall(struct consumer *c)
 {
     if (c->subs.n > 0)
         subscriptions_note_silence(&c->subs, settle_unacked_of(&c->settle, c->subs.v[0].serial));
-    adjust(c, true);
+    consumer_adjust(c, true);
 }
 
 void consumer_expect_single_active(struct consumer *c)
