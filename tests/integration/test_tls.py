@@ -158,11 +158,15 @@ def whoever_has_no_certificate_is_told_so():
 def workers_do_not_come_in_with_the_certificate_of_the_sidecar():
     with _daemon(more={"backend": "harbinger", "proxy.listen": "127.0.0.1:0", "rpc.listen": ""}) as daemon:
         port = re.findall(r"event=proxy.up address=\S*:(\d+)", daemon.log())[-1]
-        try:
-            harness.connect(f"amqp://guest:guest@127.0.0.1:{port}/")
-            raise AssertionError("a worker is in")
-        except pika.exceptions.AMQPConnectionError:
-            daemon.wait_log('reason="it wants a certificate of ours"')
+
+        def refused_with_the_reason():
+            """RabbitMQ's reset can overtake its TLS alert, so one attempt may not show the reason."""
+            try:
+                harness.connect(f"amqp://guest:guest@127.0.0.1:{port}/")
+                raise AssertionError("a worker is in")
+            except pika.exceptions.AMQPConnectionError:
+                return 'reason="it wants a certificate of ours"' in daemon.log()
+        harness.wait_until(refused_with_the_reason, what=lambda: f"the reason in the log:\n{daemon.log()[-3000:]}")
 
 
 def an_expired_certificate_is_named_and_a_renewed_one_taken():
