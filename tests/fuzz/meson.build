@@ -15,7 +15,7 @@ fuzz_targets = {
   'amqp': amqp_dep,
   'broker': broker_dep,
   'config': conf_dep,
-  'copy': sidecar_dep,
+  'copy': declare_dependency(sources: files('../../src/sidecar/copy.c'), dependencies: amqp_dep), # not the whole daemon
   'h2': rpc_world_dep,
   'http': http_dep,
   'proto': rpc_world_dep,

@@ -124,7 +124,21 @@ def rabbit_node(*args, check=True):
     return done.stdout
 
 
+# The commands of rabbitmqctl that tests use most and that take effect at once, by name and number of arguments. Each
+# start of rabbitmqctl costs most of a CPU second.
+_CTL_IN_ERLANG = {
+    ("add_user", 2): "rabbit_auth_backend_internal:add_user({0}, {1}, {by})",
+    ("delete_user", 1): "rabbit_auth_backend_internal:delete_user({0}, {by})",
+    ("set_permissions", 6): "rabbit_auth_backend_internal:set_permissions({2}, {1}, {3}, {4}, {5}, {by})",  # -p VHOST first
+    ("clear_policy", 1): 'rabbit_policy:delete(<<"/">>, {0}, {by})',
+}
+
+
 def ctl(*args, check=True):
+    call = _CTL_IN_ERLANG.get((args[0], len(args) - 1))
+    if call is not None:
+        binaries = [f"<<{','.join(map(str, word.encode()))}>>" for word in args[1:]]
+        return rabbit_node("eval", "ok = " + call.format(*binaries, by='<<"test">>') + ".", check=check)
     return rabbit_node("ctl", "-q", *args, check=check)
 
 
