@@ -3,12 +3,12 @@ subdir('examples/c')
 prefix = get_option('prefix')
 doc_dir = prefix / get_option('datadir') / 'doc' / 'harbinger'
 install_man('man/harbinger.1', 'man/harbingerd.8', 'man/harbinger.yaml.5')
-install_data('../src/rpc/harbinger.proto', install_dir: get_option('datadir') / 'harbinger')
+install_data('../src/io/grpc/harbinger.proto', install_dir: get_option('datadir') / 'harbinger')
 install_data('../docs/amqp.md', '../docs/backends.md', '../docs/broker.md', '../docs/celery.md', '../docs/drop-in.md', '../docs/experiments.md', '../docs/faults.md', '../docs/quorum-queues.md', '../docs/rabbitmq-versions.md', '../docs/sept.md', '../docs/simulate.md', '../docs/trace.md', install_dir: doc_dir)
 install_data('../config/experiments/cost.yaml', '../config/experiments/prodflow.yaml', '../config/experiments/replay.yaml', '../config/experiments/serverless.yaml', '../config/experiments/sept.yaml',
   '../config/experiments/sweep.yaml', '../config/experiments/table14.yaml', '../config/experiments/table15.yaml', '../config/experiments/traces.yaml', install_dir: doc_dir / 'examples' / 'experiments')
-install_data('../scripts/lab_arms.py', '../scripts/lab_runs.py', '../scripts/lab_servers.py', install_dir: prefix / 'libexec' / 'harbinger')
-install_data('../scripts/lab-cost', '../scripts/lab-hol', '../scripts/lab-prodflow', '../scripts/lab-replay', '../scripts/lab-report', '../scripts/plot', '../tests/lib/rabbit-node', '../tests/lib/with-rabbit',
+install_data('../scripts/lab/lab_arms.py', '../scripts/lab/lab_runs.py', '../scripts/lab/lab_servers.py', install_dir: prefix / 'libexec' / 'harbinger')
+install_data('../scripts/lab/lab-cost', '../scripts/lab/lab-hol', '../scripts/lab/lab-prodflow', '../scripts/lab/lab-replay', '../scripts/lab/lab-report', '../scripts/lab/plot', '../scripts/lab/rabbit-node', '../scripts/lab/with-rabbit',
   install_dir: prefix / 'libexec' / 'harbinger', install_mode: 'rwxr-xr-x')
 install_data('../config/harbinger.yaml', '../config/harbinger-minimal.yaml', install_dir: doc_dir / 'examples')
 foreach folder : ['container', 'grafana', 'kubernetes', 'prometheus', 'rabbitmq']

@@ -1,34 +1,13 @@
-# One static library per folder. A folder may use only the ones named in its dependencies:
-#
-#   base <- predict <- policy <- broker <- port <- flow <- conf, amqp, http, store <- sidecar (harbingerd)
-#   base <- net <- http, rpc, proxy, client;  base <- tls <- amqp, rpc, proxy
-#   amqp <- proxy <- sidecar
-#   flow, lab <- sim; sim, trace <- experiment <- cli; sidecar <- cli
-#   trace, client, sidecar, lab <- live (prodflow)
-#
-# Everything left of flow, flow included, lab and sim are pure; tests/layer proves it on the archives.
+# base < core < io < config < daemon. The client library stands on io. The lab and the CLI never use the daemon.
+# tests/repo/layer enforces these arrows, and that base, core and the simulator stay pure.
 subdir('base')
-subdir('net')
-subdir('tls')
-subdir('predict')
-subdir('policy')
-subdir('broker')
-subdir('port')
-subdir('flow')
-subdir('lab')
-subdir('sim')
-subdir('conf')
-subdir('amqp')
-subdir('http')
-subdir('store')
-subdir('rpc')
-subdir('proxy')
+subdir('core')
+subdir('io')
+subdir('config')
+subdir('daemon')
 subdir('client')
-subdir('trace')
-subdir('experiment')
-subdir('sidecar')
+subdir('lab')
 subdir('cli')
-subdir('live')
 
 # What other programs may link: predictor and broker; and the client of the gRPC face. Only what their
 # headers mark is visible.

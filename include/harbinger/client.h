@@ -1,5 +1,5 @@
 /*
- * A client of Harbinger's gRPC face (src/rpc/harbinger.proto): submit messages, consume them, look
+ * A client of Harbinger's gRPC face (src/io/grpc/harbinger.proto): submit messages, consume them, look
  * at dead letters. Blocking, without threads or global state.
  *
  *   - An object belongs to one thread at a time, and has one connection of its own, which is opened

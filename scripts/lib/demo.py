@@ -169,7 +169,7 @@ class Sidecar:
                              "rpc.listen": ""})
             if POLICY == "paper":
                 settings["broker.aging_threshold"] = "0"  # strict, as RabbitMQ's priorities are
-        command = [str(ROOT / "build/src/sidecar/harbingerd"), "-c", "/dev/null"]
+        command = [str(ROOT / "build/src/daemon/harbingerd"), "-c", "/dev/null"]
         for key, value in settings.items():
             command += ["--set", f"{key}={value}"]
         with open(self.log, "wb") as log:

@@ -10,10 +10,10 @@ import sys
 import tempfile
 
 WANTED = 80
-PARSERS = {"amqp": ("amqp/codec.c", "amqp/header.c", "amqp/props.c", "amqp/uri.c"),
-           "config": ("conf/conf_value.c", "conf/conf_yaml.c"),
-           "report": ("flow/report.c",), "snapshot": ("predict/snapshot.c", "predict/snapshot_sept.c"),
-           "split": ("proxy/split.c",)}
+PARSERS = {"amqp": ("io/amqp/codec.c", "io/amqp/header.c", "io/amqp/props.c", "io/amqp/uri.c"),
+           "config": ("config/conf_value.c", "config/conf_yaml.c"),
+           "report": ("core/pipeline/report.c",), "snapshot": ("core/predict/snapshot.c", "core/predict/snapshot_sept.c"),
+           "split": ("io/proxy/split.c",)}
 
 
 def lines(program, inputs):
@@ -32,6 +32,6 @@ few = 0
 for target, files in PARSERS.items():
     reached = lines(pathlib.Path(sys.argv[1], f"tests/fuzz/fuzz_{target}"), f"tests/fuzz/corpus/{target}")
     for file in files:
-        print(f"{file:<28}{reached[file]:5.1f} %", flush=True)
+        print(f"{file:<32}{reached[file]:5.1f} %", flush=True)
         few += reached[file] < WANTED
 sys.exit(1 if few else 0)

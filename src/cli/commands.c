@@ -1,5 +1,5 @@
 #include "cli/commands.h"
-#include "cli/server.h"
+#include "cli/common/grpc.h"
 
 const struct command commands[] = {
     {"status", "[--json] [--watch[=SECONDS]] [--http HOST:PORT]",

@@ -3,9 +3,9 @@
  * the words that may follow a command, and look it up for each word of the line, so that options may stand anywhere; and
  * another one whether an option wants a file.
  */
-#include "cli/cli.h"
 #include "cli/commands.h"
-#include "cli/server.h"
+#include "cli/common/cli.h"
+#include "cli/common/grpc.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /* harbinger: finds the command among the words, runs it, and says what there is. */
-#include "cli/cli.h"
 #include "cli/commands.h"
-#include "cli/server.h"
+#include "cli/common/cli.h"
+#include "cli/common/grpc.h"
 
 #include <harbinger/version.h>
 

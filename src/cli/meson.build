@@ -1,6 +1,11 @@
 harbinger_cli = executable('harbinger',
-  'check.c', 'check_queue.c', 'check_rabbit.c', 'commands.c', 'completion.c', 'dlq.c', 'drain.c',
-  'http_get.c', 'keys.c', 'keys_export.c', 'lab.c', 'lab_judge.c', 'lab_print.c', 'lab_programs.c', 'lab_save.c', 'main.c', 'management.c', 'parked.c', 'parked_copy.c', 'parked_guard.c', 'parked_rotate.c', 'parked_redrive.c', 'parked_show.c', 'rabbit.c', 'replay.c', 'screen.c', 'sender.c', 'server.c', 'simulate.c', 'simulate_input.c', 'simulate_print.c',
-  'status.c',
-  'text.c', 'top.c', 'trace.c', 'why.c', 'words.c', 'trace_convert.c', 'trace_generate.c', 'trace_info.c',
-  dependencies: [client_dep, sidecar_dep, dep_event, dep_event_extra, experiment_dep, dep_jansson], install: true)
+  'commands.c', 'completion.c', 'main.c',
+  'common/args.c', 'common/grpc.c', 'common/http_get.c', 'common/management.c', 'common/rabbit.c', 'common/text.c',
+  'lab/lab.c', 'lab/lab_judge.c', 'lab/lab_print.c', 'lab/lab_programs.c', 'lab/lab_save.c', 'lab/replay.c',
+  'lab/simulate.c', 'lab/simulate_input.c', 'lab/simulate_print.c', 'lab/trace.c', 'lab/trace_convert.c',
+  'lab/trace_generate.c', 'lab/trace_info.c',
+  'ops/check.c', 'ops/check_queue.c', 'ops/check_rabbit.c', 'ops/dlq.c', 'ops/drain.c', 'ops/keys.c',
+  'ops/keys_export.c', 'ops/parked.c', 'ops/parked_copy.c', 'ops/parked_guard.c', 'ops/parked_redrive.c',
+  'ops/parked_rotate.c', 'ops/parked_show.c', 'ops/screen.c', 'ops/sender.c', 'ops/status.c', 'ops/top.c',
+  'ops/why.c',
+  dependencies: [client_dep, daemon_dep, experiment_dep], install: true)

@@ -1,7 +1,7 @@
 #include "client/admin.h"
 
 #include "client/unary.h"
-#include "rpc/health.pb-c.h"
+#include "io/grpc/health.pb-c.h"
 
 static int ask(struct peer *p, const char *method, const ProtobufCMessage *request,
                const ProtobufCMessageDescriptor *type, void *out, struct hb_rpc_error *e)

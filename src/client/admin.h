@@ -5,7 +5,7 @@
 
 #include "base/compiler.h"
 #include "client/peer.h"
-#include "rpc/harbinger.pb-c.h"
+#include "io/grpc/harbinger.pb-c.h"
 
 #include <stdbool.h>
 

@@ -4,7 +4,7 @@
 
 #include "base/compiler.h"
 #include "base/mono.h"
-#include "net/wire.h"
+#include "io/net/wire.h"
 
 #include <harbinger/client.h>
 

@@ -3,7 +3,7 @@
 #define HARBINGER_CLIENT_CONSUMER_INTERNAL_H
 
 #include "client/peer.h"
-#include "rpc/harbinger.pb-c.h"
+#include "io/grpc/harbinger.pb-c.h"
 
 #include <stdatomic.h>
 

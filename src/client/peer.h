@@ -10,7 +10,7 @@
 #include "base/compiler.h"
 #include "base/list.h"
 #include "base/mono.h"
-#include "rpc/grpc.h"
+#include "io/grpc/grpc.h"
 
 #include <harbinger/client.h>
 

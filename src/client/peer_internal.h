@@ -3,7 +3,7 @@
 #define HARBINGER_CLIENT_PEER_INTERNAL_H
 
 #include "client/peer.h"
-#include "net/wire.h"
+#include "io/net/wire.h"
 
 #include <nghttp2/nghttp2.h>
 

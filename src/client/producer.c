@@ -1,6 +1,6 @@
 #include "client/peer.h"
 #include "client/unary.h"
-#include "rpc/harbinger.pb-c.h"
+#include "io/grpc/harbinger.pb-c.h"
 
 #include <assert.h>
 #include <stdio.h>

@@ -1,13 +1,13 @@
 /*
  * What the AMQP layer costs: a backlog goes through consume, edit, publish, confirm and ack, and
- * the CPU time of this process is divided by the messages. Run it as: tests/lib/with-rabbit
+ * the CPU time of this process is divided by the messages. Run it as: scripts/lab/with-rabbit
  * build/tests/bench/bench_amqp [MESSAGES [BODY]]
  */
-#include "amqp/consumer.h"
-#include "amqp/link.h"
-#include "amqp/publisher.h"
-#include "amqp/topology.h"
 #include "base/err.h"
+#include "io/amqp/consumer.h"
+#include "io/amqp/link.h"
+#include "io/amqp/publisher.h"
+#include "io/amqp/topology.h"
 
 #include <event2/event.h>
 

@@ -13,8 +13,8 @@
 #include "base/compiler.h"
 #include "base/num.h"
 #include "base/rng.h"
+#include "lab/sim/sim.h"
 #include "lib/jobs.h"
-#include "sim/sim.h"
 
 #include <jansson.h>
 #include <math.h>

@@ -4,8 +4,8 @@
  * number is the median of N runs.
  */
 #include "base/num.h"
-#include "trace/gen_serverless.h"
-#include "trace/set.h"
+#include "lab/trace/gen_serverless.h"
+#include "lab/trace/set.h"
 
 #include <jansson.h>
 #include <stdbool.h>

@@ -4,11 +4,11 @@
  * again with all that was kept. Exercises amqp/codec.c, amqp/header.c, amqp/props.c and, with its
  * own mark, amqp/uri.c.
  */
-#include "amqp/codec.h"
-#include "amqp/props.h"
-#include "amqp/uri.h"
-#include "amqp/wire.h"
 #include "fuzz/target.h"
+#include "io/amqp/codec.h"
+#include "io/amqp/props.h"
+#include "io/amqp/uri.h"
+#include "io/amqp/wire.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,5 +1,5 @@
 /*
- * Exercises src/broker and, through it, src/policy: the input is a program for the delivery core.
+ * Exercises src/core/broker and, through it, src/core/policy: the input is a program for the delivery core.
  *
  * The first bytes choose options; then each operation is a byte with an argument byte. After each
  * one all invariants hold and no message is lost.

@@ -1,10 +1,10 @@
 /*
- * Exercises src/conf: the YAML reader, the values, the agreement of the options and the printer.
+ * Exercises src/config: the YAML reader, the values, the agreement of the options and the printer.
  *
  * Whatever is refused leaves nothing behind and says why; whatever is accepted is printed and read
  * back as the same configuration (URIs apart, as their passwords are hidden).
  */
-#include "conf/conf.h"
+#include "config/conf.h"
 #include "fuzz/target.h"
 
 #include <stdlib.h>

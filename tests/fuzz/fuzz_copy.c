@@ -1,9 +1,9 @@
 /*
- * Exercises src/sidecar/copy.c on any properties. Restoring never leaves a copy's headers behind, and a
+ * Exercises src/daemon/intake/copy.c on any properties. Restoring never leaves a copy's headers behind, and a
  * job that is copied and restored has its address, user_id and expiration back.
  */
+#include "daemon/intake/copy.h"
 #include "fuzz/target.h"
-#include "sidecar/copy.h"
 
 #include <stdlib.h>
 

@@ -5,7 +5,7 @@
  */
 #include "base/buf.h"
 #include "fuzz/target.h"
-#include "http/http.h"
+#include "io/http/http.h"
 
 #include <event2/event.h>
 

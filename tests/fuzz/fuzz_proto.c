@@ -13,8 +13,8 @@
  */
 #include "fuzz/rpc_world.h"
 #include "fuzz/target.h"
-#include "rpc/harbinger.pb-c.h"
-#include "rpc/submission.h"
+#include "io/grpc/harbinger.pb-c.h"
+#include "io/grpc/submission.h"
 
 #include <string.h>
 

@@ -1,5 +1,5 @@
 /*
- * Exercises the files of src/proxy without sockets: a session between a client and a RabbitMQ that
+ * Exercises the files of src/io/proxy without sockets: a session between a client and a RabbitMQ that
  * both say anything. The station must get each delivery back exactly once, with whatever either side
  * does, and all memory must be free at the end.
  *

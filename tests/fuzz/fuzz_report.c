@@ -1,12 +1,12 @@
 /*
- * Exercises src/flow on what workers send: report bodies, printed keys and ids (report.c, key.c,
+ * Exercises src/core/pipeline on what workers send: report bodies, printed keys and ids (report.c, key.c,
  * id.c, flow.c).
  *
  * Every element of a body ends in exactly one count, only the learned ones reach the predictor, and
  * a key or id that is accepted prints as it was read.
  */
-#include "flow/flow.h"
-#include "flow/id.h"
+#include "core/pipeline/id.h"
+#include "core/pipeline/pipeline.h"
 #include "fuzz/target.h"
 
 #include <stdlib.h>

@@ -1,10 +1,10 @@
 /*
- * Exercises src/amqp/server_version.c on the version that a server announces.
+ * Exercises src/io/amqp/server_version.c on the version that a server announces.
  *
  * The result is either all zero or a version that reads the same after it has been printed.
  */
-#include "amqp/server_version.h"
 #include "fuzz/target.h"
+#include "io/amqp/server_version.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,15 +1,15 @@
 /*
- * Exercises src/predict/snapshot*.c, under each rule, and the restoring parts of keytable.c, histogram.c and
+ * Exercises src/core/predict/snapshot*.c, under each rule, and the restoring parts of keytable.c, histogram.c and
  * boundaries.c.
  *
  * The checksum would keep a fuzzer out, so the input is the body of a snapshot: header and checksum
  * are put before it. Whatever is accepted must satisfy all invariants and survive use and another
  * round trip.
  */
+#include "core/predict/crc32c.h"
+#include "core/predict/snapshot.h"
 #include "fuzz/target.h"
 #include "lib/keys.h"
-#include "predict/crc32c.h"
-#include "predict/snapshot.h"
 
 #include <stdlib.h>
 

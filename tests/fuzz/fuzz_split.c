@@ -1,9 +1,9 @@
-/* Exercises src/proxy/split.c: whatever comes in, in one piece or in any pieces, it is the same
+/* Exercises src/io/proxy/split.c: whatever comes in, in one piece or in any pieces, it is the same
  * frames or the same refusal. Input: step size, greeting, bytes. */
-#include "amqp/wire.h"
 #include "base/err.h"
 #include "fuzz/target.h"
-#include "proxy/split.h"
+#include "io/amqp/wire.h"
+#include "io/proxy/split.h"
 
 #include <stdlib.h>
 #include <string.h>

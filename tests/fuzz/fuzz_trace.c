@@ -1,13 +1,13 @@
 /*
- * Exercises src/trace on files of others: the trace format (trace_read.c, input.c, names.c) and the
+ * Exercises src/lab/trace on files of others: the trace format (trace_read.c, input.c, names.c) and the
  * foreign logs (convert*.c, csv.c, lines.c, rows.c, set.c). The first byte chooses which.
  *
  * What is accepted is in order and in range, a second pass gives the same jobs, and each row of a log
  * ends in exactly one count.
  */
 #include "fuzz/target.h"
-#include "trace/convert.h"
-#include "trace/info.h"
+#include "lab/trace/convert.h"
+#include "lab/trace/info.h"
 
 #include <stdlib.h>
 #include <string.h>

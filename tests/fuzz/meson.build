@@ -14,13 +14,13 @@ rpc_world_dep = declare_dependency(link_with: rpc_world_lib, dependencies: [rpc_
 fuzz_targets = {
   'amqp': amqp_dep,
   'broker': broker_dep,
-  'config': conf_dep,
-  'copy': declare_dependency(sources: files('../../src/sidecar/copy.c'), dependencies: amqp_dep), # not the whole daemon
+  'config': config_dep,
+  'copy': declare_dependency(sources: files('../../src/daemon/intake/copy.c'), dependencies: amqp_dep), # not the whole daemon
   'h2': rpc_world_dep,
   'http': http_dep,
   'proto': rpc_world_dep,
   'proxy_chan': proxy_world_dep,
-  'report': flow_dep,
+  'report': pipeline_dep,
   'server_version': amqp_dep,
   'snapshot': predict_dep,
   'split': proxy_dep,

@@ -3,7 +3,7 @@
 #ifndef HARBINGER_TESTS_FUZZ_RPC_WORLD_H
 #define HARBINGER_TESTS_FUZZ_RPC_WORLD_H
 
-#include "rpc/rpc_internal.h"
+#include "io/grpc/rpc_internal.h"
 
 struct rpc_world {
     struct rpc_server *server;

@@ -23,7 +23,7 @@ import pika
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 BUILD = pathlib.Path(os.environ.get("HARBINGER_BUILD", ROOT / "build"))
-DAEMON = pathlib.Path(os.environ.get("HARBINGER_DAEMON", BUILD / "src/sidecar/harbingerd"))
+DAEMON = pathlib.Path(os.environ.get("HARBINGER_DAEMON", BUILD / "src/daemon/harbingerd"))
 AMQP = os.environ.get("HARBINGER_TEST_AMQP", "")
 NODE_DIR = os.environ.get("HARBINGER_TEST_NODE_DIR", "")
 PLAIN = os.environ.get("HARBINGER_PLAIN", "1") != "0"  # no sanitizer, whose memory tells nothing
@@ -118,7 +118,7 @@ def node_modules(source, name):
 def rabbit_node(*args, check=True):
     """rabbit-node COMMAND DIR ARG... on the node beside us; returns its output."""
     command, *rest = args
-    done = subprocess.run([str(ROOT / "tests/lib/rabbit-node"), command, NODE_DIR, *rest],
+    done = subprocess.run([str(ROOT / "scripts/lab/rabbit-node"), command, NODE_DIR, *rest],
                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
     assert not check or done.returncode == 0, f"rabbit-node {args}: {done.stdout}"
     return done.stdout

@@ -2,7 +2,7 @@
 #ifndef HARBINGER_TESTS_JOBS_H
 #define HARBINGER_TESTS_JOBS_H
 
-#include "sim/sim.h"
+#include "lab/sim/sim.h"
 
 enum { JOBS_KEYS = 500 };
 

@@ -12,7 +12,7 @@ faultproxy = executable('faultproxy', 'faultproxy.c', dependencies: base_dep)
 load = executable('load', 'load.c', dependencies: dep_rabbitmq)
 flood = executable('flood', 'flood.c', dependencies: dep_rabbitmq)
 
-rpc_server = executable('rpc_server', 'rpc_server.c', dependencies: [rpc_dep, flow_dep])
+rpc_server = executable('rpc_server', 'rpc_server.c', dependencies: [rpc_dep, pipeline_dep])
 proxy_server = executable('proxy_server', 'proxy_server.c', dependencies: [proxy_dep, broker_dep])
 # A session of the AMQP proxy without sockets.
 proxy_world_lib = static_library('proxy_world', 'proxy_world.c', include_directories: tests_inc, dependencies: proxy_dep)

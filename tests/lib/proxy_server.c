@@ -14,11 +14,11 @@
  * shut                      -> ok
  * reload                    -> ok, or what is wrong
  */
-#include "amqp/uri.h"
 #include "base/buf.h"
 #include "base/log.h"
 #include "base/num.h"
-#include "proxy/server.h"
+#include "io/amqp/uri.h"
+#include "io/proxy/server.h"
 
 #include <event2/event.h>
 #include <signal.h>

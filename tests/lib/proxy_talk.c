@@ -1,8 +1,8 @@
 #include "lib/proxy_talk.h"
 
-#include "amqp/codec.h"
-#include "amqp/wire.h"
-#include "proxy/args.h"
+#include "io/amqp/codec.h"
+#include "io/amqp/wire.h"
+#include "io/proxy/args.h"
 
 #include <check.h>
 #include <stdio.h>

@@ -1,8 +1,8 @@
 #include "lib/proxy_world.h"
 
-#include "amqp/codec.h"
-#include "amqp/wire.h"
-#include "proxy/chan.h"
+#include "io/amqp/codec.h"
+#include "io/amqp/wire.h"
+#include "io/proxy/chan.h"
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -7,12 +7,12 @@
 #ifndef HARBINGER_TESTS_PROXY_WORLD_H
 #define HARBINGER_TESTS_PROXY_WORLD_H
 
-#include "amqp/lib.h"
 #include "base/buf.h"
 #include "base/text.h"
-#include "proxy/session.h"
-#include "proxy/split.h"
-#include "proxy/world.h"
+#include "io/amqp/lib.h"
+#include "io/proxy/context.h"
+#include "io/proxy/session.h"
+#include "io/proxy/split.h"
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -22,7 +22,7 @@ def _stubs():
     if grpc is None:
         return None, None, None, None
     folder = tempfile.mkdtemp(prefix="harbinger-pb.")
-    protos = harness.ROOT / "src/rpc"
+    protos = harness.ROOT / "src/io/grpc"
     done = subprocess.run(
         ["/usr/bin/python3", "-m", "grpc_tools.protoc", f"-I{protos}", f"--python_out={folder}",
          f"--grpc_python_out={folder}", "harbinger.proto", "health.proto"],

@@ -9,8 +9,8 @@
  *   aging_ms=MS weights=A,B,C max_messages=N max_dead=N
  */
 #include "base/num.h"
-#include "flow/station.h"
-#include "rpc/server.h"
+#include "core/pipeline/scheduler.h"
+#include "io/grpc/server.h"
 
 #include <event2/event.h>
 #include <signal.h>

@@ -8,7 +8,7 @@
 #ifndef HARBINGER_TESTS_SIM_MODEL_H
 #define HARBINGER_TESTS_SIM_MODEL_H
 
-#include "sim/sim.h"
+#include "lab/sim/sim.h"
 
 struct model_run {
     const struct sim_job *jobs; /* the history, then the evaluation */

@@ -3,9 +3,9 @@
 
     grpc_worker.py [HOST:PORT]
 
-The stubs come from src/rpc/harbinger.proto, into a folder on PYTHONPATH:
+The stubs come from src/io/grpc/harbinger.proto, into a folder on PYTHONPATH:
 
-    python3 -m grpc_tools.protoc -I src/rpc --python_out=. --grpc_python_out=. harbinger.proto
+    python3 -m grpc_tools.protoc -I src/io/grpc --python_out=. --grpc_python_out=. harbinger.proto
 """
 import json
 import signal

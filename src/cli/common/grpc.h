@@ -1,0 +1,48 @@
+/* Commands that ask a Harbinger over gRPC: where the command line and the environment say that it is, and the connection. */
+#ifndef HARBINGER_CLI_COMMON_GRPC_H
+#define HARBINGER_CLI_COMMON_GRPC_H
+
+#include "cli/commands.h"
+#include "client/peer.h"
+
+/* The rows of such a command. */
+#define SERVER_OPTIONS                                                                         \
+    {"connect", "ADDRESS", "HOST:PORT of rpc.listen, or unix:PATH of admin.socket"},           \
+        {"token-file", "FILE", "its first line is sent as a bearer token"},                    \
+        {"ca-file", "FILE", "speak TLS; the server's certificate must be signed by this one"}, \
+        {"server-name", "NAME", "in the server's certificate [the host]"},                     \
+        {"timeout", "DURATION", "for each answer [5s]"},                                       \
+    {                                                                                          \
+        "version", NULL, "prints the version"                                                  \
+    }
+
+extern const struct command_option server_options[]; /* these alone */
+
+struct server {
+    const struct words *words; /* of the command line */
+    struct hb_client_options client;
+    struct peer *peer; /* connects with the first call */
+    bool usual;        /* nobody said where it is */
+};
+
+/* Runs the command, w->command->over_grpc. An exit code. */
+int server_ask(const struct words *w);
+
+/* Says why a call failed, on standard error. The exit code for it. */
+int server_failed(const struct server *s, const struct hb_rpc_error *e);
+
+int cli_dlq_list(struct server *s);
+int cli_dlq_purge(struct server *s);
+int cli_dlq_redrive(struct server *s);
+int cli_dlq_show(struct server *s);
+int cli_drain(struct server *s);
+int cli_status(struct server *s);
+
+extern const struct command_option cli_dlq_list_options[];
+extern const struct command_option cli_dlq_purge_options[];
+extern const struct command_option cli_dlq_redrive_options[];
+extern const struct command_option cli_dlq_show_options[];
+extern const struct command_option cli_drain_options[];
+extern const struct command_option cli_status_options[];
+
+#endif

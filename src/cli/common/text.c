@@ -1,0 +1,46 @@
+/* Texts for people. */
+#include "base/utf8.h"
+#include "cli/common/cli.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+/* Bytes of the character at p, with n bytes there; 0: it is none, or controls the terminal, as C1's do (U+0080..U+009F). */
+static size_t printable(const unsigned char *p, size_t n)
+{
+    if (p[0] < 0x80)
+        return p[0] >= 0x20 && p[0] < 0x7f;
+    size_t length = utf8_bytes((const char *)p, n);
+    return p[0] == 0xc2 && length == 2 && p[1] < 0xa0 ? 0 : length;
+}
+
+size_t cli_print_text(const char *text, size_t n, size_t max)
+{
+    const unsigned char *p = (const unsigned char *)text;
+    size_t i = 0, columns = 0;
+    while (i < n && i < max) {
+        size_t length = printable(p + i, n - i);
+        if (length > 0)
+            fwrite(p + i, 1, length, stdout);
+        else
+            printf("\\x%02x", p[i]);
+        i += length > 0 ? length : 1;
+        columns += length > 0 ? 1 : 4;
+    }
+    if (i == n)
+        return columns;
+    fputs("...", stdout);
+    return columns + 3;
+}
+
+void cli_format_age(int64_t ms, char out[32])
+{
+    if (ms < 1000)
+        snprintf(out, 32, "%" PRId64 " ms", ms);
+    else if (ms < 120000)
+        snprintf(out, 32, "%.1f s", (double)ms / 1000);
+    else if (ms < 7200000)
+        snprintf(out, 32, "%" PRId64 " min", ms / 60000);
+    else
+        snprintf(out, 32, "%" PRId64 " h", ms / 3600000);
+}

@@ -1,0 +1,164 @@
+/*
+ * The commands of harbinger lab that are programs of their own: scripts that are installed beside this one, start servers,
+ * and measure or plot. Here are their options, for help and completion.
+ */
+#include "cli/commands.h"
+#include "cli/common/cli.h"
+
+#include <libgen.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+/* ---- running them ---- */
+
+/* As installed, beside this program's folder; in a build folder of the source tree, its scripts. */
+static const char *const places[] = {"../libexec/harbinger", "../../../scripts/lab"};
+
+static bool find(const char *name, char *out, size_t size)
+{
+    char self[4096];
+    ssize_t n = readlink("/proc/self/exe", self, sizeof self - 1);
+    if (n <= 0)
+        return false;
+    self[n] = '\0';
+    if (setenv("HARBINGER_CLI", self, 1) < 0)
+        return false;
+    const char *folder = dirname(self);
+    for (size_t i = 0; i < ARRAY_SIZE(places); i++) {
+        int length = snprintf(out, size, "%s/%s/%s", folder, places[i], name);
+        if (length > 0 && (size_t)length < size && access(out, X_OK) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* Becomes the program, argv[0] being its name; argv ends with NULL. Returns only when it cannot: the exit code, with the
+ * reason said. HARBINGER_CLI in its environment is this program's path, beside which others are. */
+static int run(const char *const argv[])
+{
+    char path[4096 + 64];
+    struct err e;
+    if (!find(argv[0], path, sizeof path)) {
+        err_set(&e, ERR_SYSTEM, "the program %s is not where it was installed (libexec/harbinger)",
+                argv[0]);
+        return cli_failed(&e);
+    }
+    execv(path, (char *const *)(uintptr_t)argv); /* it changes nothing (POSIX) */
+    return cli_failed_file(path);
+}
+
+/* The same with the options and up to n_operands operands as they came: what they may be is the program's to say. */
+static int run_options(const struct words *w, const char *name, int n_operands)
+{
+    char words[WORDS_OPTIONS_MAX][32];
+    const char *argv[2 * WORDS_OPTIONS_MAX + 4] = {name};
+    int n = 1;
+    if (w->n_operands > n_operands)
+        return words_usage(w, "unexpected argument '%s'", w->operands[n_operands]);
+    for (int i = 0; w->command->options[i].name != NULL; i++) {
+        if (w->values[i] == NULL)
+            continue;
+        snprintf(words[i], sizeof words[i], "--%s", w->command->options[i].name);
+        argv[n++] = words[i];
+        if (w->command->options[i].arg != NULL)
+            argv[n++] = w->values[i];
+    }
+    if (w->n_operands > 0) {
+        argv[n++] = "--";
+        argv[n++] = w->operands[0];
+    }
+    return run(argv);
+}
+
+/* ---- the commands ---- */
+
+const struct command_option cli_lab_cost_options[] = {
+    {"uri", "URI",
+     "of the RabbitMQ; queues lab.prodflow* are deleted and made there [a private node]"},
+    {"out", "DIR", "where results go; finished runs there are kept [cost-results]"},
+    {"arms", "ARM[,ARM]...", "which ones, 'help' lists them [all]"},
+    {"rates", "N[,N]...", "messages a second that are offered [500,2000,5000,20000]"},
+    {"seeds", "N[,N]...", "repetitions [1,2,3,4,5]"},
+    {"seconds", "N", "for each [30]"},
+    {"workers", "N", "that many processes [4]"},
+    {0},
+};
+
+int cli_lab_cost(struct words *w)
+{
+    return run_options(w, "lab-cost", 0);
+}
+
+const struct command_option cli_lab_hol_options[] = {
+    {"uri", "URI", "of the RabbitMQ; queues lab.hol.* are deleted and made there [a private node]"},
+    {"out", "FOLDER", "where the files go [hol-results]"},
+    {"arms", "ARM[,ARM]...", "of A, B, C, D-static, D-learned, D-equal [all]"},
+    {"quick", NULL, "a tenth of the messages"},
+    {"burst", NULL, "OTPs in one tight loop instead of 4 ms apart"},
+    {"service-ms", "NUMBER", "what a message takes, but in D-learned [0.5]"},
+    {"policy", "NAME", "of Harbinger: paper or sept [paper]"},
+    {0},
+};
+
+int cli_lab_hol(struct words *w)
+{
+    return run_options(w, "lab-hol", 0);
+}
+
+const struct command_option cli_lab_prodflow_options[] = {
+    {"uri", "URI",
+     "of the RabbitMQ; queues lab.prodflow* are deleted and made there [a private node]"},
+    {"out", "DIR", "where results go; finished runs there are kept [prodflow-results]"},
+    {"arms", "ARM[,ARM]...", "which ones, 'help' lists them [all]"},
+    {"seeds", "N[,N]...", "which ones [11,22,33,44,55]"},
+    {"in-order", NULL, "arms as they are given with each seed, not in turn"},
+    {"seconds", "N", "of arrivals in a run [300]"},
+    {"rate-scale", "X", "times the base rates, for all arms [1.8]"},
+    {"workers", "N", "that many processes [4]"},
+    {0},
+};
+
+int cli_lab_prodflow(struct words *w)
+{
+    return run_options(w, "lab-prodflow", 0);
+}
+
+const struct command_option cli_lab_replay_options[] = {
+    {"uri", "URI",
+     "of the RabbitMQ; queues lab.prodflow* are deleted and made there [a private node]"},
+    {"out", "DIR", "where results go; finished runs there are kept [replay-results]"},
+    {"arms", "ARM[,ARM]...", "which ones, 'help' lists them [the five first]"},
+    {"workers", "N", "jobs at once [64]"},
+    {"load", "X",
+     "share of the time that workers are busy, by moving arrivals; 0: as they are [0.8]"},
+    {"seconds", "N", "of arrivals in a run [1200]"},
+    {"history", "SHARE", "of the trace: it only teaches, and the run begins there [0.5]"},
+    {"speed", "X", "all times are divided by it [1]"},
+    {"late-ms", "MS",
+     "a run does not count in which more than 1 % were sent later after their time [10]"},
+    {"seed", "N", "of the trace that is made where there is none [1]"},
+    {0},
+};
+
+int cli_lab_replay(struct words *w)
+{
+    return run_options(w, "lab-replay", 1);
+}
+
+const struct command_option cli_lab_report_options[] = {
+    {"out", "FILE", "the page [DIR/report.html]"},
+    {0},
+};
+
+int cli_lab_report(struct words *w)
+{
+    char page[4096];
+    if (w->n_operands != 1)
+        return words_usage(w, "one folder, that lab run --out has made");
+    int n = snprintf(page, sizeof page, "%s/report.html", w->operands[0]);
+    if (n < 0 || (size_t)n >= sizeof page)
+        return words_usage(w, "the folder's name is too long");
+    const char *argv[] = {"lab-report", w->operands[0], words_text(w, "out", page), NULL};
+    return run(argv);
+}

@@ -1,0 +1,270 @@
+/* harbinger simulate: what would Harbinger do to these jobs? */
+#include "cli/lab/simulate.h"
+
+#include "base/num.h"
+#include "cli/common/cli.h"
+#include "lab/sim/arms.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+const struct command_option cli_simulate_options[] = {
+    {"generate", "KIND[:SEED]", "no file, but what 'harbinger trace generate KIND' makes"},
+    {"arms", "ARM[,ARM]...", "what to compare [fifo,sept]; 'help' lists them"},
+    {"load", "X[,X]...", "compress arrivals to this use of the workers [as they are]"},
+    {"workers", "N", "so many jobs run at once [64]"},
+    {"history", "SHARE", "the first part of the trace only teaches [0.5; 0 with --generate]"},
+    {"split", "BY", "history and windows by 'rows' or by 'time' [time]"},
+    {"windows", "N", "parts of the rest that are looked at one by one [7]"},
+    {"set", "NAME=VALUE[,NAME=VALUE]...", "options of the sidecar's configuration, for all arms"},
+    {"map", "FILE", "for the arm static: lines KEY: LEVEL"},
+    {"group", "NAME=KEY[,KEY]...[;...]", "sum these keys up, too"},
+    {"max-waiting", "N", "give up when more jobs wait [5000000]"},
+    {"seed", "N", "of the arm random [2026]"},
+    {"threads", "N", "runs at once [the cores]"},
+    {"json", NULL, "one JSON object instead of the table"},
+    {"csv", NULL, "a row per run and part of it instead of the table"},
+    {"log", "FILE", "every decision of the only run"},
+    {0},
+};
+
+/* ---- lists ---- */
+
+/* Cuts the text at commas, in place. False when there are too many parts or an empty one. */
+static bool cut(char *text, const char **out, unsigned *n)
+{
+    for (*n = 0; *n < SIMULATE_LIST_MAX; text++) {
+        char *comma = strchr(text, ',');
+        out[(*n)++] = text;
+        if (comma != NULL)
+            *comma = '\0';
+        if (*text == '\0')
+            return false;
+        if (comma == NULL)
+            return true;
+        text = comma;
+    }
+    return false;
+}
+
+static int take_loads(const struct words *w, struct simulate *s, char *text)
+{
+    const char *parts[SIMULATE_LIST_MAX] = {NULL};
+    s->n_loads = 1;
+    if (text == NULL)
+        return CLI_OK;
+    if (!cut(text, parts, &s->n_loads))
+        return words_usage(w, "--load: 1..%d numbers between commas", SIMULATE_LIST_MAX);
+    for (unsigned i = 0; i < s->n_loads && parts[i] != NULL; i++)
+        if (num_parse_double(parts[i], strlen(parts[i]), &s->loads[i]) < 0 || s->loads[i] <= 0 ||
+            s->loads[i] > 10)
+            return words_usage(w, "--load: '%s' is not a number above 0 and at most 10", parts[i]);
+    return CLI_OK;
+}
+
+static int set_all(const struct words *w, struct sim_options *o, char *text)
+{
+    const char *parts[SIMULATE_LIST_MAX] = {NULL};
+    unsigned n;
+    if (!cut(text, parts, &n))
+        return words_usage(w, "--set: 1..%d NAME=VALUE between commas", SIMULATE_LIST_MAX);
+    for (unsigned i = 0; i < n && parts[i] != NULL; i++) {
+        struct err e;
+        size_t k = strcspn(parts[i], "=");
+        if (parts[i][k] == '\0')
+            return words_usage(w, "--set: '%s' is not of the form NAME=VALUE", parts[i]);
+        if (sim_option_set(o, (struct text){parts[i], k}, text_of(parts[i] + k + 1), &e) < 0)
+            return words_usage(w, "--set: %s", e.msg);
+    }
+    return CLI_OK;
+}
+
+/* What --set says. False when it is wrong, which has been said then. */
+static bool take_settings(const struct words *w, struct sim_options *o)
+{
+    const char *given = words_text(w, "set", NULL);
+    if (given == NULL)
+        return true;
+    char *text = strdup(given);
+    if (text == NULL) {
+        cli_no_memory();
+        return false;
+    }
+    int code = set_all(w, o, text);
+    free(text);
+    return code == CLI_OK;
+}
+
+static int print_arms(void)
+{
+    for (const struct sim_arm *a = sim_arms; a->name != NULL; a++)
+        printf("%-20s %s\n", a->name, a->help);
+    puts("\nAny of them with other options: ARM:NAME=VALUE[:NAME=VALUE]..., weights as 8/3/1:");
+    for (size_t i = 0; sim_option_name(i) != NULL; i++)
+        printf("%s%s", i == 0 ? "" : i % 4 == 0 ? ",\n" : ", ", sim_option_name(i));
+    puts("");
+    return CLI_OK;
+}
+
+/* ---- the plan of runs ---- */
+
+static int take_split(const struct words *w, struct simulate *s)
+{
+    const char *by = words_text(w, "split", "time");
+    const char *history = words_text(w, "history", NULL);
+    uint64_t windows = 7;
+    if (strcmp(by, "rows") != 0 && strcmp(by, "time") != 0)
+        return words_usage(w, "--split: '%s' is neither rows nor time", by);
+    if (!words_number(w, "windows", 1, SIM_WINDOWS_MAX, &windows))
+        return CLI_USAGE;
+    s->split.by = s->split.windows_by = strcmp(by, "rows") == 0 ? SIM_BY_ROWS : SIM_BY_TIME;
+    s->split.windows = (unsigned)windows;
+    s->split.history = s->input.has_history ? 0.5 : 0;
+    if (history != NULL && (num_parse_double(history, strlen(history), &s->split.history) < 0 ||
+                            s->split.history < 0 || s->split.history > 0.9))
+        return words_usage(w, "--history: '%s' is not a share from 0 to 0.9", history);
+    return CLI_OK;
+}
+
+static int take_base(const struct words *w, struct sim_options *o)
+{
+    uint64_t workers = o->workers, seed = 2026, most = o->broker.max_messages;
+    if (!words_number(w, "workers", 1, 1000000, &workers) ||
+        !words_number(w, "seed", 0, INT64_MAX, &seed) ||
+        !words_number(w, "max-waiting", 1, 1000000000, &most))
+        return CLI_USAGE;
+    o->workers = (uint32_t)workers;
+    o->seed = seed;
+    o->broker.max_messages = most;
+    return take_settings(w, o) ? CLI_OK : CLI_USAGE;
+}
+
+/* ---- the log ---- */
+
+static int open_log(const struct words *w, struct simulate *s)
+{
+    const char *path = words_text(w, "log", NULL);
+    if (path == NULL)
+        return CLI_OK;
+    if (s->n_runs != 1)
+        return words_usage(w, "--log takes the decisions of one run: one arm, one load");
+    FILE *log = fopen(path, "we");
+    if (log == NULL)
+        return cli_failed_file(path);
+    simulate_log_begin(log);
+    s->decided = simulate_log;
+    s->log = log;
+    return CLI_OK;
+}
+
+static int close_log(const struct words *w, const struct simulate *s)
+{
+    FILE *log = s->log;
+    if (log == NULL)
+        return CLI_OK;
+    bool failed = ferror(log) != 0;
+    if (fclose(log) == 0 && !failed)
+        return CLI_OK;
+    return cli_failed_file(words_text(w, "log", ""));
+}
+
+/* ---- all of it ---- */
+
+static void show_progress(const struct simulate_progress *p)
+{
+    fprintf(stderr, "\rharbinger: %u of %u runs, %.0f %%", p->n_ended, p->n_runs, p->share * 100);
+    if (p->share > 0.01)
+        fprintf(stderr, ", %.0f s left", p->spent_s / p->share - p->spent_s);
+    fputs("\033[K", stderr);
+}
+
+int simulate_run_shown(struct simulate *s)
+{
+    struct err e;
+    bool shows = isatty(STDERR_FILENO) == 1;
+    s->progress = shows ? show_progress : NULL;
+    int code = simulate_run_all(s, &e);
+    if (shows)
+        fputs("\r\033[K", stderr);
+    return code < 0 ? cli_failed(&e) : CLI_OK;
+}
+
+static int print_results(const struct words *w, const struct simulate *s)
+{
+    if (words_given(w, "json"))
+        return simulate_print_json(s);
+    return words_given(w, "csv") ? simulate_print_csv(s) : simulate_print_table(s);
+}
+
+struct lists {
+    char *arms, *loads; /* copies, to be cut */
+};
+
+static int read_options(const struct words *w, struct simulate *s, const struct lists *lists,
+                        struct simulate_keys *keys)
+{
+    struct sim_options base;
+    uint64_t threads = (uint64_t)sysconf(_SC_NPROCESSORS_ONLN);
+    sim_options_init(&base);
+    if (words_given(w, "json") && words_given(w, "csv"))
+        return words_usage(w, "either --json or --csv");
+    if (!words_number(w, "threads", 1, 1024, &threads))
+        return CLI_USAGE;
+    s->n_threads = (unsigned)threads;
+    if (!cut(lists->arms, s->arms, &s->n_arms))
+        return words_usage(w, "--arms: 1..%d arms between commas", SIMULATE_LIST_MAX);
+    int code = take_loads(w, s, lists->loads);
+    if (code == CLI_OK)
+        code = take_base(w, &base);
+    if (code == CLI_OK)
+        code = simulate_keys_read(w, keys);
+    struct err e;
+    s->keys = keys;
+    if (code == CLI_OK && simulate_make_runs(s, &base, &e) < 0)
+        code = words_usage(w, "--arms: %s", e.msg);
+    if (code == CLI_OK)
+        code = simulate_input_open(w, &s->input);
+    return code == CLI_OK ? take_split(w, s) : code;
+}
+
+static int simulate(const struct words *w, struct simulate *s, const struct lists *lists,
+                    struct simulate_keys *keys)
+{
+    struct err e;
+    int code = read_options(w, s, lists, keys);
+    if (code == CLI_OK && simulate_make_plan(s, &e) < 0)
+        code = cli_failed(&e);
+    if (code == CLI_OK)
+        code = open_log(w, s);
+    if (code == CLI_OK)
+        code = simulate_run_shown(s);
+    int closed = close_log(w, s);
+    if (code == CLI_OK)
+        code = closed;
+    return code == CLI_OK ? print_results(w, s) : code;
+}
+
+int cli_simulate(struct words *w)
+{
+    struct simulate s = {0};
+    struct simulate_keys keys = {0};
+    const char *loads = words_text(w, "load", NULL);
+    if (strcmp(words_text(w, "arms", ""), "help") == 0)
+        return print_arms();
+    struct lists lists = {
+        .arms = strdup(words_text(w, "arms", "fifo,sept")),
+        .loads = loads != NULL ? strdup(loads) : NULL,
+    };
+    int code;
+    if (lists.arms == NULL || (loads != NULL && lists.loads == NULL))
+        code = cli_no_memory();
+    else
+        code = simulate(w, &s, &lists, &keys);
+    simulate_fini(&s);
+    simulate_keys_fini(&keys);
+    simulate_input_fini(&s.input);
+    free(lists.arms);
+    free(lists.loads);
+    return code;
+}

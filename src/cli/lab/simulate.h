@@ -1,0 +1,40 @@
+/* What the files of `harbinger simulate` share: its options, and the results for people. */
+#ifndef HARBINGER_CLI_LAB_SIMULATE_H
+#define HARBINGER_CLI_LAB_SIMULATE_H
+
+#include "cli/commands.h"
+#include "lab/experiment/simulate.h"
+
+#include <jansson.h>
+#include <stdio.h>
+
+/* ---- options: exit codes, with the reason said ---- */
+
+/* KIND:SEED, as simulate_input_open. */
+int simulate_input_generate(const struct words *w, struct simulate_input *in,
+                            const char *what) MUST_CHECK;
+
+/* What the command line names. Free with simulate_input_fini in any case. */
+int simulate_input_open(const struct words *w, struct simulate_input *in) MUST_CHECK;
+
+/* --map and --group. Free with simulate_keys_fini in any case. */
+int simulate_keys_read(const struct words *w, struct simulate_keys *k) MUST_CHECK;
+
+/* Makes all runs, and shows how far they are on a terminal. */
+int simulate_run_shown(struct simulate *s) MUST_CHECK;
+
+/* ---- output: exit codes ---- */
+
+/* Milliseconds with as many digits as a person reads; returns `out`. */
+const char *simulate_in_words(double ms, char out[32]);
+
+int simulate_print_table(const struct simulate *s);
+int simulate_print_json(const struct simulate *s);
+json_t *simulate_json(const struct simulate *s); /* NULL: no memory */
+int simulate_print_csv(const struct simulate *s);
+
+/* A table of decisions: its first line, and a line for each. `file` is a FILE, too. */
+void simulate_log_begin(FILE *f);
+void simulate_log(void *file, const struct sim_decision *d);
+
+#endif

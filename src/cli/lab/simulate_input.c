@@ -1,0 +1,97 @@
+/* harbinger simulate: where the jobs come from, and what its keys mean. */
+#include "base/num.h"
+#include "cli/common/cli.h"
+#include "cli/lab/simulate.h"
+#include "cli/lab/trace.h"
+
+#include <string.h>
+
+/* ---- the trace ---- */
+
+/* KIND:SEED */
+int simulate_input_generate(const struct words *w, struct simulate_input *in, const char *what)
+{
+    const char *colon = strchr(what, ':');
+    char kind[32];
+    uint64_t seed = 1;
+    size_t n = colon != NULL ? (size_t)(colon - what) : strlen(what);
+    if (n >= sizeof kind ||
+        (colon != NULL && num_parse_u64(colon + 1, strlen(colon + 1), &seed) < 0))
+        return words_usage(w, "--generate: '%s' is not of the form KIND:SEED", what);
+    memcpy(kind, what, n);
+    kind[n] = '\0';
+    *in = (struct simulate_input){0};
+    trace_set_init(&in->set);
+    in->name = what;
+    in->has_history = strcmp(kind, "serverless") == 0;
+    return cli_trace_from_seed(w, kind, seed, &in->set);
+}
+
+int simulate_input_open(const struct words *w, struct simulate_input *in)
+{
+    const char *what = words_text(w, "generate", NULL);
+    struct err e;
+    *in = (struct simulate_input){0};
+    trace_set_init(&in->set);
+    if (w->n_operands > 1)
+        return words_usage(w, "unexpected argument '%s'", w->operands[1]);
+    if ((what != NULL) == (w->n_operands == 1))
+        return words_usage(w, "either a FILE or --generate KIND:SEED");
+    if (what != NULL)
+        return simulate_input_generate(w, in, what);
+    in->name = w->operands[0];
+    in->has_history = true;
+    if (strcmp(in->name, "-") == 0)
+        return trace_set_load(&in->set, in->name, &e) < 0 ? cli_failed(&e) : CLI_OK;
+    in->path = in->name;
+    return CLI_OK;
+}
+
+/* ---- keys with a meaning ---- */
+
+/* NAME=KEY,KEY */
+static int take_group(struct simulate_keys *k, struct text t)
+{
+    const char *equals = memchr(t.p, '=', t.n);
+    char name[SIMULATE_GROUP_BYTES] = "";
+    if (equals == NULL || equals == t.p || equals - t.p >= SIMULATE_GROUP_BYTES)
+        return ERR_INVALID;
+    memcpy(name, t.p, (size_t)(equals - t.p));
+    t = (struct text){equals + 1, t.n - (size_t)(equals + 1 - t.p)};
+    for (size_t from = 0, to; from < t.n; from = to + 1) {
+        const char *comma = memchr(t.p + from, ',', t.n - from);
+        to = comma != NULL ? (size_t)(comma - t.p) : t.n;
+        int r = simulate_keys_group(k, name, (struct text){t.p + from, to - from});
+        if (r < 0)
+            return r;
+    }
+    return 0;
+}
+
+/* Groups between semicolons. */
+static int take_groups(const struct words *w, struct simulate_keys *k, const char *all)
+{
+    for (size_t n; *all != '\0'; all += n + (all[n] == ';')) {
+        n = strcspn(all, ";");
+        int r = take_group(k, (struct text){all, n});
+        if (r == ERR_NOMEM)
+            return cli_no_memory();
+        if (r < 0)
+            return words_usage(w,
+                               "--group: '%s' is not of the form NAME=KEY,KEY;NAME=KEY: at most "
+                               "%d groups, with names of at most %d bytes",
+                               all, SIM_GROUPS - 1, SIMULATE_GROUP_BYTES - 1);
+    }
+    return CLI_OK;
+}
+
+int simulate_keys_read(const struct words *w, struct simulate_keys *k)
+{
+    const char *path = words_text(w, "map", NULL);
+    const char *groups = words_text(w, "group", NULL);
+    struct err e;
+    simulate_keys_init(k);
+    if (path != NULL && simulate_keys_load(k, path, &e) < 0)
+        return cli_failed(&e);
+    return groups != NULL ? take_groups(w, k, groups) : CLI_OK;
+}

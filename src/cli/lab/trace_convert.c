@@ -1,0 +1,63 @@
+/* harbinger trace convert: a foreign log as a trace. */
+#include "base/num.h"
+#include "cli/common/cli.h"
+#include "cli/lab/trace.h"
+#include "lab/trace/adverse.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+const struct command_option cli_trace_convert_options[] = {
+    TRACE_LOAD_OPTIONS,
+    {"shuffle", "SEED", "deal the durations out anew: keys say nothing about them"},
+    {"flip", "SHARE", "from this share of the time on, short keys and long ones swap names"},
+    {"out", "FILE", "where the trace goes [standard output]; gzip if it ends in .gz"},
+    {"json", NULL, "what became of the rows as one JSON object; needs --out FILE"},
+    {0},
+};
+
+static int report(const struct words *w, const struct trace_set *set, const struct rows *rows)
+{
+    if (words_given(w, "json"))
+        return cli_trace_print_json(json_pack(
+            "{s:I, s:I, s:I, s:o}", "jobs", (json_int_t)set->n, "keys", (json_int_t)set->keys.n,
+            "producers", (json_int_t)set->producers.n, "rows", cli_trace_rows_json(rows)));
+    fprintf(stderr, "%zu jobs, %" PRIu32 " keys\n", set->n, set->keys.n);
+    cli_trace_print_rows(stderr, rows);
+    return CLI_OK;
+}
+
+static int transform(const struct words *w, struct trace_set *set)
+{
+    uint64_t seed = 0;
+    double share;
+    if (words_given(w, "shuffle")) {
+        if (!words_number(w, "shuffle", 0, UINT64_MAX, &seed))
+            return CLI_USAGE;
+        trace_shuffle(set, seed);
+    }
+    if (!words_given(w, "flip"))
+        return CLI_OK;
+    const char *text = words_text(w, "flip", "");
+    if (num_parse_double(text, strlen(text), &share) < 0 || !(share >= 0 && share <= 1))
+        return words_usage(w, "--flip: '%s' is not a share, 0..1", text);
+    return trace_flip(set, share) == 0 ? CLI_OK : cli_no_memory();
+}
+
+int cli_trace_convert(struct words *w)
+{
+    const char *out = words_text(w, "out", "-");
+    struct trace_set set;
+    struct rows rows;
+    if (words_given(w, "json") && strcmp(out, "-") == 0)
+        return words_usage(w, "--json and the trace cannot both go to standard output: --out FILE");
+    int code = cli_trace_load(w, &set, &rows);
+    if (code == CLI_OK)
+        code = transform(w, &set);
+    if (code == CLI_OK)
+        code = cli_trace_save(w, &set, out);
+    if (code == CLI_OK)
+        code = report(w, &set, &rows);
+    trace_set_fini(&set);
+    return code;
+}

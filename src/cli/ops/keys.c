@@ -1,0 +1,138 @@
+/* harbinger keys: what is known of each key. */
+#include "cli/common/cli.h"
+#include "cli/common/http_get.h"
+#include "cli/ops/keys_export.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define SORT_FIELDS "key, samples, median, p99, level, class, reason or age"
+
+const struct command_option cli_keys_options[] = {
+    HTTP_GET_OPTIONS,
+    {"sort", "FIELD", SORT_FIELDS " [age]"},
+    {"limit", "N", "so many at most, of those with the most work [1000]"},
+    {"json", NULL, "the answer as it came, sorted"},
+    {"export", "static", "lines for the configuration's section static"},
+    {0},
+};
+
+enum { USUAL = 1000, MOST = 10000 }; /* what /keys has unasked, and at all */
+
+/* What can be sorted by, and in which direction. */
+static const struct field {
+    const char *word, *member;
+    bool falls;
+} fields[] = {
+    {"age", "age_s", false},       {"key", "key", false},    {"samples", "samples", true},
+    {"median", "median_ms", true}, {"p99", "tail_ms", true}, {"level", "level", true},
+    {"reason", "reason", false},   {"class", "class", true},
+};
+
+static const struct field *sorted_by;
+
+static double value(const json_t *key, const char *member)
+{
+    return json_number_value(json_object_get(key, member));
+}
+
+static int compare_texts(const json_t *x, const json_t *y, const char *member)
+{
+    const char *text_x = json_string_value(json_object_get(x, member));
+    const char *text_y = json_string_value(json_object_get(y, member));
+    return text_x != NULL && text_y != NULL ? strcmp(text_x, text_y) : 0;
+}
+
+static int compare(const void *a, const void *b)
+{
+    const json_t *x = *(json_t *const *)a, *y = *(json_t *const *)b;
+    double vx = value(x, sorted_by->member), vy = value(y, sorted_by->member);
+    if (vx != vy)
+        return (vx < vy) != sorted_by->falls ? -1 : 1;
+    int texts = compare_texts(x, y, sorted_by->member);
+    return texts != 0 ? texts : compare_texts(x, y, "key");
+}
+
+static const struct field *find_field(const char *word)
+{
+    for (const struct field *f = fields; f < fields + ARRAY_SIZE(fields); f++)
+        if (strcmp(f->word, word) == 0)
+            return f;
+    return NULL;
+}
+
+/* A new array with the keys in order; NULL when memory is short. */
+static json_t *sort(const json_t *keys)
+{
+    size_t n = json_array_size(keys);
+    json_t **sorted = malloc((n > 0 ? n : 1) * sizeof(json_t *)), *out = json_array();
+    for (size_t i = 0; sorted != NULL && i < n; i++)
+        sorted[i] = json_array_get(keys, i);
+    if (sorted != NULL)
+        qsort(sorted, n, sizeof *sorted, compare);
+    for (size_t i = 0; sorted != NULL && i < n; i++)
+        json_array_append(out, sorted[i]);
+    free(sorted);
+    return out;
+}
+
+/* `rank`: the member that says who goes first, level or class. */
+static void print_key(const json_t *k, const char *rank)
+{
+    const char *key = json_string_value(json_object_get(k, "key"));
+    const char *reason = json_string_value(json_object_get(k, "reason"));
+    char age[32];
+    cli_format_age((int64_t)(value(k, "age_s") * 1000), age);
+    size_t columns = cli_print_text(key, strlen(key), 60);
+    printf("%*s %9.0f %12.1f %12.1f %12.1f %5.0f  %-12s %8s\n",
+           (int)(columns < 32 ? 32 - columns : 0), "", value(k, "samples"), value(k, "median_ms"),
+           value(k, "tail_ms"), value(k, "estimate_ms"), value(k, rank), reason, age);
+}
+
+static int print(const struct words *w, const json_t *all, const json_t *keys)
+{
+    if (words_given(w, "export"))
+        return keys_export_static(keys);
+    if (words_given(w, "json")) {
+        json_dumpf(keys, stdout, JSON_INDENT(2));
+        puts("");
+        return CLI_OK;
+    }
+    const char *rank = http_says_by_keys(all) ? "class" : "level";
+    printf("%-32s %9s %12s %12s %12s %5s  %-12s %8s\n", "key", "samples", "median ms", "p99 ms",
+           "estimate ms", rank, "why", "active");
+    for (size_t i = 0; i < json_array_size(keys); i++)
+        print_key(json_array_get(keys, i), rank);
+    size_t there = (size_t)json_integer_value(json_object_get(all, "total"));
+    if (there > json_array_size(keys))
+        printf("and %zu more\n", there - json_array_size(keys));
+    return CLI_OK;
+}
+
+int cli_keys(struct words *w)
+{
+    uint64_t limit = USUAL;
+    char path[40];
+    int code;
+    if (w->n_operands > 0)
+        return words_usage(w, "unexpected argument '%s'", w->operands[0]);
+    if (strcmp(words_text(w, "export", "static"), "static") != 0)
+        return words_usage(w, "--export: '%s' is not static", words_text(w, "export", ""));
+    sorted_by = find_field(words_text(w, "sort", words_given(w, "export") ? "key" : "age"));
+    if (sorted_by == NULL)
+        return words_usage(w, "--sort: '%s' is not one of " SORT_FIELDS, words_text(w, "sort", ""));
+    if (!words_number(w, "limit", 1, UINT64_MAX, &limit))
+        return CLI_USAGE;
+    if (words_given(w, "export") || limit > MOST)
+        limit = MOST;
+    snprintf(path, sizeof path, "/keys?limit=%" PRIu64, limit);
+    json_t *all = http_get(w, path, &code);
+    if (all == NULL)
+        return code;
+    json_t *keys = sort(json_object_get(all, "keys"));
+    code = keys != NULL ? print(w, all, keys) : CLI_FAILED;
+    json_decref(keys);
+    json_decref(all);
+    return code;
+}

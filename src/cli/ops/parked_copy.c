@@ -1,0 +1,68 @@
+#include "cli/ops/parked_copy.h"
+
+#include "daemon/backend/rewrite.h"
+
+#define TEXT(literal) (literal), sizeof(literal) - 1
+
+const struct text parked_copy_stripped[PARKED_COPY_N_STRIPPED] = {
+    {TEXT("CC")},
+    {TEXT("BCC")},
+    {TEXT("x-delivery-count")},
+    {TEXT("x-acquired-count")},
+};
+
+static const struct text deaths[] = {
+    {TEXT("x-death")},
+    {TEXT("x-first-death-exchange")},
+    {TEXT("x-first-death-queue")},
+    {TEXT("x-first-death-reason")},
+    {TEXT("x-last-death-exchange")},
+    {TEXT("x-last-death-queue")},
+    {TEXT("x-last-death-reason")},
+};
+
+enum { MAX_KEPT = 4 };
+
+/* Writes the headers that keep what the copy cannot have itself, and returns their number. */
+static size_t keep_in_headers(const struct message *m, struct header out[MAX_KEPT])
+{
+    struct props props = message_props(m);
+    struct text user_id = props_text(&props, PROP_USER_ID);
+    struct header h;
+    size_t n = 0;
+    if (user_id.p != NULL && !props_header(&props, text_of(OUTGOING_USER_ID), &h))
+        out[n++] = header_text(OUTGOING_USER_ID, user_id);
+    if (!props_header(&props, text_of(OUTGOING_CC), &h) &&
+        props_header(&props, text_of("CC"), &h)) {
+        h.name = text_of(OUTGOING_CC);
+        out[n++] = h;
+    }
+    if (message_exchange(m).n > 0 && !props_header(&props, text_of(OUTGOING_ROUTING_KEY), &h)) {
+        out[n++] = header_text(OUTGOING_EXCHANGE, message_exchange(m));
+        out[n++] = header_text(OUTGOING_ROUTING_KEY, message_routing_key(m));
+    }
+    return n;
+}
+
+int parked_copy_props(const struct message *m, enum parked_copy_form form, struct buf *out)
+{
+    struct props props = message_props(m);
+    if (props.opaque)
+        return buf_append(out, props.raw, props.n_raw);
+    struct header kept[MAX_KEPT];
+    struct text strip[PARKED_COPY_N_STRIPPED + ARRAY_SIZE(deaths)];
+    memcpy(strip, parked_copy_stripped, sizeof parked_copy_stripped);
+    memcpy(strip + PARKED_COPY_N_STRIPPED, deaths, sizeof deaths);
+    struct props_edit edit = {
+        .priority = -1,
+        /* RabbitMQ refuses both of these from any other publisher. */
+        .drop_user_id = true,
+        .drop_reply_to =
+            text_equal(props_text(&props, PROP_REPLY_TO), text_of(OUTGOING_REPLY_TO_CHANNEL)),
+        .strip = strip,
+        .n_strip = form == PARKED_COPY_LEAST ? ARRAY_SIZE(strip) : PARKED_COPY_N_STRIPPED,
+        .add = kept,
+        .n_add = form == PARKED_COPY_WHOLE ? keep_in_headers(m, kept) : 0,
+    };
+    return props_edit(&props, &edit, out);
+}

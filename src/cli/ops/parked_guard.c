@@ -1,0 +1,137 @@
+/* Decides how the parked queue can be walked without costing a message (parked.h). Takes none. */
+#include "cli/common/cli.h"
+#include "cli/ops/parked.h"
+#include "cli/ops/sender.h"
+#include "io/amqp/channel.h"
+#include "io/amqp/topology.h"
+#include "io/os/clock.h"
+
+#include <inttypes.h>
+
+static void on_topology(void *ctx, const struct topology_report *report)
+{
+    bool *done = ctx;
+    *done = true;
+}
+
+/* False when RabbitMQ did not answer. */
+static bool ask_type(struct parked *p, struct queue_facts *facts)
+{
+    struct topology_object queue = {
+        .kind = TOPOLOGY_QUEUE, .name = p->conf.parked.queue, .any_arguments = true};
+    bool done = false;
+    struct topology_job job = {.mode = TOPOLOGY_CHECK,
+                               .objects = &queue,
+                               .n_objects = 1,
+                               .facts = facts,
+                               .done = on_topology,
+                               .ctx = &done};
+    struct topology *t = NULL;
+    bool asked = topology_run(p->rabbit.link, &job, &t) == 0 &&
+                 rabbit_run(&p->rabbit, &done, p->conf.amqp.confirm_timeout);
+    topology_free(t);
+    return asked;
+}
+
+/* Publishes to a queue that does not exist. RabbitMQ returns the message only if this user may write to the
+ * default exchange and no alarm blocks publishers. False: `why` says what is in the way. */
+static bool can_publish(struct parked *p, struct err *why)
+{
+    char nowhere[48];
+    snprintf(nowhere, sizeof nowhere, "harbinger.probe.%016" PRIx64, loop_random());
+    enum sent result = SENT_FAILED;
+    struct publish probe = {
+        .routing_key = text_of(nowhere), .props = {"\0\0", 2}, .body = text_of("probe")};
+    struct sender s;
+    if (sender_open(&s, &p->rabbit, 1) && sender_send(&s, &probe, &result) == 0)
+        sender_wait(&s);
+    *why = s.why;
+    sender_close(&s);
+    return result == SENT_RETURNED;
+}
+
+struct trial {
+    bool done, accepted;
+};
+
+static void on_consuming(void *ctx, const amqp_method_t *reply)
+{
+    struct trial *trial = ctx;
+    trial->done = trial->accepted = true;
+}
+
+static void on_trial_closed(void *ctx, const struct loss *why)
+{
+    struct trial *trial = ctx;
+    trial->done = true;
+    trial->accepted = why->code != AMQP_NOT_IMPLEMENTED;
+}
+
+static void on_trial_delivery(void *ctx, uint64_t tag, bool redelivered, struct message *m)
+{
+    message_free(m);
+}
+
+/* Checks the user's word that the queue is classic. A quorum queue refuses a consumer on a channel with a
+ * global prefetch before it delivers anything, unless the server has that feature switched off. Any other
+ * refusal is left for the walk to report. */
+static bool is_surely_quorum(struct parked *p)
+{
+    struct trial trial = {.accepted = true};
+    struct channel_options o = {.max_message_bytes = PARKED_MAX_BYTES,
+                                .on_closed = on_trial_closed,
+                                .on_delivery = on_trial_delivery,
+                                .ctx = &trial};
+    amqp_basic_qos_t qos = {.prefetch_count = 1, .global = true};
+    amqp_basic_consume_t consume = {.queue = lib_bytes(text_of(p->conf.parked.queue))};
+    struct conn *conn = link_conn(p->rabbit.link);
+    struct channel *ch = NULL;
+    if (conn != NULL && channel_new(conn, &o, &ch) == 0 &&
+        channel_call(ch, AMQP_BASIC_QOS_METHOD, &qos, NULL) == 0 &&
+        channel_call(ch, AMQP_BASIC_CONSUME_METHOD, &consume, on_consuming) == 0 &&
+        !rabbit_run(&p->rabbit, &trial.done, p->conf.amqp.confirm_timeout))
+        trial.accepted = false;
+    channel_free(ch);
+    return !trial.accepted;
+}
+
+/* A connection that has published during an alarm is blocked, and the trial's message must be back in its
+ * place before the walk begins. A new connection settles both. */
+static bool reconnect(struct parked *p)
+{
+    rabbit_close(&p->rabbit);
+    return rabbit_open(&p->rabbit, &p->conf) == 0;
+}
+
+static int refuse(const struct parked *p, bool quorum, const struct err *why)
+{
+    fprintf(stderr,
+            "harbinger: '%s' %s, which drops a message that is returned to it too often. Its "
+            "messages can only be looked at by publishing them again, and that fails: %s. Nothing "
+            "was taken. Grant write permission on amq.default, or wait until the alarm is over%s\n",
+            p->conf.parked.queue, quorum ? "is a quorum queue" : "may be a quorum queue", why->msg,
+            quorum ? "" : "; if it is a classic queue, say --yes");
+    return CLI_FAILED;
+}
+
+int parked_choose_way(struct parked *p, const struct words *w)
+{
+    struct queue_facts facts = {0};
+    struct err why = {0};
+    if (p->n_there == 0)
+        return CLI_OK;
+    if (!ask_type(p, &facts))
+        return parked_failed(p);
+    if (facts.type == TOPOLOGY_CLASSIC || facts.type == TOPOLOGY_STREAM)
+        return CLI_OK;
+    p->rotates = can_publish(p, &why);
+    if (p->rotates)
+        return CLI_OK;
+    if (facts.type == TOPOLOGY_QUORUM || !words_given(w, "yes"))
+        return refuse(p, facts.type == TOPOLOGY_QUORUM, &why);
+    if (!reconnect(p))
+        return parked_failed(p);
+    if (is_surely_quorum(p))
+        return refuse(p, true, &why);
+    return reconnect(p) ? CLI_OK : parked_failed(p);
+}

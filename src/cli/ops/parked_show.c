@@ -1,0 +1,213 @@
+/* harbinger parked list and show: the messages that nobody could take, and why. */
+#include "cli/common/cli.h"
+#include "cli/ops/parked.h"
+#include "daemon/backend/rewrite.h"
+#include "io/http/json.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#define DEFAULT_LIMIT 20
+#define COLUMN_BYTES  120
+
+const struct command_option cli_parked_list_options[] = {
+    RABBIT_OPTIONS,
+    {"limit", "N", "so many at most, up to 65535 [20]"},
+    {"json", NULL, "one JSON object instead of text"},
+    PARKED_YES,
+    {0},
+};
+
+const struct command_option cli_parked_show_options[] = {
+    RABBIT_OPTIONS,
+    {"json", NULL, "one JSON object instead of text"},
+    PARKED_YES,
+    {0},
+};
+
+static const struct {
+    enum prop which;
+    const char *name;
+} properties[] = {
+    {PROP_CONTENT_TYPE, "content_type"},
+    {PROP_CONTENT_ENCODING, "content_encoding"},
+    {PROP_CORRELATION_ID, "correlation_id"},
+    {PROP_REPLY_TO, "reply_to"},
+    {PROP_EXPIRATION, "expiration"},
+    {PROP_MESSAGE_ID, "message_id"},
+    {PROP_TYPE, "type"},
+    {PROP_USER_ID, "user_id"},
+    {PROP_APP_ID, "app_id"},
+};
+
+struct view {
+    struct parked p;
+    const char *operand; /* show: the message that is wanted */
+    json_t *all;         /* list, in JSON */
+    bool json, found;
+};
+
+static void print_column(struct text t, size_t width)
+{
+    size_t n = t.n > 0 ? cli_print_text(t.p, t.n, COLUMN_BYTES) : cli_print_text("-", 1, 1);
+    if (width > 0)
+        printf("%*s", (int)(n < width ? width - n + 1 : 1), "");
+}
+
+/* ---- in JSON ---- */
+
+static json_t *json_of(struct text t)
+{
+    char text[4096];
+    snprintf(text, sizeof text, "%.*s", (int)t.n, t.n > 0 ? t.p : "");
+    return text_json(text);
+}
+
+static json_t *describe(uint64_t number, const struct message *m, bool whole)
+{
+    json_t *out = json_object(), *headers = json_object();
+    struct props props = message_props(m);
+    struct header h;
+    size_t at = 0;
+    json_object_set_new(out, "number", json_integer((json_int_t)number));
+    while (props_header_next(&props, &at, &h)) {
+        char value[4096], name[256];
+        snprintf(name, sizeof name, "%.*s", (int)h.name.n, h.name.p);
+        header_print(&h, value, sizeof value);
+        json_t *safe = text_json(name);
+        json_object_set_new(headers, json_string_value(safe), text_json(value));
+        json_decref(safe);
+    }
+    for (size_t i = 0; i < ARRAY_SIZE(properties); i++) {
+        struct text t = props_text(&props, properties[i].which);
+        if (t.p != NULL)
+            json_object_set_new(out, properties[i].name, json_of(t));
+    }
+    json_object_set_new(out, "headers", headers);
+    if (whole)
+        text_json_payload(out, message_body(m).p, m->n_body);
+    return out;
+}
+
+/* ---- list ---- */
+
+static void list_one(void *ctx, uint64_t number, struct delivery_id id, const struct message *m)
+{
+    struct view *v = ctx;
+    if (v->json) {
+        json_array_append_new(v->all, describe(number, m, false));
+    } else {
+        struct props props = message_props(m);
+        struct parked_name name = parked_name_of(m);
+        if (number == 1)
+            printf("%6s  %-28s %-32s %s\n", "number", "id", "key", "reason");
+        printf("%6" PRIu64 "  ", number);
+        print_column(name.id, 28);
+        print_column(name.key, 32);
+        print_column(props_header_text(&props, text_of(OUTGOING_PARKED_REASON)), 0);
+        puts("");
+    }
+}
+
+static void print_list(const struct view *v)
+{
+    if (!v->json) {
+        printf("%s%" PRIu64 " messages in '%s'\n", v->p.n_seen > 0 ? "\n" : "", v->p.n_there,
+               v->p.conf.parked.queue);
+        return;
+    }
+    json_t *o = json_pack("{s:O, s:I}", "messages", v->all, "total", (json_int_t)v->p.n_there);
+    json_dumpf(o, stdout, JSON_INDENT(2));
+    puts("");
+    json_decref(o);
+}
+
+int cli_parked_list(struct words *w)
+{
+    struct view v = {.json = words_given(w, "json")};
+    uint64_t limit = DEFAULT_LIMIT;
+    if (w->n_operands > 0)
+        return words_usage(w, "unexpected argument '%s'", w->operands[0]);
+    if (!words_number(w, "limit", 1, PARKED_MAX, &limit))
+        return CLI_USAGE;
+    v.all = json_array();
+    v.p.each = list_one;
+    v.p.ctx = &v;
+    struct parked_walk walk = {.last = limit, .prefetch = (uint16_t)limit, .without_bodies = true};
+    int code = parked_open(&v.p, w);
+    if (code == CLI_OK)
+        code = parked_choose_way(&v.p, w);
+    if (code == CLI_OK)
+        code = parked_walk(&v.p, &walk);
+    if (code == CLI_OK)
+        print_list(&v);
+    parked_close(&v.p);
+    json_decref(v.all);
+    return code;
+}
+
+/* ---- show ---- */
+
+static void print_message(const struct message *m)
+{
+    struct props props = message_props(m);
+    struct header h;
+    size_t at = 0;
+    for (size_t i = 0; i < ARRAY_SIZE(properties); i++) {
+        struct text t = props_text(&props, properties[i].which);
+        if (t.p == NULL)
+            continue;
+        printf("%-18s", properties[i].name);
+        cli_print_text(t.p, t.n, SIZE_MAX);
+        puts("");
+    }
+    while (props_header_next(&props, &at, &h)) {
+        char value[4096];
+        header_print(&h, value, sizeof value);
+        fputs("header            ", stdout);
+        cli_print_text(h.name.p, h.name.n, SIZE_MAX);
+        fputs(": ", stdout);
+        cli_print_text(value, strlen(value), SIZE_MAX);
+        puts("");
+    }
+    printf("payload           %" PRIu32 " bytes\n", m->n_body);
+    cli_print_text(message_body(m).p, m->n_body, SIZE_MAX);
+    puts("");
+}
+
+static void show_one(void *ctx, uint64_t number, struct delivery_id id, const struct message *m)
+{
+    struct view *v = ctx;
+    if (parked_is(v->operand, number, m)) {
+        v->found = true;
+        v->p.last = number;
+        if (v->json) {
+            json_t *o = describe(number, m, true);
+            json_dumpf(o, stdout, JSON_INDENT(2));
+            puts("");
+            json_decref(o);
+        } else {
+            print_message(m);
+        }
+    }
+}
+
+int cli_parked_show(struct words *w)
+{
+    struct view v = {.json = words_given(w, "json")};
+    if (w->n_operands != 1)
+        return words_usage(w, "which message? Its number, or its id");
+    v.operand = w->operands[0];
+    v.p.each = show_one;
+    v.p.ctx = &v;
+    struct parked_walk walk = parked_walk_to(v.operand);
+    int code = parked_open(&v.p, w);
+    if (code == CLI_OK)
+        code = parked_choose_way(&v.p, w);
+    if (code == CLI_OK)
+        code = parked_walk(&v.p, &walk);
+    if (code == CLI_OK && !v.found)
+        code = parked_none(&v.p, v.operand);
+    parked_close(&v.p);
+    return code;
+}

@@ -1,0 +1,303 @@
+/* harbinger top: what a running harbingerd does, redrawn once a second. */
+#include "cli/common/cli.h"
+#include "cli/common/http_get.h"
+#include "cli/ops/screen.h"
+#include "cli/ops/top.h"
+#include "io/os/clock.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#define CLIENTS_MAX 8 /* AMQP workers that are listed */
+
+const struct command_option cli_top_options[] = {
+    HTTP_GET_OPTIONS,
+    {"interval", "SECONDS", "between two looks, from 1 to 3600 [1]"},
+    {0},
+};
+
+/* One look, and the one before, for rates. */
+struct look {
+    json_t *status, *keys; /* NULL: there was no answer */
+    mono_t at;
+};
+
+struct top {
+    const char *address;
+    struct screen screen;
+    struct look now, before;
+    struct err trouble;
+};
+
+/* "intake.held" */
+static const json_t *at(const json_t *o, const char *path)
+{
+    char name[64];
+    for (size_t n; o != NULL && *path != '\0'; path += n + (path[n] == '.')) {
+        n = strcspn(path, ".");
+        snprintf(name, sizeof name, "%.*s", (int)n, path);
+        o = json_object_get(o, name);
+    }
+    return o;
+}
+
+static double value(const json_t *o, const char *path)
+{
+    return json_number_value(at(o, path));
+}
+
+static const char *word(const json_t *o, const char *path)
+{
+    const char *text = json_string_value(at(o, path));
+    return text != NULL ? text : "";
+}
+
+static void print_word(const json_t *o, const char *path)
+{
+    const char *text = word(o, path);
+    cli_print_text(text, strlen(text), SIZE_MAX);
+}
+
+/* How fast a counter grows; one that began anew with the daemon is taken from 0. */
+static double rate(const struct top *t, double now, double before)
+{
+    double seconds = (double)(t->now.at - t->before.at) / (double)MONO_S;
+    if (t->before.status == NULL || seconds <= 0)
+        return 0;
+    return (now >= before ? now - before : now) / seconds;
+}
+
+static double rate_of(const struct top *t, const char *path)
+{
+    return rate(t, value(t->now.status, path), value(t->before.status, path));
+}
+
+/* ---- the picture ---- */
+
+/* With the harbinger backend the levels say it. */
+static void draw_backlog(struct top *t)
+{
+    if (!json_is_integer(at(t->now.status, "work.waiting")))
+        return;
+    printf("waiting     %.0f in ", value(t->now.status, "work.waiting"));
+    print_word(t->now.status, "work.queue");
+    printf(", consumers %.0f", value(t->now.status, "work.consumers"));
+    screen_line(&t->screen);
+}
+
+static bool draw_head(struct top *t)
+{
+    const json_t *s = t->now.status;
+    bool ours = json_is_object(at(s, "broker"));
+    char up[32];
+    cli_format_age((int64_t)(value(s, "uptime_s") * 1000), up);
+    printf("%s: harbingerd %s, %s, %s, policy %s, up %s: ", t->address, word(s, "version"),
+           word(s, "backend"), word(s, "mode"), word(s, "policy.name"), up);
+    if (json_is_true(at(s, "ready")))
+        fputs("ready", stdout);
+    else
+        print_word(s, "obstacle");
+    screen_line(&t->screen);
+    draw_backlog(t);
+    printf("a second    in %.1f, out %.1f, learned %.1f", rate_of(t, "intake.received"),
+           rate_of(t, ours ? "broker.acked" : "work.confirmed"), rate_of(t, "predictor.learned"));
+    screen_line(&t->screen);
+    printf("held        %.0f messages, %.0f KiB; %.0f %s", value(s, "intake.held"),
+           value(s, "intake.held_bytes") / 1024,
+           value(s, ours ? "broker.in_flight" : "work.unconfirmed"),
+           ours ? "at workers" : "on their way to the work queue");
+    return screen_line(&t->screen);
+}
+
+static bool draw_advice(struct top *t)
+{
+    size_t i;
+    const json_t *one;
+    bool room = true;
+    json_array_foreach(at(t->now.status, "advice"), i, one)
+    {
+        fputs("advice      ", stdout);
+        cli_print_text(json_string_value(one), json_string_length(one), SIZE_MAX);
+        room = screen_line(&t->screen);
+    }
+    return room;
+}
+
+/* With the harbinger backend what waits, else what went where: RabbitMQ knows the rest. */
+static void draw_level(struct top *t, size_t level)
+{
+    const json_t *ours = json_array_get(at(t->now.status, "broker.levels"), level);
+    const json_t *past = json_array_get(at(t->before.status, "broker.levels"), level);
+    char age[32] = "-";
+    if (ours == NULL) {
+        printf("%5zu %10.1f", level,
+               rate(t, json_number_value(json_array_get(at(t->now.status, "levels"), level)),
+                    json_number_value(json_array_get(at(t->before.status, "levels"), level))));
+        return;
+    }
+    if (value(ours, "waiting") > 0)
+        cli_format_age((int64_t)(value(ours, "oldest_wait_s") * 1000), age);
+    printf("%5zu %10.1f %10.0f %10s", level, rate(t, value(ours, "pulls"), value(past, "pulls")),
+           value(ours, "waiting"), age);
+}
+
+static bool draw_levels(struct top *t)
+{
+    bool ours = json_is_object(at(t->now.status, "broker"));
+    size_t n = json_array_size(at(t->now.status, "levels"));
+    screen_line(&t->screen);
+    printf("level   a second%s", ours ? "    waiting     oldest" : "");
+    bool room = screen_line(&t->screen);
+    for (size_t level = 0; level < n && room; level++) {
+        draw_level(t, level);
+        room = screen_line(&t->screen);
+    }
+    return room;
+}
+
+static bool draw_workers(struct top *t)
+{
+    const json_t *s = t->now.status, *clients = at(s, "broker.proxy.clients"), *one;
+    size_t i;
+    if (!json_is_object(at(s, "broker")))
+        return true;
+    screen_line(&t->screen);
+    printf("workers     %.0f connections over gRPC, %.0f over AMQP",
+           value(s, "broker.rpc.connections"), value(s, "broker.proxy.connections"));
+    bool room = screen_line(&t->screen);
+    json_array_foreach(clients, i, one)
+    {
+        if (i == CLIENTS_MAX || !room)
+            break;
+        fputs("  ", stdout);
+        print_word(one, "peer");
+        fputs("  ", stdout);
+        print_word(one, "product");
+        printf("  %s, %.0f at work, %.0f delivered", word(one, "state"), value(one, "in_flight"),
+               value(one, "delivered"));
+        room = screen_line(&t->screen);
+    }
+    return room;
+}
+
+/* ---- keys ---- */
+
+/* All time that workers have spent on it, as far as is known. */
+static double work(const json_t *key)
+{
+    return value(key, "samples") * value(key, "mean_ms");
+}
+
+static double samples_before(const struct top *t, const char *key)
+{
+    size_t i;
+    const json_t *one;
+    json_array_foreach(at(t->before.keys, "keys"), i, one)
+    {
+        if (strcmp(word(one, "key"), key) == 0)
+            return value(one, "samples");
+    }
+    return 0;
+}
+
+/* `rank`: the member that says who goes first, level or class. */
+static void draw_key(const struct top *t, const json_t *k, double all, const char *rank)
+{
+    const char *name = word(k, "key");
+    size_t columns = cli_print_text(name, strlen(name), 60);
+    printf("%*s %5.1f %% %10.1f %12.1f %12.1f %5.0f", (int)(columns < 32 ? 32 - columns : 0), "",
+           all > 0 ? 100 * work(k) / all : 0, rate(t, value(k, "samples"), samples_before(t, name)),
+           value(k, "median_ms"), value(k, "tail_ms"), value(k, rank));
+}
+
+/* They come with the most work first. */
+static void draw_keys(struct top *t)
+{
+    const json_t *keys = at(t->now.keys, "keys"), *one;
+    const char *rank = http_says_by_keys(t->now.keys) ? "class" : "level";
+    double all = 0;
+    size_t i;
+    json_array_foreach(keys, i, one) all += http_is_family(one) ? 0 : work(one);
+    screen_line(&t->screen);
+    printf("%-32s %7s %10s %12s %12s %5s", "key, by work", "share", "a second", "median ms",
+           "p99 ms", rank);
+    bool room = screen_line(&t->screen);
+    json_array_foreach(keys, i, one)
+    {
+        if (!room || http_is_family(one))
+            continue;
+        draw_key(t, one, all, rank);
+        room = screen_line(&t->screen);
+    }
+}
+
+static bool draw(struct top *t)
+{
+    screen_begin(&t->screen);
+    if (t->now.status == NULL) {
+        fputs(t->trouble.msg, stdout);
+        screen_line(&t->screen);
+    } else if (draw_head(t) && draw_advice(t) && draw_levels(t) && draw_workers(t)) {
+        draw_keys(t);
+    }
+    return screen_end(&t->screen);
+}
+
+/* ---- looking ---- */
+
+static void forget(struct look *look)
+{
+    json_decref(look->status);
+    json_decref(look->keys);
+    *look = (struct look){0};
+}
+
+/* An exit code; what went wrong is in t->trouble. */
+static int look(struct top *t)
+{
+    int code;
+    forget(&t->before);
+    t->before = t->now;
+    t->now = (struct look){.at = loop_now()};
+    t->now.status = http_try(t->address, "/status", &code, &t->trouble);
+    if (t->now.status != NULL)
+        t->now.keys = http_try(t->address, "/keys?limit=200", &code, &t->trouble);
+    return code;
+}
+
+int top_once(const char *address, struct err *e)
+{
+    struct top t = {.address = address};
+    int code = look(&t);
+    if (code == CLI_OK && screen_wait(&t.screen, 1000)) /* rates are between two looks */
+        code = look(&t);
+    if (code == CLI_OK)
+        (void)draw(&t);
+    forget(&t.before);
+    forget(&t.now);
+    *e = t.trouble;
+    return code;
+}
+
+int cli_top(struct words *w)
+{
+    struct top t = {.address = http_address_of(w)};
+    uint64_t interval = 1;
+    if (w->n_operands > 0)
+        return words_usage(w, "unexpected argument '%s'", w->operands[0]);
+    if (!words_number(w, "interval", 1, 3600, &interval))
+        return CLI_USAGE;
+    int code = look(&t);
+    if (code != CLI_OK) {
+        cli_failed(&t.trouble);
+        return code;
+    }
+    /* From here on a daemon that does not answer may come back. */
+    screen_open(&t.screen);
+    while (draw(&t) && screen_wait(&t.screen, (int64_t)interval * 1000))
+        (void)look(&t);
+    screen_close(&t.screen);
+    forget(&t.before);
+    forget(&t.now);
+    return CLI_OK;
+}

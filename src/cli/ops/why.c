@@ -1,0 +1,162 @@
+/* harbinger why KEY: what would happen to its next message, in sentences. */
+#include "cli/common/cli.h"
+#include "cli/common/http_get.h"
+#include "harbinger/workload.h"
+
+#include <event2/http.h>
+#include <stdlib.h>
+#include <string.h>
+
+const struct command_option cli_why_options[] = {
+    HTTP_GET_OPTIONS,
+    {"json", NULL, "the answer as it came"},
+    {0},
+};
+
+static double value(const json_t *o, const char *member)
+{
+    return json_number_value(json_object_get(o, member));
+}
+
+static const char *word(const json_t *o, const char *member)
+{
+    const char *s = json_string_value(json_object_get(o, member));
+    return s != NULL ? s : "";
+}
+
+/* What stands behind the words of HB_REASON_MAP. */
+static const char *explain(const char *reason)
+{
+    static const struct {
+        const char *reason, *words;
+    } all[] = {
+        {"predicted", "from its own durations"},
+        {"unready", "too few durations are known yet, of all keys together"},
+        {"cold_key", "too few durations of this key are known"},
+        {"high_spread", "its durations are too far apart to say one number"},
+        {"censored", "too many of its deliveries ended without a duration"},
+        {"stale_key", "it was not seen for too long"},
+        {"invalid_key", "it is no key"},
+        {"family", "from the latest durations of its producer: it is not known itself"},
+        {"pooled", "from the durations of all keys: neither it nor its producer is known"},
+    };
+    for (size_t i = 0; i < ARRAY_SIZE(all); i++)
+        if (strcmp(all[i].reason, reason) == 0)
+            return all[i].words;
+    return reason;
+}
+
+static void print_class(const json_t *o)
+{
+    unsigned class = (unsigned)value(o, "class");
+    printf("class       %u: %.4g to %.4g ms\n", class, hb_size_class_from(class),
+           hb_size_class_from(class + 1));
+}
+
+static void print_levels(const json_t *o)
+{
+    const json_t *at = json_object_get(o, "boundaries_ms");
+    printf("levels      ");
+    if (json_array_size(at) == 0)
+        printf("no boundaries are known yet");
+    for (size_t i = 0; i < json_array_size(at); i++)
+        printf("%s%zu up to %.4g ms", i > 0 ? ", " : "", i,
+               json_number_value(json_array_get(at, i)));
+    if (json_array_size(at) > 0)
+        printf(", %zu above", json_array_size(at));
+    puts("");
+}
+
+/* With RabbitMQ's priorities the order is on or off: `least` is where it begins. There are budgets where
+ * that is 0. */
+static const char *order_words(double dial, double least)
+{
+    if (dial < 0.05)
+        return "not at all, so it is first come, first served";
+    if (dial < least)
+        return "not well enough, so it is first come, first served";
+    return dial < 0.95 && least == 0 ? "in part, so that budgets are smaller" : "well";
+}
+
+static void print_policy(const json_t *o)
+{
+    const json_t *p = json_object_get(o, "policy"), *b = json_object_get(p, "budget");
+    if (strcmp(word(p, "name"), "sept") != 0)
+        return;
+    double dial = value(p, "dial"), cap = value(p, "cap_ms");
+    print_class(o);
+    printf("dial        %.2f: estimates order the work %s\n", dial,
+           order_words(dial, value(p, "min_dial")));
+    if (!json_is_number(json_object_get(p, "cap_ms")))
+        puts("cap         none yet: too few messages have come");
+    else
+        printf("cap         %.4g ms: %s\n", cap,
+               value(o, "estimate_ms") >= cap
+                   ? "it is one of the large ones, which stay in their order"
+                   : "it may overtake what is expected to take longer");
+    if (json_is_object(b))
+        printf("budget      the oldest has waited %.4g ms, and was delayed by later ones for %.4g "
+               "of %.4g "
+               "ms\n",
+               value(b, "oldest_waited_ms"), value(b, "overtaken_ms"), value(b, "limit_ms"));
+}
+
+/* What follows it is the prediction, which only the predictive mode obeys. */
+static void print_head(const json_t *o)
+{
+    const char *key = word(o, "key");
+    const json_t *served = json_object_get(o, "served");
+    bool by_hand = strcmp(word(served, "reason"), "static") == 0;
+    cli_print_text(key, strlen(key), 1000);
+    if (http_says_by_keys(o))
+        printf(": class %.0f\n", value(o, "class"));
+    else
+        printf(": level %.0f\n", value(by_hand ? served : o, "level"));
+    if (by_hand)
+        puts("mode        static: the level is by hand, whatever is known of it");
+    else if (strcmp(word(served, "reason"), "shadow") == 0)
+        puts("mode        shadow: it waits in order of arrival; predictive would do this");
+}
+
+static void print(const json_t *o)
+{
+    print_head(o);
+    printf("estimate    ");
+    if (value(o, "estimate_ms") > 0)
+        printf("%.4g ms, ", value(o, "estimate_ms"));
+    printf("%s (%s)\n", explain(word(o, "reason")), word(o, "reason"));
+    if (json_is_true(json_object_get(o, "known")))
+        printf("durations   %.0f, median %.4g ms, mean %.4g ms, p99 %.4g ms (%.3g medians)\n"
+               "censored    %.1f %%\n",
+               value(o, "samples"), value(o, "median_ms"), value(o, "mean_ms"), value(o, "tail_ms"),
+               value(o, "spread_ratio"), 100 * value(o, "censored_share"));
+    else
+        puts("durations   none: no such key was seen; harbinger keys lists those that were");
+    if (!http_says_by_keys(o))
+        print_levels(o);
+    print_policy(o);
+}
+
+int cli_why(struct words *w)
+{
+    char path[4096];
+    int code;
+    if (w->n_operands != 1)
+        return words_usage(w, "which key? harbinger keys lists them");
+    char *key = evhttp_encode_uri(w->operands[0]);
+    int n = snprintf(path, sizeof path, "/why?key=%s", key != NULL ? key : "");
+    free(key);
+    if (n >= (int)sizeof path || w->operands[0][0] == '\0')
+        return words_usage(w, "a key has 1 to 1000 characters");
+    json_t *o = http_get(w, path, &code);
+    if (o == NULL)
+        return code;
+    if (words_given(w, "json")) {
+        json_dumpf(o, stdout, JSON_INDENT(2));
+        puts("");
+    } else {
+        print(o);
+    }
+    json_decref(o);
+    return CLI_OK;
+}

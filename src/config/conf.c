@@ -1,0 +1,235 @@
+#include "config/conf.h"
+
+#include "base/err.h"
+#include "config/conf_internal.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+int conf_errors_add(struct conf_errors *errors, int code, const char *fmt, ...)
+{
+    if (errors == NULL)
+        return code;
+    if (errors->n++ >= CONF_MAX_ERRORS)
+        return code;
+    char raw[sizeof errors->line[0]], *to = errors->line[errors->n - 1];
+    size_t n = 0;
+    va_list ap;
+    va_start(ap, fmt);
+    vsnprintf(raw, sizeof raw, fmt, ap);
+    va_end(ap);
+    for (const char *p = raw; *p != '\0' && n + 5 < sizeof raw; p++) {
+        unsigned char ch = (unsigned char)*p;
+        if (ch < 0x20 || ch == 0x7f)
+            n += (size_t)snprintf(to + n, 5, "\\x%02x", ch);
+        else
+            to[n++] = *p;
+    }
+    to[n] = '\0';
+    return code;
+}
+
+int conf_fail_memory(struct conf_errors *errors)
+{
+    return conf_errors_add(errors, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+}
+
+void conf_fini(struct conf *c)
+{
+    size_t n;
+    const struct conf_option *rows = conf_table(&n);
+    for (size_t i = 0; i < n; i++)
+        conf_value_fini(&rows[i], c);
+    free(c->name);
+    *c = (struct conf){0};
+}
+
+int conf_init_named(struct conf *c, const char *name)
+{
+    *c = (struct conf){0};
+    size_t n;
+    const struct conf_option *rows = conf_table(&n);
+    c->name = strdup(name);
+    bool whole = c->name != NULL;
+    for (size_t i = 0; whole && i < n; i++) {
+        char why[CONF_WHY];
+        whole = rows[i].type == CONF_T_LABELS ||
+                conf_value_set_text(&rows[i], c, rows[i].preset, why) == 0;
+    }
+    if (!whole) {
+        conf_fini(c);
+        return ERR_NOMEM;
+    }
+    return 0;
+}
+
+int conf_init_defaults(struct conf *c)
+{
+    return conf_init_named(c, "");
+}
+
+/* The whole file into `out`; regular files and pipes alike, at most one byte more than the limit.
+ */
+static int read_all(int fd, struct buf *out)
+{
+    char chunk[8192];
+    ssize_t n;
+    do {
+        n = read(fd, chunk, sizeof chunk);
+        if (n < 0 && errno != EINTR)
+            return ERR_SYSTEM;
+        int r = n > 0 ? buf_append(out, chunk, (size_t)n) : 0;
+        if (r < 0)
+            return r;
+    } while (n != 0 && out->n <= CONF_MAX_BYTES);
+    return 0;
+}
+
+static int read_file(const char *path, struct buf *out, struct conf_errors *errors)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
+    if (fd < 0)
+        return conf_errors_add(errors, ERR_SYSTEM, "%s: cannot open: %s", path, strerror(errno));
+    int r = read_all(fd, out);
+    if (r == ERR_SYSTEM)
+        (void)conf_errors_add(errors, r, "%s: cannot read: %s", path, strerror(errno));
+    else if (r < 0)
+        (void)conf_fail_memory(errors);
+    close(fd);
+    return r;
+}
+
+const char *conf_find(const char *given, const char *usual)
+{
+    if (given != NULL)
+        return given;
+    return access(usual, F_OK) == 0 || (errno != ENOENT && errno != ENOTDIR) ? usual : NULL;
+}
+
+/* A syntax error hides what comes after it: then nobody knows whether the options agree. */
+static int complete(const struct conf_from *from, struct conf *c, int r, struct conf_errors *errors)
+{
+    int variables = conf_read_environment(c, from->environment, errors);
+    int sets = 0;
+    for (size_t i = 0; i < from->n_sets; i++) {
+        int one = conf_set(c, from->sets[i], errors);
+        sets = sets < 0 ? sets : one;
+    }
+    if (r == 0 || (r == ERR_CONFIG && !c->cut)) {
+        int agree = conf_check(c, errors);
+        int rules = from->check != NULL ? from->check(c, errors) : 0;
+        r = r < 0 ? r : agree < 0 ? agree : rules;
+    }
+    r = r < 0 ? r : variables < 0 ? variables : sets;
+    if (r < 0)
+        conf_fini(c);
+    return r;
+}
+
+int conf_load(const struct conf_from *from, struct conf *c, struct conf_errors *errors)
+{
+    struct buf text = {0};
+    if (conf_init_named(c, from->path != NULL ? from->path : "") < 0)
+        return conf_fail_memory(errors);
+    int r = from->path != NULL ? read_file(from->path, &text, errors) : 0;
+    if (r == 0)
+        r = conf_yaml_read(c, text.n > 0 ? text.p : "", text.n, errors);
+    buf_fini(&text);
+    return complete(from, c, r, errors);
+}
+
+int conf_load_text(const char *name, const char *text, size_t n, struct conf *c,
+                   struct conf_errors *errors)
+{
+    if (conf_init_named(c, name) < 0)
+        return conf_fail_memory(errors);
+    return complete(&(struct conf_from){0}, c, conf_yaml_read(c, text, n, errors), errors);
+}
+
+size_t conf_diff(const struct conf *a, const struct conf *b,
+                 struct conf_change out[CONF_MAX_OPTIONS])
+{
+    size_t n, n_out = 0;
+    const struct conf_option *rows = conf_table(&n);
+    for (size_t i = 0; i < n; i++)
+        if (!conf_value_equal(&rows[i], a, b))
+            out[n_out++] = (struct conf_change){rows[i].key, rows[i].reloadable};
+    return n_out;
+}
+
+/* An exchange undoes itself, so a mix that does not agree is taken back by a second one. */
+static void swap_reloadable(struct conf *a, struct conf *b)
+{
+    size_t n;
+    const struct conf_option *rows = conf_table(&n);
+    for (size_t i = 0; i < n; i++) {
+        if (!rows[i].reloadable)
+            continue;
+        conf_value_swap(&rows[i], a, b);
+        struct conf_place place = a->place[i];
+        a->place[i] = b->place[i];
+        b->place[i] = place;
+    }
+}
+
+int conf_reload(struct conf *running, struct conf *fresh, struct conf_errors *errors)
+{
+    swap_reloadable(running, fresh);
+    int r = conf_check(running, errors);
+    if (r < 0)
+        swap_reloadable(running, fresh);
+    return r;
+}
+
+unsigned conf_default_level(const struct conf *c)
+{
+    return c->default_level == CONF_LEVEL_AUTO ? c->levels / 2 : (unsigned)c->default_level;
+}
+
+bool conf_has_tls(const struct conf *c)
+{
+    static const char scheme[] = "amqps://";
+    for (size_t i = 0; i < c->amqp.uri.n; i++)
+        if (strncmp(c->amqp.uri.v[i], scheme, sizeof scheme - 1) == 0)
+            return true;
+    return false;
+}
+
+unsigned conf_intake_channels(const struct conf *c)
+{
+    if (c->intake.channels > 0)
+        return c->intake.channels;
+    return c->backend == CONF_BACKEND_HARBINGER ? 8 : 1;
+}
+
+unsigned conf_channel_window(const struct conf *c)
+{
+    if (c->intake.window > 0)
+        return c->intake.window;
+    return c->backend == CONF_BACKEND_HARBINGER ? 500 : 2000;
+}
+
+unsigned conf_intake_window(const struct conf *c)
+{
+    return conf_intake_channels(c) * conf_channel_window(c);
+}
+
+unsigned conf_priority(const struct conf *c, unsigned level)
+{
+    return c->work.priorities.n > level ? c->work.priorities.v[level] : c->levels - 1 - level;
+}
+
+unsigned conf_highest_priority(const struct conf *c)
+{
+    unsigned highest = 0;
+    for (unsigned level = 0; level < c->levels; level++)
+        if (conf_priority(c, level) > highest)
+            highest = conf_priority(c, level);
+    return highest;
+}

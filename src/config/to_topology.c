@@ -1,0 +1,93 @@
+#include "config/to_topology.h"
+
+#define REPORTS_MAX_LENGTH 100000
+#define REPORTS_TTL_MS     600000
+
+static void add(struct topology_of *t, struct topology_object object)
+{
+    t->objects[t->n++] = object;
+}
+
+/* The proxy's consumers stand on the work queue, which is normally empty and may be of any kind. Where it is made, it is
+ * made as the other backend needs it, so that one can change over. */
+static void add_work_queue(const struct conf *c, struct topology_of *t)
+{
+    unsigned highest = conf_highest_priority(c);
+    t->work_args[0] = (struct topology_arg){.name = "x-max-priority", .number = highest};
+    add(t, (struct topology_object){.kind = TOPOLOGY_QUEUE,
+                                    .name = c->work.queue,
+                                    .any_arguments = c->backend != CONF_BACKEND_RABBITMQ,
+                                    .creation = TOPOLOGY_AS_CLASSIC,
+                                    .args = t->work_args,
+                                    .n_args = highest > 0 ? 1 : 0,
+                                    .option = "work.queue"});
+}
+
+/* The exchange through which jobs keep their routing keys (route.h). The permissions are probed first, so
+ * that no exchange is created which cannot be used. */
+static void add_route(const struct conf *c, struct topology_of *t)
+{
+    const char *exchange = t->route_exchange, *queue = c->work.queue;
+    add(t, (struct topology_object){
+               .kind = TOPOLOGY_EXCHANGE_ACCESS, .name = exchange, .optional = true});
+    if (c->amqp.topology == CONF_TOPOLOGY_DECLARE)
+        add(t,
+            (struct topology_object){
+                .kind = TOPOLOGY_QUEUE_ACCESS, .name = queue, .type = exchange, .optional = true});
+    add(t, (struct topology_object){.kind = TOPOLOGY_EXCHANGE,
+                                    .name = exchange,
+                                    .type = "fanout",
+                                    .auto_delete = true,
+                                    .optional = true});
+    add(t, (struct topology_object){
+               .kind = TOPOLOGY_BINDING, .name = queue, .type = exchange, .optional = true});
+}
+
+/* The work queue is ours to describe only when we publish to it by name; behind a named exchange
+ * there may be any. */
+static void add_destination(const struct conf *c, struct topology_of *t)
+{
+    if (c->work.exchange[0] != '\0') {
+        add(t, (struct topology_object){
+                   .kind = TOPOLOGY_EXCHANGE, .name = c->work.exchange, .must_exist = true});
+        return;
+    }
+    add_work_queue(c, t);
+    if (route_exchange(c, t->route_exchange))
+        add_route(c, t);
+}
+
+static void add_reports(const struct conf *c, struct topology_of *t)
+{
+    t->report_args[0] = (struct topology_arg){.name = "x-max-length", .number = REPORTS_MAX_LENGTH};
+    t->report_args[1] = (struct topology_arg){.name = "x-message-ttl", .number = REPORTS_TTL_MS};
+    t->report_args[2] = (struct topology_arg){.name = "x-overflow", .text = "drop-head"};
+    add(t, (struct topology_object){
+               .kind = TOPOLOGY_EXCHANGE, .name = c->reports.exchange, .type = "fanout"});
+    add(t, (struct topology_object){.kind = TOPOLOGY_QUEUE,
+                                    .name = c->reports.queue,
+                                    .creation = TOPOLOGY_AS_CLASSIC,
+                                    .args = t->report_args,
+                                    .n_args = ARRAY_SIZE(t->report_args),
+                                    .option = "reports.queue"});
+    add(t, (struct topology_object){
+               .kind = TOPOLOGY_BINDING, .name = c->reports.queue, .type = c->reports.exchange});
+}
+
+void topology_of(const struct conf *c, struct topology_of *out)
+{
+    *out = (struct topology_of){.n = 0};
+    /* The intake is the application's queue: created with the vhost's default type, it equals what the
+     * application declares later. */
+    add(out, (struct topology_object){
+                 .kind = TOPOLOGY_QUEUE, .name = c->intake.queue, .any_arguments = true});
+    add(out, (struct topology_object){.kind = TOPOLOGY_QUEUE,
+                                      .name = c->parked.queue,
+                                      .any_arguments = true,
+                                      .creation = TOPOLOGY_AS_FIRST});
+    if (c->backend == CONF_BACKEND_RABBITMQ)
+        add_destination(c, out);
+    else if (c->proxy.listen[0] != '\0')
+        add_work_queue(c, out);
+    add_reports(c, out);
+}

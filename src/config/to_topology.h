@@ -1,0 +1,24 @@
+/* What must exist at RabbitMQ for a configuration (docs/amqp.md, "Queues"). */
+#ifndef HARBINGER_CONFIG_TO_TOPOLOGY_H
+#define HARBINGER_CONFIG_TO_TOPOLOGY_H
+
+#include "config/conf.h"
+#include "config/route.h"
+#include "io/amqp/topology.h"
+
+#include <stddef.h>
+
+#define TOPOLOGY_OF_MAX 10
+
+struct topology_of {
+    struct topology_object objects[TOPOLOGY_OF_MAX]; /* the intake first */
+    struct queue_facts facts[TOPOLOGY_OF_MAX];       /* filled in by topology_run */
+    size_t n;
+    struct topology_arg work_args[1], report_args[3];
+    char route_exchange[ROUTE_NAME_BYTES]; /* "" when the configuration has none */
+};
+
+/* Borrows texts of `c`. The result points into itself: it must not be moved. */
+void topology_of(const struct conf *c, struct topology_of *out);
+
+#endif

@@ -1,0 +1,124 @@
+#include "core/broker/broker_internal.h"
+
+#include <math.h>
+#include <stdlib.h>
+
+void broker_fail(struct hb_broker *b, struct hb_message *m, enum checkpoint where,
+                 const struct hb_bytes *why)
+{
+    if (record_expired(m, b->now)) {
+        policy_drop(b->policy, &m->policy, b->now);
+        dead_by_ttl(b, m, where, where == AT_LEASE_END ? NULL : why);
+        return;
+    }
+    m->failures++;
+    if (m->failures >= b->options.max_attempts) {
+        policy_drop(b->policy, &m->policy, b->now);
+        dead_by_failures(b, m, why);
+        return;
+    }
+    b->count.retried++;
+    broker_requeue(b, m);
+}
+
+/* A duration is believed when the lease, with its extensions, has room for it; without one, any.
+ * False for NaN. */
+static bool plausible(double duration_ms, const struct attempt *a)
+{
+    int64_t lease_ns = a->deadline == MONO_NEVER ? MONO_NEVER : a->deadline - a->pulled_at;
+    return duration_ms >= 0 && isfinite(duration_ms) && duration_ms <= mono_to_ms(lease_ns);
+}
+
+typedef void lesson_event(void *ctx, const struct hb_lesson *lesson, int64_t now);
+
+static void tell(const struct hb_broker *b, const struct hb_message *m, double duration_ms,
+                 lesson_event *event)
+{
+    if (event == NULL)
+        return;
+    struct hb_lesson lesson = record_lesson(m);
+    lesson.duration_ms = duration_ms;
+    event(b->events.ctx, &lesson, b->now);
+}
+
+static void finish(struct hb_broker *b, struct hb_message *m)
+{
+    b->count.acked++;
+    broker_unclaim(b, m);
+    if (m->has_owner && b->events.ended != NULL)
+        b->events.ended(
+            b->events.ctx, record_owner(m),
+            &(struct hb_end){.id = m->id, .how = HB_ENDED_ACKED, .failures = m->failures}, b->now);
+    record_free(m);
+}
+
+/* An owner is told that its message was handled, however late. */
+static void accept_ack(struct hb_broker *b, struct attempt *a, double duration_ms)
+{
+    bool believed = plausible(duration_ms, a);
+    struct hb_message *m = broker_end_attempt(b, a, HISTORY_ACKED);
+    bool expired = !m->has_owner && record_expired(m, b->now);
+    bool teaches = !expired && believed;
+    if (teaches && m->n_key > 0) {
+        b->count.learned++;
+        tell(b, m, duration_ms, b->events.learn);
+    }
+    policy_done(b->policy, &m->policy, teaches ? duration_ms : -1, b->now);
+    if (expired)
+        dead_by_ttl(b, m, AT_ACK, NULL);
+    else
+        finish(b, m);
+}
+
+int hb_broker_ack(struct hb_broker *b, const struct hb_settlement *s, int64_t now)
+{
+    static const enum history_ending acked = HISTORY_ACKED;
+    struct attempt *a;
+    broker_see(b, now);
+    int r = broker_find_attempt(b, s, &acked, &a);
+    if (a != NULL)
+        accept_ack(b, a, s->duration_ms);
+    broker_leave(b);
+    return r;
+}
+
+/* Told before the message is placed again, which may ask what is expected of its key. */
+static struct hb_message *end_failed(struct hb_broker *b, struct attempt *a, double duration_ms,
+                                     enum history_ending ending)
+{
+    bool believed = plausible(duration_ms, a);
+    struct hb_message *m = broker_end_attempt(b, a, ending);
+    if (believed && m->n_key > 0)
+        tell(b, m, duration_ms, b->events.failed);
+    return m;
+}
+
+int hb_broker_nack(struct hb_broker *b, const struct hb_settlement *s, int64_t now)
+{
+    static const enum history_ending nacked = HISTORY_NACKED;
+    struct attempt *a;
+    broker_see(b, now);
+    int r = broker_find_attempt(b, s, &nacked, &a);
+    if (a != NULL) {
+        b->count.nacked++;
+        broker_fail(b, end_failed(b, a, s->duration_ms, HISTORY_NACKED), AT_NACK, &s->reason);
+    }
+    broker_leave(b);
+    return r;
+}
+
+int hb_broker_reject(struct hb_broker *b, const struct hb_settlement *s, int64_t now)
+{
+    static const enum history_ending rejected = HISTORY_REJECTED;
+    struct attempt *a;
+    broker_see(b, now);
+    int r = broker_find_attempt(b, s, &rejected, &a);
+    if (a != NULL) {
+        b->count.rejected++;
+        struct hb_message *m = end_failed(b, a, s->duration_ms, HISTORY_REJECTED);
+        policy_drop(b->policy, &m->policy, b->now);
+        dead_by_rejection(b, m, &s->reason);
+    }
+    broker_leave(b);
+    return r;
+}

@@ -1,0 +1,4 @@
+subdir('predict')
+subdir('policy')
+subdir('broker')
+subdir('pipeline')

@@ -1,0 +1,97 @@
+/*
+ * The overtake budget: how long the message that came first has been delayed by later ones, and
+ * whether that is still within what it may be.
+ *
+ * All messages that are here, waiting or handed out, stand in the order of their arrival. `oldest` is
+ * the first that waits and can be served. `later` is the work that has overtaken it: the cost of what
+ * came later and was handed out before it. For a message that is being handled that is its expected
+ * cost; once it is done, what it took, and more where workers take some ahead (see below). Work of
+ * messages that are gone is kept by the message that came next before them (its `behind`), so that it
+ * is counted exactly as long as somebody waits whom it has overtaken.
+ *
+ * Divided by the number of workers, `later` is the delay. While it is within the budget the oldest
+ * may be overtaken. A message that comes back stands where it stood, and the accounts are as if it
+ * had never been handed out.
+ *
+ * Workers are counted by the messages in hand. But a worker has a message for longer than it works on
+ * it when it takes some ahead, and when the next one is a round trip away. By as much, less work is
+ * done at a time than there are messages in hand, and what a message took counts for more. It does so
+ * once, when it is done: short jobs must not change what long ones before them have cost.
+ *
+ * Work is counted in whole microseconds: sums are exact, in any order. Time spent: O(1) for
+ * everything, but for passing over the messages in hand between the oldest and the next.
+ *
+ * For the policies of this folder only.
+ */
+#ifndef HARBINGER_CORE_POLICY_BUDGET_H
+#define HARBINGER_CORE_POLICY_BUDGET_H
+
+#include "core/policy/policy.h"
+
+#define BUDGET_COST_MIN_MS 1e-3 /* or a flood of what takes no time to speak of would be free */
+#define BUDGET_COST_MAX_MS 1e9  /* 11 days; a million of them still fit the sums */
+
+struct budget {
+    double patience, own_share;
+    mono_t grace;
+
+    uint32_t workers; /* 0: not told */
+
+    struct list arrivals; /* struct policy_account by `arrival` */
+    struct policy_msg *oldest;
+    uint64_t n_arrived;
+    uint64_t later; /* us */
+
+    /* The number of workers is not told: it is the most that were in hand at once during this
+     * period and the one before. */
+    size_t in_hand, peak, peak_before;
+    mono_t period_ends_at;
+
+    /* Of messages that ended lately: how many, their work, and how long they were in hand; us. */
+    double ended, worked, occupied;
+};
+
+void budget_init(struct budget *b, double patience, double own_share, mono_t grace);
+
+/* A new message: writes m->place. */
+void budget_arrive(struct budget *b, struct policy_msg *m);
+
+/* A waiting message is handed out, at this expected cost. */
+void budget_start(struct budget *b, struct policy_msg *m, double cost_ms, mono_t now);
+/* Its worker keeps it until later: nobody works on it, and when it is due it runs whoever waits. So it
+ * costs nothing, and is in nobody's hand. */
+void budget_keep(struct budget *b, struct policy_msg *m);
+/* It comes back, to wait. */
+void budget_undo(struct budget *b, struct policy_msg *m);
+/* It leaves; a negative duration: it is counted as expected. */
+void budget_end(struct budget *b, struct policy_msg *m, double duration_ms, mono_t now);
+
+/* Its last attempt has failed: it leaves, counted as expected. For how long it was in hand says nothing of others: it may
+ * have hung. */
+void budget_drop(struct budget *b, struct policy_msg *m);
+
+/* A waiting message leaves. */
+void budget_remove(struct budget *b, struct policy_msg *m);
+
+/* A waiting message is not to be served any more, or is again. m->held is as it was before. */
+void budget_hold(struct budget *b, struct policy_msg *m);
+void budget_release(struct budget *b, struct policy_msg *m);
+
+/* How long a message lies at its worker beside the time that it is worked on: the mean, in whole ms. */
+mono_t budget_lies_for(const struct budget *b);
+
+/* The workers that are counted with: at least 1. */
+double budget_workers(const struct budget *b);
+
+/* How long the oldest has been delayed, and how long it may be, in ms. `dial` is 0..1: at 0 it may
+ * not be overtaken at all. There is an oldest. */
+double budget_delay_ms(const struct budget *b);
+double budget_limit_ms(const struct budget *b, double cost_ms, double dial, mono_t now);
+
+/* The oldest that waits, held back or not; NULL: none does. */
+struct policy_msg *budget_any(const struct budget *b);
+
+/* NULL, or words for the first broken invariant. */
+const char *budget_check(const struct budget *b);
+
+#endif

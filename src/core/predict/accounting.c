@@ -1,0 +1,163 @@
+#include "core/predict/accounting.h"
+
+#include <math.h>
+
+#define CLASS_RATIO 1.5
+#define LOWEST_MS   1e-9  /* below every estimate */
+#define HIGHEST_MS  1e100 /* above every estimate */
+
+/* A class's cost is a running mean: exact at first, and never slower than 1 in 50, so that it
+ * follows a change within about a hundred messages. */
+#define COST_GAIN_MIN 0.02
+#define COST_PRIOR    4
+
+/* Arrivals fade by a fifth every 2048: what came 20,000 messages ago hardly counts. */
+#define FADE_EVERY 2048
+#define FADE       0.8
+
+/* Looking at the cap costs a pass over the classes. */
+enum { CAP_EVERY = 256, CAP_EVERY_AT_FIRST = 32 };
+
+/* Between many short and few long messages, a level's share is neither that of the messages nor
+ * that of the work: shares grow by this power of the size. */
+#define SHARE_POWER 0.3
+
+static double lower_edge(double class)
+{
+    return pow(CLASS_RATIO, class - 1);
+}
+
+unsigned hb_size_class(double ms)
+{
+    if (!(ms >= 1))
+        return 0;
+    double class = floor(log(ms) / log(CLASS_RATIO)) + 1;
+    return class < HB_SIZE_CLASSES - 1 ? (unsigned)class : HB_SIZE_CLASSES - 1;
+}
+
+double hb_size_class_from(unsigned size_class)
+{
+    return size_class > 0 ? lower_edge(size_class) : 0;
+}
+
+void accounting_init(struct accounting *a, double work_ratio)
+{
+    *a = (struct accounting){.work_ratio = work_ratio, .cap = HB_SIZE_CLASSES - 1};
+    a->cost_ms[0] = 0.7;
+    for (unsigned i = 1; i < HB_SIZE_CLASSES; i++)
+        a->cost_ms[i] = pow(CLASS_RATIO, i - 0.5);
+}
+
+static double sum(const double *v, unsigned from)
+{
+    double all = 0;
+    for (unsigned i = from; i < HB_SIZE_CLASSES; i++)
+        all += v[i];
+    return all;
+}
+
+/* The highest class from which on they hold the share. */
+static unsigned highest_with(const double *work, double share)
+{
+    unsigned cap = HB_SIZE_CLASSES - 1;
+    for (double held = work[cap]; cap > 0 && held < share; held += work[cap])
+        cap--;
+    return cap;
+}
+
+/* Sizes come in lumps: where the long messages of two kinds hold just less than the share, the short
+ * ones would be capped with them, and nobody could overtake anybody. So if most messages would be
+ * capped, half of the share has to do. */
+void accounting_find_cap(struct accounting *a)
+{
+    double work[HB_SIZE_CLASSES];
+    for (unsigned i = 0; i < HB_SIZE_CLASSES; i++)
+        work[i] = a->arrivals[i] * a->cost_ms[i];
+    double share = sum(work, 0) / a->work_ratio;
+    a->cap = highest_with(work, share);
+    if (sum(a->arrivals, a->cap) > sum(a->arrivals, 0) / 2)
+        a->cap = highest_with(work, share / 2);
+}
+
+bool accounting_arrived(struct accounting *a, double estimate_ms)
+{
+    a->arrivals[hb_size_class(estimate_ms)]++;
+    a->n_arrivals++;
+    if (a->n_arrivals % FADE_EVERY == 0)
+        for (unsigned i = 0; i < HB_SIZE_CLASSES; i++)
+            a->arrivals[i] *= FADE;
+    if (a->n_arrivals % (a->n_arrivals <= CAP_EVERY ? CAP_EVERY_AT_FIRST : CAP_EVERY) != 0)
+        return false;
+    accounting_find_cap(a);
+    return true;
+}
+
+void accounting_learned(struct accounting *a, double estimate_ms, double duration_ms)
+{
+    unsigned class = hb_size_class(estimate_ms);
+    double gain = fmax(COST_GAIN_MIN, 1.0 / ((double)a->n_costs[class] + COST_PRIOR));
+    a->cost_ms[class] += gain * (duration_ms - a->cost_ms[class]);
+    a->n_costs[class] += gain > COST_GAIN_MIN;
+}
+
+static double share_of(const struct accounting *a, unsigned class)
+{
+    return a->arrivals[class] * pow(CLASS_RATIO, SHARE_POWER * class);
+}
+
+/* Where the shares below the cap reach `target`, in classes and parts of one, as sizes grow
+ * geometrically. */
+static double place_of(const struct accounting *a, double target)
+{
+    double before = 0;
+    for (unsigned i = 0; i < a->cap; i++) {
+        double share = share_of(a, i);
+        if (before + share >= target && share > 0)
+            return i + (target - before) / share;
+        before += share;
+    }
+    return a->cap;
+}
+
+/* Only roundings and coinciding ones move. */
+static void make_rise(double *at, unsigned n)
+{
+    for (unsigned i = n; i-- > 0;) {
+        double above = i + 1 < n ? at[i + 1] : HUGE_VAL;
+        if (!(at[i] < above))
+            at[i] = above * (1 - 1e-9);
+        if (at[i] < LOWEST_MS * (i + 1))
+            at[i] = LOWEST_MS * (i + 1);
+    }
+}
+
+void accounting_boundaries(const struct accounting *a, unsigned levels, double *at)
+{
+    unsigned n = levels - 1;
+    if (levels >= HB_SIZE_CLASSES) {
+        for (unsigned i = 0; i < n; i++)
+            at[i] = i < a->cap ? lower_edge(i + 1) : HIGHEST_MS * (i + 1);
+        return;
+    }
+    double all = 0;
+    for (unsigned i = 0; i < a->cap; i++)
+        all += share_of(a, i);
+    for (unsigned i = 0; i + 1 < n; i++)
+        at[i] = lower_edge(place_of(a, all * (i + 1) / n));
+    if (n > 0)
+        at[n - 1] = a->cap > 0 ? lower_edge(a->cap) : LOWEST_MS * n;
+    make_rise(at, n);
+}
+
+const char *accounting_check(const struct accounting *a)
+{
+    if (a->cap >= HB_SIZE_CLASSES)
+        return "the cap is no class";
+    for (unsigned i = 0; i < HB_SIZE_CLASSES; i++) {
+        if (!isfinite(a->cost_ms[i]) || a->cost_ms[i] < 0)
+            return "a class's cost is no duration";
+        if (!isfinite(a->arrivals[i]) || a->arrivals[i] < 0)
+            return "a class's arrivals are no number";
+    }
+    return NULL;
+}

@@ -1,0 +1,100 @@
+/*
+ * The rule SEPT: always an estimate, from the nearest that is known. What summary it is hardly
+ * matters (only the order of magnitude decides who goes first); that no key is refused matters most
+ * (docs/sept.md).
+ */
+#include "core/predict/predictor_internal.h"
+
+#include <math.h>
+
+/* What to expect of the first message ever: the middle of what may come. */
+#define NOTHING_KNOWN_MS 1024.0
+
+/* The running mean over all keys: exact at first, then over some 500 durations. */
+#define TYPICAL_GAIN_MIN 0.002
+
+static enum hb_reason guess_pooled(const struct hb_predictor *p, double *estimate_ms)
+{
+    *estimate_ms = p->typical.n > 0 ? exp2(p->typical.log2_ms) : NOTHING_KNOWN_MS;
+    return p->typical.n > 0 ? HB_POOLED : HB_UNREADY;
+}
+
+enum hb_reason predictor_guess(const struct hb_predictor *p, const struct histogram *own,
+                               const struct histogram *parent, double *estimate_ms)
+{
+    if (own != NULL && own->n > 0) {
+        *estimate_ms = predictor_estimate(p, own);
+        return HB_PREDICTED;
+    }
+    if (parent != NULL && parent->n > 0) {
+        *estimate_ms = fmax(histogram_recent(parent), p->options.min_ms);
+        return HB_FAMILY;
+    }
+    return guess_pooled(p, estimate_ms);
+}
+
+unsigned predictor_sept_level(const struct hb_predictor *p, double estimate_ms)
+{
+    const struct hb_predictor_options *o = &p->options;
+    if (o->min_dial > 0 && hb_workload_dial(&p->workload) < o->min_dial)
+        return o->levels - 1;
+    return predictor_level_by_size(p, estimate_ms);
+}
+
+/* 200 pairs before half of what estimates at ingress say is believed; of the others, which are soon
+ * not listened to any more, 50 are enough. */
+#define DOUBT       200
+#define DOUBT_EARLY 50
+
+void predictor_workload_init(struct hb_workload *w, double work_ratio)
+{
+    accounting_init(&w->accounting, work_ratio);
+    dial_init(&w->ingress, DOUBT);
+    dial_init(&w->early, DOUBT_EARLY);
+}
+
+/* Once the dial by ingress is as sure as this, the early one is not worth its time. */
+#define SURE 0.99
+
+void predictor_sept_learn(struct hb_predictor *p, double estimate_ms, double duration_ms)
+{
+    if (dial_trust(&p->workload.ingress) < SURE)
+        dial_learned(&p->workload.early, estimate_ms, duration_ms);
+    struct typical *t = &p->typical;
+    double gain = fmax(TYPICAL_GAIN_MIN, 1 / ((double)t->n + 1));
+    t->log2_ms += gain * (log2(fmax(duration_ms, p->options.min_ms)) - t->log2_ms);
+    t->n++;
+}
+
+void hb_predictor_arrived(struct hb_predictor *p, const struct hb_prediction *prediction)
+{
+    double at[HB_LEVELS_MAX - 1];
+    if (p->options.rule != HB_RULE_SEPT || !prediction->has_estimate ||
+        !accounting_arrived(&p->workload.accounting, prediction->estimate_ms))
+        return;
+    accounting_boundaries(&p->workload.accounting, p->options.levels, at);
+    boundaries_publish(&p->boundaries, at);
+    p->counters.publications++;
+}
+
+/* ---- the workload, for those who order by it ---- */
+
+const struct hb_workload *hb_predictor_workload(const struct hb_predictor *p)
+{
+    return &p->workload;
+}
+
+double hb_workload_cost_ms(const struct hb_workload *w, double estimate_ms)
+{
+    return w != NULL ? w->accounting.cost_ms[hb_size_class(estimate_ms)] : estimate_ms;
+}
+
+unsigned hb_workload_cap(const struct hb_workload *w)
+{
+    return w != NULL ? w->accounting.cap : HB_SIZE_CLASSES;
+}
+
+double hb_workload_dial(const struct hb_workload *w)
+{
+    return w != NULL ? dial_of(&w->ingress, &w->early) : 1;
+}

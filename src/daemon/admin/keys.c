@@ -1,0 +1,125 @@
+/* The keys and what is known of them: /keys and /why. */
+#include "daemon/admin/admin_internal.h"
+#include "io/os/clock.h"
+
+#include <jansson.h>
+#include <math.h>
+#include <stdlib.h>
+
+/* JSON has no infinity. */
+static json_t *number(double v)
+{
+    return isfinite(v) ? json_real(v) : json_null();
+}
+
+static json_t *key_json(struct hb_key key)
+{
+    struct key k = {.n = key.n <= KEY_MAX_BYTES ? key.n : 0};
+    char text[KEY_PRINT_BYTES];
+    if (k.n > 0)
+        memcpy(k.raw, key.p, k.n);
+    key_print(&k, text);
+    return json_string(text);
+}
+
+static json_t *describe(const struct hb_key_info *i)
+{
+    return json_pack("{s:o, s:b, s:s, s:I, s:I, s:I, s:o, s:o, s:o, s:o, s:o, s:o, s:f, s:f}",
+                     "key", key_json(i->key), "known", i->known, "reason",
+                     hb_reason_name(i->reason), "level", (json_int_t)i->level, "class",
+                     (json_int_t)hb_size_class(i->estimate_ms), "samples", (json_int_t)i->n,
+                     "estimate_ms", number(i->estimate_ms), "median_ms", number(i->median_ms),
+                     "p75_ms", number(i->p75_ms), "mean_ms", number(i->mean_ms), "tail_ms",
+                     number(i->tail_ms), "spread_ratio", number(i->spread_ratio), "censored_share",
+                     i->censored_share, "age_s", (double)i->age_ns / (double)MONO_S);
+}
+
+static bool add(void *ctx, const struct hb_key_info *info)
+{
+    return json_array_append_new(ctx, describe(info)) == 0;
+}
+
+/* Takes `o`. */
+static int dump(json_t *o, struct buf *out)
+{
+    char *text = o != NULL ? json_dumps(o, JSON_INDENT(2) | JSON_REAL_PRECISION(9)) : NULL;
+    int r = text != NULL ? buf_printf(out, "%s\n", text) : ERR_NOMEM;
+    free(text);
+    json_decref(o);
+    return r;
+}
+
+static struct hb_predictor *predictor_of(const struct daemon *d)
+{
+    return flow_predictor(d->flow);
+}
+
+int face_keys(const struct daemon *d, size_t limit, struct buf *out)
+{
+    struct hb_predictor_stats s;
+    json_t *keys = json_array();
+    hb_predictor_stats(predictor_of(d), &s);
+    if (!hb_predictor_busiest_keys(predictor_of(d), loop_now(), limit, add, keys)) {
+        json_decref(keys);
+        return ERR_NOMEM;
+    }
+    return dump(json_pack("{s:o, s:I, s:o}", "policy", face_policy(d), "total", (json_int_t)s.keys,
+                          "keys", keys),
+                out);
+}
+
+/* A key of which too little is known itself may have an estimate through its parent. */
+static void look_further(const struct daemon *d, const struct key *key, struct hb_key_info *info)
+{
+    struct hb_predictor *p = predictor_of(d);
+    struct text above = key_parent(key);
+    struct hb_key whole = {key->raw, key->n}, parent = {above.p, above.n};
+    struct hb_key_info of_parent;
+    bool sept = hb_predictor_options(p)->rule == HB_RULE_SEPT;
+    bool known = hb_predictor_explain(p, parent, loop_now(), &of_parent) && of_parent.n > 0;
+    if (!known || (!sept && of_parent.reason != HB_PREDICTED))
+        return;
+    info->estimate_ms = hb_predictor_estimate(p, sept ? whole : parent, parent);
+    info->reason = sept ? HB_FAMILY : HB_PREDICTED;
+    info->level = of_parent.level;
+    if (sept)
+        info->level = hb_predictor_level_of(p, info->estimate_ms);
+}
+
+/* The level that the next message really gets: in other modes than the predictive one, not the predicted. */
+static json_t *served(const struct daemon *d, const struct key *key, const struct hb_key_info *info)
+{
+    struct hb_prediction p = {.level = info->level, .reason = info->reason};
+    struct text rest = {key->raw, key->n};
+    struct ticket ticket = {0};
+    (void)key_cut_part(&rest); /* the producer; the label is next */
+    flow_choose_level(d->flow, &p, key_cut_part(&rest), &ticket);
+    return json_pack("{s:I, s:s}", "level", (json_int_t)ticket.level, "reason", ticket.reason);
+}
+
+int face_why(const struct daemon *d, struct text printed, struct buf *out)
+{
+    struct key key;
+    struct hb_key_info info;
+    struct hb_predictor *p = predictor_of(d);
+    size_t n;
+    if (key_parse(printed, d->conf.policy == CONF_POLICY_SEPT, &key) < 0)
+        return buf_printf(out, "{\"error\": \"this is no key as messages carry it, "
+                               "PRODUCER/LABEL\"}\n");
+    (void)hb_predictor_explain(p, (struct hb_key){key.raw, key.n}, loop_now(), &info);
+    if (info.n == 0 || info.reason == HB_COLD_KEY)
+        look_further(d, &key, &info);
+    json_t *boundaries = json_array();
+    const double *at = hb_predictor_boundaries(p, &n);
+    for (size_t i = 0; i < n; i++)
+        json_array_append_new(boundaries, json_real(at[i]));
+    json_t *o = describe(&info);
+    json_t *more = json_pack("{s:o, s:o, s:o}", "policy", face_policy(d), "boundaries_ms",
+                             boundaries, "served", served(d, &key, &info));
+    if (json_object_update(o, more) < 0) {
+        json_decref(o);
+        o = NULL;
+    }
+    json_decref(more);
+    return dump(o, out);
+}

@@ -1,0 +1,169 @@
+#include "daemon/backend/rewrite.h"
+
+#include "io/amqp/wire.h"
+
+#include <harbinger/predictor.h>
+
+#include <string.h>
+
+#define TEXT(literal) (literal), sizeof(literal) - 1
+
+static const struct text removed[] = {
+    {TEXT("CC")},
+    {TEXT("BCC")},
+    /* Only where there is no room: dead-lettering has added them to headers that may have filled a frame. */
+    {TEXT("x-death")},
+    {TEXT("x-first-death-exchange")},
+    {TEXT("x-first-death-queue")},
+    {TEXT("x-first-death-reason")},
+    {TEXT("x-last-death-exchange")},
+    {TEXT("x-last-death-queue")},
+    {TEXT("x-last-death-reason")},
+};
+enum { N_ALWAYS_REMOVED = 2 };
+
+/* Of a reason, beside short properties alone: with them all it fits the smallest frame. */
+#define SHORT_REASON_BYTES 255
+
+static struct header header_int32(const char *name, uint32_t value, char big_endian[4])
+{
+    for (int i = 0; i < 4; i++)
+        big_endian[i] = (char)(value >> (24 - 8 * i));
+    return (struct header){text_of(name), 'I', {big_endian, 4}};
+}
+
+/* Each header costs RabbitMQ as much as a tenth of the whole message, on its way into the work queue.
+ * So what is as usual is left out, but where people will look at the message. */
+static bool tells_level(const struct outgoing *o)
+{
+    return o->reason != NULL &&
+           (o->parked_reason != NULL || strcmp(o->reason, hb_reason_name(HB_PREDICTED)) != 0);
+}
+
+static bool tells_address(const struct outgoing *o)
+{
+    return o->add_address && (o->parked_reason != NULL || message_exchange(o->message).n > 0);
+}
+
+/* The headers that we add. */
+struct additions {
+    struct header headers[13];
+    size_t n;
+    char level[4], left_out[4];
+    char bcc[5 + 255]; /* an array of one string */
+};
+
+static void add(struct additions *a, const char *name, struct text value)
+{
+    a->headers[a->n++] = header_text(name, value);
+}
+
+static void add_bcc(struct additions *a, struct text key)
+{
+    a->bcc[0] = 'S';
+    wire_put32(a->bcc + 1, (uint32_t)key.n);
+    memcpy(a->bcc + 5, key.p, key.n);
+    a->headers[a->n++] = (struct header){text_of("BCC"), 'A', {a->bcc, 5 + key.n}};
+}
+
+/* Beside the message's own headers; or in their place, where everything has to be short. */
+static void add_all(struct additions *a, const struct outgoing *o, const struct props *props,
+                    bool in_place)
+{
+    struct text user_id = props_text(props, PROP_USER_ID);
+    struct text expiration = props_text(props, PROP_EXPIRATION);
+    struct text parked_reason = text_of(o->parked_reason);
+    struct header cc;
+    if (o->id.n > 0 && !in_place)
+        add(a, OUTGOING_ID, o->id);
+    if (o->key.n > 0 && !in_place)
+        add(a, OUTGOING_KEY, o->key);
+    if (tells_level(o)) {
+        a->headers[a->n++] = header_int32(OUTGOING_LEVEL, o->level, a->level);
+        add(a, OUTGOING_REASON, text_of(o->reason));
+    }
+    if (tells_address(o)) {
+        add(a, OUTGOING_EXCHANGE, message_exchange(o->message));
+        add(a, OUTGOING_ROUTING_KEY, message_routing_key(o->message));
+    }
+    if (!o->impersonate && user_id.p != NULL)
+        add(a, OUTGOING_USER_ID, user_id);
+    if (!in_place && props_header(props, removed[0], &cc)) {
+        cc.name = text_of(OUTGOING_CC);
+        a->headers[a->n++] = cc;
+    }
+    if (o->parked_reason == NULL)
+        return;
+    if (expiration.p != NULL)
+        add(a, OUTGOING_EXPIRATION, expiration);
+    if (in_place && parked_reason.n > SHORT_REASON_BYTES)
+        parked_reason.n = SHORT_REASON_BYTES;
+    add(a, OUTGOING_PARKED_REASON, parked_reason);
+}
+
+int outgoing_props(const struct outgoing *o, enum outgoing_form form, struct buf *out)
+{
+    struct props props = message_props(o->message);
+    struct text raw = props_raw(&props), own = props_field(&props, PROP_HEADERS);
+    struct additions a = {.n = 0};
+    bool parked = o->parked_reason != NULL, headless = form == OUTGOING_HEADLESS;
+    if (props.opaque) {
+        own = raw;
+        props_parse(&props, (struct text){"\x10\0\2", 3}); /* it may have been persistent */
+        if (!headless)
+            a.headers[a.n++] = (struct header){text_of(OUTGOING_PROPERTIES), 'x', raw};
+    }
+    if (form == OUTGOING_WHOLE || headless)
+        add_all(&a, o, &props, headless);
+    if (o->second_key.n > 0 && form < OUTGOING_LEAST)
+        add_bcc(&a, o->second_key);
+    if (headless)
+        a.headers[a.n++] = header_int32(OUTGOING_LEFT_OUT, (uint32_t)own.n, a.left_out);
+    struct props_edit edit = {
+        .priority = form < OUTGOING_LEAST ? o->priority : -1,
+        .drop_reply_to =
+            text_equal(props_text(&props, PROP_REPLY_TO), text_of(OUTGOING_REPLY_TO_CHANNEL)),
+        .drop_user_id = !o->impersonate,
+        .drop_expiration = parked,
+        .strip_prefix = text_of(headless ? "" : OUTGOING_PREFIX),
+        .strip = removed,
+        .n_strip = parked && form == OUTGOING_LEAST ? ARRAY_SIZE(removed) : N_ALWAYS_REMOVED,
+        .add = a.headers,
+        .n_add = a.n,
+    };
+    return props_edit(&props, &edit, out);
+}
+
+static int publish_as(struct publisher *p, const struct outgoing *o,
+                      const struct outgoing_target *to, struct buf *scratch,
+                      enum outgoing_form form)
+{
+    buf_reset(scratch);
+    int r = outgoing_props(o, form, scratch);
+    if (r < 0)
+        return r;
+    bool has_id = form == OUTGOING_WHOLE && o->id.n > 0;
+    struct publish what = {
+        .exchange = to->exchange,
+        .routing_key = to->routing_key,
+        .props = {scratch->p, scratch->n},
+        .body = message_body(o->message),
+        .token = has_id ? o->id : (struct text){NULL, 0},
+        .cookie = to->cookie,
+    };
+    return publisher_publish(p, &what);
+}
+
+int outgoing_publish(struct publisher *p, const struct outgoing *o,
+                     const struct outgoing_target *to, struct buf *scratch,
+                     enum outgoing_form *form)
+{
+    int r = PUBLISHER_TOO_BIG;
+    bool may_be_headless = o->parked_reason != NULL && publisher_is_largest(p);
+    int end = may_be_headless ? OUTGOING_N_FORMS : OUTGOING_HEADLESS;
+    for (int f = OUTGOING_WHOLE; f < end && r == PUBLISHER_TOO_BIG; f++) {
+        *form = (enum outgoing_form)f;
+        r = publish_as(p, o, to, scratch, *form);
+    }
+    return r;
+}

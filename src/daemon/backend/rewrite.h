@@ -1,0 +1,84 @@
+/*
+ * What the sidecar changes on a message's way through (docs/amqp.md, "What changes on the way"):
+ * body byte for byte, properties and headers kept in type and order, except
+ *
+ *   priority        set from the level, unless the producer's own stands
+ *   CC, BCC         removed, CC kept as x-harbinger-cc: RabbitMQ would route a second copy
+ *   user_id         moved to x-harbinger-user-id unless this user may impersonate (406 otherwise)
+ *   reply_to        removed where it is RabbitMQ's name for "this channel", which is refused elsewhere
+ *   expiration      moved to x-harbinger-expiration when it is parked: it would end there unseen
+ *   x-harbinger-*   incoming ones removed; the id added, with the key in it but where it is parked;
+ *                   level and reason unless the key's own estimate decided, the original address if
+ *                   an exchange was named
+ *
+ * Properties that cannot be read are never sent on as such, since nobody knows what RabbitMQ would do for
+ * them: they go whole into x-harbinger-properties.
+ */
+#ifndef HARBINGER_DAEMON_BACKEND_REWRITE_H
+#define HARBINGER_DAEMON_BACKEND_REWRITE_H
+
+#include "base/buf.h"
+#include "base/compiler.h"
+#include "base/text.h"
+#include "io/amqp/message.h"
+#include "io/amqp/publisher.h"
+
+#include <stdbool.h>
+
+#define OUTGOING_PREFIX        "x-harbinger-"
+#define OUTGOING_ID            "x-harbinger-id"
+#define OUTGOING_KEY           "x-harbinger-key"
+#define OUTGOING_LEVEL         "x-harbinger-level"
+#define OUTGOING_REASON        "x-harbinger-reason"
+#define OUTGOING_EXCHANGE      "x-harbinger-exchange"
+#define OUTGOING_ROUTING_KEY   "x-harbinger-routing-key"
+#define OUTGOING_USER_ID       "x-harbinger-user-id"
+#define OUTGOING_EXPIRATION    "x-harbinger-expiration"
+#define OUTGOING_CC            "x-harbinger-cc"
+#define OUTGOING_PARKED_REASON "x-harbinger-parked-reason"
+#define OUTGOING_PROPERTIES    "x-harbinger-properties"
+#define OUTGOING_LEFT_OUT      "x-harbinger-left-out"
+
+/* A client of AMQP 0-9-1 that asks for answers here gets an address of its own put in the place of this. Who
+ * publishes over AMQP 1.0 can bring it in as it is, and no other channel may publish it. */
+#define OUTGOING_REPLY_TO_CHANNEL "amq.rabbitmq.reply-to"
+
+/* How much of it is done: a header frame cannot be split, so a message whose headers nearly fill
+ * one goes out with fewer additions. The first that fits is used. What must go is removed in each. */
+enum outgoing_form {
+    OUTGOING_WHOLE, /* all of the above */
+    OUTGOING_BARE,  /* nothing added, priority set */
+    OUTGOING_LEAST, /* nor is that; parked, it is without what dead-lettering has added, too */
+    /* Only parked, and fits any frame: its own headers are left out, x-harbinger-left-out being their bytes. Not
+     * while a larger amqp.frame_max would save them. */
+    OUTGOING_HEADLESS,
+    OUTGOING_N_FORMS
+};
+
+struct outgoing {
+    const struct message *message;
+    struct text id, key; /* a header each; empty ones are not written */
+    const char *reason;  /* why this level, as hb_reason_name; NULL: neither is written */
+    unsigned level;
+    int priority;              /* -1 keeps the producer's */
+    bool impersonate;          /* keep user_id */
+    bool add_address;          /* tell the original exchange and routing key */
+    struct text second_key;    /* another routing key, sent as BCC; absent = none */
+    const char *parked_reason; /* NULL unless it is being parked */
+};
+
+/* Appends raw properties to `out`. 0, ERR_NOMEM or ERR_INVALID as props_edit. */
+int outgoing_props(const struct outgoing *o, enum outgoing_form form, struct buf *out) MUST_CHECK;
+
+struct outgoing_target {
+    struct text exchange, routing_key;
+    void *cookie; /* of the publisher's callbacks */
+};
+
+/* Publishes in the first form that fits, which is *form then. As publisher_publish, and ERR_INVALID
+ * as outgoing_props. `scratch` is reset. */
+int outgoing_publish(struct publisher *p, const struct outgoing *o,
+                     const struct outgoing_target *to, struct buf *scratch,
+                     enum outgoing_form *form) MUST_CHECK;
+
+#endif

@@ -1,0 +1,82 @@
+/*
+ * Publishes copies of held jobs back into the intake queue (copy.h), with confirms. A copy starts with a
+ * delivery count of 0, so acknowledging the original after the confirm resets the count.
+ *
+ * A copy keeps the job's routing key, because a dead-letter exchange routes by it. A job whose key is
+ * the queue's name goes through the default exchange. Any other goes through a fanout exchange that is
+ * bound to the queue. Where permissions do not allow that, the default exchange is used and the copy is
+ * `misrouted`.
+ *
+ * During a resource alarm RabbitMQ neither takes nor refuses a message, so the job could neither run nor
+ * be given up. Therefore an unroutable probe goes first, and jobs are sent only when it has come back.
+ *
+ * Callbacks come from the loop, except that republisher_forget_refusal calls `changed` itself.
+ */
+#ifndef HARBINGER_DAEMON_INTAKE_COPIER_H
+#define HARBINGER_DAEMON_INTAKE_COPIER_H
+
+#include "base/compiler.h"
+#include "daemon/intake/copy.h"
+#include "daemon/intake/delivery.h"
+#include "io/amqp/link.h"
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#define REPUBLISHER_EXCHANGE_PREFIX "harbinger.copies."
+
+/* Unconfirmed copies. A crash can duplicate this many jobs. */
+enum { REPUBLISHER_WINDOW = 64 };
+
+struct republisher;
+
+struct republisher_options {
+    struct link *link; /* the publishing link; borrowed */
+    const char *queue; /* borrowed */
+    const char *login; /* the user that the link logs in as; copied */
+    bool impersonate;  /* that user may keep other users' user_id */
+    bool may_declare;  /* the exchange and its binding may be created */
+    uint64_t window_bytes;
+    mono_t confirm_timeout_for;
+};
+
+struct republisher_events {
+    /* The job is the caller's again. `copied`: RabbitMQ has confirmed its copy. */
+    void (*done)(void *ctx, struct held *h, bool copied);
+    /* republisher_obstacle or republisher_is_proven has changed. */
+    void (*changed)(void *ctx);
+    void *ctx;
+};
+
+/* 0 or ERR_NOMEM. It opens no channel until it is used. */
+int republisher_new(const struct republisher_options *o, const struct republisher_events *events,
+                    struct republisher **out) MUST_CHECK;
+/* Calls `drop` for each job that it still has. NULL does nothing. */
+void republisher_free(struct republisher *r, void (*drop)(struct held *h));
+
+/* Takes a job until `done`, and uses its `link` meanwhile. A job whose channel is lost before its turn
+ * is not copied. It waits at least until `not_before`. */
+void republisher_put(struct republisher *r, struct held *h, mono_t not_before);
+/* False while an obstacle makes it pointless to put a job. */
+bool republisher_accepts(const struct republisher *r);
+/* Jobs that it has. */
+size_t republisher_pending(const struct republisher *r);
+/* The same if RabbitMQ has left them without an answer for a second, else 0. */
+size_t republisher_stuck(const struct republisher *r);
+
+/* Why copies cannot be published and how to fix it; "" when nothing is known to be in the way. An alarm,
+ * a permission and a lost connection are probed until they end. A refusal by the queue ends with the next
+ * confirmed copy, or with republisher_forget_refusal. */
+const char *republisher_obstacle(const struct republisher *r);
+void republisher_forget_refusal(struct republisher *r);
+
+/* From now on each new channel is probed, without waiting for a job. */
+void republisher_keep_proven(struct republisher *r);
+/* RabbitMQ has returned a probe on the present channel and has not blocked the link. */
+bool republisher_is_proven(const struct republisher *r);
+
+/* For copy_restore. Valid as long as the republisher. */
+struct copy_route republisher_route(const struct republisher *r);
+
+#endif

@@ -1,0 +1,213 @@
+#include "daemon/intake/copy.h"
+
+#include "base/num.h"
+#include "daemon/backend/rewrite.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#define GENERATION  COPY_PREFIX
+#define EXCHANGE    COPY_PREFIX "-exchange"
+#define ROUTING_KEY COPY_PREFIX "-routing-key"
+#define USER_ID     COPY_PREFIX "-user-id"
+#define EXPIRATION  COPY_PREFIX "-expiration"
+#define CC          COPY_PREFIX "-cc"
+#define RECEIVED    COPY_PREFIX "-received"
+#define FAILURES    COPY_PREFIX "-failures"
+#define DIED        COPY_PREFIX "-died"
+
+#define TEXT(literal) (literal), sizeof(literal) - 1
+
+/* A copy that kept the counts would look worn on its first redelivery. */
+static const struct text removed[] = {
+    {TEXT("CC")}, {TEXT("BCC")}, {TEXT("x-delivery-count")}, {TEXT("x-acquired-count")}};
+
+#define LARGEST_EXACT 9007199254740992.0 /* 2^53 */
+
+/* A header's value within 0..most; 0 when the header is absent or not a number. */
+static int64_t number_within(const struct header *h, double most)
+{
+    double value;
+    if (!header_number(h, &value) || !(value > 0))
+        return 0;
+    return (int64_t)(value < most ? value : most);
+}
+
+static int64_t number_of(const struct props *props, const char *name, double most)
+{
+    struct header h;
+    return props_header(props, text_of(name), &h) ? number_within(&h, most) : 0;
+}
+
+uint8_t copy_delivery_count(const struct message *m)
+{
+    struct props props = message_props(m);
+    return (uint8_t)number_of(&props, "x-delivery-count", UINT8_MAX);
+}
+
+/* The time of the latest dead-lettering, from x-death; 0 when there was none. */
+static int64_t last_death(const struct props *props)
+{
+    struct header deaths, death, field;
+    int64_t last = 0;
+    if (!props_header(props, text_of("x-death"), &deaths) || deaths.type != 'A')
+        return 0;
+    for (size_t at = 0; header_next(deaths.value, false, &at, &death) == 0;) {
+        for (size_t in = 0;
+             death.type == 'F' && header_next(death.value, true, &in, &field) == 0;) {
+            int64_t time = number_within(&field, LARGEST_EXACT);
+            if (text_equal(field.name, text_of("time")) && time > last)
+                last = time;
+        }
+    }
+    return last;
+}
+
+/* ---- making a copy ---- */
+
+struct additions {
+    struct header headers[9];
+    char numbers[9][8];
+    size_t n;
+};
+
+static void add_text(struct additions *a, const char *name, struct text value)
+{
+    if (value.p != NULL)
+        a->headers[a->n++] = header_text(name, value);
+}
+
+static void add_number(struct additions *a, const char *name, int64_t value)
+{
+    char *big_endian = a->numbers[a->n];
+    if (value == 0)
+        return;
+    for (int i = 0; i < 8; i++)
+        big_endian[i] = (char)((uint64_t)value >> (56 - 8 * i));
+    a->headers[a->n++] = (struct header){text_of(name), 'l', {big_endian, 8}};
+}
+
+static void add_renamed(struct additions *a, const struct props *props, const char *from,
+                        const char *to)
+{
+    if (props_header(props, text_of(from), &a->headers[a->n]))
+        a->headers[a->n++].name = text_of(to);
+}
+
+/* What is left of the job's expiration; absent when it has none. */
+static struct text time_left(struct text expiration, const struct copy_request *request,
+                             char out[24])
+{
+    uint64_t ms;
+    if (expiration.n == 0 || num_parse_u64(expiration.p, expiration.n, &ms) < 0)
+        return (struct text){NULL, 0};
+    int64_t age = request->now_ms - request->history.received_ms;
+    uint64_t used = age > 0 ? (uint64_t)age : 0;
+    snprintf(out, 24, "%" PRIu64, ms > used ? ms - used : 0);
+    return text_of(out);
+}
+
+int copy_props(const struct message *m, const struct copy_request *request, struct buf *out)
+{
+    struct props props = message_props(m);
+    struct text user_id = props_text(&props, PROP_USER_ID);
+    struct text expiration = props_text(&props, PROP_EXPIRATION);
+    bool moves_user = user_id.p != NULL && request->user != COPY_USER_KEEP;
+    struct additions a = {.n = 0};
+    char left[24];
+    struct props_edit edit = {
+        .priority = -1,
+        .drop_reply_to =
+            text_equal(props_text(&props, PROP_REPLY_TO), text_of(OUTGOING_REPLY_TO_CHANNEL)),
+        .drop_user_id = moves_user,
+        .expiration = time_left(expiration, request, left),
+        .strip_prefix = text_of(COPY_PREFIX),
+        .strip = removed,
+        .n_strip = ARRAY_SIZE(removed),
+        .add = a.headers,
+    };
+    if (request->bare)
+        return props_edit(&props, &edit, out);
+    add_number(&a, GENERATION, request->history.generation);
+    add_number(&a, RECEIVED, request->history.received_ms);
+    add_number(&a, FAILURES, request->history.failures);
+    add_number(&a, DIED, last_death(&props));
+    add_text(&a, EXCHANGE, message_exchange(m));
+    add_text(&a, ROUTING_KEY, message_routing_key(m));
+    add_text(&a, EXPIRATION, expiration);
+    add_renamed(&a, &props, "CC", CC);
+    if (moves_user)
+        add_text(&a, USER_ID, user_id);
+    if (moves_user && request->user == COPY_USER_VOUCH)
+        edit.user_id = request->login;
+    edit.n_add = a.n;
+    return props_edit(&props, &edit, out);
+}
+
+/* ---- restoring the job ---- */
+
+/* A header that is to become one of AMQP's short strings; absent when it is too long for that. */
+static struct text short_text(const struct props *props, const char *name)
+{
+    struct text value = props_header_text(props, text_of(name));
+    return value.n <= UINT8_MAX ? value : (struct text){NULL, 0};
+}
+
+/* Whether the copy has stayed in the queue since it was published. */
+static bool is_in_place(const struct message *m, const struct props *props,
+                        const struct copy_route *route)
+{
+    struct text exchange = message_exchange(m);
+    bool our_address = exchange.n == 0 ? text_equal(message_routing_key(m), route->queue)
+                                       : text_equal(exchange, route->exchange);
+    return our_address && last_death(props) == number_of(props, DIED, LARGEST_EXACT) &&
+           short_text(props, EXCHANGE).p != NULL && short_text(props, ROUTING_KEY).p != NULL;
+}
+
+static int restored_props(const struct props *props, const struct copy_route *route, bool in_place,
+                          struct buf *out)
+{
+    struct text sender = props_text(props, PROP_USER_ID), user_id = short_text(props, USER_ID);
+    struct additions a = {.n = 0};
+    struct props_edit edit = {
+        .priority = -1, .strip_prefix = text_of(COPY_PREFIX), .add = a.headers};
+    if (sender.p != NULL && text_equal(sender, route->login))
+        edit.user_id = user_id;
+    else
+        add_text(&a, OUTGOING_USER_ID, user_id);
+    if (in_place)
+        edit.expiration = short_text(props, EXPIRATION);
+    add_renamed(&a, props, CC, "CC");
+    edit.n_add = a.n;
+    return props_edit(props, &edit, out);
+}
+
+int copy_restore(const struct message *m, const struct copy_route *route, struct copy_restored *out)
+{
+    struct props props = message_props(m);
+    *out = (struct copy_restored){.history.generation =
+                                      (uint8_t)number_of(&props, GENERATION, UINT8_MAX)};
+    if (out->history.generation == 0)
+        return 0;
+    struct message_address address = {message_exchange(m), message_routing_key(m)};
+    bool in_place = is_in_place(m, &props, route);
+    if (in_place) {
+        address =
+            (struct message_address){short_text(&props, EXCHANGE), short_text(&props, ROUTING_KEY)};
+        out->history.received_ms = number_of(&props, RECEIVED, LARGEST_EXACT);
+        out->history.failures = (uint16_t)number_of(&props, FAILURES, UINT16_MAX);
+        out->misrouted = !text_equal(address.routing_key, message_routing_key(m));
+    }
+    struct buf raw = {0};
+    struct text body = message_body(m);
+    int r = restored_props(&props, route, in_place, &raw);
+    if (r == 0)
+        out->message = message_new(m->room, &address, (struct text){raw.p, raw.n}, body.n);
+    buf_fini(&raw);
+    if (out->message == NULL)
+        return r < 0 ? r : ERR_NOMEM;
+    if (body.n > 0)
+        memcpy(message_body_at(out->message, 0), body.p, body.n);
+    return 0;
+}

@@ -1,0 +1,77 @@
+/*
+ * The copy of a job that is published back into its own queue, and the job that is restored from it.
+ *
+ * Publishing changes a message: it gets another exchange and perhaps another routing key, RabbitMQ
+ * would route its CC header again and refuse its user_id, and its expiration would start over. The copy
+ * carries the original values in headers that begin with COPY_PREFIX. Restoring removes these headers,
+ * so a worker sees the job as its producer sent it.
+ *
+ * Pure.
+ */
+#ifndef HARBINGER_DAEMON_INTAKE_COPY_H
+#define HARBINGER_DAEMON_INTAKE_COPY_H
+
+#include "base/buf.h"
+#include "base/compiler.h"
+#include "base/text.h"
+#include "io/amqp/message.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define COPY_PREFIX "x-harbinger-copy"
+
+/* What a copy remembers besides the message. */
+struct copy_history {
+    int64_t received_ms; /* when Harbinger first received the job, in Unix time; 0: not known */
+    uint16_t failures;   /* attempts that failed at workers */
+    uint8_t generation;  /* 0 for an original; each copy has the next one (copy_next_generation) */
+};
+
+/* What becomes of the property user_id, which RabbitMQ accepts only from that user or an impersonator. */
+enum copy_user {
+    COPY_USER_KEEP,
+    /* It moves to a header and our login takes its place. RabbitMQ validates the login, so no producer
+     * can forge the header. */
+    COPY_USER_VOUCH,
+    COPY_USER_DROP, /* it moves to a header, and workers see it as x-harbinger-user-id */
+};
+
+struct copy_request {
+    struct copy_history history; /* of the copy */
+    int64_t now_ms;              /* Unix time */
+    enum copy_user user;
+    struct text login;
+    bool bare; /* adds no header, for a message whose headers nearly fill a frame */
+};
+
+/* Appends the raw properties of the copy to `out`. 0, ERR_NOMEM or ERR_INVALID as props_edit. */
+int copy_props(const struct message *m, const struct copy_request *request,
+               struct buf *out) MUST_CHECK;
+
+/* Where this daemon's copies are published, and as whom. */
+struct copy_route {
+    struct text queue, exchange, login;
+};
+
+struct copy_restored {
+    struct message *message; /* NULL: the delivery is no copy; else the caller frees it */
+    struct copy_history history;
+    bool misrouted; /* RabbitMQ's copy has another routing key than the job */
+};
+
+/* Restores the job from a delivery. A copy that was dead-lettered or moved since it was published keeps
+ * its new address and has no history but its generation. The result has the same room as `m`. Returns 0,
+ * or a negative code when memory is short. */
+int copy_restore(const struct message *m, const struct copy_route *route,
+                 struct copy_restored *out) MUST_CHECK;
+
+/* The x-delivery-count of a delivery, at most 255; 0 without that header. */
+uint8_t copy_delivery_count(const struct message *m);
+
+static inline uint8_t copy_next_generation(uint8_t generation)
+{
+    return generation == UINT8_MAX ? 1 : generation + 1;
+}
+
+#endif

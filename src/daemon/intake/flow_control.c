@@ -1,0 +1,286 @@
+/* How much the intake takes: its prefetch, within the owner's limit and the bytes (prefetch.h). */
+#include "daemon/intake/intake_internal.h"
+#include "daemon/intake/prefetch.h"
+#include "io/os/clock.h"
+
+enum { GROWTH = 8 }; /* each step adds at most this many times the prefetch */
+
+/* A full prefetch means that more may wait in RabbitMQ. It arrives within a round trip or two. */
+#define MORE_ARRIVES_WITHIN (100 * MONO_MS)
+
+/* When a connection ends, RabbitMQ closes its channels one by one and delivers the jobs of each to those
+ * that are still open. A quorum queue would count a return for every channel, so it gets only one. */
+static unsigned channels_in_use(const struct intake *i)
+{
+    return i->queue.may_count ? 1 : i->options.channels;
+}
+
+static uint16_t channel_window(const struct intake *i)
+{
+    return i->queue.may_count ? intake_widest_channel(&i->options) : i->options.window;
+}
+
+static uint32_t whole_window(const struct intake *i)
+{
+    return channels_in_use(i) * (uint32_t)channel_window(i);
+}
+
+uint16_t intake_share(const struct intake *i, const struct intake_channel *c)
+{
+    unsigned k = (unsigned)(c - i->channels);
+    return k < channels_in_use(i) ? prefetch_share(i->stats.prefetch, channel_window(i), k) : 0;
+}
+
+static void apply(struct intake *i)
+{
+    for (unsigned k = 0; k < i->options.channels; k++) {
+        struct intake_channel *c = &i->channels[k];
+        uint16_t share = intake_share(i, c);
+        if (share == 0 || i->draining || (i->suspended && !consumer_is_up(c->consumer))) {
+            consumer_pause(c->consumer);
+            continue;
+        }
+        consumer_set_prefetch(c->consumer, share);
+        consumer_resume(c->consumer);
+    }
+}
+
+static void set_prefetch(struct intake *i, uint32_t prefetch)
+{
+    i->stats.prefetch = prefetch;
+    i->n_arrived = 0;
+    apply(i);
+}
+
+/* The most that the prefetch may be. */
+static uint32_t ceiling(const struct intake *i)
+{
+    if (intake_sleeps(i))
+        return intake_keeps_queue_alive(i);
+    uint32_t wanted = i->recovering > i->limit && !i->exact ? i->recovering : i->limit;
+    return wanted < whole_window(i) ? wanted : whole_window(i);
+}
+
+static uint32_t n_unsettled(const struct intake *i)
+{
+    uint32_t n = 0;
+    for (unsigned k = 0; k < i->options.channels; k++)
+        n += consumer_unsettled(i->channels[k].consumer);
+    return n;
+}
+
+static bool is_saturated(const struct intake *i)
+{
+    return n_unsettled(i) >= i->stats.prefetch;
+}
+
+static bool half_is_free(const struct intake *i)
+{
+    return prefetch_half_is_free(i->stats.held_bytes, i->options.window_bytes);
+}
+
+static uint32_t prefetch_with(const struct intake *i, uint32_t most_more)
+{
+    struct prefetch_load load = {
+        .channels = channels_in_use(i),
+        .window = channel_window(i),
+        .window_bytes = i->options.window_bytes,
+        .held_bytes = i->stats.held_bytes,
+        .typical_bytes = i->typical_bytes,
+        .awaited = (uint32_t)i->stats.unbacked,
+    };
+    for (unsigned k = 0; k < i->options.channels; k++)
+        load.unsettled[k] = consumer_unsettled(i->channels[k].consumer);
+    uint32_t fits = prefetch_that_fits(&load, most_more);
+    return fits < ceiling(i) ? fits : ceiling(i);
+}
+
+/* Each step costs a subscription, so a small one is taken only with `any_step`. */
+static void grow(struct intake *i, uint32_t most_more, bool any_step)
+{
+    uint32_t now = i->stats.prefetch;
+    if (now >= ceiling(i) || i->paused_for_bytes || i->draining || i->suspended)
+        return;
+    if (i->n_arrived < now && !is_saturated(i))
+        return;
+    uint32_t next = prefetch_with(i, most_more);
+    if (next > now && (any_step || next >= now + now / 2 || next == ceiling(i)))
+        set_prefetch(i, next);
+}
+
+/* Jobs that are being copied are one crash away from their last delivery. While there are some, more of
+ * them are likely to follow, so the prefetch stays as it is (but see intake_flow_copied). */
+static void grow_unless_copying(struct intake *i, bool any_step)
+{
+    if (intake_n_copying(i) == 0 || i->exact)
+        grow(i, GROWTH * i->stats.prefetch, any_step);
+}
+
+void intake_flow_copied(struct intake *i)
+{
+    size_t copying = intake_n_copying(i);
+    if (copying < REPUBLISHER_WINDOW && i->stats.prefetch < REPUBLISHER_WINDOW)
+        grow(i, (uint32_t)(REPUBLISHER_WINDOW - copying), false);
+}
+
+static void pause_for_bytes(struct intake *i)
+{
+    if (i->paused_for_bytes)
+        return;
+    i->paused_for_bytes = true;
+    if (i->stats.prefetch > 1)
+        set_prefetch(i, 1);
+}
+
+void intake_flow_note_use(struct intake *i)
+{
+    if (i->stats.prefetch < whole_window(i) && i->stats.held >= i->stats.prefetch)
+        i->saturated_at = loop_now();
+}
+
+void intake_flow_arrived(struct intake *i)
+{
+    i->n_arrived += i->n_arrived < UINT32_MAX;
+    intake_flow_note_use(i);
+    grow_unless_copying(i, false);
+}
+
+/* While half is free, which is where a pause ends, the next message is taken however large it is. Else it
+ * would be refused again and again. So is a message that comes through the one subscription that stays
+ * during a pause, because that subscription would get it again at once. */
+bool intake_flow_admit(struct intake_channel *c, size_t bytes, bool must_take)
+{
+    struct intake *i = c->intake;
+    i->typical_bytes = prefetch_typical(i->typical_bytes, bytes);
+    if (!prefetch_must_pause(i->stats.held_bytes + bytes, i->options.window_bytes))
+        return true;
+    intake_keep_free_bytes(i, bytes);
+    uint64_t after = i->stats.held_bytes + bytes;
+    if (prefetch_must_pause(after, i->options.window_bytes))
+        pause_for_bytes(i);
+    return must_take || after <= i->options.window_bytes || half_is_free(i) ||
+           consumer_delivery_is_minimal(c->consumer);
+}
+
+void intake_unpause(struct intake *i)
+{
+    if (!i->paused_for_bytes || i->draining)
+        return;
+    i->paused_for_bytes = false;
+    uint32_t next = prefetch_with(i, UINT32_MAX);
+    if (next > i->stats.prefetch && !i->suspended)
+        set_prefetch(i, next);
+}
+
+void intake_flow_freed(struct intake *i)
+{
+    if (half_is_free(i))
+        intake_unpause(i);
+}
+
+/* A queue with a single active consumer would serve no subscription that is added later. And where jobs are
+ * only forwarded from a classic queue, a requeue costs nothing, while a full prefetch would let jobs go to
+ * the workers that consume the intake as a fallback. */
+bool intake_starts_gradually(const struct intake *i)
+{
+    return !i->queue.single_active && (i->queue.may_count || intake_keeps(i));
+}
+
+void intake_flow_start_over(struct intake *i)
+{
+    set_prefetch(i,
+                 intake_starts_gradually(i) || i->paused_for_bytes ? ceiling(i) > 0 : ceiling(i));
+}
+
+/* What the channel had delivered comes again, so the prefetch may exceed the limit until it has. On a
+ * queue that counts deliveries these jobs have one delivery less, and a few of them go first. */
+void intake_flow_lost(struct intake *i)
+{
+    if (i->stats.unbacked > 0) {
+        i->recovering = (uint32_t)i->stats.held;
+        i->paused_for_bytes = false;
+    }
+    if (i->queue.may_count && intake_channels_up(i) == 0)
+        intake_flow_start_over(i);
+    else
+        apply(i);
+    intake_flow_freed(i);
+}
+
+void intake_flow_look(struct intake *i, bool silent)
+{
+    intake_flow_freed(i); /* what was withdrawn has told nobody */
+    if (!silent)
+        return;
+    /* The prefetch may be full of deliveries that cannot finish until later ones are forwarded. RabbitMQ
+     * would send no more, so use whatever room there is. */
+    grow_unless_copying(i, true);
+    for (unsigned k = 0; k < i->options.channels; k++)
+        consumer_unstall(i->channels[k].consumer);
+}
+
+void intake_flow_init(struct intake *i)
+{
+    i->limit = intake_whole_window(&i->options);
+    intake_flow_start_over(i);
+}
+
+void intake_flow_stop(struct intake *i)
+{
+    apply(i);
+}
+
+static void set_limit(struct intake *i, uint32_t limit, bool exact)
+{
+    bool raised = limit > i->limit;
+    i->limit = limit;
+    i->exact = exact;
+    if (i->stats.unbacked == 0)
+        i->recovering = 0;
+    if (i->stats.prefetch > ceiling(i))
+        set_prefetch(i, ceiling(i));
+    else if (i->stats.prefetch == 0 && limit > 0)
+        intake_flow_start_over(i);
+    else if (raised)
+        grow_unless_copying(i, false);
+    if (intake_sleeps(i))
+        intake_give_back_waiting(i);
+}
+
+void intake_limit(struct intake *i, uint32_t messages)
+{
+    uint32_t whole = intake_whole_window(&i->options), window = i->options.window;
+    set_limit(i, messages >= whole ? whole : (messages + window - 1) / window * window, false);
+}
+
+void intake_limit_exactly(struct intake *i, uint32_t messages)
+{
+    uint32_t whole = intake_whole_window(&i->options);
+    set_limit(i, messages < whole ? messages : whole, true);
+}
+
+uint32_t intake_limit_now(const struct intake *i)
+{
+    return i->limit;
+}
+
+void intake_suspend(struct intake *i, bool suspended)
+{
+    if (i->suspended == suspended)
+        return;
+    i->suspended = suspended;
+    apply(i);
+    grow_unless_copying(i, false);
+}
+
+bool intake_is_full(const struct intake *i)
+{
+    return i->paused_for_bytes || i->stats.held >= whole_window(i) ||
+           (!half_is_free(i) && is_saturated(i));
+}
+
+bool intake_expects_more(const struct intake *i)
+{
+    return intake_channels_up(i) == 0 || intake_n_copying(i) > 0 ||
+           (i->saturated_at != 0 && loop_now() - i->saturated_at < MORE_ARRIVES_WITHIN);
+}

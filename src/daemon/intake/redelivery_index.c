@@ -1,0 +1,209 @@
+#include "daemon/intake/redelivery_index.h"
+
+#include "base/err.h"
+#include "daemon/intake/copy.h"
+
+#include <stdlib.h>
+
+enum { BUCKETS = 4096 };
+
+/* Of struct awaited, in the order in which they joined. */
+struct unbacked_bucket {
+    struct list all, unsettled;
+};
+
+/* ---- digest ---- */
+
+/* Two hashes of 64 bits: one alone might confuse two messages of a large window in a lifetime. Each
+ * piece is hashed under a seed that the pieces before it have changed, so that borders count. */
+struct digesting {
+    struct hash_seed seed[2];
+};
+
+static void add(struct digesting *d, uint64_t kind, const void *p, size_t n)
+{
+    for (int i = 0; i < 2; i++) {
+        d->seed[i].k1 ^= kind;
+        d->seed[i].k0 ^= hash_bytes(&d->seed[i], p, n);
+    }
+}
+
+/* What RabbitMQ adds or changes when it delivers again. */
+static bool counts_deliveries(struct text name)
+{
+    return text_equal(name, text_of("x-delivery-count")) ||
+           text_equal(name, text_of("x-acquired-count"));
+}
+
+static void add_header(struct digesting *d, const struct header *h)
+{
+    add(d, PROP_COUNT + 1u, h->name.p, h->name.n);
+    add(d, (uint64_t)(unsigned char)h->type << 8, h->value.p, h->value.n);
+}
+
+static void add_props(struct digesting *d, const struct props *props)
+{
+    struct header h;
+    size_t at = 0;
+    if (props->opaque)
+        add(d, PROP_COUNT, props->raw, props->n_raw);
+    for (unsigned which = 0; which < PROP_COUNT; which++) {
+        struct text field = props_field(props, which);
+        if (which != PROP_HEADERS && field.p != NULL)
+            add(d, which, field.p, field.n);
+    }
+    while (props_header_next(props, &at, &h)) {
+        if (counts_deliveries(h.name))
+            continue;
+        if (!text_equal(h.name, text_of("CC")))
+            add_header(d, &h);
+    }
+    if (props_header(props, text_of("CC"), &h)) /* a restored copy has it at another place */
+        add_header(d, &h);
+}
+
+static void digest_of(const struct unbacked *u, const struct message *m, uint64_t out[2])
+{
+    struct digesting d = {{u->seed, {~u->seed.k0, u->seed.k1}}};
+    add(&d, PROP_COUNT + 2u, message_exchange(m).p, message_exchange(m).n);
+    add(&d, PROP_COUNT + 3u, message_routing_key(m).p, message_routing_key(m).n);
+    struct props props = message_props(m);
+    add_props(&d, &props);
+    add(&d, PROP_COUNT + 4u, message_body(m).p, message_body(m).n);
+    out[0] = d.seed[0].k0;
+    out[1] = d.seed[1].k0;
+}
+
+/* ---- the table ---- */
+
+int unbacked_init(struct unbacked *u, const struct hash_seed *seed)
+{
+    struct unbacked_bucket *buckets = malloc(BUCKETS * sizeof *buckets);
+    if (buckets == NULL)
+        return ERR_NOMEM;
+    for (size_t i = 0; i < BUCKETS; i++) {
+        list_init(&buckets[i].all);
+        list_init(&buckets[i].unsettled);
+    }
+    *u = (struct unbacked){.seed = *seed, .buckets = buckets};
+    list_init(&u->order);
+    return 0;
+}
+
+void unbacked_fini(struct unbacked *u)
+{
+    free(u->buckets);
+    *u = (struct unbacked){.n = 0};
+}
+
+static struct unbacked_bucket *bucket_of(struct unbacked *u, const uint64_t digest[2])
+{
+    return &u->buckets[digest[0] % BUCKETS];
+}
+
+struct awaited *unbacked_add(struct unbacked *u, struct held *h, mono_t now)
+{
+    struct awaited *a = malloc(sizeof *a);
+    h->unbacked = true;
+    h->awaited = a;
+    if (a == NULL)
+        return NULL;
+    *a = (struct awaited){.since = now, .held = h, .generation = h->generation};
+    digest_of(u, &h->message, a->digest);
+    list_push_back(&bucket_of(u, a->digest)->all, &a->bucket);
+    list_push_back(&bucket_of(u, a->digest)->unsettled, &a->unsettled);
+    list_push_back(&u->order, &a->order);
+    u->n++;
+    return a;
+}
+
+void unbacked_remove(struct unbacked *u, struct awaited *a)
+{
+    list_remove(&a->bucket);
+    list_remove(&a->unsettled);
+    list_remove(&a->order);
+    if (a->held != NULL)
+        a->held->unbacked = false;
+    u->n_copied -= a->copied;
+    free(a);
+    u->n--;
+}
+
+void unbacked_settle(struct unbacked *u, struct awaited *a, enum held_settlement how, mono_t now)
+{
+    a->held->awaited = NULL;
+    a->held = NULL;
+    a->settled = how;
+    list_remove(&a->unsettled);
+    unbacked_touch(u, a, now);
+}
+
+void unbacked_await_copy(struct unbacked *u, struct awaited *a, mono_t now)
+{
+    a->copied_at = now;
+    u->n_copied += !a->copied;
+    a->copied = true;
+    a->generation = copy_next_generation(a->generation);
+}
+
+void unbacked_touch(struct unbacked *u, struct awaited *a, mono_t now)
+{
+    a->since = now;
+    list_remove(&a->order);
+    list_push_back(&u->order, &a->order);
+}
+
+static bool is_equal(const struct awaited *a, const uint64_t digest[2], uint8_t generation)
+{
+    return a->digest[0] == digest[0] && a->digest[1] == digest[1] && a->generation == generation;
+}
+
+/* The awaited copy may have gone to another consumer. An identical job that Harbinger first received after
+ * that copy was made must not be taken for it. The copy tells that time in whole milliseconds. */
+static bool is_later_job(const struct awaited *a, const struct held *arrival)
+{
+    return a->copied && arrival->received_at > a->copied_at + 2 * MONO_MS;
+}
+
+struct awaited *unbacked_find_original(struct unbacked *u, const struct held *twin)
+{
+    uint64_t digest[2];
+    digest_of(u, &twin->message, digest);
+    const struct unbacked_bucket *b = bucket_of(u, digest);
+    for (struct list *node = b->all.prev; node != &b->all; node = node->prev) {
+        struct awaited *a = LIST_ENTRY(node, struct awaited, bucket);
+        if (a->copied && is_equal(a, digest, copy_next_generation(twin->generation)))
+            return a;
+    }
+    return NULL;
+}
+
+struct awaited *unbacked_find(struct unbacked *u, const struct held *arrival,
+                              bool (*is_untouched)(const struct held *h))
+{
+    uint64_t digest[2];
+    if (u->n == 0)
+        return NULL;
+    digest_of(u, &arrival->message, digest);
+    const struct unbacked_bucket *b = bucket_of(u, digest);
+    for (struct list *node = b->unsettled.next; node != &b->unsettled; node = node->next) {
+        struct awaited *a = LIST_ENTRY(node, struct awaited, unsettled);
+        if (is_equal(a, digest, arrival->generation) && !is_later_job(a, arrival) &&
+            is_untouched(a->held))
+            return a;
+    }
+    if (!arrival->redelivered)
+        return NULL;
+    for (struct list *node = b->all.next; node != &b->all; node = node->next) {
+        struct awaited *a = LIST_ENTRY(node, struct awaited, bucket);
+        if (is_equal(a, digest, arrival->generation) && !is_later_job(a, arrival))
+            return a;
+    }
+    return NULL;
+}
+
+struct awaited *unbacked_oldest(struct unbacked *u)
+{
+    struct list *first = list_first(&u->order);
+    return first != NULL ? LIST_ENTRY(first, struct awaited, order) : NULL;
+}

@@ -1,0 +1,219 @@
+/* harbingerd: command line, configuration, exit code. */
+#include "base/err.h"
+#include "config/conf.h"
+#include "config/conf_doc.h"
+#include "config/validate.h"
+#include "daemon/daemon.h"
+
+#include <harbinger/version.h>
+
+#include <getopt.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+enum { EXIT_USAGE = 2, MAX_SETS = 64 };
+
+enum action { RUN, CHECK, PRINT_CONFIG, PRINT_DEFAULTS, HELP, HELP_CONFIG, VERSION, USAGE };
+
+struct arguments {
+    enum action action;
+    struct conf_from from;
+    char *sets[MAX_SETS]; /* owned */
+};
+
+static const char usage[] =
+    "usage: harbingerd [-c FILE] [--set KEY=VALUE]... [--check | --print-config]\n"
+    "       harbingerd --print-defaults | --help | --help-config | --version\n";
+
+static const char help[] =
+    "\nA sidecar for RabbitMQ: takes messages from an intake queue, learns how long each kind "
+    "takes, and\n"
+    "publishes them into a priority queue so that the shortest expected work is served first.\n"
+    "With backend: harbinger it holds them itself and serves workers over AMQP or gRPC; a message "
+    "is acked "
+    "to RabbitMQ\nwhen a worker has acked it. What clients submit over gRPC is in memory alone: a "
+    "restart loses it.\n\n"
+    "  -c, --config FILE    configuration, YAML; without it " CONF_USUAL_PATH "\n"
+    "                       if that is there, else the built-in defaults\n"
+    "      --set KEY=VALUE  overrides one option, e.g. --set mode=static; may be repeated\n"
+    "      --check          reads the configuration, says all that is wrong, exits\n"
+    "      --print-config   prints each option's value and where it comes from, exits\n"
+    "      --print-defaults prints the built-in configuration with its comments, exits\n"
+    "      --help-config    explains all options, exits\n"
+    "      --help, --version\n\n"
+    "An option may also come from the environment, over the file and below --set: "
+    "HARBINGER_AMQP_URI for amqp.uri.\n"
+    "Signals: SIGTERM and SIGINT finish what is under way and exit 0, a second one exits at once; "
+    "SIGHUP reads the\n"
+    "configuration again. Exit status: 0 stopped as told, 1 failed while running, 2 usage or "
+    "configuration.\n";
+
+/* Everybody on the machine can read the arguments of a process: its passwords go as soon as they are
+ * known here. */
+static bool keep_set(struct arguments *a, char *argument)
+{
+    char *kept = a->from.n_sets < MAX_SETS ? strdup(argument) : NULL;
+    conf_hide_passwords(argument);
+    if (kept == NULL) {
+        fprintf(stderr, "harbingerd: more than %d --set\n", MAX_SETS);
+        return false;
+    }
+    a->sets[a->from.n_sets++] = kept;
+    return true;
+}
+
+static struct arguments parse(int argc, char **argv)
+{
+    static const struct option options[] = {
+        {"config", required_argument, NULL, 'c'},
+        {"set", required_argument, NULL, 's'},
+        {"check", no_argument, NULL, 'k'},
+        {"print-config", no_argument, NULL, 'p'},
+        {"print-defaults", no_argument, NULL, 'd'},
+        {"help", no_argument, NULL, 'h'},
+        {"version", no_argument, NULL, 'v'},
+        {"help-config", no_argument, NULL, 'o'},
+        {NULL, 0, NULL, 0},
+    };
+    struct arguments a = {.action = RUN, .from = {.environment = environ}};
+    int c;
+    while ((c = getopt_long(argc, argv, "c:h", options, NULL)) != -1) {
+        switch (c) {
+        case 'c': a.from.path = optarg; break;
+        case 's':
+            if (!keep_set(&a, optarg)) {
+                a.action = USAGE;
+                return a;
+            }
+            break;
+        case 'k': a.action = CHECK; break;
+        case 'p': a.action = PRINT_CONFIG; break;
+        case 'd': a.action = PRINT_DEFAULTS; break;
+        case 'h': a.action = HELP; break;
+        case 'o': a.action = HELP_CONFIG; break;
+        case 'v': a.action = VERSION; break;
+        default: a.action = USAGE; return a;
+        }
+    }
+    if (optind < argc) {
+        fprintf(stderr, "harbingerd: unexpected argument '%s'\n", argv[optind]);
+        a.action = USAGE;
+    }
+    return a;
+}
+
+/* Prints a text that is made from the built-in defaults. */
+static int print_made(int (*make)(const struct conf *c, struct buf *out), const struct conf *c)
+{
+    struct buf out = {0};
+    bool done =
+        make(c, &out) == 0 && fwrite(out.p, 1, out.n, stdout) == out.n && fflush(stdout) == 0;
+    buf_fini(&out);
+    return done ? EXIT_SUCCESS : EXIT_FAILURE;
+}
+
+static int print_defaults(int (*make)(const struct conf *c, struct buf *out))
+{
+    struct conf defaults;
+    if (conf_init_defaults(&defaults) < 0)
+        return EXIT_FAILURE;
+    int status = print_made(make, &defaults);
+    conf_fini(&defaults);
+    return status;
+}
+
+/* Printing needs no secret. */
+static int load(struct arguments *a, struct conf *c)
+{
+    struct conf_errors errors = {0};
+    a->from.path = conf_find(a->from.path, CONF_USUAL_PATH);
+    a->from.check = a->action == PRINT_CONFIG ? checks_addresses : checks_all;
+    int r = conf_load(&a->from, c, &errors);
+    for (size_t i = 0; i < errors.n && i < CONF_MAX_ERRORS; i++)
+        fprintf(stderr, "%s\n", errors.line[i]);
+    if (errors.n > CONF_MAX_ERRORS)
+        fprintf(stderr, "... and %zu more errors\n", errors.n - CONF_MAX_ERRORS);
+    return r;
+}
+
+/* Each AMQP worker takes two descriptors. Most systems begin with 1,024, for the sake of programs that
+ * select(), and let others have more. */
+static void take_all_descriptors(void)
+{
+    struct rlimit limit;
+    if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur == limit.rlim_max)
+        return;
+    limit.rlim_cur = limit.rlim_max;
+    (void)setrlimit(RLIMIT_NOFILE, &limit);
+}
+
+static int run(const struct arguments *a, struct conf *c)
+{
+    struct err err = {0};
+    take_all_descriptors();
+    struct daemon *d = daemon_new(&a->from, c, &err);
+    if (d == NULL) {
+        fprintf(stderr, "harbingerd: %s\n", err.msg);
+        return err.code == ERR_CONFIG ? EXIT_USAGE : EXIT_FAILURE;
+    }
+    int r = daemon_run(d);
+    daemon_free(d);
+    if (r == 0)
+        return EXIT_SUCCESS;
+    return r == ERR_CONFIG ? EXIT_USAGE : EXIT_FAILURE;
+}
+
+static void tell_strays(const struct arguments *a)
+{
+    const char *variable;
+    for (size_t at = 0; (variable = conf_stray_variable(a->from.environment, &at)) != NULL;)
+        fprintf(stderr, "%.*s: no option has this variable; it changes nothing\n",
+                (int)strcspn(variable, "="), variable);
+}
+
+static int with_configuration(struct arguments *a)
+{
+    struct conf c;
+    if (load(a, &c) < 0)
+        return EXIT_USAGE;
+    if (a->action == RUN)
+        return run(a, &c);
+    tell_strays(a); /* when it runs the log says so */
+    int status = a->action == PRINT_CONFIG ? print_made(conf_print_origins, &c) : EXIT_SUCCESS;
+    if (a->action == CHECK)
+        printf("%s: ok\n", a->from.path != NULL ? a->from.path : "built-in defaults");
+    conf_fini(&c);
+    return status;
+}
+
+static int act(struct arguments *a)
+{
+    switch (a->action) {
+    case USAGE: fputs(usage, stderr); return EXIT_USAGE;
+    case VERSION: puts("harbingerd " HARBINGER_VERSION); return EXIT_SUCCESS;
+    case PRINT_DEFAULTS: return print_defaults(conf_print);
+    case HELP:
+        fputs(usage, stdout);
+        fputs(help, stdout);
+        return EXIT_SUCCESS;
+    case HELP_CONFIG: return print_defaults(conf_doc_help);
+    case RUN:
+    case CHECK:
+    case PRINT_CONFIG: break;
+    }
+    return with_configuration(a);
+}
+
+int main(int argc, char **argv)
+{
+    struct arguments a = parse(argc, argv);
+    a.from.sets = (const char *const *)a.sets;
+    int status = act(&a);
+    for (size_t i = 0; i < a.from.n_sets; i++)
+        free(a.sets[i]);
+    return status;
+}

@@ -1,0 +1,87 @@
+/* SIGHUP: the configuration file is read again. A file with an error changes nothing; options that
+ * need a restart are named and keep their value. A link that RabbitMQ has refused logs in again at
+ * once, with the password that amqp.password_file has by now. */
+#include "config/to_pipeline.h"
+#include "daemon/daemon_internal.h"
+#include "io/os/clock.h"
+#include "io/os/systemd.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+void daemon_set_log(struct daemon *d)
+{
+    d->log.sink.level = d->conf.log.level;
+    d->log.json = d->conf.log.format == CONF_LOG_JSON;
+}
+
+static void log_errors(struct daemon *d, const struct conf_errors *errors)
+{
+    size_t n = errors->n < CONF_MAX_ERRORS ? errors->n : CONF_MAX_ERRORS;
+    for (size_t i = 0; i < n; i++)
+        log_event(&d->log.sink, LOG_ERROR, "reload.error", "text=" LOG_Q, errors->line[i]);
+    log_event(&d->log.sink, LOG_ERROR, "reload.refused", "errors=%zu effect=" LOG_Q, errors->n,
+              "nothing was changed");
+    d->failed_reloads++;
+    snprintf(d->reload_error, sizeof d->reload_error, "%s", errors->line[0]);
+}
+
+/* After the exchange: the same options differ as before. What was not `taken` over is fine by itself
+ * and not beside the options that wait for a restart: then all of it waits. */
+static void log_changes(struct daemon *d, const struct conf *fresh, bool taken)
+{
+    struct conf_change changes[CONF_MAX_OPTIONS];
+    size_t n = conf_diff(&d->conf, fresh, changes);
+    buf_reset(&d->restart_keys);
+    for (size_t i = 0; i < n; i++) {
+        bool now = taken && changes[i].reloadable;
+        log_event(&d->log.sink, now ? LOG_INFO : LOG_WARN, "reload.change", "key=%s effect=" LOG_Q,
+                  changes[i].key, now ? "now" : "at the next start");
+        if (!now && buf_printf(&d->restart_keys, "%s%s", d->restart_keys.n > 0 ? " " : "",
+                               changes[i].key) < 0)
+            log_event(&d->log.sink, LOG_WARN, "reload.change", "reason=" LOG_Q,
+                      err_name(ERR_NOMEM));
+    }
+}
+
+static int read_again(struct daemon *d, struct conf_errors *errors)
+{
+    struct conf fresh;
+    int r = conf_load(&d->from, &fresh, errors);
+    if (r < 0)
+        return r;
+    r = conf_reload(&d->conf, &fresh, errors);
+    log_changes(d, &fresh, r == 0);
+    if (r == 0) {
+        struct flow_rules rules;
+        rules_of(&d->conf, &rules);
+        flow_set_rules(d->flow, &rules);
+        daemon_set_log(d);
+        daemon_renew_tls(d);
+        if (d->workers != NULL)
+            workers_reload(d->workers);
+        if (d->amqp_workers != NULL)
+            amqp_workers_reload(d->amqp_workers);
+    }
+    conf_fini(&fresh);
+    return r;
+}
+
+void daemon_reload(struct daemon *d)
+{
+    journal_reopen(d->journal);
+    struct conf_errors errors = {0};
+    sd_notify_reloading(loop_now());
+    if (read_again(d, &errors) < 0) {
+        log_errors(d, &errors);
+    } else {
+        d->reloads++;
+        d->reload_error[0] = '\0';
+        log_event(&d->log.sink, LOG_INFO, "reloaded", "file=" LOG_Q,
+                  d->from.path != NULL ? d->from.path : "");
+    }
+    link_hurry(d->consume);
+    link_hurry(d->publish);
+    if (d->sm.state == DAEMON_RUNNING)
+        sd_notify_state("READY=1");
+}

@@ -1,0 +1,72 @@
+#include "io/amqp/queue_facts.h"
+
+enum topology_queue_type queue_type_named(struct text name)
+{
+    return text_equal(name, text_of("classic"))  ? TOPOLOGY_CLASSIC
+           : text_equal(name, text_of("quorum")) ? TOPOLOGY_QUORUM
+           : text_equal(name, text_of("stream")) ? TOPOLOGY_STREAM
+                                                 : TOPOLOGY_UNKNOWN;
+}
+
+bool queue_probe_take(enum queue_probe *probe, const struct difference *d, struct shape *shape,
+                      enum topology_queue_type *type)
+{
+    if (*probe == QUEUE_PROBE_TYPE && text_equal(d->arg, text_of("x-queue-type"))) {
+        if (!shape_take(shape, d))
+            return false;
+        *type = queue_type_named(d->exists);
+        *probe = text_equal(d->exists, text_of("none")) ? QUEUE_PROBE_UNTYPED : QUEUE_PROBE_NONE;
+        return true;
+    }
+    bool quorum = text_equal(d->arg, text_of(QUEUE_PROBE_QUORUM_ARG));
+    bool stream = text_equal(d->arg, text_of(QUEUE_PROBE_STREAM_ARG));
+    if (*probe != QUEUE_PROBE_UNTYPED || (!quorum && !stream))
+        return false;
+    *type = quorum ? TOPOLOGY_QUORUM : TOPOLOGY_STREAM;
+    *probe = QUEUE_PROBE_NONE;
+    return true;
+}
+
+struct queue_facts queue_facts_of(enum topology_queue_type type, const struct shape *shape)
+{
+    const struct shape_extra *limit = shape_find(shape, "x-delivery-limit");
+    const struct shape_extra *single = shape_find(shape, "x-single-active-consumer");
+    bool limited = limit != NULL && limit->kind == SHAPE_NUMBER;
+    return (struct queue_facts){
+        .type = type,
+        .auto_delete = shape->auto_delete,
+        .single_active = single != NULL && single->number != 0,
+        .has_delivery_limit = limited,
+        .delivery_limit = limited ? limit->number : 0,
+    };
+}
+
+const char *queue_quorum_priorities(struct server_version v, int64_t highest)
+{
+    if (highest == 0)
+        return NULL;
+    if (server_version_at_least(v, 4, 3))
+        return highest > 31 ? "is a quorum queue, which treats all priorities above 31 as 31"
+                            : NULL;
+    if (server_version_at_least(v, 4, 0))
+        return "is a quorum queue, which has only two priorities before RabbitMQ 4.3: it serves "
+               "two messages above 4 for each other one";
+    return "is a quorum queue, which has no priorities before RabbitMQ 4.0";
+}
+
+bool queue_rejects_when_full(enum topology_queue_type type, const char *overflow)
+{
+    /* A quorum queue accepts reject-publish-dlx and then acts as with drop-head. */
+    return overflow != NULL &&
+           (strcmp(overflow, "reject-publish") == 0 ||
+            (strcmp(overflow, "reject-publish-dlx") == 0 && type != TOPOLOGY_QUORUM));
+}
+
+void queue_shape_like(struct shape *shape, enum topology_queue_type like, struct server_version v)
+{
+    bool quorum = like != TOPOLOGY_CLASSIC && server_version_at_least(v, 3, 8);
+    shape_add(shape, "x-queue-type", quorum ? "quorum" : "classic", 0);
+    /* Before 4.0 there is no default limit, and -1 would drop a message at its first return. */
+    if (quorum && server_version_at_least(v, 4, 0))
+        shape_add(shape, "x-delivery-limit", NULL, -1);
+}

@@ -1,0 +1,67 @@
+/*
+ * A queue's true type, and what else decides the cost of returning a message to it. Pure.
+ *
+ * AMQP has no question for the type, and an accepted declaration proves little. RabbitMQ adds the
+ * vhost's default type to a declaration that names none, and with
+ * quorum_queue.property_equivalence.relaxed_checks_on_redeclaration a quorum queue accepts "classic".
+ * So a queue that exists is declared with probes, which RabbitMQ compares but would refuse for a new
+ * queue. A probe therefore cannot recreate a queue that has just been deleted.
+ *
+ *   1. x-queue-type "classic" as a byte array instead of a string. It equals the argument of a classic
+ *      queue, does not trigger the relaxed checks, and is otherwise refused with the real argument.
+ *   2. A queue without that argument is usually classic, but 3.13 applies the node's default type
+ *      without recording it. RabbitMQ compares only the arguments that the queue's type knows, so the
+ *      second probe adds one that only quorum queues know and one that only streams know.
+ */
+#ifndef HARBINGER_IO_AMQP_QUEUE_FACTS_H
+#define HARBINGER_IO_AMQP_QUEUE_FACTS_H
+
+#include "io/amqp/server_version.h"
+#include "io/amqp/shape.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* Unknown: the queue could not be asked (no configure permission, `topology: off`), or its type comes
+ * from a plugin. */
+enum topology_queue_type { TOPOLOGY_UNKNOWN, TOPOLOGY_CLASSIC, TOPOLOGY_QUORUM, TOPOLOGY_STREAM };
+
+/* All zero when nothing could be seen. Policies are never visible over AMQP. */
+struct queue_facts {
+    enum topology_queue_type type;
+    bool auto_delete;
+    bool single_active;      /* x-single-active-consumer */
+    bool has_delivery_limit; /* the argument x-delivery-limit was seen */
+    int64_t
+        delivery_limit; /* its value; a negative one means unlimited only from RabbitMQ 4.0 on */
+};
+
+enum queue_probe { QUEUE_PROBE_NONE, QUEUE_PROBE_TYPE, QUEUE_PROBE_UNTYPED };
+
+#define QUEUE_PROBE_QUORUM_ARG "x-quorum-initial-group-size"
+#define QUEUE_PROBE_STREAM_ARG "x-initial-cluster-size"
+
+/* The type with this name in x-queue-type. */
+enum topology_queue_type queue_type_named(struct text name);
+
+/* A declaration with `*probe` was refused over `d`. True when that answers the probe: `*probe` is then the
+ * next one to send, `*type` is set if it is known now, and the type's argument is in `shape`. */
+bool queue_probe_take(enum queue_probe *probe, const struct difference *d, struct shape *shape,
+                      enum topology_queue_type *type);
+
+/* The facts of a queue of this type and shape. */
+struct queue_facts queue_facts_of(enum topology_queue_type type, const struct shape *shape);
+
+/* Adds the arguments for a new queue that keeps messages as safely as a queue of type `like`, however often
+ * they are returned. */
+void queue_shape_like(struct shape *shape, enum topology_queue_type like, struct server_version v);
+
+/* What a quorum queue of this version lacks for priorities up to `highest`, as words that follow its name.
+ * NULL when it keeps them all apart. */
+const char *queue_quorum_priorities(struct server_version v, int64_t highest);
+
+/* Whether this value of x-overflow (NULL: not set) makes a full queue of this type refuse new messages
+ * instead of dropping old ones. */
+bool queue_rejects_when_full(enum topology_queue_type type, const char *overflow);
+
+#endif

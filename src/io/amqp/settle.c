@@ -1,0 +1,216 @@
+#include "io/amqp/settle.h"
+
+#include "base/err.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+int settle_init(struct settle *s, uint32_t n_slots)
+{
+    struct settle_slot *slots = calloc(n_slots, sizeof *slots);
+    if (slots == NULL)
+        return ERR_NOMEM;
+    *s = (struct settle){.slots = slots, .n_slots = n_slots};
+    settle_reset(s);
+    return 0;
+}
+
+void settle_fini(struct settle *s)
+{
+    free(s->slots);
+    *s = (struct settle){0};
+}
+
+void settle_reset(struct settle *s)
+{
+    list_init(&s->free);
+    list_init(&s->held);
+    list_init(&s->done);
+    s->n_held = s->n_done = s->n_deferred = 0;
+    s->covered = s->urgent = false;
+    for (uint32_t i = 0; i < s->n_slots; i++) {
+        s->slots[i] = (struct settle_slot){0};
+        list_push_back(&s->free, &s->slots[i].node);
+    }
+}
+
+static void move(struct settle_slot *slot, struct list *to)
+{
+    list_remove(&slot->node);
+    list_push_back(to, &slot->node);
+}
+
+int settle_add(struct settle *s, uint64_t tag, struct delivery_id *out)
+{
+    struct list *first = list_first(&s->free);
+    if (first == NULL)
+        return SETTLE_FULL;
+    struct settle_slot *taken = LIST_ENTRY(first, struct settle_slot, node);
+    taken->tag = tag;
+    taken->owner = NULL;
+    taken->serial = ++s->last_serial;
+    taken->held = true;
+    move(taken, &s->held);
+    s->n_held++;
+    *out = (struct delivery_id){(uint32_t)(taken - s->slots), taken->serial};
+    return 0;
+}
+
+bool settle_holds(const struct settle *s, struct delivery_id id)
+{
+    return id.slot < s->n_slots && s->slots[id.slot].held && s->slots[id.slot].serial == id.serial;
+}
+
+void settle_own(struct settle *s, struct delivery_id id, void *owner, mono_t since)
+{
+    assert(settle_holds(s, id));
+    s->slots[id.slot].owner = owner;
+    s->slots[id.slot].since = since;
+}
+
+void settle_each(struct settle *s, bool (*each)(void *ctx, void *owner, mono_t since), void *ctx)
+{
+    for (struct list *node = s->held.next, *next; node != &s->held; node = next) {
+        const struct settle_slot *slot = LIST_ENTRY(node, struct settle_slot, node);
+        next = node->next;
+        if (slot->owner != NULL && !each(ctx, slot->owner, slot->since))
+            return;
+    }
+}
+
+int settle_decide(struct settle *s, struct delivery_id id, enum settle_verdict verdict)
+{
+    if (!settle_holds(s, id))
+        return SETTLE_STALE;
+    struct settle_slot *decided = &s->slots[id.slot];
+    s->covered = false;
+    decided->held = false;
+    decided->verdict = (uint8_t)verdict;
+    s->n_held--;
+    s->n_done++;
+    s->urgent = s->urgent || verdict != SETTLE_ACK;
+    list_remove(&decided->node);
+    /* Nacks in front of acks; see settle_next. */
+    if (verdict == SETTLE_ACK)
+        list_push_back(&s->done, &decided->node);
+    else
+        list_push_front(&s->done, &decided->node);
+    return 0;
+}
+
+int settle_defer_requeue(struct settle *s, struct delivery_id id)
+{
+    if (!settle_holds(s, id))
+        return SETTLE_STALE;
+    s->slots[id.slot].held = false;
+    s->slots[id.slot].owner = NULL;
+    s->n_held--;
+    s->n_deferred++;
+    return 0;
+}
+
+void settle_set_source(struct settle *s, struct delivery_id id, uint32_t source)
+{
+    assert(settle_holds(s, id));
+    s->slots[id.slot].source = source;
+}
+
+uint32_t settle_unacked(const struct settle *s)
+{
+    return s->n_held + s->n_done + s->n_deferred;
+}
+
+static uint32_t count_of(const struct list *list, uint32_t source)
+{
+    uint32_t n = 0;
+    for (const struct list *node = list->next; node != list; node = node->next)
+        n += ((const struct settle_slot *)(const void *)node)->source == source;
+    return n;
+}
+
+uint32_t settle_unacked_of(const struct settle *s, uint32_t source)
+{
+    static_assert(offsetof(struct settle_slot, node) == 0, "a node is its slot");
+    return count_of(&s->held, source) + count_of(&s->done, source);
+}
+
+static void release(struct settle *s, struct settle_slot *slot)
+{
+    slot->tag = 0;
+    s->n_done--;
+    move(slot, &s->free);
+}
+
+/* Makes one ack of all those that are older than every held delivery; false when there are none.
+ * Each decision brings one such walk, so that a long list of uncovered acks is not walked for each
+ * of them. */
+static bool take_covered(struct settle *s, struct settle_frame *out)
+{
+    struct list *oldest = list_first(&s->held), *next;
+    uint64_t limit =
+        oldest != NULL ? LIST_ENTRY(oldest, struct settle_slot, node)->tag : UINT64_MAX;
+    uint64_t highest = 0;
+    for (struct list *at = s->done.next; at != &s->done; at = next) {
+        struct settle_slot *slot = LIST_ENTRY(at, struct settle_slot, node);
+        next = at->next;
+        if (slot->tag >= limit)
+            continue;
+        highest = slot->tag > highest ? slot->tag : highest;
+        release(s, slot);
+    }
+    s->covered = true;
+    if (highest == 0)
+        return false;
+    *out = (struct settle_frame){.tag = highest, .multiple = true, .verdict = SETTLE_ACK};
+    return true;
+}
+
+int settle_next(struct settle *s, bool all, struct settle_frame *out)
+{
+    struct list *first = list_first(&s->done);
+    if (first == NULL) {
+        s->urgent = false;
+        return 0;
+    }
+    struct settle_slot *slot = LIST_ENTRY(first, struct settle_slot, node);
+    *out = (struct settle_frame){.tag = slot->tag, .verdict = (enum settle_verdict)slot->verdict};
+    if (slot->verdict != SETTLE_ACK) {
+        release(s, slot);
+        return 1;
+    }
+    s->urgent = false;
+    if (!s->covered && take_covered(s, out))
+        return 1;
+    if (!all)
+        return 0;
+    release(s, slot);
+    return 1;
+}
+
+static void take_deferred(struct settle *s, struct settle_slot *slot, struct settle_frame *out)
+{
+    out->tag = slot->tag;
+    slot->tag = 0;
+    s->n_deferred--;
+    move(slot, &s->free);
+}
+
+int settle_next_requeue(struct settle *s, bool singles, struct settle_frame *out)
+{
+    assert(s->n_done == 0);
+    *out = (struct settle_frame){.multiple = true, .verdict = SETTLE_REQUEUE};
+    for (struct list *at = s->held.next, *next; s->n_deferred > 0; at = next) {
+        struct settle_slot *slot = LIST_ENTRY(at, struct settle_slot, node);
+        next = at->next;
+        if (!slot->held) {
+            take_deferred(s, slot, out);
+            if (!out->multiple)
+                break;
+        } else if (out->tag != 0 || !singles) {
+            break;
+        } else {
+            out->multiple = false; /* a held delivery is older than the next requeue */
+        }
+    }
+    return out->tag != 0;
+}

@@ -1,0 +1,101 @@
+/*
+ * The deliveries of one channel that are not settled, and the settlements not sent yet.
+ *
+ * Held deliveries are listed in the order they came, each with whose it is and since when. Acks are
+ * gathered; when they are sent, those older than every held delivery become one ack with `multiple`,
+ * the rest go one by one. Nacks go first and singly, so that the multiple ack cannot cover one of them.
+ *
+ * A deferred requeue (settle_defer_requeue) stays among the held deliveries, so that no multiple ack
+ * covers it, until settle_next_requeue takes it. Those at the front become one nack with `multiple`.
+ *
+ * A delivery is known by its slot and a serial number that no other one of the last 2^32 had: the
+ * id of one that is gone, also with its channel, fits nothing any more.
+ *
+ * Pure: what to send is told to a function.
+ */
+#ifndef HARBINGER_IO_AMQP_SETTLE_H
+#define HARBINGER_IO_AMQP_SETTLE_H
+
+#include "base/compiler.h"
+#include "base/list.h"
+#include "base/mono.h"
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/* Outcomes. */
+enum { SETTLE_FULL = 1, SETTLE_STALE = 2 };
+
+enum settle_verdict { SETTLE_ACK, SETTLE_NACK, SETTLE_REQUEUE };
+
+struct delivery_id {
+    uint32_t slot, serial;
+};
+
+struct settle_slot {
+    struct list node;
+    uint64_t tag; /* 0 = free */
+    void *owner;  /* these two: what settle_own said */
+    mono_t since;
+    uint32_t serial;
+    uint32_t source; /* the subscription that delivered it; see settle_set_source */
+    bool held;
+    uint8_t verdict; /* enum settle_verdict */
+};
+
+struct settle {
+    struct settle_slot *slots;
+    uint32_t n_slots;
+    uint32_t last_serial;
+    uint32_t n_held;
+    uint32_t n_done;     /* decided, not sent */
+    uint32_t n_deferred; /* requeues that wait in `held`; not counted in n_held */
+    bool urgent;         /* a nack is among them */
+    bool covered;        /* no ack in `done` is older than every held delivery */
+    struct list free, held, done;
+};
+
+/* Returns 0 or ERR_NOMEM. */
+int settle_init(struct settle *s, uint32_t n_slots) MUST_CHECK;
+void settle_fini(struct settle *s);
+/* Forgets everything: the channel is gone. */
+void settle_reset(struct settle *s);
+
+/* A delivery came. Returns 0 with its id, or SETTLE_FULL. */
+int settle_add(struct settle *s, uint64_t tag, struct delivery_id *out) MUST_CHECK;
+/* Whether it is held still. */
+bool settle_holds(const struct settle *s, struct delivery_id id);
+/* Whose delivery it is from now on, for settle_each. It is held. */
+void settle_own(struct settle *s, struct delivery_id id, void *owner, mono_t since);
+/* Returns 0, or SETTLE_STALE when it is not held (any more). */
+int settle_decide(struct settle *s, struct delivery_id id, enum settle_verdict verdict) MUST_CHECK;
+
+/* Decides on a requeue that only settle_next_requeue sends. Returns as settle_decide. */
+int settle_defer_requeue(struct settle *s, struct delivery_id id) MUST_CHECK;
+
+/* Records which subscription delivered it. It is held. */
+void settle_set_source(struct settle *s, struct delivery_id id, uint32_t source);
+/* The deliveries that RabbitMQ still counts as unacknowledged: all, and those of one source. */
+uint32_t settle_unacked(const struct settle *s);
+uint32_t settle_unacked_of(const struct settle *s, uint32_t source);
+
+/* Tells of each held delivery that has an owner, the oldest first, until `each` returns false. It may
+ * settle the one that it is told of. */
+void settle_each(struct settle *s, bool (*each)(void *ctx, void *owner, mono_t since), void *ctx);
+
+struct settle_frame {
+    uint64_t tag;
+    bool multiple;
+    enum settle_verdict verdict;
+};
+
+/* Takes the next frame to send. Returns 1 with *out, or 0 when all is sent. Call until 0. Without
+ * `all` the acks stay that are newer than a held delivery. */
+int settle_next(struct settle *s, bool all, struct settle_frame *out) MUST_CHECK;
+
+/* Takes the next frame of deferred requeues. Returns 1 with *out, or 0. Without `singles` it takes only
+ * a nack with `multiple`. Call it only after settle_next has sent everything. */
+int settle_next_requeue(struct settle *s, bool singles, struct settle_frame *out) MUST_CHECK;
+
+#endif

@@ -1,0 +1,540 @@
+#include "io/amqp/topology.h"
+
+#include "base/buf.h"
+#include "base/err.h"
+#include "base/mono.h"
+#include "io/amqp/channel.h"
+#include "io/amqp/declare.h"
+#include "io/amqp/life.h"
+#include "io/amqp/shape.h"
+
+#include <event2/event.h>
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define ANSWER_FOR (10 * MONO_S)
+
+/* What is being asked about the current object. A refused question costs its channel, so each may
+ * need a new one. */
+enum step {
+    EXISTS,  /* passive */
+    CREATE,  /* it was missing */
+    COMPARE, /* it was there: declared as configured, to hear of differences */
+    BIND,
+    ACCESS, /* a probe for permissions */
+};
+
+struct topology {
+    struct life life;
+    struct link *link;
+    struct topology_job job;
+    size_t at; /* object */
+    enum step step;
+    enum topology_result result; /* so far */
+    struct channel *ch;
+    struct event *deadline;
+    struct event *kick;            /* the result, when it is there before the first question */
+    struct shape shape;            /* of the current object */
+    enum queue_probe probe;        /* sent with the next comparison of the current queue */
+    enum topology_queue_type type; /* of the current queue, as far as it is known */
+    enum topology_queue_type first_type; /* of the first object */
+    uint32_t n_ready;                    /* of the current queue */
+    struct buf problems, warnings, notes, unmet;
+    bool no_memory, done;
+};
+
+/* Off the link and the loop, at once; the memory may have to wait for the stack. */
+static void shut(struct topology *t)
+{
+    channel_free(t->ch);
+    t->ch = NULL;
+    if (t->deadline != NULL)
+        event_free(t->deadline);
+    if (t->kick != NULL)
+        event_free(t->kick);
+    t->deadline = t->kick = NULL;
+}
+
+static void release(struct topology *t)
+{
+    buf_fini(&t->problems);
+    buf_fini(&t->warnings);
+    buf_fini(&t->notes);
+    buf_fini(&t->unmet);
+    free(t);
+}
+
+static void leave(struct topology *t)
+{
+    if (life_leave(&t->life))
+        release(t);
+}
+
+void topology_free(struct topology *t)
+{
+    if (t == NULL)
+        return;
+    shut(t);
+    if (life_end(&t->life))
+        release(t);
+}
+
+static const struct topology_object *current(const struct topology *t)
+{
+    return &t->job.objects[t->at];
+}
+
+static const char *kind_name(const struct topology_object *o)
+{
+    switch (o->kind) {
+    case TOPOLOGY_QUEUE: return "queue";
+    case TOPOLOGY_EXCHANGE: return "exchange";
+    case TOPOLOGY_EXCHANGE_ACCESS: return "access to exchange";
+    case TOPOLOGY_QUEUE_ACCESS:
+    case TOPOLOGY_BINDING: break;
+    }
+    return "binding of queue";
+}
+
+/* The result. */
+
+static void finish(struct topology *t, enum topology_result result)
+{
+    if (t->done)
+        return;
+    t->done = true;
+    evtimer_del(t->deadline);
+    channel_free(t->ch);
+    t->ch = NULL;
+    struct topology_report report = {
+        .result = t->no_memory ? TOPOLOGY_LOST : result,
+        .problems = t->problems.p != NULL ? t->problems.p : "",
+        .warnings = t->warnings.p != NULL ? t->warnings.p : "",
+        .notes = t->notes.p != NULL ? t->notes.p : "",
+        .unmet = t->unmet.p != NULL ? t->unmet.p : "",
+    };
+    t->job.done(t->job.ctx, &report);
+}
+
+static void line(struct topology *t, struct buf *to, const char *what)
+{
+    const struct topology_object *o = current(t);
+    if (buf_printf(to, "%s '%s' %s\n", kind_name(o), o->name, what) < 0)
+        t->no_memory = true;
+}
+
+static void problem(struct topology *t, const char *what)
+{
+    if (current(t)->optional) {
+        line(t, &t->unmet, what);
+        return;
+    }
+    t->result = TOPOLOGY_PROBLEMS;
+    line(t, &t->problems, what);
+}
+
+/* The kind of exchange is the user's business: no configuration of ours can differ from it. */
+static bool is_users_exchange(const struct topology_object *o)
+{
+    return o->kind == TOPOLOGY_EXCHANGE && o->type == NULL;
+}
+
+static bool is_users_own(const struct topology_object *o)
+{
+    return is_users_exchange(o) || (o->kind == TOPOLOGY_QUEUE && o->any_arguments);
+}
+
+static bool has_arg(const struct topology_object *o, struct text name)
+{
+    for (size_t i = 0; i < o->n_args; i++)
+        if (text_equal(name, text_of(o->args[i].name)))
+            return true;
+    return false;
+}
+
+static bool is_configured(const struct topology_object *o, struct text arg)
+{
+    return !is_users_own(o) && (has_arg(o, arg) || arg.n < 2 || memcmp(arg.p, "x-", 2) != 0);
+}
+
+/* Whose queue it is nobody can know, so whoever reads this decides. */
+static void add_remedy(const struct topology *t, char *said, size_t size)
+{
+    const char *option = current(t)->option;
+    size_t n = strlen(said);
+    if (option != NULL && t->n_ready == 0)
+        snprintf(said + n, size - n, "; it is empty: delete it, or set another name in %s", option);
+    else if (option != NULL)
+        snprintf(said + n, size - n,
+                 "; delete it when its %" PRIu32 " messages are done, or set another name in %s",
+                 t->n_ready, option);
+}
+
+static void report_difference(struct topology *t, const char *words)
+{
+    struct difference d;
+    char said[512];
+    if (!difference_read(words, &d))
+        snprintf(said, sizeof said, "differs from the configuration: %s", words);
+    else
+        snprintf(said, sizeof said, "exists with %.*s %.*s, configured %.*s", (int)d.arg.n, d.arg.p,
+                 (int)d.exists.n, d.exists.p, (int)d.received.n, d.received.p);
+    add_remedy(t, said, sizeof said);
+    problem(t, said);
+}
+
+/* The one thing about a user's own exchange that matters. True: nothing else will. */
+static bool report_alternate(struct topology *t, const struct difference *d)
+{
+    char said[512];
+    if (!text_equal(d->arg, text_of("alternate-exchange")))
+        return false;
+    (void)shape_take(&t->shape, d);
+    snprintf(said, sizeof said,
+             "has the alternate exchange '%.*s': what it takes counts as delivered",
+             (int)d->exists.n, d->exists.p);
+    line(t, &t->warnings, said);
+    return true;
+}
+
+/* The highest priority that a queue of ours is configured with; 0 when it needs none. */
+static int64_t highest_priority(const struct topology_object *o)
+{
+    for (size_t i = 0; i < o->n_args && !is_users_own(o); i++)
+        if (strcmp(o->args[i].name, "x-max-priority") == 0)
+            return o->args[i].number;
+    return 0;
+}
+
+/* A probe has been answered. True: go on comparing. */
+static bool judge_type(struct topology *t)
+{
+    if (t->type == TOPOLOGY_STREAM) {
+        problem(
+            t, "is a stream, where an ack means nothing and a restart skips messages; use a queue");
+        return false;
+    }
+    const char *lack =
+        queue_quorum_priorities(link_server_version(t->link), highest_priority(current(t)));
+    if (t->type == TOPOLOGY_QUORUM && lack != NULL)
+        line(t, &t->warnings, lack);
+    return true;
+}
+
+/* 406 to a declaration as configured, or as it has turned out to be so far. True: ask again. */
+static bool take_difference(struct topology *t, const char *words)
+{
+    const struct topology_object *o = current(t);
+    struct difference d;
+    bool known = difference_read(words, &d);
+    if (known && report_alternate(t, &d))
+        return false;
+    if (known && queue_probe_take(&t->probe, &d, &t->shape, &t->type))
+        return judge_type(t);
+    if (known && !is_configured(o, d.arg) && shape_take(&t->shape, &d))
+        return true;
+    if (!is_users_own(o))
+        report_difference(t, words);
+    return false;
+}
+
+/* Questions. */
+
+static void ask(struct topology *t);
+
+static void next_object(struct topology *t)
+{
+    if (t->job.found != NULL) {
+        t->job.found[t->at].shape = t->shape;
+        t->job.found[t->at].type = t->type;
+    }
+    if (t->job.facts != NULL)
+        t->job.facts[t->at] = queue_facts_of(t->type, &t->shape);
+    if (t->at == 0)
+        t->first_type = t->type;
+    t->at++;
+    shape_init(&t->shape);
+    t->probe = QUEUE_PROBE_NONE;
+    t->type = TOPOLOGY_UNKNOWN;
+    t->step = EXISTS;
+    ask(t);
+}
+
+/* The type that the object's arguments demand of a queue that exists, or NULL. */
+static const char *configured_type(const struct topology_object *o)
+{
+    for (size_t i = 0; i < o->n_args && !is_users_own(o); i++)
+        if (strcmp(o->args[i].name, "x-queue-type") == 0)
+            return o->args[i].text;
+    return NULL;
+}
+
+/* The object exists: it is declared again to learn how it differs, and a queue's type. */
+static void start_comparing(struct topology *t)
+{
+    const struct topology_object *o = current(t);
+    t->step = COMPARE;
+    shape_init(&t->shape);
+    if (o->kind == TOPOLOGY_QUEUE && configured_type(o) == NULL)
+        t->probe = QUEUE_PROBE_TYPE;
+    ask(t);
+}
+
+/* RabbitMQ has accepted the declaration. Only a classic queue accepts a probe. */
+static void finish_object(struct topology *t)
+{
+    const char *configured = configured_type(current(t));
+    if (t->probe != QUEUE_PROBE_NONE)
+        t->type = TOPOLOGY_CLASSIC;
+    else if (configured != NULL)
+        t->type = queue_type_named(text_of(configured));
+    if (t->job.found != NULL)
+        t->job.found[t->at].exists = t->job.found[t->at].whole = true;
+    next_object(t);
+}
+
+/* RabbitMQ confirms what it then throws away, the highest priorities first. (A policy does the same,
+ * and cannot be seen from here.) */
+static void warn_of_drops(struct topology *t)
+{
+    static const char *const bounds[] = {"x-max-length", "x-max-length-bytes"};
+    static const char reject[] = "reject-publish";
+    const struct shape_extra *overflow = shape_find(&t->shape, "x-overflow");
+    if (is_users_own(current(t)) ||
+        queue_rejects_when_full(t->type, overflow != NULL ? overflow->text : NULL))
+        return;
+    for (size_t i = 0; i < ARRAY_SIZE(bounds); i++) {
+        char said[120];
+        snprintf(said, sizeof said,
+                 "has %s without x-overflow %s: messages are lost when it is full", bounds[i],
+                 reject);
+        if (shape_find(&t->shape, bounds[i]) != NULL)
+            line(t, &t->warnings, said);
+    }
+}
+
+static void warn_of_negative_limit(struct topology *t)
+{
+    struct queue_facts facts = queue_facts_of(t->type, &t->shape);
+    struct server_version v = link_server_version(t->link);
+    if (facts.has_delivery_limit && facts.delivery_limit < 0 && server_version_is_known(v) &&
+        !server_version_at_least(v, 4, 0))
+        line(t, &t->warnings,
+             "has a negative x-delivery-limit, which before RabbitMQ 4.0 drops a message at its "
+             "first return; declare the queue without that argument");
+}
+
+static void answered(void *ctx, const amqp_method_t *reply)
+{
+    struct topology *t = ctx;
+    life_enter(&t->life);
+    bool queue = current(t)->kind == TOPOLOGY_QUEUE;
+    if (queue)
+        t->n_ready = ((const amqp_queue_declare_ok_t *)reply->decoded)->message_count;
+    if (t->step == CREATE)
+        line(t, &t->notes, "was created");
+    if (t->step == EXISTS || (t->step == CREATE && queue)) {
+        start_comparing(t);
+    } else {
+        warn_of_drops(t);
+        warn_of_negative_limit(t);
+        finish_object(t);
+    }
+    leave(t);
+}
+
+/* The object is missing. A new queue gets its type as an argument. */
+static void start_creating(struct topology *t)
+{
+    const struct topology_object *o = current(t);
+    t->step = CREATE;
+    if (o->creation == TOPOLOGY_AS_FIRST)
+        queue_shape_like(&t->shape, t->first_type, link_server_version(t->link));
+    else if (o->creation == TOPOLOGY_AS_CLASSIC || has_arg(o, text_of("x-max-priority")))
+        shape_add(&t->shape, "x-queue-type", "classic", 0);
+    ask(t);
+}
+
+/* RabbitMQ says 404 of a queue that is there, too, while its node or its process is down. */
+static bool is_away(const struct loss *why)
+{
+    static const char *const words[] = {
+        "home node '",
+        "process is stopped by supervisor",
+        "has crashed and failed to restart",
+        "failed to perform operation on",
+    };
+    for (size_t i = 0; i < ARRAY_SIZE(words); i++)
+        if (why->code == 404 && strstr(why->text, words[i]) != NULL)
+            return true;
+    return false;
+}
+
+static void tell_away(struct topology *t, const char *said)
+{
+    if (current(t)->optional) /* its queue has been reported already */
+        return;
+    if (t->result == TOPOLOGY_OK)
+        t->result = TOPOLOGY_AWAY;
+    if (t->job.found != NULL)
+        t->job.found[t->at].away = true;
+    line(t, &t->problems, said);
+}
+
+/* The broker refused the question about the current object and closed the channel over it. */
+static void on_refused(struct topology *t, const struct loss *why)
+{
+    const struct topology_object *o = current(t);
+    char said[400];
+    snprintf(said, sizeof said, "was refused: %s (%u)", why->text, why->code);
+    if (t->job.found != NULL && why->code != 404)
+        t->job.found[t->at].exists = true;
+    if (is_away(why)) {
+        tell_away(t, said);
+    } else if (t->step == EXISTS && why->code == 404) {
+        if (t->job.mode == TOPOLOGY_DECLARE && !o->must_exist) {
+            start_creating(t);
+            return;
+        }
+        problem(t, TOPOLOGY_MISSING);
+    } else if (t->step == EXISTS && why->code == 403 && !o->optional) {
+        line(t, &t->notes,
+             "is assumed to exist: this RabbitMQ shows it only to a user with a permission on it "
+             "(4.2.6 and 4.3.0: configure)");
+    } else if (t->step == COMPARE && why->code == 406) {
+        if (take_difference(t, why->text)) {
+            ask(t);
+            return;
+        }
+    } else if ((t->step == COMPARE && is_users_own(o)) || (t->step == ACCESS && why->code == 404)) {
+        /* The user's object exists, and more was only asked to warn; or a probe got past the
+         * permission checks, which come first. */
+    } else if (t->step == COMPARE && why->code == 403) {
+        line(t, &t->notes,
+             "exists; its arguments cannot be compared without the right to configure it");
+    } else if (t->step == COMPARE && why->code == 405) {
+        line(t, &t->notes, "exists, and is exclusive to another connection");
+    } else {
+        problem(t, said);
+    }
+    next_object(t);
+}
+
+static void on_closed(void *ctx, const struct loss *why)
+{
+    struct topology *t = ctx;
+    life_enter(&t->life);
+    channel_free(t->ch);
+    t->ch = NULL;
+    if (why->kind == LOSS_CHANNEL)
+        on_refused(t, why);
+    else
+        finish(t, TOPOLOGY_LOST);
+    leave(t);
+}
+
+static int open_channel(struct topology *t)
+{
+    struct conn *conn = link_conn(t->link);
+    if (t->ch != NULL)
+        return 0;
+    struct channel_options options = {.on_closed = on_closed, .ctx = t};
+    return conn != NULL ? channel_new(conn, &options, &t->ch) : ERR_LOST;
+}
+
+static int ask_current(struct topology *t)
+{
+    const struct topology_object *o = current(t);
+    struct timeval limit = mono_timeval(ANSWER_FOR);
+    int r = open_channel(t);
+    if (r < 0)
+        return r;
+    evtimer_add(t->deadline, &limit);
+    if (o->kind == TOPOLOGY_BINDING)
+        t->step = BIND;
+    if (o->kind == TOPOLOGY_EXCHANGE_ACCESS || o->kind == TOPOLOGY_QUEUE_ACCESS)
+        t->step = ACCESS;
+    struct declaration d = {
+        .object = o,
+        .n_args = is_users_own(o) && t->step != CREATE ? 0 : o->n_args,
+        .shape = &t->shape,
+        .probe = t->probe,
+        .passive = t->step == EXISTS,
+    };
+    return declare_object(t->ch, &d, answered);
+}
+
+static bool is_skipped(const struct topology *t)
+{
+    const struct topology_object *o = current(t);
+    /* The default exchange is always there and may not be declared; bindings cannot be asked for. */
+    return (o->kind == TOPOLOGY_EXCHANGE && o->name[0] == '\0') ||
+           (o->kind == TOPOLOGY_BINDING && t->job.mode == TOPOLOGY_CHECK) ||
+           (o->optional && t->unmet.n > 0);
+}
+
+static void ask(struct topology *t)
+{
+    while (t->at < t->job.n_objects && is_skipped(t))
+        t->at++;
+    if (t->at == t->job.n_objects)
+        finish(t, t->result);
+    else if (ask_current(t) < 0)
+        finish(t, TOPOLOGY_LOST);
+}
+
+/* RabbitMQ looks for a queue whose node has crashed for a minute before it says so. That it has
+ * opened the channel tells this from a broker that is gone. */
+static void on_deadline(evutil_socket_t fd, short what, void *arg)
+{
+    struct topology *t = arg;
+    (void)fd;
+    (void)what;
+    life_enter(&t->life);
+    if (channel_is_open(t->ch) && current(t)->kind != TOPOLOGY_EXCHANGE) {
+        channel_free(t->ch);
+        t->ch = NULL;
+        tell_away(t, "does not answer: its node or its process may be down");
+        next_object(t);
+    } else {
+        finish(t, TOPOLOGY_LOST);
+    }
+    leave(t);
+}
+
+static void on_kick(evutil_socket_t fd, short what, void *arg)
+{
+    struct topology *t = arg;
+    (void)fd;
+    (void)what;
+    life_enter(&t->life);
+    if (t->job.mode == TOPOLOGY_OFF)
+        finish(t, TOPOLOGY_OK);
+    else
+        ask(t);
+    leave(t);
+}
+
+int topology_run(struct link *l, const struct topology_job *job, struct topology **out)
+{
+    struct topology *t = calloc(1, sizeof *t);
+    if (t == NULL)
+        return ERR_NOMEM;
+    t->link = l;
+    t->job = *job;
+    shape_init(&t->shape);
+    for (size_t i = 0; job->found != NULL && i < job->n_objects; i++)
+        job->found[i] = (struct topology_found){0};
+    t->deadline = evtimer_new(link_base(l), on_deadline, t);
+    t->kick = event_new(link_base(l), -1, 0, on_kick, t);
+    if (t->deadline == NULL || t->kick == NULL) {
+        topology_free(t);
+        return ERR_NOMEM;
+    }
+    event_active(t->kick, EV_TIMEOUT, 0);
+    *out = t;
+    return 0;
+}

@@ -1,0 +1,6 @@
+subdir('os')
+subdir('net')
+subdir('amqp')
+subdir('proxy')
+subdir('grpc')
+subdir('http')

@@ -1,0 +1,100 @@
+#include "io/net/address.h"
+
+#include "base/num.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#define BACKLOG 512
+
+/* False: the host is no address in numbers. */
+static bool set(union address *a, bool is_six, const char *host, uint16_t port)
+{
+    *a = (union address){.six = {0}};
+    if (is_six) {
+        a->six.sin6_family = AF_INET6;
+        a->six.sin6_port = htons(port);
+        return inet_pton(AF_INET6, host, &a->six.sin6_addr) == 1;
+    }
+    a->four.sin_family = AF_INET;
+    a->four.sin_port = htons(port);
+    return inet_pton(AF_INET, host, &a->four.sin_addr) == 1;
+}
+
+int address_parse(const char *text, union address *out, struct err *e)
+{
+    const char *colon = strrchr(text, ':');
+    char host[INET6_ADDRSTRLEN];
+    uint64_t port;
+    if (colon == NULL || num_parse_u64(colon + 1, strlen(colon + 1), &port) < 0 || port > 65535)
+        return err_set(e, ERR_INVALID, "'%s' is not ADDRESS:PORT", text);
+    bool is_six = text[0] == '[' && colon[-1] == ']';
+    int n = (int)(colon - text) - (is_six ? 2 : 0);
+    snprintf(host, sizeof host, "%.*s", n, text + is_six);
+    if (strcmp(host, "localhost") == 0)
+        snprintf(host, sizeof host, "127.0.0.1");
+    if (n < (int)sizeof host && set(out, is_six, host, (uint16_t)port))
+        return 0;
+    return err_set(e, ERR_INVALID, "'%s' is not an IP address in '%s' (IPv6 stands in brackets)",
+                   host, text);
+}
+
+union address address_of(const struct sockaddr *from, size_t n)
+{
+    union address a = {.six = {0}};
+    memcpy(&a, from, n < sizeof a ? n : sizeof a);
+    return a;
+}
+
+union address address_of_listener(struct evconnlistener *l)
+{
+    union address a = {.six = {0}};
+    socklen_t n = sizeof a;
+    (void)getsockname(evconnlistener_get_fd(l), &a.any, &n); /* it has one */
+    return a;
+}
+
+void address_print(const union address *a, char out[ADDRESS_BYTES])
+{
+    char host[INET6_ADDRSTRLEN] = "?";
+    bool is_six = a->any.sa_family == AF_INET6;
+    if (is_six)
+        (void)inet_ntop(AF_INET6, &a->six.sin6_addr, host, sizeof host);
+    else
+        (void)inet_ntop(AF_INET, &a->four.sin_addr, host, sizeof host);
+    snprintf(out, ADDRESS_BYTES, is_six ? "[%s]:%u" : "%s:%u", host, (unsigned)address_port(a));
+}
+
+uint16_t address_port(const union address *a)
+{
+    return ntohs(a->any.sa_family == AF_INET6 ? a->six.sin6_port : a->four.sin_port);
+}
+
+bool address_is_loopback(const union address *a)
+{
+    if (a->any.sa_family == AF_INET)
+        return ntohl(a->four.sin_addr.s_addr) >> 24 == 127;
+    const struct in6_addr *six = &a->six.sin6_addr;
+    return IN6_IS_ADDR_LOOPBACK(six) || (IN6_IS_ADDR_V4MAPPED(six) && six->s6_addr[12] == 127);
+}
+
+int address_listen(const char *where, const struct address_events *events,
+                   struct evconnlistener **out, struct err *e)
+{
+    union address a = {.six = {0}};
+    int r = address_parse(where, &a, e);
+    if (r < 0)
+        return r;
+    unsigned flags = LEV_OPT_CLOSE_ON_FREE | LEV_OPT_CLOSE_ON_EXEC | LEV_OPT_REUSEABLE;
+    size_t n = a.any.sa_family == AF_INET6 ? sizeof a.six : sizeof a.four;
+    struct evconnlistener *l = evconnlistener_new_bind(events->base, events->accepted, events->ctx,
+                                                       flags, BACKLOG, &a.any, (int)n);
+    if (l == NULL)
+        return err_set(e, ERR_SYSTEM, "cannot listen on %s: %s%s", where, strerror(errno),
+                       errno == EADDRINUSE ? ": stop who has it, or set another port" : "");
+    evconnlistener_set_error_cb(l, events->failed);
+    *out = l;
+    return 0;
+}

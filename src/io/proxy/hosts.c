@@ -1,0 +1,111 @@
+#include "io/proxy/hosts.h"
+
+#include <errno.h>
+#include <openssl/err.h>
+#include <string.h>
+
+#define PASSED_OVER_FOR (30 * MONO_S)
+
+/* ---- what is known of them ---- */
+
+/* Who comes next does so there. */
+static void begin_at(struct proxy_server *s, size_t host)
+{
+    s->first_host = host % s->world.options.n_upstreams;
+    s->first_until = s->world.now + PASSED_OVER_FOR;
+}
+
+void hosts_pass_over(struct proxy_server *s, size_t host)
+{
+    begin_at(s, host + 1);
+}
+
+/* Those before that host have failed: who comes next need not wait for them too. */
+static void came_to(const struct proxy_conn *c, size_t host)
+{
+    if (host != c->host)
+        begin_at(c->server, host);
+}
+
+static void failed(struct proxy_conn *c, size_t host, const char *error)
+{
+    const struct connector_host *h = &c->server->hosts[host];
+    c->server->world.stats.upstream_failed++;
+    hosts_pass_over(c->server, host);
+    PROXY_LOG(c, LOG_WARN, "proxy.upstream", "peer=%s host=%s port=%u reason=" LOG_Q, c->peer,
+              h->host, h->port, error);
+    session_end(&c->session, PROXY_PUT_BACK);
+}
+
+/* A host may take connections without a RabbitMQ that works: it ends them without a word, or is silent for as long
+ * as connecting may take. A client that leaves sooner tells nothing of it. */
+void hosts_judge(struct proxy_conn *c, enum side ended)
+{
+    const struct world *w = &c->server->world;
+    enum session_state state = session_state(&c->session);
+    char why[TLS_WHY] = "takes connections, but does not speak AMQP";
+    if (c->asked_at == 0 || (state != SESSION_HANDSHAKE && state != SESSION_TUNNEL))
+        return;
+    if (ended == SIDE_CLIENT && w->now - c->asked_at < w->options.connect_timeout)
+        return;
+    /* Under TLS 1.3 RabbitMQ says only after the handshake that it wants a certificate. */
+    if (ended == SIDE_UPSTREAM && c->stream[SIDE_UPSTREAM].wire.ssl != NULL)
+        tls_explain(&c->upstream, ERR_peek_last_error(), why);
+    failed(c, c->host, why);
+}
+
+/* ---- the way there ---- */
+
+static void on_connected(void *ctx, int fd, size_t host, const char *error)
+{
+    struct proxy_conn *c = ctx;
+    struct proxy_server *s = c->server;
+    SSL *ssl = NULL;
+    c->connector = NULL;
+    proxy_server_look_at_clock(s);
+    session_touch(&c->session);
+    proxy_server_wake(s);
+    if (fd < 0) {
+        failed(c, host, error);
+        return;
+    }
+    came_to(c, host);
+    c->host = host;
+    c->asked_at = s->world.now;
+    if (s->hosts[host].tls &&
+        (ssl = tls_connect(&s->upstream, s->hosts[host].host, &c->upstream)) == NULL) {
+        evutil_closesocket(fd);
+        failed(c, host, strerror(ENOMEM));
+        return;
+    }
+    if (proxy_conn_join(c, fd, ssl) < 0)
+        failed(c, host, strerror(ENOMEM));
+    else if (ssl != NULL)
+        (void)event_add(c->stream[SIDE_UPSTREAM].write, NULL); /* the client speaks first */
+}
+
+void hosts_connect(struct proxy_conn *c)
+{
+    struct proxy_server *s = c->server;
+    c->host = s->world.now < s->first_until ? s->first_host : 0;
+    proxy_server_renew_resolver(s);
+    struct connector_options o = {.base = s->base,
+                                  .dns = &s->dns,
+                                  .hosts = s->hosts,
+                                  .n_hosts = s->world.options.n_upstreams,
+                                  .first = c->host,
+                                  .timeout = s->world.options.connect_timeout,
+                                  .done = on_connected,
+                                  .ctx = c};
+    c->connector = connector_new(&o);
+    if (c->connector == NULL)
+        session_end(&c->session, PROXY_PUT_BACK);
+}
+
+void hosts_give_up(struct proxy_conn *c)
+{
+    if (c->connector != NULL)
+        came_to(c, connector_host(c->connector));
+    connector_free(c->connector);
+    c->connector = NULL;
+}

@@ -1,0 +1,371 @@
+/*
+ * Who gets the next message. Those who could take one stand in line (world.ready), by priority and
+ * then by arrival; whoever is at the front and cannot is put where what it lacks will be noticed, so
+ * nobody is looked for. (The line is a heap: a place costs the same, whatever priorities clients ask for.)
+ *
+ *   its own window is full                        no list: its next settlement wakes it
+ *   its channel's window; a content, recover or   chan.stalled
+ *   flow off there
+ *   too much waits to be sent to its client       session.stalled
+ */
+#include "io/proxy/chan.h"
+
+#include "base/err.h"
+#include "io/proxy/frames.h"
+
+enum { PUMP_MOST = 4096 /* deliveries in one go */ };
+
+/* ---- windows ---- */
+
+uint32_t chan_window(const struct chan *ch)
+{
+    return qos_window(&ch->all, QOS_NO_LIMIT,
+                      ch->all.asked > 0 ? ch->session->world->options.max_window : 0);
+}
+
+/* One without a limit of its own is bound by its channel's, where there is one. */
+uint32_t chan_consumer_window(const struct proxy_consumer *c)
+{
+    const struct proxy_options *o = &c->chan->session->world->options;
+    if (c->qos.asked == 0 && c->chan->all.asked > 0)
+        return QOS_NO_LIMIT;
+    return qos_window(&c->qos, o->unlimited_window, o->max_window);
+}
+
+static bool is_serving(const struct chan *ch)
+{
+    return ch->state == CHAN_OPEN && session_state(ch->session) == SESSION_OPEN;
+}
+
+static bool channel_is_blocked(const struct proxy_consumer *c)
+{
+    const struct chan *ch = c->chan;
+    if (ch->flow_off || ch->recovering || content_is_under_way(&ch->content[SIDE_UPSTREAM]))
+        return true;
+    return !c->no_ack && (ch->counted >= chan_window(ch) || ch->tags.n_live >= TAGS_MAX);
+}
+
+static bool consumer_is_full(const struct proxy_consumer *c)
+{
+    return !c->no_ack && c->unsettled >= chan_consumer_window(c);
+}
+
+/* ---- turns ---- */
+
+static const struct proxy_consumer *consumer_at(const struct heap_node *node)
+{
+    return (const void *)((const char *)node - offsetof(struct proxy_consumer, ready));
+}
+
+static bool is_served_before(const struct heap_node *a, const struct heap_node *b)
+{
+    const struct proxy_consumer *x = consumer_at(a), *y = consumer_at(b);
+    return x->priority > y->priority || (x->priority == y->priority && x->turn < y->turn);
+}
+
+static void take_place(struct proxy_consumer *c)
+{
+    heap_add(&c->chan->session->world->ready, &c->ready, is_served_before);
+    c->in_line = true;
+}
+
+/* Behind those of its own priority and of higher ones. */
+static void line_up(struct proxy_consumer *c)
+{
+    c->turn = c->chan->session->world->n_turns++;
+    take_place(c);
+}
+
+void chan_consumer_leave_line(struct proxy_consumer *c)
+{
+    if (c->in_line)
+        heap_remove(&c->chan->session->world->ready, &c->ready, is_served_before);
+    c->in_line = false;
+    list_remove(&c->stalled);
+}
+
+void chan_consumer_wake(struct proxy_consumer *c)
+{
+    if (c->ours && c->active && !c->in_line && list_empty(&c->stalled) && !consumer_is_full(c))
+        line_up(c);
+}
+
+void chan_wake(struct chan *ch)
+{
+    struct list *node;
+    /* At most as many as there is room for: one settlement of a thousand consumers' common window is
+     * no reason to look at all of them. The rest is woken by what those settle. */
+    uint32_t room = ch->counted < chan_window(ch) ? chan_window(ch) - ch->counted : 0;
+    while ((node = list_first(&ch->stalled)) != NULL) {
+        struct proxy_consumer *c = LIST_ENTRY(node, struct proxy_consumer, stalled);
+        if (!c->no_ack && room-- == 0)
+            return;
+        list_remove(node);
+        line_up(c);
+    }
+}
+
+bool session_drained(struct session *s)
+{
+    struct list *node;
+    bool any = false;
+    while (!session_is_full(s) && (node = list_first(&s->stalled)) != NULL) {
+        list_remove(node);
+        line_up(LIST_ENTRY(node, struct proxy_consumer, stalled));
+        any = true;
+    }
+    return any;
+}
+
+bool session_is_full(const struct session *s)
+{
+    return outbox_bytes(&s->out[SIDE_CLIENT]) >= s->world->options.max_connection_bytes;
+}
+
+/* Puts one that cannot take a message where it will be woken. False when it can. */
+static bool park(struct proxy_consumer *c)
+{
+    if (!is_serving(c->chan))
+        return true;
+    if (consumer_is_full(c)) {
+        chan_wake(c->chan); /* its turn is another's */
+        return true;
+    }
+    if (channel_is_blocked(c)) {
+        /* Who needs no room there must not wait behind those who do. */
+        (c->no_ack ? list_push_front : list_push_back)(&c->chan->stalled, &c->stalled);
+        return true;
+    }
+    if (session_is_full(c->chan->session)) {
+        list_push_back(&c->chan->session->stalled, &c->stalled);
+        return true;
+    }
+    return false;
+}
+
+/* ---- deliveries ---- */
+
+static int pull(struct world *w, uint64_t number, struct proxy_delivery *d)
+{
+    w->used = true;
+    return w->station.pull(w->station.ctx, number, d);
+}
+
+static void put_back(struct world *w, uint64_t number, const struct proxy_delivery *d)
+{
+    struct proxy_settlement s = {.consumer = number,
+                                 .id = d->id,
+                                 .token = d->token,
+                                 .outcome = PROXY_PUT_BACK,
+                                 .duration_ms = -1};
+    w->stats.settled[PROXY_PUT_BACK]++;
+    if (w->station.settle(w->station.ctx, &s) != HB_BROKER_OK)
+        w->stats.stale++;
+}
+
+/* What needs no ack has been handled when it is sent. */
+static void settle_unasked(struct world *w, uint64_t number, const struct proxy_delivery *d)
+{
+    struct proxy_settlement s = {.consumer = number,
+                                 .id = d->id,
+                                 .token = d->token,
+                                 .outcome = PROXY_ACK,
+                                 .duration_ms = -1};
+    w->stats.settled[PROXY_ACK]++;
+    w->stats.no_acks++;
+    if (w->station.settle(w->station.ctx, &s) != HB_BROKER_OK)
+        w->stats.stale++;
+}
+
+/* To whom a delivery goes. */
+struct receiver {
+    struct chan *chan;
+    struct proxy_consumer *consumer; /* NULL: basic.get */
+    uint64_t number;
+    bool no_ack;
+    uint32_t left; /* basic.get: messages that still wait */
+    bool evented;  /* an event may tell how long it takes */
+};
+
+static int put_frames(const struct receiver *to, const struct proxy_delivery *d, uint64_t tag)
+{
+    struct session *s = to->chan->session;
+    struct frames_place at = {to->chan->number, s->frame_max, tag};
+    struct buf *out = &s->out[SIDE_CLIENT].bytes;
+    if (to->consumer == NULL)
+        return frames_put_get_ok(out, &at, to->left, d);
+    return frames_put_deliver(out, &at, (struct text){to->consumer->tag, to->consumer->n_tag}, d);
+}
+
+static int remember(const struct receiver *to, const struct proxy_delivery *d, uint64_t tag)
+{
+    struct chan *ch = to->chan;
+    struct tag new = {.kind = TAG_OURS,
+                      .client = tag,
+                      .id = d->id,
+                      .token = d->token,
+                      .at = ch->session->world->now,
+                      .due_at = to->consumer != NULL ? d->due_at : 0,
+                      .evented = to->evented,
+                      .behind = ch->theirs > 0,
+                      .consumer = to->consumer};
+    int r = tags_append(&ch->tags, &new);
+    if (r < 0)
+        return r;
+    ch->session->in_flight++;
+    ch->session->world->stats.in_flight++;
+    if (to->consumer != NULL) {
+        to->consumer->unsettled++;
+        to->consumer->qos.kept += d->due_at > 0;
+        ch->counted++;
+        ch->all.kept += d->due_at > 0;
+    }
+    return 0;
+}
+
+/* On failure the message is back where it was. */
+static int deliver(struct receiver *to, const struct proxy_delivery *d)
+{
+    struct session *s = to->chan->session;
+    to->evented = s->world->station.learn != NULL && runtimes_remember(&s->world->runtimes, d);
+    struct outbox *out = &s->out[SIDE_CLIENT];
+    size_t before = out->bytes.n;
+    int r = put_frames(to, d, to->chan->last_tag + 1);
+    if (r == 0 && !to->no_ack)
+        r = remember(to, d, to->chan->last_tag + 1);
+    if (r < 0) {
+        out->bytes.n = before;
+        put_back(s->world, to->number, d);
+        return r;
+    }
+    to->chan->last_tag++;
+    s->delivered++;
+    s->world->stats.delivered++;
+    if (to->no_ack)
+        settle_unasked(s->world, to->number, d);
+    session_touch(s);
+    return 0;
+}
+
+/* HB_BROKER_OK, EMPTY, or negative: nothing was delivered. */
+static int serve(struct proxy_consumer *c)
+{
+    struct proxy_delivery d;
+    struct receiver to = {.chan = c->chan, .consumer = c, .number = c->number, .no_ack = c->no_ack};
+    int r = pull(c->chan->session->world, c->number, &d);
+    return r == HB_BROKER_OK ? deliver(&to, &d) : r;
+}
+
+bool world_pump(struct world *w)
+{
+    if (w->shut || w->ready.top == NULL || w->station.draining(w->station.ctx))
+        return false;
+    for (int n = 0; w->ready.top != NULL;) {
+        struct proxy_consumer *c = CONTAINER_OF(w->ready.top, struct proxy_consumer, ready);
+        chan_consumer_leave_line(c);
+        if (park(c))
+            continue;
+        int r = serve(c);
+        if (r != HB_BROKER_OK) {
+            take_place(c);
+            return false;
+        }
+        chan_consumer_wake(c);
+        if (++n == PUMP_MOST)
+            return true;
+    }
+    return false;
+}
+
+static uint32_t messages_left(struct world *w)
+{
+    uint64_t n = w->station.waiting != NULL ? w->station.waiting(w->station.ctx) : 0;
+    return n < UINT32_MAX ? (uint32_t)n : UINT32_MAX;
+}
+
+/* Who sends gets without reading the answers finds the queue empty when his memory here is full. */
+int chan_get(struct chan *ch, bool no_ack)
+{
+    struct world *w = ch->session->world;
+    struct proxy_delivery d;
+    if (!is_serving(ch) || session_is_full(ch->session) || w->shut ||
+        w->station.draining(w->station.ctx))
+        return HB_BROKER_EMPTY;
+    if (ch->get_number == 0)
+        ch->get_number = world_number(w);
+    struct receiver to = {.chan = ch, .number = ch->get_number, .no_ack = no_ack};
+    int r = pull(w, to.number, &d);
+    if (r != HB_BROKER_OK)
+        return r > 0 ? HB_BROKER_EMPTY : ERR_NOMEM;
+    to.left = messages_left(w);
+    return deliver(&to, &d);
+}
+
+/* ---- gets that wait ---- */
+
+/* A station sleeps while nobody works, and who only gets one message now and then is nobody: it would find
+ * nothing each time. What comes, comes right after the station is awake. */
+#define COMES_WITHIN (50 * MONO_MS)
+#define WAKES_WITHIN (2 * MONO_S)
+
+static bool wakes(const struct world *w)
+{
+    return w->station.wakes != NULL && w->station.wakes(w->station.ctx);
+}
+
+bool chan_ask_later(struct chan *ch, bool no_ack)
+{
+    struct world *w = ch->session->world;
+    if (!is_serving(ch) || ch->n_awaited > 0 || w->shut || !wakes(w))
+        return false;
+    ch->asked_at = w->now;
+    ch->asks_until = w->now + COMES_WITHIN;
+    ch->asks_no_ack = no_ack;
+    list_push_back(&w->asking, &ch->asking);
+    return true;
+}
+
+int chan_end_asking(struct chan *ch)
+{
+    if (list_empty(&ch->asking))
+        return 0;
+    int r =
+        is_serving(ch) ? frames_put_get_empty(&ch->session->out[SIDE_CLIENT].bytes, ch->number) : 0;
+    if (r == 0) {
+        list_remove(&ch->asking);
+        session_touch(ch->session);
+    }
+    return r;
+}
+
+/* False: it waits on. */
+static bool answer_get(struct chan *ch)
+{
+    struct world *w = ch->session->world;
+    if (chan_get(ch, ch->asks_no_ack) == HB_BROKER_OK) {
+        list_remove(&ch->asking);
+        return true;
+    }
+    if (wakes(w) && w->now - ch->asked_at < WAKES_WITHIN)
+        ch->asks_until = w->now + COMES_WITHIN;
+    if (is_serving(ch) && ch->asks_until > w->now)
+        return false;
+    if (chan_end_asking(ch) == 0)
+        return true;
+    ch->asks_until = w->now + COMES_WITHIN; /* short of memory */
+    return false;
+}
+
+mono_t world_answer_gets(struct world *w)
+{
+    mono_t next = MONO_NEVER;
+    for (struct list *node = w->asking.next, *after; node != &w->asking; node = after) {
+        struct chan *ch = LIST_ENTRY(node, struct chan, asking);
+        after = node->next;
+        if (content_is_under_way(&ch->content[SIDE_UPSTREAM]))
+            next = mono_min(next, w->now + COMES_WITHIN);
+        else if (!answer_get(ch))
+            return mono_min(next, ch->asks_until); /* those behind have asked later */
+    }
+    return next;
+}

@@ -1,0 +1,317 @@
+/* How deliveries end. */
+#include "io/proxy/chan.h"
+
+#include "base/err.h"
+#include "io/proxy/frames.h"
+
+#include <assert.h>
+
+#define NOT_KNOWN (-1.0)
+
+/* A worker that stops in order may return what it has not begun by a requeue of each, which says the
+ * same as a failure, right before it cancels its consumer or closes (pika does), or for what was on
+ * its way, after. So what becomes of a requeue is decided a moment later. */
+#define RETURN_WAIT (50 * MONO_MS)
+#define LEAVE_LASTS MONO_S
+
+/* The worker's events tell better how long it takes. */
+static bool is_evented(const struct chan *ch, const struct tag *tag)
+{
+    const struct world *w = ch->session->world;
+    return tag->evented && w->now < w->runtimes.believed_until;
+}
+
+/* Nothing else of ours was at the worker that it could have waited for. */
+static bool is_narrow(const struct chan *ch, const struct tag *tag)
+{
+    const struct world *w = ch->session->world;
+    uint32_t clamp = w->options.max_window > 0 ? w->options.max_window : 1;
+    return tag->consumer != NULL &&
+           (chan_consumer_window(tag->consumer) <= clamp || chan_window(ch) <= clamp);
+}
+
+/*
+ * The time from delivery to ack is the job's duration only where nothing else was at the worker that
+ * it could have waited for: a window of one, or one that the operator's clamp has brought down to
+ * what a worker does at once, and nothing of another queue. An ack right after the delivery came before
+ * the work.
+ */
+static double duration_of(const struct chan *ch, const struct tag *tag)
+{
+    struct world *w = ch->session->world;
+    mono_t took = w->now - tag->at;
+    if (is_evented(ch, tag)) {
+        w->stats.evented_acks++;
+        return NOT_KNOWN;
+    }
+    if (!is_narrow(ch, tag)) {
+        w->stats.wide_acks++;
+        return NOT_KNOWN;
+    }
+    if (ch->session->acks_early || took < w->options.early_ack) {
+        w->stats.early_acks++;
+        return NOT_KNOWN;
+    }
+    if (tag->behind || tag->due_at > 0)
+        return NOT_KNOWN;
+    w->stats.timed++;
+    return mono_to_ms(took);
+}
+
+/* The same for a failure. One that came at once is as good as any other: it teaches nothing. */
+static double failed_after(const struct chan *ch, const struct tag *tag)
+{
+    if (is_evented(ch, tag) || !is_narrow(ch, tag) || tag->behind || tag->due_at > 0)
+        return NOT_KNOWN;
+    return mono_to_ms(ch->session->world->now - tag->at);
+}
+
+/* Of a worker whose connection broke nobody knows when it stopped. */
+static double known_ms(const struct chan *ch, const struct tag *tag, enum proxy_outcome outcome)
+{
+    if (outcome == PROXY_ACK)
+        return duration_of(ch, tag);
+    if (outcome == PROXY_DISCARD)
+        return failed_after(ch, tag);
+    return tag->kind == TAG_RETURNED ? tag->failed_ms : NOT_KNOWN;
+}
+
+/* The worker's place is free again. */
+static void make_way(struct chan *ch, struct proxy_consumer *c)
+{
+    if (c == NULL)
+        return;
+    c->unsettled--;
+    if (c->over)
+        chan_consumer_release(c);
+    else
+        chan_consumer_wake(c);
+    chan_wake(ch);
+}
+
+static void settle_now(struct chan *ch, const struct barrier_held *h)
+{
+    struct world *w = ch->session->world;
+    w->used = true;
+    w->stats.settled[h->settlement.outcome]++;
+    if (w->station.settle(w->station.ctx, &h->settlement) != HB_BROKER_OK)
+        w->stats.stale++;
+    w->stats.in_flight--;
+    ch->session->in_flight--;
+    ch->counted -= h->consumer != NULL;
+    make_way(ch, h->consumer);
+}
+
+static struct barrier_held held_of(const struct chan *ch, const struct tag *tag,
+                                   enum proxy_outcome outcome)
+{
+    return (struct barrier_held){
+        .settlement = {.consumer = tag->consumer != NULL ? tag->consumer->number : ch->get_number,
+                       .id = tag->id,
+                       .token = tag->token,
+                       .outcome = outcome,
+                       .duration_ms = known_ms(ch, tag, outcome)},
+        .consumer = tag->consumer,
+    };
+}
+
+/* Its worker has no more to do with it. */
+static void drop_tag(struct chan *ch, struct tag *tag)
+{
+    if (tag->due_at > 0) {
+        assert(tag->consumer != NULL); /* what was got is not kept */
+        ch->all.kept--;
+        tag->consumer->qos.kept--;
+    }
+    tags_remove(&ch->tags, tag);
+}
+
+static void settle_tag(struct chan *ch, struct tag *tag, enum proxy_outcome outcome)
+{
+    struct barrier_held h = held_of(ch, tag, outcome);
+    drop_tag(ch, tag);
+    settle_now(ch, &h);
+}
+
+/* RabbitMQ's own: it knows, or will be told. */
+static void forget_tag(struct chan *ch, struct tag *tag)
+{
+    struct proxy_consumer *c = tag->consumer;
+    tags_remove(&ch->tags, tag);
+    ch->theirs -= c != NULL;
+    make_way(ch, c);
+}
+
+/* What the job has published counts only for those that are done. */
+static bool must_wait(const struct chan *ch, enum proxy_outcome outcome)
+{
+    return (outcome == PROXY_ACK || outcome == PROXY_DISCARD) && barrier_holds(&ch->barrier) &&
+           !ch->session->world->options.no_barrier;
+}
+
+/* It stays in its worker's window until it is decided: another one would only be returned too. */
+static void return_it(struct chan *ch, struct tag *tag)
+{
+    struct world *w = ch->session->world;
+    tags_return(&ch->tags, tag);
+    tag->failed_ms = failed_after(ch, tag);
+    tag->at = w->now;
+    if (!list_empty(&ch->returning))
+        return;
+    ch->returns_end = w->now + RETURN_WAIT;
+    list_push_back(&w->returning, &ch->returning);
+}
+
+int chan_settle(struct chan *ch, struct tag *tag, enum proxy_outcome outcome)
+{
+    if (outcome == PROXY_FAIL && tag->kind == TAG_OURS && tag->consumer != NULL) {
+        return_it(ch, tag);
+        return 0;
+    }
+    if (tag->kind == TAG_UPSTREAM) {
+        forget_tag(ch, tag);
+        return 0;
+    }
+    if (!must_wait(ch, outcome)) {
+        settle_tag(ch, tag, outcome);
+        return 0;
+    }
+    struct barrier_held h = held_of(ch, tag, outcome);
+    int r = barrier_hold(&ch->barrier, &h);
+    if (r < 0)
+        return r;
+    ch->session->world->stats.barriers++;
+    drop_tag(ch, tag);
+    return chan_barrier_step(ch);
+}
+
+unsigned chan_not_due(struct chan *ch)
+{
+    unsigned n = 0;
+    struct tag *tag;
+    for (uint64_t from = 0; ch->all.kept > 0 && (tag = tags_from(&ch->tags, from)) != NULL;) {
+        from = tag->client + 1;
+        n += tag->due_at > ch->session->world->now;
+    }
+    return n;
+}
+
+/* What its worker kept until it is due was not begun. */
+static void put_back_kept(struct chan *ch)
+{
+    struct tag *tag;
+    for (uint64_t to = UINT64_MAX;
+         ch->all.kept > 0 && (tag = tags_newest_of(&ch->tags, TAG_OURS, to)) != NULL;) {
+        to = tag->client - 1;
+        if (tag->due_at > ch->session->world->now)
+            settle_tag(ch, tag, PROXY_PUT_BACK);
+    }
+}
+
+/* Workers begin in the order of delivery, so a lost one was at its oldest. It may have been at others too,
+ * but most were only prefetched. One that acks before the work was at none that it has not acked. */
+static void fail_oldest(struct chan *ch)
+{
+    struct tag *oldest = tags_oldest(&ch->tags);
+    if (oldest != NULL && oldest->kind == TAG_OURS && !ch->session->acks_early)
+        settle_tag(ch, oldest, PROXY_FAIL);
+}
+
+/* The newest first, so that each finds its old place. */
+void chan_settle_all(struct chan *ch, enum proxy_outcome outcome)
+{
+    struct tag *tag;
+    if (outcome == PROXY_FAIL) {
+        put_back_kept(ch);
+        chan_end_returns(ch, MONO_NEVER);
+        fail_oldest(ch);
+        outcome = PROXY_ABANDON;
+    }
+    while ((tag = tags_newest(&ch->tags)) != NULL) {
+        if (tag->kind == TAG_UPSTREAM)
+            forget_tag(ch, tag);
+        else
+            settle_tag(ch, tag, outcome);
+    }
+}
+
+void chan_leave(struct chan *ch, enum proxy_outcome outcome)
+{
+    ch->state = CHAN_LEAVING;
+    chan_settle_all(ch, outcome);
+}
+
+static bool was_not_begun(const struct tag *tag)
+{
+    mono_t left_at = tag->consumer->left_at;
+    return left_at > 0 && tag->at - left_at < LEAVE_LASTS;
+}
+
+/* Failures oldest first, so that they keep their order; then put-backs newest first. */
+void chan_end_returns(struct chan *ch, mono_t until)
+{
+    struct tag *tag;
+    list_remove(&ch->returning);
+    for (uint64_t from = 0; (tag = tags_returned_from(&ch->tags, from)) != NULL;) {
+        from = tag->client + 1;
+        if (tag->at <= until && !was_not_begun(tag))
+            settle_tag(ch, tag, PROXY_FAIL);
+    }
+    for (uint64_t to = UINT64_MAX; (tag = tags_returned_up_to(&ch->tags, to)) != NULL;) {
+        to = tag->client - 1;
+        if (tag->at <= until)
+            settle_tag(ch, tag, PROXY_PUT_BACK);
+        else if (list_empty(&ch->returning))
+            list_push_back(&ch->session->world->returning, &ch->returning);
+    }
+}
+
+/* All channels wait equally long, so that the list is in the order of their times. */
+mono_t world_end_returns(struct world *w)
+{
+    struct list *node;
+    while ((node = list_first(&w->returning)) != NULL) {
+        struct chan *ch = LIST_ENTRY(node, struct chan, returning);
+        if (ch->returns_end > w->now)
+            return ch->returns_end;
+        ch->returns_end = w->now + RETURN_WAIT;
+        chan_end_returns(ch, w->now - RETURN_WAIT);
+    }
+    return MONO_NEVER;
+}
+
+void chan_forget_upstream(struct chan *ch)
+{
+    struct tag *tag;
+    while ((tag = tags_newest_of(&ch->tags, TAG_UPSTREAM, UINT64_MAX)) != NULL)
+        forget_tag(ch, tag);
+}
+
+int chan_barrier_step(struct chan *ch)
+{
+    struct session *s = ch->session;
+    struct barrier_held h;
+    while (barrier_next(&ch->barrier, &h))
+        settle_now(ch, &h);
+    if (ch->state != CHAN_OPEN || session_state(s) != SESSION_OPEN ||
+        !barrier_wants_flow(&ch->barrier) || content_is_under_way(&ch->content[SIDE_CLIENT]))
+        return 0;
+    session_touch(s);
+    int r = frames_put_flow(&s->out[SIDE_UPSTREAM].bytes, ch->number);
+    if (r == 0)
+        barrier_flow_sent(&ch->barrier);
+    return r;
+}
+
+void chan_barrier_end(struct chan *ch, enum proxy_outcome outcome)
+{
+    struct barrier_held h;
+    barrier_open(&ch->barrier);
+    while (barrier_next(&ch->barrier, &h)) {
+        if (outcome != PROXY_ACK) {
+            h.settlement.outcome = outcome;
+            h.settlement.duration_ms = NOT_KNOWN;
+        }
+        settle_now(ch, &h);
+    }
+}

@@ -1,0 +1,244 @@
+/* What RabbitMQ says. Methods that are not here mean nothing to the proxy. */
+#include "base/err.h"
+#include "io/amqp/codec.h"
+#include "io/proxy/chan.h"
+#include "io/proxy/frames.h"
+
+#include <stdio.h>
+
+/* ---- connection ---- */
+
+/* The client is offered no more than the proxy keeps. */
+static int on_tune(struct call *c)
+{
+    unsigned most = c->s->world->options.max_channels;
+    char *channels = args_take(&c->a, 2), *frames = args_take(&c->a, 4);
+    if (c->a.cut)
+        return FORWARD;
+    if (most < UINT16_MAX && (wire_get16(channels) == 0 || wire_get16(channels) > most))
+        wire_put16(channels, (uint16_t)most);
+    if (wire_get32(frames) == 0 || wire_get32(frames) > CODEC_FRAME_MOST)
+        wire_put32(frames, CODEC_FRAME_MOST);
+    if (wire_get16(channels) > 0)
+        c->s->channel_max = wire_get16(channels);
+    c->s->frame_offer = wire_get32(frames);
+    return FORWARD;
+}
+
+static int on_open_ok(struct call *c)
+{
+    if (session_state(c->s) == SESSION_HANDSHAKE)
+        sm_move(&c->s->sm, SESSION_OPEN);
+    return FORWARD;
+}
+
+/* It stops, or somebody has closed the connection from there; else the client has done something wrong. */
+static int on_close(struct call *c)
+{
+    enum { CONNECTION_FORCED = 320 };
+    enum session_state state = session_state(c->s);
+    c->s->forced = args_u16(&c->a) == CONNECTION_FORCED;
+    for (unsigned i = 0; i < c->s->n_channels; i++)
+        if (c->s->channels[i] != NULL)
+            c->s->channels[i]->deaf = true;
+    if (state == SESSION_HANDSHAKE || state == SESSION_OPEN)
+        sm_move(&c->s->sm, SESSION_CLOSING);
+    return FORWARD;
+}
+
+/* RabbitMQ answers the client's close in order: all that was published before it has arrived, unless RabbitMQ
+ * had closed too, and listened no more. */
+static void closed(struct chan *ch)
+{
+    enum proxy_outcome lost = ch->session->forced ? PROXY_PUT_BACK : PROXY_FAIL;
+    chan_barrier_end(ch, ch->deaf ? lost : PROXY_ACK);
+}
+
+static int on_close_ok(struct call *c)
+{
+    struct session *s = c->s;
+    for (unsigned i = 0; i < s->n_channels; i++)
+        if (s->channels[i] != NULL)
+            closed(s->channels[i]);
+    session_end(s, PROXY_PUT_BACK);
+    return FORWARD;
+}
+
+/* ---- channel ---- */
+
+/* The close that RabbitMQ would have sent if it had seen the jobs that wait here. */
+static int tell_not_empty(struct call *c)
+{
+    const struct proxy_station *station = &c->s->world->station;
+    char text[256];
+    snprintf(text, sizeof text, "PRECONDITION_FAILED - queue '%.100s' in vhost '%.100s' not empty",
+             station->intake, station->vhost);
+    session_touch(c->s);
+    int r = frames_put_channel_close(&c->s->out[SIDE_CLIENT].bytes, c->ch->number,
+                                     AMQP_PRECONDITION_FAILED, text, AMQP_QUEUE_DELETE_METHOD);
+    return r < 0 ? r : SWALLOW;
+}
+
+static int on_channel_close(struct call *c)
+{
+    c->ch->deaf = true;
+    if (c->ch->state == CHAN_OPEN)
+        c->ch->state = CHAN_EVICTED;
+    if (c->ch->delete_refused && args_u16(&c->a) == AMQP_PRECONDITION_FAILED)
+        return tell_not_empty(c);
+    return FORWARD;
+}
+
+static int on_channel_close_ok(struct call *c)
+{
+    if (c->ch->state != CHAN_LEAVING)
+        return FORWARD;
+    closed(c->ch);
+    chan_free(c->ch);
+    return FORWARD;
+}
+
+static int on_flow_ok(struct call *c)
+{
+    if (!barrier_flow_ok(&c->ch->barrier))
+        return FORWARD;
+    int r = chan_barrier_step(c->ch);
+    return r < 0 ? r : SWALLOW;
+}
+
+/* ---- queues and consumers ---- */
+
+/* The queue is as long as what RabbitMQ has and what waits here. */
+static int on_declare_ok(struct call *c)
+{
+    const struct proxy_station *station = &c->s->world->station;
+    struct text name = args_short(&c->a);
+    char *count = args_take(&c->a, 4);
+    if (c->a.cut || name.n == 0)
+        return FORWARD;
+    if (chan_queue_kind(c->ch, name) == QUEUE_OTHER || station->waiting == NULL)
+        return FORWARD;
+    uint64_t sum = wire_get32(count) + station->waiting(station->ctx);
+    wire_put32(count, sum < UINT32_MAX ? (uint32_t)sum : UINT32_MAX);
+    return FORWARD;
+}
+
+static int on_consume_ok(struct call *c)
+{
+    struct text tag = args_short(&c->a);
+    struct awaited a;
+    if (c->a.cut || !chan_answered(c->ch, false, &a))
+        return FORWARD;
+    chan_consumer_name(a.consumer, tag);
+    chan_consumer_start(a.consumer);
+    chan_consumer_release(a.consumer);
+    return a.unasked ? SWALLOW : FORWARD;
+}
+
+static int on_cancel_ok(struct call *c)
+{
+    struct text tag = args_short(&c->a);
+    struct proxy_consumer *consumer = c->a.cut ? NULL : chan_consumer_find(c->ch, tag);
+    if (consumer == NULL)
+        return FORWARD;
+    bool unasked = consumer->left_quietly;
+    chan_consumer_cancel(consumer);
+    return unasked ? SWALLOW : FORWARD;
+}
+
+/* The queue is gone. What its client cancels at the same time is answered all the same. */
+static int on_cancel(struct call *c)
+{
+    struct text tag = args_short(&c->a);
+    struct proxy_consumer *consumer = c->a.cut ? NULL : chan_consumer_find(c->ch, tag);
+    if (consumer != NULL && consumer->left_at == 0)
+        chan_consumer_cancel(consumer);
+    return FORWARD;
+}
+
+/* ---- deliveries ---- */
+
+/* RabbitMQ's own delivery gets the client's next number. */
+static int number(struct call *c, char *at, struct proxy_consumer *consumer, bool no_ack)
+{
+    struct chan *ch = c->ch;
+    struct tag new = {.kind = TAG_UPSTREAM,
+                      .client = ch->last_tag + 1,
+                      .id = wire_get64(at),
+                      .consumer = consumer};
+    int r = no_ack ? 0 : tags_append(&ch->tags, &new);
+    if (r < 0)
+        return r;
+    if (!no_ack && consumer != NULL) {
+        ch->theirs++;
+        consumer->unsettled++;
+    }
+    wire_put64(at, ++ch->last_tag);
+    return FORWARD;
+}
+
+static int on_deliver(struct call *c)
+{
+    struct text tag = args_short(&c->a);
+    char *at = args_take(&c->a, 8);
+    if (c->a.cut)
+        return FORWARD;
+    struct proxy_consumer *consumer = chan_consumer_find(c->ch, tag);
+    return number(c, at, consumer, consumer != NULL && consumer->no_ack);
+}
+
+static int on_get_ok(struct call *c)
+{
+    char *at = args_take(&c->a, 8);
+    struct awaited a;
+    if (c->a.cut)
+        return FORWARD;
+    if (chan_end_asking(c->ch) < 0)
+        return ERR_NOMEM;
+    bool known = chan_answered(c->ch, true, &a);
+    return number(c, at, NULL, known && a.no_ack);
+}
+
+/* What it had sent between the client's recover and this is void too. */
+static int on_recover_ok(struct call *c)
+{
+    chan_forget_upstream(c->ch);
+    c->ch->recovering = false;
+    chan_wake(c->ch);
+    return FORWARD;
+}
+
+/* Of the work queue RabbitMQ has none; there may be one here. */
+static int on_get_empty(struct call *c)
+{
+    struct awaited a;
+    if (chan_end_asking(c->ch) < 0)
+        return ERR_NOMEM;
+    if (!chan_answered(c->ch, true, &a) || !a.ours)
+        return FORWARD;
+    int r = chan_get(c->ch, a.no_ack);
+    if (r < 0)
+        return r;
+    return r == HB_BROKER_EMPTY && !chan_ask_later(c->ch, a.no_ack) ? FORWARD : SWALLOW;
+}
+
+/* The frequent ones first. */
+static const struct handler rows[] = {
+    {AMQP_BASIC_DELIVER_METHOD, .handle = on_deliver},
+    {AMQP_CHANNEL_FLOW_OK_METHOD, .always = true, .handle = on_flow_ok},
+    {AMQP_BASIC_GET_OK_METHOD, .handle = on_get_ok},
+    {AMQP_BASIC_GET_EMPTY_METHOD, .handle = on_get_empty},
+    {AMQP_BASIC_CONSUME_OK_METHOD, .always = true, .handle = on_consume_ok},
+    {AMQP_BASIC_RECOVER_OK_METHOD, .handle = on_recover_ok},
+    {AMQP_BASIC_CANCEL_OK_METHOD, .always = true, .handle = on_cancel_ok},
+    {AMQP_BASIC_CANCEL_METHOD, .handle = on_cancel},
+    {AMQP_QUEUE_DECLARE_OK_METHOD, .handle = on_declare_ok},
+    {AMQP_CHANNEL_CLOSE_METHOD, .always = true, .handle = on_channel_close},
+    {AMQP_CHANNEL_CLOSE_OK_METHOD, .always = true, .handle = on_channel_close_ok},
+    {AMQP_CONNECTION_TUNE_METHOD, .connection = true, .handle = on_tune},
+    {AMQP_CONNECTION_OPEN_OK_METHOD, .connection = true, .handle = on_open_ok},
+    {AMQP_CONNECTION_CLOSE_METHOD, .connection = true, .handle = on_close},
+    {AMQP_CONNECTION_CLOSE_OK_METHOD, .connection = true, .handle = on_close_ok},
+};
+
+const struct handlers upstream_handlers = {rows, ARRAY_SIZE(rows)};

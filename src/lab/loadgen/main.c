@@ -1,0 +1,247 @@
+/*
+ * prodflow NAME=VALUE...: one run of the production flow, a trace, or empty messages against a broker that is there,
+ * for `harbinger lab prodflow`, `lab replay` and `lab cost`, which start brokers and choose what is run. Prints a line of JSON each
+ * second; the last one has the results. Exit code 0: every message was done.
+ */
+#include "base/num.h"
+#include "lab/loadgen/run.h"
+#include "lab/loadgen/teach.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+
+#include <signal.h>
+
+static const char usage[] =
+    "prodflow NAME=VALUE...\n"
+    "  to=URI from=URI      where producers send and workers take: amqp://, grpc://HOST:PORT or "
+    "redis://HOST:PORT\n"
+    "  to_queue= from_queue=  the queues there\n"
+    "  table=FILE every=1   one line per message, or for each so many-th\n"
+    "  seed=11 seconds=300 rate_scale=1.8 workers=4 drain=180\n"
+    "  levels=TYPE:LEVEL,...  or oracle: the level that producers give their messages\n"
+    "  reports=1            workers report durations over AMQP\n"
+    "  requeues=1           workers reject what has failed, instead of publishing it anew\n"
+    "  streams=1            one gRPC call for many messages\n"
+    "instead of the production flow:\n"
+    "  rate=N levels=turn   so many empty messages a second, of one level or of all in turn\n"
+    "  trace=FILE history=0.5 load=0 speed=1 windows=28  jobs of a trace, after a part that only "
+    "teaches\n"
+    "  snapshot=FILE set=KEY=VALUE...  no run, but what a harbingerd with these options knows "
+    "after that part\n";
+
+enum { SETTINGS_MAX = 64 };
+
+struct words {
+    struct live_options run;
+    struct live_flow_options flow;
+    struct live_trace_options trace;
+    const char *trace_path, *snapshot; /* NULL: none */
+    const char *settings[SETTINGS_MAX];
+    size_t n_settings;
+    double workers, windows, every;
+    double rate; /* of empty messages; 0: none */
+    bool levels_in_turn;
+};
+
+/* ---- what the words say ---- */
+
+static int take_level(int levels[PRODFLOW_N_TYPES], const char *text, size_t n)
+{
+    const char *colon = memchr(text, ':', n);
+    uint64_t level;
+    if (colon == NULL || num_parse_u64(colon + 1, n - (size_t)(colon + 1 - text), &level) < 0 ||
+        level >= LIVE_LEVELS)
+        return ERR_INVALID;
+    for (int t = 0; t < PRODFLOW_N_TYPES; t++) {
+        const char *name = prodflow_type_name((enum prodflow_type)t);
+        if (strlen(name) == (size_t)(colon - text) && memcmp(name, text, strlen(name)) == 0) {
+            levels[t] = (int)level;
+            return 0;
+        }
+    }
+    return ERR_INVALID;
+}
+
+static int take_levels(struct words *w, const char *text)
+{
+    int code = 0;
+    w->flow.oracle = strcmp(text, "oracle") == 0;
+    w->levels_in_turn = strcmp(text, "turn") == 0;
+    if (w->flow.oracle || w->levels_in_turn)
+        return 0;
+    while (code == 0 && *text != '\0') {
+        size_t n = strcspn(text, ",");
+        code = take_level(w->flow.levels, text, n);
+        text += n + (text[n] == ',');
+    }
+    return code;
+}
+
+static bool take_flag(struct words *w, const char *name, const char *value)
+{
+    const struct {
+        const char *name;
+        bool *flag;
+    } flags[] = {{"reports", &w->run.from.reports},
+                 {"requeues", &w->run.from.requeues},
+                 {"streams", &w->run.from.streams}};
+    for (size_t i = 0; i < ARRAY_SIZE(flags); i++)
+        if (strcmp(name, flags[i].name) == 0) {
+            *flags[i].flag = *value == '1';
+            return true;
+        }
+    return false;
+}
+
+static bool take_text(struct words *w, const char *name, const char *value)
+{
+    const struct {
+        const char *name, **text;
+    } texts[] = {{"to", &w->run.to.uri},     {"to_queue", &w->run.to.queue},
+                 {"from", &w->run.from.uri}, {"from_queue", &w->run.from.queue},
+                 {"table", &w->run.table},   {"trace", &w->trace_path},
+                 {"snapshot", &w->snapshot}};
+    for (size_t i = 0; i < ARRAY_SIZE(texts); i++)
+        if (strcmp(name, texts[i].name) == 0) {
+            *texts[i].text = value;
+            return true;
+        }
+    return false;
+}
+
+static int take_number(struct words *w, const char *name, const char *value)
+{
+    const struct {
+        const char *name;
+        double *number, min, max;
+    } numbers[] = {{"seconds", &w->trace.seconds, 0.1, 86400},
+                   {"workers", &w->workers, 1, LIVE_WORKERS_MAX},
+                   {"drain", &w->run.drain_s, 1, 86400},
+                   {"rate_scale", &w->flow.flow.rate_scale, 0.01, 1000},
+                   {"history", &w->trace.history, 0, 0.9},
+                   {"load", &w->trace.load, 0, 10},
+                   {"speed", &w->trace.speed, 0.001, 1e6},
+                   {"windows", &w->windows, 1, LIVE_PARTS_MAX},
+                   {"rate", &w->rate, 1, 1e6},
+                   {"every", &w->every, 1, 1e9}};
+    for (size_t i = 0; i < ARRAY_SIZE(numbers); i++)
+        if (strcmp(name, numbers[i].name) == 0) {
+            double *n = numbers[i].number;
+            int code = num_parse_double(value, strlen(value), n);
+            return code == 0 && (*n < numbers[i].min || *n > numbers[i].max) ? ERR_INVALID : code;
+        }
+    return ERR_INVALID;
+}
+
+static int take(struct words *w, const char *name, const char *value)
+{
+    if (take_text(w, name, value) || take_flag(w, name, value))
+        return 0;
+    if (strcmp(name, "seed") == 0)
+        return num_parse_u64(value, strlen(value), &w->flow.flow.seed);
+    if (strcmp(name, "levels") == 0)
+        return take_levels(w, value);
+    if (strcmp(name, "set") != 0)
+        return take_number(w, name, value);
+    if (w->n_settings == SETTINGS_MAX)
+        return ERR_INVALID;
+    w->settings[w->n_settings++] = value;
+    return 0;
+}
+
+static bool take_words(struct words *w, char **words)
+{
+    prodflow_options_init(&w->flow.flow, 11);
+    w->trace =
+        (struct live_trace_options){.history = 0.5, .speed = 1, .seconds = w->flow.flow.seconds};
+    w->workers = 4;
+    w->windows = 28;
+    w->run.drain_s = 180;
+    for (int t = 0; t < PRODFLOW_N_TYPES; t++)
+        w->flow.levels[t] = -1;
+    for (; *words != NULL; words++) {
+        char *equals = strchr(*words, '=');
+        if (equals != NULL)
+            *equals = '\0';
+        if (equals == NULL || take(w, *words, equals + 1) < 0) {
+            fprintf(stderr, "prodflow: %s%s%s\n", *words, equals != NULL ? "=" : "",
+                    equals != NULL ? equals + 1 : "");
+            return false;
+        }
+    }
+    w->flow.flow.seconds = w->trace.seconds;
+    w->run.workers = w->trace.workers = (unsigned)w->workers;
+    w->trace.parts = (unsigned)w->windows;
+    w->run.when_due = w->trace_path != NULL || w->rate > 0;
+    w->run.only_sleep = w->trace_path != NULL;
+    w->run.every = (unsigned)w->every;
+    w->run.to.streams = w->run.from.streams;
+    if (w->snapshot != NULL)
+        return w->trace_path != NULL;
+    return face_of(w->run.to.uri) != NULL && face_of(w->run.from.uri) != NULL;
+}
+
+/* ---- a trace ---- */
+
+/* Its jobs in *out, or, where a snapshot is asked for, that. */
+static int take_trace(const struct words *w, struct live_jobs *out, struct err *e)
+{
+    struct trace_set set;
+    struct live_stretch stretch;
+    trace_set_init(&set);
+    int code = trace_set_load(&set, w->trace_path, e);
+    if (code == 0)
+        code = live_stretch_find(&set, &w->trace, &stretch, e);
+    if (code == 0 && w->snapshot != NULL)
+        code = live_teach(&stretch, w->settings, w->n_settings, w->snapshot, e);
+    else if (code == 0)
+        code = live_jobs_of_stretch(&stretch, w->trace.parts, out, e);
+    trace_set_fini(&set);
+    return code;
+}
+
+/* ---- the run ---- */
+
+static int take_jobs(const struct words *w, struct live_jobs *out, struct err *e)
+{
+    if (w->trace_path != NULL)
+        return take_trace(w, out, e);
+    if (w->rate > 0)
+        return live_jobs_empty(w->rate, w->trace.seconds, w->levels_in_turn, out, e);
+    return live_jobs_of_flow(&w->flow, out, e);
+}
+
+static int run(struct live *l, struct err *e)
+{
+    l->ledger = ledger_new(l->jobs.n);
+    if (l->ledger == NULL)
+        return err_set(e, ERR_NOMEM, "no memory for %zu messages", l->jobs.n);
+    int code = live_run(l, stdout, e);
+    if (code == 0 && l->o.table != NULL)
+        code = live_write_table(l, l->o.table, e);
+    if (code == 0 && live_print(l, stdout) < 0)
+        code = err_set(e, ERR_NOMEM, "no memory for the results");
+    return code;
+}
+
+int main(int argc, char **argv)
+{
+    struct words w = {0};
+    struct err e = {0};
+    prctl(PR_SET_PDEATHSIG, SIGTERM);
+    if (!take_words(&w, argv + 1)) {
+        fputs(usage, stderr);
+        return 2;
+    }
+    struct live l = {.o = w.run};
+    int code = take_jobs(&w, &l.jobs, &e);
+    if (code == 0 && w.snapshot == NULL)
+        code = run(&l, &e);
+    if (code < 0)
+        fprintf(stderr, "prodflow: %s\n", e.msg);
+    live_jobs_free(&l.jobs);
+    ledger_free(l.ledger);
+    return code == 0 ? 0 : 1;
+}

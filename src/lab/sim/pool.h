@@ -1,0 +1,19 @@
+/* Memory of the jobs that are here: taken by the slab, and used again. */
+#ifndef HARBINGER_LAB_SIM_POOL_H
+#define HARBINGER_LAB_SIM_POOL_H
+
+#include "lab/sim/router.h"
+
+/* Zeroed it is empty. */
+struct pool {
+    struct slab *slabs;
+    struct routed_job *unused;
+};
+
+/* NULL when memory is short. What is in it is left over from others. */
+struct routed_job *pool_get(struct pool *p) MUST_CHECK;
+void pool_put(struct pool *p, struct routed_job *job);
+/* Frees all jobs. */
+void pool_fini(struct pool *p);
+
+#endif

@@ -1,0 +1,481 @@
+/* One run: the virtual clock, the workers, and the order of events. */
+#include "core/predict/snapshot.h"
+#include "lab/sim/completions.h"
+#include "lab/sim/idle.h"
+#include "lab/sim/measure.h"
+#include "lab/sim/pool.h"
+#include "lab/sim/router.h"
+
+#include <math.h>
+#include <stdlib.h>
+
+#define PROGRESS_EVERY (1 << 14)
+
+/* 73 years, as the predictor has it. */
+#define LAST_MOMENT (INT64_C(1) << 61)
+
+/* A worker, and what it is at. */
+struct worker {
+    struct routed_job *job; /* of an attempt that overruns: maybe gone */
+    uint64_t id, token;
+    bool overruns; /* its lease ends before it does */
+};
+
+struct run {
+    const struct sim_plan *plan;
+    struct sim_options o;
+    double compress;
+    struct plan_reader reader;
+    struct router router;
+    struct hb_broker *broker;
+    mono_t now;
+
+    struct sim_job next; /* to arrive */
+    mono_t next_at;      /* MONO_NEVER: none */
+    uint64_t n_arrived;
+
+    struct completions running;
+    struct worker *workers;
+    uint32_t n_workers; /* now */
+    struct idle idle;
+    mono_t changes_at; /* number of workers, restart; MONO_NEVER: done */
+    uint64_t n_started, n_done, n_died, n_waiting, max_waiting;
+
+    struct routed_job *outside, **outside_end; /* before the window, in order */
+    uint64_t n_outside;
+
+    struct pool jobs; /* that are here */
+    struct measure measure;
+};
+
+/* ---- arrivals ---- */
+
+/* Work of centuries on few workers spreads arrivals further than a mono_t reaches: such a time is
+ * one behind the last moment, which ends the run. */
+static mono_t time_of(const struct run *r, int64_t arrival_us)
+{
+    const double limit = 2 * (double)LAST_MOMENT;
+    double at = (double)(arrival_us - r->plan->first_us) * (double)MONO_US / r->compress;
+    return (mono_t)fmax(-limit, fmin(at, limit));
+}
+
+/* Reads on to the next job that arrives. */
+static int look_ahead(struct run *r, struct err *e)
+{
+    int got = plan_read(&r->reader, &r->next, e);
+    r->next_at = MONO_NEVER;
+    if (got <= 0)
+        return got;
+    if (r->n_arrived == r->plan->info.n_evaluation || r->next.key >= r->plan->info.n_keys)
+        return err_set(e, ERR_INVALID, "the trace has changed since it was planned");
+    r->next_at = time_of(r, r->next.arrival_us);
+    return 0;
+}
+
+static int refused(const struct run *r, int outcome, struct err *e)
+{
+    if (outcome == HB_BROKER_FULL)
+        return err_set(e, ERR_INVALID,
+                       "more than %llu jobs wait after %g s: the workers are overloaded",
+                       (unsigned long long)r->o.broker.max_messages, (double)r->now / 1e9);
+    return err_set(e, ERR_NOMEM, "no memory for another waiting job");
+}
+
+static bool is_full(const struct run *r)
+{
+    return r->o.window > 0 && r->n_waiting + r->running.n >= r->o.window;
+}
+
+/* The job is decided about, and comes to wait. */
+static int enter(struct run *r, struct routed_job *job, struct err *e)
+{
+    int outcome = router_submit(&r->router, job, r->now);
+    if (outcome != HB_BROKER_OK)
+        return refused(r, outcome, e);
+    r->n_waiting++;
+    return 0;
+}
+
+/* There is room again. */
+static int let_in(struct run *r, struct err *e)
+{
+    while (r->outside != NULL && !is_full(r)) {
+        struct routed_job *job = r->outside;
+        r->outside = job->next;
+        if (r->outside == NULL)
+            r->outside_end = &r->outside;
+        r->n_outside--;
+        if (enter(r, job, e) < 0)
+            return e->code;
+    }
+    return 0;
+}
+
+static int arrive(struct run *r, struct err *e)
+{
+    struct routed_job *job = pool_get(&r->jobs);
+    if (job == NULL)
+        return refused(r, HB_BROKER_NOMEM, e);
+    uint64_t row = r->n_arrived++;
+    job->next = NULL;
+    job->job = r->next;
+    job->arrived_at = r->now;
+    job->duration = r->next.duration_us * MONO_US;
+    job->row = row;
+    job->window = (uint16_t)plan_window(r->plan, row, r->next.arrival_us);
+    if (is_full(r)) {
+        *r->outside_end = job;
+        r->outside_end = &job->next;
+        r->n_outside++;
+    } else if (enter(r, job, e) < 0) {
+        return e->code;
+    }
+    if (r->n_waiting + r->n_outside > r->max_waiting)
+        r->max_waiting = r->n_waiting + r->n_outside;
+    return look_ahead(r, e);
+}
+
+/* ---- workers ---- */
+
+static void tell(const struct run *r, const struct routed_job *job, uint32_t worker,
+                 unsigned served_level)
+{
+    if (r->o.decided == NULL)
+        return;
+    r->o.decided(r->o.ctx, &(struct sim_decision){
+                               .decided_at = job->arrived_at,
+                               .job = job->row,
+                               .level = job->level,
+                               .estimate_ms = job->estimate_ms,
+                               .reason = job->reason,
+                               .started_at = job->started_at,
+                               .served_level = served_level,
+                               .worker = worker,
+                           });
+}
+
+/* Attempts whose lease is over come to wait again, or die, in any call of the core. */
+static void count_waiting(struct run *r)
+{
+    struct hb_broker_stats s;
+    if (r->o.broker.lease_ns == 0)
+        return;
+    hb_broker_stats(r->broker, &s);
+    r->n_waiting = s.waiting;
+}
+
+static int start(struct run *r, const struct hb_delivery *d, struct err *e)
+{
+    struct routed_job *job = d->owner;
+    uint32_t worker = idle_first(&r->idle);
+    mono_t lease = r->o.broker.lease_ns;
+    bool overruns = lease > 0 && job->duration >= lease;
+    mono_t ends_at = mono_add(r->now, overruns ? lease : job->duration);
+    if (ends_at > LAST_MOMENT)
+        return err_set(e, ERR_INVALID, "the simulated time passes 73 years");
+    idle_pop(&r->idle);
+    r->n_waiting--;
+    job->started_at = r->now;
+    r->workers[worker] = (struct worker){job, d->id, d->token, overruns};
+    completions_push(&r->running, (struct completion){ends_at, r->n_started++, worker});
+    tell(r, job, worker, d->level);
+    return 0;
+}
+
+/* Hands out until no worker is idle or nothing waits. */
+static int dispatch(struct run *r, struct err *e)
+{
+    struct hb_delivery d;
+    while (r->idle.n > 0 && r->n_waiting > 0) {
+        int outcome = hb_broker_pull(r->broker, idle_first(&r->idle), r->now, &d);
+        if (outcome == HB_BROKER_EMPTY && r->o.broker.lease_ns > 0) {
+            count_waiting(r);
+            continue;
+        }
+        if (outcome != HB_BROKER_OK)
+            return refused(r, outcome, e);
+        if (start(r, &d, e) < 0)
+            return e->code;
+        count_waiting(r);
+    }
+    return 0;
+}
+
+static void leaves(struct run *r, struct routed_job *job, mono_t took)
+{
+    measure_add(&r->measure, &(struct measured_job){
+                                 .row = job->row,
+                                 .window = job->window,
+                                 .group = job->group,
+                                 .class = job->class,
+                                 .wait = job->started_at - job->arrived_at,
+                                 .latency = job->started_at - job->arrived_at + took,
+                                 .duration = took,
+                             });
+    pool_put(&r->jobs, job);
+    r->n_done++;
+}
+
+/* Its last attempt ran out of its lease, too. */
+static void died(void *ctx, struct routed_job *job)
+{
+    struct run *r = ctx;
+    r->n_died++;
+    leaves(r, job, r->o.broker.lease_ns);
+}
+
+static int acknowledge(struct run *r, const struct completion *c, struct err *e)
+{
+    struct worker *w = &r->workers[c->worker];
+    struct hb_settlement s = {c->worker, w->id, w->token, mono_to_ms(w->job->duration), {NULL, 0}};
+    if (hb_broker_ack(r->broker, &s, r->now) != HB_BROKER_OK)
+        return err_set(e, ERR_PROTOCOL, "the core does not know job %llu",
+                       (unsigned long long)w->job->row);
+    leaves(r, w->job, w->job->duration);
+    return 0;
+}
+
+static int complete(struct run *r, struct err *e)
+{
+    struct completion c = completions_pop(&r->running);
+    if (r->workers[c.worker].overruns)
+        (void)hb_broker_tick(r->broker, r->now);
+    else if (acknowledge(r, &c, e) < 0)
+        return e->code;
+    count_waiting(r);
+    if (c.worker < r->n_workers)
+        idle_push(&r->idle, c.worker);
+    return r->n_done % PROGRESS_EVERY == 0 && r->o.progress != NULL &&
+                   !r->o.progress(r->o.ctx, r->n_done)
+               ? SIM_STOPPED
+               : 0;
+}
+
+/* ---- what changes in the middle ---- */
+
+/* Through the bytes of a snapshot: the predictor's own, or those of one that knows nothing. */
+static int restart(struct run *r, struct err *e)
+{
+    struct hb_predictor *p = flow_predictor(r->router.flow);
+    struct hb_predictor *other =
+        r->o.restart == SIM_RESTART_LOST ? hb_predictor_new(&r->o.predictor) : p;
+    struct snapshot_loaded loaded;
+    struct buf bytes = {0};
+    int done = other != NULL ? snapshot_encode(other, "", r->now, &bytes) : ERR_NOMEM;
+    if (done < 0)
+        err_set(e, done, "%s", err_name(done));
+    else
+        done = snapshot_decode(p, "", r->now, bytes.p, bytes.n, &loaded, e);
+    buf_fini(&bytes);
+    if (other != p)
+        hb_predictor_free(other);
+    return done;
+}
+
+static int change(struct run *r, struct err *e)
+{
+    r->changes_at = MONO_NEVER;
+    if (r->o.workers_later > 0) {
+        idle_change(&r->idle, r->n_workers, r->o.workers_later);
+        r->n_workers = r->o.workers_later;
+    }
+    return r->o.restart != SIM_RESTART_NONE ? restart(r, e) : 0;
+}
+
+/* ---- the clock ---- */
+
+/* Makes the aging passes that are due before t, the next event. They find no idle worker. */
+static void age_until(struct run *r, mono_t t)
+{
+    if (r->n_waiting == 0 || r->o.broker.aging_threshold_ns == 0)
+        return;
+    while (r->now < t) {
+        mono_t due_at = hb_broker_tick(r->broker, r->now);
+        if (due_at >= t)
+            return;
+        if (due_at > r->now)
+            r->now = due_at;
+    }
+}
+
+static int step(struct run *r, struct err *e)
+{
+    mono_t completes_at = completions_next_at(&r->running);
+    mono_t t = mono_min(completes_at, r->next_at);
+    if (t > LAST_MOMENT)
+        return err_set(e, ERR_INVALID, "the simulated time passes 73 years");
+    age_until(r, t);
+    r->now = t;
+    int done = r->now >= r->changes_at ? change(r, e) : 0;
+    if (done == 0)
+        done = completes_at <= r->next_at ? complete(r, e) : arrive(r, e);
+    if (done == 0)
+        done = let_in(r, e);
+    return done != 0 ? done : dispatch(r, e);
+}
+
+static int serve(struct run *r, struct err *e)
+{
+    int done = 0;
+    while (done == 0 && (r->next_at != MONO_NEVER || r->running.n > 0))
+        done = step(r, e);
+    return done;
+}
+
+/* The history, up to the first job of the evaluation. */
+static int teach(struct run *r, struct err *e)
+{
+    struct sim_job job;
+    for (uint64_t i = 0; i < r->plan->info.n_history; i++) {
+        int got = plan_read(&r->reader, &job, e);
+        if (got < 0)
+            return got;
+        if (got == 0 || job.key >= r->plan->info.n_keys)
+            return err_set(e, ERR_INVALID, "the trace has changed since it was planned");
+        router_teach(&r->router, &job, time_of(r, job.arrival_us));
+    }
+    return look_ahead(r, e);
+}
+
+/* ---- options, results ---- */
+
+void sim_options_init(struct sim_options *o)
+{
+    static const uint16_t weights[] = {8, 3, 1}; /* paper 3.7 */
+    *o = (struct sim_options){.workers = 64, .router = SIM_FLOW, .warm = true};
+    hb_predictor_options_init(&o->predictor);
+    hb_broker_options_init(&o->broker);
+    o->broker.aging_threshold_ns = 5 * MONO_S;
+    o->broker.lease_ns = 0;
+    o->broker.max_messages = 5000000;
+    /* Nothing fails, no settlement is repeated. */
+    o->broker.history_entries = 1;
+    o->broker.history_ns = 0;
+    o->broker.max_dead = 0;
+    o->broker.batch = 1 << 20;
+    for (unsigned i = 0; i < HB_LEVELS_MAX; i++)
+        o->broker.weights[i] = i < ARRAY_SIZE(weights) ? weights[i] : 1;
+}
+
+static int find_compress(struct run *r, struct err *e)
+{
+    const struct sim_plan_info *info = &r->plan->info;
+    double load = r->o.load;
+    r->compress = 1;
+    if (load == 0)
+        return 0;
+    if (!(load > 0 && load <= 10))
+        return err_set(e, ERR_INVALID, "load must be above 0 and at most 10");
+    if (info->span_us == 0 || info->work_us == 0)
+        return err_set(e, ERR_INVALID, "no load can be set: the jobs %s",
+                       info->span_us == 0 ? "all arrive at once" : "take no time");
+    r->compress = load * r->o.workers * (double)info->span_us / info->work_us;
+    return 0;
+}
+
+static int check_options(struct run *r, struct err *e)
+{
+    if (r->o.workers < 1 || r->o.workers > 1000000 || r->o.workers_later > 1000000)
+        return err_set(e, ERR_INVALID, "workers must be 1..1000000");
+    if (find_compress(r, e) < 0 || router_adjust(r->plan, &r->o, e) < 0)
+        return e->code;
+    return 0;
+}
+
+static bool get_memory(struct run *r)
+{
+    uint32_t n = r->o.workers > r->o.workers_later ? r->o.workers : r->o.workers_later;
+    r->n_workers = r->o.workers;
+    r->workers = malloc(n * sizeof r->workers[0]);
+    return r->workers != NULL && idle_init(&r->idle, n, r->n_workers) &&
+           completions_init(&r->running, n) &&
+           measure_init(&r->measure, r->plan->info.n_evaluation, r->plan->split.windows);
+}
+
+static int set_up(struct run *r, const struct sim_source *s, struct err *e)
+{
+    int done = check_options(r, e);
+    r->router.died = died;
+    r->router.ctx = r;
+    if (done == 0)
+        done = router_init(&r->router, r->plan, s, &r->o, e);
+    if (done < 0)
+        return done;
+    if (!get_memory(r))
+        return err_set(e, ERR_NOMEM, "no memory for %llu jobs and %lu workers",
+                       (unsigned long long)r->plan->info.n_evaluation, (unsigned long)r->o.workers);
+    r->broker = station_broker(r->router.station);
+    r->outside_end = &r->outside;
+    bool changes = r->o.workers_later > 0 || r->o.restart != SIM_RESTART_NONE;
+    int64_t middle_us = r->plan->first_us + r->plan->info.span_us / 2;
+    r->changes_at = changes ? time_of(r, middle_us) : MONO_NEVER;
+    r->reader = (struct plan_reader){.source = s};
+    return s->rewind(s->ctx, e);
+}
+
+static void tear_down(struct run *r)
+{
+    router_fini(&r->router);
+    completions_fini(&r->running);
+    measure_fini(&r->measure);
+    idle_fini(&r->idle);
+    pool_fini(&r->jobs);
+    free(r->workers);
+}
+
+static uint64_t count_promotions(const struct run *r)
+{
+    struct hb_level_stats s;
+    uint64_t n = 0;
+    for (unsigned i = 0; i < r->o.broker.levels; i++) {
+        hb_broker_level_stats(r->broker, i, r->now, &s);
+        n += s.promotions;
+    }
+    return n;
+}
+
+static int report(struct run *r, struct sim_result *out, struct err *e)
+{
+    if (r->n_done != r->plan->info.n_evaluation)
+        return err_set(e, ERR_INVALID, "the trace has changed since it was planned");
+    out->n_windows = r->plan->split.windows;
+    out->windows = calloc(out->n_windows, sizeof out->windows[0]);
+    if (out->windows == NULL)
+        return err_set(e, ERR_NOMEM, "no memory for the windows");
+    measure_finish(&r->measure, out);
+    out->compress = r->compress;
+    out->ended_at = r->now;
+    if (r->now > 0)
+        out->utilisation =
+            r->plan->info.work_us * (double)MONO_US / ((double)r->now * r->o.workers);
+    out->died = r->n_died;
+    out->max_waiting = r->max_waiting;
+    out->promotions = count_promotions(r);
+    out->learns = r->o.router == SIM_FLOW || r->o.router == SIM_SHADOW;
+    hb_predictor_stats(flow_predictor(r->router.flow), &out->predictor);
+    return 0;
+}
+
+int sim_run(const struct sim_plan *plan, const struct sim_source *s, const struct sim_options *o,
+            struct sim_result *out, struct err *e)
+{
+    struct run r = {.plan = plan, .o = *o, .next_at = MONO_NEVER};
+    struct err ignored = {0};
+    e = e != NULL ? e : &ignored;
+    *out = (struct sim_result){0};
+    int done = set_up(&r, s, e);
+    if (done == 0)
+        done = teach(&r, e);
+    if (done == 0)
+        done = serve(&r, e);
+    if (done == 0)
+        done = report(&r, out, e);
+    tear_down(&r);
+    return done;
+}
+
+void sim_result_fini(struct sim_result *r)
+{
+    free(r->windows);
+    *r = (struct sim_result){0};
+}

@@ -1,0 +1,123 @@
+# promtool test rules: what each alert of deploy/prometheus/alerts.yaml needs to fire, and that it does not without.
+rule_files: [../../../deploy/prometheus/alerts.yaml]
+evaluation_interval: 1m
+tests:
+  - name: a sidecar that is down leaves its queue without a consumer
+    interval: 1m
+    input_series:
+      - {series: 'up{job="harbinger", instance="h"}', values: '1 1 0x10'}
+      - {series: 'rabbitmq_queue_messages_ready{vhost="/", queue="jobs"}', values: '0 5 50x10'}
+      - {series: 'rabbitmq_queue_consumers{vhost="/", queue="jobs"}', values: '1 1 0x10'}
+      - {series: 'rabbitmq_queue_messages_ready{vhost="/", queue="others"}', values: '9x12'}
+      - {series: 'rabbitmq_queue_consumers{vhost="/", queue="others"}', values: '0x12'}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: HarbingerDown}
+      - {eval_time: 1m, alertname: HarbingerWorkersStarve}
+      - eval_time: 4m
+        alertname: HarbingerDown
+        exp_alerts:
+          - exp_labels: {severity: critical, job: harbinger, instance: h}
+            exp_annotations:
+              summary: Harbinger is down. Workers that know no other way get no jobs.
+              action: "Start it, or let the workers pass it by: drop-in.md, \"When Harbinger is down\"."
+      - eval_time: 4m
+        alertname: HarbingerWorkersStarve
+        exp_alerts:
+          - exp_labels: {severity: critical, vhost: /, queue: jobs}
+            exp_annotations:
+              summary: Jobs wait in jobs, and neither Harbinger nor a worker takes them.
+              action: &starve "In harbinger.work: start the workers. Else Harbinger is down: drop-in.md, \"When Harbinger is down\"."
+  - name: Harbinger moves jobs to workers that are gone
+    interval: 1m
+    input_series:
+      - {series: 'rabbitmq_queue_messages_ready{queue="harbinger.work"}', values: '50x12'}
+      - {series: 'rabbitmq_queue_consumers{queue="harbinger.work"}', values: '4 4 0x10'}
+    alert_rule_test:
+      - {eval_time: 2m, alertname: HarbingerWorkersStarve}
+      - eval_time: 5m
+        alertname: HarbingerWorkersStarve
+        exp_alerts:
+          - exp_labels: {severity: critical, queue: harbinger.work}
+            exp_annotations:
+              summary: Jobs wait in harbinger.work, and neither Harbinger nor a worker takes them.
+              action: *starve
+  - name: workers that take from the queue themselves do not starve
+    interval: 1m
+    input_series:
+      - {series: 'rabbitmq_queue_messages_ready{vhost="/", queue="jobs"}', values: '50x12'}
+      - {series: 'rabbitmq_queue_consumers{vhost="/", queue="jobs"}', values: '4x12'}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: HarbingerWorkersStarve}
+  - name: a prefetch of ten on either backend
+    interval: 1m
+    input_series:
+      - {series: 'harbinger_useless_large_prefetch{instance="proxy"}', values: '1x30'}
+      - {series: 'harbinger_useless_large_prefetch{instance="good"}', values: '0x30'}
+      - {series: 'rabbitmq_queue_messages_unacked{queue="harbinger.work"}', values: '40x30'}
+      - {series: 'rabbitmq_queue_consumers{queue="harbinger.work"}', values: '4x30'}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: HarbingerLargePrefetch}
+      - eval_time: 20m
+        alertname: HarbingerLargePrefetch
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: proxy}
+            exp_annotations: &large
+              summary: Workers hold more jobs than they work on, and these can no longer be overtaken. Set their prefetch to 1.
+          - exp_labels: {severity: warning, queue: harbinger.work}
+            exp_annotations: *large
+  - name: workers that stayed with RabbitMQ after a restart
+    interval: 1m
+    input_series:
+      - {series: 'harbinger_proxy_consumers{instance="h"}', values: '4x5 1x30'}
+      - {series: 'harbinger_intake_channels_up{instance="h"}', values: '8x5 2x30'}
+      - {series: 'rabbitmq_queue_consumers{queue="jobs"}', values: '8x5 5x30'}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: HarbingerPassedBy}
+      - eval_time: 25m
+        alertname: HarbingerPassedBy
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: Workers take jobs from RabbitMQ itself, past Harbinger, and in no order. Restart them.
+  - name: workers that take from the queue while Harbinger is down, as those of backend rabbitmq may
+    interval: 1m
+    input_series:
+      - {series: 'harbinger_intake_channels_up{instance="h"}', values: '1x30'}
+      - {series: 'rabbitmq_queue_consumers{queue="jobs"}', values: '5x30'}
+    alert_rule_test:
+      - {eval_time: 25m, alertname: HarbingerPassedBy}
+  - name: parked jobs, and restarts
+    interval: 1m
+    input_series:
+      - {series: 'harbinger_parked_total', values: '0x5 1x20'}
+      - {series: 'process_start_time_seconds{job="harbinger"}', values: '1 2 3 4x20'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: HarbingerParked}
+      - eval_time: 8m
+        alertname: HarbingerParked
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: Jobs went to the parked queue, each with the reason in x-harbinger-parked-reason.
+              action: "\"harbinger parked list\" shows them. With the cause mended, \"harbinger parked redrive all\" sends them again."
+      - {eval_time: 1m, alertname: HarbingerRestarts}
+      - eval_time: 8m
+        alertname: HarbingerRestarts
+        exp_alerts:
+          - exp_labels: {severity: warning, job: harbinger}
+            exp_annotations:
+              summary: Harbinger has started more than twice in 15 minutes.
+              action: "The end of the log before each start says why: journalctl -u harbingerd, or kubectl logs --previous."
+  - name: the intake is limited for long, not only during a short alarm
+    interval: 1m
+    input_series:
+      - {series: 'harbinger_intake_limited{job="harbinger", instance="h"}', values: '0 1 1 0 1x10'}
+    alert_rule_test:
+      - {eval_time: 7m, alertname: HarbingerIntakeLimited}
+      - eval_time: 10m
+        alertname: HarbingerIntakeLimited
+        exp_alerts:
+          - exp_labels: {severity: warning, job: harbinger, instance: h}
+            exp_annotations:
+              summary: Harbinger holds no backlog and does not reorder jobs, because they could reach the queue's delivery limit.
+              action: "intake.limited in /status has the cause and the fix; see quorum-queues.md."

@@ -1,0 +1,360 @@
+"""What lies in deploy/ for others to run: each file is read, checked or started by the program that it is made for.
+
+The packages, options and targets that the Containerfile names are looked up; scripts/lib/container does what it says.
+"""
+import functools
+import json
+import os
+import pathlib
+import re
+import shlex
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+
+import pika
+import yaml
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
+import harness  # noqa: E402
+import oracle  # noqa: E402
+import workers  # noqa: E402
+from harness import Daemon, equal, wait_until  # noqa: E402
+
+DEPLOY = harness.ROOT / "deploy"
+PROXY = {"backend": "harbinger", "proxy.listen": "127.0.0.1:0", "rpc.listen": "127.0.0.1:0"}
+
+
+def _run(*command, code=0, **options):
+    """Its output, once it has ended with this exit code."""
+    done = subprocess.run(list(map(str, command)), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False,
+                          **options)
+    equal(done.returncode, code, f"{shlex.join(map(str, command))}: {done.stdout}\nexit code")
+    return done.stdout
+
+
+def _labels(text):
+    """{metric: names of its labels} of an answer in Prometheus' format."""
+    out = {}
+    for name, labels in re.findall(r"^([a-z_]+)(?:\{(.*)\})? ", text, re.M):
+        out.setdefault(name, set()).update(re.findall(r'([a-z_]+)="', labels))
+    return out
+
+
+def _teach(daemon, count):
+    """As many jobs, of as many keys, with a report for each."""
+    with harness.connect() as connection:
+        channel = connection.channel()
+        for number in range(count):
+            channel.basic_publish("", oracle.INTAKE, b"", pika.BasicProperties(app_id=f"app{number}", type=f"t{number}"))
+            channel.basic_publish(oracle.REPORTS, "", json.dumps(
+                {"key": f"app{number}/t{number}", "duration_ms": number, "outcome": "ok"}).encode())
+    wait_until(lambda: daemon.status()["predictor"]["learned"] == count, what=f"{count} reports")
+    oracle.wait_forwarded(daemon)
+
+
+@functools.cache
+def _all_metrics():
+    out = {"up": {"job"}}
+    for settings in ({"policy": "paper", "predictor.global_min_samples": 1, "predictor.boundary_refresh_every": 1}, PROXY):
+        harness.delete_topology()
+        with Daemon(settings) as daemon:
+            if "backend" not in settings:
+                _teach(daemon, 1)  # the levels' boundaries are shown once there are some
+            text = daemon.http("/metrics")[1]
+            equal(_run("promtool", "check", "metrics", input=text), "", "what promtool says of the metrics")
+            out.update(_labels(text))
+    url = f"http://127.0.0.1:{harness.fact('prom')}/metrics/per-object"
+    out.update(_labels(_run("curl", "-fsS", url)))
+    return {name: labels | {"job", "instance"} for name, labels in out.items()}
+
+
+def _expressions():
+    """Of the alerts and of the dashboard."""
+    groups = yaml.safe_load((DEPLOY / "prometheus/alerts.yaml").read_text(encoding="utf-8"))["groups"]
+    dashboard = json.loads((DEPLOY / "grafana/harbinger.json").read_text(encoding="utf-8"))
+    return [rule["expr"] for group in groups for rule in group["rules"]], \
+        [target["expr"].replace("$__rate_interval", "5m") for panel in dashboard["panels"] for target in panel["targets"]]
+
+
+def alerts_and_dashboard_ask_for_metrics_that_exist():
+    known = _all_metrics()
+    for expression in sum(_expressions(), []):
+        used = re.findall(r"\b(up|(?:harbinger|rabbitmq|process)_\w+)\b(?:\{(.*?)\})?", re.sub(r'"[^"]*"', '""', expression))
+        assert used, f"no metric in {expression}"
+        for name, selectors in used:
+            assert name in known, f"there is no {name}: {expression}"
+            grouped = " ".join(re.findall(r"\bby \((.*?)\)", expression))
+            asked = set(re.findall(r"\w+", grouped)) | set(re.findall(r"(\w+)=", selectors))
+            assert asked <= known[name], f"{name} has the labels {known[name]}: {expression}"
+
+
+def what_fills_up_has_its_bound_beside_it():
+    bounds = {"broker_max_bytes", "broker_max_dead", "broker_max_dead_bytes", "broker_max_history", "broker_max_messages",
+              "intake_window", "intake_window_bytes", "max_keys", "max_remembered_ids", "proxy_max_connections",
+              "rpc_max_connections"}
+    equal({name for name in bounds if f"harbinger_{name}" not in _all_metrics()}, set(), "missing")
+
+
+def promtool_takes_rules_and_expressions_and_the_alerts_fire():
+    _run("promtool", "check", "config", DEPLOY / "prometheus/prometheus.yaml")
+    _run("promtool", "test", "rules", harness.ROOT / "tests/repo/docs/alerts.yaml")
+    with tempfile.NamedTemporaryFile("w", suffix=".yaml", encoding="utf-8") as rules:
+        records = [{"record": f"panel{n}", "expr": expression} for n, expression in enumerate(_expressions()[1])]
+        yaml.safe_dump({"groups": [{"name": "dashboard", "rules": records}]}, rules)
+        rules.flush()
+        _run("promtool", "check", "rules", rules.name)
+
+
+def no_metric_grows_with_what_producers_send():
+    """Two hundred keys add no series but the levels' boundaries."""
+    harness.delete_topology()
+    with Daemon() as daemon:
+        # Absent until RabbitMQ has said it, which is asked once a second.
+        wait_until(lambda: "harbinger_work_waiting" in daemon.metrics(), what="the length of the work queue")
+        before = set(daemon.metrics())
+        _teach(daemon, 200)
+        equal(daemon.status()["predictor"]["keys"], 400, "keys, with those of their producers")
+        metrics = daemon.metrics()
+        new = set(metrics) - before  # how many jobs had an estimate decides whether there are boundaries yet
+        assert new <= {f'harbinger_boundary_seconds{{level="{level}"}}' for level in (1, 2)}, new
+        equal(metrics["harbinger_job_duration_seconds_count"], 200, "durations counted")
+        equal(round(metrics["harbinger_job_duration_seconds_sum"], 6), sum(range(200)) / 1000, "their sum")
+        equal(metrics['harbinger_job_duration_seconds_bucket{le="0.01"}'], 11, "up to 10 ms")
+        equal(sum(metrics[f'harbinger_jobs_predicted_total{{level="{level}"}}'] for level in range(3)), 200, "predicted")
+
+
+def definitions_are_what_the_daemon_needs_and_no_more():
+    """Its own user declares nothing, and a job goes through; a job that a worker rejects is parked."""
+    harness.delete_topology()
+    with open(DEPLOY / "rabbitmq/definitions.json", encoding="utf-8") as definitions:
+        _run(harness.ROOT / "scripts/lab/rabbit-node", "ctl", harness.NODE_DIR, "import_definitions", stdin=definitions)
+    address = harness.AMQP.split("@")[1]
+    wait_until(lambda: "harbinger-rejected" in harness.ctl("list_policies"), what="the import")
+    for password in ("", "harbinger"):
+        try:
+            harness.connect(f"amqp://harbinger:{password}@{address}").close()
+            raise AssertionError("the user can log in before it was given a password")
+        except pika.exceptions.AMQPError:
+            pass
+    harness.ctl("change_password", "harbinger", "secret")
+    with Daemon({"amqp.topology": "check"}, uri=f"amqp://harbinger:secret@{address}") as daemon, \
+            harness.connect() as connection:
+        equal(re.findall(r"level=(?:warning|error).*", daemon.log()), [], "complaints")
+        channel = connection.channel()
+        channel.basic_publish("", oracle.INTAKE, b"job")
+        (method, _, body), = wait_until(lambda: [one for one in [channel.basic_get(oracle.WORK)] if one[0]], what="the job")
+        equal(body, b"job", "the job")
+        channel.basic_reject(method.delivery_tag, requeue=False)
+        wait_until(lambda: harness.ready_count(channel, oracle.PARKED) == 1, what="one parked")
+
+
+def _unit(folder, *names):
+    """[(option, value)] of the unit and its drop-ins, as they are installed; writes the unit with the path of this daemon."""
+    lines, program = [], folder / "harbingerd"  # a folder of the build's may have a space
+    program.symlink_to(harness.DAEMON)
+    for name in names:
+        text = (DEPLOY / "systemd" / name).read_text(encoding="utf-8").replace("/usr/bin/harbingerd", str(program))
+        lines += re.findall(r"^(\w+)=(.*)$", text, re.M)
+        (folder / name).write_text(text.replace("Documentation=", "#"), encoding="utf-8")
+    return lines
+
+
+def systemd_takes_the_unit_and_finds_it_closed():
+    with tempfile.TemporaryDirectory() as name:
+        folder = pathlib.Path(name)
+        _unit(folder, "harbingerd.service", "password.conf")
+        (folder / "harbingerd.service.d").mkdir()
+        (folder / "password.conf").rename(folder / "harbingerd.service.d/password.conf")
+        equal(_run("systemd-analyze", "verify", folder / "harbingerd.service"), "", "complaints of systemd-analyze")
+        _run("systemd-analyze", "security", "--offline=true", "--threshold=15", folder / "harbingerd.service")  # 1.5 of 10
+
+
+def the_unit_starts_reloads_and_stops():
+    """As systemd would: with its folders, a credential, and a socket that is told the state."""
+    with tempfile.TemporaryDirectory() as name, socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notify:
+        folder, heard = pathlib.Path(name), []
+        unit = _unit(folder, "harbingerd.service", "password.conf")
+        options = dict(unit)
+        (folder / "password").write_text("guest\n", encoding="ascii")
+        (folder / "harbinger.yaml").write_text(f"amqp:\n  uri: {harness.AMQP.replace(':guest@', ':wrong@')}\n"
+                                               "http:\n  listen: 127.0.0.1:0\n", encoding="ascii")
+        notify.bind(str(folder / "notify"))
+        notify.setblocking(False)
+
+        def told(word):
+            try:
+                heard.extend(notify.recv(4096).decode().split("\n"))
+            except BlockingIOError:
+                pass
+            return word in heard
+        command = options["ExecStart"].replace("%d", name).replace("/etc/harbinger", name)
+        env = {**os.environ, "NOTIFY_SOCKET": str(folder / "notify"), "STATE_DIRECTORY": name, "CREDENTIALS_DIRECTORY": name,
+               "WATCHDOG_USEC": str(1000000 * int(options["WatchdogSec"]))}
+        with open(folder / "log", "wb") as log, subprocess.Popen(shlex.split(command), env=env, stderr=log) as process:
+            try:
+                wait_until(lambda: told("READY=1"), what=lambda: (folder / "log").read_text(encoding="utf-8"))
+                _run("sh", "-c", options["ExecReload"], env={**os.environ, "MAINPID": str(process.pid)})
+                wait_until(lambda: told("RELOADING=1"), what="RELOADING=1")
+                wait_until(lambda: told("WATCHDOG=1"), what="WATCHDOG=1")
+                process.send_signal(signal.SIGTERM)
+                equal(process.wait(60), 0, "exit code")
+            finally:
+                process.kill()
+        wait_until(lambda: told("STOPPING=1"), what="STOPPING=1")
+        assert (folder / "predictor.snapshot").exists(), "nothing was kept in the state folder"
+
+
+def _steps():
+    """The commands of the Containerfile, by their first word."""
+    text = (DEPLOY / "container/Containerfile").read_text(encoding="utf-8").replace("\\\n", " ")
+    return [line.split(" ", 1) for line in text.splitlines() if line and line[0] != "#"]
+
+
+def the_containers_packages_and_build_steps_are_right():
+    run = [rest for word, rest in _steps() if word == "RUN"]
+    for_build, at_run = [set(re.findall(r"[\w.+-]+", step.split("recommends")[1].split("&&")[0]))
+                         for step in run if "apt-get install" in step]
+    _run("apt-cache", "show", *sorted(for_build | at_run))
+    libraries = set()
+    for program in (harness.DAEMON, harness.BUILD / "src/cli/harbinger"):
+        paths = map(os.path.realpath, re.findall(r"=> (\S+)", _run("ldd", program)))
+        libraries |= {"*/" + "/".join(path.split("/")[-2:]) for path in paths}  # /lib or /usr/lib
+    owners = {line.split(":")[0] for line in _run("dpkg", "-S", *sorted(libraries)).splitlines()}
+    missing = owners - at_run - {"libc6", "libgcc-s1"}
+    assert not missing, f"not in the image: {missing}"
+    setup, build = [[word.replace("/build", str(harness.BUILD)) for word in shlex.split(step)]
+                    for step in run if step.startswith("meson")]
+    options = {option["name"] for option in json.loads(_run("meson", "introspect", "--buildoptions", harness.BUILD))}
+    named = {re.match(r"(?:--|-D)(\w+)=", word)[1] for word in setup[2:-1]}
+    assert named <= options, f"no options of the build: {named - options}"
+    _run(*build, "--ninja-args=-n")
+    for path in next(rest for word, rest in _steps() if word == "COPY" and "--from" in rest).split()[1:-1]:
+        assert pathlib.Path(path.replace("/build", str(harness.BUILD))).exists(), f"not built: {path}"
+
+
+def the_composed_daemon_accepts_its_arguments():
+    text = (DEPLOY / "container/compose.yaml").read_text(encoding="utf-8").replace("${HARBINGER_PASSWORD}", "sesame")
+    # podman-compose knows no secrets from the environment, and Docker puts none into a read-only container.
+    assert "secrets" not in text, "secrets"
+    services = yaml.safe_load(text)["services"]
+    arguments, env = services["harbinger"]["command"], {**os.environ, **services["harbinger"]["environment"]}
+    equal(_run(harness.DAEMON, "--check", *arguments, env=env), "built-in defaults: ok\n", "what --check says")
+    printed = _run(harness.DAEMON, "--print-config", *arguments, env=env)
+    assert "uri: amqp://harbinger:***@rabbitmq/ # HARBINGER_AMQP_URI\n" in printed, printed
+    scraped = yaml.safe_load((DEPLOY / "prometheus/prometheus.yaml").read_text(encoding="utf-8"))["scrape_configs"]
+    for job in scraped:
+        host = job["static_configs"][0]["targets"][0].split(":")[0]
+        assert host in services, f"Prometheus asks {host}, which is no service"
+
+
+def kubernetes_has_a_configuration_and_pods_that_fit():
+    """The daemon takes it, finds its files, listens where it is asked, and has the time to end."""
+    text = (DEPLOY / "kubernetes/harbinger.yaml").read_text(encoding="utf-8")
+    parts = {part["kind"]: part for part in yaml.safe_load_all(text)}
+    configuration, pod = parts["ConfigMap"]["data"]["harbinger.yaml"], parts["Deployment"]["spec"]["template"]["spec"]
+    settings, (container,) = yaml.safe_load(configuration), pod["containers"]
+    secrets = os.path.dirname(settings["amqp"]["password_file"])
+    with tempfile.TemporaryDirectory() as name:
+        file = pathlib.Path(name, "harbinger.yaml")
+        file.write_text(configuration.replace(secrets, name), encoding="utf-8")
+        pathlib.Path(name, "password").write_text("sesame\n", encoding="ascii")
+        equal(_run(harness.DAEMON, "--check", "--config", file), f"{file}: ok\n", "what --check says")
+    equal({mount["mountPath"] for mount in container["volumeMounts"]},
+          {"/etc/harbinger", secrets, "/var/lib/harbinger"}, "mounts")
+    equal({port["name"]: f"0.0.0.0:{port['containerPort']}" for port in container["ports"]},
+          {"amqp": settings["proxy"]["listen"], "http": settings["http"]["listen"]}, "ports")
+    equal(parts["Service"]["spec"]["ports"], [{"name": "amqp", "port": container["ports"][0]["containerPort"]}], "Service")
+    equal(parts["Service"]["spec"]["sessionAffinity"], "ClientIP", "who gets the events of Celery's workers")
+    assert pod["terminationGracePeriodSeconds"] > 30, "killed before shutdown.timeout"
+    assert dict(_steps())["USER"].isdigit(), "runAsNonRoot refuses an image whose user is a name"
+
+
+def _false_clock(folder):
+    """The environment of a process whose time follows a file, and that file: minutes are short with it."""
+    library, = pathlib.Path("/usr/lib").glob("*/faketime/libfaketime.so.1")
+    clock = pathlib.Path(folder, "clock")
+    clock.write_text("+0", encoding="ascii")
+    return {"LD_PRELOAD": str(library), "FAKETIME_TIMESTAMP_FILE": str(clock), "FAKETIME_NO_CACHE": "1"}, clock
+
+
+def workers_that_hold_too_much_are_told():
+    """After a whole minute. The second time one holds all that the intake may."""
+    harness.delete_topology()
+    address = workers.free_address()
+    with tempfile.TemporaryDirectory() as name:
+        env, clock = _false_clock(name)
+        with Daemon({**PROXY, "proxy.listen": address, "amqp.heartbeat": "1h", "intake.channels": 1, "intake.window": 30},
+                    env=env) as daemon:
+            oracle.publish(200)
+            with workers.AmqpWorkers(f"amqp://guest:guest@{address}/%2f", 2, prefetch=20):
+                wait_until(lambda: daemon.status()["intake"]["acked"] == 200, what="200 acks")
+                wait_until(lambda: daemon.status()["uptime_s"] > 2, what="a minute that has begun")
+                equal(daemon.status()["advice"], [], "advice before the minute is over")
+                clock.write_text("+61", encoding="ascii")
+                daemon.wait_log("event=useless.large_prefetch")
+                equal(daemon.metrics()["harbinger_useless_large_prefetch"], 1, "the metric")
+            oracle.publish(40, first=200)
+            with pika.BlockingConnection(pika.URLParameters(f"amqp://guest:guest@{address}/%2f?heartbeat=0")) as connection:
+                connection.channel().basic_consume(oracle.WORK, lambda *_: None)
+                wait_until(lambda: daemon.status()["broker"]["in_flight"] == 30, what="a worker with all of the window")
+                clock.write_text("+122", encoding="ascii")
+                daemon.wait_log("raise intake.window")
+
+
+def jobs_that_are_all_alike_and_workers_that_report_nothing_are_told():
+    """After a whole minute, too."""
+    harness.delete_topology()
+    with tempfile.TemporaryDirectory() as name, harness.connect() as connection:
+        env, clock = _false_clock(name)
+        with Daemon({"amqp.heartbeat": "1h"}, env=env) as daemon:
+            channel = connection.channel()
+            for _ in range(100):
+                channel.basic_publish("", oracle.INTAKE, b"", pika.BasicProperties(type="t"))
+            wait_until(lambda: harness.ready_count(channel, oracle.WORK) == 100, what="100 jobs in the work queue")
+            wait_until(lambda: daemon.status()["uptime_s"] > 2, what="a minute that has begun")
+            clock.write_text("+61", encoding="ascii")
+            daemon.wait_log("event=useless.no_reports")
+            daemon.wait_log("event=useless.one_key")
+            equal(len(daemon.status()["advice"]), 2, "pieces of advice")
+            equal([daemon.metrics()[f"harbinger_useless_{what}"] for what in ("no_reports", "one_key")], [1, 1], "metrics")
+
+
+def levels_by_hand_need_no_reports():
+    """Nobody is told for a minute without any."""
+    harness.delete_topology()
+    with tempfile.TemporaryDirectory() as name:
+        env, clock = _false_clock(name)
+        with Daemon({"mode": "static", "amqp.heartbeat": "1h"}, env=env) as daemon:
+            oracle.publish(50)
+            oracle.wait_forwarded(daemon)
+            wait_until(lambda: daemon.status()["uptime_s"] > 2, what="a minute that has begun")
+            clock.write_text("+61", encoding="ascii")
+            wait_until(lambda: daemon.status()["uptime_s"] > 65, what="a look at it")
+            equal(daemon.status()["advice"], [], "advice")
+
+
+def _replace_reports_exchange(kind):
+    harness.delete_queues(exchanges=[oracle.REPORTS])
+    with harness.connect() as connection:
+        connection.channel().exchange_declare(oracle.REPORTS, kind, durable=True)
+
+
+def a_difference_that_was_mended_is_told_no_longer():
+    """Also one that stops nothing, a minute after the last look."""
+    harness.delete_topology()
+    with tempfile.TemporaryDirectory() as name:
+        env, clock = _false_clock(name)
+        with Daemon({"amqp.heartbeat": "1h"}, env=env) as daemon:
+            _replace_reports_exchange("direct")
+            harness.ctl("close_all_connections", "so that it looks")
+            wait_until(lambda: daemon.metrics()["harbinger_topology_problem"] == 1, what="the difference in the metrics")
+            _replace_reports_exchange("fanout")
+            clock.write_text("+61", encoding="ascii")
+            wait_until(lambda: daemon.metrics()["harbinger_topology_problem"] == 0, what="that it is over")
+            equal(daemon.status()["advice"], [], "advice")
+
+
+harness.main(globals())

@@ -1,0 +1,20 @@
+# Unmodified AMQP clients as workers: what holds on RabbitMQ alone ("direct") must hold through the proxy. The former
+# tests our expectations and nothing of ours: suite `peer`, for the long run and for who changes a test.
+client_tests = {
+  'pika': [python.full_path(), files('test_pika.py')],
+  'celery': [python.full_path(), files('test_celery.py')],
+  'rabbitmq-c': [python.full_path(), files('test_rabbitmq_c.py')],
+  'amqplib': [python.full_path(), files('../../lib/arm.py'), files('amqplib')],
+  'bunny': [python.full_path(), files('../../lib/arm.py'), '/usr/bin/ruby', files('bunny.rb')],
+}
+
+foreach name, command : client_tests
+  foreach arm : ['direct', 'proxy']
+    test('clients-@0@-@1@'.format(name, arm), with_rabbit, args: command,
+      suite: ['clients'] + (arm == 'direct' ? ['peer'] : ['rabbitmq4']), protocol: 'tap',
+      env: live_env + {'HARBINGER_TEST_ARM': arm}, timeout: 240, depends: [harbingerd, flood, load])
+  endforeach
+endforeach
+
+test('clients-celery-page', with_rabbit, args: [python.full_path(), files('test_celery_page.py')],
+  suite: ['clients', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 180, depends: harbingerd)

@@ -1,0 +1,128 @@
+"""The three nodes that with-cluster has started: the faults that they suffer, and what they know about a queue."""
+import collections
+import contextlib
+import os
+import pathlib
+import re
+import subprocess
+import time
+
+import harness
+
+LIMIT_S = 120  # for any one condition; an election or a node's start can be slow on a busy machine
+
+# The index of the Raft log grows with every publish, ack and return.
+QuorumState = collections.namedtuple("QuorumState", "log_index messages leader")
+
+
+class Node:
+    def __init__(self, folder):
+        self.folder = folder
+        facts = dict(line.split("=", 1) for line in self.command("facts").split())
+        self.name = facts["node"]
+        self.uri = f"amqp://guest:guest@127.0.0.1:{facts['amqp']}/%2f"
+
+    def command(self, command, *arguments):
+        done = subprocess.run([harness.ROOT / "scripts/lab/rabbit-node", command, self.folder, *arguments],
+                              stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+        assert done.returncode == 0, f"rabbit-node {command} {self.folder} {arguments}: {done.stdout}"
+        return done.stdout.strip()
+
+    def evaluate(self, expression):
+        return self.command("eval", expression)
+
+    def peers(self):
+        return [node for node in NODES if node is not self]
+
+    def connected_peers(self):
+        return set(re.findall(r"\w+@\w+", self.evaluate("nodes().")))
+
+
+NODES = [Node(pathlib.Path(os.environ["HARBINGER_TEST_CLUSTER_DIR"], name)) for name in "123"]
+
+# LEADER leads every new intake. HOME has the classic queues and answers the test's questions, so it is never killed or cut off.
+LEADER, FOLLOWER, HOME = NODES
+
+
+def wait_until(condition, what):
+    """Polls less often than the harness does, because most conditions start a process."""
+    return harness.wait_until(lambda: condition() or time.sleep(0.1), LIMIT_S, what)
+
+
+def _lookup(queue):
+    return f'element(2, rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{queue}">>)))'
+
+
+def quorum_states(*queues):
+    """A QuorumState for each queue, as soon as all of them have a leader.
+
+    This asks the queues themselves, because the figures of `rabbitmqctl list_queues` are up to five seconds old.
+    """
+    def ask():
+        answer = HOME.evaluate("[catch ra:leader_query({element(1, amqqueue:get_pid(Q)), node()}, "
+                               f"fun rabbit_fifo:query_messages_total/1, 2000) || Q <- [{', '.join(map(_lookup, queues))}]].")
+        found = re.findall(r"\{ok, \{\{(\d+), \d+\}, (\d+)\}, \{[^,]*, '?(\w+@\w+)", answer)
+        return len(found) == len(queues) and [QuorumState(int(index), int(count), node) for index, count, node in found]
+    return wait_until(ask, f"leaders of {queues}")
+
+
+def message_count(queue):
+    """Ready and unacked messages together."""
+    if HOME.evaluate(f"amqqueue:get_type({_lookup(queue)}).") == "rabbit_quorum_queue":
+        return quorum_states(queue)[0].messages
+    return int(HOME.evaluate(f"[{{messages, N}}] = rabbit_amqqueue:info({_lookup(queue)}, [messages]), N."))
+
+
+def limit_length(queue, length):
+    """Makes a queue refuse publishes while `length` messages are ready.
+
+    Begin with a limit above the queue's length: a classic queue applies its first limit before the overflow setting, and drops
+    what is over it. The limit can be lowered safely afterwards.
+    """
+    definition = f'[{{<<"max-length">>, {length}}}, {{<<"overflow">>, <<"reject-publish">>}}]'
+    HOME.evaluate(f'ok = rabbit_policy:set(<<"/">>, <<"{queue}">>, <<"^{queue}$">>, {definition}, 0, <<"queues">>, <<"test">>).')
+
+
+def lift_limit(queue):
+    HOME.evaluate(f'ok = rabbit_policy:delete(<<"/">>, <<"{queue}">>, <<"test">>).')
+
+
+def _wait_until_whole():
+    for node in NODES:
+        wait_until(lambda: node.evaluate("length(rabbit_nodes:list_serving()).") == "3", f"{node.name} sees three nodes")
+
+
+@contextlib.contextmanager
+def killed(node):
+    node.command("kill")
+    try:
+        yield
+    finally:
+        node.command("start")
+        _wait_until_whole()
+
+
+@contextlib.contextmanager
+def drained(node):
+    """Maintenance mode: the node closes its clients' connections, and hands over the queues that it leads."""
+    node.command("upgrade", "drain")
+    try:
+        yield
+    finally:
+        node.command("upgrade", "revive")
+        _wait_until_whole()
+
+
+@contextlib.contextmanager
+def cut_off(node):
+    """A partition between the Erlang nodes. The wrong cookie keeps them from reconnecting. Clients stay connected."""
+    peers = "[" + ", ".join(f"'{peer.name}'" for peer in node.peers()) + "]"
+    node.evaluate(f"[erlang:set_cookie(N, cut_off) || N <- {peers}], [erlang:disconnect_node(N) || N <- {peers}].")
+    try:
+        for peer in node.peers():
+            wait_until(lambda: node.name not in peer.connected_peers(), f"{peer.name} has lost {node.name}")
+        yield
+        harness.equal(node.connected_peers(), set(), "peers at the end of the partition")
+    finally:
+        node.evaluate(f"[erlang:set_cookie(N, erlang:get_cookie()) || N <- {peers}], [net_adm:ping(N) || N <- {peers}].")
+        _wait_until_whole()

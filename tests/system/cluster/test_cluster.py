@@ -1,0 +1,215 @@
+"""Two replicas on a quorum intake lose no job when the cluster or the replicas fail. Runs under with-cluster.
+
+Each scenario is played once, with all setups side by side, and has one test for each backend. The jobs of a scenario are
+numbered, and every job that RabbitMQ confirmed must be finished by a worker.
+"""
+import contextlib
+import functools
+import pathlib
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
+import cluster  # noqa: E402
+import harness  # noqa: E402
+from cluster import FOLLOWER, LEADER, NODES, wait_until  # noqa: E402
+from deployment import Setup, deployments, intake_states, settle  # noqa: E402
+from harness import equal  # noqa: E402
+
+SETUPS = [
+    Setup("harbinger", "harbinger"),
+    Setup("harbinger-limit3", "harbinger", delivery_limit=3),
+    Setup("rabbitmq-full", "rabbitmq", full_work_queue=True),
+    Setup("rabbitmq-full-limit3", "rabbitmq", delivery_limit=3, full_work_queue=True),
+    Setup("rabbitmq-limit3", "rabbitmq", delivery_limit=3),
+]
+PLAIN = Setup("plain", None)
+
+KILLS = 24  # more than the default delivery limit
+
+
+def _scenario(play):
+    """Plays a scenario at most once. Later calls get the same results, or the same failure."""
+    @functools.cache
+    def outcome():
+        try:
+            return play(), None
+        except Exception as error:
+            return None, error
+
+    def results():
+        found, error = outcome()
+        if error:
+            raise error
+        return found
+    return results
+
+
+def _finish(group):
+    for deployment in group:
+        deployment.release()
+    results = {deployment.setup: deployment.result() for deployment in group}
+    for deployment in group:
+        result = results[deployment.setup]
+        print(f"# {deployment.intake}: {result.confirmed} jobs, {len(result.lost)} lost, {result.dead_lettered} dead-lettered, "
+              f"{result.parked} parked, {result.repeated} repeated", flush=True)
+    return results
+
+
+def _work(group, count):
+    for deployment in group:
+        deployment.allow(count)
+
+
+def _work_and_wait(group, count):
+    """Waits for as many jobs as one worker may finish, because a replica may have none for its workers."""
+    goals = [deployment.finished_count() + count for deployment in group]
+    _work(group, count)
+    for deployment, goal in zip(group, goals):
+        wait_until(lambda: deployment.finished_count() >= goal, lambda: f"work during the fault: {deployment.describe()}")
+
+
+def _leaders(group):
+    return {state.leader for state in intake_states(group)}
+
+
+@contextlib.contextmanager
+def _traffic(group):
+    """Jobs are published and finished while a fault strikes."""
+    equal(_leaders(group), {LEADER.name}, "the intakes' leaders")
+    with contextlib.ExitStack() as stack:
+        for deployment in group:
+            stack.enter_context(deployment.producer.publishing())
+        _work(group, 5)
+        yield
+
+
+def _wait_for_confirms(group):
+    goals = [len(deployment.producer.confirmed) + 5 for deployment in group]
+    for deployment, goal in zip(group, goals):
+        wait_until(lambda: len(deployment.producer.confirmed) >= goal, f"confirms from {deployment.intake}")
+
+
+@_scenario
+def _leader_killed():
+    """All jobs are finished while the node is still down."""
+    with deployments("killed", SETUPS) as group, contextlib.ExitStack() as outage:
+        with _traffic(group):
+            outage.enter_context(cluster.killed(LEADER))
+            wait_until(lambda: LEADER.name not in _leaders(group), "new leaders")
+            _wait_for_confirms(group)
+        return _finish(group)
+
+
+@_scenario
+def _node_cut_off():
+    """The second replica stays connected to the minority, and its workers go on. A backlog remains when the partition heals.
+
+    The node is a follower. In RabbitMQ 4.2.5 a leader that was cut off with uncommitted entries sometimes never catches up
+    ("term mismatch" in its log), and then delivers nothing to any consumer on its node.
+    """
+    with deployments("cut", SETUPS) as group:
+        with _traffic(group), cluster.cut_off(FOLLOWER):
+            _wait_for_confirms(group)
+            _work_and_wait(group, 5)
+        _work(group, 5)
+        settle(group)
+        return _finish(group)
+
+
+@_scenario
+def _nodes_drained():
+    """Every worker holds exactly one job when a node is drained, and works on while the node is in maintenance."""
+    with deployments("drained", [*SETUPS, PLAIN]) as group:
+        for node in NODES:
+            for deployment in group:
+                deployment.at_workers += len(deployment.workers)
+            with cluster.drained(node):
+                _work_and_wait(group, 5)
+            settle(group)
+        return _finish(group)
+
+
+@_scenario
+def _replicas_killed():
+    """The replicas are killed in turn, and both at once every fourth time."""
+    with deployments("restarted", SETUPS) as group:
+        for kill in range(KILLS):
+            victims = [replica for deployment in group
+                       for replica in (deployment.replicas if kill % 4 == 3 else [deployment.replicas[kill % 2]])]
+            for replica in victims:
+                replica.kill()
+            for replica in victims:
+                replica.start(wait=False)
+            for replica in victims:
+                replica.wait_log("event=ready", cluster.LIMIT_S)
+            _work(group, 1)
+            settle(group)
+        return _finish(group)
+
+
+def _of_backend(results, backend):
+    chosen = {setup.name: result for setup, result in results.items() if setup.backend == backend}
+    assert chosen, f"no setup has the backend {backend}"
+    return chosen.items()
+
+
+def _assert_nothing_lost(results, backend):
+    for name, result in _of_backend(results, backend):
+        assert not result.lost, f"{name}: lost {len(result.lost)} of {result.confirmed} jobs: {result.lost[:20]}"
+        equal((result.dead_lettered, result.parked), (0, 0), f"{name}: dead-lettered and parked jobs")
+
+
+def _assert_few_repeated(results, backend):
+    for name, result in _of_backend(results, backend):
+        assert result.repeated <= result.at_workers, f"{name}: {result.repeated} repeated runs, {result.at_workers} at workers"
+
+
+def draining_each_node_loses_nothing_on_plain_rabbitmq():
+    _assert_nothing_lost(_nodes_drained(), None)
+
+
+def draining_each_node_loses_nothing_with_backend_harbinger():
+    _assert_nothing_lost(_nodes_drained(), "harbinger")
+
+
+def draining_each_node_loses_nothing_with_backend_rabbitmq():
+    _assert_nothing_lost(_nodes_drained(), "rabbitmq")
+
+
+def draining_repeats_no_more_jobs_than_were_at_workers_on_plain_rabbitmq():
+    _assert_few_repeated(_nodes_drained(), None)
+
+
+def draining_repeats_no_more_jobs_than_were_at_workers_with_backend_harbinger():
+    _assert_few_repeated(_nodes_drained(), "harbinger")
+
+
+def draining_repeats_no_more_jobs_than_were_at_workers_with_backend_rabbitmq():
+    _assert_few_repeated(_nodes_drained(), "rabbitmq")
+
+
+def killing_replicas_loses_nothing_with_backend_harbinger():
+    _assert_nothing_lost(_replicas_killed(), "harbinger")
+
+
+def killing_replicas_loses_nothing_with_backend_rabbitmq():
+    _assert_nothing_lost(_replicas_killed(), "rabbitmq")
+
+
+def cutting_off_a_node_loses_nothing_with_backend_harbinger():
+    _assert_nothing_lost(_node_cut_off(), "harbinger")
+
+
+def cutting_off_a_node_loses_nothing_with_backend_rabbitmq():
+    _assert_nothing_lost(_node_cut_off(), "rabbitmq")
+
+
+def killing_the_leader_loses_nothing_with_backend_harbinger():
+    _assert_nothing_lost(_leader_killed(), "harbinger")
+
+
+def killing_the_leader_loses_nothing_with_backend_rabbitmq():
+    _assert_nothing_lost(_leader_killed(), "rabbitmq")
+
+
+harness.main(globals())

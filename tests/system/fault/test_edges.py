@@ -1,0 +1,478 @@
+"""What only a rare moment shows: large messages, slow answers, one message that is refused, a stop in the middle, files
+that are damaged."""
+import contextlib
+import pathlib
+import signal
+import sys
+import tempfile
+import time
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
+import harness  # noqa: E402
+import oracle  # noqa: E402
+import pika  # noqa: E402
+import proxy  # noqa: E402
+from harness import Daemon, ctl, equal, wait_until  # noqa: E402
+from oracle import INTAKE, PARKED, WORK, is_forwarded, queue_ready, unsettled  # noqa: E402
+
+REPORTS = "harbinger.reports"
+WINDOW = 500
+
+
+def _publish(channel, count, body=b"", routing_key=INTAKE, exchange="", **properties):
+    for number in range(count):
+        channel.basic_publish(exchange, routing_key, b"%06d" % number + body,
+                              pika.BasicProperties(delivery_mode=2, **properties))
+    channel.queue_declare(INTAKE, passive=True)  # answered when all of them are in it
+
+
+def large_messages_do_not_use_up_a_quorum_intakes_delivery_limit():
+    """Refused deliveries count against the limit; past it a quorum queue drops the message."""
+    count = 700
+    harness.delete_topology()
+    with harness.connect() as connection, proxy.Proxy(harness.amqp_port()) as between:
+        channel = connection.channel()
+        channel.queue_declare(INTAKE, durable=True,
+                              arguments={"x-queue-type": "quorum", "x-delivery-limit": 20})
+        channel.confirm_delivery()
+        _publish(channel, count, b"q" * 4000)
+        between("delay all both 10")
+        with Daemon({"intake.window_bytes": "64KiB"}, uri=between.uri()) as daemon:
+            wait_until(lambda: is_forwarded(daemon), 90, lambda: f"an empty intake: {daemon.status()['intake']}")
+            wait_until(lambda: queue_ready(WORK) == count, 20, lambda: f"all in the work queue: {queue_ready(WORK)}")
+            got = harness.get_all(channel, WORK)
+            worst = max((p.headers or {}).get("x-delivery-count", 0) for _, p, _ in got)
+            print(f"# deliveries of {count} messages: {daemon.status()['intake']['received']}, at most {worst} again")
+            assert worst < 15, f"a message was delivered {worst} times again"
+
+
+def slow_answer_about_the_topology_does_not_stop_the_start():
+    harness.delete_topology()
+    with proxy.Proxy(harness.amqp_port()) as between:
+        between("delay all down 600")  # so that no answer has come before they are held
+        with Daemon(uri=between.uri(), wait=False) as daemon:
+            daemon.wait_log("event=link.up link=consume")
+            between("hold all down")
+            daemon.wait_log("event=link.down link=consume", 40)
+            between("delay all down 0")
+            between("resume all down")
+            daemon.wait_log("event=ready", 40)
+
+
+def messages_that_expire_while_held_go_to_the_dead_letter_exchange():
+    count = 200
+    harness.delete_topology()
+    harness.delete_queues("dead")
+    with harness.connect() as connection:
+        channel = connection.channel()
+        channel.queue_declare("dead", durable=True)
+        channel.queue_declare(INTAKE, durable=True, arguments={"x-dead-letter-exchange": "",
+                                                               "x-dead-letter-routing-key": "dead"})
+        with Daemon():
+            pass  # it has made the queues; the next would make them again after 5 s
+        with Daemon({"amqp.topology": "off"}) as daemon:
+            channel.queue_delete(WORK)
+            _publish(channel, count, expiration="4000")
+            wait_until(lambda: daemon.status()["intake"]["held"] == count, what="all held")
+            time.sleep(4.1)  # past every expiration
+            channel.queue_declare(WORK, durable=True, arguments={"x-max-priority": 2})
+            wait_until(lambda: daemon.status()["intake"]["held"] == 0, 40, "nothing held")
+            equal(queue_ready(WORK), 0, "forwarded although expired")
+            wait_until(lambda: queue_ready("dead") == count, what=lambda: f"dead letters: {queue_ready('dead')}")
+
+
+def a_missing_work_queue_is_tried_with_one_message_also_when_no_old_one_is_left():
+    count = 100
+    with _fresh():
+        pass
+    with Daemon({"amqp.topology": "off"}) as daemon, harness.connect() as connection:
+        channel = connection.channel()
+        channel.queue_delete(WORK)
+
+        def one_is_returned():  # what comes before the links are open expires untried
+            _publish(channel, 1, expiration="100")
+            return daemon.status()["work"]["returned"]
+        wait_until(one_is_returned, what="a queue that is missed")
+        wait_until(lambda: daemon.status()["intake"]["held"] == 0, what="all expired")
+        returned = daemon.status()["work"]["returned"]
+        _publish(channel, count)
+        tried = wait_until(lambda: daemon.status()["work"]["returned"] - returned, what="another try")
+        assert tried <= 3, daemon.status()["work"]
+        assert "event=work.resumed" not in daemon.log(), daemon.log()
+        channel.queue_declare(WORK, durable=True, arguments={"x-max-priority": 2})
+        wait_until(lambda: is_forwarded(daemon), what=lambda: f"all forwarded: {daemon.status()}")
+        equal(len(harness.get_all(channel, WORK)), count, "forwarded")
+
+
+def several_channels_hold_a_window_each():
+    channels, window, count = 8, 20, 1000
+    harness.delete_topology()
+    with harness.connect() as connection:
+        channel = connection.channel()
+        with Daemon({"intake.channels": channels, "intake.window": window}) as daemon:
+            channel.queue_delete(WORK)
+            _publish(channel, count)
+            wait_until(lambda: daemon.status()["intake"]["held"] == channels * window, what="full windows")
+            equal(channel.queue_declare(INTAKE, passive=True).method.consumer_count, channels, "consumers")
+            wait_until(lambda: queue_ready(INTAKE) == count - channels * window, what="the rest to be left with RabbitMQ")
+            channel.queue_declare(WORK, durable=True, arguments={"x-max-priority": 2})
+            wait_until(lambda: is_forwarded(daemon), 40, lambda: f"an empty intake: {daemon.status()['intake']}")
+            equal(len({m[2] for m in harness.get_all(channel, WORK)}), count, "forwarded")
+
+
+def stop_ends_soon_when_the_publishing_link_is_lost_meanwhile():
+    harness.delete_topology()
+    with harness.connect() as connection, proxy.Proxy(harness.amqp_port()) as between:
+        channel = connection.channel()
+        with Daemon(uri=between.uri()) as daemon:
+            number = between.links(daemon)["publish"]
+            between(f"hold {number} down")
+            _publish(channel, 50)
+            wait_until(lambda: daemon.status()["work"]["unconfirmed"] == 50, what="50 unconfirmed")
+            daemon.signal(signal.SIGTERM)
+            daemon.wait_log("event=stopping")
+            between("refuse on")
+            between(f"close {number} rst")
+            equal(daemon.process.wait(25), 0, "exit code")
+            assert "stopping.late" not in daemon.log(), daemon.log()[-2000:]
+            equal(len({m[2] for m in harness.get_all(channel, INTAKE) + harness.get_all(channel, WORK)}), 50, "kept")
+
+
+def one_forbidden_routing_key_is_parked_and_stops_nobody():
+    """Nor does the message fill the window while it is not known whose fault it is."""
+    count = 3000
+    harness.delete_topology()
+    harness.delete_queues("jobs", exchanges=["jobs", "in"])
+    with harness.connect() as connection:
+        channel = connection.channel()
+        channel.exchange_declare("jobs", exchange_type="topic", durable=True)
+        channel.exchange_declare("in", exchange_type="topic", durable=True)
+        channel.queue_declare("jobs", durable=True)
+        channel.queue_bind("jobs", "jobs", "#")
+        with Daemon({"work.exchange": "jobs", "intake.window": WINDOW, "intake.window_bytes": "64KiB"}) as daemon:
+            channel.queue_bind(INTAKE, "in", "#")
+            ctl("set_topic_permissions", "guest", "jobs", "^ok", ".*")
+            try:
+                _publish(channel, 1, b"x" * 100000, routing_key="bad.key", exchange="in")
+                _publish(channel, count, routing_key="ok.key", exchange="in")
+                wait_until(lambda: queue_ready(PARKED) == 1, 40, lambda: f"one parked: {daemon.status()['work']}")
+                wait_until(lambda: is_forwarded(daemon), 40, lambda: f"all forwarded: {daemon.status()}")
+            finally:
+                ctl("clear_topic_permissions", "guest")
+            got = [body for _, _, body in harness.get_all(channel, "jobs")]
+            equal(len(set(got)), count, "forwarded")
+            assert len(got) <= count + 3 * WINDOW, f"{len(got)} copies of {count}"
+            _, properties, _ = channel.basic_get(PARKED, auto_ack=True)
+            assert "403" in properties.headers["x-harbinger-parked-reason"], properties.headers
+    harness.delete_queues("jobs", exchanges=["jobs", "in"])
+
+
+@contextlib.contextmanager
+def _a_full_queue_and_a_free_one():
+    """Behind the work exchange, each with its name as the routing key; the first has room for 50."""
+    harness.delete_topology()
+    harness.delete_queues("full", "free", exchanges=["jobs", "in"])
+    with harness.connect() as connection:
+        channel = connection.channel()
+        channel.exchange_declare("jobs", exchange_type="direct", durable=True)
+        channel.exchange_declare("in", exchange_type="fanout", durable=True)
+        channel.queue_declare("full", durable=True, arguments={"x-max-length": 50, "x-overflow": "reject-publish"})
+        channel.queue_declare("free", durable=True)
+        with Daemon({"work.exchange": "jobs", "intake.window": WINDOW}) as daemon:
+            channel.queue_bind(INTAKE, "in")
+            for queue in ("full", "free"):
+                channel.queue_bind(queue, "jobs", queue)
+            yield channel, daemon
+    harness.delete_queues("full", "free", exchanges=["jobs", "in"])
+
+
+def _empty_the_full_queue(channel, count):
+    got = set()
+
+    def all_came():
+        got.update(body for _, _, body in harness.get_all(channel, "full"))
+        return len(got) == count
+    wait_until(all_came, 90, lambda: f"the rest, as there is room: {len(got)}")
+
+
+def a_full_queue_behind_the_exchange_stops_no_other():
+    count = 200
+    with _a_full_queue_and_a_free_one() as (channel, daemon):
+        _publish(channel, count, routing_key="full", exchange="in")
+        wait_until(lambda: daemon.status()["work"]["nacked"] > 0, what="a full queue")
+        _publish(channel, count, routing_key="free", exchange="in")
+        wait_until(lambda: queue_ready("free") == count, what=lambda: f"work for the other: {daemon.status()['work']}")
+        equal(queue_ready(PARKED), 0, "parked")
+        _empty_the_full_queue(channel, count)
+
+
+def a_full_queue_does_not_flood_another_of_the_same_routing_key():
+    """RabbitMQ nacks a message that one queue rejects, and the other has it all the same."""
+    count = 200
+    with _a_full_queue_and_a_free_one() as (channel, daemon):
+        def rounds():
+            return daemon.log().count("event=work.refused")
+        channel.queue_bind("free", "jobs", "full")
+        _publish(channel, count, routing_key="full", exchange="in")
+        wait_until(lambda: rounds() >= 3, what="two more tries")
+        copies = queue_ready("free") - count
+        assert copies <= rounds(), f"{copies} copies in {rounds()} rounds"
+        _empty_the_full_queue(channel, count)
+        copies = queue_ready("free") - count
+        assert copies <= 2 * count + rounds(), f"{copies} copies in the end"
+
+
+def a_queue_that_does_not_confirm_stops_no_other():
+    """Nor is the connection taken for dead, which would bring copies of all that is under way."""
+    harness.delete_topology()
+    harness.delete_queues("frozen", "free", exchanges=["jobs", "in"])
+    with harness.connect() as connection:
+        channel = connection.channel()
+        channel.exchange_declare("jobs", exchange_type="direct", durable=True)
+        channel.exchange_declare("in", exchange_type="fanout", durable=True)
+        with Daemon({"work.exchange": "jobs", "intake.window": 100, "amqp.confirm_timeout": "10s"}) as daemon:
+            channel.queue_bind(INTAKE, "in")
+            for queue in ("frozen", "free"):
+                channel.queue_declare(queue, durable=True)
+                channel.queue_bind(queue, "jobs", queue)
+            harness.suspend_queue("frozen")
+            try:
+                _publish(channel, 1, routing_key="frozen", exchange="in")
+                count = 0
+                while "event=publisher.waits publisher=work" not in daemon.log():
+                    _publish(channel, 100, routing_key="free", exchange="in")
+                    count += 100
+                    time.sleep(0.1)
+                equal(daemon.status()["links"]["publish"]["losses"], 0, "losses")
+                wait_until(lambda: queue_ready("free") == count, what=lambda: f"{count} for the other: {daemon.status()}")
+            finally:
+                harness.suspend_queue("frozen", "resume")
+            wait_until(lambda: is_forwarded(daemon), what=lambda: f"all forwarded: {daemon.status()}")
+            equal(len({body for _, _, body in harness.get_all(channel, "frozen")}), 1, "for the slow one")
+    harness.delete_queues("frozen", "free", exchanges=["jobs", "in"])
+
+
+def a_queue_that_does_not_confirm_holds_up_no_suspect():
+    """RabbitMQ has taken what it confirms later ones of: that cannot be what it refuses now."""
+    count, frozen = 100, 30
+    ctl("delete_user", "side", check=False)
+    ctl("add_user", "side", "side")
+    ctl("set_permissions", "-p", "/", "side", ".*", ".*", ".*")
+    harness.delete_topology()
+    harness.delete_queues("frozen", "free", exchanges=["jobs", "in"])
+    with harness.connect() as connection:
+        channel = connection.channel()
+        channel.exchange_declare("jobs", exchange_type="direct", durable=True)
+        channel.exchange_declare("in", exchange_type="fanout", durable=True)
+        uri = harness.AMQP.replace("guest:guest", "side:side")
+        with Daemon({"work.exchange": "jobs", "work.impersonate": "true"}, uri=uri) as daemon:
+            channel.queue_bind(INTAKE, "in")
+            for queue in ("frozen", "free"):
+                channel.queue_declare(queue, durable=True)
+                channel.queue_bind(queue, "jobs", queue)
+            harness.suspend_queue("frozen")
+            try:
+                _publish(channel, frozen, routing_key="frozen", exchange="in")
+                _publish(channel, count, routing_key="free", exchange="in")
+                wait_until(lambda: queue_ready("free") == count and daemon.status()["intake"]["held"] == frozen,
+                           what=lambda: f"the others confirmed: {daemon.status()}")
+                _publish(channel, 1, routing_key="free", exchange="in", user_id="guest")  # "side" may not say so
+                wait_until(lambda: queue_ready(PARKED) == 1, what=lambda: f"one parked: {daemon.status()['work']}")
+                wait_until(lambda: daemon.status()["intake"]["held"] == frozen, what="the slow ones held")
+            finally:
+                harness.suspend_queue("frozen", "resume")
+            wait_until(lambda: is_forwarded(daemon), what=lambda: f"all forwarded: {daemon.status()}")
+            equal(len({body for _, _, body in harness.get_all(channel, "frozen")}), frozen, "for the slow one")
+    harness.delete_queues("frozen", "free", exchanges=["jobs", "in"])
+
+
+def a_parked_queue_that_does_not_confirm_is_told_and_gets_no_copies():
+    with harness.connect() as connection, _small_frames(), _fresh({"amqp.confirm_timeout": "8s"}) as daemon:
+        channel = connection.channel()
+        harness.suspend_queue(PARKED)
+        try:
+            _publish(channel, 2, headers={"large": "x" * 9000})
+            daemon.wait_log("event=publisher.waits publisher=parking")
+            wait_until(lambda: daemon.status()["work"]["stuck"] == 2, what="two that are stuck")
+            time.sleep(5)  # a cut would come now: nothing else moves on the link
+            equal(daemon.status()["links"]["publish"]["losses"], 0, "losses")
+        finally:
+            harness.suspend_queue(PARKED, "resume")
+        wait_until(lambda: daemon.status()["intake"]["held"] == 0, what=lambda: f"parked: {daemon.status()['work']}")
+        equal(queue_ready(PARKED), 2, "parked")
+
+
+def crashed_channels_of_the_broker_park_no_healthy_message():
+    count = 6000
+    harness.delete_topology()
+    with proxy.Proxy(harness.amqp_port()) as between, Daemon({"intake.window": WINDOW}, uri=between.uri()) as daemon, \
+            harness.connect() as connection:
+        channel = connection.channel()
+        between("delay all both 60")
+        _publish(channel, count)
+        for _ in range(6):
+            ctl("eval", "[exit(proplists:get_value(pid, I), kill) || I <- rabbit_channel:info_all([pid, confirm]), "
+                "proplists:get_value(confirm, I)].", check=False)
+        between("delay all both 0")
+        wait_until(lambda: is_forwarded(daemon), 60, lambda: f"all forwarded: {daemon.status()}")
+        assert daemon.status()["links"]["publish"]["losses"] > 0, "the broker closed nothing"
+        equal(queue_ready(PARKED), 0, "parked")
+        equal(len({body for _, _, body in harness.get_all(channel, WORK)}), count, "forwarded")
+
+
+def slow_confirms_do_not_end_in_endless_copies():
+    """The message takes over 5 s to leave the kernel's buffers: the limit doubles from 2 s until it suffices."""
+    harness.delete_topology()
+    with proxy.Proxy(harness.amqp_port()) as between, harness.connect() as connection:
+        with Daemon({"amqp.confirm_timeout": "2s"}, uri=between.uri()) as daemon:
+            between("rate all up 150000")
+            _publish(connection.channel(), 1, b"z" * 800000)
+            wait_until(lambda: is_forwarded(daemon) and queue_ready(WORK) > 0, 60, "the message forwarded")
+            assert queue_ready(WORK) <= 3, f"{queue_ready(WORK)} copies"
+
+
+def a_path_of_one_byte_a_second_fills_no_memory():
+    count = 3000
+    harness.delete_topology()
+    with proxy.Proxy(harness.amqp_port()) as between, harness.connect() as connection, \
+            Daemon({"amqp.heartbeat": "2s"}, uri=between.uri()) as daemon:
+        channel, memory = connection.channel(), daemon.memory_kib()
+        between("rate all up 1")
+        _publish(channel, count, b"x" * 2000)
+        time.sleep(3)
+        equal(daemon.http("/livez")[0], 200, "/livez")
+        assert daemon.status()["intake"]["held"] <= 2000, daemon.status()["intake"]
+        grown = daemon.memory_kib() - memory
+        assert not harness.PLAIN or grown < 32 * 1024, f"grew by {grown} KiB"
+        between("rate all up 0")
+        wait_until(lambda: unsettled() == 0, 60, lambda: f"an empty intake: {daemon.status()}")
+        equal(len({body for _, _, body in harness.get_all(channel, WORK)}), count, "forwarded")
+
+
+def headers_larger_than_our_frames_stay_in_their_slot_and_stop_nobody():
+    """RabbitMQ never splits a header frame: it comes as large as its producer could send it."""
+    count = 100
+    with harness.connect() as connection:
+        channel = connection.channel()
+        with _fresh({"amqp.frame_max": "8KiB"}) as daemon:
+            _publish(channel, 1, headers={"large": "x" * 9000})
+            _publish(channel, count, b"small")
+            wait_until(lambda: queue_ready(WORK) == count, what=lambda: f"forwarded: {daemon.status()}")
+            wait_until(lambda: daemon.status()["work"]["stuck"] == 1, what="one that is stuck")
+            equal(daemon.status()["links"]["consume"]["losses"], 0, "losses")
+            daemon.wait_log("event=parking.failed")
+            equal(daemon.stop(), 0, "exit code")
+        with Daemon():
+            wait_until(lambda: queue_ready(WORK) == count + 1, what="all forwarded with larger frames")
+
+
+@contextlib.contextmanager
+def _small_frames():
+    """RabbitMQ allows 8 KiB to all who connect meanwhile."""
+    def put(size):
+        ctl("eval", f"application:set_env(rabbit, frame_max, {size}).")
+    put(8192)
+    try:
+        yield
+    finally:
+        put(131072)  # as it is
+
+
+def headers_larger_than_all_frames_are_left_out():
+    """They have grown on their way, or come from a connection that was allowed more."""
+    count = 100
+    with harness.connect() as connection, _small_frames(), _fresh({"intake.window": 1}) as daemon:
+        channel = connection.channel()
+        _publish(channel, 1, b"large", headers={"large": "x" * 9000}, message_id="mine")
+        _publish(channel, count, b"small")
+        wait_until(lambda: queue_ready(WORK) == count, what=lambda: f"forwarded: {daemon.status()}")
+        (_, properties, body), = harness.get_all(channel, PARKED)
+        equal((body, properties.message_id, properties.delivery_mode), (b"000000large", "mine", 2), "parked")
+        assert "frame_max" in properties.headers["x-harbinger-parked-reason"], properties.headers
+        assert properties.headers["x-harbinger-left-out"] > 9000, properties.headers
+        equal(daemon.status()["links"]["consume"]["losses"], 0, "losses")
+
+
+def oversized_report_is_counted_and_stops_no_other():
+    with _fresh() as daemon, harness.connect() as connection:
+        channel = connection.channel()
+        channel.basic_publish(REPORTS, "", b"[%s]" % (b" " * (256 << 10)))
+        for _ in range(5):
+            channel.basic_publish(REPORTS, "", b'{"key":"a/b","duration_ms":3}')
+        wait_until(lambda: daemon.status()["reports"]["learned"] == 5, what=lambda: f"learned: {daemon.status()}")
+        equal(daemon.status()["reports"]["malformed"], 1, "malformed")
+
+
+def _keys_after_restart(daemon, *damaged):
+    """These files come back without their last byte."""
+    equal(daemon.stop(), 0, "exit code")
+    for file in damaged:
+        file.write_bytes(file.read_bytes()[:-1])
+    daemon.start()
+    return daemon.status()["predictor"]["keys"]
+
+
+def what_was_learned_outlives_a_restart_and_a_damaged_file():
+    """The copy of the stop before takes its place; without either it starts with nothing."""
+    harness.delete_topology()
+    with tempfile.TemporaryDirectory() as folder, harness.connect() as connection:
+        file, before = pathlib.Path(folder, "snapshot"), pathlib.Path(folder, "snapshot.prev")
+        with Daemon({"snapshot.path": file}) as daemon:
+            for _ in range(5):
+                connection.channel().basic_publish(REPORTS, "", b'{"key":"a/b","duration_ms":3}')
+            wait_until(lambda: daemon.status()["predictor"]["learned"] == 5, what="five reports")
+            keys = daemon.status()["predictor"]["keys"]
+            equal(_keys_after_restart(daemon), keys, "keys after a restart")
+            equal(_keys_after_restart(daemon, file), keys, "keys with a damaged file")
+            assert "level=warning event=snapshot.load" in daemon.log(), daemon.log()
+            equal(_keys_after_restart(daemon, file, before), 0, "keys without a whole file")
+
+
+def _no_sync_while(path):
+    """The environment of a daemon whose disk does not sync while this file is there."""
+    return {**harness.preload(harness.BUILD / "tests/lib/libslowsync.so"), "SLOWSYNC": str(path)}
+
+
+def a_disk_that_does_not_sync_stops_no_message():
+    harness.delete_topology()
+    with tempfile.TemporaryDirectory() as folder:
+        stuck, file = pathlib.Path(folder, "stuck"), pathlib.Path(folder, "snapshot")
+        with Daemon({"snapshot.path": file, "snapshot.interval": "1s"}, env=_no_sync_while(stuck)) as daemon:
+            wait_until(file.exists, what="a snapshot")
+            stuck.touch()
+            wait_until(lambda: stuck.stat().st_size > 0, what="a save that waits for the disk")
+            saves = daemon.status()["predictor"]["snapshot_saves"]
+            producer = oracle.Producer(1000)
+            producer.join()
+            wait_until(lambda: queue_ready(WORK) == 1000, what="all forwarded")
+            equal(daemon.status()["predictor"]["snapshot_saves"], saves, "saves meanwhile")
+            stuck.unlink()
+            wait_until(lambda: daemon.status()["predictor"]["snapshot_saves"] > saves, what="the next snapshot")
+            stuck.touch()
+            equal(daemon.stop(), 0, "exit code")
+            assert "the disk does not answer" in daemon.log(), daemon.log()[-2000:]
+            stuck.unlink()
+
+
+def a_late_sighup_does_not_cost_the_last_snapshot():
+    harness.delete_topology()
+    with tempfile.TemporaryDirectory() as folder:
+        stuck, file = pathlib.Path(folder, "stuck"), pathlib.Path(folder, "snapshot")
+        with Daemon({"snapshot.path": file}, env=_no_sync_while(stuck)) as daemon:
+            stuck.touch()
+            daemon.signal(signal.SIGTERM)
+            wait_until(lambda: "event=stopped" in daemon.log(), what="the end of the loop")
+            for _ in range(10):  # one of them meets the wait for the disk
+                daemon.signal(signal.SIGHUP)
+                time.sleep(0.03)
+            stuck.unlink()
+            equal(daemon.process.wait(40), 0, "exit code")
+            assert file.exists(), daemon.log()[-2000:]
+
+
+def _fresh(settings=None):
+    harness.delete_topology()
+    return Daemon(settings)
+
+
+harness.main(globals())

@@ -1,0 +1,214 @@
+"""The example workers beside a plain queue: without the sidecar they are ordinary workers."""
+import json
+import pathlib
+import signal
+import subprocess
+import sys
+import time
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
+import harness  # noqa: E402
+from harness import equal, wait_until  # noqa: E402
+import pika  # noqa: E402
+
+EXAMPLES = harness.ROOT / "deploy/examples"
+QUEUE, REPORTS, DEAD = "jobs", "harbinger.reports", "dead"
+
+
+def _python():
+    return ["/usr/bin/python3", str(EXAMPLES / "python/worker.py")]
+
+
+def _node():
+    return ["/usr/bin/node", str(harness.node_modules("deploy/examples/node", "node") / "worker.mjs")]
+
+
+def _c():
+    return [str(harness.BUILD / "deploy/examples/c/worker")]
+
+
+class _Case:
+    """A fresh queue with a dead-letter queue, the reports exchange, and one worker process."""
+
+    def __init__(self, command):
+        self.connection = harness.connect()
+        self.channel = self.connection.channel()
+        self.channel.confirm_delivery()  # what is published is in its queue
+        for queue in (QUEUE, REPORTS, DEAD):
+            self.channel.queue_delete(queue)
+        self.channel.queue_declare(DEAD, durable=True)
+        self.channel.queue_declare(QUEUE, durable=True, arguments={
+            "x-dead-letter-exchange": "", "x-dead-letter-routing-key": DEAD})
+        self.channel.exchange_declare(REPORTS, "fanout", durable=True)
+        self.channel.queue_declare(REPORTS, durable=True)
+        self.channel.queue_bind(REPORTS, REPORTS)
+        self.command = command
+        self.process = None
+
+    def publish(self, body, number=None):
+        headers = {"job_type": "t"}
+        if number is not None:
+            headers["x-harbinger-id"] = f"t-{number:x}/-/t"
+        self.channel.basic_publish("", QUEUE, body, pika.BasicProperties(headers=headers, delivery_mode=2))
+
+    def start(self):
+        self.process = subprocess.Popen([*self.command, harness.AMQP, QUEUE], stdin=subprocess.DEVNULL)
+
+    def ready(self, queue):
+        return harness.ready_count(self.channel, queue)
+
+    def reports(self, count):
+        wait_until(lambda: self.ready(REPORTS) >= count, what=f"{count} reports")
+        return harness.get_all(self.channel, REPORTS)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        if self.process and self.process.poll() is None:
+            self.process.kill()
+        if self.process:
+            self.process.wait()
+        self.connection.close()
+
+
+def _fields(properties, body):
+    """A report's fields, from either form: a JSON body, or headers with an empty body."""
+    return json.loads(body) if body else properties.headers
+
+
+def _reports_each_job_once_and_only_those_that_passed_the_sidecar(command):
+    with _Case(command) as case:
+        times = [30.5, 0, 12.5]
+        for number, ms in enumerate(times):
+            case.publish(json.dumps({"ms": ms}).encode(), number)
+        case.publish(b'{"ms": 1}')
+        case.publish(b'{"ms": 1}', 99)
+        started = time.monotonic()
+        case.start()
+        reports = case.reports(4)
+        took_ms = 1000 * (time.monotonic() - started)
+        equal(len(reports), 4, "reports")
+        durations = [_fields(*report[1:])["duration_ms"] for report in reports]
+        assert sum(durations) <= took_ms, f"one after the other, in {took_ms} ms: {durations}"
+        for number, (method, properties, body) in enumerate(reports[:3]):
+            fields = _fields(properties, body)
+            equal(set(fields), {"id", "duration_ms", "outcome"}, "fields")
+            equal(fields["id"], f"t-{number:x}/-/t", "id")
+            equal(fields["outcome"], "ok", "outcome")
+            # Node's timers drop the fraction and count from a clock that is up to a millisecond old;
+            # pika reads a double header as an integer.
+            assert times[number] - 2 <= fields["duration_ms"], fields
+            assert properties.delivery_mode != 2, "reports are transient"
+            equal((method.exchange, method.routing_key), (REPORTS, ""), "published to")
+        wait_until(lambda: case.ready(QUEUE) == 0, what="an empty queue")
+        case.process.send_signal(signal.SIGTERM)
+        equal(case.process.wait(60), 0, "exit code")
+        equal((case.ready(QUEUE), case.ready(REPORTS), case.ready(DEAD)), (0, 0, 0), "left over")
+
+
+def _dead_letters_what_fails_and_reports_an_error(command):
+    with _Case(command) as case:
+        case.publish(b"no job", 1)
+        case.publish(b'{"ms": 1}', 2)
+        case.start()
+        outcomes = [_fields(p, b)["outcome"] for _, p, b in case.reports(2)]
+        equal(outcomes, ["error", "ok"], "outcomes")
+        wait_until(lambda: case.ready(DEAD) == 1, what="the bad job among the dead letters")
+
+
+def _holds_one_job_on_two_connections_and_finishes_it_at_sigterm(command):
+    with _Case(command) as case:
+        case.start()
+
+        def links():  # before there is work: rabbitmqctl may take longer than a job
+            rows = harness.ctl("list_connections", "pid", "channels").splitlines()
+            return len([row for row in rows if row.endswith("\t1")])
+        wait_until(lambda: links() == 3, 60, "the worker's two connections and ours")
+        published = time.monotonic()
+
+        def at_most():
+            """So many jobs can be begun by now: one, and another for each that could be finished, should we be late."""
+            return 1 + int((time.monotonic() - published) / 1.49)
+        for number in range(3):
+            case.publish(b'{"ms": 1500}', number)
+        taken = wait_until(lambda: 3 - case.ready(QUEUE), what="a job taken")
+        assert taken <= at_most(), f"prefetch 1: {taken} jobs taken"
+        time.sleep(0.3)  # what has left the queue may still be on its way to the worker
+        case.process.send_signal(signal.SIGTERM)
+        begun = at_most()
+        equal(case.process.wait(60), 0, "exit code")
+        wait_until(lambda: case.ready(REPORTS) > 0 and case.ready(REPORTS) + case.ready(QUEUE) == 3,
+                   what=lambda: f"each job done or in the queue: {case.ready(REPORTS)}, {case.ready(QUEUE)}")
+        done = [_fields(*report[1:])["id"] for report in case.reports(1)]
+        equal(done, [f"t-{number}/-/t" for number in range(len(done))], "the finished job")
+        assert len(done) <= begun, f"begun after SIGTERM: {done}"
+        equal(case.ready(DEAD), 0, "dead letters")
+
+
+def _fails_when_its_queue_is_gone(command):
+    """As when the node that has it goes down. Who waits on, or ends as if all were done, is not started again."""
+    with _Case(command) as case:
+        case.start()
+        wait_until(lambda: case.channel.queue_declare(QUEUE, passive=True).method.consumer_count == 1, what="a consumer")
+        case.channel.queue_delete(QUEUE)
+        assert case.process.wait(60) > 0, "the worker's exit code"
+
+
+def python_worker_reports_each_job_once():
+    _reports_each_job_once_and_only_those_that_passed_the_sidecar(_python())
+
+
+def node_worker_reports_each_job_once():
+    _reports_each_job_once_and_only_those_that_passed_the_sidecar(_node())
+
+
+def c_worker_reports_each_job_once():
+    _reports_each_job_once_and_only_those_that_passed_the_sidecar(_c())
+
+
+def python_worker_dead_letters_what_fails():
+    _dead_letters_what_fails_and_reports_an_error(_python())
+
+
+def node_worker_dead_letters_what_fails():
+    _dead_letters_what_fails_and_reports_an_error(_node())
+
+
+def c_worker_dead_letters_what_fails():
+    _dead_letters_what_fails_and_reports_an_error(_c())
+
+
+def python_worker_finishes_its_job_at_sigterm():
+    _holds_one_job_on_two_connections_and_finishes_it_at_sigterm(_python())
+
+
+def node_worker_finishes_its_job_at_sigterm():
+    _holds_one_job_on_two_connections_and_finishes_it_at_sigterm(_node())
+
+
+def c_worker_finishes_its_job_at_sigterm():
+    _holds_one_job_on_two_connections_and_finishes_it_at_sigterm(_c())
+
+
+def python_worker_fails_when_its_queue_is_gone():
+    _fails_when_its_queue_is_gone(_python())
+
+
+def node_worker_fails_when_its_queue_is_gone():
+    _fails_when_its_queue_is_gone(_node())
+
+
+def c_worker_fails_when_its_queue_is_gone():
+    _fails_when_its_queue_is_gone(_c())
+
+
+def c_worker_names_what_is_not_there():
+    for arguments, words in (([harness.AMQP, "t.none"], "queue 't.none'"),
+                             ([harness.AMQP.replace(":guest@", ":wrong@")], "no login as guest to '/'"),
+                             (["amqp://guest:guest@127.0.0.1:1/%2f"], "127.0.0.1 port 1: ")):
+        done = subprocess.run([*_c(), *arguments], stderr=subprocess.PIPE, text=True, timeout=60, check=False)
+        assert done.returncode > 0 and words in done.stderr, done.stderr
+
+
+harness.main(globals())

@@ -1,0 +1,108 @@
+"""A virtual host of its own for one test, with users, queues and the command line in it."""
+import json
+import pathlib
+import subprocess
+import sys
+import uuid
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
+import harness  # noqa: E402
+
+INTAKE, WORK, PARKED, REPORTS = (f"harbinger.{role}" for role in ("intake", "work", "parked", "reports"))
+QUORUM = {"x-queue-type": "quorum"}
+
+# configure, write and read, as the manual of release 0.1.0 has them
+RELEASED_PERMISSIONS = (r"^harbinger\.", r"^(harbinger\.reports|amq\.default)$", r"^harbinger\.(intake|parked|reports)$")
+
+
+def erlang(text):
+    return f"<<{json.dumps(text)}>>"
+
+
+class Daemon(harness.Daemon):
+    """Stops cleanly, so that the next daemon gets no job a second time."""
+
+    def __exit__(self, kind, *rest):
+        try:
+            if kind is None:
+                harness.equal(self.stop(), 0, "the daemon's exit code")
+        finally:
+            super().__exit__(kind, *rest)
+
+
+class Vhost:
+    """`channel` belongs to guest and has confirms on. Use `with`."""
+
+    def __init__(self, default_type=None):
+        self.name = f"t-{uuid.uuid4().hex[:8]}"
+        metadata = f"#{{default_queue_type => {erlang(default_type)}}}" if default_type else "#{}"
+        self._eval(f"rabbit_vhost:add({erlang(self.name)}, {metadata}, <<\"test\">>)", self._permit("guest", ".*", ".*", ".*"))
+        self.connection = harness.connect(self.uri())
+        self.channel = self.connection.channel()
+        self.channel.confirm_delivery()
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.connection.close()
+        self._eval(f"ok = rabbit_vhost:delete({erlang(self.name)}, {erlang('test')})")
+
+    @staticmethod
+    def _eval(*calls):
+        return harness.evaluate(", ".join(calls) + ".")
+
+    def _permit(self, user, *permissions):
+        return f"rabbit_auth_backend_internal:set_permissions({', '.join(map(erlang, (user, self.name, *permissions, 'test')))})"
+
+    def uri(self, user="guest", password="guest", port=None):
+        return f"amqp://{user}:{password}@127.0.0.1:{port or harness.amqp_port()}/{self.name}"
+
+    def user(self, *permissions, password="guest"):
+        """Creates a user with configure, write and read permissions, and returns its name."""
+        name = f"t-{uuid.uuid4().hex[:8]}"
+        self._eval(f"rabbit_auth_backend_internal:add_user({erlang(name)}, {erlang(password)}, <<\"test\">>)",
+                   self._permit(name, *permissions))
+        return name
+
+    def permit(self, user, *permissions):
+        self._eval(self._permit(user, *permissions))
+
+    def policy(self, queue, definition):
+        words = (self.name, queue, f"^{queue}$", json.dumps(definition), "0", "queues", "test")
+        self._eval(f"ok = rabbit_policy:parse_set({', '.join(map(erlang, words))})")
+
+    def declare(self, queue, arguments=None, **flags):
+        self.channel.queue_declare(queue, durable=True, arguments=arguments, **flags)
+        return queue
+
+    def depth(self, queue):
+        return harness.ready_count(self.channel, queue)
+
+    def wait_depth(self, queue, count):
+        harness.wait_until(lambda: self.depth(queue) == count, what=lambda: f"{count} in {queue}, not {self.depth(queue)}")
+
+    def get(self, queue):
+        """Waits for a message, and leaves it unacknowledged: (method, properties, body)."""
+        return harness.wait_until(lambda: (got := self.channel.basic_get(queue))[0] and got, what=f"a message in {queue}")
+
+    def queues(self):
+        """{name: (type, arguments)}"""
+        listed = json.loads(harness.ctl("list_queues", "-p", self.name, "name", "type", "arguments", "--formatter", "json"))
+        return {one["name"]: (one["type"], {name: value for name, _, value in one["arguments"]}) for one in listed}
+
+    def command(self, *words, settings=None, uri=None):
+        options = {"amqp.uri": uri or self.uri(), **(settings or {})}
+        return [str(harness.BUILD / "src/cli/harbinger"), *words, "--config=/dev/null",
+                *(f"--set={name}={value}" for name, value in options.items())]
+
+    def cli(self, *words, code=0, **options):
+        """Runs `harbinger`; returns standard output followed by standard error. `code` None accepts any exit code."""
+        done = subprocess.run(self.command(*words, **options), text=True, capture_output=True, timeout=120, check=False)
+        assert code in (None, done.returncode), f"{words}: exit code {done.returncode}: {done.stdout} {done.stderr}"
+        return done.stdout + done.stderr
+
+    def findings(self, queue, **options):
+        """What `harbinger check` finds about a queue, each finding with its fix, as one text."""
+        found = json.loads(self.cli("check", "--json", code=None, **options))["findings"]
+        return "\n".join(f"{one['what']}; fix: {one['fix']}" for one in found if one["where"] == f"queue '{queue}'")

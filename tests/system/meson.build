@@ -1,0 +1,7 @@
+subdir('integration')
+subdir('clients')
+subdir('same')
+subdir('fault')
+subdir('quorum')
+subdir('conformance')
+subdir('cluster')

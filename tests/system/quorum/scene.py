@@ -1,0 +1,183 @@
+"""What the quorum tests share: an intake with a dead-letter queue, numbered jobs, daemons, workers, and the final count."""
+import collections
+import contextlib
+import json
+import pathlib
+import sys
+import time
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
+import harness  # noqa: E402
+import pika  # noqa: E402
+import workers as fleet  # noqa: E402
+from harness import equal, wait_until  # noqa: E402
+
+INTAKE, DEAD, WORK, PARKED = "jobs", "jobs.dead", "harbinger.work", "harbinger.parked"
+QUORUM = {"x-queue-type": "quorum"}
+TO_DEAD = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": DEAD}
+FULL_WORK_QUEUE = {"max-length": 1, "overflow": "reject-publish"}
+
+
+class Worker:
+    """A consumer that does nothing until the test tells it to."""
+
+    def __init__(self, scene, uri, queue, prefetch):
+        self.scene, self.in_hand = scene, []
+        self.connection = harness.connect(uri)
+        self.channel = self.connection.channel()
+        self.channel.basic_qos(prefetch_count=prefetch)
+        self.channel.basic_consume(queue, lambda _, *delivery: self.in_hand.append(delivery))
+
+    def poll(self):
+        self.connection.process_data_events(0.005)
+        return self.in_hand
+
+    def take(self):
+        """The next delivery, as (method, properties, body)."""
+        wait_until(self.poll, what="a delivery")
+        return self.in_hand.pop(0)
+
+    def finish(self, delivery):
+        self.scene.runs[int(delivery[2][:8])] += 1
+        self.channel.basic_ack(delivery[0].delivery_tag)
+
+    def work(self, count):
+        for _ in range(count):
+            self.finish(self.take())
+
+    def work_off(self):
+        """Finishes jobs until none comes for a moment."""
+        while self.poll():
+            self.finish(self.in_hand.pop(0))
+
+    def close(self):
+        with contextlib.suppress(pika.exceptions.AMQPError):
+            self.connection.close()
+
+
+class Scene(contextlib.ExitStack):
+    """An empty intake with these arguments. `limit` is set by a policy, so the daemon cannot see it."""
+
+    def __init__(self, arguments=None, limit=3, **flags):
+        super().__init__()
+        self.published, self.runs = 0, collections.Counter()
+        harness.delete_topology()
+        harness.delete_queues(INTAKE, DEAD)
+        self.channel = self.enter_context(harness.connect()).channel()
+        self.channel.confirm_delivery()
+        self.channel.queue_declare(DEAD, durable=True)
+        if limit is not None:
+            self.set_policy(INTAKE, {"delivery-limit": limit})
+        self.channel.queue_declare(INTAKE, durable=True, arguments={**QUORUM, **TO_DEAD} if arguments is None else arguments,
+                                   **flags)
+
+    def set_policy(self, queue, definition):
+        harness.evaluate(f'ok = rabbit_policy:parse_set(<<"/">>, <<"{queue}">>, <<"^{queue}$">>, '
+                         f'<<{json.dumps(json.dumps(definition))}>>, <<"0">>, <<"queues">>, <<"test">>).')
+        self.callback(self.clear_policy, queue)
+
+    @staticmethod
+    def clear_policy(queue):
+        harness.evaluate(f'rabbit_policy:delete(<<"/">>, <<"{queue}">>, <<"test">>).')
+
+    def user(self, name, configure, write, read):
+        """Adds a user, or changes its permissions; returns its URI."""
+        harness.evaluate(f'catch rabbit_auth_backend_internal:add_user(<<"{name}">>, <<"secret">>, <<"test">>), '
+                         f'ok = rabbit_auth_backend_internal:set_permissions(<<"{name}">>, <<"/">>, <<"{configure}">>, '
+                         f'<<"{write}">>, <<"{read}">>, <<"test">>).')
+        self.callback(harness.evaluate, f'catch rabbit_auth_backend_internal:delete_user(<<"{name}">>, <<"test">>).')
+        return harness.AMQP.replace("guest:guest", f"{name}:secret")
+
+    def publish(self, count, size=0, exchange="", key=INTAKE, channel=None, **properties):
+        for _ in range(count):
+            (channel or self.channel).basic_publish(exchange, key, b"%08d" % self.published + bytes(size),
+                                                    pika.BasicProperties(delivery_mode=2, **properties))
+            self.published += 1
+
+    def wear(self, times):
+        """Returns every job in the intake so often, as crashes of the daemon would."""
+        for _ in range(times):
+            count = wait_until(lambda: self.ready() == self.outstanding() and self.ready(), what="all jobs in the intake")
+            worker = Worker(self, harness.AMQP, INTAKE, count)
+            wait_until(lambda: len(worker.poll()) == count, what="all jobs delivered")
+            worker.close()
+
+    def daemon(self, backend="harbinger", settings=None, **options):
+        own = {"proxy.listen": fleet.free_address(), "rpc.listen": "", "intake.idle_after": "100ms"}
+        return self.enter_context(harness.Daemon({"backend": backend, "intake.queue": INTAKE, "shutdown.timeout": "60s",
+                                                  **(own if backend == "harbinger" else {}), **(settings or {})}, **options))
+
+    @staticmethod
+    def address(daemon):
+        """The URI and the queue for this daemon's workers."""
+        if daemon.settings["backend"] == "rabbitmq":
+            return harness.AMQP, WORK
+        return f"amqp://guest:guest@{daemon.settings['proxy.listen']}/%2f", INTAKE
+
+    def worker(self, daemon, prefetch=1):
+        worker = Worker(self, *self.address(daemon), prefetch)
+        self.callback(worker.close)
+        return worker
+
+    def ready(self, queue=INTAKE):
+        return harness.ready_count(self.channel, queue)
+
+    def outstanding(self):
+        return self.published - len(self.runs)
+
+    def finish_all(self, daemon, at_most_twice=0):
+        """Runs all that is left, and checks that every job has run and none was dead-lettered or parked."""
+        worker = self.worker(daemon, 50)
+
+        def all_ran():
+            worker.work_off()
+            equal((self.ready(DEAD), self.ready(PARKED)), (0, 0), "dead-lettered and parked jobs")
+            return self.outstanding() == 0 and intake(daemon)["held"] == 0 and self.ready() == 0
+        wait_until(all_ran, 120, lambda: f"{self.outstanding()} of {self.published} jobs have not run: {intake(daemon)}")
+        worker.close()
+        twice = sum(self.runs.values()) - self.published
+        assert twice <= at_most_twice, f"{twice} runs too many, {at_most_twice} allowed"
+
+
+def intake(daemon):
+    return daemon.status()["intake"]
+
+
+def wait_for(daemon, what, condition):
+    """Waits until condition(the intake's status) holds."""
+    wait_until(lambda: condition(intake(daemon)), what=lambda: f"{what}: {intake(daemon)}")
+
+
+def wait_calm(daemon):
+    """Waits until the daemon has had its chance to publish: nothing arrives and no copy is under way."""
+    def calm():
+        before = intake(daemon)
+        time.sleep(0.1)
+        now = intake(daemon)
+        return now["received"] == before["received"] and now["republishing"] == 0 and now["state"] not in ("down", "opening")
+    wait_until(calm, what=lambda: f"a calm intake: {intake(daemon)}")
+
+
+def wait_asleep(daemon):
+    wait_for(daemon, "a sleeping intake", lambda s: s["state"] == "sleeping" and s["republishing"] == 0 and s["held"] == 0)
+
+
+def cut(daemon, proxy):
+    """Resets the daemon's connections, and waits until it has new ones."""
+    def losses():
+        return daemon.status()["links"]["consume"]["losses"]
+    before = losses()
+    for number in proxy.connections():
+        proxy(f"close {number} rst")
+    wait_until(lambda: losses() > before and all(link["state"] == "up" for link in daemon.status()["links"].values()),
+               what="new connections")
+
+
+@contextlib.contextmanager
+def alarm():
+    """A disk alarm: RabbitMQ stops reading from connections that publish."""
+    harness.evaluate("rabbit_alarm:set_alarm({{resource_limit, disk, node()}, []}), rabbit_alarm:get_alarms().")
+    try:
+        yield
+    finally:
+        harness.evaluate("rabbit_alarm:clear_alarm({resource_limit, disk, node()}), rabbit_alarm:get_alarms().")

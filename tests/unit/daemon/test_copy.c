@@ -1,0 +1,144 @@
+#include "daemon/intake/copy.h"
+
+#include "lib/testmain.h"
+
+#include <string.h>
+
+static const struct copy_route route = {{"jobs", 4}, {"copies", 6}, {"sidecar", 7}};
+
+static struct message *message_at(const char *exchange, const char *key, struct buf *props)
+{
+    struct message_address address = {text_of(exchange), text_of(key)};
+    struct message *m = message_new(0, &address, (struct text){props->p, props->n}, 0);
+    ck_assert_ptr_nonnull(m);
+    buf_fini(props);
+    return m;
+}
+
+/* As RabbitMQ would deliver `m` from elsewhere, with one more header. Frees `m`. */
+static struct message *moved(struct message *m, const char *exchange, const char *key,
+                             const struct header *added)
+{
+    struct props props = message_props(m);
+    struct buf raw = {0};
+    ck_assert_int_eq(
+        props_edit(&props,
+                   &(struct props_edit){.priority = -1, .add = added, .n_add = added != NULL},
+                   &raw),
+        0);
+    message_free(m);
+    return message_at(exchange, key, &raw);
+}
+
+static struct message *job(void)
+{
+    const struct header headers[] = {header_text("CC", text_of("other")),
+                                     {text_of("x-delivery-count"), 'B', {"\2", 1}}};
+    struct props_edit edit = {.priority = -1,
+                              .user_id = text_of("shop"),
+                              .expiration = text_of("5000"),
+                              .add = headers,
+                              .n_add = 2};
+    struct props none = {0};
+    struct buf raw = {0};
+    ck_assert_int_eq(props_edit(&none, &edit, &raw), 0);
+    return message_at("events", "order.paid", &raw);
+}
+
+static struct message *copy_at(const char *exchange, const char *key, enum copy_user user,
+                               int64_t age_ms)
+{
+    struct message *m = job();
+    struct copy_request request = {{1000, 2, 1}, 1000 + age_ms, user, route.login, false};
+    struct buf raw = {0};
+    ck_assert_uint_eq(copy_delivery_count(m), 2);
+    ck_assert_int_eq(copy_props(m, &request, &raw), 0);
+    message_free(m);
+    return message_at(exchange, key, &raw);
+}
+
+/* Frees the copy. */
+static struct copy_restored restored_from(struct message *copy)
+{
+    struct copy_restored out;
+    ck_assert_int_eq(copy_restore(copy, &route, &out), 0);
+    message_free(copy);
+    return out;
+}
+
+static bool has(const struct message *m, enum prop which, const char *value)
+{
+    struct props props = message_props(m);
+    return text_equal(props_text(&props, which), text_of(value));
+}
+
+static bool has_header(const struct message *m, const char *name, const char *value)
+{
+    struct props props = message_props(m);
+    return text_equal(props_header_text(&props, text_of(name)), text_of(value));
+}
+
+START_TEST(a_copy_has_no_count_no_cc_our_user_and_the_time_that_is_left)
+{
+    struct message *copy = copy_at("", "jobs", COPY_USER_VOUCH, 1500),
+                   *late = copy_at("", "jobs", COPY_USER_KEEP, 9000);
+    ck_assert_uint_eq(copy_delivery_count(copy), 0);
+    ck_assert(!has_header(copy, "CC", "other"));
+    ck_assert(has(copy, PROP_USER_ID, "sidecar") && has(copy, PROP_EXPIRATION, "3500"));
+    ck_assert(has(late, PROP_USER_ID, "shop") && has(late, PROP_EXPIRATION, "0"));
+    message_free(copy);
+    message_free(late);
+}
+END_TEST
+
+START_TEST(restoring_gives_the_job_and_its_history_back)
+{
+    struct copy_restored r = restored_from(copy_at("copies", "order.paid", COPY_USER_VOUCH, 1500));
+    ck_assert(text_equal(message_exchange(r.message), text_of("events")) && !r.misrouted);
+    ck_assert(has(r.message, PROP_USER_ID, "shop") && has(r.message, PROP_EXPIRATION, "5000"));
+    ck_assert(has_header(r.message, "CC", "other"));
+    ck_assert(r.history.received_ms == 1000 && r.history.failures == 2 &&
+              r.history.generation == 1);
+    ck_assert_ptr_null(restored_from(r.message).message);
+
+    r = restored_from(copy_at("", "jobs", COPY_USER_VOUCH, 0));
+    ck_assert(text_equal(message_routing_key(r.message), text_of("order.paid")) && r.misrouted);
+    message_free(r.message);
+}
+END_TEST
+
+START_TEST(a_user_id_that_we_did_not_vouch_for_stays_a_header)
+{
+    struct copy_restored r = restored_from(copy_at("", "jobs", COPY_USER_DROP, 0));
+    ck_assert(has(r.message, PROP_USER_ID, "") &&
+              has_header(r.message, "x-harbinger-user-id", "shop"));
+    message_free(r.message);
+}
+END_TEST
+
+/* It went through a retry queue, or somebody moved it: the address is the new one, and the attempts start over. */
+START_TEST(a_copy_that_has_left_the_queue_has_no_history)
+{
+    static const char deaths[] = "F\0\0\0\16\4timeT\0\0\0\0\0\0\0\1";
+    const struct header death = {text_of("x-death"), 'A', {deaths, sizeof deaths - 1}};
+    struct message *travelled[] = {
+        moved(copy_at("", "jobs", COPY_USER_VOUCH, 0), "", "jobs", &death),
+        moved(copy_at("", "jobs", COPY_USER_VOUCH, 0), "retries", "jobs", NULL)};
+    for (size_t i = 0; i < ARRAY_SIZE(travelled); i++) {
+        struct copy_restored r = restored_from(travelled[i]);
+        ck_assert(text_equal(message_routing_key(r.message), text_of("jobs")) && !r.misrouted);
+        ck_assert(r.history.received_ms == 0 && r.history.failures == 0);
+        ck_assert(has(r.message, PROP_USER_ID, "shop"));
+        message_free(r.message);
+    }
+}
+END_TEST
+
+Suite *suite(void)
+{
+    const TTest *const tests[] = {a_copy_has_no_count_no_cc_our_user_and_the_time_that_is_left,
+                                  restoring_gives_the_job_and_its_history_back,
+                                  a_user_id_that_we_did_not_vouch_for_stays_a_header,
+                                  a_copy_that_has_left_the_queue_has_no_history, NULL};
+    return suite_of("copy", tests);
+}
