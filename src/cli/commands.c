@@ -1,5 +1,7 @@
 #include "cli/commands.h"
 #include "cli/common/grpc.h"
+#include "cli/lab/commands.h"
+#include "cli/ops/commands.h"
 
 const struct command commands[] = {
     {"status", "[--json] [--watch[=SECONDS]] [--http HOST:PORT]",

@@ -94,7 +94,7 @@ static void print_file_options(void)
     puts("' == *\" $1 \"* ]]\n}");
 }
 
-int cli_completion(struct words *w)
+int cli_completion(struct args *w)
 {
     const char *shell = w->n_operands == 1 ? w->operands[0] : "";
     if (strcmp(shell, "bash") == 0) {
@@ -108,7 +108,7 @@ int cli_completion(struct words *w)
         print_file_options();
         fputs(zsh_body, stdout);
     } else {
-        return words_usage(w, "which shell?");
+        return args_usage(w, "which shell?");
     }
     return CLI_OK;
 }

@@ -31,7 +31,7 @@ static void print_commands(FILE *f)
     }
 }
 
-static int say_commands(struct words *w)
+static int say_commands(struct args *w)
 {
     print_commands(stderr);
     return CLI_USAGE;
@@ -154,7 +154,7 @@ static int no_such_command(char **words, int n)
     return CLI_USAGE;
 }
 
-static int call(struct words *w)
+static int call(struct args *w)
 {
     signal(SIGPIPE, SIG_IGN); /* a reader that went is an error of the output */
     return w->command->over_grpc != NULL ? server_ask(w) : w->command->run(w);
@@ -162,11 +162,11 @@ static int call(struct words *w)
 
 static int run(const struct command *command, int argc, char **argv)
 {
-    struct words w = {.command = command};
-    int code = words_parse(&w, argc, argv);
-    if (code == WORDS_HELP) {
+    struct args w = {.command = command};
+    int code = args_parse(&w, argc, argv);
+    if (code == ARGS_HELP) {
         code = print_help(command);
-    } else if (code == WORDS_VERSION) {
+    } else if (code == ARGS_VERSION) {
         puts("harbinger " HARBINGER_VERSION);
         code = CLI_OK;
     } else if (code == CLI_OK) {

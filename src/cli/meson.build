@@ -8,4 +8,4 @@ harbinger_cli = executable('harbinger',
   'ops/keys_export.c', 'ops/parked.c', 'ops/parked_copy.c', 'ops/parked_guard.c', 'ops/parked_redrive.c',
   'ops/parked_rotate.c', 'ops/parked_show.c', 'ops/screen.c', 'ops/sender.c', 'ops/status.c', 'ops/top.c',
   'ops/why.c',
-  dependencies: [client_dep, daemon_dep, experiment_dep], install: true)
+  dependencies: [client_dep, config_dep, experiment_dep, http_dep], install: true)

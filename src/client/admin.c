@@ -2,12 +2,13 @@
 
 #include "client/unary.h"
 #include "io/grpc/health.pb-c.h"
+#include "io/os/clock.h"
 
 static int ask(struct peer *p, const char *method, const ProtobufCMessage *request,
                const ProtobufCMessageDescriptor *type, void *out, struct hb_rpc_error *e)
 {
     ProtobufCMessage **answer = out;
-    return unary_call(p, method, request, type, peer_now() + peer_timeout(p), answer, e);
+    return unary_call(p, method, request, type, clock_now() + peer_timeout(p), answer, e);
 }
 
 int admin_stats(struct peer *p, HarbingerRpc__StatsResponse **out, struct hb_rpc_error *e)

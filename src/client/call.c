@@ -1,6 +1,7 @@
 /* One gRPC call of a peer: how it is asked for, its messages both ways, and how it ends. */
 #include "client/connect.h"
 #include "client/peer_internal.h"
+#include "io/os/clock.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -129,7 +130,7 @@ static int submit_stream(struct call *c, mono_t until, const char *bearer)
         fields[n++] = constant("user-agent", "harbinger-c");
     p->introduced = true;
     if (until != MONO_NEVER) {
-        mono_t left = until - peer_now();
+        mono_t left = until - clock_now();
         grpc_timeout_format(left > MONO_MS ? left : MONO_MS, timeout);
         fields[n++] = field("grpc-timeout", timeout);
     }
@@ -148,7 +149,7 @@ int call_start(struct call *c, struct peer *p, const char *method, mono_t until,
     char why[256] = "", bearer[TOKEN_BYTES + 8];
     *c = (struct call){.peer = p, .method = method, .status = -1, .in.max = MESSAGE_MAX};
     list_init(&c->node);
-    mono_t connect_until = until != MONO_NEVER ? until : peer_now() + peer_timeout(p);
+    mono_t connect_until = until != MONO_NEVER ? until : clock_now() + peer_timeout(p);
     int status = GRPC_UNAVAILABLE;
     if (read_token(p, bearer, sizeof bearer, why, sizeof why) < 0)
         status = GRPC_UNAUTHENTICATED;
@@ -230,7 +231,7 @@ enum call_event call_wait(struct call *c, mono_t until, struct text *message)
             return CALL_ENDED;
         if (peer_turn(c->peer, until))
             return next_message(c, message) ? CALL_MESSAGE : CALL_WOKEN;
-        if (!c->ended && until != MONO_NEVER && peer_now() >= until)
+        if (!c->ended && until != MONO_NEVER && clock_now() >= until)
             return next_message(c, message) ? CALL_MESSAGE : CALL_LATE;
     }
 }

@@ -1,6 +1,7 @@
 #include "client/connect.h"
 
 #include "client/peer.h"
+#include "io/os/clock.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -45,7 +46,7 @@ static bool wait_for(int fd, short events, mono_t until)
 {
     struct pollfd p = {.fd = fd, .events = events};
     for (;;) {
-        mono_t left = until - peer_now();
+        mono_t left = until - clock_now();
         if (left <= 0)
             return false;
         int r = poll(&p, 1, (int)(left / MONO_MS) + 1);
@@ -93,7 +94,7 @@ const char *connect_unix_path(const char *address)
 static int connect_socket(const char *path, mono_t until, int *out, char *why, size_t size)
 {
     struct sockaddr_un at = {.sun_family = AF_UNIX};
-    mono_t now = peer_now(), left = until > now + MONO_MS ? until - now : MONO_MS;
+    mono_t now = clock_now(), left = until > now + MONO_MS ? until - now : MONO_MS;
     struct timeval wait = mono_timeval(left);
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
     snprintf(at.sun_path, sizeof at.sun_path, "%s", path);
@@ -128,7 +129,7 @@ static int connect_any(const char *host, const char *port, mono_t until, int *ou
     }
     int error = 0;
     for (const struct addrinfo *a = all; a != NULL; a = a->ai_next) {
-        mono_t now = peer_now();
+        mono_t now = clock_now();
         error = connect_to(a, now + (until - now) / addresses_from(a), out);
         if (error == 0)
             break;

@@ -4,6 +4,7 @@
  */
 #include "client/consumer_internal.h"
 #include "client/unary.h"
+#include "io/os/clock.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -100,7 +101,7 @@ int consumer_enroll(struct hb_consumer *c, struct hb_rpc_error *e)
     ProtobufCMessage *answer;
     int status = unary_call(c->peer, "RegisterConsumer", &request.base,
                             &harbinger_rpc__register_consumer_response__descriptor,
-                            peer_now() + peer_timeout(c->peer), &answer, e);
+                            clock_now() + peer_timeout(c->peer), &answer, e);
     if (status != HB_RPC_OK)
         return status;
     c->id = strdup(((HarbingerRpc__RegisterConsumerResponse *)answer)->consumer_id);
@@ -135,7 +136,7 @@ void consumer_handle(struct hb_consumer *c, const HarbingerRpc__PulledMessage *m
                              .payload = m->payload.data,
                              .n_payload = m->payload.len,
                              .lease_ms = m->lease_duration_ms};
-    mono_t started_at = peer_now();
+    mono_t started_at = clock_now();
     if (take_headers(c, m)) {
         in.headers = c->headers;
         in.n_headers = m->n_headers;
@@ -145,7 +146,7 @@ void consumer_handle(struct hb_consumer *c, const HarbingerRpc__PulledMessage *m
     } else {
         snprintf(out->reason, sizeof out->reason, "out of memory");
     }
-    out->duration_ms = mono_to_ms(peer_now() - started_at);
+    out->duration_ms = mono_to_ms(clock_now() - started_at);
     if (c->options.whole_ms)
         out->duration_ms = floor(out->duration_ms);
     if (out->ok)
@@ -165,7 +166,7 @@ int hb_consumer_extend(struct hb_consumer *c, int64_t *lease_ms, struct hb_rpc_e
     peer_set_wake(c->peer, -1);
     int status = unary_call(c->peer, "ExtendLease", &request.base,
                             &harbinger_rpc__extend_lease_response__descriptor,
-                            peer_now() + peer_timeout(c->peer), &answer, error);
+                            clock_now() + peer_timeout(c->peer), &answer, error);
     peer_set_wake(c->peer, c->stop_fd);
     if (status != HB_RPC_OK)
         return status;

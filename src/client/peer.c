@@ -2,6 +2,7 @@
 
 #include "client/connect.h"
 #include "client/peer_internal.h"
+#include "io/os/clock.h"
 
 #include <limits.h>
 #include <poll.h>
@@ -13,13 +14,6 @@
 #define DEFAULT_TIMEOUT (5 * MONO_S)
 #define IDLE_FOR        (10 * MONO_MS) /* heard of so lately, a peer is taken to be there */
 #define READ_BYTES      (64 << 10)
-
-mono_t peer_now(void)
-{
-    struct timespec t;
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    return (mono_t)t.tv_sec * MONO_S + t.tv_nsec;
-}
 
 struct peer *peer_new(const struct hb_client_options *o)
 {
@@ -134,7 +128,7 @@ static bool read_in(struct peer *p, bool patiently)
             return true;
         if (n < 0)
             return false;
-        p->heard_at = peer_now();
+        p->heard_at = clock_now();
         if (nghttp2_session_mem_recv(p->session, bytes, (size_t)n) < 0)
             return false;
         if ((size_t)n < sizeof bytes && p->wire.ssl == NULL)
@@ -149,7 +143,7 @@ static void look_at_idle(struct peer *p)
 {
     if (p->session == NULL || !list_empty(&p->calls))
         return;
-    if (p->going_away || (peer_now() - p->heard_at > IDLE_FOR && !read_in(p, false)) ||
+    if (p->going_away || (clock_now() - p->heard_at > IDLE_FOR && !read_in(p, false)) ||
         p->going_away)
         hang_up_lost(p);
 }
@@ -196,7 +190,7 @@ static int poll_ms(mono_t left)
  * waits that long at most. */
 static bool may_wait_patiently(const struct peer *p, mono_t until)
 {
-    mono_t patience = CONNECT_PATIENCE_MS * MONO_MS, now = peer_now();
+    mono_t patience = CONNECT_PATIENCE_MS * MONO_MS, now = clock_now();
     return p->wire.ssl == NULL && p->out_at == p->out.n && now - p->heard_at < patience &&
            (until == MONO_NEVER || until - now > patience);
 }
@@ -217,7 +211,7 @@ bool peer_turn(struct peer *p, mono_t until)
     struct pollfd fds[2] = {
         {.fd = p->wire.fd, .events = (short)(POLLIN | (p->out_at < p->out.n ? POLLOUT : 0))},
         {.fd = p->wake_fd, .events = POLLIN}};
-    int wait_ms = until != MONO_NEVER ? poll_ms(until - peer_now()) : -1;
+    int wait_ms = until != MONO_NEVER ? poll_ms(until - clock_now()) : -1;
     if (poll(fds, p->wake_fd >= 0 ? 2 : 1, wait_ms) < 0)
         return false;
     if (fds[0].revents != 0 && !read_in(p, false))
@@ -228,8 +222,8 @@ bool peer_turn(struct peer *p, mono_t until)
 void peer_sleep(const struct peer *p, mono_t for_ns)
 {
     struct pollfd wake = {.fd = p->wake_fd, .events = POLLIN};
-    mono_t until = peer_now() + for_ns;
-    for (mono_t left = for_ns; left > 0; left = until - peer_now())
+    mono_t until = clock_now() + for_ns;
+    for (mono_t left = for_ns; left > 0; left = until - clock_now())
         if (poll(&wake, p->wake_fd >= 0 ? 1 : 0, poll_ms(left)) > 0)
             return;
 }

@@ -52,9 +52,6 @@ bool peer_connected(struct peer *p);
 /* How often it has connected. Another number than before: the server may be another one, too. */
 uint64_t peer_connections(const struct peer *p);
 
-/* The monotonic clock. */
-mono_t peer_now(void);
-
 /* Sleeps, or until the wake descriptor is readable. */
 void peer_sleep(const struct peer *p, mono_t for_ns);
 

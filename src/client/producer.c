@@ -1,6 +1,7 @@
 #include "client/peer.h"
 #include "client/unary.h"
 #include "io/grpc/harbinger.pb-c.h"
+#include "io/os/clock.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -79,7 +80,7 @@ static int enroll(struct hb_producer *p, struct hb_rpc_error *e)
     ProtobufCMessage *answer;
     int status = unary_call(p->peer, "RegisterProducer", &request.base,
                             &harbinger_rpc__register_producer_response__descriptor,
-                            peer_now() + peer_timeout(p->peer), &answer, e);
+                            clock_now() + peer_timeout(p->peer), &answer, e);
     if (status != HB_RPC_OK)
         return status;
     p->id = strdup(((HarbingerRpc__RegisterProducerResponse *)answer)->producer_id);
@@ -141,7 +142,7 @@ int hb_producer_submit(struct hb_producer *p, const struct hb_outgoing *m, char 
         return no_memory("Submit", error);
     ProtobufCMessage *answer;
     status = unary_call(p->peer, "Submit", &r.pb.base, &harbinger_rpc__submit_response__descriptor,
-                        peer_now() + peer_timeout(p->peer), &answer, error);
+                        clock_now() + peer_timeout(p->peer), &answer, error);
     free(r.headers);
     if (status == HB_RPC_PERMISSION_DENIED)
         forget(p);
@@ -217,13 +218,13 @@ static int await_answers(struct hb_producer *p, size_t n, size_t n_bytes,
                          struct hb_rpc_error *error)
 {
     struct producer_stream *s = &p->stream;
-    mono_t until = peer_now() + peer_timeout(p->peer);
+    mono_t until = clock_now() + peer_timeout(p->peer);
     while (s->n_unanswered > n || call_unsent(&s->call) > n_bytes) {
         struct text message;
         switch (call_wait(&s->call, until, &message)) {
         case CALL_MESSAGE:
             take_results(s, message);
-            until = peer_now() + peer_timeout(p->peer);
+            until = clock_now() + peer_timeout(p->peer);
             break;
         case CALL_ENDED:
             return fail_stream(p, s->call.status == GRPC_OK ? GRPC_UNAVAILABLE : 0, error);
@@ -258,7 +259,7 @@ int hb_producer_stream_push(struct hb_producer *p, struct hb_rpc_error *error)
     if (!s->open)
         return not_open(error);
     for (;;) {
-        switch (call_wait(&s->call, peer_now(), &message)) {
+        switch (call_wait(&s->call, clock_now(), &message)) {
         case CALL_MESSAGE: take_results(s, message); break;
         case CALL_ENDED:
             return fail_stream(p, s->call.status == GRPC_OK ? GRPC_UNAVAILABLE : 0, error);

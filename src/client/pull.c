@@ -7,6 +7,7 @@
  */
 #include "client/consumer_internal.h"
 #include "client/unary.h"
+#include "io/os/clock.h"
 
 #include <math.h>
 
@@ -61,7 +62,7 @@ static int start_nack(struct hb_consumer *c, struct settling *s)
 
 static void settle_start(struct hb_consumer *c, struct settling *s)
 {
-    s->until = peer_now() + peer_timeout(c->peer);
+    s->until = clock_now() + peer_timeout(c->peer);
     s->started = s->h.ok ? start_ack(c, s) : start_nack(c, s);
     if (s->started == HB_RPC_OK)
         call_queue(&s->call);
@@ -125,7 +126,7 @@ static int pull(struct hb_consumer *c, struct settling *out, struct hb_rpc_error
     HarbingerRpc__PullRequest request = HARBINGER_RPC__PULL_REQUEST__INIT;
     request.consumer_id = c->id;
     request.timeout_ms = c->options.pull_timeout_ms;
-    mono_t until = peer_now() + c->options.pull_timeout_ms * MONO_MS + PULL_GRACE;
+    mono_t until = clock_now() + c->options.pull_timeout_ms * MONO_MS + PULL_GRACE;
     int status = unary_call(c->peer, "Pull", &request.base,
                             &harbinger_rpc__pull_response__descriptor, until, &out->answer, e);
     if (status != HB_RPC_OK)

@@ -4,6 +4,7 @@
  * and was not begun goes back as it was, and the server ends the stream after its last results.
  */
 #include "client/consumer_internal.h"
+#include "io/os/clock.h"
 
 static void send_settlement(struct call *call, struct handled *h)
 {
@@ -84,7 +85,7 @@ static int work_on(struct hb_consumer *c, struct call *call, struct hb_rpc_error
 /* Ends our side and hears the last results. */
 static int finish(struct hb_consumer *c, struct call *call, struct hb_rpc_error *e)
 {
-    mono_t until = peer_now() + peer_timeout(c->peer);
+    mono_t until = clock_now() + peer_timeout(c->peer);
     bool stopping = true;
     struct text message;
     enum call_event event;

@@ -1,6 +1,6 @@
 #include "config/to_pipeline.h"
 
-#include "io/os/clock.h"
+#include "io/os/random.h"
 
 static struct key_source source_of(const struct conf_source *s)
 {
@@ -67,14 +67,14 @@ void rules_flow_options(const struct conf *c, struct flow_options *out)
 {
     *out = (struct flow_options){
         .remembered_ids = c->reports.remembered_ids,
-        .instance = loop_random(),
-        .seed = {loop_random(), loop_random()},
+        .instance = random_seed(),
+        .seed = {random_seed(), random_seed()},
     };
     rules_of(c, &out->rules);
 
     conf_predictor_options(c, &out->predictor);
-    out->predictor.seed[0] = loop_random();
-    out->predictor.seed[1] = loop_random();
+    out->predictor.seed[0] = random_seed();
+    out->predictor.seed[1] = random_seed();
 }
 
 static int print_source(struct buf *out, const struct conf_source *s)

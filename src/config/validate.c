@@ -1,8 +1,8 @@
 #include "config/validate.h"
 
 #include "base/err.h"
+#include "config/to_proxy.h"
 #include "config/to_tls.h"
-#include "daemon/serve/amqp.h"
 #include "io/amqp/uri.h"
 #include "io/net/address.h"
 #include "io/os/secret.h"
@@ -32,7 +32,7 @@ static int check_upstream(const struct conf *c, struct conf_errors *errors)
     struct err e = {0};
     struct uri ignored;
     char text[sizeof e.msg + 64];
-    if (c->proxy.upstream[0] == '\0' || amqp_workers_upstream(c->proxy.upstream, &ignored, &e) == 0)
+    if (c->proxy.upstream[0] == '\0' || conf_parse_upstream(c->proxy.upstream, &ignored, &e) == 0)
         return 0;
     snprintf(text, sizeof text, "proxy.upstream: %s", e.msg);
     return conf_refuse(c, "proxy.upstream", text, errors);

@@ -2,7 +2,6 @@
 
 #include "config/to_pipeline.h"
 #include "config/validate.h"
-#include "daemon/admin/routes.h"
 #include "daemon/daemon_internal.h"
 #include "io/os/clock.h"
 #include "io/os/systemd.h"
@@ -105,11 +104,11 @@ static void on_stop_signal(evutil_socket_t signal, short what, void *ctx)
 {
     struct daemon *d = ctx;
     if (d->sm.state == DAEMON_STARTING || d->sm.state == DAEMON_RUNNING) {
-        d->stop_told_at = loop_now();
+        d->stop_told_at = clock_now();
         start_draining(d, signal == SIGTERM ? "SIGTERM" : "SIGINT");
         return;
     }
-    if (loop_now() - d->stop_told_at < SAME_SIGNAL)
+    if (clock_now() - d->stop_told_at < SAME_SIGNAL)
         return;
     log_event(log_of(d), LOG_WARN, "stopped.at_once", "reason=" LOG_Q, "second signal");
     _exit(EXIT_FAILURE);
@@ -174,7 +173,7 @@ static void heal(struct daemon *d)
         !intake_is_up(d->intake) || !reports_is_up(d->reports) || backend_in_trouble(d);
     bool wrong = in_trouble || d->topology_problem[0] != '\0';
     if (wrong && link_is_up(d->consume) && d->topology == NULL &&
-        loop_now() - d->asked_at >= (in_trouble ? HEAL_EVERY : LOOK_EVERY))
+        clock_now() - d->asked_at >= (in_trouble ? HEAL_EVERY : LOOK_EVERY))
         daemon_ask_topology(d);
 }
 
@@ -188,8 +187,8 @@ static void on_tick(evutil_socket_t fd, short what, void *ctx)
     if (sd_watchdog_for() > 0)
         sd_notify_state("WATCHDOG=1");
     if (d->backlog != NULL)
-        backlog_look(d->backlog, loop_now());
-    advice_look(d, loop_now());
+        backlog_look(d->backlog, clock_now());
+    advice_look(d, clock_now());
 }
 
 /* ---- life ---- */
@@ -270,9 +269,7 @@ static int make_parts(struct daemon *d, struct err *err)
     if (r < 0)
         return r;
     r = snapshots_new(d->base, log_of(d), &d->conf, d->flow, &d->snapshots);
-    if (r < 0)
-        return err_set(err, r, "snapshots: %s", err_name(r));
-    return d->conf.http.listen[0] != '\0' ? face_new(d, &d->face, err) : 0;
+    return r < 0 ? err_set(err, r, "snapshots: %s", err_name(r)) : 0;
 }
 
 struct daemon *daemon_new(const struct conf_from *from, struct conf *conf, struct err *err)
@@ -288,7 +285,7 @@ struct daemon *daemon_new(const struct conf_from *from, struct conf *conf, struc
         checks_addresses; /* a reload keeps the files that it cannot read as they were */
     d->conf = *conf;
     *conf = (struct conf){0};
-    d->started_at = loop_now();
+    d->started_at = clock_now();
     d->started_on = time(NULL);
     logfile_init(&d->log, STDERR_FILENO);
     daemon_set_log(d);
@@ -339,7 +336,6 @@ void daemon_free(struct daemon *d)
 {
     if (d == NULL)
         return;
-    face_free(d->face);
     topology_free(d->topology);
     workers_free(d->workers);
     amqp_workers_free(d->amqp_workers);

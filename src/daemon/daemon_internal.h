@@ -38,8 +38,6 @@ enum { LINK_CONSUME, LINK_PUBLISH, N_LINKS };
 
 enum { ON_TERM, ON_INT, ON_HUP, N_SIGNALS };
 
-struct face;
-
 struct daemon {
     struct conf_from from;
     struct conf conf;
@@ -78,7 +76,6 @@ struct daemon {
     mono_t shared_until;            /* the intake counts as having other consumers until then */
     struct reports *reports;        /* NULL until running */
     struct snapshots *snapshots;
-    struct face *face; /* NULL: http.listen is "" */
 
     struct advice advice;       /* of the latest whole minute */
     char lost[N_LINKS][512];    /* why a link is down, for people; "" while it is up */

@@ -20,7 +20,7 @@
 
 static bool within_rate(struct logfile *f, const char *event)
 {
-    mono_t second = loop_now() / MONO_S;
+    mono_t second = clock_now() / MONO_S;
     size_t i = 0;
     while (i + 1 < LOGFILE_EVENTS && f->rate[i].event != NULL &&
            strcmp(f->rate[i].event, event) != 0)
@@ -42,12 +42,12 @@ static bool put(struct logfile *f, const char *line, size_t n)
 
 static size_t timestamp(char *out, size_t size)
 {
-    struct timespec t;
+    int64_t ms = clock_unix_ms();
+    time_t seconds = ms / 1000;
     struct tm tm;
-    clock_gettime(CLOCK_REALTIME, &t);
-    gmtime_r(&t.tv_sec, &tm);
+    gmtime_r(&seconds, &tm);
     size_t n = strftime(out, size, "%Y-%m-%dT%H:%M:%S", &tm);
-    return n + (size_t)snprintf(out + n, size - n, ".%03ldZ", t.tv_nsec / 1000000);
+    return n + (size_t)snprintf(out + n, size - n, ".%03dZ", (int)(ms % 1000));
 }
 
 /* ---- text ---- */

@@ -3,6 +3,7 @@
 #include "config/conf.h"
 #include "config/conf_doc.h"
 #include "config/validate.h"
+#include "daemon/admin/routes.h"
 #include "daemon/daemon.h"
 
 #include <harbinger/version.h>
@@ -156,11 +157,14 @@ static int run(const struct arguments *a, struct conf *c)
     struct err err = {0};
     take_all_descriptors();
     struct daemon *d = daemon_new(&a->from, c, &err);
-    if (d == NULL) {
+    struct face *admin = NULL;
+    if (d == NULL || face_new(d, &admin, &err) < 0) {
+        daemon_free(d);
         fprintf(stderr, "harbingerd: %s\n", err.msg);
         return err.code == ERR_CONFIG ? EXIT_USAGE : EXIT_FAILURE;
     }
     int r = daemon_run(d);
+    face_free(admin);
     daemon_free(d);
     if (r == 0)
         return EXIT_SUCCESS;

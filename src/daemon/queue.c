@@ -84,7 +84,7 @@ static void describe_queue(struct daemon *d)
         .limit = facts->delivery_limit > 0 ? (uint64_t)facts->delivery_limit : 0,
         .auto_delete = facts->auto_delete,
         .single_active = facts->single_active,
-        .shared = loop_now() < d->shared_until,
+        .shared = clock_now() < d->shared_until,
     };
     intake_set_queue(d->intake, &queue);
 }
@@ -194,9 +194,9 @@ static void limit_to_demand(struct daemon *d, struct demand *demand)
 {
     advise(d, "Harbinger takes only jobs that workers can start at once and does not reorder them");
     if (d->intake_advice[0] == '\0') {
-        intake_limit(d->intake, demand_limit(demand, loop_now()));
+        intake_limit(d->intake, demand_limit(demand, clock_now()));
     } else {
-        uint32_t lean = demand_lean_limit(demand, loop_now());
+        uint32_t lean = demand_lean_limit(demand, clock_now());
         struct backend_harbinger_stats s; /* what cannot be parked either must not keep jobs out */
         backend_harbinger_stats(d->harbinger, &s);
         size_t more = d->get_in_vain + intake_n_stuck_copies(d->intake) + s.parking.n_waiting +
@@ -251,10 +251,10 @@ static void count_other_consumers(struct daemon *d)
         return;
     if (own > 0 && own == d->own_consumers && backlog_size(d->intake_backlog, &size) &&
         size.consumers > (uint32_t)own)
-        d->shared_until = loop_now() + SHARED_FOR;
+        d->shared_until = clock_now() + SHARED_FOR;
     d->own_consumers = own;
     if (own > 0)
-        backlog_look(d->intake_backlog, loop_now());
+        backlog_look(d->intake_backlog, clock_now());
 }
 
 void daemon_look_at_intake(struct daemon *d)

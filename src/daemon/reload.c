@@ -71,7 +71,7 @@ void daemon_reload(struct daemon *d)
 {
     journal_reopen(d->journal);
     struct conf_errors errors = {0};
-    sd_notify_reloading(loop_now());
+    sd_notify_reloading(clock_now());
     if (read_again(d, &errors) < 0) {
         log_errors(d, &errors);
     } else {

@@ -2,6 +2,7 @@
 #include "config/to_tls.h"
 #include "daemon/daemon_internal.h"
 #include "io/os/clock.h"
+#include "io/os/random.h"
 #include "io/os/secret.h"
 
 #include <stdio.h>
@@ -108,7 +109,7 @@ static enum topology_mode topology_mode(const struct conf *c)
 /* Each time the link is up, and when something fails: what was there may be gone. */
 void daemon_ask_topology(struct daemon *d)
 {
-    d->asked_at = loop_now();
+    d->asked_at = clock_now();
     struct topology_job job = {
         .mode = topology_mode(&d->conf),
         .objects = d->objects.objects,
@@ -199,7 +200,7 @@ int daemon_make_links(struct daemon *d, struct err *err)
         .backoff_max_for = c->amqp.reconnect_max,
         .heartbeat_s = (int)((c->amqp.heartbeat + MONO_S - 1) / MONO_S),
         .frame_max = (uint32_t)c->amqp.frame_max,
-        .seed = loop_random(),
+        .seed = random_seed(),
         .tls = &d->tls,
         .password = c->amqp.password_file[0] != '\0' ? read_password : NULL,
         .on_up = on_consume_up,
@@ -212,7 +213,7 @@ int daemon_make_links(struct daemon *d, struct err *err)
         return r;
     o.name = "publish";
     o.beside = d->consume;
-    o.seed = loop_random();
+    o.seed = random_seed();
     o.on_up = on_publish_up;
     o.on_down = on_publish_down;
     return link_new(d->base, &d->log.sink, &o, &d->publish, err);

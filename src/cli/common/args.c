@@ -1,4 +1,4 @@
-#include "cli/commands.h"
+#include "cli/common/args.h"
 
 #include "base/num.h"
 #include "cli/common/cli.h"
@@ -13,7 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-int words_usage(const struct words *w, const char *fmt, ...)
+int args_usage(const struct args *w, const char *fmt, ...)
 {
     va_list ap;
     va_start(ap, fmt);
@@ -46,7 +46,7 @@ int cli_no_memory(void)
     return CLI_FAILED;
 }
 
-static int row_of(const struct words *w, const char *option)
+static int row_of(const struct args *w, const char *option)
 {
     for (int i = 0; w->command->options[i].name != NULL; i++)
         if (strcmp(w->command->options[i].name, option) == 0)
@@ -55,33 +55,33 @@ static int row_of(const struct words *w, const char *option)
     return 0;
 }
 
-const char *words_text(const struct words *w, const char *option, const char *otherwise)
+const char *args_text(const struct args *w, const char *option, const char *otherwise)
 {
     const char *value = w->values[row_of(w, option)];
     return value != NULL ? value : otherwise;
 }
 
-const char *words_said(const struct words *w, const char *option, const char *variable)
+const char *args_said(const struct args *w, const char *option, const char *variable)
 {
     const char *value = getenv(variable);
-    return words_text(w, option, value != NULL && value[0] != '\0' ? value : NULL);
+    return args_text(w, option, value != NULL && value[0] != '\0' ? value : NULL);
 }
 
-bool words_given(const struct words *w, const char *option)
+bool args_given(const struct args *w, const char *option)
 {
     return w->values[row_of(w, option)] != NULL;
 }
 
-bool words_number(const struct words *w, const char *option, uint64_t min, uint64_t max,
-                  uint64_t *inout)
+bool args_number(const struct args *w, const char *option, uint64_t min, uint64_t max,
+                 uint64_t *inout)
 {
-    const char *text = words_text(w, option, NULL);
+    const char *text = args_text(w, option, NULL);
     uint64_t n;
     if (text == NULL)
         return true;
     if (num_parse_u64(text, strlen(text), &n) < 0 || n < min || n > max) {
-        words_usage(w, "--%s: '%s' is not a whole number from %" PRIu64 " to %" PRIu64, option,
-                    text, min, max);
+        args_usage(w, "--%s: '%s' is not a whole number from %" PRIu64 " to %" PRIu64, option, text,
+                   min, max);
         return false;
     }
     *inout = n;
@@ -92,10 +92,10 @@ bool words_number(const struct words *w, const char *option, uint64_t min, uint6
  * '/' with a value; that value's word is put back among the operands. */
 #define KEY_LETTER '/'
 
-enum { LETTERS_MAX = 2 * WORDS_OPTIONS_MAX + 4 };
+enum { LETTERS_MAX = 2 * ARGS_OPTIONS_MAX + 4 };
 
 /* What getopt_long wants to know of the rows, and --help, whose place is returned. */
-static int tabulate(const struct command_option *rows, struct option table[WORDS_OPTIONS_MAX + 2],
+static int tabulate(const struct command_option *rows, struct option table[ARGS_OPTIONS_MAX + 2],
                     char letters[LETTERS_MAX])
 {
     int n = 0;
@@ -103,7 +103,7 @@ static int tabulate(const struct command_option *rows, struct option table[WORDS
     *letters++ = KEY_LETTER;
     *letters++ = ':';
     for (; rows[n].name != NULL; n++) {
-        assert(n < WORDS_OPTIONS_MAX);
+        assert(n < ARGS_OPTIONS_MAX);
         table[n].name = rows[n].name;
         if (rows[n].arg != NULL)
             table[n].has_arg = rows[n].arg[0] == '[' ? optional_argument : required_argument;
@@ -118,7 +118,7 @@ static int tabulate(const struct command_option *rows, struct option table[WORDS
     return n;
 }
 
-static int row_of_letter(const struct words *w, int letter)
+static int row_of_letter(const struct args *w, int letter)
 {
     int row = 0;
     while (w->command->options[row].letter != letter)
@@ -126,30 +126,30 @@ static int row_of_letter(const struct words *w, int letter)
     return row;
 }
 
-static bool take(struct words *w, int row, char *value)
+static bool take(struct args *w, int row, char *value)
 {
     w->values[row] = value != NULL ? value : "";
     if (!w->command->options[row].repeated)
         return true;
-    if (w->n_repeated == WORDS_REPEATED_MAX) {
-        words_usage(w, "more than %d --%s", WORDS_REPEATED_MAX, w->command->options[row].name);
+    if (w->n_repeated == ARGS_REPEATED_MAX) {
+        args_usage(w, "more than %d --%s", ARGS_REPEATED_MAX, w->command->options[row].name);
         return false;
     }
     w->repeated[w->n_repeated++] = value;
     return true;
 }
 
-int words_parse(struct words *w, int argc, char **argv)
+int args_parse(struct args *w, int argc, char **argv)
 {
-    struct option table[WORDS_OPTIONS_MAX + 2] = {0};
+    struct option table[ARGS_OPTIONS_MAX + 2] = {0};
     char letters[LETTERS_MAX], *key = NULL;
     int help = tabulate(w->command->options, table, letters), c, which = 0;
     while ((c = getopt_long(argc, argv, letters, table, &which)) != -1) {
         assert(table[which].name != NULL);
         if (c == 'h' || (c == 0 && which == help))
-            return WORDS_HELP;
+            return ARGS_HELP;
         if (c == 0 && strcmp(table[which].name, "version") == 0)
-            return WORDS_VERSION;
+            return ARGS_VERSION;
         if (c == '?') { /* getopt_long has said what is wrong */
             fprintf(stderr, "usage: harbinger %s %s\n", w->command->name, w->command->args);
             return CLI_USAGE;

@@ -19,27 +19,27 @@ static const char *usual_address(void)
 }
 
 /* False when it is none, which has been said. */
-static bool take_timeout(const struct words *w, int64_t *out_ms)
+static bool take_timeout(const struct args *w, int64_t *out_ms)
 {
-    const char *text = words_text(w, "timeout", "5s");
+    const char *text = args_text(w, "timeout", "5s");
     mono_t ns;
     if (num_parse_duration(text, strlen(text), &ns) < 0 || ns < MONO_MS) {
-        words_usage(w, "--timeout: '%s' is not a time such as 500ms", text);
+        args_usage(w, "--timeout: '%s' is not a time such as 500ms", text);
         return false;
     }
     *out_ms = ns / MONO_MS;
     return true;
 }
 
-int server_ask(const struct words *w)
+int server_ask(const struct args *w)
 {
-    const char *address = words_said(w, "connect", "HARBINGER_CONNECT");
+    const char *address = args_said(w, "connect", "HARBINGER_CONNECT");
     struct server s = {
         .words = w,
         .client.address = address != NULL ? address : usual_address(),
-        .client.ca_file = words_said(w, "ca-file", "HARBINGER_CA_FILE"),
-        .client.server_name = words_text(w, "server-name", NULL),
-        .client.token_file = words_said(w, "token-file", "HARBINGER_TOKEN_FILE"),
+        .client.ca_file = args_said(w, "ca-file", "HARBINGER_CA_FILE"),
+        .client.server_name = args_text(w, "server-name", NULL),
+        .client.token_file = args_said(w, "token-file", "HARBINGER_TOKEN_FILE"),
         .usual = address == NULL,
     };
     if (!take_timeout(w, &s.client.timeout_ms))

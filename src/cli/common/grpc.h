@@ -2,7 +2,7 @@
 #ifndef HARBINGER_CLI_COMMON_GRPC_H
 #define HARBINGER_CLI_COMMON_GRPC_H
 
-#include "cli/commands.h"
+#include "cli/common/args.h"
 #include "client/peer.h"
 
 /* The rows of such a command. */
@@ -19,14 +19,14 @@
 extern const struct command_option server_options[]; /* these alone */
 
 struct server {
-    const struct words *words; /* of the command line */
+    const struct args *words; /* of the command line */
     struct hb_client_options client;
     struct peer *peer; /* connects with the first call */
     bool usual;        /* nobody said where it is */
 };
 
 /* Runs the command, w->command->over_grpc. An exit code. */
-int server_ask(const struct words *w);
+int server_ask(const struct args *w);
 
 /* Says why a call failed, on standard error. The exit code for it. */
 int server_failed(const struct server *s, const struct hb_rpc_error *e);

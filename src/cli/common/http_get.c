@@ -95,9 +95,9 @@ bool http_ask(const struct http_question *q, struct http_answer *out)
     return sent;
 }
 
-const char *http_address_of(const struct words *w)
+const char *http_address_of(const struct args *w)
 {
-    const char *said = words_said(w, "http", "HARBINGER_HTTP");
+    const char *said = args_said(w, "http", "HARBINGER_HTTP");
     return said != NULL ? said : DEFAULT_ADDRESS;
 }
 
@@ -127,14 +127,14 @@ json_t *http_try(const char *address, const char *path, int *code, struct err *e
     return NULL;
 }
 
-json_t *http_get(const struct words *w, const char *path, int *code)
+json_t *http_get(const struct args *w, const char *path, int *code)
 {
     struct err e = {0};
     json_t *answer = http_try(http_address_of(w), path, code, &e);
     if (answer != NULL)
         return answer;
     if (*code == CLI_USAGE)
-        words_usage(w, "%s", e.msg);
+        args_usage(w, "%s", e.msg);
     else
         cli_failed(&e);
     return NULL;

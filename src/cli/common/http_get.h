@@ -3,7 +3,7 @@
 #define HARBINGER_CLI_COMMON_HTTP_GET_H
 
 #include "base/compiler.h"
-#include "cli/commands.h"
+#include "cli/common/args.h"
 #include "io/net/tls.h"
 
 #include <jansson.h>
@@ -31,14 +31,14 @@ struct http_question {
 bool http_ask(const struct http_question *q, struct http_answer *out) MUST_CHECK;
 
 /* HOST:PORT of harbingerd. */
-const char *http_address_of(const struct words *w);
+const char *http_address_of(const struct args *w);
 
 /* The JSON object at `path` of the harbingerd there, which belongs to the caller; NULL, the exit code in *code, and
  * the reason in *e. */
 json_t *http_try(const char *address, const char *path, int *code, struct err *e);
 
 /* The same for a command; the reason has been said. */
-json_t *http_get(const struct words *w, const char *path, int *code);
+json_t *http_get(const struct args *w, const char *path, int *code);
 
 /* Whether messages wait by the size class of their key, so that levels decide nothing. */
 bool http_says_by_keys(const json_t *answer);

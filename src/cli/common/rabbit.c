@@ -5,7 +5,7 @@
 #include "config/to_tls.h"
 #include "config/validate.h"
 #include "io/amqp/channel.h"
-#include "io/os/clock.h"
+#include "io/os/random.h"
 #include "io/os/secret.h"
 
 #include <stdio.h>
@@ -13,9 +13,9 @@
 
 #define ANSWER_FOR (10 * MONO_S)
 
-int rabbit_conf(const struct words *w, bool files, struct conf *out, struct conf_errors *errors)
+int rabbit_conf(const struct args *w, bool files, struct conf *out, struct conf_errors *errors)
 {
-    const char *given = words_text(w, "config", NULL);
+    const char *given = args_text(w, "config", NULL);
     struct conf_from from = {.path = conf_find(given, CONF_USUAL_PATH),
                              .environment = environ,
                              .sets = (const char *const *)w->repeated,
@@ -145,7 +145,7 @@ int rabbit_open(struct rabbit *r, const struct conf *c)
         .refused_backoff_for = MONO_MS,
         .heartbeat_s = (int)(c->amqp.heartbeat / MONO_S),
         .frame_max = (uint32_t)c->amqp.frame_max,
-        .seed = loop_random(),
+        .seed = random_seed(),
         .tls = &r->tls,
         .password = c->amqp.password_file[0] != '\0' ? read_password : NULL,
         .on_up = on_up,

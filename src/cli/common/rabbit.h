@@ -6,7 +6,7 @@
 #define HARBINGER_CLI_COMMON_RABBIT_H
 
 #include "base/compiler.h"
-#include "cli/commands.h"
+#include "cli/common/args.h"
 #include "config/conf.h"
 #include "io/amqp/lib.h"
 #include "io/amqp/link.h"
@@ -26,7 +26,7 @@
 
 /* The configuration as harbingerd reads it; which file that is goes to standard error where nobody has named one. `files`:
  * those that a connection needs must be readable, too. ERR_CONFIG and others as there. */
-int rabbit_conf(const struct words *w, bool files, struct conf *out,
+int rabbit_conf(const struct args *w, bool files, struct conf *out,
                 struct conf_errors *errors) MUST_CHECK;
 /* Says what is wrong with it, on standard error. CLI_FAILED. */
 int rabbit_conf_failed(const struct conf_errors *errors);

@@ -19,7 +19,7 @@ const struct command_option cli_lab_run_options[] = {
 /* ---- runs ---- */
 
 /* `what` is the input's name, as long as it is open. */
-static int open_input(const struct words *w, const struct lab_experiment *x, unsigned seed,
+static int open_input(const struct args *w, const struct lab_experiment *x, unsigned seed,
                       char what[64], struct simulate_input *in)
 {
     if (x->trace == NULL) {
@@ -31,7 +31,7 @@ static int open_input(const struct words *w, const struct lab_experiment *x, uns
     return simulate_input_generate(w, in, what);
 }
 
-static int run_seed(const struct words *w, struct lab *lab, unsigned seed, unsigned n_threads)
+static int run_seed(const struct args *w, struct lab *lab, unsigned seed, unsigned n_threads)
 {
     const struct lab_experiment *x = lab->x;
     struct simulate s = {.keys = &x->keys,
@@ -52,7 +52,7 @@ static int run_seed(const struct words *w, struct lab *lab, unsigned seed, unsig
     if (code == CLI_OK) {
         lab_take(lab, &s, seed);
         lab->info = s.info;
-        code = lab_save_runs(lab, words_text(w, "out", NULL), seed, &s);
+        code = lab_save_runs(lab, args_text(w, "out", NULL), seed, &s);
     }
     simulate_fini(&s);
     simulate_input_fini(&s.input);
@@ -61,44 +61,44 @@ static int run_seed(const struct words *w, struct lab *lab, unsigned seed, unsig
 
 /* ---- all of it ---- */
 
-static int run(const struct words *w, struct lab *lab)
+static int run(const struct args *w, struct lab *lab)
 {
     uint64_t threads = (uint64_t)sysconf(_SC_NPROCESSORS_ONLN);
     struct err e;
-    if (!words_number(w, "threads", 1, 1024, &threads))
+    if (!args_number(w, "threads", 1, 1024, &threads))
         return CLI_USAGE;
     if (lab_begin(lab, &e) < 0)
         return cli_failed(&e);
-    int code = lab_save_begin(words_text(w, "out", NULL));
+    int code = lab_save_begin(args_text(w, "out", NULL));
     for (unsigned s = 0; code == CLI_OK && s < lab->x->n_seeds; s++)
         code = run_seed(w, lab, s, (unsigned)threads);
     if (code != CLI_OK)
         return code;
     if (lab_judge(lab, &e) < 0)
         return cli_failed(&e);
-    code = lab_save(lab, words_text(w, "out", NULL));
+    code = lab_save(lab, args_text(w, "out", NULL));
     if (code != CLI_OK)
         return code;
-    return words_given(w, "json") ? cli_trace_print_json(lab_json(lab)) : lab_print_tables(lab);
+    return args_given(w, "json") ? cli_trace_print_json(lab_json(lab)) : lab_print_tables(lab);
 }
 
-int cli_lab_run(struct words *w)
+int cli_lab_run(struct args *w)
 {
     struct lab_experiment *x = calloc(1, sizeof *x);
     struct lab lab = {.x = x};
     struct err e = {0};
     int code;
     if (w->n_operands < 1 || w->n_operands > 2)
-        code = words_usage(w, "an experiment's file, and the trace unless it generates one");
+        code = args_usage(w, "an experiment's file, and the trace unless it generates one");
     else if (x == NULL)
         code = cli_no_memory();
     else if (lab_experiment_read(x, w->operands[0], &e) < 0)
         code = cli_failed(&e);
     else if (x->measured)
-        code = words_usage(w, "the runs of this experiment are measured: harbinger lab judge");
+        code = args_usage(w, "the runs of this experiment are measured: harbinger lab judge");
     else if ((x->trace == NULL) != (w->n_operands == 2))
-        code = words_usage(w, x->trace == NULL ? "this experiment needs a trace's FILE"
-                                               : "this experiment generates its trace");
+        code = args_usage(w, x->trace == NULL ? "this experiment needs a trace's FILE"
+                                              : "this experiment generates its trace");
     else
         code = run(w, &lab);
     lab_fini(&lab);

@@ -120,28 +120,28 @@ static int save(struct lab_judged *j, const char *dir)
     return code == CLI_OK ? lab_save(&j->lab, dir) : code;
 }
 
-static int judge(const struct words *w, struct lab_judged *j)
+static int judge(const struct args *w, struct lab_judged *j)
 {
     struct err e = {0};
     if (lab_experiment_read(&j->x, w->operands[0], &e) < 0)
         return cli_failed(&e);
     if (!j->x.measured)
-        return words_usage(w, "this experiment is simulated: harbinger lab run");
+        return args_usage(w, "this experiment is simulated: harbinger lab run");
     if (lab_judge_folder(j, w->operands[1], &e) < 0)
         return cli_failed(&e);
-    int code = save(j, words_text(w, "out", w->operands[1]));
+    int code = save(j, args_text(w, "out", w->operands[1]));
     if (code != CLI_OK)
         return code;
-    if (words_given(w, "json"))
+    if (args_given(w, "json"))
         return cli_trace_print_json(lab_json(&j->lab));
     print_arms(j);
     return lab_print_tables(&j->lab);
 }
 
-int cli_lab_judge(struct words *w)
+int cli_lab_judge(struct args *w)
 {
     if (w->n_operands != 2)
-        return words_usage(w, "an experiment's file, and the folder of its runs");
+        return args_usage(w, "an experiment's file, and the folder of its runs");
     struct lab_judged *j = calloc(1, sizeof *j);
     if (j == NULL)
         return cli_no_memory();

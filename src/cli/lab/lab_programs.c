@@ -2,8 +2,8 @@
  * The commands of harbinger lab that are programs of their own: scripts that are installed beside this one, start servers,
  * and measure or plot. Here are their options, for help and completion.
  */
-#include "cli/commands.h"
 #include "cli/common/cli.h"
+#include "cli/lab/commands.h"
 
 #include <libgen.h>
 #include <stdint.h>
@@ -49,13 +49,13 @@ static int run(const char *const argv[])
 }
 
 /* The same with the options and up to n_operands operands as they came: what they may be is the program's to say. */
-static int run_options(const struct words *w, const char *name, int n_operands)
+static int run_options(const struct args *w, const char *name, int n_operands)
 {
-    char words[WORDS_OPTIONS_MAX][32];
-    const char *argv[2 * WORDS_OPTIONS_MAX + 4] = {name};
+    char words[ARGS_OPTIONS_MAX][32];
+    const char *argv[2 * ARGS_OPTIONS_MAX + 4] = {name};
     int n = 1;
     if (w->n_operands > n_operands)
-        return words_usage(w, "unexpected argument '%s'", w->operands[n_operands]);
+        return args_usage(w, "unexpected argument '%s'", w->operands[n_operands]);
     for (int i = 0; w->command->options[i].name != NULL; i++) {
         if (w->values[i] == NULL)
             continue;
@@ -85,7 +85,7 @@ const struct command_option cli_lab_cost_options[] = {
     {0},
 };
 
-int cli_lab_cost(struct words *w)
+int cli_lab_cost(struct args *w)
 {
     return run_options(w, "lab-cost", 0);
 }
@@ -101,7 +101,7 @@ const struct command_option cli_lab_hol_options[] = {
     {0},
 };
 
-int cli_lab_hol(struct words *w)
+int cli_lab_hol(struct args *w)
 {
     return run_options(w, "lab-hol", 0);
 }
@@ -119,7 +119,7 @@ const struct command_option cli_lab_prodflow_options[] = {
     {0},
 };
 
-int cli_lab_prodflow(struct words *w)
+int cli_lab_prodflow(struct args *w)
 {
     return run_options(w, "lab-prodflow", 0);
 }
@@ -141,7 +141,7 @@ const struct command_option cli_lab_replay_options[] = {
     {0},
 };
 
-int cli_lab_replay(struct words *w)
+int cli_lab_replay(struct args *w)
 {
     return run_options(w, "lab-replay", 1);
 }
@@ -151,14 +151,14 @@ const struct command_option cli_lab_report_options[] = {
     {0},
 };
 
-int cli_lab_report(struct words *w)
+int cli_lab_report(struct args *w)
 {
     char page[4096];
     if (w->n_operands != 1)
-        return words_usage(w, "one folder, that lab run --out has made");
+        return args_usage(w, "one folder, that lab run --out has made");
     int n = snprintf(page, sizeof page, "%s/report.html", w->operands[0]);
     if (n < 0 || (size_t)n >= sizeof page)
-        return words_usage(w, "the folder's name is too long");
-    const char *argv[] = {"lab-report", w->operands[0], words_text(w, "out", page), NULL};
+        return args_usage(w, "the folder's name is too long");
+    const char *argv[] = {"lab-report", w->operands[0], args_text(w, "out", page), NULL};
     return run(argv);
 }

@@ -75,11 +75,11 @@ static int take_all(struct sim_replay *r, const struct files *f)
 
 /* ---- what came out ---- */
 
-static int print(const struct words *w, const struct sim_replay *r)
+static int print(const struct args *w, const struct sim_replay *r)
 {
     struct sim_replay_counts c;
     sim_replay_counts(r, &c);
-    if (words_given(w, "json"))
+    if (args_given(w, "json"))
         return cli_trace_print_json(json_pack(
             "{s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "jobs", (json_int_t)c.jobs, "learned",
             (json_int_t)c.learned, "timeouts", (json_int_t)c.timeouts, "without_key",
@@ -96,7 +96,7 @@ static int print(const struct words *w, const struct sim_replay *r)
     return CLI_OK;
 }
 
-static int replay(const struct words *w, struct sim_replay *r, struct files *f)
+static int replay(const struct args *w, struct sim_replay *r, struct files *f)
 {
     if (f->out_name != NULL && (f->out = fopen(f->out_name, "we")) == NULL)
         return cli_failed_file(f->out_name);
@@ -106,18 +106,18 @@ static int replay(const struct words *w, struct sim_replay *r, struct files *f)
     return code == CLI_OK ? print(w, r) : code;
 }
 
-int cli_replay(struct words *w)
+int cli_replay(struct args *w)
 {
     struct conf conf;
     struct conf_errors errors = {0};
     struct hb_predictor_options o;
     struct err e;
     if (w->n_operands != 1)
-        return words_usage(w, "one journal, or - for standard input");
+        return args_usage(w, "one journal, or - for standard input");
     bool from_stdin = strcmp(w->operands[0], "-") == 0;
     struct files f = {.in = stdin,
                       .in_name = from_stdin ? "standard input" : w->operands[0],
-                      .out_name = words_text(w, "out", NULL)};
+                      .out_name = args_text(w, "out", NULL)};
     if (rabbit_conf(w, false, &conf, &errors) < 0)
         return rabbit_conf_failed(&errors);
     conf_predictor_options(&conf, &o);

@@ -48,42 +48,42 @@ static bool cut(char *text, const char **out, unsigned *n)
     return false;
 }
 
-static int take_loads(const struct words *w, struct simulate *s, char *text)
+static int take_loads(const struct args *w, struct simulate *s, char *text)
 {
     const char *parts[SIMULATE_LIST_MAX] = {NULL};
     s->n_loads = 1;
     if (text == NULL)
         return CLI_OK;
     if (!cut(text, parts, &s->n_loads))
-        return words_usage(w, "--load: 1..%d numbers between commas", SIMULATE_LIST_MAX);
+        return args_usage(w, "--load: 1..%d numbers between commas", SIMULATE_LIST_MAX);
     for (unsigned i = 0; i < s->n_loads && parts[i] != NULL; i++)
         if (num_parse_double(parts[i], strlen(parts[i]), &s->loads[i]) < 0 || s->loads[i] <= 0 ||
             s->loads[i] > 10)
-            return words_usage(w, "--load: '%s' is not a number above 0 and at most 10", parts[i]);
+            return args_usage(w, "--load: '%s' is not a number above 0 and at most 10", parts[i]);
     return CLI_OK;
 }
 
-static int set_all(const struct words *w, struct sim_options *o, char *text)
+static int set_all(const struct args *w, struct sim_options *o, char *text)
 {
     const char *parts[SIMULATE_LIST_MAX] = {NULL};
     unsigned n;
     if (!cut(text, parts, &n))
-        return words_usage(w, "--set: 1..%d NAME=VALUE between commas", SIMULATE_LIST_MAX);
+        return args_usage(w, "--set: 1..%d NAME=VALUE between commas", SIMULATE_LIST_MAX);
     for (unsigned i = 0; i < n && parts[i] != NULL; i++) {
         struct err e;
         size_t k = strcspn(parts[i], "=");
         if (parts[i][k] == '\0')
-            return words_usage(w, "--set: '%s' is not of the form NAME=VALUE", parts[i]);
+            return args_usage(w, "--set: '%s' is not of the form NAME=VALUE", parts[i]);
         if (sim_option_set(o, (struct text){parts[i], k}, text_of(parts[i] + k + 1), &e) < 0)
-            return words_usage(w, "--set: %s", e.msg);
+            return args_usage(w, "--set: %s", e.msg);
     }
     return CLI_OK;
 }
 
 /* What --set says. False when it is wrong, which has been said then. */
-static bool take_settings(const struct words *w, struct sim_options *o)
+static bool take_settings(const struct args *w, struct sim_options *o)
 {
-    const char *given = words_text(w, "set", NULL);
+    const char *given = args_text(w, "set", NULL);
     if (given == NULL)
         return true;
     char *text = strdup(given);
@@ -109,30 +109,30 @@ static int print_arms(void)
 
 /* ---- the plan of runs ---- */
 
-static int take_split(const struct words *w, struct simulate *s)
+static int take_split(const struct args *w, struct simulate *s)
 {
-    const char *by = words_text(w, "split", "time");
-    const char *history = words_text(w, "history", NULL);
+    const char *by = args_text(w, "split", "time");
+    const char *history = args_text(w, "history", NULL);
     uint64_t windows = 7;
     if (strcmp(by, "rows") != 0 && strcmp(by, "time") != 0)
-        return words_usage(w, "--split: '%s' is neither rows nor time", by);
-    if (!words_number(w, "windows", 1, SIM_WINDOWS_MAX, &windows))
+        return args_usage(w, "--split: '%s' is neither rows nor time", by);
+    if (!args_number(w, "windows", 1, SIM_WINDOWS_MAX, &windows))
         return CLI_USAGE;
     s->split.by = s->split.windows_by = strcmp(by, "rows") == 0 ? SIM_BY_ROWS : SIM_BY_TIME;
     s->split.windows = (unsigned)windows;
     s->split.history = s->input.has_history ? 0.5 : 0;
     if (history != NULL && (num_parse_double(history, strlen(history), &s->split.history) < 0 ||
                             s->split.history < 0 || s->split.history > 0.9))
-        return words_usage(w, "--history: '%s' is not a share from 0 to 0.9", history);
+        return args_usage(w, "--history: '%s' is not a share from 0 to 0.9", history);
     return CLI_OK;
 }
 
-static int take_base(const struct words *w, struct sim_options *o)
+static int take_base(const struct args *w, struct sim_options *o)
 {
     uint64_t workers = o->workers, seed = 2026, most = o->broker.max_messages;
-    if (!words_number(w, "workers", 1, 1000000, &workers) ||
-        !words_number(w, "seed", 0, INT64_MAX, &seed) ||
-        !words_number(w, "max-waiting", 1, 1000000000, &most))
+    if (!args_number(w, "workers", 1, 1000000, &workers) ||
+        !args_number(w, "seed", 0, INT64_MAX, &seed) ||
+        !args_number(w, "max-waiting", 1, 1000000000, &most))
         return CLI_USAGE;
     o->workers = (uint32_t)workers;
     o->seed = seed;
@@ -142,13 +142,13 @@ static int take_base(const struct words *w, struct sim_options *o)
 
 /* ---- the log ---- */
 
-static int open_log(const struct words *w, struct simulate *s)
+static int open_log(const struct args *w, struct simulate *s)
 {
-    const char *path = words_text(w, "log", NULL);
+    const char *path = args_text(w, "log", NULL);
     if (path == NULL)
         return CLI_OK;
     if (s->n_runs != 1)
-        return words_usage(w, "--log takes the decisions of one run: one arm, one load");
+        return args_usage(w, "--log takes the decisions of one run: one arm, one load");
     FILE *log = fopen(path, "we");
     if (log == NULL)
         return cli_failed_file(path);
@@ -158,7 +158,7 @@ static int open_log(const struct words *w, struct simulate *s)
     return CLI_OK;
 }
 
-static int close_log(const struct words *w, const struct simulate *s)
+static int close_log(const struct args *w, const struct simulate *s)
 {
     FILE *log = s->log;
     if (log == NULL)
@@ -166,7 +166,7 @@ static int close_log(const struct words *w, const struct simulate *s)
     bool failed = ferror(log) != 0;
     if (fclose(log) == 0 && !failed)
         return CLI_OK;
-    return cli_failed_file(words_text(w, "log", ""));
+    return cli_failed_file(args_text(w, "log", ""));
 }
 
 /* ---- all of it ---- */
@@ -190,30 +190,30 @@ int simulate_run_shown(struct simulate *s)
     return code < 0 ? cli_failed(&e) : CLI_OK;
 }
 
-static int print_results(const struct words *w, const struct simulate *s)
+static int print_results(const struct args *w, const struct simulate *s)
 {
-    if (words_given(w, "json"))
+    if (args_given(w, "json"))
         return simulate_print_json(s);
-    return words_given(w, "csv") ? simulate_print_csv(s) : simulate_print_table(s);
+    return args_given(w, "csv") ? simulate_print_csv(s) : simulate_print_table(s);
 }
 
 struct lists {
     char *arms, *loads; /* copies, to be cut */
 };
 
-static int read_options(const struct words *w, struct simulate *s, const struct lists *lists,
+static int read_options(const struct args *w, struct simulate *s, const struct lists *lists,
                         struct simulate_keys *keys)
 {
     struct sim_options base;
     uint64_t threads = (uint64_t)sysconf(_SC_NPROCESSORS_ONLN);
     sim_options_init(&base);
-    if (words_given(w, "json") && words_given(w, "csv"))
-        return words_usage(w, "either --json or --csv");
-    if (!words_number(w, "threads", 1, 1024, &threads))
+    if (args_given(w, "json") && args_given(w, "csv"))
+        return args_usage(w, "either --json or --csv");
+    if (!args_number(w, "threads", 1, 1024, &threads))
         return CLI_USAGE;
     s->n_threads = (unsigned)threads;
     if (!cut(lists->arms, s->arms, &s->n_arms))
-        return words_usage(w, "--arms: 1..%d arms between commas", SIMULATE_LIST_MAX);
+        return args_usage(w, "--arms: 1..%d arms between commas", SIMULATE_LIST_MAX);
     int code = take_loads(w, s, lists->loads);
     if (code == CLI_OK)
         code = take_base(w, &base);
@@ -222,13 +222,13 @@ static int read_options(const struct words *w, struct simulate *s, const struct 
     struct err e;
     s->keys = keys;
     if (code == CLI_OK && simulate_make_runs(s, &base, &e) < 0)
-        code = words_usage(w, "--arms: %s", e.msg);
+        code = args_usage(w, "--arms: %s", e.msg);
     if (code == CLI_OK)
         code = simulate_input_open(w, &s->input);
     return code == CLI_OK ? take_split(w, s) : code;
 }
 
-static int simulate(const struct words *w, struct simulate *s, const struct lists *lists,
+static int simulate(const struct args *w, struct simulate *s, const struct lists *lists,
                     struct simulate_keys *keys)
 {
     struct err e;
@@ -245,15 +245,15 @@ static int simulate(const struct words *w, struct simulate *s, const struct list
     return code == CLI_OK ? print_results(w, s) : code;
 }
 
-int cli_simulate(struct words *w)
+int cli_simulate(struct args *w)
 {
     struct simulate s = {0};
     struct simulate_keys keys = {0};
-    const char *loads = words_text(w, "load", NULL);
-    if (strcmp(words_text(w, "arms", ""), "help") == 0)
+    const char *loads = args_text(w, "load", NULL);
+    if (strcmp(args_text(w, "arms", ""), "help") == 0)
         return print_arms();
     struct lists lists = {
-        .arms = strdup(words_text(w, "arms", "fifo,sept")),
+        .arms = strdup(args_text(w, "arms", "fifo,sept")),
         .loads = loads != NULL ? strdup(loads) : NULL,
     };
     int code;

@@ -2,7 +2,7 @@
 #ifndef HARBINGER_CLI_LAB_SIMULATE_H
 #define HARBINGER_CLI_LAB_SIMULATE_H
 
-#include "cli/commands.h"
+#include "cli/lab/commands.h"
 #include "lab/experiment/simulate.h"
 
 #include <jansson.h>
@@ -11,14 +11,14 @@
 /* ---- options: exit codes, with the reason said ---- */
 
 /* KIND:SEED, as simulate_input_open. */
-int simulate_input_generate(const struct words *w, struct simulate_input *in,
+int simulate_input_generate(const struct args *w, struct simulate_input *in,
                             const char *what) MUST_CHECK;
 
 /* What the command line names. Free with simulate_input_fini in any case. */
-int simulate_input_open(const struct words *w, struct simulate_input *in) MUST_CHECK;
+int simulate_input_open(const struct args *w, struct simulate_input *in) MUST_CHECK;
 
 /* --map and --group. Free with simulate_keys_fini in any case. */
-int simulate_keys_read(const struct words *w, struct simulate_keys *k) MUST_CHECK;
+int simulate_keys_read(const struct args *w, struct simulate_keys *k) MUST_CHECK;
 
 /* Makes all runs, and shows how far they are on a terminal. */
 int simulate_run_shown(struct simulate *s) MUST_CHECK;

@@ -9,7 +9,7 @@
 /* ---- the trace ---- */
 
 /* KIND:SEED */
-int simulate_input_generate(const struct words *w, struct simulate_input *in, const char *what)
+int simulate_input_generate(const struct args *w, struct simulate_input *in, const char *what)
 {
     const char *colon = strchr(what, ':');
     char kind[32];
@@ -17,7 +17,7 @@ int simulate_input_generate(const struct words *w, struct simulate_input *in, co
     size_t n = colon != NULL ? (size_t)(colon - what) : strlen(what);
     if (n >= sizeof kind ||
         (colon != NULL && num_parse_u64(colon + 1, strlen(colon + 1), &seed) < 0))
-        return words_usage(w, "--generate: '%s' is not of the form KIND:SEED", what);
+        return args_usage(w, "--generate: '%s' is not of the form KIND:SEED", what);
     memcpy(kind, what, n);
     kind[n] = '\0';
     *in = (struct simulate_input){0};
@@ -27,16 +27,16 @@ int simulate_input_generate(const struct words *w, struct simulate_input *in, co
     return cli_trace_from_seed(w, kind, seed, &in->set);
 }
 
-int simulate_input_open(const struct words *w, struct simulate_input *in)
+int simulate_input_open(const struct args *w, struct simulate_input *in)
 {
-    const char *what = words_text(w, "generate", NULL);
+    const char *what = args_text(w, "generate", NULL);
     struct err e;
     *in = (struct simulate_input){0};
     trace_set_init(&in->set);
     if (w->n_operands > 1)
-        return words_usage(w, "unexpected argument '%s'", w->operands[1]);
+        return args_usage(w, "unexpected argument '%s'", w->operands[1]);
     if ((what != NULL) == (w->n_operands == 1))
-        return words_usage(w, "either a FILE or --generate KIND:SEED");
+        return args_usage(w, "either a FILE or --generate KIND:SEED");
     if (what != NULL)
         return simulate_input_generate(w, in, what);
     in->name = w->operands[0];
@@ -69,7 +69,7 @@ static int take_group(struct simulate_keys *k, struct text t)
 }
 
 /* Groups between semicolons. */
-static int take_groups(const struct words *w, struct simulate_keys *k, const char *all)
+static int take_groups(const struct args *w, struct simulate_keys *k, const char *all)
 {
     for (size_t n; *all != '\0'; all += n + (all[n] == ';')) {
         n = strcspn(all, ";");
@@ -77,18 +77,18 @@ static int take_groups(const struct words *w, struct simulate_keys *k, const cha
         if (r == ERR_NOMEM)
             return cli_no_memory();
         if (r < 0)
-            return words_usage(w,
-                               "--group: '%s' is not of the form NAME=KEY,KEY;NAME=KEY: at most "
-                               "%d groups, with names of at most %d bytes",
-                               all, SIM_GROUPS - 1, SIMULATE_GROUP_BYTES - 1);
+            return args_usage(w,
+                              "--group: '%s' is not of the form NAME=KEY,KEY;NAME=KEY: at most "
+                              "%d groups, with names of at most %d bytes",
+                              all, SIM_GROUPS - 1, SIMULATE_GROUP_BYTES - 1);
     }
     return CLI_OK;
 }
 
-int simulate_keys_read(const struct words *w, struct simulate_keys *k)
+int simulate_keys_read(const struct args *w, struct simulate_keys *k)
 {
-    const char *path = words_text(w, "map", NULL);
-    const char *groups = words_text(w, "group", NULL);
+    const char *path = args_text(w, "map", NULL);
+    const char *groups = args_text(w, "group", NULL);
     struct err e;
     simulate_keys_init(k);
     if (path != NULL && simulate_keys_load(k, path, &e) < 0)

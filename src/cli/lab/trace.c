@@ -36,12 +36,12 @@ static void tell_row(void *ctx, const char *text)
     fprintf(stderr, "harbinger: %s\n", text);
 }
 
-static const char *operand(const struct words *w)
+static const char *operand(const struct args *w)
 {
     return w->n_operands > 0 ? w->operands[0] : "-";
 }
 
-static int convert(const struct words *w, const struct convert_options *o, struct trace_set *out,
+static int convert(const struct args *w, const struct convert_options *o, struct trace_set *out,
                    struct rows *rows, struct err *e)
 {
     struct progress progress = {.since = time(NULL)};
@@ -49,7 +49,7 @@ static int convert(const struct words *w, const struct convert_options *o, struc
     int f = input_open(&in, operand(w), e);
     if (f < 0)
         return f;
-    struct rows seen = {.strict = words_given(w, "strict"),
+    struct rows seen = {.strict = args_given(w, "strict"),
                         .tell = tell_row,
                         .progress = show_progress,
                         .ctx = &progress};
@@ -64,14 +64,14 @@ static int convert(const struct words *w, const struct convert_options *o, struc
 }
 
 /* An option that only makes sense for some formats. */
-static int check_given(const struct words *w, bool wrong, const char *option, const char *format)
+static int check_given(const struct args *w, bool wrong, const char *option, const char *format)
 {
-    if (wrong && words_given(w, option))
-        return words_usage(w, "--format %s does not take --%s", format, option);
+    if (wrong && args_given(w, option))
+        return args_usage(w, "--format %s does not take --%s", format, option);
     return CLI_OK;
 }
 
-static int check_options(const struct words *w, const char *format)
+static int check_options(const struct args *w, const char *format)
 {
     static const char *const tables[] = {"arrival", "end",           "cost",     "duration",
                                          "unit",    "duration-unit", "separator"};
@@ -85,62 +85,62 @@ static int check_options(const struct words *w, const char *format)
     return code;
 }
 
-static int take_unit(const struct words *w, const char *option, enum convert_unit *inout)
+static int take_unit(const struct args *w, const char *option, enum convert_unit *inout)
 {
-    const char *text = words_text(w, option, NULL);
+    const char *text = args_text(w, option, NULL);
     if (text != NULL && !convert_unit_of(text, inout))
-        return words_usage(w, "--%s: '%s' is none of ns, us, ms, s", option, text);
+        return args_usage(w, "--%s: '%s' is none of ns, us, ms, s", option, text);
     return CLI_OK;
 }
 
-static int take_separator(const struct words *w, char *inout)
+static int take_separator(const struct args *w, char *inout)
 {
-    const char *text = words_text(w, "separator", NULL);
+    const char *text = args_text(w, "separator", NULL);
     if (text == NULL)
         return CLI_OK;
     if (strcmp(text, "tab") == 0)
         text = "\t";
     if (strlen(text) != 1 || *text == '"')
-        return words_usage(w, "--separator: '%s' is not one character, and not \"", text);
+        return args_usage(w, "--separator: '%s' is not one character, and not \"", text);
     *inout = *text;
     return CLI_OK;
 }
 
 /* The format's own options, with what the command line replaces. */
-static int take_options(const struct words *w, struct convert_options *o)
+static int take_options(const struct args *w, struct convert_options *o)
 {
-    o->key = words_text(w, "key", o->key);
-    o->producer = words_text(w, "producer", o->producer);
-    o->size = words_text(w, "size", o->size);
-    o->serial = words_given(w, "serial");
-    if (words_given(w, "arrival"))
+    o->key = args_text(w, "key", o->key);
+    o->producer = args_text(w, "producer", o->producer);
+    o->size = args_text(w, "size", o->size);
+    o->serial = args_given(w, "serial");
+    if (args_given(w, "arrival"))
         o->end = NULL;
-    o->arrival = words_text(w, "arrival", o->arrival);
-    o->end = words_text(w, "end", o->end);
-    o->duration = words_text(w, "duration", o->duration);
-    o->cost = words_text(w, "cost", o->cost != NULL ? o->cost : o->duration);
-    if (words_given(w, "arrival") && words_given(w, "end"))
-        return words_usage(w, "either --arrival or --end");
+    o->arrival = args_text(w, "arrival", o->arrival);
+    o->end = args_text(w, "end", o->end);
+    o->duration = args_text(w, "duration", o->duration);
+    o->cost = args_text(w, "cost", o->cost != NULL ? o->cost : o->duration);
+    if (args_given(w, "arrival") && args_given(w, "end"))
+        return args_usage(w, "either --arrival or --end");
     int code = take_unit(w, "unit", &o->arrival_unit);
-    if (code == CLI_OK && words_given(w, "unit"))
+    if (code == CLI_OK && args_given(w, "unit"))
         o->duration_unit = o->arrival_unit;
     if (code == CLI_OK)
         code = take_unit(w, "duration-unit", &o->duration_unit);
     return code == CLI_OK ? take_separator(w, &o->separator) : code;
 }
 
-int cli_trace_load(const struct words *w, struct trace_set *out, struct rows *rows)
+int cli_trace_load(const struct args *w, struct trace_set *out, struct rows *rows)
 {
-    const char *format = words_text(w, "format", "trace");
+    const char *format = args_text(w, "format", "trace");
     struct convert_options o = {0};
     struct err e = {0};
     bool native = strcmp(format, "trace") == 0;
     trace_set_init(out);
     *rows = (struct rows){0};
     if (!native && !convert_options_for(format, &o))
-        return words_usage(w, "--format: there is no format '%s'", format);
+        return args_usage(w, "--format: there is no format '%s'", format);
     if (w->n_operands > 1)
-        return words_usage(w, "unexpected argument '%s'", w->operands[1]);
+        return args_usage(w, "unexpected argument '%s'", w->operands[1]);
     int code = check_options(w, format);
     if (code == CLI_OK)
         code = take_options(w, &o);
@@ -206,12 +206,12 @@ int cli_trace_print_json(json_t *all)
     return r == 0 ? CLI_OK : cli_no_memory();
 }
 
-int cli_trace_save(const struct words *w, const struct trace_set *set, const char *path)
+int cli_trace_save(const struct args *w, const struct trace_set *set, const char *path)
 {
     struct trace_writer *t;
     struct err e;
     if (strcmp(path, "-") == 0 && isatty(STDOUT_FILENO))
-        return words_usage(w, "a trace is no text for a terminal: --out FILE");
+        return args_usage(w, "a trace is no text for a terminal: --out FILE");
     int f = trace_create(&t, path, &e);
     if (f == 0) {
         f = trace_set_write(set, t, &e);

@@ -3,7 +3,7 @@
 #ifndef HARBINGER_CLI_LAB_TRACE_H
 #define HARBINGER_CLI_LAB_TRACE_H
 
-#include "cli/commands.h"
+#include "cli/lab/commands.h"
 #include "lab/trace/rows.h"
 #include "lab/trace/set.h"
 
@@ -33,7 +33,7 @@
  * said. The first bad rows are told on standard error. In any case *out is the caller's, to be
  * freed with trace_set_fini.
  */
-int cli_trace_load(const struct words *w, struct trace_set *out, struct rows *rows) MUST_CHECK;
+int cli_trace_load(const struct args *w, struct trace_set *out, struct rows *rows) MUST_CHECK;
 
 /* "left out: 12 never ran; bad: 3 not a number": nothing when there is nothing to say. */
 void cli_trace_print_rows(FILE *f, const struct rows *rows);
@@ -45,10 +45,10 @@ int cli_trace_print_json(json_t *all);
 
 /* What `harbinger trace generate KIND --seed SEED` makes, in *out, an empty set. An exit code, with
  * the reason said as of command w. */
-int cli_trace_from_seed(const struct words *w, const char *kind, uint64_t seed,
+int cli_trace_from_seed(const struct args *w, const char *kind, uint64_t seed,
                         struct trace_set *out) MUST_CHECK;
 
 /* Writes the set as a trace; refuses a terminal. An exit code. */
-int cli_trace_save(const struct words *w, const struct trace_set *set, const char *path);
+int cli_trace_save(const struct args *w, const struct trace_set *set, const char *path);
 
 #endif

@@ -16,9 +16,9 @@ const struct command_option cli_trace_convert_options[] = {
     {0},
 };
 
-static int report(const struct words *w, const struct trace_set *set, const struct rows *rows)
+static int report(const struct args *w, const struct trace_set *set, const struct rows *rows)
 {
-    if (words_given(w, "json"))
+    if (args_given(w, "json"))
         return cli_trace_print_json(json_pack(
             "{s:I, s:I, s:I, s:o}", "jobs", (json_int_t)set->n, "keys", (json_int_t)set->keys.n,
             "producers", (json_int_t)set->producers.n, "rows", cli_trace_rows_json(rows)));
@@ -27,30 +27,30 @@ static int report(const struct words *w, const struct trace_set *set, const stru
     return CLI_OK;
 }
 
-static int transform(const struct words *w, struct trace_set *set)
+static int transform(const struct args *w, struct trace_set *set)
 {
     uint64_t seed = 0;
     double share;
-    if (words_given(w, "shuffle")) {
-        if (!words_number(w, "shuffle", 0, UINT64_MAX, &seed))
+    if (args_given(w, "shuffle")) {
+        if (!args_number(w, "shuffle", 0, UINT64_MAX, &seed))
             return CLI_USAGE;
         trace_shuffle(set, seed);
     }
-    if (!words_given(w, "flip"))
+    if (!args_given(w, "flip"))
         return CLI_OK;
-    const char *text = words_text(w, "flip", "");
+    const char *text = args_text(w, "flip", "");
     if (num_parse_double(text, strlen(text), &share) < 0 || !(share >= 0 && share <= 1))
-        return words_usage(w, "--flip: '%s' is not a share, 0..1", text);
+        return args_usage(w, "--flip: '%s' is not a share, 0..1", text);
     return trace_flip(set, share) == 0 ? CLI_OK : cli_no_memory();
 }
 
-int cli_trace_convert(struct words *w)
+int cli_trace_convert(struct args *w)
 {
-    const char *out = words_text(w, "out", "-");
+    const char *out = args_text(w, "out", "-");
     struct trace_set set;
     struct rows rows;
-    if (words_given(w, "json") && strcmp(out, "-") == 0)
-        return words_usage(w, "--json and the trace cannot both go to standard output: --out FILE");
+    if (args_given(w, "json") && strcmp(out, "-") == 0)
+        return args_usage(w, "--json and the trace cannot both go to standard output: --out FILE");
     int code = cli_trace_load(w, &set, &rows);
     if (code == CLI_OK)
         code = transform(w, &set);

@@ -33,32 +33,32 @@ const struct command_option cli_trace_generate_options[] = {
 /* A kind of trace: which options it takes, and who makes it. */
 struct kind {
     const char *name, *options;
-    int (*generate)(const struct words *w, uint64_t seed, struct trace_set *out, json_t *summary);
+    int (*generate)(const struct args *w, uint64_t seed, struct trace_set *out, json_t *summary);
 };
 
 /* A decimal above 0. False when it is none, which has been said then. */
-static bool take_decimal(const struct words *w, const char *option, double *inout)
+static bool take_decimal(const struct args *w, const char *option, double *inout)
 {
-    const char *text = words_text(w, option, NULL);
+    const char *text = args_text(w, option, NULL);
     if (text == NULL)
         return true;
     double v;
     if (num_parse_double(text, strlen(text), &v) < 0 || v <= 0) {
-        words_usage(w, "--%s: '%s' is not a number above 0", option, text);
+        args_usage(w, "--%s: '%s' is not a number above 0", option, text);
         return false;
     }
     *inout = v;
     return true;
 }
 
-static bool take_service(const struct words *w, int64_t *inout_us)
+static bool take_service(const struct args *w, int64_t *inout_us)
 {
-    const char *text = words_text(w, "service", NULL);
+    const char *text = args_text(w, "service", NULL);
     mono_t ns;
     if (text == NULL)
         return true;
     if (num_parse_duration(text, strlen(text), &ns) < 0 || ns < MONO_US) {
-        words_usage(w, "--service: '%s' is not a duration as 10ms", text);
+        args_usage(w, "--service: '%s' is not a duration as 10ms", text);
         return false;
     }
     *inout_us = ns / MONO_US;
@@ -129,23 +129,23 @@ static int add_attempt(struct trace_set *s, const struct prodflow_job *j)
     return r == 0 ? trace_set_add(s, &job) : r;
 }
 
-static int make_prodflow(const struct words *w, uint64_t seed, bool attempts, struct trace_set *out,
+static int make_prodflow(const struct args *w, uint64_t seed, bool attempts, struct trace_set *out,
                          json_t *summary)
 {
     struct prodflow_options o;
     struct prodflow_job *jobs;
-    const char *name = words_text(w, "calibration", "v2");
+    const char *name = args_text(w, "calibration", "v2");
     const struct prodflow_calibration *c = prodflow_calibration(name);
     double boundaries[2] = {0};
     size_t n;
     prodflow_options_init(&o, seed);
     if (c == NULL)
-        return words_usage(w, "--calibration: there is no '%s'; v2, v3-sizebins, v3-aging", name);
+        return args_usage(w, "--calibration: there is no '%s'; v2, v3-sizebins, v3-aging", name);
     if (!take_decimal(w, "seconds", &o.seconds) || !take_decimal(w, "rate-scale", &o.rate_scale))
         return CLI_USAGE;
     int r = prodflow_generate(&o, &jobs, &n);
     if (r == ERR_INVALID)
-        return words_usage(w, "--seconds goes up to 86400, --rate-scale up to 1000");
+        return args_usage(w, "--seconds goes up to 86400, --rate-scale up to 1000");
     if (r < 0)
         return cli_no_memory();
     if (n > 0)
@@ -154,41 +154,40 @@ static int make_prodflow(const struct words *w, uint64_t seed, bool attempts, st
         if (attempts && jobs[i].fails)
             r = add_attempt(out, &jobs[i]);
         if (r == 0)
-            r = add_prodflow_job(out, &jobs[i], c, words_given(w, "timeouts"));
+            r = add_prodflow_job(out, &jobs[i], c, args_given(w, "timeouts"));
     }
     tell_prodflow(jobs, n, boundaries, summary);
     free(jobs);
     return r < 0 ? cli_no_memory() : CLI_OK;
 }
 
-static int generate_prodflow(const struct words *w, uint64_t seed, struct trace_set *out,
+static int generate_prodflow(const struct args *w, uint64_t seed, struct trace_set *out,
                              json_t *summary)
 {
     return make_prodflow(w, seed, false, out, summary);
 }
 
-static int generate_prodflow_attempts(const struct words *w, uint64_t seed, struct trace_set *out,
+static int generate_prodflow_attempts(const struct args *w, uint64_t seed, struct trace_set *out,
                                       json_t *summary)
 {
     return make_prodflow(w, seed, true, out, summary);
 }
 
-static int generate_mg1(const struct words *w, uint64_t seed, struct trace_set *out,
-                        json_t *summary)
+static int generate_mg1(const struct args *w, uint64_t seed, struct trace_set *out, json_t *summary)
 {
     struct mg1_options o;
     struct mg1_waits m;
     mg1_options_init(&o, seed);
     uint64_t jobs = o.jobs;
-    if (!words_number(w, "jobs", 1, 100000000, &jobs) || !take_decimal(w, "load", &o.load) ||
+    if (!args_number(w, "jobs", 1, 100000000, &jobs) || !take_decimal(w, "load", &o.load) ||
         !take_decimal(w, "short-share", &o.short_share) || !take_decimal(w, "ratio", &o.ratio) ||
         !take_service(w, &o.short_us))
         return CLI_USAGE;
     o.jobs = jobs;
     int code = make_room(out, o.jobs);
     if (code == CLI_OK && (mg1_waits(&o, &m) < 0 || mg1_generate(&o, out->jobs) < 0))
-        return words_usage(w, "--load and --short-share are between 0 and 1, --ratio from 1 to "
-                              "1000000, --service up to 1000s, all of it up to 100 years");
+        return args_usage(w, "--load and --short-share are between 0 and 1, --ratio from 1 to "
+                             "1000000, --service up to 1000s, all of it up to 100 years");
     if (code != CLI_OK)
         return code;
     json_object_set_new(summary, "closed_form",
@@ -201,21 +200,20 @@ static int generate_mg1(const struct words *w, uint64_t seed, struct trace_set *
     return code;
 }
 
-static int generate_toy(const struct words *w, uint64_t seed, struct trace_set *out,
-                        json_t *summary)
+static int generate_toy(const struct args *w, uint64_t seed, struct trace_set *out, json_t *summary)
 {
     struct toy_options o;
     toy_options_init(&o, seed);
     uint64_t workers = o.workers;
-    bool backlog = words_given(w, "backlog");
+    bool backlog = args_given(w, "backlog");
     if (!take_decimal(w, "seconds", &o.seconds) || !take_decimal(w, "load", &o.load) ||
-        !words_number(w, "workers", 1, 1000, &workers) || !take_service(w, &o.service_us))
+        !args_number(w, "workers", 1, 1000, &workers) || !take_service(w, &o.service_us))
         return CLI_USAGE;
     o.workers = (uint32_t)workers;
     size_t n = backlog ? toy_backlog_jobs(&o) : toy_overload_jobs(&o);
     if (n == 0)
-        return words_usage(w, "--seconds goes up to 86400, --load up to 100, --service from 1ms to "
-                              "1000s, and there must be a job");
+        return args_usage(w, "--seconds goes up to 86400, --load up to 100, --service from 1ms to "
+                             "1000s, and there must be a job");
     int code = make_room(out, n);
     if (code != CLI_OK)
         return code;
@@ -229,13 +227,13 @@ static int generate_toy(const struct words *w, uint64_t seed, struct trace_set *
     return code;
 }
 
-static int generate_serverless(const struct words *w, uint64_t seed, struct trace_set *out,
+static int generate_serverless(const struct args *w, uint64_t seed, struct trace_set *out,
                                json_t *summary)
 {
     struct serverless_options o;
     serverless_options_init(&o, seed);
     uint64_t jobs = o.jobs;
-    if (!words_number(w, "jobs", SERVERLESS_JOBS_MIN, SERVERLESS_JOBS_MAX, &jobs))
+    if (!args_number(w, "jobs", SERVERLESS_JOBS_MIN, SERVERLESS_JOBS_MAX, &jobs))
         return CLI_USAGE;
     o.jobs = jobs;
     int code = make_room(out, o.jobs);
@@ -267,24 +265,24 @@ static bool has_word(const char *list, const char *word)
     return false;
 }
 
-static int check_options(const struct words *w, const struct kind *k)
+static int check_options(const struct args *w, const struct kind *k)
 {
     for (const struct command_option *o = w->command->options; o->name != NULL; o++)
-        if (words_given(w, o->name) && !has_word("seed out json", o->name) &&
+        if (args_given(w, o->name) && !has_word("seed out json", o->name) &&
             !has_word(k->options, o->name))
-            return words_usage(w, "%s does not take --%s", k->name, o->name);
+            return args_usage(w, "%s does not take --%s", k->name, o->name);
     return CLI_OK;
 }
 
-static int generate(const struct words *w, const struct kind *k, uint64_t seed)
+static int generate(const struct args *w, const struct kind *k, uint64_t seed)
 {
-    bool json = words_given(w, "json");
+    bool json = args_given(w, "json");
     struct trace_set set;
     json_t *summary = json_pack("{s:s, s:I}", "kind", k->name, "seed", (json_int_t)seed);
     trace_set_init(&set);
     int code = summary != NULL ? k->generate(w, seed, &set, summary) : cli_no_memory();
-    if (code == CLI_OK && (words_given(w, "out") || !json))
-        code = cli_trace_save(w, &set, words_text(w, "out", "-"));
+    if (code == CLI_OK && (args_given(w, "out") || !json))
+        code = cli_trace_save(w, &set, args_text(w, "out", "-"));
     json_object_set_new(summary, "jobs", json_integer((json_int_t)set.n));
     if (code == CLI_OK && json)
         code = cli_trace_print_json(summary);
@@ -294,21 +292,21 @@ static int generate(const struct words *w, const struct kind *k, uint64_t seed)
     return code;
 }
 
-static const struct kind *find_kind(const struct words *w, const char *name)
+static const struct kind *find_kind(const struct args *w, const char *name)
 {
     for (size_t i = 0; i < ARRAY_SIZE(kinds); i++)
         if (strcmp(kinds[i].name, name) == 0)
             return &kinds[i];
-    words_usage(w, "there is no '%s'; one of prodflow, prodflow-attempts, mg1, toy, serverless",
-                name);
+    args_usage(w, "there is no '%s'; one of prodflow, prodflow-attempts, mg1, toy, serverless",
+               name);
     return NULL;
 }
 
-int cli_trace_from_seed(const struct words *w, const char *kind, uint64_t seed,
+int cli_trace_from_seed(const struct args *w, const char *kind, uint64_t seed,
                         struct trace_set *out)
 {
     static const struct command plain = {.options = cli_trace_generate_options};
-    const struct words defaults = {.command = &plain};
+    const struct args defaults = {.command = &plain};
     const struct kind *k = find_kind(w, kind);
     json_t *summary = json_object();
     int code = k == NULL ? CLI_USAGE : summary == NULL ? cli_no_memory() : CLI_OK;
@@ -318,18 +316,18 @@ int cli_trace_from_seed(const struct words *w, const char *kind, uint64_t seed,
     return code;
 }
 
-int cli_trace_generate(struct words *w)
+int cli_trace_generate(struct args *w)
 {
     uint64_t seed = 1;
     if (w->n_operands != 1)
-        return words_usage(w, "one of prodflow, prodflow-attempts, mg1, toy, serverless");
+        return args_usage(w, "one of prodflow, prodflow-attempts, mg1, toy, serverless");
     const struct kind *k = find_kind(w, w->operands[0]);
     if (k == NULL)
         return CLI_USAGE;
-    if (!words_number(w, "seed", 0, INT64_MAX, &seed))
+    if (!args_number(w, "seed", 0, INT64_MAX, &seed))
         return CLI_USAGE;
-    if (words_given(w, "json") && strcmp(words_text(w, "out", ""), "-") == 0)
-        return words_usage(w, "--json and the trace cannot both go to standard output");
+    if (args_given(w, "json") && strcmp(args_text(w, "out", ""), "-") == 0)
+        return args_usage(w, "--json and the trace cannot both go to standard output");
     int code = check_options(w, k);
     return code == CLI_OK ? generate(w, k, seed) : code;
 }

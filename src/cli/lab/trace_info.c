@@ -114,13 +114,13 @@ static int print_text(const struct info *i, const struct rows *rows)
     return CLI_OK;
 }
 
-int cli_trace_info(struct words *w)
+int cli_trace_info(struct args *w)
 {
     struct trace_set set;
     struct rows rows;
     struct info info;
     uint64_t seed = 1;
-    if (!words_number(w, "seed", 0, UINT64_MAX, &seed))
+    if (!args_number(w, "seed", 0, UINT64_MAX, &seed))
         return CLI_USAGE;
     int code = cli_trace_load(w, &set, &rows);
     if (code == CLI_OK && set.n > SEVERAL_SECONDS && isatty(STDERR_FILENO))
@@ -128,7 +128,7 @@ int cli_trace_info(struct words *w)
     if (code == CLI_OK && info_of(&set, seed, &info) < 0)
         code = cli_no_memory();
     if (code == CLI_OK)
-        code = words_given(w, "json") ? print_json(&info, &rows) : print_text(&info, &rows);
+        code = args_given(w, "json") ? print_json(&info, &rows) : print_text(&info, &rows);
     trace_set_fini(&set);
     return code;
 }

@@ -1,4 +1,5 @@
 #include "cli/ops/check.h"
+#include "cli/ops/commands.h"
 
 #include "cli/common/cli.h"
 #include "cli/common/rabbit.h"
@@ -86,13 +87,13 @@ static void take_errors(struct check *c, const struct conf_errors *errors)
         check_found(c, "configuration", "", "%s", errors->line[i]);
 }
 
-int cli_check(struct words *w)
+int cli_check(struct args *w)
 {
     struct check c = {0};
     struct conf_errors errors = {0};
-    const char *configuration = conf_find(words_text(w, "config", NULL), CONF_USUAL_PATH);
+    const char *configuration = conf_find(args_text(w, "config", NULL), CONF_USUAL_PATH);
     if (w->n_operands > 0)
-        return words_usage(w, "unexpected argument '%s'", w->operands[0]);
+        return args_usage(w, "unexpected argument '%s'", w->operands[0]);
     if (configuration == NULL)
         configuration = "built-in defaults";
     c.findings = json_array();
@@ -102,7 +103,7 @@ int cli_check(struct words *w)
         conf_fini(&c.conf);
     }
     take_errors(&c, &errors);
-    if (words_given(w, "json"))
+    if (args_given(w, "json"))
         print_json(&c, configuration);
     else
         print(&c, configuration);

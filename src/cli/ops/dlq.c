@@ -4,6 +4,7 @@
  */
 #include "cli/common/cli.h"
 #include "cli/common/grpc.h"
+#include "cli/ops/commands.h"
 #include "client/admin.h"
 #include "io/grpc/harbinger.pb-c.h"
 #include "io/http/json.h"
@@ -19,7 +20,7 @@
 
 /* The id among the words, "" where one of the options says which ones instead; NULL: neither or both, or an empty id, which
  * would mean all of them to the server. */
-static const char *choice(const struct words *w, int n_options)
+static const char *choice(const struct args *w, int n_options)
 {
     const char *id = w->n_operands > 0 ? w->operands[0] : "";
     bool one = w->n_operands + n_options == 1;
@@ -118,13 +119,13 @@ static bool print_line(void *ctx, const HarbingerRpc__DlqEntry *d)
 
 int cli_dlq_list(struct server *s)
 {
-    const struct words *words = s->words;
-    struct listing l = {.json = words_given(words, "json")};
+    const struct args *words = s->words;
+    struct listing l = {.json = args_given(words, "json")};
     uint64_t total = 0, offset = 0, limit = DEFAULT_LIMIT;
     if (words->n_operands > 0)
-        return words_usage(words, "unexpected argument '%s'", words->operands[0]);
-    if (!words_number(words, "limit", 1, INT32_MAX, &limit) ||
-        !words_number(words, "offset", 0, INT32_MAX, &offset))
+        return args_usage(words, "unexpected argument '%s'", words->operands[0]);
+    if (!args_number(words, "limit", 1, INT32_MAX, &limit) ||
+        !args_number(words, "offset", 0, INT32_MAX, &offset))
         return CLI_USAGE;
     if (l.json)
         fputs("{\"entries\": [", stdout);
@@ -189,10 +190,10 @@ static bool print_if_it(void *ctx, const HarbingerRpc__DlqEntry *d)
 
 int cli_dlq_show(struct server *s)
 {
-    struct search it = {.id = choice(s->words, 0), .json = words_given(s->words, "json")};
+    struct search it = {.id = choice(s->words, 0), .json = args_given(s->words, "json")};
     uint64_t total = 0;
     if (it.id == NULL)
-        return words_usage(s->words, "which dead letter?");
+        return args_usage(s->words, "which dead letter?");
     int code = walk(s, 0, UINT64_MAX, &total, print_if_it, &it);
     if (code != CLI_OK)
         return code;
@@ -213,13 +214,13 @@ const struct command_option cli_dlq_redrive_options[] = {
 
 int cli_dlq_redrive(struct server *s)
 {
-    const struct words *w = s->words;
-    const char *id = choice(w, words_given(w, "all") + words_given(w, "limit"));
+    const struct args *w = s->words;
+    const char *id = choice(w, args_given(w, "all") + args_given(w, "limit"));
     struct hb_rpc_error e;
     uint64_t n = 0, limit = 0;
     if (id == NULL)
-        return words_usage(w, "say one of an id, --all and --limit");
-    if (!words_number(w, "limit", 1, INT32_MAX, &limit))
+        return args_usage(w, "say one of an id, --all and --limit");
+    if (!args_number(w, "limit", 1, INT32_MAX, &limit))
         return CLI_USAGE;
     if (admin_redrive(s->peer, id, (uint32_t)limit, &n, &e) != HB_RPC_OK)
         return server_failed(s, &e);
@@ -236,13 +237,13 @@ const struct command_option cli_dlq_purge_options[] = {
 
 int cli_dlq_purge(struct server *s)
 {
-    const char *id = choice(s->words, words_given(s->words, "all"));
+    const char *id = choice(s->words, args_given(s->words, "all"));
     struct hb_rpc_error e;
     uint64_t n = 0;
     if (id == NULL)
-        return words_usage(s->words, "say one of an id and --all");
-    if (!words_given(s->words, "yes"))
-        return words_usage(s->words, "this cannot be undone: say --yes as well");
+        return args_usage(s->words, "say one of an id and --all");
+    if (!args_given(s->words, "yes"))
+        return args_usage(s->words, "this cannot be undone: say --yes as well");
     if (admin_purge(s->peer, id, &n, &e) != HB_RPC_OK)
         return server_failed(s, &e);
     printf("purged: %" PRIu64 "\n", n);

@@ -1,6 +1,7 @@
 /* harbinger drain: nothing new comes in; --wait stays until what is there is done. */
 #include "cli/common/cli.h"
 #include "cli/common/grpc.h"
+#include "cli/ops/commands.h"
 #include "client/admin.h"
 
 #include <inttypes.h>
@@ -49,16 +50,16 @@ static int wait_for_it(struct server *s, struct left *l)
 
 int cli_drain(struct server *s)
 {
-    const struct words *words = s->words;
+    const struct args *words = s->words;
     struct left l = {0};
     if (words->n_operands > 0)
-        return words_usage(words, "unexpected argument '%s'", words->operands[0]);
+        return args_usage(words, "unexpected argument '%s'", words->operands[0]);
     int code = ask(s, &l);
-    if (code == CLI_OK && words_given(words, "wait"))
+    if (code == CLI_OK && args_given(words, "wait"))
         code = wait_for_it(s, &l);
     if (code != CLI_OK)
         return code;
-    if (words_given(words, "json"))
+    if (args_given(words, "json"))
         printf("{\"draining\": true, \"waiting\": %" PRIu64 ", \"in_flight\": %" PRIu64 "}\n",
                l.waiting, l.in_flight);
     else

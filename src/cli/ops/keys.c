@@ -1,6 +1,7 @@
 /* harbinger keys: what is known of each key. */
 #include "cli/common/cli.h"
 #include "cli/common/http_get.h"
+#include "cli/ops/commands.h"
 #include "cli/ops/keys_export.h"
 
 #include <inttypes.h>
@@ -90,11 +91,11 @@ static void print_key(const json_t *k, const char *rank)
            value(k, "tail_ms"), value(k, "estimate_ms"), value(k, rank), reason, age);
 }
 
-static int print(const struct words *w, const json_t *all, const json_t *keys)
+static int print(const struct args *w, const json_t *all, const json_t *keys)
 {
-    if (words_given(w, "export"))
+    if (args_given(w, "export"))
         return keys_export_static(keys);
-    if (words_given(w, "json")) {
+    if (args_given(w, "json")) {
         json_dumpf(keys, stdout, JSON_INDENT(2));
         puts("");
         return CLI_OK;
@@ -110,21 +111,21 @@ static int print(const struct words *w, const json_t *all, const json_t *keys)
     return CLI_OK;
 }
 
-int cli_keys(struct words *w)
+int cli_keys(struct args *w)
 {
     uint64_t limit = USUAL;
     char path[40];
     int code;
     if (w->n_operands > 0)
-        return words_usage(w, "unexpected argument '%s'", w->operands[0]);
-    if (strcmp(words_text(w, "export", "static"), "static") != 0)
-        return words_usage(w, "--export: '%s' is not static", words_text(w, "export", ""));
-    sorted_by = find_field(words_text(w, "sort", words_given(w, "export") ? "key" : "age"));
+        return args_usage(w, "unexpected argument '%s'", w->operands[0]);
+    if (strcmp(args_text(w, "export", "static"), "static") != 0)
+        return args_usage(w, "--export: '%s' is not static", args_text(w, "export", ""));
+    sorted_by = find_field(args_text(w, "sort", args_given(w, "export") ? "key" : "age"));
     if (sorted_by == NULL)
-        return words_usage(w, "--sort: '%s' is not one of " SORT_FIELDS, words_text(w, "sort", ""));
-    if (!words_number(w, "limit", 1, UINT64_MAX, &limit))
+        return args_usage(w, "--sort: '%s' is not one of " SORT_FIELDS, args_text(w, "sort", ""));
+    if (!args_number(w, "limit", 1, UINT64_MAX, &limit))
         return CLI_USAGE;
-    if (words_given(w, "export") || limit > MOST)
+    if (args_given(w, "export") || limit > MOST)
         limit = MOST;
     snprintf(path, sizeof path, "/keys?limit=%" PRIu64, limit);
     json_t *all = http_get(w, path, &code);

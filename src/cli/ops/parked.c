@@ -4,8 +4,8 @@
 #include "cli/common/cli.h"
 #include "cli/ops/parked_rotate.h"
 #include "core/pipeline/id.h"
-#include "daemon/backend/rewrite.h"
 #include "io/amqp/codec.h"
+#include "io/amqp/header_names.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -35,7 +35,7 @@ static int count(struct parked *p)
     return p->rabbit.refused_with == AMQP_ACCESS_REFUSED ? CLI_OK : parked_failed(p);
 }
 
-int parked_open(struct parked *p, const struct words *w)
+int parked_open(struct parked *p, const struct args *w)
 {
     struct conf_errors errors = {0};
     if (rabbit_conf(w, true, &p->conf, &errors) < 0)
@@ -155,10 +155,10 @@ struct parked_walk parked_walk_to(const char *operand)
 struct parked_name parked_name_of(const struct message *m)
 {
     struct props props = message_props(m);
-    struct parked_name name = {.id = props_header_text(&props, text_of(OUTGOING_ID))};
+    struct parked_name name = {.id = props_header_text(&props, text_of(X_HARBINGER_ID))};
     name.key = id_cut_key(&name.id);
     if (name.key.n == 0)
-        name.key = props_header_text(&props, text_of(OUTGOING_KEY));
+        name.key = props_header_text(&props, text_of(X_HARBINGER_KEY));
     return name;
 }
 

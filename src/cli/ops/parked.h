@@ -58,11 +58,11 @@ struct parked {
     }
 
 /* CLI_OK, or an exit code with the reason said. parked_close in any case. */
-int parked_open(struct parked *p, const struct words *w) MUST_CHECK;
+int parked_open(struct parked *p, const struct args *w) MUST_CHECK;
 
 /* Chooses the way of walking that cannot cost a message, before any is taken. CLI_OK; or, when there is none,
  * an exit code with the reason said. */
-int parked_choose_way(struct parked *p, const struct words *w) MUST_CHECK;
+int parked_choose_way(struct parked *p, const struct args *w) MUST_CHECK;
 void parked_close(struct parked *p);
 
 struct parked_walk {

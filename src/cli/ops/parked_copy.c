@@ -1,6 +1,6 @@
 #include "cli/ops/parked_copy.h"
 
-#include "daemon/backend/rewrite.h"
+#include "io/amqp/header_names.h"
 
 #define TEXT(literal) (literal), sizeof(literal) - 1
 
@@ -30,16 +30,16 @@ static size_t keep_in_headers(const struct message *m, struct header out[MAX_KEP
     struct text user_id = props_text(&props, PROP_USER_ID);
     struct header h;
     size_t n = 0;
-    if (user_id.p != NULL && !props_header(&props, text_of(OUTGOING_USER_ID), &h))
-        out[n++] = header_text(OUTGOING_USER_ID, user_id);
-    if (!props_header(&props, text_of(OUTGOING_CC), &h) &&
+    if (user_id.p != NULL && !props_header(&props, text_of(X_HARBINGER_USER_ID), &h))
+        out[n++] = header_text(X_HARBINGER_USER_ID, user_id);
+    if (!props_header(&props, text_of(X_HARBINGER_CC), &h) &&
         props_header(&props, text_of("CC"), &h)) {
-        h.name = text_of(OUTGOING_CC);
+        h.name = text_of(X_HARBINGER_CC);
         out[n++] = h;
     }
-    if (message_exchange(m).n > 0 && !props_header(&props, text_of(OUTGOING_ROUTING_KEY), &h)) {
-        out[n++] = header_text(OUTGOING_EXCHANGE, message_exchange(m));
-        out[n++] = header_text(OUTGOING_ROUTING_KEY, message_routing_key(m));
+    if (message_exchange(m).n > 0 && !props_header(&props, text_of(X_HARBINGER_ROUTING_KEY), &h)) {
+        out[n++] = header_text(X_HARBINGER_EXCHANGE, message_exchange(m));
+        out[n++] = header_text(X_HARBINGER_ROUTING_KEY, message_routing_key(m));
     }
     return n;
 }
@@ -57,8 +57,7 @@ int parked_copy_props(const struct message *m, enum parked_copy_form form, struc
         .priority = -1,
         /* RabbitMQ refuses both of these from any other publisher. */
         .drop_user_id = true,
-        .drop_reply_to =
-            text_equal(props_text(&props, PROP_REPLY_TO), text_of(OUTGOING_REPLY_TO_CHANNEL)),
+        .drop_reply_to = text_equal(props_text(&props, PROP_REPLY_TO), text_of(DIRECT_REPLY_TO)),
         .strip = strip,
         .n_strip = form == PARKED_COPY_LEAST ? ARRAY_SIZE(strip) : PARKED_COPY_N_STRIPPED,
         .add = kept,

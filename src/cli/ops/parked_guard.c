@@ -4,7 +4,7 @@
 #include "cli/ops/sender.h"
 #include "io/amqp/channel.h"
 #include "io/amqp/topology.h"
-#include "io/os/clock.h"
+#include "io/os/random.h"
 
 #include <inttypes.h>
 
@@ -38,7 +38,7 @@ static bool ask_type(struct parked *p, struct queue_facts *facts)
 static bool can_publish(struct parked *p, struct err *why)
 {
     char nowhere[48];
-    snprintf(nowhere, sizeof nowhere, "harbinger.probe.%016" PRIx64, loop_random());
+    snprintf(nowhere, sizeof nowhere, "harbinger.probe.%016" PRIx64, random_seed());
     enum sent result = SENT_FAILED;
     struct publish probe = {
         .routing_key = text_of(nowhere), .props = {"\0\0", 2}, .body = text_of("probe")};
@@ -114,7 +114,7 @@ static int refuse(const struct parked *p, bool quorum, const struct err *why)
     return CLI_FAILED;
 }
 
-int parked_choose_way(struct parked *p, const struct words *w)
+int parked_choose_way(struct parked *p, const struct args *w)
 {
     struct queue_facts facts = {0};
     struct err why = {0};
@@ -127,7 +127,7 @@ int parked_choose_way(struct parked *p, const struct words *w)
     p->rotates = can_publish(p, &why);
     if (p->rotates)
         return CLI_OK;
-    if (facts.type == TOPOLOGY_QUORUM || !words_given(w, "yes"))
+    if (facts.type == TOPOLOGY_QUORUM || !args_given(w, "yes"))
         return refuse(p, facts.type == TOPOLOGY_QUORUM, &why);
     if (!reconnect(p))
         return parked_failed(p);

@@ -3,13 +3,14 @@
  * the new one and did not return it: whatever happens in between, it may be there twice, and is never gone.
  */
 #include "cli/common/cli.h"
+#include "cli/ops/commands.h"
 #include "cli/ops/parked.h"
 #include "cli/ops/parked_copy.h"
 #include "config/route.h"
-#include "daemon/backend/rewrite.h"
+#include "io/amqp/header_names.h"
 #include "io/amqp/publisher.h"
 #include "io/amqp/uri.h"
-#include "io/os/clock.h"
+#include "io/os/random.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -96,26 +97,26 @@ static void on_up(void *ctx)
 static bool is_incomplete(const struct props *props)
 {
     struct header left_out;
-    return props_header(props, text_of(OUTGOING_LEFT_OUT), &left_out);
+    return props_header(props, text_of(X_HARBINGER_LEFT_OUT), &left_out);
 }
 
 /* As it came to the intake: without what Harbinger has added, and with what it had moved into headers, the expiration and
  * the user, where RabbitMQ lets this one say so. */
 static int original(struct redrive *r, const struct props *props)
 {
-    struct text user = props_header_text(props, text_of(OUTGOING_USER_ID));
+    struct text user = props_header_text(props, text_of(X_HARBINGER_USER_ID));
     bool may = r->p.conf.work.impersonate || text_equal(user, text_of(r->user));
     struct props_edit edit = {
         .priority = -1,
-        .strip_prefix = text_of(OUTGOING_PREFIX),
+        .strip_prefix = text_of(X_HARBINGER_PREFIX),
         .strip = parked_copy_stripped,
         .n_strip = PARKED_COPY_N_STRIPPED,
         .user_id = may && user.n > 0 ? user : (struct text){NULL, 0},
-        .expiration = props_header_text(props, text_of(OUTGOING_EXPIRATION)),
+        .expiration = props_header_text(props, text_of(X_HARBINGER_EXPIRATION)),
     };
     struct header whole;
     buf_reset(&r->props);
-    if (props_header(props, text_of(OUTGOING_PROPERTIES), &whole))
+    if (props_header(props, text_of(X_HARBINGER_PROPERTIES), &whole))
         return buf_append(&r->props, whole.value.p, whole.value.n);
     return props->opaque ? buf_append(&r->props, props->raw, props->n_raw)
                          : props_edit(props, &edit, &r->props);
@@ -124,7 +125,7 @@ static int original(struct redrive *r, const struct props *props)
 static int publish(struct redrive *r, const struct message *m, struct job *job)
 {
     struct props props = message_props(m);
-    struct text key = props_header_text(&props, text_of(OUTGOING_ROUTING_KEY));
+    struct text key = props_header_text(&props, text_of(X_HARBINGER_ROUTING_KEY));
     int code = original(r, &props);
     if (code < 0)
         return code;
@@ -216,7 +217,7 @@ static bool open_publisher(struct redrive *r)
         .window_bytes = UINT64_MAX,
         /* The walk gives up first: the publisher would end the connection, which returns all messages. */
         .confirm_timeout_for = 3 * r->p.conf.amqp.confirm_timeout,
-        .seed = loop_random(),
+        .seed = random_seed(),
         .on_confirmed = on_confirmed,
         .on_returned = on_returned,
         .on_nacked = on_nacked,
@@ -258,7 +259,7 @@ static int run(struct redrive *r)
     printf("redriven: %" PRIu64 "\n", r->n_done);
     if (r->n_incomplete > 0 && r->why.code == 0)
         err_set(&r->why, ERR_REFUSED,
-                "%" PRIu64 " without their headers, which fit no frame (" OUTGOING_LEFT_OUT
+                "%" PRIu64 " without their headers, which fit no frame (" X_HARBINGER_LEFT_OUT
                 "): publish them anew%s",
                 r->n_incomplete, r->n_incomplete == AT_ONCE ? ", and those behind them wait" : "");
     if (r->why.code == 0)
@@ -267,11 +268,11 @@ static int run(struct redrive *r)
     return CLI_FAILED;
 }
 
-int cli_parked_redrive(struct words *w)
+int cli_parked_redrive(struct args *w)
 {
     struct redrive r = {0};
     if (w->n_operands != 1)
-        return words_usage(w, "which message? Its number, its id, or all");
+        return args_usage(w, "which message? Its number, its id, or all");
     r.operand = strcmp(w->operands[0], "all") != 0 ? w->operands[0] : NULL;
     r.p.each = redrive_one;
     r.p.ctx = &r;

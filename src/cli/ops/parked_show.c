@@ -1,7 +1,8 @@
 /* harbinger parked list and show: the messages that nobody could take, and why. */
 #include "cli/common/cli.h"
+#include "cli/ops/commands.h"
 #include "cli/ops/parked.h"
-#include "daemon/backend/rewrite.h"
+#include "io/amqp/header_names.h"
 #include "io/http/json.h"
 
 #include <inttypes.h>
@@ -104,7 +105,7 @@ static void list_one(void *ctx, uint64_t number, struct delivery_id id, const st
         printf("%6" PRIu64 "  ", number);
         print_column(name.id, 28);
         print_column(name.key, 32);
-        print_column(props_header_text(&props, text_of(OUTGOING_PARKED_REASON)), 0);
+        print_column(props_header_text(&props, text_of(X_HARBINGER_PARKED_REASON)), 0);
         puts("");
     }
 }
@@ -122,13 +123,13 @@ static void print_list(const struct view *v)
     json_decref(o);
 }
 
-int cli_parked_list(struct words *w)
+int cli_parked_list(struct args *w)
 {
-    struct view v = {.json = words_given(w, "json")};
+    struct view v = {.json = args_given(w, "json")};
     uint64_t limit = DEFAULT_LIMIT;
     if (w->n_operands > 0)
-        return words_usage(w, "unexpected argument '%s'", w->operands[0]);
-    if (!words_number(w, "limit", 1, PARKED_MAX, &limit))
+        return args_usage(w, "unexpected argument '%s'", w->operands[0]);
+    if (!args_number(w, "limit", 1, PARKED_MAX, &limit))
         return CLI_USAGE;
     v.all = json_array();
     v.p.each = list_one;
@@ -192,11 +193,11 @@ static void show_one(void *ctx, uint64_t number, struct delivery_id id, const st
     }
 }
 
-int cli_parked_show(struct words *w)
+int cli_parked_show(struct args *w)
 {
-    struct view v = {.json = words_given(w, "json")};
+    struct view v = {.json = args_given(w, "json")};
     if (w->n_operands != 1)
-        return words_usage(w, "which message? Its number, or its id");
+        return args_usage(w, "which message? Its number, or its id");
     v.operand = w->operands[0];
     v.p.each = show_one;
     v.p.ctx = &v;

@@ -87,9 +87,9 @@ static bool wants_end(void)
 
 bool screen_wait(const struct screen *s, int64_t for_ms)
 {
-    mono_t until = loop_now() + for_ms * MONO_MS, left;
+    mono_t until = clock_now() + for_ms * MONO_MS, left;
     struct pollfd keys = {.fd = s->keyboard ? STDIN_FILENO : -1, .events = POLLIN};
-    while (ended == 0 && (left = until - loop_now()) > 0)
+    while (ended == 0 && (left = until - clock_now()) > 0)
         if (poll(&keys, 1, (int)(left / MONO_MS) + 1) > 0 && wants_end())
             return false;
     return ended == 0;

@@ -1,6 +1,6 @@
 #include "cli/ops/sender.h"
 
-#include "io/os/clock.h"
+#include "io/os/random.h"
 
 static void answered(struct sender *s, enum sent *result, enum sent how)
 {
@@ -56,7 +56,7 @@ bool sender_open(struct sender *s, struct rabbit *r, uint32_t window)
         .window_bytes = UINT64_MAX,
         /* Longer than sender_wait, for the publisher's own timeout ends the connection. */
         .confirm_timeout_for = 2 * r->conf->amqp.confirm_timeout,
-        .seed = loop_random(),
+        .seed = random_seed(),
         .on_confirmed = on_confirmed,
         .on_returned = on_returned,
         .on_nacked = on_nacked,

@@ -3,6 +3,7 @@
 #include "cli/common/cli.h"
 #include "cli/common/grpc.h"
 #include "cli/common/http_get.h"
+#include "cli/ops/commands.h"
 #include "cli/ops/top.h"
 #include "client/admin.h"
 
@@ -125,12 +126,12 @@ static int print_table(const struct server *server, const HarbingerRpc__StatsRes
 }
 
 /* With the rabbitmq backend there is no gRPC, but /status. */
-static int over_http(const struct words *w)
+static int over_http(const struct args *w)
 {
     const char *address = http_address_of(w);
     int code;
     struct err e = {0};
-    if (words_given(w, "json")) {
+    if (args_given(w, "json")) {
         json_t *status = http_try(address, "/status", &code, &e);
         if (status != NULL) {
             json_dumpf(status, stdout, JSON_COMPACT);
@@ -147,17 +148,17 @@ static int over_http(const struct words *w)
 
 static int print_once(struct server *server)
 {
-    const struct words *w = server->words;
-    bool json = words_given(w, "json");
+    const struct args *w = server->words;
+    bool json = args_given(w, "json");
     HarbingerRpc__StatsResponse *s;
     struct hb_rpc_error e;
-    if (words_given(w, "http"))
+    if (args_given(w, "http"))
         return over_http(w);
     if (admin_stats(server->peer, &s, &e) != HB_RPC_OK) {
         bool elsewhere = server->usual && e.status == HB_RPC_UNAVAILABLE;
         return elsewhere ? over_http(w) : server_failed(server, &e);
     }
-    if (words_given(w, "watch") && !json && isatty(STDOUT_FILENO))
+    if (args_given(w, "watch") && !json && isatty(STDOUT_FILENO))
         fputs("\033[H\033[2J", stdout);
     int code = json ? print_json(s) : print_table(server, s);
     harbinger_rpc__stats_response__free_unpacked(s, NULL);
@@ -165,24 +166,24 @@ static int print_once(struct server *server)
 }
 
 /* The time between two looks, seconds where it has no unit; 0: one look. False when it is none, which has been said. */
-static bool take_watch(const struct words *w, mono_t *out)
+static bool take_watch(const struct args *w, mono_t *out)
 {
-    const char *text = words_text(w, "watch", "0");
+    const char *text = args_text(w, "watch", "0");
     char seconds[40];
     snprintf(seconds, sizeof seconds, "%ss", text[0] != '\0' ? text : "2");
     if (num_parse_duration(text, strlen(text), out) == 0 ||
         num_parse_duration(seconds, strlen(seconds), out) == 0)
         return true;
-    words_usage(w, "--watch: '%s' is not a time such as 5 or 500ms", text);
+    args_usage(w, "--watch: '%s' is not a time such as 5 or 500ms", text);
     return false;
 }
 
 int cli_status(struct server *s)
 {
-    const struct words *w = s->words;
+    const struct args *w = s->words;
     mono_t every;
     if (w->n_operands > 0)
-        return words_usage(w, "unexpected argument '%s'", w->operands[0]);
+        return args_usage(w, "unexpected argument '%s'", w->operands[0]);
     if (!take_watch(w, &every))
         return CLI_USAGE;
     int code = print_once(s);

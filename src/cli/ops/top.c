@@ -1,6 +1,7 @@
 /* harbinger top: what a running harbingerd does, redrawn once a second. */
 #include "cli/common/cli.h"
 #include "cli/common/http_get.h"
+#include "cli/ops/commands.h"
 #include "cli/ops/screen.h"
 #include "cli/ops/top.h"
 #include "io/os/clock.h"
@@ -258,7 +259,7 @@ static int look(struct top *t)
     int code;
     forget(&t->before);
     t->before = t->now;
-    t->now = (struct look){.at = loop_now()};
+    t->now = (struct look){.at = clock_now()};
     t->now.status = http_try(t->address, "/status", &code, &t->trouble);
     if (t->now.status != NULL)
         t->now.keys = http_try(t->address, "/keys?limit=200", &code, &t->trouble);
@@ -279,13 +280,13 @@ int top_once(const char *address, struct err *e)
     return code;
 }
 
-int cli_top(struct words *w)
+int cli_top(struct args *w)
 {
     struct top t = {.address = http_address_of(w)};
     uint64_t interval = 1;
     if (w->n_operands > 0)
-        return words_usage(w, "unexpected argument '%s'", w->operands[0]);
-    if (!words_number(w, "interval", 1, 3600, &interval))
+        return args_usage(w, "unexpected argument '%s'", w->operands[0]);
+    if (!args_number(w, "interval", 1, 3600, &interval))
         return CLI_USAGE;
     int code = look(&t);
     if (code != CLI_OK) {

@@ -1,6 +1,7 @@
 /* harbinger why KEY: what would happen to its next message, in sentences. */
 #include "cli/common/cli.h"
 #include "cli/common/http_get.h"
+#include "cli/ops/commands.h"
 #include "harbinger/workload.h"
 
 #include <event2/http.h>
@@ -137,21 +138,21 @@ static void print(const json_t *o)
     print_policy(o);
 }
 
-int cli_why(struct words *w)
+int cli_why(struct args *w)
 {
     char path[4096];
     int code;
     if (w->n_operands != 1)
-        return words_usage(w, "which key? harbinger keys lists them");
+        return args_usage(w, "which key? harbinger keys lists them");
     char *key = evhttp_encode_uri(w->operands[0]);
     int n = snprintf(path, sizeof path, "/why?key=%s", key != NULL ? key : "");
     free(key);
     if (n >= (int)sizeof path || w->operands[0][0] == '\0')
-        return words_usage(w, "a key has 1 to 1000 characters");
+        return args_usage(w, "a key has 1 to 1000 characters");
     json_t *o = http_get(w, path, &code);
     if (o == NULL)
         return code;
-    if (words_given(w, "json")) {
+    if (args_given(w, "json")) {
         json_dumpf(o, stdout, JSON_INDENT(2));
         puts("");
     } else {

@@ -13,7 +13,7 @@ struct level {
 static unsigned read_levels(const struct daemon *d, struct level out[CONF_MAX_LEVELS])
 {
     const struct hb_broker *b = station_broker(backend_harbinger_station(d->harbinger));
-    mono_t now = loop_now();
+    mono_t now = clock_now();
     for (unsigned i = 0; i < d->conf.levels; i++) {
         snprintf(out[i].number, sizeof out[i].number, "%u", i);
         hb_broker_level_stats(b, i, now, &out[i].s);

@@ -59,7 +59,7 @@ int face_keys(const struct daemon *d, size_t limit, struct buf *out)
     struct hb_predictor_stats s;
     json_t *keys = json_array();
     hb_predictor_stats(predictor_of(d), &s);
-    if (!hb_predictor_busiest_keys(predictor_of(d), loop_now(), limit, add, keys)) {
+    if (!hb_predictor_busiest_keys(predictor_of(d), clock_now(), limit, add, keys)) {
         json_decref(keys);
         return ERR_NOMEM;
     }
@@ -76,7 +76,7 @@ static void look_further(const struct daemon *d, const struct key *key, struct h
     struct hb_key whole = {key->raw, key->n}, parent = {above.p, above.n};
     struct hb_key_info of_parent;
     bool sept = hb_predictor_options(p)->rule == HB_RULE_SEPT;
-    bool known = hb_predictor_explain(p, parent, loop_now(), &of_parent) && of_parent.n > 0;
+    bool known = hb_predictor_explain(p, parent, clock_now(), &of_parent) && of_parent.n > 0;
     if (!known || (!sept && of_parent.reason != HB_PREDICTED))
         return;
     info->estimate_ms = hb_predictor_estimate(p, sept ? whole : parent, parent);
@@ -106,7 +106,7 @@ int face_why(const struct daemon *d, struct text printed, struct buf *out)
     if (key_parse(printed, d->conf.policy == CONF_POLICY_SEPT, &key) < 0)
         return buf_printf(out, "{\"error\": \"this is no key as messages carry it, "
                                "PRODUCER/LABEL\"}\n");
-    (void)hb_predictor_explain(p, (struct hb_key){key.raw, key.n}, loop_now(), &info);
+    (void)hb_predictor_explain(p, (struct hb_key){key.raw, key.n}, clock_now(), &info);
     if (info.n == 0 || info.reason == HB_COLD_KEY)
         look_further(d, &key, &info);
     json_t *boundaries = json_array();

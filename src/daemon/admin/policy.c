@@ -38,7 +38,7 @@ static const char *order(const struct daemon *d)
 static json_t *budget(const struct daemon *d)
 {
     struct hb_budget b;
-    if (broker_of(d) == NULL || !hb_broker_budget(broker_of(d), loop_now(), &b))
+    if (broker_of(d) == NULL || !hb_broker_budget(broker_of(d), clock_now(), &b))
         return json_null();
     return json_pack("{s:f, s:f, s:f, s:f}", "oldest_waited_ms", b.waited_ms, "overtaken_ms",
                      b.delay_ms, "limit_ms", b.limit_ms, "workers", b.workers);
@@ -70,7 +70,7 @@ void face_policy_metrics(struct metrics *m, const struct daemon *d)
                cap_ms(workload_of(d)) / 1000);
     if (broker_of(d) == NULL)
         return;
-    (void)hb_broker_budget(broker_of(d), loop_now(), &b);
+    (void)hb_broker_budget(broker_of(d), clock_now(), &b);
     face_gauge(m, "harbinger_sept_overtaken_seconds",
                "How long later messages have delayed the oldest one so far.", b.delay_ms / 1000);
     face_gauge(m, "harbinger_sept_limit_seconds",

@@ -89,7 +89,7 @@ void face_process_metrics(struct metrics *m, const struct daemon *d)
                daemon_obstacle(d)[0] == '\0');
     write_files(m, d);
     face_gauge(m, "harbinger_uptime_seconds", "Since the start.",
-               (double)(loop_now() - d->started_at) / (double)MONO_S);
+               (double)(clock_now() - d->started_at) / (double)MONO_S);
     face_gauge(m, "process_start_time_seconds", "Start time since the Unix epoch in seconds.",
                (double)d->started_on);
     write_cpu(m);

@@ -68,6 +68,9 @@ static const struct http_route routes[] = {
 
 int face_new(struct daemon *d, struct face **out, struct err *err)
 {
+    *out = NULL;
+    if (d->conf.http.listen[0] == '\0')
+        return 0;
     struct face *f = calloc(1, sizeof *f);
     if (f == NULL)
         return err_set(err, ERR_NOMEM, "http: %s", err_name(ERR_NOMEM));

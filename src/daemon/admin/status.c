@@ -37,7 +37,7 @@ static json_t *intake_status(const struct daemon *d)
         (json_int_t)s->unbacked, "renewed", (json_int_t)s->renewed, "recognised",
         (json_int_t)s->recognised, "withdrawn", (json_int_t)s->withdrawn, "prefetch",
         (json_int_t)s->prefetch, "republished", (json_int_t)s->republished, "republishing",
-        (json_int_t)intake_n_copying(d->intake), "shared", loop_now() < d->shared_until, "limited",
+        (json_int_t)intake_n_copying(d->intake), "shared", clock_now() < d->shared_until, "limited",
         text_json(d->intake_advice));
 }
 
@@ -186,7 +186,7 @@ static json_t *status(const struct daemon *d)
         "s:o, s:o}",
         "version", HARBINGER_VERSION, "instance", d->instance, "backend", backend_name(d), "mode",
         modes[d->conf.mode], "state", sm_name(&d->sm), "ready", obstacle[0] == '\0', "obstacle",
-        text_json(obstacle), "uptime_s", (double)(loop_now() - d->started_at) / (double)MONO_S,
+        text_json(obstacle), "uptime_s", (double)(clock_now() - d->started_at) / (double)MONO_S,
         "links", "consume", link_status(d->consume), "publish", link_status(d->publish), "intake",
         intake_status(d), "work", work_status(d), "broker", face_broker_status(d), "reports",
         reports_status(d), "predictor", predictor_status(d), "levels", levels(d), "advice",

@@ -1,6 +1,7 @@
 #include "daemon/backend/embedded.h"
 
 #include "io/os/clock.h"
+#include "io/os/random.h"
 
 #include <event2/event.h>
 
@@ -60,7 +61,7 @@ static void on_tick(evutil_socket_t fd, short what, void *ctx)
 {
     struct backend_harbinger *b = ctx;
     struct hb_broker_stats s;
-    mono_t now = loop_now();
+    mono_t now = clock_now();
     mono_t next = hb_broker_tick(broker_of(b), now);
     if (b->draining)
         give_back_what_waits(b, UINT32_MAX);
@@ -318,8 +319,8 @@ int backend_harbinger_new(struct link *l, const struct log_sink *log,
     struct parking_options parking = {
         .conf = o->conf, .done = on_parked, .useless = is_useless, .ctx = b};
     conf_broker_options(o->conf, &station.broker);
-    station.broker.seed[0] = loop_random();
-    station.broker.seed[1] = loop_random();
+    station.broker.seed[0] = random_seed();
+    station.broker.seed[1] = random_seed();
     int r = ERR_NOMEM;
     b->tick = evtimer_new(link_base(l), on_tick, b);
     b->room = event_new(link_base(l), -1, 0, on_room, b);

@@ -2,7 +2,7 @@
 
 #include "daemon/backend/rewrite.h"
 #include "io/amqp/publisher.h"
-#include "io/os/clock.h"
+#include "io/os/random.h"
 
 #include <event2/event.h>
 
@@ -188,7 +188,7 @@ int parking_new(struct link *l, const struct log_sink *log, const struct parking
         .one_by_one = true,
         .window_bytes = o->conf->intake.window_bytes,
         .confirm_timeout_for = o->conf->amqp.confirm_timeout,
-        .seed = loop_random(),
+        .seed = random_seed(),
         .on_confirmed = on_confirmed,
         .on_returned = on_returned,
         .on_nacked = on_nacked,

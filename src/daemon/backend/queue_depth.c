@@ -58,7 +58,7 @@ static void on_closed(void *ctx, const struct loss *why)
     b->ch = NULL;
     b->asking = b->known = false;
     if (why->kind == LOSS_CHANNEL)
-        b->not_before = loop_now() + REFUSED_FOR;
+        b->not_before = clock_now() + REFUSED_FOR;
 }
 
 static int ask(struct backlog *b)

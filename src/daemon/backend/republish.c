@@ -8,6 +8,7 @@
 #include "daemon/backend/rewrite.h"
 #include "io/amqp/publisher.h"
 #include "io/os/clock.h"
+#include "io/os/random.h"
 
 #include <event2/event.h>
 #include <stdio.h>
@@ -64,7 +65,7 @@ static bool drop_if_useless(struct backend_rabbitmq *b, struct dispatch *d, mono
 static void wait_in(struct backend_rabbitmq *b, struct list *lane, struct dispatch *d)
 {
     lane_put(lane, d);
-    drop_if_useless(b, d, loop_now());
+    drop_if_useless(b, d, clock_now());
 }
 
 static void lane_drop_useless(struct backend_rabbitmq *b, struct list *lane, mono_t now)
@@ -113,7 +114,7 @@ static int publish(struct backend_rabbitmq *b, struct publisher *p, struct dispa
 
 static void park(struct backend_rabbitmq *b, struct dispatch *d, const char *reason)
 {
-    if (!drop_if_useless(b, d, loop_now())) {
+    if (!drop_if_useless(b, d, clock_now())) {
         list_remove(&d->lane);
         parking_put(b->parking, &d->parking, reason);
     }
@@ -243,7 +244,7 @@ static bool publish_head(struct backend_rabbitmq *b, struct publisher *p, struct
     struct dispatch *d = lane_first(lane);
     if (d == NULL)
         return false;
-    if (drop_if_useless(b, d, loop_now()))
+    if (drop_if_useless(b, d, clock_now()))
         return true;
     int r = publish(b, p, d);
     if (r == ERR_NOMEM)
@@ -291,7 +292,7 @@ static void on_retry(evutil_socket_t fd, short what, void *ctx)
 {
     struct backend_rabbitmq *b = ctx;
     lane_move_all(&b->later, &b->resend);
-    lane_drop_useless(b, &b->nacked, loop_now());
+    lane_drop_useless(b, &b->nacked, clock_now());
     lane_move_one_of_each(&b->nacked, &b->resend);
     destination_try(&b->destination);
     if (!list_empty(&b->nacked)) /* whatever becomes of those that try */
@@ -306,7 +307,7 @@ static void on_parked(void *ctx, struct parking_job *job)
 
 static bool parking_is_useless(void *ctx, struct parking_job *job)
 {
-    return drop_if_useless(ctx, LIST_ENTRY(job, struct dispatch, parking), loop_now());
+    return drop_if_useless(ctx, LIST_ENTRY(job, struct dispatch, parking), clock_now());
 }
 
 bool backend_rabbitmq_has_room(const struct backend_rabbitmq *b, const struct held *h)
@@ -364,7 +365,7 @@ static int open_publishers(struct backend_rabbitmq *b, struct link *l)
         .window_messages = held - held / 4,
         .window_bytes = conf->intake.window_bytes,
         .confirm_timeout_for = conf->amqp.confirm_timeout,
-        .seed = loop_random(),
+        .seed = random_seed(),
         .on_confirmed = on_confirmed,
         .on_returned = on_returned,
         .on_nacked = on_nacked,
@@ -450,7 +451,7 @@ void backend_rabbitmq_drop_stale(struct backend_rabbitmq *b)
 {
     struct list *const lanes[] = {&b->resend, &b->later, &b->nacked, &b->suspects};
     for (size_t i = 0; i < ARRAY_SIZE(lanes); i++)
-        lane_drop_useless(b, lanes[i], loop_now());
+        lane_drop_useless(b, lanes[i], clock_now());
     parking_drop_useless(b->parking);
 }
 

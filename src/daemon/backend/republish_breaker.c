@@ -1,6 +1,7 @@
 #include "daemon/backend/republish_breaker.h"
 
 #include "io/os/clock.h"
+#include "io/os/random.h"
 
 #include <event2/event.h>
 #include <stdio.h>
@@ -19,7 +20,7 @@ void destination_init(struct destination *d, const struct conf *conf, const stru
                       struct event *retry)
 {
     *d = (struct destination){.conf = conf, .log = log, .retry = retry};
-    d->rng.state = loop_random();
+    d->rng.state = random_seed();
     backoff_init(&d->backoff, RETRY_MIN, RETRY_MAX);
     sm_init(&d->sm, states, DESTINATION_FLOWING);
 }
@@ -40,7 +41,7 @@ void destination_retry(struct destination *d)
 {
     if (event_pending(d->retry, EV_TIMEOUT, NULL))
         return;
-    mono_t now = loop_now();
+    mono_t now = clock_now();
     if (now - d->next_try >= RETRY_MAX) /* nothing was refused since: this is a new failure */
         d->backoff.n_failures = 0;
     mono_t delay = backoff_down(&d->backoff, now, rng_unit(&d->rng));

@@ -75,30 +75,30 @@ static void add_all(struct additions *a, const struct outgoing *o, const struct 
     struct text parked_reason = text_of(o->parked_reason);
     struct header cc;
     if (o->id.n > 0 && !in_place)
-        add(a, OUTGOING_ID, o->id);
+        add(a, X_HARBINGER_ID, o->id);
     if (o->key.n > 0 && !in_place)
-        add(a, OUTGOING_KEY, o->key);
+        add(a, X_HARBINGER_KEY, o->key);
     if (tells_level(o)) {
-        a->headers[a->n++] = header_int32(OUTGOING_LEVEL, o->level, a->level);
-        add(a, OUTGOING_REASON, text_of(o->reason));
+        a->headers[a->n++] = header_int32(X_HARBINGER_LEVEL, o->level, a->level);
+        add(a, X_HARBINGER_REASON, text_of(o->reason));
     }
     if (tells_address(o)) {
-        add(a, OUTGOING_EXCHANGE, message_exchange(o->message));
-        add(a, OUTGOING_ROUTING_KEY, message_routing_key(o->message));
+        add(a, X_HARBINGER_EXCHANGE, message_exchange(o->message));
+        add(a, X_HARBINGER_ROUTING_KEY, message_routing_key(o->message));
     }
     if (!o->impersonate && user_id.p != NULL)
-        add(a, OUTGOING_USER_ID, user_id);
+        add(a, X_HARBINGER_USER_ID, user_id);
     if (!in_place && props_header(props, removed[0], &cc)) {
-        cc.name = text_of(OUTGOING_CC);
+        cc.name = text_of(X_HARBINGER_CC);
         a->headers[a->n++] = cc;
     }
     if (o->parked_reason == NULL)
         return;
     if (expiration.p != NULL)
-        add(a, OUTGOING_EXPIRATION, expiration);
+        add(a, X_HARBINGER_EXPIRATION, expiration);
     if (in_place && parked_reason.n > SHORT_REASON_BYTES)
         parked_reason.n = SHORT_REASON_BYTES;
-    add(a, OUTGOING_PARKED_REASON, parked_reason);
+    add(a, X_HARBINGER_PARKED_REASON, parked_reason);
 }
 
 int outgoing_props(const struct outgoing *o, enum outgoing_form form, struct buf *out)
@@ -111,21 +111,20 @@ int outgoing_props(const struct outgoing *o, enum outgoing_form form, struct buf
         own = raw;
         props_parse(&props, (struct text){"\x10\0\2", 3}); /* it may have been persistent */
         if (!headless)
-            a.headers[a.n++] = (struct header){text_of(OUTGOING_PROPERTIES), 'x', raw};
+            a.headers[a.n++] = (struct header){text_of(X_HARBINGER_PROPERTIES), 'x', raw};
     }
     if (form == OUTGOING_WHOLE || headless)
         add_all(&a, o, &props, headless);
     if (o->second_key.n > 0 && form < OUTGOING_LEAST)
         add_bcc(&a, o->second_key);
     if (headless)
-        a.headers[a.n++] = header_int32(OUTGOING_LEFT_OUT, (uint32_t)own.n, a.left_out);
+        a.headers[a.n++] = header_int32(X_HARBINGER_LEFT_OUT, (uint32_t)own.n, a.left_out);
     struct props_edit edit = {
         .priority = form < OUTGOING_LEAST ? o->priority : -1,
-        .drop_reply_to =
-            text_equal(props_text(&props, PROP_REPLY_TO), text_of(OUTGOING_REPLY_TO_CHANNEL)),
+        .drop_reply_to = text_equal(props_text(&props, PROP_REPLY_TO), text_of(DIRECT_REPLY_TO)),
         .drop_user_id = !o->impersonate,
         .drop_expiration = parked,
-        .strip_prefix = text_of(headless ? "" : OUTGOING_PREFIX),
+        .strip_prefix = text_of(headless ? "" : X_HARBINGER_PREFIX),
         .strip = removed,
         .n_strip = parked && form == OUTGOING_LEAST ? ARRAY_SIZE(removed) : N_ALWAYS_REMOVED,
         .add = a.headers,

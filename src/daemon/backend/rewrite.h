@@ -20,28 +20,11 @@
 #include "base/buf.h"
 #include "base/compiler.h"
 #include "base/text.h"
+#include "io/amqp/header_names.h"
 #include "io/amqp/message.h"
 #include "io/amqp/publisher.h"
 
 #include <stdbool.h>
-
-#define OUTGOING_PREFIX        "x-harbinger-"
-#define OUTGOING_ID            "x-harbinger-id"
-#define OUTGOING_KEY           "x-harbinger-key"
-#define OUTGOING_LEVEL         "x-harbinger-level"
-#define OUTGOING_REASON        "x-harbinger-reason"
-#define OUTGOING_EXCHANGE      "x-harbinger-exchange"
-#define OUTGOING_ROUTING_KEY   "x-harbinger-routing-key"
-#define OUTGOING_USER_ID       "x-harbinger-user-id"
-#define OUTGOING_EXPIRATION    "x-harbinger-expiration"
-#define OUTGOING_CC            "x-harbinger-cc"
-#define OUTGOING_PARKED_REASON "x-harbinger-parked-reason"
-#define OUTGOING_PROPERTIES    "x-harbinger-properties"
-#define OUTGOING_LEFT_OUT      "x-harbinger-left-out"
-
-/* A client of AMQP 0-9-1 that asks for answers here gets an address of its own put in the place of this. Who
- * publishes over AMQP 1.0 can bring it in as it is, and no other channel may publish it. */
-#define OUTGOING_REPLY_TO_CHANNEL "amq.rabbitmq.reply-to"
 
 /* How much of it is done: a header frame cannot be split, so a message whose headers nearly fill
  * one goes out with fewer additions. The first that fits is used. What must go is removed in each. */

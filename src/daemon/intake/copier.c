@@ -4,6 +4,7 @@
 #include "io/amqp/lib.h"
 #include "io/amqp/publisher.h"
 #include "io/os/clock.h"
+#include "io/os/random.h"
 
 #include <event2/event.h>
 
@@ -90,7 +91,7 @@ static void meet_obstacle(struct republisher *r, bool of_queue, const char *why)
     bool is_new = strcmp(r->obstacle, why) != 0;
     snprintf(r->obstacle, sizeof r->obstacle, "%s", why);
     r->queue_refuses = of_queue;
-    r->retry_at = loop_now() + RETRY_AFTER;
+    r->retry_at = clock_now() + RETRY_AFTER;
     if (is_new)
         r->events.changed(r->events.ctx);
     for (struct held *h; (h = first_of(&r->unsent)) != NULL;)
@@ -157,7 +158,7 @@ static void declare_exchange(struct republisher *r)
 
 static void fall_back(struct republisher *r, const char *why)
 {
-    r->fallback_until = loop_now() + FALLBACK_FOR;
+    r->fallback_until = clock_now() + FALLBACK_FOR;
     r->exchange_state = EXCHANGE_UNKNOWN;
     log_event(
         link_log(r->o.link), LOG_WARN, "intake.copies_misrouted",
@@ -178,7 +179,7 @@ static bool has_user_id(const struct republisher *r, const struct held *h)
 
 static int publish_copy(struct republisher *r, struct held *h, bool bare, mono_t now)
 {
-    int64_t now_ms = loop_unix_ms();
+    int64_t now_ms = clock_unix_ms();
     struct copy_request request = {
         .history = {.received_ms = now_ms - (now - h->received_at) / MONO_MS,
                     .failures = h->failures,
@@ -232,7 +233,7 @@ static void send_probe(struct republisher *r)
 {
     static const char no_properties[2];
     char nowhere[48];
-    snprintf(nowhere, sizeof nowhere, "harbinger.probe.%016" PRIx64, loop_random());
+    snprintf(nowhere, sizeof nowhere, "harbinger.probe.%016" PRIx64, random_seed());
     struct publish probe = {
         .exchange = text_of(""),
         .routing_key = text_of(nowhere),
@@ -271,7 +272,7 @@ static void send_due(struct republisher *r, mono_t now)
 
 static void answered(struct republisher *r, const struct held *h)
 {
-    r->waiting_since = loop_now();
+    r->waiting_since = clock_now();
     r->probing = r->probing && h != NULL;
     if (h == r->trial)
         r->trial = NULL;
@@ -287,7 +288,7 @@ static void queue_for_sending(struct republisher *r, struct held *h)
 static void probe_came_back(struct republisher *r)
 {
     bool is_first = r->proven_at == 0;
-    r->proven_at = loop_now();
+    r->proven_at = clock_now();
     if (has_obstacle(r) && !r->queue_refuses)
         clear_obstacle(r);
     else if (is_first)
@@ -303,7 +304,7 @@ static void on_confirmed(void *ctx, void *cookie)
         probe_came_back(r);
         return;
     }
-    r->proven_at = loop_now();
+    r->proven_at = clock_now();
     r->user_works = r->user_works || has_user_id(r, h);
     if (h->via_exchange)
         r->exchange_state = EXCHANGE_WORKS;
@@ -390,7 +391,7 @@ static int open_publisher(struct republisher *r)
         .window_bytes = r->o.window_bytes,
         .confirm_timeout_for = r->o.confirm_timeout_for,
         .backoff_max_for = RETRY_AFTER,
-        .seed = loop_random(),
+        .seed = random_seed(),
         .on_confirmed = on_confirmed,
         .on_returned = on_returned,
         .on_nacked = on_nacked,
@@ -424,7 +425,7 @@ static void watch(struct republisher *r, mono_t now)
 static void on_timer(evutil_socket_t fd, short what, void *ctx)
 {
     struct republisher *r = ctx;
-    mono_t now = loop_now();
+    mono_t now = clock_now();
     for (struct held *h; now >= r->deferred_until && (h = first_of(&r->deferred)) != NULL;)
         queue_for_sending(r, h);
     watch(r, now);
@@ -487,7 +488,7 @@ void republisher_free(struct republisher *r, void (*drop)(struct held *h))
 static void begin_work(struct republisher *r)
 {
     if (!awaits_rabbitmq(r))
-        r->waiting_since = loop_now();
+        r->waiting_since = clock_now();
     run_in(r, 0);
 }
 
@@ -496,13 +497,14 @@ void republisher_put(struct republisher *r, struct held *h, mono_t not_before)
     begin_work(r);
     if (not_before > r->deferred_until)
         r->deferred_until = not_before;
-    list_push_back(not_before > loop_now() ? &r->deferred : &r->unsent, &h->link);
+    list_push_back(not_before > clock_now() ? &r->deferred : &r->unsent, &h->link);
     r->n_pending++;
 }
 
 bool republisher_accepts(const struct republisher *r)
 {
-    return !has_obstacle(r) || (r->queue_refuses && r->n_pending == 0 && loop_now() >= r->retry_at);
+    return !has_obstacle(r) ||
+           (r->queue_refuses && r->n_pending == 0 && clock_now() >= r->retry_at);
 }
 
 size_t republisher_pending(const struct republisher *r)
@@ -512,7 +514,7 @@ size_t republisher_pending(const struct republisher *r)
 
 size_t republisher_stuck(const struct republisher *r)
 {
-    return loop_now() - r->waiting_since >= MONO_S ? r->n_pending : 0;
+    return clock_now() - r->waiting_since >= MONO_S ? r->n_pending : 0;
 }
 
 const char *republisher_obstacle(const struct republisher *r)

@@ -1,7 +1,8 @@
 #include "daemon/intake/copy.h"
 
+#include "base/err.h"
 #include "base/num.h"
-#include "daemon/backend/rewrite.h"
+#include "io/amqp/header_names.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -118,8 +119,7 @@ int copy_props(const struct message *m, const struct copy_request *request, stru
     char left[24];
     struct props_edit edit = {
         .priority = -1,
-        .drop_reply_to =
-            text_equal(props_text(&props, PROP_REPLY_TO), text_of(OUTGOING_REPLY_TO_CHANNEL)),
+        .drop_reply_to = text_equal(props_text(&props, PROP_REPLY_TO), text_of(DIRECT_REPLY_TO)),
         .drop_user_id = moves_user,
         .expiration = time_left(expiration, request, left),
         .strip_prefix = text_of(COPY_PREFIX),
@@ -175,7 +175,7 @@ static int restored_props(const struct props *props, const struct copy_route *ro
     if (sender.p != NULL && text_equal(sender, route->login))
         edit.user_id = user_id;
     else
-        add_text(&a, OUTGOING_USER_ID, user_id);
+        add_text(&a, X_HARBINGER_USER_ID, user_id);
     if (in_place)
         edit.expiration = short_text(props, EXPIRATION);
     add_renamed(&a, props, CC, "CC");

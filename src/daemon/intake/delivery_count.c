@@ -90,8 +90,8 @@ struct held *intake_unwrap(struct intake *i, struct message *m, bool redelivered
     }
     struct held *h = held_of(m);
     const struct copy_history *history = &restored.history;
-    int64_t age_ms = history->received_ms > 0 ? loop_unix_ms() - history->received_ms : 0;
-    h->received_at = loop_now() - (age_ms > 0 ? age_ms : 0) * MONO_MS;
+    int64_t age_ms = history->received_ms > 0 ? clock_unix_ms() - history->received_ms : 0;
+    h->received_at = clock_now() - (age_ms > 0 ? age_ms : 0) * MONO_MS;
     h->delivery_count = count;
     h->generation = history->generation;
     h->failures = history->failures;
@@ -108,7 +108,7 @@ struct held *intake_unwrap(struct intake *i, struct message *m, bool redelivered
 void intake_copy(struct held *h)
 {
     struct intake *i = intake_of(h);
-    mono_t now = loop_now();
+    mono_t now = clock_now();
     if (now - i->worn_at >= STEADY_AFTER && now - h->channel->subscribed_at >= STEADY_AFTER)
         i->copy_from = now + DEFER_FOR;
     i->worn_at = now;

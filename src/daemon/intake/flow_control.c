@@ -135,7 +135,7 @@ static void pause_for_bytes(struct intake *i)
 void intake_flow_note_use(struct intake *i)
 {
     if (i->stats.prefetch < whole_window(i) && i->stats.held >= i->stats.prefetch)
-        i->saturated_at = loop_now();
+        i->saturated_at = clock_now();
 }
 
 void intake_flow_arrived(struct intake *i)
@@ -282,5 +282,5 @@ bool intake_is_full(const struct intake *i)
 bool intake_expects_more(const struct intake *i)
 {
     return intake_channels_up(i) == 0 || intake_n_copying(i) > 0 ||
-           (i->saturated_at != 0 && loop_now() - i->saturated_at < MORE_ARRIVES_WITHIN);
+           (i->saturated_at != 0 && clock_now() - i->saturated_at < MORE_ARRIVES_WITHIN);
 }

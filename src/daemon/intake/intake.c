@@ -163,7 +163,7 @@ void intake_pump(struct intake *i)
     while (!list_empty(&i->waiting)) {
         struct held *h = LIST_ENTRY(list_first(&i->waiting), struct held, link);
         struct job job = job_of(&h->message);
-        mono_t now = loop_now();
+        mono_t now = clock_now();
         bool held_back = intake_is_held_back(h); /* what is not may be gone after submit */
         stop_waiting(h);
         if (held_is_expired(h, now)) {
@@ -201,7 +201,7 @@ static void take(struct intake *i, struct held *h)
     }
     i->stats.held++;
     i->stats.held_bytes += bytes;
-    consumer_own(c->consumer, h->id, h, loop_now());
+    consumer_own(c->consumer, h->id, h, clock_now());
     if (intake_needs_copy(i, h) && intake_can_copy(i))
         intake_copy(h);
     else if (i->draining || intake_share(i, &i->channels[0]) == 0)
@@ -228,9 +228,9 @@ static void on_delivery(void *ctx, struct delivery_id id, bool redelivered, stru
 static void on_up(void *ctx)
 {
     struct intake_channel *c = ctx;
-    c->subscribed_at = loop_now();
+    c->subscribed_at = clock_now();
     if (c->lost)
-        c->up_at = loop_now();
+        c->up_at = clock_now();
     c->lost = false;
 }
 

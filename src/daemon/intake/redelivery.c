@@ -3,6 +3,7 @@
 #include "daemon/intake/intake_internal.h"
 #include "daemon/intake/prefetch.h"
 #include "io/os/clock.h"
+#include "io/os/random.h"
 
 /* What RabbitMQ gives back comes at once. What has not come so long after all channels consume again
  * is with another consumer. */
@@ -104,7 +105,7 @@ void intake_keep_settlement(struct held *h, enum held_settlement how)
     if (a == NULL)
         i->stats.stale++;
     else if (how != HELD_REQUEUE)
-        unbacked_settle(&i->unbacked, a, how, loop_now());
+        unbacked_settle(&i->unbacked, a, how, clock_now());
     intake_forget(h);
 }
 
@@ -123,7 +124,7 @@ static void back_again(struct intake *i, struct held *h, const struct held *arri
     h->generation = arrival->generation;
     h->misrouted = arrival->misrouted;
     h->came_again = h->came_again || !arrival->twin;
-    consumer_own(h->channel->consumer, h->id, h, loop_now());
+    consumer_own(h->channel->consumer, h->id, h, clock_now());
     if (held_back && !h->waiting)
         sink->release(sink->ctx, h);
     if (!arrival->twin)
@@ -136,11 +137,11 @@ struct held *intake_split_off_delivery(struct held *h)
     struct held *twin = held_clone(h);
     if (twin == NULL)
         return NULL;
-    struct awaited *a = unbacked_add(&i->unbacked, h, loop_now());
+    struct awaited *a = unbacked_add(&i->unbacked, h, clock_now());
     if (a != NULL)
-        unbacked_await_copy(&i->unbacked, a, loop_now());
+        unbacked_await_copy(&i->unbacked, a, clock_now());
     twin->twin = true;
-    consumer_own(twin->channel->consumer, twin->id, twin, loop_now());
+    consumer_own(twin->channel->consumer, twin->id, twin, clock_now());
     i->stats.held++;
     i->stats.held_bytes += message_bytes(&twin->message);
     return twin;
@@ -230,7 +231,7 @@ static bool keep(void *ctx, void *owner, mono_t since)
 void intake_keep_all(struct intake_channel *c)
 {
     struct intake *i = c->intake;
-    mono_t now = loop_now();
+    mono_t now = clock_now();
     consumer_each(c->consumer, keep, &now);
     if (takes_nothing(i))
         give_up_the_overdue(i, now);
@@ -315,7 +316,7 @@ static void arm(struct intake *i)
 static void on_timer(evutil_socket_t fd, short what, void *ctx)
 {
     struct intake *i = ctx;
-    mono_t now = loop_now();
+    mono_t now = clock_now();
     give_up_the_overdue(i, now);
     intake_hold_back_unbacked(i);
     renew_the_due(i, now);
@@ -332,7 +333,7 @@ void intake_renew_after(struct intake *i, mono_t age)
 
 int intake_keep_init(struct intake *i, struct link *l)
 {
-    struct hash_seed seed = {loop_random(), loop_random()};
+    struct hash_seed seed = {random_seed(), random_seed()};
     i->timer = evtimer_new(link_base(l), on_timer, i);
     if (i->timer == NULL || unbacked_init(&i->unbacked, &seed) < 0)
         return ERR_NOMEM;

@@ -34,7 +34,7 @@ static void take_headers(struct reports *r, const struct message *m)
     struct report report;
     bool usable =
         report_from_fields(field(m, "id"), field(m, "key"), duration, field(m, "outcome"), &report);
-    flow_report(r->flow, usable ? &report : NULL, loop_now());
+    flow_report(r->flow, usable ? &report : NULL, clock_now());
 }
 
 static void on_delivery(void *ctx, struct delivery_id id, bool redelivered, struct message *m)
@@ -42,9 +42,9 @@ static void on_delivery(void *ctx, struct delivery_id id, bool redelivered, stru
     struct reports *r = ctx;
     r->received++;
     if (m->body_cut)
-        flow_report(r->flow, NULL, loop_now());
+        flow_report(r->flow, NULL, clock_now());
     else if (message_body(m).n > 0)
-        flow_report_body(r->flow, message_body(m).p, message_body(m).n, loop_now());
+        flow_report_body(r->flow, message_body(m).p, message_body(m).n, clock_now());
     else
         take_headers(r, m);
     message_free(m);

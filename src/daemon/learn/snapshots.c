@@ -53,7 +53,7 @@ struct take {
 static int take(void *ctx, const void *bytes, size_t n, struct err *err)
 {
     struct take *t = ctx;
-    return snapshot_decode(flow_predictor(t->s->flow), t->s->context.p, loop_now(), bytes, n,
+    return snapshot_decode(flow_predictor(t->s->flow), t->s->context.p, clock_now(), bytes, n,
                            &t->loaded, err);
 }
 
@@ -88,7 +88,7 @@ void snapshots_save(struct snapshots *s)
     buf_reset(&s->context); /* a reload may have changed it */
     int r = rules_snapshot_context(s->conf, &s->context);
     if (r == 0)
-        r = snapshot_encode(flow_predictor(s->flow), s->context.p, loop_now(), &s->bytes);
+        r = snapshot_encode(flow_predictor(s->flow), s->context.p, clock_now(), &s->bytes);
     if (r < 0)
         err_set(&err, r, "%s: %s", s->path, err_name(r));
     else

@@ -1,10 +1,12 @@
 #include "daemon/serve/amqp.h"
 
 #include "base/date.h"
+#include "config/to_proxy.h"
 #include "config/to_tls.h"
 #include "daemon/serve/sample.h"
 #include "io/grpc/pb.h"
 #include "io/os/clock.h"
+#include "io/os/random.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -70,7 +72,7 @@ int amqp_workers_props(struct text headers, struct buf *out)
 
 static mono_t now(void *ctx)
 {
-    return loop_now();
+    return clock_now();
 }
 
 mono_t amqp_workers_wait(struct text eta, int64_t now_us)
@@ -84,7 +86,7 @@ mono_t amqp_workers_wait(struct text eta, int64_t now_us)
 static mono_t due_at(struct text eta)
 {
     mono_t wait = amqp_workers_wait(eta, (int64_t)time(NULL) * 1000000);
-    return wait > 0 ? mono_add(loop_now(), wait) : 0;
+    return wait > 0 ? mono_add(clock_now(), wait) : 0;
 }
 
 static void of_the_intake(const struct held *h, struct proxy_delivery *out)
@@ -119,7 +121,7 @@ static int pull(void *ctx, uint64_t consumer, struct proxy_delivery *out)
     struct amqp_workers *w = ctx;
     struct hb_delivery d;
     w->asked = true;
-    int r = hb_broker_pull_unleased(broker_of(w), consumer, loop_now(), &d);
+    int r = hb_broker_pull_unleased(broker_of(w), consumer, clock_now(), &d);
     if (r != HB_BROKER_OK)
         return r;
     *out = (struct proxy_delivery){.id = d.id,
@@ -142,17 +144,17 @@ static int settle_at_broker(const struct amqp_workers *w, const struct proxy_set
     struct hb_settlement h = {
         .consumer = s->consumer, .id = s->id, .token = s->token, .duration_ms = s->duration_ms};
     switch (s->outcome) {
-    case PROXY_ACK: return hb_broker_ack(broker_of(w), &h, loop_now());
+    case PROXY_ACK: return hb_broker_ack(broker_of(w), &h, clock_now());
     case PROXY_FAIL:
         h.reason = (struct hb_bytes){failed, sizeof failed - 1};
-        return hb_broker_nack(broker_of(w), &h, loop_now());
+        return hb_broker_nack(broker_of(w), &h, clock_now());
     case PROXY_ABANDON:
         h.reason = (struct hb_bytes){failed, sizeof failed - 1};
-        return hb_broker_abandon(broker_of(w), &h, loop_now());
+        return hb_broker_abandon(broker_of(w), &h, clock_now());
     case PROXY_DISCARD:
         h.reason = (struct hb_bytes){refused, sizeof refused - 1};
-        return hb_broker_reject(broker_of(w), &h, loop_now());
-    default: return hb_broker_return(broker_of(w), &h, loop_now());
+        return hb_broker_reject(broker_of(w), &h, clock_now());
+    default: return hb_broker_return(broker_of(w), &h, clock_now());
     }
 }
 
@@ -197,37 +199,10 @@ static void learn(void *ctx, struct text packed, double duration_ms)
     if (!lesson_unpack(packed, &lesson))
         return;
     lesson.duration_ms = duration_ms;
-    flow_learn(w->options.flow, &lesson, loop_now());
+    flow_learn(w->options.flow, &lesson, clock_now());
 }
 
 /* ---- the server ---- */
-
-int amqp_workers_upstream(const char *text, struct uri *out, struct err *err)
-{
-    char uri[300];
-    const char *at = strrchr(text, '@'); /* who writes a whole URI has a password before it */
-    if (strpbrk(text, "/@?#") != NULL || strlen(text) > 260)
-        return err_set(err, ERR_CONFIG, "'%s%.260s' is not HOST:PORT; example: rabbit.example:5672",
-                       at != NULL ? "***" : "", at != NULL ? at : text);
-    snprintf(uri, sizeof uri, "amqp://%s", text);
-    return uri_parse(uri, out, err);
-}
-
-static int upstreams_of(const struct conf *c, struct uri out[PROXY_UPSTREAMS_MAX], size_t *n,
-                        struct err *err)
-{
-    *n = 1;
-    if (c->proxy.upstream[0] != '\0') {
-        int parsed = amqp_workers_upstream(c->proxy.upstream, &out[0], err);
-        out[0].tls = c->proxy.upstream_tls;
-        return parsed;
-    }
-    *n = c->amqp.uri.n < PROXY_UPSTREAMS_MAX ? c->amqp.uri.n : PROXY_UPSTREAMS_MAX;
-    int r = 0;
-    for (size_t i = 0; i < *n && r == 0; i++)
-        r = uri_parse(c->amqp.uri.v[i], &out[i], err);
-    return r;
-}
 
 static int listen_at(struct amqp_workers *w, struct event_base *base, const struct uri *upstreams,
                      size_t n, struct err *err)
@@ -246,7 +221,7 @@ static int listen_at(struct amqp_workers *w, struct event_base *base, const stru
         .celery_acks_late = c->proxy.celery_acks_late,
         .no_barrier = !c->proxy.barrier,
         .guest_anyone = c->proxy.allow_guest,
-        .seed = {loop_random(), loop_random()},
+        .seed = {random_seed(), random_seed()},
         .log = w->options.log,
     };
     options.trust.certificate = options.trust.key = NULL;
@@ -278,7 +253,7 @@ static int open_server(struct amqp_workers *w, struct event_base *base, struct e
     int r = uri_parse(w->options.conf->amqp.uri.v[0], &own, err);
     if (r == 0) {
         memcpy(w->vhost, own.vhost, sizeof w->vhost);
-        r = upstreams_of(w->options.conf, upstreams, &n, err);
+        r = conf_proxy_upstreams(w->options.conf, upstreams, &n, err);
     }
     if (r == 0)
         r = listen_at(w, base, upstreams, n, err);

@@ -68,9 +68,6 @@ size_t amqp_workers_tell(const struct amqp_workers *w, size_t limit,
 /* Messages that its workers would take now; `asked` becomes true when one has asked since the last call. */
 uint64_t amqp_workers_slots(struct amqp_workers *w, bool *asked);
 
-/* What proxy.upstream says: "host:5672". 0, or ERR_CONFIG with `err` set. */
-int amqp_workers_upstream(const char *text, struct uri *out, struct err *err) MUST_CHECK;
-
 /* How long Celery keeps a task with this ETA at its worker before it begins; 0: not at all. `now_us`:
  * since 1970 in UTC. */
 mono_t amqp_workers_wait(struct text eta, int64_t now_us);

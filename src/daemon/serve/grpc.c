@@ -2,6 +2,7 @@
 
 #include "base/utf8.h"
 #include "io/os/clock.h"
+#include "io/os/random.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -84,7 +85,7 @@ static int submit(void *ctx, const struct rpc_submission *s, uint64_t *id)
     };
     struct station_message m = {
         .job = &job, .payload = s->payload, .headers = s->headers, .ttl_ns = s->ttl_ns};
-    int r = station_submit(backend_harbinger_station(w->options.backend), &m, loop_now());
+    int r = station_submit(backend_harbinger_station(w->options.backend), &m, clock_now());
     *id = m.id;
     return r;
 }
@@ -93,7 +94,7 @@ static int submit(void *ctx, const struct rpc_submission *s, uint64_t *id)
 
 static mono_t now(void *ctx)
 {
-    return loop_now();
+    return clock_now();
 }
 
 static void touched(void *ctx)
@@ -185,7 +186,7 @@ int workers_new(struct event_base *base, const struct workers_options *o, struct
     struct rpc_station station = {
         .ctx = w,
         .broker = station_broker(backend_harbinger_station(o->backend)),
-        .instance = loop_random(),
+        .instance = random_seed(),
         .now = now,
         .submit = submit,
         .view = view,

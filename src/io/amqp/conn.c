@@ -3,9 +3,9 @@
 #include "base/err.h"
 #include "base/mono.h"
 #include "io/amqp/channel.h"
-#include "io/amqp/clock.h"
 #include "io/amqp/codec.h"
 #include "io/amqp/conn_internal.h"
+#include "io/os/clock.h"
 
 #include <event2/buffer.h>
 #include <event2/bufferevent.h>
@@ -213,7 +213,7 @@ static void begin_close(struct conn *c)
 /* The channels' last words in this turn. */
 static void flush_channels(struct conn *c)
 {
-    mono_t now = clock_read();
+    mono_t now = clock_now();
     c->holding = now < c->hold_until && !c->close_pending;
     c->put_off = false;
     for (unsigned i = 1; i <= CONN_CHANNELS && c->sm.state == CONN_UP && !c->life.dead; i++)

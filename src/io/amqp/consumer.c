@@ -1,9 +1,9 @@
 #include "io/amqp/consumer.h"
 
 #include "base/err.h"
-#include "io/amqp/clock.h"
 #include "io/amqp/conn.h"
 #include "io/amqp/consumer_internal.h"
+#include "io/os/clock.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -68,7 +68,7 @@ static void go_down(struct consumer *c, const struct loss *why)
     c->n_calls = 0;
     c->surplus_since = 0;
     c->up_said = false;
-    mono_t delay = backoff_down(&c->backoff, clock_read(), link_jitter(c->link));
+    mono_t delay = backoff_down(&c->backoff, clock_now(), link_jitter(c->link));
     char words[320];
     loss_format(why, words, sizeof words);
     log_event(link_log(c->link), loss_level(why), "consumer.down",
@@ -167,7 +167,7 @@ static bool is_urgent(const struct consumer *c)
  * prefetch: RabbitMQ must have credit to deliver. */
 static bool waits_for_older(struct consumer *c)
 {
-    mono_t now = clock_read();
+    mono_t now = clock_now();
     if (c->older_until == 0)
         c->older_until = now + OLDER_LIMIT;
     return now < c->older_until && c->settle.n_done < 3u * c->prefetch / 4 &&
@@ -405,7 +405,7 @@ bool consumer_is_at_rest(const struct consumer *c)
     if (c->ch == NULL || !c->quorum_care)
         return true;
     return c->subs.n == 0 && settle_unacked(&c->settle) == c->settle.n_held &&
-           clock_read() - c->active_at >= QUIET_FOR;
+           clock_now() - c->active_at >= QUIET_FOR;
 }
 
 bool consumer_is_up(const struct consumer *c)

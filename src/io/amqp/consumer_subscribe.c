@@ -1,7 +1,7 @@
 /* Sends the basic.consume and basic.cancel that subscriptions.c plans, and receives the deliveries. */
 #include "base/num.h"
-#include "io/amqp/clock.h"
 #include "io/amqp/consumer_internal.h"
+#include "io/os/clock.h"
 
 #include <stdio.h>
 
@@ -15,7 +15,7 @@ static uint16_t wanted_prefetch(const struct consumer *c)
 void consumer_note_activity(struct consumer *c)
 {
     if (c->quorum_care)
-        c->active_at = clock_read();
+        c->active_at = clock_now();
 }
 
 void consumer_step_soon(struct consumer *c)
@@ -59,7 +59,7 @@ static void answered(struct consumer *c)
 
 static void tell_up(struct consumer *c)
 {
-    backoff_up(&c->backoff, clock_read());
+    backoff_up(&c->backoff, clock_now());
     c->down_told = false;
     log_event(link_log(c->link), c->up_said ? LOG_DEBUG : LOG_INFO, "consumer.up",
               "queue=%s prefetch=%u", c->queue, c->prefetch);
@@ -125,7 +125,7 @@ static bool has_gone_quiet(const struct consumer *c, const struct subscription *
 
 static int cancel_surplus(struct consumer *c)
 {
-    mono_t now = clock_read();
+    mono_t now = clock_now();
     bool waits = false;
     if (c->surplus_since == 0)
         c->surplus_since = now;

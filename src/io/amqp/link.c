@@ -3,10 +3,10 @@
 #include "base/rng.h"
 #include "base/sm.h"
 #include "io/amqp/backoff.h"
-#include "io/amqp/clock.h"
 #include "io/amqp/conn.h"
 #include "io/amqp/life.h"
 #include "io/amqp/uri.h"
+#include "io/os/clock.h"
 
 #include <event2/event.h>
 
@@ -137,14 +137,14 @@ static mono_t next_delay(struct link *l, const struct loss *why, bool was_up)
     }
     if (was_up) {
         l->n_tried = 0;
-        return backoff_down(&l->backoff, clock_read(), unit);
+        return backoff_down(&l->backoff, clock_now(), unit);
     }
     /* The other URIs are tried soon; only when all failed does the delay grow. */
     l->at_uri = (l->at_uri + 1) % l->n_uris;
     if (++l->n_tried < l->n_uris)
         return (mono_t)((double)l->o.backoff_min_for * (0.5 + unit / 2));
     l->n_tried = 0;
-    return backoff_down(&l->backoff, clock_read(), unit);
+    return backoff_down(&l->backoff, clock_now(), unit);
 }
 
 /* A refusal, which is rare, each link tells itself. */
@@ -198,7 +198,7 @@ static void on_conn_up(void *ctx)
     l->hurried = false;
     l->stats.n_ups++;
     l->n_tried = 0;
-    backoff_up(&l->backoff, clock_read());
+    backoff_up(&l->backoff, clock_now());
     log_event(l->log, LOG_INFO, "link.up", "link=%s peer=%s", l->name, l->peer);
     if (l->o.on_up != NULL)
         l->o.on_up(l->o.ctx);

@@ -5,10 +5,10 @@
 #include "base/sm.h"
 #include "io/amqp/backoff.h"
 #include "io/amqp/channel.h"
-#include "io/amqp/clock.h"
 #include "io/amqp/confirms.h"
 #include "io/amqp/conn.h"
 #include "io/amqp/life.h"
+#include "io/os/clock.h"
 
 #include <event2/event.h>
 
@@ -222,7 +222,7 @@ static void go_down(struct publisher *p, const struct loss *why)
     if (p->o.one_by_one && why->kind == LOSS_CHANNEL && p->window.n_open > 0)
         p->backoff.n_failures =
             0; /* that was about one message, and there may be thousands like it */
-    mono_t delay = backoff_down(&p->backoff, clock_read(), link_jitter(p->link));
+    mono_t delay = backoff_down(&p->backoff, clock_now(), link_jitter(p->link));
     log_event(link_log(p->link), loss_level(why), "publisher.down",
               "publisher=%s unconfirmed=%u retry_ms=%.0f reason=" LOG_Q, p->name, p->window.n_open,
               mono_to_ms(delay), words);
@@ -250,7 +250,7 @@ static void selected(void *ctx, const amqp_method_t *reply)
     life_enter(&p->life);
     sm_move(&p->sm, UP);
     evtimer_del(p->timer);
-    backoff_up(&p->backoff, clock_read());
+    backoff_up(&p->backoff, clock_now());
     p->watched_tag = 0;
     p->watched_bytes = 0;
     p->n_late = p->n_stuck = 0;

@@ -5,6 +5,7 @@
 #include "base/list.h"
 #include "base/log.h"
 #include "io/net/address.h"
+#include "io/os/clock.h"
 
 #include <errno.h>
 #include <event2/buffer.h>
@@ -138,19 +139,12 @@ static const struct http_route *find_route(const struct http *h, const struct re
     return NULL;
 }
 
-static mono_t now(void)
-{
-    struct timespec t;
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    return t.tv_sec * MONO_S + t.tv_nsec;
-}
-
 /* After a heavy answer the loop is for others, as long as that took. */
 static int fill(struct http *h, const struct http_route *route, struct text query, struct buf *body)
 {
-    mono_t begun = now();
+    mono_t begun = clock_now();
     int r = route->fill(h->options.ctx, query, body);
-    struct timeval pause = mono_timeval(now() - begun);
+    struct timeval pause = mono_timeval(clock_now() - begun);
     if (route->is_heavy) {
         (void)event_base_update_cache_time(h->base); /* else the pause would be over already */
         (void)evtimer_add(h->heavy, &pause);

@@ -1,19 +1,37 @@
-/* The daemon's only sources of time and chance. Everything left of this folder gets them as
- * arguments. */
+/* The clocks. Code under base/ and core/ never reads them: it gets the time as an argument. */
 #ifndef HARBINGER_IO_OS_CLOCK_H
 #define HARBINGER_IO_OS_CLOCK_H
 
 #include "base/mono.h"
 
 #include <stdint.h>
+#include <time.h>
 
-/* CLOCK_MONOTONIC. */
-mono_t loop_now(void);
+static inline mono_t clock_read(clockid_t clock)
+{
+    struct timespec t;
+    clock_gettime(clock, &t);
+    return (mono_t)t.tv_sec * MONO_S + t.tv_nsec;
+}
 
-/* The wall clock, for times that other processes read. */
-int64_t loop_unix_ms(void);
+/* The monotonic clock, which all processes of a machine share. */
+static inline mono_t clock_now(void)
+{
+    return clock_read(CLOCK_MONOTONIC);
+}
 
-/* From the kernel's generator. */
-uint64_t loop_random(void);
+/* The wall clock, for times that other machines read. */
+static inline int64_t clock_unix_ms(void)
+{
+    return clock_read(CLOCK_REALTIME) / MONO_MS;
+}
+
+/* Blocks the thread until clock_now() reaches `at`. Signals do not end the wait. */
+static inline void clock_sleep_until(mono_t at)
+{
+    struct timespec t = {at / MONO_S, at % MONO_S};
+    while (clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &t, NULL) != 0)
+        continue;
+}
 
 #endif

@@ -1,4 +1,5 @@
 /* Many runs at once, and how far they are. */
+#include "io/os/clock.h"
 #include "lab/experiment/simulate.h"
 #include "lab/sim/arms.h"
 
@@ -142,9 +143,7 @@ static void *work(void *arg)
 
 static double now_s(void)
 {
-    struct timespec t;
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    return (double)t.tv_sec + (double)t.tv_nsec / 1e9;
+    return (double)clock_now() / (double)MONO_S;
 }
 
 static void tell_progress(const struct crew *c, double since)

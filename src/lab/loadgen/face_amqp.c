@@ -1,7 +1,7 @@
 /* RabbitMQ, and Harbinger's AMQP proxy, with librabbitmq's blocking client: nothing of what is measured
  * takes part. */
 #include "io/amqp/uri.h"
-#include "lab/loadgen/clock.h"
+#include "io/os/clock.h"
 #include "lab/loadgen/face.h"
 #include "lab/loadgen/worker.h"
 

@@ -2,7 +2,7 @@
 
 #include "base/err.h"
 #include "base/num.h"
-#include "lab/loadgen/clock.h"
+#include "io/os/clock.h"
 #include "lab/trace/mt64.h"
 
 #include <math.h>

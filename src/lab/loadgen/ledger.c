@@ -1,6 +1,6 @@
 #include "lab/loadgen/ledger.h"
 
-#include "lab/loadgen/clock.h"
+#include "io/os/clock.h"
 
 #include <sys/mman.h>
 

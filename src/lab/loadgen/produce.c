@@ -1,4 +1,4 @@
-#include "lab/loadgen/clock.h"
+#include "io/os/clock.h"
 #include "lab/loadgen/run.h"
 #include "lab/loadgen/worker.h"
 

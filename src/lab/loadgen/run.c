@@ -1,6 +1,6 @@
 #include "lab/loadgen/run.h"
 
-#include "lab/loadgen/clock.h"
+#include "io/os/clock.h"
 #include "lab/loadgen/worker.h"
 
 #include <errno.h>

@@ -1,7 +1,7 @@
 #include "lab/loadgen/worker.h"
 
 #include "base/num.h"
-#include "lab/loadgen/clock.h"
+#include "io/os/clock.h"
 #include "lab/loadgen/kernels.h"
 #include "lab/trace/mt64.h"
 

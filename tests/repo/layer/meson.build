@@ -8,7 +8,8 @@ test('imports', find_program('imports.sh'), args: [files('allowed.txt'), pure_li
 test('imports refuses a clock', find_program('imports.sh'),
   args: ['--refuses', 'time', files('allowed.txt'), static_library('planted', 'planted.c')],
   suite: 'layer', protocol: 'tap', env: plain_env)
-test('arrows', find_program('arrows.sh'), args: meson.project_source_root(), suite: 'layer', protocol: 'tap')
+test('arrows', find_program('/usr/bin/python3'), args: [files('arrows.py'), meson.project_source_root()],
+  suite: 'layer', protocol: 'tap')
 test('headers alone', find_program('headers.sh'),
   args: [meson.project_source_root(), meson.project_build_root() / 'src', cc.cmd_array()],
   depends: proto_sources, suite: 'layer', protocol: 'tap', timeout: 120)

@@ -166,21 +166,21 @@ static struct look look_into(struct rig *r, const char *queue, int count)
 static struct hb_settlement pull(struct rig *r)
 {
     struct hb_delivery d;
-    ck_assert_int_eq(hb_broker_pull(broker(r), 1, loop_now(), &d), HB_BROKER_OK);
+    ck_assert_int_eq(hb_broker_pull(broker(r), 1, clock_now(), &d), HB_BROKER_OK);
     return (struct hb_settlement){.consumer = 1, .id = d.id, .token = d.token, .duration_ms = 3};
 }
 
 static void ack_one(struct rig *r)
 {
     struct hb_settlement s = pull(r);
-    ck_assert_int_eq(hb_broker_ack(broker(r), &s, loop_now()), HB_BROKER_OK);
+    ck_assert_int_eq(hb_broker_ack(broker(r), &s, clock_now()), HB_BROKER_OK);
 }
 
 static void nack_one(struct rig *r)
 {
     struct hb_settlement s = pull(r);
     s.reason = (struct hb_bytes){"the disk is full", 16};
-    ck_assert_int_eq(hb_broker_nack(broker(r), &s, loop_now()), HB_BROKER_OK);
+    ck_assert_int_eq(hb_broker_nack(broker(r), &s, clock_now()), HB_BROKER_OK);
 }
 
 /* ---- what becomes of a message ---- */
@@ -195,7 +195,7 @@ START_TEST(the_intake_is_acked_after_the_worker)
     struct hb_settlement first = pull(r);
     live_run_for(&r->live, 200);
     ck_assert_uint_eq(intake(r)->acked, 0);
-    ck_assert_int_eq(hb_broker_ack(broker(r), &first, loop_now()), HB_BROKER_OK);
+    ck_assert_int_eq(hb_broker_ack(broker(r), &first, clock_now()), HB_BROKER_OK);
     ck_assert_uint_eq(intake(r)->acked, 1);
     for (int i = 1; i < 100; i++)
         ack_one(r);
@@ -266,7 +266,7 @@ START_TEST(what_expires_by_its_own_is_discarded)
     LIVE_UNTIL(&r->live, stats(r).waiting == 3);
     struct hb_settlement late = pull(r);
     LIVE_UNTIL(&r->live, intake(r)->discarded == 2);
-    ck_assert_int_eq(hb_broker_ack(broker(r), &late, loop_now()), HB_BROKER_OK);
+    ck_assert_int_eq(hb_broker_ack(broker(r), &late, clock_now()), HB_BROKER_OK);
     ck_assert_uint_eq(intake(r)->acked, 1);
     ck_assert_uint_eq(intake(r)->held, 0);
     live_run_for(&r->live, 200);
@@ -328,8 +328,8 @@ START_TEST(stopping_gives_back_what_waits)
     intake_drain(r->intake);
     ck_assert_uint_eq(intake(r)->held, 2);
     ck_assert(!r->idle);
-    ck_assert_int_eq(hb_broker_ack(broker(r), &done, loop_now()), HB_BROKER_OK);
-    ck_assert_int_eq(hb_broker_nack(broker(r), &failed, loop_now()), HB_BROKER_OK);
+    ck_assert_int_eq(hb_broker_ack(broker(r), &done, clock_now()), HB_BROKER_OK);
+    ck_assert_int_eq(hb_broker_nack(broker(r), &failed, clock_now()), HB_BROKER_OK);
     LIVE_UNTIL(&r->live, r->idle);
     stop(r);
     look_into(r, INTAKE, 9);
@@ -348,7 +348,7 @@ START_TEST(an_ack_during_a_loss_counts)
     struct hb_settlement running = pull(r);
     link_abort(r->consume, &cut);
     LIVE_UNTIL(&r->live, intake(r)->unbacked == 50);
-    ck_assert_int_eq(hb_broker_ack(broker(r), &running, loop_now()), HB_BROKER_OK);
+    ck_assert_int_eq(hb_broker_ack(broker(r), &running, clock_now()), HB_BROKER_OK);
     for (int i = 0; i < 9; i++)
         ack_one(r);
     LIVE_UNTIL(&r->live, intake(r)->acked == 10 && intake(r)->unbacked == 0);

@@ -13,7 +13,7 @@ static bool waits_there(struct backlog *b, uint32_t messages)
     struct backlog_size size;
     if (backlog_size(b, &size) && size.waiting == messages)
         return true;
-    backlog_look(b, loop_now());
+    backlog_look(b, clock_now());
     return false;
 }
 

@@ -1,6 +1,7 @@
 /* What an AMQP worker sees of a message that a client submitted, and where its connection goes. */
 #include "daemon/serve/amqp.h"
 
+#include "config/to_proxy.h"
 #include "daemon/serve/sample.h"
 #include "io/grpc/service.h"
 #include "lib/testmain.h"
@@ -128,7 +129,7 @@ static void upstream_is(const char *text, const char *host, uint16_t port)
 {
     struct uri u;
     struct err e;
-    ck_assert_int_eq(amqp_workers_upstream(text, &u, &e), 0);
+    ck_assert_int_eq(conf_parse_upstream(text, &u, &e), 0);
     ck_assert_str_eq(u.host, host);
     ck_assert_uint_eq(u.port, port);
 }
@@ -143,7 +144,7 @@ START_TEST(an_upstream_is_a_host_and_a_port)
     for (size_t i = 0; i < ARRAY_SIZE(wrong); i++) {
         struct uri u;
         struct err e;
-        ck_assert_int_lt(amqp_workers_upstream(wrong[i], &u, &e), 0);
+        ck_assert_int_lt(conf_parse_upstream(wrong[i], &u, &e), 0);
         ck_assert_uint_gt(strlen(e.msg), 0);
     }
 }

@@ -1,0 +1,33 @@
+/* The commands for traces, simulations and experiments. */
+#ifndef HARBINGER_CLI_LAB_COMMANDS_H
+#define HARBINGER_CLI_LAB_COMMANDS_H
+
+#include "cli/common/args.h"
+
+int cli_lab_cost(struct args *w);
+int cli_lab_hol(struct args *w);
+int cli_lab_judge(struct args *w);
+int cli_lab_prodflow(struct args *w);
+int cli_lab_replay(struct args *w);
+int cli_lab_report(struct args *w);
+int cli_lab_run(struct args *w);
+int cli_replay(struct args *w);
+int cli_simulate(struct args *w);
+int cli_trace_convert(struct args *w);
+int cli_trace_generate(struct args *w);
+int cli_trace_info(struct args *w);
+
+extern const struct command_option cli_lab_cost_options[];
+extern const struct command_option cli_lab_hol_options[];
+extern const struct command_option cli_lab_judge_options[];
+extern const struct command_option cli_lab_prodflow_options[];
+extern const struct command_option cli_lab_replay_options[];
+extern const struct command_option cli_lab_report_options[];
+extern const struct command_option cli_lab_run_options[];
+extern const struct command_option cli_replay_options[];
+extern const struct command_option cli_simulate_options[];
+extern const struct command_option cli_trace_convert_options[];
+extern const struct command_option cli_trace_generate_options[];
+extern const struct command_option cli_trace_info_options[];
+
+#endif

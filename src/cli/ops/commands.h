@@ -1,0 +1,23 @@
+/* The commands for operators. */
+#ifndef HARBINGER_CLI_OPS_COMMANDS_H
+#define HARBINGER_CLI_OPS_COMMANDS_H
+
+#include "cli/common/args.h"
+
+int cli_check(struct args *w);
+int cli_keys(struct args *w);
+int cli_parked_list(struct args *w);
+int cli_parked_redrive(struct args *w);
+int cli_parked_show(struct args *w);
+int cli_top(struct args *w);
+int cli_why(struct args *w);
+
+extern const struct command_option cli_check_options[];
+extern const struct command_option cli_keys_options[];
+extern const struct command_option cli_parked_list_options[];
+extern const struct command_option cli_parked_redrive_options[];
+extern const struct command_option cli_parked_show_options[];
+extern const struct command_option cli_top_options[];
+extern const struct command_option cli_why_options[];
+
+#endif

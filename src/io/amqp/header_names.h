@@ -1,0 +1,24 @@
+/* The AMQP headers that the daemon adds to forwarded and parked messages, and that the CLI reads.
+ * docs/amqp.md describes their values. */
+#ifndef HARBINGER_IO_AMQP_HEADER_NAMES_H
+#define HARBINGER_IO_AMQP_HEADER_NAMES_H
+
+#define X_HARBINGER_PREFIX        "x-harbinger-"
+#define X_HARBINGER_ID            "x-harbinger-id"
+#define X_HARBINGER_KEY           "x-harbinger-key"
+#define X_HARBINGER_LEVEL         "x-harbinger-level"
+#define X_HARBINGER_REASON        "x-harbinger-reason"
+#define X_HARBINGER_EXCHANGE      "x-harbinger-exchange"
+#define X_HARBINGER_ROUTING_KEY   "x-harbinger-routing-key"
+#define X_HARBINGER_USER_ID       "x-harbinger-user-id"
+#define X_HARBINGER_EXPIRATION    "x-harbinger-expiration"
+#define X_HARBINGER_CC            "x-harbinger-cc"
+#define X_HARBINGER_PARKED_REASON "x-harbinger-parked-reason"
+#define X_HARBINGER_PROPERTIES    "x-harbinger-properties"
+#define X_HARBINGER_LEFT_OUT      "x-harbinger-left-out"
+
+/* RabbitMQ replaces this reply_to by a real address when an AMQP 0-9-1 client publishes it. An AMQP 1.0
+ * client can store it unchanged, and RabbitMQ refuses it when another channel publishes it again. */
+#define DIRECT_REPLY_TO "amq.rabbitmq.reply-to"
+
+#endif
