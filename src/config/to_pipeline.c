@@ -28,29 +28,29 @@ static int static_level(const void *ctx, struct text label)
     return conf_static_level(ctx, label.p, label.n);
 }
 
-static enum flow_mode mode_of(enum conf_mode mode)
+static enum pipeline_mode mode_of(enum conf_mode mode)
 {
     switch (mode) {
-    case CONF_MODE_STATIC: return FLOW_STATIC;
-    case CONF_MODE_SHADOW: return FLOW_SHADOW;
+    case CONF_MODE_STATIC: return PIPELINE_STATIC;
+    case CONF_MODE_SHADOW: return PIPELINE_SHADOW;
     case CONF_MODE_PREDICTIVE: break;
     }
-    return FLOW_PREDICTIVE;
+    return PIPELINE_PREDICTIVE;
 }
 
-static enum flow_respect respect_of(enum conf_respect respect)
+static enum pipeline_respect respect_of(enum conf_respect respect)
 {
     switch (respect) {
-    case CONF_RESPECT_NONZERO: return FLOW_RESPECT_NONZERO;
-    case CONF_RESPECT_ALWAYS: return FLOW_RESPECT_ALWAYS;
+    case CONF_RESPECT_NONZERO: return PIPELINE_RESPECT_NONZERO;
+    case CONF_RESPECT_ALWAYS: return PIPELINE_RESPECT_ALWAYS;
     case CONF_RESPECT_NEVER: break;
     }
-    return FLOW_RESPECT_NEVER;
+    return PIPELINE_RESPECT_NEVER;
 }
 
-void rules_of(const struct conf *c, struct flow_rules *out)
+void rules_of(const struct conf *c, struct pipeline_rules *out)
 {
-    *out = (struct flow_rules){
+    *out = (struct pipeline_rules){
         .mode = mode_of(c->mode),
         .respect_priority = respect_of(c->work.respect_priority),
         .max_duration_ms = mono_to_ms(c->reports.max_duration),
@@ -63,9 +63,9 @@ void rules_of(const struct conf *c, struct flow_rules *out)
     out->key.families = c->policy == CONF_POLICY_SEPT;
 }
 
-void rules_flow_options(const struct conf *c, struct flow_options *out)
+void rules_pipeline_options(const struct conf *c, struct pipeline_options *out)
 {
-    *out = (struct flow_options){
+    *out = (struct pipeline_options){
         .remembered_ids = c->reports.remembered_ids,
         .instance = random_seed(),
         .seed = {random_seed(), random_seed()},

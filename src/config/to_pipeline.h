@@ -1,4 +1,4 @@
-/* From the configuration to what the flow takes. */
+/* From the configuration to what the pipeline takes. */
 #ifndef HARBINGER_CONFIG_TO_PIPELINE_H
 #define HARBINGER_CONFIG_TO_PIPELINE_H
 
@@ -8,10 +8,10 @@
 #include "core/pipeline/pipeline.h"
 
 /* Borrows texts of `c`, which must outlive the rules. */
-void rules_of(const struct conf *c, struct flow_rules *out);
+void rules_of(const struct conf *c, struct pipeline_rules *out);
 
 /* The same for all options; instance and seeds are drawn at random. */
-void rules_flow_options(const struct conf *c, struct flow_options *out);
+void rules_pipeline_options(const struct conf *c, struct pipeline_options *out);
 
 /* What a snapshot must agree on to be of use: the key's sources. 0 or ERR_NOMEM. */
 int rules_snapshot_context(const struct conf *c, struct buf *out) MUST_CHECK;

@@ -1,68 +1,51 @@
 #include "daemon/advice.h"
 
-#include "daemon/daemon_internal.h"
+enum { MIN_ACKS = 20 };
 
-#define MIN_ACKS 20
-
-const char advice_one_key[] =
-    "all messages have the same key: set key.label to what tells job types apart";
-
-/* What a worker holds beyond the job at hand can no longer be overtaken, and its time until the ack is
- * not its own. */
-static bool holds_too_much(struct daemon *d)
+/* A job that waits in a worker's prefetch can no longer be overtaken, and the time until its ack includes
+ * that wait. */
+static const char *large_prefetch(struct advice *a, const struct advice_facts *facts)
 {
-    if (d->amqp_workers == NULL)
-        return false;
-    struct proxy_stats s = amqp_workers_stats(d->amqp_workers);
-    uint64_t timed = s.timed - d->advice.timed, wide = s.wide_acks - d->advice.wide;
-    d->advice.timed = s.timed;
-    d->advice.wide = s.wide_acks;
-    return wide >= MIN_ACKS && wide > timed;
-}
-
-/* Nothing is left to choose from, and nothing more comes. */
-static bool holds_everything(const struct daemon *d)
-{
-    struct hb_broker_stats s;
-    if (d->amqp_workers == NULL || d->intake == NULL)
-        return false;
-    hb_broker_stats(station_broker(backend_harbinger_station(d->harbinger)), &s);
-    return s.waiting == 0 && s.in_flight > 0 && intake_is_full(d->intake);
-}
-
-static const char *large_prefetch(struct daemon *d)
-{
-    bool too_much = holds_too_much(d); /* each minute: it counts from the last time */
-    if (holds_everything(d))
+    if (facts->proxy == NULL)
+        return NULL;
+    uint64_t timed = facts->proxy->timed - a->timed_acks;
+    uint64_t wide = facts->proxy->wide_acks - a->wide_acks;
+    a->timed_acks = facts->proxy->timed;
+    a->wide_acks = facts->proxy->wide_acks;
+    if (facts->workers_have_everything)
         return "workers hold all that the intake may, and nobody gets more: let them ask for a "
                "smaller prefetch or, where Celery's tasks wait for their ETA, raise intake.window "
                "and intake.window_bytes";
-    return too_much ? "workers hold more than they work on: let them ask for prefetch 1, or set "
-                      "proxy.max_window to what each does at once"
-                    : NULL;
+    if (wide >= MIN_ACKS && wide > timed)
+        return "workers hold more than they work on: let them ask for prefetch 1, or set "
+               "proxy.max_window to what each does at once";
+    return NULL;
 }
 
-const char *daemon_how_to_report(const struct daemon *d)
+static const char *no_reports(const struct advice *a, const struct advice_facts *facts,
+                              const struct conf *conf)
 {
-    if (d->amqp_workers != NULL)
+    if (!a->pipeline.no_reports || conf->mode == CONF_MODE_STATIC) /* static needs no durations */
+        return NULL;
+    if (facts->proxy != NULL)
         return "no worker's ack tells how long its job took: start Celery's workers with -E, give "
                "others a prefetch of what they do at once (or set proxy.max_window)";
     return "no worker reports durations: publish ack reports to the exchange of reports.exchange";
 }
 
-void advice_look(struct daemon *d, mono_t now)
+void advice_update(struct advice *a, const struct advice_facts *facts, const struct conf *conf,
+                   const struct log_sink *log)
 {
-    const struct log_sink *log = &d->log.sink;
-    if (!flow_advise(d->flow, now, &d->advice.flow))
-        return;
-    if (d->conf.mode == CONF_MODE_STATIC) /* levels by hand need no durations */
-        d->advice.flow.no_reports = false;
-    d->advice.large_prefetch = large_prefetch(d);
-    if (d->advice.flow.no_reports)
+    a->no_reports = no_reports(a, facts, conf);
+    a->one_key = a->pipeline.one_key
+                     ? "all messages have the same key: set key.label to what tells job types apart"
+                     : NULL;
+    a->large_prefetch = large_prefetch(a, facts);
+    if (a->no_reports != NULL)
         log_event(log, LOG_WARN, "useless.no_reports", "exchange=" LOG_Q " fix=" LOG_Q,
-                  d->conf.reports.exchange, daemon_how_to_report(d));
-    if (d->advice.flow.one_key)
-        log_event(log, LOG_WARN, "useless.one_key", "fix=" LOG_Q, advice_one_key);
-    if (d->advice.large_prefetch != NULL)
-        log_event(log, LOG_WARN, "useless.large_prefetch", "fix=" LOG_Q, d->advice.large_prefetch);
+                  conf->reports.exchange, a->no_reports);
+    if (a->one_key != NULL)
+        log_event(log, LOG_WARN, "useless.one_key", "fix=" LOG_Q, a->one_key);
+    if (a->large_prefetch != NULL)
+        log_event(log, LOG_WARN, "useless.large_prefetch", "fix=" LOG_Q, a->large_prefetch);
 }

@@ -1,28 +1,30 @@
 /*
- * Signs that the sidecar is of no use as it is set up. Looked at once a minute over the minute that has
- * passed; logged then, and shown in /status and /metrics until the next one.
+ * Detects set-ups in which Harbinger cannot improve the order. The advice is updated once a minute, and stays
+ * in /status and /metrics until the next update.
  */
 #ifndef HARBINGER_DAEMON_ADVICE_H
 #define HARBINGER_DAEMON_ADVICE_H
 
-#include "base/mono.h"
+#include "base/log.h"
+#include "config/conf.h"
 #include "core/pipeline/pipeline.h"
+#include "io/proxy/server.h"
 
-#include <stdbool.h>
-#include <stdint.h>
-
-struct daemon;
-
+/* Each text says what is wrong and how to fix it, or is NULL. */
 struct advice {
-    struct flow_advice flow;
-    const char *large_prefetch; /* AMQP workers hold too much: how, and what to do; or NULL */
-    uint64_t timed, wide;       /* acks with a duration and too wide ones, when the minute began */
+    const char *no_reports, *one_key, *large_prefetch;
+
+    struct pipeline_advice pipeline; /* written by pipeline_advise */
+    uint64_t timed_acks, wide_acks;  /* the proxy's counters at the previous update */
 };
 
-/* Words for `flow.one_key`: what to do about it. */
-extern const char advice_one_key[];
+struct advice_facts {
+    const struct proxy_stats *proxy; /* NULL without a proxy */
+    bool workers_have_everything;    /* the intake is full, and no job waits */
+};
 
-/* Call it at least once per second. */
-void advice_look(struct daemon *d, mono_t now);
+/* Call it when pipeline_advise has returned true. It logs each piece of advice. */
+void advice_update(struct advice *a, const struct advice_facts *facts, const struct conf *conf,
+                   const struct log_sink *log);
 
 #endif

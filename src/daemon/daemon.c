@@ -1,6 +1,5 @@
 #include "daemon/daemon.h"
 
-#include "config/to_pipeline.h"
 #include "config/validate.h"
 #include "daemon/daemon_internal.h"
 #include "io/os/clock.h"
@@ -14,11 +13,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#define TICK       (1 * MONO_S)
-#define HEAL_EVERY (5 * MONO_S)
-#define LOOK_EVERY (60 * MONO_S) /* at what is wrong and stops nothing: it may have been mended */
+#define TICK (1 * MONO_S)
 
-/* Some senders signal a process and its group in one go: that is one order to stop, not two. */
+/* Some supervisors signal both a process and its group. That is one request to stop, not two. */
 #define SAME_SIGNAL (100 * MONO_MS)
 
 static const struct sm_state states[] = {
@@ -39,48 +36,44 @@ static const struct log_sink *log_of(struct daemon *d)
 static void start_closing(struct daemon *d)
 {
     sm_move(&d->sm, DAEMON_CLOSING);
-    if (d->workers != NULL)
-        workers_shut(d->workers);
-    if (d->amqp_workers != NULL)
-        amqp_workers_shut(d->amqp_workers);
-    snapshots_save(d->snapshots);
-    link_stop(d->publish);
-    link_stop(d->consume);
+    listeners_close(&d->listeners);
+    snapshots_save(d->vhost->queue->snapshots);
+    vhost_close(d->vhost);
 }
 
-void daemon_link_stopped(struct daemon *d)
+static void on_vhost_closed(void *ctx)
 {
-    if (d->sm.state == DAEMON_CLOSING && link_is_stopped(d->consume) &&
-        link_is_stopped(d->publish)) {
-        sm_move(&d->sm, DAEMON_STOPPED);
-        event_base_loopbreak(d->base);
-    }
+    struct daemon *d = ctx;
+    if (d->sm.state != DAEMON_CLOSING)
+        return;
+    sm_move(&d->sm, DAEMON_STOPPED);
+    event_base_loopbreak(d->base);
 }
 
 static void start_draining(struct daemon *d, const char *why)
 {
+    bool was_running = d->sm.state == DAEMON_RUNNING;
+    struct timeval limit = mono_timeval(d->conf.shutdown.timeout);
     sd_notify_state("STOPPING=1");
     log_event(log_of(d), LOG_INFO, "stopping", "reason=%s held=%zu", why,
-              d->intake != NULL ? intake_stats(d->intake)->held : 0);
-    struct timeval limit = mono_timeval(d->conf.shutdown.timeout);
+              queue_unacked(d->vhost->queue));
     event_add(d->deadline, &limit);
-    if (d->sm.state == DAEMON_STARTING) {
+    if (was_running)
+        sm_move(&d->sm, DAEMON_DRAINING);
+    listeners_drain(&d->listeners);
+    queue_drain(d->vhost->queue);
+    if (!was_running)
         start_closing(d);
-        return;
-    }
-    sm_move(&d->sm, DAEMON_DRAINING);
-    if (d->workers != NULL)
-        workers_draining(d->workers);
-    if (d->amqp_workers != NULL)
-        amqp_workers_shut(d->amqp_workers);
-    if (d->harbinger != NULL)
-        backend_harbinger_drain(d->harbinger);
-    else
-        backend_rabbitmq_drain(d->rabbitmq);
-    intake_drain(d->intake);
 }
 
-/* All that was held is settled, and the acks are written. */
+/* The queue becomes idle in the middle of a settlement. Closing waits for the end of the turn, when the
+ * acks have been written. */
+static void on_queue_idle(void *ctx)
+{
+    struct daemon *d = ctx;
+    event_active(d->idle, EV_TIMEOUT, 0);
+}
+
 static void on_idle_turn(evutil_socket_t fd, short what, void *ctx)
 {
     struct daemon *d = ctx;
@@ -92,10 +85,10 @@ static void on_deadline(evutil_socket_t fd, short what, void *ctx)
 {
     struct daemon *d = ctx;
     log_event(log_of(d), LOG_WARN, "stopping.late", "held=%zu reason=" LOG_Q,
-              d->intake != NULL ? intake_stats(d->intake)->held : 0,
+              queue_unacked(d->vhost->queue),
               "shutdown.timeout passed; RabbitMQ delivers these again");
     if (d->sm.state == DAEMON_DRAINING)
-        snapshots_save(d->snapshots);
+        snapshots_save(d->vhost->queue->snapshots);
     sm_move(&d->sm, DAEMON_STOPPED);
     event_base_loopbreak(d->base);
 }
@@ -104,11 +97,11 @@ static void on_stop_signal(evutil_socket_t signal, short what, void *ctx)
 {
     struct daemon *d = ctx;
     if (d->sm.state == DAEMON_STARTING || d->sm.state == DAEMON_RUNNING) {
-        d->stop_told_at = clock_now();
+        d->stop_signaled_at = clock_now();
         start_draining(d, signal == SIGTERM ? "SIGTERM" : "SIGINT");
         return;
     }
-    if (clock_now() - d->stop_told_at < SAME_SIGNAL)
+    if (clock_now() - d->stop_signaled_at < SAME_SIGNAL)
         return;
     log_event(log_of(d), LOG_WARN, "stopped.at_once", "reason=" LOG_Q, "second signal");
     _exit(EXIT_FAILURE);
@@ -119,107 +112,47 @@ static void on_hangup_signal(evutil_socket_t signal, short what, void *ctx)
     daemon_reload(ctx);
 }
 
-void daemon_fail(struct daemon *d, int code)
+static void on_drain_request(void *ctx)
 {
-    d->result = code;
-    event_base_loopbreak(d->base);
+    struct daemon *d = ctx;
+    queue_stop_intake(d->vhost->queue);
 }
 
-/* ---- starting ---- */
+/* ---- running ---- */
 
-int daemon_start_running(struct daemon *d)
+static void on_vhost_started(void *ctx, int result)
 {
-    int r = daemon_start_intake(d);
-    if (r == 0)
-        r = reports_new(d->consume, d->conf.reports.queue, d->flow, &d->reports);
-    if (r < 0)
-        return r;
-    sm_move(&d->sm, DAEMON_RUNNING);
-    daemon_size_intake(d);
-    if (d->held_off)
-        intake_drain(d->intake);
-    log_event(log_of(d), LOG_INFO, "ready", "instance=" LOG_Q " intake=" LOG_Q " work=" LOG_Q,
-              d->instance, d->conf.intake.queue, d->harbinger != NULL ? "" : d->conf.work.queue);
-    sd_notify_state("READY=1");
-    return 0;
-}
-
-/* ---- once a second ---- */
-
-/* Messages that could not be parked. */
-static size_t n_stuck(const struct daemon *d)
-{
-    if (d->harbinger != NULL) {
-        struct backend_harbinger_stats s;
-        backend_harbinger_stats(d->harbinger, &s);
-        return s.parking.n_stuck;
+    struct daemon *d = ctx;
+    struct backend_stats backend;
+    if (result < 0) {
+        d->result = result;
+        event_base_loopbreak(d->base);
+        return;
     }
-    struct backend_rabbitmq_stats s;
-    backend_rabbitmq_stats(d->rabbitmq, &s);
-    return s.n_stuck;
-}
-
-/* Something is missing at RabbitMQ: under `declare` it is made again, but not in a race with
- * whoever deletes it. */
-static bool backend_in_trouble(const struct daemon *d)
-{
-    return n_stuck(d) > 0 ||
-           (d->rabbitmq != NULL && backend_rabbitmq_reason(d->rabbitmq)[0] != '\0');
-}
-
-static void heal(struct daemon *d)
-{
-    bool in_trouble =
-        !intake_is_up(d->intake) || !reports_is_up(d->reports) || backend_in_trouble(d);
-    bool wrong = in_trouble || d->topology_problem[0] != '\0';
-    if (wrong && link_is_up(d->consume) && d->topology == NULL &&
-        clock_now() - d->asked_at >= (in_trouble ? HEAL_EVERY : LOOK_EVERY))
-        daemon_ask_topology(d);
+    sm_move(&d->sm, DAEMON_RUNNING);
+    queue_backend_stats(d->vhost->queue, &backend);
+    log_event(log_of(d), LOG_INFO, "ready", "instance=" LOG_Q " intake=" LOG_Q " work=" LOG_Q,
+              d->instance, d->conf.intake.queue, backend.work.present ? backend.work.queue : "");
+    sd_notify_state("READY=1");
 }
 
 static void on_tick(evutil_socket_t fd, short what, void *ctx)
 {
     struct daemon *d = ctx;
-    if (d->sm.state == DAEMON_RUNNING) {
-        daemon_look_at_intake(d);
-        heal(d);
-    }
+    vhost_tick(d->vhost, clock_now());
     if (sd_watchdog_for() > 0)
         sd_notify_state("WATCHDOG=1");
-    if (d->backlog != NULL)
-        backlog_look(d->backlog, clock_now());
-    advice_look(d, clock_now());
 }
 
-/* ---- life ---- */
-
-/* Nothing else is held, and nothing more comes. */
-static bool is_full_of_stuck(const struct daemon *d)
+const char *daemon_not_ready(const struct daemon *d)
 {
-    size_t stuck = n_stuck(d);
-    return stuck > 0 && stuck == intake_stats(d->intake)->held && intake_is_full(d->intake);
+    const char *down = link_down_reason(d->vhost->consume);
+    if (down[0] != '\0')
+        return down;
+    return d->sm.state != DAEMON_RUNNING ? sm_name(&d->sm) : queue_not_ready(d->vhost->queue);
 }
 
-const char *daemon_obstacle(const struct daemon *d)
-{
-    bool publishes = d->rabbitmq != NULL; /* the other backend only parks over that link */
-    if (d->lost[LINK_CONSUME][0] != '\0')
-        return d->lost[LINK_CONSUME];
-    if (publishes && d->lost[LINK_PUBLISH][0] != '\0')
-        return d->lost[LINK_PUBLISH];
-    if (d->sm.state != DAEMON_RUNNING)
-        return sm_name(&d->sm);
-    if (publishes && !link_is_up(d->publish))
-        return "the publishing connection is not up yet";
-    if (publishes && link_is_blocked(d->publish))
-        return "RabbitMQ has blocked publishing (memory or disk alarm)";
-    if (!intake_is_up(d->intake))
-        return publishes && d->intake_advice[0] != '\0' ? d->intake_advice
-                                                        : "the intake queue is not consumed";
-    if (is_full_of_stuck(d))
-        return "messages that cannot be parked fill the intake's window";
-    return publishes ? backend_rabbitmq_reason(d->rabbitmq) : "";
-}
+/* ---- life cycle ---- */
 
 static int make_events(struct daemon *d)
 {
@@ -253,23 +186,23 @@ static void name_instance(struct daemon *d)
 
 static int make_parts(struct daemon *d, struct err *err)
 {
-    struct flow_options flow;
-    rules_flow_options(&d->conf, &flow);
-    if (d->conf.journal.path[0] != '\0' &&
-        journal_new(d->base, d->conf.journal.path, log_of(d), &d->journal, err) < 0)
-        return err->code;
-    flow.witness = journal_witness(d->journal);
-    d->flow = flow_new(&flow, err);
-    if (d->flow == NULL)
-        return err->code;
-    int r = daemon_make_links(d, err);
-    if (r < 0)
-        return r;
-    r = daemon_make_backend(d, err);
-    if (r < 0)
-        return r;
-    r = snapshots_new(d->base, log_of(d), &d->conf, d->flow, &d->snapshots);
-    return r < 0 ? err_set(err, r, "snapshots: %s", err_name(r)) : 0;
+    d->listeners = (struct listeners){.base = d->base,
+                                      .log = log_of(d),
+                                      .conf = &d->conf,
+                                      .on_drain_request = on_drain_request,
+                                      .ctx = d};
+    struct vhost_options vhost = {
+        .base = d->base,
+        .conf = &d->conf,
+        .log = log_of(d),
+        .instance = d->instance,
+        .listeners = &d->listeners,
+        .on_started = on_vhost_started,
+        .on_idle = on_queue_idle,
+        .on_closed = on_vhost_closed,
+        .ctx = d,
+    };
+    return vhost_new(&vhost, &d->vhost, err);
 }
 
 struct daemon *daemon_new(const struct conf_from *from, struct conf *conf, struct err *err)
@@ -281,8 +214,8 @@ struct daemon *daemon_new(const struct conf_from *from, struct conf *conf, struc
         return NULL;
     }
     d->from = *from;
-    d->from.check =
-        checks_addresses; /* a reload keeps the files that it cannot read as they were */
+    /* A reload does not fail for an unreadable certificate or token: the old one stays in use. */
+    d->from.check = checks_addresses;
     d->conf = *conf;
     *conf = (struct conf){0};
     d->started_at = clock_now();
@@ -291,7 +224,6 @@ struct daemon *daemon_new(const struct conf_from *from, struct conf *conf, struc
     daemon_set_log(d);
     sm_init(&d->sm, states, DAEMON_STARTING);
     name_instance(d);
-    topology_of(&d->conf, &d->objects);
     d->base = event_base_new();
     int r = d->base != NULL ? make_events(d) : ERR_NOMEM;
     if (r < 0)
@@ -304,7 +236,7 @@ struct daemon *daemon_new(const struct conf_from *from, struct conf *conf, struc
     return NULL;
 }
 
-/* There is nothing to reload any more, and a signal would end the wait for the last snapshot. */
+/* After the loop has ended, SIGHUP would only interrupt the wait for the last snapshot. */
 static void block_hangup(void)
 {
     sigset_t hangup;
@@ -322,8 +254,7 @@ int daemon_run(struct daemon *d)
     for (size_t at = 0; (variable = conf_stray_variable(d->from.environment, &at)) != NULL;)
         log_event(log_of(d), LOG_WARN, "variable.unknown", "name=%.*s effect=" LOG_Q,
                   (int)strcspn(variable, "="), variable, "no option has it; it changes nothing");
-    link_start(d->consume);
-    link_start(d->publish);
+    vhost_start(d->vhost);
     if (event_base_dispatch(d->base) < 0)
         d->result = ERR_SYSTEM;
     block_hangup();
@@ -336,21 +267,8 @@ void daemon_free(struct daemon *d)
 {
     if (d == NULL)
         return;
-    topology_free(d->topology);
-    workers_free(d->workers);
-    amqp_workers_free(d->amqp_workers);
-    backend_rabbitmq_free(d->rabbitmq);
-    backend_harbinger_free(d->harbinger);
-    reports_free(d->reports);
-    intake_free(d->intake);
-    backlog_free(d->backlog);
-    backlog_free(d->intake_backlog);
-    link_free(d->publish);
-    link_free(d->consume);
-    tls_caller_fini(&d->tls);
-    snapshots_free(d->snapshots);
-    flow_free(d->flow);
-    journal_free(d->journal);
+    listeners_fini(&d->listeners);
+    vhost_free(d->vhost);
     struct event *const events[] = {
         d->tick, d->idle, d->deadline, d->signals[ON_TERM], d->signals[ON_INT], d->signals[ON_HUP]};
     for (size_t i = 0; i < ARRAY_SIZE(events); i++)

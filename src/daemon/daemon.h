@@ -1,20 +1,15 @@
 /*
- * The daemon: two links to RabbitMQ, the intake, the reports, the backend and the flow between
- * them. One link consumes, acks and declares, the other publishes: during an alarm RabbitMQ does
- * not read a connection that has published, its acks included (docs/amqp.md, "What RabbitMQ does",
- * 6).
+ * The daemon owns what exists once per process: the event loop, signals, the log, the configuration and the
+ * listeners for workers. Everything that concerns RabbitMQ belongs to its vhost (vhost.h).
  *
- *   starting -> running -> draining -> closing -> stopped
+ *   starting   The vhost connects, and retries until it has found or declared the topology.
+ *   running    Jobs flow.
+ *   draining   After SIGTERM the daemon takes no new jobs, and waits for those that are under way.
+ *   closing    The last acks are written and the connections close. Draining and closing together take at
+ *              most shutdown.timeout.
  *
- *   starting   until the topology was found or made; the links connect by themselves, again and
- *              again
- *   running    messages flow
- *   draining   SIGTERM: takes no more; waits for what is at RabbitMQ unconfirmed
- *   closing    everything settled is written out, the links say goodbye; both together take at
- *              most shutdown.timeout
- *
- * A second SIGTERM ends the process at once: RabbitMQ delivers again what was not acked. SIGHUP
- * reads the configuration file again; a bad one changes nothing.
+ * A second SIGTERM ends the process at once, and RabbitMQ redelivers the unacked jobs. SIGHUP reloads the
+ * configuration (reload.c).
  */
 #ifndef HARBINGER_DAEMON_DAEMON_H
 #define HARBINGER_DAEMON_DAEMON_H
@@ -25,13 +20,13 @@
 
 struct daemon;
 
-/* Takes over *conf, on failure too (it is zeroed); SIGHUP reads it again from `from`, whose parts
- * are borrowed. Nothing connects yet. Returns NULL with `err` set. */
+/* Takes *conf and zeroes it, also on failure. SIGHUP reads it again from `from`, whose parts are borrowed.
+ * The daemon does not connect yet. Returns NULL with `err` set on failure. */
 struct daemon *daemon_new(const struct conf_from *from, struct conf *conf,
                           struct err *err) MUST_CHECK;
 
-/* Runs until told to stop. 0, or ERR_CONFIG (RabbitMQ has something else than the configuration
- * says) or another negative code; the log says why. */
+/* Runs until a signal stops the daemon. Returns 0, ERR_CONFIG if RabbitMQ's topology contradicts the
+ * configuration, or another negative code. The log has the reason. */
 int daemon_run(struct daemon *d) MUST_CHECK;
 
 void daemon_free(struct daemon *d);

@@ -157,14 +157,14 @@ static int run(const struct arguments *a, struct conf *c)
     struct err err = {0};
     take_all_descriptors();
     struct daemon *d = daemon_new(&a->from, c, &err);
-    struct face *admin = NULL;
-    if (d == NULL || face_new(d, &admin, &err) < 0) {
+    struct http *admin = NULL;
+    if (d == NULL || admin_listen(d, &admin, &err) < 0) {
         daemon_free(d);
         fprintf(stderr, "harbingerd: %s\n", err.msg);
         return err.code == ERR_CONFIG ? EXIT_USAGE : EXIT_FAILURE;
     }
     int r = daemon_run(d);
-    face_free(admin);
+    http_free(admin);
     daemon_free(d);
     if (r == 0)
         return EXIT_SUCCESS;

@@ -1,14 +1,15 @@
 daemon_uses = [config_dep, http_dep, proxy_dep, rpc_dep]
 daemon_lib = static_library('daemon',
-  'advice.c', 'daemon.c', 'log.c', 'queue.c', 'queue_backend.c', 'reload.c', 'vhost.c',
-  'admin/broker.c', 'admin/keys.c', 'admin/metrics.c', 'admin/policy.c', 'admin/process.c', 'admin/proxy.c',
-  'admin/routes.c', 'admin/status.c',
-  'backend/embedded.c', 'backend/embedded_prefetch.c', 'backend/parking.c', 'backend/queue_depth.c',
-  'backend/republish.c', 'backend/republish_breaker.c', 'backend/republish_pending.c', 'backend/rewrite.c',
+  'advice.c', 'daemon.c', 'logfile.c', 'queue.c', 'reload.c', 'vhost.c',
+  'admin/keys.c', 'admin/routes.c', 'admin/stats_collect.c', 'admin/stats_parts.c', 'admin/stats_table.c',
+  'admin/stats_write.c',
+  'backend/backends.c', 'backend/embedded.c', 'backend/embedded_prefetch.c', 'backend/parking.c',
+  'backend/queue_depth.c', 'backend/republish.c', 'backend/republish_breaker.c', 'backend/republish_pending.c',
+  'backend/republish_prefetch.c', 'backend/rewrite.c',
   'intake/copier.c', 'intake/copy.c', 'intake/delivery.c', 'intake/delivery_count.c', 'intake/flow_control.c',
   'intake/intake.c', 'intake/prefetch.c', 'intake/redelivery.c', 'intake/redelivery_index.c',
   'learn/journal.c', 'learn/reports.c', 'learn/snapshots.c',
-  'serve/amqp.c', 'serve/grpc.c', 'serve/sample.c',
+  'serve/amqp.c', 'serve/grpc.c', 'serve/listeners.c', 'serve/sample.c',
   dependencies: daemon_uses)
 daemon_dep = declare_dependency(link_with: daemon_lib, dependencies: daemon_uses)
 

@@ -1,266 +1,316 @@
-/* What the daemon takes from the intake queue: how much at a time, and to which backend. */
-#include "daemon/daemon_internal.h"
+#include "daemon/queue.h"
+
+#include "config/to_pipeline.h"
+#include "daemon/backend/backends.h"
+#include "daemon/serve/listeners.h"
 #include "io/amqp/uri.h"
 #include "io/os/clock.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 /* Another replica that restarts or reconnects is away for a moment only. */
 #define SHARED_FOR (60 * MONO_S)
 
-/* Idle is told from deep inside a settlement: closing waits for the end of the turn, when the acks
- * are written. */
-static void on_idle(void *ctx)
+static const struct sm_state states[] = {
+    [QUEUE_STARTING] = {"starting", SM_TO(QUEUE_RUNNING) | SM_TO(QUEUE_STOPPING)},
+    [QUEUE_RUNNING] = {"running", SM_TO(QUEUE_STOPPING)},
+    [QUEUE_STOPPING] = {"stopping", 0},
+};
+
+static const char *name_of(const struct queue *q)
 {
-    struct daemon *d = ctx;
-    event_active(d->idle, EV_TIMEOUT, 0);
+    return q->options.conf->intake.queue;
 }
 
-static void on_intake_lost(void *ctx)
+static const struct queue_facts *facts_of(const struct queue *q)
 {
-    struct daemon *d = ctx;
-    backend_rabbitmq_drop_stale(d->rabbitmq);
+    return &q->topology.facts[0];
 }
 
-static int submit(void *ctx, struct held *h, const struct job *job, mono_t now)
+/* ---- steering the intake ---- */
+
+/* Logs when the intake begins and ceases to take less for the safety of the jobs. */
+static void update_limited(struct queue *q)
 {
-    struct daemon *d = ctx;
-    if (!backend_rabbitmq_has_room(d->rabbitmq, h))
-        return BACKEND_FULL;
-    return flow_submit(d->flow, backend_rabbitmq_port(d->rabbitmq), h, job, now);
+    char reason[600], limited[sizeof q->limited] = "";
+    intake_limitation(q->intake, reason, sizeof reason);
+    if (reason[0] != '\0')
+        snprintf(limited, sizeof limited, "%s, because %s", q->backend->ops->limited_effect,
+                 reason);
+    if (strcmp(limited, q->limited) == 0)
+        return;
+    memcpy(q->limited, limited, sizeof limited);
+    if (limited[0] != '\0')
+        log_event(q->options.log, LOG_WARN, "intake.limited", "queue=" LOG_Q " reason=" LOG_Q,
+                  name_of(q), limited);
+    else
+        log_event(q->options.log, LOG_INFO, "intake.unlimited", "queue=" LOG_Q, name_of(q));
 }
 
-static void on_change(void *ctx)
+static void size_intake(void *ctx)
 {
-    daemon_size_intake(ctx);
+    struct queue *q = ctx;
+    if (q->sm.state != QUEUE_RUNNING)
+        return;
+    update_limited(q);
+    q->backend->ops->size_intake(q->backend, q->intake);
 }
 
-int daemon_start_intake(struct daemon *d)
+static void describe_to_intake(struct queue *q)
 {
-    struct uri uri;
-    struct err ignored = {0};
-    int r = uri_parse(d->conf.amqp.uri.v[0], &uri, &ignored);
-    explicit_bzero(uri.password, sizeof uri.password);
-    if (r == 0 && d->harbinger != NULL)
-        r = backlog_new(d->consume, d->conf.intake.queue, &d->intake_backlog);
-    if (r < 0)
-        return r;
-    struct intake_sink rabbitmq = {.submit = submit, .ctx = d};
-    struct intake_options o = {
-        .queue = d->conf.intake.queue,
-        .channels = conf_intake_channels(&d->conf),
-        .window = (uint16_t)conf_channel_window(&d->conf),
-        .window_bytes = d->conf.intake.window_bytes,
-        .sink = d->harbinger != NULL ? backend_harbinger_sink(d->harbinger) : rabbitmq,
-        .copies = {.link = d->publish,
-                   .queue = d->conf.intake.queue,
-                   .login = uri.user,
-                   .impersonate = d->conf.work.impersonate,
-                   .may_declare = d->conf.amqp.topology == CONF_TOPOLOGY_DECLARE,
-                   .window_bytes = d->conf.intake.window_bytes,
-                   .confirm_timeout_for = d->conf.amqp.confirm_timeout},
-        .on_change = on_change,
-        .on_lost = on_intake_lost,
-        .on_idle = on_idle,
-        .ctx = d,
-    };
-    return intake_new(d->consume, &o, &d->intake);
-}
-
-static bool may_count_deliveries(const struct daemon *d)
-{
-    return d->objects.facts[0].type != TOPOLOGY_CLASSIC;
-}
-
-static void describe_queue(struct daemon *d)
-{
-    const struct queue_facts *facts = &d->objects.facts[0];
-    bool unlimited = facts->delivery_limit < 0 && link_server_version(d->consume).major >= 4;
+    const struct queue_facts *facts = facts_of(q);
+    bool unlimited =
+        facts->delivery_limit < 0 && link_server_version(q->options.consume).major >= 4;
     struct intake_queue queue = {
-        .may_count = may_count_deliveries(d),
+        .may_count = facts->type != TOPOLOGY_CLASSIC,
         .quorum = facts->type == TOPOLOGY_QUORUM,
         .has_limit = facts->has_delivery_limit && !unlimited,
         .limit = facts->delivery_limit > 0 ? (uint64_t)facts->delivery_limit : 0,
         .auto_delete = facts->auto_delete,
         .single_active = facts->single_active,
-        .shared = clock_now() < d->shared_until,
+        .shared = clock_now() < q->shared_until,
     };
-    intake_set_queue(d->intake, &queue);
+    intake_set_queue(q->intake, &queue);
 }
 
-/* RabbitMQ's limit holds for classic and quorum queues, and a quorum queue counts what is given back
- * against its delivery limit. Where the type is not known the safe side is to renew nothing: then the
- * channel is closed, and everything comes again and is recognised. */
-void daemon_intake_is(struct daemon *d, enum topology_queue_type type)
+/* Deliveries are renewed before RabbitMQ's consumer timeout only on a classic queue. A quorum queue would
+ * count each renewal against its delivery limit. There, and if the type is unknown, the timeout closes the
+ * channel, and the intake recognises the redeliveries. */
+static void update_renewal(struct queue *q)
 {
-    bool renewed = d->harbinger != NULL && type == TOPOLOGY_CLASSIC;
-    mono_t age = renewed ? d->conf.intake.delivery_timeout / 3 : 0;
-    if (d->intake == NULL)
+    bool renews = backend_keeps_deliveries(q->backend) && facts_of(q)->type == TOPOLOGY_CLASSIC;
+    mono_t age = renews ? q->options.conf->intake.delivery_timeout / 3 : 0;
+    if (age == q->renew_after)
         return;
-    describe_queue(d);
-    daemon_size_intake(d);
-    if (d->harbinger == NULL || age == d->renew_after)
+    q->renew_after = age;
+    intake_renew_after(q->intake, age);
+    log_event(q->options.log, LOG_INFO, "intake.renewal", "queue=" LOG_Q " after_s=%.1f",
+              name_of(q), (double)age / (double)MONO_S);
+}
+
+/* RabbitMQ's answer belongs to the question of a second ago, so it counts only if our own consumers have not
+ * changed since. A quorum queue is treated as shared without asking. */
+static void count_other_consumers(struct queue *q, mono_t now)
+{
+    struct queue_depth_value depth;
+    int own = intake_subscriptions(q->intake);
+    if (q->depth == NULL || facts_of(q)->type == TOPOLOGY_QUORUM)
         return;
-    d->renew_after = age;
-    intake_renew_after(d->intake, age);
-    log_event(&d->log.sink, LOG_INFO, "intake.renewal", "queue=" LOG_Q " after_s=%.1f",
-              d->conf.intake.queue, (double)age / (double)MONO_S);
-}
-
-/* What is at workers, and what they would take now. A worker between two messages shows as neither, and
- * counts as long as no other does. */
-static uint64_t slots_of(const struct daemon *d)
-{
-    struct hb_broker_stats s;
-    hb_broker_stats(station_broker(backend_harbinger_station(d->harbinger)), &s);
-    uint64_t slots = s.in_flight;
-    bool asked = false;
-    if (d->workers != NULL)
-        slots += workers_slots(d->workers, &asked);
-    if (d->amqp_workers != NULL)
-        slots += amqp_workers_slots(d->amqp_workers, &asked);
-    return slots > 0 ? slots : asked;
-}
-
-/* Logs when the intake begins and ends to take less for the safety of the jobs. */
-static void advise(struct daemon *d, const char *effect)
-{
-    const char *obstacle = intake_obstacle(d->intake);
-    char advice[sizeof d->intake_advice] = "";
-    if (obstacle[0] != '\0')
-        snprintf(advice, sizeof advice,
-                 "%s, because it cannot publish to the intake to reset delivery counts: %s", effect,
-                 obstacle);
-    else if (d->harbinger != NULL && intake_has_small_limit(d->intake))
-        snprintf(advice, sizeof advice,
-                 "%s, because the intake's delivery limit is too small for a backlog; set it to 3 "
-                 "or more",
-                 effect);
-    if (strcmp(advice, d->intake_advice) == 0)
-        return;
-    memcpy(d->intake_advice, advice, sizeof advice);
-    if (advice[0] != '\0')
-        log_event(&d->log.sink, LOG_WARN, "intake.limited", "queue=" LOG_Q " reason=" LOG_Q,
-                  d->conf.intake.queue, advice);
-    else
-        log_event(&d->log.sink, LOG_INFO, "intake.unlimited", "queue=" LOG_Q, d->conf.intake.queue);
-}
-
-/* Trying a full work queue takes a job. While that job cannot be copied either, each lost channel costs it a
- * delivery, so the next try waits until the work queue has become shorter. */
-static bool work_queue_stays_full(struct daemon *d, bool cannot_copy)
-{
-    struct backlog_size size;
-    if (!cannot_copy || (backlog_size(d->backlog, &size) && size.waiting < d->stalled_depth))
-        d->stalled_depth = 0;
-    else if (backlog_size(d->backlog, &size) && backend_rabbitmq_reason(d->rabbitmq)[0] != '\0' &&
-             intake_stats(d->intake)->held > 0)
-        d->stalled_depth = size.waiting;
-    return d->stalled_depth > 0;
-}
-
-/* Behind work.exchange, a job that waits for its own queue must not keep the others out. */
-static uint32_t forwardable_at_once(const struct daemon *d)
-{
-    struct backend_rabbitmq_stats s;
-    backend_rabbitmq_stats(d->rabbitmq, &s);
-    if (s.confirmed > 0 && backend_rabbitmq_reason(d->rabbitmq)[0] == '\0')
-        return REPUBLISHER_WINDOW + (uint32_t)s.n_stuck;
-    size_t waiting = d->conf.work.exchange[0] != '\0' ? s.n_resend + s.n_suspects + s.n_stuck : 0;
-    return waiting < REPUBLISHER_WINDOW ? 1 + (uint32_t)waiting : REPUBLISHER_WINDOW;
-}
-
-/* This backend gets rid of a job only by publishing it. From a queue that counts deliveries it takes
- * nothing while that is known to fail. With work.exchange it may lack only the permission for the probe. */
-static void size_for_publishing(struct daemon *d)
-{
-    bool cannot_copy = intake_obstacle(d->intake)[0] != '\0';
-    bool may_forward = cannot_copy && d->conf.work.exchange[0] != '\0' && link_is_up(d->publish) &&
-                       !link_is_blocked(d->publish);
-    bool stays_full = work_queue_stays_full(d, cannot_copy);
-    intake_suspend(d->intake, may_count_deliveries(d) &&
-                                  (stays_full || !(intake_can_publish(d->intake) || may_forward)));
-    if (!cannot_copy)
-        intake_limit(d->intake, UINT32_MAX);
-    else
-        intake_limit_exactly(d->intake, forwardable_at_once(d));
-    advise(d, "Harbinger takes only jobs that it can forward at once");
-}
-
-/* Without copies, a held backlog would be at risk. Workers are still served, because that is what empties
- * a full queue and ends an alarm. */
-static void limit_to_demand(struct daemon *d, struct demand *demand)
-{
-    advise(d, "Harbinger takes only jobs that workers can start at once and does not reorder them");
-    if (d->intake_advice[0] == '\0') {
-        intake_limit(d->intake, demand_limit(demand, clock_now()));
-    } else {
-        uint32_t lean = demand_lean_limit(demand, clock_now());
-        struct backend_harbinger_stats s; /* what cannot be parked either must not keep jobs out */
-        backend_harbinger_stats(d->harbinger, &s);
-        size_t more = d->get_in_vain + intake_n_stuck_copies(d->intake) + s.parking.n_waiting +
-                      s.parking.n_stuck;
-        intake_limit_exactly(d->intake, lean > 0 ? lean + (uint32_t)more : 0);
-    }
-    d->get_in_vain = false;
-}
-
-static void size_for_workers(struct daemon *d)
-{
-    uint32_t before = intake_limit_now(d->intake);
-    struct demand demand = {
-        .slots = slots_of(d),
-        .window = conf_intake_window(&d->conf),
-        .limit = before,
-        .awaiting = intake_stats(d->intake)->unbacked > 0,
-        .worked_at = d->worked_at,
-        .per_worker = d->conf.intake.per_worker,
-        .idle_after = d->conf.intake.idle_after,
-    };
-    limit_to_demand(d, &demand);
-    d->worked_at = demand.worked_at;
-    uint32_t limit = intake_limit_now(d->intake);
-    if (before > 0 && limit == 0) {
-        backend_harbinger_give_back(d->harbinger);
-        log_event(&d->log.sink, LOG_INFO, "intake.sleeps", "queue=" LOG_Q " reason=" LOG_Q,
-                  d->conf.intake.queue, "no workers");
-    } else if (before == 0 && limit > 0) {
-        log_event(&d->log.sink, LOG_INFO, "intake.wakes", "queue=" LOG_Q " limit=%u",
-                  d->conf.intake.queue, intake_limit_now(d->intake));
-    }
-}
-
-void daemon_size_intake(struct daemon *d)
-{
-    if (d->intake == NULL || d->sm.state != DAEMON_RUNNING)
-        return;
-    if (d->harbinger != NULL)
-        size_for_workers(d);
-    else
-        size_for_publishing(d);
-}
-
-/* RabbitMQ's answer is to the question of a second ago. It counts if our own consumers have not changed
- * since. A quorum queue is treated as shared without asking. */
-static void count_other_consumers(struct daemon *d)
-{
-    struct backlog_size size;
-    int own = intake_subscriptions(d->intake);
-    if (d->intake_backlog == NULL || d->objects.facts[0].type == TOPOLOGY_QUORUM)
-        return;
-    if (own > 0 && own == d->own_consumers && backlog_size(d->intake_backlog, &size) &&
-        size.consumers > (uint32_t)own)
-        d->shared_until = clock_now() + SHARED_FOR;
-    d->own_consumers = own;
+    if (own > 0 && own == q->own_consumers && queue_depth_value(q->depth, &depth) &&
+        depth.consumers > (uint32_t)own)
+        q->shared_until = now + SHARED_FOR;
+    q->own_consumers = own;
     if (own > 0)
-        backlog_look(d->intake_backlog, clock_now());
+        queue_depth_look(q->depth, now);
 }
 
-void daemon_look_at_intake(struct daemon *d)
+static void on_idle(void *ctx)
 {
-    count_other_consumers(d);
-    describe_queue(d);
-    intake_look(d->intake);
-    daemon_size_intake(d);
+    const struct queue *q = ctx;
+    q->options.on_idle(q->options.ctx);
+}
+
+static int start_intake(struct queue *q)
+{
+    const struct conf *conf = q->options.conf;
+    struct uri uri;
+    struct err ignored = {0};
+    int r = uri_parse(conf->amqp.uri.v[0], &uri, &ignored);
+    explicit_bzero(uri.password, sizeof uri.password);
+    if (r == 0 && backend_keeps_deliveries(q->backend))
+        r = queue_depth_new(q->options.consume, name_of(q), &q->depth);
+    if (r < 0)
+        return r;
+    struct intake_options o = {
+        .queue = name_of(q),
+        .channels = conf_intake_channels(conf),
+        .window = (uint16_t)conf_channel_window(conf),
+        .window_bytes = conf->intake.window_bytes,
+        .backend = q->backend,
+        .copies = {.link = q->options.publish,
+                   .queue = name_of(q),
+                   .login = uri.user,
+                   .impersonate = conf->work.impersonate,
+                   .may_declare = conf->amqp.topology == CONF_TOPOLOGY_DECLARE,
+                   .window_bytes = conf->intake.window_bytes,
+                   .confirm_timeout_for = conf->amqp.confirm_timeout},
+        .on_change = size_intake,
+        .on_idle = on_idle,
+        .ctx = q,
+    };
+    return intake_new(q->options.consume, &o, &q->intake);
+}
+
+/* ---- events ---- */
+
+int queue_topology_checked(struct queue *q, const struct topology_report *report)
+{
+    if (q->backend->ops->topology_checked != NULL)
+        q->backend->ops->topology_checked(q->backend, report);
+    if (q->sm.state == QUEUE_STARTING) {
+        int r = start_intake(q);
+        if (r < 0)
+            return r;
+        sm_move(&q->sm, QUEUE_RUNNING);
+        if (q->intake_stopped)
+            intake_drain(q->intake);
+    }
+    if (q->intake != NULL) {
+        describe_to_intake(q);
+        size_intake(q);
+        update_renewal(q);
+    }
+    return 0;
+}
+
+static void update_advice(struct queue *q)
+{
+    struct backend_stats backend;
+    struct listeners_stats listeners;
+    queue_backend_stats(q, &backend);
+    listeners_stats(q->options.listeners, &listeners);
+    const struct hb_broker_stats *jobs = &backend.broker.totals;
+    struct advice_facts facts = {
+        .proxy = listeners.has_proxy ? &listeners.proxy : NULL,
+        .workers_have_everything = jobs->waiting == 0 && jobs->in_flight > 0 && q->intake != NULL &&
+                                   intake_is_full(q->intake),
+    };
+    advice_update(&q->advice, &facts, q->options.conf, q->options.log);
+}
+
+void queue_tick(struct queue *q, mono_t now)
+{
+    if (q->sm.state == QUEUE_RUNNING) {
+        count_other_consumers(q, now);
+        describe_to_intake(q);
+        intake_look(q->intake);
+        size_intake(q);
+    }
+    if (q->backend->ops->tick != NULL)
+        q->backend->ops->tick(q->backend, now);
+    if (pipeline_advise(q->pipeline, now, &q->advice.pipeline))
+        update_advice(q);
+}
+
+void queue_reload(struct queue *q)
+{
+    struct pipeline_rules rules;
+    rules_of(q->options.conf, &rules);
+    pipeline_set_rules(q->pipeline, &rules);
+}
+
+void queue_stop_intake(struct queue *q)
+{
+    q->intake_stopped = true;
+    if (q->intake != NULL)
+        intake_drain(q->intake);
+}
+
+void queue_drain(struct queue *q)
+{
+    sm_move(&q->sm, QUEUE_STOPPING);
+    q->backend->ops->drain(q->backend);
+    queue_stop_intake(q);
+}
+
+/* ---- state ---- */
+
+void queue_backend_stats(const struct queue *q, struct backend_stats *out)
+{
+    *out = (struct backend_stats){0};
+    q->backend->ops->stats(q->backend, out);
+}
+
+size_t queue_unacked(const struct queue *q)
+{
+    return q->intake != NULL ? intake_stats(q->intake)->unacked : 0;
+}
+
+static bool is_full_of_stuck_jobs(const struct queue *q)
+{
+    struct backend_stats s;
+    queue_backend_stats(q, &s);
+    return s.parking.n_stuck > 0 && s.parking.n_stuck == queue_unacked(q) &&
+           intake_is_full(q->intake);
+}
+
+const char *queue_not_ready(const struct queue *q)
+{
+    const struct backend *b = q->backend;
+    if (q->sm.state != QUEUE_RUNNING)
+        return sm_name(&q->sm);
+    if (is_full_of_stuck_jobs(q))
+        return "messages that cannot be parked fill the intake's window";
+    const char *reason = b->ops->not_ready != NULL ? b->ops->not_ready(b) : "";
+    if (reason[0] != '\0' || intake_is_up(q->intake))
+        return reason;
+    return intake_is_frozen(q->intake) && q->limited[0] != '\0'
+               ? q->limited
+               : "the intake queue is not consumed";
+}
+
+bool queue_may_lack_topology(const struct queue *q)
+{
+    struct backend_stats s;
+    queue_backend_stats(q, &s);
+    return !intake_is_up(q->intake) || s.parking.n_stuck > 0 || s.work.failing;
+}
+
+/* ---- life cycle ---- */
+
+static int make_parts(struct queue *q, struct err *err)
+{
+    const struct queue_options *o = &q->options;
+    struct event_base *base = link_base(o->consume);
+    struct pipeline_options pipeline;
+    rules_pipeline_options(o->conf, &pipeline);
+    if (o->conf->journal.path[0] != '\0' &&
+        journal_new(base, o->conf->journal.path, o->log, &q->journal, err) < 0)
+        return err->code;
+    pipeline.observer = journal_observer(q->journal);
+    q->pipeline = pipeline_new(&pipeline, err);
+    if (q->pipeline == NULL)
+        return err->code;
+    int r = snapshots_new(base, o->log, o->conf, q->pipeline, &q->snapshots);
+    if (r < 0)
+        return err_set(err, r, "snapshots: %s", err_name(r));
+    struct backend_context context = {.conf = o->conf,
+                                      .log = o->log,
+                                      .consume = o->consume,
+                                      .publish = o->publish,
+                                      .pipeline = q->pipeline,
+                                      .listeners = o->listeners};
+    return backend_new(&context, &q->backend, err);
+}
+
+int queue_new(const struct queue_options *o, struct queue **out, struct err *err)
+{
+    struct queue *q = calloc(1, sizeof *q);
+    if (q == NULL)
+        return err_set(err, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+    q->options = *o;
+    sm_init(&q->sm, states, QUEUE_STARTING);
+    topology_of(o->conf, &q->topology);
+    int r = make_parts(q, err);
+    if (r < 0) {
+        queue_free(q);
+        return r;
+    }
+    *out = q;
+    return 0;
+}
+
+void queue_free(struct queue *q)
+{
+    if (q == NULL)
+        return;
+    backend_free(q->backend);
+    intake_free(q->intake);
+    queue_depth_free(q->depth);
+    snapshots_free(q->snapshots);
+    pipeline_free(q->pipeline);
+    journal_free(q->journal);
+    free(q);
 }

@@ -1,7 +1,6 @@
-/* SIGHUP: the configuration file is read again. A file with an error changes nothing; options that
- * need a restart are named and keep their value. A link that RabbitMQ has refused logs in again at
- * once, with the password that amqp.password_file has by now. */
-#include "config/to_pipeline.h"
+/* SIGHUP reloads the configuration file. A file with an error changes nothing. Options that need a restart
+ * keep their values and are logged. A connection that RabbitMQ has refused is retried at once, with the
+ * current contents of amqp.password_file. */
 #include "daemon/daemon_internal.h"
 #include "io/os/clock.h"
 #include "io/os/systemd.h"
@@ -26,8 +25,8 @@ static void log_errors(struct daemon *d, const struct conf_errors *errors)
     snprintf(d->reload_error, sizeof d->reload_error, "%s", errors->line[0]);
 }
 
-/* After the exchange: the same options differ as before. What was not `taken` over is fine by itself
- * and not beside the options that wait for a restart: then all of it waits. */
+/* conf_reload swaps the reloadable values, so the same options still differ afterwards. If the new values
+ * conflict with options that wait for a restart, none is `taken`, and all of them wait. */
 static void log_changes(struct daemon *d, const struct conf *fresh, bool taken)
 {
     struct conf_change changes[CONF_MAX_OPTIONS];
@@ -53,15 +52,9 @@ static int read_again(struct daemon *d, struct conf_errors *errors)
     r = conf_reload(&d->conf, &fresh, errors);
     log_changes(d, &fresh, r == 0);
     if (r == 0) {
-        struct flow_rules rules;
-        rules_of(&d->conf, &rules);
-        flow_set_rules(d->flow, &rules);
         daemon_set_log(d);
-        daemon_renew_tls(d);
-        if (d->workers != NULL)
-            workers_reload(d->workers);
-        if (d->amqp_workers != NULL)
-            amqp_workers_reload(d->amqp_workers);
+        vhost_reload(d->vhost);
+        listeners_reload(&d->listeners);
     }
     conf_fini(&fresh);
     return r;
@@ -69,7 +62,7 @@ static int read_again(struct daemon *d, struct conf_errors *errors)
 
 void daemon_reload(struct daemon *d)
 {
-    journal_reopen(d->journal);
+    journal_reopen(d->vhost->queue->journal);
     struct conf_errors errors = {0};
     sd_notify_reloading(clock_now());
     if (read_again(d, &errors) < 0) {
@@ -80,8 +73,7 @@ void daemon_reload(struct daemon *d)
         log_event(&d->log.sink, LOG_INFO, "reloaded", "file=" LOG_Q,
                   d->from.path != NULL ? d->from.path : "");
     }
-    link_hurry(d->consume);
-    link_hurry(d->publish);
+    vhost_retry_now(d->vhost);
     if (d->sm.state == DAEMON_RUNNING)
         sd_notify_state("READY=1");
 }

@@ -1,99 +1,73 @@
-/* The daemon's two connections and what must exist behind them. */
+#include "daemon/vhost.h"
+
 #include "config/to_tls.h"
-#include "daemon/daemon_internal.h"
 #include "io/os/clock.h"
 #include "io/os/random.h"
 #include "io/os/secret.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
-/* One event per line of a report. */
-static void log_lines(struct daemon *d, enum log_level level, const char *event, const char *lines)
+/* The pauses between topology checks. Without them the daemon would race against someone who deletes a
+ * queue on purpose. */
+#define RECHECK_WHILE_FAILING (5 * MONO_S)
+#define RECHECK_OLD_PROBLEM   (60 * MONO_S)
+
+/* ---- the topology ---- */
+
+static bool is_starting(const struct vhost *v)
+{
+    return v->queue->sm.state == QUEUE_STARTING;
+}
+
+static void log_lines(const struct vhost *v, enum log_level level, const char *event,
+                      const char *lines)
 {
     while (*lines != '\0') {
         size_t n = strcspn(lines, "\n");
-        log_event(&d->log.sink, level, event, "text=" LOG_QN, (int)n, lines);
+        log_event(v->options.log, level, event, "text=" LOG_QN, (int)n, lines);
         lines += n + (lines[n] == '\n');
     }
 }
 
-/* No answer: a link that is still up would never come up again by itself, and the start would wait
- * for ever. */
-static void ask_again(struct daemon *d)
+/* The first check starts when the link comes up. If it gets no answer, only a reconnect starts another. */
+static void check_failed(struct vhost *v)
 {
     static const struct loss why = {.kind = LOSS_TIMEOUT, .text = "no answer about the topology"};
-    if (d->sm.state == DAEMON_STARTING && link_is_up(d->consume))
-        link_abort(d->consume, &why);
-}
-
-/* Found while running it stops nothing, but it does not go away by itself: it stays in sight. */
-static void keep_problem(struct daemon *d, const char *problems)
-{
-    snprintf(d->topology_problem, sizeof d->topology_problem, "%.*s", (int)strcspn(problems, "\n"),
-             problems);
-}
-
-/* Why jobs cannot go through the fanout exchange, up to the first newline; "" when they can. */
-static const char *route_obstacle(const struct daemon *d, const struct topology_report *report)
-{
-    const char *obstacle = route_obstacle_in(&d->conf);
-    if (obstacle[0] != '\0')
-        return obstacle;
-    /* `check` cannot see a binding. If the queue exists and jobs come back, there is none. */
-    if (d->conf.amqp.topology == CONF_TOPOLOGY_CHECK && report->result == TOPOLOGY_OK &&
-        backend_rabbitmq_fanout_returns(d->rabbitmq))
-        return "the exchange is not bound to work.queue";
-    return report->unmet;
-}
-
-static void choose_route(struct daemon *d, const struct topology_report *report)
-{
-    if (!route_is_wanted(&d->conf))
-        return;
-    const char *obstacle = route_obstacle(d, report);
-    backend_rabbitmq_use_fanout(d->rabbitmq, obstacle[0] == '\0' ? d->objects.route_exchange : "");
-    if (obstacle[0] == '\0')
-        return;
-    log_event(&d->log.sink, LOG_WARN, "work.routing_key",
-              "queue=" LOG_Q " reason=" LOG_QN " effect=" LOG_Q " fix=" LOG_Q, d->conf.work.queue,
-              (int)strcspn(obstacle, "\n"), obstacle, ROUTE_EFFECT, ROUTE_FIX);
+    if (is_starting(v) && link_is_up(v->consume))
+        link_abort(v->consume, &why);
 }
 
 static void on_topology(void *ctx, const struct topology_report *report)
 {
-    struct daemon *d = ctx;
-    topology_free(d->topology);
-    d->topology = NULL;
+    struct vhost *v = ctx;
+    const struct vhost_options *o = &v->options;
+    topology_free(v->check);
+    v->check = NULL;
     if (report->result == TOPOLOGY_LOST) {
-        ask_again(d);
+        check_failed(v);
         return;
     }
-    log_lines(d, LOG_WARN, "topology.warning", report->warnings);
-    d->topology_warned = report->warnings[0] != '\0';
-    log_lines(d, LOG_INFO, "topology.note", report->notes);
-    bool first = d->sm.state == DAEMON_STARTING;
-    bool refused = first && report->result == TOPOLOGY_PROBLEMS; /* what is away is waited for */
-    log_lines(d, refused ? LOG_ERROR : LOG_WARN, "topology.problem", report->problems);
-    keep_problem(d, report->problems);
-    if (!refused)
-        choose_route(d, report);
-    if (!first) {
-        daemon_intake_is(d, d->objects.facts[0].type);
-        return;
-    }
-    if (refused) {
-        log_event(&d->log.sink, LOG_ERROR, "topology.refused", "fix=" LOG_Q,
+    /* A problem ends the daemon only at the start. Later it is shown in /status until it is fixed. */
+    bool first = is_starting(v);
+    bool refused = first && report->result == TOPOLOGY_PROBLEMS;
+    log_lines(v, LOG_WARN, "topology.warning", report->warnings);
+    log_lines(v, LOG_INFO, "topology.note", report->notes);
+    log_lines(v, refused ? LOG_ERROR : LOG_WARN, "topology.problem", report->problems);
+    v->topology_warned = report->warnings[0] != '\0';
+    snprintf(v->topology_problem, sizeof v->topology_problem, "%.*s",
+             (int)strcspn(report->problems, "\n"), report->problems);
+    if (refused)
+        log_event(o->log, LOG_ERROR, "topology.refused", "fix=" LOG_Q,
                   "what is refused needs the rights in harbingerd(8); what differs or is missing, "
                   "'harbinger check' with the same options says how to mend");
-        daemon_fail(d, ERR_CONFIG);
+    int r = refused ? ERR_CONFIG : queue_topology_checked(v->queue, report);
+    if (!first)
         return;
-    }
-    int r = daemon_start_running(d);
-    if (r < 0)
-        daemon_fail(d, r);
-    else
-        daemon_intake_is(d, d->objects.facts[0].type);
+    if (r == 0)
+        r = reports_new(v->consume, o->conf->reports.queue, v->queue->pipeline, &v->reports);
+    o->on_started(o->ctx, r);
 }
 
 static enum topology_mode topology_mode(const struct conf *c)
@@ -106,93 +80,70 @@ static enum topology_mode topology_mode(const struct conf *c)
     return TOPOLOGY_DECLARE;
 }
 
-/* Each time the link is up, and when something fails: what was there may be gone. */
-void daemon_ask_topology(struct daemon *d)
+/* Runs after each connect and while something fails, because a queue may have been deleted. */
+static void check_topology(void *ctx)
 {
-    d->asked_at = clock_now();
+    struct vhost *v = ctx;
+    struct topology_of *wanted = &v->queue->topology;
     struct topology_job job = {
-        .mode = topology_mode(&d->conf),
-        .objects = d->objects.objects,
-        .n_objects = d->objects.n,
-        .facts = d->objects.facts,
+        .mode = topology_mode(v->options.conf),
+        .objects = wanted->objects,
+        .n_objects = wanted->n,
+        .facts = wanted->facts,
         .done = on_topology,
-        .ctx = d,
+        .ctx = v,
     };
-    topology_free(d->topology);
-    d->topology = NULL;
-    if (topology_run(d->consume, &job, &d->topology) < 0)
-        ask_again(d);
+    v->checked_at = clock_now();
+    topology_free(v->check);
+    v->check = NULL;
+    if (topology_run(v->consume, &job, &v->check) < 0)
+        check_failed(v);
 }
 
-static void on_consume_up(void *ctx)
+void vhost_tick(struct vhost *v, mono_t now)
 {
-    struct daemon *d = ctx;
-    d->lost[LINK_CONSUME][0] = '\0';
-    daemon_ask_topology(d);
+    queue_tick(v->queue, now);
+    if (v->queue->sm.state != QUEUE_RUNNING || !link_is_up(v->consume) || v->check != NULL)
+        return;
+    bool failing = !reports_is_up(v->reports) || queue_may_lack_topology(v->queue);
+    mono_t pause = failing ? RECHECK_WHILE_FAILING : RECHECK_OLD_PROBLEM;
+    if ((failing || v->topology_problem[0] != '\0') && now - v->checked_at >= pause)
+        check_topology(v);
 }
 
-static void on_publish_up(void *ctx)
-{
-    struct daemon *d = ctx;
-    d->lost[LINK_PUBLISH][0] = '\0';
-}
+/* ---- the connections ---- */
 
-static void tell_lost(struct daemon *d, int which, const struct link *l, const struct loss *why)
-{
-    char words[320];
-    loss_format(why, words, sizeof words);
-    snprintf(d->lost[which], sizeof d->lost[which], "no %s connection to %.150s: %s", link_name(l),
-             link_peer(l), words);
-}
-
-static void on_consume_down(void *ctx, const struct loss *why)
-{
-    struct daemon *d = ctx;
-    tell_lost(d, LINK_CONSUME, d->consume, why);
-}
-
-static void on_publish_down(void *ctx, const struct loss *why)
-{
-    struct daemon *d = ctx;
-    tell_lost(d, LINK_PUBLISH, d->publish, why);
-}
-
-/* The secret file is read at every login, so that a rotated password needs no restart. */
+/* The file is read at every login, so that a rotated password needs no restart. */
 static int read_password(void *ctx, struct buf *out)
 {
-    struct daemon *d = ctx;
+    const struct vhost *v = ctx;
     struct err err = {0};
-    int r = secret_read(d->conf.amqp.password_file, out, &err);
+    int r = secret_read(v->options.conf->amqp.password_file, out, &err);
     if (r < 0)
-        log_event(&d->log.sink, LOG_ERROR, "password_file", "reason=" LOG_Q, err.msg);
+        log_event(v->options.log, LOG_ERROR, "password_file", "reason=" LOG_Q, err.msg);
     return r;
 }
 
-static void on_stopped(void *ctx)
+static void on_link_stopped(void *ctx)
 {
-    daemon_link_stopped(ctx);
+    const struct vhost *v = ctx;
+    if (link_is_stopped(v->consume) && link_is_stopped(v->publish))
+        v->options.on_closed(v->options.ctx);
 }
 
-void daemon_renew_tls(struct daemon *d)
+static int make_links(struct vhost *v, struct err *err)
 {
-    struct err err = {0};
-    if (d->tls.ctx != NULL && tls_caller_read(&d->tls, &err) < 0)
-        log_event(&d->log.sink, LOG_ERROR, "tls.reload", "reason=" LOG_Q " effect=" LOG_Q, err.msg,
-                  "the old files stay");
-}
-
-int daemon_make_links(struct daemon *d, struct err *err)
-{
-    const struct conf *c = &d->conf;
-    int r = trust_read(c, &d->tls, err);
+    const struct conf *c = v->options.conf;
+    const struct log_sink *log = v->options.log;
+    int r = trust_read(c, &v->tls, err);
     if (r < 0)
         return r;
-    if (d->tls.ctx != NULL && d->tls.trust.anyone)
-        log_event(&d->log.sink, LOG_WARN, "tls.unverified", "option=amqp.verify effect=" LOG_Q,
+    if (v->tls.ctx != NULL && v->tls.trust.anyone)
+        log_event(log, LOG_WARN, "tls.unverified", "option=amqp.verify effect=" LOG_Q,
                   "whoever answers is taken for RabbitMQ");
     struct link_options o = {
         .name = "consume",
-        .instance = d->instance,
+        .instance = v->options.instance,
         .uris = (const char *const *)c->amqp.uri.v,
         .n_uris = c->amqp.uri.n,
         .connect_timeout_for = c->amqp.connect_timeout,
@@ -201,20 +152,91 @@ int daemon_make_links(struct daemon *d, struct err *err)
         .heartbeat_s = (int)((c->amqp.heartbeat + MONO_S - 1) / MONO_S),
         .frame_max = (uint32_t)c->amqp.frame_max,
         .seed = random_seed(),
-        .tls = &d->tls,
+        .tls = &v->tls,
         .password = c->amqp.password_file[0] != '\0' ? read_password : NULL,
-        .on_up = on_consume_up,
-        .on_down = on_consume_down,
-        .on_stopped = on_stopped,
-        .ctx = d,
+        .on_up = check_topology,
+        .on_stopped = on_link_stopped,
+        .ctx = v,
     };
-    r = link_new(d->base, &d->log.sink, &o, &d->consume, err);
+    r = link_new(v->options.base, log, &o, &v->consume, err);
     if (r < 0)
         return r;
     o.name = "publish";
-    o.beside = d->consume;
+    o.beside = v->consume;
     o.seed = random_seed();
-    o.on_up = on_publish_up;
-    o.on_down = on_publish_down;
-    return link_new(d->base, &d->log.sink, &o, &d->publish, err);
+    o.on_up = NULL;
+    return link_new(v->options.base, log, &o, &v->publish, err);
+}
+
+void vhost_start(struct vhost *v)
+{
+    link_start(v->consume);
+    link_start(v->publish);
+}
+
+void vhost_close(struct vhost *v)
+{
+    link_stop(v->publish);
+    link_stop(v->consume);
+}
+
+void vhost_retry_now(struct vhost *v)
+{
+    link_hurry(v->consume);
+    link_hurry(v->publish);
+}
+
+void vhost_reload(struct vhost *v)
+{
+    struct err err = {0};
+    queue_reload(v->queue);
+    if (v->tls.ctx != NULL && tls_caller_read(&v->tls, &err) < 0)
+        log_event(v->options.log, LOG_ERROR, "tls.reload", "reason=" LOG_Q " effect=" LOG_Q,
+                  err.msg, "the old files stay");
+}
+
+/* ---- life cycle ---- */
+
+static int make_queue(struct vhost *v, struct err *err)
+{
+    struct queue_options o = {
+        .conf = v->options.conf,
+        .log = v->options.log,
+        .consume = v->consume,
+        .publish = v->publish,
+        .listeners = v->options.listeners,
+        .on_idle = v->options.on_idle,
+        .ctx = v->options.ctx,
+    };
+    return queue_new(&o, &v->queue, err);
+}
+
+int vhost_new(const struct vhost_options *o, struct vhost **out, struct err *err)
+{
+    struct vhost *v = calloc(1, sizeof *v);
+    if (v == NULL)
+        return err_set(err, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+    v->options = *o;
+    int r = make_links(v, err);
+    if (r == 0)
+        r = make_queue(v, err);
+    if (r < 0) {
+        vhost_free(v);
+        return r;
+    }
+    *out = v;
+    return 0;
+}
+
+void vhost_free(struct vhost *v)
+{
+    if (v == NULL)
+        return;
+    topology_free(v->check);
+    reports_free(v->reports);
+    queue_free(v->queue);
+    link_free(v->publish);
+    link_free(v->consume);
+    tls_caller_fini(&v->tls);
+    free(v);
 }

@@ -1,6 +1,6 @@
 /*
  * Exercises the files of src/io/proxy without sockets: a session between a client and a RabbitMQ that
- * both say anything. The station must get each delivery back exactly once, with whatever either side
+ * both say anything. The service must get each delivery back exactly once, with whatever either side
  * does, and all memory must be free at the end.
  *
  * Input: records of what (side in bit 0, kind in bits 1 and 2, method above), length, that many
@@ -58,8 +58,8 @@ static void other(struct proxy_world *w, uint8_t what)
     switch (what % 4) {
     case 0: proxy_world_put(w, w->n_messages < 1000 ? 3 : 0); break;
     case 1:
-        w->world.now += 10 * MONO_MS;
-        MUST(world_end_returns(&w->world) > w->world.now);
+        w->context.now += 10 * MONO_MS;
+        MUST(proxy_context_end_returns(&w->context) > w->context.now);
         break;
     case 2:
         while (proxy_world_take(w, SIDE_CLIENT, &f))
@@ -107,7 +107,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         size_t n = data[1] < size - 2 ? data[1] : size - 2;
         if (!run(&w, data[0], (struct input){data + 2, n}))
             break;
-        (void)world_pump(&w.world);
+        (void)proxy_context_pump(&w.context);
         (void)session_window(&w.session);
         data += 2 + n;
         size -= 2 + n;

@@ -1,6 +1,6 @@
 /*
  * Exercises src/core/pipeline on what workers send: report bodies, printed keys and ids (report.c, key.c,
- * id.c, flow.c).
+ * id.c, pipeline.c).
  *
  * Every element of a body ends in exactly one count, only the learned ones reach the predictor, and
  * a key or id that is accepted prints as it was read.
@@ -41,25 +41,25 @@ static void reads_as_it_prints(struct text t)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct text t = {(const char *)data, size};
-    struct flow_options o = {.rules = {.max_duration_ms = 1000}, .remembered_ids = 16};
+    struct pipeline_options o = {.rules = {.max_duration_ms = 1000}, .remembered_ids = 16};
     hb_predictor_options_init(&o.predictor);
     o.predictor.max_keys = 4;
-    struct flow *f = flow_new(&o, NULL);
+    struct pipeline *f = pipeline_new(&o, NULL);
     must(f != NULL);
 
     uint64_t elements = 0, counted = 0;
     report_parse(t.p, t.n, count_element, &elements);
-    flow_report_body(f, t.p, t.n, 1);
-    const struct flow_stats *s = flow_stats(f);
-    for (int r = 0; r < FLOW_N_RESULTS; r++)
+    pipeline_report_body(f, t.p, t.n, 1);
+    const struct pipeline_stats *s = pipeline_stats(f);
+    for (int r = 0; r < PIPELINE_N_RESULTS; r++)
         counted += s->reports[r];
     must(counted == elements);
 
     struct hb_predictor_stats p;
-    hb_predictor_stats(flow_predictor(f), &p);
-    must(p.observations == s->reports[FLOW_LEARNED]);
-    must(hb_predictor_check(flow_predictor(f)) == NULL);
+    hb_predictor_stats(pipeline_predictor(f), &p);
+    must(p.observations == s->reports[PIPELINE_LEARNED]);
+    must(hb_predictor_check(pipeline_predictor(f)) == NULL);
     reads_as_it_prints(t);
-    flow_free(f);
+    pipeline_free(f);
     return 0;
 }

@@ -24,7 +24,7 @@ static struct event_base *base_of(void)
     return base;
 }
 
-/* ---- the station ---- */
+/* ---- the service ---- */
 
 static mono_t now_of(void *ctx)
 {
@@ -93,7 +93,7 @@ void rpc_world_init(struct rpc_world *w)
                             .max_streams = 64,
                             .max_message_bytes = 64 << 10,
                             .max_connection_bytes = 256 << 10};
-    struct rpc_station station = {.ctx = w,
+    struct rpc_service service = {.ctx = w,
                                   .broker = w->broker,
                                   .instance = 1,
                                   .now = now_of,
@@ -101,7 +101,7 @@ void rpc_world_init(struct rpc_world *w)
                                   .touched = touched,
                                   .drain = drain,
                                   .draining = draining};
-    must(rpc_server_new(base_of(), &o, &station, &w->server, &e) == 0);
+    must(rpc_server_new(base_of(), &o, &service, &w->server, &e) == 0);
     w->server->n_producers = w->server->n_consumers = 2;
     connect_client(w);
 }

@@ -50,7 +50,7 @@ static mono_t now_of(void *ctx)
     return (mono_t)t.tv_sec * MONO_S + t.tv_nsec;
 }
 
-/* ---- the station ---- */
+/* ---- the service ---- */
 
 static int pull(void *ctx, uint64_t consumer, struct proxy_delivery *out)
 {
@@ -282,7 +282,7 @@ static int make(struct program *p, int argc, char **argv, struct err *e)
         .guest_anyone = number(argc, argv, "guest", 0) != 0,
         .log = &sink,
     };
-    struct proxy_station station = {
+    struct proxy_service service = {
         .ctx = p,
         .vhost = vhost != NULL ? vhost : "/",
         .work = option(argc, argv, "work"),
@@ -294,9 +294,9 @@ static int make(struct program *p, int argc, char **argv, struct err *e)
         .draining = draining,
         .waiting = waiting,
     };
-    if (station.work == NULL)
-        station.work = "work";
-    return proxy_server_new(p->base, &o, &station, &p->server, e);
+    if (service.work == NULL)
+        service.work = "work";
+    return proxy_server_new(p->base, &o, &service, &p->server, e);
 }
 
 int main(int argc, char **argv)

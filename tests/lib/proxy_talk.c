@@ -116,7 +116,7 @@ const char *talk_said(enum side to)
 
 void talk_pump(void)
 {
-    (void)world_pump(&talk.world);
+    (void)proxy_context_pump(&talk.context);
 }
 
 void talk_settle(uint32_t method, uint64_t tag, unsigned bits)

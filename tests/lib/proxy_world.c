@@ -17,11 +17,11 @@ void must_hold(bool holds, const char *what, const char *file, int line)
     abort();
 }
 
-/* ---- the station ---- */
+/* ---- the service ---- */
 
 static mono_t now(void *ctx)
 {
-    return ((struct proxy_world *)ctx)->world.now;
+    return ((struct proxy_world *)ctx)->context.now;
 }
 
 static int pull(void *ctx, uint64_t consumer, struct proxy_delivery *out)
@@ -46,7 +46,7 @@ static int pull(void *ctx, uint64_t consumer, struct proxy_delivery *out)
         .id = i,
         .token = m->token,
         .redelivered = m->n_failed + m->n_put_back + m->n_abandoned > 0,
-        .due_at = i <= w->n_kept ? w->world.now + 3600 * MONO_S : 0,
+        .due_at = i <= w->n_kept ? w->context.now + 3600 * MONO_S : 0,
         .exchange = text_of("e"),
         .routing_key = text_of("key"),
         .props = {props, 3 + (size_t)n},
@@ -239,7 +239,7 @@ void proxy_world_init(struct proxy_world *w, const struct proxy_options *o)
                                                   .max_connection_bytes = 1 << 20,
                                                   .unlimited_window = 250,
                                                   .early_ack = MONO_MS};
-    struct proxy_station station = {.ctx = w,
+    struct proxy_service service = {.ctx = w,
                                     .vhost = "/",
                                     .work = "work",
                                     .intake = "intake",
@@ -252,9 +252,9 @@ void proxy_world_init(struct proxy_world *w, const struct proxy_options *o)
                                     .waiting = waiting,
                                     .learn = learn};
     *w = (struct proxy_world){0};
-    world_init(&w->world, o != NULL ? o : &defaults, &station);
-    w->world.now = MONO_S;
-    session_init(&w->session, &w->world, true);
+    proxy_context_init(&w->context, o != NULL ? o : &defaults, &service);
+    w->context.now = MONO_S;
+    session_init(&w->session, &w->context, true);
     say_hello(w);
 }
 
@@ -282,10 +282,10 @@ void proxy_world_fini(struct proxy_world *w)
     session_end(&w->session, PROXY_FAIL);
     MUST(failures(w) <= most);
     MUST(w->session.n_open == 0 && w->session.n_consumers == 0 && w->session.in_flight == 0);
-    MUST(w->world.ready.top == NULL && list_empty(&w->session.stalled));
-    MUST(w->world.stats.in_flight == 0 && w->world.stats.consumers == 0);
+    MUST(w->context.ready.top == NULL && list_empty(&w->session.stalled));
+    MUST(w->context.stats.in_flight == 0 && w->context.stats.consumers == 0);
     session_fini(&w->session);
-    world_fini(&w->world);
+    proxy_context_fini(&w->context);
     for (unsigned i = 1; i <= w->n_messages; i++)
         MUST(w->message[i].state != AT_WORKER);
 }

@@ -1,8 +1,8 @@
 /*
- * A session of the AMQP proxy between a test that plays the client and RabbitMQ, and a station that
+ * A session of the AMQP proxy between a test that plays the client and RabbitMQ, and a service that
  * keeps an account of every message. No socket, no clock.
  *
- * The station ends the process when a delivery is settled twice, by the wrong consumer, or never.
+ * The service ends the process when a delivery is settled twice, by the wrong consumer, or never.
  */
 #ifndef HARBINGER_TESTS_PROXY_WORLD_H
 #define HARBINGER_TESTS_PROXY_WORLD_H
@@ -33,7 +33,7 @@ struct proxy_message {
 };
 
 struct proxy_world {
-    struct world world;
+    struct proxy_context context;
     struct session session;
     struct proxy_message message[PROXY_WORLD_MESSAGES]; /* by number, from 1 */
     unsigned n_messages;

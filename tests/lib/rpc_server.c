@@ -1,5 +1,5 @@
 /*
- * rpc_server [NAME=VALUE...]: the gRPC face with flow and broker in one process and nothing else,
+ * rpc_server [NAME=VALUE...]: the gRPC face with pipeline and broker in one process and nothing else,
  * for tests and benchmarks. Prints "Ready port=N". SIGTERM shuts it down in order.
  *
  *   listen=ADDRESS:PORT certificate=FILE key=FILE token_file=FILE max_message=BYTES max_held=BYTES
@@ -22,8 +22,8 @@
 struct program {
     struct event_base *base;
     struct event *timer, *term;
-    struct flow *flow;
-    struct station *station;
+    struct pipeline *pipeline;
+    struct scheduler *scheduler;
     struct rpc_server *server;
     bool draining;
 };
@@ -45,16 +45,16 @@ static int submit(void *ctx, const struct rpc_submission *s, uint64_t *id)
     struct program *p = ctx;
     struct job job = {
         .user_id = s->producer, .body_bytes = s->payload.n, .message = s, .header = header};
-    struct station_message m = {
+    struct scheduler_message m = {
         .job = &job, .payload = s->payload, .headers = s->headers, .ttl_ns = s->ttl_ns};
-    int r = station_submit(p->station, &m, now_of(NULL));
+    int r = scheduler_submit(p->scheduler, &m, now_of(NULL));
     *id = m.id;
     return r;
 }
 
 static void arm(struct program *p)
 {
-    int64_t now = now_of(NULL), at = hb_broker_tick(station_broker(p->station), now);
+    int64_t now = now_of(NULL), at = hb_broker_tick(scheduler_broker(p->scheduler), now);
     if (at == INT64_MAX) {
         evtimer_del(p->timer);
         return;
@@ -72,13 +72,6 @@ static void touched(void *ctx)
 static void on_timer(evutil_socket_t fd, short what, void *ctx)
 {
     arm(ctx);
-}
-
-static void available(void *ctx)
-{
-    struct program *p = ctx;
-    if (p->server != NULL)
-        rpc_server_pump(p->server);
 }
 
 static void drain(void *ctx)
@@ -140,13 +133,13 @@ static void broker_options(int argc, char **argv, struct hb_broker_options *o)
     }
 }
 
-static void flow_options(int argc, char **argv, struct flow_options *o)
+static void pipeline_options(int argc, char **argv, struct pipeline_options *o)
 {
     static const struct key_source user = {KEY_USER_ID, NULL}, job_type = {KEY_HEADER, "job_type"};
     const char *mode = option(argc, argv, "mode");
-    *o = (struct flow_options){.rules = {.mode = FLOW_PREDICTIVE, .max_duration_ms = 1e9}};
+    *o = (struct pipeline_options){.rules = {.mode = PIPELINE_PREDICTIVE, .max_duration_ms = 1e9}};
     if (mode != NULL && strcmp(mode, "static") == 0)
-        o->rules.mode = FLOW_STATIC;
+        o->rules.mode = PIPELINE_STATIC;
     o->rules.key.producer[0] = user;
     o->rules.key.label[0] = job_type;
     o->rules.key.n_producer = o->rules.key.n_label = 1;
@@ -155,13 +148,13 @@ static void flow_options(int argc, char **argv, struct flow_options *o)
 
 static int make(struct program *p, int argc, char **argv, struct err *e)
 {
-    struct flow_options flow;
-    flow_options(argc, argv, &flow);
-    p->flow = flow_new(&flow, e);
-    struct station_options station = {.flow = p->flow, .available = available, .ctx = p};
-    broker_options(argc, argv, &station.broker);
-    p->station = p->flow != NULL ? station_new(&station, e) : NULL;
-    if (p->station == NULL)
+    struct pipeline_options pipeline;
+    pipeline_options(argc, argv, &pipeline);
+    p->pipeline = pipeline_new(&pipeline, e);
+    struct scheduler_options scheduler = {.pipeline = p->pipeline};
+    broker_options(argc, argv, &scheduler.broker);
+    p->scheduler = p->pipeline != NULL ? scheduler_new(&scheduler, e) : NULL;
+    if (p->scheduler == NULL)
         return e->code;
     const char *listen = option(argc, argv, "listen");
     struct rpc_options o = {
@@ -178,8 +171,9 @@ static int make(struct program *p, int argc, char **argv, struct err *e)
         .max_pull_wait = number(argc, argv, "pull_ms", 0) * MONO_MS,
         .idle_timeout = number(argc, argv, "idle_ms", 0) * MONO_MS,
     };
-    struct rpc_station port = {.ctx = p,
-                               .broker = station_broker(p->station),
+    struct rpc_service port = {.ctx = p,
+                               .broker = scheduler_broker(p->scheduler),
+                               .available = scheduler_available(p->scheduler),
                                .instance = (uint64_t)now_of(NULL),
                                .now = now_of,
                                .submit = submit,
@@ -206,8 +200,8 @@ int main(int argc, char **argv)
         fprintf(stderr, "rpc_server: %s\n", e.msg);
     }
     rpc_server_free(p.server);
-    station_free(p.station);
-    flow_free(p.flow);
+    scheduler_free(p.scheduler);
+    pipeline_free(p.pipeline);
     event_free(p.timer);
     event_free(p.term);
     event_base_free(p.base);

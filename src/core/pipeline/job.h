@@ -1,5 +1,5 @@
 /*
- * A message as the flow sees it: the properties that a key may come from, and a way to ask for a
+ * A message as the pipeline sees it: the properties that a key may come from, and a way to ask for a
  * header. A view; whoever makes it keeps the memory.
  */
 #ifndef HARBINGER_CORE_PIPELINE_JOB_H

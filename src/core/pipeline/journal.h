@@ -1,6 +1,6 @@
 /*
- * What a flow decided and what it was taught, as lines of text: enough to take all its decisions again
- * (sim/replay.h), and readable as they are. A line has six fields, a tab between two:
+ * What a pipeline decided and what it was taught, as lines of text: enough to take all its decisions again
+ * (lab/sim/replay.h), and readable as they are. A line has six fields, a tab between two:
  *
  *   time_ns   event    key           level  ms    reason
  *   8123456   job      orders/mail   1      12.5  predicted      ms: the estimate, - for none

@@ -1,17 +1,16 @@
 /*
- * The pipeline that daemon, simulator and tests share:
+ * The pipeline decides how urgent a job is, and learns from the durations of finished jobs. The daemon, the
+ * simulator and the tests share it.
  *
- *   job ─► key ─► decision ─► backend          flow_submit
- *   report ─► learning ─► the next decision    flow_report, or flow_learn where the duration comes
- *                                              from a settlement
+ *   job ─► key ─► prediction ─► decision        pipeline_decide, then pipeline_commit
+ *   duration ─► predictor                       pipeline_report for a worker's report, pipeline_learn for an ack
  *
- * Modes differ in the level alone, never in what is delivered or learned (paper 3.4, 3.9):
- *   static      the level that a hand-written map gives to the label, else the default level
- *   shadow      the default level, under SEPT the last one; the prediction is made, recorded in the
- *               id, and scored
- *   predictive  the predicted level, else the default level
+ * The mode changes only the level of a job, never what is delivered or learned (paper 3.4, 3.9):
+ *   static      the level that the user's map gives to the job's label, or else the default level
+ *   shadow      the default level (under SEPT the last one); the prediction is still made and scored
+ *   predictive  the predicted level, or else the default level
  *
- * Pure: no clock, socket, file or random number; `now` must be monotonic and the seeds are options.
+ * The module is pure. The caller passes a monotonic time, and the seeds are options.
  */
 #ifndef HARBINGER_CORE_PIPELINE_PIPELINE_H
 #define HARBINGER_CORE_PIPELINE_PIPELINE_H
@@ -20,10 +19,10 @@
 #include "base/err.h"
 #include "base/hash.h"
 #include "base/mono.h"
+#include "core/pipeline/id.h"
 #include "core/pipeline/job.h"
 #include "core/pipeline/key.h"
 #include "core/pipeline/report.h"
-#include "core/pipeline/sink.h"
 
 #include <harbinger/broker.h>
 #include <harbinger/predictor.h>
@@ -32,17 +31,17 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum flow_mode { FLOW_STATIC, FLOW_SHADOW, FLOW_PREDICTIVE };
+enum pipeline_mode { PIPELINE_STATIC, PIPELINE_SHADOW, PIPELINE_PREDICTIVE };
 
 /* Whether the priority that a producer set itself stands. `nonzero`: Celery sends 0 where its user
  * set none. */
-enum flow_respect { FLOW_RESPECT_NEVER, FLOW_RESPECT_NONZERO, FLOW_RESPECT_ALWAYS };
+enum pipeline_respect { PIPELINE_RESPECT_NEVER, PIPELINE_RESPECT_NONZERO, PIPELINE_RESPECT_ALWAYS };
 
-/* What may change while running. Everything is borrowed and must outlive the flow, or its
- * replacement by flow_set_rules. */
-struct flow_rules {
-    enum flow_mode mode;
-    enum flow_respect respect_priority;
+/* What may change while running. Everything is borrowed and must outlive the pipeline, or its
+ * replacement by pipeline_set_rules. */
+struct pipeline_rules {
+    enum pipeline_mode mode;
+    enum pipeline_respect respect_priority;
     struct key_rules key;
     double max_duration_ms; /* longer reports are refused (they are the work of another clock) */
 
@@ -51,133 +50,147 @@ struct flow_rules {
     const void *static_ctx;
 };
 
-/* Told of all that decides: each message that the backend took, and each lesson of the predictor. All
- * or none of the functions are NULL. */
-struct flow_witness {
-    void (*decided)(void *ctx, const struct ticket *t, mono_t now);
+/* What the pipeline has decided about one job. */
+struct decision {
+    unsigned level;     /* 0 is served first */
+    const char *reason; /* why the job has this level; static text */
+    double estimate_ms; /* the duration to order the job by; negative if there is none */
+    bool keep_priority; /* the producer's priority applies instead of `level` */
+    uint8_t priority;   /* the producer's priority; larger is served first */
+    struct hb_prediction prediction; /* what the predictor said, whatever the mode made of it */
+    struct key key;
+};
+
+/* Is called for each committed decision and each learned duration. The journal uses it. Either all of the
+ * functions are set, or none. */
+struct pipeline_observer {
+    void (*decided)(void *ctx, const struct decision *t, mono_t now);
     void (*learned)(void *ctx, const struct hb_lesson *lesson, mono_t now);
     void (*timed_out)(void *ctx, struct hb_key key, struct hb_key parent, double at_least_ms,
                       mono_t now);
     void *ctx;
 };
 
-struct flow_options {
-    struct flow_rules rules;
-    struct hb_predictor_options predictor; /* levels and default_level are the flow's too */
+struct pipeline_options {
+    struct pipeline_rules rules;
+    struct hb_predictor_options predictor; /* levels and default_level are the pipeline's too */
     size_t remembered_ids;                 /* 0..2^27 */
     uint64_t instance;                     /* random; differs between replicas and restarts */
     struct hash_seed seed;                 /* random */
-    struct flow_witness witness;
+    struct pipeline_observer observer;
 };
 
 /* What became of a report. All but the first teach no duration; by the rule SEPT, an error and a
  * timeout may. */
-#define FLOW_REPORT_MAP(X)                                                                        \
-    X(FLOW_LEARNED, "learned")                                                                    \
-    X(FLOW_ERROR, "error")         /* the job failed */                                           \
-    X(FLOW_TIMEOUT, "timeout")     /* the job was given up: its key is marked censored */         \
-    X(FLOW_DUPLICATE, "duplicate") /* this id was learned already */                              \
-    X(FLOW_MALFORMED, "malformed") /* no JSON, wrong types, no duration, an id of another form */ \
-    X(FLOW_NEGATIVE, "negative")   /* duration below zero */                                      \
-    X(FLOW_TOO_LONG, "too_long")   /* duration above max_duration_ms */                           \
-    X(FLOW_NO_KEY, "no_key")       /* no key, or one that is not in printed form */
+#define PIPELINE_REPORT_MAP(X)                                                                \
+    X(PIPELINE_LEARNED, "learned")                                                            \
+    X(PIPELINE_ERROR, "error")         /* the job failed */                                   \
+    X(PIPELINE_TIMEOUT, "timeout")     /* the job was given up: its key is marked censored */ \
+    X(PIPELINE_DUPLICATE, "duplicate") /* this id was learned already */                      \
+    X(PIPELINE_MALFORMED,                                                                     \
+      "malformed") /* no JSON, wrong types, no duration, an id of another form */             \
+    X(PIPELINE_NEGATIVE, "negative") /* duration below zero */                                \
+    X(PIPELINE_TOO_LONG, "too_long") /* duration above max_duration_ms */                     \
+    X(PIPELINE_NO_KEY, "no_key")     /* no key, or one that is not in printed form */
 
-enum flow_report_result {
-#define FLOW_REPORT_ENUM(name, word) name,
-    FLOW_REPORT_MAP(FLOW_REPORT_ENUM)
-#undef FLOW_REPORT_ENUM
-        FLOW_N_RESULTS
+enum pipeline_report_result {
+#define PIPELINE_REPORT_ENUM(name, word) name,
+    PIPELINE_REPORT_MAP(PIPELINE_REPORT_ENUM)
+#undef PIPELINE_REPORT_ENUM
+        PIPELINE_N_RESULTS
 };
 
 /* The word of the list above; never NULL. */
-const char *flow_report_result_name(enum flow_report_result r);
+const char *pipeline_report_result_name(enum pipeline_report_result r);
 
-/* Why a message has its level: the predictor's reasons, and three of the flow's own. */
-#define FLOW_REASON_STATIC   "static"
-#define FLOW_REASON_SHADOW   "shadow"
-#define FLOW_REASON_PRODUCER "producer_priority"
+/* Why a message has its level: the predictor's reasons, and three of the pipeline's own. */
+#define PIPELINE_REASON_STATIC   "static"
+#define PIPELINE_REASON_SHADOW   "shadow"
+#define PIPELINE_REASON_PRODUCER "producer_priority"
 
 /* What the durations are counted by: upper edges in ms; one more count is for what is longer. */
-#define FLOW_N_DURATION_BOUNDS 13
-extern const double flow_duration_bounds_ms[FLOW_N_DURATION_BOUNDS];
+#define PIPELINE_N_DURATION_BOUNDS 13
+extern const double pipeline_duration_bounds_ms[PIPELINE_N_DURATION_BOUNDS];
 
-struct flow_stats {
+struct pipeline_stats {
     uint64_t jobs;                    /* decided */
     uint64_t by_level[HB_LEVELS_MAX]; /* ... with this level */
     uint64_t kept_priority;           /* ... whose producer's priority stands (not in by_level) */
     uint64_t
         by_predicted[HB_LEVELS_MAX]; /* jobs by the level that predictive mode would give them */
-    uint64_t durations[FLOW_N_DURATION_BOUNDS + 1]; /* learned */
-    double duration_ms;                             /* their sum */
-    uint64_t reports[FLOW_N_RESULTS]; /* elements of reports, by what became of them */
+    uint64_t durations[PIPELINE_N_DURATION_BOUNDS + 1]; /* learned */
+    double duration_ms;                                 /* their sum */
+    uint64_t reports[PIPELINE_N_RESULTS]; /* elements of reports, by what became of them */
     uint64_t no_id;        /* learned without an id, so that a duplicate cannot be told */
-    uint64_t settled;      /* learned by flow_learn */
-    uint64_t overrun;      /* marked by flow_censor */
+    uint64_t settled;      /* learned by pipeline_learn */
+    uint64_t overrun;      /* marked by pipeline_censor */
     size_t remembered_ids; /* now */
 };
 
-struct flow;
+struct pipeline;
 
-/* NULL with `err` set when memory is short or an option is out of range. Free with flow_free. */
-struct flow *flow_new(const struct flow_options *o, struct err *err) MUST_CHECK;
-void flow_free(struct flow *f);
+/* NULL with `err` set when memory is short or an option is out of range. Free with pipeline_free. */
+struct pipeline *pipeline_new(const struct pipeline_options *o, struct err *err) MUST_CHECK;
+void pipeline_free(struct pipeline *pl);
 
 /* New rules from now on; what was learned stays. */
-void flow_set_rules(struct flow *f, const struct flow_rules *rules);
+void pipeline_set_rules(struct pipeline *pl, const struct pipeline_rules *rules);
 
-/* The predictor, for its stats, its keys and its snapshot. Belongs to the flow. */
-struct hb_predictor *flow_predictor(struct flow *f);
-const struct flow_stats *flow_stats(struct flow *f);
+/* The predictor, for its stats, its keys and its snapshot. Belongs to the pipeline. */
+struct hb_predictor *pipeline_predictor(struct pipeline *pl);
+const struct pipeline_stats *pipeline_stats(struct pipeline *pl);
 
-/*
- * Decides about one message and hands it to the backend, with the result of backend_submit. A
- * message that the backend did not take counts as not decided, so offering it again later counts
- * once.
- */
-int flow_submit(struct flow *f, struct backend *b, void *message, const struct job *job,
-                mono_t now) MUST_CHECK;
+/* Decides about a job. The job is not counted yet, because a full backend may refuse it. */
+void pipeline_decide(struct pipeline *pl, const struct job *job, mono_t now, struct decision *out);
 
-/* What the mode makes of a prediction for a message with this label: ticket->level, which is served, and
- * ticket->reason. Changes nothing else. */
-void flow_choose_level(const struct flow *f, const struct hb_prediction *p, struct text label,
-                       struct ticket *ticket);
+/* Writes the id under which a worker reports the job, and returns its length. Call it before the commit. */
+size_t pipeline_print_id(const struct pipeline *pl, const struct decision *decision,
+                         char out[ID_PRINT_BYTES]);
 
-/* What the flow would let a message of this key be ordered by now, in ms; negative: nothing, as in all
+/* Records that a backend has taken the job. */
+void pipeline_commit(struct pipeline *pl, const struct decision *decision, mono_t now);
+
+/* Sets decision->level and decision->reason from a prediction, according to the mode. */
+void pipeline_choose_level(const struct pipeline *pl, const struct hb_prediction *p,
+                           struct text label, struct decision *decision);
+
+/* What the pipeline would let a message of this key be ordered by now, in ms; negative: nothing, as in all
  * modes but the predictive one. Changes nothing. */
-double flow_estimate(struct flow *f, struct hb_key key, struct hb_key parent);
+double pipeline_estimate(struct pipeline *pl, struct hb_key key, struct hb_key parent);
 
 /* Learns from one report body (one object or a list), or from one report that came as fields (NULL:
  * it was none). */
-void flow_report_body(struct flow *f, const char *body, size_t n, mono_t now);
-void flow_report(struct flow *f, const struct report *report, mono_t now);
+void pipeline_report_body(struct pipeline *pl, const char *body, size_t n, mono_t now);
+void pipeline_report(struct pipeline *pl, const struct report *report, mono_t now);
 
 /* Learns the duration of a settled attempt, and scores what was predicted for it. One above
  * max_duration_ms counts as a report that is too long. */
-void flow_learn(struct flow *f, const struct hb_lesson *lesson, mono_t now);
+void pipeline_learn(struct pipeline *pl, const struct hb_lesson *lesson, mono_t now);
 
 /*
  * An attempt failed after lesson->duration_ms. By the rule SEPT that is learned when it is longer
  * than what is expected of the key: in an outage short jobs hang until they give up, and others wait
  * for their workers. A quick failure would make a long job look short. The paper learns from none.
  */
-void flow_learn_failure(struct flow *f, const struct hb_lesson *lesson, mono_t now);
+void pipeline_learn_failure(struct pipeline *pl, const struct hb_lesson *lesson, mono_t now);
 
-/* Learns from a job of a log, done before this flow was there, as if it had been submitted at `at` and its
- * duration were known by then. Counts and witness do not hear of it. */
-void flow_teach(struct flow *f, const struct job *job, double duration_ms, mono_t at);
+/* Learns from a job of a log, done before this pipeline was there, as if it had been submitted at `at` and its
+ * duration were known by then. Counts and observer do not hear of it. */
+void pipeline_learn_history(struct pipeline *pl, const struct job *job, double duration_ms,
+                            mono_t at);
 
 /* An attempt ran out of its lease: its key is marked. */
-void flow_censor(struct flow *f, struct hb_key key, struct hb_key parent, double lease_ms,
-                 mono_t now);
+void pipeline_censor(struct pipeline *pl, struct hb_key key, struct hb_key parent, double lease_ms,
+                     mono_t now);
 
 /* Signs that the sidecar is of no use as it is set up, looked at over the latest whole period of 60
  * s. */
-struct flow_advice {
-    bool no_reports; /* messages flow (at least 20) and not one report came */
+struct pipeline_advice {
+    bool no_reports; /* messages pipeline (at least 20) and not one report came */
     bool one_key;    /* all of at least 100 messages had the same key */
 };
 
 /* Call it at least once per second; fills *out and returns true when a period has just ended. */
-bool flow_advise(struct flow *f, mono_t now, struct flow_advice *out);
+bool pipeline_advise(struct pipeline *pl, mono_t now, struct pipeline_advice *out);
 
 #endif

@@ -1,101 +1,101 @@
 #include "core/pipeline/scheduler.h"
 
-#include "core/pipeline/sink_impl.h"
-
 #include <stdlib.h>
 
-struct station {
-    struct backend backend;
-    struct station_options options;
+struct scheduler {
+    struct scheduler_options options;
     struct hb_broker *broker;
-    mono_t now; /* of the submission that is under way */
+    struct notifier available;
 };
 
-static unsigned level_of(const struct station *s, const struct ticket *t)
+static unsigned level_of(const struct scheduler *s, const struct decision *decision)
 {
-    if (!t->keep_priority)
-        return t->level;
+    if (!decision->keep_priority)
+        return decision->level;
     unsigned lowest = s->options.broker.levels - 1;
-    return t->priority < lowest ? lowest - t->priority : 0;
+    return decision->priority < lowest ? lowest - decision->priority : 0;
 }
 
-static int submit(struct backend *b, void *message, const struct ticket *t)
+int scheduler_submit(struct scheduler *s, struct scheduler_message *m, mono_t now)
 {
-    struct station *s = CONTAINER_OF(b, struct station, backend);
-    struct station_message *m = message;
-    m->level = level_of(s, t);
-    m->reason = t->reason;
-    m->estimate_ms = t->estimate_ms;
+    struct decision decision;
+    pipeline_decide(s->options.pipeline, m->job, now, &decision);
+    m->level = level_of(s, &decision);
+    m->reason = decision.reason;
+    m->estimate_ms = decision.estimate_ms;
     struct hb_submission submission = {
         .payload = m->payload,
         .headers = m->headers,
         .owner = m->owner,
-        .key = {t->raw_key.p, t->raw_key.n},
-        .n_parent = t->n_parent,
+        .key = {decision.key.raw, decision.key.n},
+        .n_parent = decision.key.n_parent,
         .level = m->level,
-        .estimate_ms = t->estimate_ms,
-        .predicted = t->predicted,
-        .predicted_level = t->predicted_level,
-        .predicted_ms = t->predicted_ms,
+        .estimate_ms = decision.estimate_ms,
+        .predicted = decision.prediction.has_estimate,
+        .predicted_level = decision.prediction.level,
+        .predicted_ms = decision.prediction.estimate_ms,
         .ttl_ns = m->ttl_ns,
     };
-    return hb_broker_submit(s->broker, &submission, s->now, &m->id, &m->message);
+    int r = hb_broker_submit(s->broker, &submission, now, &m->id, &m->message);
+    if (r == HB_BROKER_OK)
+        pipeline_commit(s->options.pipeline, &decision, now);
+    return r;
 }
 
-static const struct backend_ops station_ops = {
-    .name = "harbinger", .submit = submit, .unprinted = true};
+/* ---- the broker's events ---- */
 
 static void learn(void *ctx, const struct hb_lesson *lesson, int64_t now)
 {
-    const struct station *s = ctx;
-    flow_learn(s->options.flow, lesson, now);
+    const struct scheduler *s = ctx;
+    pipeline_learn(s->options.pipeline, lesson, now);
 }
 
 static void failed(void *ctx, const struct hb_lesson *lesson, int64_t now)
 {
-    const struct station *s = ctx;
-    flow_learn_failure(s->options.flow, lesson, now);
+    const struct scheduler *s = ctx;
+    pipeline_learn_failure(s->options.pipeline, lesson, now);
 }
 
 static void censor(void *ctx, struct hb_key key, struct hb_key parent, double lease_ms, int64_t now)
 {
-    const struct station *s = ctx;
-    flow_censor(s->options.flow, key, parent, lease_ms, now);
+    const struct scheduler *s = ctx;
+    pipeline_censor(s->options.pipeline, key, parent, lease_ms, now);
 }
 
 static void ended(void *ctx, void *owner, const struct hb_end *end, int64_t now)
 {
-    const struct station *s = ctx;
+    const struct scheduler *s = ctx;
     if (s->options.ended != NULL)
         s->options.ended(s->options.ctx, owner, end, now);
 }
 
 static double estimate(void *ctx, struct hb_key key, struct hb_key parent)
 {
-    const struct station *s = ctx;
-    return flow_estimate(s->options.flow, key, parent);
+    const struct scheduler *s = ctx;
+    return pipeline_estimate(s->options.pipeline, key, parent);
 }
 
 static void available(void *ctx)
 {
-    const struct station *s = ctx;
-    if (s->options.available != NULL)
-        s->options.available(s->options.ctx);
+    struct scheduler *s = ctx;
+    notifier_notify(&s->available);
 }
 
-struct station *station_new(const struct station_options *o, struct err *err)
+/* ---- life cycle ---- */
+
+struct scheduler *scheduler_new(const struct scheduler_options *o, struct err *err)
 {
     char why[160];
     if (!hb_broker_options_valid(&o->broker, why, sizeof why)) {
         err_set(err, ERR_INVALID, "broker: %s", why);
         return NULL;
     }
-    struct station *s = calloc(1, sizeof *s);
+    struct scheduler *s = calloc(1, sizeof *s);
     if (s != NULL) {
         struct hb_broker_events events = {learn, failed, censor, ended, estimate, available, s};
-        s->backend.ops = &station_ops;
+        notifier_init(&s->available);
         s->options = *o;
-        s->options.broker.workload = hb_predictor_workload(flow_predictor(o->flow));
+        s->options.broker.workload = hb_predictor_workload(pipeline_predictor(o->pipeline));
         s->broker = hb_broker_new(&s->options.broker, &events);
     }
     if (s != NULL && s->broker != NULL)
@@ -105,21 +105,26 @@ struct station *station_new(const struct station_options *o, struct err *err)
     return NULL;
 }
 
-void station_free(struct station *s)
+void scheduler_free(struct scheduler *s)
 {
     if (s == NULL)
         return;
+    notifier_fini(&s->available);
     hb_broker_free(s->broker);
     free(s);
 }
 
-struct hb_broker *station_broker(struct station *s)
+struct hb_broker *scheduler_broker(struct scheduler *s)
 {
     return s->broker;
 }
 
-int station_submit(struct station *s, struct station_message *m, mono_t now)
+struct pipeline *scheduler_pipeline(struct scheduler *s)
 {
-    s->now = now;
-    return flow_submit(s->options.flow, &s->backend, m, m->job, now);
+    return s->options.pipeline;
+}
+
+struct notifier *scheduler_available(struct scheduler *s)
+{
+    return &s->available;
 }

@@ -1,10 +1,8 @@
 /*
- * The flow with the linked broker as its server, closed into a loop: a message is decided about at
- * ingress, waits in the broker, and its settlement teaches the next decision.
+ * The scheduler joins a pipeline and a broker. The pipeline estimates each submitted job, the broker orders
+ * the waiting jobs, and the pipeline learns the duration of each job that a worker acknowledges.
  *
- *   station_submit ─► flow ─► broker ─► (pull, ack: hb_broker_*) ─► flow_learn
- *
- * Daemon, simulator, tests and benchmarks use this one. Pure, as its parts are.
+ * It does not know where a job comes from, so several intakes can feed one scheduler. The module is pure.
  */
 #ifndef HARBINGER_CORE_PIPELINE_SCHEDULER_H
 #define HARBINGER_CORE_PIPELINE_SCHEDULER_H
@@ -12,48 +10,51 @@
 #include "base/compiler.h"
 #include "base/err.h"
 #include "base/mono.h"
+#include "base/notifier.h"
 #include "core/pipeline/pipeline.h"
 
 #include <harbinger/broker.h>
 
 #include <stdint.h>
 
-struct station;
+struct scheduler;
 
-struct station_options {
-    struct flow *flow;               /* borrowed; its levels are the broker's */
-    struct hb_broker_options broker; /* copied; workload: the flow's, whatever stands here */
+struct scheduler_options {
+    struct pipeline *pipeline;       /* borrowed; it must have as many levels as the broker */
+    struct hb_broker_options broker; /* its `workload` is ignored: the pipeline's is used */
 
-    /* As in struct hb_broker_events. May be NULL. */
+    /* A message with an owner has left the broker (struct hb_broker_events). May be NULL. */
     void (*ended)(void *ctx, void *owner, const struct hb_end *end, int64_t now);
-    void (*available)(void *ctx);
     void *ctx;
 };
 
-/* NULL with `err` set when memory is short or an option is out of range. Free with station_free. */
-struct station *station_new(const struct station_options *o, struct err *err) MUST_CHECK;
-void station_free(struct station *s);
+/* Returns NULL with `err` set if memory is short or an option is out of range. */
+struct scheduler *scheduler_new(const struct scheduler_options *o, struct err *err) MUST_CHECK;
+void scheduler_free(struct scheduler *s);
 
-/* For everything but submitting. Belongs to the station. */
-struct hb_broker *station_broker(struct station *s);
+/* Workers pull from this broker and settle at it. Submit only through scheduler_submit. */
+struct hb_broker *scheduler_broker(struct scheduler *s);
+struct pipeline *scheduler_pipeline(struct scheduler *s);
 
-struct station_message {
+/* Notifies when a job becomes available to pull. A subscriber must not call the broker from its callback. */
+struct notifier *scheduler_available(struct scheduler *s);
+
+struct scheduler_message {
     const struct job *job;
     struct hb_bytes payload, headers; /* copied */
-    void *owner;                      /* NULL: the broker's alone */
-    int64_t ttl_ns;                   /* HB_TTL_DEFAULT, 0 = for ever, or > 0 */
+    void *owner;                      /* NULL if only the broker has the message */
+    int64_t ttl_ns;                   /* HB_TTL_DEFAULT, 0 for no limit, or the limit */
 
-    uint64_t id;                /* written: never 0 */
-    struct hb_message *message; /* written: with an owner, its handle */
-
-    /* Written: the decision. The reason is static text; an estimate below 0 is none. */
+    /* scheduler_submit writes the rest. */
+    uint64_t id;                /* never 0 */
+    struct hb_message *message; /* the handle of a message that has an owner */
     unsigned level;
-    const char *reason;
-    double estimate_ms;
+    const char *reason; /* static text */
+    double estimate_ms; /* negative if there is none */
 };
 
-/* HB_BROKER_OK, FULL or NOMEM. A producer's own priority p, where it stands, means level
- * levels - 1 - p, at least 0. */
-int station_submit(struct station *s, struct station_message *m, mono_t now) MUST_CHECK;
+/* Returns HB_BROKER_OK, FULL or NOMEM. Where the producer's priority p applies, the job gets the level
+ * levels - 1 - p, or 0 if that is negative. */
+int scheduler_submit(struct scheduler *s, struct scheduler_message *m, mono_t now) MUST_CHECK;
 
 #endif

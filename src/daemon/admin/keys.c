@@ -1,5 +1,6 @@
-/* The keys and what is known of them: /keys and /why. */
-#include "daemon/admin/admin_internal.h"
+#include "daemon/admin/keys.h"
+
+#include "daemon/admin/stats.h"
 #include "io/os/clock.h"
 
 #include <jansson.h>
@@ -39,36 +40,35 @@ static bool add(void *ctx, const struct hb_key_info *info)
     return json_array_append_new(ctx, describe(info)) == 0;
 }
 
-/* Takes `o`. */
-static int dump(json_t *o, struct buf *out)
+static json_t *policy_json(const struct daemon *d)
 {
-    char *text = o != NULL ? json_dumps(o, JSON_INDENT(2) | JSON_REAL_PRECISION(9)) : NULL;
-    int r = text != NULL ? buf_printf(out, "%s\n", text) : ERR_NOMEM;
-    free(text);
-    json_decref(o);
-    return r;
+    struct stats s;
+    stats_collect(d, &s);
+    json_t *status = stats_json(&s, "policy.");
+    json_t *policy = json_incref(json_object_get(status, "policy"));
+    json_decref(status);
+    return policy;
 }
 
 static struct hb_predictor *predictor_of(const struct daemon *d)
 {
-    return flow_predictor(d->flow);
+    return pipeline_predictor(d->vhost->queue->pipeline);
 }
 
-int face_keys(const struct daemon *d, size_t limit, struct buf *out)
+json_t *keys_list(const struct daemon *d, size_t limit)
 {
     struct hb_predictor_stats s;
     json_t *keys = json_array();
     hb_predictor_stats(predictor_of(d), &s);
     if (!hb_predictor_busiest_keys(predictor_of(d), clock_now(), limit, add, keys)) {
         json_decref(keys);
-        return ERR_NOMEM;
+        return NULL;
     }
-    return dump(json_pack("{s:o, s:I, s:o}", "policy", face_policy(d), "total", (json_int_t)s.keys,
-                          "keys", keys),
-                out);
+    return json_pack("{s:o, s:I, s:o}", "policy", policy_json(d), "total", (json_int_t)s.keys,
+                     "keys", keys);
 }
 
-/* A key of which too little is known itself may have an estimate through its parent. */
+/* A key with too few samples may get its estimate from its parent. */
 static void look_further(const struct daemon *d, const struct key *key, struct hb_key_info *info)
 {
     struct hb_predictor *p = predictor_of(d);
@@ -86,26 +86,25 @@ static void look_further(const struct daemon *d, const struct key *key, struct h
         info->level = hb_predictor_level_of(p, info->estimate_ms);
 }
 
-/* The level that the next message really gets: in other modes than the predictive one, not the predicted. */
+/* The level that the next job gets. It is the predicted one only in predictive mode. */
 static json_t *served(const struct daemon *d, const struct key *key, const struct hb_key_info *info)
 {
     struct hb_prediction p = {.level = info->level, .reason = info->reason};
     struct text rest = {key->raw, key->n};
-    struct ticket ticket = {0};
+    struct decision decision = {0};
     (void)key_cut_part(&rest); /* the producer; the label is next */
-    flow_choose_level(d->flow, &p, key_cut_part(&rest), &ticket);
-    return json_pack("{s:I, s:s}", "level", (json_int_t)ticket.level, "reason", ticket.reason);
+    pipeline_choose_level(d->vhost->queue->pipeline, &p, key_cut_part(&rest), &decision);
+    return json_pack("{s:I, s:s}", "level", (json_int_t)decision.level, "reason", decision.reason);
 }
 
-int face_why(const struct daemon *d, struct text printed, struct buf *out)
+json_t *keys_explain(const struct daemon *d, struct text printed)
 {
     struct key key;
     struct hb_key_info info;
     struct hb_predictor *p = predictor_of(d);
     size_t n;
     if (key_parse(printed, d->conf.policy == CONF_POLICY_SEPT, &key) < 0)
-        return buf_printf(out, "{\"error\": \"this is no key as messages carry it, "
-                               "PRODUCER/LABEL\"}\n");
+        return json_pack("{s:s}", "error", "this is no key as messages carry it, PRODUCER/LABEL");
     (void)hb_predictor_explain(p, (struct hb_key){key.raw, key.n}, clock_now(), &info);
     if (info.n == 0 || info.reason == HB_COLD_KEY)
         look_further(d, &key, &info);
@@ -114,12 +113,12 @@ int face_why(const struct daemon *d, struct text printed, struct buf *out)
     for (size_t i = 0; i < n; i++)
         json_array_append_new(boundaries, json_real(at[i]));
     json_t *o = describe(&info);
-    json_t *more = json_pack("{s:o, s:o, s:o}", "policy", face_policy(d), "boundaries_ms",
+    json_t *more = json_pack("{s:o, s:o, s:o}", "policy", policy_json(d), "boundaries_ms",
                              boundaries, "served", served(d, &key, &info));
     if (json_object_update(o, more) < 0) {
         json_decref(o);
         o = NULL;
     }
     json_decref(more);
-    return dump(o, out);
+    return o;
 }

@@ -1,16 +1,12 @@
-/* The daemon's HTTP face: /metrics, /status, /livez, /readyz. */
+/* The HTTP pages for operators: /metrics, /status, /keys, /why, /livez and /readyz. */
 #ifndef HARBINGER_DAEMON_ADMIN_ROUTES_H
 #define HARBINGER_DAEMON_ADMIN_ROUTES_H
 
-#include "base/compiler.h"
-#include "base/err.h"
+#include "daemon/daemon.h"
+#include "io/http/http.h"
 
-struct daemon;
-struct face;
-
-/* Listens at http.listen. 0, or a negative code with `err` naming the address. The daemon is
- * borrowed. */
-int face_new(struct daemon *d, struct face **out, struct err *err) MUST_CHECK;
-void face_free(struct face *f);
+/* Listens at http.listen, or sets *out to NULL if that is empty. Free the server with http_free before the
+ * daemon. Returns 0, or a negative code with `err` set. */
+int admin_listen(struct daemon *d, struct http **out, struct err *err) MUST_CHECK;
 
 #endif

@@ -1,6 +1,6 @@
 #include "daemon/backend/embedded_prefetch.h"
 
-static uint32_t wanted(const struct demand *d)
+static uint32_t wanted(const struct prefetch_sizing *d)
 {
     uint64_t enough = d->window / d->per_worker + 1;
     if (d->slots >= enough)
@@ -9,7 +9,7 @@ static uint32_t wanted(const struct demand *d)
     return n < d->window ? n : d->window;
 }
 
-uint32_t demand_limit(struct demand *d, mono_t now)
+uint32_t prefetch_sizing_limit(struct prefetch_sizing *d, mono_t now)
 {
     if (d->idle_after == 0)
         return d->window;
@@ -22,7 +22,7 @@ uint32_t demand_limit(struct demand *d, mono_t now)
     return patient ? d->limit : 0;
 }
 
-uint32_t demand_lean_limit(struct demand *d, mono_t now)
+uint32_t prefetch_sizing_lean_limit(struct prefetch_sizing *d, mono_t now)
 {
     if (d->slots == 0)
         return d->limit > 0 && now - d->worked_at < d->idle_after;

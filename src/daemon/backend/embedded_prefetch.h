@@ -11,7 +11,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-struct demand {
+struct prefetch_sizing {
     uint64_t slots;   /* messages at workers, and those that they would take now */
     uint32_t window;  /* the most that may be held */
     uint32_t limit;   /* as it is now; 0: the intake sleeps */
@@ -24,10 +24,10 @@ struct demand {
 
 /* The limit from now on. It rises at once, and falls when half of it would do, so that it does not
  * follow every pull; it becomes 0 when there were no slots for idle_after. */
-uint32_t demand_limit(struct demand *d, mono_t now);
+uint32_t prefetch_sizing_limit(struct prefetch_sizing *d, mono_t now);
 
 /* The limit while no backlog may be held: only what workers can start at once. Without slots it stays at
  * 1 for idle_after, for a worker that is between two jobs. */
-uint32_t demand_lean_limit(struct demand *d, mono_t now);
+uint32_t prefetch_sizing_lean_limit(struct prefetch_sizing *d, mono_t now);
 
 #endif

@@ -70,9 +70,9 @@ static void failed(struct parking *p, struct parking_job *job, const char *why)
 
 static int publish(struct parking *p, struct parking_job *job)
 {
-    enum outgoing_form form;
-    struct outgoing o = {
-        .message = &job->held->message,
+    enum rewrite_form form;
+    struct rewrite o = {
+        .message = &job->delivery->message,
         .id = job->id,
         .key = job->key,
         .reason = job->level_reason,
@@ -83,15 +83,15 @@ static int publish(struct parking *p, struct parking_job *job)
         .add_address = true,
         .parked_reason = why_of(job),
     };
-    struct outgoing_target to = {
+    struct rewrite_target to = {
         .exchange = text_of(""),
         .routing_key = text_of(p->options.conf->parked.queue),
         .cookie = job,
     };
-    int r = outgoing_publish(p->publisher, &o, &to, &p->props, &form);
+    int r = rewrite_publish(p->publisher, &o, &to, &p->props, &form);
     if (r == 0) {
         list_remove(&job->lane);
-        p->n_without_headers += form > OUTGOING_WHOLE;
+        p->n_without_headers += form > REWRITE_WHOLE;
     }
     return r;
 }
@@ -225,7 +225,7 @@ void parking_put(struct parking *p, struct parking_job *job, const char *why)
 {
     free(job->why);
     job->why = strdup(why);
-    held_set_aside(job->held); /* the parked queue may have to be mended first */
+    delivery_set_aside(job->delivery); /* the parked queue may have to be mended first */
     put(&p->waiting, job);
     pump(p);
 }

@@ -27,7 +27,7 @@ struct parking;
  */
 struct parking_job {
     struct list lane; /* the rest is read when it is sent */
-    struct held *held;
+    struct delivery *delivery;
     struct text id, key; /* for its headers; empty: none */
     const char *level_reason;
     unsigned level;

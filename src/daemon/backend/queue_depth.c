@@ -13,19 +13,19 @@
 /* Each refusal is an error in RabbitMQ's log. */
 #define REFUSED_FOR (30 * MONO_S)
 
-struct backlog {
+struct queue_depth {
     struct link *link;
     const char *queue;
     struct channel *ch; /* NULL: closed */
     bool asking, known;
     mono_t asked_at;
     mono_t not_before;
-    struct backlog_size size; /* while known */
+    struct queue_depth_value size; /* while known */
 };
 
-int backlog_new(struct link *l, const char *queue, struct backlog **out)
+int queue_depth_new(struct link *l, const char *queue, struct queue_depth **out)
 {
-    struct backlog *b = calloc(1, sizeof *b);
+    struct queue_depth *b = calloc(1, sizeof *b);
     if (b == NULL)
         return ERR_NOMEM;
     b->link = l;
@@ -34,7 +34,7 @@ int backlog_new(struct link *l, const char *queue, struct backlog **out)
     return 0;
 }
 
-void backlog_free(struct backlog *b)
+void queue_depth_free(struct queue_depth *b)
 {
     if (b == NULL)
         return;
@@ -44,16 +44,17 @@ void backlog_free(struct backlog *b)
 
 static void on_answer(void *ctx, const amqp_method_t *reply)
 {
-    struct backlog *b = ctx;
+    struct queue_depth *b = ctx;
     const amqp_queue_declare_ok_t *ok = reply->decoded;
-    b->size = (struct backlog_size){.waiting = ok->message_count, .consumers = ok->consumer_count};
+    b->size =
+        (struct queue_depth_value){.waiting = ok->message_count, .consumers = ok->consumer_count};
     b->asking = false;
     b->known = true;
 }
 
 static void on_closed(void *ctx, const struct loss *why)
 {
-    struct backlog *b = ctx;
+    struct queue_depth *b = ctx;
     channel_free(b->ch);
     b->ch = NULL;
     b->asking = b->known = false;
@@ -61,7 +62,7 @@ static void on_closed(void *ctx, const struct loss *why)
         b->not_before = clock_now() + REFUSED_FOR;
 }
 
-static int ask(struct backlog *b)
+static int ask(struct queue_depth *b)
 {
     struct channel_options o = {.on_closed = on_closed, .ctx = b};
     amqp_queue_declare_t declare = {.queue = lib_bytes(text_of(b->queue)), .passive = true};
@@ -72,7 +73,7 @@ static int ask(struct backlog *b)
     return r < 0 ? r : channel_call(b->ch, AMQP_QUEUE_DECLARE_METHOD, &declare, on_answer);
 }
 
-void backlog_look(struct backlog *b, mono_t now)
+void queue_depth_look(struct queue_depth *b, mono_t now)
 {
     if (b->asking && now - b->asked_at >= ANSWER_FOR)
         b->known = false;
@@ -82,7 +83,7 @@ void backlog_look(struct backlog *b, mono_t now)
     b->asked_at = now;
 }
 
-bool backlog_size(const struct backlog *b, struct backlog_size *out)
+bool queue_depth_value(const struct queue_depth *b, struct queue_depth_value *out)
 {
     if (b == NULL || !b->known)
         return false;

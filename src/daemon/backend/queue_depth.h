@@ -12,25 +12,25 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-struct backlog;
+struct queue_depth;
 struct link;
 
 /* What RabbitMQ said last. */
-struct backlog_size {
+struct queue_depth_value {
     uint32_t waiting; /* ready messages: not those that consumers have */
     uint32_t consumers;
 };
 
 /* 0 or ERR_NOMEM. Borrows both; the link should be one that publishes nothing, for RabbitMQ does not read from those
  * that do during an alarm. */
-int backlog_new(struct link *l, const char *queue, struct backlog **out) MUST_CHECK;
+int queue_depth_new(struct link *l, const char *queue, struct queue_depth **out) MUST_CHECK;
 /* Before the link. NULL does nothing. */
-void backlog_free(struct backlog *b);
+void queue_depth_free(struct queue_depth *b);
 
 /* Asks if it is time to. */
-void backlog_look(struct backlog *b, mono_t now);
+void queue_depth_look(struct queue_depth *b, mono_t now);
 
 /* False while it is not known: no connection, no such queue, or no answer for 10 s. */
-bool backlog_size(const struct backlog *b, struct backlog_size *out);
+bool queue_depth_value(const struct queue_depth *b, struct queue_depth_value *out);
 
 #endif

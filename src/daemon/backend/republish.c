@@ -1,18 +1,21 @@
 #include "daemon/backend/republish.h"
 
 #include "config/route.h"
-#include "core/pipeline/sink_impl.h"
 #include "daemon/backend/parking.h"
 #include "daemon/backend/republish_breaker.h"
 #include "daemon/backend/republish_pending.h"
+#include "daemon/backend/republish_prefetch.h"
 #include "daemon/backend/rewrite.h"
+#include "daemon/backend/stats.h"
 #include "io/amqp/publisher.h"
+#include "io/amqp/topology.h"
 #include "io/os/clock.h"
 #include "io/os/random.h"
 
 #include <event2/event.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 /* An error that ends the whole connection may be anybody's, or RabbitMQ's own: parked is who was
  * alone with it so often. */
@@ -22,39 +25,49 @@
  * one message of a key tries, and each that gets through lets so many follow, as in TCP's slow start. */
 #define TRIES_PER_CONFIRM 2
 
-struct backend_rabbitmq {
-    struct backend port;
-    const struct log_sink *log;
-    struct backend_rabbitmq_options options;
-    struct publisher *main;   /* the window */
-    struct publisher *single; /* suspects, one by one */
+struct republish {
+    struct backend backend;
+    struct backend_context context;
+    struct publisher *main;   /* publishes a window of jobs at a time */
+    struct publisher *single; /* publishes suspects one by one */
     struct parking *parking;
-    struct destination destination;
-    struct event *retry;  /* the destination's next try */
-    const char *fanout;   /* the exchange that leads to work.queue; "": the default exchange */
-    bool fanout_returned; /* it has returned a job, and none was confirmed since */
+    struct queue_depth *depth; /* of work.queue; NULL with work.exchange */
+    uint32_t stalled_depth;    /* for republish_size_intake */
+    struct breaker breaker;
+    struct event *retry; /* the breaker's timer */
+    char fanout
+        [ROUTE_NAME_BYTES]; /* the exchange that leads to work.queue; "" for the default one */
+    bool fanout_returned;   /* it has returned a job, and no job was confirmed since */
     bool draining;
+
+    /* Lists of struct pending, oldest first. */
     struct list all;
-    struct list resend;   /* for `main`, oldest first */
-    struct list later;    /* refused by a named exchange; to `resend` when the retry timer fires */
-    struct list nacked;   /* by a queue behind it; to `resend` a few at a time */
-    struct list suspects; /* for `single` */
+    struct list resend;   /* wait for `main` */
+    struct list later;    /* refused by work.exchange; they move to `resend` when the timer fires */
+    struct list nacked;   /* nacked by a queue behind it; they move to `resend` a few at a time */
+    struct list suspects; /* wait for `single` */
+
     struct buf props;
-    struct backend_rabbitmq_stats stats;
+    struct work_stats stats;
 };
 
-static void pump(struct backend_rabbitmq *b);
+static struct republish *republish_of(struct backend *backend)
+{
+    return CONTAINER_OF(backend, struct republish, backend);
+}
+
+static void pump(struct republish *b);
 
 /* Not at RabbitMQ, and no use trying: true when it is gone. */
-static bool drop_if_useless(struct backend_rabbitmq *b, struct dispatch *d, mono_t now)
+static bool drop_if_useless(struct republish *b, struct pending *job, mono_t now)
 {
-    if (held_is_stale(d->held) || b->draining) {
-        dispatch_settle(d, HELD_REQUEUE);
+    if (delivery_is_stale(job->delivery) || b->draining) {
+        pending_settle(job, DELIVERY_REQUEUE);
         return true;
     }
-    if (held_is_expired(d->held, now)) {
+    if (delivery_is_expired(job->delivery, now)) {
         b->stats.expired++;
-        dispatch_settle(d, HELD_DISCARD);
+        pending_settle(job, DELIVERY_DISCARD);
         return true;
     }
     return false;
@@ -62,129 +75,128 @@ static bool drop_if_useless(struct backend_rabbitmq *b, struct dispatch *d, mono
 
 /* It is not at RabbitMQ and waits for its next try; or goes back to the intake where there will be
  * none. */
-static void wait_in(struct backend_rabbitmq *b, struct list *lane, struct dispatch *d)
+static void wait_in(struct republish *b, struct list *lane, struct pending *job)
 {
-    lane_put(lane, d);
-    drop_if_useless(b, d, clock_now());
+    lane_put(lane, job);
+    drop_if_useless(b, job, clock_now());
 }
 
-static void lane_drop_useless(struct backend_rabbitmq *b, struct list *lane, mono_t now)
+static void lane_drop_useless(struct republish *b, struct list *lane, mono_t now)
 {
     for (struct list *node = lane->next, *next; node != lane; node = next) {
         next = node->next;
-        drop_if_useless(b, LIST_ENTRY(node, struct dispatch, lane), now);
+        drop_if_useless(b, LIST_ENTRY(node, struct pending, lane), now);
     }
 }
 
 /* ---- publishing one ---- */
 
-static bool has_exchange(const struct backend_rabbitmq *b)
+static bool has_exchange(const struct republish *b)
 {
-    return destination_is_exchange(&b->destination);
+    return breaker_is_exchange(&b->breaker);
 }
 
 /* 0, or PUBLISHER_FULL, PUBLISHER_DOWN, PUBLISHER_TOO_BIG, ERR_NOMEM, ERR_INVALID. */
-static int publish(struct backend_rabbitmq *b, struct publisher *p, struct dispatch *d)
+static int publish(struct republish *b, struct publisher *p, struct pending *job)
 {
-    const struct conf *conf = b->options.conf;
-    enum outgoing_form form;
-    struct route route = route_of(conf, b->fanout, message_routing_key(&d->held->message));
-    struct outgoing o = {
-        .message = &d->held->message,
-        .id = dispatch_reported(d),
-        .reason = d->reason,
-        .level = d->level,
-        .priority = d->keep_priority ? -1 : (int)conf_priority(conf, d->level),
+    const struct conf *conf = b->context.conf;
+    enum rewrite_form form;
+    struct route route = route_of(conf, b->fanout, message_routing_key(&job->delivery->message));
+    struct rewrite o = {
+        .message = &job->delivery->message,
+        .id = pending_reported(job),
+        .reason = job->reason,
+        .level = job->level,
+        .priority = job->keep_priority ? -1 : (int)conf_priority(conf, job->level),
         .impersonate = conf->work.impersonate,
         .add_address = !has_exchange(b),
         .second_key = route.second_key,
     };
-    struct outgoing_target to = {
-        .exchange = route.exchange, .routing_key = route.routing_key, .cookie = d};
-    int r = outgoing_publish(p, &o, &to, &b->props, &form);
+    struct rewrite_target to = {
+        .exchange = route.exchange, .routing_key = route.routing_key, .cookie = job};
+    int r = rewrite_publish(p, &o, &to, &b->props, &form);
     if (r == 0) {
-        list_remove(&d->lane);
+        list_remove(&job->lane);
         b->stats.published++;
-        b->stats.without_headers += form > OUTGOING_WHOLE;
+        b->stats.without_headers += form > REWRITE_WHOLE;
     }
     return r;
 }
 
 /* ---- failures ---- */
 
-static void park(struct backend_rabbitmq *b, struct dispatch *d, const char *reason)
+static void park(struct republish *b, struct pending *job, const char *reason)
 {
-    if (!drop_if_useless(b, d, clock_now())) {
-        list_remove(&d->lane);
-        parking_put(b->parking, &d->parking, reason);
+    if (!drop_if_useless(b, job, clock_now())) {
+        list_remove(&job->lane);
+        parking_put(b->parking, &job->parking, reason);
     }
 }
 
-static void wait_for_destination(struct backend_rabbitmq *b, struct dispatch *d, const char *why)
+static void wait_for_destination(struct republish *b, struct pending *job, const char *why)
 {
-    destination_failed(&b->destination, why);
-    wait_in(b, &b->resend, d);
+    breaker_failed(&b->breaker, why);
+    wait_in(b, &b->resend, job);
 }
 
 /* Behind a named exchange others may get through meanwhile, and must come for that, however large this
  * one is. */
-static void wait_alone(struct backend_rabbitmq *b, struct list *lane, struct dispatch *d,
-                       const char *why)
+static void wait_alone(struct republish *b, struct list *lane, struct pending *job, const char *why)
 {
-    d->has_waited = true;
-    destination_refused(&b->destination, message_routing_key(&d->held->message), why);
-    held_set_aside(d->held);
-    wait_in(b, lane, d);
+    job->has_waited = true;
+    breaker_refused(&b->breaker, message_routing_key(&job->delivery->message), why);
+    delivery_set_aside(job->delivery);
+    wait_in(b, lane, job);
 }
 
 /* Behind a named exchange one message's routing key may be what leads nowhere, or what we may not
  * write to. It is told from the exchange's own failure by what happens to the others: refused again
  * while they get through, it is parked. */
-static void blame_or_wait(struct backend_rabbitmq *b, struct dispatch *d, const char *why)
+static void blame_or_wait(struct republish *b, struct pending *job, const char *why)
 {
-    if (d->refused_at != 0 && b->stats.confirmed + 1 > d->refused_at) {
-        park(b, d, why);
+    if (job->refused_at != 0 && b->stats.confirmed + 1 > job->refused_at) {
+        park(b, job, why);
         return;
     }
-    d->refused_at = b->stats.confirmed + 1;
-    wait_alone(b, &b->later, d, why);
+    job->refused_at = b->stats.confirmed + 1;
+    wait_alone(b, &b->later, job, why);
 }
 
 /* ---- the publishers' events ---- */
 
 static void on_confirmed(void *ctx, void *cookie)
 {
-    struct backend_rabbitmq *b = ctx;
-    struct dispatch *d = cookie;
+    struct republish *b = ctx;
+    struct pending *job = cookie;
     b->stats.confirmed++;
     b->fanout_returned = false;
-    destination_works(&b->destination, d->has_waited);
-    for (unsigned i = 0; d->has_waited && i < TRIES_PER_CONFIRM; i++)
-        lane_move_like(&b->nacked, &b->resend, d);
-    dispatch_settle(d, HELD_ACK);
+    breaker_works(&b->breaker, job->has_waited);
+    for (unsigned i = 0; job->has_waited && i < TRIES_PER_CONFIRM; i++)
+        lane_move_like(&b->nacked, &b->resend, job);
+    pending_settle(job, DELIVERY_ACK);
 }
 
 /* With the default exchange a return means that the queue is missing; with a named one it may be
  * this message alone. */
 static void on_returned(void *ctx, void *cookie, uint16_t code, struct text why)
 {
-    struct backend_rabbitmq *b = ctx;
-    struct dispatch *d = cookie;
+    struct republish *b = ctx;
+    struct pending *job = cookie;
     char text[200];
     b->stats.returned++;
     b->fanout_returned = b->fanout[0] != '\0';
     snprintf(text, sizeof text, "returned (%u): %.*s", code, (int)why.n, why.p);
     if (has_exchange(b))
-        blame_or_wait(b, d, text);
+        blame_or_wait(b, job, text);
     else
-        wait_for_destination(b, d, text);
+        wait_for_destination(b, job, text);
 }
 
 /* With a named exchange it may be one queue of several that is full. */
 static void on_nacked(void *ctx, void *cookie)
 {
     static const char why[] = "nacked: the queue is full or failed";
-    struct backend_rabbitmq *b = ctx;
+    struct republish *b = ctx;
     b->stats.nacked++;
     if (has_exchange(b))
         wait_alone(b, &b->nacked, cookie, why);
@@ -194,41 +206,41 @@ static void on_nacked(void *ctx, void *cookie)
 
 static void on_main_lost(void *ctx, void *cookie, const struct loss *why)
 {
-    struct backend_rabbitmq *b = ctx;
+    struct republish *b = ctx;
     b->stats.lost++;
-    bool of_message = destination_culprit(&b->destination, why) == CULPRIT_MESSAGE;
+    bool of_message = breaker_culprit(&b->breaker, why) == CULPRIT_MESSAGE;
     wait_in(b, of_message ? &b->suspects : &b->resend, cookie);
 }
 
 static void on_single_lost(void *ctx, void *cookie, const struct loss *why)
 {
-    struct backend_rabbitmq *b = ctx;
-    struct dispatch *d = cookie;
+    struct republish *b = ctx;
+    struct pending *job = cookie;
     char text[320];
     loss_format(why, text, sizeof text);
     b->stats.lost++;
-    enum culprit culprit = destination_culprit(&b->destination, why);
+    enum culprit culprit = breaker_culprit(&b->breaker, why);
     if (why->kind == LOSS_BESIDE) { /* taken, and only not confirmed yet: no suspect any more */
-        wait_in(b, &b->resend, d);
+        wait_in(b, &b->resend, job);
     } else if (culprit == CULPRIT_NONE ||
-               (why->kind == LOSS_CONNECTION && ++d->n_blamed < MAX_BLAMES)) {
-        wait_in(b, &b->suspects, d);
+               (why->kind == LOSS_CONNECTION && ++job->n_blamed < MAX_BLAMES)) {
+        wait_in(b, &b->suspects, job);
     } else if (culprit == CULPRIT_DESTINATION) {
-        wait_for_destination(b, d, text);
+        wait_for_destination(b, job, text);
     } else if (why->kind == LOSS_CHANNEL && why->code == 403) {
-        blame_or_wait(b, d, text);
+        blame_or_wait(b, job, text);
     } else {
-        park(b, d, text);
+        park(b, job, text);
     }
 }
 
 static void on_main_down(void *ctx, const struct loss *why)
 {
-    struct backend_rabbitmq *b = ctx;
+    struct republish *b = ctx;
     char text[320];
     loss_format(why, text, sizeof text);
-    if (destination_culprit(&b->destination, why) == CULPRIT_DESTINATION)
-        destination_failed(&b->destination, text);
+    if (breaker_culprit(&b->breaker, why) == CULPRIT_DESTINATION)
+        breaker_failed(&b->breaker, text);
 }
 
 static void on_up_or_room(void *ctx)
@@ -239,123 +251,229 @@ static void on_up_or_room(void *ctx)
 /* ---- the lanes ---- */
 
 /* Publishes the head of a lane. False: stop, nothing more can be done now. */
-static bool publish_head(struct backend_rabbitmq *b, struct publisher *p, struct list *lane)
+static bool publish_head(struct republish *b, struct publisher *p, struct list *lane)
 {
-    struct dispatch *d = lane_first(lane);
-    if (d == NULL)
+    struct pending *job = lane_first(lane);
+    if (job == NULL)
         return false;
-    if (drop_if_useless(b, d, clock_now()))
+    if (drop_if_useless(b, job, clock_now()))
         return true;
-    int r = publish(b, p, d);
+    int r = publish(b, p, job);
     if (r == ERR_NOMEM)
-        destination_retry(&b->destination);
+        breaker_retry(&b->breaker);
     if (r == PUBLISHER_FULL || r == PUBLISHER_DOWN || r == ERR_NOMEM)
         return false;
     if (r == 0)
         return true;
-    park(b, d, "its headers do not fit into a frame of amqp.frame_max");
+    park(b, job, "its headers do not fit into a frame of amqp.frame_max");
     return true;
 }
 
-static bool may_publish(const struct backend_rabbitmq *b)
+static bool may_publish(const struct republish *b)
 {
-    return destination_takes(&b->destination, publisher_pending(b->main));
+    return breaker_takes(&b->breaker, publisher_pending(b->main));
 }
 
 /* It is the turn of what the intake has. */
-static bool takes_more(const struct backend_rabbitmq *b)
+static bool takes_more(const struct republish *b)
 {
     return may_publish(b) && list_empty(&b->resend) && !b->draining;
 }
 
-static void pump_main(struct backend_rabbitmq *b)
+static void pump_main(struct republish *b)
 {
     while (may_publish(b) && publish_head(b, b->main, &b->resend))
         continue;
 }
 
-static void pump_single(struct backend_rabbitmq *b)
+static void pump_single(struct republish *b)
 {
     while (publish_head(b, b->single, &b->suspects))
         continue;
 }
 
-static void pump(struct backend_rabbitmq *b)
+static void pump(struct republish *b)
 {
     pump_main(b);
     pump_single(b);
-    if (takes_more(b) && b->options.on_room != NULL)
-        b->options.on_room(b->options.ctx);
+    if (takes_more(b))
+        notifier_notify(&b->backend.room);
 }
 
 static void on_retry(evutil_socket_t fd, short what, void *ctx)
 {
-    struct backend_rabbitmq *b = ctx;
+    struct republish *b = ctx;
     lane_move_all(&b->later, &b->resend);
     lane_drop_useless(b, &b->nacked, clock_now());
     lane_move_one_of_each(&b->nacked, &b->resend);
-    destination_try(&b->destination);
+    breaker_try(&b->breaker);
     if (!list_empty(&b->nacked)) /* whatever becomes of those that try */
-        destination_retry(&b->destination);
+        breaker_retry(&b->breaker);
     pump(b);
 }
 
 static void on_parked(void *ctx, struct parking_job *job)
 {
-    dispatch_settle(LIST_ENTRY(job, struct dispatch, parking), HELD_ACK);
+    pending_settle(LIST_ENTRY(job, struct pending, parking), DELIVERY_ACK);
 }
 
 static bool parking_is_useless(void *ctx, struct parking_job *job)
 {
-    return drop_if_useless(ctx, LIST_ENTRY(job, struct dispatch, parking), clock_now());
+    return drop_if_useless(ctx, LIST_ENTRY(job, struct pending, parking), clock_now());
 }
 
-bool backend_rabbitmq_has_room(const struct backend_rabbitmq *b, const struct held *h)
+/* ---- deliveries from the intake ---- */
+
+static bool has_room(const struct republish *b, const struct delivery *d)
 {
     return takes_more(b) && publisher_is_up(b->main) &&
-           publisher_has_room(b->main, message_bytes(&h->message));
+           publisher_has_room(b->main, message_bytes(&d->message));
 }
 
 /* See route.h. While work.queue refuses messages it may have refused the other copy, so this one is kept. */
-static bool is_echo(const struct backend_rabbitmq *b, const struct held *h)
+static bool is_echo(const struct republish *b, const struct delivery *d)
 {
-    return b->destination.sm.state == DESTINATION_FLOWING &&
-           route_is_echo(b->options.conf, &h->message);
+    return b->breaker.sm.state == BREAKER_FLOWING && route_is_echo(b->context.conf, &d->message);
 }
 
-static int submit(struct backend *port, void *message, const struct ticket *ticket)
+/* Returns 0 if the job is published, parked or done. */
+static int forward(struct republish *b, struct pending *job)
 {
-    struct backend_rabbitmq *b = CONTAINER_OF(port, struct backend_rabbitmq, port);
-    struct held *h = message;
-    if (!backend_rabbitmq_has_room(b, h))
-        return BACKEND_FULL;
-    struct dispatch *d = dispatch_new(&b->all, h, ticket);
-    if (d == NULL)
-        return ERR_NOMEM;
-    if (is_echo(b, h)) {
-        log_event(b->log, LOG_DEBUG, "work.echo", "queue=" LOG_Q " effect=" LOG_Q,
-                  b->options.conf->work.queue, "a retried job is in that queue already");
-        dispatch_settle(d, HELD_ACK);
+    if (is_echo(b, job->delivery)) {
+        log_event(b->context.log, LOG_DEBUG, "work.echo", "queue=" LOG_Q " effect=" LOG_Q,
+                  b->context.conf->work.queue, "a retried job is in that queue already");
+        pending_settle(job, DELIVERY_ACK);
         return 0;
     }
-    int r = publish(b, b->main, d);
+    int r = publish(b, b->main, job);
     if (r == 0)
         return 0;
     if (r == PUBLISHER_TOO_BIG || r == ERR_INVALID) {
-        park(b, d, "its headers do not fit into a frame of amqp.frame_max");
+        park(b, job, "its headers do not fit into a frame of amqp.frame_max");
         return 0;
     }
-    dispatch_free(d);
+    pending_free(job);
     return r < 0 ? r : BACKEND_FULL;
 }
 
-static const struct backend_ops ops = {.name = "rabbitmq", .submit = submit};
-
-/* ---- life ---- */
-
-static int open_publishers(struct backend_rabbitmq *b, struct link *l)
+/* In a backlog a quarter of the deliveries wait for room, so room is checked before the prediction. */
+static int submit(struct backend *backend, struct delivery *d, const struct job *job, mono_t now)
 {
-    const struct conf *conf = b->options.conf;
+    struct republish *b = republish_of(backend);
+    struct decision decision;
+    char id[ID_PRINT_BYTES];
+    if (!has_room(b, d))
+        return BACKEND_FULL;
+    pipeline_decide(b->context.pipeline, job, now, &decision);
+    size_t n_id = pipeline_print_id(b->context.pipeline, &decision, id);
+    struct pending *pending = pending_new(&b->all, d, &decision, (struct text){id, n_id});
+    int r = pending != NULL ? forward(b, pending) : ERR_NOMEM;
+    if (r == 0)
+        pipeline_commit(b->context.pipeline, &decision, now);
+    return r;
+}
+
+static void drop_stale(struct backend *backend)
+{
+    struct republish *b = republish_of(backend);
+    struct list *const lanes[] = {&b->resend, &b->later, &b->nacked, &b->suspects};
+    for (size_t i = 0; i < ARRAY_SIZE(lanes); i++)
+        lane_drop_useless(b, lanes[i], clock_now());
+    parking_drop_useless(b->parking);
+}
+
+/* ---- state ---- */
+
+/* After a pause, a failure counts only while there is a job to try. It may have been fixed. */
+static const char *failure(const struct republish *b)
+{
+    bool untried = b->breaker.sm.state != BREAKER_PAUSED && list_empty(&b->all);
+    return untried ? "" : b->breaker.why;
+}
+
+static const char *not_ready(const struct backend *backend)
+{
+    const struct republish *b = (const struct republish *)backend;
+    const struct link *link = b->context.publish;
+    if (link_down_reason(link)[0] != '\0')
+        return link_down_reason(link);
+    if (!link_is_up(link))
+        return "the publishing connection is not up yet";
+    if (link_is_blocked(link))
+        return "RabbitMQ has blocked publishing (memory or disk alarm)";
+    return failure(b);
+}
+
+static void stats(const struct backend *backend, struct backend_stats *out)
+{
+    const struct republish *b = (const struct republish *)backend;
+    struct work_stats *work = &out->work;
+    out->order = "priorities";
+    parking_stats(b->parking, &out->parking);
+    *work = b->stats;
+    work->present = true;
+    work->queue = b->context.conf->work.queue;
+    work->state = sm_name(&b->breaker.sm);
+    work->reason = failure(b);
+    work->failing = work->reason[0] != '\0';
+    work->pauses = b->breaker.n_pauses;
+    work->without_headers += out->parking.without_headers;
+    work->n_resend = lane_count(&b->resend) + lane_count(&b->later) + lane_count(&b->nacked);
+    work->n_suspects = lane_count(&b->suspects) + out->parking.n_waiting;
+    work->unconfirmed = publisher_pending(b->main) + publisher_pending(b->single);
+    work->depth_known = queue_depth_value(b->depth, &work->depth);
+}
+
+static void size_intake(struct backend *backend, struct intake *intake)
+{
+    struct republish *b = republish_of(backend);
+    struct backend_stats s = {0};
+    stats(backend, &s);
+    republish_size_intake(&b->context, &s, &b->stalled_depth, intake);
+}
+
+static void tick(struct backend *backend, mono_t now)
+{
+    struct republish *b = republish_of(backend);
+    if (b->depth != NULL)
+        queue_depth_look(b->depth, now);
+}
+
+/* Why jobs cannot go through the fanout exchange, up to the first newline, or "" if they can. */
+static const char *route_obstacle(const struct republish *b, const struct topology_report *report)
+{
+    const char *obstacle = route_obstacle_in(b->context.conf);
+    if (obstacle[0] != '\0')
+        return obstacle;
+    /* `check` cannot see a binding. If the queue exists and jobs come back, there is none. */
+    if (b->context.conf->amqp.topology == CONF_TOPOLOGY_CHECK && report->result == TOPOLOGY_OK &&
+        b->fanout_returned)
+        return "the exchange is not bound to work.queue";
+    return report->unmet;
+}
+
+static void choose_route(struct backend *backend, const struct topology_report *report)
+{
+    struct republish *b = republish_of(backend);
+    const struct conf *conf = b->context.conf;
+    if (!route_is_wanted(conf))
+        return;
+    const char *obstacle = route_obstacle(b, report);
+    if (obstacle[0] == '\0') {
+        route_exchange(conf, b->fanout);
+        return;
+    }
+    b->fanout[0] = '\0';
+    log_event(b->context.log, LOG_WARN, "work.routing_key",
+              "queue=" LOG_Q " reason=" LOG_QN " effect=" LOG_Q " fix=" LOG_Q, conf->work.queue,
+              (int)strcspn(obstacle, "\n"), obstacle, ROUTE_EFFECT, ROUTE_FIX);
+}
+
+/* ---- life cycle ---- */
+
+static int open_publishers(struct republish *b, struct link *l)
+{
+    const struct conf *conf = b->context.conf;
     unsigned held = conf_intake_window(conf);
     struct publisher_options o = {
         .name = "work",
@@ -387,103 +505,67 @@ static int open_publishers(struct backend_rabbitmq *b, struct link *l)
         return r;
     struct parking_options parking = {
         .conf = conf, .done = on_parked, .useless = parking_is_useless, .ctx = b};
-    return parking_new(l, b->log, &parking, &b->parking);
+    return parking_new(l, b->context.log, &parking, &b->parking);
 }
 
-int backend_rabbitmq_new(struct link *l, const struct log_sink *log,
-                         const struct backend_rabbitmq_options *o, struct backend_rabbitmq **out)
+static void drain(struct backend *backend)
 {
-    struct backend_rabbitmq *b = calloc(1, sizeof *b);
-    if (b == NULL)
-        return ERR_NOMEM;
-    b->port.ops = &ops;
-    b->log = log;
-    b->options = *o;
-    b->fanout = "";
-    list_init(&b->all);
-    list_init(&b->resend);
-    list_init(&b->later);
-    list_init(&b->nacked);
-    list_init(&b->suspects);
-    b->retry = evtimer_new(link_base(l), on_retry, b);
-    destination_init(&b->destination, o->conf, log, b->retry);
-    int r = b->retry == NULL ? ERR_NOMEM : open_publishers(b, l);
-    if (r < 0) {
-        backend_rabbitmq_free(b);
-        return r;
-    }
-    *out = b;
-    return 0;
+    republish_of(backend)->draining = true;
+    drop_stale(backend);
 }
 
-void backend_rabbitmq_free(struct backend_rabbitmq *b)
+static void republish_free(struct backend *backend)
 {
-    if (b == NULL)
-        return;
+    struct republish *b = republish_of(backend);
     publisher_free(b->main);
     publisher_free(b->single);
     parking_free(b->parking);
+    queue_depth_free(b->depth);
     b->draining = true;
     while (!list_empty(&b->all))
-        dispatch_settle(LIST_ENTRY(list_first(&b->all), struct dispatch, all), HELD_REQUEUE);
+        pending_settle(LIST_ENTRY(list_first(&b->all), struct pending, all), DELIVERY_REQUEUE);
     if (b->retry != NULL)
         event_free(b->retry);
     buf_fini(&b->props);
     free(b);
 }
 
-struct backend *backend_rabbitmq_port(struct backend_rabbitmq *b)
-{
-    return &b->port;
-}
+static const struct backend_ops ops = {
+    .name = "rabbitmq",
+    .submit = submit,
+    .size_intake = size_intake,
+    .limited_effect = "Harbinger takes only jobs that it can forward at once",
+    .drain = drain,
+    .stats = stats,
+    .free = republish_free,
+    .tick = tick,
+    .not_ready = not_ready,
+    .topology_checked = choose_route,
+    .drop_stale = drop_stale,
+};
 
-void backend_rabbitmq_use_fanout(struct backend_rabbitmq *b, const char *exchange)
+int republish_new(const struct backend_context *context, struct backend **out, struct err *err)
 {
-    b->fanout = exchange;
-}
-
-bool backend_rabbitmq_fanout_returns(const struct backend_rabbitmq *b)
-{
-    return b->fanout_returned;
-}
-
-void backend_rabbitmq_drop_stale(struct backend_rabbitmq *b)
-{
-    struct list *const lanes[] = {&b->resend, &b->later, &b->nacked, &b->suspects};
-    for (size_t i = 0; i < ARRAY_SIZE(lanes); i++)
-        lane_drop_useless(b, lanes[i], clock_now());
-    parking_drop_useless(b->parking);
-}
-
-void backend_rabbitmq_drain(struct backend_rabbitmq *b)
-{
-    b->draining = true;
-    backend_rabbitmq_drop_stale(b);
-}
-
-const char *backend_rabbitmq_state(const struct backend_rabbitmq *b)
-{
-    return sm_name(&b->destination.sm);
-}
-
-const char *backend_rabbitmq_reason(const struct backend_rabbitmq *b)
-{
-    /* What has failed may be mended by now: nobody knows while there is nothing to try it with. */
-    bool untried = b->destination.sm.state != DESTINATION_PAUSED && list_empty(&b->all);
-    return untried ? "" : b->destination.why;
-}
-
-void backend_rabbitmq_stats(const struct backend_rabbitmq *b, struct backend_rabbitmq_stats *out)
-{
-    struct parking_stats parking;
-    parking_stats(b->parking, &parking);
-    *out = b->stats;
-    out->pauses = b->destination.n_pauses;
-    out->without_headers += parking.without_headers;
-    out->parked = parking.parked;
-    out->parking_failed = parking.failed;
-    out->n_resend = lane_count(&b->resend) + lane_count(&b->later) + lane_count(&b->nacked);
-    out->n_suspects = lane_count(&b->suspects) + parking.n_waiting;
-    out->n_stuck = parking.n_stuck;
-    out->unconfirmed = publisher_pending(b->main) + publisher_pending(b->single);
+    const struct conf *conf = context->conf;
+    struct republish *b = calloc(1, sizeof *b);
+    if (b == NULL)
+        return err_set(err, ERR_NOMEM, "publisher: %s", err_name(ERR_NOMEM));
+    backend_init(&b->backend, &ops);
+    b->context = *context;
+    list_init(&b->all);
+    list_init(&b->resend);
+    list_init(&b->later);
+    list_init(&b->nacked);
+    list_init(&b->suspects);
+    b->retry = evtimer_new(link_base(context->publish), on_retry, b);
+    breaker_init(&b->breaker, conf, context->log, b->retry);
+    int r = b->retry == NULL ? ERR_NOMEM : open_publishers(b, context->publish);
+    if (r == 0 && conf->work.exchange[0] == '\0')
+        r = queue_depth_new(context->consume, conf->work.queue, &b->depth);
+    if (r < 0) {
+        backend_free(&b->backend);
+        return err_set(err, r, "publisher: %s", err_name(r));
+    }
+    *out = &b->backend;
+    return 0;
 }

@@ -18,9 +18,9 @@
 
 struct event;
 
-enum { DESTINATION_FLOWING, DESTINATION_PAUSED, DESTINATION_TRIAL };
+enum { BREAKER_FLOWING, BREAKER_PAUSED, BREAKER_TRIAL };
 
-struct destination {
+struct breaker {
     const struct conf *conf;
     const struct log_sink *log;
     struct event *retry;
@@ -33,33 +33,33 @@ struct destination {
     uint64_t n_pauses;
 };
 
-/* Borrows all. `retry` is a timer whose callback calls destination_try. */
-void destination_init(struct destination *d, const struct conf *conf, const struct log_sink *log,
-                      struct event *retry);
+/* Borrows all. `retry` is a timer whose callback calls breaker_try. */
+void breaker_init(struct breaker *d, const struct conf *conf, const struct log_sink *log,
+                  struct event *retry);
 
 /* Else it is a queue. */
-bool destination_is_exchange(const struct destination *d);
+bool breaker_is_exchange(const struct breaker *d);
 
 /* Whether one more message may go, beside those that are unconfirmed: in the trial of a queue one goes at
  * a time. Behind an exchange that one might meet a queue that confirms nothing, and hold up all others. */
-static inline bool destination_takes(const struct destination *d, uint32_t n_unconfirmed)
+static inline bool breaker_takes(const struct breaker *d, uint32_t n_unconfirmed)
 {
-    return d->sm.state == DESTINATION_FLOWING ||
-           (d->sm.state == DESTINATION_TRIAL && (n_unconfirmed == 0 || destination_is_exchange(d)));
+    return d->sm.state == BREAKER_FLOWING ||
+           (d->sm.state == BREAKER_TRIAL && (n_unconfirmed == 0 || breaker_is_exchange(d)));
 }
 
 /* It refuses whatever comes. */
-void destination_failed(struct destination *d, const char *why);
+void breaker_failed(struct breaker *d, const char *why);
 /* An exchange refuses this one, which is to be tried again when the timer fires. */
-void destination_refused(struct destination *d, struct text routing_key, const char *why);
+void breaker_refused(struct breaker *d, struct text routing_key, const char *why);
 /* A message got through; `again`: one that was refused before. What comes back from an exchange from now
  * on is that message's own fault. */
-void destination_works(struct destination *d, bool again);
+void breaker_works(struct breaker *d, bool again);
 
 /* Starts the timer, unless it runs. */
-void destination_retry(struct destination *d);
+void breaker_retry(struct breaker *d);
 /* The timer has fired: from a pause to a trial. */
-void destination_try(struct destination *d);
+void breaker_try(struct breaker *d);
 
 enum culprit {
     CULPRIT_NONE,
@@ -68,6 +68,6 @@ enum culprit {
 };
 
 /* Why a publishing channel, or the connection, was lost. */
-enum culprit destination_culprit(const struct destination *d, const struct loss *why);
+enum culprit breaker_culprit(const struct breaker *d, const struct loss *why);
 
 #endif

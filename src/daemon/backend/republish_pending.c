@@ -3,76 +3,79 @@
 #include <stdlib.h>
 #include <string.h>
 
-struct dispatch *dispatch_new(struct list *all, struct held *h, const struct ticket *t)
+struct pending *pending_new(struct list *all, struct delivery *d, const struct decision *decision,
+                            struct text id)
 {
-    struct dispatch *d = malloc(sizeof *d + t->id.n + 1 + t->key.n);
-    if (d == NULL)
+    char key[KEY_PRINT_BYTES];
+    size_t n_key = key_print(&decision->key, key);
+    struct pending *job = malloc(sizeof *job + id.n + 1 + n_key);
+    if (job == NULL)
         return NULL;
-    *d = (struct dispatch){
-        .held = h,
-        .reason = t->reason,
-        .level = t->level,
-        .keep_priority = t->keep_priority,
-        .n_id = t->id.n,
-        .n_key = t->key.n,
+    *job = (struct pending){
+        .delivery = d,
+        .reason = decision->reason,
+        .level = decision->level,
+        .keep_priority = decision->keep_priority,
+        .n_id = id.n,
+        .n_key = n_key,
     };
-    memcpy(d->text, t->id.p, t->id.n);
-    d->text[t->id.n] = '/';
-    memcpy(d->text + t->id.n + 1, t->key.p, t->key.n);
-    list_init(&d->lane);
-    d->parking = (struct parking_job){
-        .held = h,
-        .id = dispatch_id(d),
-        .key = dispatch_key(d),
-        .level_reason = t->reason,
-        .level = t->level,
+    memcpy(job->text, id.p, id.n);
+    job->text[id.n] = '/';
+    memcpy(job->text + id.n + 1, key, n_key);
+    list_init(&job->lane);
+    job->parking = (struct parking_job){
+        .delivery = d,
+        .id = pending_id(job),
+        .key = pending_key(job),
+        .level_reason = decision->reason,
+        .level = decision->level,
     };
-    list_init(&d->parking.lane);
-    list_push_back(all, &d->all);
-    return d;
+    list_init(&job->parking.lane);
+    list_push_back(all, &job->all);
+    return job;
 }
 
-void dispatch_free(struct dispatch *d)
+void pending_free(struct pending *job)
 {
-    list_remove(&d->lane);
-    list_remove(&d->all);
-    parking_forget(&d->parking);
-    free(d);
+    list_remove(&job->lane);
+    list_remove(&job->all);
+    parking_forget(&job->parking);
+    free(job);
 }
 
-void dispatch_settle(struct dispatch *d, enum held_settlement how)
+void pending_settle(struct pending *job, enum delivery_outcome how)
 {
-    struct held *h = d->held;
-    dispatch_free(d);
-    held_settle(h, how);
+    struct delivery *d = job->delivery;
+    pending_free(job);
+    delivery_settle(d, how);
 }
 
-void lane_put(struct list *lane, struct dispatch *d)
+void lane_put(struct list *lane, struct pending *job)
 {
-    list_remove(&d->lane);
-    list_push_back(lane, &d->lane);
+    list_remove(&job->lane);
+    list_push_back(lane, &job->lane);
 }
 
-struct dispatch *lane_first(struct list *lane)
+struct pending *lane_first(struct list *lane)
 {
     struct list *node = list_first(lane);
-    return node != NULL ? LIST_ENTRY(node, struct dispatch, lane) : NULL;
+    return node != NULL ? LIST_ENTRY(node, struct pending, lane) : NULL;
 }
 
 void lane_move_all(struct list *from, struct list *to)
 {
-    struct dispatch *d;
-    while ((d = lane_first(from)) != NULL)
-        lane_put(to, d);
+    struct pending *job;
+    while ((job = lane_first(from)) != NULL)
+        lane_put(to, job);
 }
 
-static struct dispatch *find_like(struct list *lane, const struct dispatch *like)
+static struct pending *find_like(struct list *lane, const struct pending *like)
 {
-    struct text key = message_routing_key(&like->held->message);
+    struct text key = message_routing_key(&like->delivery->message);
     for (struct list *node = lane->next; node != lane; node = node->next) {
-        struct dispatch *d = LIST_ENTRY(node, struct dispatch, lane);
-        if (text_equal(message_routing_key(&d->held->message), key))
-            return d;
+        struct pending *job = LIST_ENTRY(node, struct pending, lane);
+        if (text_equal(message_routing_key(&job->delivery->message), key))
+            return job;
     }
     return NULL;
 }
@@ -83,21 +86,21 @@ void lane_move_one_of_each(struct list *from, struct list *to)
     unsigned n = 0;
     list_init(&chosen);
     for (struct list *node = from->next; node != from && n < LANE_KEYS_MAX;) {
-        struct dispatch *d = LIST_ENTRY(node, struct dispatch, lane);
+        struct pending *job = LIST_ENTRY(node, struct pending, lane);
         node = node->next;
-        if (find_like(&chosen, d) == NULL) {
-            lane_put(&chosen, d);
+        if (find_like(&chosen, job) == NULL) {
+            lane_put(&chosen, job);
             n++;
         }
     }
     lane_move_all(&chosen, to);
 }
 
-void lane_move_like(struct list *from, struct list *to, const struct dispatch *like)
+void lane_move_like(struct list *from, struct list *to, const struct pending *like)
 {
-    struct dispatch *d = find_like(from, like);
+    struct pending *job = find_like(from, like);
     if (!list_empty(from))
-        lane_put(to, d != NULL ? d : lane_first(from));
+        lane_put(to, job != NULL ? job : lane_first(from));
 }
 
 size_t lane_count(const struct list *lane)

@@ -9,7 +9,7 @@
 #include "base/compiler.h"
 #include "base/list.h"
 #include "base/text.h"
-#include "core/pipeline/sink.h"
+#include "core/pipeline/pipeline.h"
 #include "daemon/backend/parking.h"
 #include "daemon/intake/delivery.h"
 
@@ -19,10 +19,10 @@
 
 enum { LANE_KEYS_MAX = 64 };
 
-struct dispatch {
+struct pending {
     struct list all; /* every dispatch of a backend */
     struct list lane;
-    struct held *held;
+    struct delivery *delivery;
     const char *reason;
     unsigned level;
     bool keep_priority;
@@ -35,44 +35,45 @@ struct dispatch {
     char text[]; /* ID/KEY */
 };
 
-/* Copies the ticket; joins `all`, and no lane. NULL when memory is short. */
-struct dispatch *dispatch_new(struct list *all, struct held *h, const struct ticket *t) MUST_CHECK;
+/* Copies the decision; joins `all`, and no lane. NULL when memory is short. */
+struct pending *pending_new(struct list *all, struct delivery *d, const struct decision *decision,
+                            struct text id) MUST_CHECK;
 
 /* Frees it and leaves the held message to its owner. */
-void dispatch_free(struct dispatch *d);
+void pending_free(struct pending *job);
 
 /* Frees it and settles the held message. */
-void dispatch_settle(struct dispatch *d, enum held_settlement how);
+void pending_settle(struct pending *job, enum delivery_outcome how);
 
-static inline struct text dispatch_id(const struct dispatch *d)
+static inline struct text pending_id(const struct pending *job)
 {
-    return (struct text){d->text, d->n_id};
+    return (struct text){job->text, job->n_id};
 }
 
 /* Empty when the message has no valid key. */
-static inline struct text dispatch_key(const struct dispatch *d)
+static inline struct text pending_key(const struct pending *job)
 {
-    return (struct text){d->text + d->n_id + 1, d->n_key};
+    return (struct text){job->text + job->n_id + 1, job->n_key};
 }
 
 /* What its worker reports: ID/KEY, or the id without a valid key. */
-static inline struct text dispatch_reported(const struct dispatch *d)
+static inline struct text pending_reported(const struct pending *job)
 {
-    return (struct text){d->text, d->n_key > 0 ? d->n_id + 1 + d->n_key : d->n_id};
+    return (struct text){job->text, job->n_key > 0 ? job->n_id + 1 + job->n_key : job->n_id};
 }
 
 /* To the end of a lane, out of the one where it was. */
-void lane_put(struct list *lane, struct dispatch *d);
+void lane_put(struct list *lane, struct pending *job);
 
 /* NULL when the lane is empty. */
-struct dispatch *lane_first(struct list *lane);
+struct pending *lane_first(struct list *lane);
 
 /* All of `from` to the end of `to`. */
 void lane_move_all(struct list *from, struct list *to);
 /* The first of each routing key, of LANE_KEYS_MAX keys at most. */
 void lane_move_one_of_each(struct list *from, struct list *to);
 /* The first with the routing key of `like`; where there is none, the first of all. */
-void lane_move_like(struct list *from, struct list *to, const struct dispatch *like);
+void lane_move_like(struct list *from, struct list *to, const struct pending *like);
 
 size_t lane_count(const struct list *lane);
 

@@ -34,13 +34,13 @@ static struct header header_int32(const char *name, uint32_t value, char big_end
 
 /* Each header costs RabbitMQ as much as a tenth of the whole message, on its way into the work queue.
  * So what is as usual is left out, but where people will look at the message. */
-static bool tells_level(const struct outgoing *o)
+static bool tells_level(const struct rewrite *o)
 {
     return o->reason != NULL &&
            (o->parked_reason != NULL || strcmp(o->reason, hb_reason_name(HB_PREDICTED)) != 0);
 }
 
-static bool tells_address(const struct outgoing *o)
+static bool tells_address(const struct rewrite *o)
 {
     return o->add_address && (o->parked_reason != NULL || message_exchange(o->message).n > 0);
 }
@@ -67,7 +67,7 @@ static void add_bcc(struct additions *a, struct text key)
 }
 
 /* Beside the message's own headers; or in their place, where everything has to be short. */
-static void add_all(struct additions *a, const struct outgoing *o, const struct props *props,
+static void add_all(struct additions *a, const struct rewrite *o, const struct props *props,
                     bool in_place)
 {
     struct text user_id = props_text(props, PROP_USER_ID);
@@ -101,47 +101,46 @@ static void add_all(struct additions *a, const struct outgoing *o, const struct 
     add(a, X_HARBINGER_PARKED_REASON, parked_reason);
 }
 
-int outgoing_props(const struct outgoing *o, enum outgoing_form form, struct buf *out)
+int rewrite_props(const struct rewrite *o, enum rewrite_form form, struct buf *out)
 {
     struct props props = message_props(o->message);
     struct text raw = props_raw(&props), own = props_field(&props, PROP_HEADERS);
     struct additions a = {.n = 0};
-    bool parked = o->parked_reason != NULL, headless = form == OUTGOING_HEADLESS;
+    bool parked = o->parked_reason != NULL, headless = form == REWRITE_HEADLESS;
     if (props.opaque) {
         own = raw;
         props_parse(&props, (struct text){"\x10\0\2", 3}); /* it may have been persistent */
         if (!headless)
             a.headers[a.n++] = (struct header){text_of(X_HARBINGER_PROPERTIES), 'x', raw};
     }
-    if (form == OUTGOING_WHOLE || headless)
+    if (form == REWRITE_WHOLE || headless)
         add_all(&a, o, &props, headless);
-    if (o->second_key.n > 0 && form < OUTGOING_LEAST)
+    if (o->second_key.n > 0 && form < REWRITE_LEAST)
         add_bcc(&a, o->second_key);
     if (headless)
         a.headers[a.n++] = header_int32(X_HARBINGER_LEFT_OUT, (uint32_t)own.n, a.left_out);
     struct props_edit edit = {
-        .priority = form < OUTGOING_LEAST ? o->priority : -1,
+        .priority = form < REWRITE_LEAST ? o->priority : -1,
         .drop_reply_to = text_equal(props_text(&props, PROP_REPLY_TO), text_of(DIRECT_REPLY_TO)),
         .drop_user_id = !o->impersonate,
         .drop_expiration = parked,
         .strip_prefix = text_of(headless ? "" : X_HARBINGER_PREFIX),
         .strip = removed,
-        .n_strip = parked && form == OUTGOING_LEAST ? ARRAY_SIZE(removed) : N_ALWAYS_REMOVED,
+        .n_strip = parked && form == REWRITE_LEAST ? ARRAY_SIZE(removed) : N_ALWAYS_REMOVED,
         .add = a.headers,
         .n_add = a.n,
     };
     return props_edit(&props, &edit, out);
 }
 
-static int publish_as(struct publisher *p, const struct outgoing *o,
-                      const struct outgoing_target *to, struct buf *scratch,
-                      enum outgoing_form form)
+static int publish_as(struct publisher *p, const struct rewrite *o, const struct rewrite_target *to,
+                      struct buf *scratch, enum rewrite_form form)
 {
     buf_reset(scratch);
-    int r = outgoing_props(o, form, scratch);
+    int r = rewrite_props(o, form, scratch);
     if (r < 0)
         return r;
-    bool has_id = form == OUTGOING_WHOLE && o->id.n > 0;
+    bool has_id = form == REWRITE_WHOLE && o->id.n > 0;
     struct publish what = {
         .exchange = to->exchange,
         .routing_key = to->routing_key,
@@ -153,15 +152,14 @@ static int publish_as(struct publisher *p, const struct outgoing *o,
     return publisher_publish(p, &what);
 }
 
-int outgoing_publish(struct publisher *p, const struct outgoing *o,
-                     const struct outgoing_target *to, struct buf *scratch,
-                     enum outgoing_form *form)
+int rewrite_publish(struct publisher *p, const struct rewrite *o, const struct rewrite_target *to,
+                    struct buf *scratch, enum rewrite_form *form)
 {
     int r = PUBLISHER_TOO_BIG;
     bool may_be_headless = o->parked_reason != NULL && publisher_is_largest(p);
-    int end = may_be_headless ? OUTGOING_N_FORMS : OUTGOING_HEADLESS;
-    for (int f = OUTGOING_WHOLE; f < end && r == PUBLISHER_TOO_BIG; f++) {
-        *form = (enum outgoing_form)f;
+    int end = may_be_headless ? REWRITE_N_FORMS : REWRITE_HEADLESS;
+    for (int f = REWRITE_WHOLE; f < end && r == PUBLISHER_TOO_BIG; f++) {
+        *form = (enum rewrite_form)f;
         r = publish_as(p, o, to, scratch, *form);
     }
     return r;

@@ -28,17 +28,17 @@
 
 /* How much of it is done: a header frame cannot be split, so a message whose headers nearly fill
  * one goes out with fewer additions. The first that fits is used. What must go is removed in each. */
-enum outgoing_form {
-    OUTGOING_WHOLE, /* all of the above */
-    OUTGOING_BARE,  /* nothing added, priority set */
-    OUTGOING_LEAST, /* nor is that; parked, it is without what dead-lettering has added, too */
+enum rewrite_form {
+    REWRITE_WHOLE, /* all of the above */
+    REWRITE_BARE,  /* nothing added, priority set */
+    REWRITE_LEAST, /* nor is that; parked, it is without what dead-lettering has added, too */
     /* Only parked, and fits any frame: its own headers are left out, x-harbinger-left-out being their bytes. Not
      * while a larger amqp.frame_max would save them. */
-    OUTGOING_HEADLESS,
-    OUTGOING_N_FORMS
+    REWRITE_HEADLESS,
+    REWRITE_N_FORMS
 };
 
-struct outgoing {
+struct rewrite {
     const struct message *message;
     struct text id, key; /* a header each; empty ones are not written */
     const char *reason;  /* why this level, as hb_reason_name; NULL: neither is written */
@@ -51,17 +51,16 @@ struct outgoing {
 };
 
 /* Appends raw properties to `out`. 0, ERR_NOMEM or ERR_INVALID as props_edit. */
-int outgoing_props(const struct outgoing *o, enum outgoing_form form, struct buf *out) MUST_CHECK;
+int rewrite_props(const struct rewrite *o, enum rewrite_form form, struct buf *out) MUST_CHECK;
 
-struct outgoing_target {
+struct rewrite_target {
     struct text exchange, routing_key;
     void *cookie; /* of the publisher's callbacks */
 };
 
 /* Publishes in the first form that fits, which is *form then. As publisher_publish, and ERR_INVALID
- * as outgoing_props. `scratch` is reset. */
-int outgoing_publish(struct publisher *p, const struct outgoing *o,
-                     const struct outgoing_target *to, struct buf *scratch,
-                     enum outgoing_form *form) MUST_CHECK;
+ * as rewrite_props. `scratch` is reset. */
+int rewrite_publish(struct publisher *p, const struct rewrite *o, const struct rewrite_target *to,
+                    struct buf *scratch, enum rewrite_form *form) MUST_CHECK;
 
 #endif

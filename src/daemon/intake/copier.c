@@ -23,15 +23,15 @@
  * open, so the first copy travels alone. */
 enum exchange_state { EXCHANGE_UNKNOWN, EXCHANGE_DECLARING, EXCHANGE_UNTRIED, EXCHANGE_WORKS };
 
-struct republisher {
-    struct republisher_options o;
-    struct republisher_events events;
+struct copier {
+    struct copier_options o;
+    struct copier_events events;
     char login[256];
     char exchange[256]; /* "": the queue's name is too long to derive one */
     struct publisher *publisher;
     struct channel *setup; /* declares the exchange */
     struct event *timer;
-    struct list deferred, unsent, sent; /* struct held */
+    struct list deferred, unsent, sent; /* struct delivery */
     mono_t deferred_until;
     size_t n_pending;
     struct buf props;
@@ -39,8 +39,8 @@ struct republisher {
     enum exchange_state exchange_state;
     mono_t fallback_until; /* the exchange is not used before */
     enum copy_user user;
-    bool user_works;    /* RabbitMQ has taken a user_id in that way */
-    struct held *trial; /* the copy that travels alone, or NULL */
+    bool user_works;        /* RabbitMQ has taken a user_id in that way */
+    struct delivery *trial; /* the copy that travels alone, or NULL */
 
     bool keep_proven, probing;
     mono_t proven_at;     /* 0: not on this channel */
@@ -50,33 +50,33 @@ struct republisher {
     char obstacle[480];
 };
 
-static void run_in(struct republisher *r, mono_t for_ns)
+static void run_in(struct copier *r, mono_t for_ns)
 {
     struct timeval tv = mono_timeval(for_ns);
     evtimer_add(r->timer, &tv);
 }
 
-static void hand_back(struct republisher *r, struct held *h, bool copied)
+static void hand_back(struct copier *r, struct delivery *d, bool copied)
 {
-    list_remove(&h->link);
+    list_remove(&d->link);
     r->n_pending--;
-    r->events.done(r->events.ctx, h, copied);
+    r->events.done(r->events.ctx, d, copied);
 }
 
-static struct held *first_of(struct list *list)
+static struct delivery *first_of(struct list *list)
 {
     struct list *node = list_first(list);
-    return node != NULL ? LIST_ENTRY(node, struct held, link) : NULL;
+    return node != NULL ? LIST_ENTRY(node, struct delivery, link) : NULL;
 }
 
 /* ---- obstacles ---- */
 
-static bool has_obstacle(const struct republisher *r)
+static bool has_obstacle(const struct copier *r)
 {
     return r->obstacle[0] != '\0';
 }
 
-static void clear_obstacle(struct republisher *r)
+static void clear_obstacle(struct copier *r)
 {
     if (!has_obstacle(r))
         return;
@@ -86,7 +86,7 @@ static void clear_obstacle(struct republisher *r)
 }
 
 /* All jobs that were not sent go back to the caller. */
-static void meet_obstacle(struct republisher *r, bool of_queue, const char *why)
+static void meet_obstacle(struct copier *r, bool of_queue, const char *why)
 {
     bool is_new = strcmp(r->obstacle, why) != 0;
     snprintf(r->obstacle, sizeof r->obstacle, "%s", why);
@@ -94,11 +94,11 @@ static void meet_obstacle(struct republisher *r, bool of_queue, const char *why)
     r->retry_at = clock_now() + RETRY_AFTER;
     if (is_new)
         r->events.changed(r->events.ctx);
-    for (struct held *h; (h = first_of(&r->unsent)) != NULL;)
-        hand_back(r, h, false);
+    for (struct delivery *d; (d = first_of(&r->unsent)) != NULL;)
+        hand_back(r, d, false);
 }
 
-static void meet_refusal(struct republisher *r, bool of_queue, const struct loss *why)
+static void meet_refusal(struct copier *r, bool of_queue, const struct loss *why)
 {
     char words[320], text[sizeof r->obstacle];
     loss_format(why, words, sizeof words);
@@ -109,14 +109,14 @@ static void meet_refusal(struct republisher *r, bool of_queue, const struct loss
 
 /* ---- the exchange ---- */
 
-static bool uses_exchange(const struct republisher *r, const struct held *h, mono_t now)
+static bool uses_exchange(const struct copier *r, const struct delivery *d, mono_t now)
 {
     return r->exchange[0] != '\0' && now >= r->fallback_until &&
-           !text_equal(message_routing_key(&h->message), text_of(r->o.queue));
+           !text_equal(message_routing_key(&d->message), text_of(r->o.queue));
 }
 
 /* Whatever the answer was, an administrator may have made the exchange. The first copy will show. */
-static void end_setup(struct republisher *r)
+static void end_setup(struct copier *r)
 {
     channel_free(r->setup);
     r->setup = NULL;
@@ -131,14 +131,14 @@ static void on_bound(void *ctx, const amqp_method_t *reply)
 
 static void on_setup_closed(void *ctx, const struct loss *why)
 {
-    struct republisher *r = ctx;
+    struct copier *r = ctx;
     end_setup(r);
     if (why->kind != LOSS_CHANNEL)
         r->exchange_state = EXCHANGE_UNKNOWN;
 }
 
 /* The exchange is auto-delete, so it disappears with the queue. */
-static void declare_exchange(struct republisher *r)
+static void declare_exchange(struct copier *r)
 {
     struct channel_options options = {.on_closed = on_setup_closed, .ctx = r};
     amqp_exchange_declare_t declare = {
@@ -156,7 +156,7 @@ static void declare_exchange(struct republisher *r)
         end_setup(r);
 }
 
-static void fall_back(struct republisher *r, const char *why)
+static void fall_back(struct copier *r, const char *why)
 {
     r->fallback_until = clock_now() + FALLBACK_FOR;
     r->exchange_state = EXCHANGE_UNKNOWN;
@@ -171,65 +171,65 @@ static void fall_back(struct republisher *r, const char *why)
 
 /* ---- publishing ---- */
 
-static bool has_user_id(const struct republisher *r, const struct held *h)
+static bool has_user_id(const struct copier *r, const struct delivery *d)
 {
-    struct props props = message_props(&h->message);
+    struct props props = message_props(&d->message);
     return r->user != COPY_USER_DROP && props_text(&props, PROP_USER_ID).p != NULL;
 }
 
-static int publish_copy(struct republisher *r, struct held *h, bool bare, mono_t now)
+static int publish_copy(struct copier *r, struct delivery *d, bool bare, mono_t now)
 {
     int64_t now_ms = clock_unix_ms();
     struct copy_request request = {
-        .history = {.received_ms = now_ms - (now - h->received_at) / MONO_MS,
-                    .failures = h->failures,
-                    .generation = copy_next_generation(h->generation)},
+        .history = {.received_ms = now_ms - (now - d->received_at) / MONO_MS,
+                    .failures = d->failures,
+                    .generation = copy_next_generation(d->generation)},
         .now_ms = now_ms,
         .user = r->user,
         .login = text_of(r->login),
         .bare = bare,
     };
     buf_reset(&r->props);
-    int result = copy_props(&h->message, &request, &r->props);
+    int result = copy_props(&d->message, &request, &r->props);
     if (result < 0)
         return result;
     struct publish what = {
-        .exchange = text_of(h->via_exchange ? r->exchange : ""),
-        .routing_key = h->via_exchange ? message_routing_key(&h->message) : text_of(r->o.queue),
+        .exchange = text_of(d->via_exchange ? r->exchange : ""),
+        .routing_key = d->via_exchange ? message_routing_key(&d->message) : text_of(r->o.queue),
         .props = {r->props.p, r->props.n},
-        .body = message_body(&h->message),
-        .cookie = h,
+        .body = message_body(&d->message),
+        .cookie = d,
     };
     return publisher_publish(r->publisher, &what);
 }
 
 /* False: nothing more can be sent now. */
-static bool send_next(struct republisher *r, struct held *h, mono_t now)
+static bool send_next(struct copier *r, struct delivery *d, mono_t now)
 {
-    h->via_exchange = uses_exchange(r, h, now);
-    if (h->via_exchange && r->exchange_state == EXCHANGE_UNKNOWN)
+    d->via_exchange = uses_exchange(r, d, now);
+    if (d->via_exchange && r->exchange_state == EXCHANGE_UNKNOWN)
         declare_exchange(r);
-    if (h->via_exchange && r->exchange_state == EXCHANGE_DECLARING)
+    if (d->via_exchange && r->exchange_state == EXCHANGE_DECLARING)
         return false;
-    bool alone = (h->via_exchange && r->exchange_state != EXCHANGE_WORKS) ||
-                 (has_user_id(r, h) && !r->user_works);
+    bool alone = (d->via_exchange && r->exchange_state != EXCHANGE_WORKS) ||
+                 (has_user_id(r, d) && !r->user_works);
     if (r->trial != NULL || (alone && !list_empty(&r->sent)))
         return false;
-    int result = publish_copy(r, h, false, now);
+    int result = publish_copy(r, d, false, now);
     if (result == PUBLISHER_TOO_BIG)
-        result = publish_copy(r, h, true, now);
+        result = publish_copy(r, d, true, now);
     if (result == PUBLISHER_TOO_BIG || result == ERR_INVALID)
         meet_obstacle(r, true, "a job's headers do not fit into a frame; raise amqp.frame_max");
     if (result != 0)
         return false;
-    list_remove(&h->link);
-    list_push_back(&r->sent, &h->link);
-    r->trial = alone ? h : NULL;
+    list_remove(&d->link);
+    list_push_back(&r->sent, &d->link);
+    r->trial = alone ? d : NULL;
     return true;
 }
 
 /* The body is not empty, because an alarm stops a message only after its header frame. */
-static void send_probe(struct republisher *r)
+static void send_probe(struct copier *r)
 {
     static const char no_properties[2];
     char nowhere[48];
@@ -243,7 +243,7 @@ static void send_probe(struct republisher *r)
     r->probing = publisher_publish(r->publisher, &probe) == 0;
 }
 
-static bool wants_proof(const struct republisher *r, mono_t now)
+static bool wants_proof(const struct copier *r, mono_t now)
 {
     if (has_obstacle(r) && !r->queue_refuses)
         return now >= r->retry_at;
@@ -252,7 +252,7 @@ static bool wants_proof(const struct republisher *r, mono_t now)
     return !list_empty(&r->unsent) && now - r->proven_at >= PROOF_LASTS;
 }
 
-static void send_due(struct republisher *r, mono_t now)
+static void send_due(struct copier *r, mono_t now)
 {
     if (r->probing || !publisher_is_up(r->publisher))
         return;
@@ -260,32 +260,32 @@ static void send_due(struct republisher *r, mono_t now)
         send_probe(r);
         return;
     }
-    for (struct held *h; (h = first_of(&r->unsent)) != NULL;) {
-        if (h->unbacked || held_is_stale(h))
-            hand_back(r, h, false);
-        else if (!send_next(r, h, now))
+    for (struct delivery *d; (d = first_of(&r->unsent)) != NULL;) {
+        if (d->awaits_redelivery || delivery_is_stale(d))
+            hand_back(r, d, false);
+        else if (!send_next(r, d, now))
             return;
     }
 }
 
 /* ---- RabbitMQ's answers; the probe's cookie is NULL ---- */
 
-static void answered(struct republisher *r, const struct held *h)
+static void answered(struct copier *r, const struct delivery *d)
 {
     r->waiting_since = clock_now();
-    r->probing = r->probing && h != NULL;
-    if (h == r->trial)
+    r->probing = r->probing && d != NULL;
+    if (d == r->trial)
         r->trial = NULL;
     run_in(r, 0);
 }
 
-static void queue_for_sending(struct republisher *r, struct held *h)
+static void queue_for_sending(struct copier *r, struct delivery *d)
 {
-    list_remove(&h->link);
-    list_push_back(&r->unsent, &h->link);
+    list_remove(&d->link);
+    list_push_back(&r->unsent, &d->link);
 }
 
-static void probe_came_back(struct republisher *r)
+static void probe_came_back(struct copier *r)
 {
     bool is_first = r->proven_at == 0;
     r->proven_at = clock_now();
@@ -297,22 +297,22 @@ static void probe_came_back(struct republisher *r)
 
 static void on_confirmed(void *ctx, void *cookie)
 {
-    struct republisher *r = ctx;
-    struct held *h = cookie;
-    answered(r, h);
-    if (h == NULL) {
+    struct copier *r = ctx;
+    struct delivery *d = cookie;
+    answered(r, d);
+    if (d == NULL) {
         probe_came_back(r);
         return;
     }
     r->proven_at = clock_now();
-    r->user_works = r->user_works || has_user_id(r, h);
-    if (h->via_exchange)
+    r->user_works = r->user_works || has_user_id(r, d);
+    if (d->via_exchange)
         r->exchange_state = EXCHANGE_WORKS;
     clear_obstacle(r);
-    hand_back(r, h, true);
+    hand_back(r, d, true);
 }
 
-static void exchange_failed(struct republisher *r, const char *why)
+static void exchange_failed(struct copier *r, const char *why)
 {
     if (r->exchange_state == EXCHANGE_WORKS)
         r->exchange_state = EXCHANGE_UNKNOWN; /* it may have been deleted: declare it again */
@@ -322,15 +322,15 @@ static void exchange_failed(struct republisher *r, const char *why)
 
 static void on_returned(void *ctx, void *cookie, uint16_t code, struct text why)
 {
-    struct republisher *r = ctx;
-    struct held *h = cookie;
-    answered(r, h);
-    if (h == NULL) {
+    struct copier *r = ctx;
+    struct delivery *d = cookie;
+    answered(r, d);
+    if (d == NULL) {
         probe_came_back(r);
         return;
     }
-    queue_for_sending(r, h);
-    if (h->via_exchange)
+    queue_for_sending(r, d);
+    if (d->via_exchange)
         exchange_failed(r, "the exchange is not bound to the queue");
     else
         meet_obstacle(r, true, "the queue does not exist");
@@ -338,7 +338,7 @@ static void on_returned(void *ctx, void *cookie, uint16_t code, struct text why)
 
 static void on_nacked(void *ctx, void *cookie)
 {
-    struct republisher *r = ctx;
+    struct copier *r = ctx;
     answered(r, cookie);
     if (cookie != NULL)
         queue_for_sending(r, cookie);
@@ -349,20 +349,20 @@ static void on_nacked(void *ctx, void *cookie)
 /* The copy may have arrived. Sending it again risks a duplicate, and giving up would risk the same. */
 static void on_lost(void *ctx, void *cookie, const struct loss *why)
 {
-    struct republisher *r = ctx;
-    struct held *h = cookie;
-    bool was_alone = h != NULL && h == r->trial;
-    answered(r, h);
+    struct copier *r = ctx;
+    struct delivery *d = cookie;
+    bool was_alone = d != NULL && d == r->trial;
+    answered(r, d);
     r->proven_at = 0;
-    if (h != NULL)
-        queue_for_sending(r, h);
+    if (d != NULL)
+        queue_for_sending(r, d);
     if (why->kind != LOSS_CHANNEL && !loss_blames_message(why))
         return;
-    if (h == NULL)
+    if (d == NULL)
         meet_refusal(r, false, why);
-    else if (h->via_exchange && (why->code == 403 || why->code == 404))
+    else if (d->via_exchange && (why->code == 403 || why->code == 404))
         exchange_failed(r, why->text);
-    else if (was_alone && has_user_id(r, h) && why->code == 406)
+    else if (was_alone && has_user_id(r, d) && why->code == 406)
         r->user = r->user == COPY_USER_KEEP ? COPY_USER_VOUCH : COPY_USER_DROP;
     else
         meet_refusal(r, why->code != 403, why);
@@ -375,7 +375,7 @@ static void on_up(void *ctx)
 
 static void on_down(void *ctx, const struct loss *why)
 {
-    struct republisher *r = ctx;
+    struct copier *r = ctx;
     r->proven_at = 0;
     r->events.changed(r->events.ctx);
     run_in(r, 0);
@@ -383,11 +383,11 @@ static void on_down(void *ctx, const struct loss *why)
 
 /* ---- the loop ---- */
 
-static int open_publisher(struct republisher *r)
+static int open_publisher(struct copier *r)
 {
     struct publisher_options options = {
         .name = "copies",
-        .window_messages = REPUBLISHER_WINDOW,
+        .window_messages = COPIER_WINDOW,
         .window_bytes = r->o.window_bytes,
         .confirm_timeout_for = r->o.confirm_timeout_for,
         .backoff_max_for = RETRY_AFTER,
@@ -403,12 +403,12 @@ static int open_publisher(struct republisher *r)
     return publisher_new(r->o.link, &options, &r->publisher);
 }
 
-static bool awaits_rabbitmq(const struct republisher *r)
+static bool awaits_rabbitmq(const struct copier *r)
 {
     return r->n_pending > 0 || r->probing || (r->keep_proven && r->proven_at == 0);
 }
 
-static void watch(struct republisher *r, mono_t now)
+static void watch(struct copier *r, mono_t now)
 {
     if (!awaits_rabbitmq(r))
         r->waiting_since = now;
@@ -424,10 +424,10 @@ static void watch(struct republisher *r, mono_t now)
 
 static void on_timer(evutil_socket_t fd, short what, void *ctx)
 {
-    struct republisher *r = ctx;
+    struct copier *r = ctx;
     mono_t now = clock_now();
-    for (struct held *h; now >= r->deferred_until && (h = first_of(&r->deferred)) != NULL;)
-        queue_for_sending(r, h);
+    for (struct delivery *d; now >= r->deferred_until && (d = first_of(&r->deferred)) != NULL;)
+        queue_for_sending(r, d);
     watch(r, now);
     if (r->publisher != NULL || open_publisher(r) == 0)
         send_due(r, now);
@@ -438,10 +438,10 @@ static void on_timer(evutil_socket_t fd, short what, void *ctx)
 
 /* ---- for the owner ---- */
 
-int republisher_new(const struct republisher_options *o, const struct republisher_events *events,
-                    struct republisher **out)
+int copier_new(const struct copier_options *o, const struct copier_events *events,
+               struct copier **out)
 {
-    struct republisher *r = calloc(1, sizeof *r);
+    struct copier *r = calloc(1, sizeof *r);
     if (r == NULL)
         return ERR_NOMEM;
     r->timer = evtimer_new(link_base(o->link), on_timer, r);
@@ -456,22 +456,22 @@ int republisher_new(const struct republisher_options *o, const struct republishe
     list_init(&r->unsent);
     list_init(&r->sent);
     snprintf(r->login, sizeof r->login, "%s", o->login);
-    if (snprintf(r->exchange, sizeof r->exchange, REPUBLISHER_EXCHANGE_PREFIX "%s", o->queue) >=
+    if (snprintf(r->exchange, sizeof r->exchange, COPIER_EXCHANGE_PREFIX "%s", o->queue) >=
         (int)sizeof r->exchange)
         r->exchange[0] = '\0';
     *out = r;
     return 0;
 }
 
-static void drop_all(struct list *list, void (*drop)(struct held *h))
+static void drop_all(struct list *list, void (*drop)(struct delivery *d))
 {
-    for (struct held *h; (h = first_of(list)) != NULL;) {
-        list_remove(&h->link);
-        drop(h);
+    for (struct delivery *d; (d = first_of(list)) != NULL;) {
+        list_remove(&d->link);
+        drop(d);
     }
 }
 
-void republisher_free(struct republisher *r, void (*drop)(struct held *h))
+void copier_free(struct copier *r, void (*drop)(struct delivery *d))
 {
     if (r == NULL)
         return;
@@ -485,62 +485,62 @@ void republisher_free(struct republisher *r, void (*drop)(struct held *h))
     free(r);
 }
 
-static void begin_work(struct republisher *r)
+static void begin_work(struct copier *r)
 {
     if (!awaits_rabbitmq(r))
         r->waiting_since = clock_now();
     run_in(r, 0);
 }
 
-void republisher_put(struct republisher *r, struct held *h, mono_t not_before)
+void copier_put(struct copier *r, struct delivery *d, mono_t not_before)
 {
     begin_work(r);
     if (not_before > r->deferred_until)
         r->deferred_until = not_before;
-    list_push_back(not_before > clock_now() ? &r->deferred : &r->unsent, &h->link);
+    list_push_back(not_before > clock_now() ? &r->deferred : &r->unsent, &d->link);
     r->n_pending++;
 }
 
-bool republisher_accepts(const struct republisher *r)
+bool copier_accepts(const struct copier *r)
 {
     return !has_obstacle(r) ||
            (r->queue_refuses && r->n_pending == 0 && clock_now() >= r->retry_at);
 }
 
-size_t republisher_pending(const struct republisher *r)
+size_t copier_pending(const struct copier *r)
 {
     return r->n_pending;
 }
 
-size_t republisher_stuck(const struct republisher *r)
+size_t copier_stuck(const struct copier *r)
 {
     return clock_now() - r->waiting_since >= MONO_S ? r->n_pending : 0;
 }
 
-const char *republisher_obstacle(const struct republisher *r)
+const char *copier_obstacle(const struct copier *r)
 {
     return r->obstacle;
 }
 
-void republisher_forget_refusal(struct republisher *r)
+void copier_forget_refusal(struct copier *r)
 {
     if (r->queue_refuses && r->n_pending == 0)
         clear_obstacle(r);
 }
 
-void republisher_keep_proven(struct republisher *r)
+void copier_keep_proven(struct copier *r)
 {
     if (!r->keep_proven)
         begin_work(r);
     r->keep_proven = true;
 }
 
-bool republisher_is_proven(const struct republisher *r)
+bool copier_is_proven(const struct copier *r)
 {
     return r->proven_at != 0 && !link_is_blocked(r->o.link);
 }
 
-struct copy_route republisher_route(const struct republisher *r)
+struct copy_route copier_route(const struct copier *r)
 {
     return (struct copy_route){text_of(r->o.queue), text_of(r->exchange), text_of(r->login)};
 }

@@ -10,7 +10,7 @@
  * During a resource alarm RabbitMQ neither takes nor refuses a message, so the job could neither run nor
  * be given up. Therefore an unroutable probe goes first, and jobs are sent only when it has come back.
  *
- * Callbacks come from the loop, except that republisher_forget_refusal calls `changed` itself.
+ * Callbacks come from the loop, except that copier_forget_refusal calls `changed` itself.
  */
 #ifndef HARBINGER_DAEMON_INTAKE_COPIER_H
 #define HARBINGER_DAEMON_INTAKE_COPIER_H
@@ -24,14 +24,14 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define REPUBLISHER_EXCHANGE_PREFIX "harbinger.copies."
+#define COPIER_EXCHANGE_PREFIX "harbinger.copies."
 
 /* Unconfirmed copies. A crash can duplicate this many jobs. */
-enum { REPUBLISHER_WINDOW = 64 };
+enum { COPIER_WINDOW = 64 };
 
-struct republisher;
+struct copier;
 
-struct republisher_options {
+struct copier_options {
     struct link *link; /* the publishing link; borrowed */
     const char *queue; /* borrowed */
     const char *login; /* the user that the link logs in as; copied */
@@ -41,42 +41,42 @@ struct republisher_options {
     mono_t confirm_timeout_for;
 };
 
-struct republisher_events {
+struct copier_events {
     /* The job is the caller's again. `copied`: RabbitMQ has confirmed its copy. */
-    void (*done)(void *ctx, struct held *h, bool copied);
-    /* republisher_obstacle or republisher_is_proven has changed. */
+    void (*done)(void *ctx, struct delivery *d, bool copied);
+    /* copier_obstacle or copier_is_proven has changed. */
     void (*changed)(void *ctx);
     void *ctx;
 };
 
 /* 0 or ERR_NOMEM. It opens no channel until it is used. */
-int republisher_new(const struct republisher_options *o, const struct republisher_events *events,
-                    struct republisher **out) MUST_CHECK;
+int copier_new(const struct copier_options *o, const struct copier_events *events,
+               struct copier **out) MUST_CHECK;
 /* Calls `drop` for each job that it still has. NULL does nothing. */
-void republisher_free(struct republisher *r, void (*drop)(struct held *h));
+void copier_free(struct copier *r, void (*drop)(struct delivery *d));
 
 /* Takes a job until `done`, and uses its `link` meanwhile. A job whose channel is lost before its turn
  * is not copied. It waits at least until `not_before`. */
-void republisher_put(struct republisher *r, struct held *h, mono_t not_before);
+void copier_put(struct copier *r, struct delivery *d, mono_t not_before);
 /* False while an obstacle makes it pointless to put a job. */
-bool republisher_accepts(const struct republisher *r);
+bool copier_accepts(const struct copier *r);
 /* Jobs that it has. */
-size_t republisher_pending(const struct republisher *r);
+size_t copier_pending(const struct copier *r);
 /* The same if RabbitMQ has left them without an answer for a second, else 0. */
-size_t republisher_stuck(const struct republisher *r);
+size_t copier_stuck(const struct copier *r);
 
 /* Why copies cannot be published and how to fix it; "" when nothing is known to be in the way. An alarm,
  * a permission and a lost connection are probed until they end. A refusal by the queue ends with the next
- * confirmed copy, or with republisher_forget_refusal. */
-const char *republisher_obstacle(const struct republisher *r);
-void republisher_forget_refusal(struct republisher *r);
+ * confirmed copy, or with copier_forget_refusal. */
+const char *copier_obstacle(const struct copier *r);
+void copier_forget_refusal(struct copier *r);
 
 /* From now on each new channel is probed, without waiting for a job. */
-void republisher_keep_proven(struct republisher *r);
+void copier_keep_proven(struct copier *r);
 /* RabbitMQ has returned a probe on the present channel and has not blocked the link. */
-bool republisher_is_proven(const struct republisher *r);
+bool copier_is_proven(const struct copier *r);
 
-/* For copy_restore. Valid as long as the republisher. */
-struct copy_route republisher_route(const struct republisher *r);
+/* For copy_restore. Valid as long as the copier. */
+struct copy_route copier_route(const struct copier *r);
 
 #endif

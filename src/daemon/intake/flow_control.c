@@ -36,7 +36,7 @@ static void apply(struct intake *i)
     for (unsigned k = 0; k < i->options.channels; k++) {
         struct intake_channel *c = &i->channels[k];
         uint16_t share = intake_share(i, c);
-        if (share == 0 || i->draining || (i->suspended && !consumer_is_up(c->consumer))) {
+        if (share == 0 || i->draining || (i->frozen && !consumer_is_up(c->consumer))) {
             consumer_pause(c->consumer);
             continue;
         }
@@ -76,7 +76,7 @@ static bool is_saturated(const struct intake *i)
 
 static bool half_is_free(const struct intake *i)
 {
-    return prefetch_half_is_free(i->stats.held_bytes, i->options.window_bytes);
+    return prefetch_half_is_free(i->stats.unacked_bytes, i->options.window_bytes);
 }
 
 static uint32_t prefetch_with(const struct intake *i, uint32_t most_more)
@@ -85,9 +85,9 @@ static uint32_t prefetch_with(const struct intake *i, uint32_t most_more)
         .channels = channels_in_use(i),
         .window = channel_window(i),
         .window_bytes = i->options.window_bytes,
-        .held_bytes = i->stats.held_bytes,
+        .unacked_bytes = i->stats.unacked_bytes,
         .typical_bytes = i->typical_bytes,
-        .awaited = (uint32_t)i->stats.unbacked,
+        .awaited = (uint32_t)i->stats.awaiting_redelivery,
     };
     for (unsigned k = 0; k < i->options.channels; k++)
         load.unsettled[k] = consumer_unsettled(i->channels[k].consumer);
@@ -99,7 +99,7 @@ static uint32_t prefetch_with(const struct intake *i, uint32_t most_more)
 static void grow(struct intake *i, uint32_t most_more, bool any_step)
 {
     uint32_t now = i->stats.prefetch;
-    if (now >= ceiling(i) || i->paused_for_bytes || i->draining || i->suspended)
+    if (now >= ceiling(i) || i->paused_for_bytes || i->draining || i->frozen)
         return;
     if (i->n_arrived < now && !is_saturated(i))
         return;
@@ -119,8 +119,8 @@ static void grow_unless_copying(struct intake *i, bool any_step)
 void intake_flow_copied(struct intake *i)
 {
     size_t copying = intake_n_copying(i);
-    if (copying < REPUBLISHER_WINDOW && i->stats.prefetch < REPUBLISHER_WINDOW)
-        grow(i, (uint32_t)(REPUBLISHER_WINDOW - copying), false);
+    if (copying < COPIER_WINDOW && i->stats.prefetch < COPIER_WINDOW)
+        grow(i, (uint32_t)(COPIER_WINDOW - copying), false);
 }
 
 static void pause_for_bytes(struct intake *i)
@@ -134,7 +134,7 @@ static void pause_for_bytes(struct intake *i)
 
 void intake_flow_note_use(struct intake *i)
 {
-    if (i->stats.prefetch < whole_window(i) && i->stats.held >= i->stats.prefetch)
+    if (i->stats.prefetch < whole_window(i) && i->stats.unacked >= i->stats.prefetch)
         i->saturated_at = clock_now();
 }
 
@@ -152,10 +152,10 @@ bool intake_flow_admit(struct intake_channel *c, size_t bytes, bool must_take)
 {
     struct intake *i = c->intake;
     i->typical_bytes = prefetch_typical(i->typical_bytes, bytes);
-    if (!prefetch_must_pause(i->stats.held_bytes + bytes, i->options.window_bytes))
+    if (!prefetch_must_pause(i->stats.unacked_bytes + bytes, i->options.window_bytes))
         return true;
     intake_keep_free_bytes(i, bytes);
-    uint64_t after = i->stats.held_bytes + bytes;
+    uint64_t after = i->stats.unacked_bytes + bytes;
     if (prefetch_must_pause(after, i->options.window_bytes))
         pause_for_bytes(i);
     return must_take || after <= i->options.window_bytes || half_is_free(i) ||
@@ -168,7 +168,7 @@ void intake_unpause(struct intake *i)
         return;
     i->paused_for_bytes = false;
     uint32_t next = prefetch_with(i, UINT32_MAX);
-    if (next > i->stats.prefetch && !i->suspended)
+    if (next > i->stats.prefetch && !i->frozen)
         set_prefetch(i, next);
 }
 
@@ -196,8 +196,8 @@ void intake_flow_start_over(struct intake *i)
  * queue that counts deliveries these jobs have one delivery less, and a few of them go first. */
 void intake_flow_lost(struct intake *i)
 {
-    if (i->stats.unbacked > 0) {
-        i->recovering = (uint32_t)i->stats.held;
+    if (i->stats.awaiting_redelivery > 0) {
+        i->recovering = (uint32_t)i->stats.unacked;
         i->paused_for_bytes = false;
     }
     if (i->queue.may_count && intake_channels_up(i) == 0)
@@ -235,7 +235,7 @@ static void set_limit(struct intake *i, uint32_t limit, bool exact)
     bool raised = limit > i->limit;
     i->limit = limit;
     i->exact = exact;
-    if (i->stats.unbacked == 0)
+    if (i->stats.awaiting_redelivery == 0)
         i->recovering = 0;
     if (i->stats.prefetch > ceiling(i))
         set_prefetch(i, ceiling(i));
@@ -264,23 +264,30 @@ uint32_t intake_limit_now(const struct intake *i)
     return i->limit;
 }
 
-void intake_suspend(struct intake *i, bool suspended)
+void intake_freeze(struct intake *i, bool frozen)
 {
-    if (i->suspended == suspended)
+    if (i->frozen == frozen)
         return;
-    i->suspended = suspended;
+    i->frozen = frozen;
     apply(i);
     grow_unless_copying(i, false);
 }
 
+bool intake_is_frozen(const struct intake *i)
+{
+    return i->frozen;
+}
+
 bool intake_is_full(const struct intake *i)
 {
-    return i->paused_for_bytes || i->stats.held >= whole_window(i) ||
+    return i->paused_for_bytes || i->stats.unacked >= whole_window(i) ||
            (!half_is_free(i) && is_saturated(i));
 }
 
 bool intake_expects_more(const struct intake *i)
 {
+    if (i->draining)
+        return false;
     return intake_channels_up(i) == 0 || intake_n_copying(i) > 0 ||
            (i->saturated_at != 0 && clock_now() - i->saturated_at < MORE_ARRIVES_WITHIN);
 }

@@ -10,40 +10,40 @@
 
 /* ---- one delivery ---- */
 
-static void stop_waiting(struct held *h)
+static void stop_waiting(struct delivery *d)
 {
-    if (!h->waiting)
+    if (!d->waiting)
         return;
-    h->waiting = false;
-    list_remove(&h->link);
-    intake_of(h)->stats.waiting--;
+    d->waiting = false;
+    list_remove(&d->link);
+    intake_of(d)->stats.waiting--;
 }
 
-void intake_forget(struct held *h)
+void intake_forget(struct delivery *d)
 {
-    struct intake *i = intake_of(h);
-    stop_waiting(h);
-    if (h->unbacked && h->awaited != NULL)
-        unbacked_remove(&i->unbacked, h->awaited);
-    i->stats.unbacked = i->unbacked.n - i->unbacked.n_copied;
-    i->stats.held--;
-    *(h->aside ? &i->stats.aside_bytes : &i->stats.held_bytes) -= message_bytes(&h->message);
-    message_free(&h->message);
+    struct intake *i = intake_of(d);
+    stop_waiting(d);
+    if (d->awaits_redelivery && d->awaited != NULL)
+        redelivery_remove(&i->redeliveries, d->awaited);
+    i->stats.awaiting_redelivery = i->redeliveries.n - i->redeliveries.n_copied;
+    i->stats.unacked--;
+    *(d->aside ? &i->stats.aside_bytes : &i->stats.unacked_bytes) -= message_bytes(&d->message);
+    message_free(&d->message);
 }
 
-bool intake_take_back(struct held *h)
+bool intake_take_back(struct delivery *d)
 {
-    const struct intake_sink *sink = &intake_of(h)->options.sink;
-    if (!h->waiting)
-        return !h->copying && sink->withdraw != NULL && sink->withdraw(sink->ctx, h);
-    stop_waiting(h);
+    struct backend *b = intake_of(d)->options.backend;
+    if (!d->waiting)
+        return !d->copying && backend_keeps_deliveries(b) && b->ops->withdraw(b, d);
+    stop_waiting(d);
     return true;
 }
 
 void intake_tell_if_idle(struct intake *i)
 {
     bool at_rest = true;
-    if (!i->draining || i->stats.held > 0)
+    if (!i->draining || i->stats.unacked > 0)
         return;
     for (unsigned k = 0; k < i->options.channels; k++)
         at_rest = at_rest && consumer_is_at_rest(i->channels[k].consumer);
@@ -65,50 +65,50 @@ static void on_rest(evutil_socket_t fd, short what, void *ctx)
 
 /* Sends one settlement. Short of memory it cannot be sent: the delivery then stays with RabbitMQ as
  * unsettled until the channel goes, and is delivered again: a duplicate at worst. */
-void intake_settle_id(struct intake_channel *c, struct delivery_id id, enum held_settlement how)
+void intake_settle_id(struct intake_channel *c, struct delivery_id id, enum delivery_outcome how)
 {
     struct intake *i = c->intake;
-    int r = how == HELD_ACK ? consumer_ack(c->consumer, id)
-                            : consumer_nack(c->consumer, id, how == HELD_REQUEUE);
+    int r = how == DELIVERY_ACK ? consumer_ack(c->consumer, id)
+                                : consumer_nack(c->consumer, id, how == DELIVERY_REQUEUE);
     if (r != 0) {
         i->stats.stale++;
         return;
     }
     switch (how) {
-    case HELD_ACK: i->stats.acked++; break;
-    case HELD_DISCARD: i->stats.discarded++; break;
-    case HELD_REQUEUE: i->stats.requeued++; break;
+    case DELIVERY_ACK: i->stats.acked++; break;
+    case DELIVERY_DISCARD: i->stats.discarded++; break;
+    case DELIVERY_REQUEUE: i->stats.requeued++; break;
     }
 }
 
-void intake_settle(struct held *h, enum held_settlement how)
+void intake_settle(struct delivery *d, enum delivery_outcome how)
 {
-    struct intake *i = intake_of(h);
+    struct intake *i = intake_of(d);
     intake_flow_note_use(i);
-    if (h->unbacked) {
-        intake_keep_settlement(h, how);
+    if (d->awaits_redelivery) {
+        intake_keep_settlement(d, how);
     } else {
-        intake_settle_id(h->channel, h->id, how);
-        intake_forget(h);
+        intake_settle_id(d->channel, d->id, how);
+        intake_forget(d);
     }
     intake_flow_freed(i);
     intake_tell_if_idle(i);
 }
 
-void held_settle(struct held *h, enum held_settlement how)
+void delivery_settle(struct delivery *d, enum delivery_outcome how)
 {
-    if (how != HELD_REQUEUE || !intake_spare_return(h))
-        intake_settle(h, how);
+    if (how != DELIVERY_REQUEUE || !intake_spare_return(d))
+        intake_settle(d, how);
 }
 
-void held_set_aside(struct held *h)
+void delivery_set_aside(struct delivery *d)
 {
-    struct intake *i = intake_of(h);
-    if (h->aside || i->stats.aside_bytes >= i->options.window_bytes)
+    struct intake *i = intake_of(d);
+    if (d->aside || i->stats.aside_bytes >= i->options.window_bytes)
         return;
-    h->aside = true;
-    i->stats.held_bytes -= message_bytes(&h->message);
-    i->stats.aside_bytes += message_bytes(&h->message);
+    d->aside = true;
+    i->stats.unacked_bytes -= message_bytes(&d->message);
+    i->stats.aside_bytes += message_bytes(&d->message);
     intake_flow_freed(i);
 }
 
@@ -141,86 +141,91 @@ static struct job job_of(const struct message *m)
     };
 }
 
-static void wait_for_sink(struct held *h, bool first)
+static void wait_for_backend(struct delivery *d, bool first)
 {
-    struct intake *i = intake_of(h);
-    h->waiting = true;
+    struct intake *i = intake_of(d);
+    d->waiting = true;
     i->stats.waiting++;
     if (first)
-        list_push_front(&i->waiting, &h->link);
+        list_push_front(&i->waiting, &d->link);
     else
-        list_push_back(&i->waiting, &h->link);
+        list_push_back(&i->waiting, &d->link);
 }
 
-void intake_enqueue(struct held *h)
+void intake_enqueue(struct delivery *d)
 {
-    wait_for_sink(h, false);
+    wait_for_backend(d, false);
 }
 
 void intake_pump(struct intake *i)
 {
-    const struct intake_sink *sink = &i->options.sink;
+    struct backend *b = i->options.backend;
     while (!list_empty(&i->waiting)) {
-        struct held *h = LIST_ENTRY(list_first(&i->waiting), struct held, link);
-        struct job job = job_of(&h->message);
+        struct delivery *d = LIST_ENTRY(list_first(&i->waiting), struct delivery, link);
+        struct job job = job_of(&d->message);
         mono_t now = clock_now();
-        bool held_back = intake_is_held_back(h); /* what is not may be gone after submit */
-        stop_waiting(h);
-        if (held_is_expired(h, now)) {
+        bool suspended = intake_is_suspended(d); /* what is not may be gone after submit */
+        stop_waiting(d);
+        if (delivery_is_expired(d, now)) {
             i->stats.expired++;
-            held_expire(h);
-        } else if (sink->submit(sink->ctx, h, &job, now) != 0) {
-            wait_for_sink(h, true);
+            delivery_expire(d);
+        } else if (b->ops->submit(b, d, &job, now) != 0) {
+            wait_for_backend(d, true);
             return;
-        } else if (held_back) {
-            sink->hold(sink->ctx, h);
+        } else if (suspended) {
+            b->ops->suspend(b, d);
         }
     }
+}
+
+static void on_room(void *ctx)
+{
+    intake_pump(ctx);
 }
 
 void intake_look(struct intake *i)
 {
     bool silent = i->stats.received == i->received_before;
     i->received_before = i->stats.received;
-    intake_wear_look(i, silent);
+    intake_delivery_count_look(i, silent);
     intake_flow_look(i, silent);
     intake_pump(i);
 }
 
 /* ---- the consumer's events ---- */
 
-static void take(struct intake *i, struct held *h)
+static void take(struct intake *i, struct delivery *d)
 {
-    struct intake_channel *c = h->channel;
-    size_t bytes = message_bytes(&h->message);
-    if (!intake_flow_admit(c, bytes, intake_must_take(i, h))) {
+    struct intake_channel *c = d->channel;
+    size_t bytes = message_bytes(&d->message);
+    if (!intake_flow_admit(c, bytes, intake_must_take(i, d))) {
         i->stats.overflow++;
-        intake_settle_id(c, h->id, HELD_REQUEUE);
-        message_free(&h->message);
+        intake_settle_id(c, d->id, DELIVERY_REQUEUE);
+        message_free(&d->message);
         return;
     }
-    i->stats.held++;
-    i->stats.held_bytes += bytes;
-    consumer_own(c->consumer, h->id, h, clock_now());
-    if (intake_needs_copy(i, h) && intake_can_copy(i))
-        intake_copy(h);
+    i->stats.unacked++;
+    i->stats.unacked_bytes += bytes;
+    consumer_own(c->consumer, d->id, d, clock_now());
+    if (intake_needs_copy(i, d) && intake_can_copy(i))
+        intake_copy(d);
     else if (i->draining || intake_share(i, &i->channels[0]) == 0)
-        held_settle(h, HELD_REQUEUE);
+        delivery_settle(d, DELIVERY_REQUEUE);
     else
-        intake_enqueue(h);
+        intake_enqueue(d);
 }
 
 static void on_delivery(void *ctx, struct delivery_id id, bool redelivered, struct message *m)
 {
     struct intake_channel *c = ctx;
     struct intake *i = c->intake;
-    struct held *h = intake_unwrap(i, m, redelivered);
+    struct delivery *d = intake_unwrap(i, m, redelivered);
     i->stats.received++;
     i->stats.redelivered += redelivered;
-    h->channel = c;
-    h->id = id;
-    if (!intake_recognise(h))
-        take(i, h);
+    d->channel = c;
+    d->id = id;
+    if (!intake_recognise(d))
+        take(i, d);
     intake_flow_arrived(i);
     intake_pump(i);
 }
@@ -234,17 +239,17 @@ static void on_up(void *ctx)
     c->lost = false;
 }
 
-/* What waits is dropped and awaited again; what the sink owns finishes there. */
+/* What waits is dropped and awaited again; what the backend owns finishes there. */
 static void drop_stale(struct intake_channel *c)
 {
     struct intake *i = c->intake;
     for (struct list *node = i->waiting.next, *next; node != &i->waiting; node = next) {
-        struct held *h = LIST_ENTRY(node, struct held, link);
+        struct delivery *d = LIST_ENTRY(node, struct delivery, link);
         next = node->next;
-        if (h->channel != c)
+        if (d->channel != c)
             continue;
         i->stats.stale++;
-        intake_forget(h);
+        intake_forget(d);
     }
 }
 
@@ -259,8 +264,7 @@ static void on_down(void *ctx, const struct loss *why)
         intake_keep_all(c);
     } else {
         drop_stale(c);
-        if (i->options.on_lost != NULL)
-            i->options.on_lost(i->options.ctx);
+        i->options.backend->ops->drop_stale(i->options.backend);
     }
     intake_flow_lost(i);
     intake_tell_if_idle(i);
@@ -277,7 +281,7 @@ static int open_channels(struct intake *i, struct link *l)
             .prefetch = k == 0 ? intake_widest_channel(&i->options) : i->options.window,
             .anchored = k == 0,
             .in_order = !intake_keeps(i),
-            .room = offsetof(struct held, message),
+            .room = offsetof(struct delivery, message),
             .on_delivery = on_delivery,
             .on_up = on_up,
             .on_down = on_down,
@@ -303,13 +307,14 @@ int intake_new(struct link *l, const struct intake_options *o, struct intake **o
     i->rest = evtimer_new(link_base(l), on_rest, i);
     int r = i->channels != NULL && i->rest != NULL ? open_channels(i, l) : ERR_NOMEM;
     if (r == 0)
-        r = intake_wear_init(i);
+        r = intake_delivery_count_init(i);
     if (r == 0 && intake_keeps(i))
         r = intake_keep_init(i, l);
     if (r < 0) {
         intake_free(i);
         return r;
     }
+    notifier_subscribe(&o->backend->room, &i->room, on_room, i);
     intake_flow_init(i);
     *out = i;
     return 0;
@@ -319,11 +324,12 @@ void intake_free(struct intake *i)
 {
     if (i == NULL)
         return;
+    notifier_unsubscribe(&i->room);
     for (unsigned k = 0; i->channels != NULL && k < i->options.channels; k++)
         consumer_free(i->channels[k].consumer);
     while (!list_empty(&i->waiting))
-        intake_forget(LIST_ENTRY(list_first(&i->waiting), struct held, link));
-    republisher_free(i->republisher, intake_forget);
+        intake_forget(LIST_ENTRY(list_first(&i->waiting), struct delivery, link));
+    copier_free(i->copier, intake_forget);
     intake_keep_fini(i);
     if (i->rest != NULL)
         event_free(i->rest);
@@ -348,9 +354,9 @@ void intake_set_queue(struct intake *i, const struct intake_queue *queue)
 void intake_give_back_waiting(struct intake *i)
 {
     for (size_t left = i->stats.waiting; left > 0; left--) {
-        struct held *h = LIST_ENTRY(list_first(&i->waiting), struct held, link);
-        stop_waiting(h);
-        held_settle(h, HELD_REQUEUE);
+        struct delivery *d = LIST_ENTRY(list_first(&i->waiting), struct delivery, link);
+        stop_waiting(d);
+        delivery_settle(d, DELIVERY_REQUEUE);
     }
 }
 

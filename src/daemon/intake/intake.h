@@ -1,6 +1,6 @@
 /*
- * The intake: takes deliveries from the intake queue, hands them to a sink, and settles each once
- * the sink says how.
+ * The intake: takes deliveries from the intake queue, hands them to a backend, and settles each once
+ * the backend says how.
  *
  * It consumes over several channels, since RabbitMQ takes time proportional to what is unacked on a
  * channel for each ack that is not of its oldest delivery: many small windows cost less than a
@@ -9,26 +9,26 @@
  * It holds at most `window` messages per channel and `window_bytes` over all of them. The prefetch grows
  * as far as the sizes of the messages allow (prefetch.h). When they turn out larger, it falls to 1 until
  * half of the bytes are free, and deliveries beyond the bound are requeued. One message may exceed the
- * bound, and so may jobs that a requeue could drop. What may have to stay for long (held_set_aside) has as many bytes for itself.
+ * bound, and so may jobs that a requeue could drop. What may have to stay for long (delivery_set_aside) has as many bytes for itself.
  *
  * Within that it takes what its owner says is of use (intake_limit), so that a sidecar with few
  * workers leaves messages to others. With a limit of 0 the intake sleeps.
  *
  * A quorum queue counts every return against a message's delivery limit. The intake replaces a job by a
- * fresh copy before its own returns can use that limit up (intake_wear.c).
+ * fresh copy before its own returns can use that limit up (delivery_count.c).
  *
- * A sink that holds messages for long keeps them when a channel is lost: RabbitMQ delivers them
- * again, and they are recognised (unbacked.h), so that nobody has to begin anew. For it, deliveries
+ * A backend that holds messages for long keeps them when a channel is lost: RabbitMQ delivers them
+ * again, and they are recognised (redelivery_index.h), so that nobody has to begin anew. For it, deliveries
  * that nobody has begun with are given back and taken again before RabbitMQ's delivery timeout ends
  * their channel (`renew_after`), the oldest first, a few at a time; nobody may begin with them until
  * they are here again, since another consumer may get them. What does not come back is withdrawn from
- * the sink. At most twice the window is awaited.
+ * the backend. At most twice the window is awaited.
  */
 #ifndef HARBINGER_DAEMON_INTAKE_INTAKE_H
 #define HARBINGER_DAEMON_INTAKE_INTAKE_H
 
 #include "base/compiler.h"
-#include "core/pipeline/job.h"
+#include "daemon/backend.h"
 #include "daemon/intake/copier.h"
 #include "daemon/intake/delivery.h"
 #include "io/amqp/link.h"
@@ -39,33 +39,15 @@
 
 struct intake;
 
-/* Where the messages go. */
-struct intake_sink {
-    /* Takes the delivery over: 0. BACKEND_FULL: nothing was taken, it is offered again. Negative:
-     * the same. */
-    int (*submit)(void *ctx, struct held *h, const struct job *job, mono_t now);
-
-    /* For a sink that keeps its messages when their channel is lost; else all NULL, and its
-     * deliveries go stale. */
-    bool (*waits)(void *ctx, const struct held *h); /* nobody has begun with it */
-    /* Gives up one that waits: it is the intake's again. False: somebody has begun with it. */
-    bool (*withdraw)(void *ctx, struct held *h);
-    /* One that waits: nobody may begin with it, and may again. */
-    void (*hold)(void *ctx, struct held *h);
-    void (*release)(void *ctx, struct held *h);
-    void *ctx;
-};
-
 struct intake_options {
     const char *queue; /* borrowed */
     unsigned channels; /* at least 1 */
     uint16_t window;   /* messages, each channel */
     uint64_t window_bytes;
-    struct intake_sink sink;
-    struct republisher_options copies; /* without a link, no job is ever copied */
-    void (*on_change)(void *ctx);      /* of intake_obstacle or intake_can_publish; may be NULL */
-    void (*on_lost)(void *ctx);        /* deliveries went stale (not with a sink that keeps them) */
-    void (*on_idle)(void *ctx);        /* draining, and nothing is held any more */
+    struct backend *backend;      /* borrowed */
+    struct copier_options copies; /* without a link, no job is ever copied */
+    void (*on_change)(void *ctx); /* of intake_obstacle or intake_can_publish; may be NULL */
+    void (*on_idle)(void *ctx);   /* draining, and nothing is held any more */
     void *ctx;
 };
 
@@ -92,19 +74,16 @@ struct intake_stats {
     uint64_t withdrawn;   /* did not come again */
     uint64_t republished; /* replaced by a copy; the originals count as acked */
     uint32_t prefetch;    /* now, of all channels together */
-    size_t held;
-    uint64_t held_bytes, aside_bytes; /* of these messages; the latter of those set aside */
-    size_t waiting;                   /* held and not yet taken by the backend */
-    size_t unbacked;                  /* awaited again, those included that are settled already */
+    size_t unacked;
+    uint64_t unacked_bytes, aside_bytes; /* of these messages; the latter of those set aside */
+    size_t waiting;                      /* held and not yet taken by the backend */
+    size_t awaiting_redelivery; /* awaited again, those included that are settled already */
 };
 
-/* 0, ERR_INVALID or ERR_NOMEM. The link and the sink's context are borrowed. */
+/* 0, ERR_INVALID or ERR_NOMEM. The link and the backend's context are borrowed. */
 int intake_new(struct link *l, const struct intake_options *o, struct intake **out) MUST_CHECK;
-/* Frees what waits. What the sink still owns must have been settled or be settled before. */
+/* Frees what waits. What the backend still owns must have been settled or be settled before. */
 void intake_free(struct intake *i);
-
-/* Offers waiting messages to the sink until it is full. Call it when the sink has room again. */
-void intake_pump(struct intake *i);
 
 /* Call about once a second. It pumps, retries copies, and raises a prefetch that is full of deliveries
  * that stay. */
@@ -112,7 +91,7 @@ void intake_look(struct intake *i);
 
 /* Consumes with a prefetch of at most so many messages, rounded up to whole channels, from now on; the
  * whole window at first. What is held above a lower limit stays until it is settled. 0: it sleeps:
- * nothing is consumed, what comes all the same and what the sink has not taken is given back. Cheap
+ * nothing is consumed, what comes all the same and what the backend has not taken is given back. Cheap
  * when nothing changes; with nothing unbacked a prefetch that a loss has raised falls again. */
 void intake_limit(struct intake *i, uint32_t messages);
 /* The same without rounding, and no loss raises it: for taking only what workers can start at once. */
@@ -121,7 +100,8 @@ uint32_t intake_limit_now(const struct intake *i);
 
 /* While suspended, the prefetch does not grow and a lost channel does not consume again. What is held
  * stays. */
-void intake_suspend(struct intake *i, bool suspended);
+void intake_freeze(struct intake *i, bool frozen);
+bool intake_is_frozen(const struct intake *i);
 
 /* Call whenever something is learned about the queue. */
 void intake_set_queue(struct intake *i, const struct intake_queue *queue);
@@ -129,9 +109,13 @@ void intake_set_queue(struct intake *i, const struct intake_queue *queue);
 /* Why worn jobs cannot be replaced by copies, with the fix; "" when nothing is in the way. The owner
  * should take as little as possible meanwhile. */
 const char *intake_obstacle(const struct intake *i);
+/* Writes why the intake must not hold a backlog, as the second half of a sentence, or "" if it may. */
+void intake_limitation(const struct intake *i, char *out, size_t size);
 /* Whether RabbitMQ is known to take publishes on the link for copies. The first call starts the probes
  * that find this out. */
 bool intake_can_publish(struct intake *i);
+/* Whether the queue is a quorum queue, or of unknown type. */
+bool intake_may_count_deliveries(const struct intake *i);
 /* Whether the queue's delivery limit is known to be too small for holding a backlog. */
 bool intake_has_small_limit(const struct intake *i);
 /* Jobs whose copies are not confirmed yet. */
@@ -139,16 +123,16 @@ size_t intake_n_copying(const struct intake *i);
 /* Those of them that RabbitMQ neither confirms nor refuses, so that they can neither run nor leave. */
 size_t intake_n_stuck_copies(const struct intake *i);
 
-/* A worker has given a job back to the sink. If its delivery tag is gone and the queue has other
+/* A worker has given a job back to the backend. If its delivery tag is gone and the queue has other
  * consumers, nobody here may start it again. */
-void intake_hold_back_unbacked(struct intake *i);
+void intake_suspend_awaited(struct intake *i);
 
-/* Deliveries older than this are renewed; 0: never, as it is at first. Only for a sink that keeps
+/* Deliveries older than this are renewed; 0: never, as it is at first. Only for a backend that keeps
  * its messages. */
 void intake_renew_after(struct intake *i, mono_t age);
 
-/* Takes no more; what waits goes back to the queue; on_idle follows when all that the sink owns is
- * settled. What is due for renewal, or whose channel is lost, is withdrawn from the sink: RabbitMQ
+/* Takes no more; what waits goes back to the queue; on_idle follows when all that the backend owns is
+ * settled. What is due for renewal, or whose channel is lost, is withdrawn from the backend: RabbitMQ
  * gives it to who consumes. */
 void intake_drain(struct intake *i);
 

@@ -3,9 +3,9 @@
 static uint64_t messages_that_fit(const struct prefetch_load *load)
 {
     uint64_t planned = load->window_bytes - load->window_bytes / 4, n = 0;
-    if (load->typical_bytes > 0 && load->held_bytes < planned)
-        n = (planned - load->held_bytes) / load->typical_bytes;
-    if (n == 0 && prefetch_half_is_free(load->held_bytes, load->window_bytes))
+    if (load->typical_bytes > 0 && load->unacked_bytes < planned)
+        n = (planned - load->unacked_bytes) / load->typical_bytes;
+    if (n == 0 && prefetch_half_is_free(load->unacked_bytes, load->window_bytes))
         n = 1;
     return n + load->awaited;
 }

@@ -22,7 +22,7 @@ struct prefetch_load {
     uint32_t unsettled[PREFETCH_CHANNELS_MAX]; /* deliveries held on each channel */
     unsigned channels;
     uint16_t window; /* messages, each channel */
-    uint64_t window_bytes, held_bytes;
+    uint64_t window_bytes, unacked_bytes;
     uint64_t typical_bytes; /* prefetch_typical; 0: no message was seen yet */
     uint32_t awaited;       /* redeliveries to come, whose bytes are held already */
 };
@@ -38,15 +38,15 @@ uint64_t prefetch_typical(uint64_t before, uint64_t bytes);
 /* A channel's part of the prefetch. */
 uint16_t prefetch_share(uint32_t prefetch, uint16_t window, unsigned channel);
 
-static inline bool prefetch_half_is_free(uint64_t held_bytes, uint64_t window_bytes)
+static inline bool prefetch_half_is_free(uint64_t unacked_bytes, uint64_t window_bytes)
 {
-    return held_bytes <= window_bytes / 2;
+    return unacked_bytes <= window_bytes / 2;
 }
 
 /* The guess was wrong: the prefetch falls to 1 before a delivery has to be refused. */
-static inline bool prefetch_must_pause(uint64_t held_bytes, uint64_t window_bytes)
+static inline bool prefetch_must_pause(uint64_t unacked_bytes, uint64_t window_bytes)
 {
-    return held_bytes > window_bytes - window_bytes / 8;
+    return unacked_bytes > window_bytes - window_bytes / 8;
 }
 
 #endif

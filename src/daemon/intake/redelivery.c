@@ -16,41 +16,41 @@ enum { RENEWALS = 256 };
 #define LOOK_AT_LEAST  (50 * MONO_MS)
 #define LOOKS_PER_TIME 20 /* in renew_after, where that is short */
 
-static bool nobody_has_begun(const struct held *h)
+static bool nobody_has_begun(const struct delivery *d)
 {
-    const struct intake_sink *sink = &intake_of(h)->options.sink;
-    return h->waiting || (!h->copying && sink->waits(sink->ctx, h));
+    struct backend *b = intake_of(d)->options.backend;
+    return d->waiting || (!d->copying && b->ops->is_waiting(b, d));
 }
 
 /* ---- what is awaited ---- */
 
 static void count(struct intake *i)
 {
-    i->stats.unbacked = i->unbacked.n - i->unbacked.n_copied;
+    i->stats.awaiting_redelivery = i->redeliveries.n - i->redeliveries.n_copied;
 }
 
 /* It does not come again. What somebody has begun with stays until that is over. */
 static void give_up(struct intake *i, struct awaited *a, mono_t now)
 {
-    if (a->held == NULL) {
-        unbacked_remove(&i->unbacked, a);
-    } else if (intake_take_back(a->held)) {
+    if (a->delivery == NULL) {
+        redelivery_remove(&i->redeliveries, a);
+    } else if (intake_take_back(a->delivery)) {
         i->stats.withdrawn++;
-        intake_forget(a->held);
+        intake_forget(a->delivery);
     } else {
-        unbacked_touch(&i->unbacked, a, now);
+        redelivery_touch(&i->redeliveries, a, now);
     }
 }
 
 /* Nobody may start the job until it is here again. A job that is at a worker goes on. */
-static void hold_back(struct intake *i, struct awaited *a)
+static void suspend(struct intake *i, struct awaited *a)
 {
-    const struct intake_sink *sink = &i->options.sink;
-    if (a->held == NULL || a->held_back || !nobody_has_begun(a->held))
+    struct backend *b = i->options.backend;
+    if (a->delivery == NULL || a->suspended || !nobody_has_begun(a->delivery))
         return;
-    a->held_back = true;
-    if (!a->held->waiting)
-        sink->hold(sink->ctx, a->held);
+    a->suspended = true;
+    if (!a->delivery->waiting)
+        b->ops->suspend(b, a->delivery);
 }
 
 /* RabbitMQ gives the jobs of a lost channel to other consumers at once. A quorum queue is assumed to have
@@ -60,109 +60,111 @@ static bool others_may_get_them(const struct intake *i)
     return i->queue.shared || i->queue.quorum || i->counts_deliveries;
 }
 
-void intake_hold_back_unbacked(struct intake *i)
+void intake_suspend_awaited(struct intake *i)
 {
-    if (i->unbacked.n == 0 || !others_may_get_them(i))
+    if (i->redeliveries.n == 0 || !others_may_get_them(i))
         return;
-    for (struct list *node = i->unbacked.order.next; node != &i->unbacked.order; node = node->next)
-        hold_back(i, LIST_ENTRY(node, struct awaited, order));
+    for (struct list *node = i->redeliveries.order.next; node != &i->redeliveries.order;
+         node = node->next)
+        suspend(i, LIST_ENTRY(node, struct awaited, order));
 }
 
 void intake_keep_free_bytes(struct intake *i, size_t bytes)
 {
-    struct list *node = i->unbacked.order.prev;
-    for (size_t left = i->unbacked.n; left > 0; left--) {
-        struct held *h = LIST_ENTRY(node, struct awaited, order)->held;
+    struct list *node = i->redeliveries.order.prev;
+    for (size_t left = i->redeliveries.n; left > 0; left--) {
+        struct delivery *d = LIST_ENTRY(node, struct awaited, order)->delivery;
         node = node->prev;
-        if (!prefetch_must_pause(i->stats.held_bytes + bytes, i->options.window_bytes))
+        if (!prefetch_must_pause(i->stats.unacked_bytes + bytes, i->options.window_bytes))
             return;
-        if (h != NULL && intake_take_back(h)) {
+        if (d != NULL && intake_take_back(d)) {
             i->stats.withdrawn++;
-            intake_forget(h);
+            intake_forget(d);
         }
     }
 }
 
 /* Without memory to know it again, it is left to RabbitMQ: what somebody has begun with will be done
  * twice. */
-static void await(struct held *h, bool holds_back, mono_t now)
+static void await(struct delivery *d, bool suspends, mono_t now)
 {
-    struct intake *i = intake_of(h);
-    struct awaited *a = unbacked_add(&i->unbacked, h, now);
-    if (a != NULL && holds_back)
-        hold_back(i, a);
-    else if (a == NULL && intake_take_back(h))
-        intake_forget(h);
-    if (i->unbacked.n > 2 * (size_t)intake_whole_window(&i->options))
-        give_up(i, unbacked_oldest(&i->unbacked), now);
+    struct intake *i = intake_of(d);
+    struct awaited *a = redelivery_add(&i->redeliveries, d, now);
+    if (a != NULL && suspends)
+        suspend(i, a);
+    else if (a == NULL && intake_take_back(d))
+        intake_forget(d);
+    if (i->redeliveries.n > 2 * (size_t)intake_whole_window(&i->options))
+        give_up(i, redelivery_oldest(&i->redeliveries), now);
     count(i);
 }
 
-void intake_keep_settlement(struct held *h, enum held_settlement how)
+void intake_keep_settlement(struct delivery *d, enum delivery_outcome how)
 {
-    struct intake *i = intake_of(h);
-    struct awaited *a = h->awaited;
+    struct intake *i = intake_of(d);
+    struct awaited *a = d->awaited;
     if (a == NULL)
         i->stats.stale++;
-    else if (how != HELD_REQUEUE)
-        unbacked_settle(&i->unbacked, a, how, clock_now());
-    intake_forget(h);
+    else if (how != DELIVERY_REQUEUE)
+        redelivery_settle(&i->redeliveries, a, how, clock_now());
+    intake_forget(d);
 }
 
-bool intake_is_held_back(const struct held *h)
+bool intake_is_suspended(const struct delivery *d)
 {
-    return h->unbacked && h->awaited != NULL && h->awaited->held_back;
+    return d->awaits_redelivery && d->awaited != NULL && d->awaited->suspended;
 }
 
 /* The job takes over the new delivery. */
-static void back_again(struct intake *i, struct held *h, const struct held *arrival, bool held_back)
+static void back_again(struct intake *i, struct delivery *d, const struct delivery *arrival,
+                       bool suspended)
 {
-    const struct intake_sink *sink = &i->options.sink;
-    h->channel = arrival->channel;
-    h->id = arrival->id;
-    h->delivery_count = arrival->delivery_count;
-    h->generation = arrival->generation;
-    h->misrouted = arrival->misrouted;
-    h->came_again = h->came_again || !arrival->twin;
-    consumer_own(h->channel->consumer, h->id, h, clock_now());
-    if (held_back && !h->waiting)
-        sink->release(sink->ctx, h);
+    struct backend *b = i->options.backend;
+    d->channel = arrival->channel;
+    d->id = arrival->id;
+    d->delivery_count = arrival->delivery_count;
+    d->generation = arrival->generation;
+    d->misrouted = arrival->misrouted;
+    d->came_again = d->came_again || !arrival->twin;
+    consumer_own(d->channel->consumer, d->id, d, clock_now());
+    if (suspended && !d->waiting)
+        b->ops->resume(b, d);
     if (!arrival->twin)
-        intake_copy_if_worn(h);
+        intake_copy_if_worn(d);
 }
 
-struct held *intake_split_off_delivery(struct held *h)
+struct delivery *intake_split_off_delivery(struct delivery *d)
 {
-    struct intake *i = intake_of(h);
-    struct held *twin = held_clone(h);
+    struct intake *i = intake_of(d);
+    struct delivery *twin = delivery_clone(d);
     if (twin == NULL)
         return NULL;
-    struct awaited *a = unbacked_add(&i->unbacked, h, clock_now());
+    struct awaited *a = redelivery_add(&i->redeliveries, d, clock_now());
     if (a != NULL)
-        unbacked_await_copy(&i->unbacked, a, clock_now());
+        redelivery_await_copy(&i->redeliveries, a, clock_now());
     twin->twin = true;
     consumer_own(twin->channel->consumer, twin->id, twin, clock_now());
-    i->stats.held++;
-    i->stats.held_bytes += message_bytes(&twin->message);
+    i->stats.unacked++;
+    i->stats.unacked_bytes += message_bytes(&twin->message);
     return twin;
 }
 
 /* The entry's job takes over the arrival's delivery, or its recorded settlement is applied to it. */
-static void resolve(struct intake *i, struct awaited *found, const struct held *arrival)
+static void resolve(struct intake *i, struct awaited *found, const struct delivery *arrival)
 {
     struct awaited was = *found;
-    unbacked_remove(&i->unbacked, found);
+    redelivery_remove(&i->redeliveries, found);
     count(i);
-    if (was.held != NULL)
-        back_again(i, was.held, arrival, was.held_back);
+    if (was.delivery != NULL)
+        back_again(i, was.delivery, arrival, was.suspended);
     else
         intake_settle_id(arrival->channel, arrival->id, was.settled);
 }
 
-bool intake_rejoin(struct held *twin)
+bool intake_rejoin(struct delivery *twin)
 {
     struct intake *i = intake_of(twin);
-    struct awaited *found = unbacked_find_original(&i->unbacked, twin);
+    struct awaited *found = redelivery_find_original(&i->redeliveries, twin);
     if (found == NULL)
         return false;
     resolve(i, found, twin);
@@ -170,13 +172,13 @@ bool intake_rejoin(struct held *twin)
     return true;
 }
 
-bool intake_recognise(struct held *arrival)
+bool intake_recognise(struct delivery *arrival)
 {
     struct intake *i = intake_of(arrival);
-    struct awaited *found = unbacked_find(&i->unbacked, arrival, nobody_has_begun);
+    struct awaited *found = redelivery_find(&i->redeliveries, arrival, nobody_has_begun);
     if (found == NULL)
         return false;
-    if (found->held != NULL && arrival->delivery_count > found->held->delivery_count)
+    if (found->delivery != NULL && arrival->delivery_count > found->delivery->delivery_count)
         i->counts_deliveries = true;
     i->stats.recognised++;
     resolve(i, found, arrival);
@@ -209,13 +211,13 @@ static void give_up_the_overdue(struct intake *i, mono_t now)
 {
     mono_t since = takes_nothing(i) ? 0 : complete_since(i);
     mono_t patience = takes_nothing(i) ? 0 : COMES_WITHIN;
-    for (size_t left = i->unbacked.n; left > 0; left--) {
-        struct awaited *a = unbacked_oldest(&i->unbacked);
+    for (size_t left = i->redeliveries.n; left > 0; left--) {
+        struct awaited *a = redelivery_oldest(&i->redeliveries);
         mono_t from = a->since > since ? a->since : since;
         if (mono_add(from, patience) > now)
             return;
-        if (a->copied && a->held == NULL && !takes_nothing(i))
-            unbacked_touch(&i->unbacked, a, now); /* the copy is behind the whole backlog */
+        if (a->copied && a->delivery == NULL && !takes_nothing(i))
+            redelivery_touch(&i->redeliveries, a, now); /* the copy is behind the whole backlog */
         else
             give_up(i, a, now);
     }
@@ -239,18 +241,18 @@ void intake_keep_all(struct intake_channel *c)
 }
 
 /* For good: it would not be taken again. */
-static void give_back(struct held *h)
+static void give_back(struct delivery *d)
 {
-    if (intake_take_back(h))
-        held_settle(h, HELD_REQUEUE);
+    if (intake_take_back(d))
+        delivery_settle(d, DELIVERY_REQUEUE);
 }
 
-static void renew(struct held *h, mono_t now)
+static void renew(struct delivery *d, mono_t now)
 {
-    struct intake *i = intake_of(h);
-    if (consumer_nack(h->channel->consumer, h->id, true) == 0)
+    struct intake *i = intake_of(d);
+    if (consumer_nack(d->channel->consumer, d->id, true) == 0)
         i->stats.renewed++;
-    await(h, true, now);
+    await(d, true, now);
 }
 
 struct renewal {
@@ -263,7 +265,7 @@ static bool renew_if_due(void *ctx, void *owner, mono_t since)
 {
     const struct renewal *r = ctx;
     struct intake *i = r->intake;
-    if (mono_add(since, i->renew_after) > r->now || i->unbacked.n >= RENEWALS)
+    if (mono_add(since, i->renew_after) > r->now || i->redeliveries.n >= RENEWALS)
         return false;
     if (nobody_has_begun(owner)) {
         if (takes_nothing(i))
@@ -318,7 +320,7 @@ static void on_timer(evutil_socket_t fd, short what, void *ctx)
     struct intake *i = ctx;
     mono_t now = clock_now();
     give_up_the_overdue(i, now);
-    intake_hold_back_unbacked(i);
+    intake_suspend_awaited(i);
     renew_the_due(i, now);
     count(i);
     arm(i);
@@ -335,7 +337,7 @@ int intake_keep_init(struct intake *i, struct link *l)
 {
     struct hash_seed seed = {random_seed(), random_seed()};
     i->timer = evtimer_new(link_base(l), on_timer, i);
-    if (i->timer == NULL || unbacked_init(&i->unbacked, &seed) < 0)
+    if (i->timer == NULL || redelivery_init(&i->redeliveries, &seed) < 0)
         return ERR_NOMEM;
     arm(i);
     return 0;
@@ -343,14 +345,14 @@ int intake_keep_init(struct intake *i, struct link *l)
 
 void intake_keep_fini(struct intake *i)
 {
-    while (i->unbacked.n > 0) {
-        struct awaited *a = unbacked_oldest(&i->unbacked);
-        if (a->held != NULL)
-            intake_forget(a->held);
+    while (i->redeliveries.n > 0) {
+        struct awaited *a = redelivery_oldest(&i->redeliveries);
+        if (a->delivery != NULL)
+            intake_forget(a->delivery);
         else
-            unbacked_remove(&i->unbacked, a);
+            redelivery_remove(&i->redeliveries, a);
     }
-    unbacked_fini(&i->unbacked);
+    redelivery_fini(&i->redeliveries);
     if (i->timer != NULL)
         event_free(i->timer);
 }

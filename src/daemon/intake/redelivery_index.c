@@ -8,7 +8,7 @@
 enum { BUCKETS = 4096 };
 
 /* Of struct awaited, in the order in which they joined. */
-struct unbacked_bucket {
+struct redelivery_bucket {
     struct list all, unsettled;
 };
 
@@ -62,7 +62,7 @@ static void add_props(struct digesting *d, const struct props *props)
         add_header(d, &h);
 }
 
-static void digest_of(const struct unbacked *u, const struct message *m, uint64_t out[2])
+static void digest_of(const struct redelivery_index *u, const struct message *m, uint64_t out[2])
 {
     struct digesting d = {{u->seed, {~u->seed.k0, u->seed.k1}}};
     add(&d, PROP_COUNT + 2u, message_exchange(m).p, message_exchange(m).n);
@@ -76,40 +76,40 @@ static void digest_of(const struct unbacked *u, const struct message *m, uint64_
 
 /* ---- the table ---- */
 
-int unbacked_init(struct unbacked *u, const struct hash_seed *seed)
+int redelivery_init(struct redelivery_index *u, const struct hash_seed *seed)
 {
-    struct unbacked_bucket *buckets = malloc(BUCKETS * sizeof *buckets);
+    struct redelivery_bucket *buckets = malloc(BUCKETS * sizeof *buckets);
     if (buckets == NULL)
         return ERR_NOMEM;
     for (size_t i = 0; i < BUCKETS; i++) {
         list_init(&buckets[i].all);
         list_init(&buckets[i].unsettled);
     }
-    *u = (struct unbacked){.seed = *seed, .buckets = buckets};
+    *u = (struct redelivery_index){.seed = *seed, .buckets = buckets};
     list_init(&u->order);
     return 0;
 }
 
-void unbacked_fini(struct unbacked *u)
+void redelivery_fini(struct redelivery_index *u)
 {
     free(u->buckets);
-    *u = (struct unbacked){.n = 0};
+    *u = (struct redelivery_index){.n = 0};
 }
 
-static struct unbacked_bucket *bucket_of(struct unbacked *u, const uint64_t digest[2])
+static struct redelivery_bucket *bucket_of(struct redelivery_index *u, const uint64_t digest[2])
 {
     return &u->buckets[digest[0] % BUCKETS];
 }
 
-struct awaited *unbacked_add(struct unbacked *u, struct held *h, mono_t now)
+struct awaited *redelivery_add(struct redelivery_index *u, struct delivery *d, mono_t now)
 {
     struct awaited *a = malloc(sizeof *a);
-    h->unbacked = true;
-    h->awaited = a;
+    d->awaits_redelivery = true;
+    d->awaited = a;
     if (a == NULL)
         return NULL;
-    *a = (struct awaited){.since = now, .held = h, .generation = h->generation};
-    digest_of(u, &h->message, a->digest);
+    *a = (struct awaited){.since = now, .delivery = d, .generation = d->generation};
+    digest_of(u, &d->message, a->digest);
     list_push_back(&bucket_of(u, a->digest)->all, &a->bucket);
     list_push_back(&bucket_of(u, a->digest)->unsettled, &a->unsettled);
     list_push_back(&u->order, &a->order);
@@ -117,28 +117,29 @@ struct awaited *unbacked_add(struct unbacked *u, struct held *h, mono_t now)
     return a;
 }
 
-void unbacked_remove(struct unbacked *u, struct awaited *a)
+void redelivery_remove(struct redelivery_index *u, struct awaited *a)
 {
     list_remove(&a->bucket);
     list_remove(&a->unsettled);
     list_remove(&a->order);
-    if (a->held != NULL)
-        a->held->unbacked = false;
+    if (a->delivery != NULL)
+        a->delivery->awaits_redelivery = false;
     u->n_copied -= a->copied;
     free(a);
     u->n--;
 }
 
-void unbacked_settle(struct unbacked *u, struct awaited *a, enum held_settlement how, mono_t now)
+void redelivery_settle(struct redelivery_index *u, struct awaited *a, enum delivery_outcome how,
+                       mono_t now)
 {
-    a->held->awaited = NULL;
-    a->held = NULL;
+    a->delivery->awaited = NULL;
+    a->delivery = NULL;
     a->settled = how;
     list_remove(&a->unsettled);
-    unbacked_touch(u, a, now);
+    redelivery_touch(u, a, now);
 }
 
-void unbacked_await_copy(struct unbacked *u, struct awaited *a, mono_t now)
+void redelivery_await_copy(struct redelivery_index *u, struct awaited *a, mono_t now)
 {
     a->copied_at = now;
     u->n_copied += !a->copied;
@@ -146,7 +147,7 @@ void unbacked_await_copy(struct unbacked *u, struct awaited *a, mono_t now)
     a->generation = copy_next_generation(a->generation);
 }
 
-void unbacked_touch(struct unbacked *u, struct awaited *a, mono_t now)
+void redelivery_touch(struct redelivery_index *u, struct awaited *a, mono_t now)
 {
     a->since = now;
     list_remove(&a->order);
@@ -160,16 +161,16 @@ static bool is_equal(const struct awaited *a, const uint64_t digest[2], uint8_t 
 
 /* The awaited copy may have gone to another consumer. An identical job that Harbinger first received after
  * that copy was made must not be taken for it. The copy tells that time in whole milliseconds. */
-static bool is_later_job(const struct awaited *a, const struct held *arrival)
+static bool is_later_job(const struct awaited *a, const struct delivery *arrival)
 {
     return a->copied && arrival->received_at > a->copied_at + 2 * MONO_MS;
 }
 
-struct awaited *unbacked_find_original(struct unbacked *u, const struct held *twin)
+struct awaited *redelivery_find_original(struct redelivery_index *u, const struct delivery *twin)
 {
     uint64_t digest[2];
     digest_of(u, &twin->message, digest);
-    const struct unbacked_bucket *b = bucket_of(u, digest);
+    const struct redelivery_bucket *b = bucket_of(u, digest);
     for (struct list *node = b->all.prev; node != &b->all; node = node->prev) {
         struct awaited *a = LIST_ENTRY(node, struct awaited, bucket);
         if (a->copied && is_equal(a, digest, copy_next_generation(twin->generation)))
@@ -178,18 +179,18 @@ struct awaited *unbacked_find_original(struct unbacked *u, const struct held *tw
     return NULL;
 }
 
-struct awaited *unbacked_find(struct unbacked *u, const struct held *arrival,
-                              bool (*is_untouched)(const struct held *h))
+struct awaited *redelivery_find(struct redelivery_index *u, const struct delivery *arrival,
+                                bool (*is_untouched)(const struct delivery *d))
 {
     uint64_t digest[2];
     if (u->n == 0)
         return NULL;
     digest_of(u, &arrival->message, digest);
-    const struct unbacked_bucket *b = bucket_of(u, digest);
+    const struct redelivery_bucket *b = bucket_of(u, digest);
     for (struct list *node = b->unsettled.next; node != &b->unsettled; node = node->next) {
         struct awaited *a = LIST_ENTRY(node, struct awaited, unsettled);
         if (is_equal(a, digest, arrival->generation) && !is_later_job(a, arrival) &&
-            is_untouched(a->held))
+            is_untouched(a->delivery))
             return a;
     }
     if (!arrival->redelivered)
@@ -202,7 +203,7 @@ struct awaited *unbacked_find(struct unbacked *u, const struct held *arrival,
     return NULL;
 }
 
-struct awaited *unbacked_oldest(struct unbacked *u)
+struct awaited *redelivery_oldest(struct redelivery_index *u)
 {
     struct list *first = list_first(&u->order);
     return first != NULL ? LIST_ENTRY(first, struct awaited, order) : NULL;

@@ -25,51 +25,52 @@ struct awaited {
     struct list order, bucket, unsettled; /* the last one while it has `held` */
     uint64_t digest[2];
     mono_t since;
-    mono_t copied_at;             /* with `copied` */
-    struct held *held;            /* NULL: it was settled meanwhile, */
-    enum held_settlement settled; /* so */
-    bool held_back;               /* another consumer may have it, so nobody here may start it */
-    bool copied;                  /* see unbacked_await_copy */
+    mono_t copied_at;              /* with `copied` */
+    struct delivery *delivery;     /* NULL: it was settled meanwhile, */
+    enum delivery_outcome settled; /* so */
+    bool suspended;                /* another consumer may have it, so nobody here may start it */
+    bool copied;                   /* see redelivery_await_copy */
     uint8_t generation; /* a copy is not taken for its original, nor the other way round */
 };
 
-struct unbacked {
+struct redelivery_index {
     struct hash_seed seed;
-    struct unbacked_bucket *buckets;
+    struct redelivery_bucket *buckets;
     struct list order; /* by `since`, the oldest first */
     size_t n;
-    size_t n_copied; /* of these: unbacked_await_copy */
+    size_t n_copied; /* of these: redelivery_await_copy */
 };
 
 /* The seed is random. 0 or ERR_NOMEM. */
-int unbacked_init(struct unbacked *u, const struct hash_seed *seed) MUST_CHECK;
+int redelivery_init(struct redelivery_index *u, const struct hash_seed *seed) MUST_CHECK;
 /* It must be empty. Nothing for a zeroed one. */
-void unbacked_fini(struct unbacked *u);
+void redelivery_fini(struct redelivery_index *u);
 
 /* The delivery joins, and is `unbacked`. Its entry, or NULL when memory is short: it will not be
  * recognised. */
-struct awaited *unbacked_add(struct unbacked *u, struct held *h, mono_t now);
+struct awaited *redelivery_add(struct redelivery_index *u, struct delivery *d, mono_t now);
 /* Frees the entry. Its delivery, if it has one, needs a new id, or goes as well. */
-void unbacked_remove(struct unbacked *u, struct awaited *a);
+void redelivery_remove(struct redelivery_index *u, struct awaited *a);
 /* Its delivery was settled so, and goes. The entry waits on, touched. */
-void unbacked_settle(struct unbacked *u, struct awaited *a, enum held_settlement how, mono_t now);
+void redelivery_settle(struct redelivery_index *u, struct awaited *a, enum delivery_outcome how,
+                       mono_t now);
 /* The message is being replaced by a copy, so the entry waits for that one. The copy joins the tail of
  * the queue and can take long. */
-void unbacked_await_copy(struct unbacked *u, struct awaited *a, mono_t now);
+void redelivery_await_copy(struct redelivery_index *u, struct awaited *a, mono_t now);
 /* The entry that awaits the copy of `twin`; NULL when there is none. */
-struct awaited *unbacked_find_original(struct unbacked *u, const struct held *twin);
-/* As if it had joined just now, for unbacked_oldest. */
-void unbacked_touch(struct unbacked *u, struct awaited *a, mono_t now);
+struct awaited *redelivery_find_original(struct redelivery_index *u, const struct delivery *twin);
+/* As if it had joined just now, for redelivery_oldest. */
+void redelivery_touch(struct redelivery_index *u, struct awaited *a, mono_t now);
 
 /* The one that `arrival` is again; NULL when there is none. Of equal ones the oldest that `is_untouched`:
  * one that somebody has begun with may have expired at RabbitMQ, and would settle a younger one,
  * which nobody would begin with then. Without such a one the oldest of the others, but only if
  * RabbitMQ says that it has delivered it before (`redelivered`): a new message is never settled by
  * work that was begun before it came. The search passes over equal ones that somebody works on. */
-struct awaited *unbacked_find(struct unbacked *u, const struct held *arrival,
-                              bool (*is_untouched)(const struct held *h));
+struct awaited *redelivery_find(struct redelivery_index *u, const struct delivery *arrival,
+                                bool (*is_untouched)(const struct delivery *d));
 
 /* NULL when it is empty. */
-struct awaited *unbacked_oldest(struct unbacked *u);
+struct awaited *redelivery_oldest(struct redelivery_index *u);
 
 #endif

@@ -104,7 +104,7 @@ static void set_key(struct key *out, struct hb_key key, size_t n_parent)
         memcpy(out->raw, key.p, out->n);
 }
 
-static void decided(void *ctx, const struct ticket *t, mono_t now)
+static void decided(void *ctx, const struct decision *t, mono_t now)
 {
     struct journal_entry e = {
         .at = now,
@@ -113,7 +113,7 @@ static void decided(void *ctx, const struct ticket *t, mono_t now)
         .ms = t->estimate_ms,
         .reason = text_of(t->reason),
     };
-    set_key(&e.key, (struct hb_key){t->raw_key.p, t->raw_key.n}, t->n_parent);
+    set_key(&e.key, (struct hb_key){t->key.raw, t->key.n}, t->key.n_parent);
     put(ctx, &e);
 }
 
@@ -138,11 +138,11 @@ static void timed_out(void *ctx, struct hb_key key, struct hb_key parent, double
     put(ctx, &e);
 }
 
-struct flow_witness journal_witness(struct journal *j)
+struct pipeline_observer journal_observer(struct journal *j)
 {
     if (j == NULL)
-        return (struct flow_witness){0};
-    return (struct flow_witness){decided, learned, timed_out, j};
+        return (struct pipeline_observer){0};
+    return (struct pipeline_observer){decided, learned, timed_out, j};
 }
 
 /* ---- life ---- */

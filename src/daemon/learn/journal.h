@@ -1,6 +1,6 @@
 /*
- * The journal (journal.path): every decision of the flow and every lesson, as lines of a file
- * (flow/journal.h). Lines are written once a second or by 64 KiB; what cannot be written is lost,
+ * The journal (journal.path): every decision of the pipeline and every lesson, as lines of a file
+ * (pipeline/journal.h). Lines are written once a second or by 64 KiB; what cannot be written is lost,
  * counted and said, and holds nothing up.
  */
 #ifndef HARBINGER_DAEMON_LEARN_JOURNAL_H
@@ -22,8 +22,8 @@ int journal_new(struct event_base *base, const char *path, const struct log_sink
 /* Writes what is left. NULL does nothing. */
 void journal_free(struct journal *j);
 
-/* For flow_options; the journal must outlive the flow. NULL: a witness that is told nothing. */
-struct flow_witness journal_witness(struct journal *j);
+/* For pipeline_options; the journal must outlive the pipeline. NULL: a observer that is told nothing. */
+struct pipeline_observer journal_observer(struct journal *j);
 
 /* Opens the file again: it was renamed to be kept. A failure is logged; the old one stays. */
 void journal_reopen(struct journal *j);

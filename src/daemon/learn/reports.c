@@ -9,7 +9,7 @@
 #define PREFETCH 100
 
 struct reports {
-    struct flow *flow;
+    struct pipeline *pipeline;
     struct consumer *consumer;
     uint64_t received;
 };
@@ -34,7 +34,7 @@ static void take_headers(struct reports *r, const struct message *m)
     struct report report;
     bool usable =
         report_from_fields(field(m, "id"), field(m, "key"), duration, field(m, "outcome"), &report);
-    flow_report(r->flow, usable ? &report : NULL, clock_now());
+    pipeline_report(r->pipeline, usable ? &report : NULL, clock_now());
 }
 
 static void on_delivery(void *ctx, struct delivery_id id, bool redelivered, struct message *m)
@@ -42,21 +42,21 @@ static void on_delivery(void *ctx, struct delivery_id id, bool redelivered, stru
     struct reports *r = ctx;
     r->received++;
     if (m->body_cut)
-        flow_report(r->flow, NULL, clock_now());
+        pipeline_report(r->pipeline, NULL, clock_now());
     else if (message_body(m).n > 0)
-        flow_report_body(r->flow, message_body(m).p, message_body(m).n, clock_now());
+        pipeline_report_body(r->pipeline, message_body(m).p, message_body(m).n, clock_now());
     else
         take_headers(r, m);
     message_free(m);
     (void)consumer_ack(r->consumer, id); /* a report that comes again is told by its id */
 }
 
-int reports_new(struct link *l, const char *queue, struct flow *flow, struct reports **out)
+int reports_new(struct link *l, const char *queue, struct pipeline *pipeline, struct reports **out)
 {
     struct reports *r = calloc(1, sizeof *r);
     if (r == NULL)
         return ERR_NOMEM;
-    r->flow = flow;
+    r->pipeline = pipeline;
     struct consumer_options o = {
         .queue = queue,
         .prefetch = PREFETCH,

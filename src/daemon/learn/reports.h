@@ -1,5 +1,5 @@
 /*
- * The side queue: ack reports from workers, handed to the flow and acknowledged whatever they hold.
+ * The side queue: ack reports from workers, handed to the pipeline and acknowledged whatever they hold.
  * Its prefetch is what bounds the work per turn, so a flood of reports shares the connection with
  * the intake and never starves it.
  */
@@ -16,7 +16,7 @@
 struct reports;
 
 /* 0, ERR_INVALID or ERR_NOMEM. Everything is borrowed. */
-int reports_new(struct link *l, const char *queue, struct flow *flow,
+int reports_new(struct link *l, const char *queue, struct pipeline *pipeline,
                 struct reports **out) MUST_CHECK;
 void reports_free(struct reports *r);
 

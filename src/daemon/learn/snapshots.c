@@ -20,7 +20,7 @@
 struct snapshots {
     const struct log_sink *log;
     const struct conf *conf;
-    struct flow *flow;
+    struct pipeline *pipeline;
     struct event *timer, *saved;
     struct saver *saver;
     bool again;         /* asked for while a save ran */
@@ -53,8 +53,8 @@ struct take {
 static int take(void *ctx, const void *bytes, size_t n, struct err *err)
 {
     struct take *t = ctx;
-    return snapshot_decode(flow_predictor(t->s->flow), t->s->context.p, clock_now(), bytes, n,
-                           &t->loaded, err);
+    return snapshot_decode(pipeline_predictor(t->s->pipeline), t->s->context.p, clock_now(), bytes,
+                           n, &t->loaded, err);
 }
 
 static void load(struct snapshots *s)
@@ -88,7 +88,7 @@ void snapshots_save(struct snapshots *s)
     buf_reset(&s->context); /* a reload may have changed it */
     int r = rules_snapshot_context(s->conf, &s->context);
     if (r == 0)
-        r = snapshot_encode(flow_predictor(s->flow), s->context.p, clock_now(), &s->bytes);
+        r = snapshot_encode(pipeline_predictor(s->pipeline), s->context.p, clock_now(), &s->bytes);
     if (r < 0)
         err_set(&err, r, "%s: %s", s->path, err_name(r));
     else
@@ -148,12 +148,12 @@ static int start(struct snapshots *s, struct event_base *base)
 }
 
 int snapshots_new(struct event_base *base, const struct log_sink *log, const struct conf *conf,
-                  struct flow *flow, struct snapshots **out)
+                  struct pipeline *pipeline, struct snapshots **out)
 {
     struct snapshots *s = calloc(1, sizeof *s);
     if (s == NULL)
         return ERR_NOMEM;
-    *s = (struct snapshots){.log = log, .conf = conf, .flow = flow};
+    *s = (struct snapshots){.log = log, .conf = conf, .pipeline = pipeline};
     if (start(s, base) < 0) {
         snapshots_free(s);
         return ERR_NOMEM;

@@ -22,10 +22,10 @@ struct snapshots_stats {
     uint32_t keys_loaded;
 };
 
-/* Loads. 0 or ERR_NOMEM; a snapshot that cannot be used is no error. `conf` and `flow` are
+/* Loads. 0 or ERR_NOMEM; a snapshot that cannot be used is no error. `conf` and `pipeline` are
  * borrowed. */
 int snapshots_new(struct event_base *base, const struct log_sink *log, const struct conf *conf,
-                  struct flow *flow, struct snapshots **out) MUST_CHECK;
+                  struct pipeline *pipeline, struct snapshots **out) MUST_CHECK;
 /* Waits for what is being saved, but not for ever: a disk may not answer at all. */
 void snapshots_free(struct snapshots *s);
 

@@ -3,6 +3,7 @@
 #include "base/date.h"
 #include "config/to_proxy.h"
 #include "config/to_tls.h"
+#include "daemon/intake/delivery.h"
 #include "daemon/serve/sample.h"
 #include "io/grpc/pb.h"
 #include "io/os/clock.h"
@@ -13,21 +14,22 @@
 #include <string.h>
 #include <time.h>
 
-struct amqp_workers {
-    struct amqp_workers_options options;
+struct serve_amqp {
+    const struct listeners *listeners;
+    const struct job_source *source;
     struct proxy_server *server;
-    struct buf props; /* of the latest delivery that a client submitted */
-    bool asked;       /* since the last look at its slots */
+    struct buf props; /* of the latest job that came over gRPC */
+    bool asked;       /* a worker has pulled since serve_amqp_free_slots */
     char vhost[256];
-    char lesson[LESSON_BYTES]; /* of the latest delivery */
+    char lesson[SAMPLE_BYTES]; /* of the latest delivery */
 };
 
-static struct hb_broker *broker_of(const struct amqp_workers *w)
+static struct hb_broker *broker_of(const struct serve_amqp *w)
 {
-    return station_broker(backend_harbinger_station(w->options.backend));
+    return scheduler_broker(w->source->scheduler);
 }
 
-/* ---- a client's message ---- */
+/* ---- jobs that were submitted over gRPC ---- */
 
 static void put_u32(char *p, size_t v)
 {
@@ -50,7 +52,7 @@ static int put_header(struct buf *out, struct text name, struct text value)
     return 0;
 }
 
-int amqp_workers_props(struct text headers, struct buf *out)
+int serve_amqp_props(struct text headers, struct buf *out)
 {
     static const char flags[] = {0x30, 0, 0,
                                  0,    0, 0}; /* headers, delivery mode; the table's size */
@@ -68,14 +70,14 @@ int amqp_workers_props(struct text headers, struct buf *out)
     return r;
 }
 
-/* ---- the station ---- */
+/* ---- the proxy's callbacks ---- */
 
 static mono_t now(void *ctx)
 {
     return clock_now();
 }
 
-mono_t amqp_workers_wait(struct text eta, int64_t now_us)
+mono_t serve_amqp_eta_delay(struct text eta, int64_t now_us)
 {
     int64_t at_us;
     if (date_parse(eta, &at_us) < 0 || at_us <= now_us)
@@ -85,11 +87,11 @@ mono_t amqp_workers_wait(struct text eta, int64_t now_us)
 
 static mono_t due_at(struct text eta)
 {
-    mono_t wait = amqp_workers_wait(eta, (int64_t)time(NULL) * 1000000);
+    mono_t wait = serve_amqp_eta_delay(eta, (int64_t)time(NULL) * 1000000);
     return wait > 0 ? mono_add(clock_now(), wait) : 0;
 }
 
-static void of_the_intake(const struct held *h, struct proxy_delivery *out)
+static void from_delivery(const struct delivery *h, struct proxy_delivery *out)
 {
     const struct message *m = &h->message;
     out->redelivered |= h->redelivered;
@@ -98,27 +100,27 @@ static void of_the_intake(const struct held *h, struct proxy_delivery *out)
     struct props props = message_props(m);
     out->props = props_raw(&props);
     out->body = message_body(m);
-    /* A message of Celery's names its task. Others may mean something else by an eta. */
+    /* Only Celery's messages have a `task` header. In others, `eta` may mean something else. */
     if (props_header_text(&props, text_of("task")).n > 0)
         out->due_at = due_at(props_header_text(&props, text_of("eta")));
 }
 
-/* Short of memory it goes out without headers. */
-static void of_a_client(struct amqp_workers *w, const struct hb_delivery *d,
-                        struct proxy_delivery *out)
+/* If memory is short, the job goes out without headers. */
+static void from_submission(struct serve_amqp *w, const struct hb_delivery *d,
+                            struct proxy_delivery *out)
 {
     static const char none[] = {0, 0};
     buf_reset(&w->props);
-    bool whole = amqp_workers_props((struct text){d->headers.p, d->headers.n}, &w->props) == 0;
+    bool whole = serve_amqp_props((struct text){d->headers.p, d->headers.n}, &w->props) == 0;
     out->exchange = text_of("");
-    out->routing_key = text_of(w->options.conf->work.queue);
+    out->routing_key = text_of(w->source->conf->work.queue);
     out->props = whole ? (struct text){w->props.p, w->props.n} : (struct text){none, sizeof none};
     out->body = (struct text){d->payload.p, d->payload.n};
 }
 
 static int pull(void *ctx, uint64_t consumer, struct proxy_delivery *out)
 {
-    struct amqp_workers *w = ctx;
+    struct serve_amqp *w = ctx;
     struct hb_delivery d;
     w->asked = true;
     int r = hb_broker_pull_unleased(broker_of(w), consumer, clock_now(), &d);
@@ -127,17 +129,17 @@ static int pull(void *ctx, uint64_t consumer, struct proxy_delivery *out)
     *out = (struct proxy_delivery){.id = d.id,
                                    .token = d.token,
                                    .redelivered = d.redelivered,
-                                   .lesson = {w->lesson, lesson_pack(&d.lesson, w->lesson)}};
+                                   .lesson = {w->lesson, sample_pack(&d.lesson, w->lesson)}};
     if (d.owner != NULL)
-        of_the_intake(d.owner, out);
+        from_delivery(d.owner, out);
     else
-        of_a_client(w, &d, out);
+        from_submission(w, &d, out);
     if (out->due_at > 0)
         hb_broker_keep(broker_of(w), &d);
     return r;
 }
 
-static int settle_at_broker(const struct amqp_workers *w, const struct proxy_settlement *s)
+static int settle_at_broker(const struct serve_amqp *w, const struct proxy_settlement *s)
 {
     static const char failed[] = "requeued by its worker, or the worker's connection broke";
     static const char refused[] = "by its worker, without requeue";
@@ -160,29 +162,29 @@ static int settle_at_broker(const struct amqp_workers *w, const struct proxy_set
 
 static int settle(void *ctx, const struct proxy_settlement *s)
 {
-    const struct amqp_workers *w = ctx;
+    const struct serve_amqp *w = ctx;
     int r = settle_at_broker(w, s);
     if (s->outcome != PROXY_ACK && s->outcome != PROXY_DISCARD)
-        backend_harbinger_put_back(w->options.backend);
+        w->source->returned(w->source->ctx);
     return r;
 }
 
 static void touched(void *ctx)
 {
-    const struct amqp_workers *w = ctx;
-    backend_harbinger_touched(w->options.backend);
+    const struct serve_amqp *w = ctx;
+    w->source->used(w->source->ctx);
 }
 
 static bool draining(void *ctx)
 {
-    const struct amqp_workers *w = ctx;
-    return w->options.stopping(w->options.ctx);
+    const struct serve_amqp *w = ctx;
+    return w->listeners->stopping;
 }
 
 static bool wakes(void *ctx)
 {
-    const struct amqp_workers *w = ctx;
-    return w->options.waking(w->options.ctx);
+    const struct serve_amqp *w = ctx;
+    return w->source->expects_more(w->source->ctx);
 }
 
 static uint64_t waiting(void *ctx)
@@ -194,20 +196,20 @@ static uint64_t waiting(void *ctx)
 
 static void learn(void *ctx, struct text packed, double duration_ms)
 {
-    const struct amqp_workers *w = ctx;
+    const struct serve_amqp *w = ctx;
     struct hb_lesson lesson;
-    if (!lesson_unpack(packed, &lesson))
+    if (!sample_unpack(packed, &lesson))
         return;
     lesson.duration_ms = duration_ms;
-    flow_learn(w->options.flow, &lesson, clock_now());
+    pipeline_learn(scheduler_pipeline(w->source->scheduler), &lesson, clock_now());
 }
 
 /* ---- the server ---- */
 
-static int listen_at(struct amqp_workers *w, struct event_base *base, const struct uri *upstreams,
+static int listen_at(struct serve_amqp *w, struct event_base *base, const struct uri *upstreams,
                      size_t n, struct err *err)
 {
-    const struct conf *c = w->options.conf;
+    const struct conf *c = w->listeners->conf;
     struct proxy_options options = {
         .listen = c->proxy.listen,
         .certificate = c->proxy.certificate,
@@ -222,14 +224,15 @@ static int listen_at(struct amqp_workers *w, struct event_base *base, const stru
         .no_barrier = !c->proxy.barrier,
         .guest_anyone = c->proxy.allow_guest,
         .seed = {random_seed(), random_seed()},
-        .log = w->options.log,
+        .log = w->listeners->log,
     };
     options.trust.certificate = options.trust.key = NULL;
-    struct proxy_station station = {
+    struct proxy_service service = {
         .ctx = w,
         .vhost = w->vhost,
-        .work = c->work.queue,
-        .intake = c->intake.queue,
+        .available = scheduler_available(w->source->scheduler),
+        .work = w->source->conf->work.queue,
+        .intake = w->source->conf->intake.queue,
         .now = now,
         .pull = pull,
         .settle = settle,
@@ -239,21 +242,21 @@ static int listen_at(struct amqp_workers *w, struct event_base *base, const stru
         .waiting = waiting,
         .learn = learn,
     };
-    return proxy_server_new(base, &options, &station, &w->server, err);
+    return proxy_server_new(base, &options, &service, &w->server, err);
 }
 
-/* The virtual host is that of the sidecar's own connections, whatever the upstream. */
-static int open_server(struct amqp_workers *w, struct event_base *base, struct err *err)
+/* The proxy manages the vhost of amqp.uri, even if proxy.upstream names another address. */
+static int open_server(struct serve_amqp *w, struct event_base *base, struct err *err)
 {
     struct uri own;
     struct uri *upstreams = calloc(PROXY_UPSTREAMS_MAX, sizeof *upstreams);
     size_t n;
     if (upstreams == NULL)
         return err_set(err, ERR_NOMEM, "proxy: %s", err_name(ERR_NOMEM));
-    int r = uri_parse(w->options.conf->amqp.uri.v[0], &own, err);
+    int r = uri_parse(w->listeners->conf->amqp.uri.v[0], &own, err);
     if (r == 0) {
         memcpy(w->vhost, own.vhost, sizeof w->vhost);
-        r = conf_proxy_upstreams(w->options.conf, upstreams, &n, err);
+        r = conf_proxy_upstreams(w->listeners->conf, upstreams, &n, err);
     }
     if (r == 0)
         r = listen_at(w, base, upstreams, n, err);
@@ -263,26 +266,27 @@ static int open_server(struct amqp_workers *w, struct event_base *base, struct e
     return r;
 }
 
-int amqp_workers_new(struct event_base *base, const struct amqp_workers_options *o,
-                     struct amqp_workers **out, struct err *err)
+int serve_amqp_new(struct listeners *l, const struct job_source *source, struct serve_amqp **out,
+                   struct err *err)
 {
-    struct amqp_workers *w = calloc(1, sizeof *w);
+    struct serve_amqp *w = calloc(1, sizeof *w);
     if (w == NULL)
         return err_set(err, ERR_NOMEM, "proxy: %s", err_name(ERR_NOMEM));
-    w->options = *o;
-    int r = open_server(w, base, err);
+    w->listeners = l;
+    w->source = source;
+    int r = open_server(w, l->base, err);
     if (r < 0) {
-        amqp_workers_free(w);
+        serve_amqp_free(w);
         return r;
     }
-    log_event(o->log, LOG_INFO, "proxy.up", "address=%s tls=%s queue=" LOG_Q " intake=" LOG_Q,
-              amqp_workers_address(w), o->conf->proxy.certificate[0] != '\0' ? "yes" : "no",
-              o->conf->work.queue, o->conf->intake.queue);
+    log_event(l->log, LOG_INFO, "proxy.up", "address=%s tls=%s queue=" LOG_Q " intake=" LOG_Q,
+              proxy_server_address(w->server), l->conf->proxy.certificate[0] != '\0' ? "yes" : "no",
+              source->conf->work.queue, source->conf->intake.queue);
     *out = w;
     return 0;
 }
 
-void amqp_workers_free(struct amqp_workers *w)
+void serve_amqp_free(struct serve_amqp *w)
 {
     if (w == NULL)
         return;
@@ -291,69 +295,9 @@ void amqp_workers_free(struct amqp_workers *w)
     free(w);
 }
 
-void amqp_workers_pump(struct amqp_workers *w)
+struct proxy_server *serve_amqp_server(struct serve_amqp *w)
 {
-    proxy_server_pump(w->server);
-}
-
-void amqp_workers_shut(struct amqp_workers *w)
-{
-    proxy_server_shut(w->server);
-}
-
-void amqp_workers_reload(struct amqp_workers *w)
-{
-    struct err err = {0};
-    if (proxy_server_reload(w->server, &err) < 0)
-        log_event(w->options.log, LOG_ERROR, "proxy.reload", "reason=" LOG_Q " effect=" LOG_Q,
-                  err.msg, "the old ones stay");
-}
-
-const char *amqp_workers_address(const struct amqp_workers *w)
-{
-    return proxy_server_address(w->server);
-}
-
-struct proxy_stats amqp_workers_stats(const struct amqp_workers *w)
-{
-    return proxy_server_stats(w->server);
-}
-
-size_t amqp_workers_clients(const struct amqp_workers *w, size_t offset, size_t limit,
-                            void (*each)(void *ctx, const struct proxy_client_row *row), void *ctx)
-{
-    return proxy_server_clients(w->server, offset, limit, each, ctx);
-}
-
-struct teller {
-    void (*each)(void *ctx, const struct rpc_amqp_client *c);
-    void *ctx;
-};
-
-static void tell_row(void *ctx, const struct proxy_client_row *r)
-{
-    const struct teller *t = ctx;
-    struct rpc_amqp_client c = {
-        .peer = r->peer,
-        .user = r->user,
-        .product = r->product,
-        .state = r->state,
-        .channels = r->channels,
-        .consumers = r->consumers,
-        .window = r->window != UINT32_MAX ? r->window : 0,
-        .in_flight = r->in_flight,
-        .delivered = r->delivered,
-        .held_bytes = r->held_bytes,
-    };
-    t->each(t->ctx, &c);
-}
-
-size_t amqp_workers_tell(const struct amqp_workers *w, size_t limit,
-                         void (*each)(void *ctx, const struct rpc_amqp_client *c), void *ctx)
-{
-    struct teller t = {each, ctx};
-    proxy_server_clients(w->server, 0, limit, tell_row, &t);
-    return proxy_server_stats(w->server).connections;
+    return w->server;
 }
 
 static void add_slots(void *ctx, const struct proxy_client_row *row)
@@ -363,7 +307,7 @@ static void add_slots(void *ctx, const struct proxy_client_row *row)
         *slots += row->window - row->in_flight;
 }
 
-uint64_t amqp_workers_slots(struct amqp_workers *w, bool *asked)
+uint64_t serve_amqp_free_slots(struct serve_amqp *w, bool *asked)
 {
     uint64_t slots = 0;
     if (w->asked)

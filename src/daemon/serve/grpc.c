@@ -1,6 +1,7 @@
 #include "daemon/serve/grpc.h"
 
 #include "base/utf8.h"
+#include "daemon/intake/delivery.h"
 #include "io/os/clock.h"
 #include "io/os/random.h"
 
@@ -8,15 +9,16 @@
 #include <stdlib.h>
 #include <string.h>
 
-struct workers {
-    struct workers_options options;
+struct serve_grpc {
+    struct listeners *listeners;
+    const struct job_source *source;
     struct rpc_server *server;
     struct buf headers; /* of the latest view */
     char socket[256];   /* "": none */
     uint64_t seen_pulls;
 };
 
-/* ---- a message of the intake ---- */
+/* ---- jobs from the intake ---- */
 
 static const struct {
     enum prop which;
@@ -38,7 +40,7 @@ static int put(struct buf *out, struct text name, struct text value)
     return rpc_put_header(out, name, value);
 }
 
-int workers_headers(const struct message *m, struct buf *out)
+int serve_grpc_headers(const struct message *m, struct buf *out)
 {
     int r = 0;
     char scratch[HEADER_SCRATCH_BYTES];
@@ -52,21 +54,21 @@ int workers_headers(const struct message *m, struct buf *out)
     return r;
 }
 
-/* Short of memory it goes out with fewer headers. */
+/* If memory is short, the job goes out with fewer headers. */
 static void view(void *ctx, void *owner, struct rpc_view *out)
 {
-    struct workers *w = ctx;
-    const struct held *h = owner;
+    struct serve_grpc *w = ctx;
+    const struct delivery *h = owner;
     buf_reset(&w->headers);
-    if (workers_headers(&h->message, &w->headers) < 0)
-        log_event(w->options.log, LOG_WARN, "rpc.headers", "reason=" LOG_Q, err_name(ERR_NOMEM));
+    if (serve_grpc_headers(&h->message, &w->headers) < 0)
+        log_event(w->listeners->log, LOG_WARN, "rpc.headers", "reason=" LOG_Q, err_name(ERR_NOMEM));
     *out = (struct rpc_view){
         .payload = {message_body(&h->message).p, message_body(&h->message).n},
         .headers = {w->headers.p, w->headers.n},
     };
 }
 
-/* ---- a client's message ---- */
+/* ---- submitted jobs ---- */
 
 static struct text job_header(const void *message, const char *name,
                               char scratch[JOB_SCRATCH_BYTES])
@@ -76,16 +78,16 @@ static struct text job_header(const void *message, const char *name,
 
 static int submit(void *ctx, const struct rpc_submission *s, uint64_t *id)
 {
-    struct workers *w = ctx;
+    struct serve_grpc *w = ctx;
     struct job job = {
         .app_id = s->producer,
         .body_bytes = s->payload.n,
         .message = s,
         .header = job_header,
     };
-    struct station_message m = {
+    struct scheduler_message m = {
         .job = &job, .payload = s->payload, .headers = s->headers, .ttl_ns = s->ttl_ns};
-    int r = station_submit(backend_harbinger_station(w->options.backend), &m, clock_now());
+    int r = scheduler_submit(w->source->scheduler, &m, clock_now());
     *id = m.id;
     return r;
 }
@@ -99,37 +101,66 @@ static mono_t now(void *ctx)
 
 static void touched(void *ctx)
 {
-    struct workers *w = ctx;
-    backend_harbinger_touched(w->options.backend);
+    struct serve_grpc *w = ctx;
+    w->source->used(w->source->ctx);
 }
 
 static void drain(void *ctx)
 {
-    struct workers *w = ctx;
-    w->options.drain(w->options.ctx);
+    struct listeners *l = ((struct serve_grpc *)ctx)->listeners;
+    if (l->drain_requested)
+        return;
+    l->drain_requested = true;
+    log_event(l->log, LOG_INFO, "rpc.drain", "effect=" LOG_Q,
+              "nothing new is taken in until the next start");
+    l->on_drain_request(l->ctx);
 }
 
 static bool draining(void *ctx)
 {
-    struct workers *w = ctx;
-    return w->options.draining(w->options.ctx);
+    const struct serve_grpc *w = ctx;
+    return w->listeners->drain_requested || w->listeners->stopping;
 }
 
-/* Acks, reports, and Celery's events. */
+/* Counts the durations from acks, reports and Celery's events. */
 static uint64_t learned(void *ctx)
 {
-    const struct workers *w = ctx;
+    const struct serve_grpc *w = ctx;
     struct hb_predictor_stats s;
-    hb_predictor_stats(flow_predictor(w->options.flow), &s);
+    hb_predictor_stats(pipeline_predictor(scheduler_pipeline(w->source->scheduler)), &s);
     return s.observations;
+}
+
+struct client_visitor {
+    void (*each)(void *ctx, const struct rpc_amqp_client *c);
+    void *ctx;
+};
+
+static void visit_client(void *ctx, const struct proxy_client_row *r)
+{
+    const struct client_visitor *t = ctx;
+    struct rpc_amqp_client c = {
+        .peer = r->peer,
+        .user = r->user,
+        .product = r->product,
+        .state = r->state,
+        .channels = r->channels,
+        .consumers = r->consumers,
+        .window = r->window != UINT32_MAX ? r->window : 0,
+        .in_flight = r->in_flight,
+        .delivered = r->delivered,
+        .held_bytes = r->held_bytes,
+    };
+    t->each(t->ctx, &c);
 }
 
 static size_t amqp_clients(void *ctx, size_t limit,
                            void (*each)(void *each_ctx, const struct rpc_amqp_client *c),
                            void *each_ctx)
 {
-    const struct workers *w = ctx;
-    return w->options.amqp_clients(w->options.ctx, limit, each, each_ctx);
+    const struct serve_grpc *w = ctx;
+    struct client_visitor visitor = {each, each_ctx};
+    return listeners_proxy_clients(w->listeners, limit, visit_client, &visitor);
 }
 
 static bool is_loopback(const char *address)
@@ -137,37 +168,38 @@ static bool is_loopback(const char *address)
     return strncmp(address, "127.", 4) == 0 || strncmp(address, "[::1]", 5) == 0;
 }
 
-static void tell_up(const struct workers *w)
+static void log_up(const struct serve_grpc *w)
 {
-    const struct conf *c = w->options.conf;
+    const struct conf *c = w->listeners->conf;
     const char *address = rpc_server_address(w->server);
-    log_event(w->options.log, LOG_INFO, "rpc.up",
+    log_event(w->listeners->log, LOG_INFO, "rpc.up",
               "address=%s tls=%s token=%s admin_token=%s socket=" LOG_Q, address,
               c->rpc.certificate[0] != '\0' ? "yes" : "no",
               c->rpc.token_file[0] != '\0' ? "yes" : "no",
               c->admin.token_file[0] != '\0' ? "yes" : "no", w->socket);
     if (!is_loopback(address) && c->rpc.token_file[0] == '\0')
-        log_event(w->options.log, LOG_WARN, "rpc.open", "address=%s fix=" LOG_Q, address,
+        log_event(w->listeners->log, LOG_WARN, "rpc.open", "address=%s fix=" LOG_Q, address,
                   "whoever reaches this address may take and submit messages: set rpc.token_file");
 }
 
-static void find_socket(struct workers *w)
+static void find_socket(struct serve_grpc *w)
 {
-    const char *path = w->options.conf->admin.socket, *directory = getenv("RUNTIME_DIRECTORY");
+    const char *path = w->listeners->conf->admin.socket, *directory = getenv("RUNTIME_DIRECTORY");
     if (strcmp(path, CONF_PATH_AUTO) != 0)
         snprintf(w->socket, sizeof w->socket, "%s", path);
     else if (directory != NULL && directory[0] != '\0')
         snprintf(w->socket, sizeof w->socket, "%s/admin.sock", directory);
 }
 
-int workers_new(struct event_base *base, const struct workers_options *o, struct workers **out,
-                struct err *err)
+int serve_grpc_new(struct listeners *l, const struct job_source *source, struct serve_grpc **out,
+                   struct err *err)
 {
-    const struct conf *c = o->conf;
-    struct workers *w = calloc(1, sizeof *w);
+    const struct conf *c = l->conf;
+    struct serve_grpc *w = calloc(1, sizeof *w);
     if (w == NULL)
         return err_set(err, ERR_NOMEM, "rpc: %s", err_name(ERR_NOMEM));
-    w->options = *o;
+    w->listeners = l;
+    w->source = source;
     find_socket(w);
     struct rpc_options options = {
         .listen = c->rpc.listen,
@@ -181,11 +213,12 @@ int workers_new(struct event_base *base, const struct workers_options *o, struct
         .max_message_bytes = c->rpc.max_message,
         .max_connection_bytes = c->rpc.max_connection_bytes,
         .max_pull_wait = c->rpc.max_pull_wait,
-        .log = o->log,
+        .log = l->log,
     };
-    struct rpc_station station = {
+    struct rpc_service service = {
         .ctx = w,
-        .broker = station_broker(backend_harbinger_station(o->backend)),
+        .available = scheduler_available(source->scheduler),
+        .broker = scheduler_broker(source->scheduler),
         .instance = random_seed(),
         .now = now,
         .submit = submit,
@@ -196,17 +229,17 @@ int workers_new(struct event_base *base, const struct workers_options *o, struct
         .learned = learned,
         .amqp_clients = amqp_clients,
     };
-    int r = rpc_server_new(base, &options, &station, &w->server, err);
+    int r = rpc_server_new(l->base, &options, &service, &w->server, err);
     if (r < 0) {
-        workers_free(w);
+        serve_grpc_free(w);
         return r;
     }
-    tell_up(w);
+    log_up(w);
     *out = w;
     return 0;
 }
 
-void workers_free(struct workers *w)
+void serve_grpc_free(struct serve_grpc *w)
 {
     if (w == NULL)
         return;
@@ -215,44 +248,16 @@ void workers_free(struct workers *w)
     free(w);
 }
 
-void workers_pump(struct workers *w)
+struct rpc_server *serve_grpc_server(struct serve_grpc *w)
 {
-    rpc_server_pump(w->server);
+    return w->server;
 }
 
-void workers_draining(struct workers *w)
-{
-    rpc_server_draining(w->server);
-}
-
-void workers_shut(struct workers *w)
-{
-    rpc_server_shut(w->server);
-}
-
-void workers_reload(struct workers *w)
-{
-    struct err err = {0};
-    if (rpc_server_reload(w->server, &err) < 0)
-        log_event(w->options.log, LOG_ERROR, "rpc.reload", "reason=" LOG_Q " effect=" LOG_Q,
-                  err.msg, "the old ones stay");
-}
-
-struct rpc_stats workers_stats(const struct workers *w)
-{
-    return rpc_server_stats(w->server);
-}
-
-uint64_t workers_slots(struct workers *w, bool *asked)
+uint64_t serve_grpc_free_slots(struct serve_grpc *w, bool *asked)
 {
     struct rpc_stats s = rpc_server_stats(w->server);
     if (s.pulls != w->seen_pulls)
         *asked = true;
     w->seen_pulls = s.pulls;
     return s.parked_pulls + s.credit;
-}
-
-const char *workers_address(const struct workers *w)
-{
-    return rpc_server_address(w->server);
 }

@@ -11,10 +11,10 @@ struct head {
     bool predicted;
 };
 
-_Static_assert(sizeof(struct head) + HB_KEY_MAX <= LESSON_BYTES,
+_Static_assert(sizeof(struct head) + HB_KEY_MAX <= SAMPLE_BYTES,
                "a lesson of the longest key fits");
 
-size_t lesson_pack(const struct hb_lesson *l, char out[LESSON_BYTES])
+size_t sample_pack(const struct hb_lesson *l, char out[SAMPLE_BYTES])
 {
     struct head head = {l->estimate_ms, (uint16_t)l->parent.n, (uint8_t)l->level, l->predicted};
     if (l->key.n == 0 || l->key.n > HB_KEY_MAX)
@@ -24,10 +24,10 @@ size_t lesson_pack(const struct hb_lesson *l, char out[LESSON_BYTES])
     return sizeof head + l->key.n;
 }
 
-bool lesson_unpack(struct text packed, struct hb_lesson *out)
+bool sample_unpack(struct text packed, struct hb_lesson *out)
 {
     struct head head;
-    if (packed.n <= sizeof head || packed.n > LESSON_BYTES)
+    if (packed.n <= sizeof head || packed.n > SAMPLE_BYTES)
         return false;
     memcpy(&head, packed.p, sizeof head);
     struct hb_key key = {packed.p + sizeof head, packed.n - sizeof head};

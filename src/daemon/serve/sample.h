@@ -13,11 +13,11 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-enum { LESSON_BYTES = 16 + HB_KEY_MAX };
+enum { SAMPLE_BYTES = 16 + HB_KEY_MAX };
 
 /* How many bytes it takes; 0 without a key. */
-size_t lesson_pack(const struct hb_lesson *l, char out[LESSON_BYTES]);
+size_t sample_pack(const struct hb_lesson *l, char out[SAMPLE_BYTES]);
 /* Its key and parent are views into `packed`. False when those bytes are no lesson. */
-bool lesson_unpack(struct text packed, struct hb_lesson *out) MUST_CHECK;
+bool sample_unpack(struct text packed, struct hb_lesson *out) MUST_CHECK;
 
 #endif

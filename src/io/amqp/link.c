@@ -51,10 +51,24 @@ struct link {
     bool blocked, stop_told;
     bool hurried;   /* while it was connecting */
     char said[320]; /* why it was lost last */
+    char down_reason[512];
     struct server_version version;
     struct link_stats stats;
     uint64_t n_answers;
 };
+
+static void note_down(struct link *l, const struct loss *why)
+{
+    char words[320];
+    loss_format(why, words, sizeof words);
+    snprintf(l->down_reason, sizeof l->down_reason, "no %.16s connection to %.150s: %s", l->name,
+             l->peer, words);
+}
+
+const char *link_down_reason(const struct link *l)
+{
+    return l->down_reason;
+}
 
 static void release(struct link *l)
 {
@@ -183,6 +197,7 @@ static void on_conn_closed(void *ctx, const struct loss *why)
     } else {
         retry_later(l, why, was_up, words);
     }
+    note_down(l, why);
     tell_users(l, why);
     if (!l->life.dead && l->o.on_down != NULL)
         l->o.on_down(l->o.ctx, why);
@@ -196,6 +211,7 @@ static void on_conn_up(void *ctx)
     sm_move(&l->sm, UP);
     l->version = conn_server_version(l->conn);
     l->hurried = false;
+    l->down_reason[0] = '\0';
     l->stats.n_ups++;
     l->n_tried = 0;
     backoff_up(&l->backoff, clock_now());
@@ -222,6 +238,7 @@ static void fail_attempt(struct link *l, enum loss_kind kind, const char *text)
     struct loss why = {.kind = kind};
     snprintf(why.text, sizeof why.text, "%s", text);
     retry_later(l, &why, false, text);
+    note_down(l, &why);
     if (l->o.on_down != NULL)
         l->o.on_down(l->o.ctx, &why);
 }

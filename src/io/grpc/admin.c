@@ -41,7 +41,7 @@ static void list_one(void *ctx, const struct hb_dead *d)
 {
     struct listing *l = ctx;
     char id[IDS_BYTES];
-    size_t n_id = ids_print(l->server->station.instance, d->id, id), n_details = strlen(d->details);
+    size_t n_id = ids_print(l->server->service.instance, d->id, id), n_details = strlen(d->details);
     uint64_t reason = (uint64_t)reason_of(d->reason), age_ms = (uint64_t)(d->age_ns / MONO_MS);
     size_t n = pb_field_bytes(n_id) + pb_field_bytes(d->payload.n) + d->headers.n + 1 +
                pb_varint_bytes(reason) + pb_field_bytes(n_details) + 1 + pb_varint_bytes(age_ms) +
@@ -74,10 +74,10 @@ void rpc_inspect_dlq(struct rpc_call *c, const ProtobufCMessage *m)
     struct rpc_server *s = c->conn->server;
     struct listing l = {.server = s, .max_bytes = s->options.max_message_bytes - 16};
     size_t limit = r->limit <= 0 ? LIST_DEFAULT : r->limit > LIST_MAX ? LIST_MAX : (size_t)r->limit;
-    hb_broker_dead(s->station.broker, r->offset > 0 ? (size_t)r->offset : 0, limit, rpc_now(s),
+    hb_broker_dead(s->service.broker, r->offset > 0 ? (size_t)r->offset : 0, limit, rpc_now(s),
                    list_one, &l);
     struct hb_broker_stats stats;
-    hb_broker_stats(s->station.broker, &stats);
+    hb_broker_stats(s->service.broker, &stats);
     uint8_t *at = rpc_call_extend(c, l.out.n + 1 + pb_varint_bytes(stats.dead));
     if (at != NULL) {
         if (l.out.n > 0)
@@ -92,7 +92,7 @@ void rpc_inspect_dlq(struct rpc_call *c, const ProtobufCMessage *m)
 
 static uint64_t id_of(const struct rpc_call *c, const char *text)
 {
-    return ids_parse(c->conn->server->station.instance, text_of(text));
+    return ids_parse(c->conn->server->service.instance, text_of(text));
 }
 
 static void no_dead_letter(struct rpc_call *c, int outcome)
@@ -113,9 +113,9 @@ void rpc_redrive_dlq(struct rpc_call *c, const ProtobufCMessage *m)
     rpc_server_pump(s);
     if (r->message_id[0] == '\0') {
         size_t limit = r->limit > 0 ? r->limit : SIZE_MAX;
-        answer.redriven = hb_broker_redrive_oldest(s->station.broker, limit, rpc_now(s));
+        answer.redriven = hb_broker_redrive_oldest(s->service.broker, limit, rpc_now(s));
     } else {
-        int outcome = hb_broker_redrive(s->station.broker, id_of(c, r->message_id), rpc_now(s));
+        int outcome = hb_broker_redrive(s->service.broker, id_of(c, r->message_id), rpc_now(s));
         if (outcome != HB_BROKER_OK) {
             no_dead_letter(c, outcome);
             return;
@@ -131,9 +131,9 @@ void rpc_purge_dlq(struct rpc_call *c, const ProtobufCMessage *m)
     struct rpc_server *s = c->conn->server;
     HarbingerRpc__PurgeDlqResponse answer = HARBINGER_RPC__PURGE_DLQ_RESPONSE__INIT;
     if (r->message_id[0] == '\0') {
-        answer.purged = hb_broker_purge_all(s->station.broker);
+        answer.purged = hb_broker_purge_all(s->service.broker);
     } else {
-        int outcome = hb_broker_purge(s->station.broker, id_of(c, r->message_id));
+        int outcome = hb_broker_purge(s->service.broker, id_of(c, r->message_id));
         if (outcome != HB_BROKER_OK) {
             no_dead_letter(c, outcome);
             return;
@@ -216,7 +216,7 @@ static void add_amqp_client(void *ctx, const struct rpc_amqp_client *c)
 }
 
 /* Short of memory there are no rows. NULL, or to be freed when the answer is made. */
-static struct amqp_rows *fill_amqp_clients(const struct rpc_station *s,
+static struct amqp_rows *fill_amqp_clients(const struct rpc_service *s,
                                            HarbingerRpc__StatsResponse *r)
 {
     struct amqp_rows *all = s->amqp_clients != NULL ? calloc(1, sizeof *all) : NULL;
@@ -234,20 +234,20 @@ void rpc_stats_now(struct rpc_call *c, const ProtobufCMessage *m)
     HarbingerRpc__StatsResponse r = HARBINGER_RPC__STATS_RESPONSE__INIT;
     HarbingerRpc__LevelStats levels[HB_LEVELS_MAX], *pointers[HB_LEVELS_MAX];
     struct hb_broker_stats stats;
-    hb_broker_stats(s->station.broker, &stats);
+    hb_broker_stats(s->service.broker, &stats);
     fill_stats(&r, &stats);
-    if (s->station.learned != NULL)
-        r.learned = s->station.learned(s->station.ctx);
-    r.draining = s->station.draining(s->station.ctx);
-    r.n_levels = hb_broker_options(s->station.broker)->levels;
+    if (s->service.learned != NULL)
+        r.learned = s->service.learned(s->service.ctx);
+    r.draining = s->service.draining(s->service.ctx);
+    r.n_levels = hb_broker_options(s->service.broker)->levels;
     r.levels = pointers;
     for (unsigned i = 0; i < r.n_levels; i++) {
         struct hb_level_stats level;
-        hb_broker_level_stats(s->station.broker, i, rpc_now(s), &level);
+        hb_broker_level_stats(s->service.broker, i, rpc_now(s), &level);
         fill_level(&levels[i], &level);
         pointers[i] = &levels[i];
     }
-    struct amqp_rows *clients = fill_amqp_clients(&s->station, &r);
+    struct amqp_rows *clients = fill_amqp_clients(&s->service, &r);
     rpc_call_answer(c, &r.base);
     free(clients);
 }
@@ -257,9 +257,9 @@ void rpc_drain(struct rpc_call *c, const ProtobufCMessage *m)
     struct rpc_server *s = c->conn->server;
     struct hb_broker_stats stats;
     HarbingerRpc__DrainResponse r = HARBINGER_RPC__DRAIN_RESPONSE__INIT;
-    s->station.drain(s->station.ctx);
+    s->service.drain(s->service.ctx);
     rpc_health_tell(s);
-    hb_broker_stats(s->station.broker, &stats);
+    hb_broker_stats(s->service.broker, &stats);
     r.waiting = stats.waiting;
     r.in_flight = stats.in_flight;
     rpc_call_answer(c, &r.base);

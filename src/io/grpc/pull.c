@@ -36,7 +36,7 @@ static int serve(struct rpc_call *c)
 {
     struct rpc_server *s = c->conn->server;
     struct hb_delivery d;
-    int outcome = hb_broker_pull(s->station.broker, c->consumer, rpc_now(s), &d);
+    int outcome = hb_broker_pull(s->service.broker, c->consumer, rpc_now(s), &d);
     if (outcome == HB_BROKER_OK)
         answer_delivery(c, &d);
     else if (outcome != HB_BROKER_EMPTY)
@@ -93,7 +93,7 @@ void rpc_pull_gone(struct rpc_call *c)
         return;
     struct hb_settlement back = {
         .consumer = c->consumer, .id = c->delivered.id, .token = c->delivered.token};
-    (void)hb_broker_return(s->station.broker, &back, rpc_now(s));
+    (void)hb_broker_return(s->service.broker, &back, rpc_now(s));
     rpc_server_pump(s);
 }
 

@@ -6,11 +6,11 @@
 
 void rpc_pulled_of(struct rpc_server *s, const struct hb_delivery *d, struct rpc_pulled *out)
 {
-    out->n_id = ids_print(s->station.instance, d->id, out->id);
-    out->n_token = ids_print(s->station.instance, d->token, out->token);
+    out->n_id = ids_print(s->service.instance, d->id, out->id);
+    out->n_token = ids_print(s->service.instance, d->token, out->token);
     out->view = (struct rpc_view){d->payload, d->headers};
-    if (d->owner != NULL && s->station.view != NULL)
-        s->station.view(s->station.ctx, d->owner, &out->view);
+    if (d->owner != NULL && s->service.view != NULL)
+        s->service.view(s->service.ctx, d->owner, &out->view);
     /* A lease below a millisecond is still a limit. */
     out->lease_ms = (uint64_t)((d->lease_ns + MONO_MS - 1) / MONO_MS);
 }

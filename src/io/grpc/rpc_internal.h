@@ -187,9 +187,10 @@ size_t rpc_conn_room(const struct rpc_conn *c);
 #define RPC_SHUT_TEXT   "the server is shutting down"
 
 struct rpc_server {
+    struct subscriber available;
     struct event_base *base;
     struct rpc_options options; /* with the defaults filled in */
-    struct rpc_station station;
+    struct rpc_service service;
     struct evconnlistener *listener, *local;
     struct event *end_of_turn, *resume;
     struct list conns, dirty;

@@ -21,7 +21,7 @@
 
 mono_t rpc_now(const struct rpc_server *s)
 {
-    return s->station.now(s->station.ctx);
+    return s->service.now(s->service.ctx);
 }
 
 void rpc_server_pump(struct rpc_server *s)
@@ -39,10 +39,10 @@ static void on_end_of_turn(evutil_socket_t fd, short what, void *ctx)
     struct rpc_server *s = ctx;
     if (s->pump) {
         s->pump = false;
-        s->station.touched(s->station.ctx); /* it may hold back what a worker has just returned */
+        s->service.touched(s->service.ctx); /* it may hold back what a worker has just returned */
         if (!s->shut)
             rpc_pull_pump(s);
-        s->station.touched(s->station.ctx);
+        s->service.touched(s->service.ctx);
     }
     struct list now;
     list_init(&now);
@@ -240,15 +240,20 @@ static void fill_in_defaults(struct rpc_options *o)
         o->idle_timeout = DEFAULT_IDLE;
 }
 
+static void on_available(void *ctx)
+{
+    rpc_server_pump(ctx);
+}
+
 int rpc_server_new(struct event_base *base, const struct rpc_options *o,
-                   const struct rpc_station *station, struct rpc_server **out, struct err *e)
+                   const struct rpc_service *service, struct rpc_server **out, struct err *e)
 {
     struct rpc_server *s = calloc(1, sizeof *s);
     if (s == NULL)
         return err_set(e, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
     s->base = base;
     s->options = *o;
-    s->station = *station;
+    s->service = *service;
     fill_in_defaults(&s->options);
     list_init(&s->conns);
     list_init(&s->dirty);
@@ -271,6 +276,8 @@ int rpc_server_new(struct event_base *base, const struct rpc_options *o,
         rpc_server_free(s);
         return r;
     }
+    if (service->available != NULL)
+        notifier_subscribe(service->available, &s->available, on_available, s);
     *out = s;
     return 0;
 }
@@ -279,6 +286,7 @@ void rpc_server_free(struct rpc_server *s)
 {
     if (s == NULL)
         return;
+    notifier_unsubscribe(&s->available);
     stop_listening(s);
     while (!list_empty(&s->conns))
         rpc_conn_free(LIST_ENTRY(list_first(&s->conns), struct rpc_conn, node));

@@ -50,10 +50,10 @@ struct rpc_stats {
     uint64_t paused;    /* times that a connection was not read because of its bytes */
 };
 
-/* Binds and listens. 0; ERR_INVALID, ERR_SYSTEM or ERR_NOMEM with words in *e. `base`, `station` and
+/* Binds and listens. 0; ERR_INVALID, ERR_SYSTEM or ERR_NOMEM with words in *e. `base`, `service` and
  * the texts of the options are borrowed. */
 int rpc_server_new(struct event_base *base, const struct rpc_options *o,
-                   const struct rpc_station *station, struct rpc_server **out,
+                   const struct rpc_service *service, struct rpc_server **out,
                    struct err *e) MUST_CHECK;
 void rpc_server_free(struct rpc_server *s);
 
@@ -63,7 +63,7 @@ const char *rpc_server_address(const struct rpc_server *s);
 /* Messages have become available: hands them to those who wait, later in this turn. Cheap. */
 void rpc_server_pump(struct rpc_server *s);
 
-/* What rpc_station.draining says has changed: tells those who watch the server's health. */
+/* What rpc_service.draining says has changed: tells those who watch the server's health. */
 void rpc_server_draining(struct rpc_server *s);
 
 /* Tells all clients to go elsewhere: nothing listens any more, no new calls, waiting pulls are

@@ -8,6 +8,7 @@
 
 #include "base/compiler.h"
 #include "base/mono.h"
+#include "base/notifier.h"
 #include "base/text.h"
 
 #include <harbinger/broker.h>
@@ -41,8 +42,12 @@ struct rpc_amqp_client {
     size_t held_bytes;
 };
 
-struct rpc_station {
+struct rpc_service {
     void *ctx;
+
+    /* Notifies when a message becomes available. If it is NULL, call rpc_server_pump instead. */
+    struct notifier *available;
+
     struct hb_broker *broker;
     uint64_t instance; /* in message ids and tokens; another one at each start */
     mono_t (*now)(void *ctx);

@@ -51,7 +51,7 @@ const char *rpc_outcome_text(int outcome)
 static bool settlement(struct rpc_call *c, const char *consumer, const char *id, const char *token,
                        struct hb_settlement *out)
 {
-    uint64_t instance = c->conn->server->station.instance;
+    uint64_t instance = c->conn->server->service.instance;
     *out = (struct hb_settlement){.duration_ms = -1};
     if (!rpc_consumer(c, consumer, &out->consumer))
         return false;
@@ -85,7 +85,7 @@ void rpc_ack(struct rpc_call *c, const ProtobufCMessage *m)
     settled.duration_ms = r->duration_case == HARBINGER_RPC__ACK_REQUEST__DURATION_DURATION_MS
                               ? r->duration_ms
                               : (double)r->processing_time_ms;
-    finish(c, hb_broker_ack(s->station.broker, &settled, rpc_now(s)), &answer.base);
+    finish(c, hb_broker_ack(s->service.broker, &settled, rpc_now(s)), &answer.base);
 }
 
 void rpc_nack(struct rpc_call *c, const ProtobufCMessage *m)
@@ -100,7 +100,7 @@ void rpc_nack(struct rpc_call *c, const ProtobufCMessage *m)
                               ? r->duration_ms
                               : (double)r->processing_time_ms;
     settled.reason = (struct hb_bytes){r->reason, strlen(r->reason)};
-    finish(c, hb_broker_nack(s->station.broker, &settled, rpc_now(s)), &answer.base);
+    finish(c, hb_broker_nack(s->service.broker, &settled, rpc_now(s)), &answer.base);
 }
 
 void rpc_extend_lease(struct rpc_call *c, const ProtobufCMessage *m)
@@ -108,7 +108,7 @@ void rpc_extend_lease(struct rpc_call *c, const ProtobufCMessage *m)
     const HarbingerRpc__ExtendLeaseRequest *r = (const HarbingerRpc__ExtendLeaseRequest *)m;
     HarbingerRpc__ExtendLeaseResponse answer = HARBINGER_RPC__EXTEND_LEASE_RESPONSE__INIT;
     struct rpc_server *s = c->conn->server;
-    const struct hb_broker_options *o = hb_broker_options(s->station.broker);
+    const struct hb_broker_options *o = hb_broker_options(s->service.broker);
     struct hb_settlement settled;
     if (!settlement(c, r->consumer_id, r->message_id, r->attempt_token, &settled))
         return;
@@ -118,5 +118,5 @@ void rpc_extend_lease(struct rpc_call *c, const ProtobufCMessage *m)
         return;
     }
     answer.lease_duration_ms = o->lease_ns / MONO_MS;
-    finish(c, hb_broker_extend(s->station.broker, &settled, rpc_now(s)), &answer.base);
+    finish(c, hb_broker_extend(s->service.broker, &settled, rpc_now(s)), &answer.base);
 }

@@ -44,7 +44,7 @@ static struct submit_result hand_over(struct rpc_server *s, const struct submiss
         .ttl_ns = ttl_ns(in),
     };
     uint64_t id = 0;
-    int r = s->station.submit(s->station.ctx, &submission, &id);
+    int r = s->service.submit(s->service.ctx, &submission, &id);
     rpc_server_pump(s);
     if (r == HB_BROKER_OK)
         return (struct submit_result){GRPC_OK, "", id};
@@ -60,7 +60,7 @@ static struct submit_result submit(struct rpc_server *s, struct text body,
         return outcome(GRPC_PERMISSION_DENIED, "unknown producer");
     if (in->ttl_ms < 0)
         return outcome(GRPC_INVALID_ARGUMENT, "ttl_ms is negative");
-    if (s->shut || s->station.draining(s->station.ctx))
+    if (s->shut || s->service.draining(s->service.ctx))
         return outcome(GRPC_UNAVAILABLE, "the broker is draining");
     buf_reset(&s->headers);
     switch (submission_headers(body, in->producer, &s->headers)) {
@@ -85,7 +85,7 @@ void rpc_submit_one(struct rpc_call *c, struct text body)
     }
     HarbingerRpc__SubmitResponse r = HARBINGER_RPC__SUBMIT_RESPONSE__INIT;
     char id[IDS_BYTES];
-    ids_print(s->station.instance, result.id, id);
+    ids_print(s->service.instance, result.id, id);
     r.message_id = id;
     rpc_call_answer(c, &r.base);
 }
@@ -106,7 +106,7 @@ void rpc_submit_stream(struct rpc_call *c, struct text body)
     char id[IDS_BYTES] = "", text[64];
     snprintf(text, sizeof text, "%s", result.text);
     if (result.status == GRPC_OK)
-        ids_print(s->station.instance, result.id, id);
+        ids_print(s->service.instance, result.id, id);
     one.status = (uint32_t)result.status;
     one.message_id = id;
     one.error = text;

@@ -74,9 +74,9 @@ static void give_back(struct rpc_call *c, bool lost)
                                         .token = h->token,
                                         .duration_ms = -1,
                                         .reason = {reason, sizeof reason - 1}};
-        (void)(!may_have_begun ? hb_broker_return(s->station.broker, &settled, rpc_now(s))
-               : c->n_held > 0 ? hb_broker_abandon(s->station.broker, &settled, rpc_now(s))
-                               : hb_broker_nack(s->station.broker, &settled, rpc_now(s)));
+        (void)(!may_have_begun ? hb_broker_return(s->service.broker, &settled, rpc_now(s))
+               : c->n_held > 0 ? hb_broker_abandon(s->service.broker, &settled, rpc_now(s))
+                               : hb_broker_nack(s->service.broker, &settled, rpc_now(s)));
     }
     rpc_server_pump(s);
 }
@@ -106,7 +106,7 @@ bool rpc_work_serve(struct rpc_server *s)
     struct hb_delivery d;
     struct rpc_call *c = rpc_pull_next(&s->workers);
     if (c == NULL || !has_room(c) ||
-        hb_broker_pull(s->station.broker, c->consumer, rpc_now(s), &d) != HB_BROKER_OK)
+        hb_broker_pull(s->service.broker, c->consumer, rpc_now(s), &d) != HB_BROKER_OK)
         return false;
     leave_ring(c);
     deliver(c, &d);
@@ -143,13 +143,13 @@ static void settle(struct rpc_call *c, const HarbingerRpc__Settlement *x)
     }
     struct hb_settlement settled = {
         .consumer = c->consumer,
-        .id = ids_parse(s->station.instance, text_of(x->message_id)),
-        .token = ids_parse(s->station.instance, text_of(x->attempt_token)),
+        .id = ids_parse(s->service.instance, text_of(x->message_id)),
+        .token = ids_parse(s->service.instance, text_of(x->attempt_token)),
         .duration_ms = x->duration_ms,
         .reason = {x->reason, strlen(x->reason)},
     };
-    int outcome = x->failed ? hb_broker_nack(s->station.broker, &settled, rpc_now(s))
-                            : hb_broker_ack(s->station.broker, &settled, rpc_now(s));
+    int outcome = x->failed ? hb_broker_nack(s->service.broker, &settled, rpc_now(s))
+                            : hb_broker_ack(s->service.broker, &settled, rpc_now(s));
     forget(c, settled.token);
     if (outcome != HB_BROKER_OK)
         report(c, x, rpc_outcome_status(outcome), rpc_outcome_text(outcome));

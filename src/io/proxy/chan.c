@@ -71,14 +71,14 @@ static bool is_named(struct text name, const char *queue)
 
 enum queue_kind chan_queue_kind(const struct chan *ch, struct text name)
 {
-    const struct proxy_station *station = &ch->session->world->station;
+    const struct proxy_service *service = &ch->session->context->service;
     if (!ch->session->serves)
         return QUEUE_OTHER;
     if (name.n == 0)
         return ch->declared;
-    if (is_named(name, station->work))
+    if (is_named(name, service->work))
         return QUEUE_WORK;
-    return is_named(name, station->intake) ? QUEUE_INTAKE : QUEUE_OTHER;
+    return is_named(name, service->intake) ? QUEUE_INTAKE : QUEUE_OTHER;
 }
 
 /* ---- consumers ---- */
@@ -122,7 +122,7 @@ void chan_consumer_start(struct proxy_consumer *c)
     if (!c->ours || !c->active)
         return;
     c->chan->session->n_takers++;
-    c->chan->session->world->stats.consumers++;
+    c->chan->session->context->stats.consumers++;
     chan_consumer_wake(c);
 }
 
@@ -130,7 +130,7 @@ void chan_consumer_stop(struct proxy_consumer *c)
 {
     if (c->active && c->ours) {
         c->chan->session->n_takers--;
-        c->chan->session->world->stats.consumers--;
+        c->chan->session->context->stats.consumers--;
     }
     c->active = false;
     c->stopped = true;

@@ -28,12 +28,12 @@
  * to be acknowledged. One that was cancelled stays until its deliveries are settled. */
 struct proxy_consumer {
     struct list node;       /* its channel's; the latest used first */
-    struct heap_node ready; /* world.ready, while it is in line */
-    uint64_t turn;          /* world.n_turns when it got in line */
+    struct heap_node ready; /* context.ready, while it is in line */
+    uint64_t turn;          /* context.n_turns when it got in line */
     bool in_line;
     struct list stalled; /* chan.stalled, session.stalled, or none */
     struct chan *chan;
-    uint64_t number; /* for the station; ours only */
+    uint64_t number; /* for the service; ours only */
     double priority; /* x-priority: a higher one that can take a message is served first */
     struct qos qos;
     uint32_t unsettled; /* its deliveries, RabbitMQ's too: they keep it here */
@@ -95,9 +95,9 @@ struct chan {
     struct tags tags;
     struct list consumers;
     struct list stalled;   /* proxy_consumer.stalled: they wait for this channel */
-    struct list returning; /* world.returning, while there are TAG_RETURNED */
+    struct list returning; /* context.returning, while there are TAG_RETURNED */
     mono_t returns_end;    /* when these are looked at; while it is in the list */
-    struct list asking;    /* world.asking, while a get of ours has no answer */
+    struct list asking;    /* context.asking, while a get of ours has no answer */
     mono_t asked_at, asks_until;
     bool asks_no_ack;
     struct awaited *awaited;
@@ -148,14 +148,14 @@ void chan_consumer_leave_line(struct proxy_consumer *c);
 void chan_wake(struct chan *ch);
 /* Answers a basic.get with a message of ours: 0; ERR_NOMEM; HB_BROKER_EMPTY when none waits. */
 int chan_get(struct chan *ch, bool no_ack) MUST_CHECK;
-/* There was none, but the station wakes: true, and the get is answered later. */
+/* There was none, but the service wakes: true, and the get is answered later. */
 bool chan_ask_later(struct chan *ch, bool no_ack) MUST_CHECK;
 /* Another get is answered next: this one is now, with nothing. 0 or ERR_NOMEM. */
 int chan_end_asking(struct chan *ch) MUST_CHECK;
 
 /* ---- settling (settle.c) ---- */
 
-/* Settles one that is unsettled: ours at the station, at once, behind the barrier or as a return;
+/* Settles one that is unsettled: ours at the service, at once, behind the barrier or as a return;
  * RabbitMQ's is only forgotten. The client cannot settle it again. */
 int chan_settle(struct chan *ch, struct tag *tag, enum proxy_outcome outcome) MUST_CHECK;
 /* Decides what was returned up to then: put back where its consumer has left, else a failure. */

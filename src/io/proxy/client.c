@@ -42,7 +42,7 @@ static int on_tune_ok(struct call *c)
 static int on_open(struct call *c)
 {
     struct session *s = c->s;
-    bool ours = text_equal(args_short(&c->a), text_of(s->world->station.vhost)) && !c->a.cut;
+    bool ours = text_equal(args_short(&c->a), text_of(s->context->service.vhost)) && !c->a.cut;
     s->serves = ours && !s->chosen;
     s->chosen = true;
     return FORWARD;
@@ -140,7 +140,7 @@ static int on_flow(struct call *c)
 /* Of a transaction only RabbitMQ knows when its acks count. */
 static int refuse_tx(struct session *s, uint32_t method)
 {
-    s->world->stats.refused_tx++;
+    s->context->stats.refused_tx++;
     return refuse(s, NOT_IMPLEMENTED,
                   "NOT_IMPLEMENTED - transactions on a channel of the work queue", method);
 }
@@ -172,12 +172,12 @@ static int on_declare(struct call *c)
 static int on_delete(struct call *c)
 {
     enum { IF_EMPTY = 2 };
-    const struct proxy_station *station = &c->s->world->station;
+    const struct proxy_service *service = &c->s->context->service;
     args_u16(&c->a);
     struct text name = args_short(&c->a);
     uint8_t bits = args_u8(&c->a);
     if (c->a.cut || (bits & IF_EMPTY) == 0 || chan_queue_kind(c->ch, name) != QUEUE_INTAKE ||
-        station->waiting == NULL || station->waiting(station->ctx) == 0)
+        service->waiting == NULL || service->waiting(service->ctx) == 0)
         return FORWARD;
     c->ch->delete_refused = true;
     session_touch(c->s);
@@ -209,8 +209,8 @@ static int forward_renamed(struct call *c, enum queue_kind kind, size_t n_name)
     if (kind != QUEUE_INTAKE)
         return FORWARD;
     session_touch(s);
-    int r = frames_put_renamed(&s->out[SIDE_UPSTREAM].bytes, c->f, text_of(s->world->station.work),
-                               NAME_AT, n_name);
+    int r = frames_put_renamed(&s->out[SIDE_UPSTREAM].bytes, c->f,
+                               text_of(s->context->service.work), NAME_AT, n_name);
     return r < 0 ? r : SWALLOW;
 }
 
@@ -251,13 +251,13 @@ static int on_consume(struct call *c)
     enum queue_kind kind = chan_queue_kind(c->ch, queue);
     if (kind != QUEUE_OTHER && c->ch->tx)
         return refuse_tx(c->s, AMQP_BASIC_CONSUME_METHOD);
-    if (c->s->n_consumers >= c->s->world->options.max_consumers)
+    if (c->s->n_consumers >= c->s->context->options.max_consumers)
         return ERR_INVALID;
     struct proxy_consumer *new = chan_consumer_new(c->ch);
     if (new == NULL)
         return ERR_NOMEM;
     new->ours = kind != QUEUE_OTHER;
-    new->number = new->ours ? world_number(c->s->world) : 0;
+    new->number = new->ours ? proxy_context_number(c->s->context) : 0;
     new->no_ack = (*bits & NO_ACK) != 0;
     new->priority = priority_of(args_long(&c->a));
     new->qos.asked = c->ch->each.asked;
@@ -276,7 +276,7 @@ static int on_cancel(struct call *c)
     struct proxy_consumer *consumer = c->a.cut ? NULL : chan_consumer_find(c->ch, tag);
     if (consumer == NULL)
         return FORWARD;
-    consumer->left_at = c->s->world->now;
+    consumer->left_at = c->s->context->now;
     consumer->left_quietly = (*bits & NOWAIT) != 0;
     *bits = (char)(*bits & ~NOWAIT);
     chan_consumer_stop(consumer);
@@ -308,7 +308,7 @@ static int forward_tag(char *at, uint64_t tag)
 
 static int unknown_tag(struct call *c, char *at)
 {
-    c->s->world->stats.unknown_tags++;
+    c->s->context->stats.unknown_tags++;
     return forward_tag(at, NO_TAG);
 }
 
@@ -396,7 +396,7 @@ static int on_recover_with_answer(struct call *c)
 /* Events are read on their way to RabbitMQ, which has not looked at them yet. */
 static bool may_teach(const struct session *s)
 {
-    return s->world->station.learn != NULL && session_state(s) == SESSION_OPEN && s->serves;
+    return s->context->service.learn != NULL && session_state(s) == SESSION_OPEN && s->serves;
 }
 
 static int on_publish(struct call *c)

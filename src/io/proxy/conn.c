@@ -44,7 +44,7 @@ static void end(struct proxy_conn *c, enum proxy_outcome outcome)
 
 static void broken(struct proxy_conn *c, enum side side, int r)
 {
-    struct proxy_stats *stats = &c->server->world.stats;
+    struct proxy_stats *stats = &c->server->context.stats;
     if (r == ERR_PROTOCOL && side == SIDE_CLIENT)
         stats->broken_clients++;
     if (r == ERR_PROTOCOL && side == SIDE_UPSTREAM) {
@@ -61,7 +61,7 @@ static void await_goodbye(struct proxy_conn *c)
 {
     if (!evtimer_pending(c->deadline, NULL))
         arm(c->deadline,
-            c->session.in_flight > 0 ? c->server->world.options.goodbye_timeout : END_WITHIN);
+            c->session.in_flight > 0 ? c->server->context.options.goodbye_timeout : END_WITHIN);
 }
 
 /* A socket ended by itself. A worker that went without a goodbye may have failed at its job;
@@ -86,12 +86,12 @@ static void lost(struct proxy_conn *c, enum side side)
 static void pause_or_resume(struct proxy_conn *c, enum side side)
 {
     size_t held = outbox_bytes(&c->session.out[other(side)]);
-    size_t most = c->server->world.options.max_connection_bytes;
+    size_t most = c->server->context.options.max_connection_bytes;
     struct stream *s = &c->stream[side];
     if (s->state != STREAM_UP)
         return;
     if (!s->paused && held >= most) {
-        c->server->world.stats.paused++;
+        c->server->context.stats.paused++;
         stream_pause(s, true);
     } else if (s->paused && held <= most / 2) {
         stream_pause(s, false);
@@ -102,7 +102,7 @@ static void take_in(struct proxy_conn *c, enum side side, size_t n)
 {
     struct proxy_server *s = c->server;
     if (side == SIDE_CLIENT)
-        s->world.stats.bytes_in += n;
+        s->context.stats.bytes_in += n;
     c->n_silent[side] = 0;
     int r = session_input(&c->session, side, s->bytes, n);
     if (r < 0)
@@ -192,7 +192,7 @@ static void on_deadline(evutil_socket_t fd, short what, void *ctx)
     hosts_judge(c, SIDE_CLIENT);
     if (session_state(&c->session) == SESSION_ENDED)
         return;
-    c->server->world.stats.timed_out++;
+    c->server->context.stats.timed_out++;
     PROXY_LOG(c, LOG_INFO, "proxy.timeout", "peer=%s state=%s", c->peer, sm_name(&c->session.sm));
     end(c, PROXY_ABANDON);
 }
@@ -226,7 +226,7 @@ static void on_beat(evutil_socket_t fd, short what, void *ctx)
     }
     struct outbox *out = &c->session.out[SIDE_UPSTREAM];
     if (!c->wrote_upstream && outbox_bytes(out) == 0 && codec_put_heartbeat(&out->bytes) == 0)
-        c->server->world.stats.heartbeats++;
+        c->server->context.stats.heartbeats++;
     c->wrote_upstream = false;
 }
 
@@ -258,7 +258,7 @@ static bool write_out(struct proxy_conn *c, enum side side)
         if (side == SIDE_UPSTREAM)
             c->wrote_upstream = true;
         else
-            c->server->world.stats.bytes_out += (size_t)n;
+            c->server->context.stats.bytes_out += (size_t)n;
     }
     if (outbox_bytes(o) > 0 && s->state != STREAM_CLOSED)
         return true;
@@ -354,7 +354,7 @@ void proxy_conn_flush(struct proxy_conn *c)
 static bool is_beside_work(const struct proxy_conn *c)
 {
     const struct session *s = &c->session;
-    return s->n_takers == 0 && s->in_flight == 0 && c->server->world.stats.in_flight > 0;
+    return s->n_takers == 0 && s->in_flight == 0 && c->server->context.stats.in_flight > 0;
 }
 
 void proxy_conn_shut(struct proxy_conn *c)
@@ -387,7 +387,7 @@ static int start(struct proxy_conn *c, int fd)
     c->beat = event_new(s->base, -1, EV_PERSIST, on_beat, c);
     if (r < 0 || c->deadline == NULL || c->beat == NULL)
         return ERR_NOMEM;
-    arm(c->deadline, s->world.options.handshake_timeout);
+    arm(c->deadline, s->context.options.handshake_timeout);
     return 0;
 }
 
@@ -399,10 +399,10 @@ void proxy_conn_new(struct proxy_server *s, int fd, const char *peer, bool local
         return;
     }
     c->server = s;
-    session_init(&c->session, &s->world, local);
+    session_init(&c->session, &s->context, local);
     snprintf(c->peer, sizeof c->peer, "%s", peer);
     list_push_back(&s->conns, &c->node);
-    s->world.stats.connections++;
+    s->context.stats.connections++;
     if (start(c, fd) < 0)
         proxy_conn_free(c);
 }
@@ -419,6 +419,6 @@ void proxy_conn_free(struct proxy_conn *c)
     if (c->beat != NULL)
         event_free(c->beat);
     list_remove(&c->node);
-    c->server->world.stats.connections--;
+    c->server->context.stats.connections--;
     free(c);
 }

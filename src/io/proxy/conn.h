@@ -55,11 +55,12 @@ void proxy_conn_shut(struct proxy_conn *c);
 #define PROXY_READ_BYTES (64 << 10)
 
 struct proxy_server {
+    struct subscriber available;
     struct event_base *base;
     struct evdns_base *dns;     /* NULL: all hosts are numbers */
     struct evdns_base *old_dns; /* until those who asked it have their answers; or NULL */
     mono_t dns_until;           /* then a new one is made for who comes next */
-    struct world world;
+    struct proxy_context context;
     struct connector_host hosts[PROXY_UPSTREAMS_MAX];
     size_t first_host;               /* clients begin there, */
     mono_t first_until;              /* until then; later at hosts[0] again */
@@ -84,10 +85,10 @@ void proxy_server_renew_resolver(struct proxy_server *s);
 /* One line about a client, unless there were too many in this second: others have caused them, and
  * they are counted. */
 bool proxy_server_may_log(struct proxy_server *s);
-#define PROXY_LOG(c, level, event, ...)                                           \
-    do {                                                                          \
-        if (proxy_server_may_log((c)->server))                                    \
-            log_event((c)->server->world.options.log, level, event, __VA_ARGS__); \
+#define PROXY_LOG(c, level, event, ...)                                             \
+    do {                                                                            \
+        if (proxy_server_may_log((c)->server))                                      \
+            log_event((c)->server->context.options.log, level, event, __VA_ARGS__); \
     } while (0)
 
 #endif

@@ -2,21 +2,22 @@
 
 #define TOP_BIT (UINT64_C(1) << 63)
 
-void world_init(struct world *w, const struct proxy_options *o, const struct proxy_station *s)
+void proxy_context_init(struct proxy_context *w, const struct proxy_options *o,
+                        const struct proxy_service *s)
 {
-    *w = (struct world){.options = *o, .station = *s};
+    *w = (struct proxy_context){.options = *o, .service = *s};
     w->runtimes.seed = (struct hash_seed){o->seed[0], o->seed[1]};
     list_init(&w->returning);
     list_init(&w->asking);
     list_init(&w->dirty);
 }
 
-void world_fini(struct world *w)
+void proxy_context_fini(struct proxy_context *w)
 {
     runtimes_fini(&w->runtimes);
 }
 
-uint64_t world_number(struct world *w)
+uint64_t proxy_context_number(struct proxy_context *w)
 {
     return TOP_BIT | ++w->n_numbers;
 }

@@ -12,9 +12,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-struct world {
+struct proxy_context {
     struct proxy_options options; /* with the defaults filled in */
-    struct proxy_station station;
+    struct proxy_service service;
     struct proxy_stats stats;
     mono_t now;        /* of this turn: whoever calls a session sets it first */
     struct heap ready; /* proxy_consumer.ready: who could take a message, the next one on top */
@@ -25,25 +25,26 @@ struct world {
     struct list dirty;  /* session.dirty: who has something to be sent, or an end to come to */
     uint64_t n_numbers;
     struct runtimes runtimes;
-    bool used; /* the station was, in this turn */
+    bool used; /* the service was, in this turn */
     bool shut;
 };
 
-void world_init(struct world *w, const struct proxy_options *o, const struct proxy_station *s);
-void world_fini(struct world *w);
+void proxy_context_init(struct proxy_context *w, const struct proxy_options *o,
+                        const struct proxy_service *s);
+void proxy_context_fini(struct proxy_context *w);
 
-/* Another number for the station: see proxy_station.pull. */
-uint64_t world_number(struct world *w);
+/* Another number for the service: see proxy_service.pull. */
+uint64_t proxy_context_number(struct proxy_context *w);
 
 /* Gives waiting messages to those who are ready, in turn. True when more could be done at once: so
  * many were given that others should have their turn now. */
-bool world_pump(struct world *w);
+bool proxy_context_pump(struct proxy_context *w);
 
-/* Answers each basic.get that waits for a station that wakes, as soon as there is a message, or is none.
+/* Answers each basic.get that waits for a service that wakes, as soon as there is a message, or is none.
  * The time of the next look; MONO_NEVER. */
-mono_t world_answer_gets(struct world *w);
+mono_t proxy_context_answer_gets(struct proxy_context *w);
 
 /* Decides what was returned long enough ago. The time of the next decision; MONO_NEVER. */
-mono_t world_end_returns(struct world *w);
+mono_t proxy_context_end_returns(struct proxy_context *w);
 
 #endif

@@ -11,8 +11,8 @@
 /* Who comes next does so there. */
 static void begin_at(struct proxy_server *s, size_t host)
 {
-    s->first_host = host % s->world.options.n_upstreams;
-    s->first_until = s->world.now + PASSED_OVER_FOR;
+    s->first_host = host % s->context.options.n_upstreams;
+    s->first_until = s->context.now + PASSED_OVER_FOR;
 }
 
 void hosts_pass_over(struct proxy_server *s, size_t host)
@@ -30,7 +30,7 @@ static void came_to(const struct proxy_conn *c, size_t host)
 static void failed(struct proxy_conn *c, size_t host, const char *error)
 {
     const struct connector_host *h = &c->server->hosts[host];
-    c->server->world.stats.upstream_failed++;
+    c->server->context.stats.upstream_failed++;
     hosts_pass_over(c->server, host);
     PROXY_LOG(c, LOG_WARN, "proxy.upstream", "peer=%s host=%s port=%u reason=" LOG_Q, c->peer,
               h->host, h->port, error);
@@ -41,7 +41,7 @@ static void failed(struct proxy_conn *c, size_t host, const char *error)
  * as connecting may take. A client that leaves sooner tells nothing of it. */
 void hosts_judge(struct proxy_conn *c, enum side ended)
 {
-    const struct world *w = &c->server->world;
+    const struct proxy_context *w = &c->server->context;
     enum session_state state = session_state(&c->session);
     char why[TLS_WHY] = "takes connections, but does not speak AMQP";
     if (c->asked_at == 0 || (state != SESSION_HANDSHAKE && state != SESSION_TUNNEL))
@@ -71,7 +71,7 @@ static void on_connected(void *ctx, int fd, size_t host, const char *error)
     }
     came_to(c, host);
     c->host = host;
-    c->asked_at = s->world.now;
+    c->asked_at = s->context.now;
     if (s->hosts[host].tls &&
         (ssl = tls_connect(&s->upstream, s->hosts[host].host, &c->upstream)) == NULL) {
         evutil_closesocket(fd);
@@ -87,14 +87,14 @@ static void on_connected(void *ctx, int fd, size_t host, const char *error)
 void hosts_connect(struct proxy_conn *c)
 {
     struct proxy_server *s = c->server;
-    c->host = s->world.now < s->first_until ? s->first_host : 0;
+    c->host = s->context.now < s->first_until ? s->first_host : 0;
     proxy_server_renew_resolver(s);
     struct connector_options o = {.base = s->base,
                                   .dns = &s->dns,
                                   .hosts = s->hosts,
-                                  .n_hosts = s->world.options.n_upstreams,
+                                  .n_hosts = s->context.options.n_upstreams,
                                   .first = c->host,
-                                  .timeout = s->world.options.connect_timeout,
+                                  .timeout = s->context.options.connect_timeout,
                                   .done = on_connected,
                                   .ctx = c};
     c->connector = connector_new(&o);

@@ -1,5 +1,5 @@
 /*
- * Who gets the next message. Those who could take one stand in line (world.ready), by priority and
+ * Who gets the next message. Those who could take one stand in line (context.ready), by priority and
  * then by arrival; whoever is at the front and cannot is put where what it lacks will be noticed, so
  * nobody is looked for. (The line is a heap: a place costs the same, whatever priorities clients ask for.)
  *
@@ -20,13 +20,13 @@ enum { PUMP_MOST = 4096 /* deliveries in one go */ };
 uint32_t chan_window(const struct chan *ch)
 {
     return qos_window(&ch->all, QOS_NO_LIMIT,
-                      ch->all.asked > 0 ? ch->session->world->options.max_window : 0);
+                      ch->all.asked > 0 ? ch->session->context->options.max_window : 0);
 }
 
 /* One without a limit of its own is bound by its channel's, where there is one. */
 uint32_t chan_consumer_window(const struct proxy_consumer *c)
 {
-    const struct proxy_options *o = &c->chan->session->world->options;
+    const struct proxy_options *o = &c->chan->session->context->options;
     if (c->qos.asked == 0 && c->chan->all.asked > 0)
         return QOS_NO_LIMIT;
     return qos_window(&c->qos, o->unlimited_window, o->max_window);
@@ -65,21 +65,21 @@ static bool is_served_before(const struct heap_node *a, const struct heap_node *
 
 static void take_place(struct proxy_consumer *c)
 {
-    heap_add(&c->chan->session->world->ready, &c->ready, is_served_before);
+    heap_add(&c->chan->session->context->ready, &c->ready, is_served_before);
     c->in_line = true;
 }
 
 /* Behind those of its own priority and of higher ones. */
 static void line_up(struct proxy_consumer *c)
 {
-    c->turn = c->chan->session->world->n_turns++;
+    c->turn = c->chan->session->context->n_turns++;
     take_place(c);
 }
 
 void chan_consumer_leave_line(struct proxy_consumer *c)
 {
     if (c->in_line)
-        heap_remove(&c->chan->session->world->ready, &c->ready, is_served_before);
+        heap_remove(&c->chan->session->context->ready, &c->ready, is_served_before);
     c->in_line = false;
     list_remove(&c->stalled);
 }
@@ -119,7 +119,7 @@ bool session_drained(struct session *s)
 
 bool session_is_full(const struct session *s)
 {
-    return outbox_bytes(&s->out[SIDE_CLIENT]) >= s->world->options.max_connection_bytes;
+    return outbox_bytes(&s->out[SIDE_CLIENT]) >= s->context->options.max_connection_bytes;
 }
 
 /* Puts one that cannot take a message where it will be woken. False when it can. */
@@ -145,13 +145,13 @@ static bool park(struct proxy_consumer *c)
 
 /* ---- deliveries ---- */
 
-static int pull(struct world *w, uint64_t number, struct proxy_delivery *d)
+static int pull(struct proxy_context *w, uint64_t number, struct proxy_delivery *d)
 {
     w->used = true;
-    return w->station.pull(w->station.ctx, number, d);
+    return w->service.pull(w->service.ctx, number, d);
 }
 
-static void put_back(struct world *w, uint64_t number, const struct proxy_delivery *d)
+static void put_back(struct proxy_context *w, uint64_t number, const struct proxy_delivery *d)
 {
     struct proxy_settlement s = {.consumer = number,
                                  .id = d->id,
@@ -159,12 +159,12 @@ static void put_back(struct world *w, uint64_t number, const struct proxy_delive
                                  .outcome = PROXY_PUT_BACK,
                                  .duration_ms = -1};
     w->stats.settled[PROXY_PUT_BACK]++;
-    if (w->station.settle(w->station.ctx, &s) != HB_BROKER_OK)
+    if (w->service.settle(w->service.ctx, &s) != HB_BROKER_OK)
         w->stats.stale++;
 }
 
 /* What needs no ack has been handled when it is sent. */
-static void settle_unasked(struct world *w, uint64_t number, const struct proxy_delivery *d)
+static void settle_unasked(struct proxy_context *w, uint64_t number, const struct proxy_delivery *d)
 {
     struct proxy_settlement s = {.consumer = number,
                                  .id = d->id,
@@ -173,7 +173,7 @@ static void settle_unasked(struct world *w, uint64_t number, const struct proxy_
                                  .duration_ms = -1};
     w->stats.settled[PROXY_ACK]++;
     w->stats.no_acks++;
-    if (w->station.settle(w->station.ctx, &s) != HB_BROKER_OK)
+    if (w->service.settle(w->service.ctx, &s) != HB_BROKER_OK)
         w->stats.stale++;
 }
 
@@ -204,7 +204,7 @@ static int remember(const struct receiver *to, const struct proxy_delivery *d, u
                       .client = tag,
                       .id = d->id,
                       .token = d->token,
-                      .at = ch->session->world->now,
+                      .at = ch->session->context->now,
                       .due_at = to->consumer != NULL ? d->due_at : 0,
                       .evented = to->evented,
                       .behind = ch->theirs > 0,
@@ -213,7 +213,7 @@ static int remember(const struct receiver *to, const struct proxy_delivery *d, u
     if (r < 0)
         return r;
     ch->session->in_flight++;
-    ch->session->world->stats.in_flight++;
+    ch->session->context->stats.in_flight++;
     if (to->consumer != NULL) {
         to->consumer->unsettled++;
         to->consumer->qos.kept += d->due_at > 0;
@@ -227,7 +227,7 @@ static int remember(const struct receiver *to, const struct proxy_delivery *d, u
 static int deliver(struct receiver *to, const struct proxy_delivery *d)
 {
     struct session *s = to->chan->session;
-    to->evented = s->world->station.learn != NULL && runtimes_remember(&s->world->runtimes, d);
+    to->evented = s->context->service.learn != NULL && runtimes_remember(&s->context->runtimes, d);
     struct outbox *out = &s->out[SIDE_CLIENT];
     size_t before = out->bytes.n;
     int r = put_frames(to, d, to->chan->last_tag + 1);
@@ -235,14 +235,14 @@ static int deliver(struct receiver *to, const struct proxy_delivery *d)
         r = remember(to, d, to->chan->last_tag + 1);
     if (r < 0) {
         out->bytes.n = before;
-        put_back(s->world, to->number, d);
+        put_back(s->context, to->number, d);
         return r;
     }
     to->chan->last_tag++;
     s->delivered++;
-    s->world->stats.delivered++;
+    s->context->stats.delivered++;
     if (to->no_ack)
-        settle_unasked(s->world, to->number, d);
+        settle_unasked(s->context, to->number, d);
     session_touch(s);
     return 0;
 }
@@ -252,13 +252,13 @@ static int serve(struct proxy_consumer *c)
 {
     struct proxy_delivery d;
     struct receiver to = {.chan = c->chan, .consumer = c, .number = c->number, .no_ack = c->no_ack};
-    int r = pull(c->chan->session->world, c->number, &d);
+    int r = pull(c->chan->session->context, c->number, &d);
     return r == HB_BROKER_OK ? deliver(&to, &d) : r;
 }
 
-bool world_pump(struct world *w)
+bool proxy_context_pump(struct proxy_context *w)
 {
-    if (w->shut || w->ready.top == NULL || w->station.draining(w->station.ctx))
+    if (w->shut || w->ready.top == NULL || w->service.draining(w->service.ctx))
         return false;
     for (int n = 0; w->ready.top != NULL;) {
         struct proxy_consumer *c = CONTAINER_OF(w->ready.top, struct proxy_consumer, ready);
@@ -277,22 +277,22 @@ bool world_pump(struct world *w)
     return false;
 }
 
-static uint32_t messages_left(struct world *w)
+static uint32_t messages_left(struct proxy_context *w)
 {
-    uint64_t n = w->station.waiting != NULL ? w->station.waiting(w->station.ctx) : 0;
+    uint64_t n = w->service.waiting != NULL ? w->service.waiting(w->service.ctx) : 0;
     return n < UINT32_MAX ? (uint32_t)n : UINT32_MAX;
 }
 
 /* Who sends gets without reading the answers finds the queue empty when his memory here is full. */
 int chan_get(struct chan *ch, bool no_ack)
 {
-    struct world *w = ch->session->world;
+    struct proxy_context *w = ch->session->context;
     struct proxy_delivery d;
     if (!is_serving(ch) || session_is_full(ch->session) || w->shut ||
-        w->station.draining(w->station.ctx))
+        w->service.draining(w->service.ctx))
         return HB_BROKER_EMPTY;
     if (ch->get_number == 0)
-        ch->get_number = world_number(w);
+        ch->get_number = proxy_context_number(w);
     struct receiver to = {.chan = ch, .number = ch->get_number, .no_ack = no_ack};
     int r = pull(w, to.number, &d);
     if (r != HB_BROKER_OK)
@@ -303,19 +303,19 @@ int chan_get(struct chan *ch, bool no_ack)
 
 /* ---- gets that wait ---- */
 
-/* A station sleeps while nobody works, and who only gets one message now and then is nobody: it would find
- * nothing each time. What comes, comes right after the station is awake. */
+/* A service sleeps while nobody works, and who only gets one message now and then is nobody: it would find
+ * nothing each time. What comes, comes right after the service is awake. */
 #define COMES_WITHIN (50 * MONO_MS)
 #define WAKES_WITHIN (2 * MONO_S)
 
-static bool wakes(const struct world *w)
+static bool wakes(const struct proxy_context *w)
 {
-    return w->station.wakes != NULL && w->station.wakes(w->station.ctx);
+    return w->service.wakes != NULL && w->service.wakes(w->service.ctx);
 }
 
 bool chan_ask_later(struct chan *ch, bool no_ack)
 {
-    struct world *w = ch->session->world;
+    struct proxy_context *w = ch->session->context;
     if (!is_serving(ch) || ch->n_awaited > 0 || w->shut || !wakes(w))
         return false;
     ch->asked_at = w->now;
@@ -341,7 +341,7 @@ int chan_end_asking(struct chan *ch)
 /* False: it waits on. */
 static bool answer_get(struct chan *ch)
 {
-    struct world *w = ch->session->world;
+    struct proxy_context *w = ch->session->context;
     if (chan_get(ch, ch->asks_no_ack) == HB_BROKER_OK) {
         list_remove(&ch->asking);
         return true;
@@ -356,7 +356,7 @@ static bool answer_get(struct chan *ch)
     return false;
 }
 
-mono_t world_answer_gets(struct world *w)
+mono_t proxy_context_answer_gets(struct proxy_context *w)
 {
     mono_t next = MONO_NEVER;
     for (struct list *node = w->asking.next, *after; node != &w->asking; node = after) {

@@ -66,10 +66,10 @@ int login_start_ok(struct call *c)
     keep(s->user, sizeof s->user, user);
     struct text product = find(properties, "product");
     keep(s->product, sizeof s->product, product);
-    s->acks_early = text_equal(product, text_of(CELERY)) && !s->world->options.celery_acks_late;
-    if (s->local || s->world->options.guest_anyone || !text_equal(user, text_of("guest")))
+    s->acks_early = text_equal(product, text_of(CELERY)) && !s->context->options.celery_acks_late;
+    if (s->local || s->context->options.guest_anyone || !text_equal(user, text_of("guest")))
         return FORWARD;
-    s->world->stats.refused_guest++;
+    s->context->stats.refused_guest++;
     int r = session_refuse(s, ACCESS_REFUSED,
                            "ACCESS_REFUSED - user guest may come from this machine only",
                            AMQP_CONNECTION_START_OK_METHOD);

@@ -54,7 +54,7 @@ bool runtimes_are_events(struct text exchange, struct text routing_key)
 }
 
 /* One event; true when it taught. */
-static bool read_event(struct runtimes *r, const json_t *event, const struct proxy_station *station)
+static bool read_event(struct runtimes *r, const json_t *event, const struct proxy_service *service)
 {
     const char *type = json_string_value(json_object_get(event, "type"));
     const json_t *uuid = json_object_get(event, "uuid"),
@@ -69,19 +69,19 @@ static bool read_event(struct runtimes *r, const json_t *event, const struct pro
     if (e->id != hash)
         return false;
     e->id = 0; /* a task succeeds once */
-    station->learn(station->ctx, (struct text){e->lesson, e->n}, ms);
+    service->learn(service->ctx, (struct text){e->lesson, e->n}, ms);
     return true;
 }
 
 unsigned runtimes_read(struct runtimes *r, struct text json, mono_t now,
-                       const struct proxy_station *station)
+                       const struct proxy_service *service)
 {
     json_t *all = json_loadb(json.p, json.n, 0, NULL), *event;
     unsigned n = 0;
     size_t i;
     if (json_is_object(all))
-        n = read_event(r, all, station);
-    json_array_foreach(all, i, event) n += read_event(r, event, station);
+        n = read_event(r, all, service);
+    json_array_foreach(all, i, event) n += read_event(r, event, service);
     json_decref(all);
     if (n > 0)
         r->believed_until = mono_add(now, RUNTIMES_BELIEVED_FOR);

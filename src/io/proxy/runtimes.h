@@ -42,9 +42,9 @@ bool runtimes_remember(struct runtimes *r, const struct proxy_delivery *d);
 /* Whether the content that is published there are events of finished tasks. */
 bool runtimes_are_events(struct text exchange, struct text routing_key);
 
-/* Reads one or a list of them; returns how many told the runtime of a delivery, which the station has
+/* Reads one or a list of them; returns how many told the runtime of a delivery, which the service has
  * been taught then. What is no event is passed over. */
 unsigned runtimes_read(struct runtimes *r, struct text json, mono_t now,
-                       const struct proxy_station *station);
+                       const struct proxy_service *service);
 
 #endif

@@ -25,7 +25,7 @@ void proxy_server_wake(struct proxy_server *s)
 
 void proxy_server_look_at_clock(struct proxy_server *s)
 {
-    s->world.now = s->world.station.now(s->world.station.ctx);
+    s->context.now = s->context.service.now(s->context.service.ctx);
 }
 
 void proxy_server_pump(struct proxy_server *s)
@@ -41,10 +41,11 @@ static void on_due(evutil_socket_t fd, short what, void *ctx)
 /* What waits for a time, not for an event. */
 static void do_what_is_due(struct proxy_server *s)
 {
-    mono_t next = mono_min(world_answer_gets(&s->world), world_end_returns(&s->world));
+    mono_t next =
+        mono_min(proxy_context_answer_gets(&s->context), proxy_context_end_returns(&s->context));
     if (next == MONO_NEVER || evtimer_pending(s->due, NULL))
         return;
-    struct timeval wait = {.tv_usec = (suseconds_t)((next - s->world.now) / MONO_US) + 1};
+    struct timeval wait = {.tv_usec = (suseconds_t)((next - s->context.now) / MONO_US) + 1};
     if (evtimer_add(s->due, &wait) < 0)
         proxy_server_wake(s);
 }
@@ -63,11 +64,11 @@ static void on_end_of_turn(evutil_socket_t fd, short what, void *ctx)
     struct list now, *node;
     proxy_server_look_at_clock(s);
     do_what_is_due(s);
-    bool more = world_pump(&s->world);
-    if (s->world.shut)
+    bool more = proxy_context_pump(&s->context);
+    if (s->context.shut)
         send_away(s);
     list_init(&now);
-    while ((node = list_first(&s->world.dirty)) != NULL) {
+    while ((node = list_first(&s->context.dirty)) != NULL) {
         list_remove(node);
         list_push_back(&now, node);
     }
@@ -75,19 +76,20 @@ static void on_end_of_turn(evutil_socket_t fd, short what, void *ctx)
         struct session *session = LIST_ENTRY(node, struct session, dirty);
         proxy_conn_flush(CONTAINER_OF(session, struct proxy_conn, session));
     }
-    if (s->world.used)
-        s->world.station.touched(s->world.station.ctx);
-    s->world.used = false;
-    if (more || !list_empty(&s->world.dirty))
+    if (s->context.used)
+        s->context.service.touched(s->context.service.ctx);
+    s->context.used = false;
+    if (more || !list_empty(&s->context.dirty))
         proxy_server_wake(s);
 }
 
 bool proxy_server_may_log(struct proxy_server *s)
 {
-    if (s->world.now - s->logged_at >= MONO_S) {
+    if (s->context.now - s->logged_at >= MONO_S) {
         if (s->n_unlogged > 0)
-            log_event(s->world.options.log, LOG_WARN, "proxy.unlogged", "lines=%u", s->n_unlogged);
-        s->logged_at = s->world.now;
+            log_event(s->context.options.log, LOG_WARN, "proxy.unlogged", "lines=%u",
+                      s->n_unlogged);
+        s->logged_at = s->context.now;
         s->n_logged = s->n_unlogged = 0;
     }
     if (s->n_logged < LINES_A_SECOND) {
@@ -108,15 +110,15 @@ static void on_accept(struct evconnlistener *l, evutil_socket_t fd, struct socka
     char peer[ADDRESS_BYTES];
     address_print(&a, peer);
     proxy_server_look_at_clock(s);
-    s->world.stats.accepted++;
-    if (s->world.stats.connections < s->world.options.max_connections) {
+    s->context.stats.accepted++;
+    if (s->context.stats.connections < s->context.options.max_connections) {
         proxy_conn_new(s, fd, peer, address_is_loopback(&a));
         return;
     }
-    s->world.stats.refused++;
+    s->context.stats.refused++;
     if (proxy_server_may_log(s))
-        log_event(s->world.options.log, LOG_WARN, "proxy.full", "peer=%s connections=%u", peer,
-                  s->world.stats.connections);
+        log_event(s->context.options.log, LOG_WARN, "proxy.full", "peer=%s connections=%u", peer,
+                  s->context.stats.connections);
     evutil_closesocket(fd);
 }
 
@@ -132,7 +134,7 @@ static void on_accept_error(struct evconnlistener *l, void *ctx)
 {
     struct proxy_server *s = ctx;
     struct timeval pause = {.tv_sec = ACCEPT_PAUSE_SEC};
-    log_event(s->world.options.log, LOG_WARN, "proxy.accept", "reason=" LOG_Q,
+    log_event(s->context.options.log, LOG_WARN, "proxy.accept", "reason=" LOG_Q,
               strerror(EVUTIL_SOCKET_ERROR()));
     evconnlistener_disable(l);
     (void)evtimer_add(s->resume, &pause);
@@ -141,7 +143,7 @@ static void on_accept_error(struct evconnlistener *l, void *ctx)
 static int start_listening(struct proxy_server *s, struct err *e)
 {
     struct address_events events = {s->base, on_accept, on_accept_error, s};
-    int r = address_listen(s->world.options.listen, &events, &s->listener, e);
+    int r = address_listen(s->context.options.listen, &events, &s->listener, e);
     if (r < 0) {
         (void)err_prefix(e, "proxy.listen");
         return r;
@@ -187,7 +189,7 @@ static bool is_number(const char *host)
 /* libevent reads /etc/resolv.conf and /etc/hosts once; both may change while the daemon runs. */
 void proxy_server_renew_resolver(struct proxy_server *s)
 {
-    if (s->dns == NULL || s->world.now < s->dns_until)
+    if (s->dns == NULL || s->context.now < s->dns_until)
         return;
     struct evdns_base *fresh = resolver_new(s->base);
     if (fresh == NULL)
@@ -196,7 +198,7 @@ void proxy_server_renew_resolver(struct proxy_server *s)
         evdns_base_free(s->old_dns, 1);
     s->old_dns = s->dns;
     s->dns = fresh;
-    s->dns_until = s->world.now + RESOLVER_FOR;
+    s->dns_until = s->context.now + RESOLVER_FOR;
 }
 
 static int copy_hosts(struct proxy_server *s, const struct proxy_options *o, struct err *e)
@@ -218,7 +220,7 @@ static int copy_hosts(struct proxy_server *s, const struct proxy_options *o, str
 
 int proxy_server_reload(struct proxy_server *s, struct err *e)
 {
-    const struct proxy_options *o = &s->world.options;
+    const struct proxy_options *o = &s->context.options;
     SSL_CTX *tls = NULL;
     bool secure = false;
     for (size_t i = 0; i < o->n_upstreams; i++)
@@ -236,15 +238,20 @@ int proxy_server_reload(struct proxy_server *s, struct err *e)
     return 0;
 }
 
+static void on_available(void *ctx)
+{
+    proxy_server_pump(ctx);
+}
+
 int proxy_server_new(struct event_base *base, const struct proxy_options *o,
-                     const struct proxy_station *station, struct proxy_server **out, struct err *e)
+                     const struct proxy_service *service, struct proxy_server **out, struct err *e)
 {
     struct proxy_server *s = calloc(1, sizeof *s);
     if (s == NULL)
         return err_set(e, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
     struct proxy_options options = with_defaults(o);
     s->base = base;
-    world_init(&s->world, &options, station);
+    proxy_context_init(&s->context, &options, service);
     list_init(&s->conns);
     s->end_of_turn = event_new(base, -1, 0, on_end_of_turn, s);
     s->due = evtimer_new(base, on_due, s);
@@ -262,6 +269,8 @@ int proxy_server_new(struct event_base *base, const struct proxy_options *o,
         proxy_server_free(s);
         return r;
     }
+    if (service->available != NULL)
+        notifier_subscribe(service->available, &s->available, on_available, s);
     *out = s;
     return 0;
 }
@@ -271,6 +280,7 @@ void proxy_server_free(struct proxy_server *s)
     struct list *node;
     if (s == NULL)
         return;
+    notifier_unsubscribe(&s->available);
     if (s->listener != NULL)
         evconnlistener_free(s->listener);
     while ((node = list_first(&s->conns)) != NULL)
@@ -287,15 +297,15 @@ void proxy_server_free(struct proxy_server *s)
         evdns_base_free(s->dns, 1);
     SSL_CTX_free(s->tls);
     tls_caller_fini(&s->upstream);
-    world_fini(&s->world);
+    proxy_context_fini(&s->context);
     free(s);
 }
 
 void proxy_server_shut(struct proxy_server *s)
 {
-    if (s->world.shut)
+    if (s->context.shut)
         return;
-    s->world.shut = true;
+    s->context.shut = true;
     evconnlistener_free(s->listener);
     s->listener = NULL;
     proxy_server_wake(s);
@@ -310,7 +320,7 @@ const char *proxy_server_address(const struct proxy_server *s)
 
 struct proxy_stats proxy_server_stats(const struct proxy_server *s)
 {
-    return s->world.stats;
+    return s->context.stats;
 }
 
 static struct proxy_client_row row_of(const struct proxy_conn *c)

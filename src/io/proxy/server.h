@@ -1,7 +1,7 @@
 /*
  * The AMQP face: workers connect here instead of to RabbitMQ, by host and port alone. Each client
  * gets a connection to RabbitMQ of its own and everything is forwarded byte for byte, the handshake
- * included; to the consumers of the work queue the server injects deliveries out of the station,
+ * included; to the consumers of the work queue the server injects deliveries out of the service,
  * and what they settle of those goes back to it. All on the daemon's loop, no thread.
  *
  * Everything is bounded: clients, what is held for one of them each way, its channels, consumers and
@@ -87,7 +87,7 @@ struct proxy_stats {
 
     uint64_t delivered;                  /* injected; no_ack included */
     uint64_t settled[PROXY_N_OUTCOMES];  /* no_ack included as PROXY_ACK */
-    uint64_t stale;                      /* of those: the station knew better */
+    uint64_t stale;                      /* of those: the service knew better */
     uint64_t timed, early_acks, no_acks; /* acks with a duration; without, by reason */
     uint64_t wide_acks;                  /* without: others may have run in the same time */
     uint64_t evented_acks;               /* without: a Celery event tells, or has told */
@@ -98,10 +98,10 @@ struct proxy_stats {
     uint64_t bytes_in, bytes_out;        /* from and to clients */
 };
 
-/* Binds and listens. 0; ERR_INVALID, ERR_SYSTEM or ERR_NOMEM with words in *e. `base`, `station` and
+/* Binds and listens. 0; ERR_INVALID, ERR_SYSTEM or ERR_NOMEM with words in *e. `base`, `service` and
  * the texts of the options are borrowed. */
 int proxy_server_new(struct event_base *base, const struct proxy_options *o,
-                     const struct proxy_station *station, struct proxy_server **out,
+                     const struct proxy_service *service, struct proxy_server **out,
                      struct err *e) MUST_CHECK;
 /* Cuts all clients; what they had is settled: put back. NULL does nothing. */
 void proxy_server_free(struct proxy_server *s);

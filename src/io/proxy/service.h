@@ -8,6 +8,7 @@
 #define HARBINGER_IO_PROXY_SERVICE_H
 
 #include "base/mono.h"
+#include "base/notifier.h"
 #include "base/text.h"
 
 #include <harbinger/broker.h>
@@ -15,7 +16,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* One message at one worker. `id` and `token` are the station's; the proxy gives them back in the
+/* One message at one worker. `id` and `token` are the service's; the proxy gives them back in the
  * settlement and looks into neither. */
 struct proxy_delivery {
     uint64_t id, token;
@@ -28,7 +29,7 @@ struct proxy_delivery {
                                           and body size in a content header; 2 bytes at least */
     struct text body;
 
-    /* What the station needs to learn this job's duration when the message is gone: given back with
+    /* What the service needs to learn this job's duration when the message is gone: given back with
      * `learn`. At most PROXY_LESSON_MAX bytes; absent: nothing is learned so. */
     struct text lesson;
 };
@@ -54,8 +55,11 @@ struct proxy_settlement {
     double duration_ms; /* of the handler, be it that it failed; negative: not known */
 };
 
-struct proxy_station {
+struct proxy_service {
     void *ctx;
+
+    /* Notifies when a message becomes available. If it is NULL, call proxy_server_pump instead. */
+    struct notifier *available;
 
     /* Deliveries go to the consumers of this queue in this virtual host. It exists and is normally
      * empty; what is in it all the same RabbitMQ delivers as ever. Borrowed, as the next two. */
@@ -77,7 +81,7 @@ struct proxy_station {
      * no other effect. What comes in front again does so newest first. */
     int (*settle)(void *ctx, const struct proxy_settlement *s);
 
-    /* The station was used: its next deadline may be another one. Once per turn of the loop. */
+    /* The service was used: its next deadline may be another one. Once per turn of the loop. */
     void (*touched)(void *ctx);
 
     /* While it says so nothing more is pulled; what is at workers may be settled. */

@@ -27,9 +27,9 @@ enum { FRAME_ERROR = 501, RESOURCE_ERROR = 506, INTERNAL_ERROR = 541 };
 
 /* ---- life ---- */
 
-void session_init(struct session *s, struct world *w, bool local)
+void session_init(struct session *s, struct proxy_context *w, bool local)
 {
-    *s = (struct session){.world = w, .local = local};
+    *s = (struct session){.context = w, .local = local};
     sm_init(&s->sm, states, SESSION_GREETING);
     list_init(&s->stalled);
     list_init(&s->dirty);
@@ -57,7 +57,7 @@ void session_fini(struct session *s)
 void session_touch(struct session *s)
 {
     if (list_empty(&s->dirty))
-        list_push_back(&s->world->dirty, &s->dirty);
+        list_push_back(&s->context->dirty, &s->dirty);
 }
 
 void session_leave(struct session *s, enum proxy_outcome outcome)
@@ -175,12 +175,12 @@ static void keep_event(struct session *s, const struct frame *f)
 
 static void read_event(struct session *s, uint16_t channel)
 {
-    struct world *w = s->world;
+    struct proxy_context *w = s->context;
     if (s->event_channel != channel)
         return;
     s->event_channel = 0;
     w->stats.event_runtimes +=
-        runtimes_read(&w->runtimes, (struct text){s->event.p, s->event.n}, w->now, &w->station);
+        runtimes_read(&w->runtimes, (struct text){s->event.p, s->event.n}, w->now, &w->service);
     buf_fini(&s->event);
 }
 
@@ -263,7 +263,7 @@ static int hear_after_refusal(struct session *s, enum side from, struct frame *f
 static int handle_greeting(struct session *s, const struct frame *f)
 {
     bool ours = memcmp(f->raw, OUR_GREETING, SPLIT_GREETING) == 0;
-    if (!ours && !s->local && !s->world->options.guest_anyone) {
+    if (!ours && !s->local && !s->context->options.guest_anyone) {
         s->why = "speaks another protocol than AMQP 0-9-1, from another machine";
         return ERR_PROTOCOL;
     }

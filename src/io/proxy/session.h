@@ -1,7 +1,7 @@
 /*
  * One client and its connection to RabbitMQ, as two streams of bytes: what comes in from either side
  * is handed on to the other, and what the proxy does to it is done on the way. No socket and no
- * clock; memory and the station are all it touches.
+ * clock; memory and the service are all it touches.
  *
  *   greeting ─► handshake ─► open ─► closing ─► ended
  *       │           └──────────┴──► refused ──────┘
@@ -52,7 +52,7 @@ static inline size_t outbox_bytes(const struct outbox *o)
 }
 
 struct session {
-    struct world *world;
+    struct proxy_context *context;
     struct sm sm;
     bool local; /* the client is on this machine */
 
@@ -63,7 +63,7 @@ struct session {
     uint32_t frame_offer;              /* the largest frame_max that RabbitMQ lets it ask for */
     uint32_t frame_max;
     bool chosen; /* it has asked for a virtual host */
-    bool serves; /* that is the station's */
+    bool serves; /* that is the service's */
     bool forced; /* the connection ends for a reason that is not the client's */
     bool leaves; /* RabbitMQ was told connection.close, by the client or in its place */
     char user[64], product[64];
@@ -80,12 +80,12 @@ struct session {
     uint16_t event_channel; /* the client sends Celery's events there: kept to be read; 0 = none */
     struct buf event;
     struct list stalled; /* proxy_consumer.stalled: they wait for room in out[SIDE_CLIENT] */
-    struct list dirty;   /* the world's */
+    struct list dirty;   /* the context's */
     const char *why;     /* after an error: a fixed text, what that side does wrong */
 };
 
 /* `local`: the client is on this machine. */
-void session_init(struct session *s, struct world *w, bool local);
+void session_init(struct session *s, struct proxy_context *w, bool local);
 /* What is unsettled must have been: session_end. */
 void session_fini(struct session *s);
 

@@ -17,14 +17,14 @@
 /* The worker's events tell better how long it takes. */
 static bool is_evented(const struct chan *ch, const struct tag *tag)
 {
-    const struct world *w = ch->session->world;
+    const struct proxy_context *w = ch->session->context;
     return tag->evented && w->now < w->runtimes.believed_until;
 }
 
 /* Nothing else of ours was at the worker that it could have waited for. */
 static bool is_narrow(const struct chan *ch, const struct tag *tag)
 {
-    const struct world *w = ch->session->world;
+    const struct proxy_context *w = ch->session->context;
     uint32_t clamp = w->options.max_window > 0 ? w->options.max_window : 1;
     return tag->consumer != NULL &&
            (chan_consumer_window(tag->consumer) <= clamp || chan_window(ch) <= clamp);
@@ -38,7 +38,7 @@ static bool is_narrow(const struct chan *ch, const struct tag *tag)
  */
 static double duration_of(const struct chan *ch, const struct tag *tag)
 {
-    struct world *w = ch->session->world;
+    struct proxy_context *w = ch->session->context;
     mono_t took = w->now - tag->at;
     if (is_evented(ch, tag)) {
         w->stats.evented_acks++;
@@ -63,7 +63,7 @@ static double failed_after(const struct chan *ch, const struct tag *tag)
 {
     if (is_evented(ch, tag) || !is_narrow(ch, tag) || tag->behind || tag->due_at > 0)
         return NOT_KNOWN;
-    return mono_to_ms(ch->session->world->now - tag->at);
+    return mono_to_ms(ch->session->context->now - tag->at);
 }
 
 /* Of a worker whose connection broke nobody knows when it stopped. */
@@ -91,10 +91,10 @@ static void make_way(struct chan *ch, struct proxy_consumer *c)
 
 static void settle_now(struct chan *ch, const struct barrier_held *h)
 {
-    struct world *w = ch->session->world;
+    struct proxy_context *w = ch->session->context;
     w->used = true;
     w->stats.settled[h->settlement.outcome]++;
-    if (w->station.settle(w->station.ctx, &h->settlement) != HB_BROKER_OK)
+    if (w->service.settle(w->service.ctx, &h->settlement) != HB_BROKER_OK)
         w->stats.stale++;
     w->stats.in_flight--;
     ch->session->in_flight--;
@@ -146,13 +146,13 @@ static void forget_tag(struct chan *ch, struct tag *tag)
 static bool must_wait(const struct chan *ch, enum proxy_outcome outcome)
 {
     return (outcome == PROXY_ACK || outcome == PROXY_DISCARD) && barrier_holds(&ch->barrier) &&
-           !ch->session->world->options.no_barrier;
+           !ch->session->context->options.no_barrier;
 }
 
 /* It stays in its worker's window until it is decided: another one would only be returned too. */
 static void return_it(struct chan *ch, struct tag *tag)
 {
-    struct world *w = ch->session->world;
+    struct proxy_context *w = ch->session->context;
     tags_return(&ch->tags, tag);
     tag->failed_ms = failed_after(ch, tag);
     tag->at = w->now;
@@ -180,7 +180,7 @@ int chan_settle(struct chan *ch, struct tag *tag, enum proxy_outcome outcome)
     int r = barrier_hold(&ch->barrier, &h);
     if (r < 0)
         return r;
-    ch->session->world->stats.barriers++;
+    ch->session->context->stats.barriers++;
     drop_tag(ch, tag);
     return chan_barrier_step(ch);
 }
@@ -191,7 +191,7 @@ unsigned chan_not_due(struct chan *ch)
     struct tag *tag;
     for (uint64_t from = 0; ch->all.kept > 0 && (tag = tags_from(&ch->tags, from)) != NULL;) {
         from = tag->client + 1;
-        n += tag->due_at > ch->session->world->now;
+        n += tag->due_at > ch->session->context->now;
     }
     return n;
 }
@@ -203,7 +203,7 @@ static void put_back_kept(struct chan *ch)
     for (uint64_t to = UINT64_MAX;
          ch->all.kept > 0 && (tag = tags_newest_of(&ch->tags, TAG_OURS, to)) != NULL;) {
         to = tag->client - 1;
-        if (tag->due_at > ch->session->world->now)
+        if (tag->due_at > ch->session->context->now)
             settle_tag(ch, tag, PROXY_PUT_BACK);
     }
 }
@@ -262,12 +262,12 @@ void chan_end_returns(struct chan *ch, mono_t until)
         if (tag->at <= until)
             settle_tag(ch, tag, PROXY_PUT_BACK);
         else if (list_empty(&ch->returning))
-            list_push_back(&ch->session->world->returning, &ch->returning);
+            list_push_back(&ch->session->context->returning, &ch->returning);
     }
 }
 
 /* All channels wait equally long, so that the list is in the order of their times. */
-mono_t world_end_returns(struct world *w)
+mono_t proxy_context_end_returns(struct proxy_context *w)
 {
     struct list *node;
     while ((node = list_first(&w->returning)) != NULL) {

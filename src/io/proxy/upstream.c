@@ -11,7 +11,7 @@
 /* The client is offered no more than the proxy keeps. */
 static int on_tune(struct call *c)
 {
-    unsigned most = c->s->world->options.max_channels;
+    unsigned most = c->s->context->options.max_channels;
     char *channels = args_take(&c->a, 2), *frames = args_take(&c->a, 4);
     if (c->a.cut)
         return FORWARD;
@@ -69,10 +69,10 @@ static int on_close_ok(struct call *c)
 /* The close that RabbitMQ would have sent if it had seen the jobs that wait here. */
 static int tell_not_empty(struct call *c)
 {
-    const struct proxy_station *station = &c->s->world->station;
+    const struct proxy_service *service = &c->s->context->service;
     char text[256];
     snprintf(text, sizeof text, "PRECONDITION_FAILED - queue '%.100s' in vhost '%.100s' not empty",
-             station->intake, station->vhost);
+             service->intake, service->vhost);
     session_touch(c->s);
     int r = frames_put_channel_close(&c->s->out[SIDE_CLIENT].bytes, c->ch->number,
                                      AMQP_PRECONDITION_FAILED, text, AMQP_QUEUE_DELETE_METHOD);
@@ -111,14 +111,14 @@ static int on_flow_ok(struct call *c)
 /* The queue is as long as what RabbitMQ has and what waits here. */
 static int on_declare_ok(struct call *c)
 {
-    const struct proxy_station *station = &c->s->world->station;
+    const struct proxy_service *service = &c->s->context->service;
     struct text name = args_short(&c->a);
     char *count = args_take(&c->a, 4);
     if (c->a.cut || name.n == 0)
         return FORWARD;
-    if (chan_queue_kind(c->ch, name) == QUEUE_OTHER || station->waiting == NULL)
+    if (chan_queue_kind(c->ch, name) == QUEUE_OTHER || service->waiting == NULL)
         return FORWARD;
-    uint64_t sum = wire_get32(count) + station->waiting(station->ctx);
+    uint64_t sum = wire_get32(count) + service->waiting(service->ctx);
     wire_put32(count, sum < UINT32_MAX ? (uint32_t)sum : UINT32_MAX);
     return FORWARD;
 }

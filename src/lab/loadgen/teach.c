@@ -27,22 +27,22 @@ static struct text header(const void *message, const char *name, char scratch[JO
     return (struct text){scratch, (size_t)n};
 }
 
-static void teach(struct flow *f, const struct live_stretch *s)
+static void teach(struct pipeline *f, const struct live_stretch *s)
 {
     for (size_t i = 0; i < s->from; i++) {
         struct lesson lesson = {s->set, &s->set->jobs[i]};
         struct job job = {.message = &lesson, .header = header};
         double ms = (double)lesson.job->duration_us / 1000 / s->speed;
-        flow_teach(f, &job, ms, live_stretch_time(s, lesson.job));
+        pipeline_learn_history(f, &job, ms, live_stretch_time(s, lesson.job));
     }
 }
 
-static int save(const struct conf *c, struct flow *f, const char *path, struct err *e)
+static int save(const struct conf *c, struct pipeline *f, const char *path, struct err *e)
 {
     struct buf context = {0}, bytes = {0};
     int code = rules_snapshot_context(c, &context);
     if (code == 0)
-        code = snapshot_encode(flow_predictor(f), context.p, 0, &bytes);
+        code = snapshot_encode(pipeline_predictor(f), context.p, 0, &bytes);
     if (code == 0)
         code = store_save(path, bytes.p, bytes.n, e);
     else
@@ -57,17 +57,17 @@ int live_teach(const struct live_stretch *s, const char *const *settings, size_t
 {
     struct conf conf;
     struct conf_errors errors = {0};
-    struct flow_options options;
+    struct pipeline_options options;
     int code =
         conf_load(&(struct conf_from){.sets = settings, .n_sets = n_settings}, &conf, &errors);
     if (code < 0)
         return err_set(e, code, "%s", errors.line[0]);
-    rules_flow_options(&conf, &options);
-    struct flow *flow = flow_new(&options, e);
-    if (flow != NULL)
-        teach(flow, s);
-    code = flow != NULL ? save(&conf, flow, path, e) : e->code;
-    flow_free(flow);
+    rules_pipeline_options(&conf, &options);
+    struct pipeline *pipeline = pipeline_new(&options, e);
+    if (pipeline != NULL)
+        teach(pipeline, s);
+    code = pipeline != NULL ? save(&conf, pipeline, path, e) : e->code;
+    pipeline_free(pipeline);
     conf_fini(&conf);
     return code;
 }

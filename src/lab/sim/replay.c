@@ -3,30 +3,27 @@
 #include "base/num.h"
 #include "core/pipeline/journal.h"
 #include "core/pipeline/pipeline.h"
-#include "core/pipeline/sink_impl.h"
 
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
 struct sim_replay {
-    struct backend backend; /* gets the decisions */
-    struct flow *flow;
+    struct pipeline *pipeline;
     bool families; /* of keys, as the rule wants them */
     struct sim_replay_counts counts;
     mono_t last; /* time of the line before */
 
     /* During a line. */
-    const struct journal_entry *entry;
     struct buf *out;
 };
 
 /* ---- a job that has the recorded key ---- */
 
-static struct flow_rules rules_for(bool has_bin, bool families)
+static struct pipeline_rules rules_for(bool has_bin, bool families)
 {
-    return (struct flow_rules){
-        .mode = FLOW_PREDICTIVE,
+    return (struct pipeline_rules){
+        .mode = PIPELINE_PREDICTIVE,
         .key = {.producer = {{KEY_APP_ID, NULL}},
                 .n_producer = 1,
                 .label = {{KEY_TYPE, NULL}},
@@ -47,14 +44,16 @@ static bool size_of(struct text bin, uint64_t *out)
     return true;
 }
 
-static int submit_again(struct sim_replay *r, const struct journal_entry *e)
+static void decide_again(struct sim_replay *r, const struct journal_entry *e, struct decision *out)
 {
     struct text left = {e->key.raw, e->key.n};
     struct job job = {.app_id = key_cut_part(&left)};
     job.type = key_cut_part(&left);
-    struct flow_rules rules = rules_for(size_of(key_cut_part(&left), &job.body_bytes), r->families);
-    flow_set_rules(r->flow, &rules);
-    return flow_submit(r->flow, &r->backend, NULL, &job, e->at);
+    struct pipeline_rules rules =
+        rules_for(size_of(key_cut_part(&left), &job.body_bytes), r->families);
+    pipeline_set_rules(r->pipeline, &rules);
+    pipeline_decide(r->pipeline, &job, e->at, out);
+    pipeline_commit(r->pipeline, out, e->at);
 }
 
 /* ---- what is decided about it ---- */
@@ -69,23 +68,22 @@ static bool same_estimate(double a, double b)
     return (a < 0 && b < 0) || !(a < b || a > b);
 }
 
-static int submit(struct backend *b, void *message, const struct ticket *t)
+static int submit_again(struct sim_replay *r, const struct journal_entry *e)
 {
-    struct sim_replay *r = CONTAINER_OF(b, struct sim_replay, backend);
-    struct journal_entry now = *r->entry;
-    now.level = t->level;
-    now.ms = t->estimate_ms;
-    now.reason = text_of(t->reason);
-    bool other_level = now.level != r->entry->level;
-    bool other_estimate = !same_estimate(now.ms, r->entry->ms);
+    struct decision decision;
+    struct journal_entry now = *e;
+    decide_again(r, e, &decision);
+    now.level = decision.level;
+    now.ms = decision.estimate_ms;
+    now.reason = text_of(decision.reason);
+    bool other_level = now.level != e->level;
+    bool other_estimate = !same_estimate(now.ms, e->ms);
     r->counts.other_level += other_level;
     r->counts.other_estimate += other_estimate;
     if ((other_level || other_estimate) && r->counts.first_other == 0)
         r->counts.first_other = r->counts.lines;
     return print(r, &now);
 }
-
-static const struct backend_ops ops = {.name = "replay", .submit = submit, .unprinted = true};
 
 static int take_job(struct sim_replay *r, const struct journal_entry *e)
 {
@@ -106,16 +104,15 @@ static int take(struct sim_replay *r, const struct journal_entry *e)
         .estimate_ms = e->estimate_ms,
         .duration_ms = e->ms,
     };
-    r->entry = e;
     switch (e->event) {
     case JOURNAL_JOB: return take_job(r, e);
     case JOURNAL_LEARNED:
         r->counts.learned++;
-        flow_learn(r->flow, &lesson, e->at);
+        pipeline_learn(r->pipeline, &lesson, e->at);
         break;
     case JOURNAL_TIMEOUT:
         r->counts.timeouts++;
-        flow_censor(r->flow, lesson.key, lesson.parent, e->ms > 0 ? e->ms : 0, e->at);
+        pipeline_censor(r->pipeline, lesson.key, lesson.parent, e->ms > 0 ? e->ms : 0, e->at);
         break;
     }
     return print(r, e);
@@ -165,11 +162,10 @@ struct sim_replay *sim_replay_new(const struct hb_predictor_options *o, struct e
         err_set(e, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
         return NULL;
     }
-    r->backend.ops = &ops;
     r->families = o->rule == HB_RULE_SEPT;
-    struct flow_options flow = {.rules = rules_for(false, r->families), .predictor = *o};
-    r->flow = flow_new(&flow, e);
-    if (r->flow != NULL)
+    struct pipeline_options pipeline = {.rules = rules_for(false, r->families), .predictor = *o};
+    r->pipeline = pipeline_new(&pipeline, e);
+    if (r->pipeline != NULL)
         return r;
     sim_replay_free(r);
     return NULL;
@@ -179,6 +175,6 @@ void sim_replay_free(struct sim_replay *r)
 {
     if (r == NULL)
         return;
-    flow_free(r->flow);
+    pipeline_free(r->pipeline);
     free(r);
 }

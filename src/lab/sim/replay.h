@@ -1,6 +1,6 @@
 /*
- * The decisions that a daemon has written into its journal (flow/journal.h), taken again by the same
- * flow: with the daemon's options they are the same, with others one sees how many are not.
+ * The decisions that a daemon has written into its journal (pipeline/journal.h), taken again by the same
+ * pipeline: with the daemon's options they are the same, with others one sees how many are not.
  */
 #ifndef HARBINGER_LAB_SIM_REPLAY_H
 #define HARBINGER_LAB_SIM_REPLAY_H

@@ -58,7 +58,7 @@ int router_adjust(const struct sim_plan *plan, struct sim_options *o, struct err
     return 0;
 }
 
-/* ---- the flow's view of a job ---- */
+/* ---- the pipeline's view of a job ---- */
 
 static struct text size_header(const void *message, const char *name,
                                char scratch[JOB_SCRATCH_BYTES])
@@ -84,10 +84,10 @@ static struct job job_of(const struct router *r, const struct sim_job *job)
     return out;
 }
 
-static struct flow_rules rules_of(const struct sim_options *o)
+static struct pipeline_rules rules_of(const struct sim_options *o)
 {
-    struct flow_rules rules = {
-        .mode = o->router == SIM_SHADOW ? FLOW_SHADOW : FLOW_PREDICTIVE,
+    struct pipeline_rules rules = {
+        .mode = o->router == SIM_SHADOW ? PIPELINE_SHADOW : PIPELINE_PREDICTIVE,
         .key = {.producer = {{KEY_APP_ID, NULL}},
                 .n_producer = 1,
                 .label = {{KEY_TYPE, NULL}},
@@ -113,14 +113,15 @@ int router_init(struct router *r, const struct sim_plan *plan, const struct sim_
     r->plan = plan;
     r->source = source;
     r->options = o;
-    struct flow_options flow = {.rules = rules_of(o), .predictor = o->predictor};
-    r->flow = flow_new(&flow, e);
-    if (r->flow == NULL)
+    struct pipeline_options pipeline = {.rules = rules_of(o), .predictor = o->predictor};
+    r->pipeline = pipeline_new(&pipeline, e);
+    if (r->pipeline == NULL)
         return e->code;
-    r->station = station_new(
-        &(struct station_options){.flow = r->flow, .broker = o->broker, .ended = ended, .ctx = r},
+    r->scheduler = scheduler_new(
+        &(struct scheduler_options){
+            .pipeline = r->pipeline, .broker = o->broker, .ended = ended, .ctx = r},
         e);
-    if (r->station != NULL) {
+    if (r->scheduler != NULL) {
         r->by_key = malloc(plan->info.n_keys * sizeof r->by_key[0]);
         if (r->by_key == NULL)
             err_set(e, ERR_NOMEM, "no memory for %lu keys", (unsigned long)plan->info.n_keys);
@@ -136,8 +137,8 @@ int router_init(struct router *r, const struct sim_plan *plan, const struct sim_
 
 void router_fini(struct router *r)
 {
-    station_free(r->station);
-    flow_free(r->flow);
+    scheduler_free(r->scheduler);
+    pipeline_free(r->pipeline);
     free(r->by_key);
     *r = (struct router){0};
 }
@@ -147,7 +148,7 @@ void router_teach(struct router *r, const struct sim_job *job, mono_t at)
     if (!uses_flow(r->options->router) || !r->options->warm)
         return;
     struct job view = job_of(r, job);
-    flow_teach(r->flow, &view, (double)job->duration_us / 1000, at);
+    pipeline_learn_history(r->pipeline, &view, (double)job->duration_us / 1000, at);
 }
 
 /* ---- levels that hang on the key alone ---- */
@@ -193,7 +194,7 @@ static int submit_by_hand(struct router *r, struct routed_job *to, mono_t now)
     to->reason = sim_router_name(r->options->router);
     to->estimate_ms = -1;
     return hb_broker_submit(
-        station_broker(r->station),
+        scheduler_broker(r->scheduler),
         &(struct hb_submission){.owner = to, .level = to->level, .estimate_ms = -1}, now, NULL,
         NULL);
 }
@@ -201,8 +202,8 @@ static int submit_by_hand(struct router *r, struct routed_job *to, mono_t now)
 static int submit_to_flow(struct router *r, struct routed_job *to, mono_t now)
 {
     struct job view = job_of(r, &to->job);
-    struct station_message m = {.job = &view, .owner = to};
-    int result = station_submit(r->station, &m, now);
+    struct scheduler_message m = {.job = &view, .owner = to};
+    int result = scheduler_submit(r->scheduler, &m, now);
     to->level = (uint8_t)m.level;
     to->reason = m.reason;
     to->estimate_ms = m.estimate_ms;

@@ -12,8 +12,8 @@ struct router {
     const struct sim_plan *plan;
     const struct sim_source *source;
     const struct sim_options *options; /* as they are used: router_adjust */
-    struct flow *flow;
-    struct station *station;
+    struct pipeline *pipeline;
+    struct scheduler *scheduler;
     void (*died)(void *ctx,
                  struct routed_job *job); /* after its last attempt; set before router_init */
     void *ctx;
@@ -44,7 +44,7 @@ void router_fini(struct router *r);
 /* The duration of a job of the history. */
 void router_teach(struct router *r, const struct sim_job *job, mono_t at);
 
-/* An outcome of station_submit. `to`, whose job is set, is its owner in the core; decision, class and
+/* An outcome of scheduler_submit. `to`, whose job is set, is its owner in the core; decision, class and
  * group are written. */
 int router_submit(struct router *r, struct routed_job *to, mono_t now) MUST_CHECK;
 

@@ -256,7 +256,7 @@ static int complete(struct run *r, struct err *e)
 /* Through the bytes of a snapshot: the predictor's own, or those of one that knows nothing. */
 static int restart(struct run *r, struct err *e)
 {
-    struct hb_predictor *p = flow_predictor(r->router.flow);
+    struct hb_predictor *p = pipeline_predictor(r->router.pipeline);
     struct hb_predictor *other =
         r->o.restart == SIM_RESTART_LOST ? hb_predictor_new(&r->o.predictor) : p;
     struct snapshot_loaded loaded;
@@ -404,7 +404,7 @@ static int set_up(struct run *r, const struct sim_source *s, struct err *e)
     if (!get_memory(r))
         return err_set(e, ERR_NOMEM, "no memory for %llu jobs and %lu workers",
                        (unsigned long long)r->plan->info.n_evaluation, (unsigned long)r->o.workers);
-    r->broker = station_broker(r->router.station);
+    r->broker = scheduler_broker(r->router.scheduler);
     r->outside_end = &r->outside;
     bool changes = r->o.workers_later > 0 || r->o.restart != SIM_RESTART_NONE;
     int64_t middle_us = r->plan->first_us + r->plan->info.span_us / 2;
@@ -452,7 +452,7 @@ static int report(struct run *r, struct sim_result *out, struct err *e)
     out->max_waiting = r->max_waiting;
     out->promotions = count_promotions(r);
     out->learns = r->o.router == SIM_FLOW || r->o.router == SIM_SHADOW;
-    hb_predictor_stats(flow_predictor(r->router.flow), &out->predictor);
+    hb_predictor_stats(pipeline_predictor(r->router.pipeline), &out->predictor);
     return 0;
 }
 

@@ -1,6 +1,6 @@
 /*
  * The simulator: a trace of jobs served by a number of workers, under a virtual clock. What decides
- * is the very flow, predictor, order of service and delivery core that the daemon runs (paper,
+ * is the very pipeline, predictor, order of service and delivery core that the daemon runs (paper,
  * Section 4; the rules are those of the reference's simulator).
  *
  *   - A worker has one job at a time and finishes it, unless that takes longer than the broker's lease:
@@ -95,10 +95,10 @@ void sim_plan_info(const struct sim_plan *p, struct sim_plan_info *out);
 
 /* ---- one run ---- */
 
-/* Who says which level a job gets. All but the flow decide without an estimate. */
+/* Who says which level a job gets. All but the pipeline decide without an estimate. */
 #define SIM_ROUTER_MAP(X)                                                                        \
-    X(SIM_FLOW, "predictive") /* the flow with its predictor */                                  \
-    X(SIM_SHADOW, "shadow")   /* the flow in shadow mode: all at the default level */            \
+    X(SIM_FLOW, "predictive") /* the pipeline with its predictor */                              \
+    X(SIM_SHADOW, "shadow")   /* the pipeline in shadow mode: all at the default level */        \
     X(SIM_FIFO, "fifo")       /* all at level 0, in the order of arrival */                      \
     X(SIM_MAP, "map")         /* the caller's map from keys; the default level if not in it */   \
     X(SIM_HISTORY, "history") /* the key's median reference duration, against their quantiles */ \
@@ -151,7 +151,7 @@ struct sim_options {
         window; /* so many are decided about and ordered at a time, those at workers included; the
                         others wait before it as they came; 0 = all */
     bool warm;  /* the history teaches the predictor */
-    bool size_bins;                        /* keys of the flow carry the size's bin */
+    bool size_bins;                        /* keys of the pipeline carry the size's bin */
     uint64_t seed;                         /* of SIM_RANDOM */
     struct hb_predictor_options predictor; /* its levels and default level are everybody's */
     struct hb_broker_options
@@ -169,7 +169,7 @@ struct sim_options {
     void *ctx;
 };
 
-/* The defaults: 64 workers, as it is, the flow's router and warm, the predictor's defaults, aging of
+/* The defaults: 64 workers, as it is, the pipeline's router and warm, the predictor's defaults, aging of
  * 5 s / 500 ms, no weights (8, 3, 1 if they are switched on), at most 5 million waiting. */
 void sim_options_init(struct sim_options *o);
 

@@ -2,58 +2,58 @@
 
 #include "base/num.h"
 
-/* ---- the sink ---- */
+/* ---- the backend ---- */
 
-static int submit(void *ctx, struct held *h, const struct job *job, mono_t now)
+static int submit(struct backend *b, struct delivery *h, const struct job *job, mono_t now)
 {
-    struct end *e = ctx;
+    struct end *e = CONTAINER_OF(b, struct end, backend);
     ck_assert_int_lt(e->n_got, MOST);
     h->cookie = &e->got[e->n_got];
     e->got[e->n_got++] = h;
     return 0;
 }
 
-static int index_of(const struct end *e, const struct held *h)
+static int index_of(const struct end *e, const struct delivery *h)
 {
-    return (int)((struct held **)h->cookie - e->got);
+    return (int)((struct delivery **)h->cookie - e->got);
 }
 
-static bool waits(void *ctx, const struct held *h)
+static bool waits(struct backend *b, const struct delivery *h)
 {
-    const struct end *e = ctx;
+    const struct end *e = CONTAINER_OF(b, struct end, backend);
     return !e->begun[index_of(e, h)];
 }
 
-static bool withdraw(void *ctx, struct held *h)
+static bool withdraw(struct backend *b, struct delivery *h)
 {
-    struct end *e = ctx;
-    if (!waits(e, h))
+    struct end *e = CONTAINER_OF(b, struct end, backend);
+    if (!waits(b, h))
         return false;
     e->got[index_of(e, h)] = NULL;
     e->n_withdrawn++;
     return true;
 }
 
-static void hold(void *ctx, struct held *h)
+static void hold(struct backend *b, struct delivery *h)
 {
-    struct end *e = ctx;
-    ck_assert(waits(e, h));
-    e->held[index_of(e, h)] = true;
+    struct end *e = CONTAINER_OF(b, struct end, backend);
+    ck_assert(waits(b, h));
+    e->suspended[index_of(e, h)] = true;
 }
 
-static void release(void *ctx, struct held *h)
+static void release(struct backend *b, struct delivery *h)
 {
-    struct end *e = ctx;
-    ck_assert(e->held[index_of(e, h)]);
-    e->held[index_of(e, h)] = false;
+    struct end *e = CONTAINER_OF(b, struct end, backend);
+    ck_assert(e->suspended[index_of(e, h)]);
+    e->suspended[index_of(e, h)] = false;
 }
 
 void settle(struct end *e, int number)
 {
-    struct held *h = e->got[number];
+    struct delivery *h = e->got[number];
     ck_assert_ptr_nonnull(h);
     e->got[number] = NULL;
-    held_settle(h, HELD_ACK);
+    delivery_settle(h, DELIVERY_ACK);
 }
 
 void settle_all(struct end *e)
@@ -68,14 +68,16 @@ static void on_idle(void *ctx)
     ((struct end *)ctx)->n_idle++;
 }
 
-struct intake_sink sink_of(struct end *e)
+struct backend *backend_of(struct end *e)
 {
-    return (struct intake_sink){.submit = submit,
-                                .waits = waits,
-                                .withdraw = withdraw,
-                                .hold = hold,
-                                .release = release,
-                                .ctx = e};
+    static const struct backend_ops ops = {.submit = submit,
+                                           .is_waiting = waits,
+                                           .withdraw = withdraw,
+                                           .suspend = hold,
+                                           .resume = release};
+    if (e->backend.ops == NULL)
+        backend_init(&e->backend, &ops);
+    return &e->backend;
 }
 
 const struct intake_stats *stats(const struct end *e)
@@ -90,7 +92,7 @@ void start(struct rig *r, struct end *e, const char *queue, unsigned channels, u
         .channels = channels,
         .window = window,
         .window_bytes = 1 << 20,
-        .sink = sink_of(e),
+        .backend = backend_of(e),
         .on_idle = on_idle,
         .ctx = e,
     };
@@ -103,7 +105,7 @@ static void stop(struct end *e)
 {
     for (int i = 0; e->intake != NULL && i < e->n_got; i++)
         if (e->got[i] != NULL)
-            held_settle(e->got[i], HELD_REQUEUE);
+            delivery_settle(e->got[i], DELIVERY_REQUEUE);
     intake_free(e->intake);
     link_free(e->link);
     *e = (struct end){.n_got = 0};
@@ -141,7 +143,7 @@ void rig_free(struct rig *r)
     free(r);
 }
 
-int number_of(const struct held *h)
+int number_of(const struct delivery *h)
 {
     const struct text body = message_body(&h->message);
     uint64_t n;

@@ -1,4 +1,4 @@
-/* An intake on a live RabbitMQ, with a sink that keeps what it gets. */
+/* An intake on a live RabbitMQ, with a backend that keeps what it gets. */
 #ifndef HARBINGER_TESTS_INTAKE_RIG_H
 #define HARBINGER_TESTS_INTAKE_RIG_H
 
@@ -7,12 +7,13 @@
 
 enum { MOST = 20000 };
 
-/* One sidecar's end: a link, an intake, and what its sink got. */
+/* One sidecar's end: a link, an intake, and what its backend got. */
 struct end {
+    struct backend backend;
     struct link *link;
     struct intake *intake;
-    struct held *got[MOST]; /* in the order of their submission; NULL: settled or withdrawn */
-    bool begun[MOST], held[MOST];
+    struct delivery *got[MOST]; /* in the order of their submission; NULL: settled or withdrawn */
+    bool begun[MOST], suspended[MOST];
     int n_got, n_withdrawn, n_idle;
 };
 
@@ -27,7 +28,7 @@ void rig_free(struct rig *r);
 
 /* Waits until it consumes. */
 void start(struct rig *r, struct end *e, const char *queue, unsigned channels, uint16_t window);
-struct intake_sink sink_of(struct end *e);
+struct backend *backend_of(struct end *e);
 const struct intake_stats *stats(const struct end *e);
 
 /* Done with the one at this place, or with all that are held. */
@@ -35,7 +36,7 @@ void settle(struct end *e, int number);
 void settle_all(struct end *e);
 
 /* The number that live_publish gave it. */
-int number_of(const struct held *h);
+int number_of(const struct delivery *h);
 
 /* The queue must be empty and nobody hold anything: another intake gets nothing. */
 void expect_empty(struct rig *r, const char *queue);

@@ -2,6 +2,8 @@
  * what its deliveries become at the intake. */
 #include "config/to_pipeline.h"
 #include "daemon/backend/embedded.h"
+#include "daemon/backend/stats.h"
+#include "daemon/intake/intake.h"
 #include "io/os/clock.h"
 #include "live.h"
 
@@ -12,17 +14,11 @@ struct rig {
     struct live live;
     struct conf conf;
     struct link *consume, *publish;
-    struct flow *flow;
-    struct backend_harbinger *backend;
+    struct pipeline *pipeline;
+    struct backend *backend;
     struct intake *intake;
     bool idle;
 };
-
-static void on_room(void *ctx)
-{
-    struct rig *r = ctx;
-    intake_pump(r->intake);
-}
 
 static void on_idle(void *ctx)
 {
@@ -32,7 +28,7 @@ static void on_idle(void *ctx)
 
 static struct hb_broker *broker(struct rig *r)
 {
-    return station_broker(backend_harbinger_station(r->backend));
+    return scheduler_broker(embedded_scheduler(r->backend));
 }
 
 static struct hb_broker_stats stats(struct rig *r)
@@ -49,8 +45,8 @@ static const struct intake_stats *intake(const struct rig *r)
 
 static struct parking_stats parking(const struct rig *r)
 {
-    struct backend_harbinger_stats s;
-    backend_harbinger_stats(r->backend, &s);
+    struct backend_stats s = {0};
+    r->backend->ops->stats(r->backend, &s);
     return s.parking;
 }
 
@@ -58,8 +54,7 @@ static struct parking_stats parking(const struct rig *r)
 static void start(struct rig *r)
 {
     struct err err = {0};
-    struct flow_options flow;
-    struct backend_harbinger_options backend = {.conf = &r->conf, .on_room = on_room, .ctx = r};
+    struct pipeline_options pipeline;
     struct intake_options o = {
         .queue = INTAKE,
         .channels = conf_intake_channels(&r->conf),
@@ -68,14 +63,18 @@ static void start(struct rig *r)
         .on_idle = on_idle,
         .ctx = r,
     };
-    rules_flow_options(&r->conf, &flow);
-    r->flow = flow_new(&flow, &err);
-    ck_assert_msg(r->flow != NULL, "%s", err.msg);
+    rules_pipeline_options(&r->conf, &pipeline);
+    r->pipeline = pipeline_new(&pipeline, &err);
+    ck_assert_msg(r->pipeline != NULL, "%s", err.msg);
     r->consume = live_link(&r->live, "consume");
     r->publish = live_link(&r->live, "publish");
-    backend.flow = r->flow;
-    ck_assert_int_eq(backend_harbinger_new(r->publish, &live_sink, &backend, &r->backend, &err), 0);
-    o.sink = backend_harbinger_sink(r->backend);
+    struct backend_context context = {.conf = &r->conf,
+                                      .log = &live_sink,
+                                      .consume = r->consume,
+                                      .publish = r->publish,
+                                      .pipeline = r->pipeline};
+    ck_assert_int_eq(embedded_new(&context, &r->backend, &err), 0);
+    o.backend = r->backend;
     ck_assert_int_eq(intake_new(r->consume, &o, &r->intake), 0);
     LIVE_UNTIL(&r->live, intake_is_up(r->intake));
 }
@@ -83,15 +82,15 @@ static void start(struct rig *r)
 static void stop(struct rig *r)
 {
     live_run_for(&r->live, 100); /* the last acks go out */
-    backend_harbinger_free(r->backend);
+    backend_free(r->backend);
     intake_free(r->intake);
     link_free(r->consume);
     link_free(r->publish);
-    flow_free(r->flow);
+    pipeline_free(r->pipeline);
     r->backend = NULL;
     r->intake = NULL;
     r->consume = r->publish = NULL;
-    r->flow = NULL;
+    r->pipeline = NULL;
 }
 
 /* `sets`: options as --set takes them. */
@@ -206,6 +205,31 @@ START_TEST(the_intake_is_acked_after_the_worker)
 }
 END_TEST
 
+/* Each delivery is acked at the intake that it came from. */
+START_TEST(two_intakes_can_feed_one_backend)
+{
+    struct rig *r = rig_with(NULL);
+    struct intake *second;
+    live_queue(&r->live, "b.second");
+    start(r);
+    struct intake_options o = {.queue = "b.second",
+                               .channels = 1,
+                               .window = 10,
+                               .window_bytes = 1 << 20,
+                               .backend = r->backend};
+    ck_assert_int_eq(intake_new(r->consume, &o, &second), 0);
+    live_publish(&r->live, INTAKE, 3, false, (struct text){NULL, 0});
+    live_publish(&r->live, "b.second", 2, false, (struct text){NULL, 0});
+    LIVE_UNTIL(&r->live, stats(r).waiting == 5);
+    for (int i = 0; i < 5; i++)
+        ack_one(r);
+    ck_assert_uint_eq(intake(r)->acked, 3);
+    ck_assert_uint_eq(intake_stats(second)->acked, 2);
+    intake_free(second);
+    rig_free(r);
+}
+END_TEST
+
 /* Out of attempts: parked with the worker's words, and only then acked. */
 START_TEST(what_fails_too_often_is_parked)
 {
@@ -268,7 +292,7 @@ START_TEST(what_expires_by_its_own_is_discarded)
     LIVE_UNTIL(&r->live, intake(r)->discarded == 2);
     ck_assert_int_eq(hb_broker_ack(broker(r), &late, clock_now()), HB_BROKER_OK);
     ck_assert_uint_eq(intake(r)->acked, 1);
-    ck_assert_uint_eq(intake(r)->held, 0);
+    ck_assert_uint_eq(intake(r)->unacked, 0);
     live_run_for(&r->live, 200);
     look_into(r, PARKED, 0);
     rig_free(r);
@@ -287,14 +311,14 @@ START_TEST(after_a_loss_nothing_is_discarded_by_its_age)
     live_publish(&r->live, INTAKE, 1, false, (struct text){props, 7});
     LIVE_UNTIL(&r->live, stats(r).submitted == 1);
     link_abort(r->consume, &cut);
-    LIVE_UNTIL(&r->live, intake(r)->downs > 0 && intake(r)->held == 0);
+    LIVE_UNTIL(&r->live, intake(r)->downs > 0 && intake(r)->unacked == 0);
     ck_assert_uint_eq(intake(r)->discarded, 0);
     LIVE_UNTIL(&r->live, intake_is_up(r->intake));
     live_publish(&r->live, INTAKE, 1, false, (struct text){props, 7});
     LIVE_UNTIL(&r->live, stats(r).submitted == 2);
     link_stop(r->consume);
-    LIVE_UNTIL(&r->live, intake(r)->held == 0);
-    ck_assert_uint_eq(intake(r)->unbacked, 0);
+    LIVE_UNTIL(&r->live, intake(r)->unacked == 0);
+    ck_assert_uint_eq(intake(r)->awaiting_redelivery, 0);
     ck_assert_uint_eq(intake(r)->discarded, 0);
     stop(r);
     look_into(r, INTAKE, 0);
@@ -324,9 +348,9 @@ START_TEST(stopping_gives_back_what_waits)
     live_publish(&r->live, INTAKE, 10, false, (struct text){NULL, 0});
     LIVE_UNTIL(&r->live, stats(r).waiting == 10);
     struct hb_settlement done = pull(r), failed = pull(r);
-    backend_harbinger_drain(r->backend);
+    r->backend->ops->drain(r->backend);
     intake_drain(r->intake);
-    ck_assert_uint_eq(intake(r)->held, 2);
+    ck_assert_uint_eq(intake(r)->unacked, 2);
     ck_assert(!r->idle);
     ck_assert_int_eq(hb_broker_ack(broker(r), &done, clock_now()), HB_BROKER_OK);
     ck_assert_int_eq(hb_broker_nack(broker(r), &failed, clock_now()), HB_BROKER_OK);
@@ -347,11 +371,11 @@ START_TEST(an_ack_during_a_loss_counts)
     LIVE_UNTIL(&r->live, stats(r).waiting == 50);
     struct hb_settlement running = pull(r);
     link_abort(r->consume, &cut);
-    LIVE_UNTIL(&r->live, intake(r)->unbacked == 50);
+    LIVE_UNTIL(&r->live, intake(r)->awaiting_redelivery == 50);
     ck_assert_int_eq(hb_broker_ack(broker(r), &running, clock_now()), HB_BROKER_OK);
     for (int i = 0; i < 9; i++)
         ack_one(r);
-    LIVE_UNTIL(&r->live, intake(r)->acked == 10 && intake(r)->unbacked == 0);
+    LIVE_UNTIL(&r->live, intake(r)->acked == 10 && intake(r)->awaiting_redelivery == 0);
     ck_assert_uint_eq(stats(r).submitted, 50);
     for (int i = 0; i < 40; i++)
         ack_one(r);
@@ -372,7 +396,7 @@ START_TEST(what_cannot_be_parked_stays)
     LIVE_UNTIL(&r->live, stats(r).waiting == 1);
     nack_one(r);
     LIVE_UNTIL(&r->live, parking(r).n_stuck == 1);
-    ck_assert_uint_eq(intake(r)->held, 1);
+    ck_assert_uint_eq(intake(r)->unacked, 1);
     ck_assert_uint_eq(intake(r)->acked, 0);
     stop(r);
     look_into(r, INTAKE, 1);
@@ -383,6 +407,7 @@ END_TEST
 Suite *suite(void)
 {
     const TTest *const tests[] = {the_intake_is_acked_after_the_worker,
+                                  two_intakes_can_feed_one_backend,
                                   what_fails_too_often_is_parked,
                                   a_lease_that_runs_out_is_seen_by_itself,
                                   what_is_too_old_for_the_broker_is_parked,
@@ -393,5 +418,5 @@ Suite *suite(void)
                                   an_ack_during_a_loss_counts,
                                   what_cannot_be_parked_stays,
                                   NULL};
-    return suite_of("backend_harbinger", tests);
+    return suite_of("backend_embedded", tests);
 }

@@ -8,12 +8,12 @@
 
 static const struct loss cut = {.kind = LOSS_CONNECTION, .text = "cut by the test"};
 
-static bool waits_there(struct backlog *b, uint32_t messages)
+static bool waits_there(struct queue_depth *b, uint32_t messages)
 {
-    struct backlog_size size;
-    if (backlog_size(b, &size) && size.waiting == messages)
+    struct queue_depth_value size;
+    if (queue_depth_value(b, &size) && size.waiting == messages)
         return true;
-    backlog_look(b, clock_now());
+    queue_depth_look(b, clock_now());
     return false;
 }
 
@@ -21,10 +21,10 @@ static bool waits_there(struct backlog *b, uint32_t messages)
  * those first that it had not yet had. */
 static void wait_until_put_back(struct rig *r, const char *queue, uint32_t messages)
 {
-    struct backlog *b;
-    ck_assert_int_eq(backlog_new(r->live.link, queue, &b), 0);
+    struct queue_depth *b;
+    ck_assert_int_eq(queue_depth_new(r->live.link, queue, &b), 0);
     LIVE_UNTIL(&r->live, waits_there(b, messages));
-    backlog_free(b);
+    queue_depth_free(b);
 }
 
 /* The link goes while messages wait, are at workers, and are finished meanwhile: all come again, are
@@ -41,15 +41,15 @@ START_TEST(a_loss_begins_nothing_anew)
     link_abort(e->link, &cut);
     LIVE_UNTIL(&r->live, stats(e)->downs == 4);
     link_stop(e->link);
-    ck_assert_uint_eq(stats(e)->unbacked, 200);
+    ck_assert_uint_eq(stats(e)->awaiting_redelivery, 200);
     for (int i = 0; i < 50; i++)
         settle(e, i);
-    ck_assert_uint_eq(stats(e)->held, 150);
+    ck_assert_uint_eq(stats(e)->unacked, 150);
     wait_until_put_back(r, "i.loss", 300);
     link_start(e->link);
     /* 50 are settled as they come, and make room for 50 of those that waited. */
     LIVE_UNTIL(&r->live, stats(e)->recognised == 200 && stats(e)->acked == 50 && e->n_got == 250);
-    ck_assert_uint_eq(stats(e)->unbacked, 0);
+    ck_assert_uint_eq(stats(e)->awaiting_redelivery, 0);
     settle_all(e);
     LIVE_UNTIL(&r->live, e->n_got == 300);
     settle_all(e);
@@ -93,8 +93,8 @@ START_TEST(equal_messages_are_settled_once_each)
     LIVE_UNTIL(&r->live, stats(e)->downs == 2);
     for (int i = 0; i < 15; i++)
         settle(e, i);
-    LIVE_UNTIL(&r->live, stats(e)->acked == 15 && stats(e)->unbacked == 0);
-    ck_assert_uint_eq(stats(e)->held, 25);
+    LIVE_UNTIL(&r->live, stats(e)->acked == 15 && stats(e)->awaiting_redelivery == 0);
+    ck_assert_uint_eq(stats(e)->unacked, 25);
     ck_assert_int_eq(e->n_got, 40);
     settle_all(e);
     LIVE_UNTIL(&r->live, stats(e)->acked == 40);
@@ -113,7 +113,7 @@ START_TEST(a_loss_while_paused_for_bytes_ends)
         .channels = 2,
         .window = 100,
         .window_bytes = 5000,
-        .sink = sink_of(e),
+        .backend = backend_of(e),
     };
     e->link = live_link(&r->live, "consume");
     ck_assert_int_eq(intake_new(e->link, &o, &e->intake), 0);
@@ -121,13 +121,13 @@ START_TEST(a_loss_while_paused_for_bytes_ends)
     LIVE_UNTIL(&r->live, intake_is_full(e->intake));
     live_run_for(&r->live, 200);
     ck_assert_uint_eq(stats(e)->overflow, 0);
-    size_t held = stats(e)->held;
+    size_t held = stats(e)->unacked;
     for (size_t i = 0; i < held; i++)
         e->begun[i] = true;
     link_abort(e->link, &cut);
     LIVE_UNTIL(&r->live, stats(e)->downs >= 1);
-    LIVE_UNTIL(&r->live, stats(e)->recognised >= held && stats(e)->unbacked == 0);
-    ck_assert_uint_le(stats(e)->held_bytes, 5000);
+    LIVE_UNTIL(&r->live, stats(e)->recognised >= held && stats(e)->awaiting_redelivery == 0);
+    ck_assert_uint_le(stats(e)->unacked_bytes, 5000);
     for (int rounds = 0; stats(e)->acked < 150 && rounds < 1000; rounds++) {
         settle_all(e);
         live_turn(&r->live);
@@ -159,7 +159,7 @@ START_TEST(what_stays_keeps_nothing_away)
         .channels = 1,
         .window = 10,
         .window_bytes = 5000,
-        .sink = sink_of(e),
+        .backend = backend_of(e),
     };
     e->link = live_link(&r->live, "consume");
     ck_assert_int_eq(intake_new(e->link, &o, &e->intake), 0);
@@ -173,7 +173,7 @@ START_TEST(what_stays_keeps_nothing_away)
     ck_assert_uint_eq(stats(e)->prefetch, 1);
     live_run_for(&r->live, 200);
     ck_assert_int_eq(e->n_got, 2);
-    held_set_aside(e->got[1]);
+    delivery_set_aside(e->got[1]);
     ck_assert_uint_gt(stats(e)->aside_bytes, 5000);
     for (int looks = 0; e->n_got < 4 && looks < 1000; looks++) {
         intake_look(e->intake);
@@ -201,15 +201,15 @@ START_TEST(a_loss_while_draining_withdraws_what_waits)
     for (int i = 0; i < 10; i++)
         e->begun[i] = true;
     intake_drain(e->intake);
-    ck_assert_uint_eq(stats(e)->held, 60);
+    ck_assert_uint_eq(stats(e)->unacked, 60);
     link_abort(e->link, &cut);
     LIVE_UNTIL(&r->live, stats(e)->downs == 2);
     LIVE_UNTIL(&r->live, e->n_withdrawn == 50);
-    ck_assert_uint_eq(stats(e)->held, 10);
+    ck_assert_uint_eq(stats(e)->unacked, 10);
     ck_assert_int_eq(e->n_idle, 0);
     settle_all(e);
     ck_assert_int_eq(e->n_idle, 1);
-    LIVE_UNTIL(&r->live, stats(e)->unbacked == 0);
+    LIVE_UNTIL(&r->live, stats(e)->awaiting_redelivery == 0);
     start(r, other, "i.drain", 1, 100);
     LIVE_UNTIL(&r->live, other->n_got == 60);
     settle_all(other);
@@ -232,7 +232,7 @@ START_TEST(what_is_due_while_draining_is_given_back)
     intake_renew_after(e->intake, 300 * MONO_MS);
     LIVE_UNTIL(&r->live, stats(e)->requeued == 50);
     ck_assert_int_eq(e->n_withdrawn, 50);
-    ck_assert_uint_eq(stats(e)->held, 10);
+    ck_assert_uint_eq(stats(e)->unacked, 10);
     start(r, other, "i.due", 1, 100);
     LIVE_UNTIL(&r->live, other->n_got == 50);
     settle_all(e);
@@ -272,7 +272,7 @@ START_TEST(acks_in_any_order_over_eight_channels)
     LIVE_UNTIL(&r->live, e->n_got == 400);
     ck_assert_int_eq(n_channels_of(e), 8);
     for (int left = COUNT; left > 0; left--) {
-        LIVE_UNTIL(&r->live, stats(e)->held > 0);
+        LIVE_UNTIL(&r->live, stats(e)->unacked > 0);
         int at = (int)(rng_next(&rng) % (uint64_t)e->n_got);
         while (e->got[at] == NULL)
             at = (at + 1) % e->n_got;

@@ -14,10 +14,10 @@ START_TEST(what_waits_is_renewed_and_keeps_its_place)
     intake_renew_after(e->intake, 300 * MONO_MS);
     LIVE_UNTIL(&r->live, stats(e)->renewed >= 2400);
     intake_renew_after(e->intake, 0);
-    LIVE_UNTIL(&r->live, stats(e)->unbacked == 0);
+    LIVE_UNTIL(&r->live, stats(e)->awaiting_redelivery == 0);
     ck_assert_uint_eq(stats(e)->recognised, stats(e)->renewed);
     ck_assert_int_eq(e->n_got, 800);
-    ck_assert_uint_eq(stats(e)->held, 800);
+    ck_assert_uint_eq(stats(e)->unacked, 800);
     ck_assert_uint_eq(stats(e)->downs, 0);
     settle_all(e);
     LIVE_UNTIL(&r->live, stats(e)->acked == 800);
@@ -39,11 +39,11 @@ START_TEST(what_is_at_a_worker_is_not_renewed)
     intake_renew_after(e->intake, 100 * MONO_MS);
     LIVE_UNTIL(&r->live, stats(e)->renewed >= 20);
     for (int i = 0; i < 90; i++)
-        ck_assert(!e->got[i]->unbacked);
-    ck_assert_uint_le(stats(e)->unbacked, 10);
+        ck_assert(!e->got[i]->awaits_redelivery);
+    ck_assert_uint_le(stats(e)->awaiting_redelivery, 10);
     settle_all(e);
     intake_renew_after(e->intake, 0);
-    LIVE_UNTIL(&r->live, stats(e)->acked == 100 && stats(e)->unbacked == 0);
+    LIVE_UNTIL(&r->live, stats(e)->acked == 100 && stats(e)->awaiting_redelivery == 0);
     expect_empty(r, "i.begun");
     rig_free(r);
 }
@@ -61,9 +61,9 @@ START_TEST(what_does_not_come_back_is_withdrawn)
     intake_renew_after(e->intake, 100 * MONO_MS);
     LIVE_UNTIL(&r->live, other->n_got > 10);
     intake_renew_after(e->intake, 0);
-    LIVE_UNTIL(&r->live, stats(e)->unbacked == 0);
+    LIVE_UNTIL(&r->live, stats(e)->awaiting_redelivery == 0);
     ck_assert_int_gt(e->n_withdrawn, 10);
-    ck_assert_uint_eq(stats(e)->held + stats(other)->held, 100);
+    ck_assert_uint_eq(stats(e)->unacked + stats(other)->unacked, 100);
     settle_all(e);
     settle_all(other);
     LIVE_UNTIL(&r->live, stats(e)->acked + stats(other)->acked == 100);
@@ -80,7 +80,7 @@ static void work(struct end *e, int *n_begun)
         if (e->got[i] != NULL && e->begun[i])
             settle(e, i);
     for (int i = e->n_got - 1, workers = 3; i >= 0 && workers > 0; i--) {
-        if (e->got[i] == NULL || e->held[i])
+        if (e->got[i] == NULL || e->suspended[i])
             continue;
         e->begun[i] = true;
         n_begun[number_of(e->got[i])]++;
@@ -109,7 +109,8 @@ START_TEST(two_that_renew_one_queue_begin_with_nothing_twice)
     for (int i = 0; i < COUNT; i++)
         ck_assert_msg(n_begun[i] == 1, "message %d was begun with %d times", i, n_begun[i]);
     ck_assert_uint_gt(stats(a)->renewed + stats(b)->renewed, COUNT);
-    ck_assert_uint_gt(stats(a)->unbacked + stats(b)->unbacked, 0); /* the other one has had them */
+    ck_assert_uint_gt(stats(a)->awaiting_redelivery + stats(b)->awaiting_redelivery,
+                      0); /* the other one has had them */
     expect_empty(r, "i.two");
     rig_free(r);
 }
@@ -127,7 +128,7 @@ START_TEST(a_quorum_queue_is_not_renewed_for_long)
     live_publish(&r->live, "i.quorum", 20, false, (struct text){NULL, 0});
     LIVE_UNTIL(&r->live, e->n_got == 20);
     intake_renew_after(e->intake, 100 * MONO_MS);
-    LIVE_UNTIL(&r->live, stats(e)->renewed > 0 && stats(e)->unbacked == 0);
+    LIVE_UNTIL(&r->live, stats(e)->renewed > 0 && stats(e)->awaiting_redelivery == 0);
     uint64_t renewed = stats(e)->renewed;
     live_run_for(&r->live, 500);
     ck_assert_uint_eq(stats(e)->renewed, renewed);
@@ -156,7 +157,7 @@ START_TEST(a_thousand_outlast_the_delivery_timeout)
 {
     enum { COUNT = 1000 };
     const mono_t timeout = 4 * MONO_S;
-    static struct held *same[COUNT];
+    static struct delivery *same[COUNT];
     static mono_t received_at[COUNT];
     static int number[COUNT];
     set_delivery_timeout(timeout);
@@ -174,7 +175,7 @@ START_TEST(a_thousand_outlast_the_delivery_timeout)
     live_run_for(&r->live, (int)(3 * timeout / MONO_MS));
     ck_assert_uint_ge(stats(e)->renewed, 3 * COUNT);
     intake_renew_after(e->intake, 0);
-    LIVE_UNTIL(&r->live, stats(e)->unbacked == 0);
+    LIVE_UNTIL(&r->live, stats(e)->awaiting_redelivery == 0);
     ck_assert_uint_eq(stats(e)->recognised, stats(e)->renewed);
     ck_assert_uint_eq(stats(e)->downs, 0);
     ck_assert_int_eq(e->n_got, COUNT);
@@ -206,15 +207,15 @@ START_TEST(a_job_longer_than_the_timeout_is_not_begun_anew)
         e->begun[i] = true;
     LIVE_UNTIL(&r->live, stats(e)->downs == 1);
     for (int i = 0; i < 10; i++) {
-        ck_assert(e->got[i]->unbacked);
+        ck_assert(e->got[i]->awaits_redelivery);
         settle(e, i);
     }
     LIVE_UNTIL(&r->live, stats(e)->acked == 10);
     ck_assert_int_eq(e->n_got, 30);
     ck_assert_int_eq(e->n_withdrawn, 0);
-    ck_assert_uint_eq(stats(e)->held, 20);
+    ck_assert_uint_eq(stats(e)->unacked, 20);
     intake_renew_after(e->intake, 0);
-    LIVE_UNTIL(&r->live, stats(e)->unbacked == 0);
+    LIVE_UNTIL(&r->live, stats(e)->awaiting_redelivery == 0);
     settle_all(e);
     LIVE_UNTIL(&r->live, stats(e)->acked == 30);
     expect_empty(r, "i.late");

@@ -19,9 +19,9 @@ static struct conf loaded(const char *text)
 START_TEST(defaults_are_the_references)
 {
     struct conf c = loaded("policy: paper\n");
-    struct flow_options o;
+    struct pipeline_options o;
     struct hb_predictor_options reference;
-    rules_flow_options(&c, &o);
+    rules_pipeline_options(&c, &o);
     hb_predictor_options_init(&reference);
     memcpy(reference.seed, o.predictor.seed, sizeof reference.seed);
     const struct hb_predictor_options *p = &o.predictor, *r = &reference;
@@ -45,13 +45,13 @@ START_TEST(defaults_are_the_references)
     ck_assert_uint_eq(p->max_keys, r->max_keys);
     ck_assert_int_eq(p->idle_eviction_ns, r->idle_eviction_ns);
     ck_assert_int_eq(p->cold_eviction_ns, r->cold_eviction_ns);
-    ck_assert_int_eq(o.rules.mode, FLOW_PREDICTIVE);
+    ck_assert_int_eq(o.rules.mode, PIPELINE_PREDICTIVE);
     ck_assert_double_eq(o.rules.max_duration_ms, 11 * 86400e3);
     conf_fini(&c);
 }
 END_TEST
 
-/* Sources, modes and the hand-written map arrive in the flow as they were written. */
+/* Sources, modes and the hand-written map arrive in the pipeline as they were written. */
 START_TEST(rules_follow_the_file)
 {
     struct conf c =
@@ -59,10 +59,10 @@ START_TEST(rules_follow_the_file)
                "work:\n  respect_priority: nonzero\n"
                "key:\n  producer: [app_id]\n  label: [header:task, type]\n  size: header:bytes\n"
                "static:\n  slow: 2\n");
-    struct flow_rules r;
+    struct pipeline_rules r;
     rules_of(&c, &r);
-    ck_assert_int_eq(r.mode, FLOW_STATIC);
-    ck_assert_int_eq(r.respect_priority, FLOW_RESPECT_NONZERO);
+    ck_assert_int_eq(r.mode, PIPELINE_STATIC);
+    ck_assert_int_eq(r.respect_priority, PIPELINE_RESPECT_NONZERO);
     ck_assert_uint_eq(r.key.n_producer, 1);
     ck_assert_int_eq(r.key.producer[0].kind, KEY_APP_ID);
     ck_assert_uint_eq(r.key.n_label, 2);

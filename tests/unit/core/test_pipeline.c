@@ -1,16 +1,14 @@
 #include "core/pipeline/pipeline.h"
 
 #include "core/pipeline/id.h"
-#include "core/pipeline/sink_impl.h"
 #include "lib/testmain.h"
 
 #include <stdio.h>
 #include <string.h>
 
-/* A backend that remembers the latest ticket. */
+/* A backend that remembers the latest decision. */
 struct fake {
-    struct backend backend;
-    int answer;
+    bool full;
     unsigned level;
     bool keep_priority, predicted;
     double predicted_ms, estimate_ms;
@@ -18,21 +16,21 @@ struct fake {
     char id[ID_PRINT_BYTES], key[KEY_PRINT_BYTES];
 };
 
-static int fake_submit(struct backend *b, void *message, const struct ticket *t)
+static void offer(struct pipeline *p, struct fake *f, const struct job *job, mono_t now)
 {
-    struct fake *f = CONTAINER_OF(b, struct fake, backend);
-    f->level = t->level;
-    f->keep_priority = t->keep_priority;
-    f->reason = t->reason;
-    f->predicted = t->predicted;
-    f->predicted_ms = t->predicted_ms;
-    f->estimate_ms = t->estimate_ms;
-    snprintf(f->id, sizeof f->id, "%.*s", (int)t->id.n, t->id.p);
-    snprintf(f->key, sizeof f->key, "%.*s", (int)t->key.n, t->key.p);
-    return f->answer;
+    struct decision d;
+    pipeline_decide(p, job, now, &d);
+    f->level = d.level;
+    f->keep_priority = d.keep_priority;
+    f->reason = d.reason;
+    f->predicted = d.prediction.has_estimate;
+    f->predicted_ms = d.prediction.estimate_ms;
+    f->estimate_ms = d.estimate_ms;
+    f->id[pipeline_print_id(p, &d, f->id)] = '\0';
+    key_print(&d.key, f->key);
+    if (!f->full)
+        pipeline_commit(p, &d, now);
 }
-
-static const struct backend_ops fake_ops = {"fake", fake_submit};
 
 static struct text no_header(const void *message, const char *name, char scratch[JOB_SCRATCH_BYTES])
 {
@@ -44,9 +42,9 @@ static int level_by_hand(const void *ctx, struct text label)
     return text_equal(label, text_of("fast")) ? 0 : -1;
 }
 
-static struct flow_options options(enum flow_mode mode)
+static struct pipeline_options options(enum pipeline_mode mode)
 {
-    struct flow_options o = {
+    struct pipeline_options o = {
         .rules = {.mode = mode,
                   .key = {.producer = {{KEY_APP_ID, NULL}},
                           .n_producer = 1,
@@ -62,21 +60,21 @@ static struct flow_options options(enum flow_mode mode)
     return o;
 }
 
-static void submit(struct flow *f, struct fake *b, const char *type, mono_t now)
+static void submit(struct pipeline *f, struct fake *b, const char *type, mono_t now)
 {
     struct job job = {.app_id = text_of("p"), .type = text_of(type), .header = no_header};
-    ck_assert_int_eq(flow_submit(f, &b->backend, NULL, &job, now), b->answer);
+    offer(f, b, &job, now);
 }
 
-static void report(struct flow *f, const char *id, const char *key, double ms, mono_t now)
+static void report(struct pipeline *f, const char *id, const char *key, double ms, mono_t now)
 {
     struct report r = {
         .id = text_of(id), .key = text_of(key), .duration_ms = ms, .has_duration = true};
-    flow_report(f, &r, now);
+    pipeline_report(f, &r, now);
 }
 
 /* Teaches three keys, 1, 50 and 900 ms, 50 durations each. */
-static void teach(struct flow *f, mono_t now)
+static void teach(struct pipeline *f, mono_t now)
 {
     for (int i = 0; i < 50; i++) {
         report(f, "", "p/fast", 1.2, now);
@@ -88,9 +86,9 @@ static void teach(struct flow *f, mono_t now)
 /* The whole circle: cold keys take the default level, learned ones the level of their duration. */
 START_TEST(learned_keys_get_their_level)
 {
-    struct flow_options o = options(FLOW_PREDICTIVE);
-    struct flow *f = flow_new(&o, NULL);
-    struct fake b = {.backend = {&fake_ops}};
+    struct pipeline_options o = options(PIPELINE_PREDICTIVE);
+    struct pipeline *f = pipeline_new(&o, NULL);
+    struct fake b = {0};
     submit(f, &b, "slow", 1);
     ck_assert_uint_eq(b.level, 1);
     ck_assert_str_eq(b.reason, "unready");
@@ -109,19 +107,19 @@ START_TEST(learned_keys_get_their_level)
     submit(f, &b, "unknown", 3);
     ck_assert_uint_eq(b.level, 1);
     ck_assert_str_eq(b.reason, "cold_key");
-    ck_assert_uint_eq(flow_stats(f)->jobs, 5);
-    ck_assert_uint_eq(flow_stats(f)->by_level[1], 3);
-    ck_assert_uint_eq(flow_stats(f)->reports[FLOW_LEARNED], 150);
-    flow_free(f);
+    ck_assert_uint_eq(pipeline_stats(f)->jobs, 5);
+    ck_assert_uint_eq(pipeline_stats(f)->by_level[1], 3);
+    ck_assert_uint_eq(pipeline_stats(f)->reports[PIPELINE_LEARNED], 150);
+    pipeline_free(f);
 }
 END_TEST
 
 /* Shadow serves the default level, and its ids carry the prediction all the same. */
 START_TEST(shadow_records_and_does_not_route)
 {
-    struct flow_options o = options(FLOW_SHADOW);
-    struct flow *f = flow_new(&o, NULL);
-    struct fake b = {.backend = {&fake_ops}};
+    struct pipeline_options o = options(PIPELINE_SHADOW);
+    struct pipeline *f = pipeline_new(&o, NULL);
+    struct fake b = {0};
     teach(f, 2);
     submit(f, &b, "slow", 3);
     ck_assert_uint_eq(b.level, 1);
@@ -132,42 +130,43 @@ START_TEST(shadow_records_and_does_not_route)
     ck_assert(id.estimate_us > 500000 && id.estimate_us < 1300000);
     report(f, b.id, b.key, 900, 4);
     struct hb_predictor_stats s;
-    hb_predictor_stats(flow_predictor(f), &s);
+    hb_predictor_stats(pipeline_predictor(f), &s);
     ck_assert_uint_eq(s.scored, 1);
     ck_assert_uint_eq(s.matches, 1);
-    flow_free(f);
+    pipeline_free(f);
 }
 END_TEST
 
 /* What waits in the last level when predictive mode ends is not overtaken by all that comes. */
 START_TEST(shadow_serves_the_last_level_under_sept)
 {
-    struct flow_options o = options(FLOW_SHADOW);
+    struct pipeline_options o = options(PIPELINE_SHADOW);
     hb_predictor_options_sept(&o.predictor);
-    struct flow *f = flow_new(&o, NULL);
-    struct fake b = {.backend = {&fake_ops}};
+    struct pipeline *f = pipeline_new(&o, NULL);
+    struct fake b = {0};
     submit(f, &b, "fast", 1);
     ck_assert_uint_eq(b.level, 2);
     ck_assert_str_eq(b.reason, "shadow");
-    flow_free(f);
+    pipeline_free(f);
 }
 END_TEST
 
 /* The order of service may count with an estimate in predictive mode alone; shadow only notes it. */
 START_TEST(shadow_estimates_charge_nothing)
 {
-    static const enum flow_mode modes[] = {FLOW_PREDICTIVE, FLOW_SHADOW, FLOW_STATIC};
+    static const enum pipeline_mode modes[] = {PIPELINE_PREDICTIVE, PIPELINE_SHADOW,
+                                               PIPELINE_STATIC};
     for (int i = 0; i < 3; i++) {
-        struct flow_options o = options(modes[i]);
-        struct flow *f = flow_new(&o, NULL);
-        struct fake b = {.backend = {&fake_ops}};
+        struct pipeline_options o = options(modes[i]);
+        struct pipeline *f = pipeline_new(&o, NULL);
+        struct fake b = {0};
         teach(f, 2);
         submit(f, &b, "slow", 3);
-        ck_assert_int_eq(b.predicted, modes[i] != FLOW_STATIC);
+        ck_assert_int_eq(b.predicted, modes[i] != PIPELINE_STATIC);
         ck_assert(b.predicted ? b.predicted_ms > 500 : b.predicted_ms == 0);
-        ck_assert(modes[i] == FLOW_PREDICTIVE ? b.estimate_ms == b.predicted_ms
-                                              : b.estimate_ms < 0);
-        flow_free(f);
+        ck_assert(modes[i] == PIPELINE_PREDICTIVE ? b.estimate_ms == b.predicted_ms
+                                                  : b.estimate_ms < 0);
+        pipeline_free(f);
     }
 }
 END_TEST
@@ -176,8 +175,8 @@ END_TEST
  * overrun lease marks the key. */
 START_TEST(settlements_teach)
 {
-    struct flow_options o = options(FLOW_PREDICTIVE);
-    struct flow *f = flow_new(&o, NULL);
+    struct pipeline_options o = options(PIPELINE_PREDICTIVE);
+    struct pipeline *f = pipeline_new(&o, NULL);
     struct hb_lesson lesson = {.key = {"p\x1f"
                                        "job",
                                        5},
@@ -187,20 +186,20 @@ START_TEST(settlements_teach)
     lesson.estimate_ms = 30;
     for (int i = 0; i < 20; i++) {
         lesson.duration_ms = 40;
-        flow_learn(f, &lesson, 1);
+        pipeline_learn(f, &lesson, 1);
     }
     lesson.duration_ms = 1000.5;
-    flow_learn(f, &lesson, 1);
-    flow_censor(f, lesson.key, lesson.parent, 5, 1);
-    ck_assert_uint_eq(flow_stats(f)->settled, 20);
-    ck_assert_uint_eq(flow_stats(f)->overrun, 1);
-    ck_assert_uint_eq(flow_stats(f)->reports[FLOW_TOO_LONG], 1);
+    pipeline_learn(f, &lesson, 1);
+    pipeline_censor(f, lesson.key, lesson.parent, 5, 1);
+    ck_assert_uint_eq(pipeline_stats(f)->settled, 20);
+    ck_assert_uint_eq(pipeline_stats(f)->overrun, 1);
+    ck_assert_uint_eq(pipeline_stats(f)->reports[PIPELINE_TOO_LONG], 1);
     struct hb_predictor_stats s;
-    hb_predictor_stats(flow_predictor(f), &s);
+    hb_predictor_stats(pipeline_predictor(f), &s);
     ck_assert_uint_eq(s.scored, 20);
     ck_assert_uint_eq(s.observations, 20);
     ck_assert_uint_eq(s.censored, 1);
-    flow_free(f);
+    pipeline_free(f);
 }
 END_TEST
 
@@ -208,9 +207,9 @@ END_TEST
  */
 START_TEST(static_follows_the_map_and_rules_switch)
 {
-    struct flow_options o = options(FLOW_STATIC);
-    struct flow *f = flow_new(&o, NULL);
-    struct fake b = {.backend = {&fake_ops}};
+    struct pipeline_options o = options(PIPELINE_STATIC);
+    struct pipeline *f = pipeline_new(&o, NULL);
+    struct fake b = {0};
     teach(f, 2);
     submit(f, &b, "fast", 3);
     ck_assert_uint_eq(b.level, 0);
@@ -218,13 +217,13 @@ START_TEST(static_follows_the_map_and_rules_switch)
     ck_assert_uint_eq(b.level, 1);
     ck_assert_str_eq(b.reason, "static");
     struct hb_predictor_stats s;
-    hb_predictor_stats(flow_predictor(f), &s);
+    hb_predictor_stats(pipeline_predictor(f), &s);
     ck_assert_uint_eq(s.lookups, 0);
-    o.rules.mode = FLOW_PREDICTIVE;
-    flow_set_rules(f, &o.rules);
+    o.rules.mode = PIPELINE_PREDICTIVE;
+    pipeline_set_rules(f, &o.rules);
     submit(f, &b, "slow", 3);
     ck_assert_uint_eq(b.level, 2);
-    flow_free(f);
+    pipeline_free(f);
 }
 END_TEST
 
@@ -233,40 +232,40 @@ START_TEST(reports_are_counted_by_what_became_of_them)
 {
     static const struct {
         const char *body;
-        enum flow_report_result result;
+        enum pipeline_report_result result;
     } rows[] = {
-        {"{\"id\":\"1-1-0-x\",\"key\":\"p/a\",\"duration_ms\":1}", FLOW_LEARNED},
-        {"{\"id\":\"1-1-0-x\",\"key\":\"p/a\",\"duration_ms\":1}", FLOW_DUPLICATE},
-        {"{\"id\":\"1-2-0-x\",\"key\":\"p/a\",\"duration_ms\":0}", FLOW_LEARNED},
-        {"{\"id\":\"1-3-0-x\",\"key\":\"p/a\",\"outcome\":\"error\"}", FLOW_ERROR},
-        {"{\"id\":\"1-3-0-x\",\"key\":\"p/a\",\"duration_ms\":4}", FLOW_LEARNED},
-        {"{\"id\":\"1-4-0-x\",\"key\":\"p/a\",\"outcome\":\"timeout\"}", FLOW_TIMEOUT},
-        {"{\"id\":\"1-4-0-x\",\"key\":\"p/a\",\"duration_ms\":-0.5}", FLOW_NEGATIVE},
-        {"{\"id\":\"1-4-0-x\",\"key\":\"p/a\",\"duration_ms\":1000.5}", FLOW_TOO_LONG},
-        {"{\"id\":\"1-4-0-x\",\"key\":\"p/a\",\"duration_ms\":1000}", FLOW_LEARNED},
-        {"{\"id\":\"1-5-0-x\",\"key\":\"p/a\"}", FLOW_MALFORMED},
-        {"{\"id\":\"no id of ours\",\"key\":\"p/a\",\"duration_ms\":1}", FLOW_MALFORMED},
-        {"{\"id\":\"1-6-0-x\",\"duration_ms\":1}", FLOW_NO_KEY},
-        {"{\"id\":\"1-6-0-x\",\"key\":\"a b\",\"duration_ms\":1}", FLOW_NO_KEY},
-        {"{\"key\":\"p/a\",\"duration_ms\":1}", FLOW_LEARNED},
-        {"garbage", FLOW_MALFORMED},
+        {"{\"id\":\"1-1-0-x\",\"key\":\"p/a\",\"duration_ms\":1}", PIPELINE_LEARNED},
+        {"{\"id\":\"1-1-0-x\",\"key\":\"p/a\",\"duration_ms\":1}", PIPELINE_DUPLICATE},
+        {"{\"id\":\"1-2-0-x\",\"key\":\"p/a\",\"duration_ms\":0}", PIPELINE_LEARNED},
+        {"{\"id\":\"1-3-0-x\",\"key\":\"p/a\",\"outcome\":\"error\"}", PIPELINE_ERROR},
+        {"{\"id\":\"1-3-0-x\",\"key\":\"p/a\",\"duration_ms\":4}", PIPELINE_LEARNED},
+        {"{\"id\":\"1-4-0-x\",\"key\":\"p/a\",\"outcome\":\"timeout\"}", PIPELINE_TIMEOUT},
+        {"{\"id\":\"1-4-0-x\",\"key\":\"p/a\",\"duration_ms\":-0.5}", PIPELINE_NEGATIVE},
+        {"{\"id\":\"1-4-0-x\",\"key\":\"p/a\",\"duration_ms\":1000.5}", PIPELINE_TOO_LONG},
+        {"{\"id\":\"1-4-0-x\",\"key\":\"p/a\",\"duration_ms\":1000}", PIPELINE_LEARNED},
+        {"{\"id\":\"1-5-0-x\",\"key\":\"p/a\"}", PIPELINE_MALFORMED},
+        {"{\"id\":\"no id of ours\",\"key\":\"p/a\",\"duration_ms\":1}", PIPELINE_MALFORMED},
+        {"{\"id\":\"1-6-0-x\",\"duration_ms\":1}", PIPELINE_NO_KEY},
+        {"{\"id\":\"1-6-0-x\",\"key\":\"a b\",\"duration_ms\":1}", PIPELINE_NO_KEY},
+        {"{\"key\":\"p/a\",\"duration_ms\":1}", PIPELINE_LEARNED},
+        {"garbage", PIPELINE_MALFORMED},
     };
-    struct flow_options o = options(FLOW_PREDICTIVE);
-    struct flow *f = flow_new(&o, NULL);
-    uint64_t expected[FLOW_N_RESULTS] = {0};
+    struct pipeline_options o = options(PIPELINE_PREDICTIVE);
+    struct pipeline *f = pipeline_new(&o, NULL);
+    uint64_t expected[PIPELINE_N_RESULTS] = {0};
     for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
-        flow_report_body(f, rows[i].body, strlen(rows[i].body), 1);
+        pipeline_report_body(f, rows[i].body, strlen(rows[i].body), 1);
         expected[rows[i].result]++;
-        for (int r = 0; r < FLOW_N_RESULTS; r++)
-            ck_assert_msg(flow_stats(f)->reports[r] == expected[r], "row %zu: %s", i,
-                          flow_report_result_name((enum flow_report_result)r));
+        for (int r = 0; r < PIPELINE_N_RESULTS; r++)
+            ck_assert_msg(pipeline_stats(f)->reports[r] == expected[r], "row %zu: %s", i,
+                          pipeline_report_result_name((enum pipeline_report_result)r));
     }
     struct hb_predictor_stats s;
-    hb_predictor_stats(flow_predictor(f), &s);
-    ck_assert_uint_eq(s.observations, expected[FLOW_LEARNED]);
+    hb_predictor_stats(pipeline_predictor(f), &s);
+    ck_assert_uint_eq(s.observations, expected[PIPELINE_LEARNED]);
     ck_assert_uint_eq(s.censored, 1);
-    ck_assert_uint_eq(flow_stats(f)->no_id, 1);
-    flow_free(f);
+    ck_assert_uint_eq(pipeline_stats(f)->no_id, 1);
+    pipeline_free(f);
 }
 END_TEST
 
@@ -276,18 +275,18 @@ START_TEST(a_timeout_teaches_no_duration_that_is_too_long)
     static const char *const bodies[] = {
         "{\"key\":\"p/a\",\"duration_ms\":1000.5,\"outcome\":\"timeout\"}",
         "{\"key\":\"p/a\",\"duration_ms\":1000,\"outcome\":\"timeout\"}"};
-    struct flow_options o = options(FLOW_PREDICTIVE);
+    struct pipeline_options o = options(PIPELINE_PREDICTIVE);
     const struct hb_key key = {"p\037a", 3};
     hb_predictor_options_sept(&o.predictor);
-    struct flow *f = flow_new(&o, NULL);
+    struct pipeline *f = pipeline_new(&o, NULL);
     struct hb_key_info info;
     for (unsigned i = 0; i < ARRAY_SIZE(bodies); i++) {
-        flow_report_body(f, bodies[i], strlen(bodies[i]), 1);
-        ck_assert_uint_eq(flow_stats(f)->reports[FLOW_TIMEOUT], i + 1);
-        ck_assert(hb_predictor_explain(flow_predictor(f), key, 1, &info));
+        pipeline_report_body(f, bodies[i], strlen(bodies[i]), 1);
+        ck_assert_uint_eq(pipeline_stats(f)->reports[PIPELINE_TIMEOUT], i + 1);
+        ck_assert(hb_predictor_explain(pipeline_predictor(f), key, 1, &info));
         ck_assert_uint_eq(info.n, i);
     }
-    flow_free(f);
+    pipeline_free(f);
 }
 END_TEST
 
@@ -305,24 +304,24 @@ START_TEST(only_long_failures_teach_and_only_by_the_rule_sept)
         {true, "p/slow", 100, 0},  {true, "p/fast", 1000.5, 0}, {true, "", 900, 0},
     };
     for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
-        struct flow_options o = options(FLOW_PREDICTIVE);
+        struct pipeline_options o = options(PIPELINE_PREDICTIVE);
         if (rows[i].sept)
             hb_predictor_options_sept(&o.predictor);
-        struct flow *f = flow_new(&o, NULL);
+        struct pipeline *f = pipeline_new(&o, NULL);
         teach(f, 1);
         struct report failed = {.id = text_of("1-1-0-x"),
                                 .key = text_of(rows[i].key),
                                 .duration_ms = rows[i].ms,
                                 .has_duration = true,
                                 .outcome = REPORT_ERROR};
-        flow_report(f, &failed, 2);
+        pipeline_report(f, &failed, 2);
         struct hb_predictor_stats s;
-        hb_predictor_stats(flow_predictor(f), &s);
+        hb_predictor_stats(pipeline_predictor(f), &s);
         ck_assert_msg(s.observations == 150 + rows[i].learned, "row %zu", i);
-        ck_assert_uint_eq(flow_stats(f)->reports[FLOW_ERROR], 1);
+        ck_assert_uint_eq(pipeline_stats(f)->reports[PIPELINE_ERROR], 1);
         report(f, "1-1-0-x", "p/fast", 1.2, 3);
-        ck_assert_uint_eq(flow_stats(f)->reports[FLOW_LEARNED], 151);
-        flow_free(f);
+        ck_assert_uint_eq(pipeline_stats(f)->reports[PIPELINE_LEARNED], 151);
+        pipeline_free(f);
     }
 }
 END_TEST
@@ -332,46 +331,46 @@ END_TEST
 START_TEST(an_outage_moves_a_key_and_rare_timeouts_do_not)
 {
     const struct hb_key webhook = {"p\037webhook", 9}, producer = {"p", 1};
-    struct flow_options o = options(FLOW_PREDICTIVE);
+    struct pipeline_options o = options(PIPELINE_PREDICTIVE);
     o.rules.max_duration_ms = 60000;
     hb_predictor_options_sept(&o.predictor);
-    struct flow *f = flow_new(&o, NULL);
+    struct pipeline *f = pipeline_new(&o, NULL);
     struct report failed = {.key = text_of("p/webhook"),
                             .duration_ms = 1500,
                             .has_duration = true,
                             .outcome = REPORT_ERROR};
     for (int i = 0; i < 1000; i++)
         report(f, "", "p/webhook", i % 8 == 0 ? 300 : 43, 1);
-    double usual_ms = flow_estimate(f, webhook, producer);
+    double usual_ms = pipeline_estimate(f, webhook, producer);
     for (int i = 0; i < 1000; i++) {
         report(f, "", "p/webhook", i % 8 == 0 ? 300 : 43, 1);
         if (i % 50 == 25)
-            flow_report(f, &failed, 1);
+            pipeline_report(f, &failed, 1);
     }
-    double with_timeouts_ms = flow_estimate(f, webhook, producer);
+    double with_timeouts_ms = pipeline_estimate(f, webhook, producer);
     ck_assert_double_gt(with_timeouts_ms, usual_ms);
     ck_assert_double_lt(with_timeouts_ms, 1.5 * usual_ms);
     failed.duration_ms = 30000;
     for (int i = 0; i < 12; i++)
-        flow_report(f, &failed, 2);
-    ck_assert_double_gt(flow_estimate(f, webhook, producer), 4 * usual_ms);
-    flow_free(f);
+        pipeline_report(f, &failed, 2);
+    ck_assert_double_gt(pipeline_estimate(f, webhook, producer), 4 * usual_ms);
+    pipeline_free(f);
 }
 END_TEST
 
 /* A message that the backend refuses is not counted, and its id is used by the next one. */
 START_TEST(refused_messages_do_not_count)
 {
-    struct flow_options o = options(FLOW_PREDICTIVE);
-    struct flow *f = flow_new(&o, NULL);
-    struct fake b = {.backend = {&fake_ops}, .answer = BACKEND_FULL};
+    struct pipeline_options o = options(PIPELINE_PREDICTIVE);
+    struct pipeline *f = pipeline_new(&o, NULL);
+    struct fake b = {.full = true};
     submit(f, &b, "fast", 1);
-    ck_assert_uint_eq(flow_stats(f)->jobs, 0);
-    b.answer = 0;
+    ck_assert_uint_eq(pipeline_stats(f)->jobs, 0);
+    b.full = false;
     submit(f, &b, "fast", 1);
     ck_assert_str_eq(b.id, "abc-1-1-x");
-    ck_assert_uint_eq(flow_stats(f)->jobs, 1);
-    flow_free(f);
+    ck_assert_uint_eq(pipeline_stats(f)->jobs, 1);
+    pipeline_free(f);
 }
 END_TEST
 
@@ -379,63 +378,63 @@ END_TEST
 START_TEST(producer_priority_is_respected_by_rule)
 {
     static const struct {
-        enum flow_respect rule;
+        enum pipeline_respect rule;
         bool has;
         uint8_t priority;
         bool kept;
     } rows[] = {
-        {FLOW_RESPECT_NEVER, true, 5, false},   {FLOW_RESPECT_NONZERO, true, 5, true},
-        {FLOW_RESPECT_NONZERO, true, 0, false}, {FLOW_RESPECT_ALWAYS, true, 0, true},
-        {FLOW_RESPECT_ALWAYS, false, 0, false},
+        {PIPELINE_RESPECT_NEVER, true, 5, false},   {PIPELINE_RESPECT_NONZERO, true, 5, true},
+        {PIPELINE_RESPECT_NONZERO, true, 0, false}, {PIPELINE_RESPECT_ALWAYS, true, 0, true},
+        {PIPELINE_RESPECT_ALWAYS, false, 0, false},
     };
-    struct flow_options o = options(FLOW_PREDICTIVE);
-    struct flow *f = flow_new(&o, NULL);
+    struct pipeline_options o = options(PIPELINE_PREDICTIVE);
+    struct pipeline *f = pipeline_new(&o, NULL);
     for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
-        struct fake b = {.backend = {&fake_ops}};
+        struct fake b = {0};
         o.rules.respect_priority = rows[i].rule;
-        flow_set_rules(f, &o.rules);
+        pipeline_set_rules(f, &o.rules);
         struct job job = {.app_id = text_of("p"),
                           .has_priority = rows[i].has,
                           .priority = rows[i].priority,
                           .header = no_header};
-        ck_assert_int_eq(flow_submit(f, &b.backend, NULL, &job, 1), 0);
+        offer(f, &b, &job, 1);
         ck_assert_int_eq(b.keep_priority, rows[i].kept);
     }
-    flow_free(f);
+    pipeline_free(f);
 }
 END_TEST
 
 /* After a whole period it says what makes it useless, and only then. */
 START_TEST(advice_names_missing_reports_and_a_single_key)
 {
-    struct flow_options o = options(FLOW_PREDICTIVE);
-    struct flow *f = flow_new(&o, NULL);
-    struct fake b = {.backend = {&fake_ops}};
-    struct flow_advice advice;
-    ck_assert(!flow_advise(f, 1, &advice));
+    struct pipeline_options o = options(PIPELINE_PREDICTIVE);
+    struct pipeline *f = pipeline_new(&o, NULL);
+    struct fake b = {0};
+    struct pipeline_advice advice;
+    ck_assert(!pipeline_advise(f, 1, &advice));
     for (int i = 0; i < 100; i++)
         submit(f, &b, "fast", 2);
-    ck_assert(!flow_advise(f, 59 * MONO_S, &advice));
-    ck_assert(flow_advise(f, 61 * MONO_S, &advice));
+    ck_assert(!pipeline_advise(f, 59 * MONO_S, &advice));
+    ck_assert(pipeline_advise(f, 61 * MONO_S, &advice));
     ck_assert(advice.no_reports && advice.one_key);
     for (int i = 0; i < 100; i++)
         submit(f, &b, i % 2 ? "fast" : "slow", 62 * MONO_S);
     report(f, "", "p/fast", 1, 62 * MONO_S);
-    ck_assert(flow_advise(f, 122 * MONO_S, &advice));
+    ck_assert(pipeline_advise(f, 122 * MONO_S, &advice));
     ck_assert(!advice.no_reports && !advice.one_key);
-    ck_assert(flow_advise(f, 300 * MONO_S, &advice));
+    ck_assert(pipeline_advise(f, 300 * MONO_S, &advice));
     ck_assert(!advice.no_reports && !advice.one_key);
-    flow_free(f);
+    pipeline_free(f);
 }
 END_TEST
 
 /* A wrong option is named. */
 START_TEST(bad_options_are_refused_with_words)
 {
-    struct flow_options o = options(FLOW_PREDICTIVE);
+    struct pipeline_options o = options(PIPELINE_PREDICTIVE);
     struct err err;
     o.predictor.levels = 0;
-    ck_assert_ptr_null(flow_new(&o, &err));
+    ck_assert_ptr_null(pipeline_new(&o, &err));
     ck_assert_int_eq(err.code, ERR_INVALID);
     ck_assert_ptr_nonnull(strstr(err.msg, "levels"));
 }

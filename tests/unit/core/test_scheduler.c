@@ -9,7 +9,7 @@ static struct text no_header(const void *message, const char *name, char scratch
     return (struct text){NULL, 0};
 }
 
-/* What the station told last. */
+/* What the scheduler told last. */
 struct told {
     int available, ended;
     void *owner;
@@ -31,16 +31,17 @@ static void on_available(void *ctx)
 }
 
 struct fixture {
-    struct flow *flow;
-    struct station *station;
+    struct pipeline *pipeline;
+    struct scheduler *scheduler;
     struct told told;
+    struct subscriber subscriber;
 };
 
-static void setup_by(struct fixture *x, enum flow_mode mode, enum hb_rule rule)
+static void setup_by(struct fixture *x, enum pipeline_mode mode, enum hb_rule rule)
 {
-    struct flow_options flow = {
+    struct pipeline_options pipeline = {
         .rules = {.mode = mode,
-                  .respect_priority = FLOW_RESPECT_ALWAYS,
+                  .respect_priority = PIPELINE_RESPECT_ALWAYS,
                   .key = {.producer = {{KEY_APP_ID, NULL}},
                           .n_producer = 1,
                           .label = {{KEY_TYPE, NULL}},
@@ -48,34 +49,35 @@ static void setup_by(struct fixture *x, enum flow_mode mode, enum hb_rule rule)
                   .max_duration_ms = 1000},
         .remembered_ids = 10,
     };
-    hb_predictor_options_init(&flow.predictor);
+    hb_predictor_options_init(&pipeline.predictor);
     if (rule == HB_RULE_SEPT)
-        hb_predictor_options_sept(&flow.predictor);
-    *x = (struct fixture){.flow = flow_new(&flow, NULL)};
-    struct station_options o = {
-        .flow = x->flow, .ended = on_ended, .available = on_available, .ctx = &x->told};
+        hb_predictor_options_sept(&pipeline.predictor);
+    *x = (struct fixture){.pipeline = pipeline_new(&pipeline, NULL)};
+    struct scheduler_options o = {.pipeline = x->pipeline, .ended = on_ended, .ctx = &x->told};
     hb_broker_options_init(&o.broker);
-    x->station = station_new(&o, NULL);
-    ck_assert_ptr_nonnull(x->station);
+    x->scheduler = scheduler_new(&o, NULL);
+    ck_assert_ptr_nonnull(x->scheduler);
+    notifier_subscribe(scheduler_available(x->scheduler), &x->subscriber, on_available, &x->told);
 }
 
-static void setup(struct fixture *x, enum flow_mode mode)
+static void setup(struct fixture *x, enum pipeline_mode mode)
 {
     setup_by(x, mode, HB_RULE_PAPER);
 }
 
 static void teardown(struct fixture *x)
 {
-    station_free(x->station);
-    flow_free(x->flow);
+    scheduler_free(x->scheduler);
+    pipeline_free(x->pipeline);
 }
 
-static struct station_message submit(struct fixture *x, const char *type, void *owner, int64_t now)
+static struct scheduler_message submit(struct fixture *x, const char *type, void *owner,
+                                       int64_t now)
 {
     struct job job = {.app_id = text_of("p"), .type = text_of(type), .header = no_header};
-    struct station_message m = {
+    struct scheduler_message m = {
         .job = &job, .payload = {type, strlen(type)}, .owner = owner, .ttl_ns = HB_TTL_DEFAULT};
-    ck_assert_int_eq(station_submit(x->station, &m, now), HB_BROKER_OK);
+    ck_assert_int_eq(scheduler_submit(x->scheduler, &m, now), HB_BROKER_OK);
     ck_assert_uint_ne(m.id, 0);
     ck_assert_int_eq(m.message != NULL, owner != NULL);
     return m;
@@ -85,18 +87,18 @@ static struct station_message submit(struct fixture *x, const char *type, void *
 static void serve(struct fixture *x, const char *type, double ms, int64_t now)
 {
     struct hb_delivery d;
-    ck_assert_int_eq(hb_broker_pull(station_broker(x->station), 1, now, &d), HB_BROKER_OK);
+    ck_assert_int_eq(hb_broker_pull(scheduler_broker(x->scheduler), 1, now, &d), HB_BROKER_OK);
     ck_assert_uint_eq(d.payload.n, strlen(type));
     ck_assert_mem_eq(d.payload.p, type, d.payload.n);
     struct hb_settlement s = {.consumer = 1, .id = d.id, .token = d.token, .duration_ms = ms};
-    ck_assert_int_eq(hb_broker_ack(station_broker(x->station), &s, now), HB_BROKER_OK);
+    ck_assert_int_eq(hb_broker_ack(scheduler_broker(x->scheduler), &s, now), HB_BROKER_OK);
 }
 
 /* The whole circle without any report: durations of acks decide who is served first. */
 START_TEST(acks_teach_the_next_decision)
 {
     struct fixture x;
-    setup(&x, FLOW_PREDICTIVE);
+    setup(&x, PIPELINE_PREDICTIVE);
     for (int i = 0; i < 40; i++) {
         submit(&x, "slow", NULL, 1);
         serve(&x, "slow", 900, 1);
@@ -107,14 +109,14 @@ START_TEST(acks_teach_the_next_decision)
     }
     submit(&x, "slow", NULL, 2);
     submit(&x, "medium", NULL, 2);
-    struct station_message m = submit(&x, "fast", NULL, 2);
+    struct scheduler_message m = submit(&x, "fast", NULL, 2);
     ck_assert_uint_eq(m.level, 0);
     ck_assert_str_eq(m.reason, "predicted");
     ck_assert_double_eq_tol(m.estimate_ms, 2, 0.5);
     serve(&x, "fast", 2, 3);
     serve(&x, "medium", 50, 3);
     serve(&x, "slow", 900, 3);
-    ck_assert_uint_eq(flow_stats(x.flow)->settled, 123);
+    ck_assert_uint_eq(pipeline_stats(x.pipeline)->settled, 123);
     ck_assert_int_eq(x.told.ended, 0);
     ck_assert_int_eq(x.told.available, 123);
     teardown(&x);
@@ -129,14 +131,14 @@ START_TEST(long_failures_teach_by_the_rule_sept)
         struct fixture x;
         struct hb_delivery d;
         struct hb_predictor_stats stats;
-        setup_by(&x, FLOW_PREDICTIVE, rules[i]);
+        setup_by(&x, PIPELINE_PREDICTIVE, rules[i]);
         submit(&x, "job", NULL, 1);
         serve(&x, "job", 5, 1);
         submit(&x, "job", NULL, 1);
-        ck_assert_int_eq(hb_broker_pull(station_broker(x.station), 1, 1, &d), HB_BROKER_OK);
+        ck_assert_int_eq(hb_broker_pull(scheduler_broker(x.scheduler), 1, 1, &d), HB_BROKER_OK);
         struct hb_settlement s = {.consumer = 1, .id = d.id, .token = d.token, .duration_ms = 900};
-        ck_assert_int_eq(hb_broker_nack(station_broker(x.station), &s, 1), HB_BROKER_OK);
-        hb_predictor_stats(flow_predictor(x.flow), &stats);
+        ck_assert_int_eq(hb_broker_nack(scheduler_broker(x.scheduler), &s, 1), HB_BROKER_OK);
+        hb_predictor_stats(pipeline_predictor(x.pipeline), &stats);
         ck_assert_uint_eq(stats.observations, 1 + i);
         teardown(&x);
     }
@@ -147,7 +149,7 @@ END_TEST
 START_TEST(owners_hear_of_the_end)
 {
     struct fixture x;
-    setup(&x, FLOW_STATIC);
+    setup(&x, PIPELINE_STATIC);
     int first, second;
     submit(&x, "a", &first, 1);
     serve(&x, "a", 5, 2);
@@ -156,10 +158,10 @@ START_TEST(owners_hear_of_the_end)
     submit(&x, "b", &second, 3);
     for (int i = 0; i < 3; i++) {
         struct hb_delivery d;
-        ck_assert_int_eq(hb_broker_pull(station_broker(x.station), 1, 4, &d), HB_BROKER_OK);
+        ck_assert_int_eq(hb_broker_pull(scheduler_broker(x.scheduler), 1, 4, &d), HB_BROKER_OK);
         ck_assert_ptr_eq(d.owner, &second);
         struct hb_settlement s = {.consumer = 1, .id = d.id, .token = d.token, .duration_ms = -1};
-        ck_assert_int_eq(hb_broker_nack(station_broker(x.station), &s, 4), HB_BROKER_OK);
+        ck_assert_int_eq(hb_broker_nack(scheduler_broker(x.scheduler), &s, 4), HB_BROKER_OK);
     }
     ck_assert_int_eq(x.told.ended, 2);
     ck_assert_ptr_eq(x.told.owner, &second);
@@ -172,7 +174,7 @@ END_TEST
 START_TEST(a_producers_priority_is_a_level)
 {
     struct fixture x;
-    setup(&x, FLOW_PREDICTIVE);
+    setup(&x, PIPELINE_PREDICTIVE);
     static const char *const types[] = {"zero", "one", "nine"};
     static const uint8_t priorities[] = {0, 1, 9};
     for (int i = 0; i < 3; i++) {
@@ -180,8 +182,8 @@ START_TEST(a_producers_priority_is_a_level)
                           .has_priority = true,
                           .priority = priorities[i],
                           .header = no_header};
-        struct station_message m = {.job = &job, .payload = {types[i], strlen(types[i])}};
-        ck_assert_int_eq(station_submit(x.station, &m, 1), HB_BROKER_OK);
+        struct scheduler_message m = {.job = &job, .payload = {types[i], strlen(types[i])}};
+        ck_assert_int_eq(scheduler_submit(x.scheduler, &m, 1), HB_BROKER_OK);
     }
     serve(&x, "nine", 1, 2);
     serve(&x, "one", 1, 2);
@@ -190,21 +192,21 @@ START_TEST(a_producers_priority_is_a_level)
 }
 END_TEST
 
-/* A broker at its bound refuses, and the flow has then decided nothing. */
+/* A broker at its bound refuses, and the pipeline has then decided nothing. */
 START_TEST(a_full_broker_is_passed_on)
 {
     struct fixture x;
-    setup(&x, FLOW_PREDICTIVE);
-    struct station_options o = {.flow = x.flow};
+    setup(&x, PIPELINE_PREDICTIVE);
+    struct scheduler_options o = {.pipeline = x.pipeline};
     hb_broker_options_init(&o.broker);
     o.broker.max_messages = 1;
-    struct station *s = station_new(&o, NULL);
+    struct scheduler *s = scheduler_new(&o, NULL);
     struct job job = {.header = no_header};
-    struct station_message m = {.job = &job};
-    ck_assert_int_eq(station_submit(s, &m, 1), HB_BROKER_OK);
-    ck_assert_int_eq(station_submit(s, &m, 1), HB_BROKER_FULL);
-    ck_assert_uint_eq(flow_stats(x.flow)->jobs, 1);
-    station_free(s);
+    struct scheduler_message m = {.job = &job};
+    ck_assert_int_eq(scheduler_submit(s, &m, 1), HB_BROKER_OK);
+    ck_assert_int_eq(scheduler_submit(s, &m, 1), HB_BROKER_FULL);
+    ck_assert_uint_eq(pipeline_stats(x.pipeline)->jobs, 1);
+    scheduler_free(s);
     teardown(&x);
 }
 END_TEST
@@ -212,11 +214,11 @@ END_TEST
 /* A wrong option is named. */
 START_TEST(bad_options_are_refused_with_words)
 {
-    struct station_options o = {0};
+    struct scheduler_options o = {0};
     struct err err;
     hb_broker_options_init(&o.broker);
     o.broker.levels = 0;
-    ck_assert_ptr_null(station_new(&o, &err));
+    ck_assert_ptr_null(scheduler_new(&o, &err));
     ck_assert_ptr_nonnull(strstr(err.msg, "levels"));
 }
 END_TEST

@@ -1,4 +1,4 @@
-#include "daemon/log.h"
+#include "daemon/logfile.h"
 
 #include "lib/testmain.h"
 

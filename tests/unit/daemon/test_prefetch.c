@@ -8,7 +8,7 @@ static struct prefetch_load load(uint32_t held, uint64_t each_bytes)
                                   .channels = 4,
                                   .window = 100,
                                   .window_bytes = 100000,
-                                  .held_bytes = held * each_bytes,
+                                  .unacked_bytes = held * each_bytes,
                                   .typical_bytes = each_bytes};
 }
 
@@ -44,7 +44,7 @@ END_TEST
 START_TEST(the_channels_fill_in_order)
 {
     struct prefetch_load l = load(0, 1000);
-    l.held_bytes = 45000;
+    l.unacked_bytes = 45000;
     l.unsettled[0] = 80;
     l.unsettled[1] = 5;
     l.unsettled[3] = 100;

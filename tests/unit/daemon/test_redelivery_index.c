@@ -23,7 +23,7 @@ static struct message *message(const char *body, const char *name, char number)
     memcpy(props + n, "\1t", 2);
     n += 2;
     struct message_address address = {text_of(""), text_of("intake")};
-    struct message *m = message_new(offsetof(struct held, message), &address,
+    struct message *m = message_new(offsetof(struct delivery, message), &address,
                                     (struct text){props, n}, strlen(body));
     ck_assert_ptr_nonnull(m);
     ck_assert(!m->opaque);
@@ -31,34 +31,34 @@ static struct message *message(const char *body, const char *name, char number)
     return m;
 }
 
-static struct held *held(struct message *m)
+static struct delivery *delivery(struct message *m)
 {
-    return held_of(m);
+    return delivery_of(m);
 }
 
-static void release(struct held *h)
+static void release(struct delivery *h)
 {
     message_free(&h->message);
 }
 
-static bool untouched(const struct held *h)
+static bool untouched(const struct delivery *h)
 {
     return h->cookie == NULL;
 }
 
-static struct awaited *find(struct unbacked *u, struct held *arrival, bool redelivered)
+static struct awaited *find(struct redelivery_index *u, struct delivery *arrival, bool redelivered)
 {
     arrival->redelivered = redelivered;
-    return unbacked_find(u, arrival, untouched);
+    return redelivery_find(u, arrival, untouched);
 }
 
 /* Finds with a message that is freed, and takes it out. */
-static struct held *take(struct unbacked *u, struct message *m, bool redelivered)
+static struct delivery *take(struct redelivery_index *u, struct message *m, bool redelivered)
 {
-    struct awaited *a = find(u, held(m), redelivered);
-    struct held *h = a != NULL ? a->held : NULL;
+    struct awaited *a = find(u, delivery(m), redelivered);
+    struct delivery *h = a != NULL ? a->delivery : NULL;
     if (a != NULL)
-        unbacked_remove(u, a);
+        redelivery_remove(u, a);
     message_free(m);
     return h;
 }
@@ -66,114 +66,117 @@ static struct held *take(struct unbacked *u, struct message *m, bool redelivered
 /* A delivery is known again by all that it is. */
 START_TEST(what_differs_in_anything_is_not_taken)
 {
-    struct unbacked u;
-    ck_assert_int_eq(unbacked_init(&u, &seed), 0);
-    struct held *h = held(message("body", "n", 1));
-    struct awaited *a = unbacked_add(&u, h, 5);
+    struct redelivery_index u;
+    ck_assert_int_eq(redelivery_init(&u, &seed), 0);
+    struct delivery *h = delivery(message("body", "n", 1));
+    struct awaited *a = redelivery_add(&u, h, 5);
     ck_assert_ptr_nonnull(a);
-    ck_assert(h->unbacked && h->awaited == a && a->since == 5 && unbacked_oldest(&u) == a);
+    ck_assert(h->awaits_redelivery && h->awaited == a && a->since == 5 &&
+              redelivery_oldest(&u) == a);
     ck_assert_ptr_null(take(&u, message("bodx", "n", 1), true));
     ck_assert_ptr_null(take(&u, message("body", "m", 1), true));
     ck_assert_ptr_null(take(&u, message("body", "n", 2), true));
     ck_assert_ptr_null(take(&u, message("", "n", 1), true));
     ck_assert_ptr_eq(take(&u, message("body", "n", 1), true), h);
-    ck_assert(!h->unbacked && u.n == 0);
-    ck_assert_ptr_null(unbacked_oldest(&u));
+    ck_assert(!h->awaits_redelivery && u.n == 0);
+    ck_assert_ptr_null(redelivery_oldest(&u));
     ck_assert_ptr_null(take(&u, message("body", "n", 1), true));
     release(h);
-    unbacked_fini(&u);
+    redelivery_fini(&u);
 }
 END_TEST
 
 /* RabbitMQ counts deliveries in a header, and adds it with the first redelivery. */
 START_TEST(the_count_of_deliveries_makes_no_difference)
 {
-    struct unbacked u;
-    ck_assert_int_eq(unbacked_init(&u, &seed), 0);
-    struct held *h = held(message("b", "x-delivery-count", 1));
-    ck_assert_ptr_nonnull(unbacked_add(&u, h, 0));
+    struct redelivery_index u;
+    ck_assert_int_eq(redelivery_init(&u, &seed), 0);
+    struct delivery *h = delivery(message("b", "x-delivery-count", 1));
+    ck_assert_ptr_nonnull(redelivery_add(&u, h, 0));
     ck_assert_ptr_eq(take(&u, message("b", "x-delivery-count", 2), true), h);
     release(h);
-    unbacked_fini(&u);
+    redelivery_fini(&u);
 }
 END_TEST
 
 /* Of equal ones the oldest is taken, and each once. */
 START_TEST(equal_messages_are_interchangeable)
 {
-    struct unbacked u;
-    struct held *h[3];
-    ck_assert_int_eq(unbacked_init(&u, &seed), 0);
+    struct redelivery_index u;
+    struct delivery *h[3];
+    ck_assert_int_eq(redelivery_init(&u, &seed), 0);
     for (int i = 0; i < 3; i++)
-        ck_assert_ptr_nonnull(unbacked_add(&u, h[i] = held(message("same", "n", 1)), i));
-    unbacked_remove(&u, h[1]->awaited);
+        ck_assert_ptr_nonnull(redelivery_add(&u, h[i] = delivery(message("same", "n", 1)), i));
+    redelivery_remove(&u, h[1]->awaited);
     ck_assert_ptr_eq(take(&u, message("same", "n", 1), true), h[0]);
     ck_assert_ptr_eq(take(&u, message("same", "n", 1), true), h[2]);
     ck_assert_ptr_null(take(&u, message("same", "n", 1), true));
     for (int i = 0; i < 3; i++)
         release(h[i]);
-    unbacked_fini(&u);
+    redelivery_fini(&u);
 }
 END_TEST
 
 /* A message that was never delivered before is not taken for one that somebody has begun with. */
 START_TEST(a_new_message_is_taken_only_for_an_untouched_one)
 {
-    struct unbacked u;
-    ck_assert_int_eq(unbacked_init(&u, &seed), 0);
-    struct held *begun = held(message("same", "n", 1)), *idle = held(message("same", "n", 1));
+    struct redelivery_index u;
+    ck_assert_int_eq(redelivery_init(&u, &seed), 0);
+    struct delivery *begun = delivery(message("same", "n", 1)),
+                    *idle = delivery(message("same", "n", 1));
     begun->cookie = begun;
-    ck_assert_ptr_nonnull(unbacked_add(&u, begun, 0));
+    ck_assert_ptr_nonnull(redelivery_add(&u, begun, 0));
     ck_assert_ptr_null(take(&u, message("same", "n", 1), false));
-    ck_assert_ptr_nonnull(unbacked_add(&u, idle, 1));
+    ck_assert_ptr_nonnull(redelivery_add(&u, idle, 1));
     ck_assert_ptr_eq(take(&u, message("same", "n", 1), false), idle);
     ck_assert_ptr_eq(take(&u, message("same", "n", 1), true), begun);
     release(begun);
     release(idle);
-    unbacked_fini(&u);
+    redelivery_fini(&u);
 }
 END_TEST
 
 /* One that somebody has begun with may have expired at RabbitMQ: what comes again is rather the other. */
 START_TEST(an_untouched_one_is_taken_first)
 {
-    struct unbacked u;
-    ck_assert_int_eq(unbacked_init(&u, &seed), 0);
-    struct held *begun = held(message("same", "n", 1)), *idle = held(message("same", "n", 1));
+    struct redelivery_index u;
+    ck_assert_int_eq(redelivery_init(&u, &seed), 0);
+    struct delivery *begun = delivery(message("same", "n", 1)),
+                    *idle = delivery(message("same", "n", 1));
     begun->cookie = begun;
-    ck_assert_ptr_nonnull(unbacked_add(&u, begun, 0));
-    ck_assert_ptr_nonnull(unbacked_add(&u, idle, 1));
+    ck_assert_ptr_nonnull(redelivery_add(&u, begun, 0));
+    ck_assert_ptr_nonnull(redelivery_add(&u, idle, 1));
     ck_assert_ptr_eq(take(&u, message("same", "n", 1), true), idle);
     ck_assert_ptr_eq(take(&u, message("same", "n", 1), true), begun);
     release(begun);
     release(idle);
-    unbacked_fini(&u);
+    redelivery_fini(&u);
 }
 END_TEST
 
 /* One that was settled stands for a message still, in its turn among those that somebody has begun with. */
 START_TEST(a_settled_one_keeps_its_turn)
 {
-    struct unbacked u;
-    struct held *h[3];
-    ck_assert_int_eq(unbacked_init(&u, &seed), 0);
+    struct redelivery_index u;
+    struct delivery *h[3];
+    ck_assert_int_eq(redelivery_init(&u, &seed), 0);
     for (int i = 0; i < 3; i++) {
-        h[i] = held(message("same", "n", 1));
+        h[i] = delivery(message("same", "n", 1));
         h[i]->cookie = h[i];
-        ck_assert_ptr_nonnull(unbacked_add(&u, h[i], i));
+        ck_assert_ptr_nonnull(redelivery_add(&u, h[i], i));
     }
-    unbacked_settle(&u, h[1]->awaited, HELD_DISCARD, 5);
+    redelivery_settle(&u, h[1]->awaited, DELIVERY_DISCARD, 5);
     ck_assert_ptr_null(h[1]->awaited);
     ck_assert_ptr_null(find(&u, h[1], false));
     ck_assert_ptr_eq(take(&u, message("same", "n", 1), true), h[0]);
     struct awaited *a = find(&u, h[1], true);
     ck_assert_ptr_nonnull(a);
-    ck_assert(a->held == NULL && a->settled == HELD_DISCARD && a->since == 5);
-    unbacked_remove(&u, a);
+    ck_assert(a->delivery == NULL && a->settled == DELIVERY_DISCARD && a->since == 5);
+    redelivery_remove(&u, a);
     ck_assert_ptr_eq(take(&u, message("same", "n", 1), true), h[2]);
     for (int i = 0; i < 3; i++)
         release(h[i]);
-    unbacked_fini(&u);
+    redelivery_fini(&u);
 }
 END_TEST
 
@@ -182,67 +185,69 @@ END_TEST
 START_TEST(equal_ones_that_were_settled_cost_no_search)
 {
     enum { AWAITED_MOST = 400000 };
-    struct unbacked u;
-    struct held *h = held(message("tick", "n", 1));
-    ck_assert_int_eq(unbacked_init(&u, &seed), 0);
+    struct redelivery_index u;
+    struct delivery *h = delivery(message("tick", "n", 1));
+    ck_assert_int_eq(redelivery_init(&u, &seed), 0);
     for (int i = 0; i < AWAITED_MOST; i++) {
-        struct awaited *a = unbacked_add(&u, h, i);
+        struct awaited *a = redelivery_add(&u, h, i);
         ck_assert_ptr_nonnull(a);
-        unbacked_settle(&u, a, HELD_ACK, i);
+        redelivery_settle(&u, a, DELIVERY_ACK, i);
     }
     ck_assert_ptr_null(find(&u, h, false));
     for (int i = 0; i < AWAITED_MOST; i++) {
         struct awaited *a = find(&u, h, true);
         ck_assert_ptr_nonnull(a);
         ck_assert_int_eq(a->since, i);
-        unbacked_remove(&u, a);
+        redelivery_remove(&u, a);
     }
     ck_assert_uint_eq(u.n, 0);
     release(h);
-    unbacked_fini(&u);
+    redelivery_fini(&u);
 }
 END_TEST
 
 /* The order is that of joining, or of the latest touch. */
 START_TEST(the_oldest_is_first)
 {
-    struct unbacked u;
-    ck_assert_int_eq(unbacked_init(&u, &seed), 0);
-    struct held *first = held(message("a", "n", 1)), *second = held(message("b", "n", 1));
-    struct awaited *a = unbacked_add(&u, first, 1), *b = unbacked_add(&u, second, 2);
-    unbacked_touch(&u, a, 3);
-    ck_assert_ptr_eq(unbacked_oldest(&u), b);
+    struct redelivery_index u;
+    ck_assert_int_eq(redelivery_init(&u, &seed), 0);
+    struct delivery *first = delivery(message("a", "n", 1)),
+                    *second = delivery(message("b", "n", 1));
+    struct awaited *a = redelivery_add(&u, first, 1), *b = redelivery_add(&u, second, 2);
+    redelivery_touch(&u, a, 3);
+    ck_assert_ptr_eq(redelivery_oldest(&u), b);
     ck_assert_int_eq(a->since, 3);
-    unbacked_remove(&u, b);
-    ck_assert_ptr_eq(unbacked_oldest(&u), a);
-    unbacked_remove(&u, a);
+    redelivery_remove(&u, b);
+    ck_assert_ptr_eq(redelivery_oldest(&u), a);
+    redelivery_remove(&u, a);
     release(first);
     release(second);
-    unbacked_fini(&u);
+    redelivery_fini(&u);
 }
 END_TEST
 
 /* Else the ack that is owed to the original could end the copy, after RabbitMQ has dropped the original. */
 START_TEST(a_copy_is_not_taken_for_its_original)
 {
-    struct unbacked u;
-    struct held *original = held(message("a", "n", 1)), *copy = held(message("a", "n", 1));
+    struct redelivery_index u;
+    struct delivery *original = delivery(message("a", "n", 1)),
+                    *copy = delivery(message("a", "n", 1));
     copy->generation = 1;
-    ck_assert_int_eq(unbacked_init(&u, &seed), 0);
-    struct awaited *a = unbacked_add(&u, original, 0);
+    ck_assert_int_eq(redelivery_init(&u, &seed), 0);
+    struct awaited *a = redelivery_add(&u, original, 0);
     ck_assert_ptr_null(find(&u, copy, true));
-    unbacked_await_copy(&u, a, MONO_S);
-    ck_assert_ptr_eq(unbacked_find_original(&u, original), a);
+    redelivery_await_copy(&u, a, MONO_S);
+    ck_assert_ptr_eq(redelivery_find_original(&u, original), a);
     copy->received_at = 2 * MONO_S; /* an identical job that came later */
     ck_assert_ptr_null(find(&u, copy, true));
     copy->received_at = 0;
     ck_assert_ptr_eq(find(&u, copy, true), a);
     ck_assert_ptr_null(find(&u, original, true));
-    unbacked_remove(&u, a);
+    redelivery_remove(&u, a);
     ck_assert_uint_eq(u.n_copied, 0);
     release(original);
     release(copy);
-    unbacked_fini(&u);
+    redelivery_fini(&u);
 }
 END_TEST
 

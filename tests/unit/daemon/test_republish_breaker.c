@@ -13,7 +13,7 @@ struct world {
     struct conf conf;
     struct event_base *base;
     struct event *retry;
-    struct destination d;
+    struct breaker d;
 };
 
 static void open_world(struct world *w, char *exchange)
@@ -24,7 +24,7 @@ static void open_world(struct world *w, char *exchange)
     w->conf.work.queue = queue;
     w->retry = evtimer_new(w->base, on_retry, NULL);
     ck_assert_ptr_nonnull(w->retry);
-    destination_init(&w->d, &w->conf, NULL, w->retry);
+    breaker_init(&w->d, &w->conf, NULL, w->retry);
 }
 
 static void close_world(struct world *w)
@@ -37,10 +37,10 @@ static void close_world(struct world *w)
  * time. */
 static void refuse_one(struct world *w)
 {
-    destination_refused(&w->d, text_of("full"), "nacked");
+    breaker_refused(&w->d, text_of("full"), "nacked");
     ck_assert(event_pending(w->retry, EV_TIMEOUT, NULL));
     event_del(w->retry);
-    destination_works(&w->d, false);
+    breaker_works(&w->d, false);
 }
 
 /* What others get through does not prove the queue that refuses: it is tried less and less often, until it
@@ -54,7 +54,7 @@ START_TEST(others_do_not_shorten_the_delay)
         refuse_one(&w);
         ck_assert_uint_eq(w.d.backoff.n_failures, i);
     }
-    destination_works(&w.d, true);
+    breaker_works(&w.d, true);
     refuse_one(&w);
     ck_assert_uint_eq(w.d.backoff.n_failures, 1);
     close_world(&w);
@@ -88,9 +88,9 @@ START_TEST(what_was_refused_beside_the_first_comes_soon)
     open_world(&w, exchange);
     for (unsigned i = 1; i <= 5; i++)
         refuse_one(&w);
-    destination_refused(&w.d, text_of("full"), "nacked");
-    destination_works(&w.d, true);
-    destination_works(&w.d, true);
+    breaker_refused(&w.d, text_of("full"), "nacked");
+    breaker_works(&w.d, true);
+    breaker_works(&w.d, true);
     ck_assert(event_pending(w.retry, EV_TIMEOUT, &next));
     evutil_gettimeofday(&now, NULL);
     ck_assert_int_le(next.tv_sec - now.tv_sec, 3);
@@ -105,16 +105,16 @@ START_TEST(a_queue_that_works_again_starts_over)
     char none[] = "";
     open_world(&w, none);
     for (unsigned i = 1; i <= 3; i++) {
-        destination_failed(&w.d, "returned");
+        breaker_failed(&w.d, "returned");
         ck_assert_uint_eq(w.d.backoff.n_failures, i);
-        ck_assert(!destination_takes(&w.d, 0));
+        ck_assert(!breaker_takes(&w.d, 0));
         event_del(w.retry);
-        destination_try(&w.d);
-        ck_assert(destination_takes(&w.d, 0) && !destination_takes(&w.d, 1));
+        breaker_try(&w.d);
+        ck_assert(breaker_takes(&w.d, 0) && !breaker_takes(&w.d, 1));
     }
-    destination_works(&w.d, false);
-    ck_assert(destination_takes(&w.d, 1));
-    destination_failed(&w.d, "returned");
+    breaker_works(&w.d, false);
+    ck_assert(breaker_takes(&w.d, 1));
+    breaker_failed(&w.d, "returned");
     ck_assert_uint_eq(w.d.backoff.n_failures, 1);
     close_world(&w);
 }
@@ -126,10 +126,10 @@ START_TEST(the_trial_of_an_exchange_waits_for_no_confirm)
     struct world w;
     char exchange[] = "jobs";
     open_world(&w, exchange);
-    destination_failed(&w.d, "no exchange");
-    ck_assert(!destination_takes(&w.d, 0));
-    destination_try(&w.d);
-    ck_assert(destination_takes(&w.d, 1));
+    breaker_failed(&w.d, "no exchange");
+    ck_assert(!breaker_takes(&w.d, 0));
+    breaker_try(&w.d);
+    ck_assert(breaker_takes(&w.d, 1));
     close_world(&w);
 }
 END_TEST

@@ -71,19 +71,19 @@ static struct message *message(unsigned flags, void (*fill)(struct raw *table))
     return message_new(0, &address, (struct text){props.p, props.n}, 0);
 }
 
-static struct outgoing outgoing(const struct message *m)
+static struct rewrite rewrite(const struct message *m)
 {
-    return (struct outgoing){.message = m,
-                             .id = text_of("1-2-0-x"),
-                             .key = text_of("p/a"),
-                             .reason = "pooled",
-                             .level = 2,
-                             .priority = 0,
-                             .add_address = true};
+    return (struct rewrite){.message = m,
+                            .id = text_of("1-2-0-x"),
+                            .key = text_of("p/a"),
+                            .reason = "pooled",
+                            .level = 2,
+                            .priority = 0,
+                            .add_address = true};
 }
 
 /* The headers as `name=value;...`, then the priority. */
-static const char *shown(const struct outgoing *o, enum outgoing_form form)
+static const char *shown(const struct rewrite *o, enum rewrite_form form)
 {
     static char out[2048];
     static struct buf raw;
@@ -92,7 +92,7 @@ static const char *shown(const struct outgoing *o, enum outgoing_form form)
     char value[512];
     size_t at = 0, n = 0;
     buf_reset(&raw);
-    ck_assert_int_eq(outgoing_props(o, form, &raw), 0);
+    ck_assert_int_eq(rewrite_props(o, form, &raw), 0);
     props_parse(&p, (struct text){raw.p, raw.n});
     ck_assert(!p.opaque);
     while (props_header_next(&p, &at, &h)) {
@@ -116,8 +116,8 @@ static void some_headers(struct raw *t)
 START_TEST(whole_form_adds_and_strips)
 {
     struct message *m = message(HEADERS | DELIVERY_MODE, some_headers);
-    struct outgoing o = outgoing(m);
-    ck_assert_str_eq(shown(&o, OUTGOING_WHOLE),
+    struct rewrite o = rewrite(m);
+    ck_assert_str_eq(shown(&o, REWRITE_WHOLE),
                      "job_type=a;traceparent=00-1;x-harbinger-id=1-2-0-x;x-harbinger-key=p/a;"
                      "x-harbinger-level=2;x-harbinger-reason=pooled;x-harbinger-exchange=shop;"
                      "x-harbinger-routing-key=orders;priority=0 user=");
@@ -131,12 +131,12 @@ START_TEST(what_is_as_usual_is_not_told)
     struct message_address direct = {text_of(""), text_of("intake")};
     struct message *m = message_new(0, &direct, (struct text){"\0", 2}, 0);
     ck_assert_ptr_nonnull(m);
-    struct outgoing o = outgoing(m);
+    struct rewrite o = rewrite(m);
     o.reason = "predicted";
-    ck_assert_str_eq(shown(&o, OUTGOING_WHOLE),
+    ck_assert_str_eq(shown(&o, REWRITE_WHOLE),
                      "x-harbinger-id=1-2-0-x;x-harbinger-key=p/a;priority=0 user=");
     o.parked_reason = "refused";
-    ck_assert_str_eq(shown(&o, OUTGOING_WHOLE),
+    ck_assert_str_eq(shown(&o, REWRITE_WHOLE),
                      "x-harbinger-id=1-2-0-x;x-harbinger-key=p/a;x-harbinger-level=2;"
                      "x-harbinger-reason=predicted;x-harbinger-exchange=;"
                      "x-harbinger-routing-key=intake;x-harbinger-parked-reason=refused;"
@@ -161,14 +161,14 @@ static void copies(struct raw *t)
 START_TEST(copies_are_removed)
 {
     struct message *m = message(HEADERS, copies);
-    struct outgoing o = outgoing(m);
+    struct rewrite o = rewrite(m);
     o.add_address = false;
     o.key = (struct text){"", 0};
-    ck_assert_str_eq(shown(&o, OUTGOING_WHOLE),
+    ck_assert_str_eq(shown(&o, REWRITE_WHOLE),
                      "a=b;x-harbinger-id=1-2-0-x;x-harbinger-level=2;x-harbinger-reason=pooled;"
                      "x-harbinger-cc=(array);priority=0 user=");
-    ck_assert_str_eq(shown(&o, OUTGOING_BARE), "a=b;priority=0 user=");
-    ck_assert_str_eq(shown(&o, OUTGOING_LEAST), "a=b;priority=-1 user=");
+    ck_assert_str_eq(shown(&o, REWRITE_BARE), "a=b;priority=0 user=");
+    ck_assert_str_eq(shown(&o, REWRITE_LEAST), "a=b;priority=-1 user=");
     message_free(m);
 }
 END_TEST
@@ -178,15 +178,15 @@ END_TEST
 START_TEST(user_id_moves_unless_impersonating)
 {
     struct message *m = message(PRIORITY | USER_ID, NULL);
-    struct outgoing o = outgoing(m);
+    struct rewrite o = rewrite(m);
     o.add_address = false;
     o.priority = -1;
-    ck_assert_str_eq(shown(&o, OUTGOING_WHOLE), "x-harbinger-id=1-2-0-x;x-harbinger-key=p/"
-                                                "a;x-harbinger-level=2;x-harbinger-reason=pooled;"
-                                                "x-harbinger-user-id=alice;priority=7 user=");
-    ck_assert_str_eq(shown(&o, OUTGOING_BARE), "priority=7 user=");
+    ck_assert_str_eq(shown(&o, REWRITE_WHOLE), "x-harbinger-id=1-2-0-x;x-harbinger-key=p/"
+                                               "a;x-harbinger-level=2;x-harbinger-reason=pooled;"
+                                               "x-harbinger-user-id=alice;priority=7 user=");
+    ck_assert_str_eq(shown(&o, REWRITE_BARE), "priority=7 user=");
     o.impersonate = true;
-    ck_assert_str_eq(shown(&o, OUTGOING_BARE), "priority=7 user=alice");
+    ck_assert_str_eq(shown(&o, REWRITE_BARE), "priority=7 user=alice");
     message_free(m);
 }
 END_TEST
@@ -203,8 +203,8 @@ START_TEST(an_address_that_only_its_own_channel_may_use_is_removed)
         put_short(&raw, sent[i]);
         struct message_address address = {text_of(""), text_of("q")};
         struct message *m = message_new(0, &address, (struct text){raw.p, raw.n}, 0);
-        struct outgoing o = outgoing(m);
-        ck_assert_int_eq(outgoing_props(&o, OUTGOING_BARE, &out), 0);
+        struct rewrite o = rewrite(m);
+        ck_assert_int_eq(rewrite_props(&o, REWRITE_BARE, &out), 0);
         props_parse(&p, (struct text){out.p, out.n});
         ck_assert(text_equal(props_text(&p, PROP_REPLY_TO), text_of(i == 0 ? NULL : sent[i])));
         buf_fini(&out);
@@ -217,21 +217,21 @@ END_TEST
 START_TEST(parked_messages_say_why)
 {
     struct message *m = message(0, NULL);
-    struct outgoing o = outgoing(m);
+    struct rewrite o = rewrite(m);
     o.add_address = false;
     o.priority = -1;
     o.parked_reason = "returned (312): NO_ROUTE";
     ck_assert_ptr_nonnull(
-        strstr(shown(&o, OUTGOING_WHOLE), "x-harbinger-parked-reason=returned (312): NO_ROUTE;"));
+        strstr(shown(&o, REWRITE_WHOLE), "x-harbinger-parked-reason=returned (312): NO_ROUTE;"));
     message_free(m);
 }
 END_TEST
 
-static struct text expiration_in(const struct outgoing *o, enum outgoing_form form, struct buf *raw)
+static struct text expiration_in(const struct rewrite *o, enum rewrite_form form, struct buf *raw)
 {
     struct props p;
     buf_reset(raw);
-    ck_assert_int_eq(outgoing_props(o, form, raw), 0);
+    ck_assert_int_eq(rewrite_props(o, form, raw), 0);
     props_parse(&p, (struct text){raw->p, raw->n});
     ck_assert(!p.opaque);
     return props_text(&p, PROP_EXPIRATION);
@@ -241,14 +241,14 @@ static struct text expiration_in(const struct outgoing *o, enum outgoing_form fo
 START_TEST(parked_messages_do_not_expire)
 {
     struct message *m = message(EXPIRATION | USER_ID, NULL);
-    struct outgoing o = outgoing(m);
+    struct rewrite o = rewrite(m);
     struct buf raw = {0};
-    ck_assert(text_equal(expiration_in(&o, OUTGOING_WHOLE, &raw), text_of("60000")));
-    ck_assert_ptr_null(strstr(shown(&o, OUTGOING_WHOLE), "x-harbinger-expiration"));
+    ck_assert(text_equal(expiration_in(&o, REWRITE_WHOLE, &raw), text_of("60000")));
+    ck_assert_ptr_null(strstr(shown(&o, REWRITE_WHOLE), "x-harbinger-expiration"));
     o.parked_reason = "refused";
-    ck_assert_ptr_null(expiration_in(&o, OUTGOING_WHOLE, &raw).p);
-    ck_assert_ptr_null(expiration_in(&o, OUTGOING_BARE, &raw).p);
-    ck_assert_ptr_nonnull(strstr(shown(&o, OUTGOING_WHOLE), "x-harbinger-expiration=60000;"));
+    ck_assert_ptr_null(expiration_in(&o, REWRITE_WHOLE, &raw).p);
+    ck_assert_ptr_null(expiration_in(&o, REWRITE_BARE, &raw).p);
+    ck_assert_ptr_nonnull(strstr(shown(&o, REWRITE_WHOLE), "x-harbinger-expiration=60000;"));
     buf_fini(&raw);
     message_free(m);
 }
@@ -266,12 +266,12 @@ static void full(struct raw *t)
 START_TEST(parked_messages_can_do_without_their_deaths)
 {
     struct message *m = message(HEADERS, full);
-    struct outgoing o = outgoing(m);
-    ck_assert_ptr_nonnull(strstr(shown(&o, OUTGOING_LEAST), "x-death="));
+    struct rewrite o = rewrite(m);
+    ck_assert_ptr_nonnull(strstr(shown(&o, REWRITE_LEAST), "x-death="));
     o.parked_reason = "too large";
-    ck_assert_ptr_nonnull(strstr(shown(&o, OUTGOING_BARE), "x-death="));
-    ck_assert_ptr_null(strstr(shown(&o, OUTGOING_LEAST), "death"));
-    ck_assert_ptr_nonnull(strstr(shown(&o, OUTGOING_LEAST), "filling=fff"));
+    ck_assert_ptr_nonnull(strstr(shown(&o, REWRITE_BARE), "x-death="));
+    ck_assert_ptr_null(strstr(shown(&o, REWRITE_LEAST), "death"));
+    ck_assert_ptr_nonnull(strstr(shown(&o, REWRITE_LEAST), "filling=fff"));
     message_free(m);
 }
 END_TEST
@@ -294,13 +294,13 @@ START_TEST(parked_messages_fit_any_frame_without_their_headers)
     struct message_address address = {text_of(longest), text_of(longest)};
     struct message *m = message_new(0, &address, (struct text){raw.p, raw.n}, 0);
     ck_assert(!m->opaque);
-    struct outgoing o = outgoing(m);
+    struct rewrite o = rewrite(m);
     o.id = o.key = text_of(reason);
     o.reason = "producer_priority";
     o.parked_reason = reason;
-    ck_assert_int_eq(outgoing_props(&o, OUTGOING_HEADLESS, &out), 0);
+    ck_assert_int_eq(rewrite_props(&o, REWRITE_HEADLESS, &out), 0);
     ck_assert_uint_le(out.n, codec_max_props(CODEC_FRAME_MIN));
-    const char *headers = shown(&o, OUTGOING_HEADLESS);
+    const char *headers = shown(&o, REWRITE_HEADLESS);
     ck_assert_ptr_null(strstr(headers, "h=(void)"));
     ck_assert_ptr_nonnull(strstr(headers, "x-harbinger-parked-reason=rrr"));
     ck_assert_ptr_nonnull(strstr(headers, "x-harbinger-left-out=3;"));
@@ -314,10 +314,10 @@ START_TEST(unreadable_properties_are_only_shown)
 {
     struct message_address address = {text_of(""), text_of("q")};
     struct message *m = message_new(0, &address, (struct text){"\x20\x00?", 3}, 0);
-    struct outgoing o = outgoing(m);
-    ck_assert_str_eq(shown(&o, OUTGOING_BARE), "x-harbinger-properties= ;priority=0 user=");
+    struct rewrite o = rewrite(m);
+    ck_assert_str_eq(shown(&o, REWRITE_BARE), "x-harbinger-properties= ;priority=0 user=");
     o.parked_reason = "refused";
-    ck_assert_ptr_nonnull(strstr(shown(&o, OUTGOING_HEADLESS), "x-harbinger-left-out=3;"));
+    ck_assert_ptr_nonnull(strstr(shown(&o, REWRITE_HEADLESS), "x-harbinger-left-out=3;"));
     message_free(m);
 }
 END_TEST

@@ -3,6 +3,7 @@
 
 #include "config/to_proxy.h"
 #include "daemon/serve/sample.h"
+#include "io/amqp/props.h"
 #include "io/grpc/service.h"
 #include "lib/testmain.h"
 
@@ -16,7 +17,7 @@ static void header(struct buf *out, const char *name, struct text value)
 static struct props props_of(const struct buf *headers, struct buf *out)
 {
     struct props p;
-    ck_assert_int_eq(amqp_workers_props((struct text){headers->p, headers->n}, out), 0);
+    ck_assert_int_eq(serve_amqp_props((struct text){headers->p, headers->n}, out), 0);
     props_parse(&p, (struct text){out->p, out->n});
     ck_assert(!p.opaque);
     ck_assert_int_eq(props_number(&p, PROP_DELIVERY_MODE), 2);
@@ -42,7 +43,7 @@ START_TEST(headers_are_texts)
     expect(&p, "empty", text_of(""));
     expect(&p, "n", text_of("7"));
     size_t n = out.n;
-    ck_assert_int_eq(amqp_workers_props((struct text){in.p, in.n}, &out), 0);
+    ck_assert_int_eq(serve_amqp_props((struct text){in.p, in.n}, &out), 0);
     ck_assert_uint_eq(out.n, 2 * n);
     ck_assert_mem_eq(out.p, out.p + n, n);
     buf_fini(&in);
@@ -99,15 +100,15 @@ END_TEST
 
 START_TEST(a_lesson_comes_back_whole)
 {
-    char bytes[LESSON_BYTES], key[HB_KEY_MAX + 1];
+    char bytes[SAMPLE_BYTES], key[HB_KEY_MAX + 1];
     struct hb_lesson in = {.parent = {key, 7}, .predicted = true, .level = 3, .estimate_ms = 12.25},
                      out;
     memset(key, 'k', sizeof key);
     for (size_t n = 7; n <= HB_KEY_MAX; n += HB_KEY_MAX - 7) {
         in.key = (struct hb_key){key, n};
-        size_t packed = lesson_pack(&in, bytes);
+        size_t packed = sample_pack(&in, bytes);
         ck_assert_uint_gt(packed, n);
-        ck_assert(lesson_unpack((struct text){bytes, packed}, &out));
+        ck_assert(sample_unpack((struct text){bytes, packed}, &out));
         ck_assert_uint_eq(out.key.n, n);
         ck_assert_mem_eq(out.key.p, key, n);
         ck_assert_uint_eq(out.parent.n, 7);
@@ -115,13 +116,13 @@ START_TEST(a_lesson_comes_back_whole)
         ck_assert(out.predicted);
         ck_assert_uint_eq(out.level, 3);
         ck_assert_double_eq(out.estimate_ms, 12.25);
-        ck_assert(!lesson_unpack((struct text){bytes, packed - n}, &out));
+        ck_assert(!sample_unpack((struct text){bytes, packed - n}, &out));
     }
     in.key.n = HB_KEY_MAX + 1;
-    ck_assert_uint_eq(lesson_pack(&in, bytes), 0);
+    ck_assert_uint_eq(sample_pack(&in, bytes), 0);
     in.key.n = 0;
-    ck_assert_uint_eq(lesson_pack(&in, bytes), 0);
-    ck_assert(!lesson_unpack((struct text){NULL, 0}, &out));
+    ck_assert_uint_eq(sample_pack(&in, bytes), 0);
+    ck_assert(!sample_unpack((struct text){NULL, 0}, &out));
 }
 END_TEST
 
@@ -166,7 +167,7 @@ START_TEST(a_task_waits_for_an_eta_that_is_still_to_come)
         {"", 0},
     };
     for (size_t i = 0; i < ARRAY_SIZE(tasks); i++)
-        ck_assert_int_eq(amqp_workers_wait(text_of(tasks[i].eta), INT64_C(3610000000)),
+        ck_assert_int_eq(serve_amqp_eta_delay(text_of(tasks[i].eta), INT64_C(3610000000)),
                          tasks[i].wait);
 }
 END_TEST

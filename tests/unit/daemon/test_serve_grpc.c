@@ -41,7 +41,7 @@ START_TEST(texts_and_numbers_are_headers)
                                 "\1FF\0\0\0\0"
                                 "\1eS\0\0\0\0");
     ck_assert(!m->opaque);
-    ck_assert_int_eq(workers_headers(m, &out), 0);
+    ck_assert_int_eq(serve_grpc_headers(m, &out), 0);
     expect(&out, "s", "hi");
     expect(&out, "i", "7");
     expect(&out, "t", "1");
@@ -68,7 +68,7 @@ START_TEST(numbers_are_exact)
                                 "\1DD\2\0\0\0\7"
                                 "\1iI\0\1\x86\xa0");
     ck_assert(!m->opaque);
-    ck_assert_int_eq(workers_headers(m, &out), 0);
+    ck_assert_int_eq(serve_grpc_headers(m, &out), 0);
     expect(&out, "l", "9007199254740993");
     expect(&out, "n", "-9223372036854775808");
     expect(&out, "u", "18446744073709551615");
@@ -89,7 +89,7 @@ START_TEST(properties_are_headers)
     struct message *m = MESSAGE("\x86\xa8"
                                 "\4text\1c\2\xff\xfe\1m\1t\1a");
     ck_assert(!m->opaque);
-    ck_assert_int_eq(workers_headers(m, &out), 0);
+    ck_assert_int_eq(serve_grpc_headers(m, &out), 0);
     expect(&out, "content-type", "text");
     expect(&out, "correlation-id", "c");
     expect(&out, "reply-to", NULL);
@@ -108,7 +108,7 @@ START_TEST(opaque_properties_are_none)
     struct buf out = {0};
     struct message *m = MESSAGE("\x80\x00\x09short");
     ck_assert(m->opaque);
-    ck_assert_int_eq(workers_headers(m, &out), 0);
+    ck_assert_int_eq(serve_grpc_headers(m, &out), 0);
     ck_assert_uint_eq(out.n, 0);
     message_free(m);
     buf_fini(&out);

@@ -29,7 +29,7 @@ static bool say(enum side from)
 static void pump(void)
 {
     countdown = left;
-    (void)world_pump(&w.world);
+    (void)proxy_context_pump(&w.context);
     left = countdown;
     countdown = -1;
 }

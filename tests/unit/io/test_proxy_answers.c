@@ -100,11 +100,11 @@ static void get(const char *queue)
 
 static mono_t after(mono_t wait)
 {
-    talk.world.now += wait;
-    return world_answer_gets(&talk.world);
+    talk.context.now += wait;
+    return proxy_context_answer_gets(&talk.context);
 }
 
-/* A station sleeps while nobody works: who asks for one message now and then would never get any. */
+/* A service sleeps while nobody works: who asks for one message now and then would never get any. */
 START_TEST(a_get_waits_for_a_station_that_wakes)
 {
     talk_fresh();

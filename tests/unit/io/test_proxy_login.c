@@ -23,7 +23,7 @@ static bool lets_in(bool local, const char *mechanism, const char *response, siz
 {
     struct session s;
     talk_fresh();
-    session_init(&s, &talk.world, local);
+    session_init(&s, &talk.context, local);
     char hello[] = "AMQP\0\0\x09\x01";
     ck_assert_int_eq(session_input(&s, SIDE_CLIENT, hello, 8), 0);
     login(mechanism, response, n);
@@ -60,7 +60,7 @@ START_TEST(a_stranger_has_the_same_bounds)
     struct session s;
     char hello[] = "AMQP\0\0\x09\x01", megabyte[] = "\3\0\1\0\x10\0\0";
     talk_fresh();
-    session_init(&s, &talk.world, false);
+    session_init(&s, &talk.context, false);
     ck_assert_int_eq(session_input(&s, SIDE_CLIENT, hello, 8), 0);
     put_method(&talk_bytes, 0, AMQP_CONNECTION_TUNE_OK_METHOD, "wlw", 65535U, 0U, 0U);
     put_method(&talk_bytes, 101, AMQP_CHANNEL_OPEN_METHOD, "s", "");
@@ -102,7 +102,7 @@ START_TEST(a_stranger_teaches_nothing)
     talk_worker(1);
     proxy_world_put(&talk, 1);
     talk_pump();
-    session_init(&s, &talk.world, false);
+    session_init(&s, &talk.context, false);
     ck_assert_int_eq(session_input(&s, SIDE_CLIENT, hello, 8), 0);
     tell_runtime(&s);
     open_vhost(&s, "other");
@@ -126,7 +126,7 @@ START_TEST(amqp_1_0_is_a_tunnel)
     struct session s;
     char hello[] = "AMQP\3\1\0\0\0\0\0\x1f\2", answer[] = "AMQP\3\1\0\0";
     talk_fresh();
-    session_init(&s, &talk.world, true);
+    session_init(&s, &talk.context, true);
     ck_assert_int_eq(session_input(&s, SIDE_CLIENT, hello, 13), 0);
     ck_assert_int_eq(session_input(&s, SIDE_UPSTREAM, answer, 8), 0);
     ck_assert_int_eq(session_state(&s), SESSION_TUNNEL);
@@ -148,8 +148,8 @@ START_TEST(from_elsewhere_there_is_no_tunnel)
         struct session s;
         char hello[8];
         memcpy(hello, hellos[i / 2], sizeof hello);
-        talk.world.options.guest_anyone = i % 2;
-        session_init(&s, &talk.world, false);
+        talk.context.options.guest_anyone = i % 2;
+        session_init(&s, &talk.context, false);
         int r = session_input(&s, SIDE_CLIENT, hello, sizeof hello);
         ck_assert_int_eq(r, i % 2 ? 0 : ERR_PROTOCOL);
         ck_assert_uint_eq(outbox_bytes(&s.out[SIDE_UPSTREAM]), i % 2 ? 8 : 0);

@@ -451,7 +451,7 @@ static void goes_out(struct all *a, enum side to, unsigned most)
 
 static void step(struct all *a)
 {
-    a->w.world.now += MONO_MS;
+    a->w.context.now += MONO_MS;
     switch (below(a, 8)) {
     case 0: client_acts(a); break;
     case 1: rabbit_acts(a); break;
@@ -461,9 +461,9 @@ static void step(struct all *a)
     case 5: goes_out(a, SIDE_UPSTREAM, below(a, 5)); break;
     default:
         a->w.wakes = below(a, 3) == 0;
-        MUST(world_answer_gets(&a->w.world) > a->w.world.now);
-        MUST(world_end_returns(&a->w.world) > a->w.world.now);
-        (void)world_pump(&a->w.world);
+        MUST(proxy_context_answer_gets(&a->w.context) > a->w.context.now);
+        MUST(proxy_context_end_returns(&a->w.context) > a->w.context.now);
+        (void)proxy_context_pump(&a->w.context);
         break;
     }
     if (below(a, 8) == 0 && a->w.n_messages < MESSAGES - 1)
@@ -479,11 +479,11 @@ static void settle_down(struct all *a)
         comes_in(a, SIDE_CLIENT, &a->client.out, SIZE_MAX);
         goes_out(a, SIDE_UPSTREAM, UINT32_MAX);
         comes_in(a, SIDE_UPSTREAM, &a->rabbit.out, SIZE_MAX);
-        (void)world_answer_gets(&a->w.world);
-        (void)world_pump(&a->w.world);
+        (void)proxy_context_answer_gets(&a->w.context);
+        (void)proxy_context_pump(&a->w.context);
         goes_out(a, SIDE_CLIENT, UINT32_MAX);
-        a->w.world.now += 100 * MONO_MS;
-        (void)world_end_returns(&a->w.world);
+        a->w.context.now += 100 * MONO_MS;
+        (void)proxy_context_end_returns(&a->w.context);
     }
 }
 

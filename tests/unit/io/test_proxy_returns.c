@@ -16,8 +16,8 @@ static void cancel(const char *consumer)
 
 static mono_t after(mono_t wait)
 {
-    talk.world.now += wait;
-    mono_t next = world_end_returns(&talk.world);
+    talk.context.now += wait;
+    mono_t next = proxy_context_end_returns(&talk.context);
     talk_pump();
     return next;
 }
@@ -103,18 +103,18 @@ START_TEST(failures_are_timed)
     talk_worker(1);
     proxy_world_put(&talk, 1);
     talk_pump();
-    talk.world.now += 30 * MONO_S;
+    talk.context.now += 30 * MONO_S;
     requeue(1);
     after(60 * MONO_MS);
     ck_assert_uint_eq(talk.message[1].n_failed, 1);
     ck_assert(talk.message[1].duration_ms == 30000);
-    talk.world.now += 2 * MONO_S;
+    talk.context.now += 2 * MONO_S;
     talk_settle(AMQP_BASIC_REJECT_METHOD, 2, 0);
     ck_assert_int_eq(talk.message[1].state, PROXY_DISCARD);
     ck_assert(talk.message[1].duration_ms == 2000);
     proxy_world_put(&talk, 1);
     talk_pump();
-    talk.world.now += MONO_S;
+    talk.context.now += MONO_S;
     session_end(&talk.session, PROXY_FAIL);
     ck_assert_uint_eq(talk.message[2].n_failed, 1);
     ck_assert(talk.message[2].duration_ms < 0);
@@ -303,7 +303,7 @@ START_TEST(what_is_not_due_has_not_failed_with_its_worker)
     proxy_world_put(&talk, 1);
     talk_pump();
     ck_assert_uint_eq(session_begun(&talk.session), 0);
-    talk.world.now += 3601 * MONO_S;
+    talk.context.now += 3601 * MONO_S;
     ck_assert_uint_eq(session_begun(&talk.session), 1);
     session_end(&talk.session, PROXY_FAIL);
     ck_assert_uint_eq(talk.message[1].n_failed, 1);

@@ -374,7 +374,7 @@ START_TEST(events_tell_durations)
     event("celeryev", "task.succeeded", "[[[" SUCCEEDED("t3", "1"));
     event("celeryev", "task.succeeded", "");
     ck_assert(talk.message[3].event_ms == 0);
-    ck_assert_uint_eq(talk.world.stats.event_runtimes, 2);
+    ck_assert_uint_eq(talk.context.stats.event_runtimes, 2);
     talk_finish();
 }
 END_TEST
@@ -391,7 +391,7 @@ START_TEST(events_are_believed_rather_than_acks)
     for (uint64_t tag = 1; tag <= 3; tag++) {
         proxy_world_put(&talk, 1);
         talk_pump();
-        talk.world.now += tag == 3 ? 61 * MONO_S : MONO_S;
+        talk.context.now += tag == 3 ? 61 * MONO_S : MONO_S;
         talk_ack(tag, 0);
         if (tag == 1)
             event("celeryev", "task.succeeded", SUCCEEDED("t1", "0.5"));
@@ -400,7 +400,7 @@ START_TEST(events_are_believed_rather_than_acks)
     ck_assert(talk.message[1].duration_ms == 1000);
     ck_assert(talk.message[2].duration_ms < 0);
     ck_assert(talk.message[3].duration_ms == 61000);
-    ck_assert_uint_eq(talk.world.stats.evented_acks, 1);
+    ck_assert_uint_eq(talk.context.stats.evented_acks, 1);
     talk_finish();
 }
 END_TEST

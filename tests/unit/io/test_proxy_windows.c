@@ -69,7 +69,7 @@ START_TEST(another_queue_takes_no_room_from_the_work_queue)
     talk_upstream_delivers("d", 1, "u1");
     talk_pump();
     CLIENT_GETS("consume-ok consume-ok deliver d 1/0 u1 deliver c 2/0 o1");
-    talk.world.now += MONO_S;
+    talk.context.now += MONO_S;
     talk_ack(2, 0);
     talk_pump();
     CLIENT_GETS("deliver c 3/0 o2");
@@ -77,7 +77,7 @@ START_TEST(another_queue_takes_no_room_from_the_work_queue)
     talk_ack(3, 0);
     talk_pump();
     CLIENT_GETS("deliver c 4/0 o3");
-    talk.world.now += MONO_S;
+    talk.context.now += MONO_S;
     talk_ack(4, 0);
     ck_assert(talk.message[1].duration_ms < 0);
     ck_assert(talk.message[3].duration_ms == 1000);

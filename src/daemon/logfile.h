@@ -3,8 +3,8 @@
  * JSON object. Never blocks and never floods: at most LOGFILE_BURST lines per second and event name are written, and none when
  * the reader of a pipe does not keep up; what was dropped is counted and told by the next line.
  */
-#ifndef HARBINGER_DAEMON_LOG_H
-#define HARBINGER_DAEMON_LOG_H
+#ifndef HARBINGER_DAEMON_LOGFILE_H
+#define HARBINGER_DAEMON_LOGFILE_H
 
 #include "base/log.h"
 #include "base/mono.h"

@@ -1,0 +1,17 @@
+/* What the predictor knows about keys: the pages /keys and /why. Both functions return NULL if memory is short. */
+#ifndef HARBINGER_DAEMON_ADMIN_KEYS_H
+#define HARBINGER_DAEMON_ADMIN_KEYS_H
+
+#include "base/text.h"
+#include "daemon/daemon.h"
+
+#include <jansson.h>
+
+/* Describes the busiest keys, at most `limit` and HB_BUSY_LOOKED of them. Deliveries wait meanwhile, for about
+ * 8 microseconds per key. */
+json_t *keys_list(const struct daemon *d, size_t limit);
+
+/* Explains how the next job with this printed key would be ordered. */
+json_t *keys_explain(const struct daemon *d, struct text printed);
+
+#endif

@@ -1,0 +1,91 @@
+/*
+ * The daemon's statistics. stats_collect copies every number into a struct stats, and one table
+ * (stats_table.c) says under which metric and which member of /status each field appears.
+ *
+ * To add a number, give it a field here or in one of the embedded structs, and a row in the table.
+ */
+#ifndef HARBINGER_DAEMON_ADMIN_STATS_H
+#define HARBINGER_DAEMON_ADMIN_STATS_H
+
+#include "daemon/daemon_internal.h"
+
+#include <jansson.h>
+
+enum { STATS_N_LINKS = 2, STATS_N_MODES = 3, STATS_MAX_ADVICE = 5 };
+
+/* Texts and pointers are valid until the next event. */
+struct stats {
+    /* the daemon */
+    struct conf conf; /* a shallow copy, for the names and limits */
+    const char *version, *instance, *state, *not_ready;
+    bool ready;
+    double uptime_s;
+    uint64_t log_dropped;
+    struct {
+        uint64_t taken, refused;
+        const char *error, *waits_for_restart;
+    } reload;
+    struct listeners_stats listeners;
+    const struct listeners *proxy_clients;
+
+    /* the process; only after stats_collect_process */
+    struct {
+        bool memory_known, open_fds_known, max_fds_known;
+        double started_on, cpu_s, resident_bytes, virtual_bytes, open_fds, max_fds;
+    } process;
+
+    /* the vhost */
+    struct {
+        const char *name, *state, *peer;
+        bool up, blocked;
+        struct link_stats totals;
+    } links[STATS_N_LINKS];
+    bool topology_problem, topology_warning;
+    bool reports_consuming;
+    uint64_t report_messages;
+
+    /* the queue */
+    const char *backend_name, *mode;
+    bool in_mode[STATS_N_MODES];
+    struct {
+        struct intake_stats totals;
+        const char *state, *limited;
+        bool is_limited, shared;
+        uint32_t limit, window;
+        unsigned channels, channels_up;
+        size_t copying;
+    } intake;
+    struct backend_stats backend;
+    size_t work_retries; /* jobs that wait to be published again, including suspects */
+    double oldest_wait_s[CONF_MAX_LEVELS];
+    struct pipeline_stats pipeline;
+    struct hb_predictor_stats predictor;
+    double boundaries_ms[HB_LEVELS_MAX];
+    size_t n_boundaries;
+    struct {
+        const char *name;
+        bool is_sept, is_sept_with_broker;
+        double dial, min_dial, work_ratio;
+        double cap_ms; /* infinite if no estimate counts as large */
+    } policy;
+    struct snapshots_stats snapshots;
+    const char *snapshot_path;
+    uint64_t journal_lost;
+    bool no_reports, one_key, large_prefetch;
+    const char *advice[STATS_MAX_ADVICE];
+    size_t n_advice;
+};
+
+void stats_collect(const struct daemon *d, struct stats *out);
+/* Adds the figures that only /metrics has. It reads files under /proc. */
+void stats_collect_process(const struct daemon *d, struct stats *out);
+
+/* The value of the option `mode` with this index in in_mode. */
+const char *stats_mode_name(size_t index);
+
+/* Appends the text of /metrics. Returns 0 or ERR_NOMEM. */
+int stats_metrics(const struct stats *s, struct buf *out) MUST_CHECK;
+/* Returns the part of /status whose paths begin with `prefix`, or NULL if memory is short. */
+json_t *stats_json(const struct stats *s, const char *prefix);
+
+#endif

@@ -1,0 +1,167 @@
+#include "daemon/admin/stats.h"
+#include "io/os/clock.h"
+
+#include <harbinger/version.h>
+
+#include <dirent.h>
+#include <math.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+const char *stats_mode_name(size_t index)
+{
+    static const char *const names[STATS_N_MODES] = {[CONF_MODE_STATIC] = "static",
+                                                     [CONF_MODE_SHADOW] = "shadow",
+                                                     [CONF_MODE_PREDICTIVE] = "predictive"};
+    return names[index];
+}
+
+static void collect_intake(const struct queue *q, struct stats *s)
+{
+    s->intake.state = "not started";
+    s->intake.limited = q->limited;
+    s->intake.is_limited = q->limited[0] != '\0';
+    s->intake.shared = clock_now() < q->shared_until;
+    s->intake.channels = conf_intake_channels(q->options.conf);
+    s->intake.window = conf_intake_window(q->options.conf);
+    if (q->intake == NULL)
+        return;
+    s->intake.totals = *intake_stats(q->intake);
+    s->intake.state = intake_state_name(q->intake);
+    s->intake.limit = intake_limit_now(q->intake);
+    s->intake.channels_up = intake_channels_up(q->intake);
+    s->intake.copying = intake_n_copying(q->intake);
+}
+
+static void collect_predictor(struct hb_predictor *p, struct stats *s)
+{
+    const struct hb_predictor_options *o = hb_predictor_options(p);
+    const double *boundaries = hb_predictor_boundaries(p, &s->n_boundaries);
+    for (size_t i = 0; i < s->n_boundaries; i++)
+        s->boundaries_ms[i] = boundaries[i];
+    hb_predictor_stats(p, &s->predictor);
+    s->policy.is_sept = o->rule == HB_RULE_SEPT;
+    s->policy.name = s->policy.is_sept ? "sept" : "paper";
+    if (!s->policy.is_sept)
+        return;
+    const struct hb_workload *workload = hb_predictor_workload(p);
+    unsigned cap = hb_workload_cap(workload);
+    s->policy.is_sept_with_broker = s->backend.broker.present;
+    s->policy.dial = hb_workload_dial(workload);
+    s->policy.min_dial = o->min_dial;
+    s->policy.work_ratio = o->work_ratio;
+    s->policy.cap_ms = cap < HB_SIZE_CLASSES - 1 ? hb_size_class_from(cap) : (double)INFINITY;
+}
+
+static void collect_queue(const struct queue *q, struct stats *s)
+{
+    s->backend_name = q->backend->ops->name;
+    s->mode = stats_mode_name(q->options.conf->mode);
+    s->in_mode[q->options.conf->mode] = true;
+    collect_intake(q, s);
+    queue_backend_stats(q, &s->backend);
+    s->work_retries = s->backend.work.n_resend + s->backend.work.n_suspects;
+    for (size_t i = 0; i < ARRAY_SIZE(s->oldest_wait_s); i++)
+        s->oldest_wait_s[i] = (double)s->backend.broker.levels[i].oldest_wait_ns / (double)MONO_S;
+    s->pipeline = *pipeline_stats(q->pipeline);
+    collect_predictor(pipeline_predictor(q->pipeline), s);
+    snapshots_stats(q->snapshots, &s->snapshots);
+    s->snapshot_path = snapshots_path(q->snapshots);
+    s->journal_lost = journal_lost(q->journal);
+}
+
+static void collect_advice(const struct vhost *v, struct stats *s)
+{
+    const struct advice *a = &v->queue->advice;
+    const char *const texts[STATS_MAX_ADVICE] = {a->no_reports, v->topology_problem,
+                                                 v->queue->limited, a->one_key, a->large_prefetch};
+    for (size_t i = 0; i < ARRAY_SIZE(texts); i++)
+        if (texts[i] != NULL && texts[i][0] != '\0')
+            s->advice[s->n_advice++] = texts[i];
+    s->no_reports = a->no_reports != NULL;
+    s->one_key = a->one_key != NULL;
+    s->large_prefetch = a->large_prefetch != NULL;
+}
+
+static void collect_vhost(const struct vhost *v, struct stats *s)
+{
+    const struct link *const links[STATS_N_LINKS] = {v->consume, v->publish};
+    for (size_t i = 0; i < STATS_N_LINKS; i++) {
+        s->links[i].name = link_name(links[i]);
+        s->links[i].state = link_state_name(links[i]);
+        s->links[i].peer = link_peer(links[i]);
+        s->links[i].up = link_is_up(links[i]);
+        s->links[i].blocked = link_is_blocked(links[i]);
+        link_stats(links[i], &s->links[i].totals);
+    }
+    s->topology_problem = v->topology_problem[0] != '\0';
+    s->topology_warning = v->topology_warned;
+    s->reports_consuming = v->reports != NULL && reports_is_up(v->reports);
+    s->report_messages = v->reports != NULL ? reports_received(v->reports) : 0;
+    collect_queue(v->queue, s);
+    collect_advice(v, s);
+}
+
+void stats_collect(const struct daemon *d, struct stats *out)
+{
+    *out = (struct stats){
+        .conf = d->conf,
+        .version = HARBINGER_VERSION,
+        .instance = d->instance,
+        .state = sm_name(&d->sm),
+        .not_ready = daemon_not_ready(d),
+        .uptime_s = (double)(clock_now() - d->started_at) / (double)MONO_S,
+        .log_dropped = d->log.n_dropped,
+        .reload = {.taken = d->reloads,
+                   .refused = d->failed_reloads,
+                   .error = d->reload_error,
+                   .waits_for_restart = d->restart_keys.n > 0 ? d->restart_keys.p : ""},
+        .proxy_clients = &d->listeners,
+    };
+    out->ready = out->not_ready[0] == '\0';
+    listeners_stats(&d->listeners, &out->listeners);
+    collect_vhost(d->vhost, out);
+}
+
+/* ---- the process ---- */
+
+static void collect_memory(struct stats *s)
+{
+    unsigned long total = 0, resident = 0;
+    double page = (double)sysconf(_SC_PAGESIZE);
+    FILE *f = fopen("/proc/self/statm", "re");
+    if (f == NULL)
+        return;
+    s->process.memory_known = fscanf(f, "%lu %lu", &total, &resident) == 2; // NOLINT(cert-err34-c)
+    s->process.resident_bytes = (double)resident * page;
+    s->process.virtual_bytes = (double)total * page;
+    (void)fclose(f);
+}
+
+static void collect_descriptors(struct stats *s)
+{
+    struct rlimit limit = {0};
+    s->process.max_fds_known = getrlimit(RLIMIT_NOFILE, &limit) == 0;
+    s->process.max_fds = (double)limit.rlim_cur;
+    DIR *folder = opendir("/proc/self/fd");
+    if (folder == NULL)
+        return;
+    s->process.open_fds_known = true;
+    s->process.open_fds = -3; /* ".", ".." and the folder itself */
+    while (readdir(folder) != NULL)
+        s->process.open_fds++;
+    (void)closedir(folder);
+}
+
+void stats_collect_process(const struct daemon *d, struct stats *out)
+{
+    struct rusage u;
+    getrusage(RUSAGE_SELF, &u);
+    out->process.started_on = (double)d->started_on;
+    out->process.cpu_s = (double)(u.ru_utime.tv_sec + u.ru_stime.tv_sec) +
+                         (double)(u.ru_utime.tv_usec + u.ru_stime.tv_usec) / 1e6;
+    collect_memory(out);
+    collect_descriptors(out);
+}

@@ -1,0 +1,170 @@
+#include "daemon/admin/stats_parts.h"
+
+#include "io/http/json.h"
+
+#include <stdio.h>
+
+enum { MAX_CLIENTS = 1000 };
+
+/* ---- axes ---- */
+
+static size_t count_levels(const struct stats *s)
+{
+    return s->conf.levels;
+}
+
+static const char *name_levels(const struct stats *s, size_t index, char scratch[STAT_NAME_BYTES])
+{
+    snprintf(scratch, STAT_NAME_BYTES, "%zu", index);
+    return scratch;
+}
+
+const struct stat_axis stats_levels = {"level", count_levels, name_levels};
+
+static size_t count_boundaries(const struct stats *s)
+{
+    return s->n_boundaries;
+}
+
+static const char *name_boundaries(const struct stats *s, size_t index,
+                                   char scratch[STAT_NAME_BYTES])
+{
+    snprintf(scratch, STAT_NAME_BYTES, "%zu", index + 1);
+    return scratch;
+}
+
+const struct stat_axis stats_boundaries = {"level", count_boundaries, name_boundaries};
+
+static size_t count_links(const struct stats *s)
+{
+    return STATS_N_LINKS;
+}
+
+static const char *name_links(const struct stats *s, size_t index, char scratch[STAT_NAME_BYTES])
+{
+    return s->links[index].name;
+}
+
+const struct stat_axis stats_links = {"link", count_links, name_links};
+
+static size_t count_modes(const struct stats *s)
+{
+    return STATS_N_MODES;
+}
+
+static const char *name_modes(const struct stats *s, size_t index, char scratch[STAT_NAME_BYTES])
+{
+    return stats_mode_name(index);
+}
+
+const struct stat_axis stats_modes = {"mode", count_modes, name_modes};
+
+static size_t count_dead_reasons(const struct stats *s)
+{
+    return HB_N_DEAD_REASONS;
+}
+
+static const char *name_dead_reasons(const struct stats *s, size_t index,
+                                     char scratch[STAT_NAME_BYTES])
+{
+    return hb_dead_reason_name((enum hb_dead_reason)index);
+}
+
+const struct stat_axis stats_dead_reasons = {"reason", count_dead_reasons, name_dead_reasons};
+
+static size_t count_grpc_statuses(const struct stats *s)
+{
+    return ARRAY_SIZE(s->listeners.grpc.calls);
+}
+
+static const char *name_grpc_statuses(const struct stats *s, size_t index,
+                                      char scratch[STAT_NAME_BYTES])
+{
+    return grpc_status_name((unsigned)index);
+}
+
+const struct stat_axis stats_grpc_statuses = {"status", count_grpc_statuses, name_grpc_statuses};
+
+static size_t count_report_results(const struct stats *s)
+{
+    return PIPELINE_N_RESULTS;
+}
+
+static const char *name_report_results(const struct stats *s, size_t index,
+                                       char scratch[STAT_NAME_BYTES])
+{
+    return pipeline_report_result_name((enum pipeline_report_result)index);
+}
+
+const struct stat_axis stats_report_results = {"result", count_report_results, name_report_results};
+
+static size_t count_prediction_reasons(const struct stats *s)
+{
+    return HB_N_REASONS;
+}
+
+static const char *name_prediction_reasons(const struct stats *s, size_t index,
+                                           char scratch[STAT_NAME_BYTES])
+{
+    return hb_reason_name((enum hb_reason)index);
+}
+
+const struct stat_axis stats_prediction_reasons = {"reason", count_prediction_reasons,
+                                                   name_prediction_reasons};
+
+static size_t count_advice(const struct stats *s)
+{
+    return s->n_advice;
+}
+
+const struct stat_axis stats_pieces_of_advice = {NULL, count_advice, name_levels};
+
+/* ---- metrics ---- */
+
+void stats_build_info(const struct stats *s, struct metrics *m)
+{
+    const struct metrics_label labels[] = {{"version", s->version}, {"backend", s->backend_name}};
+    metrics_sample_u64(m, labels, ARRAY_SIZE(labels), 1);
+}
+
+void stats_job_durations(const struct stats *s, struct metrics *m)
+{
+    double bounds[PIPELINE_N_DURATION_BOUNDS];
+    for (size_t i = 0; i < ARRAY_SIZE(bounds); i++)
+        bounds[i] = pipeline_duration_bounds_ms[i] / 1000;
+    struct metrics_histogram h = {bounds, s->pipeline.durations, ARRAY_SIZE(bounds),
+                                  s->pipeline.duration_ms / 1000};
+    metrics_sample_histogram(m, NULL, 0, &h);
+}
+
+/* ---- JSON ---- */
+
+static void add_client(void *ctx, const struct proxy_client_row *r)
+{
+    json_t *row = json_pack(
+        "{s:o, s:o, s:o, s:s, s:I, s:I, s:o, s:I, s:I, s:I, s:b, s:b}", "peer", text_json(r->peer),
+        "user", text_json(r->user), "product", text_json(r->product), "state", r->state, "channels",
+        (json_int_t)r->channels, "consumers", (json_int_t)r->consumers, "window",
+        r->window == UINT32_MAX ? json_null() : json_integer((json_int_t)r->window), "in_flight",
+        (json_int_t)r->in_flight, "delivered", (json_int_t)r->delivered, "held_bytes",
+        (json_int_t)r->held_bytes, "paused_client", (int)r->paused_client, "paused_upstream",
+        (int)r->paused_upstream);
+    (void)json_array_append_new(ctx, row);
+}
+
+json_t *stats_proxy_clients(const struct stats *s)
+{
+    json_t *clients = json_array();
+    listeners_proxy_clients(s->proxy_clients, MAX_CLIENTS, add_client, clients);
+    return clients;
+}
+
+/* The budget is null if RabbitMQ orders the jobs, or if no job waits. */
+json_t *stats_budget(const struct stats *s)
+{
+    const struct hb_budget *b = &s->backend.broker.budget;
+    if (!s->backend.broker.has_budget)
+        return json_null();
+    return json_pack("{s:f, s:f, s:f, s:f}", "oldest_waited_ms", b->waited_ms, "overtaken_ms",
+                     b->delay_ms, "limit_ms", b->limit_ms, "workers", b->workers);
+}

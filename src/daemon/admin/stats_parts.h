@@ -1,0 +1,18 @@
+/* The axes of the table of statistics, and its values that are not a single field. */
+#ifndef HARBINGER_DAEMON_ADMIN_STATS_PARTS_H
+#define HARBINGER_DAEMON_ADMIN_STATS_PARTS_H
+
+#include "daemon/admin/stats_table.h"
+
+extern const struct stat_axis stats_levels, stats_boundaries, stats_links, stats_modes,
+    stats_dead_reasons, stats_grpc_statuses, stats_report_results, stats_prediction_reasons,
+    stats_pieces_of_advice;
+
+void stats_build_info(const struct stats *s, struct metrics *m);
+void stats_job_durations(const struct stats *s, struct metrics *m);
+
+/* These return NULL if memory is short. */
+json_t *stats_proxy_clients(const struct stats *s);
+json_t *stats_budget(const struct stats *s);
+
+#endif

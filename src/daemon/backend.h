@@ -1,0 +1,115 @@
+/*
+ * A backend takes deliveries from an intake, gets them to workers in a better order, and settles each one
+ * at its intake when that is safe. There are two:
+ *
+ *   backend/republish.c   `backend: rabbitmq`. It publishes into a priority queue, which workers consume.
+ *   backend/embedded.c    `backend: harbinger`. It keeps the deliveries and serves workers itself.
+ *
+ * The rest of the daemon knows them only through this interface. An implementation embeds a struct backend
+ * and has a row in backend/backends.c.
+ */
+#ifndef HARBINGER_DAEMON_BACKEND_H
+#define HARBINGER_DAEMON_BACKEND_H
+
+#include "base/compiler.h"
+#include "base/err.h"
+#include "base/mono.h"
+#include "base/notifier.h"
+#include "core/pipeline/job.h"
+
+#include <stdbool.h>
+
+struct backend;
+struct backend_stats;
+struct conf;
+struct delivery;
+struct intake;
+struct link;
+struct listeners;
+struct log_sink;
+struct pipeline;
+struct topology_report;
+
+/* What a queue lends to its backend. All of it outlives the backend, except the listeners: they are
+ * freed first, after the backend was drained. */
+struct backend_context {
+    const struct conf *conf;
+    const struct log_sink *log;
+    struct link *consume, *publish;
+    struct pipeline *pipeline;
+    struct listeners *listeners; /* may be NULL if no workers are to be served */
+};
+
+enum { BACKEND_FULL = 1 };
+
+struct backend_ops {
+    const char *name; /* the value of the option `backend` */
+
+    /* Returns 0 if the backend has taken the delivery. It must then call delivery_settle exactly once.
+     * After BACKEND_FULL or an error, the intake offers the delivery again when `room` notifies. The
+     * delivery may belong to any intake. */
+    int (*submit)(struct backend *b, struct delivery *d, const struct job *job, mono_t now);
+
+    /* Sets how much the queue's intake takes. It is called when the intake has started, whenever its
+     * limitation changes, and once a second, until the backend is drained. */
+    void (*size_intake)(struct backend *b, struct intake *intake);
+    /* What happens while intake_limitation gives a reason, as the first half of a sentence. */
+    const char *limited_effect;
+
+    /* The daemon stops. The backend takes nothing more, and returns the deliveries that are not under
+     * way. */
+    void (*drain)(struct backend *b);
+    void (*stats)(const struct backend *b, struct backend_stats *out); /* `out` is zeroed */
+    /* Requeues the deliveries that are left. The intake must still exist. */
+    void (*free)(struct backend *b);
+
+    /* ---- optional ---- */
+
+    void (*tick)(struct backend *b, mono_t now); /* once a second */
+    /* Why the backend cannot pass jobs on, or "" if it can. */
+    const char *(*not_ready)(const struct backend *b);
+    /* The queues and exchanges at RabbitMQ have been checked. */
+    void (*topology_checked)(struct backend *b, const struct topology_report *report);
+
+    /* ---- when an intake loses a channel ----
+     *
+     * RabbitMQ then delivers that channel's messages again. A backend that has deliveries only briefly
+     * sets `drop_stale`, and forgets them. A backend that keeps them for long sets the other four, and
+     * the intake matches each redelivery to the delivery that the backend still has. */
+
+    void (*drop_stale)(struct backend *b);
+
+    /* Whether no worker has started the job. */
+    bool (*is_waiting)(struct backend *b, const struct delivery *d);
+    /* Hands a waiting job back to the intake. Returns false if a worker has started it. */
+    bool (*withdraw)(struct backend *b, struct delivery *d);
+    /* No worker may start a waiting job between `suspend` and `resume`. */
+    void (*suspend)(struct backend *b, struct delivery *d);
+    void (*resume)(struct backend *b, struct delivery *d);
+};
+
+struct backend {
+    const struct backend_ops *ops;
+    struct notifier room; /* the backend accepts deliveries again */
+};
+
+static inline void backend_init(struct backend *b, const struct backend_ops *ops)
+{
+    b->ops = ops;
+    notifier_init(&b->room);
+}
+
+static inline void backend_free(struct backend *b)
+{
+    if (b == NULL)
+        return;
+    notifier_fini(&b->room);
+    b->ops->free(b);
+}
+
+static inline bool backend_keeps_deliveries(const struct backend *b)
+{
+    return b->ops->withdraw != NULL;
+}
+
+#endif

@@ -1,0 +1,12 @@
+/* How much the intake takes with `backend: rabbitmq`. */
+#ifndef HARBINGER_DAEMON_BACKEND_REPUBLISH_PREFETCH_H
+#define HARBINGER_DAEMON_BACKEND_REPUBLISH_PREFETCH_H
+
+#include "daemon/backend.h"
+#include "daemon/backend/stats.h"
+
+/* Implements backend_ops.size_intake. *stalled_depth is kept between calls, and starts at 0. */
+void republish_size_intake(const struct backend_context *context, const struct backend_stats *s,
+                           uint32_t *stalled_depth, struct intake *intake);
+
+#endif

@@ -1,0 +1,48 @@
+/* What a backend reports about itself. Texts are valid until the next event. */
+#ifndef HARBINGER_DAEMON_BACKEND_STATS_H
+#define HARBINGER_DAEMON_BACKEND_STATS_H
+
+#include "config/conf.h"
+#include "daemon/backend/parking.h"
+#include "daemon/backend/queue_depth.h"
+
+#include <harbinger/broker.h>
+
+/* Publishing into work.queue or work.exchange. */
+struct work_stats {
+    bool present;
+    const char *queue;
+    const char *state;  /* "flowing", "paused" or "trial" */
+    const char *reason; /* why publishing fails, or "" */
+    bool failing;       /* there is such a reason */
+    uint64_t published; /* including repeats */
+    uint64_t confirmed, returned, nacked, lost;
+    uint64_t without_headers; /* sent without Harbinger's headers, which did not fit the frame */
+    uint64_t expired;         /* discarded because their own expiration passed */
+    uint64_t pauses;
+    size_t n_resend;   /* wait to be published again */
+    size_t n_suspects; /* wait to be published one by one, or to be parked */
+    uint32_t unconfirmed;
+    bool depth_known;
+    struct queue_depth_value depth;
+};
+
+/* The broker that is linked into the daemon. */
+struct broker_stats {
+    bool present;
+    struct hb_broker_stats totals;
+    struct hb_level_stats levels[CONF_MAX_LEVELS];
+    bool has_budget;
+    struct hb_budget budget;
+    uint64_t expired; /* discarded because their own expiration passed */
+};
+
+struct backend_stats {
+    const char
+        *order; /* what waiting jobs are sorted by: "priorities", "keys", "levels" or "fifo" */
+    struct parking_stats parking;
+    struct work_stats work;
+    struct broker_stats broker;
+};
+
+#endif

@@ -1,0 +1,88 @@
+/*
+ * A queue is one RabbitMQ queue that Harbinger reorders, with everything that belongs to it:
+ *
+ *   intake ─► backend ─► workers
+ *                │ ▲
+ *                ▼ │
+ *             pipeline ─► journal, snapshots
+ *
+ *   starting   The vhost has not yet confirmed that the queues and exchanges exist.
+ *   running    The intake consumes.
+ *   stopping   The daemon stops. Jobs that are under way can still finish.
+ */
+#ifndef HARBINGER_DAEMON_QUEUE_H
+#define HARBINGER_DAEMON_QUEUE_H
+
+#include "base/log.h"
+#include "base/sm.h"
+#include "config/conf.h"
+#include "config/to_topology.h"
+#include "core/pipeline/pipeline.h"
+#include "daemon/advice.h"
+#include "daemon/backend.h"
+#include "daemon/backend/stats.h"
+#include "daemon/intake/intake.h"
+#include "daemon/learn/journal.h"
+#include "daemon/learn/snapshots.h"
+
+enum queue_state { QUEUE_STARTING, QUEUE_RUNNING, QUEUE_STOPPING };
+
+/* All of it is borrowed. */
+struct queue_options {
+    const struct conf *conf;
+    const struct log_sink *log;
+    struct link *consume, *publish;
+    struct listeners *listeners;
+    /* The intake is drained and has no unacked delivery left. This is called from inside a settlement. */
+    void (*on_idle)(void *ctx);
+    void *ctx;
+};
+
+/* Only queue.c changes the fields. The statistics read them. */
+struct queue {
+    struct queue_options options;
+    struct sm sm;
+    struct topology_of topology; /* what must exist at RabbitMQ, and what is known about it */
+    struct pipeline *pipeline;
+    struct backend *backend;
+    struct intake *intake;   /* NULL while starting */
+    struct journal *journal; /* NULL without journal.path */
+    struct snapshots *snapshots;
+    struct advice advice;
+    char limited[720];   /* why the intake takes less than it could, or "" */
+    bool intake_stopped; /* by queue_stop_intake */
+
+    /* Only for a backend that keeps its deliveries. */
+    mono_t renew_after;        /* the age at which deliveries are renewed; 0 for never */
+    struct queue_depth *depth; /* counts the intake's consumers */
+    int own_consumers;   /* how many of them were ours when RabbitMQ was asked; -1 if unknown */
+    mono_t shared_until; /* the intake counts as having other consumers until then */
+};
+
+/* Loads the snapshot and creates the backend. Returns 0, or a negative code with `err` set. */
+int queue_new(const struct queue_options *o, struct queue **out, struct err *err) MUST_CHECK;
+/* Call it after listeners_fini, and before the links are freed. NULL does nothing. */
+void queue_free(struct queue *q);
+
+/* Call it when the topology has been checked. The first call starts the intake. Returns 0 or a negative
+ * code. */
+int queue_topology_checked(struct queue *q, const struct topology_report *report) MUST_CHECK;
+
+/* Call it once a second. */
+void queue_tick(struct queue *q, mono_t now);
+/* Applies the options that can change while the daemon runs. */
+void queue_reload(struct queue *q);
+
+/* Takes no new jobs until the next start. Workers still get the jobs that are already here. */
+void queue_stop_intake(struct queue *q);
+/* Takes no new jobs and returns the waiting ones. If the intake has started, on_idle follows. */
+void queue_drain(struct queue *q);
+
+/* Why jobs do not flow, or "" if they do. The text is valid until the next event. */
+const char *queue_not_ready(const struct queue *q);
+/* Whether something fails in a way that a missing queue or exchange would explain. */
+bool queue_may_lack_topology(const struct queue *q);
+size_t queue_unacked(const struct queue *q);
+void queue_backend_stats(const struct queue *q, struct backend_stats *out);
+
+#endif

@@ -1,0 +1,79 @@
+/*
+ * The servers that workers connect to: the AMQP proxy (amqp.c) and gRPC (grpc.c). They belong to the daemon,
+ * and start to listen when a backend offers them jobs. With `backend: rabbitmq` none does, because workers
+ * consume from RabbitMQ.
+ */
+#ifndef HARBINGER_DAEMON_SERVE_LISTENERS_H
+#define HARBINGER_DAEMON_SERVE_LISTENERS_H
+
+#include "base/compiler.h"
+#include "base/err.h"
+#include "base/log.h"
+#include "config/conf.h"
+#include "core/pipeline/scheduler.h"
+#include "io/grpc/server.h"
+#include "io/proxy/server.h"
+
+struct event_base;
+
+/* A queue whose jobs the listeners hand out. A message that has an owner is a struct delivery. */
+struct job_source {
+    const struct conf *conf;
+    struct scheduler *scheduler;
+
+    /* Workers have pulled or settled. It is called once per turn of the event loop. */
+    void (*used)(void *ctx);
+    /* A worker has returned a job, and no other worker has pulled it yet. */
+    void (*returned)(void *ctx);
+    /* A basic.get has found no job. It waits if this returns true. */
+    bool (*expects_more)(void *ctx);
+    void *ctx;
+};
+
+struct listeners {
+    /* The daemon sets these. */
+    struct event_base *base;
+    const struct log_sink *log;
+    const struct conf *conf;
+    void (*on_drain_request)(void *ctx); /* an operator has called Drain over gRPC */
+    void *ctx;
+
+    struct serve_grpc *grpc; /* NULL unless it listens */
+    struct serve_amqp *amqp; /* NULL unless it listens */
+    bool drain_requested;
+    bool stopping; /* the daemon stops, so no more jobs are handed out */
+};
+
+struct listeners_stats {
+    bool has_grpc, has_proxy;
+    const char *grpc_address, *proxy_address;
+    struct rpc_stats grpc;
+    struct proxy_stats proxy;
+};
+
+/* Starts the configured servers. `source` must outlive them. Returns 0, or a negative code with `err` set. */
+int listeners_serve(struct listeners *l, const struct job_source *source,
+                    struct err *err) MUST_CHECK;
+
+/* Stops handing out jobs. Workers can still settle the jobs that they have. */
+void listeners_drain(struct listeners *l);
+/* Also refuses new gRPC calls. */
+void listeners_close(struct listeners *l);
+/* Disconnects all workers. Their jobs go back to the scheduler. */
+void listeners_fini(struct listeners *l);
+
+/* Reads certificates and tokens again. A failure is logged, and the old ones stay in use. */
+void listeners_reload(struct listeners *l);
+
+/* How many more jobs the workers would take now. Sets *asked if a worker has asked for a job since the
+ * previous call. */
+uint64_t listeners_free_slots(struct listeners *l, bool *asked);
+
+void listeners_stats(const struct listeners *l, struct listeners_stats *out);
+
+/* Calls `each` for the oldest `limit` clients of the proxy. Returns the number of all its clients. */
+size_t listeners_proxy_clients(const struct listeners *l, size_t limit,
+                               void (*each)(void *ctx, const struct proxy_client_row *row),
+                               void *ctx);
+
+#endif
