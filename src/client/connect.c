@@ -1,6 +1,8 @@
 #include "client/connect.h"
 
+#include "base/err.h"
 #include "client/peer.h"
+#include "io/net/tls_setup.h"
 #include "io/os/clock.h"
 
 #include <errno.h>
@@ -157,33 +159,22 @@ static void tls_words(const SSL *ssl, const char *what, char *why, size_t size)
              reason != NULL ? reason : "");
 }
 
-/* An address is looked for among the certificate's addresses, and is no server name to be sent. */
-static bool expect(SSL *ssl, const char *name)
-{
-    return X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), name) == 1 ||
-           (SSL_set_tlsext_host_name(ssl, name) == 1 && SSL_set1_host(ssl, name) == 1);
-}
-
 static SSL *tls_new(const struct hb_client_options *o, const char *host, int fd, char *why,
                     size_t size)
 {
     static const unsigned char h2[] = {2, 'h', '2'};
     bool named = o->server_name != NULL && o->server_name[0] != '\0';
-    SSL *ssl = NULL;
-    SSL_CTX *ctx = SSL_CTX_new(TLS_client_method());
-    if (ctx == NULL)
-        return NULL;
-    SSL_CTX_set_min_proto_version(ctx, TLS1_2_VERSION);
-    SSL_CTX_set_mode(ctx, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
-    SSL_CTX_set_verify(ctx, SSL_VERIFY_PEER, NULL);
-    if (SSL_CTX_load_verify_locations(ctx, o->ca_file, NULL) != 1)
+    SSL_CTX *ctx = NULL;
+    int r = tls_setup_client(o->ca_file, &ctx);
+    if (r == ERR_INVALID)
         snprintf(why, size, "TLS: cannot read certificates from '%s'", o->ca_file);
-    else
-        ssl = SSL_new(ctx);
+    if (r < 0)
+        return NULL;
+    SSL *ssl = SSL_new(ctx);
     SSL_CTX_free(ctx);
     if (ssl == NULL)
         return NULL;
-    if (!expect(ssl, named ? o->server_name : host)) {
+    if (!tls_setup_expect(ssl, named ? o->server_name : host)) {
         SSL_free(ssl);
         return NULL;
     }

@@ -1,10 +1,9 @@
 #include "io/net/tls.h"
 
 #include "io/net/tls_internal.h"
+#include "io/net/tls_setup.h"
 
-#include <arpa/inet.h>
 #include <openssl/err.h>
-#include <openssl/x509v3.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -24,18 +23,12 @@ static int refuse(SSL_CTX *ctx, const char *what, const char *path, struct err *
     return err_set(e, ERR_INVALID, "%s '%s': %s", what, path, reason != NULL ? reason : "refused");
 }
 
-/* An end without TLS's goodbye is as good as one with it: AMQP and HTTP/2 know where they end. */
-static SSL_CTX *context(const SSL_METHOD *method)
+/* Idle connections release their buffers. An EOF without close_notify counts as a clean close,
+ * because AMQP and HTTP/2 detect truncation themselves. */
+static void tune(SSL_CTX *ctx)
 {
-    ERR_clear_error();
-    SSL_CTX *ctx = SSL_CTX_new(method);
-    if (ctx == NULL)
-        return NULL;
-    SSL_CTX_set_min_proto_version(ctx, TLS1_2_VERSION);
-    SSL_CTX_set_mode(ctx, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER |
-                              SSL_MODE_RELEASE_BUFFERS);
+    SSL_CTX_set_mode(ctx, SSL_MODE_RELEASE_BUFFERS);
     SSL_CTX_set_options(ctx, SSL_OP_IGNORE_UNEXPECTED_EOF);
-    return ctx;
 }
 
 /* OpenSSL would ask at the terminal, and a daemon would stand still until somebody answers. */
@@ -66,9 +59,10 @@ int tls_listener(const char *certificate, const char *key, SSL_CTX **out, struct
     *out = NULL;
     if (!given(certificate))
         return 0;
-    SSL_CTX *ctx = context(TLS_server_method());
+    SSL_CTX *ctx = tls_setup_context(TLS_server_method());
     if (ctx == NULL)
         return err_set(e, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+    tune(ctx);
     int r = present(ctx, certificate, key, e);
     if (r == 0)
         *out = ctx;
@@ -86,16 +80,19 @@ SSL *tls_accept(SSL_CTX *ctx)
 int tls_caller_read(struct tls_caller *c, struct err *e)
 {
     const struct tls_trust *t = &c->trust;
-    SSL_CTX *ctx = context(TLS_client_method());
-    if (ctx == NULL)
+    const char *ca_file = given(t->ca_file) ? t->ca_file : NULL;
+    SSL_CTX *ctx = NULL;
+    int r = tls_setup_client(ca_file, &ctx);
+    if (r == ERR_NOMEM)
         return err_set(e, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
-    if (!given(t->ca_file) && SSL_CTX_set_default_verify_paths(ctx) != 1)
-        return refuse(ctx, "authorities", "of the system", e);
-    if (given(t->ca_file) && SSL_CTX_load_verify_file(ctx, t->ca_file) != 1)
-        return refuse(ctx, "authorities", t->ca_file, e);
-    if (!t->anyone) /* else OpenSSL looks, too, but nobody asks what it saw */
+    if (r < 0)
+        return refuse(NULL, "authorities", ca_file != NULL ? ca_file : "of the system", e);
+    tune(ctx);
+    if (t->anyone)
+        SSL_CTX_set_verify(ctx, SSL_VERIFY_NONE, NULL);
+    else
         SSL_CTX_set_verify(ctx, SSL_VERIFY_PEER, tls_on_verify);
-    int r = given(t->certificate) ? present(ctx, t->certificate, t->key, e) : 0;
+    r = given(t->certificate) ? present(ctx, t->certificate, t->key, e) : 0;
     if (r < 0)
         return r;
     SSL_CTX_free(c->ctx);
@@ -109,20 +106,6 @@ void tls_caller_fini(struct tls_caller *c)
     *c = (struct tls_caller){0};
 }
 
-/* An address is no server name: it is not sent, and looked for among the certificate's addresses. */
-static bool expect(SSL *ssl, const char *name)
-{
-    unsigned char address[sizeof(struct in6_addr)];
-    union { /* OpenSSL's macro is not const, but only reads */
-        const char *in;
-        void *out;
-    } sent = {.in = name};
-    if (inet_pton(AF_INET, name, address) == 1 || inet_pton(AF_INET6, name, address) == 1)
-        return X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), name) == 1;
-    long named = SSL_ctrl(ssl, SSL_CTRL_SET_TLSEXT_HOSTNAME, TLSEXT_NAMETYPE_host_name, sent.out);
-    return named == 1 && SSL_set1_host(ssl, name) == 1;
-}
-
 SSL *tls_connect(const struct tls_caller *c, const char *host, struct tls_peer *peer)
 {
     *peer = (struct tls_peer){.trust = &c->trust};
@@ -131,7 +114,7 @@ SSL *tls_connect(const struct tls_caller *c, const char *host, struct tls_peer *
     SSL *ssl = SSL_new(c->ctx);
     if (ssl == NULL)
         return NULL;
-    if (!expect(ssl, peer->name) || SSL_set_app_data(ssl, peer) != 1) {
+    if (!tls_setup_expect(ssl, peer->name) || SSL_set_app_data(ssl, peer) != 1) {
         SSL_free(ssl);
         return NULL;
     }
