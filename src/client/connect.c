@@ -2,6 +2,7 @@
 
 #include "base/err.h"
 #include "client/peer.h"
+#include "io/net/hostport.h"
 #include "io/net/tls_setup.h"
 #include "io/os/clock.h"
 
@@ -23,25 +24,6 @@
 /* Nothing that was sent is acknowledged: then the server's host is gone. TCP alone would try for a
  * quarter of an hour. */
 #define GONE_AFTER_MS 60000
-
-/* HOST:PORT or [HOST]:PORT into its parts; false when it is of another form. */
-static bool split(const char *address, char host[256], char port[8])
-{
-    const char *colon = strrchr(address, ':');
-    if (colon == NULL || colon == address || colon[1] == '\0' || strlen(colon + 1) > 5)
-        return false;
-    const char *from = address, *to = colon;
-    if (*from == '[' && to[-1] == ']') {
-        from++;
-        to--;
-    }
-    if (to - from >= 256 || to == from)
-        return false;
-    memcpy(host, from, (size_t)(to - from));
-    host[to - from] = '\0';
-    snprintf(port, 8, "%s", colon + 1);
-    return true;
-}
 
 /* Waits until the descriptor is ready for `events`; false when time is over. */
 static bool wait_for(int fd, short events, mono_t until)
@@ -213,7 +195,8 @@ static void make_patient(int fd)
 int connect_server(const struct hb_client_options *o, mono_t until, struct wire *out, char *why,
                    size_t size)
 {
-    char host[256], port[8];
+    char host[256];
+    struct hostport parts;
     const char *path = connect_unix_path(o->address);
     if (path != NULL) {
         *out = (struct wire){.fd = -1};
@@ -222,12 +205,14 @@ int connect_server(const struct hb_client_options *o, mono_t until, struct wire 
         make_patient(out->fd);
         return 0;
     }
-    if (!split(o->address, host, port)) {
+    if (!hostport_split(o->address, &parts) || parts.host.n == 0 || parts.host.n >= sizeof host ||
+        parts.port[0] == '\0' || strlen(parts.port) > 5) {
         snprintf(why, size, "the address is not of the form HOST:PORT or unix:PATH");
         return -1;
     }
+    snprintf(host, sizeof host, "%.*s", (int)parts.host.n, parts.host.p);
     struct wire w = {.fd = -1};
-    if (connect_any(host, port, until, &w.fd, why, size) < 0)
+    if (connect_any(host, parts.port, until, &w.fd, why, size) < 0)
         return -1;
     if (o->ca_file == NULL) {
         make_patient(w.fd);

@@ -3,6 +3,7 @@
 #include "config/conf_internal.h"
 
 #include "base/err.h"
+#include "io/net/hostport.h"
 
 #include <harbinger/broker.h>
 #include <harbinger/predictor.h>
@@ -217,6 +218,7 @@ static bool check_rpc(const struct conf *c, struct conf_errors *errors)
 
 static bool check_proxy(const struct conf *c, struct conf_errors *errors)
 {
+    struct hostport at;
     bool fine = true;
     if (c->proxy.listen[0] != '\0' && c->backend != CONF_BACKEND_HARBINGER) {
         disagree(c, errors, "proxy.listen", "backend",
@@ -225,7 +227,7 @@ static bool check_proxy(const struct conf *c, struct conf_errors *errors)
         fine = false;
     }
     if (c->proxy.listen[0] != '\0' && strcmp(c->proxy.listen, c->rpc.listen) == 0 &&
-        strcmp(strrchr(c->proxy.listen, ':'), ":0") != 0) {
+        hostport_split(c->proxy.listen, &at) && strcmp(at.port, "0") != 0) {
         disagree(c, errors, "proxy.listen", "rpc.listen",
                  "proxy.listen: is rpc.listen too; expected an address of its own");
         fine = false;

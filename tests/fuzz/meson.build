@@ -17,6 +17,7 @@ fuzz_targets = {
   'config': config_dep,
   'copy': declare_dependency(sources: files('../../src/daemon/intake/copy.c'), dependencies: amqp_dep), # not the whole daemon
   'h2': rpc_world_dep,
+  'hostport': wire_dep,
   'http': http_dep,
   'proto': rpc_world_dep,
   'proxy_chan': proxy_world_dep,

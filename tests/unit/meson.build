@@ -38,6 +38,7 @@ unit_tests = {
     'store': os_dep,
     'saver': os_dep,
     'address': net_dep,
+    'hostport': wire_dep,
     'http': http_dep,
     'query': http_dep,
     'metrics': http_dep,

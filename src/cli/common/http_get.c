@@ -1,11 +1,13 @@
 #include "cli/common/http_get.h"
 
 #include "cli/common/cli.h"
+#include "io/net/hostport.h"
 
 #include <event2/buffer.h>
 #include <event2/bufferevent_ssl.h>
 #include <event2/event.h>
 #include <event2/http.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -26,20 +28,17 @@ static void on_answer(struct evhttp_request *r, void *ctx)
         a->body = json_loadb(text, n, 0, NULL);
 }
 
-/* HOST:PORT or [HOST]:PORT. Returns the port, 0 when it is of another form. */
-static unsigned short split(const char *address, char host[256])
+/* Copies the host of `address` and returns its port, or 0 if libevent cannot be given the address. */
+static unsigned short endpoint_of(const char *address, char host[256])
 {
-    const char *colon = strrchr(address, ':');
-    size_t n = colon != NULL ? (size_t)(colon - address) : 0;
-    int port = colon != NULL ? atoi(colon + 1) : 0;
-    if (n == 0 || n >= 256 || port < 1 || port > 65535)
+    struct hostport parts;
+    if (!hostport_split(address, &parts))
         return 0;
-    if (address[0] == '[' && address[n - 1] == ']') {
-        address++;
-        n -= 2;
-    }
-    memcpy(host, address, n);
-    host[n] = '\0';
+    size_t written = parts.host.n + (parts.bracketed ? 2 : 0);
+    int port = atoi(parts.port);
+    if (written == 0 || written >= 256 || port < 1 || port > 65535)
+        return 0;
+    snprintf(host, 256, "%.*s", (int)parts.host.n, parts.host.p);
     return (unsigned short)port;
 }
 
@@ -71,7 +70,7 @@ static bool send_request(struct evhttp_connection *c, const struct http_question
 static bool ask_on(struct event_base *base, const struct http_question *q, struct http_answer *out)
 {
     char host[256];
-    unsigned short port = split(q->address, host);
+    unsigned short port = endpoint_of(q->address, host);
     struct bufferevent *io = port != 0 ? secure(q, base, host, out) : NULL;
     if (port == 0 || (q->tls != NULL && io == NULL))
         return false;

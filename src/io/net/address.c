@@ -1,6 +1,7 @@
 #include "io/net/address.h"
 
 #include "base/num.h"
+#include "io/net/hostport.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -25,17 +26,16 @@ static bool set(union address *a, bool is_six, const char *host, uint16_t port)
 
 int address_parse(const char *text, union address *out, struct err *e)
 {
-    const char *colon = strrchr(text, ':');
+    struct hostport parts;
     char host[INET6_ADDRSTRLEN];
     uint64_t port;
-    if (colon == NULL || num_parse_u64(colon + 1, strlen(colon + 1), &port) < 0 || port > 65535)
+    if (!hostport_split(text, &parts) || num_parse_u64(parts.port, strlen(parts.port), &port) < 0 ||
+        port > 65535)
         return err_set(e, ERR_INVALID, "'%s' is not ADDRESS:PORT", text);
-    bool is_six = text[0] == '[' && colon[-1] == ']';
-    int n = (int)(colon - text) - (is_six ? 2 : 0);
-    snprintf(host, sizeof host, "%.*s", n, text + is_six);
+    snprintf(host, sizeof host, "%.*s", (int)parts.host.n, parts.host.p);
     if (strcmp(host, "localhost") == 0)
         snprintf(host, sizeof host, "127.0.0.1");
-    if (n < (int)sizeof host && set(out, is_six, host, (uint16_t)port))
+    if (parts.host.n < sizeof host && set(out, parts.bracketed, host, (uint16_t)port))
         return 0;
     return err_set(e, ERR_INVALID, "'%s' is not an IP address in '%s' (IPv6 stands in brackets)",
                    host, text);

@@ -1,5 +1,5 @@
 # The client library needs this part, and has no libevent.
-wire_lib = static_library('wire', 'tls_setup.c', 'wire.c', dependencies: [base_dep, dep_openssl])
+wire_lib = static_library('wire', 'hostport.c', 'tls_setup.c', 'wire.c', dependencies: [base_dep, dep_openssl])
 wire_dep = declare_dependency(link_with: wire_lib, dependencies: [base_dep, dep_openssl])
 
 net_uses = [os_dep, wire_dep, dep_event, dep_event_extra, dep_openssl]
