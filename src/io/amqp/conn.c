@@ -237,8 +237,6 @@ static void on_turn(evutil_socket_t fd, short what, void *arg)
     c->turn_pending = false;
     if (c->abort_pending)
         conn_finish(c, &c->abort_why);
-    if (c->resolved && c->sm.state == CONN_RESOLVING)
-        conn_resolved(c);
     flush_channels(c);
     if (c->close_pending && c->sm.state == CONN_UP && !c->life.dead)
         begin_close(c);

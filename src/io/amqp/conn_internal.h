@@ -8,6 +8,7 @@
 #include "io/amqp/conn.h"
 #include "io/amqp/life.h"
 #include "io/amqp/uri.h"
+#include "io/net/connector.h"
 #include "io/net/tls.h"
 
 struct bufferevent;
@@ -30,11 +31,6 @@ enum conn_state {
 /* One whole frame always fits behind a part of another. */
 #define CONN_RX_BYTES ((size_t)2 * CODEC_FRAME_MAX)
 
-/* What the resolver calls back with: it may outlive the connection. */
-struct conn_query {
-    struct conn *conn; /* NULL: nobody waits any more */
-};
-
 struct conn {
     struct sm sm;
     struct life life;
@@ -46,11 +42,9 @@ struct conn {
     size_t login_bytes; /* size of the frame that carried it */
     mono_t timeout_for;
 
-    struct evdns_base *dns;   /* while resolving a name */
-    struct conn_query *query; /* its question, until the answer */
-    bool resolved;
-    int resolve_error, connect_error;
-    struct addrinfo *addresses, *address; /* all, and the next to try */
+    struct connector *connector; /* NULL unless resolving or connecting */
+    struct connector_host host;  /* the URI's host and port, borrowed by the connector */
+    struct evdns_base *dns;      /* NULL unless the host is a name */
 
     struct bufferevent *bev;
     struct event *readable; /* without TLS; with it libevent reads */
@@ -90,20 +84,17 @@ void conn_start_beat(struct conn *c);
 /* After life_enter: frees it when that was asked for meanwhile. */
 void conn_leave(struct conn *c);
 
-/* socket.c: it is c->bev from now on; the one before is the caller's to free. */
-void conn_use(struct conn *c, struct bufferevent *bev);
+/* socket.c: takes ownership of the connected socket `fd`, and starts TLS or AMQP on it. */
+void conn_adopt_socket(struct conn *c, int fd);
 
 /* connect.c: c->bev becomes the connection's socket, or conn_fail says why not. */
 void conn_connect(struct conn *c);
-/* Goes on with what the resolver said. */
-void conn_resolved(struct conn *c);
-/* The latest attempt failed, with c->connect_error: the next address. */
-void conn_try_next(struct conn *c);
-/* Frees the addresses and the resolver. */
+/* Frees the connector and the resolver. */
 void conn_stop_connecting(struct conn *c);
 
-/* conn_tls.c: TLS on the connected socket; the events of c->bev tell the rest. */
-void conn_secure(struct conn *c);
+/* conn_tls.c: returns a bufferevent that owns `fd` and runs the TLS handshake on it. Returns NULL
+ * when out of memory; the caller then still owns `fd`. */
+struct bufferevent *conn_secure(struct conn *c, int fd) MUST_CHECK;
 /* Why TLS ended it: false when it did not. */
 bool conn_tls_failed(struct conn *c);
 

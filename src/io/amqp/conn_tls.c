@@ -8,21 +8,13 @@
 
 #include <string.h>
 
-void conn_secure(struct conn *c)
+struct bufferevent *conn_secure(struct conn *c, int fd)
 {
-    evutil_socket_t fd = bufferevent_getfd(c->bev);
     SSL *ssl = tls_connect(c->o.tls, c->uri.host, &c->peer);
-    struct bufferevent *secure =
-        ssl != NULL ? bufferevent_openssl_socket_new(c->base, fd, ssl, BUFFEREVENT_SSL_CONNECTING,
-                                                     BEV_OPT_CLOSE_ON_FREE)
-                    : NULL;
-    if (secure == NULL) {
-        conn_fail(c, LOSS_NOMEM, "no memory for TLS");
-        return;
-    }
-    bufferevent_setfd(c->bev, -1); /* or it would close the socket */
-    bufferevent_free(c->bev);
-    conn_use(c, secure);
+    if (ssl == NULL)
+        return NULL;
+    return bufferevent_openssl_socket_new(c->base, fd, ssl, BUFFEREVENT_SSL_CONNECTING,
+                                          BEV_OPT_CLOSE_ON_FREE);
 }
 
 /* Under TLS 1.3 a broker says only after the handshake that it does not like our certificate. */

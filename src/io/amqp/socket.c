@@ -100,11 +100,6 @@ static void take_in(struct conn *c, size_t n)
 static void on_socket_error(struct conn *c, short what)
 {
     int error = (what & BEV_EVENT_TIMEOUT) != 0 ? ETIMEDOUT : EVUTIL_SOCKET_ERROR();
-    if (c->sm.state == CONN_CONNECTING) {
-        c->connect_error = error;
-        conn_try_next(c);
-        return;
-    }
     if (c->uri.tls && conn_tls_failed(c))
         return;
     const char *words = (what & BEV_EVENT_EOF) != 0 ? "the broker closed the socket"
@@ -160,16 +155,8 @@ static int start_reading(struct conn *c)
     return c->readable != NULL && event_add(c->readable, NULL) == 0 ? 0 : ERR_NOMEM;
 }
 
-static void on_connected(struct conn *c)
+static void start_protocol(struct conn *c)
 {
-    int yes = 1;
-    setsockopt(bufferevent_getfd(c->bev), IPPROTO_TCP, TCP_NODELAY, &yes, sizeof yes);
-    if (c->uri.tls && c->sm.state == CONN_CONNECTING) {
-        sm_move(&c->sm, CONN_SECURING);
-        conn_secure(c);
-        return;
-    }
-    bufferevent_set_timeouts(c->bev, NULL, NULL);
     bufferevent_enable(c->bev, EV_WRITE);
     sm_move(&c->sm, CONN_START);
     if (start_reading(c) < 0 || buf_append(&c->tx, "AMQP\0\0\x09\x01", 8) < 0)
@@ -183,16 +170,28 @@ static void on_event(struct bufferevent *bev, short what, void *arg)
     struct conn *c = arg;
     (void)bev;
     life_enter(&c->life);
-    if ((what & BEV_EVENT_CONNECTED) != 0)
-        on_connected(c);
+    if ((what & BEV_EVENT_CONNECTED) != 0) /* the TLS handshake is complete */
+        start_protocol(c);
     else if ((what & (BEV_EVENT_EOF | BEV_EVENT_ERROR | BEV_EVENT_TIMEOUT)) != 0)
         on_socket_error(c, what);
     conn_leave(c);
 }
 
-void conn_use(struct conn *c, struct bufferevent *bev)
+void conn_adopt_socket(struct conn *c, int fd)
 {
-    c->bev = bev;
-    bufferevent_setcb(bev, on_read, NULL, on_event, c);
-    bufferevent_set_max_single_write(bev, 1 << 20);
+    int yes = 1;
+    setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof yes);
+    c->bev = c->uri.tls ? conn_secure(c, fd)
+                        : bufferevent_socket_new(c->base, fd, BEV_OPT_CLOSE_ON_FREE);
+    if (c->bev == NULL) {
+        evutil_closesocket(fd);
+        conn_fail(c, LOSS_NOMEM, "no memory for %s", c->uri.tls ? "TLS" : "the socket");
+        return;
+    }
+    bufferevent_setcb(c->bev, on_read, NULL, on_event, c);
+    bufferevent_set_max_single_write(c->bev, 1 << 20);
+    if (c->uri.tls)
+        sm_move(&c->sm, CONN_SECURING);
+    else
+        start_protocol(c);
 }

@@ -23,11 +23,20 @@ struct connector {
     struct evutil_addrinfo *addresses, *address;
     struct question *question;
     int fd;
-    struct event *event; /* connected, too late, or time to begin */
+    struct event *event;  /* the socket is connected, has failed or has timed out */
+    struct event *resume; /* continues from the loop: at the start, and after a lookup */
+    bool started;
+    enum connector_failure failure;
     const char *error;
 };
 
 static void try_host(struct connector *c);
+
+static void note_failure(struct connector *c, enum connector_failure failure, const char *error)
+{
+    c->failure = failure;
+    c->error = error;
+}
 
 static void drop_event(struct connector *c)
 {
@@ -54,6 +63,8 @@ void connector_free(struct connector *c)
         return;
     if (c->question != NULL)
         c->question->connector = NULL;
+    if (c->resume != NULL)
+        event_free(c->resume);
     drop_event(c);
     drop_addresses(c);
     if (c->fd >= 0)
@@ -64,11 +75,11 @@ void connector_free(struct connector *c)
 static void end(struct connector *c, int fd)
 {
     struct connector_options o = c->o;
-    size_t host = c->host;
-    const char *error = c->error;
+    struct connector_result result = {
+        .fd = fd, .host = c->host, .failure = c->failure, .error = c->error};
     c->fd = -1;
     connector_free(c);
-    o.done(o.ctx, fd, host, error);
+    o.done(o.ctx, &result);
 }
 
 static void try_address(struct connector *c);
@@ -95,25 +106,40 @@ static void on_connected(evutil_socket_t fd, short what, void *ctx)
         end(c, c->fd);
         return;
     }
-    c->error = strerror(error);
+    note_failure(c, CONNECTOR_UNREACHABLE, strerror(error));
     leave_address(c);
     try_address(c);
+}
+
+/* Computes the time limit of the current address. Returns false if the address has no limit. */
+static bool address_limit(const struct connector *c, struct timeval *out)
+{
+    mono_t shares = 1;
+    if (c->o.share_timeout) {
+        if (c->address->ai_next == NULL)
+            return false;
+        for (const struct evutil_addrinfo *a = c->addresses; a != NULL; a = a->ai_next)
+            shares++;
+    }
+    *out = mono_timeval(c->o.timeout / shares);
+    return true;
 }
 
 /* False when it failed at once. */
 static bool begin_connect(struct connector *c)
 {
     const struct evutil_addrinfo *a = c->address;
-    struct timeval limit = mono_timeval(c->o.timeout);
+    struct timeval limit;
+    bool limited = address_limit(c, &limit);
     c->fd = socket(a->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (c->fd < 0 ||
         (connect(c->fd, a->ai_addr, (socklen_t)a->ai_addrlen) != 0 && errno != EINPROGRESS)) {
-        c->error = strerror(errno);
+        note_failure(c, CONNECTOR_UNREACHABLE, strerror(errno));
         return false;
     }
     c->event = event_new(c->o.base, c->fd, EV_WRITE, on_connected, c);
-    if (c->event == NULL || event_add(c->event, &limit) < 0) {
-        c->error = strerror(ENOMEM);
+    if (c->event == NULL || event_add(c->event, limited ? &limit : NULL) < 0) {
+        note_failure(c, CONNECTOR_UNREACHABLE, strerror(ENOMEM));
         return false;
     }
     return true;
@@ -141,6 +167,17 @@ static void try_address(struct connector *c)
 
 /* ---- one host ---- */
 
+/* Tries the addresses of the current host. A failed lookup leaves none, so the next host follows. */
+static void try_addresses(struct connector *c)
+{
+    c->address = c->addresses;
+    if (c->addresses != NULL && c->o.resolved != NULL)
+        c->o.resolved(c->o.ctx);
+    try_address(c);
+}
+
+/* The resolver is on the stack here, possibly inside evdns_getaddrinfo. The connector continues
+ * from the loop, so that `done` may free the resolver. */
 static void on_resolved(int r, struct evutil_addrinfo *addresses, void *ctx)
 {
     struct question *q = ctx;
@@ -153,9 +190,9 @@ static void on_resolved(int r, struct evutil_addrinfo *addresses, void *ctx)
     }
     c->question = NULL;
     if (r != 0)
-        c->error = evutil_gai_strerror(r);
-    c->addresses = c->address = r == 0 ? addresses : NULL;
-    try_address(c);
+        note_failure(c, CONNECTOR_UNRESOLVED, evutil_gai_strerror(r));
+    c->addresses = r == 0 ? addresses : NULL;
+    event_active(c->resume, EV_TIMEOUT, 0);
 }
 
 static void try_host(struct connector *c)
@@ -168,29 +205,33 @@ static void try_host(struct connector *c)
                                     .ai_flags = EVUTIL_AI_NUMERICHOST | EVUTIL_AI_NUMERICSERV};
     snprintf(port, sizeof port, "%u", h->port);
     if (evutil_getaddrinfo(h->host, port, &hints, &c->addresses) == 0) {
-        c->address = c->addresses;
-        try_address(c);
+        try_addresses(c);
         return;
     }
     c->addresses = NULL;
     hints.ai_flags = EVUTIL_AI_NUMERICSERV;
+    struct evdns_base *dns = c->o.resolver(c->o.ctx);
     struct question *q = malloc(sizeof *q);
-    if (q == NULL || *c->o.dns == NULL) {
+    if (q == NULL || dns == NULL) {
         free(q);
-        c->error = "no resolver";
+        note_failure(c, CONNECTOR_NO_RESOLVER, "no resolver");
         next_host(c);
         return;
     }
     q->connector = c;
     c->question = q;
-    (void)evdns_getaddrinfo(*c->o.dns, h->host, port, &hints, on_resolved, q);
+    (void)evdns_getaddrinfo(dns, h->host, port, &hints, on_resolved, q);
 }
 
-/* From the loop: what fails at once must not be told before connector_new has returned. */
-static void on_begin(evutil_socket_t fd, short what, void *ctx)
+/* The first host is tried from the loop, so that `done` never runs before connector_new returns. */
+static void on_resume(evutil_socket_t fd, short what, void *ctx)
 {
     struct connector *c = ctx;
-    drop_event(c);
+    if (c->started) {
+        try_addresses(c);
+        return;
+    }
+    c->started = true;
     try_host(c);
 }
 
@@ -202,12 +243,12 @@ struct connector *connector_new(const struct connector_options *o)
     c->o = *o;
     c->host = o->first;
     c->fd = -1;
-    c->error = "no address";
-    c->event = event_new(o->base, -1, EV_TIMEOUT, on_begin, c);
-    if (c->event == NULL) {
+    note_failure(c, CONNECTOR_UNRESOLVED, "no address");
+    c->resume = event_new(o->base, -1, EV_TIMEOUT, on_resume, c);
+    if (c->resume == NULL) {
         connector_free(c);
         return NULL;
     }
-    event_active(c->event, EV_TIMEOUT, 0);
+    event_active(c->resume, EV_TIMEOUT, 0);
     return c;
 }

@@ -56,8 +56,16 @@ void hosts_judge(struct proxy_conn *c, enum side ended)
 
 /* ---- the way there ---- */
 
-static void on_connected(void *ctx, int fd, size_t host, const char *error)
+static struct evdns_base *current_resolver(void *ctx)
 {
+    const struct proxy_conn *c = ctx;
+    return c->server->dns;
+}
+
+static void on_connected(void *ctx, const struct connector_result *result)
+{
+    int fd = result->fd;
+    size_t host = result->host;
     struct proxy_conn *c = ctx;
     struct proxy_server *s = c->server;
     SSL *ssl = NULL;
@@ -66,7 +74,7 @@ static void on_connected(void *ctx, int fd, size_t host, const char *error)
     session_touch(&c->session);
     proxy_server_wake(s);
     if (fd < 0) {
-        failed(c, host, error);
+        failed(c, host, result->error);
         return;
     }
     came_to(c, host);
@@ -90,11 +98,11 @@ void hosts_connect(struct proxy_conn *c)
     c->host = s->context.now < s->first_until ? s->first_host : 0;
     proxy_server_renew_resolver(s);
     struct connector_options o = {.base = s->base,
-                                  .dns = &s->dns,
                                   .hosts = s->hosts,
                                   .n_hosts = s->context.options.n_upstreams,
                                   .first = c->host,
                                   .timeout = s->context.options.connect_timeout,
+                                  .resolver = current_resolver,
                                   .done = on_connected,
                                   .ctx = c};
     c->connector = connector_new(&o);
