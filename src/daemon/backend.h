@@ -66,7 +66,8 @@ struct backend_ops {
     /* ---- optional ---- */
 
     void (*tick)(struct backend *b, mono_t now); /* once a second */
-    /* Why the backend cannot pass jobs on, or "" if it can. */
+    /* Why the connection that the backend needs is unusable, or "" if it is usable. A failing
+     * destination is reported through `stats`. */
     const char *(*not_ready)(const struct backend *b);
     /* The queues and exchanges at RabbitMQ have been checked. */
     void (*topology_checked)(struct backend *b, const struct topology_report *report);

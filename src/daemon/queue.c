@@ -228,27 +228,29 @@ size_t queue_unacked(const struct queue *q)
     return q->intake != NULL ? intake_stats(q->intake)->unacked : 0;
 }
 
-static bool is_full_of_stuck_jobs(const struct queue *q)
+static bool is_full_of_stuck_jobs(const struct queue *q, size_t n_stuck)
 {
-    struct backend_stats s;
-    queue_backend_stats(q, &s);
-    return s.parking.n_stuck > 0 && s.parking.n_stuck == queue_unacked(q) &&
-           intake_is_full(q->intake);
+    return n_stuck > 0 && n_stuck == queue_unacked(q) && intake_is_full(q->intake);
 }
 
+/* A cause is reported before its effects: without a connection, for example, parking fails too. */
 const char *queue_not_ready(const struct queue *q)
 {
     const struct backend *b = q->backend;
+    struct backend_stats s;
     if (q->sm.state != QUEUE_RUNNING)
         return sm_name(&q->sm);
-    if (is_full_of_stuck_jobs(q))
-        return "messages that cannot be parked fill the intake's window";
     const char *reason = b->ops->not_ready != NULL ? b->ops->not_ready(b) : "";
-    if (reason[0] != '\0' || intake_is_up(q->intake))
+    if (reason[0] != '\0')
         return reason;
-    return intake_is_frozen(q->intake) && q->limited[0] != '\0'
-               ? q->limited
-               : "the intake queue is not consumed";
+    if (!intake_is_up(q->intake))
+        return intake_is_frozen(q->intake) && q->limited[0] != '\0'
+                   ? q->limited
+                   : "the intake queue is not consumed";
+    queue_backend_stats(q, &s);
+    if (is_full_of_stuck_jobs(q, s.parking.n_stuck))
+        return "messages that cannot be parked fill the intake's window";
+    return s.work.failing ? s.work.reason : "";
 }
 
 bool queue_may_lack_topology(const struct queue *q)

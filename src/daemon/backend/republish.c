@@ -401,7 +401,7 @@ static const char *not_ready(const struct backend *backend)
         return "the publishing connection is not up yet";
     if (link_is_blocked(link))
         return "RabbitMQ has blocked publishing (memory or disk alarm)";
-    return failure(b);
+    return "";
 }
 
 static void stats(const struct backend *backend, struct backend_stats *out)
