@@ -16,18 +16,18 @@ struct pipeline {
     struct pipeline_rules rules;
     struct hb_predictor *predictor;
     unsigned default_level, shadow_level;
-    bool weighs; /* the predictor keeps accounts of the work as a whole: its rule is SEPT */
+    bool is_sept; /* the predictor's rule is SEPT, so it also tracks the workload as a whole */
     struct hash_seed seed;
     uint64_t instance, sequence;
     struct seen *seen;
     struct pipeline_stats stats;
     struct pipeline_observer observer;
 
-    /* The running period of pipeline_advise. */
+    /* The period that pipeline_advise is observing. */
     struct {
-        mono_t ends_at; /* 0: none has begun */
+        mono_t ends_at; /* 0 until the first period begins */
         uint64_t jobs, reports;
-        uint64_t first_key; /* hash */
+        uint64_t first_key; /* the hash of the period's first key */
         bool mixed_keys;
     } period;
 };
@@ -44,10 +44,10 @@ struct pipeline *pipeline_new(const struct pipeline_options *o, struct err *err)
         goto out;
     pl->rules = o->rules;
     pl->default_level = o->predictor.default_level;
-    pl->weighs = o->predictor.rule == HB_RULE_SEPT;
-    /* SEPT leaves most of the work in the last level. Who goes back to shadow mode in a backlog
-     * wants nobody else to overtake it. */
-    pl->shadow_level = pl->weighs ? o->predictor.levels - 1 : pl->default_level;
+    pl->is_sept = o->predictor.rule == HB_RULE_SEPT;
+    /* SEPT puts most of the work into the last level. If an operator switches back to shadow mode
+     * during a backlog, new jobs must not overtake that work, so they get the last level too. */
+    pl->shadow_level = pl->is_sept ? o->predictor.levels - 1 : pl->default_level;
     pl->seed = o->seed;
     pl->instance = o->instance;
     pl->observer = o->observer;
@@ -211,7 +211,8 @@ static void count_duration(struct pipeline_stats *s, double ms)
     s->duration_ms += ms;
 }
 
-/* What was predicted at ingress is compared with what came of it before that teaches anything. */
+/* Scores the prediction that was made when the job arrived, and only then learns the duration.
+ * Returns false if the predictor refuses the sample. */
 static bool observe(struct pipeline *pl, const struct hb_lesson *l, mono_t now)
 {
     if (l->predicted)
@@ -233,8 +234,8 @@ static bool censor(struct pipeline *pl, struct hb_key key, struct hb_key parent,
     return marked;
 }
 
-/* An id is optional; one that is there must be ours. The drift signals need what was predicted at
- * ingress. */
+/* A report need not have an id, but an id that is present must be in Harbinger's format. The id
+ * carries the prediction that was made when the job arrived, which drift detection needs. */
 static enum pipeline_report_result learn(struct pipeline *pl, const struct report *r,
                                          const struct key *key, mono_t now)
 {
@@ -246,7 +247,7 @@ static enum pipeline_report_result learn(struct pipeline *pl, const struct repor
     else if (seen_add(pl->seen, hash_bytes(&pl->seed, r->id.p, r->id.n)))
         return PIPELINE_DUPLICATE;
 
-    struct hb_lesson lesson = {
+    struct hb_lesson sample = {
         .key = whole(key),
         .parent = parent(key),
         .predicted = id.estimate_us != ID_NO_ESTIMATE,
@@ -254,37 +255,40 @@ static enum pipeline_report_result learn(struct pipeline *pl, const struct repor
         .estimate_ms = (double)id.estimate_us / 1000,
         .duration_ms = r->duration_ms,
     };
-    return observe(pl, &lesson, now) ? PIPELINE_LEARNED : PIPELINE_MALFORMED;
+    return observe(pl, &sample, now) ? PIPELINE_LEARNED : PIPELINE_MALFORMED;
 }
 
-/* The prediction was of the job, not of this attempt: it is scored when the job is done. */
+/* The prediction was for the whole job, not for this attempt, so it is scored only when the job
+ * succeeds. */
 void pipeline_learn_failure(struct pipeline *pl, const struct hb_lesson *l, mono_t now)
 {
-    struct hb_lesson lesson = {.key = l->key, .parent = l->parent, .duration_ms = l->duration_ms};
-    if (pl->weighs && l->duration_ms <= pl->rules.max_duration_ms &&
+    struct hb_lesson sample = {.key = l->key, .parent = l->parent, .duration_ms = l->duration_ms};
+    if (pl->is_sept && l->duration_ms <= pl->rules.max_duration_ms &&
         l->duration_ms > hb_predictor_estimate(pl->predictor, l->key, l->parent))
-        (void)observe(pl, &lesson, now);
+        (void)observe(pl, &sample, now);
 }
 
-/* Its id stays unused, for the attempt that succeeds. */
+/* Handles the report of a failed attempt. Its id is not remembered, so that the report of a later,
+ * successful attempt does not count as a duplicate. */
 static enum pipeline_report_result take_error(struct pipeline *pl, const struct report *r,
                                               mono_t now)
 {
     struct key key;
     if (r->has_duration && key_parse(r->key, pl->rules.key.families, &key) == 0) {
-        struct hb_lesson lesson = {
+        struct hb_lesson sample = {
             .key = whole(&key), .parent = parent(&key), .duration_ms = r->duration_ms};
-        pipeline_learn_failure(pl, &lesson, now);
+        pipeline_learn_failure(pl, &sample, now);
     }
     return PIPELINE_ERROR;
 }
 
-/* Of a job that was given up; 0: nobody knows. What no job may take is the work of another clock. */
+/* How long a job ran before it timed out, or 0 if that is unknown. A duration above max_duration_ms
+ * is taken for a clock error. */
 static double given_up_after_ms(const struct pipeline *pl, const struct report *r)
 {
-    bool said =
+    bool known =
         r->has_duration && r->duration_ms > 0 && r->duration_ms <= pl->rules.max_duration_ms;
-    return said ? r->duration_ms : 0;
+    return known ? r->duration_ms : 0;
 }
 
 static enum pipeline_report_result take_report(struct pipeline *pl, const struct report *r,
@@ -327,7 +331,8 @@ void pipeline_learn(struct pipeline *pl, const struct hb_lesson *l, mono_t now)
         pl->stats.settled++;
 }
 
-/* The accounts are of messages that were estimated when they came. */
+/* The workload statistics cover only jobs that had an estimate when they arrived. So a job from a
+ * log is first predicted and scored as if it had just arrived. */
 static void learn_workload(struct pipeline *pl, const struct key *key, double duration_ms,
                            mono_t at)
 {
@@ -345,7 +350,7 @@ void pipeline_learn_history(struct pipeline *pl, const struct job *job, double d
     struct text label;
     char scratch[JOB_SCRATCH_BYTES];
     key_of(&pl->rules.key, job, &key, &label, scratch);
-    if (pl->weighs)
+    if (pl->is_sept)
         learn_workload(pl, &key, duration_ms, at);
     (void)hb_predictor_observe(pl->predictor, whole(&key), parent(&key), duration_ms, at);
 }
@@ -384,7 +389,7 @@ const char *pipeline_report_result_name(enum pipeline_report_result r)
     return names[r];
 }
 
-/* ---- is it of any use? ---- */
+/* ---- advice about the set-up ---- */
 
 bool pipeline_advise(struct pipeline *pl, mono_t now, struct pipeline_advice *out)
 {

@@ -33,19 +33,20 @@
 
 enum pipeline_mode { PIPELINE_STATIC, PIPELINE_SHADOW, PIPELINE_PREDICTIVE };
 
-/* Whether the priority that a producer set itself stands. `nonzero`: Celery sends 0 where its user
- * set none. */
+/* Whether a priority that the producer has set overrides the level. `nonzero` exists because Celery
+ * sends 0 when its user has set no priority. */
 enum pipeline_respect { PIPELINE_RESPECT_NEVER, PIPELINE_RESPECT_NONZERO, PIPELINE_RESPECT_ALWAYS };
 
-/* What may change while running. Everything is borrowed and must outlive the pipeline, or its
- * replacement by pipeline_set_rules. */
+/* The settings that can change at run time. Everything is borrowed, and must stay valid until the
+ * pipeline is freed or pipeline_set_rules replaces the rules. */
 struct pipeline_rules {
     enum pipeline_mode mode;
     enum pipeline_respect respect_priority;
     struct key_rules key;
-    double max_duration_ms; /* longer reports are refused (they are the work of another clock) */
+    double max_duration_ms; /* a longer duration is refused as a clock error */
 
-    /* The level for a label in static mode; negative: none. NULL: no map. */
+    /* Returns the level of a label in static mode, or a negative number if the label has none. The
+     * pointer is NULL if there is no map. */
     int (*static_level)(const void *ctx, struct text label);
     const void *static_ctx;
 };
@@ -57,15 +58,15 @@ struct decision {
     double estimate_ms; /* the duration to order the job by; negative if there is none */
     bool keep_priority; /* the producer's priority applies instead of `level` */
     uint8_t priority;   /* the producer's priority; larger is served first */
-    struct hb_prediction prediction; /* what the predictor said, whatever the mode made of it */
+    struct hb_prediction prediction; /* the predictor's answer, even if the mode ignores it */
     struct key key;
 };
 
-/* Is called for each committed decision and each learned duration. The journal uses it. Either all of the
- * functions are set, or none. */
+/* The observer is called for each committed decision, each learned duration and each timeout. The
+ * journal uses it. Set either all of the functions or none. */
 struct pipeline_observer {
-    void (*decided)(void *ctx, const struct decision *t, mono_t now);
-    void (*learned)(void *ctx, const struct hb_lesson *lesson, mono_t now);
+    void (*decided)(void *ctx, const struct decision *decision, mono_t now);
+    void (*learned)(void *ctx, const struct hb_lesson *sample, mono_t now);
     void (*timed_out)(void *ctx, struct hb_key key, struct hb_key parent, double at_least_ms,
                       mono_t now);
     void *ctx;
@@ -73,15 +74,15 @@ struct pipeline_observer {
 
 struct pipeline_options {
     struct pipeline_rules rules;
-    struct hb_predictor_options predictor; /* levels and default_level are the pipeline's too */
+    struct hb_predictor_options predictor; /* the pipeline also uses its levels and default_level */
     size_t remembered_ids;                 /* 0..2^27 */
     uint64_t instance;                     /* random; differs between replicas and restarts */
     struct hash_seed seed;                 /* random */
     struct pipeline_observer observer;
 };
 
-/* What became of a report. All but the first teach no duration; by the rule SEPT, an error and a
- * timeout may. */
+/* The result of processing a report. Only the first one means that the duration was learned, except
+ * that the rule SEPT may also learn from an error or a timeout. */
 #define PIPELINE_REPORT_MAP(X)                                                                \
     X(PIPELINE_LEARNED, "learned")                                                            \
     X(PIPELINE_ERROR, "error")         /* the job failed */                                   \
@@ -100,43 +101,46 @@ enum pipeline_report_result {
         PIPELINE_N_RESULTS
 };
 
-/* The word of the list above; never NULL. */
+/* Returns the result's name from the list above, never NULL. */
 const char *pipeline_report_result_name(enum pipeline_report_result r);
 
-/* Why a message has its level: the predictor's reasons, and three of the pipeline's own. */
+/* A decision's reason is one of the predictor's reasons, or one of these three. */
 #define PIPELINE_REASON_STATIC   "static"
 #define PIPELINE_REASON_SHADOW   "shadow"
 #define PIPELINE_REASON_PRODUCER "producer_priority"
 
-/* What the durations are counted by: upper edges in ms; one more count is for what is longer. */
+/* The histogram of durations has these upper bounds, in ms, and one more bucket for longer
+ * durations. */
 #define PIPELINE_N_DURATION_BOUNDS 13
 extern const double pipeline_duration_bounds_ms[PIPELINE_N_DURATION_BOUNDS];
 
 struct pipeline_stats {
-    uint64_t jobs;                    /* decided */
-    uint64_t by_level[HB_LEVELS_MAX]; /* ... with this level */
-    uint64_t kept_priority;           /* ... whose producer's priority stands (not in by_level) */
+    uint64_t jobs;                    /* committed decisions */
+    uint64_t by_level[HB_LEVELS_MAX]; /* those jobs by level, except kept_priority */
+    uint64_t kept_priority;           /* jobs that kept their producer's priority */
     uint64_t
         by_predicted[HB_LEVELS_MAX]; /* jobs by the level that predictive mode would give them */
-    uint64_t durations[PIPELINE_N_DURATION_BOUNDS + 1]; /* learned */
+    uint64_t durations[PIPELINE_N_DURATION_BOUNDS + 1]; /* histogram of the learned durations */
     double duration_ms;                                 /* their sum */
-    uint64_t reports[PIPELINE_N_RESULTS]; /* elements of reports, by what became of them */
-    uint64_t no_id;        /* learned without an id, so that a duplicate cannot be told */
-    uint64_t settled;      /* learned by pipeline_learn */
-    uint64_t overrun;      /* marked by pipeline_censor */
-    size_t remembered_ids; /* now */
+    uint64_t reports[PIPELINE_N_RESULTS];               /* single reports, by result */
+    uint64_t no_id;        /* reports learned without an id, so not checked for duplicates */
+    uint64_t settled;      /* durations learned by pipeline_learn */
+    uint64_t overrun;      /* expired leases recorded by pipeline_censor */
+    size_t remembered_ids; /* ids that are currently kept to detect duplicates */
 };
 
 struct pipeline;
 
-/* NULL with `err` set when memory is short or an option is out of range. Free with pipeline_free. */
+/* Returns NULL with `err` set if memory is short or an option is out of range. Free the result with
+ * pipeline_free. */
 struct pipeline *pipeline_new(const struct pipeline_options *o, struct err *err) MUST_CHECK;
 void pipeline_free(struct pipeline *pl);
 
-/* New rules from now on; what was learned stays. */
+/* Replaces the rules. What has been learned is kept. */
 void pipeline_set_rules(struct pipeline *pl, const struct pipeline_rules *rules);
 
-/* The predictor, for its stats, its keys and its snapshot. Belongs to the pipeline. */
+/* Gives access to the predictor's statistics, keys and snapshot. The pipeline owns the
+ * predictor. */
 struct hb_predictor *pipeline_predictor(struct pipeline *pl);
 const struct pipeline_stats *pipeline_stats(struct pipeline *pl);
 
@@ -154,40 +158,43 @@ void pipeline_commit(struct pipeline *pl, const struct decision *decision, mono_
 void pipeline_choose_level(const struct pipeline *pl, const struct hb_prediction *p,
                            struct text label, struct decision *decision);
 
-/* What the pipeline would let a message of this key be ordered by now, in ms; negative: nothing, as in all
- * modes but the predictive one. Changes nothing. */
+/* Returns the duration in ms by which a job with this key would be ordered now. The result is
+ * negative if there is no estimate or the mode is not predictive. The call has no side effects. */
 double pipeline_estimate(struct pipeline *pl, struct hb_key key, struct hb_key parent);
 
-/* Learns from one report body (one object or a list), or from one report that came as fields (NULL:
- * it was none). */
+/* pipeline_report_body learns from a JSON body, which is one report or a list of reports.
+ * pipeline_report learns from one parsed report, and counts NULL as a malformed one. */
 void pipeline_report_body(struct pipeline *pl, const char *body, size_t n, mono_t now);
 void pipeline_report(struct pipeline *pl, const struct report *report, mono_t now);
 
-/* Learns the duration of a settled attempt, and scores what was predicted for it. One above
- * max_duration_ms counts as a report that is too long. */
-void pipeline_learn(struct pipeline *pl, const struct hb_lesson *lesson, mono_t now);
+/* Learns the duration of an acknowledged attempt, and scores its prediction. A duration above
+ * max_duration_ms is counted as a report that is too long. */
+void pipeline_learn(struct pipeline *pl, const struct hb_lesson *sample, mono_t now);
 
 /*
- * An attempt failed after lesson->duration_ms. By the rule SEPT that is learned when it is longer
- * than what is expected of the key: in an outage short jobs hang until they give up, and others wait
- * for their workers. A quick failure would make a long job look short. The paper learns from none.
+ * Records an attempt that failed after sample->duration_ms. The rule SEPT learns that duration if
+ * it exceeds the key's estimate: during an outage, short jobs hang until they give up, and other
+ * jobs wait for their workers. A quick failure is ignored, because it would make a long job look
+ * short. The paper's rule learns from no failure.
  */
-void pipeline_learn_failure(struct pipeline *pl, const struct hb_lesson *lesson, mono_t now);
+void pipeline_learn_failure(struct pipeline *pl, const struct hb_lesson *sample, mono_t now);
 
-/* Learns from a job of a log, done before this pipeline was there, as if it had been submitted at `at` and its
- * duration were known by then. Counts and observer do not hear of it. */
+/* Learns from a job in a log that predates this pipeline, as if the job had been submitted at `at`
+ * and its duration had been known at once. The pipeline's statistics and the observer are not
+ * updated. */
 void pipeline_learn_history(struct pipeline *pl, const struct job *job, double duration_ms,
                             mono_t at);
 
-/* An attempt ran out of its lease: its key is marked. */
+/* Records that an attempt's lease has expired. The key is marked as censored: the job takes at
+ * least `lease_ms`. */
 void pipeline_censor(struct pipeline *pl, struct hb_key key, struct hb_key parent, double lease_ms,
                      mono_t now);
 
-/* Signs that the sidecar is of no use as it is set up, looked at over the latest whole period of 60
+/* Signs that Harbinger cannot help as it is set up. They describe the latest complete period of 60
  * s. */
 struct pipeline_advice {
-    bool no_reports; /* messages pipeline (at least 20) and not one report came */
-    bool one_key;    /* all of at least 100 messages had the same key */
+    bool no_reports; /* at least 20 jobs arrived, but no duration was reported */
+    bool one_key;    /* at least 100 jobs arrived, all with the same key */
 };
 
 /* Call it at least once per second; fills *out and returns true when a period has just ended. */

@@ -13,8 +13,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* The broker handles overdue deadlines in every call, so a late tick changes no outcome. A call from a
- * listener can bring the next deadline forward, and TICK_MOST bounds how late the timer notices that. */
+/* The broker handles overdue deadlines in every call, so a late tick changes no outcome. A call
+ * from a listener can bring the next deadline forward, and TICK_MOST bounds how late the timer
+ * notices that. */
 #define TICK_MOST  (100 * MONO_MS)
 #define TICK_LEAST (1 * MONO_MS)
 
@@ -90,24 +91,24 @@ static void start_ticking(struct embedded *b)
 
 /* ---- the end of a job ---- */
 
-static void dead_letter_free(struct dead_letter *g)
+static void dead_letter_free(struct dead_letter *letter)
 {
-    parking_forget(&g->job);
-    list_remove(&g->all);
-    free(g);
+    parking_forget(&letter->job);
+    list_remove(&letter->all);
+    free(letter);
 }
 
-static void dead_letter_settle(struct dead_letter *g, enum delivery_outcome how)
+static void dead_letter_settle(struct dead_letter *letter, enum delivery_outcome how)
 {
-    struct delivery *d = g->delivery;
-    dead_letter_free(g);
+    struct delivery *d = letter->delivery;
+    dead_letter_free(letter);
     delivery_settle(d, how);
 }
 
 static void on_parked(void *ctx, struct parking_job *job)
 {
-    struct dead_letter *g = LIST_ENTRY(job, struct dead_letter, job);
-    dead_letter_settle(g, g->once_parked);
+    struct dead_letter *letter = LIST_ENTRY(job, struct dead_letter, job);
+    dead_letter_settle(letter, letter->once_parked);
 }
 
 static bool is_useless(void *ctx, struct parking_job *job)
@@ -122,13 +123,14 @@ static bool is_useless(void *ctx, struct parking_job *job)
 static bool park(struct embedded *b, struct delivery *d, const char *why,
                  enum delivery_outcome once_parked)
 {
-    struct dead_letter *g = malloc(sizeof *g);
-    if (g == NULL)
+    struct dead_letter *letter = malloc(sizeof *letter);
+    if (letter == NULL)
         return false;
-    *g = (struct dead_letter){.delivery = d, .job = {.delivery = d}, .once_parked = once_parked};
-    list_init(&g->job.lane);
-    list_push_back(&b->dead_letters, &g->all);
-    parking_put(b->parking, &g->job, why);
+    *letter =
+        (struct dead_letter){.delivery = d, .job = {.delivery = d}, .once_parked = once_parked};
+    list_init(&letter->job.lane);
+    list_push_back(&b->dead_letters, &letter->all);
+    parking_put(b->parking, &letter->job, why);
     return true;
 }
 
@@ -281,8 +283,10 @@ static uint64_t worker_slots(const struct embedded *b)
     return slots > 0 ? slots : asked;
 }
 
-/* If delivery counts cannot be reset, a backlog here would be at risk. Workers are still served, because
- * only their acks empty a full queue or end an alarm. Jobs that can neither run nor leave get extra slots. */
+/* If delivery counts cannot be reset, RabbitMQ could drop the jobs of a backlog that is kept here,
+ * so the intake takes only what workers can start at once. Workers are still served, because only
+ * their acks empty a full queue or end an alarm. Jobs that can neither run nor be requeued get
+ * extra slots, so that they do not keep other jobs out. */
 static void limit_to_workers(struct embedded *b, struct prefetch_sizing *sizing)
 {
     if (intake_obstacle(b->intake)[0] == '\0' && !intake_has_small_limit(b->intake)) {
@@ -317,8 +321,8 @@ static void size_intake(struct backend *backend, struct intake *intake)
     b->worked_at = sizing.worked_at;
     uint32_t limit = intake_limit_now(intake);
     if (before > 0 && limit == 0) {
-        requeue_waiting(
-            b, 0); /* a job that has failed here stays, or its attempts would be forgotten */
+        /* A job that has failed here stays, or its attempts would be forgotten. */
+        requeue_waiting(b, 0);
         log_event(b->context.log, LOG_INFO, "intake.sleeps", "queue=" LOG_Q " reason=" LOG_Q,
                   conf->intake.queue, "no workers");
     } else if (before == 0 && limit > 0) {

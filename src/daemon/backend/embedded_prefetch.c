@@ -1,31 +1,31 @@
 #include "daemon/backend/embedded_prefetch.h"
 
-static uint32_t wanted(const struct prefetch_sizing *d)
+static uint32_t wanted(const struct prefetch_sizing *s)
 {
-    uint64_t enough = d->window / d->per_worker + 1;
-    if (d->slots >= enough)
-        return d->window;
-    uint32_t n = (uint32_t)d->slots * d->per_worker;
-    return n < d->window ? n : d->window;
+    uint64_t enough = s->window / s->per_worker + 1;
+    if (s->slots >= enough)
+        return s->window;
+    uint32_t n = (uint32_t)s->slots * s->per_worker;
+    return n < s->window ? n : s->window;
 }
 
-uint32_t prefetch_sizing_limit(struct prefetch_sizing *d, mono_t now)
+uint32_t prefetch_sizing_limit(struct prefetch_sizing *s, mono_t now)
 {
-    if (d->idle_after == 0)
-        return d->window;
-    if (d->slots > 0) {
-        uint32_t n = wanted(d);
-        d->worked_at = now;
-        return n > d->limit || n <= d->limit / 2 ? n : d->limit;
+    if (s->idle_after == 0)
+        return s->window;
+    if (s->slots > 0) {
+        uint32_t n = wanted(s);
+        s->worked_at = now;
+        return n > s->limit || n <= s->limit / 2 ? n : s->limit;
     }
-    bool patient = d->awaiting || now - d->worked_at < d->idle_after;
-    return patient ? d->limit : 0;
+    bool patient = s->awaiting || now - s->worked_at < s->idle_after;
+    return patient ? s->limit : 0;
 }
 
-uint32_t prefetch_sizing_lean_limit(struct prefetch_sizing *d, mono_t now)
+uint32_t prefetch_sizing_lean_limit(struct prefetch_sizing *s, mono_t now)
 {
-    if (d->slots == 0)
-        return d->limit > 0 && now - d->worked_at < d->idle_after;
-    d->worked_at = now;
-    return d->slots < d->window ? (uint32_t)d->slots : d->window;
+    if (s->slots == 0)
+        return s->limit > 0 && now - s->worked_at < s->idle_after;
+    s->worked_at = now;
+    return s->slots < s->window ? (uint32_t)s->slots : s->window;
 }

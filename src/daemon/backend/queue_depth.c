@@ -8,85 +8,86 @@
 
 #include <stdlib.h>
 
-#define ANSWER_FOR (10 * MONO_S) /* what was said before is too old by then */
+/* If a request stays unanswered this long, the previous answer is too old. */
+#define ANSWER_FOR (10 * MONO_S)
 
-/* Each refusal is an error in RabbitMQ's log. */
+/* The pause after RabbitMQ has refused a request. Each refusal is an error in RabbitMQ's log. */
 #define REFUSED_FOR (30 * MONO_S)
 
 struct queue_depth {
     struct link *link;
     const char *queue;
-    struct channel *ch; /* NULL: closed */
+    struct channel *ch; /* NULL while closed */
     bool asking, known;
     mono_t asked_at;
     mono_t not_before;
-    struct queue_depth_value size; /* while known */
+    struct queue_depth_value size; /* valid while `known` is set */
 };
 
 int queue_depth_new(struct link *l, const char *queue, struct queue_depth **out)
 {
-    struct queue_depth *b = calloc(1, sizeof *b);
-    if (b == NULL)
+    struct queue_depth *q = calloc(1, sizeof *q);
+    if (q == NULL)
         return ERR_NOMEM;
-    b->link = l;
-    b->queue = queue;
-    *out = b;
+    q->link = l;
+    q->queue = queue;
+    *out = q;
     return 0;
 }
 
-void queue_depth_free(struct queue_depth *b)
+void queue_depth_free(struct queue_depth *q)
 {
-    if (b == NULL)
+    if (q == NULL)
         return;
-    channel_free(b->ch);
-    free(b);
+    channel_free(q->ch);
+    free(q);
 }
 
 static void on_answer(void *ctx, const amqp_method_t *reply)
 {
-    struct queue_depth *b = ctx;
+    struct queue_depth *q = ctx;
     const amqp_queue_declare_ok_t *ok = reply->decoded;
-    b->size =
+    q->size =
         (struct queue_depth_value){.waiting = ok->message_count, .consumers = ok->consumer_count};
-    b->asking = false;
-    b->known = true;
+    q->asking = false;
+    q->known = true;
 }
 
 static void on_closed(void *ctx, const struct loss *why)
 {
-    struct queue_depth *b = ctx;
-    channel_free(b->ch);
-    b->ch = NULL;
-    b->asking = b->known = false;
+    struct queue_depth *q = ctx;
+    channel_free(q->ch);
+    q->ch = NULL;
+    q->asking = q->known = false;
     if (why->kind == LOSS_CHANNEL)
-        b->not_before = clock_now() + REFUSED_FOR;
+        q->not_before = clock_now() + REFUSED_FOR;
 }
 
-static int ask(struct queue_depth *b)
+static int ask(struct queue_depth *q)
 {
-    struct channel_options o = {.on_closed = on_closed, .ctx = b};
-    amqp_queue_declare_t declare = {.queue = lib_bytes(text_of(b->queue)), .passive = true};
-    struct conn *conn = link_conn(b->link);
+    struct channel_options o = {.on_closed = on_closed, .ctx = q};
+    amqp_queue_declare_t declare = {.queue = lib_bytes(text_of(q->queue)), .passive = true};
+    struct conn *conn = link_conn(q->link);
     if (conn == NULL)
         return ERR_LOST;
-    int r = b->ch == NULL ? channel_new(conn, &o, &b->ch) : 0;
-    return r < 0 ? r : channel_call(b->ch, AMQP_QUEUE_DECLARE_METHOD, &declare, on_answer);
+    int r = q->ch == NULL ? channel_new(conn, &o, &q->ch) : 0;
+    return r < 0 ? r : channel_call(q->ch, AMQP_QUEUE_DECLARE_METHOD, &declare, on_answer);
 }
 
-void queue_depth_look(struct queue_depth *b, mono_t now)
+void queue_depth_look(struct queue_depth *q, mono_t now)
 {
-    if (b->asking && now - b->asked_at >= ANSWER_FOR)
-        b->known = false;
-    if (b->asking || now < b->not_before || ask(b) < 0)
+    if (q->asking && now - q->asked_at >= ANSWER_FOR)
+        q->known = false;
+    if (q->asking || now < q->not_before || ask(q) < 0)
         return;
-    b->asking = true;
-    b->asked_at = now;
+    q->asking = true;
+    q->asked_at = now;
 }
 
-bool queue_depth_value(const struct queue_depth *b, struct queue_depth_value *out)
+bool queue_depth_value(const struct queue_depth *q, struct queue_depth_value *out)
 {
-    if (b == NULL || !b->known)
+    if (q == NULL || !q->known)
         return false;
-    *out = b->size;
+    *out = q->size;
     return true;
 }

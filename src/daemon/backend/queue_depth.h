@@ -1,7 +1,8 @@
 /*
- * How many jobs wait in the work queue, and for how many consumers. Only RabbitMQ knows: it is asked once a second
- * by a passive declaration, on a channel of its own and one question at a time, so that nothing waits for an answer.
- * (To a queue that expires unused, a question is a use.)
+ * Polls RabbitMQ for the number of ready messages and consumers of a queue. The request is a
+ * passive queue.declare, sent once a second. It has its own channel, and only one request is in
+ * flight at a time, so nothing else waits for the answer. For a queue that expires when it is
+ * unused, each request counts as a use.
  */
 #ifndef HARBINGER_DAEMON_BACKEND_QUEUE_DEPTH_H
 #define HARBINGER_DAEMON_BACKEND_QUEUE_DEPTH_H
@@ -15,22 +16,23 @@
 struct queue_depth;
 struct link;
 
-/* What RabbitMQ said last. */
+/* RabbitMQ's latest answer. */
 struct queue_depth_value {
-    uint32_t waiting; /* ready messages: not those that consumers have */
+    uint32_t waiting; /* ready messages, not counting those that consumers have */
     uint32_t consumers;
 };
 
-/* 0 or ERR_NOMEM. Borrows both; the link should be one that publishes nothing, for RabbitMQ does not read from those
- * that do during an alarm. */
+/* Returns 0 or ERR_NOMEM. The link and the name are borrowed. Use a link that does not publish,
+ * because during an alarm RabbitMQ stops reading from connections that do. */
 int queue_depth_new(struct link *l, const char *queue, struct queue_depth **out) MUST_CHECK;
-/* Before the link. NULL does nothing. */
-void queue_depth_free(struct queue_depth *b);
+/* Call it before the link is freed. NULL does nothing. */
+void queue_depth_free(struct queue_depth *q);
 
-/* Asks if it is time to. */
-void queue_depth_look(struct queue_depth *b, mono_t now);
+/* Sends a request, unless one is in flight or RabbitMQ has recently refused one. */
+void queue_depth_look(struct queue_depth *q, mono_t now);
 
-/* False while it is not known: no connection, no such queue, or no answer for 10 s. */
-bool queue_depth_value(const struct queue_depth *b, struct queue_depth_value *out);
+/* Returns false while the depth is unknown: there is no connection, the queue does not exist, or a
+ * request has been unanswered for 10 s. */
+bool queue_depth_value(const struct queue_depth *q, struct queue_depth_value *out);
 
 #endif

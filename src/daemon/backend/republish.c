@@ -17,12 +17,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* An error that ends the whole connection may be anybody's, or RabbitMQ's own: parked is who was
- * alone with it so often. */
+/* An error that closes the whole connection may be caused by any message, or by RabbitMQ itself. So
+ * a job is parked only after the connection has broken this many times while it was published
+ * alone. */
 #define MAX_BLAMES 3
 
-/* What one queue has nacked, others of the same routing key have taken, and take again with each try. So
- * one message of a key tries, and each that gets through lets so many follow, as in TCP's slow start. */
+/* When one queue behind work.exchange nacks a job, the other queues with that routing key have
+ * already taken it, and every retry gives them a duplicate. So only one job per key is retried at
+ * first, and each confirmed retry releases this many more, as in TCP's slow start. */
 #define TRIES_PER_CONFIRM 2
 
 struct republish {
@@ -35,16 +37,17 @@ struct republish {
     uint32_t stalled_depth;    /* for republish_size_intake */
     struct breaker breaker;
     struct event *retry; /* the breaker's timer */
-    char fanout
-        [ROUTE_NAME_BYTES]; /* the exchange that leads to work.queue; "" for the default one */
-    bool fanout_returned;   /* it has returned a job, and no job was confirmed since */
+    /* The exchange that leads to work.queue; "" for the default exchange. */
+    char fanout[ROUTE_NAME_BYTES];
+    bool fanout_returned; /* `fanout` has returned a job, and no job was confirmed since */
     bool draining;
 
     /* Lists of struct pending, oldest first. */
     struct list all;
-    struct list resend;   /* wait for `main` */
-    struct list later;    /* refused by work.exchange; they move to `resend` when the timer fires */
-    struct list nacked;   /* nacked by a queue behind it; they move to `resend` a few at a time */
+    struct list resend; /* wait for `main` */
+    struct list later;  /* refused by work.exchange; they move to `resend` when the timer fires */
+    /* Nacked by a queue behind work.exchange; they move to `resend` a few at a time. */
+    struct list nacked;
     struct list suspects; /* wait for `single` */
 
     struct buf props;
@@ -58,7 +61,9 @@ static struct republish *republish_of(struct backend *backend)
 
 static void pump(struct republish *b);
 
-/* Not at RabbitMQ, and no use trying: true when it is gone. */
+/* Settles a job that is not in flight if publishing it is pointless: its intake channel is gone,
+ * the backend is draining, or the job has expired. Returns true if the job was settled and
+ * freed. */
 static bool drop_if_useless(struct republish *b, struct pending *job, mono_t now)
 {
     if (delivery_is_stale(job->delivery) || b->draining) {
@@ -73,8 +78,8 @@ static bool drop_if_useless(struct republish *b, struct pending *job, mono_t now
     return false;
 }
 
-/* It is not at RabbitMQ and waits for its next try; or goes back to the intake where there will be
- * none. */
+/* Puts a job that is not in flight into a lane to wait for its retry, or settles it if there will
+ * be no retry. */
 static void wait_in(struct republish *b, struct list *lane, struct pending *job)
 {
     lane_put(lane, job);
@@ -89,14 +94,14 @@ static void lane_drop_useless(struct republish *b, struct list *lane, mono_t now
     }
 }
 
-/* ---- publishing one ---- */
+/* ---- publishing one job ---- */
 
 static bool has_exchange(const struct republish *b)
 {
     return breaker_is_exchange(&b->breaker);
 }
 
-/* 0, or PUBLISHER_FULL, PUBLISHER_DOWN, PUBLISHER_TOO_BIG, ERR_NOMEM, ERR_INVALID. */
+/* Returns 0, PUBLISHER_FULL, PUBLISHER_DOWN, PUBLISHER_TOO_BIG, ERR_NOMEM or ERR_INVALID. */
 static int publish(struct republish *b, struct publisher *p, struct pending *job)
 {
     const struct conf *conf = b->context.conf;
@@ -139,8 +144,8 @@ static void wait_for_destination(struct republish *b, struct pending *job, const
     wait_in(b, &b->resend, job);
 }
 
-/* Behind a named exchange others may get through meanwhile, and must come for that, however large this
- * one is. */
+/* Makes one job wait without pausing the others, which may still get through work.exchange. Its
+ * bytes are set aside, so that even a large job does not keep the others out of the intake. */
 static void wait_alone(struct republish *b, struct list *lane, struct pending *job, const char *why)
 {
     job->has_waited = true;
@@ -149,9 +154,9 @@ static void wait_alone(struct republish *b, struct list *lane, struct pending *j
     wait_in(b, lane, job);
 }
 
-/* Behind a named exchange one message's routing key may be what leads nowhere, or what we may not
- * write to. It is told from the exchange's own failure by what happens to the others: refused again
- * while they get through, it is parked. */
+/* work.exchange has returned or forbidden a job. Either the job's routing key is unroutable or not
+ * permitted, or the exchange fails for all jobs. The other jobs show which it is: if this job is
+ * refused again although others were confirmed in between, it is parked. */
 static void blame_or_wait(struct republish *b, struct pending *job, const char *why)
 {
     if (job->refused_at != 0 && b->stats.confirmed + 1 > job->refused_at) {
@@ -176,8 +181,8 @@ static void on_confirmed(void *ctx, void *cookie)
     pending_settle(job, DELIVERY_ACK);
 }
 
-/* With the default exchange a return means that the queue is missing; with a named one it may be
- * this message alone. */
+/* Without work.exchange, a return means that the queue is missing. With work.exchange, it may
+ * affect only this job. */
 static void on_returned(void *ctx, void *cookie, uint16_t code, struct text why)
 {
     struct republish *b = ctx;
@@ -192,7 +197,7 @@ static void on_returned(void *ctx, void *cookie, uint16_t code, struct text why)
         wait_for_destination(b, job, text);
 }
 
-/* With a named exchange it may be one queue of several that is full. */
+/* With work.exchange, only one of several queues may be full, so the other jobs go on. */
 static void on_nacked(void *ctx, void *cookie)
 {
     static const char why[] = "nacked: the queue is full or failed";
@@ -220,7 +225,8 @@ static void on_single_lost(void *ctx, void *cookie, const struct loss *why)
     loss_format(why, text, sizeof text);
     b->stats.lost++;
     enum culprit culprit = breaker_culprit(&b->breaker, why);
-    if (why->kind == LOSS_BESIDE) { /* taken, and only not confirmed yet: no suspect any more */
+    if (why->kind == LOSS_BESIDE) {
+        /* RabbitMQ took the job but had not confirmed it, so it is no suspect. */
         wait_in(b, &b->resend, job);
     } else if (culprit == CULPRIT_NONE ||
                (why->kind == LOSS_CONNECTION && ++job->n_blamed < MAX_BLAMES)) {
@@ -250,7 +256,8 @@ static void on_up_or_room(void *ctx)
 
 /* ---- the lanes ---- */
 
-/* Publishes the head of a lane. False: stop, nothing more can be done now. */
+/* Publishes, parks or drops the first job of a lane. Returns false if the lane is empty or nothing
+ * can be published now. */
 static bool publish_head(struct republish *b, struct publisher *p, struct list *lane)
 {
     struct pending *job = lane_first(lane);
@@ -274,7 +281,7 @@ static bool may_publish(const struct republish *b)
     return breaker_takes(&b->breaker, publisher_pending(b->main));
 }
 
-/* It is the turn of what the intake has. */
+/* Whether new deliveries from the intake may be published. Retries go first. */
 static bool takes_more(const struct republish *b)
 {
     return may_publish(b) && list_empty(&b->resend) && !b->draining;
@@ -307,7 +314,7 @@ static void on_retry(evutil_socket_t fd, short what, void *ctx)
     lane_drop_useless(b, &b->nacked, clock_now());
     lane_move_one_of_each(&b->nacked, &b->resend);
     breaker_try(&b->breaker);
-    if (!list_empty(&b->nacked)) /* whatever becomes of those that try */
+    if (!list_empty(&b->nacked)) /* the rest needs the timer, however these retries end */
         breaker_retry(&b->breaker);
     pump(b);
 }
@@ -330,7 +337,8 @@ static bool has_room(const struct republish *b, const struct delivery *d)
            publisher_has_room(b->main, message_bytes(&d->message));
 }
 
-/* See route.h. While work.queue refuses messages it may have refused the other copy, so this one is kept. */
+/* Whether the job is an echo of one that work.queue already has (see route.h). While work.queue
+ * refuses messages, it may have refused that other copy, so this one is kept. */
 static bool is_echo(const struct republish *b, const struct delivery *d)
 {
     return b->breaker.sm.state == BREAKER_FLOWING && route_is_echo(b->context.conf, &d->message);
@@ -384,7 +392,8 @@ static void drop_stale(struct backend *backend)
 
 /* ---- state ---- */
 
-/* After a pause, a failure counts only while there is a job to try. It may have been fixed. */
+/* Returns why the destination fails, or "". After a pause, a failure counts only while there is a
+ * job to retry, because without one the backend cannot tell whether the cause has been fixed. */
 static const char *failure(const struct republish *b)
 {
     bool untried = b->breaker.sm.state != BREAKER_PAUSED && list_empty(&b->all);
@@ -474,13 +483,13 @@ static void choose_route(struct backend *backend, const struct topology_report *
 static int open_publishers(struct republish *b, struct link *l)
 {
     const struct conf *conf = b->context.conf;
-    unsigned held = conf_intake_window(conf);
+    unsigned window = conf_intake_window(conf);
     struct publisher_options o = {
         .name = "work",
-        /* A queue confirms what it has once it is on the disk, all at a time: the more, the fewer
-         * syncs. The other quarter has come from the intake by then, so that neither queue waits for
-         * the other. */
-        .window_messages = held - held / 4,
+        /* A queue confirms all of its pending messages at once when they are on disk, so a larger
+         * window needs fewer syncs. The remaining quarter of the intake's window arrives in the
+         * meantime, so that neither queue waits for the other. */
+        .window_messages = window - window / 4,
         .window_bytes = conf->intake.window_bytes,
         .confirm_timeout_for = conf->amqp.confirm_timeout,
         .seed = random_seed(),

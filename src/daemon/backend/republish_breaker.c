@@ -6,7 +6,7 @@
 #include <event2/event.h>
 #include <stdio.h>
 
-/* Delays of 1..2 s at first, 15..30 s in the end. */
+/* With jitter, the first delay is 1 to 2 s, and the longest is 15 to 30 s. */
 #define RETRY_MIN (2 * MONO_S)
 #define RETRY_MAX (30 * MONO_S)
 
@@ -16,102 +16,105 @@ static const struct sm_state states[] = {
     [BREAKER_TRIAL] = {"trial", SM_TO(BREAKER_FLOWING) | SM_TO(BREAKER_PAUSED)},
 };
 
-void breaker_init(struct breaker *d, const struct conf *conf, const struct log_sink *log,
+void breaker_init(struct breaker *b, const struct conf *conf, const struct log_sink *log,
                   struct event *retry)
 {
-    *d = (struct breaker){.conf = conf, .log = log, .retry = retry};
-    d->rng.state = random_seed();
-    backoff_init(&d->backoff, RETRY_MIN, RETRY_MAX);
-    sm_init(&d->sm, states, BREAKER_FLOWING);
+    *b = (struct breaker){.conf = conf, .log = log, .retry = retry};
+    b->rng.state = random_seed();
+    backoff_init(&b->backoff, RETRY_MIN, RETRY_MAX);
+    sm_init(&b->sm, states, BREAKER_FLOWING);
 }
 
-bool breaker_is_exchange(const struct breaker *d)
+bool breaker_is_exchange(const struct breaker *b)
 {
-    return d->conf->work.exchange[0] != '\0';
+    return b->conf->work.exchange[0] != '\0';
 }
 
-static void say(struct breaker *d, const char *why)
+static void set_reason(struct breaker *b, const char *why)
 {
-    bool exchange = breaker_is_exchange(d);
-    snprintf(d->why, sizeof d->why, "%s '%.100s': %.300s", exchange ? "exchange" : "queue",
-             exchange ? d->conf->work.exchange : d->conf->work.queue, why);
+    bool exchange = breaker_is_exchange(b);
+    snprintf(b->why, sizeof b->why, "%s '%.100s': %.300s", exchange ? "exchange" : "queue",
+             exchange ? b->conf->work.exchange : b->conf->work.queue, why);
 }
 
-void breaker_retry(struct breaker *d)
+void breaker_retry(struct breaker *b)
 {
-    if (event_pending(d->retry, EV_TIMEOUT, NULL))
+    if (event_pending(b->retry, EV_TIMEOUT, NULL))
         return;
     mono_t now = clock_now();
-    if (now - d->next_try >= RETRY_MAX) /* nothing was refused since: this is a new failure */
-        d->backoff.n_failures = 0;
-    mono_t delay = backoff_down(&d->backoff, now, rng_unit(&d->rng));
+    /* No refusal since the last try, so this is a new failure. */
+    if (now - b->next_try >= RETRY_MAX)
+        b->backoff.n_failures = 0;
+    mono_t delay = backoff_down(&b->backoff, now, rng_unit(&b->rng));
     struct timeval tv = mono_timeval(delay);
-    event_add(d->retry, &tv);
-    d->next_try = now + delay;
+    event_add(b->retry, &tv);
+    b->next_try = now + delay;
 }
 
-void breaker_failed(struct breaker *d, const char *why)
+void breaker_failed(struct breaker *b, const char *why)
 {
-    if (d->sm.state == BREAKER_PAUSED)
+    if (b->sm.state == BREAKER_PAUSED)
         return;
-    sm_move(&d->sm, BREAKER_PAUSED);
-    say(d, why);
-    d->n_pauses++;
-    breaker_retry(d);
-    log_event(d->log, LOG_WARN, "work.paused", "queue=" LOG_Q " exchange=" LOG_Q " reason=" LOG_Q,
-              d->conf->work.queue, d->conf->work.exchange, why);
+    sm_move(&b->sm, BREAKER_PAUSED);
+    set_reason(b, why);
+    b->n_pauses++;
+    breaker_retry(b);
+    log_event(b->log, LOG_WARN, "work.paused", "queue=" LOG_Q " exchange=" LOG_Q " reason=" LOG_Q,
+              b->conf->work.queue, b->conf->work.exchange, why);
 }
 
-void breaker_refused(struct breaker *d, struct text routing_key, const char *why)
+void breaker_refused(struct breaker *b, struct text routing_key, const char *why)
 {
-    say(d, why);
-    breaker_retry(d);
-    if (d->told)
+    set_reason(b, why);
+    breaker_retry(b);
+    if (b->told)
         return;
-    d->told = true;
-    log_event(d->log, LOG_WARN, "work.refused",
-              "exchange=" LOG_Q " routing_key=" LOG_QN " reason=" LOG_Q, d->conf->work.exchange,
+    b->told = true;
+    log_event(b->log, LOG_WARN, "work.refused",
+              "exchange=" LOG_Q " routing_key=" LOG_QN " reason=" LOG_Q, b->conf->work.exchange,
               (int)routing_key.n, routing_key.p, why);
 }
 
-void breaker_try(struct breaker *d)
+void breaker_try(struct breaker *b)
 {
-    d->told = false;
-    if (d->sm.state == BREAKER_PAUSED)
-        sm_move(&d->sm, BREAKER_TRIAL);
+    b->told = false;
+    if (b->sm.state == BREAKER_PAUSED)
+        sm_move(&b->sm, BREAKER_TRIAL);
 }
 
-/* The next failure is a new one: a queue with a bound is full again and again, and its workers must not
- * wait longer each time. Nor now, when it has refused most of what came with the first that it took. */
-static void start_over(struct breaker *d)
+/* Resets the backoff, so that the next failure counts as a new one. A queue with a length limit
+ * fills up again and again, and its workers must not wait longer each time. A long delay that is
+ * already running is shortened too: the queue may have refused most of the batch from which it has
+ * just taken one job. */
+static void start_over(struct breaker *b)
 {
-    bool waits_long = d->backoff.n_failures > 1 && event_pending(d->retry, EV_TIMEOUT, NULL);
-    d->backoff.n_failures = 0;
+    bool waits_long = b->backoff.n_failures > 1 && event_pending(b->retry, EV_TIMEOUT, NULL);
+    b->backoff.n_failures = 0;
     if (waits_long) {
-        event_del(d->retry);
-        breaker_retry(d);
+        event_del(b->retry);
+        breaker_retry(b);
     }
 }
 
-void breaker_works(struct breaker *d, bool again)
+void breaker_works(struct breaker *b, bool again)
 {
-    bool resumed = d->sm.state == BREAKER_TRIAL;
-    if (d->sm.state == BREAKER_PAUSED)
+    bool resumed = b->sm.state == BREAKER_TRIAL;
+    if (b->sm.state == BREAKER_PAUSED)
         return;
-    d->why[0] = '\0';
-    /* Behind an exchange what others get through says nothing about the queue that refuses. */
+    b->why[0] = '\0';
+    /* Behind an exchange, the success of other jobs says nothing about the queue that refuses. */
     if (resumed || again)
-        start_over(d);
+        start_over(b);
     if (!resumed)
         return;
-    sm_move(&d->sm, BREAKER_FLOWING);
-    log_event(d->log, LOG_INFO, "work.resumed", "queue=" LOG_Q, d->conf->work.queue);
+    sm_move(&b->sm, BREAKER_FLOWING);
+    log_event(b->log, LOG_INFO, "work.resumed", "queue=" LOG_Q, b->conf->work.queue);
 }
 
-enum culprit breaker_culprit(const struct breaker *d, const struct loss *why)
+enum culprit breaker_culprit(const struct breaker *b, const struct loss *why)
 {
     if (why->kind == LOSS_CHANNEL) {
-        bool gone = why->code == 404 || (why->code == 403 && !breaker_is_exchange(d));
+        bool gone = why->code == 404 || (why->code == 403 && !breaker_is_exchange(b));
         return gone ? CULPRIT_DESTINATION : CULPRIT_MESSAGE;
     }
     return loss_blames_message(why) ? CULPRIT_MESSAGE : CULPRIT_NONE;

@@ -1,6 +1,7 @@
 /*
- * Where the work goes, an exchange or a queue, and whether it takes messages. It is paused when it
- * fails; after a while comes a trial, and once a message got through it flows again.
+ * A circuit breaker for the destination of the jobs, which is work.queue or work.exchange. When the
+ * destination fails, the breaker pauses publishing. After a delay it allows a trial, and when a job
+ * is confirmed, publishing resumes.
  */
 #ifndef HARBINGER_DAEMON_BACKEND_REPUBLISH_BREAKER_H
 #define HARBINGER_DAEMON_BACKEND_REPUBLISH_BREAKER_H
@@ -27,47 +28,49 @@ struct breaker {
     struct sm sm;
     struct rng rng;
     struct backoff backoff;
-    mono_t next_try; /* or the last one, when none is due */
-    char why[448];   /* for people: what fails, and how; "" when nothing does */
-    bool told;       /* a refusal since the last try: the first stands for all in the log */
+    mono_t next_try; /* when the timer fires, or when it last fired */
+    char why[448];   /* what fails and how, for display; "" if nothing fails */
+    bool told;       /* a refusal was logged since the last try; further ones are not */
     uint64_t n_pauses;
 };
 
-/* Borrows all. `retry` is a timer whose callback calls breaker_try. */
-void breaker_init(struct breaker *d, const struct conf *conf, const struct log_sink *log,
+/* All arguments are borrowed. `retry` is a timer whose callback calls breaker_try. */
+void breaker_init(struct breaker *b, const struct conf *conf, const struct log_sink *log,
                   struct event *retry);
 
-/* Else it is a queue. */
-bool breaker_is_exchange(const struct breaker *d);
+/* Whether the destination is an exchange rather than a queue. */
+bool breaker_is_exchange(const struct breaker *b);
 
-/* Whether one more message may go, beside those that are unconfirmed: in the trial of a queue one goes at
- * a time. Behind an exchange that one might meet a queue that confirms nothing, and hold up all others. */
-static inline bool breaker_takes(const struct breaker *d, uint32_t n_unconfirmed)
+/* Whether another job may be published in addition to the unconfirmed ones. The trial of a queue
+ * publishes one job at a time. The trial of an exchange does not, because that one job might reach
+ * a queue that never confirms, and would block all others. */
+static inline bool breaker_takes(const struct breaker *b, uint32_t n_unconfirmed)
 {
-    return d->sm.state == BREAKER_FLOWING ||
-           (d->sm.state == BREAKER_TRIAL && (n_unconfirmed == 0 || breaker_is_exchange(d)));
+    return b->sm.state == BREAKER_FLOWING ||
+           (b->sm.state == BREAKER_TRIAL && (n_unconfirmed == 0 || breaker_is_exchange(b)));
 }
 
-/* It refuses whatever comes. */
-void breaker_failed(struct breaker *d, const char *why);
-/* An exchange refuses this one, which is to be tried again when the timer fires. */
-void breaker_refused(struct breaker *d, struct text routing_key, const char *why);
-/* A message got through; `again`: one that was refused before. What comes back from an exchange from now
- * on is that message's own fault. */
-void breaker_works(struct breaker *d, bool again);
+/* Reports that the destination refuses every job. Publishing pauses. */
+void breaker_failed(struct breaker *b, const char *why);
+/* Reports that the exchange has refused one job. The caller retries that job when the timer
+ * fires. */
+void breaker_refused(struct breaker *b, struct text routing_key, const char *why);
+/* Reports a confirmed job. `again` is true if that job had been refused before. From now on, a job
+ * that the exchange returns is itself at fault. */
+void breaker_works(struct breaker *b, bool again);
 
-/* Starts the timer, unless it runs. */
-void breaker_retry(struct breaker *d);
-/* The timer has fired: from a pause to a trial. */
-void breaker_try(struct breaker *d);
+/* Starts the timer, unless it is already running. */
+void breaker_retry(struct breaker *b);
+/* Call it when the timer fires. It turns a pause into a trial. */
+void breaker_try(struct breaker *b);
 
 enum culprit {
     CULPRIT_NONE,
-    CULPRIT_DESTINATION, /* no such exchange, or no right to it */
-    CULPRIT_MESSAGE,     /* something that one message brought along: every other refusal */
+    CULPRIT_DESTINATION, /* the exchange does not exist, or permission is missing */
+    CULPRIT_MESSAGE,     /* any other refusal: something in one message caused it */
 };
 
-/* Why a publishing channel, or the connection, was lost. */
-enum culprit breaker_culprit(const struct breaker *d, const struct loss *why);
+/* Returns what is to blame for the loss of a publishing channel or of the connection. */
+enum culprit breaker_culprit(const struct breaker *b, const struct loss *why);
 
 #endif

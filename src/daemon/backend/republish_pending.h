@@ -1,7 +1,7 @@
 /*
- * A message on its way to RabbitMQ, from submit until it is settled at the intake, and the lanes it
- * waits in. The order of a lane is the order of the messages; a dispatch is in one lane at most,
- * and in none while a publisher has it.
+ * A pending job is one that the republish backend has taken and has not yet settled at the intake.
+ * A lane is a list in which pending jobs wait to be published, in order. A job is in at most one
+ * lane, and in none while a publisher has it.
  */
 #ifndef HARBINGER_DAEMON_BACKEND_REPUBLISH_PENDING_H
 #define HARBINGER_DAEMON_BACKEND_REPUBLISH_PENDING_H
@@ -20,29 +20,30 @@
 enum { LANE_KEYS_MAX = 64 };
 
 struct pending {
-    struct list all; /* every dispatch of a backend */
+    struct list all; /* in the backend's list of all pending jobs */
     struct list lane;
     struct delivery *delivery;
     const char *reason;
     unsigned level;
     bool keep_priority;
-    bool has_waited; /* alone, after an exchange had refused it */
-    uint64_t
-        refused_at;    /* count of confirms when it was last refused by itself, plus 1; 0: never */
-    unsigned n_blamed; /* times that the connection broke while it was alone on its channel */
+    bool has_waited; /* work.exchange has refused it, and it has waited while others went on */
+    /* 1 + the backend's count of confirms when this job was last refused; 0 if it never was. */
+    uint64_t refused_at;
+    unsigned n_blamed; /* times that the connection broke while this job was alone on its channel */
     struct parking_job parking;
     size_t n_id, n_key;
     char text[]; /* ID/KEY */
 };
 
-/* Copies the decision; joins `all`, and no lane. NULL when memory is short. */
+/* Copies what it needs from the decision, and appends the job to `all` but to no lane. Returns NULL
+ * if memory is short. */
 struct pending *pending_new(struct list *all, struct delivery *d, const struct decision *decision,
                             struct text id) MUST_CHECK;
 
-/* Frees it and leaves the held message to its owner. */
+/* Frees the job without settling its delivery. */
 void pending_free(struct pending *job);
 
-/* Frees it and settles the held message. */
+/* Frees the job and settles its delivery. */
 void pending_settle(struct pending *job, enum delivery_outcome how);
 
 static inline struct text pending_id(const struct pending *job)
@@ -56,23 +57,23 @@ static inline struct text pending_key(const struct pending *job)
     return (struct text){job->text + job->n_id + 1, job->n_key};
 }
 
-/* What its worker reports: ID/KEY, or the id without a valid key. */
+/* The id that the worker reports back: ID/KEY, or only ID if the job has no valid key. */
 static inline struct text pending_reported(const struct pending *job)
 {
     return (struct text){job->text, job->n_key > 0 ? job->n_id + 1 + job->n_key : job->n_id};
 }
 
-/* To the end of a lane, out of the one where it was. */
+/* Moves the job from its current lane, if any, to the end of `lane`. */
 void lane_put(struct list *lane, struct pending *job);
 
-/* NULL when the lane is empty. */
+/* Returns NULL if the lane is empty. */
 struct pending *lane_first(struct list *lane);
 
-/* All of `from` to the end of `to`. */
+/* Moves all jobs of `from` to the end of `to`. */
 void lane_move_all(struct list *from, struct list *to);
-/* The first of each routing key, of LANE_KEYS_MAX keys at most. */
+/* Moves the first job of each routing key, for at most LANE_KEYS_MAX keys. */
 void lane_move_one_of_each(struct list *from, struct list *to);
-/* The first with the routing key of `like`; where there is none, the first of all. */
+/* Moves the first job that has the routing key of `like`, or the first job of all if none has. */
 void lane_move_like(struct list *from, struct list *to, const struct pending *like);
 
 size_t lane_count(const struct list *lane);

@@ -16,7 +16,8 @@ struct delivery *delivery_of(struct message *m)
 
 struct delivery *delivery_clone(const struct delivery *d)
 {
-    size_t bytes = message_bytes(&d->message); /* with the struct before it */
+    /* Includes the struct delivery in front of the message. */
+    size_t bytes = message_bytes(&d->message);
     struct delivery *clone = malloc(bytes);
     if (clone == NULL)
         return NULL;
@@ -40,7 +41,8 @@ bool delivery_is_stale(const struct delivery *d)
     return !consumer_holds(d->channel->consumer, d->id);
 }
 
-/* An `expiration` of 0 means to a worker that is ready, or to nobody. To find one takes a moment. */
+/* An `expiration` of 0 means that the message expires unless a worker is ready for it. Finding such
+ * a worker takes a moment, so the message gets this much time. */
 #define AT_ONCE (50 * MONO_MS)
 
 mono_t delivery_lives_for(const struct delivery *d, mono_t now)

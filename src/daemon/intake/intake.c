@@ -63,8 +63,8 @@ static void on_rest(evutil_socket_t fd, short what, void *ctx)
     intake_tell_if_idle(ctx);
 }
 
-/* Sends one settlement. Short of memory it cannot be sent: the delivery then stays with RabbitMQ as
- * unsettled until the channel goes, and is delivered again: a duplicate at worst. */
+/* Sends one ack or nack. If memory is too short for that, RabbitMQ keeps the delivery unacked until
+ * the channel closes and then redelivers it. The worst outcome is a duplicate. */
 void intake_settle_id(struct intake_channel *c, struct delivery_id id, enum delivery_outcome how)
 {
     struct intake *i = c->intake;
@@ -164,7 +164,8 @@ void intake_pump(struct intake *i)
         struct delivery *d = LIST_ENTRY(list_first(&i->waiting), struct delivery, link);
         struct job job = job_of(&d->message);
         mono_t now = clock_now();
-        bool suspended = intake_is_suspended(d); /* what is not may be gone after submit */
+        /* Read now, because submit may free a delivery that is not suspended. */
+        bool suspended = intake_is_suspended(d);
         stop_waiting(d);
         if (delivery_is_expired(d, now)) {
             i->stats.expired++;
@@ -239,7 +240,8 @@ static void on_up(void *ctx)
     c->lost = false;
 }
 
-/* What waits is dropped and awaited again; what the backend owns finishes there. */
+/* Drops the channel's waiting deliveries, which RabbitMQ will redeliver. Deliveries that the
+ * backend has taken are left to the backend. */
 static void drop_stale(struct intake_channel *c)
 {
     struct intake *i = c->intake;
@@ -253,7 +255,7 @@ static void drop_stale(struct intake_channel *c)
     }
 }
 
-/* RabbitMQ knows none of the channel's deliveries any more. */
+/* The channel's consumer is lost, so all of its delivery tags are invalid. */
 static void on_down(void *ctx, const struct loss *why)
 {
     struct intake_channel *c = ctx;
@@ -270,7 +272,7 @@ static void on_down(void *ctx, const struct loss *why)
     intake_tell_if_idle(i);
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
 static int open_channels(struct intake *i, struct link *l)
 {
@@ -350,7 +352,8 @@ void intake_set_queue(struct intake *i, const struct intake_queue *queue)
         intake_flow_start_over(i);
 }
 
-/* A worn job that cannot be copied joins the list again, so the loop counts. */
+/* A job that is close to its delivery limit and cannot be copied rejoins the list. So the loop
+ * counts the jobs instead of running until the list is empty. */
 void intake_give_back_waiting(struct intake *i)
 {
     for (size_t left = i->stats.waiting; left > 0; left--) {
@@ -368,8 +371,8 @@ void intake_drain(struct intake *i)
     intake_tell_if_idle(i);
 }
 
-/* NULL when all consume that should. */
-static const struct consumer *odd_one(const struct intake *i, bool paused_is_fine)
+/* Returns the first consumer that should be consuming and is not, or NULL if there is none. */
+static const struct consumer *first_not_consuming(const struct intake *i, bool paused_is_fine)
 {
     for (unsigned k = 0; k < i->options.channels; k++) {
         const struct consumer *c = i->channels[k].consumer;
@@ -383,7 +386,7 @@ static const struct consumer *odd_one(const struct intake *i, bool paused_is_fin
 
 bool intake_is_up(const struct intake *i)
 {
-    return odd_one(i, true) == NULL;
+    return first_not_consuming(i, true) == NULL;
 }
 
 int intake_subscriptions(const struct intake *i)
@@ -408,7 +411,7 @@ unsigned intake_channels_up(const struct intake *i)
 
 const char *intake_state_name(const struct intake *i)
 {
-    const struct consumer *odd = odd_one(i, false);
+    const struct consumer *odd = first_not_consuming(i, false);
     if (i->draining)
         return "draining";
     if (intake_sleeps(i))

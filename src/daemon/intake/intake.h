@@ -1,28 +1,34 @@
 /*
- * The intake: takes deliveries from the intake queue, hands them to a backend, and settles each once
- * the backend says how.
+ * The intake consumes the intake queue, hands each delivery to a backend, and acks or nacks it when
+ * the backend says so.
  *
- * It consumes over several channels, since RabbitMQ takes time proportional to what is unacked on a
- * channel for each ack that is not of its oldest delivery: many small windows cost less than a
- * large one. A queue that may count deliveries gets the whole window on one channel instead.
+ * It consumes on several channels. When an ack is not for a channel's oldest delivery, RabbitMQ
+ * needs time proportional to the number of unacked deliveries on that channel, so many small
+ * windows cost less than one large window. A queue that may count deliveries gets the whole window
+ * on one channel instead.
  *
- * It holds at most `window` messages per channel and `window_bytes` over all of them. The prefetch grows
- * as far as the sizes of the messages allow (prefetch.h). When they turn out larger, it falls to 1 until
- * half of the bytes are free, and deliveries beyond the bound are requeued. One message may exceed the
- * bound, and so may jobs that a requeue could drop. What may have to stay for long (delivery_set_aside) has as many bytes for itself.
+ * At most `window` messages per channel, and `window_bytes` over all channels, are unacked. The
+ * prefetch grows as far as the message sizes allow (prefetch.h). If messages turn out larger than
+ * expected, the prefetch falls to 1 until half of the bytes are free, and deliveries beyond the
+ * bound are requeued. A single message may exceed the bound, and so may jobs that RabbitMQ could
+ * drop if they were requeued. Deliveries that may be stuck for long (delivery_set_aside) have a
+ * separate budget of the same size.
  *
- * Within that it takes what its owner says is of use (intake_limit), so that a sidecar with few
- * workers leaves messages to others. With a limit of 0 the intake sleeps.
+ * Within these bounds the intake takes only as much as its owner asks for (intake_limit), so that a
+ * replica with few workers leaves messages to other replicas. With a limit of 0 the intake sleeps.
  *
- * A quorum queue counts every return against a message's delivery limit. The intake replaces a job by a
- * fresh copy before its own returns can use that limit up (delivery_count.c).
+ * A quorum queue counts every return against a message's delivery limit. The intake replaces a job
+ * by a fresh copy before its own returns can use that limit up (delivery_count.c).
  *
- * A backend that holds messages for long keeps them when a channel is lost: RabbitMQ delivers them
- * again, and they are recognised (redelivery_index.h), so that nobody has to begin anew. For it, deliveries
- * that nobody has begun with are given back and taken again before RabbitMQ's delivery timeout ends
- * their channel (`renew_after`), the oldest first, a few at a time; nobody may begin with them until
- * they are here again, since another consumer may get them. What does not come back is withdrawn from
- * the backend. At most twice the window is awaited.
+ * A backend that keeps deliveries for long also keeps them when their channel is lost. RabbitMQ
+ * redelivers the messages, and the intake matches each one to the delivery that the backend still
+ * has (redelivery_index.h), so that no job has to start again. A delivery that does not come back
+ * is withdrawn from the backend. At most twice the window awaits redelivery.
+ *
+ * For such a backend the intake also renews deliveries before RabbitMQ's delivery timeout would
+ * close their channel (intake_renew_after). It requeues jobs that no worker has started, oldest
+ * first and a few at a time, and receives them again. No worker may start such a job until it is
+ * back, because another consumer may get it.
  */
 #ifndef HARBINGER_DAEMON_INTAKE_INTAKE_H
 #define HARBINGER_DAEMON_INTAKE_INTAKE_H
@@ -42,21 +48,22 @@ struct intake;
 struct intake_options {
     const char *queue; /* borrowed */
     unsigned channels; /* at least 1 */
-    uint16_t window;   /* messages, each channel */
+    uint16_t window;   /* messages per channel */
     uint64_t window_bytes;
     struct backend *backend;      /* borrowed */
     struct copier_options copies; /* without a link, no job is ever copied */
-    void (*on_change)(void *ctx); /* of intake_obstacle or intake_can_publish; may be NULL */
-    void (*on_idle)(void *ctx);   /* draining, and nothing is held any more */
+    /* intake_obstacle or intake_can_publish has changed; may be NULL. */
+    void (*on_change)(void *ctx);
+    void (*on_idle)(void *ctx); /* the intake is draining, and no delivery is unacked any more */
     void *ctx;
 };
 
 /* What is known about the queue. All zero: a classic queue that is not auto-delete. */
 struct intake_queue {
     bool may_count;     /* it is a quorum queue, or its type is not known */
-    bool quorum;        /* it is known to be one */
-    bool has_limit;     /* its argument x-delivery-limit is known, */
-    uint64_t limit;     /* and is this */
+    bool quorum;        /* it is known to be a quorum queue */
+    bool has_limit;     /* its argument x-delivery-limit is known */
+    uint64_t limit;     /* the value of x-delivery-limit, if has_limit */
     bool auto_delete;   /* it would be deleted with our last subscription */
     bool single_active; /* only its oldest consumer gets messages */
     bool shared;        /* it has other consumers */
@@ -65,49 +72,56 @@ struct intake_queue {
 struct intake_stats {
     uint64_t received, redelivered;
     uint64_t acked, discarded, requeued;
-    uint64_t stale;       /* settled too late: delivered again by RabbitMQ */
+    uint64_t stale;       /* settlements that came too late, so that RabbitMQ redelivers */
     uint64_t expired;     /* their own expiration passed before the backend took them */
     uint64_t overflow;    /* requeued because the window's bytes were full */
     uint64_t downs;       /* times a channel's consumer was lost */
-    uint64_t renewed;     /* given back so that their time starts anew */
-    uint64_t recognised;  /* came again, and were still held here */
-    uint64_t withdrawn;   /* did not come again */
+    uint64_t renewed;     /* requeued to restart RabbitMQ's delivery timeout */
+    uint64_t recognised;  /* redeliveries that matched an awaited delivery */
+    uint64_t withdrawn;   /* awaited deliveries that were given up */
     uint64_t republished; /* replaced by a copy; the originals count as acked */
-    uint32_t prefetch;    /* now, of all channels together */
+    uint32_t prefetch;    /* the current prefetch, summed over the channels */
     size_t unacked;
-    uint64_t unacked_bytes, aside_bytes; /* of these messages; the latter of those set aside */
-    size_t waiting;                      /* held and not yet taken by the backend */
-    size_t awaiting_redelivery; /* awaited again, those included that are settled already */
+    /* Bytes of the unacked messages; those set aside count only in aside_bytes. */
+    uint64_t unacked_bytes, aside_bytes;
+    size_t waiting;             /* unacked, and not yet taken by the backend */
+    size_t awaiting_redelivery; /* includes deliveries that were settled in the meantime */
 };
 
-/* 0, ERR_INVALID or ERR_NOMEM. The link and the backend's context are borrowed. */
+/* Returns 0, ERR_INVALID or ERR_NOMEM. The link and the backend are borrowed. */
 int intake_new(struct link *l, const struct intake_options *o, struct intake **out) MUST_CHECK;
-/* Frees what waits. What the backend still owns must have been settled or be settled before. */
+/* Frees the intake and its waiting deliveries. The backend must have settled all of its deliveries
+ * first. */
 void intake_free(struct intake *i);
 
-/* Call about once a second. It pumps, retries copies, and raises a prefetch that is full of deliveries
- * that stay. */
+/* Call it about once a second. It offers waiting deliveries to the backend, retries copies, and
+ * raises the prefetch if that is full of deliveries that make no progress. */
 void intake_look(struct intake *i);
 
-/* Consumes with a prefetch of at most so many messages, rounded up to whole channels, from now on; the
- * whole window at first. What is held above a lower limit stays until it is settled. 0: it sleeps:
- * nothing is consumed, what comes all the same and what the backend has not taken is given back. Cheap
- * when nothing changes; with nothing unbacked a prefetch that a loss has raised falls again. */
+/* Limits the prefetch to `messages`, rounded up to whole channels. The initial limit is the whole
+ * window. Deliveries above a lowered limit stay until they are settled. With a limit of 0 the
+ * intake sleeps: it consumes nothing, and requeues late arrivals and the deliveries that the
+ * backend has not taken.
+ *
+ * The call is cheap if nothing changes. If a lost channel has raised the prefetch above the limit,
+ * the call lowers it again once no delivery awaits redelivery. */
 void intake_limit(struct intake *i, uint32_t messages);
-/* The same without rounding, and no loss raises it: for taking only what workers can start at once. */
+/* Like intake_limit, but the limit is not rounded and a lost channel does not raise it. Use it to
+ * take only the jobs that workers can start at once. */
 void intake_limit_exactly(struct intake *i, uint32_t messages);
 uint32_t intake_limit_now(const struct intake *i);
 
-/* While suspended, the prefetch does not grow and a lost channel does not consume again. What is held
- * stays. */
+/* While the intake is frozen, the prefetch does not grow and a lost channel does not resume
+ * consuming. Unacked deliveries stay. */
 void intake_freeze(struct intake *i, bool frozen);
 bool intake_is_frozen(const struct intake *i);
 
 /* Call whenever something is learned about the queue. */
 void intake_set_queue(struct intake *i, const struct intake_queue *queue);
 
-/* Why worn jobs cannot be replaced by copies, with the fix; "" when nothing is in the way. The owner
- * should take as little as possible meanwhile. */
+/* Returns why jobs that are close to their delivery limit cannot be replaced by copies, and how to
+ * fix that, or "" if they can. While there is an obstacle, the owner should take as little as
+ * possible. */
 const char *intake_obstacle(const struct intake *i);
 /* Writes why the intake must not hold a backlog, as the second half of a sentence, or "" if it may. */
 void intake_limitation(const struct intake *i, char *out, size_t size);
@@ -118,36 +132,39 @@ bool intake_can_publish(struct intake *i);
 bool intake_may_count_deliveries(const struct intake *i);
 /* Whether the queue's delivery limit is known to be too small for holding a backlog. */
 bool intake_has_small_limit(const struct intake *i);
-/* Jobs whose copies are not confirmed yet. */
+/* The number of jobs whose copies are not confirmed yet. */
 size_t intake_n_copying(const struct intake *i);
-/* Those of them that RabbitMQ neither confirms nor refuses, so that they can neither run nor leave. */
+/* The number of jobs whose copies RabbitMQ neither confirms nor refuses. These jobs can neither run
+ * nor be requeued. */
 size_t intake_n_stuck_copies(const struct intake *i);
 
-/* A worker has given a job back to the backend. If its delivery tag is gone and the queue has other
- * consumers, nobody here may start it again. */
+/* Call it when a worker has returned a job to the backend. If the queue may have other consumers,
+ * it suspends the waiting jobs whose delivery tags are gone, so that no worker here starts them. */
 void intake_suspend_awaited(struct intake *i);
 
-/* Deliveries older than this are renewed; 0: never, as it is at first. Only for a backend that keeps
- * its messages. */
+/* Sets the age at which deliveries are renewed. 0, the default, turns renewal off. It applies only
+ * to a backend that keeps its deliveries. */
 void intake_renew_after(struct intake *i, mono_t age);
 
-/* Takes no more; what waits goes back to the queue; on_idle follows when all that the backend owns is
- * settled. What is due for renewal, or whose channel is lost, is withdrawn from the backend: RabbitMQ
- * gives it to who consumes. */
+/* Stops consuming and requeues the waiting deliveries. on_idle is called when the backend has
+ * settled all of its deliveries. From now on, a job that is due for renewal or whose channel is
+ * lost is withdrawn from the backend, and RabbitMQ gives it to another consumer. */
 void intake_drain(struct intake *i);
 
-/* All channels that should do consume, or are paused by us. */
+/* Whether every channel that should consume does so, or was paused by the intake itself. */
 bool intake_is_up(const struct intake *i);
-/* No more comes until something is settled: it holds as many messages as it may, or bytes. */
+/* Whether the bound on messages or bytes is reached, so that nothing arrives until a delivery is
+ * settled. */
 bool intake_is_full(const struct intake *i);
 /* Whether deliveries may be about to arrive although none is here: the intake is waking, copying, or has
  * just had a full prefetch. */
 bool intake_expects_more(const struct intake *i);
 /* How many consumers RabbitMQ counts for this intake; -1 while that is changing. */
 int intake_subscriptions(const struct intake *i);
-/* Channels that consume now. */
+/* The number of channels that are consuming. */
 unsigned intake_channels_up(const struct intake *i);
-/* "consuming", "paused", "sleeping", ... for people: of the first channel that does not consume. */
+/* The state for display, such as "consuming", "paused" or "sleeping". If a channel should consume
+ * and does not, it is the state of the first such channel. */
 const char *intake_state_name(const struct intake *i);
 const struct intake_stats *intake_stats(const struct intake *i);
 

@@ -1,35 +1,41 @@
-/* Deliveries that outlive their channels: kept over the loss of a channel, and renewed before RabbitMQ's
- * delivery timeout. */
+/* Deliveries that outlive their delivery tags. They are kept when their channel is lost, and are
+ * renewed before RabbitMQ's delivery timeout.
+ *
+ * In both cases RabbitMQ has the message again, so forgetting the delivery here never loses a job.
+ * Keeping it preserves the job's place in the order, and lets a worker that has started the job
+ * finish it. When the redelivery arrives, the job takes over the new tag. */
 #include "daemon/intake/intake_internal.h"
 #include "daemon/intake/prefetch.h"
 #include "io/os/clock.h"
 #include "io/os/random.h"
 
-/* What RabbitMQ gives back comes at once. What has not come so long after all channels consume again
- * is with another consumer. */
-#define COMES_WITHIN (10 * MONO_S)
+/* RabbitMQ redelivers at once. A message that has not arrived this long after all channels have
+ * resumed consuming has gone to another consumer. */
+#define REDELIVERED_WITHIN (10 * MONO_S)
 
-/* A renewal is a redelivery for RabbitMQ and a lookup for us: so many are under way at a time. */
+/* The most renewals that are in flight at a time. Each costs RabbitMQ a redelivery and the intake a
+ * lookup. */
 enum { RENEWALS = 256 };
 
 #define LOOK_EVERY     (1 * MONO_S)
 #define LOOK_AT_LEAST  (50 * MONO_MS)
-#define LOOKS_PER_TIME 20 /* in renew_after, where that is short */
+#define LOOKS_PER_TIME 20 /* timer runs per renew_after, if that is short */
 
-static bool nobody_has_begun(const struct delivery *d)
+static bool is_unstarted(const struct delivery *d)
 {
     struct backend *b = intake_of(d)->options.backend;
     return d->waiting || (!d->copying && b->ops->is_waiting(b, d));
 }
 
-/* ---- what is awaited ---- */
+/* ---- deliveries that await redelivery ---- */
 
 static void count(struct intake *i)
 {
     i->stats.awaiting_redelivery = i->redeliveries.n - i->redeliveries.n_copied;
 }
 
-/* It does not come again. What somebody has begun with stays until that is over. */
+/* Stops waiting for a redelivery. If a worker has started the job, the entry stays until the job
+ * ends. */
 static void give_up(struct intake *i, struct awaited *a, mono_t now)
 {
     if (a->delivery == NULL) {
@@ -42,11 +48,12 @@ static void give_up(struct intake *i, struct awaited *a, mono_t now)
     }
 }
 
-/* Nobody may start the job until it is here again. A job that is at a worker goes on. */
+/* Keeps workers from starting the job until it is redelivered. A job that is already at a worker
+ * continues. */
 static void suspend(struct intake *i, struct awaited *a)
 {
     struct backend *b = i->options.backend;
-    if (a->delivery == NULL || a->suspended || !nobody_has_begun(a->delivery))
+    if (a->delivery == NULL || a->suspended || !is_unstarted(a->delivery))
         return;
     a->suspended = true;
     if (!a->delivery->waiting)
@@ -84,7 +91,8 @@ void intake_keep_free_bytes(struct intake *i, size_t bytes)
     }
 }
 
-/* Without memory to know it again, it is left to RabbitMQ: what somebody has begun with will be done
+/* Adds the delivery to the index. If memory is too short for that, the redelivery will not be
+ * recognised: a job that has not started is left to RabbitMQ, and one that has started will run
  * twice. */
 static void await(struct delivery *d, bool suspends, mono_t now)
 {
@@ -116,8 +124,8 @@ bool intake_is_suspended(const struct delivery *d)
 }
 
 /* The job takes over the new delivery. */
-static void back_again(struct intake *i, struct delivery *d, const struct delivery *arrival,
-                       bool suspended)
+static void adopt_redelivery(struct intake *i, struct delivery *d, const struct delivery *arrival,
+                             bool suspended)
 {
     struct backend *b = i->options.backend;
     d->channel = arrival->channel;
@@ -156,7 +164,7 @@ static void resolve(struct intake *i, struct awaited *found, const struct delive
     redelivery_remove(&i->redeliveries, found);
     count(i);
     if (was.delivery != NULL)
-        back_again(i, was.delivery, arrival, was.suspended);
+        adopt_redelivery(i, was.delivery, arrival, was.suspended);
     else
         intake_settle_id(arrival->channel, arrival->id, was.settled);
 }
@@ -175,7 +183,7 @@ bool intake_rejoin(struct delivery *twin)
 bool intake_recognise(struct delivery *arrival)
 {
     struct intake *i = intake_of(arrival);
-    struct awaited *found = redelivery_find(&i->redeliveries, arrival, nobody_has_begun);
+    struct awaited *found = redelivery_find(&i->redeliveries, arrival, is_unstarted);
     if (found == NULL)
         return false;
     if (found->delivery != NULL && arrival->delivery_count > found->delivery->delivery_count)
@@ -186,9 +194,10 @@ bool intake_recognise(struct delivery *arrival)
     return true;
 }
 
-/* ---- looking after them ---- */
+/* ---- timeouts and renewal ---- */
 
-/* Since when all that is awaited could have come; MONO_NEVER while a channel is down. */
+/* Returns the time since which all awaited deliveries could have arrived, or MONO_NEVER while a
+ * channel is down. */
 static mono_t complete_since(const struct intake *i)
 {
     mono_t since = 0;
@@ -201,7 +210,7 @@ static mono_t complete_since(const struct intake *i)
     return since;
 }
 
-/* Nothing is consumed, so that nothing comes again. */
+/* Whether the intake has stopped consuming, so that no redelivery can arrive. */
 static bool takes_nothing(const struct intake *i)
 {
     return i->draining || intake_sleeps(i);
@@ -210,7 +219,7 @@ static bool takes_nothing(const struct intake *i)
 static void give_up_the_overdue(struct intake *i, mono_t now)
 {
     mono_t since = takes_nothing(i) ? 0 : complete_since(i);
-    mono_t patience = takes_nothing(i) ? 0 : COMES_WITHIN;
+    mono_t patience = takes_nothing(i) ? 0 : REDELIVERED_WITHIN;
     for (size_t left = i->redeliveries.n; left > 0; left--) {
         struct awaited *a = redelivery_oldest(&i->redeliveries);
         mono_t from = a->since > since ? a->since : since;
@@ -240,7 +249,7 @@ void intake_keep_all(struct intake_channel *c)
     count(i);
 }
 
-/* For good: it would not be taken again. */
+/* Requeues a job without awaiting it, because the intake would not consume it again. */
 static void give_back(struct delivery *d)
 {
     if (intake_take_back(d))
@@ -258,7 +267,7 @@ static void renew(struct delivery *d, mono_t now)
 struct renewal {
     struct intake *intake;
     mono_t now;
-    bool any; /* is due */
+    bool any; /* at least one delivery is due for renewal */
 };
 
 static bool renew_if_due(void *ctx, void *owner, mono_t since)
@@ -267,7 +276,7 @@ static bool renew_if_due(void *ctx, void *owner, mono_t since)
     struct intake *i = r->intake;
     if (mono_add(since, i->renew_after) > r->now || i->redeliveries.n >= RENEWALS)
         return false;
-    if (nobody_has_begun(owner)) {
+    if (is_unstarted(owner)) {
         if (takes_nothing(i))
             give_back(owner);
         else
@@ -280,11 +289,12 @@ static bool look_if_due(void *ctx, void *owner, mono_t since)
 {
     struct renewal *r = ctx;
     r->any = r->any || mono_add(since, r->intake->renew_after) <= r->now;
-    return false; /* the others are younger */
+    return false; /* the channel's other deliveries are younger */
 }
 
-/* It can be settled on; and where it does not consume, that is meant: what it gives back comes to one that
- * does, or is not to come again. */
+/* Whether this channel's deliveries may be requeued for renewal. The channel must be able to send a
+ * nack. If it is paused, the pause must be intended: then the redelivery arrives on another
+ * channel, or is not wanted at all. */
 static bool may_give_back(const struct intake *i, const struct intake_channel *c)
 {
     bool unused = takes_nothing(i) || intake_share(i, c) == 0;

@@ -7,15 +7,16 @@
 
 enum { BUCKETS = 4096 };
 
-/* Of struct awaited, in the order in which they joined. */
+/* Lists of struct awaited, in the order in which the entries were added. */
 struct redelivery_bucket {
     struct list all, unsettled;
 };
 
 /* ---- digest ---- */
 
-/* Two hashes of 64 bits: one alone might confuse two messages of a large window in a lifetime. Each
- * piece is hashed under a seed that the pieces before it have changed, so that borders count. */
+/* The digest is two 64-bit hashes, because with a large window a single hash might collide at some
+ * point. Each field is hashed with a seed that depends on the fields before it, so moving bytes
+ * from one field to the next changes the digest. */
 struct digesting {
     struct hash_seed seed[2];
 };
@@ -28,7 +29,7 @@ static void add(struct digesting *d, uint64_t kind, const void *p, size_t n)
     }
 }
 
-/* What RabbitMQ adds or changes when it delivers again. */
+/* Whether this is a header that RabbitMQ adds or changes on redelivery. */
 static bool counts_deliveries(struct text name)
 {
     return text_equal(name, text_of("x-delivery-count")) ||
@@ -58,13 +59,13 @@ static void add_props(struct digesting *d, const struct props *props)
         if (!text_equal(h.name, text_of("CC")))
             add_header(d, &h);
     }
-    if (props_header(props, text_of("CC"), &h)) /* a restored copy has it at another place */
+    if (props_header(props, text_of("CC"), &h)) /* last, because a restored copy has it elsewhere */
         add_header(d, &h);
 }
 
-static void digest_of(const struct redelivery_index *u, const struct message *m, uint64_t out[2])
+static void digest_of(const struct redelivery_index *ix, const struct message *m, uint64_t out[2])
 {
-    struct digesting d = {{u->seed, {~u->seed.k0, u->seed.k1}}};
+    struct digesting d = {{ix->seed, {~ix->seed.k0, ix->seed.k1}}};
     add(&d, PROP_COUNT + 2u, message_exchange(m).p, message_exchange(m).n);
     add(&d, PROP_COUNT + 3u, message_routing_key(m).p, message_routing_key(m).n);
     struct props props = message_props(m);
@@ -76,7 +77,7 @@ static void digest_of(const struct redelivery_index *u, const struct message *m,
 
 /* ---- the table ---- */
 
-int redelivery_init(struct redelivery_index *u, const struct hash_seed *seed)
+int redelivery_init(struct redelivery_index *ix, const struct hash_seed *seed)
 {
     struct redelivery_bucket *buckets = malloc(BUCKETS * sizeof *buckets);
     if (buckets == NULL)
@@ -85,23 +86,23 @@ int redelivery_init(struct redelivery_index *u, const struct hash_seed *seed)
         list_init(&buckets[i].all);
         list_init(&buckets[i].unsettled);
     }
-    *u = (struct redelivery_index){.seed = *seed, .buckets = buckets};
-    list_init(&u->order);
+    *ix = (struct redelivery_index){.seed = *seed, .buckets = buckets};
+    list_init(&ix->order);
     return 0;
 }
 
-void redelivery_fini(struct redelivery_index *u)
+void redelivery_fini(struct redelivery_index *ix)
 {
-    free(u->buckets);
-    *u = (struct redelivery_index){.n = 0};
+    free(ix->buckets);
+    *ix = (struct redelivery_index){.n = 0};
 }
 
-static struct redelivery_bucket *bucket_of(struct redelivery_index *u, const uint64_t digest[2])
+static struct redelivery_bucket *bucket_of(struct redelivery_index *ix, const uint64_t digest[2])
 {
-    return &u->buckets[digest[0] % BUCKETS];
+    return &ix->buckets[digest[0] % BUCKETS];
 }
 
-struct awaited *redelivery_add(struct redelivery_index *u, struct delivery *d, mono_t now)
+struct awaited *redelivery_add(struct redelivery_index *ix, struct delivery *d, mono_t now)
 {
     struct awaited *a = malloc(sizeof *a);
     d->awaits_redelivery = true;
@@ -109,49 +110,49 @@ struct awaited *redelivery_add(struct redelivery_index *u, struct delivery *d, m
     if (a == NULL)
         return NULL;
     *a = (struct awaited){.since = now, .delivery = d, .generation = d->generation};
-    digest_of(u, &d->message, a->digest);
-    list_push_back(&bucket_of(u, a->digest)->all, &a->bucket);
-    list_push_back(&bucket_of(u, a->digest)->unsettled, &a->unsettled);
-    list_push_back(&u->order, &a->order);
-    u->n++;
+    digest_of(ix, &d->message, a->digest);
+    list_push_back(&bucket_of(ix, a->digest)->all, &a->bucket);
+    list_push_back(&bucket_of(ix, a->digest)->unsettled, &a->unsettled);
+    list_push_back(&ix->order, &a->order);
+    ix->n++;
     return a;
 }
 
-void redelivery_remove(struct redelivery_index *u, struct awaited *a)
+void redelivery_remove(struct redelivery_index *ix, struct awaited *a)
 {
     list_remove(&a->bucket);
     list_remove(&a->unsettled);
     list_remove(&a->order);
     if (a->delivery != NULL)
         a->delivery->awaits_redelivery = false;
-    u->n_copied -= a->copied;
+    ix->n_copied -= a->copied;
     free(a);
-    u->n--;
+    ix->n--;
 }
 
-void redelivery_settle(struct redelivery_index *u, struct awaited *a, enum delivery_outcome how,
+void redelivery_settle(struct redelivery_index *ix, struct awaited *a, enum delivery_outcome how,
                        mono_t now)
 {
     a->delivery->awaited = NULL;
     a->delivery = NULL;
     a->settled = how;
     list_remove(&a->unsettled);
-    redelivery_touch(u, a, now);
+    redelivery_touch(ix, a, now);
 }
 
-void redelivery_await_copy(struct redelivery_index *u, struct awaited *a, mono_t now)
+void redelivery_await_copy(struct redelivery_index *ix, struct awaited *a, mono_t now)
 {
     a->copied_at = now;
-    u->n_copied += !a->copied;
+    ix->n_copied += !a->copied;
     a->copied = true;
     a->generation = copy_next_generation(a->generation);
 }
 
-void redelivery_touch(struct redelivery_index *u, struct awaited *a, mono_t now)
+void redelivery_touch(struct redelivery_index *ix, struct awaited *a, mono_t now)
 {
     a->since = now;
     list_remove(&a->order);
-    list_push_back(&u->order, &a->order);
+    list_push_back(&ix->order, &a->order);
 }
 
 static bool is_equal(const struct awaited *a, const uint64_t digest[2], uint8_t generation)
@@ -159,18 +160,19 @@ static bool is_equal(const struct awaited *a, const uint64_t digest[2], uint8_t 
     return a->digest[0] == digest[0] && a->digest[1] == digest[1] && a->generation == generation;
 }
 
-/* The awaited copy may have gone to another consumer. An identical job that Harbinger first received after
- * that copy was made must not be taken for it. The copy tells that time in whole milliseconds. */
+/* The awaited copy may have gone to another consumer. An identical job that Harbinger first
+ * received after the copy was made must not be mistaken for it. A copy records that time in whole
+ * milliseconds, hence the margin. */
 static bool is_later_job(const struct awaited *a, const struct delivery *arrival)
 {
     return a->copied && arrival->received_at > a->copied_at + 2 * MONO_MS;
 }
 
-struct awaited *redelivery_find_original(struct redelivery_index *u, const struct delivery *twin)
+struct awaited *redelivery_find_original(struct redelivery_index *ix, const struct delivery *twin)
 {
     uint64_t digest[2];
-    digest_of(u, &twin->message, digest);
-    const struct redelivery_bucket *b = bucket_of(u, digest);
+    digest_of(ix, &twin->message, digest);
+    const struct redelivery_bucket *b = bucket_of(ix, digest);
     for (struct list *node = b->all.prev; node != &b->all; node = node->prev) {
         struct awaited *a = LIST_ENTRY(node, struct awaited, bucket);
         if (a->copied && is_equal(a, digest, copy_next_generation(twin->generation)))
@@ -179,14 +181,14 @@ struct awaited *redelivery_find_original(struct redelivery_index *u, const struc
     return NULL;
 }
 
-struct awaited *redelivery_find(struct redelivery_index *u, const struct delivery *arrival,
+struct awaited *redelivery_find(struct redelivery_index *ix, const struct delivery *arrival,
                                 bool (*is_untouched)(const struct delivery *d))
 {
     uint64_t digest[2];
-    if (u->n == 0)
+    if (ix->n == 0)
         return NULL;
-    digest_of(u, &arrival->message, digest);
-    const struct redelivery_bucket *b = bucket_of(u, digest);
+    digest_of(ix, &arrival->message, digest);
+    const struct redelivery_bucket *b = bucket_of(ix, digest);
     for (struct list *node = b->unsettled.next; node != &b->unsettled; node = node->next) {
         struct awaited *a = LIST_ENTRY(node, struct awaited, unsettled);
         if (is_equal(a, digest, arrival->generation) && !is_later_job(a, arrival) &&
@@ -203,8 +205,8 @@ struct awaited *redelivery_find(struct redelivery_index *u, const struct deliver
     return NULL;
 }
 
-struct awaited *redelivery_oldest(struct redelivery_index *u)
+struct awaited *redelivery_oldest(struct redelivery_index *ix)
 {
-    struct list *first = list_first(&u->order);
+    struct list *first = list_first(&ix->order);
     return first != NULL ? LIST_ENTRY(first, struct awaited, order) : NULL;
 }

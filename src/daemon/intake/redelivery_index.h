@@ -1,12 +1,13 @@
 /*
- * Deliveries that RabbitMQ does not know any more: their channel was lost, or they were given back so that
- * their time starts anew. RabbitMQ delivers them again, and they are recognised by what they are: a
- * digest over address, properties and body, without what a redelivery adds to it. Messages with the
- * same digest are interchangeable: each acknowledgement stands for one of them that was handled.
+ * An index of the deliveries whose tags are no longer valid, because their channel was lost or they
+ * were requeued for renewal. RabbitMQ redelivers these messages, and the index recognises them by
+ * their content: a digest of the exchange, routing key, properties and body, without the headers
+ * that a redelivery adds. Messages with the same digest are interchangeable. It does not matter
+ * which of them an ack is sent for, as long as each ack stands for one job that was done.
  *
- * A delivery can be settled while it is awaited. Then it is gone, and how it was settled is kept until
- * RabbitMQ delivers it again. After an outage that can be a large window of equal messages, so that a search
- * must not pass over them.
+ * A delivery can be settled while it awaits redelivery. It is then freed, and its entry keeps the
+ * outcome until the redelivery arrives. After an outage a whole window of identical messages can be
+ * in that state, so each bucket has a second list without them, which keeps searches short.
  */
 #ifndef HARBINGER_DAEMON_INTAKE_REDELIVERY_INDEX_H
 #define HARBINGER_DAEMON_INTAKE_REDELIVERY_INDEX_H
@@ -20,17 +21,18 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* One that is to come again. */
+/* An entry of the index: one expected redelivery. */
 struct awaited {
-    struct list order, bucket, unsettled; /* the last one while it has `held` */
+    struct list order, bucket, unsettled; /* `unsettled` is linked only while `delivery` is set */
     uint64_t digest[2];
     mono_t since;
-    mono_t copied_at;              /* with `copied` */
-    struct delivery *delivery;     /* NULL: it was settled meanwhile, */
-    enum delivery_outcome settled; /* so */
-    bool suspended;                /* another consumer may have it, so nobody here may start it */
-    bool copied;                   /* see redelivery_await_copy */
-    uint8_t generation; /* a copy is not taken for its original, nor the other way round */
+    mono_t copied_at;              /* valid if `copied` is set */
+    struct delivery *delivery;     /* NULL if the delivery was settled in the meantime */
+    enum delivery_outcome settled; /* the outcome, if `delivery` is NULL */
+    /* Another consumer may have the job, so no worker here may start it. */
+    bool suspended;
+    bool copied;        /* see redelivery_await_copy */
+    uint8_t generation; /* keeps a copy and its original from matching each other */
 };
 
 struct redelivery_index {
@@ -38,39 +40,43 @@ struct redelivery_index {
     struct redelivery_bucket *buckets;
     struct list order; /* by `since`, the oldest first */
     size_t n;
-    size_t n_copied; /* of these: redelivery_await_copy */
+    size_t n_copied; /* entries that await a copy (redelivery_await_copy) */
 };
 
-/* The seed is random. 0 or ERR_NOMEM. */
-int redelivery_init(struct redelivery_index *u, const struct hash_seed *seed) MUST_CHECK;
-/* It must be empty. Nothing for a zeroed one. */
-void redelivery_fini(struct redelivery_index *u);
+/* The seed must be random. Returns 0 or ERR_NOMEM. */
+int redelivery_init(struct redelivery_index *ix, const struct hash_seed *seed) MUST_CHECK;
+/* The index must be empty. A zeroed index is allowed. */
+void redelivery_fini(struct redelivery_index *ix);
 
-/* The delivery joins, and is `unbacked`. Its entry, or NULL when memory is short: it will not be
- * recognised. */
-struct awaited *redelivery_add(struct redelivery_index *u, struct delivery *d, mono_t now);
-/* Frees the entry. Its delivery, if it has one, needs a new id, or goes as well. */
-void redelivery_remove(struct redelivery_index *u, struct awaited *a);
-/* Its delivery was settled so, and goes. The entry waits on, touched. */
-void redelivery_settle(struct redelivery_index *u, struct awaited *a, enum delivery_outcome how,
+/* Adds the delivery and sets its awaits_redelivery. Returns the entry, or NULL if memory is short,
+ * in which case the redelivery will not be recognised. */
+struct awaited *redelivery_add(struct redelivery_index *ix, struct delivery *d, mono_t now);
+/* Frees the entry. If the entry has a delivery, the caller must give that a new id or free it. */
+void redelivery_remove(struct redelivery_index *ix, struct awaited *a);
+/* Records the outcome, detaches the delivery for the caller to free, and touches the entry. */
+void redelivery_settle(struct redelivery_index *ix, struct awaited *a, enum delivery_outcome how,
                        mono_t now);
-/* The message is being replaced by a copy, so the entry waits for that one. The copy joins the tail of
- * the queue and can take long. */
-void redelivery_await_copy(struct redelivery_index *u, struct awaited *a, mono_t now);
-/* The entry that awaits the copy of `twin`; NULL when there is none. */
-struct awaited *redelivery_find_original(struct redelivery_index *u, const struct delivery *twin);
-/* As if it had joined just now, for redelivery_oldest. */
-void redelivery_touch(struct redelivery_index *u, struct awaited *a, mono_t now);
+/* Makes the entry wait for the copy that is replacing its message. The copy joins the tail of the
+ * queue, so it can take long to arrive. */
+void redelivery_await_copy(struct redelivery_index *ix, struct awaited *a, mono_t now);
+/* Returns the entry that awaits the copy of `twin`, or NULL if there is none. */
+struct awaited *redelivery_find_original(struct redelivery_index *ix, const struct delivery *twin);
+/* Makes the entry the newest one, as if it had just been added. */
+void redelivery_touch(struct redelivery_index *ix, struct awaited *a, mono_t now);
 
-/* The one that `arrival` is again; NULL when there is none. Of equal ones the oldest that `is_untouched`:
- * one that somebody has begun with may have expired at RabbitMQ, and would settle a younger one,
- * which nobody would begin with then. Without such a one the oldest of the others, but only if
- * RabbitMQ says that it has delivered it before (`redelivered`): a new message is never settled by
- * work that was begun before it came. The search passes over equal ones that somebody works on. */
-struct awaited *redelivery_find(struct redelivery_index *u, const struct delivery *arrival,
+/* Returns the entry of which `arrival` is the redelivery, or NULL if there is none.
+ *
+ * Among identical entries, the oldest one whose job has not started (`is_untouched`) is preferred.
+ * The message of a started job may have expired at RabbitMQ. Matching that job would then settle a
+ * younger message, which would never run.
+ *
+ * If there is no such entry, the oldest of the other identical entries matches, but only if
+ * `arrival` is flagged as redelivered. A new message is never settled by work that started before
+ * it arrived. The first search has to step over identical jobs that are at workers. */
+struct awaited *redelivery_find(struct redelivery_index *ix, const struct delivery *arrival,
                                 bool (*is_untouched)(const struct delivery *d));
 
-/* NULL when it is empty. */
-struct awaited *redelivery_oldest(struct redelivery_index *u);
+/* Returns NULL if the index is empty. */
+struct awaited *redelivery_oldest(struct redelivery_index *ix);
 
 #endif

@@ -104,16 +104,16 @@ static void set_key(struct key *out, struct hb_key key, size_t n_parent)
         memcpy(out->raw, key.p, out->n);
 }
 
-static void decided(void *ctx, const struct decision *t, mono_t now)
+static void decided(void *ctx, const struct decision *decision, mono_t now)
 {
     struct journal_entry e = {
         .at = now,
         .event = JOURNAL_JOB,
-        .level = t->level,
-        .ms = t->estimate_ms,
-        .reason = text_of(t->reason),
+        .level = decision->level,
+        .ms = decision->estimate_ms,
+        .reason = text_of(decision->reason),
     };
-    set_key(&e.key, (struct hb_key){t->key.raw, t->key.n}, t->key.n_parent);
+    set_key(&e.key, (struct hb_key){decision->key.raw, decision->key.n}, decision->key.n_parent);
     put(ctx, &e);
 }
 

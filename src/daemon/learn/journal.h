@@ -1,6 +1,6 @@
 /*
- * The journal (journal.path): every decision of the pipeline and every lesson, as lines of a file
- * (pipeline/journal.h). Lines are written once a second or by 64 KiB; what cannot be written is lost,
+ * The journal (journal.path): every decision of the pipeline and every sample, as lines of a file
+ * (core/pipeline/journal.h). Lines are written once a second or by 64 KiB; what cannot be written is lost,
  * counted and said, and holds nothing up.
  */
 #ifndef HARBINGER_DAEMON_LEARN_JOURNAL_H
@@ -22,7 +22,8 @@ int journal_new(struct event_base *base, const char *path, const struct log_sink
 /* Writes what is left. NULL does nothing. */
 void journal_free(struct journal *j);
 
-/* For pipeline_options; the journal must outlive the pipeline. NULL: a observer that is told nothing. */
+/* Returns the observer for pipeline_options. The journal must outlive the pipeline. For a NULL
+ * journal, the observer has no callbacks. */
 struct pipeline_observer journal_observer(struct journal *j);
 
 /* Opens the file again: it was renamed to be kept. A failure is logged; the old one stays. */

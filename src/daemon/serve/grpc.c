@@ -58,12 +58,12 @@ int serve_grpc_headers(const struct message *m, struct buf *out)
 static void view(void *ctx, void *owner, struct rpc_view *out)
 {
     struct serve_grpc *w = ctx;
-    const struct delivery *h = owner;
+    const struct delivery *d = owner;
     buf_reset(&w->headers);
-    if (serve_grpc_headers(&h->message, &w->headers) < 0)
+    if (serve_grpc_headers(&d->message, &w->headers) < 0)
         log_event(w->listeners->log, LOG_WARN, "rpc.headers", "reason=" LOG_Q, err_name(ERR_NOMEM));
     *out = (struct rpc_view){
-        .payload = {message_body(&h->message).p, message_body(&h->message).n},
+        .payload = {message_body(&d->message).p, message_body(&d->message).n},
         .headers = {w->headers.p, w->headers.n},
     };
 }

@@ -3,7 +3,7 @@
 #include <stdint.h>
 #include <string.h>
 
-/* The key follows. */
+/* A packed sample is this header, followed by the key. */
 struct head {
     double estimate_ms;
     uint16_t n_parent;

@@ -1,6 +1,6 @@
 /*
- * What a message's duration would teach, as bytes: for durations that are known only when the message
- * is gone. Of this process alone.
+ * Packs a job's key and prediction into bytes, so that its duration can still be learned if it
+ * becomes known only after the message is gone. The format is valid only within this process.
  */
 #ifndef HARBINGER_DAEMON_SERVE_SAMPLE_H
 #define HARBINGER_DAEMON_SERVE_SAMPLE_H
@@ -15,9 +15,10 @@
 
 enum { SAMPLE_BYTES = 16 + HB_KEY_MAX };
 
-/* How many bytes it takes; 0 without a key. */
+/* Returns the number of bytes written, or 0 if the key is empty or too long. */
 size_t sample_pack(const struct hb_lesson *l, char out[SAMPLE_BYTES]);
-/* Its key and parent are views into `packed`. False when those bytes are no lesson. */
+/* Returns false if `packed` is not a packed sample. The key and parent in `out` point into
+ * `packed`. */
 bool sample_unpack(struct text packed, struct hb_lesson *out) MUST_CHECK;
 
 #endif

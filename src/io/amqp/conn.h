@@ -90,7 +90,7 @@ bool conn_frames_are_largest(const struct conn *c);
 uint16_t conn_channel_max(const struct conn *c);
 /* Where this turn's frames go; call conn_wake after writing. */
 struct buf *conn_output(struct conn *c);
-/* The end of this turn's writing will flush; every channel with channel_wants_flush is asked first.
+/* The end of this turn's writing will flush; every channel that called channel_want_flush is asked first.
  */
 void conn_wake(struct conn *c);
 /* At the end of a turn, for what is not urgent. True: it waits, and another end of a turn comes by

@@ -175,7 +175,7 @@ static void fill_stats(HarbingerRpc__StatsResponse *out, const struct hb_broker_
     out->censored = b->censored;
 }
 
-/* ---- Stats: the clients of the AMQP face ---- */
+/* ---- Stats: the clients of the AMQP proxy ---- */
 
 enum { AMQP_CLIENTS = 100, TEXT_BYTES = 96 };
 

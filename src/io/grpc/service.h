@@ -1,7 +1,8 @@
 /*
- * What the gRPC face needs from the rest of the daemon: a broker to pull from and settle at, and
- * someone who decides about submissions. All functions run on the loop and must not free the server
- * nor call it, rpc_server_pump excepted.
+ * What the gRPC server needs from the rest of the daemon: a broker from which it pulls messages and
+ * at which it settles them, and a function that schedules submitted messages. All callbacks run on
+ * the event loop. They must not free the server or call any of its functions except
+ * rpc_server_pump.
  */
 #ifndef HARBINGER_IO_GRPC_SERVICE_H
 #define HARBINGER_IO_GRPC_SERVICE_H
@@ -17,13 +18,14 @@
 #include <stdint.h>
 
 struct rpc_submission {
-    struct text producer; /* its id, "producer-7" */
+    struct text producer; /* the producer's id, such as "producer-7" */
     struct hb_bytes payload;
-    struct hb_bytes headers; /* as rpc_view's; `__producer_id` is among them */
+    struct hb_bytes headers; /* encoded as in rpc_view; includes `__producer_id` */
     int64_t ttl_ns;          /* HB_TTL_DEFAULT, 0 = for ever, or > 0 */
 };
 
-/* A header of a submission by name, the last one as in a map; {NULL, 0} when there is none. */
+/* Returns the value of a submission's header, or {NULL, 0} if there is none. If the name occurs
+ * more than once, the last value wins, as in a protobuf map. */
 struct text rpc_submission_header(const struct rpc_submission *s, const char *name);
 
 /* What a delivery carries to its consumer. */
@@ -32,7 +34,7 @@ struct rpc_view {
     struct hb_bytes headers; /* written by rpc_put_header, one after another */
 };
 
-/* A client of the daemon's AMQP face, for Stats. Texts may be any bytes. */
+/* A client of the AMQP proxy, as the Stats call shows it. The strings may contain any bytes. */
 struct rpc_amqp_client {
     const char *peer, *user, *product, *state;
     unsigned channels, consumers;
@@ -49,28 +51,33 @@ struct rpc_service {
     struct notifier *available;
 
     struct hb_broker *broker;
-    uint64_t instance; /* in message ids and tokens; another one at each start */
+    uint64_t instance; /* part of message ids and tokens; differs at each start */
     mono_t (*now)(void *ctx);
 
-    /* Decides about a message and puts it into the broker: HB_BROKER_OK with *id set, FULL or
-     * NOMEM. All of `s` is valid during the call only. */
+    /* Decides about a message and puts it into the broker. Returns HB_BROKER_OK with *id set,
+     * HB_BROKER_FULL or HB_BROKER_NOMEM. `s` and its contents are valid only during the call. */
     int (*submit)(void *ctx, const struct rpc_submission *s, uint64_t *id);
 
-    /* What a message with an owner carries; valid until the next call. Messages without one carry
-     * what the broker holds for them. May be NULL when there are none. */
+    /* Gives the payload and headers of a message that has an owner. They are valid until the next
+     * call. For a message without an owner, the broker stores them. May be NULL if no message has
+     * an owner. */
     void (*view)(void *ctx, void *owner, struct rpc_view *out);
 
-    /* The broker was used: its next deadline may be another one. Once per turn of the loop. */
+    /* Reports that the server has used the broker, whose next deadline may therefore have changed.
+     * It is called at the end of a turn of the event loop, not for each use. */
     void (*touched)(void *ctx);
 
-    /* An operator asks that nothing new be taken in; and whether that is so. */
+    /* `drain` passes on an operator's request to take no new messages. `draining` returns whether
+     * the daemon has stopped taking them. */
     void (*drain)(void *ctx);
     bool (*draining)(void *ctx);
 
-    /* Durations learned, whoever told them. NULL: by the broker alone. */
+    /* Returns the number of durations learned from all sources. If it is NULL, the broker's own
+     * count is used. */
     uint64_t (*learned)(void *ctx);
 
-    /* Tells of at most `limit` clients of the AMQP face; returns how many there are. May be NULL. */
+    /* Calls `each` for at most `limit` clients of the AMQP proxy, and returns the total number of
+     * clients. May be NULL. */
     size_t (*amqp_clients)(void *ctx, size_t limit,
                            void (*each)(void *each_ctx, const struct rpc_amqp_client *c),
                            void *each_ctx);
@@ -78,8 +85,8 @@ struct rpc_service {
 
 struct buf;
 
-/* Appends one header in the form that submissions and views carry. Both texts must be UTF-8. 0 or
- * ERR_NOMEM. */
+/* Appends one header in the encoding that submissions and views use. The name and the value must be
+ * UTF-8. Returns 0 or ERR_NOMEM. */
 int rpc_put_header(struct buf *out, struct text name, struct text value) MUST_CHECK;
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * The decisions that a daemon has written into its journal (pipeline/journal.h), taken again by the same
+ * The decisions that a daemon has written into its journal (core/pipeline/journal.h), taken again by the same
  * pipeline: with the daemon's options they are the same, with others one sees how many are not.
  */
 #ifndef HARBINGER_LAB_SIM_REPLAY_H
