@@ -279,7 +279,9 @@ static uint64_t worker_slots(const struct embedded *b)
     struct hb_broker_stats s;
     bool asked = false;
     hb_broker_stats(broker_of(b), &s);
-    uint64_t slots = s.in_flight + listeners_free_slots(b->context.listeners, &asked);
+    uint64_t slots = s.in_flight;
+    if (b->context.listeners != NULL)
+        slots += listeners_free_slots(b->context.listeners, &asked);
     return slots > 0 ? slots : asked;
 }
 
