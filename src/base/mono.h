@@ -22,6 +22,11 @@ static inline mono_t mono_add(mono_t at, mono_t for_ns)
     return at > MONO_NEVER - for_ns ? MONO_NEVER : at + for_ns;
 }
 
+static inline mono_t mono_max(mono_t a, mono_t b)
+{
+    return a > b ? a : b;
+}
+
 static inline mono_t mono_min(mono_t a, mono_t b)
 {
     return a < b ? a : b;

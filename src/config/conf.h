@@ -172,7 +172,8 @@ struct conf {
         bool upstream_tls;
         unsigned max_connections;
         uint64_t max_connection_bytes;
-        unsigned max_window; /* 0 = as the worker asks */
+        unsigned max_window; /* 0: the window is inferred */
+        bool narrow_windows;
         bool celery_acks_late, barrier, allow_guest;
     } proxy; /* with the harbinger backend */
 

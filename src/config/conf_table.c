@@ -200,11 +200,15 @@ static const struct conf_option rows[] = {
     {ROW("proxy.max_connection_bytes", SIZE, proxy.max_connection_bytes, "1MiB"), RANGE("64KiB", "4GiB"),
      HELP("Bytes held for one connection, each way; one message may pass it.")},
     {ROW("proxy.max_window", UNSIGNED, proxy.max_window, "0"), RANGE("0", "65535"),
-     HELP("Messages that a consumer has at a time at most, whatever prefetch it asks for: its durations are true when "
-          "that is as many as it runs at once. 0 = as it asks, and 250 where it asks for no limit.")},
+     HELP("A fixed limit on the jobs that a consumer has at a time, whatever its prefetch. It turns inference off, and "
+          "durations are right only if it equals the number of jobs that the consumer runs at once. With 0, Harbinger "
+          "infers that number for each consumer.")},
+    {ROW("proxy.narrow_windows", BOOL, proxy.narrow_windows, "true"), R,
+     HELP("Deliver only the jobs that a consumer can start, so that short jobs can overtake the others. With false, each "
+          "consumer gets its whole prefetch, and durations are still inferred.")},
     {ROW("proxy.celery_acks_late", BOOL, proxy.celery_acks_late, "false"),
-     HELP("Whether Celery's workers run with task_acks_late: only then do their acks tell how long tasks took. Workers "
-          "with -E tell it in any case.")},
+     HELP("Set this if Celery's workers run with task_acks_late and one process each. Harbinger detects late acks by "
+          "itself when a worker runs several tasks at once.")},
     {ROW("proxy.barrier", BOOL, proxy.barrier, "true"),
      HELP("Acks wait until what their channel has published before has reached RabbitMQ, as on RabbitMQ alone.")},
     {ROW("proxy.allow_guest", BOOL, proxy.allow_guest, "false"),

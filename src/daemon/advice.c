@@ -17,8 +17,9 @@ static const char *large_prefetch(struct advice *a, const struct advice_facts *f
                "smaller prefetch or, where Celery's tasks wait for their ETA, raise intake.window "
                "and intake.window_bytes";
     if (wide >= MIN_ACKS && wide > timed)
-        return "workers hold more than they work on: let them ask for prefetch 1, or set "
-               "proxy.max_window to what each does at once";
+        return "workers ack several jobs at once or hold their acks back, so the durations of "
+               "their jobs are "
+               "not known: let them ack each job when it is done, or report durations";
     return NULL;
 }
 

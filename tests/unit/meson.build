@@ -33,6 +33,7 @@ unit_tests = {
     'report': pipeline_dep,
     'pipeline': pipeline_dep,
     'scheduler': pipeline_dep,
+    'window': worker_model_dep,
   },
   'io': {
     'store': os_dep,

@@ -9,7 +9,8 @@
 #include <inttypes.h>
 #include <string.h>
 
-#define CLIENTS_MAX 8 /* AMQP workers that are listed */
+#define CLIENTS_MAX   8 /* AMQP workers that are listed */
+#define CONSUMERS_MAX 4 /* of each one */
 
 const struct command_option cli_top_options[] = {
     HTTP_GET_OPTIONS,
@@ -156,6 +157,33 @@ static bool draw_levels(struct top *t)
     return room;
 }
 
+static void print_count(const json_t *consumer, const char *name, const char *if_null)
+{
+    if (json_is_number(at(consumer, name)))
+        printf("%s %.0f, ", name, value(consumer, name));
+    else
+        printf("%s %s, ", name, if_null);
+}
+
+static bool draw_consumers(struct top *t, const json_t *client)
+{
+    const json_t *one;
+    size_t i;
+    json_array_foreach(at(client, "subscriptions"), i, one)
+    {
+        if (i == CONSUMERS_MAX)
+            break;
+        fputs("    ", stdout);
+        print_count(one, "prefetch", "unlimited");
+        print_count(one, "concurrency", "unknown");
+        print_count(one, "window", "unlimited");
+        printf("acks %s", word(one, "acks"));
+        if (!screen_line(&t->screen))
+            return false;
+    }
+    return true;
+}
+
 static bool draw_workers(struct top *t)
 {
     const json_t *s = t->now.status, *clients = at(s, "broker.proxy.clients"), *one;
@@ -176,7 +204,7 @@ static bool draw_workers(struct top *t)
         print_word(one, "product");
         printf("  %s, %.0f at work, %.0f delivered", word(one, "state"), value(one, "in_flight"),
                value(one, "delivered"));
-        room = screen_line(&t->screen);
+        room = screen_line(&t->screen) && draw_consumers(t, one);
     }
     return room;
 }

@@ -9,6 +9,9 @@
 #define ADVICE_MIN_JOBS  20
 #define ADVICE_MIN_KEYED 100
 
+#define SKILL_KNOWN_AFTER 100 /* durations */
+#define LEAST_SKILL       0.05
+
 const double pipeline_duration_bounds_ms[PIPELINE_N_DURATION_BOUNDS] = {
     1, 3, 10, 30, 100, 300, 1000, 3000, 10000, 30000, 100000, 300000, 1000000};
 
@@ -192,6 +195,15 @@ void pipeline_commit(struct pipeline *pl, const struct decision *decision, mono_
     count_job(pl, decision);
     if (pl->observer.decided != NULL)
         pl->observer.decided(pl->observer.ctx, decision, now);
+}
+
+bool pipeline_tells_kinds_apart(const struct pipeline *pl)
+{
+    uint64_t learned = pl->stats.settled + pl->stats.reports[PIPELINE_LEARNED];
+    if (pl->rules.mode != PIPELINE_PREDICTIVE)
+        return pl->rules.mode == PIPELINE_STATIC;
+    return !pl->is_sept || learned < SKILL_KNOWN_AFTER ||
+           hb_workload_dial(hb_predictor_workload(pl->predictor)) >= LEAST_SKILL;
 }
 
 double pipeline_estimate(struct pipeline *pl, struct hb_key key, struct hb_key parent)

@@ -151,6 +151,9 @@ void pipeline_decide(struct pipeline *pl, const struct job *job, mono_t now, str
 size_t pipeline_print_id(const struct pipeline *pl, const struct decision *decision,
                          char out[ID_PRINT_BYTES]);
 
+/* False in shadow mode, and once enough durations have shown that the estimates do not order the jobs. */
+bool pipeline_tells_kinds_apart(const struct pipeline *pl);
+
 /* Records that a backend has taken the job. */
 void pipeline_commit(struct pipeline *pl, const struct decision *decision, mono_t now);
 

@@ -124,6 +124,12 @@ struct pipeline *scheduler_pipeline(struct scheduler *s)
     return s->options.pipeline;
 }
 
+bool scheduler_reorders(const struct scheduler *s)
+{
+    return s->options.broker.order != HB_ORDER_FIFO &&
+           pipeline_tells_kinds_apart(s->options.pipeline);
+}
+
 struct notifier *scheduler_available(struct scheduler *s)
 {
     return &s->available;

@@ -36,6 +36,9 @@ void scheduler_free(struct scheduler *s);
 struct hb_broker *scheduler_broker(struct scheduler *s);
 struct pipeline *scheduler_pipeline(struct scheduler *s);
 
+/* Whether a job can overtake others because of its kind, or soon will. */
+bool scheduler_reorders(const struct scheduler *s);
+
 /* Notifies when a job becomes available to pull. A subscriber must not call the broker from its callback. */
 struct notifier *scheduler_available(struct scheduler *s);
 

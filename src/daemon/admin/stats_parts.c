@@ -139,16 +139,36 @@ void stats_job_durations(const struct stats *s, struct metrics *m)
 
 /* ---- JSON ---- */
 
+static json_t *count_or_null(uint32_t n, uint32_t none)
+{
+    return n == none ? json_null() : json_integer((json_int_t)n);
+}
+
+static json_t *subscriptions(const struct proxy_client_row *client)
+{
+    json_t *all = json_array();
+    for (unsigned i = 0; i < client->n_consumer_rows; i++) {
+        const struct proxy_consumer_row *c = &client->consumer_rows[i];
+        (void)json_array_append_new(
+            all, json_pack("{s:I, s:o, s:o, s:o, s:I, s:s}", "channel", (json_int_t)c->channel,
+                           "prefetch", count_or_null(c->prefetch, 0), "concurrency",
+                           count_or_null(c->concurrency, 0), "window",
+                           count_or_null(c->window, UINT32_MAX), "in_flight",
+                           (json_int_t)c->in_flight, "acks", c->acks));
+    }
+    return all;
+}
+
 static void add_client(void *ctx, const struct proxy_client_row *r)
 {
-    json_t *row = json_pack(
-        "{s:o, s:o, s:o, s:s, s:I, s:I, s:o, s:I, s:I, s:I, s:b, s:b}", "peer", text_json(r->peer),
-        "user", text_json(r->user), "product", text_json(r->product), "state", r->state, "channels",
-        (json_int_t)r->channels, "consumers", (json_int_t)r->consumers, "window",
-        r->window == UINT32_MAX ? json_null() : json_integer((json_int_t)r->window), "in_flight",
-        (json_int_t)r->in_flight, "delivered", (json_int_t)r->delivered, "held_bytes",
-        (json_int_t)r->held_bytes, "paused_client", (int)r->paused_client, "paused_upstream",
-        (int)r->paused_upstream);
+    json_t *row =
+        json_pack("{s:o, s:o, s:o, s:s, s:I, s:I, s:o, s:I, s:I, s:I, s:b, s:b, s:o}", "peer",
+                  text_json(r->peer), "user", text_json(r->user), "product", text_json(r->product),
+                  "state", r->state, "channels", (json_int_t)r->channels, "consumers",
+                  (json_int_t)r->consumers, "window", count_or_null(r->window, UINT32_MAX),
+                  "in_flight", (json_int_t)r->in_flight, "delivered", (json_int_t)r->delivered,
+                  "held_bytes", (json_int_t)r->held_bytes, "paused_client", (int)r->paused_client,
+                  "paused_upstream", (int)r->paused_upstream, "subscriptions", subscriptions(r));
     (void)json_array_append_new(ctx, row);
 }
 

@@ -20,6 +20,7 @@ struct serve_amqp {
     struct proxy_server *server;
     struct buf props; /* of the latest job that came over gRPC */
     bool asked;       /* a worker has pulled since serve_amqp_free_slots */
+    struct hash_seed seed;
     char vhost[256];
     char lesson[SAMPLE_BYTES]; /* of the latest delivery */
 };
@@ -101,7 +102,8 @@ static void from_delivery(const struct delivery *h, struct proxy_delivery *out)
     out->props = props_raw(&props);
     out->body = message_body(m);
     /* Only Celery's messages have a `task` header. In others, `eta` may mean something else. */
-    if (props_header_text(&props, text_of("task")).n > 0)
+    out->not_celery = props_header_text(&props, text_of("task")).n == 0;
+    if (!out->not_celery)
         out->due_at = due_at(props_header_text(&props, text_of("eta")));
 }
 
@@ -112,6 +114,7 @@ static void from_submission(struct serve_amqp *w, const struct hb_delivery *d,
     static const char none[] = {0, 0};
     buf_reset(&w->props);
     bool whole = serve_amqp_props((struct text){d->headers.p, d->headers.n}, &w->props) == 0;
+    out->not_celery = true;
     out->exchange = text_of("");
     out->routing_key = text_of(w->source->conf->work.queue);
     out->props = whole ? (struct text){w->props.p, w->props.n} : (struct text){none, sizeof none};
@@ -126,10 +129,13 @@ static int pull(void *ctx, uint64_t consumer, struct proxy_delivery *out)
     int r = hb_broker_pull_unleased(broker_of(w), consumer, clock_now(), &d);
     if (r != HB_BROKER_OK)
         return r;
-    *out = (struct proxy_delivery){.id = d.id,
-                                   .token = d.token,
-                                   .redelivered = d.redelivered,
-                                   .lesson = {w->lesson, sample_pack(&d.lesson, w->lesson)}};
+    *out = (struct proxy_delivery){
+        .id = d.id,
+        .token = d.token,
+        .redelivered = d.redelivered,
+        .kind = hash_bytes(&w->seed, d.lesson.key.p, d.lesson.key.n),
+        .estimate = d.lesson.predicted ? (mono_t)(d.lesson.estimate_ms * (double)MONO_MS) : 0,
+        .lesson = {w->lesson, sample_pack(&d.lesson, w->lesson)}};
     if (d.owner != NULL)
         from_delivery(d.owner, out);
     else
@@ -187,6 +193,12 @@ static bool wakes(void *ctx)
     return w->source->expects_more(w->source->ctx);
 }
 
+static bool reorders(void *ctx)
+{
+    const struct serve_amqp *w = ctx;
+    return w->listeners->conf->proxy.narrow_windows && scheduler_reorders(w->source->scheduler);
+}
+
 static uint64_t waiting(void *ctx)
 {
     struct hb_broker_stats s;
@@ -220,6 +232,7 @@ static int listen_at(struct serve_amqp *w, struct event_base *base, const struct
         .max_connections = c->proxy.max_connections,
         .max_connection_bytes = c->proxy.max_connection_bytes,
         .max_window = c->proxy.max_window,
+        .infer = c->proxy.max_window == 0,
         .celery_acks_late = c->proxy.celery_acks_late,
         .no_barrier = !c->proxy.barrier,
         .guest_anyone = c->proxy.allow_guest,
@@ -239,6 +252,7 @@ static int listen_at(struct serve_amqp *w, struct event_base *base, const struct
         .touched = touched,
         .draining = draining,
         .wakes = wakes,
+        .reorders = reorders,
         .waiting = waiting,
         .learn = learn,
     };
@@ -274,6 +288,7 @@ int serve_amqp_new(struct listeners *l, const struct job_source *source, struct 
         return err_set(err, ERR_NOMEM, "proxy: %s", err_name(ERR_NOMEM));
     w->listeners = l;
     w->source = source;
+    w->seed = (struct hash_seed){random_seed(), random_seed()};
     int r = open_server(w, l->base, err);
     if (r < 0) {
         serve_amqp_free(w);

@@ -59,6 +59,7 @@ void chan_free(struct chan *ch)
     tags_fini(&ch->tags);
     barrier_fini(&ch->barrier);
     free(ch->awaited);
+    free(ch->get_pacing);
     ch->session->channels[ch->number] = NULL;
     ch->session->n_open--;
     free(ch);
@@ -90,6 +91,7 @@ struct proxy_consumer *chan_consumer_new(struct chan *ch)
         return NULL;
     c->chan = ch;
     list_init(&c->stalled);
+    list_init(&c->watched);
     list_init(&c->node);
     list_push_back(&ch->consumers, &c->node);
     ch->session->n_consumers++;
@@ -134,6 +136,7 @@ void chan_consumer_stop(struct proxy_consumer *c)
     }
     c->active = false;
     c->stopped = true;
+    list_remove(&c->watched);
     chan_consumer_leave_line(c);
     chan_wake(c->chan);
 }
@@ -151,6 +154,7 @@ void chan_consumer_release(struct proxy_consumer *c)
         return;
     list_remove(&c->node);
     c->chan->session->n_consumers--;
+    free(c->pacing);
     free(c);
 }
 

@@ -4,6 +4,7 @@
  *   session.c    which handler a frame goes to
  *   client.c     what the client says      upstream.c   what RabbitMQ says
  *   settle.c     how deliveries end        inject.c     how they begin
+ *   pacing.c     how many a consumer gets, and how long they take
  */
 #ifndef HARBINGER_IO_PROXY_CHAN_H
 #define HARBINGER_IO_PROXY_CHAN_H
@@ -36,14 +37,16 @@ struct proxy_consumer {
     uint64_t number; /* for the service; ours only */
     double priority; /* x-priority: a higher one that can take a message is served first */
     struct qos qos;
-    uint32_t unsettled; /* its deliveries, RabbitMQ's too: they keep it here */
-    bool ours;          /* it consumes the work queue */
-    bool awaited;       /* its consume-ok is: that will name it */
-    bool active;        /* RabbitMQ has it, and nobody has cancelled it */
-    bool stopped;       /* somebody has */
-    mono_t left_at;     /* the client has, at this time; 0 = not */
-    bool left_quietly;  /* it does not want to hear the answer */
-    bool over;          /* RabbitMQ will not name it again */
+    struct pacing *pacing; /* NULL before its first delivery, and without inference */
+    struct list watched;   /* context.watched, or none */
+    uint32_t unsettled;    /* its deliveries, RabbitMQ's too: they keep it here */
+    bool ours;             /* it consumes the work queue */
+    bool awaited;          /* its consume-ok is: that will name it */
+    bool active;           /* RabbitMQ has it, and nobody has cancelled it */
+    bool stopped;          /* somebody has */
+    mono_t left_at;        /* the client has, at this time; 0 = not */
+    bool left_quietly;     /* it does not want to hear the answer */
+    bool over;             /* RabbitMQ will not name it again */
     bool no_ack;
     uint8_t n_tag;
     char tag[255];
@@ -85,13 +88,14 @@ struct chan {
     bool recovering; /* until recover-ok what it gets would be of before: it may throw it away */
     bool deaf; /* RabbitMQ has closed it, or its connection: what is published there may be lost */
     bool tx;
-    bool delete_refused;      /* RabbitMQ is about to close it in place of a queue.delete */
-    enum queue_kind declared; /* the queue that an empty name means */
-    struct qos each, all;     /* of each new consumer; of all together */
-    uint32_t counted;         /* unsettled deliveries of ours to consumers: `all` bounds them */
-    uint32_t theirs;          /* those of RabbitMQ, which bounds them itself */
-    uint64_t last_tag;        /* in the client's numbering */
-    uint64_t get_number;      /* a consumer's, for basic.get; 0 = none yet */
+    bool delete_refused;       /* RabbitMQ is about to close it in place of a queue.delete */
+    enum queue_kind declared;  /* the queue that an empty name means */
+    struct qos each, all;      /* of each new consumer; of all together */
+    uint32_t counted;          /* unsettled deliveries of ours to consumers: `all` bounds them */
+    uint32_t theirs;           /* those of RabbitMQ, which bounds them itself */
+    uint64_t last_tag;         /* in the client's numbering */
+    uint64_t get_number;       /* a consumer's, for basic.get; 0 = none yet */
+    struct pacing *get_pacing; /* NULL before the first delivery to a basic.get */
     struct tags tags;
     struct list consumers;
     struct list stalled;   /* proxy_consumer.stalled: they wait for this channel */
@@ -156,8 +160,9 @@ int chan_end_asking(struct chan *ch) MUST_CHECK;
 /* ---- settling (settle.c) ---- */
 
 /* Settles one that is unsettled: ours at the service, at once, behind the barrier or as a return;
- * RabbitMQ's is only forgotten. The client cannot settle it again. */
-int chan_settle(struct chan *ch, struct tag *tag, enum proxy_outcome outcome) MUST_CHECK;
+ * RabbitMQ's is only forgotten. The client cannot settle it again. `batch` is as for pacing_settled. */
+int chan_settle(struct chan *ch, struct tag *tag, enum proxy_outcome outcome,
+                uint32_t batch) MUST_CHECK;
 /* Decides what was returned up to then: put back where its consumer has left, else a failure. */
 void chan_end_returns(struct chan *ch, mono_t until);
 /* Settles all of ours at once, whatever is published, and forgets RabbitMQ's. PROXY_PUT_BACK, or PROXY_FAIL: its

@@ -319,7 +319,7 @@ static int settle_one(struct call *c, char *at, enum proxy_outcome outcome)
         return unknown_tag(c, at);
     bool ours = tag->kind == TAG_OURS;
     uint64_t id = tag->id;
-    int r = chan_settle(c->ch, tag, outcome);
+    int r = chan_settle(c->ch, tag, outcome, 0);
     if (r < 0)
         return r;
     return ours ? SWALLOW : forward_tag(at, id);
@@ -337,10 +337,13 @@ static int settle_up_to(struct call *c, char *at, enum proxy_outcome outcome)
         return unknown_tag(c, at);
     const struct tag *upstream = tags_newest_of(tags, TAG_UPSTREAM, last);
     uint64_t id = upstream != NULL ? upstream->id : 0;
-    struct tag *tag;
+    struct tag *tag = tags_from(tags, 0);
+    const struct tag *second = tag != NULL ? tags_from(tags, tag->client + 1) : NULL;
+    bool is_batch = second != NULL && second->client <= last;
+    uint32_t n = 0;
     for (uint64_t from = 0; (tag = tags_from(tags, from)) != NULL && tag->client <= last;) {
         from = tag->client + 1;
-        int r = chan_settle(c->ch, tag, outcome);
+        int r = chan_settle(c->ch, tag, outcome, is_batch ? ++n : 0);
         if (r < 0)
             return r;
     }

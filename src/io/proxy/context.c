@@ -5,11 +5,12 @@
 void proxy_context_init(struct proxy_context *w, const struct proxy_options *o,
                         const struct proxy_service *s)
 {
-    *w = (struct proxy_context){.options = *o, .service = *s};
+    *w = (struct proxy_context){.options = *o, .service = *s, .reorders = true};
     w->runtimes.seed = (struct hash_seed){o->seed[0], o->seed[1]};
     list_init(&w->returning);
     list_init(&w->asking);
     list_init(&w->dirty);
+    list_init(&w->watched);
 }
 
 void proxy_context_fini(struct proxy_context *w)

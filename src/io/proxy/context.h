@@ -5,6 +5,7 @@
 #include "base/heap.h"
 #include "base/list.h"
 #include "base/mono.h"
+#include "io/proxy/pacing.h"
 #include "io/proxy/runtimes.h"
 #include "io/proxy/server.h"
 #include "io/proxy/service.h"
@@ -25,6 +26,13 @@ struct proxy_context {
     struct list dirty;  /* session.dirty: who has something to be sent, or an end to come to */
     uint64_t n_numbers;
     struct runtimes runtimes;
+
+    /* pacing.c */
+    struct list watched; /* proxy_consumer.watched: their inferred window is full */
+    mono_t tick_at;
+    bool reorders;
+    struct pacing_profile profiles[PACING_PROFILES];
+
     bool used; /* the service was, in this turn */
     bool shut;
 };

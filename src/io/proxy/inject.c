@@ -3,7 +3,7 @@
  * then by arrival; whoever is at the front and cannot is put where what it lacks will be noticed, so
  * nobody is looked for. (The line is a heap: a place costs the same, whatever priorities clients ask for.)
  *
- *   its own window is full                        no list: its next settlement wakes it
+ *   its own window is full                        its next settlement wakes it, or pacing_tick
  *   its channel's window; a content, recover or   chan.stalled
  *   flow off there
  *   too much waits to be sent to its client       session.stalled
@@ -29,6 +29,8 @@ uint32_t chan_consumer_window(const struct proxy_consumer *c)
     const struct proxy_options *o = &c->chan->session->context->options;
     if (c->qos.asked == 0 && c->chan->all.asked > 0)
         return QOS_NO_LIMIT;
+    if (c->qos.asked == 0 && c->pacing != NULL && c->unsettled >= o->unlimited_window)
+        return c->unsettled + pacing_has_room(c); /* only the inferred window bounds it */
     return qos_window(&c->qos, o->unlimited_window, o->max_window);
 }
 
@@ -47,7 +49,7 @@ static bool channel_is_blocked(const struct proxy_consumer *c)
 
 static bool consumer_is_full(const struct proxy_consumer *c)
 {
-    return !c->no_ack && c->unsettled >= chan_consumer_window(c);
+    return !c->no_ack && (c->unsettled >= chan_consumer_window(c) || !pacing_has_room(c));
 }
 
 /* ---- turns ---- */
@@ -86,7 +88,11 @@ void chan_consumer_leave_line(struct proxy_consumer *c)
 
 void chan_consumer_wake(struct proxy_consumer *c)
 {
-    if (c->ours && c->active && !c->in_line && list_empty(&c->stalled) && !consumer_is_full(c))
+    if (!c->ours || !c->active || c->in_line || !list_empty(&c->stalled))
+        return;
+    if (consumer_is_full(c))
+        pacing_watch(c);
+    else
         line_up(c);
 }
 
@@ -128,6 +134,7 @@ static bool park(struct proxy_consumer *c)
     if (!is_serving(c->chan))
         return true;
     if (consumer_is_full(c)) {
+        pacing_watch(c);
         chan_wake(c->chan); /* its turn is another's */
         return true;
     }
@@ -208,10 +215,16 @@ static int remember(const struct receiver *to, const struct proxy_delivery *d, u
                       .due_at = to->consumer != NULL ? d->due_at : 0,
                       .evented = to->evented,
                       .behind = ch->theirs > 0,
+                      .not_celery = d->not_celery,
+                      .ran = DURATION_UNKNOWN,
                       .consumer = to->consumer};
-    int r = tags_append(&ch->tags, &new);
-    if (r < 0)
+    int r = pacing_delivered(ch, &new, d);
+    if (r == 0)
+        r = tags_append(&ch->tags, &new);
+    if (r < 0) {
+        pacing_settled(ch, &new, PROXY_PUT_BACK, 0);
         return r;
+    }
     ch->session->in_flight++;
     ch->session->context->stats.in_flight++;
     if (to->consumer != NULL) {

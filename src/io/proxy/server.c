@@ -38,11 +38,15 @@ static void on_due(evutil_socket_t fd, short what, void *ctx)
     proxy_server_wake(ctx);
 }
 
-/* What waits for a time, not for an event. */
-static void do_what_is_due(struct proxy_server *s)
+/* Does what waits for a time rather than for an event, and returns when the next thing is due. */
+static mono_t do_what_is_due(struct proxy_server *s)
 {
-    mono_t next =
-        mono_min(proxy_context_answer_gets(&s->context), proxy_context_end_returns(&s->context));
+    pacing_tick(&s->context);
+    return mono_min(proxy_context_answer_gets(&s->context), proxy_context_end_returns(&s->context));
+}
+
+static void wake_at(struct proxy_server *s, mono_t next)
+{
     if (next == MONO_NEVER || evtimer_pending(s->due, NULL))
         return;
     struct timeval wait = {.tv_usec = (suseconds_t)((next - s->context.now) / MONO_US) + 1};
@@ -63,8 +67,9 @@ static void on_end_of_turn(evutil_socket_t fd, short what, void *ctx)
     struct proxy_server *s = ctx;
     struct list now, *node;
     proxy_server_look_at_clock(s);
-    do_what_is_due(s);
+    mono_t next = do_what_is_due(s);
     bool more = proxy_context_pump(&s->context);
+    wake_at(s, mono_min(next, pacing_next_tick(&s->context)));
     if (s->context.shut)
         send_away(s);
     list_init(&now);
@@ -326,7 +331,7 @@ struct proxy_stats proxy_server_stats(const struct proxy_server *s)
 static struct proxy_client_row row_of(const struct proxy_conn *c)
 {
     const struct session *s = &c->session;
-    return (struct proxy_client_row){
+    struct proxy_client_row row = {
         .peer = c->peer,
         .user = s->user,
         .product = s->product,
@@ -340,6 +345,8 @@ static struct proxy_client_row row_of(const struct proxy_conn *c)
         .paused_client = c->stream[SIDE_CLIENT].paused,
         .paused_upstream = c->stream[SIDE_UPSTREAM].paused,
     };
+    row.n_consumer_rows = session_consumers(s, row.consumer_rows);
+    return row;
 }
 
 size_t proxy_server_clients(const struct proxy_server *s, size_t offset, size_t limit,

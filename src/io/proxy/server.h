@@ -48,6 +48,7 @@ struct proxy_options {
                                     message may pass it */
     uint32_t max_window; /* the most that a consumer or channel has unacked, whatever prefetch it
                             asks for, beside what it keeps until that is due. 0 = as asked */
+    bool infer; /* each consumer's concurrency and window (pacing.h); max_window must be 0 */
     uint32_t unlimited_window; /* for those that ask for no limit; 0 means 250 */
 
     mono_t connect_timeout;   /* to RabbitMQ, per address; 0 means 3 s: Celery waits for 4 */
@@ -123,6 +124,18 @@ int proxy_server_reload(struct proxy_server *s, struct err *e) MUST_CHECK;
 
 struct proxy_stats proxy_server_stats(const struct proxy_server *s);
 
+/* One consumer of the work queue. */
+struct proxy_consumer_row {
+    unsigned channel;
+    uint32_t prefetch;    /* 0: no limit */
+    uint32_t concurrency; /* inferred; 0 if it is not known */
+    uint32_t window;      /* UINT32_MAX: no limit */
+    uint32_t in_flight;
+    const char *acks; /* "late", "early", "batched", "automatic" or "unknown" */
+};
+
+enum { PROXY_CONSUMER_ROWS = 16 };
+
 /* One client as it is now. Texts may hold any byte that the client sent, and are cut. */
 struct proxy_client_row {
     const char *peer;             /* "10.0.0.7:51234" */
@@ -133,8 +146,10 @@ struct proxy_client_row {
     uint32_t window;              /* most that may be in flight; UINT32_MAX where it is more */
     uint32_t in_flight;
     uint64_t delivered;
-    size_t held_bytes;                   /* both ways */
-    bool paused_client, paused_upstream; /* not read now */
+    size_t held_bytes;                                            /* both ways */
+    bool paused_client, paused_upstream;                          /* not read now */
+    struct proxy_consumer_row consumer_rows[PROXY_CONSUMER_ROWS]; /* of its first consumers */
+    unsigned n_consumer_rows;
 };
 
 /* Calls `each` for up to `limit` clients from `offset` on, the oldest first; returns how many. */

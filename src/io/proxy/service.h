@@ -23,6 +23,10 @@ struct proxy_delivery {
     bool redelivered; /* a worker has had it before: what the worker sees as the AMQP flag */
     mono_t due_at;    /* its worker keeps it until then and takes others meanwhile; 0: no */
 
+    uint64_t kind;   /* a hash of its key */
+    mono_t estimate; /* of its duration; 0 if there is none */
+    bool not_celery; /* it is known not to be a Celery task */
+
     /* As its producer published it; valid until the next pull or settlement. */
     struct text exchange, routing_key; /* at most 255 bytes each */
     struct text props;                 /* property flags and list, raw: what follows class, weight
@@ -90,6 +94,10 @@ struct proxy_service {
     /* Although none waits, messages may come within moments, since somebody asked for one: a basic.get is
      * not told yet that there is nothing. May be NULL: never. */
     bool (*wakes)(void *ctx);
+
+    /* Whether the order of jobs depends on their kind now. If not, workers get their whole prefetch. It is asked
+     * every few milliseconds. May be NULL: always. */
+    bool (*reorders)(void *ctx);
 
     /* Messages that wait: added to what RabbitMQ tells clients that declare the queue. May be NULL.
      */

@@ -29,7 +29,7 @@ enum { FRAME_ERROR = 501, RESOURCE_ERROR = 506, INTERNAL_ERROR = 541 };
 
 void session_init(struct session *s, struct proxy_context *w, bool local)
 {
-    *s = (struct session){.context = w, .local = local};
+    *s = (struct session){.context = w, .local = local, .round_trip = MONO_NEVER};
     sm_init(&s->sm, states, SESSION_GREETING);
     list_init(&s->stalled);
     list_init(&s->dirty);
@@ -150,7 +150,34 @@ uint32_t session_window(const struct session *s)
     return sum < QOS_NO_LIMIT ? (uint32_t)sum : QOS_NO_LIMIT;
 }
 
+unsigned session_consumers(const struct session *s,
+                           struct proxy_consumer_row out[PROXY_CONSUMER_ROWS])
+{
+    unsigned n = 0;
+    for (unsigned i = 0; i < s->n_channels && n < s->n_takers; i++) {
+        const struct chan *ch = s->channels[i];
+        if (ch == NULL)
+            continue;
+        for (struct list *node = ch->consumers.next; node != &ch->consumers; node = node->next) {
+            const struct proxy_consumer *c = LIST_ENTRY(node, struct proxy_consumer, node);
+            if (c->ours && c->active && n < PROXY_CONSUMER_ROWS)
+                out[n++] = pacing_describe(c);
+        }
+    }
+    return n;
+}
+
 /* ---- frames ---- */
+
+/* Until it consumes, a client sends each request after the reply to the previous one. */
+static void time_round_trip(struct session *s, enum side from)
+{
+    if (s->delivered > 0)
+        return;
+    if (from == SIDE_CLIENT && s->asked_at > 0)
+        s->round_trip = mono_min(s->round_trip, s->context->now - s->asked_at);
+    s->asked_at = from == SIDE_UPSTREAM ? s->context->now : 0;
+}
 
 static enum side other(enum side side)
 {
@@ -301,6 +328,7 @@ static int refuse_excess(struct session *s)
 
 int session_input(struct session *s, enum side from, char *bytes, size_t n)
 {
+    time_round_trip(s, from);
     /* What follows a broken frame is no frame. */
     while (session_state(s) != SESSION_ENDED && s->in[from].error == NULL) {
         if (session_state(s) == SESSION_TUNNEL)

@@ -67,7 +67,11 @@ struct session {
     bool forced; /* the connection ends for a reason that is not the client's */
     bool leaves; /* RabbitMQ was told connection.close, by the client or in its place */
     char user[64], product[64];
-    bool acks_early; /* as far as is known: they tell nothing of the work */
+    bool
+        acks_early; /* its client library is Celery's, which acks tasks before the work by default */
+    mono_t round_trip; /* the client's fastest reply to a method of RabbitMQ */
+    mono_t
+        asked_at; /* when the method was forwarded that the client has not replied to yet, or 0 */
 
     struct chan **channels; /* by number; NULL where there is none */
     unsigned n_channels;    /* room in it */
@@ -128,6 +132,10 @@ uint32_t session_begun(const struct session *s);
 
 /* There is something for whoever looks after its sockets. */
 void session_touch(struct session *s);
+
+/* Describes its first consumers of the work queue. Returns how many it has written. */
+unsigned session_consumers(const struct session *s,
+                           struct proxy_consumer_row out[PROXY_CONSUMER_ROWS]);
 
 /* The most that may be in flight to it; UINT32_MAX for more. */
 uint32_t session_window(const struct session *s);

@@ -21,34 +21,44 @@ static bool is_evented(const struct chan *ch, const struct tag *tag)
     return tag->evented && w->now < w->runtimes.believed_until;
 }
 
-/* Nothing else of ours was at the worker that it could have waited for. */
-static bool is_narrow(const struct chan *ch, const struct tag *tag)
+/* Celery acks a task when it starts it, unless it is known to do otherwise. */
+static bool acks_early(const struct chan *ch, const struct tag *tag)
+{
+    const struct pacing *p = pacing_of(ch, tag);
+    return p != NULL ? p->window.acks_early : ch->session->acks_early && !tag->not_celery;
+}
+
+/* How long the job has run, or a negative time if that is not known. Without inference, the time since the
+ * delivery counts only if the job cannot have waited at the worker: under a window of one, or under the operator's
+ * proxy.max_window. */
+static mono_t run_time(const struct chan *ch, const struct tag *tag)
 {
     const struct proxy_context *w = ch->session->context;
     uint32_t clamp = w->options.max_window > 0 ? w->options.max_window : 1;
-    return tag->consumer != NULL &&
-           (chan_consumer_window(tag->consumer) <= clamp || chan_window(ch) <= clamp);
+    if (pacing_of(ch, tag) != NULL)
+        return tag->ran;
+    bool is_narrow = chan_consumer_window(tag->consumer) <= clamp || chan_window(ch) <= clamp;
+    return is_narrow ? w->now - tag->at : DURATION_UNKNOWN;
 }
 
-/*
- * The time from delivery to ack is the job's duration only where nothing else was at the worker that
- * it could have waited for: a window of one, or one that the operator's clamp has brought down to
- * what a worker does at once, and nothing of another queue. An ack right after the delivery came before
- * the work.
- */
+/* A worker whose acks all come right after the delivery acks before the work. A job that was delivered behind
+ * another queue's jobs may have waited for them. */
 static double duration_of(const struct chan *ch, const struct tag *tag)
 {
     struct proxy_context *w = ch->session->context;
-    mono_t took = w->now - tag->at;
+    const struct pacing *p = pacing_of(ch, tag);
+    mono_t took = run_time(ch, tag);
     if (is_evented(ch, tag)) {
         w->stats.evented_acks++;
         return NOT_KNOWN;
     }
-    if (!is_narrow(ch, tag)) {
+    if (p != NULL && tag->due_at > 0)
+        return NOT_KNOWN;
+    if (took < 0 && !(p != NULL && acks_early(ch, tag))) {
         w->stats.wide_acks++;
         return NOT_KNOWN;
     }
-    if (ch->session->acks_early || took < w->options.early_ack) {
+    if (acks_early(ch, tag) || (p != NULL ? !p->takes_time : took < w->options.early_ack)) {
         w->stats.early_acks++;
         return NOT_KNOWN;
     }
@@ -58,12 +68,13 @@ static double duration_of(const struct chan *ch, const struct tag *tag)
     return mono_to_ms(took);
 }
 
-/* The same for a failure. One that came at once is as good as any other: it teaches nothing. */
+/* The same for a failure. A very quick failure is reported too, and the pipeline ignores it. */
 static double failed_after(const struct chan *ch, const struct tag *tag)
 {
-    if (is_evented(ch, tag) || !is_narrow(ch, tag) || tag->behind || tag->due_at > 0)
+    mono_t took = run_time(ch, tag);
+    if (is_evented(ch, tag) || took < 0 || tag->behind || tag->due_at > 0)
         return NOT_KNOWN;
-    return mono_to_ms(ch->session->context->now - tag->at);
+    return mono_to_ms(took);
 }
 
 /* Of a worker whose connection broke nobody knows when it stopped. */
@@ -118,6 +129,7 @@ static struct barrier_held held_of(const struct chan *ch, const struct tag *tag,
 /* Its worker has no more to do with it. */
 static void drop_tag(struct chan *ch, struct tag *tag)
 {
+    pacing_settled(ch, tag, PROXY_PUT_BACK, 0);
     if (tag->due_at > 0) {
         assert(tag->consumer != NULL); /* what was got is not kept */
         ch->all.kept--;
@@ -149,7 +161,7 @@ static bool must_wait(const struct chan *ch, enum proxy_outcome outcome)
            !ch->session->context->options.no_barrier;
 }
 
-/* It stays in its worker's window until it is decided: another one would only be returned too. */
+/* It counts against its worker's prefetch until it is decided: another one would only be returned too. */
 static void return_it(struct chan *ch, struct tag *tag)
 {
     struct proxy_context *w = ch->session->context;
@@ -162,10 +174,12 @@ static void return_it(struct chan *ch, struct tag *tag)
     list_push_back(&w->returning, &ch->returning);
 }
 
-int chan_settle(struct chan *ch, struct tag *tag, enum proxy_outcome outcome)
+int chan_settle(struct chan *ch, struct tag *tag, enum proxy_outcome outcome, uint32_t batch)
 {
+    pacing_settled(ch, tag, outcome, batch);
     if (outcome == PROXY_FAIL && tag->kind == TAG_OURS && tag->consumer != NULL) {
         return_it(ch, tag);
+        chan_consumer_wake(tag->consumer);
         return 0;
     }
     if (tag->kind == TAG_UPSTREAM) {
@@ -182,6 +196,8 @@ int chan_settle(struct chan *ch, struct tag *tag, enum proxy_outcome outcome)
         return r;
     ch->session->context->stats.barriers++;
     drop_tag(ch, tag);
+    if (h.consumer != NULL)
+        chan_consumer_wake(h.consumer); /* the ack has made room in its inferred window */
     return chan_barrier_step(ch);
 }
 
@@ -213,7 +229,7 @@ static void put_back_kept(struct chan *ch)
 static void fail_oldest(struct chan *ch)
 {
     struct tag *oldest = tags_oldest(&ch->tags);
-    if (oldest != NULL && oldest->kind == TAG_OURS && !ch->session->acks_early)
+    if (oldest != NULL && oldest->kind == TAG_OURS && !acks_early(ch, oldest))
         settle_tag(ch, oldest, PROXY_FAIL);
 }
 

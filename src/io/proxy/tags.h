@@ -15,6 +15,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+struct flight;
 struct proxy_consumer;
 
 enum tag_kind {
@@ -34,6 +35,9 @@ struct tag {
     mono_t due_at;                   /* ours only: its worker keeps it until then; 0: no */
     bool evented;                    /* ours only: runtimes.h remembers it */
     bool behind;                     /* ours only: RabbitMQ's own were at the worker before it */
+    bool not_celery;                 /* ours only: as in struct proxy_delivery */
+    struct flight *flight;           /* ours only: its place in the inferred window, or NULL */
+    mono_t ran;                      /* how long its job ran, by that window; negative: not known */
     struct proxy_consumer *consumer; /* NULL: it was asked for by basic.get */
 };
 

@@ -1,0 +1,345 @@
+#include "core/window/concurrency.h"
+
+#include <math.h>
+
+enum { HIDDEN_SLOTS = 4, RANK_SCAN = 1024, MIN_EVIDENCE = 4, MIN_RANK_PERIOD = 32 };
+
+/* Deviations of log durations: before any is measured, and the least that is believed. */
+#define FIRST_NOISE 0.15
+#define LEAST_NOISE 0.05
+
+/* One job can say at most that the worker has about 20 times more or fewer handlers. */
+#define MOST_EVIDENCE 3.0
+
+/* A verdict needs a gain of 4 %, beyond two standard errors. */
+#define LEAST_GAIN 0.04
+
+/* The window has a margin of a quarter, so a smaller error of `slots` costs no throughput. */
+#define HARMLESS_GAIN 0.15
+
+/* With more noise than this, ranks show the concurrency. */
+#define RANKS_SUFFICE 0.45
+
+#define CLUMP_GAP     (200 * MONO_US)
+#define CLUMP_LATENCY (3 * MONO_MS)
+#define HIDDEN_FROM   0.25
+#define HIDDEN_UNTIL  0.05
+
+static struct flight *flight_at(struct list *node)
+{
+    return LIST_ENTRY(node, struct flight, link);
+}
+
+static mono_t queued_cost_of(const struct flight *job)
+{
+    return job->cost > 0 ? job->cost : 0;
+}
+
+static uint32_t at_least(uint32_t n, uint32_t least)
+{
+    return n > least ? n : least;
+}
+
+/* ---- the jobs and their slots ---- */
+
+void concurrency_init(struct concurrency *c, uint32_t slots, mono_t round_trip)
+{
+    *c = (struct concurrency){.slots = slots,
+                              .round_trip = round_trip,
+                              .noise = FIRST_NOISE,
+                              .spread = FIRST_NOISE,
+                              .mean_cost = DURATION_UNKNOWN};
+    list_init(&c->jobs);
+    c->first_queued = &c->jobs;
+}
+
+static void fill_slots(struct concurrency *c, mono_t now)
+{
+    while (c->n_running < c->slots && c->first_queued != &c->jobs) {
+        struct flight *job = flight_at(c->first_queued);
+        c->first_queued = c->first_queued->next;
+        c->queued_cost -= queued_cost_of(job);
+        c->n_running++;
+        job->running = true;
+        job->started_at = job->ahead < c->slots ? job->sent_at : now;
+    }
+}
+
+void concurrency_set_slots(struct concurrency *c, uint32_t slots)
+{
+    for (struct list *node = c->jobs.next; node != c->first_queued; node = node->next) {
+        flight_at(node)->running = false;
+        flight_at(node)->started_at = DURATION_UNKNOWN;
+        c->queued_cost += queued_cost_of(flight_at(node));
+    }
+    c->first_queued = c->jobs.next;
+    c->n_running = 0;
+    c->slots = slots;
+    c->confirmed = false;
+    c->evidence = (struct evidence){0};
+    fill_slots(c, DURATION_UNKNOWN);
+}
+
+void concurrency_start_over(struct concurrency *c, uint32_t slots)
+{
+    concurrency_set_slots(c, slots);
+    c->any_kind.n = 0;
+    for (unsigned i = 0; i < c->n_kinds; i++)
+        c->kinds[i].baseline.n = 0;
+}
+
+static const struct kind_times *find_kind(const struct concurrency *c, uint64_t kind)
+{
+    for (unsigned i = 0; i < c->n_kinds; i++)
+        if (c->kinds[i].kind == kind)
+            return &c->kinds[i];
+    return NULL;
+}
+
+/* A full table replaces its entries in turn. */
+static struct kind_times *kind_of(struct concurrency *c, uint64_t kind)
+{
+    const struct kind_times *found = find_kind(c, kind);
+    if (found != NULL)
+        return &c->kinds[found - c->kinds];
+    struct kind_times *k = &c->kinds[c->next_kind];
+    c->next_kind = (c->next_kind + 1) % CONCURRENCY_KINDS;
+    c->n_kinds += c->n_kinds < CONCURRENCY_KINDS;
+    *k = (struct kind_times){.kind = kind, .cost = DURATION_UNKNOWN, .fastest = MONO_NEVER};
+    return k;
+}
+
+void concurrency_delivered(struct concurrency *c, struct flight *job, mono_t now)
+{
+    const struct kind_times *k = find_kind(c, job->kind);
+    *job = (struct flight){
+        .kind = job->kind,
+        .estimate = job->estimate,
+        .sent_at = now,
+        .started_at = DURATION_UNKNOWN,
+        .cost = k != NULL && k->cost >= 0 ? k->cost
+                : job->estimate >= 0      ? job->estimate
+                                          : c->mean_cost,
+        .ahead = c->n_unacked++,
+    };
+    list_push_back(&c->jobs, &job->link);
+    if (c->first_queued == &c->jobs)
+        c->first_queued = &job->link;
+    c->queued_cost += queued_cost_of(job);
+    fill_slots(c, now);
+}
+
+void concurrency_removed(struct concurrency *c, struct flight *job, mono_t now)
+{
+    if (job->running)
+        c->n_running--;
+    else
+        c->queued_cost -= queued_cost_of(job);
+    if (c->first_queued == &job->link)
+        c->first_queued = job->link.next;
+    list_remove(&job->link);
+    c->n_unacked--;
+    fill_slots(c, now);
+}
+
+mono_t concurrency_duration(const struct concurrency *c, const struct flight *job, mono_t now)
+{
+    if (job->ahead > 0 && concurrency_is_hidden(c))
+        return DURATION_UNKNOWN;
+    if (job->ahead < c->slots)
+        return now - job->sent_at;
+    return c->confirmed && job->started_at >= 0 ? now - job->started_at : DURATION_UNKNOWN;
+}
+
+mono_t concurrency_longest_running(const struct concurrency *c)
+{
+    mono_t longest = 0;
+    for (struct list *node = c->jobs.next; node != c->first_queued; node = node->next) {
+        const struct flight *job = flight_at(node);
+        const struct kind_times *k = find_kind(c, job->kind);
+        longest = mono_max(longest, k != NULL && k->cost >= 0 ? k->longest : c->longest);
+        longest = mono_max(longest, job->estimate);
+    }
+    return longest;
+}
+
+/* ---- rank ---- */
+
+bool concurrency_is_hidden(const struct concurrency *c)
+{
+    return !c->overtakes && (c->clumps || c->slots >= HIDDEN_SLOTS);
+}
+
+/* A job that ends in no time after the one before it, although its kind is never that fast, has had its ack
+ * held back. */
+static void note_gap(struct concurrency *c, const struct flight *job, mono_t now)
+{
+    struct kind_times *k = kind_of(c, job->kind);
+    k->fastest = mono_min(mono_add(k->fastest, k->fastest / 64), now - job->sent_at);
+    bool clumped = now - c->acked_at < CLUMP_GAP && k->fastest > CLUMP_LATENCY + 2 * c->round_trip;
+    if (job->ahead > 0)
+        c->clumped += (clumped - c->clumped) / 16;
+    c->clumps = c->clumped > (c->clumps ? HIDDEN_UNTIL : HIDDEN_FROM);
+    c->ends_together = c->ends_together || (job->ahead > 0 && now - c->acked_at < CLUMP_GAP);
+    c->round_trip = mono_min(c->round_trip, now - job->sent_at);
+    c->acked_at = now;
+}
+
+uint32_t concurrency_rank(const struct concurrency *c, const struct flight *job)
+{
+    uint32_t rank = 1;
+    for (const struct list *node = c->jobs.next; node != &job->link; node = node->next)
+        if (++rank > RANK_SCAN)
+            return c->n_unacked;
+    return rank;
+}
+
+uint32_t concurrency_proved(const struct concurrency *c)
+{
+    return at_least(at_least(c->top_rank[0], c->top_rank[1]), 1);
+}
+
+static void note_rank(struct concurrency *c, uint32_t rank)
+{
+    if (++c->n_ranks > at_least(4 * c->slots, MIN_RANK_PERIOD)) {
+        c->top_rank[1] = c->top_rank[0];
+        c->top_rank[0] = c->n_ranks = 0;
+    }
+    c->top_rank[0] = at_least(c->top_rank[0], rank);
+}
+
+/* ---- timing ---- */
+
+static double log_of(mono_t duration)
+{
+    return log((double)(duration > MONO_US ? duration : MONO_US));
+}
+
+/* The mean remembers about one round of the slots. A worker's first job is often slow, because it loads
+ * code, so a much faster second sample replaces the first. */
+static void add_sample(struct baseline *b, double *deviation, double log_ns, uint32_t slots)
+{
+    double error = log_ns - b->log_ns;
+    if (b->n == 0 || (b->n == 1 && error < -M_LN2)) {
+        *b = (struct baseline){log_ns, 1};
+        return;
+    }
+    uint32_t memory = at_least(slots, MIN_EVIDENCE);
+    b->n = b->n < memory ? b->n + 1 : memory;
+    b->log_ns += error / b->n;
+    double seen =
+        1.25 * fabs(error); /* the standard deviation of a normal law with this mean error */
+    *deviation += (seen - *deviation) / (seen > 3 * *deviation && slots == 1 ? 2 : 2 * memory);
+}
+
+static void add_evidence(struct concurrency *c, const struct flight *job, uint32_t min_samples,
+                         mono_t now)
+{
+    const struct kind_times *k = find_kind(c, job->kind);
+    mono_t ran = now - job->started_at + c->round_trip; /* a baseline includes a round trip */
+    double log_ran = log_of(ran), deviation = 1;
+    struct baseline baseline = {log_ran, 1}; /* without one, the job counts for no change */
+    if (k != NULL && k->baseline.n >= min_samples) {
+        baseline = k->baseline;
+        deviation = fmax(c->noise, LEAST_NOISE);
+    } else if (c->n_kinds == CONCURRENCY_KINDS && c->any_kind.n >= min_samples &&
+               c->spread < RANKS_SUFFICE) {
+        baseline = c->any_kind;
+        deviation = fmax(c->spread, LEAST_NOISE);
+    }
+    struct evidence *e = &c->evidence;
+    double weight = 1 / (deviation * deviation);
+    double gain = fmax(-MOST_EVIDENCE, fmin(baseline.log_ns - log_ran, MOST_EVIDENCE));
+    e->n++;
+    e->weight += weight;
+    e->sum += weight * gain;
+    e->slower += gain < 0 ? weight * gain * gain : 0;
+    e->baseline_error += weight / baseline.n;
+    e->expected += exp(baseline.log_ns);
+    e->observed += (double)ran;
+}
+
+static enum concurrency_verdict confirm(struct concurrency *c)
+{
+    c->evidence = (struct evidence){0};
+    c->confirmed = true;
+    return VERDICT_CONFIRMED;
+}
+
+/* A worker's first job is often slow, and so is a chance sample of a noisy kind. Jobs that really run in parallel
+ * also overtake each other or end together. */
+static bool rests_on_few_jobs(const struct concurrency *c)
+{
+    return c->evidence.baseline_error > 0.3 * c->evidence.weight && !c->overtakes &&
+           !c->ends_together;
+}
+
+/* More handlers only make jobs appear faster, so the jobs that appear slower measure the noise as well. The
+ * evidence is collected for up to four rounds while it is inconclusive. */
+static enum concurrency_verdict judge(struct concurrency *c)
+{
+    const struct evidence *e = &c->evidence;
+    uint32_t round = at_least(c->slots, MIN_EVIDENCE);
+    if (e->n < round)
+        return VERDICT_NONE;
+    double gain = e->sum / e->weight, share = 1.0 / e->n + e->baseline_error / e->weight;
+    double known_noise = sqrt(e->n / e->weight),
+           noise = fmax(known_noise, sqrt(2 * e->slower / e->weight));
+    double error = noise * sqrt(share), ratio = e->expected / fmax(e->observed, 1);
+    bool is_last = e->n >= 4 * round;
+    bool is_significant = gain > LEAST_GAIN + 2 * error || (is_last && gain > HARMLESS_GAIN);
+    if (noise > RANKS_SUFFICE && !c->overtakes && !c->clumps)
+        return confirm(c); /* such jobs would overtake each other if they ran in parallel */
+    is_significant = is_significant && (noise < RANKS_SUFFICE || gain > 4 * error);
+    if (is_significant && rests_on_few_jobs(c))
+        return is_last ? confirm(c) : VERDICT_NONE;
+    if (is_significant) {
+        uint32_t slots = (uint32_t)lround(c->slots * fmin(fmin(ratio, exp(gain)), 2));
+        concurrency_set_slots(c, at_least(slots, c->slots + 1));
+        return VERDICT_MORE;
+    }
+    uint32_t fewer = at_least((uint32_t)lround(c->slots * fmax(ratio, 0.5)), concurrency_proved(c));
+    if (gain < -LEAST_GAIN - 2 * known_noise * sqrt(share) && fewer < c->slots) {
+        concurrency_set_slots(c, fewer);
+        return VERDICT_NONE;
+    }
+    return is_last || gain + error < HARMLESS_GAIN || noise > RANKS_SUFFICE ? confirm(c)
+                                                                            : VERDICT_NONE;
+}
+
+static void add_cost(mono_t *mean, mono_t *longest, mono_t sample)
+{
+    *mean = *mean < 0 ? sample : *mean + (sample - *mean) / 8;
+    *longest = mono_max(sample, *longest - *longest / 64);
+}
+
+static void note_cost(struct concurrency *c, const struct flight *job, mono_t now)
+{
+    struct kind_times *k = kind_of(c, job->kind);
+    if (job->started_at < 0)
+        return;
+    add_cost(&k->cost, &k->longest, now - job->started_at);
+    add_cost(&c->mean_cost, &c->longest, now - job->started_at);
+}
+
+enum concurrency_verdict concurrency_acked(struct concurrency *c, const struct flight *job,
+                                           uint32_t min_samples, mono_t now)
+{
+    uint32_t rank = concurrency_rank(c, job);
+    bool more = rank > c->slots;
+    note_rank(c, rank);
+    c->overtakes = c->overtakes || rank > 1;
+    if (more)
+        concurrency_set_slots(c, rank);
+    note_cost(c, job, now);
+    note_gap(c, job, now);
+    if (job->ahead < c->slots) {
+        double log_ns = log_of(now - job->sent_at);
+        add_sample(&kind_of(c, job->kind)->baseline, &c->noise, log_ns, c->slots);
+        add_sample(&c->any_kind, &c->spread, log_ns, c->slots);
+    } else if (min_samples > 0 && job->started_at >= 0) {
+        add_evidence(c, job, min_samples, now);
+        return judge(c);
+    }
+    return more ? VERDICT_MORE : VERDICT_NONE;
+}

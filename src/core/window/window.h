@@ -1,0 +1,100 @@
+/*
+ * Decides how many jobs one consumer gets. A job that waits inside a worker cannot be overtaken, so the window
+ * should be no larger than what the worker can start. A window that is too small idles the worker, which is
+ * worse, so every doubt widens it. The module is pure and allocates nothing.
+ *
+ * The window is the inferred concurrency (concurrency.h) plus a quarter, and more in these cases:
+ *
+ *   Probe.        At first, and then now and again, the consumer gets more jobs, to see whether it starts
+ *                 them. Each success widens the probe, so a large or growing pool is found in a few rounds.
+ *   Stall.        While the window is full and no ack comes in the expected time, it grows with the clock.
+ *                 That serves large pools with long jobs, and workers that gather a batch. If stalls repeat,
+ *                 the window that ended them becomes a floor for a while.
+ *   Send-ahead.   Behind a short job the next one is delivered early, and very short jobs up to a few round
+ *                 trips of work, so that the worker does not wait for the network.
+ *   Batch acks.   A consumer that acks several jobs at once, or holds acks back, gets its whole prefetch.
+ *
+ * A belief that ranks do not support is tested again from time to time: the window pauses until the worker has
+ * a provably free slot, and the inference starts over while the consumer keeps its old window. These pauses
+ * take about 2 % of the time at most.
+ */
+#ifndef HARBINGER_CORE_WINDOW_WINDOW_H
+#define HARBINGER_CORE_WINDOW_WINDOW_H
+
+#include "core/window/concurrency.h"
+
+/* The wide window of a consumer without a prefetch. Probes and stalls can go beyond it. */
+enum { WINDOW_WIDE = 250 };
+
+/* What the consumer and its circumstances allow now. */
+struct window_bounds {
+    uint32_t prefetch; /* 0 for no limit */
+    uint32_t least;    /* the window is not narrower than this, unless the prefetch is */
+};
+
+enum window_phase {
+    WINDOW_STEADY,
+    WINDOW_BASELINE, /* a few jobs go only to free slots, to give fresh baselines */
+    WINDOW_PROBING,
+};
+
+struct window {
+    struct concurrency worker;
+    uint32_t n_short; /* unacked jobs that are short enough for send-ahead */
+    uint64_t n_acks;
+
+    enum window_phase phase;
+    uint32_t probe;  /* the window while probing */
+    bool slow_start; /* no probe has failed yet */
+    mono_t probe_at, probe_pause;
+
+    uint32_t baseline_left; /* deliveries until the probe begins */
+    bool retesting;         /* the baseline is for a lower belief */
+    uint32_t retest_slots;  /* the belief before the latest retest */
+    uint64_t retest_acks, retest_after;
+    mono_t baseline_since, retest_at;
+
+    mono_t progress_at; /* the latest ack, or the first delivery after an idle time */
+    mono_t widen_at;    /* the next step of the stall */
+    uint32_t stall;     /* the window during a stall; else 0 */
+    uint32_t stall_steps;
+    bool stall_repeats;
+    mono_t stall_ended_at;
+    uint32_t last_stall;    /* the unacked jobs when the latest stall ended */
+    uint64_t repeats_until; /* a stall that ends before this ack repeats that one */
+    uint32_t floor;         /* applies until the ack `floor_until` */
+    uint64_t floor_until, floor_lasts;
+    uint64_t batches_until; /* the consumer counts as acking in batches until this ack */
+
+    bool acks_early;       /* it acks a job when it starts it */
+    unsigned n_late_signs; /* of acks that follow the work after all */
+};
+
+/* `start` is the first window: 1, or what similar consumers have shown. */
+void window_init(struct window *w, uint32_t start, mono_t round_trip);
+
+/* Tells that the consumer probably acks jobs when it starts them, as Celery does by default. Its acks then give
+ * no durations. The window drops this assumption when acks overtake a job for long. */
+void window_assume_early_acks(struct window *w);
+
+/* The window without send-ahead. */
+uint32_t window_size(const struct window *w, struct window_bounds bounds);
+bool window_has_room(const struct window *w, struct window_bounds bounds);
+
+void window_delivered(struct window *w, struct flight *job, mono_t now);
+
+/* The worker has acked the job by itself. Returns its duration, or DURATION_UNKNOWN. */
+mono_t window_acked(struct window *w, struct flight *job, struct window_bounds bounds, mono_t now);
+/* The job is settled otherwise. Returns how long it has run, or DURATION_UNKNOWN. */
+mono_t window_removed(struct window *w, struct flight *job, mono_t now);
+/* One ack has covered `n` jobs, and window_removed was called for each. */
+void window_acked_batch(struct window *w, uint32_t n);
+
+/* Whether the consumer acks in batches or holds its acks back. */
+bool window_hides_durations(const struct window *w);
+
+/* Call it about every WINDOW_TICK while the window has no room. */
+#define WINDOW_TICK (20 * MONO_MS)
+void window_tick(struct window *w, struct window_bounds bounds, mono_t now);
+
+#endif

@@ -1,0 +1,212 @@
+/* The inferred window against simulated workers. Plain RabbitMQ, which fills the prefetch, is the control. */
+#include "core/window/window.h"
+
+#include "lib/testmain.h"
+#include "lib/worker_model.h"
+
+#define MIXED     .short_ms = 5, .long_ms = 200, .long_share = 0.25
+#define EQUAL(ms) .short_ms = (ms), .long_ms = (ms)
+
+enum { SEEDS = 3 };
+
+/* Workers that start jobs in order and ack each one after the work. */
+static const struct model_worker ordinary[] = {
+    {"sequential", 1, 250, MIXED, .sigma = 0.02},
+    {"sequential, slow first job", 1, 250, MIXED, .sigma = 0.05, .first_ms = 150, .rounds = 2000},
+    {"sequential, no prefetch", 1, 0, MIXED, .sigma = 0.05},
+    {"sequential, under 1 ms", 1, 5000, .short_ms = 0.05, .long_ms = 0.8, .long_share = 0.5,
+     .sigma = 0.1, .rounds = 8000},
+    {"sequential, far away", 1, 250, MIXED, .sigma = 0.05, .trip_ms = 20},
+    {"pool of 4", 4, 16, MIXED, .sigma = 0.02},
+    {"pool of 8, noisy", 8, 100, MIXED, .sigma = 0.5},
+    {"Celery, late acks", 4, 16, MIXED, .sigma = 0.05, .looks_like_celery = true},
+    {"Celery, late acks, multiplier 1", 16, 16, MIXED, .sigma = 0.05, .looks_like_celery = true},
+};
+
+/* Workers that must not be slowed, whatever is inferred about them. */
+static const struct model_worker awkward[] = {
+    {"sequential, noisy", 1, 250, MIXED, .sigma = 0.3},
+    {"sequential, very noisy", 1, 250, MIXED, .sigma = 1.2, .rounds = 2000},
+    {"sequential, shadow", 1, 250, MIXED, .sigma = 0.05, .first_ms = 300, .least = 250},
+    {"pool of 8, shadow", 8, 100, MIXED, .sigma = 0.1, .least = 100},
+    {"pool of 8, equal", 8, 32, EQUAL(50), .sigma = 0.01},
+    {"pool of 7, nearly equal", 7, 32, EQUAL(50), .sigma = 0.15},
+    {"pool of 2, nearly equal", 2, 32, EQUAL(50), .sigma = 0.15},
+    {"pool of 50, nearly equal", 50, 50, EQUAL(50), .sigma = 0.3, .rounds = 200},
+    {"pool of 50, a minute each", 50, 250, EQUAL(60000), .rounds = 6},
+    {"pool of 50, about a minute", 50, 250, EQUAL(60000), .sigma = 0.3, .rounds = 6},
+    {"pool of 50, three seconds", 50, 50, EQUAL(3000), .sigma = 0.001, .rounds = 4},
+    {"pool that grows", 2, 64, MIXED, .sigma = 0.05, .later = 16, .rounds = 2000},
+    {"equal pool that grows", 2, 64, EQUAL(50), .sigma = 0.01, .later = 16, .rounds = 2000},
+    {"pool that shrinks", 16, 64, MIXED, .sigma = 0.05, .later = 2, .rounds = 200},
+    {"early acks", 1, 250, MIXED, .sigma = 0.05, .acks = ACKS_AT_START},
+    {"early acks, pool", 8, 32, MIXED, .sigma = 0.05, .acks = ACKS_AT_START},
+    {"Celery", 4, 16, MIXED, .sigma = 0.05, .acks = ACKS_AT_START, .looks_like_celery = true},
+    {"acks in order", 8, 64, MIXED, .sigma = 0.3, .acks = ACKS_IN_ORDER},
+    {"acks multiple", 1, 250, MIXED, .sigma = 0.05, .acks = ACKS_MULTIPLE, .batch = 50},
+    {"acks multiple, no prefetch", 1, 0, EQUAL(2), .acks = ACKS_MULTIPLE, .batch = 600,
+     .rounds = 12000},
+    {"acks together", 1, 250, EQUAL(5), .sigma = 0.05, .acks = ACKS_TOGETHER, .batch = 100,
+     .rounds = 6000},
+    {"acks together, timeout", 1, 250, EQUAL(1), .sigma = 0.05, .acks = ACKS_TOGETHER, .batch = 100,
+     .flush_ms = 200, .rounds = 20000},
+    {"acks together, short timeout", 1, 250, EQUAL(0.1), .sigma = 0.05, .acks = ACKS_TOGETHER,
+     .batch = 100, .flush_ms = 50, .rounds = 100000},
+    {"gathers", 1, 250, EQUAL(5), .sigma = 0.05, .gathers = true, .batch = 10, .rounds = 6000},
+    {"gathers many", 1, 250, EQUAL(5), .sigma = 0.05, .gathers = true, .batch = 100,
+     .rounds = 12000},
+    {"holds some jobs", 2, 100, MIXED, .sigma = 0.05, .hold_share = 0.03, .rounds = 1000},
+    {"pool of 50, contention", 50, 50, EQUAL(50), .sigma = 0.02, .contention = 0.01, .rounds = 600},
+    {"pool of 300, no prefetch", 300, 0, MIXED, .sigma = 0.3, .rounds = 300},
+};
+
+static void expect_throughput(const struct model_worker *m)
+{
+    for (unsigned run = 0; run < 2 * SEEDS; run++) {
+        bool sorted = run % 2 == 1;
+        struct model_result plain = model_run(m, false, sorted, 1 + run / 2);
+        struct model_result windowed = model_run(m, true, sorted, 1 + run / 2);
+        ck_assert_msg(plain.total_ms >= 0.95 * windowed.total_ms,
+                      "%s, run %u: %.0f ms instead of %.0f", m->name, run, windowed.total_ms,
+                      plain.total_ms);
+    }
+}
+
+START_TEST(ordinary_workers_keep_their_throughput)
+{
+    for (size_t i = 0; i < ARRAY_SIZE(ordinary); i++)
+        expect_throughput(&ordinary[i]);
+}
+END_TEST
+
+START_TEST(awkward_workers_keep_their_throughput)
+{
+    for (size_t i = 0; i < ARRAY_SIZE(awkward); i++)
+        expect_throughput(&awkward[i]);
+}
+END_TEST
+
+START_TEST(concurrency_and_durations_are_found)
+{
+    for (size_t i = 0; i < ARRAY_SIZE(ordinary) * SEEDS; i++) {
+        const struct model_worker *m = &ordinary[i / SEEDS];
+        struct model_result r = model_run(m, true, false, 1 + i % SEEDS);
+        ck_assert_msg(r.slots == m->handlers, "%s: %u slots", m->name, r.slots);
+        ck_assert_msg(r.reported > 0.85 && r.accurate > 0.9,
+                      "%s: %.2f reported, %.2f of them right", m->name, r.reported, r.accurate);
+        ck_assert(!r.acks_early);
+    }
+}
+END_TEST
+
+/* Very short jobs are sent ahead, up to 2 ms of work. */
+START_TEST(few_jobs_wait_inside_a_worker)
+{
+    for (size_t i = 0; i < ARRAY_SIZE(ordinary) * SEEDS; i++) {
+        const struct model_worker *m = &ordinary[i / SEEDS];
+        struct model_result r = model_run(m, true, true, 1 + i % SEEDS);
+        double most = m->long_ms < 1 ? 8 : 2 + m->handlers / 2.0;
+        ck_assert_msg(r.waiting <= most, "%s: %.1f wait", m->name, r.waiting);
+    }
+}
+END_TEST
+
+START_TEST(a_wide_window_still_gives_durations)
+{
+    const struct model_worker m = {"shadow", 8, 100, MIXED, .sigma = 0.1, .least = 100};
+    struct model_result r = model_run(&m, true, false, 1);
+    ck_assert_uint_eq(r.slots, 8);
+    ck_assert(r.waiting > 80 && r.reported > 0.9 && r.accurate > 0.95);
+}
+END_TEST
+
+START_TEST(equal_jobs_show_the_concurrency_by_their_timing)
+{
+    const struct model_worker m = {"equal", 8, 32, EQUAL(50), .sigma = 0.01};
+    struct model_result r = model_run(&m, true, false, 1);
+    ck_assert(r.slots >= 8 && r.slots <= 10);
+    ck_assert(r.accurate > 0.9);
+}
+END_TEST
+
+START_TEST(the_belief_follows_a_pool_that_changes)
+{
+    const struct model_worker grows = {"grows",       2, 64, MIXED, .sigma = 0.05, .later = 16,
+                                       .rounds = 2000};
+    const struct model_worker shrinks = {"shrinks",     16,         64,           MIXED,
+                                         .sigma = 0.05, .later = 2, .rounds = 200};
+    ck_assert_uint_eq(model_run(&grows, true, false, 1).slots, 16);
+    ck_assert_uint_eq(model_run(&shrinks, true, false, 1).slots, 2);
+}
+END_TEST
+
+START_TEST(acks_that_say_nothing_give_no_durations)
+{
+    const struct model_worker celery = {
+        "Celery", 4, 16, MIXED, .acks = ACKS_AT_START, .looks_like_celery = true};
+    const struct model_worker multiple = {"multiple", 1, 250, MIXED, .acks = ACKS_MULTIPLE,
+                                          .batch = 50};
+    const struct model_worker together = {
+        "together", 1, 250, EQUAL(5), .acks = ACKS_TOGETHER, .batch = 100, .rounds = 6000};
+    struct model_result r = model_run(&celery, true, false, 1);
+    ck_assert(r.acks_early && r.reported <= 0 && r.waiting < 3);
+    ck_assert(model_run(&multiple, true, false, 1).reported <= 0);
+    ck_assert(model_run(&together, true, false, 1).reported < 0.02);
+}
+END_TEST
+
+/* Two handlers: the third job starts when the second is acked. */
+START_TEST(a_job_starts_when_it_comes_among_the_oldest)
+{
+    struct concurrency c;
+    struct flight jobs[3] = {{.kind = 1}, {.kind = 2}, {.kind = 2}};
+    concurrency_init(&c, 1, 0);
+    for (int i = 0; i < 3; i++)
+        concurrency_delivered(&c, &jobs[i], 0);
+    ck_assert_int_eq(concurrency_acked(&c, &jobs[1], 1, 5 * MONO_MS), VERDICT_MORE);
+    ck_assert_uint_eq(c.slots, 2);
+    ck_assert_int_eq(concurrency_duration(&c, &jobs[1], 5 * MONO_MS), 5 * MONO_MS);
+    concurrency_removed(&c, &jobs[1], 5 * MONO_MS);
+    ck_assert_uint_eq(concurrency_rank(&c, &jobs[2]), 2);
+    ck_assert_int_eq(concurrency_duration(&c, &jobs[2], 11 * MONO_MS), DURATION_UNKNOWN);
+    c.confirmed = true;
+    ck_assert_int_eq(concurrency_duration(&c, &jobs[2], 11 * MONO_MS), 6 * MONO_MS);
+}
+END_TEST
+
+/* A silent worker gets its whole prefetch within half a second, and never more. */
+START_TEST(a_full_window_widens_by_the_clock)
+{
+    static struct flight jobs[200];
+    struct window w;
+    struct window_bounds bounds = {.prefetch = 100};
+    unsigned sent = 0;
+    window_init(&w, 1, 0);
+    for (mono_t now = MONO_S; now <= 1500 * MONO_MS; now += WINDOW_TICK) {
+        window_tick(&w, bounds, now);
+        while (window_has_room(&w, bounds) && sent < ARRAY_SIZE(jobs)) {
+            jobs[sent].estimate = DURATION_UNKNOWN;
+            window_delivered(&w, &jobs[sent++], now);
+        }
+        if (now == MONO_S)
+            ck_assert_uint_eq(sent, 2);
+    }
+    ck_assert_uint_eq(sent, 100);
+}
+END_TEST
+
+Suite *suite(void)
+{
+    const TTest *const tests[] = {ordinary_workers_keep_their_throughput,
+                                  awkward_workers_keep_their_throughput,
+                                  concurrency_and_durations_are_found,
+                                  few_jobs_wait_inside_a_worker,
+                                  a_wide_window_still_gives_durations,
+                                  equal_jobs_show_the_concurrency_by_their_timing,
+                                  the_belief_follows_a_pool_that_changes,
+                                  acks_that_say_nothing_give_no_durations,
+                                  a_job_starts_when_it_comes_among_the_oldest,
+                                  a_full_window_widens_by_the_clock,
+                                  NULL};
+    return suite_of("window", tests);
+}
