@@ -170,6 +170,7 @@ struct conf {
         char *certificate, *key; /* "" = in the clear */
         char *upstream;          /* HOST:PORT; "" = those of amqp.uri */
         bool upstream_tls;
+        bool proxy_protocol;
         unsigned max_connections;
         uint64_t max_connection_bytes;
         unsigned max_window; /* 0: the window is inferred */

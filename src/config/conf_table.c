@@ -189,6 +189,9 @@ static const struct conf_option rows[] = {
      HELP("PEM file with the server's certificate, read again on SIGHUP; \"\" = in the clear.")},
     {ROW("proxy.key", TEXT, proxy.key, ""), .example = "/etc/harbinger/server.key",
      HELP("PEM file with its private key; \"\" = it is in proxy.certificate.")},
+    {ROW("proxy.proxy_protocol", BOOL, proxy.proxy_protocol, "false"),
+     HELP("Require a PROXY protocol header (version 1 or 2) from a load balancer on every connection, and use the "
+          "client address that it reports. Only the load balancer should be able to reach proxy.listen then.")},
     {ROW("proxy.upstream", TEXT, proxy.upstream, ""), .example = "rabbit.example:5672",
      HELP("Host and port of the RabbitMQ that each worker gets a connection to, with its own user and password; "
           "\"\" = those of amqp.uri.")},

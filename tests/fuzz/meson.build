@@ -19,6 +19,7 @@ fuzz_targets = {
   'h2': rpc_world_dep,
   'hostport': wire_dep,
   'http': http_dep,
+  'preamble': proxy_dep,
   'proto': rpc_world_dep,
   'proxy_chan': proxy_world_dep,
   'report': pipeline_dep,

@@ -57,6 +57,7 @@ unit_tests = {
     'grpc': grpc_dep,
     'ids': rpc_dep,
     'submission': rpc_dep,
+    'preamble': proxy_dep,
     'split': proxy_dep,
     'tags': proxy_dep,
     'proxy_session': proxy_talk_dep,

@@ -226,6 +226,7 @@ static int listen_at(struct serve_amqp *w, struct event_base *base, const struct
         .listen = c->proxy.listen,
         .certificate = c->proxy.certificate,
         .key = c->proxy.key,
+        .proxy_protocol = c->proxy.proxy_protocol,
         .upstreams = upstreams,
         .n_upstreams = n,
         .trust = trust_of(c),

@@ -4,9 +4,10 @@
 #include "io/amqp/codec.h"
 #include "io/proxy/hosts.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
+#include <errno.h>
 
 enum {
     READS_A_TURN = 8,      /* then the others */
@@ -16,6 +17,7 @@ enum {
 };
 
 #define END_WITHIN (2 * MONO_S) /* for the last bytes and the other end's goodbye */
+#define LINGER_MAX (30 * MONO_S)
 
 static enum side other(enum side side)
 {
@@ -30,6 +32,15 @@ static void arm(struct event *e, mono_t t)
 
 /* ---- the end ---- */
 
+/* After close-ok, RabbitMQ leaves it to the client to close the socket. It waits for one heartbeat interval, and
+ * for 30 s at most. Clients rely on that: Go's amqp091 reports an error if it reads the end of the stream before it
+ * has handled the close-ok. */
+static mono_t linger_time(const struct proxy_conn *c)
+{
+    mono_t heartbeat = (mono_t)c->session.heartbeat_s * MONO_S;
+    return heartbeat > 0 ? mono_min(heartbeat, LINGER_MAX) : LINGER_MAX;
+}
+
 /* The session is over: what is left to be sent is, then both sockets go, at the deadline by force. */
 static void end(struct proxy_conn *c, enum proxy_outcome outcome)
 {
@@ -39,7 +50,8 @@ static void end(struct proxy_conn *c, enum proxy_outcome outcome)
     c->ending = true;
     hosts_give_up(c);
     (void)event_del(c->beat);
-    arm(c->deadline, END_WITHIN);
+    c->lingering = c->session.closed_cleanly && !c->server->context.shut;
+    arm(c->deadline, c->lingering ? linger_time(c) : END_WITHIN);
 }
 
 static void broken(struct proxy_conn *c, enum side side, int r)
@@ -98,13 +110,27 @@ static void pause_or_resume(struct proxy_conn *c, enum side side)
     }
 }
 
+static void refuse(struct proxy_conn *c, size_t n)
+{
+    if (refusal_input(&c->refusal, c->server->bytes, n) != REFUSAL_MORE)
+        end(c, PROXY_PUT_BACK);
+}
+
 static void take_in(struct proxy_conn *c, enum side side, size_t n)
 {
     struct proxy_server *s = c->server;
     if (side == SIDE_CLIENT)
         s->context.stats.bytes_in += n;
     c->n_silent[side] = 0;
+    if (c->excess) {
+        refuse(c, n);
+        return;
+    }
     int r = session_input(&c->session, side, s->bytes, n);
+    if (r < 0 && session_state(&c->session) == SESSION_GREETING &&
+        !s->context.options.proxy_protocol && preamble_has_signature((struct text){s->bytes, n}))
+        c->session.why = "unexpected PROXY protocol header: set proxy.proxy_protocol to true, or "
+                         "turn the header off at the load balancer";
     if (r < 0)
         broken(c, side, r);
     else if (side == SIDE_UPSTREAM)
@@ -130,12 +156,53 @@ static void read_in(struct proxy_conn *c, enum side side)
     }
 }
 
+/* A client counts as local only if the load balancer is local too. A loopback address in the header of a remote
+ * load balancer means that balancer's machine. */
+static void adopt_reported_address(struct proxy_conn *c)
+{
+    const struct preamble *p = &c->preamble;
+    if (p->origin == PREAMBLE_BALANCER)
+        return;
+    if (p->origin == PREAMBLE_CLIENT)
+        address_print(&p->source, c->peer);
+    c->session.local =
+        c->session.local && p->origin == PREAMBLE_CLIENT && address_is_loopback(&p->source);
+}
+
+/* Peeks, and then takes only the header's bytes from the socket, because OpenSSL reads what follows by itself.
+ * Returns true when the header is complete. */
+static bool read_preamble(struct proxy_conn *c)
+{
+    int fd = c->stream[SIDE_CLIENT].wire.fd;
+    char *bytes = c->server->bytes;
+    size_t used = 0;
+    ssize_t n = recv(fd, bytes, PROXY_READ_BYTES, MSG_PEEK | MSG_DONTWAIT);
+    if (n < 0 && (errno == EAGAIN || errno == EINTR))
+        return false;
+    int r = n > 0 ? preamble_feed(&c->preamble, (struct text){bytes, (size_t)n}, &used) : ERR_LOST;
+    if (r == ERR_PROTOCOL) {
+        c->server->context.stats.broken_clients++;
+        PROXY_LOG(c, LOG_WARN, "proxy.broken", "peer=%s user=" LOG_Q " side=%s reason=" LOG_Q,
+                  c->peer, "", "client", c->preamble.error);
+    }
+    if (r < 0 || recv(fd, bytes, used, MSG_DONTWAIT) != (ssize_t)used) {
+        lost(c, SIDE_CLIENT);
+        return false;
+    }
+    c->preamble_due = r == PREAMBLE_MORE;
+    if (!c->preamble_due)
+        adopt_reported_address(c);
+    return !c->preamble_due;
+}
+
 static void on_io(struct proxy_conn *c, enum side side)
 {
     struct stream *s = &c->stream[side];
     proxy_server_look_at_clock(c->server);
     session_touch(&c->session);
     proxy_server_wake(c->server);
+    if (c->preamble_due && !c->ending && !read_preamble(c))
+        return;
     if (s->state == STREAM_SHAKING) {
         ssize_t r = stream_shake(s);
         if (r == WIRE_LOST)
@@ -182,7 +249,7 @@ static void on_deadline(evutil_socket_t fd, short what, void *ctx)
     proxy_server_look_at_clock(c->server);
     session_touch(&c->session);
     proxy_server_wake(c->server);
-    if (c->ending || session_state(&c->session) == SESSION_REFUSED) {
+    if (c->ending || c->excess || session_state(&c->session) == SESSION_REFUSED) {
         session_end(&c->session, PROXY_ABANDON);
         stream_close(&c->stream[SIDE_CLIENT]);
         stream_close(&c->stream[SIDE_UPSTREAM]);
@@ -343,7 +410,8 @@ void proxy_conn_flush(struct proxy_conn *c)
     if (session_drained(&c->session))
         proxy_server_wake(c->server); /* this turn's pump was before */
     if (c->ending) {
-        finish_side(c, SIDE_CLIENT);
+        if (!c->lingering)
+            finish_side(c, SIDE_CLIENT);
         finish_side(c, SIDE_UPSTREAM);
         if (is_gone(&c->stream[SIDE_CLIENT]) && is_gone(&c->stream[SIDE_UPSTREAM]))
             proxy_conn_free(c);
@@ -360,6 +428,11 @@ static bool is_beside_work(const struct proxy_conn *c)
 void proxy_conn_shut(struct proxy_conn *c)
 {
     enum session_state state = session_state(&c->session);
+    if (c->lingering) {
+        c->lingering = false;
+        arm(c->deadline, END_WITHIN);
+        session_touch(&c->session);
+    }
     if (is_beside_work(c) || session_begun(&c->session) > 0)
         return;
     if (state == SESSION_OPEN) {
@@ -391,7 +464,7 @@ static int start(struct proxy_conn *c, int fd)
     return 0;
 }
 
-void proxy_conn_new(struct proxy_server *s, int fd, const char *peer, bool local)
+void proxy_conn_new(struct proxy_server *s, int fd, const union address *peer, bool excess)
 {
     struct proxy_conn *c = calloc(1, sizeof *c);
     if (c == NULL) {
@@ -399,10 +472,20 @@ void proxy_conn_new(struct proxy_server *s, int fd, const char *peer, bool local
         return;
     }
     c->server = s;
-    session_init(&c->session, &s->context, local);
-    snprintf(c->peer, sizeof c->peer, "%s", peer);
-    list_push_back(&s->conns, &c->node);
-    s->context.stats.connections++;
+    session_init(&c->session, &s->context, address_is_loopback(peer));
+    address_print(peer, c->peer);
+    c->preamble_due = s->context.options.proxy_protocol;
+    c->excess = excess;
+    if (excess) {
+        c->refusal = (struct refusal){.max_connections = s->context.options.max_connections,
+                                      .in = &c->session.in[SIDE_CLIENT],
+                                      .out = &c->session.out[SIDE_CLIENT].bytes};
+        list_push_back(&s->excess, &c->node);
+        s->n_excess++;
+    } else {
+        list_push_back(&s->conns, &c->node);
+        s->context.stats.connections++;
+    }
     if (start(c, fd) < 0)
         proxy_conn_free(c);
 }
@@ -419,6 +502,9 @@ void proxy_conn_free(struct proxy_conn *c)
     if (c->beat != NULL)
         event_free(c->beat);
     list_remove(&c->node);
-    c->server->context.stats.connections--;
+    if (c->excess)
+        c->server->n_excess--;
+    else
+        c->server->context.stats.connections--;
     free(c);
 }

@@ -11,6 +11,8 @@
 #include "base/log.h"
 #include "io/net/address.h"
 #include "io/net/connector.h"
+#include "io/proxy/preamble.h"
+#include "io/proxy/refusal.h"
 #include "io/proxy/server.h"
 #include "io/proxy/session.h"
 #include "io/proxy/stream.h"
@@ -32,14 +34,20 @@ struct proxy_conn {
     unsigned n_silent[2];        /* beats without a byte from that side */
     bool wrote_upstream;         /* since the last beat */
     bool was_open, ending;
+    bool lingering;    /* the client has its close-ok, and is left to close the socket */
+    bool preamble_due; /* the PROXY protocol header is not complete yet */
+    struct preamble preamble;
+    bool excess; /* beyond max_connections: `refusal` answers instead of the session */
+    struct refusal refusal;
     char peer[ADDRESS_BYTES];
     size_t host;     /* the upstream's, in the server's list */
     mono_t asked_at; /* when it was connected to; 0: it has said something since */
     struct tls_peer upstream;
 };
 
-/* Takes the descriptor. Short of memory it is closed and nothing else happens. */
-void proxy_conn_new(struct proxy_server *s, int fd, const char *peer, bool local);
+/* Takes the descriptor, and closes it if memory is short. An `excess` connection is only told that the proxy is
+ * full. */
+void proxy_conn_new(struct proxy_server *s, int fd, const union address *peer, bool excess);
 /* Takes a connected descriptor, and `ssl` (may be NULL): RabbitMQ is at its other end. 0 or ERR_NOMEM. */
 int proxy_conn_join(struct proxy_conn *c, int fd, SSL *ssl) MUST_CHECK;
 /* Cuts it; what was in flight is put back. */
@@ -66,7 +74,9 @@ struct proxy_server {
     mono_t first_until;              /* until then; later at hosts[0] again */
     struct evconnlistener *listener; /* NULL: shut */
     struct event *end_of_turn, *due, *resume;
-    struct list conns;          /* proxy_conn.node, the oldest first */
+    struct list conns;  /* proxy_conn.node, the oldest first */
+    struct list excess; /* proxy_conn.node of the connections that are being refused */
+    unsigned n_excess;
     SSL_CTX *tls;               /* of clients; NULL: in the clear */
     struct tls_caller upstream; /* read when a host has TLS */
     mono_t logged_at;           /* the current second of log lines */

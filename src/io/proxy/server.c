@@ -14,6 +14,7 @@
 
 #define ACCEPT_PAUSE_SEC 1
 #define LINES_A_SECOND   5
+#define MAX_EXCESS       64 /* connections that are told at one time that the proxy is full */
 #define RESOLVER_FOR     (30 * MONO_S) /* longer than a client may take to be connected */
 
 /* ---- turns ---- */
@@ -117,14 +118,18 @@ static void on_accept(struct evconnlistener *l, evutil_socket_t fd, struct socka
     proxy_server_look_at_clock(s);
     s->context.stats.accepted++;
     if (s->context.stats.connections < s->context.options.max_connections) {
-        proxy_conn_new(s, fd, peer, address_is_loopback(&a));
+        proxy_conn_new(s, fd, &a, false);
         return;
     }
     s->context.stats.refused++;
     if (proxy_server_may_log(s))
-        log_event(s->context.options.log, LOG_WARN, "proxy.full", "peer=%s connections=%u", peer,
-                  s->context.stats.connections);
-    evutil_closesocket(fd);
+        log_event(s->context.options.log, LOG_WARN, "proxy.full",
+                  "peer=%s connections=%u fix=" LOG_Q, peer, s->context.stats.connections,
+                  "close unused connections or raise proxy.max_connections");
+    if (s->n_excess < MAX_EXCESS)
+        proxy_conn_new(s, fd, &a, true);
+    else
+        evutil_closesocket(fd);
 }
 
 /* Out of descriptors: later. The listener would spin. */
@@ -258,6 +263,7 @@ int proxy_server_new(struct event_base *base, const struct proxy_options *o,
     s->base = base;
     proxy_context_init(&s->context, &options, service);
     list_init(&s->conns);
+    list_init(&s->excess);
     s->end_of_turn = event_new(base, -1, 0, on_end_of_turn, s);
     s->due = evtimer_new(base, on_due, s);
     s->resume = evtimer_new(base, on_resume, s);
@@ -288,7 +294,7 @@ void proxy_server_free(struct proxy_server *s)
     notifier_unsubscribe(&s->available);
     if (s->listener != NULL)
         evconnlistener_free(s->listener);
-    while ((node = list_first(&s->conns)) != NULL)
+    while ((node = list_first(&s->conns)) != NULL || (node = list_first(&s->excess)) != NULL)
         proxy_conn_free(LIST_ENTRY(node, struct proxy_conn, node));
     if (s->end_of_turn != NULL)
         event_free(s->end_of_turn);

@@ -34,6 +34,8 @@ struct proxy_options {
     const char *certificate; /* PEM; NULL or "" = in the clear */
     const char *key;         /* PEM; NULL or "" = in the certificate's file */
 
+    bool proxy_protocol; /* each connection must start with a PROXY protocol header */
+
     const struct uri *upstreams; /* RabbitMQ: host, port and TLS of each, tried in this order; who
                                     does not answer is passed over for 30 s; copied */
     size_t n_upstreams;          /* 1..PROXY_UPSTREAMS_MAX */

@@ -73,6 +73,8 @@ struct session {
     mono_t
         asked_at; /* when the method was forwarded that the client has not replied to yet, or 0 */
 
+    bool closed_cleanly; /* RabbitMQ has answered the client's connection.close */
+
     struct chan **channels; /* by number; NULL where there is none */
     unsigned n_channels;    /* room in it */
     unsigned n_open;        /* channels there are */

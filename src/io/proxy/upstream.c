@@ -60,6 +60,7 @@ static int on_close_ok(struct call *c)
     for (unsigned i = 0; i < s->n_channels; i++)
         if (s->channels[i] != NULL)
             closed(s->channels[i]);
+    s->closed_cleanly = session_state(s) == SESSION_CLOSING;
     session_end(s, PROXY_PUT_BACK);
     return FORWARD;
 }

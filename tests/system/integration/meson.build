@@ -63,6 +63,9 @@ test('grpc examples', python, args: files('test_grpc_examples.py'),
 test('amqp_workers', with_rabbit, args: [python.full_path(), files('test_amqp_workers.py')],
   suite: ['integration', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 180, depends: harbinger_cli)
 
+test('proxy_connections', with_rabbit, args: [python.full_path(), files('test_proxy_connections.py')],
+  suite: ['integration', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 180, depends: harbingerd)
+
 # The AMQP proxy with a broker of its own.
 test('proxy', with_rabbit, args: [python.full_path(), files('test_proxy.py')],
   suite: ['integration', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 300,

@@ -205,7 +205,8 @@ def who_stays_in_the_handshake_is_dropped():
 def too_many_clients_are_refused():
     with Proxied(work=QUEUE, max_connections=2) as p:
         a, b, c = Raw(p), Raw(p), Raw(p, login=False)
-        equal(c.read(), b"")
+        c.send(GREETING)
+        c.wait_for((10, 10))
         equal(p.stats()["refused"], 1)
         a.socket.close()
         _wait_stats(p, connections=1)
