@@ -199,6 +199,12 @@ struct conf {
     } reports;
 
     struct {
+        char *event_exchange; /* "" = events are not read from RabbitMQ */
+        bool enable_events;
+        char *control_exchange; /* without ".pidbox" */
+    } celery;
+
+    struct {
         struct conf_sources producer;
         struct conf_sources label;
         struct conf_source size;

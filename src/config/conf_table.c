@@ -231,6 +231,15 @@ static const struct conf_option rows[] = {
     {ROW("reports.remembered_ids", U64, reports.remembered_ids, "1000000"), RANGE("0", "100000000"),
      HELP("Ids remembered so that a job is learned once.")},
 
+    {ROW("celery.event_exchange", TEXT, celery.event_exchange, "celeryev"), .syntax = CONF_S_NAME_OR_EMPTY,
+     HELP("Celery's setting event_exchange. With the rabbitmq backend and amqp.topology: declare, Harbinger learns "
+          "durations from the task events on this exchange; \"\" = off. The proxy recognizes events on any exchange.")},
+    {ROW("celery.enable_events", BOOL, celery.enable_events, "false"),
+     HELP("Turn on the task events of all Celery workers in the vhost by remote control, every 5 seconds, so that "
+          "they need no -E. Needs write permission on the control exchange.")},
+    {ROW("celery.control_exchange", TEXT, celery.control_exchange, "celery"), .syntax = CONF_S_NAME,
+     HELP("Celery's setting control_exchange. celery.enable_events publishes to this name followed by .pidbox.")},
+
     {ROW("key.producer", SOURCES, key.producer, "[user_id, app_id]"), .sources = PRODUCERS, R,
      HELP("Where a key's first part comes from: the first that is present, else \"-\".")},
     {ROW("key.label", SOURCES, key.label, "[header:job_type, header:task, type]"), .sources = LABELS, R,
@@ -323,6 +332,7 @@ static const struct {
               "else is RabbitMQ's."},
     {"parked", "Where messages go that nobody can take."},
     {"reports", "What workers say about finished jobs."},
+    {"celery", "How Harbinger gets durations from Celery's task events (docs/celery.md)."},
     {"key", "What makes two messages the same kind of work. A source is user_id, app_id, type (of the work) or "
             "header:NAME."},
     {"predictor", "How durations are learned and become levels. Of these, policy sept has decay, idle_eviction, "

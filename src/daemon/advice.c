@@ -29,9 +29,13 @@ static const char *no_reports(const struct advice *a, const struct advice_facts 
     if (!a->pipeline.no_reports || conf->mode == CONF_MODE_STATIC) /* static needs no durations */
         return NULL;
     if (facts->proxy != NULL)
-        return "no worker's ack tells how long its job took: start Celery's workers with -E, give "
+        return "no worker's ack tells how long its job took: start Celery's workers with -E or set "
+               "celery.enable_events, give "
                "others a prefetch of what they do at once (or set proxy.max_window)";
-    return "no worker reports durations: publish ack reports to the exchange of reports.exchange";
+    return "no worker reports durations: start Celery's workers with -E or set "
+           "celery.enable_events "
+           "(Harbinger needs read permission on celery.event_exchange); have other workers "
+           "publish ack reports to the exchange of reports.exchange";
 }
 
 void advice_update(struct advice *a, const struct advice_facts *facts, const struct conf *conf,

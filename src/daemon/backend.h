@@ -27,6 +27,7 @@ struct intake;
 struct link;
 struct listeners;
 struct log_sink;
+struct message;
 struct pipeline;
 struct topology_report;
 
@@ -38,6 +39,10 @@ struct backend_context {
     struct link *consume, *publish;
     struct pipeline *pipeline;
     struct listeners *listeners; /* may be NULL if no workers are to be served */
+
+    /* Called before a job is published for workers at RabbitMQ, with its header x-harbinger-id. May be NULL. */
+    void (*on_forward)(void *ctx, const struct message *m, struct text report_id);
+    void *ctx;
 };
 
 enum { BACKEND_FULL = 1 };

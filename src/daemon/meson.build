@@ -8,7 +8,7 @@ daemon_lib = static_library('daemon',
   'backend/republish_prefetch.c', 'backend/rewrite.c',
   'intake/copier.c', 'intake/copy.c', 'intake/delivery.c', 'intake/delivery_count.c', 'intake/flow_control.c',
   'intake/intake.c', 'intake/prefetch.c', 'intake/redelivery.c', 'intake/redelivery_index.c',
-  'learn/journal.c', 'learn/reports.c', 'learn/snapshots.c',
+  'learn/celery_control.c', 'learn/celery_events.c', 'learn/journal.c', 'learn/reports.c', 'learn/snapshots.c',
   'serve/amqp.c', 'serve/grpc.c', 'serve/listeners.c', 'serve/sample.c',
   dependencies: daemon_uses)
 daemon_dep = declare_dependency(link_with: daemon_lib, dependencies: daemon_uses)

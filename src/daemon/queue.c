@@ -187,6 +187,7 @@ void queue_tick(struct queue *q, mono_t now)
         describe_to_intake(q);
         intake_look(q->intake);
         size_intake(q);
+        celery_events_tick(q->celery_events, now);
     }
     if (q->backend->ops->tick != NULL)
         q->backend->ops->tick(q->backend, now);
@@ -262,6 +263,19 @@ bool queue_may_lack_topology(const struct queue *q)
 
 /* ---- life cycle ---- */
 
+static void on_forward(void *ctx, const struct message *m, struct text report_id)
+{
+    const struct queue *q = ctx;
+    celery_events_expect(q->celery_events, m, report_id);
+}
+
+/* Reading the events takes a queue, which the daemon may create only with `amqp.topology: declare`. */
+static bool reads_celery_events(const struct conf *conf)
+{
+    return conf->backend == CONF_BACKEND_RABBITMQ && conf->celery.event_exchange[0] != '\0' &&
+           conf->amqp.topology == CONF_TOPOLOGY_DECLARE;
+}
+
 static int make_parts(struct queue *q, struct err *err)
 {
     const struct queue_options *o = &q->options;
@@ -278,12 +292,19 @@ static int make_parts(struct queue *q, struct err *err)
     int r = snapshots_new(base, o->log, o->conf, q->pipeline, &q->snapshots);
     if (r < 0)
         return err_set(err, r, "snapshots: %s", err_name(r));
+    if (reads_celery_events(o->conf))
+        r = celery_events_new(o->consume, o->conf->celery.event_exchange, q->pipeline,
+                              &q->celery_events);
+    if (r < 0)
+        return err_set(err, r, "celery.event_exchange: %s", err_name(r));
     struct backend_context context = {.conf = o->conf,
                                       .log = o->log,
                                       .consume = o->consume,
                                       .publish = o->publish,
                                       .pipeline = q->pipeline,
-                                      .listeners = o->listeners};
+                                      .listeners = o->listeners,
+                                      .on_forward = on_forward,
+                                      .ctx = q};
     return backend_new(&context, &q->backend, err);
 }
 
@@ -311,6 +332,7 @@ void queue_free(struct queue *q)
     backend_free(q->backend);
     intake_free(q->intake);
     queue_depth_free(q->depth);
+    celery_events_free(q->celery_events);
     snapshots_free(q->snapshots);
     pipeline_free(q->pipeline);
     journal_free(q->journal);

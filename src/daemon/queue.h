@@ -22,6 +22,7 @@
 #include "daemon/backend.h"
 #include "daemon/backend/stats.h"
 #include "daemon/intake/intake.h"
+#include "daemon/learn/celery_events.h"
 #include "daemon/learn/journal.h"
 #include "daemon/learn/snapshots.h"
 
@@ -48,6 +49,7 @@ struct queue {
     struct intake *intake;   /* NULL while starting */
     struct journal *journal; /* NULL without journal.path */
     struct snapshots *snapshots;
+    struct celery_events *celery_events; /* NULL unless events are read from RabbitMQ */
     struct advice advice;
     char limited[720];   /* why the intake takes less than it could, or "" */
     bool intake_stopped; /* by queue_stop_intake */

@@ -103,6 +103,8 @@ static void check_topology(void *ctx)
 void vhost_tick(struct vhost *v, mono_t now)
 {
     queue_tick(v->queue, now);
+    if (v->queue->sm.state == QUEUE_RUNNING)
+        celery_control_tick(v->celery_control, now);
     if (v->queue->sm.state != QUEUE_RUNNING || !link_is_up(v->consume) || v->check != NULL)
         return;
     bool failing = !reports_is_up(v->reports) || queue_may_lack_topology(v->queue);
@@ -184,6 +186,8 @@ void vhost_retry_now(struct vhost *v)
 {
     link_hurry(v->consume);
     link_hurry(v->publish);
+    celery_events_retry_now(v->queue->celery_events);
+    celery_control_retry_now(v->celery_control);
 }
 
 void vhost_reload(struct vhost *v)
@@ -211,6 +215,15 @@ static int make_queue(struct vhost *v, struct err *err)
     return queue_new(&o, &v->queue, err);
 }
 
+static int make_celery_control(struct vhost *v, struct err *err)
+{
+    const struct conf *c = v->options.conf;
+    if (!c->celery.enable_events)
+        return 0;
+    int r = celery_control_new(v->publish, c->celery.control_exchange, &v->celery_control);
+    return r < 0 ? err_set(err, r, "celery.enable_events: %s", err_name(r)) : 0;
+}
+
 int vhost_new(const struct vhost_options *o, struct vhost **out, struct err *err)
 {
     struct vhost *v = calloc(1, sizeof *v);
@@ -220,6 +233,8 @@ int vhost_new(const struct vhost_options *o, struct vhost **out, struct err *err
     int r = make_links(v, err);
     if (r == 0)
         r = make_queue(v, err);
+    if (r == 0)
+        r = make_celery_control(v, err);
     if (r < 0) {
         vhost_free(v);
         return r;
@@ -234,6 +249,7 @@ void vhost_free(struct vhost *v)
         return;
     topology_free(v->check);
     reports_free(v->reports);
+    celery_control_free(v->celery_control);
     queue_free(v->queue);
     link_free(v->publish);
     link_free(v->consume);

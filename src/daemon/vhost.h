@@ -8,6 +8,7 @@
 #ifndef HARBINGER_DAEMON_VHOST_H
 #define HARBINGER_DAEMON_VHOST_H
 
+#include "daemon/learn/celery_control.h"
 #include "daemon/learn/reports.h"
 #include "daemon/queue.h"
 #include "io/amqp/link.h"
@@ -35,7 +36,8 @@ struct vhost {
     struct tls_caller tls;
     struct link *consume, *publish;
     struct queue *queue;
-    struct reports *reports; /* NULL until the queue runs */
+    struct reports *reports;               /* NULL until the queue runs */
+    struct celery_control *celery_control; /* NULL without celery.enable_events */
 
     struct topology *check; /* the topology check that is under way, or NULL */
     mono_t checked_at;

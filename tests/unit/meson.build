@@ -58,6 +58,7 @@ unit_tests = {
     'ids': rpc_dep,
     'submission': rpc_dep,
     'preamble': proxy_dep,
+    'runtimes': proxy_dep,
     'split': proxy_dep,
     'tags': proxy_dep,
     'proxy_session': proxy_talk_dep,
@@ -74,6 +75,7 @@ unit_tests = {
     'to_pipeline': config_dep,
   },
   'daemon': {
+    'advice': daemon_dep,
     'rewrite': daemon_dep,
     'republish_breaker': daemon_dep,
     'logfile': daemon_dep,

@@ -43,6 +43,8 @@ struct stats {
     bool topology_problem, topology_warning;
     bool reports_consuming;
     uint64_t report_messages;
+    struct celery_events_stats celery_events;
+    struct celery_control_stats celery_control;
 
     /* the queue */
     const char *backend_name, *mode;

@@ -100,6 +100,8 @@ static void collect_vhost(const struct vhost *v, struct stats *s)
     s->topology_warning = v->topology_warned;
     s->reports_consuming = v->reports != NULL && reports_is_up(v->reports);
     s->report_messages = v->reports != NULL ? reports_received(v->reports) : 0;
+    s->celery_events = celery_events_stats(v->queue->celery_events);
+    s->celery_control = celery_control_stats(v->celery_control);
     collect_queue(v->queue, s);
     collect_advice(v, s);
 }

@@ -276,6 +276,17 @@ const struct stat_row stats_table[] = {
         "Ack reports, by what became of them.", EACH(report_results, pipeline.reports)),
     GAUGE(NULL, conf.reports.remembered_ids, "harbinger_max_remembered_ids", "Bound of harbinger_remembered_ids."),
 
+    GAUGE("celery.events.consuming", celery_events.consuming, "harbinger_celery_events_consuming",
+        "1 while Celery's events are read from RabbitMQ."),
+    STATUS("celery.events.problem", celery_events.problem),
+    COUNTER("celery.events.messages", celery_events.messages, "harbinger_celery_event_messages_total",
+        "Messages with Celery's events that were read from RabbitMQ."),
+    COUNTER("celery.events.runtimes", celery_events.runtimes, "harbinger_celery_event_runtimes_total",
+        "Events from RabbitMQ that gave the runtime of a forwarded task."),
+    STATUS("celery.control.problem", celery_control.problem),
+    COUNTER("celery.control.broadcasts", celery_control.broadcasts, "harbinger_celery_broadcasts_total",
+        "enable_events commands published to Celery's workers."),
+
     GAUGE("predictor.keys", predictor.keys, "harbinger_keys", "Keys in the table."),
     GAUGE("predictor.max_keys", predictor.max_keys, "harbinger_max_keys", "Bound of harbinger_keys."),
     COUNTER("predictor.learned", predictor.observations, "harbinger_learned_total", "Durations learned."),

@@ -353,6 +353,8 @@ static int forward(struct republish *b, struct pending *job)
         pending_settle(job, DELIVERY_ACK);
         return 0;
     }
+    if (b->context.on_forward != NULL)
+        b->context.on_forward(b->context.ctx, &job->delivery->message, pending_reported(job));
     int r = publish(b, b->main, job);
     if (r == 0)
         return 0;

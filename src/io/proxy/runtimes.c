@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+enum { MAIN_SLOTS = 8192, SAMPLE_SLOTS = 2048, ALL_SLOTS = MAIN_SLOTS + 3 * SAMPLE_SLOTS };
+
 struct runtimes_entry {
     uint64_t id; /* the task's, hashed; 0 = empty */
     uint16_t n;
@@ -19,49 +21,65 @@ void runtimes_fini(struct runtimes *r)
     r->v = NULL;
 }
 
+/*
+ * A task is forgotten when another one falls on its slot. If all slots were equally likely, a backlog of a few
+ * times the table's size would overwrite every task before it ran, and nothing would be learned when it matters
+ * most. So the hash sends a small sample of the tasks to tiers whose slots are rarely written:
+ *
+ *   tier   share of tasks   a task survives about this many later ones
+ *   0      15 in 16         9,000
+ *   1      1 in 18          37,000
+ *   2      1 in 146         300,000
+ *   3      1 in 1,024       2,000,000
+ */
 static struct runtimes_entry *place_of(const struct runtimes *r, struct text id, uint64_t *hash)
 {
     *hash = hash_bytes(&r->seed, id.p, id.n);
     *hash += *hash == 0;
-    return &r->v[*hash % RUNTIMES_MAX];
+    uint64_t draw = (*hash >> 32) % 1024;
+    size_t tier = (size_t)(draw < 64) + (draw < 8) + (draw < 1);
+    if (tier == 0)
+        return &r->v[*hash % MAIN_SLOTS];
+    return &r->v[MAIN_SLOTS + (tier - 1) * SAMPLE_SLOTS + *hash % SAMPLE_SLOTS];
 }
 
-/* Celery puts a task's id where others put what an answer is to. */
+bool runtimes_put(struct runtimes *r, struct text task_id, struct text lesson)
+{
+    if (task_id.n == 0 || lesson.n == 0 || lesson.n > PROXY_LESSON_MAX)
+        return false;
+    if (r->v == NULL && (r->v = calloc(ALL_SLOTS, sizeof *r->v)) == NULL)
+        return false;
+    uint64_t hash;
+    struct runtimes_entry *e = place_of(r, task_id, &hash);
+    e->id = hash;
+    e->n = (uint16_t)lesson.n;
+    memcpy(e->lesson, lesson.p, lesson.n);
+    return true;
+}
+
+/* Celery puts a task's id into the property correlation_id. */
 bool runtimes_remember(struct runtimes *r, const struct proxy_delivery *d)
 {
     struct props props;
-    if (d->lesson.n == 0 || d->lesson.n > PROXY_LESSON_MAX)
-        return false;
     props_parse(&props, d->props);
-    struct text id = props_text(&props, PROP_CORRELATION_ID);
-    if (id.n == 0)
-        return false;
-    if (r->v == NULL && (r->v = calloc(RUNTIMES_MAX, sizeof *r->v)) == NULL)
-        return false;
-    uint64_t hash;
-    struct runtimes_entry *e = place_of(r, id, &hash);
-    e->id = hash;
-    e->n = (uint16_t)d->lesson.n;
-    memcpy(e->lesson, d->lesson.p, d->lesson.n);
-    return true;
+    return runtimes_put(r, props_text(&props, PROP_CORRELATION_ID), d->lesson);
 }
 
 bool runtimes_are_events(struct text exchange, struct text routing_key)
 {
-    return text_equal(exchange, text_of("celeryev")) &&
-           (text_equal(routing_key, text_of("task.multi")) ||
-            text_equal(routing_key, text_of("task.succeeded")));
+    return exchange.n > 0 && (text_equal(routing_key, text_of(RUNTIMES_KEY_BATCH)) ||
+                              text_equal(routing_key, text_of(RUNTIMES_KEY_SINGLE)));
 }
 
 /* One event; true when it taught. */
-static bool read_event(struct runtimes *r, const json_t *event, const struct proxy_service *service)
+static bool read_event(struct runtimes *r, const json_t *event, runtimes_learn_fn *learn, void *ctx)
 {
     const char *type = json_string_value(json_object_get(event, "type"));
     const json_t *uuid = json_object_get(event, "uuid"),
                  *runtime = json_object_get(event, "runtime");
     double ms = json_is_number(runtime) ? json_number_value(runtime) * 1000 : -1;
-    if (r->v == NULL || type == NULL || strcmp(type, "task-succeeded") != 0 ||
-        !json_is_string(uuid) || !isfinite(ms) || ms < 0)
+    if (type == NULL || strcmp(type, "task-succeeded") != 0 || !json_is_string(uuid) ||
+        !isfinite(ms) || ms < 0)
         return false;
     uint64_t hash;
     struct runtimes_entry *e =
@@ -69,20 +87,28 @@ static bool read_event(struct runtimes *r, const json_t *event, const struct pro
     if (e->id != hash)
         return false;
     e->id = 0; /* a task succeeds once */
-    service->learn(service->ctx, (struct text){e->lesson, e->n}, ms);
+    learn(ctx, (struct text){e->lesson, e->n}, ms);
     return true;
+}
+
+unsigned runtimes_match(struct runtimes *r, struct text json, runtimes_learn_fn *learn, void *ctx)
+{
+    if (r->v == NULL)
+        return 0;
+    json_t *all = json_loadb(json.p, json.n, 0, NULL), *event;
+    unsigned n = 0;
+    size_t i;
+    if (json_is_object(all))
+        n = read_event(r, all, learn, ctx);
+    json_array_foreach(all, i, event) n += read_event(r, event, learn, ctx);
+    json_decref(all);
+    return n;
 }
 
 unsigned runtimes_read(struct runtimes *r, struct text json, mono_t now,
                        const struct proxy_service *service)
 {
-    json_t *all = json_loadb(json.p, json.n, 0, NULL), *event;
-    unsigned n = 0;
-    size_t i;
-    if (json_is_object(all))
-        n = read_event(r, all, service);
-    json_array_foreach(all, i, event) n += read_event(r, event, service);
-    json_decref(all);
+    unsigned n = runtimes_match(r, json, service->learn, service->ctx);
     if (n > 0)
         r->believed_until = mono_add(now, RUNTIMES_BELIEVED_FOR);
     return n;

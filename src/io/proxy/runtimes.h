@@ -4,8 +4,10 @@
  * the delivery. It is the better number: it is right also for workers that acknowledge before the
  * work, and for those that prefetch.
  *
- * Remembered are the latest deliveries, in one table of fixed size: a newer one takes the place of an
- * older one, which costs a lesson, nothing else.
+ * With `backend: rabbitmq`, daemon/learn/celery_events.c reads the same events from RabbitMQ.
+ *
+ * Tasks are remembered in a table of fixed size. A newer task replaces the one in its slot, whose
+ * duration is then not learned.
  */
 #ifndef HARBINGER_IO_PROXY_RUNTIMES_H
 #define HARBINGER_IO_PROXY_RUNTIMES_H
@@ -19,9 +21,12 @@
 #include <stdint.h>
 
 enum {
-    RUNTIMES_MAX = 8192,
     RUNTIMES_EVENT_BYTES = 256 << 10, /* larger ones are not read */
 };
+
+/* The routing keys of a single task-succeeded event, and of a list of task events. */
+#define RUNTIMES_KEY_SINGLE "task.succeeded"
+#define RUNTIMES_KEY_BATCH  "task.multi"
 
 #define RUNTIMES_BELIEVED_FOR (60 * MONO_S) /* after an event that told of a delivery */
 
@@ -30,7 +35,7 @@ struct runtimes_entry;
 /* Zeroed but for the seed: empty. */
 struct runtimes {
     struct hash_seed seed;
-    struct runtimes_entry *v; /* RUNTIMES_MAX; NULL until one is needed */
+    struct runtimes_entry *v; /* NULL until a task is remembered */
     mono_t believed_until;    /* workers send events: times to acks of tasks are not wanted */
 };
 
@@ -39,8 +44,18 @@ void runtimes_fini(struct runtimes *r);
 /* True when the delivery has a task's id and a lesson, and is remembered. */
 bool runtimes_remember(struct runtimes *r, const struct proxy_delivery *d);
 
-/* Whether the content that is published there are events of finished tasks. */
+/* The same for a task id and a lesson of at most PROXY_LESSON_MAX bytes, which is copied. */
+bool runtimes_put(struct runtimes *r, struct text task_id, struct text lesson);
+
+/* Whether a message that is published there may hold events of finished tasks. The exchange may have any name,
+ * because Celery's setting event_exchange renames it. An event counts only if it names a remembered task. */
 bool runtimes_are_events(struct text exchange, struct text routing_key);
+
+typedef void runtimes_learn_fn(void *ctx, struct text lesson, double duration_ms);
+
+/* Parses one event or a list of events. Calls `learn` for each remembered task that has succeeded, forgets that
+ * task, and returns the number of calls. */
+unsigned runtimes_match(struct runtimes *r, struct text json, runtimes_learn_fn *learn, void *ctx);
 
 /* Reads one or a list of them; returns how many told the runtime of a delivery, which the service has
  * been taught then. What is no event is passed over. */

@@ -18,3 +18,5 @@ endforeach
 
 test('clients-celery-page', with_rabbit, args: [python.full_path(), files('test_celery_page.py')],
   suite: ['clients', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 180, depends: harbingerd)
+test('clients-celery-events', with_rabbit, args: [python.full_path(), files('test_celery_events.py')],
+  suite: ['clients', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 300, depends: harbingerd)

@@ -1,85 +1,14 @@
 """What docs/celery.md says, with the code that stands there."""
 import json
-import os
 import pathlib
-import re
-import shutil
-import signal
-import subprocess
 import sys
-import tempfile
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
 import workers  # noqa: E402
+from celery_shop import SETTINGS, Shop  # noqa: E402
 from harness import Daemon, equal, wait_until  # noqa: E402
-
-LIMIT = 60
-SETTINGS, HANDLER = re.findall(r"^```python\n(.*?)^```$", (harness.ROOT / "docs/celery.md").read_text(encoding="utf-8"),
-                               re.M | re.S)
-APPLICATION = '''
-import os, time, celery, kombu
-app = celery.Celery("shop", broker=os.environ["SHOP_BROKER"], backend="rpc://")
-
-@app.task(name="sleep")
-def sleep(seconds, *_):
-    time.sleep(seconds)
-    return seconds
-
-@app.task(name="again", bind=True, max_retries=1)
-def again(self, queue=None):
-    if self.request.retries == 0:
-        raise self.retry(countdown=0, **({"queue": queue} if queue else {}))
-    return [self.request.retries, self.request.delivery_info["priority"]]
-'''
-
-
-class _Shop:
-    """The application in a folder of its own, and its worker. `changes`: the lines that the page adds to it."""
-
-    def __init__(self, changes=""):
-        harness.delete_topology()
-        harness.delete_queues("celery")
-        self.dir = pathlib.Path(tempfile.mkdtemp(prefix="harbinger-shop."))
-        (self.dir / "shop.py").write_text(APPLICATION + changes, encoding="ascii")
-        (self.dir / "reports.py").write_text(HANDLER, encoding="ascii")
-        self.process = None
-
-    def run(self, code):
-        """What a producer prints as JSON, that does this with the tasks."""
-        done = subprocess.run(
-            ["/usr/bin/python3", "-c", f"import celery, json; from shop import *; print(json.dumps({code}))"],
-            cwd=self.dir, env={**os.environ, "SHOP_BROKER": harness.AMQP}, stdout=subprocess.PIPE, text=True, check=True,
-            timeout=LIMIT)
-        return json.loads(done.stdout)
-
-    def work(self, uri, *arguments):
-        log = self.dir / "log"
-        with open(log, "wb") as out:
-            self.process = subprocess.Popen(
-                ["/usr/bin/python3", "-m", "celery", "-A", "shop", "-b", uri, "worker", "-c", "1", "-l", "INFO", *arguments],
-                stdin=subprocess.DEVNULL, stdout=out, stderr=out, cwd=self.dir, env={**os.environ, "SHOP_BROKER": uri})
-        wait_until(lambda: b"ready." in log.read_bytes() or self.process.poll() is not None, LIMIT, "a worker that is ready")
-        equal(self.process.poll(), None, "the worker's exit code")
-
-    def longest_s(self):
-        """What the longest task took, as Celery says."""
-        return max(map(float, re.findall(r"succeeded in ([\d.e-]+)s:", (self.dir / "log").read_text(errors="replace"))))
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, kind, *_):
-        if self.process is not None:
-            self.process.send_signal(signal.SIGTERM)
-            try:
-                self.process.wait(LIMIT)
-            finally:
-                self.process.kill()
-            if kind is not None:
-                print("# " + (self.dir / "log").read_text(encoding="utf-8")[-4000:].replace("\n", "\n# "), file=sys.stderr)
-        shutil.rmtree(self.dir, ignore_errors=True)
 
 
 def _keys(daemon):
@@ -93,7 +22,7 @@ def _expect_no_countdown(daemon, longest_s):
 
 
 def headers_and_properties_arrive_as_they_were_sent():
-    with _Shop(SETTINGS) as shop, harness.connect() as connection:
+    with Shop(SETTINGS) as shop, harness.connect() as connection:
         shop.run("[sleep.apply_async([0], countdown=3600, expires=7200).id]")
         channel = connection.channel()
         method, sent, body = channel.basic_get("celery")
@@ -112,7 +41,7 @@ def headers_and_properties_arrive_as_they_were_sent():
 
 def the_pages_code_reports_and_chain_retry_and_countdown_do_what_it_says():
     # With its policy new tasks have the middle level, whose priority is not that of a task without one.
-    with _Shop(SETTINGS + "import reports\n") as shop, Daemon({"intake.queue": "celery", "policy": "paper"}) as daemon:
+    with Shop(SETTINGS + "import reports\n") as shop, Daemon({"intake.queue": "celery", "policy": "paper"}) as daemon:
         def came():
             return daemon.status()["intake"]["received"]
         shop.work(harness.AMQP)
@@ -136,8 +65,8 @@ def the_pages_code_reports_and_chain_retry_and_countdown_do_what_it_says():
 
 def nothing_but_the_address():
     address = workers.free_address()
-    with _Shop() as shop, Daemon({"backend": "harbinger", "intake.queue": "celery", "proxy.listen": address,
-                                  "rpc.listen": ""}) as daemon:
+    with Shop() as shop, Daemon({"backend": "harbinger", "intake.queue": "celery", "proxy.listen": address,
+                                 "rpc.listen": ""}) as daemon:
         shop.work(f"amqp://guest:guest@{address}//;{harness.AMQP}", "-E")
         # One at a time: of two tasks whose ids fall on one of 8192 places, one teaches nothing.
         equal(shop.run("[(sleep.delay(0.05).get(timeout=50), time.sleep(0.2))[0] for _ in range(5)]"), [0.05] * 5, "results")
@@ -154,7 +83,7 @@ def nothing_but_the_address():
 def the_time_until_a_task_is_due_is_not_its_duration():
     """Where acks teach."""
     address = workers.free_address()
-    with _Shop("app.conf.update(task_acks_late=True, worker_prefetch_multiplier=1)\n") as shop, \
+    with Shop("app.conf.update(task_acks_late=True, worker_prefetch_multiplier=1)\n") as shop, \
             Daemon({"backend": "harbinger", "intake.queue": "celery", "proxy.listen": address, "rpc.listen": "",
                     "proxy.celery_acks_late": "true"}) as daemon:
         shop.work(f"amqp://guest:guest@{address}//")

@@ -368,13 +368,15 @@ START_TEST(events_tell_durations)
     event("celeryev", "task.succeeded", SUCCEEDED("t1", "9"));
     ck_assert(talk.message[1].event_ms == 250);
     event("celeryev", "worker.heartbeat", SUCCEEDED("t3", "1"));
-    event("results", "task.succeeded", SUCCEEDED("t3", "1"));
+    event("", "task.succeeded", SUCCEEDED("t3", "1"));
     event("celeryev", "task.succeeded", SUCCEEDED("t3", "-1"));
     event("celeryev", "task.succeeded", SUCCEEDED("t3", "\"1\""));
     event("celeryev", "task.succeeded", "[[[" SUCCEEDED("t3", "1"));
     event("celeryev", "task.succeeded", "");
     ck_assert(talk.message[3].event_ms == 0);
     ck_assert_uint_eq(talk.context.stats.event_runtimes, 2);
+    event("renamed.events", "task.succeeded", SUCCEEDED("t3", "1"));
+    ck_assert(talk.message[3].event_ms == 1000);
     talk_finish();
 }
 END_TEST

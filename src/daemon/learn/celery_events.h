@@ -1,0 +1,49 @@
+/*
+ * Learns durations from Celery's task events with `backend: rabbitmq`, where workers talk to RabbitMQ alone.
+ *
+ * The backend announces each job that it forwards. For a Celery task, its task id is remembered together with
+ * the id that a worker would report. A private queue receives the events, and each task-succeeded event of a
+ * remembered task becomes an ack report. The pipeline learns each id once, so a job that its worker also
+ * reports does not count twice.
+ *
+ * RabbitMQ is asked for nothing until a Celery task has been forwarded. A missing exchange or permission closes
+ * only this module's channel. RabbitMQ logs each refusal, so retries back off and wait for another task.
+ */
+#ifndef HARBINGER_DAEMON_LEARN_CELERY_EVENTS_H
+#define HARBINGER_DAEMON_LEARN_CELERY_EVENTS_H
+
+#include "base/compiler.h"
+#include "core/pipeline/pipeline.h"
+#include "io/amqp/link.h"
+#include "io/amqp/message.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct celery_events;
+
+struct celery_events_stats {
+    bool consuming;
+    const char *problem; /* why RabbitMQ refused the latest attempt, or "" */
+    uint64_t messages;   /* event messages received; one may hold many events */
+    uint64_t runtimes;   /* events that gave the runtime of a forwarded task */
+};
+
+/* Returns 0 or ERR_NOMEM. All arguments are borrowed. */
+int celery_events_new(struct link *l, const char *exchange, struct pipeline *pipeline,
+                      struct celery_events **out) MUST_CHECK;
+
+/* The functions below accept NULL for `e`, which stands for a daemon that reads no events. */
+
+void celery_events_free(struct celery_events *e);
+
+/* Call it before a job is forwarded. `report_id` is its header x-harbinger-id. */
+void celery_events_expect(struct celery_events *e, const struct message *m, struct text report_id);
+/* Call it once a second. */
+void celery_events_tick(struct celery_events *e, mono_t now);
+/* Ends the wait before the next attempt. */
+void celery_events_retry_now(struct celery_events *e);
+
+struct celery_events_stats celery_events_stats(const struct celery_events *e);
+
+#endif

@@ -1,0 +1,79 @@
+"""A Celery application and its worker, with the code of docs/celery.md."""
+import json
+import os
+import pathlib
+import re
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+
+import harness
+from harness import equal, wait_until
+
+LIMIT = 60
+SETTINGS, HANDLER = re.findall(r"^```python\n(.*?)^```$", (harness.ROOT / "docs/celery.md").read_text(encoding="utf-8"),
+                               re.M | re.S)
+APPLICATION = '''
+import os, time, celery, kombu
+app = celery.Celery("shop", broker=os.environ["SHOP_BROKER"], backend="rpc://")
+
+@app.task(name="sleep")
+def sleep(seconds, *_):
+    time.sleep(seconds)
+    return seconds
+
+@app.task(name="again", bind=True, max_retries=1)
+def again(self, queue=None):
+    if self.request.retries == 0:
+        raise self.retry(countdown=0, **({"queue": queue} if queue else {}))
+    return [self.request.retries, self.request.delivery_info["priority"]]
+'''
+
+
+class Shop:
+    """The application in a folder of its own, and its worker. `changes`: the lines that the page adds to it."""
+
+    def __init__(self, changes=""):
+        harness.delete_topology()
+        harness.delete_queues("celery")
+        self.dir = pathlib.Path(tempfile.mkdtemp(prefix="harbinger-shop."))
+        (self.dir / "shop.py").write_text(APPLICATION + changes, encoding="ascii")
+        (self.dir / "reports.py").write_text(HANDLER, encoding="ascii")
+        self.process = None
+
+    def run(self, code):
+        """What a producer prints as JSON, that does this with the tasks."""
+        done = subprocess.run(
+            ["/usr/bin/python3", "-c", f"import celery, json; from shop import *; print(json.dumps({code}))"],
+            cwd=self.dir, env={**os.environ, "SHOP_BROKER": harness.AMQP}, stdout=subprocess.PIPE, text=True, check=True,
+            timeout=LIMIT)
+        return json.loads(done.stdout)
+
+    def work(self, uri, *arguments):
+        log = self.dir / "log"
+        with open(log, "wb") as out:
+            self.process = subprocess.Popen(
+                ["/usr/bin/python3", "-m", "celery", "-A", "shop", "-b", uri, "worker", "-c", "1", "-l", "INFO", *arguments],
+                stdin=subprocess.DEVNULL, stdout=out, stderr=out, cwd=self.dir, env={**os.environ, "SHOP_BROKER": uri})
+        wait_until(lambda: b"ready." in log.read_bytes() or self.process.poll() is not None, LIMIT, "a worker that is ready")
+        equal(self.process.poll(), None, "the worker's exit code")
+
+    def longest_s(self):
+        """What the longest task took, as Celery says."""
+        return max(map(float, re.findall(r"succeeded in ([\d.e-]+)s:", (self.dir / "log").read_text(errors="replace"))))
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, kind, *_):
+        if self.process is not None:
+            self.process.send_signal(signal.SIGTERM)
+            try:
+                self.process.wait(LIMIT)
+            finally:
+                self.process.kill()
+            if kind is not None:
+                print("# " + (self.dir / "log").read_text(encoding="utf-8")[-4000:].replace("\n", "\n# "), file=sys.stderr)
+        shutil.rmtree(self.dir, ignore_errors=True)

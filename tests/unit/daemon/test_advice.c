@@ -1,0 +1,26 @@
+#include "daemon/advice.h"
+
+#include "lib/testmain.h"
+
+#include <string.h>
+
+START_TEST(missing_durations_name_both_ways_to_get_celerys_events)
+{
+    static char exchange[] = "harbinger.reports";
+    static const struct conf conf = {.mode = CONF_MODE_PREDICTIVE, .reports.exchange = exchange};
+    static const struct proxy_stats proxy;
+    const struct advice_facts backends[] = {{.proxy = NULL}, {.proxy = &proxy}};
+    for (size_t i = 0; i < ARRAY_SIZE(backends); i++) {
+        struct advice advice = {.pipeline.no_reports = true};
+        advice_update(&advice, &backends[i], &conf, NULL);
+        ck_assert_ptr_nonnull(strstr(advice.no_reports, " -E "));
+        ck_assert_ptr_nonnull(strstr(advice.no_reports, "celery.enable_events"));
+    }
+}
+END_TEST
+
+Suite *suite(void)
+{
+    const TTest *const tests[] = {missing_durations_name_both_ways_to_get_celerys_events, NULL};
+    return suite_of("advice", tests);
+}
