@@ -17,9 +17,8 @@ static const char *large_prefetch(struct advice *a, const struct advice_facts *f
                "smaller prefetch or, where Celery's tasks wait for their ETA, raise intake.window "
                "and intake.window_bytes";
     if (wide >= MIN_ACKS && wide > timed)
-        return "workers ack several jobs at once or hold their acks back, so the durations of "
-               "their jobs are "
-               "not known: let them ack each job when it is done, or report durations";
+        return "workers ack several jobs at once or hold their acks back, which hides how long "
+               "each job takes: let them ack each job when it is done, or report durations";
     return NULL;
 }
 
@@ -30,12 +29,10 @@ static const char *no_reports(const struct advice *a, const struct advice_facts 
         return NULL;
     if (facts->proxy != NULL)
         return "no worker's ack tells how long its job took: start Celery's workers with -E or set "
-               "celery.enable_events, give "
-               "others a prefetch of what they do at once (or set proxy.max_window)";
+               "celery.enable_events; let other workers ack each job after the work";
     return "no worker reports durations: start Celery's workers with -E or set "
-           "celery.enable_events "
-           "(Harbinger needs read permission on celery.event_exchange); have other workers "
-           "publish ack reports to the exchange of reports.exchange";
+           "celery.enable_events (Harbinger needs read permission on celery.event_exchange); "
+           "have other workers publish ack reports to the exchange of reports.exchange";
 }
 
 void advice_update(struct advice *a, const struct advice_facts *facts, const struct conf *conf,

@@ -219,11 +219,15 @@ static void check_consumers(struct check *c, const struct check_queue *q)
     size_t n_wide = 0, i;
     json_int_t widest = 0;
     const json_t *one;
+    /* The proxy narrows the window of every consumer that acks. */
+    bool narrowed = c->conf.backend == CONF_BACKEND_HARBINGER && c->conf.proxy.listen[0] != '\0' &&
+                    (c->conf.proxy.narrow_windows || c->conf.proxy.max_window > 0);
     json_array_foreach(q->consumers, i, one)
     {
         json_int_t n = json_integer_value(json_object_get(one, "prefetch_count"));
-        bool unlimited = n == 0 || json_is_false(json_object_get(one, "ack_required"));
-        if (!unlimited && n <= LARGE_PREFETCH)
+        bool acks = !json_is_false(json_object_get(one, "ack_required"));
+        bool unlimited = n == 0 || !acks;
+        if ((narrowed && acks) || (!unlimited && n <= LARGE_PREFETCH))
             continue;
         n_wide++;
         widest = unlimited || widest < 0 ? -1 : n > widest ? n : widest;
@@ -238,7 +242,7 @@ static void check_consumers(struct check *c, const struct check_queue *q)
              n_wide, json_array_size(q->consumers), largest);
     found(c, q,
           c->conf.backend == CONF_BACKEND_HARBINGER
-              ? "set proxy.max_window, or prefetch 1 in the workers"
+              ? "let the workers ack each job after the work, and keep proxy.narrow_windows on"
               : "prefetch 1 and manual acks (Celery: worker_prefetch_multiplier = 1, "
                 "task_acks_late)",
           what);

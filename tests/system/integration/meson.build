@@ -66,6 +66,9 @@ test('amqp_workers', with_rabbit, args: [python.full_path(), files('test_amqp_wo
 test('proxy_connections', with_rabbit, args: [python.full_path(), files('test_proxy_connections.py')],
   suite: ['integration', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 180, depends: harbingerd)
 
+test('windows', with_rabbit, args: [python.full_path(), files('test_windows.py')],
+  suite: 'integration', protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
+
 # The AMQP proxy with a broker of its own.
 test('proxy', with_rabbit, args: [python.full_path(), files('test_proxy.py')],
   suite: ['integration', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 300,

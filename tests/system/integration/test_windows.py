@@ -1,0 +1,173 @@
+"""The proxy infers each consumer's concurrency, and never starves a worker that runs well on plain RabbitMQ.
+
+The tests decide by what the proxy delivers and reports, not by how long that takes. tests/unit/core/test_window.c has the throughput.
+"""
+import contextlib
+import pathlib
+import re
+import subprocess
+import sys
+import time
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
+import harness  # noqa: E402
+import kombu  # noqa: E402
+import pika  # noqa: E402
+from harness import Daemon, equal, wait_until  # noqa: E402
+from oracle import INTAKE  # noqa: E402
+
+OTHER = "windows.other"
+
+
+@contextlib.contextmanager
+def _daemon(**settings):
+    harness.delete_topology()
+    harness.delete_queues(OTHER)
+    with Daemon({"backend": "harbinger", "rpc.listen": "", "proxy.listen": "127.0.0.1:0", **settings}) as daemon:
+        daemon.uri = "amqp://guest:guest@" + re.findall(r"event=proxy.up address=(\S+)", daemon.log())[-1] + "/%2f"
+        yield daemon
+
+
+def _publish(count, queue=INTAKE):
+    with harness.connect() as connection:
+        channel = connection.channel()
+        for _ in range(count):
+            channel.basic_publish("", queue, b"", pika.BasicProperties(type="job"))
+
+
+class _Worker(contextlib.AbstractContextManager):
+    """A consumer whose acks the test sends. `tags` are its unacked deliveries, oldest first."""
+
+    def __init__(self, daemon, prefetch, queues=(INTAKE,)):
+        self.connection = pika.BlockingConnection(pika.URLParameters(daemon.uri))
+        self.channel = self.connection.channel()
+        self.channel.basic_qos(prefetch_count=prefetch)
+        self.tags = []
+        for queue in queues:
+            self.channel.basic_consume(queue, lambda _, method, *__: self.tags.append(method.delivery_tag))
+
+    def __exit__(self, *_):
+        self.connection.close()
+
+    def gather(self, count):
+        def enough():
+            self.connection.process_data_events(0.002)
+            return len(self.tags) >= count
+        wait_until(enough, 120, lambda: f"{count} unacked deliveries, not {len(self.tags)}")
+
+    def ack(self, index=0):
+        self.channel.basic_ack(self.tags.pop(index))
+        self.connection.process_data_events(0)
+
+
+def _proxy(daemon):
+    return daemon.status()["broker"]["proxy"]
+
+
+def _consumer(daemon):
+    (row,) = [row for client in _proxy(daemon)["clients"] for row in client["subscriptions"]]
+    return row
+
+
+def the_rank_of_an_ack_shows_the_concurrency_in_status_and_top():
+    with _daemon() as daemon, _Worker(daemon, 6) as worker:
+        _publish(6)
+        worker.gather(6)
+        equal((_consumer(daemon)["concurrency"], _consumer(daemon)["acks"]), (None, "unknown"), "before an ack")
+        worker.ack(3)
+        wait_until(lambda: _proxy(daemon)["acked"] == 1, what="the ack")
+        equal(_consumer(daemon), {"channel": 1, "prefetch": 6, "concurrency": 4, "window": 6, "in_flight": 5, "acks": "late"}, "row")
+        address = re.findall(r"event=http.up address=(\S+)", daemon.log())[-1]
+        shown = subprocess.run([harness.BUILD / "src/cli/harbinger", "top", "--http", address],
+                               stdout=subprocess.PIPE, text=True, check=True).stdout
+        assert "prefetch 6, concurrency 4, window 6, acks late" in shown, shown
+
+
+def a_sequential_worker_gets_a_narrow_window_and_teaches():
+    with _daemon(mode="static", policy="paper") as daemon, _Worker(daemon, 250) as worker:
+        _publish(3000)
+
+        def is_narrow():
+            for _ in range(10):
+                worker.gather(1)
+                worker.connection.sleep(0.03)
+                worker.ack()
+            row = _consumer(daemon)
+            return (row["concurrency"], row["window"]) == (1, 1) and row["in_flight"] <= 2 and _proxy(daemon)["timed"] > 0
+        wait_until(is_narrow, 200, lambda: f"a window of 1, not {_consumer(daemon)}")
+
+
+def a_consumer_without_a_prefetch_can_gather_more_than_250():
+    with _daemon() as daemon, _Worker(daemon, 0) as worker:
+        _publish(1200)
+        for _ in range(2):
+            worker.gather(600)
+            worker.channel.basic_ack(worker.tags[599], multiple=True)
+            del worker.tags[:600]
+        worker.connection.process_data_events(0)
+        wait_until(lambda: _proxy(daemon)["acked"] == 1200, what="all acks")
+        equal((_consumer(daemon)["prefetch"], _consumer(daemon)["acks"], _proxy(daemon)["timed"]), (None, "batched", 0), "row")
+
+
+def a_worker_that_gathers_before_single_acks_gets_every_batch():
+    with _daemon() as daemon, _Worker(daemon, 100) as worker:
+        _publish(400)
+        for _ in range(10):
+            worker.gather(40)
+            for _ in range(40):
+                worker.ack()
+        wait_until(lambda: _proxy(daemon)["acked"] == 400, what="all acks")
+
+
+def a_window_that_cannot_help_is_the_whole_prefetch():
+    for settings in {"mode": "shadow"}, {"proxy.narrow_windows": "false"}:
+        with _daemon(**settings) as daemon, _Worker(daemon, 50) as worker:
+            _publish(1)
+            worker.gather(1)
+            equal(_consumer(daemon)["window"], 50, f"the window with {settings}")
+
+
+def a_consumer_beside_another_busy_queue_gets_its_whole_prefetch():
+    with _daemon() as daemon:
+        with harness.connect() as connection:
+            connection.channel().queue_declare(OTHER, durable=True)
+        with _Worker(daemon, 50, (INTAKE, OTHER)) as worker:
+            _publish(1)
+            worker.gather(1)
+            equal(_consumer(daemon)["window"], 2, "the first window")
+            _publish(1, OTHER)
+            worker.gather(2)
+            equal(_consumer(daemon)["window"], 50, "the window beside another queue's job")
+
+
+def max_window_turns_inference_off():
+    with _daemon(**{"proxy.max_window": "3"}) as daemon, _Worker(daemon, 50) as worker:
+        _publish(20)
+        worker.gather(3)
+        worker.ack(2)
+        worker.gather(3)
+        equal([_consumer(daemon)[name] for name in ("concurrency", "window", "in_flight")], [None, 3, 3], "row")
+
+
+def the_ack_of_a_get_is_a_duration():
+    with _daemon() as daemon, _Worker(daemon, 0, ()) as worker:
+        _publish(1)
+        method = wait_until(lambda: worker.channel.basic_get(INTAKE)[0], what="a job")
+        worker.connection.sleep(0.05)
+        worker.channel.basic_ack(method.delivery_tag)
+        wait_until(lambda: daemon.status()["predictor"]["learned"] == 1, what="a duration")
+
+
+def a_plain_kombu_worker_is_not_taken_for_celery():
+    with _daemon() as daemon, kombu.Connection(daemon.uri) as connection:
+        _publish(1)
+        got = []
+        with kombu.Consumer(connection, kombu.Queue(INTAKE, no_declare=True), on_message=got.append, prefetch_count=4):
+            connection.drain_events(timeout=60)
+            wait_until(lambda: _proxy(daemon)["in_flight"] == 1, what="the delivery")
+            time.sleep(0.05)
+            got[0].ack()
+            wait_until(lambda: daemon.status()["predictor"]["learned"] == 1, what="a duration")
+
+
+harness.main(globals())
