@@ -1,5 +1,6 @@
 subdir('integration')
 subdir('clients')
+subdir('frameworks')
 subdir('same')
 subdir('fault')
 subdir('quorum')

@@ -1,0 +1,41 @@
+"""A Celery application. `celery -A celery_app worker` is the worker; run as a program, this file is the producer."""
+import os
+import sys
+import time
+
+import celery
+
+app = celery.Celery("jobs", broker=os.environ["JOBS_BROKER"])
+if os.environ.get("JOBS_ACKS_LATE"):
+    app.conf.task_acks_late = True
+
+
+def note(event, number):
+    os.write(1, f"{event} {number}\n".encode())  # a worker redirects sys.stdout to its log
+
+
+def run(number, milliseconds):
+    note("begun", number)
+    time.sleep(milliseconds / 1000)
+    note("done", number)
+
+
+@app.task(name="jobs.short")
+def short(number, milliseconds):
+    run(number, milliseconds)
+
+
+@app.task(name="jobs.long")
+def long(number, milliseconds):
+    run(number, milliseconds)
+
+
+def produce():
+    for line in sys.stdin:
+        kind, number, milliseconds = line.split()
+        note("sent", number)
+        app.tasks[f"jobs.{kind}"].delay(int(number), int(milliseconds))
+
+
+if __name__ == "__main__":
+    produce()

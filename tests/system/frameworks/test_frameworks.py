@@ -1,0 +1,64 @@
+"""Real frameworks at their default settings, with only host and port changed: short jobs go first.
+
+The checks count positions in the order of completion, so a slow machine makes them take longer but not fail.
+"""
+import frameworks
+import harness
+from harness import equal
+
+MILLISECONDS = {"short": 1, "long": 30}
+SHORT_JOBS = 5
+LONG_JOBS = 40  # for each job that the worker runs at once
+
+
+def _check_keys(deployment):
+    estimates = {}
+    keys = deployment.keys()
+    for kind in MILLISECONDS:
+        rows = [row for row in keys if kind in row["key"].lower()]
+        assert len(rows) == 1 and rows[0]["known"], f"one learned key for {kind} jobs: {keys}"
+        estimates[kind] = rows[0]["estimate_ms"]
+    assert estimates["short"] < estimates["long"], estimates
+
+
+def _overtake(deployment, backlog):
+    """Publishes short jobs behind `backlog` long ones.
+
+    Returns how many long jobs were unfinished once the daemon had the short ones, and how many finished after them all.
+    """
+    long = deployment.send(["long"] * backlog, MILLISECONDS)
+    short = deployment.send(["short"] * SHORT_JOBS, MILLISECONDS)
+    deployment.wait(lambda: deployment.daemon.status()["intake"]["received"] >= len(deployment.kinds), "the backlog's arrival")
+    arrival = len(deployment.done)
+    deployment.wait_done()
+    order = [number for number, _ in deployment.done]
+    last_short = max(map(order.index, short))
+    return sum(number in long for number in order[arrival:]), sum(number in long for number in order[last_short:])
+
+
+def _check_order(deployment):
+    wanted = LONG_JOBS * deployment.framework.concurrency
+    for backlog in (wanted, 2 * wanted, 4 * wanted, 8 * wanted):
+        waiting, overtaken = _overtake(deployment, backlog)
+        if overtaken > backlog / 2:
+            return
+        # If the producer was held up, the worker has finished much of the backlog, and the round shows nothing.
+        if waiting >= 0.75 * backlog:
+            assert overtaken > waiting / 2, f"the short jobs overtook only {overtaken} of {waiting} long ones"
+            return
+    raise AssertionError("the producer is too slow to build a backlog")
+
+
+def _test_of(framework):
+    def test():
+        with frameworks.Deployment(framework, proxied=True) as deployment:
+            deployment.send(["long", "short", "short"] * (40 + 4 * framework.concurrency), MILLISECONDS)
+            deployment.wait_done()
+            _check_order(deployment)
+            deployment.finish()
+            equal((deployment.lost(), deployment.duplicated()), ([], []), "lost and duplicated jobs")
+            _check_keys(deployment)
+    return test
+
+
+harness.main({f"short_jobs_go_first_with_{framework.name}": _test_of(framework) for framework in frameworks.FRAMEWORKS})
