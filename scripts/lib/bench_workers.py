@@ -1,0 +1,135 @@
+"""Real job frameworks on plain RabbitMQ and through the proxy, one after the other on the same machine.
+
+Called by scripts/bench, beside a private RabbitMQ. The workers are those of tests/system/frameworks. They keep their default
+settings, and the daemon is told nothing about kinds of jobs or windows.
+
+One job in four takes 200 ms and the others 5 ms. After a warm-up that is not counted, a backlog of about six seconds is
+published at once. Latency runs from just before the publish to the end of the job. Throughput is the number of jobs divided
+by the time from the first publish to the last end.
+"""
+import argparse
+import dataclasses
+import json
+import pathlib
+import random
+import statistics
+import sys
+from typing import Any
+
+from measure import say  # first: it finds what the tests share
+import harness
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "tests/system/frameworks"))
+from frameworks import FRAMEWORKS, Deployment, Framework  # noqa: E402
+
+MILLISECONDS = {"short": 5, "long": 200}
+MIX = ["long", "short", "short", "short"]
+BACKLOG_MS = 6000
+WARM_UP_MS, MIN_WARM_UP_JOBS = 2000, 112  # the daemon predicts a kind after 20 durations
+GIVE_UP_S = 40
+MAX_LATENCY_RATIO, MIN_THROUGHPUT_RATIO = 0.2, 0.95
+
+HEADER = f"""\
+{'':<22}{'short jobs, median ms':^32}{'jobs/s':^32}{'lost':>6}{'duplicated':>12}
+{'':<22}{'plain':>7}{'proxy':>7}{f'<= {MAX_LATENCY_RATIO}':>8}{'':<10}{'plain':>7}{'proxy':>7}{f'>= {MIN_THROUGHPUT_RATIO}':>8}"""
+
+
+@dataclasses.dataclass(frozen=True)
+class Run:
+    jobs: int
+    short_median_ms: float
+    per_s: float
+    lost: int
+    duplicated: int
+
+
+def workload(framework: Framework, milliseconds: int, min_jobs: int = 0) -> list[str]:
+    """Kinds of jobs that keep the worker busy for that long, in a random order that is the same in every run."""
+    groups = round(framework.concurrency * milliseconds / sum(MILLISECONDS[kind] for kind in MIX))
+    kinds = MIX * max(groups, min_jobs // len(MIX))
+    random.Random(1).shuffle(kinds)
+    return kinds
+
+
+def measure(framework: Framework, proxied: bool) -> Run:
+    with Deployment(framework, proxied) as deployment:
+        deployment.send(workload(framework, WARM_UP_MS, MIN_WARM_UP_JOBS), MILLISECONDS)
+        deployment.wait_done()
+        # The backlog arrives while a job is running. An idle Symfony worker would first sleep for up to a second.
+        lead, = deployment.send(["long"], MILLISECONDS)
+        deployment.wait(lambda: lead in deployment.begun, "the start of a job")
+        backlog = deployment.send(workload(framework, BACKLOG_MS), MILLISECONDS)
+        try:
+            deployment.wait_done(GIVE_UP_S)
+        except AssertionError as timeout:
+            say(str(timeout))  # what has not run by now is counted as lost
+        else:
+            deployment.finish()
+    ends = {number: end for number, end in reversed(deployment.done) if number in backlog}
+    latencies = [end - deployment.sent[number] for number, end in ends.items() if deployment.kinds[number] == "short"]
+    if not latencies:
+        sys.exit(f"bench: {framework.name} ran no short job of the backlog")
+    return Run(jobs=len(backlog), short_median_ms=round(1000 * statistics.median(latencies), 1),
+               per_s=round(len(ends) / (max(ends.values()) - deployment.sent[backlog[0]]), 2),
+               lost=len(deployment.lost()), duplicated=len(deployment.duplicated()))
+
+
+def compare(framework: Framework) -> dict[str, Any]:
+    try:
+        plain, proxy = measure(framework, proxied=False), measure(framework, proxied=True)
+    except harness.Skip as reason:
+        return {"skipped": str(reason)}
+    return {"plain": dataclasses.asdict(plain), "proxy": dataclasses.asdict(proxy),
+            "latency_ratio": round(proxy.short_median_ms / plain.short_median_ms, 3),
+            "throughput_ratio": round(proxy.per_s / plain.per_s, 3)}
+
+
+def targets(name: str, result: dict[str, Any]) -> list[dict[str, Any]]:
+    """Latency, throughput, and jobs that did not run exactly once."""
+    latency, throughput = result["latency_ratio"], result["throughput_ratio"]
+    faults = sum(result[arm][fault] for arm in ("plain", "proxy") for fault in ("lost", "duplicated"))
+    return [{"what": f"{name}, {what}", "value": value, "wanted": wanted, "met": met} for what, value, wanted, met in (
+        ("short jobs' median latency, proxy to plain", latency, f"<= {MAX_LATENCY_RATIO}", latency <= MAX_LATENCY_RATIO),
+        ("throughput, proxy to plain", throughput, f">= {MIN_THROUGHPUT_RATIO}", throughput >= MIN_THROUGHPUT_RATIO),
+        ("lost or duplicated jobs", faults, "== 0", faults == 0))]
+
+
+def row(name: str, result: dict[str, Any]) -> str:
+    if "skipped" in result:
+        return f"{name:<22}skipped: {result['skipped']}"
+    plain, proxy = result["plain"], result["proxy"]
+    latency, throughput, _ = (f"{t['value']:>8.3f} {'met' if t['met'] else 'NOT MET':<9}" for t in targets(name, result))
+    lost, duplicated = (f"{plain[fault]}/{proxy[fault]}" for fault in ("lost", "duplicated"))
+    return (f"{name:<22}{plain['short_median_ms']:>7,.0f}{proxy['short_median_ms']:>7,.0f}{latency}"
+            f"{plain['per_s']:>7.1f}{proxy['per_s']:>7.1f}{throughput}{lost:>6}{duplicated:>12}")
+
+
+def parse() -> tuple[list[Framework], bool]:
+    parser = argparse.ArgumentParser(prog="scripts/bench workers", description=__doc__,
+                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    known = ", ".join(framework.name for framework in FRAMEWORKS)
+    parser.add_argument("names", nargs="*", metavar="NAME", help=f"a framework or the start of its name: {known} [all]")
+    parser.add_argument("--json", action="store_true", help="print one object with the numbers; the table goes to stderr")
+    options = parser.parse_intermixed_args()
+    for name in options.names:
+        if not any(framework.name.startswith(name) for framework in FRAMEWORKS):
+            parser.error(f"'{name}' is not one of {known}")
+    return [framework for framework in FRAMEWORKS if framework.name.startswith(tuple(options.names) or "")], options.json
+
+
+def main() -> None:
+    chosen, as_json = parse()
+    results = {}
+    for number, framework in enumerate(chosen, 1):
+        say(f"{number} of {len(chosen)}: {framework.name}")
+        results[framework.name] = compare(framework)
+    print("", HEADER, *(row(name, result) for name, result in results.items()), "",
+          "Ratios are proxy to plain. Lost and duplicated jobs are given as plain/proxy.",
+          sep="\n", file=sys.stderr if as_json else sys.stdout)
+    if as_json:
+        judged = [target for name, result in results.items() if "skipped" not in result for target in targets(name, result)]
+        print(json.dumps({"frameworks": results, "targets": judged}))
+
+
+if __name__ == "__main__":
+    main()
