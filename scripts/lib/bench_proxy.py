@@ -9,6 +9,9 @@ lowest and the highest, and a ratio is the median of each round's.
   steady   500 messages a second: the latency from just before the publish to receipt
   drain    the messages are there before the workers
   memory   resident bytes for each message of 256 bytes that the daemon holds
+
+`prefetch_250` is `live` with workers that ask for 250 messages at a time. It compares RabbitMQ alone with the proxy at its
+default settings, where it learns durations and chooses each worker's window. The column `sidecar` is the daemon's CPU time.
 """
 import json
 import sys
@@ -94,9 +97,17 @@ class Proxy(Hop):
         return self
 
 
-ARMS = {"alone": Alone, "alone_3": lambda: Alone(levels=3), "hop": Hop, "proxy": Proxy}
+class DefaultProxy(Proxy):
+    """The proxy with no levels configured: it learns durations and orders by them."""
+
+    def __init__(self):
+        super().__init__()
+        self.settings = {name: self.settings[name] for name in ("backend", "proxy.listen", "rpc.listen")}
+
+
+ARMS = {"alone": Alone, "alone_3": lambda: Alone(levels=3), "hop": Hop, "proxy": Proxy, "proxy_default": DefaultProxy}
 TITLES = {"alone": "RabbitMQ alone", "alone_3": "RabbitMQ alone, 3 levels", "hop": "republishing, 3 levels",
-          "proxy": "proxy, 3 levels"}
+          "proxy": "proxy, 3 levels", "proxy_default": "proxy, default settings"}
 
 
 def measured(arm, count, **options):
@@ -110,6 +121,10 @@ def measured(arm, count, **options):
 
 def live(arm):
     return measured(arm, LIVE)
+
+
+def prefetch_250(arm):
+    return measured(arm, LIVE, prefetch=250)
 
 
 def steady(arm):
@@ -134,6 +149,14 @@ def drain(arm):
     result["sidecar_us"] = cpu_us(arm.daemon.process.pid) / DRAIN if arm.daemon else 0.0
     result["p50_us"] = result["p99_us"] = 0.0  # of how long they lay there
     return {name: result[name] for name in ROW}
+
+
+# Each subject's measurement, its title, and the arms that it runs on.
+WITH_LEVELS = ("alone", "alone_3", "hop", "proxy")
+SUBJECTS = {"live": (live, f"live, {LIVE:,}", (*WITH_LEVELS, "proxy_default")),
+            "prefetch_250": (prefetch_250, f"live, prefetch 250, {LIVE:,}", ("alone", "proxy_default")),
+            "steady": (steady, f"steady, {RATE} a second", WITH_LEVELS),
+            "drain": (drain, f"drain, {DRAIN:,}", WITH_LEVELS)}
 
 
 def memory():
@@ -188,6 +211,12 @@ def targets(rounds, bytes_per_message):
             out.append((f"live, proxy to {TITLES[arm]}", round(ratio, 2), f">= {wanted}", ratio >= wanted))
         ratio = median_ratio(column("steady", "proxy", "p50_us"), column("steady", "alone_3", "p50_us"))
         out.append(("steady p50, proxy to RabbitMQ alone, 3 levels", round(ratio, 2), "<= 1.25", ratio <= 1.25))
+        for subject, prefetch, wanted in (("live", 1, 2), ("prefetch_250", 250, 1)):
+            ratio = median_ratio(column(subject, "proxy_default", "per_s"), column(subject, "alone", "per_s"))
+            what = f"prefetch {prefetch}, default proxy to RabbitMQ alone"
+            out.append((what, round(ratio, 2), f">= {wanted}", ratio >= wanted))
+            cpu = spread(column(subject, "proxy_default", "sidecar_us"), 1)[0]
+            out.append((f"prefetch {prefetch}, daemon's CPU us per message", cpu, "<= 8", cpu <= 8))
     what = "bytes for each held message" + ("" if "proxy" in rounds["live"] else ", no proxy")
     return out + [(what, round(bytes_per_message), "<= 500", bytes_per_message <= 500)]
 
@@ -196,7 +225,7 @@ def report(rounds, held):
     out = sys.stderr if AS_JSON else sys.stdout
     results = {"rounds": ROUNDS}
     for subject, arms_of in rounds.items():
-        title = {"live": f"live, {LIVE:,}", "steady": f"steady, {RATE} a second", "drain": f"drain, {DRAIN:,}"}[subject]
+        title = SUBJECTS[subject][1]
         print(f"\n{title:<28}{'messages/s':<26}{'broker':>9}{'sidecar':>9}{'workers':>9}{'publisher':>10} us/message",
               " p50 us" + 22 * " " + "p99 us" if subject != "drain" else "", file=out)
         results[subject] = {}
@@ -216,17 +245,18 @@ def report(rounds, held):
 
 
 def main():
-    names = [name for name in ARMS if name != "proxy" or arms.proxy_is_built()]
+    names = [name for name in ARMS if not name.startswith("proxy") or arms.proxy_is_built()]
     if "proxy" not in names:
         say("this harbingerd has no proxy: the other arms alone")
-    rounds = {subject: {name: [] for name in names} for subject in ("live", "steady", "drain")}
+    rounds = {subject: {name: [] for name in names if name in runs_on} for subject, (_, _, runs_on) in SUBJECTS.items()}
     held = []
     for number in range(ROUNDS):
         for name in names[number % len(names):] + names[:number % len(names)]:
             say(f"round {number + 1} of {ROUNDS}: {TITLES[name]}")
             with ARMS[name]() as arm:
-                for subject, measure in (("live", live), ("steady", steady), ("drain", drain)):
-                    rounds[subject][name].append(measure(arm))
+                for subject, (measure, _, runs_on) in SUBJECTS.items():
+                    if name in runs_on:
+                        rounds[subject][name].append(measure(arm))
         held.append(memory())
     report(rounds, held)
 
