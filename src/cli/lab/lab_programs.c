@@ -93,11 +93,12 @@ int cli_lab_cost(struct args *w)
 const struct command_option cli_lab_hol_options[] = {
     {"uri", "URI", "of the RabbitMQ; queues lab.hol.* are deleted and made there [a private node]"},
     {"out", "FOLDER", "where the files go [hol-results]"},
-    {"arms", "ARM[,ARM]...", "of A, B, C, D-static, D-learned, D-equal [all]"},
+    {"arms", "ARM[,ARM]...",
+     "of A, B, C, D-static, D-learned, D-equal, D-proxy, B-mixed, C-mixed [all]"},
     {"quick", NULL, "a tenth of the messages"},
     {"burst", NULL, "OTPs in one tight loop instead of 4 ms apart"},
-    {"service-ms", "NUMBER", "what a message takes, but in D-learned [0.5]"},
-    {"policy", "NAME", "of Harbinger: paper or sept [paper]"},
+    {"service-ms", "NUMBER", "what a message takes, where both kinds take the same [0.5]"},
+    {"policy", "NAME", "of Harbinger: paper or sept [paper; sept in D-proxy]"},
     {0},
 };
 

@@ -16,7 +16,7 @@ test('oracle', with_rabbit, args: [python.full_path(), files('test_oracle.py')],
 test('sept_live', with_rabbit, args: [python.full_path(), files('test_sept.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 120)
 test('lab_hol', with_rabbit, args: [python.full_path(), files('test_lab_hol.py')],
-  suite: 'integration', protocol: 'tap', env: live_env, timeout: 240)
+  suite: 'integration', protocol: 'tap', env: live_env, timeout: 300)
 test('lab_prodflow', with_rabbit, args: [python.full_path(), files('test_lab_prodflow.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 240, depends: [harbinger_cli, prodflow])
 test('through', with_rabbit, args: [python.full_path(), files('test_through.py')],

@@ -1,5 +1,6 @@
 """harbinger lab hol on a real RabbitMQ: whom the one-time passwords overtake, and what is kept of it."""
 import csv
+import math
 import pathlib
 import subprocess
 import sys
@@ -68,6 +69,24 @@ def sept_learns_it_as_well():
         _hol("--uri", harness.AMQP, "--quick", "--arms", "D-learned", "--policy", "sept", "--out", name)
         before = _before(pathlib.Path(name), "D-learned")
         assert max(before) < LEARNED_BACKLOG, before
+
+
+def the_proxy_lets_them_overtake_despite_a_large_prefetch():
+    with tempfile.TemporaryDirectory() as name:
+        folder, arms = pathlib.Path(name), ("D-proxy", "B-mixed", "C-mixed")
+        said = _hol("--uri", harness.AMQP, "--quick", "--arms", ",".join(arms), "--out", name)
+        equal(_before(folder, "B-mixed"), [LEARNED_BACKLOG] * 40, "bulk before each OTP in B-mixed")
+        for arm in ("D-proxy", "C-mixed"):
+            assert max(_before(folder, arm)) < LEARNED_BACKLOG, (arm, _before(folder, arm))
+        row, = _rows(folder / "run_metadata.csv")
+        equal([row[f"prefetch_{arm}"] for arm in arms], ["5000", "5000", "1"], "prefetch")
+        for parameter in ("backlog", "otps", "bulk_ms", "otp_ms", "warmup", "gap_ms"):
+            equal(len({row[f"{parameter}_{arm}"] for arm in arms}), 1, f"different values of {parameter}")
+        equal((row["policy"], row["policy_D-proxy"]), ("paper", "sept"), "policies")
+        for figure, control in (("p99", "C-mixed"), ("drain", "B-mixed")):
+            ratio = float(row[f"{figure}_D-proxy"]) / float(row[f"{figure}_{control}"])
+            assert math.isclose(float(row[f"{figure}_ratio_D-proxy"]), ratio, rel_tol=0.01, abs_tol=0.001), row
+            assert f"times {control}'s (target" in said, said
 
 
 def a_part_of_a_run_is_no_result():
