@@ -25,7 +25,7 @@ from frameworks import FRAMEWORKS, Deployment, Framework  # noqa: E402
 MILLISECONDS = {"short": 5, "long": 200}
 MIX = ["long", "short", "short", "short"]
 BACKLOG_MS = 6000
-WARM_UP_MS, MIN_WARM_UP_JOBS = 2000, 112  # the daemon predicts a kind after 20 durations
+WARM_UP_MS, MIN_WARM_UP_JOBS = 2000, 112  # even a sequential worker shows the daemon 28 long jobs
 GIVE_UP_S = 40
 MAX_LATENCY_RATIO, MIN_THROUGHPUT_RATIO = 0.2, 0.95
 

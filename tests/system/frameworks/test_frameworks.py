@@ -6,19 +6,32 @@ import frameworks
 import harness
 from harness import equal
 
-MILLISECONDS = {"short": 1, "long": 30}
+MILLISECONDS = {"short": 1, "long": 50}
+WARM_UP_ROUNDS = 12
+MIN_SAMPLES = 10  # durations of each kind, so that one slow job cannot decide an estimate
 SHORT_JOBS = 5
-LONG_JOBS = 40  # for each job that the worker runs at once
+LONG_JOBS = 24  # for each job that the worker runs at once
 
 
-def _check_keys(deployment):
-    estimates = {}
-    keys = deployment.keys()
+def _estimates(deployment):
+    """The daemon's estimates by kind, for the kinds that it has learned."""
+    estimates, keys = {}, deployment.keys()
     for kind in MILLISECONDS:
         rows = [row for row in keys if kind in row["key"].lower()]
-        assert len(rows) == 1 and rows[0]["known"], f"one learned key for {kind} jobs: {keys}"
-        estimates[kind] = rows[0]["estimate_ms"]
-    assert estimates["short"] < estimates["long"], estimates
+        assert len(rows) <= 1, f"several keys for {kind} jobs: {rows}"
+        if rows and rows[0]["known"] and rows[0]["samples"] >= MIN_SAMPLES:
+            estimates[kind] = rows[0]["estimate_ms"]
+    return estimates
+
+
+def _warm_up(deployment):
+    """Runs both kinds until the daemon has learned them. It skips durations that it cannot be sure of, so the count varies."""
+    for _ in range(WARM_UP_ROUNDS):
+        deployment.send(["long", "short", "short"] * (12 + 4 * deployment.framework.concurrency), MILLISECONDS)
+        deployment.wait_done()
+        if len(_estimates(deployment)) == len(MILLISECONDS):
+            return
+    raise AssertionError(f"the two kinds were not learned from {len(deployment.kinds)} jobs: {deployment.keys()}")
 
 
 def _overtake(deployment, backlog):
@@ -52,12 +65,12 @@ def _check_order(deployment):
 def _test_of(framework):
     def test():
         with frameworks.Deployment(framework, proxied=True) as deployment:
-            deployment.send(["long", "short", "short"] * (40 + 4 * framework.concurrency), MILLISECONDS)
-            deployment.wait_done()
+            _warm_up(deployment)
             _check_order(deployment)
             deployment.finish()
             equal((deployment.lost(), deployment.duplicated()), ([], []), "lost and duplicated jobs")
-            _check_keys(deployment)
+            estimates = _estimates(deployment)
+            assert estimates["short"] < estimates["long"], estimates
     return test
 
 
