@@ -44,6 +44,8 @@ const struct command commands[] = {
      cli_completion},
     {"keys", "[--sort FIELD] [--limit N] [--json | --export static]", "what is known of each key",
      "samples   durations learned\n"
+     "jobs      jobs that have arrived since the daemon started\n"
+     "source    where the label was found\n"
      "p99       the quantile predictor.spread_quantile\n"
      "level     that its next message would get in mode: predictive, and why\n"
      "--export static prints the levels as the section static of the configuration, for mode: "
@@ -158,7 +160,7 @@ const struct command commands[] = {
      "serverless  a stand-in for Azure Functions 2021, with its published statistics\n",
      cli_trace_generate_options, cli_trace_generate},
     {"why", "KEY [--json]", "what would happen to the next message of a key, and why",
-     "KEY is what x-harbinger-id has behind the id: PRODUCER/LABEL, percent-encoded.\n",
+     "KEY is PRODUCER/LABEL as harbinger keys shows it, or percent-encoded as in x-harbinger-id.\n",
      cli_why_options, cli_why, true},
     {0},
 };

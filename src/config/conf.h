@@ -53,6 +53,10 @@ enum conf_source_kind {
     CONF_SOURCE_TYPE,
     CONF_SOURCE_BODY,
     CONF_SOURCE_HEADER,
+    CONF_SOURCE_JSON,
+    CONF_SOURCE_ROUTING_KEY,
+    CONF_SOURCE_EXCHANGE,
+    CONF_SOURCE_AUTO,
 };
 
 struct hb_broker_options;
@@ -71,7 +75,7 @@ struct conf_numbers {
 /* Where a part of the key comes from. */
 struct conf_source {
     enum conf_source_kind kind;
-    char *header; /* CONF_SOURCE_HEADER: the header's name; else NULL */
+    char *name; /* the header's name or the JSON path; otherwise NULL */
 };
 
 struct conf_sources {

@@ -54,8 +54,8 @@ static inline void *conf_field(const struct conf_option *o, const struct conf *c
     return (char *)(uintptr_t)c + o->offset;
 }
 
-/* How the file calls each enum conf_source_kind; a header's name follows its word. */
-#define CONF_N_SOURCE_KINDS (CONF_SOURCE_HEADER + 1)
+/* How the file calls each enum conf_source_kind; a header's name or a JSON path follows its word. */
+#define CONF_N_SOURCE_KINDS (CONF_SOURCE_AUTO + 1)
 extern const char *const conf_source_words[CONF_N_SOURCE_KINDS];
 
 void conf_texts_fini(struct conf_texts *t);

@@ -43,8 +43,7 @@ static int print_texts(const struct conf_texts *t, bool redact, struct buf *out)
 static int print_source(const struct conf_source *s, struct buf *out)
 {
     struct buf text = {0};
-    int r =
-        buf_printf(&text, "%s%s", conf_source_words[s->kind], s->header != NULL ? s->header : "");
+    int r = buf_printf(&text, "%s%s", conf_source_words[s->kind], s->name != NULL ? s->name : "");
     if (r == 0)
         r = conf_text_print(text.p, out);
     buf_fini(&text);

@@ -16,10 +16,13 @@ static const char *const summary_names[] = {"median", "p75", "mean", NULL};
 static const char *const log_names[] = {"error", "warning", "info", "debug", NULL};
 static const char *const format_names[] = {"text", "json", NULL};
 
-#define BIT       CONF_SOURCE_BIT
-#define PRODUCERS (BIT(CONF_SOURCE_USER_ID) | BIT(CONF_SOURCE_APP_ID) | BIT(CONF_SOURCE_HEADER))
-#define LABELS    (PRODUCERS | BIT(CONF_SOURCE_TYPE))
-#define SIZES     (BIT(CONF_SOURCE_NONE) | BIT(CONF_SOURCE_BODY) | BIT(CONF_SOURCE_HEADER))
+#define BIT CONF_SOURCE_BIT
+#define ANY_PART                                                                      \
+    (BIT(CONF_SOURCE_HEADER) | BIT(CONF_SOURCE_JSON) | BIT(CONF_SOURCE_ROUTING_KEY) | \
+     BIT(CONF_SOURCE_EXCHANGE))
+#define PRODUCERS (ANY_PART | BIT(CONF_SOURCE_USER_ID) | BIT(CONF_SOURCE_APP_ID))
+#define LABELS    (PRODUCERS | BIT(CONF_SOURCE_TYPE) | BIT(CONF_SOURCE_AUTO))
+#define SIZES     (ANY_PART | BIT(CONF_SOURCE_NONE) | BIT(CONF_SOURCE_BODY))
 
 /* clang-format off */
 #define ROW(k, t, member, def) .key = (k), .type = CONF_T_##t, .offset = offsetof(struct conf, member), .preset = (def)
@@ -242,10 +245,11 @@ static const struct conf_option rows[] = {
 
     {ROW("key.producer", SOURCES, key.producer, "[user_id, app_id]"), .sources = PRODUCERS, R,
      HELP("Where a key's first part comes from: the first that is present, else \"-\".")},
-    {ROW("key.label", SOURCES, key.label, "[header:job_type, header:task, type]"), .sources = LABELS, R,
-     HELP("Where a key's second part, the kind of work, comes from: the first that is present, else none.")},
+    {ROW("key.label", SOURCES, key.label, "[auto]"), .sources = LABELS, R,
+     HELP("Where a key's second part, the kind of job, comes from. The first source that is present wins. auto tries the "
+          "headers and body fields of well-known frameworks, and then the routing key.")},
     {ROW("key.size", SOURCE, key.size, "none"), .sources = SIZES, R, .example = "body",
-     HELP("Add a size class (a power of two) to the key: of the body's length or of a number in a header.")},
+     HELP("Add a size class (a power of two) to the key: of the body's length, or of a number in another source.")},
 
     {ROW("static", LABELS, static_levels, ""), RANGE("0", "9"), R, .example = "reserve_inventory: 0",
      HELP("Levels by hand, LABEL: LEVEL, for mode static; other labels get default_level.")},
@@ -275,7 +279,8 @@ static const struct conf_option rows[] = {
     {ROW("predictor.idle_eviction", DURATION, predictor.idle_eviction, "10min"), RANGE("0", "365d"),
      HELP("A full table gives up keys idle for this long; 0 = never.")},
     {ROW("predictor.cold_eviction_grace", DURATION, predictor.cold_eviction_grace, "30s"), RANGE("0", "365d"),
-     HELP("The same for keys that have fewer than min_samples durations; 0 = never.")},
+     HELP("The same for keys that have fewer than min_samples durations; 0 = never. With policy sept, any value but 0 "
+          "also lets a busy new key replace a rarely used one at once.")},
     {ROW("predictor.histogram_bins", UNSIGNED, predictor.histogram_bins, "48"), RANGE("8", "1024"),
      HELP("Bins of a key's histogram, geometric between min and max.")},
     {ROW("predictor.min", DURATION, predictor.min, "1ms"), RANGE("1us", "365d"),
@@ -333,8 +338,8 @@ static const struct {
     {"parked", "Where messages go that nobody can take."},
     {"reports", "What workers say about finished jobs."},
     {"celery", "How Harbinger gets durations from Celery's task events (docs/celery.md)."},
-    {"key", "What makes two messages the same kind of work. A source is user_id, app_id, type (of the work) or "
-            "header:NAME."},
+    {"key", "What makes two messages the same kind of job. The sources user_id, app_id and type are AMQP properties. "
+            "routing_key has its ids replaced by *. json:FIELD is a member of a JSON body, or a path such as json:job.name."},
     {"predictor", "How durations are learned and become levels. Of these, policy sept has decay, idle_eviction, "
                   "cold_eviction_grace and max_keys; the others belong to policy paper."},
     {"snapshot", "Keeping what was learned over a restart."},
@@ -474,9 +479,16 @@ static void append_sources(unsigned allowed, char *out, size_t size)
         enum conf_source_kind kind;
         const char *name;
     } all[] = {
-        {CONF_SOURCE_NONE, "none"},       {CONF_SOURCE_BODY, "body"},
-        {CONF_SOURCE_USER_ID, "user_id"}, {CONF_SOURCE_APP_ID, "app_id"},
-        {CONF_SOURCE_TYPE, "type"},       {CONF_SOURCE_HEADER, "header:NAME"},
+        {CONF_SOURCE_AUTO, "auto"},
+        {CONF_SOURCE_NONE, "none"},
+        {CONF_SOURCE_BODY, "body"},
+        {CONF_SOURCE_USER_ID, "user_id"},
+        {CONF_SOURCE_APP_ID, "app_id"},
+        {CONF_SOURCE_TYPE, "type"},
+        {CONF_SOURCE_ROUTING_KEY, "routing_key"},
+        {CONF_SOURCE_EXCHANGE, "exchange"},
+        {CONF_SOURCE_HEADER, "header:NAME"},
+        {CONF_SOURCE_JSON, "json:FIELD"},
     };
     const char *names[ARRAY_SIZE(all) + 1] = {NULL};
     size_t n = 0;

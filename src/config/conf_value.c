@@ -301,6 +301,14 @@ static int set_numbers(const struct conf_option *o, struct conf *c, const struct
     return 0;
 }
 
+static bool has_empty_step(const char *path, size_t n)
+{
+    for (size_t i = 0; i < n; i++)
+        if (path[i] == '.' && (i == 0 || i == n - 1 || path[i - 1] == '.'))
+            return true;
+    return false;
+}
+
 static int read_source(const struct conf_option *o, const struct conf_scalar *s,
                        struct conf_source *out, char why[CONF_WHY])
 {
@@ -310,16 +318,18 @@ static int read_source(const struct conf_option *o, const struct conf_scalar *s,
     for (int kind = 0; kind < CONF_N_SOURCE_KINDS; kind++) {
         if ((o->sources & CONF_SOURCE_BIT(kind)) == 0)
             continue;
-        bool is_header = kind == CONF_SOURCE_HEADER;
-        if (is_header ? !has_prefix(s, conf_source_words[kind])
-                      : !scalar_is(s, conf_source_words[kind]))
+        bool has_name = kind == CONF_SOURCE_HEADER || kind == CONF_SOURCE_JSON;
+        if (has_name ? !has_prefix(s, conf_source_words[kind])
+                     : !scalar_is(s, conf_source_words[kind]))
             continue;
         size_t skip = strlen(conf_source_words[kind]);
-        if (is_header && s->n - skip > MAX_NAME)
+        if (has_name && s->n - skip > MAX_NAME)
             return refuse(o, s, "is too long", why);
+        if (kind == CONF_SOURCE_JSON && has_empty_step(s->p + skip, s->n - skip))
+            return refuse(o, s, "has an empty name in its path", why);
         out->kind = (enum conf_source_kind)kind;
-        out->header = is_header ? strndup(s->p + skip, s->n - skip) : NULL;
-        return is_header && out->header == NULL ? ERR_NOMEM : 0;
+        out->name = has_name ? strndup(s->p + skip, s->n - skip) : NULL;
+        return has_name && out->name == NULL ? ERR_NOMEM : 0;
     }
     return refuse(o, s, "is not a source", why);
 }

@@ -4,7 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-const char *const conf_source_words[] = {"none", "user_id", "app_id", "type", "body", "header:"};
+const char *const conf_source_words[] = {"none",    "user_id", "app_id",      "type",     "body",
+                                         "header:", "json:",   "routing_key", "exchange", "auto"};
 
 void conf_texts_fini(struct conf_texts *t)
 {
@@ -16,7 +17,7 @@ void conf_texts_fini(struct conf_texts *t)
 
 void conf_source_fini(struct conf_source *s)
 {
-    free(s->header);
+    free(s->name);
     *s = (struct conf_source){CONF_SOURCE_NONE, NULL};
 }
 
@@ -85,7 +86,7 @@ void conf_value_swap(const struct conf_option *o, struct conf *a, struct conf *b
 
 static bool source_equal(const struct conf_source *a, const struct conf_source *b)
 {
-    return a->kind == b->kind && (a->header == NULL || strcmp(a->header, b->header) == 0);
+    return a->kind == b->kind && (a->name == NULL || strcmp(a->name, b->name) == 0);
 }
 
 static bool texts_equal(const struct conf_texts *a, const struct conf_texts *b)

@@ -9,7 +9,11 @@ static struct key_source source_of(const struct conf_source *s)
     case CONF_SOURCE_APP_ID: return (struct key_source){KEY_APP_ID, NULL};
     case CONF_SOURCE_TYPE: return (struct key_source){KEY_TYPE, NULL};
     case CONF_SOURCE_BODY: return (struct key_source){KEY_BODY, NULL};
-    case CONF_SOURCE_HEADER: return (struct key_source){KEY_HEADER, s->header};
+    case CONF_SOURCE_HEADER: return (struct key_source){KEY_HEADER, s->name};
+    case CONF_SOURCE_JSON: return (struct key_source){KEY_JSON, s->name};
+    case CONF_SOURCE_ROUTING_KEY: return (struct key_source){KEY_ROUTING_KEY, NULL};
+    case CONF_SOURCE_EXCHANGE: return (struct key_source){KEY_EXCHANGE, NULL};
+    case CONF_SOURCE_AUTO: return (struct key_source){KEY_AUTO, NULL};
     case CONF_SOURCE_NONE: break;
     }
     return (struct key_source){KEY_NONE, NULL};
@@ -69,6 +73,7 @@ void rules_pipeline_options(const struct conf *c, struct pipeline_options *out)
         .remembered_ids = c->reports.remembered_ids,
         .instance = random_seed(),
         .seed = {random_seed(), random_seed()},
+        .keeps_census = true,
     };
     rules_of(c, &out->rules);
 
@@ -77,14 +82,14 @@ void rules_pipeline_options(const struct conf *c, struct pipeline_options *out)
     out->predictor.seed[1] = random_seed();
 }
 
+/* `auto` is recorded as the three sources that it tries first, which are the default of release 0.1.0. Its other
+ * sources only label jobs that have none of these, so a snapshot of either setting is valid for the other. */
 static int print_source(struct buf *out, const struct conf_source *s)
 {
-    static const char *const words[] = {
-        [CONF_SOURCE_NONE] = "none",     [CONF_SOURCE_USER_ID] = "user_id",
-        [CONF_SOURCE_APP_ID] = "app_id", [CONF_SOURCE_TYPE] = "type",
-        [CONF_SOURCE_BODY] = "body",     [CONF_SOURCE_HEADER] = "header:",
-    };
-    return buf_printf(out, " %s%s", words[s->kind], s->header != NULL ? s->header : "");
+    if (s->kind == CONF_SOURCE_AUTO)
+        return buf_printf(out, " header:job_type header:task type");
+    return buf_printf(out, " %s%s", key_source_word(source_of(s).kind),
+                      s->name != NULL ? s->name : "");
 }
 
 static int print_sources(struct buf *out, const char *name, const struct conf_source *v, size_t n)

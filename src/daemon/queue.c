@@ -125,6 +125,7 @@ static int start_intake(struct queue *q)
         return r;
     struct intake_options o = {
         .queue = name_of(q),
+        .work_queue = conf->work.queue,
         .channels = conf_intake_channels(conf),
         .window = (uint16_t)conf_channel_window(conf),
         .window_bytes = conf->intake.window_bytes,

@@ -20,6 +20,7 @@ fuzz_targets = {
   'hostport': wire_dep,
   'http': http_dep,
   'preamble': proxy_dep,
+  'key': pipeline_dep,
   'proto': rpc_world_dep,
   'proxy_chan': proxy_world_dep,
   'report': pipeline_dep,

@@ -146,6 +146,14 @@ bool http_says_by_keys(const json_t *answer)
     return order != NULL && strcmp(order, "keys") == 0;
 }
 
+const char *http_key_name(const json_t *key)
+{
+    const char *name = json_string_value(json_object_get(key, "name"));
+    if (name == NULL) /* the daemon is of release 0.1.0 */
+        name = json_string_value(json_object_get(key, "key"));
+    return name != NULL ? name : "";
+}
+
 bool http_is_family(const json_t *key)
 {
     const char *name = json_string_value(json_object_get(key, "key"));

@@ -81,14 +81,32 @@ static json_t *sort(const json_t *keys)
 /* `rank`: the member that says who goes first, level or class. */
 static void print_key(const json_t *k, const char *rank)
 {
-    const char *key = json_string_value(json_object_get(k, "key"));
+    const char *key = http_key_name(k);
+    const char *source = json_string_value(json_object_get(k, "source"));
     const char *reason = json_string_value(json_object_get(k, "reason"));
     char age[32];
     cli_format_age((int64_t)(value(k, "age_s") * 1000), age);
     size_t columns = cli_print_text(key, strlen(key), 60);
-    printf("%*s %9.0f %12.1f %12.1f %12.1f %5.0f  %-12s %8s\n",
-           (int)(columns < 32 ? 32 - columns : 0), "", value(k, "samples"), value(k, "median_ms"),
-           value(k, "tail_ms"), value(k, "estimate_ms"), value(k, rank), reason, age);
+    printf("%*s %9.0f ", (int)(columns < 32 ? 32 - columns : 0), "", value(k, "samples"));
+    if (value(k, "samples") > 0)
+        printf("%12.1f %12.1f", value(k, "median_ms"), value(k, "tail_ms"));
+    else
+        printf("%12s %12s", "-", "-");
+    printf(" %12.1f %5.0f  %-12s %8s %9.0f  ", value(k, "estimate_ms"), value(k, rank), reason, age,
+           value(k, "jobs"));
+    source = source != NULL ? source : "-";
+    cli_print_text(source, strlen(source), 80);
+    puts("");
+}
+
+static void print_ignored_labels(const json_t *ignored)
+{
+    const char *source = json_string_value(json_object_get(ignored, "source"));
+    if (source == NULL)
+        return;
+    printf("The labels of %.0f jobs were ignored because ", value(ignored, "jobs"));
+    cli_print_text(source, strlen(source), 80);
+    puts(" keeps producing new values. Set key.label to a source without ids.");
 }
 
 static int print(const struct args *w, const json_t *all, const json_t *keys)
@@ -101,13 +119,14 @@ static int print(const struct args *w, const json_t *all, const json_t *keys)
         return CLI_OK;
     }
     const char *rank = http_says_by_keys(all) ? "class" : "level";
-    printf("%-32s %9s %12s %12s %12s %5s  %-12s %8s\n", "key", "samples", "median ms", "p99 ms",
-           "estimate ms", rank, "why", "active");
+    printf("%-32s %9s %12s %12s %12s %5s  %-12s %8s %9s  %s\n", "key", "samples", "median ms",
+           "p99 ms", "estimate ms", rank, "why", "active", "jobs", "source");
     for (size_t i = 0; i < json_array_size(keys); i++)
         print_key(json_array_get(keys, i), rank);
     size_t there = (size_t)json_integer_value(json_object_get(all, "total"));
     if (there > json_array_size(keys))
         printf("and %zu more\n", there - json_array_size(keys));
+    print_ignored_labels(json_object_get(all, "ignored_labels"));
     return CLI_OK;
 }
 

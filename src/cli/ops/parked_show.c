@@ -2,6 +2,7 @@
 #include "cli/common/cli.h"
 #include "cli/ops/commands.h"
 #include "cli/ops/parked.h"
+#include "core/pipeline/key_name.h"
 #include "io/amqp/header_names.h"
 #include "io/http/json.h"
 
@@ -55,6 +56,16 @@ static void print_column(struct text t, size_t width)
         printf("%*s", (int)(n < width ? width - n + 1 : 1), "");
 }
 
+static void print_key_column(struct text encoded, size_t width)
+{
+    char name[KEY_PRINT_BYTES];
+    struct key key;
+    if (key_parse(encoded, false, &key) == 0)
+        print_column((struct text){name, key_name_print(&key, name)}, width);
+    else
+        print_column(encoded, width);
+}
+
 /* ---- in JSON ---- */
 
 static json_t *json_of(struct text t)
@@ -104,7 +115,7 @@ static void list_one(void *ctx, uint64_t number, struct delivery_id id, const st
             printf("%6s  %-28s %-32s %s\n", "number", "id", "key", "reason");
         printf("%6" PRIu64 "  ", number);
         print_column(name.id, 28);
-        print_column(name.key, 32);
+        print_key_column(name.key, 32);
         print_column(props_header_text(&props, text_of(X_HARBINGER_PARKED_REASON)), 0);
         puts("");
     }

@@ -105,7 +105,7 @@ static void print_policy(const json_t *o)
 /* What follows it is the prediction, which only the predictive mode obeys. */
 static void print_head(const json_t *o)
 {
-    const char *key = word(o, "key");
+    const char *key = http_key_name(o);
     const json_t *served = json_object_get(o, "served");
     bool by_hand = strcmp(word(served, "reason"), "static") == 0;
     cli_print_text(key, strlen(key), 1000);
@@ -122,6 +122,12 @@ static void print_head(const json_t *o)
 static void print(const json_t *o)
 {
     print_head(o);
+    const char *source = word(o, "source");
+    if (source[0] != '\0') {
+        printf("source      ");
+        cli_print_text(source, strlen(source), 80);
+        puts("");
+    }
     printf("estimate    ");
     if (value(o, "estimate_ms") > 0)
         printf("%.4g ms, ", value(o, "estimate_ms"));
@@ -131,6 +137,8 @@ static void print(const json_t *o)
                "censored    %.1f %%\n",
                value(o, "samples"), value(o, "median_ms"), value(o, "mean_ms"), value(o, "tail_ms"),
                value(o, "spread_ratio"), 100 * value(o, "censored_share"));
+    else if (value(o, "jobs") > 0)
+        printf("durations   none yet, although %.0f jobs have arrived\n", value(o, "jobs"));
     else
         puts("durations   none: no such key was seen; harbinger keys lists those that were");
     if (!http_says_by_keys(o))

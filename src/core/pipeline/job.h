@@ -10,18 +10,26 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define JOB_SCRATCH_BYTES 32
+#define JOB_SCRATCH_BYTES 128
 
 struct job {
     struct text user_id, app_id, type; /* AMQP properties; absent = {NULL, 0} */
+    struct text exchange, routing_key; /* where the job was published to */
+    struct text queue,
+        work_queue;   /* the queue that it was taken from, and the one that workers name */
+    struct text body; /* may be absent although body_bytes is known */
     bool has_priority;
     uint8_t priority;
     uint64_t body_bytes;
-    const void *message; /* cookie of `header` */
+    const void *message; /* cookie of `header` and `next_header` */
 
     /* The header's value as text: a text value as it is, a number in decimal (written into
      * `scratch`). Absent when there is no such header or it is of another kind. */
     struct text (*header)(const void *message, const char *name, char scratch[JOB_SCRATCH_BYTES]);
+
+    /* Walks the headers, starting with *at = 0, and returns false at the end. `value` is absent unless the
+     * header is a text. May be NULL; headers are then looked up one by one. */
+    bool (*next_header)(const void *message, size_t *at, struct text *name, struct text *value);
 };
 
 #endif

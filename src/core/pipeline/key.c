@@ -1,46 +1,8 @@
 #include "core/pipeline/key.h"
 
 #include "base/err.h"
-#include "base/num.h"
 
 #include <harbinger/predictor.h>
-
-static bool usable(struct text t)
-{
-    if (t.n == 0 || t.n > KEY_PART_BYTES)
-        return false;
-    for (size_t i = 0; i < t.n; i++) {
-        unsigned char c = (unsigned char)t.p[i];
-        if (c < 0x20 || c == 0x7f)
-            return false;
-    }
-    return true;
-}
-
-static struct text source_text(const struct key_source *source, const struct job *job,
-                               char *scratch)
-{
-    switch (source->kind) {
-    case KEY_USER_ID: return job->user_id;
-    case KEY_APP_ID: return job->app_id;
-    case KEY_TYPE: return job->type;
-    case KEY_HEADER: return job->header(job->message, source->header, scratch);
-    case KEY_NONE:
-    case KEY_BODY: break;
-    }
-    return (struct text){NULL, 0};
-}
-
-static struct text first_usable(const struct key_source *sources, size_t n, const struct job *job,
-                                char *scratch)
-{
-    for (size_t i = 0; i < n; i++) {
-        struct text t = source_text(&sources[i], job, scratch);
-        if (usable(t))
-            return t;
-    }
-    return (struct text){NULL, 0};
-}
 
 /* Appends and returns true, or leaves the key alone when it would pass the limit. */
 static bool append(struct key *k, const char *p, size_t n)
@@ -60,19 +22,6 @@ static bool append_part(struct key *k, struct text part)
     return append(k, &separator, 1) && append(k, part.p, part.n);
 }
 
-/* The reference's rule: a whole non-negative finite number of at most 32 characters, otherwise
- * there is no bin. */
-static bool size_of(const struct key_source *source, const struct job *job, double *out)
-{
-    if (source->kind == KEY_BODY) {
-        *out = (double)job->body_bytes;
-        return true;
-    }
-    char scratch[JOB_SCRATCH_BYTES];
-    struct text t = source_text(source, job, scratch);
-    return t.n <= 32 && num_parse_double(t.p, t.n, out) == 0 && *out >= 0;
-}
-
 static void append_size_bin(struct key *k, double size, bool has_label)
 {
     char bin[HB_SIZE_LABEL_MAX];
@@ -87,24 +36,26 @@ static void append_size_bin(struct key *k, double size, bool has_label)
 }
 
 void key_of(const struct key_rules *rules, const struct job *job, struct key *out,
-            struct text *label, char scratch[JOB_SCRATCH_BYTES])
+            struct key_part *label, char scratch[JOB_SCRATCH_BYTES])
 {
     char producer_scratch[JOB_SCRATCH_BYTES];
-    struct text producer = first_usable(rules->producer, rules->n_producer, job, producer_scratch);
+    struct text producer =
+        key_source_first(rules->producer, rules->n_producer, job, producer_scratch).text;
     if (producer.n == 0)
         producer = text_of("-");
-    *label = first_usable(rules->label, rules->n_label, job, scratch);
+    *label = key_source_first(rules->label, rules->n_label, job, scratch);
+    bool has_label = label->text.n > 0;
 
     out->n = out->n_parent = 0;
-    if (!append(out, producer.p, producer.n) || (label->n > 0 && !append_part(out, *label))) {
+    if (!append(out, producer.p, producer.n) || (has_label && !append_part(out, label->text))) {
         out->n = 0;
         return;
     }
-    if (rules->families && label->n > 0)
+    if (rules->families && has_label)
         out->n_parent = producer.n + 1;
     double size;
-    if (rules->size.kind != KEY_NONE && size_of(&rules->size, job, &size))
-        append_size_bin(out, size, label->n > 0);
+    if (rules->size.kind != KEY_NONE && key_source_size(&rules->size, job, &size))
+        append_size_bin(out, size, has_label);
 }
 
 /* The unreserved characters of RFC 3986; everything else is escaped, '/' and '%' among it. */

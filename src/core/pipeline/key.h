@@ -20,27 +20,20 @@
 #include "base/compiler.h"
 #include "base/text.h"
 #include "core/pipeline/job.h"
+#include "core/pipeline/key_source.h"
 
 #include <stdbool.h>
 #include <stddef.h>
 
 #define KEY_MAX_BYTES   256
-#define KEY_PART_BYTES  128
 #define KEY_MAX_SOURCES 8
 #define KEY_SEPARATOR   '\x1f'                  /* between the parts, not printed */
 #define KEY_PRINT_BYTES (3 * KEY_MAX_BYTES + 1) /* with the terminating NUL */
 
-enum key_source_kind { KEY_NONE, KEY_USER_ID, KEY_APP_ID, KEY_TYPE, KEY_BODY, KEY_HEADER };
-
-struct key_source {
-    enum key_source_kind kind;
-    const char *header; /* KEY_HEADER: its name, borrowed */
-};
-
 struct key_rules {
     struct key_source producer[KEY_MAX_SOURCES], label[KEY_MAX_SOURCES];
     size_t n_producer, n_label;
-    struct key_source size; /* KEY_NONE, KEY_BODY or KEY_HEADER */
+    struct key_source size; /* KEY_NONE: keys have no size bin */
     bool families;          /* a key without a bin has a parent too */
 };
 
@@ -50,10 +43,10 @@ struct key {
     char raw[KEY_MAX_BYTES];
 };
 
-/* The message's key, and its label ({NULL, 0} without one) as it came. `label` borrows from the job
+/* The message's key, and its label with the source that gave it. `label` borrows from the job
  * or `scratch`. */
 void key_of(const struct key_rules *rules, const struct job *job, struct key *out,
-            struct text *label, char scratch[JOB_SCRATCH_BYTES]);
+            struct key_part *label, char scratch[JOB_SCRATCH_BYTES]);
 
 static inline struct text key_parent(const struct key *k)
 {

@@ -23,6 +23,7 @@ struct pipeline {
     struct hash_seed seed;
     uint64_t instance, sequence;
     struct seen *seen;
+    struct census *census; /* may be NULL */
     struct pipeline_stats stats;
     struct pipeline_observer observer;
 
@@ -56,7 +57,8 @@ struct pipeline *pipeline_new(const struct pipeline_options *o, struct err *err)
     pl->observer = o->observer;
     pl->predictor = hb_predictor_new(&o->predictor);
     pl->seen = seen_new(o->remembered_ids);
-    if (pl->predictor != NULL && pl->seen != NULL)
+    pl->census = o->keeps_census ? census_new(&o->seed) : NULL;
+    if (pl->predictor != NULL && pl->seen != NULL && (pl->census != NULL || !o->keeps_census))
         return pl;
 out:
     pipeline_free(pl);
@@ -71,6 +73,7 @@ void pipeline_free(struct pipeline *pl)
         return;
     hb_predictor_free(pl->predictor);
     seen_free(pl->seen);
+    census_free(pl->census);
     free(pl);
 }
 
@@ -82,6 +85,11 @@ void pipeline_set_rules(struct pipeline *pl, const struct pipeline_rules *rules)
 struct hb_predictor *pipeline_predictor(struct pipeline *pl)
 {
     return pl->predictor;
+}
+
+const struct census *pipeline_census(const struct pipeline *pl)
+{
+    return pl->census;
 }
 
 const struct pipeline_stats *pipeline_stats(struct pipeline *pl)
@@ -149,7 +157,8 @@ static void count_job(struct pipeline *pl, const struct decision *decision)
     bool is_first = pl->period.jobs++ == 0;
     if (pl->period.mixed_keys)
         return;
-    uint64_t hash = hash_bytes(&pl->seed, key->raw, key->n);
+    bool hashed = pl->census != NULL && !decision->visit.refused;
+    uint64_t hash = hashed ? decision->visit.hash : hash_bytes(&pl->seed, key->raw, key->n);
     if (is_first)
         pl->period.first_key = hash;
     else if (hash != pl->period.first_key)
@@ -168,12 +177,28 @@ size_t pipeline_print_id(const struct pipeline *pl, const struct decision *decis
     return id_print(&id, out);
 }
 
+/* Takes the label out of the decision's key if the census suspects it of being an id. */
+static void check_label(const struct pipeline *pl, const struct job *job,
+                        const struct key_part *label, mono_t now, struct decision *decision)
+{
+    decision->visit = census_check(pl->census, &decision->key, label, now);
+    if (!decision->visit.refused)
+        return;
+    struct key_rules unlabelled = pl->rules.key;
+    struct key_part none;
+    char scratch[JOB_SCRATCH_BYTES];
+    unlabelled.n_label = 0;
+    key_of(&unlabelled, job, &decision->key, &none, scratch);
+}
+
 void pipeline_decide(struct pipeline *pl, const struct job *job, mono_t now, struct decision *out)
 {
     struct hb_prediction *p = &out->prediction;
-    struct text label;
+    struct key_part label;
     char scratch[JOB_SCRATCH_BYTES];
     key_of(&pl->rules.key, job, &out->key, &label, scratch);
+    if (pl->census != NULL)
+        check_label(pl, job, &label, now, out);
 
     *p = (struct hb_prediction){.level = pl->default_level};
     if (pl->rules.mode != PIPELINE_STATIC)
@@ -183,7 +208,7 @@ void pipeline_decide(struct pipeline *pl, const struct job *job, mono_t now, str
     out->estimate_ms = orders ? p->estimate_ms : -1;
     out->keep_priority = keeps_priority(pl, job);
     out->priority = job->priority;
-    pipeline_choose_level(pl, p, label, out);
+    pipeline_choose_level(pl, p, label.text, out);
     if (out->keep_priority)
         out->reason = PIPELINE_REASON_PRODUCER;
 }
@@ -193,6 +218,8 @@ void pipeline_commit(struct pipeline *pl, const struct decision *decision, mono_
     pl->sequence++;
     hb_predictor_arrived(pl->predictor, &decision->prediction);
     count_job(pl, decision);
+    if (pl->census != NULL)
+        census_count(pl->census, &decision->visit, &decision->key, now);
     if (pl->observer.decided != NULL)
         pl->observer.decided(pl->observer.ctx, decision, now);
 }
@@ -359,7 +386,7 @@ void pipeline_learn_history(struct pipeline *pl, const struct job *job, double d
                             mono_t at)
 {
     struct key key;
-    struct text label;
+    struct key_part label;
     char scratch[JOB_SCRATCH_BYTES];
     key_of(&pl->rules.key, job, &key, &label, scratch);
     if (pl->is_sept)

@@ -19,6 +19,7 @@
 #include "base/err.h"
 #include "base/hash.h"
 #include "base/mono.h"
+#include "core/pipeline/census.h"
 #include "core/pipeline/id.h"
 #include "core/pipeline/job.h"
 #include "core/pipeline/key.h"
@@ -60,6 +61,7 @@ struct decision {
     uint8_t priority;   /* the producer's priority; larger is served first */
     struct hb_prediction prediction; /* the predictor's answer, even if the mode ignores it */
     struct key key;
+    struct census_visit visit;
 };
 
 /* The observer is called for each committed decision, each learned duration and each timeout. The
@@ -79,6 +81,7 @@ struct pipeline_options {
     uint64_t instance;                     /* random; differs between replicas and restarts */
     struct hash_seed seed;                 /* random */
     struct pipeline_observer observer;
+    bool keeps_census; /* see census.h; without a census, every label becomes a key */
 };
 
 /* The result of processing a report. Only the first one means that the duration was learned, except
@@ -143,6 +146,8 @@ void pipeline_set_rules(struct pipeline *pl, const struct pipeline_rules *rules)
  * predictor. */
 struct hb_predictor *pipeline_predictor(struct pipeline *pl);
 const struct pipeline_stats *pipeline_stats(struct pipeline *pl);
+/* Returns NULL unless the option keeps_census is set. */
+const struct census *pipeline_census(const struct pipeline *pl);
 
 /* Decides about a job. The job is not counted yet, because a full backend may refuse it. */
 void pipeline_decide(struct pipeline *pl, const struct job *job, mono_t now, struct decision *out);

@@ -244,8 +244,8 @@ static void drop_oldest(struct hb_predictor *p, mono_t now)
     keytable_remove(p->table, slot);
 }
 
-/* Only the least recently active key is ever given up: a flood of newcomers cannot push out a
- * working set, and an unproven key makes room sooner than a proven one. */
+/* Any newcomer may replace the least recently active key once that is idle: a flood of newcomers cannot
+ * push out a working set, and an unproven key makes room sooner than a proven one. */
 static bool oldest_may_go(const struct hb_predictor *p, mono_t now)
 {
     uint32_t slot = keytable_oldest(p->table);
@@ -257,6 +257,28 @@ static bool oldest_may_go(const struct hb_predictor *p, mono_t now)
     return limit > 0 && now - e->last_active_at >= limit;
 }
 
+/* Under SEPT one duration proves a key, so a flood of one-off keys would hold the table for the whole of
+ * idle_eviction. A newcomer that keeps being refused therefore replaces a key that has far fewer durations than
+ * the newcomer has refusals. The table is full, so every slot below max_keys holds a key. */
+static bool drop_rarely_used(struct hb_predictor *p, struct hb_key newcomer)
+{
+    enum { REFUSALS_PER_DURATION = 4, RARELY_USED = 8, CANDIDATES = 16 };
+    if (p->options.rule != HB_RULE_SEPT || p->options.cold_eviction_ns == 0)
+        return false;
+    unsigned most = waitlist_add(&p->waitlist, newcomer) / REFUSALS_PER_DURATION;
+    for (int i = 0; most > 0 && i < CANDIDATES; i++) {
+        uint32_t slot = p->next_candidate;
+        p->next_candidate = (slot + 1) % p->options.max_keys;
+        if (keytable_history(p->table, slot)->n > (most < RARELY_USED ? most : RARELY_USED))
+            continue;
+        keytable_remove(p->table, slot);
+        waitlist_remove(&p->waitlist, newcomer);
+        p->counters.evictions++;
+        return true;
+    }
+    return false;
+}
+
 static uint32_t add_newcomer(struct hb_predictor *p, struct hb_key key, mono_t now)
 {
     for (int i = 0; i < STALE_PER_NEWCOMER && keytable_count(p->table) > 0; i++) {
@@ -265,11 +287,12 @@ static uint32_t add_newcomer(struct hb_predictor *p, struct hb_key key, mono_t n
         drop_oldest(p, now);
     }
     if (keytable_full(p->table)) {
-        if (!oldest_may_go(p, now)) {
+        if (oldest_may_go(p, now)) {
+            drop_oldest(p, now);
+        } else if (!drop_rarely_used(p, key)) {
             p->counters.overflow++;
             return KEYTABLE_NONE;
         }
-        drop_oldest(p, now);
     }
     uint32_t slot = keytable_insert(p->table, key, now);
     if (slot == KEYTABLE_NONE) {

@@ -10,6 +10,7 @@
 #include "core/predict/drift.h"
 #include "core/predict/histogram.h"
 #include "core/predict/keytable.h"
+#include "core/predict/waitlist.h"
 #include "harbinger/predictor.h"
 
 /* 73 years either way: the difference of two times, or of a time and an age, cannot overflow. */
@@ -37,6 +38,8 @@ struct hb_predictor {
     struct drift drift;
     struct hb_workload workload;
     struct typical typical;
+    struct waitlist waitlist;
+    uint32_t next_candidate; /* the slot where the search for a rarely used key goes on */
     struct hb_predictor_stats counters; /* only the ones that count up */
 };
 

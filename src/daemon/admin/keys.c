@@ -1,5 +1,7 @@
 #include "daemon/admin/keys.h"
 
+#include "base/utf8.h"
+#include "core/pipeline/key_name.h"
 #include "daemon/admin/stats.h"
 #include "io/os/clock.h"
 
@@ -13,31 +15,50 @@ static json_t *number(double v)
     return isfinite(v) ? json_real(v) : json_null();
 }
 
-static json_t *key_json(struct hb_key key)
+static struct hb_predictor *predictor_of(const struct daemon *d)
+{
+    return pipeline_predictor(d->vhost->queue->pipeline);
+}
+
+static const struct census *census_of(const struct daemon *d)
+{
+    return pipeline_census(d->vhost->queue->pipeline);
+}
+
+static json_t *key_json(struct hb_key key,
+                        size_t (*print)(const struct key *, char[KEY_PRINT_BYTES]))
 {
     struct key k = {.n = key.n <= KEY_MAX_BYTES ? key.n : 0};
     char text[KEY_PRINT_BYTES];
     if (k.n > 0)
         memcpy(k.raw, key.p, k.n);
-    key_print(&k, text);
+    print(&k, text);
     return json_string(text);
 }
 
-static json_t *describe(const struct hb_key_info *i)
+/* The census may have cut the text inside a character. */
+static json_t *source_json(const char source[CENSUS_SOURCE_BYTES])
 {
-    return json_pack("{s:o, s:b, s:s, s:I, s:I, s:I, s:o, s:o, s:o, s:o, s:o, s:o, s:f, s:f}",
-                     "key", key_json(i->key), "known", i->known, "reason",
-                     hb_reason_name(i->reason), "level", (json_int_t)i->level, "class",
-                     (json_int_t)hb_size_class(i->estimate_ms), "samples", (json_int_t)i->n,
-                     "estimate_ms", number(i->estimate_ms), "median_ms", number(i->median_ms),
-                     "p75_ms", number(i->p75_ms), "mean_ms", number(i->mean_ms), "tail_ms",
-                     number(i->tail_ms), "spread_ratio", number(i->spread_ratio), "censored_share",
-                     i->censored_share, "age_s", (double)i->age_ns / (double)MONO_S);
+    char text[CENSUS_SOURCE_BYTES];
+    memcpy(text, source, sizeof text);
+    utf8_repair(text, strlen(text));
+    return text[0] != '\0' ? json_string(text) : json_null();
 }
 
-static bool add(void *ctx, const struct hb_key_info *info)
+static json_t *describe(const struct daemon *d, const struct hb_key_info *i)
 {
-    return json_array_append_new(ctx, describe(info)) == 0;
+    const struct census_entry *seen = census_find(census_of(d), (struct text){i->key.p, i->key.n});
+    return json_pack(
+        "{s:o, s:o, s:o, s:I, s:b, s:s, s:I, s:I, s:I, s:o, s:o, s:o, s:o, s:o, s:o, s:f, s:f}",
+        "key", key_json(i->key, key_print), "name", key_json(i->key, key_name_print), "source",
+        seen != NULL ? source_json(seen->source) : json_null(), "jobs",
+        (json_int_t)(seen != NULL ? seen->jobs : 0), "known", i->known, "reason",
+        hb_reason_name(i->reason), "level", (json_int_t)i->level, "class",
+        (json_int_t)hb_size_class(i->estimate_ms), "samples", (json_int_t)i->n, "estimate_ms",
+        number(i->estimate_ms), "median_ms", number(i->median_ms), "p75_ms", number(i->p75_ms),
+        "mean_ms", number(i->mean_ms), "tail_ms", number(i->tail_ms), "spread_ratio",
+        number(i->spread_ratio), "censored_share", i->censored_share, "age_s",
+        (double)i->age_ns / (double)MONO_S);
 }
 
 static json_t *policy_json(const struct daemon *d)
@@ -48,24 +69,6 @@ static json_t *policy_json(const struct daemon *d)
     json_t *policy = json_incref(json_object_get(status, "policy"));
     json_decref(status);
     return policy;
-}
-
-static struct hb_predictor *predictor_of(const struct daemon *d)
-{
-    return pipeline_predictor(d->vhost->queue->pipeline);
-}
-
-json_t *keys_list(const struct daemon *d, size_t limit)
-{
-    struct hb_predictor_stats s;
-    json_t *keys = json_array();
-    hb_predictor_stats(predictor_of(d), &s);
-    if (!hb_predictor_busiest_keys(predictor_of(d), clock_now(), limit, add, keys)) {
-        json_decref(keys);
-        return NULL;
-    }
-    return json_pack("{s:o, s:I, s:o}", "policy", policy_json(d), "total", (json_int_t)s.keys,
-                     "keys", keys);
 }
 
 /* A key with too few samples may get its estimate from its parent. */
@@ -86,6 +89,73 @@ static void look_further(const struct daemon *d, const struct key *key, struct h
         info->level = hb_predictor_level_of(p, info->estimate_ms);
 }
 
+struct listing {
+    const struct daemon *daemon;
+    json_t *keys;
+};
+
+static bool add(void *ctx, const struct hb_key_info *info)
+{
+    const struct listing *l = ctx;
+    return json_array_append_new(l->keys, describe(l->daemon, info)) == 0;
+}
+
+struct unlearned {
+    const struct census_entry *entry;
+    struct hb_key_info info;
+};
+
+static int by_jobs(const void *a, const void *b)
+{
+    const struct census_entry *x = ((const struct unlearned *)a)->entry;
+    const struct census_entry *y = ((const struct unlearned *)b)->entry;
+    return (x->jobs < y->jobs) - (x->jobs > y->jobs);
+}
+
+/* Fills the listing up to `limit` with the keys that jobs have arrived for, but that have no duration yet.
+ * Adds the number of all such keys to *total. Returns false if memory is short. */
+static bool add_unlearned(struct listing *l, size_t limit, size_t *total)
+{
+    const struct daemon *d = l->daemon;
+    struct unlearned *all = malloc(CENSUS_KEYS * sizeof *all);
+    const struct census_entry *e;
+    mono_t now = clock_now();
+    size_t n = 0;
+    if (all == NULL)
+        return false;
+    for (size_t at = 0; (e = census_next(census_of(d), &at)) != NULL;)
+        if (!hb_predictor_explain(predictor_of(d), (struct hb_key){e->key.raw, e->key.n}, now,
+                                  &all[n].info))
+            all[n++].entry = e;
+    qsort(all, n, sizeof *all, by_jobs);
+    bool added = true;
+    for (size_t i = 0; added && i < n && json_array_size(l->keys) < limit; i++) {
+        look_further(d, &all[i].entry->key, &all[i].info);
+        all[i].info.age_ns = now - all[i].entry->last_at;
+        added = add(l, &all[i].info);
+    }
+    free(all);
+    *total += n;
+    return added;
+}
+
+json_t *keys_list(const struct daemon *d, size_t limit)
+{
+    struct hb_predictor_stats s;
+    struct listing l = {d, json_array()};
+    hb_predictor_stats(predictor_of(d), &s);
+    size_t total = s.keys;
+    if (!hb_predictor_busiest_keys(predictor_of(d), clock_now(), limit, add, &l) ||
+        !add_unlearned(&l, limit < HB_BUSY_LOOKED ? limit : HB_BUSY_LOOKED, &total)) {
+        json_decref(l.keys);
+        return NULL;
+    }
+    const struct census_refusals *refusals = census_refusals(census_of(d));
+    return json_pack("{s:o, s:I, s:o, s:{s:I, s:o}}", "policy", policy_json(d), "total",
+                     (json_int_t)total, "keys", l.keys, "ignored_labels", "jobs",
+                     (json_int_t)refusals->jobs, "source", source_json(refusals->source));
+}
+
 /* The level that the next job gets. It is the predicted one only in predictive mode. */
 static json_t *served(const struct daemon *d, const struct key *key, const struct hb_key_info *info)
 {
@@ -97,13 +167,26 @@ static json_t *served(const struct daemon *d, const struct key *key, const struc
     return json_pack("{s:I, s:s}", "level", (json_int_t)decision.level, "reason", decision.reason);
 }
 
-json_t *keys_explain(const struct daemon *d, struct text printed)
+/* A report may name a key whose third part is no size bin. Only the encoded form can express such a key, so
+ * that form is tried first. */
+static int read_key(const struct daemon *d, struct text typed, struct key *out)
+{
+    bool families = d->conf.policy == CONF_POLICY_SEPT;
+    struct hb_key_info info;
+    if (key_parse(typed, families, out) == 0 &&
+        hb_predictor_explain(predictor_of(d), (struct hb_key){out->raw, out->n}, clock_now(),
+                             &info))
+        return 0;
+    return key_name_parse(typed, families, out);
+}
+
+json_t *keys_explain(const struct daemon *d, struct text typed)
 {
     struct key key;
     struct hb_key_info info;
     struct hb_predictor *p = predictor_of(d);
     size_t n;
-    if (key_parse(printed, d->conf.policy == CONF_POLICY_SEPT, &key) < 0)
+    if (read_key(d, typed, &key) < 0)
         return json_pack("{s:s}", "error", "this is no key as messages carry it, PRODUCER/LABEL");
     (void)hb_predictor_explain(p, (struct hb_key){key.raw, key.n}, clock_now(), &info);
     if (info.n == 0 || info.reason == HB_COLD_KEY)
@@ -112,7 +195,7 @@ json_t *keys_explain(const struct daemon *d, struct text printed)
     const double *at = hb_predictor_boundaries(p, &n);
     for (size_t i = 0; i < n; i++)
         json_array_append_new(boundaries, json_real(at[i]));
-    json_t *o = describe(&info);
+    json_t *o = describe(d, &info);
     json_t *more = json_pack("{s:o, s:o, s:o}", "policy", policy_json(d), "boundaries_ms",
                              boundaries, "served", served(d, &key, &info));
     if (json_object_update(o, more) < 0) {

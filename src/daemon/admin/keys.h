@@ -7,11 +7,11 @@
 
 #include <jansson.h>
 
-/* Describes the busiest keys, at most `limit` and HB_BUSY_LOOKED of them. Deliveries wait meanwhile, for about
- * 8 microseconds per key. */
+/* Describes the busiest keys, and after them those without a duration: at most `limit` and HB_BUSY_LOOKED
+ * keys. Deliveries wait meanwhile, for about 8 microseconds per key. */
 json_t *keys_list(const struct daemon *d, size_t limit);
 
-/* Explains how the next job with this printed key would be ordered. */
-json_t *keys_explain(const struct daemon *d, struct text printed);
+/* Explains how the next job with this key would be ordered. The key is a name (key_name.h) or encoded. */
+json_t *keys_explain(const struct daemon *d, struct text typed);
 
 #endif

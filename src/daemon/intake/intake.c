@@ -125,7 +125,18 @@ static struct text job_header(const void *message, const char *name,
     return header_value(&h, scratch);
 }
 
-static struct job job_of(const struct message *m)
+static bool job_next_header(const void *message, size_t *at, struct text *name, struct text *value)
+{
+    struct props props = message_props(message);
+    struct header h;
+    if (!props_header_next(&props, at, &h))
+        return false;
+    *name = h.name;
+    *value = h.type == 'S' || h.type == 'x' ? h.value : (struct text){NULL, 0};
+    return true;
+}
+
+static struct job job_of(const struct message *m, const struct intake_options *o)
 {
     struct props props = message_props(m);
     int64_t priority = props_number(&props, PROP_PRIORITY);
@@ -133,11 +144,17 @@ static struct job job_of(const struct message *m)
         .user_id = props_text(&props, PROP_USER_ID),
         .app_id = props_text(&props, PROP_APP_ID),
         .type = props_text(&props, PROP_TYPE),
+        .exchange = message_exchange(m),
+        .routing_key = message_routing_key(m),
+        .queue = text_of(o->queue),
+        .work_queue = text_of(o->work_queue),
+        .body = message_body(m),
         .has_priority = priority >= 0,
         .priority = priority >= 0 ? (uint8_t)priority : 0,
         .body_bytes = message_body(m).n,
         .message = m,
         .header = job_header,
+        .next_header = job_next_header,
     };
 }
 
@@ -162,7 +179,7 @@ void intake_pump(struct intake *i)
     struct backend *b = i->options.backend;
     while (!list_empty(&i->waiting)) {
         struct delivery *d = LIST_ENTRY(list_first(&i->waiting), struct delivery, link);
-        struct job job = job_of(&d->message);
+        struct job job = job_of(&d->message, &i->options);
         mono_t now = clock_now();
         /* Read now, because submit may free a delivery that is not suspended. */
         bool suspended = intake_is_suspended(d);

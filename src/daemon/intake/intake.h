@@ -46,9 +46,10 @@
 struct intake;
 
 struct intake_options {
-    const char *queue; /* borrowed */
-    unsigned channels; /* at least 1 */
-    uint16_t window;   /* messages per channel */
+    const char *queue;      /* borrowed */
+    const char *work_queue; /* borrowed; may be NULL */
+    unsigned channels;      /* at least 1 */
+    uint16_t window;        /* messages per channel */
     uint64_t window_bytes;
     struct backend *backend;      /* borrowed */
     struct copier_options copies; /* without a link, no job is ever copied */

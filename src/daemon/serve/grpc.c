@@ -81,6 +81,7 @@ static int submit(void *ctx, const struct rpc_submission *s, uint64_t *id)
     struct serve_grpc *w = ctx;
     struct job job = {
         .app_id = s->producer,
+        .body = {s->payload.p, s->payload.n},
         .body_bytes = s->payload.n,
         .message = s,
         .header = job_header,

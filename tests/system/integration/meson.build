@@ -77,6 +77,9 @@ test('proxy edges', with_rabbit, args: [python.full_path(), files('test_proxy_ed
   suite: ['integration', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 300,
   depends: [proxy_server, faultproxy])
 
+test('keys', with_rabbit, args: [python.full_path(), files('test_keys.py')],
+  suite: 'integration', protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
+
 # What depends on RabbitMQ's version, its delivery limits and its dead-lettering.
 foreach name : ['parked', 'routing_key']
   test(name, with_rabbit, args: [python.full_path(), files('test_@0@.py'.format(name))],

@@ -111,7 +111,7 @@ def the_harbinger_backend_serves_the_short_ones_within_the_budget():
             assert said.startswith("shop/quick: class 4\n") and "class       4: 3.375 to 5.062 ms" in said, said
             rows = [line.split() for line in _cli(daemon, "keys", "--sort", "median").splitlines()]
             equal([row[0] for row in rows[1:]], ["shop/slow", "shop/", "shop/quick"], "keys")
-            equal((rows[0][-3], rows[3][5]), ("class", "4"), "class in the list of keys")
+            equal((rows[0][-5], rows[3][5]), ("class", "4"), "class in the list of keys")
             assert re.search("^key, by work .* class$", _cli(daemon, "status"), re.M), "class in the picture"
             assert "levels" not in said and "dial" in said and "cap" in said and "budget" in said, said
             for _ in range(400 - overtakers):
@@ -204,7 +204,7 @@ def keys_and_why_say_what_is_known_under_policy_paper():
         assert "durations   60, median" in said and "dial" not in said, said
         said = _cli(daemon, "why", "shop/never")
         assert "too few durations of this key are known (cold_key)" in said, said
-        assert "this is no key" in _cli(daemon, "why", "a//b/c/d", code=1)
+        assert "this is no key" in _cli(daemon, "why", "a/b%00", code=1)
         assert "--sort: 'x' is not one of" in _cli(daemon, "keys", "--sort", "x", code=2)
         status, body = daemon.http("/why")
         assert status == 400 and "which key?" in body, (status, body)

@@ -39,8 +39,8 @@ START_TEST(defaults_are_the_documented_ones)
     ck_assert(!c.work.impersonate);
     ck_assert_int_eq(c.reports.max_duration, 11 * 86400 * MONO_S);
     ck_assert_uint_eq(c.reports.remembered_ids, 1000000);
-    ck_assert_uint_eq(c.key.label.n, 3);
-    ck_assert_str_eq(c.key.label.v[0].header, "job_type");
+    ck_assert_uint_eq(c.key.label.n, 1);
+    ck_assert_int_eq(c.key.label.v[0].kind, CONF_SOURCE_AUTO);
     ck_assert_int_eq(c.key.size.kind, CONF_SOURCE_NONE);
     ck_assert_uint_eq(c.predictor.min_samples, 20);
     ck_assert_double_eq(c.predictor.global_decay, 0.9999);

@@ -92,11 +92,16 @@ static const struct bad bad[] = {
                                         "4GiB; example: window_bytes: 16MiB"},
     {"predictor:\n  decay: nan\n", "t:2:10: predictor.decay: 'nan' is not a number; expected a "
                                    "number, above 0, at most 1; example: decay: 0.995"},
-    {"key:\n  producer: [type]\n", "t:2:13: key.producer: 'type' is not a source; expected a list "
-                                   "of user_id, app_id or header:NAME; example: "
-                                   "producer: [user_id, app_id]"},
-    {"key:\n  size: \"header:\"\n", "t:2:9: key.size: 'header:' is not a source; expected none, "
-                                    "body or header:NAME; example: size: body"},
+    {"key:\n  producer: [type]\n",
+     "t:2:13: key.producer: 'type' is not a source; expected a list "
+     "of user_id, app_id, routing_key, exchange, header:NAME or json:FIELD; example: "
+     "producer: [user_id, app_id]"},
+    {"key:\n  size: \"header:\"\n",
+     "t:2:9: key.size: 'header:' is not a source; expected none, "
+     "body, routing_key, exchange, header:NAME or json:FIELD; example: size: body"},
+    {"key:\n  size: json:a..b\n",
+     "t:2:9: key.size: 'json:a..b' has an empty name in its path; expected none, "
+     "body, routing_key, exchange, header:NAME or json:FIELD; example: size: body"},
     /* out of range */
     {"levels: 11\n",
      "t:1:9: levels: '11' is out of range; expected an integer, 1 to 10; example: levels: 3"},
@@ -307,7 +312,7 @@ START_TEST(styles_mean_the_same)
         ck_assert_str_eq(c.amqp.uri.v[1], "amqp://b");
         ck_assert_uint_eq(c.key.label.n, 2);
         ck_assert_int_eq(c.key.label.v[0].kind, CONF_SOURCE_HEADER);
-        ck_assert_str_eq(c.key.label.v[0].header, "x");
+        ck_assert_str_eq(c.key.label.v[0].name, "x");
         ck_assert_int_eq(c.key.label.v[1].kind, CONF_SOURCE_TYPE);
         conf_fini(&c);
     }

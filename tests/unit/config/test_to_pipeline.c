@@ -66,9 +66,9 @@ START_TEST(rules_follow_the_file)
     ck_assert_uint_eq(r.key.n_producer, 1);
     ck_assert_int_eq(r.key.producer[0].kind, KEY_APP_ID);
     ck_assert_uint_eq(r.key.n_label, 2);
-    ck_assert_str_eq(r.key.label[0].header, "task");
+    ck_assert_str_eq(r.key.label[0].name, "task");
     ck_assert_int_eq(r.key.label[1].kind, KEY_TYPE);
-    ck_assert_str_eq(r.key.size.header, "bytes");
+    ck_assert_str_eq(r.key.size.name, "bytes");
     ck_assert_int_eq(r.static_level(r.static_ctx, text_of("slow")), 2);
     ck_assert_int_eq(r.static_level(r.static_ctx, text_of("other")), -1);
     conf_fini(&c);
@@ -78,8 +78,14 @@ END_TEST
 /* A snapshot belongs to the key's sources: two that differ anywhere have different contexts. */
 START_TEST(snapshot_context_tells_key_rules_apart)
 {
-    static const char *const files[] = {"", "key:\n  size: body\n", "key:\n  size: header:body\n",
-                                        "key:\n  producer: [app_id]\n", "key:\n  label: [type]\n"};
+    static const char *const files[] = {"",
+                                        "key:\n  size: body\n",
+                                        "key:\n  size: header:body\n",
+                                        "key:\n  producer: [app_id]\n",
+                                        "key:\n  label: [type]\n",
+                                        "key:\n  label: [json:type]\n",
+                                        "key:\n  label: [header:type]\n",
+                                        "key:\n  label: [routing_key, auto]\n"};
     struct buf seen[ARRAY_SIZE(files)] = {0};
     for (size_t i = 0; i < ARRAY_SIZE(files); i++) {
         struct conf c = loaded(files[i][0] != '\0' ? files[i] : "mode: shadow\n");
@@ -90,6 +96,19 @@ START_TEST(snapshot_context_tells_key_rules_apart)
     }
     for (size_t i = 0; i < ARRAY_SIZE(files); i++)
         buf_fini(&seen[i]);
+}
+END_TEST
+
+START_TEST(auto_has_the_snapshot_context_of_the_first_release)
+{
+    struct conf c = loaded("mode: shadow\n");
+    struct buf context = {0};
+    ck_assert_int_eq(rules_snapshot_context(&c, &context), 0);
+    ck_assert_str_eq(
+        context.p,
+        "key.producer user_id app_id; key.label header:job_type header:task type; key.size none");
+    buf_fini(&context);
+    conf_fini(&c);
 }
 END_TEST
 
@@ -145,6 +164,7 @@ Suite *suite(void)
     const TTest *const tests[] = {defaults_are_the_references,
                                   rules_follow_the_file,
                                   snapshot_context_tells_key_rules_apart,
+                                  auto_has_the_snapshot_context_of_the_first_release,
                                   work_queue_has_one_priority_less_than_levels,
                                   named_exchange_must_exist_and_makes_no_queue,
                                   NULL};

@@ -31,7 +31,7 @@ static const char *printed(const struct key_rules *rules, const struct job *job)
     static char out[KEY_PRINT_BYTES];
     char scratch[JOB_SCRATCH_BYTES];
     struct key k;
-    struct text label;
+    struct key_part label;
     key_of(rules, job, &k, &label, scratch);
     key_print(&k, out);
     return out;
@@ -159,7 +159,7 @@ START_TEST(a_family_is_found_again)
         struct headers h[] = {{"size", rows[i].size}, {"job_type", rows[i].label}, {NULL, NULL}};
         struct job job = {.app_id = text_of("a"), .message = h, .header = header};
         char scratch[JOB_SCRATCH_BYTES];
-        struct text label;
+        struct key_part label;
         key_of(&rules, &job, &k, &label, scratch);
         ck_assert_uint_eq(k.n_parent, rows[i].n_parent);
         ck_assert_str_eq(printed(&rules, &job), rows[i].key);

@@ -1,0 +1,53 @@
+/* The places in a message that a part of its key can come from (docs/amqp.md, "Key"). */
+#ifndef HARBINGER_CORE_PIPELINE_KEY_SOURCE_H
+#define HARBINGER_CORE_PIPELINE_KEY_SOURCE_H
+
+#include "base/text.h"
+#include "core/pipeline/job.h"
+
+#define KEY_PART_BYTES 128
+
+/* How much of a body is searched. KEY_AUTO searches the JSON body of every job that has no well-known header,
+ * so its limits are tighter. */
+#define KEY_AUTO_BODY_BYTES 2048
+#define KEY_AUTO_MEMBERS    32
+#define KEY_JSON_BODY_BYTES 65536
+
+enum key_source_kind {
+    KEY_NONE,
+    KEY_USER_ID,
+    KEY_APP_ID,
+    KEY_TYPE,
+    KEY_BODY, /* its length */
+    KEY_HEADER,
+    KEY_JSON,
+    KEY_ROUTING_KEY,
+    KEY_EXCHANGE,
+    KEY_SYMFONY, /* the class in a PHP-serialized body; only KEY_AUTO tries it */
+    KEY_AUTO,    /* the places where well-known frameworks put the kind of job */
+};
+
+struct key_source {
+    enum key_source_kind kind;
+    const char *name; /* the header's name or the JSON path, borrowed; otherwise NULL */
+};
+
+/* A part of a key, and where it was found. */
+struct key_part {
+    struct text text;         /* {NULL, 0} if no source has a usable text */
+    struct key_source source; /* never KEY_AUTO; KEY_NONE without a text */
+    bool may_be_id;           /* the source is not reserved for kinds of job, so it may hold ids */
+};
+
+/* Returns the first usable text of the sources: 1 to KEY_PART_BYTES bytes without control characters. The text
+ * points into the job or into `scratch`. */
+struct key_part key_source_first(const struct key_source *sources, size_t n, const struct job *job,
+                                 char scratch[JOB_SCRATCH_BYTES]);
+
+/* Reads a size: a finite, non-negative number of at most 32 characters. */
+bool key_source_size(const struct key_source *source, const struct job *job, double *out);
+
+/* Returns the word for a kind of source, such as "routing_key" or "header:". The source's name follows it. */
+const char *key_source_word(enum key_source_kind kind);
+
+#endif

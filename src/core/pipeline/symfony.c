@@ -1,0 +1,50 @@
+/*
+ * The body is the output of PHP's serialize() with a backslash added before each quote, backslash and NUL:
+ *
+ *   O:36:\"Symfony\\Component\\Messenger\\Envelope\":2:{ STAMPS ...Envelope\0message\";O:8:\"App\\Ping\":...
+ *
+ * The name of the envelope's private property `message` contains a NUL, which ordinary data does not. A
+ * search for that name therefore finds the message without parsing the stamps.
+ */
+#include "core/pipeline/symfony.h"
+
+static const char envelope[] = "O:36:\\\"Symfony\\\\Component\\\\Messenger\\\\Envelope\\\"";
+static const char property[] = "Envelope\\0message\\\";O:";
+
+/* Returns the position after the property's name, or body.n if there is none. */
+static size_t find_message(struct text body)
+{
+    size_t n = sizeof property - 1;
+    for (size_t at = 0; body.n - at >= n; at++) {
+        const char *first = memchr(body.p + at, property[0], body.n - at - n + 1);
+        if (first == NULL)
+            break;
+        at = (size_t)(first - body.p);
+        if (memcmp(first, property, n) == 0)
+            return at + n;
+    }
+    return body.n;
+}
+
+struct text symfony_message_class(struct text body, char out[SYMFONY_CLASS_BYTES])
+{
+    const struct text absent = {NULL, 0};
+    if (body.n < sizeof envelope || memcmp(body.p, envelope, sizeof envelope - 1) != 0)
+        return absent;
+    if (body.n > SYMFONY_BODY_BYTES)
+        body.n = SYMFONY_BODY_BYTES;
+
+    size_t at = find_message(body), n = 0;
+    while (at < body.n && body.p[at] >= '0' && body.p[at] <= '9')
+        at++;
+    if (body.n - at < 3 || memcmp(body.p + at, ":\\\"", 3) != 0)
+        return absent;
+    for (at += 3; at + 1 < body.n; at++) {
+        if (body.p[at] == '\\' && body.p[++at] != '\\')
+            return body.p[at] == '"' ? (struct text){out, n} : absent;
+        if (n == SYMFONY_CLASS_BYTES)
+            break;
+        out[n++] = body.p[at];
+    }
+    return absent;
+}
