@@ -132,7 +132,9 @@ static void finish(struct run *r, struct model_job *job)
     job->stage = DONE;
     if (r->done++ == 0 && m->flush_ms > 0)
         r->flush_at = r->now + from_ms(m->flush_ms);
-    if (m->acks == ACKS_IN_ORDER || r->done >= m->batch || r->finished == r->n)
+    if (m->acks == ACKS_IN_ORDER ||
+        r->finished == (m->acks == ACKS_AFTER_READ ? r->released : r->n) ||
+        (m->batch > 0 && r->done >= m->batch))
         flush(r);
 }
 
@@ -140,7 +142,11 @@ static void start_jobs(struct run *r)
 {
     const struct model_worker *m = r->m;
     unsigned handlers = m->later > 0 && r->finished > r->n / 3 ? m->later : m->handlers;
-    if (!m->gathers || r->arrived == r->n)
+    if (m->acks == ACKS_AFTER_READ) {
+        if (r->finished == r->released &&
+            (r->arrived == r->sent || r->jobs[r->arrived].at > r->now))
+            r->released = r->arrived;
+    } else if (!m->gathers || r->arrived == r->n)
         r->released = r->arrived;
     else if (r->arrived - r->released >= m->batch)
         r->released += m->batch;

@@ -8,9 +8,10 @@
 enum model_acks {
     ACKS_AFTER_WORK,
     ACKS_AT_START,
-    ACKS_IN_ORDER, /* after the work, but not before all older jobs are acked */
-    ACKS_MULTIPLE, /* one ack for every `batch` finished jobs */
-    ACKS_TOGETHER, /* single acks, sent together for every `batch` finished jobs */
+    ACKS_IN_ORDER,   /* after the work, but not before all older jobs are acked */
+    ACKS_MULTIPLE,   /* one ack for every `batch` finished jobs */
+    ACKS_TOGETHER,   /* single acks, sent together for every `batch` finished jobs */
+    ACKS_AFTER_READ, /* single acks, sent when all jobs that had arrived together are finished */
 };
 
 /* Times are in milliseconds. */

@@ -232,11 +232,12 @@ static double samples_before(const struct top *t, const char *key)
 /* `rank`: the member that says who goes first, level or class. */
 static void draw_key(const struct top *t, const json_t *k, double all, const char *rank)
 {
-    const char *name = word(k, "key");
+    const char *name = http_key_name(k);
     size_t columns = cli_print_text(name, strlen(name), 60);
     printf("%*s %5.1f %% %10.1f %12.1f %12.1f %5.0f", (int)(columns < 32 ? 32 - columns : 0), "",
-           all > 0 ? 100 * work(k) / all : 0, rate(t, value(k, "samples"), samples_before(t, name)),
-           value(k, "median_ms"), value(k, "tail_ms"), value(k, rank));
+           all > 0 ? 100 * work(k) / all : 0,
+           rate(t, value(k, "samples"), samples_before(t, word(k, "key"))), value(k, "median_ms"),
+           value(k, "tail_ms"), value(k, rank));
 }
 
 /* They come with the most work first. */

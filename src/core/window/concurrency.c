@@ -17,12 +17,15 @@ enum { HIDDEN_SLOTS = 4, RANK_SCAN = 1024, MIN_EVIDENCE = 4, MIN_RANK_PERIOD = 3
 /* The window has a margin of a quarter, so a smaller error of `slots` costs no throughput. */
 #define HARMLESS_GAIN 0.15
 
+/* A worker whose acks come in clumps must gain this much from more jobs. */
+#define LEAST_RATIO 1.2
+
 /* With more noise than this, ranks show the concurrency. */
 #define RANKS_SUFFICE 0.45
 
 #define CLUMP_GAP     (200 * MONO_US)
 #define CLUMP_LATENCY (3 * MONO_MS)
-#define HIDDEN_FROM   0.25
+#define HIDDEN_FROM   0.3
 #define HIDDEN_UNTIL  0.05
 
 static struct flight *flight_at(struct list *node)
@@ -122,6 +125,8 @@ void concurrency_delivered(struct concurrency *c, struct flight *job, mono_t now
                                           : c->mean_cost,
         .ahead = c->n_unacked++,
     };
+    if (job->ahead > 0 && now - flight_at(c->jobs.prev)->sent_at < CLUMP_GAP)
+        job->in_burst = flight_at(c->jobs.prev)->in_burst = true;
     list_push_back(&c->jobs, &job->link);
     if (c->first_queued == &c->jobs)
         c->first_queued = &job->link;
@@ -142,9 +147,24 @@ void concurrency_removed(struct concurrency *c, struct flight *job, mono_t now)
     fill_slots(c, now);
 }
 
+/* An event loop with blocking handlers, as in Node, runs all jobs of one read before it writes their acks. The
+ * first job then seems to take as long as all of them, and the others no time. */
+static bool may_be_in_one_read(const struct concurrency *c, const struct flight *job)
+{
+    return job->in_burst && !c->overtakes && c->slots == 1;
+}
+
+static bool may_share_its_time(const struct concurrency *c, const struct flight *job)
+{
+    if (!may_be_in_one_read(c, job) || !c->has_clumped)
+        return false;
+    const struct kind_times *k = find_kind(c, job->kind);
+    return k == NULL || k->fastest > CLUMP_LATENCY;
+}
+
 mono_t concurrency_duration(const struct concurrency *c, const struct flight *job, mono_t now)
 {
-    if (job->ahead > 0 && concurrency_is_hidden(c))
+    if ((job->ahead > 0 && concurrency_is_hidden(c)) || may_share_its_time(c, job))
         return DURATION_UNKNOWN;
     if (job->ahead < c->slots)
         return now - job->sent_at;
@@ -160,29 +180,41 @@ mono_t concurrency_longest_running(const struct concurrency *c)
         longest = mono_max(longest, k != NULL && k->cost >= 0 ? k->longest : c->longest);
         longest = mono_max(longest, job->estimate);
     }
-    return longest;
+    if (c->overtakes)
+        return longest;
+    /* An event loop may run the waiting jobs too before it writes an ack. */
+    return longest + (c->has_clumped ? c->queued_cost : mono_min(c->queued_cost, 8 * longest));
 }
 
 /* ---- rank ---- */
 
+bool concurrency_clumps(const struct concurrency *c)
+{
+    return c->clumps && !c->overtakes;
+}
+
 bool concurrency_is_hidden(const struct concurrency *c)
 {
-    return !c->overtakes && (c->clumps || c->slots >= HIDDEN_SLOTS);
+    return !c->overtakes && c->slots >= (c->clumps ? 2 : HIDDEN_SLOTS);
 }
 
 /* A job that ends in no time after the one before it, although its kind is never that fast, has had its ack
- * held back. */
-static void note_gap(struct concurrency *c, const struct flight *job, mono_t now)
+ * held back. Returns whether this is such a job. */
+static bool note_gap(struct concurrency *c, const struct flight *job, mono_t now)
 {
     struct kind_times *k = kind_of(c, job->kind);
     k->fastest = mono_min(mono_add(k->fastest, k->fastest / 64), now - job->sent_at);
     bool clumped = now - c->acked_at < CLUMP_GAP && k->fastest > CLUMP_LATENCY + 2 * c->round_trip;
-    if (job->ahead > 0)
-        c->clumped += (clumped - c->clumped) / 16;
+    if (job->ahead > 0) {
+        c->n_gaps += c->n_gaps < 16;
+        c->clumped += (clumped - c->clumped) / at_least(c->n_gaps, MIN_EVIDENCE);
+    }
+    c->has_clumped = c->has_clumped || (clumped && job->ahead > 0);
     c->clumps = c->clumped > (c->clumps ? HIDDEN_UNTIL : HIDDEN_FROM);
     c->ends_together = c->ends_together || (job->ahead > 0 && now - c->acked_at < CLUMP_GAP);
     c->round_trip = mono_min(c->round_trip, now - job->sent_at);
     c->acked_at = now;
+    return clumped;
 }
 
 uint32_t concurrency_rank(const struct concurrency *c, const struct flight *job)
@@ -246,6 +278,8 @@ static void add_evidence(struct concurrency *c, const struct flight *job, uint32
                c->spread < RANKS_SUFFICE) {
         baseline = c->any_kind;
         deviation = fmax(c->spread, LEAST_NOISE);
+    } else {
+        c->evidence.unexplained += (double)ran;
     }
     struct evidence *e = &c->evidence;
     double weight = 1 / (deviation * deviation);
@@ -291,6 +325,10 @@ static enum concurrency_verdict judge(struct concurrency *c)
     if (noise > RANKS_SUFFICE && !c->overtakes && !c->clumps)
         return confirm(c); /* such jobs would overtake each other if they ran in parallel */
     is_significant = is_significant && (noise < RANKS_SUFFICE || gain > 4 * error);
+    /* Acks that are merely written late shift time from job to job, and leave the sum as it is. */
+    if (concurrency_clumps(c))
+        is_significant = ratio > LEAST_RATIO && e->unexplained < e->observed / 8;
+    is_significant = is_significant && (c->overtakes || ratio > 1 + LEAST_GAIN);
     if (is_significant && rests_on_few_jobs(c))
         return is_last ? confirm(c) : VERDICT_NONE;
     if (is_significant) {
@@ -299,12 +337,15 @@ static enum concurrency_verdict judge(struct concurrency *c)
         return VERDICT_MORE;
     }
     uint32_t fewer = at_least((uint32_t)lround(c->slots * fmax(ratio, 0.5)), concurrency_proved(c));
-    if (gain < -LEAST_GAIN - 2 * known_noise * sqrt(share) && fewer < c->slots) {
+    if (gain < -LEAST_GAIN - 2 * known_noise * sqrt(share) && fewer < c->slots &&
+        !concurrency_clumps(c)) {
         concurrency_set_slots(c, fewer);
         return VERDICT_NONE;
     }
-    return is_last || gain + error < HARMLESS_GAIN || noise > RANKS_SUFFICE ? confirm(c)
-                                                                            : VERDICT_NONE;
+    return is_last || (!concurrency_clumps(c) &&
+                       (gain + error < HARMLESS_GAIN || noise > RANKS_SUFFICE))
+               ? confirm(c)
+               : VERDICT_NONE;
 }
 
 static void add_cost(mono_t *mean, mono_t *longest, mono_t sample)
@@ -316,7 +357,7 @@ static void add_cost(mono_t *mean, mono_t *longest, mono_t sample)
 static void note_cost(struct concurrency *c, const struct flight *job, mono_t now)
 {
     struct kind_times *k = kind_of(c, job->kind);
-    if (job->started_at < 0)
+    if (job->started_at < 0 || may_share_its_time(c, job))
         return;
     add_cost(&k->cost, &k->longest, now - job->started_at);
     add_cost(&c->mean_cost, &c->longest, now - job->started_at);
@@ -331,15 +372,18 @@ enum concurrency_verdict concurrency_acked(struct concurrency *c, const struct f
     c->overtakes = c->overtakes || rank > 1;
     if (more)
         concurrency_set_slots(c, rank);
+    bool clumped = note_gap(c, job, now);
     note_cost(c, job, now);
-    note_gap(c, job, now);
-    if (job->ahead < c->slots) {
+    if (job->ahead < c->slots && !may_be_in_one_read(c, job)) {
         double log_ns = log_of(now - job->sent_at);
         add_sample(&kind_of(c, job->kind)->baseline, &c->noise, log_ns, c->slots);
         add_sample(&c->any_kind, &c->spread, log_ns, c->slots);
     } else if (min_samples > 0 && job->started_at >= 0) {
-        add_evidence(c, job, min_samples, now);
-        return judge(c);
+        /* A verdict comes before the first ack of a clump, so that it covers whole clumps. */
+        enum concurrency_verdict verdict = clumped && !c->overtakes ? VERDICT_NONE : judge(c);
+        if (job->started_at >= 0 && job->running)
+            add_evidence(c, job, min_samples, now);
+        return verdict;
     }
     return more ? VERDICT_MORE : VERDICT_NONE;
 }

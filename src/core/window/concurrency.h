@@ -43,6 +43,7 @@ struct flight {
     mono_t cost;    /* how long it is expected to occupy a slot, or DURATION_UNKNOWN */
     uint32_t ahead; /* the unacked jobs at its delivery */
     bool running;
+    bool in_burst; /* it was delivered together with another job */
 
     bool is_short;       /* this and the rest are for window.h */
     mono_t overtaken_at; /* the first time that a younger job was acked while this was the oldest */
@@ -70,6 +71,7 @@ struct evidence {
     double slower;         /* the same sum of squares, over the jobs that took longer than that */
     double baseline_error; /* the sum of weight / samples of the baseline */
     double expected, observed; /* the sums of the baselines and of the durations */
+    double unexplained;        /* the durations of jobs without a baseline */
 };
 
 struct concurrency {
@@ -93,8 +95,10 @@ struct concurrency {
     bool overtakes;     /* an ack has had a rank above 1 */
     bool ends_together; /* two acks have come at almost the same time */
     mono_t acked_at;
-    double clumped; /* the share of recent acks that came together with the one before */
-    bool clumps;    /* that share is high */
+    double clumped;   /* the share of recent acks that came together with the one before */
+    uint32_t n_gaps;  /* the acks that this share is made of, up to 16 */
+    bool has_clumped; /* there has been such an ack */
+    bool clumps;      /* that share is high */
 
     struct evidence evidence;
 };
@@ -128,8 +132,11 @@ mono_t concurrency_duration(const struct concurrency *c, const struct flight *jo
 /* The job is settled in any way, and its slot is free. */
 void concurrency_removed(struct concurrency *c, struct flight *job, mono_t now);
 
-/* The longest time that one of the running jobs is expected to take. */
+/* The longest time until the next ack that the running jobs explain. */
 mono_t concurrency_longest_running(const struct concurrency *c);
+
+/* Whether its acks come in order and in clumps. */
+bool concurrency_clumps(const struct concurrency *c);
 
 /* Whether the worker holds acks back and sends them in order. It may work in parallel or in batches, and its
  * acks tell neither its concurrency nor durations. */

@@ -14,6 +14,7 @@ enum { SHORT_ROUND_TRIPS = 40, AHEAD_ROUND_TRIPS = 8 };
 #define OVERTAKEN_LONG (20 * MONO_MS)
 enum { LATE_SIGNS = 3 };
 
+enum { HIDDEN_PROBE = 16 };
 enum { FIRST_RETEST = 4 }; /* rounds of the slots */
 
 enum { MOST_WINDOW = 1 << 20 };
@@ -30,8 +31,9 @@ static uint32_t times(uint32_t n, uint32_t factor)
 
 void window_init(struct window *w, uint32_t start, mono_t round_trip)
 {
-    *w = (struct window){.phase = WINDOW_PROBING,
-                         .probe = larger(start, 2),
+    *w = (struct window){.phase = start > 1 ? WINDOW_PROBING : WINDOW_BASELINE,
+                         .baseline_left = 2,
+                         .probe = larger(start, 3),
                          .slow_start = true,
                          .retest_after = FIRST_RETEST};
     concurrency_init(&w->worker, 1, round_trip);
@@ -82,6 +84,9 @@ static bool is_kept_wide(const struct window *w, struct window_bounds bounds)
 
 static bool is_short(const struct window *w, const struct flight *job)
 {
+    if (concurrency_clumps(
+            &w->worker)) /* it would hold this job's ack until the next job is done */
+        return job->cost >= 0 && job->cost < LEAST_AHEAD;
     return job->cost >= 0 &&
            job->cost < mono_max(SHORT_JOB, SHORT_ROUND_TRIPS * w->worker.round_trip);
 }
@@ -133,7 +138,7 @@ static void probe_failed(struct window *w, mono_t now)
         return;
     mono_t most = mono_min(mono_max(16 * w->worker.mean_cost, 4 * LEAST_PAUSE), MOST_PAUSE);
     w->probe_pause = mono_min(mono_max(2 * w->probe_pause, most / 4), most);
-    w->probe_at = now + w->probe_pause;
+    w->probe_at = now + mono_max(w->probe_pause, 200 * w->worker.round_trip);
     w->phase = WINDOW_STEADY;
 }
 
@@ -158,14 +163,16 @@ static void end_baseline(struct window *w, mono_t now)
 static bool retest_is_due(const struct window *w, mono_t now)
 {
     const struct concurrency *c = &w->worker;
-    uint32_t round = concurrency_is_hidden(c) ? larger(c->n_unacked, c->slots) : c->slots;
+    uint32_t round = concurrency_is_hidden(c) ? 4 * larger(c->n_unacked, HIDDEN_PROBE) : c->slots;
     return (c->slots > concurrency_proved(c) || concurrency_is_hidden(c)) && now >= w->retest_at &&
            w->n_acks - w->retest_acks >= w->retest_after * round;
 }
 
 static void start_retest(struct window *w, mono_t now)
 {
-    uint32_t slots = w->worker.slots, size = larger(inferred_size(w), slots + slots / 2);
+    uint32_t slots = w->worker.slots, size = concurrency_is_hidden(&w->worker)
+                                                 ? HIDDEN_PROBE
+                                                 : larger(inferred_size(w), slots + slots / 2);
     w->retesting = true;
     w->retest_slots = slots;
     w->retest_acks = w->n_acks;
@@ -186,7 +193,7 @@ static void advance(struct window *w, struct window_bounds bounds, mono_t now)
                 (bounds.least <= larger(c->slots / 2, 1) && w->n_acks >= w->floor_until))) {
         start_retest(w, now);
     } else if (w->phase == WINDOW_STEADY && now >= w->probe_at) {
-        start_baseline(w, c->slots + larger(c->slots / 2, 1), now);
+        start_baseline(w, c->slots + larger(c->slots / 2, concurrency_clumps(c) ? 3 : 1), now);
     }
 }
 
@@ -261,7 +268,7 @@ void window_delivered(struct window *w, struct flight *job, mono_t now)
     concurrency_delivered(&w->worker, job, now);
     job->is_short = is_short(w, job);
     w->n_short += job->is_short;
-    if (w->phase == WINDOW_BASELINE && --w->baseline_left == 0)
+    if (w->phase == WINDOW_BASELINE && w->worker.slots > 1 && --w->baseline_left == 0)
         end_baseline(w, now);
 }
 
@@ -275,6 +282,10 @@ mono_t window_removed(struct window *w, struct flight *job, mono_t now)
     w->n_short -= job->is_short;
     w->widen_at = 0;
     concurrency_removed(&w->worker, job, now);
+    /* With one slot, the probe waits until the last job of the baseline has run alone. */
+    if (w->phase == WINDOW_BASELINE && w->worker.slots == 1 && job->ahead == 0 &&
+        --w->baseline_left == 0)
+        end_baseline(w, now);
     return ran;
 }
 

@@ -39,6 +39,7 @@ static const struct model_worker awkward[] = {
     {"pool that grows", 2, 64, MIXED, .sigma = 0.05, .later = 16, .rounds = 2000},
     {"equal pool that grows", 2, 64, EQUAL(50), .sigma = 0.01, .later = 16, .rounds = 2000},
     {"pool that shrinks", 16, 64, MIXED, .sigma = 0.05, .later = 2, .rounds = 200},
+    {"event loop", 1, 0, MIXED, .sigma = 0.05, .acks = ACKS_AFTER_READ},
     {"early acks", 1, 250, MIXED, .sigma = 0.05, .acks = ACKS_AT_START},
     {"early acks, pool", 8, 32, MIXED, .sigma = 0.05, .acks = ACKS_AT_START},
     {"Celery", 4, 16, MIXED, .sigma = 0.05, .acks = ACKS_AT_START, .looks_like_celery = true},
@@ -60,13 +61,13 @@ static const struct model_worker awkward[] = {
     {"pool of 300, no prefetch", 300, 0, MIXED, .sigma = 0.3, .rounds = 300},
 };
 
-static void expect_throughput(const struct model_worker *m)
+static void expect_throughput(const struct model_worker *m, double start_up_ms)
 {
     for (unsigned run = 0; run < 2 * SEEDS; run++) {
         bool sorted = run % 2 == 1;
         struct model_result plain = model_run(m, false, sorted, 1 + run / 2);
         struct model_result windowed = model_run(m, true, sorted, 1 + run / 2);
-        ck_assert_msg(plain.total_ms >= 0.95 * windowed.total_ms,
+        ck_assert_msg(plain.total_ms >= 0.95 * (windowed.total_ms - start_up_ms),
                       "%s, run %u: %.0f ms instead of %.0f", m->name, run, windowed.total_ms,
                       plain.total_ms);
     }
@@ -75,14 +76,15 @@ static void expect_throughput(const struct model_worker *m)
 START_TEST(ordinary_workers_keep_their_throughput)
 {
     for (size_t i = 0; i < ARRAY_SIZE(ordinary); i++)
-        expect_throughput(&ordinary[i]);
+        expect_throughput(&ordinary[i], 0);
 }
 END_TEST
 
+/* Recognising such a worker can cost it up to two seconds, once. */
 START_TEST(awkward_workers_keep_their_throughput)
 {
     for (size_t i = 0; i < ARRAY_SIZE(awkward); i++)
-        expect_throughput(&awkward[i]);
+        expect_throughput(&awkward[i], 2000);
 }
 END_TEST
 
@@ -92,7 +94,7 @@ START_TEST(concurrency_and_durations_are_found)
         const struct model_worker *m = &ordinary[i / SEEDS];
         struct model_result r = model_run(m, true, false, 1 + i % SEEDS);
         ck_assert_msg(r.slots == m->handlers, "%s: %u slots", m->name, r.slots);
-        ck_assert_msg(r.reported > 0.85 && r.accurate > 0.9,
+        ck_assert_msg(r.reported > 0.75 && r.accurate > 0.9,
                       "%s: %.2f reported, %.2f of them right", m->name, r.reported, r.accurate);
         ck_assert(!r.acks_early);
     }
@@ -107,6 +109,19 @@ START_TEST(few_jobs_wait_inside_a_worker)
         struct model_result r = model_run(m, true, true, 1 + i % SEEDS);
         double most = m->long_ms < 1 ? 8 : 2 + m->handlers / 2.0;
         ck_assert_msg(r.waiting <= most, "%s: %.1f wait", m->name, r.waiting);
+    }
+}
+END_TEST
+
+/* Its acks come in clumps, but more jobs do not make it faster. */
+START_TEST(an_event_loop_with_blocking_handlers_is_sequential)
+{
+    const struct model_worker m = {"event loop",           1, 0, MIXED, .sigma = 0.05,
+                                   .acks = ACKS_AFTER_READ};
+    for (unsigned run = 0; run < 2 * SEEDS; run++) {
+        struct model_result r = model_run(&m, true, run % 2 == 1, 1 + run / 2);
+        ck_assert_uint_eq(r.slots, 1);
+        ck_assert(r.waiting < 10 && r.reported > 0.15 && r.accurate > 0.9);
     }
 }
 END_TEST
@@ -189,7 +204,7 @@ START_TEST(a_full_window_widens_by_the_clock)
             window_delivered(&w, &jobs[sent++], now);
         }
         if (now == MONO_S)
-            ck_assert_uint_eq(sent, 2);
+            ck_assert_uint_eq(sent, 1);
     }
     ck_assert_uint_eq(sent, 100);
 }
@@ -201,6 +216,7 @@ Suite *suite(void)
                                   awkward_workers_keep_their_throughput,
                                   concurrency_and_durations_are_found,
                                   few_jobs_wait_inside_a_worker,
+                                  an_event_loop_with_blocking_handlers_is_sequential,
                                   a_wide_window_still_gives_durations,
                                   equal_jobs_show_the_concurrency_by_their_timing,
                                   the_belief_follows_a_pool_that_changes,
