@@ -22,6 +22,7 @@ struct pipeline {
     bool is_sept; /* the predictor's rule is SEPT, so it also tracks the workload as a whole */
     struct hash_seed seed;
     uint64_t instance, sequence;
+    uint64_t n_learned; /* durations since the start, including a history */
     struct seen *seen;
     struct census *census; /* may be NULL */
     struct pipeline_stats stats;
@@ -206,6 +207,10 @@ void pipeline_decide(struct pipeline *pl, const struct job *job, mono_t now, str
 
     bool orders = (p->has_estimate || p->is_guess) && pl->rules.mode == PIPELINE_PREDICTIVE;
     out->estimate_ms = orders ? p->estimate_ms : -1;
+    /* At a cold start short jobs end first, so a new kind borrows their duration. If those estimates were scored,
+     * they would discredit the good ones that follow within a second. */
+    out->is_scored =
+        p->has_estimate && (p->reason != HB_FAMILY || pl->n_learned >= SKILL_KNOWN_AFTER);
     out->keep_priority = keeps_priority(pl, job);
     out->priority = job->priority;
     pipeline_choose_level(pl, p, label.text, out);
@@ -226,10 +231,9 @@ void pipeline_commit(struct pipeline *pl, const struct decision *decision, mono_
 
 bool pipeline_tells_kinds_apart(const struct pipeline *pl)
 {
-    uint64_t learned = pl->stats.settled + pl->stats.reports[PIPELINE_LEARNED];
     if (pl->rules.mode != PIPELINE_PREDICTIVE)
         return pl->rules.mode == PIPELINE_STATIC;
-    return !pl->is_sept || learned < SKILL_KNOWN_AFTER ||
+    return !pl->is_sept || pl->n_learned < SKILL_KNOWN_AFTER ||
            hb_workload_dial(hb_predictor_workload(pl->predictor)) >= LEAST_SKILL;
 }
 
@@ -257,6 +261,7 @@ static bool observe(struct pipeline *pl, const struct hb_lesson *l, mono_t now)
     if (l->predicted)
         hb_predictor_score(pl->predictor, l->level, l->estimate_ms, l->duration_ms);
     bool learned = hb_predictor_observe(pl->predictor, l->key, l->parent, l->duration_ms, now);
+    pl->n_learned += learned;
     if (learned)
         count_duration(&pl->stats, l->duration_ms);
     if (learned && pl->observer.learned != NULL)
@@ -391,7 +396,8 @@ void pipeline_learn_history(struct pipeline *pl, const struct job *job, double d
     key_of(&pl->rules.key, job, &key, &label, scratch);
     if (pl->is_sept)
         learn_workload(pl, &key, duration_ms, at);
-    (void)hb_predictor_observe(pl->predictor, whole(&key), parent(&key), duration_ms, at);
+    pl->n_learned +=
+        hb_predictor_observe(pl->predictor, whole(&key), parent(&key), duration_ms, at);
 }
 
 void pipeline_censor(struct pipeline *pl, struct hb_key key, struct hb_key parent, double lease_ms,

@@ -60,6 +60,7 @@ struct decision {
     bool keep_priority; /* the producer's priority applies instead of `level` */
     uint8_t priority;   /* the producer's priority; larger is served first */
     struct hb_prediction prediction; /* the predictor's answer, even if the mode ignores it */
+    bool is_scored;                  /* its duration will be compared with the prediction */
     struct key key;
     struct census_visit visit;
 };

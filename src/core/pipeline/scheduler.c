@@ -31,7 +31,7 @@ int scheduler_submit(struct scheduler *s, struct scheduler_message *m, mono_t no
         .n_parent = decision.key.n_parent,
         .level = m->level,
         .estimate_ms = decision.estimate_ms,
-        .predicted = decision.prediction.has_estimate,
+        .predicted = decision.is_scored,
         .predicted_level = decision.prediction.level,
         .predicted_ms = decision.prediction.estimate_ms,
         .ttl_ns = m->ttl_ns,

@@ -23,6 +23,8 @@ enum { HIDDEN_SLOTS = 4, RANK_SCAN = 1024, MIN_EVIDENCE = 4, MIN_RANK_PERIOD = 3
 /* With more noise than this, ranks show the concurrency. */
 #define RANKS_SUFFICE 0.45
 
+#define RANK_PERIOD (5 * MONO_S)
+
 #define CLUMP_GAP     (200 * MONO_US)
 #define CLUMP_LATENCY (3 * MONO_MS)
 #define HIDDEN_FROM   0.3
@@ -231,9 +233,11 @@ uint32_t concurrency_proved(const struct concurrency *c)
     return at_least(at_least(c->top_rank[0], c->top_rank[1]), 1);
 }
 
-static void note_rank(struct concurrency *c, uint32_t rank)
+/* A scheduler hands out runs of equal jobs, whose ranks are low, so a period also lasts some seconds. */
+static void note_rank(struct concurrency *c, uint32_t rank, mono_t now)
 {
-    if (++c->n_ranks > at_least(4 * c->slots, MIN_RANK_PERIOD)) {
+    if (++c->n_ranks > at_least(4 * c->slots, MIN_RANK_PERIOD) && now >= c->ranks_until) {
+        c->ranks_until = now + RANK_PERIOD;
         c->top_rank[1] = c->top_rank[0];
         c->top_rank[0] = c->n_ranks = 0;
     }
@@ -368,7 +372,7 @@ enum concurrency_verdict concurrency_acked(struct concurrency *c, const struct f
 {
     uint32_t rank = concurrency_rank(c, job);
     bool more = rank > c->slots;
-    note_rank(c, rank);
+    note_rank(c, rank, now);
     c->overtakes = c->overtakes || rank > 1;
     if (more)
         concurrency_set_slots(c, rank);

@@ -85,6 +85,7 @@ struct concurrency {
     mono_t queued_cost; /* the sum over the jobs that are not running */
 
     uint32_t top_rank[2], n_ranks; /* the highest rank of this period and of the previous one */
+    mono_t ranks_until;            /* the period does not end before this */
 
     struct kind_times kinds[CONCURRENCY_KINDS];
     unsigned n_kinds, next_kind;

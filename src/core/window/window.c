@@ -137,6 +137,8 @@ static void probe_failed(struct window *w, mono_t now)
     if (w->phase != WINDOW_PROBING || w->probe > steady_size(w) + 1)
         return;
     mono_t most = mono_min(mono_max(16 * w->worker.mean_cost, 4 * LEAST_PAUSE), MOST_PAUSE);
+    if (concurrency_clumps(&w->worker)) /* its probes are larger, and an event loop does not grow */
+        most *= 8;
     w->probe_pause = mono_min(mono_max(2 * w->probe_pause, most / 4), most);
     w->probe_at = now + mono_max(w->probe_pause, 200 * w->worker.round_trip);
     w->phase = WINDOW_STEADY;
