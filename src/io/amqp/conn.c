@@ -47,6 +47,9 @@ static void drop_socket(struct conn *c)
     if (c->readable != NULL)
         event_free(c->readable);
     c->readable = NULL;
+    if (c->poll != NULL)
+        event_free(c->poll);
+    c->poll = NULL;
     if (c->bev != NULL)
         bufferevent_free(c->bev);
     c->bev = NULL;

@@ -48,7 +48,11 @@ struct conn {
 
     struct bufferevent *bev;
     struct event *readable; /* without TLS; with it libevent reads */
-    struct tls_peer peer;   /* with TLS */
+    struct event *poll;     /* takes the place of `readable` under a heavy stream */
+    bool polls;
+    unsigned n_frames; /* received since `counted_at` */
+    mono_t counted_at;
+    struct tls_peer peer; /* with TLS */
     struct event *deadline, *beat, *turn, *late;
     bool turn_pending, abort_pending, close_pending;
     mono_t hold_until; /* what is not urgent waits until then, */

@@ -3,6 +3,7 @@
 #include "io/amqp/channel.h"
 #include "io/amqp/codec.h"
 #include "io/amqp/conn_internal.h"
+#include "io/os/clock.h"
 
 #include <event2/bufferevent.h>
 #include <event2/event.h>
@@ -24,6 +25,7 @@ static bool may_go_on(const struct conn *c)
 
 static int handle_frame(struct conn *c, const struct codec_frame *f)
 {
+    c->n_frames++;
     if (f->type == AMQP_FRAME_HEARTBEAT)
         return f->channel == 0 ? 0 : ERR_PROTOCOL;
     if (f->channel == 0)
@@ -124,6 +126,27 @@ static void on_read(struct bufferevent *bev, void *arg)
     conn_leave(c);
 }
 
+/* Waking up for every few messages costs more than handling them. From about 8,000 messages a second on, the
+ * socket is read once per millisecond instead, which also lets the deliveries to workers go out together. */
+#define POLL_EVERY (1 * MONO_MS)
+#define COUNT_FOR  (4 * MONO_MS)
+enum { HEAVY_FRAMES = 96 };
+
+static void choose_polling(struct conn *c, bool left_unread)
+{
+    mono_t now = clock_now(), counted_for = now - c->counted_at;
+    if (counted_for < COUNT_FOR && !left_unread)
+        return;
+    bool heavy = !left_unread && c->n_frames * COUNT_FOR >= HEAVY_FRAMES * counted_for;
+    struct timeval every = mono_timeval(POLL_EVERY);
+    c->n_frames = 0;
+    c->counted_at = now;
+    if (heavy == c->polls || event_add(heavy ? c->poll : c->readable, heavy ? &every : NULL) < 0)
+        return;
+    event_del(heavy ? c->readable : c->poll);
+    c->polls = heavy;
+}
+
 /* Without TLS: libevent 2.1 would ask how much there is before it reads, and take 4 KiB at most. */
 static void on_readable(evutil_socket_t fd, short what, void *arg)
 {
@@ -133,7 +156,7 @@ static void on_readable(evutil_socket_t fd, short what, void *arg)
     life_enter(&c->life);
     for (int i = 0; more && i < READS_PER_TURN && may_go_on(c); i++) {
         size_t room = c->rx_bytes - c->n_rx; /* never 0: see fit_frame */
-        ssize_t n = recv(fd, c->rx + c->n_rx, room, MSG_DONTWAIT);
+        ssize_t n = recv(event_get_fd(c->readable), c->rx + c->n_rx, room, MSG_DONTWAIT);
         more = n == (ssize_t)room;
         if (n > 0)
             take_in(c, (size_t)n);
@@ -142,6 +165,8 @@ static void on_readable(evutil_socket_t fd, short what, void *arg)
         else if (errno != EAGAIN && errno != EINTR)
             on_socket_error(c, BEV_EVENT_ERROR);
     }
+    if (may_go_on(c) && c->readable != NULL)
+        choose_polling(c, more);
     conn_leave(c);
 }
 
@@ -152,7 +177,9 @@ static int start_reading(struct conn *c)
         return bufferevent_enable(c->bev, EV_READ) == 0 ? 0 : ERR_NOMEM;
     evutil_socket_t fd = bufferevent_getfd(c->bev);
     c->readable = event_new(c->base, fd, EV_READ | EV_PERSIST, on_readable, c);
-    return c->readable != NULL && event_add(c->readable, NULL) == 0 ? 0 : ERR_NOMEM;
+    c->poll = event_new(c->base, -1, EV_PERSIST, on_readable, c);
+    return c->readable != NULL && c->poll != NULL && event_add(c->readable, NULL) == 0 ? 0
+                                                                                       : ERR_NOMEM;
 }
 
 static void start_protocol(struct conn *c)
