@@ -26,9 +26,11 @@ static void check_parts(const char *address, const struct hostport *parts)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    char *address = strndup(size > 0 ? (const char *)data : "", size);
+    char *address = calloc(size + 1, 1);
     if (address == NULL)
         return 0;
+    if (size > 0)
+        memcpy(address, data, size);
     struct hostport parts;
     bool split = hostport_split(address, &parts);
     if (split != (strchr(address, ':') != NULL))

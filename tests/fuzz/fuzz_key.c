@@ -81,7 +81,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const char *input = (const char *)data;
     const char *line_end = size > 0 ? memchr(input, '\n', size) : NULL;
-    char *path = line_end != NULL ? strndup(input, (size_t)(line_end - input)) : NULL;
+    char *path = line_end != NULL ? calloc((size_t)(line_end - input) + 1, 1) : NULL;
+    if (path != NULL)
+        memcpy(path, input, (size_t)(line_end - input));
     if (path == NULL)
         return 0;
     struct text text = {line_end + 1, size - (size_t)(line_end + 1 - input)};

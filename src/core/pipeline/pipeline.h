@@ -178,15 +178,15 @@ void pipeline_report(struct pipeline *pl, const struct report *report, mono_t no
 
 /* Learns the duration of an acknowledged attempt, and scores its prediction. A duration above
  * max_duration_ms is counted as a report that is too long. */
-void pipeline_learn(struct pipeline *pl, const struct hb_lesson *sample, mono_t now);
+void pipeline_learn(struct pipeline *pl, const struct hb_lesson *l, mono_t now);
 
 /*
- * Records an attempt that failed after sample->duration_ms. The rule SEPT learns that duration if
+ * Records an attempt that failed after l->duration_ms. The rule SEPT learns that duration if
  * it exceeds the key's estimate: during an outage, short jobs hang until they give up, and other
  * jobs wait for their workers. A quick failure is ignored, because it would make a long job look
  * short. The paper's rule learns from no failure.
  */
-void pipeline_learn_failure(struct pipeline *pl, const struct hb_lesson *sample, mono_t now);
+void pipeline_learn_failure(struct pipeline *pl, const struct hb_lesson *l, mono_t now);
 
 /* Learns from a job in a log that predates this pipeline, as if the job had been submitted at `at`
  * and its duration had been known at once. The pipeline's statistics and the observer are not

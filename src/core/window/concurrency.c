@@ -224,7 +224,7 @@ uint32_t concurrency_rank(const struct concurrency *c, const struct flight *job)
     uint32_t rank = 1;
     for (const struct list *node = c->jobs.next; node != &job->link; node = node->next)
         if (++rank > RANK_SCAN)
-            return c->n_unacked;
+            break;
     return rank;
 }
 

@@ -119,7 +119,7 @@ void concurrency_start_over(struct concurrency *c, uint32_t slots);
 
 void concurrency_delivered(struct concurrency *c, struct flight *job, mono_t now);
 
-/* The job's position among the unacked ones, from 1. Beyond 1,024 it returns the number of unacked jobs. */
+/* The job's position among the unacked ones, from 1. It counts no further than 1,025. */
 uint32_t concurrency_rank(const struct concurrency *c, const struct flight *job);
 
 /* Learns from the ack of a job, before concurrency_removed. A baseline counts as evidence only if it has

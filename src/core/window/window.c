@@ -190,7 +190,7 @@ static void advance(struct window *w, struct window_bounds bounds, mono_t now)
     if (w->phase == WINDOW_BASELINE) {
         if (is_kept_wide(w, bounds))
             end_baseline(w, now);
-    } else if (retest_is_due(w, now) &&
+    } else if (w->stall == 0 && retest_is_due(w, now) &&
                (c->n_unacked == 0 ||
                 (bounds.least <= larger(c->slots / 2, 1) && w->n_acks >= w->floor_until))) {
         start_retest(w, now);
@@ -206,7 +206,8 @@ static mono_t patience(const struct window *w)
 {
     if (w->n_acks == 0)
         return STALL_STEP;
-    return STALL_STEP + 2 * concurrency_longest_running(&w->worker);
+    /* A batch that waited through a lull looks like a very long job, so the wait has a limit. */
+    return STALL_STEP + mono_min(2 * concurrency_longest_running(&w->worker), MOST_PAUSE);
 }
 
 static bool repeats_last_stall(const struct window *w)
@@ -265,8 +266,10 @@ static void end_stall(struct window *w, mono_t now)
 
 void window_delivered(struct window *w, struct flight *job, mono_t now)
 {
-    if (w->worker.n_unacked == 0)
+    if (w->worker.n_unacked == 0) {
+        w->baseline_since += now - mono_max(w->progress_at, w->baseline_since); /* idling is free */
         w->progress_at = now;
+    }
     concurrency_delivered(&w->worker, job, now);
     job->is_short = is_short(w, job);
     w->n_short += job->is_short;

@@ -3,7 +3,7 @@
  * should be no larger than what the worker can start. A window that is too small idles the worker, which is
  * worse, so every doubt widens it. The module is pure and allocates nothing.
  *
- * The window is the inferred concurrency (concurrency.h) plus a quarter, and more in these cases:
+ * The window is the inferred concurrency (concurrency.h) plus a quarter from three slots on, and more in these cases:
  *
  *   Probe.        At first, and then now and again, the consumer gets more jobs, to see whether it starts
  *                 them. Each success widens the probe, so a large or growing pool is found in a few rounds.

@@ -289,7 +289,14 @@ def workers_that_hold_too_much_are_told():
         with Daemon({**PROXY, "proxy.listen": address, "amqp.heartbeat": "1h", "intake.channels": 1, "intake.window": 30},
                     env=env) as daemon:
             oracle.publish(200)
-            with workers.AmqpWorkers(f"amqp://guest:guest@{address}/%2f", 2, prefetch=20):
+            with pika.BlockingConnection(pika.URLParameters(f"amqp://guest:guest@{address}/%2f?heartbeat=0")) as batcher:
+                channel = batcher.channel()
+                channel.basic_qos(prefetch_count=20)
+                for method, _, _ in channel.consume(oracle.WORK):
+                    if method.delivery_tag % 10 == 0:
+                        channel.basic_ack(method.delivery_tag, multiple=True)
+                    if method.delivery_tag == 200:
+                        break
                 wait_until(lambda: daemon.status()["intake"]["acked"] == 200, what="200 acks")
                 wait_until(lambda: daemon.status()["uptime_s"] > 2, what="a minute that has begun")
                 equal(daemon.status()["advice"], [], "advice before the minute is over")

@@ -146,9 +146,11 @@ def amqp_workers_get_the_short_ones_first():
         _publish(channel, ["slow"] + ["quick"] * 40 + ["slow"])
         wait_until(lambda: daemon.status()["broker"]["waiting"] == 42, what="all in the broker")
         equal(_serve_through(port, 42, prefetch=42), ["quick"] * 40 + ["slow"] * 2, "order of service")
+        wait_until(lambda: daemon.status()["broker"]["acked"] == 42, what="all acks")
+        learned = daemon.status()["predictor"]["learned"]
         _publish(channel, ["quick"] * 5)
         _serve_through(port, 5, prefetch=1)
-        wait_until(lambda: daemon.status()["predictor"]["learned"] == len(reports) + 5, what="what acks teach")
+        wait_until(lambda: daemon.status()["predictor"]["learned"] == learned + 5, what="what acks teach")
         equal(daemon.stop(), 0, "exit code")
 
 

@@ -1,6 +1,7 @@
 """The proxy infers each consumer's concurrency, and never starves a worker that runs well on plain RabbitMQ.
 
-The tests decide by what the proxy delivers and reports, not by how long that takes. tests/unit/core/test_window.c has the throughput.
+The tests decide by what the proxy delivers and reports, not by how long that takes.
+tests/unit/core/test_window.c has the throughput.
 """
 import contextlib
 import itertools
@@ -77,9 +78,11 @@ def the_rank_of_an_ack_shows_the_concurrency_in_status_and_top():
         equal((_consumer(daemon)["concurrency"], _consumer(daemon)["acks"]), (None, "unknown"), "before an ack")
         worker.ack(3)
         wait_until(lambda: _proxy(daemon)["acked"] == 1, what="the ack")
-        equal(_consumer(daemon), {"channel": 1, "prefetch": 6, "concurrency": 4, "window": 6, "in_flight": 5, "acks": "late"}, "row")
+        equal(_consumer(daemon),
+              {"channel": 1, "prefetch": 6, "concurrency": 4, "window": 6, "in_flight": 5, "acks": "late"}, "row")
         address = re.findall(r"event=http.up address=(\S+)", daemon.log())[-1]
-        with subprocess.Popen([harness.BUILD / "src/cli/harbinger", "top", "--http", address], stdout=subprocess.PIPE, text=True) as top:
+        with subprocess.Popen([harness.BUILD / "src/cli/harbinger", "top", "--http", address],
+                              stdout=subprocess.PIPE, text=True) as top:
             shown = next((line for line in itertools.islice(top.stdout, 60) if "concurrency" in line), "")
             top.kill()
         equal(shown.strip(), "prefetch 6, concurrency 4, window 6, acks late", "the line in top")

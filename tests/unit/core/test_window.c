@@ -149,7 +149,7 @@ START_TEST(the_belief_follows_a_pool_that_changes)
     const struct model_worker grows = {"grows",       2, 64, MIXED, .sigma = 0.05, .later = 16,
                                        .rounds = 2000};
     const struct model_worker shrinks = {"shrinks",     16,         64,           MIXED,
-                                         .sigma = 0.05, .later = 2, .rounds = 200};
+                                         .sigma = 0.05, .later = 2, .rounds = 800};
     ck_assert_uint_eq(model_run(&grows, true, false, 1).slots, 16);
     ck_assert_uint_eq(model_run(&shrinks, true, false, 1).slots, 2);
 }
