@@ -345,6 +345,12 @@ def crashed_queues_lose_nothing_and_what_was_nacked_is_published_again():
             for queue in (WORK, INTAKE) if backend is _RabbitMQ else (INTAKE,):
                 _crash_when(queue, 300)
                 producers.append(oracle.Producer(2 * LOAD, 2 * LOAD * len(producers)).done())
+                for _ in range(5 if queue == WORK else 0):  # the queue may have confirmed everything before its crash
+                    time.sleep(3)
+                    if side.daemon.status()["work"]["nacked"] > 0:
+                        break
+                    _crash_when(queue, 1)
+                    producers.append(oracle.Producer(2 * LOAD, 2 * LOAD * len(producers)).done())
             if backend is _RabbitMQ:
                 wait_until(lambda: side.daemon.status()["work"]["nacked"] > 0, what="nacked messages")
             ctl("close_all_connections", "so that they come")
