@@ -3,5 +3,6 @@ amqp:
   uri: amqp://guest:guest@127.0.0.1:5672/%2f
 intake:
   queue: harbinger.intake
+  create: true
 work:
   queue: harbinger.work

@@ -27,10 +27,12 @@
 #define CONF_MAX_LEVELS \
     10 /* RabbitMQ pays for each priority: docs/amqp.md, "What RabbitMQ does", 3 */
 #define CONF_MAX_SOURCES 8
-#define CONF_MAX_OPTIONS 128
+#define CONF_MAX_OPTIONS 160
 #define CONF_MAX_LABELS  10000
 #define CONF_MAX_WINDOW  200000u /* messages held on all channels of the intake */
 #define CONF_MAX_BYTES   (1u << 20)
+
+#define CONF_USUAL_ATTEMPTS 3
 
 #define CONF_LEVEL_AUTO (-1)
 #define CONF_PATH_AUTO  "auto"
@@ -43,7 +45,12 @@ enum conf_pause { CONF_PAUSE_AUTO, CONF_PAUSE_ALWAYS, CONF_PAUSE_NEVER };
 enum conf_dead { CONF_DEAD_DROP_OLDEST, CONF_DEAD_REFUSE };
 enum conf_topology { CONF_TOPOLOGY_DECLARE, CONF_TOPOLOGY_CHECK, CONF_TOPOLOGY_OFF };
 enum conf_routing_key { CONF_KEY_BOTH, CONF_KEY_ORIGINAL, CONF_KEY_QUEUE };
-enum conf_respect { CONF_RESPECT_NEVER, CONF_RESPECT_NONZERO, CONF_RESPECT_ALWAYS };
+enum conf_respect {
+    CONF_RESPECT_NEVER,
+    CONF_RESPECT_NONZERO,
+    CONF_RESPECT_ALWAYS,
+    CONF_RESPECT_AUTO
+};
 enum conf_summary { CONF_SUMMARY_MEDIAN, CONF_SUMMARY_P75, CONF_SUMMARY_MEAN };
 enum conf_log_format { CONF_LOG_TEXT, CONF_LOG_JSON };
 enum conf_source_kind {
@@ -128,6 +135,7 @@ struct conf {
 
     struct {
         char *queue;
+        bool create;
         unsigned channels; /* 0 = as the backend wants; conf_intake_channels resolves it */
         unsigned window;   /* the same; conf_channel_window */
         uint64_t window_bytes;
@@ -148,9 +156,9 @@ struct conf {
         mono_t aging_interval;
         struct conf_numbers weights; /* empty: strict; else one per level */
         enum conf_pause pause_when_behind;
-        mono_t ttl; /* 0 = for ever */
-        uint64_t max_attempts;
-        mono_t lease; /* 0 = no limit */
+        mono_t ttl;            /* 0 = for ever */
+        uint64_t max_attempts; /* 0 = the delivery limit, or CONF_USUAL_ATTEMPTS */
+        mono_t lease;          /* 0 = no limit */
         bool extendable_leases;
         mono_t history;
         uint64_t history_entries;
@@ -179,6 +187,7 @@ struct conf {
         uint64_t max_connection_bytes;
         unsigned max_window; /* 0: the window is inferred */
         bool narrow_windows;
+        bool serve_work_queue;
         bool celery_acks_late, barrier, allow_guest;
     } proxy; /* with the harbinger backend */
 

@@ -37,7 +37,8 @@ void conf_broker_options(const struct conf *c, struct hb_broker_options *out)
         out->weights[i] = (uint16_t)c->broker.weights.v[i];
     out->pause = pause_of(c->broker.pause_when_behind);
     out->ttl_ns = c->broker.ttl;
-    out->max_attempts = (uint32_t)c->broker.max_attempts;
+    out->max_attempts =
+        c->broker.max_attempts > 0 ? (uint32_t)c->broker.max_attempts : CONF_USUAL_ATTEMPTS;
     out->lease_ns = c->broker.lease;
     out->extendable_leases = c->broker.extendable_leases;
     out->history_ns = c->broker.history;

@@ -147,7 +147,8 @@ static bool check_levels_by_hand(const struct conf *c, struct conf_errors *error
                  "policy: paper, or mode: shadow or predictive");
         fine = false;
     }
-    if (c->broker.order == CONF_ORDER_AUTO && c->work.respect_priority != CONF_RESPECT_NEVER) {
+    if (c->broker.order == CONF_ORDER_AUTO && c->work.respect_priority != CONF_RESPECT_NEVER &&
+        c->work.respect_priority != CONF_RESPECT_AUTO) {
         disagree(c, errors, "work.respect_priority", "policy",
                  "work.respect_priority: priorities set levels, which policy sept looks at only "
                  "with broker.order: levels");

@@ -11,7 +11,7 @@ static const char *const pause_names[] = {"auto", "always", "never", NULL};
 static const char *const dead_names[] = {"drop_oldest", "refuse_submits", NULL};
 static const char *const topology_names[] = {"declare", "check", "off", NULL};
 static const char *const routing_key_names[] = {"both", "original", "queue", NULL};
-static const char *const respect_names[] = {"never", "nonzero", "always", NULL};
+static const char *const respect_names[] = {"never", "nonzero", "always", "auto", NULL};
 static const char *const summary_names[] = {"median", "p75", "mean", NULL};
 static const char *const log_names[] = {"error", "warning", "info", "debug", NULL};
 static const char *const format_names[] = {"text", "json", NULL};
@@ -83,6 +83,9 @@ static const struct conf_option rows[] = {
 
     {ROW("intake.queue", TEXT, intake.queue, "harbinger.intake"), .syntax = CONF_S_NAME, MINIMAL,
      HELP("Queue that producers publish to.")},
+    {ROW("intake.create", BOOL, intake.create, "true"), MINIMAL,
+     HELP("Whether Harbinger creates a missing intake. With false it waits until the application has declared the queue, "
+          "so that the application's own arguments apply.")},
     {ROW("intake.channels", UNSIGNED, intake.channels, "0"), RANGE("0", "32"),
      HELP("Channels that consume: what is held long and acked in any order costs RabbitMQ less on several. 0 = 8 with "
           "the harbinger backend, else 1. Unless the intake is known to be a classic queue, one channel holds the windows "
@@ -112,8 +115,10 @@ static const struct conf_option rows[] = {
           "of work.queue, or both, so that a binding on either matches. Ignored with work.exchange.")},
     {ROW("work.priorities", NUMBERS, work.priorities, "[]"), RANGE("0", "255"), .example = "[9, 5, 1]",
      HELP("AMQP priority of each level, shortest work first; [] = levels-1 down to 0.")},
-    {ROW("work.respect_priority", ENUM, work.respect_priority, "never"), .names = respect_names, R,
-     HELP("When a message that came with a priority keeps it.")},
+    {ROW("work.respect_priority", ENUM, work.respect_priority, "auto"), .names = respect_names, R,
+     HELP("What a producer's priority does. auto = if the intake is a priority queue, higher priorities go first, and short "
+          "jobs go first within each priority. always = the priority replaces the job's level; nonzero = the same, except "
+          "for priority 0; never = it is ignored.")},
     {ROW("work.impersonate", BOOL, work.impersonate, "false"),
      HELP("Keep the property user_id; the sidecar's RabbitMQ user must have the tag impersonator.")},
 
@@ -141,8 +146,9 @@ static const struct conf_option rows[] = {
      HELP("Whether aging waits while the level above is behind with promoted messages; auto = with weights.")},
     {ROW("broker.ttl", DURATION, broker.ttl, "0"), RANGE("0", "365d"),
      HELP("A message without an expiration of its own is parked when it was not handled for so long; 0 = never.")},
-    {ROW("broker.max_attempts", U64, broker.max_attempts, "3"), RANGE("1", "1000000"),
-     HELP("A message is parked when this many attempts at it have failed.")},
+    {ROW("broker.max_attempts", U64, broker.max_attempts, "0"), RANGE("0", "1000000"),
+     HELP("A job is parked when this many attempts have failed. 0 = the intake's delivery limit applies if it has one; "
+          "otherwise 3, but no job is parked in shadow mode, or while many jobs fail and none succeeds.")},
     {ROW("broker.lease", DURATION, broker.lease, "30s"), RANGE("0", "365d"),
      HELP("Time that a worker has for a message over gRPC; then the attempt has failed. 0 = no limit. Over AMQP it has as "
           "long as its connection lasts.")},
@@ -217,6 +223,9 @@ static const struct conf_option rows[] = {
           "itself when a worker runs several tasks at once.")},
     {ROW("proxy.barrier", BOOL, proxy.barrier, "true"),
      HELP("Acks wait until what their channel has published before has reached RabbitMQ, as on RabbitMQ alone.")},
+    {ROW("proxy.serve_work_queue", BOOL, proxy.serve_work_queue, "true"),
+     HELP("Whether workers that consume work.queue by name get the intake's jobs too. Read permission on work.queue is "
+          "then enough to get them. With false, Harbinger does not use or create that queue.")},
     {ROW("proxy.allow_guest", BOOL, proxy.allow_guest, "false"),
      HELP("Whether user guest may come from other machines, which RabbitMQ itself refuses. So may AMQP 1.0 then: there "
           "the proxy does not see who logs in.")},

@@ -47,6 +47,7 @@ static enum pipeline_respect respect_of(enum conf_respect respect)
     switch (respect) {
     case CONF_RESPECT_NONZERO: return PIPELINE_RESPECT_NONZERO;
     case CONF_RESPECT_ALWAYS: return PIPELINE_RESPECT_ALWAYS;
+    case CONF_RESPECT_AUTO: /* the backends apply it, and levels stay as they are */
     case CONF_RESPECT_NEVER: break;
     }
     return PIPELINE_RESPECT_NEVER;

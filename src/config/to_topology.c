@@ -79,15 +79,18 @@ void topology_of(const struct conf *c, struct topology_of *out)
     *out = (struct topology_of){.n = 0};
     /* The intake is the application's queue: created with the vhost's default type, it equals what the
      * application declares later. */
-    add(out, (struct topology_object){
-                 .kind = TOPOLOGY_QUEUE, .name = c->intake.queue, .any_arguments = true});
+    add(out, (struct topology_object){.kind = TOPOLOGY_QUEUE,
+                                      .name = c->intake.queue,
+                                      .any_arguments = true,
+                                      .must_exist = !c->intake.create,
+                                      .may_be_missing = !c->intake.create});
     add(out, (struct topology_object){.kind = TOPOLOGY_QUEUE,
                                       .name = c->parked.queue,
                                       .any_arguments = true,
                                       .creation = TOPOLOGY_AS_FIRST});
     if (c->backend == CONF_BACKEND_RABBITMQ)
         add_destination(c, out);
-    else if (c->proxy.listen[0] != '\0')
+    else if (c->proxy.listen[0] != '\0' && c->proxy.serve_work_queue)
         add_work_queue(c, out);
     add_reports(c, out);
 }

@@ -27,18 +27,54 @@ bool queue_probe_take(enum queue_probe *probe, const struct difference *d, struc
     return true;
 }
 
+static struct queue_number number_of(const struct shape *shape, const char *name)
+{
+    const struct shape_extra *x = shape_find(shape, name);
+    bool is_set = x != NULL && x->kind == SHAPE_NUMBER;
+    return (struct queue_number){is_set, is_set ? x->number : 0};
+}
+
 struct queue_facts queue_facts_of(enum topology_queue_type type, const struct shape *shape)
 {
-    const struct shape_extra *limit = shape_find(shape, "x-delivery-limit");
     const struct shape_extra *single = shape_find(shape, "x-single-active-consumer");
-    bool limited = limit != NULL && limit->kind == SHAPE_NUMBER;
+    struct queue_number limit = number_of(shape, "x-delivery-limit");
+    int64_t priority = type == TOPOLOGY_CLASSIC ? number_of(shape, "x-max-priority").value : 0;
     return (struct queue_facts){
         .type = type,
         .auto_delete = shape->auto_delete,
         .single_active = single != NULL && single->number != 0,
-        .has_delivery_limit = limited,
-        .delivery_limit = limited ? limit->number : 0,
+        .has_delivery_limit = limit.is_set,
+        .delivery_limit = limit.value,
+        .message_ttl_ms = number_of(shape, "x-message-ttl"),
+        .max_length = number_of(shape, "x-max-length"),
+        .max_length_bytes = number_of(shape, "x-max-length-bytes"),
+        .consumer_timeout_ms = number_of(shape, "x-consumer-timeout"),
+        .max_priority = priority < UINT8_MAX ? (uint8_t)priority : UINT8_MAX,
     };
+}
+
+enum { QUORUM_STANDARD_PRIORITY = 4, QUORUM_HIGHEST_PRIORITY = 31 };
+
+struct queue_priorities queue_priorities_of(const struct queue_facts *facts,
+                                            struct server_version v)
+{
+    if (facts->max_priority > 0)
+        return (struct queue_priorities){PRIORITIES_STRICT, facts->max_priority, 0};
+    if (facts->type != TOPOLOGY_QUORUM || !server_version_at_least(v, 4, 0))
+        return (struct queue_priorities){PRIORITIES_NONE, 0, 0};
+    if (server_version_at_least(v, 4, 3))
+        return (struct queue_priorities){PRIORITIES_STRICT, QUORUM_HIGHEST_PRIORITY,
+                                         QUORUM_STANDARD_PRIORITY};
+    return (struct queue_priorities){PRIORITIES_TWO, 1, QUORUM_STANDARD_PRIORITY};
+}
+
+uint8_t queue_priority_rank(struct queue_priorities p, int64_t priority)
+{
+    if (priority < 0)
+        priority = p.standard;
+    if (p.kind == PRIORITIES_TWO)
+        return priority > p.standard;
+    return priority < p.highest ? (uint8_t)priority : p.highest;
 }
 
 const char *queue_quorum_priorities(struct server_version v, int64_t highest)

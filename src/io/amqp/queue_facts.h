@@ -26,14 +26,28 @@
  * from a plugin. */
 enum topology_queue_type { TOPOLOGY_UNKNOWN, TOPOLOGY_CLASSIC, TOPOLOGY_QUORUM, TOPOLOGY_STREAM };
 
-/* All zero when nothing could be seen. Policies are never visible over AMQP. */
+/* A numeric setting of a queue. */
+struct queue_number {
+    bool is_set;
+    int64_t value;
+};
+
+/* The rules that RabbitMQ applies to a queue. All zero when nothing could be seen. AMQP shows the arguments
+ * to a user with configure permission, and policies to nobody. */
 struct queue_facts {
     enum topology_queue_type type;
+    bool missing;         /* RabbitMQ has no such queue */
+    bool away;            /* its node or its process is down */
+    bool exclusive;       /* it belongs to another connection */
+    bool arguments_known; /* so a rule that is not set below is not an argument */
+    bool policies_known;  /* the values below include what policies set */
+
     bool auto_delete;
-    bool single_active;      /* x-single-active-consumer */
-    bool has_delivery_limit; /* the argument x-delivery-limit was seen */
-    int64_t
-        delivery_limit; /* its value; a negative one means unlimited only from RabbitMQ 4.0 on */
+    bool single_active;
+    bool has_delivery_limit; /* it is set explicitly; RabbitMQ 4's default does not count */
+    int64_t delivery_limit;  /* a negative value means unlimited only from RabbitMQ 4.0 on */
+    struct queue_number message_ttl_ms, max_length, max_length_bytes, consumer_timeout_ms;
+    uint8_t max_priority; /* x-max-priority of a classic queue; 0 if it has none */
 };
 
 enum queue_probe { QUEUE_PROBE_NONE, QUEUE_PROBE_TYPE, QUEUE_PROBE_UNTYPED };
@@ -51,6 +65,21 @@ bool queue_probe_take(enum queue_probe *probe, const struct difference *d, struc
 
 /* The facts of a queue of this type and shape. */
 struct queue_facts queue_facts_of(enum topology_queue_type type, const struct shape *shape);
+
+/* How a queue orders messages by their `priority` property. */
+struct queue_priorities {
+    enum { PRIORITIES_NONE, PRIORITIES_STRICT, PRIORITIES_TWO } kind;
+    uint8_t highest;  /* the highest rank */
+    uint8_t standard; /* the priority of a message without one */
+};
+
+/* With PRIORITIES_TWO, RabbitMQ serves this many high messages for each normal one. */
+enum { QUEUE_HIGH_PER_NORMAL = 2 };
+
+struct queue_priorities queue_priorities_of(const struct queue_facts *facts,
+                                            struct server_version v);
+/* A message's rank from 0 to `highest`; higher ranks go first. `priority` is negative if the message has none. */
+uint8_t queue_priority_rank(struct queue_priorities p, int64_t priority);
 
 /* Adds the arguments for a new queue that keeps messages as safely as a queue of type `like`, however often
  * they are returned. */

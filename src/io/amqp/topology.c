@@ -40,8 +40,9 @@ struct topology {
     struct shape shape;            /* of the current object */
     enum queue_probe probe;        /* sent with the next comparison of the current queue */
     enum topology_queue_type type; /* of the current queue, as far as it is known */
-    enum topology_queue_type first_type; /* of the first object */
-    uint32_t n_ready;                    /* of the current queue */
+    enum topology_queue_type first_type;  /* of the first object */
+    uint32_t n_ready;                     /* of the current queue */
+    bool missing, away, exclusive, whole; /* the current object */
     struct buf problems, warnings, notes, unmet;
     bool no_memory, done;
 };
@@ -245,6 +246,17 @@ static bool take_difference(struct topology *t, const char *words)
 
 static void ask(struct topology *t);
 
+/* A queue that is away will come back with the rules that it had. */
+static void note_facts(const struct topology *t, struct queue_facts *facts)
+{
+    if (!t->away)
+        *facts = queue_facts_of(t->type, &t->shape);
+    facts->missing = t->missing;
+    facts->away = t->away;
+    facts->exclusive = t->exclusive;
+    facts->arguments_known = facts->arguments_known || t->whole;
+}
+
 static void next_object(struct topology *t)
 {
     if (t->job.found != NULL) {
@@ -252,7 +264,8 @@ static void next_object(struct topology *t)
         t->job.found[t->at].type = t->type;
     }
     if (t->job.facts != NULL)
-        t->job.facts[t->at] = queue_facts_of(t->type, &t->shape);
+        note_facts(t, &t->job.facts[t->at]);
+    t->missing = t->away = t->exclusive = t->whole = false;
     if (t->at == 0)
         t->first_type = t->type;
     t->at++;
@@ -291,6 +304,7 @@ static void finish_object(struct topology *t)
         t->type = TOPOLOGY_CLASSIC;
     else if (configured != NULL)
         t->type = queue_type_named(text_of(configured));
+    t->whole = true;
     if (t->job.found != NULL)
         t->job.found[t->at].exists = t->job.found[t->at].whole = true;
     next_object(t);
@@ -375,6 +389,7 @@ static bool is_away(const struct loss *why)
 
 static void tell_away(struct topology *t, const char *said)
 {
+    t->away = true;
     if (current(t)->optional) /* its queue has been reported already */
         return;
     if (t->result == TOPOLOGY_OK)
@@ -399,7 +414,9 @@ static void on_refused(struct topology *t, const struct loss *why)
             start_creating(t);
             return;
         }
-        problem(t, TOPOLOGY_MISSING);
+        t->missing = true;
+        if (!o->may_be_missing)
+            problem(t, TOPOLOGY_MISSING);
     } else if (t->step == EXISTS && why->code == 403 && !o->optional) {
         line(t, &t->notes,
              "is assumed to exist: this RabbitMQ shows it only to a user with a permission on it "
@@ -415,7 +432,8 @@ static void on_refused(struct topology *t, const struct loss *why)
     } else if (t->step == COMPARE && why->code == 403) {
         line(t, &t->notes,
              "exists; its arguments cannot be compared without the right to configure it");
-    } else if (t->step == COMPARE && why->code == 405) {
+    } else if (why->code == 405 && (t->step == COMPARE || is_users_own(o))) {
+        t->exclusive = true;
         line(t, &t->notes, "exists, and is exclusive to another connection");
     } else {
         problem(t, said);

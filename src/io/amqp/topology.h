@@ -74,6 +74,7 @@ struct topology_object {
     bool any_arguments;      /* a queue of the user's own: only that it exists matters, whatever its
                                 arguments */
     bool must_exist;         /* never created: missing is a problem under declare too */
+    bool may_be_missing;     /* if it is missing and not created, only its facts say so */
     bool auto_delete;        /* of an exchange */
     bool optional;           /* a failure is no problem: see topology_report.unmet */
     enum topology_creation creation;
