@@ -45,6 +45,7 @@ enum conf_pause { CONF_PAUSE_AUTO, CONF_PAUSE_ALWAYS, CONF_PAUSE_NEVER };
 enum conf_dead { CONF_DEAD_DROP_OLDEST, CONF_DEAD_REFUSE };
 enum conf_topology { CONF_TOPOLOGY_DECLARE, CONF_TOPOLOGY_CHECK, CONF_TOPOLOGY_OFF };
 enum conf_routing_key { CONF_KEY_BOTH, CONF_KEY_ORIGINAL, CONF_KEY_QUEUE };
+enum conf_work_type { CONF_WORK_CLASSIC, CONF_WORK_QUORUM };
 enum conf_respect {
     CONF_RESPECT_NEVER,
     CONF_RESPECT_NONZERO,
@@ -194,6 +195,7 @@ struct conf {
     struct {
         char *queue;
         char *exchange; /* "" = the default exchange with the queue's name */
+        enum conf_work_type type;
         enum conf_routing_key routing_key;
         struct conf_numbers priorities; /* empty, or one per level; conf_priority resolves it */
         enum conf_respect respect_priority;

@@ -10,6 +10,7 @@ static const char *const order_names[] = {"auto", "levels", "fifo", NULL};
 static const char *const pause_names[] = {"auto", "always", "never", NULL};
 static const char *const dead_names[] = {"drop_oldest", "refuse_submits", NULL};
 static const char *const topology_names[] = {"declare", "check", "off", NULL};
+static const char *const work_type_names[] = {"classic", "quorum", NULL};
 static const char *const routing_key_names[] = {"both", "original", "queue", NULL};
 static const char *const respect_names[] = {"never", "nonzero", "always", "auto", NULL};
 static const char *const summary_names[] = {"median", "p75", "mean", NULL};
@@ -108,6 +109,9 @@ static const struct conf_option rows[] = {
 
     {ROW("work.queue", TEXT, work.queue, "harbinger.work"), .syntax = CONF_S_NAME, MINIMAL,
      HELP("Priority queue that workers consume from.")},
+    {ROW("work.type", ENUM, work.type, "classic"), .names = work_type_names,
+     HELP("Type of work.queue when the rabbitmq backend creates it. A quorum queue is replicated and takes over the intake's "
+          "delivery limit. It has no priorities before RabbitMQ 4.0, and only two before 4.3.")},
     {ROW("work.exchange", TEXT, work.exchange, ""), .syntax = CONF_S_NAME_OR_EMPTY, .example = "tasks",
      HELP("Exchange to publish to with the original routing key; \"\" = straight into work.queue.")},
     {ROW("work.routing_key", ENUM, work.routing_key, "both"), .names = routing_key_names,

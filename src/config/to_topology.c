@@ -1,5 +1,7 @@
 #include "config/to_topology.h"
 
+#include "config/work_queue.h"
+
 #define REPORTS_MAX_LENGTH 100000
 #define REPORTS_TTL_MS     600000
 
@@ -10,16 +12,33 @@ static void add(struct topology_of *t, struct topology_object object)
 
 /* The proxy's consumers stand on the work queue, which is normally empty and may be of any kind. Where it is made, it is
  * made as the other backend needs it, so that one can change over. */
-static void add_work_queue(const struct conf *c, struct topology_of *t)
+static void add_stand_in(const struct conf *c, struct topology_of *t)
 {
     unsigned highest = conf_highest_priority(c);
     t->work_args[0] = (struct topology_arg){.name = "x-max-priority", .number = highest};
     add(t, (struct topology_object){.kind = TOPOLOGY_QUEUE,
                                     .name = c->work.queue,
-                                    .any_arguments = c->backend != CONF_BACKEND_RABBITMQ,
+                                    .any_arguments = true,
                                     .creation = TOPOLOGY_AS_CLASSIC,
                                     .args = t->work_args,
                                     .n_args = highest > 0 ? 1 : 0,
+                                    .option = "work.queue"});
+}
+
+static void inherit(const void *ctx, struct server_version version, struct shape *shape)
+{
+    const struct topology_of *t = ctx;
+    struct work_view view = {.conf = t->conf, .intake = t->intake_facts, .version = version};
+    work_queue_shape(&view, shape);
+}
+
+static void add_work_queue(const struct conf *c, struct topology_of *t)
+{
+    t->work_facts = &t->facts[t->n];
+    add(t, (struct topology_object){.kind = TOPOLOGY_QUEUE,
+                                    .name = c->work.queue,
+                                    .inherit = inherit,
+                                    .inherit_ctx = t,
                                     .option = "work.queue"});
 }
 
@@ -76,7 +95,8 @@ static void add_reports(const struct conf *c, struct topology_of *t)
 
 void topology_of(const struct conf *c, struct topology_of *out)
 {
-    *out = (struct topology_of){.n = 0};
+    static const struct queue_facts unknown;
+    *out = (struct topology_of){.conf = c, .intake_facts = &out->facts[0], .work_facts = &unknown};
     /* The intake is the application's queue: created with the vhost's default type, it equals what the
      * application declares later. */
     add(out, (struct topology_object){.kind = TOPOLOGY_QUEUE,
@@ -91,6 +111,6 @@ void topology_of(const struct conf *c, struct topology_of *out)
     if (c->backend == CONF_BACKEND_RABBITMQ)
         add_destination(c, out);
     else if (c->proxy.listen[0] != '\0' && c->proxy.serve_work_queue)
-        add_work_queue(c, out);
+        add_stand_in(c, out);
     add_reports(c, out);
 }

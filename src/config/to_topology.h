@@ -14,11 +14,16 @@ struct topology_of {
     struct topology_object objects[TOPOLOGY_OF_MAX]; /* the intake first */
     struct queue_facts facts[TOPOLOGY_OF_MAX];       /* filled in by topology_run */
     size_t n;
+    const struct conf *conf;
+    /* What a new work queue inherits. It is facts[0], unless the owner points it to facts of its own. */
+    const struct queue_facts *intake_facts;
+    const struct queue_facts
+        *work_facts; /* all zero unless the rabbitmq backend has a work queue */
     struct topology_arg work_args[1], report_args[3];
     char route_exchange[ROUTE_NAME_BYTES]; /* "" when the configuration has none */
 };
 
-/* Borrows texts of `c`. The result points into itself: it must not be moved. */
+/* Borrows `c`. The result points into itself: it must not be moved. */
 void topology_of(const struct conf *c, struct topology_of *out);
 
 #endif

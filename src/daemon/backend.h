@@ -29,6 +29,7 @@ struct listeners;
 struct log_sink;
 struct message;
 struct pipeline;
+struct queue_facts;
 struct topology_report;
 
 /* What a queue lends to its backend. All of it outlives the backend, except the listeners: they are
@@ -38,7 +39,10 @@ struct backend_context {
     const struct log_sink *log;
     struct link *consume, *publish;
     struct pipeline *pipeline;
-    struct listeners *listeners; /* may be NULL if no workers are to be served */
+    const struct queue_facts *facts; /* of the intake; always current */
+    struct listeners *listeners;     /* may be NULL if no workers are to be served */
+
+    const struct queue_facts *work_facts; /* of work.queue; all zero if it is not checked */
 
     /* Called before a job is published for workers at RabbitMQ, with its header x-harbinger-id. May be NULL. */
     void (*on_forward)(void *ctx, const struct message *m, struct text report_id);

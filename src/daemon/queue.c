@@ -304,6 +304,8 @@ static int make_parts(struct queue *q, struct err *err)
                                       .publish = o->publish,
                                       .pipeline = q->pipeline,
                                       .listeners = o->listeners,
+                                      .facts = facts_of(q),
+                                      .work_facts = q->topology.work_facts,
                                       .on_forward = on_forward,
                                       .ctx = q};
     return backend_new(&context, &q->backend, err);

@@ -16,6 +16,7 @@ fuzz_targets = {
   'broker': broker_dep,
   'config': config_dep,
   'copy': declare_dependency(sources: files('../../src/daemon/intake/copy.c'), dependencies: amqp_dep), # not the whole daemon
+  'deaths': declare_dependency(sources: files('../../src/daemon/backend/deaths.c'), dependencies: amqp_dep),
   'h2': rpc_world_dep,
   'hostport': wire_dep,
   'http': http_dep,

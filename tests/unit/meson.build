@@ -76,10 +76,13 @@ unit_tests = {
     'conf_from': config_dep,
     'conf_yaml': config_dep,
     'to_pipeline': config_dep,
+    'work_queue': config_dep,
   },
   'daemon': {
     'advice': daemon_dep,
     'rewrite': daemon_dep,
+    'handover': daemon_dep,
+    'republish_rules': daemon_dep,
     'republish_breaker': daemon_dep,
     'logfile': daemon_dep,
     'redelivery_index': daemon_dep,

@@ -22,6 +22,8 @@ struct queue_depth {
     mono_t asked_at;
     mono_t not_before;
     struct queue_depth_value size; /* valid while `known` is set */
+    void (*on_answer)(void *ctx);  /* may be NULL */
+    void *ctx;
 };
 
 int queue_depth_new(struct link *l, const char *queue, struct queue_depth **out)
@@ -43,6 +45,18 @@ void queue_depth_free(struct queue_depth *q)
     free(q);
 }
 
+void queue_depth_notify(struct queue_depth *q, void (*on_answer)(void *ctx), void *ctx)
+{
+    q->on_answer = on_answer;
+    q->ctx = ctx;
+}
+
+static void tell(const struct queue_depth *q)
+{
+    if (q->on_answer != NULL)
+        q->on_answer(q->ctx);
+}
+
 static void on_answer(void *ctx, const amqp_method_t *reply)
 {
     struct queue_depth *q = ctx;
@@ -51,6 +65,7 @@ static void on_answer(void *ctx, const amqp_method_t *reply)
         (struct queue_depth_value){.waiting = ok->message_count, .consumers = ok->consumer_count};
     q->asking = false;
     q->known = true;
+    tell(q);
 }
 
 static void on_closed(void *ctx, const struct loss *why)
@@ -59,8 +74,10 @@ static void on_closed(void *ctx, const struct loss *why)
     channel_free(q->ch);
     q->ch = NULL;
     q->asking = q->known = false;
-    if (why->kind == LOSS_CHANNEL)
-        q->not_before = clock_now() + REFUSED_FOR;
+    if (why->kind != LOSS_CHANNEL)
+        return;
+    q->not_before = clock_now() + REFUSED_FOR;
+    tell(q);
 }
 
 static int ask(struct queue_depth *q)
@@ -74,14 +91,20 @@ static int ask(struct queue_depth *q)
     return r < 0 ? r : channel_call(q->ch, AMQP_QUEUE_DECLARE_METHOD, &declare, on_answer);
 }
 
-void queue_depth_look(struct queue_depth *q, mono_t now)
+bool queue_depth_look(struct queue_depth *q, mono_t now)
 {
     if (q->asking && now - q->asked_at >= ANSWER_FOR)
         q->known = false;
     if (q->asking || now < q->not_before || ask(q) < 0)
-        return;
+        return false;
     q->asking = true;
     q->asked_at = now;
+    return true;
+}
+
+void queue_depth_hurry(struct queue_depth *q)
+{
+    q->not_before = 0;
 }
 
 bool queue_depth_value(const struct queue_depth *q, struct queue_depth_value *out)

@@ -28,8 +28,13 @@ int queue_depth_new(struct link *l, const char *queue, struct queue_depth **out)
 /* Call it before the link is freed. NULL does nothing. */
 void queue_depth_free(struct queue_depth *q);
 
-/* Sends a request, unless one is in flight or RabbitMQ has recently refused one. */
-void queue_depth_look(struct queue_depth *q, mono_t now);
+/* From now on, `on_answer` is called when RabbitMQ has answered or refused a request. */
+void queue_depth_notify(struct queue_depth *q, void (*on_answer)(void *ctx), void *ctx);
+
+/* Sends a request, unless one is in flight or RabbitMQ has recently refused one. Returns whether it did. */
+bool queue_depth_look(struct queue_depth *q, mono_t now);
+/* Ends the pause after a refusal. Call it when the queue may have been created. */
+void queue_depth_hurry(struct queue_depth *q);
 
 /* Returns false while the depth is unknown: there is no connection, the queue does not exist, or a
  * request has been unanswered for 10 s. */

@@ -2,6 +2,9 @@
  * `backend: rabbitmq`. Each job is published into a RabbitMQ priority queue, with a priority that follows
  * from its level. RabbitMQ then orders the jobs and delivers them.
  *
+ * The job keeps the intake's rules (republish_rules.h), a work queue with a length limit gets only what fits
+ * (republish_room.h), and nothing is taken from workers that have not moved (handover.h).
+ *
  * A delivery is acked at the intake only after RabbitMQ has confirmed the publish and has not returned it.
  * Failures are handled as follows.
  *

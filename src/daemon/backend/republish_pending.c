@@ -50,6 +50,13 @@ void pending_settle(struct pending *job, enum delivery_outcome how)
     delivery_settle(d, how);
 }
 
+void pending_expire(struct pending *job)
+{
+    struct delivery *d = job->delivery;
+    pending_free(job);
+    delivery_expire(d);
+}
+
 void lane_put(struct list *lane, struct pending *job)
 {
     list_remove(&job->lane);

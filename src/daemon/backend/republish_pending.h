@@ -46,6 +46,9 @@ void pending_free(struct pending *job);
 /* Frees the job and settles its delivery. */
 void pending_settle(struct pending *job, enum delivery_outcome how);
 
+/* Frees the job and has RabbitMQ expire its delivery. */
+void pending_expire(struct pending *job);
+
 static inline struct text pending_id(const struct pending *job)
 {
     return (struct text){job->text, job->n_id};

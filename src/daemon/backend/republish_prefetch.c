@@ -12,13 +12,14 @@ static uint32_t depth_when_full(const struct work_stats *work, uint32_t before,
         return before;
     if (work->depth.waiting < before)
         return 0;
-    return work->failing && intake_stats(intake)->unacked > 0 ? work->depth.waiting : before;
+    bool stalled = work->failing || work->full;
+    return stalled && intake_stats(intake)->unacked > 0 ? work->depth.waiting : before;
 }
 
 /* Behind work.exchange, a job that waits for its own queue must not keep the others out. */
 static uint32_t forwardable_at_once(const struct backend_stats *s, bool has_exchange)
 {
-    if (s->work.confirmed > 0 && !s->work.failing)
+    if (s->work.confirmed > 0 && !s->work.failing && !s->work.full)
         return COPIER_WINDOW + (uint32_t)s->parking.n_stuck;
     size_t waiting = has_exchange ? s->work.n_resend + s->work.n_suspects + s->parking.n_stuck : 0;
     return waiting < COPIER_WINDOW ? 1 + (uint32_t)waiting : COPIER_WINDOW;

@@ -1,5 +1,6 @@
 #include "daemon/backend/rewrite.h"
 
+#include "daemon/backend/deaths.h"
 #include "io/amqp/wire.h"
 
 #include <harbinger/predictor.h>
@@ -8,11 +9,9 @@
 
 #define TEXT(literal) (literal), sizeof(literal) - 1
 
-static const struct text removed[] = {
-    {TEXT("CC")},
-    {TEXT("BCC")},
-    /* Only where there is no room: dead-lettering has added them to headers that may have filled a frame. */
-    {TEXT("x-death")},
+/* Dead-lettering has added these to headers that may have filled a frame. */
+static const struct text death_headers[] = {
+    {TEXT(X_DEATH)},
     {TEXT("x-first-death-exchange")},
     {TEXT("x-first-death-queue")},
     {TEXT("x-first-death-reason")},
@@ -20,7 +19,6 @@ static const struct text removed[] = {
     {TEXT("x-last-death-queue")},
     {TEXT("x-last-death-reason")},
 };
-enum { N_ALWAYS_REMOVED = 2 };
 
 /* Of a reason, beside short properties alone: with them all it fits the smallest frame. */
 #define SHORT_REASON_BYTES 255
@@ -47,7 +45,7 @@ static bool tells_address(const struct rewrite *o)
 
 /* The headers that we add. */
 struct additions {
-    struct header headers[13];
+    struct header headers[16];
     size_t n;
     char level[4], left_out[4];
     char bcc[5 + 255]; /* an array of one string */
@@ -88,9 +86,15 @@ static void add_all(struct additions *a, const struct rewrite *o, const struct p
     }
     if (!o->impersonate && user_id.p != NULL)
         add(a, X_HARBINGER_USER_ID, user_id);
-    if (!in_place && props_header(props, removed[0], &cc)) {
+    if (!in_place && props_header(props, text_of("CC"), &cc)) {
         cc.name = text_of(X_HARBINGER_CC);
         a->headers[a->n++] = cc;
+    }
+    if (o->producer_priority.n > 0)
+        add(a, X_HARBINGER_PRIORITY, o->producer_priority);
+    if (o->deaths.n > 0) {
+        a->headers[a->n++] = (struct header){text_of(X_DEATH), 'A', o->deaths};
+        a->headers[a->n++] = (struct header){text_of(X_HARBINGER_DEATHS), 'A', o->deaths};
     }
     if (o->parked_reason == NULL)
         return;
@@ -101,11 +105,34 @@ static void add_all(struct additions *a, const struct rewrite *o, const struct p
     add(a, X_HARBINGER_PARKED_REASON, parked_reason);
 }
 
+enum { MAX_REMOVED = 4 + ARRAY_SIZE(death_headers) };
+
+/* Lists the headers that are removed besides our own, and returns their number. */
+static size_t list_removed(const struct rewrite *o, enum rewrite_form form,
+                           struct text out[MAX_REMOVED])
+{
+    size_t n = 0;
+    out[n++] = text_of("CC");
+    out[n++] = text_of("BCC");
+    if (o->drop_delivery_count) {
+        out[n++] = text_of("x-delivery-count");
+        out[n++] = text_of("x-acquired-count");
+    }
+    if (o->parked_reason != NULL && form == REWRITE_LEAST) {
+        memcpy(out + n, death_headers, sizeof death_headers);
+        n += ARRAY_SIZE(death_headers);
+    } else if (o->deaths.n > 0 && form == REWRITE_WHOLE) {
+        out[n++] = text_of(X_DEATH);
+    }
+    return n;
+}
+
 int rewrite_props(const struct rewrite *o, enum rewrite_form form, struct buf *out)
 {
     struct props props = message_props(o->message);
     struct text raw = props_raw(&props), own = props_field(&props, PROP_HEADERS);
     struct additions a = {.n = 0};
+    struct text removed[MAX_REMOVED];
     bool parked = o->parked_reason != NULL, headless = form == REWRITE_HEADLESS;
     if (props.opaque) {
         own = raw;
@@ -124,9 +151,10 @@ int rewrite_props(const struct rewrite *o, enum rewrite_form form, struct buf *o
         .drop_reply_to = text_equal(props_text(&props, PROP_REPLY_TO), text_of(DIRECT_REPLY_TO)),
         .drop_user_id = !o->impersonate,
         .drop_expiration = parked,
+        .expiration = form < REWRITE_LEAST ? o->expiration : (struct text){NULL, 0},
         .strip_prefix = text_of(headless ? "" : X_HARBINGER_PREFIX),
         .strip = removed,
-        .n_strip = parked && form == REWRITE_LEAST ? ARRAY_SIZE(removed) : N_ALWAYS_REMOVED,
+        .n_strip = list_removed(o, form, removed),
         .add = a.headers,
         .n_add = a.n,
     };

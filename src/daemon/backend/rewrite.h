@@ -7,6 +7,10 @@
  *   user_id         moved to x-harbinger-user-id unless this user may impersonate (406 otherwise)
  *   reply_to        removed where it is RabbitMQ's name for "this channel", which is refused elsewhere
  *   expiration      moved to x-harbinger-expiration when it is parked: it would end there unseen
+ *                   otherwise set to the job's remaining life, if the caller says so
+ *   x-death         replaced by the whole history, which is also added as x-harbinger-deaths (deaths.h)
+ *   x-delivery-count and x-acquired-count
+ *                   removed if the intake has set them
  *   x-harbinger-*   incoming ones removed; the id added, with the key in it but where it is parked;
  *                   level and reason unless the key's own estimate decided, the original address if
  *                   an exchange was named
@@ -30,8 +34,8 @@
  * one goes out with fewer additions. The first that fits is used. What must go is removed in each. */
 enum rewrite_form {
     REWRITE_WHOLE, /* all of the above */
-    REWRITE_BARE,  /* nothing added, priority set */
-    REWRITE_LEAST, /* nor is that; parked, it is without what dead-lettering has added, too */
+    REWRITE_BARE,  /* no header added; priority and expiration set */
+    REWRITE_LEAST, /* nor are those; parked, it is without what dead-lettering has added, too */
     /* Only parked, and fits any frame: its own headers are left out, x-harbinger-left-out being their bytes. Not
      * while a larger amqp.frame_max would save them. */
     REWRITE_HEADLESS,
@@ -48,6 +52,12 @@ struct rewrite {
     bool add_address;          /* tell the original exchange and routing key */
     struct text second_key;    /* another routing key, sent as BCC; absent = none */
     const char *parked_reason; /* NULL unless it is being parked */
+
+    /* From republish_rules.h. Absent texts change nothing. */
+    struct text expiration;
+    struct text producer_priority; /* the value of x-harbinger-priority */
+    struct text deaths;            /* the content of the array x-death */
+    bool drop_delivery_count;
 };
 
 /* Appends raw properties to `out`. 0, ERR_NOMEM or ERR_INVALID as props_edit. */

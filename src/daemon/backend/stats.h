@@ -12,13 +12,17 @@
 struct work_stats {
     bool present;
     const char *queue;
-    const char *state;  /* "flowing", "paused" or "trial" */
-    const char *reason; /* why publishing fails, or "" */
-    bool failing;       /* there is such a reason */
-    uint64_t published; /* including repeats */
+    const char *state;       /* "flowing", "paused" or "trial" */
+    const char *reason;      /* why publishing fails, or "" */
+    bool failing;            /* there is such a reason */
+    bool full;               /* the work queue is at its length limit, so jobs wait for room */
+    const char *held_back;   /* why no jobs are taken from the intake, or "" */
+    bool holds_back;         /* there is such a reason */
+    const char *differences; /* the intake's rules that the work queue does not keep, or "" */
+    uint64_t published;      /* including repeats */
     uint64_t confirmed, returned, nacked, lost;
     uint64_t without_headers; /* sent without Harbinger's headers, which did not fit the frame */
-    uint64_t expired;         /* discarded because their own expiration passed */
+    uint64_t expired;         /* their TTL passed while they waited to be published again */
     uint64_t pauses;
     size_t n_resend;   /* wait to be published again */
     size_t n_suspects; /* wait to be published one by one, or to be parked */

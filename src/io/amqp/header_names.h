@@ -16,6 +16,8 @@
 #define X_HARBINGER_PARKED_REASON "x-harbinger-parked-reason"
 #define X_HARBINGER_PROPERTIES    "x-harbinger-properties"
 #define X_HARBINGER_LEFT_OUT      "x-harbinger-left-out"
+#define X_HARBINGER_PRIORITY      "x-harbinger-priority"
+#define X_HARBINGER_DEATHS        "x-harbinger-deaths"
 
 /* RabbitMQ replaces this reply_to by a real address when an AMQP 0-9-1 client publishes it. An AMQP 1.0
  * client can store it unchanged, and RabbitMQ refuses it when another channel publishes it again. */

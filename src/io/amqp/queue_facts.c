@@ -34,12 +34,21 @@ static struct queue_number number_of(const struct shape *shape, const char *name
     return (struct queue_number){is_set, is_set ? x->number : 0};
 }
 
+static bool copy_text(const struct shape *shape, const char *name, char out[256])
+{
+    const struct shape_extra *x = shape_find(shape, name);
+    if (x == NULL || x->kind != SHAPE_TEXT)
+        return false;
+    memcpy(out, x->text, sizeof x->text);
+    return true;
+}
+
 struct queue_facts queue_facts_of(enum topology_queue_type type, const struct shape *shape)
 {
     const struct shape_extra *single = shape_find(shape, "x-single-active-consumer");
     struct queue_number limit = number_of(shape, "x-delivery-limit");
     int64_t priority = type == TOPOLOGY_CLASSIC ? number_of(shape, "x-max-priority").value : 0;
-    return (struct queue_facts){
+    struct queue_facts facts = {
         .type = type,
         .auto_delete = shape->auto_delete,
         .single_active = single != NULL && single->number != 0,
@@ -51,6 +60,10 @@ struct queue_facts queue_facts_of(enum topology_queue_type type, const struct sh
         .consumer_timeout_ms = number_of(shape, "x-consumer-timeout"),
         .max_priority = priority < UINT8_MAX ? (uint8_t)priority : UINT8_MAX,
     };
+    facts.has_dead_letters =
+        copy_text(shape, SHAPE_DEAD_LETTER_EXCHANGE, facts.dead_letter_exchange);
+    facts.has_dead_letter_key = copy_text(shape, SHAPE_DEAD_LETTER_KEY, facts.dead_letter_key);
+    return facts;
 }
 
 enum { QUORUM_STANDARD_PRIORITY = 4, QUORUM_HIGHEST_PRIORITY = 31 };

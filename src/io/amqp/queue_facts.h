@@ -48,6 +48,10 @@ struct queue_facts {
     int64_t delivery_limit;  /* a negative value means unlimited only from RabbitMQ 4.0 on */
     struct queue_number message_ttl_ms, max_length, max_length_bytes, consumer_timeout_ms;
     uint8_t max_priority; /* x-max-priority of a classic queue; 0 if it has none */
+    bool has_dead_letters;
+    char dead_letter_exchange[256];
+    bool has_dead_letter_key;
+    char dead_letter_key[256];
 };
 
 enum queue_probe { QUEUE_PROBE_NONE, QUEUE_PROBE_TYPE, QUEUE_PROBE_UNTYPED };

@@ -136,3 +136,22 @@ void shape_add(struct shape *s, const char *name, const char *text, int64_t numb
     snprintf(e->name, sizeof e->name, "%s", name);
     snprintf(e->text, sizeof e->text, "%s", text != NULL ? text : "");
 }
+
+void shape_add_flag(struct shape *s, const char *name)
+{
+    if (s->n_extra == SHAPE_EXTRAS)
+        return;
+    shape_add(s, name, NULL, 1);
+    s->extra[s->n_extra - 1].kind = SHAPE_BOOL;
+}
+
+bool shape_remove(struct shape *s, const char *name)
+{
+    const struct shape_extra *found = shape_find(s, name);
+    if (found == NULL)
+        return false;
+    size_t at = (size_t)(found - s->extra);
+    s->n_extra--;
+    memmove(&s->extra[at], &s->extra[at + 1], (s->n_extra - at) * sizeof s->extra[0]);
+    return true;
+}

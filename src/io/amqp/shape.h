@@ -20,6 +20,9 @@
 
 enum { SHAPE_EXTRAS = 12 };
 
+#define SHAPE_DEAD_LETTER_EXCHANGE "x-dead-letter-exchange"
+#define SHAPE_DEAD_LETTER_KEY      "x-dead-letter-routing-key"
+
 /* Borrows from the broker's words. Values are bare: none, true, 5, dlx. */
 struct difference {
     struct text arg, received, exists;
@@ -54,6 +57,11 @@ bool shape_take(struct shape *s, const struct difference *d);
 
 /* Adds an argument; `text` NULL means the number. Nothing happens when there is no room. */
 void shape_add(struct shape *s, const char *name, const char *text, int64_t number);
+
+/* Adds a boolean argument that is true, if there is room. */
+void shape_add_flag(struct shape *s, const char *name);
+/* Returns false if there is no such argument. */
+bool shape_remove(struct shape *s, const char *name);
 
 /* The argument with this name, or NULL. */
 const struct shape_extra *shape_find(const struct shape *s, const char *name);

@@ -44,6 +44,10 @@ struct topology {
     uint32_t n_ready;                     /* of the current queue */
     bool missing, away, exclusive, whole; /* the current object */
     struct buf problems, warnings, notes, unmet;
+    bool first_is_absent; /* the first object is missing or away */
+    bool postponed;
+    bool
+        lacks_dead_letters; /* the current queue is being created without the ones that it should inherit */
     bool no_memory, done;
 };
 
@@ -116,6 +120,7 @@ static void finish(struct topology *t, enum topology_result result)
         .warnings = t->warnings.p != NULL ? t->warnings.p : "",
         .notes = t->notes.p != NULL ? t->notes.p : "",
         .unmet = t->unmet.p != NULL ? t->unmet.p : "",
+        .postponed = t->postponed,
     };
     t->job.done(t->job.ctx, &report);
 }
@@ -237,7 +242,8 @@ static bool take_difference(struct topology *t, const char *words)
         return judge_type(t);
     if (known && !is_configured(o, d.arg) && shape_take(&t->shape, &d))
         return true;
-    if (!is_users_own(o))
+    bool is_allowed = o->inherit != NULL && !(known && is_configured(o, d.arg));
+    if (!is_users_own(o) && !is_allowed)
         report_difference(t, words);
     return false;
 }
@@ -265,9 +271,11 @@ static void next_object(struct topology *t)
     }
     if (t->job.facts != NULL)
         note_facts(t, &t->job.facts[t->at]);
-    t->missing = t->away = t->exclusive = t->whole = false;
-    if (t->at == 0)
+    if (t->at == 0) {
         t->first_type = t->type;
+        t->first_is_absent = t->missing || t->away;
+    }
+    t->missing = t->away = t->exclusive = t->whole = t->lacks_dead_letters = false;
     t->at++;
     shape_init(&t->shape);
     t->probe = QUEUE_PROBE_NONE;
@@ -350,6 +358,11 @@ static void answered(void *ctx, const amqp_method_t *reply)
         t->n_ready = ((const amqp_queue_declare_ok_t *)reply->decoded)->message_count;
     if (t->step == CREATE)
         line(t, &t->notes, "was created");
+    if (t->step == CREATE && t->lacks_dead_letters)
+        line(
+            t, &t->warnings,
+            "was created without the intake's dead-letter exchange, which needs read permission on "
+            "this queue and write permission on that exchange; set it by a policy");
     if (t->step == EXISTS || (t->step == CREATE && queue)) {
         start_comparing(t);
     } else {
@@ -365,11 +378,41 @@ static void start_creating(struct topology *t)
 {
     const struct topology_object *o = current(t);
     t->step = CREATE;
-    if (o->creation == TOPOLOGY_AS_FIRST)
+    if (o->inherit != NULL)
+        o->inherit(o->inherit_ctx, link_server_version(t->link), &t->shape);
+    else if (o->creation == TOPOLOGY_AS_FIRST)
         queue_shape_like(&t->shape, t->first_type, link_server_version(t->link));
     else if (o->creation == TOPOLOGY_AS_CLASSIC || has_arg(o, text_of("x-max-priority")))
         shape_add(&t->shape, "x-queue-type", "classic", 0);
     ask(t);
+}
+
+static void on_missing(struct topology *t)
+{
+    const struct topology_object *o = current(t);
+    bool must_wait = o->inherit != NULL && t->first_is_absent;
+    bool may_create = t->job.mode == TOPOLOGY_DECLARE && !o->must_exist;
+    if (may_create && !must_wait) {
+        start_creating(t);
+        return;
+    }
+    t->missing = true;
+    if (may_create)
+        t->postponed = true;
+    else if (!o->may_be_missing)
+        problem(t, TOPOLOGY_MISSING);
+    next_object(t);
+}
+
+/* A dead-letter exchange needs permissions that release 0.1.0 did not ask for. Returns true if the queue
+ * can be tried without one. */
+static bool give_up_dead_letters(struct topology *t)
+{
+    if (!shape_remove(&t->shape, SHAPE_DEAD_LETTER_EXCHANGE))
+        return false;
+    shape_remove(&t->shape, SHAPE_DEAD_LETTER_KEY);
+    t->lacks_dead_letters = true;
+    return true;
 }
 
 /* RabbitMQ says 404 of a queue that is there, too, while its node or its process is down. */
@@ -410,13 +453,11 @@ static void on_refused(struct topology *t, const struct loss *why)
     if (is_away(why)) {
         tell_away(t, said);
     } else if (t->step == EXISTS && why->code == 404) {
-        if (t->job.mode == TOPOLOGY_DECLARE && !o->must_exist) {
-            start_creating(t);
-            return;
-        }
-        t->missing = true;
-        if (!o->may_be_missing)
-            problem(t, TOPOLOGY_MISSING);
+        on_missing(t);
+        return;
+    } else if (t->step == CREATE && why->code == 403 && give_up_dead_letters(t)) {
+        ask(t);
+        return;
     } else if (t->step == EXISTS && why->code == 403 && !o->optional) {
         line(t, &t->notes,
              "is assumed to exist: this RabbitMQ shows it only to a user with a permission on it "
@@ -491,7 +532,7 @@ static bool is_skipped(const struct topology *t)
     /* The default exchange is always there and may not be declared; bindings cannot be asked for. */
     return (o->kind == TOPOLOGY_EXCHANGE && o->name[0] == '\0') ||
            (o->kind == TOPOLOGY_BINDING && t->job.mode == TOPOLOGY_CHECK) ||
-           (o->optional && t->unmet.n > 0);
+           (o->optional && (t->unmet.n > 0 || t->postponed));
 }
 
 static void ask(struct topology *t)

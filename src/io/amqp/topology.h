@@ -78,6 +78,11 @@ struct topology_object {
     bool auto_delete;        /* of an exchange */
     bool optional;           /* a failure is no problem: see topology_report.unmet */
     enum topology_creation creation;
+    /* Only for an heir: a queue that takes over rules of the job's first object. The function adds the
+     * arguments that it is created with. An heir is not created while the first object is missing or away,
+     * and one that exists may have any arguments. */
+    void (*inherit)(const void *ctx, struct server_version v, struct shape *shape);
+    const void *inherit_ctx;
     const struct topology_arg *args; /* with any_arguments: only for one that is created */
     size_t n_args;
     const char *
@@ -113,6 +118,8 @@ struct topology_report {
     const char *notes;    /* what was created, what could not be compared */
     const char *unmet;    /* why the first optional object that failed did, "" when none did; the
                              optional objects after it were skipped */
+    bool
+        postponed; /* an heir was not created yet, and the optional objects after it were skipped */
 };
 
 struct topology_job {

@@ -81,7 +81,7 @@ test('keys', with_rabbit, args: [python.full_path(), files('test_keys.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
 
 # What depends on RabbitMQ's version, its delivery limits and its dead-lettering.
-foreach name : ['parked', 'routing_key']
+foreach name : ['parked', 'routing_key', 'work_queue']
   test(name, with_rabbit, args: [python.full_path(), files('test_@0@.py'.format(name))],
     suite: ['integration', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 300, priority: 1,
     depends: [harbinger_cli, harbingerd])

@@ -126,19 +126,18 @@ START_TEST(work_queue_has_one_priority_less_than_levels)
 {
     static const struct {
         const char *file;
-        size_t n_args;
         int64_t max;
-    } rows[] = {{"levels: 3\n", 1, 2},
-                {"levels: 1\n", 0, 0},
-                {"levels: 2\nwork:\n  priorities: [9, 4]\n", 1, 9}};
+    } rows[] = {
+        {"levels: 3\n", 2}, {"levels: 1\n", 0}, {"levels: 2\nwork:\n  priorities: [9, 4]\n", 9}};
     for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
         struct conf c = loaded(rows[i].file);
         struct topology_of t;
         topology_of(&c, &t);
         const struct topology_object *work = object(&t, "harbinger.work", TOPOLOGY_QUEUE);
-        ck_assert_uint_eq(work->n_args, rows[i].n_args);
-        if (rows[i].n_args > 0)
-            ck_assert_int_eq(work->args[0].number, rows[i].max);
+        struct shape shape;
+        shape_init(&shape);
+        work->inherit(work->inherit_ctx, (struct server_version){4, 2, 0}, &shape);
+        ck_assert_int_eq(queue_facts_of(TOPOLOGY_CLASSIC, &shape).max_priority, rows[i].max);
         conf_fini(&c);
     }
 }

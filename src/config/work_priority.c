@@ -1,0 +1,94 @@
+#include "config/work_priority.h"
+
+/* Each priority of a classic queue costs RabbitMQ time. This many hold three levels for an intake with
+ * x-max-priority 10, the highest value that RabbitMQ recommends. */
+enum { MOST_NEW_SLOTS = 33 };
+
+struct queue_priorities work_intake_priorities(const struct work_view *v)
+{
+    if (v->conf->work.respect_priority != CONF_RESPECT_AUTO)
+        return (struct queue_priorities){PRIORITIES_NONE, 0, 0};
+    return queue_priorities_of(v->intake, v->version);
+}
+
+/* The number of different configured priorities below `bound`. */
+static unsigned n_priorities_below(const struct conf *c, unsigned bound)
+{
+    unsigned n = 0;
+    for (unsigned level = 0; level < c->levels; level++) {
+        bool counts = conf_priority(c, level) < bound;
+        for (unsigned earlier = 0; counts && earlier < level; earlier++)
+            counts = conf_priority(c, earlier) != conf_priority(c, level);
+        n += counts;
+    }
+    return n;
+}
+
+unsigned work_level_slots(const struct conf *c)
+{
+    return n_priorities_below(c, UINT8_MAX + 1);
+}
+
+unsigned work_slots(const struct work_view *v)
+{
+    bool known = v->work->arguments_known || v->work->max_priority > 0 ||
+                 v->work->type == TOPOLOGY_QUORUM;
+    return 1U + (known ? queue_priorities_of(v->work, v->version).highest
+                       : conf_highest_priority(v->conf));
+}
+
+unsigned work_new_max_priority(const struct work_view *v)
+{
+    unsigned n_ranks = work_intake_priorities(v).highest + 1U;
+    unsigned most = n_ranks > MOST_NEW_SLOTS ? n_ranks : MOST_NEW_SLOTS;
+    unsigned wanted = n_ranks * work_level_slots(v->conf);
+    unsigned highest = (wanted < most ? wanted : most) - 1;
+    return highest > conf_highest_priority(v->conf) ? highest : conf_highest_priority(v->conf);
+}
+
+/* The slot at `height` within band number `band` of `n_bands`. Spare slots go to the low bands, which
+ * usually have most of the jobs. */
+static unsigned slot_in_band(unsigned n_slots, unsigned band, unsigned n_bands, unsigned height)
+{
+    if (n_bands > n_slots)
+        return band * n_slots / n_bands;
+    unsigned first = (band * n_slots + n_bands - 1) / n_bands;
+    unsigned last = ((band + 1) * n_slots + n_bands - 1) / n_bands - 1;
+    return first + height < last ? first + height : last;
+}
+
+static uint8_t priority_of_slot(const struct work_view *v, unsigned slot)
+{
+    struct queue_priorities p = queue_priorities_of(v->work, v->version);
+    return (uint8_t)(p.kind == PRIORITIES_TWO && slot > 0 ? p.standard + 1U : slot);
+}
+
+static unsigned n_seen_below(const struct work_ranks *ranks, unsigned rank)
+{
+    unsigned n = 0;
+    for (unsigned r = 0; r < rank; r++)
+        n += ranks->seen[r];
+    return n;
+}
+
+uint8_t work_priority(const struct work_view *v, struct work_ranks *ranks, unsigned level,
+                      int64_t producer)
+{
+    const struct conf *c = v->conf;
+    struct queue_priorities intake = work_intake_priorities(v);
+    unsigned rank = queue_priority_rank(intake, producer), n_ranks = intake.highest + 1U;
+    unsigned n_slots = work_slots(v);
+    ranks->n += !ranks->seen[rank];
+    ranks->seen[rank] = true;
+
+    /* A single active consumer gets the jobs in the order of arrival. */
+    bool one_level = c->mode == CONF_MODE_SHADOW || v->intake->single_active;
+    unsigned configured = conf_priority(c, v->intake->single_active ? c->levels - 1 : level);
+    unsigned height = n_priorities_below(c, configured);
+    if (n_ranks > 1 && n_ranks * (one_level ? 1 : work_level_slots(c)) <= n_slots)
+        return priority_of_slot(v, slot_in_band(n_slots, rank, n_ranks, height));
+    if (n_ranks > 1 && ranks->n > 1)
+        return priority_of_slot(v,
+                                slot_in_band(n_slots, n_seen_below(ranks, rank), ranks->n, height));
+    return c->work.priorities.n > 0 ? (uint8_t)configured : priority_of_slot(v, height);
+}

@@ -1,0 +1,177 @@
+#include "config/work_queue.h"
+
+#include <string.h>
+
+enum { NO_LIMIT = -1, DEFAULT_DELIVERY_LIMIT = 20 /* from RabbitMQ 4.0 on */ };
+
+static int64_t delivery_limit_of(const struct queue_facts *q, struct server_version v)
+{
+    if (q->type != TOPOLOGY_QUORUM)
+        return NO_LIMIT;
+    if (q->has_delivery_limit)
+        return q->delivery_limit < 0 ? NO_LIMIT : q->delivery_limit;
+    return server_version_at_least(v, 4, 0) ? DEFAULT_DELIVERY_LIMIT : NO_LIMIT;
+}
+
+/* RabbitMQ cuts a long name short in the refusal from which it is learned. The comparison then never
+ * ends with an accepted declaration, so the name counts only if one was accepted. */
+static bool has_dead_letters(const struct queue_facts *q)
+{
+    return q->has_dead_letters && (q->arguments_known || q->policies_known);
+}
+
+static bool is_bounded(const struct queue_facts *q)
+{
+    return q->max_length.is_set || q->max_length_bytes.is_set;
+}
+
+/* ---- a new queue ---- */
+
+/* The default limit is left to RabbitMQ, so that a policy can raise it. Before 4.0, -1 would drop a
+ * message at its first return. */
+static void add_delivery_limit(const struct work_view *v, struct shape *shape)
+{
+    int64_t limit = delivery_limit_of(v->intake, v->version);
+    if (limit == NO_LIMIT ? server_version_at_least(v->version, 4, 0)
+                          : v->intake->has_delivery_limit)
+        shape_add(shape, "x-delivery-limit", NULL, limit);
+}
+
+/* With reject-publish, a bound of 0 would let no job through. */
+static void add_bound(struct shape *shape, const char *name, struct queue_number bound)
+{
+    if (bound.is_set)
+        shape_add(shape, name, NULL, bound.value > 0 ? bound.value : 1);
+}
+
+void work_queue_shape(const struct work_view *v, struct shape *shape)
+{
+    const struct queue_facts *intake = v->intake;
+    bool quorum = v->conf->work.type == CONF_WORK_QUORUM;
+    shape_add(shape, "x-queue-type", quorum ? "quorum" : "classic", 0);
+    if (quorum)
+        add_delivery_limit(v, shape);
+    else if (work_new_max_priority(v) > 0)
+        shape_add(shape, "x-max-priority", NULL, work_new_max_priority(v));
+    if (has_dead_letters(intake))
+        shape_add(shape, SHAPE_DEAD_LETTER_EXCHANGE, intake->dead_letter_exchange, 0);
+    if (has_dead_letters(intake) && intake->has_dead_letter_key)
+        shape_add(shape, SHAPE_DEAD_LETTER_KEY, intake->dead_letter_key, 0);
+    add_bound(shape, "x-max-length", intake->max_length);
+    add_bound(shape, "x-max-length-bytes", intake->max_length_bytes);
+    /* drop-head would throw the highest priorities away, which are the short jobs. */
+    if (is_bounded(intake))
+        shape_add(shape, "x-overflow", "reject-publish", 0);
+    if (intake->message_ttl_ms.is_set)
+        shape_add(shape, "x-message-ttl", NULL, intake->message_ttl_ms.value);
+    if (intake->single_active)
+        shape_add_flag(shape, "x-single-active-consumer");
+    /* From 4.3 on, a classic queue refuses this argument. */
+    if (intake->consumer_timeout_ms.is_set && (quorum || !server_version_at_least(v->version, 4, 3)))
+        shape_add(shape, "x-consumer-timeout", NULL, intake->consumer_timeout_ms.value);
+}
+
+/* ---- an existing queue ---- */
+
+static bool expires_earlier(const struct work_view *v)
+{
+    struct queue_number intake = v->intake->message_ttl_ms, work = v->work->message_ttl_ms;
+    return work.is_set && (intake.is_set ? work.value < intake.value : v->intake->policies_known);
+}
+
+static bool has_another_limit(const struct work_view *v)
+{
+    int64_t intake = delivery_limit_of(v->intake, v->version);
+    return v->work->type == TOPOLOGY_QUORUM && v->intake->type != TOPOLOGY_UNKNOWN &&
+           delivery_limit_of(v->work, v->version) != intake;
+}
+
+/* Whether RabbitMQ would serve two levels alike that the configuration keeps apart. */
+static bool merges_levels(const struct work_view *v)
+{
+    const struct conf *c = v->conf;
+    struct queue_priorities p = queue_priorities_of(v->work, v->version);
+    for (unsigned a = 0; a < c->work.priorities.n; a++)
+        for (unsigned b = 0; b < a; b++)
+            if (conf_priority(c, a) != conf_priority(c, b) &&
+                queue_priority_rank(p, conf_priority(c, a)) ==
+                    queue_priority_rank(p, conf_priority(c, b)))
+                return true;
+    return work_slots(v) < work_level_slots(c);
+}
+
+/* A classic intake has priorities because producers use them. A quorum queue has them in any case. */
+static bool lacks_bands(const struct work_view *v, unsigned n_ranks_seen)
+{
+    unsigned n_ranks = work_intake_priorities(v).highest + 1U;
+    unsigned n_levels = v->intake->single_active ? 1 : work_level_slots(v->conf);
+    if (n_ranks == 1)
+        return false;
+    if (v->intake->type == TOPOLOGY_CLASSIC && n_ranks > work_slots(v))
+        return true;
+    return n_ranks_seen > 1 && n_ranks_seen * n_levels > work_slots(v);
+}
+
+unsigned work_queue_gaps(const struct work_view *v, unsigned n_ranks_seen)
+{
+    const struct queue_facts *intake = v->intake, *work = v->work;
+    bool seen = work->arguments_known || work->policies_known;
+    bool classic = work->type == TOPOLOGY_CLASSIC;
+    const bool has[WORK_N_GAPS] = {
+        [WORK_GAP_TYPE] = classic && v->conf->work.type == CONF_WORK_QUORUM,
+        [WORK_GAP_DEAD_LETTERS] = seen && intake->has_dead_letters && !work->has_dead_letters,
+        [WORK_GAP_BOUND] = seen && is_bounded(intake) && !is_bounded(work),
+        [WORK_GAP_TTL] = expires_earlier(v),
+        [WORK_GAP_SINGLE_ACTIVE] = seen && intake->single_active && !work->single_active,
+        [WORK_GAP_DELIVERY_COUNT] = classic && intake->type == TOPOLOGY_QUORUM,
+        [WORK_GAP_DELIVERY_LIMIT] = seen && has_another_limit(v),
+        [WORK_GAP_LEVELS] = seen && !intake->single_active && merges_levels(v),
+        [WORK_GAP_RANKS] = !work->missing && lacks_bands(v, n_ranks_seen),
+    };
+    unsigned gaps = 0;
+    for (unsigned gap = 0; gap < WORK_N_GAPS; gap++)
+        gaps |= (unsigned)has[gap] << gap;
+    return gaps;
+}
+
+#define REPLACE "replace the work queue: delete it while it is empty, and Harbinger creates it again"
+
+const struct work_gap_words *work_gap_words(enum work_gap gap)
+{
+    static const struct work_gap_words words[WORK_N_GAPS] = {
+        [WORK_GAP_TYPE] = {"type", "work.type is quorum, but the work queue exists as a classic queue",
+                           REPLACE},
+        [WORK_GAP_DEAD_LETTERS] = {"dead-letter-exchange",
+                                   "the intake has a dead-letter exchange, but rejected and expired "
+                                   "jobs are dropped unless a policy gives the work queue one",
+                                   "set such a policy, or " REPLACE},
+        [WORK_GAP_BOUND] = {"max-length",
+                            "the intake has a length limit, but the backlog grows without one "
+                            "unless a policy limits the work queue",
+                            "set such a policy with overflow reject-publish, or " REPLACE},
+        [WORK_GAP_TTL] = {"message-ttl", "jobs expire earlier in the work queue than in the intake",
+                          REPLACE},
+        [WORK_GAP_SINGLE_ACTIVE] = {"single-active-consumer",
+                                    "the intake has a single active consumer, but all consumers of "
+                                    "the work queue get jobs",
+                                    REPLACE},
+        [WORK_GAP_DELIVERY_COUNT] = {"delivery-count",
+                                     "the intake is a quorum queue and the work queue is classic, so "
+                                     "jobs are not replicated, workers see no x-delivery-count, and "
+                                     "a job that always fails is delivered for ever",
+                                     "on RabbitMQ 4, set work.type: quorum and " REPLACE},
+        [WORK_GAP_DELIVERY_LIMIT] = {"delivery-limit",
+                                     "the work queue's delivery limit differs from the intake's, "
+                                     "unless a policy makes them equal",
+                                     "set such a policy, or " REPLACE},
+        [WORK_GAP_LEVELS] = {"levels",
+                             "the work queue has too few priorities, so some levels are served alike",
+                             "lower `levels`, or " REPLACE "; a quorum queue has no priorities "
+                             "before RabbitMQ 4.0, and only two priorities before 4.3"},
+        [WORK_GAP_RANKS] = {"max-priority",
+                            "the work queue has too few priorities for those of the producers and "
+                            "the levels, so levels are merged first, and then producers' priorities",
+                            "set work.respect_priority: never, or " REPLACE},
+    };
+    return &words[gap];
+}

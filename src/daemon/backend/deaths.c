@@ -1,0 +1,114 @@
+#include "daemon/backend/deaths.h"
+
+#include "base/err.h"
+#include "io/amqp/header_names.h"
+#include "io/amqp/wire.h"
+
+#include <assert.h>
+
+/* Far above any real count. It is exact as a double. */
+#define MAX_COUNT UINT64_C(1000000000000000)
+
+/* One entry of x-death. RabbitMQ keeps one for each pair of queue and reason. */
+struct death {
+    struct text table, queue, reason;
+    uint64_t count;
+    bool marked;
+};
+
+struct history {
+    struct death v[DEATHS_MAX]; /* the latest first */
+    size_t n;
+};
+
+static bool read_death(struct text table, struct death *out)
+{
+    struct header h;
+    double count = -1;
+    size_t at = 0;
+    int r;
+    *out = (struct death){.table = table};
+    while ((r = header_next(table, true, &at, &h)) == 0) {
+        if (text_equal(h.name, text_of("queue")) && h.type == 'S')
+            out->queue = h.value;
+        else if (text_equal(h.name, text_of("reason")) && h.type == 'S')
+            out->reason = h.value;
+        else if (text_equal(h.name, text_of(DEATHS_MARK)))
+            out->marked = true;
+        else if (text_equal(h.name, text_of("count")) && !header_number(&h, &count))
+            return false;
+    }
+    if (r != HEADER_END || out->queue.p == NULL || out->reason.p == NULL || !(count >= 0))
+        return false;
+    out->count = count < (double)MAX_COUNT ? (uint64_t)count : MAX_COUNT;
+    return true;
+}
+
+/* Returns false if the header is absent, empty or unusable. */
+static bool read_history(const struct props *props, const char *name, struct history *out)
+{
+    struct header array, entry;
+    size_t at = 0;
+    int r;
+    out->n = 0;
+    if (!props_header(props, text_of(name), &array) || array.type != 'A')
+        return false;
+    while ((r = header_next(array.value, false, &at, &entry)) == 0)
+        if (out->n == DEATHS_MAX || entry.type != 'F' || !read_death(entry.value, &out->v[out->n++]))
+            return false;
+    return r == HEADER_END && out->n > 0;
+}
+
+/* As in RabbitMQ, an entry keeps the time and the address of its first death. */
+static void add_earlier(struct history *h, const struct death *earlier)
+{
+    for (struct death *d = h->v; d < h->v + h->n; d++) {
+        if (text_equal(d->queue, earlier->queue) && text_equal(d->reason, earlier->reason)) {
+            d->table = earlier->table;
+            d->count += earlier->count;
+            return;
+        }
+    }
+    if (h->n < DEATHS_MAX)
+        h->v[h->n++] = *earlier;
+}
+
+static int write_fields(const struct death *d, bool mark, struct buf *out)
+{
+    static const char mark_field[] = "\x13" DEATHS_MARK "t\1";
+    static_assert(sizeof DEATHS_MARK - 1 == 0x13, "the length in front of the name");
+    char count_field[7 + 8] = "\5countl";
+    struct header h;
+    wire_put64(count_field + 7, d->count < MAX_COUNT ? d->count : MAX_COUNT);
+    int r = buf_append(out, count_field, sizeof count_field);
+    for (size_t at = 0, from = 0; r == 0 && header_next(d->table, true, &at, &h) == 0; from = at)
+        if (!text_equal(h.name, text_of("count")) && !text_equal(h.name, text_of(DEATHS_MARK)))
+            r = buf_append(out, d->table.p + from, at - from);
+    return r == 0 && mark ? buf_append(out, mark_field, sizeof mark_field - 1) : r;
+}
+
+static int write_death(const struct death *d, bool mark, struct buf *out)
+{
+    size_t start = out->n;
+    int r = buf_append(out, "F\0\0\0\0", 5);
+    if (r == 0)
+        r = write_fields(d, mark, out);
+    if (r == 0)
+        wire_put32(out->p + start + 1, (uint32_t)(out->n - start - 5));
+    return r;
+}
+
+int deaths_of(const struct props *props, struct buf *out)
+{
+    struct history now, carried;
+    int r = 0;
+    buf_reset(out);
+    if (!read_history(props, X_DEATH, &now))
+        return 0;
+    if (!now.v[0].marked && read_history(props, X_HARBINGER_DEATHS, &carried))
+        for (size_t i = 0; i < carried.n; i++)
+            add_earlier(&now, &carried.v[i]);
+    for (size_t i = 0; r == 0 && i < now.n; i++)
+        r = write_death(&now.v[i], i == 0, out);
+    return r;
+}

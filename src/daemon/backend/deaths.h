@@ -1,0 +1,29 @@
+/*
+ * Keeps the counts of a job's x-death header going on RabbitMQ 4. Pure.
+ *
+ * RabbitMQ 4 forgets a message's dead-letter history when a client publishes the message, and overwrites
+ * x-death at the next dead-lettering. A job in a retry loop is published by Harbinger in every round, so
+ * its counts would stay at 1. The job therefore carries the history in a second header, and the deaths of
+ * each round are added to it.
+ *
+ * A job can also return with the x-death that Harbinger wrote, for example when a worker publishes it
+ * again. That must not be counted twice, and two rounds within a second look alike. So the first entry of
+ * a history from Harbinger has an additional field, DEATHS_MARK.
+ */
+#ifndef HARBINGER_DAEMON_BACKEND_DEATHS_H
+#define HARBINGER_DAEMON_BACKEND_DEATHS_H
+
+#include "base/buf.h"
+#include "base/compiler.h"
+#include "io/amqp/props.h"
+
+#define X_DEATH     "x-death"
+#define DEATHS_MARK "x-harbinger-carried"
+
+enum { DEATHS_MAX = 32 }; /* entries of a history */
+
+/* Replaces the content of `out` by the job's whole history, as the content of an AMQP array. `out` is left
+ * empty if the job has no x-death, or one that is malformed or too long. Returns 0 or ERR_NOMEM. */
+int deaths_of(const struct props *props, struct buf *out) MUST_CHECK;
+
+#endif

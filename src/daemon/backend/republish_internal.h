@@ -1,0 +1,60 @@
+/* What the two files of `backend: rabbitmq` share. republish.c is the backend as the queue sees it, and
+ * republish_send.c publishes jobs and handles RabbitMQ's answers. */
+#ifndef HARBINGER_DAEMON_BACKEND_REPUBLISH_INTERNAL_H
+#define HARBINGER_DAEMON_BACKEND_REPUBLISH_INTERNAL_H
+
+#include "daemon/backend.h"
+#include "daemon/backend/parking.h"
+#include "daemon/backend/republish_breaker.h"
+#include "daemon/backend/republish_pending.h"
+#include "daemon/backend/republish_room.h"
+#include "daemon/backend/republish_route.h"
+#include "daemon/backend/republish_rules.h"
+#include "daemon/backend/republish_watch.h"
+#include "daemon/backend/stats.h"
+#include "io/amqp/publisher.h"
+
+struct republish {
+    struct backend backend;
+    struct backend_context context;
+    struct publisher *main;   /* publishes a window of jobs at a time */
+    struct publisher *single; /* publishes suspects one by one */
+    struct parking *parking;
+    struct work_room *room;     /* NULL with work.exchange */
+    struct worker_watch *watch; /* NULL with work.exchange */
+    struct intake *intake;      /* NULL until it has started */
+    struct job_rules rules;
+    struct route_choice route;
+    uint32_t stalled_depth;    /* for republish_size_intake */
+    struct breaker breaker;
+    struct event *retry; /* the breaker's timer */
+    bool checked; /* the topology has been checked */
+    bool draining;
+
+    /* Lists of struct pending, oldest first. */
+    struct list all;
+    struct list resend; /* wait for `main` */
+    struct list later;  /* refused by work.exchange; they move to `resend` when the timer fires */
+    /* Nacked by a queue behind work.exchange; they move to `resend` a few at a time. */
+    struct list nacked;
+    struct list suspects; /* wait for `single` */
+
+    struct buf props;
+    struct work_stats stats;
+};
+
+/* Creates the breaker, the publishers and the parking. Returns 0 or a negative code. */
+int republish_open(struct republish *b) MUST_CHECK;
+
+/* Whether this new delivery can be forwarded now. */
+bool republish_has_room(const struct republish *b, const struct delivery *d);
+/* Returns 0 if the job is published, parked or done. Otherwise the job is freed without being settled, and
+ * the result is BACKEND_FULL or a negative code. */
+int republish_forward(struct republish *b, struct pending *job, mono_t now) MUST_CHECK;
+
+/* Publishes the jobs that wait for a retry, and notifies the intake if there is room for more. */
+void republish_pump(struct republish *b);
+/* Settles the waiting jobs that are stale or expired, and all of them while draining. */
+void republish_drop_useless(struct republish *b);
+
+#endif

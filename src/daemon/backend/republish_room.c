@@ -1,0 +1,178 @@
+#include "daemon/backend/republish_room.h"
+
+#include "base/err.h"
+#include "io/amqp/link.h"
+#include "io/os/clock.h"
+
+#include <event2/event.h>
+#include <stdlib.h>
+
+#define FIRST_PAUSE   MONO_MS
+#define LONGEST_PAUSE (100 * MONO_MS)
+#define LEARNED_FOR   (10 * MONO_S)
+
+enum { TYPICAL_OF = 16 }; /* the typical size is a moving average over about this many jobs */
+
+struct work_room {
+    struct work_room_options options;
+    struct queue_depth *depth;
+    struct event *timer;
+    mono_t pause;
+    uint64_t n_published;
+    uint64_t n_answered_at_request; /* publishes that the request in flight covers */
+    uint64_t n_covered;             /* publishes that the latest depth covers */
+    double typical_bytes;
+    bool refused;        /* a publish was nacked, and the depth has not fallen since */
+    uint32_t full_depth; /* the highest depth since that nack */
+    bool drained;
+    uint32_t learned_limit; /* 0 for none */
+    mono_t learned_at;
+};
+
+static uint64_t limit_of(const struct work_room *r)
+{
+    const struct queue_facts *facts = r->options.facts;
+    uint64_t limit = facts->max_length.is_set ? (uint64_t)facts->max_length.value : UINT64_MAX;
+    if (facts->max_length_bytes.is_set && r->typical_bytes >= 1) {
+        uint64_t fit = (uint64_t)((double)facts->max_length_bytes.value / r->typical_bytes);
+        limit = fit < limit ? fit : limit;
+    }
+    if (r->learned_limit > 0 && r->learned_limit < limit)
+        limit = r->learned_limit;
+    return limit > 0 ? limit : 1;
+}
+
+void work_room_look(struct work_room *r, bool hurry)
+{
+    if (r == NULL || r->options.facts->missing)
+        return;
+    mono_t now = clock_now();
+    if (now - r->learned_at >= LEARNED_FOR)
+        r->learned_limit = 0;
+    if (hurry)
+        queue_depth_hurry(r->depth);
+    if (queue_depth_look(r->depth, now))
+        r->n_answered_at_request = r->n_published - r->options.n_unconfirmed(r->options.ctx);
+}
+
+static void on_timer(evutil_socket_t fd, short what, void *ctx)
+{
+    work_room_look(ctx, false);
+}
+
+static void look_soon(struct work_room *r)
+{
+    if (evtimer_pending(r->timer, NULL))
+        return;
+    struct timeval tv = mono_timeval(r->pause);
+    evtimer_add(r->timer, &tv);
+    r->pause = r->pause < LONGEST_PAUSE / 2 ? 2 * r->pause : LONGEST_PAUSE;
+}
+
+static void watch_refusal(struct work_room *r, uint32_t waiting)
+{
+    if (waiting < r->full_depth) {
+        r->refused = false;
+        r->drained = true;
+        r->learned_limit = r->full_depth;
+        r->learned_at = clock_now();
+        return;
+    }
+    r->full_depth = waiting;
+    /* An empty queue was not full, or its workers are faster than the question. */
+    r->refused = waiting > 0;
+    if (r->refused)
+        look_soon(r);
+}
+
+static void on_answer(void *ctx)
+{
+    struct work_room *r = ctx;
+    struct queue_depth_value depth;
+    r->n_covered = r->n_answered_at_request;
+    if (r->refused && queue_depth_value(r->depth, &depth))
+        watch_refusal(r, depth.waiting);
+    r->options.on_answer(r->options.ctx);
+}
+
+bool work_room_admits(struct work_room *r)
+{
+    struct queue_depth_value depth;
+    if (!work_room_depth(r, &depth) ||
+        depth.waiting + (r->n_published - r->n_covered) < limit_of(r))
+        return true;
+    look_soon(r);
+    return false;
+}
+
+void work_room_published(struct work_room *r, size_t body_bytes)
+{
+    if (r == NULL)
+        return;
+    r->n_published++;
+    uint64_t n = r->n_published < TYPICAL_OF ? r->n_published : TYPICAL_OF;
+    r->typical_bytes += ((double)body_bytes - r->typical_bytes) / (double)n;
+    r->pause = FIRST_PAUSE;
+}
+
+void work_room_refused(struct work_room *r)
+{
+    if (r == NULL || r->refused)
+        return;
+    r->refused = true;
+    r->drained = false;
+    r->full_depth = r->learned_limit = 0;
+    work_room_look(r, false);
+}
+
+void work_room_accepted(struct work_room *r)
+{
+    if (r != NULL)
+        r->refused = false;
+}
+
+bool work_room_has_drained(struct work_room *r)
+{
+    bool drained = r != NULL && r->drained;
+    if (drained)
+        r->drained = false;
+    return drained;
+}
+
+bool work_room_is_full(const struct work_room *r)
+{
+    struct queue_depth_value depth;
+    return work_room_depth(r, &depth) && depth.waiting >= limit_of(r);
+}
+
+bool work_room_depth(const struct work_room *r, struct queue_depth_value *out)
+{
+    return r != NULL && queue_depth_value(r->depth, out);
+}
+
+int work_room_new(const struct work_room_options *o, struct work_room **out)
+{
+    struct work_room *r = calloc(1, sizeof *r);
+    if (r == NULL)
+        return ERR_NOMEM;
+    r->options = *o;
+    r->pause = FIRST_PAUSE;
+    r->timer = evtimer_new(link_base(o->link), on_timer, r);
+    if (r->timer == NULL || queue_depth_new(o->link, o->queue, &r->depth) < 0) {
+        work_room_free(r);
+        return ERR_NOMEM;
+    }
+    queue_depth_notify(r->depth, on_answer, r);
+    *out = r;
+    return 0;
+}
+
+void work_room_free(struct work_room *r)
+{
+    if (r == NULL)
+        return;
+    queue_depth_free(r->depth);
+    if (r->timer != NULL)
+        event_free(r->timer);
+    free(r);
+}

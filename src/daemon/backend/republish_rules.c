@@ -1,0 +1,107 @@
+#include "daemon/backend/republish_rules.h"
+
+#include "base/num.h"
+#include "daemon/backend/deaths.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+/* A job that has spent less than one part in this many of its life here keeps its TTL unchanged, so that
+ * workers normally see the `expiration` that the producer set, or none. */
+enum { NEGLIGIBLE_PART = 100 };
+
+void job_rules_fini(struct job_rules *rules)
+{
+    buf_fini(&rules->deaths);
+}
+
+/* A job that returns through a retry loop has the priority that Harbinger gave it, and the header
+ * "PRODUCER/GIVEN". If its priority is another one, someone has set it on purpose. */
+static int64_t producer_priority(const struct props *props)
+{
+    int64_t priority = props_number(props, PROP_PRIORITY);
+    struct text t = props_header_text(props, text_of(X_HARBINGER_PRIORITY));
+    const char *slash = t.n > 0 ? memchr(t.p, '/', t.n) : NULL;
+    size_t n = slash != NULL ? (size_t)(slash - t.p) : 0;
+    uint64_t producer, given;
+    if (slash == NULL || priority < 0 || num_parse_u64(t.p, n, &producer) < 0 ||
+        num_parse_u64(slash + 1, t.n - n - 1, &given) < 0)
+        return priority;
+    return given == (uint64_t)priority && producer <= UINT8_MAX ? (int64_t)producer : priority;
+}
+
+static void set_priority(struct job_rules *rules, const struct props *props, struct rewrite *o)
+{
+    struct queue_priorities intake = work_intake_priorities(&rules->view);
+    int64_t producer = intake.kind != PRIORITIES_NONE ? producer_priority(props) : -1;
+    uint8_t given = work_priority(&rules->view, &rules->ranks, o->level, producer);
+    o->priority = given;
+    if (queue_priority_rank(intake, given) == queue_priority_rank(intake, producer))
+        return;
+    snprintf(rules->priority, sizeof rules->priority, "%u/%u",
+             (uint8_t)(producer >= 0 ? producer : intake.standard), given);
+    o->producer_priority = text_of(rules->priority);
+}
+
+/* The TTL that RabbitMQ would apply in the work queue to the unchanged job; UINT64_MAX for none. */
+static uint64_t ttl_in_work_queue_ms(const struct work_view *v, const struct props *props)
+{
+    struct text own = props_text(props, PROP_EXPIRATION);
+    struct queue_number queue = v->work->message_ttl_ms;
+    uint64_t ms;
+    if (own.n == 0 || num_parse_u64(own.p, own.n, &ms) < 0)
+        ms = UINT64_MAX;
+    return queue.is_set && (uint64_t)queue.value < ms ? (uint64_t)queue.value : ms;
+}
+
+static void set_expiration(struct job_rules *rules, const struct props *props, mono_t lives_for,
+                           struct rewrite *o)
+{
+    if (lives_for == MONO_NEVER)
+        return;
+    struct queue_number intake = rules->view.intake->message_ttl_ms;
+    uint64_t left_ms = (uint64_t)((lives_for - 1) / MONO_MS + 1);
+    if (intake.is_set && (uint64_t)intake.value < left_ms) /* a TTL of 0 has a moment of grace */
+        left_ms = (uint64_t)intake.value;
+    uint64_t ttl_ms = ttl_in_work_queue_ms(&rules->view, props);
+    if (ttl_ms - ttl_ms / NEGLIGIBLE_PART <= left_ms)
+        return;
+    snprintf(rules->expiration, sizeof rules->expiration, "%" PRIu64, left_ms);
+    o->expiration = text_of(rules->expiration);
+}
+
+int job_rules_apply(struct job_rules *rules, bool keep_priority, mono_t lives_for, struct rewrite *o)
+{
+    struct props props = message_props(o->message);
+    o->priority = -1;
+    if (!keep_priority)
+        set_priority(rules, &props, o);
+    set_expiration(rules, &props, lives_for, o);
+    /* The intake has counted Harbinger's returns, which are no failures of the job. */
+    o->drop_delivery_count = rules->view.intake->type != TOPOLOGY_CLASSIC;
+    if (!server_version_at_least(rules->view.version, 4, 0))
+        return 0;
+    int r = deaths_of(&props, &rules->deaths);
+    o->deaths = (struct text){rules->deaths.p, rules->deaths.n};
+    return r;
+}
+
+void job_rules_report(struct job_rules *rules, const struct log_sink *log)
+{
+    unsigned gaps = work_queue_gaps(&rules->view, rules->ranks.n);
+    rules->gap_names[0] = '\0';
+    for (unsigned gap = 0; gap < WORK_N_GAPS; gap++) {
+        const struct work_gap_words *words = work_gap_words((enum work_gap)gap);
+        size_t n = strlen(rules->gap_names);
+        if ((gaps >> gap & 1) == 0)
+            continue;
+        snprintf(rules->gap_names + n, sizeof rules->gap_names - n, "%s%s", n > 0 ? ", " : "",
+                 words->rule);
+        if ((rules->gaps >> gap & 1) == 0)
+            log_event(log, LOG_WARN, "work.differs",
+                      "queue=" LOG_Q " rule=%s effect=" LOG_Q " fix=" LOG_Q,
+                      rules->view.conf->work.queue, words->rule, words->effect, words->fix);
+    }
+    rules->gaps = gaps;
+}

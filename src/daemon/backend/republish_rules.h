@@ -1,0 +1,36 @@
+/*
+ * Applies the intake's rules to each job on its way into the work queue (docs/work-queue.md): the
+ * producer's priority, the TTL, the dead-letter history and the delivery count. It also reports the rules
+ * that the work queue cannot keep.
+ */
+#ifndef HARBINGER_DAEMON_BACKEND_REPUBLISH_RULES_H
+#define HARBINGER_DAEMON_BACKEND_REPUBLISH_RULES_H
+
+#include "base/buf.h"
+#include "base/log.h"
+#include "config/work_queue.h"
+#include "daemon/backend/rewrite.h"
+
+/* Set `view`, and zero the rest. */
+struct job_rules {
+    struct work_view view;
+    struct work_ranks ranks;
+    unsigned gaps;       /* as of the latest job_rules_report */
+    char gap_names[160]; /* their names, separated by commas */
+
+    /* The texts that job_rules_apply lends to a struct rewrite. */
+    struct buf deaths;
+    char expiration[24], priority[8];
+};
+
+void job_rules_fini(struct job_rules *rules);
+
+/* Completes `o`, whose message and level are set. `lives_for` is delivery_lives_for, and positive.
+ * `o` is valid until the next call. Returns 0 or ERR_NOMEM. */
+int job_rules_apply(struct job_rules *rules, bool keep_priority, mono_t lives_for,
+                    struct rewrite *o) MUST_CHECK;
+
+/* Logs one warning for each gap that is new. */
+void job_rules_report(struct job_rules *rules, const struct log_sink *log);
+
+#endif

@@ -1,0 +1,163 @@
+#include "daemon/backend/republish_watch.h"
+
+#include "base/log.h"
+#include "config/conf.h"
+#include "core/pipeline/pipeline.h"
+#include "daemon/backend/handover.h"
+#include "daemon/intake/intake.h"
+#include "io/amqp/queue_facts.h"
+#include "io/os/clock.h"
+#include "io/os/random.h"
+
+#include <stdlib.h>
+
+#define REASON                                                                                  \
+    "the intake has other consumers (workers that have not moved, or another replica), and no " \
+    "worker of the work queue has been seen"
+
+struct worker_watch {
+    const struct backend_context *context;
+    void (*on_change)(void *ctx);
+    void *ctx;
+    struct handover handover;
+    struct queue_depth *consumers; /* of the intake */
+    const struct intake *intake;
+    int own_at_request;
+    uint32_t work_depth;
+    bool intake_was_gone, warned;
+};
+
+/* How many of the intake's consumers are ours, or -1 if that is uncertain. A quorum queue goes on counting
+ * a cancelled consumer until its deliveries are settled. */
+static int own_consumers(const struct worker_watch *w)
+{
+    if (w->intake == NULL)
+        return 0;
+    if (intake_may_count_deliveries(w->intake) && intake_stats(w->intake)->unacked > 0)
+        return -1;
+    return intake_subscriptions(w->intake);
+}
+
+static void tell(struct worker_watch *w, enum handover_state before)
+{
+    const struct conf *conf = w->context->conf;
+    if (w->handover.state == before)
+        return;
+    if (w->handover.state == HANDOVER_WAITING)
+        log_event(w->context->log, w->warned ? LOG_INFO : LOG_WARN, "work.no_workers",
+                  "queue=" LOG_Q " reason=" LOG_Q " effect=" LOG_Q " fix=" LOG_Q, conf->work.queue,
+                  REASON, "Harbinger leaves the jobs in the intake",
+                  "let the workers consume the work queue as well");
+    else if (before == HANDOVER_WAITING)
+        log_event(w->context->log, LOG_INFO, "work.taking", "queue=" LOG_Q, conf->work.queue);
+    w->warned = w->warned || w->handover.state == HANDOVER_WAITING;
+    w->on_change(w->ctx);
+}
+
+static void counted(struct worker_watch *w, bool has_others)
+{
+    enum handover_state before = w->handover.state;
+    handover_counted(&w->handover, has_others);
+    tell(w, before);
+}
+
+static void worker_seen(struct worker_watch *w)
+{
+    enum handover_state before = w->handover.state;
+    handover_worker_seen(&w->handover);
+    tell(w, before);
+}
+
+/* If RabbitMQ refuses to count, nothing speaks against taking jobs. */
+static void on_answer(void *ctx)
+{
+    struct worker_watch *w = ctx;
+    struct queue_depth_value depth;
+    int own = handover_takes(&w->handover) ? own_consumers(w) : 0;
+    if (!queue_depth_value(w->consumers, &depth))
+        counted(w, false);
+    else if (own >= 0 && own == w->own_at_request)
+        counted(w, depth.consumers > (uint32_t)own);
+}
+
+static bool has_reports(const struct worker_watch *w)
+{
+    const struct pipeline_stats *stats = pipeline_stats(w->context->pipeline);
+    for (size_t i = 0; i < PIPELINE_N_RESULTS; i++)
+        if (stats->reports[i] > 0)
+            return true;
+    return false;
+}
+
+void worker_watch_look(struct worker_watch *w, const struct intake *intake, bool hurry)
+{
+    if (w == NULL || w->handover.state == HANDOVER_DONE)
+        return;
+    const struct queue_facts *facts = w->context->facts;
+    w->intake = intake;
+    if (has_reports(w)) {
+        worker_seen(w);
+        return;
+    }
+    /* The intake goes on trying to consume, because its failures make the daemon check again. */
+    if (facts->missing || facts->away) {
+        w->intake_was_gone = true;
+        counted(w, false);
+        return;
+    }
+    if (w->intake_was_gone) {
+        w->intake_was_gone = false;
+        handover_recount(&w->handover);
+        w->on_change(w->ctx);
+    }
+    if (hurry)
+        queue_depth_hurry(w->consumers);
+    if (queue_depth_look(w->consumers, clock_now()))
+        w->own_at_request = handover_takes(&w->handover) ? own_consumers(w) : 0;
+}
+
+/* A worker that polls with basic.get is no consumer, and shows only in the depth. So do expired jobs. */
+void worker_watch_depth(struct worker_watch *w, struct queue_depth_value depth)
+{
+    if (w == NULL)
+        return;
+    bool fell = depth.waiting < w->work_depth && !w->context->facts->message_ttl_ms.is_set;
+    w->work_depth = depth.waiting;
+    if (depth.consumers > 0 || fell)
+        worker_seen(w);
+}
+
+bool worker_watch_takes(const struct worker_watch *w)
+{
+    return w == NULL || handover_takes(&w->handover);
+}
+
+const char *worker_watch_reason(const struct worker_watch *w)
+{
+    return w != NULL && w->handover.state == HANDOVER_WAITING ? REASON : "";
+}
+
+int worker_watch_new(const struct backend_context *context, void (*on_change)(void *ctx), void *ctx,
+                     struct worker_watch **out)
+{
+    struct worker_watch *w = calloc(1, sizeof *w);
+    if (w == NULL)
+        return ERR_NOMEM;
+    *w = (struct worker_watch){.context = context, .on_change = on_change, .ctx = ctx};
+    w->handover.rng.state = random_seed();
+    if (queue_depth_new(context->consume, context->conf->intake.queue, &w->consumers) < 0) {
+        free(w);
+        return ERR_NOMEM;
+    }
+    queue_depth_notify(w->consumers, on_answer, w);
+    *out = w;
+    return 0;
+}
+
+void worker_watch_free(struct worker_watch *w)
+{
+    if (w == NULL)
+        return;
+    queue_depth_free(w->consumers);
+    free(w);
+}

@@ -1,0 +1,192 @@
+#include "config/work_queue.h"
+
+#include "lib/testmain.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+static const struct server_version v3_13 = {3, 13, 0}, v4_2 = {4, 2, 0}, v4_3 = {4, 3, 0};
+
+static struct conf conf;
+static struct queue_facts intake, work;
+static struct work_ranks ranks;
+static struct work_view view;
+
+static struct queue_facts classic(uint8_t max_priority)
+{
+    return (struct queue_facts){
+        .type = TOPOLOGY_CLASSIC, .arguments_known = true, .max_priority = max_priority};
+}
+
+static struct queue_facts quorum(void)
+{
+    return (struct queue_facts){.type = TOPOLOGY_QUORUM, .arguments_known = true};
+}
+
+static void given(const char *yaml, struct server_version version, struct queue_facts of_intake,
+                  struct queue_facts of_work)
+{
+    struct conf_errors errors = {0};
+    if (view.conf != NULL)
+        conf_fini(&conf);
+    int r = conf_load_text("test", yaml, strlen(yaml), &conf, &errors);
+    ck_assert_msg(r == 0, "%s", errors.n > 0 ? errors.line[0] : "");
+    intake = of_intake;
+    work = of_work;
+    ranks = (struct work_ranks){0};
+    view = (struct work_view){&conf, &intake, &work, version};
+}
+
+/* The priorities of the three levels, the shortest work first. */
+static const char *levels_at(int64_t producer)
+{
+    static char out[32];
+    unsigned p[3];
+    for (unsigned level = 0; level < 3; level++)
+        p[level] = work_priority(&view, &ranks, level, producer);
+    snprintf(out, sizeof out, "%u %u %u", p[0], p[1], p[2]);
+    return out;
+}
+
+/* Returns the arguments of a new work queue, and makes that queue the one of the view. */
+static const char *created(void)
+{
+    static char out[1024];
+    struct shape shape;
+    size_t n = 0;
+    shape_init(&shape);
+    work_queue_shape(&view, &shape);
+    for (const struct shape_extra *x = shape.extra; x < shape.extra + shape.n_extra; x++) {
+        char number[24];
+        snprintf(number, sizeof number, "%" PRId64, x->number);
+        n += (size_t)snprintf(out + n, sizeof out - n, "%s=%s;", x->name + 2,
+                              x->kind == SHAPE_TEXT ? x->text : number);
+    }
+    work = queue_facts_of(queue_type_named(text_of(shape.extra[0].text)), &shape);
+    work.arguments_known = true;
+    return out;
+}
+
+static unsigned gaps(void)
+{
+    return work_queue_gaps(&view, ranks.n);
+}
+
+START_TEST(a_new_queue_inherits_and_has_no_gap)
+{
+    struct queue_facts rich = classic(10);
+    rich.has_dead_letters = rich.has_dead_letter_key = rich.single_active = true;
+    snprintf(rich.dead_letter_key, sizeof rich.dead_letter_key, "dead");
+    rich.max_length = (struct queue_number){true, 0};
+    rich.max_length_bytes = rich.message_ttl_ms = (struct queue_number){true, 500};
+    given("", v4_2, rich, classic(2));
+    ck_assert_uint_eq(gaps(), 1 << WORK_GAP_DEAD_LETTERS | 1 << WORK_GAP_BOUND |
+                                  1 << WORK_GAP_SINGLE_ACTIVE | 1 << WORK_GAP_RANKS);
+    ck_assert_str_eq(created(), "queue-type=classic;max-priority=32;dead-letter-exchange=;"
+                                "dead-letter-routing-key=dead;max-length=1;max-length-bytes=500;"
+                                "overflow=reject-publish;message-ttl=500;single-active-consumer=1;");
+    ck_assert_uint_eq(gaps(), 0);
+    intake.message_ttl_ms.value++;
+    ck_assert_uint_eq(gaps(), 1 << WORK_GAP_TTL);
+}
+END_TEST
+
+START_TEST(a_name_that_may_be_cut_short_is_not_inherited)
+{
+    given("", v4_2, (struct queue_facts){.has_dead_letters = true}, classic(0));
+    ck_assert_str_eq(created(), "queue-type=classic;max-priority=2;");
+}
+END_TEST
+
+START_TEST(a_quorum_queue_takes_over_the_delivery_limit)
+{
+    static const char yaml[] = "work:\n  type: quorum\n";
+    given(yaml, v4_3, classic(0), classic(2));
+    ck_assert_uint_eq(gaps(), 1 << WORK_GAP_TYPE);
+    ck_assert_str_eq(created(), "queue-type=quorum;delivery-limit=-1;");
+    given(yaml, v3_13, classic(0), classic(0));
+    ck_assert_str_eq(created(), "queue-type=quorum;");
+    ck_assert_uint_eq(gaps(), 1 << WORK_GAP_LEVELS);
+    given(yaml, v4_3, quorum(), classic(0));
+    ck_assert_str_eq(created(), "queue-type=quorum;");
+    intake.has_delivery_limit = true;
+    intake.delivery_limit = 5;
+    ck_assert_uint_eq(gaps(), 1 << WORK_GAP_DELIVERY_LIMIT);
+    ck_assert_str_eq(created(), "queue-type=quorum;delivery-limit=5;");
+    ck_assert_uint_eq(gaps(), 0);
+    given("", v4_2, quorum(), classic(0));
+    ck_assert_str_eq(created(), "queue-type=classic;max-priority=5;");
+    ck_assert_uint_eq(gaps(), 1 << WORK_GAP_DELIVERY_COUNT);
+}
+END_TEST
+
+START_TEST(levels_map_to_the_priorities_of_the_version)
+{
+    given("", v4_2, classic(0), classic(2));
+    ck_assert_str_eq(levels_at(9), "2 1 0");
+    given("", v4_2, quorum(), quorum());
+    ck_assert_str_eq(levels_at(-1), "5 5 0");
+    given("", v4_3, quorum(), quorum());
+    ck_assert_str_eq(levels_at(-1), "2 1 0");
+    given("work:\n  priorities: [9, 4, 1]\n", v4_2, classic(0), quorum());
+    ck_assert_str_eq(levels_at(-1), "9 4 1");
+    ck_assert_uint_eq(gaps(), 1 << WORK_GAP_LEVELS | 1 << WORK_GAP_DELIVERY_LIMIT);
+}
+END_TEST
+
+START_TEST(the_producers_priority_goes_first)
+{
+    given("", v4_2, classic(10), classic(32));
+    ck_assert_str_eq(levels_at(-1), "2 1 0");
+    ck_assert_str_eq(levels_at(1), "5 4 3");
+    ck_assert_str_eq(levels_at(200), "32 31 30");
+    intake.single_active = true;
+    ck_assert_str_eq(levels_at(1), "3 3 3");
+    given("work:\n  respect_priority: never\n", v4_2, classic(10), classic(32));
+    ck_assert_str_eq(levels_at(9), "2 1 0");
+}
+END_TEST
+
+START_TEST(scarce_priorities_go_to_the_ranks_in_use)
+{
+    given("", v4_2, quorum(), classic(2));
+    ck_assert_str_eq(levels_at(-1), "2 1 0");
+    ck_assert_uint_eq(gaps() & 1 << WORK_GAP_RANKS, 0);
+    ck_assert_str_eq(levels_at(9), "2 2 2");
+    ck_assert_str_eq(levels_at(-1), "1 1 0");
+    ck_assert_uint_ne(gaps() & 1 << WORK_GAP_RANKS, 0);
+}
+END_TEST
+
+/* Whatever the sizes, a higher rank never gets a lower priority, and gets a higher one if there are enough. */
+START_TEST(ranks_keep_their_order)
+{
+    for (unsigned highest = 1; highest <= 255; highest += 1 + highest / 4) {
+        for (unsigned slots = 1; slots <= 256; slots += 1 + slots / 4) {
+            given("", v4_2, classic((uint8_t)highest), classic((uint8_t)(slots - 1)));
+            for (unsigned rank = 0; rank <= highest; rank++)
+                levels_at(rank);
+            for (unsigned rank = 1; rank <= highest; rank++) {
+                int best_below = work_priority(&view, &ranks, 0, rank - 1);
+                int worst = work_priority(&view, &ranks, 2, rank);
+                ck_assert_int_ge(worst, best_below + (highest < slots));
+                ck_assert_uint_lt(work_priority(&view, &ranks, 0, rank), slots);
+            }
+        }
+    }
+}
+END_TEST
+
+Suite *suite(void)
+{
+    const TTest *const tests[] = {a_new_queue_inherits_and_has_no_gap,
+                                  a_name_that_may_be_cut_short_is_not_inherited,
+                                  a_quorum_queue_takes_over_the_delivery_limit,
+                                  levels_map_to_the_priorities_of_the_version,
+                                  the_producers_priority_goes_first,
+                                  scarce_priorities_go_to_the_ranks_in_use,
+                                  ranks_keep_their_order,
+                                  NULL};
+    return suite_of("work_queue", tests);
+}

@@ -1,0 +1,98 @@
+#include "daemon/backend/republish_rules.h"
+
+#include "lib/testmain.h"
+
+#include <stdio.h>
+
+static struct conf conf = {.levels = 3, .work.respect_priority = CONF_RESPECT_AUTO};
+static struct queue_facts intake, work;
+static struct job_rules rules = {.view = {&conf, &intake, &work, {4, 2, 0}}};
+
+/* The properties that the work queue gets for a job of the last level with these properties. */
+static struct props forwarded(struct props_edit job, mono_t lives_for)
+{
+    static struct buf in, out;
+    struct props props = {0};
+    struct message_address address = {text_of(""), text_of("jobs")};
+    buf_reset(&in);
+    buf_reset(&out);
+    ck_assert_int_eq(props_edit(&props, &job, &in), 0);
+    struct message *m = message_new(0, &address, (struct text){in.p, in.n}, 0);
+    struct rewrite o = {.message = m, .level = 2};
+    ck_assert_int_eq(job_rules_apply(&rules, false, lives_for, &o), 0);
+    ck_assert_int_eq(rewrite_props(&o, REWRITE_WHOLE, &out), 0);
+    message_free(m);
+    props_parse(&props, (struct text){out.p, out.n});
+    return props;
+}
+
+static const char *expiration(const char *own, mono_t lives_for)
+{
+    static char out[32];
+    struct props_edit job = {.priority = -1, .expiration = own ? text_of(own) : (struct text){0}};
+    struct props props = forwarded(job, lives_for);
+    struct text t = props_text(&props, PROP_EXPIRATION);
+    snprintf(out, sizeof out, "%.*s", (int)t.n, t.n > 0 ? t.p : "");
+    return out;
+}
+
+START_TEST(the_remaining_life_goes_with_the_job)
+{
+    intake = work = (struct queue_facts){0};
+    ck_assert_str_eq(expiration(NULL, MONO_NEVER), "");
+    ck_assert_str_eq(expiration("60000", 59900 * MONO_MS), "60000");
+    ck_assert_str_eq(expiration("60000", 30000 * MONO_MS), "30000");
+    ck_assert_str_eq(expiration("0", 50 * MONO_MS), "0");
+    intake.message_ttl_ms = (struct queue_number){true, 1000};
+    ck_assert_str_eq(expiration(NULL, 999 * MONO_MS), "999");
+    ck_assert_str_eq(expiration("60000", 1), "1");
+    work.message_ttl_ms = intake.message_ttl_ms;
+    ck_assert_str_eq(expiration(NULL, 999 * MONO_MS), "");
+    ck_assert_str_eq(expiration(NULL, 500 * MONO_MS), "500");
+    intake.message_ttl_ms.value = 0;
+    ck_assert_str_eq(expiration(NULL, 50 * MONO_MS), "0");
+}
+END_TEST
+
+static int64_t priority(int of_message, const char *header)
+{
+    struct header h = header_text(X_HARBINGER_PRIORITY, text_of(header));
+    struct props props =
+        forwarded((struct props_edit){.priority = of_message, .add = &h, .n_add = 1}, MONO_NEVER);
+    return props_number(&props, PROP_PRIORITY);
+}
+
+START_TEST(a_returning_job_has_its_producers_priority)
+{
+    static const char *const useless[] = {"",     "/",     "1/",    "/3",   "1/3/3",
+                                          "-1/3", "256/3", "1/4",   "1 /3", "99999999999999999999/3"};
+    intake = (struct queue_facts){.type = TOPOLOGY_CLASSIC, .max_priority = 10};
+    work = (struct queue_facts){.type = TOPOLOGY_CLASSIC, .max_priority = 32};
+    struct props first = forwarded((struct props_edit){.priority = 1}, MONO_NEVER);
+    ck_assert(text_equal(props_header_text(&first, text_of(X_HARBINGER_PRIORITY)), text_of("1/3")));
+    ck_assert_int_eq(priority(3, "1/3"), 3);
+    for (size_t i = 0; i < ARRAY_SIZE(useless); i++)
+        ck_assert_int_eq(priority(3, useless[i]), 9);
+}
+END_TEST
+
+START_TEST(the_intakes_delivery_count_stays_behind)
+{
+    struct header count = {text_of("x-delivery-count"), 'B', {"\1", 1}}, found;
+    struct props_edit job = {.priority = -1, .add = &count, .n_add = 1};
+    intake = (struct queue_facts){.type = TOPOLOGY_QUORUM};
+    struct props props = forwarded(job, MONO_NEVER);
+    ck_assert(!props_header(&props, count.name, &found));
+    intake.type = TOPOLOGY_CLASSIC;
+    props = forwarded(job, MONO_NEVER);
+    ck_assert(props_header(&props, count.name, &found));
+}
+END_TEST
+
+Suite *suite(void)
+{
+    const TTest *const tests[] = {the_remaining_life_goes_with_the_job,
+                                  a_returning_job_has_its_producers_priority,
+                                  the_intakes_delivery_count_stays_behind, NULL};
+    return suite_of("republish_rules", tests);
+}
