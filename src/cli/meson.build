@@ -7,5 +7,5 @@ harbinger_cli = executable('harbinger',
   'ops/check.c', 'ops/check_queue.c', 'ops/check_rabbit.c', 'ops/dlq.c', 'ops/drain.c', 'ops/keys.c',
   'ops/keys_export.c', 'ops/parked.c', 'ops/parked_copy.c', 'ops/parked_guard.c', 'ops/parked_redrive.c',
   'ops/parked_rotate.c', 'ops/parked_show.c', 'ops/screen.c', 'ops/sender.c', 'ops/status.c', 'ops/top.c',
-  'ops/why.c',
+  'ops/purge.c', 'ops/why.c',
   dependencies: [client_dep, config_dep, experiment_dep, http_dep], install: true)

@@ -72,6 +72,19 @@ int admin_drain(struct peer *p, HarbingerRpc__DrainResponse **out, struct hb_rpc
     return ask(p, "Drain", &r.base, &harbinger_rpc__drain_response__descriptor, out, e);
 }
 
+int admin_purge_intake(struct peer *p, const char *queue, uint64_t *n, struct hb_rpc_error *e)
+{
+    HarbingerRpc__PurgeRequest r = HARBINGER_RPC__PURGE_REQUEST__INIT;
+    HarbingerRpc__PurgeResponse *answer;
+    r.queue = borrowed(queue);
+    int status = ask(p, "Purge", &r.base, &harbinger_rpc__purge_response__descriptor, &answer, e);
+    if (status != HB_RPC_OK)
+        return status;
+    *n = answer->purged;
+    harbinger_rpc__purge_response__free_unpacked(answer, NULL);
+    return HB_RPC_OK;
+}
+
 int admin_health(struct peer *p, bool *serving, struct hb_rpc_error *e)
 {
     Grpc__Health__V1__HealthCheckRequest r = GRPC__HEALTH__V1__HEALTH_CHECK_REQUEST__INIT;

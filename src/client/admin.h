@@ -20,6 +20,9 @@ int admin_redrive(struct peer *p, const char *id, uint32_t limit, uint64_t *n,
 int admin_purge(struct peer *p, const char *id, uint64_t *n, struct hb_rpc_error *e) MUST_CHECK;
 int admin_drain(struct peer *p, HarbingerRpc__DrainResponse **out,
                 struct hb_rpc_error *e) MUST_CHECK;
+/* Drops the waiting jobs that the daemon holds from its intake, which must be named `queue`. */
+int admin_purge_intake(struct peer *p, const char *queue, uint64_t *n,
+                       struct hb_rpc_error *e) MUST_CHECK;
 /* gRPC's own health service, of the server as a whole. */
 int admin_health(struct peer *p, bool *serving, struct hb_rpc_error *e) MUST_CHECK;
 

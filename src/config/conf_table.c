@@ -314,7 +314,7 @@ static const struct conf_option rows[] = {
      HELP("Address of /metrics, /status, /keys, /why, /livez and /readyz; port 0 = any free one, logged; \"\" = off.")},
 
     {ROW("admin.token_file", TEXT, admin.token_file, ""), .example = "/etc/harbinger/admin-token",
-     HELP("File whose first line calls must bring that change things, dlq redrive, dlq purge and drain; it is good for all "
+     HELP("File whose first line calls must bring that change things, dlq redrive, dlq purge, drain and purge; it is good for all "
           "other calls too; read again on SIGHUP; \"\" = such calls come over admin.socket alone.")},
     {ROW("admin.socket", TEXT, admin.socket, "auto"), .example = "/run/harbinger/admin.sock",
      HELP("Unix socket for all calls of rpc.listen, without a token, for owner and group; auto = admin.sock in "

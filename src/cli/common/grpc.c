@@ -8,14 +8,11 @@
 
 #define DEFAULT_ADDRESS "127.0.0.1:50051"
 
-/* Where the systemd unit has admin.socket: who may open it needs no token. */
-#define DEFAULT_SOCKET "/run/harbinger/admin.sock"
-
 const struct command_option server_options[] = {SERVER_OPTIONS, {0}};
 
 static const char *usual_address(void)
 {
-    return access(DEFAULT_SOCKET, W_OK) == 0 ? "unix:" DEFAULT_SOCKET : DEFAULT_ADDRESS;
+    return access(SERVER_USUAL_SOCKET, W_OK) == 0 ? "unix:" SERVER_USUAL_SOCKET : DEFAULT_ADDRESS;
 }
 
 /* False when it is none, which has been said. */
@@ -31,24 +28,44 @@ static bool take_timeout(const struct args *w, int64_t *out_ms)
     return true;
 }
 
-int server_ask(const struct args *w)
+static const char *said_or(const struct args *w, const char *option, const char *variable,
+                           const char *otherwise)
 {
-    const char *address = args_said(w, "connect", "HARBINGER_CONNECT");
-    struct server s = {
+    const char *said = args_said(w, option, variable);
+    return said != NULL ? said : otherwise;
+}
+
+int server_open(struct server *s, const struct args *w, const struct hb_client_options *defaults)
+{
+    const char *address = said_or(w, "connect", "HARBINGER_CONNECT", defaults->address);
+    *s = (struct server){
         .words = w,
         .client.address = address != NULL ? address : usual_address(),
-        .client.ca_file = args_said(w, "ca-file", "HARBINGER_CA_FILE"),
+        .client.ca_file = said_or(w, "ca-file", "HARBINGER_CA_FILE", defaults->ca_file),
         .client.server_name = args_text(w, "server-name", NULL),
-        .client.token_file = args_said(w, "token-file", "HARBINGER_TOKEN_FILE"),
+        .client.token_file = said_or(w, "token-file", "HARBINGER_TOKEN_FILE", defaults->token_file),
         .usual = address == NULL,
     };
-    if (!take_timeout(w, &s.client.timeout_ms))
+    if (!take_timeout(w, &s->client.timeout_ms))
         return CLI_USAGE;
-    s.peer = peer_new(&s.client);
-    if (s.peer == NULL)
-        return cli_no_memory();
-    int code = w->command->over_grpc(&s);
-    peer_free(s.peer);
+    s->peer = peer_new(&s->client);
+    return s->peer != NULL ? CLI_OK : cli_no_memory();
+}
+
+void server_close(struct server *s)
+{
+    if (s->peer != NULL)
+        peer_free(s->peer);
+    s->peer = NULL;
+}
+
+int server_ask(const struct args *w)
+{
+    struct server s;
+    int code = server_open(&s, w, &(struct hb_client_options){0});
+    if (code == CLI_OK)
+        code = w->command->over_grpc(&s);
+    server_close(&s);
     return code;
 }
 
@@ -59,6 +76,11 @@ int server_failed(const struct server *s, const struct hb_rpc_error *e)
         fputs("harbinger: this asks a harbingerd with backend: harbinger; --connect says where it "
               "is\n",
               stderr);
+    return server_exit_code(e);
+}
+
+int server_exit_code(const struct hb_rpc_error *e)
+{
     switch (e->status) {
     case HB_RPC_UNAVAILABLE:
     case HB_RPC_DEADLINE_EXCEEDED: return CLI_UNREACHABLE;

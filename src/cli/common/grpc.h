@@ -5,6 +5,9 @@
 #include "cli/common/args.h"
 #include "client/peer.h"
 
+/* Where the systemd unit has admin.socket: who may open it needs no token. */
+#define SERVER_USUAL_SOCKET "/run/harbinger/admin.sock"
+
 /* The rows of such a command. */
 #define SERVER_OPTIONS                                                                         \
     {"connect", "ADDRESS", "HOST:PORT of rpc.listen, or unix:PATH of admin.socket"},           \
@@ -25,11 +28,20 @@ struct server {
     bool usual;        /* nobody said where it is */
 };
 
+/* Prepares the connection. The address, ca_file and token_file of `defaults` apply where neither the
+ * command line nor the environment gives one; they may be NULL, and must outlive `s`. Returns CLI_OK,
+ * or an exit code after printing the reason. Call server_close in either case. */
+int server_open(struct server *s, const struct args *w,
+                const struct hb_client_options *defaults) MUST_CHECK;
+void server_close(struct server *s);
+
 /* Runs the command, w->command->over_grpc. An exit code. */
 int server_ask(const struct args *w);
 
 /* Says why a call failed, on standard error. The exit code for it. */
 int server_failed(const struct server *s, const struct hb_rpc_error *e);
+/* The exit code alone. */
+int server_exit_code(const struct hb_rpc_error *e);
 
 int cli_dlq_list(struct server *s);
 int cli_dlq_purge(struct server *s);

@@ -9,6 +9,7 @@ int cli_keys(struct args *w);
 int cli_parked_list(struct args *w);
 int cli_parked_redrive(struct args *w);
 int cli_parked_show(struct args *w);
+int cli_purge(struct args *w);
 int cli_top(struct args *w);
 int cli_why(struct args *w);
 
@@ -17,6 +18,7 @@ extern const struct command_option cli_keys_options[];
 extern const struct command_option cli_parked_list_options[];
 extern const struct command_option cli_parked_redrive_options[];
 extern const struct command_option cli_parked_show_options[];
+extern const struct command_option cli_purge_options[];
 extern const struct command_option cli_top_options[];
 extern const struct command_option cli_why_options[];
 

@@ -5,6 +5,7 @@
 #include "io/os/clock.h"
 #include "io/os/random.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -123,6 +124,16 @@ static bool draining(void *ctx)
     return w->listeners->drain_requested || w->listeners->stopping;
 }
 
+static bool purge(void *ctx, const char *queue, uint64_t *n)
+{
+    const struct serve_grpc *w = ctx;
+    if (strcmp(queue, w->source->conf->intake.queue) != 0)
+        return false;
+    *n = w->source->purge(w->source->ctx);
+    log_event(w->listeners->log, LOG_INFO, "rpc.purge", "queue=" LOG_Q " jobs=%" PRIu64, queue, *n);
+    return true;
+}
+
 /* Counts the durations from acks, reports and Celery's events. */
 static uint64_t learned(void *ctx)
 {
@@ -227,6 +238,7 @@ int serve_grpc_new(struct listeners *l, const struct job_source *source, struct 
         .touched = touched,
         .drain = drain,
         .draining = draining,
+        .purge = purge,
         .learned = learned,
         .amqp_clients = amqp_clients,
     };

@@ -264,3 +264,17 @@ void rpc_drain(struct rpc_call *c, const ProtobufCMessage *m)
     r.in_flight = stats.in_flight;
     rpc_call_answer(c, &r.base);
 }
+
+/* The request names the queue, so that a call to the wrong daemon drops nothing. */
+void rpc_purge(struct rpc_call *c, const ProtobufCMessage *m)
+{
+    const HarbingerRpc__PurgeRequest *request = (const HarbingerRpc__PurgeRequest *)m;
+    struct rpc_server *s = c->conn->server;
+    HarbingerRpc__PurgeResponse r = HARBINGER_RPC__PURGE_RESPONSE__INIT;
+    if (s->service.purge == NULL || !s->service.purge(s->service.ctx, request->queue, &r.purged)) {
+        rpc_call_finish(c, GRPC_NOT_FOUND, "this server has no intake of that name");
+        return;
+    }
+    rpc_server_pump(s);
+    rpc_call_answer(c, &r.base);
+}

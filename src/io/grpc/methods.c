@@ -25,6 +25,7 @@ static const struct rpc_method methods[] = {
     {BROKER "RedriveDlq", REQUEST(redrive_dlq), .changes = true, .message = rpc_redrive_dlq},
     {BROKER "PurgeDlq", REQUEST(purge_dlq), .changes = true, .message = rpc_purge_dlq},
     {BROKER "Drain", REQUEST(drain), .changes = true, .message = rpc_drain},
+    {BROKER "Purge", REQUEST(purge), .changes = true, .message = rpc_purge},
     {HEALTH "Check", CHECK, .is_open = true, .message = rpc_health_check},
     {HEALTH "Watch", CHECK, .is_open = true, .is_stream = true, .message = rpc_health_watch,
      .client_ended = rpc_health_client_ended, .gone = rpc_health_gone},

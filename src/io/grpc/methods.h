@@ -17,6 +17,7 @@ RPC_MESSAGE(stats_now);
 RPC_MESSAGE(redrive_dlq);
 RPC_MESSAGE(purge_dlq);
 RPC_MESSAGE(drain);
+RPC_MESSAGE(purge);
 RPC_MESSAGE(health_check);
 RPC_MESSAGE(health_watch);
 RPC_MESSAGE(pull);

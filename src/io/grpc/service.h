@@ -72,6 +72,10 @@ struct rpc_service {
     void (*drain)(void *ctx);
     bool (*draining)(void *ctx);
 
+    /* Drops the waiting jobs that came from the intake `queue`, and sets *n to their number. Returns
+     * false if there is no such intake. May be NULL. */
+    bool (*purge)(void *ctx, const char *queue, uint64_t *n);
+
     /* Returns the number of durations learned from all sources. If it is NULL, the broker's own
      * count is used. */
     uint64_t (*learned)(void *ctx);
