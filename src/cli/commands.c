@@ -113,8 +113,10 @@ const struct command commands[] = {
      cli_parked_redrive_options, cli_parked_redrive, true},
     {"purge", "--yes [-c FILE] [--set KEY=VALUE]... [--connect ADDRESS] [--json]",
      "drops all waiting jobs, in the intake and behind it",
-     "Purges the intake at RabbitMQ. With backend: rabbitmq it then purges the work queue, and with\n"
-     "backend: harbinger the jobs that one harbingerd holds; repeat it with --connect for each other\n"
+     "Purges the intake at RabbitMQ. With backend: rabbitmq it then purges the work queue, and "
+     "with\n"
+     "backend: harbinger the jobs that one harbingerd holds; repeat it with --connect for each "
+     "other\n"
      "replica. Jobs that workers already have, parked jobs and jobs submitted over gRPC stay.\n"
      "Without --yes nothing is dropped. Exit status: 0 done, 1 a step was refused, 3 RabbitMQ or\n"
      "harbingerd could not be reached. The output says what was not covered.\n",

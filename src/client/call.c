@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#define MESSAGE_MAX (64 << 20) /* of what the server sends */
+#define MESSAGE_MAX (528 << 20) /* RabbitMQ's largest body, and room for its headers */
 #define TOKEN_BYTES 4096
 #define SERVICE     "/harbinger_rpc.Broker/"
 

@@ -203,6 +203,16 @@ uint8_t *rpc_call_extend_more(struct rpc_call *c, size_t n)
     return p;
 }
 
+uint8_t *rpc_call_extend_delivery(struct rpc_call *c, size_t n, struct rpc_held *h)
+{
+    uint8_t *p = c->method->is_stream ? rpc_call_extend_more(c, n) : rpc_call_extend(c, n);
+    h->begin = p != NULL ? c->queued - n : UINT64_MAX;
+    h->end = p != NULL ? c->queued : UINT64_MAX;
+    if (p != NULL)
+        rpc_conn_admit(c->conn, n);
+    return p;
+}
+
 void rpc_call_send_more(struct rpc_call *c, const ProtobufCMessage *m)
 {
     uint8_t *p = rpc_call_extend_more(c, protobuf_c_message_get_packed_size(m));

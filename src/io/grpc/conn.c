@@ -176,10 +176,18 @@ bool rpc_conn_is_full(const struct rpc_conn *c)
     return c->out_bytes + unwritten(c) > DELIVER_BYTES;
 }
 
+/* A large delivery makes the connection full, so no other follows until it has nearly left. The
+ * connection therefore holds at most its room and one message. */
+void rpc_conn_admit(struct rpc_conn *c, size_t n)
+{
+    if (n > DELIVER_BYTES)
+        c->excess = n;
+}
+
 bool rpc_conn_is_over(const struct rpc_conn *c)
 {
     size_t frames = nghttp2_session_get_outbound_queue_size(c->session) * FRAME_BYTES;
-    return c->out_bytes + unwritten(c) + frames > rpc_conn_room(c);
+    return c->out_bytes + unwritten(c) + frames > rpc_conn_room(c) + c->excess;
 }
 
 /* What the session has to send, up to a chunk. */
@@ -264,6 +272,8 @@ void rpc_conn_flush(struct rpc_conn *c)
         rpc_conn_free(c);
         return;
     }
+    if (!rpc_conn_is_full(c))
+        c->excess = 0;
     pause_or_resume(c);
     if (!list_empty(&c->blocked) && !rpc_conn_is_full(c))
         rpc_pull_unblock(c);

@@ -19,12 +19,11 @@ static void answer_delivery(struct rpc_call *c, const struct hb_delivery *d)
 {
     struct rpc_pulled pulled;
     rpc_pulled_of(c->conn->server, d, &pulled);
-    c->delivered = (struct rpc_held){d->id, d->token, UINT64_MAX};
+    c->delivered = (struct rpc_held){.id = d->id, .token = d->token};
     size_t n = rpc_pulled_bytes(&pulled);
-    uint8_t *at = rpc_call_extend(c, 1 + pb_varint_bytes(n) + n);
+    uint8_t *at = rpc_call_extend_delivery(c, 1 + pb_varint_bytes(n) + n, &c->delivered);
     if (at == NULL)
         return;
-    c->delivered.end = c->queued;
     *at++ = PB_BYTES(2);
     at = pb_put_varint(at, n);
     rpc_pulled_put(at, &pulled);
@@ -93,7 +92,10 @@ void rpc_pull_gone(struct rpc_call *c)
         return;
     struct hb_settlement back = {
         .consumer = c->consumer, .id = c->delivered.id, .token = c->delivered.token};
-    (void)hb_broker_return(s->service.broker, &back, rpc_now(s));
+    if (rpc_call_may_be_refused(c, &c->delivered))
+        rpc_call_refused(c, &c->delivered);
+    else
+        (void)hb_broker_return(s->service.broker, &back, rpc_now(s));
     rpc_server_pump(s);
 }
 

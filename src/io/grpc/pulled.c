@@ -1,8 +1,12 @@
 /* A delivery on its way to a consumer: PulledMessage, written by hand into the answer's buffer. */
+#include "base/log.h"
 #include "io/grpc/pb.h"
 #include "io/grpc/rpc_internal.h"
 
+#include <inttypes.h>
 #include <string.h>
+
+#define USUAL_CLIENT_BYTES (4 << 20) /* the default receive limit of gRPC's libraries */
 
 void rpc_pulled_of(struct rpc_server *s, const struct hb_delivery *d, struct rpc_pulled *out)
 {
@@ -39,4 +43,29 @@ uint8_t *rpc_pulled_put(uint8_t *at, const struct rpc_pulled *p)
         at = pb_put_varint(at, p->lease_ms);
     }
     return at;
+}
+
+bool rpc_call_may_be_refused(const struct rpc_call *c, const struct rpc_held *h)
+{
+    return h->end - h->begin > USUAL_CLIENT_BYTES && h->begin < c->queued - rpc_call_unsent(c);
+}
+
+/* If the job went back at once, it would be first in line again, and the same worker would refuse it
+ * in a loop and get nothing else. So it stays in flight until its lease ends, which counts as a failed
+ * attempt. Other jobs pass it meanwhile. Without leases the attempt fails now. */
+void rpc_call_refused(struct rpc_call *c, const struct rpc_held *h)
+{
+    static const char reason[] = "the consumer did not accept a message of this size";
+    struct rpc_server *s = c->conn->server;
+    struct hb_settlement failed = {.consumer = c->consumer,
+                                   .id = h->id,
+                                   .token = h->token,
+                                   .duration_ms = -1,
+                                   .reason = {reason, sizeof reason - 1}};
+    log_event(s->options.log, LOG_WARN, "rpc.large_message", "bytes=%" PRIu64 " fix=" LOG_Q,
+              h->end - h->begin,
+              "a worker ended its call at this message: raise the worker's receive limit "
+              "(grpc.max_receive_message_length)");
+    if (hb_broker_options(s->service.broker)->lease_ns == 0)
+        (void)hb_broker_nack(s->service.broker, &failed, rpc_now(s));
 }

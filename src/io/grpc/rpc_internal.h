@@ -47,7 +47,7 @@ const struct rpc_method *rpc_method_find(struct text path);
 /* A delivery that was written into a call's answer and is not settled. */
 struct rpc_held {
     uint64_t id, token;
-    uint64_t end; /* of its bytes, as rpc_call.queued counts */
+    uint64_t begin, end; /* of its bytes, as rpc_call.queued counts; UINT64_MAX: never written */
 };
 
 struct rpc_call {
@@ -94,6 +94,10 @@ void rpc_call_send(struct rpc_call *c, const ProtobufCMessage *m);
 void rpc_call_send_more(struct rpc_call *c, const ProtobufCMessage *m);
 uint8_t *rpc_call_extend_more(struct rpc_call *c, size_t n);
 
+/* Room for the n bytes that carry a delivery, whose place is recorded in `h`; NULL as below. A stream
+ * may add them to its latest message. */
+uint8_t *rpc_call_extend_delivery(struct rpc_call *c, size_t n, struct rpc_held *h);
+
 /* Room for one message of n bytes, framed, to be written by the caller; NULL as above. */
 uint8_t *rpc_call_extend(struct rpc_call *c, size_t n);
 
@@ -132,6 +136,13 @@ static inline bool rpc_call_has_sent(const struct rpc_call *c, const struct rpc_
     return h->end <= c->queued - rpc_call_unsent(c);
 }
 
+/* The delivery is larger than what gRPC clients accept by default, and its first bytes have left. Such
+ * a client cancels the call when it reads the length. */
+bool rpc_call_may_be_refused(const struct rpc_call *c, const struct rpc_held *h);
+
+/* Ends a delivery that the client has probably refused for its size. */
+void rpc_call_refused(struct rpc_call *c, const struct rpc_held *h);
+
 /* ---- connections ---- */
 
 struct rpc_conn {
@@ -157,9 +168,10 @@ struct rpc_conn {
     size_t in_bytes;  /* of requests that are not complete */
     size_t in_taken;  /* of requests, since the client's window was last opened */
     size_t out_bytes; /* of answers that the session has not taken */
-    bool paused;      /* not read until the socket takes more */
-    bool shut;        /* told to go away */
-    bool in_session;  /* inside a function of nghttp2: not to be freed */
+    size_t excess; /* of a large delivery that is being sent; it may exceed the connection's room */
+    bool paused;   /* not read until the socket takes more */
+    bool shut;     /* told to go away */
+    bool in_session; /* inside a function of nghttp2: not to be freed */
     bool broken;
 };
 
@@ -174,6 +186,8 @@ void rpc_conn_shut(struct rpc_conn *c);
 /* So much is unsent that nothing more should be delivered to it. Who waits for a message then moves
  * to `blocked`; a flush that makes room moves all back and pumps. */
 bool rpc_conn_is_full(const struct rpc_conn *c);
+/* Announces a delivery of n bytes, which may be more than the connection's room. */
+void rpc_conn_admit(struct rpc_conn *c, size_t n);
 /* So much more than that is unsent that its requests are refused. */
 bool rpc_conn_is_over(const struct rpc_conn *c);
 /* A token is asked for, and this one has not brought it: all it needs is its health checks. */

@@ -61,13 +61,20 @@ static void forget(struct rpc_call *c, uint64_t token)
 }
 
 /* All that is left, the newest first, which is cheapest to give back. A lost worker was at the
- * oldest, and had hardly begun the others; what was not even sent has never failed. */
+ * oldest, and had hardly begun the others; what was not even sent has never failed. If a large
+ * delivery has probably broken the stream, the oldest is not to blame. */
 static void give_back(struct rpc_call *c, bool lost)
 {
     static const char reason[] = "the consumer's stream broke";
     struct rpc_server *s = c->conn->server;
+    bool refused = false;
     while (c->n_held > 0) {
         struct rpc_held *h = &c->held[--c->n_held];
+        if (rpc_call_may_be_refused(c, h) && (lost || !rpc_call_has_sent(c, h))) {
+            rpc_call_refused(c, h);
+            refused = true;
+            continue;
+        }
         bool may_have_begun = lost && rpc_call_has_sent(c, h);
         struct hb_settlement settled = {.consumer = c->consumer,
                                         .id = h->id,
@@ -75,8 +82,9 @@ static void give_back(struct rpc_call *c, bool lost)
                                         .duration_ms = -1,
                                         .reason = {reason, sizeof reason - 1}};
         (void)(!may_have_begun ? hb_broker_return(s->service.broker, &settled, rpc_now(s))
-               : c->n_held > 0 ? hb_broker_abandon(s->service.broker, &settled, rpc_now(s))
-                               : hb_broker_nack(s->service.broker, &settled, rpc_now(s)));
+               : c->n_held > 0 || refused
+                   ? hb_broker_abandon(s->service.broker, &settled, rpc_now(s))
+                   : hb_broker_nack(s->service.broker, &settled, rpc_now(s)));
     }
     rpc_server_pump(s);
 }
@@ -89,13 +97,12 @@ static void deliver(struct rpc_call *c, const struct hb_delivery *d)
     struct rpc_pulled pulled;
     rpc_pulled_of(c->conn->server, d, &pulled);
     struct rpc_held *held = &c->held[c->n_held++];
-    *held = (struct rpc_held){d->id, d->token, UINT64_MAX};
+    *held = (struct rpc_held){.id = d->id, .token = d->token};
     set_credit(c, c->credit - 1);
     size_t n = rpc_pulled_bytes(&pulled);
-    uint8_t *at = rpc_call_extend_more(c, 1 + pb_varint_bytes(n) + n);
+    uint8_t *at = rpc_call_extend_delivery(c, 1 + pb_varint_bytes(n) + n, held);
     if (at == NULL)
         return;
-    held->end = c->queued;
     *at++ = PB_BYTES(1);
     at = pb_put_varint(at, n);
     rpc_pulled_put(at, &pulled);
@@ -207,12 +214,22 @@ void rpc_work_release(struct rpc_server *s)
     }
 }
 
-/* The consumer is done: what it has not settled it has not begun. */
+static bool is_sending_large(const struct rpc_call *c)
+{
+    for (size_t i = 0; i < c->n_held; i++)
+        if (rpc_call_may_be_refused(c, &c->held[i]) && !rpc_call_has_sent(c, &c->held[i]))
+            return true;
+    return false;
+}
+
+/* The consumer is done: what it has not settled it has not begun. Node's gRPC also ends its side when
+ * it refuses a large delivery. Only the end of the stream shows whether the client reads that one. */
 void rpc_work_client_ended(struct rpc_call *c)
 {
     leave_ring(c);
     set_credit(c, 0);
-    give_back(c, false);
+    if (!is_sending_large(c))
+        give_back(c, false);
     rpc_call_finish_ok(c);
 }
 
@@ -221,5 +238,5 @@ void rpc_work_gone(struct rpc_call *c)
     if (c->opened)
         c->conn->server->stats.work_streams--;
     set_credit(c, 0);
-    give_back(c, true);
+    give_back(c, !c->client_ended);
 }

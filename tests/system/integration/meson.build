@@ -90,3 +90,8 @@ test('versions', with_rabbit, args: ['--plugins', 'rabbitmq_management', '--conf
     python.full_path(), files('test_versions.py')],
   suite: ['integration', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 300, priority: 1,
     depends: [harbinger_cli, harbingerd])
+
+test('purge', with_rabbit, args: [python.full_path(), files('test_purge.py')],
+  suite: 'integration', protocol: 'tap', env: live_env, timeout: 120, depends: [harbinger_cli, harbingerd])
+test('rpc large', python, args: files('test_rpc_large.py'),
+  suite: 'integration', protocol: 'tap', env: live_env, timeout: 120, depends: rpc_server)
