@@ -3,6 +3,6 @@ amqp:
   uri: amqp://guest:guest@127.0.0.1:5672/%2f
 intake:
   queue: harbinger.intake
-  create: true
+  create: false
 work:
   queue: harbinger.work

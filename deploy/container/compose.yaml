@@ -3,7 +3,8 @@
 # The password is one of letters and digits, as it stands in an address. Whoever may inspect the containers sees it.
 # (No container engine has run this file yet. scripts/lib/container does all steps of the Containerfile in a Debian of their own,
 # and starts the result.)
-# Workers connect to port 5673 and consume the queue `jobs`; producers publish to port 5672.
+# Workers connect to port 5673 and consume the queue `jobs`; producers publish to port 5672. Harbinger waits
+# until one of them has declared the queue.
 services:
   rabbitmq:
     image: docker.io/library/rabbitmq:3.13-management
@@ -29,6 +30,7 @@ services:
       - --set=backend=harbinger
       - --set=mode=shadow
       - --set=intake.queue=jobs
+      - --set=intake.create=false
       - --set=proxy.listen=0.0.0.0:5673
       - --set=http.listen=0.0.0.0:9690
       - --set=rpc.listen=

@@ -18,6 +18,7 @@ data:
       password_file: /run/secrets/harbinger/password
     intake:
       queue: jobs
+      create: false # declare the queue at RabbitMQ; the pods are not ready until it exists
     proxy:
       listen: 0.0.0.0:5673
     rpc:

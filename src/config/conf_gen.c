@@ -31,6 +31,8 @@ int main(int argc, char **argv)
     struct conf defaults;
     struct buf out = {0};
     int r = conf_init_defaults(&defaults);
+    if (argc == 2 && strcmp(argv[1], "minimal") == 0)
+        defaults.intake.create = false; /* the default is true only for old configurations */
     for (size_t i = 0; r == 0 && argc == 2 && i < ARRAY_SIZE(outputs); i++)
         if (strcmp(argv[1], outputs[i].name) == 0)
             r = outputs[i].print(&defaults, &out);
