@@ -10,11 +10,12 @@ static void add(struct topology_of *t, struct topology_object object)
     t->objects[t->n++] = object;
 }
 
-/* The proxy's consumers stand on the work queue, which is normally empty and may be of any kind. Where it is made, it is
- * made as the other backend needs it, so that one can change over. */
+/* Workers may name work.queue at the proxy. That queue is normally empty and may be of any kind. It is created as the
+ * other backend needs it, so that one can change over. */
 static void add_stand_in(const struct conf *c, struct topology_of *t)
 {
     unsigned highest = conf_highest_priority(c);
+    t->work_facts = &t->facts[t->n];
     t->work_args[0] = (struct topology_arg){.name = "x-max-priority", .number = highest};
     add(t, (struct topology_object){.kind = TOPOLOGY_QUEUE,
                                     .name = c->work.queue,

@@ -32,6 +32,13 @@ struct pipeline;
 struct queue_facts;
 struct topology_report;
 
+/* Who serves the queue's workers now (standing.h). */
+struct standing {
+    bool passes;             /* the proxy passes them to RabbitMQ */
+    const char *aside;       /* why Harbinger steps aside for the queue's rules, or NULL */
+    mono_t consumer_timeout; /* RabbitMQ's; 0 unless it is known for certain */
+};
+
 /* What a queue lends to its backend. All of it outlives the backend, except the listeners: they are
  * freed first, after the backend was drained. */
 struct backend_context {
@@ -42,10 +49,15 @@ struct backend_context {
     const struct queue_facts *facts; /* of the intake; always current */
     struct listeners *listeners;     /* may be NULL if no workers are to be served */
 
+    const struct standing *standing;      /* always current */
     const struct queue_facts *work_facts; /* of work.queue; all zero if it is not checked */
 
     /* Called before a job is published for workers at RabbitMQ, with its header x-harbinger-id. May be NULL. */
     void (*on_forward)(void *ctx, const struct message *m, struct text report_id);
+    /* A client has deleted the intake through the proxy. May be NULL. */
+    void (*on_deleted)(void *ctx);
+    /* The intake begins to consume after a time without workers. May be NULL. */
+    void (*on_wake)(void *ctx);
     void *ctx;
 };
 
@@ -80,6 +92,8 @@ struct backend_ops {
     const char *(*not_ready)(const struct backend *b);
     /* The queues and exchanges at RabbitMQ have been checked. */
     void (*topology_checked)(struct backend *b, const struct topology_report *report);
+    /* The intake queue is gone, and its jobs with it. */
+    void (*queue_gone)(struct backend *b);
 
     /* ---- when an intake loses a channel ----
      *

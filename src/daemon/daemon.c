@@ -140,6 +140,7 @@ static void on_tick(evutil_socket_t fd, short what, void *ctx)
 {
     struct daemon *d = ctx;
     vhost_tick(d->vhost, clock_now());
+    listeners_review(&d->listeners);
     if (sd_watchdog_for() > 0)
         sd_notify_state("WATCHDOG=1");
 }
@@ -149,7 +150,10 @@ const char *daemon_not_ready(const struct daemon *d)
     const char *down = link_down_reason(d->vhost->consume);
     if (down[0] != '\0')
         return down;
-    return d->sm.state != DAEMON_RUNNING ? sm_name(&d->sm) : queue_not_ready(d->vhost->queue);
+    if (d->sm.state != DAEMON_RUNNING)
+        return sm_name(&d->sm);
+    const char *reason = queue_not_ready(d->vhost->queue);
+    return reason[0] != '\0' ? reason : listeners_not_ready(&d->listeners);
 }
 
 /* ---- life cycle ---- */

@@ -26,7 +26,7 @@ static const char *name_of(const struct queue *q)
 
 static const struct queue_facts *facts_of(const struct queue *q)
 {
-    return &q->topology.facts[0];
+    return q->topology.intake_facts;
 }
 
 /* ---- steering the intake ---- */
@@ -70,7 +70,13 @@ static void describe_to_intake(struct queue *q)
         .limit = facts->delivery_limit > 0 ? (uint64_t)facts->delivery_limit : 0,
         .auto_delete = facts->auto_delete,
         .single_active = facts->single_active,
-        .shared = clock_now() < q->shared_until,
+        .shared = clock_now() < q->shared_until || q->standing.passes,
+        .off_limits = q->survey.in_doubt || facts->type == TOPOLOGY_STREAM || facts->exclusive,
+        .in_order = q->options.conf->mode == CONF_MODE_SHADOW || facts->max_priority > 0,
+        .ttl_ms = facts->message_ttl_ms,
+        .max_length = facts->max_length,
+        .max_length_bytes = facts->max_length_bytes,
+        .consumer_timeout = backend_keeps_deliveries(q->backend) ? q->standing.consumer_timeout : 0,
     };
     intake_set_queue(q->intake, &queue);
 }
@@ -81,7 +87,10 @@ static void describe_to_intake(struct queue *q)
 static void update_renewal(struct queue *q)
 {
     bool renews = backend_keeps_deliveries(q->backend) && facts_of(q)->type == TOPOLOGY_CLASSIC;
-    mono_t age = renews ? q->options.conf->intake.delivery_timeout / 3 : 0;
+    mono_t timeout = q->options.conf->intake.delivery_timeout;
+    if (timeout > 0 && q->standing.consumer_timeout > 0)
+        timeout = q->standing.consumer_timeout;
+    mono_t age = renews ? timeout / 3 : 0;
     if (age == q->renew_after)
         return;
     q->renew_after = age;
@@ -104,6 +113,69 @@ static void count_other_consumers(struct queue *q, mono_t now)
     q->own_consumers = own;
     if (own > 0)
         queue_depth_look(q->depth, now);
+}
+
+static bool backend_has_jobs(const struct queue *q)
+{
+    struct backend_stats s;
+    queue_backend_stats(q, &s);
+    return s.broker.totals.waiting + s.broker.totals.in_flight > 0;
+}
+
+/* Returns whether `passes` has changed. */
+static bool update_standing(struct queue *q)
+{
+    mono_t now = clock_now();
+    bool is_consumed = intake_is_up(q->intake);
+    standing_note_state(&q->history, is_consumed, now);
+    struct standing_view view = {.conf = q->options.conf,
+                                 .facts = facts_of(q),
+                                 .version = link_server_version(q->options.consume),
+                                 .history = &q->history,
+                                 .in_doubt = q->survey.in_doubt,
+                                 .has_jobs = !is_consumed && backend_has_jobs(q)};
+    struct standing before = q->standing;
+    q->standing = standing_of(&view, now);
+    if (q->standing.aside != NULL && q->standing.aside != before.aside)
+        log_event(q->options.log, LOG_WARN, "queue.stepped_aside",
+                  "queue=" LOG_Q " reason=" LOG_Q " effect=" LOG_Q, name_of(q), q->standing.aside,
+                  "the proxy passes its workers to RabbitMQ, and its jobs keep their order");
+    return q->standing.passes != before.passes;
+}
+
+static void steer(struct queue *q)
+{
+    bool moves_workers = update_standing(q);
+    describe_to_intake(q);
+    size_intake(q);
+    update_renewal(q);
+    if (moves_workers)
+        listeners_review(q->options.listeners);
+}
+
+static void tell_gone(const struct queue *q)
+{
+    if (q->backend->ops->queue_gone != NULL)
+        q->backend->ops->queue_gone(q->backend);
+}
+
+static void doubt(struct queue *q, bool is_gone)
+{
+    if (q->sm.state != QUEUE_RUNNING)
+        return;
+    if (is_gone)
+        tell_gone(q);
+    survey_doubt(&q->survey);
+    steer(q);
+}
+
+static void on_lost(void *ctx, const struct loss *why)
+{
+    struct queue *q = ctx;
+    enum intake_loss loss = standing_note_loss(&q->history, why, facts_of(q)->type,
+                                               link_server_version(q->options.consume));
+    if (loss != INTAKE_LOSS_OTHER)
+        doubt(q, loss == INTAKE_LOSS_GONE);
 }
 
 static void on_idle(void *ctx)
@@ -138,6 +210,7 @@ static int start_intake(struct queue *q)
                    .window_bytes = conf->intake.window_bytes,
                    .confirm_timeout_for = conf->amqp.confirm_timeout},
         .on_change = size_intake,
+        .on_lost = on_lost,
         .on_idle = on_idle,
         .ctx = q,
     };
@@ -146,7 +219,25 @@ static int start_intake(struct queue *q)
 
 /* ---- events ---- */
 
-int queue_topology_checked(struct queue *q, const struct topology_report *report)
+void queue_facts_changed(struct queue *q)
+{
+    bool missing = facts_of(q)->missing;
+    if (q->intake == NULL)
+        return;
+    if (missing && !q->was_missing) {
+        log_event(
+            q->options.log, LOG_WARN, "intake.missing", "queue=" LOG_Q " effect=" LOG_Q, name_of(q),
+            q->options.conf->intake.create ? "no jobs flow until it is created again"
+                                           : "Harbinger waits until the application declares it");
+        tell_gone(q);
+    } else if (!missing && q->was_missing) {
+        log_event(q->options.log, LOG_INFO, "intake.found", "queue=" LOG_Q, name_of(q));
+    }
+    q->was_missing = missing;
+    steer(q);
+}
+
+static int take_report(struct queue *q, const struct topology_report *report)
 {
     if (q->backend->ops->topology_checked != NULL)
         q->backend->ops->topology_checked(q->backend, report);
@@ -158,12 +249,56 @@ int queue_topology_checked(struct queue *q, const struct topology_report *report
         if (q->intake_stopped)
             intake_drain(q->intake);
     }
-    if (q->intake != NULL) {
-        describe_to_intake(q);
-        size_intake(q);
-        update_renewal(q);
-    }
+    queue_facts_changed(q);
     return 0;
+}
+
+static void on_checked(void *ctx, const struct topology_report *report, bool refused)
+{
+    struct queue *q = ctx;
+    bool first = q->sm.state == QUEUE_STARTING;
+    int r = refused && first ? ERR_CONFIG : take_report(q, report);
+    if (first)
+        q->options.on_started(q->options.ctx, r);
+}
+
+static void on_looked(void *ctx)
+{
+    queue_facts_changed(ctx);
+}
+
+void queue_connected(struct queue *q)
+{
+    survey_check(&q->survey);
+}
+
+/* Whether workers that name work.queue at the proxy have been turned away, and that queue is still not there. */
+static bool lacks_stand_in(const struct queue *q)
+{
+    return q->stand_in_losses > 0 &&
+           (q->topology.work_facts->missing || q->topology.work_facts->away);
+}
+
+/* Returns whether RabbitMQ has cancelled or refused such a worker since the latest check. */
+static bool stand_in_was_lost(struct queue *q)
+{
+    struct listeners_stats s;
+    listeners_stats(q->options.listeners, &s);
+    if (s.proxy.work_queue_losses != q->stand_in_losses)
+        q->stand_in_lost_at = clock_now();
+    q->stand_in_losses = s.proxy.work_queue_losses;
+    return q->stand_in_lost_at > q->survey.checked_at;
+}
+
+/* Whether something fails in a way that a missing queue or exchange would explain. */
+static bool may_lack_topology(const struct queue *q)
+{
+    struct backend_stats s;
+    if (q->was_missing && !q->options.conf->intake.create)
+        return false;
+    queue_backend_stats(q, &s);
+    return (!intake_is_up(q->intake) && q->standing.aside == NULL) || s.parking.n_stuck > 0 ||
+           s.work.failing || lacks_stand_in(q);
 }
 
 static void update_advice(struct queue *q)
@@ -181,13 +316,13 @@ static void update_advice(struct queue *q)
     advice_update(&q->advice, &facts, q->options.conf, q->options.log);
 }
 
-void queue_tick(struct queue *q, mono_t now)
+void queue_tick(struct queue *q, bool reports_fail, mono_t now)
 {
     if (q->sm.state == QUEUE_RUNNING) {
         count_other_consumers(q, now);
-        describe_to_intake(q);
         intake_look(q->intake);
-        size_intake(q);
+        steer(q);
+        survey_tick(&q->survey, stand_in_was_lost(q) || reports_fail || may_lack_topology(q), now);
         celery_events_tick(q->celery_events, now);
     }
     if (q->backend->ops->tick != NULL)
@@ -242,24 +377,21 @@ const char *queue_not_ready(const struct queue *q)
     struct backend_stats s;
     if (q->sm.state != QUEUE_RUNNING)
         return sm_name(&q->sm);
+    if (q->was_missing)
+        return "the intake queue does not exist";
     const char *reason = b->ops->not_ready != NULL ? b->ops->not_ready(b) : "";
     if (reason[0] != '\0')
         return reason;
-    if (!intake_is_up(q->intake))
+    if (!intake_is_up(q->intake) && q->standing.aside == NULL)
         return intake_is_frozen(q->intake) && q->limited[0] != '\0'
                    ? q->limited
                    : "the intake queue is not consumed";
+    if (lacks_stand_in(q))
+        return "workers name work.queue, which RabbitMQ cannot serve now";
     queue_backend_stats(q, &s);
     if (is_full_of_stuck_jobs(q, s.parking.n_stuck))
         return "messages that cannot be parked fill the intake's window";
     return s.work.failing ? s.work.reason : "";
-}
-
-bool queue_may_lack_topology(const struct queue *q)
-{
-    struct backend_stats s;
-    queue_backend_stats(q, &s);
-    return !intake_is_up(q->intake) || s.parking.n_stuck > 0 || s.work.failing;
 }
 
 /* ---- life cycle ---- */
@@ -268,6 +400,18 @@ static void on_forward(void *ctx, const struct message *m, struct text report_id
 {
     const struct queue *q = ctx;
     celery_events_expect(q->celery_events, m, report_id);
+}
+
+static void on_deleted(void *ctx)
+{
+    doubt(ctx, true);
+}
+
+/* Nobody notices if the queue is replaced while the intake sleeps. */
+static void on_wake(void *ctx)
+{
+    struct queue *q = ctx;
+    survey_look(&q->survey);
 }
 
 /* Reading the events takes a queue, which the daemon may create only with `amqp.topology: declare`. */
@@ -306,7 +450,10 @@ static int make_parts(struct queue *q, struct err *err)
                                       .listeners = o->listeners,
                                       .facts = facts_of(q),
                                       .work_facts = q->topology.work_facts,
+                                      .standing = &q->standing,
                                       .on_forward = on_forward,
+                                      .on_deleted = on_deleted,
+                                      .on_wake = on_wake,
                                       .ctx = q};
     return backend_new(&context, &q->backend, err);
 }
@@ -319,6 +466,14 @@ int queue_new(const struct queue_options *o, struct queue **out, struct err *err
     q->options = *o;
     sm_init(&q->sm, states, QUEUE_STARTING);
     topology_of(o->conf, &q->topology);
+    survey_init(&q->survey, &(struct survey_options){.conf = o->conf,
+                                                     .log = o->log,
+                                                     .link = o->consume,
+                                                     .topology = &q->topology,
+                                                     .on_checked = on_checked,
+                                                     .on_looked = on_looked,
+                                                     .ctx = q});
+    q->standing.passes = true; /* until the intake runs */
     int r = make_parts(q, err);
     if (r < 0) {
         queue_free(q);
@@ -332,6 +487,7 @@ void queue_free(struct queue *q)
 {
     if (q == NULL)
         return;
+    survey_fini(&q->survey);
     backend_free(q->backend);
     intake_free(q->intake);
     queue_depth_free(q->depth);

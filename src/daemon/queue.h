@@ -6,7 +6,7 @@
  *                ▼ │
  *             pipeline ─► journal, snapshots
  *
- *   starting   The vhost has not yet confirmed that the queues and exchanges exist.
+ *   starting   No check has confirmed yet that the queues and exchanges exist.
  *   running    The intake consumes.
  *   stopping   The daemon stops. Jobs that are under way can still finish.
  */
@@ -25,6 +25,8 @@
 #include "daemon/learn/celery_events.h"
 #include "daemon/learn/journal.h"
 #include "daemon/learn/snapshots.h"
+#include "daemon/standing.h"
+#include "daemon/survey.h"
 
 enum queue_state { QUEUE_STARTING, QUEUE_RUNNING, QUEUE_STOPPING };
 
@@ -34,6 +36,8 @@ struct queue_options {
     const struct log_sink *log;
     struct link *consume, *publish;
     struct listeners *listeners;
+    /* The first topology check has ended. `result` is 0 if the queue runs, or else a negative code. */
+    void (*on_started)(void *ctx, int result);
     /* The intake is drained and has no unacked delivery left. This is called from inside a settlement. */
     void (*on_idle)(void *ctx);
     void *ctx;
@@ -44,6 +48,10 @@ struct queue {
     struct queue_options options;
     struct sm sm;
     struct topology_of topology; /* what must exist at RabbitMQ, and what is known about it */
+    struct survey survey;
+    struct standing standing;
+    struct standing_history history;
+    bool was_missing; /* the intake, when the log last said so */
     struct pipeline *pipeline;
     struct backend *backend;
     struct intake *intake;   /* NULL while starting */
@@ -59,6 +67,8 @@ struct queue {
     struct queue_depth *depth; /* counts the intake's consumers */
     int own_consumers;   /* how many of them were ours when RabbitMQ was asked; -1 if unknown */
     mono_t shared_until; /* the intake counts as having other consumers until then */
+    uint64_t stand_in_losses; /* proxy_stats.work_queue_losses at the latest tick */
+    mono_t stand_in_lost_at;
 };
 
 /* Loads the snapshot and creates the backend. Returns 0, or a negative code with `err` set. */
@@ -66,12 +76,13 @@ int queue_new(const struct queue_options *o, struct queue **out, struct err *err
 /* Call it after listeners_fini, and before the links are freed. NULL does nothing. */
 void queue_free(struct queue *q);
 
-/* Call it when the topology has been checked. The first call starts the intake. Returns 0 or a negative
- * code. */
-int queue_topology_checked(struct queue *q, const struct topology_report *report) MUST_CHECK;
+/* Call it whenever the consuming link has come up. It checks the topology, and the first check starts the intake. */
+void queue_connected(struct queue *q);
+/* Call it when the intake's facts have changed. */
+void queue_facts_changed(struct queue *q);
 
-/* Call it once a second. */
-void queue_tick(struct queue *q, mono_t now);
+/* Call it once a second. `reports_fail` is true while the workers' reports cannot be consumed. */
+void queue_tick(struct queue *q, bool reports_fail, mono_t now);
 /* Applies the options that can change while the daemon runs. */
 void queue_reload(struct queue *q);
 
@@ -82,8 +93,6 @@ void queue_drain(struct queue *q);
 
 /* Why jobs do not flow, or "" if they do. The text is valid until the next event. */
 const char *queue_not_ready(const struct queue *q);
-/* Whether something fails in a way that a missing queue or exchange would explain. */
-bool queue_may_lack_topology(const struct queue *q);
 size_t queue_unacked(const struct queue *q);
 void queue_backend_stats(const struct queue *q, struct backend_stats *out);
 

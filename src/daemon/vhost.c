@@ -1,7 +1,6 @@
 #include "daemon/vhost.h"
 
 #include "config/to_tls.h"
-#include "io/os/clock.h"
 #include "io/os/random.h"
 #include "io/os/secret.h"
 
@@ -9,108 +8,35 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The pauses between topology checks. Without them the daemon would race against someone who deletes a
- * queue on purpose. */
-#define RECHECK_WHILE_FAILING (5 * MONO_S)
-#define RECHECK_OLD_PROBLEM   (60 * MONO_S)
+/* ---- the queue ---- */
 
-/* ---- the topology ---- */
-
-static bool is_starting(const struct vhost *v)
-{
-    return v->queue->sm.state == QUEUE_STARTING;
-}
-
-static void log_lines(const struct vhost *v, enum log_level level, const char *event,
-                      const char *lines)
-{
-    while (*lines != '\0') {
-        size_t n = strcspn(lines, "\n");
-        log_event(v->options.log, level, event, "text=" LOG_QN, (int)n, lines);
-        lines += n + (lines[n] == '\n');
-    }
-}
-
-/* The first check starts when the link comes up. If it gets no answer, only a reconnect starts another. */
-static void check_failed(struct vhost *v)
-{
-    static const struct loss why = {.kind = LOSS_TIMEOUT, .text = "no answer about the topology"};
-    if (is_starting(v) && link_is_up(v->consume))
-        link_abort(v->consume, &why);
-}
-
-static void on_topology(void *ctx, const struct topology_report *report)
+static void on_queue_started(void *ctx, int result)
 {
     struct vhost *v = ctx;
     const struct vhost_options *o = &v->options;
-    topology_free(v->check);
-    v->check = NULL;
-    if (report->result == TOPOLOGY_LOST) {
-        check_failed(v);
-        return;
-    }
-    /* A problem ends the daemon only at the start. Later it is shown in /status until it is fixed. */
-    bool first = is_starting(v);
-    bool refused = first && report->result == TOPOLOGY_PROBLEMS;
-    log_lines(v, LOG_WARN, "topology.warning", report->warnings);
-    log_lines(v, LOG_INFO, "topology.note", report->notes);
-    log_lines(v, refused ? LOG_ERROR : LOG_WARN, "topology.problem", report->problems);
-    v->topology_warned = report->warnings[0] != '\0';
-    snprintf(v->topology_problem, sizeof v->topology_problem, "%.*s",
-             (int)strcspn(report->problems, "\n"), report->problems);
-    if (refused)
-        log_event(o->log, LOG_ERROR, "topology.refused", "fix=" LOG_Q,
-                  "what is refused needs the rights in harbingerd(8); what differs or is missing, "
-                  "'harbinger check' with the same options says how to mend");
-    int r = refused ? ERR_CONFIG : queue_topology_checked(v->queue, report);
-    if (!first)
-        return;
-    if (r == 0)
-        r = reports_new(v->consume, o->conf->reports.queue, v->queue->pipeline, &v->reports);
-    o->on_started(o->ctx, r);
+    if (result == 0)
+        result = reports_new(v->consume, o->conf->reports.queue, v->queue->pipeline, &v->reports);
+    o->on_started(o->ctx, result);
 }
 
-static enum topology_mode topology_mode(const struct conf *c)
+static void on_queue_idle(void *ctx)
 {
-    switch (c->amqp.topology) {
-    case CONF_TOPOLOGY_CHECK: return TOPOLOGY_CHECK;
-    case CONF_TOPOLOGY_OFF: return TOPOLOGY_OFF;
-    case CONF_TOPOLOGY_DECLARE: break;
-    }
-    return TOPOLOGY_DECLARE;
+    const struct vhost *v = ctx;
+    v->options.on_idle(v->options.ctx);
 }
 
-/* Runs after each connect and while something fails, because a queue may have been deleted. */
-static void check_topology(void *ctx)
+static void on_connected(void *ctx)
 {
-    struct vhost *v = ctx;
-    struct topology_of *wanted = &v->queue->topology;
-    struct topology_job job = {
-        .mode = topology_mode(v->options.conf),
-        .objects = wanted->objects,
-        .n_objects = wanted->n,
-        .facts = wanted->facts,
-        .done = on_topology,
-        .ctx = v,
-    };
-    v->checked_at = clock_now();
-    topology_free(v->check);
-    v->check = NULL;
-    if (topology_run(v->consume, &job, &v->check) < 0)
-        check_failed(v);
+    const struct vhost *v = ctx;
+    queue_connected(v->queue);
 }
 
 void vhost_tick(struct vhost *v, mono_t now)
 {
-    queue_tick(v->queue, now);
-    if (v->queue->sm.state == QUEUE_RUNNING)
+    bool runs = v->queue->sm.state == QUEUE_RUNNING;
+    queue_tick(v->queue, runs && !reports_is_up(v->reports), now);
+    if (runs)
         celery_control_tick(v->celery_control, now);
-    if (v->queue->sm.state != QUEUE_RUNNING || !link_is_up(v->consume) || v->check != NULL)
-        return;
-    bool failing = !reports_is_up(v->reports) || queue_may_lack_topology(v->queue);
-    mono_t pause = failing ? RECHECK_WHILE_FAILING : RECHECK_OLD_PROBLEM;
-    if ((failing || v->topology_problem[0] != '\0') && now - v->checked_at >= pause)
-        check_topology(v);
 }
 
 /* ---- the connections ---- */
@@ -156,7 +82,7 @@ static int make_links(struct vhost *v, struct err *err)
         .seed = random_seed(),
         .tls = &v->tls,
         .password = c->amqp.password_file[0] != '\0' ? read_password : NULL,
-        .on_up = check_topology,
+        .on_up = on_connected,
         .on_stopped = on_link_stopped,
         .ctx = v,
     };
@@ -209,8 +135,9 @@ static int make_queue(struct vhost *v, struct err *err)
         .consume = v->consume,
         .publish = v->publish,
         .listeners = v->options.listeners,
-        .on_idle = v->options.on_idle,
-        .ctx = v->options.ctx,
+        .on_started = on_queue_started,
+        .on_idle = on_queue_idle,
+        .ctx = v,
     };
     return queue_new(&o, &v->queue, err);
 }
@@ -247,7 +174,6 @@ void vhost_free(struct vhost *v)
 {
     if (v == NULL)
         return;
-    topology_free(v->check);
     reports_free(v->reports);
     celery_control_free(v->celery_control);
     queue_free(v->queue);

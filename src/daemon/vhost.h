@@ -1,6 +1,6 @@
 /*
- * A vhost is one virtual host of RabbitMQ: two connections, the check that the queues and exchanges exist,
- * the consumer of workers' reports, and the queue that Harbinger reorders there.
+ * A vhost is one virtual host of RabbitMQ: two connections, the consumer of workers' reports, and the queue
+ * that Harbinger reorders there.
  *
  * One connection consumes, acks and declares, and the other one publishes. During a resource alarm RabbitMQ
  * stops reading a connection that has published, so with a single connection the acks would block too.
@@ -12,7 +12,6 @@
 #include "daemon/learn/reports.h"
 #include "daemon/queue.h"
 #include "io/amqp/link.h"
-#include "io/amqp/topology.h"
 #include "io/net/tls.h"
 
 /* All of it is borrowed. */
@@ -38,11 +37,6 @@ struct vhost {
     struct queue *queue;
     struct reports *reports;               /* NULL until the queue runs */
     struct celery_control *celery_control; /* NULL without celery.enable_events */
-
-    struct topology *check; /* the topology check that is under way, or NULL */
-    mono_t checked_at;
-    char topology_problem[512]; /* the first problem that the latest check found, or "" */
-    bool topology_warned;       /* that check found something that may lose or reorder messages */
 };
 
 /* Does not connect yet. Returns 0, or a negative code with `err` set. */

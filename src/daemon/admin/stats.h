@@ -51,8 +51,8 @@ struct stats {
     bool in_mode[STATS_N_MODES];
     struct {
         struct intake_stats totals;
-        const char *state, *limited;
-        bool is_limited, shared;
+        const char *state, *limited, *stepped_aside;
+        bool is_limited, shared, passes;
         uint32_t limit, window;
         unsigned channels, channels_up;
         size_t copying;

@@ -22,6 +22,8 @@ static void collect_intake(const struct queue *q, struct stats *s)
 {
     s->intake.state = "not started";
     s->intake.limited = q->limited;
+    s->intake.stepped_aside = q->standing.aside != NULL ? q->standing.aside : "";
+    s->intake.passes = q->options.conf->backend == CONF_BACKEND_HARBINGER && q->standing.passes;
     s->intake.is_limited = q->limited[0] != '\0';
     s->intake.shared = clock_now() < q->shared_until;
     s->intake.channels = conf_intake_channels(q->options.conf);
@@ -75,7 +77,7 @@ static void collect_queue(const struct queue *q, struct stats *s)
 static void collect_advice(const struct vhost *v, struct stats *s)
 {
     const struct advice *a = &v->queue->advice;
-    const char *const texts[STATS_MAX_ADVICE] = {a->no_reports, v->topology_problem,
+    const char *const texts[STATS_MAX_ADVICE] = {a->no_reports, v->queue->survey.problem,
                                                  v->queue->limited, a->one_key, a->large_prefetch};
     for (size_t i = 0; i < ARRAY_SIZE(texts); i++)
         if (texts[i] != NULL && texts[i][0] != '\0')
@@ -96,8 +98,8 @@ static void collect_vhost(const struct vhost *v, struct stats *s)
         s->links[i].blocked = link_is_blocked(links[i]);
         link_stats(links[i], &s->links[i].totals);
     }
-    s->topology_problem = v->topology_problem[0] != '\0';
-    s->topology_warning = v->topology_warned;
+    s->topology_problem = v->queue->survey.problem[0] != '\0';
+    s->topology_warning = v->queue->survey.warned;
     s->reports_consuming = v->reports != NULL && reports_is_up(v->reports);
     s->report_messages = v->reports != NULL ? reports_received(v->reports) : 0;
     s->celery_events = celery_events_stats(v->queue->celery_events);

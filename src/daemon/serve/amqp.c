@@ -8,6 +8,9 @@
 #include "io/grpc/pb.h"
 #include "io/os/clock.h"
 #include "io/os/random.h"
+#include "core/broker/owner.h"
+#include "io/amqp/queue_facts.h"
+#include "daemon/intake/copy.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,7 +21,7 @@ struct serve_amqp {
     const struct listeners *listeners;
     const struct job_source *source;
     struct proxy_server *server;
-    struct buf props; /* of the latest job that came over gRPC */
+    struct buf props; /* of the latest job, if they had to be made or changed */
     bool asked;       /* a worker has pulled since serve_amqp_free_slots */
     struct hash_seed seed;
     char vhost[256];
@@ -92,7 +95,28 @@ static mono_t due_at(struct text eta)
     return wait > 0 ? mono_add(clock_now(), wait) : 0;
 }
 
-static void from_delivery(const struct delivery *h, struct proxy_delivery *out)
+/* RabbitMQ's x-delivery-count includes Harbinger's own returns and misses those of the workers. If memory is short,
+ * it stays. */
+static void correct_delivery_count(struct serve_amqp *w, const struct delivery *d,
+                                   const struct props *props, struct proxy_delivery *out)
+{
+    struct text name = text_of("x-delivery-count");
+    bool counts = w->source->facts->type == TOPOLOGY_QUORUM || d->delivery_count > 0;
+    if (!counts || props->opaque || (d->returns == 0 && copy_delivery_count(&d->message) == 0) ||
+        (d->returns == 0 && !d->redelivered))
+        return;
+    char value[8] = {0};
+    put_u32(value + 4, d->returns);
+    struct header count = {name, 'l', {value, sizeof value}};
+    struct props_edit edit = {
+        .priority = -1, .strip = &name, .n_strip = 1, .add = &count, .n_add = 1};
+    buf_reset(&w->props);
+    if (props_edit(props, &edit, &w->props) == 0)
+        out->props = (struct text){w->props.p, w->props.n};
+}
+
+static void from_delivery(struct serve_amqp *w, const struct delivery *h,
+                          struct proxy_delivery *out)
 {
     const struct message *m = &h->message;
     out->redelivered |= h->redelivered;
@@ -101,6 +125,8 @@ static void from_delivery(const struct delivery *h, struct proxy_delivery *out)
     struct props props = message_props(m);
     out->props = props_raw(&props);
     out->body = message_body(m);
+    if (h->redelivered || h->returns > 0)
+        correct_delivery_count(w, h, &props, out);
     /* Only Celery's messages have a `task` header. In others, `eta` may mean something else. */
     out->not_celery = props_header_text(&props, text_of("task")).n == 0;
     if (!out->not_celery)
@@ -137,12 +163,20 @@ static int pull(void *ctx, uint64_t consumer, struct proxy_delivery *out)
         .estimate = d.lesson.predicted ? (mono_t)(d.lesson.estimate_ms * (double)MONO_MS) : 0,
         .lesson = {w->lesson, sample_pack(&d.lesson, w->lesson)}};
     if (d.owner != NULL)
-        from_delivery(d.owner, out);
+        from_delivery(w, d.owner, out);
     else
         from_submission(w, &d, out);
     if (out->due_at > 0)
         hb_broker_keep(broker_of(w), &d);
     return r;
+}
+
+/* Counts a return as a quorum queue would. A worker is not to blame for a return that the daemon's stop causes. */
+static void count_return(const struct serve_amqp *w, const struct hb_settlement *s)
+{
+    struct delivery *d = broker_owner_of(broker_of(w), s);
+    if (d != NULL && !w->listeners->stopping && d->returns < UINT16_MAX)
+        d->returns++;
 }
 
 static int settle_at_broker(const struct serve_amqp *w, const struct proxy_settlement *s)
@@ -151,6 +185,10 @@ static int settle_at_broker(const struct serve_amqp *w, const struct proxy_settl
     static const char refused[] = "by its worker, without requeue";
     struct hb_settlement h = {
         .consumer = s->consumer, .id = s->id, .token = s->token, .duration_ms = s->duration_ms};
+    if (s->outcome == PROXY_FAIL && s->by_nack && w->source->ignores_nacks(w->source->ctx))
+        return hb_broker_return(broker_of(w), &h, clock_now());
+    if (s->outcome != PROXY_ACK && s->outcome != PROXY_DISCARD)
+        count_return(w, &h);
     switch (s->outcome) {
     case PROXY_ACK: return hb_broker_ack(broker_of(w), &h, clock_now());
     case PROXY_FAIL:
@@ -206,6 +244,24 @@ static uint64_t waiting(void *ctx)
     return s.waiting;
 }
 
+static uint64_t purge(void *ctx)
+{
+    const struct serve_amqp *w = ctx;
+    return w->source->purge(w->source->ctx);
+}
+
+static void deleted(void *ctx)
+{
+    const struct serve_amqp *w = ctx;
+    w->source->deleted(w->source->ctx);
+}
+
+static void describe(void *ctx, struct proxy_intake *out)
+{
+    const struct serve_amqp *w = ctx;
+    w->source->describe(w->source->ctx, out);
+}
+
 static void learn(void *ctx, struct text packed, double duration_ms)
 {
     const struct serve_amqp *w = ctx;
@@ -226,6 +282,7 @@ static int listen_at(struct serve_amqp *w, struct event_base *base, const struct
         .listen = c->proxy.listen,
         .certificate = c->proxy.certificate,
         .key = c->proxy.key,
+        .checks_upstream = c->proxy.upstream[0] != '\0',
         .proxy_protocol = c->proxy.proxy_protocol,
         .upstreams = upstreams,
         .n_upstreams = n,
@@ -245,8 +302,11 @@ static int listen_at(struct serve_amqp *w, struct event_base *base, const struct
         .ctx = w,
         .vhost = w->vhost,
         .available = scheduler_available(w->source->scheduler),
-        .work = w->source->conf->work.queue,
+        .work = c->proxy.serve_work_queue ? w->source->conf->work.queue : NULL,
         .intake = w->source->conf->intake.queue,
+        .describe = describe,
+        .purge = purge,
+        .deleted = deleted,
         .now = now,
         .pull = pull,
         .settle = settle,

@@ -44,6 +44,23 @@ void listeners_fini(struct listeners *l)
     serve_amqp_free(amqp);
 }
 
+void listeners_review(struct listeners *l)
+{
+    if (l->amqp != NULL)
+        proxy_server_review(serve_amqp_server(l->amqp));
+}
+
+void listeners_cancel_consumers(struct listeners *l)
+{
+    if (l->amqp != NULL)
+        proxy_server_cancel_consumers(serve_amqp_server(l->amqp));
+}
+
+const char *listeners_not_ready(const struct listeners *l)
+{
+    return l->amqp != NULL ? proxy_server_unreachable(serve_amqp_server(l->amqp)) : "";
+}
+
 void listeners_reload(struct listeners *l)
 {
     static const char effect[] = "the old ones stay";

@@ -15,10 +15,12 @@
 #include "io/proxy/server.h"
 
 struct event_base;
+struct queue_facts;
 
 /* A queue whose jobs the listeners hand out. A message that has an owner is a struct delivery. */
 struct job_source {
     const struct conf *conf;
+    const struct queue_facts *facts; /* of the intake; always current */
     struct scheduler *scheduler;
 
     /* Workers have pulled or settled. It is called once per turn of the event loop. */
@@ -27,6 +29,13 @@ struct job_source {
     void (*returned)(void *ctx);
     /* A basic.get has found no job. It waits if this returns true. */
     bool (*expects_more)(void *ctx);
+    /* Drops the waiting jobs that came from the intake, and returns their number. */
+    uint64_t (*purge)(void *ctx);
+    /* As in struct proxy_service. */
+    void (*deleted)(void *ctx);
+    void (*describe)(void *ctx, struct proxy_intake *out);
+    /* Whether a basic.nack with requeue leaves a job's delivery count as it is. */
+    bool (*ignores_nacks)(void *ctx);
     void *ctx;
 };
 
@@ -61,6 +70,13 @@ void listeners_drain(struct listeners *l);
 void listeners_close(struct listeners *l);
 /* Disconnects all workers. Their jobs go back to the scheduler. */
 void listeners_fini(struct listeners *l);
+
+/* Call it once a second, and when a source's `describe` would answer differently. */
+void listeners_review(struct listeners *l);
+/* The intake is gone, so the proxy cancels its consumers. */
+void listeners_cancel_consumers(struct listeners *l);
+/* Why workers cannot be served, or "". */
+const char *listeners_not_ready(const struct listeners *l);
 
 /* Reads certificates and tokens again. A failure is logged, and the old ones stay in use. */
 void listeners_reload(struct listeners *l);

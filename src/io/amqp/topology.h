@@ -19,7 +19,7 @@
  * A queue's type, auto-delete flag and x-delivery-limit (struct queue_facts) are written to
  * `job.facts`, one per object, as each object is finished. Until then an entry keeps the value of the
  * previous run, so the caller starts them zeroed and may read them at any time. The daemon has the
- * intake's in its queue's `topology.facts[0]`, fresh whenever queue_topology_checked is called.
+ * intake's in its queue's `topology.facts[0]`, which its survey keeps fresh.
  */
 #ifndef HARBINGER_IO_AMQP_TOPOLOGY_H
 #define HARBINGER_IO_AMQP_TOPOLOGY_H

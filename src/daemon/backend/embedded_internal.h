@@ -1,0 +1,80 @@
+/*
+ * What the files of `backend: harbinger` share:
+ *
+ *   embedded.c          takes deliveries into the scheduler, and has the life cycle
+ *   embedded_end.c      retries, parks and settles jobs
+ *   embedded_intake.c   decides how much the intake takes
+ *   embedded_source.c   answers the listeners
+ */
+#ifndef HARBINGER_DAEMON_BACKEND_EMBEDDED_INTERNAL_H
+#define HARBINGER_DAEMON_BACKEND_EMBEDDED_INTERNAL_H
+
+#include "daemon/backend/embedded.h"
+#include "daemon/backend/parking.h"
+#include "daemon/backend/retries.h"
+#include "daemon/intake/intake.h"
+#include "daemon/serve/listeners.h"
+
+struct embedded {
+    struct backend backend;
+    struct backend_context context;
+    struct job_source source;
+    struct scheduler *scheduler;
+    struct parking *parking;
+    struct event *tick, *room;
+    struct list all; /* struct delivery: in the scheduler, except those that `retries` has */
+    struct retries retries;
+    struct list dead_letters; /* struct dead_letter */
+    bool draining;
+    bool refused;   /* the scheduler has refused a job, so the intakes wait for room */
+    bool succeeded; /* a job has, since the retries were last reviewed */
+    uint64_t n_expired;
+
+    struct intake *intake;  /* the queue's intake; NULL until it has started */
+    mono_t worked_at;       /* the latest time that workers had or wanted a job */
+    bool get_was_empty;     /* a basic.get has found nothing since the intake was last sized */
+    uint32_t own_consumers; /* the intake's subscriptions when their number was last known */
+};
+
+static inline struct embedded *embedded_of(struct backend *backend)
+{
+    return CONTAINER_OF(backend, struct embedded, backend);
+}
+
+static inline struct hb_broker *broker_of(const struct embedded *b)
+{
+    return scheduler_broker(b->scheduler);
+}
+
+/* embedded.c */
+
+void embedded_start_ticking(struct embedded *b);
+/* Takes a waiting job out of the scheduler. Returns false if a worker has started it. */
+bool embedded_withdraw(struct backend *backend, struct delivery *d);
+/* Withdraws the waiting jobs and hands each to `end`. Returns their number. */
+size_t embedded_end_waiting(struct embedded *b, bool even_failed, void (*end)(struct delivery *d));
+void embedded_requeue_waiting(struct embedded *b, bool even_failed);
+
+/* embedded_end.c */
+
+struct retry_rules embedded_retry_rules(const struct embedded *b);
+struct broker_retry embedded_judge(void *ctx, void *owner, bool failed);
+void embedded_on_ended(void *ctx, void *owner, const struct hb_end *end, int64_t now);
+/* Carries out what the broker's callbacks could only decide. Call it after workers have used the broker. */
+void embedded_review_retries(struct embedded *b);
+int embedded_start_parking(struct embedded *b) MUST_CHECK;
+/* Requeues the jobs that were not parked yet. */
+void embedded_stop_parking(struct embedded *b);
+/* Returns false if memory is short. */
+bool embedded_park(struct embedded *b, struct delivery *d, const char *why,
+                   enum delivery_outcome once_parked) MUST_CHECK;
+
+/* embedded_intake.c */
+
+void embedded_size_intake(struct backend *backend, struct intake *intake);
+
+/* embedded_source.c */
+
+void embedded_make_source(struct embedded *b);
+
+#endif

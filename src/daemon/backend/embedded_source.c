@@ -1,0 +1,81 @@
+#include "daemon/backend/embedded_internal.h"
+#include "io/amqp/link.h"
+
+static void on_returned(void *ctx)
+{
+    struct embedded *b = ctx;
+    if (b->intake != NULL)
+        intake_suspend_awaited(b->intake);
+    if (b->retries.has_exhausted)
+        embedded_review_retries(b);
+}
+
+static void on_used(void *ctx)
+{
+    struct embedded *b = ctx;
+    embedded_start_ticking(b);
+    on_returned(b);
+    embedded_review_retries(b);
+    if (b->intake != NULL && !b->draining && intake_limit_now(b->intake) == 0)
+        embedded_size_intake(&b->backend, b->intake);
+}
+
+static bool expects_more(void *ctx)
+{
+    struct embedded *b = ctx;
+    b->get_was_empty = true;
+    return b->intake != NULL && intake_expects_more(b->intake);
+}
+
+static uint64_t purge(void *ctx)
+{
+    struct embedded *b = ctx;
+    if (b->intake == NULL)
+        return 0;
+    size_t n = intake_purge(b->intake);
+    n += embedded_end_waiting(b, true, delivery_purge);
+    return n;
+}
+
+static void on_deleted(void *ctx)
+{
+    const struct embedded *b = ctx;
+    if (b->context.on_deleted != NULL)
+        b->context.on_deleted(b->context.ctx);
+}
+
+static void describe(void *ctx, struct proxy_intake *out)
+{
+    struct embedded *b = ctx;
+    int own = b->intake != NULL ? intake_subscriptions(b->intake) : 0;
+    if (own >= 0)
+        b->own_consumers = (uint32_t)own;
+    *out = (struct proxy_intake){
+        .passes = b->context.standing->passes,
+        .ignores_exclusive = b->context.facts->type == TOPOLOGY_QUORUM,
+        .own_consumers = b->own_consumers,
+        .ack_timeout = b->context.standing->consumer_timeout,
+    };
+}
+
+static bool ignores_nacks(void *ctx)
+{
+    const struct embedded *b = ctx;
+    return server_version_at_least(link_server_version(b->context.consume), 4, 3) &&
+           embedded_retry_rules(b).has_delivery_limit;
+}
+
+void embedded_make_source(struct embedded *b)
+{
+    b->source = (struct job_source){.conf = b->context.conf,
+                                    .facts = b->context.facts,
+                                    .scheduler = b->scheduler,
+                                    .used = on_used,
+                                    .returned = on_returned,
+                                    .expects_more = expects_more,
+                                    .purge = purge,
+                                    .deleted = on_deleted,
+                                    .describe = describe,
+                                    .ignores_nacks = ignores_nacks,
+                                    .ctx = b};
+}

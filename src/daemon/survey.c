@@ -1,0 +1,180 @@
+#include "daemon/survey.h"
+
+#include "io/amqp/link.h"
+#include "io/os/clock.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* The pauses between checks. Without them the daemon would race against someone who deletes a queue on purpose. */
+#define RECHECK_WHILE_FAILING (5 * MONO_S)
+#define RECHECK_OLD_PROBLEM   (60 * MONO_S)
+
+/* RabbitMQ logs each look for a missing queue, so looks become rarer after a minute. */
+#define LOOK_EAGERLY_FOR (60 * MONO_S)
+#define LOOK_EAGERLY     (900 * MONO_MS)
+#define LOOK_LATER       (5 * MONO_S)
+
+static enum topology_mode mode_of(const struct conf *c)
+{
+    switch (c->amqp.topology) {
+    case CONF_TOPOLOGY_CHECK: return TOPOLOGY_CHECK;
+    case CONF_TOPOLOGY_OFF: return TOPOLOGY_OFF;
+    case CONF_TOPOLOGY_DECLARE: break;
+    }
+    return TOPOLOGY_DECLARE;
+}
+
+static void stop(struct survey *s)
+{
+    topology_free(s->run);
+    s->run = NULL;
+}
+
+static int start(struct survey *s, const struct topology_object *objects, size_t n,
+                 void (*done)(void *ctx, const struct topology_report *report))
+{
+    struct topology_job job = {
+        .mode = mode_of(s->options.conf),
+        .objects = objects,
+        .n_objects = n,
+        .facts = s->options.topology->facts,
+        .done = done,
+        .ctx = s,
+    };
+    stop(s);
+    s->looked_at = clock_now();
+    return topology_run(s->options.link, &job, &s->run);
+}
+
+static void start_doubting(struct survey *s)
+{
+    if (!s->in_doubt)
+        s->doubted_at = clock_now();
+    s->in_doubt = true;
+}
+
+/* ---- checks ---- */
+
+static void log_lines(const struct survey *s, enum log_level level, const char *event,
+                      const char *lines)
+{
+    while (*lines != '\0') {
+        size_t n = strcspn(lines, "\n");
+        log_event(s->options.log, level, event, "text=" LOG_QN, (int)n, lines);
+        lines += n + (lines[n] == '\n');
+    }
+}
+
+/* The first check starts when the link comes up. If it gets no answer, only a reconnect starts another. */
+static void check_failed(const struct survey *s)
+{
+    static const struct loss why = {.kind = LOSS_TIMEOUT, .text = "no answer about the topology"};
+    if (!s->has_checked && link_is_up(s->options.link))
+        link_abort(s->options.link, &why);
+}
+
+static void note_report(struct survey *s, const struct topology_report *report, bool refused)
+{
+    log_lines(s, LOG_WARN, "topology.warning", report->warnings);
+    log_lines(s, LOG_INFO, "topology.note", report->notes);
+    log_lines(s, refused ? LOG_ERROR : LOG_WARN, "topology.problem", report->problems);
+    s->warned = report->warnings[0] != '\0';
+    snprintf(s->problem, sizeof s->problem, "%.*s", (int)strcspn(report->problems, "\n"),
+             report->problems);
+    if (refused)
+        log_event(s->options.log, LOG_ERROR, "topology.refused", "fix=" LOG_Q,
+                  "what is refused needs the rights in harbingerd(8); what differs or is missing, "
+                  "'harbinger check' with the same options says how to mend");
+}
+
+/* A problem is fatal only at the start. Later it is shown in /status until it is fixed. */
+static void on_checked(void *ctx, const struct topology_report *report)
+{
+    struct survey *s = ctx;
+    const struct queue_facts *intake = &s->options.topology->facts[0];
+    struct topology *run = s->run; /* it owns the report's texts */
+    s->run = NULL;
+    if (report->result == TOPOLOGY_LOST) {
+        check_failed(s);
+    } else {
+        bool refused = !s->has_checked && report->result == TOPOLOGY_PROBLEMS;
+        note_report(s, report, refused);
+        s->has_checked = true;
+        if (intake->missing)
+            start_doubting(s);
+        else if (!intake->away)
+            s->in_doubt = false;
+        s->options.on_checked(s->options.ctx, report, refused);
+    }
+    topology_free(run);
+}
+
+void survey_check(struct survey *s)
+{
+    const struct topology_of *wanted = s->options.topology;
+    s->checked_at = clock_now();
+    if (start(s, wanted->objects, wanted->n, on_checked) < 0)
+        check_failed(s);
+}
+
+/* ---- looks ---- */
+
+static void on_looked(void *ctx, const struct topology_report *report)
+{
+    struct survey *s = ctx;
+    const struct queue_facts *intake = &s->options.topology->facts[0];
+    bool answered = report->result != TOPOLOGY_LOST;
+    stop(s);
+    if (!answered)
+        return;
+    if (intake->missing && !s->in_doubt)
+        s->checked_at = clock_now();
+    if (intake->missing)
+        start_doubting(s);
+    else if (s->in_doubt && !intake->away)
+        survey_check(s);
+    s->options.on_looked(s->options.ctx);
+}
+
+void survey_look(struct survey *s)
+{
+    /* If memory is short, the facts stay as they are until the next look. */
+    if (s->run == NULL && s->has_checked && link_is_up(s->options.link))
+        (void)start(s, &s->intake, 1, on_looked);
+}
+
+void survey_doubt(struct survey *s)
+{
+    if (s->in_doubt)
+        return;
+    start_doubting(s);
+    s->checked_at = s->doubted_at;
+    stop(s); /* its answer may be older than the loss */
+    survey_look(s);
+}
+
+/* ---- life cycle ---- */
+
+void survey_tick(struct survey *s, bool failing, mono_t now)
+{
+    if (s->run != NULL || !s->has_checked || !link_is_up(s->options.link))
+        return;
+    mono_t check_pause = failing ? RECHECK_WHILE_FAILING : RECHECK_OLD_PROBLEM;
+    mono_t look_pause = now - s->doubted_at < LOOK_EAGERLY_FOR ? LOOK_EAGERLY : LOOK_LATER;
+    if ((failing || s->problem[0] != '\0') && now - s->checked_at >= check_pause)
+        survey_check(s);
+    else if (s->in_doubt && now - s->looked_at >= look_pause)
+        survey_look(s);
+}
+
+void survey_init(struct survey *s, const struct survey_options *o)
+{
+    *s = (struct survey){.options = *o, .intake = o->topology->objects[0]};
+    s->intake.must_exist = s->intake.may_be_missing = true;
+}
+
+void survey_fini(struct survey *s)
+{
+    stop(s);
+}

@@ -1,0 +1,52 @@
+/*
+ * Keeps track of what exists at RabbitMQ for one queue. A *check* covers the whole topology and may create what is
+ * missing. A *look* only asks for the intake's facts, and creates nothing.
+ *
+ * A check runs after each connect, and now and then while something fails. While the intake is in doubt or absent,
+ * looks wait for it, and a check follows as soon as it is there.
+ */
+#ifndef HARBINGER_DAEMON_SURVEY_H
+#define HARBINGER_DAEMON_SURVEY_H
+
+#include "base/log.h"
+#include "config/to_topology.h"
+
+/* All of it is borrowed. */
+struct survey_options {
+    const struct conf *conf;
+    const struct log_sink *log;
+    struct link *link;
+    struct topology_of *topology;
+
+    /* A check has ended. `refused` means that the first one has found a problem. */
+    void (*on_checked)(void *ctx, const struct topology_report *report, bool refused);
+    void (*on_looked)(void *ctx);
+    void *ctx;
+};
+
+/* Only survey.c changes the fields. */
+struct survey {
+    struct survey_options options;
+    struct topology *run; /* the check or look that is under way, or NULL */
+    struct topology_object intake;
+    mono_t checked_at, looked_at, doubted_at;
+    bool has_checked;
+    bool in_doubt;     /* no check has found the intake since it was lost or missing */
+    char problem[512]; /* the first problem that the latest check found, or "" */
+    bool warned;       /* that check found something that may lose or reorder messages */
+};
+
+void survey_init(struct survey *s, const struct survey_options *o);
+/* Call it before the link is freed. */
+void survey_fini(struct survey *s);
+
+void survey_check(struct survey *s);
+/* Does nothing while a check or another look is under way. */
+void survey_look(struct survey *s);
+/* RabbitMQ has cancelled or refused the intake's consumer, so the queue may be gone or be another one. */
+void survey_doubt(struct survey *s);
+
+/* Call it once a second. `failing`: something fails in a way that a missing queue or exchange would explain. */
+void survey_tick(struct survey *s, bool failing, mono_t now);
+
+#endif
