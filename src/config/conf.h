@@ -28,6 +28,7 @@
     10 /* RabbitMQ pays for each priority: docs/amqp.md, "What RabbitMQ does", 3 */
 #define CONF_MAX_SOURCES 8
 #define CONF_MAX_OPTIONS 160
+#define CONF_MAX_QUEUES 2000
 #define CONF_MAX_LABELS  10000
 #define CONF_MAX_WINDOW  200000u /* messages held on all channels of the intake */
 #define CONF_MAX_BYTES   (1u << 20)
@@ -109,6 +110,19 @@ struct conf_place {
     enum conf_by by;
     unsigned line, column; /* in the file */
     bool wrong;            /* what was written was refused, so the value is not what is meant */
+};
+
+/* One entry of `queues:`. */
+struct conf_entry {
+    char *name;  /* NULL if the entry has `match` */
+    char *match; /* a glob, or NULL */
+    char *vhost; /* with `name`, that of amqp.uri by default; with `match`, a glob that is "*" by default */
+};
+
+struct conf_entries {
+    struct conf_entry *v;
+    size_t n;
+    bool present; /* the file has `queues:`, although the list may be empty */
 };
 
 struct conf {
@@ -278,6 +292,15 @@ struct conf {
     struct {
         mono_t timeout;
     } shutdown;
+
+    struct conf_entries queues;
+    /* These two are set by conf_for_queue. */
+    char vhost[256];
+    bool is_listed; /* the queue comes from `queues:` */
+
+    struct {
+        uint64_t limit; /* of the jobs that all queues of the list hold together */
+    } memory;
 
     bool cut;                                  /* the file could not be read to its end */
     char *name;                                /* the file's name for messages; "" = no file */

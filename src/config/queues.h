@@ -1,0 +1,26 @@
+/*
+ * The list `queues:`. Each queue gets a whole configuration of its own, in which intake.queue is its name and
+ * amqp.uri names its vhost. So the code that serves or inspects one queue need not know about the list.
+ */
+#ifndef HARBINGER_CONFIG_QUEUES_H
+#define HARBINGER_CONFIG_QUEUES_H
+
+#include "config/conf.h"
+
+/* Whether the configuration has a list of queues. */
+static inline bool conf_has_queues(const struct conf *c)
+{
+    return c->queues.present;
+}
+
+/* The entry that covers a queue: the one with its name, or else the first whose glob matches. NULL if there is none.
+ * No glob covers a queue whose name marks it as server-named, as a reply or control queue, or as Harbinger's own. */
+const struct conf_entry *conf_entry_for(const struct conf *c, const char *vhost, const char *name);
+
+/* Writes one queue's configuration into raw memory: that of `c`, with the derived names and the entry's overrides.
+ * With `entry` NULL the result is a copy of a configuration without a list, and `vhost` and `name` are ignored.
+ * Returns as conf_load. */
+int conf_for_queue(const struct conf *c, const struct conf_entry *entry, const char *vhost,
+                   const char *name, struct conf *out, struct conf_errors *errors) MUST_CHECK;
+
+#endif
