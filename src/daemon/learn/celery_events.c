@@ -43,7 +43,7 @@ struct celery_events {
 
 /* ---- events ---- */
 
-static void report_runtime(void *ctx, struct text report_id, double duration_ms)
+static void report_runtime(void *ctx, void *owner, struct text report_id, double duration_ms)
 {
     const struct celery_events *e = ctx;
     struct report report = {.id = report_id, .duration_ms = duration_ms, .has_duration = true};

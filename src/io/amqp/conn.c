@@ -219,7 +219,7 @@ static void flush_channels(struct conn *c)
     mono_t now = clock_now();
     c->holding = now < c->hold_until && !c->close_pending;
     c->put_off = false;
-    for (unsigned i = 1; i <= CONN_CHANNELS && c->sm.state == CONN_UP && !c->life.dead; i++)
+    for (unsigned i = 1; i <= c->channel_max && c->sm.state == CONN_UP && !c->life.dead; i++)
         if (c->channels[i] != NULL)
             channel_flush(c->channels[i], c->close_pending);
     if (c->sm.state != CONN_UP || c->life.dead)

@@ -38,7 +38,8 @@ struct tls_caller;
 struct uri;
 
 enum {
-    CONN_CHANNELS = 64, /* channel numbers 1..64; the broker may tune them down */
+    CONN_CHANNELS = 256, /* the most channel numbers; RabbitMQ may tune them down */
+    CONN_USUAL_CHANNELS = 64,
     CONN_PASSWORD_MAX =
         65536, /* bytes; the server's initial_frame_max is usually the tighter limit */
 };
@@ -51,6 +52,7 @@ struct conn_options {
     mono_t connect_timeout_for;
     mono_t close_limit_for;
     int heartbeat_s; /* where the URI has none */
+    bool has_many_channels; /* it asks for CONN_CHANNELS instead of CONN_USUAL_CHANNELS */
     uint32_t
         frame_max; /* where the URI has none; 0 means CODEC_FRAME_MAX; at most CODEC_FRAME_MOST */
 

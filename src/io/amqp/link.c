@@ -254,6 +254,7 @@ static int make_conn(struct link *l, const char *password)
         .close_limit_for = l->o.close_limit_for,
         .heartbeat_s = l->o.heartbeat_s,
         .frame_max = l->o.frame_max,
+        .has_many_channels = l->o.has_many_channels,
         .on_up = on_conn_up,
         .on_blocked = on_conn_blocked,
         .on_closed = on_conn_closed,

@@ -22,9 +22,12 @@
 
 struct proxy_consumer;
 
+struct proxy_queue;
+
 struct barrier_held {
     struct proxy_settlement settlement;
     struct proxy_consumer *consumer; /* NULL for basic.get */
+    struct proxy_queue *queue;
 };
 
 /* Zeroed: nothing published, nothing held. */

@@ -38,6 +38,7 @@ struct chan *chan_new(struct session *s, uint16_t number)
         return NULL;
     ch->session = s;
     ch->number = number;
+    list_init(&ch->uses);
     list_init(&ch->consumers);
     list_init(&ch->stalled);
     list_init(&ch->returning);
@@ -60,6 +61,7 @@ void chan_free(struct chan *ch)
     list_remove(&ch->returning);
     list_remove(&ch->asking);
     queue_abandon_request(ch);
+    chan_end_uses(ch);
     tags_fini(&ch->tags);
     barrier_fini(&ch->barrier);
     free(ch->awaited);
@@ -67,23 +69,6 @@ void chan_free(struct chan *ch)
     ch->session->channels[ch->number] = NULL;
     ch->session->n_open--;
     free(ch);
-}
-
-static bool is_named(struct text name, const char *queue)
-{
-    return queue != NULL && text_equal(name, text_of(queue));
-}
-
-enum queue_kind chan_queue_kind(const struct chan *ch, struct text name)
-{
-    const struct proxy_service *service = &ch->session->context->service;
-    if (!ch->session->serves)
-        return QUEUE_OTHER;
-    if (name.n == 0)
-        return ch->declared;
-    if (is_named(name, service->work))
-        return QUEUE_WORK;
-    return is_named(name, service->intake) ? QUEUE_INTAKE : QUEUE_OTHER;
 }
 
 /* ---- consumers ---- */
@@ -96,7 +81,7 @@ struct proxy_consumer *chan_consumer_new(struct chan *ch)
     c->chan = ch;
     list_init(&c->stalled);
     list_init(&c->watched);
-    list_init(&c->of_intake);
+    list_init(&c->of_queue);
     list_init(&c->node);
     list_push_back(&ch->consumers, &c->node);
     ch->session->n_consumers++;
@@ -129,7 +114,7 @@ void chan_consumer_start(struct proxy_consumer *c)
     if (!c->ours || !c->active)
         return;
     c->chan->session->n_takers++;
-    c->chan->session->context->stats.consumers++;
+    QUEUE_COUNT(c->queue, consumers, 1);
     chan_consumer_wake(c);
 }
 
@@ -137,7 +122,7 @@ static void stop_taking(struct proxy_consumer *c)
 {
     if (c->active && c->ours) {
         c->chan->session->n_takers--;
-        c->chan->session->context->stats.consumers--;
+        QUEUE_COUNT(c->queue, consumers, -1u);
     }
     list_remove(&c->watched);
     chan_consumer_leave_line(c);
@@ -172,7 +157,7 @@ void chan_consumer_release(struct proxy_consumer *c)
         return;
     list_remove(&c->node);
     c->chan->session->n_consumers--;
-    list_remove(&c->of_intake);
+    list_remove(&c->of_queue);
     buf_fini(&c->arguments);
     free(c->pacing);
     free(c);

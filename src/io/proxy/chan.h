@@ -7,6 +7,7 @@
  *   pacing.c     how many a consumer gets, and how long they take
  *   local.c      consumers of the intake   probe.c      whether a client may consume it
  *   tx.c         transactions              evict.c      closing a channel in RabbitMQ's place
+ *   queue.c      which queue a name means
  *   queue_methods.c   declare, purge and delete
  */
 #ifndef HARBINGER_IO_PROXY_CHAN_H
@@ -32,18 +33,20 @@
  * to be acknowledged. One that was cancelled stays until its deliveries are settled. */
 struct proxy_consumer {
     struct list node;       /* its channel's; the latest used first */
-    struct heap_node ready; /* context.ready, while it is in line */
+    struct heap_node ready; /* queue.ready, while it is in line */
     uint64_t turn;          /* context.n_turns when it got in line */
     bool in_line;
     struct list stalled; /* chan.stalled, session.stalled, or none */
     struct chan *chan;
+    struct proxy_queue *queue; /* NULL if the proxy has no record of it */
     uint64_t number; /* for the service; ours only */
     double priority; /* x-priority: a higher one that can take a message is served first */
     struct qos qos;
     struct pacing *pacing; /* NULL before its first delivery, and without inference */
     struct list watched;   /* context.watched, or none */
     uint32_t unsettled;    /* its deliveries, RabbitMQ's too: they keep it here */
-    struct list of_intake; /* context.of_intake if it names the intake and can be local; or none */
+    struct list of_queue;  /* queue.consumers, or none */
+    bool is_movable;       /* it names the intake, so it can be local */
     struct buf arguments;  /* of its basic.consume, in that case */
     bool local;            /* RabbitMQ does not know it (local.h), and nobody has cancelled it */
     bool exclusive;
@@ -65,6 +68,7 @@ struct proxy_consumer {
 struct awaited {
     enum awaited_reply { REPLY_CONSUME, REPLY_GET, REPLY_SYNC } reply;
     struct proxy_consumer *consumer; /* NULL for basic.get */
+    struct proxy_queue *queue;       /* of a get; NULL if the proxy has no record of it */
     bool ours, no_ack;               /* of a get */
     bool unasked;                    /* of a consume: the client does not want to hear the answer */
 };
@@ -78,9 +82,6 @@ enum chan_state {
     CHAN_LEAVING, /* the client has said channel.close: close-ok is awaited from RabbitMQ */
     CHAN_EVICTED, /* RabbitMQ has: what the client had sent before it saw that still counts */
 };
-
-/* Which queue a name means, as far as it matters here. */
-enum queue_kind { QUEUE_OTHER, QUEUE_WORK, QUEUE_INTAKE };
 
 /* Why the proxy has made RabbitMQ close a channel. */
 enum chan_refusal { EVICT_NONE, EVICT_NOT_EMPTY, EVICT_IN_USE, EVICT_EXCLUSIVE, EVICT_TIMED_OUT };
@@ -105,7 +106,9 @@ struct chan {
     bool recovering; /* until recover-ok what it gets would be of before: it may throw it away */
     bool deaf; /* RabbitMQ has closed it, or its connection: what is published there may be lost */
     bool deferred;             /* frames of its client wait (defer.h) */
-    enum queue_kind declared;  /* the queue that an empty name means */
+    struct list uses; /* queue_use.node */
+    unsigned n_uses;
+    struct named_queue declared;  /* the queue that an empty name means */
     struct qos each, all;      /* of each new consumer; of all together */
     uint32_t counted;          /* unsettled deliveries of ours to consumers: `all` bounds them */
     uint32_t theirs;           /* those of RabbitMQ, which bounds them itself */
@@ -119,6 +122,7 @@ struct chan {
     mono_t returns_end;    /* when these are looked at; while it is in the list */
     struct list asking;    /* context.asking, while a get of ours has no answer */
     mono_t asked_at, asks_until;
+    struct proxy_queue *asks_for;
     bool asks_no_ack;
     struct awaited *awaited;
     unsigned awaited_first, n_awaited, awaited_cap;
@@ -126,10 +130,10 @@ struct chan {
 
     /* evict.c */
     enum chan_refusal refusal;
-    mono_t ack_timeout; /* that it has exceeded */
+    const struct proxy_queue *refused_for;
 
     /* probe.c */
-    mono_t may_read_until;
+    struct queue_use *probed;
     bool probe_refused; /* the deferred request goes to RabbitMQ */
 
     /* tx.c */
@@ -138,6 +142,7 @@ struct chan {
 
     /* queue_methods.c */
     enum queue_request request;      /* whose answer the proxy acts on */
+    struct proxy_queue *request_for;
     bool request_is_quiet;           /* the client does not want that answer */
     uint64_t request_count;          /* the messages that it has removed */
     uint32_t n_requests[N_REQUESTS]; /* unanswered, for any queue */
@@ -150,8 +155,6 @@ struct chan *chan_new(struct session *s, uint16_t number);
 /* Its deliveries must be settled. Takes it out of the session. */
 void chan_free(struct chan *ch);
 struct chan *chan_of(const struct session *s, uint16_t number);
-
-enum queue_kind chan_queue_kind(const struct chan *ch, struct text name);
 
 static inline bool content_is_under_way(const struct content *c)
 {
@@ -189,9 +192,9 @@ void chan_consumer_leave_line(struct proxy_consumer *c);
 /* The channel may be able to: those that wait for it get in line. */
 void chan_wake(struct chan *ch);
 /* Answers a basic.get with a message of ours: 0; ERR_NOMEM; HB_BROKER_EMPTY when none waits. */
-int chan_get(struct chan *ch, bool no_ack) MUST_CHECK;
+int chan_get(struct chan *ch, struct proxy_queue *q, bool no_ack) MUST_CHECK;
 /* There was none, but the service wakes: true, and the get is answered later. */
-bool chan_ask_later(struct chan *ch, bool no_ack) MUST_CHECK;
+bool chan_ask_later(struct chan *ch, struct proxy_queue *q, bool no_ack) MUST_CHECK;
 /* Another get is answered next: this one is now, with nothing. 0 or ERR_NOMEM. */
 int chan_end_asking(struct chan *ch) MUST_CHECK;
 
@@ -224,9 +227,10 @@ void chan_barrier_end(struct chan *ch, enum proxy_outcome outcome);
 /* ---- closing it in RabbitMQ's place (evict.c) ---- */
 
 /* Both return SWALLOW or ERR_NOMEM. The second is for RabbitMQ's channel.close that follows. */
-int chan_refuse(struct chan *ch, enum chan_refusal why) MUST_CHECK;
+int chan_refuse(struct chan *ch, const struct proxy_queue *q, enum chan_refusal why) MUST_CHECK;
 int chan_tell_refusal(struct chan *ch) MUST_CHECK;
-void chan_enforce_timeout(struct chan *ch, mono_t timeout);
+/* `least` is the shortest ack timeout of any queue. */
+void chan_enforce_timeout(struct chan *ch, mono_t least);
 
 /* ---- handlers (client.c, upstream.c) ---- */
 

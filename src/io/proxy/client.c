@@ -10,6 +10,7 @@
 #include "io/proxy/tx.h"
 
 #include <stdio.h>
+#include <string.h>
 
 enum { REPLY_SUCCESS = 200, CHANNEL_ERROR = 504, NOT_ALLOWED = 530 };
 
@@ -46,8 +47,10 @@ static int on_tune_ok(struct call *c)
 static int on_open(struct call *c)
 {
     struct session *s = c->s;
-    bool ours = text_equal(args_short(&c->a), text_of(s->context->service.vhost)) && !c->a.cut;
-    s->serves = ours && !s->chosen;
+    struct text vhost = args_short(&c->a);
+    s->has_vhost = !s->chosen && !c->a.cut && (vhost.n == 0 || memchr(vhost.p, '\0', vhost.n) == NULL);
+    if (s->has_vhost && vhost.n > 0)
+        memcpy(s->vhost, vhost.p, vhost.n);
     s->chosen = true;
     return FORWARD;
 }
@@ -183,10 +186,11 @@ static int await_consume(struct call *c, struct proxy_consumer *new, char *bits)
 }
 
 /* Returns PROBE_ALLOWED if the proxy answers the request itself, and otherwise as probe_request. */
-static int admit(struct call *c, bool is_for_intake)
+static int admit(struct call *c, struct named_queue named)
 {
-    return is_for_intake && !proxy_context_intake(c->s->context).passes ? probe_request(c)
-                                                                        : FORWARD;
+    bool is_ours = named.kind == QUEUE_INTAKE && !proxy_queue_describe(named.use->queue).passes;
+    c->ch->probe_refused = c->ch->probe_refused && is_ours;
+    return is_ours ? probe_request(c, named.use) : FORWARD;
 }
 
 /* RabbitMQ cannot notice a reused tag if one of the two consumers is local. */
@@ -205,11 +209,16 @@ static int refuse_tag(struct session *s, struct text tag)
 }
 
 static struct proxy_consumer *consumer_for(struct chan *ch, const struct frames_consume *request,
-                                           enum queue_kind kind)
+                                           struct named_queue named)
 {
+    enum queue_kind kind = named.kind;
     struct proxy_consumer *new = chan_consumer_new(ch);
     if (new == NULL)
         return NULL;
+    if (kind != QUEUE_OTHER) {
+        new->queue = named.use->queue;
+        list_push_back(&new->queue->consumers, &new->of_queue);
+    }
     new->ours = kind == QUEUE_WORK;
     new->number = kind != QUEUE_OTHER ? proxy_context_number(ch->session->context) : 0;
     new->no_ack = (request->bits & CONSUME_NO_ACK) != 0;
@@ -227,20 +236,22 @@ static int on_consume(struct call *c)
     if (c->a.cut)
         return FORWARD;
     struct frames_consume request = {queue, tag, (uint8_t)*bits, args_long(&c->a)};
-    enum queue_kind kind = chan_queue_kind(c->ch, queue);
-    if (kind == QUEUE_INTAKE && (c->a.cut || !local_accepts(request.arguments)))
-        kind = QUEUE_OTHER;
+    struct named_queue named;
+    if (chan_find_queue(c->ch, queue, true, &named) < 0)
+        return ERR_NOMEM;
+    if (named.kind == QUEUE_INTAKE && (c->a.cut || !local_accepts(request.arguments)))
+        named = (struct named_queue){QUEUE_OTHER, NULL};
     if (c->s->n_consumers >= c->s->context->options.max_consumers)
         return ERR_INVALID;
-    int verdict = admit(c, kind == QUEUE_INTAKE);
+    int verdict = admit(c, named);
     bool is_local = verdict == PROBE_ALLOWED;
     if (!is_local && verdict != FORWARD)
         return verdict;
     if (reuses_tag(c->ch, tag, is_local))
         return refuse_tag(c->s, tag);
-    if (is_local && local_is_excluded(c->s->context, &request))
-        return chan_refuse(c->ch, EVICT_EXCLUSIVE);
-    struct proxy_consumer *new = consumer_for(c->ch, &request, kind);
+    if (is_local && local_is_excluded(named.use->queue, &request))
+        return chan_refuse(c->ch, named.use->queue, EVICT_EXCLUSIVE);
+    struct proxy_consumer *new = consumer_for(c->ch, &request, named);
     if (new == NULL)
         return ERR_NOMEM;
     return is_local ? local_consume(new, (request.bits & CONSUME_NOWAIT) != 0)
@@ -271,11 +282,14 @@ static int on_get(struct call *c)
     bool no_ack = args_u8(&c->a) != 0;
     if (c->a.cut)
         return FORWARD;
-    enum queue_kind kind = chan_queue_kind(c->ch, queue);
-    int verdict = admit(c, kind == QUEUE_INTAKE);
+    struct named_queue named;
+    if (chan_find_queue(c->ch, queue, true, &named) < 0)
+        return ERR_NOMEM;
+    struct proxy_queue *q = named.use != NULL ? named.use->queue : NULL;
+    int verdict = admit(c, named);
     if (verdict != FORWARD)
-        return verdict == PROBE_ALLOWED ? local_get(c->ch, no_ack) : verdict;
-    struct awaited a = {.reply = REPLY_GET, .ours = kind == QUEUE_WORK, .no_ack = no_ack};
+        return verdict == PROBE_ALLOWED ? local_get(c->ch, q, no_ack) : verdict;
+    struct awaited a = {.reply = REPLY_GET, .queue = q, .ours = named.kind == QUEUE_WORK, .no_ack = no_ack};
     return chan_await(c->ch, &a);
 }
 
@@ -387,7 +401,7 @@ static int on_recover_with_answer(struct call *c)
 /* Events are read on their way to RabbitMQ, which has not looked at them yet. */
 static bool may_teach(const struct session *s)
 {
-    return s->context->service.learn != NULL && session_state(s) == SESSION_OPEN && s->serves;
+    return s->context->runtimes.v != NULL && session_state(s) == SESSION_OPEN && s->has_vhost;
 }
 
 static int on_publish(struct call *c)

@@ -63,7 +63,6 @@ void proxy_conn_shut(struct proxy_conn *c);
 #define PROXY_READ_BYTES (64 << 10)
 
 struct proxy_server {
-    struct subscriber available;
     struct event_base *base;
     struct evdns_base *dns;     /* NULL: all hosts are numbers */
     struct evdns_base *old_dns; /* until those who asked it have their answers; or NULL */

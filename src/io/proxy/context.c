@@ -3,29 +3,47 @@
 #define TOP_BIT (UINT64_C(1) << 63)
 
 void proxy_context_init(struct proxy_context *w, const struct proxy_options *o,
-                        const struct proxy_service *s)
+                        const struct proxy_host *host)
 {
-    *w = (struct proxy_context){.options = *o, .service = *s, .reorders = true};
+    *w = (struct proxy_context){.options = *o, .host = *host};
     w->runtimes.seed = (struct hash_seed){o->seed[0], o->seed[1]};
-    list_init(&w->returning);
-    list_init(&w->asking);
-    list_init(&w->dirty);
-    list_init(&w->purging);
-    list_init(&w->of_intake);
-    list_init(&w->watched);
+    struct list *const lists[] = {&w->returning, &w->asking,  &w->dirty, &w->purging, &w->watched,
+                                  &w->queues,    &w->pending, &w->used,  &w->offers};
+    for (size_t i = 0; i < ARRAY_SIZE(lists); i++)
+        list_init(lists[i]);
+    for (size_t i = 0; i < PROXY_NAME_BUCKETS; i++)
+        list_init(&w->names[i]);
 }
 
 void proxy_context_fini(struct proxy_context *w)
 {
     runtimes_fini(&w->runtimes);
+    for (struct list *node = w->queues.next, *next; node != &w->queues; node = next) {
+        next = node->next;
+        proxy_queue_end_service(LIST_ENTRY(node, struct proxy_queue, node));
+    }
 }
 
-struct proxy_intake proxy_context_intake(const struct proxy_context *w)
+void proxy_context_wake(struct proxy_context *w)
 {
-    struct proxy_intake intake = {0};
-    if (w->service.describe != NULL)
-        w->service.describe(w->service.ctx, &intake);
-    return intake;
+    if (w->wake != NULL && !w->is_pumping)
+        w->wake(w);
+}
+
+void proxy_context_end_turn(struct proxy_context *w)
+{
+    struct list *node;
+    while ((node = list_first(&w->used)) != NULL) {
+        const struct proxy_queue *q = LIST_ENTRY(node, struct proxy_queue, used);
+        list_remove(node);
+        q->service.touched(q->service.ctx);
+    }
+    while ((node = list_first(&w->offers)) != NULL) {
+        const struct proxy_queue *q = LIST_ENTRY(node, struct proxy_queue, offer);
+        list_remove(node);
+        if (!q->is_served && !w->shut)
+            w->host.consumed(w->host.ctx, q->vhost, q->intake.text);
+    }
 }
 
 uint64_t proxy_context_number(struct proxy_context *w)

@@ -2,23 +2,24 @@
 #ifndef HARBINGER_IO_PROXY_CONTEXT_H
 #define HARBINGER_IO_PROXY_CONTEXT_H
 
-#include "base/heap.h"
 #include "base/list.h"
 #include "base/mono.h"
 #include "io/proxy/pacing.h"
 #include "io/proxy/runtimes.h"
 #include "io/proxy/server.h"
 #include "io/proxy/service.h"
+#include "io/proxy/queue.h"
 
 #include <stdbool.h>
 #include <stdint.h>
 
+enum { PROXY_NAME_BUCKETS = 1024 };
+
 struct proxy_context {
     struct proxy_options options; /* with the defaults filled in */
-    struct proxy_service service;
+    struct proxy_host host;
     struct proxy_stats stats;
     mono_t now;        /* of this turn: whoever calls a session sets it first */
-    struct heap ready; /* proxy_consumer.ready: who could take a message, the next one on top */
     uint64_t n_turns;
     struct list
         returning; /* chan.returning: who has returned something, the first to be decided first */
@@ -27,28 +28,33 @@ struct proxy_context {
     struct list purging; /* chan.purging: the first to be answered first */
     uint64_t n_numbers;
 
-    /* local.c */
-    struct list of_intake; /* proxy_consumer.of_intake */
-    unsigned n_local,
-        n_exclusive; /* local consumers that are not cancelled; the exclusive ones among them */
+    struct list queues;  /* proxy_queue.node */
+    struct list pending; /* proxy_queue.pending: they may have a message for a consumer that is in line */
+    struct list used;    /* proxy_queue.used: their services have been used in this turn */
+    struct list offers;  /* proxy_queue.offer: the host has not heard of them yet */
+    struct list names[PROXY_NAME_BUCKETS]; /* queue_name.bucket */
 
     struct runtimes runtimes;
 
     /* pacing.c */
     struct list watched; /* proxy_consumer.watched: their inferred window is full */
     mono_t tick_at;
-    bool reorders;
     struct pacing_profile profiles[PACING_PROFILES];
 
-    bool used; /* the service was, in this turn */
+    void (*wake)(struct proxy_context *w); /* asks for an end of the turn; may be NULL */
+    unsigned n_silent; /* services without a notifier */
+    bool is_pumping;
     bool shut;
 };
 
 void proxy_context_init(struct proxy_context *w, const struct proxy_options *o,
-                        const struct proxy_service *s);
+                        const struct proxy_host *host);
+/* Call it when all sessions are gone. It ends the services. */
 void proxy_context_fini(struct proxy_context *w);
 
-struct proxy_intake proxy_context_intake(const struct proxy_context *w);
+void proxy_context_wake(struct proxy_context *w);
+/* Tells the services that they have been used, and the host which queues workers consume. */
+void proxy_context_end_turn(struct proxy_context *w);
 
 /* Another number for the service: see proxy_service.pull. */
 uint64_t proxy_context_number(struct proxy_context *w);

@@ -9,26 +9,38 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-int chan_refuse(struct chan *ch, enum chan_refusal why)
+int chan_refuse(struct chan *ch, const struct proxy_queue *q, enum chan_refusal why)
 {
     ch->refusal = why;
+    ch->refused_for = q;
     session_touch(ch->session);
     int r = frames_put_ack(&ch->session->out[SIDE_UPSTREAM].bytes, ch->number, NO_TAG);
     return r < 0 ? r : SWALLOW;
 }
 
-/* A worker that hangs will not answer the close, so its jobs go to other workers at once. */
-void chan_enforce_timeout(struct chan *ch, mono_t timeout)
+/* The queue of a delivery that has exceeded its timeout, or NULL. */
+static const struct proxy_queue *find_overdue(struct chan *ch, mono_t least)
 {
-    struct tag *oldest = tags_from(&ch->tags, 0);
-    while (oldest != NULL && oldest->kind != TAG_OURS)
-        oldest = tags_from(&ch->tags, oldest->client + 1);
-    if (oldest == NULL || ch->session->context->now - oldest->at <= timeout ||
-        ch->state != CHAN_OPEN || ch->deferred || content_is_under_way(&ch->content[SIDE_CLIENT]) ||
-        chan_refuse(ch, EVICT_TIMED_OUT) < 0)
-        return;
-    ch->ack_timeout = timeout;
-    chan_settle_all(ch, PROXY_FAIL);
+    const struct tag *tag;
+    for (uint64_t from = 0; (tag = tags_from(&ch->tags, from)) != NULL; from = tag->client + 1) {
+        if (tag->kind != TAG_OURS)
+            continue;
+        mono_t age = ch->session->context->now - tag->at;
+        if (age <= least)
+            break;
+        if (tag->queue->ack_timeout > 0 && age > tag->queue->ack_timeout)
+            return tag->queue;
+    }
+    return NULL;
+}
+
+/* A worker that hangs will not answer the close, so its jobs go to other workers at once. */
+void chan_enforce_timeout(struct chan *ch, mono_t least)
+{
+    const struct proxy_queue *q = find_overdue(ch, least);
+    if (q != NULL && ch->state == CHAN_OPEN && !ch->deferred &&
+        !content_is_under_way(&ch->content[SIDE_CLIENT]) && chan_refuse(ch, q, EVICT_TIMED_OUT) >= 0)
+        chan_settle_all(ch, PROXY_FAIL);
 }
 
 int chan_tell_refusal(struct chan *ch)
@@ -46,16 +58,16 @@ int chan_tell_refusal(struct chan *ch)
                              AMQP_BASIC_CONSUME_METHOD},
         [EVICT_TIMED_OUT] = {AMQP_PRECONDITION_FAILED, "PRECONDITION_FAILED", "", 0},
     };
-    const struct proxy_service *service = &ch->session->context->service;
+    const struct proxy_queue *q = ch->refused_for;
     char text[300];
     if (ch->refusal == EVICT_TIMED_OUT)
         snprintf(text, sizeof text,
                  "PRECONDITION_FAILED - delivery acknowledgement on channel %u timed out. Timeout "
                  "value used: %" PRId64 " ms",
-                 ch->number, ch->ack_timeout / MONO_MS);
+                 ch->number, q->ack_timeout / MONO_MS);
     else
         snprintf(text, sizeof text, "%s - queue '%.100s' in vhost '%.100s' %s",
-                 of_queue[ch->refusal].name, service->intake, service->vhost,
+                 of_queue[ch->refusal].name, q->intake.text, q->vhost,
                  of_queue[ch->refusal].words);
     session_touch(ch->session);
     int r =

@@ -1,7 +1,8 @@
 /*
- * Who gets the next message. Those who could take one stand in line (context.ready), by priority and
+ * Who gets the next message. Those who could take one stand in their queue's line (queue.ready), by priority and
  * then by arrival; whoever is at the front and cannot is put where what it lacks will be noticed, so
- * nobody is looked for. (The line is a heap: a place costs the same, whatever priorities clients ask for.)
+ * nobody is looked for. (The line is a heap: a place costs the same, whatever priorities clients ask for.) The queues
+ * that may have a message take turns, one delivery each.
  *
  *   its own window is full                        its next settlement wakes it, or pacing_tick
  *   its channel's window; a content, recover or   chan.stalled
@@ -68,7 +69,7 @@ static bool is_served_before(const struct heap_node *a, const struct heap_node *
 
 static void take_place(struct proxy_consumer *c)
 {
-    heap_add(&c->chan->session->context->ready, &c->ready, is_served_before);
+    heap_add(&c->queue->ready, &c->ready, is_served_before);
     c->in_line = true;
 }
 
@@ -77,12 +78,13 @@ static void line_up(struct proxy_consumer *c)
 {
     c->turn = c->chan->session->context->n_turns++;
     take_place(c);
+    proxy_queue_wake(c->queue);
 }
 
 void chan_consumer_leave_line(struct proxy_consumer *c)
 {
     if (c->in_line)
-        heap_remove(&c->chan->session->context->ready, &c->ready, is_served_before);
+        heap_remove(&c->queue->ready, &c->ready, is_served_before);
     c->in_line = false;
     list_remove(&c->stalled);
 }
@@ -101,8 +103,11 @@ void chan_wake(struct chan *ch)
 {
     struct list *node;
     /* At most as many as there is room for: one settlement of a thousand consumers' common window is
-     * no reason to look at all of them. The rest is woken by what those settle. */
+     * no reason to look at all of them. The rest is woken by what those settle. With several queues all
+     * are woken, because the first ones may have no message. */
     uint32_t room = ch->counted < chan_window(ch) ? chan_window(ch) - ch->counted : 0;
+    if (room > 0 && ch->n_uses > 1)
+        room = UINT32_MAX;
     while ((node = list_first(&ch->stalled)) != NULL) {
         struct proxy_consumer *c = LIST_ENTRY(node, struct proxy_consumer, stalled);
         if (!c->no_ack && room-- == 0)
@@ -153,41 +158,27 @@ static bool park(struct proxy_consumer *c)
 
 /* ---- deliveries ---- */
 
-static int pull(struct proxy_context *w, uint64_t number, struct proxy_delivery *d)
+static int pull(struct proxy_queue *q, uint64_t number, struct proxy_delivery *d)
 {
-    w->used = true;
-    return w->service.pull(w->service.ctx, number, d);
+    proxy_queue_touch(q);
+    return q->service.pull(q->service.ctx, number, d);
 }
 
-static void put_back(struct proxy_context *w, uint64_t number, const struct proxy_delivery *d)
+/* Settles a delivery that the worker will not settle. */
+static void settle_unasked(struct proxy_queue *q, uint64_t number, const struct proxy_delivery *d,
+                           enum proxy_outcome outcome)
 {
-    struct proxy_settlement s = {.consumer = number,
-                                 .id = d->id,
-                                 .token = d->token,
-                                 .outcome = PROXY_PUT_BACK,
-                                 .duration_ms = -1};
-    w->stats.settled[PROXY_PUT_BACK]++;
-    if (w->service.settle(w->service.ctx, &s) != HB_BROKER_OK)
-        w->stats.stale++;
-}
-
-/* What needs no ack has been handled when it is sent. */
-static void settle_unasked(struct proxy_context *w, uint64_t number, const struct proxy_delivery *d)
-{
-    struct proxy_settlement s = {.consumer = number,
-                                 .id = d->id,
-                                 .token = d->token,
-                                 .outcome = PROXY_ACK,
-                                 .duration_ms = -1};
-    w->stats.settled[PROXY_ACK]++;
-    w->stats.no_acks++;
-    if (w->service.settle(w->service.ctx, &s) != HB_BROKER_OK)
-        w->stats.stale++;
+    struct proxy_settlement s = {
+        .consumer = number, .id = d->id, .token = d->token, .outcome = outcome, .duration_ms = -1};
+    QUEUE_COUNT(q, settled[outcome], 1);
+    if (q->service.settle(q->service.ctx, &s) != HB_BROKER_OK)
+        QUEUE_COUNT(q, stale, 1);
 }
 
 /* To whom a delivery goes. */
 struct receiver {
     struct chan *chan;
+    struct proxy_queue *queue;
     struct proxy_consumer *consumer; /* NULL: basic.get */
     uint64_t number;
     bool no_ack;
@@ -218,6 +209,7 @@ static int remember(const struct receiver *to, const struct proxy_delivery *d, u
                       .behind = ch->theirs > 0,
                       .not_celery = d->not_celery,
                       .ran = DURATION_UNKNOWN,
+.queue = to->queue,
                       .consumer = to->consumer};
     int r = pacing_delivered(ch, &new, d);
     if (r == 0)
@@ -227,7 +219,7 @@ static int remember(const struct receiver *to, const struct proxy_delivery *d, u
         return r;
     }
     ch->session->in_flight++;
-    ch->session->context->stats.in_flight++;
+    QUEUE_COUNT(to->queue, in_flight, 1);
     if (to->consumer != NULL) {
         to->consumer->unsettled++;
         to->consumer->qos.kept += d->due_at > 0;
@@ -241,7 +233,7 @@ static int remember(const struct receiver *to, const struct proxy_delivery *d, u
 static int deliver(struct receiver *to, const struct proxy_delivery *d)
 {
     struct session *s = to->chan->session;
-    to->evented = s->context->service.learn != NULL && runtimes_remember(&s->context->runtimes, d);
+    to->evented = to->queue->service.learn != NULL && runtimes_remember(&s->context->runtimes, d, to->queue);
     struct outbox *out = &s->out[SIDE_CLIENT];
     size_t before = out->bytes.n;
     int r = put_frames(to, d, to->chan->last_tag + 1);
@@ -249,14 +241,16 @@ static int deliver(struct receiver *to, const struct proxy_delivery *d)
         r = remember(to, d, to->chan->last_tag + 1);
     if (r < 0) {
         out->bytes.n = before;
-        put_back(s->context, to->number, d);
+        settle_unasked(to->queue, to->number, d, PROXY_PUT_BACK);
         return r;
     }
     to->chan->last_tag++;
     s->delivered++;
-    s->context->stats.delivered++;
-    if (to->no_ack)
-        settle_unasked(s->context, to->number, d);
+    QUEUE_COUNT(to->queue, delivered, 1);
+    if (to->no_ack) { /* it has been handled when it is sent */
+        QUEUE_COUNT(to->queue, no_acks, 1);
+        settle_unasked(to->queue, to->number, d, PROXY_ACK);
+    }
     session_touch(s);
     return 0;
 }
@@ -265,53 +259,86 @@ static int deliver(struct receiver *to, const struct proxy_delivery *d)
 static int serve(struct proxy_consumer *c)
 {
     struct proxy_delivery d;
-    struct receiver to = {.chan = c->chan, .consumer = c, .number = c->number, .no_ack = c->no_ack};
-    int r = pull(c->chan->session->context, c->number, &d);
+    struct receiver to = {.chan = c->chan, .queue = c->queue, .consumer = c, .number = c->number, .no_ack = c->no_ack};
+    int r = pull(c->queue, c->number, &d);
     return r == HB_BROKER_OK ? deliver(&to, &d) : r;
 }
 
-bool proxy_context_pump(struct proxy_context *w)
+/* Returns false if the queue has no message, or nobody who could take one. */
+static bool serve_next(struct proxy_queue *q)
 {
-    if (w->shut || w->ready.top == NULL || w->service.draining(w->service.ctx))
-        return false;
-    for (int n = 0; w->ready.top != NULL;) {
-        struct proxy_consumer *c = CONTAINER_OF(w->ready.top, struct proxy_consumer, ready);
+    while (q->ready.top != NULL) {
+        struct proxy_consumer *c = CONTAINER_OF(q->ready.top, struct proxy_consumer, ready);
         chan_consumer_leave_line(c);
         if (park(c))
             continue;
-        int r = serve(c);
-        if (r != HB_BROKER_OK) {
+        if (serve(c) != HB_BROKER_OK) {
             take_place(c);
             return false;
         }
+        list_remove(&q->pending);
         chan_consumer_wake(c);
-        if (++n == PUMP_MOST)
-            return true;
+        return true;
     }
     return false;
 }
 
-static uint32_t messages_left(struct proxy_context *w)
+/* A service without a notifier is asked in every turn. */
+static void wake_silent_services(struct proxy_context *w)
 {
-    uint64_t n = w->service.waiting != NULL ? w->service.waiting(w->service.ctx) : 0;
+    for (struct list *node = w->queues.next; w->n_silent > 0 && node != &w->queues; node = node->next) {
+        struct proxy_queue *q = LIST_ENTRY(node, struct proxy_queue, node);
+        if (q->is_served && q->service.available == NULL)
+            proxy_queue_wake(q);
+    }
+}
+
+static bool hands_out(const struct proxy_context *w)
+{
+    return !w->shut && !w->host.draining(w->host.ctx);
+}
+
+bool proxy_context_pump(struct proxy_context *w)
+{
+    struct list *node;
+    int n = 0;
+    if (!hands_out(w))
+        return false;
+    w->is_pumping = true;
+    wake_silent_services(w);
+    while (n < PUMP_MOST && (node = list_first(&w->pending)) != NULL) {
+        struct proxy_queue *q = LIST_ENTRY(node, struct proxy_queue, pending);
+        if (serve_next(q)) {
+            proxy_queue_wake(q);
+            n++;
+        } else {
+            list_remove(node);
+        }
+    }
+    w->is_pumping = false;
+    return n == PUMP_MOST;
+}
+
+static uint32_t messages_left(const struct proxy_queue *q)
+{
+    uint64_t n = proxy_queue_waiting(q);
     return n < UINT32_MAX ? (uint32_t)n : UINT32_MAX;
 }
 
 /* Who sends gets without reading the answers finds the queue empty when his memory here is full. */
-int chan_get(struct chan *ch, bool no_ack)
+int chan_get(struct chan *ch, struct proxy_queue *q, bool no_ack)
 {
     struct proxy_context *w = ch->session->context;
     struct proxy_delivery d;
-    if (!is_serving(ch) || session_is_full(ch->session) || w->shut ||
-        w->service.draining(w->service.ctx))
+    if (!is_serving(ch) || session_is_full(ch->session) || !hands_out(w))
         return HB_BROKER_EMPTY;
     if (ch->get_number == 0)
         ch->get_number = proxy_context_number(w);
-    struct receiver to = {.chan = ch, .number = ch->get_number, .no_ack = no_ack};
-    int r = pull(w, to.number, &d);
+    struct receiver to = {.chan = ch, .queue = q, .number = ch->get_number, .no_ack = no_ack};
+    int r = pull(q, to.number, &d);
     if (r != HB_BROKER_OK)
         return r > 0 ? HB_BROKER_EMPTY : ERR_NOMEM;
-    to.left = messages_left(w);
+    to.left = messages_left(q);
     return deliver(&to, &d);
 }
 
@@ -322,18 +349,19 @@ int chan_get(struct chan *ch, bool no_ack)
 #define COMES_WITHIN (50 * MONO_MS)
 #define WAKES_WITHIN (2 * MONO_S)
 
-static bool wakes(const struct proxy_context *w)
+static bool wakes(const struct proxy_queue *q)
 {
-    return w->service.wakes != NULL && w->service.wakes(w->service.ctx);
+    return q->service.wakes != NULL && q->service.wakes(q->service.ctx);
 }
 
-bool chan_ask_later(struct chan *ch, bool no_ack)
+bool chan_ask_later(struct chan *ch, struct proxy_queue *q, bool no_ack)
 {
     struct proxy_context *w = ch->session->context;
-    if (!is_serving(ch) || ch->n_awaited > 0 || w->shut || !wakes(w))
+    if (!is_serving(ch) || ch->n_awaited > 0 || w->shut || !wakes(q))
         return false;
     ch->asked_at = w->now;
     ch->asks_until = w->now + COMES_WITHIN;
+    ch->asks_for = q;
     ch->asks_no_ack = no_ack;
     list_push_back(&w->asking, &ch->asking);
     return true;
@@ -356,11 +384,11 @@ int chan_end_asking(struct chan *ch)
 static bool answer_get(struct chan *ch)
 {
     struct proxy_context *w = ch->session->context;
-    if (chan_get(ch, ch->asks_no_ack) == HB_BROKER_OK) {
+    if (chan_get(ch, ch->asks_for, ch->asks_no_ack) == HB_BROKER_OK) {
         list_remove(&ch->asking);
         return true;
     }
-    if (wakes(w) && w->now - ch->asked_at < WAKES_WITHIN)
+    if (wakes(ch->asks_for) && w->now - ch->asked_at < WAKES_WITHIN)
         ch->asks_until = w->now + COMES_WITHIN;
     if (is_serving(ch) && ch->asks_until > w->now)
         return false;
@@ -379,7 +407,7 @@ mono_t proxy_context_answer_gets(struct proxy_context *w)
         if (content_is_under_way(&ch->content[SIDE_UPSTREAM]))
             next = mono_min(next, w->now + COMES_WITHIN);
         else if (!answer_get(ch))
-            return mono_min(next, ch->asks_until); /* those behind have asked later */
+            next = mono_min(next, ch->asks_until);
     }
     return next;
 }

@@ -27,30 +27,29 @@ bool local_accepts(struct text arguments)
 
 int local_register(struct proxy_consumer *c, const struct frames_consume *request)
 {
-    struct proxy_context *w = c->chan->session->context;
     c->exclusive = (request->bits & CONSUME_EXCLUSIVE) != 0;
-    list_push_back(&w->of_intake, &c->of_intake);
+    c->is_movable = true;
     if (request->arguments.n == 0)
         return 0;
     return buf_append(&c->arguments, request->arguments.p, request->arguments.n);
 }
 
-bool local_is_excluded(const struct proxy_context *w, const struct frames_consume *request)
+bool local_is_excluded(const struct proxy_queue *q, const struct frames_consume *request)
 {
     bool wants_all = (request->bits & CONSUME_EXCLUSIVE) != 0;
-    bool conflicts = w->n_exclusive > 0 || (wants_all && w->n_local + w->stats.consumers > 0);
-    return conflicts && !proxy_context_intake(w).ignores_exclusive;
+    bool conflicts = q->n_exclusive > 0 || (wants_all && q->n_local + q->stats.consumers > 0);
+    return conflicts && !proxy_queue_describe(q).ignores_exclusive;
 }
 
 static void set_local(struct proxy_consumer *c, bool local)
 {
-    struct proxy_context *w = c->chan->session->context;
+    struct proxy_queue *q = c->queue;
     if (c->local == local)
         return;
     c->local = local;
-    w->n_local += local ? 1 : -1u;
+    q->n_local += local ? 1 : -1u;
     if (c->exclusive)
-        w->n_exclusive += local ? 1 : -1u;
+        q->n_exclusive += local ? 1 : -1u;
 }
 
 void local_stopping(struct proxy_consumer *c)
@@ -89,9 +88,9 @@ int local_consume(struct proxy_consumer *c, bool unasked)
                      &(struct awaited){.reply = REPLY_SYNC, .consumer = c, .unasked = unasked});
 }
 
-int local_get(struct chan *ch, bool no_ack)
+int local_get(struct chan *ch, struct proxy_queue *q, bool no_ack)
 {
-    return send_sync(ch, &(struct awaited){.reply = REPLY_SYNC, .ours = true, .no_ack = no_ack});
+    return send_sync(ch, &(struct awaited){.reply = REPLY_SYNC, .queue = q, .ours = true, .no_ack = no_ack});
 }
 
 bool local_is_sync(struct text consumer_tag)
@@ -130,7 +129,7 @@ static void tell_cancelled(struct proxy_consumer *c)
 static void make_real(struct proxy_consumer *c)
 {
     struct session *s = c->chan->session;
-    struct frames_consume request = {.queue = text_of(s->context->service.intake),
+    struct frames_consume request = {.queue = text_of(c->queue->intake.text),
                                      .tag = {c->tag, c->n_tag},
                                      .bits = CONSUME_NOWAIT | (c->no_ack ? CONSUME_NO_ACK : 0) |
                                              (c->exclusive ? CONSUME_EXCLUSIVE : 0),
@@ -151,27 +150,27 @@ static void make_local(struct proxy_consumer *c)
     chan_consumer_set_ours(c, true);
 }
 
-void local_review(struct proxy_context *w)
+void local_review(struct proxy_queue *q)
 {
-    bool passes = proxy_context_intake(w).passes;
-    for (struct list *node = w->of_intake.next, *next; node != &w->of_intake; node = next) {
-        struct proxy_consumer *c = LIST_ENTRY(node, struct proxy_consumer, of_intake);
+    bool passes = proxy_queue_describe(q).passes;
+    for (struct list *node = q->consumers.next, *next; node != &q->consumers; node = next) {
+        struct proxy_consumer *c = LIST_ENTRY(node, struct proxy_consumer, of_queue);
         next = node->next;
         if (c->owes_cancel && !c->over)
             tell_cancelled(c);
-        else if (c->active && c->local == passes && !w->shut && can_send(c, SIDE_UPSTREAM))
+        else if (c->is_movable && c->active && c->local == passes && !q->context->shut && can_send(c, SIDE_UPSTREAM))
             (passes ? make_real : make_local)(c);
     }
 }
 
-void local_cancel_all(struct proxy_context *w)
+void local_cancel_all(struct proxy_queue *q)
 {
-    for (struct list *node = w->of_intake.next; node != &w->of_intake; node = node->next) {
-        struct proxy_consumer *c = LIST_ENTRY(node, struct proxy_consumer, of_intake);
+    for (struct list *node = q->consumers.next; node != &q->consumers; node = node->next) {
+        struct proxy_consumer *c = LIST_ENTRY(node, struct proxy_consumer, of_queue);
         if (c->local) {
             c->owes_cancel = true;
             chan_consumer_stop(c);
         }
     }
-    local_review(w);
+    local_review(q);
 }

@@ -21,17 +21,17 @@ bool local_accepts(struct text arguments);
 /* Makes a new consumer of the intake movable. 0 or ERR_NOMEM. */
 int local_register(struct proxy_consumer *c, const struct frames_consume *request) MUST_CHECK;
 /* Whether RabbitMQ would refuse the request because of an exclusive consumer. */
-bool local_is_excluded(const struct proxy_context *w, const struct frames_consume *request);
+bool local_is_excluded(const struct proxy_queue *q, const struct frames_consume *request);
 /* Starts a registered consumer as a local one, or a basic.get. SWALLOW, or negative as a handler. */
 int local_consume(struct proxy_consumer *c, bool unasked) MUST_CHECK;
-int local_get(struct chan *ch, bool no_ack) MUST_CHECK;
+int local_get(struct chan *ch, struct proxy_queue *q, bool no_ack) MUST_CHECK;
 bool local_is_sync(struct text consumer_tag);
 /* Call it before a consumer is stopped. */
 void local_stopping(struct proxy_consumer *c);
 
 /* Cancels all local consumers, as RabbitMQ does when their queue is deleted. */
-void local_cancel_all(struct proxy_context *w);
+void local_cancel_all(struct proxy_queue *q);
 /* Moves consumers to the form that the service wants, and sends the cancels that had to wait. */
-void local_review(struct proxy_context *w);
+void local_review(struct proxy_queue *q);
 
 #endif

@@ -26,8 +26,8 @@ static struct window_bounds bounds_of(const struct proxy_consumer *c)
     const struct proxy_context *context = c->chan->session->context;
     struct window_bounds bounds = {.prefetch = prefetch_of(c)};
     bool acks_early = c->pacing->window.acks_early;
-    if (!context->reorders || c->chan->theirs > 0 ||
-        (acks_early && context->now >= context->runtimes.believed_until))
+    if (!proxy_queue_reorders(c->queue) || c->chan->theirs > 0 ||
+        (acks_early && context->now >= c->queue->evented_until))
         bounds.least = bounds.prefetch > 0 ? bounds.prefetch : context->options.unlimited_window;
     return bounds;
 }
@@ -131,8 +131,6 @@ void pacing_tick(struct proxy_context *context)
     if (context->now < context->tick_at)
         return;
     context->tick_at = context->now + WINDOW_TICK;
-    context->reorders =
-        context->service.reorders == NULL || context->service.reorders(context->service.ctx);
     for (struct list *node = context->watched.next, *next; node != &context->watched; node = next) {
         struct proxy_consumer *c = LIST_ENTRY(node, struct proxy_consumer, watched);
         next = node->next;
@@ -166,6 +164,8 @@ static const char *acks_of(const struct proxy_consumer *c)
 struct proxy_consumer_row pacing_describe(const struct proxy_consumer *c)
 {
     struct proxy_consumer_row row = {
+        .vhost = c->queue->vhost,
+        .queue = c->queue->intake.text,
         .channel = c->chan->number,
         .prefetch = prefetch_of(c),
         .window = c->no_ack ? QOS_NO_LIMIT : chan_consumer_window(c),

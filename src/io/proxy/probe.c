@@ -26,7 +26,7 @@ static int send_probe(struct chan *ch, uint16_t number)
 {
     struct session *s = ch->session;
     struct buf *out = &s->out[SIDE_UPSTREAM].bytes;
-    struct frames_consume consume = {.queue = text_of(s->context->service.intake),
+    struct frames_consume consume = {.queue = text_of(ch->probed->queue->intake.text),
                                      .tag = text_of("harbinger.probe"),
                                      .arguments = {invalid_argument, sizeof invalid_argument}};
     s->deferral.probe_channel = number;
@@ -37,20 +37,21 @@ static int send_probe(struct chan *ch, uint16_t number)
     return r < 0 ? r : frames_put_consume(out, number, &consume);
 }
 
-int probe_request(struct call *c)
+int probe_request(struct call *c, struct queue_use *use)
 {
     struct chan *ch = c->ch;
     bool refused = ch->probe_refused;
     ch->probe_refused = false;
     if (refused || session_state(c->s) != SESSION_OPEN)
         return FORWARD;
-    if (c->s->context->now < ch->may_read_until)
+    if (c->s->context->now < use->may_read_until)
         return PROBE_ALLOWED;
     if (!defer_is_free(c->s))
         return defer_frame(c->s, c->f);
     uint16_t number = spare_channel(c->s);
     if (number == 0)
         return FORWARD;
+    ch->probed = use;
     int r = send_probe(ch, number);
     return r < 0 ? r : defer_frame(c->s, c->f);
 }
@@ -63,9 +64,9 @@ bool probe_owns(const struct session *s, const struct frame *f)
 static void conclude(struct session *s, bool allowed)
 {
     struct chan *ch = chan_of(s, s->deferral.channel);
-    if (ch != NULL) {
+    if (ch != NULL && ch->probed != NULL) {
         ch->probe_refused = !allowed;
-        ch->may_read_until = allowed ? s->context->now + VERDICT_LASTS : 0;
+        ch->probed->may_read_until = allowed ? s->context->now + VERDICT_LASTS : 0;
     }
     s->deferral.probe = PROBE_NONE;
     defer_end(s);

@@ -16,7 +16,7 @@ enum { PROBE_ALLOWED = SWALLOW + 1 };
 
 /* Call it from the handler of a basic.consume or basic.get, before the frame is changed. Returns PROBE_ALLOWED;
  * FORWARD if RabbitMQ must get the request; SWALLOW if the request is deferred until the answer; or ERR_NOMEM. */
-int probe_request(struct call *c) MUST_CHECK;
+int probe_request(struct call *c, struct queue_use *use) MUST_CHECK;
 
 /* Whether a frame from RabbitMQ belongs to the probe. */
 bool probe_owns(const struct session *s, const struct frame *f);

@@ -13,9 +13,10 @@ static uint32_t clamped(uint64_t n)
     return n < UINT32_MAX ? (uint32_t)n : UINT32_MAX;
 }
 
-static uint64_t n_waiting(const struct proxy_service *service)
+/* The service may have ended since the request. */
+static uint64_t purge(const struct proxy_queue *q)
 {
-    return service->waiting != NULL ? service->waiting(service->ctx) : 0;
+    return q->service.purge != NULL ? q->service.purge(q->service.ctx) : 0;
 }
 
 /* ---- declare ---- */
@@ -25,22 +26,28 @@ int queue_on_declare(struct call *c)
 {
     args_u16(&c->a);
     struct text name = args_short(&c->a);
-    if (!c->a.cut)
-        c->ch->declared = name.n > 0 ? chan_queue_kind(c->ch, name) : QUEUE_OTHER;
-    return FORWARD;
+    if (c->a.cut)
+        return FORWARD;
+    c->ch->declared = (struct named_queue){QUEUE_OTHER, NULL};
+    return chan_find_queue(c->ch, name, false, &c->ch->declared) < 0 ? ERR_NOMEM : FORWARD;
 }
 
 int queue_on_declare_ok(struct call *c)
 {
-    const struct proxy_context *w = c->s->context;
     struct text name = args_short(&c->a);
     char *messages = args_take(&c->a, 4), *consumers = args_take(&c->a, 4);
-    enum queue_kind kind = c->a.cut || name.n == 0 ? QUEUE_OTHER : chan_queue_kind(c->ch, name);
-    if (kind != QUEUE_OTHER)
-        wire_put32(messages, clamped(wire_get32(messages) + n_waiting(&w->service)));
-    if (kind == QUEUE_INTAKE) {
-        uint32_t all = wire_get32(consumers), own = proxy_context_intake(w).own_consumers;
-        wire_put32(consumers, clamped((uint64_t)(all > own ? all - own : 0) + w->n_local));
+    struct named_queue named;
+    if (c->a.cut || name.n == 0)
+        return FORWARD;
+    if (chan_find_queue(c->ch, name, false, &named) < 0)
+        return ERR_NOMEM;
+    if (named.kind == QUEUE_OTHER)
+        return FORWARD;
+    const struct proxy_queue *q = named.use->queue;
+    wire_put32(messages, clamped(wire_get32(messages) + proxy_queue_waiting(q)));
+    if (named.kind == QUEUE_INTAKE) {
+        uint32_t all = wire_get32(consumers), own = proxy_queue_describe(q).own_consumers;
+        wire_put32(consumers, clamped((uint64_t)(all > own ? all - own : 0) + q->n_local));
     }
     return FORWARD;
 }
@@ -51,11 +58,12 @@ int queue_on_declare_ok(struct call *c)
  * requests of the same kind are counted, so the last answer is the right one. */
 
 /* Makes RabbitMQ answer, even if the client has asked for no answer. */
-static int await_answer(struct call *c, enum queue_request what, char *bits, int nowait)
+static int await_answer(struct call *c, struct proxy_queue *q, enum queue_request what, char *bits, int nowait)
 {
     if (!defer_is_free(c->s))
         return defer_frame(c->s, c->f);
     c->ch->request = what;
+    c->ch->request_for = q;
     c->ch->request_is_quiet = (*bits & nowait) != 0;
     c->ch->request_count = 0;
     c->ch->n_requests[what]++;
@@ -94,9 +102,12 @@ int queue_on_purge(struct call *c)
     char *bits = args_take(&c->a, 1);
     if (c->a.cut || c->ch->state != CHAN_OPEN)
         return FORWARD;
-    if (chan_queue_kind(c->ch, name) == QUEUE_OTHER || c->s->context->service.purge == NULL)
+    struct named_queue named;
+    if (chan_find_queue(c->ch, name, false, &named) < 0)
+        return ERR_NOMEM;
+    if (named.kind == QUEUE_OTHER || named.use->queue->service.purge == NULL)
         return let_pass(c, REQUEST_PURGE, (*bits & NOWAIT) != 0);
-    return await_answer(c, REQUEST_PURGE, bits, NOWAIT);
+    return await_answer(c, named.use->queue, REQUEST_PURGE, bits, NOWAIT);
 }
 
 /* A client that has not waited for the answer may be publishing again by now, so it gets no grace. */
@@ -107,7 +118,7 @@ int queue_on_purge_ok(struct call *c)
     uint32_t count = args_u32(&c->a);
     if (!is_awaited_answer(ch, REQUEST_PURGE))
         return FORWARD;
-    ch->request_count = count + w->service.purge(w->service.ctx);
+    ch->request_count = count + purge(ch->request_for);
     if (ch->request_is_quiet) {
         queue_abandon_request(ch);
     } else {
@@ -120,10 +131,9 @@ int queue_on_purge_ok(struct call *c)
 static bool answer_purge(struct chan *ch)
 {
     struct session *s = ch->session;
-    const struct proxy_service *service = &s->context->service;
     if (content_is_under_way(&ch->content[SIDE_UPSTREAM]))
         return false;
-    ch->request_count += service->purge(service->ctx);
+    ch->request_count += purge(ch->request_for);
     return session_state(s) != SESSION_OPEN ||
            frames_put_purge_ok(&s->out[SIDE_CLIENT].bytes, ch->number,
                                clamped(ch->request_count)) == 0;
@@ -148,20 +158,23 @@ mono_t proxy_context_end_purges(struct proxy_context *w)
 int queue_on_delete(struct call *c)
 {
     enum { IF_UNUSED = 1, IF_EMPTY = 2, NOWAIT = 4 };
-    const struct proxy_context *w = c->s->context;
     args_u16(&c->a);
     struct text name = args_short(&c->a);
     char *bits = args_take(&c->a, 1);
     if (c->a.cut || c->ch->state != CHAN_OPEN)
         return FORWARD;
-    if (chan_queue_kind(c->ch, name) != QUEUE_INTAKE)
+    struct named_queue named;
+    if (chan_find_queue(c->ch, name, false, &named) < 0)
+        return ERR_NOMEM;
+    if (named.kind != QUEUE_INTAKE || !named.use->queue->is_served)
         return let_pass(c, REQUEST_DELETE, (*bits & NOWAIT) != 0);
-    uint64_t waiting = n_waiting(&w->service);
+    struct proxy_queue *q = named.use->queue;
+    uint64_t waiting = proxy_queue_waiting(q);
     if ((*bits & IF_EMPTY) != 0 && waiting > 0)
-        return chan_refuse(c->ch, EVICT_NOT_EMPTY);
-    if ((*bits & IF_UNUSED) != 0 && w->n_local > 0)
-        return chan_refuse(c->ch, EVICT_IN_USE);
-    int r = await_answer(c, REQUEST_DELETE, bits, NOWAIT);
+        return chan_refuse(c->ch, q, EVICT_NOT_EMPTY);
+    if ((*bits & IF_UNUSED) != 0 && q->n_local > 0)
+        return chan_refuse(c->ch, q, EVICT_IN_USE);
+    int r = await_answer(c, q, REQUEST_DELETE, bits, NOWAIT);
     if (r == FORWARD)
         c->ch->request_count = waiting;
     return r;
@@ -169,13 +182,13 @@ int queue_on_delete(struct call *c)
 
 int queue_on_delete_ok(struct call *c)
 {
-    const struct proxy_service *service = &c->s->context->service;
     char *count = args_take(&c->a, 4);
     if (!is_awaited_answer(c->ch, REQUEST_DELETE))
         return FORWARD;
     if (!c->a.cut)
         wire_put32(count, clamped(wire_get32(count) + c->ch->request_count));
     queue_abandon_request(c->ch);
+    const struct proxy_service *service = &c->ch->request_for->service;
     if (service->deleted != NULL)
         service->deleted(service->ctx);
     return c->ch->request_is_quiet ? SWALLOW : FORWARD;

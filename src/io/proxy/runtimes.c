@@ -11,6 +11,7 @@ enum { MAIN_SLOTS = 8192, SAMPLE_SLOTS = 2048, ALL_SLOTS = MAIN_SLOTS + 3 * SAMP
 
 struct runtimes_entry {
     uint64_t id; /* the task's, hashed; 0 = empty */
+    void *owner;
     uint16_t n;
     char lesson[PROXY_LESSON_MAX];
 };
@@ -43,7 +44,7 @@ static struct runtimes_entry *place_of(const struct runtimes *r, struct text id,
     return &r->v[MAIN_SLOTS + (tier - 1) * SAMPLE_SLOTS + *hash % SAMPLE_SLOTS];
 }
 
-bool runtimes_put(struct runtimes *r, struct text task_id, struct text lesson)
+static bool put(struct runtimes *r, struct text task_id, struct text lesson, void *owner)
 {
     if (task_id.n == 0 || lesson.n == 0 || lesson.n > PROXY_LESSON_MAX)
         return false;
@@ -52,17 +53,30 @@ bool runtimes_put(struct runtimes *r, struct text task_id, struct text lesson)
     uint64_t hash;
     struct runtimes_entry *e = place_of(r, task_id, &hash);
     e->id = hash;
+    e->owner = owner;
     e->n = (uint16_t)lesson.n;
     memcpy(e->lesson, lesson.p, lesson.n);
     return true;
 }
 
+bool runtimes_put(struct runtimes *r, struct text task_id, struct text lesson)
+{
+    return put(r, task_id, lesson, NULL);
+}
+
+void runtimes_forget(struct runtimes *r, const void *owner)
+{
+    for (size_t i = 0; r->v != NULL && i < ALL_SLOTS; i++)
+        if (r->v[i].id != 0 && r->v[i].owner == owner)
+            r->v[i].id = 0;
+}
+
 /* Celery puts a task's id into the property correlation_id. */
-bool runtimes_remember(struct runtimes *r, const struct proxy_delivery *d)
+bool runtimes_remember(struct runtimes *r, const struct proxy_delivery *d, void *owner)
 {
     struct props props;
     props_parse(&props, d->props);
-    return runtimes_put(r, props_text(&props, PROP_CORRELATION_ID), d->lesson);
+    return put(r, props_text(&props, PROP_CORRELATION_ID), d->lesson, owner);
 }
 
 bool runtimes_are_events(struct text exchange, struct text routing_key)
@@ -87,7 +101,7 @@ static bool read_event(struct runtimes *r, const json_t *event, runtimes_learn_f
     if (e->id != hash)
         return false;
     e->id = 0; /* a task succeeds once */
-    learn(ctx, (struct text){e->lesson, e->n}, ms);
+    learn(ctx, e->owner, (struct text){e->lesson, e->n}, ms);
     return true;
 }
 
@@ -102,14 +116,5 @@ unsigned runtimes_match(struct runtimes *r, struct text json, runtimes_learn_fn 
         n = read_event(r, all, learn, ctx);
     json_array_foreach(all, i, event) n += read_event(r, event, learn, ctx);
     json_decref(all);
-    return n;
-}
-
-unsigned runtimes_read(struct runtimes *r, struct text json, mono_t now,
-                       const struct proxy_service *service)
-{
-    unsigned n = runtimes_match(r, json, service->learn, service->ctx);
-    if (n > 0)
-        r->believed_until = mono_add(now, RUNTIMES_BELIEVED_FOR);
     return n;
 }

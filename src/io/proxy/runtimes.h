@@ -36,13 +36,13 @@ struct runtimes_entry;
 struct runtimes {
     struct hash_seed seed;
     struct runtimes_entry *v; /* NULL until a task is remembered */
-    mono_t believed_until;    /* workers send events: times to acks of tasks are not wanted */
 };
 
 void runtimes_fini(struct runtimes *r);
 
-/* True when the delivery has a task's id and a lesson, and is remembered. */
-bool runtimes_remember(struct runtimes *r, const struct proxy_delivery *d);
+/* True when the delivery has a task's id and a lesson, and is remembered. `owner` is given back with the lesson. */
+bool runtimes_remember(struct runtimes *r, const struct proxy_delivery *d, void *owner);
+void runtimes_forget(struct runtimes *r, const void *owner);
 
 /* The same for a task id and a lesson of at most PROXY_LESSON_MAX bytes, which is copied. */
 bool runtimes_put(struct runtimes *r, struct text task_id, struct text lesson);
@@ -51,15 +51,10 @@ bool runtimes_put(struct runtimes *r, struct text task_id, struct text lesson);
  * because Celery's setting event_exchange renames it. An event counts only if it names a remembered task. */
 bool runtimes_are_events(struct text exchange, struct text routing_key);
 
-typedef void runtimes_learn_fn(void *ctx, struct text lesson, double duration_ms);
+typedef void runtimes_learn_fn(void *ctx, void *owner, struct text lesson, double duration_ms);
 
 /* Parses one event or a list of events. Calls `learn` for each remembered task that has succeeded, forgets that
  * task, and returns the number of calls. */
 unsigned runtimes_match(struct runtimes *r, struct text json, runtimes_learn_fn *learn, void *ctx);
-
-/* Reads one or a list of them; returns how many told the runtime of a delivery, which the service has
- * been taught then. What is no event is passed over. */
-unsigned runtimes_read(struct runtimes *r, struct text json, mono_t now,
-                       const struct proxy_service *service);
 
 #endif

@@ -3,8 +3,6 @@
 #include "io/amqp/uri.h"
 #include "io/net/resolver.h"
 #include "io/proxy/conn.h"
-#include "io/proxy/hosts.h"
-#include "io/proxy/local.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -28,7 +26,7 @@ void proxy_server_wake(struct proxy_server *s)
 
 void proxy_server_look_at_clock(struct proxy_server *s)
 {
-    s->context.now = s->context.service.now(s->context.service.ctx);
+    s->context.now = s->context.host.now(s->context.host.ctx);
 }
 
 void proxy_server_pump(struct proxy_server *s)
@@ -86,29 +84,9 @@ static void on_end_of_turn(evutil_socket_t fd, short what, void *ctx)
         struct session *session = LIST_ENTRY(node, struct session, dirty);
         proxy_conn_flush(CONTAINER_OF(session, struct proxy_conn, session));
     }
-    if (s->context.used)
-        s->context.service.touched(s->context.service.ctx);
-    s->context.used = false;
+    proxy_context_end_turn(&s->context);
     if (more || !list_empty(&s->context.dirty))
         proxy_server_wake(s);
-}
-
-void proxy_server_review(struct proxy_server *s)
-{
-    mono_t timeout = proxy_context_intake(&s->context).ack_timeout;
-    proxy_server_look_at_clock(s);
-    local_review(&s->context);
-    for (struct list *node = s->conns.next; timeout > 0 && node != &s->conns; node = node->next)
-        session_enforce_timeout(&LIST_ENTRY(node, struct proxy_conn, node)->session, timeout);
-    if (s->context.options.checks_upstream)
-        hosts_check(s);
-    proxy_server_wake(s);
-}
-
-void proxy_server_cancel_consumers(struct proxy_server *s)
-{
-    local_cancel_all(&s->context);
-    proxy_server_wake(s);
 }
 
 const char *proxy_server_unreachable(const struct proxy_server *s)
@@ -275,20 +253,21 @@ int proxy_server_reload(struct proxy_server *s, struct err *e)
     return 0;
 }
 
-static void on_available(void *ctx)
+static void on_wake(struct proxy_context *w)
 {
-    proxy_server_pump(ctx);
+    proxy_server_wake(CONTAINER_OF(w, struct proxy_server, context));
 }
 
 int proxy_server_new(struct event_base *base, const struct proxy_options *o,
-                     const struct proxy_service *service, struct proxy_server **out, struct err *e)
+                     const struct proxy_host *host, struct proxy_server **out, struct err *e)
 {
     struct proxy_server *s = calloc(1, sizeof *s);
     if (s == NULL)
         return err_set(e, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
     struct proxy_options options = with_defaults(o);
     s->base = base;
-    proxy_context_init(&s->context, &options, service);
+    proxy_context_init(&s->context, &options, host);
+    s->context.wake = on_wake;
     list_init(&s->conns);
     list_init(&s->excess);
     s->end_of_turn = event_new(base, -1, 0, on_end_of_turn, s);
@@ -307,8 +286,6 @@ int proxy_server_new(struct event_base *base, const struct proxy_options *o,
         proxy_server_free(s);
         return r;
     }
-    if (service->available != NULL)
-        notifier_subscribe(service->available, &s->available, on_available, s);
     *out = s;
     return 0;
 }
@@ -318,7 +295,6 @@ void proxy_server_free(struct proxy_server *s)
     struct list *node;
     if (s == NULL)
         return;
-    notifier_unsubscribe(&s->available);
     connector_free(s->check);
     if (s->listener != NULL)
         evconnlistener_free(s->listener);

@@ -1,7 +1,7 @@
 /*
  * The AMQP face: workers connect here instead of to RabbitMQ, by host and port alone. Each client
  * gets a connection to RabbitMQ of its own and everything is forwarded byte for byte, the handshake
- * included; to the consumers of the intake and the work queue the server injects deliveries out of the service,
+ * included; to the consumers of a served queue the server injects deliveries out of its service,
  * and what they settle of those goes back to it. All on the daemon's loop, no thread.
  *
  * Everything is bounded: clients, what is held for one of them each way, its channels, consumers and
@@ -26,6 +26,7 @@
 
 struct event_base;
 struct log_sink;
+struct proxy_queue;
 struct proxy_server;
 struct uri;
 
@@ -104,10 +105,10 @@ struct proxy_stats {
     uint64_t bytes_in, bytes_out; /* from and to clients */
 };
 
-/* Binds and listens. 0; ERR_INVALID, ERR_SYSTEM or ERR_NOMEM with words in *e. `base`, `service` and
+/* Binds and listens. 0; ERR_INVALID, ERR_SYSTEM or ERR_NOMEM with words in *e. `base` and
  * the texts of the options are borrowed. */
 int proxy_server_new(struct event_base *base, const struct proxy_options *o,
-                     const struct proxy_service *service, struct proxy_server **out,
+                     const struct proxy_host *host, struct proxy_server **out,
                      struct err *e) MUST_CHECK;
 /* Cuts all clients; what they had is settled: put back. NULL does nothing. */
 void proxy_server_free(struct proxy_server *s);
@@ -118,11 +119,11 @@ const char *proxy_server_address(const struct proxy_server *s);
 /* Messages have become available: hands them to those who wait, later in this turn. Cheap. */
 void proxy_server_pump(struct proxy_server *s);
 
-/* Call it once a second, and when the service's `describe` would answer differently. It moves the intake's consumers
- * to or from RabbitMQ, enforces the consumer timeout, and checks that RabbitMQ can be reached. */
+/* Call it once a second. It reviews each queue, enforces the consumer timeouts, and checks that RabbitMQ can be
+ * reached. */
 void proxy_server_review(struct proxy_server *s);
-/* The intake is gone. Its consumers are cancelled. */
-void proxy_server_cancel_consumers(struct proxy_server *s);
+/* Offers each queue that has consumers and no service to the host again. */
+void proxy_server_offer_again(struct proxy_server *s);
 /* Why the latest check could not connect to RabbitMQ, or "". */
 const char *proxy_server_unreachable(const struct proxy_server *s);
 
@@ -137,8 +138,27 @@ int proxy_server_reload(struct proxy_server *s, struct err *e) MUST_CHECK;
 
 struct proxy_stats proxy_server_stats(const struct proxy_server *s);
 
-/* One consumer of the work queue. */
+/* Starts to serve a queue. The service's names are borrowed until proxy_queue_leave or proxy_server_free. Returns 0,
+ * ERR_NOMEM, or ERR_INVALID if the queue is served already. */
+int proxy_server_serve(struct proxy_server *s, const struct proxy_service *service,
+                       struct proxy_queue **out) MUST_CHECK;
+/* Ends the service, and passes the consumers to RabbitMQ. None of its jobs may be at a worker. The host hears of the
+ * queue again only if `may_return` is set, or after all its consumers have gone. */
+void proxy_queue_leave(struct proxy_queue *q, bool may_return);
+/* Call it when the service's `describe` would answer differently. It moves consumers to or from RabbitMQ. */
+void proxy_queue_review(struct proxy_queue *q);
+/* The intake is gone. Its consumers are cancelled. */
+void proxy_queue_cancel_consumers(struct proxy_queue *q);
+/* How many more jobs its consumers would take now. */
+uint64_t proxy_queue_free_slots(const struct proxy_queue *q);
+/* Whether a worker consumes it through the proxy, be it at RabbitMQ. */
+bool proxy_queue_has_consumers(const struct proxy_queue *q);
+/* Only the counts of its consumers and deliveries are set. */
+const struct proxy_stats *proxy_queue_stats(const struct proxy_queue *q);
+
+/* One consumer of a served queue. */
 struct proxy_consumer_row {
+    const char *vhost, *queue;
     unsigned channel;
     uint32_t prefetch;    /* 0: no limit */
     uint32_t concurrency; /* inferred; 0 if it is not known */

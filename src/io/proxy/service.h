@@ -1,5 +1,5 @@
 /*
- * What the AMQP proxy needs from the rest of the daemon: someone who hands out the next message for
+ * What the AMQP proxy needs from the rest of the daemon: for each queue, someone who hands out the next message for
  * a worker and takes its settlement. All functions run on the loop, must not free the server nor
  * call it, proxy_server_pump excepted, and may be called at any time between proxy_server_new and
  * the end of proxy_server_free.
@@ -68,6 +68,18 @@ struct proxy_intake {
     mono_t ack_timeout;     /* RabbitMQ's consumer timeout; 0 if there is none or it is not known */
 };
 
+/* What all queues of a server share. */
+struct proxy_host {
+    void *ctx;
+    mono_t (*now)(void *ctx);
+    /* While it says so nothing more is pulled; what is at workers may be settled. */
+    bool (*draining)(void *ctx);
+    /* RabbitMQ has let a worker consume a queue that has no service. The function may call proxy_server_serve, which
+     * then takes over that queue's consumers. If it is NULL, the proxy does not keep track of such queues. */
+    void (*consumed)(void *ctx, const char *vhost, const char *queue);
+};
+
+/* The jobs of one queue. */
 struct proxy_service {
     void *ctx;
 
@@ -85,10 +97,8 @@ struct proxy_service {
     void (*describe)(void *ctx, struct proxy_intake *out);
     /* Drops the waiting jobs, and returns their number. May be NULL. */
     uint64_t (*purge)(void *ctx);
-    /* A client has deleted the intake. It may call proxy_server_cancel_consumers. May be NULL. */
+    /* A client has deleted the intake. It may call proxy_queue_cancel_consumers. May be NULL. */
     void (*deleted)(void *ctx);
-
-    mono_t (*now)(void *ctx);
 
     /* The next message for `consumer`, a number that the server never uses twice; its top bit is
      * set, so that it is no consumer of another face. There is no lease: the message is the
@@ -102,9 +112,6 @@ struct proxy_service {
 
     /* The service was used: its next deadline may be another one. Once per turn of the loop. */
     void (*touched)(void *ctx);
-
-    /* While it says so nothing more is pulled; what is at workers may be settled. */
-    bool (*draining)(void *ctx);
 
     /* Although none waits, messages may come within moments, since somebody asked for one: a basic.get is
      * not told yet that there is nothing. May be NULL: never. */

@@ -125,11 +125,11 @@ void session_break(struct session *s, enum side from, int error)
         session_end(s, PROXY_FAIL);
 }
 
-void session_enforce_timeout(struct session *s, mono_t timeout)
+void session_enforce_timeout(struct session *s, mono_t least)
 {
     for (unsigned i = 0; i < s->n_channels && s->in_flight > 0; i++)
         if (s->channels[i] != NULL && session_state(s) == SESSION_OPEN)
-            chan_enforce_timeout(s->channels[i], timeout);
+            chan_enforce_timeout(s->channels[i], least);
 }
 
 size_t session_held_bytes(const struct session *s)
@@ -210,14 +210,24 @@ static void keep_event(struct session *s, const struct frame *f)
         s->event_channel = 0;
 }
 
+static void learn_runtime(void *ctx, void *owner, struct text lesson, double duration_ms)
+{
+    const struct session *s = ctx;
+    struct proxy_queue *q = owner;
+    if (strcmp(q->vhost, s->vhost) != 0)
+        return;
+    q->evented_until = mono_add(s->context->now, RUNTIMES_BELIEVED_FOR);
+    QUEUE_COUNT(q, event_runtimes, 1);
+    q->service.learn(q->service.ctx, lesson, duration_ms);
+}
+
 static void read_event(struct session *s, uint16_t channel)
 {
     struct proxy_context *w = s->context;
     if (s->event_channel != channel)
         return;
     s->event_channel = 0;
-    w->stats.event_runtimes +=
-        runtimes_read(&w->runtimes, (struct text){s->event.p, s->event.n}, w->now, &w->service);
+    runtimes_match(&w->runtimes, (struct text){s->event.p, s->event.n}, learn_runtime, s);
     buf_fini(&s->event);
 }
 

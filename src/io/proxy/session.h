@@ -72,12 +72,12 @@ struct session {
     uint32_t frame_offer;              /* the largest frame_max that RabbitMQ lets it ask for */
     uint32_t frame_max;
     bool chosen;       /* it has asked for a virtual host */
-    bool serves;       /* that is the service's */
+    bool has_vhost;    /* `vhost` is that one */
     bool forced;       /* the connection ends for a reason that is not the client's */
     bool leaves;       /* RabbitMQ was told connection.close, by the client or in its place */
     bool hears_cancel; /* the client has the capability consumer_cancel_notify */
     struct deferral deferral;
-    char user[64], product[64];
+    char vhost[256], user[64], product[64];
     bool
         acks_early; /* its client library is Celery's, which acks tasks before the work by default */
     mono_t round_trip; /* the client's fastest reply to a method of RabbitMQ */
@@ -134,8 +134,9 @@ bool session_outlives_client(struct session *s) MUST_CHECK;
 bool session_drained(struct session *s);
 /* So much waits for the client that nothing is injected. */
 bool session_is_full(const struct session *s);
-/* Closes each channel that has kept a delivery of ours for longer than `timeout`, as RabbitMQ does. */
-void session_enforce_timeout(struct session *s, mono_t timeout);
+/* Closes each channel that has kept a delivery of ours for longer than its queue's ack timeout, as RabbitMQ does.
+ * `least` is the shortest timeout of any queue. */
+void session_enforce_timeout(struct session *s, mono_t least);
 /* Bytes held, both ways. */
 size_t session_held_bytes(const struct session *s);
 

@@ -18,8 +18,7 @@
 /* The worker's events tell better how long it takes. */
 static bool is_evented(const struct chan *ch, const struct tag *tag)
 {
-    const struct proxy_context *w = ch->session->context;
-    return tag->evented && w->now < w->runtimes.believed_until;
+    return tag->evented && ch->session->context->now < tag->queue->evented_until;
 }
 
 /* Celery acks a task when it starts it, unless it is known to do otherwise. */
@@ -50,22 +49,22 @@ static double duration_of(const struct chan *ch, const struct tag *tag)
     const struct pacing *p = pacing_of(ch, tag);
     mono_t took = run_time(ch, tag);
     if (is_evented(ch, tag)) {
-        w->stats.evented_acks++;
+        QUEUE_COUNT(tag->queue, evented_acks, 1);
         return NOT_KNOWN;
     }
     if (p != NULL && tag->due_at > 0)
         return NOT_KNOWN;
     if (took < 0 && !(p != NULL && acks_early(ch, tag))) {
-        w->stats.wide_acks++;
+        QUEUE_COUNT(tag->queue, wide_acks, 1);
         return NOT_KNOWN;
     }
     if (acks_early(ch, tag) || (p != NULL ? !p->takes_time : took < w->options.early_ack)) {
-        w->stats.early_acks++;
+        QUEUE_COUNT(tag->queue, early_acks, 1);
         return NOT_KNOWN;
     }
     if (tag->behind || tag->due_at > 0)
         return NOT_KNOWN;
-    w->stats.timed++;
+    QUEUE_COUNT(tag->queue, timed, 1);
     return mono_to_ms(took);
 }
 
@@ -103,12 +102,12 @@ static void make_way(struct chan *ch, struct proxy_consumer *c)
 
 static void settle_now(struct chan *ch, const struct barrier_held *h)
 {
-    struct proxy_context *w = ch->session->context;
-    w->used = true;
-    w->stats.settled[h->settlement.outcome]++;
-    if (w->service.settle(w->service.ctx, &h->settlement) != HB_BROKER_OK)
-        w->stats.stale++;
-    w->stats.in_flight--;
+    struct proxy_queue *q = h->queue;
+    proxy_queue_touch(q);
+    QUEUE_COUNT(q, settled[h->settlement.outcome], 1);
+    if (q->service.settle(q->service.ctx, &h->settlement) != HB_BROKER_OK)
+        QUEUE_COUNT(q, stale, 1);
+    QUEUE_COUNT(q, in_flight, (size_t)-1);
     ch->session->in_flight--;
     ch->counted -= h->consumer != NULL;
     make_way(ch, h->consumer);
@@ -125,6 +124,7 @@ static struct barrier_held held_of(const struct chan *ch, const struct tag *tag,
                        .duration_ms = known_ms(ch, tag, outcome),
                        .by_nack = tag->nacked},
         .consumer = tag->consumer,
+        .queue = tag->queue,
     };
 }
 
@@ -196,7 +196,7 @@ int chan_settle(struct chan *ch, struct tag *tag, enum proxy_outcome outcome, ui
     int r = barrier_hold(&ch->barrier, &h);
     if (r < 0)
         return r;
-    ch->session->context->stats.barriers++;
+    QUEUE_COUNT(h.queue, barriers, 1);
     drop_tag(ch, tag);
     if (h.consumer != NULL)
         chan_consumer_wake(h.consumer); /* the ack has made room in its inferred window */

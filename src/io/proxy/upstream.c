@@ -76,7 +76,7 @@ static void note_lost_work_queue(struct chan *ch)
     for (unsigned i = 0; i < ch->n_awaited; i++) {
         const struct awaited *a = &ch->awaited[ch->awaited_first + i];
         if (a->reply != REPLY_SYNC && (a->consumer != NULL ? a->consumer->ours : a->ours))
-            ch->session->context->stats.work_queue_losses++;
+            QUEUE_COUNT(a->consumer != NULL ? a->consumer->queue : a->queue, work_queue_losses, 1);
     }
 }
 
@@ -120,17 +120,19 @@ static int on_consume_ok(struct call *c)
     if (c->a.cut || !chan_answered(c->ch, REPLY_CONSUME, &a))
         return FORWARD;
     chan_consumer_name(a.consumer, tag);
+    if (a.consumer->is_movable)
+        proxy_queue_offer(a.consumer->queue);
     chan_consumer_start(a.consumer);
     chan_consumer_release(a.consumer);
     return a.unasked ? SWALLOW : FORWARD;
 }
 
 /* Answers a basic.get from the service, now or in a moment. SWALLOW or ERR_NOMEM. */
-static int answer_get(struct chan *ch, bool no_ack)
+static int answer_get(struct chan *ch, const struct awaited *a)
 {
-    int r = chan_get(ch, no_ack);
+    int r = chan_get(ch, a->queue, a->no_ack);
     session_touch(ch->session);
-    if (r == HB_BROKER_EMPTY && !chan_ask_later(ch, no_ack))
+    if (r == HB_BROKER_EMPTY && !chan_ask_later(ch, a->queue, a->no_ack))
         r = frames_put_get_empty(&ch->session->out[SIDE_CLIENT].bytes, ch->number);
     return r < 0 ? r : SWALLOW;
 }
@@ -140,7 +142,7 @@ static int answer_local(struct chan *ch, const struct awaited *a)
     struct proxy_consumer *consumer = a->consumer;
     int r = 0;
     if (consumer == NULL)
-        return chan_end_asking(ch) < 0 ? ERR_NOMEM : answer_get(ch, a->no_ack);
+        return chan_end_asking(ch) < 0 ? ERR_NOMEM : answer_get(ch, a);
     session_touch(ch->session);
     if (!a->unasked)
         r = frames_put_consume_ok(&ch->session->out[SIDE_CLIENT].bytes, ch->number,
@@ -171,7 +173,8 @@ static int on_cancel(struct call *c)
     struct proxy_consumer *consumer = c->a.cut ? NULL : chan_consumer_find(c->ch, tag);
     if (consumer == NULL || consumer->left_at > 0)
         return FORWARD;
-    c->s->context->stats.work_queue_losses += consumer->ours && !consumer->local;
+    if (consumer->ours && !consumer->is_movable)
+        QUEUE_COUNT(consumer->queue, work_queue_losses, 1);
     chan_consumer_cancel(consumer);
     return FORWARD;
 }
@@ -216,6 +219,8 @@ static int on_get_ok(struct call *c)
     if (chan_end_asking(c->ch) < 0)
         return ERR_NOMEM;
     bool known = chan_answered(c->ch, REPLY_GET, &a);
+    if (known && a.queue != NULL)
+        proxy_queue_offer(a.queue);
     return number(c, at, NULL, known && a.no_ack);
 }
 
@@ -235,7 +240,7 @@ static int on_get_empty(struct call *c)
         return ERR_NOMEM;
     if (!chan_answered(c->ch, REPLY_GET, &a) || !a.ours)
         return FORWARD;
-    return answer_get(c->ch, a.no_ack);
+    return answer_get(c->ch, &a);
 }
 
 /* The frequent ones first. */

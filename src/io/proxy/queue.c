@@ -1,0 +1,258 @@
+#include "io/proxy/queue.h"
+
+#include "base/err.h"
+#include "base/hash.h"
+#include "io/proxy/chan.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* A channel that has used this many queues leaves further ones to RabbitMQ, unless they are served. */
+enum { MOST_USES = 256 };
+
+/* ---- without a service ---- */
+
+static void describe_passing(void *ctx, struct proxy_intake *out)
+{
+    out->passes = true;
+}
+
+static int pull_nothing(void *ctx, uint64_t consumer, struct proxy_delivery *out)
+{
+    return HB_BROKER_EMPTY;
+}
+
+static int settle_nothing(void *ctx, const struct proxy_settlement *s)
+{
+    return HB_BROKER_STALE;
+}
+
+static struct proxy_service no_service(const struct proxy_queue *q)
+{
+    return (struct proxy_service){.vhost = q->vhost,
+                                  .intake = q->intake.text,
+                                  .describe = describe_passing,
+                                  .pull = pull_nothing,
+                                  .settle = settle_nothing};
+}
+
+/* ---- records ---- */
+
+static struct list *bucket_of(struct proxy_context *w, const char *vhost, struct text name)
+{
+    struct hash_seed seed = {w->options.seed[0], w->options.seed[1]};
+    seed.k1 ^= hash_bytes(&seed, vhost, strlen(vhost));
+    return &w->names[hash_bytes(&seed, name.p, name.n) % PROXY_NAME_BUCKETS];
+}
+
+/* A work queue's name is in front of any record with the same name. */
+static struct queue_name *find_name(struct proxy_context *w, const char *vhost, struct text name,
+                                    bool only_intakes)
+{
+    struct list *bucket = bucket_of(w, vhost, name);
+    for (struct list *node = bucket->next; node != bucket; node = node->next) {
+        struct queue_name *n = LIST_ENTRY(node, struct queue_name, bucket);
+        if ((n->kind == QUEUE_INTAKE || !only_intakes) && text_equal(name, text_of(n->text)) &&
+            strcmp(vhost, n->queue->vhost) == 0)
+            return n;
+    }
+    return NULL;
+}
+
+static struct proxy_queue *record_new(struct proxy_context *w, const char *vhost, struct text name)
+{
+    size_t vhost_bytes = strlen(vhost) + 1;
+    struct proxy_queue *q = calloc(1, sizeof *q + vhost_bytes + name.n + 1);
+    if (q == NULL)
+        return NULL;
+    memcpy(q->names, vhost, vhost_bytes);
+    if (name.n > 0)
+        memcpy(q->names + vhost_bytes, name.p, name.n);
+    q->context = w;
+    q->vhost = q->names;
+    q->intake = (struct queue_name){.queue = q, .text = q->names + vhost_bytes, .kind = QUEUE_INTAKE};
+    q->work = (struct queue_name){.queue = q, .kind = QUEUE_WORK};
+    q->service = no_service(q);
+    struct list *const lists[] = {&q->node, &q->pending,       &q->used,       &q->offer,
+                                  &q->consumers, &q->intake.bucket, &q->work.bucket};
+    for (size_t i = 0; i < ARRAY_SIZE(lists); i++)
+        list_init(lists[i]);
+    list_push_back(&w->queues, &q->node);
+    if (name.n > 0)
+        list_push_back(bucket_of(w, vhost, name), &q->intake.bucket);
+    return q;
+}
+
+static void release(struct proxy_queue *q)
+{
+    if (q->is_served || q->n_uses > 0)
+        return;
+    list_remove(&q->node);
+    list_remove(&q->pending);
+    list_remove(&q->used);
+    list_remove(&q->offer);
+    list_remove(&q->intake.bucket);
+    free(q);
+}
+
+/* ---- services ---- */
+
+static void on_available(void *ctx)
+{
+    proxy_queue_wake(ctx);
+}
+
+int proxy_context_serve(struct proxy_context *w, const struct proxy_service *service,
+                        struct proxy_queue **out)
+{
+    struct text name = text_of(service->intake != NULL ? service->intake : "");
+    const struct queue_name *known = find_name(w, service->vhost, name, true);
+    struct proxy_queue *q = known != NULL ? known->queue : record_new(w, service->vhost, name);
+    if (q == NULL)
+        return ERR_NOMEM;
+    if (q->is_served)
+        return ERR_INVALID;
+    q->is_served = true;
+    q->service = *service;
+    q->reorders_until = 0;
+    q->work.text = service->work;
+    if (service->work != NULL && service->work[0] != '\0')
+        list_push_front(bucket_of(w, q->vhost, text_of(service->work)), &q->work.bucket);
+    if (service->available != NULL)
+        notifier_subscribe(service->available, &q->available, on_available, q);
+    w->n_silent += service->available == NULL;
+    *out = q;
+    return 0;
+}
+
+void proxy_queue_end_service(struct proxy_queue *q)
+{
+    q->context->n_silent -= q->is_served && q->service.available == NULL;
+    notifier_unsubscribe(&q->available);
+    runtimes_forget(&q->context->runtimes, q);
+    list_remove(&q->work.bucket);
+    list_remove(&q->used);
+    q->is_served = false;
+    q->service = no_service(q);
+    q->ack_timeout = q->evented_until = 0;
+    release(q);
+}
+
+struct proxy_intake proxy_queue_describe(const struct proxy_queue *q)
+{
+    struct proxy_intake intake = {0};
+    if (q->service.describe != NULL)
+        q->service.describe(q->service.ctx, &intake);
+    return intake;
+}
+
+uint64_t proxy_queue_waiting(const struct proxy_queue *q)
+{
+    return q->service.waiting != NULL ? q->service.waiting(q->service.ctx) : 0;
+}
+
+bool proxy_queue_reorders(struct proxy_queue *q)
+{
+    if (q->context->now >= q->reorders_until) {
+        q->reorders_until = q->context->now + WINDOW_TICK;
+        q->reorders = q->service.reorders == NULL || q->service.reorders(q->service.ctx);
+    }
+    return q->reorders;
+}
+
+/* ---- work for the end of the turn ---- */
+
+void proxy_queue_wake(struct proxy_queue *q)
+{
+    if (q->ready.top == NULL || !list_empty(&q->pending))
+        return;
+    list_push_back(&q->context->pending, &q->pending);
+    proxy_context_wake(q->context);
+}
+
+void proxy_queue_touch(struct proxy_queue *q)
+{
+    if (q->is_served && list_empty(&q->used))
+        list_push_back(&q->context->used, &q->used);
+}
+
+void proxy_queue_offer(struct proxy_queue *q)
+{
+    if (q->is_served || q->was_offered || q->context->host.consumed == NULL)
+        return;
+    q->was_offered = true;
+    list_push_back(&q->context->offers, &q->offer);
+    proxy_context_wake(q->context);
+}
+
+/* ---- channels ---- */
+
+static struct queue_use *find_use(struct chan *ch, const struct proxy_queue *q)
+{
+    for (struct list *node = ch->uses.next; node != &ch->uses; node = node->next) {
+        struct queue_use *use = LIST_ENTRY(node, struct queue_use, node);
+        if (use->queue == q) {
+            list_remove(node);
+            list_push_front(&ch->uses, node);
+            return use;
+        }
+    }
+    return NULL;
+}
+
+static struct queue_use *use_new(struct chan *ch, struct proxy_queue *q)
+{
+    struct queue_use *use = calloc(1, sizeof *use);
+    if (use == NULL)
+        return NULL;
+    use->queue = q;
+    list_init(&use->node);
+    list_push_front(&ch->uses, &use->node);
+    ch->n_uses++;
+    q->n_uses++;
+    return use;
+}
+
+/* Names that begin with "amq." are RabbitMQ's own. */
+static bool may_track(const struct chan *ch, struct text name)
+{
+    bool is_reserved = name.n >= 4 && memcmp(name.p, "amq.", 4) == 0;
+    return ch->session->context->host.consumed != NULL && ch->n_uses < MOST_USES && !is_reserved &&
+           memchr(name.p, '\0', name.n) == NULL;
+}
+
+int chan_find_queue(struct chan *ch, struct text name, bool to_consume, struct named_queue *out)
+{
+    const struct session *s = ch->session;
+    *out = name.n == 0 ? ch->declared : (struct named_queue){QUEUE_OTHER, NULL};
+    if (name.n == 0 || !s->has_vhost)
+        return 0;
+    const struct queue_name *known = find_name(s->context, s->vhost, name, false);
+    struct queue_use *use = known != NULL ? find_use(ch, known->queue) : NULL;
+    if (use == NULL) {
+        if ((known == NULL || !known->queue->is_served) && !(to_consume && may_track(ch, name)))
+            return 0;
+        struct proxy_queue *q = known != NULL ? known->queue : record_new(s->context, s->vhost, name);
+        if (q == NULL)
+            return ERR_NOMEM;
+        use = use_new(ch, q);
+        if (use == NULL) {
+            release(q);
+            return ERR_NOMEM;
+        }
+    }
+    *out = (struct named_queue){known != NULL ? known->kind : QUEUE_INTAKE, use};
+    return 0;
+}
+
+void chan_end_uses(struct chan *ch)
+{
+    for (struct list *node = ch->uses.next, *next; node != &ch->uses; node = next) {
+        struct queue_use *use = LIST_ENTRY(node, struct queue_use, node);
+        next = node->next;
+        use->queue->n_uses--;
+        release(use->queue);
+        free(use);
+    }
+    list_init(&ch->uses);
+}

@@ -1,0 +1,93 @@
+/*
+ * The proxy's record of one of RabbitMQ's queues. While it is *served*, its consumers get a service's jobs. Without a
+ * service the record only lists the consumers, so that a service can take them over later.
+ *
+ * A channel *uses* each record that it has named. A record lives while it is served or used, so whatever belongs to a
+ * channel may point to it.
+ */
+#ifndef HARBINGER_IO_PROXY_QUEUE_H
+#define HARBINGER_IO_PROXY_QUEUE_H
+
+#include "base/heap.h"
+#include "base/list.h"
+#include "io/proxy/server.h"
+
+struct chan;
+struct proxy_context;
+
+/* Which of its names a client has used. */
+enum queue_kind { QUEUE_OTHER, QUEUE_WORK, QUEUE_INTAKE };
+
+struct queue_name {
+    struct list bucket; /* context.names, or none */
+    struct proxy_queue *queue;
+    const char *text;
+    enum queue_kind kind;
+};
+
+struct proxy_queue {
+    struct list node; /* context.queues */
+    struct proxy_context *context;
+    struct proxy_service service; /* without a service: one that passes its consumers and has no jobs */
+    struct subscriber available;
+    struct queue_name intake, work;
+    bool is_served;
+    bool was_offered;  /* to proxy_host.consumed */
+    unsigned n_uses;
+    struct proxy_stats stats; /* only the counts of its consumers and deliveries */
+
+    struct heap ready;   /* proxy_consumer.ready: who could take a message, the next one on top */
+    struct list pending; /* context.pending, or none */
+    struct list used;    /* context.used, or none */
+    struct list offer;   /* context.offers, or none */
+
+    struct list consumers;         /* proxy_consumer.of_queue */
+    unsigned n_local, n_exclusive; /* local consumers that are not cancelled; the exclusive ones among them */
+
+    mono_t ack_timeout;    /* as of the latest review */
+    mono_t evented_until;  /* its workers send Celery's events, so their acks are not timed */
+    mono_t reorders_until; /* `reorders` is asked again then */
+    bool reorders;
+
+    const char *vhost; /* in `names` */
+    char names[];
+};
+
+/* Adds to a count of the queue and of the whole server. */
+#define QUEUE_COUNT(q, field, n) ((q)->stats.field += (n), (q)->context->stats.field += (n))
+
+struct queue_use {
+    struct list node; /* chan.uses, the latest first */
+    struct proxy_queue *queue;
+    mono_t may_read_until; /* probe.c */
+};
+
+/* A queue as a client has named it. */
+struct named_queue {
+    enum queue_kind kind;
+    struct queue_use *use; /* NULL with QUEUE_OTHER */
+};
+
+/* Finds the queue with this name; an empty name means the one that the channel has declared last. `to_consume` starts
+ * a record for an unknown queue, if the host wants to hear of such queues. Returns 0 or ERR_NOMEM. */
+int chan_find_queue(struct chan *ch, struct text name, bool to_consume,
+                    struct named_queue *out) MUST_CHECK;
+void chan_end_uses(struct chan *ch);
+
+/* Returns 0, ERR_NOMEM, or ERR_INVALID if the queue has a service already. */
+int proxy_context_serve(struct proxy_context *w, const struct proxy_service *service,
+                        struct proxy_queue **out) MUST_CHECK;
+/* Frees the record if nothing uses it. */
+void proxy_queue_end_service(struct proxy_queue *q);
+
+struct proxy_intake proxy_queue_describe(const struct proxy_queue *q);
+uint64_t proxy_queue_waiting(const struct proxy_queue *q);
+bool proxy_queue_reorders(struct proxy_queue *q);
+/* A message may be waiting for a consumer that is in line. */
+void proxy_queue_wake(struct proxy_queue *q);
+/* Its service has been used in this turn. */
+void proxy_queue_touch(struct proxy_queue *q);
+/* RabbitMQ has accepted a consumer or a basic.get. */
+void proxy_queue_offer(struct proxy_queue *q);
+
+#endif
