@@ -1,7 +1,7 @@
 config_uses = [pipeline_dep, amqp_dep, dep_yaml]
 config_lib = static_library('config',
   'conf.c', 'conf_assign.c', 'conf_broker.c', 'conf_check.c', 'conf_doc.c', 'conf_predictor.c', 'conf_print.c',
-  'conf_table.c', 'conf_text.c', 'conf_value.c', 'conf_value_ops.c', 'conf_yaml.c', 'route.c', 'to_pipeline.c',
+  'conf_table.c', 'conf_text.c', 'conf_value.c', 'conf_value_ops.c', 'conf_yaml.c', 'route.c', 'step_aside.c', 'to_pipeline.c',
   'to_proxy.c',
   'to_tls.c', 'to_topology.c', 'validate.c',
   dependencies: config_uses)

@@ -29,8 +29,9 @@ static struct policy *sept_for(struct hb_broker *b)
     });
 }
 
-static struct policy *policy_for(struct hb_broker *b)
+static struct policy *policy_for(void *ctx)
 {
+    struct hb_broker *b = ctx;
     const struct hb_broker_options *o = &b->options;
     if (o->order == HB_ORDER_FIFO)
         return policy_fifo_new();
@@ -192,9 +193,33 @@ static int refuse(struct hb_broker *b, int outcome)
     return outcome;
 }
 
+/* A broker that never sees a rank above 0 does not pay for ranks. */
+static bool make_ranks(struct hb_broker *b)
+{
+    struct policy_ranks_options o = {.make = policy_for, .ctx = b, .longest_run = b->longest_run};
+    struct policy *ranks = policy_ranks_new(b->policy, &o);
+    if (ranks != NULL)
+        b->policy = ranks;
+    b->has_ranks = ranks != NULL;
+    return b->has_ranks;
+}
+
+void broker_limit_rank_runs(struct hb_broker *b, unsigned longest_run)
+{
+    b->longest_run = longest_run;
+}
+
 int hb_broker_submit(struct hb_broker *b, const struct hb_submission *s, int64_t now, uint64_t *id,
                      struct hb_message **message)
 {
+    return broker_submit_ranked(b, s, 0, now, id, message);
+}
+
+int broker_submit_ranked(struct hb_broker *b, const struct hb_submission *s, uint8_t rank,
+                         int64_t now, uint64_t *id, struct hb_message **message)
+{
+    if (rank > 0 && !b->has_ranks && !make_ranks(b))
+        return HB_BROKER_NOMEM;
     assert(s->level < b->options.levels);
     broker_see(b, now);
     uint64_t bytes = (uint64_t)s->payload.n + s->headers.n;
@@ -205,6 +230,8 @@ int hb_broker_submit(struct hb_broker *b, const struct hb_submission *s, int64_t
     if (r != HB_BROKER_OK)
         return refuse(b, r);
     struct hb_message *m = record_new(s, policy_has_accounts(b->policy));
+    if (m != NULL)
+        m->policy.rank = rank;
     if (m == NULL || !broker_admit(b, m)) {
         record_free(m);
         unclaim(b, bytes, expires_at != MONO_NEVER);

@@ -13,6 +13,7 @@
 
 #include "core/broker/history.h"
 #include "core/broker/inflight.h"
+#include "core/broker/owner.h"
 #include "core/broker/record.h"
 #include "core/broker/ttl.h"
 
@@ -20,6 +21,10 @@ struct hb_broker {
     struct hb_broker_options options;
     struct hb_broker_events events;
     struct policy *policy;
+    bool has_ranks; /* `policy` is from policy_ranks_new */
+    unsigned longest_run;
+    broker_judge *judge;
+    void *judge_ctx;
     struct inflight inflight;
     struct ttl ttl;
     struct history history;
@@ -69,6 +74,9 @@ bool broker_admit(struct hb_broker *b, struct hb_message *m) MUST_CHECK;
 void broker_place(struct hb_broker *b, struct hb_message *m);
 void broker_put_back(struct hb_broker *b, struct hb_message *m);
 void broker_requeue(struct hb_broker *b, struct hb_message *m);
+
+/* Asks the judge about a message that has come back, or else applies max_attempts. Sets its failures. */
+struct broker_retry broker_decide_retry(struct hb_broker *b, struct hb_message *m, bool failed);
 
 /* Gives up what a living message has claimed: bytes, and room among the deadlines. */
 void broker_unclaim(struct hb_broker *b, const struct hb_message *m);

@@ -91,6 +91,8 @@ static void undo_pull(struct hb_broker *b, struct attempt *a)
     m->deliveries--;
     b->count.returned++;
     broker_put_back(b, m);
+    if (broker_decide_retry(b, m, false).held)
+        policy_hold(b->policy, &m->policy);
 }
 
 int hb_broker_return(struct hb_broker *b, const struct hb_settlement *s, int64_t now)

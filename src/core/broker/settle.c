@@ -3,6 +3,28 @@
 #include <math.h>
 #include <stdlib.h>
 
+void broker_set_judge(struct hb_broker *b, broker_judge *judge, void *ctx)
+{
+    b->judge = judge;
+    b->judge_ctx = ctx;
+}
+
+void *broker_owner_of(struct hb_broker *b, const struct hb_settlement *s)
+{
+    const struct attempt *a = inflight_find(&b->inflight, s->id);
+    return a != NULL && a->token == s->token ? record_owner(a->m) : NULL;
+}
+
+struct broker_retry broker_decide_retry(struct hb_broker *b, struct hb_message *m, bool failed)
+{
+    struct broker_retry retry = {.failures = m->failures + failed};
+    retry.dies = failed && retry.failures >= b->options.max_attempts;
+    if (m->has_owner && b->judge != NULL)
+        retry = b->judge(b->judge_ctx, record_owner(m), failed);
+    m->failures = retry.failures;
+    return retry;
+}
+
 void broker_fail(struct hb_broker *b, struct hb_message *m, enum checkpoint where,
                  const struct hb_bytes *why)
 {
@@ -11,14 +33,16 @@ void broker_fail(struct hb_broker *b, struct hb_message *m, enum checkpoint wher
         dead_by_ttl(b, m, where, where == AT_LEASE_END ? NULL : why);
         return;
     }
-    m->failures++;
-    if (m->failures >= b->options.max_attempts) {
+    struct broker_retry retry = broker_decide_retry(b, m, true);
+    if (retry.dies) {
         policy_drop(b->policy, &m->policy, b->now);
         dead_by_failures(b, m, why);
         return;
     }
     b->count.retried++;
-    broker_requeue(b, m);
+    (retry.keeps_place ? broker_put_back : broker_requeue)(b, m);
+    if (retry.held)
+        policy_hold(b->policy, &m->policy);
 }
 
 /* A duration is believed when the lease, with its extensions, has room for it; without one, any.

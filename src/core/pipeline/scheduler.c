@@ -1,5 +1,7 @@
 #include "core/pipeline/scheduler.h"
 
+#include "core/broker/owner.h"
+
 #include <stdlib.h>
 
 struct scheduler {
@@ -36,7 +38,7 @@ int scheduler_submit(struct scheduler *s, struct scheduler_message *m, mono_t no
         .predicted_ms = decision.prediction.estimate_ms,
         .ttl_ns = m->ttl_ns,
     };
-    int r = hb_broker_submit(s->broker, &submission, now, &m->id, &m->message);
+    int r = broker_submit_ranked(s->broker, &submission, m->rank, now, &m->id, &m->message);
     if (r == HB_BROKER_OK)
         pipeline_commit(s->options.pipeline, &decision, now);
     return r;

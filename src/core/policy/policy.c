@@ -73,9 +73,9 @@ void policy_requeue(struct policy *p, struct policy_msg *m, mono_t now)
 void policy_remove(struct policy *p, struct policy_msg *m)
 {
     assert(p->n_waiting > 0);
+    p->n_held -= m->held;
     p->ops->remove(p, m);
     p->n_waiting--;
-    p->n_held -= m->held;
     m->held = false;
 }
 
@@ -109,7 +109,7 @@ void policy_done(struct policy *p, struct policy_msg *m, double duration_ms, mon
 void policy_drop(struct policy *p, struct policy_msg *m, mono_t now)
 {
     if (p->ops->drop != NULL)
-        p->ops->drop(p, m);
+        p->ops->drop(p, m, now);
     else
         policy_done(p, m, -1, now);
 }

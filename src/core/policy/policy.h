@@ -49,6 +49,7 @@ struct policy_msg {
     double estimate_ms;     /* expected duration; negative: none */
     uint8_t level;          /* now, 0 is served first; written by the policy */
     uint8_t original_level; /* as decided at ingress; never changes */
+    uint8_t rank;           /* for policy_ranks_new; never changes */
     bool held;              /* while it waits: it is not to be served; written by the policy */
     bool waits;             /* written by the policy */
 };
@@ -152,6 +153,18 @@ const char *policy_check(const struct policy *p);
 
 /* First come, first served, whatever the levels say. NULL when memory is short. */
 struct policy *policy_fifo_new(void);
+
+struct policy_ranks_options {
+    struct policy *(*make)(
+        void *ctx); /* another policy of the same kind; NULL when memory is short */
+    void *ctx;
+    /* After so many messages of higher ranks in a row, one of rank 0 is served. 0: ranks are strict. */
+    unsigned longest_run;
+};
+
+/* Serves higher ranks first, and orders each rank by a policy of its own. It takes over `lowest` as that of rank 0,
+ * with its messages. NULL when memory is short; `lowest` is then still the caller's. */
+struct policy *policy_ranks_new(struct policy *lowest, const struct policy_ranks_options *o);
 
 struct policy_paper_options {
     unsigned n_levels; /* 1..255 */

@@ -21,9 +21,10 @@ struct policy_ops {
     void (*release)(struct policy *p, struct policy_msg *m);
     struct policy_msg *(*any)(const struct policy *p);
     void (*done)(struct policy *p, struct policy_msg *m, double duration_ms,
-                 mono_t now);                             /* NULL: not interested */
-    void (*drop)(struct policy *p, struct policy_msg *m); /* NULL: as `done`, without a duration */
-    mono_t (*tick)(struct policy *p, mono_t now);         /* NULL: nothing is ever due */
+                 mono_t now); /* NULL: not interested */
+    void (*drop)(struct policy *p, struct policy_msg *m,
+                 mono_t now);                     /* NULL: as `done`, without a duration */
+    mono_t (*tick)(struct policy *p, mono_t now); /* NULL: nothing is ever due */
     void (*level_stats)(const struct policy *p, unsigned level,
                         struct policy_level_stats *out); /* NULL: has no levels */
     bool (*budget)(const struct policy *p, mono_t now,

@@ -244,7 +244,7 @@ static void by_keys_done(struct policy *p, struct policy_msg *m, double duration
     leave(s, m, duration_ms);
 }
 
-static void by_keys_drop(struct policy *p, struct policy_msg *m)
+static void by_keys_drop(struct policy *p, struct policy_msg *m, mono_t now)
 {
     struct by_keys *s = by_keys_of(p);
     budget_drop(&s->sept.budget, m);

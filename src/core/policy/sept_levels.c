@@ -79,7 +79,7 @@ static void by_levels_done(struct policy *p, struct policy_msg *m, double durati
     sept_ended(&by_levels_of(p)->sept, m, duration_ms, now);
 }
 
-static void by_levels_drop(struct policy *p, struct policy_msg *m)
+static void by_levels_drop(struct policy *p, struct policy_msg *m, mono_t now)
 {
     budget_drop(&by_levels_of(p)->sept.budget, m);
 }

@@ -34,6 +34,7 @@ struct copier {
     struct list deferred, unsent, sent; /* struct delivery */
     mono_t deferred_until;
     size_t n_pending;
+    struct queue_number ttl_ms;
     struct buf props;
 
     enum exchange_state exchange_state;
@@ -185,6 +186,7 @@ static int publish_copy(struct copier *r, struct delivery *d, bool bare, mono_t 
                     .failures = d->failures,
                     .generation = copy_next_generation(d->generation)},
         .now_ms = now_ms,
+        .queue_ttl_ms = r->ttl_ms,
         .user = r->user,
         .login = text_of(r->login),
         .bare = bare,
@@ -499,6 +501,11 @@ void copier_put(struct copier *r, struct delivery *d, mono_t not_before)
         r->deferred_until = not_before;
     list_push_back(not_before > clock_now() ? &r->deferred : &r->unsent, &d->link);
     r->n_pending++;
+}
+
+void copier_set_ttl(struct copier *r, struct queue_number ttl_ms)
+{
+    r->ttl_ms = ttl_ms;
 }
 
 bool copier_accepts(const struct copier *r)

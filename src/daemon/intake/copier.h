@@ -19,6 +19,7 @@
 #include "daemon/intake/copy.h"
 #include "daemon/intake/delivery.h"
 #include "io/amqp/link.h"
+#include "io/amqp/queue_facts.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -58,6 +59,8 @@ void copier_free(struct copier *r, void (*drop)(struct delivery *d));
 /* Takes a job until `done`, and uses its `link` meanwhile. A job whose channel is lost before its turn
  * is not copied. It waits at least until `not_before`. */
 void copier_put(struct copier *r, struct delivery *d, mono_t not_before);
+/* Copies expire when their originals would have by this TTL of the queue. */
+void copier_set_ttl(struct copier *r, struct queue_number ttl_ms);
 /* False while an obstacle makes it pointless to put a job. */
 bool copier_accepts(const struct copier *r);
 /* Jobs that it has. */

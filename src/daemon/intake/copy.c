@@ -96,12 +96,17 @@ static void add_renamed(struct additions *a, const struct props *props, const ch
         a->headers[a->n++].name = text_of(to);
 }
 
-/* What is left of the job's expiration; absent when it has none. */
+/* What is left of the job's expiration or of the queue's TTL; absent when there is neither. */
 static struct text time_left(struct text expiration, const struct copy_request *request,
                              char out[24])
 {
     uint64_t ms;
     if (expiration.n == 0 || num_parse_u64(expiration.p, expiration.n, &ms) < 0)
+        ms = UINT64_MAX;
+    if (request->queue_ttl_ms.is_set && !request->bare &&
+        (uint64_t)request->queue_ttl_ms.value < ms)
+        ms = (uint64_t)request->queue_ttl_ms.value;
+    if (ms == UINT64_MAX)
         return (struct text){NULL, 0};
     int64_t age = request->now_ms - request->history.received_ms;
     uint64_t used = age > 0 ? (uint64_t)age : 0;
@@ -176,8 +181,10 @@ static int restored_props(const struct props *props, const struct copy_route *ro
         edit.user_id = user_id;
     else
         add_text(&a, X_HARBINGER_USER_ID, user_id);
-    if (in_place)
+    if (in_place) {
         edit.expiration = short_text(props, EXPIRATION);
+        edit.drop_expiration = edit.expiration.p == NULL;
+    }
     add_renamed(&a, props, CC, "CC");
     edit.n_add = a.n;
     return props_edit(props, &edit, out);

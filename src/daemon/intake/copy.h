@@ -2,7 +2,7 @@
  * The copy of a job that is published back into its own queue, and the job that is restored from it.
  *
  * Publishing changes a message: it gets another exchange and perhaps another routing key, RabbitMQ
- * would route its CC header again and refuse its user_id, and its expiration would start over. The copy
+ * would route its CC header again and refuse its user_id, and its expiration and the queue's TTL would start over. The copy
  * carries the original values in headers that begin with COPY_PREFIX. Restoring removes these headers,
  * so a worker sees the job as its producer sent it.
  *
@@ -15,6 +15,7 @@
 #include "base/compiler.h"
 #include "base/text.h"
 #include "io/amqp/message.h"
+#include "io/amqp/queue_facts.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -40,6 +41,7 @@ enum copy_user {
 struct copy_request {
     struct copy_history history; /* of the copy */
     int64_t now_ms;              /* Unix time */
+    struct queue_number queue_ttl_ms;
     enum copy_user user;
     struct text login;
     bool bare; /* adds no header, for a message whose headers nearly fill a frame */

@@ -2,6 +2,7 @@
 
 #include "base/num.h"
 #include "daemon/intake/intake_internal.h"
+#include "io/os/clock.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -45,13 +46,21 @@ bool delivery_is_stale(const struct delivery *d)
  * a worker takes a moment, so the message gets this much time. */
 #define AT_ONCE (50 * MONO_MS)
 
-mono_t delivery_lives_for(const struct delivery *d, mono_t now)
+static uint64_t ttl_ms_of(const struct delivery *d)
 {
     struct props props = message_props(&d->message);
     struct text expiration = props_text(&props, PROP_EXPIRATION);
+    struct queue_number of_queue = intake_of(d)->queue.ttl_ms;
     uint64_t ms;
-    if (expiration.n == 0 || num_parse_u64(expiration.p, expiration.n, &ms) < 0 ||
-        ms > (uint64_t)(MONO_NEVER / MONO_MS))
+    if (expiration.n == 0 || num_parse_u64(expiration.p, expiration.n, &ms) < 0)
+        ms = UINT64_MAX;
+    return of_queue.is_set && (uint64_t)of_queue.value < ms ? (uint64_t)of_queue.value : ms;
+}
+
+mono_t delivery_lives_for(const struct delivery *d, mono_t now)
+{
+    uint64_t ms = ttl_ms_of(d);
+    if (ms > (uint64_t)(MONO_NEVER / MONO_MS))
         return MONO_NEVER;
     return (ms > 0 ? (mono_t)ms * MONO_MS : AT_ONCE) - (now - d->received_at);
 }
@@ -61,7 +70,36 @@ bool delivery_is_expired(const struct delivery *d, mono_t now)
     return delivery_lives_for(d, now) <= 0;
 }
 
+/* RabbitMQ can be set up to add timestamp_in_ms. The property has whole seconds, so the end of that second counts. */
+static double published_ms(const struct delivery *d)
+{
+    struct props props = message_props(&d->message);
+    struct header h;
+    double ms;
+    if (props_header(&props, text_of("timestamp_in_ms"), &h) && header_number(&h, &ms))
+        return ms;
+    return 1000 * ((double)props_number(&props, PROP_TIMESTAMP) + 1);
+}
+
+mono_t delivery_waited_before(const struct delivery *d, mono_t now, int64_t unix_ms)
+{
+    double waited_ms = (double)unix_ms - mono_to_ms(now - d->received_at) - published_ms(d);
+    /* RabbitMQ has delivered the job, so a timestamp by which it had expired is wrong. */
+    bool is_plausible = waited_ms > 0 && waited_ms < mono_to_ms(delivery_lives_for(d, now));
+    return is_plausible && !d->redelivered ? (mono_t)(waited_ms * (double)MONO_MS) : 0;
+}
+
+/* A copy remembers when its original arrived. If RabbitMQ does not agree that it has expired, it would be
+ * requeued for ever. */
 void delivery_expire(struct delivery *d)
 {
-    intake_settle(d, d->awaits_redelivery || d->came_again ? DELIVERY_REQUEUE : DELIVERY_DISCARD);
+    bool came_back = d->generation > 0 && d->delivery_count > 0 && !d->came_again &&
+                     !d->awaits_redelivery && delivery_is_expired(d, clock_now());
+    intake_settle(d, came_back ? DELIVERY_DISCARD : DELIVERY_REQUEUE);
+}
+
+/* A job that awaits redelivery was ready in RabbitMQ, so the purge has dropped it there. */
+void delivery_purge(struct delivery *d)
+{
+    intake_settle(d, d->awaits_redelivery ? DELIVERY_REQUEUE : DELIVERY_ACK);
 }

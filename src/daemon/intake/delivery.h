@@ -33,8 +33,9 @@ struct delivery {
          * recognised. */
         struct awaited *awaited;
     };
-    mono_t received_at;     /* for a copy, when its original was first received */
-    uint16_t failures;      /* attempts that failed at workers; see delivery_set_failures */
+    mono_t received_at; /* for a copy, when its original was first received */
+    uint16_t failures;  /* attempts that failed at workers; see delivery_set_failures */
+    uint16_t returns;   /* times that workers gave it back, whether or not they had started it */
     uint8_t delivery_count; /* RabbitMQ's x-delivery-count of the latest delivery */
     uint8_t generation;     /* see struct copy_history */
     /* RabbitMQ's flag when the delivery first arrived; also set for a copy. */
@@ -50,6 +51,13 @@ struct delivery {
     bool via_exchange : 1; /* set by the copier: the copy goes through the fanout exchange */
     bool misrouted : 1;    /* RabbitMQ has a copy whose routing key differs from the job's */
     bool failed_here : 1;  /* `failures` is higher than the count in RabbitMQ's message */
+
+    /* The rest belongs to backend/retries.c. */
+    uint8_t streak_failures : 2; /* counted since the latest success of any job */
+    bool in_streak : 1;          /* it has failed since then */
+    bool outlived_streak : 1;    /* another job has succeeded since its latest failure */
+    bool deferred : 1;           /* no worker may start it now */
+    bool exhausted : 1;          /* it has exceeded the delivery limit */
     struct message message;
 };
 
@@ -80,17 +88,24 @@ void delivery_set_aside(struct delivery *d);
  * loss. */
 bool delivery_is_stale(const struct delivery *d);
 
-/* Whether the message's own `expiration` has passed. It is counted in milliseconds from the arrival
- * here, as RabbitMQ counts it from the arrival in a queue. */
+/* Whether the delivery awaits redelivery and no worker may start it until then. */
+bool delivery_is_suspended(const struct delivery *d);
+
+/* Returns the time until the job expires by its own `expiration` or by the queue's TTL. The result is 0 or less
+ * if that has passed, and MONO_NEVER if neither is set. AMQP does not tell when a message was enqueued, so the
+ * time counts from its arrival here. */
+mono_t delivery_lives_for(const struct delivery *d, mono_t now);
 bool delivery_is_expired(const struct delivery *d, mono_t now);
 
-/* Settles an expired delivery by discarding it. A delivery that was redelivered, or awaits
- * redelivery, is requeued instead: RabbitMQ's message may be an identical one that expires
- * later. */
+/* How long the job had waited in RabbitMQ if its timestamp is right, or 0. A producer's clock can be wrong, and a
+ * retried job keeps its old timestamp. So use this only to call delivery_expire sooner. */
+mono_t delivery_waited_before(const struct delivery *d, mono_t now, int64_t unix_ms);
+
+/* Requeues an expired delivery. RabbitMQ still knows its deadline, and dead-letters it with the reason `expired`.
+ * If the deadline has not passed after all, the job comes again. */
 void delivery_expire(struct delivery *d);
 
-/* Returns the time until the message's `expiration`, which is 0 or less if that has passed, or
- * MONO_NEVER if the message has none. */
-mono_t delivery_lives_for(const struct delivery *d, mono_t now);
+/* Drops a job because its queue was purged. */
+void delivery_purge(struct delivery *d);
 
 #endif

@@ -112,7 +112,7 @@ struct delivery *intake_unwrap(struct intake *i, struct message *m, bool redeliv
     d->received_at = clock_now() - (age_ms > 0 ? age_ms : 0) * MONO_MS;
     d->delivery_count = count;
     d->generation = history->generation;
-    d->failures = history->failures;
+    d->returns = d->failures = history->failures;
     d->misrouted = restored.misrouted;
     d->redelivered = redelivered || history->received_ms > 0;
     return d;
@@ -131,6 +131,7 @@ void intake_copy(struct delivery *d)
         i->copy_from = now + DEFER_FOR;
     i->worn_at = now;
     d->copying = true;
+    copier_set_ttl(i->copier, i->queue.ttl_ms);
     bool can_wait = !i->draining && returns_left(i, d) >= 1;
     copier_put(i->copier, d, can_wait ? i->copy_from : 0);
 }

@@ -12,12 +12,12 @@ enum { GROWTH = 8 }; /* each step adds at most this many times the prefetch */
  * that are still open. A quorum queue would count a return for every channel, so it gets only one. */
 static unsigned channels_in_use(const struct intake *i)
 {
-    return i->queue.may_count ? 1 : i->options.channels;
+    return intake_uses_one_channel(i) ? 1 : i->options.channels;
 }
 
 static uint16_t channel_window(const struct intake *i)
 {
-    return i->queue.may_count ? intake_widest_channel(&i->options) : i->options.window;
+    return intake_uses_one_channel(i) ? intake_widest_channel(&i->options) : i->options.window;
 }
 
 static uint32_t whole_window(const struct intake *i)
@@ -52,12 +52,27 @@ static void set_prefetch(struct intake *i, uint32_t prefetch)
     apply(i);
 }
 
+/* The owner's limit, lowered to what the queue's length limits allow. */
+static uint32_t bounded_limit(const struct intake *i)
+{
+    const struct intake_queue *q = &i->queue;
+    uint64_t most = q->max_length.is_set ? (uint64_t)q->max_length.value : UINT32_MAX;
+    if (q->max_length_bytes.is_set) {
+        uint64_t n =
+            i->typical_bytes > 0 ? (uint64_t)q->max_length_bytes.value / i->typical_bytes : 1;
+        most = n < most ? n : most;
+    }
+    most = most + i->worker_slots > 0 ? most + i->worker_slots : 1;
+    return most < i->limit ? (uint32_t)most : i->limit;
+}
+
 /* The most that the prefetch may be. */
 static uint32_t ceiling(const struct intake *i)
 {
     if (intake_sleeps(i))
         return intake_keeps_queue_alive(i);
-    uint32_t wanted = i->recovering > i->limit && !i->exact ? i->recovering : i->limit;
+    uint32_t limit = bounded_limit(i);
+    uint32_t wanted = i->recovering > limit && !i->exact ? i->recovering : limit;
     return wanted < whole_window(i) ? wanted : whole_window(i);
 }
 
@@ -142,6 +157,8 @@ void intake_flow_arrived(struct intake *i)
 {
     i->n_arrived += i->n_arrived < UINT32_MAX;
     intake_flow_note_use(i);
+    if (i->queue.max_length_bytes.is_set && i->stats.prefetch / 2 > ceiling(i))
+        set_prefetch(i, ceiling(i)); /* the messages have become much larger */
     grow_unless_copying(i, false);
 }
 
@@ -230,21 +247,34 @@ void intake_flow_stop(struct intake *i)
     apply(i);
 }
 
+void intake_flow_fit(struct intake *i)
+{
+    if (i->stats.prefetch > ceiling(i))
+        set_prefetch(i, ceiling(i));
+    else if (i->stats.prefetch == 0 && ceiling(i) > 0)
+        intake_flow_start_over(i);
+    if (intake_sleeps(i))
+        intake_give_back_waiting(i);
+}
+
+void intake_set_worker_slots(struct intake *i, uint32_t slots)
+{
+    uint32_t before = ceiling(i);
+    i->worker_slots = slots;
+    if (ceiling(i) > before)
+        grow_unless_copying(i, true);
+}
+
 static void set_limit(struct intake *i, uint32_t limit, bool exact)
 {
-    bool raised = limit > i->limit;
+    bool raised = limit > i->limit && i->stats.prefetch > 0;
     i->limit = limit;
     i->exact = exact;
     if (i->stats.awaiting_redelivery == 0)
         i->recovering = 0;
-    if (i->stats.prefetch > ceiling(i))
-        set_prefetch(i, ceiling(i));
-    else if (i->stats.prefetch == 0 && limit > 0)
-        intake_flow_start_over(i);
-    else if (raised)
+    intake_flow_fit(i);
+    if (raised)
         grow_unless_copying(i, false);
-    if (intake_sleeps(i))
-        intake_give_back_waiting(i);
 }
 
 void intake_limit(struct intake *i, uint32_t messages)
@@ -286,7 +316,7 @@ bool intake_is_full(const struct intake *i)
 
 bool intake_expects_more(const struct intake *i)
 {
-    if (i->draining)
+    if (i->draining || i->queue.off_limits)
         return false;
     return intake_channels_up(i) == 0 || intake_n_copying(i) > 0 ||
            (i->saturated_at != 0 && clock_now() - i->saturated_at < MORE_ARRIVES_WITHIN);

@@ -182,7 +182,7 @@ void intake_pump(struct intake *i)
         struct job job = job_of(&d->message, &i->options);
         mono_t now = clock_now();
         /* Read now, because submit may free a delivery that is not suspended. */
-        bool suspended = intake_is_suspended(d);
+        bool suspended = delivery_is_suspended(d);
         stop_waiting(d);
         if (delivery_is_expired(d, now)) {
             i->stats.expired++;
@@ -286,6 +286,8 @@ static void on_down(void *ctx, const struct loss *why)
         i->options.backend->ops->drop_stale(i->options.backend);
     }
     intake_flow_lost(i);
+    if (i->options.on_lost != NULL)
+        i->options.on_lost(i->options.ctx, why);
     intake_tell_if_idle(i);
 }
 
@@ -358,15 +360,16 @@ void intake_free(struct intake *i)
 
 void intake_set_queue(struct intake *i, const struct intake_queue *queue)
 {
-    bool was_gradual = intake_starts_gradually(i), counted = i->queue.may_count;
+    bool was_gradual = intake_starts_gradually(i), had_one = intake_uses_one_channel(i);
     i->queue = *queue;
     for (unsigned k = 0; k < i->options.channels; k++) {
         consumer_use_quorum_care(i->channels[k].consumer, queue->may_count);
         if (queue->single_active)
             consumer_expect_single_active(i->channels[k].consumer);
     }
-    if (intake_starts_gradually(i) != was_gradual || queue->may_count != counted)
+    if (intake_starts_gradually(i) != was_gradual || intake_uses_one_channel(i) != had_one)
         intake_flow_start_over(i);
+    intake_flow_fit(i);
 }
 
 /* A job that is close to its delivery limit and cannot be copied rejoins the list. So the loop
@@ -378,6 +381,17 @@ void intake_give_back_waiting(struct intake *i)
         stop_waiting(d);
         delivery_settle(d, DELIVERY_REQUEUE);
     }
+}
+
+size_t intake_purge(struct intake *i)
+{
+    size_t n = i->stats.waiting;
+    for (size_t left = n; left > 0; left--) {
+        struct delivery *d = LIST_ENTRY(list_first(&i->waiting), struct delivery, link);
+        stop_waiting(d);
+        delivery_purge(d);
+    }
+    return n;
 }
 
 void intake_drain(struct intake *i)
@@ -403,7 +417,7 @@ static const struct consumer *first_not_consuming(const struct intake *i, bool p
 
 bool intake_is_up(const struct intake *i)
 {
-    return first_not_consuming(i, true) == NULL;
+    return !i->queue.off_limits && first_not_consuming(i, true) == NULL;
 }
 
 int intake_subscriptions(const struct intake *i)
@@ -431,6 +445,8 @@ const char *intake_state_name(const struct intake *i)
     const struct consumer *odd = first_not_consuming(i, false);
     if (i->draining)
         return "draining";
+    if (i->queue.off_limits)
+        return "down";
     if (intake_sleeps(i))
         return "sleeping";
     if (odd == NULL && i->paused_for_bytes)

@@ -5,7 +5,7 @@
  * It consumes on several channels. When an ack is not for a channel's oldest delivery, RabbitMQ
  * needs time proportional to the number of unacked deliveries on that channel, so many small
  * windows cost less than one large window. A queue that may count deliveries gets the whole window
- * on one channel instead.
+ * on one channel instead, and so does one whose order must be kept exactly.
  *
  * At most `window` messages per channel, and `window_bytes` over all channels, are unacked. The
  * prefetch grows as far as the message sizes allow (prefetch.h). If messages turn out larger than
@@ -28,7 +28,9 @@
  * For such a backend the intake also renews deliveries before RabbitMQ's delivery timeout would
  * close their channel (intake_renew_after). It requeues jobs that no worker has started, oldest
  * first and a few at a time, and receives them again. No worker may start such a job until it is
- * back, because another consumer may get it.
+ * back, because another consumer may get it. If the timeout is known for certain, every other delivery is renewed
+ * just before it, even one whose job is running. A closed channel would cost each of them the same, and would
+ * also lose the acks that are in flight.
  */
 #ifndef HARBINGER_DAEMON_INTAKE_INTAKE_H
 #define HARBINGER_DAEMON_INTAKE_INTAKE_H
@@ -38,6 +40,7 @@
 #include "daemon/intake/copier.h"
 #include "daemon/intake/delivery.h"
 #include "io/amqp/link.h"
+#include "io/amqp/queue_facts.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -55,6 +58,8 @@ struct intake_options {
     struct copier_options copies; /* without a link, no job is ever copied */
     /* intake_obstacle or intake_can_publish has changed; may be NULL. */
     void (*on_change)(void *ctx);
+    /* A channel's consumer is lost, and its deliveries have been dealt with; may be NULL. */
+    void (*on_lost)(void *ctx, const struct loss *why);
     void (*on_idle)(void *ctx); /* the intake is draining, and no delivery is unacked any more */
     void *ctx;
 };
@@ -68,6 +73,10 @@ struct intake_queue {
     bool auto_delete;   /* it would be deleted with our last subscription */
     bool single_active; /* only its oldest consumer gets messages */
     bool shared;        /* it has other consumers */
+    bool off_limits;    /* it must not be consumed now, for example because it is missing */
+    bool in_order;      /* jobs must arrive in exactly the queue's order */
+    struct queue_number ttl_ms, max_length, max_length_bytes;
+    mono_t consumer_timeout; /* 0 unless it is known for certain */
 };
 
 struct intake_stats {
@@ -111,6 +120,9 @@ void intake_limit(struct intake *i, uint32_t messages);
  * take only the jobs that workers can start at once. */
 void intake_limit_exactly(struct intake *i, uint32_t messages);
 uint32_t intake_limit_now(const struct intake *i);
+/* RabbitMQ's length limits count only ready messages. So from a queue with such a limit, the intake takes at most
+ * that limit plus these many jobs, which are at workers or about to be. */
+void intake_set_worker_slots(struct intake *i, uint32_t slots);
 
 /* While the intake is frozen, the prefetch does not grow and a lost channel does not resume
  * consuming. Unacked deliveries stay. */
@@ -146,6 +158,12 @@ void intake_suspend_awaited(struct intake *i);
 /* Sets the age at which deliveries are renewed. 0, the default, turns renewal off. It applies only
  * to a backend that keeps its deliveries. */
 void intake_renew_after(struct intake *i, mono_t age);
+
+/* Acks the deliveries that the backend has not taken yet, and returns their number. */
+size_t intake_purge(struct intake *i);
+/* Gives up the jobs that await redelivery and that no worker has started. If RabbitMQ still has them, they come
+ * again as new deliveries. */
+void intake_drop_awaited(struct intake *i);
 
 /* Stops consuming and requeues the waiting deliveries. on_idle is called when the backend has
  * settled all of its deliveries. From now on, a job that is due for renewal or whose channel is

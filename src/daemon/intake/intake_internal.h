@@ -31,6 +31,7 @@ struct intake {
     uint32_t limit;      /* set by the owner; stats.prefetch grows towards it */
     uint32_t recovering; /* after a loss, the prefetch that lets all awaited deliveries return */
     uint32_t n_arrived;  /* deliveries since the prefetch changed */
+    uint32_t worker_slots;
     uint64_t typical_bytes;
     mono_t saturated_at; /* the latest time that the prefetch was full; 0: never */
     bool exact;          /* the limit was set by intake_limit_exactly */
@@ -71,16 +72,22 @@ static inline uint16_t intake_widest_channel(const struct intake_options *o)
     return intake_whole_window(o) < UINT16_MAX ? (uint16_t)intake_whole_window(o) : UINT16_MAX;
 }
 
+static inline bool intake_uses_one_channel(const struct intake *i)
+{
+    return i->queue.may_count || i->queue.in_order;
+}
+
 static inline bool intake_sleeps(const struct intake *i)
 {
-    return i->limit == 0;
+    return i->limit == 0 || i->queue.off_limits;
 }
 
 /* An auto-delete queue would be deleted, with its jobs, if the sleeping intake cancelled its last
  * subscription. */
 static inline bool intake_keeps_queue_alive(const struct intake *i)
 {
-    return i->queue.auto_delete && i->stats.prefetch > 0 && intake_channels_up(i) > 0;
+    return i->queue.auto_delete && !i->queue.off_limits && i->stats.prefetch > 0 &&
+           intake_channels_up(i) > 0;
 }
 
 /* intake.c */
@@ -105,6 +112,8 @@ void intake_tell_if_idle(struct intake *i);
 
 void intake_flow_init(struct intake *i);
 bool intake_starts_gradually(const struct intake *i);
+/* Brings the prefetch within the limits, after one of them has changed. */
+void intake_flow_fit(struct intake *i);
 /* Resets the prefetch to its starting value. */
 void intake_flow_start_over(struct intake *i);
 /* Whether a new delivery of this size is taken. It may pause the intake. */
@@ -154,8 +163,6 @@ void intake_keep_all(struct intake_channel *c);
 /* Frees a delivery that is settled while it awaits redelivery. An ack or discard is recorded, and
  * is applied to the redelivery. */
 void intake_keep_settlement(struct delivery *d, enum delivery_outcome how);
-/* Whether the delivery awaits redelivery and no worker may start it until then. */
-bool intake_is_suspended(const struct delivery *d);
 /* Returns true if `arrival` matches an awaited delivery. `arrival` is then freed. */
 bool intake_recognise(struct delivery *arrival);
 /* Prepares the copying of a job that a worker is running. Returns a twin that takes over the job's

@@ -17,6 +17,8 @@
  * lookup. */
 enum { RENEWALS = 256 };
 
+#define RESCUE_MARGIN (60 * MONO_S)
+
 #define LOOK_EVERY     (1 * MONO_S)
 #define LOOK_AT_LEAST  (50 * MONO_MS)
 #define LOOKS_PER_TIME 20 /* timer runs per renew_after, if that is short */
@@ -118,7 +120,7 @@ void intake_keep_settlement(struct delivery *d, enum delivery_outcome how)
     intake_forget(d);
 }
 
-bool intake_is_suspended(const struct delivery *d)
+bool delivery_is_suspended(const struct delivery *d)
 {
     return d->awaits_redelivery && d->awaited != NULL && d->awaited->suspended;
 }
@@ -232,6 +234,19 @@ static void give_up_the_overdue(struct intake *i, mono_t now)
     }
 }
 
+void intake_drop_awaited(struct intake *i)
+{
+    mono_t now = clock_now();
+    for (size_t left = i->redeliveries.n; left > 0; left--) {
+        struct awaited *a = redelivery_oldest(&i->redeliveries);
+        if (a->delivery != NULL)
+            give_up(i, a, now);
+        else
+            redelivery_touch(&i->redeliveries, a, now);
+    }
+    count(i);
+}
+
 static bool keep(void *ctx, void *owner, mono_t since)
 {
     const mono_t *now = ctx;
@@ -316,9 +331,34 @@ static void renew_the_due(struct intake *i, mono_t now)
             consumer_each(i->channels[k].consumer, renew_if_due, &r);
 }
 
+static bool rescue_if_due(void *ctx, void *owner, mono_t since)
+{
+    const struct renewal *r = ctx;
+    const struct delivery *d = owner;
+    mono_t timeout = r->intake->queue.consumer_timeout;
+    if (since + timeout - mono_min(timeout / 10, RESCUE_MARGIN) > r->now ||
+        r->intake->redeliveries.n >= RENEWALS)
+        return false;
+    if (!d->copying)
+        renew(owner, r->now);
+    return true;
+}
+
+/* Renews whatever would make RabbitMQ close its channel in a moment. */
+static void rescue_the_oldest(struct intake *i, mono_t now)
+{
+    struct renewal r = {i, now, false};
+    if (i->queue.consumer_timeout == 0 || takes_nothing(i))
+        return;
+    for (unsigned k = 0; k < i->options.channels; k++)
+        if (may_give_back(i, &i->channels[k]))
+            consumer_each(i->channels[k].consumer, rescue_if_due, &r);
+}
+
 static void arm(struct intake *i)
 {
-    mono_t for_ns = i->renew_after / LOOKS_PER_TIME;
+    mono_t period = i->renew_after > 0 ? i->renew_after : i->queue.consumer_timeout / 3;
+    mono_t for_ns = period / LOOKS_PER_TIME;
     if (for_ns == 0 || for_ns > LOOK_EVERY)
         for_ns = LOOK_EVERY;
     struct timeval tv = mono_timeval(for_ns > LOOK_AT_LEAST ? for_ns : LOOK_AT_LEAST);
@@ -332,6 +372,7 @@ static void on_timer(evutil_socket_t fd, short what, void *ctx)
     give_up_the_overdue(i, now);
     intake_suspend_awaited(i);
     renew_the_due(i, now);
+    rescue_the_oldest(i, now);
     count(i);
     arm(i);
 }

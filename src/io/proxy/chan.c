@@ -1,6 +1,8 @@
 #include "io/proxy/chan.h"
 
 #include "base/err.h"
+#include "io/proxy/local.h"
+#include "io/proxy/queue_methods.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -40,6 +42,7 @@ struct chan *chan_new(struct session *s, uint16_t number)
     list_init(&ch->stalled);
     list_init(&ch->returning);
     list_init(&ch->asking);
+    list_init(&ch->purging);
     s->channels[number] = ch;
     s->n_open++;
     return ch;
@@ -56,6 +59,7 @@ void chan_free(struct chan *ch)
     }
     list_remove(&ch->returning);
     list_remove(&ch->asking);
+    queue_abandon_request(ch);
     tags_fini(&ch->tags);
     barrier_fini(&ch->barrier);
     free(ch->awaited);
@@ -92,6 +96,7 @@ struct proxy_consumer *chan_consumer_new(struct chan *ch)
     c->chan = ch;
     list_init(&c->stalled);
     list_init(&c->watched);
+    list_init(&c->of_intake);
     list_init(&c->node);
     list_push_back(&ch->consumers, &c->node);
     ch->session->n_consumers++;
@@ -128,17 +133,30 @@ void chan_consumer_start(struct proxy_consumer *c)
     chan_consumer_wake(c);
 }
 
-void chan_consumer_stop(struct proxy_consumer *c)
+static void stop_taking(struct proxy_consumer *c)
 {
     if (c->active && c->ours) {
         c->chan->session->n_takers--;
         c->chan->session->context->stats.consumers--;
     }
-    c->active = false;
-    c->stopped = true;
     list_remove(&c->watched);
     chan_consumer_leave_line(c);
     chan_wake(c->chan);
+}
+
+void chan_consumer_set_ours(struct proxy_consumer *c, bool ours)
+{
+    stop_taking(c);
+    c->ours = ours;
+    chan_consumer_start(c);
+}
+
+void chan_consumer_stop(struct proxy_consumer *c)
+{
+    local_stopping(c);
+    stop_taking(c);
+    c->active = false;
+    c->stopped = true;
 }
 
 void chan_consumer_cancel(struct proxy_consumer *c)
@@ -154,6 +172,8 @@ void chan_consumer_release(struct proxy_consumer *c)
         return;
     list_remove(&c->node);
     c->chan->session->n_consumers--;
+    list_remove(&c->of_intake);
+    buf_fini(&c->arguments);
     free(c->pacing);
     free(c);
 }
@@ -190,13 +210,13 @@ int chan_await(struct chan *ch, const struct awaited *a)
     return 0;
 }
 
-bool chan_answered(struct chan *ch, bool get, struct awaited *out)
+bool chan_answered(struct chan *ch, enum awaited_reply reply, struct awaited *out)
 {
     if (ch->n_awaited == 0)
         return false;
     struct awaited *first = ch->awaited + ch->awaited_first;
-    unsigned before = 0; /* of the other kind */
-    while (before < ch->n_awaited && (first[before].consumer == NULL) != get)
+    unsigned before = 0; /* of other kinds */
+    while (before < ch->n_awaited && first[before].reply != reply)
         before++;
     if (before == ch->n_awaited)
         return false;

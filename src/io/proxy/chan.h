@@ -5,6 +5,9 @@
  *   client.c     what the client says      upstream.c   what RabbitMQ says
  *   settle.c     how deliveries end        inject.c     how they begin
  *   pacing.c     how many a consumer gets, and how long they take
+ *   local.c      consumers of the intake   probe.c      whether a client may consume it
+ *   tx.c         transactions              evict.c      closing a channel in RabbitMQ's place
+ *   queue_methods.c   declare, purge and delete
  */
 #ifndef HARBINGER_IO_PROXY_CHAN_H
 #define HARBINGER_IO_PROXY_CHAN_H
@@ -40,13 +43,18 @@ struct proxy_consumer {
     struct pacing *pacing; /* NULL before its first delivery, and without inference */
     struct list watched;   /* context.watched, or none */
     uint32_t unsettled;    /* its deliveries, RabbitMQ's too: they keep it here */
-    bool ours;             /* it consumes the work queue */
-    bool awaited;          /* its consume-ok is: that will name it */
-    bool active;           /* RabbitMQ has it, and nobody has cancelled it */
-    bool stopped;          /* somebody has */
-    mono_t left_at;        /* the client has, at this time; 0 = not */
-    bool left_quietly;     /* it does not want to hear the answer */
-    bool over;             /* RabbitMQ will not name it again */
+    struct list of_intake; /* context.of_intake if it names the intake and can be local; or none */
+    struct buf arguments;  /* of its basic.consume, in that case */
+    bool local;            /* RabbitMQ does not know it (local.h), and nobody has cancelled it */
+    bool exclusive;
+    bool owes_cancel;  /* its queue is gone, and the client has not been told yet */
+    bool ours;         /* it gets the service's jobs */
+    bool awaited;      /* its consume-ok is: that will name it */
+    bool active;       /* RabbitMQ has it, and nobody has cancelled it */
+    bool stopped;      /* somebody has */
+    mono_t left_at;    /* the client has, at this time; 0 = not */
+    bool left_quietly; /* it does not want to hear the answer */
+    bool over;         /* RabbitMQ will not name it again */
     bool no_ack;
     uint8_t n_tag;
     char tag[255];
@@ -55,6 +63,7 @@ struct proxy_consumer {
 /* A request whose answer decides what becomes of it. RabbitMQ answers gets in order, and consumes, but a
  * get before a consume that came first: that one's answer takes the way over the queue. */
 struct awaited {
+    enum awaited_reply { REPLY_CONSUME, REPLY_GET, REPLY_SYNC } reply;
     struct proxy_consumer *consumer; /* NULL for basic.get */
     bool ours, no_ack;               /* of a get */
     bool unasked;                    /* of a consume: the client does not want to hear the answer */
@@ -73,6 +82,14 @@ enum chan_state {
 /* Which queue a name means, as far as it matters here. */
 enum queue_kind { QUEUE_OTHER, QUEUE_WORK, QUEUE_INTAKE };
 
+/* Why the proxy has made RabbitMQ close a channel. */
+enum chan_refusal { EVICT_NONE, EVICT_NOT_EMPTY, EVICT_IN_USE, EVICT_EXCLUSIVE, EVICT_TIMED_OUT };
+
+enum queue_request { REQUEST_NONE, REQUEST_PURGE, REQUEST_DELETE, N_REQUESTS };
+
+/* No channel has come so far, so RabbitMQ answers an ack of this tag with 406. */
+#define NO_TAG ((UINT64_C(1) << 63) - 1)
+
 /* A content that one side is sending: nothing else may be sent on this channel in between. */
 struct content {
     bool header_due;
@@ -87,8 +104,7 @@ struct chan {
     bool flow_off;             /* the client wants nothing now */
     bool recovering; /* until recover-ok what it gets would be of before: it may throw it away */
     bool deaf; /* RabbitMQ has closed it, or its connection: what is published there may be lost */
-    bool tx;
-    bool delete_refused;       /* RabbitMQ is about to close it in place of a queue.delete */
+    bool deferred;             /* frames of its client wait (defer.h) */
     enum queue_kind declared;  /* the queue that an empty name means */
     struct qos each, all;      /* of each new consumer; of all together */
     uint32_t counted;          /* unsettled deliveries of ours to consumers: `all` bounds them */
@@ -107,6 +123,26 @@ struct chan {
     struct awaited *awaited;
     unsigned awaited_first, n_awaited, awaited_cap;
     struct barrier barrier;
+
+    /* evict.c */
+    enum chan_refusal refusal;
+    mono_t ack_timeout; /* that it has exceeded */
+
+    /* probe.c */
+    mono_t may_read_until;
+    bool probe_refused; /* the deferred request goes to RabbitMQ */
+
+    /* tx.c */
+    bool tx;
+    uint32_t last_commit, last_committed; /* that the client has sent; that RabbitMQ has answered */
+
+    /* queue_methods.c */
+    enum queue_request request;      /* whose answer the proxy acts on */
+    bool request_is_quiet;           /* the client does not want that answer */
+    uint64_t request_count;          /* the messages that it has removed */
+    uint32_t n_requests[N_REQUESTS]; /* unanswered, for any queue */
+    struct list purging;             /* context.purging, or none */
+    mono_t purge_ends_at;
 };
 
 /* NULL when memory is short. Puts it into the session. */
@@ -128,6 +164,8 @@ void chan_consumer_name(struct proxy_consumer *c, struct text tag);
 struct proxy_consumer *chan_consumer_find(struct chan *ch, struct text tag);
 /* RabbitMQ has it: it takes messages, if it is ours and not stopped already. */
 void chan_consumer_start(struct proxy_consumer *c);
+/* An active consumer begins or ceases to get the service's jobs. */
+void chan_consumer_set_ours(struct proxy_consumer *c, bool ours);
 /* It takes none any more. */
 void chan_consumer_stop(struct proxy_consumer *c);
 /* The same, and RabbitMQ will not name it again: gone when it has nothing unsettled. */
@@ -137,8 +175,8 @@ void chan_consumer_release(struct proxy_consumer *c);
 
 /* 0; ERR_NOMEM; ERR_INVALID when AWAITED_MAX are. */
 int chan_await(struct chan *ch, const struct awaited *a) MUST_CHECK;
-/* The oldest one that is a get, or a consume; false when there is none. */
-bool chan_answered(struct chan *ch, bool get, struct awaited *out) MUST_CHECK;
+/* Takes the oldest one that awaits this reply; false when there is none. */
+bool chan_answered(struct chan *ch, enum awaited_reply reply, struct awaited *out) MUST_CHECK;
 
 /* ---- windows and turns (inject.c) ---- */
 
@@ -182,6 +220,13 @@ int chan_barrier_step(struct chan *ch) MUST_CHECK;
 /* Settles what is held behind the barrier. PROXY_ACK: what was published has arrived, so each is what its worker has
  * said; else it may be lost, and each is settled so. */
 void chan_barrier_end(struct chan *ch, enum proxy_outcome outcome);
+
+/* ---- closing it in RabbitMQ's place (evict.c) ---- */
+
+/* Both return SWALLOW or ERR_NOMEM. The second is for RabbitMQ's channel.close that follows. */
+int chan_refuse(struct chan *ch, enum chan_refusal why) MUST_CHECK;
+int chan_tell_refusal(struct chan *ch) MUST_CHECK;
+void chan_enforce_timeout(struct chan *ch, mono_t timeout);
 
 /* ---- handlers (client.c, upstream.c) ---- */
 

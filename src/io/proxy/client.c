@@ -4,10 +4,14 @@
 #include "io/amqp/header.h"
 #include "io/proxy/chan.h"
 #include "io/proxy/frames.h"
+#include "io/proxy/local.h"
+#include "io/proxy/probe.h"
+#include "io/proxy/queue_methods.h"
+#include "io/proxy/tx.h"
 
-#define NO_TAG ((UINT64_C(1) << 63) - 1) /* no channel has come so far: RabbitMQ answers with 406 */
+#include <stdio.h>
 
-enum { REPLY_SUCCESS = 200, CHANNEL_ERROR = 504, NOT_ALLOWED = 530, NOT_IMPLEMENTED = 540 };
+enum { REPLY_SUCCESS = 200, CHANNEL_ERROR = 504, NOT_ALLOWED = 530 };
 
 static int refuse(struct session *s, uint16_t code, const char *text, uint32_t method)
 {
@@ -135,55 +139,7 @@ static int on_flow(struct call *c)
     return FORWARD;
 }
 
-/* ---- queues and consumers ---- */
-
-/* Of a transaction only RabbitMQ knows when its acks count. */
-static int refuse_tx(struct session *s, uint32_t method)
-{
-    s->context->stats.refused_tx++;
-    return refuse(s, NOT_IMPLEMENTED,
-                  "NOT_IMPLEMENTED - transactions on a channel of the work queue", method);
-}
-
-static int on_tx_select(struct call *c)
-{
-    bool ours = c->ch->get_number != 0;
-    for (struct list *node = c->ch->consumers.next; node != &c->ch->consumers; node = node->next)
-        ours = ours || LIST_ENTRY(node, struct proxy_consumer, node)->ours;
-    if (ours)
-        return refuse_tx(c->s, AMQP_TX_SELECT_METHOD);
-    c->ch->tx = true;
-    return FORWARD;
-}
-
-/* The client may go on before the answer. One without a name is a new queue. */
-static int on_declare(struct call *c)
-{
-    args_u16(&c->a);
-    struct text name = args_short(&c->a);
-    if (!c->a.cut)
-        c->ch->declared = name.n > 0 ? chan_queue_kind(c->ch, name) : QUEUE_OTHER;
-    return FORWARD;
-}
-
-/* RabbitMQ counts only ready messages for if-empty, so it would delete the intake with the jobs that wait
- * here. An ack of an unknown tag makes it close the channel with the same code as a refusal, and the
- * client is told the true reason (upstream.c). */
-static int on_delete(struct call *c)
-{
-    enum { IF_EMPTY = 2 };
-    const struct proxy_service *service = &c->s->context->service;
-    args_u16(&c->a);
-    struct text name = args_short(&c->a);
-    uint8_t bits = args_u8(&c->a);
-    if (c->a.cut || (bits & IF_EMPTY) == 0 || chan_queue_kind(c->ch, name) != QUEUE_INTAKE ||
-        service->waiting == NULL || service->waiting(service->ctx) == 0)
-        return FORWARD;
-    c->ch->delete_refused = true;
-    session_touch(c->s);
-    int r = frames_put_ack(&c->s->out[SIDE_UPSTREAM].bytes, c->ch->number, NO_TAG);
-    return r < 0 ? r : SWALLOW;
-}
+/* ---- consumers ---- */
 
 static int on_qos(struct call *c)
 {
@@ -200,20 +156,6 @@ static int on_qos(struct call *c)
     return FORWARD;
 }
 
-/* A request on the intake goes to the work queue, which is the same one for workers; so does one
- * without a name after a declaration of the intake. */
-static int forward_renamed(struct call *c, enum queue_kind kind, size_t n_name)
-{
-    enum { NAME_AT = 4 + 2 };
-    struct session *s = c->s;
-    if (kind != QUEUE_INTAKE)
-        return FORWARD;
-    session_touch(s);
-    int r = frames_put_renamed(&s->out[SIDE_UPSTREAM].bytes, c->f,
-                               text_of(s->context->service.work), NAME_AT, n_name);
-    return r < 0 ? r : SWALLOW;
-}
-
 /* What a consumer's arguments say of its priority; without any it is 0, as RabbitMQ has it. */
 static double priority_of(struct text arguments)
 {
@@ -226,44 +168,83 @@ static double priority_of(struct text arguments)
     return 0;
 }
 
-/* Who wants to consume from the work queue without an answer gets none, but RabbitMQ is asked for one:
- * nothing is delivered to somebody who may not have it. */
+/* A consumer that may get the service's jobs gets none until RabbitMQ has accepted it. So RabbitMQ is asked for an
+ * answer, even if the client wants none. */
 static int await_consume(struct call *c, struct proxy_consumer *new, char *bits)
 {
-    enum { NOWAIT = 8 };
-    bool unasked = (*bits & NOWAIT) != 0;
-    if (unasked && !new->ours) {
+    bool unasked = (*bits & CONSUME_NOWAIT) != 0;
+    if (unasked && new->number == 0) {
         chan_consumer_start(new);
-        return 0;
+        return FORWARD;
     }
-    *bits = (char)(*bits & ~NOWAIT);
-    return chan_await(c->ch, &(struct awaited){.consumer = new, .unasked = unasked});
+    *bits = (char)(*bits & ~CONSUME_NOWAIT);
+    return chan_await(
+        c->ch, &(struct awaited){.reply = REPLY_CONSUME, .consumer = new, .unasked = unasked});
+}
+
+/* Returns PROBE_ALLOWED if the proxy answers the request itself, and otherwise as probe_request. */
+static int admit(struct call *c, bool is_for_intake)
+{
+    return is_for_intake && !proxy_context_intake(c->s->context).passes ? probe_request(c)
+                                                                        : FORWARD;
+}
+
+/* RabbitMQ cannot notice a reused tag if one of the two consumers is local. */
+static bool reuses_tag(struct chan *ch, struct text tag, bool is_local)
+{
+    const struct proxy_consumer *other = tag.n > 0 ? chan_consumer_find(ch, tag) : NULL;
+    return other != NULL && !other->stopped && (is_local || other->local);
+}
+
+static int refuse_tag(struct session *s, struct text tag)
+{
+    char text[320];
+    snprintf(text, sizeof text, "NOT_ALLOWED - attempt to reuse consumer tag '%.*s'", (int)tag.n,
+             tag.p);
+    return refuse(s, NOT_ALLOWED, text, AMQP_BASIC_CONSUME_METHOD);
+}
+
+static struct proxy_consumer *consumer_for(struct chan *ch, const struct frames_consume *request,
+                                           enum queue_kind kind)
+{
+    struct proxy_consumer *new = chan_consumer_new(ch);
+    if (new == NULL)
+        return NULL;
+    new->ours = kind == QUEUE_WORK;
+    new->number = kind != QUEUE_OTHER ? proxy_context_number(ch->session->context) : 0;
+    new->no_ack = (request->bits & CONSUME_NO_ACK) != 0;
+    new->priority = priority_of(request->arguments);
+    new->qos.asked = ch->each.asked;
+    chan_consumer_name(new, request->tag);
+    return kind != QUEUE_INTAKE || local_register(new, request) == 0 ? new : NULL;
 }
 
 static int on_consume(struct call *c)
 {
-    enum { NO_ACK = 2 };
     args_u16(&c->a);
     struct text queue = args_short(&c->a), tag = args_short(&c->a);
     char *bits = args_take(&c->a, 1);
     if (c->a.cut)
         return FORWARD;
+    struct frames_consume request = {queue, tag, (uint8_t)*bits, args_long(&c->a)};
     enum queue_kind kind = chan_queue_kind(c->ch, queue);
-    if (kind != QUEUE_OTHER && c->ch->tx)
-        return refuse_tx(c->s, AMQP_BASIC_CONSUME_METHOD);
+    if (kind == QUEUE_INTAKE && (c->a.cut || !local_accepts(request.arguments)))
+        kind = QUEUE_OTHER;
     if (c->s->n_consumers >= c->s->context->options.max_consumers)
         return ERR_INVALID;
-    struct proxy_consumer *new = chan_consumer_new(c->ch);
+    int verdict = admit(c, kind == QUEUE_INTAKE);
+    bool is_local = verdict == PROBE_ALLOWED;
+    if (!is_local && verdict != FORWARD)
+        return verdict;
+    if (reuses_tag(c->ch, tag, is_local))
+        return refuse_tag(c->s, tag);
+    if (is_local && local_is_excluded(c->s->context, &request))
+        return chan_refuse(c->ch, EVICT_EXCLUSIVE);
+    struct proxy_consumer *new = consumer_for(c->ch, &request, kind);
     if (new == NULL)
         return ERR_NOMEM;
-    new->ours = kind != QUEUE_OTHER;
-    new->number = new->ours ? proxy_context_number(c->s->context) : 0;
-    new->no_ack = (*bits & NO_ACK) != 0;
-    new->priority = priority_of(args_long(&c->a));
-    new->qos.asked = c->ch->each.asked;
-    chan_consumer_name(new, tag);
-    int r = await_consume(c, new, bits);
-    return r < 0 ? r : forward_renamed(c, kind, queue.n);
+    return is_local ? local_consume(new, (request.bits & CONSUME_NOWAIT) != 0)
+                    : await_consume(c, new, bits);
 }
 
 /* Until RabbitMQ has answered, deliveries may come that need to be known as the consumer's. So it is asked
@@ -291,11 +272,11 @@ static int on_get(struct call *c)
     if (c->a.cut)
         return FORWARD;
     enum queue_kind kind = chan_queue_kind(c->ch, queue);
-    if (kind != QUEUE_OTHER && c->ch->tx)
-        return refuse_tx(c->s, AMQP_BASIC_GET_METHOD);
-    struct awaited a = {.ours = kind != QUEUE_OTHER, .no_ack = no_ack};
-    int r = chan_await(c->ch, &a);
-    return r < 0 ? r : forward_renamed(c, kind, queue.n);
+    int verdict = admit(c, kind == QUEUE_INTAKE);
+    if (verdict != FORWARD)
+        return verdict == PROBE_ALLOWED ? local_get(c->ch, no_ack) : verdict;
+    struct awaited a = {.reply = REPLY_GET, .ours = kind == QUEUE_WORK, .no_ack = no_ack};
+    return chan_await(c->ch, &a);
 }
 
 /* ---- settlement ---- */
@@ -312,6 +293,12 @@ static int unknown_tag(struct call *c, char *at)
     return forward_tag(at, NO_TAG);
 }
 
+static int settle_tag(struct call *c, struct tag *tag, enum proxy_outcome outcome, uint32_t batch)
+{
+    tag->nacked = wire_get32(c->f->payload) == AMQP_BASIC_NACK_METHOD;
+    return tx_settle(c->ch, tag, outcome, batch);
+}
+
 static int settle_one(struct call *c, char *at, enum proxy_outcome outcome)
 {
     struct tag *tag = tags_find(&c->ch->tags, wire_get64(at));
@@ -319,7 +306,7 @@ static int settle_one(struct call *c, char *at, enum proxy_outcome outcome)
         return unknown_tag(c, at);
     bool ours = tag->kind == TAG_OURS;
     uint64_t id = tag->id;
-    int r = chan_settle(c->ch, tag, outcome, 0);
+    int r = settle_tag(c, tag, outcome, 0);
     if (r < 0)
         return r;
     return ours ? SWALLOW : forward_tag(at, id);
@@ -335,15 +322,16 @@ static int settle_up_to(struct call *c, char *at, enum proxy_outcome outcome)
         last = c->ch->last_tag;
     else if (tags_find(tags, last) == NULL)
         return unknown_tag(c, at);
-    const struct tag *upstream = tags_newest_of(tags, TAG_UPSTREAM, last);
-    uint64_t id = upstream != NULL ? upstream->id : 0;
+    uint64_t id = 0;
     struct tag *tag = tags_from(tags, 0);
     const struct tag *second = tag != NULL ? tags_from(tags, tag->client + 1) : NULL;
     bool is_batch = second != NULL && second->client <= last;
     uint32_t n = 0;
     for (uint64_t from = 0; (tag = tags_from(tags, from)) != NULL && tag->client <= last;) {
         from = tag->client + 1;
-        int r = chan_settle(c->ch, tag, outcome, is_batch ? ++n : 0);
+        if (tag->kind == TAG_UPSTREAM)
+            id = tag->id;
+        int r = settle_tag(c, tag, outcome, is_batch ? ++n : 0);
         if (r < 0)
             return r;
     }
@@ -426,9 +414,12 @@ static const struct handler rows[] = {
     {AMQP_BASIC_CANCEL_METHOD, .handle = on_cancel},
     {AMQP_BASIC_RECOVER_METHOD, .handle = on_recover_with_answer},
     {AMQP_BASIC_RECOVER_ASYNC_METHOD, .handle = on_recover},
-    {AMQP_QUEUE_DECLARE_METHOD, .handle = on_declare},
-    {AMQP_QUEUE_DELETE_METHOD, .handle = on_delete},
-    {AMQP_TX_SELECT_METHOD, .handle = on_tx_select},
+    {AMQP_QUEUE_DECLARE_METHOD, .handle = queue_on_declare},
+    {AMQP_QUEUE_DELETE_METHOD, .handle = queue_on_delete},
+    {AMQP_QUEUE_PURGE_METHOD, .handle = queue_on_purge},
+    {AMQP_TX_SELECT_METHOD, .handle = tx_on_select},
+    {AMQP_TX_COMMIT_METHOD, .handle = tx_on_commit},
+    {AMQP_TX_ROLLBACK_METHOD, .handle = tx_on_rollback},
     {AMQP_CHANNEL_OPEN_METHOD, .always = true, .handle = on_channel_open},
     {AMQP_CHANNEL_FLOW_METHOD, .handle = on_flow},
     {AMQP_CHANNEL_CLOSE_METHOD, .handle = on_channel_close},

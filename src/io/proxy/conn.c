@@ -99,6 +99,8 @@ static void pause_or_resume(struct proxy_conn *c, enum side side)
 {
     size_t held = outbox_bytes(&c->session.out[other(side)]);
     size_t most = c->server->context.options.max_connection_bytes;
+    if (side == SIDE_CLIENT)
+        held += c->session.deferral.frames.n;
     struct stream *s = &c->stream[side];
     if (s->state != STREAM_UP)
         return;
@@ -401,8 +403,18 @@ static void follow_state(struct proxy_conn *c)
     }
 }
 
+static void resume_deferred(struct proxy_conn *c)
+{
+    int r = session_resume(&c->session);
+    if (r < 0)
+        broken(c, SIDE_CLIENT, r);
+    proxy_server_wake(c->server); /* this turn's pump was before */
+}
+
 void proxy_conn_flush(struct proxy_conn *c)
 {
+    if (session_can_resume(&c->session))
+        resume_deferred(c);
     list_remove(&c->session.dirty);
     follow_state(c);
     send_side(c, SIDE_UPSTREAM);

@@ -70,8 +70,11 @@ struct proxy_server {
     mono_t dns_until;           /* then a new one is made for who comes next */
     struct proxy_context context;
     struct connector_host hosts[PROXY_UPSTREAMS_MAX];
-    size_t first_host;               /* clients begin there, */
-    mono_t first_until;              /* until then; later at hosts[0] again */
+    size_t first_host;       /* clients begin there, */
+    mono_t first_until;      /* until then; later at hosts[0] again */
+    struct connector *check; /* of hosts_check, while it is under way */
+    mono_t check_at;
+    char unreachable[400];
     struct evconnlistener *listener; /* NULL: shut */
     struct event *end_of_turn, *due, *resume;
     struct list conns;  /* proxy_conn.node, the oldest first */

@@ -10,12 +10,22 @@ void proxy_context_init(struct proxy_context *w, const struct proxy_options *o,
     list_init(&w->returning);
     list_init(&w->asking);
     list_init(&w->dirty);
+    list_init(&w->purging);
+    list_init(&w->of_intake);
     list_init(&w->watched);
 }
 
 void proxy_context_fini(struct proxy_context *w)
 {
     runtimes_fini(&w->runtimes);
+}
+
+struct proxy_intake proxy_context_intake(const struct proxy_context *w)
+{
+    struct proxy_intake intake = {0};
+    if (w->service.describe != NULL)
+        w->service.describe(w->service.ctx, &intake);
+    return intake;
 }
 
 uint64_t proxy_context_number(struct proxy_context *w)

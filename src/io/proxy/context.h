@@ -22,9 +22,16 @@ struct proxy_context {
     uint64_t n_turns;
     struct list
         returning; /* chan.returning: who has returned something, the first to be decided first */
-    struct list asking; /* chan.asking: whose basic.get is not answered yet, the first one first */
-    struct list dirty;  /* session.dirty: who has something to be sent, or an end to come to */
+    struct list asking;  /* chan.asking: whose basic.get is not answered yet, the first one first */
+    struct list dirty;   /* session.dirty: who has something to be sent, or an end to come to */
+    struct list purging; /* chan.purging: the first to be answered first */
     uint64_t n_numbers;
+
+    /* local.c */
+    struct list of_intake; /* proxy_consumer.of_intake */
+    unsigned n_local,
+        n_exclusive; /* local consumers that are not cancelled; the exclusive ones among them */
+
     struct runtimes runtimes;
 
     /* pacing.c */
@@ -41,6 +48,8 @@ void proxy_context_init(struct proxy_context *w, const struct proxy_options *o,
                         const struct proxy_service *s);
 void proxy_context_fini(struct proxy_context *w);
 
+struct proxy_intake proxy_context_intake(const struct proxy_context *w);
+
 /* Another number for the service: see proxy_service.pull. */
 uint64_t proxy_context_number(struct proxy_context *w);
 
@@ -51,6 +60,9 @@ bool proxy_context_pump(struct proxy_context *w);
 /* Answers each basic.get that waits for a service that wakes, as soon as there is a message, or is none.
  * The time of the next look; MONO_NEVER. */
 mono_t proxy_context_answer_gets(struct proxy_context *w);
+
+/* Answers each purge whose time has come. Returns the time of the next one, or MONO_NEVER. */
+mono_t proxy_context_end_purges(struct proxy_context *w);
 
 /* Decides what was returned long enough ago. The time of the next decision; MONO_NEVER. */
 mono_t proxy_context_end_returns(struct proxy_context *w);

@@ -173,24 +173,66 @@ int frames_put_close(struct buf *out, uint16_t code, const char *text, uint32_t 
     return frames_put_channel_close(out, 0, code, text, method);
 }
 
+/* Returns where the `n` bytes of arguments go, or NULL if memory is short. The frame's end is written. */
+static char *put_method(struct buf *out, uint16_t channel, uint32_t method, size_t n)
+{
+    char *w = buf_extend(out, 4 + n + CODEC_FRAME_OVERHEAD);
+    if (w == NULL)
+        return NULL;
+    w = put32(put_head(w, AMQP_FRAME_METHOD, channel, 4 + n), method);
+    put_end(w + n);
+    return w;
+}
+
 int frames_put_close_ok(struct buf *out)
 {
-    char *w = buf_extend(out, 4 + CODEC_FRAME_OVERHEAD);
+    return put_method(out, 0, AMQP_CONNECTION_CLOSE_OK_METHOD, 0) != NULL ? 0 : ERR_NOMEM;
+}
+
+int frames_put_channel_open(struct buf *out, uint16_t channel)
+{
+    return put_small(out, channel, AMQP_CHANNEL_OPEN_METHOD, 0 /* bytes of an unused text */);
+}
+
+int frames_put_channel_close_ok(struct buf *out, uint16_t channel)
+{
+    return put_method(out, channel, AMQP_CHANNEL_CLOSE_OK_METHOD, 0) != NULL ? 0 : ERR_NOMEM;
+}
+
+int frames_put_purge_ok(struct buf *out, uint16_t channel, uint32_t count)
+{
+    char *w = put_method(out, channel, AMQP_QUEUE_PURGE_OK_METHOD, 4);
     if (w == NULL)
         return ERR_NOMEM;
-    put_end(put32(put_head(w, AMQP_FRAME_METHOD, 0, 4), AMQP_CONNECTION_CLOSE_OK_METHOD));
+    put32(w, count);
     return 0;
 }
 
-int frames_put_renamed(struct buf *out, const struct frame *f, struct text new_name, size_t offset,
-                       size_t n_old)
+int frames_put_consume(struct buf *out, uint16_t channel, const struct frames_consume *c)
 {
-    size_t rest = offset + 1 + n_old, n = f->n - n_old + new_name.n;
-    char *w = buf_extend(out, n + CODEC_FRAME_OVERHEAD);
+    size_t n = 2 + 1 + c->queue.n + 1 + c->tag.n + 1 + 4 + c->arguments.n;
+    char *w = put_method(out, channel, AMQP_BASIC_CONSUME_METHOD, n);
     if (w == NULL)
         return ERR_NOMEM;
-    w = put_bytes(put_head(w, AMQP_FRAME_METHOD, f->channel, n), (struct text){f->payload, offset});
-    w = put_short(w, new_name);
-    put_end(put_bytes(w, (struct text){f->payload + rest, f->n - rest}));
+    w = put8(put_short(put_short(put16(w, 0), c->queue), c->tag), c->bits);
+    put_bytes(put32(w, (uint32_t)c->arguments.n), c->arguments);
+    return 0;
+}
+
+int frames_put_consume_ok(struct buf *out, uint16_t channel, struct text tag)
+{
+    char *w = put_method(out, channel, AMQP_BASIC_CONSUME_OK_METHOD, 1 + tag.n);
+    if (w == NULL)
+        return ERR_NOMEM;
+    put_short(w, tag);
+    return 0;
+}
+
+int frames_put_cancel(struct buf *out, uint16_t channel, struct text tag, bool nowait)
+{
+    char *w = put_method(out, channel, AMQP_BASIC_CANCEL_METHOD, 1 + tag.n + 1);
+    if (w == NULL)
+        return ERR_NOMEM;
+    put8(put_short(w, tag), nowait);
     return 0;
 }

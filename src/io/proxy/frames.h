@@ -41,9 +41,21 @@ int frames_put_channel_close(struct buf *out, uint16_t channel, uint16_t code, c
                              uint32_t method) MUST_CHECK;
 int frames_put_close_ok(struct buf *out) MUST_CHECK;
 
-/* A method frame with another short text in place of the one of `n_old` bytes at `offset` of its
- * payload. */
-int frames_put_renamed(struct buf *out, const struct frame *f, struct text new_name, size_t offset,
-                       size_t n_old) MUST_CHECK;
+int frames_put_channel_open(struct buf *out, uint16_t channel) MUST_CHECK;
+int frames_put_channel_close_ok(struct buf *out, uint16_t channel) MUST_CHECK;
+int frames_put_purge_ok(struct buf *out, uint16_t channel, uint32_t count) MUST_CHECK;
+
+enum { CONSUME_NO_ACK = 2, CONSUME_EXCLUSIVE = 4, CONSUME_NOWAIT = 8 };
+
+struct frames_consume {
+    struct text queue, tag; /* at most 255 bytes each */
+    uint8_t bits;
+    struct text arguments; /* the table's content */
+};
+
+int frames_put_consume(struct buf *out, uint16_t channel,
+                       const struct frames_consume *c) MUST_CHECK;
+int frames_put_consume_ok(struct buf *out, uint16_t channel, struct text tag) MUST_CHECK;
+int frames_put_cancel(struct buf *out, uint16_t channel, struct text tag, bool nowait) MUST_CHECK;
 
 #endif

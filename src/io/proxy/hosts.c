@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <openssl/err.h>
+#include <stdio.h>
 #include <string.h>
 
 #define PASSED_OVER_FOR (30 * MONO_S)
@@ -116,4 +117,44 @@ void hosts_give_up(struct proxy_conn *c)
         came_to(c, connector_host(c->connector));
     connector_free(c->connector);
     c->connector = NULL;
+}
+
+/* ---- whether a client could get there ---- */
+
+#define CHECK_EVERY (5 * MONO_S)
+
+static struct evdns_base *resolver_of_check(void *ctx)
+{
+    const struct proxy_server *s = ctx;
+    return s->dns;
+}
+
+static void on_checked(void *ctx, const struct connector_result *result)
+{
+    struct proxy_server *s = ctx;
+    const struct connector_host *h = &s->hosts[result->host];
+    s->check = NULL;
+    s->unreachable[0] = '\0';
+    if (result->fd >= 0)
+        evutil_closesocket(result->fd);
+    else
+        snprintf(s->unreachable, sizeof s->unreachable,
+                 "the proxy cannot reach RabbitMQ at %s:%u: %.80s", h->host, h->port,
+                 result->error);
+}
+
+void hosts_check(struct proxy_server *s)
+{
+    if (s->check != NULL || s->context.now < s->check_at)
+        return;
+    s->check_at = s->context.now + CHECK_EVERY;
+    proxy_server_renew_resolver(s);
+    s->check =
+        connector_new(&(struct connector_options){.base = s->base,
+                                                  .hosts = s->hosts,
+                                                  .n_hosts = s->context.options.n_upstreams,
+                                                  .timeout = s->context.options.connect_timeout,
+                                                  .resolver = resolver_of_check,
+                                                  .done = on_checked,
+                                                  .ctx = s});
 }

@@ -19,6 +19,10 @@ void hosts_give_up(struct proxy_conn *c);
  * session ends for that reason. */
 void hosts_judge(struct proxy_conn *c, enum side ended);
 
+/* Connects and disconnects every few seconds, and keeps the outcome in s->unreachable. Clients cannot serve as the
+ * test, because a load balancer sends none to a proxy that is not ready. */
+void hosts_check(struct proxy_server *s);
+
 /* That host has failed. */
 void hosts_pass_over(struct proxy_server *s, size_t host);
 

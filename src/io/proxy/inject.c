@@ -36,7 +36,8 @@ uint32_t chan_consumer_window(const struct proxy_consumer *c)
 
 static bool is_serving(const struct chan *ch)
 {
-    return ch->state == CHAN_OPEN && session_state(ch->session) == SESSION_OPEN;
+    return ch->state == CHAN_OPEN && ch->refusal == EVICT_NONE &&
+           session_state(ch->session) == SESSION_OPEN;
 }
 
 static bool channel_is_blocked(const struct proxy_consumer *c)

@@ -26,6 +26,19 @@ static struct text find(struct text table, const char *name)
     return (struct text){NULL, 0};
 }
 
+static bool has_capability(struct text properties, const char *name)
+{
+    struct header table, h;
+    for (size_t at = 0; header_next(properties, true, &at, &table) == 0;) {
+        if (table.type != 'F' || !text_equal(table.name, text_of("capabilities")))
+            continue;
+        for (size_t in = 0; header_next(table.value, true, &in, &h) == 0;)
+            if (text_equal(h.name, text_of(name)))
+                return h.type == 't' && h.value.p[0] != 0;
+    }
+    return false;
+}
+
 /* PLAIN: authorization NUL user NUL password. */
 static struct text plain_user(struct text response)
 {
@@ -66,6 +79,7 @@ int login_start_ok(struct call *c)
     keep(s->user, sizeof s->user, user);
     struct text product = find(properties, "product");
     keep(s->product, sizeof s->product, product);
+    s->hears_cancel = has_capability(properties, "consumer_cancel_notify");
     s->acks_early = text_equal(product, text_of(CELERY)) && !s->context->options.celery_acks_late;
     if (s->local || s->context->options.guest_anyone || !text_equal(user, text_of("guest")))
         return FORWARD;

@@ -3,6 +3,8 @@
 #include "io/amqp/uri.h"
 #include "io/net/resolver.h"
 #include "io/proxy/conn.h"
+#include "io/proxy/hosts.h"
+#include "io/proxy/local.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -43,7 +45,9 @@ static void on_due(evutil_socket_t fd, short what, void *ctx)
 static mono_t do_what_is_due(struct proxy_server *s)
 {
     pacing_tick(&s->context);
-    return mono_min(proxy_context_answer_gets(&s->context), proxy_context_end_returns(&s->context));
+    mono_t next = proxy_context_end_purges(&s->context);
+    next = mono_min(next, proxy_context_end_returns(&s->context));
+    return mono_min(next, proxy_context_answer_gets(&s->context));
 }
 
 static void wake_at(struct proxy_server *s, mono_t next)
@@ -87,6 +91,29 @@ static void on_end_of_turn(evutil_socket_t fd, short what, void *ctx)
     s->context.used = false;
     if (more || !list_empty(&s->context.dirty))
         proxy_server_wake(s);
+}
+
+void proxy_server_review(struct proxy_server *s)
+{
+    mono_t timeout = proxy_context_intake(&s->context).ack_timeout;
+    proxy_server_look_at_clock(s);
+    local_review(&s->context);
+    for (struct list *node = s->conns.next; timeout > 0 && node != &s->conns; node = node->next)
+        session_enforce_timeout(&LIST_ENTRY(node, struct proxy_conn, node)->session, timeout);
+    if (s->context.options.checks_upstream)
+        hosts_check(s);
+    proxy_server_wake(s);
+}
+
+void proxy_server_cancel_consumers(struct proxy_server *s)
+{
+    local_cancel_all(&s->context);
+    proxy_server_wake(s);
+}
+
+const char *proxy_server_unreachable(const struct proxy_server *s)
+{
+    return s->unreachable;
 }
 
 bool proxy_server_may_log(struct proxy_server *s)
@@ -292,6 +319,7 @@ void proxy_server_free(struct proxy_server *s)
     if (s == NULL)
         return;
     notifier_unsubscribe(&s->available);
+    connector_free(s->check);
     if (s->listener != NULL)
         evconnlistener_free(s->listener);
     while ((node = list_first(&s->conns)) != NULL || (node = list_first(&s->excess)) != NULL)

@@ -1,7 +1,7 @@
 /*
  * The AMQP face: workers connect here instead of to RabbitMQ, by host and port alone. Each client
  * gets a connection to RabbitMQ of its own and everything is forwarded byte for byte, the handshake
- * included; to the consumers of the work queue the server injects deliveries out of the service,
+ * included; to the consumers of the intake and the work queue the server injects deliveries out of the service,
  * and what they settle of those goes back to it. All on the daemon's loop, no thread.
  *
  * Everything is bounded: clients, what is held for one of them each way, its channels, consumers and
@@ -34,7 +34,8 @@ struct proxy_options {
     const char *certificate; /* PEM; NULL or "" = in the clear */
     const char *key;         /* PEM; NULL or "" = in the certificate's file */
 
-    bool proxy_protocol; /* each connection must start with a PROXY protocol header */
+    bool checks_upstream; /* see proxy_server_unreachable */
+    bool proxy_protocol;  /* each connection must start with a PROXY protocol header */
 
     const struct uri *upstreams; /* RabbitMQ: host, port and TLS of each, tried in this order; who
                                     does not answer is passed over for 30 s; copied */
@@ -95,10 +96,12 @@ struct proxy_stats {
     uint64_t wide_acks;                  /* without: others may have run in the same time */
     uint64_t evented_acks;               /* without: a Celery event tells, or has told */
     uint64_t event_runtimes;             /* durations taken from Celery's events */
-    uint64_t unknown_tags, refused_tx;   /* client errors answered with 406 and 540 */
-    uint64_t barriers;                   /* acks that waited for a publish */
-    uint64_t heartbeats;                 /* sent to RabbitMQ in a client's place */
-    uint64_t bytes_in, bytes_out;        /* from and to clients */
+    uint64_t unknown_tags;               /* client errors answered with 406 */
+    uint64_t refused_tx;                 /* always 0; the metric is public */
+    uint64_t work_queue_losses; /* RabbitMQ has cancelled or refused a consumer of the work queue */
+    uint64_t barriers;          /* acks that waited for a publish */
+    uint64_t heartbeats;        /* sent to RabbitMQ in a client's place */
+    uint64_t bytes_in, bytes_out; /* from and to clients */
 };
 
 /* Binds and listens. 0; ERR_INVALID, ERR_SYSTEM or ERR_NOMEM with words in *e. `base`, `service` and
@@ -114,6 +117,14 @@ const char *proxy_server_address(const struct proxy_server *s);
 
 /* Messages have become available: hands them to those who wait, later in this turn. Cheap. */
 void proxy_server_pump(struct proxy_server *s);
+
+/* Call it once a second, and when the service's `describe` would answer differently. It moves the intake's consumers
+ * to or from RabbitMQ, enforces the consumer timeout, and checks that RabbitMQ can be reached. */
+void proxy_server_review(struct proxy_server *s);
+/* The intake is gone. Its consumers are cancelled. */
+void proxy_server_cancel_consumers(struct proxy_server *s);
+/* Why the latest check could not connect to RabbitMQ, or "". */
+const char *proxy_server_unreachable(const struct proxy_server *s);
 
 /* Nothing listens any more and nothing more is delivered. A consumer with nothing in flight is closed
  * as RabbitMQ does when it stops (320), the others when they have settled what they have:

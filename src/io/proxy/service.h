@@ -57,6 +57,15 @@ struct proxy_settlement {
     uint64_t consumer, id, token;
     enum proxy_outcome outcome;
     double duration_ms; /* of the handler, be it that it failed; negative: not known */
+    bool by_nack; /* the worker sent basic.nack, which RabbitMQ 4.3 does not count as a delivery */
+};
+
+/* What the service knows about the intake now. */
+struct proxy_intake {
+    bool passes;            /* its consumers go straight to RabbitMQ */
+    bool ignores_exclusive; /* it is a quorum queue, which has no exclusive consumers */
+    uint32_t own_consumers; /* the service's subscriptions, which RabbitMQ counts as consumers */
+    mono_t ack_timeout;     /* RabbitMQ's consumer timeout; 0 if there is none or it is not known */
 };
 
 struct proxy_service {
@@ -65,13 +74,19 @@ struct proxy_service {
     /* Notifies when a message becomes available. If it is NULL, call proxy_server_pump instead. */
     struct notifier *available;
 
-    /* Deliveries go to the consumers of this queue in this virtual host. It exists and is normally
-     * empty; what is in it all the same RabbitMQ delivers as ever. Borrowed, as the next two. */
+    /* The names are borrowed. A queue's name may be NULL or "" if there is no such queue. */
     const char *vhost;
+    const char
+        *intake; /* its consumers get the service's jobs, and exist only in the proxy (local.h) */
+    /* Its consumers get them too. They are real consumers at RabbitMQ, so they also get what is in that queue. */
     const char *work;
-    /* The intake, where it is the queue that the workers consume from: consume and get on it are
-     * rewritten to `work`. NULL or "": the workers name `work` themselves. */
-    const char *intake;
+
+    /* May be NULL: `out` stays zeroed. */
+    void (*describe)(void *ctx, struct proxy_intake *out);
+    /* Drops the waiting jobs, and returns their number. May be NULL. */
+    uint64_t (*purge)(void *ctx);
+    /* A client has deleted the intake. It may call proxy_server_cancel_consumers. May be NULL. */
+    void (*deleted)(void *ctx);
 
     mono_t (*now)(void *ctx);
 

@@ -3,7 +3,9 @@
 #include "base/err.h"
 #include "io/amqp/codec.h"
 #include "io/proxy/chan.h"
+#include "io/proxy/defer.h"
 #include "io/proxy/frames.h"
+#include "io/proxy/probe.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -47,6 +49,7 @@ void session_fini(struct session *s)
             chan_free(s->channels[i]);
     free(s->channels);
     buf_fini(&s->event);
+    buf_fini(&s->deferral.frames);
     for (int side = 0; side < 2; side++) {
         split_fini(&s->in[side]);
         buf_fini(&s->out[side].bytes);
@@ -122,9 +125,16 @@ void session_break(struct session *s, enum side from, int error)
         session_end(s, PROXY_FAIL);
 }
 
+void session_enforce_timeout(struct session *s, mono_t timeout)
+{
+    for (unsigned i = 0; i < s->n_channels && s->in_flight > 0; i++)
+        if (s->channels[i] != NULL && session_state(s) == SESSION_OPEN)
+            chan_enforce_timeout(s->channels[i], timeout);
+}
+
 size_t session_held_bytes(const struct session *s)
 {
-    size_t n = s->event.n;
+    size_t n = s->event.n + s->deferral.frames.n;
     for (int side = 0; side < 2; side++)
         n += outbox_bytes(&s->out[side]) + split_held_bytes(&s->in[side]);
     return n;
@@ -302,8 +312,12 @@ static int handle_frame(struct session *s, enum side from, struct frame *f)
 {
     if (f->type == SPLIT_GREETING_TYPE)
         return handle_greeting(s, f);
+    if (from == SIDE_UPSTREAM && probe_owns(s, f))
+        return probe_answered(s, f);
     if (session_state(s) == SESSION_REFUSED)
         return hear_after_refusal(s, from, f);
+    if (from == SIDE_CLIENT && defer_applies(s, f))
+        return defer_frame(s, f);
     return f->type == AMQP_FRAME_METHOD ? handle_method(s, from, f) : FORWARD;
 }
 
@@ -326,19 +340,18 @@ static int refuse_excess(struct session *s)
                           0);
 }
 
-int session_input(struct session *s, enum side from, char *bytes, size_t n)
+static int read_frames(struct session *s, enum side from, struct split *in, char *bytes, size_t n)
 {
-    time_round_trip(s, from);
     /* What follows a broken frame is no frame. */
-    while (session_state(s) != SESSION_ENDED && s->in[from].error == NULL) {
+    while (session_state(s) != SESSION_ENDED && in->error == NULL) {
         if (session_state(s) == SESSION_TUNNEL)
             return n > 0 ? hand_on(s, from, bytes, n) : 0;
         struct frame f;
-        int r = split_next(&s->in[from], &bytes, &n, &f);
+        int r = split_next(in, &bytes, &n, &f);
         if (r == SPLIT_MORE)
             return 0;
         if (r < 0) {
-            s->why = r == ERR_PROTOCOL ? s->in[from].error : err_name(r);
+            s->why = r == ERR_PROTOCOL ? in->error : err_name(r);
             return r;
         }
         r = handle_frame(s, from, &f);
@@ -352,4 +365,27 @@ int session_input(struct session *s, enum side from, char *bytes, size_t n)
         }
     }
     return 0;
+}
+
+int session_input(struct session *s, enum side from, char *bytes, size_t n)
+{
+    time_round_trip(s, from);
+    return read_frames(s, from, &s->in[from], bytes, n);
+}
+
+bool session_can_resume(const struct session *s)
+{
+    return s->deferral.channel == 0 && s->deferral.frames.n > 0;
+}
+
+/* The session's own splitter may hold the beginning of a later frame, so these get another one. */
+int session_resume(struct session *s)
+{
+    struct split whole;
+    struct buf frames = defer_take(s);
+    split_init(&whole, false, 0);
+    int r = read_frames(s, SIDE_CLIENT, &whole, frames.p, frames.n);
+    split_fini(&whole);
+    buf_fini(&frames);
+    return r;
 }

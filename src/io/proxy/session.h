@@ -51,6 +51,15 @@ static inline size_t outbox_bytes(const struct outbox *o)
     return o->bytes.n - o->at;
 }
 
+/* The client's frames that wait until the proxy has an answer for one of its channels (defer.h). */
+struct deferral {
+    uint16_t channel; /* that channel; 0 if no answer is awaited */
+    uint16_t
+        probe_channel; /* the number that the probe has borrowed, until the frames go on; or 0 */
+    enum { PROBE_NONE, PROBE_OPENING, PROBE_ASKED, PROBE_CLOSING } probe;
+    struct buf frames;
+};
+
 struct session {
     struct proxy_context *context;
     struct sm sm;
@@ -62,10 +71,12 @@ struct session {
     uint16_t channel_max, heartbeat_s; /* heartbeat_s: once tuned; 0 = none */
     uint32_t frame_offer;              /* the largest frame_max that RabbitMQ lets it ask for */
     uint32_t frame_max;
-    bool chosen; /* it has asked for a virtual host */
-    bool serves; /* that is the service's */
-    bool forced; /* the connection ends for a reason that is not the client's */
-    bool leaves; /* RabbitMQ was told connection.close, by the client or in its place */
+    bool chosen;       /* it has asked for a virtual host */
+    bool serves;       /* that is the service's */
+    bool forced;       /* the connection ends for a reason that is not the client's */
+    bool leaves;       /* RabbitMQ was told connection.close, by the client or in its place */
+    bool hears_cancel; /* the client has the capability consumer_cancel_notify */
+    struct deferral deferral;
     char user[64], product[64];
     bool
         acks_early; /* its client library is Celery's, which acks tasks before the work by default */
@@ -104,6 +115,10 @@ static inline enum session_state session_state(const struct session *s)
  * ERR_INVALID (a table is full): the session cannot go on, session_break is next. */
 int session_input(struct session *s, enum side from, char *bytes, size_t n) MUST_CHECK;
 
+/* Whether deferred frames of the client can go on. session_resume handles them, and fails as session_input does. */
+bool session_can_resume(const struct session *s);
+int session_resume(struct session *s) MUST_CHECK;
+
 /* Ends it after that error, and says so to both sides. What the client had has failed only where the client is to
  * blame: not for RabbitMQ's nonsense, nor for our lack of memory. Where it is, the end waits for what it had acked, as
  * in session_outlives_client. */
@@ -119,6 +134,8 @@ bool session_outlives_client(struct session *s) MUST_CHECK;
 bool session_drained(struct session *s);
 /* So much waits for the client that nothing is injected. */
 bool session_is_full(const struct session *s);
+/* Closes each channel that has kept a delivery of ours for longer than `timeout`, as RabbitMQ does. */
+void session_enforce_timeout(struct session *s, mono_t timeout);
 /* Bytes held, both ways. */
 size_t session_held_bytes(const struct session *s);
 

@@ -3,6 +3,7 @@
 
 #include "base/err.h"
 #include "io/proxy/frames.h"
+#include "io/proxy/local.h"
 
 #include <assert.h>
 
@@ -121,7 +122,8 @@ static struct barrier_held held_of(const struct chan *ch, const struct tag *tag,
                        .id = tag->id,
                        .token = tag->token,
                        .outcome = outcome,
-                       .duration_ms = known_ms(ch, tag, outcome)},
+                       .duration_ms = known_ms(ch, tag, outcome),
+                       .by_nack = tag->nacked},
         .consumer = tag->consumer,
     };
 }
@@ -154,11 +156,11 @@ static void forget_tag(struct chan *ch, struct tag *tag)
     make_way(ch, c);
 }
 
-/* What the job has published counts only for those that are done. */
+/* What the job has published counts only for those that are done. A commit is a barrier by itself. */
 static bool must_wait(const struct chan *ch, enum proxy_outcome outcome)
 {
     return (outcome == PROXY_ACK || outcome == PROXY_DISCARD) && barrier_holds(&ch->barrier) &&
-           !ch->session->context->options.no_barrier;
+           !ch->tx && !ch->session->context->options.no_barrier;
 }
 
 /* It counts against its worker's prefetch until it is decided: another one would only be returned too. */
@@ -254,6 +256,8 @@ void chan_settle_all(struct chan *ch, enum proxy_outcome outcome)
 void chan_leave(struct chan *ch, enum proxy_outcome outcome)
 {
     ch->state = CHAN_LEAVING;
+    for (struct list *node = ch->consumers.next; node != &ch->consumers; node = node->next)
+        local_stopping(LIST_ENTRY(node, struct proxy_consumer, node));
     chan_settle_all(ch, outcome);
 }
 

@@ -74,7 +74,7 @@ static size_t place_of(const struct tags *t, uint64_t client)
 
 static bool is_unsettled(const struct tag *tag)
 {
-    return tag->kind == TAG_OURS || tag->kind == TAG_UPSTREAM;
+    return (tag->kind == TAG_OURS || tag->kind == TAG_UPSTREAM) && tag->commit == 0;
 }
 
 struct tag *tags_find(struct tags *t, uint64_t client)
@@ -88,6 +88,14 @@ struct tag *tags_from(struct tags *t, uint64_t client)
 {
     for (size_t i = place_of(t, client); i < t->end; i++)
         if (is_unsettled(&t->v[i]))
+            return &t->v[i];
+    return NULL;
+}
+
+struct tag *tags_of_commit(struct tags *t, uint32_t commit, uint64_t client)
+{
+    for (size_t i = place_of(t, client); i < t->end; i++)
+        if (t->v[i].kind != TAG_GONE && t->v[i].commit == commit)
             return &t->v[i];
     return NULL;
 }

@@ -27,15 +27,19 @@ enum tag_kind {
 
 struct tag {
     enum tag_kind kind;
-    uint64_t client;                 /* as the client knows it */
-    uint64_t id;                     /* ours: the message's; else RabbitMQ's tag */
-    uint64_t token;                  /* ours only */
-    mono_t at;                       /* delivered; returned */
-    double failed_ms;                /* returned: after so long; negative: not known */
-    mono_t due_at;                   /* ours only: its worker keeps it until then; 0: no */
-    bool evented;                    /* ours only: runtimes.h remembers it */
-    bool behind;                     /* ours only: RabbitMQ's own were at the worker before it */
-    bool not_celery;                 /* ours only: as in struct proxy_delivery */
+    uint8_t tx_outcome; /* the enum proxy_outcome that its commit applies */
+    uint64_t client;    /* as the client knows it */
+    uint64_t id;        /* ours: the message's; else RabbitMQ's tag */
+    uint64_t token;     /* ours only */
+    mono_t at;          /* delivered; returned */
+    double failed_ms;   /* returned: after so long; negative: not known */
+    mono_t due_at;      /* ours only: its worker keeps it until then; 0: no */
+    bool evented;       /* ours only: runtimes.h remembers it */
+    bool behind;        /* ours only: RabbitMQ's own were at the worker before it */
+    bool not_celery;    /* ours only: as in struct proxy_delivery */
+    bool nacked;        /* settled by basic.nack */
+    uint32_t
+        commit; /* the number of the commit that will settle it, from 1; 0: the client has not settled it */
     struct flight *flight;           /* ours only: its place in the inferred window, or NULL */
     mono_t ran;                      /* how long its job ran, by that window; negative: not known */
     struct proxy_consumer *consumer; /* NULL: it was asked for by basic.get */
@@ -60,6 +64,8 @@ int tags_append(struct tags *t, const struct tag *new) MUST_CHECK;
 struct tag *tags_find(struct tags *t, uint64_t client);
 /* The oldest one that it may, of those from `client` on; NULL. */
 struct tag *tags_from(struct tags *t, uint64_t client);
+/* The oldest one from `client` on that this commit settles; NULL. */
+struct tag *tags_of_commit(struct tags *t, uint32_t commit, uint64_t client);
 /* Ours becomes TAG_RETURNED. */
 void tags_return(struct tags *t, struct tag *tag);
 /* The oldest of these from `client` on, the newest up to it; NULL. Nothing else is looked at but what is

@@ -2,9 +2,11 @@
 #include "base/err.h"
 #include "io/amqp/codec.h"
 #include "io/proxy/chan.h"
+#include "io/proxy/defer.h"
 #include "io/proxy/frames.h"
-
-#include <stdio.h>
+#include "io/proxy/local.h"
+#include "io/proxy/queue_methods.h"
+#include "io/proxy/tx.h"
 
 /* ---- connection ---- */
 
@@ -41,6 +43,7 @@ static int on_close(struct call *c)
     for (unsigned i = 0; i < c->s->n_channels; i++)
         if (c->s->channels[i] != NULL)
             c->s->channels[i]->deaf = true;
+    defer_end(c->s); /* no other answer will come, and the client's close-ok must get through */
     if (state == SESSION_HANDSHAKE || state == SESSION_OPEN)
         sm_move(&c->s->sm, SESSION_CLOSING);
     return FORWARD;
@@ -67,27 +70,28 @@ static int on_close_ok(struct call *c)
 
 /* ---- channel ---- */
 
-/* The close that RabbitMQ would have sent if it had seen the jobs that wait here. */
-static int tell_not_empty(struct call *c)
+/* Tells the service that workers on the work queue are in trouble, so that it can look at that queue. */
+static void note_lost_work_queue(struct chan *ch)
 {
-    const struct proxy_service *service = &c->s->context->service;
-    char text[256];
-    snprintf(text, sizeof text, "PRECONDITION_FAILED - queue '%.100s' in vhost '%.100s' not empty",
-             service->intake, service->vhost);
-    session_touch(c->s);
-    int r = frames_put_channel_close(&c->s->out[SIDE_CLIENT].bytes, c->ch->number,
-                                     AMQP_PRECONDITION_FAILED, text, AMQP_QUEUE_DELETE_METHOD);
-    return r < 0 ? r : SWALLOW;
+    for (unsigned i = 0; i < ch->n_awaited; i++) {
+        const struct awaited *a = &ch->awaited[ch->awaited_first + i];
+        if (a->reply != REPLY_SYNC && (a->consumer != NULL ? a->consumer->ours : a->ours))
+            ch->session->context->stats.work_queue_losses++;
+    }
 }
 
 static int on_channel_close(struct call *c)
 {
+    uint16_t code = args_u16(&c->a);
     c->ch->deaf = true;
     if (c->ch->state == CHAN_OPEN)
         c->ch->state = CHAN_EVICTED;
-    if (c->ch->delete_refused && args_u16(&c->a) == AMQP_PRECONDITION_FAILED)
-        return tell_not_empty(c);
-    return FORWARD;
+    queue_abandon_request(c->ch);
+    if (code == AMQP_NOT_FOUND)
+        note_lost_work_queue(c->ch);
+    return c->ch->refusal != EVICT_NONE && code == AMQP_PRECONDITION_FAILED
+               ? chan_tell_refusal(c->ch)
+               : FORWARD;
 }
 
 static int on_channel_close_ok(struct call *c)
@@ -107,28 +111,13 @@ static int on_flow_ok(struct call *c)
     return r < 0 ? r : SWALLOW;
 }
 
-/* ---- queues and consumers ---- */
-
-/* The queue is as long as what RabbitMQ has and what waits here. */
-static int on_declare_ok(struct call *c)
-{
-    const struct proxy_service *service = &c->s->context->service;
-    struct text name = args_short(&c->a);
-    char *count = args_take(&c->a, 4);
-    if (c->a.cut || name.n == 0)
-        return FORWARD;
-    if (chan_queue_kind(c->ch, name) == QUEUE_OTHER || service->waiting == NULL)
-        return FORWARD;
-    uint64_t sum = wire_get32(count) + service->waiting(service->ctx);
-    wire_put32(count, sum < UINT32_MAX ? (uint32_t)sum : UINT32_MAX);
-    return FORWARD;
-}
+/* ---- consumers ---- */
 
 static int on_consume_ok(struct call *c)
 {
     struct text tag = args_short(&c->a);
     struct awaited a;
-    if (c->a.cut || !chan_answered(c->ch, false, &a))
+    if (c->a.cut || !chan_answered(c->ch, REPLY_CONSUME, &a))
         return FORWARD;
     chan_consumer_name(a.consumer, tag);
     chan_consumer_start(a.consumer);
@@ -136,9 +125,37 @@ static int on_consume_ok(struct call *c)
     return a.unasked ? SWALLOW : FORWARD;
 }
 
+/* Answers a basic.get from the service, now or in a moment. SWALLOW or ERR_NOMEM. */
+static int answer_get(struct chan *ch, bool no_ack)
+{
+    int r = chan_get(ch, no_ack);
+    session_touch(ch->session);
+    if (r == HB_BROKER_EMPTY && !chan_ask_later(ch, no_ack))
+        r = frames_put_get_empty(&ch->session->out[SIDE_CLIENT].bytes, ch->number);
+    return r < 0 ? r : SWALLOW;
+}
+
+static int answer_local(struct chan *ch, const struct awaited *a)
+{
+    struct proxy_consumer *consumer = a->consumer;
+    int r = 0;
+    if (consumer == NULL)
+        return chan_end_asking(ch) < 0 ? ERR_NOMEM : answer_get(ch, a->no_ack);
+    session_touch(ch->session);
+    if (!a->unasked)
+        r = frames_put_consume_ok(&ch->session->out[SIDE_CLIENT].bytes, ch->number,
+                                  (struct text){consumer->tag, consumer->n_tag});
+    chan_consumer_start(consumer);
+    chan_consumer_release(consumer);
+    return r < 0 ? r : SWALLOW;
+}
+
 static int on_cancel_ok(struct call *c)
 {
     struct text tag = args_short(&c->a);
+    struct awaited a;
+    if (local_is_sync(tag) && chan_answered(c->ch, REPLY_SYNC, &a))
+        return answer_local(c->ch, &a);
     struct proxy_consumer *consumer = c->a.cut ? NULL : chan_consumer_find(c->ch, tag);
     if (consumer == NULL)
         return FORWARD;
@@ -152,8 +169,10 @@ static int on_cancel(struct call *c)
 {
     struct text tag = args_short(&c->a);
     struct proxy_consumer *consumer = c->a.cut ? NULL : chan_consumer_find(c->ch, tag);
-    if (consumer != NULL && consumer->left_at == 0)
-        chan_consumer_cancel(consumer);
+    if (consumer == NULL || consumer->left_at > 0)
+        return FORWARD;
+    c->s->context->stats.work_queue_losses += consumer->ours && !consumer->local;
+    chan_consumer_cancel(consumer);
     return FORWARD;
 }
 
@@ -196,7 +215,7 @@ static int on_get_ok(struct call *c)
         return FORWARD;
     if (chan_end_asking(c->ch) < 0)
         return ERR_NOMEM;
-    bool known = chan_answered(c->ch, true, &a);
+    bool known = chan_answered(c->ch, REPLY_GET, &a);
     return number(c, at, NULL, known && a.no_ack);
 }
 
@@ -209,18 +228,14 @@ static int on_recover_ok(struct call *c)
     return FORWARD;
 }
 
-/* Of the work queue RabbitMQ has none; there may be one here. */
 static int on_get_empty(struct call *c)
 {
     struct awaited a;
     if (chan_end_asking(c->ch) < 0)
         return ERR_NOMEM;
-    if (!chan_answered(c->ch, true, &a) || !a.ours)
+    if (!chan_answered(c->ch, REPLY_GET, &a) || !a.ours)
         return FORWARD;
-    int r = chan_get(c->ch, a.no_ack);
-    if (r < 0)
-        return r;
-    return r == HB_BROKER_EMPTY && !chan_ask_later(c->ch, a.no_ack) ? FORWARD : SWALLOW;
+    return answer_get(c->ch, a.no_ack);
 }
 
 /* The frequent ones first. */
@@ -233,7 +248,10 @@ static const struct handler rows[] = {
     {AMQP_BASIC_RECOVER_OK_METHOD, .handle = on_recover_ok},
     {AMQP_BASIC_CANCEL_OK_METHOD, .always = true, .handle = on_cancel_ok},
     {AMQP_BASIC_CANCEL_METHOD, .handle = on_cancel},
-    {AMQP_QUEUE_DECLARE_OK_METHOD, .handle = on_declare_ok},
+    {AMQP_QUEUE_DECLARE_OK_METHOD, .handle = queue_on_declare_ok},
+    {AMQP_QUEUE_PURGE_OK_METHOD, .handle = queue_on_purge_ok},
+    {AMQP_QUEUE_DELETE_OK_METHOD, .handle = queue_on_delete_ok},
+    {AMQP_TX_COMMIT_OK_METHOD, .handle = tx_on_commit_ok},
     {AMQP_CHANNEL_CLOSE_METHOD, .always = true, .handle = on_channel_close},
     {AMQP_CHANNEL_CLOSE_OK_METHOD, .always = true, .handle = on_channel_close_ok},
     {AMQP_CONNECTION_TUNE_METHOD, .connection = true, .handle = on_tune},

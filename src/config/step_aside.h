@@ -1,0 +1,16 @@
+/*
+ * Some rules of a queue cannot be kept by anyone who holds its jobs. For such a queue `backend: harbinger` steps
+ * aside: the proxy passes the workers that name it straight to RabbitMQ. Pure.
+ */
+#ifndef HARBINGER_CONFIG_STEP_ASIDE_H
+#define HARBINGER_CONFIG_STEP_ASIDE_H
+
+#include "io/amqp/queue_facts.h"
+
+/* Why Harbinger steps aside for the queue, as a clause such as "it is a stream", or NULL if it does not. */
+const char *queue_step_aside_reason(const struct queue_facts *facts, struct server_version v);
+
+/* With a smaller delivery limit, a restart or two could drop a job that no worker has seen. */
+enum { LEAST_DELIVERY_LIMIT = 3 };
+
+#endif

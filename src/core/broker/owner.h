@@ -1,0 +1,30 @@
+/* What the daemon needs from the broker beyond its public interface, in order to keep the rules of the queue that
+ * owns the messages. */
+#ifndef HARBINGER_CORE_BROKER_OWNER_H
+#define HARBINGER_CORE_BROKER_OWNER_H
+
+#include <harbinger/broker.h>
+
+/* As hb_broker_submit. A message of a higher rank is served before all of lower ranks. */
+int broker_submit_ranked(struct hb_broker *b, const struct hb_submission *s, uint8_t rank,
+                         int64_t now, uint64_t *id, struct hb_message **message);
+/* See policy_ranks_options.longest_run. Call it before the first rank above 0 is submitted. */
+void broker_limit_rank_runs(struct hb_broker *b, unsigned longest_run);
+
+/* The owner of a delivery that is in flight, or NULL. */
+void *broker_owner_of(struct hb_broker *b, const struct hb_settlement *s);
+
+/* What becomes of a message that comes back from a consumer. */
+struct broker_retry {
+    uint32_t failures; /* its failed attempts from now on */
+    bool dies;         /* it has no attempt left; only after a failure */
+    bool keeps_place;  /* after a failure, it goes where it was and not where the policy puts it */
+    bool held;         /* as by hb_broker_hold */
+};
+
+/* Decides for messages with an owner, in place of max_attempts. `failed` is false if the delivery was merely
+ * returned. The function must not call the broker. */
+typedef struct broker_retry broker_judge(void *ctx, void *owner, bool failed);
+void broker_set_judge(struct hb_broker *b, broker_judge *judge, void *ctx);
+
+#endif

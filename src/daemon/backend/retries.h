@@ -1,0 +1,53 @@
+/*
+ * Decides what becomes of a job that a worker gives back, for `backend: harbinger`. The module is pure.
+ *
+ * A queue's delivery limit is applied as RabbitMQ applies it. Without one, a job is parked after a few failed
+ * attempts, so that it cannot block the workers for ever. But when the workers' database is down, every job fails,
+ * and none of them is to blame. So a failure counts only if it says something about the job:
+ *
+ *   - The jobs that have failed since the latest success are the *streak*.
+ *   - Before a job of the streak gets its last attempt, it is *deferred*: the other waiting jobs go first.
+ *   - A streak of OUTAGE_JOBS jobs is an outage. Its failures are forgiven, and further ones do not count. Each
+ *     failed job is deferred, so all jobs are tried in turn.
+ *   - A failure always counts if another job has succeeded since this job's previous failure. So any number of
+ *     poison jobs is parked in the end, as long as some jobs succeed.
+ */
+#ifndef HARBINGER_DAEMON_BACKEND_RETRIES_H
+#define HARBINGER_DAEMON_BACKEND_RETRIES_H
+
+#include "core/broker/owner.h"
+#include "daemon/intake/delivery.h"
+
+enum { OUTAGE_JOBS = 5 };
+
+struct retry_rules {
+    uint32_t max_attempts; /* 0: no limit */
+    bool spares_outages;
+    bool has_delivery_limit; /* it takes the place of max_attempts */
+    uint32_t delivery_limit;
+    bool limit_is_assumed; /* a policy may set another one */
+    bool in_order;         /* shadow mode: a job keeps its place, and every return counts */
+};
+
+struct retries {
+    struct list
+        streak; /* struct delivery, by its `link`; the jobs of the streak and the exhausted ones */
+    uint32_t n_failing; /* the length of the streak, with the jobs that have ended since */
+    bool has_deferred, has_exhausted; /* `streak` may have such jobs */
+};
+
+void retries_init(struct retries *r);
+bool retries_is_outage(const struct retries *r);
+
+/* Updates the job's counts, and may move it from its list to r->streak. A job that has exceeded the delivery limit
+ * is held and marked `exhausted`, and the caller must end it. */
+struct broker_retry retries_judge(struct retries *r, const struct retry_rules *rules,
+                                  struct delivery *d, bool failed);
+
+/* A job has succeeded. The jobs of the streak move to `to`. Release the deferred ones first. */
+void retries_end_streak(struct retries *r, struct list *to);
+
+/* The job leaves the backend. */
+void retries_forget(struct delivery *d);
+
+#endif

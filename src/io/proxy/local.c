@@ -1,0 +1,177 @@
+#include "io/proxy/local.h"
+
+#include "base/err.h"
+#include "base/hash.h"
+#include "io/amqp/header.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#define SYNC_TAG "amq.harbinger.sync"
+
+enum { MOST_ARGUMENT_BYTES = 1024 };
+
+/* ---- requests ---- */
+
+bool local_accepts(struct text arguments)
+{
+    struct header h;
+    if (arguments.n > MOST_ARGUMENT_BYTES)
+        return false;
+    for (size_t at = 0; header_next(arguments, true, &at, &h) == 0;)
+        if (text_equal(h.name, text_of("x-priority")) && strchr("bBsuIil", h.type) == NULL)
+            return false;
+    return true;
+}
+
+int local_register(struct proxy_consumer *c, const struct frames_consume *request)
+{
+    struct proxy_context *w = c->chan->session->context;
+    c->exclusive = (request->bits & CONSUME_EXCLUSIVE) != 0;
+    list_push_back(&w->of_intake, &c->of_intake);
+    if (request->arguments.n == 0)
+        return 0;
+    return buf_append(&c->arguments, request->arguments.p, request->arguments.n);
+}
+
+bool local_is_excluded(const struct proxy_context *w, const struct frames_consume *request)
+{
+    bool wants_all = (request->bits & CONSUME_EXCLUSIVE) != 0;
+    bool conflicts = w->n_exclusive > 0 || (wants_all && w->n_local + w->stats.consumers > 0);
+    return conflicts && !proxy_context_intake(w).ignores_exclusive;
+}
+
+static void set_local(struct proxy_consumer *c, bool local)
+{
+    struct proxy_context *w = c->chan->session->context;
+    if (c->local == local)
+        return;
+    c->local = local;
+    w->n_local += local ? 1 : -1u;
+    if (c->exclusive)
+        w->n_exclusive += local ? 1 : -1u;
+}
+
+void local_stopping(struct proxy_consumer *c)
+{
+    set_local(c, false);
+}
+
+static int send_sync(struct chan *ch, const struct awaited *a)
+{
+    int r = chan_await(ch, a);
+    if (r == 0)
+        r = frames_put_cancel(&ch->session->out[SIDE_UPSTREAM].bytes, ch->number, text_of(SYNC_TAG),
+                              false);
+    session_touch(ch->session);
+    return r < 0 ? r : SWALLOW;
+}
+
+/* The tag has the form and the length of RabbitMQ's. */
+static void invent_tag(struct proxy_consumer *c)
+{
+    const uint64_t *seed = c->chan->session->context->options.seed;
+    uint64_t random =
+        hash_bytes(&(struct hash_seed){seed[1], seed[0]}, &c->number, sizeof c->number);
+    char tag[40];
+    snprintf(tag, sizeof tag, "amq.ctag-%016" PRIx64 "%06" PRIx64, random, c->number & 0xffffff);
+    chan_consumer_name(c, text_of(tag));
+}
+
+int local_consume(struct proxy_consumer *c, bool unasked)
+{
+    c->ours = true;
+    set_local(c, true);
+    if (c->n_tag == 0)
+        invent_tag(c);
+    return send_sync(c->chan,
+                     &(struct awaited){.reply = REPLY_SYNC, .consumer = c, .unasked = unasked});
+}
+
+int local_get(struct chan *ch, bool no_ack)
+{
+    return send_sync(ch, &(struct awaited){.reply = REPLY_SYNC, .ours = true, .no_ack = no_ack});
+}
+
+bool local_is_sync(struct text consumer_tag)
+{
+    return text_equal(consumer_tag, text_of(SYNC_TAG));
+}
+
+/* ---- changes from the service's side; what cannot be sent now is tried again at the next review ---- */
+
+static bool can_send(const struct proxy_consumer *c, enum side to)
+{
+    const struct chan *ch = c->chan;
+    return !c->awaited && ch->state == CHAN_OPEN && session_state(ch->session) == SESSION_OPEN &&
+           !content_is_under_way(&ch->content[to == SIDE_CLIENT ? SIDE_UPSTREAM : SIDE_CLIENT]);
+}
+
+static int put_cancel(struct proxy_consumer *c, enum side to)
+{
+    struct session *s = c->chan->session;
+    session_touch(s);
+    return frames_put_cancel(&s->out[to].bytes, c->chan->number, (struct text){c->tag, c->n_tag},
+                             true);
+}
+
+/* If the client has cancelled meanwhile, the answer to that ends the consumer. */
+static void tell_cancelled(struct proxy_consumer *c)
+{
+    if (c->left_at > 0 || !can_send(c, SIDE_CLIENT))
+        return;
+    if (c->chan->session->hears_cancel && put_cancel(c, SIDE_CLIENT) < 0)
+        return;
+    c->owes_cancel = false;
+    chan_consumer_cancel(c);
+}
+
+static void make_real(struct proxy_consumer *c)
+{
+    struct session *s = c->chan->session;
+    struct frames_consume request = {.queue = text_of(s->context->service.intake),
+                                     .tag = {c->tag, c->n_tag},
+                                     .bits = CONSUME_NOWAIT | (c->no_ack ? CONSUME_NO_ACK : 0) |
+                                             (c->exclusive ? CONSUME_EXCLUSIVE : 0),
+                                     .arguments = {c->arguments.p, c->arguments.n}};
+    if (frames_put_consume(&s->out[SIDE_UPSTREAM].bytes, c->chan->number, &request) < 0)
+        return;
+    session_touch(s);
+    set_local(c, false);
+    chan_consumer_set_ours(c, false);
+}
+
+/* RabbitMQ has accepted the real consumer, so no probe is needed. */
+static void make_local(struct proxy_consumer *c)
+{
+    if (put_cancel(c, SIDE_UPSTREAM) < 0)
+        return;
+    set_local(c, true);
+    chan_consumer_set_ours(c, true);
+}
+
+void local_review(struct proxy_context *w)
+{
+    bool passes = proxy_context_intake(w).passes;
+    for (struct list *node = w->of_intake.next, *next; node != &w->of_intake; node = next) {
+        struct proxy_consumer *c = LIST_ENTRY(node, struct proxy_consumer, of_intake);
+        next = node->next;
+        if (c->owes_cancel && !c->over)
+            tell_cancelled(c);
+        else if (c->active && c->local == passes && !w->shut && can_send(c, SIDE_UPSTREAM))
+            (passes ? make_real : make_local)(c);
+    }
+}
+
+void local_cancel_all(struct proxy_context *w)
+{
+    for (struct list *node = w->of_intake.next; node != &w->of_intake; node = node->next) {
+        struct proxy_consumer *c = LIST_ENTRY(node, struct proxy_consumer, of_intake);
+        if (c->local) {
+            c->owes_cancel = true;
+            chan_consumer_stop(c);
+        }
+    }
+    local_review(w);
+}

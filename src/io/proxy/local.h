@@ -1,0 +1,37 @@
+/*
+ * A *local* consumer is a consumer of the intake that exists only in the proxy. A real one would compete with
+ * Harbinger for the queue's messages, and one on another queue would depend on that queue's permissions and node.
+ *
+ * After the probe (probe.h), the proxy sends RabbitMQ a *sync* in place of the client's basic.consume or basic.get.
+ * The sync cancels a consumer tag that does not exist. RabbitMQ answers it in order with the channel's other requests,
+ * and the proxy turns that answer into the client's. The client's own basic.cancel can simply be forwarded.
+ *
+ * While the service passes the intake through, its consumers are real ones. They are moved from one form to the
+ * other without the client noticing.
+ */
+#ifndef HARBINGER_IO_PROXY_LOCAL_H
+#define HARBINGER_IO_PROXY_LOCAL_H
+
+#include "io/proxy/chan.h"
+#include "io/proxy/frames.h"
+
+/* Whether the proxy can keep a consumer with these arguments. RabbitMQ is left to judge the others. */
+bool local_accepts(struct text arguments);
+
+/* Makes a new consumer of the intake movable. 0 or ERR_NOMEM. */
+int local_register(struct proxy_consumer *c, const struct frames_consume *request) MUST_CHECK;
+/* Whether RabbitMQ would refuse the request because of an exclusive consumer. */
+bool local_is_excluded(const struct proxy_context *w, const struct frames_consume *request);
+/* Starts a registered consumer as a local one, or a basic.get. SWALLOW, or negative as a handler. */
+int local_consume(struct proxy_consumer *c, bool unasked) MUST_CHECK;
+int local_get(struct chan *ch, bool no_ack) MUST_CHECK;
+bool local_is_sync(struct text consumer_tag);
+/* Call it before a consumer is stopped. */
+void local_stopping(struct proxy_consumer *c);
+
+/* Cancels all local consumers, as RabbitMQ does when their queue is deleted. */
+void local_cancel_all(struct proxy_context *w);
+/* Moves consumers to the form that the service wants, and sends the cancels that had to wait. */
+void local_review(struct proxy_context *w);
+
+#endif

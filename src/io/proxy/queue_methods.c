@@ -1,0 +1,182 @@
+#include "io/proxy/queue_methods.h"
+
+#include "base/err.h"
+#include "io/proxy/defer.h"
+#include "io/proxy/frames.h"
+
+/* Jobs that RabbitMQ had delivered just before a purge may still be on their way to Harbinger. The client gets its
+ * answer when they have had this time to arrive. */
+#define PURGE_GRACE (50 * MONO_MS)
+
+static uint32_t clamped(uint64_t n)
+{
+    return n < UINT32_MAX ? (uint32_t)n : UINT32_MAX;
+}
+
+static uint64_t n_waiting(const struct proxy_service *service)
+{
+    return service->waiting != NULL ? service->waiting(service->ctx) : 0;
+}
+
+/* ---- declare ---- */
+
+/* The client may go on before the answer. A declaration without a name makes a new queue. */
+int queue_on_declare(struct call *c)
+{
+    args_u16(&c->a);
+    struct text name = args_short(&c->a);
+    if (!c->a.cut)
+        c->ch->declared = name.n > 0 ? chan_queue_kind(c->ch, name) : QUEUE_OTHER;
+    return FORWARD;
+}
+
+int queue_on_declare_ok(struct call *c)
+{
+    const struct proxy_context *w = c->s->context;
+    struct text name = args_short(&c->a);
+    char *messages = args_take(&c->a, 4), *consumers = args_take(&c->a, 4);
+    enum queue_kind kind = c->a.cut || name.n == 0 ? QUEUE_OTHER : chan_queue_kind(c->ch, name);
+    if (kind != QUEUE_OTHER)
+        wire_put32(messages, clamped(wire_get32(messages) + n_waiting(&w->service)));
+    if (kind == QUEUE_INTAKE) {
+        uint32_t all = wire_get32(consumers), own = proxy_context_intake(w).own_consumers;
+        wire_put32(consumers, clamped((uint64_t)(all > own ? all - own : 0) + w->n_local));
+    }
+    return FORWARD;
+}
+
+/* ---- requests whose answers the proxy acts on ----
+ *
+ * Only RabbitMQ's answer shows that the client had the permission. The channel's later frames wait, and earlier
+ * requests of the same kind are counted, so the last answer is the right one. */
+
+/* Makes RabbitMQ answer, even if the client has asked for no answer. */
+static int await_answer(struct call *c, enum queue_request what, char *bits, int nowait)
+{
+    if (!defer_is_free(c->s))
+        return defer_frame(c->s, c->f);
+    c->ch->request = what;
+    c->ch->request_is_quiet = (*bits & nowait) != 0;
+    c->ch->request_count = 0;
+    c->ch->n_requests[what]++;
+    *bits = (char)(*bits & ~nowait);
+    defer_begin(c->ch);
+    return FORWARD;
+}
+
+static int let_pass(struct call *c, enum queue_request what, bool nowait)
+{
+    c->ch->n_requests[what] += !nowait;
+    return FORWARD;
+}
+
+static bool is_awaited_answer(struct chan *ch, enum queue_request what)
+{
+    return ch->n_requests[what] > 0 && --ch->n_requests[what] == 0 && ch->request == what;
+}
+
+void queue_abandon_request(struct chan *ch)
+{
+    if (ch->request == REQUEST_NONE)
+        return;
+    ch->request = REQUEST_NONE;
+    list_remove(&ch->purging);
+    defer_end(ch->session);
+}
+
+/* ---- purge ---- */
+
+int queue_on_purge(struct call *c)
+{
+    enum { NOWAIT = 1 };
+    args_u16(&c->a);
+    struct text name = args_short(&c->a);
+    char *bits = args_take(&c->a, 1);
+    if (c->a.cut || c->ch->state != CHAN_OPEN)
+        return FORWARD;
+    if (chan_queue_kind(c->ch, name) == QUEUE_OTHER || c->s->context->service.purge == NULL)
+        return let_pass(c, REQUEST_PURGE, (*bits & NOWAIT) != 0);
+    return await_answer(c, REQUEST_PURGE, bits, NOWAIT);
+}
+
+/* A client that has not waited for the answer may be publishing again by now, so it gets no grace. */
+int queue_on_purge_ok(struct call *c)
+{
+    struct proxy_context *w = c->s->context;
+    struct chan *ch = c->ch;
+    uint32_t count = args_u32(&c->a);
+    if (!is_awaited_answer(ch, REQUEST_PURGE))
+        return FORWARD;
+    ch->request_count = count + w->service.purge(w->service.ctx);
+    if (ch->request_is_quiet) {
+        queue_abandon_request(ch);
+    } else {
+        ch->purge_ends_at = w->now + PURGE_GRACE;
+        list_push_back(&w->purging, &ch->purging);
+    }
+    return SWALLOW;
+}
+
+static bool answer_purge(struct chan *ch)
+{
+    struct session *s = ch->session;
+    const struct proxy_service *service = &s->context->service;
+    if (content_is_under_way(&ch->content[SIDE_UPSTREAM]))
+        return false;
+    ch->request_count += service->purge(service->ctx);
+    return session_state(s) != SESSION_OPEN ||
+           frames_put_purge_ok(&s->out[SIDE_CLIENT].bytes, ch->number,
+                               clamped(ch->request_count)) == 0;
+}
+
+mono_t proxy_context_end_purges(struct proxy_context *w)
+{
+    struct list *node;
+    while ((node = list_first(&w->purging)) != NULL) {
+        struct chan *ch = LIST_ENTRY(node, struct chan, purging);
+        if (ch->purge_ends_at > w->now)
+            return ch->purge_ends_at;
+        if (!answer_purge(ch))
+            return w->now + PURGE_GRACE;
+        queue_abandon_request(ch);
+    }
+    return MONO_NEVER;
+}
+
+/* ---- delete ---- */
+
+int queue_on_delete(struct call *c)
+{
+    enum { IF_UNUSED = 1, IF_EMPTY = 2, NOWAIT = 4 };
+    const struct proxy_context *w = c->s->context;
+    args_u16(&c->a);
+    struct text name = args_short(&c->a);
+    char *bits = args_take(&c->a, 1);
+    if (c->a.cut || c->ch->state != CHAN_OPEN)
+        return FORWARD;
+    if (chan_queue_kind(c->ch, name) != QUEUE_INTAKE)
+        return let_pass(c, REQUEST_DELETE, (*bits & NOWAIT) != 0);
+    uint64_t waiting = n_waiting(&w->service);
+    if ((*bits & IF_EMPTY) != 0 && waiting > 0)
+        return chan_refuse(c->ch, EVICT_NOT_EMPTY);
+    if ((*bits & IF_UNUSED) != 0 && w->n_local > 0)
+        return chan_refuse(c->ch, EVICT_IN_USE);
+    int r = await_answer(c, REQUEST_DELETE, bits, NOWAIT);
+    if (r == FORWARD)
+        c->ch->request_count = waiting;
+    return r;
+}
+
+int queue_on_delete_ok(struct call *c)
+{
+    const struct proxy_service *service = &c->s->context->service;
+    char *count = args_take(&c->a, 4);
+    if (!is_awaited_answer(c->ch, REQUEST_DELETE))
+        return FORWARD;
+    if (!c->a.cut)
+        wire_put32(count, clamped(wire_get32(count) + c->ch->request_count));
+    queue_abandon_request(c->ch);
+    if (service->deleted != NULL)
+        service->deleted(service->ctx);
+    return c->ch->request_is_quiet ? SWALLOW : FORWARD;
+}

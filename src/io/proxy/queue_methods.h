@@ -1,0 +1,18 @@
+/* The methods of class `queue`. RabbitMQ does not see the jobs that wait in Harbinger or the local consumers, so
+ * the proxy adds them to its answers and decisions. Each function is a handler (chan.h). */
+#ifndef HARBINGER_IO_PROXY_QUEUE_METHODS_H
+#define HARBINGER_IO_PROXY_QUEUE_METHODS_H
+
+#include "io/proxy/chan.h"
+
+int queue_on_declare(struct call *c);
+int queue_on_declare_ok(struct call *c);
+int queue_on_purge(struct call *c);
+int queue_on_purge_ok(struct call *c);
+int queue_on_delete(struct call *c);
+int queue_on_delete_ok(struct call *c);
+
+/* The channel ends, so the answer to its purge or delete will not be sent. */
+void queue_abandon_request(struct chan *ch);
+
+#endif
