@@ -1,11 +1,11 @@
 harbinger_cli = executable('harbinger',
   'commands.c', 'completion.c', 'main.c',
-  'common/args.c', 'common/grpc.c', 'common/http_get.c', 'common/management.c', 'common/rabbit.c', 'common/text.c',
+  'common/args.c', 'common/grpc.c', 'common/http_get.c', 'common/rabbit.c', 'common/text.c',
   'lab/lab.c', 'lab/lab_judge.c', 'lab/lab_print.c', 'lab/lab_programs.c', 'lab/lab_save.c', 'lab/replay.c',
   'lab/simulate.c', 'lab/simulate_input.c', 'lab/simulate_print.c', 'lab/trace.c', 'lab/trace_convert.c',
   'lab/trace_generate.c', 'lab/trace_info.c',
-  'ops/check.c', 'ops/check_queue.c', 'ops/check_rabbit.c', 'ops/dlq.c', 'ops/drain.c', 'ops/keys.c',
+  'ops/check.c', 'ops/dlq.c', 'ops/drain.c', 'ops/keys.c',
   'ops/keys_export.c', 'ops/parked.c', 'ops/parked_copy.c', 'ops/parked_guard.c', 'ops/parked_redrive.c',
   'ops/parked_rotate.c', 'ops/parked_show.c', 'ops/screen.c', 'ops/sender.c', 'ops/status.c', 'ops/top.c',
   'ops/purge.c', 'ops/why.c',
-  dependencies: [client_dep, config_dep, experiment_dep, http_dep], install: true)
+  dependencies: [checks_dep, client_dep, config_dep, experiment_dep, http_dep], install: true)

@@ -1,6 +1,6 @@
-daemon_uses = [config_dep, http_dep, proxy_dep, rpc_dep]
+daemon_uses = [checks_dep, config_dep, http_dep, proxy_dep, rpc_dep]
 daemon_lib = static_library('daemon',
-  'advice.c', 'daemon.c', 'logfile.c', 'queue.c', 'reload.c', 'vhost.c',
+  'advice.c', 'daemon.c', 'logfile.c', 'queue.c', 'queue_check.c', 'reload.c', 'vhost.c',
   'admin/keys.c', 'admin/routes.c', 'admin/stats_collect.c', 'admin/stats_parts.c', 'admin/stats_table.c',
   'admin/stats_write.c',
   'backend/backends.c', 'backend/embedded.c', 'backend/embedded_prefetch.c', 'backend/parking.c',

@@ -1,94 +1,30 @@
 #include "cli/common/http_get.h"
 
 #include "cli/common/cli.h"
-#include "io/net/hostport.h"
+#include "io/http/client.h"
 
-#include <event2/buffer.h>
-#include <event2/bufferevent_ssl.h>
 #include <event2/event.h>
-#include <event2/http.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #define DEFAULT_ADDRESS "127.0.0.1:9690"
+#define ANSWER_FOR      (10 * MONO_S)
 
-enum { TIMEOUT_S = 10 };
-
-static void on_answer(struct evhttp_request *r, void *ctx)
+static void on_answer(void *ctx, const struct http_answer *a)
 {
-    struct http_answer *a = ctx;
-    if (r == NULL || evhttp_request_get_response_code(r) == 0)
-        return;
-    struct evbuffer *body = evhttp_request_get_input_buffer(r);
-    size_t n = evbuffer_get_length(body);
-    const char *text = (const char *)evbuffer_pullup(body, -1);
-    a->status = evhttp_request_get_response_code(r);
-    if (text != NULL)
-        a->body = json_loadb(text, n, 0, NULL);
+    struct http_answer *out = ctx;
+    *out = *a;
 }
 
-/* Copies the host of `address` and returns its port, or 0 if libevent cannot be given the address. */
-static unsigned short endpoint_of(const char *address, char host[256])
+/* Waits for the answer. Returns false if the address is not HOST:PORT, or memory is short. */
+static bool ask(const char *address, const char *path, struct http_answer *out)
 {
-    struct hostport parts;
-    if (!hostport_split(address, &parts))
-        return 0;
-    size_t written = parts.host.n + (parts.bracketed ? 2 : 0);
-    int port = atoi(parts.port);
-    if (written == 0 || written >= 256 || port < 1 || port > 65535)
-        return 0;
-    snprintf(host, 256, "%.*s", (int)parts.host.n, parts.host.p);
-    return (unsigned short)port;
-}
-
-/* TLS under the question; NULL: in the clear, where libevent makes its own, or no memory. */
-static struct bufferevent *secure(const struct http_question *q, struct event_base *base,
-                                  const char *host, struct http_answer *out)
-{
-    SSL *ssl = q->tls != NULL ? tls_connect(q->tls, host, &out->peer) : NULL;
-    return ssl != NULL ? bufferevent_openssl_socket_new(base, -1, ssl, BUFFEREVENT_SSL_CONNECTING,
-                                                        BEV_OPT_CLOSE_ON_FREE)
-                       : NULL;
-}
-
-static bool send_request(struct evhttp_connection *c, const struct http_question *q,
-                         struct http_answer *out)
-{
-    struct evhttp_request *r = evhttp_request_new(on_answer, out);
-    if (r == NULL)
-        return false;
-    struct evkeyvalq *headers = evhttp_request_get_output_headers(r);
-    evhttp_connection_set_timeout(c, TIMEOUT_S);
-    evhttp_add_header(headers, "Host", q->address);
-    evhttp_add_header(headers, "Connection", "close");
-    if (q->authorization != NULL)
-        evhttp_add_header(headers, "Authorization", q->authorization);
-    return evhttp_make_request(c, r, EVHTTP_REQ_GET, q->path) == 0;
-}
-
-static bool ask_on(struct event_base *base, const struct http_question *q, struct http_answer *out)
-{
-    char host[256];
-    unsigned short port = endpoint_of(q->address, host);
-    struct bufferevent *io = port != 0 ? secure(q, base, host, out) : NULL;
-    if (port == 0 || (q->tls != NULL && io == NULL))
-        return false;
-    struct evhttp_connection *c =
-        evhttp_connection_base_bufferevent_new(base, NULL, io, host, port);
-    bool sent = c != NULL && send_request(c, q, out) && event_base_dispatch(base) >= 0;
-    if (io != NULL && sent && out->status == 0)
-        tls_explain(&out->peer, bufferevent_get_openssl_error(io), out->why);
-    if (c != NULL)
-        evhttp_connection_free(c);
-    return sent;
-}
-
-bool http_ask(const struct http_question *q, struct http_answer *out)
-{
+    struct http_question q = {.address = address, .path = path, .timeout = ANSWER_FOR};
+    struct http_request *request = NULL;
     struct event_base *base = event_base_new();
     *out = (struct http_answer){0};
-    bool sent = base != NULL && ask_on(base, q, out);
+    bool sent = base != NULL && http_request_new(base, &q, on_answer, out, &request) == 0 &&
+                event_base_dispatch(base) >= 0;
+    http_request_free(request);
     if (base != NULL)
         event_base_free(base);
     return sent;
@@ -105,7 +41,7 @@ json_t *http_try(const char *address, const char *path, int *code, struct err *e
     const char *said;
     struct http_answer a;
     *code = CLI_FAILED;
-    if (!http_ask(&(struct http_question){.address = address, .path = path}, &a)) {
+    if (!ask(address, path, &a)) {
         *code = CLI_USAGE;
         err_set(e, ERR_INVALID, "--http: '%s' is not of the form HOST:PORT", address);
     } else if (a.status == 0) {

@@ -1,10 +1,9 @@
-/* Questions over HTTP: to a running harbingerd, and to RabbitMQ's management API. */
+/* Questions to a running harbingerd over HTTP. */
 #ifndef HARBINGER_CLI_COMMON_HTTP_GET_H
 #define HARBINGER_CLI_COMMON_HTTP_GET_H
 
-#include "base/compiler.h"
+#include "base/err.h"
 #include "cli/common/args.h"
-#include "io/net/tls.h"
 
 #include <jansson.h>
 
@@ -13,22 +12,6 @@
     {                                                                                       \
         "http", "HOST:PORT", "harbingerd's http.listen [HARBINGER_HTTP, or 127.0.0.1:9690]" \
     }
-
-struct http_answer {
-    int status;   /* 0: there was none */
-    json_t *body; /* NULL: none, or no JSON */
-    struct tls_peer peer;
-    char why[TLS_WHY]; /* there was none because of TLS; "" = not so */
-};
-
-struct http_question {
-    const char *address, *path;   /* HOST:PORT */
-    const char *authorization;    /* the header's value; NULL: none */
-    const struct tls_caller *tls; /* NULL: in the clear */
-};
-
-/* GETs it and waits for the answer, 10 s at most. False when the address is none, or memory is short. */
-bool http_ask(const struct http_question *q, struct http_answer *out) MUST_CHECK;
 
 /* HOST:PORT of harbingerd. */
 const char *http_address_of(const struct args *w);

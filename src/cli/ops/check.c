@@ -1,116 +1,143 @@
-#include "cli/ops/check.h"
-#include "cli/ops/commands.h"
-
+/* harbinger check: asks RabbitMQ as the configuration has it, and prints the verdict (docs/check.md). */
+#include "check/judge.h"
+#include "check/inquiry.h"
 #include "cli/common/cli.h"
 #include "cli/common/rabbit.h"
+#include "cli/ops/commands.h"
 #include "io/http/json.h"
 
-#include <stdarg.h>
 #include <string.h>
+
+#define ANSWER_FOR (180 * MONO_S) /* for all questions; each has its own limit */
 
 const struct command_option cli_check_options[] = {
     RABBIT_OPTIONS,
-    {"json", NULL, "one JSON object: findings, not_checked"},
+    {"json", NULL, "one JSON object: findings, not_checked, rules"},
     {0},
 };
 
-static void append(json_t *to, const char *a, const char *a_text, const char *b, const char *b_text,
-                   const char *fix)
+/* ---- asking ---- */
+
+struct outcome {
+    bool done, lost;
+};
+
+static void on_done(void *ctx, bool lost)
 {
-    json_t *one = json_object();
-    json_object_set_new(one, a, text_json(a_text));
-    json_object_set_new(one, b, text_json(b_text));
-    if (fix != NULL)
-        json_object_set_new(one, "fix", json_string(fix));
-    json_array_append_new(to, one);
+    struct outcome *outcome = ctx;
+    *outcome = (struct outcome){true, lost};
 }
 
-void check_found(struct check *c, const char *where, const char *fix, const char *what, ...)
+static bool collect(struct rabbit *r, struct evidence *e)
 {
-    char text[700];
-    va_list ap;
-    va_start(ap, what);
-    vsnprintf(text, sizeof text, what, ap);
-    va_end(ap);
-    append(c->findings, "where", where, "what", text, fix);
+    struct outcome outcome = {0};
+    struct inquiry *inquiry = NULL;
+    struct inquiry_job job = {.link = r->link,
+                             .evidence = e,
+                             .topology = true,
+                             .trials = INQUIRY_ALL_TRIALS,
+                             .done = on_done,
+                             .ctx = &outcome};
+    bool done = management_new(r->base, r->conf, &job.management) == 0 &&
+                inquiry_run(&job, &inquiry) == 0 && rabbit_run(r, &outcome.done, ANSWER_FOR);
+    inquiry_free(inquiry);
+    management_free(job.management);
+    return done && !outcome.lost;
 }
 
-void check_unseen(struct check *c, const char *what, const char *why)
+static void check(const struct conf *c, struct verdict *v)
 {
-    append(c->unseen, "what", what, "why", why, NULL);
+    struct rabbit r;
+    struct evidence e;
+    evidence_init(&e, c);
+    if (rabbit_open(&r, c) == 0 && collect(&r, &e))
+        judge(&e, v);
+    else if (r.why.code == ERR_REFUSED)
+        verdict_found(v, "RabbitMQ",
+                      "put the user, password and virtual host that RabbitMQ has into amqp.uri (and "
+                      "amqp.password_file)",
+                      "%s", r.why.msg);
+    else
+        verdict_unseen(v, "RabbitMQ", r.why.code != 0 ? r.why.msg : "it did not answer");
+    rabbit_close(&r);
+    evidence_fini(&e);
 }
 
-static void print_word(const json_t *of, const char *before, const char *member)
-{
-    const char *text = json_string_value(json_object_get(of, member));
-    if (text == NULL || text[0] == '\0')
-        return;
-    fputs(before, stdout);
-    cli_print_text(text, strlen(text), SIZE_MAX);
-}
+/* ---- printing ---- */
 
-static void print(const struct check *c, const char *configuration)
+/* One member of an entry, and the words before it. */
+struct column {
+    const char *before, *member;
+};
+
+static void print_entries(const json_t *entries, const struct column columns[3])
 {
-    size_t i;
-    const json_t *one;
-    json_array_foreach(c->findings, i, one)
-    {
-        print_word(one, "", "where");
-        print_word(one, ": ", "what");
-        print_word(one, "; fix: ", "fix");
+    for (size_t i = 0; i < json_array_size(entries); i++) {
+        for (const struct column *c = columns; c < columns + 3 && c->member != NULL; c++) {
+            const char *text =
+                json_string_value(json_object_get(json_array_get(entries, i), c->member));
+            if (text == NULL || text[0] == '\0')
+                continue;
+            fputs(c->before, stdout);
+            cli_print_text(text, strlen(text), SIZE_MAX);
+        }
         puts("");
     }
-    json_array_foreach(c->unseen, i, one)
-    {
-        print_word(one, "not checked: ", "what");
-        print_word(one, ": ", "why");
-        puts("");
-    }
-    if (json_array_size(c->findings) == 0)
-        printf("%s: nothing wrong found%s\n", configuration,
-               json_array_size(c->unseen) > 0 ? " in what was checked" : "");
 }
 
-static void print_json(const struct check *c, const char *configuration)
+static void print(const struct verdict *v, const char *configuration)
 {
-    json_t *all = json_pack("{s:o, s:O, s:O}", "configuration", text_json(configuration),
-                            "findings", c->findings, "not_checked", c->unseen);
+    static const struct column finding[3] = {{"", "where"}, {": ", "what"}, {"; fix: ", "fix"}};
+    static const struct column unseen[3] = {{"not checked: ", "what"}, {": ", "why"}};
+    static const struct column rule[3] = {{"rule: ", "rule"}, {": ", "state"}, {": ", "detail"}};
+    print_entries(v->findings, finding);
+    print_entries(v->unseen, unseen);
+    print_entries(v->rules, rule);
+    if (!verdict_is_complete(v))
+        printf("%s: the check is incomplete, and what was not checked can lose jobs\n",
+               configuration);
+    else if (json_array_size(v->findings) == 0)
+        printf("%s: nothing wrong found\n", configuration);
+}
+
+static void print_json(const struct verdict *v, const char *configuration)
+{
+    json_t *all = json_pack("{s:o}", "configuration", text_json(configuration));
+    json_t *members = verdict_json(v);
+    json_object_update(all, members);
     json_dumpf(all, stdout, JSON_INDENT(2));
     puts("");
+    json_decref(members);
     json_decref(all);
-}
-
-/* "FILE:3:5: what is wrong" as a finding of its own. */
-static void take_errors(struct check *c, const struct conf_errors *errors)
-{
-    for (size_t i = 0; i < errors->n && i < CONF_MAX_ERRORS; i++)
-        check_found(c, "configuration", "", "%s", errors->line[i]);
 }
 
 int cli_check(struct args *w)
 {
-    struct check c = {0};
+    struct conf conf;
     struct conf_errors errors = {0};
+    struct verdict v;
     const char *configuration = conf_find(args_text(w, "config", NULL), CONF_USUAL_PATH);
     if (w->n_operands > 0)
         return args_usage(w, "unexpected argument '%s'", w->operands[0]);
     if (configuration == NULL)
         configuration = "built-in defaults";
-    c.findings = json_array();
-    c.unseen = json_array();
-    if (rabbit_conf(w, true, &c.conf, &errors) == 0) {
-        check_rabbit(&c);
-        conf_fini(&c.conf);
+    verdict_init(&v);
+    int r = rabbit_conf(w, true, &conf, &errors);
+    if (r == 0) {
+        check(&conf, &v);
+        conf_fini(&conf);
     }
-    take_errors(&c, &errors);
+    for (size_t i = 0; i < errors.n && i < CONF_MAX_ERRORS; i++)
+        verdict_found(&v, "configuration", "", "%s", errors.line[i]);
+    if (r < 0 && errors.n == 0)
+        verdict_unseen(&v, "configuration", err_name(r));
     if (args_given(w, "json"))
-        print_json(&c, configuration);
+        print_json(&v, configuration);
     else
-        print(&c, configuration);
-    int code = json_array_size(c.findings) > 0 ? CLI_FAILED
-               : json_array_size(c.unseen) > 0 ? CLI_UNREACHABLE
-                                               : CLI_OK;
-    json_decref(c.findings);
-    json_decref(c.unseen);
+        print(&v, configuration);
+    int code = json_array_size(v.findings) > 0 ? CLI_FAILED
+               : verdict_is_complete(&v)       ? CLI_OK
+                                               : CLI_UNREACHABLE;
+    verdict_fini(&v);
     return code;
 }

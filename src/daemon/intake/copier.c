@@ -1,6 +1,7 @@
 #include "daemon/intake/copier.h"
 
 #include "io/amqp/channel.h"
+#include "io/amqp/header_names.h"
 #include "io/amqp/lib.h"
 #include "io/amqp/publisher.h"
 #include "io/os/clock.h"
@@ -458,7 +459,7 @@ int copier_new(const struct copier_options *o, const struct copier_events *event
     list_init(&r->unsent);
     list_init(&r->sent);
     snprintf(r->login, sizeof r->login, "%s", o->login);
-    if (snprintf(r->exchange, sizeof r->exchange, COPIER_EXCHANGE_PREFIX "%s", o->queue) >=
+    if (snprintf(r->exchange, sizeof r->exchange, COPIES_EXCHANGE_PREFIX "%s", o->queue) >=
         (int)sizeof r->exchange)
         r->exchange[0] = '\0';
     *out = r;

@@ -25,8 +25,6 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define COPIER_EXCHANGE_PREFIX "harbinger.copies."
-
 /* Unconfirmed copies. A crash can duplicate this many jobs. */
 enum { COPIER_WINDOW = 64 };
 

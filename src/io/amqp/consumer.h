@@ -37,6 +37,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
+/* How the tag of each of Harbinger's consumers begins. */
+#define CONSUMER_TAG_PREFIX "harbinger."
+
 struct consumer;
 
 /* Outcomes of settling. */

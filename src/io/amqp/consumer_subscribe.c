@@ -5,7 +5,6 @@
 
 #include <stdio.h>
 
-#define TAG_PREFIX "harbinger."
 
 static uint16_t wanted_prefetch(const struct consumer *c)
 {
@@ -26,14 +25,14 @@ void consumer_step_soon(struct consumer *c)
 
 static amqp_bytes_t tag_of(const struct subscription *sub, char out[32])
 {
-    snprintf(out, 32, TAG_PREFIX "%u", sub->serial);
+    snprintf(out, 32, CONSUMER_TAG_PREFIX "%u", sub->serial);
     return lib_bytes(text_of(out));
 }
 
 /* NULL for a tag that is not, or no longer, one of ours. */
 static struct subscription *subscription_of(struct consumer *c, struct text tag)
 {
-    const size_t skip = sizeof TAG_PREFIX - 1;
+    const size_t skip = sizeof CONSUMER_TAG_PREFIX - 1;
     uint64_t serial;
     if (tag.n <= skip || num_parse_u64(tag.p + skip, tag.n - skip, &serial) < 0)
         return NULL;

@@ -19,6 +19,9 @@
 #define X_HARBINGER_PRIORITY      "x-harbinger-priority"
 #define X_HARBINGER_DEATHS        "x-harbinger-deaths"
 
+/* With the intake's name, this is the exchange through which a job's copy keeps its routing key. */
+#define COPIES_EXCHANGE_PREFIX "harbinger.copies."
+
 /* RabbitMQ replaces this reply_to by a real address when an AMQP 0-9-1 client publishes it. An AMQP 1.0
  * client can store it unchanged, and RabbitMQ refuses it when another channel publishes it again. */
 #define DIRECT_REPLY_TO "amq.rabbitmq.reply-to"

@@ -271,6 +271,8 @@ static void next_object(struct topology *t)
     }
     if (t->job.facts != NULL)
         note_facts(t, &t->job.facts[t->at]);
+    if (t->job.complete != NULL)
+        t->job.complete(t->job.ctx, t->at, t->whole ? &t->shape : NULL);
     if (t->at == 0) {
         t->first_type = t->type;
         t->first_is_absent = t->missing || t->away;

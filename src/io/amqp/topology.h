@@ -129,6 +129,9 @@ struct topology_job {
     struct queue_facts *facts;    /* NULL, or one per object; see the top of this file */
     struct topology_found *found; /* NULL, or one per object, written before `done`; its shape
                                      leaves out the configured arguments */
+    /* NULL, or it may add to an object's facts, which have just been written. `shape` is NULL unless all of
+     * the object's arguments are known. */
+    void (*complete)(void *ctx, size_t index, const struct shape *shape);
     void (*done)(void *ctx, const struct topology_report *report);
     void *ctx;
 };

@@ -1,0 +1,264 @@
+#include "check/evidence.h"
+
+#include "io/amqp/header_names.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* Every user of the API may ask this. Once it has been answered, a 404 means that an object is missing and
+ * not that management.uri is wrong. */
+#define QUESTION_LOGIN ((struct management_path){"whoami", NULL, ""})
+
+enum { KEY_BYTES = 320 };
+
+void evidence_init(struct evidence *e, const struct conf *c)
+{
+    *e = (struct evidence){.conf = c};
+    topology_of(c, &e->wanted);
+    evidence_forget_answers(e);
+}
+
+void evidence_fini(struct evidence *e)
+{
+    json_decref(e->answers);
+    e->answers = NULL;
+}
+
+/* ---- the topology ---- */
+
+/* `found` leaves out what is configured. The daemon has compared that itself, and reports any difference. */
+static void add_configured(const struct topology_object *o, struct shape *shape)
+{
+    if (o->kind == TOPOLOGY_EXCHANGE && o->type != NULL)
+        snprintf(shape->type, sizeof shape->type, "%s", o->type);
+    for (size_t i = 0; i < o->n_args && !o->any_arguments; i++)
+        shape_add(shape, o->args[i].name, o->args[i].text, o->args[i].number);
+}
+
+void evidence_take_topology(struct evidence *e, const struct topology_of *checked,
+                            const struct topology_found found[], const struct topology_report *report)
+{
+    snprintf(e->unmet, sizeof e->unmet, "%.*s", (int)strcspn(report->unmet, "\n"), report->unmet);
+    e->has_topology = true;
+    for (size_t i = 0; i < e->wanted.n; i++) {
+        e->found[i] = found[i];
+        e->wanted.facts[i] = checked->facts[i];
+        if (found[i].whole || found[i].shape.n_extra > 0)
+            add_configured(&e->wanted.objects[i], &e->found[i].shape);
+    }
+}
+
+int evidence_index(const struct evidence *e, enum topology_kind kind, const char *name)
+{
+    for (size_t i = 0; i < e->wanted.n; i++)
+        if (e->wanted.objects[i].kind == kind && strcmp(e->wanted.objects[i].name, name) == 0)
+            return (int)i;
+    return -1;
+}
+
+bool evidence_lacks(const struct evidence *e, size_t index)
+{
+    return e->has_topology && !e->found[index].exists && !e->found[index].away;
+}
+
+bool evidence_awaits(const struct evidence *e, enum topology_kind kind, const char *name)
+{
+    int i = evidence_index(e, kind, name);
+    return i >= 0 && e->conf->amqp.topology == CONF_TOPOLOGY_DECLARE &&
+           !e->wanted.objects[i].must_exist && evidence_lacks(e, (size_t)i);
+}
+
+/* ---- probes ---- */
+
+static bool probe_if(bool needed, enum probe_kind kind, const char *name, struct probe *out)
+{
+    *out = (struct probe){.kind = kind};
+    return snprintf(out->name, sizeof out->name, "%s", name) < (int)sizeof out->name && needed;
+}
+
+static bool probe_creation(const struct evidence *e, const char *queue, struct probe *out)
+{
+    return probe_if(evidence_awaits(e, TOPOLOGY_QUEUE, queue), PROBE_CONFIGURE_QUEUE, queue, out);
+}
+
+static struct queue_facts intake_facts(const struct evidence *e)
+{
+    struct settings s;
+    evidence_settings(e, e->conf->intake.queue, &s);
+    struct queue_facts facts = settings_facts(&s);
+    settings_fini(&s);
+    return facts;
+}
+
+bool evidence_probe_for(const struct evidence *e, enum trial trial, struct probe *out)
+{
+    const struct conf *c = e->conf;
+    struct queue_facts intake = intake_facts(e);
+    bool republishes = c->backend == CONF_BACKEND_RABBITMQ;
+    bool inherits_dead_letters =
+        republishes && intake.has_dead_letters && evidence_awaits(e, TOPOLOGY_QUEUE, c->work.queue);
+    char copies[300];
+    snprintf(copies, sizeof copies, COPIES_EXCHANGE_PREFIX "%s", c->intake.queue);
+    switch (trial) {
+    case TRIAL_READ_INTAKE: return probe_if(true, PROBE_READ_QUEUE, c->intake.queue, out);
+    case TRIAL_READ_REPORTS: return probe_if(true, PROBE_READ_QUEUE, c->reports.queue, out);
+    case TRIAL_WRITE_DEFAULT: return probe_if(true, PROBE_WRITE_EXCHANGE, "", out);
+    case TRIAL_WRITE_WORK_EXCHANGE:
+        return probe_if(republishes && c->work.exchange[0] != '\0', PROBE_WRITE_EXCHANGE,
+                        c->work.exchange, out);
+    case TRIAL_WRITE_COPIES:
+        return probe_if(intake.type == TOPOLOGY_QUORUM && intake.has_dead_letters &&
+                            !intake.has_dead_letter_key,
+                        PROBE_WRITE_EXCHANGE, copies, out);
+    case TRIAL_BIND_REPORTS:
+        probe_if(true, PROBE_BIND, c->reports.queue, out);
+        snprintf(out->exchange, sizeof out->exchange, "%s", c->reports.exchange);
+        return c->amqp.topology == CONF_TOPOLOGY_DECLARE;
+    case TRIAL_CREATE_INTAKE: return probe_creation(e, c->intake.queue, out);
+    case TRIAL_CREATE_PARKED: return probe_creation(e, c->parked.queue, out);
+    case TRIAL_CREATE_WORK: return probe_creation(e, c->work.queue, out);
+    case TRIAL_CREATE_REPORTS: return probe_creation(e, c->reports.queue, out);
+    case TRIAL_CREATE_REPORTS_EXCHANGE:
+        return probe_if(evidence_awaits(e, TOPOLOGY_EXCHANGE, c->reports.exchange),
+                        PROBE_CONFIGURE_EXCHANGE, c->reports.exchange, out);
+    case TRIAL_READ_NEW_WORK:
+        return probe_if(inherits_dead_letters, PROBE_READ_QUEUE, c->work.queue, out);
+    case TRIAL_WRITE_DEAD_LETTERS:
+        return probe_if(inherits_dead_letters, PROBE_WRITE_EXCHANGE, intake.dead_letter_exchange,
+                        out);
+    case TRIAL_COUNT_WORK:
+    case N_TRIALS: break;
+    }
+    int work = evidence_index(e, TOPOLOGY_QUEUE, c->work.queue);
+    bool may_exist = work >= 0 && (!e->has_topology || e->found[work].exists);
+    return probe_if(may_exist, PROBE_COUNT, c->work.queue, out);
+}
+
+/* ---- the management API ---- */
+
+static const char *key_of(const struct management_path *p, char out[KEY_BYTES])
+{
+    snprintf(out, KEY_BYTES, "%s%s %s", p->kind, p->rest, p->name != NULL ? p->name : "");
+    return out;
+}
+
+void evidence_forget_answers(struct evidence *e)
+{
+    evidence_fini(e);
+    e->no_management = (struct err){0};
+    if (e->conf->management.uri[0] == '\0')
+        err_set(&e->no_management, ERR_CONFIG, "management.uri is not set");
+}
+
+void evidence_take_answer(struct evidence *e, const struct management_path *question,
+                          const struct management_answer *a)
+{
+    char key[KEY_BYTES];
+    bool has_body = json_is_object(a->body) || json_is_array(a->body);
+    /* Each further question would wait for its time limit too. */
+    if (a->why.code == ERR_LOST || (a->body == NULL && question->name == NULL)) {
+        e->no_management = a->why;
+        return;
+    }
+    if (e->answers == NULL)
+        e->answers = json_object();
+    json_t *entry = has_body       ? json_incref(a->body)
+                    : a->not_found ? json_string("the management API does not show it to this user")
+                                   : json_string_nocheck(a->why.msg);
+    if (json_object_set_new_nocheck(e->answers, key_of(question, key), entry) < 0)
+        err_set(&e->no_management, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+}
+
+const json_t *evidence_answer(const struct evidence *e, struct management_path question,
+                              const char **why)
+{
+    char key[KEY_BYTES];
+    const json_t *entry = json_object_get(e->answers, key_of(&question, key));
+    if (why != NULL)
+        *why = json_is_string(entry) ? json_string_value(entry) : e->no_management.msg;
+    return json_is_string(entry) ? NULL : entry;
+}
+
+static bool is_open(const struct evidence *e, struct management_path question,
+                    struct management_path *out)
+{
+    char key[KEY_BYTES];
+    *out = question;
+    return json_object_get(e->answers, key_of(&question, key)) == NULL;
+}
+
+const char *evidence_bound_queue(const json_t *binding)
+{
+    const char *kind = json_string_value(json_object_get(binding, "destination_type"));
+    return kind != NULL && strcmp(kind, "queue") == 0
+               ? json_string_value(json_object_get(binding, "destination"))
+               : NULL;
+}
+
+static bool next_about_work_exchange(const struct evidence *e, const char *name,
+                                     struct management_path *out)
+{
+    if (is_open(e, QUESTION_EXCHANGE(name), out))
+        return true;
+    const json_t *exchange = evidence_answer(e, QUESTION_EXCHANGE(name), NULL);
+    const char *policy = json_string_value(json_object_get(exchange, "policy"));
+    if (policy != NULL && is_open(e, QUESTION_POLICY(policy), out))
+        return true;
+    const json_t *bindings = evidence_answer(e, QUESTION_BINDINGS(name), NULL);
+    for (size_t i = 0; i < json_array_size(bindings) && i < EVIDENCE_MAX_BEHIND; i++) {
+        const char *queue = evidence_bound_queue(json_array_get(bindings, i));
+        if (queue != NULL && is_open(e, QUESTION_QUEUE(queue), out))
+            return true;
+    }
+    return false;
+}
+
+static bool next_about(const struct evidence *e, const struct topology_object *o,
+                       struct management_path *out)
+{
+    if (o->kind == TOPOLOGY_QUEUE)
+        return is_open(e, QUESTION_QUEUE(o->name), out);
+    if (o->kind != TOPOLOGY_EXCHANGE || o->optional)
+        return false;
+    return is_open(e, QUESTION_BINDINGS(o->name), out) ||
+           (strcmp(o->name, e->conf->work.exchange) == 0 &&
+            next_about_work_exchange(e, o->name, out));
+}
+
+bool evidence_next_question(const struct evidence *e, bool own_queues, struct management_path *out)
+{
+    if (e->no_management.code != 0)
+        return false;
+    if (is_open(e, QUESTION_LOGIN, out))
+        return true;
+    for (size_t i = 0; i < e->wanted.n; i++) {
+        bool is_own = i == 0 || &e->wanted.facts[i] == e->wanted.work_facts;
+        if ((is_own || !own_queues) && next_about(e, &e->wanted.objects[i], out))
+            return true;
+    }
+    return false;
+}
+
+/* ---- both ---- */
+
+bool evidence_settings(const struct evidence *e, const char *queue, struct settings *out)
+{
+    int i = evidence_index(e, TOPOLOGY_QUEUE, queue);
+    if (settings_of_answer(evidence_answer(e, QUESTION_QUEUE(queue), NULL), e->version, out))
+        return true;
+    if (i < 0 || !e->has_topology)
+        return false;
+    const struct topology_found *found = &e->found[i];
+    bool is_shown = found->exists && (found->whole || found->shape.n_extra > 0);
+    return is_shown && settings_of_shape(found->type, &found->shape, e->version, out);
+}
+
+bool evidence_awaits_policies(const struct evidence *e, const char *queue)
+{
+    struct settings s;
+    bool awaits =
+        settings_of_answer(evidence_answer(e, QUESTION_QUEUE(queue), NULL), e->version, &s) &&
+        s.policy == NULL;
+    settings_fini(&s);
+    return awaits;
+}

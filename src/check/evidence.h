@@ -1,0 +1,94 @@
+/*
+ * What a check has found out at RabbitMQ about one queue's configuration, and what it still has to ask.
+ * inquiry.h collects the evidence, and judge.h draws the conclusions. Pure.
+ */
+#ifndef HARBINGER_CHECK_EVIDENCE_H
+#define HARBINGER_CHECK_EVIDENCE_H
+
+#include "base/err.h"
+#include "check/management.h"
+#include "check/settings.h"
+#include "config/to_topology.h"
+#include "io/amqp/probe.h"
+
+/* The probes that a configuration can call for. */
+enum trial {
+    TRIAL_READ_INTAKE,
+    TRIAL_READ_REPORTS,
+    TRIAL_WRITE_DEFAULT,
+    TRIAL_WRITE_WORK_EXCHANGE,
+    TRIAL_WRITE_COPIES,
+    TRIAL_BIND_REPORTS,
+    TRIAL_CREATE_INTAKE,
+    TRIAL_CREATE_PARKED,
+    TRIAL_CREATE_WORK,
+    TRIAL_CREATE_REPORTS,
+    TRIAL_CREATE_REPORTS_EXCHANGE,
+    TRIAL_READ_NEW_WORK,
+    TRIAL_WRITE_DEAD_LETTERS,
+    TRIAL_COUNT_WORK,
+    N_TRIALS
+};
+
+enum { EVIDENCE_MAX_BEHIND = 100 }; /* queues behind work.exchange */
+
+/* It points into itself, so it must not be moved. */
+struct evidence {
+    const struct conf *conf; /* borrowed */
+    struct server_version version;
+
+    /* What AMQP has shown. */
+    struct topology_of wanted;
+    struct topology_found found[TOPOLOGY_OF_MAX];
+    bool has_topology; /* `found` and the facts in `wanted` are filled in */
+    char unmet[400];   /* why the exchange of config/route.h cannot be used; "" if it can */
+    struct probe probes[N_TRIALS];
+
+    /* What the management API has answered. */
+    json_t *answers;          /* by path: the body, or a string that says why there is none */
+    struct err no_management; /* why the API cannot be asked; its code is 0 if it can */
+};
+
+void evidence_init(struct evidence *e, const struct conf *c);
+void evidence_fini(struct evidence *e);
+
+/* Takes over the result of the daemon's own topology check, so that RabbitMQ is not asked a second time. */
+void evidence_take_topology(struct evidence *e, const struct topology_of *checked,
+                            const struct topology_found found[], const struct topology_report *report);
+
+/* The index in `wanted` of this queue or exchange, or -1 if the configuration does not need it. */
+int evidence_index(const struct evidence *e, enum topology_kind kind, const char *name);
+/* Whether AMQP has shown that the object does not exist. */
+bool evidence_lacks(const struct evidence *e, size_t index);
+/* Whether the object is missing and the daemon would create it. */
+bool evidence_awaits(const struct evidence *e, enum topology_kind kind, const char *name);
+
+/* Writes the probe for a trial. Returns false if the evidence so far does not call for it. */
+bool evidence_probe_for(const struct evidence *e, enum trial trial, struct probe *out);
+
+/* Writes the next question for the management API, which borrows from the evidence. Returns false if none is
+ * left. `own_queues` limits the questions to the intake and the work queue. */
+bool evidence_next_question(const struct evidence *e, bool own_queues, struct management_path *out);
+void evidence_take_answer(struct evidence *e, const struct management_path *question,
+                          const struct management_answer *a);
+void evidence_forget_answers(struct evidence *e);
+
+/* The borrowed answer to a question, or NULL with the reason in *why. `why` may be NULL. */
+const json_t *evidence_answer(const struct evidence *e, struct management_path question,
+                              const char **why);
+
+/* Writes a queue's settings from the management API, or else from AMQP. Returns false if neither has shown
+ * them. */
+bool evidence_settings(const struct evidence *e, const char *queue, struct settings *out);
+/* Whether the API knows the queue, but not yet its policies. */
+bool evidence_awaits_policies(const struct evidence *e, const char *queue);
+
+/* The queue that a binding in the API's answer leads to, or NULL if it leads to an exchange. */
+const char *evidence_bound_queue(const json_t *binding);
+
+#define QUESTION_QUEUE(name)    ((struct management_path){"queues", (name), ""})
+#define QUESTION_EXCHANGE(name) ((struct management_path){"exchanges", (name), ""})
+#define QUESTION_BINDINGS(name) ((struct management_path){"exchanges", (name), "/bindings/source"})
+#define QUESTION_POLICY(name)   ((struct management_path){"policies", (name), ""})
+
+#endif

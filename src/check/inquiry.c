@@ -1,0 +1,161 @@
+#include "check/inquiry.h"
+
+#include <event2/event.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+struct inquiry {
+    struct inquiry_job job;
+    struct event *step;
+    bool lost;
+
+    struct topology *topology;
+    struct topology_object objects[TOPOLOGY_OF_MAX];
+
+    unsigned untried;
+    struct probe_call *probe;
+
+    struct management_path question;
+    struct management_call *call;
+};
+
+static void schedule(struct inquiry *i)
+{
+    event_active(i->step, EV_TIMEOUT, 0);
+}
+
+/* ---- the topology ---- */
+
+static void on_topology(void *ctx, const struct topology_report *report)
+{
+    struct inquiry *i = ctx;
+    struct evidence *e = i->job.evidence;
+    snprintf(e->unmet, sizeof e->unmet, "%.*s", (int)strcspn(report->unmet, "\n"), report->unmet);
+    i->lost = report->result == TOPOLOGY_LOST;
+    e->has_topology = !i->lost;
+    topology_free(i->topology);
+    i->topology = NULL;
+    schedule(i);
+}
+
+/* The objects are asked for without the configured arguments, so that all of their own are learned. */
+static int ask_topology(struct inquiry *i)
+{
+    struct evidence *e = i->job.evidence;
+    struct topology_job job = {.mode = TOPOLOGY_CHECK,
+                               .objects = i->objects,
+                               .n_objects = e->wanted.n,
+                               .facts = e->wanted.facts,
+                               .found = e->found,
+                               .done = on_topology,
+                               .ctx = i};
+    for (size_t at = 0; at < e->wanted.n; at++) {
+        i->objects[at] = e->wanted.objects[at];
+        i->objects[at].any_arguments = true;
+        i->objects[at].n_args = 0;
+        if (i->objects[at].kind == TOPOLOGY_EXCHANGE && !i->objects[at].optional)
+            i->objects[at].type = NULL;
+    }
+    e->has_topology = false;
+    return topology_run(i->job.link, &job, &i->topology);
+}
+
+/* ---- probes ---- */
+
+static void on_probed(void *ctx)
+{
+    struct inquiry *i = ctx;
+    probe_call_free(i->probe);
+    i->probe = NULL;
+    schedule(i);
+}
+
+/* Whether the management API can change which probe this trial needs. */
+static bool depends_on_policies(enum trial trial)
+{
+    return trial == TRIAL_WRITE_COPIES || trial == TRIAL_READ_NEW_WORK ||
+           trial == TRIAL_WRITE_DEAD_LETTERS;
+}
+
+/* A probe that is repeated keeps its old result until the new one arrives. */
+static void send_next_probe(struct inquiry *i)
+{
+    for (enum trial trial = 0; trial < N_TRIALS && i->probe == NULL; trial++) {
+        struct probe next, *slot = &i->job.evidence->probes[trial];
+        if ((i->untried & 1U << trial) == 0 || (i->call != NULL && depends_on_policies(trial)))
+            continue;
+        i->untried &= ~(1U << trial);
+        bool needed = evidence_probe_for(i->job.evidence, trial, &next);
+        if (!needed || strcmp(slot->name, next.name) != 0 || slot->kind != next.kind)
+            *slot = next;
+        if (needed && probe_send(i->job.link, slot, on_probed, i, &i->probe) < 0)
+            slot->result = PROBE_UNANSWERED;
+    }
+}
+
+/* ---- the management API ---- */
+
+static void on_answer(void *ctx, const struct management_answer *a)
+{
+    struct inquiry *i = ctx;
+    evidence_take_answer(i->job.evidence, &i->question, a);
+    management_call_free(i->call);
+    i->call = NULL;
+    schedule(i);
+}
+
+static void ask_next_question(struct inquiry *i)
+{
+    struct evidence *e = i->job.evidence;
+    if (i->call != NULL || !evidence_next_question(e, i->job.own_queues, &i->question))
+        return;
+    int r = management_ask(i->job.management, &i->question, on_answer, i, &i->call);
+    if (r < 0)
+        err_set(&e->no_management, r, "%s", err_name(r));
+}
+
+/* ---- life cycle ---- */
+
+static void on_step(evutil_socket_t fd, short what, void *ctx)
+{
+    struct inquiry *i = ctx;
+    if (!i->lost) {
+        ask_next_question(i);
+        send_next_probe(i);
+    }
+    if (i->call == NULL && i->probe == NULL)
+        i->job.done(i->job.ctx, i->lost);
+}
+
+int inquiry_run(const struct inquiry_job *job, struct inquiry **out)
+{
+    struct inquiry *i = malloc(sizeof *i);
+    if (i == NULL)
+        return ERR_NOMEM;
+    *i = (struct inquiry){.job = *job, .untried = job->trials};
+    job->evidence->version = link_server_version(job->link);
+    evidence_forget_answers(job->evidence);
+    i->step = event_new(link_base(job->link), -1, 0, on_step, i);
+    int r = i->step == NULL ? ERR_NOMEM : job->topology ? ask_topology(i) : 0;
+    if (r < 0) {
+        inquiry_free(i);
+        return r;
+    }
+    if (!job->topology)
+        schedule(i);
+    *out = i;
+    return 0;
+}
+
+void inquiry_free(struct inquiry *i)
+{
+    if (i == NULL)
+        return;
+    topology_free(i->topology);
+    probe_call_free(i->probe);
+    management_call_free(i->call);
+    if (i->step != NULL)
+        event_free(i->step);
+    free(i);
+}

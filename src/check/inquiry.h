@@ -1,0 +1,34 @@
+/*
+ * Collects evidence without blocking. An inquiry changes nothing at RabbitMQ.
+ *
+ * It first looks at the topology, because the other questions depend on what exists. Then it sends the probes
+ * over AMQP and the questions to the management API side by side, each kind one at a time.
+ */
+#ifndef HARBINGER_CHECK_INQUIRY_H
+#define HARBINGER_CHECK_INQUIRY_H
+
+#include "check/evidence.h"
+
+struct inquiry;
+
+#define INQUIRY_ALL_TRIALS ((1U << N_TRIALS) - 1)
+
+/* All of it is borrowed. Evidence that the job leaves out stays as it is. */
+struct inquiry_job {
+    struct link *link;
+    struct management *management; /* NULL without management.uri */
+    struct evidence *evidence;
+    bool topology;
+    unsigned trials; /* the bit 1 << trial for each probe to send */
+    bool own_queues; /* as in evidence_next_question */
+    /* `lost`: the topology could not be asked, so nothing else was. It may free the inquiry. */
+    void (*done)(void *ctx, bool lost);
+    void *ctx;
+};
+
+/* Starts an inquiry. `done` is called once, from the loop. Returns 0 or ERR_NOMEM. */
+int inquiry_run(const struct inquiry_job *job, struct inquiry **out) MUST_CHECK;
+/* Cancels the inquiry if it has not ended. NULL does nothing. */
+void inquiry_free(struct inquiry *i);
+
+#endif

@@ -1,0 +1,315 @@
+#include "check/judge.h"
+
+#include "check/judge_internal.h"
+#include "io/amqp/consumer.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#define DEFAULT_INTAKE "harbinger.intake"
+
+static void name_object(const struct topology_object *o, char out[300])
+{
+    snprintf(out, 300, "%s '%s'", o->kind == TOPOLOGY_QUEUE ? "queue" : "exchange", o->name);
+}
+
+/* Why AMQP has not shown an object's arguments. */
+static const char *why_hidden(const struct judge *j)
+{
+    return j->evidence->has_topology
+               ? "amqp.uri's user has no right to configure it, so it is not told its arguments"
+               : "amqp.topology is off";
+}
+
+/* ---- queues ---- */
+
+static void name_queue(enum judged_role role, const char *name, struct judged_queue *out)
+{
+    *out = (struct judged_queue){.role = role};
+    snprintf(out->where, sizeof out->where, "queue '%.255s'", name);
+}
+
+/* Fills in what is known about the queue, and reports what is not. Returns false if nothing is known. */
+static bool look(const struct judge *j, const char *name, struct judged_queue *q)
+{
+    const struct evidence *e = j->evidence;
+    int i = evidence_index(e, TOPOLOGY_QUEUE, name);
+    const char *why;
+    bool answered = evidence_answer(e, QUESTION_QUEUE(name), &why) != NULL;
+    bool known = evidence_settings(e, name, &q->settings);
+    q->facts = settings_facts(&q->settings);
+    q->facts.exclusive = q->facts.exclusive || (i >= 0 && e->wanted.facts[i].exclusive);
+    if (!answered && (e->no_management.code == 0 || i < 0))
+        verdict_unseen(j->verdict, q->where, why);
+    else if (answered && !q->facts.policies_known)
+        verdict_unseen(j->verdict, q->where,
+                       "the management API has no statistics of it yet, and so shows no policies; "
+                       "ask again in 10 s");
+    else if (q->facts.exclusive && !known)
+        verdict_unseen(j->verdict, q->where, "it is exclusive to another connection");
+    else if (!known)
+        verdict_unseen(j->verdict, q->where, why_hidden(j));
+    else if (!answered && !e->found[i].whole && q->facts.type != TOPOLOGY_STREAM)
+        verdict_unseen(j->verdict, q->where, "AMQP has shown only some of its arguments");
+    return known;
+}
+
+static void say_difference(const struct judge *j, const char *where, const char *name,
+                           const char *exists, const char *configured)
+{
+    verdict_found(j->verdict, where,
+                  "delete it while it is empty, and harbingerd makes it anew; or configure the "
+                  "same, or another name",
+                  "exists with %s %s, configured %s", name, exists, configured);
+}
+
+static void format(const json_t *value, char out[64])
+{
+    if (json_is_string(value))
+        snprintf(out, 64, "%s", json_string_value(value));
+    else if (json_is_integer(value))
+        snprintf(out, 64, "%" JSON_INTEGER_FORMAT, json_integer_value(value));
+    else
+        snprintf(out, 64, "none");
+}
+
+/* The differences over which the daemon would refuse to start. */
+static void compare(const struct judge *j, const struct topology_object *wanted,
+                    const struct judged_queue *q)
+{
+    for (size_t i = 0; i < wanted->n_args && !wanted->any_arguments; i++) {
+        const struct topology_arg *a = &wanted->args[i];
+        char exists[64], configured[64];
+        format(json_object_get(q->settings.arguments, a->name), exists);
+        if (a->text != NULL)
+            snprintf(configured, sizeof configured, "%s", a->text);
+        else
+            snprintf(configured, sizeof configured, "%" PRId64, a->number);
+        if (strcmp(exists, configured) != 0)
+            say_difference(j, q->where, a->name, exists, configured);
+    }
+}
+
+/* ---- workers ---- */
+
+static size_t count_foreign_consumers(const struct judged_queue *q)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < json_array_size(q->settings.consumers); i++) {
+        const json_t *one = json_array_get(q->settings.consumers, i);
+        const char *tag = json_string_value(json_object_get(one, "consumer_tag"));
+        n += tag == NULL || strncmp(tag, CONSUMER_TAG_PREFIX, strlen(CONSUMER_TAG_PREFIX)) != 0;
+    }
+    return n;
+}
+
+static void judge_workers(const struct judge *j, const struct judged_queue *intake,
+                          const struct judged_queue *work)
+{
+    const struct probe *count = &j->evidence->probes[TRIAL_COUNT_WORK];
+    bool republishes = j->conf->backend == CONF_BACKEND_RABBITMQ;
+    struct probe needed;
+    if (evidence_probe_for(j->evidence, TRIAL_COUNT_WORK, &needed) &&
+        count->result == PROBE_UNANSWERED) {
+        verdict_unseen(j->verdict, "whether the work queue has consumers",
+                       "RabbitMQ has not counted them");
+        return;
+    }
+    bool is_counted = count->result == PROBE_GRANTED;
+    if (is_counted && count->n_consumers > 0)
+        return;
+    if (is_counted && count->n_ready > 0)
+        verdict_found(j->verdict, work->where,
+                      republishes ? "let the workers consume it"
+                                  : "let a worker consume it at RabbitMQ until it is empty",
+                      "has jobs and no consumer");
+    if (republishes && j->conf->work.exchange[0] == '\0' && count_foreign_consumers(intake) > 0) {
+        verdict_found(j->verdict, intake->where, "let the workers consume the work queue as well",
+                      "has workers, and the work queue has none: harbingerd leaves the jobs to them "
+                      "until it has seen a worker of the work queue");
+        verdict_blame(j->verdict, "workers");
+    }
+}
+
+/* ---- exchanges ---- */
+
+/* The user declares the queues behind work.exchange. With too few priorities they merge levels. */
+static void judge_behind(const struct judge *j, const char *name)
+{
+    struct judged_queue q;
+    name_queue(JUDGED_WORK, name, &q);
+    if (!look(j, name, &q))
+        return;
+    unsigned highest = conf_highest_priority(j->conf);
+    const char *lack = queue_quorum_priorities(j->evidence->version, highest);
+    if (q.facts.type == TOPOLOGY_QUORUM && lack != NULL)
+        verdict_found(j->verdict, q.where, "use a classic queue, or backend: harbinger", "%s", lack);
+    else if (q.facts.type != TOPOLOGY_QUORUM && q.facts.max_priority < highest)
+        verdict_found(j->verdict, q.where, "declare it anew with that x-max-priority",
+                      "has x-max-priority %u, and the levels need %u", q.facts.max_priority, highest);
+    judge_queue(j, &q);
+    settings_fini(&q.settings);
+}
+
+static void behind_is_unseen(const struct judge *j, const char *exchange, const char *why)
+{
+    char what[320];
+    snprintf(what, sizeof what, "the queues behind exchange '%.255s'", exchange);
+    verdict_unseen(j->verdict, what, why);
+}
+
+static const json_t *bindings_of(const struct judge *j, const char *exchange)
+{
+    const char *why;
+    const json_t *all = evidence_answer(j->evidence, QUESTION_BINDINGS(exchange), &why);
+    if (all == NULL)
+        behind_is_unseen(j, exchange, why);
+    return all;
+}
+
+static bool has_alternate(const struct judge *j, const char *name, const char *where,
+                          const struct topology_found *found)
+{
+    static const char setting[] = "alternate-exchange";
+    const char *why;
+    const json_t *info = evidence_answer(j->evidence, QUESTION_EXCHANGE(name), &why);
+    const char *policy_name = json_string_value(json_object_get(info, "policy"));
+    const json_t *policy =
+        policy_name != NULL ? evidence_answer(j->evidence, QUESTION_POLICY(policy_name), &why) : NULL;
+    if (shape_find(&found->shape, setting) != NULL ||
+        json_object_get(json_object_get(info, "arguments"), setting) != NULL)
+        return true;
+    if (info == NULL && !found->whole)
+        verdict_unseen(j->verdict, where, why_hidden(j));
+    else if (j->evidence->no_management.code == 0 &&
+             (info == NULL || (policy_name != NULL && policy == NULL)))
+        verdict_unseen(j->verdict, where, why);
+    return json_object_get(json_object_get(policy, "definition"), setting) != NULL;
+}
+
+static void judge_work_exchange(const struct judge *j, const char *name, const char *where,
+                                const struct topology_found *found)
+{
+    if (has_alternate(j, name, where, found))
+        verdict_found(j->verdict, where, "remove it: Harbinger parks or waits with what nobody takes",
+                      "has an alternate exchange, and what that takes counts as delivered");
+    const json_t *all = bindings_of(j, name);
+    bool skipped = json_array_size(all) > EVIDENCE_MAX_BEHIND;
+    if (all != NULL && json_array_size(all) == 0)
+        verdict_found(j->verdict, where, "bind the workers' queue to it", "has no queue behind it");
+    for (size_t i = 0; i < json_array_size(all) && i < EVIDENCE_MAX_BEHIND; i++) {
+        const char *queue = evidence_bound_queue(json_array_get(all, i));
+        if (queue != NULL)
+            judge_behind(j, queue);
+        skipped = skipped || queue == NULL;
+    }
+    if (skipped)
+        behind_is_unseen(j, name, "only the first 100 bindings are followed, and only to queues");
+}
+
+static void judge_reports_exchange(const struct judge *j, const char *name, const char *where,
+                                   const struct topology_found *found)
+{
+    bool bound = false;
+    if (!found->whole && found->shape.n_extra == 0)
+        verdict_unseen(j->verdict, where, why_hidden(j));
+    else if (strcmp(found->shape.type, "fanout") != 0)
+        say_difference(j, where, "type", found->shape.type, "fanout");
+    const json_t *all = bindings_of(j, name);
+    for (size_t i = 0; i < json_array_size(all); i++) {
+        const char *to = evidence_bound_queue(json_array_get(all, i));
+        bound = bound || (to != NULL && strcmp(to, j->conf->reports.queue) == 0);
+    }
+    if (all != NULL && !bound)
+        verdict_found(j->verdict, where, "bind it, or start harbingerd with amqp.topology: declare",
+                      "is not bound to queue '%s': no report arrives", j->conf->reports.queue);
+}
+
+/* ---- the whole topology ---- */
+
+/* A queue that the user has named and that does not exist is probably mistyped. */
+static void judge_missing(const struct judge *j, const struct topology_object *o, const char *where)
+{
+    bool is_intake = o == &j->evidence->wanted.objects[0];
+    bool created = evidence_awaits(j->evidence, o->kind, o->name);
+    if (is_intake && (!created || strcmp(o->name, DEFAULT_INTAKE) != 0))
+        verdict_found(j->verdict, where,
+                      "check the name in intake.queue and the vhost in amqp.uri, or let the "
+                      "application declare the queue",
+                      "does not exist%s",
+                      created ? ": harbingerd would create it, and get no jobs if the name is wrong"
+                              : "");
+    else if (!created)
+        verdict_found(j->verdict, where,
+                      o->must_exist ? "declare it" : "declare it, or set amqp.topology: declare",
+                      "does not exist");
+}
+
+static enum judged_role role_of(const struct conf *c, const char *queue)
+{
+    return strcmp(queue, c->intake.queue) == 0    ? JUDGED_INTAKE
+           : strcmp(queue, c->parked.queue) == 0  ? JUDGED_PARKED
+           : strcmp(queue, c->reports.queue) == 0 ? JUDGED_REPORTS
+                                                  : JUDGED_WORK;
+}
+
+static void judge_object(const struct judge *j, size_t index, struct judged_queue queues[])
+{
+    const struct topology_object *o = &j->evidence->wanted.objects[index];
+    const struct topology_found *found = &j->evidence->found[index];
+    struct judged_queue *q = &queues[role_of(j->conf, o->name)];
+    char where[300];
+    name_object(o, where);
+    if (found->away) {
+        verdict_found(j->verdict, where, "start the node that has it; RabbitMQ's log says more",
+                      "is there, but cannot be reached: its node or its process is down");
+    } else if (evidence_lacks(j->evidence, index)) {
+        judge_missing(j, o, where);
+    } else if (o->kind == TOPOLOGY_EXCHANGE && strcmp(o->name, j->conf->reports.exchange) == 0) {
+        judge_reports_exchange(j, o->name, where, found);
+    } else if (o->kind == TOPOLOGY_EXCHANGE) {
+        judge_work_exchange(j, o->name, where, found);
+    } else if (q->settings.arguments == NULL && look(j, o->name, q)) {
+        compare(j, o, q);
+        judge_queue(j, q);
+    }
+}
+
+/* Why the daemon could not publish through its fanout exchange; "" if it could. */
+static const char *route_obstacle(const struct judge *j)
+{
+    const char *obstacle = route_obstacle_in(j->conf), *unmet = j->evidence->unmet;
+    if (obstacle[0] != '\0')
+        return obstacle;
+    bool will_be_created = j->conf->amqp.topology == CONF_TOPOLOGY_DECLARE &&
+                           strstr(unmet, "' " TOPOLOGY_MISSING) != NULL;
+    return will_be_created ? "" : unmet;
+}
+
+void judge(const struct evidence *e, struct verdict *out)
+{
+    const struct conf *c = e->conf;
+    const struct judge j = {c, e, out};
+    const char *const names[N_JUDGED_ROLES] = {[JUDGED_INTAKE] = c->intake.queue,
+                                               [JUDGED_WORK] = c->work.queue,
+                                               [JUDGED_PARKED] = c->parked.queue,
+                                               [JUDGED_REPORTS] = c->reports.queue};
+    struct judged_queue queues[N_JUDGED_ROLES];
+    for (enum judged_role role = 0; role < N_JUDGED_ROLES; role++)
+        name_queue(role, names[role], &queues[role]);
+    if (e->no_management.code != 0) {
+        verdict_unseen(out, "what policies set", e->no_management.msg);
+        verdict_unseen(out, "the consumers' prefetch", e->no_management.msg);
+    }
+    judge_permissions(&j);
+    for (size_t i = 0; i < e->wanted.n; i++)
+        if (e->wanted.objects[i].kind != TOPOLOGY_BINDING && !e->wanted.objects[i].optional)
+            judge_object(&j, i, queues);
+    judge_rules(&j, &queues[JUDGED_INTAKE], &queues[JUDGED_WORK]);
+    judge_workers(&j, &queues[JUDGED_INTAKE], &queues[JUDGED_WORK]);
+    if (route_is_wanted(c) && route_obstacle(&j)[0] != '\0')
+        judge_lost_keys(&j, &queues[JUDGED_WORK], route_obstacle(&j));
+    for (size_t i = 0; i < ARRAY_SIZE(queues); i++)
+        settings_fini(&queues[i].settings);
+}

@@ -1,0 +1,39 @@
+/* What the files of the judge share. */
+#ifndef HARBINGER_CHECK_JUDGE_INTERNAL_H
+#define HARBINGER_CHECK_JUDGE_INTERNAL_H
+
+#include "check/judge.h"
+
+/* RabbitMQ's own for quorum queues, from 4.0 on. */
+enum { DEFAULT_DELIVERY_LIMIT = 20 };
+
+struct judge {
+    const struct conf *conf;
+    const struct evidence *evidence;
+    struct verdict *verdict;
+};
+
+enum judged_role { JUDGED_INTAKE, JUDGED_WORK, JUDGED_PARKED, JUDGED_REPORTS, N_JUDGED_ROLES };
+
+struct judged_queue {
+    enum judged_role role;
+    char where[300]; /* "queue 'NAME'" */
+    struct settings settings;
+    struct queue_facts facts; /* all zero if the settings are unknown */
+};
+
+/* judge_queue.c: what loses jobs or their order in one queue. */
+void judge_queue(const struct judge *j, const struct judged_queue *q);
+/* Jobs cannot keep their routing keys in the work queue, for this reason. */
+void judge_lost_keys(const struct judge *j, const struct judged_queue *work, const char *reason);
+
+/* judge_rules.c: what becomes of the intake's rules. */
+void judge_rules(const struct judge *j, const struct judged_queue *intake,
+                 const struct judged_queue *work);
+/* Why Harbinger steps aside for the intake, or NULL if it does not. */
+const char *judge_step_aside_reason(const struct judge *j, const struct judged_queue *intake);
+
+/* judge_permissions.c */
+void judge_permissions(const struct judge *j);
+
+#endif

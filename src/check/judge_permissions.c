@@ -1,0 +1,63 @@
+#include "check/judge_internal.h"
+
+#include <stdio.h>
+
+#define GRANT "grant it to the user in amqp.uri; harbingerd(8) lists the permissions"
+
+#define CANNOT_CREATE "harbingerd cannot create it, and does not start"
+#define NO_DEAD_LETTERS \
+    "the work queue is created without the intake's dead-letter exchange, and drops rejected jobs"
+
+static const char *const effects[N_TRIALS] = {
+    [TRIAL_READ_INTAKE] = "harbingerd gets no jobs",
+    [TRIAL_READ_REPORTS] = "harbingerd learns nothing from workers' reports",
+    [TRIAL_WRITE_DEFAULT] =
+        "harbingerd cannot park jobs, or publish any other job through this exchange",
+    [TRIAL_WRITE_WORK_EXCHANGE] = "harbingerd cannot forward jobs",
+    [TRIAL_WRITE_COPIES] = "a job that harbingerd has copied to reset its delivery count is "
+                           "dead-lettered with the intake's name as its routing key",
+    [TRIAL_BIND_REPORTS] = "harbingerd cannot bind it, and does not start",
+    [TRIAL_CREATE_INTAKE] = CANNOT_CREATE,
+    [TRIAL_CREATE_PARKED] = CANNOT_CREATE,
+    [TRIAL_CREATE_WORK] = CANNOT_CREATE,
+    [TRIAL_CREATE_REPORTS] = CANNOT_CREATE,
+    [TRIAL_CREATE_REPORTS_EXCHANGE] = CANNOT_CREATE,
+    [TRIAL_READ_NEW_WORK] = NO_DEAD_LETTERS,
+    [TRIAL_WRITE_DEAD_LETTERS] = NO_DEAD_LETTERS,
+};
+
+static const char *permission_of(enum probe_kind kind)
+{
+    switch (kind) {
+    case PROBE_READ_QUEUE: return "read permission";
+    case PROBE_WRITE_EXCHANGE: return "write permission";
+    case PROBE_BIND: return "write permission, or read permission on reports.exchange";
+    case PROBE_CONFIGURE_QUEUE:
+    case PROBE_CONFIGURE_EXCHANGE:
+    case PROBE_COUNT: break;
+    }
+    return "configure permission";
+}
+
+static void judge_permission(const struct judge *j, enum trial trial, const struct probe *p)
+{
+    enum probe_result result = j->evidence->probes[trial].result;
+    bool is_exchange = p->kind == PROBE_WRITE_EXCHANGE || p->kind == PROBE_CONFIGURE_EXCHANGE;
+    char where[300], what[400];
+    snprintf(where, sizeof where, "%s '%s'", is_exchange ? "exchange" : "queue",
+             p->name[0] != '\0' ? p->name : "amq.default");
+    snprintf(what, sizeof what, "the permissions on %s", where);
+    if (result == PROBE_DENIED)
+        verdict_found(j->verdict, where, GRANT, "the user has no %s: %s", permission_of(p->kind),
+                      effects[trial]);
+    else if (result == PROBE_UNANSWERED)
+        verdict_unseen(j->verdict, what, "RabbitMQ has not answered");
+}
+
+void judge_permissions(const struct judge *j)
+{
+    struct probe p;
+    for (enum trial trial = 0; trial < N_TRIALS; trial++)
+        if (evidence_probe_for(j->evidence, trial, &p) && p.kind != PROBE_COUNT)
+            judge_permission(j, trial, &p);
+}

@@ -1,0 +1,209 @@
+/* What loses jobs or their order in one queue (docs/amqp.md, "What RabbitMQ does"). */
+#include "check/judge_internal.h"
+#include "config/route.h"
+#include "config/step_aside.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+/* With a larger prefetch, many of the waiting jobs cannot be overtaken. Celery's default is 4 for each
+ * process, and Spring's is 250. */
+#define LARGE_PREFETCH 10
+
+static void found(const struct judge *j, const struct judged_queue *q, const char *fix, const char *what)
+{
+    verdict_found(j->verdict, q->where, fix, "%s", what);
+}
+
+/* What a full queue throws away. */
+static const char *victims(enum judged_role role)
+{
+    switch (role) {
+    case JUDGED_WORK: return "the highest priorities first";
+    case JUDGED_PARKED: return "the oldest parked messages";
+    case JUDGED_INTAKE:
+    case JUDGED_REPORTS:
+    case N_JUDGED_ROLES: break;
+    }
+    return "the oldest messages";
+}
+
+static void judge_length(const struct judge *j, const struct judged_queue *q)
+{
+    static const char *const bounds[] = {"max-length", "max-length-bytes"};
+    const char *overflow = settings_text(&q->settings, "overflow");
+    if (queue_rejects_when_full(q->facts.type, overflow))
+        return;
+    const char *fix = strcmp(overflow, "reject-publish-dlx") == 0
+                          ? "set overflow to reject-publish: a quorum queue treats "
+                            "reject-publish-dlx as drop-head"
+                          : "remove it, or set overflow to reject-publish";
+    for (size_t i = 0; i < ARRAY_SIZE(bounds); i++) {
+        struct setting s = settings_get(&q->settings, bounds[i]);
+        char what[400];
+        if (s.value == NULL)
+            continue;
+        snprintf(what, sizeof what, "when it is full, %s with drop-head throws away %s", s.words,
+                 victims(q->role));
+        found(j, q, fix, what);
+    }
+}
+
+static void judge_life(const struct judge *j, const struct judged_queue *q)
+{
+    struct setting expires = settings_get(&q->settings, "expires"), ttl = settings_get(&q->settings, "message-ttl");
+    char what[400];
+    if (q->settings.transient)
+        found(j, q, "declare it durable", "is not durable: a restart of RabbitMQ takes it away");
+    if (q->settings.auto_delete)
+        found(
+            j, q, "declare it without auto-delete",
+            q->role == JUDGED_INTAKE && j->conf->backend == CONF_BACKEND_RABBITMQ
+                ? "goes when its last consumer does: with backend rabbitmq that is harbingerd, so "
+                  "the queue and its jobs do not survive a restart of the daemon"
+                : "goes when its last consumer does");
+    if (expires.value != NULL) {
+        snprintf(what, sizeof what, "%s: it goes when nobody has used it for so many ms",
+                 expires.words);
+        found(j, q, "remove it", what);
+    }
+    /* Old reports may go. */
+    if (ttl.value != NULL && q->role != JUDGED_REPORTS && !q->facts.has_dead_letters) {
+        snprintf(what, sizeof what, "%s: what waits for longer, in ms, is thrown away", ttl.words);
+        found(j, q, "remove it, or set a dead-letter-exchange", what);
+    }
+}
+
+/* Any limit from LEAST_DELIVERY_LIMIT up counts only the workers' failures, as without Harbinger. */
+static void judge_intake_limit(const struct judge *j, const struct judged_queue *q, int64_t limit)
+{
+    char what[400];
+    if (limit >= LEAST_DELIVERY_LIMIT)
+        return;
+    snprintf(what, sizeof what,
+             "is a quorum queue with a delivery limit of %" PRId64
+             ": harbingerd takes only the jobs that workers can start at once, and a restart or "
+             "crash costs such a job one of its few deliveries",
+             limit);
+    found(j, q, "raise the delivery limit to 3 or more, in the argument and in any policy", what);
+}
+
+static void judge_parked_limit(const struct judge *j, const struct judged_queue *q, int64_t limit)
+{
+    char what[400];
+    if (q->facts.has_dead_letters)
+        return;
+    snprintf(what, sizeof what,
+             "is a quorum queue that drops a message after %" PRId64
+             " deliveries%s; 'harbinger parked' avoids that, but other tools that look at messages "
+             "do not",
+             limit, q->settings.policy == NULL ? ", unless a policy changes that" : "");
+    found(j, q,
+          server_version_at_least(j->evidence->version, 4, 0)
+              ? "set delivery-limit -1 by a policy; an x-delivery-limit of 0 or more overrides it "
+                "and must be removed"
+              : "remove the delivery limit from its arguments and policies",
+          what);
+}
+
+/* Returns false if the quorum queue has no limit, as far as is known. */
+static bool delivery_limit(const struct judged_queue *q, int64_t *out)
+{
+    *out = q->facts.has_delivery_limit ? q->facts.delivery_limit : DEFAULT_DELIVERY_LIMIT;
+    return server_version_at_least(q->settings.version, 4, 0) ? *out >= 0
+                                                              : q->facts.has_delivery_limit;
+}
+
+static void judge_quorum(const struct judge *j, const struct judged_queue *q)
+{
+    int64_t limit;
+    if (q->role == JUDGED_INTAKE && !q->facts.policies_known) {
+        char what[400];
+        snprintf(what, sizeof what, "the delivery limit of %s", q->where);
+        verdict_unseen(j->verdict, what,
+                       "it is a quorum queue, and a policy can set a limit below 3, with which a "
+                       "restart of harbingerd can drop jobs");
+    }
+    if (!delivery_limit(q, &limit))
+        return;
+    if (limit < 0)
+        found(j, q, "remove the delivery limit from its arguments and policies",
+              "has a negative delivery limit, which before RabbitMQ 4.0 drops a message at its "
+              "first return");
+    else if (q->role == JUDGED_INTAKE && judge_step_aside_reason(j, q) == NULL)
+        judge_intake_limit(j, q, limit);
+    else if (q->role == JUDGED_PARKED)
+        judge_parked_limit(j, q, limit);
+}
+
+static void judge_type(const struct judge *j, const struct judged_queue *q)
+{
+    bool steps_aside = q->role == JUDGED_INTAKE && judge_step_aside_reason(j, q) != NULL;
+    if (q->facts.type == TOPOLOGY_STREAM && !steps_aside)
+        found(j, q, "use a classic or a quorum queue",
+              "is a stream, where an ack means nothing and a restart skips messages");
+    else if (q->facts.type == TOPOLOGY_QUORUM)
+        judge_quorum(j, q);
+}
+
+static void judge_consumers(const struct judge *j, const struct judged_queue *q)
+{
+    size_t n_wide = 0, i;
+    json_int_t widest = 0;
+    const json_t *one;
+    /* The proxy narrows the window of every consumer that acks. */
+    bool narrowed = j->conf->backend == CONF_BACKEND_HARBINGER && j->conf->proxy.listen[0] != '\0' &&
+                    (j->conf->proxy.narrow_windows || j->conf->proxy.max_window > 0);
+    json_array_foreach(q->settings.consumers, i, one)
+    {
+        json_int_t n = json_integer_value(json_object_get(one, "prefetch_count"));
+        bool acks = !json_is_false(json_object_get(one, "ack_required"));
+        bool unlimited = n == 0 || !acks;
+        if ((narrowed && acks) || (!unlimited && n <= LARGE_PREFETCH))
+            continue;
+        n_wide++;
+        widest = unlimited || widest < 0 ? -1 : n > widest ? n : widest;
+    }
+    if (n_wide == 0)
+        return;
+    char what[400], largest[40] = "without a limit";
+    if (widest > 0)
+        snprintf(largest, sizeof largest, "%" JSON_INTEGER_FORMAT, widest);
+    snprintf(what, sizeof what,
+             "%zu of %zu consumers have a large prefetch (up to %s): what they hold is in no order",
+             n_wide, json_array_size(q->settings.consumers), largest);
+    found(j, q,
+          j->conf->backend == CONF_BACKEND_HARBINGER
+              ? "let the workers ack each job after the work, and keep proxy.narrow_windows on"
+              : "prefetch 1 and manual acks (Celery: worker_prefetch_multiplier = 1, "
+                "task_acks_late)",
+          what);
+}
+
+void judge_queue(const struct judge *j, const struct judged_queue *q)
+{
+    judge_type(j, q);
+    judge_life(j, q);
+    if (q->role != JUDGED_REPORTS)
+        judge_length(j, q);
+    if (q->role == JUDGED_WORK)
+        judge_consumers(j, q);
+}
+
+void judge_lost_keys(const struct judge *j, const struct judged_queue *work, const char *reason)
+{
+    const struct queue_facts *facts = &work->facts;
+    char text[700];
+    if (!facts->arguments_known) {
+        snprintf(text, sizeof text, "if it has a dead-letter exchange, " ROUTE_EFFECT " (%s)",
+                 reason);
+        verdict_unseen(j->verdict, "dead letters of work.queue", text);
+        return;
+    }
+    if (facts->has_dead_letter_key || (facts->policies_known && !facts->has_dead_letters))
+        return;
+    snprintf(text, sizeof text, ROUTE_EFFECT ", and is lost if no binding matches (%s)", reason);
+    found(j, work, ROUTE_FIX, text);
+    verdict_blame(j->verdict, "dead-letter-routing-key");
+}

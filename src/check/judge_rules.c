@@ -1,0 +1,188 @@
+/* For each rule that the intake has, whether Harbinger keeps it, and within which limit. */
+#include "check/judge_internal.h"
+#include "config/step_aside.h"
+#include "config/work_queue.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define GAP(name) (1U << WORK_GAP_##name)
+
+/* A policy on the work queue can close these gaps. */
+#define POLICY_GAPS (GAP(DEAD_LETTERS) | GAP(BOUND) | GAP(DELIVERY_LIMIT))
+
+struct rules {
+    const struct judge *judge;
+    const struct judged_queue *intake;
+    bool republishes;
+    const char *stepped_aside; /* why, or NULL */
+    bool work_is_unseen;       /* the rules depend on a queue whose settings are unknown */
+    unsigned gaps, possible_gaps;
+};
+
+/* ---- backend: harbinger ---- */
+
+const char *judge_step_aside_reason(const struct judge *j, const struct judged_queue *intake)
+{
+    return j->conf->backend == CONF_BACKEND_HARBINGER
+               ? queue_step_aside_reason(&intake->facts, j->evidence->version)
+               : NULL;
+}
+
+static void judge_stepping_aside(const struct rules *r)
+{
+    if (r->stepped_aside == NULL)
+        return;
+    verdict_found(r->judge->verdict, r->intake->where,
+                  "nothing is lost; to have the jobs reordered, use a queue without that rule",
+                  "Harbinger steps aside and does not reorder it, because %s", r->stepped_aside);
+    verdict_blame(r->judge->verdict, "step-aside");
+}
+
+/* Workers' rejects go to the intake, whichever queue they name. */
+static void judge_stand_in(const struct rules *r, const struct judged_queue *work)
+{
+    const struct queue_facts *intake = &r->intake->facts;
+    bool some = intake->has_dead_letters;
+    if (!intake->arguments_known || !work->facts.has_dead_letters ||
+        (some && strcmp(work->facts.dead_letter_exchange, intake->dead_letter_exchange) == 0))
+        return;
+    verdict_found(r->judge->verdict, work->where, "set the same one for the intake",
+                  "has the dead-letter-exchange '%.200s', but what workers reject goes to that of "
+                  "the intake, %s%.200s%s",
+                  work->facts.dead_letter_exchange, some ? "'" : "",
+                  some ? intake->dead_letter_exchange : "none", some ? "'" : "");
+}
+
+/* ---- backend: rabbitmq ---- */
+
+/* The facts of the work queue that the daemon would create. */
+static struct queue_facts facts_of_new(const struct work_view *v)
+{
+    struct shape shape;
+    shape_init(&shape);
+    work_queue_shape(v, &shape);
+    struct queue_facts facts = queue_facts_of(
+        v->conf->work.type == CONF_WORK_QUORUM ? TOPOLOGY_QUORUM : TOPOLOGY_CLASSIC, &shape);
+    facts.arguments_known = true;
+    return facts;
+}
+
+static void report_gap(const struct rules *r, const struct judged_queue *work, enum work_gap gap)
+{
+    const struct work_gap_words *words = work_gap_words(gap);
+    struct verdict *v = r->judge->verdict;
+    char what[400];
+    snprintf(what, sizeof what, "the %s of %s", words->rule, work->where);
+    if ((r->possible_gaps & 1U << gap) != 0) {
+        verdict_unseen(v, what, words->effect);
+    } else if ((r->gaps & 1U << gap) != 0) {
+        verdict_found(v, work->where, words->fix, "%s", words->effect);
+        verdict_blame(v, words->rule);
+    }
+}
+
+static void judge_gaps(struct rules *r, const struct judged_queue *work)
+{
+    const struct judge *j = r->judge;
+    struct queue_facts facts = work->facts;
+    struct work_view view = {j->conf, &r->intake->facts, &facts, j->evidence->version};
+    if (evidence_awaits(j->evidence, TOPOLOGY_QUEUE, j->conf->work.queue))
+        facts = facts_of_new(&view);
+    r->work_is_unseen = !facts.arguments_known;
+    if (r->work_is_unseen)
+        return;
+    unsigned gaps = work_queue_gaps(&view, 0);
+    r->possible_gaps = facts.policies_known ? 0 : gaps & POLICY_GAPS;
+    r->gaps = gaps & ~r->possible_gaps;
+    for (enum work_gap gap = 0; gap < WORK_N_GAPS; gap++)
+        report_gap(r, work, gap);
+}
+
+/* ---- the list of rules ---- */
+
+/* `gaps` are those that break the rule. `limit` is NULL if the rule is kept in full. */
+static void list(const struct rules *r, const char *rule, unsigned gaps, const char *limit)
+{
+    struct verdict *v = r->judge->verdict;
+    enum work_gap gap = 0;
+    while (gap < WORK_N_GAPS && (gaps & (r->gaps | r->possible_gaps) & 1U << gap) == 0)
+        gap++;
+    if (r->stepped_aside != NULL)
+        verdict_rule(v, rule, RULE_STEPPED_ASIDE, "RabbitMQ applies it");
+    else if (gap < WORK_N_GAPS)
+        verdict_rule(v, rule, RULE_NOT_KEPT, work_gap_words(gap)->effect);
+    else if (gaps != 0 && r->work_is_unseen)
+        verdict_rule(v, rule, RULE_LIMITED, "the queue that workers consume must have it too");
+    else
+        verdict_rule(v, rule, limit != NULL ? RULE_LIMITED : RULE_KEPT, limit != NULL ? limit : "");
+}
+
+static void list_setting(const struct rules *r, const char *name, unsigned gaps, const char *limit)
+{
+    struct setting s = settings_get(&r->intake->settings, name);
+    if (s.value != NULL)
+        list(r, s.words, gaps, limit);
+}
+
+static void list_delivery_limit(const struct rules *r)
+{
+    const struct queue_facts *facts = &r->intake->facts;
+    unsigned gaps = GAP(DELIVERY_COUNT) | GAP(DELIVERY_LIMIT);
+    const char *limit = !r->republishes && r->judge->conf->broker.max_attempts > 0
+                            ? "broker.max_attempts is set, and applies in its place"
+                            : NULL;
+    if (facts->type != TOPOLOGY_QUORUM)
+        return;
+    if (facts->has_delivery_limit)
+        list_setting(r, "delivery-limit", gaps, limit);
+    else if (server_version_at_least(r->judge->evidence->version, 4, 0))
+        list(r, "RabbitMQ's default delivery limit of 20", gaps, limit);
+}
+
+static void list_priorities(const struct rules *r)
+{
+    const struct conf *c = r->judge->conf;
+    struct setting s = settings_get(&r->intake->settings, "max-priority");
+    const char *rule = s.value != NULL ? s.words : "the priorities of a quorum queue";
+    if (queue_priorities_of(&r->intake->facts, r->judge->evidence->version).kind == PRIORITIES_NONE)
+        return;
+    if (c->work.respect_priority == CONF_RESPECT_NEVER && r->stepped_aside == NULL)
+        verdict_rule(r->judge->verdict, rule, RULE_NOT_KEPT, "work.respect_priority is never");
+    else
+        list(r, rule, GAP(RANKS),
+             c->work.respect_priority != CONF_RESPECT_AUTO ? "as work.respect_priority says" : NULL);
+}
+
+static void list_rules(const struct rules *r)
+{
+    const struct queue_facts *facts = &r->intake->facts;
+    const char *bound = "each stage can hold as much again";
+    list_setting(r, "message-ttl", GAP(TTL),
+                 "the time counts anew when Harbinger receives a job without a timestamp, so a job "
+                 "can live up to twice as long");
+    list_setting(r, "max-length", GAP(BOUND), bound);
+    list_setting(r, "max-length-bytes", GAP(BOUND), bound);
+    list_setting(r, "dead-letter-exchange", GAP(DEAD_LETTERS), NULL);
+    list_priorities(r);
+    list_delivery_limit(r);
+    if (facts->single_active)
+        list(r, "x-single-active-consumer", GAP(SINGLE_ACTIVE), NULL);
+    if (facts->auto_delete)
+        list(r, "auto-delete", 0, "the queue does not survive a restart of harbingerd");
+}
+
+void judge_rules(const struct judge *j, const struct judged_queue *intake,
+                 const struct judged_queue *work)
+{
+    struct rules r = {.judge = j,
+                      .intake = intake,
+                      .republishes = j->conf->backend == CONF_BACKEND_RABBITMQ,
+                      .stepped_aside = judge_step_aside_reason(j, intake)};
+    judge_stepping_aside(&r);
+    if (r.republishes)
+        judge_gaps(&r, work);
+    else
+        judge_stand_in(&r, work);
+    list_rules(&r);
+}

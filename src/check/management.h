@@ -1,0 +1,48 @@
+/*
+ * RabbitMQ's management API at management.uri, for what AMQP does not show. One client serves all queues of
+ * a vhost. It never blocks, and it runs only a few requests at a time while the others wait.
+ */
+#ifndef HARBINGER_CHECK_MANAGEMENT_H
+#define HARBINGER_CHECK_MANAGEMENT_H
+
+#include "base/compiler.h"
+#include "base/err.h"
+#include "config/conf.h"
+
+#include <jansson.h>
+#include <stdbool.h>
+
+struct event_base;
+struct management;
+struct management_call;
+
+/* "/api/KIND/VHOST/NAME" followed by `rest`, or "/api/KIND" if `name` is NULL. The vhost is amqp.uri's. */
+struct management_path {
+    const char *kind, *name, *rest;
+};
+
+struct management_answer {
+    json_t *body;   /* borrowed; NULL if the request has failed */
+    bool not_found; /* status 404 */
+    struct err why; /* why it has failed; ERR_LOST if there was no answer */
+};
+
+/* Borrows `c`. *out is NULL if management.uri is not set. Returns 0 or ERR_NOMEM: an unusable URI, password
+ * or certificate makes the requests fail instead. */
+int management_new(struct event_base *base, const struct conf *c,
+                   struct management **out) MUST_CHECK;
+/* Free all calls first. NULL does nothing. */
+void management_free(struct management *m);
+
+/* Reads the TLS files again. Returns 0, or a negative code with `e` set; the old files then stay in use. NULL
+ * does nothing. */
+int management_reload(struct management *m, struct err *e) MUST_CHECK;
+
+/* Starts a request. `done` is called once, from the loop, and must free the call. Returns 0 or ERR_NOMEM. */
+int management_ask(struct management *m, const struct management_path *path,
+                   void (*done)(void *ctx, const struct management_answer *a), void *ctx,
+                   struct management_call **out) MUST_CHECK;
+/* Cancels the request if it has not ended. NULL does nothing. */
+void management_call_free(struct management_call *call);
+
+#endif

@@ -1,0 +1,39 @@
+/* The result of a check, in the form that `harbinger check --json` and /status print. Pure. */
+#ifndef HARBINGER_CHECK_VERDICT_H
+#define HARBINGER_CHECK_VERDICT_H
+
+#include "base/compiler.h"
+
+#include <jansson.h>
+#include <stdbool.h>
+
+/* The arrays belong to the verdict. */
+struct verdict {
+    json_t *findings; /* objects: where, what, fix, and rule if the finding is about one */
+    json_t *unseen;   /* objects: what, why */
+    json_t *rules;    /* objects: rule, state, detail */
+    bool incomplete;  /* memory was short, so entries are missing */
+};
+
+enum rule_state { RULE_KEPT, RULE_LIMITED, RULE_STEPPED_ASIDE, RULE_NOT_KEPT };
+
+void verdict_init(struct verdict *v);
+void verdict_fini(struct verdict *v);
+
+/* Adds what is wrong at `where`, and what to do about it. */
+void verdict_found(struct verdict *v, const char *where, const char *fix, const char *what, ...)
+    PRINTF_LIKE(4, 5);
+/* Marks the latest finding as one about this rule of the intake. */
+void verdict_blame(struct verdict *v, const char *rule);
+/* Adds what could not be checked, and why. */
+void verdict_unseen(struct verdict *v, const char *what, const char *why);
+/* Adds what becomes of one of the intake's rules. */
+void verdict_rule(struct verdict *v, const char *rule, enum rule_state state, const char *detail);
+
+/* Whether everything was checked. */
+bool verdict_is_complete(const struct verdict *v);
+
+/* Returns a new object with the members findings, not_checked and rules, or NULL if memory is short. */
+json_t *verdict_json(const struct verdict *v);
+
+#endif

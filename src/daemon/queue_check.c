@@ -1,0 +1,381 @@
+#include "daemon/queue_check.h"
+
+#include "check/inquiry.h"
+#include "check/judge.h"
+#include "io/os/clock.h"
+
+#include <event2/event.h>
+#include <stdlib.h>
+
+#define USUAL_PAUSE (60 * MONO_S)
+#define SHORT_PAUSE (5 * MONO_S)
+#define PREPARE_FOR (3 * MONO_S)
+
+/* The management API shows the policies of a new queue after 5 s, or 10 s for a quorum queue. */
+#define AWAIT_POLICIES_FOR (12 * MONO_S)
+#define POLICY_PAUSE       (500 * MONO_MS)
+
+/* A node that collects no statistics never shows policies, so the short pauses must end. */
+enum { MAX_SHORT_PAUSES = 3 };
+
+#define READ_INTAKE (1U << TRIAL_READ_INTAKE)
+#define COUNT_WORK  (1U << TRIAL_COUNT_WORK)
+
+struct queue_check {
+    struct queue_check_options options;
+    struct evidence evidence;
+    struct topology_found found[TOPOLOGY_OF_MAX]; /* of the topology check that is under way */
+    struct settings known[TOPOLOGY_OF_MAX];       /* from the management API; intake and work queue */
+    struct verdict verdict;
+    bool has_verdict;
+
+    struct inquiry *inquiry; /* under way, or NULL */
+    unsigned due_trials;     /* for the next inquiry, in addition to the usual ones */
+    mono_t due_at;
+    unsigned n_short_pauses;
+    uint64_t situation; /* see situation_of; 0 before the first topology check */
+
+    bool preparing;
+    mono_t prepare_started_at;
+    struct event *prepare_timer; /* ends the inquiry, or the pause before the next one */
+    bool management_is_slow;     /* so topology checks do not wait for it */
+};
+
+static const char *name_of(const struct queue_check *c)
+{
+    return c->options.conf->intake.queue;
+}
+
+static bool may_not_read(const struct queue_check *c)
+{
+    return c->evidence.probes[TRIAL_READ_INTAKE].result == PROBE_DENIED;
+}
+
+static void stop(struct queue_check *c)
+{
+    inquiry_free(c->inquiry);
+    c->inquiry = NULL;
+}
+
+static bool start(struct queue_check *c, unsigned trials, void (*done)(void *ctx, bool lost))
+{
+    struct inquiry_job job = {.link = c->options.link,
+                              .management = c->options.management,
+                              .evidence = &c->evidence,
+                              .trials = trials,
+                              .own_queues = c->preparing,
+                              .done = done,
+                              .ctx = c};
+    stop(c);
+    return inquiry_run(&job, &c->inquiry) == 0;
+}
+
+/* ---- facts ---- */
+
+static void write_facts(const struct settings *s, struct queue_facts *facts)
+{
+    bool exclusive = facts->exclusive;
+    *facts = settings_facts(s);
+    facts->exclusive = facts->exclusive || exclusive;
+}
+
+/* AMQP's arguments are newer than the API's, because the queue may just have been replaced. */
+void queue_check_complete(struct queue_check *c, size_t index, const struct shape *shape)
+{
+    struct queue_facts *facts = &c->options.topology->facts[index];
+    struct settings *known = &c->known[index], fresh;
+    if (facts->missing)
+        settings_fini(known);
+    if (known->arguments == NULL || facts->away)
+        return;
+    if (shape == NULL || !settings_of_shape(facts->type, shape, known->version, &fresh)) {
+        write_facts(known, facts);
+        return;
+    }
+    fresh.policy = json_incref(known->policy);
+    write_facts(&fresh, facts);
+    settings_fini(&fresh);
+}
+
+static void log_policy(const struct queue_check *c, const char *queue, const json_t *before,
+                       const json_t *now)
+{
+    if (json_object_size(before) + json_object_size(now) == 0 || json_equal(before, now))
+        return;
+    char *text = json_object_size(now) > 0 ? json_dumps(now, JSON_COMPACT | JSON_SORT_KEYS) : NULL;
+    log_event(c->options.log, LOG_INFO, "check.policy", "queue=" LOG_Q " definition=" LOG_Q, queue,
+              text != NULL ? text : "{}");
+    free(text);
+}
+
+static void take_settings(struct queue_check *c, size_t index)
+{
+    const char *queue = c->options.topology->objects[index].name;
+    struct queue_facts *facts = &c->options.topology->facts[index];
+    struct settings *known = &c->known[index], fresh;
+    if (!settings_of_answer(evidence_answer(&c->evidence, QUESTION_QUEUE(queue), NULL),
+                            c->evidence.version, &fresh))
+        return;
+    /* After a restart of RabbitMQ, the statistics lack the policies for a moment. */
+    if (fresh.policy == NULL)
+        fresh.policy = json_incref(known->policy);
+    log_policy(c, queue, known->policy, fresh.policy);
+    json_decref(fresh.consumers);
+    fresh.consumers = NULL;
+    settings_fini(known);
+    *known = fresh;
+    if (!facts->missing && !facts->away)
+        write_facts(known, facts);
+}
+
+static void take_all_settings(struct queue_check *c)
+{
+    const struct topology_of *t = c->options.topology;
+    for (size_t i = 0; i < t->n; i++)
+        if (i == 0 || &t->facts[i] == t->work_facts)
+            take_settings(c, i);
+}
+
+/* ---- before a topology check ---- */
+
+static void finish_preparing(struct queue_check *c)
+{
+    stop(c);
+    evtimer_del(c->prepare_timer);
+    c->preparing = false;
+    take_all_settings(c);
+    c->options.on_prepared(c->options.ctx);
+}
+
+static bool set_timer(struct queue_check *c, mono_t after)
+{
+    struct timeval limit = mono_timeval(after);
+    return evtimer_add(c->prepare_timer, &limit) == 0;
+}
+
+/* Whether the work queue is about to be created from an intake whose policies do not show yet. */
+static bool heir_awaits_policies(const struct queue_check *c)
+{
+    const struct conf *conf = c->options.conf;
+    return conf->backend == CONF_BACKEND_RABBITMQ && conf->work.exchange[0] == '\0' &&
+           conf->amqp.topology == CONF_TOPOLOGY_DECLARE &&
+           evidence_awaits_policies(&c->evidence, name_of(c)) &&
+           evidence_answer(&c->evidence, QUESTION_QUEUE(conf->work.queue), NULL) == NULL;
+}
+
+static void on_prepare_answered(void *ctx, bool lost)
+{
+    struct queue_check *c = ctx;
+    stop(c);
+    bool has_time = clock_now() - c->prepare_started_at < AWAIT_POLICIES_FOR;
+    if (!has_time || !heir_awaits_policies(c) || !set_timer(c, POLICY_PAUSE))
+        finish_preparing(c);
+}
+
+static bool ask_before_topology(struct queue_check *c, unsigned trials)
+{
+    return set_timer(c, PREPARE_FOR) && start(c, trials, on_prepare_answered);
+}
+
+static void on_prepare_timer(evutil_socket_t fd, short what, void *ctx)
+{
+    struct queue_check *c = ctx;
+    c->management_is_slow = c->inquiry != NULL;
+    if (c->inquiry != NULL || !ask_before_topology(c, 0))
+        finish_preparing(c);
+}
+
+/* The first time, it also probes what must be known before jobs flow: /readyz depends on the read permission,
+ * and the work queue must be counted before the daemon adds to it. */
+bool queue_check_prepare(struct queue_check *c)
+{
+    bool first = c->situation == 0;
+    if (!first && !c->preparing && (c->options.management == NULL || c->management_is_slow))
+        return false;
+    c->preparing = true;
+    c->prepare_started_at = clock_now();
+    c->preparing = ask_before_topology(c, first ? READ_INTAKE | COUNT_WORK : 0);
+    if (!c->preparing)
+        evtimer_del(c->prepare_timer);
+    return c->preparing;
+}
+
+/* ---- the verdict ---- */
+
+static const char *member(const json_t *entry, const char *name)
+{
+    return json_string_value(json_object_get(entry, name));
+}
+
+static bool contains(const json_t *entries, const json_t *entry)
+{
+    for (size_t i = 0; i < json_array_size(entries); i++)
+        if (json_equal(json_array_get(entries, i), entry))
+            return true;
+    return false;
+}
+
+/* The backend or the queue warns of a finding about a rule itself, when it acts on it. */
+static void log_changes(const struct queue_check *c, const struct verdict *now)
+{
+    const struct log_sink *log = c->options.log;
+    const json_t *one;
+    size_t i;
+    json_array_foreach(now->findings, i, one)
+    {
+        if (!contains(c->verdict.findings, one))
+            log_event(log, member(one, "rule") != NULL ? LOG_INFO : LOG_WARN, "check.finding",
+                      "queue=" LOG_Q " where=" LOG_Q " what=" LOG_Q " fix=" LOG_Q, name_of(c),
+                      member(one, "where"), member(one, "what"), member(one, "fix"));
+    }
+    json_array_foreach(c->verdict.findings, i, one)
+    {
+        if (!contains(now->findings, one))
+            log_event(log, LOG_INFO, "check.cleared", "queue=" LOG_Q " where=" LOG_Q " what=" LOG_Q,
+                      name_of(c), member(one, "where"), member(one, "what"));
+    }
+    json_array_foreach(now->unseen, i, one)
+    {
+        if (!contains(c->verdict.unseen, one))
+            log_event(log, LOG_INFO, "check.not_checked",
+                      "queue=" LOG_Q " what=" LOG_Q " why=" LOG_Q, name_of(c), member(one, "what"),
+                      member(one, "why"));
+    }
+}
+
+static void renew_verdict(struct queue_check *c)
+{
+    struct verdict now;
+    verdict_init(&now);
+    judge(&c->evidence, &now);
+    if (now.incomplete) {
+        verdict_fini(&now);
+        return;
+    }
+    log_changes(c, &now);
+    verdict_fini(&c->verdict);
+    c->verdict = now;
+    c->has_verdict = true;
+}
+
+static mono_t next_pause(struct queue_check *c)
+{
+    bool awaits = false;
+    for (size_t i = 0; i < c->evidence.wanted.n; i++)
+        awaits = awaits || evidence_awaits_policies(&c->evidence, c->evidence.wanted.objects[i].name);
+    c->n_short_pauses = awaits ? c->n_short_pauses + 1 : 0;
+    return may_not_read(c) || (awaits && c->n_short_pauses <= MAX_SHORT_PAUSES) ? SHORT_PAUSE
+                                                                                : USUAL_PAUSE;
+}
+
+static void on_inquired(void *ctx, bool lost)
+{
+    struct queue_check *c = ctx;
+    stop(c);
+    if (!link_is_up(c->options.link))
+        return;
+    mono_t pause = next_pause(c);
+    c->due_at = clock_now() + pause;
+    c->due_trials = pause == USUAL_PAUSE ? COUNT_WORK : 0;
+    c->management_is_slow = c->evidence.no_management.code == ERR_LOST;
+    take_all_settings(c);
+    renew_verdict(c);
+    c->options.on_facts(c->options.ctx);
+}
+
+void queue_check_tick(struct queue_check *c, mono_t now)
+{
+    /* If memory is short, the next tick tries again. */
+    if (c->inquiry == NULL && !c->preparing && now >= c->due_at && link_is_up(c->options.link))
+        start(c, c->due_trials | (may_not_read(c) ? READ_INTAKE : 0), on_inquired);
+}
+
+static void repeat(struct queue_check *c, unsigned trials)
+{
+    if (!c->preparing)
+        stop(c);
+    c->due_trials = trials;
+    c->due_at = 0;
+    c->n_short_pauses = 0;
+}
+
+void queue_check_again(struct queue_check *c)
+{
+    repeat(c, INQUIRY_ALL_TRIALS);
+}
+
+/* ---- after a topology check ---- */
+
+/* A number other than 0 that changes with each connection, and with the set of objects that exist. */
+static uint64_t situation_of(const struct queue_check *c)
+{
+    struct link_stats link;
+    link_stats(c->options.link, &link);
+    uint64_t situation = link.n_losses + 1;
+    for (size_t i = 0; i < c->options.topology->n; i++)
+        situation = situation << 2 | (c->found[i].exists ? 2U : 0) | (c->found[i].away ? 1U : 0);
+    return situation;
+}
+
+struct topology_found *queue_check_found(struct queue_check *c)
+{
+    return c->found;
+}
+
+void queue_check_take_topology(struct queue_check *c, const struct topology_report *report)
+{
+    uint64_t before = c->situation;
+    if (c->options.conf->amqp.topology != CONF_TOPOLOGY_OFF)
+        evidence_take_topology(&c->evidence, c->options.topology, c->found, report);
+    c->situation = situation_of(c);
+    if (c->situation == before)
+        return;
+    bool is_answered = c->evidence.probes[TRIAL_READ_INTAKE].result != PROBE_UNANSWERED;
+    unsigned done = before == 0 ? COUNT_WORK | (is_answered ? READ_INTAKE : 0) : 0;
+    repeat(c, INQUIRY_ALL_TRIALS & ~done);
+    queue_check_tick(c, clock_now());
+}
+
+/* ---- state ---- */
+
+const struct verdict *queue_check_verdict(const struct queue_check *c)
+{
+    return c->has_verdict ? &c->verdict : NULL;
+}
+
+const char *queue_check_obstacle(const struct queue_check *c)
+{
+    return may_not_read(c) ? "the user has no read permission on the intake queue" : "";
+}
+
+/* ---- life cycle ---- */
+
+int queue_check_new(const struct queue_check_options *o, struct queue_check **out)
+{
+    struct queue_check *c = calloc(1, sizeof *c);
+    if (c == NULL)
+        return ERR_NOMEM;
+    c->options = *o;
+    evidence_init(&c->evidence, o->conf);
+    c->prepare_timer = evtimer_new(link_base(o->link), on_prepare_timer, c);
+    if (c->prepare_timer == NULL) {
+        queue_check_free(c);
+        return ERR_NOMEM;
+    }
+    *out = c;
+    return 0;
+}
+
+void queue_check_free(struct queue_check *c)
+{
+    if (c == NULL)
+        return;
+    stop(c);
+    if (c->prepare_timer != NULL)
+        event_free(c->prepare_timer);
+    for (size_t i = 0; i < ARRAY_SIZE(c->known); i++)
+        settings_fini(&c->known[i]);
+    verdict_fini(&c->verdict);
+    evidence_fini(&c->evidence);
+    free(c);
+}

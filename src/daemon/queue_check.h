@@ -1,0 +1,59 @@
+/*
+ * Runs the checks of `harbinger check` for one queue of the daemon (docs/check.md), and adds what policies set
+ * to the facts of its intake and its work queue.
+ *
+ * Before a topology check, the policies are read, so that a new work queue inherits them. After it, the
+ * permissions are probed and the evidence is judged. RabbitMQ logs an error for each probe, so the probes are
+ * repeated only after a reconnect, a reload or a change in what exists. The rest is repeated every minute.
+ *
+ * While the management API does not answer, the policies that it showed last stay in force.
+ */
+#ifndef HARBINGER_DAEMON_QUEUE_CHECK_H
+#define HARBINGER_DAEMON_QUEUE_CHECK_H
+
+#include "base/log.h"
+#include "check/management.h"
+#include "check/verdict.h"
+#include "config/to_topology.h"
+
+struct queue_check;
+
+/* All of it is borrowed. */
+struct queue_check_options {
+    const struct conf *conf;
+    const struct log_sink *log;
+    struct link *link;
+    struct management *management; /* NULL without management.uri */
+    struct topology_of *topology;  /* its facts are updated */
+
+    void (*on_prepared)(void *ctx);
+    void (*on_facts)(void *ctx); /* the facts may have changed */
+    void *ctx;
+};
+
+/* Returns 0 or ERR_NOMEM. */
+int queue_check_new(const struct queue_check_options *o, struct queue_check **out) MUST_CHECK;
+/* Call it before the link and the management client are freed. NULL does nothing. */
+void queue_check_free(struct queue_check *c);
+
+/* Call it before a topology check. If it returns true, that check should wait for on_prepared, which follows
+ * within seconds. */
+bool queue_check_prepare(struct queue_check *c);
+/* For `found` in the job of a topology check. */
+struct topology_found *queue_check_found(struct queue_check *c);
+/* For `complete` in any topology job. */
+void queue_check_complete(struct queue_check *c, size_t index, const struct shape *shape);
+/* Call it when a topology check has been answered. */
+void queue_check_take_topology(struct queue_check *c, const struct topology_report *report);
+
+/* Call it once a second while the queue runs. */
+void queue_check_tick(struct queue_check *c, mono_t now);
+/* Repeats everything at the next tick. */
+void queue_check_again(struct queue_check *c);
+
+/* The latest verdict, or NULL before the first. It is valid until the next event. */
+const struct verdict *queue_check_verdict(const struct queue_check *c);
+/* Why the queue cannot be ready, or "". */
+const char *queue_check_obstacle(const struct queue_check *c);
+
+#endif
