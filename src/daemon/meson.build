@@ -1,9 +1,10 @@
 daemon_uses = [checks_dep, config_dep, http_dep, proxy_dep, rpc_dep]
 daemon_lib = static_library('daemon',
-  'advice.c', 'daemon.c', 'logfile.c', 'queue.c', 'queue_check.c', 'reload.c', 'vhost.c',
+  'advice.c', 'daemon.c', 'logfile.c', 'queue.c', 'queue_check.c', 'reload.c', 'standing.c', 'survey.c', 'vhost.c',
   'admin/keys.c', 'admin/routes.c', 'admin/stats_collect.c', 'admin/stats_parts.c', 'admin/stats_table.c',
   'admin/stats_write.c',
-  'backend/backends.c', 'backend/embedded.c', 'backend/embedded_prefetch.c', 'backend/parking.c',
+  'backend/backends.c', 'backend/embedded.c', 'backend/embedded_end.c', 'backend/embedded_intake.c',
+  'backend/embedded_prefetch.c', 'backend/embedded_source.c', 'backend/parking.c',
   'backend/queue_depth.c', 'backend/republish.c', 'backend/republish_breaker.c', 'backend/republish_pending.c',
   'backend/republish_prefetch.c', 'backend/retries.c', 'backend/rewrite.c',
   'backend/deaths.c', 'backend/handover.c', 'backend/republish_room.c', 'backend/republish_route.c',

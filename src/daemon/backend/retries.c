@@ -2,6 +2,32 @@
 
 enum { MOST_STREAK_FAILURES = 3 }; /* what the field can hold */
 
+enum { DEFAULT_DELIVERY_LIMIT = 20 }; /* of quorum queues, from RabbitMQ 4.0 on */
+
+struct retry_rules retry_rules_of(const struct conf *c, const struct queue_facts *facts,
+                                  struct server_version v)
+{
+    struct retry_rules rules = {.max_attempts = (uint32_t)c->broker.max_attempts,
+                                .in_order = c->mode == CONF_MODE_SHADOW || facts->single_active};
+    bool from_4 = server_version_at_least(v, 4, 0);
+    if (rules.max_attempts > 0)
+        return rules;
+    if (facts->has_delivery_limit && (facts->delivery_limit >= 0 || !from_4)) {
+        int64_t limit = facts->delivery_limit > 0 ? facts->delivery_limit : 0;
+        rules.has_delivery_limit = true;
+        rules.delivery_limit = limit < UINT32_MAX ? (uint32_t)limit : UINT32_MAX;
+    } else if (!facts->has_delivery_limit && facts->type == TOPOLOGY_QUORUM && from_4) {
+        rules.has_delivery_limit = true;
+        rules.delivery_limit = DEFAULT_DELIVERY_LIMIT;
+        /* A policy may have raised the limit, so that the jobs would survive an outage. */
+        rules.spares_outages = !facts->policies_known && !rules.in_order;
+    } else if (c->mode != CONF_MODE_SHADOW) {
+        rules.max_attempts = CONF_USUAL_ATTEMPTS;
+        rules.spares_outages = true;
+    }
+    return rules;
+}
+
 void retries_init(struct retries *r)
 {
     *r = (struct retries){0};
@@ -83,18 +109,38 @@ struct broker_retry retries_judge(struct retries *r, const struct retry_rules *r
     return retry;
 }
 
-void retries_end_streak(struct retries *r, struct list *to)
+/* Moves the jobs to `to` that need not be kept apart any more. */
+static void let_go(struct retries *r, struct list *to)
 {
-    r->n_failing = 0;
     for (struct list *node = r->streak.next, *next; node != &r->streak; node = next) {
         struct delivery *d = LIST_ENTRY(node, struct delivery, link);
         next = node->next;
-        if (d->exhausted)
-            continue;
-        retries_forget(d);
-        d->outlived_streak = true;
-        list_push_back(to, &d->link);
+        if (!d->in_streak && !d->deferred && !d->exhausted) {
+            list_remove(node);
+            list_push_back(to, node);
+        }
     }
+}
+
+void retries_note_success(struct retries *r, struct list *to)
+{
+    if (r->n_failing == 0)
+        return;
+    r->n_failing = 0;
+    r->may_release = r->has_deferred;
+    for (struct list *node = r->streak.next; node != &r->streak; node = node->next) {
+        struct delivery *d = LIST_ENTRY(node, struct delivery, link);
+        d->outlived_streak = d->outlived_streak || d->in_streak;
+        d->in_streak = false;
+        d->streak_failures = 0;
+    }
+    let_go(r, to);
+}
+
+void retries_released(struct retries *r, struct list *to)
+{
+    r->has_deferred = r->may_release = false;
+    let_go(r, to);
 }
 
 void retries_forget(struct delivery *d)

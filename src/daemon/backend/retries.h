@@ -15,8 +15,10 @@
 #ifndef HARBINGER_DAEMON_BACKEND_RETRIES_H
 #define HARBINGER_DAEMON_BACKEND_RETRIES_H
 
+#include "config/conf.h"
 #include "core/broker/owner.h"
 #include "daemon/intake/delivery.h"
+#include "io/amqp/queue_facts.h"
 
 enum { OUTAGE_JOBS = 5 };
 
@@ -25,16 +27,19 @@ struct retry_rules {
     bool spares_outages;
     bool has_delivery_limit; /* it takes the place of max_attempts */
     uint32_t delivery_limit;
-    bool limit_is_assumed; /* a policy may set another one */
-    bool in_order;         /* shadow mode: a job keeps its place, and every return counts */
+    bool in_order; /* a job keeps its place, and every return counts */
 };
 
 struct retries {
     struct list
-        streak; /* struct delivery, by its `link`; the jobs of the streak and the exhausted ones */
+        streak; /* struct delivery, by its `link`; the jobs of the streak, and the deferred and exhausted ones */
     uint32_t n_failing; /* the length of the streak, with the jobs that have ended since */
     bool has_deferred, has_exhausted; /* `streak` may have such jobs */
+    bool may_release; /* a job has succeeded, so the deferred ones need not wait any longer */
 };
+
+struct retry_rules retry_rules_of(const struct conf *c, const struct queue_facts *facts,
+                                  struct server_version v);
 
 void retries_init(struct retries *r);
 bool retries_is_outage(const struct retries *r);
@@ -44,8 +49,10 @@ bool retries_is_outage(const struct retries *r);
 struct broker_retry retries_judge(struct retries *r, const struct retry_rules *rules,
                                   struct delivery *d, bool failed);
 
-/* A job has succeeded. The jobs of the streak move to `to`. Release the deferred ones first. */
-void retries_end_streak(struct retries *r, struct list *to);
+/* Ends the streak. Its jobs move to `to`, except those that are deferred or exhausted. */
+void retries_note_success(struct retries *r, struct list *to);
+/* Call it after releasing the deferred jobs and clearing their marks. */
+void retries_released(struct retries *r, struct list *to);
 
 /* The job leaves the backend. */
 void retries_forget(struct delivery *d);

@@ -45,6 +45,7 @@ struct copy_request {
     enum copy_user user;
     struct text login;
     bool bare; /* adds no header, for a message whose headers nearly fill a frame */
+    struct queue_number queue_ttl_ms;
 };
 
 /* Appends the raw properties of the copy to `out`. 0, ERR_NOMEM or ERR_INVALID as props_edit. */
