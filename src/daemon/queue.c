@@ -267,6 +267,12 @@ static void on_looked(void *ctx)
     queue_facts_changed(ctx);
 }
 
+static void on_prepared(void *ctx)
+{
+    struct queue *q = ctx;
+    survey_prepared(&q->survey);
+}
+
 void queue_connected(struct queue *q)
 {
     survey_check(&q->survey);
@@ -323,6 +329,7 @@ void queue_tick(struct queue *q, bool reports_fail, mono_t now)
         intake_look(q->intake);
         steer(q);
         survey_tick(&q->survey, stand_in_was_lost(q) || reports_fail || may_lack_topology(q), now);
+        queue_check_tick(q->check, now);
         celery_events_tick(q->celery_events, now);
     }
     if (q->backend->ops->tick != NULL)
@@ -336,6 +343,7 @@ void queue_reload(struct queue *q)
     struct pipeline_rules rules;
     rules_of(q->options.conf, &rules);
     pipeline_set_rules(q->pipeline, &rules);
+    queue_check_again(q->check);
 }
 
 void queue_stop_intake(struct queue *q)
@@ -377,6 +385,8 @@ const char *queue_not_ready(const struct queue *q)
     struct backend_stats s;
     if (q->sm.state != QUEUE_RUNNING)
         return sm_name(&q->sm);
+    if (queue_check_obstacle(q->check)[0] != '\0')
+        return queue_check_obstacle(q->check);
     if (q->was_missing)
         return "the intake queue does not exist";
     const char *reason = b->ops->not_ready != NULL ? b->ops->not_ready(b) : "";
@@ -458,6 +468,20 @@ static int make_parts(struct queue *q, struct err *err)
     return backend_new(&context, &q->backend, err);
 }
 
+static int make_check(struct queue *q, struct err *err)
+{
+    struct queue_check_options o = {.conf = q->options.conf,
+                                    .log = q->options.log,
+                                    .link = q->options.consume,
+                                    .management = q->options.management,
+                                    .topology = &q->topology,
+                                    .on_prepared = on_prepared,
+                                    .on_facts = on_looked,
+                                    .ctx = q};
+    int r = queue_check_new(&o, &q->check);
+    return r < 0 ? err_set(err, r, "%s", err_name(r)) : 0;
+}
+
 int queue_new(const struct queue_options *o, struct queue **out, struct err *err)
 {
     struct queue *q = calloc(1, sizeof *q);
@@ -466,15 +490,18 @@ int queue_new(const struct queue_options *o, struct queue **out, struct err *err
     q->options = *o;
     sm_init(&q->sm, states, QUEUE_STARTING);
     topology_of(o->conf, &q->topology);
+    int r = make_check(q, err);
     survey_init(&q->survey, &(struct survey_options){.conf = o->conf,
                                                      .log = o->log,
                                                      .link = o->consume,
                                                      .topology = &q->topology,
+                                                     .check = q->check,
                                                      .on_checked = on_checked,
                                                      .on_looked = on_looked,
                                                      .ctx = q});
     q->standing.passes = true; /* until the intake runs */
-    int r = make_parts(q, err);
+    if (r == 0)
+        r = make_parts(q, err);
     if (r < 0) {
         queue_free(q);
         return r;
@@ -488,6 +515,7 @@ void queue_free(struct queue *q)
     if (q == NULL)
         return;
     survey_fini(&q->survey);
+    queue_check_free(q->check);
     backend_free(q->backend);
     intake_free(q->intake);
     queue_depth_free(q->depth);

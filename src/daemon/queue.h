@@ -36,6 +36,7 @@ struct queue_options {
     const struct log_sink *log;
     struct link *consume, *publish;
     struct listeners *listeners;
+    struct management *management; /* NULL without management.uri */
     /* The first topology check has ended. `result` is 0 if the queue runs, or else a negative code. */
     void (*on_started)(void *ctx, int result);
     /* The intake is drained and has no unacked delivery left. This is called from inside a settlement. */
@@ -49,6 +50,7 @@ struct queue {
     struct sm sm;
     struct topology_of topology; /* what must exist at RabbitMQ, and what is known about it */
     struct survey survey;
+    struct queue_check *check;
     struct standing standing;
     struct standing_history history;
     bool was_missing; /* the intake, when the log last said so */

@@ -32,6 +32,7 @@ struct queue_check {
     struct inquiry *inquiry; /* under way, or NULL */
     unsigned due_trials;     /* for the next inquiry, in addition to the usual ones */
     mono_t due_at;
+    bool due_again; /* the inquiry under way began too early to count */
     unsigned n_short_pauses;
     uint64_t situation; /* see situation_of; 0 before the first topology check */
 
@@ -275,8 +276,10 @@ static void on_inquired(void *ctx, bool lost)
     if (!link_is_up(c->options.link))
         return;
     mono_t pause = next_pause(c);
-    c->due_at = clock_now() + pause;
-    c->due_trials = pause == USUAL_PAUSE ? COUNT_WORK : 0;
+    if (!c->due_again) {
+        c->due_at = clock_now() + pause;
+        c->due_trials = pause == USUAL_PAUSE ? COUNT_WORK : 0;
+    }
     c->management_is_slow = c->evidence.no_management.code == ERR_LOST;
     take_all_settings(c);
     renew_verdict(c);
@@ -285,15 +288,16 @@ static void on_inquired(void *ctx, bool lost)
 
 void queue_check_tick(struct queue_check *c, mono_t now)
 {
+    if (c->inquiry != NULL || c->preparing || now < c->due_at || !link_is_up(c->options.link))
+        return;
+    c->due_again = false;
     /* If memory is short, the next tick tries again. */
-    if (c->inquiry == NULL && !c->preparing && now >= c->due_at && link_is_up(c->options.link))
-        start(c, c->due_trials | (may_not_read(c) ? READ_INTAKE : 0), on_inquired);
+    start(c, c->due_trials | (may_not_read(c) ? READ_INTAKE : 0), on_inquired);
 }
 
 static void repeat(struct queue_check *c, unsigned trials)
 {
-    if (!c->preparing)
-        stop(c);
+    c->due_again = true;
     c->due_trials = trials;
     c->due_at = 0;
     c->n_short_pauses = 0;
@@ -332,6 +336,7 @@ void queue_check_take_topology(struct queue_check *c, const struct topology_repo
         return;
     bool is_answered = c->evidence.probes[TRIAL_READ_INTAKE].result != PROBE_UNANSWERED;
     unsigned done = before == 0 ? COUNT_WORK | (is_answered ? READ_INTAKE : 0) : 0;
+    stop(c);
     repeat(c, INQUIRY_ALL_TRIALS & ~done);
     queue_check_tick(c, clock_now());
 }

@@ -31,6 +31,12 @@ static void stop(struct survey *s)
     s->run = NULL;
 }
 
+static void complete_facts(void *ctx, size_t index, const struct shape *shape)
+{
+    const struct survey *s = ctx;
+    queue_check_complete(s->options.check, index, shape);
+}
+
 static int start(struct survey *s, const struct topology_object *objects, size_t n,
                  void (*done)(void *ctx, const struct topology_report *report))
 {
@@ -39,6 +45,8 @@ static int start(struct survey *s, const struct topology_object *objects, size_t
         .objects = objects,
         .n_objects = n,
         .facts = s->options.topology->facts,
+        .found = queue_check_found(s->options.check),
+        .complete = complete_facts,
         .done = done,
         .ctx = s,
     };
@@ -101,6 +109,7 @@ static void on_checked(void *ctx, const struct topology_report *report)
         bool refused = !s->has_checked && report->result == TOPOLOGY_PROBLEMS;
         note_report(s, report, refused);
         s->has_checked = true;
+        queue_check_take_topology(s->options.check, report);
         if (intake->missing)
             start_doubting(s);
         else if (!intake->away)
@@ -110,12 +119,21 @@ static void on_checked(void *ctx, const struct topology_report *report)
     topology_free(run);
 }
 
-void survey_check(struct survey *s)
+void survey_prepared(struct survey *s)
 {
     const struct topology_of *wanted = s->options.topology;
+    s->preparing = false;
     s->checked_at = clock_now();
     if (start(s, wanted->objects, wanted->n, on_checked) < 0)
         check_failed(s);
+}
+
+void survey_check(struct survey *s)
+{
+    stop(s);
+    s->preparing = queue_check_prepare(s->options.check);
+    if (!s->preparing)
+        survey_prepared(s);
 }
 
 /* ---- looks ---- */
@@ -140,7 +158,7 @@ static void on_looked(void *ctx, const struct topology_report *report)
 void survey_look(struct survey *s)
 {
     /* If memory is short, the facts stay as they are until the next look. */
-    if (s->run == NULL && s->has_checked && link_is_up(s->options.link))
+    if (s->run == NULL && !s->preparing && s->has_checked && link_is_up(s->options.link))
         (void)start(s, &s->intake, 1, on_looked);
 }
 
@@ -158,7 +176,7 @@ void survey_doubt(struct survey *s)
 
 void survey_tick(struct survey *s, bool failing, mono_t now)
 {
-    if (s->run != NULL || !s->has_checked || !link_is_up(s->options.link))
+    if (s->run != NULL || s->preparing || !s->has_checked || !link_is_up(s->options.link))
         return;
     mono_t check_pause = failing ? RECHECK_WHILE_FAILING : RECHECK_OLD_PROBLEM;
     mono_t look_pause = now - s->doubted_at < LOOK_EAGERLY_FOR ? LOOK_EAGERLY : LOOK_LATER;

@@ -10,6 +10,7 @@
 
 #include "base/log.h"
 #include "config/to_topology.h"
+#include "daemon/queue_check.h"
 
 /* All of it is borrowed. */
 struct survey_options {
@@ -17,6 +18,7 @@ struct survey_options {
     const struct log_sink *log;
     struct link *link;
     struct topology_of *topology;
+    struct queue_check *check; /* adds the policies to the facts, and judges each check */
 
     /* A check has ended. `refused` means that the first one has found a problem. */
     void (*on_checked)(void *ctx, const struct topology_report *report, bool refused);
@@ -31,6 +33,7 @@ struct survey {
     struct topology_object intake;
     mono_t checked_at, looked_at, doubted_at;
     bool has_checked;
+    bool preparing; /* a check waits for survey_prepared */
     bool in_doubt;     /* no check has found the intake since it was lost or missing */
     char problem[512]; /* the first problem that the latest check found, or "" */
     bool warned;       /* that check found something that may lose or reorder messages */
@@ -41,6 +44,8 @@ void survey_init(struct survey *s, const struct survey_options *o);
 void survey_fini(struct survey *s);
 
 void survey_check(struct survey *s);
+/* Call it from the on_prepared of `check`. */
+void survey_prepared(struct survey *s);
 /* Does nothing while a check or another look is under way. */
 void survey_look(struct survey *s);
 /* RabbitMQ has cancelled or refused the intake's consumer, so the queue may be gone or be another one. */

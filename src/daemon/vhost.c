@@ -120,7 +120,8 @@ void vhost_reload(struct vhost *v)
 {
     struct err err = {0};
     queue_reload(v->queue);
-    if (v->tls.ctx != NULL && tls_caller_read(&v->tls, &err) < 0)
+    if ((v->tls.ctx != NULL && tls_caller_read(&v->tls, &err) < 0) ||
+        management_reload(v->management, &err) < 0)
         log_event(v->options.log, LOG_ERROR, "tls.reload", "reason=" LOG_Q " effect=" LOG_Q,
                   err.msg, "the old files stay");
 }
@@ -135,6 +136,7 @@ static int make_queue(struct vhost *v, struct err *err)
         .consume = v->consume,
         .publish = v->publish,
         .listeners = v->options.listeners,
+        .management = v->management,
         .on_started = on_queue_started,
         .on_idle = on_queue_idle,
         .ctx = v,
@@ -158,6 +160,8 @@ int vhost_new(const struct vhost_options *o, struct vhost **out, struct err *err
         return err_set(err, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
     v->options = *o;
     int r = make_links(v, err);
+    if (r == 0 && management_new(o->base, o->conf, &v->management) < 0)
+        r = err_set(err, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
     if (r == 0)
         r = make_queue(v, err);
     if (r == 0)
@@ -177,6 +181,7 @@ void vhost_free(struct vhost *v)
     reports_free(v->reports);
     celery_control_free(v->celery_control);
     queue_free(v->queue);
+    management_free(v->management);
     link_free(v->publish);
     link_free(v->consume);
     tls_caller_fini(&v->tls);

@@ -34,6 +34,7 @@ struct vhost {
     struct vhost_options options;
     struct tls_caller tls;
     struct link *consume, *publish;
+    struct management *management; /* NULL without management.uri */
     struct queue *queue;
     struct reports *reports;               /* NULL until the queue runs */
     struct celery_control *celery_control; /* NULL without celery.enable_events */

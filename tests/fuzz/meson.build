@@ -26,6 +26,7 @@ fuzz_targets = {
   'proxy_chan': proxy_world_dep,
   'report': pipeline_dep,
   'server_version': amqp_dep,
+  'settings': checks_dep,
   'snapshot': predict_dep,
   'split': proxy_dep,
   'trace': trace_dep,

@@ -78,6 +78,9 @@ unit_tests = {
     'to_pipeline': config_dep,
     'work_queue': config_dep,
   },
+  'check': {
+    'judge': checks_dep,
+  },
   'daemon': {
     'advice': daemon_dep,
     'rewrite': daemon_dep,

@@ -57,6 +57,11 @@ struct stats {
         unsigned channels, channels_up;
         size_t copying;
     } intake;
+    struct {
+        const struct verdict *verdict; /* NULL until the first check has ended */
+        bool has_ended;
+        size_t n_findings, n_unseen;
+    } check;
     struct backend_stats backend;
     size_t work_retries; /* jobs that wait to be published again, including suspects */
     double oldest_wait_s[CONF_MAX_LEVELS];

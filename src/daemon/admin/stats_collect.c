@@ -57,12 +57,23 @@ static void collect_predictor(struct hb_predictor *p, struct stats *s)
     s->policy.cap_ms = cap < HB_SIZE_CLASSES - 1 ? hb_size_class_from(cap) : (double)INFINITY;
 }
 
+static void collect_check(const struct verdict *v, struct stats *s)
+{
+    if (v == NULL)
+        return;
+    s->check.verdict = v;
+    s->check.has_ended = true;
+    s->check.n_findings = json_array_size(v->findings);
+    s->check.n_unseen = json_array_size(v->unseen);
+}
+
 static void collect_queue(const struct queue *q, struct stats *s)
 {
     s->backend_name = q->backend->ops->name;
     s->mode = stats_mode_name(q->options.conf->mode);
     s->in_mode[q->options.conf->mode] = true;
     collect_intake(q, s);
+    collect_check(queue_check_verdict(q->check), s);
     queue_backend_stats(q, &s->backend);
     s->work_retries = s->backend.work.n_resend + s->backend.work.n_suspects;
     for (size_t i = 0; i < ARRAY_SIZE(s->oldest_wait_s); i++)

@@ -179,6 +179,11 @@ json_t *stats_proxy_clients(const struct stats *s)
     return clients;
 }
 
+json_t *stats_verdict(const struct stats *s)
+{
+    return verdict_json(s->check.verdict);
+}
+
 /* The budget is null if RabbitMQ orders the jobs, or if no job waits. */
 json_t *stats_budget(const struct stats *s)
 {

@@ -350,6 +350,12 @@ const struct stat_row stats_table[] = {
     COUNTER(NULL, journal_lost, "harbinger_journal_lost_total", "Lines of the journal that could not be written."),
     COUNTER(NULL, log_dropped, "harbinger_log_dropped_total", "Log lines dropped: too many, or nobody read."),
 
+    ONLY_IF(check.has_ended, "check"),
+    {.path = "check", .json = stats_verdict},
+    GAUGE(NULL, check.n_findings, "harbinger_check_findings", "Findings of the daemon's latest check; /status lists them."),
+    GAUGE(NULL, check.n_unseen, "harbinger_check_not_checked", "Things that the daemon's latest check could not see."),
+
+    ALWAYS,
     STATUS("policy.name", policy.name),
     ONLY_IF(policy.is_sept, NULL),
     STATUS("policy.order", backend.order),

@@ -41,7 +41,6 @@ enum copy_user {
 struct copy_request {
     struct copy_history history; /* of the copy */
     int64_t now_ms;              /* Unix time */
-    struct queue_number queue_ttl_ms;
     enum copy_user user;
     struct text login;
     bool bare; /* adds no header, for a message whose headers nearly fill a frame */

@@ -234,19 +234,6 @@ static void give_up_the_overdue(struct intake *i, mono_t now)
     }
 }
 
-void intake_drop_awaited(struct intake *i)
-{
-    mono_t now = clock_now();
-    for (size_t left = i->redeliveries.n; left > 0; left--) {
-        struct awaited *a = redelivery_oldest(&i->redeliveries);
-        if (a->delivery != NULL)
-            give_up(i, a, now);
-        else
-            redelivery_touch(&i->redeliveries, a, now);
-    }
-    count(i);
-}
-
 static bool keep(void *ctx, void *owner, mono_t since)
 {
     const mono_t *now = ctx;

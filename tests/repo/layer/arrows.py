@@ -9,10 +9,11 @@ LAYERS = {
     "core": ["base"],
     "io": ["base", "core"],
     "config": ["base", "core", "io"],
-    "daemon": ["base", "core", "io", "config"],
+    "check": ["base", "core", "io", "config"],
+    "daemon": ["base", "core", "io", "config", "check"],
     "client": ["base", "io"],
     "lab": ["base", "core", "io", "config", "client"],
-    "cli": ["base", "core", "io", "config", "client", "lab"],
+    "cli": ["base", "core", "io", "config", "check", "client", "lab"],
 }
 INCLUDE = re.compile(r'^#include "([^"]+)"', re.MULTILINE)
 

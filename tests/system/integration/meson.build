@@ -86,6 +86,10 @@ foreach name : ['parked', 'routing_key', 'work_queue']
     suite: ['integration', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 300, priority: 1,
     depends: [harbinger_cli, harbingerd])
 endforeach
+test('check', with_rabbit, args: ['--plugins', 'rabbitmq_management', '--conf', 'collect_statistics_interval = 300',
+    python.full_path(), files('test_check.py')],
+  suite: ['integration', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 400, priority: 1,
+  depends: [harbinger_cli, harbingerd])
 test('versions', with_rabbit, args: ['--plugins', 'rabbitmq_management', '--conf', 'collect_statistics_interval = 300',
     python.full_path(), files('test_versions.py')],
   suite: ['integration', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 300, priority: 1,

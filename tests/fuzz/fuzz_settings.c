@@ -1,0 +1,63 @@
+/*
+ * Exercises src/check on an answer of the management API, which it gets for every question.
+ *
+ * The questions come to an end, the facts hold no negative bound, and the verdict can be printed as JSON.
+ */
+#include "check/judge.h"
+#include "fuzz/target.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+static void check_facts(const json_t *body, struct server_version v)
+{
+    struct settings s;
+    settings_of_answer(body, v, &s);
+    struct queue_facts f = settings_facts(&s);
+    if (f.message_ttl_ms.value < 0 || f.max_length.value < 0 || f.max_length_bytes.value < 0)
+        abort();
+    settings_fini(&s);
+}
+
+static void check_verdict(json_t *body, const char *yaml, struct server_version v)
+{
+    static struct evidence e;
+    struct conf conf;
+    struct conf_errors errors = {0};
+    struct management_path question;
+    struct verdict verdict;
+    if (conf_load_text("fuzz", yaml, strlen(yaml), &conf, &errors) < 0)
+        abort();
+    evidence_init(&e, &conf);
+    e.version = v;
+    for (int n = 0; evidence_next_question(&e, false, &question); n++) {
+        evidence_take_answer(&e, &question, &(struct management_answer){.body = body});
+        if (n > 2 * EVIDENCE_MAX_BEHIND)
+            abort();
+    }
+    verdict_init(&verdict);
+    judge(&e, &verdict);
+    char *text = json_dumps(verdict.findings, 0);
+    if (verdict.incomplete || text == NULL)
+        abort();
+    free(text);
+    verdict_fini(&verdict);
+    evidence_fini(&e);
+    conf_fini(&conf);
+}
+
+#define MANAGED "management:\n  uri: http://rabbit.example\n"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    json_t *body = json_loadb((const char *)data, size, 0, NULL);
+    struct server_version v = {size % 2 == 0 ? 3 : 4, 2, 0};
+    if (body == NULL)
+        return 0;
+    check_facts(body, v);
+    check_verdict(body, MANAGED, v);
+    check_verdict(body, MANAGED "backend: harbinger\n", v);
+    check_verdict(body, MANAGED "work:\n  exchange: tasks\n", v);
+    json_decref(body);
+    return 0;
+}

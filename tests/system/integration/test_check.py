@@ -1,0 +1,157 @@
+"""The permission probes of `harbinger check`, and the daemon's own check with the policies that it reads."""
+import json
+import signal
+import socket
+
+from vhost import INTAKE, PARKED, QUORUM, RELEASED_PERMISSIONS, REPORTS, WORK, Daemon, Vhost, harness
+
+equal, wait_until = harness.equal, harness.wait_until
+
+PROXY = {"backend": "harbinger", "proxy.listen": "127.0.0.1:0", "rpc.listen": ""}
+
+
+def _managed(settings=None):
+    return {"management.uri": f"http://127.0.0.1:{harness.fact('http')}/", **(settings or {})}
+
+
+def _check(v, **options):
+    return json.loads(v.cli("check", "--json", code=None, **options))
+
+
+def _refused(result):
+    """{(where, permission)}"""
+    return {(one["where"], one["what"].split()[4]) for one in result["findings"]
+            if one["what"].startswith("the user has no ")}
+
+
+def _verdict(daemon, words=""):
+    return wait_until(lambda: (check := daemon.status()["check"]) and words in json.dumps(check) and check,
+                      what=lambda: f"{words!r} in {daemon.status()['check']}")
+
+
+def _reloaded_until(daemon, condition):
+    """The management API shows a change after its next collection, so one reload may be too early."""
+    def holds():
+        daemon.signal(signal.SIGHUP)
+        return condition()
+    wait_until(holds, what=lambda: json.dumps(daemon.status()["check"]))
+
+
+def each_missing_permission_is_named():
+    but = "^(?!{}$)".format
+    cases = (  # configure, write, read, what is refused
+        (".*", ".*", ".*", set()),
+        (".*", ".*", but(INTAKE), {(f"queue '{INTAKE}'", "read")}),
+        (".*", but("amq.default"), ".*", {("exchange 'amq.default'", "write")}),
+        (".*", but(REPORTS), ".*", {(f"queue '{REPORTS}'", "write")}),
+        (".*", but("dead"), ".*", {("exchange 'dead'", "write")}),
+    )
+    with Vhost() as v:
+        v.declare(INTAKE, {"x-dead-letter-exchange": "dead"})
+        user = v.user(".*", ".*", ".*")
+        for *permissions, refused in cases:
+            v.permit(user, *permissions)
+            equal(_refused(_check(v, uri=v.uri(user))), refused, permissions)
+        v.permit(user, but(f"({PARKED}|{REPORTS})"), ".*", ".*")
+        equal(_refused(_check(v, uri=v.uri(user))),
+              {(f"queue '{PARKED}'", "configure"), (f"queue '{REPORTS}'", "configure"),
+               (f"exchange '{REPORTS}'", "configure")})
+
+
+def a_check_creates_nothing_and_takes_no_message():
+    for arguments in (None, QUORUM):
+        with Vhost() as v:
+            v.declare(INTAKE, arguments, auto_delete=arguments is None)  # a consumer's end would delete it
+            v.channel.basic_publish("", INTAKE, b"job")
+            v.cli("check", code=None)
+            equal(set(v.queues()), {INTAKE})
+            assert "harbinger" not in harness.ctl("list_exchanges", "-p", v.name, "name")
+            equal(v.channel.queue_declare(INTAKE, passive=True).method.consumer_count, 0)
+            equal(v.get(INTAKE)[0].redelivered, False)
+
+
+def check_reassures_only_when_it_has_seen_everything():
+    with Vhost() as v:
+        v.declare(INTAKE, QUORUM)
+        said = v.cli("check", code=3, settings=PROXY)
+        assert "nothing wrong" not in said and "the check is incomplete" in said, said
+        assert f"not checked: the delivery limit of queue '{INTAKE}'" in said, said
+        wait_until(lambda: "nothing wrong found" in v.cli("check", code=None, settings=_managed(PROXY)))
+
+
+def check_finds_a_mistyped_name_and_jobs_without_workers():
+    with Vhost() as v:
+        assert "does not exist" in v.findings("jbos", settings={"intake.queue": "jbos"})
+        v.declare(WORK, {"x-max-priority": 2})
+        v.channel.basic_publish("", WORK, b"job")
+        assert "has jobs and no consumer" in v.findings(WORK)
+        v.declare(INTAKE)
+        v.channel.basic_consume(INTAKE, lambda *_: None)
+        wait_until(lambda: "the work queue has none" in v.findings(INTAKE, settings=_managed()))
+
+
+def the_daemon_reports_what_check_reports():
+    for settings in (_managed(), _managed(PROXY)):
+        with Vhost() as v:
+            v.declare(INTAKE, {"x-expires": 9000000, "x-max-priority": 1})
+            with Daemon(settings, uri=v.uri()) as daemon:
+                _reloaded_until(daemon, lambda: (check := daemon.status()["check"]) and not check["not_checked"])
+                result = _check(v, settings=settings)
+                del result["configuration"]
+                equal(_verdict(daemon), result)
+                equal(daemon.log().count("level=warning event=check.finding"), 1, daemon.log())
+                equal(daemon.metrics()["harbinger_check_findings"], 1)
+
+
+def the_daemon_is_not_ready_without_read_permission():
+    for settings in ({}, PROXY, {**PROXY, "amqp.topology": "off"}):
+        with Vhost() as v:
+            with Daemon(settings | {"amqp.topology": "declare"}, uri=v.uri()):
+                user = v.user(".*", ".*", f"^(?!{INTAKE}$)")
+            with Daemon(settings, uri=v.uri(user)) as daemon:
+                equal(daemon.http("/readyz"), (503, "the user has no read permission on the intake queue\n"))
+                _verdict(daemon, "no read permission")
+                v.permit(user, ".*", ".*", ".*")
+                daemon.wait_log("event=check.cleared")
+                assert "no read permission" not in daemon.http("/readyz")[1]
+
+
+def a_new_work_queue_inherits_a_policy():
+    with Vhost() as v:
+        v.policy(INTAKE, {"dead-letter-exchange": "dead", "max-length": 7, "overflow": "reject-publish"})
+        v.declare(INTAKE, {"x-max-length": 9})
+        with Daemon(_managed(), uri=v.uri()):
+            arguments = v.queues()[WORK][1]
+        equal((arguments["x-dead-letter-exchange"], arguments["x-max-length"]), ("dead", 7))
+
+
+def the_daemon_follows_a_policy_that_comes_and_goes():
+    with Vhost() as v:
+        v.declare(INTAKE)
+        with Daemon(_managed(PROXY), uri=v.uri()) as daemon:
+            v.policy(INTAKE, {"max-length": 0})
+            _reloaded_until(daemon, lambda: daemon.status()["intake"]["stepped_aside"])
+            _verdict(daemon, "Harbinger steps aside")
+            v.policy(INTAKE, {"max-length": 9})
+            _reloaded_until(daemon, lambda: not daemon.status()["intake"]["stepped_aside"])
+
+
+def the_daemon_serves_and_says_what_it_cannot_see():
+    with Vhost() as v, socket.create_server(("127.0.0.1", 0)) as silent:
+        released = v.uri(v.user(*RELEASED_PERMISSIONS))
+        cases = (
+            (v.uri(), {"management.uri": f"http://127.0.0.1:{silent.getsockname()[1]}"}, "no answer from the management API"),
+            (released, _managed(), "the management API refuses the user"),
+            (v.uri(v.user("^$", *RELEASED_PERMISSIONS[1:])), {"amqp.topology": "check"}, "no right to configure it"),
+            (released, {"amqp.topology": "off"}, "amqp.topology is off"),
+        )
+        for uri, settings, why in cases:
+            with Daemon(settings, uri=uri) as daemon:
+                v.channel.basic_publish("", INTAKE, b"job")
+                v.channel.basic_ack(v.get(WORK)[0].delivery_tag)
+                assert why in json.dumps(_verdict(daemon)["not_checked"]) and why in daemon.log(), daemon.log()
+                equal(daemon.http("/readyz")[0], 200)
+
+
+if __name__ == "__main__":
+    harness.main(globals())

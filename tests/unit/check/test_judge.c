@@ -1,0 +1,275 @@
+#include "check/judge.h"
+
+#include "lib/testmain.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define MANAGED   "management:\n  uri: http://rabbit.example\n"
+#define HARBINGER "backend: harbinger\n"
+
+static const struct server_version v3_13 = {3, 13, 0}, v4_2 = {4, 2, 0};
+
+static struct conf conf;
+static struct evidence evidence;
+static struct verdict verdict;
+
+static json_t *parse(const char *text)
+{
+    char quoted[1000];
+    size_t n = strlen(text);
+    for (size_t i = 0; i <= n; i++)
+        quoted[i] = text[i] == '\'' ? '"' : text[i];
+    json_t *value = json_loads(quoted, 0, NULL);
+    ck_assert_msg(value != NULL, "%s", text);
+    return value;
+}
+
+/* A NULL policy is left out, as for a queue without statistics. */
+static json_t *queue_info(const char *type, const char *arguments, const char *policy)
+{
+    return json_pack("{s:s, s:o, s:o*}", "type", type, "arguments", parse(arguments),
+                     "effective_policy_definition", policy != NULL ? parse(policy) : NULL);
+}
+
+static void answer(struct management_path question, json_t *body)
+{
+    evidence_take_answer(&evidence, &question, &(struct management_answer){.body = body});
+    json_decref(body);
+}
+
+static void queue(const char *name, const char *type, const char *arguments, const char *policy)
+{
+    answer(QUESTION_QUEUE(name), queue_info(type, arguments, policy));
+}
+
+static void intake(const char *type, const char *arguments, const char *policy)
+{
+    queue(conf.intake.queue, type, arguments, policy);
+}
+
+static void release(void)
+{
+    verdict_fini(&verdict);
+    if (evidence.conf == NULL)
+        return;
+    evidence_fini(&evidence);
+    conf_fini(&conf);
+    evidence.conf = NULL;
+}
+
+/* Everything exists as the daemon creates it, and every permission is granted. */
+static void given(const char *yaml, struct server_version version)
+{
+    struct conf_errors errors = {0};
+    struct topology_found *found = calloc(TOPOLOGY_OF_MAX, sizeof *found);
+    release();
+    ck_assert_msg(conf_load_text("test", yaml, strlen(yaml), &conf, &errors) == 0, "%s",
+                  errors.line[0]);
+    evidence_init(&evidence, &conf);
+    evidence.version = version;
+    for (size_t i = 0; i < evidence.wanted.n; i++) {
+        found[i] = (struct topology_found){.type = TOPOLOGY_CLASSIC, .exists = true, .whole = true};
+        if (&evidence.wanted.facts[i] == evidence.wanted.work_facts)
+            shape_add(&found[i].shape, "x-max-priority", NULL, 2);
+    }
+    evidence_take_topology(&evidence, &evidence.wanted, found,
+                           &(struct topology_report){.unmet = ""});
+    free(found);
+    for (size_t i = 0; i < N_TRIALS; i++)
+        evidence.probes[i].result = PROBE_GRANTED;
+    if (conf.management.uri[0] == '\0')
+        return;
+    intake("classic", "{}", "{}");
+    queue(conf.parked.queue, "classic", "{}", "[]");
+    queue(conf.work.queue, "classic", "{'x-max-priority': 2}", "{}");
+    queue(conf.reports.queue, "classic",
+          "{'x-max-length': 100000, 'x-message-ttl': 600000, 'x-overflow': 'drop-head'}", "{}");
+    answer(QUESTION_BINDINGS(conf.reports.exchange),
+           parse("[{'destination_type': 'queue', 'destination': 'harbinger.reports'}]"));
+}
+
+/* Judges, and returns one member of the verdict as text. */
+static const char *judged(const char *member)
+{
+    static char text[8000];
+    verdict_fini(&verdict);
+    verdict_init(&verdict);
+    judge(&evidence, &verdict);
+    json_t *all = verdict_json(&verdict);
+    text[json_dumpb(json_object_get(all, member), text, sizeof text - 1, 0)] = '\0';
+    json_decref(all);
+    return text;
+}
+
+static void says(const char *member, const char *words)
+{
+    const char *text = judged(member);
+    ck_assert_msg(strstr(text, words) != NULL, "no '%s' in %.1500s", words, text);
+}
+
+static struct queue_facts facts_of(const char *type, const char *arguments, const char *policy,
+                                   struct server_version version)
+{
+    struct settings s;
+    json_t *info = queue_info(type, arguments, policy);
+    ck_assert(settings_of_answer(info, version, &s));
+    json_decref(info);
+    struct queue_facts facts = settings_facts(&s);
+    settings_fini(&s);
+    return facts;
+}
+
+START_TEST(the_smaller_number_and_the_arguments_text_apply)
+{
+    struct queue_facts f = facts_of(
+        "classic", "{'x-max-length': 9, 'x-message-ttl': 5, 'x-dead-letter-exchange': ''}",
+        "{'max-length': 7, 'message-ttl': 6, 'dead-letter-exchange': 'p', 'delivery-limit': 1}",
+        v4_2);
+    ck_assert(f.max_length.value == 7 && f.message_ttl_ms.value == 5 && f.policies_known);
+    ck_assert(f.has_dead_letters && f.dead_letter_exchange[0] == '\0');
+    ck_assert(!f.has_delivery_limit && !f.max_length_bytes.is_set);
+    ck_assert(!facts_of("classic", "{}", NULL, v4_2).policies_known);
+}
+END_TEST
+
+START_TEST(a_limit_wins_over_unlimited_from_4_0_on)
+{
+    const char *unlimited = "{'x-delivery-limit': -1}", *five = "{'delivery-limit': 5}";
+    ck_assert_int_eq(facts_of("quorum", unlimited, five, v4_2).delivery_limit, 5);
+    ck_assert_int_eq(facts_of("quorum", unlimited, five, v3_13).delivery_limit, -1);
+    ck_assert_int_eq(
+        facts_of("quorum", "{'x-delivery-limit': 0}", "{'delivery-limit': -1}", v4_2).delivery_limit,
+        0);
+}
+END_TEST
+
+START_TEST(the_policys_overflow_wins_only_on_a_quorum_queue)
+{
+    const char *arguments = "{'x-max-length': 9, 'x-overflow': 'reject-publish'}";
+    given(MANAGED HARBINGER, v4_2);
+    intake("classic", arguments, "{'overflow': 'drop-head'}");
+    ck_assert_str_eq(judged("findings"), "[]");
+    intake("quorum", arguments, "{'overflow': 'drop-head'}");
+    says("findings", "x-max-length 9 with drop-head");
+    intake("quorum", arguments, "{'overflow': 'reject-publish-dlx'}");
+    says("findings", "treats reject-publish-dlx as drop-head");
+}
+END_TEST
+
+START_TEST(a_verdict_is_complete_only_if_everything_was_seen)
+{
+    given(MANAGED, v4_2);
+    ck_assert_str_eq(judged("findings"), "[]");
+    ck_assert_str_eq(judged("not_checked"), "[]");
+    intake("classic", "{}", NULL);
+    says("not_checked", "shows no policies");
+
+    given(MANAGED, v4_2);
+    evidence.probes[TRIAL_WRITE_DEFAULT].result = PROBE_UNANSWERED;
+    says("not_checked", "the permissions on exchange 'amq.default'");
+    ck_assert(!verdict_is_complete(&verdict));
+
+    given("", v4_2);
+    evidence.found[0].type = TOPOLOGY_QUORUM;
+    says("not_checked", "management.uri is not set");
+    says("not_checked", "the delivery limit of queue 'harbinger.intake'");
+    says("rules", "default delivery limit of 20");
+}
+END_TEST
+
+START_TEST(a_refused_permission_is_a_finding)
+{
+    given("", v4_2);
+    evidence.probes[TRIAL_READ_INTAKE].result = PROBE_DENIED;
+    says("findings", "no read permission: harbingerd gets no jobs");
+    given("", v4_2);
+    evidence.probes[TRIAL_CREATE_PARKED].result = PROBE_DENIED;
+    ck_assert_str_eq(judged("findings"), "[]");
+    evidence.found[evidence_index(&evidence, TOPOLOGY_QUEUE, conf.parked.queue)].exists = false;
+    says("findings", "no configure permission");
+}
+END_TEST
+
+START_TEST(a_missing_intake_is_a_finding_unless_it_has_the_default_name)
+{
+    given("", v4_2);
+    evidence.found[0].exists = false;
+    ck_assert_str_eq(judged("findings"), "[]");
+    given("intake:\n  queue: jbos\n", v4_2);
+    evidence.found[0].exists = false;
+    says("findings", "get no jobs if the name is wrong");
+}
+END_TEST
+
+START_TEST(jobs_without_workers_are_findings)
+{
+    given(MANAGED, v4_2);
+    evidence.probes[TRIAL_COUNT_WORK].n_ready = 1;
+    says("findings", "has jobs and no consumer");
+    json_t *info = queue_info("classic", "{}", "{}");
+    json_object_set_new(info, "consumer_details", parse("[{'consumer_tag': 'ctag1'}]"));
+    answer(QUESTION_QUEUE(conf.intake.queue), info);
+    says("findings", "has workers, and the work queue has none");
+    evidence.probes[TRIAL_COUNT_WORK].n_consumers = 1;
+    ck_assert_str_eq(judged("findings"), "[]");
+}
+END_TEST
+
+START_TEST(each_rule_is_kept_limited_or_left_to_rabbitmq)
+{
+    given(MANAGED HARBINGER, v4_2);
+    intake("classic", "{'x-dead-letter-exchange': 'x'}", "{'message-ttl': 9}");
+    says("rules", "x-dead-letter-exchange x\", \"state\": \"kept\"");
+    says("rules", "message-ttl 9 by a policy\", \"state\": \"kept with a limit\"");
+    intake("quorum", "{}", "{'delivery-limit': 2}");
+    says("rules", "delivery-limit 2 by a policy\", \"state\": \"stepped aside\"");
+    says("findings", "Harbinger steps aside");
+    ck_assert_uint_eq(json_array_size(verdict.findings), 1);
+}
+END_TEST
+
+START_TEST(a_gap_that_a_policy_may_close_is_not_checked)
+{
+    given("", v4_2);
+    shape_add(&evidence.found[0].shape, SHAPE_DEAD_LETTER_EXCHANGE, "x", 0);
+    ck_assert_str_eq(judged("findings"), "[]");
+    says("not_checked", "the dead-letter-exchange of queue 'harbinger.work'");
+
+    given(MANAGED, v4_2);
+    intake("classic", "{}", "{'dead-letter-exchange': 'x'}");
+    says("findings", "the intake has a dead-letter exchange");
+    says("rules", "not kept");
+    evidence.found[evidence_index(&evidence, TOPOLOGY_QUEUE, conf.work.queue)].exists = false;
+    ck_assert_str_eq(judged("findings"), "[]");
+}
+END_TEST
+
+START_TEST(a_silent_api_is_asked_once)
+{
+    struct management_path question;
+    given(MANAGED, v4_2);
+    evidence_forget_answers(&evidence);
+    ck_assert(evidence_next_question(&evidence, false, &question));
+    evidence_take_answer(&evidence, &question,
+                         &(struct management_answer){.why = {ERR_LOST, "no answer"}});
+    ck_assert(!evidence_next_question(&evidence, false, &question));
+    says("not_checked", "no answer");
+}
+END_TEST
+
+Suite *suite(void)
+{
+    const TTest *const tests[] = {the_smaller_number_and_the_arguments_text_apply,
+                                  a_limit_wins_over_unlimited_from_4_0_on,
+                                  the_policys_overflow_wins_only_on_a_quorum_queue,
+                                  a_verdict_is_complete_only_if_everything_was_seen,
+                                  a_refused_permission_is_a_finding,
+                                  a_missing_intake_is_a_finding_unless_it_has_the_default_name,
+                                  jobs_without_workers_are_findings,
+                                  each_rule_is_kept_limited_or_left_to_rabbitmq,
+                                  a_gap_that_a_policy_may_close_is_not_checked,
+                                  a_silent_api_is_asked_once,
+                                  NULL};
+    return suite_of("judge", tests);
+}
