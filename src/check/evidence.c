@@ -36,7 +36,8 @@ static void add_configured(const struct topology_object *o, struct shape *shape)
 }
 
 void evidence_take_topology(struct evidence *e, const struct topology_of *checked,
-                            const struct topology_found found[], const struct topology_report *report)
+                            const struct topology_found found[],
+                            const struct topology_report *report)
 {
     snprintf(e->unmet, sizeof e->unmet, "%.*s", (int)strcspn(report->unmet, "\n"), report->unmet);
     e->has_topology = true;

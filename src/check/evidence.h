@@ -54,7 +54,8 @@ void evidence_fini(struct evidence *e);
 
 /* Takes over the result of the daemon's own topology check, so that RabbitMQ is not asked a second time. */
 void evidence_take_topology(struct evidence *e, const struct topology_of *checked,
-                            const struct topology_found found[], const struct topology_report *report);
+                            const struct topology_found found[],
+                            const struct topology_report *report);
 
 /* The index in `wanted` of this queue or exchange, or -1 if the configuration does not need it. */
 int evidence_index(const struct evidence *e, enum topology_kind kind, const char *name);

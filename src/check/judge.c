@@ -125,9 +125,10 @@ static void judge_workers(const struct judge *j, const struct judged_queue *inta
                                   : "let a worker consume it at RabbitMQ until it is empty",
                       "has jobs and no consumer");
     if (republishes && j->conf->work.exchange[0] == '\0' && count_foreign_consumers(intake) > 0) {
-        verdict_found(j->verdict, intake->where, "let the workers consume the work queue as well",
-                      "has workers, and the work queue has none: harbingerd leaves the jobs to them "
-                      "until it has seen a worker of the work queue");
+        verdict_found(
+            j->verdict, intake->where, "let the workers consume the work queue as well",
+            "has workers, and the work queue has none: harbingerd leaves the jobs to them "
+            "until it has seen a worker of the work queue");
         verdict_blame(j->verdict, "workers");
     }
 }
@@ -144,10 +145,12 @@ static void judge_behind(const struct judge *j, const char *name)
     unsigned highest = conf_highest_priority(j->conf);
     const char *lack = queue_quorum_priorities(j->evidence->version, highest);
     if (q.facts.type == TOPOLOGY_QUORUM && lack != NULL)
-        verdict_found(j->verdict, q.where, "use a classic queue, or backend: harbinger", "%s", lack);
+        verdict_found(j->verdict, q.where, "use a classic queue, or backend: harbinger", "%s",
+                      lack);
     else if (q.facts.type != TOPOLOGY_QUORUM && q.facts.max_priority < highest)
         verdict_found(j->verdict, q.where, "declare it anew with that x-max-priority",
-                      "has x-max-priority %u, and the levels need %u", q.facts.max_priority, highest);
+                      "has x-max-priority %u, and the levels need %u", q.facts.max_priority,
+                      highest);
     judge_queue(j, &q);
     settings_fini(&q.settings);
 }
@@ -175,8 +178,9 @@ static bool has_alternate(const struct judge *j, const char *name, const char *w
     const char *why;
     const json_t *info = evidence_answer(j->evidence, QUESTION_EXCHANGE(name), &why);
     const char *policy_name = json_string_value(json_object_get(info, "policy"));
-    const json_t *policy =
-        policy_name != NULL ? evidence_answer(j->evidence, QUESTION_POLICY(policy_name), &why) : NULL;
+    const json_t *policy = policy_name != NULL
+                               ? evidence_answer(j->evidence, QUESTION_POLICY(policy_name), &why)
+                               : NULL;
     if (shape_find(&found->shape, setting) != NULL ||
         json_object_get(json_object_get(info, "arguments"), setting) != NULL)
         return true;
@@ -192,7 +196,8 @@ static void judge_work_exchange(const struct judge *j, const char *name, const c
                                 const struct topology_found *found)
 {
     if (has_alternate(j, name, where, found))
-        verdict_found(j->verdict, where, "remove it: Harbinger parks or waits with what nobody takes",
+        verdict_found(j->verdict, where,
+                      "remove it: Harbinger parks or waits with what nobody takes",
                       "has an alternate exchange, and what that takes counts as delivered");
     const json_t *all = bindings_of(j, name);
     bool skipped = json_array_size(all) > EVIDENCE_MAX_BEHIND;

@@ -11,7 +11,8 @@
  * process, and Spring's is 250. */
 #define LARGE_PREFETCH 10
 
-static void found(const struct judge *j, const struct judged_queue *q, const char *fix, const char *what)
+static void found(const struct judge *j, const struct judged_queue *q, const char *fix,
+                  const char *what)
 {
     verdict_found(j->verdict, q->where, fix, "%s", what);
 }
@@ -52,7 +53,8 @@ static void judge_length(const struct judge *j, const struct judged_queue *q)
 
 static void judge_life(const struct judge *j, const struct judged_queue *q)
 {
-    struct setting expires = settings_get(&q->settings, "expires"), ttl = settings_get(&q->settings, "message-ttl");
+    struct setting expires = settings_get(&q->settings, "expires"),
+                   ttl = settings_get(&q->settings, "message-ttl");
     char what[400];
     if (q->settings.transient)
         found(j, q, "declare it durable", "is not durable: a restart of RabbitMQ takes it away");
@@ -153,7 +155,8 @@ static void judge_consumers(const struct judge *j, const struct judged_queue *q)
     json_int_t widest = 0;
     const json_t *one;
     /* The proxy narrows the window of every consumer that acks. */
-    bool narrowed = j->conf->backend == CONF_BACKEND_HARBINGER && j->conf->proxy.listen[0] != '\0' &&
+    bool narrowed = j->conf->backend == CONF_BACKEND_HARBINGER &&
+                    j->conf->proxy.listen[0] != '\0' &&
                     (j->conf->proxy.narrow_windows || j->conf->proxy.max_window > 0);
     json_array_foreach(q->settings.consumers, i, one)
     {

@@ -151,7 +151,8 @@ static void list_priorities(const struct rules *r)
         verdict_rule(r->judge->verdict, rule, RULE_NOT_KEPT, "work.respect_priority is never");
     else
         list(r, rule, GAP(RANKS),
-             c->work.respect_priority != CONF_RESPECT_AUTO ? "as work.respect_priority says" : NULL);
+             c->work.respect_priority != CONF_RESPECT_AUTO ? "as work.respect_priority says"
+                                                           : NULL);
 }
 
 static void list_rules(const struct rules *r)

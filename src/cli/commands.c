@@ -30,14 +30,11 @@ const struct command commands[] = {
      .over_grpc = cli_drain},
     {"check", "[-c FILE] [--set KEY=VALUE]... [--json]",
      "what is wrong with a configuration and with what is at its RabbitMQ",
-     "Reads the configuration as harbingerd does and looks at the queues and exchanges that it "
-     "names. "
-     "A\n"
-     "line for each finding, with what to do. Changes nothing. Policies and consumers are seen "
-     "only\n"
-     "with management.uri. Exit status: 0 all is well, 1 something was found, 3 nothing was found, "
-     "but\n"
-     "not all could be looked at.\n",
+     "Reads the configuration as harbingerd does, tries its permissions, and looks at the\n"
+     "queues and exchanges that it names. Prints each finding with its fix, and what becomes\n"
+     "of the intake's rules. Changes nothing. Policies and consumers are seen only with\n"
+     "management.uri. Exit status: 0 all is well, 1 something was found, 3 nothing was found,\n"
+     "but not everything could be checked.\n",
      cli_check_options, cli_check, true},
     {"completion", "bash | zsh", "a script with which the shell completes these commands",
      "meson install puts both where the shells look for them.\n", cli_completion_options,

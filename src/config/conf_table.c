@@ -325,7 +325,7 @@ static const struct conf_option rows[] = {
           "$RUNTIME_DIRECTORY, off where that is unset; \"\" = off.")},
 
     {ROW("management.uri", TEXT, management.uri, ""), .syntax = CONF_S_HTTP_URI, .example = "http://rabbit.example:15672",
-     HELP("RabbitMQ's management API, where harbinger check asks for what AMQP does not tell: policies and consumers; with "
+     HELP("RabbitMQ's management API, where the daemon and harbinger check read what AMQP does not show: policies and consumers; with "
           "amqp.uri's user and password unless it has its own, and the certificates of section amqp over https; \"\" = none.")},
 
     {ROW("log.level", ENUM, log.level, "info"), .names = log_names, R,

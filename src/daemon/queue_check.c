@@ -25,7 +25,7 @@ struct queue_check {
     struct queue_check_options options;
     struct evidence evidence;
     struct topology_found found[TOPOLOGY_OF_MAX]; /* of the topology check that is under way */
-    struct settings known[TOPOLOGY_OF_MAX];       /* from the management API; intake and work queue */
+    struct settings known[TOPOLOGY_OF_MAX]; /* from the management API; intake and work queue */
     struct verdict verdict;
     bool has_verdict;
 
@@ -263,7 +263,8 @@ static mono_t next_pause(struct queue_check *c)
 {
     bool awaits = false;
     for (size_t i = 0; i < c->evidence.wanted.n; i++)
-        awaits = awaits || evidence_awaits_policies(&c->evidence, c->evidence.wanted.objects[i].name);
+        awaits =
+            awaits || evidence_awaits_policies(&c->evidence, c->evidence.wanted.objects[i].name);
     c->n_short_pauses = awaits ? c->n_short_pauses + 1 : 0;
     return may_not_read(c) || (awaits && c->n_short_pauses <= MAX_SHORT_PAUSES) ? SHORT_PAUSE
                                                                                 : USUAL_PAUSE;

@@ -33,7 +33,7 @@ struct survey {
     struct topology_object intake;
     mono_t checked_at, looked_at, doubted_at;
     bool has_checked;
-    bool preparing; /* a check waits for survey_prepared */
+    bool preparing;    /* a check waits for survey_prepared */
     bool in_doubt;     /* no check has found the intake since it was lost or missing */
     char problem[512]; /* the first problem that the latest check found, or "" */
     bool warned;       /* that check found something that may lose or reorder messages */

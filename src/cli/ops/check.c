@@ -33,11 +33,11 @@ static bool collect(struct rabbit *r, struct evidence *e)
     struct outcome outcome = {0};
     struct inquiry *inquiry = NULL;
     struct inquiry_job job = {.link = r->link,
-                             .evidence = e,
-                             .topology = true,
-                             .trials = INQUIRY_ALL_TRIALS,
-                             .done = on_done,
-                             .ctx = &outcome};
+                              .evidence = e,
+                              .topology = true,
+                              .trials = INQUIRY_ALL_TRIALS,
+                              .done = on_done,
+                              .ctx = &outcome};
     bool done = management_new(r->base, r->conf, &job.management) == 0 &&
                 inquiry_run(&job, &inquiry) == 0 && rabbit_run(r, &outcome.done, ANSWER_FOR);
     inquiry_free(inquiry);
@@ -53,10 +53,11 @@ static void check(const struct conf *c, struct verdict *v)
     if (rabbit_open(&r, c) == 0 && collect(&r, &e))
         judge(&e, v);
     else if (r.why.code == ERR_REFUSED)
-        verdict_found(v, "RabbitMQ",
-                      "put the user, password and virtual host that RabbitMQ has into amqp.uri (and "
-                      "amqp.password_file)",
-                      "%s", r.why.msg);
+        verdict_found(
+            v, "RabbitMQ",
+            "put the user, password and virtual host that RabbitMQ has into amqp.uri (and "
+            "amqp.password_file)",
+            "%s", r.why.msg);
     else
         verdict_unseen(v, "RabbitMQ", r.why.code != 0 ? r.why.msg : "it did not answer");
     rabbit_close(&r);

@@ -5,7 +5,6 @@
 
 #include <stdio.h>
 
-
 static uint16_t wanted_prefetch(const struct consumer *c)
 {
     return c->want_paused ? 0 : c->prefetch;

@@ -105,11 +105,13 @@ static int send_method(struct channel *ch, const struct probe *p)
     case PROBE_CONFIGURE_EXCHANGE: {
         amqp_exchange_declare_t m = {
             .exchange = name, .type = bytes_of("fanout"), .durable = true, .arguments = arguments};
-        invalid = (amqp_table_entry_t){bytes_of("alternate-exchange"), {.kind = AMQP_FIELD_KIND_I32}};
+        invalid =
+            (amqp_table_entry_t){bytes_of("alternate-exchange"), {.kind = AMQP_FIELD_KIND_I32}};
         return channel_call(ch, AMQP_EXCHANGE_DECLARE_METHOD, &m, on_reply);
     }
     case PROBE_BIND: {
-        amqp_queue_unbind_t m = {.queue = name, .exchange = bytes_of(p->exchange), .routing_key = key};
+        amqp_queue_unbind_t m = {
+            .queue = name, .exchange = bytes_of(p->exchange), .routing_key = key};
         return channel_call(ch, AMQP_QUEUE_UNBIND_METHOD, &m, on_reply);
     }
     case PROBE_COUNT: break;

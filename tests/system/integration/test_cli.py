@@ -280,19 +280,18 @@ def check_names_what_goes_wrong_and_the_fix():
         found = _found(result)
         equal(set(found), {"queue 'harbinger.intake'", "queue 'harbinger.work'"}, "policies and consumers are not seen")
         assert "a delivery limit of 2" in found["queue 'harbinger.intake'"][0], found
-        equal(found["queue 'harbinger.work'"],
-              ["exists with x-max-priority 9, configured 2",
-               "when it is full, x-max-length 100 with drop-head throws away the highest priorities first"])
+        full, classic = found["queue 'harbinger.work'"]
+        equal(full, "when it is full, x-max-length 100 with drop-head throws away the highest priorities first")
+        assert "a job that always fails is delivered for ever" in classic, classic
         assert all(one["fix"] for one in result["findings"])
         lines = _ask_any("check", *_sets({}), code=1).splitlines()
-        assert any(line.startswith("queue 'harbinger.work': exists with x-max-priority 9, configured 2; fix: ")
-                   for line in lines), lines
+        assert any(line.startswith(f"queue 'harbinger.work': {full}; fix: ") for line in lines), lines
 
         def all_is_seen():  # a quorum queue tells its policies after 10 s
             found = _found(_check(management__uri=_management())[1])
             return "queue 'harbinger.parked'" in found and len(found["queue 'harbinger.work'"]) > 2 and found
         found = wait_until(all_is_seen, 60, "policies and consumers")
-        assert "1 of 1 consumers have a large prefetch (up to 250)" in found["queue 'harbinger.work'"][2], found
+        assert "1 of 1 consumers have a large prefetch (up to 250)" in found["queue 'harbinger.work'"][1], found
         assert found["queue 'harbinger.parked'"][0].startswith("expires 10000000 by a policy: "), found
     harness.ctl("clear_policy", "t")
     harness.delete_topology()
@@ -307,9 +306,10 @@ def check_knows_the_traps_of_each_queue():
         ("intake", {"x-message-ttl": 9000}, {}, "x-message-ttl 9000: what waits for longer"),
         ("intake", {"x-expires": 900000}, {}, "x-expires 900000: it goes"),
         ("parked", {**quorum, "x-delivery-limit": 9}, {}, "drops a message after 9 deliveries"),
-        ("intake", {**quorum, "x-delivery-limit": 2, "x-dead-letter-exchange": "x"}, serving, "one of its few deliveries"),
+        ("intake", {**quorum, "x-delivery-limit": 2, "x-dead-letter-exchange": "x"}, serving, "Harbinger steps aside"),
         ("parked", {"x-max-length": 9}, {}, "throws away the oldest parked messages"),
-        ("work", quorum, {}, "priorities before RabbitMQ 4"),
+        ("work", quorum, {}, "too few priorities"),
+        ("reports", {}, {}, "exists with x-max-length none, configured 100000"),
         ("work", {"x-dead-letter-exchange": "x"}, serving, "what workers reject goes to that of the intake, none"),
         ("work", {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "x"}, serving, "goes to that of the intake, none"),
     )
@@ -317,7 +317,7 @@ def check_knows_the_traps_of_each_queue():
         ("intake", {"x-max-length": 9, "x-overflow": "reject-publish"}, {}),
         ("intake", {"x-message-ttl": 9000, "x-dead-letter-exchange": "x"}, {}),
         ("intake", {"x-message-ttl": 9000, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "x"}, {}),
-        ("intake", {**quorum, "x-delivery-limit": 9, "x-dead-letter-exchange": "x"}, {}),
+        ("intake", {**quorum, "x-delivery-limit": 9, "x-dead-letter-exchange": "x"}, {"work__type": "quorum", "levels": 1}),
         ("work", {"x-max-priority": 2, "x-max-length": 9, "x-overflow": "reject-publish-dlx"}, {}),
         ("intake", {**quorum, "x-delivery-limit": 9}, serving),
         ("work", {}, serving),
@@ -348,7 +348,7 @@ def check_tells_when_rejected_jobs_are_kept_no_longer():
         channel.queue_declare("harbinger.work", durable=True, arguments={"x-max-priority": 2})
         work = "queue 'harbinger.work'"
         found = wait_until(lambda: _found(_check(management__uri=_management())[1]).get(work), 60, "what is missing")
-        equal(found, ["has no dead-letter-exchange, where the intake has 'x': what workers reject is thrown away"])
+        assert len(found) == 1 and "the intake has a dead-letter exchange" in found[0], found
         equal(_found(_check()[1]), {}, "a policy may have one")
         harness.ctl("set_policy", "t", "^harbinger.work$", '{"dead-letter-exchange": "x"}', "--apply-to", "queues")
         wait_until(lambda: not _found(_check(management__uri=_management())[1]), 60, "the policy")
@@ -440,7 +440,7 @@ def check_says_what_its_user_may_not_see():
         channel.queue_declare("harbinger.work", durable=True, arguments={"x-max-priority": 2})
         channel.exchange_declare("harbinger.reports", "fanout", durable=True)
         code, result = _check(amqp__uri=f"amqp://t.blind:b@127.0.0.1:{harness.amqp_port()}/", management__uri=_management())
-        equal((code, result["findings"]), (3, []))
+        assert code == 1 and all("the user has no" in one["what"] for one in result["findings"]), result
         why = {one["what"]: one["why"] for one in result["not_checked"]}
         for what in ("queue 'harbinger.intake'", "queue 'harbinger.work'", "exchange 'harbinger.reports'"):
             assert "has no right to configure it" in why[what], why
@@ -464,7 +464,7 @@ def check_tells_a_wrong_configuration_and_a_silent_rabbitmq():
     unseen = _check(management__uri="http://127.0.0.1:1")[1]["not_checked"]
     assert "no answer from the management API" in unseen[0]["why"], unseen
     unseen = _check(management__uri=f"{_management()}api/")[1]["not_checked"]
-    assert "answered /api/api/overview with status" in unseen[0]["why"], unseen
+    assert "answered /api/api/whoami with status" in unseen[0]["why"], unseen
     for words in (["check", "operand"], ["parked", "list", "operand"], ["parked", "show"], ["parked", "redrive"]):
         _ask_any(*words, code=2)
 

@@ -36,8 +36,10 @@ def queues_of_the_first_release_are_accepted():
             v.declare(REPORTS, {"x-max-length": 100000, "x-message-ttl": 600000, "x-overflow": "drop-head"})
             with Daemon(uri=v.uri()) as daemon:
                 _forwards(v)
-                assert "level=warn" not in daemon.log(), daemon.log()
-            equal(v.findings(REPORTS) + v.findings(WORK) + v.findings(INTAKE), "")
+                warnings = [line for line in daemon.log().splitlines() if "level=warn" in line]
+            assert all("rule=delivery-count" in line for line in warnings), warnings
+            equal(v.findings(REPORTS) + v.findings(INTAKE), "")
+            equal("the work queue is classic" in v.findings(WORK), bool(warnings))
 
 
 def advice_follows_the_version():
@@ -69,10 +71,11 @@ def the_daemons_warnings_follow_the_version():
     with Vhost() as v:
         v.declare(INTAKE, {**QUORUM, "x-delivery-limit": -1})
         v.declare(WORK, QUORUM)
-        for version, expected in (("3.13", ["negative x-delivery-limit", "no priorities"]), ("4.2.5", ["only two priorities"]),
-                                  ("4.3.5", [])):
+        for version, expected in (("3.13", ["negative x-delivery-limit", "too few priorities"]),
+                                  ("4.2.5", ["too few priorities"]), ("4.3.5", [])):
             with LaterRabbit(harness.amqp_port(), version) as rabbit, Daemon(uri=v.uri(port=rabbit.port)) as daemon:
-                warnings = [line for line in daemon.log().splitlines() if "event=topology.warning" in line]
+                warnings = [line for line in daemon.log().splitlines()
+                            if "event=topology.warning" in line or "event=work.differs" in line]
             assert len(warnings) == len(expected) and all(map(str.__contains__, warnings, expected)), (version, warnings)
 
 
@@ -122,7 +125,7 @@ def a_frame_max_of_4096_works_on_every_version():
         for settings, uri in (({"amqp.frame_max": "4KiB"}, v.uri()), ({}, v.uri() + "?frame_max=4096")):
             with Daemon(settings, uri=uri):
                 _forwards(v)
-            assert "nothing wrong found" in v.cli("check", code=3, uri=uri, settings=settings)
+            assert "not checked: RabbitMQ" not in v.cli("check", code=3, uri=uri, settings=settings)
         proxy = {"amqp.frame_max": "4KiB", "backend": "harbinger", "proxy.listen": "127.0.0.1:0", "rpc.listen": ""}
         with Daemon(proxy, uri=v.uri()) as daemon:
             port = daemon.log().split("event=proxy.up")[1].split("127.0.0.1:")[1].split()[0].strip('"')

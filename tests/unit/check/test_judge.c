@@ -138,9 +138,9 @@ START_TEST(a_limit_wins_over_unlimited_from_4_0_on)
     const char *unlimited = "{'x-delivery-limit': -1}", *five = "{'delivery-limit': 5}";
     ck_assert_int_eq(facts_of("quorum", unlimited, five, v4_2).delivery_limit, 5);
     ck_assert_int_eq(facts_of("quorum", unlimited, five, v3_13).delivery_limit, -1);
-    ck_assert_int_eq(
-        facts_of("quorum", "{'x-delivery-limit': 0}", "{'delivery-limit': -1}", v4_2).delivery_limit,
-        0);
+    ck_assert_int_eq(facts_of("quorum", "{'x-delivery-limit': 0}", "{'delivery-limit': -1}", v4_2)
+                         .delivery_limit,
+                     0);
 }
 END_TEST
 
