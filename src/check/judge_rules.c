@@ -11,6 +11,9 @@
 /* A policy on the work queue can close these gaps. */
 #define POLICY_GAPS (GAP(DEAD_LETTERS) | GAP(BOUND) | GAP(DELIVERY_LIMIT))
 
+#define TWICE_AS_LONG \
+    "the time can start anew when Harbinger receives a job, so a job can live up to twice as long"
+
 struct rules {
     const struct judge *judge;
     const struct judged_queue *intake;
@@ -159,18 +162,26 @@ static void list_rules(const struct rules *r)
 {
     const struct queue_facts *facts = &r->intake->facts;
     const char *bound = "each stage can hold as much again";
-    list_setting(r, "message-ttl", GAP(TTL),
-                 "the time counts anew when Harbinger receives a job without a timestamp, so a job "
-                 "can live up to twice as long");
+    list_setting(r, "message-ttl", GAP(TTL), TWICE_AS_LONG);
     list_setting(r, "max-length", GAP(BOUND), bound);
     list_setting(r, "max-length-bytes", GAP(BOUND), bound);
     list_setting(r, "dead-letter-exchange", GAP(DEAD_LETTERS), NULL);
     list_priorities(r);
     list_delivery_limit(r);
+    list_setting(r, "consumer-timeout", 0, NULL);
     if (facts->single_active)
         list(r, "x-single-active-consumer", GAP(SINGLE_ACTIVE), NULL);
     if (facts->auto_delete)
         list(r, "auto-delete", 0, "the queue does not survive a restart of harbingerd");
+}
+
+/* Every queue has these. */
+static void list_common_rules(const struct rules *r)
+{
+    list(r, "a message's expiration", 0, TWICE_AS_LONG);
+    list(r, "purge and delete if-empty", 0,
+         r->republishes ? "they miss the jobs in the work queue; use 'harbinger purge'"
+                        : "they cover the jobs that Harbinger holds only if sent to the proxy");
 }
 
 void judge_rules(const struct judge *j, const struct judged_queue *intake,
@@ -186,4 +197,5 @@ void judge_rules(const struct judge *j, const struct judged_queue *intake,
     else
         judge_stand_in(&r, work);
     list_rules(&r);
+    list_common_rules(&r);
 }
