@@ -37,7 +37,7 @@ static void judge_stepping_aside(const struct rules *r)
     if (r->stepped_aside == NULL)
         return;
     verdict_found(r->judge->verdict, r->intake->where,
-                  "nothing is lost; to have the jobs reordered, use a queue without that rule",
+                  "to have the jobs reordered, use a queue without that rule",
                   "Harbinger steps aside and does not reorder it, because %s", r->stepped_aside);
     verdict_blame(r->judge->verdict, "step-aside");
 }

@@ -37,7 +37,7 @@ def queues_of_the_first_release_are_accepted():
             with Daemon(uri=v.uri()) as daemon:
                 _forwards(v)
                 warnings = [line for line in daemon.log().splitlines() if "level=warn" in line]
-            assert all("rule=delivery-count" in line for line in warnings), warnings
+            assert all("rule=delivery-count" in line or "after 20 deliveries" in line for line in warnings), warnings
             equal(v.findings(REPORTS) + v.findings(INTAKE), "")
             equal("the work queue is classic" in v.findings(WORK), bool(warnings))
 
@@ -75,7 +75,7 @@ def the_daemons_warnings_follow_the_version():
                                   ("4.2.5", ["too few priorities"]), ("4.3.5", [])):
             with LaterRabbit(harness.amqp_port(), version) as rabbit, Daemon(uri=v.uri(port=rabbit.port)) as daemon:
                 warnings = [line for line in daemon.log().splitlines()
-                            if "event=topology.warning" in line or "event=work.differs" in line]
+                            if "event=topology.warning" in line or "rule=levels" in line]
             assert len(warnings) == len(expected) and all(map(str.__contains__, warnings, expected)), (version, warnings)
 
 
