@@ -24,6 +24,7 @@ struct backend_stats;
 struct conf;
 struct delivery;
 struct intake;
+struct job_source;
 struct link;
 struct listeners;
 struct log_sink;
@@ -39,8 +40,8 @@ struct standing {
     mono_t consumer_timeout; /* RabbitMQ's; 0 unless it is known for certain */
 };
 
-/* What a queue lends to its backend. All of it outlives the backend, except the listeners: they are
- * freed first, after the backend was drained. */
+/* What a queue lends to its backend. All of it outlives the backend. When the daemon stops, the listeners
+ * are closed first. */
 struct backend_context {
     const struct conf *conf;
     const struct log_sink *log;
@@ -114,7 +115,8 @@ struct backend_ops {
 
 struct backend {
     const struct backend_ops *ops;
-    struct notifier room; /* the backend accepts deliveries again */
+    struct notifier room;      /* the backend accepts deliveries again */
+    struct job_source *source; /* NULL unless the listeners hand out its jobs */
 };
 
 static inline void backend_init(struct backend *b, const struct backend_ops *ops)

@@ -4,6 +4,7 @@
 #include "daemon/daemon_internal.h"
 #include "io/os/clock.h"
 #include "io/os/systemd.h"
+#include "config/queues.h"
 
 #include <harbinger/version.h>
 
@@ -19,7 +20,7 @@
 #define SAME_SIGNAL (100 * MONO_MS)
 
 static const struct sm_state states[] = {
-    [DAEMON_STARTING] = {"starting", SM_TO(DAEMON_RUNNING) | SM_TO(DAEMON_CLOSING)},
+    [DAEMON_STARTING] = {"starting", SM_TO(DAEMON_RUNNING) | SM_TO(DAEMON_DRAINING)},
     [DAEMON_RUNNING] = {"running", SM_TO(DAEMON_DRAINING)},
     [DAEMON_DRAINING] = {"draining", SM_TO(DAEMON_CLOSING) | SM_TO(DAEMON_STOPPED)},
     [DAEMON_CLOSING] = {"closing", SM_TO(DAEMON_STOPPED)},
@@ -33,15 +34,16 @@ static const struct log_sink *log_of(struct daemon *d)
 
 /* ---- stopping ---- */
 
-static void start_closing(struct daemon *d)
+static void start_closing(void *ctx)
 {
+    struct daemon *d = ctx;
     sm_move(&d->sm, DAEMON_CLOSING);
     listeners_close(&d->listeners);
-    snapshots_save(d->vhost->queue->snapshots);
-    vhost_close(d->vhost);
+    roster_save(&d->roster);
+    roster_close(&d->roster);
 }
 
-static void on_vhost_closed(void *ctx)
+static void on_closed(void *ctx)
 {
     struct daemon *d = ctx;
     if (d->sm.state != DAEMON_CLOSING)
@@ -52,43 +54,23 @@ static void on_vhost_closed(void *ctx)
 
 static void start_draining(struct daemon *d, const char *why)
 {
-    bool was_running = d->sm.state == DAEMON_RUNNING;
     struct timeval limit = mono_timeval(d->conf.shutdown.timeout);
     sd_notify_state("STOPPING=1");
     log_event(log_of(d), LOG_INFO, "stopping", "reason=%s held=%zu", why,
-              queue_unacked(d->vhost->queue));
+              roster_unacked(&d->roster));
     event_add(d->deadline, &limit);
-    if (was_running)
-        sm_move(&d->sm, DAEMON_DRAINING);
+    sm_move(&d->sm, DAEMON_DRAINING);
     listeners_drain(&d->listeners);
-    queue_drain(d->vhost->queue);
-    if (!was_running)
-        start_closing(d);
-}
-
-/* The queue becomes idle in the middle of a settlement. Closing waits for the end of the turn, when the
- * acks have been written. */
-static void on_queue_idle(void *ctx)
-{
-    struct daemon *d = ctx;
-    event_active(d->idle, EV_TIMEOUT, 0);
-}
-
-static void on_idle_turn(evutil_socket_t fd, short what, void *ctx)
-{
-    struct daemon *d = ctx;
-    if (d->sm.state == DAEMON_DRAINING)
-        start_closing(d);
+    roster_drain(&d->roster);
 }
 
 static void on_deadline(evutil_socket_t fd, short what, void *ctx)
 {
     struct daemon *d = ctx;
     log_event(log_of(d), LOG_WARN, "stopping.late", "held=%zu reason=" LOG_Q,
-              queue_unacked(d->vhost->queue),
-              "shutdown.timeout passed; RabbitMQ delivers these again");
+              roster_unacked(&d->roster), "shutdown.timeout passed; RabbitMQ delivers these again");
     if (d->sm.state == DAEMON_DRAINING)
-        snapshots_save(d->vhost->queue->snapshots);
+        roster_save(&d->roster);
     sm_move(&d->sm, DAEMON_STOPPED);
     event_base_loopbreak(d->base);
 }
@@ -115,31 +97,49 @@ static void on_hangup_signal(evutil_socket_t signal, short what, void *ctx)
 static void on_drain_request(void *ctx)
 {
     struct daemon *d = ctx;
-    queue_stop_intake(d->vhost->queue);
+    roster_stop_intakes(&d->roster);
+}
+
+static void on_consumed(void *ctx, const char *vhost, const char *queue)
+{
+    struct daemon *d = ctx;
+    roster_offer(&d->roster, vhost, queue);
 }
 
 /* ---- running ---- */
 
-static void on_vhost_started(void *ctx, int result)
+static void log_ready(struct daemon *d)
+{
+    struct backend_stats backend;
+    struct member *m;
+    if (conf_has_queues(&d->conf) || roster_find(&d->roster, NULL, NULL, &m) == 0) {
+        log_event(log_of(d), LOG_INFO, "ready", "instance=" LOG_Q " queues=%zu", d->instance,
+                  d->roster.n_members);
+        return;
+    }
+    queue_backend_stats(m->queue, &backend);
+    log_event(log_of(d), LOG_INFO, "ready", "instance=" LOG_Q " intake=" LOG_Q " work=" LOG_Q,
+              d->instance, d->conf.intake.queue, backend.work.present ? backend.work.queue : "");
+}
+
+static void on_started(void *ctx, int result)
 {
     struct daemon *d = ctx;
-    struct backend_stats backend;
     if (result < 0) {
         d->result = result;
         event_base_loopbreak(d->base);
         return;
     }
     sm_move(&d->sm, DAEMON_RUNNING);
-    queue_backend_stats(d->vhost->queue, &backend);
-    log_event(log_of(d), LOG_INFO, "ready", "instance=" LOG_Q " intake=" LOG_Q " work=" LOG_Q,
-              d->instance, d->conf.intake.queue, backend.work.present ? backend.work.queue : "");
+    log_ready(d);
     sd_notify_state("READY=1");
 }
 
 static void on_tick(evutil_socket_t fd, short what, void *ctx)
 {
     struct daemon *d = ctx;
-    vhost_tick(d->vhost, clock_now());
+    daemon_set_log(d);
+    roster_tick(&d->roster, clock_now());
     listeners_review(&d->listeners);
     if (sd_watchdog_for() > 0)
         sd_notify_state("WATCHDOG=1");
@@ -147,12 +147,10 @@ static void on_tick(evutil_socket_t fd, short what, void *ctx)
 
 const char *daemon_not_ready(const struct daemon *d)
 {
-    const char *down = link_down_reason(d->vhost->consume);
-    if (down[0] != '\0')
-        return down;
-    if (d->sm.state != DAEMON_RUNNING)
+    const char *reason = roster_not_ready(&d->roster);
+    bool is_starting = d->sm.state == DAEMON_STARTING;
+    if (d->sm.state != DAEMON_RUNNING && !(is_starting && reason[0] != '\0'))
         return sm_name(&d->sm);
-    const char *reason = queue_not_ready(d->vhost->queue);
     return reason[0] != '\0' ? reason : listeners_not_ready(&d->listeners);
 }
 
@@ -171,10 +169,8 @@ static int make_events(struct daemon *d)
     mono_t watchdog = sd_watchdog_for();
     struct timeval second = mono_timeval(watchdog > 0 && watchdog < TICK ? watchdog : TICK);
     d->tick = event_new(d->base, -1, EV_PERSIST, on_tick, d);
-    d->idle = event_new(d->base, -1, 0, on_idle_turn, d);
     d->deadline = evtimer_new(d->base, on_deadline, d);
-    if (d->tick == NULL || d->idle == NULL || d->deadline == NULL ||
-        event_add(d->tick, &second) < 0)
+    if (d->tick == NULL || d->deadline == NULL || event_add(d->tick, &second) < 0)
         return ERR_NOMEM;
     signal(SIGPIPE, SIG_IGN);
     return 0;
@@ -194,19 +190,22 @@ static int make_parts(struct daemon *d, struct err *err)
                                       .log = log_of(d),
                                       .conf = &d->conf,
                                       .on_drain_request = on_drain_request,
+                                      .on_consumed = conf_has_queues(&d->conf) ? on_consumed : NULL,
                                       .ctx = d};
-    struct vhost_options vhost = {
+    struct roster_options roster = {
         .base = d->base,
         .conf = &d->conf,
         .log = log_of(d),
         .instance = d->instance,
         .listeners = &d->listeners,
-        .on_started = on_vhost_started,
-        .on_idle = on_queue_idle,
-        .on_closed = on_vhost_closed,
+        .on_started = on_started,
+        .on_idle = start_closing,
+        .on_closed = on_closed,
         .ctx = d,
     };
-    return vhost_new(&vhost, &d->vhost, err);
+    int r = roster_init(&d->roster, &roster, err);
+    /* A list may have no queue yet that would open the proxy. */
+    return r == 0 && d->conf.proxy.listen[0] != '\0' ? listeners_open(&d->listeners, err) : r;
 }
 
 struct daemon *daemon_new(const struct conf_from *from, struct conf *conf, struct err *err)
@@ -258,7 +257,7 @@ int daemon_run(struct daemon *d)
     for (size_t at = 0; (variable = conf_stray_variable(d->from.environment, &at)) != NULL;)
         log_event(log_of(d), LOG_WARN, "variable.unknown", "name=%.*s effect=" LOG_Q,
                   (int)strcspn(variable, "="), variable, "no option has it; it changes nothing");
-    vhost_start(d->vhost);
+    roster_start(&d->roster);
     if (event_base_dispatch(d->base) < 0)
         d->result = ERR_SYSTEM;
     block_hangup();
@@ -272,9 +271,9 @@ void daemon_free(struct daemon *d)
     if (d == NULL)
         return;
     listeners_fini(&d->listeners);
-    vhost_free(d->vhost);
-    struct event *const events[] = {
-        d->tick, d->idle, d->deadline, d->signals[ON_TERM], d->signals[ON_INT], d->signals[ON_HUP]};
+    roster_fini(&d->roster);
+    struct event *const events[] = {d->tick, d->deadline, d->signals[ON_TERM], d->signals[ON_INT],
+                                    d->signals[ON_HUP]};
     for (size_t i = 0; i < ARRAY_SIZE(events); i++)
         if (events[i] != NULL)
             event_free(events[i]);

@@ -6,7 +6,7 @@
 #include "daemon/daemon.h"
 #include "daemon/logfile.h"
 #include "daemon/serve/listeners.h"
-#include "daemon/vhost.h"
+#include "daemon/roster.h"
 
 #include <event2/event.h>
 #include <time.h>
@@ -34,10 +34,10 @@ struct daemon {
     struct logfile log;
     struct event_base *base;
     struct event *signals[N_SIGNALS];
-    struct event *tick, *idle, *deadline;
+    struct event *tick, *deadline;
 
     struct listeners listeners;
-    struct vhost *vhost;
+    struct roster roster;
 
     char reload_error[640];  /* the first error of the latest reload, or "" */
     struct buf restart_keys; /* changed options that need a restart, separated by spaces */

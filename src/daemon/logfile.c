@@ -31,7 +31,7 @@ static bool within_rate(struct logfile *f, const char *event)
         f->rate[i].second = second;
         f->rate[i].n = 0;
     }
-    return f->rate[i].n++ < LOGFILE_BURST;
+    return f->rate[i].n++ < LOGFILE_BURST + f->extra_burst;
 }
 
 static bool put(struct logfile *f, const char *line, size_t n)

@@ -20,6 +20,8 @@ struct logfile {
     int fd;
     bool json;
     uint64_t n_written, n_dropped; /* lines */
+    size_t
+        extra_burst; /* raises LOGFILE_BURST, so that each of many queues can log the same event */
     uint64_t n_dropped_told;
     struct {
         const char

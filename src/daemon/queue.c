@@ -5,6 +5,7 @@
 #include "daemon/serve/listeners.h"
 #include "io/amqp/uri.h"
 #include "io/os/clock.h"
+#include "config/step_aside.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,6 +13,8 @@
 
 /* Another replica that restarts or reconnects is away for a moment only. */
 #define SHARED_FOR (60 * MONO_S)
+
+enum { LEAST_WINDOW_BYTES = 4096 }; /* as for intake.window_bytes */
 
 static const struct sm_state states[] = {
     [QUEUE_STARTING] = {"starting", SM_TO(QUEUE_RUNNING) | SM_TO(QUEUE_STOPPING)},
@@ -136,6 +139,7 @@ static bool update_standing(struct queue *q)
                                  .has_jobs = !is_consumed && backend_has_jobs(q)};
     struct standing before = q->standing;
     q->standing = standing_of(&view, now);
+    q->standing.passes = q->standing.passes || q->is_leaving;
     if (q->standing.aside != NULL && q->standing.aside != before.aside)
         log_event(q->options.log, LOG_WARN, "queue.stepped_aside",
                   "queue=" LOG_Q " reason=" LOG_Q " effect=" LOG_Q, name_of(q), q->standing.aside,
@@ -150,7 +154,7 @@ static void steer(struct queue *q)
     size_intake(q);
     update_renewal(q);
     if (moves_workers)
-        listeners_review(q->options.listeners);
+        job_source_review(q->backend->source);
 }
 
 static void tell_gone(const struct queue *q)
@@ -191,7 +195,9 @@ static int start_intake(struct queue *q)
     struct err ignored = {0};
     int r = uri_parse(conf->amqp.uri.v[0], &uri, &ignored);
     explicit_bzero(uri.password, sizeof uri.password);
-    if (r == 0 && backend_keeps_deliveries(q->backend))
+    if (r == 0 && q->reports == NULL)
+        r = reports_new(q->options.consume, conf->reports.queue, q->pipeline, &q->reports);
+    if (r == 0 && q->depth == NULL && backend_keeps_deliveries(q->backend))
         r = queue_depth_new(q->options.consume, name_of(q), &q->depth);
     if (r < 0)
         return r;
@@ -200,7 +206,7 @@ static int start_intake(struct queue *q)
         .work_queue = conf->work.queue,
         .channels = conf_intake_channels(conf),
         .window = (uint16_t)conf_channel_window(conf),
-        .window_bytes = conf->intake.window_bytes,
+        .window_bytes = q->window_bytes,
         .backend = q->backend,
         .copies = {.link = q->options.publish,
                    .queue = name_of(q),
@@ -219,10 +225,18 @@ static int start_intake(struct queue *q)
 
 /* ---- events ---- */
 
+static void tell_tried(struct queue *q, int result)
+{
+    if (q->has_tried)
+        return;
+    q->has_tried = true;
+    q->options.on_started(q->options.ctx, result);
+}
+
 void queue_facts_changed(struct queue *q)
 {
     bool missing = facts_of(q)->missing;
-    if (q->intake == NULL)
+    if (q->intake == NULL && !q->options.conf->is_listed)
         return;
     if (missing && !q->was_missing) {
         log_event(
@@ -234,7 +248,10 @@ void queue_facts_changed(struct queue *q)
         log_event(q->options.log, LOG_INFO, "intake.found", "queue=" LOG_Q, name_of(q));
     }
     q->was_missing = missing;
-    steer(q);
+    if (q->intake != NULL)
+        steer(q);
+    else if (missing || q->is_unfit)
+        tell_tried(q, ERR_CONFIG);
 }
 
 static int take_report(struct queue *q, const struct topology_report *report)
@@ -259,12 +276,28 @@ static void on_checked(void *ctx, const struct topology_report *report, bool ref
     bool first = q->sm.state == QUEUE_STARTING;
     int r = refused && first ? ERR_CONFIG : take_report(q, report);
     if (first)
-        q->options.on_started(q->options.ctx, r);
+        tell_tried(q, r);
 }
 
 static void on_looked(void *ctx)
 {
     queue_facts_changed(ctx);
+}
+
+/* A queue that a glob matches is only worth taking on if it outlives its workers. */
+static bool is_fit(void *ctx)
+{
+    struct queue *q = ctx;
+    const struct queue_facts *f = facts_of(q);
+    bool was_unfit = q->is_unfit;
+    q->is_unfit =
+        f->exclusive || f->type == TOPOLOGY_STREAM || (q->options.is_matched && f->auto_delete);
+    q->standing.aside =
+        q->is_unfit ? queue_step_aside_reason(f, link_server_version(q->options.consume)) : NULL;
+    if (q->is_unfit && !was_unfit)
+        log_event(q->options.log, q->options.is_matched ? LOG_INFO : LOG_WARN, "queue.not_taken",
+                  "queue=" LOG_Q " reason=" LOG_Q, name_of(q), q->standing.aside);
+    return !q->is_unfit;
 }
 
 static void on_prepared(void *ctx)
@@ -275,7 +308,7 @@ static void on_prepared(void *ctx)
 
 void queue_connected(struct queue *q)
 {
-    survey_check(&q->survey);
+    survey_connected(&q->survey);
 }
 
 /* Whether workers that name work.queue at the proxy have been turned away, and that queue is still not there. */
@@ -288,11 +321,11 @@ static bool lacks_stand_in(const struct queue *q)
 /* Returns whether RabbitMQ has cancelled or refused such a worker since the latest check. */
 static bool stand_in_was_lost(struct queue *q)
 {
-    struct listeners_stats s;
-    listeners_stats(q->options.listeners, &s);
-    if (s.proxy.work_queue_losses != q->stand_in_losses)
+    const struct proxy_stats *s = job_source_proxy_stats(q->backend->source);
+    if (s != NULL && s->work_queue_losses != q->stand_in_losses) {
         q->stand_in_lost_at = clock_now();
-    q->stand_in_losses = s.proxy.work_queue_losses;
+        q->stand_in_losses = s->work_queue_losses;
+    }
     return q->stand_in_lost_at > q->survey.checked_at;
 }
 
@@ -304,31 +337,31 @@ static bool may_lack_topology(const struct queue *q)
         return false;
     queue_backend_stats(q, &s);
     return (!intake_is_up(q->intake) && q->standing.aside == NULL) || s.parking.n_stuck > 0 ||
-           s.work.failing || lacks_stand_in(q);
+           s.work.failing || lacks_stand_in(q) || !reports_is_up(q->reports);
 }
 
 static void update_advice(struct queue *q)
 {
     struct backend_stats backend;
-    struct listeners_stats listeners;
     queue_backend_stats(q, &backend);
-    listeners_stats(q->options.listeners, &listeners);
     const struct hb_broker_stats *jobs = &backend.broker.totals;
     struct advice_facts facts = {
-        .proxy = listeners.has_proxy ? &listeners.proxy : NULL,
+        .proxy = job_source_proxy_stats(q->backend->source),
         .workers_have_everything = jobs->waiting == 0 && jobs->in_flight > 0 && q->intake != NULL &&
                                    intake_is_full(q->intake),
     };
     advice_update(&q->advice, &facts, q->options.conf, q->options.log);
 }
 
-void queue_tick(struct queue *q, bool reports_fail, mono_t now)
+void queue_tick(struct queue *q, mono_t now)
 {
+    if (q->sm.state == QUEUE_STARTING)
+        survey_tick(&q->survey, false, now);
     if (q->sm.state == QUEUE_RUNNING) {
         count_other_consumers(q, now);
         intake_look(q->intake);
         steer(q);
-        survey_tick(&q->survey, stand_in_was_lost(q) || reports_fail || may_lack_topology(q), now);
+        survey_tick(&q->survey, stand_in_was_lost(q) || may_lack_topology(q), now);
         queue_check_tick(q->check, now);
         celery_events_tick(q->celery_events, now);
     }
@@ -344,6 +377,15 @@ void queue_reload(struct queue *q)
     rules_of(q->options.conf, &rules);
     pipeline_set_rules(q->pipeline, &rules);
     queue_check_again(q->check);
+    if (q->sm.state == QUEUE_STARTING && q->has_tried && link_is_up(q->options.consume))
+        survey_connected(&q->survey);
+}
+
+void queue_set_window_bytes(struct queue *q, uint64_t bytes)
+{
+    q->window_bytes = bytes > LEAST_WINDOW_BYTES ? bytes : LEAST_WINDOW_BYTES;
+    if (q->intake != NULL)
+        intake_set_window_bytes(q->intake, q->window_bytes);
 }
 
 void queue_stop_intake(struct queue *q)
@@ -358,6 +400,13 @@ void queue_drain(struct queue *q)
     sm_move(&q->sm, QUEUE_STOPPING);
     q->backend->ops->drain(q->backend);
     queue_stop_intake(q);
+}
+
+void queue_leave(struct queue *q)
+{
+    q->is_leaving = q->standing.passes = true;
+    queue_drain(q);
+    job_source_review(q->backend->source);
 }
 
 /* ---- state ---- */
@@ -378,17 +427,30 @@ static bool is_full_of_stuck_jobs(const struct queue *q, size_t n_stuck)
     return n_stuck > 0 && n_stuck == queue_unacked(q) && intake_is_full(q->intake);
 }
 
+#define MISSING "the intake queue does not exist"
+
+static const char *why_not_running(const struct queue *q)
+{
+    if (q->sm.state != QUEUE_STARTING || !q->has_tried)
+        return sm_name(&q->sm);
+    if (q->was_missing)
+        return MISSING;
+    if (q->is_unfit)
+        return q->standing.aside;
+    return q->survey.problem[0] != '\0' ? q->survey.problem : sm_name(&q->sm);
+}
+
 /* A cause is reported before its effects: without a connection, for example, parking fails too. */
 const char *queue_not_ready(const struct queue *q)
 {
     const struct backend *b = q->backend;
     struct backend_stats s;
     if (q->sm.state != QUEUE_RUNNING)
-        return sm_name(&q->sm);
+        return why_not_running(q);
     if (queue_check_obstacle(q->check)[0] != '\0')
         return queue_check_obstacle(q->check);
     if (q->was_missing)
-        return "the intake queue does not exist";
+        return MISSING;
     const char *reason = b->ops->not_ready != NULL ? b->ops->not_ready(b) : "";
     if (reason[0] != '\0')
         return reason;
@@ -488,6 +550,7 @@ int queue_new(const struct queue_options *o, struct queue **out, struct err *err
     if (q == NULL)
         return err_set(err, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
     q->options = *o;
+    q->window_bytes = o->conf->intake.window_bytes;
     sm_init(&q->sm, states, QUEUE_STARTING);
     topology_of(o->conf, &q->topology);
     int r = make_check(q, err);
@@ -498,6 +561,7 @@ int queue_new(const struct queue_options *o, struct queue **out, struct err *err
                                                      .check = q->check,
                                                      .on_checked = on_checked,
                                                      .on_looked = on_looked,
+                                                     .is_fit = is_fit,
                                                      .ctx = q});
     q->standing.passes = true; /* until the intake runs */
     if (r == 0)
@@ -516,6 +580,7 @@ void queue_free(struct queue *q)
         return;
     survey_fini(&q->survey);
     queue_check_free(q->check);
+    reports_free(q->reports);
     backend_free(q->backend);
     intake_free(q->intake);
     queue_depth_free(q->depth);

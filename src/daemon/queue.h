@@ -27,6 +27,7 @@
 #include "daemon/learn/snapshots.h"
 #include "daemon/standing.h"
 #include "daemon/survey.h"
+#include "daemon/learn/reports.h"
 
 enum queue_state { QUEUE_STARTING, QUEUE_RUNNING, QUEUE_STOPPING };
 
@@ -37,7 +38,9 @@ struct queue_options {
     struct link *consume, *publish;
     struct listeners *listeners;
     struct management *management; /* NULL without management.uri */
-    /* The first topology check has ended. `result` is 0 if the queue runs, or else a negative code. */
+    bool is_matched;               /* a glob has taken it on */
+    /* The first attempt to start has ended. `result` is 0 if the queue runs, or else a negative code. A queue of a
+     * list keeps trying. */
     void (*on_started)(void *ctx, int result);
     /* The intake is drained and has no unacked delivery left. This is called from inside a settlement. */
     void (*on_idle)(void *ctx);
@@ -59,10 +62,15 @@ struct queue {
     struct intake *intake;   /* NULL while starting */
     struct journal *journal; /* NULL without journal.path */
     struct snapshots *snapshots;
+    struct reports *reports;             /* NULL while starting */
     struct celery_events *celery_events; /* NULL unless events are read from RabbitMQ */
     struct advice advice;
-    char limited[720];   /* why the intake takes less than it could, or "" */
-    bool intake_stopped; /* by queue_stop_intake */
+    char limited[720];     /* why the intake takes less than it could, or "" */
+    bool intake_stopped;   /* by queue_stop_intake */
+    bool has_tried;        /* on_started has been called */
+    bool is_unfit;         /* it is a kind of queue that is never taken on */
+    bool is_leaving;       /* by queue_leave */
+    uint64_t window_bytes; /* its share of the memory */
 
     /* Only for a backend that keeps its deliveries. */
     mono_t renew_after;        /* the age at which deliveries are renewed; 0 for never */
@@ -75,7 +83,7 @@ struct queue {
 
 /* Loads the snapshot and creates the backend. Returns 0, or a negative code with `err` set. */
 int queue_new(const struct queue_options *o, struct queue **out, struct err *err) MUST_CHECK;
-/* Call it after listeners_fini, and before the links are freed. NULL does nothing. */
+/* Call it when no worker has any of its jobs or after listeners_fini, and before the links are freed. NULL does nothing. */
 void queue_free(struct queue *q);
 
 /* Call it whenever the consuming link has come up. It checks the topology, and the first check starts the intake. */
@@ -83,8 +91,10 @@ void queue_connected(struct queue *q);
 /* Call it when the intake's facts have changed. */
 void queue_facts_changed(struct queue *q);
 
-/* Call it once a second. `reports_fail` is true while the workers' reports cannot be consumed. */
-void queue_tick(struct queue *q, bool reports_fail, mono_t now);
+/* Call it once a second. */
+void queue_tick(struct queue *q, mono_t now);
+/* Limits the bytes of jobs that it holds to less than intake.window_bytes. */
+void queue_set_window_bytes(struct queue *q, uint64_t bytes);
 /* Applies the options that can change while the daemon runs. */
 void queue_reload(struct queue *q);
 
@@ -92,6 +102,8 @@ void queue_reload(struct queue *q);
 void queue_stop_intake(struct queue *q);
 /* Takes no new jobs and returns the waiting ones. If the intake has started, on_idle follows. */
 void queue_drain(struct queue *q);
+/* Drains it while the daemon goes on. The proxy passes its workers to RabbitMQ. */
+void queue_leave(struct queue *q);
 
 /* Why jobs do not flow, or "" if they do. The text is valid until the next event. */
 const char *queue_not_ready(const struct queue *q);

@@ -4,6 +4,7 @@
 #include "daemon/daemon_internal.h"
 #include "io/os/clock.h"
 #include "io/os/systemd.h"
+#include "config/queues.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -12,6 +13,7 @@ void daemon_set_log(struct daemon *d)
 {
     d->log.sink.level = d->conf.log.level;
     d->log.json = d->conf.log.format == CONF_LOG_JSON;
+    d->log.extra_burst = conf_has_queues(&d->conf) ? d->conf.queues.n + d->roster.n_members : 0;
 }
 
 static void log_errors(struct daemon *d, const struct conf_errors *errors)
@@ -25,6 +27,12 @@ static void log_errors(struct daemon *d, const struct conf_errors *errors)
     snprintf(d->reload_error, sizeof d->reload_error, "%s", errors->line[0]);
 }
 
+static void note_restart(struct daemon *d, const char *key)
+{
+    if (buf_printf(&d->restart_keys, "%s%s", d->restart_keys.n > 0 ? " " : "", key) < 0)
+        log_event(&d->log.sink, LOG_WARN, "reload.change", "reason=" LOG_Q, err_name(ERR_NOMEM));
+}
+
 /* conf_reload swaps the reloadable values, so the same options still differ afterwards. If the new values
  * conflict with options that wait for a restart, none is `taken`, and all of them wait. */
 static void log_changes(struct daemon *d, const struct conf *fresh, bool taken)
@@ -36,10 +44,8 @@ static void log_changes(struct daemon *d, const struct conf *fresh, bool taken)
         bool now = taken && changes[i].reloadable;
         log_event(&d->log.sink, now ? LOG_INFO : LOG_WARN, "reload.change", "key=%s effect=" LOG_Q,
                   changes[i].key, now ? "now" : "at the next start");
-        if (!now && buf_printf(&d->restart_keys, "%s%s", d->restart_keys.n > 0 ? " " : "",
-                               changes[i].key) < 0)
-            log_event(&d->log.sink, LOG_WARN, "reload.change", "reason=" LOG_Q,
-                      err_name(ERR_NOMEM));
+        if (!now)
+            note_restart(d, changes[i].key);
     }
 }
 
@@ -53,7 +59,8 @@ static int read_again(struct daemon *d, struct conf_errors *errors)
     log_changes(d, &fresh, r == 0);
     if (r == 0) {
         daemon_set_log(d);
-        vhost_reload(d->vhost);
+        if (roster_reload(&d->roster))
+            note_restart(d, "queues");
         listeners_reload(&d->listeners);
     }
     conf_fini(&fresh);
@@ -62,7 +69,6 @@ static int read_again(struct daemon *d, struct conf_errors *errors)
 
 void daemon_reload(struct daemon *d)
 {
-    journal_reopen(d->vhost->queue->journal);
     struct conf_errors errors = {0};
     sd_notify_reloading(clock_now());
     if (read_again(d, &errors) < 0) {
@@ -73,7 +79,7 @@ void daemon_reload(struct daemon *d)
         log_event(&d->log.sink, LOG_INFO, "reloaded", "file=" LOG_Q,
                   d->from.path != NULL ? d->from.path : "");
     }
-    vhost_retry_now(d->vhost);
+    roster_retry_now(&d->roster);
     if (d->sm.state == DAEMON_RUNNING)
         sd_notify_state("READY=1");
 }

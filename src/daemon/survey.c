@@ -74,11 +74,12 @@ static void log_lines(const struct survey *s, enum log_level level, const char *
     }
 }
 
-/* The first check starts when the link comes up. If it gets no answer, only a reconnect starts another. */
+/* The first check starts when the link comes up. If it gets no answer, only a reconnect starts another.
+ * The queues of a list share their link, so they start over with a look instead. */
 static void check_failed(const struct survey *s)
 {
     static const struct loss why = {.kind = LOSS_TIMEOUT, .text = "no answer about the topology"};
-    if (!s->has_checked && link_is_up(s->options.link))
+    if (!s->has_checked && !s->options.conf->is_listed && link_is_up(s->options.link))
         link_abort(s->options.link, &why);
 }
 
@@ -108,7 +109,7 @@ static void on_checked(void *ctx, const struct topology_report *report)
     } else {
         bool refused = !s->has_checked && report->result == TOPOLOGY_PROBLEMS;
         note_report(s, report, refused);
-        s->has_checked = true;
+        s->has_checked = s->has_checked || !refused;
         queue_check_take_topology(s->options.check, report);
         if (intake->missing)
             start_doubting(s);
@@ -150,15 +151,21 @@ static void on_looked(void *ctx, const struct topology_report *report)
         s->checked_at = clock_now();
     if (intake->missing)
         start_doubting(s);
-    else if (s->in_doubt && !intake->away)
+    else if (s->in_doubt && !intake->away && (s->has_checked || s->options.is_fit(s->options.ctx)))
         survey_check(s);
     s->options.on_looked(s->options.ctx);
+}
+
+static bool is_free(const struct survey *s)
+{
+    return s->run == NULL && !s->preparing && (s->has_checked || s->options.conf->is_listed) &&
+           link_is_up(s->options.link);
 }
 
 void survey_look(struct survey *s)
 {
     /* If memory is short, the facts stay as they are until the next look. */
-    if (s->run == NULL && !s->preparing && s->has_checked && link_is_up(s->options.link))
+    if (is_free(s))
         (void)start(s, &s->intake, 1, on_looked);
 }
 
@@ -174,9 +181,20 @@ void survey_doubt(struct survey *s)
 
 /* ---- life cycle ---- */
 
+void survey_connected(struct survey *s)
+{
+    if (s->has_checked || !s->options.conf->is_listed) {
+        survey_check(s);
+        return;
+    }
+    start_doubting(s);
+    stop(s);
+    survey_look(s);
+}
+
 void survey_tick(struct survey *s, bool failing, mono_t now)
 {
-    if (s->run != NULL || s->preparing || !s->has_checked || !link_is_up(s->options.link))
+    if (!is_free(s))
         return;
     mono_t check_pause = failing ? RECHECK_WHILE_FAILING : RECHECK_OLD_PROBLEM;
     mono_t look_pause = now - s->doubted_at < LOOK_EAGERLY_FOR ? LOOK_EAGERLY : LOOK_LATER;

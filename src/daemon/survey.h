@@ -23,6 +23,8 @@ struct survey_options {
     /* A check has ended. `refused` means that the first one has found a problem. */
     void (*on_checked)(void *ctx, const struct topology_report *report, bool refused);
     void (*on_looked)(void *ctx);
+    /* Whether a queue with the intake's facts may be taken on. It is asked before the first check. */
+    bool (*is_fit)(void *ctx);
     void *ctx;
 };
 
@@ -32,7 +34,7 @@ struct survey {
     struct topology *run; /* the check or look that is under way, or NULL */
     struct topology_object intake;
     mono_t checked_at, looked_at, doubted_at;
-    bool has_checked;
+    bool has_checked;  /* a check has let the queue start */
     bool preparing;    /* a check waits for survey_prepared */
     bool in_doubt;     /* no check has found the intake since it was lost or missing */
     char problem[512]; /* the first problem that the latest check found, or "" */
@@ -43,6 +45,9 @@ void survey_init(struct survey *s, const struct survey_options *o);
 /* Call it before the link is freed. */
 void survey_fini(struct survey *s);
 
+/* Call it whenever the link has come up. A queue of a list gets a look before its first check, so that nothing is
+ * created for a queue that is missing or unfit. */
+void survey_connected(struct survey *s);
 void survey_check(struct survey *s);
 /* Call it from the on_prepared of `check`. */
 void survey_prepared(struct survey *s);

@@ -3,40 +3,55 @@
 #include "config/to_tls.h"
 #include "io/os/random.h"
 #include "io/os/secret.h"
+#include "io/amqp/conn.h"
+#include "io/amqp/uri.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-/* ---- the queue ---- */
+/* Besides those of its intake, a queue has channels for reports, its depth, Celery's events and checks. */
+enum { OTHER_CHANNELS = 4 };
 
-static void on_queue_started(void *ctx, int result)
+/* ---- the queues ---- */
+
+static unsigned channels_of(const struct conf *queue)
 {
-    struct vhost *v = ctx;
-    const struct vhost_options *o = &v->options;
-    if (result == 0)
-        result = reports_new(v->consume, o->conf->reports.queue, v->queue->pipeline, &v->reports);
-    o->on_started(o->ctx, result);
+    return conf_intake_channels(queue) + OTHER_CHANNELS;
 }
 
-static void on_queue_idle(void *ctx)
+/* A closing channel keeps its number for a moment, so some numbers stay free. */
+static unsigned usable_channels(const struct vhost *v)
 {
-    const struct vhost *v = ctx;
-    v->options.on_idle(v->options.ctx);
+    struct uri uri;
+    struct err ignored = {0};
+    unsigned most = CONN_CHANNELS;
+    if (uri_parse(v->conf.amqp.uri.v[0], &uri, &ignored) == 0 && uri.channel_max > 0 &&
+        uri.channel_max < most)
+        most = (unsigned)uri.channel_max;
+    explicit_bzero(uri.password, sizeof uri.password);
+    return most - most / 16;
 }
 
-static void on_connected(void *ctx)
+bool vhost_has_room_for(const struct vhost *v, const struct conf *queue)
 {
-    const struct vhost *v = ctx;
-    queue_connected(v->queue);
+    return !v->is_closing && strcmp(v->conf.vhost, queue->vhost) == 0 &&
+           v->n_channels + channels_of(queue) <= usable_channels(v);
+}
+
+void vhost_enter(struct vhost *v, const struct conf *queue)
+{
+    v->n_channels += channels_of(queue);
+}
+
+void vhost_exit(struct vhost *v, const struct conf *queue)
+{
+    v->n_channels -= channels_of(queue);
 }
 
 void vhost_tick(struct vhost *v, mono_t now)
 {
-    bool runs = v->queue->sm.state == QUEUE_RUNNING;
-    queue_tick(v->queue, runs && !reports_is_up(v->reports), now);
-    if (runs)
-        celery_control_tick(v->celery_control, now);
+    celery_control_tick(v->celery_control, now);
 }
 
 /* ---- the connections ---- */
@@ -46,23 +61,34 @@ static int read_password(void *ctx, struct buf *out)
 {
     const struct vhost *v = ctx;
     struct err err = {0};
-    int r = secret_read(v->options.conf->amqp.password_file, out, &err);
+    int r = secret_read(v->conf.amqp.password_file, out, &err);
     if (r < 0)
-        log_event(v->options.log, LOG_ERROR, "password_file", "reason=" LOG_Q, err.msg);
+        log_event(&v->log.sink, LOG_ERROR, "password_file", "reason=" LOG_Q, err.msg);
     return r;
+}
+
+static void on_connected(void *ctx)
+{
+    struct vhost *v = ctx;
+    v->options.on_connected(v->options.ctx, v);
+}
+
+bool vhost_is_closed(const struct vhost *v)
+{
+    return v->is_closing && link_is_stopped(v->consume) && link_is_stopped(v->publish);
 }
 
 static void on_link_stopped(void *ctx)
 {
     const struct vhost *v = ctx;
-    if (link_is_stopped(v->consume) && link_is_stopped(v->publish))
+    if (vhost_is_closed(v))
         v->options.on_closed(v->options.ctx);
 }
 
 static int make_links(struct vhost *v, struct err *err)
 {
-    const struct conf *c = v->options.conf;
-    const struct log_sink *log = v->options.log;
+    const struct conf *c = &v->conf;
+    const struct log_sink *log = &v->log.sink;
     int r = trust_read(c, &v->tls, err);
     if (r < 0)
         return r;
@@ -79,6 +105,7 @@ static int make_links(struct vhost *v, struct err *err)
         .backoff_max_for = c->amqp.reconnect_max,
         .heartbeat_s = (int)((c->amqp.heartbeat + MONO_S - 1) / MONO_S),
         .frame_max = (uint32_t)c->amqp.frame_max,
+        .has_many_channels = c->is_listed,
         .seed = random_seed(),
         .tls = &v->tls,
         .password = c->amqp.password_file[0] != '\0' ? read_password : NULL,
@@ -98,12 +125,18 @@ static int make_links(struct vhost *v, struct err *err)
 
 void vhost_start(struct vhost *v)
 {
+    if (v->is_started)
+        return;
+    v->is_started = true;
     link_start(v->consume);
     link_start(v->publish);
 }
 
 void vhost_close(struct vhost *v)
 {
+    if (v->is_closing)
+        return;
+    v->is_closing = true;
     link_stop(v->publish);
     link_stop(v->consume);
 }
@@ -112,58 +145,45 @@ void vhost_retry_now(struct vhost *v)
 {
     link_hurry(v->consume);
     link_hurry(v->publish);
-    celery_events_retry_now(v->queue->celery_events);
     celery_control_retry_now(v->celery_control);
 }
 
 void vhost_reload(struct vhost *v)
 {
     struct err err = {0};
-    queue_reload(v->queue);
+    v->log.sink.level = v->options.log->level;
     if ((v->tls.ctx != NULL && tls_caller_read(&v->tls, &err) < 0) ||
         management_reload(v->management, &err) < 0)
-        log_event(v->options.log, LOG_ERROR, "tls.reload", "reason=" LOG_Q " effect=" LOG_Q,
-                  err.msg, "the old files stay");
+        log_event(&v->log.sink, LOG_ERROR, "tls.reload", "reason=" LOG_Q " effect=" LOG_Q, err.msg,
+                  "the old files stay");
 }
 
 /* ---- life cycle ---- */
 
-static int make_queue(struct vhost *v, struct err *err)
-{
-    struct queue_options o = {
-        .conf = v->options.conf,
-        .log = v->options.log,
-        .consume = v->consume,
-        .publish = v->publish,
-        .listeners = v->options.listeners,
-        .management = v->management,
-        .on_started = on_queue_started,
-        .on_idle = on_queue_idle,
-        .ctx = v,
-    };
-    return queue_new(&o, &v->queue, err);
-}
-
 static int make_celery_control(struct vhost *v, struct err *err)
 {
-    const struct conf *c = v->options.conf;
+    const struct conf *c = &v->conf;
     if (!c->celery.enable_events)
         return 0;
     int r = celery_control_new(v->publish, c->celery.control_exchange, &v->celery_control);
     return r < 0 ? err_set(err, r, "celery.enable_events: %s", err_name(r)) : 0;
 }
 
-int vhost_new(const struct vhost_options *o, struct vhost **out, struct err *err)
+int vhost_new(const struct vhost_options *o, struct conf *conf, struct vhost **out, struct err *err)
 {
     struct vhost *v = calloc(1, sizeof *v);
-    if (v == NULL)
+    if (v == NULL) {
+        conf_fini(conf);
         return err_set(err, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+    }
     v->options = *o;
+    v->conf = *conf;
+    *conf = (struct conf){0};
+    list_init(&v->node);
+    named_log_init(&v->log, o->log, v->conf.is_listed ? v->conf.vhost : NULL, NULL);
     int r = make_links(v, err);
-    if (r == 0 && management_new(o->base, o->conf, &v->management) < 0)
+    if (r == 0 && management_new(o->base, &v->conf, &v->management) < 0)
         r = err_set(err, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
-    if (r == 0)
-        r = make_queue(v, err);
     if (r == 0)
         r = make_celery_control(v, err);
     if (r < 0) {
@@ -178,12 +198,12 @@ void vhost_free(struct vhost *v)
 {
     if (v == NULL)
         return;
-    reports_free(v->reports);
+    list_remove(&v->node);
     celery_control_free(v->celery_control);
-    queue_free(v->queue);
     management_free(v->management);
     link_free(v->publish);
     link_free(v->consume);
     tls_caller_fini(&v->tls);
+    conf_fini(&v->conf);
     free(v);
 }

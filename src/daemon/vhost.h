@@ -1,6 +1,6 @@
 /*
- * A vhost is one virtual host of RabbitMQ: two connections, the consumer of workers' reports, and the queue
- * that Harbinger reorders there.
+ * A vhost is a pair of connections to one virtual host of RabbitMQ, which its queues share. When the queues need more
+ * channels than a connection has, the daemon opens another pair to the same virtual host.
  *
  * One connection consumes, acks and declares, and the other one publishes. During a resource alarm RabbitMQ
  * stops reading a connection that has published, so with a single connection the acks would block too.
@@ -8,51 +8,61 @@
 #ifndef HARBINGER_DAEMON_VHOST_H
 #define HARBINGER_DAEMON_VHOST_H
 
+#include "base/list.h"
+#include "check/management.h"
+#include "config/conf.h"
 #include "daemon/learn/celery_control.h"
-#include "daemon/learn/reports.h"
-#include "daemon/queue.h"
+#include "daemon/named_log.h"
 #include "io/amqp/link.h"
 #include "io/net/tls.h"
+
+struct vhost;
 
 /* All of it is borrowed. */
 struct vhost_options {
     struct event_base *base;
-    const struct conf *conf;
     const struct log_sink *log;
     const char *instance;
-    struct listeners *listeners;
 
-    /* The first topology check has ended. `result` is 0 if the queue runs, or else a negative code. */
-    void (*on_started)(void *ctx, int result);
-    void (*on_idle)(void *ctx);   /* as in struct queue_options */
+    void (*on_connected)(void *ctx, struct vhost *v); /* the consuming link has come up */
     void (*on_closed)(void *ctx); /* after vhost_close, when both connections are closed */
     void *ctx;
 };
 
 /* Only vhost.c changes the fields. The statistics read them. */
 struct vhost {
+    struct list node; /* for its owner */
     struct vhost_options options;
+    struct conf conf; /* of its first queue; only the options that all queues share are used */
+    struct named_log log;
     struct tls_caller tls;
     struct link *consume, *publish;
-    struct management *management; /* NULL without management.uri */
-    struct queue *queue;
-    struct reports *reports;               /* NULL until the queue runs */
+    struct management *management;         /* NULL without management.uri */
     struct celery_control *celery_control; /* NULL without celery.enable_events */
+    unsigned n_channels;                   /* that its queues may need */
+    bool is_started, is_closing;
 };
 
-/* Does not connect yet. Returns 0, or a negative code with `err` set. */
-int vhost_new(const struct vhost_options *o, struct vhost **out, struct err *err) MUST_CHECK;
-/* Call it after listeners_fini. NULL does nothing. */
+/* Takes over `conf`, also on failure. It does not connect yet. Returns 0, or a negative code with `err` set. */
+int vhost_new(const struct vhost_options *o, struct conf *conf, struct vhost **out,
+              struct err *err) MUST_CHECK;
+/* Free its queues first. NULL does nothing. */
 void vhost_free(struct vhost *v);
 
-/* Connects, and reconnects after every loss. */
-void vhost_start(struct vhost *v);
-/* Closes both connections cleanly. */
-void vhost_close(struct vhost *v);
+/* Whether a queue with this configuration can join. vhost_enter and vhost_exit count its channels. */
+bool vhost_has_room_for(const struct vhost *v, const struct conf *queue);
+void vhost_enter(struct vhost *v, const struct conf *queue);
+void vhost_exit(struct vhost *v, const struct conf *queue);
 
-/* Call it once a second. */
+/* Connects, and reconnects after every loss. A second call does nothing. */
+void vhost_start(struct vhost *v);
+/* Closes both connections cleanly. A second call does nothing. */
+void vhost_close(struct vhost *v);
+bool vhost_is_closed(const struct vhost *v);
+
+/* Call it once a second while one of its queues runs. */
 void vhost_tick(struct vhost *v, mono_t now);
-/* Reads the TLS files again, and applies the options that can change while the daemon runs. */
+/* Reads the TLS files again. */
 void vhost_reload(struct vhost *v);
 /* Ends the wait before the next attempt to connect. */
 void vhost_retry_now(struct vhost *v);

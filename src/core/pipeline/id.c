@@ -1,6 +1,7 @@
 #include "core/pipeline/id.h"
 
 #include "base/err.h"
+#include "base/hash.h"
 
 #include <string.h>
 
@@ -89,4 +90,15 @@ struct text id_cut_key(struct text *id)
     struct text key = {slash + 1, id->n - n - 1};
     id->n = n;
     return key;
+}
+
+uint64_t id_instance_for(uint64_t random, struct text queue)
+{
+    static const struct hash_seed fixed = {0, 0};
+    return hash_bytes(&fixed, queue.p, queue.n) << 32 | (random & UINT32_MAX);
+}
+
+bool id_same_queue(uint64_t instance, uint64_t other)
+{
+    return instance >> 32 == other >> 32;
 }

@@ -10,6 +10,7 @@
 #include "base/compiler.h"
 #include "base/text.h"
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #define ID_PRINT_BYTES 64 /* with the terminating NUL */
@@ -21,6 +22,10 @@ struct id {
     unsigned level;      /* the predicted one, 0..255 */
     int64_t estimate_us; /* ID_NO_ESTIMATE: not predicted */
 };
+
+/* Replaces the upper half of a random instance by a hash of the queue's name, which is the same in all replicas. */
+uint64_t id_instance_for(uint64_t random, struct text queue);
+bool id_same_queue(uint64_t instance, uint64_t other);
 
 /* Returns the length. */
 size_t id_print(const struct id *id, char out[ID_PRINT_BYTES]);

@@ -21,6 +21,7 @@ struct pipeline {
     unsigned default_level, shadow_level;
     bool is_sept; /* the predictor's rule is SEPT, so it also tracks the workload as a whole */
     struct hash_seed seed;
+    const char *queue;
     uint64_t instance, sequence;
     uint64_t n_learned; /* durations since the start, including a history */
     struct seen *seen;
@@ -54,7 +55,8 @@ struct pipeline *pipeline_new(const struct pipeline_options *o, struct err *err)
      * during a backlog, new jobs must not overtake that work, so they get the last level too. */
     pl->shadow_level = pl->is_sept ? o->predictor.levels - 1 : pl->default_level;
     pl->seed = o->seed;
-    pl->instance = o->instance;
+    pl->queue = o->queue;
+    pl->instance = o->queue != NULL ? id_instance_for(o->instance, text_of(o->queue)) : o->instance;
     pl->observer = o->observer;
     pl->predictor = hb_predictor_new(&o->predictor);
     pl->seen = seen_new(o->remembered_ids);
@@ -358,8 +360,22 @@ static enum pipeline_report_result take_report(struct pipeline *pl, const struct
     return learn(pl, r, &key, now);
 }
 
+static bool is_foreign(const struct pipeline *pl, const struct report *r)
+{
+    struct id id;
+    if (pl->queue == NULL || r == NULL)
+        return false;
+    if (r->queue.n > 0)
+        return !text_equal(r->queue, text_of(pl->queue));
+    return id_parse(r->id, &id) == 0 && !id_same_queue(id.instance, pl->instance);
+}
+
 void pipeline_report(struct pipeline *pl, const struct report *report, mono_t now)
 {
+    if (is_foreign(pl, report)) {
+        pl->stats.foreign_reports++;
+        return;
+    }
     pl->period.reports++;
     pl->stats.reports[take_report(pl, report, now)]++;
 }

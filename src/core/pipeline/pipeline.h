@@ -79,8 +79,10 @@ struct pipeline_options {
     struct pipeline_rules rules;
     struct hb_predictor_options predictor; /* the pipeline also uses its levels and default_level */
     size_t remembered_ids;                 /* 0..2^27 */
-    uint64_t instance;                     /* random; differs between replicas and restarts */
-    struct hash_seed seed;                 /* random */
+    /* Set if other queues' reports arrive here too; borrowed. The ids then carry a hash of the name. */
+    const char *queue;
+    uint64_t instance;     /* random; differs between replicas and restarts */
+    struct hash_seed seed; /* random */
     struct pipeline_observer observer;
     bool keeps_census; /* see census.h; without a census, every label becomes a key */
 };
@@ -127,10 +129,11 @@ struct pipeline_stats {
     uint64_t durations[PIPELINE_N_DURATION_BOUNDS + 1]; /* histogram of the learned durations */
     double duration_ms;                                 /* their sum */
     uint64_t reports[PIPELINE_N_RESULTS];               /* single reports, by result */
-    uint64_t no_id;        /* reports learned without an id, so not checked for duplicates */
-    uint64_t settled;      /* durations learned by pipeline_learn */
-    uint64_t overrun;      /* expired leases recorded by pipeline_censor */
-    size_t remembered_ids; /* ids that are currently kept to detect duplicates */
+    uint64_t foreign_reports; /* of another queue; they are not counted elsewhere */
+    uint64_t no_id;           /* reports learned without an id, so not checked for duplicates */
+    uint64_t settled;         /* durations learned by pipeline_learn */
+    uint64_t overrun;         /* expired leases recorded by pipeline_censor */
+    size_t remembered_ids;    /* ids that are currently kept to detect duplicates */
 };
 
 struct pipeline;

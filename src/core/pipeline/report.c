@@ -58,6 +58,8 @@ static bool report_of(const json_t *object, struct report *r)
                   text_member(object, "key", &r->key) && duration_member(object, r) &&
                   text_member(object, "outcome", &outcome) &&
                   (outcome.p == NULL || outcome_of(outcome, &r->outcome));
+    (void)text_member(object, "queue",
+                      &r->queue); /* a worker's own member of another type is ignored */
     split_id(r);
     return usable;
 }

@@ -5,7 +5,7 @@
  *   {"id": "...", "duration_ms": 12.5, "outcome": "ok" | "error" | "timeout"}
  *
  * `id` is the message's header x-harbinger-id, which has its key, too: ID/KEY. A member `key` goes
- * over that, and may stand without an id.
+ * over that, and may stand without an id. A member `queue` says which queue such a report is for.
  */
 #ifndef HARBINGER_CORE_PIPELINE_REPORT_H
 #define HARBINGER_CORE_PIPELINE_REPORT_H
@@ -27,6 +27,7 @@ struct report {
     double duration_ms;  /* finite when has_duration; may be negative */
     bool has_duration;
     enum report_outcome outcome;
+    struct text queue; /* may be absent */
 };
 
 /* `r` is NULL for an element that is no report: not an object, a member of the wrong type, an

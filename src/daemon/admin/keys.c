@@ -15,14 +15,14 @@ static json_t *number(double v)
     return isfinite(v) ? json_real(v) : json_null();
 }
 
-static struct hb_predictor *predictor_of(const struct daemon *d)
+static struct hb_predictor *predictor_of(const struct member *m)
 {
-    return pipeline_predictor(d->vhost->queue->pipeline);
+    return pipeline_predictor(m->queue->pipeline);
 }
 
-static const struct census *census_of(const struct daemon *d)
+static const struct census *census_of(const struct member *m)
 {
-    return pipeline_census(d->vhost->queue->pipeline);
+    return pipeline_census(m->queue->pipeline);
 }
 
 static json_t *key_json(struct hb_key key,
@@ -45,9 +45,9 @@ static json_t *source_json(const char source[CENSUS_SOURCE_BYTES])
     return text[0] != '\0' ? json_string(text) : json_null();
 }
 
-static json_t *describe(const struct daemon *d, const struct hb_key_info *i)
+static json_t *describe(const struct member *m, const struct hb_key_info *i)
 {
-    const struct census_entry *seen = census_find(census_of(d), (struct text){i->key.p, i->key.n});
+    const struct census_entry *seen = census_find(census_of(m), (struct text){i->key.p, i->key.n});
     return json_pack(
         "{s:o, s:o, s:o, s:I, s:b, s:s, s:I, s:I, s:I, s:o, s:o, s:o, s:o, s:o, s:o, s:f, s:f}",
         "key", key_json(i->key, key_print), "name", key_json(i->key, key_name_print), "source",
@@ -61,10 +61,10 @@ static json_t *describe(const struct daemon *d, const struct hb_key_info *i)
         (double)i->age_ns / (double)MONO_S);
 }
 
-static json_t *policy_json(const struct daemon *d)
+static json_t *policy_json(const struct member *m)
 {
     struct stats s;
-    stats_collect(d, &s);
+    stats_collect_queue(m, &s);
     json_t *status = stats_json(&s, "policy.");
     json_t *policy = json_incref(json_object_get(status, "policy"));
     json_decref(status);
@@ -72,9 +72,9 @@ static json_t *policy_json(const struct daemon *d)
 }
 
 /* A key with too few samples may get its estimate from its parent. */
-static void look_further(const struct daemon *d, const struct key *key, struct hb_key_info *info)
+static void look_further(const struct member *m, const struct key *key, struct hb_key_info *info)
 {
-    struct hb_predictor *p = predictor_of(d);
+    struct hb_predictor *p = predictor_of(m);
     struct text above = key_parent(key);
     struct hb_key whole = {key->raw, key->n}, parent = {above.p, above.n};
     struct hb_key_info of_parent;
@@ -90,14 +90,14 @@ static void look_further(const struct daemon *d, const struct key *key, struct h
 }
 
 struct listing {
-    const struct daemon *daemon;
+    const struct member *member;
     json_t *keys;
 };
 
 static bool add(void *ctx, const struct hb_key_info *info)
 {
     const struct listing *l = ctx;
-    return json_array_append_new(l->keys, describe(l->daemon, info)) == 0;
+    return json_array_append_new(l->keys, describe(l->member, info)) == 0;
 }
 
 struct unlearned {
@@ -116,21 +116,21 @@ static int by_jobs(const void *a, const void *b)
  * Adds the number of all such keys to *total. Returns false if memory is short. */
 static bool add_unlearned(struct listing *l, size_t limit, size_t *total)
 {
-    const struct daemon *d = l->daemon;
+    const struct member *m = l->member;
     struct unlearned *all = malloc(CENSUS_KEYS * sizeof *all);
     const struct census_entry *e;
     mono_t now = clock_now();
     size_t n = 0;
     if (all == NULL)
         return false;
-    for (size_t at = 0; (e = census_next(census_of(d), &at)) != NULL;)
-        if (!hb_predictor_explain(predictor_of(d), (struct hb_key){e->key.raw, e->key.n}, now,
+    for (size_t at = 0; (e = census_next(census_of(m), &at)) != NULL;)
+        if (!hb_predictor_explain(predictor_of(m), (struct hb_key){e->key.raw, e->key.n}, now,
                                   &all[n].info))
             all[n++].entry = e;
     qsort(all, n, sizeof *all, by_jobs);
     bool added = true;
     for (size_t i = 0; added && i < n && json_array_size(l->keys) < limit; i++) {
-        look_further(d, &all[i].entry->key, &all[i].info);
+        look_further(m, &all[i].entry->key, &all[i].info);
         all[i].info.age_ns = now - all[i].entry->last_at;
         added = add(l, &all[i].info);
     }
@@ -139,65 +139,65 @@ static bool add_unlearned(struct listing *l, size_t limit, size_t *total)
     return added;
 }
 
-json_t *keys_list(const struct daemon *d, size_t limit)
+json_t *keys_list(const struct member *m, size_t limit)
 {
     struct hb_predictor_stats s;
     struct listing l = {d, json_array()};
-    hb_predictor_stats(predictor_of(d), &s);
+    hb_predictor_stats(predictor_of(m), &s);
     size_t total = s.keys;
-    if (!hb_predictor_busiest_keys(predictor_of(d), clock_now(), limit, add, &l) ||
+    if (!hb_predictor_busiest_keys(predictor_of(m), clock_now(), limit, add, &l) ||
         !add_unlearned(&l, limit < HB_BUSY_LOOKED ? limit : HB_BUSY_LOOKED, &total)) {
         json_decref(l.keys);
         return NULL;
     }
-    const struct census_refusals *refusals = census_refusals(census_of(d));
-    return json_pack("{s:o, s:I, s:o, s:{s:I, s:o}}", "policy", policy_json(d), "total",
+    const struct census_refusals *refusals = census_refusals(census_of(m));
+    return json_pack("{s:o, s:I, s:o, s:{s:I, s:o}}", "policy", policy_json(m), "total",
                      (json_int_t)total, "keys", l.keys, "ignored_labels", "jobs",
                      (json_int_t)refusals->jobs, "source", source_json(refusals->source));
 }
 
 /* The level that the next job gets. It is the predicted one only in predictive mode. */
-static json_t *served(const struct daemon *d, const struct key *key, const struct hb_key_info *info)
+static json_t *served(const struct member *m, const struct key *key, const struct hb_key_info *info)
 {
     struct hb_prediction p = {.level = info->level, .reason = info->reason};
     struct text rest = {key->raw, key->n};
     struct decision decision = {0};
     (void)key_cut_part(&rest); /* the producer; the label is next */
-    pipeline_choose_level(d->vhost->queue->pipeline, &p, key_cut_part(&rest), &decision);
+    pipeline_choose_level(m->queue->pipeline, &p, key_cut_part(&rest), &decision);
     return json_pack("{s:I, s:s}", "level", (json_int_t)decision.level, "reason", decision.reason);
 }
 
 /* A report may name a key whose third part is no size bin. Only the encoded form can express such a key, so
  * that form is tried first. */
-static int read_key(const struct daemon *d, struct text typed, struct key *out)
+static int read_key(const struct member *m, struct text typed, struct key *out)
 {
     bool families = d->conf.policy == CONF_POLICY_SEPT;
     struct hb_key_info info;
     if (key_parse(typed, families, out) == 0 &&
-        hb_predictor_explain(predictor_of(d), (struct hb_key){out->raw, out->n}, clock_now(),
+        hb_predictor_explain(predictor_of(m), (struct hb_key){out->raw, out->n}, clock_now(),
                              &info))
         return 0;
     return key_name_parse(typed, families, out);
 }
 
-json_t *keys_explain(const struct daemon *d, struct text typed)
+json_t *keys_explain(const struct member *m, struct text typed)
 {
     struct key key;
     struct hb_key_info info;
-    struct hb_predictor *p = predictor_of(d);
+    struct hb_predictor *p = predictor_of(m);
     size_t n;
-    if (read_key(d, typed, &key) < 0)
+    if (read_key(m, typed, &key) < 0)
         return json_pack("{s:s}", "error", "this is no key as messages carry it, PRODUCER/LABEL");
     (void)hb_predictor_explain(p, (struct hb_key){key.raw, key.n}, clock_now(), &info);
     if (info.n == 0 || info.reason == HB_COLD_KEY)
-        look_further(d, &key, &info);
+        look_further(m, &key, &info);
     json_t *boundaries = json_array();
     const double *at = hb_predictor_boundaries(p, &n);
     for (size_t i = 0; i < n; i++)
         json_array_append_new(boundaries, json_real(at[i]));
-    json_t *o = describe(d, &info);
-    json_t *more = json_pack("{s:o, s:o, s:o}", "policy", policy_json(d), "boundaries_ms",
-                             boundaries, "served", served(d, &key, &info));
+    json_t *o = describe(m, &info);
+    json_t *more = json_pack("{s:o, s:o, s:o}", "policy", policy_json(m), "boundaries_ms",
+                             boundaries, "served", served(m, &key, &info));
     if (json_object_update(o, more) < 0) {
         json_decref(o);
         o = NULL;

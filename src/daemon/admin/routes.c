@@ -17,6 +17,48 @@ static int append_json(struct buf *body, json_t *json)
     return r;
 }
 
+/* ---- which queue ---- */
+
+static int refuse(struct buf *body, int status, const char *text)
+{
+    int r = append_json(body, json_pack("{s:s}", "error", text));
+    return r < 0 ? r : status;
+}
+
+struct choice {
+    struct member *member; /* NULL if the daemon has no queue */
+    bool is_named;         /* the query has chosen it */
+};
+
+/* Reads `queue` and `vhost` from the query. The default is the first queue. Returns 0, or what the route returns. */
+static int choose(const struct daemon *d, struct text query, struct choice *out, struct buf *body)
+{
+    struct buf name = {0}, vhost = {0};
+    bool has_name = http_query(query, "queue", &name),
+         has_vhost = http_query(query, "vhost", &vhost);
+    size_t n =
+        roster_find(&d->roster, has_vhost ? vhost.p : NULL, has_name ? name.p : NULL, &out->member);
+    out->is_named = has_name || has_vhost;
+    buf_fini(&name);
+    buf_fini(&vhost);
+    if (n > 1)
+        return refuse(body, 400, "several queues fit; name both, as in ?queue=NAME&vhost=VHOST");
+    return n == 0 && out->is_named
+               ? refuse(body, 404, "the daemon has no such queue; /status lists its queues")
+               : 0;
+}
+
+static int choose_one(const struct daemon *d, struct text query, struct choice *out,
+                      struct buf *body)
+{
+    int r = choose(d, query, out, body);
+    return r == 0 && out->member == NULL
+               ? refuse(body, 404, "the daemon has not taken on any queue yet")
+               : r;
+}
+
+/* ---- routes ---- */
+
 static int fill_livez(void *ctx, struct text query, struct buf *body)
 {
     int r = buf_printf(body, "ok\n");
@@ -25,35 +67,55 @@ static int fill_livez(void *ctx, struct text query, struct buf *body)
 
 static int fill_readyz(void *ctx, struct text query, struct buf *body)
 {
-    const char *obstacle = daemon_not_ready(ctx);
+    struct choice c;
+    int refused = choose(ctx, query, &c, body);
+    if (refused != 0)
+        return refused;
+    const char *obstacle = c.is_named ? member_not_ready(c.member) : daemon_not_ready(ctx);
     int r = buf_printf(body, "%s\n", obstacle[0] == '\0' ? "ok" : obstacle);
     return r < 0 ? r : obstacle[0] == '\0' ? 200 : 503;
 }
 
 static int fill_metrics(void *ctx, struct text query, struct buf *body)
 {
-    struct stats s;
-    stats_collect(ctx, &s);
-    stats_collect_process(ctx, &s);
-    int r = stats_metrics(&s, body);
+    const struct daemon *d = ctx;
+    struct stats *all = calloc(d->roster.n_members + 1, sizeof *all);
+    size_t n = 0;
+    if (all == NULL)
+        return ERR_NOMEM;
+    FOR_EACH_MEMBER (m, &d->roster)
+        stats_collect(d, m, &all[n++]);
+    if (n == 0)
+        stats_collect(d, NULL, &all[n++]);
+    stats_collect_process(d, &all[0]);
+    int r = stats_metrics(all, n, body);
+    free(all);
     return r < 0 ? r : 200;
 }
 
 static int fill_status(void *ctx, struct text query, struct buf *body)
 {
+    struct choice c;
+    int refused = choose(ctx, query, &c, body);
+    if (refused != 0)
+        return refused;
     struct stats s;
-    stats_collect(ctx, &s);
+    stats_collect(ctx, c.member, &s);
     int r = append_json(body, stats_json(&s, ""));
     return r < 0 ? r : 200;
 }
 
 static int fill_keys(void *ctx, struct text query, struct buf *body)
 {
+    struct choice c;
+    int refused = choose_one(ctx, query, &c, body);
+    if (refused != 0)
+        return refused;
     uint64_t limit = 1000;
     struct buf given = {0};
     bool valid =
         !http_query(query, "limit", &given) || num_parse_u64(given.p, given.n - 1, &limit) == 0;
-    int r = valid ? append_json(body, keys_list(ctx, limit))
+    int r = valid ? append_json(body, keys_list(c.member, limit))
                   : buf_printf(body, "{\"error\": \"how many? /keys?limit=1000\"}\n");
     buf_fini(&given);
     return r < 0 ? r : valid ? 200 : 400;
@@ -61,9 +123,13 @@ static int fill_keys(void *ctx, struct text query, struct buf *body)
 
 static int fill_why(void *ctx, struct text query, struct buf *body)
 {
+    struct choice c;
+    int refused = choose_one(ctx, query, &c, body);
+    if (refused != 0)
+        return refused;
     struct buf key = {0};
     bool asked = http_query(query, "key", &key);
-    int r = asked ? append_json(body, keys_explain(ctx, text_of(key.p)))
+    int r = asked ? append_json(body, keys_explain(c.member, text_of(key.p)))
                   : buf_printf(body, "{\"error\": \"which key? /why?key=PRODUCER/LABEL\"}\n");
     buf_fini(&key);
     return r < 0 ? r : asked ? 200 : 400;

@@ -2,6 +2,9 @@
  * The daemon's statistics. stats_collect copies every number into a struct stats, and one table
  * (stats_table.c) says under which metric and which member of /status each field appears.
  *
+ * A struct stats describes the daemon and one of its queues. With `queues:`, the metrics of the queue get the labels
+ * vhost and queue. The place of a field in the struct decides which kind it is.
+ *
  * To add a number, give it a field here or in one of the embedded structs, and a row in the table.
  */
 #ifndef HARBINGER_DAEMON_ADMIN_STATS_H
@@ -16,7 +19,6 @@ enum { STATS_N_LINKS = 2, STATS_N_MODES = 3, STATS_MAX_ADVICE = 5 };
 /* Texts and pointers are valid until the next event. */
 struct stats {
     /* the daemon */
-    struct conf conf; /* a shallow copy, for the names and limits */
     const char *version, *instance, *state, *not_ready;
     bool ready;
     double uptime_s;
@@ -27,6 +29,15 @@ struct stats {
     } reload;
     struct listeners_stats listeners;
     const struct listeners *proxy_clients;
+    struct {
+        unsigned rpc_connections, proxy_connections;
+    } limits;
+    const struct roster *roster;
+    struct {
+        bool present; /* the configuration has `queues:` */
+        size_t n_queues;
+        uint64_t memory_limit;
+    } list;
 
     /* the process; only after stats_collect_process */
     struct {
@@ -34,7 +45,13 @@ struct stats {
         double started_on, cpu_s, resident_bytes, virtual_bytes, open_fds, max_fds;
     } process;
 
-    /* the vhost */
+    /* the queue; all zero if the daemon has none. `has_queue` must be the first of these fields. */
+    bool has_queue;
+    struct conf conf; /* a shallow copy, for the names and limits */
+    const char *vhost, *queue_state, *queue_not_ready;
+    bool queue_ready, is_matched;
+    uint64_t window_bytes;
+    struct proxy_stats served; /* the proxy's counts for this queue */
     struct {
         const char *name, *state, *peer;
         bool up, blocked;
@@ -45,8 +62,6 @@ struct stats {
     uint64_t report_messages;
     struct celery_events_stats celery_events;
     struct celery_control_stats celery_control;
-
-    /* the queue */
     const char *backend_name, *mode;
     bool in_mode[STATS_N_MODES];
     struct {
@@ -83,15 +98,19 @@ struct stats {
     size_t n_advice;
 };
 
-void stats_collect(const struct daemon *d, struct stats *out);
+/* `m` may be NULL. */
+void stats_collect(const struct daemon *d, const struct member *m, struct stats *out);
+/* Leaves the fields of the daemon zero. */
+void stats_collect_queue(const struct member *m, struct stats *out);
 /* Adds the figures that only /metrics has. It reads files under /proc. */
 void stats_collect_process(const struct daemon *d, struct stats *out);
 
 /* The value of the option `mode` with this index in in_mode. */
 const char *stats_mode_name(size_t index);
 
-/* Appends the text of /metrics. Returns 0 or ERR_NOMEM. */
-int stats_metrics(const struct stats *s, struct buf *out) MUST_CHECK;
+/* Appends the text of /metrics. `all` has one element for each queue, or one without a queue. Returns 0 or
+ * ERR_NOMEM. */
+int stats_metrics(const struct stats *all, size_t n, struct buf *out) MUST_CHECK;
 /* Returns the part of /status whose paths begin with `prefix`, or NULL if memory is short. */
 json_t *stats_json(const struct stats *s, const char *prefix);
 

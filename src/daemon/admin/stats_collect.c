@@ -1,5 +1,6 @@
 #include "daemon/admin/stats.h"
 #include "io/os/clock.h"
+#include "config/queues.h"
 
 #include <harbinger/version.h>
 
@@ -85,11 +86,11 @@ static void collect_queue(const struct queue *q, struct stats *s)
     s->journal_lost = journal_lost(q->journal);
 }
 
-static void collect_advice(const struct vhost *v, struct stats *s)
+static void collect_advice(const struct queue *q, struct stats *s)
 {
-    const struct advice *a = &v->queue->advice;
-    const char *const texts[STATS_MAX_ADVICE] = {a->no_reports, v->queue->survey.problem,
-                                                 v->queue->limited, a->one_key, a->large_prefetch};
+    const struct advice *a = &q->advice;
+    const char *const texts[STATS_MAX_ADVICE] = {a->no_reports, q->survey.problem, q->limited,
+                                                 a->one_key, a->large_prefetch};
     for (size_t i = 0; i < ARRAY_SIZE(texts); i++)
         if (texts[i] != NULL && texts[i][0] != '\0')
             s->advice[s->n_advice++] = texts[i];
@@ -98,8 +99,11 @@ static void collect_advice(const struct vhost *v, struct stats *s)
     s->large_prefetch = a->large_prefetch != NULL;
 }
 
-static void collect_vhost(const struct vhost *v, struct stats *s)
+static void collect_member(const struct member *m, struct stats *s)
 {
+    const struct vhost *v = m->vhost;
+    const struct queue *q = m->queue;
+    const struct proxy_stats *served = job_source_proxy_stats(q->backend->source);
     const struct link *const links[STATS_N_LINKS] = {v->consume, v->publish};
     for (size_t i = 0; i < STATS_N_LINKS; i++) {
         s->links[i].name = link_name(links[i]);
@@ -109,20 +113,35 @@ static void collect_vhost(const struct vhost *v, struct stats *s)
         s->links[i].blocked = link_is_blocked(links[i]);
         link_stats(links[i], &s->links[i].totals);
     }
-    s->topology_problem = v->queue->survey.problem[0] != '\0';
-    s->topology_warning = v->queue->survey.warned;
-    s->reports_consuming = v->reports != NULL && reports_is_up(v->reports);
-    s->report_messages = v->reports != NULL ? reports_received(v->reports) : 0;
-    s->celery_events = celery_events_stats(v->queue->celery_events);
+    s->topology_problem = q->survey.problem[0] != '\0';
+    s->topology_warning = q->survey.warned;
+    s->reports_consuming = q->reports != NULL && reports_is_up(q->reports);
+    s->report_messages = q->reports != NULL ? reports_received(q->reports) : 0;
+    s->celery_events = celery_events_stats(q->celery_events);
     s->celery_control = celery_control_stats(v->celery_control);
-    collect_queue(v->queue, s);
-    collect_advice(v, s);
+    collect_queue(q, s);
+    collect_advice(q, s);
+    s->has_queue = true;
+    s->conf = m->conf;
+    s->vhost = m->conf.vhost;
+    s->queue_state = sm_name(&q->sm);
+    s->queue_not_ready = member_not_ready(m);
+    s->queue_ready = s->queue_not_ready[0] == '\0';
+    s->is_matched = q->options.is_matched;
+    s->window_bytes = q->window_bytes;
+    if (served != NULL)
+        s->served = *served;
 }
 
-void stats_collect(const struct daemon *d, struct stats *out)
+void stats_collect_queue(const struct member *m, struct stats *out)
+{
+    *out = (struct stats){0};
+    collect_member(m, out);
+}
+
+void stats_collect(const struct daemon *d, const struct member *m, struct stats *out)
 {
     *out = (struct stats){
-        .conf = d->conf,
         .version = HARBINGER_VERSION,
         .instance = d->instance,
         .state = sm_name(&d->sm),
@@ -134,10 +153,14 @@ void stats_collect(const struct daemon *d, struct stats *out)
                    .error = d->reload_error,
                    .waits_for_restart = d->restart_keys.n > 0 ? d->restart_keys.p : ""},
         .proxy_clients = &d->listeners,
+        .limits = {d->conf.rpc.max_connections, d->conf.proxy.max_connections},
+        .roster = &d->roster,
+        .list = {conf_has_queues(&d->conf), d->roster.n_members, d->conf.memory.limit},
     };
     out->ready = out->not_ready[0] == '\0';
     listeners_stats(&d->listeners, &out->listeners);
-    collect_vhost(d->vhost, out);
+    if (m != NULL)
+        collect_member(m, out);
 }
 
 /* ---- the process ---- */

@@ -123,7 +123,8 @@ const struct stat_axis stats_pieces_of_advice = {NULL, count_advice, name_levels
 
 void stats_build_info(const struct stats *s, struct metrics *m)
 {
-    const struct metrics_label labels[] = {{"version", s->version}, {"backend", s->backend_name}};
+    const struct metrics_label labels[] = {
+        {"version", s->version}, {"backend", s->has_queue ? s->backend_name : "harbinger"}};
     metrics_sample_u64(m, labels, ARRAY_SIZE(labels), 1);
 }
 
@@ -150,7 +151,8 @@ static json_t *subscriptions(const struct proxy_client_row *client)
     for (unsigned i = 0; i < client->n_consumer_rows; i++) {
         const struct proxy_consumer_row *c = &client->consumer_rows[i];
         (void)json_array_append_new(
-            all, json_pack("{s:I, s:o, s:o, s:o, s:I, s:s}", "channel", (json_int_t)c->channel,
+            all, json_pack("{s:o, s:o, s:I, s:o, s:o, s:o, s:I, s:s}", "vhost", text_json(c->vhost),
+                           "queue", text_json(c->queue), "channel", (json_int_t)c->channel,
                            "prefetch", count_or_null(c->prefetch, 0), "concurrency",
                            count_or_null(c->concurrency, 0), "window",
                            count_or_null(c->window, UINT32_MAX), "in_flight",
@@ -182,6 +184,34 @@ json_t *stats_proxy_clients(const struct stats *s)
 json_t *stats_verdict(const struct stats *s)
 {
     return verdict_json(s->check.verdict);
+}
+
+static json_t *queue_summary(const struct stats *s)
+{
+    const struct backend_stats *b = &s->backend;
+    uint64_t waiting = b->broker.present ? b->broker.totals.waiting : b->work.depth.waiting;
+    uint64_t workers = b->broker.present ? s->served.consumers : b->work.depth.consumers;
+    return json_pack(
+        "{s:o, s:o, s:s, s:s, s:s, s:b, s:o, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "vhost",
+        text_json(s->vhost), "name", text_json(s->conf.intake.queue), "backend", s->backend_name,
+        "mode", s->mode, "state", s->queue_state, "ready", (int)s->queue_ready, "obstacle",
+        text_json(s->queue_not_ready), "matched", (int)s->is_matched, "passed_through",
+        (int)s->intake.passes, "received", (json_int_t)s->intake.totals.received, "waiting",
+        (json_int_t)waiting, "in_flight", (json_int_t)b->broker.totals.in_flight, "consumers",
+        (json_int_t)workers, "held_bytes", (json_int_t)s->intake.totals.unacked_bytes, "keys",
+        (json_int_t)s->predictor.keys, "warnings",
+        (json_int_t)s->n_advice + (json_int_t)s->check.n_findings);
+}
+
+json_t *stats_queues(const struct stats *s)
+{
+    json_t *all = json_array();
+    FOR_EACH_MEMBER (m, s->roster) {
+        struct stats one;
+        stats_collect_queue(m, &one);
+        (void)json_array_append_new(all, queue_summary(&one));
+    }
+    return all;
 }
 
 /* The budget is null if RabbitMQ orders the jobs, or if no job waits. */

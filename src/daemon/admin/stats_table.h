@@ -46,6 +46,7 @@ struct stat_row {
     /* For values that are not a single field. */
     void (*samples)(const struct stats *s, struct metrics *m);
     json_t *(*json)(const struct stats *s);
+    bool of_daemon; /* such a value does not depend on the queue */
 };
 
 extern const struct stat_row stats_table[];

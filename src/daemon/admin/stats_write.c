@@ -17,6 +17,13 @@ static uint64_t count_at(const struct stat_field *field, const void *p)
     return field->size == sizeof(uint32_t) ? *(const uint32_t *)p : *(const uint64_t *)p;
 }
 
+static bool is_of_queue(const struct stat_row *row)
+{
+    if (row->field.kind == STAT_NONE)
+        return !row->of_daemon && !row->section;
+    return row->field.offset >= offsetof(struct stats, has_queue);
+}
+
 static bool is_present(const struct stats *s, const struct stat_row *section)
 {
     return section->field.kind == STAT_NONE || *(const bool *)address_of(s, section, 0);
@@ -35,10 +42,9 @@ static void write_sample(struct metrics *m, const struct stat_row *row, const vo
         metrics_sample_u64(m, &label, n_labels, count_at(&row->field, p));
 }
 
-static void write_family(struct metrics *m, const struct stats *s, const struct stat_row *row)
+static void write_samples(struct metrics *m, const struct stats *s, const struct stat_row *row)
 {
     char scratch[STAT_NAME_BYTES];
-    metrics_family(m, row->type, row->metric, row->help);
     if (row->samples != NULL) {
         row->samples(s, m);
     } else if (row->axis != NULL) {
@@ -50,22 +56,61 @@ static void write_family(struct metrics *m, const struct stats *s, const struct 
     }
 }
 
-int stats_metrics(const struct stats *s, struct buf *out)
+/* The rows of one family: its first, and the rows of its samples. */
+struct family {
+    const struct stat_row *section, *first, *end;
+};
+
+static void write_member(struct metrics *m, const struct stats *s, const struct family *f)
+{
+    write_samples(m, s, f->first);
+    for (const struct stat_row *row = f->first + 1; row < f->end; row++)
+        if (row->label_value != NULL)
+            write_sample(m, row, address_of(s, row, 0),
+                         (struct metrics_label){f->first->label, row->label_value});
+}
+
+/* Prometheus wants the samples of a family together, so this is where the queues are looped over. */
+static void write_family(struct metrics *m, const struct stats *all, size_t n,
+                         const struct family *f)
+{
+    bool of_queue = is_of_queue(f->first->label != NULL ? f->end - 1 : f->first), has_begun = false;
+    for (const struct stats *s = all; s < all + (of_queue ? n : 1); s++) {
+        if (!is_present(s, f->section) || (of_queue && !s->has_queue))
+            continue;
+        const struct metrics_label names[] = {{"vhost", s->vhost}, {"queue", s->conf.intake.queue}};
+        if (!has_begun)
+            metrics_family(m, f->first->type, f->first->metric, f->first->help);
+        has_begun = true;
+        metrics_set_common(m, names, of_queue && s->list.present ? ARRAY_SIZE(names) : 0);
+        write_member(m, s, f);
+        metrics_set_common(m, NULL, 0);
+    }
+}
+
+/* Where the last sample of the family that begins at `first` ends. */
+static const struct stat_row *end_of_family(const struct stat_row *first)
+{
+    const struct stat_row *end = first + 1;
+    for (const struct stat_row *row = end; row < stats_table + stats_table_rows; row++) {
+        if (row->section || row->metric != NULL)
+            break;
+        if (row->label_value != NULL)
+            end = row + 1;
+    }
+    return end;
+}
+
+int stats_metrics(const struct stats *all, size_t n, struct buf *out)
 {
     struct metrics m;
-    const char *label = NULL;
-    bool present = true;
+    const struct stat_row *section = stats_table;
     metrics_init(&m, out);
     for (const struct stat_row *row = stats_table; row < stats_table + stats_table_rows; row++) {
-        if (row->section) {
-            present = is_present(s, row);
-        } else if (present && row->metric != NULL) {
-            write_family(&m, s, row);
-            label = row->label;
-        } else if (present && row->label_value != NULL) {
-            write_sample(&m, row, address_of(s, row, 0),
-                         (struct metrics_label){label, row->label_value});
-        }
+        if (row->section)
+            section = row;
+        else if (row->metric != NULL)
+            write_family(&m, all, n, &(struct family){section, row, end_of_family(row)});
     }
     return metrics_end(&m);
 }
@@ -141,7 +186,8 @@ json_t *stats_json(const struct stats *s, const char *prefix)
     bool present = true, ok = root != NULL;
     for (const struct stat_row *row = stats_table; ok && row < stats_table + stats_table_rows;
          row++) {
-        bool wanted = row->path != NULL && strncmp(row->path, prefix, strlen(prefix)) == 0;
+        bool wanted = row->path != NULL && strncmp(row->path, prefix, strlen(prefix)) == 0 &&
+                      (s->has_queue || !is_of_queue(row));
         if (row->section)
             present = is_present(s, row);
         if (wanted && row->section && !present)

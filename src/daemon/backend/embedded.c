@@ -187,8 +187,7 @@ void embedded_requeue_waiting(struct embedded *b, bool even_failed)
 static void queue_gone(struct backend *backend)
 {
     struct embedded *b = embedded_of(backend);
-    if (b->context.listeners != NULL)
-        listeners_cancel_consumers(b->context.listeners);
+    job_source_cancel_consumers(&b->source);
     embedded_end_waiting(b, true, delivery_abandon);
 }
 
@@ -243,6 +242,7 @@ static void log_lost(const struct embedded *b)
 static void embedded_free(struct backend *backend)
 {
     struct embedded *b = embedded_of(backend);
+    listeners_withdraw(&b->source);
     while (!list_empty(&b->retries.streak)) {
         struct delivery *d = LIST_ENTRY(list_first(&b->retries.streak), struct delivery, link);
         retries_forget(d);

@@ -13,8 +13,7 @@ static uint64_t worker_slots(const struct embedded *b)
     bool asked = false;
     hb_broker_stats(broker_of(b), &s);
     uint64_t slots = s.in_flight;
-    if (b->context.listeners != NULL)
-        slots += listeners_free_slots(b->context.listeners, &asked);
+    slots += job_source_free_slots(&b->source, &asked);
     return slots > 0 ? slots : asked;
 }
 

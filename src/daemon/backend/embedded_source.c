@@ -68,6 +68,7 @@ static bool ignores_nacks(void *ctx)
 void embedded_make_source(struct embedded *b)
 {
     b->source = (struct job_source){.conf = b->context.conf,
+                                    .log = b->context.log,
                                     .facts = b->context.facts,
                                     .scheduler = b->scheduler,
                                     .used = on_used,
@@ -78,4 +79,5 @@ void embedded_make_source(struct embedded *b)
                                     .describe = describe,
                                     .ignores_nacks = ignores_nacks,
                                     .ctx = b};
+    b->backend.source = &b->source;
 }

@@ -265,6 +265,14 @@ void intake_set_worker_slots(struct intake *i, uint32_t slots)
         grow_unless_copying(i, true);
 }
 
+void intake_set_window_bytes(struct intake *i, uint64_t bytes)
+{
+    bool raised = bytes > i->options.window_bytes;
+    i->options.window_bytes = bytes;
+    if (raised)
+        intake_flow_freed(i);
+}
+
 static void set_limit(struct intake *i, uint32_t limit, bool exact)
 {
     bool raised = limit > i->limit && i->stats.prefetch > 0;

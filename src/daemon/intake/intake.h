@@ -124,6 +124,9 @@ uint32_t intake_limit_now(const struct intake *i);
  * that limit plus these many jobs, which are at workers or about to be. */
 void intake_set_worker_slots(struct intake *i, uint32_t slots);
 
+/* Changes window_bytes. Jobs that the intake holds already stay. */
+void intake_set_window_bytes(struct intake *i, uint64_t bytes);
+
 /* While the intake is frozen, the prefetch does not grow and a lost channel does not resume
  * consuming. Unacked deliveries stay. */
 void intake_freeze(struct intake *i, bool frozen);

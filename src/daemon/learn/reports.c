@@ -34,6 +34,7 @@ static void take_headers(struct reports *r, const struct message *m)
     struct report report;
     bool usable =
         report_from_fields(field(m, "id"), field(m, "key"), duration, field(m, "outcome"), &report);
+    report.queue = field(m, "queue");
     pipeline_report(r->pipeline, usable ? &report : NULL, clock_now());
 }
 

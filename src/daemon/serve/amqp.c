@@ -11,6 +11,7 @@
 #include "core/broker/owner.h"
 #include "io/amqp/queue_facts.h"
 #include "daemon/intake/copy.h"
+#include "config/queues.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -20,11 +21,10 @@
 struct serve_amqp {
     const struct listeners *listeners;
     const struct job_source *source;
-    struct proxy_server *server;
+    struct proxy_queue *queue;
     struct buf props; /* of the latest job, if they had to be made or changed */
     bool asked;       /* a worker has pulled since serve_amqp_free_slots */
     struct hash_seed seed;
-    char vhost[256];
     char lesson[SAMPLE_BYTES]; /* of the latest delivery */
 };
 
@@ -75,11 +75,6 @@ int serve_amqp_props(struct text headers, struct buf *out)
 }
 
 /* ---- the proxy's callbacks ---- */
-
-static mono_t now(void *ctx)
-{
-    return clock_now();
-}
 
 mono_t serve_amqp_eta_delay(struct text eta, int64_t now_us)
 {
@@ -219,12 +214,6 @@ static void touched(void *ctx)
     w->source->used(w->source->ctx);
 }
 
-static bool draining(void *ctx)
-{
-    const struct serve_amqp *w = ctx;
-    return w->listeners->stopping;
-}
-
 static bool wakes(void *ctx)
 {
     const struct serve_amqp *w = ctx;
@@ -234,7 +223,7 @@ static bool wakes(void *ctx)
 static bool reorders(void *ctx)
 {
     const struct serve_amqp *w = ctx;
-    return w->listeners->conf->proxy.narrow_windows && scheduler_reorders(w->source->scheduler);
+    return w->source->conf->proxy.narrow_windows && scheduler_reorders(w->source->scheduler);
 }
 
 static uint64_t waiting(void *ctx)
@@ -274,10 +263,26 @@ static void learn(void *ctx, struct text packed, double duration_ms)
 
 /* ---- the server ---- */
 
-static int listen_at(struct serve_amqp *w, struct event_base *base, const struct uri *upstreams,
-                     size_t n, struct err *err)
+static mono_t now(void *ctx)
 {
-    const struct conf *c = w->listeners->conf;
+    return clock_now();
+}
+
+static bool draining(void *ctx)
+{
+    const struct listeners *l = ctx;
+    return l->stopping;
+}
+
+static void consumed(void *ctx, const char *vhost, const char *queue)
+{
+    const struct listeners *l = ctx;
+    l->on_consumed(l->ctx, vhost, queue);
+}
+
+static int listen_at(struct listeners *l, const struct uri *upstreams, size_t n, struct err *err)
+{
+    const struct conf *c = l->conf;
     struct proxy_options options = {
         .listen = c->proxy.listen,
         .certificate = c->proxy.certificate,
@@ -295,69 +300,77 @@ static int listen_at(struct serve_amqp *w, struct event_base *base, const struct
         .no_barrier = !c->proxy.barrier,
         .guest_anyone = c->proxy.allow_guest,
         .seed = {random_seed(), random_seed()},
-        .log = w->listeners->log,
+        .log = l->log,
     };
     options.trust.certificate = options.trust.key = NULL;
+    struct proxy_host host = {.ctx = l,
+                              .now = now,
+                              .draining = draining,
+                              .consumed = l->on_consumed != NULL ? consumed : NULL};
+    return proxy_server_new(l->base, &options, &host, &l->proxy, err);
+}
+
+static void log_up(const struct listeners *l)
+{
+    const struct conf *c = l->conf;
+    const char *address = proxy_server_address(l->proxy),
+               *tls = c->proxy.certificate[0] != '\0' ? "yes" : "no";
+    if (conf_has_queues(c))
+        log_event(l->log, LOG_INFO, "proxy.up", "address=%s tls=%s", address, tls);
+    else
+        log_event(l->log, LOG_INFO, "proxy.up", "address=%s tls=%s queue=" LOG_Q " intake=" LOG_Q,
+                  address, tls, c->work.queue, c->intake.queue);
+}
+
+int serve_amqp_listen(struct listeners *l, struct err *err)
+{
+    struct uri *upstreams = calloc(PROXY_UPSTREAMS_MAX, sizeof *upstreams);
+    size_t n;
+    if (upstreams == NULL)
+        return err_set(err, ERR_NOMEM, "proxy: %s", err_name(ERR_NOMEM));
+    int r = conf_proxy_upstreams(l->conf, upstreams, &n, err);
+    if (r == 0)
+        r = listen_at(l, upstreams, n, err);
+    explicit_bzero(upstreams, PROXY_UPSTREAMS_MAX * sizeof *upstreams);
+    free(upstreams);
+    if (r == 0)
+        log_up(l);
+    return r;
+}
+
+/* ---- one queue ---- */
+
+int serve_amqp_new(struct listeners *l, const struct job_source *source, struct serve_amqp **out)
+{
+    const struct conf *c = source->conf;
+    struct serve_amqp *w = calloc(1, sizeof *w);
+    if (w == NULL)
+        return ERR_NOMEM;
+    w->listeners = l;
+    w->source = source;
+    w->seed = (struct hash_seed){random_seed(), random_seed()};
     struct proxy_service service = {
         .ctx = w,
-        .vhost = w->vhost,
-        .available = scheduler_available(w->source->scheduler),
-        .work = c->proxy.serve_work_queue ? w->source->conf->work.queue : NULL,
-        .intake = w->source->conf->intake.queue,
+        .vhost = c->vhost,
+        .available = scheduler_available(source->scheduler),
+        .work = c->proxy.serve_work_queue ? c->work.queue : NULL,
+        .intake = c->intake.queue,
         .describe = describe,
         .purge = purge,
         .deleted = deleted,
-        .now = now,
         .pull = pull,
         .settle = settle,
         .touched = touched,
-        .draining = draining,
         .wakes = wakes,
         .reorders = reorders,
         .waiting = waiting,
         .learn = learn,
     };
-    return proxy_server_new(base, &options, &service, &w->server, err);
-}
-
-/* The proxy manages the vhost of amqp.uri, even if proxy.upstream names another address. */
-static int open_server(struct serve_amqp *w, struct event_base *base, struct err *err)
-{
-    struct uri own;
-    struct uri *upstreams = calloc(PROXY_UPSTREAMS_MAX, sizeof *upstreams);
-    size_t n;
-    if (upstreams == NULL)
-        return err_set(err, ERR_NOMEM, "proxy: %s", err_name(ERR_NOMEM));
-    int r = uri_parse(w->listeners->conf->amqp.uri.v[0], &own, err);
-    if (r == 0) {
-        memcpy(w->vhost, own.vhost, sizeof w->vhost);
-        r = conf_proxy_upstreams(w->listeners->conf, upstreams, &n, err);
-    }
-    if (r == 0)
-        r = listen_at(w, base, upstreams, n, err);
-    explicit_bzero(&own, sizeof own);
-    explicit_bzero(upstreams, PROXY_UPSTREAMS_MAX * sizeof *upstreams);
-    free(upstreams);
-    return r;
-}
-
-int serve_amqp_new(struct listeners *l, const struct job_source *source, struct serve_amqp **out,
-                   struct err *err)
-{
-    struct serve_amqp *w = calloc(1, sizeof *w);
-    if (w == NULL)
-        return err_set(err, ERR_NOMEM, "proxy: %s", err_name(ERR_NOMEM));
-    w->listeners = l;
-    w->source = source;
-    w->seed = (struct hash_seed){random_seed(), random_seed()};
-    int r = open_server(w, l->base, err);
+    int r = proxy_server_serve(l->proxy, &service, &w->queue);
     if (r < 0) {
         serve_amqp_free(w);
         return r;
     }
-    log_event(l->log, LOG_INFO, "proxy.up", "address=%s tls=%s queue=" LOG_Q " intake=" LOG_Q,
-              proxy_server_address(w->server), l->conf->proxy.certificate[0] != '\0' ? "yes" : "no",
-              source->conf->work.queue, source->conf->intake.queue);
     *out = w;
     return 0;
 }
@@ -366,29 +379,19 @@ void serve_amqp_free(struct serve_amqp *w)
 {
     if (w == NULL)
         return;
-    proxy_server_free(w->server);
     buf_fini(&w->props);
     free(w);
 }
 
-struct proxy_server *serve_amqp_server(struct serve_amqp *w)
+struct proxy_queue *serve_amqp_queue(struct serve_amqp *w)
 {
-    return w->server;
-}
-
-static void add_slots(void *ctx, const struct proxy_client_row *row)
-{
-    uint64_t *slots = ctx;
-    if (row->consumers > 0 && row->window > row->in_flight)
-        *slots += row->window - row->in_flight;
+    return w->queue;
 }
 
 uint64_t serve_amqp_free_slots(struct serve_amqp *w, bool *asked)
 {
-    uint64_t slots = 0;
     if (w->asked)
         *asked = true;
     w->asked = false;
-    proxy_server_clients(w->server, 0, SIZE_MAX, add_slots, &slots);
-    return slots;
+    return proxy_queue_free_slots(w->queue);
 }

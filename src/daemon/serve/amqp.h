@@ -23,12 +23,16 @@
 struct serve_amqp;
 
 /* Listens at proxy.listen. Returns 0, or a negative code with `err` set. */
-int serve_amqp_new(struct listeners *l, const struct job_source *source, struct serve_amqp **out,
-                   struct err *err) MUST_CHECK;
+int serve_amqp_listen(struct listeners *l, struct err *err) MUST_CHECK;
+
+/* Serves a source's jobs there. Returns 0 or a negative code. */
+int serve_amqp_new(struct listeners *l, const struct job_source *source,
+                   struct serve_amqp **out) MUST_CHECK;
+/* Call it when its queue has left the server, or the server is freed. NULL does nothing. */
 void serve_amqp_free(struct serve_amqp *w);
 
-struct proxy_server *serve_amqp_server(struct serve_amqp *w);
-/* See listeners_free_slots. */
+struct proxy_queue *serve_amqp_queue(struct serve_amqp *w);
+/* See job_source_free_slots. */
 uint64_t serve_amqp_free_slots(struct serve_amqp *w, bool *asked);
 
 /* How long a Celery worker keeps a task with this ETA before it starts it; 0 if the ETA has passed or is

@@ -11,11 +11,9 @@
 #include <string.h>
 
 struct serve_grpc {
-    struct listeners *listeners;
     const struct job_source *source;
-    struct rpc_server *server;
+    struct rpc_queue *queue;
     struct buf headers; /* of the latest view */
-    char socket[256];   /* "": none */
     uint64_t seen_pulls;
 };
 
@@ -62,7 +60,7 @@ static void view(void *ctx, void *owner, struct rpc_view *out)
     const struct delivery *d = owner;
     buf_reset(&w->headers);
     if (serve_grpc_headers(&d->message, &w->headers) < 0)
-        log_event(w->listeners->log, LOG_WARN, "rpc.headers", "reason=" LOG_Q, err_name(ERR_NOMEM));
+        log_event(w->source->log, LOG_WARN, "rpc.headers", "reason=" LOG_Q, err_name(ERR_NOMEM));
     *out = (struct rpc_view){
         .payload = {message_body(&d->message).p, message_body(&d->message).n},
         .headers = {w->headers.p, w->headers.n},
@@ -109,7 +107,7 @@ static void touched(void *ctx)
 
 static void drain(void *ctx)
 {
-    struct listeners *l = ((struct serve_grpc *)ctx)->listeners;
+    struct listeners *l = ctx;
     if (l->drain_requested)
         return;
     l->drain_requested = true;
@@ -120,8 +118,8 @@ static void drain(void *ctx)
 
 static bool draining(void *ctx)
 {
-    const struct serve_grpc *w = ctx;
-    return w->listeners->drain_requested || w->listeners->stopping;
+    const struct listeners *l = ctx;
+    return l->drain_requested || l->stopping;
 }
 
 static bool purge(void *ctx, const char *queue, uint64_t *n)
@@ -130,7 +128,7 @@ static bool purge(void *ctx, const char *queue, uint64_t *n)
     if (strcmp(queue, w->source->conf->intake.queue) != 0)
         return false;
     *n = w->source->purge(w->source->ctx);
-    log_event(w->listeners->log, LOG_INFO, "rpc.purge", "queue=" LOG_Q " jobs=%" PRIu64, queue, *n);
+    log_event(w->source->log, LOG_INFO, "rpc.purge", "queue=" LOG_Q " jobs=%" PRIu64, queue, *n);
     return true;
 }
 
@@ -170,9 +168,8 @@ static size_t amqp_clients(void *ctx, size_t limit,
                            void (*each)(void *each_ctx, const struct rpc_amqp_client *c),
                            void *each_ctx)
 {
-    const struct serve_grpc *w = ctx;
     struct client_visitor visitor = {each, each_ctx};
-    return listeners_proxy_clients(w->listeners, limit, visit_client, &visitor);
+    return listeners_proxy_clients(ctx, limit, visit_client, &visitor);
 }
 
 static bool is_loopback(const char *address)
@@ -180,46 +177,39 @@ static bool is_loopback(const char *address)
     return strncmp(address, "127.", 4) == 0 || strncmp(address, "[::1]", 5) == 0;
 }
 
-static void log_up(const struct serve_grpc *w)
+static void log_up(const struct listeners *l)
 {
-    const struct conf *c = w->listeners->conf;
-    const char *address = rpc_server_address(w->server);
-    log_event(w->listeners->log, LOG_INFO, "rpc.up",
-              "address=%s tls=%s token=%s admin_token=%s socket=" LOG_Q, address,
-              c->rpc.certificate[0] != '\0' ? "yes" : "no",
+    const struct conf *c = l->conf;
+    const char *address = rpc_server_address(l->grpc);
+    log_event(l->log, LOG_INFO, "rpc.up", "address=%s tls=%s token=%s admin_token=%s socket=" LOG_Q,
+              address, c->rpc.certificate[0] != '\0' ? "yes" : "no",
               c->rpc.token_file[0] != '\0' ? "yes" : "no",
-              c->admin.token_file[0] != '\0' ? "yes" : "no", w->socket);
+              c->admin.token_file[0] != '\0' ? "yes" : "no", l->socket);
     if (!is_loopback(address) && c->rpc.token_file[0] == '\0')
-        log_event(w->listeners->log, LOG_WARN, "rpc.open", "address=%s fix=" LOG_Q, address,
+        log_event(l->log, LOG_WARN, "rpc.open", "address=%s fix=" LOG_Q, address,
                   "whoever reaches this address may take and submit messages: set rpc.token_file");
 }
 
-static void find_socket(struct serve_grpc *w)
+static void find_socket(struct listeners *l)
 {
-    const char *path = w->listeners->conf->admin.socket, *directory = getenv("RUNTIME_DIRECTORY");
+    const char *path = l->conf->admin.socket, *directory = getenv("RUNTIME_DIRECTORY");
     if (strcmp(path, CONF_PATH_AUTO) != 0)
-        snprintf(w->socket, sizeof w->socket, "%s", path);
+        snprintf(l->socket, sizeof l->socket, "%s", path);
     else if (directory != NULL && directory[0] != '\0')
-        snprintf(w->socket, sizeof w->socket, "%s/admin.sock", directory);
+        snprintf(l->socket, sizeof l->socket, "%s/admin.sock", directory);
 }
 
-int serve_grpc_new(struct listeners *l, const struct job_source *source, struct serve_grpc **out,
-                   struct err *err)
+int serve_grpc_listen(struct listeners *l, struct err *err)
 {
     const struct conf *c = l->conf;
-    struct serve_grpc *w = calloc(1, sizeof *w);
-    if (w == NULL)
-        return err_set(err, ERR_NOMEM, "rpc: %s", err_name(ERR_NOMEM));
-    w->listeners = l;
-    w->source = source;
-    find_socket(w);
+    find_socket(l);
     struct rpc_options options = {
         .listen = c->rpc.listen,
         .certificate = c->rpc.certificate,
         .key = c->rpc.key,
         .token_file = c->rpc.token_file,
         .admin_token_file = c->admin.token_file,
-        .socket = w->socket,
+        .socket = l->socket,
         .max_connections = c->rpc.max_connections,
         .max_streams = c->rpc.max_streams,
         .max_message_bytes = c->rpc.max_message,
@@ -227,27 +217,40 @@ int serve_grpc_new(struct listeners *l, const struct job_source *source, struct 
         .max_pull_wait = c->rpc.max_pull_wait,
         .log = l->log,
     };
+    struct rpc_host host = {
+        .ctx = l, .now = now, .drain = drain, .draining = draining, .amqp_clients = amqp_clients};
+    int r = rpc_server_new(l->base, &options, &host, &l->grpc, err);
+    if (r == 0)
+        log_up(l);
+    return r;
+}
+
+/* ---- one queue ---- */
+
+int serve_grpc_new(struct listeners *l, const struct job_source *source, struct serve_grpc **out)
+{
+    struct serve_grpc *w = calloc(1, sizeof *w);
+    if (w == NULL)
+        return ERR_NOMEM;
+    w->source = source;
     struct rpc_service service = {
         .ctx = w,
+        .vhost = source->conf->vhost,
+        .queue = source->conf->intake.queue,
         .available = scheduler_available(source->scheduler),
         .broker = scheduler_broker(source->scheduler),
         .instance = random_seed(),
-        .now = now,
         .submit = submit,
         .view = view,
         .touched = touched,
-        .drain = drain,
-        .draining = draining,
         .purge = purge,
         .learned = learned,
-        .amqp_clients = amqp_clients,
     };
-    int r = rpc_server_new(l->base, &options, &service, &w->server, err);
-    if (r < 0) {
+    w->queue = rpc_server_serve(l->grpc, &service);
+    if (w->queue == NULL) {
         serve_grpc_free(w);
-        return r;
+        return ERR_NOMEM;
     }
-    log_up(w);
     *out = w;
     return 0;
 }
@@ -256,19 +259,18 @@ void serve_grpc_free(struct serve_grpc *w)
 {
     if (w == NULL)
         return;
-    rpc_server_free(w->server);
     buf_fini(&w->headers);
     free(w);
 }
 
-struct rpc_server *serve_grpc_server(struct serve_grpc *w)
+struct rpc_queue *serve_grpc_queue(struct serve_grpc *w)
 {
-    return w->server;
+    return w->queue;
 }
 
 uint64_t serve_grpc_free_slots(struct serve_grpc *w, bool *asked)
 {
-    struct rpc_stats s = rpc_server_stats(w->server);
+    struct rpc_stats s = *rpc_queue_stats(w->queue);
     if (s.pulls != w->seen_pulls)
         *asked = true;
     w->seen_pulls = s.pulls;

@@ -18,12 +18,16 @@
 struct serve_grpc;
 
 /* Listens at rpc.listen. Returns 0, or a negative code with `err` set. */
-int serve_grpc_new(struct listeners *l, const struct job_source *source, struct serve_grpc **out,
-                   struct err *err) MUST_CHECK;
+int serve_grpc_listen(struct listeners *l, struct err *err) MUST_CHECK;
+
+/* Serves a source's jobs there. Returns 0 or a negative code. */
+int serve_grpc_new(struct listeners *l, const struct job_source *source,
+                   struct serve_grpc **out) MUST_CHECK;
+/* Call it when its queue has left the server, or the server is freed. NULL does nothing. */
 void serve_grpc_free(struct serve_grpc *w);
 
-struct rpc_server *serve_grpc_server(struct serve_grpc *w);
-/* See listeners_free_slots. */
+struct rpc_queue *serve_grpc_queue(struct serve_grpc *w);
+/* See job_source_free_slots. */
 uint64_t serve_grpc_free_slots(struct serve_grpc *w, bool *asked);
 
 /* Appends the headers that a worker gets for a message. Returns 0 or ERR_NOMEM. */

@@ -3,92 +3,140 @@
 #include "daemon/serve/amqp.h"
 #include "daemon/serve/grpc.h"
 
-int listeners_serve(struct listeners *l, const struct job_source *source, struct err *err)
+int listeners_open(struct listeners *l, struct err *err)
 {
     int r = 0;
+    if (l->is_open)
+        return 0;
+    l->is_open = true;
+    list_init(&l->sources);
     if (l->conf->rpc.listen[0] != '\0')
-        r = serve_grpc_new(l, source, &l->grpc, err);
+        r = serve_grpc_listen(l, err);
     if (r == 0 && l->conf->proxy.listen[0] != '\0')
-        r = serve_amqp_new(l, source, &l->amqp, err);
+        r = serve_amqp_listen(l, err);
     if (r < 0)
         listeners_fini(l);
     return r;
+}
+
+int listeners_serve(struct listeners *l, struct job_source *source, struct err *err)
+{
+    int r = listeners_open(l, err);
+    if (r < 0)
+        return r;
+    source->listeners = l;
+    list_push_back(&l->sources, &source->node);
+    if (l->grpc != NULL)
+        r = serve_grpc_new(l, source, &source->grpc);
+    if (r == 0 && l->proxy != NULL)
+        r = serve_amqp_new(l, source, &source->amqp);
+    if (r == 0)
+        return 0;
+    listeners_withdraw(source);
+    return err_set(err, r, "%s: %s", source->conf->intake.queue, err_name(r));
+}
+
+void listeners_withdraw(struct job_source *source)
+{
+    struct serve_grpc *grpc = source->grpc;
+    struct serve_amqp *amqp = source->amqp;
+    if (source->node.next != NULL)
+        list_remove(&source->node);
+    source->grpc = NULL;
+    source->amqp = NULL;
+    if (grpc != NULL)
+        rpc_queue_leave(serve_grpc_queue(grpc));
+    if (amqp != NULL)
+        proxy_queue_leave(serve_amqp_queue(amqp), source->may_return);
+    serve_grpc_free(grpc);
+    serve_amqp_free(amqp);
+}
+
+void listeners_set_default(struct listeners *l, const struct job_source *source)
+{
+    if (l->grpc != NULL)
+        rpc_server_set_default(l->grpc, source != NULL ? serve_grpc_queue(source->grpc) : NULL);
 }
 
 void listeners_drain(struct listeners *l)
 {
     l->stopping = true;
     if (l->grpc != NULL)
-        rpc_server_draining(serve_grpc_server(l->grpc));
-    if (l->amqp != NULL)
-        proxy_server_shut(serve_amqp_server(l->amqp));
+        rpc_server_draining(l->grpc);
+    if (l->proxy != NULL)
+        proxy_server_shut(l->proxy);
 }
 
 void listeners_close(struct listeners *l)
 {
     l->stopping = true;
     if (l->grpc != NULL)
-        rpc_server_shut(serve_grpc_server(l->grpc));
-    if (l->amqp != NULL)
-        proxy_server_shut(serve_amqp_server(l->amqp));
+        rpc_server_shut(l->grpc);
+    if (l->proxy != NULL)
+        proxy_server_shut(l->proxy);
 }
 
-/* Disconnecting a worker calls back into the backend, which must not find a server that is half gone. */
+/* Disconnecting a worker calls back into a backend, which must not find a server that is half gone. */
 void listeners_fini(struct listeners *l)
 {
-    struct serve_grpc *grpc = l->grpc;
-    struct serve_amqp *amqp = l->amqp;
+    struct list *node;
+    if (!l->is_open)
+        return;
+    l->is_closing = true;
+    rpc_server_free(l->grpc);
     l->grpc = NULL;
-    l->amqp = NULL;
-    serve_grpc_free(grpc);
-    serve_amqp_free(amqp);
+    proxy_server_free(l->proxy);
+    l->proxy = NULL;
+    while ((node = list_first(&l->sources)) != NULL) {
+        struct job_source *source = LIST_ENTRY(node, struct job_source, node);
+        serve_grpc_free(source->grpc);
+        serve_amqp_free(source->amqp);
+        source->grpc = NULL;
+        source->amqp = NULL;
+        list_remove(node);
+    }
+    l->is_open = l->is_closing = false;
 }
 
 void listeners_review(struct listeners *l)
 {
-    if (l->amqp != NULL)
-        proxy_server_review(serve_amqp_server(l->amqp));
+    if (l->proxy != NULL)
+        proxy_server_review(l->proxy);
 }
 
-void listeners_cancel_consumers(struct listeners *l)
+void listeners_offer_again(struct listeners *l)
 {
-    if (l->amqp != NULL)
-        proxy_server_cancel_consumers(serve_amqp_server(l->amqp));
+    if (l->proxy != NULL)
+        proxy_server_offer_again(l->proxy);
 }
 
 const char *listeners_not_ready(const struct listeners *l)
 {
-    return l->amqp != NULL ? proxy_server_unreachable(serve_amqp_server(l->amqp)) : "";
+    return l->proxy != NULL ? proxy_server_unreachable(l->proxy) : "";
 }
 
 void listeners_reload(struct listeners *l)
 {
     static const char effect[] = "the old ones stay";
     struct err err = {0};
-    if (l->grpc != NULL && rpc_server_reload(serve_grpc_server(l->grpc), &err) < 0)
+    if (l->grpc != NULL && rpc_server_reload(l->grpc, &err) < 0)
         log_event(l->log, LOG_ERROR, "rpc.reload", "reason=" LOG_Q " effect=" LOG_Q, err.msg,
                   effect);
-    if (l->amqp != NULL && proxy_server_reload(serve_amqp_server(l->amqp), &err) < 0)
+    if (l->proxy != NULL && proxy_server_reload(l->proxy, &err) < 0)
         log_event(l->log, LOG_ERROR, "proxy.reload", "reason=" LOG_Q " effect=" LOG_Q, err.msg,
                   effect);
 }
 
-uint64_t listeners_free_slots(struct listeners *l, bool *asked)
-{
-    return (l->grpc != NULL ? serve_grpc_free_slots(l->grpc, asked) : 0) +
-           (l->amqp != NULL ? serve_amqp_free_slots(l->amqp, asked) : 0);
-}
-
 void listeners_stats(const struct listeners *l, struct listeners_stats *out)
 {
-    *out = (struct listeners_stats){.has_grpc = l->grpc != NULL, .has_proxy = l->amqp != NULL};
+    *out = (struct listeners_stats){.has_grpc = l->grpc != NULL, .has_proxy = l->proxy != NULL};
     if (out->has_grpc) {
-        out->grpc_address = rpc_server_address(serve_grpc_server(l->grpc));
-        out->grpc = rpc_server_stats(serve_grpc_server(l->grpc));
+        out->grpc_address = rpc_server_address(l->grpc);
+        out->grpc = rpc_server_stats(l->grpc);
     }
     if (out->has_proxy) {
-        out->proxy_address = proxy_server_address(serve_amqp_server(l->amqp));
-        out->proxy = proxy_server_stats(serve_amqp_server(l->amqp));
+        out->proxy_address = proxy_server_address(l->proxy);
+        out->proxy = proxy_server_stats(l->proxy);
     }
 }
 
@@ -96,8 +144,47 @@ size_t listeners_proxy_clients(const struct listeners *l, size_t limit,
                                void (*each)(void *ctx, const struct proxy_client_row *row),
                                void *ctx)
 {
-    if (l->amqp == NULL)
+    if (l->proxy == NULL)
         return 0;
-    proxy_server_clients(serve_amqp_server(l->amqp), 0, limit, each, ctx);
-    return proxy_server_stats(serve_amqp_server(l->amqp)).connections;
+    proxy_server_clients(l->proxy, 0, limit, each, ctx);
+    return proxy_server_stats(l->proxy).connections;
+}
+
+/* ---- one source ---- */
+
+static struct proxy_queue *at_proxy(const struct job_source *source)
+{
+    return source != NULL && source->amqp != NULL && !source->listeners->is_closing
+               ? serve_amqp_queue(source->amqp)
+               : NULL;
+}
+
+void job_source_review(const struct job_source *source)
+{
+    if (at_proxy(source) != NULL)
+        proxy_queue_review(at_proxy(source));
+}
+
+void job_source_cancel_consumers(const struct job_source *source)
+{
+    if (at_proxy(source) != NULL)
+        proxy_queue_cancel_consumers(at_proxy(source));
+}
+
+uint64_t job_source_free_slots(const struct job_source *source, bool *asked)
+{
+    if (source->listeners == NULL || source->listeners->is_closing)
+        return 0;
+    return (source->grpc != NULL ? serve_grpc_free_slots(source->grpc, asked) : 0) +
+           (source->amqp != NULL ? serve_amqp_free_slots(source->amqp, asked) : 0);
+}
+
+bool job_source_has_consumers(const struct job_source *source)
+{
+    return at_proxy(source) != NULL && proxy_queue_has_consumers(at_proxy(source));
+}
+
+const struct proxy_stats *job_source_proxy_stats(const struct job_source *source)
+{
+    return at_proxy(source) != NULL ? proxy_queue_stats(at_proxy(source)) : NULL;
 }

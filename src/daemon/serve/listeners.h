@@ -19,7 +19,8 @@ struct queue_facts;
 
 /* A queue whose jobs the listeners hand out. A message that has an owner is a struct delivery. */
 struct job_source {
-    const struct conf *conf;
+    const struct conf *conf; /* the queue's */
+    const struct log_sink *log;
     const struct queue_facts *facts; /* of the intake; always current */
     struct scheduler *scheduler;
 
@@ -37,6 +38,13 @@ struct job_source {
     /* Whether a basic.nack with requeue leaves a job's delivery count as it is. */
     bool (*ignores_nacks)(void *ctx);
     void *ctx;
+
+    /* The listeners set these. */
+    const struct listeners *listeners;
+    struct list node;
+    struct serve_amqp *amqp; /* NULL unless the proxy listens */
+    struct serve_grpc *grpc; /* NULL unless the gRPC server listens */
+    bool may_return;         /* see proxy_queue_leave; the owner may set it */
 };
 
 struct listeners {
@@ -45,10 +53,15 @@ struct listeners {
     const struct log_sink *log;
     const struct conf *conf;
     void (*on_drain_request)(void *ctx); /* an operator has called Drain over gRPC */
+    /* As in struct proxy_host. May be NULL. */
+    void (*on_consumed)(void *ctx, const char *vhost, const char *queue);
     void *ctx;
 
-    struct serve_grpc *grpc; /* NULL unless it listens */
-    struct serve_amqp *amqp; /* NULL unless it listens */
+    bool is_open, is_closing;
+    struct list sources;        /* job_source.node, while it is open */
+    struct rpc_server *grpc;    /* NULL unless it listens */
+    struct proxy_server *proxy; /* NULL unless it listens */
+    char socket[256];           /* the path of the admin socket, or "" */
     bool drain_requested;
     bool stopping; /* the daemon stops, so no more jobs are handed out */
 };
@@ -60,9 +73,14 @@ struct listeners_stats {
     struct proxy_stats proxy;
 };
 
-/* Starts the configured servers. `source` must outlive them. Returns 0, or a negative code with `err` set. */
-int listeners_serve(struct listeners *l, const struct job_source *source,
-                    struct err *err) MUST_CHECK;
+/* Starts the configured servers, unless they run already. Returns 0, or a negative code with `err` set. */
+int listeners_open(struct listeners *l, struct err *err) MUST_CHECK;
+/* Opens the listeners and hands out the source's jobs. Returns as listeners_open. */
+int listeners_serve(struct listeners *l, struct job_source *source, struct err *err) MUST_CHECK;
+/* Ends that. None of its jobs may be at a worker, unless the listeners are closed. A second call does nothing. */
+void listeners_withdraw(struct job_source *source);
+/* gRPC calls that name no queue go to this source. It may be NULL. */
+void listeners_set_default(struct listeners *l, const struct job_source *source);
 
 /* Stops handing out jobs. Workers can still settle the jobs that they have. */
 void listeners_drain(struct listeners *l);
@@ -71,19 +89,26 @@ void listeners_close(struct listeners *l);
 /* Disconnects all workers. Their jobs go back to the scheduler. */
 void listeners_fini(struct listeners *l);
 
-/* Call it once a second, and when a source's `describe` would answer differently. */
+/* Call it once a second. */
 void listeners_review(struct listeners *l);
-/* The intake is gone, so the proxy cancels its consumers. */
-void listeners_cancel_consumers(struct listeners *l);
+/* Calls on_consumed again for each queue that has workers and no source. */
+void listeners_offer_again(struct listeners *l);
 /* Why workers cannot be served, or "". */
 const char *listeners_not_ready(const struct listeners *l);
 
 /* Reads certificates and tokens again. A failure is logged, and the old ones stay in use. */
 void listeners_reload(struct listeners *l);
 
+/* Call it when the source's `describe` would answer differently. */
+void job_source_review(const struct job_source *source);
+/* The intake is gone, so the proxy cancels its consumers. */
+void job_source_cancel_consumers(const struct job_source *source);
 /* How many more jobs the workers would take now. Sets *asked if a worker has asked for a job since the
  * previous call. */
-uint64_t listeners_free_slots(struct listeners *l, bool *asked);
+uint64_t job_source_free_slots(const struct job_source *source, bool *asked);
+bool job_source_has_consumers(const struct job_source *source);
+/* The counts of its consumers and deliveries at the proxy. NULL if `source` is NULL or the proxy is off. */
+const struct proxy_stats *job_source_proxy_stats(const struct job_source *source);
 
 void listeners_stats(const struct listeners *l, struct listeners_stats *out);
 

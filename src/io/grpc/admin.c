@@ -15,7 +15,7 @@
 
 /* The answer as it grows: entries = 1, written by hand since their headers are spliced. */
 struct listing {
-    struct rpc_server *server;
+    const struct rpc_queue *queue;
     struct buf out;
     size_t max_bytes;
     bool full;
@@ -41,7 +41,7 @@ static void list_one(void *ctx, const struct hb_dead *d)
 {
     struct listing *l = ctx;
     char id[IDS_BYTES];
-    size_t n_id = ids_print(l->server->service.instance, d->id, id), n_details = strlen(d->details);
+    size_t n_id = ids_print(l->queue->service.instance, d->id, id), n_details = strlen(d->details);
     uint64_t reason = (uint64_t)reason_of(d->reason), age_ms = (uint64_t)(d->age_ns / MONO_MS);
     size_t n = pb_field_bytes(n_id) + pb_field_bytes(d->payload.n) + d->headers.n + 1 +
                pb_varint_bytes(reason) + pb_field_bytes(n_details) + 1 + pb_varint_bytes(age_ms) +
@@ -72,12 +72,12 @@ void rpc_inspect_dlq(struct rpc_call *c, const ProtobufCMessage *m)
 {
     const HarbingerRpc__InspectDlqRequest *r = (const HarbingerRpc__InspectDlqRequest *)m;
     struct rpc_server *s = c->conn->server;
-    struct listing l = {.server = s, .max_bytes = s->options.max_message_bytes - 16};
+    struct listing l = {.queue = c->queue, .max_bytes = s->options.max_message_bytes - 16};
     size_t limit = r->limit <= 0 ? LIST_DEFAULT : r->limit > LIST_MAX ? LIST_MAX : (size_t)r->limit;
-    hb_broker_dead(s->service.broker, r->offset > 0 ? (size_t)r->offset : 0, limit, rpc_now(s),
-                   list_one, &l);
+    hb_broker_dead(c->queue->service.broker, r->offset > 0 ? (size_t)r->offset : 0, limit,
+                   rpc_now(s), list_one, &l);
     struct hb_broker_stats stats;
-    hb_broker_stats(s->service.broker, &stats);
+    hb_broker_stats(c->queue->service.broker, &stats);
     uint8_t *at = rpc_call_extend(c, l.out.n + 1 + pb_varint_bytes(stats.dead));
     if (at != NULL) {
         if (l.out.n > 0)
@@ -92,7 +92,7 @@ void rpc_inspect_dlq(struct rpc_call *c, const ProtobufCMessage *m)
 
 static uint64_t id_of(const struct rpc_call *c, const char *text)
 {
-    return ids_parse(c->conn->server->service.instance, text_of(text));
+    return ids_parse(c->queue->service.instance, text_of(text));
 }
 
 static void no_dead_letter(struct rpc_call *c, int outcome)
@@ -110,12 +110,13 @@ void rpc_redrive_dlq(struct rpc_call *c, const ProtobufCMessage *m)
     const HarbingerRpc__RedriveDlqRequest *r = (const HarbingerRpc__RedriveDlqRequest *)m;
     struct rpc_server *s = c->conn->server;
     HarbingerRpc__RedriveDlqResponse answer = HARBINGER_RPC__REDRIVE_DLQ_RESPONSE__INIT;
-    rpc_server_pump(s);
+    rpc_queue_pump(c->queue);
     if (r->message_id[0] == '\0') {
         size_t limit = r->limit > 0 ? r->limit : SIZE_MAX;
-        answer.redriven = hb_broker_redrive_oldest(s->service.broker, limit, rpc_now(s));
+        answer.redriven = hb_broker_redrive_oldest(c->queue->service.broker, limit, rpc_now(s));
     } else {
-        int outcome = hb_broker_redrive(s->service.broker, id_of(c, r->message_id), rpc_now(s));
+        int outcome =
+            hb_broker_redrive(c->queue->service.broker, id_of(c, r->message_id), rpc_now(s));
         if (outcome != HB_BROKER_OK) {
             no_dead_letter(c, outcome);
             return;
@@ -131,9 +132,9 @@ void rpc_purge_dlq(struct rpc_call *c, const ProtobufCMessage *m)
     struct rpc_server *s = c->conn->server;
     HarbingerRpc__PurgeDlqResponse answer = HARBINGER_RPC__PURGE_DLQ_RESPONSE__INIT;
     if (r->message_id[0] == '\0') {
-        answer.purged = hb_broker_purge_all(s->service.broker);
+        answer.purged = hb_broker_purge_all(c->queue->service.broker);
     } else {
-        int outcome = hb_broker_purge(s->service.broker, id_of(c, r->message_id));
+        int outcome = hb_broker_purge(c->queue->service.broker, id_of(c, r->message_id));
         if (outcome != HB_BROKER_OK) {
             no_dead_letter(c, outcome);
             return;
@@ -216,8 +217,7 @@ static void add_amqp_client(void *ctx, const struct rpc_amqp_client *c)
 }
 
 /* Short of memory there are no rows. NULL, or to be freed when the answer is made. */
-static struct amqp_rows *fill_amqp_clients(const struct rpc_service *s,
-                                           HarbingerRpc__StatsResponse *r)
+static struct amqp_rows *fill_amqp_clients(const struct rpc_host *s, HarbingerRpc__StatsResponse *r)
 {
     struct amqp_rows *all = s->amqp_clients != NULL ? calloc(1, sizeof *all) : NULL;
     if (all == NULL)
@@ -234,20 +234,20 @@ void rpc_stats_now(struct rpc_call *c, const ProtobufCMessage *m)
     HarbingerRpc__StatsResponse r = HARBINGER_RPC__STATS_RESPONSE__INIT;
     HarbingerRpc__LevelStats levels[HB_LEVELS_MAX], *pointers[HB_LEVELS_MAX];
     struct hb_broker_stats stats;
-    hb_broker_stats(s->service.broker, &stats);
+    hb_broker_stats(c->queue->service.broker, &stats);
     fill_stats(&r, &stats);
-    if (s->service.learned != NULL)
-        r.learned = s->service.learned(s->service.ctx);
-    r.draining = s->service.draining(s->service.ctx);
-    r.n_levels = hb_broker_options(s->service.broker)->levels;
+    if (c->queue->service.learned != NULL)
+        r.learned = c->queue->service.learned(c->queue->service.ctx);
+    r.draining = s->host.draining(s->host.ctx);
+    r.n_levels = hb_broker_options(c->queue->service.broker)->levels;
     r.levels = pointers;
     for (unsigned i = 0; i < r.n_levels; i++) {
         struct hb_level_stats level;
-        hb_broker_level_stats(s->service.broker, i, rpc_now(s), &level);
+        hb_broker_level_stats(c->queue->service.broker, i, rpc_now(s), &level);
         fill_level(&levels[i], &level);
         pointers[i] = &levels[i];
     }
-    struct amqp_rows *clients = fill_amqp_clients(&s->service, &r);
+    struct amqp_rows *clients = fill_amqp_clients(&s->host, &r);
     rpc_call_answer(c, &r.base);
     free(clients);
 }
@@ -257,9 +257,9 @@ void rpc_drain(struct rpc_call *c, const ProtobufCMessage *m)
     struct rpc_server *s = c->conn->server;
     struct hb_broker_stats stats;
     HarbingerRpc__DrainResponse r = HARBINGER_RPC__DRAIN_RESPONSE__INIT;
-    s->service.drain(s->service.ctx);
+    s->host.drain(s->host.ctx);
     rpc_health_tell(s);
-    hb_broker_stats(s->service.broker, &stats);
+    hb_broker_stats(c->queue->service.broker, &stats);
     r.waiting = stats.waiting;
     r.in_flight = stats.in_flight;
     rpc_call_answer(c, &r.base);
@@ -271,10 +271,11 @@ void rpc_purge(struct rpc_call *c, const ProtobufCMessage *m)
     const HarbingerRpc__PurgeRequest *request = (const HarbingerRpc__PurgeRequest *)m;
     struct rpc_server *s = c->conn->server;
     HarbingerRpc__PurgeResponse r = HARBINGER_RPC__PURGE_RESPONSE__INIT;
-    if (s->service.purge == NULL || !s->service.purge(s->service.ctx, request->queue, &r.purged)) {
+    if (c->queue->service.purge == NULL ||
+        !c->queue->service.purge(c->queue->service.ctx, request->queue, &r.purged)) {
         rpc_call_finish(c, GRPC_NOT_FOUND, "this server has no intake of that name");
         return;
     }
-    rpc_server_pump(s);
+    rpc_queue_pump(c->queue);
     rpc_call_answer(c, &r.base);
 }

@@ -60,7 +60,7 @@ void rpc_call_free(struct rpc_call *c)
         return;
     struct rpc_conn *conn = c->conn;
     rpc_call_clear_timer(c);
-    if (c->method != NULL && c->method->gone != NULL)
+    if (c->method != NULL && c->method->gone != NULL && (c->queue != NULL || c->method->is_open))
         c->method->gone(c);
     conn->server->stats.calls[c->finished ? c->status : GRPC_CANCELLED]++;
     conn->in_bytes -= c->in.buf.n;
@@ -72,6 +72,8 @@ void rpc_call_free(struct rpc_call *c)
     grpc_reader_fini(&c->in);
     buf_fini(&c->out);
     buf_fini(&c->text);
+    buf_fini(&c->wanted_queue);
+    buf_fini(&c->wanted_vhost);
     free(c->held);
     free(c);
 }
@@ -317,6 +319,18 @@ static bool may_change(const struct rpc_call *c)
            c->conn->server->options.admin_token_file == NULL;
 }
 
+/* A name is percent-encoded, because metadata may only hold printable ASCII. */
+static int take_name(const struct rpc_call *c, struct buf *name, struct text value)
+{
+    buf_reset(name);
+    if (c->header_bytes > HEADERS_MAX || value.n == 0)
+        return 0;
+    if (buf_append(name, value.p, value.n) < 0)
+        return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
+    name->n = grpc_percent_decode(name->p, name->n);
+    return 0;
+}
+
 int rpc_call_header(struct rpc_call *c, struct text name, struct text value)
 {
     struct rpc_server *s = c->conn->server;
@@ -332,6 +346,10 @@ int rpc_call_header(struct rpc_call *c, struct text name, struct text value)
         c->head.compressed = !is(value, "identity");
     else if (is(name, "authorization"))
         authorize(c, value);
+    else if (is(name, "harbinger-queue"))
+        return take_name(c, &c->wanted_queue, value);
+    else if (is(name, "harbinger-vhost"))
+        return take_name(c, &c->wanted_vhost, value);
     else if (is(name, "grpc-timeout")) {
         c->head.bad_timeout = grpc_timeout_parse(value.p, value.n, &timeout) < 0;
         if (!c->head.bad_timeout)
@@ -368,7 +386,9 @@ void rpc_call_headers_done(struct rpc_call *c)
         rpc_call_finish(c, GRPC_INVALID_ARGUMENT, "grpc-timeout cannot be read");
     else if (s->shut)
         rpc_call_finish(c, GRPC_UNAVAILABLE, RPC_SHUT_TEXT);
-    else if (c->method->is_stream && c->deadline != MONO_NEVER)
+    else if (!c->method->is_open)
+        rpc_queue_select(c);
+    if (!c->finished && c->method->is_stream && c->deadline != MONO_NEVER)
         rpc_call_set_timer(c, c->deadline, on_deadline);
 }
 

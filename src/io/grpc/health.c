@@ -14,7 +14,7 @@ static bool is_known(const check_request *r)
 
 static Grpc__Health__V1__HealthCheckResponse__ServingStatus status_now(const struct rpc_server *s)
 {
-    return s->shut || s->service.draining(s->service.ctx)
+    return s->shut || s->host.draining(s->host.ctx)
                ? GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__SERVING_STATUS__NOT_SERVING
                : GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVING;
 }

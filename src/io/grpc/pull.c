@@ -10,7 +10,8 @@ static void answer_timed_out(struct rpc_call *c)
 {
     HarbingerRpc__PullResponse r = HARBINGER_RPC__PULL_RESPONSE__INIT;
     r.timed_out = true;
-    c->conn->server->stats.parked_pulls -= !list_empty(&c->wait);
+    if (!list_empty(&c->wait))
+        RPC_COUNT(c->queue, parked_pulls, -1u);
     rpc_call_answer(c, &r.base);
 }
 
@@ -18,7 +19,7 @@ static void answer_timed_out(struct rpc_call *c)
 static void answer_delivery(struct rpc_call *c, const struct hb_delivery *d)
 {
     struct rpc_pulled pulled;
-    rpc_pulled_of(c->conn->server, d, &pulled);
+    rpc_pulled_of(c->queue, d, &pulled);
     c->delivered = (struct rpc_held){.id = d->id, .token = d->token};
     size_t n = rpc_pulled_bytes(&pulled);
     uint8_t *at = rpc_call_extend_delivery(c, 1 + pb_varint_bytes(n) + n, &c->delivered);
@@ -35,7 +36,7 @@ static int serve(struct rpc_call *c)
 {
     struct rpc_server *s = c->conn->server;
     struct hb_delivery d;
-    int outcome = hb_broker_pull(s->service.broker, c->consumer, rpc_now(s), &d);
+    int outcome = hb_broker_pull(c->queue->service.broker, c->consumer, rpc_now(s), &d);
     if (outcome == HB_BROKER_OK)
         answer_delivery(c, &d);
     else if (outcome != HB_BROKER_EMPTY)
@@ -47,7 +48,7 @@ static void on_time(evutil_socket_t fd, short what, void *ctx)
 {
     struct rpc_call *c = ctx;
     if (c->deadline < c->waits_until) {
-        c->conn->server->stats.parked_pulls--;
+        RPC_COUNT(c->queue, parked_pulls, -1u);
         rpc_call_finish(c, GRPC_DEADLINE_EXCEEDED, "the call's deadline has passed");
     } else {
         answer_timed_out(c);
@@ -70,16 +71,16 @@ void rpc_pull(struct rpc_call *c, const ProtobufCMessage *m)
         answer_timed_out(c);
         return;
     }
-    s->stats.pulls++;
-    rpc_server_pump(s); /* the pull may have moved a deadline */
-    if (list_empty(&s->parked) && !rpc_conn_is_full(c->conn) && serve(c) == HB_BROKER_OK)
+    RPC_COUNT(c->queue, pulls, 1);
+    rpc_queue_pump(c->queue); /* the pull may have moved a deadline */
+    if (list_empty(&c->queue->parked) && !rpc_conn_is_full(c->conn) && serve(c) == HB_BROKER_OK)
         return;
     c->waits_until = mono_add(rpc_now(s), wait_of(s, r->timeout_ms));
     rpc_call_set_timer(c, mono_min(c->waits_until, c->deadline), on_time);
     if (c->finished)
         return;
-    list_push_back(&s->parked, &c->wait);
-    s->stats.parked_pulls++;
+    list_push_back(&c->queue->parked, &c->wait);
+    RPC_COUNT(c->queue, parked_pulls, 1);
 }
 
 /* A delivery whose answer did not even reach the connection is as if it had never been made. */
@@ -87,7 +88,7 @@ void rpc_pull_gone(struct rpc_call *c)
 {
     struct rpc_server *s = c->conn->server;
     if (!list_empty(&c->wait))
-        s->stats.parked_pulls--;
+        RPC_COUNT(c->queue, parked_pulls, -1u);
     if (c->delivered.token == 0 || rpc_call_has_sent(c, &c->delivered))
         return;
     struct hb_settlement back = {
@@ -95,16 +96,19 @@ void rpc_pull_gone(struct rpc_call *c)
     if (rpc_call_may_be_refused(c, &c->delivered))
         rpc_call_refused(c, &c->delivered);
     else
-        (void)hb_broker_return(s->service.broker, &back, rpc_now(s));
-    rpc_server_pump(s);
+        (void)hb_broker_return(c->queue->service.broker, &back, rpc_now(s));
+    rpc_queue_pump(c->queue);
 }
 
 void rpc_pull_release(struct rpc_server *s)
 {
     for (struct list *node = s->conns.next; node != &s->conns; node = node->next)
         rpc_pull_unblock(LIST_ENTRY(node, struct rpc_conn, node));
-    while (!list_empty(&s->parked))
-        answer_timed_out(LIST_ENTRY(list_first(&s->parked), struct rpc_call, wait));
+    for (struct list *node = s->queues.next; node != &s->queues; node = node->next) {
+        const struct rpc_queue *q = LIST_ENTRY(node, struct rpc_queue, node);
+        while (!list_empty(&q->parked))
+            answer_timed_out(LIST_ENTRY(list_first(&q->parked), struct rpc_call, wait));
+    }
 }
 
 struct rpc_call *rpc_pull_next(struct list *waiting)
@@ -122,32 +126,31 @@ struct rpc_call *rpc_pull_next(struct list *waiting)
 
 void rpc_pull_unblock(struct rpc_conn *conn)
 {
-    struct rpc_server *s = conn->server;
     while (!list_empty(&conn->blocked)) {
         struct list *last = conn->blocked.prev;
         struct rpc_call *c = LIST_ENTRY(last, struct rpc_call, wait);
         list_remove(last);
-        list_push_front(c->method->is_stream ? &s->workers : &s->parked, last);
+        list_push_front(c->method->is_stream ? &c->queue->workers : &c->queue->parked, last);
+        rpc_queue_pump(c->queue);
     }
-    rpc_server_pump(s);
 }
 
 /* One message to the longest-parked pull; false when there is none, or no message. */
-static bool serve_pull(struct rpc_server *s)
+static bool serve_pull(struct rpc_queue *q)
 {
-    struct rpc_call *c = rpc_pull_next(&s->parked);
+    struct rpc_call *c = rpc_pull_next(&q->parked);
     if (c == NULL || serve(c) == HB_BROKER_EMPTY)
         return false;
-    s->stats.parked_pulls--;
+    RPC_COUNT(c->queue, parked_pulls, -1u);
     return true;
 }
 
 /* Pulls and streams take turns, so that neither kind starves the other. */
-void rpc_pull_pump(struct rpc_server *s)
+void rpc_pull_pump(struct rpc_queue *q)
 {
     bool pulls = true, streams = true;
     while (pulls || streams) {
-        pulls = pulls && serve_pull(s);
-        streams = streams && rpc_work_serve(s);
+        pulls = pulls && serve_pull(q);
+        streams = streams && rpc_work_serve(q);
     }
 }

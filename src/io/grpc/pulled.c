@@ -8,13 +8,13 @@
 
 #define USUAL_CLIENT_BYTES (4 << 20) /* the default receive limit of gRPC's libraries */
 
-void rpc_pulled_of(struct rpc_server *s, const struct hb_delivery *d, struct rpc_pulled *out)
+void rpc_pulled_of(const struct rpc_queue *q, const struct hb_delivery *d, struct rpc_pulled *out)
 {
-    out->n_id = ids_print(s->service.instance, d->id, out->id);
-    out->n_token = ids_print(s->service.instance, d->token, out->token);
+    out->n_id = ids_print(q->service.instance, d->id, out->id);
+    out->n_token = ids_print(q->service.instance, d->token, out->token);
     out->view = (struct rpc_view){d->payload, d->headers};
-    if (d->owner != NULL && s->service.view != NULL)
-        s->service.view(s->service.ctx, d->owner, &out->view);
+    if (d->owner != NULL && q->service.view != NULL)
+        q->service.view(q->service.ctx, d->owner, &out->view);
     /* A lease below a millisecond is still a limit. */
     out->lease_ms = (uint64_t)((d->lease_ns + MONO_MS - 1) / MONO_MS);
 }
@@ -66,6 +66,6 @@ void rpc_call_refused(struct rpc_call *c, const struct rpc_held *h)
               h->end - h->begin,
               "a worker ended its call at this message: raise the worker's receive limit "
               "(grpc.max_receive_message_length)");
-    if (hb_broker_options(s->service.broker)->lease_ns == 0)
-        (void)hb_broker_nack(s->service.broker, &failed, rpc_now(s));
+    if (hb_broker_options(c->queue->service.broker)->lease_ns == 0)
+        (void)hb_broker_nack(c->queue->service.broker, &failed, rpc_now(s));
 }

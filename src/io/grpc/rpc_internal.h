@@ -55,6 +55,8 @@ struct rpc_call {
     struct rpc_conn *conn;
     int32_t stream_id;
     const struct rpc_method *method;
+    struct rpc_queue *queue; /* NULL for health checks, and until the headers are complete */
+    struct buf wanted_queue, wanted_vhost; /* from its metadata, until then */
 
     struct grpc_reader in;
     size_t header_bytes;
@@ -74,7 +76,7 @@ struct rpc_call {
     struct event *timer; /* NULL: none */
 
     /* Pull and Work: */
-    struct list wait; /* among the server's parked pulls or work streams */
+    struct list wait; /* among its queue's parked pulls or work streams */
     uint64_t consumer;
     mono_t waits_until;
     struct rpc_held delivered; /* Pull: what its answer carries */
@@ -195,27 +197,47 @@ bool rpc_conn_is_stranger(const struct rpc_conn *c);
 /* Bytes that it may make us hold, each way. */
 size_t rpc_conn_room(const struct rpc_conn *c);
 
+/* ---- queues ---- */
+
+struct rpc_queue {
+    struct list node, pending; /* the server's */
+    struct rpc_server *server;
+    struct rpc_service service;
+    struct subscriber available;
+    struct list parked;  /* rpc_call.wait of Pulls, the longest-waiting first */
+    struct list workers; /* rpc_call.wait of Work streams with credit, next one first */
+    struct rpc_stats stats;
+};
+
+/* Adds to a count of the queue and of the whole server. */
+#define RPC_COUNT(q, field, n) ((q)->stats.field += (n), (q)->server->stats.field += (n))
+
+/* The broker has been used, or has new messages. The queue's calls are served at the end of this turn. */
+void rpc_queue_pump(struct rpc_queue *q);
+/* Sets c->queue, or finishes the call with the reason why there is none. */
+void rpc_queue_select(struct rpc_call *c);
+
 /* ---- the server ---- */
 
 #define RPC_TOKEN_BYTES 4096
 #define RPC_SHUT_TEXT   "the server is shutting down"
 
 struct rpc_server {
-    struct subscriber available;
     struct event_base *base;
     struct rpc_options options; /* with the defaults filled in */
-    struct rpc_service service;
+    struct rpc_host host;
+    struct list queues;  /* rpc_queue.node */
+    struct list pending; /* rpc_queue.pending: to be pumped at the end of this turn */
+    struct rpc_queue *default_queue;
     struct evconnlistener *listener, *local;
     struct event *end_of_turn, *resume;
     struct list conns, dirty;
-    struct list parked;   /* rpc_call.wait of Pulls, the longest-waiting first */
-    struct list workers;  /* rpc_call.wait of Work streams with credit, next one first */
     struct list watchers; /* rpc_call.wait of health watches */
     uint64_t n_producers, n_consumers;
     SSL_CTX *tls;                      /* NULL: in the clear */
     char token[RPC_TOKEN_BYTES];       /* "": none is asked for */
     char admin_token[RPC_TOKEN_BYTES]; /* "": there is none */
-    bool pump, shut;
+    bool shut;
     struct rpc_stats stats;
     struct arena *arena;
     struct buf headers; /* of the submission at hand */
@@ -225,13 +247,13 @@ struct rpc_server {
 mono_t rpc_now(const struct rpc_server *s);
 
 /* Gives waiting messages to whoever waits for one. */
-void rpc_pull_pump(struct rpc_server *s);
+void rpc_pull_pump(struct rpc_queue *q);
 /* The first of those who wait for a message on a connection that has room; NULL. */
 struct rpc_call *rpc_pull_next(struct list *waiting);
 /* Those who waited for room wait for messages again, before all others. */
 void rpc_pull_unblock(struct rpc_conn *conn);
 /* One message to the next Work stream; false when none can take one, or none waits. */
-bool rpc_work_serve(struct rpc_server *s);
+bool rpc_work_serve(struct rpc_queue *q);
 /* Answers all parked pulls as timed out. */
 void rpc_pull_release(struct rpc_server *s);
 /* Tells watchers what is; when the server is shut, that ends them. */
@@ -255,7 +277,7 @@ struct rpc_pulled {
     struct rpc_view view;
     uint64_t lease_ms;
 };
-void rpc_pulled_of(struct rpc_server *s, const struct hb_delivery *d, struct rpc_pulled *out);
+void rpc_pulled_of(const struct rpc_queue *q, const struct hb_delivery *d, struct rpc_pulled *out);
 size_t rpc_pulled_bytes(const struct rpc_pulled *p);
 uint8_t *rpc_pulled_put(uint8_t *at, const struct rpc_pulled *p);
 

@@ -21,15 +21,26 @@
 
 mono_t rpc_now(const struct rpc_server *s)
 {
-    return s->service.now(s->service.ctx);
+    return s->host.now(s->host.ctx);
 }
 
-void rpc_server_pump(struct rpc_server *s)
+/* A queue that is pumped again meanwhile waits for the next turn. */
+static void serve_queues(struct rpc_server *s)
 {
-    if (s->pump)
-        return;
-    s->pump = true;
-    event_active(s->end_of_turn, EV_TIMEOUT, 0);
+    struct list now, *node;
+    list_init(&now);
+    while ((node = list_first(&s->pending)) != NULL) {
+        list_remove(node);
+        list_push_back(&now, node);
+    }
+    while ((node = list_first(&now)) != NULL) {
+        struct rpc_queue *q = LIST_ENTRY(node, struct rpc_queue, pending);
+        list_remove(node);
+        q->service.touched(q->service.ctx); /* it may hold back what a worker has just returned */
+        if (!s->shut)
+            rpc_pull_pump(q);
+        q->service.touched(q->service.ctx);
+    }
 }
 
 /* What this turn has left to do: deliver, tell the daemon, send. Sending can make room, and so lead
@@ -37,13 +48,7 @@ void rpc_server_pump(struct rpc_server *s)
 static void on_end_of_turn(evutil_socket_t fd, short what, void *ctx)
 {
     struct rpc_server *s = ctx;
-    if (s->pump) {
-        s->pump = false;
-        s->service.touched(s->service.ctx); /* it may hold back what a worker has just returned */
-        if (!s->shut)
-            rpc_pull_pump(s);
-        s->service.touched(s->service.ctx);
-    }
+    serve_queues(s);
     struct list now;
     list_init(&now);
     while (!list_empty(&s->dirty)) {
@@ -240,25 +245,20 @@ static void fill_in_defaults(struct rpc_options *o)
         o->idle_timeout = DEFAULT_IDLE;
 }
 
-static void on_available(void *ctx)
-{
-    rpc_server_pump(ctx);
-}
-
 int rpc_server_new(struct event_base *base, const struct rpc_options *o,
-                   const struct rpc_service *service, struct rpc_server **out, struct err *e)
+                   const struct rpc_host *host, struct rpc_server **out, struct err *e)
 {
     struct rpc_server *s = calloc(1, sizeof *s);
     if (s == NULL)
         return err_set(e, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
     s->base = base;
     s->options = *o;
-    s->service = *service;
+    s->host = *host;
     fill_in_defaults(&s->options);
     list_init(&s->conns);
     list_init(&s->dirty);
-    list_init(&s->parked);
-    list_init(&s->workers);
+    list_init(&s->queues);
+    list_init(&s->pending);
     list_init(&s->watchers);
     s->arena = arena_new();
     s->end_of_turn = event_new(base, -1, 0, on_end_of_turn, s);
@@ -276,8 +276,6 @@ int rpc_server_new(struct event_base *base, const struct rpc_options *o,
         rpc_server_free(s);
         return r;
     }
-    if (service->available != NULL)
-        notifier_subscribe(service->available, &s->available, on_available, s);
     *out = s;
     return 0;
 }
@@ -286,10 +284,13 @@ void rpc_server_free(struct rpc_server *s)
 {
     if (s == NULL)
         return;
-    notifier_unsubscribe(&s->available);
     stop_listening(s);
     while (!list_empty(&s->conns))
         rpc_conn_free(LIST_ENTRY(list_first(&s->conns), struct rpc_conn, node));
+    for (struct list *node = s->queues.next, *next; node != &s->queues; node = next) {
+        next = node->next;
+        rpc_queue_leave(LIST_ENTRY(node, struct rpc_queue, node));
+    }
     if (s->end_of_turn != NULL)
         event_free(s->end_of_turn);
     if (s->resume != NULL)

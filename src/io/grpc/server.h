@@ -18,6 +18,7 @@
 
 struct event_base;
 struct log_sink;
+struct rpc_queue;
 struct rpc_server;
 
 struct rpc_options {
@@ -50,12 +51,21 @@ struct rpc_stats {
     uint64_t paused;    /* times that a connection was not read because of its bytes */
 };
 
-/* Binds and listens. 0; ERR_INVALID, ERR_SYSTEM or ERR_NOMEM with words in *e. `base`, `service` and
+/* Binds and listens. 0; ERR_INVALID, ERR_SYSTEM or ERR_NOMEM with words in *e. `base` and
  * the texts of the options are borrowed. */
 int rpc_server_new(struct event_base *base, const struct rpc_options *o,
-                   const struct rpc_service *service, struct rpc_server **out,
-                   struct err *e) MUST_CHECK;
+                   const struct rpc_host *host, struct rpc_server **out, struct err *e) MUST_CHECK;
 void rpc_server_free(struct rpc_server *s);
+
+/* Starts to serve a queue. A call selects it with the metadata harbinger-queue and, if several queues have that name,
+ * harbinger-vhost. Returns NULL if memory is short. */
+struct rpc_queue *rpc_server_serve(struct rpc_server *s, const struct rpc_service *service);
+/* Calls that select no queue go to this one. May be NULL: they are refused. */
+void rpc_server_set_default(struct rpc_server *s, struct rpc_queue *q);
+/* Ends the queue's calls and frees it. rpc_server_free does that too. */
+void rpc_queue_leave(struct rpc_queue *q);
+/* Only parked_pulls, credit and pulls are set. */
+const struct rpc_stats *rpc_queue_stats(const struct rpc_queue *q);
 
 /* "127.0.0.1:50051", with the port that the system chose. */
 const char *rpc_server_address(const struct rpc_server *s);
@@ -63,7 +73,7 @@ const char *rpc_server_address(const struct rpc_server *s);
 /* Messages have become available: hands them to those who wait, later in this turn. Cheap. */
 void rpc_server_pump(struct rpc_server *s);
 
-/* What rpc_service.draining says has changed: tells those who watch the server's health. */
+/* What rpc_host.draining says has changed: tells those who watch the server's health. */
 void rpc_server_draining(struct rpc_server *s);
 
 /* Tells all clients to go elsewhere: nothing listens any more, no new calls, waiting pulls are

@@ -1,5 +1,5 @@
 /*
- * What the gRPC server needs from the rest of the daemon: a broker from which it pulls messages and
+ * What the gRPC server needs from the rest of the daemon: for each queue, a broker from which it pulls messages and
  * at which it settles them, and a function that schedules submitted messages. All callbacks run on
  * the event loop. They must not free the server or call any of its functions except
  * rpc_server_pump.
@@ -44,15 +44,34 @@ struct rpc_amqp_client {
     size_t held_bytes;
 };
 
+/* What all queues of a server share. */
+struct rpc_host {
+    void *ctx;
+    mono_t (*now)(void *ctx);
+
+    /* `drain` passes on an operator's request to take no new messages. `draining` returns whether
+     * the daemon has stopped taking them. */
+    void (*drain)(void *ctx);
+    bool (*draining)(void *ctx);
+
+    /* Calls `each` for at most `limit` clients of the AMQP proxy, and returns the total number of
+     * clients. May be NULL. */
+    size_t (*amqp_clients)(void *ctx, size_t limit,
+                           void (*each)(void *each_ctx, const struct rpc_amqp_client *c),
+                           void *each_ctx);
+};
+
+/* The jobs of one queue. */
 struct rpc_service {
     void *ctx;
+    const char *vhost,
+        *queue; /* borrowed; a call selects the service by these names. NULL means "" */
 
     /* Notifies when a message becomes available. If it is NULL, call rpc_server_pump instead. */
     struct notifier *available;
 
     struct hb_broker *broker;
     uint64_t instance; /* part of message ids and tokens; differs at each start */
-    mono_t (*now)(void *ctx);
 
     /* Decides about a message and puts it into the broker. Returns HB_BROKER_OK with *id set,
      * HB_BROKER_FULL or HB_BROKER_NOMEM. `s` and its contents are valid only during the call. */
@@ -67,11 +86,6 @@ struct rpc_service {
      * It is called at the end of a turn of the event loop, not for each use. */
     void (*touched)(void *ctx);
 
-    /* `drain` passes on an operator's request to take no new messages. `draining` returns whether
-     * the daemon has stopped taking them. */
-    void (*drain)(void *ctx);
-    bool (*draining)(void *ctx);
-
     /* Drops the waiting jobs that came from the intake `queue`, and sets *n to their number. Returns
      * false if there is no such intake. May be NULL. */
     bool (*purge)(void *ctx, const char *queue, uint64_t *n);
@@ -79,12 +93,6 @@ struct rpc_service {
     /* Returns the number of durations learned from all sources. If it is NULL, the broker's own
      * count is used. */
     uint64_t (*learned)(void *ctx);
-
-    /* Calls `each` for at most `limit` clients of the AMQP proxy, and returns the total number of
-     * clients. May be NULL. */
-    size_t (*amqp_clients)(void *ctx, size_t limit,
-                           void (*each)(void *each_ctx, const struct rpc_amqp_client *c),
-                           void *each_ctx);
 };
 
 struct buf;

@@ -51,7 +51,7 @@ const char *rpc_outcome_text(int outcome)
 static bool settlement(struct rpc_call *c, const char *consumer, const char *id, const char *token,
                        struct hb_settlement *out)
 {
-    uint64_t instance = c->conn->server->service.instance;
+    uint64_t instance = c->queue->service.instance;
     *out = (struct hb_settlement){.duration_ms = -1};
     if (!rpc_consumer(c, consumer, &out->consumer))
         return false;
@@ -67,7 +67,7 @@ static bool settlement(struct rpc_call *c, const char *consumer, const char *id,
 
 static void finish(struct rpc_call *c, int outcome, const ProtobufCMessage *answer)
 {
-    rpc_server_pump(c->conn->server);
+    rpc_queue_pump(c->queue);
     if (outcome == HB_BROKER_OK)
         rpc_call_answer(c, answer);
     else
@@ -85,7 +85,7 @@ void rpc_ack(struct rpc_call *c, const ProtobufCMessage *m)
     settled.duration_ms = r->duration_case == HARBINGER_RPC__ACK_REQUEST__DURATION_DURATION_MS
                               ? r->duration_ms
                               : (double)r->processing_time_ms;
-    finish(c, hb_broker_ack(s->service.broker, &settled, rpc_now(s)), &answer.base);
+    finish(c, hb_broker_ack(c->queue->service.broker, &settled, rpc_now(s)), &answer.base);
 }
 
 void rpc_nack(struct rpc_call *c, const ProtobufCMessage *m)
@@ -100,7 +100,7 @@ void rpc_nack(struct rpc_call *c, const ProtobufCMessage *m)
                               ? r->duration_ms
                               : (double)r->processing_time_ms;
     settled.reason = (struct hb_bytes){r->reason, strlen(r->reason)};
-    finish(c, hb_broker_nack(s->service.broker, &settled, rpc_now(s)), &answer.base);
+    finish(c, hb_broker_nack(c->queue->service.broker, &settled, rpc_now(s)), &answer.base);
 }
 
 void rpc_extend_lease(struct rpc_call *c, const ProtobufCMessage *m)
@@ -108,7 +108,7 @@ void rpc_extend_lease(struct rpc_call *c, const ProtobufCMessage *m)
     const HarbingerRpc__ExtendLeaseRequest *r = (const HarbingerRpc__ExtendLeaseRequest *)m;
     HarbingerRpc__ExtendLeaseResponse answer = HARBINGER_RPC__EXTEND_LEASE_RESPONSE__INIT;
     struct rpc_server *s = c->conn->server;
-    const struct hb_broker_options *o = hb_broker_options(s->service.broker);
+    const struct hb_broker_options *o = hb_broker_options(c->queue->service.broker);
     struct hb_settlement settled;
     if (!settlement(c, r->consumer_id, r->message_id, r->attempt_token, &settled))
         return;
@@ -118,5 +118,5 @@ void rpc_extend_lease(struct rpc_call *c, const ProtobufCMessage *m)
         return;
     }
     answer.lease_duration_ms = o->lease_ns / MONO_MS;
-    finish(c, hb_broker_extend(s->service.broker, &settled, rpc_now(s)), &answer.base);
+    finish(c, hb_broker_extend(c->queue->service.broker, &settled, rpc_now(s)), &answer.base);
 }

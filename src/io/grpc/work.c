@@ -15,8 +15,7 @@
 
 static void set_credit(struct rpc_call *c, uint32_t credit)
 {
-    struct rpc_stats *stats = &c->conn->server->stats;
-    stats->credit = stats->credit - c->credit + credit;
+    RPC_COUNT(c->queue, credit, (uint64_t)credit - c->credit);
     c->credit = credit;
 }
 
@@ -27,10 +26,9 @@ static void leave_ring(struct rpc_call *c)
 
 static void join_ring(struct rpc_call *c)
 {
-    struct rpc_server *s = c->conn->server;
     if (c->credit > 0 && !c->client_ended && !c->finished && list_empty(&c->wait)) {
-        list_push_back(&s->workers, &c->wait);
-        rpc_server_pump(s);
+        list_push_back(&c->queue->workers, &c->wait);
+        rpc_queue_pump(c->queue);
     }
 }
 
@@ -81,12 +79,12 @@ static void give_back(struct rpc_call *c, bool lost)
                                         .token = h->token,
                                         .duration_ms = -1,
                                         .reason = {reason, sizeof reason - 1}};
-        (void)(!may_have_begun ? hb_broker_return(s->service.broker, &settled, rpc_now(s))
+        (void)(!may_have_begun ? hb_broker_return(c->queue->service.broker, &settled, rpc_now(s))
                : c->n_held > 0 || refused
-                   ? hb_broker_abandon(s->service.broker, &settled, rpc_now(s))
-                   : hb_broker_nack(s->service.broker, &settled, rpc_now(s)));
+                   ? hb_broker_abandon(c->queue->service.broker, &settled, rpc_now(s))
+                   : hb_broker_nack(c->queue->service.broker, &settled, rpc_now(s)));
     }
-    rpc_server_pump(s);
+    rpc_queue_pump(c->queue);
 }
 
 /* ---- down ---- */
@@ -95,7 +93,7 @@ static void give_back(struct rpc_call *c, bool lost)
 static void deliver(struct rpc_call *c, const struct hb_delivery *d)
 {
     struct rpc_pulled pulled;
-    rpc_pulled_of(c->conn->server, d, &pulled);
+    rpc_pulled_of(c->queue, d, &pulled);
     struct rpc_held *held = &c->held[c->n_held++];
     *held = (struct rpc_held){.id = d->id, .token = d->token};
     set_credit(c, c->credit - 1);
@@ -108,12 +106,13 @@ static void deliver(struct rpc_call *c, const struct hb_delivery *d)
     rpc_pulled_put(at, &pulled);
 }
 
-bool rpc_work_serve(struct rpc_server *s)
+bool rpc_work_serve(struct rpc_queue *q)
 {
     struct hb_delivery d;
-    struct rpc_call *c = rpc_pull_next(&s->workers);
+    struct rpc_call *c = rpc_pull_next(&q->workers);
     if (c == NULL || !has_room(c) ||
-        hb_broker_pull(s->service.broker, c->consumer, rpc_now(s), &d) != HB_BROKER_OK)
+        hb_broker_pull(c->queue->service.broker, c->consumer, rpc_now(q->server), &d) !=
+            HB_BROKER_OK)
         return false;
     leave_ring(c);
     deliver(c, &d);
@@ -150,13 +149,13 @@ static void settle(struct rpc_call *c, const HarbingerRpc__Settlement *x)
     }
     struct hb_settlement settled = {
         .consumer = c->consumer,
-        .id = ids_parse(s->service.instance, text_of(x->message_id)),
-        .token = ids_parse(s->service.instance, text_of(x->attempt_token)),
+        .id = ids_parse(c->queue->service.instance, text_of(x->message_id)),
+        .token = ids_parse(c->queue->service.instance, text_of(x->attempt_token)),
         .duration_ms = x->duration_ms,
         .reason = {x->reason, strlen(x->reason)},
     };
-    int outcome = x->failed ? hb_broker_nack(s->service.broker, &settled, rpc_now(s))
-                            : hb_broker_ack(s->service.broker, &settled, rpc_now(s));
+    int outcome = x->failed ? hb_broker_nack(c->queue->service.broker, &settled, rpc_now(s))
+                            : hb_broker_ack(c->queue->service.broker, &settled, rpc_now(s));
     forget(c, settled.token);
     if (outcome != HB_BROKER_OK)
         report(c, x, rpc_outcome_status(outcome), rpc_outcome_text(outcome));
@@ -191,7 +190,7 @@ void rpc_work(struct rpc_call *c, const ProtobufCMessage *m)
     for (size_t i = 0; i < r->n_settlements && !c->finished; i++)
         settle(c, r->settlements[i]);
     if (r->n_settlements > 0)
-        rpc_server_pump(c->conn->server);
+        rpc_queue_pump(c->queue);
     if (r->credit > CREDIT_MAX - c->n_held || c->credit > CREDIT_MAX - c->n_held - r->credit) {
         rpc_call_finish(c, GRPC_INVALID_ARGUMENT,
                         "credit and unsettled deliveries together exceed %d", CREDIT_MAX);

@@ -76,15 +76,23 @@ static void put_head(struct metrics *m, const char *suffix, const struct metrics
 {
     put_text(m, m->family);
     put_text(m, suffix);
-    for (size_t i = 0; i < n_labels; i++) {
-        assert(is_name(labels[i].name));
+    for (size_t i = 0; i < m->n_common + n_labels; i++) {
+        const struct metrics_label *label =
+            i < m->n_common ? &m->common[i] : &labels[i - m->n_common];
+        assert(is_name(label->name));
         put_text(m, i == 0 ? "{" : ",");
-        put_text(m, labels[i].name);
+        put_text(m, label->name);
         put_text(m, "=\"");
-        put_escaped(m, labels[i].value, true);
+        put_escaped(m, label->value, true);
         put_text(m, "\"");
     }
-    put_text(m, n_labels > 0 ? "} " : " ");
+    put_text(m, m->n_common + n_labels > 0 ? "} " : " ");
+}
+
+void metrics_set_common(struct metrics *m, const struct metrics_label *labels, size_t n)
+{
+    m->common = labels;
+    m->n_common = n;
 }
 
 void metrics_init(struct metrics *m, struct buf *out)

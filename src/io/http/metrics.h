@@ -33,6 +33,8 @@ struct metrics {
     struct buf *out;
     const char *family;
     enum metrics_type type;
+    const struct metrics_label *common;
+    size_t n_common;
     int result; /* 0 or ERR_NOMEM */
 };
 
@@ -50,6 +52,9 @@ void metrics_init(struct metrics *m, struct buf *out);
 /* Begins a family; a counter's name ends with "_total". `name` must live until the next family
  * begins. */
 void metrics_family(struct metrics *m, enum metrics_type type, const char *name, const char *help);
+
+/* The following samples get these labels before their own. They are borrowed until the next call. */
+void metrics_set_common(struct metrics *m, const struct metrics_label *labels, size_t n);
 
 /* One counter or gauge of the family; NaN and infinities are written as the format wants. */
 void metrics_sample(struct metrics *m, const struct metrics_label *labels, size_t n_labels,
