@@ -336,19 +336,11 @@ def recover_delivers_again():
         case.expect_left(0)
 
 
-def transactions_commit_or_are_refused():
+def an_ack_in_a_transaction_counts_at_the_commit():
     with _Case() as case:
         case.publish(2)
         channel = case.channel()
         channel.tx_select()
-        if PROXY:  # acks that end elsewhere than on this channel cannot be part of its transaction
-            try:
-                case.consume(channel)
-            except pika.exceptions.ConnectionClosedByBroker as closed:
-                equal(closed.reply_code, 540, "reply code")
-                case.expect_left(2)
-                return
-            raise AssertionError("540 was wanted")
         got, _ = case.consume(channel)
         channel.basic_ack(case.gather(got, 2)[0].tag)
         channel.tx_commit()

@@ -4,6 +4,7 @@
 #include "daemon/backend/embedded.h"
 #include "daemon/backend/stats.h"
 #include "daemon/intake/intake.h"
+#include "io/amqp/queue_facts.h"
 #include "io/os/clock.h"
 #include "live.h"
 
@@ -15,6 +16,8 @@ struct rig {
     struct conf conf;
     struct link *consume, *publish;
     struct pipeline *pipeline;
+    struct queue_facts facts; /* no rules */
+    struct standing standing;
     struct backend *backend;
     struct intake *intake;
     bool idle;
@@ -72,7 +75,9 @@ static void start(struct rig *r)
                                       .log = &live_sink,
                                       .consume = r->consume,
                                       .publish = r->publish,
-                                      .pipeline = r->pipeline};
+                                      .pipeline = r->pipeline,
+                                      .facts = &r->facts,
+                                      .standing = &r->standing};
     ck_assert_int_eq(embedded_new(&context, &r->backend, &err), 0);
     o.backend = r->backend;
     ck_assert_int_eq(intake_new(r->consume, &o, &r->intake), 0);
@@ -278,9 +283,9 @@ START_TEST(what_is_too_old_for_the_broker_is_parked)
 }
 END_TEST
 
-/* A message's own expiration does what RabbitMQ does: its queue's dead-letter exchange decides. What a worker has
- * had in time is done when that says so. */
-START_TEST(what_expires_by_its_own_is_discarded)
+/* An expired job is requeued, so that RabbitMQ dead-letters it as expired. A job that a worker got in time does not
+ * expire. */
+START_TEST(an_expired_job_is_left_to_rabbitmq)
 {
     static const char props[] = "\x01\x00\x04"
                                 "3000"; /* expiration: 3,000 ms */
@@ -289,12 +294,16 @@ START_TEST(what_expires_by_its_own_is_discarded)
     live_publish(&r->live, INTAKE, 3, false, (struct text){props, 7});
     LIVE_UNTIL(&r->live, stats(r).waiting == 3);
     struct hb_settlement late = pull(r);
-    LIVE_UNTIL(&r->live, intake(r)->discarded == 2);
+    LIVE_UNTIL(&r->live, intake(r)->requeued == 2);
     ck_assert_int_eq(hb_broker_ack(broker(r), &late, clock_now()), HB_BROKER_OK);
     ck_assert_uint_eq(intake(r)->acked, 1);
     ck_assert_uint_eq(intake(r)->unacked, 0);
     live_run_for(&r->live, 200);
     look_into(r, PARKED, 0);
+    ck_assert_uint_eq(intake(r)->discarded, 0);
+    ck_assert_uint_eq(intake(r)->received, 3);
+    stop(r);
+    look_into(r, INTAKE, 0);
     rig_free(r);
 }
 END_TEST
@@ -334,8 +343,10 @@ START_TEST(what_may_not_wait_is_offered)
     struct rig *r = rig_with(NULL);
     start(r);
     live_publish(&r->live, INTAKE, 1, false, (struct text){props, 4});
-    LIVE_UNTIL(&r->live, intake(r)->discarded == 1);
+    LIVE_UNTIL(&r->live, intake(r)->requeued == 1);
     ck_assert_uint_eq(stats(r).submitted, 1);
+    stop(r);
+    look_into(r, INTAKE, 0);
     rig_free(r);
 }
 END_TEST
@@ -411,7 +422,7 @@ Suite *suite(void)
                                   what_fails_too_often_is_parked,
                                   a_lease_that_runs_out_is_seen_by_itself,
                                   what_is_too_old_for_the_broker_is_parked,
-                                  what_expires_by_its_own_is_discarded,
+                                  an_expired_job_is_left_to_rabbitmq,
                                   after_a_loss_nothing_is_discarded_by_its_age,
                                   what_may_not_wait_is_offered,
                                   stopping_gives_back_what_waits,

@@ -422,8 +422,8 @@ def the_intake_may_be_the_workers_own_queue():
         ch.basic_consume("", lambda *a: got.append(number(a[3])))  # the last declared
         wait_until(lambda: (c.process_data_events(0.01), len(got) == 2)[1])
         equal(got, [1, 3])
-        equal(ch.queue_declare("proxy.intake", passive=True).method.consumer_count, 0)
-        wait_until(lambda: ch.queue_declare(QUEUE, passive=True).method.consumer_count == 1)  # those of other tests go
+        equal(ch.queue_declare("proxy.intake", passive=True).method.consumer_count, 1)
+        wait_until(lambda: ch.queue_declare(QUEUE, passive=True).method.consumer_count == 0)  # those of other tests go
         ch.queue_delete("proxy.intake")
 
 
@@ -481,24 +481,21 @@ def confirms_and_returns_are_as_ever():
         _stays(w, 4)
 
 
-def transactions_are_refused_beside_the_work_queue_only():
+def an_ack_in_a_transaction_settles_at_the_commit():
     with Proxied(work=QUEUE) as p:
         p.put(1)
-        ch = p.connect().channel()
-        ch.tx_select()
-        ch.basic_publish("", QUEUE, b"7:x")
-        ch.tx_commit()
         w = Worker(p)
-        w.wait_for(1)
-        for act in (lambda: w.channel.tx_select(), lambda: ch.basic_consume(QUEUE, print)):
-            try:
-                act()
-                raise AssertionError("not refused")
-            except pika.exceptions.ConnectionClosedByBroker as error:
-                equal(error.reply_code, 540)
-        _settled(p, refused_tx=2, connections=0, in_flight=0)
-        c = p.connect()
-        c.channel().queue_delete(QUEUE)  # with what is on its way back into it
+        tag = w.wait_for(1)[0][1]
+        w.channel.tx_select()
+        w.channel.basic_ack(tag)
+        w.channel.tx_rollback()
+        _settled(p, acked=0, in_flight=1)
+        w.channel.basic_ack(tag)
+        _stays(w, 1)
+        _settled(p, acked=0, in_flight=1)
+        w.channel.tx_commit()
+        _settled(p, acked=1, in_flight=0, refused_tx=0)
+        w.channel.queue_delete(QUEUE)
 
 
 # --- another client -----------------------------------------------------------------------------
