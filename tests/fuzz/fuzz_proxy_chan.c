@@ -5,10 +5,12 @@
  *
  * Input: records of what (side in bit 0, kind in bits 1 and 2, method above), length, that many
  * bytes. Kinds: a method of the list with these bytes as channel and arguments; a content frame;
- * bytes as they are; and others (messages come, time passes, the client reads).
+ * bytes as they are; and others (messages come, time passes, the client reads, the intake's state
+ * changes, or a side sends a well-formed method about the intake, with the first bytes as its channel and bits).
  */
 #include "base/err.h"
 #include "fuzz/target.h"
+#include "io/proxy/local.h"
 #include "lib/proxy_world.h"
 
 #include <string.h>
@@ -52,21 +54,53 @@ static void put_frame(struct buf *b, uint8_t type, struct input in, const uint32
     MUST(buf_append(b, "\xce", 1) == 0);
 }
 
+/* Random bytes rarely name the intake, or answer a probe or a sync. */
+static void put_for_intake(const struct proxy_world *w, struct buf *b, uint8_t what,
+                           struct input in)
+{
+    uint16_t ch = in.n > 0 ? 1 + in.p[0] % 3 : 1, spare = w->session.deferral.probe_channel;
+    unsigned bits = in.n > 1 ? in.p[1] : 0;
+    const char *tag = (bits & 0x80) != 0 ? "" : (bits & 0x40) != 0 ? "d" : "c";
+    switch (what % 14) {
+    case 0: put_method(b, ch, AMQP_BASIC_CONSUME_METHOD, "wssbt", 0U, "intake", tag, bits); break;
+    case 1: put_method(b, ch, AMQP_BASIC_GET_METHOD, "wsb", 0U, "intake", bits); break;
+    case 2: put_method(b, ch, AMQP_QUEUE_PURGE_METHOD, "wsb", 0U, "intake", bits); break;
+    case 3: put_method(b, ch, AMQP_QUEUE_DELETE_METHOD, "wsb", 0U, "intake", bits); break;
+    case 4: put_method(b, ch, AMQP_QUEUE_PURGE_OK_METHOD, "l", bits); break;
+    case 5: put_method(b, ch, AMQP_QUEUE_DELETE_OK_METHOD, "l", bits); break;
+    case 6: put_method(b, ch, AMQP_TX_COMMIT_METHOD, ""); break;
+    case 7: put_method(b, ch, AMQP_TX_COMMIT_OK_METHOD, ""); break;
+    case 8: put_method(b, ch, AMQP_TX_ROLLBACK_METHOD, ""); break;
+    case 9: put_probe_allowed(b, spare); break;
+    case 10: put_method(b, spare, methods[bits % ARRAY_SIZE(methods)], "ws", 403U, ""); break;
+    case 11: put_method(b, ch, AMQP_CHANNEL_CLOSE_METHOD, "wsww", 406U, "", 0U, 0U); break;
+    case 12: put_method(b, ch, AMQP_BASIC_NACK_METHOD, "qb", (uint64_t)(bits >> 2), bits); break;
+    default: put_sync_ok(b, ch); break;
+    }
+}
+
+enum { N_EVENTS = 8 };
+
 static void other(struct proxy_world *w, uint8_t what)
 {
     struct frame f;
-    switch (what % 4) {
+    switch (what) {
     case 0: proxy_world_put(w, w->n_messages < 1000 ? 3 : 0); break;
     case 1:
         w->context.now += 10 * MONO_MS;
         MUST(proxy_context_end_returns(&w->context) > w->context.now);
+        MUST(proxy_context_end_purges(&w->context) > w->context.now);
         break;
     case 2:
         while (proxy_world_take(w, SIDE_CLIENT, &f))
             continue;
         (void)session_drained(&w->session);
         break;
-    default: w->draining = !w->draining; break;
+    case 3: w->draining = !w->draining; break;
+    case 4: w->intake.passes = !w->intake.passes; break;
+    case 5: local_review(&w->context); break;
+    case 6: local_cancel_all(&w->context); break;
+    default: session_enforce_timeout(&w->session, 15 * MONO_MS); break;
     }
 }
 
@@ -83,10 +117,17 @@ static bool run(struct proxy_world *w, uint8_t what, struct input in)
         put_frame(&b, (what & 8) != 0 ? AMQP_FRAME_HEADER : AMQP_FRAME_BODY, in, NULL);
         break;
     case BYTES: MUST(buf_append(&b, in.p, in.n) == 0); break;
-    default: other(w, (uint8_t)(what >> 3)); break;
+    default:
+        if (what >> 3 < N_EVENTS)
+            other(w, what >> 3);
+        else
+            put_for_intake(w, &b, (what >> 3) - N_EVENTS, in);
+        break;
     }
     if (b.n > 0)
-        r = session_input(&w->session, (what & 1) != 0 ? SIDE_UPSTREAM : SIDE_CLIENT, b.p, b.n);
+        r = proxy_world_feed(w, (what & 1) != 0 ? SIDE_UPSTREAM : SIDE_CLIENT, &b);
+    else
+        r = proxy_world_resume(w);
     MUST(r == 0 || r == ERR_PROTOCOL);
     MUST(r == 0 || w->session.why != NULL);
     buf_fini(&b);

@@ -61,7 +61,14 @@ static const struct {
     {AMQP_CONNECTION_CLOSE_OK_METHOD, "close-ok", ""},
     {AMQP_CONNECTION_TUNE_METHOD, "tune", "wl"},
     {AMQP_QUEUE_DECLARE_OK_METHOD, "declare-ok", "sl"},
+    {AMQP_QUEUE_PURGE_METHOD, "purge", "wsb"},
+    {AMQP_QUEUE_PURGE_OK_METHOD, "purge-ok", "l"},
+    {AMQP_QUEUE_DELETE_METHOD, "delete", "wsb"},
+    {AMQP_QUEUE_DELETE_OK_METHOD, "delete-ok", "l"},
     {AMQP_TX_SELECT_METHOD, "tx", ""},
+    {AMQP_TX_COMMIT_METHOD, "commit", ""},
+    {AMQP_TX_COMMIT_OK_METHOD, "commit-ok", ""},
+    {AMQP_TX_ROLLBACK_METHOD, "rollback", ""},
 };
 
 static void add_text(char *out, size_t size, const char *before, struct text t)
@@ -177,5 +184,17 @@ void talk_publish(const char *body)
 void talk_flow_ok(void)
 {
     put_method(&talk_bytes, 1, AMQP_CHANNEL_FLOW_OK_METHOD, "b", 1U);
+    talk_feed(SIDE_UPSTREAM);
+}
+
+void talk_probe_allowed(void)
+{
+    put_probe_allowed(&talk_bytes, talk.session.deferral.probe_channel);
+    talk_feed(SIDE_UPSTREAM);
+}
+
+void talk_sync_ok(void)
+{
+    put_sync_ok(&talk_bytes, 1);
     talk_feed(SIDE_UPSTREAM);
 }

@@ -3,6 +3,7 @@
 #include "io/amqp/codec.h"
 #include "io/amqp/wire.h"
 #include "io/proxy/chan.h"
+#include "io/proxy/local.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -67,6 +68,7 @@ static int settle(void *ctx, const struct proxy_settlement *s)
     m->n_put_back += s->outcome == PROXY_PUT_BACK;
     m->n_abandoned += s->outcome == PROXY_ABANDON;
     m->duration_ms = s->duration_ms;
+    m->by_nack = s->by_nack;
     m->settled = ++w->n_settled;
     bool done = s->outcome == PROXY_ACK || s->outcome == PROXY_DISCARD;
     m->state = done ? (int)s->outcome : AT_REST;
@@ -106,6 +108,28 @@ static uint64_t waiting(void *ctx)
     for (unsigned i = 1; i <= w->n_messages; i++)
         n += w->message[i].state == AT_REST;
     return n;
+}
+
+static void describe(void *ctx, struct proxy_intake *out)
+{
+    *out = ((struct proxy_world *)ctx)->intake;
+}
+
+static uint64_t purge(void *ctx)
+{
+    struct proxy_world *w = ctx;
+    uint64_t n = waiting(w);
+    for (unsigned i = 1; i <= w->n_messages; i++)
+        if (w->message[i].state == AT_REST)
+            w->message[i].state = PROXY_DISCARD;
+    return n;
+}
+
+static void deleted(void *ctx)
+{
+    struct proxy_world *w = ctx;
+    w->n_deleted++;
+    local_cancel_all(&w->context);
 }
 
 void proxy_world_put(struct proxy_world *w, unsigned count)
@@ -190,6 +214,18 @@ void put_content(struct buf *out, uint16_t channel, const char *body)
     buf_fini(&p);
 }
 
+void put_probe_allowed(struct buf *out, uint16_t channel)
+{
+    put_method(out, channel, AMQP_CHANNEL_OPEN_OK_METHOD, "l", 0U);
+    put_method(out, channel, AMQP_CHANNEL_CLOSE_METHOD, "wsww", 406U,
+               "PRECONDITION_FAILED - invalid arg 'x-priority' for queue 'intake'", 60U, 20U);
+}
+
+void put_sync_ok(struct buf *out, uint16_t channel)
+{
+    put_method(out, channel, AMQP_BASIC_CANCEL_OK_METHOD, "s", PROXY_WORLD_SYNC);
+}
+
 bool proxy_world_take(struct proxy_world *w, enum side to, struct frame *out)
 {
     struct outbox *o = &w->session.out[to];
@@ -204,11 +240,16 @@ bool proxy_world_take(struct proxy_world *w, enum side to, struct frame *out)
     return true;
 }
 
+int proxy_world_resume(struct proxy_world *w)
+{
+    return session_can_resume(&w->session) ? session_resume(&w->session) : 0;
+}
+
 int proxy_world_feed(struct proxy_world *w, enum side from, struct buf *bytes)
 {
     int r = session_input(&w->session, from, bytes->p, bytes->n);
     buf_reset(bytes);
-    return r;
+    return r < 0 ? r : proxy_world_resume(w);
 }
 
 /* ---- life ---- */
@@ -222,7 +263,8 @@ static void say_hello(struct proxy_world *w)
     w->session.out[SIDE_UPSTREAM].at = 8;
     put_method(&b, 0, AMQP_CONNECTION_TUNE_METHOD, "wlw", 0U, 0U, 60U);
     MUST(proxy_world_feed(w, SIDE_UPSTREAM, &b) == 0);
-    put_method(&b, 0, AMQP_CONNECTION_TUNE_OK_METHOD, "wlw", 100U, 4096U, 0U);
+    put_method(&b, 0, AMQP_CONNECTION_TUNE_OK_METHOD, "wlw", (unsigned)PROXY_WORLD_SPARE, 4096U,
+               0U);
     put_method(&b, 0, AMQP_CONNECTION_OPEN_METHOD, "ssb", "/", "", 0U);
     MUST(proxy_world_feed(w, SIDE_CLIENT, &b) == 0);
     put_method(&b, 0, AMQP_CONNECTION_OPEN_OK_METHOD, "s", "");
@@ -250,6 +292,9 @@ void proxy_world_init(struct proxy_world *w, const struct proxy_options *o)
                                     .draining = draining,
                                     .wakes = wakes,
                                     .waiting = waiting,
+                                    .describe = describe,
+                                    .purge = purge,
+                                    .deleted = deleted,
                                     .learn = learn};
     *w = (struct proxy_world){0};
     proxy_context_init(&w->context, o != NULL ? o : &defaults, &service);
@@ -284,6 +329,8 @@ void proxy_world_fini(struct proxy_world *w)
     MUST(w->session.n_open == 0 && w->session.n_consumers == 0 && w->session.in_flight == 0);
     MUST(w->context.ready.top == NULL && list_empty(&w->session.stalled));
     MUST(w->context.stats.in_flight == 0 && w->context.stats.consumers == 0);
+    MUST(w->context.n_local == 0 && w->context.n_exclusive == 0);
+    MUST(list_empty(&w->context.of_intake) && list_empty(&w->context.purging));
     session_fini(&w->session);
     proxy_context_fini(&w->context);
     for (unsigned i = 1; i <= w->n_messages; i++)

@@ -19,6 +19,9 @@
 #include <stdint.h>
 
 enum { PROXY_WORLD_MESSAGES = 4096 };
+enum { PROXY_WORLD_SPARE = 100 }; /* the highest channel number, which a probe borrows */
+
+#define PROXY_WORLD_SYNC "amq.harbinger.sync"
 
 /* What became of a message: waiting, at a worker, or an outcome. */
 enum { AT_REST = -1, AT_WORKER = -2 };
@@ -28,6 +31,7 @@ struct proxy_message {
     uint64_t consumer, token;
     double duration_ms; /* of the ack */
     double event_ms;    /* of an event; 0 = none came */
+    bool by_nack;       /* of the latest settlement */
     unsigned n_failed, n_put_back, n_abandoned;
     unsigned settled; /* the latest settlement, of all, from 1 */
 };
@@ -40,7 +44,9 @@ struct proxy_world {
     uint64_t n_tokens;
     unsigned n_settled;
     bool draining, wakes;
-    unsigned n_kept; /* messages up to this number are due in an hour */
+    struct proxy_intake intake; /* what the service says about the intake */
+    unsigned n_deleted;         /* times that the service heard of its deletion */
+    unsigned n_kept;            /* messages up to this number are due in an hour */
     char body[32], props[32], lesson[16];
 };
 
@@ -63,7 +69,14 @@ void put_method(struct buf *out, uint16_t channel, uint32_t method, const char *
  * (const char *), t an empty table. */
 void put_content(struct buf *out, uint16_t channel, const char *body);
 
-/* Feeds all of it and empties it. Returns what session_input does. */
+/* RabbitMQ's answers to a probe (io/proxy/probe.h) from a client that may consume the intake. */
+void put_probe_allowed(struct buf *out, uint16_t channel);
+/* Its answer to a sync (io/proxy/local.h). */
+void put_sync_ok(struct buf *out, uint16_t channel);
+
+/* Lets the client's deferred frames go on if they can, as the end of a turn does. Fails as session_input does. */
+int proxy_world_resume(struct proxy_world *w);
+/* Feeds all of it, empties it and resumes. Fails as session_input does. */
 int proxy_world_feed(struct proxy_world *w, enum side from, struct buf *bytes);
 
 /* Ends the process with the place when it does not hold: also in release builds. */

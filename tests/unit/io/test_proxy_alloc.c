@@ -4,6 +4,7 @@
  * leaks.
  */
 #include "base/err.h"
+#include "io/proxy/local.h"
 #include "lib/failing_malloc.h"
 #include "lib/proxy_world.h"
 #include "lib/testmain.h"
@@ -18,10 +19,9 @@ static long left; /* allocations of the session until one fails */
 static bool say(enum side from)
 {
     countdown = left;
-    int r = session_input(&w.session, from, b.p, b.n);
+    int r = proxy_world_feed(&w, from, &b);
     left = countdown;
     countdown = -1;
-    b.n = 0;
     MUST(r == 0 || r == ERR_NOMEM);
     return r == 0;
 }
@@ -51,14 +51,47 @@ static bool opened(void)
 {
     put_method(&b, 9, AMQP_CHANNEL_OPEN_METHOD, "s", "");
     put_method(&b, 1, AMQP_CHANNEL_OPEN_METHOD, "s", "");
-    put_method(&b, 1, AMQP_BASIC_CONSUME_METHOD, "wssbt", 0U, "intake", "c", 0U);
+    put_method(&b, 1, AMQP_BASIC_CONSUME_METHOD, "wssbp", 0U, "intake", "c", 0U, 1U);
     put_method(&b, 1, AMQP_BASIC_CONSUME_METHOD, "wssbt", 0U, "other", "d", 0U);
     put_method(&b, 1, AMQP_BASIC_GET_METHOD, "wsb", 0U, "work", 0U);
     if (!say(SIDE_CLIENT))
         return false;
-    put_method(&b, 1, AMQP_BASIC_CONSUME_OK_METHOD, "s", "c");
+    put_probe_allowed(&b, PROXY_WORLD_SPARE);
+    if (!say(SIDE_UPSTREAM))
+        return false;
+    put_sync_ok(&b, 1);
     put_method(&b, 1, AMQP_BASIC_CONSUME_OK_METHOD, "s", "d");
     put_method(&b, 1, AMQP_BASIC_GET_EMPTY_METHOD, "s", "");
+    return say(SIDE_UPSTREAM);
+}
+
+static void review(bool passes)
+{
+    w.intake.passes = passes;
+    countdown = left;
+    local_review(&w.context);
+    left = countdown;
+    countdown = -1;
+}
+
+/* A transaction, a move to RabbitMQ and back, and a deletion that is refused. False when it ended. */
+static bool kept_the_rules(void)
+{
+    review(true);
+    review(false);
+    put_method(&b, 1, AMQP_TX_SELECT_METHOD, "");
+    put_method(&b, 1, AMQP_BASIC_GET_METHOD, "wsb", 0U, "intake", 0U);
+    if (!say(SIDE_CLIENT))
+        return false;
+    put_sync_ok(&b, 1);
+    if (!say(SIDE_UPSTREAM) || !client(AMQP_BASIC_ACK_METHOD, 0, 1))
+        return false;
+    put_method(&b, 1, AMQP_TX_COMMIT_METHOD, "");
+    put_method(&b, 1, AMQP_QUEUE_DELETE_METHOD, "wsb", 0U, "intake", 1U);
+    if (!say(SIDE_CLIENT))
+        return false;
+    put_method(&b, 1, AMQP_TX_COMMIT_OK_METHOD, "");
+    put_method(&b, 1, AMQP_CHANNEL_CLOSE_METHOD, "wsww", 406U, "", 0U, 0U);
     return say(SIDE_UPSTREAM);
 }
 
@@ -80,10 +113,7 @@ static bool lived(void)
         if (!client(AMQP_BASIC_ACK_METHOD, tag, 0))
             return false;
     put_method(&b, 1, AMQP_CHANNEL_FLOW_OK_METHOD, "b", 1U);
-    if (!say(SIDE_UPSTREAM) || !client(AMQP_BASIC_NACK_METHOD, 0, 3))
-        return false;
-    put_method(&b, 1, AMQP_TX_SELECT_METHOD, "");
-    return say(SIDE_CLIENT);
+    return say(SIDE_UPSTREAM) && client(AMQP_BASIC_NACK_METHOD, 0, 3) && kept_the_rules();
 }
 
 START_TEST(every_allocation_may_fail)

@@ -9,6 +9,7 @@
 #include "base/rng.h"
 #include "io/amqp/wire.h"
 #include "io/proxy/args.h"
+#include "io/proxy/local.h"
 #include "io/proxy/qos.h"
 #include "lib/proxy_world.h"
 #include "lib/testmain.h"
@@ -121,7 +122,12 @@ static void rabbit_consume(struct rabbit *r, struct args *in)
 static void rabbit_cancel(struct rabbit *r, struct args *in)
 {
     char name[8];
-    int c = consumer_of(args_short(in));
+    struct text tag = args_short(in);
+    if (text_equal(tag, text_of(PROXY_WORLD_SYNC))) {
+        put_sync_ok(&r->out, 1);
+        return;
+    }
+    int c = consumer_of(tag);
     r->is_taker[c] = false;
     name_of(c, name);
     if ((args_u8(in) & 1) == 0)
@@ -177,6 +183,11 @@ static void rabbit_hears(struct all *a, struct frame *f)
 {
     struct rabbit *r = &a->rabbit;
     struct args in = {f->payload, f->n, false};
+    if (f->channel == PROXY_WORLD_SPARE) {
+        if (args_u32(&in) == AMQP_BASIC_CONSUME_METHOD)
+            put_probe_allowed(&r->out, f->channel);
+        return;
+    }
     if (f->type != AMQP_FRAME_METHOD) { /* no other frame may come in a content */
         MUST(r->in_publish);
         r->in_publish = f->type == AMQP_FRAME_HEADER && wire_get64(f->payload + 4) > 0;
@@ -348,9 +359,10 @@ static void client_settles(struct all *a)
         }
 }
 
+static const char *const queues[] = {"work", "intake", "other"};
+
 static void client_consumes(struct all *a)
 {
-    static const char *const queues[] = {"work", "intake", "other"};
     struct client *c = &a->client;
     char name[8];
     int i = (int)below(a, CONSUMERS);
@@ -405,7 +417,7 @@ static void client_acts(struct all *a)
         if (!c->getting && !c->recovering) {
             c->getting = true;
             c->get_no_ack = below(a, 3) == 0;
-            put_method(&c->out, 1, AMQP_BASIC_GET_METHOD, "wsb", 0U, below(a, 2) ? "work" : "other",
+            put_method(&c->out, 1, AMQP_BASIC_GET_METHOD, "wsb", 0U, queues[below(a, 3)],
                        c->get_no_ack ? 1U : 0U);
         }
         break;
@@ -432,6 +444,7 @@ static void comes_in(struct all *a, enum side from, struct buf *out, size_t n)
 {
     size_t m = n < out->n ? n : out->n;
     MUST(session_input(&a->w.session, from, out->p, m) == 0);
+    MUST(proxy_world_resume(&a->w) == 0);
     MUST(session_state(&a->w.session) == SESSION_OPEN);
     if (m > 0)
         memmove(out->p, out->p + m, out->n - m);
@@ -461,6 +474,10 @@ static void step(struct all *a)
     case 5: goes_out(a, SIDE_UPSTREAM, below(a, 5)); break;
     default:
         a->w.wakes = below(a, 3) == 0;
+        if (below(a, 30) == 0)
+            a->w.intake.passes = below(a, 3) == 0;
+        if (below(a, 4) == 0)
+            local_review(&a->w.context);
         MUST(proxy_context_answer_gets(&a->w.context) > a->w.context.now);
         MUST(proxy_context_end_returns(&a->w.context) > a->w.context.now);
         (void)proxy_context_pump(&a->w.context);
@@ -474,8 +491,9 @@ static void step(struct all *a)
 
 static void settle_down(struct all *a)
 {
-    a->w.wakes = false;
-    for (int i = 0; i < 10; i++) {
+    a->w.wakes = a->w.intake.passes = false;
+    for (int i = 0; i < 20; i++) {
+        local_review(&a->w.context);
         comes_in(a, SIDE_CLIENT, &a->client.out, SIZE_MAX);
         goes_out(a, SIDE_UPSTREAM, UINT32_MAX);
         comes_in(a, SIDE_UPSTREAM, &a->rabbit.out, SIZE_MAX);

@@ -104,17 +104,20 @@ END_TEST
 
 /* ---- consumers ---- */
 
-/* The intake's name leads to the work queue, and so does none after a declaration of it. */
-START_TEST(names_lead_to_the_work_queue)
+/* The intake's name leads to the service's jobs, and so does an empty name after a declaration of it. */
+START_TEST(names_lead_to_the_service)
 {
     talk_fresh();
     proxy_world_put(&talk, 3);
     talk_open_channel();
     talk_qos(1);
     (void)talk_said(SIDE_UPSTREAM);
-    talk_consume("intake", "first", 0);
+    put_method(&talk_bytes, 1, AMQP_BASIC_CONSUME_METHOD, "wssbt", 0U, "intake", "first", 0U);
+    talk_feed(SIDE_CLIENT);
+    talk_probe_allowed();
+    talk_sync_ok();
     talk_pump();
-    UPSTREAM_GETS("consume 0 work");
+    UPSTREAM_GETS("open consume 0 intake channel.close-ok cancel");
     CLIENT_GETS("consume-ok deliver first 1/0 o1");
     put_method(&talk_bytes, 1, AMQP_QUEUE_DECLARE_METHOD, "wsbt", 0U, "intake", 0U);
     talk_feed(SIDE_CLIENT);
@@ -122,15 +125,16 @@ START_TEST(names_lead_to_the_work_queue)
     talk_feed(SIDE_UPSTREAM);
     UPSTREAM_GETS("method:3276810");
     CLIENT_GETS("declare-ok intake 7");
-    talk_consume("", "last", 0);
+    put_method(&talk_bytes, 1, AMQP_BASIC_CONSUME_METHOD, "wssbt", 0U, "", "last", 0U);
+    talk_feed(SIDE_CLIENT);
+    talk_sync_ok();
     talk_pump();
-    UPSTREAM_GETS("consume 0 work");
+    UPSTREAM_GETS("cancel");
     CLIENT_GETS("consume-ok deliver last 2/0 o2");
     put_method(&talk_bytes, 1, AMQP_BASIC_GET_METHOD, "wsb", 0U, "intake", 1U);
     talk_feed(SIDE_CLIENT);
-    UPSTREAM_GETS("get 0 work");
-    put_method(&talk_bytes, 1, AMQP_BASIC_GET_EMPTY_METHOD, "s", "");
-    talk_feed(SIDE_UPSTREAM);
+    UPSTREAM_GETS("cancel");
+    talk_sync_ok();
     CLIENT_GETS("get-ok 3 o3");
     talk_finish();
 }
@@ -409,19 +413,19 @@ END_TEST
 
 /* ---- what it refuses ---- */
 
-/* A transaction beside the work queue ends the connection with 540; then only close-ok is heard. */
-START_TEST(a_transaction_is_refused)
+/* A channel number over channel_max ends the connection with 530. Then only close-ok is heard. */
+START_TEST(only_close_ok_is_heard_after_a_refusal)
 {
     talk_fresh();
     talk_worker(2);
     proxy_world_put(&talk, 1);
     talk_pump();
     (void)talk_said(SIDE_CLIENT);
-    put_method(&talk_bytes, 1, AMQP_TX_SELECT_METHOD, "");
+    put_method(&talk_bytes, 101, AMQP_CHANNEL_OPEN_METHOD, "s", "");
     put_method(&talk_bytes, 1, AMQP_BASIC_ACK_METHOD, "qb", UINT64_C(1), 0U);
     talk_feed(SIDE_CLIENT);
-    CLIENT_GETS("close 540");
-    UPSTREAM_GETS("close 540");
+    CLIENT_GETS("close 530");
+    UPSTREAM_GETS("close 530");
     ck_assert_uint_eq(talk.message[1].n_failed, 1);
     put_method(&talk_bytes, 0, AMQP_CONNECTION_CLOSE_OK_METHOD, "");
     talk_feed(SIDE_CLIENT);
@@ -446,10 +450,10 @@ static void refuse_a_worker(void)
     talk_pump();
     talk_publish("r1");
     talk_ack(1, 0);
-    put_method(&talk_bytes, 1, AMQP_TX_SELECT_METHOD, "");
+    put_method(&talk_bytes, 101, AMQP_CHANNEL_OPEN_METHOD, "s", "");
     talk_feed(SIDE_CLIENT);
-    CLIENT_GETS("deliver c 1/0 o1 deliver c 2/0 o2 close 540");
-    UPSTREAM_GETS("publish r1 flow/1 close 540");
+    CLIENT_GETS("deliver c 1/0 o1 deliver c 2/0 o2 close 530");
+    UPSTREAM_GETS("publish r1 flow/1 close 530");
     ck_assert_int_eq(talk.message[1].state, AT_WORKER);
     ck_assert_uint_eq(talk.message[2].n_failed, 1);
 }
@@ -569,7 +573,7 @@ Suite *suite(void)
                                   tag_0_is_never_passed_on,
                                   what_needs_no_ack_is_never_acked,
                                   nothing_is_injected_inside_a_content,
-                                  names_lead_to_the_work_queue,
+                                  names_lead_to_the_service,
                                   answers_go_to_their_questions,
                                   an_ack_on_its_way_survives_rabbitmqs_close,
                                   priorities_of_consumers_decide,
@@ -580,7 +584,7 @@ Suite *suite(void)
                                   no_flow_inside_a_publish,
                                   events_tell_durations,
                                   events_are_believed_rather_than_acks,
-                                  a_transaction_is_refused,
+                                  only_close_ok_is_heard_after_a_refusal,
                                   a_held_ack_outlives_a_refusal,
                                   a_refusal_does_not_hide_rabbitmqs_close,
                                   a_held_ack_outlives_a_broken_frame,
