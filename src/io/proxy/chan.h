@@ -127,6 +127,8 @@ struct chan {
     /* evict.c */
     enum chan_refusal refusal;
     mono_t ack_timeout; /* that it has exceeded */
+    bool has_unknown_tag;
+    uint64_t unknown_tag; /* the first one that the client has named */
 
     /* probe.c */
     mono_t may_read_until;
@@ -226,6 +228,8 @@ void chan_barrier_end(struct chan *ch, enum proxy_outcome outcome);
 /* Both return SWALLOW or ERR_NOMEM. The second is for RabbitMQ's channel.close that follows. */
 int chan_refuse(struct chan *ch, enum chan_refusal why) MUST_CHECK;
 int chan_tell_refusal(struct chan *ch) MUST_CHECK;
+/* Puts the client's own tag into RabbitMQ's complaint about NO_TAG. FORWARD if `close` is another one. */
+int chan_tell_unknown_tag(struct chan *ch, struct args *close) MUST_CHECK;
 void chan_enforce_timeout(struct chan *ch, mono_t timeout);
 
 /* ---- handlers (client.c, upstream.c) ---- */

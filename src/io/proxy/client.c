@@ -290,6 +290,9 @@ static int forward_tag(char *at, uint64_t tag)
 static int unknown_tag(struct call *c, char *at)
 {
     c->s->context->stats.unknown_tags++;
+    if (!c->ch->has_unknown_tag)
+        c->ch->unknown_tag = wire_get64(at);
+    c->ch->has_unknown_tag = true;
     return forward_tag(at, NO_TAG);
 }
 

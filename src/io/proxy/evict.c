@@ -63,3 +63,19 @@ int chan_tell_refusal(struct chan *ch)
                                  of_queue[ch->refusal].code, text, of_queue[ch->refusal].method);
     return r < 0 ? r : SWALLOW;
 }
+
+int chan_tell_unknown_tag(struct chan *ch, struct args *close)
+{
+    static const char words[] = "PRECONDITION_FAILED - unknown delivery tag";
+    struct text said = args_short(close);
+    uint32_t method = args_u32(close);
+    char text[sizeof words + 24];
+    snprintf(text, sizeof text, "%s %" PRIu64, words, NO_TAG);
+    if (close->cut || !text_equal(said, text_of(text)))
+        return FORWARD;
+    snprintf(text, sizeof text, "%s %" PRIu64, words, ch->unknown_tag);
+    session_touch(ch->session);
+    int r = frames_put_channel_close(&ch->session->out[SIDE_CLIENT].bytes, ch->number,
+                                     AMQP_PRECONDITION_FAILED, text, method);
+    return r < 0 ? r : SWALLOW;
+}

@@ -89,9 +89,11 @@ static int on_channel_close(struct call *c)
     queue_abandon_request(c->ch);
     if (code == AMQP_NOT_FOUND)
         note_lost_work_queue(c->ch);
-    return c->ch->refusal != EVICT_NONE && code == AMQP_PRECONDITION_FAILED
-               ? chan_tell_refusal(c->ch)
-               : FORWARD;
+    if (code != AMQP_PRECONDITION_FAILED)
+        return FORWARD;
+    if (c->ch->refusal != EVICT_NONE)
+        return chan_tell_refusal(c->ch);
+    return c->ch->has_unknown_tag ? chan_tell_unknown_tag(c->ch, &c->a) : FORWARD;
 }
 
 static int on_channel_close_ok(struct call *c)
