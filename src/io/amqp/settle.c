@@ -26,6 +26,7 @@ void settle_reset(struct settle *s)
     list_init(&s->free);
     list_init(&s->held);
     list_init(&s->done);
+    list_init(&s->nacked);
     s->n_held = s->n_done = s->n_deferred = 0;
     s->covered = s->urgent = false;
     for (uint32_t i = 0; i < s->n_slots; i++) {
@@ -89,12 +90,7 @@ int settle_decide(struct settle *s, struct delivery_id id, enum settle_verdict v
     s->n_held--;
     s->n_done++;
     s->urgent = s->urgent || verdict != SETTLE_ACK;
-    list_remove(&decided->node);
-    /* Nacks in front of acks; see settle_next. */
-    if (verdict == SETTLE_ACK)
-        list_push_back(&s->done, &decided->node);
-    else
-        list_push_front(&s->done, &decided->node);
+    move(decided, verdict == SETTLE_ACK ? &s->done : &s->nacked);
     return 0;
 }
 
@@ -131,7 +127,7 @@ static uint32_t count_of(const struct list *list, uint32_t source)
 uint32_t settle_unacked_of(const struct settle *s, uint32_t source)
 {
     static_assert(offsetof(struct settle_slot, node) == 0, "a node is its slot");
-    return count_of(&s->held, source) + count_of(&s->done, source);
+    return count_of(&s->held, source) + count_of(&s->done, source) + count_of(&s->nacked, source);
 }
 
 static void release(struct settle *s, struct settle_slot *slot)
@@ -165,9 +161,11 @@ static bool take_covered(struct settle *s, struct settle_frame *out)
     return true;
 }
 
+/* Nacks go first, because a multiple ack would cover them. They keep their order, which RabbitMQ passes on to the
+ * dead letters. */
 int settle_next(struct settle *s, bool all, struct settle_frame *out)
 {
-    struct list *first = list_first(&s->done);
+    struct list *first = list_first(list_empty(&s->nacked) ? &s->done : &s->nacked);
     if (first == NULL) {
         s->urgent = false;
         return 0;

@@ -53,7 +53,8 @@ struct settle {
     uint32_t n_deferred; /* requeues that wait in `held`; not counted in n_held */
     bool urgent;         /* a nack is among them */
     bool covered;        /* no ack in `done` is older than every held delivery */
-    struct list free, held, done;
+    struct list free, held;
+    struct list done, nacked; /* decided and not sent yet: the acks, and the nacks */
 };
 
 /* Returns 0 or ERR_NOMEM. */

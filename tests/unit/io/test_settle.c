@@ -70,15 +70,15 @@ START_TEST(acks_may_wait_for_older_ones)
 {
     run("d1d2d3 a2a3 . a1 .", "A3 ");
     run("d1d2d3d4 a1a3 . a4 . !", "A1 a3 a4 ");
-    run("d1d2d3d4 a3 n4 q2 . a1 .", "q2 n4 A3 ");
+    run("d1d2d3d4 a3 n4 q2 . a1 .", "n4 q2 A3 ");
 }
 END_TEST
 
-/* Nacks go before the multiple ack that would cover them. */
+/* Nacks keep their order, and go before the multiple ack that would cover them. */
 START_TEST(nacks_go_first)
 {
     run("d1d2d3 a1 n2 a3 !", "n2 A3 ");
-    run("d1d2d3 q3 a1 n2 !", "n2 q3 A1 ");
+    run("d1d2d3 q3 a1 n2 !", "q3 n2 A1 ");
 }
 END_TEST
 
