@@ -54,7 +54,8 @@ void embedded_size_intake(struct backend *backend, struct intake *intake)
         .per_worker = conf->intake.per_worker,
         .idle_after = conf->intake.idle_after,
     };
-    if (b->context.standing->passes && sizing.idle_after == 0)
+    if (b->context.standing->passes &&
+        (sizing.idle_after == 0 || sizing.idle_after > IDLE_WHILE_ASIDE))
         sizing.idle_after = IDLE_WHILE_ASIDE;
     b->intake = intake;
     intake_set_worker_slots(intake,

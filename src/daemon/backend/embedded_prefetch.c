@@ -9,6 +9,11 @@ static uint32_t wanted(const struct prefetch_sizing *s)
     return n < s->window ? n : s->window;
 }
 
+static bool has_worked_lately(const struct prefetch_sizing *s, mono_t now)
+{
+    return s->worked_at != 0 && now - s->worked_at < s->idle_after;
+}
+
 uint32_t prefetch_sizing_limit(struct prefetch_sizing *s, mono_t now)
 {
     if (s->idle_after == 0)
@@ -18,14 +23,14 @@ uint32_t prefetch_sizing_limit(struct prefetch_sizing *s, mono_t now)
         s->worked_at = now;
         return n > s->limit || n <= s->limit / 2 ? n : s->limit;
     }
-    bool patient = s->awaiting || now - s->worked_at < s->idle_after;
+    bool patient = s->awaiting || has_worked_lately(s, now);
     return patient ? s->limit : 0;
 }
 
 uint32_t prefetch_sizing_lean_limit(struct prefetch_sizing *s, mono_t now)
 {
     if (s->slots == 0)
-        return s->limit > 0 && now - s->worked_at < s->idle_after;
+        return s->limit > 0 && has_worked_lately(s, now);
     s->worked_at = now;
     return s->slots < s->window ? (uint32_t)s->slots : s->window;
 }

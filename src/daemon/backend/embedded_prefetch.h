@@ -18,7 +18,7 @@ struct prefetch_sizing {
     uint32_t limit;  /* the current limit; 0 while the intake sleeps */
     /* A job that may be finished awaits redelivery, so the intake must not sleep. */
     bool awaiting;
-    mono_t worked_at; /* the last time that there were slots; keep it between calls */
+    mono_t worked_at; /* the last time that there were slots, or 0; keep it between calls */
 
     uint32_t per_worker;
     mono_t idle_after; /* 0 means that the limit is always the whole window */

@@ -51,6 +51,16 @@ START_TEST(it_sleeps_after_the_time_without_workers)
 }
 END_TEST
 
+/* The monotonic clock starts at boot, so it may show less than idle_after. */
+START_TEST(it_starts_asleep_soon_after_boot)
+{
+    struct prefetch_sizing d = sizing();
+    d.limit = d.window;
+    ck_assert_uint_eq(prefetch_sizing_lean_limit(&d, MONO_S), 0);
+    ck_assert_uint_eq(step(&d, 0, MONO_S), 0);
+}
+END_TEST
+
 /* What somebody has finished while RabbitMQ was away is settled before the sleep. */
 START_TEST(it_does_not_sleep_while_something_is_awaited)
 {
@@ -104,6 +114,7 @@ Suite *suite(void)
                                   it_is_in_proportion_to_the_slots,
                                   it_falls_when_half_would_do,
                                   it_sleeps_after_the_time_without_workers,
+                                  it_starts_asleep_soon_after_boot,
                                   it_does_not_sleep_while_something_is_awaited,
                                   without_idle_after_it_is_the_whole_window,
                                   it_is_bounded,
