@@ -8,10 +8,12 @@ A scenario may treat the two runs differently only through `scene.differs(ROW)`,
 """
 import contextlib
 import copy
+import functools
 import os
 import pathlib
 import re
 import sys
+import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
@@ -23,9 +25,11 @@ EXCHANGE, DEAD_EXCHANGE = "jobs.topic", "jobs.dlx"
 CLASSIC = {"x-queue-type": "classic", "x-dead-letter-exchange": DEAD_EXCHANGE}
 QUORUM = {"x-queue-type": "quorum", "x-dead-letter-exchange": DEAD_EXCHANGE}
 SETTINGS = {"backend": "harbinger", "mode": "shadow", "intake.queue": QUEUE, "intake.create": "false",
-            "proxy.listen": "127.0.0.1:0", "rpc.listen": "127.0.0.1:0"}
+            "proxy.listen": "127.0.0.1:0", "rpc.listen": "127.0.0.1:0",
+            "intake.idle_after": "1h"}  # a slow run must not make Harbinger return its jobs
 
 
+@functools.cache
 def documented(row):
     """Fails unless the docs have this difference."""
     table = (harness.ROOT / "docs/differences.md").read_text(encoding="utf-8").split("## Remaining differences")[1]
@@ -36,8 +40,13 @@ def documented(row):
 def _comparable(event):
     """The two runs happen at different times, so the time of a dead letter cannot agree."""
     event = copy.deepcopy(event)
-    for death in event.properties.get("headers", {}).get("x-death", []):
+    headers = event.properties.get("headers", {})
+    for death in headers.get("x-death", []):
         death["time"] = type(death["time"]).__name__
+    if event.name == "Basic.GetOk" and harness.rabbitmq_major() < 4 and documented("`x-delivery-count`"):
+        if headers.get("x-delivery-count") == 0:
+            del headers["x-delivery-count"]
+        event.properties["headers"] = headers
     return event
 
 
@@ -140,10 +149,27 @@ class Scene:
         self.note("observer", f"> wait for {depth} jobs and {consumers} consumers")
         self.network.wait(lambda: self.counts() == (depth, consumers), lambda: f"these counts; they are {self.counts()}")
 
+    def get(self, channel, no_ack, depth):
+        """A basic.get on a queue with this many jobs. The first one wakes Harbinger, which then holds only some of them."""
+        method = spec.Basic.Get(queue=QUEUE, no_ack=no_ack)
+        wakes = depth > 0 and self.differs("`basic.get`") and self.n_held() < depth
+        self.send(channel, method)
+        answer = channel.reply()
+        if wakes:
+            end = time.monotonic() + wire.LIMIT_S
+            while answer.name == "Basic.GetEmpty" and time.monotonic() < end:
+                answer = channel.call(method)
+            assert answer.name == "Basic.GetOk" and answer.fields["message_count"] < depth, answer
+            answer.fields["message_count"] = depth - 1
+        return self.note(channel.name, answer)
+
+    def n_held(self):
+        return self.daemon.status()["broker"]["waiting"]
+
     def wait_held(self, count):
         """Waits until the jobs have reached Harbinger, so that the scenario tests Harbinger and not RabbitMQ."""
         if self.daemon is not None:
-            self.network.wait(lambda: self.daemon.status()["broker"]["waiting"] >= count, f"{count} jobs in Harbinger")
+            self.network.wait(lambda: self.n_held() >= count, f"{count} jobs in Harbinger")
 
 
 def _prepare(arguments, declare):
@@ -173,7 +199,7 @@ def _play(scenario, scene):
     return scene.transcript
 
 
-def compare(scenario, arguments, declared=True, **flags):
+def compare(scenario, arguments, declared=True, settings=None, **flags):
     """Runs the scenario on a queue with these arguments and flags. With declared=False the scenario declares it."""
     declare = flags if declared else None
     _prepare(arguments, declare)
@@ -181,10 +207,12 @@ def compare(scenario, arguments, declared=True, **flags):
     _prepare(arguments, declare)
     if os.environ.get("HARBINGER_TEST_PLAIN_TWICE"):  # shows whether a scenario is deterministic
         return _play(scenario, Scene(arguments, harness.amqp_port(), expected))
-    with harness.Daemon(SETTINGS, wait=False) as daemon:
+    with harness.Daemon({**SETTINGS, **(settings or {})}, wait=False) as daemon:
         daemon.wait_log("event=proxy.up")
         if declared:
             harness.wait_until(lambda: daemon.http("/readyz")[0] == 200, what="the daemon to be ready")
+        else:
+            daemon.wait_log("event=intake.missing")
         port = int(re.findall(r"event=proxy.up address=\S*:(\d+)", daemon.log())[-1])
         _play(scenario, Scene(arguments, port, expected, daemon))
         harness.equal(daemon.stop(), 0, "the daemon's exit code")

@@ -49,12 +49,13 @@ class Worker:
 class Sequence:
     def __init__(self, scene, seed):
         self.scene, self.random = scene, random.Random(seed)
-        self.has_priorities = "x-max-priority" in scene.arguments
         self.limit = scene.arguments.get("x-delivery-limit", math.inf)
         self.waiting = set()
         self.returns = collections.Counter()  # how often each job has come back from a worker
         self.dying = set()  # the jobs whose dead letter must arrive
         self.n_consumers = 0
+        self.has_asked = False  # Harbinger takes no jobs until a worker asks for one
+        self.steps_aside = self.limit < 3
         scene.dead.on_event = self._on_dead_letter
         self.workers = [self._open(index) for index in range(3)]
 
@@ -81,6 +82,11 @@ class Sequence:
 
     def _on_dead_letter(self, event):
         self.dying.discard(_number(event))
+        if self.returns[_number(event)] > self.limit and not self.steps_aside and self.scene.differs("delivery limit"):
+            headers = event.properties["headers"]
+            for table, name in [(headers["x-death"][0], "reason")] + [(headers, n) for n in headers if n.endswith("-death-reason")]:
+                assert table[name] == "rejected", event
+                table[name] = "delivery_limit"
 
     def _settled(self, worker, tag, outcome):
         job = worker.held.pop(tag).job
@@ -92,8 +98,7 @@ class Sequence:
 
     def _consumer_count(self):
         owners = {(worker, worker.consumer) for worker in self.workers if worker.consumer is not None}
-        steps_aside = self.limit < 3
-        if self.scene.is_quorum and (steps_aside or not self.scene.differs("consumer count")):
+        if self.scene.is_quorum and (self.steps_aside or not self.scene.differs("consumer count")):
             owners |= {(worker, held.owner) for worker in self.workers for held in worker.held.values()}
         return len(owners)
 
@@ -107,7 +112,7 @@ class Sequence:
         scene.network.wait(self._is_at_rest, lambda: (
             f"the queue at rest with {self._consumer_count()} consumers; it reports {scene.counts()}; waiting "
             f"{sorted(self.waiting)}, dying {self.dying}, with room {[w.channel.name for w in self._with_room()]}"))
-        if self.has_priorities and any(w.consumer for w in self.workers) and scene.differs("priorities"):
+        if self.waiting and self.has_asked and not self.steps_aside and scene.differs("jobs in transit"):
             scene.wait_held(len(self.waiting))
         for channel in [worker.channel for worker in self.workers] + [scene.dead]:
             scene.receive(channel, len(channel.events))
@@ -156,7 +161,7 @@ class Sequence:
 
     def publish_expiring(self, _):
         """RabbitMQ expires only the head of a queue."""
-        if self.waiting or self._with_room() or not documented("expiry behind the head"):
+        if self.waiting or self._with_room() or not documented("order of expiry"):
             return False
         self.dying.add(self.scene.n_published + 1)
         self.scene.publish(**{**self._properties(), "expiration": self.random.choice(["1", "30"])})
@@ -173,6 +178,7 @@ class Sequence:
         if worker.consumer is not None:
             return False
         self.n_consumers += 1
+        self.has_asked = True
         worker.consumer, worker.prefetch = f"consumer {self.n_consumers}", self.random.choice([1, 1, 1, 2, 3, 5, 0])
         worker.no_ack = self.random.random() < 0.08
         self.scene.consume(worker.channel, worker.prefetch, worker.consumer, no_ack=worker.no_ack)
@@ -187,7 +193,8 @@ class Sequence:
 
     def get(self, worker):
         no_ack = self.random.random() < 0.3
-        answer = self.scene.call(worker.channel, spec.Basic.Get(queue=QUEUE, no_ack=no_ack))
+        answer = self.scene.get(worker.channel, no_ack, len(self.waiting))
+        self.has_asked = True
         if no_ack and answer.name == "Basic.GetOk":
             del worker.held[answer.fields["delivery_tag"]]
         return True

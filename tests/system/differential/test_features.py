@@ -1,8 +1,14 @@
 """Queue and consumer features that the seeded sequences do not reach, on plain RabbitMQ and through the proxy."""
+import contextlib
+import os
+import pathlib
+import time
+
 from pika import spec
 from scene import CLASSIC, EXCHANGE, QUEUE, QUORUM, compare, harness
 
 CLOSE = spec.Channel.Close(200, "", 0, 0)
+SOON_IDLE = {"intake.idle_after": "1ms"}
 
 
 def _on_both_types(scenario, arguments=None):
@@ -17,6 +23,16 @@ def _busy_worker(scene):
     return worker, scene.receive(worker)[0]
 
 
+@contextlib.contextmanager
+def _policy(key, number):
+    harness.evaluate(f'ok = rabbit_policy:set(<<"/">>, <<"test">>, <<"^{QUEUE}$">>, [{{<<"{key}">>, {number}}}], 0, '
+                     '<<"queues">>, <<"test">>).')
+    try:
+        yield
+    finally:
+        harness.ctl("clear_policy", "test")
+
+
 def _wait_until_deleted():
     """A passive declare would count as a use of the queue, and keep it from expiring."""
     lookup = f'element(1, rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{QUEUE}">>))).'
@@ -25,12 +41,21 @@ def _wait_until_deleted():
 
 # --- time to live ---
 
+def _receive_expired(scene, count):
+    letters = scene.take(scene.dead, count)
+    if scene.differs("order of expiry"):
+        letters.sort(key=lambda letter: letter.body)
+    for letter in letters:
+        del letter.fields["delivery_tag"]
+        scene.note("expired", letter)
+
+
 def jobs_expire_by_the_queues_ttl():
     def scenario(scene):
         worker, job = _busy_worker(scene)
         scene.publish(2)
         scene.publish(exchange=EXCHANGE, key="job.mail", expiration="3600000", headers={"a": 1})
-        scene.receive(scene.dead, 3)
+        _receive_expired(scene, 3)
         scene.reject(worker, job, requeue=True)  # it has not expired at the worker, but does so now
         scene.receive(scene.dead)
         scene.wait_counts(0, 1)
@@ -41,7 +66,7 @@ def jobs_expire_in_a_quorum_queue():
     def scenario(scene):
         _busy_worker(scene)
         scene.publish(3)
-        scene.receive(scene.dead, 3)
+        _receive_expired(scene, 3)
         scene.wait_counts(0, 1)
     compare(scenario, {**QUORUM, "x-message-ttl": 1500})
 
@@ -57,13 +82,18 @@ def a_ttl_of_zero_delivers_only_to_a_free_consumer():
 
 
 def an_unused_queue_expires_and_a_used_one_does_not():
+    """With x-expires instead of a policy, the queue could expire before a slow run has started its worker."""
     def scenario(scene):
         worker = scene.worker("worker", 1)
         scene.publish(2)
-        scene.work(worker, 2)
-        scene.call(worker, CLOSE)
-        _wait_until_deleted()
-    compare(scenario, {**CLASSIC, "x-expires": 3000})
+        scene.work(worker, 1)
+        with _policy("expires", 200):
+            time.sleep(0.5)
+            scene.publish()
+            scene.work(worker, 2)
+            scene.call(worker, CLOSE)
+            _wait_until_deleted()
+    compare(scenario, CLASSIC, settings=SOON_IDLE)
 
 
 # --- length limits ---
@@ -175,6 +205,13 @@ def a_prefetch_for_the_channel_is_shared_by_its_consumers():
     compare(scenario, CLASSIC)
 
 
+def a_consumer_without_a_prefetch_gets_every_job():
+    def scenario(scene):
+        scene.publish(260)
+        scene.receive(scene.worker("worker", 0), 260)
+    compare(scenario, CLASSIC)
+
+
 def one_channel_consumes_the_intake_and_another_queue():
     def scenario(scene):
         channel = scene.worker("worker", 5)
@@ -198,6 +235,8 @@ def mistakes_get_the_same_errors():
         twice = scene.worker("twice", 1)
         scene.call(twice, spec.Basic.Cancel("unknown"))
         scene.call(twice, spec.Basic.Consume(queue=QUEUE, consumer_tag="twice"))
+        scene.call(scene.channel("no flow"), spec.Channel.Flow(active=False))
+        scene.call(scene.channel("prefetch in bytes"), spec.Basic.Qos(prefetch_size=1000))
         scene.call(scene.channel("no transaction"), spec.Tx.Commit())
         scene.call(scene.channel("no requeue"), spec.Basic.Recover(requeue=False))
         scene.call(scene.channel("other arguments"), spec.Queue.Declare(queue=QUEUE, durable=True, arguments={
@@ -224,15 +263,18 @@ def an_empty_name_means_the_queue_that_was_declared_last():
 
 def conditional_deletes_see_held_jobs_and_consumers():
     def scenario(scene):
-        worker, _ = _busy_worker(scene)
+        worker, job = _busy_worker(scene)
         scene.publish(2)
         scene.wait_held(2)
         scene.call(scene.channel("if empty"), spec.Queue.Delete(queue=QUEUE, if_empty=True))
         scene.call(scene.channel("if unused"), spec.Queue.Delete(queue=QUEUE, if_unused=True))
         scene.call(scene.observer, spec.Queue.Purge(queue=QUEUE))
         scene.call(worker, spec.Basic.Cancel("busy"))
+        scene.ack(worker, job)
+        if scene.differs("unused queue"):
+            scene.network.wait(lambda: scene.counts(scene.direct)[1] == 0, "Harbinger to cancel its consumers")
         scene.call(scene.observer, spec.Queue.Delete(queue=QUEUE, if_unused=True, if_empty=True))
-    compare(scenario, CLASSIC)
+    compare(scenario, CLASSIC, settings=SOON_IDLE)
 
 
 def the_application_declares_deletes_and_declares_its_queue():
@@ -276,11 +318,14 @@ def an_exclusive_queue_belongs_to_its_connection():
 
 def a_stream_is_read_by_every_consumer():
     def scenario(scene):
+        scene.call(scene.observer, spec.Queue.Declare(queue=QUEUE, durable=True, arguments=scene.arguments))
         scene.publish(3)
+        if scene.daemon is not None:
+            scene.daemon.wait_log("event=queue.stepped_aside")
         for name in "first", "second":
             scene.work(scene.worker(name, 10, arguments={"x-stream-offset": "first"}), 3)
         scene.call(scene.channel("get"), spec.Basic.Get(queue=QUEUE))
-    compare(scenario, {"x-queue-type": "stream"})
+    compare(scenario, {"x-queue-type": "stream"}, declared=False)
 
 
 # --- messages ---
@@ -327,6 +372,77 @@ def a_body_of_sixteen_million_bytes_runs():
         scene.publish(size=16_000_000)
         scene.publish()
         scene.work(worker, 2)
+    compare(scenario, CLASSIC)
+
+
+def rejected_jobs_are_dead_lettered_in_order():
+    def scenario(scene):
+        worker = scene.worker("worker", 5)
+        scene.publish(5)
+        scene.send(worker, spec.Basic.Nack(scene.receive(worker, 5)[-1].fields["delivery_tag"], multiple=True, requeue=False))
+        scene.receive(scene.dead, 5)
+    compare(scenario, CLASSIC)
+    compare(scenario, {**QUORUM, "x-dead-letter-strategy": "at-least-once", "x-overflow": "reject-publish"})
+
+
+def a_quorum_queue_serves_its_priorities():
+    def scenario(scene):
+        for priority in 0, 0, 0, 9, 5, 9, 9, 4, 9:
+            scene.publish(priority=priority)
+        worker = scene.worker("worker", 1)
+        first = scene.receive(worker)[0]
+        scene.wait_held(8)
+        scene.ack(worker, first)
+        scene.work(worker, 8)
+    compare(scenario, QUORUM)
+
+
+# --- the differences that remain are as the docs describe them ---
+
+def rabbitmq_itself_sees_neither_held_jobs_nor_workers():
+    def scenario(scene):
+        _busy_worker(scene)
+        scene.publish(2)
+        scene.wait_held(2)
+        listed = harness.evaluate('lists:member({consumer_tag, <<"busy">>}, lists:append(rabbit_amqqueue:consumers_all(<<"/">>))).')
+        harness.equal(listed, "false" if scene.differs("RabbitMQ's own view") else "true", "whether the worker is listed")
+        purged = scene.direct.call(spec.Queue.Purge(queue=QUEUE)).fields["message_count"]
+        harness.equal(purged, 0 if scene.differs("purge and if-empty") else 2, "jobs purged at RabbitMQ")
+        if scene.differs("RabbitMQ's log"):
+            logs = list(pathlib.Path(os.environ["HARBINGER_TEST_NODE_DIR"]).glob("log/*.log"))
+            harness.wait_until(lambda: any(b"invalid arg 'x-priority'" in log.read_bytes() for log in logs), what="the probe")
+    compare(scenario, CLASSIC)
+
+
+def jobs_that_harbinger_has_returned_are_marked_as_redelivered():
+    def scenario(scene):
+        worker, job = _busy_worker(scene)
+        scene.publish()
+        scene.wait_held(1)
+        scene.call(worker, spec.Basic.Cancel("busy"))
+        scene.ack(worker, job)
+        scene.network.wait(lambda: scene.counts(scene.direct) == (1, 0), "the job to be ready in RabbitMQ")
+        job = scene.take(scene.worker("later", 1))[0]
+        harness.equal(job.fields["redelivered"], scene.differs("`redelivered`"), "the flag")
+        scene.note("count", job.properties.get("headers", {}).get("x-delivery-count", 0))
+    for arguments in CLASSIC, QUORUM:
+        compare(scenario, arguments, settings=SOON_IDLE)
+
+
+def a_quorum_queue_accepts_a_prefetch_for_the_channel_only_at_the_proxy():
+    def scenario(scene):
+        channel = scene.channel("worker")
+        scene.call(channel, spec.Basic.Qos(prefetch_count=2, global_qos=True))
+        answer = channel.call(spec.Basic.Consume(queue=QUEUE))
+        harness.equal(answer.name, "Basic.ConsumeOk" if scene.differs("global prefetch") else "Connection.Close", "the answer")
+    compare(scenario, QUORUM)
+
+
+def an_exclusive_consumer_excludes_only_those_at_its_proxy():
+    def scenario(scene):
+        scene.worker("only", 1, exclusive=True)
+        answer = scene.direct.call(spec.Basic.Consume(queue=QUEUE))
+        harness.equal(answer.name, "Basic.ConsumeOk" if scene.differs("consumers elsewhere") else "Channel.Close", "the answer")
     compare(scenario, CLASSIC)
 
 
