@@ -215,6 +215,8 @@ void chan_leave(struct chan *ch, enum proxy_outcome outcome);
 void session_leave(struct session *s, enum proxy_outcome outcome);
 /* Deliveries that its client keeps and that are not due yet. */
 unsigned chan_not_due(struct chan *ch);
+/* The client has sent basic.recover: its unacked deliveries are put back. */
+void chan_recover(struct chan *ch);
 /* RabbitMQ has taken back all that it had delivered on the channel. */
 void chan_forget_upstream(struct chan *ch);
 /* Settles what may be behind the barrier; sends its next flow if one is due. */

@@ -374,10 +374,8 @@ static int on_reject(struct call *c)
 static int on_recover(struct call *c)
 {
     bool requeue = args_u8(&c->a) != 0;
-    if (requeue && !c->a.cut) {
-        chan_end_returns(c->ch, MONO_NEVER);
-        chan_settle_all(c->ch, PROXY_PUT_BACK);
-    }
+    if (requeue && !c->a.cut)
+        chan_recover(c->ch);
     return FORWARD;
 }
 

@@ -58,6 +58,12 @@ void local_stopping(struct proxy_consumer *c)
     set_local(c, false);
 }
 
+void local_channel_ends(struct chan *ch)
+{
+    for (struct list *node = ch->consumers.next; node != &ch->consumers; node = node->next)
+        set_local(LIST_ENTRY(node, struct proxy_consumer, node), false);
+}
+
 static int send_sync(struct chan *ch, const struct awaited *a)
 {
     int r = chan_await(ch, a);

@@ -28,6 +28,8 @@ int local_get(struct chan *ch, bool no_ack) MUST_CHECK;
 bool local_is_sync(struct text consumer_tag);
 /* Call it before a consumer is stopped. */
 void local_stopping(struct proxy_consumer *c);
+/* Either side has closed the channel, so its consumers no longer count or exclude others. */
+void local_channel_ends(struct chan *ch);
 
 /* Cancels all local consumers, as RabbitMQ does when their queue is deleted. */
 void local_cancel_all(struct proxy_context *w);

@@ -50,6 +50,11 @@ int queue_on_declare_ok(struct call *c)
  * Only RabbitMQ's answer shows that the client had the permission. The channel's later frames wait, and earlier
  * requests of the same kind are counted, so the last answer is the right one. */
 
+static bool will_be_answered(const struct call *c)
+{
+    return !c->a.cut && c->ch->state == CHAN_OPEN && session_state(c->s) == SESSION_OPEN;
+}
+
 /* Makes RabbitMQ answer, even if the client has asked for no answer. */
 static int await_answer(struct call *c, enum queue_request what, char *bits, int nowait)
 {
@@ -92,7 +97,7 @@ int queue_on_purge(struct call *c)
     args_u16(&c->a);
     struct text name = args_short(&c->a);
     char *bits = args_take(&c->a, 1);
-    if (c->a.cut || c->ch->state != CHAN_OPEN)
+    if (!will_be_answered(c))
         return FORWARD;
     if (chan_queue_kind(c->ch, name) == QUEUE_OTHER || c->s->context->service.purge == NULL)
         return let_pass(c, REQUEST_PURGE, (*bits & NOWAIT) != 0);
@@ -152,7 +157,7 @@ int queue_on_delete(struct call *c)
     args_u16(&c->a);
     struct text name = args_short(&c->a);
     char *bits = args_take(&c->a, 1);
-    if (c->a.cut || c->ch->state != CHAN_OPEN)
+    if (!will_be_answered(c))
         return FORWARD;
     if (chan_queue_kind(c->ch, name) != QUEUE_INTAKE)
         return let_pass(c, REQUEST_DELETE, (*bits & NOWAIT) != 0);

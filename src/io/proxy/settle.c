@@ -256,8 +256,7 @@ void chan_settle_all(struct chan *ch, enum proxy_outcome outcome)
 void chan_leave(struct chan *ch, enum proxy_outcome outcome)
 {
     ch->state = CHAN_LEAVING;
-    for (struct list *node = ch->consumers.next; node != &ch->consumers; node = node->next)
-        local_stopping(LIST_ENTRY(node, struct proxy_consumer, node));
+    local_channel_ends(ch);
     chan_settle_all(ch, outcome);
 }
 
@@ -300,11 +299,31 @@ mono_t proxy_context_end_returns(struct proxy_context *w)
     return MONO_NEVER;
 }
 
-void chan_forget_upstream(struct chan *ch)
+/* What a transaction has settled stays until its commit or rollback, as on RabbitMQ. */
+static void take_back(struct chan *ch, enum tag_kind kind)
 {
     struct tag *tag;
-    while ((tag = tags_newest_of(&ch->tags, TAG_UPSTREAM, UINT64_MAX)) != NULL)
-        forget_tag(ch, tag);
+    for (uint64_t to = UINT64_MAX; (tag = tags_newest_of(&ch->tags, kind, to)) != NULL;) {
+        to = tag->client - 1;
+        if (tag->commit != 0)
+            continue;
+        if (kind == TAG_UPSTREAM)
+            forget_tag(ch, tag);
+        else
+            settle_tag(ch, tag, PROXY_PUT_BACK);
+    }
+}
+
+void chan_recover(struct chan *ch)
+{
+    chan_end_returns(ch, MONO_NEVER);
+    take_back(ch, TAG_OURS);
+    take_back(ch, TAG_UPSTREAM);
+}
+
+void chan_forget_upstream(struct chan *ch)
+{
+    take_back(ch, TAG_UPSTREAM);
 }
 
 int chan_barrier_step(struct chan *ch)

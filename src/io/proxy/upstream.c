@@ -86,6 +86,7 @@ static int on_channel_close(struct call *c)
     c->ch->deaf = true;
     if (c->ch->state == CHAN_OPEN)
         c->ch->state = CHAN_EVICTED;
+    local_channel_ends(c->ch);
     queue_abandon_request(c->ch);
     if (code == AMQP_NOT_FOUND)
         note_lost_work_queue(c->ch);
