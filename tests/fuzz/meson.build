@@ -28,6 +28,7 @@ fuzz_targets = {
   'server_version': amqp_dep,
   'snapshot': predict_dep,
   'split': proxy_dep,
+  'standing': declare_dependency(sources: files('../../src/daemon/standing.c'), dependencies: [config_dep, amqp_dep]),
   'trace': trace_dep,
 }
 

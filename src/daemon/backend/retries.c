@@ -7,7 +7,9 @@ enum { DEFAULT_DELIVERY_LIMIT = 20 }; /* of quorum queues, from RabbitMQ 4.0 on 
 struct retry_rules retry_rules_of(const struct conf *c, const struct queue_facts *facts,
                                   struct server_version v)
 {
-    struct retry_rules rules = {.max_attempts = (uint32_t)c->broker.max_attempts,
+    /* A delivery cannot count further, and would never reach a higher limit. */
+    uint64_t attempts = c->broker.max_attempts < UINT16_MAX ? c->broker.max_attempts : UINT16_MAX;
+    struct retry_rules rules = {.max_attempts = (uint32_t)attempts,
                                 .in_order = c->mode == CONF_MODE_SHADOW || facts->single_active};
     bool from_4 = server_version_at_least(v, 4, 0);
     if (rules.max_attempts > 0)

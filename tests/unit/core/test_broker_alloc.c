@@ -2,6 +2,7 @@
  * Every allocation of a whole life of the delivery core fails once: no message is lost, nothing
  * leaks, no invariant breaks, and whoever was refused succeeds by asking again.
  */
+#include "core/broker/owner.h"
 #include "lib/brokers.h"
 #include "lib/failing_malloc.h"
 #include "lib/testmain.h"
@@ -40,8 +41,10 @@ static void submit(struct hb_broker *b, int i, struct outcome *out)
     s.key = k(key);
     s.ttl_ns = ttls[i % 3];
     s.owner = i % 4 == 0 ? out : NULL;
+    uint8_t rank = i < MESSAGES / 2 ? 0 : (uint8_t)(i % 3);
     struct hb_message *owned;
-    for (int tries = 0; hb_broker_submit(b, &s, i, NULL, &owned) != HB_BROKER_OK; tries++) {
+    for (int tries = 0; broker_submit_ranked(b, &s, rank, i, NULL, &owned) != HB_BROKER_OK;
+         tries++) {
         out->refused++;
         look(b, out);
         if (tries > 0) {

@@ -247,6 +247,21 @@ static const struct policy_paper_options sets[] = {
      .pause_when_behind = true},
 };
 
+static struct policy *another_policy(void *ctx)
+{
+    const struct model *w = ctx;
+    return policy_paper_new(&w->o);
+}
+
+/* Ranks take over a policy in full use. It must go on as before. */
+static struct policy *add_ranks(struct policy *p, struct model *w)
+{
+    struct policy_msg urgent = {.rank = 3};
+    p = policy_ranks_new(p, &(struct policy_ranks_options){.make = another_policy, .ctx = w});
+    ck_assert(p != NULL && policy_admit(p, &urgent, (struct hb_key){0}, 0));
+    return p;
+}
+
 /* Each pull, each front and each clock is the model's, and a tick comes when the model's pass does.
  */
 START_TEST(random_operations_equal_the_obvious_model)
@@ -259,6 +274,8 @@ START_TEST(random_operations_equal_the_obvious_model)
     next(w, 0);
     mono_t now = 0;
     for (int i = 0; i < STEPS; i++) {
+        if (i == STEPS / 2)
+            p = add_ranks(p, w);
         step(p, w, &rng, now);
         now += (mono_t)below(&rng, 8);
         if (w->o.aging_threshold > 0 && now >= w->passed_at + w->o.aging_interval) {
