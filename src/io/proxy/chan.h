@@ -131,6 +131,8 @@ struct chan {
     /* evict.c */
     enum chan_refusal refusal;
     const struct proxy_queue *refused_for;
+    bool has_unknown_tag;
+    uint64_t unknown_tag; /* the first one that the client has named */
 
     /* probe.c */
     struct queue_use *probed;
@@ -216,6 +218,8 @@ void chan_leave(struct chan *ch, enum proxy_outcome outcome);
 void session_leave(struct session *s, enum proxy_outcome outcome);
 /* Deliveries that its client keeps and that are not due yet. */
 unsigned chan_not_due(struct chan *ch);
+/* The client has sent basic.recover: its unacked deliveries are put back. */
+void chan_recover(struct chan *ch);
 /* RabbitMQ has taken back all that it had delivered on the channel. */
 void chan_forget_upstream(struct chan *ch);
 /* Settles what may be behind the barrier; sends its next flow if one is due. */
@@ -231,6 +235,8 @@ int chan_refuse(struct chan *ch, const struct proxy_queue *q, enum chan_refusal 
 int chan_tell_refusal(struct chan *ch) MUST_CHECK;
 /* `least` is the shortest ack timeout of any queue. */
 void chan_enforce_timeout(struct chan *ch, mono_t least);
+/* Puts the client's own tag into RabbitMQ's complaint about NO_TAG. FORWARD if `close` is another one. */
+int chan_tell_unknown_tag(struct chan *ch, struct args *close) MUST_CHECK;
 
 /* ---- handlers (client.c, upstream.c) ---- */
 

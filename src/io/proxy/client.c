@@ -304,6 +304,9 @@ static int forward_tag(char *at, uint64_t tag)
 static int unknown_tag(struct call *c, char *at)
 {
     c->s->context->stats.unknown_tags++;
+    if (!c->ch->has_unknown_tag)
+        c->ch->unknown_tag = wire_get64(at);
+    c->ch->has_unknown_tag = true;
     return forward_tag(at, NO_TAG);
 }
 
@@ -385,10 +388,8 @@ static int on_reject(struct call *c)
 static int on_recover(struct call *c)
 {
     bool requeue = args_u8(&c->a) != 0;
-    if (requeue && !c->a.cut) {
-        chan_end_returns(c->ch, MONO_NEVER);
-        chan_settle_all(c->ch, PROXY_PUT_BACK);
-    }
+    if (requeue && !c->a.cut)
+        chan_recover(c->ch);
     return FORWARD;
 }
 

@@ -57,6 +57,11 @@ int queue_on_declare_ok(struct call *c)
  * Only RabbitMQ's answer shows that the client had the permission. The channel's later frames wait, and earlier
  * requests of the same kind are counted, so the last answer is the right one. */
 
+static bool will_be_answered(const struct call *c)
+{
+    return !c->a.cut && c->ch->state == CHAN_OPEN && session_state(c->s) == SESSION_OPEN;
+}
+
 /* Makes RabbitMQ answer, even if the client has asked for no answer. */
 static int await_answer(struct call *c, struct proxy_queue *q, enum queue_request what, char *bits, int nowait)
 {
@@ -100,7 +105,7 @@ int queue_on_purge(struct call *c)
     args_u16(&c->a);
     struct text name = args_short(&c->a);
     char *bits = args_take(&c->a, 1);
-    if (c->a.cut || c->ch->state != CHAN_OPEN)
+    if (!will_be_answered(c))
         return FORWARD;
     struct named_queue named;
     if (chan_find_queue(c->ch, name, false, &named) < 0)
@@ -161,7 +166,7 @@ int queue_on_delete(struct call *c)
     args_u16(&c->a);
     struct text name = args_short(&c->a);
     char *bits = args_take(&c->a, 1);
-    if (c->a.cut || c->ch->state != CHAN_OPEN)
+    if (!will_be_answered(c))
         return FORWARD;
     struct named_queue named;
     if (chan_find_queue(c->ch, name, false, &named) < 0)
