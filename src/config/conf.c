@@ -40,12 +40,18 @@ int conf_fail_memory(struct conf_errors *errors)
     return conf_errors_add(errors, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
 }
 
-void conf_fini(struct conf *c)
+void conf_values_fini(struct conf *c)
 {
     size_t n;
     const struct conf_option *rows = conf_table(&n);
     for (size_t i = 0; i < n; i++)
         conf_value_fini(&rows[i], c);
+}
+
+void conf_fini(struct conf *c)
+{
+    conf_values_fini(c);
+    conf_entries_fini(&c->queues);
     free(c->name);
     *c = (struct conf){0};
 }
@@ -121,6 +127,8 @@ static int complete(const struct conf_from *from, struct conf *c, int r, struct 
         int one = conf_set(c, from->sets[i], errors);
         sets = sets < 0 ? sets : one;
     }
+    conf_apply_list_defaults(c);
+    conf_resolve_vhosts(c);
     if (r == 0 || (r == ERR_CONFIG && !c->cut)) {
         int agree = conf_check(c, errors);
         int rules = from->check != NULL ? from->check(c, errors) : 0;
@@ -176,10 +184,21 @@ static void swap_reloadable(struct conf *a, struct conf *b)
         a->place[i] = b->place[i];
         b->place[i] = place;
     }
+    struct conf_entries list = a->queues;
+    a->queues = b->queues;
+    b->queues = list;
+    /* amqp.uri stays where it is, and an entry without a vhost follows it. */
+    conf_resolve_vhosts(a);
+    conf_resolve_vhosts(b);
 }
 
 int conf_reload(struct conf *running, struct conf *fresh, struct conf_errors *errors)
 {
+    if (running->queues.present != fresh->queues.present)
+        return conf_errors_add(errors, ERR_CONFIG,
+                               "%s: queues: changing between intake.queue and a list of queues "
+                               "needs a restart",
+                               fresh->name);
     swap_reloadable(running, fresh);
     int r = conf_check(running, errors);
     if (r < 0)

@@ -28,7 +28,7 @@
     10 /* RabbitMQ pays for each priority: docs/amqp.md, "What RabbitMQ does", 3 */
 #define CONF_MAX_SOURCES 8
 #define CONF_MAX_OPTIONS 160
-#define CONF_MAX_QUEUES 2000
+#define CONF_MAX_QUEUES  2000
 #define CONF_MAX_LABELS  10000
 #define CONF_MAX_WINDOW  200000u /* messages held on all channels of the intake */
 #define CONF_MAX_BYTES   (1u << 20)
@@ -110,19 +110,26 @@ struct conf_place {
     enum conf_by by;
     unsigned line, column; /* in the file */
     bool wrong;            /* what was written was refused, so the value is not what is meant */
+    bool in_entry;         /* an entry of `queues:` sets it */
 };
 
 /* One entry of `queues:`. */
 struct conf_entry {
     char *name;  /* NULL if the entry has `match` */
     char *match; /* a glob, or NULL */
-    char *vhost; /* with `name`, that of amqp.uri by default; with `match`, a glob that is "*" by default */
+    char *
+        vhost; /* with `name`, that of amqp.uri by default; with `match`, a glob that is "*" by default */
+    bool has_vhost; /* the file gives `vhost`; otherwise the text is borrowed */
+    unsigned line, column;
+    struct conf *overrides; /* not whole: it has only the options whose place is `in_entry` */
 };
 
 struct conf_entries {
     struct conf_entry *v;
     size_t n;
     bool present; /* the file has `queues:`, although the list may be empty */
+    unsigned line, column;
+    char *default_vhost; /* that of amqp.uri, for the entries to point to */
 };
 
 struct conf {
@@ -294,9 +301,8 @@ struct conf {
     } shutdown;
 
     struct conf_entries queues;
-    /* These two are set by conf_for_queue. */
-    char vhost[256];
-    bool is_listed; /* the queue comes from `queues:` */
+    char vhost[256]; /* of the first address in amqp.uri */
+    bool is_listed;  /* conf_for_queue made this configuration from an entry of `queues:` */
 
     struct {
         uint64_t limit; /* of the jobs that all queues of the list hold together */
@@ -385,7 +391,8 @@ size_t conf_diff(const struct conf *a, const struct conf *b,
 
 /* Moves the reloadable options of `fresh` into `running`; the others of `running` stay. ERR_CONFIG
  * when the mix does not agree (a static level beyond the running `levels`): then both are
- * unchanged. */
+ * unchanged. The two lists of queues change places, so the old entries live until conf_fini(fresh).
+ * A change from a file with `queues:` to one without, or back, is refused. */
 int conf_reload(struct conf *running, struct conf *fresh, struct conf_errors *errors) MUST_CHECK;
 
 /* The whole file with comments, passwords in URIs replaced; it reads back (passwords apart) as the

@@ -3,6 +3,7 @@
 #include "config/conf_internal.h"
 
 #include "base/err.h"
+#include "config/queues.h"
 #include "io/net/hostport.h"
 
 #include <harbinger/broker.h>
@@ -11,14 +12,14 @@
 #include <stdio.h>
 #include <string.h>
 
-static const struct conf_place *place_of(const struct conf *c, const char *key)
+const struct conf_place *conf_place_of(const struct conf *c, const char *key)
 {
     return &c->place[conf_table_find(key, strlen(key))];
 }
 
 int conf_refuse(const struct conf *c, const char *key, const char *text, struct conf_errors *errors)
 {
-    const struct conf_place *at = place_of(c, key);
+    const struct conf_place *at = conf_place_of(c, key);
     char variable[CONF_VARIABLE_BYTES];
     conf_variable(key, variable);
     switch (at->by) {
@@ -39,14 +40,15 @@ void conf_mark_wrong(struct conf *c, const char *key)
         c->place[row].wrong = true;
 }
 
-/* The place is the first of the two keys that is not a default. Where the value of one was refused
+/* The place is the first of the two keys that an entry sets, or else that is not a default. Where the value of one was refused
  * there is an error already, and this one may come of it. */
 static void disagree(const struct conf *c, struct conf_errors *errors, const char *key,
                      const char *other, const char *text)
 {
-    const struct conf_place *at = place_of(c, key);
-    if (!at->wrong && !place_of(c, other)->wrong)
-        (void)conf_refuse(c, at->by == CONF_BY_DEFAULT ? other : key, text, errors);
+    const struct conf_place *at = conf_place_of(c, key), *other_at = conf_place_of(c, other);
+    bool blames_other = at->by == CONF_BY_DEFAULT || (other_at->in_entry && !at->in_entry);
+    if (!at->wrong && !other_at->wrong)
+        (void)conf_refuse(c, blames_other ? other : key, text, errors);
 }
 
 static bool check_levels(const struct conf *c, struct conf_errors *errors)
@@ -134,6 +136,12 @@ static bool check_broker(const struct conf *c, struct conf_errors *errors)
     return false;
 }
 
+/* The option that has made a queue order by keys: an entry may have set either. */
+static const char *cause_of_order(const struct conf *c)
+{
+    return conf_place_of(c, "backend")->in_entry ? "backend" : "policy";
+}
+
 /* By keys nobody looks at a level, whoever set it; and the budget counts with estimates. */
 static bool check_levels_by_hand(const struct conf *c, struct conf_errors *errors)
 {
@@ -142,14 +150,14 @@ static bool check_levels_by_hand(const struct conf *c, struct conf_errors *error
         c->broker.order == CONF_ORDER_FIFO)
         return true;
     if (c->mode == CONF_MODE_STATIC) {
-        disagree(c, errors, "mode", "policy",
+        disagree(c, errors, "mode", cause_of_order(c),
                  "mode: static gives no estimates, which policy: sept counts with; set "
                  "policy: paper, or mode: shadow or predictive");
         fine = false;
     }
     if (c->broker.order == CONF_ORDER_AUTO && c->work.respect_priority != CONF_RESPECT_NEVER &&
         c->work.respect_priority != CONF_RESPECT_AUTO) {
-        disagree(c, errors, "work.respect_priority", "policy",
+        disagree(c, errors, "work.respect_priority", cause_of_order(c),
                  "work.respect_priority: priorities set levels, which policy sept looks at only "
                  "with broker.order: levels");
         fine = false;
@@ -196,6 +204,9 @@ static bool check_sept(const struct conf *c, const struct conf *presets, struct 
         char text[160];
         if (!is_of_the_paper(changes[i].key))
             continue;
+        /* A listed queue may inherit a value that is meant for the other queues. */
+        if (c->is_listed && !conf_place_of(c, changes[i].key)->in_entry)
+            continue;
         snprintf(text, sizeof text,
                  "%s: has no meaning with policy: sept; set policy: paper, or remove it",
                  changes[i].key);
@@ -221,7 +232,8 @@ static bool check_proxy(const struct conf *c, struct conf_errors *errors)
 {
     struct hostport at;
     bool fine = true;
-    if (c->proxy.listen[0] != '\0' && c->backend != CONF_BACKEND_HARBINGER) {
+    if (c->proxy.listen[0] != '\0' && !c->is_listed &&
+        !conf_uses_backend(c, CONF_BACKEND_HARBINGER)) {
         disagree(c, errors, "proxy.listen", "backend",
                  "proxy.listen: needs backend: harbinger; with the other one workers connect to "
                  "RabbitMQ itself");
@@ -313,24 +325,31 @@ static bool check_window(const struct conf *c, struct conf_errors *errors)
     return false;
 }
 
+bool conf_queue_options_agree(const struct conf *c, const struct conf *presets,
+                              struct conf_errors *errors)
+{
+    bool levels = check_levels(c, errors);
+    bool durations = check_durations(c, errors);
+    bool window = check_window(c, errors);
+    bool broker = check_broker(c, errors);
+    bool predictor = check_predictor(c, errors);
+    bool sept = check_sept(c, presets, errors);
+    return levels && durations && window && broker && predictor && sept;
+}
+
 int conf_check(const struct conf *c, struct conf_errors *errors)
 {
     struct conf presets;
     if (conf_init_defaults(&presets) < 0)
         return conf_fail_memory(errors);
-    bool levels = check_levels(c, errors);
-    bool durations = check_durations(c, errors);
+    bool options = conf_queue_options_agree(c, &presets, errors);
     bool queues = check_queues(c, errors);
-    bool window = check_window(c, errors);
-    bool broker = check_broker(c, errors);
     bool rpc = check_rpc(c, errors);
     bool proxy = check_proxy(c, errors);
     bool tls = check_tls(c, errors);
-    bool predictor = check_predictor(c, errors);
-    bool sept = check_sept(c, &presets, errors);
+    int list = conf_has_queues(c) ? conf_check_list(c, &presets, options && queues, errors) : 0;
     conf_fini(&presets);
-    return tls && sept && levels && durations && queues && window && broker && rpc && proxy &&
-                   predictor
-               ? 0
-               : ERR_CONFIG;
+    if (list < 0)
+        return list;
+    return options && queues && rpc && proxy && tls ? 0 : ERR_CONFIG;
 }

@@ -114,6 +114,8 @@ static int man_option(const struct conf_option *o, const struct conf *defaults, 
         r = man_words(value.p, out);
     if (r == 0 && o->reloadable)
         r = buf_printf(out, ".Pp\nReloadable.\n");
+    if (r == 0 && conf_table_scope(o) == CONF_SCOPE_QUEUE)
+        r = buf_printf(out, "%sCan be set per queue.\n", o->reloadable ? "" : ".Pp\n");
     buf_fini(&value);
     return r;
 }

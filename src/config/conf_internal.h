@@ -66,6 +66,40 @@ bool conf_value_equal(const struct conf_option *o, const struct conf *a, const s
 void conf_value_swap(const struct conf_option *o, struct conf *a, struct conf *b);
 void conf_value_fini(const struct conf_option *o, struct conf *c);
 
+/* Frees the values of all options, and nothing else. */
+void conf_values_fini(struct conf *c);
+
+/* Overwrites the value in `to` with that of `from`, which keeps owning it. */
+void conf_value_borrow(const struct conf_option *o, struct conf *to, const struct conf *from);
+
+/* Copies the value into `to`, where it must be zero. After ERR_NOMEM, conf_value_fini frees what was copied. */
+int conf_value_copy(const struct conf_option *o, struct conf *to,
+                    const struct conf *from) MUST_CHECK;
+
+/* NULL, or what is wrong with the text for this syntax. */
+const char *conf_syntax_problem(enum conf_syntax syntax, const struct conf_scalar *s);
+
+/* Where an option was set. `key` must be in the table. */
+const struct conf_place *conf_place_of(const struct conf *c, const char *key);
+
+void conf_entry_fini(struct conf_entry *e);
+void conf_entries_fini(struct conf_entries *list);
+
+/* Sets c->vhost from amqp.uri, and the vhost of each entry that gives none. */
+void conf_resolve_vhosts(struct conf *c);
+
+/* Some options have another default in a file with `queues:`. */
+void conf_apply_list_defaults(struct conf *c);
+
+/* The rules of conf_check that an entry's overrides can break, apart from those about names. */
+bool conf_queue_options_agree(const struct conf *c, const struct conf *presets,
+                              struct conf_errors *errors);
+
+/* The part of conf_check that concerns `queues:`. Unless the top level agrees with itself, the rules that
+ * would repeat its errors for every entry are skipped. */
+int conf_check_list(const struct conf *c, const struct conf *presets, bool top_level_agrees,
+                    struct conf_errors *errors) MUST_CHECK;
+
 /* NULL, or what is wrong with it as a text: not UTF-8, or a control character. */
 const char *conf_text_problem(const char *p, size_t n);
 

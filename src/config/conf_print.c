@@ -125,8 +125,8 @@ static int print_help(const struct conf_option *o, int indent, struct buf *out)
     char text[768], range[192];
     conf_table_range(o, range, sizeof range);
     const char *open = range[0] != '\0' ? " (" : "", *close = range[0] != '\0' ? ")" : "";
-    snprintf(text, sizeof text, "%s%s%s%s%s", o->help, open, range, close,
-             o->reloadable ? " (R)" : "");
+    snprintf(text, sizeof text, "%s%s%s%s%s%s", o->help, open, range, close,
+             o->reloadable ? " (R)" : "", conf_table_scope(o) == CONF_SCOPE_QUEUE ? " (Q)" : "");
     return print_comment(text, indent, out);
 }
 
@@ -148,18 +148,18 @@ static int print_origin(const struct conf_option *o, const struct conf *c, struc
 }
 
 static int print_labels(const struct conf_option *o, const struct conf *c, enum style style,
-                        struct buf *out)
+                        int indent, struct buf *out)
 {
     const struct conf_labels *l = conf_field(o, c);
-    int r = buf_printf(out, "%s:", o->key);
+    int r = buf_printf(out, "%*s%s:", indent, "", o->key);
     if (r == 0 && style == WITH_ORIGINS)
         r = print_origin(o, c, out);
     if (r == 0)
         r = buf_append(out, "\n", 1);
-    if (r == 0 && l->n == 0 && style != WITH_ORIGINS)
+    if (r == 0 && l->n == 0 && style == WITH_HELP)
         r = buf_printf(out, "  # %s\n", o->example);
     for (size_t i = 0; r == 0 && i < l->n; i++) {
-        r = buf_append(out, "  ", 2);
+        r = buf_printf(out, "%*s", indent + 2, "");
         if (r == 0)
             r = conf_text_print(l->v[i].label, out);
         if (r == 0)
@@ -169,12 +169,13 @@ static int print_labels(const struct conf_option *o, const struct conf *c, enum 
 }
 
 static int print_line(const struct conf_option *o, const struct conf *c, enum style style,
-                      struct buf *out)
+                      int indent, struct buf *out)
 {
     const char *dot = strchr(o->key, '.');
     if (o->type == CONF_T_LABELS)
-        return print_labels(o, c, style, out);
-    int r = buf_printf(out, "%s%s: ", dot != NULL ? "  " : "", dot != NULL ? dot + 1 : o->key);
+        return print_labels(o, c, style, indent, out);
+    int r = buf_printf(out, "%*s%s: ", indent + (dot != NULL ? 2 : 0), "",
+                       dot != NULL ? dot + 1 : o->key);
     if (r == 0)
         r = conf_value_print(o, c, true, out);
     if (r == 0 && style == WITH_ORIGINS)
@@ -184,7 +185,7 @@ static int print_line(const struct conf_option *o, const struct conf *c, enum st
 
 /* The section's heading when the option is the first one in it. */
 static int print_section(const struct conf_option *o, const struct conf_option *before, bool help,
-                         struct buf *out)
+                         int indent, struct buf *out)
 {
     size_t n = strcspn(o->key, ".");
     bool same = before != NULL && strncmp(before->key, o->key, n + 1) == 0;
@@ -195,7 +196,67 @@ static int print_section(const struct conf_option *o, const struct conf_option *
     int r = help ? buf_append(out, "\n", 1) : 0;
     if (r == 0 && help)
         r = print_comment(conf_table_section_help(conf_table_section(o->key, n)), 0, out);
-    return r < 0 ? r : buf_printf(out, "%.*s:\n", (int)n, o->key);
+    return r < 0 ? r : buf_printf(out, "%*s%.*s:\n", indent, "", (int)n, o->key);
+}
+
+#define ENTRY_INDENT 4
+
+static int print_overrides(const struct conf *c, const struct conf_entry *e, enum style style,
+                           struct buf *out)
+{
+    size_t n;
+    const struct conf_option *rows = conf_table(&n), *before = NULL;
+    struct conf named = *e->overrides; /* borrowed */
+    named.name = c->name;
+    int r = 0;
+    for (size_t i = 0; r == 0 && i < n; i++) {
+        if (!named.place[i].in_entry)
+            continue;
+        r = print_section(&rows[i], before, false, ENTRY_INDENT, out);
+        if (r == 0)
+            r = print_line(&rows[i], &named, style == WITH_ORIGINS ? style : MINIMAL, ENTRY_INDENT,
+                           out);
+        before = &rows[i];
+    }
+    return r;
+}
+
+static int print_entry(const struct conf *c, const struct conf_entry *e, enum style style,
+                       struct buf *out)
+{
+    int r = buf_printf(out, "  - %s: ", e->name != NULL ? "name" : "match");
+    r = r < 0 ? r : conf_text_print(e->name != NULL ? e->name : e->match, out);
+    if (r == 0 && style == WITH_ORIGINS)
+        r = buf_printf(out, " # %s:%u", c->name, e->line);
+    if (r == 0 && e->has_vhost) {
+        r = buf_printf(out, "\n%*svhost: ", ENTRY_INDENT, "");
+        r = r < 0 ? r : conf_text_print(e->vhost, out);
+    }
+    r = r < 0 ? r : buf_append(out, "\n", 1);
+    return r < 0 ? r : print_overrides(c, e, style, out);
+}
+
+static int print_queues(const struct conf *c, enum style style, struct buf *out)
+{
+    static const char example[] = "# queues:\n"
+                                  "#   - name: orders\n"
+                                  "#   - name: media\n"
+                                  "#     vhost: shop\n"
+                                  "#     mode: shadow\n"
+                                  "#   - match: \"reports.*\"\n";
+    const struct conf_entries *list = &c->queues;
+    int r = 0;
+    if (style == WITH_HELP) {
+        r = buf_append(out, "\n", 1);
+        r = r < 0 ? r : print_comment(CONF_QUEUES_HELP " (R)", 0, out);
+    }
+    if (r == 0 && list->present)
+        r = buf_printf(out, "queues:%s\n", list->n == 0 ? " []" : "");
+    else if (r == 0 && style == WITH_HELP)
+        r = buf_printf(out, "%s", example);
+    for (size_t i = 0; r == 0 && i < list->n; i++)
+        r = print_entry(c, &list->v[i], style, out);
+    return r;
 }
 
 static int print_options(const struct conf *c, enum style style, struct buf *out)
@@ -205,25 +266,28 @@ static int print_options(const struct conf *c, enum style style, struct buf *out
     int r = 0;
     for (size_t i = 0; r == 0 && i < n; i++) {
         const struct conf_option *o = &rows[i];
-        if (style == MINIMAL && !o->minimal)
+        if ((style == MINIMAL && !o->minimal) ||
+            (c->queues.present && strcmp(o->key, "intake.queue") == 0))
             continue;
-        r = print_section(o, before, style == WITH_HELP, out);
+        r = print_section(o, before, style == WITH_HELP, 0, out);
         if (r == 0 && style == WITH_HELP)
             r = print_help(o, strchr(o->key, '.') != NULL ? 2 : 0, out);
         if (r == 0)
-            r = print_line(o, c, style, out);
+            r = print_line(o, c, style, 0, out);
         before = o;
     }
-    return r;
+    return r < 0 || style == MINIMAL ? r : print_queues(c, style, out);
 }
 
 int conf_print(const struct conf *c, struct buf *out)
 {
-    static const char head[] = "Configuration of harbingerd. Durations and sizes need a unit "
-                               "(250ms, 16MiB); a boolean is true or false. "
-                               "What is left out has its default. (R): SIGHUP takes over a change; "
-                               "other changes need a restart. Variables of the environment go over "
-                               "the file: HARBINGER_INTAKE_WINDOW=100.";
+    static const char head[] =
+        "Configuration of harbingerd. Durations and sizes need a unit "
+        "(250ms, 16MiB); a boolean is true or false. "
+        "What is left out has its default. (R): SIGHUP takes over a change; "
+        "other changes need a restart. (Q): an entry of queues can override the "
+        "option. Variables of the environment go over "
+        "the file: HARBINGER_INTAKE_WINDOW=100.";
     int r = print_comment(head, 0, out);
     return r < 0 ? r : print_options(c, WITH_HELP, out);
 }

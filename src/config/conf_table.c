@@ -29,25 +29,26 @@ static const char *const format_names[] = {"text", "json", NULL};
 #define ROW(k, t, member, def) .key = (k), .type = CONF_T_##t, .offset = offsetof(struct conf, member), .preset = (def)
 #define RANGE(lo, hi)          .min = (lo), .max = (hi)
 #define R                      .reloadable = true
+#define SCOPE(s)               .scope = CONF_SCOPE_##s
 #define MINIMAL                .minimal = true
 #define HELP(text)             .help = (text)
 
 static const struct conf_option rows[] = {
     {ROW("instance", TEXT, instance, ""), .syntax = CONF_S_INSTANCE, .example = "sidecar-1",
      HELP("Name of this replica in message ids, connection names and the log; \"\" = the host name.")},
-    {ROW("backend", ENUM, backend, "rabbitmq"), .names = backend_names,
+    {ROW("backend", ENUM, backend, "rabbitmq"), .names = backend_names, SCOPE(QUEUE),
      HELP("Who orders the messages: rabbitmq = a priority queue, the level becomes the priority; harbinger = the "
           "broker inside, which holds the intake's deliveries until a worker has handled them.")},
-    {ROW("mode", ENUM, mode, "predictive"), .names = mode_names, R,
+    {ROW("mode", ENUM, mode, "predictive"), .names = mode_names, R, SCOPE(QUEUE),
      HELP("How a message gets its level: static = from the table below, shadow = the same for all while predictions "
           "are only recorded, predictive = from the prediction.")},
-    {ROW("policy", ENUM, policy, "sept"), .names = policy_names,
+    {ROW("policy", ENUM, policy, "sept"), .names = policy_names, SCOPE(QUEUE),
      HELP("What decides about levels and order: sept = the shortest expected work first, as far as a budget allows for each "
           "message that is overtaken (docs/sept.md); paper = quantiles of the durations, aging, weights, and levels by hand "
           "with the harbinger backend.")},
-    {ROW("levels", UNSIGNED, levels, "3"), RANGE("1", "10"),
+    {ROW("levels", UNSIGNED, levels, "3"), RANGE("1", "10"), SCOPE(QUEUE),
      HELP("Number of cost levels. Each one costs RabbitMQ throughput; 1 = no priorities.")},
-    {ROW("default_level", LEVEL, default_level, "auto"), RANGE("0", "9"),
+    {ROW("default_level", LEVEL, default_level, "auto"), RANGE("0", "9"), SCOPE(QUEUE),
      HELP("Level (0 = shortest work) of messages without a prediction; auto = the middle one.")},
 
     {ROW("amqp.uri", TEXTS, amqp.uri, "amqp://guest:guest@127.0.0.1:5672/%2f"), .syntax = CONF_S_URI, MINIMAL,
@@ -82,9 +83,9 @@ static const struct conf_option rows[] = {
     {ROW("amqp.topology", ENUM, amqp.topology, "declare"), .names = topology_names,
      HELP("Create the queues and exchanges that are missing, only check them, or do neither.")},
 
-    {ROW("intake.queue", TEXT, intake.queue, "harbinger.intake"), .syntax = CONF_S_NAME, MINIMAL,
-     HELP("Queue that producers publish to.")},
-    {ROW("intake.create", BOOL, intake.create, "true"), MINIMAL,
+    {ROW("intake.queue", TEXT, intake.queue, "harbinger.intake"), .syntax = CONF_S_NAME, MINIMAL, SCOPE(DAEMON),
+     HELP("Queue that producers publish to. To serve several queues, list them under queues instead.")},
+    {ROW("intake.create", BOOL, intake.create, "true"), MINIMAL, SCOPE(DAEMON),
      HELP("Whether Harbinger creates a missing intake. With false it waits until the application has declared the queue, "
           "so that the application's own arguments apply.")},
     {ROW("intake.channels", UNSIGNED, intake.channels, "0"), RANGE("0", "32"),
@@ -212,14 +213,14 @@ static const struct conf_option rows[] = {
      HELP("Whether the connections to it use TLS, with amqp.ca_file, server_name and verify, and without a certificate "
           "of their own; those to amqp.uri do where it says amqps.")},
     {ROW("proxy.max_connections", UNSIGNED, proxy.max_connections, "1024"), RANGE("1", "65535"),
-     HELP("Workers' connections at a time; each is one to RabbitMQ too.")},
+     HELP("Workers' connections at a time; each is one to RabbitMQ too. With a list of queues the default is 4096.")},
     {ROW("proxy.max_connection_bytes", SIZE, proxy.max_connection_bytes, "1MiB"), RANGE("64KiB", "4GiB"),
      HELP("Bytes held for one connection, each way; one message may pass it.")},
     {ROW("proxy.max_window", UNSIGNED, proxy.max_window, "0"), RANGE("0", "65535"),
      HELP("A fixed limit on the jobs that a consumer has at a time, whatever its prefetch. It turns inference off, and "
           "durations are right only if it equals the number of jobs that the consumer runs at once. With 0, Harbinger "
           "infers that number for each consumer.")},
-    {ROW("proxy.narrow_windows", BOOL, proxy.narrow_windows, "true"), R,
+    {ROW("proxy.narrow_windows", BOOL, proxy.narrow_windows, "true"), R, SCOPE(QUEUE),
      HELP("Deliver only the jobs that a consumer can start, so that short jobs can overtake the others. With false, each "
           "consumer gets its whole prefetch, and durations are still inferred.")},
     {ROW("proxy.celery_acks_late", BOOL, proxy.celery_acks_late, "false"),
@@ -227,9 +228,10 @@ static const struct conf_option rows[] = {
           "itself when a worker runs several tasks at once.")},
     {ROW("proxy.barrier", BOOL, proxy.barrier, "true"),
      HELP("Acks wait until what their channel has published before has reached RabbitMQ, as on RabbitMQ alone.")},
-    {ROW("proxy.serve_work_queue", BOOL, proxy.serve_work_queue, "true"),
+    {ROW("proxy.serve_work_queue", BOOL, proxy.serve_work_queue, "true"), SCOPE(QUEUE),
      HELP("Whether workers that consume work.queue by name get the intake's jobs too. Read permission on work.queue is "
-          "then enough to get them. With false, Harbinger does not use or create that queue.")},
+          "then enough to get them. With false, Harbinger does not use or create that queue. With a list of queues "
+          "the default is false.")},
     {ROW("proxy.allow_guest", BOOL, proxy.allow_guest, "false"),
      HELP("Whether user guest may come from other machines, which RabbitMQ itself refuses. So may AMQP 1.0 then: there "
           "the proxy does not see who logs in.")},
@@ -245,9 +247,9 @@ static const struct conf_option rows[] = {
     {ROW("reports.max_duration", DURATION, reports.max_duration, "11d"), RANGE("1ms", "365d"), R,
      HELP("Longer reported durations are refused.")},
     {ROW("reports.remembered_ids", U64, reports.remembered_ids, "1000000"), RANGE("0", "100000000"),
-     HELP("Ids remembered so that a job is learned once.")},
+     HELP("Ids remembered so that a job is learned once. With a list of queues the default is 20000.")},
 
-    {ROW("celery.event_exchange", TEXT, celery.event_exchange, "celeryev"), .syntax = CONF_S_NAME_OR_EMPTY,
+    {ROW("celery.event_exchange", TEXT, celery.event_exchange, "celeryev"), .syntax = CONF_S_NAME_OR_EMPTY, SCOPE(QUEUE),
      HELP("Celery's setting event_exchange. With the rabbitmq backend and amqp.topology: declare, Harbinger learns "
           "durations from the task events on this exchange; \"\" = off. The proxy recognizes events on any exchange.")},
     {ROW("celery.enable_events", BOOL, celery.enable_events, "false"),
@@ -264,7 +266,7 @@ static const struct conf_option rows[] = {
     {ROW("key.size", SOURCE, key.size, "none"), .sources = SIZES, R, .example = "body",
      HELP("Add a size class (a power of two) to the key: of the body's length, or of a number in another source.")},
 
-    {ROW("static", LABELS, static_levels, ""), RANGE("0", "9"), R, .example = "reserve_inventory: 0",
+    {ROW("static", LABELS, static_levels, ""), RANGE("0", "9"), R, .example = "reserve_inventory: 0", SCOPE(QUEUE),
      HELP("Levels by hand, LABEL: LEVEL, for mode static; other labels get default_level.")},
 
     {ROW("predictor.summary", ENUM, predictor.summary, "median"), .names = summary_names,
@@ -314,6 +316,9 @@ static const struct conf_option rows[] = {
     {ROW("journal.path", TEXT, journal.path, ""), .example = "/var/lib/harbinger/journal.tsv",
      HELP("File that is told each decision and each lesson, for harbinger replay; SIGHUP opens it again; \"\" = off.")},
 
+    {ROW("memory.limit", SIZE, memory.limit, "256MiB"), RANGE("1MiB", "1024GiB"), R,
+     HELP("Bytes of jobs that all queues listed under queues hold together. It has no effect without that list.")},
+
     {ROW("http.listen", TEXT, http.listen, "127.0.0.1:9690"), .syntax = CONF_S_LISTEN,
      HELP("Address of /metrics, /status, /keys, /why, /livez and /readyz; port 0 = any free one, logged; \"\" = off.")},
 
@@ -338,30 +343,33 @@ static const struct conf_option rows[] = {
 };
 
 static const struct {
-    const char *name, *help;
+    const char *name;
+    enum conf_scope scope;
+    const char *help;
 } sections[] = {
-    {"amqp", "The connection to RabbitMQ."},
-    {"intake", "Where messages come from."},
-    {"work", "Where messages go."},
-    {"sept", "Policy sept: how far messages may be overtaken."},
-    {"broker", "The harbinger backend's order of service, attempts and bounds. Aging and weights belong to policy paper."},
-    {"rpc", "The harbinger backend's gRPC workers, and its clients, whose messages are in memory alone."},
-    {"proxy", "The harbinger backend's AMQP workers: on the work queue, and on the intake, they get what it holds; all "
+    {"amqp", CONF_SCOPE_VHOST, "The connection to RabbitMQ."},
+    {"intake", CONF_SCOPE_QUEUE, "Where messages come from."},
+    {"work", CONF_SCOPE_QUEUE, "Where messages go."},
+    {"sept", CONF_SCOPE_QUEUE, "Policy sept: how far messages may be overtaken."},
+    {"broker", CONF_SCOPE_QUEUE, "The harbinger backend's order of service, attempts and bounds. Aging and weights belong to policy paper."},
+    {"rpc", CONF_SCOPE_DAEMON, "The harbinger backend's gRPC workers, and its clients, whose messages are in memory alone."},
+    {"proxy", CONF_SCOPE_DAEMON, "The harbinger backend's AMQP workers: on the work queue, and on the intake, they get what it holds; all "
               "else is RabbitMQ's."},
-    {"parked", "Where messages go that nobody can take."},
-    {"reports", "What workers say about finished jobs."},
-    {"celery", "How Harbinger gets durations from Celery's task events (docs/celery.md)."},
-    {"key", "What makes two messages the same kind of job. The sources user_id, app_id and type are AMQP properties. "
+    {"parked", CONF_SCOPE_QUEUE, "Where messages go that nobody can take."},
+    {"reports", CONF_SCOPE_QUEUE, "What workers say about finished jobs."},
+    {"celery", CONF_SCOPE_VHOST, "How Harbinger gets durations from Celery's task events (docs/celery.md)."},
+    {"key", CONF_SCOPE_QUEUE, "What makes two messages the same kind of job. The sources user_id, app_id and type are AMQP properties. "
             "routing_key has its ids replaced by *. json:FIELD is a member of a JSON body, or a path such as json:job.name."},
-    {"predictor", "How durations are learned and become levels. Of these, policy sept has decay, idle_eviction, "
+    {"predictor", CONF_SCOPE_QUEUE, "How durations are learned and become levels. Of these, policy sept has decay, idle_eviction, "
                   "cold_eviction_grace and max_keys; the others belong to policy paper."},
-    {"snapshot", "Keeping what was learned over a restart."},
-    {"journal", "What was decided, and from what."},
-    {"http", "Metrics, health and status."},
-    {"admin", "Who may change things in the harbinger backend."},
-    {"management", "What only RabbitMQ's management plugin tells."},
-    {"log", "Events on standard error."},
-    {"shutdown", "The end."},
+    {"snapshot", CONF_SCOPE_QUEUE, "Keeping what was learned over a restart."},
+    {"journal", CONF_SCOPE_QUEUE, "What was decided, and from what."},
+    {"memory", CONF_SCOPE_DAEMON, "The memory that the queues of a list share."},
+    {"http", CONF_SCOPE_DAEMON, "Metrics, health and status."},
+    {"admin", CONF_SCOPE_DAEMON, "Who may change things in the harbinger backend."},
+    {"management", CONF_SCOPE_DAEMON, "What only RabbitMQ's management plugin tells."},
+    {"log", CONF_SCOPE_DAEMON, "Events on standard error."},
+    {"shutdown", CONF_SCOPE_DAEMON, "The end."},
 };
 /* clang-format on */
 
@@ -393,6 +401,14 @@ int conf_table_section(const char *name, size_t n)
 const char *conf_table_section_help(int section)
 {
     return sections[section].help;
+}
+
+enum conf_scope conf_table_scope(const struct conf_option *o)
+{
+    if (o->scope != CONF_SCOPE_SECTION)
+        return o->scope;
+    int section = conf_table_section(o->key, strcspn(o->key, "."));
+    return section >= 0 ? sections[section].scope : CONF_SCOPE_DAEMON;
 }
 
 const struct conf_option *conf_table_first_of(int section)
@@ -456,7 +472,7 @@ const char *conf_table_nearest(const char *key)
             nearest = sections[i].name;
         }
     }
-    return nearest;
+    return distance(key, "queues") <= 1 ? "queues" : nearest; /* the list has no row */
 }
 
 static void append(char *out, size_t size, const char *text)

@@ -37,6 +37,14 @@ enum conf_syntax {
     CONF_S_HTTP_URI, /* http:// or https://; may be empty */
 };
 
+/* What an option applies to. An entry of `queues:` can override only the options of a queue. */
+enum conf_scope {
+    CONF_SCOPE_SECTION, /* in a row: the scope of its section, or the daemon outside the sections */
+    CONF_SCOPE_DAEMON,
+    CONF_SCOPE_VHOST,
+    CONF_SCOPE_QUEUE,
+};
+
 #define CONF_SOURCE_BIT(kind) (1u << (kind))
 
 struct conf_option {
@@ -49,10 +57,20 @@ struct conf_option {
     const char *const *names; /* CONF_T_ENUM: by value, NULL at the end */
     unsigned sources;         /* CONF_T_SOURCE(S): CONF_SOURCE_BIT of the allowed kinds */
     enum conf_syntax syntax;
+    enum conf_scope scope; /* read it with conf_table_scope */
     bool reloadable;
     bool minimal;     /* stands in the shortest useful file */
     const char *help; /* one sentence or two */
 };
+
+/* The list has no row, because only the file can give it. */
+#define CONF_QUEUES_HELP                                                                          \
+    "Several queues, instead of intake.queue (docs/queues.md). Each entry has a name, or a glob " \
+    "in match, "                                                                                  \
+    "and optionally a vhost. It can override the options of a queue. The values of work.queue, "  \
+    "parked.queue "                                                                               \
+    "and reports.queue become prefixes for the queue's name. Harbinger never creates a listed "   \
+    "queue."
 
 /* The rows in the file's order; *n_out = their number, at most CONF_MAX_OPTIONS. */
 const struct conf_option *conf_table(size_t *n_out);
@@ -64,6 +82,9 @@ int conf_table_find(const char *key, size_t n);
 #define CONF_MAX_SECTIONS 32
 int conf_table_section(const char *name, size_t n);
 const char *conf_table_section_help(int section);
+
+/* The option's scope; never CONF_SCOPE_SECTION. */
+enum conf_scope conf_table_scope(const struct conf_option *o);
 
 /* A section's first option. */
 const struct conf_option *conf_table_first_of(int section);

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #define MAX_TEXT  4096
 #define MAX_URIS  32
@@ -114,8 +115,6 @@ static bool is_bare_number(const struct conf_scalar *s)
 static int read_number(const struct conf_option *o, const struct number_kind *k,
                        const struct conf_scalar *s, union number *out, char why[CONF_WHY])
 {
-    if (s->quoted)
-        return refuse(o, s, "is quoted", why);
     if (k->parse(s->p, s->n, out) < 0) {
         bool no_unit = (k == &duration_kind || k == &size_kind) && is_bare_number(s);
         return refuse(o, s, no_unit ? "has no unit" : k->problem, why);
@@ -163,13 +162,29 @@ static int set_level(const struct conf_option *o, struct conf *c, const struct c
     return r;
 }
 
+static bool is_one_of(const struct conf_scalar *s, const char *const words[3])
+{
+    for (size_t i = 0; i < 3; i++)
+        if (strlen(words[i]) == s->n && strncasecmp(s->p, words[i], s->n) == 0)
+            return true;
+    return false;
+}
+
+static bool is_true(const struct conf_scalar *s)
+{
+    return is_one_of(s, (const char *const[]){"true", "yes", "on"});
+}
+
+static bool is_false(const struct conf_scalar *s)
+{
+    return is_one_of(s, (const char *const[]){"false", "no", "off"});
+}
+
 static int set_bool(const struct conf_option *o, struct conf *c, const struct conf_scalar *s,
                     char why[CONF_WHY])
 {
-    bool yes = scalar_is(s, "true");
-    if (s->quoted)
-        return refuse(o, s, "is quoted", why);
-    if (!yes && !scalar_is(s, "false"))
+    bool yes = is_true(s);
+    if (!yes && !is_false(s))
         return refuse(o, s, "is not a boolean", why);
     *(bool *)conf_field(o, c) = yes;
     return 0;
@@ -179,7 +194,8 @@ static int set_enum(const struct conf_option *o, struct conf *c, const struct co
                     char why[CONF_WHY])
 {
     for (int i = 0; o->names[i] != NULL; i++) {
-        if (scalar_is(s, o->names[i])) {
+        /* A tool that follows YAML 1.1 rewrites `off` as `false`. */
+        if (scalar_is(s, o->names[i]) || (strcmp(o->names[i], "off") == 0 && is_false(s))) {
             *(int *)conf_field(o, c) = i;
             return 0;
         }
@@ -210,8 +226,7 @@ static bool has_prefix(const struct conf_scalar *s, const char *prefix)
     return s->n > n && memcmp(s->p, prefix, n) == 0;
 }
 
-/* NULL, or what is wrong. */
-static const char *syntax_problem(enum conf_syntax syntax, const struct conf_scalar *s)
+const char *conf_syntax_problem(enum conf_syntax syntax, const struct conf_scalar *s)
 {
     static const char word[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-";
     const char *problem = conf_text_problem(s->p, s->n);
@@ -245,7 +260,7 @@ static const char *syntax_problem(enum conf_syntax syntax, const struct conf_sca
 static int set_text(const struct conf_option *o, struct conf *c, const struct conf_scalar *s,
                     char why[CONF_WHY])
 {
-    const char *problem = syntax_problem(o->syntax, s);
+    const char *problem = conf_syntax_problem(o->syntax, s);
     if (problem != NULL)
         return refuse(o, s, problem, why);
     char *copy = strndup(s->p, s->n);
@@ -265,7 +280,7 @@ static int set_texts(const struct conf_option *o, struct conf *c, const struct c
     if (v->n > MAX_URIS)
         return refuse_shape(o, "the list is too long", why);
     for (size_t i = 0; i < v->n; i++) {
-        const char *problem = syntax_problem(o->syntax, &v->items[i]);
+        const char *problem = conf_syntax_problem(o->syntax, &v->items[i]);
         if (problem != NULL)
             return refuse(o, &v->items[i], problem, why);
     }

@@ -1,5 +1,7 @@
-/* Values that are read already: freed, exchanged, compared. */
+/* Values that are read already: freed, copied, exchanged, compared. */
 #include "config/conf_internal.h"
+
+#include "base/err.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -81,6 +83,68 @@ void conf_value_swap(const struct conf_option *o, struct conf *a, struct conf *b
         char t = x[i];
         x[i] = y[i];
         y[i] = t;
+    }
+}
+
+void conf_value_borrow(const struct conf_option *o, struct conf *to, const struct conf *from)
+{
+    memcpy(conf_field(o, to), conf_field(o, from), value_size(o->type));
+}
+
+static int text_copy(char **to, const char *from)
+{
+    *to = from != NULL ? strdup(from) : NULL;
+    return from != NULL && *to == NULL ? ERR_NOMEM : 0;
+}
+
+static int texts_copy(struct conf_texts *to, const struct conf_texts *from)
+{
+    to->v = calloc(from->n + 1, sizeof *to->v);
+    int r = to->v != NULL ? 0 : ERR_NOMEM;
+    for (; r == 0 && to->n < from->n; to->n++)
+        r = text_copy(&to->v[to->n], from->v[to->n]);
+    return r;
+}
+
+static int source_copy(struct conf_source *to, const struct conf_source *from)
+{
+    to->kind = from->kind;
+    return text_copy(&to->name, from->name);
+}
+
+static int sources_copy(struct conf_sources *to, const struct conf_sources *from)
+{
+    int r = 0;
+    for (; r == 0 && to->n < from->n; to->n++)
+        r = source_copy(&to->v[to->n], &from->v[to->n]);
+    return r;
+}
+
+static int labels_copy(struct conf_labels *to, const struct conf_labels *from)
+{
+    size_t capacity = 1; /* a power of two, as conf_value_set_label expects */
+    while (capacity < from->n)
+        capacity *= 2;
+    to->v = calloc(capacity, sizeof *to->v);
+    int r = to->v != NULL ? 0 : ERR_NOMEM;
+    for (; r == 0 && to->n < from->n; to->n++) {
+        to->v[to->n].level = from->v[to->n].level;
+        r = text_copy(&to->v[to->n].label, from->v[to->n].label);
+    }
+    return r;
+}
+
+int conf_value_copy(const struct conf_option *o, struct conf *to, const struct conf *from)
+{
+    void *x = conf_field(o, to);
+    const void *y = conf_field(o, from);
+    switch (o->type) {
+    case CONF_T_TEXT: return text_copy(x, *(char *const *)y);
+    case CONF_T_TEXTS: return texts_copy(x, y);
+    case CONF_T_SOURCE: return source_copy(x, y);
+    case CONF_T_SOURCES: return sources_copy(x, y);
+    case CONF_T_LABELS: return labels_copy(x, y);
+    default: conf_value_borrow(o, to, from); return 0;
     }
 }
 

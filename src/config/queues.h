@@ -23,4 +23,18 @@ const struct conf_entry *conf_entry_for(const struct conf *c, const char *vhost,
 int conf_for_queue(const struct conf *c, const struct conf_entry *entry, const char *vhost,
                    const char *name, struct conf *out, struct conf_errors *errors) MUST_CHECK;
 
+/* The backend of the queues that an entry covers. */
+enum conf_backend conf_entry_backend(const struct conf *c, const struct conf_entry *e);
+
+/* Whether the top level or any entry selects this backend. */
+bool conf_uses_backend(const struct conf *c, enum conf_backend backend);
+
+/* Whether the name marks a queue as server-named, as a well-known reply or control queue, or as Harbinger's own. */
+bool conf_is_reserved_queue(const char *name);
+
+/* Appends `path` with the vhost and the queue in its file name: "a/b.tsv" becomes "a/b.%2F.orders.tsv".
+ * conf_for_queue does this for every path except `snapshot.path: auto`. Returns 0 or ERR_NOMEM. */
+int conf_queue_path(const char *path, const char *vhost, const char *name,
+                    struct buf *out) MUST_CHECK;
+
 #endif

@@ -1,6 +1,7 @@
 #include "config/validate.h"
 
 #include "base/err.h"
+#include "config/queues.h"
 #include "config/to_proxy.h"
 #include "config/to_tls.h"
 #include "io/amqp/uri.h"
@@ -149,5 +150,5 @@ static int check_entrances(const struct conf *c, struct conf_errors *errors)
 int checks_all(const struct conf *c, struct conf_errors *errors)
 {
     int r = checks_connection(c, errors);
-    return c->backend == CONF_BACKEND_HARBINGER ? both(r, check_entrances(c, errors)) : r;
+    return conf_uses_backend(c, CONF_BACKEND_HARBINGER) ? both(r, check_entrances(c, errors)) : r;
 }

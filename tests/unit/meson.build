@@ -75,6 +75,7 @@ unit_tests = {
     'conf': config_dep,
     'conf_from': config_dep,
     'conf_yaml': config_dep,
+    'queues': config_dep,
     'to_pipeline': config_dep,
     'work_queue': config_dep,
   },

@@ -1,6 +1,7 @@
 #include "daemon/learn/snapshots.h"
 
 #include "base/buf.h"
+#include "config/queues.h"
 #include "config/to_pipeline.h"
 #include "core/predict/snapshot.h"
 #include "io/os/clock.h"
@@ -40,7 +41,11 @@ static char *resolve_path(const struct conf *c)
         return strdup("");
     struct buf b = {0};
     int n = (int)strcspn(directory, ":"); /* systemd gives a list; the first is ours */
-    if (buf_printf(&b, "%.*s/%s", n, directory, FILE_NAME) < 0)
+    int r = buf_printf(&b, "%.*s/", n, directory);
+    if (r == 0)
+        r = c->is_listed ? conf_queue_path(FILE_NAME, c->vhost, c->intake.queue, &b)
+                         : buf_printf(&b, "%s", FILE_NAME);
+    if (r < 0)
         buf_fini(&b);
     return b.p;
 }

@@ -4,7 +4,7 @@
  * anything is asserted.
  */
 #include "base/err.h"
-#include "config/conf.h"
+#include "config/queues.h"
 #include "lib/testmain.h"
 
 #include <stdlib.h>
@@ -53,10 +53,12 @@ char *__wrap_strndup(const char *s, size_t n)
     return fails() ? NULL : __real_strndup(s, n);
 }
 
-static const char good[] = "instance: a\namqp:\n  uri: [amqp://a, amqp://b]\nkey:\n  producer: "
-                           "[header:p]\n  label:\n    - header:x\n"
-                           "    - type\n  size: header:n\nstatic:\n  a: 0\n  \"b c\": 1\n  c: "
-                           "2\nwork:\n  priorities: [9, 5, 1]\n";
+static const char good[] =
+    "instance: a\namqp:\n  uri: [amqp://a, amqp://b]\nkey:\n  producer: "
+    "[header:p]\n  label:\n    - header:x\n"
+    "    - type\n  size: header:n\nstatic:\n  a: 0\n  \"b c\": 1\n  c: "
+    "2\nwork:\n  priorities: [9, 5, 1]\n"
+    "queues:\n- &a {name: a, vhost: v, static: {d: 1}, work: {queue: w}}\n- name: b\n";
 static const char wrong[] = "levels: [1\n";
 
 struct outcome {
@@ -127,9 +129,28 @@ START_TEST(printing_and_setting_report_too)
 }
 END_TEST
 
+START_TEST(resolving_a_queue_reports_too)
+{
+    struct conf c, q;
+    ck_assert_int_eq(conf_load_text("t", good, sizeof good - 1, &c, NULL), 0);
+    int r = ERR_NOMEM;
+    for (size_t i = 1; r == ERR_NOMEM; i++) {
+        allocations = 0;
+        fail_at = i;
+        r = conf_for_queue(&c, &c.queues.v[0], "v", "a", &q, NULL);
+        fail_at = 0;
+        ck_assert((r == 0) == (q.instance != NULL) && (r < 0 || allocations < i));
+    }
+    ck_assert_int_eq(r, 0);
+    conf_fini(&q);
+    conf_fini(&c);
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {each_failed_allocation_is_reported,
-                                  printing_and_setting_report_too, NULL};
+                                  printing_and_setting_report_too, resolving_a_queue_reports_too,
+                                  NULL};
     return suite_of("conf_memory", tests);
 }

@@ -24,7 +24,7 @@ static const struct bad bad[] = {
     {"intake.window: 5\n",
      "t:1:1: 'intake.window' is written as 'window' on an indented line below 'intake:'"},
     {"Mode: static\n", "t:1:1: unknown key 'Mode' (nearest: 'mode')"},
-    {"<<: a\n", "t:1:1: unknown key '<<'"},
+    {"<<: a\n", "t:1:5: <<: expected a mapping or a list of mappings, as in <<: *defaults"},
     {"\"in\\x07\": a\n", "t:1:1: a key has a control character"},
     /* duplicates */
     {"levels: 2\nlevels: 2\n", "t:2:1: duplicate key 'levels' (first on line 1)"},
@@ -33,17 +33,12 @@ static const struct bad bad[] = {
     {"intake:\n  queue: a\n  queue: b\n", "t:3:3: duplicate key 'intake.queue' (first on line 2)"},
     {"static:\n  a: 0\n  a: 1\n", "t:3:3: duplicate key 'static.a'"},
     /* outside the subset */
-    {"mode: &m static\n", "t:1:7: anchors (&m) are not used here"},
-    {"intake: &i\n  queue: a\n", "t:1:9: anchors (&i) are not used here"},
-    {"mode: *m\n", "t:1:7: aliases (*m) are not used here; write the value again"},
-    {"mode: !!str static\n", "t:1:7: tags (tag:yaml.org,2002:str) are not used here"},
+    {"mode: *m\n",
+     "t:1:7: the alias *m has no anchor before it; a text that begins with * needs quotes"},
+    {"work: &w {<<: *w}\n", "t:1:15: the alias *w is inside its own anchor"},
+    {"%TAG ! x\n---\nlevels: 2\n", "t:1:1: %TAG directives are not used here"},
     {"amqp:\n  uri: !x [amqp://a]\n", "t:2:8: tags (!x) are not used here"},
-    {"%YAML 1.1\n---\nlevels: 2\n", "t:1:1: directives are not used here"},
     {"levels: 2\n---\nlevels: 2\n", "t:2:1: a second document starts here; expected only one"},
-    {"{levels: 2}\n", "t:1:1: expected one KEY: VALUE per line"},
-    {"intake: {queue: a}\n",
-     "t:1:9: intake: is a section; expected one KEY: VALUE per indented line"},
-    {"static: {a: 0}\n", "t:1:9: static: is a section; expected one KEY: VALUE per indented line"},
     {"just words\n", "t:1:1: expected one KEY: VALUE per line"},
     {"- a\n- b\n", "t:1:1: expected one KEY: VALUE per line"},
     {"? [a]\n: 1\n", "t:1:3: a key must be a plain word"},
@@ -73,14 +68,10 @@ static const struct bad bad[] = {
      "t:1:9: levels: 'many' is not an integer; expected an integer, 1 to 10; example: levels: 3"},
     {"levels: 2.0\n",
      "t:1:9: levels: '2.0' is not an integer; expected an integer, 1 to 10; example: levels: 3"},
-    {"levels: \"2\"\n",
-     "t:1:9: levels: '2' is quoted; expected an integer, 1 to 10; example: levels: 3"},
     {"levels:\n",
      "t:1:8: levels: '' is not an integer; expected an integer, 1 to 10; example: levels: 3"},
-    {"work:\n  impersonate: yes\n", "t:2:16: work.impersonate: 'yes' is not a boolean; expected "
+    {"work:\n  impersonate: yep\n", "t:2:16: work.impersonate: 'yep' is not a boolean; expected "
                                     "true or false; example: impersonate: false"},
-    {"work:\n  impersonate: \"true\"\n", "t:2:16: work.impersonate: 'true' is quoted; expected "
-                                         "true or false; example: impersonate: false"},
     {"mode: quick\n", "t:1:7: mode: 'quick' is unknown; expected static, shadow or predictive; "
                       "example: mode: predictive"},
     {"amqp:\n  heartbeat: 20\n",
@@ -120,9 +111,7 @@ static const struct bad bad[] = {
     {"static:\n  a: 10\n", "t:2:3: static: '10' is out of range; expected labels with integers, "
                            "each 0 to 9; example: static: "
                            "reserve_inventory: 0"},
-    {"static:\n  a: 0\n  \"a\\0b\": 1\n",
-     "t:3:3: static: 'a' has a control character; expected labels with integers, each 0 to 9; "
-     "example: static: reserve_inventory: 0"},
+    {"static:\n  a: 0\n  \"a\\0b\": 1\n", "t:3:3: a key must be a plain word"},
     /* texts */
     {"intake:\n  queue:\n", "t:2:9: intake.queue: '' is no value (an empty text is written \"\"); "
                             "expected a name of 1 to 255 bytes; "
@@ -255,8 +244,48 @@ START_TEST(size_and_depth_are_limited)
     ck_assert_int_eq(load_repeated("# 567890\n", CONF_MAX_BYTES / 9 + 1, &large), ERR_CONFIG);
     ck_assert_str_eq(large.line[0], "t: larger than 1 MiB");
     ck_assert_int_eq(load_repeated("? ", 40, &deep), ERR_CONFIG);
-    ck_assert_str_eq(deep.line[deep.n - 1], "t:1:35: nested too deeply");
+    ck_assert_str_eq(deep.line[deep.n - 1], "t:1:33: nested too deeply");
     ck_assert_int_eq(load_repeated("# 567890\n", CONF_MAX_BYTES / 9, &comments), 0);
+}
+END_TEST
+
+/* Each line doubles what the file describes. */
+START_TEST(aliases_cannot_expand_without_limit)
+{
+    struct buf text = {0};
+    struct conf c;
+    struct conf_errors errors = {0};
+    ck_assert_int_eq(buf_printf(&text, "x-0: &a0 {levels: 2}\n"), 0);
+    for (int i = 1; i <= 30; i++)
+        ck_assert_int_eq(buf_printf(&text, "x-%d: &a%d {<<: [*a%d, *a%d]}\n", i, i, i - 1, i - 1),
+                         0);
+    ck_assert_int_eq(buf_printf(&text, "<<: *a30\n"), 0);
+    ck_assert_int_eq(conf_load_text("t", text.p, text.n, &c, &errors), ERR_CONFIG);
+    ck_assert_ptr_nonnull(strstr(errors.line[0], "the aliases expand to too many values"));
+    buf_fini(&text);
+}
+END_TEST
+
+/* What other tools write for the same configuration. */
+START_TEST(ordinary_yaml_is_accepted)
+{
+    static const char *const texts[] = {
+        "{levels: 2, work: {impersonate: True}, amqp: {topology: off, verify: no}}",
+        "{\"levels\": \"2\", \"work\": {\"impersonate\": \"true\"},\n"
+        " \"amqp\": {\"topology\": \"off\", \"verify\": false, \"heartbeat\": \"20s\"}, \"log\": "
+        "null}",
+        "%YAML 1.1\n---\nlevels: !!int 2\nwork:\n  impersonate: ON\n"
+        "amqp:\n  topology: &no false\n  verify: *no\n...\n",
+    };
+    for (size_t i = 0; i < ARRAY_SIZE(texts); i++) {
+        struct conf c;
+        struct conf_errors errors = {0};
+        ck_assert_msg(conf_load_text("t", texts[i], strlen(texts[i]), &c, &errors) == 0, "%s",
+                      errors.line[0]);
+        ck_assert(c.levels == 2 && c.work.impersonate && !c.amqp.verify);
+        ck_assert_int_eq(c.amqp.topology, CONF_TOPOLOGY_OFF);
+        conf_fini(&c);
+    }
 }
 END_TEST
 
@@ -324,7 +353,8 @@ Suite *suite(void)
     const TTest *const tests[] = {all_errors_are_reported,     kept_errors_are_bounded,
                                   what_is_skipped_is_one_node, size_and_depth_are_limited,
                                   nul_bytes_are_refused,       empty_documents_are_the_defaults,
-                                  styles_mean_the_same,        NULL};
+                                  styles_mean_the_same,        aliases_cannot_expand_without_limit,
+                                  ordinary_yaml_is_accepted,   NULL};
     Suite *s = suite_of("conf_yaml", tests);
     TCase *table = tcase_create("bad documents");
     tcase_add_loop_test(table, bad_documents_are_refused_with_place_and_reason, 0,
