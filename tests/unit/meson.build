@@ -78,6 +78,7 @@ unit_tests = {
     'conf_from': config_dep,
     'conf_yaml': config_dep,
     'step_aside': config_dep,
+    'queues': config_dep,
     'to_pipeline': config_dep,
     'work_queue': config_dep,
   },
