@@ -27,7 +27,7 @@ static unsigned usable_channels(const struct vhost *v)
     struct err ignored = {0};
     unsigned most = CONN_CHANNELS;
     if (uri_parse(v->conf.amqp.uri.v[0], &uri, &ignored) == 0 && uri.channel_max > 0 &&
-        uri.channel_max < most)
+        (unsigned)uri.channel_max < most)
         most = (unsigned)uri.channel_max;
     explicit_bzero(uri.password, sizeof uri.password);
     return most - most / 16;

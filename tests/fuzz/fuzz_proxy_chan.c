@@ -98,8 +98,8 @@ static void other(struct proxy_world *w, uint8_t what)
         break;
     case 3: w->draining = !w->draining; break;
     case 4: w->intake.passes = !w->intake.passes; break;
-    case 5: local_review(&w->context); break;
-    case 6: local_cancel_all(&w->context); break;
+    case 5: local_review(w->queue); break;
+    case 6: local_cancel_all(w->queue); break;
     default: session_enforce_timeout(&w->session, 15 * MONO_MS); break;
     }
 }

@@ -93,15 +93,11 @@ void rpc_world_init(struct rpc_world *w)
                             .max_streams = 64,
                             .max_message_bytes = 64 << 10,
                             .max_connection_bytes = 256 << 10};
-    struct rpc_service service = {.ctx = w,
-                                  .broker = w->broker,
-                                  .instance = 1,
-                                  .now = now_of,
-                                  .submit = submit,
-                                  .touched = touched,
-                                  .drain = drain,
-                                  .draining = draining};
-    must(rpc_server_new(base_of(), &o, &service, &w->server, &e) == 0);
+    struct rpc_service service = {
+        .ctx = w, .broker = w->broker, .instance = 1, .submit = submit, .touched = touched};
+    struct rpc_host host = {.ctx = w, .now = now_of, .drain = drain, .draining = draining};
+    must(rpc_server_new(base_of(), &o, &host, &w->server, &e) == 0);
+    rpc_server_set_default(w->server, rpc_server_serve(w->server, &service));
     w->server->n_producers = w->server->n_consumers = 2;
     connect_client(w);
 }

@@ -287,16 +287,19 @@ static int make(struct program *p, int argc, char **argv, struct err *e)
         .vhost = vhost != NULL ? vhost : "/",
         .work = option(argc, argv, "work"),
         .intake = option(argc, argv, "intake"),
-        .now = now_of,
         .pull = pull,
         .settle = settle,
         .touched = touched,
-        .draining = draining,
         .waiting = waiting,
     };
     if (service.work == NULL)
         service.work = "work";
-    return proxy_server_new(p->base, &o, &service, &p->server, e);
+    struct proxy_host host = {.ctx = p, .now = now_of, .draining = draining};
+    struct proxy_queue *queue;
+    int r = proxy_server_new(p->base, &o, &host, &p->server, e);
+    if (r == 0 && (r = proxy_server_serve(p->server, &service, &queue)) < 0)
+        err_set(e, r, "%s", err_name(r));
+    return r;
 }
 
 int main(int argc, char **argv)

@@ -129,7 +129,7 @@ static void deleted(void *ctx)
 {
     struct proxy_world *w = ctx;
     w->n_deleted++;
-    local_cancel_all(&w->context);
+    local_cancel_all(w->queue);
 }
 
 void proxy_world_put(struct proxy_world *w, unsigned count)
@@ -285,11 +285,9 @@ void proxy_world_init(struct proxy_world *w, const struct proxy_options *o)
                                     .vhost = "/",
                                     .work = "work",
                                     .intake = "intake",
-                                    .now = now,
                                     .pull = pull,
                                     .settle = settle,
                                     .touched = touched,
-                                    .draining = draining,
                                     .wakes = wakes,
                                     .waiting = waiting,
                                     .describe = describe,
@@ -297,7 +295,9 @@ void proxy_world_init(struct proxy_world *w, const struct proxy_options *o)
                                     .deleted = deleted,
                                     .learn = learn};
     *w = (struct proxy_world){0};
-    proxy_context_init(&w->context, o != NULL ? o : &defaults, &service);
+    struct proxy_host host = {.ctx = w, .now = now, .draining = draining};
+    proxy_context_init(&w->context, o != NULL ? o : &defaults, &host);
+    MUST(proxy_context_serve(&w->context, &service, &w->queue) == 0);
     w->context.now = MONO_S;
     session_init(&w->session, &w->context, true);
     say_hello(w);
@@ -327,10 +327,10 @@ void proxy_world_fini(struct proxy_world *w)
     session_end(&w->session, PROXY_FAIL);
     MUST(failures(w) <= most);
     MUST(w->session.n_open == 0 && w->session.n_consumers == 0 && w->session.in_flight == 0);
-    MUST(w->context.ready.top == NULL && list_empty(&w->session.stalled));
+    MUST(w->queue->ready.top == NULL && list_empty(&w->session.stalled));
     MUST(w->context.stats.in_flight == 0 && w->context.stats.consumers == 0);
-    MUST(w->context.n_local == 0 && w->context.n_exclusive == 0);
-    MUST(list_empty(&w->context.of_intake) && list_empty(&w->context.purging));
+    MUST(w->queue->n_local == 0 && w->queue->n_exclusive == 0);
+    MUST(list_empty(&w->queue->consumers) && list_empty(&w->context.purging));
     session_fini(&w->session);
     proxy_context_fini(&w->context);
     for (unsigned i = 1; i <= w->n_messages; i++)

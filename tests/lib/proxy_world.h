@@ -38,6 +38,7 @@ struct proxy_message {
 
 struct proxy_world {
     struct proxy_context context;
+    struct proxy_queue *queue;
     struct session session;
     struct proxy_message message[PROXY_WORLD_MESSAGES]; /* by number, from 1 */
     unsigned n_messages;

@@ -175,12 +175,13 @@ static int make(struct program *p, int argc, char **argv, struct err *e)
                                .broker = scheduler_broker(p->scheduler),
                                .available = scheduler_available(p->scheduler),
                                .instance = (uint64_t)now_of(NULL),
-                               .now = now_of,
                                .submit = submit,
-                               .touched = touched,
-                               .drain = drain,
-                               .draining = draining};
-    return rpc_server_new(p->base, &o, &port, &p->server, e);
+                               .touched = touched};
+    struct rpc_host host = {.ctx = p, .now = now_of, .drain = drain, .draining = draining};
+    int r = rpc_server_new(p->base, &o, &host, &p->server, e);
+    if (r == 0)
+        rpc_server_set_default(p->server, rpc_server_serve(p->server, &port));
+    return r;
 }
 
 int main(int argc, char **argv)

@@ -142,7 +142,7 @@ static bool add_unlearned(struct listing *l, size_t limit, size_t *total)
 json_t *keys_list(const struct member *m, size_t limit)
 {
     struct hb_predictor_stats s;
-    struct listing l = {d, json_array()};
+    struct listing l = {m, json_array()};
     hb_predictor_stats(predictor_of(m), &s);
     size_t total = s.keys;
     if (!hb_predictor_busiest_keys(predictor_of(m), clock_now(), limit, add, &l) ||
@@ -171,7 +171,7 @@ static json_t *served(const struct member *m, const struct key *key, const struc
  * that form is tried first. */
 static int read_key(const struct member *m, struct text typed, struct key *out)
 {
-    bool families = d->conf.policy == CONF_POLICY_SEPT;
+    bool families = m->conf.policy == CONF_POLICY_SEPT;
     struct hb_key_info info;
     if (key_parse(typed, families, out) == 0 &&
         hb_predictor_explain(predictor_of(m), (struct hb_key){out->raw, out->n}, clock_now(),

@@ -129,7 +129,6 @@ void rpc_redrive_dlq(struct rpc_call *c, const ProtobufCMessage *m)
 void rpc_purge_dlq(struct rpc_call *c, const ProtobufCMessage *m)
 {
     const HarbingerRpc__PurgeDlqRequest *r = (const HarbingerRpc__PurgeDlqRequest *)m;
-    struct rpc_server *s = c->conn->server;
     HarbingerRpc__PurgeDlqResponse answer = HARBINGER_RPC__PURGE_DLQ_RESPONSE__INIT;
     if (r->message_id[0] == '\0') {
         answer.purged = hb_broker_purge_all(c->queue->service.broker);
@@ -269,7 +268,6 @@ void rpc_drain(struct rpc_call *c, const ProtobufCMessage *m)
 void rpc_purge(struct rpc_call *c, const ProtobufCMessage *m)
 {
     const HarbingerRpc__PurgeRequest *request = (const HarbingerRpc__PurgeRequest *)m;
-    struct rpc_server *s = c->conn->server;
     HarbingerRpc__PurgeResponse r = HARBINGER_RPC__PURGE_RESPONSE__INIT;
     if (c->queue->service.purge == NULL ||
         !c->queue->service.purge(c->queue->service.ctx, request->queue, &r.purged)) {

@@ -105,7 +105,7 @@ void rpc_pull_release(struct rpc_server *s)
     for (struct list *node = s->conns.next; node != &s->conns; node = node->next)
         rpc_pull_unblock(LIST_ENTRY(node, struct rpc_conn, node));
     for (struct list *node = s->queues.next; node != &s->queues; node = node->next) {
-        const struct rpc_queue *q = LIST_ENTRY(node, struct rpc_queue, node);
+        struct rpc_queue *q = LIST_ENTRY(node, struct rpc_queue, node);
         while (!list_empty(&q->parked))
             answer_timed_out(LIST_ENTRY(list_first(&q->parked), struct rpc_call, wait));
     }

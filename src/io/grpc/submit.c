@@ -74,7 +74,6 @@ static struct submit_result submit(const struct rpc_call *c, struct text body,
 
 void rpc_submit_one(struct rpc_call *c, struct text body)
 {
-    struct rpc_server *s = c->conn->server;
     struct submission in;
     if (!submission_read(body, &in)) {
         rpc_call_undecoded(c);
@@ -95,7 +94,6 @@ void rpc_submit_one(struct rpc_call *c, struct text body)
 /* One answer per submission; what comes in one turn goes out in one message. */
 void rpc_submit_stream(struct rpc_call *c, struct text body)
 {
-    struct rpc_server *s = c->conn->server;
     struct submission in;
     if (!submission_read(body, &in)) {
         rpc_call_undecoded(c);

@@ -69,7 +69,7 @@ static void review(bool passes)
 {
     w.intake.passes = passes;
     countdown = left;
-    local_review(&w.context);
+    local_review(w.queue);
     left = countdown;
     countdown = -1;
 }

@@ -251,14 +251,14 @@ START_TEST(consumers_move_to_rabbitmq_and_back_unnoticed)
 {
     fresh_worker(1, 0);
     talk.intake.passes = true;
-    local_review(&talk.context);
+    local_review(talk.queue);
     UPSTREAM_GETS("consume 0 intake");
     proxy_world_put(&talk, 1);
     talk_ack(1, 0);
     talk_pump();
     ck_assert_int_eq(talk.message[1].state, PROXY_ACK);
     talk.intake.passes = false;
-    local_review(&talk.context);
+    local_review(talk.queue);
     talk_upstream_delivers("c", 7, "u7");
     talk_pump();
     talk_ack(2, 0);
@@ -288,11 +288,11 @@ START_TEST(a_cancel_waits_for_the_end_of_a_content)
     talk.session.hears_cancel = true;
     put_method(&talk_bytes, 1, AMQP_BASIC_RETURN_METHOD, "wsss", 312U, "NO_ROUTE", "", "none");
     talk_feed(SIDE_UPSTREAM);
-    local_cancel_all(&talk.context);
+    local_cancel_all(talk.queue);
     put_content(&talk_bytes, 1, "r1");
     talk_feed(SIDE_UPSTREAM);
-    local_review(&talk.context);
-    local_review(&talk.context);
+    local_review(talk.queue);
+    local_review(talk.queue);
     CLIENT_GETS("return r1 cancel");
     talk_finish();
 }

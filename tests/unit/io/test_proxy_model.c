@@ -477,7 +477,7 @@ static void step(struct all *a)
         if (below(a, 30) == 0)
             a->w.intake.passes = below(a, 3) == 0;
         if (below(a, 4) == 0)
-            local_review(&a->w.context);
+            local_review(a->w.queue);
         MUST(proxy_context_answer_gets(&a->w.context) > a->w.context.now);
         MUST(proxy_context_end_returns(&a->w.context) > a->w.context.now);
         (void)proxy_context_pump(&a->w.context);
@@ -493,7 +493,7 @@ static void settle_down(struct all *a)
 {
     a->w.wakes = a->w.intake.passes = false;
     for (int i = 0; i < 20; i++) {
-        local_review(&a->w.context);
+        local_review(a->w.queue);
         comes_in(a, SIDE_CLIENT, &a->client.out, SIZE_MAX);
         goes_out(a, SIDE_UPSTREAM, UINT32_MAX);
         comes_in(a, SIDE_UPSTREAM, &a->rabbit.out, SIZE_MAX);

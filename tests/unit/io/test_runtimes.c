@@ -4,7 +4,7 @@
 
 #include <stdio.h>
 
-static void check_lesson(void *ctx, struct text lesson, double duration_ms)
+static void check_lesson(void *ctx, void *owner, struct text lesson, double duration_ms)
 {
     ck_assert(text_equal(lesson, text_of(ctx)));
     ck_assert(duration_ms == 250);

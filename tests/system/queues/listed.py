@@ -1,0 +1,125 @@
+"""A daemon with a list of queues, and workers that the test steps by hand."""
+import contextlib
+import json
+import pathlib
+import re
+import signal
+import sys
+import tempfile
+import urllib.parse
+
+import pika
+
+HERE = pathlib.Path(__file__).resolve().parent
+sys.path[:0] = [str(HERE.parents[1] / "lib"), str(HERE.parent / "integration")]
+import harness  # noqa: E402
+from vhost import Vhost  # noqa: E402
+
+
+class Worker:
+    """One channel that consumes several queues. It acks nothing by itself."""
+
+    def __init__(self, uri, queues, prefetch=1, shared=False):
+        self.connection = harness.connect(uri)
+        self.channel = self.connection.channel()
+        self.channel.basic_qos(prefetch_count=prefetch, global_qos=shared)
+        self.inbox, self.cancelled = [], 0
+        self.channel.add_on_cancel_callback(self._on_cancel)
+        for queue in queues:
+            self.consume(queue)
+
+    def _on_cancel(self, _frame):
+        self.cancelled += 1
+
+    def consume(self, queue):
+        self.channel.basic_consume(queue, lambda _, method, __, body: self.inbox.append((queue, method, body)))
+
+    def until(self, condition, what):
+        return harness.wait_until(lambda: self.connection.process_data_events(0.01) or condition(), what=what)
+
+    def take(self):
+        """The next job, unacked: (queue, delivery tag, body)."""
+        if not self.inbox:
+            self.until(lambda: self.inbox, "a job")
+        queue, method, body = self.inbox.pop(0)
+        return queue, method.delivery_tag, body.decode()
+
+    def run(self, count):
+        """Acks this many jobs, and returns (queue, body) of each."""
+        done = []
+        for _ in range(count):
+            queue, tag, body = self.take()
+            self.channel.basic_ack(tag)
+            done.append((queue, body))
+        return done
+
+    def close(self):
+        if self.connection.is_open:
+            self.connection.close()
+
+
+class Site(contextlib.ExitStack):
+    """`home` is the vhost of amqp.uri. Use `with`; the daemon must stop cleanly at the end."""
+
+    def __init__(self):
+        super().__init__()
+        self.folder = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory()))
+        self.home = self.vhost()
+        self.daemon = None
+
+    def vhost(self):
+        return self.enter_context(Vhost())
+
+    def write(self, entries):
+        (self.folder / "harbinger.yaml").write_text(f"queues: {json.dumps(entries)}\n", encoding="utf-8")
+
+    def start(self, entries, settings=None, uri=None):
+        self.write(entries)
+        settings = {"backend": "harbinger", "proxy.listen": "127.0.0.1:0", "rpc.listen": "", **(settings or {})}
+        self.daemon = self.enter_context(
+            harness.Daemon(settings, uri=uri or self.home.uri(), config=self.folder / "harbinger.yaml"))
+        self.push(self._stop)
+        return self.daemon
+
+    def _stop(self, kind, *_):
+        if kind is None:
+            harness.equal(self.daemon.stop(), 0, "the daemon's exit code")
+
+    def reload(self, entries):
+        before = self.daemon.status()["reload"]
+        self.write(entries)
+        self.daemon.signal(signal.SIGHUP)
+        harness.wait_until(lambda: self.daemon.status()["reload"] != before, what="the reload")
+
+    def port(self, server):
+        return int(re.search(rf"event={server}.up address=\S*:(\d+)", self.daemon.log()).group(1))
+
+    def worker(self, *queues, vhost=None, **options):
+        worker = Worker((vhost or self.home).uri(port=self.port("proxy")), queues, **options)
+        self.callback(worker.close)
+        return worker
+
+    def queues(self):
+        """{(vhost, name): summary}"""
+        return {(one["vhost"], one["name"]): one for one in self.daemon.status()["queues"]}
+
+    def summary(self, name, vhost=None):
+        return self.queues().get(((vhost or self.home).name, name), {})
+
+    def wait_for(self, name, vhost=None, **wanted):
+        harness.wait_until(lambda: wanted.items() <= self.summary(name, vhost).items(),
+                           what=lambda: f"{wanted} for {name}, not {self.summary(name, vhost)}")
+
+    def wait_served(self, name, consumers=1, vhost=None):
+        self.wait_for(name, vhost, ready=True, passed_through=False, consumers=consumers)
+
+    def ask(self, route, name, vhost=None):
+        return self.daemon.http(f"{route}?{urllib.parse.urlencode({'queue': name, 'vhost': (vhost or self.home).name})}")
+
+    def status(self, name, vhost=None):
+        return json.loads(self.ask("/status", name, vhost)[1])
+
+
+def publish(vhost, queue, bodies, **properties):
+    for body in bodies:
+        vhost.channel.basic_publish("", queue, str(body), pika.BasicProperties(**properties))

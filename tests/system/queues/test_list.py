@@ -1,0 +1,151 @@
+"""One daemon serves the queues of its list independently, and names the queue in all that it says."""
+import collections
+import json
+import re
+
+from listed import Site, harness, publish
+import rpc
+from harness import equal, wait_until
+
+
+def _names(*names):
+    return [{"name": name} for name in names]
+
+
+def queues_of_one_name_in_two_vhosts_stay_apart():
+    with Site() as site:
+        other = site.vhost()
+        for vhost in site.home, other:
+            publish(vhost, vhost.declare("jobs"), (f"{vhost.name}-{n}" for n in range(10)))
+        daemon = site.start([{"name": "jobs"}, {"name": "jobs", "vhost": other.name, "mode": "shadow"}])
+        for vhost in site.home, other:
+            done = site.worker("jobs", vhost=vhost).run(10)
+            equal(sorted(body for _, body in done), [f"{vhost.name}-{n}" for n in range(10)], "jobs")
+            wait_until(lambda v=vhost: site.status("jobs", v)["broker"]["acked"] == 10, what="the acks")
+        equal([site.status("jobs", vhost)["mode"] for vhost in (site.home, other)], ["predictive", "shadow"])
+        equal(daemon.http("/status?queue=jobs")[0], 400, "the status for an ambiguous name")
+        equal(daemon.http("/keys?queue=none")[0], 404, "the status for an unknown name")
+
+
+def metrics_and_log_lines_name_the_queue():
+    odd = 'a "b"\\ é'
+    with Site() as site:
+        publish(site.home, site.home.declare(odd), range(3))
+        site.home.declare("idle")
+        daemon = site.start(_names(odd, "idle"), {"log.format": "text"})
+        site.worker(odd).run(3)
+        labels = f'{{vhost="{site.home.name}",queue="a \\"b\\"\\\\ é"}}'
+        equal(daemon.metrics()["harbinger_proxy_delivered_total" + labels], 3)
+        metrics = daemon.metrics()
+        equal(metrics[f'harbinger_proxy_delivered_total{{vhost="{site.home.name}",queue="idle"}}'], 0)
+        equal((metrics["harbinger_proxy_connections"], metrics["harbinger_queues"]), (1, 2))
+        families = re.findall(r"^# TYPE (\S+)", daemon.http("/metrics")[1], re.M)
+        equal([name for name, count in collections.Counter(families).items() if count > 1], [], "repeated families")
+        notes = [line for line in daemon.log().splitlines() if "harbinger.parked.idle" in line]
+        assert notes and all(f'vhost="{site.home.name}" queue="idle"' in line for line in notes), notes
+
+
+def a_missing_or_refused_queue_delays_no_other():
+    with Site() as site:
+        closed = site.vhost()
+        closed.declare("jobs")
+        for name in "good", "secret":
+            publish(site.home, site.home.declare(name), range(5))
+        user = site.home.user(".*", ".*", r"^(good|late|harbinger\..*)$")
+        daemon = site.start([*_names("late", "secret", "good"), {"name": "jobs", "vhost": closed.name}],
+                            uri=site.home.uri(user))
+        site.worker("good").run(5)
+        equal(site.status("good")["broker"]["proxy"]["delivered"], 5)
+        equal([daemon.http("/readyz")[0], site.ask("/readyz", "late")[0], site.ask("/readyz", "jobs", closed)[0]],
+              [200, 503, 503])
+        equal([name for name in site.home.queues() if "late" in name], [], "queues that were made for a missing one")
+        site.worker("secret").run(5)  # RabbitMQ serves what the daemon may not read
+        publish(closed, "jobs", ["direct"])
+        equal(site.worker("jobs", vhost=closed).run(1), [("jobs", "direct")])
+        site.home.declare("late")
+        site.wait_for("late", ready=True)
+
+
+def a_worker_on_several_queues_gets_a_share_of_each():
+    with Site() as site:
+        for name in "a", "empty", "b":
+            site.home.declare(name)
+        site.start(_names("a", "empty", "b"))
+        worker = site.worker("empty", "a", "b", shared=True)
+        for name in "a", "b":
+            publish(site.home, name, range(100))
+        wait_until(lambda: sum(site.summary(name)["waiting"] for name in "ab") == 199, what="both backlogs")
+        shares = collections.Counter(queue for queue, _ in worker.run(100))
+        assert abs(shares["a"] - shares["b"]) <= 2, shares
+        worker.run(100)
+        publish(site.home, "empty", ["late"])
+        equal(worker.run(1), [("empty", "late")])
+
+
+def a_flood_stays_within_the_memory_budget():
+    limit, names = 2 << 20, ("flood1", "flood2", "flood3", "calm")
+    with Site() as site:
+        for name in names:
+            site.home.declare(name)
+        site.start(_names(*names), {"memory.limit": "2MiB"})
+        for name in names[:3]:
+            site.worker(name)
+            publish(site.home, name, ["x" * 20000] * 150)
+        wait_until(lambda: all(site.summary(name)["waiting"] >= 10 for name in names[:3]), what="the floods")
+        publish(site.home, "calm", range(20))
+        site.worker("calm").run(20)
+        held = sum(one["held_bytes"] for one in site.queues().values())
+        assert limit / 4 < held <= limit, held
+
+
+def many_queues_get_further_connections():
+    names = [f"q{n}" for n in range(25)]
+    with Site() as site:
+        for name in names:
+            publish(site.home, site.home.declare(name), [name])
+        daemon = site.start(_names(*names))
+        for name in names:
+            site.wait_for(name, ready=True)
+        equal(sorted(site.worker(*names).run(len(names))), sorted(zip(names, names)))
+        assert "no channel number left" not in daemon.log()
+
+
+def grpc_calls_choose_a_queue():
+    rpc.need()
+    with Site() as site:
+        for name in "first", "zweite/ä":
+            publish(site.home, site.home.declare(name), [name])
+        site.start(_names("first", "zweite/ä"), {"rpc.listen": "127.0.0.1:0"})
+        with rpc.grpc.insecure_channel(f"127.0.0.1:{site.port('rpc')}") as channel:
+            broker = rpc.pb_grpc.BrokerStub(channel)
+            request = rpc.pb.PullRequest(consumer_id=broker.RegisterConsumer(rpc.pb.RegisterConsumerRequest()).consumer_id)
+
+            def pull(*metadata):
+                return wait_until(lambda: broker.Pull(request, metadata=metadata).message.payload, what="a job").decode()
+
+            equal(pull(("harbinger-queue", "zweite/%C3%A4")), "zweite/ä")
+            equal(pull(), "first")
+            try:
+                pull(("harbinger-queue", "third"))
+            except rpc.grpc.RpcError as error:
+                equal(error.code(), rpc.grpc.StatusCode.NOT_FOUND)
+            else:
+                raise AssertionError("an unknown queue was served")
+        site.daemon.settings["shutdown.timeout"] = "0"
+
+
+def each_queue_of_the_rabbitmq_backend_has_its_own_work_queue_and_reports():
+    with Site() as site:
+        for name in "orders", "media":
+            publish(site.home, site.home.declare(name), [name], type="job")
+        site.start(_names("orders", "media"), {"backend": "rabbitmq", "proxy.listen": ""})
+        jobs = {name: site.home.get(f"harbinger.work.{name}") for name in ("orders", "media")}
+        equal({name: body.decode() for name, (_, _, body) in jobs.items()}, {"orders": "orders", "media": "media"})
+        for report in ({"id": jobs["orders"][1].headers["x-harbinger-id"]}, {"key": "/job", "queue": "media"}):
+            site.home.channel.basic_publish("harbinger.reports", "", json.dumps({**report, "duration_ms": 5}))
+        for name in jobs:
+            wait_until(lambda n=name: site.status(n)["reports"]["messages"] == 2, what="both reports")
+            equal([site.status(name)["reports"][field] for field in ("learned", "other_queue")], [1, 1], name)
+
+
+harness.main(globals())

@@ -1,0 +1,105 @@
+"""Queues join and leave a running daemon, by SIGHUP and by globs, and their workers do not notice."""
+from listed import Site, harness, publish
+from harness import equal, wait_until
+
+
+def a_glob_takes_on_what_workers_consume():
+    with Site() as site:
+        other = site.vhost()
+        for name in "reports.daily", "unmatched":
+            other.declare(name)
+        daemon = site.start([{"match": "reports.*"}])
+        equal((daemon.http("/readyz")[0], daemon.http("/metrics")[0], site.queues()), (200, 200, {}))
+        worker = site.worker("reports.daily", "unmatched", vhost=other)
+        site.wait_served("reports.daily", vhost=other)
+        publish(other, "reports.daily", range(10))
+        publish(other, "unmatched", ["direct"])
+        equal(len(set(worker.run(11))), 11, "jobs")
+        equal(list(site.queues()), [(other.name, "reports.daily")])
+        equal(site.status("reports.daily", other)["broker"]["proxy"]["delivered"], 10)
+
+        other.channel.queue_delete("reports.daily")
+        worker.until(lambda: worker.cancelled == 1 and not site.queues(), "the cancel, and the end of the queue")
+        worker.consume(other.declare("reports.daily"))
+        site.wait_served("reports.daily", vhost=other)
+
+
+def no_glob_takes_on_a_private_queue():
+    with Site() as site:
+        daemon = site.start([{"match": "*"}])
+        worker = site.worker()
+        private = [worker.channel.queue_declare("", exclusive=True).method.queue,
+                   worker.channel.queue_declare("mine", exclusive=True).method.queue,
+                   site.home.declare("short-lived", auto_delete=True),
+                   site.home.declare("w1.celery.pidbox"), site.home.declare("harbinger.parked.x")]
+        for name in *private, site.home.declare("jobs"):
+            worker.consume(name)
+        site.wait_served("jobs")
+        wait_until(lambda: daemon.log().count("event=queue.removed") == 2, what="that two queues were looked at and left")
+        equal([name for _, name in site.queues()], ["jobs"])
+        equal(sorted(set(site.home.queues()) - set(private)), ["harbinger.parked.jobs", "harbinger.reports.jobs", "jobs"])
+        for name in private:
+            publish(site.home, name, [name])
+        equal(sorted(worker.run(len(private))), sorted(zip(private, private)))
+
+
+def sighup_adds_and_removes_queues_under_their_workers():
+    with Site() as site:
+        for name in "stays", "goes", "comes":
+            site.home.declare(name)
+        daemon = site.start([{"name": "goes"}, {"name": "stays"}])
+        workers = {name: site.worker(name) for name in ("stays", "goes", "comes")}
+        for name in workers:
+            publish(site.home, name, range(20))
+        for name in "stays", "goes":
+            site.wait_for(name, waiting=19)
+        _, running, first = workers["goes"].take()
+
+        site.reload([{"name": "stays", "mode": "shadow"}, {"name": "comes"}])
+        site.wait_for("comes", waiting=19)
+        site.wait_for("goes", state="stopping", in_flight=1)
+        workers["goes"].channel.basic_ack(running)
+        wait_until(lambda: not site.summary("goes"), what="the end of the removed queue")
+        done = {name: [body for _, body in worker.run(20 - (name == "goes"))] for name, worker in workers.items()}
+        done["goes"].append(first)
+        for name, bodies in done.items():
+            equal(sorted(map(int, bodies)), list(range(20)), f"the jobs of {name}")
+            equal(workers[name].cancelled, 0, "cancels")
+        stays = site.status("stays")
+        equal((stays["mode"], stays["intake"]["received"], stays["links"]["consume"]["losses"]), ("shadow", 20, 0))
+
+        site.reload([{"name": "goes"}])
+        site.wait_served("goes")
+        wait_until(lambda: len(site.queues()) == 1, what="the end of the others")
+        equal([harness.ready_count(site.home.channel, name) for name in workers], [0, 0, 0], "jobs that came back")
+        equal(daemon.status()["reload"]["waits_for_restart"], "")
+
+
+def a_queue_that_is_added_again_waits_for_its_running_job():
+    with Site() as site:
+        publish(site.home, site.home.declare("jobs"), ["running"])
+        site.start([{"name": "jobs"}])
+        worker = site.worker("jobs")
+        _, running, _ = worker.take()
+        site.reload([])
+        site.reload([{"name": "jobs"}])
+        site.wait_for("jobs", state="stopping")
+        worker.channel.basic_ack(running)
+        site.wait_served("jobs")
+        publish(site.home, "jobs", ["next"])
+        equal(worker.run(1), [("jobs", "next")])
+
+
+def each_queue_keeps_its_own_snapshot():
+    with Site() as site:
+        for name in "a", "b/c":
+            site.home.declare(name)
+        daemon = site.start([{"name": "a"}, {"name": "b/c"}], {"snapshot.path": site.folder / "predictor.snapshot"})
+        site.home.channel.basic_publish("harbinger.reports", "", '{"key": "/job", "queue": "a", "duration_ms": 5}')
+        site.wait_for("a", keys=1)
+        equal(daemon.stop(), 0)
+        daemon.start()
+        equal([site.summary(name)["keys"] for name in ("a", "b/c")], [1, 0])
+
+
+harness.main(globals())
