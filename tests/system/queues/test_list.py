@@ -32,7 +32,7 @@ def metrics_and_log_lines_name_the_queue():
     with Site() as site:
         publish(site.home, site.home.declare(odd), range(3))
         site.home.declare("idle")
-        daemon = site.start(_names(odd, "idle"), {"log.format": "text"})
+        daemon = site.start(_names(odd, "idle"))
         site.worker(odd).run(3)
         labels = f'{{vhost="{site.home.name}",queue="a \\"b\\"\\\\ é"}}'
         equal(daemon.metrics()["harbinger_proxy_delivered_total" + labels], 3)
@@ -116,22 +116,14 @@ def grpc_calls_choose_a_queue():
         for name in "first", "zweite/ä":
             publish(site.home, site.home.declare(name), [name])
         site.start(_names("first", "zweite/ä"), {"rpc.listen": "127.0.0.1:0"})
-        with rpc.grpc.insecure_channel(f"127.0.0.1:{site.port('rpc')}") as channel:
-            broker = rpc.pb_grpc.BrokerStub(channel)
-            request = rpc.pb.PullRequest(consumer_id=broker.RegisterConsumer(rpc.pb.RegisterConsumerRequest()).consumer_id)
-
-            def pull(*metadata):
-                return wait_until(lambda: broker.Pull(request, metadata=metadata).message.payload, what="a job").decode()
-
-            equal(pull(("harbinger-queue", "zweite/%C3%A4")), "zweite/ä")
-            equal(pull(), "first")
-            try:
-                pull(("harbinger-queue", "third"))
-            except rpc.grpc.RpcError as error:
-                equal(error.code(), rpc.grpc.StatusCode.NOT_FOUND)
-            else:
-                raise AssertionError("an unknown queue was served")
-        site.daemon.settings["shutdown.timeout"] = "0"
+        address = f"127.0.0.1:{site.port('rpc')}"
+        for wanted, metadata in ("zweite/ä", [("harbinger-queue", "zweite/%C3%A4")]), ("first", None):
+            with rpc.Client(address, metadata=metadata) as client:
+                message = wait_until(client.register().pull, what="a job")
+                equal(message.payload.decode(), wanted)
+                client.ack(message)
+        with rpc.Client(address, metadata=[("harbinger-queue", "third")]) as client:
+            equal(rpc.refused(client.register)[0], "NOT_FOUND")
 
 
 def each_queue_of_the_rabbitmq_backend_has_its_own_work_queue_and_reports():

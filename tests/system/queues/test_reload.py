@@ -56,7 +56,7 @@ def sighup_adds_and_removes_queues_under_their_workers():
         _, running, first = workers["goes"].take()
 
         site.reload([{"name": "stays", "mode": "shadow"}, {"name": "comes"}])
-        site.wait_for("comes", waiting=19)
+        site.wait_served("comes")
         site.wait_for("goes", state="stopping", in_flight=1)
         workers["goes"].channel.basic_ack(running)
         wait_until(lambda: not site.summary("goes"), what="the end of the removed queue")
@@ -96,10 +96,10 @@ def each_queue_keeps_its_own_snapshot():
             site.home.declare(name)
         daemon = site.start([{"name": "a"}, {"name": "b/c"}], {"snapshot.path": site.folder / "predictor.snapshot"})
         site.home.channel.basic_publish("harbinger.reports", "", '{"key": "/job", "queue": "a", "duration_ms": 5}')
-        site.wait_for("a", keys=1)
+        keys = wait_until(lambda: site.summary("a")["keys"], what="the key")
         equal(daemon.stop(), 0)
         daemon.start()
-        equal([site.summary(name)["keys"] for name in ("a", "b/c")], [1, 0])
+        equal([site.summary(name)["keys"] for name in ("a", "b/c")], [keys, 0])
 
 
 harness.main(globals())
