@@ -104,7 +104,9 @@ struct broker_retry retries_judge(struct retries *r, const struct retry_rules *r
     bool by_attempts = counted && !rules->has_delivery_limit;
     retry.dies = by_attempts && d->failures >= rules->max_attempts;
     bool is_last = by_attempts && d->failures + 1u == rules->max_attempts && d->streak_failures > 0;
-    if (failed && !retry.dies && rules->spares_outages && (is_last || retries_is_outage(r)))
+    bool repeats = rules->has_delivery_limit && d->streak_failures >= CONF_USUAL_ATTEMPTS - 1;
+    if (failed && !retry.dies && rules->spares_outages &&
+        (is_last || repeats || retries_is_outage(r)))
         d->deferred = r->has_deferred = retry.held = true;
     return retry;
 }

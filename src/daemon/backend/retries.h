@@ -7,6 +7,8 @@
  *
  *   - The jobs that have failed since the latest success are the *streak*.
  *   - Before a job of the streak gets its last attempt, it is *deferred*: the other waiting jobs go first.
+ *     Under RabbitMQ's default delivery limit it is deferred just as early. It would otherwise use up all of its
+ *     deliveries before another job is tried.
  *   - A streak of OUTAGE_JOBS jobs is an outage. Its failures are forgiven, and further ones do not count. Each
  *     failed job is deferred, so all jobs are tried in turn.
  *   - A failure always counts if another job has succeeded since this job's previous failure. So any number of
