@@ -114,8 +114,10 @@ class Scene(contextlib.ExitStack):
             return harness.AMQP, WORK
         return f"amqp://guest:guest@{daemon.settings['proxy.listen']}/%2f", INTAKE
 
-    def worker(self, daemon, prefetch=1):
-        worker = Worker(self, *self.address(daemon), prefetch)
+    def worker(self, daemon, prefetch=1, queue=None):
+        """Harbinger serves a worker that names the queue WORK even if it steps aside for the intake's own workers."""
+        uri, usual_queue = self.address(daemon)
+        worker = Worker(self, uri, queue or usual_queue, prefetch)
         self.callback(worker.close)
         return worker
 
@@ -125,9 +127,9 @@ class Scene(contextlib.ExitStack):
     def outstanding(self):
         return self.published - len(self.runs)
 
-    def finish_all(self, daemon, at_most_twice=0):
+    def finish_all(self, daemon, at_most_twice=0, queue=None):
         """Runs all that is left, and checks that every job has run and none was dead-lettered or parked."""
-        worker = self.worker(daemon, 50)
+        worker = self.worker(daemon, 50, queue)
 
         def all_ran():
             worker.work_off()

@@ -67,8 +67,10 @@ def consumer_timeouts_lose_nothing():
     with harness.delivery_timeout(1), Scene() as scene:
         scene.publish(40)
         daemon = scene.daemon(settings={**HOLD_ALL, "intake.channels": 1})
-        wait_until(lambda: daemon.log().count("event=consumer.down") >= 4, 120, "four timeouts")
-        assert intake(daemon)["republished"] >= 40, intake(daemon)
+        # After the first timeout the daemon knows the node's setting, and returns the jobs just before the next one.
+        wait_until(lambda: intake(daemon)["redelivered"] >= 4 * 40 and intake(daemon)["republished"] >= 40, 120,
+                   lambda: f"four returns of all jobs: {intake(daemon)}")
+        assert "event=consumer.down" in daemon.log()
         scene.finish_all(daemon, at_most_twice=40)  # a timeout may strike while the worker has them
 
 
@@ -141,7 +143,7 @@ def with_a_known_limit_below_3_it_holds_only_what_workers_can_start():
             scene.publish(30)
             daemon = scene.daemon()
             for _ in range(4):
-                worker = scene.worker(daemon)
+                worker = scene.worker(daemon, queue=WORK)
                 worker.work(2)
                 wait_calm(daemon)
                 assert intake(daemon)["held"] <= 2, intake(daemon)
@@ -149,7 +151,7 @@ def with_a_known_limit_below_3_it_holds_only_what_workers_can_start():
                 wait_asleep(daemon)
             assert "set it to 3 or more" in intake(daemon)["limited"] and "event=intake.limited" in daemon.log()
             equal(scene.ready(DEAD), 0, f"dead-lettered from {INTAKE}")
-            scene.finish_all(daemon)
+            scene.finish_all(daemon, queue=WORK)
 
 
 harness.main(globals())

@@ -2,7 +2,7 @@
 import signal
 
 import pika
-from scene import INTAKE, Scene, equal, harness, intake, wait_calm, wait_for, wait_until
+from scene import INTAKE, WORK, Scene, equal, harness, intake, wait_calm, wait_for, wait_until
 from proxy import Proxy
 
 
@@ -54,7 +54,7 @@ def a_replica_that_is_cut_off_from_a_shared_classic_queue_starts_nothing():
 def an_auto_delete_intake_outlives_a_burst_of_large_jobs():
     with Scene({}, limit=None, auto_delete=True) as scene:
         daemon = scene.daemon(settings={"intake.window_bytes": "256KiB"})
-        worker = scene.worker(daemon)
+        worker = scene.worker(daemon, queue=WORK)
         scene.publish(100)
         wait_for(daemon, "a large prefetch", lambda s: s["held"] == 100)
         daemon.signal(signal.SIGSTOP)
@@ -62,7 +62,7 @@ def an_auto_delete_intake_outlives_a_burst_of_large_jobs():
         daemon.signal(signal.SIGCONT)
         wait_for(daemon, "a pause", lambda s: s["state"] == "paused")
         worker.work(140)
-        scene.finish_all(daemon)
+        scene.finish_all(daemon, queue=WORK)
 
 
 def an_auto_delete_intake_outlives_the_sleep_between_two_gets():
@@ -71,12 +71,12 @@ def an_auto_delete_intake_outlives_the_sleep_between_two_gets():
         daemon = scene.daemon()
         with harness.connect(scene.address(daemon)[0]) as connection:
             channel = connection.channel()
-            body = wait_until(lambda: channel.basic_get(INTAKE, auto_ack=True)[2], what="a job")
+            body = wait_until(lambda: channel.basic_get(WORK, auto_ack=True)[2], what="a job")
         scene.runs[int(body)] += 1
         wait_for(daemon, "a sleeping intake", lambda s: s["state"] == "sleeping" and s["held"] <= 1)
         wait_calm(daemon)
         assert scene.ready() >= 18
-        scene.finish_all(daemon)
+        scene.finish_all(daemon, queue=WORK)
 
 
 def delete_if_empty_is_refused_while_jobs_are_held():
@@ -95,22 +95,21 @@ def delete_if_empty_is_refused_while_jobs_are_held():
             equal(connection.channel().queue_delete(INTAKE, if_empty=True).method.message_count, 0, "deleted jobs")
 
 
-def a_single_active_consumer_queue_gets_a_whole_window():
-    """Although the first job is never acknowledged, and also where the daemon cannot see the queue's arguments."""
+def a_single_active_consumer_queue_that_the_daemon_cannot_recognise_gets_a_whole_window():
+    """Although the first job is never acknowledged. The daemon lacks the permission to see the queue's arguments."""
     for kind in ("classic", "quorum"):
-        for configure in (".*", "^harbinger[.]"):
-            with Scene({"x-queue-type": kind, "x-single-active-consumer": True}, limit=None) as scene:
-                scene.publish(200)
-                daemon = scene.daemon(settings={"intake.channels": 1, "intake.window": 50},
-                                      uri=scene.user("sidecar", configure, ".*", ".*"))
-                worker = scene.worker(daemon, 2)
-                endless = worker.take()
-                worker.work(100)
-                wait_for(daemon, "a whole window", lambda s: s["held"] >= 50)
-                assert intake(daemon)["held"] <= 101, intake(daemon)
-                worker.finish(endless)
-                worker.close()
-                scene.finish_all(daemon)
+        with Scene({"x-queue-type": kind, "x-single-active-consumer": True}, limit=None) as scene:
+            scene.publish(200)
+            daemon = scene.daemon(settings={"intake.channels": 1, "intake.window": 50},
+                                  uri=scene.user("sidecar", "^harbinger[.]", ".*", ".*"))
+            worker = scene.worker(daemon, 2)
+            endless = worker.take()
+            worker.work(100)
+            wait_for(daemon, "a whole window", lambda s: s["held"] >= 50)
+            assert intake(daemon)["held"] <= 101, intake(daemon)
+            worker.finish(endless)
+            worker.close()
+            scene.finish_all(daemon)
 
 
 harness.main(globals())
