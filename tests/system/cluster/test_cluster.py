@@ -11,7 +11,9 @@ import sys
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import cluster  # noqa: E402
 import harness  # noqa: E402
-from cluster import FOLLOWER, LEADER, NODES, wait_until  # noqa: E402
+import workers  # noqa: E402
+from clients import Producer, Worker  # noqa: E402
+from cluster import FOLLOWER, HOME, LEADER, NODES, wait_until  # noqa: E402
 from deployment import Setup, deployments, intake_states, settle  # noqa: E402
 from harness import equal  # noqa: E402
 
@@ -210,6 +212,34 @@ def killing_the_leader_loses_nothing_with_backend_harbinger():
 
 def killing_the_leader_loses_nothing_with_backend_rabbitmq():
     _assert_nothing_lost(_leader_killed(), "rabbitmq")
+
+
+def workers_of_a_quorum_intake_are_served_while_the_work_queues_node_is_down():
+    """The replica and its workers are on HOME, like the intake's leader. Only the classic work.queue is on FOLLOWER."""
+    intake, work, address = "away-intake", "away-work", workers.free_address()
+    for node, queue, kind in (HOME, intake, "quorum"), (FOLLOWER, work, "classic"):
+        with harness.connect(node.uri) as connection:
+            connection.channel().queue_declare(queue, durable=True, arguments={"x-queue-type": kind})
+    settings = {"backend": "harbinger", "rpc.listen": "", "proxy.listen": address, "intake.queue": intake, "work.queue": work,
+                "parked.queue": "away-parked", "reports.exchange": "away-reports", "reports.queue": "away-reports"}
+    producer = Producer(HOME.uri, intake)
+    with harness.Daemon(settings, uri=HOME.uri) as daemon, contextlib.ExitStack() as stack:
+        def start_worker():
+            worker = Worker([f"amqp://guest:guest@{address}/%2f"], intake)
+            stack.callback(setattr, worker, "stopping", True)
+            wait_until(worker.holds_a_job, "a job at the worker")
+            return worker
+
+        producer.publish(30)
+        old = start_worker()
+        with cluster.killed(FOLLOWER):
+            new = start_worker()
+            for worker in old, new:
+                worker.allow(30)
+            wait_until(lambda: len(old.finished + new.finished) == 30, "all jobs finished")
+            equal(sorted(old.started + new.started), sorted(producer.confirmed), "the jobs that were started")
+            equal(daemon.status()["broker"]["proxy"]["delivered"], 30, "jobs that Harbinger delivered")
+            equal(daemon.http("/readyz")[0], 200, "the status of /readyz")
 
 
 harness.main(globals())

@@ -1,0 +1,120 @@
+"""A worker that names the intake is served exactly when RabbitMQ would serve it, and /readyz fails when workers cannot be."""
+from stage import CLASSIC, everywhere, harness, proxied, refusal
+import proxy
+from harness import equal, wait_until
+
+
+def _expect_served_by_harbinger(stage, count):
+    if stage.daemon:
+        equal(stage.daemon.status()["broker"]["proxy"]["delivered"], count, "jobs that Harbinger delivered")
+
+
+@everywhere()
+def read_permission_on_the_intake_is_enough(stage):
+    stage.declare()
+    stage.start()
+    uri = stage.user("reader", read=stage.intake)
+    worker = stage.worker(uri=uri)
+    stage.publish(["consumed"])
+    equal(worker.work(1), ["consumed"], "the consumer's job")
+    worker.close()
+    stage.publish(["fetched"])
+    channel = stage.channel(uri)
+    equal(wait_until(lambda: channel.basic_get(stage.intake, auto_ack=True)[2], what="basic.get-ok"), b"fetched", "the body")
+    stage.expect_empty()
+    _expect_served_by_harbinger(stage, 2)
+
+
+@proxied()
+def a_worker_without_read_permission_gets_rabbitmqs_refusal(stage):
+    """Read permission on work.queue does not help a worker that names the intake."""
+    stage.declare()
+    stage.start()
+    worker, job = stage.busy_worker()
+    stage.publish(["secret"])
+    stage.wait_held(1)
+    uri = stage.user("stranger", read=stage.work)
+    at_rabbitmq = harness.AMQP.replace("guest:guest", "stranger:secret")
+    for request in (lambda at: stage.worker(uri=at)), (lambda at: stage.channel(at).basic_get(stage.intake)):
+        answer = refusal(lambda: request(uri))
+        equal(answer, refusal(lambda: request(at_rabbitmq)), "the refusal")
+        equal(answer[0], 403, "the reply code")
+    job.ack()
+    job = worker.take()
+    equal((job.body, job.redelivered), ("secret", False), "the job and its flag")
+
+
+@everywhere(CLASSIC)
+def a_revoked_permission_stops_new_consumers_on_an_open_connection(stage):
+    stage.declare()
+    stage.start()
+    worker = stage.worker(uri=stage.user("reader", read=stage.intake))
+    stage.allow("reader", read="nothing")
+    channel = worker.channel.connection.channel()
+    equal(refusal(lambda: channel.basic_consume(stage.intake, print))[0], 403, "the reply code")
+
+
+@proxied()
+def a_worker_of_the_intake_does_not_need_the_work_queue(stage):
+    stage.declare()
+    stage.start({"amqp.topology": "off"})
+    worker = stage.worker()
+    stage.publish(["job"])
+    equal(worker.work(1), ["job"], "the job")
+    _expect_served_by_harbinger(stage, 1)
+
+
+@proxied(CLASSIC)
+def a_worker_that_names_the_work_queue_gets_the_intakes_jobs(stage):
+    stage.declare()
+    stage.start()
+    worker = stage.worker(queue=stage.work, uri=stage.user("old", read=stage.work))
+    stage.publish(["job"])
+    equal(worker.work(1), ["job"], "the job")
+    stage.expect_empty()
+
+
+@proxied(CLASSIC)
+def serve_work_queue_false_closes_the_way_through_the_work_queue(stage):
+    stage.declare()
+    stage.start({"proxy.serve_work_queue": "false"})
+    equal(refusal(lambda: stage.worker(queue=stage.work))[0], 404, "the reply code while the queue does not exist")
+    stage.direct.queue_declare(stage.work, durable=True)
+    outsider = stage.worker(prefetch=10, queue=stage.work)
+    worker, job = stage.busy_worker()
+    stage.publish(["secret"])
+    stage.wait_held(1)
+    stage.direct.basic_publish("", stage.work, "its own")
+    equal(outsider.work(1), ["its own"], "the job from work.queue")
+    job.ack()
+    equal(worker.work(1), ["secret"], "the job from the intake")
+    stage.wait_readyz(200)
+
+
+@proxied(CLASSIC)
+def readyz_fails_while_the_proxy_cannot_reach_its_upstream(stage):
+    stage.declare()
+    with proxy.Proxy(harness.amqp_port()) as path:
+        stage.start({"proxy.upstream": f"127.0.0.1:{path.port}"})
+        stage.wait_readyz(200)
+    stage.wait_readyz(503, "the proxy cannot reach RabbitMQ")
+
+
+@proxied(CLASSIC)
+def readyz_fails_while_workers_name_a_work_queue_that_is_lost(stage):
+    stage.declare()
+    stage.start()  # it creates the other queues
+    stage.daemon.stop()
+    stage.start({"amqp.topology": "check"})
+    worker = stage.worker(queue=stage.work)
+    stage.wait_readyz(200)
+    stage.direct.queue_delete(stage.work)
+    worker.wait_cancelled()
+    stage.wait_readyz(503, "work.queue")
+    stage.direct.queue_declare(stage.work, durable=True)
+    stage.wait_readyz(200)
+    stage.publish(["job"])
+    equal(stage.worker(queue=stage.work).work(1), ["job"], "the job")
+
+
+harness.main(globals())

@@ -1,0 +1,111 @@
+"""The intake comes and goes as the application decides, and Harbinger steps aside for the rules that it cannot keep."""
+from stage import CLASSIC, QUORUM, everywhere, harness, proxied, refusal
+from harness import equal, wait_until
+
+NO_INTAKE = "the intake queue does not exist"
+
+
+def _expect_cancel_at_delete(stage, uri):
+    stage.declare()
+    stage.start({"intake.create": "false"})
+    worker, _ = stage.busy_worker()
+    stage.publish(["doomed"] * 5)
+    stage.wait_held(5)
+    stage.channel(uri).queue_delete(stage.intake)
+    worker.wait_cancelled()
+    equal(refusal(stage.worker)[0], 404, "the reply code for a new worker")
+    if stage.daemon:
+        stage.wait_readyz(503, NO_INTAKE)
+    stage.declare()
+    stage.publish(["new"])
+    equal(stage.worker().work(1), ["new"], "the first job of the new queue")
+    stage.expect_empty()
+    if stage.daemon:
+        stage.wait_readyz(200)
+
+
+@everywhere()
+def deleting_the_queue_at_rabbitmq_cancels_its_workers_and_ends_its_jobs(stage):
+    _expect_cancel_at_delete(stage, harness.AMQP)
+
+
+@proxied()
+def deleting_the_queue_at_the_proxy_cancels_its_workers_and_ends_its_jobs(stage):
+    _expect_cancel_at_delete(stage, None)
+
+
+@proxied()
+def without_intake_create_the_application_declares_the_queue(stage):
+    stage.start({"intake.create": "false"}, wait=False)
+    stage.daemon.wait_log("event=intake.missing")
+    stage.wait_readyz(503, NO_INTAKE)
+    stage.declare({"x-max-length": 1000}, stage.channel())
+    worker, job = stage.busy_worker()  # it may start at RabbitMQ, before the daemon has found the queue
+    stage.wait_readyz(200)
+    wait_until(lambda: not stage.daemon.status()["intake"]["passed_through"], what="the end of the passing")
+    job.ack()
+
+    def is_served_by_harbinger():
+        stage.publish(["job"])
+        worker.work(1)
+        return stage.daemon.status()["broker"]["proxy"]["delivered"] > 0
+    wait_until(is_served_by_harbinger, what="a job through Harbinger")
+    stage.expect_empty()
+
+
+def _expect_aside(stage, reason):
+    if stage.plain:
+        return
+    stage.daemon.wait_log("event=queue.stepped_aside")
+    warnings = [line for line in stage.daemon.log().splitlines() if "event=queue.stepped_aside" in line]
+    assert len(warnings) == 1 and reason in warnings[0], warnings
+    status = stage.daemon.status()["intake"]
+    assert reason in status["stepped_aside"] and status["passed_through"] and status["received"] == 0, status
+    stage.wait_readyz(200)
+
+
+@everywhere()
+def a_single_active_consumer_gets_all_jobs_in_order(stage):
+    stage.declare({"x-single-active-consumer": True})
+    stage.start()
+    active, standby = stage.worker(), stage.worker()
+    stage.publish(range(10))
+    equal(active.work(10), [str(number) for number in range(10)], "the active worker's jobs")
+    stage.expect_empty()
+    equal(standby.poll(), [], "the other worker's jobs")
+    active.close()
+    stage.publish(["next"])
+    equal(standby.work(1), ["next"], "the job after the takeover")
+    _expect_aside(stage, "single active consumer")
+
+
+@everywhere(CLASSIC)
+def an_auto_delete_queue_ends_with_its_last_worker(stage):
+    stage.declare(auto_delete=True)
+    stage.start({"intake.create": "false"})
+    first, last = stage.worker(), stage.worker()
+    first.close()
+    stage.publish(range(10))
+    last.work(10)
+    _expect_aside(stage, "auto-delete")
+    last.close()
+
+    def is_gone():
+        return harness.evaluate(f'rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{stage.intake}">>)) '
+                                "=:= {error, not_found}.") == "true"
+    wait_until(is_gone, what="the end of the queue")
+
+
+@everywhere(QUORUM)
+def a_small_delivery_limit_is_left_to_rabbitmq(stage):
+    stage.declare({"x-delivery-limit": 1})
+    stage.start()
+    worker = stage.worker()
+    stage.publish(["poison"])
+    for _ in range(2):
+        worker.take().requeue()
+    equal(stage.dead_letters(1), {"poison": "delivery_limit"}, "dead letters")
+    _expect_aside(stage, "delivery limit is below 3")
+
+
+harness.main(globals())

@@ -1,0 +1,162 @@
+"""What becomes of a job that its worker does not finish: delivery counts and limits, outages, timeouts and transactions."""
+import collections
+
+from stage import CLASSIC, QUORUM, Worker, everywhere, harness, proxied
+from harness import equal, wait_until
+
+
+@everywhere(QUORUM)
+def the_delivery_count_counts_the_workers_returns(stage):
+    stage.declare({"x-delivery-limit": 10})
+    stage.start()
+    worker = stage.worker()
+    stage.publish(["job"])
+    for count in range(5):
+        job = worker.take()
+        equal((job.headers.get("x-delivery-count", 0), job.redelivered), (count, count > 0), "the count and the flag")
+        job.requeue()
+    worker.take().ack()
+    stage.expect_empty()
+
+
+@proxied(QUORUM)
+def a_job_that_no_worker_has_had_shows_no_deliveries(stage):
+    stage.declare({"x-delivery-limit": 10})
+    stage.start({"intake.idle_after": "100ms"})
+    worker, job = stage.busy_worker()
+    stage.publish(["untried"])
+    stage.wait_held(1)
+    worker.channel.basic_cancel(worker.channel.consumer_tags[0])
+    job.ack()
+    wait_until(lambda: stage.ready() == 1, what="the job back in RabbitMQ")
+    job = stage.worker().take()
+    equal((job.body, job.headers.get("x-delivery-count", 0)), ("untried", 0), "the job and its count")
+
+
+@everywhere(QUORUM)
+def the_delivery_limit_dead_letters_a_poison_job(stage):
+    stage.declare({"x-delivery-limit": 4})
+    stage.start()
+    worker = stage.worker()
+    stage.publish(["poison"])
+    for _ in range(5):
+        worker.take().requeue()
+    equal(list(stage.dead_letters(1)), ["poison"], "dead letters")
+    stage.expect_empty()
+    equal(worker.poll(), [], "further deliveries")
+
+
+@proxied(QUORUM)
+def max_attempts_overrides_the_delivery_limit(stage):
+    stage.declare({"x-delivery-limit": 10})
+    stage.start({"broker.max_attempts": 2})
+    worker = stage.worker()
+    stage.publish(["poison"])
+    for _ in range(2):
+        worker.take().requeue()
+    wait_until(lambda: stage.ready(stage.parked) == 1, what="a parked job")
+    equal(stage.ready(stage.dead), 0, "dead letters")
+
+
+@everywhere()
+def all_jobs_run_after_an_outage_of_the_workers(stage):
+    """Fifty failures would park all of the jobs at three attempts each, or use up the default delivery limit of two of them.
+    A policy, which the daemon cannot see, has raised that limit."""
+    stage.declare()
+    if stage.kind == QUORUM:
+        stage.set_policy({"delivery-limit": 1000})
+    stage.start()
+    worker = stage.worker()
+    stage.publish(range(10))
+    stage.wait_held(9)
+    for _ in range(50):
+        worker.take().requeue()
+    equal(sorted(map(int, worker.work(10))), list(range(10)), "the jobs that ran")
+    stage.expect_empty()
+
+
+@proxied(CLASSIC)
+def a_poison_job_among_healthy_ones_is_parked(stage):
+    stage.declare()
+    stage.start()
+    worker = stage.worker()
+    stage.publish(["poison", *range(10)])
+    runs = collections.Counter()
+    while runs["poison"] < 3 or len(runs) < 11:
+        job = worker.take()
+        runs[job.body] += 1
+        if job.body == "poison":
+            job.requeue()
+        else:
+            job.ack()
+    wait_until(lambda: stage.ready(stage.parked) == 1, what="a parked job")
+    equal((sum(runs.values()), worker.poll()), (13, []), "runs and further deliveries")
+
+
+@proxied()
+def only_the_job_that_overruns_the_consumer_timeout_runs_again(stage):
+    """The other worker runs one job after the other until it gets the overrun one."""
+    timeout_s = 5
+    stage.enter_context(harness.delivery_timeout(timeout_s))
+    stage.declare()
+    stage.start({"intake.delivery_timeout": f"{timeout_s}s"})
+    stuck, _ = stage.busy_worker()
+    healthy = stage.worker(prefetch=2)
+    runs, published = collections.Counter(), 0
+
+    def step():
+        nonlocal published
+        stage.publish([published])
+        published += 1
+        runs[healthy.take().ack()] += 1
+        return runs["first"]
+    wait_until(step, what="the overrun job at the other worker")
+    runs.update(healthy.work(published + 1 - sum(runs.values())))
+    stage.expect_empty()
+    equal(runs, collections.Counter(["first", *map(str, range(published))]), "runs")
+    equal(healthy.poll(), [], "further deliveries")
+    wait_until(lambda: (stuck.poll(), stuck.channel.is_closed or stuck.cancelled)[1], what="the end of the stuck consumer")
+
+
+def _transacted_worker(stage):
+    stage.declare()
+    stage.start()
+    channel = stage.channel()
+    channel.tx_select()
+    stage.publish(["job"])
+    return Worker(channel, stage.intake, 1)
+
+
+@everywhere()
+def a_commit_acks_the_job_and_publishes_its_result(stage):
+    worker = _transacted_worker(stage)
+    worker.take().ack()
+    worker.channel.basic_publish("", stage.dead, "result")
+    worker.channel.tx_commit()
+    stage.expect_empty()
+    wait_until(lambda: stage.ready(stage.dead) == 1, what="the result")
+
+
+@everywhere()
+def a_job_whose_ack_was_not_committed_runs_again(stage):
+    worker = _transacted_worker(stage)
+    job = worker.take()
+    job.ack()
+    worker.channel.tx_rollback()
+    worker.channel.tx_commit()
+    job.ack()
+    worker.close()
+    job = stage.worker().take()
+    equal((job.ack(), job.redelivered), ("job", True), "the job and its flag")
+    stage.expect_empty()
+
+
+@everywhere()
+def a_committed_reject_dead_letters_the_job(stage):
+    worker = _transacted_worker(stage)
+    worker.channel.basic_reject(worker.take().tag, requeue=False)
+    worker.channel.tx_commit()
+    equal(stage.dead_letters(1), {"job": "rejected"}, "dead letters")
+
+
+harness.main(globals())
