@@ -232,23 +232,22 @@ def a_lost_channel_begins_nothing_anew_and_settles_what_was_done():
             assert daemon.status()["intake"]["recognised"] >= WINDOW, daemon.status()["intake"]
 
 
-def a_deleted_intake_is_awaited_and_what_was_held_is_done():
-    """RabbitMQ has lost the messages then; the daemon has not."""
+def a_deleted_intake_takes_its_jobs_with_it_and_is_awaited():
     with _daemon():
         pass  # it has made the queues
     with _daemon({"amqp.topology": "off"}, fresh=False) as daemon:
-        producers = [_start_and_fill(daemon, 300)]
+        _start_and_fill(daemon, 300)
         wait_until(lambda: daemon.status()["intake"]["held"] == 300, what="all held")
         harness.delete_queues(INTAKE)
-        wait_until(lambda: daemon.status()["intake"]["unbacked"] == 300, what="all unbacked")
+        wait_until(lambda: daemon.status()["intake"]["held"] == 0, what=lambda: f"nothing held: {daemon.status()['intake']}")
         with Workers(_address(daemon), credit=8) as workers:
-            wait_until(lambda: len(workers.seen()) == 300, what=lambda: f"all begun with: {len(workers.seen())}")
             with harness.connect() as connection:
                 connection.channel().queue_declare(INTAKE, durable=True)
-            producers.append(_start_and_fill(daemon, 300, 300))
+            producer = _start_and_fill(daemon, 300, 300)
             wait_handled(daemon)
             workers.stop()
-            judge(producers, workers)
+            equal(len(workers.seen()), 300, "jobs that ran")
+            judge([producer], workers)
 
 
 def a_path_of_one_byte_a_second_loses_nothing():
