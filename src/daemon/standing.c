@@ -8,7 +8,7 @@
 /* After an outage, the daemon and the workers reconnect at about the same time. */
 #define PASS_WHEN_DOWN_FOR (30 * MONO_S)
 
-#define USUAL_TIMEOUT      (30 * 60 * MONO_S) /* the default of intake.delivery_timeout */
+#define USUAL_TIMEOUT      (1800 * MONO_S) /* the default of intake.delivery_timeout */
 #define LONGEST_TIMEOUT_MS (INT64_C(365) * 24 * 3600 * 1000)
 
 /* The default of the option is only a guess, because a node can be configured otherwise. */

@@ -18,9 +18,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { MESSAGES = 600, CONSUMERS = 6, STEPS = 3000, PREFETCH = 4 };
+enum { MESSAGES = 600, CONSUMERS = 6, STEPS = 3000, PREFETCH = 4, SETTLEMENTS = 40 };
 
 /* ---- RabbitMQ: messages u1, u2, ... for any consumer ---- */
+
+struct settlement {
+    uint64_t tag;
+    bool multiple, requeue;
+};
 
 struct rabbit {
     bool open, is_taker[CONSUMERS];
@@ -29,7 +34,9 @@ struct rabbit {
     unsigned n;
     uint64_t tag[MESSAGES]; /* 0: in its queue */
     bool done[MESSAGES];
-    bool in_publish;
+    bool in_publish, tx;
+    struct settlement uncommitted[SETTLEMENTS];
+    unsigned n_uncommitted;
     unsigned n_published;
     struct buf out;
 };
@@ -40,7 +47,7 @@ enum { OURS, UPSTREAM };
 
 struct client {
     bool open, closing, recovering, getting;
-    bool get_no_ack;
+    bool get_no_ack, tx, committing;
     int consumer_state
         [CONSUMERS]; /* 0 none, 1 there, 2 being cancelled, 3 the same without an answer */
     bool no_ack[CONSUMERS], asked[CONSUMERS], ours[CONSUMERS];
@@ -104,6 +111,23 @@ static void rabbit_settle(struct rabbit *r, uint64_t tag, bool multiple, bool re
     }
 }
 
+static void rabbit_take_settlement(struct rabbit *r, struct settlement s)
+{
+    MUST(r->n_uncommitted < SETTLEMENTS);
+    if (r->tx)
+        r->uncommitted[r->n_uncommitted++] = s;
+    else
+        rabbit_settle(r, s.tag, s.multiple, s.requeue);
+}
+
+static void rabbit_commit(struct rabbit *r)
+{
+    for (const struct settlement *s = r->uncommitted; s < r->uncommitted + r->n_uncommitted; s++)
+        rabbit_settle(r, s->tag, s->multiple, s->requeue);
+    r->n_uncommitted = 0;
+    put_method(&r->out, 1, AMQP_TX_COMMIT_OK_METHOD, "");
+}
+
 static void rabbit_consume(struct rabbit *r, struct args *in)
 {
     char name[8];
@@ -163,7 +187,7 @@ static void rabbit_close(struct rabbit *r)
     rabbit_requeue_all(r);
     for (int c = 0; c < CONSUMERS; c++)
         r->is_taker[c] = false;
-    r->open = false;
+    r->open = r->tx = false;
     put_method(&r->out, 1, AMQP_CHANNEL_CLOSE_OK_METHOD, "");
 }
 
@@ -219,14 +243,17 @@ static void rabbit_hears(struct all *a, struct frame *f)
         break;
     case AMQP_BASIC_ACK_METHOD:
         tag = args_u64(&in);
-        rabbit_settle(r, tag, args_u8(&in) != 0, false);
+        rabbit_take_settlement(r, (struct settlement){tag, args_u8(&in) != 0, false});
         break;
     case AMQP_BASIC_NACK_METHOD: {
         tag = args_u64(&in);
         uint8_t bits = args_u8(&in);
-        rabbit_settle(r, tag, (bits & 1) != 0, (bits & 2) != 0);
+        rabbit_take_settlement(r, (struct settlement){tag, (bits & 1) != 0, (bits & 2) != 0});
         break;
     }
+    case AMQP_TX_SELECT_METHOD: r->tx = true; break;
+    case AMQP_TX_COMMIT_METHOD: rabbit_commit(r); break;
+    case AMQP_TX_ROLLBACK_METHOD: r->n_uncommitted = 0; break;
     case AMQP_BASIC_QOS_METHOD: put_method(&r->out, 1, AMQP_BASIC_QOS_OK_METHOD, ""); break;
     default: MUST(!"a method that nobody sent");
     }
@@ -323,6 +350,7 @@ static void client_hears(struct all *a, struct frame *f)
         break;
     }
     case AMQP_BASIC_CONSUME_OK_METHOD: MUST(c->asked[consumer_of(args_short(&in))]); break;
+    case AMQP_TX_COMMIT_OK_METHOD: c->committing = false; break;
     case AMQP_BASIC_RECOVER_OK_METHOD: c->recovering = false; break;
     case AMQP_CHANNEL_CLOSE_OK_METHOD:
         c->open = c->closing = c->recovering = c->getting = false;
@@ -357,6 +385,21 @@ static void client_settles(struct all *a)
             c->tag[k][j] = 0;
             c->acked[k][j] = !requeue;
         }
+}
+
+/* A transaction may first ack everything and roll that back. */
+static void client_settles_some(struct all *a)
+{
+    struct client *c = &a->client;
+    if (c->tx && !c->recovering && below(a, 4) == 0) {
+        put_method(&c->out, 1, AMQP_BASIC_ACK_METHOD, "qb", UINT64_C(0), 1U);
+        put_method(&c->out, 1, AMQP_TX_ROLLBACK_METHOD, "");
+    }
+    for (int i = 0; i < SETTLEMENTS; i++)
+        client_settles(a);
+    c->committing = c->tx;
+    if (c->tx)
+        put_method(&c->out, 1, AMQP_TX_COMMIT_METHOD, "");
 }
 
 static const char *const queues[] = {"work", "intake", "other"};
@@ -394,9 +437,12 @@ static void client_acts(struct all *a)
         put_method(&c->out, 1, AMQP_BASIC_QOS_METHOD, "lwb", 0U, (unsigned)PREFETCH, 0U);
         c->all = below(a, 2 * PREFETCH);
         put_method(&c->out, 1, AMQP_BASIC_QOS_METHOD, "lwb", 0U, c->all, 1U);
+        c->tx = below(a, 4) == 0;
+        if (c->tx)
+            put_method(&c->out, 1, AMQP_TX_SELECT_METHOD, "");
         return;
     }
-    if (c->closing)
+    if (c->closing || c->committing)
         return;
     switch (below(a, 40)) {
     case 0:
@@ -430,10 +476,7 @@ static void client_acts(struct all *a)
         put_method(&c->out, 1, AMQP_BASIC_PUBLISH_METHOD, "wssb", 0U, "", "results", 0U);
         put_content(&c->out, 1, below(a, 3) == 0 ? "" : "result");
         break;
-    default:
-        for (int i = 0; i < 40; i++)
-            client_settles(a);
-        break;
+    default: client_settles_some(a); break;
     }
 }
 
