@@ -15,8 +15,9 @@ fuzz_targets = {
   'amqp': amqp_dep,
   'broker': broker_dep,
   'config': config_dep,
-  'copy': declare_dependency(sources: files('../../src/daemon/intake/copy.c'), dependencies: amqp_dep), # not the whole daemon
-  'deaths': declare_dependency(sources: files('../../src/daemon/backend/deaths.c'), dependencies: amqp_dep),
+  'copy': declare_dependency(sources: files('../../src/daemon/intake/copy.c', '../../src/daemon/intake/deaths.c'),
+    dependencies: amqp_dep), # not the whole daemon
+  'deaths': declare_dependency(sources: files('../../src/daemon/intake/deaths.c'), dependencies: amqp_dep),
   'h2': rpc_world_dep,
   'hostport': wire_dep,
   'http': http_dep,

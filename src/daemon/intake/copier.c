@@ -190,6 +190,7 @@ static int publish_copy(struct copier *r, struct delivery *d, bool bare, mono_t 
         .user = r->user,
         .login = text_of(r->login),
         .bare = bare,
+        .carries_deaths = server_version_at_least(link_server_version(r->o.link), 4, 0),
     };
     buf_reset(&r->props);
     int result = copy_props(&d->message, &request, &r->props);

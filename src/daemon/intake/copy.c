@@ -2,6 +2,7 @@
 
 #include "base/err.h"
 #include "base/num.h"
+#include "daemon/intake/deaths.h"
 #include "io/amqp/header_names.h"
 
 #include <inttypes.h>
@@ -17,12 +18,17 @@
 #define RECEIVED    COPY_PREFIX "-received"
 #define FAILURES    COPY_PREFIX "-failures"
 #define DIED        COPY_PREFIX "-died"
+#define DEATHS      COPY_PREFIX "-deaths"
 
 #define TEXT(literal) (literal), sizeof(literal) - 1
 
-/* A copy that kept the counts would look worn on its first redelivery. */
-static const struct text removed[] = {
-    {TEXT("CC")}, {TEXT("BCC")}, {TEXT("x-delivery-count")}, {TEXT("x-acquired-count")}};
+/* A copy that kept the counts would look worn on its first redelivery. The last one is removed only if
+ * DEATHS takes its place. */
+static const struct text removed[] = {{TEXT("CC")},
+                                      {TEXT("BCC")},
+                                      {TEXT("x-delivery-count")},
+                                      {TEXT("x-acquired-count")},
+                                      {TEXT(X_DEATH)}};
 
 #define LARGEST_EXACT 9007199254740992.0 /* 2^53 */
 
@@ -120,6 +126,7 @@ int copy_props(const struct message *m, const struct copy_request *request, stru
     struct text user_id = props_text(&props, PROP_USER_ID);
     struct text expiration = props_text(&props, PROP_EXPIRATION);
     bool moves_user = user_id.p != NULL && request->user != COPY_USER_KEEP;
+    bool moves_deaths = request->carries_deaths && !request->bare;
     struct additions a = {.n = 0};
     char left[24];
     struct props_edit edit = {
@@ -129,7 +136,7 @@ int copy_props(const struct message *m, const struct copy_request *request, stru
         .expiration = time_left(expiration, request, left),
         .strip_prefix = text_of(COPY_PREFIX),
         .strip = removed,
-        .n_strip = ARRAY_SIZE(removed),
+        .n_strip = ARRAY_SIZE(removed) - !moves_deaths,
         .add = a.headers,
     };
     if (request->bare)
@@ -137,7 +144,10 @@ int copy_props(const struct message *m, const struct copy_request *request, stru
     add_number(&a, GENERATION, request->history.generation);
     add_number(&a, RECEIVED, request->history.received_ms);
     add_number(&a, FAILURES, request->history.failures);
-    add_number(&a, DIED, last_death(&props));
+    if (moves_deaths)
+        add_renamed(&a, &props, X_DEATH, DEATHS);
+    else
+        add_number(&a, DIED, last_death(&props));
     add_text(&a, EXCHANGE, message_exchange(m));
     add_text(&a, ROUTING_KEY, message_routing_key(m));
     add_text(&a, EXPIRATION, expiration);
@@ -170,6 +180,25 @@ static bool is_in_place(const struct message *m, const struct props *props,
            short_text(props, EXCHANGE).p != NULL && short_text(props, ROUTING_KEY).p != NULL;
 }
 
+/* Adds the whole dead-letter history, if the copy carries one. `joined` holds its bytes. */
+static int restore_deaths(const struct props *props, struct additions *a, struct props_edit *edit,
+                          struct buf *joined)
+{
+    static const struct text name = {TEXT(X_DEATH)};
+    struct header since;
+    if (!props_header(props, name, &since)) {
+        add_renamed(a, props, DEATHS, X_DEATH);
+        return 0;
+    }
+    int r = deaths_joined(props, DEATHS, joined);
+    if (r == 0 && joined->n > 0) {
+        a->headers[a->n++] = (struct header){name, 'A', {joined->p, joined->n}};
+        edit->strip = &name;
+        edit->n_strip = 1;
+    }
+    return r;
+}
+
 static int restored_props(const struct props *props, const struct copy_route *route, bool in_place,
                           struct buf *out)
 {
@@ -186,8 +215,13 @@ static int restored_props(const struct props *props, const struct copy_route *ro
         edit.drop_expiration = edit.expiration.p == NULL;
     }
     add_renamed(&a, props, CC, "CC");
+    struct buf deaths = {0};
+    int r = restore_deaths(props, &a, &edit, &deaths);
     edit.n_add = a.n;
-    return props_edit(props, &edit, out);
+    if (r == 0)
+        r = props_edit(props, &edit, out);
+    buf_fini(&deaths);
+    return r;
 }
 
 int copy_restore(const struct message *m, const struct copy_route *route, struct copy_restored *out)

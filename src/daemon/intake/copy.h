@@ -45,6 +45,9 @@ struct copy_request {
     struct text login;
     bool bare; /* adds no header, for a message whose headers nearly fill a frame */
     struct queue_number queue_ttl_ms;
+    /* RabbitMQ 4 overwrites the x-death of a published message at its next dead-lettering, so a retry loop would
+     * never reach its count. The history then moves to a header of the copy, and restoring joins the two. */
+    bool carries_deaths;
 };
 
 /* Appends the raw properties of the copy to `out`. 0, ERR_NOMEM or ERR_INVALID as props_edit. */

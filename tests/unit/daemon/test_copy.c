@@ -134,11 +134,44 @@ START_TEST(a_copy_that_has_left_the_queue_has_no_history)
 }
 END_TEST
 
+/* Frees the copy. */
+static bool restores_deaths(struct message *copy, const struct header *expected)
+{
+    struct copy_restored r = restored_from(copy);
+    struct props props = message_props(r.message);
+    struct header h;
+    bool same = props_header(&props, expected->name, &h) && text_equal(h.value, expected->value);
+    message_free(r.message);
+    return same;
+}
+
+#define DEATH(count) "F\0\0\0\50\5countl\0\0\0\0\0\0\0" count "\5queueS\0\0\0\1q\6reasonS\0\0\0\1r"
+
+START_TEST(the_counts_of_x_death_go_on_across_a_copy)
+{
+    const struct header once = {text_of("x-death"), 'A', {DEATH("\1"), 45}},
+                        twice = {once.name, 'A', {DEATH("\2"), 45}},
+                        thrice = {once.name, 'A', {DEATH("\3"), 45}};
+    struct copy_request request = {.history = {1000, 0, 1}, .carries_deaths = true};
+    struct message *m = moved(job(), "", "jobs", &twice), *copies[2];
+    for (size_t i = 0; i < ARRAY_SIZE(copies); i++) {
+        struct buf raw = {0};
+        ck_assert_int_eq(copy_props(m, &request, &raw), 0);
+        copies[i] = message_at("", "jobs", &raw);
+    }
+    message_free(m);
+    ck_assert(restores_deaths(copies[0], &twice));
+    ck_assert(restores_deaths(moved(copies[1], "", "jobs", &once), &thrice));
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {a_copy_has_no_count_no_cc_our_user_and_the_time_that_is_left,
                                   restoring_gives_the_job_and_its_history_back,
                                   a_user_id_that_we_did_not_vouch_for_stays_a_header,
-                                  a_copy_that_has_left_the_queue_has_no_history, NULL};
+                                  a_copy_that_has_left_the_queue_has_no_history,
+                                  the_counts_of_x_death_go_on_across_a_copy,
+                                  NULL};
     return suite_of("copy", tests);
 }

@@ -26,4 +26,8 @@ enum { DEATHS_MAX = 32 }; /* entries of a history */
  * empty if the job has no x-death, or one that is malformed or too long. Returns 0 or ERR_NOMEM. */
 int deaths_of(const struct props *props, struct buf *out) MUST_CHECK;
 
+/* The same for a job whose earlier history is in the header `earlier` and not in x-death. The result has no mark,
+ * and is empty unless both headers are usable. */
+int deaths_joined(const struct props *props, const char *earlier, struct buf *out) MUST_CHECK;
+
 #endif

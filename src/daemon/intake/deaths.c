@@ -1,4 +1,4 @@
-#include "daemon/backend/deaths.h"
+#include "daemon/intake/deaths.h"
 
 #include "base/err.h"
 #include "io/amqp/header_names.h"
@@ -54,7 +54,8 @@ static bool read_history(const struct props *props, const char *name, struct his
     if (!props_header(props, text_of(name), &array) || array.type != 'A')
         return false;
     while ((r = header_next(array.value, false, &at, &entry)) == 0)
-        if (out->n == DEATHS_MAX || entry.type != 'F' || !read_death(entry.value, &out->v[out->n++]))
+        if (out->n == DEATHS_MAX || entry.type != 'F' ||
+            !read_death(entry.value, &out->v[out->n++]))
             return false;
     return r == HEADER_END && out->n > 0;
 }
@@ -110,5 +111,19 @@ int deaths_of(const struct props *props, struct buf *out)
             add_earlier(&now, &carried.v[i]);
     for (size_t i = 0; r == 0 && i < now.n; i++)
         r = write_death(&now.v[i], i == 0, out);
+    return r;
+}
+
+int deaths_joined(const struct props *props, const char *earlier, struct buf *out)
+{
+    struct history now, carried;
+    int r = 0;
+    buf_reset(out);
+    if (!read_history(props, X_DEATH, &now) || !read_history(props, earlier, &carried))
+        return 0;
+    for (size_t i = 0; i < carried.n; i++)
+        add_earlier(&now, &carried.v[i]);
+    for (size_t i = 0; r == 0 && i < now.n; i++)
+        r = write_death(&now.v[i], false, out);
     return r;
 }
