@@ -5,7 +5,7 @@ import pathlib
 import time
 
 from pika import spec
-from scene import CLASSIC, EXCHANGE, QUEUE, QUORUM, compare, harness
+from scene import CLASSIC, EXCHANGE, QUEUE, QUORUM, compare, documented, harness
 
 CLOSE = spec.Channel.Close(200, "", 0, 0)
 SOON_IDLE = {"intake.idle_after": "1ms"}
@@ -16,10 +16,10 @@ def _on_both_types(scenario, arguments=None):
         compare(scenario, {**base, **(arguments or {})})
 
 
-def _busy_worker(scene):
+def _busy_worker(scene, size=0):
     """A worker without room, so that further jobs wait in Harbinger. Returns it and its job."""
     worker = scene.worker("busy", 1)
-    scene.publish()
+    scene.publish(size=size)
     return worker, scene.receive(worker)[0]
 
 
@@ -33,6 +33,11 @@ def _policy(key, number):
         harness.ctl("clear_policy", "test")
 
 
+def _is_listed(tag):
+    consumers = 'lists:append(rabbit_amqqueue:consumers_all(<<"/">>))'
+    return harness.evaluate(f'lists:member({{consumer_tag, <<"{tag}">>}}, {consumers}).') == "true"
+
+
 def _wait_until_deleted():
     """A passive declare would count as a use of the queue, and keep it from expiring."""
     lookup = f'element(1, rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{QUEUE}">>))).'
@@ -40,6 +45,16 @@ def _wait_until_deleted():
 
 
 # --- time to live ---
+
+def _busy_despite_ttl(scene):
+    """As _busy_worker, but tries again if a stalled machine lets the first job expire."""
+    worker = scene.worker("busy", 1)
+    while not worker.events:
+        scene.dead.events.clear()
+        scene.observer.send(spec.Basic.Publish(routing_key=QUEUE), {}, b"first")
+        scene.network.wait(lambda: worker.events or scene.dead.events, "the first job to run or expire")
+    return worker, scene.receive(worker)[0]
+
 
 def _receive_expired(scene, count):
     letters = scene.take(scene.dead, count)
@@ -52,23 +67,23 @@ def _receive_expired(scene, count):
 
 def jobs_expire_by_the_queues_ttl():
     def scenario(scene):
-        worker, job = _busy_worker(scene)
+        worker, job = _busy_despite_ttl(scene)
         scene.publish(2)
         scene.publish(exchange=EXCHANGE, key="job.mail", expiration="3600000", headers={"a": 1})
         _receive_expired(scene, 3)
         scene.reject(worker, job, requeue=True)  # it has not expired at the worker, but does so now
-        scene.receive(scene.dead)
+        _receive_expired(scene, 1)
         scene.wait_counts(0, 1)
-    compare(scenario, {**CLASSIC, "x-message-ttl": 1500})
+    compare(scenario, {**CLASSIC, "x-message-ttl": 300})
 
 
 def jobs_expire_in_a_quorum_queue():
     def scenario(scene):
-        _busy_worker(scene)
+        _busy_despite_ttl(scene)
         scene.publish(3)
         _receive_expired(scene, 3)
         scene.wait_counts(0, 1)
-    compare(scenario, {**QUORUM, "x-message-ttl": 1500})
+    compare(scenario, {**QUORUM, "x-message-ttl": 300})
 
 
 def a_ttl_of_zero_delivers_only_to_a_free_consumer():
@@ -111,7 +126,7 @@ def length_limits_are_exact_without_a_worker():
 
 def _overflow(scene, limit):
     """Publishes far more than the limit behind a busy worker. No job may vanish, and the limit at most doubles."""
-    worker, job = _busy_worker(scene)
+    worker, job = _busy_worker(scene, size=100)
     refuses = scene.arguments.get("x-overflow") == "reject-publish"
     accepted = scene.publish(30, size=100)
     scene.network.wait(lambda: scene.counts()[0] + len(scene.dead.events) == accepted, "each job to wait or be dead")
@@ -284,6 +299,8 @@ def the_application_declares_deletes_and_declares_its_queue():
             worker = scene.channel(name)
             scene.call(worker, spec.Queue.Declare(queue=QUEUE, durable=True, arguments=scene.arguments))
             scene.consume(worker, 1)
+            if scene.differs("RabbitMQ's own view"):
+                harness.wait_until(lambda name=name: not _is_listed(name), what="Harbinger to take the worker over")
             scene.publish(2)
             scene.work(worker, 1)
             scene.receive(worker)
@@ -350,9 +367,14 @@ def a_retry_loop_counts_its_rounds_in_x_death():
                 "x-message-ttl": 1, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": QUEUE})
         worker = scene.worker("worker", 1)
         scene.publish(exchange=EXCHANGE, key="job.mail", headers={"CC": ["job.copy"], "BCC": ["job.hidden"]})
-        for _ in range(3):
-            scene.reject(worker, scene.receive(worker)[0], requeue=False)
-        scene.work(worker, 1)
+        for rounds in range(6):
+            job = scene.take(worker)[0]
+            if scene.is_quorum and documented("`x-delivery-count`"):
+                job.properties["headers"].pop("x-delivery-count", None)
+            if scene.is_quorum and documented("copies on quorum queues"):
+                job.properties["headers"].pop("x-first-death-exchange", None)
+            scene.note("worker", job)
+            scene.send(worker, spec.Basic.Ack(rounds + 1) if rounds == 5 else spec.Basic.Reject(rounds + 1, requeue=False))
         harness.delete_queues("jobs.retry")
     _on_both_types(scenario, {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "jobs.retry"})
 
@@ -386,14 +408,19 @@ def rejected_jobs_are_dead_lettered_in_order():
 
 
 def a_quorum_queue_serves_its_priorities():
+    """From RabbitMQ 4.0 to 4.2, any three jobs in a row are two urgent ones and another."""
     def scenario(scene):
-        for priority in 0, 0, 0, 9, 5, 9, 9, 4, 9:
+        worker, job = _busy_worker(scene)
+        for priority in 0, 4, 0, 9, 5, 9, 9, 9, 9:
             scene.publish(priority=priority)
-        worker = scene.worker("worker", 1)
-        first = scene.receive(worker)[0]
-        scene.wait_held(8)
-        scene.ack(worker, first)
-        scene.work(worker, 8)
+        scene.wait_held(9)
+        for _ in range(3):
+            jobs = []
+            for _ in range(3):
+                scene.ack(worker, job)
+                job = scene.take(worker)[0]
+                jobs.append(job.body)
+            scene.note("three jobs", sorted(jobs) if documented("priorities") else jobs)
     compare(scenario, QUORUM)
 
 
@@ -404,8 +431,7 @@ def rabbitmq_itself_sees_neither_held_jobs_nor_workers():
         _busy_worker(scene)
         scene.publish(2)
         scene.wait_held(2)
-        listed = harness.evaluate('lists:member({consumer_tag, <<"busy">>}, lists:append(rabbit_amqqueue:consumers_all(<<"/">>))).')
-        harness.equal(listed, "false" if scene.differs("RabbitMQ's own view") else "true", "whether the worker is listed")
+        harness.equal(_is_listed("busy"), not scene.differs("RabbitMQ's own view"), "whether RabbitMQ lists the worker")
         purged = scene.direct.call(spec.Queue.Purge(queue=QUEUE)).fields["message_count"]
         harness.equal(purged, 0 if scene.differs("purge and if-empty") else 2, "jobs purged at RabbitMQ")
         if scene.differs("RabbitMQ's log"):
