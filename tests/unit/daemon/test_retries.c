@@ -176,6 +176,18 @@ START_TEST(a_delivery_limit_ends_a_job_at_the_next_failure)
 }
 END_TEST
 
+/* A single worker would otherwise get the same job until the limit is used up. */
+START_TEST(under_the_default_limit_other_jobs_are_tried_early)
+{
+    struct retry_rules rules =
+        rules_for((struct queue_facts){.type = TOPOLOGY_QUORUM}, v4, CONF_MODE_PREDICTIVE, 0);
+    start();
+    ck_assert(!give_back(&rules, 0, true).held);
+    ck_assert(give_back(&rules, 0, true).held && job[0]->deferred && !job[0]->exhausted);
+    finish();
+}
+END_TEST
+
 START_TEST(in_order_a_job_keeps_its_place_and_every_return_counts)
 {
     struct retry_rules rules = {.in_order = true};
@@ -200,6 +212,7 @@ Suite *suite(void)
                                   many_poison_jobs_are_parked_while_some_jobs_succeed,
                                   configured_attempts_count_in_an_outage_too,
                                   a_delivery_limit_ends_a_job_at_the_next_failure,
+                                  under_the_default_limit_other_jobs_are_tried_early,
                                   in_order_a_job_keeps_its_place_and_every_return_counts,
                                   NULL};
     return suite_of("retries", tests);
