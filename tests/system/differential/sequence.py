@@ -84,7 +84,8 @@ class Sequence:
         self.dying.discard(_number(event))
         if self.returns[_number(event)] > self.limit and not self.steps_aside and self.scene.differs("delivery limit"):
             headers = event.properties["headers"]
-            for table, name in [(headers["x-death"][0], "reason")] + [(headers, n) for n in headers if n.endswith("-death-reason")]:
+            summaries = [(headers, name) for name in headers if name.endswith("-death-reason")]
+            for table, name in [(headers["x-death"][0], "reason"), *summaries]:
                 assert table[name] == "rejected", event
                 table[name] = "delivery_limit"
 
@@ -114,6 +115,10 @@ class Sequence:
             f"{sorted(self.waiting)}, dying {self.dying}, with room {[w.channel.name for w in self._with_room()]}"))
         if self.waiting and self.has_asked and not self.steps_aside and scene.differs("jobs in transit"):
             scene.wait_held(len(self.waiting))
+        if "x-max-priority" in scene.arguments and documented("order of dead letters"):
+            scene.dead.events.sort(key=_number)
+            for letter in scene.dead.events:
+                del letter.fields["delivery_tag"]
         for channel in [worker.channel for worker in self.workers] + [scene.dead]:
             scene.receive(channel, len(channel.events))
 
@@ -153,7 +158,9 @@ class Sequence:
     def publish(self, _):
         if len(self._with_room()) > 1 or len(self.waiting) > 20:
             return False
-        for _ in range(self.random.choice([1, 1, 3, 6])):
+        # Of several jobs that are on their way to a free consumer, an urgent one may or may not overtake the others.
+        is_race = "x-max-priority" in self.scene.arguments and self._with_room()
+        for _ in range(1 if is_race else self.random.choice([1, 1, 3, 6])):
             route = self.random.choice([{}, {"exchange": EXCHANGE, "key": "job.mail"}])
             self.waiting.add(self.scene.n_published + 1)
             self.scene.publish(size=self.random.choice([0, 0, 0, 3000, 200000]), **route, **self._properties())
@@ -161,7 +168,7 @@ class Sequence:
 
     def publish_expiring(self, _):
         """RabbitMQ expires only the head of a queue."""
-        if self.waiting or self._with_room() or not documented("order of expiry"):
+        if self.waiting or self._with_room() or not documented("order of dead letters"):
             return False
         self.dying.add(self.scene.n_published + 1)
         self.scene.publish(**{**self._properties(), "expiration": self.random.choice(["1", "30"])})

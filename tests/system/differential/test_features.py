@@ -58,7 +58,7 @@ def _busy_despite_ttl(scene):
 
 def _receive_expired(scene, count):
     letters = scene.take(scene.dead, count)
-    if scene.differs("order of expiry"):
+    if scene.differs("order of dead letters"):
         letters.sort(key=lambda letter: letter.body)
     for letter in letters:
         del letter.fields["delivery_tag"]
