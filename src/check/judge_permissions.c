@@ -8,17 +8,14 @@
 #define NO_DEAD_LETTERS \
     "the work queue is created without the intake's dead-letter exchange, and drops rejected jobs"
 
-#define COPY_LOSES_KEY                                                                        \
-    "a job that harbingerd has copied to reset its delivery count is dead-lettered with the " \
-    "intake's name as its routing key"
-
 static const char *const effects[N_TRIALS] = {
     [TRIAL_READ_INTAKE] = "harbingerd gets no jobs",
     [TRIAL_READ_REPORTS] = "harbingerd learns nothing from workers' reports",
     [TRIAL_WRITE_DEFAULT] =
         "harbingerd cannot park jobs, or publish any other job through this exchange",
     [TRIAL_WRITE_WORK_EXCHANGE] = "harbingerd cannot forward jobs",
-    [TRIAL_WRITE_COPIES] = COPY_LOSES_KEY,
+    [TRIAL_WRITE_COPIES] =
+        "a job that harbingerd has copied is dead-lettered without its routing key",
     [TRIAL_BIND_REPORTS] = "harbingerd cannot bind it, and does not start",
     [TRIAL_CREATE_INTAKE] = CANNOT_CREATE,
     [TRIAL_CREATE_PARKED] = CANNOT_CREATE,
