@@ -150,8 +150,9 @@ void rpc_world_fini(struct rpc_world *w)
     turn(w);
     const struct rpc_server *s = w->server;
     must(s->stats.connections == 0 && s->stats.streams == 0 && s->stats.parked_pulls == 0);
-    must(s->stats.work_streams == 0 && list_empty(&s->dirty) && list_empty(&s->parked));
-    must(list_empty(&s->workers) && list_empty(&s->watchers));
+    must(s->stats.work_streams == 0 && list_empty(&s->dirty) &&
+         list_empty(&s->default_queue->parked));
+    must(list_empty(&s->default_queue->workers) && list_empty(&s->watchers));
     nothing_is_lost(w);
     rpc_server_free(w->server);
     hb_broker_free(w->broker);
