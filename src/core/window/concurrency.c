@@ -1,5 +1,7 @@
 #include "core/window/concurrency.h"
 
+#include "core/window/sizes.h"
+
 #include <math.h>
 
 enum { HIDDEN_SLOTS = 4, RANK_SCAN = 1024, MIN_EVIDENCE = 4, MIN_RANK_PERIOD = 32 };
@@ -27,8 +29,11 @@ enum { HIDDEN_SLOTS = 4, RANK_SCAN = 1024, MIN_EVIDENCE = 4, MIN_RANK_PERIOD = 3
 
 #define CLUMP_GAP     (200 * MONO_US)
 #define CLUMP_LATENCY (3 * MONO_MS)
-#define HIDDEN_FROM   0.3
-#define HIDDEN_UNTIL  0.05
+
+/* SPACING_MANY_CLUMPED begins and ends at these shares of the latest GAP_MEMORY acks. */
+#define MANY_FROM  0.3
+#define MANY_UNTIL 0.05
+enum { GAP_MEMORY = 16 };
 
 static struct flight *flight_at(struct list *node)
 {
@@ -38,11 +43,6 @@ static struct flight *flight_at(struct list *node)
 static mono_t queued_cost_of(const struct flight *job)
 {
     return job->cost > 0 ? job->cost : 0;
-}
-
-static uint32_t at_least(uint32_t n, uint32_t least)
-{
-    return n > least ? n : least;
 }
 
 /* ---- the jobs and their slots ---- */
@@ -146,6 +146,7 @@ void concurrency_removed(struct concurrency *c, struct flight *job, mono_t now)
         c->first_queued = job->link.next;
     list_remove(&job->link);
     c->n_unacked--;
+    c->n_settled++;
     fill_slots(c, now);
 }
 
@@ -158,7 +159,7 @@ static bool may_be_in_one_read(const struct concurrency *c, const struct flight 
 
 static bool may_share_its_time(const struct concurrency *c, const struct flight *job)
 {
-    if (!may_be_in_one_read(c, job) || !c->has_clumped)
+    if (!may_be_in_one_read(c, job) || c->spacing < SPACING_SOME_CLUMPED)
         return false;
     const struct kind_times *k = find_kind(c, job->kind);
     return k == NULL || k->fastest > CLUMP_LATENCY;
@@ -185,19 +186,37 @@ mono_t concurrency_longest_running(const struct concurrency *c)
     if (c->overtakes)
         return longest;
     /* An event loop may run the waiting jobs too before it writes an ack. */
-    return longest + (c->has_clumped ? c->queued_cost : mono_min(c->queued_cost, 8 * longest));
+    return longest + (c->spacing >= SPACING_SOME_CLUMPED ? c->queued_cost
+                                                         : mono_min(c->queued_cost, 8 * longest));
 }
 
 /* ---- rank ---- */
 
+static bool many_clumped(const struct concurrency *c)
+{
+    return c->spacing == SPACING_MANY_CLUMPED;
+}
+
 bool concurrency_clumps(const struct concurrency *c)
 {
-    return c->clumps && !c->overtakes;
+    return many_clumped(c) && !c->overtakes;
 }
 
 bool concurrency_is_hidden(const struct concurrency *c)
 {
-    return !c->overtakes && c->slots >= (c->clumps ? 2 : HIDDEN_SLOTS);
+    return !c->overtakes && c->slots >= (many_clumped(c) ? 2 : HIDDEN_SLOTS);
+}
+
+static void note_spacing(struct concurrency *c, bool coincides, bool clumped)
+{
+    c->n_gaps += c->n_gaps < GAP_MEMORY;
+    c->clumped += (clumped - c->clumped) / larger(c->n_gaps, MIN_EVIDENCE);
+    if (c->clumped > (many_clumped(c) ? MANY_UNTIL : MANY_FROM))
+        c->spacing = SPACING_MANY_CLUMPED;
+    else if (clumped || many_clumped(c))
+        c->spacing = SPACING_SOME_CLUMPED;
+    else if (coincides && c->spacing == SPACING_APART)
+        c->spacing = SPACING_COINCIDED;
 }
 
 /* A job that ends in no time after the one before it, although its kind is never that fast, has had its ack
@@ -207,13 +226,8 @@ static bool note_gap(struct concurrency *c, const struct flight *job, mono_t now
     struct kind_times *k = kind_of(c, job->kind);
     k->fastest = mono_min(mono_add(k->fastest, k->fastest / 64), now - job->sent_at);
     bool clumped = now - c->acked_at < CLUMP_GAP && k->fastest > CLUMP_LATENCY + 2 * c->round_trip;
-    if (job->ahead > 0) {
-        c->n_gaps += c->n_gaps < 16;
-        c->clumped += (clumped - c->clumped) / at_least(c->n_gaps, MIN_EVIDENCE);
-    }
-    c->has_clumped = c->has_clumped || (clumped && job->ahead > 0);
-    c->clumps = c->clumped > (c->clumps ? HIDDEN_UNTIL : HIDDEN_FROM);
-    c->ends_together = c->ends_together || (job->ahead > 0 && now - c->acked_at < CLUMP_GAP);
+    if (job->ahead > 0)
+        note_spacing(c, now - c->acked_at < CLUMP_GAP, clumped);
     c->round_trip = mono_min(c->round_trip, now - job->sent_at);
     c->acked_at = now;
     return clumped;
@@ -230,18 +244,18 @@ uint32_t concurrency_rank(const struct concurrency *c, const struct flight *job)
 
 uint32_t concurrency_proved(const struct concurrency *c)
 {
-    return at_least(at_least(c->top_rank[0], c->top_rank[1]), 1);
+    return larger(larger(c->top_rank[0], c->top_rank[1]), 1);
 }
 
 /* A scheduler hands out runs of equal jobs, whose ranks are low, so a period also lasts some seconds. */
 static void note_rank(struct concurrency *c, uint32_t rank, mono_t now)
 {
-    if (++c->n_ranks > at_least(4 * c->slots, MIN_RANK_PERIOD) && now >= c->ranks_until) {
+    if (++c->n_ranks > larger(4 * c->slots, MIN_RANK_PERIOD) && now >= c->ranks_until) {
         c->ranks_until = now + RANK_PERIOD;
         c->top_rank[1] = c->top_rank[0];
         c->top_rank[0] = c->n_ranks = 0;
     }
-    c->top_rank[0] = at_least(c->top_rank[0], rank);
+    c->top_rank[0] = larger(c->top_rank[0], rank);
 }
 
 /* ---- timing ---- */
@@ -260,7 +274,7 @@ static void add_sample(struct baseline *b, double *deviation, double log_ns, uin
         *b = (struct baseline){log_ns, 1};
         return;
     }
-    uint32_t memory = at_least(slots, MIN_EVIDENCE);
+    uint32_t memory = larger(slots, MIN_EVIDENCE);
     b->n = b->n < memory ? b->n + 1 : memory;
     b->log_ns += error / b->n;
     double seen =
@@ -309,7 +323,7 @@ static enum concurrency_verdict confirm(struct concurrency *c)
 static bool rests_on_few_jobs(const struct concurrency *c)
 {
     return c->evidence.baseline_error > 0.3 * c->evidence.weight && !c->overtakes &&
-           !c->ends_together;
+           c->spacing == SPACING_APART;
 }
 
 /* More handlers only make jobs appear faster, so the jobs that appear slower measure the noise as well. The
@@ -317,7 +331,7 @@ static bool rests_on_few_jobs(const struct concurrency *c)
 static enum concurrency_verdict judge(struct concurrency *c)
 {
     const struct evidence *e = &c->evidence;
-    uint32_t round = at_least(c->slots, MIN_EVIDENCE);
+    uint32_t round = larger(c->slots, MIN_EVIDENCE);
     if (e->n < round)
         return VERDICT_NONE;
     double gain = e->sum / e->weight, share = 1.0 / e->n + e->baseline_error / e->weight;
@@ -326,7 +340,7 @@ static enum concurrency_verdict judge(struct concurrency *c)
     double error = noise * sqrt(share), ratio = e->expected / fmax(e->observed, 1);
     bool is_last = e->n >= 4 * round;
     bool is_significant = gain > LEAST_GAIN + 2 * error || (is_last && gain > HARMLESS_GAIN);
-    if (noise > RANKS_SUFFICE && !c->overtakes && !c->clumps)
+    if (noise > RANKS_SUFFICE && !c->overtakes && !many_clumped(c))
         return confirm(c); /* such jobs would overtake each other if they ran in parallel */
     is_significant = is_significant && (noise < RANKS_SUFFICE || gain > 4 * error);
     /* Acks that are merely written late shift time from job to job, and leave the sum as it is. */
@@ -337,10 +351,10 @@ static enum concurrency_verdict judge(struct concurrency *c)
         return is_last ? confirm(c) : VERDICT_NONE;
     if (is_significant) {
         uint32_t slots = (uint32_t)lround(c->slots * fmin(fmin(ratio, exp(gain)), 2));
-        concurrency_set_slots(c, at_least(slots, c->slots + 1));
+        concurrency_set_slots(c, larger(slots, c->slots + 1));
         return VERDICT_MORE;
     }
-    uint32_t fewer = at_least((uint32_t)lround(c->slots * fmax(ratio, 0.5)), concurrency_proved(c));
+    uint32_t fewer = larger((uint32_t)lround(c->slots * fmax(ratio, 0.5)), concurrency_proved(c));
     if (gain < -LEAST_GAIN - 2 * known_noise * sqrt(share) && fewer < c->slots &&
         !concurrency_clumps(c)) {
         concurrency_set_slots(c, fewer);

@@ -38,8 +38,9 @@ struct flight {
 
     struct list link;
     mono_t sent_at;
-    mono_t
-        started_at; /* by the model; DURATION_UNKNOWN while it waits, or if `slots` has changed since */
+    /* Its start by the model. It is DURATION_UNKNOWN while the job waits, and also if the job had to wait and
+     * a change of `slots` has since made its start uncertain. */
+    mono_t started_at;
     mono_t cost;    /* how long it is expected to occupy a slot, or DURATION_UNKNOWN */
     uint32_t ahead; /* the unacked jobs at its delivery */
     bool running;
@@ -74,6 +75,15 @@ struct evidence {
     double unexplained;        /* the durations of jobs without a baseline */
 };
 
+/* How close together a worker's acks have come. Each value implies the ones before it. An ack is *clumped* if it
+ * follows the previous one in no time, although its kind of job is never that fast. */
+enum ack_spacing {
+    SPACING_APART,
+    SPACING_COINCIDED, /* two acks have come at almost the same time, as those of parallel jobs can */
+    SPACING_SOME_CLUMPED, /* an ack has been clumped, so the worker can hold acks back */
+    SPACING_MANY_CLUMPED, /* many recent acks were; only this value is ever taken back */
+};
+
 struct concurrency {
     uint32_t slots;
     bool confirmed;    /* the latest verdict found no more handlers than `slots` */
@@ -82,6 +92,7 @@ struct concurrency {
     struct list jobs;          /* struct flight, oldest first */
     struct list *first_queued; /* the oldest job that is not running; &jobs if there is none */
     uint32_t n_unacked, n_running;
+    uint64_t n_settled; /* the jobs that were acked or otherwise removed */
     mono_t queued_cost; /* the sum over the jobs that are not running */
 
     uint32_t top_rank[2], n_ranks; /* the highest rank of this period and of the previous one */
@@ -93,13 +104,11 @@ struct concurrency {
     double noise, spread; /* the deviation of log durations within a kind, and over all kinds */
     mono_t mean_cost, longest; /* as in struct kind_times, over all kinds */
 
-    bool overtakes;     /* an ack has had a rank above 1 */
-    bool ends_together; /* two acks have come at almost the same time */
+    bool overtakes; /* an ack has had a rank above 1 */
+    enum ack_spacing spacing;
     mono_t acked_at;
-    double clumped;   /* the share of recent acks that came together with the one before */
-    uint32_t n_gaps;  /* the acks that this share is made of, up to 16 */
-    bool has_clumped; /* there has been such an ack */
-    bool clumps;      /* that share is high */
+    double clumped;  /* the share of recent acks that were clumped */
+    uint32_t n_gaps; /* the acks that this share is made of, up to 16 */
 
     struct evidence evidence;
 };

@@ -7,21 +7,21 @@
  *
  *   Probe.        At first, and then now and again, the consumer gets more jobs, to see whether it starts
  *                 them. Each success widens the probe, so a large or growing pool is found in a few rounds.
- *   Stall.        While the window is full and no ack comes in the expected time, it grows with the clock.
- *                 That serves large pools with long jobs, and workers that gather a batch. If stalls repeat,
- *                 the window that ended them becomes a floor for a while.
+ *   Stall.        While the window is full and no ack comes in the expected time, it grows with the clock
+ *                 (stall.h). That serves large pools with long jobs, and workers that gather a batch.
  *   Send-ahead.   Behind a short job the next one is delivered early, and very short jobs up to a few round
  *                 trips of work, so that the worker does not wait for the network.
  *   Batch acks.   A consumer that acks several jobs at once, or holds acks back, gets its whole prefetch.
  *
- * A belief that ranks do not support is tested again from time to time: the window pauses until the worker has
- * a provably free slot, and the inference starts over while the consumer keeps its old window. These pauses
- * take about 2 % of the time at most.
+ * A belief that ranks do not support is tested again from time to time. The belief is lowered, and the window
+ * narrows to it until a few jobs have given fresh baselines. A probe at least as wide as the old window follows, or a
+ * small one if the worker holds its acks back. These pauses take about 2 % of the time at most.
  */
 #ifndef HARBINGER_CORE_WINDOW_WINDOW_H
 #define HARBINGER_CORE_WINDOW_WINDOW_H
 
 #include "core/window/concurrency.h"
+#include "core/window/stall.h"
 
 /* The wide window of a consumer without a prefetch. Probes and stalls can go beyond it. */
 enum { WINDOW_WIDE = 250 };
@@ -41,7 +41,6 @@ enum window_phase {
 struct window {
     struct concurrency worker;
     uint32_t n_short; /* unacked jobs that are short enough for send-ahead */
-    uint64_t n_acks;
 
     enum window_phase phase;
     uint32_t probe;  /* the window while probing */
@@ -51,26 +50,19 @@ struct window {
     uint32_t baseline_left; /* deliveries until the probe begins */
     bool retesting;         /* the baseline is for a lower belief */
     uint32_t retest_slots;  /* the belief before the latest retest */
-    uint64_t retest_acks, retest_after;
+    uint32_t retest_after; /* the next retest is due this many rounds after the ack `retest_acks` */
+    uint64_t retest_acks;
     mono_t baseline_since, retest_at;
 
-    mono_t progress_at; /* the latest ack, or the first delivery after an idle time */
-    mono_t widen_at;    /* the next step of the stall */
-    uint32_t stall;     /* the window during a stall; else 0 */
-    uint32_t stall_steps;
-    bool stall_repeats;
-    mono_t stall_ended_at;
-    uint32_t last_stall;    /* the unacked jobs when the latest stall ended */
-    uint64_t repeats_until; /* a stall that ends before this ack repeats that one */
-    uint32_t floor;         /* applies until the ack `floor_until` */
-    uint64_t floor_until, floor_lasts;
+    struct stall stall;
     uint64_t batches_until; /* the consumer counts as acking in batches until this ack */
 
     bool acks_early;       /* it acks a job when it starts it */
     unsigned n_late_signs; /* of acks that follow the work after all */
 };
 
-/* `start` is the first window: 1, or what similar consumers have shown. */
+/* `start` is the concurrency that similar consumers have shown, or 1. With 1, the first window is one job. Otherwise
+ * the consumer begins with a probe of `start` jobs, but at least three. */
 void window_init(struct window *w, uint32_t start, mono_t round_trip);
 
 /* Tells that the consumer probably acks jobs when it starts them, as Celery does by default. Its acks then give

@@ -156,7 +156,7 @@ static const char *acks_of(const struct proxy_consumer *c)
 {
     if (c->no_ack)
         return "automatic";
-    if (c->pacing == NULL || c->pacing->window.n_acks == 0)
+    if (c->pacing == NULL || c->pacing->window.worker.n_settled == 0)
         return "unknown";
     if (c->pacing->window.acks_early)
         return "early";
