@@ -89,7 +89,9 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: Workers hold more jobs than they work on, and these can no longer be overtaken. Set their prefetch to 1.
+          summary: >-
+            Workers hold jobs that can no longer be overtaken. With backend harbinger, the log event useless.large_prefetch
+            names the fix. With backend rabbitmq, set each worker's prefetch to the number of jobs that it runs at once.
       # With backend harbinger: who went on with RabbitMQ's address while Harbinger was restarted does not come back by himself.
       - alert: HarbingerPassedBy
         expr: |

@@ -62,7 +62,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: proxy}
             exp_annotations: &large
-              summary: Workers hold more jobs than they work on, and these can no longer be overtaken. Set their prefetch to 1.
+              summary: >-
+                Workers hold jobs that can no longer be overtaken. With backend harbinger, the log event useless.large_prefetch
+                names the fix. With backend rabbitmq, set each worker's prefetch to the number of jobs that it runs at once.
           - exp_labels: {severity: warning, queue: harbinger.work}
             exp_annotations: *large
   - name: workers that stayed with RabbitMQ after a restart
