@@ -9,8 +9,12 @@
 #define ADVICE_MIN_JOBS  20
 #define ADVICE_MIN_KEYED 100
 
-#define SKILL_KNOWN_AFTER 100 /* durations */
+/* After this many durations, a dial below LEAST_SKILL means that the kinds do not differ. */
+#define SKILL_KNOWN_AFTER 100
 #define LEAST_SKILL       0.05
+
+/* The cold start lasts for this many durations. */
+#define COLD_START_DURATIONS 100
 
 const double pipeline_duration_bounds_ms[PIPELINE_N_DURATION_BOUNDS] = {
     1, 3, 10, 30, 100, 300, 1000, 3000, 10000, 30000, 100000, 300000, 1000000};
@@ -192,6 +196,13 @@ static void check_label(const struct pipeline *pl, const struct job *job,
     key_of(&unlabelled, job, &decision->key, &none, scratch);
 }
 
+/* At a cold start short jobs end first, so a new kind borrows their duration. If those estimates were scored,
+ * they would discredit the good ones that follow within a second. */
+static bool is_scored(const struct pipeline *pl, const struct hb_prediction *p)
+{
+    return p->has_estimate && (p->reason != HB_FAMILY || pl->n_learned >= COLD_START_DURATIONS);
+}
+
 void pipeline_decide(struct pipeline *pl, const struct job *job, mono_t now, struct decision *out)
 {
     struct hb_prediction *p = &out->prediction;
@@ -207,10 +218,7 @@ void pipeline_decide(struct pipeline *pl, const struct job *job, mono_t now, str
 
     bool orders = (p->has_estimate || p->is_guess) && pl->rules.mode == PIPELINE_PREDICTIVE;
     out->estimate_ms = orders ? p->estimate_ms : -1;
-    /* At a cold start short jobs end first, so a new kind borrows their duration. If those estimates were scored,
-     * they would discredit the good ones that follow within a second. */
-    out->is_scored =
-        p->has_estimate && (p->reason != HB_FAMILY || pl->n_learned >= SKILL_KNOWN_AFTER);
+    out->is_scored = is_scored(pl, p);
     out->keep_priority = keeps_priority(pl, job);
     out->priority = job->priority;
     pipeline_choose_level(pl, p, label.text, out);

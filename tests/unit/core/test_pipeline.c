@@ -428,6 +428,34 @@ START_TEST(advice_names_missing_reports_and_a_single_key)
 }
 END_TEST
 
+static struct decision decide(struct pipeline *f, const char *type)
+{
+    struct job job = {.app_id = text_of("p"), .type = text_of(type), .header = no_header};
+    struct decision d;
+    pipeline_decide(f, &job, 1, &d);
+    return d;
+}
+
+/* A borrowed estimate orders jobs from the start. Only the dial ignores it at first. */
+START_TEST(borrowed_estimates_are_not_scored_during_a_cold_start)
+{
+    struct pipeline_options o = options(PIPELINE_PREDICTIVE);
+    hb_predictor_options_sept(&o.predictor);
+    o.rules.key.families = true;
+    struct pipeline *f = pipeline_new(&o, NULL);
+    ck_assert(!decide(f, "fast").is_scored);
+    for (int i = 0; i < 99; i++)
+        report(f, "", "p/fast", 1.2, 1);
+    struct decision borrowed = decide(f, "new");
+    ck_assert_int_eq(borrowed.prediction.reason, HB_FAMILY);
+    ck_assert(borrowed.estimate_ms > 0 && !borrowed.is_scored);
+    ck_assert(decide(f, "fast").is_scored);
+    report(f, "", "p/fast", 1.2, 1);
+    ck_assert(decide(f, "new").is_scored);
+    pipeline_free(f);
+}
+END_TEST
+
 /* A wrong option is named. */
 START_TEST(bad_options_are_refused_with_words)
 {
@@ -455,6 +483,7 @@ Suite *suite(void)
                                   refused_messages_do_not_count,
                                   producer_priority_is_respected_by_rule,
                                   advice_names_missing_reports_and_a_single_key,
+                                  borrowed_estimates_are_not_scored_during_a_cold_start,
                                   bad_options_are_refused_with_words,
                                   NULL};
     return suite_of("flow", tests);
