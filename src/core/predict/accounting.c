@@ -65,6 +65,11 @@ static unsigned highest_with(const double *work, double share)
     return cap;
 }
 
+static bool caps_most(const struct accounting *a)
+{
+    return sum(a->arrivals, a->cap) > sum(a->arrivals, 0) / 2;
+}
+
 /* Sizes come in lumps: where the long messages of two kinds hold just less than the share, the short
  * ones would be capped with them, and nobody could overtake anybody. So if most messages would be
  * capped, half of the share has to do. */
@@ -75,18 +80,28 @@ void accounting_find_cap(struct accounting *a)
         work[i] = a->arrivals[i] * a->cost_ms[i];
     double share = sum(work, 0) / a->work_ratio;
     a->cap = highest_with(work, share);
-    if (sum(a->arrivals, a->cap) > sum(a->arrivals, 0) / 2)
+    if (caps_most(a))
         a->cap = highest_with(work, share / 2);
+}
+
+/* After a cold start the accounts may know short jobs only, and the cap is their class. Nothing overtakes the first
+ * long jobs until the cap has risen, so each of them is a reason to look at it. */
+static bool cap_is_due(const struct accounting *a, unsigned class)
+{
+    if (class > a->cap && a->arrivals[class] <= CAP_EVERY_AT_FIRST && caps_most(a))
+        return true;
+    return a->n_arrivals % (a->n_arrivals <= CAP_EVERY ? CAP_EVERY_AT_FIRST : CAP_EVERY) == 0;
 }
 
 bool accounting_arrived(struct accounting *a, double estimate_ms)
 {
-    a->arrivals[hb_size_class(estimate_ms)]++;
+    unsigned class = hb_size_class(estimate_ms);
+    a->arrivals[class]++;
     a->n_arrivals++;
     if (a->n_arrivals % FADE_EVERY == 0)
         for (unsigned i = 0; i < HB_SIZE_CLASSES; i++)
             a->arrivals[i] *= FADE;
-    if (a->n_arrivals % (a->n_arrivals <= CAP_EVERY ? CAP_EVERY_AT_FIRST : CAP_EVERY) != 0)
+    if (!cap_is_due(a, class))
         return false;
     accounting_find_cap(a);
     return true;

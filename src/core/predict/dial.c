@@ -10,6 +10,11 @@
 #define SKILL_ENOUGH 0.3
 #define GAIN         1e-4
 
+/* The width of a size class. Closer estimates are usually those of one key on both sides of a class's edge, and
+ * which of two such jobs is longer is chance. A backlog is served in runs of one key, so such pairs would soon be
+ * all that the dial sees, and it would fall just while the order works. */
+#define LEAST_RATIO 1.5
+
 /* More pairs of the same message say little more about it. */
 enum { PAIRS_PER_MESSAGE = 4 };
 
@@ -21,7 +26,9 @@ void dial_init(struct dial *d, double doubt)
 static void compare(struct dial *d, const struct dial_entry *a, const struct dial_entry *b)
 {
     unsigned class_a = hb_size_class(a->estimate_ms), class_b = hb_size_class(b->estimate_ms);
-    if (class_a == class_b)
+    double lower = fmin(a->estimate_ms, b->estimate_ms),
+           upper = fmax(a->estimate_ms, b->estimate_ms);
+    if (class_a == class_b || upper < LEAST_RATIO * lower)
         return;
     double weight = sqrt(fabs(a->duration_ms - b->duration_ms));
     bool right = (class_a > class_b) == (a->duration_ms > b->duration_ms);

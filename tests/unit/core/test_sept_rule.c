@@ -242,6 +242,17 @@ START_TEST(boundaries_always_rise)
 }
 END_TEST
 
+START_TEST(the_first_long_jobs_raise_the_cap_above_the_short_ones)
+{
+    struct accounting a;
+    accounting_init(&a, 2);
+    arrive(&a, 6, 300);
+    ck_assert_uint_eq(a.cap, hb_size_class(6));
+    arrive(&a, 200, 4);
+    ck_assert_uint_eq(a.cap, hb_size_class(200));
+}
+END_TEST
+
 /* ---- the dial ---- */
 
 static double dial_after(int n, double (*duration)(struct rng *rng, double estimate_ms))
@@ -285,6 +296,22 @@ START_TEST(the_dial_knows_skill)
     ck_assert_double_lt(dial_after(20000, anything), 0.1);
     ck_assert_double_eq(dial_after(1000, the_contrary), 0);
     ck_assert_double_eq(dial_after(1000, always_the_same), 0);
+}
+END_TEST
+
+/* The short jobs of a backlog end first, and their key's estimate wanders across the edge of a class. */
+START_TEST(a_run_of_one_key_does_not_lower_the_dial)
+{
+    struct dial ingress, early;
+    struct rng rng = {17};
+    dial_init(&ingress, 200);
+    dial_init(&early, 50);
+    for (int i = 0; i < 200; i++)
+        dial_learned(&early, i % 4 == 0 ? 200 : 7, i % 4 == 0 ? 200 : 7);
+    ck_assert_uint_ne(hb_size_class(7), hb_size_class(8));
+    for (int i = 0; i < 500; i++)
+        dial_learned(&ingress, 7 + rng_unit(&rng), 5 + 5 * rng_unit(&rng));
+    ck_assert_double_gt(dial_of(&ingress, &early), 0.8);
 }
 END_TEST
 
@@ -403,7 +430,9 @@ Suite *suite(void)
                                   two_kinds_are_told_apart,
                                   a_class_costs_what_it_took,
                                   boundaries_always_rise,
+                                  the_first_long_jobs_raise_the_cap_above_the_short_ones,
                                   the_dial_knows_skill,
+                                  a_run_of_one_key_does_not_lower_the_dial,
                                   a_least_dial_keeps_all_in_the_last_level,
                                   a_low_dial_is_no_drift,
                                   nonsense_spoils_no_account,
