@@ -1,5 +1,6 @@
-// amqp091_app work|produce: Go's amqp091 with one loop over the deliveries and no prefetch limit.
+// amqp091_app work|produce|close: Go's amqp091 with one loop over the deliveries and no prefetch limit.
 // The kind of job is in the routing key, followed by the job's number: jobs.short.17.
+// With close, it opens and closes connections, and fails if the client reports an error for one of them.
 package main
 
 import (
@@ -49,7 +50,25 @@ func produce(channel *amqp.Channel) {
 	}
 }
 
+func openAndClose() {
+	connection, err := amqp.Dial(os.Getenv("JOBS_BROKER"))
+	check(err)
+	closed := connection.NotifyClose(make(chan *amqp.Error, 1))
+	_, err = connection.Channel()
+	check(err)
+	check(connection.Close())
+	if reason := <-closed; reason != nil {
+		log.Fatal(reason)
+	}
+}
+
 func main() {
+	if os.Args[1] == "close" {
+		for i := 0; i < 50; i++ {
+			openAndClose()
+		}
+		return
+	}
 	connection, err := amqp.Dial(os.Getenv("JOBS_BROKER"))
 	check(err)
 	channel, err := connection.Channel()

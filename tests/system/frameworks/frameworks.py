@@ -84,11 +84,11 @@ def _java():
     return _with_roles("java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", f"{BUILT}:{JARS}", "SpringPattern")
 
 
-def _go():
+def go_program():
     program = BUILT / "amqp091_app"
     _compile(HERE / "amqp091_app.go", program, ["/usr/bin/go", "build", "-o", program],
              GO111MODULE="off", GOPATH="/usr/share/gocode", GOCACHE=str(BUILT / "go-cache"))
-    return _with_roles(program)
+    return program
 
 
 def _nestjs():
@@ -101,7 +101,7 @@ FRAMEWORKS = (
     Framework("aio-pika", lambda: _with_roles(PYTHON, "aio_pika_app.py"), concurrency=10),
     Framework("symfony", lambda: _with_roles("/usr/bin/php", "symfony_app.php"), queue="messages"),
     Framework("java", _java),
-    Framework("go", _go),
+    Framework("go", lambda: _with_roles(go_program())),
     Framework("nestjs", _nestjs),
 )
 

@@ -2,9 +2,13 @@
 
 The checks count positions in the order of completion, so a slow machine makes them take longer but not fail.
 """
+import os
+import subprocess
+
 import frameworks
 import harness
 from harness import equal
+from workers import free_address
 
 MILLISECONDS = {"short": 1, "long": 50}
 WARM_UP_ROUNDS = 12
@@ -74,4 +78,18 @@ def _test_of(framework):
     return test
 
 
-harness.main({f"short_jobs_go_first_with_{framework.name}": _test_of(framework) for framework in frameworks.FRAMEWORKS})
+def _go_closes_cleanly():
+    """amqp091 reports `501 EOF` if the server closes the socket right after close-ok."""
+    program, address, queue = frameworks.go_program(), free_address(), "jobs"
+    with harness.connect() as connection:
+        connection.channel().queue_declare(queue, durable=True)
+    try:
+        with harness.Daemon({"backend": "harbinger", "intake.queue": queue, "proxy.listen": address, "rpc.listen": ""}):
+            subprocess.run([program, "close"], env={**os.environ, "JOBS_BROKER": f"amqp://guest:guest@{address}/%2f"},
+                           timeout=frameworks.LIMIT_S, check=True)
+    finally:
+        harness.delete_queues(queue)
+
+
+harness.main({"a_clean_close_gives_no_error_with_go": _go_closes_cleanly,
+              **{f"short_jobs_go_first_with_{framework.name}": _test_of(framework) for framework in frameworks.FRAMEWORKS}})
