@@ -247,6 +247,11 @@ uint32_t concurrency_proved(const struct concurrency *c)
     return larger(larger(c->top_rank[0], c->top_rank[1]), 1);
 }
 
+bool concurrency_ranks_suffice(const struct concurrency *c)
+{
+    return c->overtakes && c->spread > RANKS_SUFFICE;
+}
+
 /* A scheduler hands out runs of equal jobs, whose ranks are low, so a period also lasts some seconds. */
 static void note_rank(struct concurrency *c, uint32_t rank, mono_t now)
 {
@@ -343,6 +348,11 @@ static enum concurrency_verdict judge(struct concurrency *c)
     if (noise > RANKS_SUFFICE && !c->overtakes && !many_clumped(c))
         return confirm(c); /* such jobs would overtake each other if they ran in parallel */
     is_significant = is_significant && (noise < RANKS_SUFFICE || gain > 4 * error);
+    if (concurrency_clumps(c) && e->unexplained >= e->observed / 8 &&
+        c->n_kinds < CONCURRENCY_KINDS) {
+        c->evidence = (struct evidence){0};
+        return VERDICT_NO_BASELINE;
+    }
     /* Acks that are merely written late shift time from job to job, and leave the sum as it is. */
     if (concurrency_clumps(c))
         is_significant = ratio > LEAST_RATIO && e->unexplained < e->observed / 8;

@@ -115,8 +115,9 @@ struct concurrency {
 
 enum concurrency_verdict {
     VERDICT_NONE,
-    VERDICT_MORE,      /* `slots` has been raised */
-    VERDICT_CONFIRMED, /* jobs beyond the slots have waited */
+    VERDICT_MORE,        /* `slots` has been raised */
+    VERDICT_CONFIRMED,   /* jobs beyond the slots have waited */
+    VERDICT_NO_BASELINE, /* their acks came in clumps, and too many of them have no baseline */
 };
 
 void concurrency_init(struct concurrency *c, uint32_t slots, mono_t round_trip);
@@ -151,6 +152,9 @@ bool concurrency_clumps(const struct concurrency *c);
 /* Whether the worker holds acks back and sends them in order. It may work in parallel or in batches, and its
  * acks tell neither its concurrency nor durations. */
 bool concurrency_is_hidden(const struct concurrency *c);
+
+/* Whether its jobs differ so much in length that ranks alone show the concurrency. */
+bool concurrency_ranks_suffice(const struct concurrency *c);
 
 /* The highest rank among the recent acks. */
 uint32_t concurrency_proved(const struct concurrency *c);

@@ -22,7 +22,8 @@ enum { FIRST_BASELINE = 2, SMALL_BASELINE = 4, LARGE_BASELINE = 8 };
 
 /* The distance between retests, in rounds of the slots. It grows while retests change nothing. */
 enum { FIRST_RETEST = 4, RETEST_GROWTH = 4, LAST_RETEST = 64 };
-enum { HIDDEN_ROUND = 4 };  /* a round of a worker that holds its acks back, in windows */
+enum { HIDDEN_ROUND = 4 }; /* a round of a worker that holds its acks back, in windows */
+enum { HIDDEN_RETEST_SILENCES = 6 };
 enum { RETEST_SHARE = 50 }; /* the pauses for retests take one part in this many of the time */
 
 enum { WIDE_SAMPLES = 3 };    /* a baseline needs these while the window is kept wide */
@@ -58,7 +59,10 @@ static uint32_t inferred_size(const struct window *w)
 {
     switch (w->phase) {
     case WINDOW_BASELINE: return w->worker.slots;
-    case WINDOW_PROBING: return larger(w->probe, w->worker.slots + 1);
+    case WINDOW_PROBING:
+        if (w->probe_held_until == 0)
+            return larger(w->probe, w->worker.slots + 1);
+        break;
     case WINDOW_STEADY: break;
     }
     return steady_size(w);
@@ -121,8 +125,15 @@ static void start_probing(struct window *w, uint32_t size)
     w->phase = WINDOW_PROBING;
 }
 
-static void probe_succeeded(struct window *w)
+/* A retest of a worker that holds its acks back idles it for a few of its longest silences. That cost is known
+ * beforehand, so even the first such retest waits until it is a small share of the time. */
+static void probe_succeeded(struct window *w, mono_t now)
 {
+    if (concurrency_is_hidden(&w->worker)) {
+        mono_t cost =
+            mono_min(HIDDEN_RETEST_SILENCES * w->worker.longest, PAUSE_AT_MOST / RETEST_SHARE);
+        w->retest_at = mono_max(w->retest_at, now + RETEST_SHARE * cost);
+    }
     start_probing(w, times(w->worker.slots, w->slow_start ? SLOW_START_GROWTH : PROBE_GROWTH));
     w->probe_pause = 0;
     w->retesting = false;
@@ -150,10 +161,21 @@ static void probe_failed(struct window *w, mono_t now)
     w->slow_start = false;
     if (w->worker.slots < w->retest_slots)
         w->retest_after = FIRST_RETEST;
+    /* A retest that has at least halved the belief has idled no handler, and the next one may lower it further. */
+    if (w->worker.slots <= w->retest_slots / 2 && concurrency_ranks_suffice(&w->worker))
+        w->retest_at = now;
     w->retest_slots = 0;
     w->probe = smaller(w->probe, w->worker.n_unacked) * 3 / 4;
     if (w->phase == WINDOW_PROBING && w->probe <= steady_size(w) + 1)
         pause_probes(w, now);
+}
+
+/* After an idle time, the extra room of a probe would go to the first jobs of a burst, before the scheduler has a
+ * choice. So a routine probe waits for half of the first job's time, or for an ack. Its jobs still overlap that job. */
+static void hold_probe(struct window *w, const struct flight *first, mono_t now)
+{
+    if (w->phase == WINDOW_PROBING && w->probe_pause > 0 && first->cost > 0)
+        w->probe_held_until = now + first->cost / 2;
 }
 
 static void start_baseline(struct window *w, uint32_t probe, mono_t now)
@@ -216,6 +238,8 @@ static void advance(struct window *w, struct window_bounds bounds, mono_t now)
 
 void window_tick(struct window *w, struct window_bounds bounds, mono_t now)
 {
+    if (now >= w->probe_held_until)
+        w->probe_held_until = 0;
     advance(w, bounds, now);
     if (window_has_room(w, bounds) || !stall_is_due(&w->stall, &w->worker, now))
         return;
@@ -232,6 +256,7 @@ void window_tick(struct window *w, struct window_bounds bounds, mono_t now)
 /* The window that has ended a stall stays as a probe, until verdicts narrow it. */
 static void note_progress(struct window *w, mono_t now)
 {
+    w->probe_held_until = 0;
     uint32_t size = stall_end(&w->stall, &w->worker, now);
     if (size > 0)
         start_probing(w, size);
@@ -239,6 +264,7 @@ static void note_progress(struct window *w, mono_t now)
 
 void window_delivered(struct window *w, struct flight *job, mono_t now)
 {
+    bool was_idle = w->worker.n_unacked == 0 && now - w->stall.progress_at > w->worker.round_trip;
     if (w->worker.n_unacked == 0) {
         /* An idle time is no cost of the baseline. */
         w->baseline_since += now - mono_max(w->stall.progress_at, w->baseline_since);
@@ -249,6 +275,8 @@ void window_delivered(struct window *w, struct flight *job, mono_t now)
     w->n_short += job->is_short;
     if (w->phase == WINDOW_BASELINE && w->worker.slots > 1 && --w->baseline_left == 0)
         end_baseline(w, now);
+    if (was_idle)
+        hold_probe(w, job, now);
 }
 
 mono_t window_removed(struct window *w, struct flight *job, mono_t now)
@@ -286,8 +314,12 @@ mono_t window_acked(struct window *w, struct flight *job, struct window_bounds b
     if (w->acks_early)
         look_for_late_acks(w, job, now);
     switch (concurrency_acked(&w->worker, job, samples_needed(w, bounds), now)) {
-    case VERDICT_MORE: probe_succeeded(w); break;
+    case VERDICT_MORE: probe_succeeded(w, now); break;
     case VERDICT_CONFIRMED: probe_failed(w, now); break;
+    case VERDICT_NO_BASELINE:
+        if (w->phase == WINDOW_PROBING)
+            start_baseline(w, smaller(w->probe, w->worker.n_unacked), now);
+        break;
     case VERDICT_NONE: break;
     }
     mono_t ran = window_removed(w, job, now);

@@ -46,6 +46,7 @@ struct window {
     uint32_t probe;  /* the window while probing */
     bool slow_start; /* no probe has failed yet */
     mono_t probe_at, probe_pause;
+    mono_t probe_held_until; /* the probe does not widen the window before this; 0 if it does */
 
     uint32_t baseline_left; /* deliveries until the probe begins */
     bool retesting;         /* the baseline is for a lower belief */

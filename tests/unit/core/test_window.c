@@ -210,6 +210,41 @@ START_TEST(a_full_window_widens_by_the_clock)
 }
 END_TEST
 
+/* Runs jobs of 200 ms on a sequential worker, until a probe has failed and the next one has begun. */
+static mono_t run_until_a_routine_probe(struct window *w, struct window_bounds bounds)
+{
+    struct flight jobs[8];
+    unsigned sent = 0, acked = 0;
+    mono_t now = MONO_S;
+    window_init(w, 1, MONO_MS);
+    for (bool found = false; !found || acked < sent; acked++) {
+        while (!found && window_has_room(w, bounds)) {
+            struct flight *job = &jobs[sent++ % ARRAY_SIZE(jobs)];
+            *job = (struct flight){.estimate = 200 * MONO_MS};
+            window_delivered(w, job, now);
+        }
+        now += 200 * MONO_MS;
+        (void)window_acked(w, &jobs[acked % ARRAY_SIZE(jobs)], bounds, now);
+        found = found || (w->phase == WINDOW_PROBING && w->probe_pause > 0);
+        ck_assert_uint_lt(acked, 100);
+    }
+    return now;
+}
+
+START_TEST(a_probe_leaves_the_start_of_a_burst_to_the_scheduler)
+{
+    struct window w;
+    struct window_bounds bounds = {.prefetch = 100};
+    struct flight first = {.estimate = 200 * MONO_MS};
+    mono_t now = run_until_a_routine_probe(&w, bounds) + MONO_S;
+    window_delivered(&w, &first, now);
+    window_tick(&w, bounds, now + 80 * MONO_MS);
+    ck_assert(!window_has_room(&w, bounds));
+    window_tick(&w, bounds, now + 120 * MONO_MS);
+    ck_assert(window_has_room(&w, bounds));
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {ordinary_workers_keep_their_throughput,
@@ -223,6 +258,7 @@ Suite *suite(void)
                                   acks_that_say_nothing_give_no_durations,
                                   a_job_starts_when_it_comes_among_the_oldest,
                                   a_full_window_widens_by_the_clock,
+                                  a_probe_leaves_the_start_of_a_burst_to_the_scheduler,
                                   NULL};
     return suite_of("window", tests);
 }
