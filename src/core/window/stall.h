@@ -4,10 +4,11 @@
  *
  * A silent worker may have idle handlers beside long jobs, or it may wait for a batch. Both need more jobs, so the
  * window grows with the clock until the next ack. A worker that needs a batch stalls again as soon as its window
- * is narrow. If stalls repeat like that, the window that ended them becomes a floor. The floor expires, because
+ * is narrow. If stalls repeat like that, twice the window that ended them becomes a floor. The floor expires, because
  * the worker may have changed, and it lasts longer each time that it is needed again.
  *
- * Lifetimes are counted in the consumer's acks, so that an idle time does not use them up.
+ * Lifetimes are counted in the consumer's acks, so that an idle time does not use them up. A floor also lasts
+ * for a multiple of the silence that set it, so that a worker with very short jobs loses little time to stalls.
  */
 #ifndef HARBINGER_CORE_WINDOW_STALL_H
 #define HARBINGER_CORE_WINDOW_STALL_H
@@ -23,13 +24,15 @@ struct stall {
     uint32_t n_steps; /* how often this stall has widened the window */
     bool repeats;     /* this stall looks like the previous one */
 
-    mono_t ended_at;        /* of the previous stall */
-    uint32_t last_size;     /* the unacked jobs at that time */
+    uint32_t narrow;    /* the least window at which this stall and those that it repeats began */
+    mono_t wide_at;     /* the latest time at which more jobs than that were unacked */
+    uint32_t last_size; /* the unacked jobs at the end of the previous stall */
     uint64_t repeats_until; /* a stall that begins before this ack can repeat the previous one */
 
     uint32_t floor; /* applies until the ack `floor_until` */
     uint64_t floor_until;
-    uint32_t floor_rounds; /* its lifetime, in multiples of its size */
+    mono_t floor_held_until; /* `floor_until` moves along with the acks until this time */
+    uint32_t floor_rounds;   /* its lifetime, in multiples of its size */
 };
 
 /* Whether the worker has been silent for longer than its jobs explain. Ask only while the window is full. */

@@ -243,12 +243,12 @@ void window_tick(struct window *w, struct window_bounds bounds, mono_t now)
     advance(w, bounds, now);
     if (window_has_room(w, bounds) || !stall_is_due(&w->stall, &w->worker, now))
         return;
-    if (w->phase == WINDOW_BASELINE) { /* the worker keeps jobs until it gets more */
+    /* The probe that follows a baseline may be enough to end the silence. It still counts as a stall, or a worker
+     * that needs a batch would wait again at every baseline. */
+    if (w->phase == WINDOW_BASELINE) {
         if (w->retesting)
             concurrency_set_slots(&w->worker, w->retest_slots);
         end_baseline(w, now);
-        if (window_has_room(w, bounds))
-            return;
     }
     stall_widen(&w->stall, &w->worker, now);
 }

@@ -39,11 +39,13 @@ static const struct model_worker awkward[] = {
     {"pool that grows", 2, 64, MIXED, .sigma = 0.05, .later = 16, .rounds = 2000},
     {"equal pool that grows", 2, 64, EQUAL(50), .sigma = 0.01, .later = 16, .rounds = 2000},
     {"pool that shrinks", 16, 64, MIXED, .sigma = 0.05, .later = 2, .rounds = 200},
+    {"equal pool that shrinks", 32, 256, EQUAL(50), .sigma = 0.03, .later = 9, .rounds = 200},
     {"event loop", 1, 0, MIXED, .sigma = 0.05, .acks = ACKS_AFTER_READ},
     {"early acks", 1, 250, MIXED, .sigma = 0.05, .acks = ACKS_AT_START},
     {"early acks, pool", 8, 32, MIXED, .sigma = 0.05, .acks = ACKS_AT_START},
     {"Celery", 4, 16, MIXED, .sigma = 0.05, .acks = ACKS_AT_START, .looks_like_celery = true},
     {"acks in order", 8, 64, MIXED, .sigma = 0.3, .acks = ACKS_IN_ORDER},
+    {"acks in order, small pool", 3, 24, MIXED, .sigma = 0.3, .acks = ACKS_IN_ORDER},
     {"acks multiple", 1, 250, MIXED, .sigma = 0.05, .acks = ACKS_MULTIPLE, .batch = 50},
     {"acks multiple, no prefetch", 1, 0, EQUAL(2), .acks = ACKS_MULTIPLE, .batch = 600,
      .rounds = 12000},
@@ -59,6 +61,26 @@ static const struct model_worker awkward[] = {
     {"holds some jobs", 2, 100, MIXED, .sigma = 0.05, .hold_share = 0.03, .rounds = 1000},
     {"pool of 50, contention", 50, 50, EQUAL(50), .sigma = 0.02, .contention = 0.01, .rounds = 600},
     {"pool of 300, no prefetch", 300, 0, MIXED, .sigma = 0.3, .rounds = 300},
+};
+
+/* Workers that wait in a narrow window. Even the narrowest, that of a baseline, must not stop them time and again. */
+static const struct model_worker batching[] = {
+    {"gathers two", 1, 250, EQUAL(5), .sigma = 0.3, .gathers = true, .batch = 2, .rounds = 6000},
+    {"gathers two, mixed", 1, 250, MIXED, .sigma = 0.03, .gathers = true, .batch = 2,
+     .rounds = 2000},
+    {"gathers three, under 1 ms", 1, 250, EQUAL(0.5), .sigma = 0.03, .gathers = true, .batch = 3,
+     .rounds = 6000},
+    {"pool that gathers", 4, 250, MIXED, .sigma = 0.3, .gathers = true, .batch = 10,
+     .rounds = 1500},
+    {"acks five together", 1, 250, EQUAL(5), .sigma = 0.03, .acks = ACKS_TOGETHER, .batch = 5,
+     .rounds = 6000},
+    {"acks five together, timeout", 1, 250, EQUAL(5), .sigma = 0.03, .acks = ACKS_TOGETHER,
+     .batch = 5, .flush_ms = 500, .rounds = 6000},
+    {"acks 50 together, under 1 ms", 1, 250, EQUAL(0.5), .sigma = 0.03, .acks = ACKS_TOGETHER,
+     .batch = 50, .rounds = 6000},
+    {"acks 200 together", 1, 250, EQUAL(5), .sigma = 0.3, .acks = ACKS_TOGETHER, .batch = 200,
+     .rounds = 6000},
+    {"acks two with multiple", 1, 250, MIXED, .sigma = 0.3, .acks = ACKS_MULTIPLE, .batch = 2},
 };
 
 static void expect_throughput(const struct model_worker *m, double start_up_ms)
@@ -85,6 +107,13 @@ START_TEST(awkward_workers_keep_their_throughput)
 {
     for (size_t i = 0; i < ARRAY_SIZE(awkward); i++)
         expect_throughput(&awkward[i], 2000);
+}
+END_TEST
+
+START_TEST(workers_that_need_a_batch_keep_their_throughput)
+{
+    for (size_t i = 0; i < ARRAY_SIZE(batching); i++)
+        expect_throughput(&batching[i], 2000);
 }
 END_TEST
 
@@ -245,10 +274,36 @@ START_TEST(a_probe_leaves_the_start_of_a_burst_to_the_scheduler)
 }
 END_TEST
 
+/* The worker is silent until it has `n` jobs, and then acks them all. */
+static mono_t stall_until(struct stall *s, struct concurrency *c, uint32_t from, uint32_t n,
+                          mono_t now)
+{
+    c->n_unacked = from;
+    stall_widen(s, c, now);
+    for (c->n_unacked = n; c->n_unacked > 0; c->n_unacked--, c->n_settled++)
+        (void)stall_end(s, c, now + 100 * MONO_MS);
+    return now + 100 * MONO_MS;
+}
+
+START_TEST(a_floor_outlives_a_stall_with_another_cause)
+{
+    struct stall s = {0};
+    struct concurrency c;
+    concurrency_init(&c, 1, 0);
+    mono_t now = stall_until(&s, &c, 1, 10, 0);
+    ck_assert_uint_eq(stall_floor(&s, &c), 0);
+    now = stall_until(&s, &c, 1, 10, now);
+    ck_assert_uint_eq(stall_floor(&s, &c), 20);
+    (void)stall_until(&s, &c, 20, 25, now);
+    ck_assert_uint_eq(stall_floor(&s, &c), 20);
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {ordinary_workers_keep_their_throughput,
                                   awkward_workers_keep_their_throughput,
+                                  workers_that_need_a_batch_keep_their_throughput,
                                   concurrency_and_durations_are_found,
                                   few_jobs_wait_inside_a_worker,
                                   an_event_loop_with_blocking_handlers_is_sequential,
@@ -259,6 +314,7 @@ Suite *suite(void)
                                   a_job_starts_when_it_comes_among_the_oldest,
                                   a_full_window_widens_by_the_clock,
                                   a_probe_leaves_the_start_of_a_burst_to_the_scheduler,
+                                  a_floor_outlives_a_stall_with_another_cause,
                                   NULL};
     return suite_of("window", tests);
 }
