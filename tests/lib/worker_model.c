@@ -22,7 +22,7 @@ struct run {
     struct model_job *jobs;
     unsigned n, oldest, sent, acked, finished, batch_size;
     unsigned waiting, running, done, released;
-    mono_t now, trip, tick_at, flush_at;
+    mono_t now, trip, tick_at, flush_at, finished_at;
     struct model_job **ends; /* jobs that run */
     mono_t *end_at;          /* and when each one ends */
     unsigned n_ends;
@@ -123,6 +123,7 @@ static void finish(struct run *r, struct model_job *job)
     const struct model_worker *m = r->m;
     r->running -= !job->held;
     r->finished++;
+    r->finished_at = r->now;
     if (m->acks == ACKS_AT_START)
         return;
     if (m->acks == ACKS_AFTER_WORK) {
@@ -156,10 +157,11 @@ static void start_jobs(struct run *r)
                             ? from_ms(50 * m->long_ms)
                             : (mono_t)((double)job->duration * (1 + m->contention * r->running));
         job->stage = RUNS;
+        mono_t wake = r->running == 0 && r->now > r->finished_at ? from_ms(m->wake_ms) : 0;
         r->waiting--;
         r->running += !job->held;
         r->ends[r->n_ends] = job;
-        r->end_at[r->n_ends++] = r->now + job->duration;
+        r->end_at[r->n_ends++] = r->now + wake + job->duration;
         if (m->acks == ACKS_AT_START)
             send_ack(r, job);
     }

@@ -27,6 +27,7 @@ struct model_worker {
     double flush_ms;   /* an incomplete batch is flushed after this time; 0: only at the end */
     unsigned later;    /* the number of handlers after a third of the jobs; 0: no change */
     double first_ms;   /* added to the first job */
+    double wake_ms;    /* added to a job that finds the worker without work */
     double contention; /* each other running job adds this share to a duration */
     double hold_share; /* these jobs stay unacked for 50 long jobs' time without using a handler */
     double trip_ms;    /* the round trip; 0 means 0.3 */

@@ -22,6 +22,10 @@ enum { HIDDEN_SLOTS = 4, RANK_SCAN = 1024, MIN_EVIDENCE = 4, MIN_RANK_PERIOD = 3
 /* A worker whose acks come in clumps must gain this much from more jobs. */
 #define LEAST_RATIO 1.2
 
+/* An idle process can take this long to start a job. That can explain a ratio of up to WAKE_UP_RATIO. */
+#define WAKE_UP       (2 * MONO_MS)
+#define WAKE_UP_RATIO 1.5
+
 /* With more noise than this, ranks show the concurrency. */
 #define RANKS_SUFFICE 0.45
 
@@ -331,6 +335,13 @@ static bool rests_on_few_jobs(const struct concurrency *c)
            c->spacing == SPACING_APART;
 }
 
+/* Every job of a baseline has had to wake the worker, but only the first job of a clump has. So short jobs appear
+ * faster in clumps even if they run one after the other. A second handler would gain more than that. */
+static double least_ratio(const struct evidence *e)
+{
+    return fmin(LEAST_RATIO + e->n * (double)WAKE_UP / fmax(e->observed, 1), WAKE_UP_RATIO);
+}
+
 /* More handlers only make jobs appear faster, so the jobs that appear slower measure the noise as well. The
  * evidence is collected for up to four rounds while it is inconclusive. */
 static enum concurrency_verdict judge(struct concurrency *c)
@@ -355,7 +366,7 @@ static enum concurrency_verdict judge(struct concurrency *c)
     }
     /* Acks that are merely written late shift time from job to job, and leave the sum as it is. */
     if (concurrency_clumps(c))
-        is_significant = ratio > LEAST_RATIO && e->unexplained < e->observed / 8;
+        is_significant = ratio > least_ratio(e) && e->unexplained < e->observed / 8;
     is_significant = is_significant && (c->overtakes || ratio > 1 + LEAST_GAIN);
     if (is_significant && rests_on_few_jobs(c))
         return is_last ? confirm(c) : VERDICT_NONE;

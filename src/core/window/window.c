@@ -154,8 +154,8 @@ static void pause_probes(struct window *w, mono_t now)
     w->phase = WINDOW_STEADY;
 }
 
-/* A verdict can be wrong, so a wide probe shrinks by a quarter at a time. Probing pauses once the probe is at most
- * one job above the steady window. */
+/* A verdict can be wrong, so a wide probe shrinks by a quarter at a time. A verdict on clumps rests on four times
+ * as many jobs, and halves it. Probing pauses once the probe is at most one job above the steady window. */
 static void probe_failed(struct window *w, mono_t now)
 {
     w->slow_start = false;
@@ -165,16 +165,19 @@ static void probe_failed(struct window *w, mono_t now)
     if (w->worker.slots <= w->retest_slots / 2 && concurrency_ranks_suffice(&w->worker))
         w->retest_at = now;
     w->retest_slots = 0;
-    w->probe = smaller(w->probe, w->worker.n_unacked) * 3 / 4;
+    uint32_t size = smaller(w->probe, w->worker.n_unacked);
+    w->probe = concurrency_clumps(&w->worker) ? size / 2 : size * 3 / 4;
     if (w->phase == WINDOW_PROBING && w->probe <= steady_size(w) + 1)
         pause_probes(w, now);
 }
 
 /* After an idle time, the extra room of a probe would go to the first jobs of a burst, before the scheduler has a
- * choice. So a routine probe waits for half of the first job's time, or for an ack. Its jobs still overlap that job. */
+ * choice. So a probe that follows a failed one waits for half of the first job's time, or for an ack. Its jobs still
+ * overlap that job. */
 static void hold_probe(struct window *w, const struct flight *first, mono_t now)
 {
-    if (w->phase == WINDOW_PROBING && w->probe_pause > 0 && first->cost > 0)
+    bool follows_failure = w->probe_pause > 0 || w->worker.confirmed;
+    if (w->phase == WINDOW_PROBING && follows_failure && first->cost > 0)
         w->probe_held_until = now + first->cost / 2;
 }
 

@@ -155,6 +155,16 @@ START_TEST(an_event_loop_with_blocking_handlers_is_sequential)
 }
 END_TEST
 
+/* Short jobs in a clump save the time to wake the worker, which must not count as a second handler. */
+START_TEST(an_event_loop_that_wakes_slowly_is_sequential)
+{
+    const struct model_worker m = {
+        "event loop", 1, 0, MIXED, .sigma = 0.05, .acks = ACKS_AFTER_READ, .wake_ms = 2};
+    for (unsigned run = 0; run < 2 * SEEDS; run++)
+        ck_assert_uint_eq(model_run(&m, true, run % 2 == 1, 1 + run / 2).slots, 1);
+}
+END_TEST
+
 START_TEST(a_wide_window_still_gives_durations)
 {
     const struct model_worker m = {"shadow", 8, 100, MIXED, .sigma = 0.1, .least = 100};
@@ -274,6 +284,46 @@ START_TEST(a_probe_leaves_the_start_of_a_burst_to_the_scheduler)
 }
 END_TEST
 
+/* Runs at least `n` jobs of 200 ms on an event loop, which acks all jobs of a read together. Its first probe is 24. */
+static mono_t run_in_clumps(struct window *w, struct window_bounds bounds, unsigned n)
+{
+    static struct flight jobs[300];
+    mono_t now = MONO_S;
+    window_init(w, 24, MONO_MS);
+    for (unsigned sent = 0, acked = 0; acked < n;) {
+        while (window_has_room(w, bounds)) {
+            ck_assert_uint_lt(sent, ARRAY_SIZE(jobs));
+            jobs[sent].estimate = 200 * MONO_MS;
+            window_delivered(w, &jobs[sent++], now);
+        }
+        now += (mono_t)(sent - acked) * 200 * MONO_MS;
+        while (acked < sent)
+            (void)window_acked(w, &jobs[acked++], bounds, now);
+    }
+    return now;
+}
+
+START_TEST(a_wide_probe_of_an_event_loop_shrinks_quickly)
+{
+    struct window w;
+    struct window_bounds bounds = {0};
+    (void)run_in_clumps(&w, bounds, 160);
+    ck_assert_uint_le(window_size(&w, bounds), 4);
+}
+END_TEST
+
+START_TEST(a_shrinking_probe_leaves_the_start_of_a_burst_to_the_scheduler)
+{
+    struct window w;
+    struct window_bounds bounds = {0};
+    struct flight first = {.estimate = 200 * MONO_MS};
+    mono_t now = run_in_clumps(&w, bounds, 90) + MONO_S;
+    ck_assert(w.phase == WINDOW_PROBING && w.probe_pause == 0 && !w.slow_start);
+    window_delivered(&w, &first, now);
+    ck_assert(!window_has_room(&w, bounds));
+}
+END_TEST
+
 /* The worker is silent until it has `n` jobs, and then acks them all. */
 static mono_t stall_until(struct stall *s, struct concurrency *c, uint32_t from, uint32_t n,
                           mono_t now)
@@ -307,6 +357,7 @@ Suite *suite(void)
                                   concurrency_and_durations_are_found,
                                   few_jobs_wait_inside_a_worker,
                                   an_event_loop_with_blocking_handlers_is_sequential,
+                                  an_event_loop_that_wakes_slowly_is_sequential,
                                   a_wide_window_still_gives_durations,
                                   equal_jobs_show_the_concurrency_by_their_timing,
                                   the_belief_follows_a_pool_that_changes,
@@ -314,6 +365,8 @@ Suite *suite(void)
                                   a_job_starts_when_it_comes_among_the_oldest,
                                   a_full_window_widens_by_the_clock,
                                   a_probe_leaves_the_start_of_a_burst_to_the_scheduler,
+                                  a_wide_probe_of_an_event_loop_shrinks_quickly,
+                                  a_shrinking_probe_leaves_the_start_of_a_burst_to_the_scheduler,
                                   a_floor_outlives_a_stall_with_another_cause,
                                   NULL};
     return suite_of("window", tests);
