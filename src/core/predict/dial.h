@@ -1,11 +1,11 @@
 /*
  * The skill dial: do estimates order the work?
  *
- * Pairs of finished messages are drawn from the latest ones; a pair whose estimates differ by a
- * whole size class is right or wrong about which of the two was longer, and counts by the square root of the difference: by
- * the difference itself a heavy tail would drown all else, and by rank alone it would not matter who
- * carries the work. The weighted mean of right minus wrong is the skill. It begins at 0, which makes
- * the order first come, first served, and is believed in full after a few hundred pairs.
+ * Pairs of finished messages are drawn from the latest ones; a pair whose estimates differ by a whole
+ * size class is right or wrong about which of the two was longer, and counts by the square root of the
+ * difference: by the difference itself a heavy tail would drown all else, and by rank alone it would
+ * not matter who carries the work. The weighted mean of right minus wrong is the skill. It begins at 0,
+ * which makes the order first come, first served, and is believed in full after a few hundred pairs.
  *
  * What counts are estimates as they were at ingress: one made later may know more than the order did.
  * But a burst that came before anything was known teaches nothing so, be it thousands of messages. So

@@ -204,7 +204,7 @@ static bool retest_is_due(const struct window *w, mono_t now)
     uint32_t round =
         concurrency_is_hidden(c) ? HIDDEN_ROUND * larger(c->n_unacked, HIDDEN_PROBE) : c->slots;
     return (c->slots > concurrency_proved(c) || concurrency_is_hidden(c)) && now >= w->retest_at &&
-           w->worker.n_settled - w->retest_acks >= w->retest_after * round;
+           w->worker.n_settled - w->retest_acks >= (uint64_t)w->retest_after * round;
 }
 
 static void start_retest(struct window *w, mono_t now)
