@@ -39,11 +39,13 @@ static const struct model_worker awkward[] = {
     {"pool that grows", 2, 64, MIXED, .sigma = 0.05, .later = 16, .rounds = 2000},
     {"equal pool that grows", 2, 64, EQUAL(50), .sigma = 0.01, .later = 16, .rounds = 2000},
     {"pool that shrinks", 16, 64, MIXED, .sigma = 0.05, .later = 2, .rounds = 200},
+    {"equal pool that shrinks", 32, 256, EQUAL(50), .sigma = 0.03, .later = 9, .rounds = 200},
     {"event loop", 1, 0, MIXED, .sigma = 0.05, .acks = ACKS_AFTER_READ},
     {"early acks", 1, 250, MIXED, .sigma = 0.05, .acks = ACKS_AT_START},
     {"early acks, pool", 8, 32, MIXED, .sigma = 0.05, .acks = ACKS_AT_START},
     {"Celery", 4, 16, MIXED, .sigma = 0.05, .acks = ACKS_AT_START, .looks_like_celery = true},
     {"acks in order", 8, 64, MIXED, .sigma = 0.3, .acks = ACKS_IN_ORDER},
+    {"acks in order, small pool", 3, 24, MIXED, .sigma = 0.3, .acks = ACKS_IN_ORDER},
     {"acks multiple", 1, 250, MIXED, .sigma = 0.05, .acks = ACKS_MULTIPLE, .batch = 50},
     {"acks multiple, no prefetch", 1, 0, EQUAL(2), .acks = ACKS_MULTIPLE, .batch = 600,
      .rounds = 12000},
@@ -59,6 +61,26 @@ static const struct model_worker awkward[] = {
     {"holds some jobs", 2, 100, MIXED, .sigma = 0.05, .hold_share = 0.03, .rounds = 1000},
     {"pool of 50, contention", 50, 50, EQUAL(50), .sigma = 0.02, .contention = 0.01, .rounds = 600},
     {"pool of 300, no prefetch", 300, 0, MIXED, .sigma = 0.3, .rounds = 300},
+};
+
+/* Workers that wait in a narrow window. Even the narrowest, that of a baseline, must not stop them time and again. */
+static const struct model_worker batching[] = {
+    {"gathers two", 1, 250, EQUAL(5), .sigma = 0.3, .gathers = true, .batch = 2, .rounds = 6000},
+    {"gathers two, mixed", 1, 250, MIXED, .sigma = 0.03, .gathers = true, .batch = 2,
+     .rounds = 2000},
+    {"gathers three, under 1 ms", 1, 250, EQUAL(0.5), .sigma = 0.03, .gathers = true, .batch = 3,
+     .rounds = 6000},
+    {"pool that gathers", 4, 250, MIXED, .sigma = 0.3, .gathers = true, .batch = 10,
+     .rounds = 1500},
+    {"acks five together", 1, 250, EQUAL(5), .sigma = 0.03, .acks = ACKS_TOGETHER, .batch = 5,
+     .rounds = 6000},
+    {"acks five together, timeout", 1, 250, EQUAL(5), .sigma = 0.03, .acks = ACKS_TOGETHER,
+     .batch = 5, .flush_ms = 500, .rounds = 6000},
+    {"acks 50 together, under 1 ms", 1, 250, EQUAL(0.5), .sigma = 0.03, .acks = ACKS_TOGETHER,
+     .batch = 50, .rounds = 6000},
+    {"acks 200 together", 1, 250, EQUAL(5), .sigma = 0.3, .acks = ACKS_TOGETHER, .batch = 200,
+     .rounds = 6000},
+    {"acks two with multiple", 1, 250, MIXED, .sigma = 0.3, .acks = ACKS_MULTIPLE, .batch = 2},
 };
 
 static void expect_throughput(const struct model_worker *m, double start_up_ms)
@@ -85,6 +107,13 @@ START_TEST(awkward_workers_keep_their_throughput)
 {
     for (size_t i = 0; i < ARRAY_SIZE(awkward); i++)
         expect_throughput(&awkward[i], 2000);
+}
+END_TEST
+
+START_TEST(workers_that_need_a_batch_keep_their_throughput)
+{
+    for (size_t i = 0; i < ARRAY_SIZE(batching); i++)
+        expect_throughput(&batching[i], 2000);
 }
 END_TEST
 
@@ -123,6 +152,16 @@ START_TEST(an_event_loop_with_blocking_handlers_is_sequential)
         ck_assert_uint_eq(r.slots, 1);
         ck_assert(r.waiting < 10 && r.reported > 0.15 && r.accurate > 0.9);
     }
+}
+END_TEST
+
+/* Short jobs in a clump save the time to wake the worker, which must not count as a second handler. */
+START_TEST(an_event_loop_that_wakes_slowly_is_sequential)
+{
+    const struct model_worker m = {
+        "event loop", 1, 0, MIXED, .sigma = 0.05, .acks = ACKS_AFTER_READ, .wake_ms = 2};
+    for (unsigned run = 0; run < 2 * SEEDS; run++)
+        ck_assert_uint_eq(model_run(&m, true, run % 2 == 1, 1 + run / 2).slots, 1);
 }
 END_TEST
 
@@ -210,19 +249,125 @@ START_TEST(a_full_window_widens_by_the_clock)
 }
 END_TEST
 
+/* Runs jobs of 200 ms on a sequential worker, until a probe has failed and the next one has begun. */
+static mono_t run_until_a_routine_probe(struct window *w, struct window_bounds bounds)
+{
+    struct flight jobs[8];
+    unsigned sent = 0, acked = 0;
+    mono_t now = MONO_S;
+    window_init(w, 1, MONO_MS);
+    for (bool found = false; !found || acked < sent; acked++) {
+        while (!found && window_has_room(w, bounds)) {
+            struct flight *job = &jobs[sent++ % ARRAY_SIZE(jobs)];
+            *job = (struct flight){.estimate = 200 * MONO_MS};
+            window_delivered(w, job, now);
+        }
+        now += 200 * MONO_MS;
+        (void)window_acked(w, &jobs[acked % ARRAY_SIZE(jobs)], bounds, now);
+        found = found || (w->phase == WINDOW_PROBING && w->probe_pause > 0);
+        ck_assert_uint_lt(acked, 100);
+    }
+    return now;
+}
+
+START_TEST(a_probe_leaves_the_start_of_a_burst_to_the_scheduler)
+{
+    struct window w;
+    struct window_bounds bounds = {.prefetch = 100};
+    struct flight first = {.estimate = 200 * MONO_MS};
+    mono_t now = run_until_a_routine_probe(&w, bounds) + MONO_S;
+    window_delivered(&w, &first, now);
+    window_tick(&w, bounds, now + 80 * MONO_MS);
+    ck_assert(!window_has_room(&w, bounds));
+    window_tick(&w, bounds, now + 120 * MONO_MS);
+    ck_assert(window_has_room(&w, bounds));
+}
+END_TEST
+
+/* Runs at least `n` jobs of 200 ms on an event loop, which acks all jobs of a read together. Its first probe is 24. */
+static mono_t run_in_clumps(struct window *w, struct window_bounds bounds, unsigned n)
+{
+    static struct flight jobs[300];
+    mono_t now = MONO_S;
+    window_init(w, 24, MONO_MS);
+    for (unsigned sent = 0, acked = 0; acked < n;) {
+        while (window_has_room(w, bounds)) {
+            ck_assert_uint_lt(sent, ARRAY_SIZE(jobs));
+            jobs[sent].estimate = 200 * MONO_MS;
+            window_delivered(w, &jobs[sent++], now);
+        }
+        now += (mono_t)(sent - acked) * 200 * MONO_MS;
+        while (acked < sent)
+            (void)window_acked(w, &jobs[acked++], bounds, now);
+    }
+    return now;
+}
+
+START_TEST(a_wide_probe_of_an_event_loop_shrinks_quickly)
+{
+    struct window w;
+    struct window_bounds bounds = {0};
+    (void)run_in_clumps(&w, bounds, 160);
+    ck_assert_uint_le(window_size(&w, bounds), 4);
+}
+END_TEST
+
+START_TEST(a_shrinking_probe_leaves_the_start_of_a_burst_to_the_scheduler)
+{
+    struct window w;
+    struct window_bounds bounds = {0};
+    struct flight first = {.estimate = 200 * MONO_MS};
+    mono_t now = run_in_clumps(&w, bounds, 90) + MONO_S;
+    ck_assert(w.phase == WINDOW_PROBING && w.probe_pause == 0 && !w.slow_start);
+    window_delivered(&w, &first, now);
+    ck_assert(!window_has_room(&w, bounds));
+}
+END_TEST
+
+/* The worker is silent until it has `n` jobs, and then acks them all. */
+static mono_t stall_until(struct stall *s, struct concurrency *c, uint32_t from, uint32_t n,
+                          mono_t now)
+{
+    c->n_unacked = from;
+    stall_widen(s, c, now);
+    for (c->n_unacked = n; c->n_unacked > 0; c->n_unacked--, c->n_settled++)
+        (void)stall_end(s, c, now + 100 * MONO_MS);
+    return now + 100 * MONO_MS;
+}
+
+START_TEST(a_floor_outlives_a_stall_with_another_cause)
+{
+    struct stall s = {0};
+    struct concurrency c;
+    concurrency_init(&c, 1, 0);
+    mono_t now = stall_until(&s, &c, 1, 10, 0);
+    ck_assert_uint_eq(stall_floor(&s, &c), 0);
+    now = stall_until(&s, &c, 1, 10, now);
+    ck_assert_uint_eq(stall_floor(&s, &c), 20);
+    (void)stall_until(&s, &c, 20, 25, now);
+    ck_assert_uint_eq(stall_floor(&s, &c), 20);
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {ordinary_workers_keep_their_throughput,
                                   awkward_workers_keep_their_throughput,
+                                  workers_that_need_a_batch_keep_their_throughput,
                                   concurrency_and_durations_are_found,
                                   few_jobs_wait_inside_a_worker,
                                   an_event_loop_with_blocking_handlers_is_sequential,
+                                  an_event_loop_that_wakes_slowly_is_sequential,
                                   a_wide_window_still_gives_durations,
                                   equal_jobs_show_the_concurrency_by_their_timing,
                                   the_belief_follows_a_pool_that_changes,
                                   acks_that_say_nothing_give_no_durations,
                                   a_job_starts_when_it_comes_among_the_oldest,
                                   a_full_window_widens_by_the_clock,
+                                  a_probe_leaves_the_start_of_a_burst_to_the_scheduler,
+                                  a_wide_probe_of_an_event_loop_shrinks_quickly,
+                                  a_shrinking_probe_leaves_the_start_of_a_burst_to_the_scheduler,
+                                  a_floor_outlives_a_stall_with_another_cause,
                                   NULL};
     return suite_of("window", tests);
 }
