@@ -29,10 +29,22 @@ unsigned work_level_slots(const struct conf *c)
     return n_priorities_below(c, UINT8_MAX + 1);
 }
 
+bool work_orders_levels(const struct work_view *v)
+{
+    return v->conf->mode != CONF_MODE_SHADOW && !v->intake->single_active;
+}
+
+/* A classic intake has priorities because producers use them. A quorum queue has them in any case. */
+bool work_has_ranks(const struct work_view *v, unsigned n_ranks_seen)
+{
+    return work_intake_priorities(v).highest > 0 &&
+           (v->intake->max_priority > 0 || n_ranks_seen > 1);
+}
+
 unsigned work_slots(const struct work_view *v)
 {
-    bool known = v->work->arguments_known || v->work->max_priority > 0 ||
-                 v->work->type == TOPOLOGY_QUORUM;
+    bool known =
+        v->work->arguments_known || v->work->max_priority > 0 || v->work->type == TOPOLOGY_QUORUM;
     return 1U + (known ? queue_priorities_of(v->work, v->version).highest
                        : conf_highest_priority(v->conf));
 }
@@ -41,7 +53,7 @@ unsigned work_new_max_priority(const struct work_view *v)
 {
     unsigned n_ranks = work_intake_priorities(v).highest + 1U;
     unsigned most = n_ranks > MOST_NEW_SLOTS ? n_ranks : MOST_NEW_SLOTS;
-    unsigned wanted = n_ranks * work_level_slots(v->conf);
+    unsigned wanted = n_ranks * (v->conf->work.priorities.n > 0 ? 1 : work_level_slots(v->conf));
     unsigned highest = (wanted < most ? wanted : most) - 1;
     return highest > conf_highest_priority(v->conf) ? highest : conf_highest_priority(v->conf);
 }
@@ -81,14 +93,15 @@ uint8_t work_priority(const struct work_view *v, struct work_ranks *ranks, unsig
     ranks->n += !ranks->seen[rank];
     ranks->seen[rank] = true;
 
-    /* A single active consumer gets the jobs in the order of arrival. */
-    bool one_level = c->mode == CONF_MODE_SHADOW || v->intake->single_active;
+    bool one_level = !work_orders_levels(v);
     unsigned configured = conf_priority(c, v->intake->single_active ? c->levels - 1 : level);
+    if (c->work.priorities.n > 0 && !(one_level && work_has_ranks(v, ranks->n)))
+        return (uint8_t)configured;
     unsigned height = n_priorities_below(c, configured);
     if (n_ranks > 1 && n_ranks * (one_level ? 1 : work_level_slots(c)) <= n_slots)
         return priority_of_slot(v, slot_in_band(n_slots, rank, n_ranks, height));
     if (n_ranks > 1 && ranks->n > 1)
         return priority_of_slot(v,
                                 slot_in_band(n_slots, n_seen_below(ranks, rank), ranks->n, height));
-    return c->work.priorities.n > 0 ? (uint8_t)configured : priority_of_slot(v, height);
+    return priority_of_slot(v, height);
 }

@@ -10,6 +10,9 @@
  * although few producers set one. While all jobs have one rank, the levels therefore have the whole queue.
  * A band that is too narrow merges the levels of the shortest work, as RabbitMQ does with priorities
  * above a queue's highest.
+ *
+ * The numbers in `work.priorities` are sent as they are, because other publishers or queues may rely on them.
+ * Ranks then get bands only while levels play no role.
  */
 #ifndef HARBINGER_CONFIG_WORK_PRIORITY_H
 #define HARBINGER_CONFIG_WORK_PRIORITY_H
@@ -39,6 +42,12 @@ struct queue_priorities work_intake_priorities(const struct work_view *v);
 
 /* The number of priorities that keep the configured levels apart. */
 unsigned work_level_slots(const struct conf *c);
+
+/* False in shadow mode and with a single active consumer, where jobs keep the intake's order. */
+bool work_orders_levels(const struct work_view *v);
+
+/* Whether producers are known to use the intake's priorities. `n_ranks_seen` is work_ranks.n. */
+bool work_has_ranks(const struct work_view *v, unsigned n_ranks_seen);
 
 /* The number of priorities that the work queue keeps apart. If that is unknown, it is assumed to have
  * the configured ones. */

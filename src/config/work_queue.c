@@ -67,7 +67,8 @@ void work_queue_shape(const struct work_view *v, struct shape *shape)
     if (intake->single_active)
         shape_add_flag(shape, "x-single-active-consumer");
     /* From 4.3 on, a classic queue refuses this argument. */
-    if (intake->consumer_timeout_ms.is_set && (quorum || !server_version_at_least(v->version, 4, 3)))
+    if (intake->consumer_timeout_ms.is_set &&
+        (quorum || !server_version_at_least(v->version, 4, 3)))
         shape_add(shape, "x-consumer-timeout", NULL, intake->consumer_timeout_ms.value);
 }
 
@@ -100,12 +101,11 @@ static bool merges_levels(const struct work_view *v)
     return work_slots(v) < work_level_slots(c);
 }
 
-/* A classic intake has priorities because producers use them. A quorum queue has them in any case. */
 static bool lacks_bands(const struct work_view *v, unsigned n_ranks_seen)
 {
     unsigned n_ranks = work_intake_priorities(v).highest + 1U;
-    unsigned n_levels = v->intake->single_active ? 1 : work_level_slots(v->conf);
-    if (n_ranks == 1)
+    unsigned n_levels = work_orders_levels(v) ? work_level_slots(v->conf) : 1;
+    if (!work_has_ranks(v, n_ranks_seen))
         return false;
     if (v->intake->type == TOPOLOGY_CLASSIC && n_ranks > work_slots(v))
         return true;
@@ -117,6 +117,7 @@ unsigned work_queue_gaps(const struct work_view *v, unsigned n_ranks_seen)
     const struct queue_facts *intake = v->intake, *work = v->work;
     bool seen = work->arguments_known || work->policies_known;
     bool classic = work->type == TOPOLOGY_CLASSIC;
+    bool listed = v->conf->work.priorities.n > 0 && work_orders_levels(v);
     const bool has[WORK_N_GAPS] = {
         [WORK_GAP_TYPE] = classic && v->conf->work.type == CONF_WORK_QUORUM,
         [WORK_GAP_DEAD_LETTERS] = seen && intake->has_dead_letters && !work->has_dead_letters,
@@ -126,7 +127,8 @@ unsigned work_queue_gaps(const struct work_view *v, unsigned n_ranks_seen)
         [WORK_GAP_DELIVERY_COUNT] = classic && intake->type == TOPOLOGY_QUORUM,
         [WORK_GAP_DELIVERY_LIMIT] = seen && has_another_limit(v),
         [WORK_GAP_LEVELS] = seen && !intake->single_active && merges_levels(v),
-        [WORK_GAP_RANKS] = !work->missing && lacks_bands(v, n_ranks_seen),
+        [WORK_GAP_RANKS] = !listed && !work->missing && lacks_bands(v, n_ranks_seen),
+        [WORK_GAP_LISTED] = listed && work_has_ranks(v, n_ranks_seen),
     };
     unsigned gaps = 0;
     for (unsigned gap = 0; gap < WORK_N_GAPS; gap++)
@@ -134,17 +136,20 @@ unsigned work_queue_gaps(const struct work_view *v, unsigned n_ranks_seen)
     return gaps;
 }
 
-#define REPLACE "replace the work queue: delete it while it is empty, and Harbinger creates it again"
+#define REPLACE \
+    "replace the work queue: delete it while it is empty, and Harbinger creates it again"
 
 const struct work_gap_words *work_gap_words(enum work_gap gap)
 {
     static const struct work_gap_words words[WORK_N_GAPS] = {
-        [WORK_GAP_TYPE] = {"type", "work.type is quorum, but the work queue exists as a classic queue",
+        [WORK_GAP_TYPE] = {"type",
+                           "work.type is quorum, but the work queue exists as a classic queue",
                            REPLACE},
-        [WORK_GAP_DEAD_LETTERS] = {"dead-letter-exchange",
-                                   "the intake has a dead-letter exchange, but rejected and expired "
-                                   "jobs are dropped unless a policy gives the work queue one",
-                                   "set such a policy, or " REPLACE},
+        [WORK_GAP_DEAD_LETTERS] =
+            {"dead-letter-exchange",
+             "the intake has a dead-letter exchange, but rejected and expired "
+             "jobs are dropped unless a policy gives the work queue one",
+             "set such a policy, or " REPLACE},
         [WORK_GAP_BOUND] = {"max-length",
                             "the intake has a length limit, but the backlog grows without one "
                             "unless a policy limits the work queue",
@@ -155,23 +160,30 @@ const struct work_gap_words *work_gap_words(enum work_gap gap)
                                     "the intake has a single active consumer, but all consumers of "
                                     "the work queue get jobs",
                                     REPLACE},
-        [WORK_GAP_DELIVERY_COUNT] = {"delivery-count",
-                                     "the intake is a quorum queue and the work queue is classic, so "
-                                     "jobs are not replicated, workers see no x-delivery-count, and "
-                                     "a job that always fails is delivered for ever",
-                                     "on RabbitMQ 4, set work.type: quorum and " REPLACE},
+        [WORK_GAP_DELIVERY_COUNT] =
+            {"delivery-count",
+             "the intake is a quorum queue and the work queue is classic, so "
+             "jobs are not replicated, workers see no x-delivery-count, and "
+             "a job that always fails is delivered for ever",
+             "on RabbitMQ 4, set work.type: quorum and " REPLACE},
         [WORK_GAP_DELIVERY_LIMIT] = {"delivery-limit",
                                      "the work queue's delivery limit differs from the intake's, "
                                      "unless a policy makes them equal",
                                      "set such a policy, or " REPLACE},
-        [WORK_GAP_LEVELS] = {"levels",
-                             "the work queue has too few priorities, so some levels are served alike",
-                             "lower `levels`, or " REPLACE "; a quorum queue has no priorities "
-                             "before RabbitMQ 4.0, and only two priorities before 4.3"},
-        [WORK_GAP_RANKS] = {"max-priority",
-                            "the work queue has too few priorities for those of the producers and "
-                            "the levels, so levels are merged first, and then producers' priorities",
-                            "set work.respect_priority: never, or " REPLACE},
+        [WORK_GAP_LEVELS] =
+            {"levels", "the work queue has too few priorities, so some levels are served alike",
+             "lower `levels`, or " REPLACE "; a quorum queue has no priorities "
+             "before RabbitMQ 4.0, and only two priorities before 4.3"},
+        [WORK_GAP_RANKS] =
+            {"max-priority",
+             "the work queue has too few priorities for those of the producers and "
+             "the levels, so levels are merged first, and then producers' priorities",
+             "set work.respect_priority: never, or " REPLACE},
+        [WORK_GAP_LISTED] =
+            {"priorities",
+             "work.priorities sets each job's priority, so the producers' priorities "
+             "are ignored",
+             "remove work.priorities, or set work.respect_priority: never"},
     };
     return &words[gap];
 }

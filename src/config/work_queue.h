@@ -22,6 +22,7 @@ enum work_gap {
     WORK_GAP_DELIVERY_LIMIT,
     WORK_GAP_LEVELS,
     WORK_GAP_RANKS,
+    WORK_GAP_LISTED,
     WORK_N_GAPS
 };
 

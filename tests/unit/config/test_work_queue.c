@@ -83,9 +83,10 @@ START_TEST(a_new_queue_inherits_and_has_no_gap)
     given("", v4_2, rich, classic(2));
     ck_assert_uint_eq(gaps(), 1 << WORK_GAP_DEAD_LETTERS | 1 << WORK_GAP_BOUND |
                                   1 << WORK_GAP_SINGLE_ACTIVE | 1 << WORK_GAP_RANKS);
-    ck_assert_str_eq(created(), "queue-type=classic;max-priority=32;dead-letter-exchange=;"
-                                "dead-letter-routing-key=dead;max-length=1;max-length-bytes=500;"
-                                "overflow=reject-publish;message-ttl=500;single-active-consumer=1;");
+    ck_assert_str_eq(created(),
+                     "queue-type=classic;max-priority=32;dead-letter-exchange=;"
+                     "dead-letter-routing-key=dead;max-length=1;max-length-bytes=500;"
+                     "overflow=reject-publish;message-ttl=500;single-active-consumer=1;");
     ck_assert_uint_eq(gaps(), 0);
     intake.message_ttl_ms.value++;
     ck_assert_uint_eq(gaps(), 1 << WORK_GAP_TTL);
@@ -159,6 +160,23 @@ START_TEST(scarce_priorities_go_to_the_ranks_in_use)
 }
 END_TEST
 
+START_TEST(listed_priorities_are_sent_as_they_are)
+{
+    static const char yaml[] = "work:\n  priorities: [9, 5, 1]\n";
+    given(yaml, v4_2, quorum(), classic(9));
+    ck_assert_str_eq(levels_at(-1), "9 5 1");
+    ck_assert_uint_eq(gaps(), 1 << WORK_GAP_DELIVERY_COUNT);
+    given(yaml, v4_2, classic(2), classic(0));
+    ck_assert_str_eq(created(), "queue-type=classic;max-priority=9;");
+    ck_assert_str_eq(levels_at(0), "9 5 1");
+    ck_assert_str_eq(levels_at(2), "9 5 1");
+    ck_assert_uint_eq(gaps(), 1 << WORK_GAP_LISTED);
+    conf.mode = CONF_MODE_SHADOW;
+    ck_assert_uint_gt(work_priority(&view, &ranks, 2, 2), work_priority(&view, &ranks, 2, 0));
+    ck_assert_uint_eq(gaps(), 0);
+}
+END_TEST
+
 /* Whatever the sizes, a higher rank never gets a lower priority, and gets a higher one if there are enough. */
 START_TEST(ranks_keep_their_order)
 {
@@ -186,6 +204,7 @@ Suite *suite(void)
                                   levels_map_to_the_priorities_of_the_version,
                                   the_producers_priority_goes_first,
                                   scarce_priorities_go_to_the_ranks_in_use,
+                                  listed_priorities_are_sent_as_they_are,
                                   ranks_keep_their_order,
                                   NULL};
     return suite_of("work_queue", tests);
