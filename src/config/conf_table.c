@@ -190,8 +190,8 @@ static const struct conf_option rows[] = {
     {ROW("rpc.max_message", SIZE, rpc.max_message, "4MiB"), RANGE("1KiB", "1GiB"),
      HELP("Largest request that is taken.")},
     {ROW("rpc.max_connection_bytes", SIZE, rpc.max_connection_bytes, "16MiB"), RANGE("2MiB", "4GiB"),
-     HELP("Bytes held for one connection, each way; one that leaves more unread can soon send no requests. A message "
-          "of the intake that leaves less than 1.1 MB of it free is parked.")},
+     HELP("Bytes held for one connection, each way; one that leaves more unread can soon send no requests. One large "
+          "message may exceed it.")},
     {ROW("rpc.max_pull_wait", DURATION, rpc.max_pull_wait, "5s"), RANGE("1ms", "1h"),
      HELP("The longest that a Pull waits for a message.")},
 
@@ -318,7 +318,7 @@ static const struct conf_option rows[] = {
      HELP("Address of /metrics, /status, /keys, /why, /livez and /readyz; port 0 = any free one, logged; \"\" = off.")},
 
     {ROW("admin.token_file", TEXT, admin.token_file, ""), .example = "/etc/harbinger/admin-token",
-     HELP("File whose first line calls must bring that change things, dlq redrive, dlq purge and drain; it is good for all "
+     HELP("File whose first line calls must bring that change things, dlq redrive, dlq purge, drain and purge; it is good for all "
           "other calls too; read again on SIGHUP; \"\" = such calls come over admin.socket alone.")},
     {ROW("admin.socket", TEXT, admin.socket, "auto"), .example = "/run/harbinger/admin.sock",
      HELP("Unix socket for all calls of rpc.listen, without a token, for owner and group; auto = admin.sock in "
