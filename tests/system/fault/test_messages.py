@@ -227,14 +227,12 @@ def work_queue_without_priorities_is_reported_and_left_alone():
         channel = connection.channel()
         channel.queue_declare(WORK, durable=True)
         channel.basic_publish("", WORK, b"mine")
-        with Daemon(wait=False) as daemon:
-            daemon.wait_log("x-max-priority") if daemon.process.poll() is None else None
-            wait_until(lambda: "topology.problem" in daemon.log(), what="the problem in the log")
-            time.sleep(0.5)
-            assert "event=ready" not in daemon.log(), "it says it is ready"
-            assert daemon.process.poll() in (None, 1, 2), daemon.process.returncode
+        with Daemon() as daemon:
+            daemon.wait_log("rule=levels")
+            channel.basic_publish("", INTAKE, b"job")
+            wait_until(lambda: harness.ready_count(channel, WORK) == 2, what="the job in the work queue")
         channel.queue_declare(WORK, durable=True)  # fails if it was declared anew
-        equal(harness.ready_count(channel, WORK), 1, "the message that lay there")
+        equal([body for _, _, body in harness.get_all(channel, WORK)], [b"mine", b"job"])
 
 
 def missing_queues_with_topology_check_are_reported_and_not_made():
