@@ -13,14 +13,19 @@ struct ranks {
     struct policy *of[UINT8_MAX + 1];
 };
 
-static struct ranks *ranks_of(const struct policy *p)
+static struct ranks *ranks_of(struct policy *p)
 {
     return (struct ranks *)p;
 }
 
+static const struct ranks *const_ranks_of(const struct policy *p)
+{
+    return (const struct ranks *)p;
+}
+
 static struct policy *inner(const struct policy *p, const struct policy_msg *m)
 {
-    return ranks_of(p)->of[m->rank];
+    return const_ranks_of(p)->of[m->rank];
 }
 
 static bool can_serve(const struct policy *p)
@@ -112,7 +117,7 @@ static void ranks_drop(struct policy *p, struct policy_msg *m, mono_t now)
 
 static struct policy_msg *ranks_any(const struct policy *p)
 {
-    const struct ranks *r = ranks_of(p);
+    const struct ranks *r = const_ranks_of(p);
     for (unsigned rank = 0; rank < r->n_ranks; rank++)
         if (r->of[rank] != NULL && policy_waiting(r->of[rank]) > 0)
             return policy_any(r->of[rank]);
@@ -121,7 +126,7 @@ static struct policy_msg *ranks_any(const struct policy *p)
 
 static mono_t ranks_tick(struct policy *p, mono_t now)
 {
-    const struct ranks *r = ranks_of(p);
+    const struct ranks *r = const_ranks_of(p);
     mono_t next = MONO_NEVER;
     for (unsigned rank = 0; rank < r->n_ranks; rank++)
         if (r->of[rank] != NULL)
@@ -133,7 +138,7 @@ static mono_t ranks_tick(struct policy *p, mono_t now)
 static void ranks_level_stats(const struct policy *p, unsigned level,
                               struct policy_level_stats *out)
 {
-    const struct ranks *r = ranks_of(p);
+    const struct ranks *r = const_ranks_of(p);
     policy_level_stats(r->of[0], level, out);
     for (unsigned rank = 1; rank < r->n_ranks; rank++) {
         struct policy_level_stats s;
@@ -151,12 +156,12 @@ static void ranks_level_stats(const struct policy *p, unsigned level,
 
 static bool ranks_budget(const struct policy *p, mono_t now, struct policy_budget *out)
 {
-    return policy_budget(highest_to_serve(ranks_of(p)), now, out);
+    return policy_budget(highest_to_serve(const_ranks_of(p)), now, out);
 }
 
 static const char *ranks_check(const struct policy *p)
 {
-    const struct ranks *r = ranks_of(p);
+    const struct ranks *r = const_ranks_of(p);
     size_t n_waiting = 0, n_held = 0;
     for (unsigned rank = 0; rank < r->n_ranks; rank++) {
         if (r->of[rank] == NULL)

@@ -29,14 +29,6 @@ struct delivery *delivery_clone(const struct delivery *d)
     return clone;
 }
 
-void delivery_set_failures(struct delivery *d, uint32_t failures)
-{
-    if (failures <= d->failures)
-        return;
-    d->failures = failures < UINT16_MAX ? (uint16_t)failures : UINT16_MAX;
-    d->failed_here = true;
-}
-
 bool delivery_is_stale(const struct delivery *d)
 {
     return !consumer_holds(d->channel->consumer, d->id);
@@ -63,6 +55,12 @@ mono_t delivery_lives_for(const struct delivery *d, mono_t now)
     if (ms > (uint64_t)(MONO_NEVER / MONO_MS))
         return MONO_NEVER;
     return (ms > 0 ? (mono_t)ms * MONO_MS : AT_ONCE) - (now - d->received_at);
+}
+
+bool delivery_has_expiration(const struct delivery *d)
+{
+    struct props props = message_props(&d->message);
+    return props_text(&props, PROP_EXPIRATION).n > 0;
 }
 
 bool delivery_is_expired(const struct delivery *d, mono_t now)
@@ -96,6 +94,11 @@ void delivery_expire(struct delivery *d)
     bool came_back = d->generation > 0 && d->delivery_count > 0 && !d->came_again &&
                      !d->awaits_redelivery && delivery_is_expired(d, clock_now());
     intake_settle(d, came_back ? DELIVERY_DISCARD : DELIVERY_REQUEUE);
+}
+
+void delivery_abandon(struct delivery *d)
+{
+    intake_settle(d, DELIVERY_REQUEUE);
 }
 
 /* A job that awaits redelivery was ready in RabbitMQ, so the purge has dropped it there. */

@@ -34,7 +34,7 @@ struct delivery {
         struct awaited *awaited;
     };
     mono_t received_at; /* for a copy, when its original was first received */
-    uint16_t failures;  /* attempts that failed at workers; see delivery_set_failures */
+    uint16_t failures;  /* attempts that failed at workers; a copy carries them */
     uint16_t returns;   /* times that workers gave it back, whether or not they had started it */
     uint8_t delivery_count; /* RabbitMQ's x-delivery-count of the latest delivery */
     uint8_t generation;     /* see struct copy_history */
@@ -69,10 +69,6 @@ struct delivery *delivery_of(struct message *m);
  * memory is short. */
 struct delivery *delivery_clone(const struct delivery *d);
 
-/* Records the failed attempts so far, before a job is given back. On a quorum queue they travel with
- * the job, so that a job that always fails is parked in the end. */
-void delivery_set_failures(struct delivery *d, uint32_t failures);
-
 /* Settles and frees the delivery. If its channel is gone, nothing is sent and RabbitMQ redelivers
  * the message. If the delivery was kept across that loss, the outcome is applied to the
  * redelivery. */
@@ -96,6 +92,7 @@ bool delivery_is_suspended(const struct delivery *d);
  * time counts from its arrival here. */
 mono_t delivery_lives_for(const struct delivery *d, mono_t now);
 bool delivery_is_expired(const struct delivery *d, mono_t now);
+bool delivery_has_expiration(const struct delivery *d);
 
 /* How long the job had waited in RabbitMQ if its timestamp is right, or 0. A producer's clock can be wrong, and a
  * retried job keeps its old timestamp. So use this only to call delivery_expire sooner. */
@@ -104,6 +101,9 @@ mono_t delivery_waited_before(const struct delivery *d, mono_t now, int64_t unix
 /* Requeues an expired delivery. RabbitMQ still knows its deadline, and dead-letters it with the reason `expired`.
  * If the deadline has not passed after all, the job comes again. */
 void delivery_expire(struct delivery *d);
+
+/* Requeues a job whose queue may be gone. It is never copied, because the copy could reach a new queue of that name. */
+void delivery_abandon(struct delivery *d);
 
 /* Drops a job because its queue was purged. */
 void delivery_purge(struct delivery *d);

@@ -161,9 +161,6 @@ void intake_renew_after(struct intake *i, mono_t age);
 
 /* Acks the deliveries that the backend has not taken yet, and returns their number. */
 size_t intake_purge(struct intake *i);
-/* Gives up the jobs that await redelivery and that no worker has started. If RabbitMQ still has them, they come
- * again as new deliveries. */
-void intake_drop_awaited(struct intake *i);
 
 /* Stops consuming and requeues the waiting deliveries. on_idle is called when the backend has
  * settled all of its deliveries. From now on, a job that is due for renewal or whose channel is
