@@ -18,7 +18,7 @@ struct queue_depth {
     struct link *link;
     const char *queue;
     struct channel *ch; /* NULL while closed */
-    bool asking, known;
+    bool asking, known, not_found;
     mono_t asked_at;
     mono_t not_before;
     struct queue_depth_value size; /* valid while `known` is set */
@@ -65,6 +65,7 @@ static void on_answer(void *ctx, const amqp_method_t *reply)
         (struct queue_depth_value){.waiting = ok->message_count, .consumers = ok->consumer_count};
     q->asking = false;
     q->known = true;
+    q->not_found = false;
     tell(q);
 }
 
@@ -76,6 +77,7 @@ static void on_closed(void *ctx, const struct loss *why)
     q->asking = q->known = false;
     if (why->kind != LOSS_CHANNEL)
         return;
+    q->not_found = why->code == AMQP_NOT_FOUND;
     q->not_before = clock_now() + REFUSED_FOR;
     tell(q);
 }
@@ -105,6 +107,11 @@ bool queue_depth_look(struct queue_depth *q, mono_t now)
 void queue_depth_hurry(struct queue_depth *q)
 {
     q->not_before = 0;
+}
+
+bool queue_depth_not_found(const struct queue_depth *q)
+{
+    return q->not_found;
 }
 
 bool queue_depth_value(const struct queue_depth *q, struct queue_depth_value *out)

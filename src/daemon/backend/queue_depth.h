@@ -36,6 +36,9 @@ bool queue_depth_look(struct queue_depth *q, mono_t now);
 /* Ends the pause after a refusal. Call it when the queue may have been created. */
 void queue_depth_hurry(struct queue_depth *q);
 
+/* Whether RabbitMQ's latest answer was that the queue does not exist or that its node is down. */
+bool queue_depth_not_found(const struct queue_depth *q);
+
 /* Returns false while the depth is unknown: there is no connection, the queue does not exist, or a
  * request has been unanswered for 10 s. */
 bool queue_depth_value(const struct queue_depth *q, struct queue_depth_value *out);

@@ -41,7 +41,9 @@ static void drop_stale(struct backend *backend)
 static const char *failure(const struct republish *b)
 {
     bool untried = b->breaker.sm.state != BREAKER_PAUSED && list_empty(&b->all);
-    return untried ? "" : b->breaker.why;
+    if (!untried && b->breaker.why[0] != '\0')
+        return b->breaker.why;
+    return work_room_is_absent(b->room) ? "the work queue is missing, or its node is down" : "";
 }
 
 static const char *not_ready(const struct backend *backend)

@@ -139,6 +139,11 @@ bool work_room_has_drained(struct work_room *r)
     return drained;
 }
 
+bool work_room_is_absent(const struct work_room *r)
+{
+    return r != NULL && (r->options.facts->missing || queue_depth_not_found(r->depth));
+}
+
 bool work_room_is_full(const struct work_room *r)
 {
     struct queue_depth_value depth;

@@ -1,5 +1,6 @@
 """With backend rabbitmq, the work queue keeps the rules of the intake (docs/work-queue.md)."""
 import contextlib
+import signal
 
 import pika
 from vhost import INTAKE, PARKED, QUORUM, RELEASED_PERMISSIONS, WORK, Daemon, Vhost, harness
@@ -69,6 +70,7 @@ def the_work_queue_is_not_created_before_the_intake():
         assert WORK not in v.queues()
         v.declare("dead")
         v.declare(INTAKE, TO_DEAD)
+        daemon.wait_log(f"queue '{WORK}' was created")
         _publish(v, "job")
         wait_until(lambda: _work(daemon)["confirmed"] == 1, what=daemon.log)
         v.channel.basic_reject(v.get(WORK)[0].delivery_tag, requeue=False)
@@ -84,9 +86,23 @@ def the_work_queue_is_not_created_while_the_intake_is_away():
         with Daemon() as daemon:
             assert f"queue '{WORK}' was created" not in daemon.log(), daemon.log()
             harness.set_queue_state(INTAKE, "live")
-            daemon.wait_log(f"queue '{WORK}' was created", limit=120)
+            daemon.wait_log(f"queue '{WORK}' was created")
             equal(_work(daemon)["differences"], "")
     harness.delete_topology()
+
+
+def a_deleted_work_queue_is_noticed_without_a_job():
+    with Vhost() as v:
+        v.declare(INTAKE, {"x-max-length": 7})
+        with Daemon(uri=v.uri()) as daemon:
+            v.channel.queue_delete(WORK)
+            wait_until(lambda: daemon.log().count(f"queue '{WORK}' was created") == 2, what=daemon.log)
+            equal(v.queues()[WORK][1]["x-max-length"], 7)
+        with Daemon({"amqp.topology": "check"}, uri=v.uri()) as daemon:
+            v.channel.queue_delete(WORK)
+            wait_until(lambda: "the work queue is missing" in daemon.http("/readyz")[1])
+            v.declare(WORK)
+            wait_until(lambda: daemon.http("/readyz")[0] == 200)
 
 
 def stale_jobs_expire_in_a_work_queue_without_a_ttl():
@@ -229,6 +245,19 @@ def workers_that_have_not_moved_keep_their_jobs():
                 _publish(v, "moved")
                 wait_until(lambda: _work(daemon)["confirmed"] == 1)
                 equal(_work(daemon)["held_back"], "")
+
+
+def workers_that_declare_the_intake_after_the_daemon_keep_their_jobs():
+    with Vhost() as v, Daemon({"intake.create": "false"}, uri=v.uri(), wait=False) as daemon:
+        daemon.wait_log("event=intake.missing")
+        daemon.signal(signal.SIGSTOP)  # so that the worker is there when the daemon finds the queue
+        v.declare(INTAKE)
+        with _old_worker(v) as (_, received):
+            daemon.signal(signal.SIGCONT)
+            daemon.wait_log("event=intake.found")
+            _publish(v, *range(50))
+            wait_until(lambda: len(received()) == 50 and _work(daemon)["held_back"], what=daemon.status)
+            equal(_work(daemon)["published"], 0)
 
 
 def a_worker_that_comes_after_the_daemon_gets_the_later_jobs():
