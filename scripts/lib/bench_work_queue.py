@@ -4,6 +4,9 @@ Called by scripts/bench, beside a private RabbitMQ 4. Each variant has a quorum 
 sleep for each job's duration. The daemons have their default settings, apart from work.type, and learn from the workers' reports
 during a warm-up that is not counted. All variants get the same jobs at the same time, so a busy machine slows them alike.
 
+There are two mixes of jobs, because a quorum queue before RabbitMQ 4.3 gives high priorities only two deliveries in three. That
+helps short jobs only if they are fewer than two in three. Each mix has daemons of its own.
+
 A round has two parts. In the steady part, jobs arrive at random (Poisson) and keep the workers busy for 90 % of the time. In the
 backlog, all jobs are published at once. Latency runs from just before the publish to the end of the job.
 """
@@ -20,27 +23,25 @@ from measure import median_ratio, say, spread  # first: it finds what the tests 
 import harness
 
 AS_JSON = "--json" in sys.argv[1:]
-ROUNDS, WORKERS, LOAD = 5, 4, 0.9
-SECONDS = {"short": 0.02, "medium": 0.12, "long": 1.2}
-MIX = 16 * ["short"] + 3 * ["medium"] + ["long"]
-MEAN_S = statistics.mean(SECONDS[kind] for kind in MIX)
+ROUNDS, WORKERS, LOAD = 3, 4, 0.9
+MIXES = {"80 % short": 16 * [20] + 3 * [120] + [1200], "30 % short": 6 * [20] + 14 * [125]}  # durations in ms
 WARM_UP_JOBS, STEADY_JOBS, BACKLOG_JOBS = 600, 1200, 400
 PLAIN = "plain"
 VARIANTS = (PLAIN, "classic", "quorum")
-FIGURES = {"short_median_ms": "short jobs, median", "mean_ms": "all jobs, mean", "long_mean_ms": "long jobs, mean"}
+FIGURES = {"short_median_ms": "short jobs, median", "mean_ms": "all jobs, mean", "long_mean_ms": "longest jobs, mean"}
 
 
 class Variant:
     """An intake with its workers, and a daemon between them unless the variant is plain."""
 
-    def __init__(self, name, channel, stack):
+    def __init__(self, name, prefix, channel, stack):
         self.name, self.stopping = name, False
-        self.intake, work, self.reports = (f"bench.{name}.{role}" for role in ("intake", "work", "reports"))
-        self.done = []  # (kind, latency in seconds)
+        self.intake, work, parked, self.reports = (f"{prefix}.{name}.{role}" for role in ("intake", "work", "parked", "reports"))
+        self.done = []  # (duration, latency), both in ms
         channel.queue_declare(self.intake, durable=True, arguments={"x-queue-type": "quorum"})
         if name != PLAIN:
             stack.enter_context(harness.Daemon({
-                "work.type": name, "intake.queue": self.intake, "work.queue": work, "parked.queue": f"bench.{name}.parked",
+                "work.type": name, "intake.queue": self.intake, "work.queue": work, "parked.queue": parked,
                 "reports.exchange": self.reports, "reports.queue": self.reports}))
         self.workers = [threading.Thread(target=self._work, args=[self.intake if name == PLAIN else work]) for _ in range(WORKERS)]
         stack.callback(self._stop)
@@ -62,47 +63,51 @@ class Variant:
 
     def _run(self, channel, method, properties, body):
         began = time.monotonic()
-        time.sleep(SECONDS[properties.type])
+        duration_ms, published = json.loads(body)
+        time.sleep(duration_ms / 1000)
         ended = time.monotonic()
         if self.name != PLAIN:
             channel.basic_publish(self.reports, "", json.dumps(
                 {"id": properties.headers["x-harbinger-id"], "duration_ms": 1000 * (ended - began), "outcome": "ok"}))
         channel.basic_ack(method.delivery_tag)
-        self.done.append((properties.type, ended - float(body)))
+        self.done.append((duration_ms, 1000 * (ended - published)))
 
     def take_figures(self):
         done, self.done = self.done, []
-        latencies = {kind: [1000 * seconds for its, seconds in done if its == kind] for kind in SECONDS}
-        return {"short_median_ms": statistics.median(latencies["short"]), "long_mean_ms": statistics.mean(latencies["long"]),
-                "mean_ms": 1000 * statistics.mean(seconds for _, seconds in done)}
+        shortest, longest = min(done)[0], max(done)[0]
+        return {"short_median_ms": statistics.median(latency for duration, latency in done if duration == shortest),
+                "mean_ms": statistics.mean(latency for _, latency in done),
+                "long_mean_ms": statistics.mean(latency for duration, latency in done if duration == longest)}
 
 
-def play(variants, rng, count, seconds=0.0):
-    """Publishes jobs at random times within `seconds`, and returns each variant's figures when all have run."""
-    kinds = MIX * (count // len(MIX))
-    rng.shuffle(kinds)
+def play(variants, rng, mix, count, steady):
+    """Publishes `count` jobs to each variant, and returns the variants' figures when all have run."""
+    jobs = mix * (count // len(mix))
+    rng.shuffle(jobs)
+    seconds = sum(jobs) / 1000 / WORKERS / LOAD if steady else 0
     with harness.connect() as connection:
         channel, began = connection.channel(), time.monotonic()
-        for kind, at in zip(kinds, sorted(rng.uniform(0, seconds) for _ in kinds)):
+        for duration_ms, at in zip(jobs, sorted(rng.uniform(0, seconds) for _ in jobs)):
             time.sleep(max(0, began + at - time.monotonic()))
             for variant in variants:
-                channel.basic_publish("", variant.intake, repr(time.monotonic()), pika.BasicProperties(type=kind, delivery_mode=2))
-    harness.wait_until(lambda: all(len(variant.done) >= len(kinds) for variant in variants), 300, "the end of all jobs")
+                channel.basic_publish("", variant.intake, json.dumps([duration_ms, time.monotonic()]),
+                                      pika.BasicProperties(type=f"sleep{duration_ms}", delivery_mode=2))
+    harness.wait_until(lambda: all(len(variant.done) >= len(jobs) for variant in variants), 300, "the end of all jobs")
     return {variant.name: variant.take_figures() for variant in variants}
 
 
-def measure():
-    rng = random.Random(1)
+def measure(words, prefix):
+    rng, mix = random.Random(1), MIXES[words]
     parts: dict[str, list] = {"steady": [], "backlog": []}
     with contextlib.ExitStack() as stack:
         with harness.connect() as connection:
-            variants = [Variant(name, connection.channel(), stack) for name in VARIANTS]
-        say("warm-up")
-        play(variants, rng, WARM_UP_JOBS, WARM_UP_JOBS * MEAN_S / WORKERS / LOAD)
+            variants = [Variant(name, prefix, connection.channel(), stack) for name in VARIANTS]
+        say(f"{words}: warm-up")
+        play(variants, rng, mix, WARM_UP_JOBS, steady=True)
         for number in range(1, ROUNDS + 1):
-            say(f"round {number} of {ROUNDS}")
-            parts["steady"].append(play(variants, rng, STEADY_JOBS, STEADY_JOBS * MEAN_S / WORKERS / LOAD))
-            parts["backlog"].append(play(variants, rng, BACKLOG_JOBS))
+            say(f"{words}: round {number} of {ROUNDS}")
+            parts["steady"].append(play(variants, rng, mix, STEADY_JOBS, steady=True))
+            parts["backlog"].append(play(variants, rng, mix, BACKLOG_JOBS, steady=False))
     return parts
 
 
@@ -118,14 +123,14 @@ def cell(one):
 
 def main():
     version = ".".join(map(str, harness.rabbitmq_version()))
-    results = {part: {name: {figure: summary(rounds, name, figure) for figure in FIGURES} for name in VARIANTS}
-               for part, rounds in measure().items()}
+    results = {f"{words}, {part}": {name: {figure: summary(rounds, name, figure) for figure in FIGURES} for name in VARIANTS}
+               for number, words in enumerate(MIXES) for part, rounds in measure(words, f"bench{number}").items()}
     out = sys.stderr if AS_JSON else sys.stdout
     print(f"RabbitMQ {version}; latency in ms: median of {ROUNDS} rounds [lowest-highest], and the ratio to plain", file=out)
-    print(" " * 18 + "".join(f"{words:>30}" for words in FIGURES.values()), file=out)
+    print(" " * 30 + "".join(f"{words:>30}" for words in FIGURES.values()), file=out)
     for part, variants in results.items():
         for name, figures in variants.items():
-            print(f"{part:<9}{name:<9}" + "".join(f"{cell(one):>30}" for one in figures.values()), file=out)
+            print(f"{part:<21}{name:<9}" + "".join(f"{cell(one):>30}" for one in figures.values()), file=out)
     if AS_JSON:
         print(json.dumps({"rabbitmq": version, "rounds": ROUNDS, **results}))
 

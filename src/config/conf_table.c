@@ -111,7 +111,8 @@ static const struct conf_option rows[] = {
      HELP("Priority queue that workers consume from.")},
     {ROW("work.type", ENUM, work.type, "classic"), .names = work_type_names,
      HELP("Type of work.queue when the rabbitmq backend creates it. A quorum queue is replicated and takes over the intake's "
-          "delivery limit. It has no priorities before RabbitMQ 4.0, and only two before 4.3.")},
+          "delivery limit. It has no priorities before RabbitMQ 4.0, and before 4.3 it helps short jobs only if they are "
+          "fewer than two in three.")},
     {ROW("work.exchange", TEXT, work.exchange, ""), .syntax = CONF_S_NAME_OR_EMPTY, .example = "tasks",
      HELP("Exchange to publish to with the original routing key; \"\" = straight into work.queue.")},
     {ROW("work.routing_key", ENUM, work.routing_key, "both"), .names = routing_key_names,

@@ -54,7 +54,8 @@ static bool read_history(const struct props *props, const char *name, struct his
     if (!props_header(props, text_of(name), &array) || array.type != 'A')
         return false;
     while ((r = header_next(array.value, false, &at, &entry)) == 0)
-        if (out->n == DEATHS_MAX || entry.type != 'F' || !read_death(entry.value, &out->v[out->n++]))
+        if (out->n == DEATHS_MAX || entry.type != 'F' ||
+            !read_death(entry.value, &out->v[out->n++]))
             return false;
     return r == HEADER_END && out->n > 0;
 }

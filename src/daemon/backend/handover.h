@@ -27,7 +27,7 @@ struct handover {
     enum handover_state state;
     struct rng rng;
     unsigned n_shared; /* consecutive counts that showed other consumers */
-    unsigned delay;    /* counts without other consumers that must pass before jobs are taken again */
+    unsigned delay; /* counts without other consumers that must pass before jobs are taken again */
 };
 
 /* Reports a count of the intake's consumers. */

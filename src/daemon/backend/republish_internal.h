@@ -25,10 +25,10 @@ struct republish {
     struct intake *intake;      /* NULL until it has started */
     struct job_rules rules;
     struct route_choice route;
-    uint32_t stalled_depth;    /* for republish_size_intake */
+    uint32_t stalled_depth; /* for republish_size_intake */
     struct breaker breaker;
     struct event *retry; /* the breaker's timer */
-    bool checked; /* the topology has been checked */
+    bool checked;        /* the topology has been checked */
     bool draining;
 
     /* Lists of struct pending, oldest first. */

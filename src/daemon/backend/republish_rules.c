@@ -71,7 +71,8 @@ static void set_expiration(struct job_rules *rules, const struct props *props, m
     o->expiration = text_of(rules->expiration);
 }
 
-int job_rules_apply(struct job_rules *rules, bool keep_priority, mono_t lives_for, struct rewrite *o)
+int job_rules_apply(struct job_rules *rules, bool keep_priority, mono_t lives_for,
+                    struct rewrite *o)
 {
     struct props props = message_props(o->message);
     o->priority = -1;

@@ -74,7 +74,8 @@ static int publish(struct republish *b, struct publisher *p, struct pending *job
     };
     struct rewrite_target to = {
         .exchange = route.exchange, .routing_key = route.routing_key, .cookie = job};
-    int r = job_rules_apply(&b->rules, job->keep_priority, delivery_lives_for(job->delivery, now), &o);
+    int r =
+        job_rules_apply(&b->rules, job->keep_priority, delivery_lives_for(job->delivery, now), &o);
     if (r == 0)
         r = rewrite_publish(p, &o, &to, &b->props, &form);
     if (r == 0) {

@@ -293,8 +293,8 @@ def a_work_queue_with_a_bound_is_filled_again_as_soon_each_time():
         ctl("set_policy", "full", f"^{WORK}$", '{"max-length":10,"overflow":"reject-publish"}', "--apply-to", "queues")
 
         def is_full():  # and all answers are here, or what is still under way would fill it again at once
-            return harness.ready_count(channel, WORK) >= 10 and _work(daemon)["state"] == "paused" \
-                and _work(daemon)["unconfirmed"] == 0
+            work = _work(daemon)  # once it has learned the limit from a nack, it waits without a pause
+            return harness.ready_count(channel, WORK) >= 10 and (work["state"] == "paused" or work["full"]) and work["unconfirmed"] == 0
         try:
             oracle.publish(600)
             wait_until(is_full, what=lambda: f"a full queue: {_work(daemon)}")

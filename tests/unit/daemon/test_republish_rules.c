@@ -64,8 +64,8 @@ static int64_t priority(int of_message, const char *header)
 
 START_TEST(a_returning_job_has_its_producers_priority)
 {
-    static const char *const useless[] = {"",     "/",     "1/",    "/3",   "1/3/3",
-                                          "-1/3", "256/3", "1/4",   "1 /3", "99999999999999999999/3"};
+    static const char *const useless[] = {"",     "/",     "1/",  "/3",   "1/3/3",
+                                          "-1/3", "256/3", "1/4", "1 /3", "99999999999999999999/3"};
     intake = (struct queue_facts){.type = TOPOLOGY_CLASSIC, .max_priority = 10};
     work = (struct queue_facts){.type = TOPOLOGY_CLASSIC, .max_priority = 32};
     struct props first = forwarded((struct props_edit){.priority = 1}, MONO_NEVER);
