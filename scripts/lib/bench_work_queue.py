@@ -17,6 +17,7 @@ import statistics
 import sys
 import threading
 import time
+from typing import Any
 
 import pika
 from measure import median_ratio, say, spread  # first: it finds what the tests share
@@ -30,30 +31,33 @@ PLAIN = "plain"
 VARIANTS = (PLAIN, "classic", "quorum")
 FIGURES = {"short_median_ms": "short jobs, median", "mean_ms": "all jobs, mean", "long_mean_ms": "longest jobs, mean"}
 
+Round = dict[str, dict[str, float]]  # by variant and figure
+
 
 class Variant:
     """An intake with its workers, and a daemon between them unless the variant is plain."""
 
-    def __init__(self, name, prefix, channel, stack):
+    def __init__(self, name: str, prefix: str, channel: Any, stack: contextlib.ExitStack) -> None:
         self.name, self.stopping = name, False
         self.intake, work, parked, self.reports = (f"{prefix}.{name}.{role}" for role in ("intake", "work", "parked", "reports"))
-        self.done = []  # (duration, latency), both in ms
+        self.done: list[tuple[int, float]] = []  # (duration, latency), both in ms
         channel.queue_declare(self.intake, durable=True, arguments={"x-queue-type": "quorum"})
         if name != PLAIN:
             stack.enter_context(harness.Daemon({
                 "work.type": name, "intake.queue": self.intake, "work.queue": work, "parked.queue": parked,
                 "reports.exchange": self.reports, "reports.queue": self.reports}))
-        self.workers = [threading.Thread(target=self._work, args=[self.intake if name == PLAIN else work]) for _ in range(WORKERS)]
+        queue = self.intake if name == PLAIN else work
+        self.workers = [threading.Thread(target=self._work, args=[queue]) for _ in range(WORKERS)]
         stack.callback(self._stop)
         for worker in self.workers:
             worker.start()
 
-    def _stop(self):
+    def _stop(self) -> None:
         self.stopping = True
         for worker in self.workers:
             worker.join()
 
-    def _work(self, queue):
+    def _work(self, queue: str) -> None:
         with harness.connect() as connection:
             channel = connection.channel()
             channel.basic_qos(prefetch_count=1)
@@ -61,7 +65,7 @@ class Variant:
             while not self.stopping:
                 connection.process_data_events(0.2)
 
-    def _run(self, channel, method, properties, body):
+    def _run(self, channel: Any, method: Any, properties: Any, body: bytes) -> None:
         began = time.monotonic()
         duration_ms, published = json.loads(body)
         time.sleep(duration_ms / 1000)
@@ -72,7 +76,7 @@ class Variant:
         channel.basic_ack(method.delivery_tag)
         self.done.append((duration_ms, 1000 * (ended - published)))
 
-    def take_figures(self):
+    def take_figures(self) -> dict[str, float]:
         done, self.done = self.done, []
         shortest, longest = min(done)[0], max(done)[0]
         return {"short_median_ms": statistics.median(latency for duration, latency in done if duration == shortest),
@@ -80,7 +84,7 @@ class Variant:
                 "long_mean_ms": statistics.mean(latency for duration, latency in done if duration == longest)}
 
 
-def play(variants, rng, mix, count, steady):
+def play(variants: list[Variant], rng: random.Random, mix: list[int], count: int, steady: bool) -> Round:
     """Publishes `count` jobs to each variant, and returns the variants' figures when all have run."""
     jobs = mix * (count // len(mix))
     rng.shuffle(jobs)
@@ -96,9 +100,9 @@ def play(variants, rng, mix, count, steady):
     return {variant.name: variant.take_figures() for variant in variants}
 
 
-def measure(words, prefix):
+def measure(words: str, prefix: str) -> dict[str, list[Round]]:
     rng, mix = random.Random(1), MIXES[words]
-    parts: dict[str, list] = {"steady": [], "backlog": []}
+    parts: dict[str, list[Round]] = {"steady": [], "backlog": []}
     with contextlib.ExitStack() as stack:
         with harness.connect() as connection:
             variants = [Variant(name, prefix, connection.channel(), stack) for name in VARIANTS]
@@ -111,17 +115,18 @@ def measure(words, prefix):
     return parts
 
 
-def summary(rounds, name, figure):
+def summary(rounds: list[Round], name: str, figure: str) -> dict[str, Any]:
     values = [one[name][figure] for one in rounds]
     middle, low, high = spread(values, 0)
-    return {"median": middle, "spread": [low, high], "to_plain": round(median_ratio(values, [one[PLAIN][figure] for one in rounds]), 2)}
+    ratio = median_ratio(values, [one[PLAIN][figure] for one in rounds])
+    return {"median": middle, "spread": [low, high], "to_plain": round(ratio, 2)}
 
 
-def cell(one):
+def cell(one: dict[str, Any]) -> str:
     return f"{one['median']:,.0f} [{one['spread'][0]:,.0f}-{one['spread'][1]:,.0f}] {one['to_plain']:.2f}"
 
 
-def main():
+def main() -> None:
     version = ".".join(map(str, harness.rabbitmq_version()))
     results = {f"{words}, {part}": {name: {figure: summary(rounds, name, figure) for figure in FIGURES} for name in VARIANTS}
                for number, words in enumerate(MIXES) for part, rounds in measure(words, f"bench{number}").items()}

@@ -114,7 +114,8 @@ def stale_jobs_expire_in_a_work_queue_without_a_ttl():
             with Daemon(uri=v.uri()):
                 _publish(v, *range(20))
                 v.wait_depth("dead", 20)
-                equal({properties.headers["x-death"][0]["reason"] for _, properties, _ in harness.get_all(v.channel, "dead")}, {"expired"})
+                dead = harness.get_all(v.channel, "dead")
+                equal({properties.headers["x-death"][0]["reason"] for _, properties, _ in dead}, {"expired"})
 
 
 def a_bounded_work_queue_is_refilled_in_order_and_without_a_pause():
@@ -268,7 +269,8 @@ def a_worker_that_comes_after_the_daemon_gets_the_later_jobs():
                 _publish(v, "early")
                 v.wait_depth(WORK, 1)
                 with _old_worker(v) as (_, received):
-                    wait_until(lambda: _work(daemon)["held_back"] and v.channel.queue_declare(INTAKE, passive=True).method.consumer_count == 1)
+                    wait_until(lambda: _work(daemon)["held_back"])
+                    wait_until(lambda: v.channel.queue_declare(INTAKE, passive=True).method.consumer_count == 1)
                     _publish(v, "late")
                     wait_until(lambda: received() == [b"late"])
                     harness.get_all(v.channel, WORK)  # as a worker that polls
