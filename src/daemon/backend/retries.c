@@ -7,7 +7,9 @@ enum { DEFAULT_DELIVERY_LIMIT = 20 }; /* of quorum queues, from RabbitMQ 4.0 on 
 struct retry_rules retry_rules_of(const struct conf *c, const struct queue_facts *facts,
                                   struct server_version v)
 {
-    struct retry_rules rules = {.max_attempts = (uint32_t)c->broker.max_attempts,
+    /* A delivery cannot count further, and would never reach a higher limit. */
+    uint64_t attempts = c->broker.max_attempts < UINT16_MAX ? c->broker.max_attempts : UINT16_MAX;
+    struct retry_rules rules = {.max_attempts = (uint32_t)attempts,
                                 .in_order = c->mode == CONF_MODE_SHADOW || facts->single_active};
     bool from_4 = server_version_at_least(v, 4, 0);
     if (rules.max_attempts > 0)
@@ -104,7 +106,9 @@ struct broker_retry retries_judge(struct retries *r, const struct retry_rules *r
     bool by_attempts = counted && !rules->has_delivery_limit;
     retry.dies = by_attempts && d->failures >= rules->max_attempts;
     bool is_last = by_attempts && d->failures + 1u == rules->max_attempts && d->streak_failures > 0;
-    if (failed && !retry.dies && rules->spares_outages && (is_last || retries_is_outage(r)))
+    bool repeats = rules->has_delivery_limit && d->streak_failures >= CONF_USUAL_ATTEMPTS - 1;
+    if (failed && !retry.dies && rules->spares_outages &&
+        (is_last || repeats || retries_is_outage(r)))
         d->deferred = r->has_deferred = retry.held = true;
     return retry;
 }

@@ -9,6 +9,7 @@
 #include "base/rng.h"
 #include "io/amqp/wire.h"
 #include "io/proxy/args.h"
+#include "io/proxy/local.h"
 #include "io/proxy/qos.h"
 #include "lib/proxy_world.h"
 #include "lib/testmain.h"
@@ -17,9 +18,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { MESSAGES = 600, CONSUMERS = 6, STEPS = 3000, PREFETCH = 4 };
+enum { MESSAGES = 600, CONSUMERS = 6, STEPS = 3000, PREFETCH = 4, SETTLEMENTS = 40 };
 
 /* ---- RabbitMQ: messages u1, u2, ... for any consumer ---- */
+
+struct settlement {
+    uint64_t tag;
+    bool multiple, requeue;
+};
 
 struct rabbit {
     bool open, is_taker[CONSUMERS];
@@ -28,7 +34,9 @@ struct rabbit {
     unsigned n;
     uint64_t tag[MESSAGES]; /* 0: in its queue */
     bool done[MESSAGES];
-    bool in_publish;
+    bool in_publish, tx;
+    struct settlement uncommitted[SETTLEMENTS];
+    unsigned n_uncommitted;
     unsigned n_published;
     struct buf out;
 };
@@ -39,7 +47,7 @@ enum { OURS, UPSTREAM };
 
 struct client {
     bool open, closing, recovering, getting;
-    bool get_no_ack;
+    bool get_no_ack, tx, committing;
     int consumer_state
         [CONSUMERS]; /* 0 none, 1 there, 2 being cancelled, 3 the same without an answer */
     bool no_ack[CONSUMERS], asked[CONSUMERS], ours[CONSUMERS];
@@ -103,6 +111,23 @@ static void rabbit_settle(struct rabbit *r, uint64_t tag, bool multiple, bool re
     }
 }
 
+static void rabbit_take_settlement(struct rabbit *r, struct settlement s)
+{
+    MUST(r->n_uncommitted < SETTLEMENTS);
+    if (r->tx)
+        r->uncommitted[r->n_uncommitted++] = s;
+    else
+        rabbit_settle(r, s.tag, s.multiple, s.requeue);
+}
+
+static void rabbit_commit(struct rabbit *r)
+{
+    for (const struct settlement *s = r->uncommitted; s < r->uncommitted + r->n_uncommitted; s++)
+        rabbit_settle(r, s->tag, s->multiple, s->requeue);
+    r->n_uncommitted = 0;
+    put_method(&r->out, 1, AMQP_TX_COMMIT_OK_METHOD, "");
+}
+
 static void rabbit_consume(struct rabbit *r, struct args *in)
 {
     char name[8];
@@ -121,7 +146,12 @@ static void rabbit_consume(struct rabbit *r, struct args *in)
 static void rabbit_cancel(struct rabbit *r, struct args *in)
 {
     char name[8];
-    int c = consumer_of(args_short(in));
+    struct text tag = args_short(in);
+    if (text_equal(tag, text_of(PROXY_WORLD_SYNC))) {
+        put_sync_ok(&r->out, 1);
+        return;
+    }
+    int c = consumer_of(tag);
     r->is_taker[c] = false;
     name_of(c, name);
     if ((args_u8(in) & 1) == 0)
@@ -157,7 +187,7 @@ static void rabbit_close(struct rabbit *r)
     rabbit_requeue_all(r);
     for (int c = 0; c < CONSUMERS; c++)
         r->is_taker[c] = false;
-    r->open = false;
+    r->open = r->tx = false;
     put_method(&r->out, 1, AMQP_CHANNEL_CLOSE_OK_METHOD, "");
 }
 
@@ -177,6 +207,11 @@ static void rabbit_hears(struct all *a, struct frame *f)
 {
     struct rabbit *r = &a->rabbit;
     struct args in = {f->payload, f->n, false};
+    if (f->channel == PROXY_WORLD_SPARE) {
+        if (args_u32(&in) == AMQP_BASIC_CONSUME_METHOD)
+            put_probe_allowed(&r->out, f->channel);
+        return;
+    }
     if (f->type != AMQP_FRAME_METHOD) { /* no other frame may come in a content */
         MUST(r->in_publish);
         r->in_publish = f->type == AMQP_FRAME_HEADER && wire_get64(f->payload + 4) > 0;
@@ -208,14 +243,17 @@ static void rabbit_hears(struct all *a, struct frame *f)
         break;
     case AMQP_BASIC_ACK_METHOD:
         tag = args_u64(&in);
-        rabbit_settle(r, tag, args_u8(&in) != 0, false);
+        rabbit_take_settlement(r, (struct settlement){tag, args_u8(&in) != 0, false});
         break;
     case AMQP_BASIC_NACK_METHOD: {
         tag = args_u64(&in);
         uint8_t bits = args_u8(&in);
-        rabbit_settle(r, tag, (bits & 1) != 0, (bits & 2) != 0);
+        rabbit_take_settlement(r, (struct settlement){tag, (bits & 1) != 0, (bits & 2) != 0});
         break;
     }
+    case AMQP_TX_SELECT_METHOD: r->tx = true; break;
+    case AMQP_TX_COMMIT_METHOD: rabbit_commit(r); break;
+    case AMQP_TX_ROLLBACK_METHOD: r->n_uncommitted = 0; break;
     case AMQP_BASIC_QOS_METHOD: put_method(&r->out, 1, AMQP_BASIC_QOS_OK_METHOD, ""); break;
     default: MUST(!"a method that nobody sent");
     }
@@ -312,6 +350,7 @@ static void client_hears(struct all *a, struct frame *f)
         break;
     }
     case AMQP_BASIC_CONSUME_OK_METHOD: MUST(c->asked[consumer_of(args_short(&in))]); break;
+    case AMQP_TX_COMMIT_OK_METHOD: c->committing = false; break;
     case AMQP_BASIC_RECOVER_OK_METHOD: c->recovering = false; break;
     case AMQP_CHANNEL_CLOSE_OK_METHOD:
         c->open = c->closing = c->recovering = c->getting = false;
@@ -348,9 +387,25 @@ static void client_settles(struct all *a)
         }
 }
 
+/* A transaction may first ack everything and roll that back. */
+static void client_settles_some(struct all *a)
+{
+    struct client *c = &a->client;
+    if (c->tx && !c->recovering && below(a, 4) == 0) {
+        put_method(&c->out, 1, AMQP_BASIC_ACK_METHOD, "qb", UINT64_C(0), 1U);
+        put_method(&c->out, 1, AMQP_TX_ROLLBACK_METHOD, "");
+    }
+    for (int i = 0; i < SETTLEMENTS; i++)
+        client_settles(a);
+    c->committing = c->tx;
+    if (c->tx)
+        put_method(&c->out, 1, AMQP_TX_COMMIT_METHOD, "");
+}
+
+static const char *const queues[] = {"work", "intake", "other"};
+
 static void client_consumes(struct all *a)
 {
-    static const char *const queues[] = {"work", "intake", "other"};
     struct client *c = &a->client;
     char name[8];
     int i = (int)below(a, CONSUMERS);
@@ -382,9 +437,12 @@ static void client_acts(struct all *a)
         put_method(&c->out, 1, AMQP_BASIC_QOS_METHOD, "lwb", 0U, (unsigned)PREFETCH, 0U);
         c->all = below(a, 2 * PREFETCH);
         put_method(&c->out, 1, AMQP_BASIC_QOS_METHOD, "lwb", 0U, c->all, 1U);
+        c->tx = below(a, 4) == 0;
+        if (c->tx)
+            put_method(&c->out, 1, AMQP_TX_SELECT_METHOD, "");
         return;
     }
-    if (c->closing)
+    if (c->closing || c->committing)
         return;
     switch (below(a, 40)) {
     case 0:
@@ -405,7 +463,7 @@ static void client_acts(struct all *a)
         if (!c->getting && !c->recovering) {
             c->getting = true;
             c->get_no_ack = below(a, 3) == 0;
-            put_method(&c->out, 1, AMQP_BASIC_GET_METHOD, "wsb", 0U, below(a, 2) ? "work" : "other",
+            put_method(&c->out, 1, AMQP_BASIC_GET_METHOD, "wsb", 0U, queues[below(a, 3)],
                        c->get_no_ack ? 1U : 0U);
         }
         break;
@@ -418,10 +476,7 @@ static void client_acts(struct all *a)
         put_method(&c->out, 1, AMQP_BASIC_PUBLISH_METHOD, "wssb", 0U, "", "results", 0U);
         put_content(&c->out, 1, below(a, 3) == 0 ? "" : "result");
         break;
-    default:
-        for (int i = 0; i < 40; i++)
-            client_settles(a);
-        break;
+    default: client_settles_some(a); break;
     }
 }
 
@@ -432,6 +487,7 @@ static void comes_in(struct all *a, enum side from, struct buf *out, size_t n)
 {
     size_t m = n < out->n ? n : out->n;
     MUST(session_input(&a->w.session, from, out->p, m) == 0);
+    MUST(proxy_world_resume(&a->w) == 0);
     MUST(session_state(&a->w.session) == SESSION_OPEN);
     if (m > 0)
         memmove(out->p, out->p + m, out->n - m);
@@ -461,6 +517,10 @@ static void step(struct all *a)
     case 5: goes_out(a, SIDE_UPSTREAM, below(a, 5)); break;
     default:
         a->w.wakes = below(a, 3) == 0;
+        if (below(a, 30) == 0)
+            a->w.intake.passes = below(a, 3) == 0;
+        if (below(a, 4) == 0)
+            local_review(&a->w.context);
         MUST(proxy_context_answer_gets(&a->w.context) > a->w.context.now);
         MUST(proxy_context_end_returns(&a->w.context) > a->w.context.now);
         (void)proxy_context_pump(&a->w.context);
@@ -474,8 +534,9 @@ static void step(struct all *a)
 
 static void settle_down(struct all *a)
 {
-    a->w.wakes = false;
-    for (int i = 0; i < 10; i++) {
+    a->w.wakes = a->w.intake.passes = false;
+    for (int i = 0; i < 20; i++) {
+        local_review(&a->w.context);
         comes_in(a, SIDE_CLIENT, &a->client.out, SIZE_MAX);
         goes_out(a, SIDE_UPSTREAM, UINT32_MAX);
         comes_in(a, SIDE_UPSTREAM, &a->rabbit.out, SIZE_MAX);
