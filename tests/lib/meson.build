@@ -11,6 +11,7 @@ model_dep = declare_dependency(link_with: model_lib, include_directories: tests_
 faultproxy = executable('faultproxy', 'faultproxy.c', dependencies: base_dep)
 load = executable('load', 'load.c', dependencies: dep_rabbitmq)
 flood = executable('flood', 'flood.c', dependencies: dep_rabbitmq)
+crowd = executable('crowd', 'crowd.c', dependencies: [dep_rabbitmq, dep_threads])
 
 rpc_server = executable('rpc_server', 'rpc_server.c', dependencies: [rpc_dep, pipeline_dep])
 proxy_server = executable('proxy_server', 'proxy_server.c', dependencies: [proxy_dep, broker_dep])

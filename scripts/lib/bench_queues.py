@@ -1,0 +1,271 @@
+"""What one daemon costs with many queues and workers, and how that grows from 20 to 200 queues.
+
+Called by scripts/bench, beside a private RabbitMQ. The queues are durable classic queues in 5 vhosts. Each has 10 worker
+connections with prefetch 1. The daemon lists the queues by name, writes snapshots, and has its default settings otherwise.
+A second set of queues has the same workers on plain RabbitMQ, so that both variants can run in turn.
+
+A run publishes persistent messages of 256 bytes to some of the queues in turn, with at most 1,000 in flight in total. The other
+queues and their workers stay idle. All clients are in C (tests/lib/crowd.c). A result is the median of the rounds, and a ratio
+is the median of each round's ratio.
+"""
+import argparse
+import contextlib
+import dataclasses
+import json
+import os
+import pathlib
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterator
+from typing import Any, TextIO
+
+from measure import broker_pid, cpu_us, median_ratio, say, spread  # first: it finds what the tests share
+import harness
+import workers
+
+PLAIN, PROXY = "plain", "proxy"  # the variants, and the prefixes of their queues' names
+MIB = 1024 * 1024
+LIMIT_S = 120
+
+Figures = dict[str, float]
+Rounds = dict[str, dict[int, list[Figures]]]  # by variant and by the number of busy queues
+
+
+@dataclasses.dataclass(frozen=True)
+class Plan:
+    sizes: tuple[int, int] = (20, 200)  # queues
+    vhosts: int = 5
+    workers: int = 10  # for each queue
+    busy: int = 50  # queues, or all of them if there are fewer
+    messages: int = 20000  # in a run
+    rounds: int = 5
+    idle_s: float = 5
+
+
+QUICK = Plan(sizes=(4, 12), vhosts=2, workers=2, busy=6, messages=600, rounds=1, idle_s=0.2)
+
+FOOTPRINT = {
+    "start_s": "time until all queues are ready, s",
+    "start_cpu_ms": "daemon's CPU until then, ms",
+    "connect_s": "time to connect all workers, s",
+    "plain_connect_s": "  on plain RabbitMQ",
+    "bare_mib": "daemon's memory without workers, MiB",
+    "idle_mib": "  with idle workers",
+    "used_mib": "  after all queues have had jobs",
+    "open_files": "daemon's open files",
+    "idle_cpu_percent": "daemon's idle CPU, % of a core",
+    "metrics_kib": "size of /metrics, KiB",
+    "metrics_cpu_ms": "daemon's CPU for /metrics, ms",
+    "metrics_ms": "time to fetch /metrics, ms",
+    "stop_s": "time to stop, s",
+    "rabbitmq_connections": "RabbitMQ's connections for the daemon itself",
+    "rabbitmq_channels": "RabbitMQ's channels for the daemon itself",
+    "rabbitmq_mib": "RabbitMQ's memory for the daemon and its workers, MiB",
+    "plain_rabbitmq_mib": "  for the workers on plain RabbitMQ",
+    "rabbitmq_idle_cpu_percent": "RabbitMQ's idle CPU, % of a core",
+    "plain_rabbitmq_idle_cpu_percent": "  before the daemon starts",
+}
+RUN = {"per_s": "messages/s", "daemon_us": "daemon", "rabbitmq_us": "RabbitMQ", "clients_us": "clients"}
+
+
+class Crowd:
+    """The workers and publishers of one variant. The constructor returns when all workers consume."""
+
+    def __init__(self, plan: Plan, variant: str, size: int, uri: str, stack: contextlib.ExitStack) -> None:
+        command = [harness.BUILD / "tests/lib/crowd", harness.AMQP, uri, variant, plan.vhosts, size, plan.workers]
+        self.process = stack.enter_context(
+            subprocess.Popen(list(map(str, command)), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
+        stack.callback(self.process.kill)
+        self.connect_s = self._answer()["seconds"]
+
+    def _answer(self) -> Figures:
+        assert self.process.stdout is not None
+        line = self.process.stdout.readline()
+        assert line, f"crowd: exit code {self.process.wait()}"
+        return dict(json.loads(line))
+
+    def run(self, busy: int, count: int, daemon_pid: int) -> Figures:
+        daemon, rabbitmq = cpu_us(daemon_pid), cpu_us(broker_pid())
+        print(busy, count, file=self.process.stdin, flush=True)
+        answer = self._answer()
+        return {"per_s": count / answer["seconds"], "clients_us": 1e6 * answer["cpu_seconds"] / count,
+                "daemon_us": (cpu_us(daemon_pid) - daemon) / count, "rabbitmq_us": (cpu_us(broker_pid()) - rabbitmq) / count}
+
+    def close(self) -> None:
+        self.process.communicate(timeout=LIMIT_S)
+        harness.equal(self.process.returncode, 0, "the exit code of crowd")
+
+
+# ---- RabbitMQ ----
+
+def vhost_of(plan: Plan, queue: int) -> str:
+    return f"crowd-{queue % plan.vhosts}"
+
+
+def declare_queues(plan: Plan, size: int) -> None:
+    for first in range(plan.vhosts):
+        vhost = vhost_of(plan, first)
+        harness.evaluate(f'rabbit_vhost:add(<<"{vhost}">>, <<"bench">>), rabbit_auth_backend_internal:set_permissions('
+                         f'<<"guest">>, <<"{vhost}">>, <<".*">>, <<".*">>, <<".*">>, <<"bench">>).')
+        with harness.connect(virtual_host=vhost) as connection:
+            channel = connection.channel()
+            for number in range(first, size, plan.vhosts):
+                for variant in PLAIN, PROXY:
+                    channel.queue_declare(f"{variant}-{number}", durable=True)
+
+
+def rabbitmq_use() -> Figures:
+    """The memory is what the Erlang VM has allocated after a garbage collection. Its resident size would not shrink."""
+    memory = harness.evaluate("[erlang:garbage_collect(P) || P <- processes()], erlang:memory(total).")
+    return {"mib": int(memory) / MIB, "channels": int(harness.evaluate("length(rabbit_channel:list_local()).")),
+            "connections": int(harness.evaluate("length(rabbit_networking:local_connections())."))}
+
+
+def idle_cpu_percent(plan: Plan, *pids: int) -> list[float]:
+    time.sleep(plan.idle_s / 2)  # lets the work of connecting end
+    before, started = [cpu_us(pid) for pid in pids], time.monotonic()
+    time.sleep(plan.idle_s)
+    return [(cpu_us(pid) - used) / (time.monotonic() - started) / 1e4 for pid, used in zip(pids, before)]
+
+
+# ---- the daemon ----
+
+def wait_for_all(daemon: harness.Daemon, **wanted: object) -> None:
+    def lagging() -> list[Any]:
+        return [queue for queue in daemon.status()["queues"] if not wanted.items() <= queue.items()]
+    harness.wait_until(lambda: not lagging(), LIMIT_S, lambda: f"{wanted} for all queues, but not for {lagging()[:3]}")
+
+
+@contextlib.contextmanager
+def started_daemon(plan: Plan, size: int, figures: Figures) -> Iterator[harness.Daemon]:
+    with tempfile.TemporaryDirectory() as folder:
+        config = pathlib.Path(folder, "harbinger.yaml")
+        entries = [{"name": f"{PROXY}-{number}", "vhost": vhost_of(plan, number)} for number in range(size)]
+        config.write_text(f"queues: {json.dumps(entries)}\n", encoding="utf-8")
+        settings = {"backend": "harbinger", "proxy.listen": workers.free_address(), "rpc.listen": "", "snapshot.path": "auto"}
+        started = time.monotonic()
+        with harness.Daemon(settings, config=config, env={"STATE_DIRECTORY": folder}) as daemon:
+            wait_for_all(daemon, ready=True)
+            figures.update(start_s=time.monotonic() - started, start_cpu_ms=cpu_us(daemon.process.pid) / 1000,
+                           bare_mib=daemon.memory_kib() / 1024)
+            yield daemon
+            started = time.monotonic()
+            harness.equal(daemon.stop(LIMIT_S), 0, "the daemon's exit code")
+            figures["stop_s"] = time.monotonic() - started
+
+
+def scrape(plan: Plan, daemon: harness.Daemon) -> Figures:
+    cpu, times = cpu_us(daemon.process.pid), []
+    for _ in range(plan.rounds):
+        started = time.monotonic()
+        status, text = daemon.http("/metrics")
+        times.append(1000 * (time.monotonic() - started))
+        harness.equal(status, 200, "the status of /metrics")
+    return {"metrics_kib": len(text) / 1024, "metrics_ms": spread(times)[0],
+            "metrics_cpu_ms": (cpu_us(daemon.process.pid) - cpu) / 1000 / plan.rounds}
+
+
+# ---- measuring ----
+
+def run_rounds(plan: Plan, size: int, crowds: dict[str, Crowd], daemon: harness.Daemon) -> Rounds:
+    """The warm-up uses every queue and every worker."""
+    for crowd in crowds.values():
+        crowd.run(size, plan.messages, daemon.process.pid)
+    rounds: Rounds = {variant: {1: [], min(plan.busy, size): []} for variant in crowds}
+    for number in range(plan.rounds):
+        say(f"{size} queues: round {number + 1} of {plan.rounds}")
+        for variant, crowd in crowds.items():
+            for busy in sorted(rounds[variant], reverse=number % 2 == 1):
+                rounds[variant][busy].append(crowd.run(busy, plan.messages, daemon.process.pid))
+    # A queue that the proxy passes through to RabbitMQ would deliver its jobs too, but at another cost.
+    wait_for_all(daemon, passed_through=False)
+    delivered = sum(value for name, value in daemon.metrics().items() if name.startswith("harbinger_proxy_delivered_total"))
+    harness.equal(delivered, plan.messages * (1 + 2 * plan.rounds), "jobs that Harbinger delivered")
+    return rounds
+
+
+def measure(plan: Plan, size: int) -> tuple[Figures, Rounds]:
+    say(f"{size} queues: connecting {size * plan.workers} workers for each variant")
+    declare_queues(plan, size)
+    with contextlib.ExitStack() as stack:
+        empty = rabbitmq_use()
+        plain = Crowd(plan, PLAIN, size, harness.AMQP, stack)
+        figures = {"plain_connect_s": plain.connect_s, "plain_rabbitmq_idle_cpu_percent": idle_cpu_percent(plan, broker_pid())[0]}
+        before = rabbitmq_use()
+        daemon = stack.enter_context(started_daemon(plan, size, figures))
+        proxy = Crowd(plan, PROXY, size, f"amqp://guest:guest@{daemon.settings['proxy.listen']}", stack)
+        wait_for_all(daemon, passed_through=False, consumers=plan.workers)
+        figures["idle_cpu_percent"], figures["rabbitmq_idle_cpu_percent"] = idle_cpu_percent(plan, daemon.process.pid, broker_pid())
+        after, clients = rabbitmq_use(), size * plan.workers + plan.vhosts
+        figures.update(connect_s=proxy.connect_s, idle_mib=daemon.memory_kib() / 1024,
+                       open_files=len(os.listdir(f"/proc/{daemon.process.pid}/fd")),
+                       plain_rabbitmq_mib=before["mib"] - empty["mib"], rabbitmq_mib=after["mib"] - before["mib"],
+                       rabbitmq_channels=after["channels"] - before["channels"] - clients,
+                       rabbitmq_connections=after["connections"] - before["connections"] - clients)
+        rounds = run_rounds(plan, size, {PLAIN: plain, PROXY: proxy}, daemon)
+        figures.update(scrape(plan, daemon), used_mib=daemon.memory_kib() / 1024)
+        plain.close()
+        proxy.close()
+    return figures, rounds
+
+
+# ---- reporting ----
+
+def busy_ratio(runs: dict[int, list[Figures]]) -> float:
+    return round(median_ratio([run["per_s"] for run in runs[max(runs)]], [run["per_s"] for run in runs[1]]), 2)
+
+
+def targets(size: int, figures: Figures, rounds: Rounds) -> list[dict[str, Any]]:
+    """An idle queue is charged with its share of the whole process, including its workers' connections."""
+    memory = round(max(figures["idle_mib"], figures["used_mib"]) / size, 2)
+    ratio = busy_ratio(rounds[PROXY])
+    return [{"what": "daemon's MiB for each idle queue", "value": memory, "wanted": "<= 1", "met": memory <= 1},
+            {"what": f"message rate of {max(rounds[PROXY])} busy queues to that of one", "value": ratio, "wanted": ">= 0.8",
+             "met": ratio >= 0.8}]
+
+
+def report_rounds(size: int, rounds: Rounds, out: TextIO) -> dict[str, Any]:
+    print(f"\n{f'{size} queues':<20}{RUN['per_s']:<26}" + "".join(f"{title:>10}" for title in list(RUN.values())[1:]),
+          " CPU us/message", file=out)
+    results: dict[str, Any] = {}
+    for variant, by_busy in rounds.items():
+        results[variant] = {"busy_ratio": busy_ratio(by_busy)}
+        for busy, runs in by_busy.items():
+            numbers = {name: spread([run[name] for run in runs], 1) for name in RUN}
+            results[variant][f"busy_{busy}"] = {name: dict(zip(("median", "low", "high"), n)) for name, n in numbers.items()}
+            print(f"  {f'{variant}, {busy} busy':<18}{'{:,.0f} [{:,.0f}-{:,.0f}]'.format(*numbers['per_s']):<26}"
+                  + "".join(f"{numbers[name][0]:>10.1f}" for name in list(RUN)[1:]), file=out)
+        print(f"  {variant}, {max(by_busy)} busy to 1 busy: {busy_ratio(by_busy)}", file=out)
+    return results
+
+
+def report(plan: Plan, measured: dict[int, tuple[Figures, Rounds]], out: TextIO) -> dict[str, Any]:
+    results: dict[str, Any] = {"plan": dataclasses.asdict(plan), "load_average": round(os.getloadavg()[0], 1), "queues": {}}
+    print(f"\n{'queues':<58}" + "".join(f"{size:>10}" for size in measured), file=out)
+    for name, title in FOOTPRINT.items():
+        print(f"  {title:<56}" + "".join(f"{figures[name]:>10,.2f}" for figures, _ in measured.values()), file=out)
+    for size, (figures, rounds) in measured.items():
+        results["queues"][size] = {**{name: round(figures[name], 2) for name in FOOTPRINT}, **report_rounds(size, rounds, out)}
+    results["targets"] = targets(max(measured), *measured[max(measured)])
+    print(f"\ntargets, at a load average of {results['load_average']}", file=out)
+    for target in results["targets"]:
+        print(f"  {target['what']:<56}{target['value']:>10}  {target['wanted']:<8}{'met' if target['met'] else 'NOT MET'}", file=out)
+    return results
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog="scripts/bench queues", description=__doc__,
+                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--json", action="store_true", help="print one object with the numbers as the last line")
+    parser.add_argument("--quick", action="store_true", help="use few queues and messages, to see that the benchmark works")
+    arguments = parser.parse_args()
+    plan = QUICK if arguments.quick else Plan()
+    results = report(plan, {size: measure(plan, size) for size in plan.sizes}, sys.stderr if arguments.json else sys.stdout)
+    if arguments.json:
+        print(json.dumps(results))
+
+
+if __name__ == "__main__":
+    main()
