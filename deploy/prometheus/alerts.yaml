@@ -1,5 +1,6 @@
 # Alert rules for Prometheus. The job is called "harbinger" (prometheus.yaml); the rules on rabbitmq_* need RabbitMQ's plugin
 # rabbitmq_prometheus, asked for its queues (/metrics/per-object). Put the name of your intake queue where "jobs" stands.
+# With `queues:` in Harbinger's configuration, the alerts about a queue carry the labels vhost and queue.
 groups:
   - name: harbinger
     rules:
@@ -12,8 +13,8 @@ groups:
           action: "Start it, or let the workers pass it by: drop-in.md, \"When Harbinger is down\"."
       - alert: HarbingerWorkersStarve
         expr: |
-          rabbitmq_queue_messages_ready{queue=~"jobs|harbinger.intake|harbinger.work"} > 0
-            and rabbitmq_queue_consumers{queue=~"jobs|harbinger.intake|harbinger.work"} == 0
+          rabbitmq_queue_messages_ready{queue=~"jobs|harbinger.intake|harbinger.work.*"} > 0
+            and rabbitmq_queue_consumers{queue=~"jobs|harbinger.intake|harbinger.work.*"} == 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -26,12 +27,19 @@ groups:
         annotations:
           summary: Harbinger runs and moves no jobs. /readyz says why.
           action: "Mostly it is RabbitMQ: away, without memory or disk, or it refuses the login. \"harbinger check\" says what to mend."
+      - alert: HarbingerQueueNotReady
+        expr: harbinger_queue_ready == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Harbinger moves no jobs of {{ $labels.queue }} in vhost {{ $labels.vhost }}."
+          action: "/readyz?queue=NAME says why, and \"harbinger check --queue NAME\" names the fix."
       - alert: HarbingerStuck
         expr: harbinger_stuck > 0
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} jobs can neither be delivered nor parked. They are still in RabbitMQ; the log says why."
+          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}{{ $value }} jobs can neither be delivered nor parked. They are still in RabbitMQ; the log says why."
           action: "Look for event=parking.failed, and mend the parked queue: it is missing, full or forbidden. With event=publisher.waits
             it does not confirm: look at its node. Then it goes on by itself."
       - alert: HarbingerIntakeLimited
@@ -39,13 +47,13 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Harbinger holds no backlog and does not reorder jobs, because they could reach the queue's delivery limit.
+          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}Harbinger holds no backlog and does not reorder jobs, because they could reach the queue's delivery limit."
           action: "intake.limited in /status has the cause and the fix; see quorum-queues.md."
       - alert: HarbingerParked
         expr: increase(harbinger_parked_total[10m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: Jobs went to the parked queue, each with the reason in x-harbinger-parked-reason.
+          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}Jobs went to the parked queue, each with the reason in x-harbinger-parked-reason."
           action: "\"harbinger parked list\" shows them. With the cause mended, \"harbinger parked redrive all\" sends them again."
       - alert: HarbingerRestarts
         expr: changes(process_start_time_seconds{job="harbinger"}[15m]) > 2
@@ -57,13 +65,13 @@ groups:
         expr: increase(harbinger_failed_reloads_total[10m]) > 0 or harbinger_topology_problem == 1
         labels: {severity: warning}
         annotations:
-          summary: A configuration was refused, or RabbitMQ has other queues than it says. /status has the words.
+          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}A configuration was refused, or RabbitMQ has other queues than it says. /status has the words."
           action: "Harbinger goes on with what it had. \"harbinger check\" says what to mend; then reload."
       - alert: HarbingerForgets
         expr: increase(harbinger_snapshot_failures_total[10m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: What was learned cannot be saved, and the next restart would lose it. Jobs are not concerned.
+          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}What was learned cannot be saved, and the next restart would lose it. Jobs are not concerned."
           action: "event=snapshot.save in the log says why: mostly a full disk, or a folder that is not Harbinger's."
 
   - name: harbinger-use
@@ -73,19 +81,19 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: No worker tells how long its jobs take, so nothing is learned and nothing goes first.
+          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}No worker tells how long its jobs take, so nothing is learned and nothing goes first."
           action: "/status says under advice how they would."
       - alert: HarbingerOneKey
         expr: harbinger_useless_one_key == 1
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: All jobs have the same key, so none can go before another. Set key.label.
+          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}All jobs have the same key, so none can go before another. Set key.label."
       # Where a worker does several jobs at once (Celery's -c), put twice as many for the 2.
       - alert: HarbingerLargePrefetch
         expr: |
           harbinger_useless_large_prefetch == 1
-            or rabbitmq_queue_messages_unacked{queue="harbinger.work"} > 2 * rabbitmq_queue_consumers{queue="harbinger.work"}
+            or rabbitmq_queue_messages_unacked{queue=~"harbinger.work.*"} > 2 * rabbitmq_queue_consumers{queue=~"harbinger.work.*"}
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -96,7 +104,10 @@ groups:
       - alert: HarbingerPassedBy
         expr: |
           sum(rabbitmq_queue_consumers{queue=~"jobs|harbinger.intake"})
-            > sum(harbinger_intake_channels_up and on (instance) harbinger_proxy_consumers)
+            > sum(harbinger_intake_consumers{queue=""} and harbinger_proxy_consumers unless harbinger_intake_passed_through == 1)
+          or
+          sum by (vhost, queue) (rabbitmq_queue_consumers)
+            > sum by (vhost, queue) (harbinger_intake_consumers and harbinger_proxy_consumers unless harbinger_intake_passed_through == 1)
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -106,5 +117,5 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: What is predicted does not fit what jobs take. Look at "harbinger keys".
+          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}What is predicted does not fit what jobs take. Look at \"harbinger keys\"."
           action: "Where p99 is far above the median, one key has several kinds of work: key.label or key.size can part them."

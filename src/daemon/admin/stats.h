@@ -69,7 +69,7 @@ struct stats {
         const char *state, *limited, *stepped_aside;
         bool is_limited, shared, passes;
         uint32_t limit, window;
-        unsigned channels, channels_up;
+        unsigned channels, channels_up, consumers;
         size_t copying;
     } intake;
     struct {

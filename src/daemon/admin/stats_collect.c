@@ -35,6 +35,8 @@ static void collect_intake(const struct queue *q, struct stats *s)
     s->intake.state = intake_state_name(q->intake);
     s->intake.limit = intake_limit_now(q->intake);
     s->intake.channels_up = intake_channels_up(q->intake);
+    int subscriptions = intake_subscriptions(q->intake); /* negative while they change */
+    s->intake.consumers = subscriptions >= 0 ? (unsigned)subscriptions : s->intake.channels_up;
     s->intake.copying = intake_n_copying(q->intake);
 }
 

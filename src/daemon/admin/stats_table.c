@@ -65,6 +65,8 @@ const struct stat_row stats_table[] = {
         "Bound of harbinger_intake_prefetch by what the workers can have; 0: it sleeps."),
     GAUGE("intake.channels", intake.channels, "harbinger_intake_channels",
         "Channels that the intake is to consume on."),
+    GAUGE("intake.consumers", intake.consumers, "harbinger_intake_consumers",
+        "Harbinger's own consumers, as RabbitMQ counts them."),
     GAUGE("intake.channels_up", intake.channels_up, "harbinger_intake_channels_up", "Channels that consume now."),
     COUNTER("intake.received", intake.totals.received, "harbinger_intake_received_total",
         "Deliveries from the intake queue."),

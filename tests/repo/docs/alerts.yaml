@@ -71,7 +71,7 @@ tests:
     interval: 1m
     input_series:
       - {series: 'harbinger_proxy_consumers{instance="h"}', values: '4x5 1x30'}
-      - {series: 'harbinger_intake_channels_up{instance="h"}', values: '8x5 2x30'}
+      - {series: 'harbinger_intake_consumers{instance="h"}', values: '8x5 2x30'}
       - {series: 'rabbitmq_queue_consumers{queue="jobs"}', values: '8x5 5x30'}
     alert_rule_test:
       - {eval_time: 5m, alertname: HarbingerPassedBy}
@@ -84,7 +84,7 @@ tests:
   - name: workers that take from the queue while Harbinger is down, as those of backend rabbitmq may
     interval: 1m
     input_series:
-      - {series: 'harbinger_intake_channels_up{instance="h"}', values: '1x30'}
+      - {series: 'harbinger_intake_consumers{instance="h"}', values: '1x30'}
       - {series: 'rabbitmq_queue_consumers{queue="jobs"}', values: '5x30'}
     alert_rule_test:
       - {eval_time: 25m, alertname: HarbingerPassedBy}
@@ -123,3 +123,33 @@ tests:
             exp_annotations:
               summary: Harbinger holds no backlog and does not reorder jobs, because they could reach the queue's delivery limit.
               action: "intake.limited in /status has the cause and the fix; see quorum-queues.md."
+  - name: the alerts about one queue of a list name it
+    interval: 1m
+    input_series:
+      - {series: 'harbinger_queue_ready{vhost="shop", queue="media"}', values: '0x30'}
+      - {series: 'harbinger_queue_ready{vhost="shop", queue="orders"}', values: '1x30'}
+      - {series: 'harbinger_useless_one_key{vhost="shop", queue="orders"}', values: '1x30'}
+      - {series: 'harbinger_intake_consumers{vhost="shop", queue="orders"}', values: '8x30'}
+      - {series: 'harbinger_proxy_consumers{vhost="shop", queue="orders"}', values: '2x30'}
+      - {series: 'rabbitmq_queue_consumers{vhost="shop", queue="orders"}', values: '9x30'}
+      - {series: 'rabbitmq_queue_consumers{vhost="shop", queue="unlisted"}', values: '99x30'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: HarbingerQueueNotReady
+        exp_alerts:
+          - exp_labels: {severity: critical, vhost: shop, queue: media}
+            exp_annotations:
+              summary: Harbinger moves no jobs of media in vhost shop.
+              action: '/readyz?queue=NAME says why, and "harbinger check --queue NAME" names the fix.'
+      - eval_time: 20m
+        alertname: HarbingerOneKey
+        exp_alerts:
+          - exp_labels: {severity: warning, vhost: shop, queue: orders}
+            exp_annotations:
+              summary: "orders: All jobs have the same key, so none can go before another. Set key.label."
+      - eval_time: 20m
+        alertname: HarbingerPassedBy
+        exp_alerts:
+          - exp_labels: {severity: warning, vhost: shop, queue: orders}
+            exp_annotations:
+              summary: Workers take jobs from RabbitMQ itself, past Harbinger, and in no order. Restart them.

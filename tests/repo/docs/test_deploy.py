@@ -66,6 +66,16 @@ def _all_metrics():
             text = daemon.http("/metrics")[1]
             equal(_run("promtool", "check", "metrics", input=text), "", "what promtool says of the metrics")
             out.update(_labels(text))
+    with tempfile.NamedTemporaryFile("w", suffix=".yaml", encoding="utf-8") as listed:
+        listed.write("queues: [{name: harbinger.intake}, {name: other, backend: rabbitmq}]\n")
+        listed.flush()
+        with Daemon(PROXY, config=listed.name) as daemon:
+            text = daemon.http("/metrics")[1]
+            equal(_run("promtool", "check", "metrics", input=text), "", "what promtool says of the metrics of a list")
+            of_list = _labels(text)
+    for name in out.keys() | of_list.keys():
+        # The boundaries of the levels are a queue's too, but only the first daemon has learned any.
+        out[name] = out.get(name, set()) | of_list.get(name, {"vhost", "queue"})
     url = f"http://127.0.0.1:{harness.fact('prom')}/metrics/per-object"
     out.update(_labels(_run("curl", "-fsS", url)))
     return {name: labels | {"job", "instance"} for name, labels in out.items()}
