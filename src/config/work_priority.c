@@ -1,4 +1,7 @@
 #include "config/work_priority.h"
+#include "base/num.h"
+#include "io/amqp/header_names.h"
+#include <string.h>
 
 /* Each priority of a classic queue costs RabbitMQ time. This many hold three levels for an intake with
  * x-max-priority 10, the highest value that RabbitMQ recommends. */
@@ -104,4 +107,17 @@ uint8_t work_priority(const struct work_view *v, struct work_ranks *ranks, unsig
         return priority_of_slot(v,
                                 slot_in_band(n_slots, n_seen_below(ranks, rank), ranks->n, height));
     return priority_of_slot(v, height);
+}
+
+int64_t work_producer_priority(const struct props *props)
+{
+    int64_t priority = props_number(props, PROP_PRIORITY);
+    struct text t = props_header_text(props, text_of(X_HARBINGER_PRIORITY));
+    const char *slash = t.n > 0 ? memchr(t.p, '/', t.n) : NULL;
+    size_t n = slash != NULL ? (size_t)(slash - t.p) : 0;
+    uint64_t producer, given;
+    if (slash == NULL || priority < 0 || num_parse_u64(t.p, n, &producer) < 0 ||
+        num_parse_u64(slash + 1, t.n - n - 1, &given) < 0)
+        return priority;
+    return given == (uint64_t)priority && producer <= UINT8_MAX ? (int64_t)producer : priority;
 }

@@ -19,6 +19,7 @@
 
 #include "config/conf.h"
 #include "io/amqp/queue_facts.h"
+#include "io/amqp/props.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -60,5 +61,10 @@ unsigned work_new_max_priority(const struct work_view *v);
  * producer's priority, or negative if there is none. */
 uint8_t work_priority(const struct work_view *v, struct work_ranks *ranks, unsigned level,
                       int64_t producer);
+
+/* The priority that a job's producer has set, or -1. A job that returns through a retry loop or from the parked queue has
+ * the priority that Harbinger gave it, and the header "PRODUCER/GIVEN". If its priority is another one, someone has set it on
+ * purpose. */
+int64_t work_producer_priority(const struct props *props);
 
 #endif

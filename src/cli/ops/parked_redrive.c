@@ -11,6 +11,7 @@
 #include "io/amqp/publisher.h"
 #include "io/amqp/uri.h"
 #include "io/os/random.h"
+#include "config/work_priority.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -100,14 +101,14 @@ static bool is_incomplete(const struct props *props)
     return props_header(props, text_of(X_HARBINGER_LEFT_OUT), &left_out);
 }
 
-/* As it came to the intake: without what Harbinger has added, and with what it had moved into headers, the expiration and
- * the user, where RabbitMQ lets this one say so. */
+/* As it came to the intake: without what Harbinger has added, and with what it had moved into headers, the priority, the
+ * expiration and the user, where RabbitMQ lets this one say so. */
 static int original(struct redrive *r, const struct props *props)
 {
     struct text user = props_header_text(props, text_of(X_HARBINGER_USER_ID));
     bool may = r->p.conf.work.impersonate || text_equal(user, text_of(r->user));
     struct props_edit edit = {
-        .priority = -1,
+        .priority = (int)work_producer_priority(props),
         .strip_prefix = text_of(X_HARBINGER_PREFIX),
         .strip = parked_copy_stripped,
         .n_strip = PARKED_COPY_N_STRIPPED,

@@ -16,25 +16,10 @@ void job_rules_fini(struct job_rules *rules)
     buf_fini(&rules->deaths);
 }
 
-/* A job that returns through a retry loop has the priority that Harbinger gave it, and the header
- * "PRODUCER/GIVEN". If its priority is another one, someone has set it on purpose. */
-static int64_t producer_priority(const struct props *props)
-{
-    int64_t priority = props_number(props, PROP_PRIORITY);
-    struct text t = props_header_text(props, text_of(X_HARBINGER_PRIORITY));
-    const char *slash = t.n > 0 ? memchr(t.p, '/', t.n) : NULL;
-    size_t n = slash != NULL ? (size_t)(slash - t.p) : 0;
-    uint64_t producer, given;
-    if (slash == NULL || priority < 0 || num_parse_u64(t.p, n, &producer) < 0 ||
-        num_parse_u64(slash + 1, t.n - n - 1, &given) < 0)
-        return priority;
-    return given == (uint64_t)priority && producer <= UINT8_MAX ? (int64_t)producer : priority;
-}
-
 static void set_priority(struct job_rules *rules, const struct props *props, struct rewrite *o)
 {
     struct queue_priorities intake = work_intake_priorities(&rules->view);
-    int64_t producer = intake.kind != PRIORITIES_NONE ? producer_priority(props) : -1;
+    int64_t producer = intake.kind != PRIORITIES_NONE ? work_producer_priority(props) : -1;
     uint8_t given = work_priority(&rules->view, &rules->ranks, o->level, producer);
     o->priority = given;
     if (queue_priority_rank(intake, given) == queue_priority_rank(intake, producer))

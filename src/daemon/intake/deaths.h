@@ -10,8 +10,8 @@
  * again. That must not be counted twice, and two rounds within a second look alike. So the first entry of
  * a history from Harbinger has an additional field, DEATHS_MARK.
  */
-#ifndef HARBINGER_DAEMON_BACKEND_DEATHS_H
-#define HARBINGER_DAEMON_BACKEND_DEATHS_H
+#ifndef HARBINGER_DAEMON_INTAKE_DEATHS_H
+#define HARBINGER_DAEMON_INTAKE_DEATHS_H
 
 #include "base/buf.h"
 #include "base/compiler.h"

@@ -202,6 +202,19 @@ def a_retry_loop_keeps_its_counts_and_its_priority():
                 equal([one["count"] for one in v.get(WORK)[1].headers["x-death"]], [4, 4], "published again by a worker")
 
 
+def a_redriven_job_has_its_producers_priority_again():
+    with Vhost() as v:
+        v.declare(INTAKE, {"x-max-priority": 10, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "harbinger.parked"})
+        with Daemon(BY_KIND, uri=v.uri()):
+            _publish(v, "short", priority=1)
+            method, properties, _ = v.get(WORK)
+            assert properties.priority != 1
+            v.channel.basic_reject(method.delivery_tag, requeue=False)
+            v.wait_depth("harbinger.parked", 1)
+        v.cli("parked", "redrive", "all")
+        equal(v.get(INTAKE)[1].priority, 1)
+
+
 def a_quorum_work_queue_counts_deliveries_and_orders_levels():
     _needs_rabbitmq_4()
     with Vhost() as v:
