@@ -82,6 +82,7 @@ static int publish(struct parking *p, struct parking_job *job)
         .impersonate = false,
         .add_address = true,
         .parked_reason = why_of(job),
+        .origin = text_of(p->options.conf->intake.queue),
     };
     struct rewrite_target to = {
         .exchange = text_of(""),

@@ -1,6 +1,6 @@
 /*
  * Messages that go to the parked queue, for people to look at: published with confirms, one by one,
- * with the reason in a header. Each stays with its owner until RabbitMQ has confirmed it.
+ * with the reason and the intake's name in headers. Each stays with its owner until RabbitMQ has confirmed it.
  *
  * What cannot be parked (queue missing or full; message refused there too) is told in the log and tried
  * again every 30 s. A queue that does not confirm is waited for, since it may have the message, and so is a
@@ -36,7 +36,7 @@ struct parking_job {
 };
 
 struct parking_options {
-    const struct conf *conf; /* parked, intake.window_bytes, amqp.confirm_timeout; borrowed */
+    const struct conf *conf; /* parked, intake, amqp.confirm_timeout; borrowed */
     /* RabbitMQ has it. */
     void (*done)(void *ctx, struct parking_job *job);
     /* Before each try and after a failed one: true when the owner has settled it otherwise, and the

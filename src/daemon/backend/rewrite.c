@@ -103,6 +103,8 @@ static void add_all(struct additions *a, const struct rewrite *o, const struct p
     if (in_place && parked_reason.n > SHORT_REASON_BYTES)
         parked_reason.n = SHORT_REASON_BYTES;
     add(a, X_HARBINGER_PARKED_REASON, parked_reason);
+    if (o->origin.n > 0)
+        add(a, X_HARBINGER_ORIGIN, o->origin);
 }
 
 enum { MAX_REMOVED = 4 + ARRAY_SIZE(death_headers) };

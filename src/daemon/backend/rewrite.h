@@ -52,6 +52,7 @@ struct rewrite {
     bool add_address;          /* tell the original exchange and routing key */
     struct text second_key;    /* another routing key, sent as BCC; absent = none */
     const char *parked_reason; /* NULL unless it is being parked */
+    struct text origin;        /* the intake that a parked job came from; absent = not written */
 
     /* From republish_rules.h. Absent texts change nothing. */
     struct text expiration;

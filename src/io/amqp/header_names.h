@@ -14,6 +14,7 @@
 #define X_HARBINGER_EXPIRATION    "x-harbinger-expiration"
 #define X_HARBINGER_CC            "x-harbinger-cc"
 #define X_HARBINGER_PARKED_REASON "x-harbinger-parked-reason"
+#define X_HARBINGER_ORIGIN        "x-harbinger-origin"
 #define X_HARBINGER_PROPERTIES    "x-harbinger-properties"
 #define X_HARBINGER_LEFT_OUT      "x-harbinger-left-out"
 #define X_HARBINGER_PRIORITY      "x-harbinger-priority"

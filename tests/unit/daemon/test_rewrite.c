@@ -298,6 +298,7 @@ START_TEST(parked_messages_fit_any_frame_without_their_headers)
     o.id = o.key = text_of(reason);
     o.reason = "producer_priority";
     o.parked_reason = reason;
+    o.origin = text_of(longest);
     ck_assert_int_eq(rewrite_props(&o, REWRITE_HEADLESS, &out), 0);
     ck_assert_uint_le(out.n, codec_max_props(CODEC_FRAME_MIN));
     const char *headers = shown(&o, REWRITE_HEADLESS);
