@@ -34,11 +34,21 @@ const struct command commands[] = {
      "queues and exchanges that it names. Prints each finding with its fix, and what becomes\n"
      "of the intake's rules. Changes nothing. Policies and consumers are seen only with\n"
      "management.uri. Exit status: 0 all is well, 1 something was found, 3 nothing was found,\n"
-     "but not everything could be checked.\n",
+     "but not everything could be checked. With a list of queues it checks all that have a name,\n"
+     "or the one of --queue.\n",
      cli_check_options, cli_check, true},
     {"completion", "bash | zsh", "a script with which the shell completes these commands",
      "meson install puts both where the shells look for them.\n", cli_completion_options,
      cli_completion},
+    {"init", "[--uri URI] [--management URI] [--queue NAME]... [--out FILE] [OPTION]...",
+     "looks at a RabbitMQ and writes a first configuration, in shadow mode",
+     "With --management the file lists the queues that exist, and with --queue those that you "
+     "name.\n"
+     "Otherwise it covers every queue that a worker consumes through the proxy. Nothing changes "
+     "at\n"
+     "RabbitMQ, and no file is replaced without --force. A password in the URI goes into a second\n"
+     "file, FILE.password without the .yaml, which only you can read.\n",
+     cli_init_options, cli_init, true},
     {"keys", "[--sort FIELD] [--limit N] [--json | --export static]", "what is known of each key",
      "samples   durations learned\n"
      "jobs      jobs that have arrived since the daemon started\n"
@@ -97,7 +107,8 @@ const struct command commands[] = {
      cli_lab_run_options, cli_lab_run},
     {"parked list", "[-c FILE] [--set KEY=VALUE]... [--limit N] [--json] [--yes]",
      "the messages in parked.queue, the oldest first, and why they are there",
-     "Its number, id, key and reason. Takes none away; RabbitMQ marks them as redelivered.\n",
+     "Its number, id, key and reason. Takes none away; RabbitMQ marks them as redelivered.\n"
+     "With a list of queues it covers all that have a name, or the one of --queue.\n",
      cli_parked_list_options, cli_parked_list, true},
     {"parked show", "N | ID [-c FILE] [--set KEY=VALUE]... [--json] [--yes]",
      "one of them with its properties, headers and payload", "", cli_parked_show_options,
@@ -106,7 +117,7 @@ const struct command commands[] = {
      "publishes one of them, or all that are there now, to the intake again",
      "Without the headers that Harbinger had added. Each leaves the parked queue when RabbitMQ "
      "has\n"
-     "confirmed the new one, so none is lost.\n",
+     "confirmed the new one, so none is lost. A job goes back to the queue that it came from.\n",
      cli_parked_redrive_options, cli_parked_redrive, true},
     {"purge", "--yes [-c FILE] [--set KEY=VALUE]... [--connect ADDRESS] [--json]",
      "drops all waiting jobs, in the intake and behind it",

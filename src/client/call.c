@@ -120,7 +120,7 @@ static int submit_stream(struct call *c, mono_t until, const char *bearer)
     const char *authority =
         connect_unix_path(p->options.address) != NULL ? "localhost" : p->options.address;
     put_path(path, sizeof path, c->method);
-    nghttp2_nv fields[9] = {
+    nghttp2_nv fields[11] = {
         constant(":method", "POST"), constant(":scheme", p->wire.ssl != NULL ? "https" : "http"),
         field(":path", path),        constant(":authority", authority),
         constant("te", "trailers"),  constant("content-type", "application/grpc"),
@@ -136,6 +136,10 @@ static int submit_stream(struct call *c, mono_t until, const char *bearer)
     }
     if (bearer[0] != '\0')
         fields[n++] = field("authorization", bearer);
+    if (p->queue != NULL)
+        fields[n++] = field("harbinger-queue", p->queue);
+    if (p->vhost != NULL)
+        fields[n++] = field("harbinger-vhost", p->vhost);
     nghttp2_data_provider body = {.source.ptr = c, .read_callback = read_body};
     int32_t id = nghttp2_submit_request(p->session, NULL, fields, n, &body, c);
     /* A connection has numbers for 2^30 streams: at 1,000 jobs a second, for a week. */

@@ -29,6 +29,12 @@ struct peer *peer_new(const struct hb_client_options *o)
     return p;
 }
 
+void peer_set_queue(struct peer *p, const char *vhost, const char *queue)
+{
+    p->vhost = vhost;
+    p->queue = queue;
+}
+
 mono_t peer_timeout(const struct peer *p)
 {
     return p->options.timeout_ms > 0 ? p->options.timeout_ms * MONO_MS : DEFAULT_TIMEOUT;

@@ -42,6 +42,9 @@ void peer_free(struct peer *p);
 /* The default time of a call. */
 mono_t peer_timeout(const struct peer *p);
 
+/* Names the queue that the following calls are about. Either text may be NULL, and both are borrowed. */
+void peer_set_queue(struct peer *p, const char *vhost, const char *queue);
+
 /* While it is >= 0, call_wait also returns when this descriptor becomes readable. */
 void peer_set_wake(struct peer *p, int fd);
 

@@ -11,6 +11,7 @@
 
 struct peer {
     struct hb_client_options options;
+    const char *queue, *vhost; /* for the metadata of each call; NULL: not sent */
     struct wire wire;
     nghttp2_session *session; /* NULL: not connected */
     struct list calls;        /* struct call, those with a stream */

@@ -248,6 +248,11 @@ static bool is_own(const struct conf *c, const char *vhost, const char *name)
     return own;
 }
 
+bool conf_entry_in_vhost(const struct conf_entry *e, const char *vhost)
+{
+    return e->name != NULL ? strcmp(e->vhost, vhost) == 0 : fnmatch(e->vhost, vhost, 0) == 0;
+}
+
 bool conf_entry_matches(const struct conf_entry *e, const char *vhost, const char *name)
 {
     return e->match != NULL && fnmatch(e->match, name, 0) == 0 && fnmatch(e->vhost, vhost, 0) == 0;
@@ -323,11 +328,19 @@ static int set_uri_vhost(char **uri, const char *vhost)
     return replace_text(uri, &text, r);
 }
 
+int conf_set_vhost(struct conf *c, const char *vhost)
+{
+    int r = 0;
+    snprintf(c->vhost, sizeof c->vhost, "%s", vhost);
+    for (size_t i = 0; r == 0 && i < c->amqp.uri.n; i++)
+        r = set_uri_vhost(&c->amqp.uri.v[i], vhost);
+    return r;
+}
+
 static int set_names(const struct conf *c, const struct conf_entry *e, const char *vhost,
                      const char *name, struct conf *out)
 {
     struct buf text = {0};
-    snprintf(out->vhost, sizeof out->vhost, "%s", vhost);
     out->intake.create = false;
     out->place[conf_table_find("intake.queue", strlen("intake.queue"))] = (struct conf_place){
         .by = CONF_BY_FILE, .line = e->line, .column = e->column, .in_entry = true};
@@ -335,9 +348,12 @@ static int set_names(const struct conf *c, const struct conf_entry *e, const cha
     for (int which = 0; r == 0 && which < N_OWN; which++)
         r = replace_text(own_field(out, (enum own)which), &text,
                          own_value(c, e, (enum own)which, vhost, name, &text));
-    for (size_t i = 0; r == 0 && i < out->amqp.uri.n; i++)
-        r = set_uri_vhost(&out->amqp.uri.v[i], vhost);
-    return r;
+    return r < 0 ? r : conf_set_vhost(out, vhost);
+}
+
+const char *conf_name_problem(const char *name)
+{
+    return conf_syntax_problem(CONF_S_NAME, &(struct conf_scalar){name, strlen(name), true});
 }
 
 static bool is_name(const char *text)

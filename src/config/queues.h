@@ -29,6 +29,15 @@ enum conf_backend conf_entry_backend(const struct conf *c, const struct conf_ent
 /* Whether the top level or any entry selects this backend. */
 bool conf_uses_backend(const struct conf *c, enum conf_backend backend);
 
+/* Whether the entry can cover queues of this vhost. */
+bool conf_entry_in_vhost(const struct conf_entry *e, const char *vhost);
+
+/* NULL if the file can hold this name of a queue or vhost. Otherwise the reason, such as "is empty". */
+const char *conf_name_problem(const char *name);
+
+/* Makes all addresses of amqp.uri name this vhost. Returns 0 or ERR_NOMEM. */
+int conf_set_vhost(struct conf *c, const char *vhost) MUST_CHECK;
+
 /* Whether the name marks a queue as server-named, as a well-known reply or control queue, or as Harbinger's own. */
 bool conf_is_reserved_queue(const char *name);
 

@@ -179,6 +179,15 @@ static void tell_strays(const struct arguments *a)
                 (int)strcspn(variable, "="), variable);
 }
 
+static void print_entries(const struct conf *c)
+{
+    for (size_t i = 0; i < c->queues.n; i++) {
+        const struct conf_entry *e = &c->queues.v[i];
+        printf("  %s '%s' in vhost '%s'\n", e->name != NULL ? "queue" : "queues that match",
+               e->name != NULL ? e->name : e->match, e->vhost);
+    }
+}
+
 static int with_configuration(struct arguments *a)
 {
     struct conf c;
@@ -190,6 +199,8 @@ static int with_configuration(struct arguments *a)
     int status = a->action == PRINT_CONFIG ? print_made(conf_print_origins, &c) : EXIT_SUCCESS;
     if (a->action == CHECK)
         printf("%s: ok\n", a->from.path != NULL ? a->from.path : "built-in defaults");
+    if (a->action == CHECK)
+        print_entries(&c);
     conf_fini(&c);
     return status;
 }

@@ -59,10 +59,29 @@ void server_close(struct server *s)
     s->peer = NULL;
 }
 
+/* HTTP/2 lets a server drop a header whose value has a space at either end. The call would then reach
+ * the default queue. */
+static bool fits_metadata(const char *name)
+{
+    return name == NULL || (name[0] != ' ' && name[strlen(name) - 1] != ' ');
+}
+
+int server_set_queue(struct server *s, const char *vhost, const char *queue)
+{
+    if (!fits_metadata(vhost) || !fits_metadata(queue))
+        return args_usage(s->words, "gRPC cannot carry a name that begins or ends with a space");
+    peer_set_queue(s->peer, vhost, queue);
+    return CLI_OK;
+}
+
 int server_ask(const struct args *w)
 {
     struct server s;
     int code = server_open(&s, w, &(struct hb_client_options){0});
+    if (code == CLI_OK)
+        code = queue_options_check(w);
+    if (code == CLI_OK)
+        code = server_set_queue(&s, args_text(w, "vhost", NULL), args_text(w, "queue", NULL));
     if (code == CLI_OK)
         code = w->command->over_grpc(&s);
     server_close(&s);

@@ -3,6 +3,7 @@
 #define HARBINGER_CLI_COMMON_GRPC_H
 
 #include "cli/common/args.h"
+#include "cli/common/queue_choice.h"
 #include "client/peer.h"
 
 /* Where the systemd unit has admin.socket: who may open it needs no token. */
@@ -34,6 +35,10 @@ struct server {
 int server_open(struct server *s, const struct args *w,
                 const struct hb_client_options *defaults) MUST_CHECK;
 void server_close(struct server *s);
+
+/* Names the queue in all further calls. Either text may be NULL, and both must outlive `s`. Returns CLI_OK,
+ * or an exit code after printing the reason. */
+int server_set_queue(struct server *s, const char *vhost, const char *queue) MUST_CHECK;
 
 /* Runs the command, w->command->over_grpc. An exit code. */
 int server_ask(const struct args *w);

@@ -1,9 +1,12 @@
 #include "cli/common/http_get.h"
 
+#include "base/buf.h"
 #include "cli/common/cli.h"
 #include "io/http/client.h"
 
 #include <event2/event.h>
+#include <event2/http.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define DEFAULT_ADDRESS "127.0.0.1:9690"
@@ -36,6 +39,13 @@ const char *http_address_of(const struct args *w)
     return said != NULL ? said : DEFAULT_ADDRESS;
 }
 
+/* harbingerd gives the reason for a bad request and for a queue that it does not serve. */
+static bool is_explained(const struct http_answer *a)
+{
+    return a->status == 400 ||
+           (a->status == 404 && json_is_string(json_object_get(a->body, "error")));
+}
+
 json_t *http_try(const char *address, const char *path, int *code, struct err *e)
 {
     const char *said;
@@ -48,7 +58,7 @@ json_t *http_try(const char *address, const char *path, int *code, struct err *e
         *code = CLI_UNREACHABLE;
         err_set(e, ERR_LOST, "%s: no answer; is harbingerd running, and this its http.listen?",
                 address);
-    } else if (a.body == NULL || (a.status != 200 && a.status != 400)) {
+    } else if (a.body == NULL || (a.status != 200 && !is_explained(&a))) {
         err_set(e, ERR_PROTOCOL,
                 "%s answered %s with status %d: this is no harbingerd, or an older one", address,
                 path, a.status);
@@ -62,10 +72,40 @@ json_t *http_try(const char *address, const char *path, int *code, struct err *e
     return NULL;
 }
 
+static int add_parameter(const struct args *w, const char *option, struct buf *path)
+{
+    if (!args_given(w, option))
+        return 0;
+    char *value = evhttp_encode_uri(args_text(w, option, ""));
+    char separator = strchr(path->p, '?') != NULL ? '&' : '?';
+    int r = value != NULL ? buf_printf(path, "%c%s=%s", separator, option, value) : ERR_NOMEM;
+    free(value);
+    return r;
+}
+
+json_t *http_try_queue(const struct args *w, const char *path, int *code, struct err *e)
+{
+    struct buf whole = {0};
+    json_t *answer = NULL;
+    int r = buf_printf(&whole, "%s", path);
+    r = r < 0 ? r : add_parameter(w, "queue", &whole);
+    r = r < 0 ? r : add_parameter(w, "vhost", &whole);
+    *code = CLI_FAILED;
+    if (r < 0)
+        err_set(e, r, "%s", err_name(r));
+    else
+        answer = http_try(http_address_of(w), whole.p, code, e);
+    buf_fini(&whole);
+    return answer;
+}
+
 json_t *http_get(const struct args *w, const char *path, int *code)
 {
     struct err e = {0};
-    json_t *answer = http_try(http_address_of(w), path, code, &e);
+    *code = queue_options_check(w);
+    if (*code != CLI_OK)
+        return NULL;
+    json_t *answer = http_try_queue(w, path, code, &e);
     if (answer != NULL)
         return answer;
     if (*code == CLI_USAGE)

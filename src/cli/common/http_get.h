@@ -3,15 +3,14 @@
 #define HARBINGER_CLI_COMMON_HTTP_GET_H
 
 #include "base/err.h"
-#include "cli/common/args.h"
+#include "cli/common/queue_choice.h"
 
 #include <jansson.h>
 
-/* The row of a command that asks a harbingerd. */
-#define HTTP_GET_OPTIONS                                                                    \
-    {                                                                                       \
-        "http", "HOST:PORT", "harbingerd's http.listen [HARBINGER_HTTP, or 127.0.0.1:9690]" \
-    }
+/* The rows of a command that asks a harbingerd. */
+#define HTTP_GET_OPTIONS                                                                   \
+    {"http", "HOST:PORT", "harbingerd's http.listen [HARBINGER_HTTP, or 127.0.0.1:9690]"}, \
+        QUEUE_OPTIONS
 
 /* HOST:PORT of harbingerd. */
 const char *http_address_of(const struct args *w);
@@ -20,7 +19,10 @@ const char *http_address_of(const struct args *w);
  * the reason in *e. */
 json_t *http_try(const char *address, const char *path, int *code, struct err *e);
 
-/* The same for a command; the reason has been said. */
+/* The same at the command's address, with its --queue and --vhost added to the query. */
+json_t *http_try_queue(const struct args *w, const char *path, int *code, struct err *e);
+
+/* As http_try_queue, but it prints the reason. */
 json_t *http_get(const struct args *w, const char *path, int *code);
 
 /* Whether messages wait by the size class of their key, so that levels decide nothing. */

@@ -6,7 +6,7 @@
 #define HARBINGER_CLI_COMMON_RABBIT_H
 
 #include "base/compiler.h"
-#include "cli/common/args.h"
+#include "cli/common/queue_choice.h"
 #include "config/conf.h"
 #include "io/amqp/lib.h"
 #include "io/amqp/link.h"
@@ -17,12 +17,11 @@
 #include <stdbool.h>
 
 /* The rows of a command that reads the configuration. */
-#define RABBIT_OPTIONS                                                                             \
-    {"config", "FILE", "harbingerd's configuration, YAML [" CONF_USUAL_PATH "]", 'c'},             \
-    {                                                                                              \
-        "set", "KEY=VALUE", "overrides one option, e.g. --set parked.queue=mine; may be repeated", \
-            0, true                                                                                \
-    }
+#define RABBIT_OPTIONS                                                                    \
+    {"config", "FILE", "harbingerd's configuration, YAML [" CONF_USUAL_PATH "]", 'c'},    \
+        {"set", "KEY=VALUE",                                                              \
+         "overrides one option, e.g. --set parked.queue=mine; may be repeated", 0, true}, \
+        QUEUE_OPTIONS
 
 /* The configuration as harbingerd reads it; which file that is goes to standard error where nobody has named one. `files`:
  * those that a connection needs must be readable, too. ERR_CONFIG and others as there. */

@@ -109,7 +109,6 @@ static int replay(const struct args *w, struct sim_replay *r, struct files *f)
 int cli_replay(struct args *w)
 {
     struct conf conf;
-    struct conf_errors errors = {0};
     struct hb_predictor_options o;
     struct err e;
     if (w->n_operands != 1)
@@ -118,8 +117,9 @@ int cli_replay(struct args *w)
     struct files f = {.in = stdin,
                       .in_name = from_stdin ? "standard input" : w->operands[0],
                       .out_name = args_text(w, "out", NULL)};
-    if (rabbit_conf(w, false, &conf, &errors) < 0)
-        return rabbit_conf_failed(&errors);
+    int code = queue_load_one(w, false, &conf);
+    if (code != CLI_OK)
+        return code;
     conf_predictor_options(&conf, &o);
     conf_fini(&conf);
     struct sim_replay *r = sim_replay_new(&o, &e);
@@ -127,7 +127,7 @@ int cli_replay(struct args *w)
         return cli_failed(&e);
     if (!from_stdin)
         f.in = fopen(f.in_name, "re");
-    int code = f.in != NULL ? replay(w, r, &f) : cli_failed_file(f.in_name);
+    code = f.in != NULL ? replay(w, r, &f) : cli_failed_file(f.in_name);
     if (!from_stdin && f.in != NULL)
         fclose(f.in);
     sim_replay_free(r);

@@ -45,7 +45,8 @@ static bool collect(struct rabbit *r, struct evidence *e)
     return done && !outcome.lost;
 }
 
-static void check(const struct conf *c, struct verdict *v)
+/* Returns whether RabbitMQ could be reached. */
+static bool check(const struct conf *c, struct verdict *v)
 {
     struct rabbit r;
     struct evidence e;
@@ -60,8 +61,10 @@ static void check(const struct conf *c, struct verdict *v)
             "%s", r.why.msg);
     else
         verdict_unseen(v, "RabbitMQ", r.why.code != 0 ? r.why.msg : "it did not answer");
+    bool reached = r.up || r.why.code == ERR_REFUSED;
     rabbit_close(&r);
     evidence_fini(&e);
+    return reached;
 }
 
 /* ---- printing ---- */
@@ -86,7 +89,7 @@ static void print_entries(const json_t *entries, const struct column columns[3])
     }
 }
 
-static void print(const struct verdict *v, const char *configuration)
+static void print(const struct verdict *v)
 {
     static const struct column finding[3] = {{"", "where"}, {": ", "what"}, {"; fix: ", "fix"}};
     static const struct column unseen[3] = {{"not checked: ", "what"}, {": ", "why"}};
@@ -94,6 +97,10 @@ static void print(const struct verdict *v, const char *configuration)
     print_entries(v->findings, finding);
     print_entries(v->unseen, unseen);
     print_entries(v->rules, rule);
+}
+
+static void print_conclusion(const struct verdict *v, const char *configuration)
+{
     if (!verdict_is_complete(v))
         printf("%s: the check is incomplete, and what was not checked can lose jobs\n",
                configuration);
@@ -112,33 +119,115 @@ static void print_json(const struct verdict *v, const char *configuration)
     json_decref(all);
 }
 
+/* ---- the command ---- */
+
+static void add_entries(struct verdict *all, json_t *to, json_t *entries,
+                        const struct chosen_queue *q)
+{
+    for (size_t i = 0; q != NULL && i < json_array_size(entries); i++) {
+        json_object_set_new(json_array_get(entries, i), "vhost", text_json(q->vhost));
+        json_object_set_new(json_array_get(entries, i), "queue", text_json(q->name));
+    }
+    all->incomplete |= json_array_extend(to, entries) < 0;
+}
+
+/* Moves a verdict into `all`, and prints it unless JSON is wanted. `q` is the listed queue that it is about,
+ * or NULL. */
+static void report(const struct args *w, struct verdict *v, const struct chosen_queue *q,
+                   struct verdict *all)
+{
+    size_t n =
+        json_array_size(v->findings) + json_array_size(v->unseen) + json_array_size(v->rules);
+    if (!args_given(w, "json")) {
+        if (q != NULL) {
+            queue_print(q);
+            puts(n > 0 ? ":" : ": ok");
+        }
+        print(v);
+        if (q != NULL && n > 0)
+            puts("");
+    }
+    add_entries(all, all->findings, v->findings, q);
+    add_entries(all, all->unseen, v->unseen, q);
+    add_entries(all, all->rules, v->rules, q);
+    all->incomplete |= v->incomplete;
+    verdict_fini(v);
+}
+
+static void note_errors(int r, const struct conf_errors *errors, struct verdict *v)
+{
+    for (size_t i = 0; i < errors->n && i < CONF_MAX_ERRORS; i++)
+        verdict_found(v, "configuration", "", "%s", errors->line[i]);
+    if (r < 0 && errors->n == 0)
+        verdict_unseen(v, "configuration", err_name(r));
+}
+
+/* Returns false if RabbitMQ could not be reached. */
+static bool check_queue(const struct args *w, const struct conf *c, const struct chosen_queue *q,
+                        struct verdict *all)
+{
+    struct conf own;
+    struct conf_errors errors = {0};
+    struct verdict v;
+    verdict_init(&v);
+    int r = conf_for_queue(c, q->entry, q->vhost, q->name, &own, &errors);
+    note_errors(r, &errors, &v);
+    bool reached = r < 0 || check(&own, &v);
+    conf_fini(&own);
+    report(w, &v, q->entry != NULL ? q : NULL, all);
+    return reached;
+}
+
+/* What concerns no single queue goes to `general`. Returns CLI_OK, or an exit code after printing the reason. */
+static int check_queues(const struct args *w, const struct conf *c, struct verdict *general,
+                        struct verdict *all)
+{
+    struct queue_choice choice;
+    int code = queue_choose(w, c, &choice);
+    size_t n_checked = 0;
+    for (bool reached = code == CLI_OK; reached && n_checked < choice.n; n_checked++)
+        reached = check_queue(w, c, &choice.v[n_checked], all);
+    if (n_checked < choice.n)
+        verdict_unseen(general, "the other queues", "RabbitMQ cannot be reached");
+    if (choice.omits_globs)
+        verdict_unseen(general, "the queues that only a match entry covers",
+                       "name one with --queue");
+    queue_choice_fini(&choice);
+    return code;
+}
+
+static int conclude(const struct args *w, const struct verdict *all)
+{
+    const char *configuration = conf_find(args_text(w, "config", NULL), CONF_USUAL_PATH);
+    if (configuration == NULL)
+        configuration = "built-in defaults";
+    if (args_given(w, "json"))
+        print_json(all, configuration);
+    else
+        print_conclusion(all, configuration);
+    return json_array_size(all->findings) > 0 ? CLI_FAILED
+           : verdict_is_complete(all)         ? CLI_OK
+                                              : CLI_UNREACHABLE;
+}
+
 int cli_check(struct args *w)
 {
     struct conf conf;
     struct conf_errors errors = {0};
-    struct verdict v;
-    const char *configuration = conf_find(args_text(w, "config", NULL), CONF_USUAL_PATH);
+    struct verdict general, all;
     if (w->n_operands > 0)
         return args_usage(w, "unexpected argument '%s'", w->operands[0]);
-    if (configuration == NULL)
-        configuration = "built-in defaults";
-    verdict_init(&v);
+    verdict_init(&general);
+    verdict_init(&all);
     int r = rabbit_conf(w, true, &conf, &errors);
-    if (r == 0) {
-        check(&conf, &v);
-        conf_fini(&conf);
+    note_errors(r, &errors, &general);
+    int code = r == 0 ? check_queues(w, &conf, &general, &all) : CLI_OK;
+    if (code == CLI_OK) {
+        report(w, &general, NULL, &all);
+        code = conclude(w, &all);
     }
-    for (size_t i = 0; i < errors.n && i < CONF_MAX_ERRORS; i++)
-        verdict_found(&v, "configuration", "", "%s", errors.line[i]);
-    if (r < 0 && errors.n == 0)
-        verdict_unseen(&v, "configuration", err_name(r));
-    if (args_given(w, "json"))
-        print_json(&v, configuration);
-    else
-        print(&v, configuration);
-    int code = json_array_size(v.findings) > 0 ? CLI_FAILED
-               : verdict_is_complete(&v)       ? CLI_OK
-                                               : CLI_UNREACHABLE;
-    verdict_fini(&v);
+    verdict_fini(&general);
+    verdict_fini(&all);
+    conf_fini(&conf);
     return code;
 }

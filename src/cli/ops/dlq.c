@@ -83,6 +83,7 @@ static json_t *describe(const HarbingerRpc__DlqEntry *d)
 
 const struct command_option cli_dlq_list_options[] = {
     SERVER_OPTIONS,
+    QUEUE_OPTIONS,
     {"json", NULL, "one JSON object instead of text"},
     {"limit", "N", "so many at most [20]"},
     {"offset", "N", "leaves out the first ones"},
@@ -143,6 +144,7 @@ int cli_dlq_list(struct server *s)
 
 const struct command_option cli_dlq_show_options[] = {
     SERVER_OPTIONS,
+    QUEUE_OPTIONS,
     {"json", NULL, "one JSON object instead of text"},
     {0},
 };
@@ -207,6 +209,7 @@ int cli_dlq_show(struct server *s)
 
 const struct command_option cli_dlq_redrive_options[] = {
     SERVER_OPTIONS,
+    QUEUE_OPTIONS,
     {"limit", "N", "so many at most"},
     {"all", NULL, "all of them"},
     {0},
@@ -229,10 +232,7 @@ int cli_dlq_redrive(struct server *s)
 }
 
 const struct command_option cli_dlq_purge_options[] = {
-    SERVER_OPTIONS,
-    {"all", NULL, "all of them"},
-    {"yes", NULL, "does it"},
-    {0},
+    SERVER_OPTIONS, QUEUE_OPTIONS, {"all", NULL, "all of them"}, {"yes", NULL, "does it"}, {0},
 };
 
 int cli_dlq_purge(struct server *s)

@@ -11,6 +11,7 @@
 
 const struct command_option cli_drain_options[] = {
     SERVER_OPTIONS,
+    QUEUE_OPTIONS,
     {"json", NULL, "one JSON object instead of text"},
     {"wait", NULL, "until all is done"},
     {0},

@@ -37,9 +37,12 @@ static int count(struct parked *p)
 
 int parked_open(struct parked *p, const struct args *w)
 {
-    struct conf_errors errors = {0};
-    if (rabbit_conf(w, true, &p->conf, &errors) < 0)
-        return rabbit_conf_failed(&errors);
+    int code = queue_load_one(w, true, &p->conf);
+    return code == CLI_OK ? parked_connect(p) : code;
+}
+
+int parked_connect(struct parked *p)
+{
     p->conf.amqp.frame_max =
         CODEC_FRAME_MOST; /* whatever was parked must fit when it is published */
     return rabbit_open(&p->rabbit, &p->conf) < 0 ? parked_failed(p) : count(p);

@@ -59,6 +59,8 @@ struct parked {
 
 /* CLI_OK, or an exit code with the reason said. parked_close in any case. */
 int parked_open(struct parked *p, const struct args *w) MUST_CHECK;
+/* The same when p->conf already is one queue's configuration. */
+int parked_connect(struct parked *p) MUST_CHECK;
 
 /* Chooses the way of walking that cannot cost a message, before any is taken. CLI_OK; or, when there is none,
  * an exit code with the reason said. */

@@ -1,7 +1,8 @@
 /*
- * harbinger parked redrive: parked messages go back to the intake. Each is acknowledged only when RabbitMQ has confirmed
+ * harbinger parked redrive: parked messages go back to the intake that they came from. Each is acknowledged only when RabbitMQ has confirmed
  * the new one and did not return it: whatever happens in between, it may be there twice, and is never gone.
  */
+#include "base/hash.h"
 #include "cli/common/cli.h"
 #include "cli/ops/commands.h"
 #include "cli/ops/parked.h"
@@ -21,24 +22,34 @@
  * exchange route by. */
 #define DETOUR "harbinger.redrive"
 
-const struct command_option cli_parked_redrive_options[] = {RABBIT_OPTIONS, PARKED_YES, {0}};
+const struct command_option cli_parked_redrive_options[] = {
+    RABBIT_OPTIONS,
+    {"ignore-origin", NULL, "sends each job to this configuration's queue, wherever it came from"},
+    PARKED_YES,
+    {0},
+};
 
 /* A message that is on its way; RabbitMQ still has the old one. */
 struct job {
     struct redrive *redrive; /* NULL: the place is free */
     struct delivery_id id;
+    char intake[256]; /* where it goes */
 };
 
 struct redrive {
     struct parked p;
     const char *operand; /* NULL: all */
     struct publisher *publisher;
-    bool up, found;
+    bool up, found, ignores_origin;
+    char detour_name[64];
     bool detour;        /* the exchange has been declared */
     bool detour_usable; /* and it is bound, and this user may publish to it */
     char user[256];     /* of this connection */
     uint64_t n_done, n_incomplete;
-    struct err why; /* some could not be */
+    uint64_t n_elsewhere; /* of n_done: went to another intake than the configured one */
+    uint64_t n_foreign;   /* stay parked, because they need the detour of another intake */
+    char foreign[256];    /* the intake of one of them */
+    struct err why;       /* some could not be */
     struct buf props;
     struct job jobs[AT_ONCE]; /* as many as are delivered at a time, or one */
 };
@@ -50,6 +61,11 @@ static void stop(struct redrive *r)
         r->p.last = r->p.n_seen;
 }
 
+static bool goes_elsewhere(const struct redrive *r, const struct job *job)
+{
+    return strcmp(job->intake, r->p.conf.intake.queue) != 0;
+}
+
 static void settled(struct job *job, const char *failure)
 {
     struct redrive *r = job->redrive;
@@ -58,6 +74,7 @@ static void settled(struct job *job, const char *failure)
         stop(r);
     } else if (parked_remove(&r->p, job->id)) {
         r->n_done++;
+        r->n_elsewhere += goes_elsewhere(r, job);
     }
     job->redrive = NULL;
     parked_settled(&r->p);
@@ -71,9 +88,10 @@ static void on_confirmed(void *ctx, void *cookie)
 static void on_returned(void *ctx, void *cookie, uint16_t code, struct text why)
 {
     const struct job *job = cookie;
-    char text[320];
-    snprintf(text, sizeof text, "the intake is not there: no queue '%s' (intake.queue)",
-             job->redrive->p.conf.intake.queue);
+    char text[400];
+    snprintf(text, sizeof text, "the intake is not there: no queue '%s' (%s)", job->intake,
+             goes_elsewhere(job->redrive, job) ? "the job's origin; see --ignore-origin"
+                                               : "intake.queue");
     settled(cookie, text);
 }
 
@@ -122,6 +140,17 @@ static int original(struct redrive *r, const struct props *props)
                          : props_edit(props, &edit, &r->props);
 }
 
+/* Jobs that release 0.1.0 has parked, and those that RabbitMQ has dead-lettered here, name no origin. */
+static void choose_intake(const struct redrive *r, const struct props *props, struct job *job)
+{
+    struct text origin = props_header_text(props, text_of(X_HARBINGER_ORIGIN));
+    bool is_name =
+        origin.n > 0 && origin.n < sizeof job->intake && memchr(origin.p, '\0', origin.n) == NULL;
+    if (r->ignores_origin || !is_name)
+        origin = text_of(r->p.conf.intake.queue);
+    snprintf(job->intake, sizeof job->intake, "%.*s", (int)origin.n, origin.p);
+}
+
 static int publish(struct redrive *r, const struct message *m, struct job *job)
 {
     struct props props = message_props(m);
@@ -129,11 +158,12 @@ static int publish(struct redrive *r, const struct message *m, struct job *job)
     int code = original(r, &props);
     if (code < 0)
         return code;
-    bool has_own_key = key.p != NULL && !text_equal(key, text_of(r->p.conf.intake.queue));
-    bool detour = r->detour_usable && (has_own_key || r->p.conf.work.exchange[0] != '\0');
+    bool has_own_key = key.p != NULL && !text_equal(key, text_of(job->intake));
+    bool detour = r->detour_usable && !goes_elsewhere(r, job) &&
+                  (has_own_key || r->p.conf.work.exchange[0] != '\0');
     struct publish what = {
-        .exchange = text_of(detour ? DETOUR : ""),
-        .routing_key = detour ? key : text_of(r->p.conf.intake.queue),
+        .exchange = text_of(detour ? r->detour_name : ""),
+        .routing_key = detour ? key : text_of(job->intake),
         .props = {r->props.p, r->props.n},
         .body = message_body(m),
         .cookie = job,
@@ -149,6 +179,12 @@ static struct job *free_job(struct redrive *r)
     return job;
 }
 
+/* The messages that stay parked fill the prefetch. */
+static bool is_clogged(const struct redrive *r)
+{
+    return r->n_incomplete + r->n_foreign >= AT_ONCE;
+}
+
 static void redrive_one(void *ctx, uint64_t number, struct delivery_id id, const struct message *m)
 {
     struct redrive *r = ctx;
@@ -156,35 +192,51 @@ static void redrive_one(void *ctx, uint64_t number, struct delivery_id id, const
     if (r->operand == NULL || parked_is(r->operand, number, m)) {
         struct job *job = free_job(r);
         r->found = true;
+        choose_intake(r, &props, job);
         if (is_incomplete(&props)) {
-            if (++r->n_incomplete == AT_ONCE) /* they fill the prefetch */
-                stop(r);
+            r->n_incomplete++;
+        } else if (goes_elsewhere(r, job) && r->p.conf.work.exchange[0] != '\0') {
+            /* Without its routing key the job would reach the wrong workers. */
+            r->n_foreign++;
+            memcpy(r->foreign, job->intake, sizeof r->foreign);
         } else if (publish(r, m, job) == 0) {
-            *job = (struct job){r, id};
+            job->redrive = r;
+            job->id = id;
             r->p.n_pending++;
         } else {
             err_set(&r->why, ERR_REFUSED, "message %" PRIu64 " cannot be published", number);
             stop(r);
         }
-        if (r->operand != NULL)
+        if (r->operand != NULL || is_clogged(r))
             stop(r);
     }
 }
 
 /* ---- the way back ---- */
 
+/* Each listed queue has a detour of its own, so that two of them can be redriven at the same time. */
+static void name_detour(struct redrive *r)
+{
+    const char *intake = r->p.conf.intake.queue;
+    if (r->p.conf.is_listed)
+        snprintf(r->detour_name, sizeof r->detour_name, DETOUR ".%016" PRIx64,
+                 hash_bytes(&(struct hash_seed){0}, intake, strlen(intake)));
+    else
+        snprintf(r->detour_name, sizeof r->detour_name, DETOUR);
+}
+
 static bool delete_detour(struct redrive *r)
 {
-    amqp_exchange_delete_t gone = {.exchange = lib_bytes(text_of(DETOUR))};
+    amqp_exchange_delete_t gone = {.exchange = lib_bytes(text_of(r->detour_name))};
     return rabbit_call(&r->p.rabbit, AMQP_EXCHANGE_DELETE_METHOD, &gone, NULL, NULL);
 }
 
 static bool make_detour(struct redrive *r)
 {
-    amqp_exchange_declare_t declare = {.exchange = lib_bytes(text_of(DETOUR)),
+    amqp_exchange_declare_t declare = {.exchange = lib_bytes(text_of(r->detour_name)),
                                        .type = lib_bytes(text_of("fanout"))};
     amqp_queue_bind_t bind = {.queue = lib_bytes(text_of(r->p.conf.intake.queue)),
-                              .exchange = lib_bytes(text_of(DETOUR))};
+                              .exchange = lib_bytes(text_of(r->detour_name))};
     /* A redrive that was interrupted has left its own, which may lead to another intake as well. */
     if (!delete_detour(r))
         return false;
@@ -195,8 +247,8 @@ static bool make_detour(struct redrive *r)
 /* Removing a binding that does not exist needs the read and write permissions, and changes nothing. */
 static bool may_use_detour(struct redrive *r)
 {
-    amqp_exchange_unbind_t probe = {.destination = lib_bytes(text_of(DETOUR)),
-                                    .source = lib_bytes(text_of(DETOUR))};
+    amqp_exchange_unbind_t probe = {.destination = lib_bytes(text_of(r->detour_name)),
+                                    .source = lib_bytes(text_of(r->detour_name))};
     return rabbit_call(&r->p.rabbit, AMQP_EXCHANGE_UNBIND_METHOD, &probe, NULL, NULL) ||
            r->p.rabbit.refused_with == AMQP_NOT_FOUND;
 }
@@ -204,7 +256,8 @@ static bool may_use_detour(struct redrive *r)
 static void remove_detour(struct redrive *r)
 {
     if (r->detour && link_is_up(r->p.rabbit.link) && !delete_detour(r))
-        fprintf(stderr, "harbinger: exchange '%s' stays: %s\n", DETOUR, r->p.rabbit.why.msg);
+        fprintf(stderr, "harbinger: exchange '%s' stays: %s\n", r->detour_name,
+                r->p.rabbit.why.msg);
 }
 
 static bool open_publisher(struct redrive *r)
@@ -248,6 +301,7 @@ static int run(struct redrive *r)
     if (r->operand != NULL)
         walk = parked_walk_to(r->operand);
     walk.removes = true;
+    name_detour(r);
     if (!open_publisher(r))
         return cli_failed(&r->p.rabbit.why);
     int code = parked_walk(&r->p, &walk);
@@ -257,20 +311,28 @@ static int run(struct redrive *r)
         err_set(&r->why, ERR_TIMEOUT, "RabbitMQ has not confirmed in time%s",
                 link_is_blocked(r->p.rabbit.link) ? ", for it is short of memory or disk" : "");
     printf("redriven: %" PRIu64 "\n", r->n_done);
+    if (r->n_elsewhere > 0)
+        printf("%" PRIu64 " of them came from another queue than '%s', and went back there\n",
+               r->n_elsewhere, r->p.conf.intake.queue);
+    if (r->n_foreign > 0 && r->why.code == 0)
+        err_set(&r->why, ERR_REFUSED,
+                "%" PRIu64 " came from another queue, such as '%s'; with work.exchange, redrive "
+                "them with that queue's configuration",
+                r->n_foreign, r->foreign);
     if (r->n_incomplete > 0 && r->why.code == 0)
         err_set(&r->why, ERR_REFUSED,
                 "%" PRIu64 " without their headers, which fit no frame (" X_HARBINGER_LEFT_OUT
                 "): publish them anew%s",
-                r->n_incomplete, r->n_incomplete == AT_ONCE ? ", and those behind them wait" : "");
+                r->n_incomplete, is_clogged(r) ? ", and those behind them wait" : "");
     if (r->why.code == 0)
         return code;
-    fprintf(stderr, "harbinger: the rest stays in '%s': %s\n", r->p.conf.parked.queue, r->why.msg);
-    return CLI_FAILED;
+    err_prefix(&r->why, "the rest stays in '%s'", r->p.conf.parked.queue);
+    return cli_failed(&r->why);
 }
 
 int cli_parked_redrive(struct args *w)
 {
-    struct redrive r = {0};
+    struct redrive r = {.ignores_origin = args_given(w, "ignore-origin")};
     if (w->n_operands != 1)
         return args_usage(w, "which message? Its number, its id, or all");
     r.operand = strcmp(w->operands[0], "all") != 0 ? w->operands[0] : NULL;

@@ -14,7 +14,7 @@
 
 const struct command_option cli_parked_list_options[] = {
     RABBIT_OPTIONS,
-    {"limit", "N", "so many at most, up to 65535 [20]"},
+    {"limit", "N", "at most this many for each queue, up to 65535 [20]"},
     {"json", NULL, "one JSON object instead of text"},
     PARKED_YES,
     {0},
@@ -107,7 +107,12 @@ static void list_one(void *ctx, uint64_t number, struct delivery_id id, const st
 {
     struct view *v = ctx;
     if (v->json) {
-        json_array_append_new(v->all, describe(number, m, false));
+        json_t *one = describe(number, m, false);
+        if (v->p.conf.is_listed) {
+            json_object_set_new(one, "vhost", text_json(v->p.conf.vhost));
+            json_object_set_new(one, "queue", text_json(v->p.conf.intake.queue));
+        }
+        json_array_append_new(v->all, one);
     } else {
         struct props props = message_props(m);
         struct parked_name name = parked_name_of(m);
@@ -121,40 +126,103 @@ static void list_one(void *ctx, uint64_t number, struct delivery_id id, const st
     }
 }
 
-static void print_list(const struct view *v)
+/* One run of `parked list`, over one queue or several. */
+struct listing {
+    const struct args *words;
+    uint64_t limit, total;
+    bool json, several;
+    json_t *messages, *queues;
+};
+
+static void note_queue(struct listing *l, const struct chosen_queue *q, const struct view *v,
+                       bool listed)
 {
-    if (!v->json) {
+    l->total += listed ? v->p.n_there : 0;
+    if (l->json)
+        json_array_append_new(
+            l->queues,
+            json_pack("{s:o, s:o, s:o}", "vhost", text_json(q->vhost), "queue", text_json(q->name),
+                      "total", listed ? json_integer((json_int_t)v->p.n_there) : json_null()));
+    else if (listed)
         printf("%s%" PRIu64 " messages in '%s'\n", v->p.n_seen > 0 ? "\n" : "", v->p.n_there,
                v->p.conf.parked.queue);
-        return;
+}
+
+static int list_queue(struct listing *l, const struct conf *all, const struct chosen_queue *q)
+{
+    struct view v = {.json = l->json, .all = l->messages, .p.each = list_one};
+    struct parked_walk walk = {
+        .last = l->limit, .prefetch = (uint16_t)l->limit, .without_bodies = true};
+    v.p.ctx = &v;
+    if (l->several && !l->json) {
+        queue_print(q);
+        puts(":");
+        (void)fflush(stdout); /* an error belongs below this heading */
     }
-    json_t *o = json_pack("{s:O, s:I}", "messages", v->all, "total", (json_int_t)v->p.n_there);
+    int code = queue_conf(all, q, &v.p.conf);
+    if (code == CLI_OK)
+        code = parked_connect(&v.p);
+    if (code == CLI_OK)
+        code = parked_choose_way(&v.p, l->words);
+    if (code == CLI_OK)
+        code = parked_walk(&v.p, &walk);
+    note_queue(l, q, &v, code == CLI_OK);
+    parked_close(&v.p);
+    return code;
+}
+
+static void print_json(const struct listing *l, bool with_queues)
+{
+    json_t *o = json_pack("{s:O, s:I}", "messages", l->messages, "total", (json_int_t)l->total);
+    if (with_queues)
+        json_object_set(o, "queues", l->queues);
     json_dumpf(o, stdout, JSON_INDENT(2));
     puts("");
     json_decref(o);
 }
 
+/* A queue that is refused does not hide the others. An unreachable RabbitMQ would fail them all, slowly. */
+static int list_queues(struct listing *l, const struct conf *all, const struct queue_choice *choice)
+{
+    int code = CLI_OK;
+    l->several = choice->n > 1 || choice->omits_globs;
+    for (size_t i = 0; i < choice->n && code != CLI_UNREACHABLE; i++) {
+        if (i > 0 && !l->json)
+            puts("");
+        int one = list_queue(l, all, &choice->v[i]);
+        code = one != CLI_OK ? one : code;
+    }
+    if (l->json && (code == CLI_OK || l->several))
+        print_json(l, conf_has_queues(all));
+    (void)fflush(stdout);
+    if (choice->omits_globs)
+        fputs("harbinger: queues that only a match entry covers are not listed; name one with "
+              "--queue\n",
+              stderr);
+    return code;
+}
+
 int cli_parked_list(struct args *w)
 {
-    struct view v = {.json = args_given(w, "json")};
-    uint64_t limit = DEFAULT_LIMIT;
+    struct listing l = {.words = w, .limit = DEFAULT_LIMIT, .json = args_given(w, "json")};
+    struct conf all;
+    struct conf_errors errors = {0};
+    struct queue_choice choice;
     if (w->n_operands > 0)
         return args_usage(w, "unexpected argument '%s'", w->operands[0]);
-    if (!args_number(w, "limit", 1, PARKED_MAX, &limit))
+    if (!args_number(w, "limit", 1, PARKED_MAX, &l.limit))
         return CLI_USAGE;
-    v.all = json_array();
-    v.p.each = list_one;
-    v.p.ctx = &v;
-    struct parked_walk walk = {.last = limit, .prefetch = (uint16_t)limit, .without_bodies = true};
-    int code = parked_open(&v.p, w);
+    if (rabbit_conf(w, true, &all, &errors) < 0)
+        return rabbit_conf_failed(&errors);
+    l.messages = json_array();
+    l.queues = json_array();
+    int code = queue_choose(w, &all, &choice);
     if (code == CLI_OK)
-        code = parked_choose_way(&v.p, w);
-    if (code == CLI_OK)
-        code = parked_walk(&v.p, &walk);
-    if (code == CLI_OK)
-        print_list(&v);
-    parked_close(&v.p);
-    json_decref(v.all);
+        code = list_queues(&l, &all, &choice);
+    json_decref(l.messages);
+    json_decref(l.queues);
+    queue_choice_fini(&choice);
+    conf_fini(&all);
     return code;
 }
 

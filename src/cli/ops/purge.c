@@ -135,7 +135,10 @@ static int prepare_daemon(struct purge *p)
             configured.ca_file = if_set(p->conf.rpc.certificate);
         }
     }
-    return server_open(&p->server, p->words, &configured);
+    int code = server_open(&p->server, p->words, &configured);
+    if (code != CLI_OK || !p->conf.is_listed)
+        return code;
+    return server_set_queue(&p->server, p->conf.vhost, p->conf.intake.queue);
 }
 
 static int purge_held(struct purge *p)
@@ -199,11 +202,13 @@ static int run(struct purge *p)
 int cli_purge(struct args *w)
 {
     struct purge p = {.words = w, .prints_json = args_given(w, "json")};
-    struct conf_errors errors = {0};
     if (w->n_operands > 0)
-        return args_usage(w, "unexpected argument '%s': the configuration names the queue",
+        return args_usage(w,
+                          "unexpected argument '%s': the configuration or --queue names the queue",
                           w->operands[0]);
-    int code = rabbit_conf(w, true, &p.conf, &errors) < 0 ? rabbit_conf_failed(&errors) : run(&p);
+    int code = queue_load_one(w, true, &p.conf);
+    if (code == CLI_OK)
+        code = run(&p);
     conf_fini(&p.conf);
     return code;
 }

@@ -15,6 +15,7 @@
 
 const struct command_option cli_status_options[] = {
     SERVER_OPTIONS,
+    QUEUE_OPTIONS,
     {"json", NULL, "one JSON object instead of text"},
     {"watch", "[=SECONDS]", "again and again, every 2 seconds"},
     {"http", "HOST:PORT", "asks http.listen, as there is no gRPC with the rabbitmq backend"},
@@ -128,18 +129,17 @@ static int print_table(const struct server *server, const HarbingerRpc__StatsRes
 /* With the rabbitmq backend there is no gRPC, but /status. */
 static int over_http(const struct args *w)
 {
-    const char *address = http_address_of(w);
     int code;
     struct err e = {0};
     if (args_given(w, "json")) {
-        json_t *status = http_try(address, "/status", &code, &e);
+        json_t *status = http_try_queue(w, "/status", &code, &e);
         if (status != NULL) {
             json_dumpf(status, stdout, JSON_COMPACT);
             puts("");
         }
         json_decref(status);
     } else {
-        code = top_once(address, &e);
+        code = top_once(w, &e);
     }
     if (code != CLI_OK)
         cli_failed(&e);

@@ -25,6 +25,7 @@ struct look {
 };
 
 struct top {
+    const struct args *words;
     const char *address;
     struct screen screen;
     struct look now, before;
@@ -289,15 +290,15 @@ static int look(struct top *t)
     forget(&t->before);
     t->before = t->now;
     t->now = (struct look){.at = clock_now()};
-    t->now.status = http_try(t->address, "/status", &code, &t->trouble);
+    t->now.status = http_try_queue(t->words, "/status", &code, &t->trouble);
     if (t->now.status != NULL)
-        t->now.keys = http_try(t->address, "/keys?limit=200", &code, &t->trouble);
+        t->now.keys = http_try_queue(t->words, "/keys?limit=200", &code, &t->trouble);
     return code;
 }
 
-int top_once(const char *address, struct err *e)
+int top_once(const struct args *w, struct err *e)
 {
-    struct top t = {.address = address};
+    struct top t = {.words = w, .address = http_address_of(w)};
     int code = look(&t);
     if (code == CLI_OK && screen_wait(&t.screen, 1000)) /* rates are between two looks */
         code = look(&t);
@@ -311,11 +312,11 @@ int top_once(const char *address, struct err *e)
 
 int cli_top(struct args *w)
 {
-    struct top t = {.address = http_address_of(w)};
+    struct top t = {.words = w, .address = http_address_of(w)};
     uint64_t interval = 1;
     if (w->n_operands > 0)
         return args_usage(w, "unexpected argument '%s'", w->operands[0]);
-    if (!args_number(w, "interval", 1, 3600, &interval))
+    if (!args_number(w, "interval", 1, 3600, &interval) || queue_options_check(w) != CLI_OK)
         return CLI_USAGE;
     int code = look(&t);
     if (code != CLI_OK) {

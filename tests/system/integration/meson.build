@@ -95,6 +95,10 @@ test('versions', with_rabbit, args: ['--plugins', 'rabbitmq_management', '--conf
   suite: ['integration', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 300, priority: 1,
     depends: [harbinger_cli, harbingerd])
 
+test('init', with_rabbit, args: ['--plugins', 'rabbitmq_management', python.full_path(), files('test_init.py')],
+  suite: ['integration', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
+test('cli queues', with_rabbit, args: [python.full_path(), files('test_cli_queues.py')],
+  suite: 'integration', protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
 test('purge', with_rabbit, args: [python.full_path(), files('test_purge.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 120, depends: [harbinger_cli, harbingerd])
 test('rpc large', python, args: files('test_rpc_large.py'),

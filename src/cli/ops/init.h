@@ -1,0 +1,53 @@
+/* What the files of `harbinger init` share: init_survey.c asks RabbitMQ, and init_text.c writes the file. */
+#ifndef HARBINGER_CLI_OPS_INIT_H
+#define HARBINGER_CLI_OPS_INIT_H
+
+#include "base/buf.h"
+#include "base/err.h"
+#include "config/conf.h"
+
+struct found_queue {
+    char *vhost, *name;   /* owned */
+    const char *left_out; /* why it gets no entry, as a static text; NULL if it gets one */
+    char note[80];        /* what was seen of it; may be empty */
+};
+
+/* A zeroed struct is empty. */
+struct found_queues {
+    struct found_queue *v; /* sorted by vhost and name */
+    size_t n;
+    size_t n_reserved; /* reply and control queues and Harbinger's own, which are not in `v` */
+};
+
+struct init_request {
+    struct conf *conf; /* the connection's options; the survey changes the vhost and puts it back */
+    const char *vhost; /* NULL: every vhost, or that of amqp.uri if there are `names` */
+    char *const *names; /* of the queues to list; none: all that the management API shows */
+    size_t n_names;
+};
+
+/* Logs in to RabbitMQ and finds the queues. It changes nothing there. Returns 0, or a negative code with the
+ * reason in *e: ERR_REFUSED if a login was refused. Call found_queues_fini in any case. */
+int init_survey(const struct init_request *request, struct found_queues *out,
+                struct err *e) MUST_CHECK;
+void found_queues_fini(struct found_queues *found);
+
+/* How many of them get an entry. */
+size_t found_queues_listed(const struct found_queues *found);
+
+struct init_plan {
+    const struct init_request *request;
+    const struct found_queues *found;
+    const char *path;          /* of the configuration, for the commands in the next steps */
+    const char *password_file; /* NULL: there is none */
+    bool needs_password;       /* the login has a password, which is stored nowhere */
+};
+
+/* Each appends its text, and returns 0 or ERR_NOMEM. Every line of the steps begins with `prefix`. */
+int init_configuration(const struct init_plan *plan, struct buf *out) MUST_CHECK;
+int init_next_steps(const struct init_plan *plan, const char *prefix, struct buf *out) MUST_CHECK;
+
+/* Appends `path`, preceded by the working directory if it is relative. Returns 0, ERR_NOMEM or ERR_SYSTEM. */
+int init_absolute_path(const char *path, struct buf *out) MUST_CHECK;
+
+#endif

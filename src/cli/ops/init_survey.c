@@ -1,0 +1,243 @@
+/* Finds the queues that `harbinger init` lists. Only the management API can name them; AMQP can confirm a name. */
+#include "cli/ops/init.h"
+
+#include "check/management.h"
+#include "check/settings.h"
+#include "cli/common/rabbit.h"
+#include "config/step_aside.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define ANSWER_FOR (60 * MONO_S) /* the request has a shorter limit of its own */
+
+/* Without `columns` the answer has several KiB for each queue. */
+#define ALL_QUEUES                                                            \
+    "queues?columns=vhost,name,type,durable,auto_delete,exclusive,arguments," \
+    "effective_policy_definition,consumers,messages"
+
+void found_queues_fini(struct found_queues *found)
+{
+    for (size_t i = 0; i < found->n; i++) {
+        free(found->v[i].vhost);
+        free(found->v[i].name);
+    }
+    free(found->v);
+    *found = (struct found_queues){0};
+}
+
+size_t found_queues_listed(const struct found_queues *found)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < found->n; i++)
+        n += found->v[i].left_out == NULL;
+    return n;
+}
+
+static int compare_queues(const void *x, const void *y)
+{
+    const struct found_queue *a = x, *b = y;
+    int order = strcmp(a->vhost, b->vhost);
+    return order != 0 ? order : strcmp(a->name, b->name);
+}
+
+/* The caller has made room. NULL if memory is short. */
+static struct found_queue *add(struct found_queues *found, const char *vhost, const char *name)
+{
+    struct found_queue *q = &found->v[found->n++];
+    *q = (struct found_queue){.vhost = strdup(vhost), .name = strdup(name)};
+    if (conf_name_problem(vhost) != NULL || conf_name_problem(name) != NULL)
+        q->left_out = "the file cannot hold its name; a match entry can cover it";
+    else if (strncmp(name, "amq.", 4) == 0)
+        q->left_out = "RabbitMQ has named it";
+    return q->vhost != NULL && q->name != NULL ? q : NULL;
+}
+
+/* ---- the management API ---- */
+
+struct reply {
+    json_t *body;
+    struct err why;
+    bool done;
+};
+
+static void on_answer(void *ctx, const struct management_answer *a)
+{
+    struct reply *reply = ctx;
+    *reply = (struct reply){.body = json_incref(a->body), .why = a->why, .done = true};
+}
+
+/* Returns a new array, or NULL with the reason in *e. */
+static json_t *ask_for_queues(struct rabbit *r, struct err *e)
+{
+    struct management *api = NULL;
+    struct management_call *call = NULL;
+    struct reply reply = {0};
+    if (management_new(r->base, r->conf, &api) < 0 ||
+        management_ask(api, &(struct management_path){ALL_QUEUES, NULL, ""}, on_answer, &reply,
+                       &call) < 0)
+        err_set(e, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+    else if (!rabbit_run(r, &reply.done, ANSWER_FOR))
+        *e = r->why;
+    else if (reply.body == NULL)
+        *e = reply.why;
+    else if (!json_is_array(reply.body))
+        err_set(e, ERR_REFUSED, "the answer is no list of queues: is that the management API?");
+    management_call_free(call);
+    management_free(api);
+    if (json_is_array(reply.body))
+        return reply.body;
+    json_decref(reply.body);
+    return NULL;
+}
+
+static const char *text_in(const json_t *object, const char *member)
+{
+    const char *text = json_string_value(json_object_get(object, member));
+    return text != NULL ? text : "";
+}
+
+static void note_counts(struct found_queue *q, const char *type, int64_t consumers,
+                        int64_t messages)
+{
+    snprintf(q->note, sizeof q->note, "%s%" PRId64 " consumer%s, %" PRId64 " message%s", type,
+             consumers, consumers == 1 ? "" : "s", messages, messages == 1 ? "" : "s");
+}
+
+/* The counts are missing until the API has collected its statistics. */
+static void describe(struct found_queue *q, const json_t *answer, struct server_version version)
+{
+    const json_t *consumers = json_object_get(answer, "consumers");
+    struct settings settings;
+    if (!settings_of_answer(answer, version, &settings))
+        return;
+    struct queue_facts facts = settings_facts(&settings);
+    settings_fini(&settings);
+    if (q->left_out == NULL)
+        q->left_out = queue_step_aside_reason(&facts, version);
+    if (json_is_integer(consumers))
+        note_counts(q, facts.type == TOPOLOGY_QUORUM ? "quorum, " : "",
+                    json_integer_value(consumers),
+                    json_integer_value(json_object_get(answer, "messages")));
+}
+
+static int take_all(const struct init_request *request, const json_t *answers,
+                    struct server_version version, struct found_queues *found)
+{
+    for (size_t i = 0; i < json_array_size(answers); i++) {
+        const json_t *answer = json_array_get(answers, i);
+        const char *vhost = text_in(answer, "vhost"), *name = text_in(answer, "name");
+        if (request->vhost != NULL && strcmp(vhost, request->vhost) != 0)
+            continue;
+        if (conf_is_reserved_queue(name)) {
+            found->n_reserved++;
+            continue;
+        }
+        struct found_queue *q = add(found, vhost, name);
+        if (q == NULL)
+            return ERR_NOMEM;
+        describe(q, answer, version);
+    }
+    return 0;
+}
+
+/* ---- queues that the command line names ---- */
+
+static void on_declared(void *ctx, const void *decoded)
+{
+    const amqp_queue_declare_ok_t *ok = decoded;
+    note_counts(ctx, "", ok->consumer_count, ok->message_count);
+}
+
+static void look_up(struct rabbit *r, const json_t *answers, struct found_queue *q)
+{
+    amqp_queue_declare_t declare = {.queue = lib_bytes(text_of(q->name)), .passive = true};
+    if (!rabbit_call(r, AMQP_QUEUE_DECLARE_METHOD, &declare, on_declared, q)) {
+        if (r->refused_with == AMQP_RESOURCE_LOCKED)
+            q->left_out = "it is exclusive to one connection";
+        snprintf(q->note, sizeof q->note, "%s",
+                 r->refused_with == AMQP_NOT_FOUND ? "does not exist yet; check the name" : "");
+    }
+    for (size_t i = 0; i < json_array_size(answers); i++) {
+        const json_t *answer = json_array_get(answers, i);
+        if (strcmp(text_in(answer, "name"), q->name) == 0 &&
+            strcmp(text_in(answer, "vhost"), q->vhost) == 0)
+            describe(q, answer, link_server_version(r->link));
+    }
+}
+
+static int take_named(const struct init_request *request, struct rabbit *r, const json_t *answers,
+                      struct found_queues *found)
+{
+    for (size_t i = 0; i < request->n_names; i++) {
+        size_t first = 0;
+        while (strcmp(request->names[first], request->names[i]) != 0)
+            first++;
+        if (first < i)
+            continue;
+        struct found_queue *q = add(found, request->conf->vhost, request->names[i]);
+        if (q == NULL)
+            return ERR_NOMEM;
+        look_up(r, answers, q);
+    }
+    return 0;
+}
+
+/* ---- the survey ---- */
+
+static int find(const struct init_request *request, struct rabbit *r, struct found_queues *found,
+                struct err *e)
+{
+    json_t *answers = NULL;
+    if (request->conf->management.uri[0] != '\0' && (answers = ask_for_queues(r, e)) == NULL)
+        return e->code;
+    found->v = calloc(json_array_size(answers) + request->n_names + 1, sizeof *found->v);
+    int code = ERR_NOMEM;
+    if (found->v != NULL && request->n_names > 0)
+        code = take_named(request, r, answers, found);
+    else if (found->v != NULL)
+        code = take_all(request, answers, link_server_version(r->link), found);
+    json_decref(answers);
+    if (code < 0)
+        return err_set(e, code, "%s", err_name(code));
+    qsort(found->v, found->n, sizeof *found->v, compare_queues);
+    return 0;
+}
+
+/* The API shows a monitoring user all vhosts, including those that the daemon could not log in to. */
+static int try_vhosts(struct conf *c, struct found_queues *found)
+{
+    char home[sizeof c->vhost];
+    bool usable = true;
+    memcpy(home, c->vhost, sizeof home);
+    for (size_t i = 0; i < found->n; i++) {
+        struct found_queue *q = &found->v[i];
+        if (q->left_out != NULL)
+            continue;
+        if (strcmp(q->vhost, c->vhost) != 0) {
+            struct rabbit r;
+            if (conf_set_vhost(c, q->vhost) < 0)
+                return ERR_NOMEM;
+            usable = rabbit_open(&r, c) == 0;
+            rabbit_close(&r);
+        }
+        if (!usable)
+            q->left_out = "this user could not log in to its vhost";
+    }
+    return strcmp(c->vhost, home) != 0 ? conf_set_vhost(c, home) : 0;
+}
+
+int init_survey(const struct init_request *request, struct found_queues *out, struct err *e)
+{
+    struct rabbit r;
+    int code = rabbit_open(&r, request->conf);
+    if (code < 0)
+        *e = r.why;
+    else
+        code = find(request, &r, out, e);
+    rabbit_close(&r);
+    if (code == 0 && try_vhosts(request->conf, out) < 0)
+        return err_set(e, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+    return code;
+}

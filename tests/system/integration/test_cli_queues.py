@@ -1,0 +1,178 @@
+"""The operator commands with a list of queues, and where `parked redrive` sends a job."""
+import concurrent.futures
+import contextlib
+import http.server
+import json
+import pathlib
+import subprocess
+import tempfile
+import threading
+
+import grpc
+import pika
+
+from vhost import PARKED, Daemon, Vhost, harness
+
+equal = harness.equal
+
+CLI = harness.BUILD / "src/cli/harbinger"
+PROXY = {"backend": "harbinger", "proxy": {"listen": "127.0.0.1:0"}, "rpc": {"listen": ""}}
+
+
+def _run(*words, code=0):
+    done = subprocess.run([str(CLI), *words], text=True, capture_output=True, timeout=120, check=False)
+    assert code in (None, done.returncode), f"{words}: exit code {done.returncode}: {done.stdout} {done.stderr}"
+    return json.loads(done.stdout) if "--json" in words and done.stdout else done.stdout + done.stderr
+
+
+@contextlib.contextmanager
+def _configuration(v, *entries, **options):
+    with tempfile.TemporaryDirectory() as folder:
+        path = pathlib.Path(folder) / "harbinger.yaml"
+        path.write_text(json.dumps({"amqp": {"uri": v.uri()}, **options, "queues": entries}))
+        yield f"--config={path}"
+
+
+def _park(v, parked, body, origin=None, key=None):
+    headers = {"x-harbinger-parked-reason": "refused", "x-harbinger-origin": origin, "x-harbinger-routing-key": key}
+    v.channel.basic_publish("", v.declare(parked), body,
+                            pika.BasicProperties(headers={name: value for name, value in headers.items() if value}))
+
+
+def a_command_for_one_queue_never_guesses():
+    with Vhost() as v, Vhost() as w:
+        for vhost, name in (v, "a"), (v, "b"), (w, "a"):
+            vhost.declare(f"harbinger.work.{name}")
+            vhost.channel.basic_publish("", vhost.declare(name), b"job")
+        with _configuration(v, {"name": "a"}, {"name": "b"}, {"name": "a", "vhost": w.name}) as config:
+            said = _run("purge", "--yes", config, code=2)
+            assert "--queue" in said and f"'b' in vhost '{v.name}'" in said, said
+            assert "add --vhost" in _run("purge", "--yes", config, "--queue=a", code=2)
+            assert "no entry covers" in _run("purge", "--yes", config, "--queue=c", code=2)
+            assert "is empty" in _run("purge", "--yes", config, "--queue=", code=2)
+            equal(_run("purge", "--yes", "--json", config, "--queue=a", f"--vhost={w.name}")["intake"], 1)
+            equal((v.depth("a"), v.depth("b"), w.depth("a")), (1, 1, 0))
+        with _configuration(v, {"name": "b"}, {"match": "*"}, **PROXY) as config:
+            assert "match '*'" in _run("purge", "--yes", config, code=2)
+        assert "has only the queue" in v.cli("purge", "--yes", "--queue=b", settings={"intake.queue": "a"}, code=2)
+        with _configuration(v, {"name": "b"}) as config:
+            equal(_run("purge", "--yes", "--json", config)["intake"], 1)
+        equal((v.depth("a"), v.depth("b")), (1, 0))
+
+
+def parked_list_covers_all_named_queues():
+    with Vhost() as v, Vhost() as w:
+        _park(v, f"{PARKED}.a", b"1")
+        _park(w, f"{PARKED}.b", b"2")
+        _park(v, f"{PARKED}.r.1", b"3")
+        entries = {"name": "a"}, {"name": "unused"}, {"name": "b", "vhost": w.name}, {"match": "r.*"}
+        with _configuration(v, *entries, **PROXY) as config:
+            listed = _run("parked", "list", "--json", config, code=1)
+            equal([(one["vhost"], one["queue"]) for one in listed["messages"]], [(v.name, "a"), (w.name, "b")])
+            equal(([one["total"] for one in listed["queues"]], listed["total"]), ([1, None, 1], 2))
+            said = _run("parked", "list", config, f"--vhost={w.name}")
+            assert f"queue 'b' in vhost '{w.name}':" in said and "'a'" not in said and "match entry" in said, said
+            equal(_run("parked", "show", "1", "--json", config, "--queue=r.1")["payload"], "3")
+
+
+def check_covers_all_named_queues():
+    with Vhost() as v, Vhost() as w:
+        v.declare("a")
+        with _configuration(v, {"name": "a"}, {"name": "typo", "vhost": w.name}, {"match": "r.*"}, **PROXY) as config:
+            result = _run("check", "--json", config, code=1)
+            equal({(one["vhost"], one["queue"]) for one in result["findings"]}, {(w.name, "typo")})
+            assert "match entry" in result["not_checked"][-1]["what"], result
+            assert f"queue 'typo' in vhost '{w.name}':\n" in _run("check", config, code=1)
+            equal(_run("check", "--json", config, "--queue=a", code=None)["findings"], [])
+            _run("check", config, "--queue=other", code=2)
+
+
+def a_parked_job_goes_back_to_where_it_came_from():
+    with Vhost() as v:
+        v.declare("orders")
+        settings = {"intake.queue": v.declare("media"), "broker.max_attempts": 1, "backend": "harbinger",
+                    "rpc.listen": "", "proxy.listen": "127.0.0.1:0", "broker.ttl": "1ms", "intake.idle_after": "0"}
+        with Daemon(settings, uri=v.uri()):
+            v.channel.basic_publish("", "media", b"expired", pika.BasicProperties(headers={"x-harbinger-origin": "forged"}))
+            v.wait_depth(PARKED, 1)
+        _park(v, PARKED, b"without an origin")
+        said = v.cli("parked", "redrive", "all", settings={"intake.queue": "orders"})
+        assert "redriven: 2\n1 of them came from another queue" in said, said
+        equal(v.get("orders")[2], b"without an origin")
+        _, properties, body = v.get("media")
+        equal((body, properties.headers or {}), (b"expired", {}))
+
+
+def a_job_stays_parked_if_its_origin_cannot_take_it():
+    with Vhost() as v:
+        orders = {"intake.queue": v.declare("orders")}
+        _park(v, PARKED, b"job", origin="gone", key="k")
+        assert "no queue 'gone'" in v.cli("parked", "redrive", "all", settings=orders, code=1)
+        v.wait_depth(PARKED, 1)
+        assert "such as 'gone'" in v.cli("parked", "redrive", "all", settings={**orders, "work.exchange": "amq.topic"}, code=1)
+        v.wait_depth(PARKED, 1)
+        v.cli("parked", "redrive", "all", "--ignore-origin", settings=orders)
+        equal(v.get("orders")[0].routing_key, "k")
+
+
+def two_queues_can_be_redriven_at_once():
+    with Vhost() as v, _configuration(v, {"name": "a"}, {"name": "b"}) as config:
+        for name in "ab" * 50:
+            _park(v, f"{PARKED}.{name}", name.encode(), origin=v.declare(name), key="k")
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            list(pool.map(lambda name: _run("parked", "redrive", "all", config, f"--queue={name}"), "ab"))
+        for name in "ab":
+            equal({(got[0].routing_key, got[2]) for got in (v.get(name) for _ in range(50))}, {("k", name.encode())})
+            equal(v.depth(name), 0)
+
+
+def the_queue_is_sent_over_http():
+    paths = []
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            paths.append(self.path)
+            self.send_response(404)
+            self.end_headers()
+            self.wfile.write(b'{"error": "there is no such queue"}')
+
+        def log_message(self, *_):
+            pass
+
+    with http.server.HTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        for words in ["keys"], ["why", "p/l"], ["top"], ["status"], ["status", "--json"]:
+            said = _run(*words, f"--http=127.0.0.1:{server.server_port}", "--queue=a&b c", "--vhost=/", code=1)
+            assert "there is no such queue" in said, said
+        server.shutdown()
+    equal(paths, [f"{path}queue=a%26b%20c&vhost=%2F"
+                  for path in ("/keys?limit=1000&", "/why?key=p%2Fl&", "/status?", "/status?", "/status?")])
+
+
+def the_queue_is_sent_over_grpc():
+    seen = []
+
+    class Handler(grpc.GenericRpcHandler):
+        def service(self, details):
+            metadata = dict(details.invocation_metadata)
+            seen.append((metadata.get("harbinger-queue"), metadata.get("harbinger-vhost")))
+
+    server = grpc.server(concurrent.futures.ThreadPoolExecutor(2), [Handler()])
+    connect = f"--connect=127.0.0.1:{server.add_insecure_port('127.0.0.1:0')}"
+    server.start()
+    try:
+        commands = (["status"], ["drain"], ["dlq", "list"], ["dlq", "show", "1"], ["dlq", "redrive", "--all"],
+                    ["dlq", "purge", "--all", "--yes"])
+        for words in commands:
+            _run(*words, connect, "--queue=a", "--vhost=/", code=1)
+        _run("drain", connect, code=1)
+        _run("drain", connect, "--queue=a ", code=2)
+        with Vhost() as v, _configuration(v, {"name": v.declare("b")}, **PROXY) as config:
+            _run("purge", "--yes", config, connect, code=1)
+        equal(seen, [("a", "/")] * len(commands) + [(None, None), ("b", v.name)])
+    finally:
+        server.stop(0)
+
+
+if __name__ == "__main__":
+    harness.main(globals())
