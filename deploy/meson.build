@@ -4,7 +4,7 @@ prefix = get_option('prefix')
 doc_dir = prefix / get_option('datadir') / 'doc' / 'harbinger'
 install_man('man/harbinger.1', 'man/harbingerd.8', 'man/harbinger.yaml.5')
 install_data('../src/io/grpc/harbinger.proto', install_dir: get_option('datadir') / 'harbinger')
-install_data('../docs/amqp.md', '../docs/backends.md', '../docs/broker.md', '../docs/celery.md', '../docs/check.md', '../docs/decisions.md', '../docs/drop-in.md', '../docs/experiments.md', '../docs/faults.md', '../docs/performance.md', '../docs/quorum-queues.md', '../docs/rabbitmq-versions.md', '../docs/sept.md', '../docs/simulate.md', '../docs/trace.md', '../docs/workers-proxy.md', '../docs/workers-reports.md', install_dir: doc_dir)
+install_data('../docs/amqp.md', '../docs/backends.md', '../docs/broker.md', '../docs/celery.md', '../docs/check.md', '../docs/decisions.md', '../docs/drop-in.md', '../docs/experiments.md', '../docs/faults.md', '../docs/performance.md', '../docs/queues.md', '../docs/quorum-queues.md', '../docs/rabbitmq-versions.md', '../docs/sept.md', '../docs/simulate.md', '../docs/trace.md', '../docs/workers-proxy.md', '../docs/workers-reports.md', install_dir: doc_dir)
 install_data('../config/experiments/cost.yaml', '../config/experiments/prodflow.yaml', '../config/experiments/replay.yaml', '../config/experiments/serverless.yaml', '../config/experiments/sept.yaml',
   '../config/experiments/sweep.yaml', '../config/experiments/table14.yaml', '../config/experiments/table15.yaml', '../config/experiments/traces.yaml', install_dir: doc_dir / 'examples' / 'experiments')
 install_data('../scripts/lab/lab_arms.py', '../scripts/lab/lab_runs.py', '../scripts/lab/lab_servers.py', install_dir: prefix / 'libexec' / 'harbinger')
