@@ -397,7 +397,8 @@ static void read_queues(struct reader *r, const struct pairs *p)
 static void read_top(struct reader *r, const struct node *root)
 {
     struct block b = {.to = r->c};
-    if (root == NULL || is_nothing(root))
+    /* A scalar before a syntax error is only a symptom of that error. */
+    if (root == NULL || is_nothing(root) || (r->c->cut && root->kind == NODE_SCALAR))
         return;
     if (root->kind != NODE_MAPPING) {
         fail_at(r, root, "expected one KEY: VALUE per line");

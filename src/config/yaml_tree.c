@@ -209,6 +209,10 @@ static void on_syntax_error(struct builder *b, const yaml_parser_t *p, const cha
         hint = " (a tab; indent with spaces)";
     else if (p->context != NULL && character_at(text, n, p->context_mark.index) == '*')
         hint = " (a text that begins with * needs quotes)";
+    else if (character_at(text, n, p->problem_mark.index) == '`')
+        hint = " (a backtick; remove the fence of a Markdown code block)";
+    else if (memmem(text, n, ":\xc2\xa0", 3) != NULL)
+        hint = " (the file has a no-break space after a colon; use a plain space)";
     stop(b, &p->problem_mark, "not valid YAML: %s%s",
          p->problem != NULL ? p->problem : "unreadable", hint);
 }

@@ -44,6 +44,11 @@ static const struct bad bad[] = {
     {"? [a]\n: 1\n", "t:1:3: a key must be a plain word"},
     {"? {a: 1}\n: 1\n", "t:1:3: a key must be a plain word"},
     /* not YAML */
+    {"```yaml\n", "t:1:1: not valid YAML: found character that cannot start any token (a backtick; "
+                  "remove the fence of a Markdown code block)"},
+    {"mode:\xc2\xa0shadow\nlog:\n",
+     "t:2:4: not valid YAML: mapping values are not allowed in this context (the file has a "
+     "no-break space after a colon; use a plain space)"},
     {"intake:\n\tqueue: a\n", "t:2:1: not valid YAML: found character that cannot start any token "
                               "(a tab; indent with spaces)"},
     {"mode: [a\n", "t:2:1: not valid YAML: did not find expected ',' or ']'"},
