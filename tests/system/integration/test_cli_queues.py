@@ -4,6 +4,7 @@ import contextlib
 import http.server
 import json
 import pathlib
+import re
 import subprocess
 import tempfile
 import threading
@@ -124,6 +125,20 @@ def two_queues_can_be_redriven_at_once():
         for name in "ab":
             equal({(got[0].routing_key, got[2]) for got in (v.get(name) for _ in range(50))}, {("k", name.encode())})
             equal(v.depth(name), 0)
+
+
+def a_running_daemon_answers_for_the_named_queue():
+    options = {"backend": "harbinger", "rpc": {"listen": "127.0.0.1:0"}, "intake": {"idle_after": 0}}
+    with Vhost() as v, _configuration(v, {"name": v.declare("a")}, {"name": v.declare("b c")}, **options) as config:
+        v.channel.basic_publish("", "b c", b"job", pika.BasicProperties(type="resize"))
+        with Daemon(uri=v.uri(), config=config.removeprefix("--config=")) as daemon:
+            ports = dict(re.findall(r"event=(http|rpc)\.up address=(\S+)", daemon.log().replace('"', "")))
+            web, connect = f"--http={ports['http']}", f"--connect={ports['rpc']}"
+            harness.wait_until(lambda: "resize" in _run("keys", web, "--queue=b c"))
+            assert "resize" not in _run("keys", web, "--queue=a")
+            assert "no such queue" in _run("keys", web, "--queue=c", code=1)
+            equal([_run("status", "--json", connect, f"--queue={name}")["waiting"] for name in ("a", "b c")], [0, 1])
+            assert "no such queue" in _run("status", connect, "--queue=c", code=4)
 
 
 def the_queue_is_sent_over_http():
