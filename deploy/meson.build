@@ -17,7 +17,7 @@ install_data(
   '../docs/faults.md',
   '../docs/performance.md',
   '../docs/queue-rules.md',
-  '../docs/quorum-queues.md',
+  '../docs/queues.md', '../docs/quorum-queues.md',
   '../docs/rabbitmq-versions.md',
   '../docs/sept.md',
   '../docs/simulate.md',
