@@ -89,6 +89,8 @@ unit_tests = {
     'advice': daemon_dep,
     'rewrite': daemon_dep,
     'handover': daemon_dep,
+    'memory_shares': daemon_dep,
+    'named_log': daemon_dep,
     'republish_rules': daemon_dep,
     'republish_breaker': daemon_dep,
     'logfile': daemon_dep,

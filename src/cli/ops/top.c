@@ -8,9 +8,11 @@
 
 #include <inttypes.h>
 #include <string.h>
+#include <math.h>
 
-#define CLIENTS_MAX   8 /* AMQP workers that are listed */
-#define CONSUMERS_MAX 4 /* of each one */
+#define CLIENTS_MAX   8  /* AMQP workers that are listed */
+#define QUEUES_MAX    12 /* the longest ones are listed */
+#define CONSUMERS_MAX 4  /* of each one */
 
 const struct command_option cli_top_options[] = {
     HTTP_GET_OPTIONS,
@@ -88,6 +90,90 @@ static void draw_backlog(struct top *t)
     screen_line(&t->screen);
 }
 
+/* ---- a list of queues ---- */
+
+static bool has_list(const struct top *t)
+{
+    return at(t->now.status, "memory_limit") != NULL;
+}
+
+static double received_before(const struct top *t, const json_t *queue)
+{
+    size_t i;
+    const json_t *one;
+    json_array_foreach(at(t->before.status, "queues"), i, one)
+    {
+        if (json_equal(at(one, "name"), at(queue, "name")) &&
+            json_equal(at(one, "vhost"), at(queue, "vhost")))
+            return value(one, "received");
+    }
+    return 0;
+}
+
+static void print_column(const json_t *o, const char *path, size_t width)
+{
+    const char *text = word(o, path);
+    size_t columns = cli_print_text(text, strlen(text), width);
+    printf("%*s", (int)(columns < width ? width - columns + 1 : 1), "");
+}
+
+static const char *state_of(const json_t *queue)
+{
+    if (!json_is_true(at(queue, "ready")))
+        return "not ready";
+    return json_is_true(at(queue, "passed_through")) ? "passed on" : word(queue, "mode");
+}
+
+/* Queues that are not ready come first, and then those with the most waiting jobs. */
+static double urgency(const json_t *queue)
+{
+    return json_is_true(at(queue, "ready")) ? value(queue, "waiting") : (double)INFINITY;
+}
+
+/* The most urgent queue that is not among the first `n` of `shown`. */
+static const json_t *next_queue(const json_t *queues, const json_t *const *shown, size_t n)
+{
+    const json_t *best = NULL, *one;
+    size_t i;
+    json_array_foreach(queues, i, one)
+    {
+        size_t k = 0;
+        while (k < n && shown[k] != one)
+            k++;
+        if (k == n && (best == NULL || urgency(one) > urgency(best)))
+            best = one;
+    }
+    return best;
+}
+
+/* Returns whether there is room left, and a queue whose details follow. */
+static bool draw_queues(struct top *t)
+{
+    const json_t *queues = at(t->now.status, "queues"), *shown[QUEUES_MAX];
+    size_t n = json_array_size(queues);
+    if (!has_list(t) || args_given(t->words, "queue"))
+        return true;
+    printf("%-24s %-12s %-10s %9s %8s %7s", "queue", "vhost", "state", "a second", "waiting",
+           "workers");
+    bool room = screen_line(&t->screen);
+    for (size_t i = 0; i < n && i < QUEUES_MAX && room; i++) {
+        const json_t *q = shown[i] = next_queue(queues, shown, i);
+        print_column(q, "name", 24);
+        print_column(q, "vhost", 12);
+        printf("%-10s %9.1f %8.0f %7.0f", state_of(q),
+               rate(t, value(q, "received"), received_before(t, q)), value(q, "waiting"),
+               value(q, "consumers"));
+        room = screen_line(&t->screen);
+    }
+    if (n == 0)
+        fputs("No worker has consumed a matching queue yet.", stdout);
+    else
+        printf("%zu in all. --queue NAME chooses the queue whose details follow.", n);
+    return screen_line(&t->screen) && screen_line(&t->screen) && n > 0;
+}
+
+/* ---- one queue ---- */
+
 static bool draw_head(struct top *t)
 {
     const json_t *s = t->now.status;
@@ -101,6 +187,13 @@ static bool draw_head(struct top *t)
     else
         print_word(s, "obstacle");
     screen_line(&t->screen);
+    if (has_list(t)) {
+        fputs("queue       ", stdout);
+        print_word(s, "intake.queue");
+        fputs(" in vhost ", stdout);
+        print_word(s, "vhost");
+        screen_line(&t->screen);
+    }
     draw_backlog(t);
     printf("a second    in %.1f, out %.1f, learned %.1f", rate_of(t, "intake.received"),
            rate_of(t, ours ? "broker.acked" : "work.confirmed"), rate_of(t, "predictor.learned"));
@@ -179,6 +272,10 @@ static bool draw_consumers(struct top *t, const json_t *client)
         print_count(one, "concurrency", "unknown");
         print_count(one, "window", "unlimited");
         printf("acks %s", word(one, "acks"));
+        if (has_list(t)) {
+            fputs(", queue ", stdout);
+            print_word(one, "queue");
+        }
         if (!screen_line(&t->screen))
             return false;
     }
@@ -268,7 +365,8 @@ static bool draw(struct top *t)
     if (t->now.status == NULL) {
         fputs(t->trouble.msg, stdout);
         screen_line(&t->screen);
-    } else if (draw_head(t) && draw_advice(t) && draw_levels(t) && draw_workers(t)) {
+    } else if (draw_queues(t) && draw_head(t) && draw_advice(t) && draw_levels(t) &&
+               draw_workers(t)) {
         draw_keys(t);
     }
     return screen_end(&t->screen);
@@ -291,7 +389,7 @@ static int look(struct top *t)
     t->before = t->now;
     t->now = (struct look){.at = clock_now()};
     t->now.status = http_try_queue(t->words, "/status", &code, &t->trouble);
-    if (t->now.status != NULL)
+    if (at(t->now.status, "intake") != NULL)
         t->now.keys = http_try_queue(t->words, "/keys?limit=200", &code, &t->trouble);
     return code;
 }

@@ -51,7 +51,7 @@ struct conn_options {
     const char *password;         /* used during the handshake only; NULL: the URI's */
     mono_t connect_timeout_for;
     mono_t close_limit_for;
-    int heartbeat_s; /* where the URI has none */
+    int heartbeat_s;        /* where the URI has none */
     bool has_many_channels; /* it asks for CONN_CHANNELS instead of CONN_USUAL_CHANNELS */
     uint32_t
         frame_max; /* where the URI has none; 0 means CODEC_FRAME_MAX; at most CODEC_FRAME_MOST */

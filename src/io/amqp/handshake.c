@@ -154,8 +154,7 @@ static int on_tune(struct conn *c, const amqp_connection_tune_t *tune)
     c->frame_max = smaller(ours, tune->frame_max);
     c->frames_are_largest = c->frame_max == tune->frame_max;
     unsigned channels = c->o.has_many_channels ? CONN_CHANNELS : CONN_USUAL_CHANNELS;
-    c->channel_max =
-        (uint16_t)smaller(wanted(c->uri.channel_max, channels), tune->channel_max);
+    c->channel_max = (uint16_t)smaller(wanted(c->uri.channel_max, channels), tune->channel_max);
     c->heartbeat_s = negotiate_heartbeat(c, tune->heartbeat);
     if (c->frame_max < CODEC_FRAME_MIN)
         return ERR_PROTOCOL;

@@ -50,7 +50,7 @@ struct link_options {
     int heartbeat_s; /* asked for; the smaller of ours and the broker's holds, or the other's where
                         one says 0; a URI's wins */
     uint32_t frame_max;           /* asked for; 0 means 128 KiB, at most 16 MiB; a URI's wins */
-    bool has_many_channels; /* as in struct conn_options */
+    bool has_many_channels;       /* as in struct conn_options */
     uint64_t seed;                /* of the jitter */
     const struct tls_caller *tls; /* borrowed; NULL: URIs with amqps are refused */
     const struct link

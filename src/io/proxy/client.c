@@ -48,7 +48,8 @@ static int on_open(struct call *c)
 {
     struct session *s = c->s;
     struct text vhost = args_short(&c->a);
-    s->has_vhost = !s->chosen && !c->a.cut && (vhost.n == 0 || memchr(vhost.p, '\0', vhost.n) == NULL);
+    s->has_vhost =
+        !s->chosen && !c->a.cut && (vhost.n == 0 || memchr(vhost.p, '\0', vhost.n) == NULL);
     if (s->has_vhost && vhost.n > 0)
         memcpy(s->vhost, vhost.p, vhost.n);
     s->chosen = true;
@@ -289,7 +290,8 @@ static int on_get(struct call *c)
     int verdict = admit(c, named);
     if (verdict != FORWARD)
         return verdict == PROBE_ALLOWED ? local_get(c->ch, q, no_ack) : verdict;
-    struct awaited a = {.reply = REPLY_GET, .queue = q, .ours = named.kind == QUEUE_WORK, .no_ack = no_ack};
+    struct awaited a = {
+        .reply = REPLY_GET, .queue = q, .ours = named.kind == QUEUE_WORK, .no_ack = no_ack};
     return chan_await(c->ch, &a);
 }
 

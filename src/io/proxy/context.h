@@ -19,7 +19,7 @@ struct proxy_context {
     struct proxy_options options; /* with the defaults filled in */
     struct proxy_host host;
     struct proxy_stats stats;
-    mono_t now;        /* of this turn: whoever calls a session sets it first */
+    mono_t now; /* of this turn: whoever calls a session sets it first */
     uint64_t n_turns;
     struct list
         returning; /* chan.returning: who has returned something, the first to be decided first */
@@ -28,10 +28,11 @@ struct proxy_context {
     struct list purging; /* chan.purging: the first to be answered first */
     uint64_t n_numbers;
 
-    struct list queues;  /* proxy_queue.node */
-    struct list pending; /* proxy_queue.pending: they may have a message for a consumer that is in line */
-    struct list used;    /* proxy_queue.used: their services have been used in this turn */
-    struct list offers;  /* proxy_queue.offer: the host has not heard of them yet */
+    struct list queues; /* proxy_queue.node */
+    struct list
+        pending; /* proxy_queue.pending: they may have a message for a consumer that is in line */
+    struct list used;   /* proxy_queue.used: their services have been used in this turn */
+    struct list offers; /* proxy_queue.offer: the host has not heard of them yet */
     struct list names[PROXY_NAME_BUCKETS]; /* queue_name.bucket */
 
     struct runtimes runtimes;
@@ -42,7 +43,7 @@ struct proxy_context {
     struct pacing_profile profiles[PACING_PROFILES];
 
     void (*wake)(struct proxy_context *w); /* asks for an end of the turn; may be NULL */
-    unsigned n_silent; /* services without a notifier */
+    unsigned n_silent;                     /* services without a notifier */
     bool is_pumping;
     bool shut;
 };

@@ -39,7 +39,8 @@ void chan_enforce_timeout(struct chan *ch, mono_t least)
 {
     const struct proxy_queue *q = find_overdue(ch, least);
     if (q != NULL && ch->state == CHAN_OPEN && !ch->deferred &&
-        !content_is_under_way(&ch->content[SIDE_CLIENT]) && chan_refuse(ch, q, EVICT_TIMED_OUT) >= 0)
+        !content_is_under_way(&ch->content[SIDE_CLIENT]) &&
+        chan_refuse(ch, q, EVICT_TIMED_OUT) >= 0)
         chan_settle_all(ch, PROXY_FAIL);
 }
 
@@ -67,8 +68,7 @@ int chan_tell_refusal(struct chan *ch)
                  ch->number, q->ack_timeout / MONO_MS);
     else
         snprintf(text, sizeof text, "%s - queue '%.100s' in vhost '%.100s' %s",
-                 of_queue[ch->refusal].name, q->intake.text, q->vhost,
-                 of_queue[ch->refusal].words);
+                 of_queue[ch->refusal].name, q->intake.text, q->vhost, of_queue[ch->refusal].words);
     session_touch(ch->session);
     int r =
         frames_put_channel_close(&ch->session->out[SIDE_CLIENT].bytes, ch->number,

@@ -209,7 +209,7 @@ static int remember(const struct receiver *to, const struct proxy_delivery *d, u
                       .behind = ch->theirs > 0,
                       .not_celery = d->not_celery,
                       .ran = DURATION_UNKNOWN,
-.queue = to->queue,
+                      .queue = to->queue,
                       .consumer = to->consumer};
     int r = pacing_delivered(ch, &new, d);
     if (r == 0)
@@ -233,7 +233,8 @@ static int remember(const struct receiver *to, const struct proxy_delivery *d, u
 static int deliver(struct receiver *to, const struct proxy_delivery *d)
 {
     struct session *s = to->chan->session;
-    to->evented = to->queue->service.learn != NULL && runtimes_remember(&s->context->runtimes, d, to->queue);
+    to->evented =
+        to->queue->service.learn != NULL && runtimes_remember(&s->context->runtimes, d, to->queue);
     struct outbox *out = &s->out[SIDE_CLIENT];
     size_t before = out->bytes.n;
     int r = put_frames(to, d, to->chan->last_tag + 1);
@@ -259,7 +260,11 @@ static int deliver(struct receiver *to, const struct proxy_delivery *d)
 static int serve(struct proxy_consumer *c)
 {
     struct proxy_delivery d;
-    struct receiver to = {.chan = c->chan, .queue = c->queue, .consumer = c, .number = c->number, .no_ack = c->no_ack};
+    struct receiver to = {.chan = c->chan,
+                          .queue = c->queue,
+                          .consumer = c,
+                          .number = c->number,
+                          .no_ack = c->no_ack};
     int r = pull(c->queue, c->number, &d);
     return r == HB_BROKER_OK ? deliver(&to, &d) : r;
 }
@@ -286,7 +291,8 @@ static bool serve_next(struct proxy_queue *q)
 /* A service without a notifier is asked in every turn. */
 static void wake_silent_services(struct proxy_context *w)
 {
-    for (struct list *node = w->queues.next; w->n_silent > 0 && node != &w->queues; node = node->next) {
+    for (struct list *node = w->queues.next; w->n_silent > 0 && node != &w->queues;
+         node = node->next) {
         struct proxy_queue *q = LIST_ENTRY(node, struct proxy_queue, node);
         if (q->is_served && q->service.available == NULL)
             proxy_queue_wake(q);

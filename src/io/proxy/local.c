@@ -96,7 +96,8 @@ int local_consume(struct proxy_consumer *c, bool unasked)
 
 int local_get(struct chan *ch, struct proxy_queue *q, bool no_ack)
 {
-    return send_sync(ch, &(struct awaited){.reply = REPLY_SYNC, .queue = q, .ours = true, .no_ack = no_ack});
+    return send_sync(
+        ch, &(struct awaited){.reply = REPLY_SYNC, .queue = q, .ours = true, .no_ack = no_ack});
 }
 
 bool local_is_sync(struct text consumer_tag)
@@ -164,7 +165,8 @@ void local_review(struct proxy_queue *q)
         next = node->next;
         if (c->owes_cancel && !c->over)
             tell_cancelled(c);
-        else if (c->is_movable && c->active && c->local == passes && !q->context->shut && can_send(c, SIDE_UPSTREAM))
+        else if (c->is_movable && c->active && c->local == passes && !q->context->shut &&
+                 can_send(c, SIDE_UPSTREAM))
             (passes ? make_real : make_local)(c);
     }
 }

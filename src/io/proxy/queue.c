@@ -70,10 +70,11 @@ static struct proxy_queue *record_new(struct proxy_context *w, const char *vhost
         memcpy(q->names + vhost_bytes, name.p, name.n);
     q->context = w;
     q->vhost = q->names;
-    q->intake = (struct queue_name){.queue = q, .text = q->names + vhost_bytes, .kind = QUEUE_INTAKE};
+    q->intake =
+        (struct queue_name){.queue = q, .text = q->names + vhost_bytes, .kind = QUEUE_INTAKE};
     q->work = (struct queue_name){.queue = q, .kind = QUEUE_WORK};
     q->service = no_service(q);
-    struct list *const lists[] = {&q->node, &q->pending,       &q->used,       &q->offer,
+    struct list *const lists[] = {&q->node,      &q->pending,       &q->used,       &q->offer,
                                   &q->consumers, &q->intake.bucket, &q->work.bucket};
     for (size_t i = 0; i < ARRAY_SIZE(lists); i++)
         list_init(lists[i]);
@@ -232,7 +233,8 @@ int chan_find_queue(struct chan *ch, struct text name, bool to_consume, struct n
     if (use == NULL) {
         if ((known == NULL || !known->queue->is_served) && !(to_consume && may_track(ch, name)))
             return 0;
-        struct proxy_queue *q = known != NULL ? known->queue : record_new(s->context, s->vhost, name);
+        struct proxy_queue *q =
+            known != NULL ? known->queue : record_new(s->context, s->vhost, name);
         if (q == NULL)
             return ERR_NOMEM;
         use = use_new(ch, q);

@@ -28,11 +28,12 @@ struct queue_name {
 struct proxy_queue {
     struct list node; /* context.queues */
     struct proxy_context *context;
-    struct proxy_service service; /* without a service: one that passes its consumers and has no jobs */
+    struct proxy_service
+        service; /* without a service: one that passes its consumers and has no jobs */
     struct subscriber available;
     struct queue_name intake, work;
     bool is_served;
-    bool was_offered;  /* to proxy_host.consumed */
+    bool was_offered; /* to proxy_host.consumed */
     unsigned n_uses;
     struct proxy_stats stats; /* only the counts of its consumers and deliveries */
 
@@ -41,8 +42,9 @@ struct proxy_queue {
     struct list used;    /* context.used, or none */
     struct list offer;   /* context.offers, or none */
 
-    struct list consumers;         /* proxy_consumer.of_queue */
-    unsigned n_local, n_exclusive; /* local consumers that are not cancelled; the exclusive ones among them */
+    struct list consumers; /* proxy_consumer.of_queue */
+    unsigned n_local,
+        n_exclusive; /* local consumers that are not cancelled; the exclusive ones among them */
 
     mono_t ack_timeout;    /* as of the latest review */
     mono_t evented_until;  /* its workers send Celery's events, so their acks are not timed */

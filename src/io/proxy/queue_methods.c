@@ -63,7 +63,8 @@ static bool will_be_answered(const struct call *c)
 }
 
 /* Makes RabbitMQ answer, even if the client has asked for no answer. */
-static int await_answer(struct call *c, struct proxy_queue *q, enum queue_request what, char *bits, int nowait)
+static int await_answer(struct call *c, struct proxy_queue *q, enum queue_request what, char *bits,
+                        int nowait)
 {
     if (!defer_is_free(c->s))
         return defer_frame(c->s, c->f);

@@ -53,7 +53,8 @@ void proxy_server_review(struct proxy_server *s)
         if (q->ack_timeout > 0)
             least = mono_min(least, q->ack_timeout);
     }
-    for (struct list *node = s->conns.next; least < MONO_NEVER && node != &s->conns; node = node->next)
+    for (struct list *node = s->conns.next; least < MONO_NEVER && node != &s->conns;
+         node = node->next)
         session_enforce_timeout(&LIST_ENTRY(node, struct proxy_conn, node)->session, least);
     if (s->context.options.checks_upstream)
         hosts_check(s);

@@ -94,7 +94,8 @@ static void make_way(struct chan *ch, struct proxy_consumer *c)
         return;
     c->unsettled--;
     if (ch->n_uses > 1)
-        chan_wake(ch); /* the consumers of other queues have waited longer for the channel's window */
+        chan_wake(
+            ch); /* the consumers of other queues have waited longer for the channel's window */
     if (c->over)
         chan_consumer_release(c);
     else

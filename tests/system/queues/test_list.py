@@ -2,6 +2,7 @@
 import collections
 import json
 import re
+import subprocess
 
 from listed import Site, harness, publish
 import rpc
@@ -43,6 +44,21 @@ def metrics_and_log_lines_name_the_queue():
         equal([name for name, count in collections.Counter(families).items() if count > 1], [], "repeated families")
         notes = [line for line in daemon.log().splitlines() if "harbinger.parked.idle" in line]
         assert notes and all(f'vhost="{site.home.name}" queue="idle"' in line for line in notes), notes
+
+
+def top_lists_the_queues_and_shows_one():
+    with Site() as site:
+        site.home.declare("calm")
+        publish(site.home, site.home.declare("busy"), range(6))
+        site.start(_names("calm", "busy", "missing"))
+        site.worker("busy")
+        site.wait_for("busy", waiting=5)
+        command = [harness.BUILD / "src/cli/harbinger", "status", "--http", f"127.0.0.1:{site.port('http')}"]
+        lines = subprocess.run(command, capture_output=True, text=True, check=True).stdout.splitlines()
+        equal([line.split()[0] for line in lines[:4]], ["queue", "missing", "busy", "calm"])
+        equal(lines[2].split()[-2:], ["5", "1"], "waiting jobs and workers")
+        one = subprocess.run([*command, "--queue", "busy"], capture_output=True, text=True, check=True).stdout
+        assert f"busy in vhost {site.home.name}" in one and "calm" not in one, one
 
 
 def a_missing_or_refused_queue_delays_no_other():
