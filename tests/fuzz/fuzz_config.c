@@ -27,7 +27,8 @@ static void prints_and_reads_back(const struct conf *c)
     must(conf_load_text("printed", out.p, out.n, &again, &errors) == 0);
     size_t n = conf_diff(c, &again, changes);
     for (size_t i = 0; i < n; i++)
-        must(strcmp(changes[i].key, "amqp.uri") == 0 || strcmp(changes[i].key, "management.uri") == 0);
+        must(strcmp(changes[i].key, "amqp.uri") == 0 ||
+             strcmp(changes[i].key, "management.uri") == 0);
     must(again.queues.present == c->queues.present && again.queues.n == c->queues.n);
     conf_fini(&again);
     buf_fini(&out);

@@ -109,7 +109,7 @@ static void put_amqp(struct writer *w, const struct init_plan *plan)
     }
     if (plan->password_file != NULL)
         put(w, "  # Its first line is the password. Under systemd, pass it as a credential: see "
-               "harbingerd(8).\n");
+               "docs/queues.md.\n");
     put_file_option(w, "password_file", plan->password_file);
     if (plan->needs_password)
         put(w, "  # The password was not written. Put it into a file, and name that file here:\n"
