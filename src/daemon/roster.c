@@ -6,6 +6,7 @@
 
 #include <event2/event.h>
 #include <stdlib.h>
+#include <sys/prctl.h>
 
 /* The daemon counts as started when no further queue has tried to start for this long. */
 #define AWAIT_STRAGGLERS_FOR (3 * MONO_S)
@@ -227,6 +228,13 @@ void roster_close(struct roster *r)
 
 /* ---- life cycle ---- */
 
+/* Each queue reserves tables of about 3 MiB, and writes to few of their pages. A kernel that uses transparent huge
+ * pages everywhere would make all of them resident. A failure only costs memory. */
+static void use_small_pages(void)
+{
+    (void)prctl(PR_SET_THP_DISABLE, 1UL, 0UL, 0UL, 0UL);
+}
+
 int roster_init(struct roster *r, const struct roster_options *o, struct err *err)
 {
     *r = (struct roster){.options = *o};
@@ -235,8 +243,10 @@ int roster_init(struct roster *r, const struct roster_options *o, struct err *er
     r->review = event_new(o->base, -1, 0, on_review, r);
     if (r->review == NULL)
         return err_set(err, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
-    if (conf_has_queues(o->conf))
+    if (conf_has_queues(o->conf)) {
+        use_small_pages();
         return roster_add_named(r, err);
+    }
     int result = member_add(r, NULL, NULL, NULL, err);
     roster_choose_default(r);
     return result;

@@ -82,10 +82,6 @@ int redelivery_init(struct redelivery_index *ix, const struct hash_seed *seed)
     struct redelivery_bucket *buckets = malloc(BUCKETS * sizeof *buckets);
     if (buckets == NULL)
         return ERR_NOMEM;
-    for (size_t i = 0; i < BUCKETS; i++) {
-        list_init(&buckets[i].all);
-        list_init(&buckets[i].unsettled);
-    }
     *ix = (struct redelivery_index){.seed = *seed, .buckets = buckets};
     list_init(&ix->order);
     return 0;
@@ -97,8 +93,14 @@ void redelivery_fini(struct redelivery_index *ix)
     *ix = (struct redelivery_index){.n = 0};
 }
 
+/* Most intakes never await a redelivery. Their buckets are never written, and so cost no memory. */
 static struct redelivery_bucket *bucket_of(struct redelivery_index *ix, const uint64_t digest[2])
 {
+    for (size_t i = 0; !ix->has_buckets && i < BUCKETS; i++) {
+        list_init(&ix->buckets[i].all);
+        list_init(&ix->buckets[i].unsettled);
+    }
+    ix->has_buckets = true;
     return &ix->buckets[digest[0] % BUCKETS];
 }
 

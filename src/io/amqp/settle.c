@@ -7,7 +7,7 @@
 
 int settle_init(struct settle *s, uint32_t n_slots)
 {
-    struct settle_slot *slots = calloc(n_slots, sizeof *slots);
+    struct settle_slot *slots = reallocarray(NULL, n_slots, sizeof *slots);
     if (slots == NULL)
         return ERR_NOMEM;
     *s = (struct settle){.slots = slots, .n_slots = n_slots};
@@ -27,12 +27,8 @@ void settle_reset(struct settle *s)
     list_init(&s->held);
     list_init(&s->done);
     list_init(&s->nacked);
-    s->n_held = s->n_done = s->n_deferred = 0;
+    s->n_used = s->n_held = s->n_done = s->n_deferred = 0;
     s->covered = s->urgent = false;
-    for (uint32_t i = 0; i < s->n_slots; i++) {
-        s->slots[i] = (struct settle_slot){0};
-        list_push_back(&s->free, &s->slots[i].node);
-    }
 }
 
 static void move(struct settle_slot *slot, struct list *to)
@@ -41,8 +37,19 @@ static void move(struct settle_slot *slot, struct list *to)
     list_push_back(to, &slot->node);
 }
 
+/* A slot is first written when all earlier ones are taken. Until then its page costs no memory, and most channels
+ * never come near their window. */
+static void add_free_slot(struct settle *s)
+{
+    struct settle_slot *slot = &s->slots[s->n_used++];
+    *slot = (struct settle_slot){0};
+    list_push_back(&s->free, &slot->node);
+}
+
 int settle_add(struct settle *s, uint64_t tag, struct delivery_id *out)
 {
+    if (list_empty(&s->free) && s->n_used < s->n_slots)
+        add_free_slot(s);
     struct list *first = list_first(&s->free);
     if (first == NULL)
         return SETTLE_FULL;
@@ -59,7 +66,7 @@ int settle_add(struct settle *s, uint64_t tag, struct delivery_id *out)
 
 bool settle_holds(const struct settle *s, struct delivery_id id)
 {
-    return id.slot < s->n_slots && s->slots[id.slot].held && s->slots[id.slot].serial == id.serial;
+    return id.slot < s->n_used && s->slots[id.slot].held && s->slots[id.slot].serial == id.serial;
 }
 
 void settle_own(struct settle *s, struct delivery_id id, void *owner, mono_t since)

@@ -47,6 +47,7 @@ struct settle_slot {
 struct settle {
     struct settle_slot *slots;
     uint32_t n_slots;
+    uint32_t n_used; /* the slots from this one on are not initialised */
     uint32_t last_serial;
     uint32_t n_held;
     uint32_t n_done;     /* decided, not sent */
