@@ -14,6 +14,9 @@
 /* Another replica that restarts or reconnects is away for a moment only. */
 #define SHARED_FOR (60 * MONO_S)
 
+/* How often a listed queue that holds no jobs asks for the number of its consumers. */
+#define IDLE_COUNT_EVERY (15 * MONO_S)
+
 enum { LEAST_WINDOW_BYTES = 4096 }; /* as for intake.window_bytes */
 
 static const struct sm_state states[] = {
@@ -102,7 +105,16 @@ static void update_renewal(struct queue *q)
               name_of(q), (double)age / (double)MONO_S);
 }
 
-/* RabbitMQ's answer belongs to the question of a second ago, so it counts only if our own consumers have not
+/* Other consumers matter only for the jobs that the intake holds. Asking about hundreds of idle queues every second
+ * would cost RabbitMQ more than the queues do, because their processes could never hibernate. */
+static bool count_is_due(const struct queue *q, int own, mono_t now)
+{
+    return !q->options.conf->is_listed || queue_unacked(q) > 0 || own != q->own_consumers ||
+           intake_stats(q->intake)->received != q->received_at_count ||
+           now - q->counted_at >= IDLE_COUNT_EVERY;
+}
+
+/* RabbitMQ's answer belongs to an earlier question, so it counts only if our own consumers have not
  * changed since. A quorum queue is treated as shared without asking. */
 static void count_other_consumers(struct queue *q, mono_t now)
 {
@@ -113,9 +125,11 @@ static void count_other_consumers(struct queue *q, mono_t now)
     if (own > 0 && own == q->own_consumers && queue_depth_value(q->depth, &depth) &&
         depth.consumers > (uint32_t)own)
         q->shared_until = now + SHARED_FOR;
+    if (own > 0 && count_is_due(q, own, now) && queue_depth_look(q->depth, now)) {
+        q->counted_at = now;
+        q->received_at_count = intake_stats(q->intake)->received;
+    }
     q->own_consumers = own;
-    if (own > 0)
-        queue_depth_look(q->depth, now);
 }
 
 static bool backend_has_jobs(const struct queue *q)
