@@ -5,6 +5,7 @@
 #include "config/to_pipeline.h"
 #include "core/predict/snapshot.h"
 #include "io/os/clock.h"
+#include "io/os/random.h"
 #include "io/os/saver.h"
 #include "io/os/store.h"
 
@@ -121,10 +122,21 @@ static void on_saved(evutil_socket_t fd, short what, void *ctx)
     end_save(ctx);
 }
 
+/* Listed queues start together. A random first interval keeps them from all saving at the same moment, each with a
+ * thread and a sync of its own. */
+static mono_t first_interval(const struct conf *c)
+{
+    mono_t interval = c->snapshot.interval;
+    return c->is_listed ? 1 + (mono_t)(random_seed() % (uint64_t)interval) : interval;
+}
+
 /* A disk that needs longer than the interval gets no more for it. */
 static void on_timer(evutil_socket_t fd, short what, void *ctx)
 {
     struct snapshots *s = ctx;
+    struct timeval interval = mono_timeval(s->conf->snapshot.interval);
+    if (s->conf->is_listed)
+        event_add(s->timer, &interval);
     if (!saver_runs(s->saver))
         snapshots_save(s);
 }
@@ -144,7 +156,7 @@ static int start(struct snapshots *s, struct event_base *base)
     s->saver = saver_new();
     if (s->saver == NULL)
         return ERR_NOMEM;
-    struct timeval interval = mono_timeval(s->conf->snapshot.interval);
+    struct timeval interval = mono_timeval(first_interval(s->conf));
     s->timer = event_new(base, -1, EV_PERSIST, on_timer, s);
     s->saved = event_new(base, saver_fd(s->saver), EV_READ | EV_PERSIST, on_saved, s);
     bool added = s->timer != NULL && s->saved != NULL && event_add(s->timer, &interval) == 0 &&
