@@ -2,6 +2,7 @@
 
 #include "config/validate.h"
 #include "daemon/daemon_internal.h"
+#include "daemon/open_files.h"
 #include "io/os/clock.h"
 #include "io/os/systemd.h"
 #include "config/queues.h"
@@ -257,6 +258,7 @@ int daemon_run(struct daemon *d)
     for (size_t at = 0; (variable = conf_stray_variable(d->from.environment, &at)) != NULL;)
         log_event(log_of(d), LOG_WARN, "variable.unknown", "name=%.*s effect=" LOG_Q,
                   (int)strcspn(variable, "="), variable, "no option has it; it changes nothing");
+    open_files_check(&d->roster);
     roster_start(&d->roster);
     if (event_base_dispatch(d->base) < 0)
         d->result = ERR_SYSTEM;
