@@ -86,9 +86,9 @@ class Crowd:
         assert line, f"crowd: exit code {self.process.wait()}"
         return dict(json.loads(line))
 
-    def run(self, busy: int, count: int, daemon_pid: int) -> Figures:
+    def run(self, busy: int, count: int, daemon_pid: int, window: int = 1000) -> Figures:
         daemon, rabbitmq = cpu_us(daemon_pid), cpu_us(broker_pid())
-        print(busy, count, file=self.process.stdin, flush=True)
+        print(busy, count, window, file=self.process.stdin, flush=True)
         answer = self._answer()
         return {"per_s": count / answer["seconds"], "clients_us": 1e6 * answer["cpu_seconds"] / count,
                 "daemon_us": (cpu_us(daemon_pid) - daemon) / count, "rabbitmq_us": (cpu_us(broker_pid()) - rabbitmq) / count}

@@ -6,9 +6,10 @@
  * connections, which consume with prefetch 1 and ack at once. Each vhost gets one publisher.
  *
  * The program prints a line of JSON when all workers consume. Then it reads lines of the form
- * "BUSY COUNT" from standard input. For each line it publishes COUNT persistent messages with
+ * "BUSY COUNT WINDOW" from standard input. For each line it publishes COUNT persistent messages with
  * confirms to the first BUSY queues in turn, waits until the workers have acked them all, and prints
- * a line of JSON. It fails if a message arrives twice or at a worker of another queue.
+ * a line of JSON. At most WINDOW messages are unconfirmed, and at most WINDOW are not acked by a
+ * worker. It fails if a message arrives twice or at a worker of another queue.
  */
 #if __has_include(<rabbitmq-c/tcp_socket.h>)
 #include <rabbitmq-c/tcp_socket.h>
@@ -31,8 +32,6 @@
 
 enum {
     BODY_BYTES = 256,
-    WINDOW = 1000, /* the most messages that are unconfirmed, and the most that no worker has acked */
-    BATCH = WINDOW / 8, /* publishing resumes when there is room for this many */
     N_CONNECTING = 16,  /* threads that open the connections */
     N_TYPES = 3,
     IDLE_S = 60,
@@ -58,7 +57,7 @@ struct crowd {
 };
 
 struct run {
-    size_t n_busy, count;
+    size_t n_busy, count, window;
     size_t n_published, n_confirmed, n_acked;
     bool *seen;
 };
@@ -175,9 +174,9 @@ static void publish_one(const struct crowd *c, struct run *r)
 static void publish_batch(const struct crowd *c, struct run *r)
 {
     size_t done = r->n_confirmed < r->n_acked ? r->n_confirmed : r->n_acked;
-    if (r->n_published - done + BATCH > WINDOW)
+    if (r->n_published - done + r->window / 8 > r->window)
         return;
-    while (r->n_published < r->count && r->n_published - done < WINDOW)
+    while (r->n_published < r->count && r->n_published - done < r->window)
         publish_one(c, r);
 }
 
@@ -246,10 +245,10 @@ static void move_messages(const struct crowd *c, struct run *r)
     }
 }
 
-static void measure(const struct crowd *c, size_t n_busy, size_t count)
+static void measure(const struct crowd *c, size_t n_busy, size_t count, size_t window)
 {
-    MUST(n_busy > 0 && n_busy <= c->n_queues && count > 0);
-    struct run r = {.n_busy = n_busy, .count = count, .seen = calloc(count, sizeof(bool))};
+    MUST(n_busy > 0 && n_busy <= c->n_queues && count > 0 && window > 0);
+    struct run r = {.n_busy = n_busy, .count = count, .window = window, .seen = calloc(count, sizeof(bool))};
     MUST(r.seen != NULL);
     for (struct client *p = c->clients; p < c->clients + c->n_vhosts; p++) {
         p->first_tag = p->oldest_tag = p->next_tag;
@@ -284,7 +283,8 @@ int main(int argc, char **argv)
     printf("{\"seconds\": %.4f}\n", seconds_of(CLOCK_MONOTONIC) - started);
     for (char line[NAME_BYTES], *rest; fgets(line, sizeof line, stdin) != NULL;) {
         size_t n_busy = strtoul(line, &rest, 10);
-        measure(&c, n_busy, strtoul(rest, NULL, 10));
+        size_t count = strtoul(rest, &rest, 10);
+        measure(&c, n_busy, count, strtoul(rest, NULL, 10));
     }
     in_threads(&c, close_clients);
     free(c.clients);
