@@ -82,6 +82,10 @@ struct hb_producer;
 HB_API struct hb_producer *hb_producer_new(const struct hb_client_options *o);
 HB_API void hb_producer_free(struct hb_producer *p);
 
+/* Chooses one of the daemon's queues instead of its first. Call it before the first submission. `vhost` may be NULL
+ * if the name is unique. Both texts are borrowed. */
+HB_API void hb_producer_select_queue(struct hb_producer *p, const char *vhost, const char *queue);
+
 /* Registers with the first call. Writes the message's id (may be NULL). Not repeated by itself. */
 HB_API int hb_producer_submit(struct hb_producer *p, const struct hb_outgoing *m,
                               char id[HB_RPC_ID_MAX], struct hb_rpc_error *error);
@@ -143,6 +147,9 @@ struct hb_consumer;
 /* NULL when memory or descriptors are short. Does not connect yet. */
 HB_API struct hb_consumer *hb_consumer_new(const struct hb_consumer_options *o);
 HB_API void hb_consumer_free(struct hb_consumer *c);
+
+/* As hb_producer_select_queue. Call it before hb_consumer_run. */
+HB_API void hb_consumer_select_queue(struct hb_consumer *c, const char *vhost, const char *queue);
 
 /*
  * Pulls, handles and settles until hb_consumer_stop, then HB_RPC_OK; or until an error that will

@@ -112,11 +112,30 @@ static ssize_t read_body(nghttp2_session *s, int32_t stream_id, uint8_t *out, si
     return (ssize_t)n;
 }
 
+/* An AMQP name has at most 255 bytes. One more is kept, so that a longer name cannot pass for another. */
+enum { NAME_BYTES = 3 * 256 + 1 };
+
+/* Metadata may only hold printable ASCII, without blanks at its ends. */
+static const char *encode_name(const char *name, char out[NAME_BYTES])
+{
+    size_t n = 0;
+    for (; *name != '\0' && n + 3 < NAME_BYTES; name++) {
+        unsigned char byte = (unsigned char)*name;
+        if (byte > ' ' && byte < 0x7f && byte != '%')
+            out[n++] = *name;
+        else
+            n += (size_t)snprintf(out + n, 4, "%%%02X", byte);
+    }
+    out[n] = '\0';
+    return out;
+}
+
 static int submit_stream(struct call *c, mono_t until, const char *bearer)
 {
     struct peer *p = c->peer;
     char path[128], timeout[12];
     /* A Unix socket's path is no authority. */
+    char queue[NAME_BYTES], vhost[NAME_BYTES];
     const char *authority =
         connect_unix_path(p->options.address) != NULL ? "localhost" : p->options.address;
     put_path(path, sizeof path, c->method);
@@ -137,9 +156,9 @@ static int submit_stream(struct call *c, mono_t until, const char *bearer)
     if (bearer[0] != '\0')
         fields[n++] = field("authorization", bearer);
     if (p->queue != NULL)
-        fields[n++] = field("harbinger-queue", p->queue);
+        fields[n++] = field("harbinger-queue", encode_name(p->queue, queue));
     if (p->vhost != NULL)
-        fields[n++] = field("harbinger-vhost", p->vhost);
+        fields[n++] = field("harbinger-vhost", encode_name(p->vhost, vhost));
     nghttp2_data_provider body = {.source.ptr = c, .read_callback = read_body};
     int32_t id = nghttp2_submit_request(p->session, NULL, fields, n, &body, c);
     /* A connection has numbers for 2^30 streams: at 1,000 jobs a second, for a week. */

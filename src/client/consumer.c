@@ -35,6 +35,11 @@ struct hb_consumer *hb_consumer_new(const struct hb_consumer_options *o)
     return NULL;
 }
 
+void hb_consumer_select_queue(struct hb_consumer *c, const char *vhost, const char *queue)
+{
+    peer_set_queue(c->peer, vhost, queue);
+}
+
 void hb_consumer_free(struct hb_consumer *c)
 {
     if (c == NULL)

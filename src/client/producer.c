@@ -44,6 +44,11 @@ struct hb_producer *hb_producer_new(const struct hb_client_options *o)
     return NULL;
 }
 
+void hb_producer_select_queue(struct hb_producer *p, const char *vhost, const char *queue)
+{
+    peer_set_queue(p->peer, vhost, queue);
+}
+
 void hb_producer_free(struct hb_producer *p)
 {
     if (p == NULL)

@@ -5,7 +5,7 @@
  *   consume  credit= pull_ms= timeout_ms= handle_ms= fail=N (the first N) stop_after=N extend=1
  *   submit   count= bytes= ttl_ms= timeout_ms= stream=1 window= pause_ms= (between two)
  *            again=1 (one more over a second stream, when the first has broken)
- *   all      ca= name= token= streams=N (a connection has numbers for so many)
+ *   all      ca= name= token= queue= streams=N (a connection has numbers for so many)
  *            slow=N (between two attempts it waits N times as long)
  *
  * With -1, handle_ms and pause_ms last until standard input ends.
@@ -149,6 +149,7 @@ static int consume(const char *address, struct keys k)
     consumer = hb_consumer_new(&o);
     if (consumer == NULL)
         errx(1, "out of memory");
+    hb_consumer_select_queue(consumer, NULL, word(k, "queue"));
     signal(SIGTERM, on_term);
     int status = hb_consumer_run(consumer, &e);
     hb_consumer_stats(consumer, &s);
@@ -192,6 +193,7 @@ static int submit(const char *address, struct keys k)
     struct hb_rpc_error e;
     if (payload == NULL || p == NULL)
         errx(1, "out of memory");
+    hb_producer_select_queue(p, NULL, word(k, "queue"));
     memset(payload, 'x', bytes);
     struct hb_outgoing m = {payload, bytes, headers, 2, number(k, "ttl_ms", HB_RPC_NO_TTL)};
     int status = stream ? hb_producer_stream(p, &results, &e) : HB_RPC_OK;

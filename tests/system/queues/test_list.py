@@ -142,6 +142,18 @@ def grpc_calls_choose_a_queue():
             equal(rpc.refused(client.register)[0], "NOT_FOUND")
 
 
+def the_c_client_selects_a_queue():
+    odd = " 50% ä"
+    with Site() as site:
+        for name in "first", odd:
+            site.home.declare(name)
+        site.start(_names("first", odd), {"rpc.listen": "127.0.0.1:0"})
+        for verb, amount in ("submit", "count=2"), ("consume", "stop_after=2"):
+            subprocess.run([harness.BUILD / "tests/lib/rpc_client", verb, f"127.0.0.1:{site.port('rpc')}", f"queue={odd}", amount],
+                           capture_output=True, timeout=60, check=True)
+        equal([site.status(name)["broker"]["acked"] for name in ("first", odd)], [0, 2])
+
+
 def each_queue_of_the_rabbitmq_backend_has_its_own_work_queue_and_reports():
     with Site() as site:
         for name in "orders", "media":
