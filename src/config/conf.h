@@ -28,7 +28,7 @@
     10 /* RabbitMQ pays for each priority: docs/amqp.md, "What RabbitMQ does", 3 */
 #define CONF_MAX_SOURCES 8
 #define CONF_MAX_OPTIONS 160
-#define CONF_MAX_QUEUES 2000
+#define CONF_MAX_QUEUES  2000
 #define CONF_MAX_LABELS  10000
 #define CONF_MAX_WINDOW  200000u /* messages held on all channels of the intake */
 #define CONF_MAX_BYTES   (1u << 20)
@@ -116,7 +116,8 @@ struct conf_place {
 struct conf_entry {
     char *name;  /* NULL if the entry has `match` */
     char *match; /* a glob, or NULL */
-    char *vhost; /* with `name`, that of amqp.uri by default; with `match`, a glob that is "*" by default */
+    char *
+        vhost; /* with `name`, that of amqp.uri by default; with `match`, a glob that is "*" by default */
 };
 
 struct conf_entries {
@@ -225,6 +226,7 @@ struct conf {
         char *queue;
         mono_t max_duration;
         uint64_t remembered_ids;
+        bool share;
     } reports;
 
     struct {
@@ -291,6 +293,7 @@ struct conf {
 
     struct {
         mono_t timeout;
+        char *takeover_socket; /* "" = only SIGUSR2 starts a takeover */
     } shutdown;
 
     struct conf_entries queues;

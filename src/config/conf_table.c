@@ -246,6 +246,9 @@ static const struct conf_option rows[] = {
      HELP("Longer reported durations are refused.")},
     {ROW("reports.remembered_ids", U64, reports.remembered_ids, "1000000"), RANGE("0", "100000000"),
      HELP("Ids remembered so that a job is learned once.")},
+    {ROW("reports.share", BOOL, reports.share, "true"),
+     HELP("Replicas exchange what they learn and divide the backlog, through an exchange with the name of "
+          "reports.exchange followed by .replicas. This needs amqp.topology: declare.")},
 
     {ROW("celery.event_exchange", TEXT, celery.event_exchange, "celeryev"), .syntax = CONF_S_NAME_OR_EMPTY,
      HELP("Celery's setting event_exchange. With the rabbitmq backend and amqp.topology: declare, Harbinger learns "
@@ -335,6 +338,9 @@ static const struct conf_option rows[] = {
 
     {ROW("shutdown.timeout", DURATION, shutdown.timeout, "30s"), RANGE("0", "1h"),
      HELP("After SIGTERM, everything that is left to do gets this long together: confirms, acks, closing.")},
+    {ROW("shutdown.takeover_socket", TEXT, shutdown.takeover_socket, ""), .example = "/run/harbinger/takeover.sock",
+     HELP("Unix socket through which a process that is started with --takeover gets this daemon's ports; \"\" = none. "
+          "SIGUSR2 needs no socket.")},
 };
 
 static const struct {

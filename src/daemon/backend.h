@@ -30,6 +30,7 @@ struct log_sink;
 struct message;
 struct pipeline;
 struct queue_facts;
+struct replica_load;
 struct topology_report;
 
 /* Who serves the queue's workers now (standing.h). */
@@ -94,6 +95,12 @@ struct backend_ops {
     void (*topology_checked)(struct backend *b, const struct topology_report *report);
     /* The intake queue is gone, and its jobs with it. */
     void (*queue_gone)(struct backend *b);
+    /* Divides the backlog with the other replicas of the queue, and describes this one in `own`, which is
+     * zeroed. It is called a few times per second, and once a second if there are none. */
+    void (*share)(struct backend *b, const struct replica_load *others, size_t n_others, mono_t now,
+                  struct replica_load *own);
+    /* The predictor has learned from another replica, so waiting jobs may need another order. */
+    void (*estimates_changed)(struct backend *b);
 
     /* ---- when an intake loses a channel ----
      *

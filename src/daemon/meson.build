@@ -1,4 +1,4 @@
-daemon_uses = [config_dep, http_dep, proxy_dep, rpc_dep]
+daemon_uses = [config_dep, http_dep, proxy_dep, replica_dep, rpc_dep]
 daemon_lib = static_library('daemon',
   'advice.c', 'daemon.c', 'logfile.c', 'queue.c', 'reload.c', 'standing.c', 'survey.c', 'vhost.c',
   'admin/keys.c', 'admin/routes.c', 'admin/stats_collect.c', 'admin/stats_parts.c', 'admin/stats_table.c',
@@ -12,6 +12,7 @@ daemon_lib = static_library('daemon',
   'intake/copier.c', 'intake/copy.c', 'intake/delivery.c', 'intake/delivery_count.c', 'intake/flow_control.c',
   'intake/intake.c', 'intake/prefetch.c', 'intake/redelivery.c', 'intake/redelivery_index.c',
   'learn/celery_control.c', 'learn/celery_events.c', 'learn/journal.c', 'learn/reports.c', 'learn/snapshots.c',
+  'replicas/mailbox.c', 'replicas/replica_queue.c', 'replicas/replicas.c',
   'serve/amqp.c', 'serve/grpc.c', 'serve/listeners.c', 'serve/sample.c',
   dependencies: daemon_uses)
 daemon_dep = declare_dependency(link_with: daemon_lib, dependencies: daemon_uses)

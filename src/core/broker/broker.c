@@ -204,6 +204,11 @@ static bool make_ranks(struct hb_broker *b)
     return b->has_ranks;
 }
 
+void broker_estimate_anew(struct hb_broker *b)
+{
+    policy_estimate_anew(b->policy);
+}
+
 void broker_limit_rank_runs(struct hb_broker *b, unsigned longest_run)
 {
     b->longest_run = longest_run;

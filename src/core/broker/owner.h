@@ -11,6 +11,9 @@ int broker_submit_ranked(struct hb_broker *b, const struct hb_submission *s, uin
 /* See policy_ranks_options.longest_run. Call it before the first rank above 0 is submitted. */
 void broker_limit_rank_runs(struct hb_broker *b, unsigned longest_run);
 
+/* Reorders the waiting messages after the predictor has learned from jobs that ran elsewhere. */
+void broker_estimate_anew(struct hb_broker *b);
+
 /* The owner of a delivery that is in flight, or NULL. */
 void *broker_owner_of(struct hb_broker *b, const struct hb_settlement *s);
 

@@ -27,6 +27,8 @@ struct pipeline {
     struct census *census; /* may be NULL */
     struct pipeline_stats stats;
     struct pipeline_observer observer;
+    void (*share)(void *ctx, const struct shared_sample *s); /* may be NULL */
+    void *share_ctx;
 
     /* The period that pipeline_advise is observing. */
     struct {
@@ -262,20 +264,53 @@ static bool observe(struct pipeline *pl, const struct hb_lesson *l, mono_t now)
         hb_predictor_score(pl->predictor, l->level, l->estimate_ms, l->duration_ms);
     bool learned = hb_predictor_observe(pl->predictor, l->key, l->parent, l->duration_ms, now);
     pl->n_learned += learned;
-    if (learned)
-        count_duration(&pl->stats, l->duration_ms);
     if (learned && pl->observer.learned != NULL)
         pl->observer.learned(pl->observer.ctx, l, now);
     return learned;
 }
 
-static bool censor(struct pipeline *pl, struct hb_key key, struct hb_key parent, double at_least_ms,
-                   mono_t now)
+static bool censor(struct pipeline *pl, const struct hb_lesson *l, mono_t now)
 {
-    bool marked = hb_predictor_censor(pl->predictor, key, parent, at_least_ms, now);
+    bool marked = hb_predictor_censor(pl->predictor, l->key, l->parent, l->duration_ms, now);
     if (marked && pl->observer.timed_out != NULL)
-        pl->observer.timed_out(pl->observer.ctx, key, parent, at_least_ms, now);
+        pl->observer.timed_out(pl->observer.ctx, l->key, l->parent, l->duration_ms, now);
     return marked;
+}
+
+static bool take_sample(struct pipeline *pl, const struct shared_sample *s, mono_t now)
+{
+    return s->timed_out ? censor(pl, &s->lesson, now) : observe(pl, &s->lesson, now);
+}
+
+static bool take_own_sample(struct pipeline *pl, const struct shared_sample *s, mono_t now)
+{
+    if (!take_sample(pl, s, now))
+        return false;
+    if (!s->timed_out)
+        count_duration(&pl->stats, s->lesson.duration_ms);
+    if (pl->share != NULL)
+        pl->share(pl->share_ctx, s);
+    return true;
+}
+
+/* Remembers the id. Returns true if it was known already. */
+static bool is_duplicate(struct pipeline *pl, struct text id)
+{
+    return id.n > 0 && seen_add(pl->seen, hash_bytes(&pl->seed, id.p, id.n));
+}
+
+void pipeline_share_with(struct pipeline *pl,
+                         void (*share)(void *ctx, const struct shared_sample *s), void *ctx)
+{
+    pl->share = share;
+    pl->share_ctx = ctx;
+}
+
+bool pipeline_learn_shared(struct pipeline *pl, const struct shared_sample *s, mono_t now)
+{
+    pl->period.reports++;
+    return s->lesson.duration_ms <= pl->rules.max_duration_ms && !is_duplicate(pl, s->id) &&
+           take_sample(pl, s, now);
 }
 
 /* A report need not have an id, but an id that is present must be in Harbinger's format. The id
@@ -288,10 +323,10 @@ static enum pipeline_report_result learn(struct pipeline *pl, const struct repor
         return PIPELINE_MALFORMED;
     if (r->id.n == 0)
         pl->stats.no_id++;
-    else if (seen_add(pl->seen, hash_bytes(&pl->seed, r->id.p, r->id.n)))
+    if (is_duplicate(pl, r->id))
         return PIPELINE_DUPLICATE;
 
-    struct hb_lesson sample = {
+    struct hb_lesson lesson = {
         .key = whole(key),
         .parent = parent(key),
         .predicted = id.estimate_us != ID_NO_ESTIMATE,
@@ -299,17 +334,25 @@ static enum pipeline_report_result learn(struct pipeline *pl, const struct repor
         .estimate_ms = (double)id.estimate_us / 1000,
         .duration_ms = r->duration_ms,
     };
-    return observe(pl, &sample, now) ? PIPELINE_LEARNED : PIPELINE_MALFORMED;
+    struct shared_sample sample = {.lesson = lesson, .reported = !r->is_local, .id = r->id};
+    return take_own_sample(pl, &sample, now) ? PIPELINE_LEARNED : PIPELINE_MALFORMED;
 }
 
 /* The prediction was for the whole job, not for this attempt, so it is scored only when the job
  * succeeds. */
-void pipeline_learn_failure(struct pipeline *pl, const struct hb_lesson *l, mono_t now)
+static void learn_failure(struct pipeline *pl, const struct hb_lesson *l, bool reported, mono_t now)
 {
-    struct hb_lesson sample = {.key = l->key, .parent = l->parent, .duration_ms = l->duration_ms};
+    struct shared_sample sample = {
+        .lesson = {.key = l->key, .parent = l->parent, .duration_ms = l->duration_ms},
+        .reported = reported};
     if (pl->is_sept && l->duration_ms <= pl->rules.max_duration_ms &&
         l->duration_ms > hb_predictor_estimate(pl->predictor, l->key, l->parent))
-        (void)observe(pl, &sample, now);
+        (void)take_own_sample(pl, &sample, now);
+}
+
+void pipeline_learn_failure(struct pipeline *pl, const struct hb_lesson *l, mono_t now)
+{
+    learn_failure(pl, l, false, now);
 }
 
 /* Handles the report of a failed attempt. Its id is not remembered, so that the report of a later,
@@ -321,7 +364,7 @@ static enum pipeline_report_result take_error(struct pipeline *pl, const struct 
     if (r->has_duration && key_parse(r->key, pl->rules.key.families, &key) == 0) {
         struct hb_lesson sample = {
             .key = whole(&key), .parent = parent(&key), .duration_ms = r->duration_ms};
-        pipeline_learn_failure(pl, &sample, now);
+        learn_failure(pl, &sample, !r->is_local, now);
     }
     return PIPELINE_ERROR;
 }
@@ -346,8 +389,12 @@ static enum pipeline_report_result take_report(struct pipeline *pl, const struct
     if (key_parse(r->key, pl->rules.key.families, &key) < 0)
         return PIPELINE_NO_KEY;
     if (r->outcome == REPORT_TIMEOUT) {
-        bool marked = censor(pl, whole(&key), parent(&key), given_up_after_ms(pl, r), now);
-        return marked ? PIPELINE_TIMEOUT : PIPELINE_NO_KEY;
+        struct shared_sample sample = {.lesson = {.key = whole(&key),
+                                                  .parent = parent(&key),
+                                                  .duration_ms = given_up_after_ms(pl, r)},
+                                       .timed_out = true,
+                                       .reported = !r->is_local};
+        return take_own_sample(pl, &sample, now) ? PIPELINE_TIMEOUT : PIPELINE_NO_KEY;
     }
     if (!r->has_duration)
         return PIPELINE_MALFORMED;
@@ -371,7 +418,7 @@ void pipeline_learn(struct pipeline *pl, const struct hb_lesson *l, mono_t now)
         pl->stats.reports[PIPELINE_TOO_LONG]++;
         return;
     }
-    if (observe(pl, l, now))
+    if (take_own_sample(pl, &(struct shared_sample){.lesson = *l}, now))
         pl->stats.settled++;
 }
 
@@ -403,7 +450,9 @@ void pipeline_learn_history(struct pipeline *pl, const struct job *job, double d
 void pipeline_censor(struct pipeline *pl, struct hb_key key, struct hb_key parent, double lease_ms,
                      mono_t now)
 {
-    if (censor(pl, key, parent, lease_ms, now))
+    struct shared_sample sample = {
+        .lesson = {.key = key, .parent = parent, .duration_ms = lease_ms}, .timed_out = true};
+    if (take_own_sample(pl, &sample, now))
         pl->stats.overrun++;
 }
 

@@ -75,6 +75,14 @@ struct pipeline_observer {
     void *ctx;
 };
 
+/* A duration or a timeout, in the form in which replicas exchange it. */
+struct shared_sample {
+    struct hb_lesson lesson; /* the parent is a prefix of the key */
+    bool timed_out;          /* lesson.duration_ms is a lower bound, or 0 if none is known */
+    bool reported;           /* it came through the reports queue */
+    struct text id;          /* the job's id, if the sample must not be learned again under it */
+};
+
 struct pipeline_options {
     struct pipeline_rules rules;
     struct hb_predictor_options predictor; /* the pipeline also uses its levels and default_level */
@@ -198,6 +206,15 @@ void pipeline_learn_history(struct pipeline *pl, const struct job *job, double d
  * least `lease_ms`. */
 void pipeline_censor(struct pipeline *pl, struct hb_key key, struct hb_key parent, double lease_ms,
                      mono_t now);
+
+/* From now on `share` is called with each sample that the pipeline learns first hand. NULL ends that. */
+void pipeline_share_with(struct pipeline *pl,
+                         void (*share)(void *ctx, const struct shared_sample *s), void *ctx);
+
+/* Learns a sample from another replica, and does not share it again. The observer is told, but the
+ * histogram of durations is not, so that its sum over the replicas counts each job once. Returns false
+ * if the sample is refused or its id is already known. */
+bool pipeline_learn_shared(struct pipeline *pl, const struct shared_sample *s, mono_t now);
 
 /* Signs that Harbinger cannot help as it is set up. They describe the latest complete period of 60
  * s. */

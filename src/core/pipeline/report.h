@@ -27,6 +27,7 @@ struct report {
     double duration_ms;  /* finite when has_duration; may be negative */
     bool has_duration;
     enum report_outcome outcome;
+    bool is_local; /* the daemon has made it itself; it did not come through the reports queue */
 };
 
 /* `r` is NULL for an element that is no report: not an object, a member of the wrong type, an

@@ -97,6 +97,9 @@ void policy_put_back(struct policy *p, struct policy_msg *m);
  * meanwhile: it tells nothing of how many work, and how long. */
 void policy_keep(struct policy *p, struct policy_msg *m);
 
+/* Asks for the estimates of all keys that are here again. Only the order by keys does anything. */
+void policy_estimate_anew(struct policy *p);
+
 /* A failed attempt comes back. Where it goes is the policy's rule: the tail of its original level, or
  * where its arrival puts it. */
 void policy_requeue(struct policy *p, struct policy_msg *m, mono_t now);

@@ -154,6 +154,14 @@ static void ranks_level_stats(const struct policy *p, unsigned level,
     }
 }
 
+static void ranks_estimate_anew(struct policy *p)
+{
+    const struct ranks *r = ranks_of(p);
+    for (unsigned rank = 0; rank < r->n_ranks; rank++)
+        if (r->of[rank] != NULL)
+            policy_estimate_anew(r->of[rank]);
+}
+
 static bool ranks_budget(const struct policy *p, mono_t now, struct policy_budget *out)
 {
     return policy_budget(highest_to_serve(const_ranks_of(p)), now, out);
@@ -191,6 +199,7 @@ static const struct policy_ops ranks_ops = {
     .done = ranks_done,
     .drop = ranks_drop,
     .tick = ranks_tick,
+    .estimate_anew = ranks_estimate_anew,
     .level_stats = ranks_level_stats,
     .budget = ranks_budget,
     .check = ranks_check,

@@ -251,6 +251,17 @@ static void by_keys_drop(struct policy *p, struct policy_msg *m, mono_t now)
     leave(s, m, -1);
 }
 
+static void by_keys_estimate_anew(struct policy *p)
+{
+    struct by_keys *s = by_keys_of(p);
+    for (size_t i = 0; s->groups.n > 0 && i < (size_t)1 << s->groups.bits; i++) {
+        for (struct group *g = s->groups.buckets[i]; g != NULL; g = g->next) {
+            estimate_anew(s, g);
+            reconsider(s, g, s->sept.now);
+        }
+    }
+}
+
 static bool by_keys_budget(const struct policy *p, mono_t now, struct policy_budget *out)
 {
     const struct sept *s = &((const struct by_keys *)p)->sept;
@@ -328,6 +339,7 @@ static const struct policy_ops by_keys_ops = {
     .any = sept_any,
     .done = by_keys_done,
     .drop = by_keys_drop,
+    .estimate_anew = by_keys_estimate_anew,
     .level_stats = sept_level_stats,
     .budget = by_keys_budget,
     .check = by_keys_check,

@@ -49,7 +49,7 @@ static void put_key(struct writer *w, const struct hb_predictor *p, uint32_t slo
 }
 
 static void put_body(struct writer *w, const struct hb_predictor *p, const char *context,
-                     mono_t now)
+                     uint32_t n_keys, mono_t now)
 {
     size_t n_context = strlen(context);
     put_uint(w, n_context, 4);
@@ -63,21 +63,22 @@ static void put_body(struct writer *w, const struct hb_predictor *p, const char 
     for (unsigned i = 0; i < p->boundaries.n; i++)
         put_double(w, p->boundaries.at[i]);
     put_histogram(w, p->layout, p->pooled);
-    put_uint(w, keytable_count(p->table), 4);
+    put_uint(w, n_keys, 4);
     uint32_t s = keytable_newest(p->table);
-    for (; s != KEYTABLE_NONE; s = keytable_next_older(p->table, s))
+    for (uint32_t i = 0; i < n_keys; i++, s = keytable_next_older(p->table, s))
         put_key(w, p, s, now);
-    snapshot_put_sept(w, p);
+    snapshot_put_sept(w, p, n_keys);
 }
 
-int snapshot_encode(const struct hb_predictor *p, const char *context, mono_t now, struct buf *out)
+static int encode(const struct hb_predictor *p, const char *context, uint32_t n_keys, mono_t now,
+                  struct buf *out)
 {
     size_t start = out->n;
     struct writer w = {.out = out};
     put_bytes(&w, MAGIC, sizeof MAGIC);
     put_uint(&w, SNAPSHOT_VERSION, 4);
     put_uint(&w, 0, 4);
-    put_body(&w, p, context, predictor_time(p, now));
+    put_body(&w, p, context, n_keys, predictor_time(p, now));
     if (w.failed < 0) {
         out->n = start;
         return w.failed;
@@ -86,6 +87,29 @@ int snapshot_encode(const struct hb_predictor *p, const char *context, mono_t no
     for (int i = 0; i < 4; i++)
         out->p[start + CRC_AT + i] = (char)(crc >> (8 * i));
     return 0;
+}
+
+int snapshot_encode(const struct hb_predictor *p, const char *context, mono_t now, struct buf *out)
+{
+    return encode(p, context, keytable_count(p->table), now, out);
+}
+
+int snapshot_encode_within(const struct hb_predictor *p, const char *context, size_t max_bytes,
+                           mono_t now, struct buf *out)
+{
+    enum { LEAST_KEY_BYTES = 64 };
+    size_t start = out->n;
+    uint32_t n_keys = keytable_count(p->table);
+    if (n_keys > max_bytes / LEAST_KEY_BYTES)
+        n_keys = (uint32_t)(max_bytes / LEAST_KEY_BYTES);
+    for (;; n_keys /= 2) {
+        int r = encode(p, context, n_keys, now, out);
+        if (r < 0 || out->n - start <= max_bytes)
+            return r;
+        out->n = start;
+        if (n_keys == 0)
+            return ERR_INVALID;
+    }
 }
 
 /* NULL, or what is wrong with it. */

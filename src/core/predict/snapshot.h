@@ -40,6 +40,11 @@
 int snapshot_encode(const struct hb_predictor *p, const char *context, mono_t now,
                     struct buf *out) MUST_CHECK;
 
+/* Like snapshot_encode, but leaves out the least recently active keys until the snapshot fits into
+ * max_bytes. Returns ERR_INVALID if it does not fit even without keys. */
+int snapshot_encode_within(const struct hb_predictor *p, const char *context, size_t max_bytes,
+                           mono_t now, struct buf *out) MUST_CHECK;
+
 struct snapshot_loaded {
     uint32_t keys;    /* restored */
     uint32_t dropped; /* least recently active ones that max_keys left no room for */

@@ -40,7 +40,7 @@ static void put_dial(struct writer *w, const struct dial *d)
     }
 }
 
-void snapshot_put_sept(struct writer *w, const struct hb_predictor *p)
+void snapshot_put_sept(struct writer *w, const struct hb_predictor *p, uint32_t n_keys)
 {
     if (p->options.rule != HB_RULE_SEPT)
         return;
@@ -48,7 +48,7 @@ void snapshot_put_sept(struct writer *w, const struct hb_predictor *p)
     put_double(w, p->typical.log2_ms);
     put_uint(w, p->typical.n, 8);
     uint32_t s = keytable_newest(p->table);
-    for (; s != KEYTABLE_NONE; s = keytable_next_older(p->table, s))
+    for (uint32_t i = 0; i < n_keys; i++, s = keytable_next_older(p->table, s))
         put_recent(w, keytable_history(p->table, s));
     put_accounting(w, &p->workload.accounting);
     put_dial(w, &p->workload.ingress);

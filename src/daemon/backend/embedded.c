@@ -183,6 +183,41 @@ void embedded_requeue_waiting(struct embedded *b, bool even_failed)
     embedded_end_waiting(b, even_failed, requeue);
 }
 
+/* A job that has failed here stays, or its attempts would be forgotten. */
+static bool can_move(struct embedded *b, const struct delivery *d)
+{
+    return is_waiting(&b->backend, d) && !d->awaits_redelivery && !d->deferred &&
+           !has_failed_here(d);
+}
+
+/* An even spread leaves both replicas the same mix of kinds and ages, so both order as one daemon would. */
+size_t embedded_requeue_some(struct embedded *b, size_t n)
+{
+    size_t n_movable = 0, n_requeued = 0, credit = 0;
+    for (struct list *node = b->all.next; node != &b->all; node = node->next)
+        n_movable += can_move(b, LIST_ENTRY(node, struct delivery, link));
+    for (struct list *node = b->all.next, *next; node != &b->all && n_requeued < n; node = next) {
+        struct delivery *d = LIST_ENTRY(node, struct delivery, link);
+        next = node->next;
+        if (!can_move(b, d))
+            continue;
+        credit += n;
+        if (credit < n_movable || !embedded_withdraw(&b->backend, d))
+            continue;
+        credit -= n_movable;
+        requeue(d);
+        n_requeued++;
+    }
+    if (n_requeued > 0 && b->refused)
+        event_active(b->room, EV_TIMEOUT, 0);
+    return n_requeued;
+}
+
+static void estimates_changed(struct backend *backend)
+{
+    broker_estimate_anew(broker_of(embedded_of(backend)));
+}
+
 /* If the queue is only out of reach, RabbitMQ still has the jobs and delivers them again. */
 static void queue_gone(struct backend *backend)
 {
@@ -220,6 +255,8 @@ static void stats(const struct backend *backend, struct backend_stats *out)
     parking_stats(b->parking, &out->parking);
     out->broker.present = true;
     out->broker.expired = b->n_expired;
+    out->broker.share = b->share.cap;
+    out->broker.given_back = b->n_given_back;
     out->broker.has_budget = hb_broker_budget(broker, now, &out->broker.budget);
     hb_broker_stats(broker, &out->broker.totals);
     for (unsigned i = 0; i < b->context.conf->levels; i++)
@@ -274,6 +311,8 @@ static const struct backend_ops ops = {
     .stats = stats,
     .free = embedded_free,
     .queue_gone = queue_gone,
+    .share = embedded_share,
+    .estimates_changed = estimates_changed,
     .is_waiting = is_waiting,
     .withdraw = embedded_withdraw,
     .suspend = suspend,

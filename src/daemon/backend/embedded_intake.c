@@ -18,18 +18,28 @@ static uint64_t worker_slots(const struct embedded *b)
     return slots > 0 ? slots : asked;
 }
 
+static void limit_to_share(struct embedded *b)
+{
+    if (b->share.cap > 0 && b->share.cap < b->own_limit)
+        intake_limit_unrounded(b->intake, b->share.cap);
+    else
+        intake_limit(b->intake, b->own_limit);
+}
+
 /* If delivery counts cannot be reset, RabbitMQ could drop the jobs of a backlog that is kept here,
  * so the intake takes only what workers can start at once. Workers are still served, because only
  * their acks empty a full queue or end an alarm. Jobs that can neither run nor be requeued get
  * extra slots, so that they do not keep other jobs out. */
 static void limit_to_workers(struct embedded *b, struct prefetch_sizing *sizing)
 {
+    b->own_limit = 0;
     if (b->context.facts->single_active) { /* one job at a time, in order */
         intake_limit_exactly(b->intake, prefetch_sizing_lean_limit(sizing, clock_now()) > 0);
         return;
     }
     if (intake_obstacle(b->intake)[0] == '\0' && !intake_has_small_limit(b->intake)) {
-        intake_limit(b->intake, prefetch_sizing_limit(sizing, clock_now()));
+        b->own_limit = prefetch_sizing_limit(sizing, clock_now());
+        limit_to_share(b);
         return;
     }
     uint32_t lean = prefetch_sizing_lean_limit(sizing, clock_now());
@@ -57,8 +67,8 @@ void embedded_size_intake(struct backend *backend, struct intake *intake)
     if (b->context.standing->passes && sizing.idle_after == 0)
         sizing.idle_after = IDLE_WHILE_ASIDE;
     b->intake = intake;
-    intake_set_worker_slots(intake,
-                            sizing.slots < UINT32_MAX ? (uint32_t)sizing.slots : UINT32_MAX);
+    b->slots = sizing.slots < UINT32_MAX ? (uint32_t)sizing.slots : UINT32_MAX;
+    intake_set_worker_slots(intake, b->slots);
     limit_to_workers(b, &sizing);
     b->get_was_empty = false;
     b->worked_at = sizing.worked_at;
@@ -74,4 +84,58 @@ void embedded_size_intake(struct backend *backend, struct intake *intake)
         if (b->context.on_wake != NULL)
             b->context.on_wake(b->context.ctx);
     }
+}
+
+/* ---- other replicas ---- */
+
+static bool takes_part(const struct embedded *b)
+{
+    return b->own_limit > 0 && !b->draining && !b->context.standing->passes &&
+           intake_is_up(b->intake) && !intake_is_draining(b->intake);
+}
+
+/* The slots are counted once a second, but workers that have come since then show as jobs in flight. */
+static struct replica_load load_of(const struct embedded *b, const struct hb_broker_stats *jobs)
+{
+    uint32_t held = (uint32_t)intake_stats(b->intake)->unacked, limit = intake_limit_now(b->intake);
+    uint32_t in_flight = jobs->in_flight < held ? (uint32_t)jobs->in_flight : held;
+    uint32_t slots = b->slots > in_flight ? b->slots : in_flight;
+    return (struct replica_load){
+        .slots = slots < b->own_limit ? slots : b->own_limit,
+        .held = held,
+        .waiting = held - in_flight,
+        .room = held < limit && !intake_is_full(b->intake) ? limit - held : 0,
+        .capped = b->share.cap > 0,
+        .done = b->share.done,
+        .busy_s = b->share.busy_s,
+    };
+}
+
+void embedded_share(struct backend *backend, const struct replica_load *others, size_t n_others,
+                    mono_t now, struct replica_load *own)
+{
+    struct embedded *b = embedded_of(backend);
+    struct hb_broker_stats jobs;
+    hb_broker_stats(broker_of(b), &jobs);
+    share_measure(&b->share, jobs.acked + jobs.rejected, jobs.in_flight, now);
+    if (!takes_part(b)) {
+        b->share.cap = 0;
+        return;
+    }
+    /* With intake.idle_after 0, the operator wants the whole window whatever the workers do. */
+    struct share_view view = {
+        .own = load_of(b, &jobs),
+        .limit = b->own_limit,
+        .others = others,
+        .n_others = b->context.conf->intake.idle_after > 0 ? n_others : 0,
+    };
+    uint32_t cap = b->share.cap, excess = share_decide(&b->share, &view, now);
+    if (b->share.cap != cap)
+        limit_to_share(b);
+    size_t n = excess > 0 ? embedded_requeue_some(b, excess) : 0;
+    if (n > 0)
+        log_event(b->context.log, LOG_INFO, "intake.gave_back", "queue=" LOG_Q " jobs=%zu share=%u",
+                  b->context.conf->intake.queue, n, b->share.cap);
+    b->n_given_back += n;
+    *own = load_of(b, &jobs);
 }

@@ -3,12 +3,13 @@
  *
  *   embedded.c          takes deliveries into the scheduler, and has the life cycle
  *   embedded_end.c      retries, parks and settles jobs
- *   embedded_intake.c   decides how much the intake takes
+ *   embedded_intake.c   decides how much the intake takes, and what goes to other replicas
  *   embedded_source.c   answers the listeners
  */
 #ifndef HARBINGER_DAEMON_BACKEND_EMBEDDED_INTERNAL_H
 #define HARBINGER_DAEMON_BACKEND_EMBEDDED_INTERNAL_H
 
+#include "core/replica/share.h"
 #include "daemon/backend/embedded.h"
 #include "daemon/backend/parking.h"
 #include "daemon/backend/retries.h"
@@ -34,6 +35,12 @@ struct embedded {
     mono_t worked_at;       /* the latest time that workers had or wanted a job */
     bool get_was_empty;     /* a basic.get has found nothing since the intake was last sized */
     uint32_t own_consumers; /* the intake's subscriptions when their number was last known */
+
+    struct share share;
+    uint32_t slots; /* of the workers, when the intake was last sized */
+    uint32_t
+        own_limit; /* the intake's limit without the share's cap; 0 while it holds no backlog */
+    uint64_t n_given_back;
 };
 
 static inline struct embedded *embedded_of(struct backend *backend)
@@ -54,6 +61,8 @@ bool embedded_withdraw(struct backend *backend, struct delivery *d);
 /* Withdraws the waiting jobs and hands each to `end`. Returns their number. */
 size_t embedded_end_waiting(struct embedded *b, bool even_failed, void (*end)(struct delivery *d));
 void embedded_requeue_waiting(struct embedded *b, bool even_failed);
+/* Requeues at most n waiting jobs, evenly spread over the backlog. Returns their number. */
+size_t embedded_requeue_some(struct embedded *b, size_t n);
 
 /* embedded_end.c */
 
@@ -72,6 +81,8 @@ bool embedded_park(struct embedded *b, struct delivery *d, const char *why,
 /* embedded_intake.c */
 
 void embedded_size_intake(struct backend *backend, struct intake *intake);
+void embedded_share(struct backend *backend, const struct replica_load *others, size_t n_others,
+                    mono_t now, struct replica_load *own);
 
 /* embedded_source.c */
 

@@ -1,7 +1,7 @@
 /*
  * Computes how many messages the embedded backend takes from the intake queue: `per_worker`
  * messages for each job that its workers can have at a time, and none if it has no workers.
- * Replicas that share an intake queue thus split it in proportion to their workers. The module is
+ * Replicas that hear each other lower this limit to their share (core/replica/share.h). The module is
  * pure.
  */
 #ifndef HARBINGER_DAEMON_BACKEND_EMBEDDED_PREFETCH_H

@@ -39,6 +39,9 @@ struct broker_stats {
     bool has_budget;
     struct hb_budget budget;
     uint64_t expired; /* discarded because their own expiration passed */
+    uint32_t
+        share; /* the most that is held for the sake of other replicas; 0 if there is no such cap */
+    uint64_t given_back; /* waiting jobs that were requeued for other replicas */
 };
 
 struct backend_stats {

@@ -283,6 +283,12 @@ void intake_limit(struct intake *i, uint32_t messages)
     set_limit(i, messages >= whole ? whole : (messages + window - 1) / window * window, false);
 }
 
+void intake_limit_unrounded(struct intake *i, uint32_t messages)
+{
+    uint32_t whole = intake_whole_window(&i->options);
+    set_limit(i, messages < whole ? messages : whole, false);
+}
+
 void intake_limit_exactly(struct intake *i, uint32_t messages)
 {
     uint32_t whole = intake_whole_window(&i->options);

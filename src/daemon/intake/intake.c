@@ -402,6 +402,11 @@ void intake_drain(struct intake *i)
     intake_tell_if_idle(i);
 }
 
+bool intake_is_draining(const struct intake *i)
+{
+    return i->draining;
+}
+
 /* Returns the first consumer that should be consuming and is not, or NULL if there is none. */
 static const struct consumer *first_not_consuming(const struct intake *i, bool paused_is_fine)
 {

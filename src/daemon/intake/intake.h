@@ -116,6 +116,8 @@ void intake_look(struct intake *i);
  * The call is cheap if nothing changes. If a lost channel has raised the prefetch above the limit,
  * the call lowers it again once no delivery awaits redelivery. */
 void intake_limit(struct intake *i, uint32_t messages);
+/* Like intake_limit, but the limit is not rounded. */
+void intake_limit_unrounded(struct intake *i, uint32_t messages);
 /* Like intake_limit, but the limit is not rounded and a lost channel does not raise it. Use it to
  * take only the jobs that workers can start at once. */
 void intake_limit_exactly(struct intake *i, uint32_t messages);
@@ -166,6 +168,7 @@ size_t intake_purge(struct intake *i);
  * settled all of its deliveries. From now on, a job that is due for renewal or whose channel is
  * lost is withdrawn from the backend, and RabbitMQ gives it to another consumer. */
 void intake_drain(struct intake *i);
+bool intake_is_draining(const struct intake *i);
 
 /* Whether every channel that should consume does so, or was paused by the intake itself. */
 bool intake_is_up(const struct intake *i);

@@ -48,6 +48,7 @@ static void report_runtime(void *ctx, struct text report_id, double duration_ms)
     const struct celery_events *e = ctx;
     struct report report = {.id = report_id, .duration_ms = duration_ms, .has_duration = true};
     report.key = id_cut_key(&report.id);
+    report.is_local = true;
     pipeline_report(e->pipeline, &report, clock_now());
 }
 

@@ -1,0 +1,85 @@
+/*
+ * A bulletin is a message from one replica to the others. Numbers are little-endian, f64 is IEEE 754, and
+ * a text is its length followed by its bytes.
+ *
+ *   "HBRP"  u8 version  u8 flags (1 leaving)  u64 sender  u64 sequence  text8 instance
+ *
+ * Records follow, each as u8 type, u32 length and that many bytes:
+ *
+ *   1 queue     text8 name  text8 work queue  u8 flags (1 asks, 2 gone, 4 has reports, 8 capped)
+ *               u64 keys hash  u64 reports hash  u64 samples known  u64 summary wanted from
+ *               u32 slots, held, waiting, room  f64 done, busy_s
+ *   2 sample    u8 flags (1 timed out, 2 reported, 4 predicted)  u8 level  f64 duration_ms, estimate_ms
+ *               text16 key  u16 length of the parent  text8 id
+ *   3 summary   u8 count, and for each u64 sender and u64 sequence  text32 snapshot
+ *
+ * Samples and summaries belong to the queue record before them. A reader skips records of unknown types,
+ * unknown flags, and bytes after the fields that it knows. So a release can add to the format, and the
+ * version changes only if older replicas must ignore the whole bulletin.
+ *
+ * The module is pure.
+ */
+#ifndef HARBINGER_CORE_REPLICA_BULLETIN_H
+#define HARBINGER_CORE_REPLICA_BULLETIN_H
+
+#include "base/buf.h"
+#include "base/text.h"
+#include "core/pipeline/pipeline.h"
+#include "core/replica/share.h"
+
+#define BULLETIN_VERSION       1
+#define BULLETIN_SUMMARY_BYTES ((size_t)2 << 20) /* of the snapshot in a summary */
+#define BULLETIN_MAX_BYTES     (BULLETIN_SUMMARY_BYTES + 4096)
+
+/* Names have at most 255 bytes and no NUL. */
+struct bulletin_head {
+    uint64_t sender;   /* random for each process and vhost; never 0 */
+    uint64_t sequence; /* counts the sender's bulletins to all replicas; 0 in a bulletin to one */
+    struct text instance;
+    bool leaving; /* this is its last bulletin */
+};
+
+struct bulletin_queue {
+    struct text name;
+    struct text work_queue; /* that the sender publishes this queue's jobs to; may be empty */
+    bool asks;              /* the other replicas should describe this queue too */
+    bool gone;              /* the sender no longer serves it */
+    bool has_reports;       /* the sender has received reports through its reports queue */
+    uint64_t keys_hash;     /* of the options that give a key its meaning */
+    uint64_t reports_hash;  /* of the reports queue's name */
+    uint64_t n_known;       /* samples in the sender's predictor */
+    uint64_t wants_from;    /* the replica that should send a summary, or 0 */
+    struct replica_load load;
+};
+
+/* The summary includes a replica's samples up to this bulletin. */
+struct bulletin_mark {
+    uint64_t sender, sequence;
+};
+
+struct bulletin_summary {
+    struct bulletin_mark marks[REPLICA_MAX_PEERS];
+    size_t n_marks;
+    struct text snapshot; /* core/predict/snapshot.h */
+};
+
+/* Each appends to `out`. Returns 0, or ERR_NOMEM or ERR_INVALID with `out` unchanged. */
+int bulletin_put_head(struct buf *out, const struct bulletin_head *h) MUST_CHECK;
+int bulletin_put_queue(struct buf *out, const struct bulletin_queue *q) MUST_CHECK;
+int bulletin_put_sample(struct buf *out, const struct shared_sample *s) MUST_CHECK;
+int bulletin_put_summary(struct buf *out, const struct bulletin_summary *s) MUST_CHECK;
+
+/* The texts point into the bulletin. */
+struct bulletin_visitor {
+    bool (*head)(void *ctx, const struct bulletin_head *h); /* false skips the records */
+    void (*queue)(void *ctx, const struct bulletin_queue *q);
+    void (*sample)(void *ctx, const struct shared_sample *s);
+    void (*summary)(void *ctx, const struct bulletin_summary *s);
+    void *ctx;
+};
+
+/* Checks the whole bulletin, which may be any bytes, and only then visits its parts. Returns 0,
+ * ERR_MISMATCH for another version, or ERR_CORRUPT. */
+int bulletin_read(struct text bytes, const struct bulletin_visitor *v) MUST_CHECK;
+
+#endif

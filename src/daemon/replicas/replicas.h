@@ -1,0 +1,61 @@
+/*
+ * Lets the daemons on one vhost work together (docs/replicas.md). They exchange bulletins
+ * (core/replica/bulletin.h) through RabbitMQ (mailbox.h), and need no settings that differ.
+ *
+ * A bulletin describes only the queues that have news, so an idle queue causes no traffic. What a peer has
+ * said about a queue stays valid until the peer says something else, leaves or falls silent. After a gap in
+ * a peer's sequence, all queues are described again.
+ *
+ * No sample is learned twice:
+ *   - A replica sends only what it has learned first hand.
+ *   - A worker's report is taken from a peer only if both read the same reports queue. With separate
+ *     queues, RabbitMQ gives each of them a copy.
+ *   - A summary replaces what the receiver knows instead of adding to it. It says up to which bulletin it
+ *     includes the samples of each other peer, and the receiver skips those if they arrive later.
+ */
+#ifndef HARBINGER_DAEMON_REPLICAS_REPLICAS_H
+#define HARBINGER_DAEMON_REPLICAS_REPLICAS_H
+
+#include "base/compiler.h"
+#include "config/conf.h"
+#include "core/pipeline/pipeline.h"
+#include "daemon/backend.h"
+#include "io/amqp/link.h"
+
+struct replicas;      /* one per vhost */
+struct replica_queue; /* one per queue */
+
+struct replicas_stats {
+    bool connected;
+    const char *problem; /* why replicas cannot work together, or "" */
+    size_t peers;
+    uint64_t sent, received, refused; /* bulletins */
+};
+
+struct replica_queue_stats {
+    size_t peers; /* that serve this queue */
+    uint64_t samples_sent, samples_dropped, samples_learned;
+    uint64_t summaries_sent, summaries_learned;
+    bool has_conflict;
+    const char *conflict; /* which other daemon uses the work queue for another intake, or "" */
+};
+
+/* Everything is borrowed. Returns 0 or ERR_NOMEM. */
+int replicas_new(struct link *consume, struct link *publish, const struct conf *conf,
+                 const char *instance, struct replicas **out) MUST_CHECK;
+/* Call it after all queues have left, and before the links are freed. NULL does nothing. */
+void replicas_free(struct replicas *r);
+/* Sends the remaining samples and says goodbye. Call it before the links are stopped. */
+void replicas_close(struct replicas *r);
+/* Ends the wait after RabbitMQ has refused something. */
+void replicas_retry_now(struct replicas *r);
+struct replicas_stats replicas_stats(const struct replicas *r);
+
+/* Adds a queue. Everything is borrowed until replica_queue_free. Returns 0 or ERR_NOMEM. */
+int replica_queue_new(struct replicas *r, const struct conf *conf, struct pipeline *pipeline,
+                      struct backend *backend, struct replica_queue **out) MUST_CHECK;
+/* NULL does nothing. */
+void replica_queue_free(struct replica_queue *q);
+struct replica_queue_stats replica_queue_stats(const struct replica_queue *q);
+
+#endif

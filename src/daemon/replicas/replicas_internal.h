@@ -1,0 +1,109 @@
+/* What replicas.c, which has the peers and the bulletins, shares with replica_queue.c. */
+#ifndef HARBINGER_DAEMON_REPLICAS_REPLICAS_INTERNAL_H
+#define HARBINGER_DAEMON_REPLICAS_REPLICAS_INTERNAL_H
+
+#include "base/list.h"
+#include "core/replica/bulletin.h"
+#include "daemon/replicas/mailbox.h"
+#include "daemon/replicas/replicas.h"
+
+struct peer {
+    uint64_t id;
+    uint64_t sequence; /* of its latest bulletin to all */
+    mono_t heard_at;
+    char instance[64];
+};
+
+struct link_watch {
+    struct link_user user;
+    struct replicas *replicas;
+};
+
+struct replicas {
+    const char *instance;
+    const char *off; /* why the mailbox is not used, or NULL */
+    struct mailbox mailbox;
+    struct link_watch watches[2];
+    struct event *timer;
+    bool hurries;       /* the timer is about to fire */
+    struct list queues; /* struct replica_queue */
+    struct peer peers[REPLICA_MAX_PEERS];
+    size_t n_peers;
+    uint64_t sequence;
+    mono_t heartbeat_at;  /* when the next bulletin is due even without news */
+    mono_t expects_until; /* a peer that has fallen silent may come back */
+    bool closed;
+    uint64_t n_sent, n_received, n_refused;
+};
+
+/* What one peer has said about a queue. */
+struct peer_view {
+    uint64_t id;
+    uint64_t n_known; /* samples; 0 if its summary must not be used here */
+    bool wants_summary, keys_differ;
+    struct replica_load load;
+};
+
+struct replica_queue {
+    struct list node;
+    struct replicas *replicas;
+    const struct conf *conf;
+    struct pipeline *pipeline;
+    struct backend *backend;
+
+    struct peer_view *views;
+    size_t n_views;
+
+    /* For the next bulletin. */
+    bool has_news, asks;
+    struct replica_load load;
+    struct buf samples; /* as records */
+    size_t n_samples;
+    mono_t described_at;
+
+    uint64_t wants_from; /* the peer whose summary is awaited, or 0 */
+    bool must_want;      /* that peer has not been asked yet */
+    mono_t may_want_at;
+    struct bulletin_mark *marks; /* of the latest summary that was learned */
+    size_t n_marks;
+    bool has_reports;       /* the predictor has samples from the reports queue */
+    bool estimates_changed; /* by a peer, since the latest tick */
+
+    uint64_t conflict_with; /* a peer, or 0 */
+    uint64_t conflict_hash; /* of the name of that peer's intake */
+    char conflict[480];
+    struct replica_queue_stats stats;
+};
+
+/* How the records after one queue record are to be taken. */
+struct queue_source {
+    struct replica_queue *queue; /* NULL if they are to be skipped */
+    uint64_t sender;
+    bool is_in_summary; /* its samples have been learned already */
+    bool same_reports, has_reports;
+};
+
+/* replicas.c */
+
+/* Sends the next bulletin in a moment instead of at the next tick. */
+void replicas_hurry(struct replicas *r);
+/* Sends one bulletin with the given records. Returns whether it was written. */
+bool replicas_send(struct replicas *r, uint64_t to, struct text records);
+
+/* replica_queue.c */
+
+/* Lets the backend adjust its share, and asks for a summary if a peer knows much more. */
+void replica_queue_tick(struct replica_queue *q, mono_t now);
+/* Appends the queue's record and its samples if there is news. */
+void replica_queue_put_news(struct replica_queue *q, struct buf *out, mono_t now);
+/* Sends one summary that a peer has asked for. Returns false if there was none to send. */
+bool replica_queue_send_summary(struct replica_queue *q, mono_t now);
+
+/* Call it for each queue here with each queue record of a peer. It fills *source if the record is about `q`. */
+void replica_queue_hear(struct replica_queue *q, const struct peer *from,
+                        const struct bulletin_queue *record, struct queue_source *source);
+void replica_queue_learn(const struct queue_source *source, const struct shared_sample *s);
+void replica_queue_adopt(const struct queue_source *source, const struct bulletin_summary *s);
+void replica_queue_forget(struct replica_queue *q, uint64_t peer);
+
+#endif
