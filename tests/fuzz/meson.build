@@ -26,8 +26,10 @@ fuzz_targets = {
   'proxy_chan': proxy_world_dep,
   'report': pipeline_dep,
   'server_version': amqp_dep,
+  'settings': checks_dep,
   'snapshot': predict_dep,
   'split': proxy_dep,
+  'standing': declare_dependency(sources: files('../../src/daemon/standing.c'), dependencies: [config_dep, amqp_dep]),
   'trace': trace_dep,
 }
 

@@ -13,8 +13,7 @@ static uint64_t worker_slots(const struct embedded *b)
     bool asked = false;
     hb_broker_stats(broker_of(b), &s);
     uint64_t slots = s.in_flight;
-    if (b->context.listeners != NULL)
-        slots += listeners_free_slots(b->context.listeners, &asked);
+    slots += job_source_free_slots(&b->source, &asked);
     return slots > 0 ? slots : asked;
 }
 
@@ -64,7 +63,8 @@ void embedded_size_intake(struct backend *backend, struct intake *intake)
         .per_worker = conf->intake.per_worker,
         .idle_after = conf->intake.idle_after,
     };
-    if (b->context.standing->passes && sizing.idle_after == 0)
+    if (b->context.standing->passes &&
+        (sizing.idle_after == 0 || sizing.idle_after > IDLE_WHILE_ASIDE))
         sizing.idle_after = IDLE_WHILE_ASIDE;
     b->intake = intake;
     b->slots = sizing.slots < UINT32_MAX ? (uint32_t)sizing.slots : UINT32_MAX;
