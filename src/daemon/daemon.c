@@ -83,6 +83,8 @@ static void on_stop_signal(evutil_socket_t signal, short what, void *ctx)
         start_draining(d, signal == SIGTERM ? "SIGTERM" : "SIGINT");
         return;
     }
+    if (d->stop_signaled_at == 0) /* it drains after a takeover, and this is the first signal */
+        d->stop_signaled_at = clock_now();
     if (clock_now() - d->stop_signaled_at < SAME_SIGNAL)
         return;
     log_event(log_of(d), LOG_WARN, "stopped.at_once", "reason=" LOG_Q, "second signal");
@@ -104,6 +106,78 @@ static void on_consumed(void *ctx, const char *vhost, const char *queue)
 {
     struct daemon *d = ctx;
     roster_offer(&d->roster, vhost, queue);
+}
+
+/* ---- a takeover ---- */
+
+static void save_snapshots(void *ctx)
+{
+    struct daemon *d = ctx;
+    roster_save(&d->roster);
+}
+
+static bool is_saving(void *ctx)
+{
+    const struct daemon *d = ctx;
+    FOR_EACH_MEMBER (m, &d->roster)
+        if (snapshots_is_saving(m->queue->snapshots))
+            return true;
+    return false;
+}
+
+static void pause_journals(struct daemon *d, bool paused)
+{
+    FOR_EACH_MEMBER (m, &d->roster)
+        journal_pause(m->queue->journal, paused);
+}
+
+static void on_taken_over(void *ctx)
+{
+    pause_journals(ctx, false);
+}
+
+/* What this process still learns reaches the new one as it would reach any replica. */
+static void give_way(struct daemon *d, const char *why)
+{
+    FOR_EACH_MEMBER (m, &d->roster)
+        snapshots_stop(m->queue->snapshots);
+    pause_journals(d, true);
+    if (d->sm.state == DAEMON_STARTING || d->sm.state == DAEMON_RUNNING)
+        start_draining(d, why);
+    else
+        listeners_drain(&d->listeners);
+}
+
+static void on_replaced(void *ctx)
+{
+    give_way(ctx, "takeover");
+}
+
+static void on_aborted(void *ctx)
+{
+    give_way(ctx, "superseded");
+}
+
+static void on_upgrade_signal(evutil_socket_t signal, short what, void *ctx)
+{
+    struct daemon *d = ctx;
+    if (d->sm.state == DAEMON_STARTING || d->sm.state == DAEMON_RUNNING)
+        takeover_spawn(&d->takeover);
+}
+
+static int start_takeover(struct daemon *d, const struct takeover_plan *plan, struct err *err)
+{
+    struct takeover_options o = {.base = d->base,
+                                 .log = log_of(d),
+                                 .plan = plan,
+                                 .socket = d->conf.shutdown.takeover_socket,
+                                 .save = save_snapshots,
+                                 .is_saving = is_saving,
+                                 .on_replaced = on_replaced,
+                                 .on_aborted = on_aborted,
+                                 .on_taken_over = on_taken_over,
+                                 .ctx = d};
+    return takeover_init(&d->takeover, &o, err);
 }
 
 /* ---- running ---- */
@@ -133,6 +207,7 @@ static void on_started(void *ctx, int result)
     sm_move(&d->sm, DAEMON_RUNNING);
     log_ready(d);
     sd_notify_state("READY=1");
+    takeover_ready(&d->takeover);
 }
 
 static void on_tick(evutil_socket_t fd, short what, void *ctx)
@@ -158,11 +233,15 @@ const char *daemon_not_ready(const struct daemon *d)
 
 static int make_events(struct daemon *d)
 {
-    static const int numbers[N_SIGNALS] = {
-        [ON_TERM] = SIGTERM, [ON_INT] = SIGINT, [ON_HUP] = SIGHUP};
+    static const struct {
+        int number;
+        event_callback_fn handle;
+    } signals[N_SIGNALS] = {[ON_TERM] = {SIGTERM, on_stop_signal},
+                            [ON_INT] = {SIGINT, on_stop_signal},
+                            [ON_HUP] = {SIGHUP, on_hangup_signal},
+                            [ON_USR2] = {SIGUSR2, on_upgrade_signal}};
     for (int i = 0; i < N_SIGNALS; i++) {
-        d->signals[i] =
-            evsignal_new(d->base, numbers[i], i == ON_HUP ? on_hangup_signal : on_stop_signal, d);
+        d->signals[i] = evsignal_new(d->base, signals[i].number, signals[i].handle, d);
         if (d->signals[i] == NULL || event_add(d->signals[i], NULL) < 0)
             return ERR_NOMEM;
     }
@@ -189,6 +268,7 @@ static int make_parts(struct daemon *d, struct err *err)
     d->listeners = (struct listeners){.base = d->base,
                                       .log = log_of(d),
                                       .conf = &d->conf,
+                                      .ports = &d->takeover.ports,
                                       .on_drain_request = on_drain_request,
                                       .on_consumed = conf_has_queues(&d->conf) ? on_consumed : NULL,
                                       .ctx = d};
@@ -208,7 +288,8 @@ static int make_parts(struct daemon *d, struct err *err)
     return r == 0 && d->conf.proxy.listen[0] != '\0' ? listeners_open(&d->listeners, err) : r;
 }
 
-struct daemon *daemon_new(const struct conf_from *from, struct conf *conf, struct err *err)
+struct daemon *daemon_new(const struct conf_from *from, struct conf *conf,
+                          const struct takeover_plan *plan, struct err *err)
 {
     struct daemon *d = calloc(1, sizeof *d);
     if (d == NULL) {
@@ -232,6 +313,8 @@ struct daemon *daemon_new(const struct conf_from *from, struct conf *conf, struc
     if (r < 0)
         err_set(err, r, "event loop: %s", err_name(r));
     else
+        r = start_takeover(d, plan, err);
+    if (r == 0)
         r = make_parts(d, err);
     if (r == 0)
         return d;
@@ -239,12 +322,13 @@ struct daemon *daemon_new(const struct conf_from *from, struct conf *conf, struc
     return NULL;
 }
 
-/* After the loop has ended, SIGHUP would only interrupt the wait for the last snapshot. */
+/* After the loop has ended, SIGHUP or SIGUSR2 would only interrupt the wait for the last snapshot. */
 static void block_hangup(void)
 {
     sigset_t hangup;
     sigemptyset(&hangup);
     sigaddset(&hangup, SIGHUP);
+    sigaddset(&hangup, SIGUSR2);
     pthread_sigmask(SIG_BLOCK, &hangup, NULL);
 }
 
@@ -257,6 +341,7 @@ int daemon_run(struct daemon *d)
     for (size_t at = 0; (variable = conf_stray_variable(d->from.environment, &at)) != NULL;)
         log_event(log_of(d), LOG_WARN, "variable.unknown", "name=%.*s effect=" LOG_Q,
                   (int)strcspn(variable, "="), variable, "no option has it; it changes nothing");
+    pause_journals(d, d->takeover.predecessor != NULL);
     roster_start(&d->roster);
     if (event_base_dispatch(d->base) < 0)
         d->result = ERR_SYSTEM;
@@ -272,8 +357,13 @@ void daemon_free(struct daemon *d)
         return;
     listeners_fini(&d->listeners);
     roster_fini(&d->roster);
-    struct event *const events[] = {d->tick, d->deadline, d->signals[ON_TERM], d->signals[ON_INT],
-                                    d->signals[ON_HUP]};
+    takeover_fini(&d->takeover);
+    struct event *const events[] = {d->tick,
+                                    d->deadline,
+                                    d->signals[ON_TERM],
+                                    d->signals[ON_INT],
+                                    d->signals[ON_HUP],
+                                    d->signals[ON_USR2]};
     for (size_t i = 0; i < ARRAY_SIZE(events); i++)
         if (events[i] != NULL)
             event_free(events[i]);

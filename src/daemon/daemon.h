@@ -9,7 +9,7 @@
  *              most shutdown.timeout.
  *
  * A second SIGTERM ends the process at once, and RabbitMQ redelivers the unacked jobs. SIGHUP reloads the
- * configuration (reload.c).
+ * configuration (reload.c). SIGUSR2 starts a new process, which takes over (takeover.h).
  */
 #ifndef HARBINGER_DAEMON_DAEMON_H
 #define HARBINGER_DAEMON_DAEMON_H
@@ -19,11 +19,12 @@
 #include "config/conf.h"
 
 struct daemon;
+struct takeover_plan;
 
 /* Takes *conf and zeroes it, also on failure. SIGHUP reads it again from `from`, whose parts are borrowed.
- * The daemon does not connect yet. Returns NULL with `err` set on failure. */
+ * So is `plan`. The daemon does not connect yet. Returns NULL with `err` set on failure. */
 struct daemon *daemon_new(const struct conf_from *from, struct conf *conf,
-                          struct err *err) MUST_CHECK;
+                          const struct takeover_plan *plan, struct err *err) MUST_CHECK;
 
 /* Runs until a signal stops the daemon. Returns 0, ERR_CONFIG if RabbitMQ's topology contradicts the
  * configuration, or another negative code. The log has the reason. */

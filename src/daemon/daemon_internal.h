@@ -7,6 +7,7 @@
 #include "daemon/logfile.h"
 #include "daemon/serve/listeners.h"
 #include "daemon/roster.h"
+#include "daemon/takeover.h"
 
 #include <event2/event.h>
 #include <time.h>
@@ -19,7 +20,7 @@ enum daemon_state {
     DAEMON_STOPPED
 };
 
-enum { ON_TERM, ON_INT, ON_HUP, N_SIGNALS };
+enum { ON_TERM, ON_INT, ON_HUP, ON_USR2, N_SIGNALS };
 
 struct daemon {
     struct conf_from from;
@@ -36,6 +37,7 @@ struct daemon {
     struct event *signals[N_SIGNALS];
     struct event *tick, *deadline;
 
+    struct takeover takeover;
     struct listeners listeners;
     struct roster roster;
 

@@ -1,18 +1,23 @@
 /* harbingerd: command line, configuration, exit code. */
 #include "base/err.h"
+#include "base/num.h"
 #include "config/conf.h"
 #include "config/conf_doc.h"
 #include "config/validate.h"
 #include "daemon/admin/routes.h"
 #include "daemon/daemon.h"
+#include "daemon/takeover.h"
+#include "io/os/spawn.h"
 
 #include <harbinger/version.h>
 
 #include <getopt.h>
+#include <limits.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/auxv.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -24,10 +29,12 @@ struct arguments {
     enum action action;
     struct conf_from from;
     char *sets[MAX_SETS]; /* owned */
+    char *name, *config;  /* as on the command line; `config` may be NULL */
+    struct takeover_plan takeover;
 };
 
 static const char usage[] =
-    "usage: harbingerd [-c FILE] [--set KEY=VALUE]... [--check | --print-config]\n"
+    "usage: harbingerd [-c FILE] [--set KEY=VALUE]... [--takeover | --check | --print-config]\n"
     "       harbingerd --print-defaults | --help | --help-config | --version\n";
 
 static const char help[] =
@@ -41,6 +48,7 @@ static const char help[] =
     "  -c, --config FILE    configuration, YAML; without it " CONF_USUAL_PATH "\n"
     "                       if that is there, else the built-in defaults\n"
     "      --set KEY=VALUE  overrides one option, e.g. --set mode=static; may be repeated\n"
+    "      --takeover       takes over the ports of the daemon at shutdown.takeover_socket\n"
     "      --check          reads the configuration, says all that is wrong, exits\n"
     "      --print-config   prints each option's value and where it comes from, exits\n"
     "      --print-defaults prints the built-in configuration with its comments, exits\n"
@@ -50,7 +58,8 @@ static const char help[] =
     "HARBINGER_AMQP_URI for amqp.uri.\n"
     "Signals: SIGTERM and SIGINT finish what is under way and exit 0, a second one exits at once; "
     "SIGHUP reads the\n"
-    "configuration again. Exit status: 0 stopped as told, 1 failed while running, 2 usage or "
+    "configuration again. SIGUSR2 starts the program again, and the new process takes over.\n"
+    "Exit status: 0 stopped as told, 1 failed while running, 2 usage or "
     "configuration.\n";
 
 /* Everybody on the machine can read the arguments of a process: its passwords go as soon as they are
@@ -67,11 +76,22 @@ static bool keep_set(struct arguments *a, char *argument)
     return true;
 }
 
+static bool parse_descriptor(const char *text, int *out)
+{
+    uint64_t fd;
+    if (num_parse_u64(text, strlen(text), &fd) < 0 || fd <= STDERR_FILENO || fd > INT_MAX)
+        return false;
+    *out = (int)fd;
+    return true;
+}
+
 static struct arguments parse(int argc, char **argv)
 {
     static const struct option options[] = {
         {"config", required_argument, NULL, 'c'},
         {"set", required_argument, NULL, 's'},
+        {"takeover", no_argument, NULL, 't'},
+        {"takeover-fd", required_argument, NULL, 'f'},
         {"check", no_argument, NULL, 'k'},
         {"print-config", no_argument, NULL, 'p'},
         {"print-defaults", no_argument, NULL, 'd'},
@@ -80,11 +100,18 @@ static struct arguments parse(int argc, char **argv)
         {"help-config", no_argument, NULL, 'o'},
         {NULL, 0, NULL, 0},
     };
-    struct arguments a = {.action = RUN, .from = {.environment = environ}};
+    struct arguments a = {.action = RUN, .from = {.environment = environ}, .name = argv[0]};
     int c;
     while ((c = getopt_long(argc, argv, "c:h", options, NULL)) != -1) {
         switch (c) {
-        case 'c': a.from.path = optarg; break;
+        case 'c': a.from.path = a.config = optarg; break;
+        case 't': a.takeover.is_wanted = true; break;
+        case 'f':
+            if (!parse_descriptor(optarg, &a.takeover.fd)) {
+                a.action = USAGE;
+                return a;
+            }
+            break;
         case 's':
             if (!keep_set(&a, optarg)) {
                 a.action = USAGE;
@@ -152,11 +179,40 @@ static void take_all_descriptors(void)
     (void)setrlimit(RLIMIT_NOFILE, &limit);
 }
 
+enum { MAX_SUCCESSOR_ARGUMENTS = 2 * MAX_SETS + 5 };
+
+/* SIGUSR2 runs the path that this process was started with. An upgrade may have replaced that file, or a
+ * symbolic link in its path. */
+static struct takeover_plan plan_takeover(const struct arguments *a,
+                                          char *out[MAX_SUCCESSOR_ARGUMENTS])
+{
+    static char config[] = "--config", set[] = "--set", fd[] = "--takeover-fd=3";
+    _Static_assert(SPAWN_FD == 3, "the argument names it");
+    size_t n = 0;
+    out[n++] = a->name;
+    if (a->config != NULL) {
+        out[n++] = config;
+        out[n++] = a->config;
+    }
+    for (size_t i = 0; i < a->from.n_sets; i++) {
+        out[n++] = set;
+        out[n++] = a->sets[i];
+    }
+    out[n++] = fd;
+    out[n] = NULL;
+    struct takeover_plan plan = a->takeover;
+    plan.program = (const char *)getauxval(AT_EXECFN); // NOLINT(performance-no-int-to-ptr)
+    plan.arguments = out;
+    return plan;
+}
+
 static int run(const struct arguments *a, struct conf *c)
 {
     struct err err = {0};
+    char *successor[MAX_SUCCESSOR_ARGUMENTS];
+    struct takeover_plan plan = plan_takeover(a, successor);
     take_all_descriptors();
-    struct daemon *d = daemon_new(&a->from, c, &err);
+    struct daemon *d = daemon_new(&a->from, c, &plan, &err);
     struct http *admin = NULL;
     if (d == NULL || admin_listen(d, &admin, &err) < 0) {
         daemon_free(d);

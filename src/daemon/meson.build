@@ -1,7 +1,7 @@
 daemon_uses = [checks_dep, config_dep, http_dep, proxy_dep, replica_dep, rpc_dep]
 daemon_lib = static_library('daemon',
   'advice.c', 'daemon.c', 'logfile.c', 'queue.c', 'queue_check.c', 'memory_shares.c', 'named_log.c', 'reload.c',
-  'roster.c', 'roster_list.c', 'roster_member.c', 'standing.c', 'survey.c', 'vhost.c',
+  'roster.c', 'roster_list.c', 'roster_member.c', 'standing.c', 'survey.c', 'takeover.c', 'vhost.c',
   'admin/keys.c', 'admin/routes.c', 'admin/stats_collect.c', 'admin/stats_parts.c', 'admin/stats_table.c',
   'admin/stats_write.c',
   'backend/backends.c', 'backend/embedded.c', 'backend/embedded_end.c', 'backend/embedded_intake.c',

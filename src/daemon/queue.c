@@ -530,6 +530,13 @@ static int make_parts(struct queue *q, struct err *err)
     return backend_new(&context, &q->backend, err);
 }
 
+static int join_replicas(struct queue *q, struct err *err)
+{
+    struct replica_queue_options o = {q->options.conf, q->options.log, q->pipeline, q->backend};
+    int r = replica_queue_new(q->options.replicas, &o, &q->replicas);
+    return r < 0 ? err_set(err, r, "%s", err_name(r)) : 0;
+}
+
 static int make_check(struct queue *q, struct err *err)
 {
     struct queue_check_options o = {.conf = q->options.conf,
@@ -566,6 +573,8 @@ int queue_new(const struct queue_options *o, struct queue **out, struct err *err
     q->standing.passes = true; /* until the intake runs */
     if (r == 0)
         r = make_parts(q, err);
+    if (r == 0)
+        r = join_replicas(q, err);
     if (r < 0) {
         queue_free(q);
         return r;
@@ -578,6 +587,7 @@ void queue_free(struct queue *q)
 {
     if (q == NULL)
         return;
+    replica_queue_free(q->replicas);
     survey_fini(&q->survey);
     queue_check_free(q->check);
     reports_free(q->reports);

@@ -25,6 +25,7 @@
 #include "daemon/learn/celery_events.h"
 #include "daemon/learn/journal.h"
 #include "daemon/learn/snapshots.h"
+#include "daemon/replicas/replicas.h"
 #include "daemon/standing.h"
 #include "daemon/survey.h"
 #include "daemon/learn/reports.h"
@@ -37,6 +38,7 @@ struct queue_options {
     const struct log_sink *log;
     struct link *consume, *publish;
     struct listeners *listeners;
+    struct replicas *replicas;
     struct management *management; /* NULL without management.uri */
     bool is_matched;               /* a glob has taken it on */
     /* The first attempt to start has ended. `result` is 0 if the queue runs, or else a negative code. A queue of a
@@ -62,6 +64,7 @@ struct queue {
     struct intake *intake;   /* NULL while starting */
     struct journal *journal; /* NULL without journal.path */
     struct snapshots *snapshots;
+    struct replica_queue *replicas;
     struct reports *reports;             /* NULL while starting */
     struct celery_events *celery_events; /* NULL unless events are read from RabbitMQ */
     struct advice advice;

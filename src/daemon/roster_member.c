@@ -45,6 +45,7 @@ static int join_vhost(struct member *m, const struct wanted_queue *w, struct err
         struct vhost_options o = {.base = r->options.base,
                                   .log = r->options.log,
                                   .instance = r->options.instance,
+                                  .daemon_conf = r->options.conf,
                                   .on_connected = on_connected,
                                   .on_closed = on_closed,
                                   .ctx = r};
@@ -80,6 +81,7 @@ static int make_queue(struct member *m, bool is_matched, struct err *err)
         .publish = m->vhost->publish,
         .listeners = m->roster->options.listeners,
         .management = m->vhost->management,
+        .replicas = m->vhost->replicas,
         .is_matched = is_matched,
         .on_started = on_started,
         .on_idle = on_idle,

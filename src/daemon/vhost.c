@@ -137,6 +137,7 @@ void vhost_close(struct vhost *v)
     if (v->is_closing)
         return;
     v->is_closing = true;
+    replicas_close(v->replicas);
     link_stop(v->publish);
     link_stop(v->consume);
 }
@@ -145,6 +146,7 @@ void vhost_retry_now(struct vhost *v)
 {
     link_hurry(v->consume);
     link_hurry(v->publish);
+    replicas_retry_now(v->replicas);
     celery_control_retry_now(v->celery_control);
 }
 
@@ -184,6 +186,9 @@ int vhost_new(const struct vhost_options *o, struct conf *conf, struct vhost **o
     int r = make_links(v, err);
     if (r == 0 && management_new(o->base, &v->conf, &v->management) < 0)
         r = err_set(err, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+    if (r == 0 &&
+        replicas_new(v->consume, v->publish, o->daemon_conf, o->instance, &v->replicas) < 0)
+        r = err_set(err, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
     if (r == 0)
         r = make_celery_control(v, err);
     if (r < 0) {
@@ -199,6 +204,7 @@ void vhost_free(struct vhost *v)
     if (v == NULL)
         return;
     list_remove(&v->node);
+    replicas_free(v->replicas);
     celery_control_free(v->celery_control);
     management_free(v->management);
     link_free(v->publish);

@@ -13,6 +13,7 @@
 #include "config/conf.h"
 #include "daemon/learn/celery_control.h"
 #include "daemon/named_log.h"
+#include "daemon/replicas/replicas.h"
 #include "io/amqp/link.h"
 #include "io/net/tls.h"
 
@@ -23,6 +24,7 @@ struct vhost_options {
     struct event_base *base;
     const struct log_sink *log;
     const char *instance;
+    const struct conf *daemon_conf;
 
     void (*on_connected)(void *ctx, struct vhost *v); /* the consuming link has come up */
     void (*on_closed)(void *ctx); /* after vhost_close, when both connections are closed */
@@ -39,7 +41,8 @@ struct vhost {
     struct link *consume, *publish;
     struct management *management;         /* NULL without management.uri */
     struct celery_control *celery_control; /* NULL without celery.enable_events */
-    unsigned n_channels;                   /* that its queues may need */
+    struct replicas *replicas;
+    unsigned n_channels; /* that its queues may need */
     bool is_started, is_closing;
 };
 

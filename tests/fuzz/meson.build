@@ -14,6 +14,7 @@ rpc_world_dep = declare_dependency(link_with: rpc_world_lib, dependencies: [rpc_
 fuzz_targets = {
   'amqp': amqp_dep,
   'broker': broker_dep,
+  'bulletin': replica_dep,
   'config': config_dep,
   'copy': declare_dependency(sources: files('../../src/daemon/intake/copy.c'), dependencies: amqp_dep), # not the whole daemon
   'deaths': declare_dependency(sources: files('../../src/daemon/backend/deaths.c'), dependencies: amqp_dep),

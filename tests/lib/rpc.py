@@ -36,9 +36,13 @@ def _stubs():
 pb, pb_grpc, health, health_grpc = _stubs()
 
 
-def need():
+def need_grpc():
     if grpc is None:
         raise harness.Skip("python3-grpcio is not installed")
+
+
+def need():
+    need_grpc()
     if not SERVER.exists():
         raise harness.Skip(f"{SERVER.name} is not built")
 

@@ -37,6 +37,8 @@ unit_tests = {
     'report': pipeline_dep,
     'pipeline': pipeline_dep,
     'scheduler': pipeline_dep,
+    'bulletin': replica_dep,
+    'replica_share': replica_dep,
     'window': worker_model_dep,
   },
   'io': {

@@ -148,6 +148,7 @@ int admin_listen(struct daemon *d, struct http **out, struct err *err)
 {
     struct http_options o = {
         .listen = d->conf.http.listen,
+        .ports = &d->takeover.ports,
         .routes = routes,
         .n_routes = ARRAY_SIZE(routes),
         .ctx = d,

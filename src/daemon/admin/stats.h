@@ -14,7 +14,7 @@
 
 #include <jansson.h>
 
-enum { STATS_N_LINKS = 2, STATS_N_MODES = 3, STATS_MAX_ADVICE = 5 };
+enum { STATS_N_LINKS = 2, STATS_N_MODES = 3, STATS_MAX_ADVICE = 6 };
 
 /* Texts and pointers are valid until the next event. */
 struct stats {
@@ -62,6 +62,8 @@ struct stats {
     uint64_t report_messages;
     struct celery_events_stats celery_events;
     struct celery_control_stats celery_control;
+    struct replicas_stats replicas; /* of the vhost */
+    struct replica_queue_stats sharing;
     const char *backend_name, *mode;
     bool in_mode[STATS_N_MODES];
     struct {

@@ -89,8 +89,9 @@ static void collect_queue(const struct queue *q, struct stats *s)
 static void collect_advice(const struct queue *q, struct stats *s)
 {
     const struct advice *a = &q->advice;
-    const char *const texts[STATS_MAX_ADVICE] = {a->no_reports, q->survey.problem, q->limited,
-                                                 a->one_key, a->large_prefetch};
+    const char *const texts[STATS_MAX_ADVICE] = {a->no_reports,     q->survey.problem,
+                                                 q->limited,        a->one_key,
+                                                 a->large_prefetch, s->sharing.conflict};
     for (size_t i = 0; i < ARRAY_SIZE(texts); i++)
         if (texts[i] != NULL && texts[i][0] != '\0')
             s->advice[s->n_advice++] = texts[i];
@@ -119,6 +120,8 @@ static void collect_member(const struct member *m, struct stats *s)
     s->report_messages = q->reports != NULL ? reports_received(q->reports) : 0;
     s->celery_events = celery_events_stats(q->celery_events);
     s->celery_control = celery_control_stats(v->celery_control);
+    s->replicas = replicas_stats(v->replicas);
+    s->sharing = replica_queue_stats(q->replicas);
     collect_queue(q, s);
     collect_advice(q, s);
     s->has_queue = true;

@@ -21,6 +21,7 @@ struct journal {
     uint64_t n_lost;
     int fd;
     bool failing;
+    bool paused; /* another process writes the file now */
 };
 
 /* ---- the file ---- */
@@ -87,6 +88,8 @@ static void on_second(evutil_socket_t fd, short what, void *ctx)
 
 static void put(struct journal *j, const struct journal_entry *e)
 {
+    if (j->paused)
+        return;
     if (journal_print(e, &j->lines) < 0) {
         j->n_lost++;
         return;
@@ -199,6 +202,14 @@ void journal_reopen(struct journal *j)
     }
     close(j->fd);
     j->fd = fd;
+}
+
+void journal_pause(struct journal *j, bool paused)
+{
+    if (j == NULL)
+        return;
+    flush(j);
+    j->paused = paused;
 }
 
 uint64_t journal_lost(const struct journal *j)

@@ -29,6 +29,10 @@ struct pipeline_observer journal_observer(struct journal *j);
 /* Opens the file again: it was renamed to be kept. A failure is logged; the old one stays. */
 void journal_reopen(struct journal *j);
 
+/* While it is paused, the journal records nothing. Another process writes the file then, and the times in it
+ * must not go back. NULL does nothing. */
+void journal_pause(struct journal *j, bool paused);
+
 /* Lines lost since the start; 0 for NULL. */
 uint64_t journal_lost(const struct journal *j);
 

@@ -25,6 +25,7 @@ struct snapshots {
     struct event *timer, *saved;
     struct saver *saver;
     bool again;         /* asked for while a save ran */
+    bool stopped;       /* another process writes the file now */
     char *path;         /* "" = off */
     struct buf context; /* what a snapshot must agree on */
     struct buf bytes;   /* kept between saves; the saver's while one runs */
@@ -83,7 +84,7 @@ static void failed(struct snapshots *s, const struct err *err)
 void snapshots_save(struct snapshots *s)
 {
     struct err err = {0};
-    if (s->path[0] == '\0')
+    if (s->path[0] == '\0' || s->stopped)
         return;
     if (saver_runs(s->saver)) {
         s->again = true;
@@ -100,6 +101,16 @@ void snapshots_save(struct snapshots *s)
         r = saver_begin(s->saver, s->path, s->bytes.p, s->bytes.n, &err);
     if (r < 0)
         failed(s, &err);
+}
+
+bool snapshots_is_saving(const struct snapshots *s)
+{
+    return s->saver != NULL && saver_runs(s->saver);
+}
+
+void snapshots_stop(struct snapshots *s)
+{
+    s->stopped = true;
 }
 
 /* Waits for the end of the save that runs. */

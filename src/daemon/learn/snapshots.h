@@ -31,6 +31,9 @@ void snapshots_free(struct snapshots *s);
 
 /* Saves what is known now, or, while an earlier save runs, what is known when that ends. */
 void snapshots_save(struct snapshots *s);
+bool snapshots_is_saving(const struct snapshots *s);
+/* Begins no more saves, because another process has taken over the file. */
+void snapshots_stop(struct snapshots *s);
 
 void snapshots_stats(const struct snapshots *s, struct snapshots_stats *out);
 /* Where, "" when off. */

@@ -19,11 +19,6 @@ static const char *name_of(const struct replica_queue *q)
     return q->conf->intake.queue;
 }
 
-static const struct log_sink *log_of(const struct replica_queue *q)
-{
-    return link_log(q->replicas->mailbox.consume);
-}
-
 /* Every replica must get the same result, so the seed is fixed. */
 static uint64_t hash_of(struct text t, uint64_t kind)
 {
@@ -219,7 +214,7 @@ static void end_conflict(struct replica_queue *q)
 {
     q->conflict_with = 0;
     q->conflict[0] = '\0';
-    log_event(log_of(q), LOG_INFO, "work.unshared", "queue=" LOG_Q, name_of(q));
+    log_event(q->log, LOG_INFO, "work.unshared", "queue=" LOG_Q, name_of(q));
     /* A third daemon may have the same conflict. */
     q->asks = true;
 }
@@ -245,7 +240,7 @@ static void check_work_queue(struct replica_queue *q, const struct peer *from,
                    "so workers get the jobs of both intakes: give each intake its own work.queue",
                    from->instance, (int)(record->name.n < 100 ? record->name.n : 100),
                    record->name.p, q->conf->work.queue);
-    log_event(log_of(q), LOG_WARN, "work.shared", "queue=" LOG_Q " fix=" LOG_Q, name_of(q),
+    log_event(q->log, LOG_WARN, "work.shared", "queue=" LOG_Q " fix=" LOG_Q, name_of(q),
               q->conflict);
 }
 
@@ -305,7 +300,7 @@ void replica_queue_hear(struct replica_queue *q, const struct peer *from,
     bool same_keys = record->keys_hash == keys_hash(q),
          same_reports = record->reports_hash == reports_hash(q);
     if (!same_keys && !view->keys_differ)
-        log_event(log_of(q), LOG_WARN, "replicas.keys_differ",
+        log_event(q->log, LOG_WARN, "replicas.keys_differ",
                   "queue=" LOG_Q " peer=" LOG_Q " effect=" LOG_Q, name_of(q), from->instance,
                   "its samples are not used, because its policy or its options under key differ");
     view->keys_differ = !same_keys;
@@ -368,7 +363,7 @@ void replica_queue_adopt(const struct queue_source *source, const struct bulleti
     q->wants_from = 0;
     q->may_want_at = clock_now() + SUMMARY_EVERY;
     if (replace_predictor(q, s, &loaded, &err) < 0) {
-        log_event(log_of(q), LOG_WARN, "replicas.summary_refused", "queue=" LOG_Q " reason=" LOG_Q,
+        log_event(q->log, LOG_WARN, "replicas.summary_refused", "queue=" LOG_Q " reason=" LOG_Q,
                   name_of(q), err.msg);
         return;
     }
@@ -376,23 +371,27 @@ void replica_queue_adopt(const struct queue_source *source, const struct bulleti
     q->has_reports = q->has_reports || source->has_reports;
     q->estimates_changed = q->has_news = true;
     replicas_hurry(q->replicas);
-    log_event(log_of(q), LOG_INFO, "replicas.summary",
+    log_event(q->log, LOG_INFO, "replicas.summary",
               "queue=" LOG_Q " keys=%" PRIu32 " samples=%" PRIu64, name_of(q), loaded.keys,
               n_known(q));
 }
 
 /* ---- life cycle ---- */
 
-int replica_queue_new(struct replicas *r, const struct conf *conf, struct pipeline *pipeline,
-                      struct backend *backend, struct replica_queue **out)
+int replica_queue_new(struct replicas *r, const struct replica_queue_options *o,
+                      struct replica_queue **out)
 {
     struct replica_queue *q = calloc(1, sizeof *q);
     if (q == NULL)
         return ERR_NOMEM;
-    *q = (struct replica_queue){
-        .replicas = r, .conf = conf, .pipeline = pipeline, .backend = backend, .asks = true};
+    *q = (struct replica_queue){.replicas = r,
+                                .conf = o->conf,
+                                .log = o->log,
+                                .pipeline = o->pipeline,
+                                .backend = o->backend,
+                                .asks = true};
     list_push_back(&r->queues, &q->node);
-    pipeline_share_with(pipeline, on_sample, q);
+    pipeline_share_with(q->pipeline, on_sample, q);
     if (r->n_peers > 0)
         replicas_hurry(r);
     *out = q;

@@ -40,7 +40,7 @@ struct replica_queue_stats {
     const char *conflict; /* which other daemon uses the work queue for another intake, or "" */
 };
 
-/* Everything is borrowed. Returns 0 or ERR_NOMEM. */
+/* Everything is borrowed. `conf` is the daemon's, not that of one queue. Returns 0 or ERR_NOMEM. */
 int replicas_new(struct link *consume, struct link *publish, const struct conf *conf,
                  const char *instance, struct replicas **out) MUST_CHECK;
 /* Call it after all queues have left, and before the links are freed. NULL does nothing. */
@@ -51,9 +51,17 @@ void replicas_close(struct replicas *r);
 void replicas_retry_now(struct replicas *r);
 struct replicas_stats replicas_stats(const struct replicas *r);
 
-/* Adds a queue. Everything is borrowed until replica_queue_free. Returns 0 or ERR_NOMEM. */
-int replica_queue_new(struct replicas *r, const struct conf *conf, struct pipeline *pipeline,
-                      struct backend *backend, struct replica_queue **out) MUST_CHECK;
+/* All of it is borrowed. */
+struct replica_queue_options {
+    const struct conf *conf;
+    const struct log_sink *log;
+    struct pipeline *pipeline;
+    struct backend *backend;
+};
+
+/* Adds a queue. Returns 0 or ERR_NOMEM. */
+int replica_queue_new(struct replicas *r, const struct replica_queue_options *o,
+                      struct replica_queue **out) MUST_CHECK;
 /* NULL does nothing. */
 void replica_queue_free(struct replica_queue *q);
 struct replica_queue_stats replica_queue_stats(const struct replica_queue *q);

@@ -48,6 +48,7 @@ struct replica_queue {
     struct list node;
     struct replicas *replicas;
     const struct conf *conf;
+    const struct log_sink *log;
     struct pipeline *pipeline;
     struct backend *backend;
 

@@ -285,6 +285,7 @@ static int listen_at(struct listeners *l, const struct uri *upstreams, size_t n,
     const struct conf *c = l->conf;
     struct proxy_options options = {
         .listen = c->proxy.listen,
+        .ports = l->ports,
         .certificate = c->proxy.certificate,
         .key = c->proxy.key,
         .checks_upstream = c->proxy.upstream[0] != '\0',

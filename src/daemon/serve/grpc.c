@@ -205,6 +205,7 @@ int serve_grpc_listen(struct listeners *l, struct err *err)
     find_socket(l);
     struct rpc_options options = {
         .listen = c->rpc.listen,
+        .ports = l->ports,
         .certificate = c->rpc.certificate,
         .key = c->rpc.key,
         .token_file = c->rpc.token_file,

@@ -61,8 +61,10 @@ void listeners_set_default(struct listeners *l, const struct job_source *source)
 void listeners_drain(struct listeners *l)
 {
     l->stopping = true;
-    if (l->grpc != NULL)
+    if (l->grpc != NULL) {
         rpc_server_draining(l->grpc);
+        rpc_server_send_away(l->grpc);
+    }
     if (l->proxy != NULL)
         proxy_server_shut(l->proxy);
 }

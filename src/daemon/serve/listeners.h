@@ -52,6 +52,7 @@ struct listeners {
     struct event_base *base;
     const struct log_sink *log;
     const struct conf *conf;
+    struct ports *ports;                 /* may be NULL */
     void (*on_drain_request)(void *ctx); /* an operator has called Drain over gRPC */
     /* As in struct proxy_host. May be NULL. */
     void (*on_consumed)(void *ctx, const char *vhost, const char *queue);
@@ -82,7 +83,7 @@ void listeners_withdraw(struct job_source *source);
 /* gRPC calls that name no queue go to this source. It may be NULL. */
 void listeners_set_default(struct listeners *l, const struct job_source *source);
 
-/* Stops handing out jobs. Workers can still settle the jobs that they have. */
+/* Stops handing out jobs, and sends idle workers away. The others can still settle the jobs that they have. */
 void listeners_drain(struct listeners *l);
 /* Also refuses new gRPC calls. */
 void listeners_close(struct listeners *l);

@@ -28,6 +28,7 @@ static void answer_delivery(struct rpc_call *c, const struct hb_delivery *d)
     *at++ = PB_BYTES(2);
     at = pb_put_varint(at, n);
     rpc_pulled_put(at, &pulled);
+    c->conn->n_pulled++;
     rpc_call_finish_ok(c);
 }
 
@@ -108,6 +109,15 @@ void rpc_pull_release(struct rpc_server *s)
         struct rpc_queue *q = LIST_ENTRY(node, struct rpc_queue, node);
         while (!list_empty(&q->parked))
             answer_timed_out(LIST_ENTRY(list_first(&q->parked), struct rpc_call, wait));
+    }
+}
+
+void rpc_pull_release_conn(struct rpc_conn *conn)
+{
+    for (struct list *node = conn->calls.next; node != &conn->calls; node = node->next) {
+        struct rpc_call *c = LIST_ENTRY(node, struct rpc_call, node);
+        if (!list_empty(&c->wait) && c->method->message == rpc_pull)
+            answer_timed_out(c);
     }
 }
 

@@ -173,7 +173,10 @@ struct rpc_conn {
     size_t excess; /* of a large delivery that is being sent; it may exceed the connection's room */
     bool paused;   /* not read until the socket takes more */
     bool shut;     /* told to go away */
-    bool in_session; /* inside a function of nghttp2: not to be freed */
+    bool must_leave;  /* it is told so when it has no job */
+    bool has_worked;  /* as a consumer or a producer */
+    int64_t n_pulled; /* unary pulls that got a job, less unary settlements */
+    bool in_session;  /* inside a function of nghttp2: not to be freed */
     bool broken;
 };
 
@@ -238,6 +241,7 @@ struct rpc_server {
     char token[RPC_TOKEN_BYTES];       /* "": none is asked for */
     char admin_token[RPC_TOKEN_BYTES]; /* "": there is none */
     bool shut;
+    bool sends_away; /* rpc_server_send_away was called */
     struct rpc_stats stats;
     struct arena *arena;
     struct buf headers; /* of the submission at hand */
@@ -256,10 +260,12 @@ void rpc_pull_unblock(struct rpc_conn *conn);
 bool rpc_work_serve(struct rpc_queue *q);
 /* Answers all parked pulls as timed out. */
 void rpc_pull_release(struct rpc_server *s);
+void rpc_pull_release_conn(struct rpc_conn *conn);
 /* Tells watchers what is; when the server is shut, that ends them. */
 void rpc_health_tell(struct rpc_server *s);
 /* Ends the Work streams that have nothing to settle. */
 void rpc_work_release(struct rpc_server *s);
+void rpc_work_release_conn(struct rpc_conn *conn);
 
 /* ---- the services ---- */
 

@@ -1,6 +1,5 @@
 #include "base/log.h"
 #include "io/grpc/arena.h"
-#include "io/grpc/local.h"
 #include "io/grpc/rpc_internal.h"
 #include "io/net/tls.h"
 
@@ -8,7 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
+#include <sys/stat.h>
 
 #define DEFAULT_CONNS    1024
 #define DEFAULT_STREAMS  2048
@@ -43,12 +42,36 @@ static void serve_queues(struct rpc_server *s)
     }
 }
 
+/* A client that is sent away makes its next call on a new connection, where its jobs are unknown. So it must
+ * have none. */
+static bool is_idle(const struct rpc_conn *c)
+{
+    for (struct list *node = c->calls.next; node != &c->calls; node = node->next)
+        if (LIST_ENTRY(node, struct rpc_call, node)->n_held > 0)
+            return false;
+    return c->n_pulled == 0;
+}
+
+static void send_away_idle(struct rpc_server *s)
+{
+    for (struct list *node = s->conns.next; node != &s->conns; node = node->next) {
+        struct rpc_conn *c = LIST_ENTRY(node, struct rpc_conn, node);
+        if (!c->must_leave || !c->has_worked || c->shut || !is_idle(c))
+            continue;
+        rpc_conn_shut(c);
+        rpc_pull_release_conn(c);
+        rpc_work_release_conn(c);
+    }
+}
+
 /* What this turn has left to do: deliver, tell the daemon, send. Sending can make room, and so lead
  * to another pump in the next turn. */
 static void on_end_of_turn(evutil_socket_t fd, short what, void *ctx)
 {
     struct rpc_server *s = ctx;
     serve_queues(s);
+    if (s->sends_away)
+        send_away_idle(s);
     struct list now;
     list_init(&now);
     while (!list_empty(&s->dirty)) {
@@ -137,7 +160,7 @@ static void on_accept_error(struct evconnlistener *l, void *ctx)
 
 static int start_listening(struct rpc_server *s, struct err *e)
 {
-    struct address_events events = {s->base, on_accept, on_accept_error, s};
+    struct port_events events = {s->base, on_accept, on_accept_error, s, s->options.ports};
     int r = address_listen(s->options.listen, &events, &s->listener, e);
     if (r < 0) {
         (void)err_prefix(e, "rpc.listen");
@@ -153,26 +176,15 @@ static int start_local(struct rpc_server *s, struct err *e)
     const char *path = s->options.socket;
     if (path == NULL || path[0] == '\0')
         return 0;
-    int fd = local_socket(path, e);
-    if (fd < 0)
-        return fd;
-    s->local = evconnlistener_new(s->base, on_accept_local, s, LEV_OPT_CLOSE_ON_FREE, 0, fd);
-    if (s->local == NULL) {
-        evutil_closesocket(fd);
-        return err_set(e, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
-    }
-    evconnlistener_set_error_cb(s->local, on_accept_error);
-    return 0;
+    struct port_events events = {s->base, on_accept_local, on_accept_error, s, s->options.ports};
+    return port_open_path(path, SOCK_STREAM, S_IRUSR | S_IWUSR | S_IRGRP | S_IWGRP, &events,
+                          &s->local, e);
 }
 
 static void stop_listening(struct rpc_server *s)
 {
-    if (s->listener != NULL)
-        evconnlistener_free(s->listener);
-    if (s->local != NULL) {
-        evconnlistener_free(s->local);
-        (void)unlink(s->options.socket);
-    }
+    port_close(s->options.ports, s->listener);
+    port_close(s->options.ports, s->local);
     s->listener = s->local = NULL;
 }
 
@@ -306,6 +318,14 @@ void rpc_server_free(struct rpc_server *s)
 void rpc_server_draining(struct rpc_server *s)
 {
     rpc_health_tell(s);
+}
+
+void rpc_server_send_away(struct rpc_server *s)
+{
+    s->sends_away = true;
+    for (struct list *node = s->conns.next; node != &s->conns; node = node->next)
+        LIST_ENTRY(node, struct rpc_conn, node)->must_leave = true;
+    event_active(s->end_of_turn, EV_TIMEOUT, 0);
 }
 
 void rpc_server_shut(struct rpc_server *s)

@@ -18,11 +18,13 @@
 
 struct event_base;
 struct log_sink;
+struct ports;
 struct rpc_queue;
 struct rpc_server;
 
 struct rpc_options {
     const char *listen;      /* ADDRESS:PORT; numbers only */
+    struct ports *ports;     /* borrowed; may be NULL */
     const char *certificate; /* PEM; NULL or "" = in the clear */
     const char *key;         /* PEM */
     const char *token_file;  /* its first line must come as bearer token; NULL or "" = no token */
@@ -75,6 +77,10 @@ void rpc_server_pump(struct rpc_server *s);
 
 /* What rpc_host.draining says has changed: tells those who watch the server's health. */
 void rpc_server_draining(struct rpc_server *s);
+
+/* Asks the workers and producers that are connected now to connect again, each as soon as its connection has
+ * no job. They can then reach another process. */
+void rpc_server_send_away(struct rpc_server *s);
 
 /* Tells all clients to go elsewhere: nothing listens any more, no new calls, waiting pulls are
  * answered at once, Work streams get nothing more and end when they have settled what they have;

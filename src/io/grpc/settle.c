@@ -18,6 +18,7 @@ void rpc_register_consumer(struct rpc_call *c, const ProtobufCMessage *m)
 
 bool rpc_consumer(struct rpc_call *c, const char *id, uint64_t *out)
 {
+    c->conn->has_worked = true;
     if (ids_client(text_of(id), CONSUMER, c->conn->server->n_consumers, out))
         return true;
     rpc_call_finish(c, GRPC_PERMISSION_DENIED, "unknown consumer");
@@ -85,6 +86,7 @@ void rpc_ack(struct rpc_call *c, const ProtobufCMessage *m)
     settled.duration_ms = r->duration_case == HARBINGER_RPC__ACK_REQUEST__DURATION_DURATION_MS
                               ? r->duration_ms
                               : (double)r->processing_time_ms;
+    c->conn->n_pulled--;
     finish(c, hb_broker_ack(c->queue->service.broker, &settled, rpc_now(s)), &answer.base);
 }
 
@@ -100,6 +102,7 @@ void rpc_nack(struct rpc_call *c, const ProtobufCMessage *m)
                               ? r->duration_ms
                               : (double)r->processing_time_ms;
     settled.reason = (struct hb_bytes){r->reason, strlen(r->reason)};
+    c->conn->n_pulled--;
     finish(c, hb_broker_nack(c->queue->service.broker, &settled, rpc_now(s)), &answer.base);
 }
 

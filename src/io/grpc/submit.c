@@ -58,6 +58,7 @@ static struct submit_result submit(const struct rpc_call *c, struct text body,
 {
     struct rpc_server *s = c->conn->server;
     uint64_t producer;
+    c->conn->has_worked = true;
     if (!ids_client(in->producer, PRODUCER, s->n_producers, &producer))
         return outcome(GRPC_PERMISSION_DENIED, "unknown producer");
     if (in->ttl_ms < 0)

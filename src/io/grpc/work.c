@@ -173,7 +173,7 @@ static bool open_stream(struct rpc_call *c, const char *consumer_id)
 /* The server goes: whoever has nothing left to settle can go elsewhere. */
 static void end_when_shut(struct rpc_call *c)
 {
-    if (c->conn->server->shut && c->n_held == 0)
+    if ((c->conn->server->shut || (c->conn->must_leave && c->conn->shut)) && c->n_held == 0)
         rpc_call_finish(c, GRPC_UNAVAILABLE, RPC_SHUT_TEXT);
 }
 
@@ -201,16 +201,19 @@ void rpc_work(struct rpc_call *c, const ProtobufCMessage *m)
     end_when_shut(c);
 }
 
+void rpc_work_release_conn(struct rpc_conn *conn)
+{
+    for (struct list *node = conn->calls.next; node != &conn->calls; node = node->next) {
+        struct rpc_call *c = LIST_ENTRY(node, struct rpc_call, node);
+        if (c->opened && c->method->message == rpc_work)
+            end_when_shut(c);
+    }
+}
+
 void rpc_work_release(struct rpc_server *s)
 {
-    for (struct list *conn = s->conns.next; conn != &s->conns; conn = conn->next) {
-        struct list *calls = &LIST_ENTRY(conn, struct rpc_conn, node)->calls;
-        for (struct list *node = calls->next; node != calls; node = node->next) {
-            struct rpc_call *c = LIST_ENTRY(node, struct rpc_call, node);
-            if (c->opened && c->method->message == rpc_work)
-                end_when_shut(c);
-        }
-    }
+    for (struct list *node = s->conns.next; node != &s->conns; node = node->next)
+        rpc_work_release_conn(LIST_ENTRY(node, struct rpc_conn, node));
 }
 
 static bool is_sending_large(const struct rpc_call *c)

@@ -433,7 +433,7 @@ int http_new(struct event_base *base, const struct http_options *options, struct
     set_options(h, options);
     h->resume = evtimer_new(base, on_resume, h);
     h->heavy = evtimer_new(base, on_heavy, h);
-    struct address_events events = {base, on_accept, on_accept_error, h};
+    struct port_events events = {base, on_accept, on_accept_error, h, options->ports};
     int r = h->resume != NULL && h->heavy != NULL
                 ? address_listen(options->listen, &events, &h->listener, e)
                 : err_set(e, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
@@ -456,8 +456,7 @@ void http_free(struct http *h)
     for (struct list *node = list_first(&h->connections); node != NULL;
          node = list_first(&h->connections))
         connection_free(LIST_ENTRY(node, struct connection, node));
-    if (h->listener != NULL)
-        evconnlistener_free(h->listener);
+    port_close(h->options.ports, h->listener);
     if (h->resume != NULL)
         event_free(h->resume);
     if (h->heavy != NULL)

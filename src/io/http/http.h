@@ -33,6 +33,7 @@ struct err;
 struct event_base;
 struct http;
 struct log_sink;
+struct ports;
 
 struct http_route {
     const char *path; /* "/metrics" */
@@ -49,6 +50,7 @@ bool http_query(struct text query, const char *name, struct buf *out);
 
 struct http_options {
     const char *listen;              /* ADDRESS:PORT, see net/address.h */
+    struct ports *ports;             /* borrowed; may be NULL */
     const struct http_route *routes; /* borrowed; "/" is the server's own index */
     size_t n_routes;
     void *ctx;                  /* for the routes */

@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #define BACKLOG 512
 
@@ -80,21 +81,40 @@ bool address_is_loopback(const union address *a)
     return IN6_IS_ADDR_LOOPBACK(six) || (IN6_IS_ADDR_V4MAPPED(six) && six->s6_addr[12] == 127);
 }
 
-int address_listen(const char *where, const struct address_events *events,
-                   struct evconnlistener **out, struct err *e)
+/* Returns the descriptor, or -1 with errno set. Accepted sockets inherit SO_KEEPALIVE. */
+static int listening_socket(const union address *a)
+{
+    static const int on = 1;
+    socklen_t n = a->any.sa_family == AF_INET6 ? sizeof a->six : sizeof a->four;
+    int fd = socket(a->any.sa_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    if (fd < 0 || (setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on) == 0 &&
+                   setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) == 0 &&
+                   bind(fd, &a->any, n) == 0 && listen(fd, BACKLOG) == 0))
+        return fd;
+    int why = errno;
+    close(fd);
+    errno = why;
+    return -1;
+}
+
+int address_listen(const char *where, const struct port_events *events, struct evconnlistener **out,
+                   struct err *e)
 {
     union address a = {.six = {0}};
+    char name[ADDRESS_BYTES];
     int r = address_parse(where, &a, e);
     if (r < 0)
         return r;
-    unsigned flags = LEV_OPT_CLOSE_ON_FREE | LEV_OPT_CLOSE_ON_EXEC | LEV_OPT_REUSEABLE;
-    size_t n = a.any.sa_family == AF_INET6 ? sizeof a.six : sizeof a.four;
-    struct evconnlistener *l = evconnlistener_new_bind(events->base, events->accepted, events->ctx,
-                                                       flags, BACKLOG, &a.any, (int)n);
-    if (l == NULL)
-        return err_set(e, ERR_SYSTEM, "cannot listen on %s: %s%s", where, strerror(errno),
-                       errno == EADDRINUSE ? ": stop who has it, or set another port" : "");
-    evconnlistener_set_error_cb(l, events->failed);
-    *out = l;
-    return 0;
+    address_print(&a, name);
+    *out = NULL;
+    if (address_port(&a) != 0) /* several servers may ask for any port */
+        r = port_adopt(name, events, out);
+    if (r == 0 && *out == NULL) {
+        int fd = listening_socket(&a);
+        if (fd < 0)
+            return err_set(e, ERR_SYSTEM, "cannot listen on %s: %s%s", where, strerror(errno),
+                           errno == EADDRINUSE ? PORT_IN_USE_FIX : "");
+        r = port_open(name, fd, events, out);
+    }
+    return r < 0 ? err_set(e, r, "%s", err_name(r)) : 0;
 }

@@ -4,6 +4,7 @@
 
 #include "base/compiler.h"
 #include "base/err.h"
+#include "io/net/ports.h"
 
 #include <event2/listener.h>
 #include <netinet/in.h>
@@ -32,15 +33,8 @@ void address_print(const union address *a, char out[ADDRESS_BYTES]);
 uint16_t address_port(const union address *a);
 bool address_is_loopback(const union address *a);
 
-struct address_events {
-    struct event_base *base;
-    evconnlistener_cb accepted;
-    evconnlistener_errorcb failed; /* no descriptor was left: without a pause the loop would spin */
-    void *ctx;
-};
-
-/* Listens there. 0; ERR_INVALID or ERR_SYSTEM with the reason in *e. Free with evconnlistener_free. */
-int address_listen(const char *where, const struct address_events *events,
-                   struct evconnlistener **out, struct err *e) MUST_CHECK;
+/* Listens there, on an inherited socket if there is one. 0; ERR_INVALID or ERR_SYSTEM with the reason in *e. Free with port_close. */
+int address_listen(const char *where, const struct port_events *events, struct evconnlistener **out,
+                   struct err *e) MUST_CHECK;
 
 #endif

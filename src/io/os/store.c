@@ -4,9 +4,11 @@
 #include <fcntl.h>
 #include <libgen.h>
 #include <limits.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -114,26 +116,61 @@ static int sync_directory_of(const char *path, struct err *err)
     return r;
 }
 
+static int save(const struct names *n, const void *bytes, size_t n_bytes, struct err *err)
+{
+    int r = check_replaceable(n->path, err);
+    if (r == 0)
+        r = check_replaceable(n->prev, err);
+    if (r == 0)
+        r = write_tmp(n->tmp, bytes, n_bytes, err);
+    if (r < 0)
+        return r;
+    r = keep_previous(n, err);
+    if (r == 0 && rename(n->tmp, n->path) < 0)
+        r = fail(err, n->path, "cannot replace");
+    if (r < 0) {
+        unlink(n->tmp);
+        return r;
+    }
+    return 0;
+}
+
+static bool is_current(int fd, const char *path)
+{
+    struct stat opened, named;
+    return fstat(fd, &opened) == 0 && lstat(path, &named) == 0 && opened.st_ino == named.st_ino;
+}
+
+/* During a takeover two processes may save the same file, and each would take the other's PATH.tmp for a
+ * left-over. So a save locks the file that it replaces. The old process has saved before the new one starts,
+ * so that file exists. A file system without locks, or a process that keeps the lock, does not prevent the
+ * save. Returns a descriptor that holds the lock until it is closed, or -1. */
+static int lock_current(const char *path)
+{
+    enum { TRIES = 500, PAUSE_US = 10000 };
+    for (int i = 0; i < TRIES; i++) {
+        int fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+        if (fd < 0)
+            return -1;
+        if (flock(fd, LOCK_EX | LOCK_NB) == 0 ? is_current(fd, path) : errno != EWOULDBLOCK)
+            return fd;
+        close(fd);
+        usleep(PAUSE_US);
+    }
+    return -1;
+}
+
 int store_save(const char *path, const void *bytes, size_t n, struct err *err)
 {
     struct names names;
     int r = names_init(&names, path, err);
-    if (r == 0)
-        r = check_replaceable(names.path, err);
-    if (r == 0)
-        r = check_replaceable(names.prev, err);
-    if (r == 0)
-        r = write_tmp(names.tmp, bytes, n, err);
     if (r < 0)
         return r;
-    r = keep_previous(&names, err);
-    if (r == 0 && rename(names.tmp, names.path) < 0)
-        r = fail(err, names.path, "cannot replace");
-    if (r < 0) {
-        unlink(names.tmp);
-        return r;
-    }
-    return sync_directory_of(names.path, err);
+    int lock = lock_current(path);
+    r = save(&names, bytes, n, err);
+    if (lock >= 0)
+        close(lock);
+    return r < 0 ? r : sync_directory_of(path, err);
 }
 
 static int read_all(int fd, char *p, size_t n)

@@ -36,6 +36,14 @@ void sd_notify_reloading(mono_t now)
     sd_notify_state(state);
 }
 
+void sd_hand_over_to(uint64_t pid)
+{
+    char state[64];
+    snprintf(state, sizeof state, "MAINPID=%" PRIu64, pid);
+    sd_notify_state(state);
+    (void)unsetenv("NOTIFY_SOCKET");
+}
+
 mono_t sd_watchdog_for(void)
 {
     const char *usec = getenv("WATCHDOG_USEC"), *pid = getenv("WATCHDOG_PID");

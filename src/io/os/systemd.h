@@ -15,6 +15,9 @@ void sd_notify_state(const char *state);
  * it. */
 void sd_notify_reloading(mono_t now);
 
+/* Makes another process the service's main process. This one tells systemd nothing afterwards. */
+void sd_hand_over_to(uint64_t pid);
+
 /* How often WATCHDOG=1 is to be sent: half of what systemd allows. 0 = there is no watchdog. */
 mono_t sd_watchdog_for(void);
 

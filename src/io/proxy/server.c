@@ -157,7 +157,7 @@ static void on_accept_error(struct evconnlistener *l, void *ctx)
 
 static int start_listening(struct proxy_server *s, struct err *e)
 {
-    struct address_events events = {s->base, on_accept, on_accept_error, s};
+    struct port_events events = {s->base, on_accept, on_accept_error, s, s->context.options.ports};
     int r = address_listen(s->context.options.listen, &events, &s->listener, e);
     if (r < 0) {
         (void)err_prefix(e, "proxy.listen");
@@ -296,8 +296,7 @@ void proxy_server_free(struct proxy_server *s)
     if (s == NULL)
         return;
     connector_free(s->check);
-    if (s->listener != NULL)
-        evconnlistener_free(s->listener);
+    port_close(s->context.options.ports, s->listener);
     while ((node = list_first(&s->conns)) != NULL || (node = list_first(&s->excess)) != NULL)
         proxy_conn_free(LIST_ENTRY(node, struct proxy_conn, node));
     if (s->end_of_turn != NULL)
@@ -321,7 +320,7 @@ void proxy_server_shut(struct proxy_server *s)
     if (s->context.shut)
         return;
     s->context.shut = true;
-    evconnlistener_free(s->listener);
+    port_close(s->context.options.ports, s->listener);
     s->listener = NULL;
     proxy_server_wake(s);
 }

@@ -26,12 +26,14 @@
 
 struct event_base;
 struct log_sink;
+struct ports;
 struct proxy_queue;
 struct proxy_server;
 struct uri;
 
 struct proxy_options {
     const char *listen;      /* ADDRESS:PORT; numbers only */
+    struct ports *ports;     /* borrowed; may be NULL */
     const char *certificate; /* PEM; NULL or "" = in the clear */
     const char *key;         /* PEM; NULL or "" = in the certificate's file */
 

@@ -1,0 +1,172 @@
+"""How long workers idle during a restart, how replicas share a backlog, and how soon a new one has learned."""
+import contextlib
+import json
+import os
+import pathlib
+import re
+import signal
+import statistics
+import sys
+import tempfile
+import threading
+import time
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "tests/lib"))
+import harness  # noqa: E402
+import pika  # noqa: E402
+import workers  # noqa: E402
+
+QUEUE, LONG_S, SHORT_S, RETRY_S, ROUNDS = "harbinger.intake", 20, 0.05, 0.05, 3
+
+
+class Worker(threading.Thread):
+    """Sleeps for as many seconds as a job's body says. When it loses its connection, it tries the ports in turn."""
+
+    def __init__(self, *ports):
+        super().__init__(daemon=True)
+        self.ports, self.runs, self.stopped = ports, [], False
+        self.start()
+
+    def work(self, channel, method, _properties, body):
+        self.runs.append((time.monotonic(), float(body)))
+        time.sleep(float(body))
+        channel.basic_ack(method.delivery_tag)
+
+    def run(self):
+        while not self.stopped:
+            for port in self.ports:
+                with contextlib.suppress(pika.exceptions.AMQPError), harness.connect(port=port) as connection:
+                    channel = connection.channel()
+                    channel.basic_qos(prefetch_count=1)
+                    channel.basic_consume(QUEUE, self.work)
+                    while not self.stopped:
+                        connection.process_data_events(0.05)
+            time.sleep(RETRY_S)
+
+    def longest_idle_s(self):
+        return max(later - at - took for (at, took), (later, _) in zip(self.runs, self.runs[1:]))
+
+
+class Successor(harness.Daemon):
+    def arguments(self):
+        return [*super().arguments(), "--takeover"]
+
+
+class Site(contextlib.ExitStack):
+    def __init__(self):
+        super().__init__()
+        harness.delete_topology()
+        self.channel = self.enter_context(harness.connect()).channel()
+        self.channel.queue_declare(QUEUE, durable=True)
+        self.folder = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory()))
+
+    def daemon(self, settings=None, kind=harness.Daemon):
+        return self.enter_context(kind({"backend": "harbinger", "proxy.listen": workers.free_address(), "rpc.listen": "",
+                                        **(settings or {})}))
+
+    def workers(self, count, *ports):
+        team = [Worker(*ports) for _ in range(count)]
+        self.callback(stop, team)
+        return team
+
+    def publish(self, count, seconds):
+        for _ in range(count):
+            self.channel.basic_publish("", QUEUE, str(seconds), pika.BasicProperties(type=str(seconds)))
+
+
+def stop(team):
+    for worker in team:
+        worker.stopped = True
+    for worker in team:
+        worker.join()
+
+
+def port_of(daemon):
+    return int(daemon.settings["proxy.listen"].split(":")[1])
+
+
+def stop_and_start(_site, old):
+    old.stop()
+    old.start()
+
+
+def sigusr2(site, old):
+    old.signal(signal.SIGUSR2)
+    old.wait_log("event=takeover.done")
+    site.callback(os.kill, int(re.search(r"event=takeover.done pid=(\d+)", old.log()).group(1)), signal.SIGKILL)
+
+
+def takeover(site, old):
+    site.daemon(old.settings, Successor)
+
+
+def rolling_update(site, old):
+    """As in Kubernetes: the new replica has an address of its own, and is ready before the old one gets SIGTERM."""
+    site.daemon({"proxy.listen": site.spare})
+    old.signal(signal.SIGTERM)
+
+
+def idle_s(restart):
+    """One worker has a long job, and eight have a backlog of short ones. Returns the longest pause of those eight."""
+    with Site() as site:
+        site.spare = workers.free_address()
+        old = site.daemon({"shutdown.takeover_socket": site.folder / "takeover.sock"})
+        ports = port_of(old), int(site.spare.split(":")[1])
+        site.publish(1, LONG_S)
+        slow, = site.workers(1, *ports)
+        harness.wait_until(lambda: slow.runs)
+        site.publish(4000, SHORT_S)
+        team = site.workers(8, *ports)
+        time.sleep(3)
+        restart(site, old)
+        time.sleep(2)
+        since = time.monotonic()
+        harness.wait_until(lambda: all(worker.runs[-1][0] > since for worker in team))
+        stop(team)
+        stop([slow])
+        return max(worker.longest_idle_s() for worker in team)
+
+
+def backlog_s(settings):
+    """200 jobs of 0.25 s. One worker joins the first replica, and a second later nine join the other."""
+    with Site() as site:
+        ports = [harness.amqp_port()] * 2 if settings is None else [port_of(site.daemon(settings)) for _ in range(2)]
+        site.publish(200, 0.25)
+        began = time.monotonic()
+        team = site.workers(1, ports[0])
+        time.sleep(1)
+        team += site.workers(9, ports[1])
+        harness.wait_until(lambda: sum(len(worker.runs) for worker in team) >= 200, 120)
+        return time.monotonic() - began
+
+
+def learning_s():
+    """From the start of a second replica until it knows the first one's 1,000 keys."""
+    with Site() as site:
+        first = site.daemon()
+        site.channel.basic_publish("harbinger.reports", "",
+                                   json.dumps([{"key": f"p/k{n}", "duration_ms": n + 1} for n in range(1000)]))
+        harness.wait_until(lambda: first.status()["predictor"]["learned"] == 1000)
+        began = time.monotonic()
+        site.daemon().wait_log("event=replicas.summary")
+        return time.monotonic() - began
+
+
+def main():
+    results = {}
+
+    def show(name, words, values):
+        results[name] = values
+        print(f"{words:<58}{statistics.median(values):6.2f} s  ({min(values):.2f} to {max(values):.2f}, {len(values)} runs)",
+              flush=True)
+    for restart in (stop_and_start, sigusr2, takeover, rolling_update):
+        show(f"idle_{restart.__name__}_s", f"longest pause of a worker: {restart.__name__}", [idle_s(restart)])
+    show("backlog_plain_s", "backlog: plain RabbitMQ", [backlog_s(None) for _ in range(ROUNDS)])
+    show("backlog_shared_s", "backlog: two replicas", [backlog_s({}) for _ in range(ROUNDS)])
+    show("backlog_unshared_s", "backlog: two replicas, reports.share false", [backlog_s({"reports.share": "false"})])
+    show("learning_s", "a new replica knows 1,000 keys", [learning_s() for _ in range(ROUNDS)])
+    if "--json" in sys.argv:
+        print(json.dumps(results))
+
+
+main()
