@@ -5,6 +5,7 @@
 # A changed ConfigMap or password is in the pods after a minute or so. A new password is read at the next login; a new
 # configuration when each pod is told, `kubectl exec POD -- sh -c 'kill -HUP 1'`, or started anew,
 # `kubectl rollout restart deployment/harbinger`.
+# The pods share the backlog and what they learn, and a rollout does not idle the workers. See replicas.md.
 # `kubectl exec POD -- harbinger top` and `harbinger check` look after it. Prometheus asks each pod, at port 9690.
 apiVersion: v1
 kind: ConfigMap
@@ -41,11 +42,12 @@ kind: Deployment
 metadata: {name: harbinger}
 spec:
   replicas: 2
+  strategy: {rollingUpdate: {maxUnavailable: 0, maxSurge: 1}} # a new pod is ready before an old one stops
   selector: {matchLabels: {app: harbinger}}
   template:
     metadata: {labels: {app: harbinger}}
     spec:
-      terminationGracePeriodSeconds: 45 # longer than shutdown.timeout
+      terminationGracePeriodSeconds: 45 # longer than the preStop pause and shutdown.timeout together
       automountServiceAccountToken: false
       securityContext: {runAsNonRoot: true, fsGroup: 65534, seccompProfile: {type: RuntimeDefault}}
       containers:
@@ -54,6 +56,8 @@ spec:
           ports: [{name: amqp, containerPort: 5673}, {name: http, containerPort: 9690}]
           livenessProbe: {httpGet: {path: /livez, port: http}, timeoutSeconds: 5}
           readinessProbe: {httpGet: {path: /readyz, port: http}, timeoutSeconds: 5} # not while RabbitMQ is away
+          # The Service needs a moment to stop sending workers here. The pod serves as usual meanwhile.
+          lifecycle: {preStop: {exec: {command: [sleep, "5"]}}}
           securityContext: {readOnlyRootFilesystem: true, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
           volumeMounts:
             - {name: configuration, mountPath: /etc/harbinger}
@@ -62,4 +66,4 @@ spec:
       volumes:
         - {name: configuration, configMap: {name: harbinger}}
         - {name: password, secret: {secretName: harbinger}}
-        - {name: learned, emptyDir: {}} # a new pod learns anew
+        - {name: learned, emptyDir: {}} # a new pod learns from the others

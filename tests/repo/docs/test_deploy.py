@@ -278,7 +278,9 @@ def kubernetes_has_a_configuration_and_pods_that_fit():
           {"amqp": settings["proxy"]["listen"], "http": settings["http"]["listen"]}, "ports")
     equal(parts["Service"]["spec"]["ports"], [{"name": "amqp", "port": container["ports"][0]["containerPort"]}], "Service")
     equal(parts["Service"]["spec"]["sessionAffinity"], "ClientIP", "who gets the events of Celery's workers")
-    assert pod["terminationGracePeriodSeconds"] > 30, "killed before shutdown.timeout"
+    pause_s = int(container["lifecycle"]["preStop"]["exec"]["command"][1])
+    assert pod["terminationGracePeriodSeconds"] > pause_s + 30, "killed before shutdown.timeout"
+    equal(parts["Deployment"]["spec"]["strategy"]["rollingUpdate"]["maxUnavailable"], 0, "pods that a rollout takes away")
     assert dict(_steps())["USER"].isdigit(), "runAsNonRoot refuses an image whose user is a name"
 
 

@@ -57,7 +57,7 @@ def the_duration_of_an_acked_job_reaches_the_other_replica():
         second = group.daemon()
         meet(first, second)
         group.publish(20)
-        with rpc.Client(value(first, "rpc.address")) as client:
+        with rpc.Client(value(first, "broker.rpc.address")) as client:
             client.register()
             for _ in range(20):
                 client.ack(harness.wait_until(client.pull), 30)

@@ -43,7 +43,7 @@ def _busy_and_idle(group, daemon):
     group.publish(1)
     _, tag, _ = busy.take()
     idle = group.worker(daemon)
-    wait_for(daemon, "proxy.consumers", 2)
+    wait_for(daemon, "broker.proxy.consumers", 2)
     return busy, tag, idle
 
 
@@ -108,7 +108,7 @@ def idle_grpc_workers_move_and_busy_ones_settle_where_they_pulled():
         pull = idle.stub.Pull.future(rpc.pb.PullRequest(consumer_id=idle.consumer, timeout_ms=5000))
         requests = group.enter_context(_Requests(rpc.pb.WorkRequest(consumer_id=streaming.consumer, credit=1)))
         stream = streaming.stub.Work(requests, timeout=rpc.LIMIT_S)
-        wait_for(old, "rpc.work_streams", 1)
+        wait_for(old, "broker.rpc.work_streams", 1)
 
         group.daemon(settings, kind=Successor).wait_log("event=takeover.done")
         equal(rpc.refused(next, stream)[0], "UNAVAILABLE", "the end of the idle stream")
@@ -193,12 +193,12 @@ def sigusr2_starts_a_successor_and_tells_systemd():
         config.write_text("mode: nonsense\n", encoding="ascii")
         old.signal(signal.SIGUSR2)
         old.wait_log("event=takeover.failed")
-        config.write_text("mode: static\n", encoding="ascii")
+        config.write_text("mode: predictive\n", encoding="ascii")
         old.signal(signal.SIGUSR2)
         old.wait_log("event=takeover.done")
         pid = int(re.search(r"event=takeover.replaced pid=(\d+)", old.log()).group(1))
         group.callback(_end, pid)
-        equal(value(old, "mode"), "static", "the mode at the HTTP port")
+        equal(value(old, "mode"), "predictive", "the mode at the HTTP port")
         _wait_sent_away(idle)
         group.publish(3)
         group.worker(old).run(3)

@@ -13,6 +13,7 @@ static struct pipeline *new_pipeline(void)
                   .max_duration_ms = 1e6,
                   .key = {.producer = {{KEY_APP_ID, NULL}}, .n_producer = 1}},
         .remembered_ids = 16};
+    hb_predictor_options_init(&o.predictor);
     hb_predictor_options_sept(&o.predictor);
     struct pipeline *pl = pipeline_new(&o, NULL);
     ck_assert_ptr_nonnull(pl);
