@@ -113,6 +113,8 @@ static void on_consumed(void *ctx, const char *vhost, const char *queue)
 static void save_snapshots(void *ctx)
 {
     struct daemon *d = ctx;
+    FOR_EACH_MEMBER (m, &d->roster)
+        replicas_flush(m->vhost->replicas);
     roster_save(&d->roster);
 }
 

@@ -286,6 +286,12 @@ int replicas_new(struct link *consume, struct link *publish, const struct conf *
     return 0;
 }
 
+void replicas_flush(struct replicas *r)
+{
+    if (r->n_peers > 0 && mailbox_can_send(&r->mailbox))
+        send_news(r, clock_now());
+}
+
 void replicas_close(struct replicas *r)
 {
     if (r->n_peers > 0 && !r->closed && mailbox_can_send(&r->mailbox)) {

@@ -45,6 +45,9 @@ int replicas_new(struct link *consume, struct link *publish, const struct conf *
                  const char *instance, struct replicas **out) MUST_CHECK;
 /* Call it after all queues have left, and before the links are freed. NULL does nothing. */
 void replicas_free(struct replicas *r);
+/* Sends the samples that wait for the next bulletin. Call it before a snapshot is saved for a new process, which
+ * would otherwise get them twice. */
+void replicas_flush(struct replicas *r);
 /* Sends the remaining samples and says goodbye. Call it before the links are stopped. */
 void replicas_close(struct replicas *r);
 /* Ends the wait after RabbitMQ has refused something. */
