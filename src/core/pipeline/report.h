@@ -28,7 +28,7 @@ struct report {
     bool has_duration;
     enum report_outcome outcome;
     struct text queue; /* may be absent */
-    bool is_local;     /* the daemon has made it itself; it did not come through the reports queue */
+    bool is_local; /* the daemon has made it itself; it did not come through the reports queue */
 };
 
 /* `r` is NULL for an element that is no report: not an object, a member of the wrong type, an
