@@ -110,6 +110,14 @@ static uint32_t prefetch_with(const struct intake *i, uint32_t most_more)
     return fits < ceiling(i) ? fits : ceiling(i);
 }
 
+/* RabbitMQ deals messages to all subscribed channels in turn, and each channel acks by itself. A queue without a
+ * backlog therefore costs least on one channel, where one ack covers many deliveries. */
+static uint32_t useful_prefetch(const struct intake *i)
+{
+    bool has_backlog = n_unsettled(i) >= channel_window(i) / 2U;
+    return i->options.spares_channels && !has_backlog ? channel_window(i) : UINT32_MAX;
+}
+
 /* Each step costs a subscription, so a small one is taken only with `any_step`. */
 static void grow(struct intake *i, uint32_t most_more, bool any_step)
 {
@@ -118,7 +126,11 @@ static void grow(struct intake *i, uint32_t most_more, bool any_step)
         return;
     if (i->n_arrived < now && !is_saturated(i))
         return;
+    uint32_t useful = useful_prefetch(i);
+    if (now >= useful)
+        return;
     uint32_t next = prefetch_with(i, most_more);
+    next = next < useful ? next : useful;
     if (next > now && (any_step || next >= now + now / 2 || next == ceiling(i)))
         set_prefetch(i, next);
 }
