@@ -103,6 +103,17 @@ def killed(node):
 
 
 @contextlib.contextmanager
+def stopped(node):
+    """A clean shutdown, as in a rolling restart."""
+    node.command("stop")
+    try:
+        yield
+    finally:
+        node.command("start")
+        _wait_until_whole()
+
+
+@contextlib.contextmanager
 def drained(node):
     """Maintenance mode: the node closes its clients' connections, and hands over the queues that it leads."""
     node.command("upgrade", "drain")
