@@ -27,6 +27,7 @@ import workers
 
 PLAIN, PROXY = "plain", "proxy"  # the variants, and the prefixes of their queues' names
 MIB = 1024 * 1024
+WINDOW = 1000  # messages in flight
 LIMIT_S = 120
 
 Figures = dict[str, float]
@@ -39,7 +40,7 @@ class Plan:
     vhosts: int = 5
     workers: int = 10  # for each queue
     busy: int = 50  # queues, or all of them if there are fewer
-    messages: int = 20000  # in a run
+    messages: int = 15000  # in a run
     rounds: int = 5
     idle_s: float = 5
 
@@ -86,9 +87,9 @@ class Crowd:
         assert line, f"crowd: exit code {self.process.wait()}"
         return dict(json.loads(line))
 
-    def run(self, busy: int, count: int, daemon_pid: int, window: int = 1000) -> Figures:
+    def run(self, busy: int, count: int, daemon_pid: int) -> Figures:
         daemon, rabbitmq = cpu_us(daemon_pid), cpu_us(broker_pid())
-        print(busy, count, window, file=self.process.stdin, flush=True)
+        print(busy, count, WINDOW, file=self.process.stdin, flush=True)
         answer = self._answer()
         return {"per_s": count / answer["seconds"], "clients_us": 1e6 * answer["cpu_seconds"] / count,
                 "daemon_us": (cpu_us(daemon_pid) - daemon) / count, "rabbitmq_us": (cpu_us(broker_pid()) - rabbitmq) / count}
@@ -116,10 +117,17 @@ def declare_queues(plan: Plan, size: int) -> None:
                     channel.queue_declare(f"{variant}-{number}", durable=True)
 
 
+def delete_vhosts(plan: Plan) -> None:
+    for first in range(plan.vhosts):
+        harness.evaluate(f'rabbit_vhost:delete(<<"{vhost_of(plan, first)}">>, <<"bench">>).')
+
+
 def rabbitmq_use() -> Figures:
-    """The memory is what the Erlang VM has allocated after a garbage collection. Its resident size would not shrink."""
-    memory = harness.evaluate("[erlang:garbage_collect(P) || P <- processes()], erlang:memory(total).")
-    return {"mib": int(memory) / MIB, "channels": int(harness.evaluate("length(rabbit_channel:list_local()).")),
+    """The memory is the resident size. The VM's own figure includes megabytes of untouched buffer for each socket."""
+    harness.evaluate("[erlang:garbage_collect(P) || P <- processes()], ok.")
+    pages = int(pathlib.Path(f"/proc/{broker_pid()}/statm").read_text(encoding="ascii").split()[1])
+    return {"mib": pages * os.sysconf("SC_PAGE_SIZE") / MIB,
+            "channels": int(harness.evaluate("length(rabbit_channel:list_local()).")),
             "connections": int(harness.evaluate("length(rabbit_networking:local_connections())."))}
 
 
@@ -213,8 +221,12 @@ def measure(plan: Plan, size: int) -> tuple[Figures, Rounds]:
 
 # ---- reporting ----
 
+def rates(runs: list[Figures]) -> list[float]:
+    return [run["per_s"] for run in runs]
+
+
 def busy_ratio(runs: dict[int, list[Figures]]) -> float:
-    return round(median_ratio([run["per_s"] for run in runs[max(runs)]], [run["per_s"] for run in runs[1]]), 2)
+    return float(round(median_ratio(rates(runs[max(runs)]), rates(runs[1])), 2))
 
 
 def targets(size: int, figures: Figures, rounds: Rounds) -> list[dict[str, Any]]:
@@ -238,6 +250,9 @@ def report_rounds(size: int, rounds: Rounds, out: TextIO) -> dict[str, Any]:
             print(f"  {f'{variant}, {busy} busy':<18}{'{:,.0f} [{:,.0f}-{:,.0f}]'.format(*numbers['per_s']):<26}"
                   + "".join(f"{numbers[name][0]:>10.1f}" for name in list(RUN)[1:]), file=out)
         print(f"  {variant}, {max(by_busy)} busy to 1 busy: {busy_ratio(by_busy)}", file=out)
+    busy = max(rounds[PROXY])
+    results["proxy_to_plain"] = round(median_ratio(rates(rounds[PROXY][busy]), rates(rounds[PLAIN][busy])), 2)
+    print(f"  proxy to plain, {busy} busy: {results['proxy_to_plain']}", file=out)
     return results
 
 
@@ -263,6 +278,8 @@ def main() -> None:
     arguments = parser.parse_args()
     plan = QUICK if arguments.quick else Plan()
     results = report(plan, {size: measure(plan, size) for size in plan.sizes}, sys.stderr if arguments.json else sys.stdout)
+    if arguments.quick:  # a test runs it, on a node that other tests use too
+        delete_vhosts(plan)
     if arguments.json:
         print(json.dumps(results))
 
