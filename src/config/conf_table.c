@@ -111,7 +111,8 @@ static const struct conf_option rows[] = {
      HELP("Priority queue that workers consume from.")},
     {ROW("work.type", ENUM, work.type, "classic"), .names = work_type_names,
      HELP("Type of work.queue when the rabbitmq backend creates it. A quorum queue is replicated and takes over the intake's "
-          "delivery limit. It has no priorities before RabbitMQ 4.0, and only two before 4.3.")},
+          "delivery limit. It has no priorities before RabbitMQ 4.0, and before 4.3 it helps short jobs only if they are "
+          "fewer than two in three.")},
     {ROW("work.exchange", TEXT, work.exchange, ""), .syntax = CONF_S_NAME_OR_EMPTY, .example = "tasks",
      HELP("Exchange to publish to with the original routing key; \"\" = straight into work.queue.")},
     {ROW("work.routing_key", ENUM, work.routing_key, "both"), .names = routing_key_names,
@@ -325,7 +326,7 @@ static const struct conf_option rows[] = {
           "$RUNTIME_DIRECTORY, off where that is unset; \"\" = off.")},
 
     {ROW("management.uri", TEXT, management.uri, ""), .syntax = CONF_S_HTTP_URI, .example = "http://rabbit.example:15672",
-     HELP("RabbitMQ's management API, where harbinger check asks for what AMQP does not tell: policies and consumers; with "
+     HELP("RabbitMQ's management API, where the daemon and harbinger check read what AMQP does not show: policies and consumers; with "
           "amqp.uri's user and password unless it has its own, and the certificates of section amqp over https; \"\" = none.")},
 
     {ROW("log.level", ENUM, log.level, "info"), .names = log_names, R,
