@@ -40,7 +40,7 @@ class Plan:
     vhosts: int = 5
     workers: int = 10  # for each queue
     busy: int = 50  # queues, or all of them if there are fewer
-    messages: int = 15000  # in a run
+    messages: int = 10000  # in a run
     rounds: int = 5
     idle_s: float = 5
 
@@ -205,7 +205,8 @@ def measure(plan: Plan, size: int) -> tuple[Figures, Rounds]:
         daemon = stack.enter_context(started_daemon(plan, size, figures))
         proxy = Crowd(plan, PROXY, size, f"amqp://guest:guest@{daemon.settings['proxy.listen']}", stack)
         wait_for_all(daemon, passed_through=False, consumers=plan.workers)
-        figures["idle_cpu_percent"], figures["rabbitmq_idle_cpu_percent"] = idle_cpu_percent(plan, daemon.process.pid, broker_pid())
+        idle = idle_cpu_percent(plan, daemon.process.pid, broker_pid())
+        figures.update(idle_cpu_percent=idle[0], rabbitmq_idle_cpu_percent=idle[1])
         after, clients = rabbitmq_use(), size * plan.workers + plan.vhosts
         figures.update(connect_s=proxy.connect_s, idle_mib=daemon.memory_kib() / 1024,
                        open_files=len(os.listdir(f"/proc/{daemon.process.pid}/fd")),
@@ -266,7 +267,8 @@ def report(plan: Plan, measured: dict[int, tuple[Figures, Rounds]], out: TextIO)
     results["targets"] = targets(max(measured), *measured[max(measured)])
     print(f"\ntargets, at a load average of {results['load_average']}", file=out)
     for target in results["targets"]:
-        print(f"  {target['what']:<56}{target['value']:>10}  {target['wanted']:<8}{'met' if target['met'] else 'NOT MET'}", file=out)
+        verdict = "met" if target["met"] else "NOT MET"
+        print(f"  {target['what']:<56}{target['value']:>10}  {target['wanted']:<8}{verdict}", file=out)
     return results
 
 

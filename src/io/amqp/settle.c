@@ -7,7 +7,7 @@
 
 int settle_init(struct settle *s, uint32_t n_slots)
 {
-    struct settle_slot *slots = reallocarray(NULL, n_slots, sizeof *slots);
+    struct settle_slot *slots = malloc((size_t)n_slots * sizeof *slots);
     if (slots == NULL)
         return ERR_NOMEM;
     *s = (struct settle){.slots = slots, .n_slots = n_slots};

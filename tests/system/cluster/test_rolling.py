@@ -33,7 +33,8 @@ class Spec:
 
 
 # The queues are placed on the nodes in turn, so each node has a classic queue that is away while it restarts.
-SPECS = [*3 * [Spec("classic")], *3 * [Spec("quorum")], *2 * [Spec("quorum", delivery_limit=3)], *2 * [Spec("quorum", "rabbitmq")]]
+SPECS = [*3 * [Spec("classic")], *3 * [Spec("quorum")], *2 * [Spec("quorum", delivery_limit=3)],
+         *2 * [Spec("quorum", "rabbitmq")]]
 
 
 class Queue:

@@ -54,7 +54,7 @@ def _open_files_warnings(limit):
         daemon.arguments = lambda: ["prlimit", f"--nofile=64:{limit}", *command]
         daemon.start()
         equal(resource.prlimit(daemon.process.pid, resource.RLIMIT_NOFILE), (limit, limit), "the daemon's limits")
-        return re.findall(r"event=open_files.low limit=(\d+)", daemon.log())
+        return re.findall(r"level=warning event=open_files.low limit=(\d+)", daemon.log())
 
 
 def it_warns_if_its_connections_exceed_the_limit_on_open_files():
