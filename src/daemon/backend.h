@@ -36,7 +36,8 @@ struct topology_report;
 
 /* Who serves the queue's workers now (standing.h). */
 struct standing {
-    bool passes;             /* the proxy passes them to RabbitMQ */
+    bool passes;     /* the proxy passes them to RabbitMQ */
+    bool takes_over; /* `passes` ends as soon as the intake has subscribed, so it must not sleep */
     const char *aside;       /* why Harbinger steps aside for the queue's rules, or NULL */
     mono_t consumer_timeout; /* RabbitMQ's; 0 unless it is known for certain */
 };

@@ -139,6 +139,14 @@ static bool backend_has_jobs(const struct queue *q)
     return s.broker.totals.waiting + s.broker.totals.in_flight > 0;
 }
 
+/* To take workers over is to cancel their consumers at RabbitMQ. A queue whose arguments are hidden may be auto-delete,
+ * and would go with the last of them. */
+static bool must_subscribe_first(const struct queue *q)
+{
+    return !facts_of(q)->arguments_known && intake_subscriptions(q->intake) <= 0 &&
+           !q->intake_stopped && job_source_has_consumers(q->backend->source);
+}
+
 /* Returns whether `passes` has changed. */
 static bool update_standing(struct queue *q)
 {
@@ -153,7 +161,8 @@ static bool update_standing(struct queue *q)
                                  .has_jobs = !is_consumed && backend_has_jobs(q)};
     struct standing before = q->standing;
     q->standing = standing_of(&view, now);
-    q->standing.passes = q->standing.passes || q->is_leaving;
+    q->standing.takes_over = before.passes && !q->standing.passes && must_subscribe_first(q);
+    q->standing.passes = q->standing.passes || q->standing.takes_over || q->is_leaving;
     if (q->standing.aside != NULL && q->standing.aside != before.aside)
         log_event(q->options.log, LOG_WARN, "queue.stepped_aside",
                   "queue=" LOG_Q " reason=" LOG_Q " effect=" LOG_Q, name_of(q), q->standing.aside,
@@ -419,8 +428,8 @@ void queue_drain(struct queue *q)
 void queue_leave(struct queue *q)
 {
     q->is_leaving = q->standing.passes = true;
-    queue_drain(q);
     job_source_review(q->backend->source);
+    queue_drain(q);
 }
 
 /* ---- state ---- */
@@ -611,6 +620,8 @@ void queue_free(struct queue *q)
     celery_events_free(q->celery_events);
     snapshots_free(q->snapshots);
     pipeline_free(q->pipeline);
+    if (q->is_unfit)
+        journal_remove_if_empty(q->journal); /* such queues often have a new name each time */
     journal_free(q->journal);
     free(q);
 }

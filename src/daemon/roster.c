@@ -56,12 +56,15 @@ static void free_those_that_left(struct roster *r)
     for (struct list *node = r->members.next, *next; node != &r->members; node = next) {
         struct member *m = member_at(r, node);
         next = node->next;
-        if (m->queue->is_leaving && member_is_done(m)) {
-            log_event(&m->log.sink, LOG_INFO, "queue.removed", "%s", "");
-            if (m->queue->intake != NULL)
-                snapshots_save(m->queue->snapshots);
-            member_free(m);
-        }
+        if (!m->queue->is_leaving || !member_is_done(m))
+            continue;
+        if (!m->is_saved && m->queue->intake != NULL)
+            snapshots_save(m->queue->snapshots);
+        m->is_saved = true;
+        if (snapshots_is_saving(m->queue->snapshots))
+            continue; /* freeing it now would make all queues wait for the disk */
+        log_event(&m->log.sink, LOG_INFO, "queue.removed", "%s", "");
+        member_free(m);
     }
     if (r->n_members < before && r->lacks_members && r->state < ROSTER_DRAINING)
         roster_add_named(r, NULL);
@@ -72,6 +75,7 @@ static void end_unused_vhosts(struct roster *r)
     for (struct list *node = r->vhosts.next, *next; node != &r->vhosts; node = next) {
         struct vhost *v = vhost_at(node);
         next = node->next;
+        vhost_sweep(v);
         if (v->n_channels == 0 && vhost_is_closed(v))
             vhost_free(v);
         else if (v->n_channels == 0)
@@ -149,8 +153,8 @@ void roster_tick(struct roster *r, mono_t now)
         if (m->queue->options.is_matched)
             roster_review_matched(m, now);
     }
-    if (r->state == ROSTER_STARTING && r->tried_at != 0 &&
-        now - r->tried_at >= AWAIT_STRAGGLERS_FOR)
+    if (r->state == ROSTER_STARTING &&
+        (all_have_tried(r) || (r->tried_at != 0 && now - r->tried_at >= AWAIT_STRAGGLERS_FOR)))
         tell_started(r, 0);
     roster_review_soon(r);
 }
@@ -260,8 +264,8 @@ void roster_fini(struct roster *r)
         next = node->next;
         member_free(member_at(r, node));
     }
-    for (struct list *node = r->vhosts.next, *next; node != &r->vhosts; node = next) {
-        next = node->next;
+    for (struct list *node = r->vhosts.prev, *earlier; node != &r->vhosts; node = earlier) {
+        earlier = node->prev;
         vhost_free(vhost_at(node));
     }
     event_free(r->review);

@@ -34,10 +34,12 @@ struct member {
     struct conf conf;
     struct named_log log;
     struct vhost *vhost;
+    struct link *publish; /* the vhost's, or one of its own */
     struct queue *queue;
-    bool is_idle;       /* it is drained */
-    mono_t used_at;     /* of a matched queue: when it last had a worker */
-    uint64_t delivered; /* the proxy's count at that time */
+    bool is_saved;   /* it has left, and its last snapshot has been started */
+    bool is_idle;    /* it is drained */
+    mono_t used_at;  /* of a matched queue: when it last had a worker */
+    uint64_t n_uses; /* pulls and submissions until then */
 };
 
 enum roster_state {
@@ -58,6 +60,8 @@ struct roster {
     struct list vhosts;
     struct event *review;
     mono_t tried_at; /* when a queue last tried to start, or 0 */
+    char default_vhost[256],
+        default_queue[256]; /* for gRPC calls that name no queue; "" until there is one */
     bool intakes_stopped;
     bool lacks_members; /* a named queue waits until its predecessor has left */
 };

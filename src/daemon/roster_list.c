@@ -3,6 +3,7 @@
 #include "daemon/serve/listeners.h"
 
 #include <string.h>
+#include <stdio.h>
 
 /* A matched queue stays this long without a worker, so that it keeps what it has learned across a deployment. */
 #define KEEP_UNUSED_FOR (10 * 60 * MONO_S)
@@ -53,19 +54,29 @@ int roster_add_named(struct roster *r, struct err *err)
     return 0;
 }
 
-/* The default for gRPC is the first named queue that the listeners serve. */
-void roster_choose_default(struct roster *r)
+static void name_default(struct roster *r)
 {
     const struct conf *c = r->options.conf;
-    struct member *m = NULL;
-    const struct job_source *source = NULL;
-    if (!conf_has_queues(c) && roster_find(r, NULL, NULL, &m) > 0)
-        source = m->queue->backend->source;
-    for (size_t i = 0; source == NULL && i < c->queues.n; i++)
-        if (c->queues.v[i].name != NULL &&
-            roster_find(r, c->queues.v[i].vhost, c->queues.v[i].name, &m) > 0)
-            source = m->queue->backend->source;
-    listeners_set_default(r->options.listeners, source);
+    for (size_t i = 0; r->default_queue[0] == '\0' && i < c->queues.n; i++) {
+        const struct conf_entry *e = &c->queues.v[i];
+        if (e->name == NULL || conf_entry_backend(c, e) != CONF_BACKEND_HARBINGER)
+            continue;
+        (void)snprintf(r->default_vhost, sizeof r->default_vhost, "%s", e->vhost);
+        (void)snprintf(r->default_queue, sizeof r->default_queue, "%s", e->name);
+    }
+}
+
+/* The default for gRPC is the first named queue that the listeners serve. It stays the same until the daemon ends, or a
+ * reload would give connected workers another queue's jobs. */
+void roster_choose_default(struct roster *r)
+{
+    struct member *m;
+    name_default(r);
+    if (conf_has_queues(r->options.conf))
+        roster_find(r, r->default_vhost, r->default_queue, &m);
+    else
+        roster_find(r, NULL, NULL, &m);
+    listeners_set_default(r->options.listeners, m != NULL ? m->queue->backend->source : NULL);
 }
 
 /* ---- matched queues ---- */
@@ -94,11 +105,15 @@ void roster_offer(struct roster *r, const char *vhost, const char *name)
 void roster_review_matched(struct member *m, mono_t now)
 {
     const struct job_source *source = m->queue->backend->source;
-    const struct proxy_stats *proxy = job_source_proxy_stats(source);
-    if (proxy != NULL && (proxy->delivered != m->delivered || job_source_has_consumers(source))) {
-        m->delivered = proxy->delivered;
+    struct backend_stats backend;
+    queue_backend_stats(m->queue, &backend);
+    uint64_t n_uses = backend.broker.totals.pulled + backend.broker.totals.submitted;
+    /* The intake is awake while any worker waits for a job, also over gRPC. */
+    bool is_awake = m->queue->intake != NULL && m->conf.intake.idle_after > 0 &&
+                    intake_limit_now(m->queue->intake) > 0;
+    if (n_uses != m->n_uses || is_awake || job_source_has_consumers(source))
         m->used_at = now;
-    }
+    m->n_uses = n_uses;
     if (m->queue->is_unfit)
         member_leave(m, m->queue->standing.aside);
     else if (m->queue->was_missing)

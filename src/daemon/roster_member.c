@@ -4,6 +4,7 @@
 #include "io/os/clock.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 /* ---- its vhost ---- */
 
@@ -33,6 +34,16 @@ static int resolve(const struct roster *r, const struct wanted_queue *w, struct 
     return result < 0 ? err_set(err, result, "%s", errors.line[0]) : 0;
 }
 
+static struct vhost *first_pair(const struct roster *r, const char *name)
+{
+    for (struct list *node = r->vhosts.next; node != &r->vhosts; node = node->next) {
+        struct vhost *v = LIST_ENTRY(node, struct vhost, node);
+        if (!v->is_closing && strcmp(v->conf.vhost, name) == 0)
+            return v;
+    }
+    return NULL;
+}
+
 static int join_vhost(struct member *m, const struct wanted_queue *w, struct err *err)
 {
     struct roster *r = m->roster;
@@ -46,6 +57,7 @@ static int join_vhost(struct member *m, const struct wanted_queue *w, struct err
                                   .log = r->options.log,
                                   .instance = r->options.instance,
                                   .daemon_conf = r->options.conf,
+                                  .first = first_pair(r, m->conf.vhost),
                                   .on_connected = on_connected,
                                   .on_closed = on_closed,
                                   .ctx = r};
@@ -54,7 +66,10 @@ static int join_vhost(struct member *m, const struct wanted_queue *w, struct err
         list_push_back(&r->vhosts, &m->vhost->node);
     }
     vhost_enter(m->vhost, &m->conf);
-    return 0;
+    m->publish = m->vhost->publish;
+    if (!m->conf.is_listed || m->conf.backend != CONF_BACKEND_RABBITMQ)
+        return 0;
+    return vhost_open_link(m->vhost, w->name, &m->publish, err);
 }
 
 /* ---- its queue ---- */
@@ -78,7 +93,7 @@ static int make_queue(struct member *m, bool is_matched, struct err *err)
         .conf = &m->conf,
         .log = &m->log.sink,
         .consume = m->vhost->consume,
-        .publish = m->vhost->publish,
+        .publish = m->publish,
         .listeners = m->roster->options.listeners,
         .management = m->vhost->management,
         .replicas = m->vhost->replicas,
@@ -157,8 +172,10 @@ void member_free(struct member *m)
     list_remove(&m->node);
     m->roster->n_members--;
     queue_free(m->queue);
-    if (m->vhost != NULL)
+    if (m->vhost != NULL) {
+        vhost_close_link(m->vhost, m->publish);
         vhost_exit(m->vhost, &m->conf);
+    }
     conf_fini(&m->conf);
     free(m);
 }

@@ -11,13 +11,26 @@
 #include <string.h>
 
 /* Besides those of its intake, a queue has channels for reports, its depth, Celery's events and checks. */
-enum { OTHER_CHANNELS = 4 };
+enum { OTHER_CHANNELS = 4, WORK_QUEUE_CHANNELS = 2 };
+
+struct own_link {
+    struct list node;
+    struct named_log log;
+    struct link *link;
+    bool is_unused;
+};
+
+static struct own_link *own_link_at(struct list *node)
+{
+    return LIST_ENTRY(node, struct own_link, node);
+}
 
 /* ---- the queues ---- */
 
 static unsigned channels_of(const struct conf *queue)
 {
-    return conf_intake_channels(queue) + OTHER_CHANNELS;
+    return conf_intake_channels(queue) + OTHER_CHANNELS +
+           (queue->backend == CONF_BACKEND_RABBITMQ ? WORK_QUEUE_CHANNELS : 0);
 }
 
 /* A closing channel keeps its number for a moment, so some numbers stay free. */
@@ -51,7 +64,7 @@ void vhost_exit(struct vhost *v, const struct conf *queue)
 
 void vhost_tick(struct vhost *v, mono_t now)
 {
-    celery_control_tick(v->celery_control, now);
+    celery_control_tick((v->options.first != NULL ? v->options.first : v)->celery_control, now);
 }
 
 /* ---- the connections ---- */
@@ -75,6 +88,9 @@ static void on_connected(void *ctx)
 
 bool vhost_is_closed(const struct vhost *v)
 {
+    for (struct list *node = v->own_links.next; node != &v->own_links; node = node->next)
+        if (!link_is_stopped(own_link_at(node)->link))
+            return false;
     return v->is_closing && link_is_stopped(v->consume) && link_is_stopped(v->publish);
 }
 
@@ -85,18 +101,12 @@ static void on_link_stopped(void *ctx)
         v->options.on_closed(v->options.ctx);
 }
 
-static int make_links(struct vhost *v, struct err *err)
+static struct link_options publishing_options(struct vhost *v)
 {
     const struct conf *c = &v->conf;
-    const struct log_sink *log = &v->log.sink;
-    int r = trust_read(c, &v->tls, err);
-    if (r < 0)
-        return r;
-    if (v->tls.ctx != NULL && v->tls.trust.anyone)
-        log_event(log, LOG_WARN, "tls.unverified", "option=amqp.verify effect=" LOG_Q,
-                  "whoever answers is taken for RabbitMQ");
-    struct link_options o = {
-        .name = "consume",
+    return (struct link_options){
+        .name = "publish",
+        .beside = v->consume,
         .instance = v->options.instance,
         .uris = (const char *const *)c->amqp.uri.v,
         .n_uris = c->amqp.uri.n,
@@ -109,18 +119,86 @@ static int make_links(struct vhost *v, struct err *err)
         .seed = random_seed(),
         .tls = &v->tls,
         .password = c->amqp.password_file[0] != '\0' ? read_password : NULL,
-        .on_up = on_connected,
         .on_stopped = on_link_stopped,
         .ctx = v,
     };
+}
+
+static int make_links(struct vhost *v, struct err *err)
+{
+    const struct conf *c = &v->conf;
+    const struct log_sink *log = &v->log.sink;
+    int r = trust_read(c, &v->tls, err);
+    if (r < 0)
+        return r;
+    if (v->tls.ctx != NULL && v->tls.trust.anyone)
+        log_event(log, LOG_WARN, "tls.unverified", "option=amqp.verify effect=" LOG_Q,
+                  "whoever answers is taken for RabbitMQ");
+    struct link_options o = publishing_options(v);
+    o.name = "consume";
+    o.on_up = on_connected;
     r = link_new(v->options.base, log, &o, &v->consume, err);
     if (r < 0)
         return r;
-    o.name = "publish";
-    o.beside = v->consume;
-    o.seed = random_seed();
-    o.on_up = NULL;
+    o = publishing_options(v);
     return link_new(v->options.base, log, &o, &v->publish, err);
+}
+
+static void each_link(struct vhost *v, void (*act)(struct link *l))
+{
+    for (struct list *node = v->own_links.next; node != &v->own_links; node = node->next)
+        if (!own_link_at(node)->is_unused)
+            act(own_link_at(node)->link);
+    act(v->publish);
+}
+
+int vhost_open_link(struct vhost *v, const char *queue, struct link **out, struct err *err)
+{
+    struct link_options o = publishing_options(v);
+    struct own_link *own = calloc(1, sizeof *own);
+    if (own == NULL)
+        return err_set(err, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+    named_log_init(&own->log, v->options.log, v->conf.vhost, queue);
+    o.has_many_channels = false;
+    int r = link_new(v->options.base, &own->log.sink, &o, &own->link, err);
+    if (r < 0) {
+        free(own);
+        return r;
+    }
+    list_push_back(&v->own_links, &own->node);
+    if (v->is_started)
+        link_start(own->link);
+    *out = own->link;
+    return 0;
+}
+
+void vhost_close_link(struct vhost *v, const struct link *l)
+{
+    for (struct list *node = v->own_links.next; node != &v->own_links; node = node->next) {
+        struct own_link *own = own_link_at(node);
+        if (own->link == l) {
+            own->is_unused = true;
+            link_stop(own->link);
+        }
+    }
+}
+
+static void free_own_links(struct vhost *v, bool all)
+{
+    for (struct list *node = v->own_links.next, *next; node != &v->own_links; node = next) {
+        struct own_link *own = own_link_at(node);
+        next = node->next;
+        if (all || (own->is_unused && link_is_stopped(own->link))) {
+            list_remove(node);
+            link_free(own->link);
+            free(own);
+        }
+    }
+}
+
+void vhost_sweep(struct vhost *v)
+{
+    free_own_links(v, false);
 }
 
 void vhost_start(struct vhost *v)
@@ -129,7 +207,7 @@ void vhost_start(struct vhost *v)
         return;
     v->is_started = true;
     link_start(v->consume);
-    link_start(v->publish);
+    each_link(v, link_start);
 }
 
 void vhost_close(struct vhost *v)
@@ -137,15 +215,16 @@ void vhost_close(struct vhost *v)
     if (v->is_closing)
         return;
     v->is_closing = true;
-    replicas_close(v->replicas);
-    link_stop(v->publish);
+    if (v->options.first == NULL)
+        replicas_close(v->replicas);
+    each_link(v, link_stop);
     link_stop(v->consume);
 }
 
 void vhost_retry_now(struct vhost *v)
 {
     link_hurry(v->consume);
-    link_hurry(v->publish);
+    each_link(v, link_hurry);
     replicas_retry_now(v->replicas);
     celery_control_retry_now(v->celery_control);
 }
@@ -154,6 +233,8 @@ void vhost_reload(struct vhost *v)
 {
     struct err err = {0};
     v->log.sink.level = v->options.log->level;
+    for (struct list *node = v->own_links.next; node != &v->own_links; node = node->next)
+        own_link_at(node)->log.sink.level = v->options.log->level;
     if ((v->tls.ctx != NULL && tls_caller_read(&v->tls, &err) < 0) ||
         management_reload(v->management, &err) < 0)
         log_event(&v->log.sink, LOG_ERROR, "tls.reload", "reason=" LOG_Q " effect=" LOG_Q, err.msg,
@@ -162,9 +243,13 @@ void vhost_reload(struct vhost *v)
 
 /* ---- life cycle ---- */
 
-static int make_celery_control(struct vhost *v, struct err *err)
+/* These exist once for each virtual host, on its first pair of connections. */
+static int make_shared_parts(struct vhost *v, struct err *err)
 {
     const struct conf *c = &v->conf;
+    if (replicas_new(v->consume, v->publish, v->options.daemon_conf, v->options.instance,
+                     &v->replicas) < 0)
+        return err_set(err, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
     if (!c->celery.enable_events)
         return 0;
     int r = celery_control_new(v->publish, c->celery.control_exchange, &v->celery_control);
@@ -182,15 +267,17 @@ int vhost_new(const struct vhost_options *o, struct conf *conf, struct vhost **o
     v->conf = *conf;
     *conf = (struct conf){0};
     list_init(&v->node);
+    list_init(&v->own_links);
     named_log_init(&v->log, o->log, v->conf.is_listed ? v->conf.vhost : NULL, NULL);
+    if (o->first != NULL) {
+        v->replicas = o->first->replicas;
+        o->first->n_channels++; /* this keeps it open */
+    }
     int r = make_links(v, err);
     if (r == 0 && management_new(o->base, &v->conf, &v->management) < 0)
         r = err_set(err, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
-    if (r == 0 &&
-        replicas_new(v->consume, v->publish, o->daemon_conf, o->instance, &v->replicas) < 0)
-        r = err_set(err, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
-    if (r == 0)
-        r = make_celery_control(v, err);
+    if (r == 0 && o->first == NULL)
+        r = make_shared_parts(v, err);
     if (r < 0) {
         vhost_free(v);
         return r;
@@ -204,9 +291,13 @@ void vhost_free(struct vhost *v)
     if (v == NULL)
         return;
     list_remove(&v->node);
-    replicas_free(v->replicas);
+    if (v->options.first != NULL)
+        v->options.first->n_channels--;
+    else
+        replicas_free(v->replicas);
     celery_control_free(v->celery_control);
     management_free(v->management);
+    free_own_links(v, true);
     link_free(v->publish);
     link_free(v->consume);
     tls_caller_fini(&v->tls);

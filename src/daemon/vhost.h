@@ -4,6 +4,9 @@
  *
  * One connection consumes, acks and declares, and the other one publishes. During a resource alarm RabbitMQ
  * stops reading a connection that has published, so with a single connection the acks would block too.
+ *
+ * RabbitMQ also stops reading a connection whose messages a queue does not confirm. So a listed queue that publishes
+ * every job gets a publishing connection of its own, and its work queue cannot hold up the others.
  */
 #ifndef HARBINGER_DAEMON_VHOST_H
 #define HARBINGER_DAEMON_VHOST_H
@@ -26,6 +29,9 @@ struct vhost_options {
     const char *instance;
     const struct conf *daemon_conf;
 
+    struct vhost
+        *first; /* an earlier pair to the same virtual host, or NULL; free it after this one */
+
     void (*on_connected)(void *ctx, struct vhost *v); /* the consuming link has come up */
     void (*on_closed)(void *ctx); /* after vhost_close, when both connections are closed */
     void *ctx;
@@ -42,7 +48,8 @@ struct vhost {
     struct management *management;         /* NULL without management.uri */
     struct celery_control *celery_control; /* NULL without celery.enable_events */
     struct replicas *replicas;
-    unsigned n_channels; /* that its queues may need */
+    struct list own_links; /* struct own_link */
+    unsigned n_channels;   /* that its queues may need */
     bool is_started, is_closing;
 };
 
@@ -56,6 +63,14 @@ void vhost_free(struct vhost *v);
 bool vhost_has_room_for(const struct vhost *v, const struct conf *queue);
 void vhost_enter(struct vhost *v, const struct conf *queue);
 void vhost_exit(struct vhost *v, const struct conf *queue);
+
+/* Opens a publishing connection for one queue. Returns 0, or a negative code with `err` set. */
+int vhost_open_link(struct vhost *v, const char *queue, struct link **out,
+                    struct err *err) MUST_CHECK;
+/* Closes that connection, when nothing uses it any more. NULL does nothing. */
+void vhost_close_link(struct vhost *v, const struct link *l);
+/* Frees the connections that are closed by now. Do not call it from a link's callback. */
+void vhost_sweep(struct vhost *v);
 
 /* Connects, and reconnects after every loss. A second call does nothing. */
 void vhost_start(struct vhost *v);

@@ -415,19 +415,25 @@ static enum pipeline_report_result take_report(struct pipeline *pl, const struct
     return learn(pl, r, &key, now);
 }
 
-static bool is_foreign(const struct pipeline *pl, const struct report *r)
+enum addressee { FOR_US, FOR_ANOTHER, FOR_ANY };
+
+static enum addressee addressee_of(const struct pipeline *pl, const struct report *r)
 {
     struct id id;
-    if (pl->queue == NULL || r == NULL)
-        return false;
-    if (r->queue.n > 0)
-        return !text_equal(r->queue, text_of(pl->queue));
-    return id_parse(r->id, &id) == 0 && !id_same_queue(id.instance, pl->instance);
+    if (pl->queue == NULL)
+        return FOR_US;
+    if (r != NULL && r->queue.n > 0)
+        return text_equal(r->queue, text_of(pl->queue)) ? FOR_US : FOR_ANOTHER;
+    if (r == NULL || id_parse(r->id, &id) < 0)
+        return FOR_ANY;
+    return id_same_queue(id.instance, pl->instance) ? FOR_US : FOR_ANOTHER;
 }
 
 void pipeline_report(struct pipeline *pl, const struct report *report, mono_t now)
 {
-    if (is_foreign(pl, report)) {
+    enum addressee addressee = addressee_of(pl, report);
+    pl->stats.unaddressed_reports += addressee == FOR_ANY;
+    if (addressee == FOR_ANOTHER) {
         pl->stats.foreign_reports++;
         return;
     }

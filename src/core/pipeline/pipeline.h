@@ -137,11 +137,12 @@ struct pipeline_stats {
     uint64_t durations[PIPELINE_N_DURATION_BOUNDS + 1]; /* histogram of the learned durations */
     double duration_ms;                                 /* their sum */
     uint64_t reports[PIPELINE_N_RESULTS];               /* single reports, by result */
-    uint64_t foreign_reports; /* of another queue; they are not counted elsewhere */
-    uint64_t no_id;           /* reports learned without an id, so not checked for duplicates */
-    uint64_t settled;         /* durations learned by pipeline_learn */
-    uint64_t overrun;         /* expired leases recorded by pipeline_censor */
-    size_t remembered_ids;    /* ids that are currently kept to detect duplicates */
+    uint64_t foreign_reports;     /* of another queue; they are not counted elsewhere */
+    uint64_t unaddressed_reports; /* they name no queue, although several share the exchange */
+    uint64_t no_id;               /* reports learned without an id, so not checked for duplicates */
+    uint64_t settled;             /* durations learned by pipeline_learn */
+    uint64_t overrun;             /* expired leases recorded by pipeline_censor */
+    size_t remembered_ids;        /* ids that are currently kept to detect duplicates */
 };
 
 struct pipeline;

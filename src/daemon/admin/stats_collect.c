@@ -107,7 +107,7 @@ static void collect_member(const struct member *m, struct stats *s)
     const struct vhost *v = m->vhost;
     const struct queue *q = m->queue;
     const struct proxy_stats *served = job_source_proxy_stats(q->backend->source);
-    const struct link *const links[STATS_N_LINKS] = {v->consume, v->publish};
+    const struct link *const links[STATS_N_LINKS] = {v->consume, m->publish};
     for (size_t i = 0; i < STATS_N_LINKS; i++) {
         s->links[i].name = link_name(links[i]);
         s->links[i].state = link_state_name(links[i]);

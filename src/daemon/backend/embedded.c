@@ -231,7 +231,7 @@ static void queue_gone(struct backend *backend)
 static void drain(struct backend *backend)
 {
     struct embedded *b = embedded_of(backend);
-    b->draining = true;
+    b->draining = b->source.is_draining = true;
     embedded_requeue_waiting(b, true);
     parking_drop_useless(b->parking);
 }

@@ -55,7 +55,7 @@ void embedded_size_intake(struct backend *backend, struct intake *intake)
     const struct conf *conf = b->context.conf;
     uint32_t before = intake_limit_now(intake);
     struct prefetch_sizing sizing = {
-        .slots = worker_slots(b),
+        .slots = worker_slots(b) + b->context.standing->takes_over,
         .window = conf_intake_window(conf),
         .limit = before,
         .awaiting = intake_stats(intake)->awaiting_redelivery > 0,

@@ -83,10 +83,10 @@ static void on_answer(void *ctx)
 static bool has_reports(const struct worker_watch *w)
 {
     const struct pipeline_stats *stats = pipeline_stats(w->context->pipeline);
+    uint64_t n = 0;
     for (size_t i = 0; i < PIPELINE_N_RESULTS; i++)
-        if (stats->reports[i] > 0)
-            return true;
-    return false;
+        n += stats->reports[i];
+    return n > stats->unaddressed_reports;
 }
 
 void worker_watch_look(struct worker_watch *w, const struct intake *intake, bool hurry)

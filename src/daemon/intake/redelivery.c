@@ -362,6 +362,7 @@ static void on_timer(evutil_socket_t fd, short what, void *ctx)
     rescue_the_oldest(i, now);
     count(i);
     arm(i);
+    intake_tell_if_idle(i);
 }
 
 void intake_renew_after(struct intake *i, mono_t age)

@@ -174,6 +174,14 @@ int journal_new(struct event_base *base, const char *path, const struct log_sink
     return 0;
 }
 
+void journal_remove_if_empty(struct journal *j)
+{
+    struct stat st;
+    if (j != NULL && j->lines.n == 0 && fstat(j->fd, &st) == 0 && S_ISREG(st.st_mode) &&
+        (size_t)st.st_size == strlen(JOURNAL_HEAD))
+        (void)unlink(j->path);
+}
+
 void journal_free(struct journal *j)
 {
     if (j == NULL)

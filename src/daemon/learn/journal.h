@@ -19,6 +19,8 @@ struct journal;
 /* Appends to the file, which is made if there is none. 0, or negative with `err` set. */
 int journal_new(struct event_base *base, const char *path, const struct log_sink *log,
                 struct journal **out, struct err *err) MUST_CHECK;
+/* Removes the file if it has no entry. Only journal_free may follow. NULL does nothing. */
+void journal_remove_if_empty(struct journal *j);
 /* Writes what is left. NULL does nothing. */
 void journal_free(struct journal *j);
 

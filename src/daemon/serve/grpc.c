@@ -122,6 +122,12 @@ static bool draining(void *ctx)
     return l->drain_requested || l->stopping;
 }
 
+static bool is_leaving(void *ctx)
+{
+    const struct serve_grpc *w = ctx;
+    return w->source->is_draining;
+}
+
 static bool purge(void *ctx, const char *queue, uint64_t *n)
 {
     const struct serve_grpc *w = ctx;
@@ -242,6 +248,7 @@ int serve_grpc_new(struct listeners *l, const struct job_source *source, struct 
         .broker = scheduler_broker(source->scheduler),
         .instance = random_seed(),
         .submit = submit,
+        .is_leaving = is_leaving,
         .view = view,
         .touched = touched,
         .purge = purge,

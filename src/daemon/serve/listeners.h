@@ -38,6 +38,7 @@ struct job_source {
     /* Whether a basic.nack with requeue leaves a job's delivery count as it is. */
     bool (*ignores_nacks)(void *ctx);
     void *ctx;
+    bool is_draining; /* it takes no new jobs */
 
     /* The listeners set these. */
     const struct listeners *listeners;

@@ -77,6 +77,9 @@ struct rpc_service {
      * HB_BROKER_FULL or HB_BROKER_NOMEM. `s` and its contents are valid only during the call. */
     int (*submit)(void *ctx, const struct rpc_submission *s, uint64_t *id);
 
+    /* Whether the queue refuses submissions because it is about to leave. May be NULL. */
+    bool (*is_leaving)(void *ctx);
+
     /* Gives the payload and headers of a message that has an owner. They are valid until the next
      * call. For a message without an owner, the broker stores them. May be NULL if no message has
      * an owner. */

@@ -65,6 +65,8 @@ static struct submit_result submit(const struct rpc_call *c, struct text body,
         return outcome(GRPC_INVALID_ARGUMENT, "ttl_ms is negative");
     if (s->shut || s->host.draining(s->host.ctx))
         return outcome(GRPC_UNAVAILABLE, "the broker is draining");
+    if (c->queue->service.is_leaving != NULL && c->queue->service.is_leaving(c->queue->service.ctx))
+        return outcome(GRPC_UNAVAILABLE, "the queue is being removed");
     buf_reset(&s->headers);
     switch (submission_headers(body, in->producer, &s->headers)) {
     case 0: return hand_over(c, in);

@@ -17,7 +17,6 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
 import oracle  # noqa: E402
-import pika  # noqa: E402
 import workers as fleet  # noqa: E402
 from harness import Daemon, equal, wait_until  # noqa: E402
 from oracle import INTAKE, PARKED, REPORTS, queue_ready  # noqa: E402

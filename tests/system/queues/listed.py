@@ -114,7 +114,7 @@ class Site(contextlib.ExitStack):
         self.wait_for(name, vhost, ready=True, passed_through=False, consumers=consumers)
 
     def ask(self, route, name, vhost=None):
-        return self.daemon.http(f"{route}?{urllib.parse.urlencode({'queue': name, 'vhost': (vhost or self.home).name})}")
+        return self.daemon.http(f"{route}?queue={urllib.parse.quote(name)}&vhost={(vhost or self.home).name}")
 
     def status(self, name, vhost=None):
         return json.loads(self.ask("/status", name, vhost)[1])

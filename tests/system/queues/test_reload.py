@@ -1,5 +1,6 @@
 """Queues join and leave a running daemon, by SIGHUP and by globs, and their workers do not notice."""
 from listed import Site, harness, publish
+import rpc
 from harness import equal, wait_until
 
 
@@ -26,7 +27,7 @@ def a_glob_takes_on_what_workers_consume():
 
 def no_glob_takes_on_a_private_queue():
     with Site() as site:
-        daemon = site.start([{"match": "*"}])
+        daemon = site.start([{"match": "*"}], {"journal.path": site.folder / "journal.tsv"})
         worker = site.worker()
         private = [worker.channel.queue_declare("", exclusive=True).method.queue,
                    worker.channel.queue_declare("mine", exclusive=True).method.queue,
@@ -37,7 +38,9 @@ def no_glob_takes_on_a_private_queue():
         site.wait_served("jobs")
         wait_until(lambda: daemon.log().count("event=queue.removed") == 2, what="that two queues were looked at and left")
         equal([name for _, name in site.queues()], ["jobs"])
-        equal(sorted(set(site.home.queues()) - set(private)), ["harbinger.parked.jobs", "harbinger.reports.jobs", "jobs"])
+        made = [name for name in site.home.queues() if name not in private and ".replicas." not in name]
+        equal(sorted(made), ["harbinger.parked.jobs", "harbinger.reports.jobs", "jobs"])
+        equal([path.name for path in site.folder.glob("journal*")], [f"journal.{site.home.name}.jobs.tsv"])
         for name in private:
             publish(site.home, name, [name])
         equal(sorted(worker.run(len(private))), sorted(zip(private, private)))
@@ -88,6 +91,33 @@ def a_queue_that_is_added_again_waits_for_its_running_job():
         site.wait_served("jobs")
         publish(site.home, "jobs", ["next"])
         equal(worker.run(1), [("jobs", "next")])
+
+
+def an_auto_delete_queue_with_hidden_arguments_survives_the_takeover():
+    with Site() as site:
+        publish(site.home, site.home.declare("jobs", auto_delete=True), range(20))
+        site.start([{"match": "*"}], uri=site.home.uri(site.home.user(r"^harbinger\.", ".*", ".*")))
+        worker = site.worker("jobs")
+        site.wait_served("jobs")
+        equal(sorted(int(body) for _, body in worker.run(20)), list(range(20)))
+
+
+def a_reload_moves_no_grpc_client_to_another_queue():
+    rpc.need()
+    with Site() as site:
+        for name in "first", "inserted":
+            publish(site.home, site.home.declare(name), [name])
+        site.start([{"name": "first"}], {"rpc.listen": "127.0.0.1:0"})
+        with rpc.Client(f"127.0.0.1:{site.port('rpc')}") as client:
+            client.register()
+            site.reload([{"name": "inserted"}, {"name": "first"}])
+            message = wait_until(client.pull, what="a job")
+            equal(message.payload, b"first")
+            site.reload([{"name": "inserted"}])
+            equal(rpc.refused(client.submit)[0], "UNAVAILABLE", "a submission to a queue that is leaving")
+            client.ack(message)
+            wait_until(lambda: not site.summary("first"), what="the end of the removed queue")
+            equal(rpc.refused(client.pull)[0], "FAILED_PRECONDITION")
 
 
 def each_queue_keeps_its_own_snapshot():
