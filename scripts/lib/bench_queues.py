@@ -143,7 +143,11 @@ def idle_cpu_percent(plan: Plan, *pids: int) -> list[float]:
 def wait_for_all(daemon: harness.Daemon, **wanted: object) -> None:
     def lagging() -> list[Any]:
         return [queue for queue in daemon.status()["queues"] if not wanted.items() <= queue.items()]
-    harness.wait_until(lambda: not lagging(), LIMIT_S, lambda: f"{wanted} for all queues, but not for {lagging()[:3]}")
+
+    deadline = time.monotonic() + LIMIT_S
+    while lagging():
+        assert time.monotonic() < deadline, f"not {wanted} within {LIMIT_S} s: {lagging()[:3]}"
+        time.sleep(0.25)  # frequent requests would show in the daemon's CPU time
 
 
 @contextlib.contextmanager
