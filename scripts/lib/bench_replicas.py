@@ -10,6 +10,7 @@ import sys
 import tempfile
 import threading
 import time
+from typing import Any, Callable, Literal, Optional
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "tests/lib"))
 import harness  # noqa: E402
@@ -22,17 +23,18 @@ QUEUE, LONG_S, SHORT_S, RETRY_S, ROUNDS = "harbinger.intake", 20, 0.05, 0.05, 3
 class Worker(threading.Thread):
     """Sleeps for as many seconds as a job's body says. When it loses its connection, it tries the ports in turn."""
 
-    def __init__(self, *ports):
+    def __init__(self, *ports: int) -> None:
         super().__init__(daemon=True)
-        self.ports, self.runs, self.stopped = ports, [], False
+        self.ports, self.stopped = ports, False
+        self.runs: list[tuple[float, float]] = []  # each job's start and length
         self.start()
 
-    def work(self, channel, method, _properties, body):
+    def work(self, channel: Any, method: Any, _properties: Any, body: bytes) -> None:
         self.runs.append((time.monotonic(), float(body)))
         time.sleep(float(body))
         channel.basic_ack(method.delivery_tag)
 
-    def run(self):
+    def run(self) -> None:
         while not self.stopped:
             for port in self.ports:
                 with contextlib.suppress(pika.exceptions.AMQPError), harness.connect(port=port) as connection:
@@ -43,73 +45,77 @@ class Worker(threading.Thread):
                         connection.process_data_events(0.05)
             time.sleep(RETRY_S)
 
-    def longest_idle_s(self):
+    def longest_idle_s(self) -> float:
         return max(later - at - took for (at, took), (later, _) in zip(self.runs, self.runs[1:]))
 
 
 class Successor(harness.Daemon):
-    def arguments(self):
+    def arguments(self) -> list[str]:
         return [*super().arguments(), "--takeover"]
 
 
 class Site(contextlib.ExitStack):
-    def __init__(self):
+    def __init__(self) -> None:
         super().__init__()
+        self.spare = workers.free_address()
         harness.delete_topology()
         self.channel = self.enter_context(harness.connect()).channel()
         self.channel.queue_declare(QUEUE, durable=True)
         self.folder = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory()))
 
-    def daemon(self, settings=None, kind=harness.Daemon):
+    def __exit__(self, *details: Any) -> Literal[False]:
+        super().__exit__(*details)
+        return False  # no callback swallows an exception
+
+    def daemon(self, settings: Optional[dict[str, Any]] = None, kind: Any = harness.Daemon) -> Any:
         return self.enter_context(kind({"backend": "harbinger", "proxy.listen": workers.free_address(), "rpc.listen": "",
                                         **(settings or {})}))
 
-    def workers(self, count, *ports):
+    def workers(self, count: int, *ports: int) -> list[Worker]:
         team = [Worker(*ports) for _ in range(count)]
         self.callback(stop, team)
         return team
 
-    def publish(self, count, seconds):
+    def publish(self, count: int, seconds: float) -> None:
         for _ in range(count):
             self.channel.basic_publish("", QUEUE, str(seconds), pika.BasicProperties(type=str(seconds)))
 
 
-def stop(team):
+def stop(team: list[Worker]) -> None:
     for worker in team:
         worker.stopped = True
     for worker in team:
         worker.join()
 
 
-def port_of(daemon):
+def port_of(daemon: Any) -> int:
     return int(daemon.settings["proxy.listen"].split(":")[1])
 
 
-def stop_and_start(_site, old):
+def stop_and_start(_site: Site, old: Any) -> None:
     old.stop()
     old.start()
 
 
-def sigusr2(site, old):
+def sigusr2(site: Site, old: Any) -> None:
     old.signal(signal.SIGUSR2)
     old.wait_log("event=takeover.done")
-    site.callback(os.kill, int(re.search(r"event=takeover.done pid=(\d+)", old.log()).group(1)), signal.SIGKILL)
+    site.callback(os.kill, int(re.findall(r"event=takeover.done pid=(\d+)", old.log())[0]), signal.SIGKILL)
 
 
-def takeover(site, old):
+def takeover(site: Site, old: Any) -> None:
     site.daemon(old.settings, Successor)
 
 
-def rolling_update(site, old):
+def rolling_update(site: Site, old: Any) -> None:
     """As in Kubernetes: the new replica has an address of its own, and is ready before the old one gets SIGTERM."""
     site.daemon({"proxy.listen": site.spare})
     old.signal(signal.SIGTERM)
 
 
-def idle_s(restart):
+def idle_s(restart: Callable[[Site, Any], None]) -> float:
     """One worker has a long job, and eight have a backlog of short ones. Returns the longest pause of those eight."""
     with Site() as site:
-        site.spare = workers.free_address()
         old = site.daemon({"shutdown.takeover_socket": site.folder / "takeover.sock"})
         ports = port_of(old), int(site.spare.split(":")[1])
         site.publish(1, LONG_S)
@@ -127,7 +133,7 @@ def idle_s(restart):
         return max(worker.longest_idle_s() for worker in team)
 
 
-def backlog_s(settings):
+def backlog_s(settings: Optional[dict[str, Any]]) -> float:
     """200 jobs of 0.25 s. One worker joins the first replica, and a second later nine join the other."""
     with Site() as site:
         ports = [harness.amqp_port()] * 2 if settings is None else [port_of(site.daemon(settings)) for _ in range(2)]
@@ -140,7 +146,7 @@ def backlog_s(settings):
         return time.monotonic() - began
 
 
-def learning_s():
+def learning_s() -> float:
     """From the start of a second replica until it knows the first one's 1,000 keys."""
     with Site() as site:
         first = site.daemon()
@@ -152,10 +158,10 @@ def learning_s():
         return time.monotonic() - began
 
 
-def main():
+def main() -> None:
     results = {}
 
-    def show(name, words, values):
+    def show(name: str, words: str, values: list[float]) -> None:
         results[name] = values
         print(f"{words:<58}{statistics.median(values):6.2f} s  ({min(values):.2f} to {max(values):.2f}, {len(values)} runs)",
               flush=True)

@@ -162,7 +162,7 @@ static int get_head(struct reader *r, struct bulletin_head *h)
 
 static bool read_queue(struct reader *r, const struct bulletin_visitor *v)
 {
-    struct bulletin_queue q;
+    struct bulletin_queue q = {0};
     uint64_t *const numbers[] = {&q.keys_hash, &q.reports_hash, &q.n_known, &q.wants_from};
     uint32_t *const counts[] = {&q.load.slots, &q.load.held, &q.load.waiting, &q.load.room};
     q.name = get_text(r, 1);
