@@ -55,10 +55,11 @@ def a_replica_takes_its_whole_window_when_the_other_is_gone():
     with Group() as group:
         first, second = group.daemon(), group.daemon()
         group.worker(first)
+        group.publish(400)
+        wait_for(first, "intake.held", 400)
         for _ in range(9):
             group.worker(second)
-        group.publish(400)
-        wait_for(first, "replicas.share", lambda share: share > 0)
+        wait_for(first, "intake.held", lambda held: held <= 80)
         second.kill()
         wait_for(first, "intake.held", 400)
         equal(value(first, "replicas.share"), 0, "the cap")
