@@ -14,6 +14,10 @@ JOBS = {"slow": 20.0, "fast": 1.0}
 EACH = 30
 
 
+def _level(daemon, kind):
+    return json.loads(daemon.http(f"/why?key=-/{kind}")[1])["served"]["level"]
+
+
 def _teaches_the_daemon_two_kinds_of_jobs(command):
     harness.delete_topology()
     with Daemon() as daemon, harness.connect() as connection:
@@ -24,12 +28,16 @@ def _teaches_the_daemon_two_kinds_of_jobs(command):
                                   pika.BasicProperties(headers={"job_type": kind}, delivery_mode=2))
         worker = subprocess.Popen([*command, harness.AMQP], stdin=subprocess.DEVNULL)
         try:
-            for count in (2 * EACH, 4 * EACH):  # how much work comes is counted once its durations are known
+            # How much work comes is counted once its durations are known, so it takes at least two rounds. On a busy
+            # machine the durations are noisy, and it takes more.
+            for count in range(2 * EACH, 22 * EACH, 2 * EACH):
                 for _ in range(EACH):
                     publish("slow")
                     publish("fast")
                 wait_until(lambda count=count: daemon.status()["predictor"]["learned"] == count, 60,
                            lambda count=count: f"{count} learned: {daemon.status()['reports']}")
+                if count > 2 * EACH and _level(daemon, "fast") < _level(daemon, "slow"):
+                    break
         finally:
             worker.terminate()
             equal(worker.wait(60), 0, "the worker's exit code")

@@ -79,7 +79,8 @@ def the_rank_of_an_ack_shows_the_concurrency_in_status_and_top():
         worker.ack(3)
         wait_until(lambda: _proxy(daemon)["acked"] == 1, what="the ack")
         equal(_consumer(daemon),
-              {"channel": 1, "prefetch": 6, "concurrency": 4, "window": 6, "in_flight": 5, "acks": "late"}, "row")
+              {"vhost": "/", "queue": "harbinger.intake", "channel": 1, "prefetch": 6, "concurrency": 4, "window": 6,
+               "in_flight": 5, "acks": "late"}, "row")
         address = re.findall(r"event=http.up address=(\S+)", daemon.log())[-1]
         with subprocess.Popen([harness.BUILD / "src/cli/harbinger", "top", "--http", address],
                               stdout=subprocess.PIPE, text=True) as top:
