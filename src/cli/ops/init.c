@@ -80,7 +80,7 @@ static int load_options(const struct args *w, struct conf *out)
 {
     struct buf texts[ARRAY_SIZE(flags)] = {0};
     const char *sets[ARRAY_SIZE(flags) + 3] = {"backend=harbinger",
-                                               "rpc.listen=", "proxy.listen=" USUAL_LISTEN};
+                                               "rpc.listen=", ("proxy.listen=" USUAL_LISTEN)};
     char *variables[64];
     struct conf_errors errors = {0};
     struct conf_from from = {
