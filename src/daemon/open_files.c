@@ -35,8 +35,7 @@ void open_files_check(const struct roster *r)
         return;
     log_event(r->options.log, LOG_WARN, "open_files.low",
               "limit=%" PRIu64 " needed=%" PRIu64 " effect=" LOG_Q " fix=" LOG_Q,
-              (uint64_t)limit.rlim_cur, needed,
-              "at the limit, new connections and snapshots fail",
+              (uint64_t)limit.rlim_cur, needed, "at the limit, new connections and snapshots fail",
               "raise the hard limit (LimitNOFILE, ulimit -Hn), or lower proxy.max_connections and "
               "rpc.max_connections");
 }
