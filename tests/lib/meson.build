@@ -43,5 +43,6 @@ sim_model_lib = static_library('sim_model', 'jobs.c', 'sim_model.c', include_dir
 sim_model_dep = declare_dependency(link_with: sim_model_lib, include_directories: tests_inc, dependencies: sim_dep)
 
 # A simulated worker behind an inferred window.
-worker_model_lib = static_library('worker_model', 'worker_model.c', include_directories: tests_inc, dependencies: window_dep)
+worker_model_lib = static_library('worker_model', 'queues_model.c', 'worker_model.c',
+  include_directories: tests_inc, dependencies: window_dep)
 worker_model_dep = declare_dependency(link_with: worker_model_lib, include_directories: tests_inc, dependencies: window_dep)

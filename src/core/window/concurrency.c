@@ -4,7 +4,7 @@
 
 #include <math.h>
 
-enum { HIDDEN_SLOTS = 4, RANK_SCAN = 1024, MIN_EVIDENCE = 4, MIN_RANK_PERIOD = 32 };
+enum { HIDDEN_SLOTS = 4, MIN_EVIDENCE = 4, MIN_RANK_PERIOD = 32 };
 
 /* Deviations of log durations: before any is measured, and the least that is believed. */
 #define FIRST_NOISE 0.15
@@ -241,7 +241,7 @@ uint32_t concurrency_rank(const struct concurrency *c, const struct flight *job)
 {
     uint32_t rank = 1;
     for (const struct list *node = c->jobs.next; node != &job->link; node = node->next)
-        if (++rank > RANK_SCAN)
+        if (++rank > CONCURRENCY_RANK_SCAN)
             break;
     return rank;
 }
@@ -251,9 +251,14 @@ uint32_t concurrency_proved(const struct concurrency *c)
     return larger(larger(c->top_rank[0], c->top_rank[1]), 1);
 }
 
+bool concurrency_jobs_vary(const struct concurrency *c)
+{
+    return c->spread > RANKS_SUFFICE;
+}
+
 bool concurrency_ranks_suffice(const struct concurrency *c)
 {
-    return c->overtakes && c->spread > RANKS_SUFFICE;
+    return c->overtakes && concurrency_jobs_vary(c);
 }
 
 /* A scheduler hands out runs of equal jobs, whose ranks are low, so a period also lasts some seconds. */

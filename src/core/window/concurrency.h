@@ -27,7 +27,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-enum { CONCURRENCY_KINDS = 16 };
+enum { CONCURRENCY_KINDS = 16, CONCURRENCY_RANK_SCAN = 1024 };
 
 #define DURATION_UNKNOWN ((mono_t)-1)
 
@@ -152,6 +152,9 @@ bool concurrency_clumps(const struct concurrency *c);
 /* Whether the worker holds acks back and sends them in order. It may work in parallel or in batches, and its
  * acks tell neither its concurrency nor durations. */
 bool concurrency_is_hidden(const struct concurrency *c);
+
+/* Whether its jobs differ so much in length that parallel ones would overtake each other. */
+bool concurrency_jobs_vary(const struct concurrency *c);
 
 /* Whether its jobs differ so much in length that ranks alone show the concurrency. */
 bool concurrency_ranks_suffice(const struct concurrency *c);

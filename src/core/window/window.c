@@ -221,6 +221,17 @@ static void start_retest(struct window *w, mono_t now)
     start_baseline(w, size, now);
 }
 
+void window_start_over(struct window *w, uint32_t slots, mono_t now)
+{
+    w->slow_start = true;
+    w->retesting = false;
+    w->retest_slots = 0;
+    w->retest_acks = w->worker.n_settled;
+    w->probe_pause = w->probe_held_until = 0;
+    concurrency_start_over(&w->worker, slots);
+    start_baseline(w, larger(times(slots, PROBE_GROWTH), FIRST_PROBE), now);
+}
+
 static void advance(struct window *w, struct window_bounds bounds, mono_t now)
 {
     const struct concurrency *c = &w->worker;

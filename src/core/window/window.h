@@ -70,6 +70,9 @@ void window_init(struct window *w, uint32_t start, mono_t round_trip);
  * no durations. The window drops this assumption when acks overtake a job for long. */
 void window_assume_early_acks(struct window *w);
 
+/* Replaces the belief with `slots`. A baseline follows, and then probes that grow as those of a new consumer do. */
+void window_start_over(struct window *w, uint32_t slots, mono_t now);
+
 /* The window without send-ahead. */
 uint32_t window_size(const struct window *w, struct window_bounds bounds);
 bool window_has_room(const struct window *w, struct window_bounds bounds);

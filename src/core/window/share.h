@@ -1,0 +1,105 @@
+/*
+ * Finds out whether the consumers of one worker share their handlers, and gives those that do a common window. The
+ * module is pure and allocates nothing.
+ *
+ * The nodes form a tree: consumers, the channels that they are on, and their connection. Each node has a window
+ * (window.h) that sees all jobs below it, as if they went to one consumer. A consumer without a parent is just its
+ * window.
+ *
+ * Each member of a *group*, which is a node with children, believes that some of its jobs are running. The ranks of the
+ * acks among all jobs of the group test the sum of these beliefs:
+ *
+ *   Separate.  An ack passes more jobs than the members believe to be running. Its job has overtaken one that waits,
+ *              which shared handlers do not allow. Each member's window and durations are right by themselves.
+ *
+ *   Shared.    The ranks stay below the sum, so the members count the same handlers twice. They take waiting for
+ *              running, and their windows would outbid each other. The group's window then limits them all, and gives
+ *              the durations.
+ *
+ * Jobs of equal length end in order on separate handlers too, so the second verdict can be wrong. The group's window
+ * then grows as it does for any larger pool, until the first verdict follows. The next attempt needs more evidence.
+ *
+ * Without a verdict, a job that was delivered behind another member's job has a duration only if no node thinks that it
+ * has waited.
+ */
+#ifndef HARBINGER_CORE_WINDOW_SHARE_H
+#define HARBINGER_CORE_WINDOW_SHARE_H
+
+#include "core/window/window.h"
+
+enum { SHARE_LEVELS = 3 };
+
+/* An unacked job. The caller owns the memory, and sets `kind` and `estimate` of the first flight. */
+struct share_job {
+    struct flight flights[SHARE_LEVELS]; /* in its consumer's window, and in those above */
+    bool is_behind[SHARE_LEVELS]; /* another member of that group had a job at its delivery */
+};
+
+enum share_verdict { SHARE_UNKNOWN, SHARE_SEPARATE, SHARE_SHARED };
+
+/* What a consumer's queue wants from a common window. A later value overrides the earlier ones. */
+enum share_wish {
+    WISH_ANY,    /* the order of its jobs does not matter */
+    WISH_NARROW, /* it does */
+    WISH_WIDE,   /* it must get its whole prefetch; this counts only while it has unacked jobs */
+};
+
+/* The acks since the latest verdict that came while several members had jobs. */
+struct share_round {
+    uint32_t n, length;
+    uint64_t
+        running; /* the sum, over the acks, of the jobs that the members believed to be running */
+    uint64_t unacked; /* the same sum of the unacked jobs */
+    bool passed;      /* a rank was above that number */
+};
+
+struct share {
+    struct window window;
+    struct share *parent; /* or NULL */
+    struct list sibling;  /* parent.members, or none */
+    enum share_wish wish; /* the caller sets a consumer's */
+    uint32_t n_compared;  /* its acks that have counted in its parent's rounds, up to a few */
+
+    /* The rest is for groups. */
+    struct list members;
+    enum share_verdict verdict;
+    struct share_round round;
+    uint32_t n_rounds;      /* in a row that have looked shared */
+    uint32_t rounds_needed; /* for that verdict */
+    bool is_contested;      /* the latest round has had a pass */
+    bool jobs_vary;         /* so much that parallel jobs would overtake each other */
+    mono_t fastest;         /* the least time from a delivery to its ack */
+    mono_t worked;          /* the time for which it has had unacked jobs */
+    mono_t worked_at;       /* `worked` counts until then */
+};
+
+/* The arguments are those of window_init. */
+void share_init(struct share *s, uint32_t start, mono_t round_trip);
+/* Makes `s` a member of a group, which adopts its unacked jobs. Join a group to its own parent first. */
+void share_join(struct share *s, struct share *group);
+/* It must have no unacked jobs and no members. */
+void share_leave(struct share *s);
+
+/* The following functions take a consumer, and work as those of window.h do. `bounds` are the consumer's. */
+
+void share_assume_early_acks(struct share *s);
+bool share_acks_early(const struct share *s);
+
+/* Whether the common windows above it have room. Its own window must have room too. */
+bool share_has_room(const struct share *s);
+/* Call it about every WINDOW_TICK while they have none. */
+void share_tick(struct share *s, mono_t now);
+/* The narrowest of its own window and the common ones. */
+uint32_t share_window_size(const struct share *s, struct window_bounds bounds);
+/* The highest group whose handlers it shares, or else the consumer itself. */
+const struct share *share_pool(const struct share *s);
+/* Whether it shares handlers that no common window protects. It needs its whole prefetch then, or the others would crowd
+ * it out. */
+bool share_is_crowded(const struct share *s);
+
+void share_delivered(struct share *s, struct share_job *job, mono_t now);
+mono_t share_acked(struct share *s, struct share_job *job, struct window_bounds bounds, mono_t now);
+mono_t share_removed(struct share *s, struct share_job *job, mono_t now);
+void share_acked_batch(struct share *s, uint32_t n);
+
+#endif
