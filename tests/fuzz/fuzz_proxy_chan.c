@@ -7,6 +7,7 @@
  * bytes. Kinds: a method of the list with these bytes as channel and arguments; a content frame;
  * bytes as they are; and others (messages come, time passes, the client reads, the intake's state
  * changes, or a side sends a well-formed method about the intake, with the first bytes as its channel and bits).
+ * A third byte makes that method name another queue: one whose service comes and goes, or one that never has a service.
  */
 #include "base/err.h"
 #include "fuzz/target.h"
@@ -33,6 +34,8 @@ static const uint32_t methods[] = {
     AMQP_CONNECTION_CLOSE_OK_METHOD, AMQP_CONNECTION_START_OK_METHOD,
     AMQP_CONNECTION_OPEN_OK_METHOD,
 };
+
+static const char *const queues[] = {"intake", "second", "second.work", "unserved"};
 
 enum { METHOD, CONTENT, BYTES, OTHER };
 
@@ -61,11 +64,12 @@ static void put_for_intake(const struct proxy_world *w, struct buf *b, uint8_t w
     uint16_t ch = in.n > 0 ? 1 + in.p[0] % 3 : 1, spare = w->session.deferral.probe_channel;
     unsigned bits = in.n > 1 ? in.p[1] : 0;
     const char *tag = (bits & 0x80) != 0 ? "" : (bits & 0x40) != 0 ? "d" : "c";
+    const char *queue = queues[in.n > 2 ? in.p[2] % ARRAY_SIZE(queues) : 0];
     switch (what % 14) {
-    case 0: put_method(b, ch, AMQP_BASIC_CONSUME_METHOD, "wssbt", 0U, "intake", tag, bits); break;
-    case 1: put_method(b, ch, AMQP_BASIC_GET_METHOD, "wsb", 0U, "intake", bits); break;
-    case 2: put_method(b, ch, AMQP_QUEUE_PURGE_METHOD, "wsb", 0U, "intake", bits); break;
-    case 3: put_method(b, ch, AMQP_QUEUE_DELETE_METHOD, "wsb", 0U, "intake", bits); break;
+    case 0: put_method(b, ch, AMQP_BASIC_CONSUME_METHOD, "wssbt", 0U, queue, tag, bits); break;
+    case 1: put_method(b, ch, AMQP_BASIC_GET_METHOD, "wsb", 0U, queue, bits); break;
+    case 2: put_method(b, ch, AMQP_QUEUE_PURGE_METHOD, "wsb", 0U, queue, bits); break;
+    case 3: put_method(b, ch, AMQP_QUEUE_DELETE_METHOD, "wsb", 0U, queue, bits); break;
     case 4: put_method(b, ch, AMQP_QUEUE_PURGE_OK_METHOD, "l", bits); break;
     case 5: put_method(b, ch, AMQP_QUEUE_DELETE_OK_METHOD, "l", bits); break;
     case 6: put_method(b, ch, AMQP_TX_COMMIT_METHOD, ""); break;
@@ -81,6 +85,28 @@ static void put_for_intake(const struct proxy_world *w, struct buf *b, uint8_t w
 
 enum { N_EVENTS = 8 };
 
+static void toggle_second(struct proxy_world *w, bool may_return)
+{
+    if (w->second == NULL)
+        MUST(proxy_world_serve_second(w) == 0);
+    else if (proxy_queue_stats(w->second)->in_flight == 0)
+        proxy_world_end_second(w, may_return);
+}
+
+/* An event with an argument concerns the second queue. */
+static void other_for_second(struct proxy_world *w, uint8_t what, uint8_t argument)
+{
+    switch (what % 4) {
+    case 0: proxy_world_put_second(w, w->n_messages < 1000 ? 3 : 0); break;
+    case 1: toggle_second(w, argument % 2 == 1); break;
+    case 2: proxy_context_end_turn(&w->context); break;
+    default:
+        if (w->second != NULL)
+            (argument % 2 == 1 ? proxy_queue_cancel_consumers : proxy_queue_review)(w->second);
+        break;
+    }
+}
+
 static void other(struct proxy_world *w, uint8_t what)
 {
     struct frame f;
@@ -88,6 +114,7 @@ static void other(struct proxy_world *w, uint8_t what)
     case 0: proxy_world_put(w, w->n_messages < 1000 ? 3 : 0); break;
     case 1:
         w->context.now += 10 * MONO_MS;
+        pacing_tick(&w->context);
         MUST(proxy_context_end_returns(&w->context) > w->context.now);
         MUST(proxy_context_end_purges(&w->context) > w->context.now);
         break;
@@ -118,7 +145,9 @@ static bool run(struct proxy_world *w, uint8_t what, struct input in)
         break;
     case BYTES: MUST(buf_append(&b, in.p, in.n) == 0); break;
     default:
-        if (what >> 3 < N_EVENTS)
+        if (what >> 3 < N_EVENTS && in.n > 0)
+            other_for_second(w, what >> 3, in.p[0]);
+        else if (what >> 3 < N_EVENTS)
             other(w, what >> 3);
         else
             put_for_intake(w, &b, (what >> 3) - N_EVENTS, in);
@@ -141,8 +170,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                                     .max_consumers = 20,
                                     .max_connection_bytes = 2000,
                                     .unlimited_window = 5,
-                                    .max_window = size % 3};
+                                    .max_window = size % 3,
+                                    .infer = size % 6 == 0};
     proxy_world_init(&w, &o);
+    proxy_world_hear_offers(&w);
+    toggle_second(&w, false);
     w.n_kept = size % 7;
     while (size >= 2) {
         size_t n = data[1] < size - 2 ? data[1] : size - 2;

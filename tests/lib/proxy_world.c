@@ -25,11 +25,28 @@ static mono_t now(void *ctx)
     return ((struct proxy_world *)ctx)->context.now;
 }
 
+static struct proxy_world *world_of(const struct proxy_source *source)
+{
+    return source->world;
+}
+
+static bool waits_in(const struct proxy_source *source, unsigned i)
+{
+    const struct proxy_message *m = &source->world->message[i];
+    return m->state == AT_REST && m->is_second == source->is_second;
+}
+
+static bool belongs_to(const struct proxy_source *source, uint64_t i)
+{
+    const struct proxy_world *w = source->world;
+    return i >= 1 && i <= w->n_messages && w->message[i].is_second == source->is_second;
+}
+
 static int pull(void *ctx, uint64_t consumer, struct proxy_delivery *out)
 {
-    struct proxy_world *w = ctx;
+    struct proxy_world *w = world_of(ctx);
     unsigned i = 1;
-    while (i <= w->n_messages && w->message[i].state != AT_REST)
+    while (i <= w->n_messages && !waits_in(ctx, i))
         i++;
     if (i > w->n_messages)
         return HB_BROKER_EMPTY;
@@ -59,8 +76,8 @@ static int pull(void *ctx, uint64_t consumer, struct proxy_delivery *out)
 
 static int settle(void *ctx, const struct proxy_settlement *s)
 {
-    struct proxy_world *w = ctx;
-    MUST(s->id >= 1 && s->id <= w->n_messages);
+    struct proxy_world *w = world_of(ctx);
+    MUST(belongs_to(ctx, s->id));
     struct proxy_message *m = &w->message[s->id];
     MUST(m->state == AT_WORKER && m->consumer == s->consumer && m->token == s->token);
     MUST(s->outcome < PROXY_N_OUTCOMES);
@@ -78,12 +95,12 @@ static int settle(void *ctx, const struct proxy_settlement *s)
 
 static void learn(void *ctx, struct text lesson, double duration_ms)
 {
-    struct proxy_world *w = ctx;
+    struct proxy_world *w = world_of(ctx);
     char digits[16] = "";
     MUST(lesson.n < sizeof digits);
     memcpy(digits, lesson.p, lesson.n);
     unsigned long i = strtoul(digits, NULL, 10);
-    MUST(i >= 1 && i <= w->n_messages);
+    MUST(belongs_to(ctx, i));
     w->message[i].event_ms = duration_ms;
 }
 
@@ -98,38 +115,84 @@ static bool draining(void *ctx)
 
 static bool wakes(void *ctx)
 {
-    return ((struct proxy_world *)ctx)->wakes;
+    return world_of(ctx)->wakes;
 }
 
 static uint64_t waiting(void *ctx)
 {
-    const struct proxy_world *w = ctx;
+    const struct proxy_world *w = world_of(ctx);
     uint64_t n = 0;
     for (unsigned i = 1; i <= w->n_messages; i++)
-        n += w->message[i].state == AT_REST;
+        n += waits_in(ctx, i);
     return n;
 }
 
 static void describe(void *ctx, struct proxy_intake *out)
 {
-    *out = ((struct proxy_world *)ctx)->intake;
+    *out = world_of(ctx)->intake;
 }
 
 static uint64_t purge(void *ctx)
 {
-    struct proxy_world *w = ctx;
-    uint64_t n = waiting(w);
+    struct proxy_world *w = world_of(ctx);
+    uint64_t n = waiting(ctx);
     for (unsigned i = 1; i <= w->n_messages; i++)
-        if (w->message[i].state == AT_REST)
+        if (waits_in(ctx, i))
             w->message[i].state = PROXY_DISCARD;
     return n;
 }
 
 static void deleted(void *ctx)
 {
-    struct proxy_world *w = ctx;
+    struct proxy_world *w = world_of(ctx);
     w->n_deleted++;
-    local_cancel_all(w->queue);
+    local_cancel_all(ctx == &w->sources[0] ? w->queue : w->second);
+}
+
+static void consumed(void *ctx, const char *vhost, const char *queue)
+{
+    struct proxy_world *w = ctx;
+    w->n_offers++;
+    snprintf(w->offered, sizeof w->offered, "%s", queue);
+}
+
+static int serve(struct proxy_world *w, bool is_second)
+{
+    w->sources[is_second] = (struct proxy_source){w, is_second};
+    struct proxy_service service = {.ctx = &w->sources[is_second],
+                                    .vhost = "/",
+                                    .work = is_second ? "second.work" : "work",
+                                    .intake = is_second ? "second" : "intake",
+                                    .pull = pull,
+                                    .settle = settle,
+                                    .touched = touched,
+                                    .wakes = wakes,
+                                    .waiting = waiting,
+                                    .describe = describe,
+                                    .purge = purge,
+                                    .deleted = deleted,
+                                    .learn = learn};
+    return proxy_context_serve(&w->context, &service, is_second ? &w->second : &w->queue);
+}
+
+int proxy_world_serve_second(struct proxy_world *w)
+{
+    int r = serve(w, true);
+    if (r == 0)
+        proxy_queue_review(w->second);
+    return r;
+}
+
+void proxy_world_end_second(struct proxy_world *w, bool may_return)
+{
+    MUST(proxy_queue_stats(w->second)->in_flight == 0);
+    proxy_queue_leave(w->second, may_return);
+    w->second = NULL;
+}
+
+void proxy_world_hear_offers(struct proxy_world *w)
+{
+    w->context.host.consumed = consumed;
 }
 
 void proxy_world_put(struct proxy_world *w, unsigned count)
@@ -137,6 +200,13 @@ void proxy_world_put(struct proxy_world *w, unsigned count)
     MUST(w->n_messages + count < PROXY_WORLD_MESSAGES);
     while (count-- > 0)
         w->message[++w->n_messages] = (struct proxy_message){.state = AT_REST};
+}
+
+void proxy_world_put_second(struct proxy_world *w, unsigned count)
+{
+    proxy_world_put(w, count);
+    for (unsigned i = 0; i < count; i++)
+        w->message[w->n_messages - i].is_second = true;
 }
 
 /* ---- frames ---- */
@@ -281,23 +351,10 @@ void proxy_world_init(struct proxy_world *w, const struct proxy_options *o)
                                                   .max_connection_bytes = 1 << 20,
                                                   .unlimited_window = 250,
                                                   .early_ack = MONO_MS};
-    struct proxy_service service = {.ctx = w,
-                                    .vhost = "/",
-                                    .work = "work",
-                                    .intake = "intake",
-                                    .pull = pull,
-                                    .settle = settle,
-                                    .touched = touched,
-                                    .wakes = wakes,
-                                    .waiting = waiting,
-                                    .describe = describe,
-                                    .purge = purge,
-                                    .deleted = deleted,
-                                    .learn = learn};
     *w = (struct proxy_world){0};
     struct proxy_host host = {.ctx = w, .now = now, .draining = draining};
     proxy_context_init(&w->context, o != NULL ? o : &defaults, &host);
-    MUST(proxy_context_serve(&w->context, &service, &w->queue) == 0);
+    MUST(serve(w, false) == 0);
     w->context.now = MONO_S;
     session_init(&w->session, &w->context, true);
     say_hello(w);
@@ -321,16 +378,28 @@ static unsigned begun(const struct session *s)
     return (unsigned)n;
 }
 
+/* Without channels, only the records with a service are left. */
+static void check_records(struct proxy_context *context)
+{
+    for (struct list *node = context->queues.next; node != &context->queues; node = node->next) {
+        const struct proxy_queue *q = LIST_ENTRY(node, struct proxy_queue, node);
+        MUST(q->is_served && q->n_uses == 0);
+        MUST(q->ready.top == NULL && list_empty(&q->consumers));
+        MUST(q->n_local == 0 && q->n_exclusive == 0);
+        MUST(q->stats.in_flight == 0 && q->stats.consumers == 0);
+    }
+}
+
 void proxy_world_fini(struct proxy_world *w)
 {
     unsigned most = failures(w) + begun(&w->session);
     session_end(&w->session, PROXY_FAIL);
     MUST(failures(w) <= most);
     MUST(w->session.n_open == 0 && w->session.n_consumers == 0 && w->session.in_flight == 0);
-    MUST(w->queue->ready.top == NULL && list_empty(&w->session.stalled));
+    MUST(list_empty(&w->session.stalled) && list_empty(&w->session.sharers));
     MUST(w->context.stats.in_flight == 0 && w->context.stats.consumers == 0);
-    MUST(w->queue->n_local == 0 && w->queue->n_exclusive == 0);
-    MUST(list_empty(&w->queue->consumers) && list_empty(&w->context.purging));
+    check_records(&w->context);
+    MUST(list_empty(&w->context.watched) && list_empty(&w->context.purging));
     session_fini(&w->session);
     proxy_context_fini(&w->context);
     for (unsigned i = 1; i <= w->n_messages; i++)

@@ -1,6 +1,6 @@
 /*
- * A session of the AMQP proxy between a test that plays the client and RabbitMQ, and a service that
- * keeps an account of every message. No socket, no clock.
+ * A session of the AMQP proxy between a test that plays the client and RabbitMQ, and one or two services that
+ * keep an account of every message. No socket, no clock.
  *
  * The service ends the process when a delivery is settled twice, by the wrong consumer, or never.
  */
@@ -27,7 +27,8 @@ enum { PROXY_WORLD_SPARE = 100 }; /* the highest channel number, which a probe b
 enum { AT_REST = -1, AT_WORKER = -2 };
 
 struct proxy_message {
-    int state; /* AT_REST, AT_WORKER, PROXY_ACK or PROXY_DISCARD */
+    int state;      /* AT_REST, AT_WORKER, PROXY_ACK or PROXY_DISCARD */
+    bool is_second; /* it belongs to the second service */
     uint64_t consumer, token;
     double duration_ms; /* of the ack */
     double event_ms;    /* of an event; 0 = none came */
@@ -36,9 +37,19 @@ struct proxy_message {
     unsigned settled; /* the latest settlement, of all, from 1 */
 };
 
+/* The context of a service's functions. */
+struct proxy_source {
+    struct proxy_world *world;
+    bool is_second;
+};
+
 struct proxy_world {
     struct proxy_context context;
     struct proxy_queue *queue;
+    struct proxy_queue *second; /* NULL while it has no service */
+    struct proxy_source sources[2];
+    unsigned n_offers; /* of queues without a service */
+    char offered[256]; /* the name in the latest one */
     struct session session;
     struct proxy_message message[PROXY_WORLD_MESSAGES]; /* by number, from 1 */
     unsigned n_messages;
@@ -60,6 +71,17 @@ void proxy_world_fini(struct proxy_world *w);
 
 /* Messages whose bodies are "oN", N counting from 1. */
 void proxy_world_put(struct proxy_world *w, unsigned count);
+
+/* The same for the second service. The two share the numbers. */
+void proxy_world_put_second(struct proxy_world *w, unsigned count);
+
+/* Starts a second service, with the intake "second" and the work queue "second.work", and lets it take over the
+ * consumers. Returns what proxy_context_serve does. */
+int proxy_world_serve_second(struct proxy_world *w);
+/* Ends it. None of its messages may be at a worker. */
+void proxy_world_end_second(struct proxy_world *w, bool may_return);
+/* From now on the host hears of the queues that are consumed without a service. */
+void proxy_world_hear_offers(struct proxy_world *w);
 
 /* The next frame that went to a side; false when there is none. It is valid until the next call. */
 bool proxy_world_take(struct proxy_world *w, enum side to, struct frame *out);

@@ -37,6 +37,7 @@ unit_tests = {
     'report': pipeline_dep,
     'pipeline': pipeline_dep,
     'scheduler': pipeline_dep,
+    'share': worker_model_dep,
     'window': worker_model_dep,
   },
   'io': {
@@ -71,6 +72,7 @@ unit_tests = {
     'proxy_intake': proxy_talk_dep,
     'proxy_login': proxy_talk_dep,
     'proxy_windows': proxy_talk_dep,
+    'proxy_queues': proxy_talk_dep,
     'proxy_model': proxy_world_dep,
   },
   'config': {

@@ -226,6 +226,12 @@ static bool reorders(void *ctx)
     return w->source->conf->proxy.narrow_windows && scheduler_reorders(w->source->scheduler);
 }
 
+static bool keeps_prefetch(void *ctx)
+{
+    const struct conf *c = ((const struct serve_amqp *)ctx)->source->conf;
+    return !c->proxy.narrow_windows || c->mode == CONF_MODE_SHADOW;
+}
+
 static uint64_t waiting(void *ctx)
 {
     struct hb_broker_stats s;
@@ -363,6 +369,7 @@ int serve_amqp_new(struct listeners *l, const struct job_source *source, struct 
         .touched = touched,
         .wakes = wakes,
         .reorders = reorders,
+        .keeps_prefetch = keeps_prefetch,
         .waiting = waiting,
         .learn = learn,
     };

@@ -65,7 +65,8 @@ void chan_free(struct chan *ch)
     tags_fini(&ch->tags);
     barrier_fini(&ch->barrier);
     free(ch->awaited);
-    free(ch->get_pacing);
+    pacing_free(ch->get_pacing);
+    pacing_free_group(ch->group);
     ch->session->channels[ch->number] = NULL;
     ch->session->n_open--;
     free(ch);
@@ -159,7 +160,7 @@ void chan_consumer_release(struct proxy_consumer *c)
     c->chan->session->n_consumers--;
     list_remove(&c->of_queue);
     buf_fini(&c->arguments);
-    free(c->pacing);
+    pacing_free(c->pacing);
     free(c);
 }
 

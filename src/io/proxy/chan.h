@@ -36,10 +36,10 @@ struct proxy_consumer {
     struct heap_node ready; /* queue.ready, while it is in line */
     uint64_t turn;          /* context.n_turns when it got in line */
     bool in_line;
-    struct list stalled; /* chan.stalled, session.stalled, or none */
+    struct list stalled; /* chan.stalled, session.stalled, session.sharers, or none */
     struct chan *chan;
     struct proxy_queue *queue; /* NULL if the proxy has no record of it */
-    uint64_t number; /* for the service; ours only */
+    uint64_t number;           /* for the service; ours only */
     double priority; /* x-priority: a higher one that can take a message is served first */
     struct qos qos;
     struct pacing *pacing; /* NULL before its first delivery, and without inference */
@@ -105,16 +105,17 @@ struct chan {
     bool flow_off;             /* the client wants nothing now */
     bool recovering; /* until recover-ok what it gets would be of before: it may throw it away */
     bool deaf; /* RabbitMQ has closed it, or its connection: what is published there may be lost */
-    bool deferred;             /* frames of its client wait (defer.h) */
+    bool deferred;    /* frames of its client wait (defer.h) */
     struct list uses; /* queue_use.node */
     unsigned n_uses;
-    struct named_queue declared;  /* the queue that an empty name means */
-    struct qos each, all;      /* of each new consumer; of all together */
-    uint32_t counted;          /* unsettled deliveries of ours to consumers: `all` bounds them */
-    uint32_t theirs;           /* those of RabbitMQ, which bounds them itself */
-    uint64_t last_tag;         /* in the client's numbering */
-    uint64_t get_number;       /* a consumer's, for basic.get; 0 = none yet */
-    struct pacing *get_pacing; /* NULL before the first delivery to a basic.get */
+    struct named_queue declared; /* the queue that an empty name means */
+    struct qos each, all;        /* of each new consumer; of all together */
+    uint32_t counted;            /* unsettled deliveries of ours to consumers: `all` bounds them */
+    uint32_t theirs;             /* those of RabbitMQ, which bounds them itself */
+    uint64_t last_tag;           /* in the client's numbering */
+    uint64_t get_number;         /* a consumer's, for basic.get; 0 = none yet */
+    struct pacing *get_pacing;   /* NULL before the first delivery to a basic.get */
+    struct share *group; /* pacing.c; NULL while its connection has had jobs of only one queue */
     struct tags tags;
     struct list consumers;
     struct list stalled;   /* proxy_consumer.stalled: they wait for this channel */
@@ -143,7 +144,7 @@ struct chan {
     uint32_t last_commit, last_committed; /* that the client has sent; that RabbitMQ has answered */
 
     /* queue_methods.c */
-    enum queue_request request;      /* whose answer the proxy acts on */
+    enum queue_request request; /* whose answer the proxy acts on */
     struct proxy_queue *request_for;
     bool request_is_quiet;           /* the client does not want that answer */
     uint64_t request_count;          /* the messages that it has removed */

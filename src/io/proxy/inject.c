@@ -7,6 +7,7 @@
  *   its own window is full                        its next settlement wakes it, or pacing_tick
  *   its channel's window; a content, recover or   chan.stalled
  *   flow off there
+ *   a window that it shares with others is full   session.sharers
  *   too much waits to be sent to its client       session.stalled
  */
 #include "io/proxy/chan.h"
@@ -129,6 +130,15 @@ bool session_drained(struct session *s)
     return any;
 }
 
+void session_wake_sharers(struct session *s)
+{
+    struct list *node;
+    while ((node = list_first(&s->sharers)) != NULL) {
+        list_remove(node);
+        line_up(LIST_ENTRY(node, struct proxy_consumer, stalled));
+    }
+}
+
 bool session_is_full(const struct session *s)
 {
     return outbox_bytes(&s->out[SIDE_CLIENT]) >= s->context->options.max_connection_bytes;
@@ -147,6 +157,12 @@ static bool park(struct proxy_consumer *c)
     if (channel_is_blocked(c)) {
         /* Who needs no room there must not wait behind those who do. */
         (c->no_ack ? list_push_front : list_push_back)(&c->chan->stalled, &c->stalled);
+        return true;
+    }
+    if (!pacing_has_shared_room(c)) {
+        list_push_back(&c->chan->session->sharers, &c->stalled);
+        pacing_watch(c);
+        chan_wake(c->chan);
         return true;
     }
     if (session_is_full(c->chan->session)) {
@@ -196,6 +212,16 @@ static int put_frames(const struct receiver *to, const struct proxy_delivery *d,
     return frames_put_deliver(out, &at, (struct text){to->consumer->tag, to->consumer->n_tag}, d);
 }
 
+/* Without inference, the operator's window is taken for the worker's concurrency. Several queues can fill it together. */
+static bool may_wait_for_other_queues(const struct receiver *to)
+{
+    struct session *s = to->chan->session;
+    const struct proxy_options *o = &s->context->options;
+    s->mixes_queues = s->in_flight > 0 && (s->mixes_queues || s->latest_queue != to->queue);
+    s->latest_queue = to->queue;
+    return !o->infer && to->consumer != NULL && s->mixes_queues && s->in_flight >= o->max_window;
+}
+
 static int remember(const struct receiver *to, const struct proxy_delivery *d, uint64_t tag)
 {
     struct chan *ch = to->chan;
@@ -206,10 +232,10 @@ static int remember(const struct receiver *to, const struct proxy_delivery *d, u
                       .at = ch->session->context->now,
                       .due_at = to->consumer != NULL ? d->due_at : 0,
                       .evented = to->evented,
-                      .behind = ch->theirs > 0,
+                      .behind = may_wait_for_other_queues(to) || ch->theirs > 0,
                       .not_celery = d->not_celery,
                       .ran = DURATION_UNKNOWN,
-.queue = to->queue,
+                      .queue = to->queue,
                       .consumer = to->consumer};
     int r = pacing_delivered(ch, &new, d);
     if (r == 0)
@@ -233,7 +259,8 @@ static int remember(const struct receiver *to, const struct proxy_delivery *d, u
 static int deliver(struct receiver *to, const struct proxy_delivery *d)
 {
     struct session *s = to->chan->session;
-    to->evented = to->queue->service.learn != NULL && runtimes_remember(&s->context->runtimes, d, to->queue);
+    to->evented =
+        to->queue->service.learn != NULL && runtimes_remember(&s->context->runtimes, d, to->queue);
     struct outbox *out = &s->out[SIDE_CLIENT];
     size_t before = out->bytes.n;
     int r = put_frames(to, d, to->chan->last_tag + 1);
@@ -259,7 +286,11 @@ static int deliver(struct receiver *to, const struct proxy_delivery *d)
 static int serve(struct proxy_consumer *c)
 {
     struct proxy_delivery d;
-    struct receiver to = {.chan = c->chan, .queue = c->queue, .consumer = c, .number = c->number, .no_ack = c->no_ack};
+    struct receiver to = {.chan = c->chan,
+                          .queue = c->queue,
+                          .consumer = c,
+                          .number = c->number,
+                          .no_ack = c->no_ack};
     int r = pull(c->queue, c->number, &d);
     return r == HB_BROKER_OK ? deliver(&to, &d) : r;
 }
@@ -286,7 +317,8 @@ static bool serve_next(struct proxy_queue *q)
 /* A service without a notifier is asked in every turn. */
 static void wake_silent_services(struct proxy_context *w)
 {
-    for (struct list *node = w->queues.next; w->n_silent > 0 && node != &w->queues; node = node->next) {
+    for (struct list *node = w->queues.next; w->n_silent > 0 && node != &w->queues;
+         node = node->next) {
         struct proxy_queue *q = LIST_ENTRY(node, struct proxy_queue, node);
         if (q->is_served && q->service.available == NULL)
             proxy_queue_wake(q);

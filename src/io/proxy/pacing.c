@@ -15,21 +15,107 @@ static uint32_t prefetch_of(const struct proxy_consumer *c)
     return c->qos.asked > 0 ? c->qos.asked : c->chan->all.asked;
 }
 
-/*
- * A narrow window is pointless while the order of jobs does not matter, and for Celery without durations from
- * its events. Beside another queue's deliveries it would be unfair, because those would fill the worker.
- */
+static bool is_at_prefetch(const struct proxy_consumer *c)
+{
+    return c->unsettled > 0 && c->unsettled == prefetch_of(c);
+}
+
+/* A narrow window is pointless while the order of jobs does not matter, and for Celery without durations from
+ * its events. */
+static bool gains_from_narrow_window(const struct proxy_consumer *c)
+{
+    return proxy_queue_reorders(c->queue) &&
+           (!pacing_acks_early(c->pacing) || c->queue->context->now < c->queue->evented_until);
+}
+
+/* Beside deliveries that no window limits, a narrow one would be unfair, because those would fill the worker. */
 static struct window_bounds bounds_of(const struct proxy_consumer *c)
 {
     if (c == NULL)
         return (struct window_bounds){.least = UINT32_MAX};
     const struct proxy_context *context = c->chan->session->context;
     struct window_bounds bounds = {.prefetch = prefetch_of(c)};
-    bool acks_early = c->pacing->window.acks_early;
-    if (!proxy_queue_reorders(c->queue) || c->chan->theirs > 0 ||
-        (acks_early && context->now >= c->queue->evented_until))
+    if (!gains_from_narrow_window(c) || c->chan->theirs > 0 || share_is_crowded(&c->pacing->share))
         bounds.least = bounds.prefetch > 0 ? bounds.prefetch : context->options.unlimited_window;
     return bounds;
+}
+
+static enum share_wish wish_of(const struct proxy_consumer *c)
+{
+    const struct proxy_service *service = &c->queue->service;
+    if (c->chan->theirs > 0 ||
+        (service->keeps_prefetch != NULL && service->keeps_prefetch(service->ctx)))
+        return WISH_WIDE;
+    return gains_from_narrow_window(c) ? WISH_NARROW : WISH_ANY;
+}
+
+static mono_t round_trip_of(const struct session *s)
+{
+    return mono_max(mono_min(s->round_trip, MOST_ROUND_TRIP), LEAST_ROUND_TRIP);
+}
+
+/* ---- groups ---- */
+
+static struct share *group_new(const struct session *s, struct share *parent)
+{
+    struct share *group = malloc(sizeof *group);
+    if (group == NULL)
+        return NULL;
+    share_init(group, 1, round_trip_of(s));
+    if (parent != NULL)
+        share_join(group, parent);
+    return group;
+}
+
+void pacing_free_group(struct share *group)
+{
+    if (group != NULL)
+        share_leave(group);
+    free(group);
+}
+
+/* Whether a consumer of another queue has had a job on this channel. */
+static bool paces_other_queue(const struct chan *ch, const struct proxy_queue *q)
+{
+    for (struct list *node = ch->consumers.next; node != &ch->consumers; node = node->next) {
+        const struct proxy_consumer *c = LIST_ENTRY(node, struct proxy_consumer, node);
+        if (c->pacing != NULL && c->queue != q)
+            return true;
+    }
+    return false;
+}
+
+static bool needs_groups(const struct session *s, const struct proxy_queue *q)
+{
+    for (unsigned i = 0; s->group == NULL && i < s->n_channels; i++)
+        if (s->channels[i] != NULL && paces_other_queue(s->channels[i], q))
+            return true;
+    return s->group != NULL;
+}
+
+static int group_channel(struct chan *ch)
+{
+    for (struct list *node = ch->consumers.next; node != &ch->consumers; node = node->next) {
+        struct proxy_consumer *c = LIST_ENTRY(node, struct proxy_consumer, node);
+        if (c->pacing == NULL || c->pacing->share.parent != NULL)
+            continue;
+        if (ch->group == NULL && (ch->group = group_new(ch->session, ch->session->group)) == NULL)
+            return ERR_NOMEM;
+        c->pacing->share.wish = wish_of(c);
+        share_join(&c->pacing->share, ch->group);
+    }
+    return 0;
+}
+
+/* Puts each consumer that has had a job into its channel's group. After a failure, the next call continues. */
+static int group_consumers(struct session *s)
+{
+    int r = 0;
+    if (s->group == NULL && (s->group = group_new(s, NULL)) == NULL)
+        return ERR_NOMEM;
+    for (unsigned i = 0; r == 0 && i < s->n_channels; i++)
+        r = s->channels[i] != NULL ? group_channel(s->channels[i]) : 0;
+    return r;
 }
 
 /* ---- profiles ---- */
@@ -56,9 +142,15 @@ static struct pacing *pacing_new(struct chan *ch, const struct proxy_consumer *c
     p->profile = c != NULL ? profile_id(c) : 0;
     p->takes_time = false;
     const struct pacing_profile *known = profile_of(ch->session->context, p->profile);
-    mono_t trip = mono_max(mono_min(ch->session->round_trip, MOST_ROUND_TRIP), LEAST_ROUND_TRIP);
-    window_init(&p->window, known->id == p->profile ? known->slots : 1, trip);
+    share_init(&p->share, known->id == p->profile ? known->slots : 1, round_trip_of(ch->session));
     return p;
+}
+
+void pacing_free(struct pacing *p)
+{
+    if (p != NULL)
+        share_leave(&p->share);
+    free(p);
 }
 
 /* ---- deliveries ---- */
@@ -68,6 +160,24 @@ struct pacing *pacing_of(const struct chan *ch, const struct tag *tag)
     return tag->consumer != NULL ? tag->consumer->pacing : ch->get_pacing;
 }
 
+bool pacing_acks_early(const struct pacing *p)
+{
+    return share_acks_early(&p->share);
+}
+
+/* `c` is NULL for a basic.get. */
+static int start_pacing(struct chan *ch, struct proxy_consumer *c, struct pacing **p)
+{
+    if ((*p = pacing_new(ch, c)) == NULL)
+        return ERR_NOMEM;
+    int r = c != NULL && needs_groups(ch->session, c->queue) ? group_consumers(ch->session) : 0;
+    if (r < 0) {
+        pacing_free(*p);
+        *p = NULL;
+    }
+    return r;
+}
+
 int pacing_delivered(struct chan *ch, struct tag *tag, const struct proxy_delivery *d)
 {
     struct proxy_consumer *c = tag->consumer;
@@ -75,55 +185,79 @@ int pacing_delivered(struct chan *ch, struct tag *tag, const struct proxy_delive
     struct pacing **p = c != NULL ? &c->pacing : &ch->get_pacing;
     if (c != NULL && !context->options.infer)
         return 0;
-    if (*p == NULL && (*p = pacing_new(ch, c)) == NULL)
+    if (*p == NULL && start_pacing(ch, c, p) < 0)
         return ERR_NOMEM;
     if (ch->session->acks_early && !d->not_celery)
-        window_assume_early_acks(&(*p)->window);
+        share_assume_early_acks(&(*p)->share);
     if (tag->due_at > 0)
         return 0;
-    tag->flight = malloc(sizeof *tag->flight);
-    if (tag->flight == NULL)
+    tag->job = malloc(sizeof *tag->job);
+    if (tag->job == NULL)
         return ERR_NOMEM;
-    tag->flight->kind = d->kind;
-    tag->flight->estimate = d->estimate > 0 ? d->estimate : DURATION_UNKNOWN;
-    window_delivered(&(*p)->window, tag->flight, context->now);
+    tag->job->flights[0].kind = d->kind;
+    tag->job->flights[0].estimate = d->estimate > 0 ? d->estimate : DURATION_UNKNOWN;
+    share_delivered(&(*p)->share, tag->job, context->now);
     return 0;
+}
+
+static void note_ack(struct pacing *p, struct tag *tag, struct proxy_context *context)
+{
+    const struct proxy_consumer *c = tag->consumer;
+    if (c != NULL && p->share.parent != NULL)
+        p->share.wish = wish_of(c);
+    tag->ran = share_acked(&p->share, tag->job, bounds_of(c), context->now);
+    p->takes_time = p->takes_time || tag->ran >= context->options.early_ack;
+    if (c != NULL)
+        *profile_of(context, p->profile) =
+            (struct pacing_profile){p->profile, share_pool(&p->share)->window.worker.slots};
 }
 
 void pacing_settled(struct chan *ch, struct tag *tag, enum proxy_outcome outcome, uint32_t batch)
 {
     struct proxy_context *context = ch->session->context;
     struct pacing *p = pacing_of(ch, tag);
-    if (tag->flight == NULL)
+    if (tag->job == NULL)
         return;
     if (outcome == PROXY_ACK && batch == 0) {
-        tag->ran = window_acked(&p->window, tag->flight, bounds_of(tag->consumer), context->now);
-        p->takes_time = p->takes_time || tag->ran >= context->options.early_ack;
-        if (tag->consumer != NULL)
-            *profile_of(context, p->profile) =
-                (struct pacing_profile){p->profile, p->window.worker.slots};
+        note_ack(p, tag, context);
     } else {
-        mono_t ran = window_removed(&p->window, tag->flight, context->now);
+        mono_t ran = share_removed(&p->share, tag->job, context->now);
         tag->ran = batch == 0 ? ran : DURATION_UNKNOWN;
         if (outcome == PROXY_ACK)
-            window_acked_batch(&p->window, batch);
+            share_acked_batch(&p->share, batch);
     }
-    free(tag->flight);
-    tag->flight = NULL;
+    free(tag->job);
+    tag->job = NULL;
+    session_wake_sharers(ch->session);
 }
 
 /* ---- room ---- */
 
 bool pacing_has_room(const struct proxy_consumer *c)
 {
-    return c->pacing == NULL || window_has_room(&c->pacing->window, bounds_of(c));
+    return c->pacing == NULL || window_has_room(&c->pacing->share.window, bounds_of(c));
+}
+
+bool pacing_has_shared_room(const struct proxy_consumer *c)
+{
+    return c->pacing == NULL || share_has_room(&c->pacing->share);
 }
 
 void pacing_watch(struct proxy_consumer *c)
 {
-    bool could_widen = c->pacing != NULL && c->active && c->unsettled != prefetch_of(c);
+    bool could_widen = c->pacing != NULL && c->active && !is_at_prefetch(c);
     if (could_widen && list_empty(&c->watched))
         list_push_back(&c->chan->session->context->watched, &c->watched);
+}
+
+/* Returns whether the consumer still waits for a window that can widen. */
+static bool tick(struct proxy_consumer *c, mono_t now)
+{
+    if (!pacing_has_room(c))
+        window_tick(&c->pacing->share.window, bounds_of(c), now);
+    share_tick(&c->pacing->share, now);
+    bool waits_for_group = !pacing_has_shared_room(c) && !list_empty(&c->stalled);
+    return !is_at_prefetch(c) && (!pacing_has_room(c) || waits_for_group);
 }
 
 void pacing_tick(struct proxy_context *context)
@@ -134,12 +268,11 @@ void pacing_tick(struct proxy_context *context)
     for (struct list *node = context->watched.next, *next; node != &context->watched; node = next) {
         struct proxy_consumer *c = LIST_ENTRY(node, struct proxy_consumer, watched);
         next = node->next;
-        if (!pacing_has_room(c))
-            window_tick(&c->pacing->window, bounds_of(c), context->now);
-        if (pacing_has_room(c) || c->unsettled == prefetch_of(c)) {
-            list_remove(node);
-            chan_consumer_wake(c);
-        }
+        if (tick(c, context->now))
+            continue;
+        list_remove(node);
+        session_wake_sharers(c->chan->session);
+        chan_consumer_wake(c);
     }
 }
 
@@ -154,11 +287,11 @@ static const char *acks_of(const struct proxy_consumer *c)
 {
     if (c->no_ack)
         return "automatic";
-    if (c->pacing == NULL || c->pacing->window.worker.n_settled == 0)
+    if (c->pacing == NULL || c->pacing->share.window.worker.n_settled == 0)
         return "unknown";
-    if (c->pacing->window.acks_early)
+    if (pacing_acks_early(c->pacing))
         return "early";
-    return window_hides_durations(&c->pacing->window) ? "batched" : "late";
+    return window_hides_durations(&share_pool(&c->pacing->share)->window) ? "batched" : "late";
 }
 
 struct proxy_consumer_row pacing_describe(const struct proxy_consumer *c)
@@ -173,8 +306,9 @@ struct proxy_consumer_row pacing_describe(const struct proxy_consumer *c)
         .acks = acks_of(c),
     };
     if (c->pacing != NULL) {
-        row.window = window_size(&c->pacing->window, bounds_of(c));
-        row.concurrency = strcmp(row.acks, "late") == 0 ? c->pacing->window.worker.slots : 0;
+        const struct share *pool = share_pool(&c->pacing->share);
+        row.window = share_window_size(&c->pacing->share, bounds_of(c));
+        row.concurrency = strcmp(row.acks, "late") == 0 ? pool->window.worker.slots : 0;
     } else if (!c->no_ack && chan_window(c->chan) < row.window) {
         row.window = chan_window(c->chan);
     }

@@ -2,13 +2,16 @@
  * Applies the inferred windows (core/window/window.h) to the proxy's consumers, and gets the durations of their
  * jobs. A channel that polls with basic.get has durations but no window.
  *
+ * Once a connection has had jobs of two queues, its consumers are in groups by channel and by connection
+ * (core/window/share.h), because they may share handlers.
+ *
  * A task with an ETA is left out: its worker keeps it without using a handler.
  */
 #ifndef HARBINGER_IO_PROXY_PACING_H
 #define HARBINGER_IO_PROXY_PACING_H
 
 #include "base/compiler.h"
-#include "core/window/window.h"
+#include "core/window/share.h"
 #include "io/proxy/server.h"
 
 struct chan;
@@ -26,10 +29,14 @@ struct pacing_profile {
 
 /* It exists from the first delivery to its consumer or channel. */
 struct pacing {
-    struct window window;
+    struct share share;
     uint64_t profile;
     bool takes_time; /* an ack has come later than proxy_options.early_ack */
 };
+
+/* Both accept NULL. A group must have no members left. */
+void pacing_free(struct pacing *p);
+void pacing_free_group(struct share *group);
 
 /* Call it for each delivery that needs an ack, before its tag is stored. Returns 0 or ERR_NOMEM. */
 int pacing_delivered(struct chan *ch, struct tag *tag, const struct proxy_delivery *d) MUST_CHECK;
@@ -41,7 +48,12 @@ void pacing_settled(struct chan *ch, struct tag *tag, enum proxy_outcome outcome
 /* The pacing of the delivery's consumer or channel, or NULL. */
 struct pacing *pacing_of(const struct chan *ch, const struct tag *tag);
 
+bool pacing_acks_early(const struct pacing *p);
+
+/* Whether the consumer's own window has room. */
 bool pacing_has_room(const struct proxy_consumer *c);
+/* Whether the windows that it shares with other consumers have room. */
+bool pacing_has_shared_room(const struct proxy_consumer *c);
 /* The consumer waits for an ack. Its window is checked again at the next tick. */
 void pacing_watch(struct proxy_consumer *c);
 /* Widens the windows of stalled consumers if a tick is due, and puts them in line. */

@@ -70,10 +70,11 @@ static struct proxy_queue *record_new(struct proxy_context *w, const char *vhost
         memcpy(q->names + vhost_bytes, name.p, name.n);
     q->context = w;
     q->vhost = q->names;
-    q->intake = (struct queue_name){.queue = q, .text = q->names + vhost_bytes, .kind = QUEUE_INTAKE};
+    q->intake =
+        (struct queue_name){.queue = q, .text = q->names + vhost_bytes, .kind = QUEUE_INTAKE};
     q->work = (struct queue_name){.queue = q, .kind = QUEUE_WORK};
     q->service = no_service(q);
-    struct list *const lists[] = {&q->node, &q->pending,       &q->used,       &q->offer,
+    struct list *const lists[] = {&q->node,      &q->pending,       &q->used,       &q->offer,
                                   &q->consumers, &q->intake.bucket, &q->work.bucket};
     for (size_t i = 0; i < ARRAY_SIZE(lists); i++)
         list_init(lists[i]);
@@ -131,6 +132,7 @@ void proxy_queue_end_service(struct proxy_queue *q)
     notifier_unsubscribe(&q->available);
     runtimes_forget(&q->context->runtimes, q);
     list_remove(&q->work.bucket);
+    q->work.text = NULL;
     list_remove(&q->used);
     q->is_served = false;
     q->service = no_service(q);
@@ -181,6 +183,8 @@ void proxy_queue_offer(struct proxy_queue *q)
     if (q->is_served || q->was_offered || q->context->host.consumed == NULL)
         return;
     q->was_offered = true;
+    list_remove(
+        &q->offer); /* a service may have come and gone since an earlier offer in this turn */
     list_push_back(&q->context->offers, &q->offer);
     proxy_context_wake(q->context);
 }
@@ -232,7 +236,8 @@ int chan_find_queue(struct chan *ch, struct text name, bool to_consume, struct n
     if (use == NULL) {
         if ((known == NULL || !known->queue->is_served) && !(to_consume && may_track(ch, name)))
             return 0;
-        struct proxy_queue *q = known != NULL ? known->queue : record_new(s->context, s->vhost, name);
+        struct proxy_queue *q =
+            known != NULL ? known->queue : record_new(s->context, s->vhost, name);
         if (q == NULL)
             return ERR_NOMEM;
         use = use_new(ch, q);

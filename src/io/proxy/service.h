@@ -121,6 +121,10 @@ struct proxy_service {
      * every few milliseconds. May be NULL: always. */
     bool (*reorders)(void *ctx);
 
+    /* Whether its workers must get their whole prefetch even if they share their handlers with a queue that is
+     * reordered. May be NULL: no. */
+    bool (*keeps_prefetch)(void *ctx);
+
     /* Messages that wait: added to what RabbitMQ tells clients that declare the queue. May be NULL.
      */
     uint64_t (*waiting)(void *ctx);

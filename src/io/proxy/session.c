@@ -34,6 +34,7 @@ void session_init(struct session *s, struct proxy_context *w, bool local)
     *s = (struct session){.context = w, .local = local, .round_trip = MONO_NEVER};
     sm_init(&s->sm, states, SESSION_GREETING);
     list_init(&s->stalled);
+    list_init(&s->sharers);
     list_init(&s->dirty);
     s->frame_max = s->frame_offer = CODEC_FRAME_MAX;
     s->channel_max =
@@ -48,6 +49,7 @@ void session_fini(struct session *s)
         if (s->channels[i] != NULL)
             chan_free(s->channels[i]);
     free(s->channels);
+    pacing_free_group(s->group);
     buf_fini(&s->event);
     buf_fini(&s->deferral.frames);
     for (int side = 0; side < 2; side++) {

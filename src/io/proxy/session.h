@@ -94,6 +94,11 @@ struct session {
     uint32_t in_flight;     /* ours */
     uint64_t delivered;
 
+    struct share *group;      /* pacing.c; NULL while it has had jobs of only one queue */
+    struct list sharers;      /* proxy_consumer.stalled: they wait for room in a common window */
+    const void *latest_queue; /* of its latest delivery; only compared */
+    bool mixes_queues;        /* it has had jobs of several queues since it last had none */
+
     uint16_t event_channel; /* the client sends Celery's events there: kept to be read; 0 = none */
     struct buf event;
     struct list stalled; /* proxy_consumer.stalled: they wait for room in out[SIDE_CLIENT] */
@@ -132,6 +137,8 @@ bool session_outlives_client(struct session *s) MUST_CHECK;
 /* The client has taken bytes from its outbox: who waited for room gets in line. True when somebody
  * did. */
 bool session_drained(struct session *s);
+/* A common window may have room: the consumers that wait for one get in line, in the order in which they came. */
+void session_wake_sharers(struct session *s);
 /* So much waits for the client that nothing is injected. */
 bool session_is_full(const struct session *s);
 /* Closes each channel that has kept a delivery of ours for longer than its queue's ack timeout, as RabbitMQ does.

@@ -25,7 +25,7 @@ static bool is_evented(const struct chan *ch, const struct tag *tag)
 static bool acks_early(const struct chan *ch, const struct tag *tag)
 {
     const struct pacing *p = pacing_of(ch, tag);
-    return p != NULL ? p->window.acks_early : ch->session->acks_early && !tag->not_celery;
+    return p != NULL ? pacing_acks_early(p) : ch->session->acks_early && !tag->not_celery;
 }
 
 /* How long the job has run, or a negative time if that is not known. Without inference, the time since the
@@ -94,7 +94,8 @@ static void make_way(struct chan *ch, struct proxy_consumer *c)
         return;
     c->unsettled--;
     if (ch->n_uses > 1)
-        chan_wake(ch); /* the consumers of other queues have waited longer for the channel's window */
+        chan_wake(
+            ch); /* the consumers of other queues have waited longer for the channel's window */
     if (c->over)
         chan_consumer_release(c);
     else

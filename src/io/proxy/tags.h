@@ -15,9 +15,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-struct flight;
 struct proxy_consumer;
 struct proxy_queue;
+struct share_job;
 
 enum tag_kind {
     TAG_GONE,
@@ -36,13 +36,13 @@ struct tag {
     double failed_ms;   /* returned: after so long; negative: not known */
     mono_t due_at;      /* ours only: its worker keeps it until then; 0: no */
     bool evented;       /* ours only: runtimes.h remembers it */
-    bool behind;        /* ours only: RabbitMQ's own were at the worker before it */
+    bool behind;        /* ours only: it may have waited for jobs that no window has seen */
     bool not_celery;    /* ours only: as in struct proxy_delivery */
     bool nacked;        /* settled by basic.nack */
     uint32_t
         commit; /* the number of the commit that will settle it, from 1; 0: the client has not settled it */
-    struct proxy_queue *queue; /* ours only */
-    struct flight *flight;           /* ours only: its place in the inferred window, or NULL */
+    struct proxy_queue *queue;       /* ours only */
+    struct share_job *job;           /* ours only: its place in the inferred window, or NULL */
     mono_t ran;                      /* how long its job ran, by that window; negative: not known */
     struct proxy_consumer *consumer; /* NULL: it was asked for by basic.get */
 };

@@ -138,8 +138,68 @@ START_TEST(every_allocation_may_fail)
 }
 END_TEST
 
+static bool serve_second(void)
+{
+    countdown = left;
+    int r = proxy_world_serve_second(&w);
+    left = countdown;
+    countdown = -1;
+    MUST(r == 0 || r == ERR_NOMEM);
+    return r == 0;
+}
+
+static bool consume(uint16_t channel, const char *queue)
+{
+    put_method(&b, channel, AMQP_CHANNEL_OPEN_METHOD, "s", "");
+    put_method(&b, channel, AMQP_BASIC_CONSUME_METHOD, "wssbt", 0U, queue, "c", 0U);
+    if (!say(SIDE_CLIENT))
+        return false;
+    put_method(&b, channel, AMQP_BASIC_CONSUME_OK_METHOD, "s", "c");
+    return say(SIDE_UPSTREAM);
+}
+
+/* A service takes over a consumer beside two others, so that all three get into groups. False when it ended. */
+static bool lived_with_two_queues(void)
+{
+    if (!consume(1, "work") || !consume(2, "work") || !consume(3, "second") || !consume(4, "other"))
+        return false;
+    pump();
+    if (!serve_second())
+        return false;
+    pump();
+    proxy_queue_review(w.second);
+    pump(); /* what has failed is tried again */
+    MUST(proxy_queue_stats(w.second)->in_flight == 1);
+    return client(AMQP_BASIC_ACK_METHOD, 1, 0);
+}
+
+START_TEST(every_allocation_may_fail_with_two_queues)
+{
+    const struct proxy_options o = {.max_channels = 5,
+                                    .max_consumers = 5,
+                                    .max_connection_bytes = 1 << 20,
+                                    .unlimited_window = 250,
+                                    .infer = true};
+    bool whole = false;
+    for (long n = 0; !whole; n++) {
+        proxy_world_init(&w, &o);
+        proxy_world_hear_offers(&w);
+        proxy_world_put(&w, 6);
+        proxy_world_put_second(&w, 6);
+        left = n;
+        bool ended = !lived_with_two_queues();
+        whole = left >= 0;
+        MUST(!whole || (!ended && w.session.group != NULL));
+        proxy_world_fini(&w);
+    }
+    buf_fini(&b);
+    b = (struct buf){0};
+}
+END_TEST
+
 Suite *suite(void)
 {
-    const TTest *const tests[] = {every_allocation_may_fail, NULL};
+    const TTest *const tests[] = {every_allocation_may_fail,
+                                  every_allocation_may_fail_with_two_queues, NULL};
     return suite_of("proxy_alloc", tests);
 }
