@@ -5,6 +5,8 @@ import time
 
 import celery
 
+QUEUES = os.environ.get("JOBS_QUEUES", "celery").split(",")  # they get the jobs in turn
+
 app = celery.Celery("jobs", broker=os.environ["JOBS_BROKER"])
 if os.environ.get("JOBS_ACKS_LATE"):
     app.conf.task_acks_late = True
@@ -34,7 +36,7 @@ def produce():
     for line in sys.stdin:
         kind, number, milliseconds = line.split()
         note("sent", number)
-        app.tasks[f"jobs.{kind}"].delay(int(number), int(milliseconds))
+        app.tasks[f"jobs.{kind}"].apply_async((int(number), int(milliseconds)), queue=QUEUES[int(number) % len(QUEUES)])
 
 
 if __name__ == "__main__":

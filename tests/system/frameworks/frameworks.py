@@ -18,6 +18,7 @@ import shutil
 import signal
 import subprocess
 import sys
+import tempfile
 import threading
 import time
 from typing import Callable
@@ -46,6 +47,11 @@ class Framework:
     prepare: Callable[[], Programs]  # builds what is missing; raises harness.Skip if this machine cannot have it
     concurrency: int = 1
     queue: str = "jobs"
+    more_queues: tuple[str, ...] = ()  # job number N goes to queues[N % len(queues)]
+
+    @property
+    def queues(self):
+        return (self.queue, *self.more_queues)
 
 
 # --- the frameworks -----------------------------------------------------------------------------
@@ -78,6 +84,11 @@ def _celery(find_python, late_acks):
     return Programs(worker, producer, {"JOBS_ACKS_LATE": "1"}) if late_acks else Programs([*worker, "-E"], producer)
 
 
+def _celery_on_two_queues(late_acks):
+    one = _celery(lambda: PYTHON, late_acks)
+    return Programs([*one.worker, "-Q", "orders,media"], one.producer, {**one.env, "JOBS_QUEUES": "orders,media"})
+
+
 def _java():
     _compile(HERE / "SpringPattern.java", BUILT / "SpringPattern.class", ["javac", "-cp", JARS, "-d", BUILT])
     # The two options halve the JVM's CPU time at start-up.
@@ -105,6 +116,10 @@ FRAMEWORKS = (
     Framework("nestjs", _nestjs),
 )
 
+ON_TWO_QUEUES = tuple(
+    Framework(f"celery-two-queues-{acks}", functools.partial(_celery_on_two_queues, acks == "late-acks"), 4, "orders", ("media",))
+    for acks in ("events", "late-acks"))
+
 
 # --- running one --------------------------------------------------------------------------------
 
@@ -123,16 +138,16 @@ class Deployment:
         self._processes, self._output = [], collections.deque(maxlen=60)
 
     def __enter__(self):
-        programs, queue, uri = self.framework.prepare(), self.framework.queue, harness.AMQP
+        programs, queues, uri = self.framework.prepare(), self.framework.queues, harness.AMQP
         with contextlib.ExitStack() as stack:
-            stack.callback(harness.delete_queues, queue, exchanges=[queue])
+            stack.callback(harness.delete_queues, *queues, exchanges=queues)
             with harness.connect() as connection:
-                connection.channel().queue_declare(queue, durable=True)
+                for queue in queues:
+                    connection.channel().queue_declare(queue, durable=True)
             if self.proxied:
                 address = free_address()
                 uri = f"amqp://guest:guest@{address}/%2f"
-                self.daemon = stack.enter_context(harness.Daemon(
-                    {"backend": "harbinger", "intake.queue": queue, "proxy.listen": address, "rpc.listen": ""}))
+                self.daemon = stack.enter_context(self._daemon(stack, address))
             self._programs = stack.enter_context(contextlib.ExitStack())
             self._start(programs.worker, {**programs.env, "JOBS_BROKER": uri})
             self._producer = self._start(programs.producer, {**programs.env, "JOBS_BROKER": harness.AMQP})
@@ -141,6 +156,14 @@ class Deployment:
 
     def __exit__(self, *details):
         self._stack.__exit__(*details)
+
+    def _daemon(self, stack, address):
+        settings = {"backend": "harbinger", "proxy.listen": address, "rpc.listen": ""}
+        if not self.framework.more_queues:
+            return harness.Daemon({**settings, "intake.queue": self.framework.queue})
+        config = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory())) / "harbinger.yaml"
+        config.write_text(f"queues: {json.dumps([{'name': name} for name in self.framework.queues])}\n", encoding="utf-8")
+        return harness.Daemon(settings, config=config)
 
     def _start(self, command, env):
         process = subprocess.Popen(command, cwd=HERE, env={**os.environ, "PYTHONDONTWRITEBYTECODE": "1", **env}, text=True,
@@ -194,7 +217,7 @@ class Deployment:
 
     def finish(self):
         """Waits until RabbitMQ has no message left that could run again, then stops the programs and reads their last lines."""
-        self.wait(lambda: harness.message_count(self.framework.queue) == 0, "an empty queue")
+        self.wait(lambda: not any(map(harness.message_count, self.framework.queues)), "empty queues")
         self._programs.close()
 
     def lost(self):
@@ -203,5 +226,12 @@ class Deployment:
     def duplicated(self):
         return sorted(number for number, runs in collections.Counter(n for n, _ in self.done).items() if runs > 1)
 
-    def keys(self):
-        return json.loads(self.daemon.http("/keys")[1])["keys"]
+    def _ask(self, route, queue):
+        return json.loads(self.daemon.http(f"{route}?queue={queue}" if self.framework.more_queues else route)[1])
+
+    def keys(self, queue=None):
+        return self._ask("/keys", queue or self.framework.queue)["keys"]
+
+    def received(self):
+        """The jobs that the daemon has taken from RabbitMQ."""
+        return sum(self._ask("/status", queue)["intake"]["received"] for queue in self.framework.queues)

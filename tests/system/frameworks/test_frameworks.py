@@ -17,9 +17,9 @@ SHORT_JOBS = 5
 LONG_JOBS = 24  # for each job that the worker runs at once
 
 
-def _estimates(deployment):
+def _estimates(deployment, queue):
     """The daemon's estimates by kind, for the kinds that it has learned."""
-    estimates, keys = {}, deployment.keys()
+    estimates, keys = {}, deployment.keys(queue)
     for kind in MILLISECONDS:
         rows = [row for row in keys if kind in row["key"].lower()]
         assert len(rows) <= 1, f"several keys for {kind} jobs: {rows}"
@@ -33,7 +33,7 @@ def _warm_up(deployment):
     for _ in range(WARM_UP_ROUNDS):
         deployment.send(["long", "short", "short"] * (12 + 4 * deployment.framework.concurrency), MILLISECONDS)
         deployment.wait_done()
-        if len(_estimates(deployment)) == len(MILLISECONDS):
+        if all(len(_estimates(deployment, queue)) == len(MILLISECONDS) for queue in deployment.framework.queues):
             return
     raise AssertionError(f"the two kinds were not learned from {len(deployment.kinds)} jobs: {deployment.keys()}")
 
@@ -45,7 +45,7 @@ def _overtake(deployment, backlog):
     """
     long = deployment.send(["long"] * backlog, MILLISECONDS)
     short = deployment.send(["short"] * SHORT_JOBS, MILLISECONDS)
-    deployment.wait(lambda: deployment.daemon.status()["intake"]["received"] >= len(deployment.kinds), "the backlog's arrival")
+    deployment.wait(lambda: deployment.received() >= len(deployment.kinds), "the backlog's arrival")
     arrival = len(deployment.done)
     deployment.wait_done()
     order = [number for number, _ in deployment.done]
@@ -73,8 +73,10 @@ def _test_of(framework):
             _check_order(deployment)
             deployment.finish()
             equal((deployment.lost(), deployment.duplicated()), ([], []), "lost and duplicated jobs")
-            estimates = _estimates(deployment)
-            assert estimates["short"] < estimates["long"], estimates
+            for queue in framework.queues:
+                estimates = _estimates(deployment, queue)
+                print(f"# {framework.name}, queue {queue}: learned {estimates} ms for {MILLISECONDS}", flush=True)
+                assert estimates["short"] < estimates["long"], estimates
     return test
 
 
@@ -92,4 +94,5 @@ def _go_closes_cleanly():
 
 
 harness.main({"a_clean_close_gives_no_error_with_go": _go_closes_cleanly,
-              **{f"short_jobs_go_first_with_{framework.name}": _test_of(framework) for framework in frameworks.FRAMEWORKS}})
+              **{f"short_jobs_go_first_with_{framework.name}": _test_of(framework)
+                 for framework in frameworks.FRAMEWORKS + frameworks.ON_TWO_QUEUES}})

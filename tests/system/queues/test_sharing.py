@@ -1,0 +1,71 @@
+"""The proxy finds out whether a worker's queues share its handlers.
+
+The tests decide by what the proxy delivers and reports, not by how long that takes.
+tests/unit/core/test_share.c has the throughput and the durations.
+"""
+import collections
+
+from listed import Site, harness, publish
+from harness import equal, wait_until
+
+NAMES = ("a", "b")
+
+
+def _backlogs(site):
+    """These settings reorder jobs from the start, so the windows are narrow."""
+    for name in NAMES:
+        publish(site.home, site.home.declare(name), range(1500), type="job")
+    site.start([{"name": name} for name in NAMES], {"mode": "static", "policy": "paper"})
+    for name in NAMES:
+        site.wait_for(name, ready=True)
+    return site.worker(*NAMES, prefetch=100)
+
+
+def _proxy(site, name):
+    return site.status(name)["broker"]["proxy"]
+
+
+def _run_in_order(worker, count):
+    """Works as one thread does. Returns the number of jobs by queue."""
+    done = collections.Counter()
+    for _ in range(count):
+        queue, tag, _ = worker.take()
+        worker.connection.sleep(0.03)
+        worker.channel.basic_ack(tag)
+        done[queue] += 1
+    return done
+
+
+def _run_until_narrow(site, worker):
+    def is_narrow():
+        _run_in_order(worker, 10)
+        stats = [_proxy(site, name) for name in NAMES]
+        return all(one["timed"] >= 20 for one in stats) and sum(one["in_flight"] for one in stats) <= 2
+    wait_until(is_narrow, 200, lambda: f"a narrow window, not {_proxy(site, 'a')['clients']}")
+
+
+def one_thread_gets_one_narrow_window_and_a_share_of_each_queue():
+    with Site() as site:
+        worker = _backlogs(site)
+        _run_until_narrow(site, worker)
+        done = _run_in_order(worker, 60)
+        assert min(done[name] for name in NAMES) >= 10, done
+
+
+def a_job_that_never_ends_holds_up_no_other_queue():
+    """The worker looks like one thread at first. Then it keeps all jobs of one queue, and wants 30 of the other at once."""
+    with Site() as site:
+        worker = _backlogs(site)
+        _run_until_narrow(site, worker)
+
+        def jobs_of_b():
+            return [job for job in worker.inbox if job[0] == "b"]
+        for count in [1] * 40 + [30]:
+            worker.until(lambda n=count: len(jobs_of_b()) >= n, f"{count} jobs of b")
+            job = jobs_of_b()[0]
+            worker.inbox.remove(job)
+            worker.channel.basic_ack(job[1].delivery_tag)
+        equal({queue for queue, _, _ in worker.inbox}, set(NAMES), "the queues with jobs at the worker")
+
+
+harness.main(globals())
