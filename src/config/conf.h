@@ -232,6 +232,7 @@ struct conf {
         char *queue;
         mono_t max_duration;
         uint64_t remembered_ids;
+        bool share;
     } reports;
 
     struct {
@@ -298,6 +299,7 @@ struct conf {
 
     struct {
         mono_t timeout;
+        char *takeover_socket; /* "" = only SIGUSR2 starts a takeover */
     } shutdown;
 
     struct conf_entries queues;

@@ -1,7 +1,7 @@
-daemon_uses = [checks_dep, config_dep, http_dep, proxy_dep, rpc_dep]
+daemon_uses = [checks_dep, config_dep, http_dep, proxy_dep, replica_dep, rpc_dep]
 daemon_lib = static_library('daemon',
   'advice.c', 'daemon.c', 'logfile.c', 'queue.c', 'queue_check.c', 'memory_shares.c', 'named_log.c', 'reload.c',
-  'roster.c', 'roster_list.c', 'roster_member.c', 'standing.c', 'survey.c', 'vhost.c',
+  'roster.c', 'roster_list.c', 'roster_member.c', 'standing.c', 'survey.c', 'takeover.c', 'vhost.c',
   'admin/keys.c', 'admin/routes.c', 'admin/stats_collect.c', 'admin/stats_parts.c', 'admin/stats_table.c',
   'admin/stats_write.c',
   'backend/backends.c', 'backend/embedded.c', 'backend/embedded_end.c', 'backend/embedded_intake.c',
@@ -13,6 +13,7 @@ daemon_lib = static_library('daemon',
   'intake/copier.c', 'intake/copy.c', 'intake/delivery.c', 'intake/delivery_count.c', 'intake/flow_control.c',
   'intake/deaths.c', 'intake/intake.c', 'intake/prefetch.c', 'intake/redelivery.c', 'intake/redelivery_index.c',
   'learn/celery_control.c', 'learn/celery_events.c', 'learn/journal.c', 'learn/reports.c', 'learn/snapshots.c',
+  'replicas/mailbox.c', 'replicas/replica_queue.c', 'replicas/replicas.c',
   'serve/amqp.c', 'serve/grpc.c', 'serve/listeners.c', 'serve/sample.c',
   dependencies: daemon_uses)
 daemon_dep = declare_dependency(link_with: daemon_lib, dependencies: daemon_uses)

@@ -38,6 +38,8 @@ unit_tests = {
     'pipeline': pipeline_dep,
     'scheduler': pipeline_dep,
     'share': worker_model_dep,
+    'bulletin': replica_dep,
+    'replica_share': replica_dep,
     'window': worker_model_dep,
   },
   'io': {
@@ -91,6 +93,8 @@ unit_tests = {
     'advice': daemon_dep,
     'rewrite': daemon_dep,
     'handover': daemon_dep,
+    'memory_shares': daemon_dep,
+    'named_log': daemon_dep,
     'republish_rules': daemon_dep,
     'republish_breaker': daemon_dep,
     'logfile': daemon_dep,
