@@ -10,7 +10,7 @@
 enum { SORTED_PERIOD = 160 };
 
 struct job {
-    struct share_job flights;
+    struct sharing_job flights;
     struct list link; /* in the list of its stage */
     struct consumer *consumer;
     mono_t duration, at; /* `at`: when its stage ends */
@@ -18,7 +18,7 @@ struct job {
 
 struct consumer {
     const struct model_queue *m;
-    struct share share;
+    struct sharing sharing;
     struct rng rng;
     unsigned n_sent, n_unacked, n_waiting, n_samples;
     uint64_t turn;
@@ -36,7 +36,7 @@ struct run {
     bool sorted;
     struct consumer consumers[MODEL_QUEUES];
     unsigned n;
-    struct share connection, channels[MODEL_QUEUES];
+    struct sharing connection, channels[MODEL_QUEUES];
     struct pool pools[MODEL_QUEUES];
     struct list deliveries, running, acks; /* each in the order of `at` */
     mono_t now, tick_at, end;
@@ -87,7 +87,7 @@ static struct job *take(struct list *stage)
 
 static struct window_bounds bounds_of(const struct run *r, const struct consumer *c)
 {
-    bool is_wide = c->m->wish != WISH_NARROW || share_is_crowded(&c->share);
+    bool is_wide = c->m->wish != WISH_NARROW || sharing_is_crowded(&c->sharing);
     return (struct window_bounds){r->m->prefetch, is_wide ? r->m->prefetch : 0};
 }
 
@@ -98,7 +98,7 @@ static bool can_take(const struct run *r, const struct consumer *c)
         return false;
     if (r->control == MODEL_PLAIN)
         return c->n_unacked < r->m->prefetch;
-    return window_has_room(&c->share.window, bounds_of(r, c)) && share_has_room(&c->share);
+    return window_has_room(&c->sharing.window, bounds_of(r, c)) && sharing_has_room(&c->sharing);
 }
 
 static void deliver_to(struct run *r, struct consumer *c)
@@ -121,7 +121,7 @@ static void deliver_to(struct run *r, struct consumer *c)
         c->result.waiting += c->n_waiting;
         c->n_samples++;
     }
-    share_delivered(&c->share, &job->flights, r->now);
+    sharing_delivered(&c->sharing, &job->flights, r->now);
     schedule(&r->deliveries, job, r->now + TRIP / 2);
 }
 
@@ -142,7 +142,7 @@ static void deliver(struct run *r)
 static void receive_ack(struct run *r, struct job *job)
 {
     struct consumer *c = job->consumer;
-    mono_t took = share_acked(&c->share, &job->flights, bounds_of(r, c), r->now);
+    mono_t took = sharing_acked(&c->sharing, &job->flights, bounds_of(r, c), r->now);
     c->n_unacked--;
     c->result.n_done++;
     c->result.reported += took >= 0;
@@ -154,9 +154,9 @@ static void tick(struct run *r)
 {
     r->tick_at += WINDOW_TICK;
     for (struct consumer *c = r->consumers; c < r->consumers + r->n; c++) {
-        if (!window_has_room(&c->share.window, bounds_of(r, c)))
-            window_tick(&c->share.window, bounds_of(r, c), r->now);
-        share_tick(&c->share, r->now);
+        if (!window_has_room(&c->sharing.window, bounds_of(r, c)))
+            window_tick(&c->sharing.window, bounds_of(r, c), r->now);
+        sharing_tick(&c->sharing, r->now);
     }
 }
 
@@ -225,22 +225,22 @@ static void set_up(struct run *r, uint64_t seed)
     list_init(&r->deliveries);
     list_init(&r->running);
     list_init(&r->acks);
-    share_init(&r->connection, 1, TRIP);
+    sharing_init(&r->connection, 1, TRIP);
     for (unsigned i = 0; i < MODEL_QUEUES; i++) {
         list_init(&r->pools[i].waiting);
-        share_init(&r->channels[i], 1, TRIP);
-        share_join(&r->channels[i], &r->connection);
+        sharing_init(&r->channels[i], 1, TRIP);
+        sharing_join(&r->channels[i], &r->connection);
     }
     for (; r->n < MODEL_QUEUES && r->m->queues[r->n].short_ms > 0; r->n++) {
         struct consumer *c = &r->consumers[r->n];
         c->m = &r->m->queues[r->n];
         c->rng = (struct rng){seed * MODEL_QUEUES + r->n};
-        share_init(&c->share, 1, TRIP);
-        c->share.wish = c->m->wish;
+        sharing_init(&c->sharing, 1, TRIP);
+        c->sharing.wish = c->m->wish;
         if (r->control == MODEL_GROUPS)
-            share_join(&c->share, &r->channels[c->m->channel]);
+            sharing_join(&c->sharing, &r->channels[c->m->channel]);
         if (r->m->looks_like_celery)
-            share_assume_early_acks(&c->share);
+            sharing_assume_early_acks(&c->sharing);
     }
 }
 

@@ -1,8 +1,8 @@
-/* A simulated worker that consumes several queues (core/window/share.h), under a virtual clock. */
+/* A simulated worker that consumes several queues (core/window/sharing.h), under a virtual clock. */
 #ifndef HARBINGER_TESTS_QUEUES_MODEL_H
 #define HARBINGER_TESTS_QUEUES_MODEL_H
 
-#include "core/window/share.h"
+#include "core/window/sharing.h"
 
 enum { MODEL_QUEUES = 4 };
 
@@ -11,7 +11,7 @@ struct model_queue {
     unsigned pool, channel; /* consumers with the same number share it */
     double short_ms, long_ms, long_share;
     double from, until; /* it has jobs only in this part of the run; `until` 0 means to the end */
-    enum share_wish
+    enum sharing_wish
         wish;         /* any other wish than WISH_NARROW gives its own window the whole prefetch */
     unsigned gathers; /* its pool starts no job until this many have arrived */
 };

@@ -37,7 +37,7 @@ unit_tests = {
     'report': pipeline_dep,
     'pipeline': pipeline_dep,
     'scheduler': pipeline_dep,
-    'share': worker_model_dep,
+    'sharing': worker_model_dep,
     'bulletin': replica_dep,
     'replica_share': replica_dep,
     'window': worker_model_dep,

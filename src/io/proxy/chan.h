@@ -115,7 +115,7 @@ struct chan {
     uint64_t last_tag;           /* in the client's numbering */
     uint64_t get_number;         /* a consumer's, for basic.get; 0 = none yet */
     struct pacing *get_pacing;   /* NULL before the first delivery to a basic.get */
-    struct share *group; /* pacing.c; NULL while its connection has had jobs of only one queue */
+    struct sharing *group; /* pacing.c; NULL while its connection has had jobs of only one queue */
     struct tags tags;
     struct list consumers;
     struct list stalled;   /* proxy_consumer.stalled: they wait for this channel */

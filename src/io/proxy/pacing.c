@@ -35,12 +35,13 @@ static struct window_bounds bounds_of(const struct proxy_consumer *c)
         return (struct window_bounds){.least = UINT32_MAX};
     const struct proxy_context *context = c->chan->session->context;
     struct window_bounds bounds = {.prefetch = prefetch_of(c)};
-    if (!gains_from_narrow_window(c) || c->chan->theirs > 0 || share_is_crowded(&c->pacing->share))
+    if (!gains_from_narrow_window(c) || c->chan->theirs > 0 ||
+        sharing_is_crowded(&c->pacing->sharing))
         bounds.least = bounds.prefetch > 0 ? bounds.prefetch : context->options.unlimited_window;
     return bounds;
 }
 
-static enum share_wish wish_of(const struct proxy_consumer *c)
+static enum sharing_wish wish_of(const struct proxy_consumer *c)
 {
     const struct proxy_service *service = &c->queue->service;
     if (c->chan->theirs > 0 ||
@@ -56,21 +57,21 @@ static mono_t round_trip_of(const struct session *s)
 
 /* ---- groups ---- */
 
-static struct share *group_new(const struct session *s, struct share *parent)
+static struct sharing *group_new(const struct session *s, struct sharing *parent)
 {
-    struct share *group = malloc(sizeof *group);
+    struct sharing *group = malloc(sizeof *group);
     if (group == NULL)
         return NULL;
-    share_init(group, 1, round_trip_of(s));
+    sharing_init(group, 1, round_trip_of(s));
     if (parent != NULL)
-        share_join(group, parent);
+        sharing_join(group, parent);
     return group;
 }
 
-void pacing_free_group(struct share *group)
+void pacing_free_group(struct sharing *group)
 {
     if (group != NULL)
-        share_leave(group);
+        sharing_leave(group);
     free(group);
 }
 
@@ -97,12 +98,12 @@ static int group_channel(struct chan *ch)
 {
     for (struct list *node = ch->consumers.next; node != &ch->consumers; node = node->next) {
         struct proxy_consumer *c = LIST_ENTRY(node, struct proxy_consumer, node);
-        if (c->pacing == NULL || c->pacing->share.parent != NULL)
+        if (c->pacing == NULL || c->pacing->sharing.parent != NULL)
             continue;
         if (ch->group == NULL && (ch->group = group_new(ch->session, ch->session->group)) == NULL)
             return ERR_NOMEM;
-        c->pacing->share.wish = wish_of(c);
-        share_join(&c->pacing->share, ch->group);
+        c->pacing->sharing.wish = wish_of(c);
+        sharing_join(&c->pacing->sharing, ch->group);
     }
     return 0;
 }
@@ -142,14 +143,15 @@ static struct pacing *pacing_new(struct chan *ch, const struct proxy_consumer *c
     p->profile = c != NULL ? profile_id(c) : 0;
     p->takes_time = false;
     const struct pacing_profile *known = profile_of(ch->session->context, p->profile);
-    share_init(&p->share, known->id == p->profile ? known->slots : 1, round_trip_of(ch->session));
+    sharing_init(&p->sharing, known->id == p->profile ? known->slots : 1,
+                 round_trip_of(ch->session));
     return p;
 }
 
 void pacing_free(struct pacing *p)
 {
     if (p != NULL)
-        share_leave(&p->share);
+        sharing_leave(&p->sharing);
     free(p);
 }
 
@@ -162,7 +164,7 @@ struct pacing *pacing_of(const struct chan *ch, const struct tag *tag)
 
 bool pacing_acks_early(const struct pacing *p)
 {
-    return share_acks_early(&p->share);
+    return sharing_acks_early(&p->sharing);
 }
 
 /* `c` is NULL for a basic.get. */
@@ -188,7 +190,7 @@ int pacing_delivered(struct chan *ch, struct tag *tag, const struct proxy_delive
     if (*p == NULL && start_pacing(ch, c, p) < 0)
         return ERR_NOMEM;
     if (ch->session->acks_early && !d->not_celery)
-        share_assume_early_acks(&(*p)->share);
+        sharing_assume_early_acks(&(*p)->sharing);
     if (tag->due_at > 0)
         return 0;
     tag->job = malloc(sizeof *tag->job);
@@ -196,20 +198,20 @@ int pacing_delivered(struct chan *ch, struct tag *tag, const struct proxy_delive
         return ERR_NOMEM;
     tag->job->flights[0].kind = d->kind;
     tag->job->flights[0].estimate = d->estimate > 0 ? d->estimate : DURATION_UNKNOWN;
-    share_delivered(&(*p)->share, tag->job, context->now);
+    sharing_delivered(&(*p)->sharing, tag->job, context->now);
     return 0;
 }
 
 static void note_ack(struct pacing *p, struct tag *tag, struct proxy_context *context)
 {
     const struct proxy_consumer *c = tag->consumer;
-    if (c != NULL && p->share.parent != NULL)
-        p->share.wish = wish_of(c);
-    tag->ran = share_acked(&p->share, tag->job, bounds_of(c), context->now);
+    if (c != NULL && p->sharing.parent != NULL)
+        p->sharing.wish = wish_of(c);
+    tag->ran = sharing_acked(&p->sharing, tag->job, bounds_of(c), context->now);
     p->takes_time = p->takes_time || tag->ran >= context->options.early_ack;
     if (c != NULL)
         *profile_of(context, p->profile) =
-            (struct pacing_profile){p->profile, share_pool(&p->share)->window.worker.slots};
+            (struct pacing_profile){p->profile, sharing_pool(&p->sharing)->window.worker.slots};
 }
 
 void pacing_settled(struct chan *ch, struct tag *tag, enum proxy_outcome outcome, uint32_t batch)
@@ -221,10 +223,10 @@ void pacing_settled(struct chan *ch, struct tag *tag, enum proxy_outcome outcome
     if (outcome == PROXY_ACK && batch == 0) {
         note_ack(p, tag, context);
     } else {
-        mono_t ran = share_removed(&p->share, tag->job, context->now);
+        mono_t ran = sharing_removed(&p->sharing, tag->job, context->now);
         tag->ran = batch == 0 ? ran : DURATION_UNKNOWN;
         if (outcome == PROXY_ACK)
-            share_acked_batch(&p->share, batch);
+            sharing_acked_batch(&p->sharing, batch);
     }
     free(tag->job);
     tag->job = NULL;
@@ -235,12 +237,12 @@ void pacing_settled(struct chan *ch, struct tag *tag, enum proxy_outcome outcome
 
 bool pacing_has_room(const struct proxy_consumer *c)
 {
-    return c->pacing == NULL || window_has_room(&c->pacing->share.window, bounds_of(c));
+    return c->pacing == NULL || window_has_room(&c->pacing->sharing.window, bounds_of(c));
 }
 
 bool pacing_has_shared_room(const struct proxy_consumer *c)
 {
-    return c->pacing == NULL || share_has_room(&c->pacing->share);
+    return c->pacing == NULL || sharing_has_room(&c->pacing->sharing);
 }
 
 void pacing_watch(struct proxy_consumer *c)
@@ -254,8 +256,8 @@ void pacing_watch(struct proxy_consumer *c)
 static bool tick(struct proxy_consumer *c, mono_t now)
 {
     if (!pacing_has_room(c))
-        window_tick(&c->pacing->share.window, bounds_of(c), now);
-    share_tick(&c->pacing->share, now);
+        window_tick(&c->pacing->sharing.window, bounds_of(c), now);
+    sharing_tick(&c->pacing->sharing, now);
     bool waits_for_group = !pacing_has_shared_room(c) && !list_empty(&c->stalled);
     return !is_at_prefetch(c) && (!pacing_has_room(c) || waits_for_group);
 }
@@ -287,11 +289,11 @@ static const char *acks_of(const struct proxy_consumer *c)
 {
     if (c->no_ack)
         return "automatic";
-    if (c->pacing == NULL || c->pacing->share.window.worker.n_settled == 0)
+    if (c->pacing == NULL || c->pacing->sharing.window.worker.n_settled == 0)
         return "unknown";
     if (pacing_acks_early(c->pacing))
         return "early";
-    return window_hides_durations(&share_pool(&c->pacing->share)->window) ? "batched" : "late";
+    return window_hides_durations(&sharing_pool(&c->pacing->sharing)->window) ? "batched" : "late";
 }
 
 struct proxy_consumer_row pacing_describe(const struct proxy_consumer *c)
@@ -306,8 +308,8 @@ struct proxy_consumer_row pacing_describe(const struct proxy_consumer *c)
         .acks = acks_of(c),
     };
     if (c->pacing != NULL) {
-        const struct share *pool = share_pool(&c->pacing->share);
-        row.window = share_window_size(&c->pacing->share, bounds_of(c));
+        const struct sharing *pool = sharing_pool(&c->pacing->sharing);
+        row.window = sharing_window_size(&c->pacing->sharing, bounds_of(c));
         row.concurrency = strcmp(row.acks, "late") == 0 ? pool->window.worker.slots : 0;
     } else if (!c->no_ack && chan_window(c->chan) < row.window) {
         row.window = chan_window(c->chan);

@@ -3,7 +3,7 @@
  * jobs. A channel that polls with basic.get has durations but no window.
  *
  * Once a connection has had jobs of two queues, its consumers are in groups by channel and by connection
- * (core/window/share.h), because they may share handlers.
+ * (core/window/sharing.h), because they may share handlers.
  *
  * A task with an ETA is left out: its worker keeps it without using a handler.
  */
@@ -11,7 +11,7 @@
 #define HARBINGER_IO_PROXY_PACING_H
 
 #include "base/compiler.h"
-#include "core/window/share.h"
+#include "core/window/sharing.h"
 #include "io/proxy/server.h"
 
 struct chan;
@@ -29,14 +29,14 @@ struct pacing_profile {
 
 /* It exists from the first delivery to its consumer or channel. */
 struct pacing {
-    struct share share;
+    struct sharing sharing;
     uint64_t profile;
     bool takes_time; /* an ack has come later than proxy_options.early_ack */
 };
 
 /* Both accept NULL. A group must have no members left. */
 void pacing_free(struct pacing *p);
-void pacing_free_group(struct share *group);
+void pacing_free_group(struct sharing *group);
 
 /* Call it for each delivery that needs an ack, before its tag is stored. Returns 0 or ERR_NOMEM. */
 int pacing_delivered(struct chan *ch, struct tag *tag, const struct proxy_delivery *d) MUST_CHECK;

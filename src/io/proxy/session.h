@@ -94,7 +94,7 @@ struct session {
     uint32_t in_flight;     /* ours */
     uint64_t delivered;
 
-    struct share *group;      /* pacing.c; NULL while it has had jobs of only one queue */
+    struct sharing *group;    /* pacing.c; NULL while it has had jobs of only one queue */
     struct list sharers;      /* proxy_consumer.stalled: they wait for room in a common window */
     const void *latest_queue; /* of its latest delivery; only compared */
     bool mixes_queues;        /* it has had jobs of several queues since it last had none */

@@ -17,7 +17,7 @@
 
 struct proxy_consumer;
 struct proxy_queue;
-struct share_job;
+struct sharing_job;
 
 enum tag_kind {
     TAG_GONE,
@@ -42,7 +42,7 @@ struct tag {
     uint32_t
         commit; /* the number of the commit that will settle it, from 1; 0: the client has not settled it */
     struct proxy_queue *queue;       /* ours only */
-    struct share_job *job;           /* ours only: its place in the inferred window, or NULL */
+    struct sharing_job *job;         /* ours only: its place in the inferred window, or NULL */
     mono_t ran;                      /* how long its job ran, by that window; negative: not known */
     struct proxy_consumer *consumer; /* NULL: it was asked for by basic.get */
 };

@@ -1,7 +1,7 @@
 """The proxy finds out whether a worker's queues share its handlers.
 
 The tests decide by what the proxy delivers and reports, not by how long that takes.
-tests/unit/core/test_share.c has the throughput and the durations.
+tests/unit/core/test_sharing.c has the throughput and the durations.
 """
 import collections
 

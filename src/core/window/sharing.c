@@ -1,4 +1,4 @@
-#include "core/window/share.h"
+#include "core/window/sharing.h"
 
 #include "core/window/sizes.h"
 
@@ -23,27 +23,27 @@ enum { COMPARED_ACKS = 4 };
 enum { TRIAL_JOBS = 6, TRIAL_SHARE = 30, FEW_HANDLERS = 4 };
 #define SHORT_TRIAL (1500 * MONO_MS)
 
-static struct share *member_at(struct list *node)
+static struct sharing *member_at(struct list *node)
 {
-    return LIST_ENTRY(node, struct share, sibling);
+    return LIST_ENTRY(node, struct sharing, sibling);
 }
 
-static uint32_t n_unacked(const struct share *s)
+static uint32_t n_unacked(const struct sharing *s)
 {
     return s->window.worker.n_unacked;
 }
 
 /* ---- the tree ---- */
 
-void share_init(struct share *s, uint32_t start, mono_t round_trip)
+void sharing_init(struct sharing *s, uint32_t start, mono_t round_trip)
 {
-    *s = (struct share){.rounds_needed = 1, .fastest = MONO_NEVER};
+    *s = (struct sharing){.rounds_needed = 1, .fastest = MONO_NEVER};
     window_init(&s->window, start, round_trip);
     list_init(&s->sibling);
     list_init(&s->members);
 }
 
-static void count_time(struct share *group, mono_t now)
+static void count_time(struct sharing *group, mono_t now)
 {
     if (n_unacked(group) > 0 && now > group->worked_at)
         group->worked += now - group->worked_at;
@@ -51,10 +51,10 @@ static void count_time(struct share *group, mono_t now)
 }
 
 /* The consumer's own window has the job already. */
-static void deliver_to_groups(struct share *s, struct share_job *job, mono_t now)
+static void deliver_to_groups(struct sharing *s, struct sharing_job *job, mono_t now)
 {
     for (unsigned level = 1; s->parent != NULL; s = s->parent, level++) {
-        assert(level < SHARE_LEVELS);
+        assert(level < SHARING_LEVELS);
         struct flight *flight = &job->flights[level];
         flight->kind = job->flights[0].kind;
         flight->estimate = job->flights[0].estimate;
@@ -64,67 +64,67 @@ static void deliver_to_groups(struct share *s, struct share_job *job, mono_t now
     }
 }
 
-void share_join(struct share *s, struct share *group)
+void sharing_join(struct sharing *s, struct sharing *group)
 {
     struct list *jobs = &s->window.worker.jobs;
     assert(s->parent == NULL && list_empty(&s->members));
     s->parent = group;
     list_push_back(&group->members, &s->sibling);
     if (s->window.acks_early)
-        share_assume_early_acks(s);
+        sharing_assume_early_acks(s);
     for (struct list *node = jobs->next; node != jobs; node = node->next) {
-        struct share_job *job = LIST_ENTRY(node, struct share_job, flights[0].link);
+        struct sharing_job *job = LIST_ENTRY(node, struct sharing_job, flights[0].link);
         deliver_to_groups(s, job, job->flights[0].sent_at);
     }
 }
 
-void share_leave(struct share *s)
+void sharing_leave(struct sharing *s)
 {
     assert(n_unacked(s) == 0 && list_empty(&s->members));
     list_remove(&s->sibling);
     s->parent = NULL;
 }
 
-void share_assume_early_acks(struct share *s)
+void sharing_assume_early_acks(struct sharing *s)
 {
     for (; s != NULL; s = s->parent)
         window_assume_early_acks(&s->window);
 }
 
-const struct share *share_pool(const struct share *s)
+const struct sharing *sharing_pool(const struct sharing *s)
 {
-    const struct share *pool = s;
+    const struct sharing *pool = s;
     for (; s != NULL; s = s->parent)
-        if (s->verdict == SHARE_SHARED)
+        if (s->verdict == SHARING_SHARED)
             pool = s;
     return pool;
 }
 
-bool share_acks_early(const struct share *s)
+bool sharing_acks_early(const struct sharing *s)
 {
-    return s->window.acks_early && share_pool(s)->window.acks_early;
+    return s->window.acks_early && sharing_pool(s)->window.acks_early;
 }
 
 /* ---- room ---- */
 
-static bool limits(const struct share *group)
+static bool limits(const struct sharing *group)
 {
-    return group->verdict == SHARE_SHARED && group->wish == WISH_NARROW &&
+    return group->verdict == SHARING_SHARED && group->wish == WISH_NARROW &&
            !window_hides_durations(&group->window);
 }
 
 /* The members' own windows keep to their prefetch. */
-static struct window_bounds bounds_of(const struct share *group)
+static struct window_bounds bounds_of(const struct sharing *group)
 {
-    bool is_narrow = group->verdict == SHARE_SHARED && group->wish == WISH_NARROW;
+    bool is_narrow = group->verdict == SHARING_SHARED && group->wish == WISH_NARROW;
     return (struct window_bounds){.least = is_narrow ? 0 : MOST_WINDOW};
 }
 
 /* A member without a job may have a handler of its own after all, so it gets one job. Only the few jobs of a baseline
  * make it wait. */
-static bool is_held_back(const struct share *member)
+static bool is_held_back(const struct sharing *member)
 {
-    const struct share *group = member->parent;
+    const struct sharing *group = member->parent;
     if (!limits(group) || member->n_compared < COMPARED_ACKS)
         return false;
     if (n_unacked(member) == 0 && group->window.phase != WINDOW_BASELINE)
@@ -132,7 +132,7 @@ static bool is_held_back(const struct share *member)
     return !window_has_room(&group->window, bounds_of(group));
 }
 
-bool share_has_room(const struct share *s)
+bool sharing_has_room(const struct sharing *s)
 {
     for (; s->parent != NULL; s = s->parent)
         if (is_held_back(s))
@@ -140,39 +140,39 @@ bool share_has_room(const struct share *s)
     return true;
 }
 
-void share_tick(struct share *s, mono_t now)
+void sharing_tick(struct sharing *s, mono_t now)
 {
     for (; s->parent != NULL; s = s->parent)
         if (is_held_back(s))
             window_tick(&s->parent->window, bounds_of(s->parent), now);
 }
 
-uint32_t share_window_size(const struct share *s, struct window_bounds bounds)
+uint32_t sharing_window_size(const struct sharing *s, struct window_bounds bounds)
 {
     uint32_t size = window_size(&s->window, bounds);
-    for (const struct share *group = s->parent; group != NULL; group = group->parent)
+    for (const struct sharing *group = s->parent; group != NULL; group = group->parent)
         if (limits(group))
             size = smaller(size, window_size(&group->window, bounds_of(group)));
     return size;
 }
 
-bool share_is_crowded(const struct share *s)
+bool sharing_is_crowded(const struct sharing *s)
 {
-    const struct share *pool = share_pool(s);
+    const struct sharing *pool = sharing_pool(s);
     return pool != s && pool->wish != WISH_ANY && !limits(pool);
 }
 
 /* ---- verdicts ---- */
 
 /* Returns the number of jobs that the members believe to be running, and brings the group's wish up to date. */
-static uint32_t ask_members(struct share *group)
+static uint32_t ask_members(struct sharing *group)
 {
     uint32_t running = 0;
     group->wish = WISH_ANY;
     for (struct list *node = group->members.next; node != &group->members; node = node->next) {
-        struct share *m = member_at(node);
+        struct sharing *m = member_at(node);
         uint32_t below = list_empty(&m->members) ? 0 : ask_members(m);
-        bool is_pool = list_empty(&m->members) || m->verdict == SHARE_SHARED;
+        bool is_pool = list_empty(&m->members) || m->verdict == SHARING_SHARED;
         running += is_pool ? m->window.worker.n_running : below;
         if (m->wish > group->wish && (m->wish != WISH_WIDE || n_unacked(m) > 0))
             group->wish = m->wish;
@@ -180,7 +180,7 @@ static uint32_t ask_members(struct share *group)
     return running;
 }
 
-static bool can_afford_trial(const struct share *group)
+static bool can_afford_trial(const struct sharing *group)
 {
     const struct concurrency *c = &group->window.worker;
     mono_t cost = TRIAL_JOBS * group->fastest;
@@ -190,22 +190,22 @@ static bool can_afford_trial(const struct share *group)
            cost < group->worked / TRIAL_SHARE || handlers < FEW_HANDLERS * concurrency_proved(c);
 }
 
-static void look_separate(struct share *group)
+static void look_separate(struct sharing *group)
 {
-    if (group->verdict == SHARE_SHARED)
+    if (group->verdict == SHARING_SHARED)
         group->rounds_needed = smaller(ROUNDS_GROWTH * group->rounds_needed, MOST_ROUNDS);
-    group->verdict = SHARE_SEPARATE;
+    group->verdict = SHARING_SEPARATE;
     group->n_rounds = 0;
 }
 
-static void look_shared(struct share *group, mono_t now)
+static void look_shared(struct sharing *group, mono_t now)
 {
     group->n_rounds += group->n_rounds < MOST_ROUNDS;
-    if (group->verdict == SHARE_SHARED) {
+    if (group->verdict == SHARING_SHARED) {
         if (group->n_rounds >= ROUNDS_GROWTH * group->rounds_needed)
             group->rounds_needed = 1;
     } else if (group->n_rounds >= group->rounds_needed && can_afford_trial(group)) {
-        group->verdict = SHARE_SHARED;
+        group->verdict = SHARING_SHARED;
         window_start_over(&group->window, concurrency_proved(&group->window.worker), now);
     }
 }
@@ -213,13 +213,13 @@ static void look_shared(struct share *group, mono_t now)
 /* Under a common window, its belief counts, because that rests on timing as well as on ranks. The members then see
  * too few of their own jobs to find all handlers, so a pass counts only if no job seems to wait in the group, or if the
  * ranks are far above their beliefs. */
-static void judge(struct share *group, mono_t now)
+static void judge(struct sharing *group, mono_t now)
 {
-    const struct share_round *r = &group->round;
+    const struct sharing_round *r = &group->round;
     const struct concurrency *c = &group->window.worker;
     double running = (double)r->running / r->n;
     double unacked = (double)r->unacked / r->n;
-    bool is_shared = group->verdict == SHARE_SHARED;
+    bool is_shared = group->verdict == SHARING_SHARED;
     uint32_t handlers = is_shared ? c->slots : concurrency_proved(c);
     /* A narrow member on its own handlers would overtake the backlog of a wide one. */
     bool all_wait = !is_shared && group->wish == WISH_NARROW && unacked > DEEP_BACKLOG * handlers;
@@ -234,10 +234,10 @@ static void judge(struct share *group, mono_t now)
 }
 
 /* Adds an ack to the round of the member's group. No window has seen the ack yet. */
-static void compare(struct share *member, const struct share_job *job, unsigned level)
+static void compare(struct sharing *member, const struct sharing_job *job, unsigned level)
 {
-    struct share *group = member->parent;
-    struct share_round *r = &group->round;
+    struct sharing *group = member->parent;
+    struct sharing_round *r = &group->round;
     uint32_t running = ask_members(group);
     if (n_unacked(group) == n_unacked(member))
         return;
@@ -250,7 +250,7 @@ static void compare(struct share *member, const struct share_job *job, unsigned 
     member->n_compared += member->n_compared < COMPARED_ACKS;
 }
 
-static void note_job_time(struct share *group, const struct share *consumer, mono_t took)
+static void note_job_time(struct sharing *group, const struct sharing *consumer, mono_t took)
 {
     group->fastest = mono_min(group->fastest, took);
     group->jobs_vary = group->jobs_vary || concurrency_jobs_vary(&consumer->window.worker);
@@ -258,54 +258,55 @@ static void note_job_time(struct share *group, const struct share *consumer, mon
 
 /* ---- events ---- */
 
-void share_delivered(struct share *s, struct share_job *job, mono_t now)
+void sharing_delivered(struct sharing *s, struct sharing_job *job, mono_t now)
 {
     window_delivered(&s->window, &job->flights[0], now);
     deliver_to_groups(s, job, now);
 }
 
 /* Chooses between the duration by the group's window and the one by the member's. */
-static mono_t choose(const struct share *group, const struct share_job *job, unsigned level,
+static mono_t choose(const struct sharing *group, const struct sharing_job *job, unsigned level,
                      mono_t by_group, mono_t by_member)
 {
     const struct concurrency *c = &group->window.worker;
-    if (group->verdict == SHARE_SHARED)
+    if (group->verdict == SHARING_SHARED)
         return (c->confirmed && !group->is_contested) || by_group == by_member ? by_group
                                                                                : DURATION_UNKNOWN;
     if (!job->is_behind[level])
         return by_member;
     uint32_t ahead = smaller(job->flights[level].ahead, CONCURRENCY_RANK_SCAN);
     /* On separate handlers, the ranks come close to the number of unacked jobs. */
-    if (group->verdict == SHARE_SEPARATE)
+    if (group->verdict == SHARING_SEPARATE)
         return ahead < c->slots + c->slots / 4 ? by_member : DURATION_UNKNOWN;
     return ahead < c->slots && by_group == by_member ? by_member : DURATION_UNKNOWN;
 }
 
-mono_t share_acked(struct share *s, struct share_job *job, struct window_bounds bounds, mono_t now)
+mono_t sharing_acked(struct sharing *s, struct sharing_job *job, struct window_bounds bounds,
+                     mono_t now)
 {
     unsigned level = 1;
-    for (struct share *member = s; member->parent != NULL; member = member->parent)
+    for (struct sharing *member = s; member->parent != NULL; member = member->parent)
         compare(member, job, level++);
     mono_t ran = window_acked(&s->window, &job->flights[0], bounds, now);
     level = 1;
-    for (struct share *group = s->parent; group != NULL; group = group->parent, level++) {
+    for (struct sharing *group = s->parent; group != NULL; group = group->parent, level++) {
         count_time(group, now);
         note_job_time(group, s, now - job->flights[level].sent_at);
         mono_t by_group = window_acked(&group->window, &job->flights[level], bounds_of(group), now);
         ran = choose(group, job, level, by_group, ran);
         if (group->round.n > 0 && group->round.n >= group->round.length) {
             judge(group, now);
-            group->round = (struct share_round){0};
+            group->round = (struct sharing_round){0};
         }
     }
     return ran;
 }
 
-mono_t share_removed(struct share *s, struct share_job *job, mono_t now)
+mono_t sharing_removed(struct sharing *s, struct sharing_job *job, mono_t now)
 {
     mono_t ran = window_removed(&s->window, &job->flights[0], now);
     unsigned level = 1;
-    for (struct share *group = s->parent; group != NULL; group = group->parent, level++) {
+    for (struct sharing *group = s->parent; group != NULL; group = group->parent, level++) {
         count_time(group, now);
         mono_t by_group = window_removed(&group->window, &job->flights[level], now);
         ran = choose(group, job, level, by_group, ran);
@@ -313,7 +314,7 @@ mono_t share_removed(struct share *s, struct share_job *job, mono_t now)
     return ran;
 }
 
-void share_acked_batch(struct share *s, uint32_t n)
+void sharing_acked_batch(struct sharing *s, uint32_t n)
 {
     for (; s != NULL; s = s->parent)
         window_acked_batch(&s->window, n);

@@ -1,5 +1,5 @@
 /* Simulated workers on several queues. Plain RabbitMQ, which fills each consumer's prefetch, is the control. */
-#include "core/window/share.h"
+#include "core/window/sharing.h"
 
 #include "lib/queues_model.h"
 #include "lib/testmain.h"
@@ -363,21 +363,21 @@ END_TEST
 
 START_TEST(a_group_adopts_the_jobs_of_a_new_member)
 {
-    struct share group, a, b;
-    struct share_job first = {0}, second = {0};
+    struct sharing group, a, b;
+    struct sharing_job first = {0}, second = {0};
     struct window_bounds bounds = {0};
-    share_init(&group, 1, 0);
-    share_init(&a, 1, 0);
-    share_init(&b, 1, 0);
-    share_delivered(&a, &first, 0);
-    share_join(&a, &group);
-    share_join(&b, &group);
-    share_delivered(&b, &second, MONO_MS);
-    ck_assert_int_eq(share_acked(&a, &first, bounds, 200 * MONO_MS), 200 * MONO_MS);
-    ck_assert_int_eq(share_acked(&b, &second, bounds, 205 * MONO_MS), DURATION_UNKNOWN);
-    share_leave(&a);
-    share_leave(&b);
-    share_leave(&group);
+    sharing_init(&group, 1, 0);
+    sharing_init(&a, 1, 0);
+    sharing_init(&b, 1, 0);
+    sharing_delivered(&a, &first, 0);
+    sharing_join(&a, &group);
+    sharing_join(&b, &group);
+    sharing_delivered(&b, &second, MONO_MS);
+    ck_assert_int_eq(sharing_acked(&a, &first, bounds, 200 * MONO_MS), 200 * MONO_MS);
+    ck_assert_int_eq(sharing_acked(&b, &second, bounds, 205 * MONO_MS), DURATION_UNKNOWN);
+    sharing_leave(&a);
+    sharing_leave(&b);
+    sharing_leave(&group);
 }
 END_TEST
 
@@ -395,5 +395,5 @@ Suite *suite(void)
                                   groups_change_nothing_for_a_single_consumer,
                                   a_group_adopts_the_jobs_of_a_new_member,
                                   NULL};
-    return suite_of("share", tests);
+    return suite_of("sharing", tests);
 }

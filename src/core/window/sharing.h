@@ -22,30 +22,30 @@
  * Without a verdict, a job that was delivered behind another member's job has a duration only if no node thinks that it
  * has waited.
  */
-#ifndef HARBINGER_CORE_WINDOW_SHARE_H
-#define HARBINGER_CORE_WINDOW_SHARE_H
+#ifndef HARBINGER_CORE_WINDOW_SHARING_H
+#define HARBINGER_CORE_WINDOW_SHARING_H
 
 #include "core/window/window.h"
 
-enum { SHARE_LEVELS = 3 };
+enum { SHARING_LEVELS = 3 };
 
 /* An unacked job. The caller owns the memory, and sets `kind` and `estimate` of the first flight. */
-struct share_job {
-    struct flight flights[SHARE_LEVELS]; /* in its consumer's window, and in those above */
-    bool is_behind[SHARE_LEVELS]; /* another member of that group had a job at its delivery */
+struct sharing_job {
+    struct flight flights[SHARING_LEVELS]; /* in its consumer's window, and in those above */
+    bool is_behind[SHARING_LEVELS]; /* another member of that group had a job at its delivery */
 };
 
-enum share_verdict { SHARE_UNKNOWN, SHARE_SEPARATE, SHARE_SHARED };
+enum sharing_verdict { SHARING_UNKNOWN, SHARING_SEPARATE, SHARING_SHARED };
 
 /* What a consumer's queue wants from a common window. A later value overrides the earlier ones. */
-enum share_wish {
+enum sharing_wish {
     WISH_ANY,    /* the order of its jobs does not matter */
     WISH_NARROW, /* it does */
     WISH_WIDE,   /* it must get its whole prefetch; this counts only while it has unacked jobs */
 };
 
 /* The acks since the latest verdict that came while several members had jobs. */
-struct share_round {
+struct sharing_round {
     uint32_t n, length;
     uint64_t
         running; /* the sum, over the acks, of the jobs that the members believed to be running */
@@ -53,17 +53,17 @@ struct share_round {
     bool passed;      /* a rank was above that number */
 };
 
-struct share {
+struct sharing {
     struct window window;
-    struct share *parent; /* or NULL */
-    struct list sibling;  /* parent.members, or none */
-    enum share_wish wish; /* the caller sets a consumer's */
-    uint32_t n_compared;  /* its acks that have counted in its parent's rounds, up to a few */
+    struct sharing *parent; /* or NULL */
+    struct list sibling;    /* parent.members, or none */
+    enum sharing_wish wish; /* the caller sets a consumer's */
+    uint32_t n_compared;    /* its acks that have counted in its parent's rounds, up to a few */
 
     /* The rest is for groups. */
     struct list members;
-    enum share_verdict verdict;
-    struct share_round round;
+    enum sharing_verdict verdict;
+    struct sharing_round round;
     uint32_t n_rounds;      /* in a row that have looked shared */
     uint32_t rounds_needed; /* for that verdict */
     bool is_contested;      /* the latest round has had a pass */
@@ -74,32 +74,33 @@ struct share {
 };
 
 /* The arguments are those of window_init. */
-void share_init(struct share *s, uint32_t start, mono_t round_trip);
+void sharing_init(struct sharing *s, uint32_t start, mono_t round_trip);
 /* Makes `s` a member of a group, which adopts its unacked jobs. Join a group to its own parent first. */
-void share_join(struct share *s, struct share *group);
+void sharing_join(struct sharing *s, struct sharing *group);
 /* It must have no unacked jobs and no members. */
-void share_leave(struct share *s);
+void sharing_leave(struct sharing *s);
 
 /* The following functions take a consumer, and work as those of window.h do. `bounds` are the consumer's. */
 
-void share_assume_early_acks(struct share *s);
-bool share_acks_early(const struct share *s);
+void sharing_assume_early_acks(struct sharing *s);
+bool sharing_acks_early(const struct sharing *s);
 
 /* Whether the common windows above it have room. Its own window must have room too. */
-bool share_has_room(const struct share *s);
+bool sharing_has_room(const struct sharing *s);
 /* Call it about every WINDOW_TICK while they have none. */
-void share_tick(struct share *s, mono_t now);
+void sharing_tick(struct sharing *s, mono_t now);
 /* The narrowest of its own window and the common ones. */
-uint32_t share_window_size(const struct share *s, struct window_bounds bounds);
+uint32_t sharing_window_size(const struct sharing *s, struct window_bounds bounds);
 /* The highest group whose handlers it shares, or else the consumer itself. */
-const struct share *share_pool(const struct share *s);
+const struct sharing *sharing_pool(const struct sharing *s);
 /* Whether it shares handlers that no common window protects. It needs its whole prefetch then, or the others would crowd
  * it out. */
-bool share_is_crowded(const struct share *s);
+bool sharing_is_crowded(const struct sharing *s);
 
-void share_delivered(struct share *s, struct share_job *job, mono_t now);
-mono_t share_acked(struct share *s, struct share_job *job, struct window_bounds bounds, mono_t now);
-mono_t share_removed(struct share *s, struct share_job *job, mono_t now);
-void share_acked_batch(struct share *s, uint32_t n);
+void sharing_delivered(struct sharing *s, struct sharing_job *job, mono_t now);
+mono_t sharing_acked(struct sharing *s, struct sharing_job *job, struct window_bounds bounds,
+                     mono_t now);
+mono_t sharing_removed(struct sharing *s, struct sharing_job *job, mono_t now);
+void sharing_acked_batch(struct sharing *s, uint32_t n);
 
 #endif
