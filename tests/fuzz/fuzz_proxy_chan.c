@@ -173,6 +173,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                                     .max_window = size % 3,
                                     .infer = size % 6 == 0};
     proxy_world_init(&w, &o);
+    w.intake.ack_timeout = 15 * MONO_MS;
+    proxy_queue_review(w.queue);
     proxy_world_hear_offers(&w);
     toggle_second(&w, false);
     w.n_kept = size % 7;

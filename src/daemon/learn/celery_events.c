@@ -43,13 +43,14 @@ struct celery_events {
 
 /* ---- events ---- */
 
-static void report_runtime(void *ctx, void *owner, struct text report_id, double duration_ms)
+static bool report_runtime(void *ctx, void *owner, struct text report_id, double duration_ms)
 {
     const struct celery_events *e = ctx;
     struct report report = {.id = report_id, .duration_ms = duration_ms, .has_duration = true};
     report.key = id_cut_key(&report.id);
     report.is_local = true;
     pipeline_report(e->pipeline, &report, clock_now());
+    return true;
 }
 
 static void on_delivery(void *ctx, uint64_t tag, bool redelivered, struct message *m)

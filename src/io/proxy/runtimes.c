@@ -98,10 +98,9 @@ static bool read_event(struct runtimes *r, const json_t *event, runtimes_learn_f
     uint64_t hash;
     struct runtimes_entry *e =
         place_of(r, (struct text){json_string_value(uuid), json_string_length(uuid)}, &hash);
-    if (e->id != hash)
+    if (e->id != hash || !learn(ctx, e->owner, (struct text){e->lesson, e->n}, ms))
         return false;
     e->id = 0; /* a task succeeds once */
-    learn(ctx, e->owner, (struct text){e->lesson, e->n}, ms);
     return true;
 }
 

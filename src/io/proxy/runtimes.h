@@ -51,10 +51,11 @@ bool runtimes_put(struct runtimes *r, struct text task_id, struct text lesson);
  * because Celery's setting event_exchange renames it. An event counts only if it names a remembered task. */
 bool runtimes_are_events(struct text exchange, struct text routing_key);
 
-typedef void runtimes_learn_fn(void *ctx, void *owner, struct text lesson, double duration_ms);
+/* Returns false if the event must not count, and the task is then still remembered. */
+typedef bool runtimes_learn_fn(void *ctx, void *owner, struct text lesson, double duration_ms);
 
 /* Parses one event or a list of events. Calls `learn` for each remembered task that has succeeded, forgets that
- * task, and returns the number of calls. */
+ * task, and returns the number of events that have counted. */
 unsigned runtimes_match(struct runtimes *r, struct text json, runtimes_learn_fn *learn, void *ctx);
 
 #endif

@@ -212,15 +212,16 @@ static void keep_event(struct session *s, const struct frame *f)
         s->event_channel = 0;
 }
 
-static void learn_runtime(void *ctx, void *owner, struct text lesson, double duration_ms)
+static bool learn_runtime(void *ctx, void *owner, struct text lesson, double duration_ms)
 {
     const struct session *s = ctx;
     struct proxy_queue *q = owner;
     if (strcmp(q->vhost, s->vhost) != 0)
-        return;
+        return false;
     q->evented_until = mono_add(s->context->now, RUNTIMES_BELIEVED_FOR);
     QUEUE_COUNT(q, event_runtimes, 1);
     q->service.learn(q->service.ctx, lesson, duration_ms);
+    return true;
 }
 
 static void read_event(struct session *s, uint16_t channel)

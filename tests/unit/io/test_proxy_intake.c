@@ -493,6 +493,8 @@ END_TEST
 START_TEST(a_worker_that_overruns_loses_its_jobs_at_once)
 {
     fresh_worker(2, 0);
+    talk.intake.ack_timeout = MONO_S;
+    proxy_queue_review(talk.queue);
     pass_time(MONO_S);
     session_enforce_timeout(&talk.session, MONO_S);
     UPSTREAM_GETS("");

@@ -106,6 +106,25 @@ START_TEST(one_ack_settles_jobs_of_both_queues)
 }
 END_TEST
 
+START_TEST(each_queue_has_its_own_ack_timeout)
+{
+    two_consumers(NULL, 1, false);
+    talk.intake.ack_timeout = MONO_S;
+    proxy_queue_review(talk.second);
+    proxy_world_put(&talk, 1);
+    talk_pump();
+    talk.context.now += 2 * MONO_S;
+    session_enforce_timeout(&talk.session, MONO_S);
+    ck_assert_int_eq(talk.message[1].state, AT_WORKER);
+    proxy_world_put_second(&talk, 1);
+    talk_pump();
+    talk.context.now += 2 * MONO_S;
+    session_enforce_timeout(&talk.session, MONO_S);
+    ck_assert(talk.message[1].state == AT_REST && talk.message[2].state == AT_REST);
+    talk_finish();
+}
+END_TEST
+
 /* ---- shared handlers ---- */
 
 static void pass_time(mono_t duration)
@@ -338,6 +357,7 @@ Suite *suite(void)
     const TTest *const tests[] = {an_empty_queue_stalls_no_other,
                                   queues_take_turns_under_a_prefetch_of_the_channel,
                                   one_ack_settles_jobs_of_both_queues,
+                                  each_queue_has_its_own_ack_timeout,
                                   one_thread_gets_one_window_and_teaches_true_durations,
                                   a_silent_worker_gets_its_prefetch_of_each_queue,
                                   a_consumer_can_leave_a_common_window,

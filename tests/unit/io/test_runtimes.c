@@ -4,10 +4,11 @@
 
 #include <stdio.h>
 
-static void check_lesson(void *ctx, void *owner, struct text lesson, double duration_ms)
+static bool check_lesson(void *ctx, void *owner, struct text lesson, double duration_ms)
 {
     ck_assert(text_equal(lesson, text_of(ctx)));
     ck_assert(duration_ms == 250);
+    return true;
 }
 
 static void remember(struct runtimes *r, unsigned task)
