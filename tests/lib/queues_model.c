@@ -216,7 +216,7 @@ static void step(struct run *r)
         arrive(r, take(&r->deliveries));
     else if (r->now == next_of(&r->acks))
         receive_ack(r, take(&r->acks));
-    else
+    else if (r->now == r->tick_at)
         tick(r);
 }
 
