@@ -37,6 +37,7 @@ unit_tests = {
     'report': pipeline_dep,
     'pipeline': pipeline_dep,
     'scheduler': pipeline_dep,
+    'sharing': worker_model_dep,
     'bulletin': replica_dep,
     'replica_share': replica_dep,
     'window': worker_model_dep,
@@ -73,6 +74,7 @@ unit_tests = {
     'proxy_intake': proxy_talk_dep,
     'proxy_login': proxy_talk_dep,
     'proxy_windows': proxy_talk_dep,
+    'proxy_queues': proxy_talk_dep,
     'proxy_model': proxy_world_dep,
   },
   'config': {

@@ -36,7 +36,7 @@ struct proxy_consumer {
     struct heap_node ready; /* queue.ready, while it is in line */
     uint64_t turn;          /* context.n_turns when it got in line */
     bool in_line;
-    struct list stalled; /* chan.stalled, session.stalled, or none */
+    struct list stalled; /* chan.stalled, session.stalled, session.sharers, or none */
     struct chan *chan;
     struct proxy_queue *queue; /* NULL if the proxy has no record of it */
     uint64_t number;           /* for the service; ours only */
@@ -115,6 +115,7 @@ struct chan {
     uint64_t last_tag;           /* in the client's numbering */
     uint64_t get_number;         /* a consumer's, for basic.get; 0 = none yet */
     struct pacing *get_pacing;   /* NULL before the first delivery to a basic.get */
+    struct sharing *group; /* pacing.c; NULL while its connection has had jobs of only one queue */
     struct tags tags;
     struct list consumers;
     struct list stalled;   /* proxy_consumer.stalled: they wait for this channel */

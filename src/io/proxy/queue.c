@@ -132,6 +132,7 @@ void proxy_queue_end_service(struct proxy_queue *q)
     notifier_unsubscribe(&q->available);
     runtimes_forget(&q->context->runtimes, q);
     list_remove(&q->work.bucket);
+    q->work.text = NULL;
     list_remove(&q->used);
     q->is_served = false;
     q->service = no_service(q);
@@ -182,6 +183,8 @@ void proxy_queue_offer(struct proxy_queue *q)
     if (q->is_served || q->was_offered || q->context->host.consumed == NULL)
         return;
     q->was_offered = true;
+    list_remove(
+        &q->offer); /* a service may have come and gone since an earlier offer in this turn */
     list_push_back(&q->context->offers, &q->offer);
     proxy_context_wake(q->context);
 }

@@ -34,6 +34,7 @@ void session_init(struct session *s, struct proxy_context *w, bool local)
     *s = (struct session){.context = w, .local = local, .round_trip = MONO_NEVER};
     sm_init(&s->sm, states, SESSION_GREETING);
     list_init(&s->stalled);
+    list_init(&s->sharers);
     list_init(&s->dirty);
     s->frame_max = s->frame_offer = CODEC_FRAME_MAX;
     s->channel_max =
@@ -48,6 +49,7 @@ void session_fini(struct session *s)
         if (s->channels[i] != NULL)
             chan_free(s->channels[i]);
     free(s->channels);
+    pacing_free_group(s->group);
     buf_fini(&s->event);
     buf_fini(&s->deferral.frames);
     for (int side = 0; side < 2; side++) {
@@ -210,15 +212,16 @@ static void keep_event(struct session *s, const struct frame *f)
         s->event_channel = 0;
 }
 
-static void learn_runtime(void *ctx, void *owner, struct text lesson, double duration_ms)
+static bool learn_runtime(void *ctx, void *owner, struct text lesson, double duration_ms)
 {
     const struct session *s = ctx;
     struct proxy_queue *q = owner;
     if (strcmp(q->vhost, s->vhost) != 0)
-        return;
+        return false;
     q->evented_until = mono_add(s->context->now, RUNTIMES_BELIEVED_FOR);
     QUEUE_COUNT(q, event_runtimes, 1);
     q->service.learn(q->service.ctx, lesson, duration_ms);
+    return true;
 }
 
 static void read_event(struct session *s, uint16_t channel)
