@@ -1,5 +1,7 @@
 #include "io/amqp/declare.h"
 
+#include <string.h>
+
 enum { MAX_ARGS = DECLARE_ARGS + SHAPE_EXTRAS + 2 /* probes */ };
 
 static void fill_arg(amqp_table_entry_t *e, const struct topology_arg *a)
@@ -45,6 +47,8 @@ static amqp_table_t arguments(const struct declaration *d, amqp_table_entry_t en
             entries[n].value.kind = AMQP_FIELD_KIND_BOOLEAN;
             entries[n].value.value.boolean = x->number != 0;
         }
+        if (d->must_not_create && strcmp(x->name, "x-queue-type") == 0)
+            entries[n].value.kind = AMQP_FIELD_KIND_BYTES; /* as in the first probe */
         n++;
     }
     n += fill_probe(&entries[n], d->probe);

@@ -10,6 +10,7 @@ struct declaration {
     size_t n_args;             /* so many of its arguments, at most DECLARE_ARGS */
     const struct shape *shape; /* what it has turned out to be besides */
     enum queue_probe probe;    /* arguments added to find out the type of a queue */
+    bool must_not_create;      /* the queue exists, but someone may be deleting it */
     bool passive;              /* only asks whether a queue or an exchange is there */
 };
 

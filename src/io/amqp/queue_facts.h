@@ -12,6 +12,8 @@
  *   2. A queue without that argument is usually classic, but 3.13 applies the node's default type
  *      without recording it. RabbitMQ compares only the arguments that the queue's type knows, so the
  *      second probe adds one that only quorum queues know and one that only streams know.
+ *
+ * The declarations that follow, for the queue's other arguments, send its real type as a byte array too.
  */
 #ifndef HARBINGER_IO_AMQP_QUEUE_FACTS_H
 #define HARBINGER_IO_AMQP_QUEUE_FACTS_H

@@ -523,6 +523,7 @@ static int ask_current(struct topology *t)
         .n_args = is_users_own(o) && t->step != CREATE ? 0 : o->n_args,
         .shape = &t->shape,
         .probe = t->probe,
+        .must_not_create = t->step == COMPARE && o->kind == TOPOLOGY_QUEUE,
         .passive = t->step == EXISTS,
     };
     return declare_object(t->ch, &d, answered);
