@@ -17,10 +17,16 @@ static uint64_t worker_slots(const struct embedded *b)
     return slots > 0 ? slots : asked;
 }
 
+/* To lower the prefetch is to cancel a subscription. If the node of a cancelled subscription fails, a quorum queue keeps
+ * its unacked jobs from everyone until the node is back. So there the share only stops the prefetch from growing. Some of
+ * the jobs that are given back then return, and the next rounds give them back again. */
 static void limit_to_share(struct embedded *b)
 {
-    if (b->share.cap > 0 && b->share.cap < b->own_limit)
-        intake_limit_unrounded(b->intake, b->share.cap);
+    uint32_t cap = b->share.cap, prefetch = intake_stats(b->intake)->prefetch;
+    if (cap > 0 && cap < prefetch && intake_may_count_deliveries(b->intake))
+        cap = prefetch;
+    if (cap > 0 && cap < b->own_limit)
+        intake_limit_unrounded(b->intake, cap);
     else
         intake_limit(b->intake, b->own_limit);
 }
