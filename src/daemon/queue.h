@@ -78,11 +78,11 @@ struct queue {
     /* Only for a backend that keeps its deliveries. */
     mono_t renew_after;        /* the age at which deliveries are renewed; 0 for never */
     struct queue_depth *depth; /* counts the intake's consumers */
-    int own_consumers;   /* how many of them were ours when RabbitMQ was asked; -1 if unknown */
+    int own_consumers; /* how many of them were ours when RabbitMQ was asked; -1 if unknown */
     mono_t counted_at; /* when RabbitMQ was last asked */
     uint64_t received_at_count; /* intake_stats.received at that time */
-    mono_t shared_until; /* the intake counts as having other consumers until then */
-    uint64_t stand_in_losses; /* proxy_stats.work_queue_losses at the latest tick */
+    mono_t shared_until;        /* the intake counts as having other consumers until then */
+    uint64_t stand_in_losses;   /* proxy_stats.work_queue_losses at the latest tick */
     mono_t stand_in_lost_at;
 };
 

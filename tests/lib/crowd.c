@@ -32,7 +32,7 @@
 
 enum {
     BODY_BYTES = 256,
-    N_CONNECTING = 16,  /* threads that open the connections */
+    N_CONNECTING = 16, /* threads that open the connections */
     N_TYPES = 3,
     IDLE_S = 60,
     NAME_BYTES = 256,
@@ -248,7 +248,8 @@ static void move_messages(const struct crowd *c, struct run *r)
 static void measure(const struct crowd *c, size_t n_busy, size_t count, size_t window)
 {
     MUST(n_busy > 0 && n_busy <= c->n_queues && count > 0 && window > 0);
-    struct run r = {.n_busy = n_busy, .count = count, .window = window, .seen = calloc(count, sizeof(bool))};
+    struct run r = {
+        .n_busy = n_busy, .count = count, .window = window, .seen = calloc(count, sizeof(bool))};
     MUST(r.seen != NULL);
     for (struct client *p = c->clients; p < c->clients + c->n_vhosts; p++) {
         p->first_tag = p->oldest_tag = p->next_tag;

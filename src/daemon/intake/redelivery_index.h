@@ -38,7 +38,7 @@ struct awaited {
 struct redelivery_index {
     struct hash_seed seed;
     struct redelivery_bucket *buckets;
-    bool has_buckets; /* they are initialised at their first use */
+    bool has_buckets;  /* they are initialised at their first use */
     struct list order; /* by `since`, the oldest first */
     size_t n;
     size_t n_copied; /* entries that await a copy (redelivery_await_copy) */
