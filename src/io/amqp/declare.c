@@ -47,8 +47,9 @@ static amqp_table_t arguments(const struct declaration *d, amqp_table_entry_t en
             entries[n].value.kind = AMQP_FIELD_KIND_BOOLEAN;
             entries[n].value.value.boolean = x->number != 0;
         }
-        if (d->must_not_create && strcmp(x->name, "x-queue-type") == 0)
-            entries[n].value.kind = AMQP_FIELD_KIND_BYTES; /* as in the first probe */
+        if (d->must_not_create && strcmp(x->name, "x-queue-type") == 0 &&
+            strcmp(x->text, "quorum") == 0)
+            entries[n].value.kind = AMQP_FIELD_KIND_BYTES; /* other types still send their probe */
         n++;
     }
     n += fill_probe(&entries[n], d->probe);

@@ -13,7 +13,7 @@
  *      without recording it. RabbitMQ compares only the arguments that the queue's type knows, so the
  *      second probe adds one that only quorum queues know and one that only streams know.
  *
- * The declarations that follow, for the queue's other arguments, send its real type as a byte array too.
+ * The declarations that follow, for the other arguments of a quorum queue, send its type as a byte array too.
  */
 #ifndef HARBINGER_IO_AMQP_QUEUE_FACTS_H
 #define HARBINGER_IO_AMQP_QUEUE_FACTS_H

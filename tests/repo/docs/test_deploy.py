@@ -124,6 +124,7 @@ def no_metric_grows_with_what_producers_send():
     with Daemon() as daemon:
         # Absent until RabbitMQ has said it, which is asked once a second.
         wait_until(lambda: "harbinger_work_waiting" in daemon.metrics(), what="the length of the work queue")
+        wait_until(lambda: "harbinger_check_findings" in daemon.metrics(), what="the end of the first check")
         before = set(daemon.metrics())
         _teach(daemon, 200)
         equal(daemon.status()["predictor"]["keys"], 400, "keys, with those of their producers")
