@@ -279,8 +279,8 @@ START_TEST(ordinary_yaml_is_accepted)
         "{\"levels\": \"2\", \"work\": {\"impersonate\": \"true\"},\n"
         " \"amqp\": {\"topology\": \"off\", \"verify\": false, \"heartbeat\": \"20s\"}, \"log\": "
         "null}",
-        "%YAML 1.1\n---\nlevels: !!int 2\nwork:\n  impersonate: ON\n"
-        "amqp:\n  topology: &no false\n  verify: *no\n...\n",
+        ("%YAML 1.1\n---\nlevels: !!int 2\nwork:\n  impersonate: ON\n"
+         "amqp:\n  topology: &no false\n  verify: *no\n...\n"),
     };
     for (size_t i = 0; i < ARRAY_SIZE(texts); i++) {
         struct conf c;

@@ -119,8 +119,9 @@ START_TEST(a_damaged_bulletin_is_not_visited)
     b.p[4]++;
     ck_assert_int_eq(hear(&b, b.n, &h), ERR_MISMATCH);
     ck_assert_uint_eq(h.heads, 0);
-    ck_assert_int_eq(bulletin_put_sample(&b, &(struct shared_sample){.lesson = lesson("a", NAN)}),
-                     ERR_INVALID);
+    ck_assert_int_eq(
+        bulletin_put_sample(&b, &(struct shared_sample){.lesson = lesson("a", (double)NAN)}),
+        ERR_INVALID);
     buf_fini(&b);
 }
 END_TEST
