@@ -6,7 +6,7 @@
 #include <stdio.h>
 
 /* A matched queue stays this long without a worker, so that it keeps what it has learned across a deployment. */
-#define KEEP_UNUSED_FOR (10 * 60 * MONO_S)
+#define KEEP_UNUSED_FOR (600 * MONO_S)
 
 static bool fits(const char *wanted, const char *name)
 {
@@ -36,7 +36,8 @@ int roster_add_named(struct roster *r, struct err *err)
 {
     const struct conf_entries *entries = &r->options.conf->queues;
     r->lacks_members = false;
-    for (const struct conf_entry *e = entries->v; e != NULL && e < entries->v + entries->n; e++) {
+    for (size_t i = 0; i < entries->n; i++) {
+        const struct conf_entry *e = &entries->v[i];
         struct member *m;
         struct err own = {0};
         if (e->name == NULL)

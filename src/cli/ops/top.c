@@ -169,7 +169,9 @@ static bool draw_queues(struct top *t)
         fputs("No worker has consumed a matching queue yet.", stdout);
     else
         printf("%zu in all. --queue NAME chooses the queue whose details follow.", n);
-    return screen_line(&t->screen) && screen_line(&t->screen) && n > 0;
+    if (!screen_line(&t->screen))
+        return false;
+    return screen_line(&t->screen) && n > 0; /* an empty line sets the details off */
 }
 
 /* ---- one queue ---- */

@@ -189,7 +189,8 @@ static int await_consume(struct call *c, struct proxy_consumer *new, char *bits)
 /* Returns PROBE_ALLOWED if the proxy answers the request itself, and otherwise as probe_request. */
 static int admit(struct call *c, struct named_queue named)
 {
-    bool is_ours = named.kind == QUEUE_INTAKE && !proxy_queue_describe(named.use->queue).passes;
+    bool is_ours = named.kind == QUEUE_INTAKE && named.use != NULL &&
+                   !proxy_queue_describe(named.use->queue).passes;
     c->ch->probe_refused = c->ch->probe_refused && is_ours;
     return is_ours ? probe_request(c, named.use) : FORWARD;
 }

@@ -150,7 +150,8 @@ def the_c_client_selects_a_queue():
             site.home.declare(name)
         site.start(_names("first", odd), {"rpc.listen": "127.0.0.1:0"})
         for verb, amount in ("submit", "count=2"), ("consume", "stop_after=2"):
-            subprocess.run([harness.BUILD / "tests/lib/rpc_client", verb, f"127.0.0.1:{site.port('rpc')}", f"queue={odd}", amount],
+            address = f"127.0.0.1:{site.port('rpc')}"
+            subprocess.run([harness.BUILD / "tests/lib/rpc_client", verb, address, f"queue={odd}", amount],
                            capture_output=True, timeout=60, check=True)
         equal([site.status(name)["broker"]["acked"] for name in ("first", odd)], [0, 2])
 
