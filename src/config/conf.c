@@ -239,6 +239,13 @@ unsigned conf_intake_window(const struct conf *c)
     return conf_intake_channels(c) * conf_channel_window(c);
 }
 
+unsigned conf_deep_window(const struct conf *c)
+{
+    bool grows =
+        c->backend == CONF_BACKEND_HARBINGER && c->intake.window == 0 && c->intake.channels == 0;
+    return conf_intake_window(c) * (grows ? 8 : 1);
+}
+
 unsigned conf_priority(const struct conf *c, unsigned level)
 {
     return c->work.priorities.n > level ? c->work.priorities.v[level] : c->levels - 1 - level;

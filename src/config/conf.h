@@ -160,11 +160,16 @@ struct conf {
         bool create;
         unsigned channels; /* 0 = as the backend wants; conf_intake_channels resolves it */
         unsigned window;   /* the same; conf_channel_window */
-        uint64_t window_bytes;
+        uint64_t window_bytes, worker_bytes;
         unsigned per_worker;     /* held for each message that the workers can have */
         mono_t idle_after;       /* without workers; 0 = never */
         mono_t delivery_timeout; /* RabbitMQ's; 0 = none */
     } intake;
+
+    struct {
+        bool enabled;
+        unsigned window, unconfirmed;
+    } spill;
 
     struct {
         double work_ratio; /* 0 = as the backend wants */
@@ -427,6 +432,10 @@ unsigned conf_channel_window(const struct conf *c);
 
 /* The same, all channels together. */
 unsigned conf_intake_window(const struct conf *c);
+
+/* How far that window grows with the backlog of a classic queue, where giving jobs back is harmless. A window that the
+ * user has sized does not grow. */
+unsigned conf_deep_window(const struct conf *c);
 
 /* The AMQP priority of a level (0 = shortest work): `work.priorities`, or levels-1-level. */
 unsigned conf_priority(const struct conf *c, unsigned level);

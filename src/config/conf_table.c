@@ -93,11 +93,14 @@ static const struct conf_option rows[] = {
           "the harbinger backend, else 1. Unless the intake is known to be a classic queue, one channel holds the windows "
           "of all.")},
     {ROW("intake.window", UNSIGNED, intake.window, "0"), RANGE("0", "65535"),
-     HELP("Messages held unacked at a time on each channel; at most 200000 on all of them. 0 = 500 with the harbinger "
-          "backend, else 2000.")},
-    {ROW("intake.window_bytes", SIZE, intake.window_bytes, "16MiB"), RANGE("4KiB", "4GiB"),
-     HELP("Bytes of bodies held at a time; any message passes while half is free. As many again may be held of messages "
-          "that can neither go on nor be parked.")},
+     HELP("Waiting jobs that Harbinger holds on each channel; at most 200000 on all of them. With 0, the rabbitmq backend "
+          "holds 2000. The harbinger backend holds 500, and up to 4000 when a classic queue has a deep backlog.")},
+    {ROW("intake.window_bytes", SIZE, intake.window_bytes, "32MiB"), RANGE("4KiB", "4GiB"),
+     HELP("Bytes of waiting jobs that Harbinger holds. A job of any size is taken while half is free. As many bytes again "
+          "may be held of jobs that can neither run nor be parked.")},
+    {ROW("intake.worker_bytes", SIZE, intake.worker_bytes, "1GiB"), RANGE("0", "1024GiB"),
+     HELP("The harbinger backend keeps a job in memory while a worker has it. Up to these bytes, such jobs do not count "
+          "against the window.")},
     {ROW("intake.per_worker", UNSIGNED, intake.per_worker, "1000"), RANGE("1", "65535"), R,
      HELP("The harbinger backend holds at most so many for each message that its workers can have at a time, so that "
           "several sidecars share one intake; in whole channels.")},
@@ -127,6 +130,14 @@ static const struct conf_option rows[] = {
           "for priority 0; never = it is ignored.")},
     {ROW("work.impersonate", BOOL, work.impersonate, "false"),
      HELP("Keep the property user_id; the sidecar's RabbitMQ user must have the tag impersonator.")},
+
+    {ROW("spill.enabled", BOOL, spill.enabled, "false"), R,
+     HELP("When the backlog outgrows the window, move jobs to spill queues in RabbitMQ, one for each size, so that short "
+          "jobs are reached. Workers that bypass Harbinger do not see spilled jobs until `harbinger spill restore` has run.")},
+    {ROW("spill.window", UNSIGNED, spill.window, "500"), RANGE("1", "65535"),
+     HELP("The oldest jobs of each spill queue that Harbinger holds and orders.")},
+    {ROW("spill.unconfirmed", UNSIGNED, spill.unconfirmed, "1500"), RANGE("1", "65535"),
+     HELP("The most jobs that are on their way to a spill queue at a time. A crash can make so many jobs run twice.")},
 
     {ROW("sept.work_ratio", DOUBLE, sept.work_ratio, "0"), RANGE("0", "1000"),
      HELP("The largest messages, which hold one part in so many of all work, stay in their order; 0 = 2 with the "
@@ -357,6 +368,7 @@ static const struct {
     {"amqp", CONF_SCOPE_VHOST, "The connection to RabbitMQ."},
     {"intake", CONF_SCOPE_QUEUE, "Where messages come from."},
     {"work", CONF_SCOPE_QUEUE, "Where messages go."},
+    {"spill", CONF_SCOPE_QUEUE, "How the harbinger backend orders a backlog that is deeper than its window (docs/backlog.md)."},
     {"sept", CONF_SCOPE_QUEUE, "Policy sept: how far messages may be overtaken."},
     {"broker", CONF_SCOPE_QUEUE, "The harbinger backend's order of service, attempts and bounds. Aging and weights belong to policy paper."},
     {"rpc", CONF_SCOPE_DAEMON, "The harbinger backend's gRPC workers, and its clients, whose messages are in memory alone."},

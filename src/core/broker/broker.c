@@ -359,6 +359,8 @@ static void deliver(struct hb_broker *b, struct hb_message *m, const struct pull
     b->pulls[out->level]++;
     b->waited_ms[out->level] += mono_to_ms(out->waited_ns);
     m->was_pulled = true;
+    if (m->has_owner && b->pulled != NULL)
+        b->pulled(b->judge_ctx, out->owner);
 }
 
 static int pull(struct hb_broker *b, const struct puller *to, int64_t now, struct hb_delivery *out)

@@ -24,6 +24,7 @@ struct hb_broker {
     bool has_ranks; /* `policy` is from policy_ranks_new */
     unsigned longest_run;
     broker_judge *judge;
+    broker_pulled *pulled;
     void *judge_ctx;
     struct inflight inflight;
     struct ttl ttl;

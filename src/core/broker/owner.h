@@ -30,4 +30,8 @@ struct broker_retry {
 typedef struct broker_retry broker_judge(void *ctx, void *owner, bool failed);
 void broker_set_judge(struct hb_broker *b, broker_judge *judge, void *ctx);
 
+/* Is called with the judge's context when a message with an owner is handed out. It must not call the broker. */
+typedef void broker_pulled(void *ctx, void *owner);
+void broker_on_pull(struct hb_broker *b, broker_pulled *pulled);
+
 #endif

@@ -3,6 +3,11 @@
 #include <math.h>
 #include <stdlib.h>
 
+void broker_on_pull(struct hb_broker *b, broker_pulled *pulled)
+{
+    b->pulled = pulled;
+}
+
 void broker_set_judge(struct hb_broker *b, broker_judge *judge, void *ctx)
 {
     b->judge = judge;

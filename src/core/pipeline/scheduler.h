@@ -47,7 +47,8 @@ struct scheduler_message {
     struct hb_bytes payload, headers; /* copied */
     void *owner;                      /* NULL if only the broker has the message */
     int64_t ttl_ns;                   /* HB_TTL_DEFAULT, 0 for no limit, or the limit */
-    uint8_t rank;                     /* higher ranks are served first */
+    mono_t waited_for; /* how long ago it first arrived, if it has waited elsewhere since */
+    uint8_t rank;      /* higher ranks are served first */
 
     /* scheduler_submit writes the rest. */
     uint64_t id;                /* never 0 */

@@ -11,7 +11,7 @@ from harness import equal
 from workers import free_address
 
 MILLISECONDS = {"short": 1, "long": 50}
-WARM_UP_ROUNDS = 12
+WARM_UP_ROUNDS = 60  # on a busy machine the acks come in clumps, and few of them give a duration
 MIN_SAMPLES = 10  # durations of each kind, so that one slow job cannot decide an estimate
 SHORT_JOBS = 5
 LONG_JOBS = 24  # for each job that the worker runs at once

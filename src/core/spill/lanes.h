@@ -1,0 +1,68 @@
+/*
+ * Decides which jobs leave the window for a spill queue, and for which one. The daemon and the simulator share this
+ * module. It is pure.
+ *
+ * A lane is one spill queue. Each lane keeps its jobs in their order of arrival, and its oldest jobs are back in the
+ * scheduler. So the scheduler always sees the oldest job of all, and the oldest jobs of each size.
+ *
+ *   sized lanes   Jobs whose estimates lie within a factor of 8.
+ *   unknown       Jobs of a kind that had no estimate yet.
+ *   late          Jobs that belong in a sized lane, but are older than the jobs at its end.
+ *
+ * A job is judged whenever it arrives, and again while it waits in the scheduler if it came from a lane. It moves from
+ * the intake to a lane, from the unknown lane to another, or from a sized lane to a much longer one. It never moves
+ * back, so it cannot circle.
+ */
+#ifndef HARBINGER_CORE_SPILL_LANES_H
+#define HARBINGER_CORE_SPILL_LANES_H
+
+#include "base/mono.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+
+enum {
+    SPILL_SIZED_LANES = 7, /* lanes 0 to 6, the shortest jobs first */
+    SPILL_UNKNOWN = SPILL_SIZED_LANES,
+    SPILL_LATE,
+    SPILL_LANES,
+    SPILL_NOWHERE = SPILL_LANES, /* in place of a lane: the intake, or the window */
+};
+
+/* A crowded window still takes this many jobs of each size, so that rare short jobs cross RabbitMQ only once. */
+enum { SPILL_QUOTA = 32 };
+
+struct spill_lane {
+    bool has_backlog; /* some of its jobs are not in the scheduler */
+    mono_t newest_at; /* the arrival time of the latest job that was put into it */
+    uint32_t n_kept;  /* jobs of its size that came from the intake and wait in the scheduler */
+};
+
+struct spill_view {
+    bool is_crowded; /* the intake's window is nearly full of waiting jobs */
+    struct spill_lane lanes[SPILL_LANES];
+};
+
+struct spill_job {
+    double estimate_ms; /* negative if its kind has none of its own */
+    mono_t arrived_at;  /* when Harbinger first received it */
+    unsigned from;      /* a lane, or SPILL_NOWHERE for the intake */
+};
+
+/* The lane for jobs of this size: a sized lane or SPILL_UNKNOWN. */
+unsigned spill_lane_of(double estimate_ms);
+/* A typical duration of the jobs in a sized lane, and a negative number for the other lanes. */
+double spill_lane_typical_ms(unsigned lane);
+/* The end of the lane's queue name, such as "512ms" for estimates below that. */
+const char *spill_lane_name(unsigned lane);
+
+/* Returns the lane that the job moves to, or SPILL_NOWHERE if it stays in the scheduler. */
+unsigned spill_choose(const struct spill_view *view, const struct spill_job *job);
+
+/* Whether so many waiting jobs crowd a window. The rest of the window carries the jobs that are being spilled. */
+static inline bool spill_crowds(uint64_t waiting, uint64_t window)
+{
+    return waiting >= window - (window / 4 < 2000 ? window / 4 : 2000);
+}
+
+#endif
