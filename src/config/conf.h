@@ -27,7 +27,7 @@
 #define CONF_MAX_LEVELS \
     10 /* RabbitMQ pays for each priority: docs/amqp.md, "What RabbitMQ does", 3 */
 #define CONF_MAX_SOURCES 8
-#define CONF_MAX_OPTIONS 160
+#define CONF_MAX_OPTIONS 192
 #define CONF_MAX_QUEUES  2000
 #define CONF_MAX_LABELS  10000
 #define CONF_MAX_WINDOW  200000u /* messages held on all channels of the intake */
