@@ -1,6 +1,7 @@
 #include "core/broker/broker_internal.h"
 
 #include <assert.h>
+#include <math.h>
 #include <stdlib.h>
 
 /* ---- life ---- */
@@ -149,7 +150,7 @@ static void now_waits(struct hb_broker *b, struct hb_message *m)
 
 void broker_place(struct hb_broker *b, struct hb_message *m)
 {
-    policy_place(b->policy, &m->policy, b->now);
+    policy_place(b->policy, &m->policy, m->policy.arrived_at);
     now_waits(b, m);
 }
 
@@ -180,6 +181,9 @@ bool broker_sweep_ttl(struct hb_broker *b, enum checkpoint where)
 
 /* ---- in ---- */
 
+/* No message has waited elsewhere for more than ten years. The limit keeps differences of times in range. */
+#define LONGEST_WAIT (MONO_S * 86400 * 3650)
+
 static mono_t expiry(const struct hb_broker *b, int64_t ttl_ns)
 {
     int64_t ttl = ttl_ns < 0 ? b->options.ttl_ns : ttl_ns;
@@ -209,6 +213,13 @@ void broker_estimate_anew(struct hb_broker *b)
     policy_estimate_anew(b->policy);
 }
 
+void broker_set_backlog_elsewhere(struct hb_broker *b, uint64_t n_unknown, double known_work_ms)
+{
+    bool is_work = known_work_ms > 0 && isfinite(known_work_ms);
+    policy_set_backlog_elsewhere(b->policy,
+                                 (struct policy_backlog){n_unknown, is_work ? known_work_ms : 0});
+}
+
 void broker_limit_rank_runs(struct hb_broker *b, unsigned longest_run)
 {
     b->longest_run = longest_run;
@@ -222,6 +233,12 @@ int hb_broker_submit(struct hb_broker *b, const struct hb_submission *s, int64_t
 
 int broker_submit_ranked(struct hb_broker *b, const struct hb_submission *s, uint8_t rank,
                          int64_t now, uint64_t *id, struct hb_message **message)
+{
+    return broker_submit_waited(b, s, rank, 0, now, id, message);
+}
+
+int broker_submit_waited(struct hb_broker *b, const struct hb_submission *s, uint8_t rank,
+                         int64_t waited_for, int64_t now, uint64_t *id, struct hb_message **message)
 {
     if (rank > 0 && !b->has_ranks && !make_ranks(b))
         return HB_BROKER_NOMEM;
@@ -243,7 +260,7 @@ int broker_submit_ranked(struct hb_broker *b, const struct hb_submission *s, uin
         return HB_BROKER_NOMEM;
     }
     m->id = ++b->last_id;
-    m->policy.arrived_at = b->now;
+    m->policy.arrived_at = b->now - (waited_for > 0 ? mono_min(waited_for, LONGEST_WAIT) : 0);
     m->expires_at = expires_at;
     broker_place(b, m);
     b->count.submitted++;

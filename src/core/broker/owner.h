@@ -8,6 +8,14 @@
 /* As hb_broker_submit. A message of a higher rank is served before all of lower ranks. */
 int broker_submit_ranked(struct hb_broker *b, const struct hb_submission *s, uint8_t rank,
                          int64_t now, uint64_t *id, struct hb_message **message);
+/* As broker_submit_ranked, for a message that first arrived `waited_for` ago and has waited elsewhere since. It takes
+ * its place by that arrival, and its wait counts from then. Its time to live counts from now. */
+int broker_submit_waited(struct hb_broker *b, const struct hb_submission *s, uint8_t rank,
+                         int64_t waited_for, int64_t now, uint64_t *id,
+                         struct hb_message **message);
+/* Tells the order of service about jobs that wait outside the broker: how many have no estimate, and the sum of the
+ * others' estimates. The values hold until the next call. */
+void broker_set_backlog_elsewhere(struct hb_broker *b, uint64_t n_unknown, double known_work_ms);
 /* See policy_ranks_options.longest_run. Call it before the first rank above 0 is submitted. */
 void broker_limit_rank_runs(struct hb_broker *b, unsigned longest_run);
 

@@ -38,10 +38,16 @@ int scheduler_submit(struct scheduler *s, struct scheduler_message *m, mono_t no
         .predicted_ms = decision.prediction.estimate_ms,
         .ttl_ns = m->ttl_ns,
     };
-    int r = broker_submit_ranked(s->broker, &submission, m->rank, now, &m->id, &m->message);
+    int r = broker_submit_waited(s->broker, &submission, m->rank, m->waited_for, now, &m->id,
+                                 &m->message);
     if (r == HB_BROKER_OK)
         pipeline_commit(s->options.pipeline, &decision, now);
     return r;
+}
+
+void scheduler_set_backlog_elsewhere(struct scheduler *s, uint64_t n_unknown, double known_work_ms)
+{
+    broker_set_backlog_elsewhere(s->broker, n_unknown, known_work_ms);
 }
 
 /* ---- the broker's events ---- */

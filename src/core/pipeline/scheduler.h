@@ -62,4 +62,8 @@ struct scheduler_message {
  * levels - 1 - p, or 0 if that is negative. */
 int scheduler_submit(struct scheduler *s, struct scheduler_message *m, mono_t now) MUST_CHECK;
 
+/* Tells the scheduler about the jobs that wait in RabbitMQ: how many have no estimate, and the sum of the others'
+ * estimates. A job without an estimate counts as a mean job. The values hold until the next call. */
+void scheduler_set_backlog_elsewhere(struct scheduler *s, uint64_t n_unknown, double known_work_ms);
+
 #endif

@@ -12,7 +12,8 @@
 
 void budget_init(struct budget *b, double patience, double own_share, mono_t grace)
 {
-    *b = (struct budget){.patience = patience, .own_share = own_share, .grace = grace};
+    *b = (struct budget){
+        .patience = patience, .own_share = own_share, .grace = grace, .newest_at = INT64_MIN};
     list_init(&b->arrivals);
 }
 
@@ -77,7 +78,7 @@ static void advance(struct budget *b)
 /* A message has become servable: if it came before the oldest, it is the oldest. */
 static void consider(struct budget *b, struct policy_msg *m)
 {
-    if (b->oldest != NULL && b->oldest->place < m->place)
+    if (b->oldest != NULL && policy_came_before(b->oldest, m))
         return;
     b->later += account_of(m)->behind;
     struct list *end = b->oldest != NULL ? &account_of(b->oldest)->arrival : &b->arrivals;
@@ -88,7 +89,7 @@ static void consider(struct budget *b, struct policy_msg *m)
 
 static bool is_later(const struct budget *b, const struct policy_msg *m)
 {
-    return b->oldest != NULL && m->place > b->oldest->place;
+    return b->oldest != NULL && policy_came_before(b->oldest, m);
 }
 
 /* ---- in and out ---- */
@@ -98,10 +99,44 @@ static uint64_t whole_us(double ms)
     return (uint64_t)(fmin(fmax(ms, BUDGET_COST_MIN_MS), BUDGET_COST_MAX_MS) * 1000);
 }
 
+static mono_t arrival_of(const struct list *node)
+{
+    return look_at(node)->arrived_at;
+}
+
+/* `work` arrived between `from` and `to`. Takes the part that came after `at` out of it. */
+static uint64_t split_off(uint64_t *work, mono_t from, mono_t at, mono_t to)
+{
+    uint64_t part = *work;
+    if (at > from)
+        part =
+            (uint64_t)fmin((double)part * ((double)(to - at) / (double)(to - from)), (double)part);
+    *work -= part;
+    return part;
+}
+
+static void arrive_late(struct budget *b, struct policy_msg *m)
+{
+    struct list *before = fingers_find(&b->fingers, &b->arrivals, m->arrived_at, arrival_of);
+    mono_t to = before->next != &b->arrivals ? arrival_of(before->next) : b->newest_at;
+    if (before == &b->arrivals)
+        account_of(m)->behind = split_off(&b->left_behind, b->left_at, m->arrived_at, to);
+    else
+        account_of(m)->behind = split_off(&account_of(message_at(before))->behind,
+                                          arrival_of(before), m->arrived_at, to);
+    list_insert_before(before->next, &account_of(m)->arrival);
+    consider(b, m);
+}
+
 void budget_arrive(struct budget *b, struct policy_msg *m)
 {
     m->place = ++b->n_arrived;
     m->waits = true;
+    if (m->arrived_at < b->newest_at) {
+        arrive_late(b, m);
+        return;
+    }
+    b->newest_at = m->arrived_at;
     account_of(m)->behind = 0;
     list_push_back(&b->arrivals, &account_of(m)->arrival);
     if (b->oldest == NULL)
@@ -155,9 +190,16 @@ void budget_undo(struct budget *b, struct policy_msg *m)
 static void unlink_message(struct budget *b, struct policy_msg *m)
 {
     struct policy_account *a = account_of(m);
-    if (a->arrival.prev != &b->arrivals)
+    if (a->arrival.prev != &b->arrivals) {
         LIST_ENTRY(a->arrival.prev, struct policy_account, arrival)->behind += work_from(m);
+    } else {
+        b->left_at = m->arrived_at;
+        b->left_behind = a->behind;
+    }
+    fingers_forget(&b->fingers, &a->arrival);
     list_remove(&a->arrival);
+    if (list_empty(&b->arrivals))
+        b->fingers.n = 0;
 }
 
 /* As large a part of the time that workers had the latest messages as it is of their work. */
@@ -256,7 +298,7 @@ const char *budget_check(const struct budget *b)
     size_t in_hand = 0;
     for (const struct list *node = b->arrivals.next; node != &b->arrivals; node = node->next) {
         const struct policy_msg *m = look_at(node);
-        if (before != NULL && before->place >= m->place)
+        if (before != NULL && !policy_came_before(before, m))
             return "the messages are not in the order of their arrival";
         before = m;
         in_hand += !m->waits && !is_kept(m);

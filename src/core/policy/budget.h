@@ -13,6 +13,9 @@
  * may be overtaken. A message that comes back stands where it stood, and the accounts are as if it
  * had never been handed out.
  *
+ * A message that has waited elsewhere enters the order in the middle. It takes over a part of its
+ * predecessor's `behind`, as if that work had arrived evenly between its two neighbours.
+ *
  * Workers are counted by the messages in hand. But a worker has a message for longer than it works on
  * it when it takes some ahead, and when the next one is a round trip away. By as much, less work is
  * done at a time than there are messages in hand, and what a message took counts for more. It does so
@@ -26,6 +29,7 @@
 #ifndef HARBINGER_CORE_POLICY_BUDGET_H
 #define HARBINGER_CORE_POLICY_BUDGET_H
 
+#include "core/policy/fingers.h"
 #include "core/policy/policy.h"
 
 #define BUDGET_COST_MIN_MS 1e-3 /* or a flood of what takes no time to speak of would be free */
@@ -40,7 +44,13 @@ struct budget {
     struct list arrivals; /* struct policy_account by `arrival` */
     struct policy_msg *oldest;
     uint64_t n_arrived;
-    uint64_t later; /* us */
+    uint64_t later;   /* us */
+    mono_t newest_at; /* the latest arrival so far */
+    struct fingers fingers;
+
+    /* The last message to leave the front of `arrivals`. It stands in for the predecessor of a new first one. */
+    mono_t left_at;
+    uint64_t left_behind;
 
     /* The number of workers is not told: it is the most that were in hand at once during this
      * period and the one before. */

@@ -55,7 +55,7 @@ static struct group *make(struct groups *g, struct hb_key key, size_t n_parent, 
         .estimate_ms = -1,
         .own_class = HB_SIZE_CLASSES - 1,
     };
-    line_init(&group->line);
+    line_init(&group->line, true);
     if (key.n > 0)
         memcpy(group->key, key.p, key.n);
     if (++g->n > (size_t)1 << g->bits && g->bits < BITS_MAX)

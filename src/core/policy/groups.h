@@ -28,7 +28,8 @@ struct group {
     size_t n_members;
     struct line line;
     struct heap_node node; /* while it is queued */
-    uint64_t first_place;  /* ... of its first message that can be served */
+    mono_t first_at;       /* the arrival and the place of its first message that can be served */
+    uint64_t first_place;
     bool queued;
     uint8_t class;     /* it is queued in */
     uint8_t own_class; /* of estimate_ms; the last one for none */

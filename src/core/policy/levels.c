@@ -11,7 +11,7 @@ struct levels *levels_new(unsigned n)
         return NULL;
     l->n = n;
     for (unsigned i = 0; i < n; i++)
-        line_init(&l->level[i].line);
+        line_init(&l->level[i].line, false);
     return l;
 }
 
@@ -50,7 +50,7 @@ void level_place(struct levels *l, unsigned i, struct policy_msg *m, mono_t now)
     assert(i < l->n);
     m->placed_at = now;
     m->place = ++l->n_placed;
-    line_append(&l->level[i].line, m);
+    line_add(&l->level[i].line, m);
     count_in(l, i, m);
 }
 

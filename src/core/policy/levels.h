@@ -1,7 +1,7 @@
 /*
  * The waiting messages of a policy, one first-come-first-served line per level, and a bitmap of the
  * levels in which one can be served. Within a level the messages stand in the order of their
- * placements, always: `place` rises strictly and `placed_at` never falls from front to back. So the front is the
+ * placements, always: `placed_at` never falls from front to back. So the front is the
  * one that has waited longest since its placement, and whoever looks for overdue messages can stop
  * at the first that is not.
  *
@@ -59,7 +59,7 @@ static inline struct policy_msg *level_next(const struct levels *l, unsigned i)
     return line_next(&l->level[i].line);
 }
 
-/* To the tail of level i, as a new placement at `now`. Which level the message itself names is the
+/* Into level i, behind all that were placed until `now`, which may lie in the past. Which level the message itself names is the
  * caller's business, and must be the same when it leaves. */
 void level_place(struct levels *l, unsigned i, struct policy_msg *m, mono_t now);
 

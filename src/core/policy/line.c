@@ -1,10 +1,14 @@
 #include "core/policy/line.h"
 
 #include <assert.h>
+#include <stdlib.h>
 
-void line_init(struct line *l)
+/* A shorter line is searched from its end. */
+enum { LONG_LINE = 16 };
+
+void line_init(struct line *l, bool by_arrival)
 {
-    *l = (struct line){.ready = &l->waiting, .latest = &l->waiting};
+    *l = (struct line){.ready = &l->waiting, .latest = &l->waiting, .by_arrival = by_arrival};
     list_init(&l->waiting);
 }
 
@@ -12,6 +16,26 @@ void line_init(struct line *l)
 static const struct policy_msg *message_at(const struct list *node)
 {
     return (const struct policy_msg *)node;
+}
+
+static mono_t arrival_of(const struct list *node)
+{
+    return message_at(node)->arrived_at;
+}
+
+static mono_t placement_of(const struct list *node)
+{
+    return message_at(node)->placed_at;
+}
+
+static mono_t time_of(const struct line *l, const struct policy_msg *m)
+{
+    return l->by_arrival ? m->arrived_at : m->placed_at;
+}
+
+static bool is_before(const struct line *l, const struct policy_msg *a, const struct policy_msg *b)
+{
+    return time_of(l, a) != time_of(l, b) ? time_of(l, a) < time_of(l, b) : a->place < b->place;
 }
 
 struct policy_msg *line_front(const struct line *l)
@@ -28,7 +52,7 @@ struct policy_msg *line_next(const struct line *l)
 
 static void now_ready(struct line *l, struct policy_msg *m)
 {
-    if (l->ready == &l->waiting || m->place < message_at(l->ready)->place)
+    if (l->ready == &l->waiting || is_before(l, m, message_at(l->ready)))
         l->ready = &m->link;
 }
 
@@ -67,17 +91,26 @@ static void insert_before(struct line *l, struct list *pos, struct policy_msg *m
         now_ready(l, m);
 }
 
-void line_append(struct line *l, struct policy_msg *m)
+/* Without memory for fingers, the search only takes longer. */
+static struct list *last_until(struct line *l, mono_t at)
 {
-    insert_before(l, &l->waiting, m);
+    if (l->fingers == NULL && l->n > LONG_LINE)
+        l->fingers = calloc(1, sizeof *l->fingers);
+    return fingers_find(l->fingers, &l->waiting, at, l->by_arrival ? arrival_of : placement_of);
+}
+
+void line_add(struct line *l, struct policy_msg *m)
+{
+    bool is_last = l->n == 0 || time_of(l, message_at(l->waiting.prev)) <= time_of(l, m);
+    insert_before(l, is_last ? &l->waiting : last_until(l, time_of(l, m))->next, m);
 }
 
 void line_insert(struct line *l, struct policy_msg *m)
 {
     struct list *pos = l->latest != &l->waiting ? l->latest : l->waiting.next;
-    while (pos->prev != &l->waiting && message_at(pos->prev)->place > m->place)
+    while (pos->prev != &l->waiting && is_before(l, m, message_at(pos->prev)))
         pos = pos->prev;
-    while (pos != &l->waiting && message_at(pos)->place < m->place)
+    while (pos != &l->waiting && is_before(l, message_at(pos), m))
         pos = pos->next;
     insert_before(l, pos, m);
     l->latest = &m->link;
@@ -93,6 +126,15 @@ static void prefetch(const struct list *next)
     __builtin_prefetch(next->next, 1);
 }
 
+static void drop_finger(struct line *l, const struct policy_msg *m)
+{
+    fingers_forget(l->fingers, &m->link);
+    if (l->n > 1)
+        return;
+    free(l->fingers);
+    l->fingers = NULL;
+}
+
 void line_take(struct line *l, struct policy_msg *m)
 {
     assert(l->n > 0);
@@ -100,6 +142,8 @@ void line_take(struct line *l, struct policy_msg *m)
     not_ready(l, m);
     if (l->latest == &m->link)
         l->latest = m->link.next;
+    if (l->fingers != NULL)
+        drop_finger(l, m);
     list_remove(&m->link);
     l->n--;
     l->n_held -= m->held;
@@ -112,7 +156,7 @@ const char *line_check(const struct line *l)
     size_t n = 0, n_held = 0;
     for (const struct list *node = l->waiting.next; node != &l->waiting; node = node->next) {
         const struct policy_msg *m = message_at(node);
-        if (before != NULL && before->place >= m->place)
+        if (before != NULL && !is_before(l, before, m))
             return "a line is not in the order of its places";
         before = m;
         n++;

@@ -1,5 +1,5 @@
 /*
- * Waiting messages in one order, that of their `place`, which never changes while they stand in it.
+ * Waiting messages in the order of their time and then their `place`. Neither changes while they stand in the line.
  * Those that are held back keep their place and are passed over.
  *
  * For the policies of this folder only.
@@ -7,16 +7,20 @@
 #ifndef HARBINGER_CORE_POLICY_LINE_H
 #define HARBINGER_CORE_POLICY_LINE_H
 
+#include "core/policy/fingers.h"
 #include "core/policy/policy.h"
 
 struct line {
     struct list waiting; /* struct policy_msg by `link` */
     struct list *ready;  /* the first that is not held back; `waiting` itself: none */
     struct list *latest; /* that was inserted, or who stood behind it; `waiting` itself: none */
+    struct fingers *
+        fingers; /* NULL until a long line gets a message from the past, and again once it is empty */
     size_t n, n_held;
+    bool by_arrival; /* the time of a message is its arrived_at, and not its placed_at */
 };
 
-void line_init(struct line *l);
+void line_init(struct line *l, bool by_arrival);
 
 /* Nothing in it can be served. */
 static inline bool line_is_idle(const struct line *l)
@@ -29,8 +33,8 @@ struct policy_msg *line_front(const struct line *l);
 /* The first one that is not held back; NULL when it is idle. */
 struct policy_msg *line_next(const struct line *l);
 
-/* A message with the highest place of all. O(1). */
-void line_append(struct line *l, struct policy_msg *m);
+/* A message with the highest place of all goes behind those whose time is not later. Amortized O(1). */
+void line_add(struct line *l, struct policy_msg *m);
 
 /* A message with any place, one that no other has. Takes time proportional to those between it and
  * the one inserted before it: many come back at once, the oldest first or the newest. */

@@ -35,12 +35,18 @@ bool policy_admit(struct policy *p, struct policy_msg *m, struct hb_key key, siz
     return p->ops->admit == NULL || p->ops->admit(p, m, key, n_parent);
 }
 
-void policy_place(struct policy *p, struct policy_msg *m, mono_t now)
+void policy_place(struct policy *p, struct policy_msg *m, mono_t at)
 {
     m->level = m->original_level;
     m->held = false;
-    p->ops->place(p, m, now);
+    p->ops->place(p, m, at);
     p->n_waiting++;
+}
+
+void policy_set_backlog_elsewhere(struct policy *p, struct policy_backlog backlog)
+{
+    if (p->ops->set_backlog_elsewhere != NULL)
+        p->ops->set_backlog_elsewhere(p, backlog);
 }
 
 struct policy_msg *policy_next(struct policy *p, mono_t now)

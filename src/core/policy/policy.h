@@ -61,6 +61,12 @@ struct policy_account {
     uint64_t behind;     /* work of messages that are gone (budget.h) */
 };
 
+/* Whether `a` came before `b`. Of two that came at the same time, the one that was placed first did. */
+static inline bool policy_came_before(const struct policy_msg *a, const struct policy_msg *b)
+{
+    return a->arrived_at != b->arrived_at ? a->arrived_at < b->arrived_at : a->place < b->place;
+}
+
 /* Frees the policy, not the messages. NULL does nothing. */
 void policy_free(struct policy *p);
 
@@ -79,8 +85,17 @@ size_t policy_held(const struct policy *p);
 bool policy_admit(struct policy *p, struct policy_msg *m, struct hb_key key,
                   size_t n_parent) MUST_CHECK;
 
-/* A new message, at original_level. */
-void policy_place(struct policy *p, struct policy_msg *m, mono_t now);
+/* A new message, at original_level. `at` is its arrived_at. If it has waited elsewhere, that lies in the past, and it
+ * stands behind the messages that came until then. */
+void policy_place(struct policy *p, struct policy_msg *m, mono_t at);
+
+/* Work that waits where the policy cannot see it. */
+struct policy_backlog {
+    uint64_t n_unknown;   /* jobs without an estimate */
+    double known_work_ms; /* the sum of the other jobs' estimates */
+};
+
+void policy_set_backlog_elsewhere(struct policy *p, struct policy_backlog backlog);
 
 /* Takes the message to be served next out of the order; NULL when none waits but those held back. */
 struct policy_msg *policy_next(struct policy *p, mono_t now);

@@ -11,7 +11,9 @@ struct policy_ops {
     void (*free)(struct policy *p);
     bool (*admit)(struct policy *p, struct policy_msg *m, struct hb_key key,
                   size_t n_parent); /* NULL: has nothing to prepare */
-    void (*place)(struct policy *p, struct policy_msg *m, mono_t now);
+    void (*place)(struct policy *p, struct policy_msg *m, mono_t at);
+    void (*set_backlog_elsewhere)(struct policy *p,
+                                  struct policy_backlog backlog); /* may be NULL */
     struct policy_msg *(*next)(struct policy *p, mono_t now);
     void (*put_back)(struct policy *p, struct policy_msg *m);
     void (*keep)(struct policy *p, struct policy_msg *m); /* NULL: not interested */

@@ -64,6 +64,12 @@ static void ranks_place(struct policy *p, struct policy_msg *m, mono_t now)
     policy_place(inner(p, m), m, now);
 }
 
+/* Nobody knows the ranks of those jobs. Most have rank 0. */
+static void ranks_set_backlog_elsewhere(struct policy *p, struct policy_backlog backlog)
+{
+    policy_set_backlog_elsewhere(ranks_of(p)->of[0], backlog);
+}
+
 static struct policy_msg *ranks_next(struct policy *p, mono_t now)
 {
     struct ranks *r = ranks_of(p);
@@ -188,6 +194,7 @@ static const struct policy_ops ranks_ops = {
     .free = ranks_free,
     .admit = ranks_admit,
     .place = ranks_place,
+    .set_backlog_elsewhere = ranks_set_backlog_elsewhere,
     .next = ranks_next,
     .put_back = ranks_put_back,
     .keep = ranks_keep,

@@ -46,7 +46,8 @@ bool sept_is_due(const struct sept *s, double estimate_ms, mono_t now)
 
 void sept_arrived(struct sept *s, struct policy_msg *m, mono_t now)
 {
-    s->now = now;
+    if (now > s->now)
+        s->now = now;
     budget_arrive(&s->budget, m);
     s->waiting[m->level]++;
 }
@@ -80,6 +81,11 @@ void sept_removed(struct sept *s, struct policy_msg *m)
 {
     budget_remove(&s->budget, m);
     s->waiting[m->level]--;
+}
+
+void sept_set_backlog_elsewhere(struct policy *p, struct policy_backlog backlog)
+{
+    ((struct sept *)p)->elsewhere = backlog;
 }
 
 void sept_keep(struct policy *p, struct policy_msg *m)

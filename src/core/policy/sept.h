@@ -15,6 +15,7 @@ struct sept {
     struct policy policy;
     struct policy_sept_options o;
     struct budget budget;
+    struct policy_backlog elsewhere;
     mono_t now;                      /* the latest seen */
     size_t waiting[SEPT_LEVELS_MAX]; /* by level */
 };
@@ -37,6 +38,7 @@ void sept_ended(struct sept *s, struct policy_msg *m, double duration_ms, mono_t
 void sept_removed(struct sept *s, struct policy_msg *m);
 
 /* For the tables of operations. */
+void sept_set_backlog_elsewhere(struct policy *p, struct policy_backlog backlog);
 void sept_keep(struct policy *p, struct policy_msg *m);
 struct policy_msg *sept_any(const struct policy *p);
 void sept_level_stats(const struct policy *p, unsigned level, struct policy_level_stats *out);

@@ -45,7 +45,8 @@ static const struct group *look_at(const struct heap_node *node)
 
 static bool came_before(const struct heap_node *a, const struct heap_node *b)
 {
-    return look_at(a)->first_place < look_at(b)->first_place;
+    const struct group *x = look_at(a), *y = look_at(b);
+    return x->first_at != y->first_at ? x->first_at < y->first_at : x->first_place < y->first_place;
 }
 
 static unsigned class_of(const struct group *g, mono_t now)
@@ -71,6 +72,7 @@ static void queue(struct by_keys *s, struct group *g, mono_t now)
     if (line_is_idle(&g->line))
         return;
     g->class = (uint8_t)class_of(g, now);
+    g->first_at = line_next(&g->line)->arrived_at;
     g->first_place = line_next(&g->line)->place;
     heap_add(&s->by_class[g->class], &g->node, came_before);
     s->occupied |= UINT64_C(1) << g->class;
@@ -140,9 +142,11 @@ static void by_keys_place(struct policy *p, struct policy_msg *m, mono_t now)
     struct by_keys *s = by_keys_of(p);
     struct group *g = group_of(m);
     sept_arrived(&s->sept, m, now);
-    line_append(&g->line, m);
+    if (m->arrived_at < g->first_at)
+        unqueue(s, g);
+    line_add(&g->line, m);
     group_set_estimate(g, m->estimate_ms);
-    reconsider(s, g, now);
+    reconsider(s, g, s->sept.now);
 }
 
 static struct policy_msg *by_keys_next(struct policy *p, mono_t now)
@@ -329,6 +333,7 @@ static const struct policy_ops by_keys_ops = {
     .free = by_keys_free,
     .admit = by_keys_admit,
     .place = by_keys_place,
+    .set_backlog_elsewhere = sept_set_backlog_elsewhere,
     .next = by_keys_next,
     .put_back = by_keys_put_back,
     .keep = by_keys_keep,

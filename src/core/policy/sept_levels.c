@@ -22,7 +22,7 @@ static void by_levels_place(struct policy *p, struct policy_msg *m, mono_t now)
 {
     struct by_levels *s = by_levels_of(p);
     sept_arrived(&s->sept, m, now);
-    level_place(s->levels, m->level, m, now);
+    level_place(s->levels, m->level, m, m->arrived_at);
 }
 
 static struct policy_msg *by_levels_next(struct policy *p, mono_t now)
@@ -121,6 +121,7 @@ static const struct policy_ops by_levels_ops = {
     .has_accounts = true,
     .free = by_levels_free,
     .place = by_levels_place,
+    .set_backlog_elsewhere = sept_set_backlog_elsewhere,
     .next = by_levels_next,
     .put_back = by_levels_put_back,
     .keep = sept_keep,

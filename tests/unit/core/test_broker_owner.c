@@ -179,11 +179,62 @@ START_TEST(the_highest_rank_goes_first_whatever_the_judge_says)
 }
 END_TEST
 
+/* Nine lanes return their jobs in ascending order, between new jobs and pulls. All jobs are alike, so every order
+ * must serve the oldest one that it has. */
+static void serve_by_first_arrival(enum hb_order order, uint64_t seed)
+{
+    enum { N = 1500, LANES = 9 };
+    static struct job jobs[N];
+    static int64_t arrived_at[N];
+    int64_t lane_at[LANES] = {-50000, -20000}, now = 100000;
+    struct hb_broker *b = broker_with(order);
+    struct rng rng = {seed};
+    for (int n = 0, n_served = 0; n_served < N; now += 10) {
+        if (n < N && rng_next(&rng) % 3 > 0) {
+            struct hb_submission s = message("");
+            unsigned lane = rng_next(&rng) % (LANES + 2);
+            arrived_at[n] =
+                lane < LANES ? lane_at[lane] += (int64_t)(rng_next(&rng) % (100 * lane + 2)) : now;
+            jobs[n] = (struct job){0};
+            s.owner = &jobs[n];
+            s.key = k(n % 3 == 0 ? "a" : "b");
+            ck_assert_int_eq(
+                broker_submit_waited(b, &s, 0, now - arrived_at[n], now, NULL, &jobs[n].message),
+                HB_BROKER_OK);
+            n++;
+        } else if (n_served < n) {
+            int first = -1;
+            for (int i = 0; i < n; i++)
+                if (!jobs[i].pulled && (first < 0 || arrived_at[i] < arrived_at[first]))
+                    first = i;
+            struct hb_delivery d;
+            ck_assert_int_eq(hb_broker_pull_unleased(b, 1, now, &d), HB_BROKER_OK);
+            ck_assert_ptr_eq(d.owner, &jobs[first]);
+            ck_assert_int_eq(d.waited_ns, now - arrived_at[first]);
+            jobs[first].pulled = true;
+            struct hb_settlement done = settlement_of(&d, 1);
+            ck_assert_int_eq(hb_broker_ack(b, &done, now), HB_BROKER_OK);
+            n_served++;
+        }
+        ck_assert_pstr_eq(hb_broker_check(b), NULL);
+    }
+    hb_broker_free(b);
+}
+
+START_TEST(a_job_that_waited_elsewhere_keeps_its_place)
+{
+    for (size_t i = 0; i < ARRAY_SIZE(orders); i++)
+        serve_by_first_arrival(orders[i], i + 1);
+}
+END_TEST
+
 Suite *suite(void)
 {
-    const TTest *const tests[] = {the_judge_decides_in_place_of_max_attempts,
+    const TTest *const tests[] = {a_job_that_waited_elsewhere_keeps_its_place,
+                                  the_judge_decides_in_place_of_max_attempts,
                                   a_message_without_an_owner_is_not_judged,
                                   a_limited_run_lets_rank_0_through,
-                                  the_highest_rank_goes_first_whatever_the_judge_says, NULL};
+                                  the_highest_rank_goes_first_whatever_the_judge_says,
+                                  NULL};
     return suite_of("broker_owner", tests);
 }

@@ -458,12 +458,47 @@ START_TEST(what_is_kept_until_later_is_not_worked_on)
 }
 END_TEST
 
+static double delay_ms(const struct policy *p, double at_ms)
+{
+    struct policy_budget b;
+    ck_assert_pstr_eq(policy_check(p), NULL);
+    ck_assert(policy_budget(p, ns(at_ms), &b));
+    return b.delay_ms;
+}
+
+/* Ten short jobs, one every 10 ms, overtake a long one. Two long jobs that came meanwhile were out of sight. */
+START_TEST(a_job_from_elsewhere_was_overtaken_by_what_came_after_it)
+{
+    static struct message first, quick, second, third;
+    struct policy *p = sept(false, NULL);
+    place(p, &first, 1e5, 0);
+    for (int i = 1; i <= 10; i++) {
+        place(p, &quick, 10, 10 * i);
+        ck_assert_ptr_eq(policy_next(p, ns(10 * i)), &quick.m);
+        policy_done(p, &quick.m, 10, ns(10 * i + 10));
+    }
+    place(p, &second, 1e5, 30);
+    ck_assert_double_eq_tol(delay_ms(p, 110), 100, 0.01);
+    policy_remove(p, &first.m);
+    ck_assert_double_eq_tol(delay_ms(p, 110), 70, 0.01);
+    policy_remove(p, &second.m);
+    place(p, &third, 1e5, 80);
+    ck_assert_double_eq_tol(delay_ms(p, 110), 20, 0.01);
+    policy_remove(p, &third.m);
+    policy_free(p);
+}
+END_TEST
+
 Suite *suite(void)
 {
-    const TTest *const tests[] = {
-        nothing_learned_is_first_come_first_served,  no_wait_exceeds_the_bound,
-        a_flood_delays_a_long_message_by_its_budget, no_delay_is_longer_than_the_wait,
-        an_attempt_that_hung_makes_no_other_dearer,  what_lies_at_a_worker_is_not_overdue,
-        what_is_kept_until_later_is_not_worked_on,   NULL};
+    const TTest *const tests[] = {a_job_from_elsewhere_was_overtaken_by_what_came_after_it,
+                                  nothing_learned_is_first_come_first_served,
+                                  no_wait_exceeds_the_bound,
+                                  a_flood_delays_a_long_message_by_its_budget,
+                                  no_delay_is_longer_than_the_wait,
+                                  an_attempt_that_hung_makes_no_other_dearer,
+                                  what_lies_at_a_worker_is_not_overdue,
+                                  what_is_kept_until_later_is_not_worked_on,
+                                  NULL};
     return suite_of("sept", tests);
 }
