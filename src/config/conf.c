@@ -241,8 +241,9 @@ unsigned conf_intake_window(const struct conf *c)
 
 unsigned conf_deep_window(const struct conf *c)
 {
-    bool grows =
-        c->backend == CONF_BACKEND_HARBINGER && c->intake.window == 0 && c->intake.channels == 0;
+    bool grows = c->backend == CONF_BACKEND_HARBINGER && c->intake.window == 0 &&
+                 c->intake.channels == 0 && !c->spill.enabled &&
+                 conf_place_of(c, "intake.per_worker")->by == CONF_BY_DEFAULT;
     return conf_intake_window(c) * (grows ? 8 : 1);
 }
 

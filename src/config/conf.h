@@ -434,7 +434,7 @@ unsigned conf_channel_window(const struct conf *c);
 unsigned conf_intake_window(const struct conf *c);
 
 /* How far that window grows with the backlog of a classic queue, where giving jobs back is harmless. A window that the
- * user has sized does not grow. */
+ * user has sized does not grow, and neither does one that spills. */
 unsigned conf_deep_window(const struct conf *c);
 
 /* The AMQP priority of a level (0 = shortest work): `work.priorities`, or levels-1-level. */

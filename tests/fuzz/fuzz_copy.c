@@ -1,8 +1,8 @@
 /*
- * Exercises src/daemon/intake/copy.c on any properties. Restoring never leaves a copy's headers behind, and a
+ * Exercises src/io/amqp/copy.c on any properties. Restoring never leaves a copy's headers behind, and a
  * job that is copied and restored has its address, user_id and expiration back.
  */
-#include "daemon/intake/copy.h"
+#include "io/amqp/copy.h"
 #include "fuzz/target.h"
 
 #include <stdlib.h>

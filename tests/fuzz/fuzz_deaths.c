@@ -1,8 +1,8 @@
 /*
- * Exercises src/daemon/intake/deaths.c on any properties. A history that it writes is well formed, and does
+ * Exercises src/io/amqp/deaths.c on any properties. A history that it writes is well formed, and does
  * not change when the job returns without having been dead-lettered.
  */
-#include "daemon/intake/deaths.h"
+#include "io/amqp/deaths.h"
 #include "fuzz/target.h"
 #include "io/amqp/header_names.h"
 

@@ -16,9 +16,8 @@ fuzz_targets = {
   'broker': broker_dep,
   'bulletin': replica_dep,
   'config': config_dep,
-  'copy': declare_dependency(sources: files('../../src/daemon/intake/copy.c', '../../src/daemon/intake/deaths.c'),
-    dependencies: amqp_dep), # not the whole daemon
-  'deaths': declare_dependency(sources: files('../../src/daemon/intake/deaths.c'), dependencies: amqp_dep),
+  'copy': amqp_dep, # not the whole daemon
+  'deaths': amqp_dep,
   'h2': rpc_world_dep,
   'hostport': wire_dep,
   'http': http_dep,

@@ -1,7 +1,7 @@
 #include "daemon/backend/republish_rules.h"
 
 #include "base/num.h"
-#include "daemon/intake/deaths.h"
+#include "io/amqp/deaths.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,6 +1,6 @@
 #include "daemon/backend/rewrite.h"
 
-#include "daemon/intake/deaths.h"
+#include "io/amqp/deaths.h"
 #include "io/amqp/wire.h"
 
 #include <harbinger/predictor.h>

@@ -16,7 +16,7 @@
 #define HARBINGER_DAEMON_INTAKE_COPIER_H
 
 #include "base/compiler.h"
-#include "daemon/intake/copy.h"
+#include "io/amqp/copy.h"
 #include "daemon/intake/delivery.h"
 #include "io/amqp/link.h"
 #include "io/amqp/queue_facts.h"

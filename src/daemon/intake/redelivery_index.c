@@ -1,7 +1,7 @@
 #include "daemon/intake/redelivery_index.h"
 
 #include "base/err.h"
-#include "daemon/intake/copy.h"
+#include "io/amqp/copy.h"
 
 #include <stdlib.h>
 

@@ -10,7 +10,7 @@
 #include "io/os/random.h"
 #include "core/broker/owner.h"
 #include "io/amqp/queue_facts.h"
-#include "daemon/intake/copy.h"
+#include "io/amqp/copy.h"
 #include "config/queues.h"
 
 #include <stdio.h>

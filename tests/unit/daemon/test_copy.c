@@ -1,4 +1,4 @@
-#include "daemon/intake/copy.h"
+#include "io/amqp/copy.h"
 
 #include "lib/testmain.h"
 

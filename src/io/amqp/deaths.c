@@ -1,4 +1,4 @@
-#include "daemon/intake/deaths.h"
+#include "io/amqp/deaths.h"
 
 #include "base/err.h"
 #include "io/amqp/header_names.h"
@@ -126,4 +126,15 @@ int deaths_joined(const struct props *props, const char *earlier, struct buf *ou
     for (size_t i = 0; r == 0 && i < now.n; i++)
         r = write_death(&now.v[i], false, out);
     return r;
+}
+
+uint64_t deaths_count(const struct props *props)
+{
+    struct history history;
+    uint64_t sum = 0;
+    (void)read_history(props, X_DEATH,
+                       &history); /* the entries before a malformed one still count */
+    for (size_t i = 0; i < history.n; i++)
+        sum += history.v[i].count;
+    return sum;
 }

@@ -1,8 +1,8 @@
-#include "daemon/intake/copy.h"
+#include "io/amqp/copy.h"
 
 #include "base/err.h"
 #include "base/num.h"
-#include "daemon/intake/deaths.h"
+#include "io/amqp/deaths.h"
 #include "io/amqp/header_names.h"
 
 #include <inttypes.h>
@@ -17,6 +17,8 @@
 #define CC          COPY_PREFIX "-cc"
 #define RECEIVED    COPY_PREFIX "-received"
 #define FAILURES    COPY_PREFIX "-failures"
+#define FRESH       COPY_PREFIX "-fresh"
+#define REJECTED    COPY_PREFIX "-rejected"
 #define DIED        COPY_PREFIX "-died"
 #define DEATHS      COPY_PREFIX "-deaths"
 
@@ -71,11 +73,18 @@ static int64_t last_death(const struct props *props)
     return last;
 }
 
+/* The value of the header REJECTED. It stops matching when the job is dead-lettered, so a job that comes back from
+ * a retry loop runs again. */
+static int64_t rejection_mark(const struct props *props)
+{
+    return 1 + (int64_t)(deaths_count(props) % INT32_MAX);
+}
+
 /* ---- making a copy ---- */
 
 struct additions {
-    struct header headers[9];
-    char numbers[9][8];
+    struct header headers[11];
+    char numbers[11][8];
     size_t n;
 };
 
@@ -133,7 +142,9 @@ int copy_props(const struct message *m, const struct copy_request *request, stru
         .priority = -1,
         .drop_reply_to = text_equal(props_text(&props, PROP_REPLY_TO), text_of(DIRECT_REPLY_TO)),
         .drop_user_id = moves_user,
-        .expiration = time_left(expiration, request, left),
+        .drop_expiration = request->is_stored,
+        .expiration =
+            request->is_stored ? (struct text){NULL, 0} : time_left(expiration, request, left),
         .strip_prefix = text_of(COPY_PREFIX),
         .strip = removed,
         .n_strip = ARRAY_SIZE(removed) - !moves_deaths,
@@ -144,6 +155,9 @@ int copy_props(const struct message *m, const struct copy_request *request, stru
     add_number(&a, GENERATION, request->history.generation);
     add_number(&a, RECEIVED, request->history.received_ms);
     add_number(&a, FAILURES, request->history.failures);
+    add_number(&a, FRESH, request->history.is_fresh);
+    if (request->history.is_rejected)
+        add_number(&a, REJECTED, moves_deaths ? 1 : rejection_mark(&props));
     if (moves_deaths)
         add_renamed(&a, &props, X_DEATH, DEATHS);
     else
@@ -238,6 +252,9 @@ int copy_restore(const struct message *m, const struct copy_route *route, struct
             (struct message_address){short_text(&props, EXCHANGE), short_text(&props, ROUTING_KEY)};
         out->history.received_ms = number_of(&props, RECEIVED, LARGEST_EXACT);
         out->history.failures = (uint16_t)number_of(&props, FAILURES, UINT16_MAX);
+        out->history.is_fresh = number_of(&props, FRESH, 1) > 0;
+        out->history.is_rejected =
+            number_of(&props, REJECTED, LARGEST_EXACT) == rejection_mark(&props);
         out->misrouted = !text_equal(address.routing_key, message_routing_key(m));
     }
     struct buf raw = {0};

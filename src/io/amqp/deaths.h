@@ -10,8 +10,8 @@
  * again. That must not be counted twice, and two rounds within a second look alike. So the first entry of
  * a history from Harbinger has an additional field, DEATHS_MARK.
  */
-#ifndef HARBINGER_DAEMON_INTAKE_DEATHS_H
-#define HARBINGER_DAEMON_INTAKE_DEATHS_H
+#ifndef HARBINGER_IO_AMQP_DEATHS_H
+#define HARBINGER_IO_AMQP_DEATHS_H
 
 #include "base/buf.h"
 #include "base/compiler.h"
@@ -26,7 +26,10 @@ enum { DEATHS_MAX = 32 }; /* entries of a history */
  * empty if the job has no x-death, or one that is malformed or too long. Returns 0 or ERR_NOMEM. */
 int deaths_of(const struct props *props, struct buf *out) MUST_CHECK;
 
-/* The same for a job whose earlier history is in the header `earlier` and not in x-death. The result has no mark,
+/* How often the job has been dead-lettered according to its x-death. */
+uint64_t deaths_count(const struct props *props);
+
+/* The same as deaths_of for a job whose earlier history is in the header `earlier` and not in x-death. The result has no mark,
  * and is empty unless both headers are usable. */
 int deaths_joined(const struct props *props, const char *earlier, struct buf *out) MUST_CHECK;
 

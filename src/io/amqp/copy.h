@@ -1,5 +1,5 @@
 /*
- * The copy of a job that is published back into its own queue, and the job that is restored from it.
+ * The copy of a job that is published into its own queue or into a spill queue, and the job that is restored from it.
  *
  * Publishing changes a message: it gets another exchange and perhaps another routing key, RabbitMQ
  * would route its CC header again and refuse its user_id, and its expiration and the queue's TTL would start over. The copy
@@ -8,8 +8,8 @@
  *
  * Pure.
  */
-#ifndef HARBINGER_DAEMON_INTAKE_COPY_H
-#define HARBINGER_DAEMON_INTAKE_COPY_H
+#ifndef HARBINGER_IO_AMQP_COPY_H
+#define HARBINGER_IO_AMQP_COPY_H
 
 #include "base/buf.h"
 #include "base/compiler.h"
@@ -27,6 +27,9 @@ struct copy_history {
     int64_t received_ms; /* when Harbinger first received the job, in Unix time; 0: not known */
     uint16_t failures;   /* attempts that failed at workers */
     uint8_t generation;  /* 0 for an original; each copy has the next one (copy_next_generation) */
+    bool is_fresh;       /* its worker is to see a first delivery */
+    /* A worker has rejected the job. It is back in its queue only so that the queue dead-letters it. */
+    bool is_rejected;
 };
 
 /* What becomes of the property user_id, which RabbitMQ accepts only from that user or an impersonator. */
@@ -48,6 +51,7 @@ struct copy_request {
     /* RabbitMQ 4 overwrites the x-death of a published message at its next dead-lettering, so a retry loop would
      * never reach its count. The history then moves to a header of the copy, and restoring joins the two. */
     bool carries_deaths;
+    bool is_stored; /* it goes to a spill queue, where it must not expire; not with `bare` */
 };
 
 /* Appends the raw properties of the copy to `out`. 0, ERR_NOMEM or ERR_INVALID as props_edit. */
