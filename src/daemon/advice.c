@@ -14,8 +14,7 @@ static const char *large_prefetch(struct advice *a, const struct advice_facts *f
     a->wide_acks = facts->proxy->wide_acks;
     if (facts->workers_have_everything)
         return "workers hold all that the intake may, and nobody gets more: let them ask for a "
-               "smaller prefetch or, where Celery's tasks wait for their ETA, raise intake.window "
-               "and intake.window_bytes";
+               "smaller prefetch, or raise intake.worker_bytes";
     if (wide >= MIN_ACKS && wide > timed)
         return "workers ack several jobs at once or hold their acks back, which hides how long "
                "each job takes: let them ack each job when it is done, or report durations";

@@ -42,6 +42,15 @@ struct standing {
     mono_t consumer_timeout; /* RabbitMQ's; 0 unless it is known for certain */
 };
 
+/* The queue's jobs that wait in RabbitMQ, and what follows from that for the window. */
+struct backlog {
+    uint64_t in_intake;   /* ready messages; it is known only while the window is nearly full */
+    uint64_t spilled;     /* jobs in spill queues that the backend does not have */
+    uint64_t n_unsized;   /* those of both without an estimate */
+    double sized_work_ms; /* the sum of the others' estimates */
+    uint32_t window;      /* the most waiting jobs that the backend should hold */
+};
+
 /* What a queue lends to its backend. All of it outlives the backend. When the daemon stops, the listeners
  * are closed first. */
 struct backend_context {
@@ -53,12 +62,15 @@ struct backend_context {
     struct listeners *listeners;     /* may be NULL if no workers are to be served */
 
     const struct standing *standing;      /* always current */
+    const struct backlog *backlog;        /* always current; may be NULL */
     const struct queue_facts *work_facts; /* of work.queue; all zero if it is not checked */
 
     /* Called before a job is published for workers at RabbitMQ, with its header x-harbinger-id. May be NULL. */
     void (*on_forward)(void *ctx, const struct message *m, struct text report_id);
     /* A client has deleted the intake through the proxy. May be NULL. */
     void (*on_deleted)(void *ctx);
+    /* A client has purged the queue. Drops the spilled jobs and returns their number. May be NULL. */
+    uint64_t (*on_purge)(void *ctx);
     /* The intake begins to consume after a time without workers. May be NULL. */
     void (*on_wake)(void *ctx);
     void *ctx;

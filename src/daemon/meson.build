@@ -1,6 +1,6 @@
 daemon_uses = [checks_dep, config_dep, http_dep, proxy_dep, replica_dep, rpc_dep]
 daemon_lib = static_library('daemon',
-  'advice.c', 'daemon.c', 'logfile.c', 'queue.c', 'queue_check.c', 'memory_shares.c', 'named_log.c', 'reload.c',
+  'advice.c', 'backlog.c', 'daemon.c', 'logfile.c', 'queue.c', 'queue_check.c', 'memory_shares.c', 'named_log.c', 'reload.c',
   'open_files.c', 'roster.c', 'roster_list.c', 'roster_member.c', 'standing.c', 'survey.c', 'takeover.c', 'vhost.c',
   'admin/keys.c', 'admin/routes.c', 'admin/stats_collect.c', 'admin/stats_parts.c', 'admin/stats_table.c',
   'admin/stats_write.c',
@@ -12,9 +12,11 @@ daemon_lib = static_library('daemon',
   'backend/republish_rules.c', 'backend/republish_send.c', 'backend/republish_watch.c',
   'intake/copier.c', 'intake/delivery.c', 'intake/delivery_count.c', 'intake/flow_control.c',
   'intake/intake.c', 'intake/prefetch.c', 'intake/redelivery.c', 'intake/redelivery_index.c',
+  'intake/spilled.c',
   'learn/celery_control.c', 'learn/celery_events.c', 'learn/journal.c', 'learn/reports.c', 'learn/snapshots.c',
   'replicas/mailbox.c', 'replicas/replica_queue.c', 'replicas/replicas.c',
   'serve/amqp.c', 'serve/grpc.c', 'serve/listeners.c', 'serve/sample.c',
+  'spill/divert.c', 'spill/spill.c', 'spill/store.c',
   dependencies: daemon_uses)
 daemon_dep = declare_dependency(link_with: daemon_lib, dependencies: daemon_uses)
 

@@ -6,16 +6,11 @@
 #include "io/amqp/uri.h"
 #include "io/os/clock.h"
 #include "config/step_aside.h"
+#include "daemon/backlog.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-/* Another replica that restarts or reconnects is away for a moment only. */
-#define SHARED_FOR (60 * MONO_S)
-
-/* How often a listed queue that holds no jobs asks for the number of its consumers. */
-#define IDLE_COUNT_EVERY (15 * MONO_S)
 
 enum { LEAST_WINDOW_BYTES = 4096 }; /* as for intake.window_bytes */
 
@@ -61,7 +56,9 @@ static void size_intake(void *ctx)
     if (q->sm.state != QUEUE_RUNNING)
         return;
     update_limited(q);
+    backlog_update(q);
     q->backend->ops->size_intake(q->backend, q->intake);
+    spill_follow(q->spill);
 }
 
 static void describe_to_intake(struct queue *q)
@@ -103,33 +100,6 @@ static void update_renewal(struct queue *q)
     intake_renew_after(q->intake, age);
     log_event(q->options.log, LOG_INFO, "intake.renewal", "queue=" LOG_Q " after_s=%.1f",
               name_of(q), (double)age / (double)MONO_S);
-}
-
-/* Other consumers matter only for the jobs that the intake holds. Asking about hundreds of idle queues every second
- * would cost RabbitMQ more than the queues do, because their processes could never hibernate. */
-static bool count_is_due(const struct queue *q, int own, mono_t now)
-{
-    return !q->options.conf->is_listed || queue_unacked(q) > 0 || own != q->own_consumers ||
-           intake_stats(q->intake)->received != q->received_at_count ||
-           now - q->counted_at >= IDLE_COUNT_EVERY;
-}
-
-/* RabbitMQ's answer belongs to an earlier question, so it counts only if our own consumers have not
- * changed since. A quorum queue is treated as shared without asking. */
-static void count_other_consumers(struct queue *q, mono_t now)
-{
-    struct queue_depth_value depth;
-    int own = intake_subscriptions(q->intake);
-    if (q->depth == NULL || facts_of(q)->type == TOPOLOGY_QUORUM)
-        return;
-    if (own > 0 && own == q->own_consumers && queue_depth_value(q->depth, &depth) &&
-        depth.consumers > (uint32_t)own)
-        q->shared_until = now + SHARED_FOR;
-    if (own > 0 && count_is_due(q, own, now) && queue_depth_look(q->depth, now)) {
-        q->counted_at = now;
-        q->received_at_count = intake_stats(q->intake)->received;
-    }
-    q->own_consumers = own;
 }
 
 static bool backend_has_jobs(const struct queue *q)
@@ -208,7 +178,31 @@ static void on_lost(void *ctx, const struct loss *why)
 static void on_idle(void *ctx)
 {
     const struct queue *q = ctx;
-    q->options.on_idle(q->options.ctx);
+    if (intake_is_idle(q->intake) && spill_is_idle(q->spill))
+        q->options.on_idle(q->options.ctx);
+}
+
+static enum intake_turn divert(void *ctx, struct delivery *d, const struct job *job, mono_t now)
+{
+    const struct queue *q = ctx;
+    return spill_divert(q->spill, d, job, now);
+}
+
+static int start_spill(struct queue *q, const struct intake_options *intake)
+{
+    struct spill_options o = {.conf = q->options.conf,
+                              .log = q->options.log,
+                              .consume = q->options.consume,
+                              .pipeline = q->pipeline,
+                              .facts = facts_of(q),
+                              .backlog = &q->backlog,
+                              .intake = *intake};
+    int r = spill_new(&o, q->intake, &q->spill);
+    if (r < 0) {
+        intake_free(q->intake);
+        q->intake = NULL;
+    }
+    return r;
 }
 
 static int start_intake(struct queue *q)
@@ -231,6 +225,7 @@ static int start_intake(struct queue *q)
         .spares_channels = conf->is_listed,
         .window = (uint16_t)conf_channel_window(conf),
         .window_bytes = q->window_bytes,
+        .worker_bytes = conf->intake.worker_bytes,
         .backend = q->backend,
         .copies = {.link = q->options.publish,
                    .queue = name_of(q),
@@ -241,10 +236,12 @@ static int start_intake(struct queue *q)
                    .confirm_timeout_for = conf->amqp.confirm_timeout},
         .on_change = size_intake,
         .on_lost = on_lost,
+        .divert = divert,
         .on_idle = on_idle,
         .ctx = q,
     };
-    return intake_new(q->options.consume, &o, &q->intake);
+    r = intake_new(q->options.consume, &o, &q->intake);
+    return r < 0 ? r : start_spill(q, &o);
 }
 
 /* ---- events ---- */
@@ -267,11 +264,14 @@ void queue_facts_changed(struct queue *q)
             q->options.log, LOG_WARN, "intake.missing", "queue=" LOG_Q " effect=" LOG_Q, name_of(q),
             q->options.conf->intake.create ? "no jobs flow until it is created again"
                                            : "Harbinger waits until the application declares it");
+        if (q->was_present) /* jobs from before the daemon's start may belong to a queue that is being migrated */
+            (void)spill_purge(q->spill);
         tell_gone(q);
     } else if (!missing && q->was_missing) {
         log_event(q->options.log, LOG_INFO, "intake.found", "queue=" LOG_Q, name_of(q));
     }
     q->was_missing = missing;
+    q->was_present = q->was_present || !missing;
     if (q->intake != NULL)
         steer(q);
     else if (missing || q->is_unfit)
@@ -288,7 +288,7 @@ static int take_report(struct queue *q, const struct topology_report *report)
             return r;
         sm_move(&q->sm, QUEUE_RUNNING);
         if (q->intake_stopped)
-            intake_drain(q->intake);
+            queue_stop_intake(q);
     }
     queue_facts_changed(q);
     return 0;
@@ -382,8 +382,9 @@ void queue_tick(struct queue *q, mono_t now)
     if (q->sm.state == QUEUE_STARTING)
         survey_tick(&q->survey, false, now);
     if (q->sm.state == QUEUE_RUNNING) {
-        count_other_consumers(q, now);
+        backlog_tick(q, now);
         intake_look(q->intake);
+        spill_tick(q->spill, q->window_bytes, now);
         steer(q);
         survey_tick(&q->survey, stand_in_was_lost(q) || may_lack_topology(q), now);
         queue_check_tick(q->check, now);
@@ -415,6 +416,7 @@ void queue_set_window_bytes(struct queue *q, uint64_t bytes)
 void queue_stop_intake(struct queue *q)
 {
     q->intake_stopped = true;
+    spill_drain(q->spill);
     if (q->intake != NULL)
         intake_drain(q->intake);
 }
@@ -443,7 +445,13 @@ void queue_backend_stats(const struct queue *q, struct backend_stats *out)
 
 size_t queue_unacked(const struct queue *q)
 {
-    return q->intake != NULL ? intake_stats(q->intake)->unacked : 0;
+    return q->intake != NULL ? intake_stats(q->intake)->unacked + spill_unacked(q->spill) : 0;
+}
+
+uint64_t queue_counted_bytes(const struct queue *q)
+{
+    return q->intake != NULL ? intake_counted_bytes(q->intake) + spill_stats(q->spill).held_bytes
+                             : 0;
 }
 
 static bool is_full_of_stuck_jobs(const struct queue *q, size_t n_stuck)
@@ -498,8 +506,15 @@ static void on_forward(void *ctx, const struct message *m, struct text report_id
     celery_events_expect(q->celery_events, m, report_id);
 }
 
+static uint64_t on_purge(void *ctx)
+{
+    const struct queue *q = ctx;
+    return spill_purge(q->spill);
+}
+
 static void on_deleted(void *ctx)
 {
+    (void)on_purge(ctx);
     doubt(ctx, true);
 }
 
@@ -508,6 +523,7 @@ static void on_wake(void *ctx)
 {
     struct queue *q = ctx;
     survey_look(&q->survey);
+    spill_follow(q->spill);
 }
 
 /* Reading the events takes a queue, which the daemon may create only with `amqp.topology: declare`. */
@@ -547,6 +563,8 @@ static int make_parts(struct queue *q, struct err *err)
                                       .facts = facts_of(q),
                                       .work_facts = q->topology.work_facts,
                                       .standing = &q->standing,
+                                      .backlog = &q->backlog,
+                                      .on_purge = on_purge,
                                       .on_forward = on_forward,
                                       .on_deleted = on_deleted,
                                       .on_wake = on_wake,
@@ -616,6 +634,7 @@ void queue_free(struct queue *q)
     queue_check_free(q->check);
     reports_free(q->reports);
     backend_free(q->backend);
+    spill_free(q->spill);
     intake_free(q->intake);
     queue_depth_free(q->depth);
     celery_events_free(q->celery_events);

@@ -29,6 +29,7 @@
 #include "daemon/standing.h"
 #include "daemon/survey.h"
 #include "daemon/learn/reports.h"
+#include "daemon/spill/spill.h"
 
 enum queue_state { QUEUE_STARTING, QUEUE_RUNNING, QUEUE_STOPPING };
 
@@ -59,9 +60,12 @@ struct queue {
     struct standing standing;
     struct standing_history history;
     bool was_missing; /* the intake, when the log last said so */
+    bool was_present; /* at some time since the start */
     struct pipeline *pipeline;
     struct backend *backend;
-    struct intake *intake;   /* NULL while starting */
+    struct intake *intake; /* NULL while starting */
+    struct spill *spill;   /* NULL while starting */
+    struct backlog backlog;
     struct journal *journal; /* NULL without journal.path */
     struct snapshots *snapshots;
     struct replica_queue *replicas;
@@ -82,6 +86,8 @@ struct queue {
     mono_t counted_at; /* when RabbitMQ was last asked */
     uint64_t received_at_count; /* intake_stats.received at that time */
     mono_t shared_until;        /* the intake counts as having other consumers until then */
+    bool has_counted;           /* RabbitMQ has answered that question */
+    mono_t out_of_reach_since;  /* spilling would have helped since then; else 0 */
     uint64_t stand_in_losses;   /* proxy_stats.work_queue_losses at the latest tick */
     mono_t stand_in_lost_at;
 };
@@ -113,6 +119,8 @@ void queue_leave(struct queue *q);
 /* Why jobs do not flow, or "" if they do. The text is valid until the next event. */
 const char *queue_not_ready(const struct queue *q);
 size_t queue_unacked(const struct queue *q);
+/* The bytes of its jobs that count against its share of the memory. */
+uint64_t queue_counted_bytes(const struct queue *q);
 void queue_backend_stats(const struct queue *q, struct backend_stats *out);
 
 #endif

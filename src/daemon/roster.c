@@ -131,10 +131,8 @@ void roster_divide_memory(struct roster *r)
     if (claims == NULL)
         return;
     FOR_EACH_MEMBER (m, r) {
-        const struct intake *intake = m->queue->intake;
-        claims[i++] =
-            (struct memory_claim){.held = intake != NULL ? intake_stats(intake)->unacked_bytes : 0,
-                                  .most = m->conf.intake.window_bytes};
+        claims[i++] = (struct memory_claim){.held = queue_counted_bytes(m->queue),
+                                            .most = m->conf.intake.window_bytes};
     }
     memory_divide(claims, r->n_members, r->options.conf->memory.limit);
     i = 0;

@@ -14,7 +14,7 @@
 
 #include <jansson.h>
 
-enum { STATS_N_LINKS = 2, STATS_N_MODES = 3, STATS_MAX_ADVICE = 6 };
+enum { STATS_N_LINKS = 2, STATS_N_MODES = 3, STATS_MAX_ADVICE = 8 };
 
 /* Texts and pointers are valid until the next event. */
 struct stats {
@@ -79,6 +79,8 @@ struct stats {
         bool has_ended;
         size_t n_findings, n_unseen;
     } check;
+    struct spill_stats spill;
+    uint64_t backlog; /* waiting jobs: held, in the intake and spilled */
     struct backend_stats backend;
     size_t work_retries; /* jobs that wait to be published again, including suspects */
     double oldest_wait_s[CONF_MAX_LEVELS];
@@ -95,7 +97,7 @@ struct stats {
     struct snapshots_stats snapshots;
     const char *snapshot_path;
     uint64_t journal_lost;
-    bool no_reports, one_key, large_prefetch;
+    bool no_reports, one_key, large_prefetch, deep_backlog;
     const char *advice[STATS_MAX_ADVICE];
     size_t n_advice;
 };

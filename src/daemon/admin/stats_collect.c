@@ -32,6 +32,8 @@ static void collect_intake(const struct queue *q, struct stats *s)
     if (q->intake == NULL)
         return;
     s->intake.totals = *intake_stats(q->intake);
+    if (intake_bound(q->intake) > s->intake.window)
+        s->intake.window = intake_bound(q->intake);
     s->intake.state = intake_state_name(q->intake);
     s->intake.limit = intake_limit_now(q->intake);
     s->intake.channels_up = intake_channels_up(q->intake);
@@ -78,6 +80,10 @@ static void collect_queue(const struct queue *q, struct stats *s)
     collect_intake(q, s);
     collect_check(queue_check_verdict(q->check), s);
     queue_backend_stats(q, &s->backend);
+    s->spill = spill_stats(q->spill);
+    s->backlog = s->backend.broker.totals.waiting + s->intake.totals.waiting +
+                 q->backlog.in_intake + s->spill.ready + s->spill.unconfirmed +
+                 (s->backend.work.depth_known ? s->backend.work.depth.waiting : 0);
     s->work_retries = s->backend.work.n_resend + s->backend.work.n_suspects;
     for (size_t i = 0; i < ARRAY_SIZE(s->oldest_wait_s); i++)
         s->oldest_wait_s[i] = (double)s->backend.broker.levels[i].oldest_wait_ns / (double)MONO_S;
@@ -88,17 +94,26 @@ static void collect_queue(const struct queue *q, struct stats *s)
     s->journal_lost = journal_lost(q->journal);
 }
 
+static const char *stranded(const struct stats *s)
+{
+    return s->spill.ready > 0 && s->intake.passes
+               ? "workers consume from RabbitMQ and do not see the spilled jobs: run `harbinger "
+                 "spill restore`"
+               : NULL;
+}
+
 static void collect_advice(const struct queue *q, struct stats *s)
 {
     const struct advice *a = &q->advice;
-    const char *const texts[STATS_MAX_ADVICE] = {a->no_reports,     q->survey.problem,
-                                                 q->limited,        a->one_key,
-                                                 a->large_prefetch, s->sharing.conflict};
+    const char *const texts[STATS_MAX_ADVICE] = {
+        a->no_reports,     q->survey.problem,   q->limited,      a->one_key,
+        a->large_prefetch, s->sharing.conflict, a->deep_backlog, stranded(s)};
     for (size_t i = 0; i < ARRAY_SIZE(texts); i++)
         if (texts[i] != NULL && texts[i][0] != '\0')
             s->advice[s->n_advice++] = texts[i];
     s->no_reports = a->no_reports != NULL;
     s->one_key = a->one_key != NULL;
+    s->deep_backlog = a->deep_backlog != NULL;
     s->large_prefetch = a->large_prefetch != NULL;
 }
 

@@ -102,9 +102,17 @@ static int submit(struct backend *backend, struct delivery *d, const struct job 
 {
     struct embedded *b = embedded_of(backend);
     struct scheduler_message m = {
-        .job = job, .owner = d, .ttl_ns = time_to_live(b, d, now), .rank = rank_of(b, job)};
+        .job = job,
+        .owner = d,
+        .ttl_ns = time_to_live(b, d, now),
+        .rank = rank_of(b, job),
+        .waited_for = d->queued_at != 0 && d->queued_at < now ? now - d->queued_at : 0};
     if (b->draining)
         return BACKEND_FULL;
+    if (d->rejected && !d->awaits_redelivery) {
+        embedded_reject(b, d);
+        return 0;
+    }
     if (is_too_large(b, d))
         return park_too_large(b, d);
     int r = scheduler_submit(b->scheduler, &m, now);
@@ -117,6 +125,11 @@ static int submit(struct backend *backend, struct delivery *d, const struct job 
     list_push_back(&b->all, &d->link);
     embedded_start_ticking(b);
     return 0;
+}
+
+static void on_pulled(void *ctx, void *owner)
+{
+    delivery_set_in_hand(owner, true);
 }
 
 static bool is_waiting(struct backend *backend, const struct delivery *d)
@@ -336,6 +349,7 @@ static int make_parts(struct embedded *b, struct err *err)
     if (r < 0)
         return err_set(err, r, "broker: %s", err_name(r));
     broker_set_judge(broker_of(b), embedded_judge, b);
+    broker_on_pull(broker_of(b), on_pulled);
     embedded_make_source(b);
     return c->listeners != NULL ? listeners_serve(c->listeners, &b->source, err) : 0;
 }

@@ -67,7 +67,7 @@ static void park_dead(struct embedded *b, struct delivery *d, const struct hb_en
 }
 
 /* A dead-letter exchange may find no route for a copy that has lost its routing key, and would drop it. */
-static void reject(struct embedded *b, struct delivery *d)
+void embedded_reject(struct embedded *b, struct delivery *d)
 {
     static const char why[] = "rejected by its worker, and dead-lettered with the queue's name in "
                               "place of its routing key";
@@ -112,13 +112,14 @@ void embedded_on_ended(void *ctx, void *owner, const struct hb_end *end, int64_t
     struct delivery *d = owner;
     retries_forget(d);
     d->cookie = NULL;
+    delivery_set_in_hand(d, false);
     if (b->refused)
         event_active(b->room, EV_TIMEOUT, 0);
     if (end->how == HB_ENDED_ACKED) {
         b->succeeded = true;
         delivery_settle(d, DELIVERY_ACK);
     } else if (end->how == HB_ENDED_REJECTED) {
-        reject(b, d);
+        embedded_reject(b, d);
     } else if (end->reason == HB_DEAD_TTL_EXPIRED && !has_outlived_broker_ttl(b, d, now)) {
         b->n_expired++;
         delivery_expire(d);
@@ -143,6 +144,7 @@ struct broker_retry embedded_judge(void *ctx, void *owner, bool failed)
     if (b->succeeded)
         retries_note_success(&b->retries, &b->all);
     b->succeeded = false;
+    delivery_set_in_hand(owner, false);
     return retries_judge(&b->retries, &rules, owner, failed);
 }
 

@@ -55,6 +55,29 @@ static void limit_to_workers(struct embedded *b, struct prefetch_sizing *sizing)
     intake_limit_exactly(b->intake, lean > 0 ? lean + (uint32_t)extra : 0);
 }
 
+/* A deep window and spilling both need the whole backlog, however few the workers are. */
+static void follow_backlog(struct embedded *b, struct prefetch_sizing *sizing)
+{
+    const struct backlog *backlog = b->context.backlog;
+    if (backlog == NULL)
+        return;
+    if (backlog->window > sizing->window || b->context.conf->spill.enabled)
+        sizing->window = sizing->per_worker = backlog->window;
+    intake_allow_depth(b->intake, sizing->window);
+    sizing->limit = sizing->limit < sizing->window ? sizing->limit : sizing->window;
+    scheduler_set_backlog_elsewhere(b->scheduler, backlog->n_unsized, backlog->sized_work_ms);
+}
+
+/* Other consumers have come, and would idle while a deep backlog is held here. */
+static void give_back_depth(struct embedded *b, uint32_t limit_before)
+{
+    const struct intake_stats *s = intake_stats(b->intake);
+    size_t waiting = s->unacked - s->in_hand, window = conf_intake_window(b->context.conf);
+    bool was_deep = limit_before > window && b->own_limit > 0 && b->own_limit <= window;
+    if (was_deep && waiting > window && !b->context.conf->spill.enabled)
+        b->n_given_back += embedded_requeue_some(b, waiting - window);
+}
+
 void embedded_size_intake(struct backend *backend, struct intake *intake)
 {
     struct embedded *b = embedded_of(backend);
@@ -75,7 +98,9 @@ void embedded_size_intake(struct backend *backend, struct intake *intake)
     b->intake = intake;
     b->slots = sizing.slots < UINT32_MAX ? (uint32_t)sizing.slots : UINT32_MAX;
     intake_set_worker_slots(intake, b->slots);
+    follow_backlog(b, &sizing);
     limit_to_workers(b, &sizing);
+    give_back_depth(b, before);
     b->get_was_empty = false;
     b->worked_at = sizing.worked_at;
     uint32_t limit = intake_limit_now(intake);

@@ -68,6 +68,7 @@ size_t embedded_requeue_some(struct embedded *b, size_t n);
 
 struct retry_rules embedded_retry_rules(const struct embedded *b);
 struct broker_retry embedded_judge(void *ctx, void *owner, bool failed);
+void embedded_reject(struct embedded *b, struct delivery *d);
 void embedded_on_ended(void *ctx, void *owner, const struct hb_end *end, int64_t now);
 /* Carries out what the broker's callbacks could only decide. Call it after workers have used the broker. */
 void embedded_review_retries(struct embedded *b);

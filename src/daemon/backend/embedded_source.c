@@ -20,11 +20,18 @@ static void on_used(void *ctx)
         embedded_size_intake(&b->backend, b->intake);
 }
 
+static uint64_t spilled(void *ctx)
+{
+    const struct embedded *b = ctx;
+    return b->context.backlog != NULL ? b->context.backlog->spilled : 0;
+}
+
 static bool expects_more(void *ctx)
 {
     struct embedded *b = ctx;
     b->get_was_empty = true;
-    return b->intake != NULL && intake_expects_more(b->intake);
+    return b->intake != NULL &&
+           (intake_expects_more(b->intake) || (!b->draining && spilled(b) > 0));
 }
 
 static uint64_t purge(void *ctx)
@@ -33,6 +40,8 @@ static uint64_t purge(void *ctx)
     if (b->intake == NULL)
         return 0;
     size_t n = intake_purge(b->intake);
+    if (b->context.on_purge != NULL)
+        n += b->context.on_purge(b->context.ctx);
     n += embedded_end_waiting(b, true, delivery_purge);
     return n;
 }
@@ -75,6 +84,7 @@ void embedded_make_source(struct embedded *b)
                                     .returned = on_returned,
                                     .expects_more = expects_more,
                                     .purge = purge,
+                                    .spilled = spilled,
                                     .deleted = on_deleted,
                                     .describe = describe,
                                     .ignores_nacks = ignores_nacks,

@@ -185,7 +185,10 @@ static int publish_copy(struct copier *r, struct delivery *d, bool bare, mono_t 
     struct copy_request request = {
         .history = {.received_ms = now_ms - (now - d->received_at) / MONO_MS,
                     .failures = d->failures,
-                    .generation = copy_next_generation(d->generation)},
+                    .generation = copy_next_generation(d->generation),
+                    .is_fresh = d->spilling && !d->redelivered,
+                    .is_rejected = d->rejected},
+        .is_stored = d->spilling,
         .now_ms = now_ms,
         .queue_ttl_ms = r->ttl_ms,
         .user = r->user,
@@ -220,6 +223,11 @@ static bool send_next(struct copier *r, struct delivery *d, mono_t now)
     if (r->trial != NULL || (alone && !list_empty(&r->sent)))
         return false;
     int result = publish_copy(r, d, false, now);
+    if (d->spilling && (result == PUBLISHER_TOO_BIG || result == ERR_INVALID)) {
+        d->unspillable = true;
+        hand_back(r, d, false);
+        return true;
+    }
     if (result == PUBLISHER_TOO_BIG)
         result = publish_copy(r, d, true, now);
     if (result == PUBLISHER_TOO_BIG || result == ERR_INVALID)
@@ -390,8 +398,8 @@ static void on_down(void *ctx, const struct loss *why)
 static int open_publisher(struct copier *r)
 {
     struct publisher_options options = {
-        .name = "copies",
-        .window_messages = COPIER_WINDOW,
+        .name = r->o.spill_window > 0 ? "spill" : "copies",
+        .window_messages = r->o.spill_window > 0 ? r->o.spill_window : COPIER_WINDOW,
         .window_bytes = r->o.window_bytes,
         .confirm_timeout_for = r->o.confirm_timeout_for,
         .backoff_max_for = RETRY_AFTER,
@@ -460,8 +468,9 @@ int copier_new(const struct copier_options *o, const struct copier_events *event
     list_init(&r->unsent);
     list_init(&r->sent);
     snprintf(r->login, sizeof r->login, "%s", o->login);
-    if (snprintf(r->exchange, sizeof r->exchange, COPIES_EXCHANGE_PREFIX "%s", o->queue) >=
-        (int)sizeof r->exchange)
+    if (o->spill_window > 0 ||
+        snprintf(r->exchange, sizeof r->exchange, COPIES_EXCHANGE_PREFIX "%s", o->queue) >=
+            (int)sizeof r->exchange)
         r->exchange[0] = '\0';
     *out = r;
     return 0;

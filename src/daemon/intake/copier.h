@@ -1,5 +1,6 @@
 /*
- * Publishes copies of held jobs back into the intake queue (copy.h), with confirms. A copy starts with a
+ * Publishes copies of held jobs (io/amqp/copy.h) into the intake queue or a spill queue, with confirms.
+ * A copy starts with a
  * delivery count of 0, so acknowledging the original after the confirm resets the count.
  *
  * A copy keeps the job's routing key, because a dead-letter exchange routes by it. A job whose key is
@@ -36,6 +37,8 @@ struct copier_options {
     const char *login; /* the user that the link logs in as; copied */
     bool impersonate;  /* that user may keep other users' user_id */
     bool may_declare;  /* the exchange and its binding may be created */
+    /* If not 0, `queue` is a spill queue, and so many copies may be unconfirmed. They go through the default exchange. */
+    uint32_t spill_window;
     uint64_t window_bytes;
     mono_t confirm_timeout_for;
 };

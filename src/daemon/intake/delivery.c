@@ -25,7 +25,8 @@ struct delivery *delivery_clone(const struct delivery *d)
     memcpy(clone, d, bytes);
     list_init(&clone->link);
     clone->cookie = NULL;
-    clone->aside = false;
+    clone->aside = clone->in_hand = false;
+    clone->tally = 0;
     return clone;
 }
 
@@ -84,16 +85,27 @@ mono_t delivery_waited_before(const struct delivery *d, mono_t now, int64_t unix
     double waited_ms = (double)unix_ms - mono_to_ms(now - d->received_at) - published_ms(d);
     /* RabbitMQ has delivered the job, so a timestamp by which it had expired is wrong. */
     bool is_plausible = waited_ms > 0 && waited_ms < mono_to_ms(delivery_lives_for(d, now));
-    return is_plausible && !d->redelivered ? (mono_t)(waited_ms * (double)MONO_MS) : 0;
+    return is_plausible && !d->redelivered && d->generation == 0
+               ? (mono_t)(waited_ms * (double)MONO_MS)
+               : 0;
 }
 
 /* A copy remembers when its original arrived. If RabbitMQ does not agree that it has expired, it would be
  * requeued for ever. */
 void delivery_expire(struct delivery *d)
 {
+    if (intake_of(d)->options.origin != NULL) {
+        intake_send_home(d);
+        return;
+    }
     bool came_back = d->generation > 0 && d->delivery_count > 0 && !d->came_again &&
                      !d->awaits_redelivery && delivery_is_expired(d, clock_now());
     intake_settle(d, came_back ? DELIVERY_DISCARD : DELIVERY_REQUEUE);
+}
+
+void delivery_forget(struct delivery *d)
+{
+    intake_forget(d);
 }
 
 void delivery_abandon(struct delivery *d)

@@ -34,6 +34,7 @@ struct delivery {
         struct awaited *awaited;
     };
     mono_t received_at; /* for a copy, when its original was first received */
+    mono_t queued_at;   /* its place in the order of arrival, if that is not now; else 0 */
     uint16_t failures;  /* attempts that failed at workers; a copy carries them */
     uint16_t returns;   /* times that workers gave it back, whether or not they had started it */
     uint8_t delivery_count; /* RabbitMQ's x-delivery-count of the latest delivery */
@@ -45,6 +46,11 @@ struct delivery {
     bool awaits_redelivery : 1;
     /* It was matched to a redelivery, which may be an identical message that expires later. */
     bool came_again : 1;
+    bool in_hand : 1;      /* see delivery_set_in_hand */
+    bool spilling : 1;     /* it is on its way to a spill queue */
+    bool unspillable : 1;  /* its copy would not fit a frame */
+    bool rejected : 1;     /* by a worker; only the intake queue can dead-letter it (spilled.c) */
+    uint8_t tally : 4;     /* see delivery_tally; 0 if it is in none */
     bool aside : 1;        /* see delivery_set_aside */
     bool copying : 1;      /* the copier has it */
     bool twin : 1;         /* it stands in for a job at a worker (intake_split_off_delivery) */
@@ -79,6 +85,17 @@ void delivery_settle(struct delivery *d, enum delivery_outcome how);
  * once aside_bytes has reached window_bytes. */
 void delivery_set_aside(struct delivery *d);
 
+/* Marks a job that a worker has, or has no longer. Such jobs do not count against the window, up to worker_bytes. */
+void delivery_set_in_hand(struct delivery *d, bool in_hand);
+
+/* Counts the job in one of its intake's tallies (intake_tally), until a worker starts it or it is settled. */
+void delivery_tally(struct delivery *d, unsigned tally);
+
+/* Brackets the time in which another module publishes a copy of a job that has no owner. If RabbitMQ has confirmed the
+ * copy, the job is acked. Otherwise it is offered to the backend again. */
+void delivery_begin_spilling(struct delivery *d);
+void delivery_end_spilling(struct delivery *d, bool copied);
+
 /* Whether the delivery's channel is gone. Settling it then has no effect, so a message that was not
  * forwarded yet should be dropped. Do not call it for a delivery that is kept across such a
  * loss. */
@@ -104,6 +121,9 @@ void delivery_expire(struct delivery *d);
 
 /* Requeues a job whose queue may be gone. It is never copied, because the copy could reach a new queue of that name. */
 void delivery_abandon(struct delivery *d);
+
+/* Frees a job whose intake is about to be freed. RabbitMQ requeues it when the channel closes. */
+void delivery_forget(struct delivery *d);
 
 /* Drops a job because its queue was purged. */
 void delivery_purge(struct delivery *d);

@@ -39,7 +39,7 @@ bool intake_needs_copy(const struct intake *i, const struct delivery *d)
 
 bool intake_must_take(const struct intake *i, const struct delivery *d)
 {
-    bool has_memory = i->stats.unacked_bytes < 2 * i->options.window_bytes;
+    bool has_memory = intake_counted_bytes(i) < 2 * i->options.window_bytes;
     return is_worn(i, d) && (returns_left(i, d) < 1 || (d->delivery_count > 0 && has_memory));
 }
 
@@ -100,6 +100,8 @@ struct delivery *intake_unwrap(struct intake *i, struct message *m, bool redeliv
     i->saw_first_delivery = i->saw_first_delivery || !redelivered;
     if (i->copier != NULL) {
         struct copy_route route = copier_route(i->copier);
+        if (i->options.origin != NULL)
+            route = (struct copy_route){.queue = text_of(i->options.queue), .login = route.login};
         /* Short of memory the copy goes on as it is. */
         if (copy_restore(m, &route, &restored) == 0 && restored.message != NULL) {
             message_free(m);
@@ -113,8 +115,10 @@ struct delivery *intake_unwrap(struct intake *i, struct message *m, bool redeliv
     d->delivery_count = count;
     d->generation = history->generation;
     d->returns = d->failures = history->failures;
-    d->misrouted = restored.misrouted;
-    d->redelivered = redelivered || history->received_ms > 0;
+    d->queued_at = history->received_ms > 0 ? d->received_at : 0;
+    d->misrouted = restored.misrouted && i->options.origin == NULL;
+    d->rejected = history->is_rejected;
+    d->redelivered = redelivered || (history->received_ms > 0 && !history->is_fresh);
     return d;
 }
 
@@ -131,6 +135,7 @@ void intake_copy(struct delivery *d)
         i->copy_from = now + DEFER_FOR;
     i->worn_at = now;
     d->copying = true;
+    delivery_set_in_hand(d, false);
     copier_set_ttl(i->copier, i->queue.ttl_ms);
     bool can_wait = !i->draining && returns_left(i, d) >= 1;
     copier_put(i->copier, d, can_wait ? i->copy_from : 0);
@@ -165,12 +170,11 @@ bool intake_spare_return(struct delivery *d)
     return true;
 }
 
-static void on_done(void *ctx, struct delivery *d, bool copied)
+void intake_copied(struct delivery *d, bool copied)
 {
-    struct intake *i = ctx;
+    struct intake *i = intake_of(d);
     d->copying = false;
     if (copied) {
-        i->stats.republished++;
         intake_flow_copied(i);
         intake_settle(d, DELIVERY_ACK);
         return;
@@ -186,6 +190,13 @@ static void on_done(void *ctx, struct delivery *d, bool copied)
         intake_enqueue(d);
         intake_pump(i);
     }
+}
+
+static void on_done(void *ctx, struct delivery *d, bool copied)
+{
+    struct intake *i = ctx;
+    i->stats.republished += copied;
+    intake_copied(d, copied);
 }
 
 static void on_changed(void *ctx)
@@ -208,7 +219,7 @@ void intake_delivery_count_look(struct intake *i, bool silent)
     size_t n_worn = 0;
     if (i->copier == NULL || !i->queue.may_count)
         return;
-    for (unsigned k = 0; k < i->options.channels; k++)
+    for (unsigned k = 0; k < i->n_channels; k++)
         consumer_each(i->channels[k].consumer, count_and_copy, &n_worn);
     /* A queue delivers returned messages first. After a first delivery, or when it is empty, no worn job
      * is left in it. */

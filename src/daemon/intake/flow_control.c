@@ -2,6 +2,7 @@
 #include "daemon/intake/intake_internal.h"
 #include "daemon/intake/prefetch.h"
 #include "io/os/clock.h"
+#include "core/spill/lanes.h"
 
 enum { GROWTH = 8 }; /* each step adds at most this many times the prefetch */
 
@@ -10,30 +11,42 @@ enum { GROWTH = 8 }; /* each step adds at most this many times the prefetch */
 
 /* When a connection ends, RabbitMQ closes its channels one by one and delivers the jobs of each to those
  * that are still open. A quorum queue would count a return for every channel, so it gets only one. */
-static unsigned channels_in_use(const struct intake *i)
+static struct prefetch_layout layout_of(const struct intake *i)
 {
-    return intake_uses_one_channel(i) ? 1 : i->options.channels;
+    if (intake_uses_one_channel(i))
+        return (struct prefetch_layout){.channels = 1, .window = intake_widest_channel(i)};
+    return intake_all_channels(i);
 }
 
-static uint16_t channel_window(const struct intake *i)
-{
-    return intake_uses_one_channel(i) ? intake_widest_channel(&i->options) : i->options.window;
-}
-
+/* The most jobs that may wait. */
 static uint32_t whole_window(const struct intake *i)
 {
-    return channels_in_use(i) * (uint32_t)channel_window(i);
+    uint32_t whole = intake_whole_window(&i->options);
+    if (intake_uses_one_channel(i) && whole > UINT16_MAX)
+        whole = UINT16_MAX;
+    return i->depth > whole ? i->depth : whole;
+}
+
+uint32_t intake_largest_limit(const struct intake *i)
+{
+    return whole_window(i) + i->for_workers + i->transit;
+}
+
+uint64_t intake_counted_bytes(const struct intake *i)
+{
+    uint64_t in_hand = i->stats.in_hand_bytes, most = i->options.worker_bytes;
+    return i->stats.unacked_bytes - (in_hand < most ? in_hand : most);
 }
 
 uint16_t intake_share(const struct intake *i, const struct intake_channel *c)
 {
-    unsigned k = (unsigned)(c - i->channels);
-    return k < channels_in_use(i) ? prefetch_share(i->stats.prefetch, channel_window(i), k) : 0;
+    struct prefetch_layout layout = layout_of(i);
+    return prefetch_share(i->stats.prefetch, &layout, (unsigned)(c - i->channels));
 }
 
 static void apply(struct intake *i)
 {
-    for (unsigned k = 0; k < i->options.channels; k++) {
+    for (unsigned k = 0; k < i->n_channels; k++) {
         struct intake_channel *c = &i->channels[k];
         uint16_t share = intake_share(i, c);
         if (share == 0 || i->draining || (i->frozen && !consumer_is_up(c->consumer))) {
@@ -52,7 +65,7 @@ static void set_prefetch(struct intake *i, uint32_t prefetch)
     apply(i);
 }
 
-/* The owner's limit, lowered to what the queue's length limits allow. */
+/* The owner's limit with what comes on top, lowered to what the queue's length limits allow. */
 static uint32_t bounded_limit(const struct intake *i)
 {
     const struct intake_queue *q = &i->queue;
@@ -63,7 +76,9 @@ static uint32_t bounded_limit(const struct intake *i)
         most = n < most ? n : most;
     }
     most = most + i->worker_slots > 0 ? most + i->worker_slots : 1;
-    return most < i->limit ? (uint32_t)most : i->limit;
+    bool counts_workers = i->exact && i->limit < whole_window(i);
+    uint32_t limit = i->limit + (counts_workers ? 0 : i->for_workers + i->transit);
+    return most < limit ? (uint32_t)most : limit;
 }
 
 /* The most that the prefetch may be. */
@@ -73,13 +88,22 @@ static uint32_t ceiling(const struct intake *i)
         return intake_keeps_queue_alive(i);
     uint32_t limit = bounded_limit(i);
     uint32_t wanted = i->recovering > limit && !i->exact ? i->recovering : limit;
-    return wanted < whole_window(i) ? wanted : whole_window(i);
+    wanted = wanted < intake_largest_limit(i) ? wanted : intake_largest_limit(i);
+    if (wanted <= UINT16_MAX)
+        return wanted;
+    struct prefetch_layout layout = layout_of(i);
+    return wanted < prefetch_capacity(&layout) ? wanted : prefetch_capacity(&layout);
+}
+
+uint32_t intake_bound(const struct intake *i)
+{
+    return ceiling(i);
 }
 
 static uint32_t n_unsettled(const struct intake *i)
 {
     uint32_t n = 0;
-    for (unsigned k = 0; k < i->options.channels; k++)
+    for (unsigned k = 0; k < i->n_channels; k++)
         n += consumer_unsettled(i->channels[k].consumer);
     return n;
 }
@@ -91,47 +115,49 @@ static bool is_saturated(const struct intake *i)
 
 static bool half_is_free(const struct intake *i)
 {
-    return prefetch_half_is_free(i->stats.unacked_bytes, i->options.window_bytes);
+    return prefetch_half_is_free(intake_counted_bytes(i), i->options.window_bytes);
 }
 
 static uint32_t prefetch_with(const struct intake *i, uint32_t most_more)
 {
     struct prefetch_load load = {
-        .channels = channels_in_use(i),
-        .window = channel_window(i),
+        .layout = layout_of(i),
         .window_bytes = i->options.window_bytes,
-        .unacked_bytes = i->stats.unacked_bytes,
+        .unacked_bytes = intake_counted_bytes(i),
         .typical_bytes = i->typical_bytes,
         .awaited = (uint32_t)i->stats.awaiting_redelivery,
     };
-    for (unsigned k = 0; k < i->options.channels; k++)
+    for (unsigned k = 0; k < i->n_channels; k++)
         load.unsettled[k] = consumer_unsettled(i->channels[k].consumer);
     uint32_t fits = prefetch_that_fits(&load, most_more);
     return fits < ceiling(i) ? fits : ceiling(i);
 }
 
 /* RabbitMQ deals messages to all subscribed channels in turn, and each channel acks by itself. A queue without a
- * backlog therefore costs least on one channel, where one ack covers many deliveries. */
+ * backlog therefore costs least on one channel, where one ack covers many deliveries. For the same reason the
+ * prefetch exceeds the configured window only when it is nearly full. */
 static uint32_t useful_prefetch(const struct intake *i)
 {
-    bool has_backlog = n_unsettled(i) >= channel_window(i) / 2U;
-    return i->options.spares_channels && !has_backlog ? channel_window(i) : UINT32_MAX;
+    uint32_t window = i->options.window, whole = intake_whole_window(&i->options);
+    if (i->options.spares_channels && !intake_uses_one_channel(i) && i->stats.unacked < window / 2)
+        return window;
+    return i->stats.unacked < i->stats.prefetch - i->stats.prefetch / 8 || i->stats.prefetch < whole
+               ? whole
+               : UINT32_MAX;
 }
 
 /* Each step costs a subscription, so a small one is taken only with `any_step`. */
 static void grow(struct intake *i, uint32_t most_more, bool any_step)
 {
     uint32_t now = i->stats.prefetch;
-    if (now >= ceiling(i) || i->paused_for_bytes || i->draining || i->frozen)
+    uint32_t useful = useful_prefetch(i);
+    if (now >= useful || now >= ceiling(i) || i->paused_for_bytes || i->draining || i->frozen)
         return;
     if (i->n_arrived < now && !is_saturated(i))
         return;
-    uint32_t useful = useful_prefetch(i);
-    if (now >= useful)
-        return;
     uint32_t next = prefetch_with(i, most_more);
     next = next < useful ? next : useful;
-    if (next > now && (any_step || next >= now + now / 2 || next == ceiling(i)))
+    if (next > now && (any_step || next >= now + now / 2 || next == ceiling(i) || next == useful))
         set_prefetch(i, next);
 }
 
@@ -181,10 +207,10 @@ bool intake_flow_admit(struct intake_channel *c, size_t bytes, bool must_take)
 {
     struct intake *i = c->intake;
     i->typical_bytes = prefetch_typical(i->typical_bytes, bytes);
-    if (!prefetch_must_pause(i->stats.unacked_bytes + bytes, i->options.window_bytes))
+    if (!prefetch_must_pause(intake_counted_bytes(i) + bytes, i->options.window_bytes))
         return true;
     intake_keep_free_bytes(i, bytes);
-    uint64_t after = i->stats.unacked_bytes + bytes;
+    uint64_t after = intake_counted_bytes(i) + bytes;
     if (prefetch_must_pause(after, i->options.window_bytes))
         pause_for_bytes(i);
     return must_take || after <= i->options.window_bytes || half_is_free(i) ||
@@ -196,7 +222,9 @@ void intake_unpause(struct intake *i)
     if (!i->paused_for_bytes || i->draining)
         return;
     i->paused_for_bytes = false;
-    uint32_t next = prefetch_with(i, UINT32_MAX);
+    uint32_t next = prefetch_with(i, UINT32_MAX),
+             useful = intake_whole_window(&i->options) + (uint32_t)i->stats.unacked;
+    next = next < useful ? next : useful;
     if (next > i->stats.prefetch && !i->frozen)
         set_prefetch(i, next);
 }
@@ -205,6 +233,29 @@ void intake_flow_freed(struct intake *i)
 {
     if (half_is_free(i))
         intake_unpause(i);
+}
+
+/* Each change of the prefetch costs a subscription, so a few jobs at workers do not raise the limit, and many raise it
+ * ahead of time. When no job is left to wait, the prefetch grows by however little the bytes allow. */
+void intake_flow_taken(struct intake *i)
+{
+    uint32_t in_hand = (uint32_t)i->stats.in_hand;
+    if (in_hand > i->for_workers + i->limit / 8 &&
+        i->stats.in_hand_bytes <= i->options.worker_bytes)
+        i->for_workers = in_hand + in_hand / 4;
+    intake_flow_freed(i);
+    if (i->stats.unacked >= i->stats.prefetch)
+        grow_unless_copying(i, i->stats.unacked == in_hand);
+}
+
+/* A quorum queue keeps the jobs of a cancelled subscription from everyone while its node is down, so its limit stays. */
+static void follow_workers_down(struct intake *i)
+{
+    if (i->for_workers == 0 || i->stats.in_hand > i->for_workers / 4 ||
+        i->stats.awaiting_redelivery > 0 || (i->queue.may_count && !intake_sleeps(i)))
+        return;
+    i->for_workers = (uint32_t)(i->stats.in_hand + i->stats.in_hand / 4);
+    intake_flow_fit(i);
 }
 
 /* A queue with a single active consumer would serve no subscription that is added later. And where jobs are
@@ -238,13 +289,14 @@ void intake_flow_lost(struct intake *i)
 
 void intake_flow_look(struct intake *i, bool silent)
 {
+    follow_workers_down(i);
     intake_flow_freed(i); /* what was withdrawn has told nobody */
     if (!silent)
         return;
     /* The prefetch may be full of deliveries that cannot finish until later ones are forwarded. RabbitMQ
      * would send no more, so use whatever room there is. */
     grow_unless_copying(i, true);
-    for (unsigned k = 0; k < i->options.channels; k++)
+    for (unsigned k = 0; k < i->n_channels; k++)
         consumer_unstall(i->channels[k].consumer);
 }
 
@@ -277,6 +329,19 @@ void intake_set_worker_slots(struct intake *i, uint32_t slots)
         grow_unless_copying(i, true);
 }
 
+void intake_allow_depth(struct intake *i, uint32_t messages)
+{
+    i->depth = messages;
+}
+
+void intake_allow_transit(struct intake *i, uint32_t messages)
+{
+    bool raised = messages > i->transit;
+    i->transit = messages;
+    if (raised)
+        grow_unless_copying(i, true);
+}
+
 void intake_set_window_bytes(struct intake *i, uint64_t bytes)
 {
     bool raised = bytes > i->options.window_bytes;
@@ -299,19 +364,19 @@ static void set_limit(struct intake *i, uint32_t limit, bool exact)
 
 void intake_limit(struct intake *i, uint32_t messages)
 {
-    uint32_t whole = intake_whole_window(&i->options), window = i->options.window;
+    uint32_t whole = whole_window(i), window = i->options.window;
     set_limit(i, messages >= whole ? whole : (messages + window - 1) / window * window, false);
 }
 
 void intake_limit_unrounded(struct intake *i, uint32_t messages)
 {
-    uint32_t whole = intake_whole_window(&i->options);
+    uint32_t whole = whole_window(i);
     set_limit(i, messages < whole ? messages : whole, false);
 }
 
 void intake_limit_exactly(struct intake *i, uint32_t messages)
 {
-    uint32_t whole = intake_whole_window(&i->options);
+    uint32_t whole = whole_window(i);
     set_limit(i, messages < whole ? messages : whole, true);
 }
 
@@ -336,8 +401,26 @@ bool intake_is_frozen(const struct intake *i)
 
 bool intake_is_full(const struct intake *i)
 {
-    return i->paused_for_bytes || i->stats.unacked >= whole_window(i) ||
+    return i->paused_for_bytes || i->stats.unacked >= intake_largest_limit(i) ||
            (!half_is_free(i) && is_saturated(i));
+}
+
+/* The jobs that wait in the backend, and the one that is being offered to it. */
+static size_t n_kept(const struct intake *i)
+{
+    return i->stats.unacked - i->stats.in_hand - i->stats.spilling - i->stats.waiting;
+}
+
+bool intake_is_crowded(const struct intake *i)
+{
+    return !i->exact && spill_crowds(n_kept(i), whole_window(i));
+}
+
+bool intake_is_crowded_by_bytes(const struct intake *i)
+{
+    return !i->exact && n_kept(i) > 1 &&
+           !prefetch_half_is_free(intake_counted_bytes(i) - i->stats.spilling_bytes,
+                                  i->options.window_bytes);
 }
 
 bool intake_expects_more(const struct intake *i)

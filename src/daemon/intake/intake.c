@@ -19,9 +19,34 @@ static void stop_waiting(struct delivery *d)
     intake_of(d)->stats.waiting--;
 }
 
+static void leave_hand(struct delivery *d)
+{
+    struct intake_stats *s = &intake_of(d)->stats;
+    if (!d->in_hand)
+        return;
+    d->in_hand = false;
+    s->in_hand--;
+    s->in_hand_bytes -= message_bytes(&d->message);
+}
+
+void delivery_set_in_hand(struct delivery *d, bool in_hand)
+{
+    struct intake *i = intake_of(d);
+    leave_hand(d);
+    if (!in_hand)
+        return;
+    intake_untally(d);
+    d->in_hand = true;
+    i->stats.in_hand++;
+    i->stats.in_hand_bytes += message_bytes(&d->message);
+    intake_flow_taken(i);
+}
+
 void intake_forget(struct delivery *d)
 {
     struct intake *i = intake_of(d);
+    leave_hand(d);
+    intake_untally(d);
     stop_waiting(d);
     if (d->awaits_redelivery && d->awaited != NULL)
         redelivery_remove(&i->redeliveries, d->awaited);
@@ -40,19 +65,24 @@ bool intake_take_back(struct delivery *d)
     return true;
 }
 
+bool intake_is_idle(const struct intake *i)
+{
+    bool idle = i->draining && i->stats.unacked == 0;
+    for (unsigned k = 0; idle && k < i->n_channels; k++)
+        idle = consumer_is_at_rest(i->channels[k].consumer);
+    return idle;
+}
+
 void intake_tell_if_idle(struct intake *i)
 {
-    bool at_rest = true;
     if (!i->draining || i->stats.unacked > 0)
         return;
-    for (unsigned k = 0; k < i->options.channels; k++)
-        at_rest = at_rest && consumer_is_at_rest(i->channels[k].consumer);
-    if (!at_rest) {
+    if (!intake_is_idle(i)) {
         struct timeval tv = mono_timeval(REST_EVERY);
         evtimer_add(i->rest, &tv);
         return;
     }
-    for (unsigned k = 0; k < i->options.channels; k++)
+    for (unsigned k = 0; k < i->n_channels; k++)
         consumer_flush(i->channels[k].consumer);
     if (i->options.on_idle != NULL)
         i->options.on_idle(i->options.ctx);
@@ -97,8 +127,12 @@ void intake_settle(struct delivery *d, enum delivery_outcome how)
 
 void delivery_settle(struct delivery *d, enum delivery_outcome how)
 {
-    if (how != DELIVERY_REQUEUE || !intake_spare_return(d))
+    if (how == DELIVERY_DISCARD && intake_of(d)->options.origin != NULL) {
+        d->rejected = true;
+        intake_send_home(d);
+    } else if (how != DELIVERY_REQUEUE || !intake_spare_return(d)) {
         intake_settle(d, how);
+    }
 }
 
 void delivery_set_aside(struct delivery *d)
@@ -106,6 +140,7 @@ void delivery_set_aside(struct delivery *d)
     struct intake *i = intake_of(d);
     if (d->aside || i->stats.aside_bytes >= i->options.window_bytes)
         return;
+    leave_hand(d);
     d->aside = true;
     i->stats.unacked_bytes -= message_bytes(&d->message);
     i->stats.aside_bytes += message_bytes(&d->message);
@@ -136,8 +171,10 @@ static bool job_next_header(const void *message, size_t *at, struct text *name, 
     return true;
 }
 
-static struct job job_of(const struct message *m, const struct intake_options *o)
+struct job intake_job_of(const struct delivery *d)
 {
+    const struct message *m = &d->message;
+    const struct intake_options *o = &intake_of(d)->options;
     struct props props = message_props(m);
     int64_t priority = props_number(&props, PROP_PRIORITY);
     return (struct job){
@@ -146,7 +183,7 @@ static struct job job_of(const struct message *m, const struct intake_options *o
         .type = props_text(&props, PROP_TYPE),
         .exchange = message_exchange(m),
         .routing_key = message_routing_key(m),
-        .queue = text_of(o->queue),
+        .queue = text_of(o->origin != NULL ? o->origin : o->queue),
         .work_queue = text_of(o->work_queue),
         .body = message_body(m),
         .has_priority = priority >= 0,
@@ -174,24 +211,39 @@ void intake_enqueue(struct delivery *d)
     wait_for_backend(d, false);
 }
 
-void intake_pump(struct intake *i)
+/* Returns false if the job has to wait. */
+static bool offer(struct intake *i, struct delivery *d, mono_t now)
 {
     struct backend *b = i->options.backend;
+    struct job job = intake_job_of(d);
+    /* Read now, because submit may free a delivery that is not suspended. */
+    bool suspended = delivery_is_suspended(d);
+    enum intake_turn turn = i->options.divert != NULL && !d->rejected
+                                ? i->options.divert(i->options.ctx, d, &job, now)
+                                : INTAKE_SUBMIT;
+    if (turn != INTAKE_SUBMIT)
+        return turn == INTAKE_DIVERTED;
+    if (b->ops->submit(b, d, &job, now) != 0)
+        return false;
+    if (suspended)
+        b->ops->suspend(b, d);
+    return true;
+}
+
+void intake_pump(struct intake *i)
+{
     while (!list_empty(&i->waiting)) {
         struct delivery *d = LIST_ENTRY(list_first(&i->waiting), struct delivery, link);
-        struct job job = job_of(&d->message, &i->options);
         mono_t now = clock_now();
-        /* Read now, because submit may free a delivery that is not suspended. */
-        bool suspended = delivery_is_suspended(d);
         stop_waiting(d);
-        if (delivery_is_expired(d, now)) {
+        if (d->rejected && !d->misrouted) {
+            delivery_settle(d, DELIVERY_DISCARD);
+        } else if (delivery_is_expired(d, now)) {
             i->stats.expired++;
             delivery_expire(d);
-        } else if (b->ops->submit(b, d, &job, now) != 0) {
+        } else if (!offer(i, d, now)) {
             wait_for_backend(d, true);
             return;
-        } else if (suspended) {
-            b->ops->suspend(b, d);
         }
     }
 }
@@ -207,6 +259,7 @@ void intake_look(struct intake *i)
     i->received_before = i->stats.received;
     intake_delivery_count_look(i, silent);
     intake_flow_look(i, silent);
+    intake_retry_homebound(i);
     intake_pump(i);
 }
 
@@ -295,11 +348,12 @@ static void on_down(void *ctx, const struct loss *why)
 
 static int open_channels(struct intake *i, struct link *l)
 {
-    for (unsigned k = 0; k < i->options.channels; k++) {
+    struct prefetch_layout layout = intake_all_channels(i);
+    for (unsigned k = 0; k < i->n_channels; k++) {
         struct intake_channel *c = &i->channels[k];
         struct consumer_options consumer = {
             .queue = i->options.queue,
-            .prefetch = k == 0 ? intake_widest_channel(&i->options) : i->options.window,
+            .prefetch = k == 0 ? intake_widest_channel(i) : prefetch_window(&layout, k),
             .anchored = k == 0,
             .in_order = !intake_keeps(i),
             .room = offsetof(struct delivery, message),
@@ -322,8 +376,12 @@ int intake_new(struct link *l, const struct intake_options *o, struct intake **o
         return ERR_NOMEM;
     i->options = *o;
     list_init(&i->waiting);
-    i->channels = calloc(o->channels, sizeof *i->channels);
-    for (unsigned k = 0; i->channels != NULL && k < o->channels; k++)
+    list_init(&i->homebound);
+    i->n_channels = o->channels + (!intake_keeps(i)    ? 0
+                                   : o->origin != NULL ? 1
+                                                       : PREFETCH_WIDE_CHANNELS);
+    i->channels = calloc(i->n_channels, sizeof *i->channels);
+    for (unsigned k = 0; i->channels != NULL && k < i->n_channels; k++)
         i->channels[k].intake = i;
     i->rest = evtimer_new(link_base(l), on_rest, i);
     int r = i->channels != NULL && i->rest != NULL ? open_channels(i, l) : ERR_NOMEM;
@@ -346,10 +404,15 @@ void intake_free(struct intake *i)
     if (i == NULL)
         return;
     notifier_unsubscribe(&i->room);
-    for (unsigned k = 0; i->channels != NULL && k < i->options.channels; k++)
+    for (unsigned k = 0; i->channels != NULL && k < i->n_channels; k++)
         consumer_free(i->channels[k].consumer);
     while (!list_empty(&i->waiting))
         intake_forget(LIST_ENTRY(list_first(&i->waiting), struct delivery, link));
+    while (!list_empty(&i->homebound)) {
+        struct delivery *d = LIST_ENTRY(list_first(&i->homebound), struct delivery, link);
+        list_remove(&d->link);
+        intake_forget(d);
+    }
     copier_free(i->copier, intake_forget);
     intake_keep_fini(i);
     if (i->rest != NULL)
@@ -362,7 +425,7 @@ void intake_set_queue(struct intake *i, const struct intake_queue *queue)
 {
     bool was_gradual = intake_starts_gradually(i), had_one = intake_uses_one_channel(i);
     i->queue = *queue;
-    for (unsigned k = 0; k < i->options.channels; k++) {
+    for (unsigned k = 0; k < i->n_channels; k++) {
         consumer_use_quorum_care(i->channels[k].consumer, queue->may_count);
         if (queue->single_active)
             consumer_expect_single_active(i->channels[k].consumer);
@@ -399,6 +462,7 @@ void intake_drain(struct intake *i)
     i->draining = true;
     intake_flow_stop(i);
     intake_give_back_waiting(i);
+    intake_retry_homebound(i);
     intake_tell_if_idle(i);
 }
 
@@ -410,7 +474,7 @@ bool intake_is_draining(const struct intake *i)
 /* Returns the first consumer that should be consuming and is not, or NULL if there is none. */
 static const struct consumer *first_not_consuming(const struct intake *i, bool paused_is_fine)
 {
-    for (unsigned k = 0; k < i->options.channels; k++) {
+    for (unsigned k = 0; k < i->n_channels; k++) {
         const struct consumer *c = i->channels[k].consumer;
         bool being_added = k > 0 && !i->channels[k].lost;
         if (intake_share(i, &i->channels[k]) > 0 && !consumer_is_up(c) && !being_added &&
@@ -428,7 +492,7 @@ bool intake_is_up(const struct intake *i)
 int intake_subscriptions(const struct intake *i)
 {
     int sum = 0;
-    for (unsigned k = 0; k < i->options.channels; k++) {
+    for (unsigned k = 0; k < i->n_channels; k++) {
         int n = consumer_subscriptions(i->channels[k].consumer);
         if (n < 0)
             return -1;
@@ -440,7 +504,7 @@ int intake_subscriptions(const struct intake *i)
 unsigned intake_channels_up(const struct intake *i)
 {
     unsigned n = 0;
-    for (unsigned k = 0; k < i->options.channels; k++)
+    for (unsigned k = 0; k < i->n_channels; k++)
         n += consumer_is_up(i->channels[k].consumer);
     return n;
 }

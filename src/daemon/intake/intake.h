@@ -14,6 +14,9 @@
  * drop if they were requeued. Deliveries that may be stuck for long (delivery_set_aside) have a
  * separate budget of the same size.
  *
+ * With a backend that keeps its deliveries, these bounds are for waiting jobs. Jobs at workers come on top, and the
+ * owner may raise the limit above the window when the backlog is deep.
+ *
  * Within these bounds the intake takes only as much as its owner asks for (intake_limit), so that a
  * replica with few workers leaves messages to other replicas. With a limit of 0 the intake sleeps.
  *
@@ -48,19 +51,32 @@
 
 struct intake;
 
+enum { INTAKE_TALLIES = 15 };
+
+/* What becomes of a job that is about to be offered to the backend. */
+enum intake_turn {
+    INTAKE_SUBMIT,
+    INTAKE_DIVERTED, /* the callback has taken it */
+    INTAKE_WAIT,     /* it and all later jobs wait for intake_pump */
+};
+
 struct intake_options {
-    const char *queue;      /* borrowed */
+    const char *queue; /* borrowed */
+    const char
+        *origin; /* if `queue` is a spill queue, the queue that its jobs belong to; borrowed */
     const char *work_queue; /* borrowed; may be NULL */
     unsigned channels;      /* at least 1 */
     bool spares_channels;   /* it uses only one of them until a backlog has built up */
     uint16_t window;        /* messages per channel */
-    uint64_t window_bytes;
+    uint64_t window_bytes, worker_bytes;
     struct backend *backend;      /* borrowed */
     struct copier_options copies; /* without a link, no job is ever copied */
     /* intake_obstacle or intake_can_publish has changed; may be NULL. */
     void (*on_change)(void *ctx);
     /* A channel's consumer is lost, and its deliveries have been dealt with; may be NULL. */
     void (*on_lost)(void *ctx, const struct loss *why);
+    /* Is asked before each job is offered to the backend; may be NULL. */
+    enum intake_turn (*divert)(void *ctx, struct delivery *d, const struct job *job, mono_t now);
     void (*on_idle)(void *ctx); /* the intake is draining, and no delivery is unacked any more */
     void *ctx;
 };
@@ -95,6 +111,9 @@ struct intake_stats {
     size_t unacked;
     /* Bytes of the unacked messages; those set aside count only in aside_bytes. */
     uint64_t unacked_bytes, aside_bytes;
+    /* Of the unacked messages, those at workers and those on their way to a spill queue. */
+    size_t in_hand, spilling;
+    uint64_t in_hand_bytes, spilling_bytes;
     size_t waiting;             /* unacked, and not yet taken by the backend */
     size_t awaiting_redelivery; /* includes deliveries that were settled in the meantime */
 };
@@ -108,6 +127,9 @@ void intake_free(struct intake *i);
 /* Call it about once a second. It offers waiting deliveries to the backend, retries copies, and
  * raises the prefetch if that is full of deliveries that make no progress. */
 void intake_look(struct intake *i);
+
+/* Offers waiting deliveries to the backend until it is full. */
+void intake_pump(struct intake *i);
 
 /* Limits the prefetch to `messages`, rounded up to whole channels. The initial limit is the whole
  * window. Deliveries above a lowered limit stay until they are settled. With a limit of 0 the
@@ -126,6 +148,24 @@ uint32_t intake_limit_now(const struct intake *i);
 /* RabbitMQ's length limits count only ready messages. So from a queue with such a limit, the intake takes at most
  * that limit plus these many jobs, which are at workers or about to be. */
 void intake_set_worker_slots(struct intake *i, uint32_t slots);
+
+/* Lets the limits exceed the configured window, up to `messages`. The prefetch follows only when it is full. */
+void intake_allow_depth(struct intake *i, uint32_t messages);
+/* Adds so many messages to the limit, for jobs that pass through to a spill queue. */
+void intake_allow_transit(struct intake *i, uint32_t messages);
+/* Gives a spill queue's intake the limit, the pause and the rules of the queue that its jobs belong to. */
+void intake_follow(struct intake *i, const struct intake *origin, bool exists);
+/* The most messages that the intake would hold now. */
+uint32_t intake_bound(const struct intake *i);
+/* Whether waiting jobs nearly fill the whole window, and whether they fill half of its bytes. */
+bool intake_is_crowded(const struct intake *i);
+bool intake_is_crowded_by_bytes(const struct intake *i);
+/* The bytes that count against window_bytes. */
+uint64_t intake_counted_bytes(const struct intake *i);
+uint32_t intake_tally(const struct intake *i, unsigned tally);
+/* Asks `divert` again about the jobs that wait in the backend. `moves` selects those worth asking about. */
+void intake_divert_again(struct intake *i, bool (*moves)(void *ctx, struct delivery *d,
+                                                         const struct job *job, mono_t now));
 
 /* Changes window_bytes. Jobs that the intake holds already stay. */
 void intake_set_window_bytes(struct intake *i, uint64_t bytes);
@@ -173,6 +213,8 @@ size_t intake_purge(struct intake *i);
  * lost is withdrawn from the backend, and RabbitMQ gives it to another consumer. */
 void intake_drain(struct intake *i);
 bool intake_is_draining(const struct intake *i);
+/* Whether it is drained, so that on_idle has been or would be called. */
+bool intake_is_idle(const struct intake *i);
 
 /* Whether every channel that should consume does so, or was paused by the intake itself. */
 bool intake_is_up(const struct intake *i);

@@ -1,10 +1,12 @@
 /* What the intake's files share. intake.c takes and settles deliveries, flow_control.c sets the prefetch,
- * redelivery.c keeps deliveries that outlive their tags, and delivery_count.c protects their delivery count. */
+ * redelivery.c keeps deliveries that outlive their tags, delivery_count.c protects their delivery count, and spilled.c
+ * has what concerns spill queues. */
 #ifndef HARBINGER_DAEMON_INTAKE_INTAKE_INTERNAL_H
 #define HARBINGER_DAEMON_INTAKE_INTAKE_INTERNAL_H
 
 #include "daemon/intake/intake.h"
 #include "daemon/intake/redelivery_index.h"
+#include "daemon/intake/prefetch.h"
 
 #include <event2/event.h>
 
@@ -18,7 +20,8 @@ struct intake_channel {
 
 struct intake {
     struct intake_options options;
-    struct intake_channel *channels; /* options.channels of them */
+    struct intake_channel *channels; /* the configured ones, then the wide ones */
+    unsigned n_channels;
     struct list waiting; /* struct delivery: not yet taken by the backend, oldest first */
     struct intake_stats stats;
     struct intake_queue queue;
@@ -32,6 +35,8 @@ struct intake {
     uint32_t recovering; /* after a loss, the prefetch that lets all awaited deliveries return */
     uint32_t n_arrived;  /* deliveries since the prefetch changed */
     uint32_t worker_slots;
+    uint32_t depth, transit; /* see intake_allow_depth and intake_allow_transit */
+    uint32_t for_workers;    /* what jobs at workers add to the limit */
     uint64_t typical_bytes;
     mono_t saturated_at; /* the latest time that the prefetch was full; 0: never */
     bool exact;          /* the limit was set by intake_limit_exactly */
@@ -42,6 +47,10 @@ struct intake {
     struct event *timer;    /* NULL unless the backend keeps its deliveries */
     mono_t renew_after;     /* 0 if deliveries are not renewed */
     bool counts_deliveries; /* a redelivery has shown that it is a quorum queue */
+
+    /* spilled.c */
+    struct list homebound; /* struct delivery: ended here, and not yet taken by the copier */
+    uint32_t tallies[INTAKE_TALLIES];
 
     /* delivery_count.c */
     struct copier *copier;   /* NULL if jobs are never copied */
@@ -67,9 +76,16 @@ static inline uint32_t intake_whole_window(const struct intake_options *o)
 
 /* The largest prefetch of the first channel when it is the only one in use. AMQP's prefetch has 16
  * bits. */
-static inline uint16_t intake_widest_channel(const struct intake_options *o)
+static inline uint16_t intake_widest_channel(const struct intake *i)
 {
-    return intake_whole_window(o) < UINT16_MAX ? (uint16_t)intake_whole_window(o) : UINT16_MAX;
+    uint32_t whole = intake_whole_window(&i->options);
+    return whole < UINT16_MAX && !intake_keeps(i) ? (uint16_t)whole : UINT16_MAX;
+}
+
+static inline struct prefetch_layout intake_all_channels(const struct intake *i)
+{
+    return (struct prefetch_layout){i->options.channels, i->options.window,
+                                    i->n_channels - i->options.channels};
 }
 
 static inline bool intake_uses_one_channel(const struct intake *i)
@@ -92,8 +108,7 @@ static inline bool intake_keeps_queue_alive(const struct intake *i)
 
 /* intake.c */
 
-/* Offers waiting deliveries to the backend until it is full. */
-void intake_pump(struct intake *i);
+struct job intake_job_of(const struct delivery *d);
 /* Sends one ack or nack, and counts it. */
 void intake_settle_id(struct intake_channel *c, struct delivery_id id, enum delivery_outcome how);
 /* As delivery_settle, but DELIVERY_REQUEUE is always a nack. */
@@ -111,6 +126,8 @@ void intake_tell_if_idle(struct intake *i);
 /* flow_control.c */
 
 void intake_flow_init(struct intake *i);
+/* The highest that the limit can be now, with all that comes on top of the window. */
+uint32_t intake_largest_limit(const struct intake *i);
 bool intake_starts_gradually(const struct intake *i);
 /* Brings the prefetch within the limits, after one of them has changed. */
 void intake_flow_fit(struct intake *i);
@@ -121,6 +138,7 @@ bool intake_flow_admit(struct intake_channel *c, size_t bytes, bool must_take);
 /* These functions report events that may change the prefetch. */
 void intake_flow_arrived(struct intake *i);
 void intake_flow_copied(struct intake *i);
+void intake_flow_taken(struct intake *i); /* a worker has taken a job */
 void intake_flow_freed(struct intake *i);
 void intake_flow_lost(struct intake *i);
 void intake_flow_look(struct intake *i, bool silent);
@@ -151,6 +169,16 @@ void intake_copy_if_worn(struct delivery *d);
 /* Call it before a job is requeued. Returns true if the job was copied or kept instead. */
 bool intake_spare_return(struct delivery *d);
 void intake_delivery_count_look(struct intake *i, bool silent);
+
+/* The copier is done with a job. */
+void intake_copied(struct delivery *d, bool copied);
+
+/* spilled.c */
+
+/* Ends a job from a spill queue that was rejected or has expired. */
+void intake_send_home(struct delivery *d);
+void intake_retry_homebound(struct intake *i);
+void intake_untally(struct delivery *d);
 
 /* redelivery.c */
 

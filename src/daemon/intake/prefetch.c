@@ -1,5 +1,25 @@
 #include "daemon/intake/prefetch.h"
 
+/* The last wide channel takes as much as AMQP allows. The others stay smaller, because an ack costs RabbitMQ time in
+ * proportion to the deliveries before it. */
+enum { WIDE_WINDOW = 3500 };
+
+uint16_t prefetch_window(const struct prefetch_layout *layout, unsigned channel)
+{
+    unsigned all = layout->channels + layout->wide_channels;
+    if (channel < layout->channels)
+        return layout->window;
+    return channel + 1 < all ? WIDE_WINDOW : channel + 1 == all ? UINT16_MAX : 0;
+}
+
+uint32_t prefetch_before(const struct prefetch_layout *layout, unsigned channel)
+{
+    uint32_t sum = 0;
+    for (unsigned k = 0; k < channel; k++)
+        sum += prefetch_window(layout, k);
+    return sum;
+}
+
 static uint64_t messages_that_fit(const struct prefetch_load *load)
 {
     uint64_t planned = load->window_bytes - load->window_bytes / 4, n = 0;
@@ -14,13 +34,16 @@ uint32_t prefetch_that_fits(const struct prefetch_load *load, uint32_t most_more
 {
     uint64_t fit = messages_that_fit(load);
     uint32_t more = fit < most_more ? (uint32_t)fit : most_more;
-    for (unsigned k = 0; k < load->channels; k++) {
-        uint32_t room = load->unsettled[k] < load->window ? load->window - load->unsettled[k] : 0;
+    uint32_t before = 0;
+    for (unsigned k = 0; k < load->layout.channels + load->layout.wide_channels; k++) {
+        uint32_t window = prefetch_window(&load->layout, k);
+        uint32_t room = load->unsettled[k] < window ? window - load->unsettled[k] : 0;
         if (more < room)
-            return k * (uint32_t)load->window + load->unsettled[k] + more;
+            return before + load->unsettled[k] + more;
         more -= room;
+        before += window;
     }
-    return load->channels * (uint32_t)load->window;
+    return before;
 }
 
 uint64_t prefetch_typical(uint64_t before, uint64_t bytes)
@@ -29,9 +52,10 @@ uint64_t prefetch_typical(uint64_t before, uint64_t bytes)
     return bytes > decayed ? bytes : decayed;
 }
 
-uint16_t prefetch_share(uint32_t prefetch, uint16_t window, unsigned channel)
+uint16_t prefetch_share(uint32_t prefetch, const struct prefetch_layout *layout, unsigned channel)
 {
-    uint32_t before = channel * (uint32_t)window;
+    uint16_t window = prefetch_window(layout, channel);
+    uint32_t before = prefetch_before(layout, channel);
     uint32_t left = prefetch > before ? prefetch - before : 0;
     return left < window ? (uint16_t)left : window;
 }

@@ -84,7 +84,7 @@ void intake_keep_free_bytes(struct intake *i, size_t bytes)
     for (size_t left = i->redeliveries.n; left > 0; left--) {
         struct delivery *d = LIST_ENTRY(node, struct awaited, order)->delivery;
         node = node->prev;
-        if (!prefetch_must_pause(i->stats.unacked_bytes + bytes, i->options.window_bytes))
+        if (!prefetch_must_pause(intake_counted_bytes(i) + bytes, i->options.window_bytes))
             return;
         if (d != NULL && intake_take_back(d)) {
             i->stats.withdrawn++;
@@ -104,7 +104,7 @@ static void await(struct delivery *d, bool suspends, mono_t now)
         suspend(i, a);
     else if (a == NULL && intake_take_back(d))
         intake_forget(d);
-    if (i->redeliveries.n > 2 * (size_t)intake_whole_window(&i->options))
+    if (i->redeliveries.n > 2 * (size_t)intake_largest_limit(i))
         give_up(i, redelivery_oldest(&i->redeliveries), now);
     count(i);
 }
@@ -203,7 +203,7 @@ bool intake_recognise(struct delivery *arrival)
 static mono_t complete_since(const struct intake *i)
 {
     mono_t since = 0;
-    for (unsigned k = 0; k < i->options.channels; k++) {
+    for (unsigned k = 0; k < i->n_channels; k++) {
         const struct intake_channel *c = &i->channels[k];
         if (intake_share(i, c) > 0 && c->lost)
             return MONO_NEVER;
@@ -308,12 +308,12 @@ static void renew_the_due(struct intake *i, mono_t now)
     struct renewal r = {i, now, false};
     if (i->renew_after == 0 || i->counts_deliveries)
         return;
-    for (unsigned k = 0; k < i->options.channels; k++)
+    for (unsigned k = 0; k < i->n_channels; k++)
         consumer_each(i->channels[k].consumer, look_if_due, &r);
     if (!r.any)
         return;
     intake_unpause(i);
-    for (unsigned k = 0; k < i->options.channels; k++)
+    for (unsigned k = 0; k < i->n_channels; k++)
         if (may_give_back(i, &i->channels[k]))
             consumer_each(i->channels[k].consumer, renew_if_due, &r);
 }
@@ -337,7 +337,7 @@ static void rescue_the_oldest(struct intake *i, mono_t now)
     struct renewal r = {i, now, false};
     if (i->queue.consumer_timeout == 0 || takes_nothing(i))
         return;
-    for (unsigned k = 0; k < i->options.channels; k++)
+    for (unsigned k = 0; k < i->n_channels; k++)
         if (may_give_back(i, &i->channels[k]))
             consumer_each(i->channels[k].consumer, rescue_if_due, &r);
 }

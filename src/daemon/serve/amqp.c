@@ -234,9 +234,10 @@ static bool keeps_prefetch(void *ctx)
 
 static uint64_t waiting(void *ctx)
 {
+    const struct job_source *source = ((const struct serve_amqp *)ctx)->source;
     struct hb_broker_stats s;
     hb_broker_stats(broker_of(ctx), &s);
-    return s.waiting;
+    return s.waiting + (source->spilled != NULL ? source->spilled(source->ctx) : 0);
 }
 
 static uint64_t purge(void *ctx)

@@ -32,6 +32,8 @@ struct job_source {
     bool (*expects_more)(void *ctx);
     /* Drops the waiting jobs that came from the intake, and returns their number. */
     uint64_t (*purge)(void *ctx);
+    /* The jobs that wait in spill queues. May be NULL. */
+    uint64_t (*spilled)(void *ctx);
     /* As in struct proxy_service. */
     void (*deleted)(void *ctx);
     void (*describe)(void *ctx, struct proxy_intake *out);

@@ -291,8 +291,8 @@ int consumer_new(struct link *l, const struct consumer_options *options, struct 
     snprintf(c->queue, sizeof c->queue, "%s", options->queue);
     c->timer = evtimer_new(link_base(l), on_timer, c);
     c->step = evtimer_new(link_base(l), on_step, c);
-    if (c->timer == NULL || c->step == NULL ||
-        settle_init(&c->settle, subscriptions_capacity(options->prefetch)) < 0) {
+    settle_init(&c->settle, subscriptions_capacity(options->prefetch));
+    if (c->timer == NULL || c->step == NULL) {
         consumer_free(c);
         return ERR_NOMEM;
     }

@@ -180,9 +180,13 @@ void consumer_on_delivery(void *ctx, uint64_t tag, bool redelivered, struct mess
     struct consumer *c = ctx;
     struct subscription *sub = subscription_of(c, channel_consumer_tag(c->ch));
     struct delivery_id id = {0};
-    if (!c->o.no_ack && settle_add(&c->settle, tag, &id) != 0) {
+    int r = c->o.no_ack ? 0 : settle_add(&c->settle, tag, &id);
+    if (r != 0) {
         message_free(m);
-        consumer_end_here(c, LOSS_PROTOCOL, "more deliveries than the prefetch allows");
+        if (r == ERR_NOMEM)
+            consumer_end_here(c, LOSS_NOMEM, "a delivery");
+        else
+            consumer_end_here(c, LOSS_PROTOCOL, "more deliveries than the prefetch allows");
         return;
     }
     if (!c->o.no_ack)

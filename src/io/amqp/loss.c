@@ -3,6 +3,7 @@
 #include "base/compiler.h"
 
 #include <stdio.h>
+#include <string.h>
 
 const char *loss_name(enum loss_kind kind)
 {
@@ -31,4 +32,18 @@ bool loss_is_refusal(const struct loss *why)
 bool loss_blames_message(const struct loss *why)
 {
     return why->kind == LOSS_CONNECTION && why->code >= 501 && why->code != 530;
+}
+
+bool loss_says_away(const struct loss *why)
+{
+    static const char *const words[] = {
+        "home node '",
+        "process is stopped by supervisor",
+        "has crashed and failed to restart",
+        "failed to perform operation on",
+    };
+    for (size_t i = 0; i < ARRAY_SIZE(words); i++)
+        if (why->code == 404 && strstr(why->text, words[i]) != NULL)
+            return true;
+    return false;
 }

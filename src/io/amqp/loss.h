@@ -61,4 +61,7 @@ static inline enum log_level loss_level(const struct loss *why)
     return why->kind == LOSS_CLOSED ? LOG_DEBUG : LOG_WARN;
 }
 
+/* Whether a 404 is about a queue that exists, and whose node or process is down. */
+bool loss_says_away(const struct loss *why);
+
 #endif

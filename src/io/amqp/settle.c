@@ -5,19 +5,29 @@
 #include <assert.h>
 #include <stdlib.h>
 
-int settle_init(struct settle *s, uint32_t n_slots)
+enum { CHUNK = 128 };
+
+static size_t n_chunks(const struct settle *s)
 {
-    struct settle_slot *slots = malloc((size_t)n_slots * sizeof *slots);
-    if (slots == NULL)
-        return ERR_NOMEM;
-    *s = (struct settle){.slots = slots, .n_slots = n_slots};
+    return ((size_t)s->n_slots + CHUNK - 1) / CHUNK;
+}
+
+static struct settle_slot *slot_at(const struct settle *s, uint32_t index)
+{
+    return &s->chunks[index / CHUNK][index % CHUNK];
+}
+
+void settle_init(struct settle *s, uint32_t n_slots)
+{
+    *s = (struct settle){.n_slots = n_slots};
     settle_reset(s);
-    return 0;
 }
 
 void settle_fini(struct settle *s)
 {
-    free(s->slots);
+    for (size_t i = 0; s->chunks != NULL && i < n_chunks(s); i++)
+        free(s->chunks[i]);
+    free(s->chunks);
     *s = (struct settle){0};
 }
 
@@ -37,19 +47,28 @@ static void move(struct settle_slot *slot, struct list *to)
     list_push_back(to, &slot->node);
 }
 
-/* A slot is first written when all earlier ones are taken. Until then its page costs no memory, and most channels
- * never come near their window. */
-static void add_free_slot(struct settle *s)
+/* Slots are allocated when all earlier ones are taken, because most channels never come near their window. */
+static bool add_free_slot(struct settle *s)
 {
-    struct settle_slot *slot = &s->slots[s->n_used++];
-    *slot = (struct settle_slot){0};
+    if (s->chunks == NULL)
+        s->chunks = calloc(n_chunks(s), sizeof(struct settle_slot *));
+    if (s->chunks == NULL)
+        return false;
+    struct settle_slot **chunk = &s->chunks[s->n_used / CHUNK];
+    if (*chunk == NULL)
+        *chunk = malloc(CHUNK * sizeof **chunk);
+    if (*chunk == NULL)
+        return false;
+    struct settle_slot *slot = slot_at(s, s->n_used);
+    *slot = (struct settle_slot){.index = s->n_used++};
     list_push_back(&s->free, &slot->node);
+    return true;
 }
 
 int settle_add(struct settle *s, uint64_t tag, struct delivery_id *out)
 {
-    if (list_empty(&s->free) && s->n_used < s->n_slots)
-        add_free_slot(s);
+    if (list_empty(&s->free) && s->n_used < s->n_slots && !add_free_slot(s))
+        return ERR_NOMEM;
     struct list *first = list_first(&s->free);
     if (first == NULL)
         return SETTLE_FULL;
@@ -60,20 +79,21 @@ int settle_add(struct settle *s, uint64_t tag, struct delivery_id *out)
     taken->held = true;
     move(taken, &s->held);
     s->n_held++;
-    *out = (struct delivery_id){(uint32_t)(taken - s->slots), taken->serial};
+    *out = (struct delivery_id){taken->index, taken->serial};
     return 0;
 }
 
 bool settle_holds(const struct settle *s, struct delivery_id id)
 {
-    return id.slot < s->n_used && s->slots[id.slot].held && s->slots[id.slot].serial == id.serial;
+    return id.slot < s->n_used && slot_at(s, id.slot)->held &&
+           slot_at(s, id.slot)->serial == id.serial;
 }
 
 void settle_own(struct settle *s, struct delivery_id id, void *owner, mono_t since)
 {
     assert(settle_holds(s, id));
-    s->slots[id.slot].owner = owner;
-    s->slots[id.slot].since = since;
+    slot_at(s, id.slot)->owner = owner;
+    slot_at(s, id.slot)->since = since;
 }
 
 void settle_each(struct settle *s, bool (*each)(void *ctx, void *owner, mono_t since), void *ctx)
@@ -90,7 +110,7 @@ int settle_decide(struct settle *s, struct delivery_id id, enum settle_verdict v
 {
     if (!settle_holds(s, id))
         return SETTLE_STALE;
-    struct settle_slot *decided = &s->slots[id.slot];
+    struct settle_slot *decided = slot_at(s, id.slot);
     s->covered = false;
     decided->held = false;
     decided->verdict = (uint8_t)verdict;
@@ -105,8 +125,8 @@ int settle_defer_requeue(struct settle *s, struct delivery_id id)
 {
     if (!settle_holds(s, id))
         return SETTLE_STALE;
-    s->slots[id.slot].held = false;
-    s->slots[id.slot].owner = NULL;
+    slot_at(s, id.slot)->held = false;
+    slot_at(s, id.slot)->owner = NULL;
     s->n_held--;
     s->n_deferred++;
     return 0;
@@ -115,7 +135,7 @@ int settle_defer_requeue(struct settle *s, struct delivery_id id)
 void settle_set_source(struct settle *s, struct delivery_id id, uint32_t source)
 {
     assert(settle_holds(s, id));
-    s->slots[id.slot].source = source;
+    slot_at(s, id.slot)->source = source;
 }
 
 uint32_t settle_unacked(const struct settle *s)

@@ -38,14 +38,14 @@ struct settle_slot {
     uint64_t tag; /* 0 = free */
     void *owner;  /* these two: what settle_own said */
     mono_t since;
-    uint32_t serial;
+    uint32_t index, serial;
     uint32_t source; /* the subscription that delivered it; see settle_set_source */
     bool held;
     uint8_t verdict; /* enum settle_verdict */
 };
 
 struct settle {
-    struct settle_slot *slots;
+    struct settle_slot **chunks;
     uint32_t n_slots;
     uint32_t n_used; /* the slots from this one on are not initialised */
     uint32_t last_serial;
@@ -58,13 +58,12 @@ struct settle {
     struct list done, nacked; /* decided and not sent yet: the acks, and the nacks */
 };
 
-/* Returns 0 or ERR_NOMEM. */
-int settle_init(struct settle *s, uint32_t n_slots) MUST_CHECK;
+void settle_init(struct settle *s, uint32_t n_slots);
 void settle_fini(struct settle *s);
 /* Forgets everything: the channel is gone. */
 void settle_reset(struct settle *s);
 
-/* A delivery came. Returns 0 with its id, or SETTLE_FULL. */
+/* A delivery came. Returns 0 with its id, SETTLE_FULL or ERR_NOMEM. */
 int settle_add(struct settle *s, uint64_t tag, struct delivery_id *out) MUST_CHECK;
 /* Whether it is held still. */
 bool settle_holds(const struct settle *s, struct delivery_id id);

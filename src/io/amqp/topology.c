@@ -417,21 +417,6 @@ static bool give_up_dead_letters(struct topology *t)
     return true;
 }
 
-/* RabbitMQ says 404 of a queue that is there, too, while its node or its process is down. */
-static bool is_away(const struct loss *why)
-{
-    static const char *const words[] = {
-        "home node '",
-        "process is stopped by supervisor",
-        "has crashed and failed to restart",
-        "failed to perform operation on",
-    };
-    for (size_t i = 0; i < ARRAY_SIZE(words); i++)
-        if (why->code == 404 && strstr(why->text, words[i]) != NULL)
-            return true;
-    return false;
-}
-
 static void tell_away(struct topology *t, const char *said)
 {
     t->away = true;
@@ -452,7 +437,7 @@ static void on_refused(struct topology *t, const struct loss *why)
     snprintf(said, sizeof said, "was refused: %s (%u)", why->text, why->code);
     if (t->job.found != NULL && why->code != 404)
         t->job.found[t->at].exists = true;
-    if (is_away(why)) {
+    if (loss_says_away(why)) {
         tell_away(t, said);
     } else if (t->step == EXISTS && why->code == 404) {
         on_missing(t);

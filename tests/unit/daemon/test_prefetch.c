@@ -5,8 +5,7 @@
 static struct prefetch_load load(uint32_t held, uint64_t each_bytes)
 {
     return (struct prefetch_load){.unsettled = {held},
-                                  .channels = 4,
-                                  .window = 100,
+                                  .layout = {.channels = 4, .window = 100},
                                   .window_bytes = 100000,
                                   .unacked_bytes = held * each_bytes,
                                   .typical_bytes = each_bytes};
@@ -49,9 +48,12 @@ START_TEST(the_channels_fill_in_order)
     l.unsettled[1] = 5;
     l.unsettled[3] = 100;
     ck_assert_uint_eq(prefetch_that_fits(&l, UINT32_MAX), 115);
-    ck_assert_uint_eq(prefetch_share(115, 100, 0), 100);
-    ck_assert_uint_eq(prefetch_share(115, 100, 1), 15);
-    ck_assert_uint_eq(prefetch_share(115, 100, 2), 0);
+    ck_assert_uint_eq(
+        prefetch_share(115, &(struct prefetch_layout){.channels = 4, .window = 100}, 0), 100);
+    ck_assert_uint_eq(
+        prefetch_share(115, &(struct prefetch_layout){.channels = 4, .window = 100}, 1), 15);
+    ck_assert_uint_eq(
+        prefetch_share(115, &(struct prefetch_layout){.channels = 4, .window = 100}, 2), 0);
 }
 END_TEST
 

@@ -16,7 +16,7 @@ static void run(const char *text, const char *expected)
     struct settle s;
     struct delivery_id id[16] = {0};
     char out[256] = "";
-    ck_assert_int_eq(settle_init(&s, 6), 0);
+    settle_init(&s, 6);
     for (const char *p = text; *p != '\0'; p++) {
         struct settle_frame f;
         size_t n = strlen(out);
@@ -160,7 +160,7 @@ static void settle_in_any_order(uint64_t seed)
     struct rng rng = {.state = seed};
     struct settle s;
     b = (struct broker){0};
-    ck_assert_int_eq(settle_init(&s, WINDOW), 0);
+    settle_init(&s, WINDOW);
     while (b.last < ROUNDS)
         come_or_settle(&s, &b, &rng);
     for (uint64_t tag = 1; tag <= b.last; tag++) {
@@ -188,7 +188,7 @@ START_TEST(an_id_outlives_nothing)
 {
     struct settle s;
     struct delivery_id old, new;
-    ck_assert_int_eq(settle_init(&s, 1), 0);
+    settle_init(&s, 1);
     ck_assert_int_eq(settle_add(&s, 1, &old), 0);
     settle_reset(&s);
     ck_assert(!settle_holds(&s, old));
@@ -221,7 +221,7 @@ START_TEST(owners_are_told_of_what_is_held)
     struct settle s;
     struct delivery_id id[6];
     struct told t = {&s, id, ""};
-    ck_assert_int_eq(settle_init(&s, 6), 0);
+    settle_init(&s, 6);
     for (int i = 0; i < 6; i++) {
         ck_assert_int_eq(settle_add(&s, (uint64_t)i + 1, &id[i]), 0);
         if (i != 1)
@@ -241,7 +241,7 @@ START_TEST(deferred_requeues_become_one_nack_where_nothing_older_is_held)
     struct settle s;
     struct delivery_id id[7];
     struct settle_frame f;
-    ck_assert_int_eq(settle_init(&s, 6), 0);
+    settle_init(&s, 6);
     for (uint64_t tag = 1; tag <= 6; tag++) {
         ck_assert_int_eq(settle_add(&s, tag, &id[tag]), 0);
         if (tag != 3 && tag != 5)

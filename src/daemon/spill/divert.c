@@ -1,0 +1,212 @@
+#include "daemon/spill/spill_internal.h"
+
+/* How long redelivered jobs wait for the oldest spilled jobs to show. */
+#define CATCH_UP_FOR (2 * MONO_S)
+/* A copy stores its arrival in whole milliseconds. */
+#define ROUNDING (2 * MONO_MS)
+
+static const struct store_lane *stored(const struct lane *lane)
+{
+    return &lane->spill->store.lanes[lane->index];
+}
+
+bool lane_has_backlog(const struct lane *lane)
+{
+    int64_t ready = stored(lane)->ready;
+    if (lane->reader == NULL)
+        return ready > 0;
+    const struct intake_stats *held = intake_stats(lane->reader);
+    int64_t all = ready + (int64_t)(held->unacked - held->in_hand) +
+                  (lane->writer != NULL ? (int64_t)copier_pending(lane->writer) : 0);
+    return all > (int64_t)lane->spill->o.conf->spill.window ||
+           (ready > 0 && intake_is_full(lane->reader));
+}
+
+/* RabbitMQ counts only the intake's ready messages. Harbinger keeps at most as many again, spilled or held. */
+static bool is_at_length_limit(const struct spill *s)
+{
+    const struct queue_facts *f = s->o.facts;
+    if (!f->max_length.is_set && !f->max_length_bytes.is_set)
+        return false;
+    double kept = (double)(s->o.backlog->spilled + spill_unacked(s) + intake_bound(s->intake));
+    return (f->max_length.is_set && kept >= (double)f->max_length.value) ||
+           (f->max_length_bytes.is_set &&
+            kept * s->mean_bytes >= (double)f->max_length_bytes.value);
+}
+
+const char *spill_forbidden(const struct spill *s)
+{
+    if (s->o.conf->backend != CONF_BACKEND_HARBINGER)
+        return "the rabbitmq backend orders any backlog without it";
+    if (s->o.conf->mode != CONF_MODE_PREDICTIVE)
+        return "jobs are spilled only in predictive mode";
+    if (s->o.facts->auto_delete)
+        return "the intake is auto-delete, and its spilled jobs would outlive it";
+    if (s->o.facts->single_active)
+        return "the intake has a single active consumer, so its jobs keep their order";
+    if (is_at_length_limit(s))
+        return "the spilled jobs have reached the intake's length limit";
+    return NULL;
+}
+
+static bool is_open(const struct spill *s)
+{
+    return s->o.conf->spill.enabled && !s->draining && s->purged_at == 0 &&
+           spill_forbidden(s) == NULL;
+}
+
+/* A job with a priority of its own must not queue behind jobs of another priority. */
+static bool can_leave(const struct spill *s, const struct delivery *d, const struct job *job)
+{
+    struct queue_priorities p = queue_priorities_of(s->o.facts, link_server_version(s->o.consume));
+    return !d->unspillable && !d->awaits_redelivery &&
+           queue_priority_rank(p, job->has_priority ? job->priority : -1) ==
+               queue_priority_rank(p, -1);
+}
+
+static bool is_stuck(const struct lane *lane)
+{
+    return lane->writer != NULL && copier_stuck(lane->writer) > 0;
+}
+
+static bool accepts(const struct lane *lane)
+{
+    return stored(lane)->exists &&
+           (lane->writer == NULL || (copier_accepts(lane->writer) && !is_stuck(lane)));
+}
+
+/* Returns whether any job could leave. */
+static bool look(const struct spill *s, struct spill_view *view)
+{
+    bool by_bytes = intake_is_crowded_by_bytes(s->intake);
+    bool any = view->is_crowded = by_bytes || intake_is_crowded(s->intake);
+    for (unsigned k = 0; k < SPILL_LANES; k++) {
+        view->lanes[k] =
+            (struct spill_lane){.has_backlog = lane_has_backlog(&s->lanes[k]),
+                                .newest_at = s->lanes[k].newest_at,
+                                .n_kept = by_bytes ? SPILL_QUOTA : intake_tally(s->intake, k)};
+        any = any || view->lanes[k].has_backlog;
+    }
+    return any;
+}
+
+static struct spill_job judge(const struct spill *s, const struct delivery *d,
+                              const struct job *job, unsigned from, mono_t now)
+{
+    struct decision decision;
+    pipeline_decide(s->o.pipeline, job, now, &decision);
+    bool is_known = decision.prediction.has_estimate && decision.prediction.reason != HB_FAMILY;
+    return (struct spill_job){.estimate_ms = is_known ? decision.estimate_ms : -1,
+                              .arrived_at = d->queued_at != 0 ? d->queued_at : d->received_at,
+                              .from = from};
+}
+
+static void note_estimate(struct lane *lane, double estimate_ms)
+{
+    if (estimate_ms >= 0)
+        lane->mean_ms += (estimate_ms - lane->mean_ms) / (lane->mean_ms > 0 ? 256 : 1);
+}
+
+static enum intake_turn send_to(struct lane *lane, struct delivery *d, const struct spill_job *job)
+{
+    struct spill *s = lane->spill;
+    if (!accepts(lane) || !spill_open_lane(lane))
+        return INTAKE_SUBMIT;
+    if (s->n_unconfirmed >= s->o.conf->spill.unconfirmed) {
+        bool any_stuck = false;
+        for (unsigned k = 0; k < SPILL_LANES; k++)
+            any_stuck = any_stuck || is_stuck(&s->lanes[k]);
+        s->must_pump = true;
+        return any_stuck ? INTAKE_SUBMIT : INTAKE_WAIT;
+    }
+    s->n_unconfirmed++;
+    lane->newest_at = job->arrived_at > lane->newest_at ? job->arrived_at : lane->newest_at;
+    note_estimate(lane, job->estimate_ms);
+    delivery_begin_spilling(d);
+    copier_put(lane->writer, d, 0);
+    intake_allow_transit(s->intake, s->o.conf->spill.unconfirmed);
+    return INTAKE_DIVERTED;
+}
+
+/* Returns the arrival of the oldest spilled job, 0 if there is none, or MONO_NEVER if that is about to show. */
+static mono_t oldest_spilled(const struct spill *s, mono_t now)
+{
+    bool is_patient = s->woke_at == 0 || now - s->woke_at < CATCH_UP_FOR;
+    mono_t oldest = 0;
+    if (!s->store.has_counted && s->o.conf->spill.enabled && is_patient)
+        return MONO_NEVER;
+    for (unsigned k = 0; s->o.backlog->spilled > 0 && k < SPILL_LANES; k++) {
+        const struct lane *lane = &s->lanes[k];
+        if (lane->oldest_at == 0 && stored(lane)->ready > 0 && is_patient)
+            return MONO_NEVER;
+        if (lane->oldest_at != 0 && (oldest == 0 || lane->oldest_at < oldest))
+            oldest = lane->oldest_at;
+    }
+    return oldest;
+}
+
+enum intake_turn spill_divert(struct spill *s, struct delivery *d, const struct job *job,
+                              mono_t now)
+{
+    struct spill_view view;
+    if (s == NULL || s->store.is_absent)
+        return INTAKE_SUBMIT;
+    /* Such a job was in a window before, probably ahead of the spilled ones. It has no record of its arrival. */
+    if (d->redelivered && d->queued_at == 0) {
+        mono_t oldest = oldest_spilled(s, now);
+        s->must_pump = s->must_pump || oldest == MONO_NEVER;
+        if (oldest == MONO_NEVER)
+            return INTAKE_WAIT;
+        d->queued_at = oldest;
+    }
+    s->mean_bytes += ((double)job->body_bytes - s->mean_bytes) / (s->mean_bytes > 0 ? 256 : 1);
+    if (!is_open(s) || !look(s, &view) || !can_leave(s, d, job))
+        return INTAKE_SUBMIT;
+    struct spill_job judged = judge(s, d, job, SPILL_NOWHERE, now);
+    unsigned to = spill_choose(&view, &judged);
+    if (to != SPILL_NOWHERE)
+        return send_to(&s->lanes[to], d, &judged);
+    if (view.is_crowded)
+        delivery_tally(d, spill_lane_of(judged.estimate_ms));
+    return INTAKE_SUBMIT;
+}
+
+/* Returns the lane that a job from this lane moves to, or SPILL_NOWHERE. */
+static unsigned next_lane(struct lane *lane, const struct delivery *d, const struct job *job,
+                          mono_t now, struct spill_job *judged)
+{
+    const struct spill *s = lane->spill;
+    struct spill_view view;
+    if (!is_open(s) || !lane_has_backlog(lane) || !can_leave(s, d, job))
+        return SPILL_NOWHERE;
+    (void)look(s, &view);
+    *judged = judge(s, d, job, lane->index, now);
+    unsigned to = spill_choose(&view, judged);
+    if (to == SPILL_NOWHERE)
+        note_estimate(lane, judged->estimate_ms);
+    return to != SPILL_NOWHERE && accepts(&s->lanes[to]) ? to : SPILL_NOWHERE;
+}
+
+bool lane_would_move(void *ctx, struct delivery *d, const struct job *job, mono_t now)
+{
+    struct spill_job judged;
+    return next_lane(ctx, d, job, now, &judged) != SPILL_NOWHERE;
+}
+
+enum intake_turn lane_divert(void *ctx, struct delivery *d, const struct job *job, mono_t now)
+{
+    struct lane *lane = ctx;
+    struct spill *s = lane->spill;
+    struct spill_job judged;
+    spill_count(s);
+    if (s->purged_at != 0 && d->received_at <= s->purged_at + ROUNDING) {
+        delivery_purge(d);
+        return INTAKE_DIVERTED;
+    }
+    if (lane->oldest_at == 0) {
+        lane->oldest_at = d->received_at;
+        spill_pump_soon(s);
+    }
+    unsigned to = next_lane(lane, d, job, now, &judged);
+    return to != SPILL_NOWHERE ? send_to(&s->lanes[to], d, &judged) : INTAKE_SUBMIT;
+}

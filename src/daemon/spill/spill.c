@@ -1,0 +1,364 @@
+#include "daemon/spill/spill_internal.h"
+
+#include "io/os/clock.h"
+
+#include <event2/event.h>
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* Empty spill queues are counted less often. Only another replica can fill them unnoticed. */
+#define IDLE_COUNT_EVERY (5 * MONO_S)
+/* A later purge could drop jobs that another replica has spilled since. */
+#define PURGE_WITHIN (2 * MONO_S)
+
+enum { LANE_BYTES_DIVISOR = 8, LEAST_LANE_BYTES = 4096 };
+
+#define FOR_EACH_READER(lane, s)                                                            \
+    for (__typeof__ (&(s)->lanes[0])(lane) = (s)->lanes; (lane) < (s)->lanes + SPILL_LANES; \
+         (lane)++)                                                                          \
+        if ((lane)->reader != NULL)
+
+static uint64_t ready_in(const struct spill *s, unsigned lane)
+{
+    return s->store.lanes[lane].ready > 0 ? (uint64_t)s->store.lanes[lane].ready : 0;
+}
+
+void spill_count(struct spill *s)
+{
+    uint64_t ready = 0;
+    FOR_EACH_READER (lane, s) {
+        const struct intake_stats *stats = intake_stats(lane->reader);
+        uint64_t taken = stats->received - stats->requeued;
+        s->store.lanes[lane->index].ready -= (int64_t)(taken - lane->received);
+        lane->received = taken;
+    }
+    for (unsigned k = 0; k < SPILL_LANES; k++)
+        ready += ready_in(s, k);
+    s->o.backlog->spilled = s->purged_at == 0 ? ready : 0;
+}
+
+/* ---- jobs that had to wait ---- */
+
+static void on_pump(evutil_socket_t fd, short what, void *ctx)
+{
+    struct spill *s = ctx;
+    s->must_pump = false;
+    FOR_EACH_READER (lane, s) /* their jobs are the older ones */
+        intake_pump(lane->reader);
+    intake_pump(s->intake);
+}
+
+void spill_pump_soon(struct spill *s)
+{
+    if (s->must_pump)
+        event_active(s->pump, EV_TIMEOUT, 0);
+}
+
+/* ---- purging ---- */
+
+/* Copies that are under way would arrive after the purge, so it waits for them. */
+static void continue_purge(struct spill *s, mono_t now)
+{
+    if (s->purged_at == 0 || s->purge_is_sent || s->n_unconfirmed > 0 ||
+        now - s->purged_at > PURGE_WITHIN)
+        return;
+    s->purge_is_sent = true;
+    store_purge(&s->store);
+}
+
+/* If the spill queues could not be purged, their jobs are dropped as they come back. */
+static void end_purge(struct spill *s, mono_t now)
+{
+    if (s->purged_at == 0 || s->n_unconfirmed > 0 || store_is_purging(&s->store) ||
+        s->counted_at <= s->purged_at)
+        return;
+    for (unsigned k = 0; k < SPILL_LANES; k++)
+        if (ready_in(s, k) > 0 && s->lanes[k].oldest_at <= s->purged_at)
+            return;
+    if (now - s->purged_at > MONO_S / 10)
+        s->purged_at = 0;
+}
+
+uint64_t spill_purge(struct spill *s)
+{
+    if (s == NULL || s->store.is_absent)
+        return 0;
+    spill_count(s);
+    uint64_t n = s->purged_at == 0 ? s->o.backlog->spilled + s->n_unconfirmed : 0;
+    s->purged_at = clock_now();
+    s->purge_is_sent = false;
+    FOR_EACH_READER (lane, s) {
+        n += intake_purge(lane->reader);
+        lane->oldest_at = 0;
+    }
+    continue_purge(s, s->purged_at);
+    spill_count(s);
+    return n;
+}
+
+/* ---- lanes ---- */
+
+static void on_copied(void *ctx, struct delivery *d, bool copied)
+{
+    struct lane *lane = ctx;
+    struct spill *s = lane->spill;
+    s->n_unconfirmed--;
+    s->n_published += copied;
+    s->store.lanes[lane->index].ready += copied;
+    s->o.backlog->spilled += copied && s->purged_at == 0;
+    delivery_end_spilling(d, copied);
+    spill_pump_soon(s);
+    if (s->purged_at != 0)
+        continue_purge(s, clock_now());
+}
+
+static void on_writer_changed(void *ctx)
+{
+    const struct lane *lane = ctx;
+    spill_pump_soon(lane->spill);
+}
+
+static void on_reader_idle(void *ctx)
+{
+    const struct intake_options *o = &((const struct lane *)ctx)->spill->o.intake;
+    o->on_idle(o->ctx);
+}
+
+static uint64_t lane_bytes(const struct spill *s)
+{
+    uint64_t bytes = s->window_bytes / LANE_BYTES_DIVISOR;
+    return bytes > LEAST_LANE_BYTES ? bytes : LEAST_LANE_BYTES;
+}
+
+static bool open_reader(struct lane *lane)
+{
+    struct spill *s = lane->spill;
+    const struct intake_options *origin = &s->o.intake;
+    struct intake_options o = {
+        .queue = s->store.lanes[lane->index].name,
+        .origin = origin->queue,
+        .work_queue = origin->work_queue,
+        .channels = 1,
+        .window = (uint16_t)s->o.conf->spill.window,
+        .window_bytes = lane_bytes(s),
+        .worker_bytes = origin->worker_bytes,
+        .backend = origin->backend,
+        .copies = origin->copies,
+        .divert = lane_divert,
+        .on_idle = on_reader_idle,
+        .ctx = lane,
+    };
+    if (lane->reader != NULL)
+        return true;
+    if (intake_new(s->o.consume, &o, &lane->reader) < 0)
+        return false;
+    intake_follow(lane->reader, s->intake, true);
+    return true;
+}
+
+bool spill_open_lane(struct lane *lane)
+{
+    const struct spill *s = lane->spill;
+    if (lane->writer != NULL)
+        return true;
+    struct copier_options o = s->o.intake.copies;
+    struct copier_events events = {.done = on_copied, .changed = on_writer_changed, .ctx = lane};
+    o.queue = s->store.lanes[lane->index].name;
+    o.spill_window = s->o.conf->spill.unconfirmed;
+    return open_reader(lane) && copier_new(&o, &events, &lane->writer) == 0;
+}
+
+void spill_follow(struct spill *s)
+{
+    if (s == NULL || s->draining)
+        return;
+    bool sleeps = intake_limit_now(s->intake) == 0;
+    if (sleeps || s->woke_at == 0)
+        s->woke_at = sleeps ? 0 : clock_now();
+    FOR_EACH_READER (lane, s) {
+        intake_follow(lane->reader, s->intake, s->store.lanes[lane->index].exists);
+        lane->oldest_at = sleeps ? 0 : lane->oldest_at;
+    }
+}
+
+/* RabbitMQ's count already reflects the deliveries so far. */
+static void before_count(void *ctx)
+{
+    spill_count(ctx);
+}
+
+static void on_counted(void *ctx)
+{
+    struct spill *s = ctx;
+    s->counted_at = clock_now();
+    for (unsigned k = 0; k < SPILL_LANES && !s->draining; k++)
+        if (ready_in(s, k) > 0)
+            (void)open_reader(&s->lanes[k]); /* the next count tries again */
+    spill_count(s);
+    spill_follow(s);
+    spill_pump_soon(s);
+}
+
+/* ---- once a second ---- */
+
+static const char *find_obstacle(const struct spill *s)
+{
+    const char *forbidden = spill_forbidden(s);
+    if (!s->o.conf->spill.enabled)
+        return "";
+    if (forbidden != NULL)
+        return forbidden;
+    for (unsigned k = 0; k < SPILL_LANES; k++)
+        if (s->lanes[k].writer != NULL && copier_obstacle(s->lanes[k].writer)[0] != '\0')
+            return copier_obstacle(s->lanes[k].writer);
+    return s->store.problem;
+}
+
+static void update_obstacle(struct spill *s)
+{
+    const char *obstacle = find_obstacle(s), *queue = s->o.intake.queue;
+    if (strcmp(obstacle, s->obstacle) == 0)
+        return;
+    (void)snprintf(s->obstacle, sizeof s->obstacle, "%s", obstacle);
+    if (obstacle[0] == '\0')
+        log_event(s->o.log, LOG_INFO, "spill.resumed", "queue=" LOG_Q, queue);
+    else
+        log_event(s->o.log, LOG_WARN, "spill.paused",
+                  "queue=" LOG_Q " reason=" LOG_Q " effect=" LOG_Q, queue, obstacle,
+                  "jobs beyond the window wait in the intake, in their order of arrival");
+}
+
+void spill_tick(struct spill *s, uint64_t window_bytes, mono_t now)
+{
+    if (s == NULL || s->draining)
+        return;
+    s->window_bytes = window_bytes;
+    end_purge(s, now);
+    spill_count(s);
+    FOR_EACH_READER (lane, s) {
+        intake_set_window_bytes(lane->reader, lane_bytes(s));
+        intake_look(lane->reader);
+        if (lane->index != SPILL_LATE && lane_has_backlog(lane))
+            intake_divert_again(lane->reader, lane_would_move);
+        if (lane->writer != NULL)
+            copier_forget_refusal(lane->writer);
+    }
+    bool is_busy =
+        s->o.backlog->spilled + spill_unacked(s) > 0 || s->purged_at != 0 || !s->store.has_counted;
+    if (is_busy || now - s->counted_at >= IDLE_COUNT_EVERY)
+        store_look(&s->store);
+    update_obstacle(s);
+}
+
+/* ---- state ---- */
+
+size_t spill_unacked(const struct spill *s)
+{
+    size_t n = 0;
+    if (s == NULL)
+        return 0;
+    FOR_EACH_READER (lane, s)
+        n += intake_stats(lane->reader)->unacked;
+    return n;
+}
+
+void spill_add_work(const struct spill *s, struct backlog *backlog)
+{
+    for (unsigned k = 0; s != NULL && k < SPILL_LANES; k++) {
+        double each_ms = s->lanes[k].mean_ms > 0 ? s->lanes[k].mean_ms : spill_lane_typical_ms(k);
+        if (each_ms < 0 || k == SPILL_UNKNOWN)
+            backlog->n_unsized += ready_in(s, k);
+        else
+            backlog->sized_work_ms += each_ms * (double)ready_in(s, k);
+    }
+}
+
+struct spill_stats spill_stats(const struct spill *s)
+{
+    struct spill_stats out = {.obstacle = ""};
+    if (s == NULL || (!s->o.conf->spill.enabled && (s->store.is_absent || !s->store.has_counted)))
+        return out;
+    out.present = true;
+    out.ready = s->o.backlog->spilled;
+    out.jobs = out.ready + spill_unacked(s);
+    out.unconfirmed = s->n_unconfirmed;
+    out.published = s->n_published;
+    out.obstacle = s->obstacle;
+    out.has_obstacle = s->obstacle[0] != '\0';
+    FOR_EACH_READER (lane, s) {
+        out.held_bytes += intake_counted_bytes(lane->reader);
+        out.received += intake_stats(lane->reader)->received;
+    }
+    return out;
+}
+
+/* ---- life cycle ---- */
+
+void spill_drain(struct spill *s)
+{
+    if (s == NULL || s->draining)
+        return;
+    uint64_t left = spill_stats(s).jobs;
+    s->draining = true;
+    if (left > 0)
+        log_event(s->o.log, LOG_WARN, "spill.left", "queue=" LOG_Q " jobs=%" PRIu64 " fix=" LOG_Q,
+                  s->o.intake.queue, left,
+                  "unless a daemon serves this queue again, run `harbinger spill restore`");
+    FOR_EACH_READER (lane, s)
+        intake_drain(lane->reader);
+}
+
+bool spill_is_idle(const struct spill *s)
+{
+    bool idle = true;
+    if (s == NULL)
+        return true;
+    FOR_EACH_READER (lane, s)
+        idle = idle && intake_is_idle(lane->reader);
+    return idle;
+}
+
+int spill_new(const struct spill_options *o, struct intake *intake, struct spill **out)
+{
+    struct spill *s = calloc(1, sizeof *s);
+    if (s == NULL)
+        return ERR_NOMEM;
+    s->o = *o;
+    s->intake = intake;
+    (void)snprintf(s->login, sizeof s->login, "%s", o->intake.copies.login);
+    s->o.intake.copies.login = s->login;
+    s->window_bytes = o->intake.window_bytes;
+    for (unsigned k = 0; k < SPILL_LANES; k++)
+        s->lanes[k] = (struct lane){.spill = s, .index = k};
+    s->store = (struct store){.conf = o->conf,
+                              .facts = o->facts,
+                              .link = o->consume,
+                              .before_count = before_count,
+                              .on_counted = on_counted,
+                              .ctx = s};
+    s->pump = event_new(link_base(o->consume), -1, 0, on_pump, s);
+    if (s->pump == NULL || store_init(&s->store) < 0) {
+        spill_free(s);
+        return ERR_NOMEM;
+    }
+    store_look(&s->store);
+    *out = s;
+    return 0;
+}
+
+void spill_free(struct spill *s)
+{
+    if (s == NULL)
+        return;
+    for (unsigned k = 0; k < SPILL_LANES; k++)
+        copier_free(s->lanes[k].writer, delivery_forget);
+    FOR_EACH_READER (lane, s)
+        intake_free(lane->reader);
+    store_fini(&s->store);
+    if (s->pump != NULL)
+        event_free(s->pump);
+    free(s);
+}

@@ -1,0 +1,68 @@
+/*
+ * Moves jobs from a crowded window into spill queues, and feeds them back to the backend.
+ *
+ *   intake ──► backend ◄── an intake for each lane ◄── spill queues
+ *      └──────────── a copier for each lane ──────────────▲
+ *
+ * core/spill/lanes.h decides which job goes where. A job is acked only after RabbitMQ has confirmed its copy. Whenever
+ * a copy cannot be published, the job stays in the window, as it would without spilling. Spill queues that exist are
+ * drained whether or not spilling is on.
+ */
+#ifndef HARBINGER_DAEMON_SPILL_SPILL_H
+#define HARBINGER_DAEMON_SPILL_SPILL_H
+
+#include "base/log.h"
+#include "config/conf.h"
+#include "core/pipeline/pipeline.h"
+#include "daemon/intake/intake.h"
+
+struct spill;
+
+/* All of it is borrowed. */
+struct spill_options {
+    const struct conf *conf;
+    const struct log_sink *log;
+    struct link *consume;
+    struct pipeline *pipeline;
+    const struct queue_facts *facts; /* of the intake; always current */
+    struct backlog *backlog;         /* its field `spilled` is kept current */
+    /* The options of the queue's intake. The lanes' intakes take its backend, its copier's options and on_idle. */
+    struct intake_options intake;
+};
+
+struct spill_stats {
+    bool present;        /* spilling is on, or spill queues exist */
+    uint64_t jobs;       /* in the spill queues, including those that Harbinger holds */
+    uint64_t ready;      /* those that it does not hold */
+    uint64_t held_bytes; /* of those that it holds, as they count against the window */
+    uint64_t unconfirmed, published, received;
+    const char *obstacle; /* why no job is spilled although spilling is on, or "" */
+    bool has_obstacle;
+};
+
+/* Returns 0 or ERR_NOMEM. `intake` must outlive the result. */
+int spill_new(const struct spill_options *o, struct intake *intake, struct spill **out) MUST_CHECK;
+/* Call it after the backend is freed. NULL does nothing, here and in the functions below. */
+void spill_free(struct spill *s);
+
+/* The `divert` of the queue's intake. */
+enum intake_turn spill_divert(struct spill *s, struct delivery *d, const struct job *job,
+                              mono_t now);
+
+/* Call it once a second. `window_bytes` is the queue's share of the memory. */
+void spill_tick(struct spill *s, uint64_t window_bytes, mono_t now);
+/* Call it when the limit or the rules of the queue's intake have changed. */
+void spill_follow(struct spill *s);
+/* Drops the spilled jobs that the backend does not have, and returns their number. */
+uint64_t spill_purge(struct spill *s);
+
+/* As intake_drain and intake_is_idle. */
+void spill_drain(struct spill *s);
+bool spill_is_idle(const struct spill *s);
+size_t spill_unacked(const struct spill *s);
+
+/* Adds the spilled jobs to the backlog's n_unsized and sized_work_ms. */
+void spill_add_work(const struct spill *s, struct backlog *backlog);
+struct spill_stats spill_stats(const struct spill *s);
+
+#endif

@@ -1,0 +1,58 @@
+/* What spill.c, which has the lanes and their life cycle, shares with divert.c, which sends jobs to them. */
+#ifndef HARBINGER_DAEMON_SPILL_SPILL_INTERNAL_H
+#define HARBINGER_DAEMON_SPILL_SPILL_INTERNAL_H
+
+#include "daemon/spill/spill.h"
+#include "daemon/spill/store.h"
+
+struct lane {
+    struct spill *spill;
+    unsigned index;
+    struct intake *reader; /* NULL until the lane has had a job */
+    struct copier *writer; /* the same, for a job from this daemon */
+    mono_t newest_at;      /* as in struct spill_lane */
+    mono_t
+        oldest_at;  /* the arrival of the first job that came back since the intake woke; else 0 */
+    double mean_ms; /* of the estimates of its recent jobs; 0 if none has passed */
+    uint64_t received; /* the reader's count, as far as it is subtracted from `ready` */
+};
+
+struct spill {
+    struct spill_options o;
+    char login[256];
+    struct intake *intake;
+    struct store store;
+    struct lane lanes[SPILL_LANES];
+    struct event *pump; /* offers the jobs that had to wait */
+    bool must_pump, draining;
+    uint64_t window_bytes;
+    uint32_t n_unconfirmed;
+    uint64_t n_published;
+    double mean_bytes;
+    mono_t counted_at;
+    mono_t woke_at; /* 0 while the intake sleeps */
+
+    mono_t
+        purged_at; /* jobs that arrived until then are dropped; 0 after the spill queues are purged */
+    bool purge_is_sent;
+    char obstacle[600];
+};
+
+/* spill.c */
+
+/* Creates the lane's reader and writer. Returns false if memory is short. */
+bool spill_open_lane(struct lane *lane);
+/* Brings the lane's count and the backlog up to date. */
+void spill_count(struct spill *s);
+void spill_pump_soon(struct spill *s);
+
+/* divert.c */
+
+/* The callbacks of a lane's reader, whose context is the lane. */
+enum intake_turn lane_divert(void *ctx, struct delivery *d, const struct job *job, mono_t now);
+bool lane_would_move(void *ctx, struct delivery *d, const struct job *job, mono_t now);
+bool lane_has_backlog(const struct lane *lane);
+/* Why the queue's mode or rules forbid spilling, or NULL. */
+const char *spill_forbidden(const struct spill *s);
+
+#endif
