@@ -147,6 +147,14 @@ static bool must_subscribe_first(const struct queue *q)
            !q->intake_stopped && job_source_has_consumers(q->backend->source);
 }
 
+/* RabbitMQ closes the channel of a consumer that is passed to a deleted queue, whereas a deletion only cancels
+ * consumers. So the workers stay until it is known whether the queue exists. */
+static bool doubt_moves_workers(const struct queue *q)
+{
+    return q->survey.in_doubt && (!q->survey.unanswered || q->standing.passes ||
+                                  !job_source_has_consumers(q->backend->source));
+}
+
 /* Returns whether `passes` has changed. */
 static bool update_standing(struct queue *q)
 {
@@ -157,7 +165,7 @@ static bool update_standing(struct queue *q)
                                  .facts = facts_of(q),
                                  .version = link_server_version(q->options.consume),
                                  .history = &q->history,
-                                 .in_doubt = q->survey.in_doubt,
+                                 .in_doubt = doubt_moves_workers(q),
                                  .has_jobs = !is_consumed && backend_has_jobs(q)};
     struct standing before = q->standing;
     q->standing = standing_of(&view, now);

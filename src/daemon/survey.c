@@ -110,6 +110,7 @@ static void on_checked(void *ctx, const struct topology_report *report)
         bool refused = !s->has_checked && report->result == TOPOLOGY_PROBLEMS;
         note_report(s, report, refused);
         s->has_checked = s->has_checked || !refused;
+        s->unanswered = false;
         queue_check_take_topology(s->options.check, report);
         if (intake->missing)
             start_doubting(s);
@@ -147,6 +148,7 @@ static void on_looked(void *ctx, const struct topology_report *report)
     stop(s);
     if (!answered)
         return;
+    s->unanswered = false;
     if (intake->missing && !s->in_doubt)
         s->checked_at = clock_now();
     if (intake->missing)
@@ -174,6 +176,7 @@ void survey_doubt(struct survey *s)
     if (s->in_doubt)
         return;
     start_doubting(s);
+    s->unanswered = true;
     s->checked_at = s->doubted_at;
     stop(s); /* its answer may be older than the loss */
     survey_look(s);

@@ -37,6 +37,7 @@ struct survey {
     bool has_checked;  /* a check has let the queue start */
     bool preparing;    /* a check waits for survey_prepared */
     bool in_doubt;     /* no check has found the intake since it was lost or missing */
+    bool unanswered;   /* RabbitMQ has not said yet what has become of the lost intake */
     char problem[512]; /* the first problem that the latest check found, or "" */
     bool warned;       /* that check found something that may lose or reorder messages */
 };

@@ -1,6 +1,9 @@
 """The intake comes and goes as the application decides, and Harbinger steps aside for the rules that it cannot keep."""
+import signal
+
 from stage import CLASSIC, QUORUM, everywhere, harness, proxied, refusal
 from harness import equal, wait_until
+from proxy import Proxy
 
 NO_INTAKE = "the intake queue does not exist"
 
@@ -32,6 +35,23 @@ def deleting_the_queue_at_rabbitmq_cancels_its_workers_and_ends_its_jobs(stage):
 @proxied()
 def deleting_the_queue_at_the_proxy_cancels_its_workers_and_ends_its_jobs(stage):
     _expect_cancel_at_delete(stage, None)
+
+
+@proxied()
+def a_deletion_that_the_daemon_learns_from_a_refusal_cancels_its_workers(stage):
+    """The daemon is away during the deletion, so RabbitMQ answers its next basic.consume with 404."""
+    stage.declare()
+    proxy = stage.enter_context(Proxy(harness.amqp_port()))
+    stage.start({"intake.create": "false", "proxy.upstream": f"127.0.0.1:{harness.amqp_port()}"}, uri=proxy.uri())
+    worker, _ = stage.busy_worker()
+    stage.daemon.signal(signal.SIGSTOP)
+    for number in proxy.connections():
+        proxy(f"close {number} rst")
+    stage.direct.queue_delete(stage.intake)
+    stage.daemon.signal(signal.SIGCONT)
+    worker.wait_cancelled()
+    stage.wait_readyz(503, NO_INTAKE)
+    worker.channel.basic_qos(prefetch_count=2)  # fails on a closed channel
 
 
 @proxied()
