@@ -1,0 +1,80 @@
+"""What the tests of spilling share: a stage whose small window is soon outgrown."""
+import json
+import pathlib
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "rules"))
+from stage import CLASSIC, QUORUM, everywhere, harness, pika, proxied  # noqa: E402
+from harness import equal, wait_until  # noqa: E402
+
+__all__ = ["CLASSIC", "QUORUM", "equal", "everywhere", "harness", "pika", "proxied", "wait_until"]
+
+LANES = ("8ms", "64ms", "512ms", "4s", "33s", "262s", "longer", "unknown", "late")
+WINDOW, LANE_WINDOW, UNCONFIRMED = 60, 10, 20
+SETTINGS = {"spill.enabled": "true", "intake.channels": 2, "intake.window": WINDOW // 2, "spill.window": LANE_WINDOW,
+            "spill.unconfirmed": UNCONFIRMED}
+MILLISECONDS = {"short": 2, "long": 20_000}
+
+
+def lanes(stage):
+    return [f"harbinger.spill.{stage.intake}.{lane}" for lane in LANES]
+
+
+def start(stage, settings=None, taught=True):
+    stage.callback(harness.delete_queues, *lanes(stage))
+    stage.start({**SETTINGS, **(settings or {})})
+    if taught:
+        teach(stage)
+
+
+def teach(stage):
+    """Reports tell the durations, so that they do not depend on the machine."""
+    if not stage.daemon:
+        return
+    learned = stage.daemon.status()["predictor"]["learned"]
+    reports = [{"key": f"-/{kind}", "duration_ms": ms} for _ in range(200) for kind, ms in MILLISECONDS.items()]
+    stage.direct.basic_publish(stage.reports, "", json.dumps(reports).encode())
+    wait_until(lambda: stage.daemon.status()["predictor"]["learned"] >= learned + len(reports), what="the durations")
+
+
+def flood(stage, bodies, exchange="", key=None, **properties):
+    """Publishes persistent jobs, and waits for one confirm at the end."""
+    channel = stage.channel(harness.AMQP)
+    channel.tx_select()
+    for body in bodies:
+        channel.basic_publish(exchange, key or stage.intake, str(body), pika.BasicProperties(delivery_mode=2, **properties))
+    channel.tx_commit()
+    channel.connection.close()
+
+
+def spill(stage):
+    return stage.daemon.status()["spill"]
+
+
+def keys(stage):
+    return json.loads(stage.daemon.http("/keys")[1])["keys"]
+
+
+def wait_spilled(stage, count):
+    """Waits until the intake has no ready job, and at least `count` jobs are in spill queues."""
+    if stage.daemon:
+        wait_until(lambda: stage.ready() == 0 and spill(stage)["unconfirmed"] == 0 and spill(stage)["jobs"] >= count,
+                   what=lambda: f"{count} spilled jobs: {stage.ready()} ready, {spill(stage)}, {stage.daemon.status()['intake']}")
+
+
+def backlog(stage, count, **properties):
+    """Returns a worker and its job, with `count` long jobs behind it, most of them spilled."""
+    worker, job = stage.busy_worker()
+    flood(stage, range(count), type="long", **properties)
+    wait_spilled(stage, count - 2 * WINDOW)
+    return worker, job
+
+
+def numbers(count):
+    return [str(n) for n in range(count)]
+
+
+def expect_empty(stage):
+    stage.expect_empty()
+    if stage.daemon:
+        wait_until(lambda: spill(stage)["jobs"] == 0 and not any(map(stage.ready, lanes(stage))), what="empty spill queues")

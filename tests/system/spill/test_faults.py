@@ -1,0 +1,79 @@
+"""The daemon and RabbitMQ are killed at random while jobs are spilled and come back. No job is lost.
+
+HARBINGER_FAULT_SEED and HARBINGER_FAULT_COUNT choose the seed and the number of faults.
+"""
+import collections
+import contextlib
+import os
+import random
+import time
+
+import deep
+from deep import UNCONFIRMED, equal, flood, harness, pika, proxied, spill, wait_until
+
+SEED = int(os.environ.get("HARBINGER_FAULT_SEED", "1"))
+FAULTS = int(os.environ.get("HARBINGER_FAULT_COUNT", "40" if harness.LONG else "6"))
+BATCH = 800
+
+
+def _kill_daemon(stage):
+    stage.daemon.kill()
+    stage.daemon.start()
+
+
+def _stop_daemon(stage):
+    equal(stage.daemon.stop(), 0, "the exit code")
+    stage.daemon.start()
+
+
+def _kill_rabbitmq(stage):
+    harness.rabbit_node("kill")
+    harness.rabbit_node("start")
+    stage.direct = stage.channel(harness.AMQP)
+    stage.direct.confirm_delivery()
+    stage.wait_readyz(200)
+
+
+def _finish(stage, sent, runs):
+    worker = stage.worker(prefetch=20)
+
+    def all_ran():
+        while worker.poll():
+            runs[worker.in_hand.pop(0).ack()] += 1
+        return len(runs) == sent and spill(stage)["jobs"] == 0 and stage.daemon.status()["intake"]["held"] == 0
+    wait_until(all_ran, 240, lambda: f"all jobs; missing: {sorted(set(deep.numbers(sent)) - set(runs), key=int)[:20]}")
+
+
+@proxied()
+def killing_the_daemon_and_rabbitmq_loses_no_job(stage):
+    rng, runs, sent, in_transit = random.Random(SEED), collections.Counter(), 0, 0
+    faults = ([_kill_daemon, _kill_rabbitmq, _kill_daemon, _stop_daemon, _kill_daemon, _kill_daemon] * FAULTS)[:FAULTS]
+    stage.declare()
+    deep.start(stage, {"shutdown.timeout": "1s"})
+    for fault in rng.sample(faults, FAULTS):
+        flood(stage, range(sent, sent + BATCH), type=rng.choice(["long", "long", "new"]))
+        sent += BATCH
+        published = spill(stage)["published"]
+        worker = stage.worker(prefetch=5)
+        runs.update(worker.work(rng.randint(1, 150)))
+        wait_until(lambda before=published: spill(stage)["published"] > before, what=lambda: f"spilling: {spill(stage)}")
+        flood(stage, range(sent, sent + BATCH), type="long")
+        sent += BATCH
+        time.sleep(rng.uniform(0, 0.05))
+        in_transit += spill(stage)["unconfirmed"] > 0
+        if fault is _stop_daemon:
+            worker.close()
+        fault(stage)
+        with contextlib.suppress(pika.exceptions.AMQPError):
+            worker.close()
+    _finish(stage, sent, runs)
+    equal(set(runs), set(deep.numbers(sent)), "the jobs that ran")
+    equal((stage.ready(stage.dead), stage.ready(stage.parked)), (0, 0), "dead and parked jobs")
+    repeats = sum(runs.values()) - sent
+    print(f"# {stage.kind}: {sent} jobs, {FAULTS} faults ({in_transit} while copies were unconfirmed), {repeats} repeats", flush=True)
+    # A killed RabbitMQ also forgets the acks that it had not written, as it does without Harbinger.
+    allowed = sum(2 * BATCH + 150 if fault is _kill_rabbitmq else 2 * UNCONFIRMED + 10 for fault in faults)
+    assert repeats <= allowed, f"{repeats} repeated runs, at most {allowed} expected"
+
+
+harness.main(globals())
