@@ -202,6 +202,7 @@ struct conf {
         unsigned max_connections, max_streams;
         uint64_t max_message, max_connection_bytes;
         mono_t max_pull_wait;
+        bool durable;
     } rpc; /* with the harbinger backend */
 
     struct {

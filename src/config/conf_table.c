@@ -207,6 +207,9 @@ static const struct conf_option rows[] = {
           "message may exceed it.")},
     {ROW("rpc.max_pull_wait", DURATION, rpc.max_pull_wait, "5s"), RANGE("1ms", "1h"),
      HELP("The longest that a Pull waits for a message.")},
+    {ROW("rpc.durable", BOOL, rpc.durable, "false"), SCOPE(QUEUE),
+     HELP("Whether Submit publishes the job to the intake and answers after RabbitMQ's confirm. With false, a submitted "
+          "job is in memory only, and a restart loses it.")},
 
     {ROW("proxy.listen", TEXT, proxy.listen, ""), .syntax = CONF_S_LISTEN, .example = "127.0.0.1:5673",
      HELP("Address that AMQP workers connect to instead of RabbitMQ: they change host and port, nothing else; "
@@ -371,7 +374,7 @@ static const struct {
     {"spill", CONF_SCOPE_QUEUE, "How the harbinger backend orders a backlog that is deeper than its window (docs/backlog.md)."},
     {"sept", CONF_SCOPE_QUEUE, "Policy sept: how far messages may be overtaken."},
     {"broker", CONF_SCOPE_QUEUE, "The harbinger backend's order of service, attempts and bounds. Aging and weights belong to policy paper."},
-    {"rpc", CONF_SCOPE_DAEMON, "The harbinger backend's gRPC workers, and its clients, whose messages are in memory alone."},
+    {"rpc", CONF_SCOPE_DAEMON, "The harbinger backend's gRPC workers and producers."},
     {"proxy", CONF_SCOPE_DAEMON, "The harbinger backend's AMQP workers: on the work queue, and on the intake, they get what it holds; all "
               "else is RabbitMQ's."},
     {"parked", CONF_SCOPE_QUEUE, "Where messages go that nobody can take."},

@@ -14,7 +14,7 @@ daemon_lib = static_library('daemon',
   'intake/deaths.c', 'intake/intake.c', 'intake/prefetch.c', 'intake/redelivery.c', 'intake/redelivery_index.c',
   'learn/celery_control.c', 'learn/celery_events.c', 'learn/journal.c', 'learn/reports.c', 'learn/snapshots.c',
   'replicas/mailbox.c', 'replicas/replica_queue.c', 'replicas/replicas.c',
-  'serve/amqp.c', 'serve/grpc.c', 'serve/listeners.c', 'serve/sample.c',
+  'serve/amqp.c', 'serve/grpc.c', 'serve/grpc_durable.c', 'serve/listeners.c', 'serve/sample.c',
   dependencies: daemon_uses)
 daemon_dep = declare_dependency(link_with: daemon_lib, dependencies: daemon_uses)
 

@@ -67,7 +67,7 @@ static int join_vhost(struct member *m, const struct wanted_queue *w, struct err
     }
     vhost_enter(m->vhost, &m->conf);
     m->publish = m->vhost->publish;
-    if (!m->conf.is_listed || m->conf.backend != CONF_BACKEND_RABBITMQ)
+    if (!m->conf.is_listed || (m->conf.backend != CONF_BACKEND_RABBITMQ && !m->conf.rpc.durable))
         return 0;
     return vhost_open_link(m->vhost, w->name, &m->publish, err);
 }
@@ -158,7 +158,7 @@ bool member_is_done(const struct member *m)
 {
     struct backend_stats backend;
     const struct queue *q = m->queue;
-    if (q->sm.state != QUEUE_STOPPING ||
+    if (q->sm.state != QUEUE_STOPPING || job_source_unanswered(q->backend->source) > 0 ||
         (q->intake != NULL && (!m->is_idle || queue_unacked(q) > 0)))
         return false;
     const struct proxy_stats *proxy = job_source_proxy_stats(q->backend->source);

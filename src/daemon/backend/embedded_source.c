@@ -71,6 +71,7 @@ void embedded_make_source(struct embedded *b)
                                     .log = b->context.log,
                                     .facts = b->context.facts,
                                     .scheduler = b->scheduler,
+                                    .publish = b->context.publish,
                                     .used = on_used,
                                     .returned = on_returned,
                                     .expects_more = expects_more,

@@ -1,6 +1,7 @@
 #include "daemon/intake/intake.h"
 
 #include "daemon/intake/intake_internal.h"
+#include "io/amqp/submitted.h"
 #include "io/os/clock.h"
 
 #include <assert.h>
@@ -145,7 +146,7 @@ static struct job job_of(const struct message *m, const struct intake_options *o
         .app_id = props_text(&props, PROP_APP_ID),
         .type = props_text(&props, PROP_TYPE),
         .exchange = message_exchange(m),
-        .routing_key = message_routing_key(m),
+        .routing_key = submitted_is(&props) ? (struct text){NULL, 0} : message_routing_key(m),
         .queue = text_of(o->queue),
         .work_queue = text_of(o->work_queue),
         .body = message_body(m),

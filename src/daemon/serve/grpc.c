@@ -2,6 +2,8 @@
 
 #include "base/utf8.h"
 #include "daemon/intake/delivery.h"
+#include "daemon/serve/grpc_durable.h"
+#include "io/amqp/submitted.h"
 #include "io/os/clock.h"
 #include "io/os/random.h"
 
@@ -13,7 +15,8 @@
 struct serve_grpc {
     const struct job_source *source;
     struct rpc_queue *queue;
-    struct buf headers; /* of the latest view */
+    struct durable *durable; /* NULL without rpc.durable */
+    struct buf headers;      /* of the latest view */
     uint64_t seen_pulls;
 };
 
@@ -32,7 +35,7 @@ static const struct {
     {PROP_APP_ID, "app-id"},
 };
 
-static int put(struct buf *out, struct text name, struct text value)
+static int put(void *out, struct text name, struct text value)
 {
     if (value.p == NULL || !utf8_is_valid(name) || !utf8_is_valid(value))
         return 0;
@@ -46,6 +49,8 @@ int serve_grpc_headers(const struct message *m, struct buf *out)
     struct props props = message_props(m);
     struct header h;
     size_t at = 0;
+    if (submitted_is(&props))
+        return submitted_headers(&props, put, out);
     for (size_t i = 0; i < ARRAY_SIZE(properties) && r == 0; i++)
         r = put(out, text_of(properties[i].name), props_text(&props, properties[i].which));
     while (r == 0 && props_header_next(&props, &at, &h))
@@ -58,6 +63,7 @@ static void view(void *ctx, void *owner, struct rpc_view *out)
 {
     struct serve_grpc *w = ctx;
     const struct delivery *d = owner;
+    struct props props = message_props(&d->message);
     buf_reset(&w->headers);
     if (serve_grpc_headers(&d->message, &w->headers) < 0)
         log_event(w->source->log, LOG_WARN, "rpc.headers", "reason=" LOG_Q, err_name(ERR_NOMEM));
@@ -65,6 +71,8 @@ static void view(void *ctx, void *owner, struct rpc_view *out)
         .payload = {message_body(&d->message).p, message_body(&d->message).n},
         .headers = {w->headers.p, w->headers.n},
     };
+    if (submitted_is(&props))
+        out->id = props_text(&props, PROP_MESSAGE_ID);
 }
 
 /* ---- submitted jobs ---- */
@@ -90,6 +98,18 @@ static int submit(void *ctx, const struct rpc_submission *s, uint64_t *id)
     int r = scheduler_submit(w->source->scheduler, &m, clock_now());
     *id = m.id;
     return r;
+}
+
+static void *store(void *ctx, const struct rpc_submission *s, struct rpc_receipt *receipt)
+{
+    const struct serve_grpc *w = ctx;
+    return durable_store(w->durable, s, receipt);
+}
+
+static void forget(void *ctx, void *handle)
+{
+    const struct serve_grpc *w = ctx;
+    durable_forget(w->durable, handle);
 }
 
 /* ---- the server ---- */
@@ -248,13 +268,16 @@ int serve_grpc_new(struct listeners *l, const struct job_source *source, struct 
         .broker = scheduler_broker(source->scheduler),
         .instance = random_seed(),
         .submit = submit,
+        .store = source->conf->rpc.durable ? store : NULL,
+        .forget = forget,
         .is_leaving = is_leaving,
         .view = view,
         .touched = touched,
         .purge = purge,
         .learned = learned,
     };
-    w->queue = rpc_server_serve(l->grpc, &service);
+    if (service.store == NULL || durable_new(source, service.instance, &w->durable) == 0)
+        w->queue = rpc_server_serve(l->grpc, &service);
     if (w->queue == NULL) {
         serve_grpc_free(w);
         return ERR_NOMEM;
@@ -267,6 +290,7 @@ void serve_grpc_free(struct serve_grpc *w)
 {
     if (w == NULL)
         return;
+    durable_free(w->durable);
     buf_fini(&w->headers);
     free(w);
 }
@@ -283,4 +307,9 @@ uint64_t serve_grpc_free_slots(struct serve_grpc *w, bool *asked)
         *asked = true;
     w->seen_pulls = s.pulls;
     return s.parked_pulls + s.credit;
+}
+
+size_t serve_grpc_unanswered(const struct serve_grpc *w)
+{
+    return w->durable != NULL ? durable_unanswered(w->durable) : 0;
 }

@@ -7,6 +7,7 @@
  * name. Text that is not UTF-8 is left out.
  *
  * A submitted job has its registered producer as app_id. It exists only in memory, so a restart loses it.
+ * With rpc.durable it goes through the intake (grpc_durable.h), and a worker gets exactly the submitted headers.
  */
 #ifndef HARBINGER_DAEMON_SERVE_GRPC_H
 #define HARBINGER_DAEMON_SERVE_GRPC_H
@@ -29,6 +30,8 @@ void serve_grpc_free(struct serve_grpc *w);
 struct rpc_queue *serve_grpc_queue(struct serve_grpc *w);
 /* See job_source_free_slots. */
 uint64_t serve_grpc_free_slots(struct serve_grpc *w, bool *asked);
+/* See job_source_unanswered. */
+size_t serve_grpc_unanswered(const struct serve_grpc *w);
 
 /* Appends the headers that a worker gets for a message. Returns 0 or ERR_NOMEM. */
 int serve_grpc_headers(const struct message *m, struct buf *out) MUST_CHECK;

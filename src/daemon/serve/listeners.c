@@ -186,6 +186,11 @@ bool job_source_has_consumers(const struct job_source *source)
     return at_proxy(source) != NULL && proxy_queue_has_consumers(at_proxy(source));
 }
 
+size_t job_source_unanswered(const struct job_source *source)
+{
+    return source != NULL && source->grpc != NULL ? serve_grpc_unanswered(source->grpc) : 0;
+}
+
 const struct proxy_stats *job_source_proxy_stats(const struct job_source *source)
 {
     return at_proxy(source) != NULL ? proxy_queue_stats(at_proxy(source)) : NULL;

@@ -15,6 +15,7 @@
 #include "io/proxy/server.h"
 
 struct event_base;
+struct link;
 struct queue_facts;
 
 /* A queue whose jobs the listeners hand out. A message that has an owner is a struct delivery. */
@@ -23,6 +24,7 @@ struct job_source {
     const struct log_sink *log;
     const struct queue_facts *facts; /* of the intake; always current */
     struct scheduler *scheduler;
+    struct link *publish; /* for rpc.durable */
 
     /* Workers have pulled or settled. It is called once per turn of the event loop. */
     void (*used)(void *ctx);
@@ -109,6 +111,8 @@ void job_source_cancel_consumers(const struct job_source *source);
  * previous call. */
 uint64_t job_source_free_slots(const struct job_source *source, bool *asked);
 bool job_source_has_consumers(const struct job_source *source);
+/* The gRPC submissions whose producers wait for RabbitMQ's confirm. `source` may be NULL. */
+size_t job_source_unanswered(const struct job_source *source);
 /* The counts of its consumers and deliveries at the proxy. NULL if `source` is NULL or the proxy is off. */
 const struct proxy_stats *job_source_proxy_stats(const struct job_source *source);
 

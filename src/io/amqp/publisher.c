@@ -115,7 +115,8 @@ static bool find_returned(struct publisher *p, const struct message *m, struct c
         .exchange = message_exchange(m),
         .routing_key = message_routing_key(m),
         .body = message_body(m),
-        .token = props_header_text(&props, text_of("x-harbinger-id")),
+        .token = p->o.token_is_message_id ? props_text(&props, PROP_MESSAGE_ID)
+                                          : props_header_text(&props, text_of("x-harbinger-id")),
     };
     if (confirms_take_key(&p->window, key_of(p, &what), out) == 0)
         return true;

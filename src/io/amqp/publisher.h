@@ -62,6 +62,7 @@ struct publisher_options {
     const char *name;           /* for the log */
     uint32_t window_messages;   /* at least 1 */
     bool one_by_one;            /* to know which one RabbitMQ refuses */
+    bool token_is_message_id;   /* the token is in that property instead of the header */
     uint64_t window_bytes;      /* at least one message is let through whatever its size */
     mono_t confirm_timeout_for; /* 0 means 30 s; an opening has that long too */
     mono_t backoff_min_for;     /* 0 means 250 ms */

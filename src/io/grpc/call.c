@@ -28,6 +28,7 @@ struct rpc_call *rpc_call_new(struct rpc_conn *conn, int32_t stream_id)
     c->in.max = conn->server->options.max_message_bytes;
     c->deadline = MONO_NEVER;
     list_init(&c->wait);
+    list_init(&c->receipts);
     list_push_back(&conn->calls, &c->node);
     conn->n_calls++;
     conn->was_used = true;
@@ -432,7 +433,7 @@ static bool next_message(struct rpc_call *c, struct text *out)
 static void take_messages(struct rpc_call *c)
 {
     struct text body;
-    while (!c->finished && next_message(c, &body))
+    while (!c->finished && !c->is_paused && next_message(c, &body))
         deliver(c, body);
     if (!grpc_reader_partial(&c->in) && c->in.buf.cap > KEEP_BYTES)
         grpc_reader_fini(&c->in);
@@ -479,7 +480,7 @@ static void take_unary(struct rpc_call *c)
 void rpc_call_client_ended(struct rpc_call *c)
 {
     c->client_ended = true;
-    if (c->finished)
+    if (c->finished || c->is_paused)
         return;
     if (!c->method->is_stream)
         take_unary(c);
@@ -489,4 +490,21 @@ void rpc_call_client_ended(struct rpc_call *c)
         c->method->client_ended(c);
     else
         rpc_call_finish_ok(c);
+}
+
+void rpc_call_resume(struct rpc_call *c)
+{
+    struct rpc_conn *conn = c->conn;
+    c->is_paused = false;
+    conn->in_bytes -= c->in.buf.n;
+    take_messages(c);
+    conn->in_bytes += c->in.buf.n;
+    if (c->is_paused)
+        return;
+    if (nghttp2_session_consume_stream(conn->session, c->stream_id, c->paused_bytes) != 0)
+        conn->broken = true;
+    c->paused_bytes = 0;
+    rpc_conn_touch(conn);
+    if (c->client_ended)
+        rpc_call_client_ended(c);
 }

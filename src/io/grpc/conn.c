@@ -89,6 +89,10 @@ static int on_data(nghttp2_session *s, uint8_t flags, int32_t stream_id, const u
     if (c != NULL)
         rpc_call_data(c, data, n);
     conn->in_taken += n;
+    if (c != NULL && c->is_paused) {
+        c->paused_bytes += n;
+        return 0;
+    }
     return nghttp2_session_consume_stream(s, stream_id, n);
 }
 

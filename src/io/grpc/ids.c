@@ -45,6 +45,38 @@ uint64_t ids_parse(uint64_t instance, struct text id)
     return number;
 }
 
+void ids_print_stored(uint64_t instance, uint64_t number, char out[IDS_BYTES])
+{
+    char *p = put_hex(out, instance);
+    *p++ = '-';
+    *p++ = 's';
+    *put_decimal(p, number) = '\0';
+}
+
+size_t ids_print_long_token(uint64_t instance, uint64_t attempt, uint64_t message,
+                            char out[IDS_LONG_TOKEN_BYTES])
+{
+    char *p = out + ids_print(instance, attempt, out);
+    *p++ = '-';
+    p = put_decimal(p, message);
+    *p = '\0';
+    return (size_t)(p - out);
+}
+
+struct ids_attempt ids_parse_attempt(uint64_t instance, struct text id, struct text token)
+{
+    struct ids_attempt plain = {ids_parse(instance, id), ids_parse(instance, token)}, stored;
+    if (plain.token != 0)
+        return plain;
+    size_t n = token.n;
+    while (n > 0 && token.p[n - 1] != '-')
+        n--;
+    if (n == 0 || num_parse_u64(token.p + n, token.n - n, &stored.message) < 0)
+        return plain;
+    stored.token = ids_parse(instance, (struct text){token.p, n - 1});
+    return stored.token != 0 ? stored : plain;
+}
+
 bool ids_token_is_well_formed(struct text token)
 {
     if (token.n == 0 || token.n > IDS_TOKEN_MAX)

@@ -22,7 +22,7 @@ proto_c_args = cc.get_supported_arguments('-Wno-cast-qual')
 
 rpc_lib = static_library('rpc',
   'admin.c', 'arena.c', 'call.c', 'conn.c', 'health.c', 'ids.c', 'methods.c', 'pb.c', 'pull.c',
-  'pulled.c', 'queue.c', 'server.c', 'settle.c', 'submission.c', 'submit.c', 'work.c',
+  'pulled.c', 'queue.c', 'receipts.c', 'server.c', 'settle.c', 'submission.c', 'submit.c', 'work.c',
   c_args: proto_c_args,
   dependencies: [grpc_dep, proto_dep, broker_dep, net_dep, dep_nghttp2])
 rpc_dep = declare_dependency(link_with: rpc_lib,

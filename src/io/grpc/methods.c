@@ -10,11 +10,12 @@
 #define CHECK         .request = &grpc__health__v1__health_check_request__descriptor
 
 static const struct rpc_method methods[] = {
-    {BROKER "Submit", .raw = rpc_submit_one},
+    {BROKER "Submit", .raw = rpc_submit, .gone = rpc_submit_gone},
     {BROKER "Pull", REQUEST(pull), .message = rpc_pull, .gone = rpc_pull_gone},
     {BROKER "Ack", REQUEST(ack), .message = rpc_ack},
     {BROKER "Nack", REQUEST(nack), .message = rpc_nack},
-    {BROKER "SubmitStream", .is_stream = true, .raw = rpc_submit_stream},
+    {BROKER "SubmitStream", .is_stream = true, .raw = rpc_submit,
+     .client_ended = rpc_submit_client_ended, .gone = rpc_submit_gone},
     {BROKER "Work", REQUEST(work), .is_stream = true, .message = rpc_work,
      .client_ended = rpc_work_client_ended, .gone = rpc_work_gone},
     {BROKER "RegisterProducer", REQUEST(register_producer), .message = rpc_register_producer},

@@ -23,9 +23,10 @@ RPC_MESSAGE(health_watch);
 RPC_MESSAGE(pull);
 RPC_MESSAGE(work);
 #undef RPC_MESSAGE
-void rpc_submit_one(struct rpc_call *c, struct text body);
-void rpc_submit_stream(struct rpc_call *c, struct text body);
+void rpc_submit(struct rpc_call *c, struct text body);
 
+void rpc_submit_client_ended(struct rpc_call *c);
+void rpc_submit_gone(struct rpc_call *c);
 void rpc_pull_gone(struct rpc_call *c);
 void rpc_work_client_ended(struct rpc_call *c);
 void rpc_work_gone(struct rpc_call *c);

@@ -75,8 +75,14 @@ struct rpc_call {
     mono_t deadline;     /* MONO_NEVER: none */
     struct event *timer; /* NULL: none */
 
+    /* Submit and SubmitStream, while the service stores their jobs: */
+    struct list receipts;
+    size_t n_receipts, receipt_bytes;
+    bool is_paused;      /* a stream's further messages stay in `in` */
+    size_t paused_bytes; /* that came meanwhile, and for which the stream's window stays closed */
+
     /* Pull and Work: */
-    struct list wait; /* among its queue's parked pulls or work streams */
+    struct list wait; /* among its queue's parked pulls or work streams, or the answerable calls */
     uint64_t consumer;
     mono_t waits_until;
     struct rpc_held delivered; /* Pull: what its answer carries */
@@ -118,6 +124,9 @@ void rpc_call_answer(struct rpc_call *c, const ProtobufCMessage *m);
 /* Runs `on_timer` of the call's method at `at`. */
 void rpc_call_set_timer(struct rpc_call *c, mono_t at, event_callback_fn on_timer);
 void rpc_call_clear_timer(struct rpc_call *c);
+
+/* Hands over the messages of a paused stream, until it pauses again. */
+void rpc_call_resume(struct rpc_call *c);
 
 /* For conn.c: what happens to the stream. */
 struct rpc_call *rpc_call_new(struct rpc_conn *conn, int32_t stream_id);
@@ -235,7 +244,8 @@ struct rpc_server {
     struct evconnlistener *listener, *local;
     struct event *end_of_turn, *resume;
     struct list conns, dirty;
-    struct list watchers; /* rpc_call.wait of health watches */
+    struct list watchers;   /* rpc_call.wait of health watches */
+    struct list answerable; /* rpc_call.wait of calls with a newly settled receipt */
     uint64_t n_producers, n_consumers;
     SSL_CTX *tls;                      /* NULL: in the clear */
     char token[RPC_TOKEN_BYTES];       /* "": none is asked for */
@@ -269,6 +279,15 @@ void rpc_work_release_conn(struct rpc_conn *conn);
 
 /* ---- the services ---- */
 
+/* Sends the result of one submission. `text` is as for rpc_receipt_settle. */
+void rpc_submit_answer(struct rpc_call *c, int status, const char *text);
+/* Passes a submission to the service's `store`. */
+void rpc_receipts_store(struct rpc_call *c, const struct rpc_submission *s);
+/* Refuses a submission of a stream after the earlier ones have been answered. */
+void rpc_receipts_refuse(struct rpc_call *c, int status, const char *text);
+/* Sends the results that are due. */
+void rpc_receipts_answer(struct rpc_server *s);
+
 /* The consumer's number; false when the call was finished because there is no such consumer. */
 bool rpc_consumer(struct rpc_call *c, const char *id, uint64_t *out);
 
@@ -278,7 +297,7 @@ const char *rpc_outcome_text(int outcome);
 
 /* PulledMessage: its size and its bytes. */
 struct rpc_pulled {
-    char id[IDS_BYTES], token[IDS_BYTES];
+    char id[IDS_BYTES], token[IDS_LONG_TOKEN_BYTES];
     size_t n_id, n_token;
     struct rpc_view view;
     uint64_t lease_ms;

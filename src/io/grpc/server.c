@@ -69,6 +69,7 @@ static void send_away_idle(struct rpc_server *s)
 static void on_end_of_turn(evutil_socket_t fd, short what, void *ctx)
 {
     struct rpc_server *s = ctx;
+    rpc_receipts_answer(s);
     serve_queues(s);
     if (s->sends_away)
         send_away_idle(s);
@@ -272,6 +273,7 @@ int rpc_server_new(struct event_base *base, const struct rpc_options *o,
     list_init(&s->queues);
     list_init(&s->pending);
     list_init(&s->watchers);
+    list_init(&s->answerable);
     s->arena = arena_new();
     s->end_of_turn = event_new(base, -1, 0, on_end_of_turn, s);
     s->resume = evtimer_new(base, on_resume, s);

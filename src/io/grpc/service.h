@@ -2,7 +2,7 @@
  * What the gRPC server needs from the rest of the daemon: for each queue, a broker from which it pulls messages and
  * at which it settles them, and a function that schedules submitted messages. All callbacks run on
  * the event loop. They must not free the server or call any of its functions except
- * rpc_server_pump.
+ * rpc_server_pump and rpc_receipt_settle.
  */
 #ifndef HARBINGER_IO_GRPC_SERVICE_H
 #define HARBINGER_IO_GRPC_SERVICE_H
@@ -28,10 +28,18 @@ struct rpc_submission {
  * more than once, the last value wins, as in a protobuf map. */
 struct text rpc_submission_header(const struct rpc_submission *s, const char *name);
 
+/* A submission that is answered later. The server owns it. */
+struct rpc_receipt;
+
+/* `text` is the job's id if `status` is GRPC_OK, and otherwise the reason. It is copied. The producer is answered
+ * at the end of this turn of the event loop. */
+void rpc_receipt_settle(struct rpc_receipt *r, int status, const char *text);
+
 /* What a delivery carries to its consumer. */
 struct rpc_view {
     struct hb_bytes payload;
     struct hb_bytes headers; /* written by rpc_put_header, one after another */
+    struct text id;          /* what `store` called it; absent for any other message */
 };
 
 /* A client of the AMQP proxy, as the Stats call shows it. The strings may contain any bytes. */
@@ -76,6 +84,11 @@ struct rpc_service {
     /* Decides about a message and puts it into the broker. Returns HB_BROKER_OK with *id set,
      * HB_BROKER_FULL or HB_BROKER_NOMEM. `s` and its contents are valid only during the call. */
     int (*submit)(void *ctx, const struct rpc_submission *s, uint64_t *id);
+
+    /* If it is not NULL, it takes the place of `submit`. The service settles the receipt once, at once or later. If
+     * the call ends before that, `forget` gets the handle that `store` returned, and the receipt is gone. */
+    void *(*store)(void *ctx, const struct rpc_submission *s, struct rpc_receipt *receipt);
+    void (*forget)(void *ctx, void *handle);
 
     /* Whether the queue refuses submissions because it is about to leave. May be NULL. */
     bool (*is_leaving)(void *ctx);

@@ -61,8 +61,9 @@ static bool settlement(struct rpc_call *c, const char *consumer, const char *id,
                         "attempt_token must be 1 to %d letters, digits and '-'", IDS_TOKEN_MAX);
         return false;
     }
-    out->id = ids_parse(instance, text_of(id));
-    out->token = ids_parse(instance, text_of(token));
+    struct ids_attempt attempt = ids_parse_attempt(instance, text_of(id), text_of(token));
+    out->id = attempt.message;
+    out->token = attempt.token;
     return true;
 }
 

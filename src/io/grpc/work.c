@@ -147,10 +147,12 @@ static void settle(struct rpc_call *c, const HarbingerRpc__Settlement *x)
         report(c, x, GRPC_INVALID_ARGUMENT, "attempt_token is not well-formed");
         return;
     }
+    struct ids_attempt attempt = ids_parse_attempt(
+        c->queue->service.instance, text_of(x->message_id), text_of(x->attempt_token));
     struct hb_settlement settled = {
         .consumer = c->consumer,
-        .id = ids_parse(c->queue->service.instance, text_of(x->message_id)),
-        .token = ids_parse(c->queue->service.instance, text_of(x->attempt_token)),
+        .id = attempt.message,
+        .token = attempt.token,
         .duration_ms = x->duration_ms,
         .reason = {x->reason, strlen(x->reason)},
     };
