@@ -1,5 +1,6 @@
 #include "check/evidence.h"
 
+#include "config/spill.h"
 #include "io/amqp/header_names.h"
 
 #include <stdio.h>
@@ -91,8 +92,31 @@ static struct queue_facts intake_facts(const struct evidence *e)
     return facts;
 }
 
+bool evidence_spills(const struct evidence *e)
+{
+    return e->conf->spill.enabled && e->conf->backend == CONF_BACKEND_HARBINGER;
+}
+
+/* The first lane stands for all of them, and exists if any does. */
+static bool probe_spill(const struct evidence *e, enum trial trial, struct probe *out)
+{
+    unsigned lane = trial > TRIAL_COUNT_SPILL ? trial - TRIAL_COUNT_SPILL : 0;
+    char name[CONF_QUEUE_NAME_BYTES];
+    conf_spill_queue_name(e->conf, lane, name);
+    if (trial == TRIAL_CREATE_SPILL)
+        return probe_if(evidence_spills(e) && e->conf->amqp.topology == CONF_TOPOLOGY_DECLARE,
+                        PROBE_CONFIGURE_QUEUE, name, out);
+    if (trial == TRIAL_READ_SPILL)
+        return probe_if(evidence_spills(e), PROBE_READ_QUEUE, name, out);
+    return probe_if(e->counts_spilled &&
+                        (lane == 0 || e->probes[TRIAL_COUNT_SPILL].result == PROBE_GRANTED),
+                    PROBE_COUNT, name, out);
+}
+
 bool evidence_probe_for(const struct evidence *e, enum trial trial, struct probe *out)
 {
+    if (trial >= TRIAL_CREATE_SPILL)
+        return probe_spill(e, trial, out);
     const struct conf *c = e->conf;
     struct queue_facts intake = intake_facts(e);
     bool republishes = c->backend == CONF_BACKEND_RABBITMQ;
@@ -108,8 +132,8 @@ bool evidence_probe_for(const struct evidence *e, enum trial trial, struct probe
         return probe_if(republishes && c->work.exchange[0] != '\0', PROBE_WRITE_EXCHANGE,
                         c->work.exchange, out);
     case TRIAL_WRITE_COPIES:
-        return probe_if(intake.type == TOPOLOGY_QUORUM && intake.has_dead_letters &&
-                            !intake.has_dead_letter_key,
+        return probe_if((intake.type == TOPOLOGY_QUORUM || evidence_spills(e)) &&
+                            intake.has_dead_letters && !intake.has_dead_letter_key,
                         PROBE_WRITE_EXCHANGE, copies, out);
     case TRIAL_BIND_REPORTS:
         probe_if(true, PROBE_BIND, c->reports.queue, out);
@@ -128,6 +152,9 @@ bool evidence_probe_for(const struct evidence *e, enum trial trial, struct probe
         return probe_if(inherits_dead_letters, PROBE_WRITE_EXCHANGE, intake.dead_letter_exchange,
                         out);
     case TRIAL_COUNT_WORK:
+    case TRIAL_CREATE_SPILL:
+    case TRIAL_READ_SPILL:
+    case TRIAL_COUNT_SPILL:
     case N_TRIALS: break;
     }
     int work = evidence_index(e, TOPOLOGY_QUEUE, c->work.queue);

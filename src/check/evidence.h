@@ -9,6 +9,7 @@
 #include "check/management.h"
 #include "check/settings.h"
 #include "config/to_topology.h"
+#include "core/spill/lanes.h"
 #include "io/amqp/probe.h"
 
 /* The probes that a configuration can call for. */
@@ -27,7 +28,10 @@ enum trial {
     TRIAL_READ_NEW_WORK,
     TRIAL_WRITE_DEAD_LETTERS,
     TRIAL_COUNT_WORK,
-    N_TRIALS
+    TRIAL_CREATE_SPILL,
+    TRIAL_READ_SPILL,
+    TRIAL_COUNT_SPILL, /* one for each lane */
+    N_TRIALS = TRIAL_COUNT_SPILL + SPILL_LANES
 };
 
 enum { EVIDENCE_MAX_BEHIND = 100 }; /* queues behind work.exchange */
@@ -36,6 +40,7 @@ enum { EVIDENCE_MAX_BEHIND = 100 }; /* queues behind work.exchange */
 struct evidence {
     const struct conf *conf; /* borrowed */
     struct server_version version;
+    bool counts_spilled; /* the owner may set it; a daemon knows its spilled jobs without asking */
 
     /* What AMQP has shown. */
     struct topology_of wanted;
@@ -63,6 +68,9 @@ int evidence_index(const struct evidence *e, enum topology_kind kind, const char
 bool evidence_lacks(const struct evidence *e, size_t index);
 /* Whether the object is missing and the daemon would create it. */
 bool evidence_awaits(const struct evidence *e, enum topology_kind kind, const char *name);
+
+/* Whether the configuration spills jobs. */
+bool evidence_spills(const struct evidence *e);
 
 /* Writes the probe for a trial. Returns false if the evidence so far does not call for it. */
 bool evidence_probe_for(const struct evidence *e, enum trial trial, struct probe *out);

@@ -33,6 +33,9 @@ void judge_rules(const struct judge *j, const struct judged_queue *intake,
 /* Why Harbinger steps aside for the intake, or NULL if it does not. */
 const char *judge_step_aside_reason(const struct judge *j, const struct judged_queue *intake);
 
+/* judge_spill.c */
+void judge_spill(const struct judge *j, const struct judged_queue *intake);
+
 /* judge_permissions.c */
 void judge_permissions(const struct judge *j);
 

@@ -24,6 +24,8 @@ static const char *const effects[N_TRIALS] = {
     [TRIAL_CREATE_REPORTS_EXCHANGE] = CANNOT_CREATE,
     [TRIAL_READ_NEW_WORK] = NO_DEAD_LETTERS,
     [TRIAL_WRITE_DEAD_LETTERS] = NO_DEAD_LETTERS,
+    [TRIAL_CREATE_SPILL] = "harbingerd cannot create the spill queues, and does not spill",
+    [TRIAL_READ_SPILL] = "harbingerd cannot get spilled jobs back",
 };
 
 static const char *permission_of(enum probe_kind kind)

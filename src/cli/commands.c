@@ -121,11 +121,12 @@ const struct command commands[] = {
      cli_parked_redrive_options, cli_parked_redrive, true},
     {"purge", "--yes [-c FILE] [--set KEY=VALUE]... [--connect ADDRESS] [--json]",
      "drops all waiting jobs, in the intake and behind it",
-     "Purges the intake at RabbitMQ. With backend: rabbitmq it then purges the work queue, and "
-     "with\n"
+     "Purges the intake and its spill queues at RabbitMQ.\n"
+     "With backend: rabbitmq it then purges the work queue, and with\n"
      "backend: harbinger the jobs that one harbingerd holds; repeat it with --connect for each "
      "other\n"
-     "replica. Jobs that workers already have, parked jobs and jobs submitted over gRPC stay.\n"
+     "replica. Jobs that workers already have, parked jobs and jobs submitted over gRPC\n"
+     "without rpc.durable stay.\n"
      "Without --yes nothing is dropped. Exit status: 0 done, 1 a step was refused, 3 RabbitMQ or\n"
      "harbingerd could not be reached. The output says what was not covered.\n",
      cli_purge_options, cli_purge, true},
@@ -141,6 +142,19 @@ const struct command commands[] = {
      "not wait; prints latencies and their change against fifo. KIND is one of 'harbinger trace\n"
      "generate'. Logs of other formats: 'harbinger trace convert' first.\n",
      cli_simulate_options, cli_simulate},
+    {"spill status", "[-c FILE] [--set KEY=VALUE]... [--queue NAME] [--json]",
+     "how many jobs wait in a queue's spill queues",
+     "Asks RabbitMQ, so harbingerd need not run. Jobs that a daemon holds are not counted.\n"
+     "With a list of queues it covers all that have a name, or the one of --queue.\n",
+     cli_spill_status_options, cli_spill_status, true},
+    {"spill restore", "[-c FILE] [--set KEY=VALUE]... [--queue NAME] [--delete] [OPTION]...",
+     "moves spilled jobs back into their queue, the oldest first",
+     "Stop harbingerd first, and use its configuration. A job leaves its spill queue when\n"
+     "RabbitMQ has confirmed it in the queue, so an interruption loses nothing, and a kill can\n"
+     "duplicate one batch. The command stops at the queue's length limit; run it again later.\n"
+     "It sees a limit or a TTL that a policy sets only with management.uri.\n"
+     "Exit status: 0 done, 1 jobs are left, 3 RabbitMQ could not be reached.\n",
+     cli_spill_restore_options, cli_spill_restore, true},
     {"top", "[--interval SECONDS]", "what a running harbingerd does, redrawn once a second",
      "Rates, what is held and waits, workers, and the keys with the most work. Ends with q or "
      "Ctrl-C.\n"

@@ -51,6 +51,7 @@ static bool check(const struct conf *c, struct verdict *v)
     struct rabbit r;
     struct evidence e;
     evidence_init(&e, c);
+    e.counts_spilled = true;
     if (rabbit_open(&r, c) == 0 && collect(&r, &e))
         judge(&e, v);
     else if (r.why.code == ERR_REFUSED)

@@ -11,6 +11,8 @@ int cli_parked_list(struct args *w);
 int cli_parked_redrive(struct args *w);
 int cli_parked_show(struct args *w);
 int cli_purge(struct args *w);
+int cli_spill_restore(struct args *w);
+int cli_spill_status(struct args *w);
 int cli_top(struct args *w);
 int cli_why(struct args *w);
 
@@ -21,6 +23,8 @@ extern const struct command_option cli_parked_list_options[];
 extern const struct command_option cli_parked_redrive_options[];
 extern const struct command_option cli_parked_show_options[];
 extern const struct command_option cli_purge_options[];
+extern const struct command_option cli_spill_restore_options[];
+extern const struct command_option cli_spill_status_options[];
 extern const struct command_option cli_top_options[];
 extern const struct command_option cli_why_options[];
 

@@ -1,13 +1,14 @@
 /*
  * harbinger purge: drops the jobs that wait, wherever they wait.
  *
- * RabbitMQ's own purge covers only ready messages, so it misses the jobs that Harbinger holds or has
+ * RabbitMQ's own purge covers only ready messages, so it misses the jobs that Harbinger holds, has spilled or has
  * forwarded. The intake is purged first, because it would refill the later stage.
  */
 #include "cli/common/cli.h"
 #include "cli/common/grpc.h"
 #include "cli/common/rabbit.h"
 #include "cli/ops/commands.h"
+#include "cli/ops/spill.h"
 #include "client/admin.h"
 #include "io/http/json.h"
 
@@ -21,7 +22,7 @@
 const struct command_option cli_purge_options[] = {
     RABBIT_OPTIONS,
     {"yes", NULL, "confirms that the jobs are to be dropped"},
-    {"json", NULL, "one JSON object: intake, work, held, complete, not_covered"},
+    {"json", NULL, "one JSON object: intake, spilled, work, held, complete, not_covered"},
     SERVER_OPTIONS,
     {0},
 };
@@ -34,6 +35,8 @@ struct purge {
     char address[256]; /* of the daemon, as the configuration gives it */
     json_t *result;
     bool prints_json;
+    bool has_spill_queues;
+    uint64_t n_spilled; /* purged from them */
 };
 
 /* ---- the result ---- */
@@ -78,6 +81,29 @@ static bool purge_queue(struct purge *p, const char *queue, const char *member)
     if (!rabbit_call(&p->rabbit, AMQP_QUEUE_PURGE_METHOD, &purge, on_purged, &n))
         return false;
     purged(p, member, n, "from the queue", queue);
+    return true;
+}
+
+/* The first lane exists if any does. A user who may not even see it has never spilled, unless spilling is on. */
+static bool purge_spilled(struct purge *p)
+{
+    for (unsigned lane = 0; lane < SPILL_LANES; lane++) {
+        char name[CONF_QUEUE_NAME_BYTES];
+        struct queue_count count;
+        uint64_t n = 0;
+        conf_spill_queue_name(&p->conf, lane, name);
+        if (!spill_count_one(&p->rabbit, name, &count))
+            return lane == 0 && p->rabbit.refused_with == AMQP_ACCESS_REFUSED &&
+                   !p->conf.spill.enabled;
+        if (lane == 0 && !count.exists)
+            break;
+        p->has_spill_queues = true;
+        amqp_queue_purge_t purge = {.queue = lib_bytes(text_of(name))};
+        if (count.exists &&
+            !rabbit_call(&p->rabbit, AMQP_QUEUE_PURGE_METHOD, &purge, on_purged, &n))
+            return false;
+        p->n_spilled += n;
+    }
     return true;
 }
 
@@ -162,17 +188,24 @@ static int purge_held(struct purge *p)
 
 /* ---- the command ---- */
 
+/* The spill queues refill the daemon, and the daemon may spill what it holds. So they are purged before and after it. */
 static int purge_stages(struct purge *p)
 {
     if (rabbit_open(&p->rabbit, &p->conf) < 0 || !purge_queue(p, p->conf.intake.queue, "intake"))
         return rabbit_failed(p, "any job, because the intake could not be purged");
-    return p->conf.backend == CONF_BACKEND_HARBINGER ? purge_held(p) : purge_work(p);
+    int spilled = purge_spilled(p) ? CLI_OK : rabbit_failed(p, "the spill queues");
+    int code = p->conf.backend == CONF_BACKEND_HARBINGER ? purge_held(p) : purge_work(p);
+    if (spilled == CLI_OK && p->has_spill_queues && !purge_spilled(p))
+        spilled = rabbit_failed(p, "the spill queues");
+    if (p->has_spill_queues)
+        purged(p, "spilled", p->n_spilled, "from the spill queues of", p->conf.intake.queue);
+    return code != CLI_OK ? code : spilled;
 }
 
 static int purge_and_report(struct purge *p)
 {
-    p->result = json_pack("{s:n, s:n, s:n, s:b, s:[]}", "intake", "work", "held", "complete", false,
-                          "not_covered");
+    p->result = json_pack("{s:n, s:n, s:n, s:n, s:b, s:[]}", "intake", "spilled", "work", "held",
+                          "complete", false, "not_covered");
     if (p->result == NULL)
         return cli_no_memory();
     int code = purge_stages(p);

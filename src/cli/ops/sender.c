@@ -31,6 +31,7 @@ static void on_lost(void *ctx, void *cookie, const struct loss *why)
 {
     struct sender *s = ctx;
     err_set(&s->why, ERR_REFUSED, "%s", why->text[0] != '\0' ? why->text : loss_name(why->kind));
+    s->refused_with = why->kind == LOSS_CHANNEL ? why->code : 0;
     answered(s, cookie, SENT_FAILED);
 }
 

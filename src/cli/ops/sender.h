@@ -17,7 +17,8 @@ struct sender {
     struct publisher *publisher;
     uint32_t n_pending;
     bool up, idle;
-    struct err why; /* the last failure */
+    struct err why;        /* the last failure */
+    uint16_t refused_with; /* the reply code with which RabbitMQ has closed the channel, or 0 */
 };
 
 /* Opens a channel for up to `window` unconfirmed messages. False: s->why says why. Call sender_close in any

@@ -193,13 +193,14 @@ def without_a_confirm_there_is_no_ok() -> None:
 
 
 def unconfirmed_submissions_are_bounded() -> None:
-    with _daemon() as daemon, _client(daemon) as client:
+    """21 jobs of 3 MiB fit into 64 MiB."""
+    with _daemon() as daemon, contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(_client(daemon)) for _ in range(24)]
         with _without_confirms():
-            calls = []
-            for _ in range(21):
-                calls.append(_begin(client, b"x" * (3 << 20)))
-            _refusal(client, "RESOURCE_EXHAUSTED", "too many jobs wait", b"x" * (3 << 20))
-        equal(len({call.result().message_id for call in calls}), 21, "confirmed")
+            calls = [one.stub.Submit.future(_request(one, b"x" * (3 << 20)), timeout=rpc.LIMIT_S) for one in clients]
+            wait_until(lambda: sum(call.done() for call in calls) >= 3, what="three refusals")
+        equal(sorted(call.code().name for call in calls), ["OK"] * 21 + ["RESOURCE_EXHAUSTED"] * 3, "statuses")
+        equal(queue_ready(INTAKE), 21, "stored")
 
 
 def a_lost_connection_leaves_the_job_in_doubt() -> None:
@@ -284,5 +285,4 @@ def each_listed_queue_has_its_own_setting() -> None:
     harness.delete_queues("kept", "fleeting")
 
 
-if __name__ == "__main__":
-    harness.main(globals())
+harness.main(globals())

@@ -1,0 +1,34 @@
+/* The spill queues: jobs that wait in them, and the intake's rules that they cannot get. */
+#include "check/judge_internal.h"
+
+#include <inttypes.h>
+
+static void judge_spilled_jobs(const struct judge *j, const struct judged_queue *intake)
+{
+    uint64_t ready = 0;
+    struct probe needed;
+    for (unsigned lane = 0; lane < SPILL_LANES; lane++) {
+        const struct probe *count = &j->evidence->probes[TRIAL_COUNT_SPILL + lane];
+        if (!evidence_probe_for(j->evidence, TRIAL_COUNT_SPILL + lane, &needed))
+            continue;
+        if (count->result == PROBE_GRANTED)
+            ready += count->n_ready;
+        else if (count->result == PROBE_UNANSWERED)
+            verdict_unseen(j->verdict, needed.name, "RabbitMQ has not counted its jobs");
+    }
+    if (ready > 0)
+        verdict_found(j->verdict, intake->where,
+                      "let harbingerd work them off, or stop it and run 'harbinger spill restore'",
+                      "has %" PRIu64 " jobs in its spill queues, which workers get only through "
+                      "harbingerd with backend: harbinger",
+                      ready);
+}
+
+void judge_spill(const struct judge *j, const struct judged_queue *intake)
+{
+    judge_spilled_jobs(j, intake);
+    if (evidence_spills(j->evidence) && !intake->facts.policies_known)
+        verdict_unseen(j->verdict, "the rules for spilled jobs",
+                       "a TTL or a length limit that a policy sets on the intake cannot be carried "
+                       "over to the spill queues unless management.uri shows it");
+}

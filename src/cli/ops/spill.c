@@ -1,0 +1,211 @@
+/* harbinger spill status, and counting and deleting spill queues. */
+#include "cli/ops/spill.h"
+
+#include "cli/common/cli.h"
+#include "cli/ops/commands.h"
+#include "io/amqp/topology.h"
+#include "io/http/json.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+const struct command_option cli_spill_status_options[] = {
+    RABBIT_OPTIONS,
+    {"json", NULL, "one JSON object: ready, queues"},
+    {0},
+};
+
+/* ---- counting ---- */
+
+static void on_count(void *ctx, const void *decoded)
+{
+    const amqp_queue_declare_ok_t *ok = decoded;
+    *(struct queue_count *)ctx = (struct queue_count){true, ok->message_count, ok->consumer_count};
+}
+
+/* RabbitMQ also answers 404 for a queue whose node is down. Such a queue may well hold jobs. */
+bool spill_count_one(struct rabbit *r, const char *queue, struct queue_count *out)
+{
+    amqp_queue_declare_t declare = {.queue = lib_bytes(text_of(queue)), .passive = true};
+    *out = (struct queue_count){0};
+    return rabbit_call(r, AMQP_QUEUE_DECLARE_METHOD, &declare, on_count, out) ||
+           (r->refused_with == AMQP_NOT_FOUND && strstr(r->why.msg, "- no queue '") != NULL);
+}
+
+bool spill_count(struct rabbit *r, struct spill_queues *out)
+{
+    *out = (struct spill_queues){0};
+    for (unsigned lane = 0; lane < SPILL_LANES; lane++) {
+        conf_spill_queue_name(r->conf, lane, out->names[lane]);
+        if (!spill_count_one(r, out->names[lane], &out->lanes[lane]))
+            return false;
+        out->ready += out->lanes[lane].ready;
+        out->consumers += out->lanes[lane].consumers;
+    }
+    return true;
+}
+
+int spill_failed(const struct rabbit *r)
+{
+    cli_failed(&r->why);
+    return r->why.code == ERR_REFUSED ? CLI_FAILED : CLI_UNREACHABLE;
+}
+
+/* ---- deleting ---- */
+
+static void on_topology(void *ctx, const struct topology_report *report)
+{
+    *(bool *)ctx = true;
+}
+
+static bool is_classic(struct rabbit *r, const char *name)
+{
+    struct topology_object queue = {.kind = TOPOLOGY_QUEUE, .name = name, .any_arguments = true};
+    struct queue_facts facts = {0};
+    bool done = false;
+    struct topology_job job = {.mode = TOPOLOGY_CHECK,
+                               .objects = &queue,
+                               .n_objects = 1,
+                               .facts = &facts,
+                               .done = on_topology,
+                               .ctx = &done};
+    struct topology *t = NULL;
+    bool asked =
+        topology_run(r->link, &job, &t) == 0 && rabbit_run(r, &done, r->conf->amqp.confirm_timeout);
+    topology_free(t);
+    return asked && facts.type == TOPOLOGY_CLASSIC;
+}
+
+/* A quorum queue supports neither if-empty nor if-unused, so it is counted right before it is deleted. */
+static bool delete_if_empty(struct rabbit *r, const char *name)
+{
+    bool conditional = is_classic(r, name);
+    amqp_queue_delete_t request = {
+        .queue = lib_bytes(text_of(name)), .if_unused = conditional, .if_empty = conditional};
+    struct queue_count count;
+    if (!spill_count_one(r, name, &count))
+        return false;
+    if (count.ready == 0 && count.consumers == 0)
+        return rabbit_call(r, AMQP_QUEUE_DELETE_METHOD, &request, NULL, NULL);
+    err_set(&r->why, ERR_REFUSED, "'%s' is in use again; stop harbingerd first", name);
+    return false;
+}
+
+/* Lane 0 goes last, because a daemon looks for the others only if that one exists. */
+int spill_delete(struct rabbit *r)
+{
+    struct spill_queues s;
+    unsigned n_deleted = 0;
+    bool ok = spill_count(r, &s);
+    for (unsigned lane = SPILL_LANES; ok && lane-- > 0;) {
+        ok = !s.lanes[lane].exists || delete_if_empty(r, s.names[lane]);
+        n_deleted += ok && s.lanes[lane].exists;
+    }
+    printf("deleted: %u spill queues\n", n_deleted);
+    return ok ? CLI_OK : spill_failed(r);
+}
+
+/* ---- status ---- */
+
+static void print_status(const struct chosen_queue *q, const struct conf *c,
+                         const struct spill_queues *s)
+{
+    struct chosen_queue named = {q->entry, c->vhost, c->intake.queue};
+    bool has_header = false;
+    queue_print(&named);
+    printf(": %" PRIu64 " spilled jobs are ready\n", s->ready);
+    for (unsigned lane = 0; lane < SPILL_LANES; lane++) {
+        if (!s->lanes[lane].exists)
+            continue;
+        if (!has_header)
+            printf("%10s  %9s  %s\n", "ready", "consumers", "spill queue");
+        has_header = true;
+        printf("%10" PRIu32 "  %9" PRIu32 "  ", s->lanes[lane].ready, s->lanes[lane].consumers);
+        cli_print_text(s->names[lane], strlen(s->names[lane]), SIZE_MAX);
+        putchar('\n');
+    }
+    if (s->consumers > 0)
+        puts("A harbingerd consumes them, and the jobs that it holds are not counted.");
+    else if (s->ready > 0)
+        puts("Nobody consumes them now. 'harbinger spill restore' moves them back to the queue.");
+}
+
+static json_t *status_json(const struct conf *c, const struct spill_queues *s)
+{
+    json_t *lanes = json_array();
+    for (unsigned lane = 0; lane < SPILL_LANES; lane++)
+        if (s->lanes[lane].exists)
+            json_array_append_new(lanes,
+                                  json_pack("{s:s, s:o, s:I, s:I}", "lane", spill_lane_name(lane),
+                                            "name", text_json(s->names[lane]), "ready",
+                                            (json_int_t)s->lanes[lane].ready, "consumers",
+                                            (json_int_t)s->lanes[lane].consumers));
+    return json_pack("{s:o, s:o, s:I, s:o}", "vhost", text_json(c->vhost), "queue",
+                     text_json(c->intake.queue), "ready", (json_int_t)s->ready, "lanes", lanes);
+}
+
+struct status {
+    json_t *queues; /* NULL: the status is printed as text */
+    uint64_t ready;
+};
+
+static int add_status(struct status *status, const struct conf *all, const struct chosen_queue *q)
+{
+    struct conf c;
+    struct rabbit r;
+    struct spill_queues s = {0};
+    int code = queue_conf(all, q, &c);
+    if (code != CLI_OK)
+        return code;
+    if (rabbit_open(&r, &c) < 0 || !spill_count(&r, &s))
+        code = spill_failed(&r);
+    else if (status->queues == NULL)
+        print_status(q, &c, &s);
+    else if (json_array_append_new(status->queues, status_json(&c, &s)) < 0)
+        code = cli_no_memory();
+    status->ready += s.ready;
+    rabbit_close(&r);
+    conf_fini(&c);
+    return code;
+}
+
+static int show_status(const struct args *w, const struct conf *all,
+                       const struct queue_choice *choice)
+{
+    struct status status = {.queues = args_given(w, "json") ? json_array() : NULL};
+    int code = args_given(w, "json") && status.queues == NULL ? cli_no_memory() : CLI_OK;
+    for (size_t i = 0; code == CLI_OK && i < choice->n; i++)
+        code = add_status(&status, all, &choice->v[i]);
+    if (choice->omits_globs)
+        fputs("harbinger: queues that only a match entry covers are left out; name one with "
+              "--queue\n",
+              stderr);
+    if (code == CLI_OK && status.queues != NULL) {
+        json_t *result =
+            json_pack("{s:I, s:O}", "ready", (json_int_t)status.ready, "queues", status.queues);
+        if (json_dumpf(result, stdout, 0) == 0)
+            putchar('\n');
+        json_decref(result);
+    }
+    json_decref(status.queues);
+    return code;
+}
+
+int cli_spill_status(struct args *w)
+{
+    struct conf all;
+    struct conf_errors errors = {0};
+    struct queue_choice choice;
+    if (w->n_operands > 0)
+        return args_usage(w,
+                          "unexpected argument '%s': the configuration or --queue names the queue",
+                          w->operands[0]);
+    if (rabbit_conf(w, true, &all, &errors) < 0)
+        return rabbit_conf_failed(&errors);
+    int code = queue_choose(w, &all, &choice);
+    if (code == CLI_OK)
+        code = show_status(w, &all, &choice);
+    queue_choice_fini(&choice);
+    conf_fini(&all);
+    return code;
+}

@@ -1,0 +1,348 @@
+/*
+ * harbinger spill restore: moves spilled jobs back into the intake.
+ *
+ * A job leaves its spill queue only after RabbitMQ has confirmed it in the intake. A kill can therefore duplicate one
+ * batch, and loses nothing. SIGINT and SIGTERM let the batch finish.
+ */
+#include "base/num.h"
+#include "check/inquiry.h"
+#include "cli/common/cli.h"
+#include "cli/ops/commands.h"
+#include "cli/ops/spill_writer.h"
+#include "io/amqp/codec.h"
+#include "io/amqp/header_names.h"
+#include "io/amqp/uri.h"
+#include "io/os/clock.h"
+
+#include <inttypes.h>
+#include <signal.h>
+#include <unistd.h>
+
+#define INQUIRY_FOR (60 * MONO_S)
+
+enum { USUAL_BATCH = 100, LARGEST_BATCH = 1000 };
+
+const struct command_option cli_spill_restore_options[] = {
+    RABBIT_OPTIONS,
+    {"batch", "N", "jobs moved at a time, and held in memory per spill queue; 1 to 1000 [100]"},
+    {"delete", NULL, "deletes the spill queues once they are empty"},
+    {"ignore-limit", NULL, "goes on although the queue's length limit may drop jobs"},
+    {0},
+};
+
+struct restore {
+    struct conf conf;
+    struct rabbit rabbit;
+    struct spill_queues queues;
+    struct spill_writer writer;
+    struct spill_reader *reader;
+    char login[256];
+    bool ignores_limit, is_interrupted;
+    mono_t shown_at;
+    struct err why; /* it has stopped early */
+
+    /* The intake. */
+    struct queue_facts facts;
+    bool rejects_when_full;
+    struct queue_count count; /* before the current batch */
+    uint64_t room_jobs, room_bytes;
+};
+
+/* ---- the intake's rules ---- */
+
+static void on_inquired(void *ctx, bool lost)
+{
+    *(bool *)ctx = true;
+}
+
+static void take_rules(struct restore *r, const struct evidence *e)
+{
+    struct settings s;
+    if (evidence_settings(e, r->conf.intake.queue, &s)) {
+        r->facts = settings_facts(&s);
+        r->rejects_when_full =
+            queue_rejects_when_full(r->facts.type, settings_text(&s, "overflow"));
+    }
+    settings_fini(&s);
+    r->writer.queue_ttl_ms = r->facts.message_ttl_ms;
+    if (!r->facts.policies_known)
+        fprintf(
+            stderr,
+            "harbinger: the queue's %s cannot be seen (%s), so a length limit or a TTL that they "
+            "set is not taken into account\n",
+            r->facts.arguments_known ? "policies" : "arguments and policies",
+            e->no_management.code != 0 ? e->no_management.msg
+                                       : "the management API does not show them");
+}
+
+static bool learn_rules(struct restore *r)
+{
+    struct evidence e;
+    struct inquiry *inquiry = NULL;
+    bool done = false;
+    evidence_init(&e, &r->conf);
+    struct inquiry_job job = {.link = r->rabbit.link,
+                              .evidence = &e,
+                              .topology = true,
+                              .own_queues = true,
+                              .done = on_inquired,
+                              .ctx = &done};
+    bool learned = management_new(r->rabbit.base, &r->conf, &job.management) == 0 &&
+                   inquiry_run(&job, &inquiry) == 0 && rabbit_run(&r->rabbit, &done, INQUIRY_FOR) &&
+                   e.has_topology;
+    if (learned)
+        take_rules(r, &e);
+    else
+        err_set(&r->why, ERR_LOST, "RabbitMQ has not shown the queue's rules");
+    inquiry_free(inquiry);
+    management_free(job.management);
+    evidence_fini(&e);
+    return learned;
+}
+
+/* ---- room in the intake ---- */
+
+static bool stop(struct restore *r, const struct err *why)
+{
+    if (r->why.code == 0)
+        r->why = *why;
+    return false;
+}
+
+static bool stop_when_full(struct restore *r, const char *limit)
+{
+    err_set(&r->why, ERR_REFUSED, "the queue has reached its %s. Run this command again when %s",
+            limit, "workers have made room");
+    return false;
+}
+
+/* AMQP does not tell a queue's bytes. They are known only from the moment when it was empty. */
+static bool measure_room(struct restore *r)
+{
+    struct queue_number jobs = r->facts.max_length, bytes = r->facts.max_length_bytes;
+    if (!spill_count_one(&r->rabbit, r->conf.intake.queue, &r->count))
+        return stop(r, &r->rabbit.why);
+    if (!r->count.exists) {
+        err_set(&r->why, ERR_REFUSED, "the queue does not exist; declare it first");
+        return false;
+    }
+    r->room_jobs = r->writer.batch;
+    if (jobs.is_set && !r->ignores_limit && jobs.value - r->count.ready < (int64_t)r->room_jobs)
+        r->room_jobs = jobs.value > r->count.ready ? (uint64_t)(jobs.value - r->count.ready) : 0;
+    if (!bytes.is_set || r->rejects_when_full || r->ignores_limit)
+        r->room_bytes = UINT64_MAX;
+    else if (r->count.ready == 0)
+        r->room_bytes = (uint64_t)bytes.value;
+    return r->room_jobs > 0 || stop_when_full(r, "length limit");
+}
+
+static bool stop_at_bytes(struct restore *r)
+{
+    err_set(&r->why, ERR_REFUSED,
+            "the queue's max-length-bytes could drop jobs. Run this command again when workers "
+            "have emptied the queue");
+    return false;
+}
+
+/* An unseen limit with drop-head shows only in a queue that does not grow. */
+static bool has_grown(struct restore *r, uint64_t n_moved)
+{
+    struct queue_count before = r->count;
+    if (!measure_room(r))
+        return false;
+    if (r->facts.policies_known || r->ignores_limit || r->facts.message_ttl_ms.is_set ||
+        before.consumers + r->count.consumers > 0 || r->count.ready >= before.ready + n_moved)
+        return true;
+    err_set(
+        &r->why, ERR_REFUSED,
+        "the queue has %" PRIu64 " jobs fewer than it should, so a policy's length limit may have "
+        "dropped them. Set management.uri, or add --ignore-limit if they expired or were fetched",
+        before.ready + n_moved - r->count.ready);
+    return false;
+}
+
+/* ---- moving ---- */
+
+static bool has_expiration(const struct spilled *job)
+{
+    struct props props = message_props(job->message);
+    return props_text(&props, PROP_EXPIRATION).p != NULL;
+}
+
+/* Returns the number of published jobs that cannot expire. */
+static uint64_t publish_batch(struct restore *r)
+{
+    struct spilled *job;
+    uint64_t n_lasting = 0;
+    for (uint64_t n = 0; n < r->room_jobs && (job = spill_reader_peek(r->reader)) != NULL; n++) {
+        if (job->message->n_body > r->room_bytes) {
+            if (n == 0)
+                stop_at_bytes(r);
+            break;
+        }
+        r->room_bytes -= job->message->n_body;
+        n_lasting += !has_expiration(job);
+        spill_reader_take(r->reader);
+        if (!spill_writer_put(&r->writer, job)) {
+            stop(r, &r->writer.sender.why);
+            break;
+        }
+    }
+    if (!spill_writer_flush(&r->writer))
+        stop(r, &r->writer.sender.why);
+    if (r->writer.was_nacked)
+        stop_when_full(r, "length limit, or has failed");
+    return n_lasting;
+}
+
+static void show_progress(struct restore *r)
+{
+    bool is_terminal = isatty(STDERR_FILENO);
+    if (clock_now() - r->shown_at < (is_terminal ? MONO_S / 4 : 5 * MONO_S))
+        return;
+    r->shown_at = clock_now();
+    fprintf(stderr, "%" PRIu64 " of %" PRIu64 "%c", r->writer.n_moved, r->queues.ready,
+            is_terminal ? '\r' : '\n');
+}
+
+/* Returns whether another batch follows. */
+static bool move_batch(struct restore *r)
+{
+    if (!spill_reader_fill(r->reader))
+        return stop(r, &r->rabbit.why);
+    if (spill_reader_peek(r->reader) == NULL)
+        return false;
+    uint64_t n_lasting = publish_batch(r);
+    if (!spill_reader_acknowledge(r->reader))
+        return stop(r, &r->rabbit.why);
+    show_progress(r);
+    if (r->why.code != 0)
+        return false;
+    if (r->is_interrupted) {
+        err_set(&r->why, ERR_REFUSED, "interrupted. Run this command again to go on");
+        return false;
+    }
+    bool goes_on = has_grown(r, n_lasting);
+    if (r->writer.n_moved == r->queues.ready && r->room_jobs == 0)
+        r->why = (struct err){0}; /* the last job has just fitted */
+    return goes_on;
+}
+
+static void on_signal(evutil_socket_t signal, short what, void *ctx)
+{
+    struct restore *r = ctx;
+    r->is_interrupted = true;
+}
+
+static void move_all(struct restore *r)
+{
+    struct event *signals[] = {evsignal_new(r->rabbit.base, SIGINT, on_signal, r),
+                               evsignal_new(r->rabbit.base, SIGTERM, on_signal, r)};
+    for (size_t i = 0; i < ARRAY_SIZE(signals); i++)
+        if (signals[i] != NULL)
+            event_add(signals[i], NULL);
+    r->shown_at = clock_now();
+    r->reader = spill_reader_new(&r->rabbit, &r->queues, r->login, r->writer.batch);
+    if (r->reader == NULL)
+        err_set(&r->why, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+    while (r->reader != NULL && move_batch(r))
+        continue;
+    spill_reader_free(r->reader);
+    for (size_t i = 0; i < ARRAY_SIZE(signals); i++)
+        if (signals[i] != NULL)
+            event_free(signals[i]);
+}
+
+/* Nothing is consumed until publishing is known to work, because a quorum queue counts each return. */
+static void restore(struct restore *r)
+{
+    if (!learn_rules(r) || !measure_room(r))
+        return;
+    if (r->room_bytes == 0 && r->count.ready > 0)
+        stop_at_bytes(r);
+    else if (!spill_writer_open(&r->writer))
+        stop(r, &r->writer.sender.why);
+    else
+        move_all(r);
+    spill_writer_close(&r->writer);
+}
+
+/* ---- the command ---- */
+
+static int report(struct restore *r)
+{
+    const struct spill_writer *w = &r->writer;
+    struct spill_queues now;
+    uint64_t left = r->queues.ready - w->n_moved;
+    printf("restored: %" PRIu64 "\n", w->n_moved);
+    if (w->n_misrouted > 0)
+        printf("%" PRIu64 " of them have the queue's name as their routing key, because this user "
+               "cannot publish through the exchange " COPIES_EXCHANGE_PREFIX "QUEUE\n",
+               w->n_misrouted);
+    if (w->n_other_user > 0)
+        printf("%" PRIu64 " of them have their user_id in the header " COPY_PREFIX
+               "-user-id, because this user is no impersonator\n",
+               w->n_other_user);
+    if (r->why.code == 0 && w->n_moved + left > 0) {
+        if (!spill_count(&r->rabbit, &now))
+            return spill_failed(&r->rabbit);
+        left = now.ready;
+        if (left > 0)
+            err_set(
+                &r->why, ERR_REFUSED,
+                "more jobs were spilled meanwhile. Stop harbingerd, and run this command again");
+    }
+    if (r->why.code == 0)
+        return CLI_OK;
+    printf("left: %" PRIu64 "\n", left);
+    fflush(stdout);
+    err_prefix(&r->why, "'%.100s'", r->conf.intake.queue);
+    cli_failed(&r->why);
+    return r->why.code == ERR_LOST || r->why.code == ERR_TIMEOUT ? CLI_UNREACHABLE : CLI_FAILED;
+}
+
+static int run(struct restore *r, bool deletes)
+{
+    struct uri uri;
+    if (uri_parse(r->conf.amqp.uri.v[0], &uri, &r->why) < 0)
+        return cli_failed(&r->why);
+    snprintf(r->login, sizeof r->login, "%s", uri.user);
+    explicit_bzero(&uri, sizeof uri);
+    r->conf.amqp.frame_max = CODEC_FRAME_MOST; /* whatever was spilled must fit */
+    if (rabbit_open(&r->rabbit, &r->conf) < 0 || !spill_count(&r->rabbit, &r->queues))
+        return spill_failed(&r->rabbit);
+    if (r->queues.consumers > 0) {
+        err_set(&r->why, ERR_REFUSED,
+                "the spill queues of '%.100s' have consumers, so nothing was moved. Stop every "
+                "harbingerd that serves this queue, or leave the jobs to it",
+                r->conf.intake.queue);
+        return cli_failed(&r->why);
+    }
+    if (r->queues.ready > 0)
+        restore(r);
+    int code = report(r);
+    return code == CLI_OK && deletes ? spill_delete(&r->rabbit) : code;
+}
+
+int cli_spill_restore(struct args *w)
+{
+    struct restore r = {.ignores_limit = args_given(w, "ignore-limit")};
+    const char *given = args_text(w, "batch", NULL);
+    uint64_t batch = USUAL_BATCH;
+    if (w->n_operands > 0)
+        return args_usage(w,
+                          "unexpected argument '%s': the configuration or --queue names the queue",
+                          w->operands[0]);
+    if (given != NULL &&
+        (num_parse_u64(given, strlen(given), &batch) < 0 || batch == 0 || batch > LARGEST_BATCH))
+        return args_usage(w, "--batch: expected a number from 1 to %d", LARGEST_BATCH);
+    r.writer =
+        (struct spill_writer){.rabbit = &r.rabbit, .login = r.login, .batch = (uint16_t)batch};
+    int code = queue_load_one(w, true, &r.conf);
+    if (code == CLI_OK)
+        code = run(&r, args_given(w, "delete"));
+    if (r.rabbit.base != NULL)
+        rabbit_close(&r.rabbit);
+    conf_fini(&r.conf);
+    return code;
+}
