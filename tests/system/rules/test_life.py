@@ -3,7 +3,6 @@ import signal
 
 from stage import CLASSIC, QUORUM, everywhere, harness, proxied, refusal
 from harness import equal, wait_until
-from proxy import Proxy
 
 NO_INTAKE = "the intake queue does not exist"
 
@@ -37,17 +36,20 @@ def deleting_the_queue_at_the_proxy_cancels_its_workers_and_ends_its_jobs(stage)
     _expect_cancel_at_delete(stage, None)
 
 
-@proxied()
+@proxied(CLASSIC)
 def a_deletion_that_the_daemon_learns_from_a_refusal_cancels_its_workers(stage):
-    """The daemon is away during the deletion, so RabbitMQ answers its next basic.consume with 404."""
+    """A basic.consume that crosses a deletion gets a 404 before any basic.cancel. Deleting only the queue's record makes that
+    order certain, and a backlog makes the daemon add a consumer."""
     stage.declare()
-    proxy = stage.enter_context(Proxy(harness.amqp_port()))
-    stage.start({"intake.create": "false", "proxy.upstream": f"127.0.0.1:{harness.amqp_port()}"}, uri=proxy.uri())
+    stage.start({"intake.create": "false"})
     worker, _ = stage.busy_worker()
     stage.daemon.signal(signal.SIGSTOP)
-    for number in proxy.connections():
-        proxy(f"close {number} rst")
-    stage.direct.queue_delete(stage.intake)
+    stage.publish(range(200))
+    process = harness.evaluate(f"""
+        Name = rabbit_misc:r(<<"/">>, queue, <<"{stage.intake}">>), {{ok, Q}} = rabbit_amqqueue:lookup(Name),
+        [catch rabbit_amqqueue:internal_delete(ByVersion, <<"test">>) || ByVersion <- [Q, Name]],
+        pid_to_list(amqqueue:get_pid(Q)).""")
+    stage.callback(harness.evaluate, f"gen_server2:cast(list_to_pid({process}), delete_immediately).")
     stage.daemon.signal(signal.SIGCONT)
     worker.wait_cancelled()
     stage.wait_readyz(503, NO_INTAKE)
