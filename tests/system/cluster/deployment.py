@@ -98,6 +98,9 @@ class Deployment:
         """How many of the intake's jobs each replica holds."""
         return [replica.status()["intake"].get("held", 0) for replica in self.replicas]
 
+    def is_copying(self):
+        return any(replica.status()["intake"].get("republishing") for replica in self.replicas)
+
     def describe(self):
         states = [replica.status()["intake"] for replica in self.replicas if replica.process.poll() is None]
         return (f"{self.setup.name}: {cluster.message_count(self.intake)} jobs in the intake; workers have started "
@@ -170,6 +173,7 @@ def settle(group):
     """Publishes until every deployment is loaded, and then waits until no job moves.
 
     Harbinger promises to survive any number of faults if it can publish between them. This gives it the opportunity.
+    A copy that is deferred does not move yet, so the replicas are asked for those.
     """
     def activity():
         return intake_states(group), [(d.held(), [len(worker.started) for worker in d.workers]) for d in group]
@@ -180,5 +184,5 @@ def settle(group):
             deployment.producer.publish(8)
         before = None if unloaded else activity()
         time.sleep(0.2)
-        return before is not None and before == activity()
+        return before is not None and before == activity() and not any(d.is_copying() for d in group)
     wait_until(is_settled, lambda: "loaded and quiet deployments:\n" + "\n".join(deployment.describe() for deployment in group))
