@@ -205,7 +205,7 @@ size_t embedded_requeue_some(struct embedded *b, size_t n)
         if (credit < n_movable || !embedded_withdraw(&b->backend, d))
             continue;
         credit -= n_movable;
-        requeue(d);
+        delivery_give_away(d);
         n_requeued++;
     }
     if (n_requeued > 0 && b->refused)

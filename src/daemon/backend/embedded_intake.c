@@ -138,7 +138,9 @@ void embedded_share(struct backend *backend, const struct replica_load *others, 
     uint32_t cap = b->share.cap, excess = share_decide(&b->share, &view, now);
     if (b->share.cap != cap)
         limit_to_share(b);
-    size_t n = excess > 0 ? embedded_requeue_some(b, excess) : 0;
+    /* Jobs that are being copied still count as held, although they are leaving. */
+    size_t n =
+        excess > 0 && intake_n_copying(b->intake) == 0 ? embedded_requeue_some(b, excess) : 0;
     if (n > 0)
         log_event(b->context.log, LOG_INFO, "intake.gave_back", "queue=" LOG_Q " jobs=%zu share=%u",
                   b->context.conf->intake.queue, n, b->share.cap);

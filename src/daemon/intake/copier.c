@@ -2,6 +2,7 @@
 
 #include "io/amqp/channel.h"
 #include "io/amqp/header_names.h"
+#include "io/amqp/knock.h"
 #include "io/amqp/lib.h"
 #include "io/amqp/publisher.h"
 #include "io/os/clock.h"
@@ -19,6 +20,8 @@
 #define PATIENCE     (5 * MONO_S) /* for any answer; then the jobs go to workers instead */
 #define RETRY_AFTER  (2 * MONO_S)
 #define FALLBACK_FOR (60 * MONO_S) /* then the exchange is tried again */
+#define KNOCK_EVERY  (500 * MONO_MS)
+#define DRAIN_TAKES  (10 * MONO_S) /* at most; an operator can also close the listeners for good */
 
 /* The fanout exchange. A refused publish closes the channel and leaves the fate of all unconfirmed copies
  * open, so the first copy travels alone. */
@@ -34,6 +37,10 @@ struct copier {
     struct event *timer;
     struct list deferred, unsent, sent; /* struct delivery */
     mono_t deferred_until;
+    const struct link *source;
+    struct knock *knock;
+    mono_t
+        closed_since; /* the source's node accepts no connections; 0 if it did at the latest knock */
     size_t n_pending;
     struct queue_number ttl_ms;
     struct buf props;
@@ -385,6 +392,46 @@ static void on_down(void *ctx, const struct loss *why)
     run_in(r, 0);
 }
 
+/* ---- deferred jobs ---- */
+
+void copier_stop_deferring(struct copier *r)
+{
+    knock_free(r->knock);
+    r->knock = NULL;
+    r->deferred_until = r->closed_since = 0;
+    for (struct delivery *d; (d = first_of(&r->deferred)) != NULL;)
+        queue_for_sending(r, d);
+    run_in(r, 0);
+}
+
+static void on_knocked(void *ctx, bool accepted)
+{
+    struct copier *r = ctx;
+    mono_t now = clock_now();
+    r->knock = NULL;
+    if (list_empty(&r->unsent) && list_empty(&r->sent) && !r->probing)
+        r->waiting_since = now; /* RabbitMQ owes no answer */
+    if (!accepted && r->closed_since == 0) {
+        r->closed_since = now;
+        log_event(link_log(r->o.link), LOG_INFO, "intake.copies_wait",
+                  "queue=" LOG_Q " reason=" LOG_Q, r->o.queue,
+                  "the node accepts no connections, so it may be about to close ours");
+    }
+    if (!accepted && now - r->closed_since < DRAIN_TAKES)
+        r->deferred_until = now + KNOCK_EVERY;
+    else if (now >= r->deferred_until)
+        copier_stop_deferring(r);
+}
+
+static void review_deferred(struct copier *r, mono_t now)
+{
+    if (list_empty(&r->deferred) || now < r->deferred_until || r->knock != NULL)
+        return;
+    r->knock = knock_new(r->source, on_knocked, r);
+    if (r->knock == NULL)
+        copier_stop_deferring(r);
+}
+
 /* ---- the loop ---- */
 
 static int open_publisher(struct copier *r)
@@ -430,8 +477,7 @@ static void on_timer(evutil_socket_t fd, short what, void *ctx)
 {
     struct copier *r = ctx;
     mono_t now = clock_now();
-    for (struct delivery *d; now >= r->deferred_until && (d = first_of(&r->deferred)) != NULL;)
-        queue_for_sending(r, d);
+    review_deferred(r, now);
     watch(r, now);
     if (r->publisher != NULL || open_publisher(r) == 0)
         send_due(r, now);
@@ -442,8 +488,8 @@ static void on_timer(evutil_socket_t fd, short what, void *ctx)
 
 /* ---- for the owner ---- */
 
-int copier_new(const struct copier_options *o, const struct copier_events *events,
-               struct copier **out)
+int copier_new(const struct copier_options *o, const struct link *source,
+               const struct copier_events *events, struct copier **out)
 {
     struct copier *r = calloc(1, sizeof *r);
     if (r == NULL)
@@ -454,6 +500,7 @@ int copier_new(const struct copier_options *o, const struct copier_events *event
         return ERR_NOMEM;
     }
     r->o = *o;
+    r->source = source;
     r->events = *events;
     r->user = o->impersonate ? COPY_USER_KEEP : COPY_USER_VOUCH;
     list_init(&r->deferred);
@@ -481,6 +528,7 @@ void copier_free(struct copier *r, void (*drop)(struct delivery *d))
         return;
     publisher_free(r->publisher);
     channel_free(r->setup);
+    knock_free(r->knock);
     event_free(r->timer);
     drop_all(&r->deferred, drop);
     drop_all(&r->unsent, drop);
@@ -501,7 +549,8 @@ void copier_put(struct copier *r, struct delivery *d, mono_t not_before)
     begin_work(r);
     if (not_before > r->deferred_until)
         r->deferred_until = not_before;
-    list_push_back(not_before > clock_now() ? &r->deferred : &r->unsent, &d->link);
+    bool waits = not_before > clock_now() || (not_before > 0 && !list_empty(&r->deferred));
+    list_push_back(waits ? &r->deferred : &r->unsent, &d->link);
     r->n_pending++;
 }
 

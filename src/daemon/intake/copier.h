@@ -10,6 +10,9 @@
  * During a resource alarm RabbitMQ neither takes nor refuses a message, so the job could neither run nor
  * be given up. Therefore an unroutable probe goes first, and jobs are sent only when it has come back.
  *
+ * If the originals' connection ends between a copy and the ack, the job exists twice. So deferred jobs go on waiting
+ * while that connection's node accepts no new ones, which means that it is about to close them all.
+ *
  * Callbacks come from the loop, except that copier_forget_refusal calls `changed` itself.
  */
 #ifndef HARBINGER_DAEMON_INTAKE_COPIER_H
@@ -48,15 +51,16 @@ struct copier_events {
     void *ctx;
 };
 
-/* 0 or ERR_NOMEM. It opens no channel until it is used. */
-int copier_new(const struct copier_options *o, const struct copier_events *events,
-               struct copier **out) MUST_CHECK;
+/* 0 or ERR_NOMEM. It opens no channel until it is used. `source` is the link of the originals; it is borrowed. */
+int copier_new(const struct copier_options *o, const struct link *source,
+               const struct copier_events *events, struct copier **out) MUST_CHECK;
 /* Calls `drop` for each job that it still has. NULL does nothing. */
 void copier_free(struct copier *r, void (*drop)(struct delivery *d));
 
 /* Takes a job until `done`, and uses its `link` meanwhile. A job whose channel is lost before its turn
- * is not copied. It waits at least until `not_before`. */
+ * is not copied. Unless `not_before` is 0, the job is deferred until then, and for as long as other jobs are. */
 void copier_put(struct copier *r, struct delivery *d, mono_t not_before);
+void copier_stop_deferring(struct copier *r);
 /* Copies expire when their originals would have by this TTL of the queue. */
 void copier_set_ttl(struct copier *r, struct queue_number ttl_ms);
 /* False while an obstacle makes it pointless to put a job. */

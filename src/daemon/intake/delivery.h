@@ -74,6 +74,10 @@ struct delivery *delivery_clone(const struct delivery *d);
  * redelivery. */
 void delivery_settle(struct delivery *d, enum delivery_outcome how);
 
+/* Returns a job to the queue for another replica, and frees it. A job that RabbitMQ has counted a return for is copied
+ * instead. The delivery must not await redelivery. */
+void delivery_give_away(struct delivery *d);
+
 /* Marks a delivery that may be stuck until an operator fixes something. Its bytes move from
  * unacked_bytes to aside_bytes, so that they do not keep other messages out. The call does nothing
  * once aside_bytes has reached window_bytes. */

@@ -120,6 +120,15 @@ struct delivery *intake_unwrap(struct intake *i, struct message *m, bool redeliv
 
 /* ---- copying ---- */
 
+static void hand_to_copier(struct delivery *d)
+{
+    struct intake *i = intake_of(d);
+    d->copying = true;
+    copier_set_ttl(i->copier, i->queue.ttl_ms);
+    bool can_wait = !i->draining && returns_left(i, d) >= 1;
+    copier_put(i->copier, d, can_wait ? i->copy_from : 0);
+}
+
 /* Worn jobs that suddenly arrive on a steady channel come from another replica that has just lost its
  * connection. If the cause is a node that drains, ours is next, and copies made in that moment would be
  * confirmed without their originals being acknowledged. So a job with a return to spare waits a little. */
@@ -130,10 +139,28 @@ void intake_copy(struct delivery *d)
     if (now - i->worn_at >= STEADY_AFTER && now - d->channel->subscribed_at >= STEADY_AFTER)
         i->copy_from = now + DEFER_FOR;
     i->worn_at = now;
-    d->copying = true;
-    copier_set_ttl(i->copier, i->queue.ttl_ms);
-    bool can_wait = !i->draining && returns_left(i, d) >= 1;
-    copier_put(i->copier, d, can_wait ? i->copy_from : 0);
+    hand_to_copier(d);
+}
+
+/* A requeue must not leave the job worn, because two replicas that then fail together would use up its last two
+ * deliveries. The copy waits as in intake_copy, since a node that drains also upsets the replicas' shares. */
+void delivery_give_away(struct delivery *d)
+{
+    struct intake *i = intake_of(d);
+    if (d->delivery_count == 0 || !i->queue.may_count || !intake_can_copy(i)) {
+        delivery_settle(d, DELIVERY_REQUEUE);
+        return;
+    }
+    i->copy_from = clock_now() + DEFER_FOR;
+    hand_to_copier(d);
+}
+
+/* The deferred jobs come again with one return less, and must not wait then. */
+void intake_delivery_count_lost(struct intake *i)
+{
+    i->copy_from = 0;
+    if (intake_n_copying(i) > 0)
+        copier_stop_deferring(i->copier);
 }
 
 /* A job at a worker is not copied, because another consumer could run the copy. But when one more lost
@@ -218,10 +245,10 @@ void intake_delivery_count_look(struct intake *i, bool silent)
     i->saw_first_delivery = false;
 }
 
-int intake_delivery_count_init(struct intake *i)
+int intake_delivery_count_init(struct intake *i, const struct link *l)
 {
     struct copier_events events = {.done = on_done, .changed = on_changed, .ctx = i};
     if (i->options.copies.link == NULL)
         return 0;
-    return copier_new(&i->options.copies, &events, &i->copier);
+    return copier_new(&i->options.copies, l, &events, &i->copier);
 }

@@ -285,6 +285,7 @@ static void on_down(void *ctx, const struct loss *why)
         drop_stale(c);
         i->options.backend->ops->drop_stale(i->options.backend);
     }
+    intake_delivery_count_lost(i);
     intake_flow_lost(i);
     if (i->options.on_lost != NULL)
         i->options.on_lost(i->options.ctx, why);
@@ -328,7 +329,7 @@ int intake_new(struct link *l, const struct intake_options *o, struct intake **o
     i->rest = evtimer_new(link_base(l), on_rest, i);
     int r = i->channels != NULL && i->rest != NULL ? open_channels(i, l) : ERR_NOMEM;
     if (r == 0)
-        r = intake_delivery_count_init(i);
+        r = intake_delivery_count_init(i, l);
     if (r == 0 && intake_keeps(i))
         r = intake_keep_init(i, l);
     if (r < 0) {

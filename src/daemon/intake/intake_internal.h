@@ -45,7 +45,7 @@ struct intake {
 
     /* delivery_count.c */
     struct copier *copier;   /* NULL if jobs are never copied */
-    mono_t worn_at;          /* the latest time that a job was handed to the copier */
+    mono_t worn_at;          /* the latest time that a worn job was handed to the copier */
     mono_t copy_from;        /* copies that can wait are deferred until then */
     bool saw_first_delivery; /* since the latest intake_look */
 };
@@ -135,7 +135,7 @@ uint16_t intake_share(const struct intake *i, const struct intake_channel *c);
 /* delivery_count.c */
 
 /* 0 or ERR_NOMEM. */
-int intake_delivery_count_init(struct intake *i) MUST_CHECK;
+int intake_delivery_count_init(struct intake *i, const struct link *l) MUST_CHECK;
 /* Takes a delivered message and returns its delivery, which has no channel yet. If the message is a
  * copy, the original is restored. */
 struct delivery *intake_unwrap(struct intake *i, struct message *m, bool redelivered);
@@ -143,6 +143,8 @@ bool intake_needs_copy(const struct intake *i, const struct delivery *d);
 /* Whether a requeue is too dangerous for this delivery, although its bytes do not fit. */
 bool intake_must_take(const struct intake *i, const struct delivery *d);
 bool intake_can_copy(const struct intake *i);
+/* Call it when a channel is lost. */
+void intake_delivery_count_lost(struct intake *i);
 /* Replaces a job that has no owner by a copy. */
 void intake_copy(struct delivery *d);
 /* Like intake_copy, for a job that the backend may own. It does nothing unless the job needs a copy

@@ -1,7 +1,7 @@
 """A job whose delivery count was reset is still the same job, to its worker and to the dead-letter exchange."""
 import time
 
-from scene import DEAD, INTAKE, PARKED, QUORUM, Scene, equal, harness, intake, wait_for, wait_until
+from scene import DEAD, INTAKE, PARKED, QUORUM, Scene, Worker, equal, harness, intake, wait_for, wait_until
 
 RELEASE_PERMISSIONS = ("^harbinger[.]", "^(harbinger[.]reports|amq[.]default)$", "^(jobs|harbinger[.](parked|reports))$")
 HEADERS = {"job_type": "mail", "nested": {"a": [1, "b"]}, "CC": ["nowhere"]}
@@ -94,6 +94,29 @@ def failed_attempts_outlive_restarts():
                 equal(daemon.stop(), 0, "exit code")
                 daemon.start()
         wait_until(lambda: scene.ready(PARKED) == 1, what="a parked job")
+
+
+def copies_wait_while_the_node_accepts_no_connections():
+    """A node that drains closes its listeners, then another replica's connection, and then the daemon's."""
+    with Scene() as scene:
+        scene.publish(20)
+        scene.wear(1)
+        other = Worker(scene, harness.AMQP, INTAKE, 20)
+        wait_until(lambda: len(other.poll()) == 20, what="all jobs at the other consumer")
+        daemon = scene.daemon()
+        worker = scene.worker(daemon)
+        daemon.wait_log(f"event=consumer.up queue={INTAKE}")
+        time.sleep(1.1)  # a subscription that is younger than a second defers nothing
+        harness.evaluate("ok = rabbit_maintenance:suspend_all_client_listeners().")
+        try:
+            other.close()
+            daemon.wait_log("event=intake.copies_wait")
+            equal(intake(daemon)["republished"], 0, "copies")
+        finally:
+            harness.evaluate("ok = rabbit_maintenance:resume_all_client_listeners().")
+        worker.work(20)
+        equal(intake(daemon)["republished"], 20, "copies")
+        scene.finish_all(daemon)
 
 
 def a_count_from_another_queue_makes_no_copy():

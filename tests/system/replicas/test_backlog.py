@@ -18,6 +18,14 @@ def _finish(group, workers):
     equal(sorted(done), list(range(group.published)), "jobs that ran")
 
 
+def _return_all(group):
+    harness.wait_until(lambda: group.ready() == group.published, what="all jobs in the intake")
+    with harness.connect(group.vhost.uri()) as connection:
+        got = []
+        connection.channel().basic_consume(JOBS, lambda *delivery: got.append(delivery))
+        harness.wait_until(lambda: connection.process_data_events(0.01) or len(got) == group.published, what="all jobs")
+
+
 def a_replica_gives_back_what_exceeds_its_share():
     with Group() as group:
         first, second = group.daemon(), group.daemon()
@@ -38,17 +46,28 @@ def giving_back_uses_up_no_delivery_limit():
         first, second = group.daemon(), group.daemon()
         meet(first, second)
         group.publish(100)
-        for _ in range(2):
-            harness.wait_until(lambda: group.ready() == 100, what="all jobs in the intake")
-            with harness.connect(group.vhost.uri()) as connection:
-                got = []
-                connection.channel().basic_consume(JOBS, lambda *delivery, got=got: got.append(delivery))
-                harness.wait_until(lambda got=got: connection.process_data_events(0.01) or len(got) == 100, what="all jobs")
+        _return_all(group)
+        _return_all(group)
         workers = [group.worker(first)]
         wait_for(first, "broker.waiting", 99)
         workers += [group.worker(second) for _ in range(9)]
         wait_for(first, "intake.held", lambda held: held <= 20)
         _finish(group, workers)
+
+
+def giving_back_leaves_each_job_two_returns():
+    """Each job has been returned once. The second replica would copy any job that reached it with a count of 2."""
+    with Group({"x-queue-type": "quorum", "x-delivery-limit": 3}) as group:
+        first, second = group.daemon(), group.daemon()
+        meet(first, second)
+        group.publish(100)
+        _return_all(group)
+        workers = [group.worker(first)]
+        wait_for(first, "broker.waiting", 99)
+        workers += [group.worker(second) for _ in range(9)]
+        wait_for(first, "intake.held", lambda held: held <= 20)
+        _finish(group, workers)
+        equal(value(second, "intake.republished"), 0, "jobs that reached the second replica worn")
 
 
 def a_replica_takes_its_whole_window_when_the_other_is_gone():
