@@ -31,6 +31,7 @@ fuzz_targets = {
   'snapshot': predict_dep,
   'split': proxy_dep,
   'standing': declare_dependency(sources: files('../../src/daemon/standing.c'), dependencies: [config_dep, amqp_dep]),
+  'submitted': amqp_dep,
   'trace': trace_dep,
 }
 

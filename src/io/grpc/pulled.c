@@ -15,7 +15,8 @@ void rpc_pulled_of(const struct rpc_queue *q, const struct hb_delivery *d, struc
     out->view = (struct rpc_view){.payload = d->payload, .headers = d->headers};
     if (d->owner != NULL && q->service.view != NULL)
         q->service.view(q->service.ctx, d->owner, &out->view);
-    if (out->view.id.n < IDS_BYTES && ids_token_is_well_formed(out->view.id)) {
+    if (out->view.id.p != NULL && out->view.id.n < IDS_BYTES &&
+        ids_token_is_well_formed(out->view.id)) {
         out->n_id = out->view.id.n;
         memcpy(out->id, out->view.id.p, out->n_id);
         out->n_token = ids_print_long_token(q->service.instance, d->token, d->id, out->token);

@@ -118,8 +118,8 @@ def an_amqp_worker_gets_an_ordinary_message() -> None:
 def expired_jobs_are_dead_lettered_and_failed_ones_are_parked() -> None:
     with harness.connect() as connection:
         connection.channel().queue_declare("expired", durable=True)
-    with _daemon({"broker.max_attempts": "1"}, {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "expired"}) as daemon, \
-            _client(daemon) as client:
+    dead_letters = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "expired"}
+    with _daemon({"broker.max_attempts": "1"}, dead_letters) as daemon, _client(daemon) as client:
         client.submit(b"late", ttl_ms=1)
         wait_until(lambda: queue_ready("expired") == 1, what="the expired job")
         client.submit(b"bad")
@@ -133,7 +133,8 @@ def confirmed_jobs_survive_a_kill_of_the_daemon_and_of_rabbitmq() -> None:
         with _client(daemon) as client:
             names = {client.submit(b"unary"): b"unary"}
             bodies = [b"%d" % n for n in range(200)]
-            names.update(zip((result.message_id for result in _stream(client, [_request(client, body) for body in bodies])), bodies))
+            results = _stream(client, [_request(client, body) for body in bodies])
+            names.update(zip((result.message_id for result in results), bodies))
         daemon.kill()
         harness.rabbit_node("kill")
         harness.rabbit_node("start")

@@ -15,7 +15,8 @@ import harness  # noqa: E402
 from harness import equal, wait_until  # noqa: E402
 from vhost import INTAKE, QUORUM, RELEASED_PERMISSIONS, Vhost  # noqa: E402
 
-LANES = [f"harbinger.spill.{INTAKE}.{lane}" for lane in ("8ms", "64ms", "512ms", "4s", "33s", "262s", "longer", "unknown", "late")]
+LANES = [f"harbinger.spill.{INTAKE}.{lane}"
+         for lane in ("8ms", "64ms", "512ms", "4s", "33s", "262s", "longer", "unknown", "late")]
 COPY = "x-harbinger-copy"
 SPILLS = {"backend": "harbinger", "spill.enabled": "true"}
 
@@ -38,8 +39,8 @@ def _spill(v: Vhost, count: int) -> list[bytes]:
     channel = v.connection.channel()
     for n, body in enumerate(bodies):
         channel.basic_publish("", LANES[n * n % 7 * 2], body, _stored(first + n))
-    channel.close()
     wait_until(lambda: _left(v) == count, what="the spilled jobs")
+    channel.close()
     return bodies
 
 
@@ -69,7 +70,8 @@ def status_counts_each_lane() -> None:
         _spill(v, 7)
         said = json.loads(v.cli("spill", "status", "--json"))
         equal((said["ready"], said["queues"][0]["queue"]), (7, INTAKE), "the total")
-        equal([(lane["name"], lane["ready"]) for lane in said["queues"][0]["lanes"]], list(zip(LANES, (1, 0, 2, 0, 2, 0, 0, 0, 2))))
+        equal([(lane["name"], lane["ready"]) for lane in said["queues"][0]["lanes"]],
+              list(zip(LANES, (1, 0, 2, 0, 2, 0, 0, 0, 2))))
         assert "harbinger spill restore" in v.cli("spill", "status")
         v.cli("spill", "status", "jobs", code=2)
         v.cli("spill", "restore", "--batch", "0", code=2)
@@ -87,7 +89,8 @@ def a_listed_queue_is_chosen_by_name() -> None:
         def run(*words: str) -> Any:
             command = [word.replace("/dev/null", config.name) for word in v.command("spill", *words)]
             return subprocess.run(command, text=True, capture_output=True, timeout=60, check=False)
-        equal([(one["queue"], one["ready"]) for one in json.loads(run("status", "--json").stdout)["queues"]], [("other", 0), (INTAKE, 5)])
+        equal([(one["queue"], one["ready"]) for one in json.loads(run("status", "--json").stdout)["queues"]],
+              [("other", 0), (INTAKE, 5)])
         equal(run("restore").returncode, 2, "exit code without --queue")
         equal(run("restore", "--queue", INTAKE).returncode, 0, "exit code")
         equal(_bodies(v), bodies, "the intake")
@@ -112,7 +115,8 @@ def a_worker_sees_the_job_nearly_as_it_was_published() -> None:
         original = {f"{COPY}-exchange": "shop", f"{COPY}-routing-key": "mail.send", f"{COPY}-expiration": "600000",
                     f"{COPY}-user-id": "alice", f"{COPY}-deaths": deaths, f"{COPY}-failures": 2, "job_type": "mail"}
         v.channel.basic_publish("", LANES[0], b"expired", _stored(now - 1000000))
-        v.channel.basic_publish("", LANES[1], b"job", _stored(now - 100000, original, user_id="guest", priority=3, message_id="m"))
+        v.channel.basic_publish("", LANES[1], b"job",
+                                _stored(now - 100000, original, user_id="guest", priority=3, message_id="m"))
         v.channel.basic_publish("", LANES[1], b"plain", _stored(now - 50000))
         assert "1 of them have their user_id in the header" in v.cli("spill", "restore")
         equal(v.get("dead")[2], b"expired", "dead-lettered")
@@ -142,8 +146,9 @@ def without_the_exchange_a_job_loses_only_its_routing_key() -> None:
 
 
 def the_length_limit_is_respected() -> None:
-    limits: list[dict[str, Any]] = [{"x-max-length": 10}, {"x-max-length": 10, "x-overflow": "reject-publish"}, {"x-max-length": 10, **QUORUM},
-                                    {"x-max-length-bytes": 105}, {"x-max-length-bytes": 100, "x-overflow": "reject-publish"}]
+    limits: list[dict[str, Any]] = [{"x-max-length": 10}, {"x-max-length": 10, "x-overflow": "reject-publish"},
+                                    {"x-max-length": 10, **QUORUM}, {"x-max-length-bytes": 105},
+                                    {"x-max-length-bytes": 100, "x-overflow": "reject-publish"}]
     for limit in limits:
         with Vhost() as v:
             _queues(v, limit)
@@ -164,6 +169,18 @@ def an_unseen_limit_stops_it_after_one_batch() -> None:
         said = v.cli("spill", "restore", "--batch", "4", code=1)
         assert "left: 38\n" in said and "2 jobs fewer" in said, said
         assert "restored: 38\n" in v.cli("spill", "restore", "--ignore-limit")
+
+
+def the_management_api_shows_the_limit_and_the_ttl_of_a_policy() -> None:
+    with Vhost() as v:
+        _queues(v)
+        v.policy(INTAKE, {"max-length": 10, "message-ttl": 900000})
+        bodies = _spill(v, 15)
+        settings = {"management.uri": f"http://127.0.0.1:{harness.fact('management')}"}
+        wait_until(lambda: "max-length 10 by a policy" in v.cli("check", settings=settings, code=None), what="the policy")
+        assert "restored: 10\nleft: 5\n" in v.cli("spill", "restore", settings=settings, code=1)
+        _, properties, body = v.get(INTAKE)
+        assert body == bodies[0] and int(properties.expiration) < 900000, (body, properties)
 
 
 def nothing_moves_beside_another_consumer_or_without_the_intake() -> None:

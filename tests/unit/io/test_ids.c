@@ -73,6 +73,24 @@ START_TEST(clients_are_counted)
 }
 END_TEST
 
+START_TEST(a_long_token_names_its_message)
+{
+    static const char *const bad[] = {"ab-7-", "ab-7-x", "ab--9", "cd-7-9", "-9", "ab-7-9-1"};
+    char id[IDS_BYTES], token[IDS_LONG_TOKEN_BYTES];
+    ids_print_stored(UINT64_MAX, UINT64_MAX, id);
+    ck_assert_uint_eq(ids_parse(UINT64_MAX, text_of(id)), 0);
+    ids_print_long_token(UINT64_MAX, UINT64_MAX - 1, UINT64_MAX, token);
+    struct ids_attempt a = ids_parse_attempt(UINT64_MAX, text_of(id), text_of(token));
+    ck_assert(a.token == UINT64_MAX - 1 && a.message == UINT64_MAX);
+    a = ids_parse_attempt(0xab, text_of("ab-3"), text_of("ab-7"));
+    ck_assert(a.token == 7 && a.message == 3);
+    for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
+        a = ids_parse_attempt(0xab, text_of("ab-s1"), text_of(bad[i]));
+        ck_assert_msg(a.token == 0 && a.message == 0, "'%s'", bad[i]);
+    }
+}
+END_TEST
+
 Suite *suite(void)
 {
     Suite *s = suite_create("ids");
@@ -80,6 +98,7 @@ Suite *suite(void)
     tcase_add_test(t, ids_come_back);
     tcase_add_test(t, nothing_else_is_an_id);
     tcase_add_test(t, tokens_have_a_syntax);
+    tcase_add_test(t, a_long_token_names_its_message);
     tcase_add_test(t, clients_are_counted);
     suite_add_tcase(s, t);
     return s;
