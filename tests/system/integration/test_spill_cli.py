@@ -176,7 +176,7 @@ def the_management_api_shows_the_limit_and_the_ttl_of_a_policy() -> None:
         _queues(v)
         v.policy(INTAKE, {"max-length": 10, "message-ttl": 900000})
         bodies = _spill(v, 15)
-        settings = {"management.uri": f"http://127.0.0.1:{harness.fact('management')}"}
+        settings = {"management.uri": f"http://127.0.0.1:{harness.fact('http')}"}
         wait_until(lambda: "max-length 10 by a policy" in v.cli("check", settings=settings, code=None), what="the policy")
         assert "restored: 10\nleft: 5\n" in v.cli("spill", "restore", settings=settings, code=1)
         _, properties, body = v.get(INTAKE)
