@@ -139,7 +139,10 @@ const struct command commands[] = {
      "Serves the trace by each arm, at each load, with the daemon's own code and a clock that "
      "does\n"
      "not wait; prints latencies and their change against fifo. KIND is one of 'harbinger trace\n"
-     "generate'. Logs of other formats: 'harbinger trace convert' first.\n",
+     "generate'. Logs of other formats: 'harbinger trace convert' first.\n"
+     "\n"
+     "The arm daemon predicts harbingerd: it has the backend, window, byte limit and spilling of\n"
+     "--config, or the daemon's defaults. --set overrides them: --set backend=harbinger.\n",
      cli_simulate_options, cli_simulate},
     {"top", "[--interval SECONDS]", "what a running harbingerd does, redrawn once a second",
      "Rates, what is held and waits, workers, and the keys with the most work. Ends with q or "
@@ -154,8 +157,8 @@ const struct command commands[] = {
      "swf      jobs of the Standard Workload Format; key user,queue. Left out: jobs that never "
      "ran\n"
      "azure    Azure Functions 2021; key app,func, arrival end_timestamp - duration\n"
-     "huawei   Huawei Cloud requests; key funcName, duration runtimeCost, arrival time_frontend -\n"
-     "         totalCost_frontend, size requestBodySize\n"
+     "huawei   Huawei Cloud requests; key funcName,userID,pool, duration totalCost_worker,\n"
+     "         arrival time_frontend - totalCost_frontend, size requestBodySize\n"
      "results  messages.tsv of a production flow; key job_type, producer service. Left out: jobs\n"
      "         that were not done\n"
      "csv      any table with a header row; columns key, arrival, duration, in seconds;\n"

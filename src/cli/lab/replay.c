@@ -2,6 +2,8 @@
 #include "cli/common/cli.h"
 #include "cli/common/rabbit.h"
 #include "cli/lab/trace.h"
+#include "config/conf_table.h"
+#include "config/to_pipeline.h"
 #include "lab/sim/replay.h"
 
 #include <inttypes.h>
@@ -106,10 +108,25 @@ static int replay(const struct args *w, struct sim_replay *r, struct files *f)
     return code == CLI_OK ? print(w, r) : code;
 }
 
+/* The mode is the journal's own, unless the configuration names one. */
+static struct sim_replay *replay_for(const struct conf *c, struct err *e)
+{
+    struct hb_predictor_options o;
+    struct pipeline_rules rules;
+    conf_predictor_options(c, &o);
+    rules_of(c, &rules);
+    struct sim_replay *r = sim_replay_new(&o, e);
+    if (r == NULL)
+        return NULL;
+    sim_replay_set_levels(r, rules.static_level, rules.static_ctx);
+    if (c->place[conf_table_find("mode", strlen("mode"))].by != CONF_BY_DEFAULT)
+        sim_replay_set_mode(r, rules.mode);
+    return r;
+}
+
 int cli_replay(struct args *w)
 {
     struct conf conf;
-    struct hb_predictor_options o;
     struct err e;
     if (w->n_operands != 1)
         return args_usage(w, "one journal, or - for standard input");
@@ -120,16 +137,17 @@ int cli_replay(struct args *w)
     int code = queue_load_one(w, false, &conf);
     if (code != CLI_OK)
         return code;
-    conf_predictor_options(&conf, &o);
-    conf_fini(&conf);
-    struct sim_replay *r = sim_replay_new(&o, &e);
-    if (r == NULL)
+    struct sim_replay *r = replay_for(&conf, &e);
+    if (r == NULL) {
+        conf_fini(&conf);
         return cli_failed(&e);
+    }
     if (!from_stdin)
         f.in = fopen(f.in_name, "re");
     code = f.in != NULL ? replay(w, r, &f) : cli_failed_file(f.in_name);
     if (!from_stdin && f.in != NULL)
         fclose(f.in);
     sim_replay_free(r);
+    conf_fini(&conf);
     return code;
 }

@@ -3,6 +3,7 @@
 
 #include "base/num.h"
 #include "cli/common/cli.h"
+#include "cli/common/queue_choice.h"
 #include "lab/sim/arms.h"
 
 #include <stdlib.h>
@@ -11,9 +12,14 @@
 
 const struct command_option cli_simulate_options[] = {
     {"generate", "KIND[:SEED]", "no file, but what 'harbinger trace generate KIND' makes"},
-    {"arms", "ARM[,ARM]...", "what to compare [fifo,sept]; 'help' lists them"},
+    {"config", "FILE", "harbingerd's configuration, for the arm daemon [its defaults]", 'c'},
+    QUEUE_OPTIONS,
+    {"arms", "ARM[,ARM]...", "what to compare [fifo,daemon]; 'help' lists them"},
     {"load", "X[,X]...", "compress arrivals to this use of the workers [as they are]"},
-    {"workers", "N", "so many jobs run at once [64]"},
+    {"workers", "N", "so many jobs run at once [enough for a load of 0.8; 64 with --load]"},
+    {"prefetch", "N", "jobs that each worker takes at a time [1]"},
+    {"queue-type", "TYPE", "of the intake: 'classic' or 'quorum', whose window does not grow [classic]"},
+    {"body-bytes", "SIZE", "of every job, for the window's byte limit [the trace's sizes]"},
     {"history", "SHARE", "the first part of the trace only teaches [0.5; 0 with --generate]"},
     {"split", "BY", "history and windows by 'rows' or by 'time' [time]"},
     {"windows", "N", "parts of the rest that are looked at one by one [7]"},
@@ -63,7 +69,24 @@ static int take_loads(const struct args *w, struct simulate *s, char *text)
     return CLI_OK;
 }
 
-static int set_all(const struct args *w, struct sim_options *o, char *text)
+static bool has_daemon_arm(const struct simulate *s)
+{
+    for (unsigned i = 0; i < s->n_arms; i++)
+        if (daemon_arm_is(s->arms[i]))
+            return true;
+    return false;
+}
+
+static bool is_simulator_option(struct text name)
+{
+    for (size_t i = 0; sim_option_name(i) != NULL; i++)
+        if (text_equal(name, text_of(sim_option_name(i))))
+            return true;
+    return false;
+}
+
+/* The arm daemon reads --set for itself, and knows more options than the other arms. */
+static int set_all(const struct args *w, const struct simulate *s, struct sim_options *o, char *text)
 {
     const char *parts[SIMULATE_LIST_MAX] = {NULL};
     unsigned n;
@@ -74,14 +97,20 @@ static int set_all(const struct args *w, struct sim_options *o, char *text)
         size_t k = strcspn(parts[i], "=");
         if (parts[i][k] == '\0')
             return args_usage(w, "--set: '%s' is not of the form NAME=VALUE", parts[i]);
-        if (sim_option_set(o, (struct text){parts[i], k}, text_of(parts[i] + k + 1), &e) < 0)
+        struct text name = {parts[i], k};
+        if (sim_option_set(o, name, text_of(parts[i] + k + 1), &e) == 0)
+            continue;
+        if (!daemon_arm_knows(name) || is_simulator_option(name))
             return args_usage(w, "--set: %s", e.msg);
+        if (!has_daemon_arm(s))
+            return args_usage(w, "--set: %.*s applies only to the arm daemon; add that to --arms",
+                              (int)k, name.p);
     }
     return CLI_OK;
 }
 
 /* What --set says. False when it is wrong, which has been said then. */
-static bool take_settings(const struct args *w, struct sim_options *o)
+static bool take_settings(const struct args *w, const struct simulate *s, struct sim_options *o)
 {
     const char *given = args_text(w, "set", NULL);
     if (given == NULL)
@@ -91,19 +120,20 @@ static bool take_settings(const struct args *w, struct sim_options *o)
         cli_no_memory();
         return false;
     }
-    int code = set_all(w, o, text);
+    int code = set_all(w, s, o, text);
     free(text);
     return code == CLI_OK;
 }
 
 static int print_arms(void)
 {
+    printf("%-20s %s\n", DAEMON_ARM, "harbingerd with --config, or with its defaults");
     for (const struct sim_arm *a = sim_arms; a->name != NULL; a++)
         printf("%-20s %s\n", a->name, a->help);
     puts("\nAny of them with other options: ARM:NAME=VALUE[:NAME=VALUE]..., weights as 8/3/1:");
     for (size_t i = 0; sim_option_name(i) != NULL; i++)
         printf("%s%s", i == 0 ? "" : i % 4 == 0 ? ",\n" : ", ", sim_option_name(i));
-    puts("");
+    puts("\nThe arm daemon also takes every option of the configuration.");
     return CLI_OK;
 }
 
@@ -127,17 +157,33 @@ static int take_split(const struct args *w, struct simulate *s)
     return CLI_OK;
 }
 
-static int take_base(const struct args *w, struct sim_options *o)
+/* A flag that stands for an option of the simulator. */
+static bool take_flag(const struct args *w, const char *flag, const char *option,
+                      const char *expected, struct sim_options *o)
 {
-    uint64_t workers = o->workers, seed = 2026, most = o->broker.max_messages;
+    const char *value = args_text(w, flag, NULL);
+    struct err e;
+    if (value == NULL || sim_option_set(o, text_of(option), text_of(value), &e) == 0)
+        return true;
+    (void)args_usage(w, "--%s: '%s' is not %s", flag, value, expected);
+    return false;
+}
+
+static int take_base(const struct args *w, const struct simulate *s, struct sim_options *o)
+{
+    uint64_t workers = o->workers, seed = 2026, most = o->broker.max_messages, prefetch = 1;
     if (!args_number(w, "workers", 1, 1000000, &workers) ||
+        !args_number(w, "prefetch", 1, SIM_PREFETCH_MAX, &prefetch) ||
+        !take_flag(w, "queue-type", "queue_type", "classic or quorum", o) ||
+        !take_flag(w, "body-bytes", "body_bytes", "a size such as 64KiB", o) ||
         !args_number(w, "seed", 0, INT64_MAX, &seed) ||
         !args_number(w, "max-waiting", 1, 1000000000, &most))
         return CLI_USAGE;
     o->workers = (uint32_t)workers;
+    o->prefetch = (uint32_t)prefetch;
     o->seed = seed;
     o->broker.max_messages = most;
-    return take_settings(w, o) ? CLI_OK : CLI_USAGE;
+    return take_settings(w, s, o) ? CLI_OK : CLI_USAGE;
 }
 
 /* ---- the log ---- */
@@ -214,9 +260,12 @@ static int read_options(const struct args *w, struct simulate *s, const struct l
     s->n_threads = (unsigned)threads;
     if (!cut(lists->arms, s->arms, &s->n_arms))
         return args_usage(w, "--arms: 1..%d arms between commas", SIMULATE_LIST_MAX);
+    if (s->conf != NULL && !has_daemon_arm(s))
+        fputs("harbinger: --config applies only to the arm daemon, which --arms does not name\n",
+              stderr);
     int code = take_loads(w, s, lists->loads);
     if (code == CLI_OK)
-        code = take_base(w, &base);
+        code = take_base(w, s, &base);
     if (code == CLI_OK)
         code = simulate_keys_read(w, keys);
     struct err e;
@@ -235,6 +284,8 @@ static int simulate(const struct args *w, struct simulate *s, const struct lists
     int code = read_options(w, s, lists, keys);
     if (code == CLI_OK && simulate_make_plan(s, &e) < 0)
         code = cli_failed(&e);
+    if (code == CLI_OK && !args_given(w, "workers"))
+        simulate_guess_workers(s);
     if (code == CLI_OK)
         code = open_log(w, s);
     if (code == CLI_OK)
@@ -245,15 +296,13 @@ static int simulate(const struct args *w, struct simulate *s, const struct lists
     return code == CLI_OK ? print_results(w, s) : code;
 }
 
-int cli_simulate(struct args *w)
+static int simulate_with(const struct args *w, const struct conf *conf)
 {
-    struct simulate s = {0};
+    struct simulate s = {.conf = conf, .settings = args_text(w, "set", NULL)};
     struct simulate_keys keys = {0};
     const char *loads = args_text(w, "load", NULL);
-    if (strcmp(args_text(w, "arms", ""), "help") == 0)
-        return print_arms();
     struct lists lists = {
-        .arms = strdup(args_text(w, "arms", "fifo,sept")),
+        .arms = strdup(args_text(w, "arms", "fifo," DAEMON_ARM)),
         .loads = loads != NULL ? strdup(loads) : NULL,
     };
     int code;
@@ -266,5 +315,23 @@ int cli_simulate(struct args *w)
     simulate_input_fini(&s.input);
     free(lists.arms);
     free(lists.loads);
+    return code;
+}
+
+/* Only a file that the user names is read, so that a command gives the same figures on every machine. */
+int cli_simulate(struct args *w)
+{
+    struct conf conf;
+    if (strcmp(args_text(w, "arms", ""), "help") == 0)
+        return print_arms();
+    if (!args_given(w, "config") && (args_given(w, "queue") || args_given(w, "vhost")))
+        return args_usage(w, "--queue and --vhost choose a queue of --config FILE");
+    if (!args_given(w, "config"))
+        return simulate_with(w, NULL);
+    int code = queue_load_one(w, false, &conf);
+    if (code != CLI_OK)
+        return code;
+    code = simulate_with(w, &conf);
+    conf_fini(&conf);
     return code;
 }

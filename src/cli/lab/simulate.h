@@ -28,6 +28,10 @@ int simulate_run_shown(struct simulate *s) MUST_CHECK;
 /* Milliseconds with as many digits as a person reads; returns `out`. */
 const char *simulate_in_words(double ms, char out[32]);
 
+/* What the arm `daemon` stood for and what was assumed: as lines below the table, and as a member of its run. */
+void simulate_print_notes(const struct simulate *s);
+json_t *simulate_daemon_json(const struct simulate_run *r);
+
 int simulate_print_table(const struct simulate *s);
 int simulate_print_json(const struct simulate *s);
 json_t *simulate_json(const struct simulate *s); /* NULL: no memory */

@@ -53,8 +53,8 @@ static size_t arm_width(const struct simulate *s)
 
 static void print_columns(const struct simulate *s, size_t width)
 {
-    printf("%-*s %10s %9s %9s %10s %10s %10s %10s", (int)width, "arm", "mean", "vs fifo", "windows",
-           "p50", "p99", "max wait", "short p50");
+    printf("%-*s %10s %9s %9s %10s %10s %10s %10s %9s", (int)width, "arm", "mean", "vs fifo", "windows",
+           "p50", "p99", "max wait", "short p50", "backlog");
     for (unsigned g = 1; g <= s->keys->n_groups; g++)
         printf(" %10.10s p50", s->keys->group_names[g]);
     puts(" predicted");
@@ -72,6 +72,7 @@ static void print_run(const struct simulate *s, const struct simulate_run *r, si
     print_cell(&x->all, x->all.p99_ms, 10);
     print_cell(&x->all, x->all.max_wait_ms, 10);
     print_cell(&x->by_class[0], x->by_class[0].p50_ms, 10);
+    printf(" %9" PRIu64, x->max_waiting);
     for (unsigned g = 1; g <= s->keys->n_groups; g++)
         print_cell(&x->by_group[g], x->by_group[g].p50_ms, 14);
     if (x->learns && x->predictor.lookups > 0)
@@ -104,6 +105,8 @@ int simulate_print_table(const struct simulate *s)
             print_run(s, first + k, width);
     }
     puts("\nvs fifo: change of the mean over all jobs; windows: mean of the changes by window.");
+    puts("backlog: the most jobs that waited at once.");
+    simulate_print_notes(s);
     return CLI_OK;
 }
 
@@ -176,6 +179,9 @@ static json_t *run_json(const struct simulate *s, const struct simulate_run *r)
                             "groups", groups_json(s, x), "windows", windows_json(x));
     set_change(run, "change", simulate_change(s, r));
     set_change(run, "window_change", simulate_window_change(s, r));
+    json_object_set_new(run, "prefetch", json_integer(r->o.prefetch));
+    if (r->conf != NULL)
+        json_object_set_new(run, "daemon", simulate_daemon_json(r));
     if (x->learns)
         json_object_set_new(run, "predictor", predictor_json(&x->predictor));
     return run;
@@ -183,15 +189,16 @@ static json_t *run_json(const struct simulate *s, const struct simulate_run *r)
 
 json_t *simulate_json(const struct simulate *s)
 {
+    static const char *const workers_from[] = {"given", "fitted", "assumed"};
     json_t *runs = json_array();
     for (unsigned i = 0; i < s->n_runs; i++)
         json_array_append_new(runs, run_json(s, &s->runs[i]));
-    return json_pack("{s:s, s:I, s:I, s:I, s:f, s:f, s:[f, f], s:o}", "trace", s->input.name,
+    return json_pack("{s:s, s:I, s:I, s:I, s:f, s:f, s:[f, f], s:s, s:o}", "trace", s->input.name,
                      "history_rows", (json_int_t)s->info.n_history, "evaluation_rows",
                      (json_int_t)s->info.n_evaluation, "keys", (json_int_t)s->info.n_keys, "span_s",
                      (double)s->info.span_us / 1e6, "work_s", s->info.work_us / 1e6,
                      "boundaries_ms", (double)s->info.class_us[0] / 1000,
-                     (double)s->info.class_us[1] / 1000, "runs", runs);
+                     (double)s->info.class_us[1] / 1000, "workers_from", workers_from[s->workers_from], "runs", runs);
 }
 
 int simulate_print_json(const struct simulate *s)

@@ -1,5 +1,5 @@
 experiment_lib = static_library('experiment',
-  'file.c', 'judged.c', 'keys.c', 'lab.c', 'measured.c', 'runs.c', 'source.c',
-  dependencies: [sim_dep, trace_dep, dep_jansson, dep_threads, dep_yaml])
+  'daemon.c', 'file.c', 'judged.c', 'keys.c', 'lab.c', 'measured.c', 'runs.c', 'source.c',
+  dependencies: [config_dep, sim_dep, trace_dep, dep_jansson, dep_threads, dep_yaml])
 experiment_dep = declare_dependency(link_with: experiment_lib,
-  dependencies: [sim_dep, trace_dep, dep_jansson, dep_threads, dep_yaml])
+  dependencies: [config_dep, sim_dep, trace_dep, dep_jansson, dep_threads, dep_yaml])

@@ -25,6 +25,12 @@ int simulate_make_runs(struct simulate *s, const struct sim_options *base, struc
         r->arm = s->arms[i % s->n_arms];
         r->o = *base;
         r->o.load = s->loads[i / s->n_arms];
+        if (daemon_arm_is(r->arm)) {
+            r->conf = daemon_arm_apply(&r->o, s->conf, s->settings, r->arm, e);
+            if (r->conf == NULL)
+                return e->code;
+            continue;
+        }
         if (sim_arm_apply(&r->o, r->arm, e) < 0)
             return e->code;
         if (r->o.router == SIM_MAP && s->keys->mapped.n == 0)
@@ -46,10 +52,23 @@ int simulate_make_plan(struct simulate *s, struct err *e)
     return 0;
 }
 
+void simulate_guess_workers(struct simulate *s)
+{
+    s->workers_from = SIMULATE_WORKERS_ASSUMED;
+    if (s->loads[0] > 0 || s->info.span_us == 0)
+        return;
+    double n = ceil(s->info.work_us / (double)s->info.span_us / SIMULATE_FITTED_LOAD);
+    s->workers_from = SIMULATE_WORKERS_FITTED;
+    for (unsigned i = 0; i < s->n_runs; i++)
+        s->runs[i].o.workers = (uint32_t)fmax(1, fmin(n, 1000000));
+}
+
 void simulate_fini(struct simulate *s)
 {
-    for (unsigned i = 0; s->runs != NULL && i < s->n_runs; i++)
+    for (unsigned i = 0; s->runs != NULL && i < s->n_runs; i++) {
         sim_result_fini(&s->runs[i].result);
+        daemon_arm_free(s->runs[i].conf);
+    }
     free(s->runs);
     sim_plan_free(s->plan);
     s->runs = NULL;
@@ -77,6 +96,8 @@ static int map(void *ctx, struct text key)
 {
     const struct member *m = ctx;
     const struct simulate_keys *k = m->run->all->keys;
+    if (m->run->conf != NULL)
+        return conf_static_level(m->run->conf, key.p, key.n);
     uint32_t i = names_find(&k->mapped, key);
     return i != UINT32_MAX ? k->levels[i] : -1;
 }
@@ -108,7 +129,7 @@ static void make_run(struct member *m)
     struct simulate_source source;
     r->o.ctx = m;
     r->o.progress = progress;
-    r->o.map = r->all->keys->mapped.n > 0 ? map : NULL;
+    r->o.map = r->conf != NULL || r->all->keys->mapped.n > 0 ? map : NULL;
     r->o.group = r->all->keys->n_groups > 0 ? group : NULL;
     r->o.decided = r->all->decided != NULL ? decided : NULL;
     r->code = simulate_source_open(&source, &r->all->input, &r->err);

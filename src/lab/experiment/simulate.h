@@ -3,6 +3,7 @@
 #define HARBINGER_LAB_EXPERIMENT_SIMULATE_H
 
 #include "base/err.h"
+#include "lab/experiment/daemon.h"
 #include "lab/sim/sim.h"
 #include "lab/trace/set.h"
 
@@ -61,6 +62,7 @@ enum { SIMULATE_RUNS_MAX = 4000, SIMULATE_LIST_MAX = 256 };
 struct simulate_run {
     const char *arm;
     struct sim_options o;
+    struct conf *conf;        /* of the arm `daemon`, else NULL */
     struct sim_result result; /* when code is 0 */
     int code;                 /* of sim_run */
     struct err err;
@@ -75,7 +77,14 @@ struct simulate_progress {
     double spent_s; /* since the first run began */
 };
 
+enum simulate_workers { SIMULATE_WORKERS_GIVEN, SIMULATE_WORKERS_FITTED, SIMULATE_WORKERS_ASSUMED };
+
+#define SIMULATE_FITTED_LOAD 0.8
+
 struct simulate {
+    const struct conf *conf; /* for the arm `daemon`; NULL: the daemon's defaults */
+    const char *settings;    /* ... as daemon_arm_apply takes them */
+    enum simulate_workers workers_from;
     struct simulate_input input;
     const struct simulate_keys *keys;
     struct sim_plan *plan;
@@ -98,6 +107,9 @@ struct simulate {
 int simulate_make_runs(struct simulate *s, const struct sim_options *base,
                        struct err *e) MUST_CHECK;
 int simulate_make_plan(struct simulate *s, struct err *e) MUST_CHECK;
+/* For a user who has named no number of workers, once there is a plan. A trace that is served as it is gets as many
+ * as keep its load at SIMULATE_FITTED_LOAD. A trace says nothing about them if a load is set or it has no span. */
+void simulate_guess_workers(struct simulate *s);
 /* Frees runs and plan. */
 void simulate_fini(struct simulate *s);
 

@@ -57,6 +57,7 @@ enum setting_type {
     T_BOOL,
     T_U32,
     T_U64,
+    T_SIZE,
     T_DOUBLE,
     T_DURATION,
     T_DURATION_MS,
@@ -90,6 +91,7 @@ static const char *const restart_words[] = {
     SIM_RESTART_MAP(RESTART_WORD)
 #undef RESTART_WORD
         NULL};
+static const char *const queue_words[] = {"classic", "quorum", NULL};
 static const char *const order_words[] = {"auto", "levels", "fifo", "priorities", NULL};
 
 #define PREDICTOR(field) offsetof(struct sim_options, predictor.field)
@@ -99,6 +101,9 @@ static const struct setting settings[] = {
     {"workers_later", T_U32, offsetof(struct sim_options, workers_later), NULL},
     {"restart", T_WORD, offsetof(struct sim_options, restart), restart_words},
     {"window", T_U64, offsetof(struct sim_options, window), NULL},
+    {"prefetch", T_U32, offsetof(struct sim_options, prefetch), NULL},
+    {"queue_type", T_WORD, offsetof(struct sim_options, intake.queue_type), queue_words},
+    {"body_bytes", T_SIZE, offsetof(struct sim_options, intake.body_bytes), NULL},
     {"warm", T_BOOL, offsetof(struct sim_options, warm), NULL},
     {"size_bins", T_BOOL, offsetof(struct sim_options, size_bins), NULL},
     {"levels", T_U32, PREDICTOR(levels), NULL},
@@ -233,6 +238,7 @@ static bool take_value(const struct setting *s, struct text value, struct sim_op
     case T_BOOL: return take_bool(value, field);
     case T_U32: return take_u32(value, field);
     case T_U64: return take_u64(value, field);
+    case T_SIZE: return num_parse_size(value.p, value.n, field) == 0;
     case T_DOUBLE: return num_parse_double(value.p, value.n, field) == 0;
     case T_DURATION: return num_parse_duration(value.p, value.n, field) == 0;
     case T_DURATION_MS: return take_ms(value, field);
@@ -324,6 +330,16 @@ int sim_option_set(struct sim_options *o, struct text name, struct text value, s
     return no_such("option", &nearest, e);
 }
 
+int sim_option_assign(struct sim_options *o, struct text setting, struct err *e)
+{
+    const char *equals = memchr(setting.p, '=', setting.n);
+    if (equals == NULL)
+        return err_set(e, ERR_INVALID, "'%.*s' is not of the form NAME=VALUE",
+                       (int)(setting.n < NAME_MAX_BYTES ? setting.n : NAME_MAX_BYTES), setting.p);
+    struct text name = {setting.p, (size_t)(equals - setting.p)};
+    return sim_option_set(o, name, (struct text){equals + 1, setting.n - name.n - 1}, e);
+}
+
 /* Each NAME=VALUE of `list`, which `separator` parts. */
 static int set_all(struct sim_options *o, struct text list, char separator, struct err *e)
 {
@@ -331,15 +347,7 @@ static int set_all(struct sim_options *o, struct text list, char separator, stru
         const char *end = memchr(list.p + from, separator, list.n - from);
         to = end != NULL ? (size_t)(end - list.p) : list.n;
         struct text one = {list.p + from, to - from};
-        const char *equals = one.n > 0 ? memchr(one.p, '=', one.n) : NULL;
-        if (one.n == 0)
-            continue;
-        if (equals == NULL)
-            return err_set(e, ERR_INVALID, "'%.*s' is not of the form NAME=VALUE",
-                           (int)(one.n < NAME_MAX_BYTES ? one.n : NAME_MAX_BYTES), one.p);
-        struct text name = {one.p, (size_t)(equals - one.p)};
-        struct text value = {equals + 1, one.n - name.n - 1};
-        if (sim_option_set(o, name, value, e) < 0)
+        if (one.n > 0 && sim_option_assign(o, one, e) < 0)
             return e->code;
     }
     return 0;

@@ -25,6 +25,9 @@ extern const struct sim_arm sim_arms[]; /* the last one has no name */
 int sim_option_set(struct sim_options *o, struct text name, struct text value,
                    struct err *e) MUST_CHECK;
 
+/* The same for "NAME=VALUE". */
+int sim_option_assign(struct sim_options *o, struct text setting, struct err *e) MUST_CHECK;
+
 /* Makes the options those of "ARM" or "ARM:NAME=VALUE[:NAME=VALUE]...": what the arm says over what
  * they already hold. 0, or ERR_INVALID: no such arm (the error names the nearest one), or as
  * sim_option_set; the options may have been changed then. */

@@ -11,6 +11,10 @@
 struct sim_replay {
     struct pipeline *pipeline;
     bool families; /* of keys, as the rule wants them */
+    enum pipeline_mode mode;
+    bool mode_is_set; /* else it follows the journal */
+    int (*static_level)(const void *ctx, struct text label);
+    const void *static_ctx;
     struct sim_replay_counts counts;
     mono_t last; /* time of the line before */
 
@@ -20,16 +24,18 @@ struct sim_replay {
 
 /* ---- a job that has the recorded key ---- */
 
-static struct pipeline_rules rules_for(bool has_bin, bool families)
+static struct pipeline_rules rules_for(const struct sim_replay *r, bool has_bin)
 {
     return (struct pipeline_rules){
-        .mode = PIPELINE_PREDICTIVE,
+        .mode = r->mode,
+        .static_level = r->static_level,
+        .static_ctx = r->static_ctx,
         .key = {.producer = {{KEY_APP_ID, NULL}},
                 .n_producer = 1,
                 .label = {{KEY_TYPE, NULL}},
                 .n_label = 1,
                 .size = {has_bin ? KEY_BODY : KEY_NONE, NULL},
-                .families = families},
+                .families = r->families},
         .max_duration_ms = (double)INFINITY,
     };
 }
@@ -50,7 +56,7 @@ static void decide_again(struct sim_replay *r, const struct journal_entry *e, st
     struct job job = {.app_id = key_cut_part(&left)};
     job.type = key_cut_part(&left);
     struct pipeline_rules rules =
-        rules_for(size_of(key_cut_part(&left), &job.body_bytes), r->families);
+        rules_for(r, size_of(key_cut_part(&left), &job.body_bytes));
     pipeline_set_rules(r->pipeline, &rules);
     pipeline_decide(r->pipeline, &job, e->at, out);
     pipeline_commit(r->pipeline, out, e->at);
@@ -68,14 +74,28 @@ static bool same_estimate(double a, double b)
     return (a < 0 && b < 0) || !(a < b || a > b);
 }
 
+/* A reload can change the mode within a journal. A job that kept its producer's priority does not show the mode. */
+static void follow_mode(struct sim_replay *r, struct text reason)
+{
+    if (r->mode_is_set || text_equal(reason, text_of(PIPELINE_REASON_PRODUCER)))
+        return;
+    r->mode = PIPELINE_PREDICTIVE;
+    if (text_equal(reason, text_of(PIPELINE_REASON_SHADOW)))
+        r->mode = PIPELINE_SHADOW;
+    if (text_equal(reason, text_of(PIPELINE_REASON_STATIC)))
+        r->mode = PIPELINE_STATIC;
+}
+
 static int submit_again(struct sim_replay *r, const struct journal_entry *e)
 {
     struct decision decision;
     struct journal_entry now = *e;
+    follow_mode(r, e->reason);
     decide_again(r, e, &decision);
     now.level = decision.level;
     now.ms = decision.estimate_ms;
-    now.reason = text_of(decision.reason);
+    if (!text_equal(e->reason, text_of(PIPELINE_REASON_PRODUCER)))
+        now.reason = text_of(decision.reason);
     bool other_level = now.level != e->level;
     bool other_estimate = !same_estimate(now.ms, e->ms);
     r->counts.other_level += other_level;
@@ -162,13 +182,27 @@ struct sim_replay *sim_replay_new(const struct hb_predictor_options *o, struct e
         err_set(e, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
         return NULL;
     }
+    r->mode = PIPELINE_PREDICTIVE;
     r->families = o->rule == HB_RULE_SEPT;
-    struct pipeline_options pipeline = {.rules = rules_for(false, r->families), .predictor = *o};
+    struct pipeline_options pipeline = {.rules = rules_for(r, false), .predictor = *o};
     r->pipeline = pipeline_new(&pipeline, e);
     if (r->pipeline != NULL)
         return r;
     sim_replay_free(r);
     return NULL;
+}
+
+void sim_replay_set_mode(struct sim_replay *r, enum pipeline_mode mode)
+{
+    r->mode = mode;
+    r->mode_is_set = true;
+}
+
+void sim_replay_set_levels(struct sim_replay *r, int (*level)(const void *ctx, struct text label),
+                           const void *ctx)
+{
+    r->static_level = level;
+    r->static_ctx = ctx;
 }
 
 void sim_replay_free(struct sim_replay *r)

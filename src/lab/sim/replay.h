@@ -10,6 +10,8 @@
 #include "base/err.h"
 #include "base/text.h"
 
+#include "core/pipeline/pipeline.h"
+
 #include <harbinger/predictor.h>
 
 #include <stdint.h>
@@ -28,6 +30,12 @@ struct sim_replay_counts {
 /* NULL with `e` set: a bad option, or no memory. Free with sim_replay_free. */
 struct sim_replay *sim_replay_new(const struct hb_predictor_options *o, struct err *e) MUST_CHECK;
 void sim_replay_free(struct sim_replay *r);
+
+/* Each job is decided in the mode that its line shows, unless this sets one for all. */
+void sim_replay_set_mode(struct sim_replay *r, enum pipeline_mode mode);
+/* The levels of static mode, as in struct pipeline_rules. `ctx` is borrowed. */
+void sim_replay_set_levels(struct sim_replay *r, int (*level)(const void *ctx, struct text label),
+                           const void *ctx);
 
 /* Takes the next line, without its newline; the first one is the header. `out` gets the line as it is
  * now; NULL: nobody asks. 0, or negative with `e` set, without the line's number. */

@@ -1,5 +1,6 @@
 #include "lab/sim/router.h"
 
+#include <assert.h>
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -25,27 +26,24 @@ const char *sim_router_name(enum sim_router r)
 
 /* ---- the core for it ---- */
 
-/* A level per key, all with the same share: what is charged is the level's running average. */
-static int adjust_queues(const struct sim_plan *plan, struct sim_options *o, struct err *e)
+/* A level per key, all with the same share: what is charged is the level's running average. If there are more
+ * keys than levels, several keys share a level. */
+static void adjust_queues(const struct sim_plan *plan, struct sim_options *o)
 {
-    uint32_t n = plan->info.n_keys;
-    if (n > HB_LEVELS_MAX)
-        return err_set(e, ERR_INVALID, "a queue per key: %lu keys, but at most %d levels",
-                       (unsigned long)n, HB_LEVELS_MAX);
+    uint32_t n = plan->info.n_keys < HB_LEVELS_MAX ? plan->info.n_keys : HB_LEVELS_MAX;
     o->predictor.levels = n;
     o->predictor.default_level = 0;
     o->broker.aging_threshold_ns = 0;
     o->broker.weighted = true;
     for (uint32_t i = 0; i < n; i++)
         o->broker.weights[i] = 1;
-    return 0;
 }
 
 int router_adjust(const struct sim_plan *plan, struct sim_options *o, struct err *e)
 {
     char why[160];
-    if (o->router == SIM_QUEUES && adjust_queues(plan, o, e) < 0)
-        return e->code;
+    if (o->router == SIM_QUEUES)
+        adjust_queues(plan, o);
     if (o->router == SIM_FIFO)
         o->broker.order = HB_ORDER_FIFO;
     if (o->router == SIM_MAP && o->map == NULL)
@@ -165,7 +163,7 @@ static unsigned level_by_key(const struct router *r, uint32_t i, struct text key
     int by_hand = -1;
     switch (o->router) {
     case SIM_RANDOM: return drawn_level(r, key);
-    case SIM_QUEUES: return i;
+    case SIM_QUEUES: return i % HB_LEVELS_MAX;
     case SIM_HISTORY:
         if (r->plan->median_us[i] >= 0)
             return plan_level(r->plan, o->predictor.levels, r->plan->median_us[i]);
@@ -196,21 +194,22 @@ static int submit_by_hand(struct router *r, struct routed_job *to, mono_t now)
     return hb_broker_submit(
         scheduler_broker(r->scheduler),
         &(struct hb_submission){.owner = to, .level = to->level, .estimate_ms = -1}, now, NULL,
-        NULL);
+        &to->message);
 }
 
-static int submit_to_flow(struct router *r, struct routed_job *to, mono_t now)
+static int submit_to_flow(struct router *r, struct routed_job *to, mono_t waited_for, mono_t now)
 {
     struct job view = job_of(r, &to->job);
-    struct scheduler_message m = {.job = &view, .owner = to};
+    struct scheduler_message m = {.job = &view, .owner = to, .waited_for = waited_for};
     int result = scheduler_submit(r->scheduler, &m, now);
     to->level = (uint8_t)m.level;
     to->reason = m.reason;
     to->estimate_ms = m.estimate_ms;
+    to->message = m.message;
     return result;
 }
 
-int router_submit(struct router *r, struct routed_job *to, mono_t now)
+int router_submit(struct router *r, struct routed_job *to, mono_t waited_for, mono_t now)
 {
     const struct sim_job *job = &to->job;
     if (r->by_key[job->key] == ROUTER_NEW)
@@ -219,8 +218,25 @@ int router_submit(struct router *r, struct routed_job *to, mono_t now)
     to->group = (uint8_t)(r->by_key[job->key] >> GROUP_SHIFT);
     to->class = (uint8_t)plan_level(r->plan, SIM_CLASSES, job->duration_us);
     if (uses_flow(r->options->router))
-        return submit_to_flow(r, to, now);
+        return submit_to_flow(r, to, waited_for, now);
     if (r->options->router == SIM_ORACLE)
         to->level = (uint8_t)plan_level(r->plan, r->options->predictor.levels, job->duration_us);
     return submit_by_hand(r, to, now);
+}
+
+void router_withdraw(struct router *r, struct routed_job *job)
+{
+    int outcome = hb_broker_withdraw(scheduler_broker(r->scheduler), job->message);
+    assert(outcome == HB_BROKER_OK);
+    (void)outcome;
+}
+
+double router_own_estimate(struct router *r, const struct routed_job *job, mono_t now)
+{
+    if (!uses_flow(r->options->router))
+        return -1;
+    struct job view = job_of(r, &job->job);
+    struct decision decision;
+    pipeline_decide(r->pipeline, &view, now, &decision);
+    return decision.prediction.is_guess ? -1 : decision.estimate_ms;
 }

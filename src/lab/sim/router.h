@@ -3,6 +3,7 @@
 #define HARBINGER_LAB_SIM_ROUTER_H
 
 #include "base/compiler.h"
+#include "base/list.h"
 #include "core/pipeline/scheduler.h"
 #include "lab/sim/plan.h"
 
@@ -22,7 +23,7 @@ struct router {
 
 /* A job from its arrival to its completion; the router writes the decision. */
 struct routed_job {
-    struct routed_job *next; /* among the free ones, or those before the window */
+    struct routed_job *next; /* among the free ones, or in a line (line.h) */
     struct sim_job job;
     mono_t arrived_at, duration, started_at;
     uint64_t row;
@@ -30,10 +31,20 @@ struct routed_job {
     const char *reason;
     uint16_t window;
     uint8_t level, class, group;
+    struct hb_message *message; /* while it is in the broker */
+
+    /* Between the handout and the start. */
+    uint64_t id, token;
+    uint8_t served_level;
+
+    /* backlog.c */
+    uint8_t held_from, kept_as; /* the lane that it came from; the lane of its size */
+    mono_t received_at;         /* it left the intake */
+    struct list held;
 };
 
 /* The options with what the kind of router demands of the core. 0, or negative with `e` set: a bad
- * option, or more keys than levels for SIM_QUEUES. */
+ * option. */
 int router_adjust(const struct sim_plan *plan, struct sim_options *o, struct err *e) MUST_CHECK;
 
 /* Borrows all; `o` has been adjusted. 0, or negative with `e` set and nothing to free. */
@@ -46,6 +57,13 @@ void router_teach(struct router *r, const struct sim_job *job, mono_t at);
 
 /* An outcome of scheduler_submit. `to`, whose job is set, is its owner in the core; decision, class and
  * group are written. */
-int router_submit(struct router *r, struct routed_job *to, mono_t now) MUST_CHECK;
+int router_submit(struct router *r, struct routed_job *to, mono_t waited_for,
+                  mono_t now) MUST_CHECK;
+
+/* Takes a waiting job out of the core again. */
+void router_withdraw(struct router *r, struct routed_job *job);
+
+/* The estimate in ms by which the job is spilled: negative if its kind has only a guess. The job is not counted. */
+double router_own_estimate(struct router *r, const struct routed_job *job, mono_t now);
 
 #endif

@@ -1,5 +1,6 @@
 /* One run: the virtual clock, the workers, and the order of events. */
 #include "core/predict/snapshot.h"
+#include "lab/sim/backlog.h"
 #include "lab/sim/completions.h"
 #include "lab/sim/idle.h"
 #include "lab/sim/measure.h"
@@ -17,8 +18,9 @@
 /* A worker, and what it is at. */
 struct worker {
     struct routed_job *job; /* of an attempt that overruns: maybe gone */
-    uint64_t id, token;
     bool overruns; /* its lease ends before it does */
+    uint32_t n_jobs; /* the one that runs, and those behind it */
+    struct line prefetched;
 };
 
 struct run {
@@ -41,8 +43,11 @@ struct run {
     mono_t changes_at; /* number of workers, restart; MONO_NEVER: done */
     uint64_t n_started, n_done, n_died, n_waiting, max_waiting;
 
-    struct routed_job *outside, **outside_end; /* before the window, in order */
-    uint64_t n_outside;
+    uint64_t n_prefetched; /* jobs that wait at workers */
+
+    struct line outside; /* before the option `window` */
+    uint64_t most_outside;
+    struct backlog backlog; /* with the option `intake` */
 
     struct pool jobs; /* that are here */
     struct measure measure;
@@ -83,32 +88,44 @@ static int refused(const struct run *r, int outcome, struct err *e)
 
 static bool is_full(const struct run *r)
 {
-    return r->o.window > 0 && r->n_waiting + r->running.n >= r->o.window;
+    return r->o.window > 0 && r->n_waiting + r->n_prefetched + r->running.n >= r->o.window;
 }
 
 /* The job is decided about, and comes to wait. */
 static int enter(struct run *r, struct routed_job *job, struct err *e)
 {
-    int outcome = router_submit(&r->router, job, r->now);
+    int outcome = router_submit(&r->router, job, 0, r->now);
     if (outcome != HB_BROKER_OK)
         return refused(r, outcome, e);
     r->n_waiting++;
     return 0;
 }
 
-/* There is room again. */
+static bool has_intake(const struct run *r)
+{
+    return r->o.intake.window > 0;
+}
+
+/* What leaves the backlog waits in the scheduler, and the other way round. */
+static int advance_backlog(struct run *r, struct err *e)
+{
+    uint64_t all = r->n_waiting + backlog_size(&r->backlog);
+    int outcome = backlog_advance(&r->backlog, r->now);
+    r->n_waiting = all - backlog_size(&r->backlog);
+    if (outcome == HB_BROKER_OK && r->o.broker.max_messages > 0 && all > r->o.broker.max_messages)
+        outcome = HB_BROKER_FULL;
+    return outcome == HB_BROKER_OK ? 0 : refused(r, outcome, e);
+}
+
+/* There may be room again. */
 static int let_in(struct run *r, struct err *e)
 {
-    while (r->outside != NULL && !is_full(r)) {
-        struct routed_job *job = r->outside;
-        r->outside = job->next;
-        if (r->outside == NULL)
-            r->outside_end = &r->outside;
-        r->n_outside--;
-        if (enter(r, job, e) < 0)
+    while (r->outside.n > 0 && !is_full(r))
+        if (enter(r, line_pop(&r->outside), e) < 0)
             return e->code;
-    }
-    return 0;
+    if (r->outside.n > r->most_outside)
+        r->most_outside = r->outside.n;
+    return has_intake(r) ? advance_backlog(r, e) : 0;
 }
 
 static int arrive(struct run *r, struct err *e)
@@ -123,22 +140,19 @@ static int arrive(struct run *r, struct err *e)
     job->duration = r->next.duration_us * MONO_US;
     job->row = row;
     job->window = (uint16_t)plan_window(r->plan, row, r->next.arrival_us);
-    if (is_full(r)) {
-        *r->outside_end = job;
-        r->outside_end = &job->next;
-        r->n_outside++;
-    } else if (enter(r, job, e) < 0) {
-        return e->code;
-    }
-    if (r->n_waiting + r->n_outside > r->max_waiting)
-        r->max_waiting = r->n_waiting + r->n_outside;
+    if (has_intake(r))
+        backlog_add(&r->backlog, job);
+    else
+        line_push(&r->outside, job);
+    uint64_t all = r->n_waiting + r->n_prefetched + r->outside.n + backlog_size(&r->backlog);
+    if (all > r->max_waiting)
+        r->max_waiting = all;
     return look_ahead(r, e);
 }
 
 /* ---- workers ---- */
 
-static void tell(const struct run *r, const struct routed_job *job, uint32_t worker,
-                 unsigned served_level)
+static void tell(const struct run *r, const struct routed_job *job, uint32_t worker)
 {
     if (r->o.decided == NULL)
         return;
@@ -149,7 +163,7 @@ static void tell(const struct run *r, const struct routed_job *job, uint32_t wor
                                .estimate_ms = job->estimate_ms,
                                .reason = job->reason,
                                .started_at = job->started_at,
-                               .served_level = served_level,
+                               .served_level = job->served_level,
                                .worker = worker,
                            });
 }
@@ -164,21 +178,41 @@ static void count_waiting(struct run *r)
     r->n_waiting = s.waiting;
 }
 
-static int start(struct run *r, const struct hb_delivery *d, struct err *e)
+static int start(struct run *r, uint32_t worker, struct routed_job *job, struct err *e)
 {
-    struct routed_job *job = d->owner;
-    uint32_t worker = idle_first(&r->idle);
+    struct worker *w = &r->workers[worker];
     mono_t lease = r->o.broker.lease_ns;
     bool overruns = lease > 0 && job->duration >= lease;
     mono_t ends_at = mono_add(r->now, overruns ? lease : job->duration);
     if (ends_at > LAST_MOMENT)
         return err_set(e, ERR_INVALID, "the simulated time passes 73 years");
-    idle_pop(&r->idle);
-    r->n_waiting--;
     job->started_at = r->now;
-    r->workers[worker] = (struct worker){job, d->id, d->token, overruns};
+    w->job = job;
+    w->overruns = overruns;
     completions_push(&r->running, (struct completion){ends_at, r->n_started++, worker});
-    tell(r, job, worker, d->level);
+    tell(r, job, worker);
+    return 0;
+}
+
+/* Workers with room take turns, as RabbitMQ's consumers do, even if another one is idle. */
+static int hand_out(struct run *r, const struct hb_delivery *d, struct err *e)
+{
+    struct routed_job *job = d->owner;
+    uint32_t worker = idle_first(&r->idle);
+    struct worker *w = &r->workers[worker];
+    job->id = d->id;
+    job->token = d->token;
+    job->served_level = (uint8_t)d->level;
+    r->n_waiting--;
+    idle_pop(&r->idle);
+    if (++w->n_jobs < r->o.prefetch)
+        idle_push(&r->idle, worker);
+    if (has_intake(r))
+        backlog_release(&r->backlog, job);
+    if (w->n_jobs == 1)
+        return start(r, worker, job, e);
+    line_push(&w->prefetched, job);
+    r->n_prefetched++;
     return 0;
 }
 
@@ -194,9 +228,11 @@ static int dispatch(struct run *r, struct err *e)
         }
         if (outcome != HB_BROKER_OK)
             return refused(r, outcome, e);
-        if (start(r, &d, e) < 0)
+        if (hand_out(r, &d, e) < 0)
             return e->code;
         count_waiting(r);
+        if (has_intake(r) && advance_backlog(r, e) < 0)
+            return e->code;
     }
     return 0;
 }
@@ -227,7 +263,7 @@ static void died(void *ctx, struct routed_job *job)
 static int acknowledge(struct run *r, const struct completion *c, struct err *e)
 {
     struct worker *w = &r->workers[c->worker];
-    struct hb_settlement s = {c->worker, w->id, w->token, mono_to_ms(w->job->duration), {NULL, 0}};
+    struct hb_settlement s = {c->worker, w->job->id, w->job->token, mono_to_ms(w->job->duration), {NULL, 0}};
     if (hb_broker_ack(r->broker, &s, r->now) != HB_BROKER_OK)
         return err_set(e, ERR_PROTOCOL, "the core does not know job %llu",
                        (unsigned long long)w->job->row);
@@ -238,13 +274,19 @@ static int acknowledge(struct run *r, const struct completion *c, struct err *e)
 static int complete(struct run *r, struct err *e)
 {
     struct completion c = completions_pop(&r->running);
-    if (r->workers[c.worker].overruns)
+    struct worker *w = &r->workers[c.worker];
+    if (w->overruns)
         (void)hb_broker_tick(r->broker, r->now);
     else if (acknowledge(r, &c, e) < 0)
         return e->code;
     count_waiting(r);
-    if (c.worker < r->n_workers)
+    if (w->n_jobs-- == r->o.prefetch && c.worker < r->n_workers)
         idle_push(&r->idle, c.worker);
+    if (w->prefetched.n > 0) {
+        r->n_prefetched--;
+        if (start(r, c.worker, line_pop(&w->prefetched), e) < 0)
+            return e->code;
+    }
     return r->n_done % PROGRESS_EVERY == 0 && r->o.progress != NULL &&
                    !r->o.progress(r->o.ctx, r->n_done)
                ? SIM_STOPPED
@@ -342,7 +384,7 @@ static int teach(struct run *r, struct err *e)
 void sim_options_init(struct sim_options *o)
 {
     static const uint16_t weights[] = {8, 3, 1}; /* paper 3.7 */
-    *o = (struct sim_options){.workers = 64, .router = SIM_FLOW, .warm = true};
+    *o = (struct sim_options){.workers = 64, .prefetch = 1, .router = SIM_FLOW, .warm = true};
     hb_predictor_options_init(&o->predictor);
     hb_broker_options_init(&o->broker);
     o->broker.aging_threshold_ns = 5 * MONO_S;
@@ -377,6 +419,12 @@ static int check_options(struct run *r, struct err *e)
 {
     if (r->o.workers < 1 || r->o.workers > 1000000 || r->o.workers_later > 1000000)
         return err_set(e, ERR_INVALID, "workers must be 1..1000000");
+    if (r->o.prefetch < 1 || r->o.prefetch > SIM_PREFETCH_MAX)
+        return err_set(e, ERR_INVALID, "prefetch must be 1..%d", SIM_PREFETCH_MAX);
+    if (r->o.prefetch > 1 && r->o.broker.lease_ns > 0)
+        return err_set(e, ERR_INVALID, "broker.lease can be simulated only with a prefetch of 1");
+    if (r->o.window > 0)
+        r->o.intake.window = 0;
     if (find_compress(r, e) < 0 || router_adjust(r->plan, &r->o, e) < 0)
         return e->code;
     return 0;
@@ -386,7 +434,7 @@ static bool get_memory(struct run *r)
 {
     uint32_t n = r->o.workers > r->o.workers_later ? r->o.workers : r->o.workers_later;
     r->n_workers = r->o.workers;
-    r->workers = malloc(n * sizeof r->workers[0]);
+    r->workers = calloc(n, sizeof r->workers[0]);
     return r->workers != NULL && idle_init(&r->idle, n, r->n_workers) &&
            completions_init(&r->running, n) &&
            measure_init(&r->measure, r->plan->info.n_evaluation, r->plan->split.windows);
@@ -405,7 +453,7 @@ static int set_up(struct run *r, const struct sim_source *s, struct err *e)
         return err_set(e, ERR_NOMEM, "no memory for %llu jobs and %lu workers",
                        (unsigned long long)r->plan->info.n_evaluation, (unsigned long)r->o.workers);
     r->broker = scheduler_broker(r->router.scheduler);
-    r->outside_end = &r->outside;
+    backlog_init(&r->backlog, &r->router);
     bool changes = r->o.workers_later > 0 || r->o.restart != SIM_RESTART_NONE;
     int64_t middle_us = r->plan->first_us + r->plan->info.span_us / 2;
     r->changes_at = changes ? time_of(r, middle_us) : MONO_NEVER;
@@ -450,6 +498,8 @@ static int report(struct run *r, struct sim_result *out, struct err *e)
             r->plan->info.work_us * (double)MONO_US / ((double)r->now * r->o.workers);
     out->died = r->n_died;
     out->max_waiting = r->max_waiting;
+    out->max_beyond_window = has_intake(r) ? r->backlog.most_in_intake : r->most_outside;
+    out->spilled = r->backlog.n_spilled;
     out->promotions = count_promotions(r);
     out->learns = r->o.router == SIM_FLOW || r->o.router == SIM_SHADOW;
     hb_predictor_stats(pipeline_predictor(r->router.pipeline), &out->predictor);

@@ -9,6 +9,7 @@
  *     earlier first), then arrivals in their order, then the aging pass. After each event jobs are
  *     handed out until no worker is idle or nothing waits. The worker that is idle for longest gets
  *     the next job.
+ *   - With a prefetch above 1, jobs are handed to the workers that have room, in turn, and wait there.
  *   - A completion teaches the predictor before anything is handed out. Aging passes come one interval
  *     after the one before; whenever nothing waits after an event, after that event.
  *   - The trace has two parts: a history, which only teaches (at its own times, before the clock
@@ -139,7 +140,19 @@ enum sim_restart {
 #undef SIM_RESTART_ENUM
 };
 
-enum { SIM_GROUPS = 16 };
+enum sim_queue_type { SIM_CLASSIC, SIM_QUORUM };
+
+/* What `backend: harbinger` holds of a backlog (backlog.h). Jobs at workers do not count. */
+struct sim_intake {
+    uint64_t window;      /* waiting jobs from the intake; 0 = all, and the rest is ignored */
+    uint64_t bytes;       /* intake.window_bytes */
+    bool spills;          /* spill.enabled */
+    uint32_t lane_window; /* spill.window */
+    uint64_t body_bytes;  /* of every job; 0 = its size in the trace, if it has one */
+    enum sim_queue_type queue_type; /* for the caller, who derives `window` from it */
+};
+
+enum { SIM_GROUPS = 16, SIM_PREFETCH_MAX = 65535 };
 
 struct sim_options {
     uint32_t workers; /* 1..1000000 */
@@ -150,6 +163,8 @@ struct sim_options {
     uint64_t
         window; /* so many are decided about and ordered at a time, those at workers included; the
                         others wait before it as they came; 0 = all */
+    struct sim_intake intake; /* ignored if `window` is set */
+    uint32_t prefetch;        /* jobs that a worker takes at a time; it runs them one by one */
     bool warm;  /* the history teaches the predictor */
     bool size_bins;                        /* keys of the pipeline carry the size's bin */
     uint64_t seed;                         /* of SIM_RANDOM */
@@ -169,7 +184,7 @@ struct sim_options {
     void *ctx;
 };
 
-/* The defaults: 64 workers, as it is, the pipeline's router and warm, the predictor's defaults, aging of
+/* The defaults: 64 workers with a prefetch of 1, as it is, the pipeline's router and warm, the predictor's defaults, aging of
  * 5 s / 500 ms, no weights (8, 3, 1 if they are switched on), at most 5 million waiting. */
 void sim_options_init(struct sim_options *o);
 
@@ -198,6 +213,8 @@ struct sim_result {
     mono_t ended_at;      /* the last completion */
     double utilisation;   /* work / (workers x ended_at) */
     uint64_t max_waiting; /* the most that waited at once */
+    uint64_t max_beyond_window; /* ... of them in front of the window */
+    uint64_t spilled;           /* jobs that went through a spill queue */
     uint64_t promotions;
     uint64_t died; /* of the jobs: their last attempt was cut off by its lease, too */
     bool learns;   /* the predictor had a part in it */

@@ -22,12 +22,13 @@ static const struct {
       .arrival_unit = CONVERT_S,
       .duration_unit = CONVERT_S}},
     {"huawei",
-     {.key = "funcName",
+     {.key = "funcName,userID,pool",
+      .pod = "podID",
       .size = "requestBodySize",
       .separator = ',',
       .end = "time_frontend",
       .cost = "totalCost_frontend",
-      .duration = "runtimeCost",
+      .duration = "totalCost_worker",
       .arrival_unit = CONVERT_S,
       .duration_unit = CONVERT_S}},
     {"results",
@@ -112,12 +113,23 @@ int conversion_size(struct conversion *c, uint64_t *out)
     return 1;
 }
 
+/* The pod "pool22-300-128-0000618412" belongs to the pool "pool22-300-128". */
+static struct text pool_of(struct text pod)
+{
+    size_t n = pod.n;
+    while (n > 0 && pod.p[n - 1] >= '0' && pod.p[n - 1] <= '9')
+        n--;
+    return n > 1 && n < pod.n && pod.p[n - 1] == '-' ? (struct text){pod.p, n - 1} : pod;
+}
+
 /* Fields of a row, as one text in `out`, which has room for a whole line three times over. */
 static size_t join(const struct conversion *c, const struct columns *columns, char *out)
 {
     size_t n = 0;
     for (int i = 0; i < columns->n; i++) {
         struct text t = c->csv.fields[columns->index[i]];
+        if (columns->is_pool[i])
+            t = pool_of(t);
         if (i > 0)
             out[n++] = '/';
         for (size_t k = 0; k < t.n; k++) {

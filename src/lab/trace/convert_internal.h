@@ -12,6 +12,7 @@ enum { COLUMNS_MAX = 16, NO_COLUMN = INT_MAX };
 /* Which fields of a row make a text. */
 struct columns {
     int index[COLUMNS_MAX];
+    bool is_pool[COLUMNS_MAX]; /* convert_options.pod */
     int n; /* 0: there is none */
 };
 

@@ -69,13 +69,16 @@ static int find(struct conversion *c, const struct header *h, const char *list, 
     out->n = 0;
     while (list != NULL && *list != '\0') {
         struct text name = {list, strcspn(list, ",")};
+        bool is_pool = c->options->pod != NULL && text_equal(name, text_of("pool"));
+        struct text column = is_pool ? text_of(c->options->pod) : name;
         size_t i = 0;
-        while (i < h->n && !text_equal(h->names[i], name))
+        while (i < h->n && !text_equal(h->names[i], column))
             i++;
         if (i == h->n)
-            return no_such_column(c, h, name);
+            return no_such_column(c, h, column);
         if (out->n == COLUMNS_MAX)
             return err_set(c->e, ERR_INVALID, "more than %d columns in one key", COLUMNS_MAX);
+        out->is_pool[out->n] = is_pool;
         out->index[out->n++] = (int)i;
         list += name.n + (list[name.n] == ',');
     }

@@ -186,15 +186,16 @@ END_TEST
 START_TEST(huawei_has_its_columns)
 {
     static const char log[] =
-        "time_worker,time_frontend,requestID,funcName,runtimeCost,totalCost_frontend,"
+        "time_worker,time_frontend,podID,userID,funcName,totalCost_worker,totalCost_frontend,"
         "requestBodySize\n"
-        "2591999.9,2592000.5,x,296,0.023637,0.026421,1018\n"
-        "2592000.0,2592000.4,y,7,0.001,0.5,0\n"
-        ",2592001,z,7,,0.5,0\n";
+        "2591999.9,2592000.5,pool22-300-128-0000618412,224,296,0.023637,0.026421,1018\n"
+        "2592000.0,2592000.4,spare,5,7,0.001,0.5,0\n"
+        ",2592001,z,5,7,,0.5,0\n";
     struct convert_options o = options("huawei");
-    expect(&o, log, "0 1000 7 - 0\n573579 23637 296 - 1018\n");
-    ck_assert_str_eq(told, "log:4: runtimeCost '': not a number\n");
+    expect(&o, log, "0 1000 7/5/spare - 0\n573579 23637 296/224/pool22-300-128 - 1018\n");
+    ck_assert_str_eq(told, "log:4: totalCost_worker '': not a number\n");
     trace_set_fini(&set);
+    o.key = "funcName";
     o.duration = "totalCost_frontend";
     o.size = NULL;
     expect(&o, log, "0 500000 7 - -\n573579 26421 296 - -\n600000 500000 7 - -\n");

@@ -1,0 +1,74 @@
+/* harbinger simulate: what the figures rest on, for the reader of the table and in the JSON. */
+#include "base/num.h"
+#include "cli/lab/simulate.h"
+
+#include <inttypes.h>
+
+static const char *backend_of(const struct simulate_run *r)
+{
+    return r->conf->backend == CONF_BACKEND_RABBITMQ ? "rabbitmq" : "harbinger";
+}
+
+json_t *simulate_daemon_json(const struct simulate_run *r)
+{
+    const struct sim_intake *in = &r->o.intake;
+    return json_pack("{s:s, s:I, s:I, s:b, s:I, s:I}", "backend", backend_of(r), "window",
+                     (json_int_t)in->window, "window_bytes", (json_int_t)in->bytes, "spill",
+                     in->spills, "spilled", (json_int_t)r->result.spilled, "max_beyond_window",
+                     (json_int_t)r->result.max_beyond_window);
+}
+
+/* The most that any load left in the intake, for the arm of the run `first`. */
+static uint64_t most_beyond_window(const struct simulate *s, unsigned first)
+{
+    uint64_t most = 0;
+    for (unsigned i = first; i < s->n_runs; i += s->n_arms)
+        if (s->runs[i].result.max_beyond_window > most)
+            most = s->runs[i].result.max_beyond_window;
+    return most;
+}
+
+static void print_window(const struct simulate *s, unsigned arm)
+{
+    const struct sim_intake *in = &s->runs[arm].o.intake;
+    uint64_t beyond = most_beyond_window(s, arm);
+    char bytes[32];
+    num_format_size(in->bytes, bytes, sizeof bytes);
+    printf(", a window of %" PRIu64 " jobs and %s, spilling %s.\n", in->window, bytes,
+           in->spills ? "on" : "off");
+    if (beyond > 0)
+        printf("  Up to %" PRIu64 " jobs waited beyond the window, where they cannot be ordered.%s\n",
+               beyond, in->spills ? "" : " Try --set spill.enabled=true.");
+}
+
+static void print_daemon(const struct simulate *s, unsigned arm)
+{
+    const struct simulate_run *r = &s->runs[arm];
+    printf("%s: backend %s, prefetch %lu", r->arm, backend_of(r), (unsigned long)r->o.prefetch);
+    if (r->o.intake.window > 0)
+        print_window(s, arm);
+    else
+        printf(", %u priorities.\n", r->conf->levels);
+    if (r->conf->mode == CONF_MODE_SHADOW)
+        puts("  Shadow mode keeps the order. Try --set mode=predictive.");
+    if (r->conf->backend == CONF_BACKEND_RABBITMQ && r->conf->work.type == CONF_WORK_QUORUM)
+        puts("  The simulated work queue is a classic one. A quorum queue can gain less.");
+}
+
+void simulate_print_notes(const struct simulate *s)
+{
+    for (unsigned i = 0; i < s->n_arms; i++) {
+        const struct simulate_run *r = &s->runs[i];
+        if (r->conf != NULL)
+            print_daemon(s, i);
+        if (r->o.router == SIM_QUEUES && s->info.n_keys > HB_LEVELS_MAX)
+            printf("%s: the %lu keys share %d queues.\n", r->arm, (unsigned long)s->info.n_keys,
+                   HB_LEVELS_MAX);
+    }
+    if (s->workers_from == SIMULATE_WORKERS_FITTED)
+        printf("The number of workers is a guess: the fewest that are busy for at most %.0f %% of "
+               "the time. Set yours with --workers.\n",
+               100 * SIMULATE_FITTED_LOAD);
+    if (s->workers_from == SIMULATE_WORKERS_ASSUMED)
+        puts("The number of workers is assumed. Set yours with --workers.");
+}

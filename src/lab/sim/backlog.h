@@ -1,0 +1,58 @@
+/*
+ * The jobs that wait in RabbitMQ in front of the scheduler, as with `backend: harbinger`: the intake, and the spill
+ * queues (core/spill/lanes.h). Moving a job between them takes no simulated time.
+ *
+ *   arrival ─► intake ─► window ─────────────────────► scheduler
+ *                          └─► lane ─► the lane's head ─┘
+ */
+#ifndef HARBINGER_LAB_SIM_BACKLOG_H
+#define HARBINGER_LAB_SIM_BACKLOG_H
+
+#include "core/spill/lanes.h"
+#include "lab/sim/line.h"
+#include "lab/sim/router.h"
+
+/* Jobs that wait in the scheduler. */
+struct backlog_held {
+    struct list jobs;
+    uint64_t n, bytes;
+};
+
+struct backlog_lane {
+    struct line queue; /* its jobs that are not in the scheduler */
+    struct backlog_held head;
+};
+
+struct backlog {
+    const struct sim_intake *limits;
+    struct router *router;
+    struct line intake;
+    struct backlog_held window;
+    struct backlog_lane lanes[SPILL_LANES];
+    struct spill_view view;
+    uint64_t n_in_lanes;      /* in all of their queues */
+    mono_t judges_at;         /* the heads of the lanes, next */
+    uint64_t n_spilled;       /* jobs that have been in a lane */
+    uint64_t most_in_intake;  /* jobs that were out of reach at once */
+    bool told_of_waiting;     /* the scheduler believes that jobs wait here */
+};
+
+/* Borrows the router and its options. There is nothing to free. */
+void backlog_init(struct backlog *b, struct router *router);
+
+/* Appends an arriving job to the intake. */
+void backlog_add(struct backlog *b, struct routed_job *job);
+
+/* Moves jobs as far as the limits allow. Returns the outcome of the first submission that fails, or HB_BROKER_OK. */
+int backlog_advance(struct backlog *b, mono_t now) MUST_CHECK;
+
+/* A worker has got the job, so it no longer counts against a limit. */
+void backlog_release(struct backlog *b, struct routed_job *job);
+
+/* The jobs that are not in the scheduler. */
+static inline uint64_t backlog_size(const struct backlog *b)
+{
+    return b->intake.n + b->n_in_lanes;
+}
+
+#endif
