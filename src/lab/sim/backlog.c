@@ -161,6 +161,23 @@ static bool window_has_room(const struct backlog *b)
            has_room(b, &b->window, b->intake.first, b->limits->window, b->limits->bytes / 4 * 3);
 }
 
+/* Like the daemon, the simulator knows only how many jobs each queue has. */
+static void tell_scheduler(struct backlog *b)
+{
+    if (backlog_size(b) == 0 && !b->told_of_waiting)
+        return;
+    uint64_t n_unknown = b->intake.n;
+    double work_ms = 0;
+    for (unsigned i = 0; b->n_in_lanes > 0 && i < SPILL_LANES; i++) {
+        if (i < SPILL_SIZED_LANES)
+            work_ms += (double)b->lanes[i].queue.n * spill_lane_typical_ms(i);
+        else
+            n_unknown += b->lanes[i].queue.n;
+    }
+    scheduler_set_backlog_elsewhere(b->router->scheduler, n_unknown, work_ms);
+    b->told_of_waiting = backlog_size(b) > 0;
+}
+
 int backlog_advance(struct backlog *b, mono_t now)
 {
     judge_heads(b, now);
@@ -174,5 +191,6 @@ int backlog_advance(struct backlog *b, mono_t now)
     }
     if (b->intake.n > b->most_in_intake)
         b->most_in_intake = b->intake.n;
+    tell_scheduler(b);
     return outcome;
 }
