@@ -1,4 +1,6 @@
 """The intake comes and goes as the application decides, and Harbinger steps aside for the rules that it cannot keep."""
+import signal
+
 from stage import CLASSIC, QUORUM, everywhere, harness, proxied, refusal
 from harness import equal, wait_until
 
@@ -32,6 +34,26 @@ def deleting_the_queue_at_rabbitmq_cancels_its_workers_and_ends_its_jobs(stage):
 @proxied()
 def deleting_the_queue_at_the_proxy_cancels_its_workers_and_ends_its_jobs(stage):
     _expect_cancel_at_delete(stage, None)
+
+
+@proxied(CLASSIC)
+def a_deletion_that_the_daemon_learns_from_a_refusal_cancels_its_workers(stage):
+    """A basic.consume that crosses a deletion gets a 404 before any basic.cancel. Deleting only the queue's record makes that
+    order certain, and a backlog makes the daemon add a consumer."""
+    stage.declare()
+    stage.start({"intake.create": "false"})
+    worker, _ = stage.busy_worker()
+    stage.daemon.signal(signal.SIGSTOP)
+    stage.publish(range(200))
+    process = harness.evaluate(f"""
+        Name = rabbit_misc:r(<<"/">>, queue, <<"{stage.intake}">>), {{ok, Q}} = rabbit_amqqueue:lookup(Name),
+        [catch rabbit_amqqueue:internal_delete(ByVersion, <<"test">>) || ByVersion <- [Q, Name]],
+        pid_to_list(amqqueue:get_pid(Q)).""")
+    stage.callback(harness.evaluate, f"gen_server2:cast(list_to_pid({process}), delete_immediately).")
+    stage.daemon.signal(signal.SIGCONT)
+    worker.wait_cancelled()
+    stage.wait_readyz(503, NO_INTAKE)
+    worker.channel.basic_qos(prefetch_count=2)  # fails on a closed channel
 
 
 @proxied()
