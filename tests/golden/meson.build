@@ -1,6 +1,8 @@
 # What the command line says, byte for byte (NAME.expect), and of real logs, where there are some.
 test('golden trace', find_program('trace.sh'), args: harbinger_cli, suite: 'golden', protocol: 'tap')
 test('golden simulate', find_program('simulate.sh'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 120)
+test('golden simulate daemon', find_program('simulate_daemon.sh'), args: harbinger_cli, suite: 'golden', protocol: 'tap',
+  timeout: 120)
 test('golden lab', find_program('lab.sh'), args: [harbinger_cli, meson.project_source_root() / 'config/experiments'],
   suite: 'golden', protocol: 'tap', timeout: 120)
 test('real logs', find_program('real_logs.sh'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 120)

@@ -10,7 +10,7 @@ refused() { # NAME TEXT FILE
     refuses "$1" 1 "$2" "${replay[@]}" "$3"
 }
 
-echo "1..13"
+echo "1..16"
 head='time_ns\tevent\tkey\tlevel\tms\treason\n'
 {
     printf '%b' "$head"
@@ -25,6 +25,13 @@ golden replay_text 0 "${replay[@]}" journal.tsv --out again.tsv
 same "the same options, the same journal" journal.tsv again.tsv
 golden replay_others 0 "${replay[@]}" - --json --set predictor.min_samples=3 --set predictor.global_min_samples=3 \
     --set predictor.boundary_refresh_every=1 < journal.tsv
+"${replay[@]}" journal.tsv --set mode=shadow --out shadow.tsv > out
+result "a mode that is named applies to all jobs" "$(grep -q 'shop/mail.*shadow$' shadow.tsv || cat shadow.tsv)"
+"$harbinger" replay --config /dev/null journal.tsv --set mode=shadow --out shadow.tsv > out
+"$harbinger" replay --config /dev/null shadow.tsv --out again.tsv > out
+same "otherwise a shadow journal is replayed in shadow mode" shadow.tsv again.tsv
+"$harbinger" replay --config /dev/null shadow.tsv --set mode=predictive > out
+result "and shows what predictive mode would change" "$(grep -q 'another estimate: 1,' out || cat out)"
 refused "no file" "nowhere: No such file or directory" nowhere
 : > empty
 refused "an empty file" "empty: the journal is empty" empty

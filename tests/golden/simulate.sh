@@ -71,7 +71,8 @@ refused "an unknown option of an arm" 2 \
     "${tiny[@]}" --arms fifo:min_sample=3
 refused "a value that is none" 2 "--set: broker.aging_threshold: 'soon' is not a value of it" \
     "${tiny[@]}" --set aging_threshold=soon
-refused "a value out of range" 1 "arm fifo: predictor: default_level must be below levels" "${tiny[@]}" --set default_level=9
+refused "a value out of range" 1 "arm fifo: predictor: default_level must be below levels" "${tiny[@]}" --arms fifo,sept \
+    --set default_level=9
 refused "a map that is not there" 1 "none: No such file or directory" "${tiny[@]}" --map none
 echo "short" > bad
 refused "a bad map" 1 "bad:1: not of the form KEY: LEVEL" "${tiny[@]}" --map bad

@@ -40,6 +40,7 @@ unit_tests = {
     'sharing': worker_model_dep,
     'bulletin': replica_dep,
     'replica_share': replica_dep,
+    'spill_lanes': spill_dep,
     'window': worker_model_dep,
   },
   'io': {

@@ -18,7 +18,8 @@ const struct command_option cli_simulate_options[] = {
     {"load", "X[,X]...", "compress arrivals to this use of the workers [as they are]"},
     {"workers", "N", "so many jobs run at once [enough for a load of 0.8; 64 with --load]"},
     {"prefetch", "N", "jobs that each worker takes at a time [1]"},
-    {"queue-type", "TYPE", "of the intake: 'classic' or 'quorum', whose window does not grow [classic]"},
+    {"queue-type", "TYPE",
+     "of the intake: 'classic' or 'quorum', whose window does not grow [classic]"},
     {"body-bytes", "SIZE", "of every job, for the window's byte limit [the trace's sizes]"},
     {"history", "SHARE", "the first part of the trace only teaches [0.5; 0 with --generate]"},
     {"split", "BY", "history and windows by 'rows' or by 'time' [time]"},
@@ -86,7 +87,8 @@ static bool is_simulator_option(struct text name)
 }
 
 /* The arm daemon reads --set for itself, and knows more options than the other arms. */
-static int set_all(const struct args *w, const struct simulate *s, struct sim_options *o, char *text)
+static int set_all(const struct args *w, const struct simulate *s, struct sim_options *o,
+                   char *text)
 {
     const char *parts[SIMULATE_LIST_MAX] = {NULL};
     unsigned n;

@@ -13,9 +13,9 @@ json_t *simulate_daemon_json(const struct simulate_run *r)
 {
     const struct sim_intake *in = &r->o.intake;
     return json_pack("{s:s, s:I, s:I, s:b, s:I, s:I}", "backend", backend_of(r), "window",
-                     (json_int_t)in->window, "window_bytes", (json_int_t)in->bytes, "spill",
-                     in->spills, "spilled", (json_int_t)r->result.spilled, "max_beyond_window",
-                     (json_int_t)r->result.max_beyond_window);
+                     (json_int_t)r->result.intake_window, "window_bytes", (json_int_t)in->bytes,
+                     "spill", in->spills, "spilled", (json_int_t)r->result.spilled,
+                     "max_beyond_window", (json_int_t)r->result.max_beyond_window);
 }
 
 /* The most that any load left in the intake, for the arm of the run `first`. */
@@ -34,10 +34,11 @@ static void print_window(const struct simulate *s, unsigned arm)
     uint64_t beyond = most_beyond_window(s, arm);
     char bytes[32];
     num_format_size(in->bytes, bytes, sizeof bytes);
-    printf(", a window of %" PRIu64 " jobs and %s, spilling %s.\n", in->window, bytes,
-           in->spills ? "on" : "off");
+    printf(", a window of %" PRIu64 " jobs and %s, spilling %s.\n",
+           s->runs[arm].result.intake_window, bytes, in->spills ? "on" : "off");
     if (beyond > 0)
-        printf("  Up to %" PRIu64 " jobs waited beyond the window, where they cannot be ordered.%s\n",
+        printf("  Up to %" PRIu64
+               " jobs waited beyond the window, where they cannot be ordered.%s\n",
                beyond, in->spills ? "" : " Try --set spill.enabled=true.");
 }
 

@@ -53,8 +53,8 @@ static size_t arm_width(const struct simulate *s)
 
 static void print_columns(const struct simulate *s, size_t width)
 {
-    printf("%-*s %10s %9s %9s %10s %10s %10s %10s %9s", (int)width, "arm", "mean", "vs fifo", "windows",
-           "p50", "p99", "max wait", "short p50", "backlog");
+    printf("%-*s %10s %9s %9s %10s %10s %10s %10s %9s", (int)width, "arm", "mean", "vs fifo",
+           "windows", "p50", "p99", "max wait", "short p50", "backlog");
     for (unsigned g = 1; g <= s->keys->n_groups; g++)
         printf(" %10.10s p50", s->keys->group_names[g]);
     puts(" predicted");
@@ -198,7 +198,8 @@ json_t *simulate_json(const struct simulate *s)
                      (json_int_t)s->info.n_evaluation, "keys", (json_int_t)s->info.n_keys, "span_s",
                      (double)s->info.span_us / 1e6, "work_s", s->info.work_us / 1e6,
                      "boundaries_ms", (double)s->info.class_us[0] / 1000,
-                     (double)s->info.class_us[1] / 1000, "workers_from", workers_from[s->workers_from], "runs", runs);
+                     (double)s->info.class_us[1] / 1000, "workers_from",
+                     workers_from[s->workers_from], "runs", runs);
 }
 
 int simulate_print_json(const struct simulate *s)

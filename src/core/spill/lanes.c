@@ -1,7 +1,7 @@
 #include "core/spill/lanes.h"
 
 #define FIRST_BOUND_MS 8.0
-#define LANE_FACTOR    8.0
+#define LANE_FACTOR    4.0
 
 /* Arrival times are stored in whole milliseconds, and pass through two clocks. */
 #define SAME_TIME (5 * MONO_MS)
@@ -19,7 +19,7 @@ unsigned spill_lane_of(double estimate_ms)
 
 double spill_lane_typical_ms(unsigned lane)
 {
-    double ms = FIRST_BOUND_MS / 3;
+    double ms = FIRST_BOUND_MS / 2;
     if (lane >= SPILL_SIZED_LANES)
         return -1;
     while (lane-- > 0)
@@ -29,8 +29,9 @@ double spill_lane_typical_ms(unsigned lane)
 
 const char *spill_lane_name(unsigned lane)
 {
-    static const char *const names[SPILL_LANES] = {"8ms",  "64ms",   "512ms",   "4s",  "33s",
-                                                   "262s", "longer", "unknown", "late"};
+    static const char *const names[SPILL_LANES] = {"8ms",  "32ms",   "128ms",   "512ms",
+                                                   "2s",   "8s",     "33s",     "131s",
+                                                   "524s", "longer", "unknown", "late"};
     return names[lane];
 }
 

@@ -5,7 +5,7 @@
  * A lane is one spill queue. Each lane keeps its jobs in their order of arrival, and its oldest jobs are back in the
  * scheduler. So the scheduler always sees the oldest job of all, and the oldest jobs of each size.
  *
- *   sized lanes   Jobs whose estimates lie within a factor of 8.
+ *   sized lanes   Jobs whose estimates lie within a factor of 4.
  *   unknown       Jobs of a kind that had no estimate yet.
  *   late          Jobs that belong in a sized lane, but are older than the jobs at its end.
  *
@@ -22,7 +22,7 @@
 #include <stdint.h>
 
 enum {
-    SPILL_SIZED_LANES = 7, /* lanes 0 to 6, the shortest jobs first */
+    SPILL_SIZED_LANES = 10, /* lanes 0 to 9, the shortest jobs first */
     SPILL_UNKNOWN = SPILL_SIZED_LANES,
     SPILL_LATE,
     SPILL_LANES,

@@ -63,7 +63,9 @@ static void take_limits(struct sim_options *o, const struct conf *c)
     bool is_quorum = o->intake.queue_type == SIM_QUORUM;
     o->intake.window = is_quorum ? conf_intake_window(c) : conf_deep_window(c);
     o->intake.bytes = c->intake.window_bytes;
-    o->intake.spills = c->spill.enabled;
+    o->intake.spills = c->spill.enabled && c->mode == CONF_MODE_PREDICTIVE;
+    if (o->intake.window == conf_intake_window(c) && !c->spill.enabled && c->intake.idle_after > 0)
+        o->intake.per_worker = c->intake.per_worker;
     o->intake.lane_window = c->spill.window;
     if (c->proxy.max_window > 0 && c->proxy.max_window < o->prefetch)
         o->prefetch = c->proxy.max_window;

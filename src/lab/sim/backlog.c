@@ -33,11 +33,10 @@ static struct backlog_held *held_from(struct backlog *b, unsigned from)
     return from == SPILL_NOWHERE ? &b->window : &b->lanes[from].head;
 }
 
-/* A job of any size is taken while nothing is held, because a worker could otherwise idle. */
-static bool has_room(const struct backlog *b, const struct backlog_held *held,
-                     const struct routed_job *job, uint64_t most, uint64_t most_bytes)
+/* The job that passes the byte limit is still taken, so that no size of job can idle a worker. */
+static bool has_room(const struct backlog_held *held, uint64_t most, uint64_t most_bytes)
 {
-    return held->n == 0 || (held->n < most && held->bytes + bytes_of(b, job) <= most_bytes);
+    return held->n < most && held->bytes < most_bytes;
 }
 
 static int hold(struct backlog *b, struct routed_job *job, unsigned from, mono_t now)
@@ -50,8 +49,8 @@ static int hold(struct backlog *b, struct routed_job *job, unsigned from, mono_t
     held->n++;
     held->bytes += bytes_of(b, job);
     job->held_from = (uint8_t)from;
-    if (from == SPILL_NOWHERE)
-        b->view.lanes[job->kept_as].n_kept++;
+    if (job->kept_as != SPILL_NOWHERE)
+        b->lanes[job->kept_as].n_kept++;
     return HB_BROKER_OK;
 }
 
@@ -63,19 +62,33 @@ void backlog_release(struct backlog *b, struct routed_job *job)
     list_remove(&job->held);
     held->n--;
     held->bytes -= bytes_of(b, job);
-    if (job->held_from == SPILL_NOWHERE)
-        b->view.lanes[job->kept_as].n_kept--;
+    if (job->kept_as != SPILL_NOWHERE)
+        b->lanes[job->kept_as].n_kept--;
     job->held_from = RELEASED;
 }
 
 /* ---- lanes ---- */
 
-static unsigned choose(struct backlog *b, const struct routed_job *job, double estimate_ms,
-                       unsigned from)
+/* The job at hand counts as waiting. A window that is crowded by bytes has no room for the quota. */
+static void look(struct backlog *b)
 {
-    b->view.is_crowded =
-        spill_crowds(b->window.n, b->limits->window) || b->window.bytes >= b->limits->bytes / 2;
-    return spill_choose(&b->view, &(struct spill_job){estimate_ms, job->received_at, from});
+    bool by_bytes = b->window.n > 0 && b->window.bytes >= b->limits->bytes / 2;
+    b->view.is_crowded = by_bytes || spill_crowds(b->window.n + 1, b->limits->window);
+    for (unsigned i = 0; i < SPILL_LANES; i++)
+        b->view.lanes[i].n_kept = by_bytes ? SPILL_QUOTA : b->lanes[i].n_kept;
+}
+
+/* Returns the lane that the job moves to. One that stays in a crowded window counts against the quota of its size. */
+static unsigned choose(struct backlog *b, struct routed_job *job, unsigned from, mono_t now)
+{
+    look(b);
+    if (!b->view.is_crowded && b->n_in_lanes == 0)
+        return SPILL_NOWHERE;
+    struct spill_job judged = {router_own_estimate(b->router, job, now), job->received_at, from};
+    unsigned to = spill_choose(&b->view, &judged);
+    if (to == SPILL_NOWHERE && from == SPILL_NOWHERE && b->view.is_crowded)
+        job->kept_as = (uint8_t)spill_lane_of(judged.estimate_ms);
+    return to;
 }
 
 static void spill(struct backlog *b, struct routed_job *job, unsigned to)
@@ -91,9 +104,8 @@ static void spill(struct backlog *b, struct routed_job *job, unsigned to)
 /* A job has come from the intake or from a lane. It goes to the scheduler or to another lane. */
 static int place(struct backlog *b, struct routed_job *job, unsigned from, mono_t now)
 {
-    double estimate_ms = b->limits->spills ? router_own_estimate(b->router, job, now) : -1;
-    unsigned to = b->limits->spills ? choose(b, job, estimate_ms, from) : SPILL_NOWHERE;
-    job->kept_as = (uint8_t)spill_lane_of(estimate_ms);
+    job->kept_as = SPILL_NOWHERE;
+    unsigned to = b->limits->spills ? choose(b, job, from, now) : SPILL_NOWHERE;
     if (to == SPILL_NOWHERE)
         return hold(b, job, from, now);
     b->n_spilled += from == SPILL_NOWHERE;
@@ -103,8 +115,7 @@ static int place(struct backlog *b, struct routed_job *job, unsigned from, mono_
 
 static bool head_has_room(const struct backlog *b, const struct backlog_lane *lane)
 {
-    return lane->queue.n > 0 && has_room(b, &lane->head, lane->queue.first, b->limits->lane_window,
-                                         b->limits->bytes / 8);
+    return lane->queue.n > 0 && has_room(&lane->head, b->limits->lane_window, b->limits->bytes / 8);
 }
 
 /* A job that is judged on its way to one head can land in a lane that has been visited, so the search starts over. */
@@ -134,7 +145,7 @@ static void judge_head(struct backlog *b, unsigned from, mono_t now)
     for (struct list *at = jobs->next, *next; at != jobs; at = next) {
         struct routed_job *job = LIST_ENTRY(at, struct routed_job, held);
         next = at->next;
-        unsigned to = choose(b, job, router_own_estimate(b->router, job, now), from);
+        unsigned to = choose(b, job, from, now);
         if (to == SPILL_NOWHERE)
             continue;
         router_withdraw(b->router, job);
@@ -157,8 +168,11 @@ static void judge_heads(struct backlog *b, mono_t now)
 
 static bool window_has_room(const struct backlog *b)
 {
-    return b->intake.n > 0 &&
-           has_room(b, &b->window, b->intake.first, b->limits->window, b->limits->bytes / 4 * 3);
+    if (b->intake.n == 0)
+        return false;
+    if (b->limits->spills && b->window.bytes >= b->limits->bytes / 2)
+        return true; /* the job only passes through */
+    return has_room(&b->window, b->limits->window, b->limits->bytes / 4 * 3);
 }
 
 /* Like the daemon, the simulator knows only how many jobs each queue has. */

@@ -21,6 +21,7 @@ struct backlog_held {
 struct backlog_lane {
     struct line queue; /* its jobs that are not in the scheduler */
     struct backlog_held head;
+    uint32_t n_kept; /* jobs of its size that a crowded window has kept */
 };
 
 struct backlog {
@@ -30,11 +31,11 @@ struct backlog {
     struct backlog_held window;
     struct backlog_lane lanes[SPILL_LANES];
     struct spill_view view;
-    uint64_t n_in_lanes;      /* in all of their queues */
-    mono_t judges_at;         /* the heads of the lanes, next */
-    uint64_t n_spilled;       /* jobs that have been in a lane */
-    uint64_t most_in_intake;  /* jobs that were out of reach at once */
-    bool told_of_waiting;     /* the scheduler believes that jobs wait here */
+    uint64_t n_in_lanes;     /* in all of their queues */
+    mono_t judges_at;        /* the heads of the lanes, next */
+    uint64_t n_spilled;      /* jobs that have been in a lane */
+    uint64_t most_in_intake; /* jobs that were out of reach at once */
+    bool told_of_waiting;    /* the scheduler believes that jobs wait here */
 };
 
 /* Borrows the router and its options. There is nothing to free. */

@@ -55,8 +55,7 @@ static void decide_again(struct sim_replay *r, const struct journal_entry *e, st
     struct text left = {e->key.raw, e->key.n};
     struct job job = {.app_id = key_cut_part(&left)};
     job.type = key_cut_part(&left);
-    struct pipeline_rules rules =
-        rules_for(r, size_of(key_cut_part(&left), &job.body_bytes));
+    struct pipeline_rules rules = rules_for(r, size_of(key_cut_part(&left), &job.body_bytes));
     pipeline_set_rules(r->pipeline, &rules);
     pipeline_decide(r->pipeline, &job, e->at, out);
     pipeline_commit(r->pipeline, out, e->at);

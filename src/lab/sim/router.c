@@ -238,5 +238,6 @@ double router_own_estimate(struct router *r, const struct routed_job *job, mono_
     struct job view = job_of(r, &job->job);
     struct decision decision;
     pipeline_decide(r->pipeline, &view, now, &decision);
-    return decision.prediction.is_guess ? -1 : decision.estimate_ms;
+    bool is_own = decision.prediction.has_estimate && decision.prediction.reason != HB_FAMILY;
+    return is_own ? decision.estimate_ms : -1;
 }

@@ -38,7 +38,7 @@ struct routed_job {
     uint8_t served_level;
 
     /* backlog.c */
-    uint8_t held_from, kept_as; /* the lane that it came from; the lane of its size */
+    uint8_t held_from, kept_as; /* the lane that it came from; the quota that it counts against */
     mono_t received_at;         /* it left the intake */
     struct list held;
 };

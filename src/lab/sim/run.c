@@ -18,8 +18,8 @@
 /* A worker, and what it is at. */
 struct worker {
     struct routed_job *job; /* of an attempt that overruns: maybe gone */
-    bool overruns; /* its lease ends before it does */
-    uint32_t n_jobs; /* the one that runs, and those behind it */
+    bool overruns;          /* its lease ends before it does */
+    uint32_t n_jobs;        /* the one that runs, and those behind it */
     struct line prefetched;
 };
 
@@ -263,7 +263,8 @@ static void died(void *ctx, struct routed_job *job)
 static int acknowledge(struct run *r, const struct completion *c, struct err *e)
 {
     struct worker *w = &r->workers[c->worker];
-    struct hb_settlement s = {c->worker, w->job->id, w->job->token, mono_to_ms(w->job->duration), {NULL, 0}};
+    struct hb_settlement s = {
+        c->worker, w->job->id, w->job->token, mono_to_ms(w->job->duration), {NULL, 0}};
     if (hb_broker_ack(r->broker, &s, r->now) != HB_BROKER_OK)
         return err_set(e, ERR_PROTOCOL, "the core does not know job %llu",
                        (unsigned long long)w->job->row);
@@ -425,6 +426,9 @@ static int check_options(struct run *r, struct err *e)
         return err_set(e, ERR_INVALID, "broker.lease can be simulated only with a prefetch of 1");
     if (r->o.window > 0)
         r->o.intake.window = 0;
+    uint64_t for_workers = (uint64_t)r->o.intake.per_worker * r->o.workers * r->o.prefetch;
+    if (for_workers > 0 && for_workers < r->o.intake.window)
+        r->o.intake.window = for_workers;
     if (find_compress(r, e) < 0 || router_adjust(r->plan, &r->o, e) < 0)
         return e->code;
     return 0;
@@ -499,6 +503,7 @@ static int report(struct run *r, struct sim_result *out, struct err *e)
     out->died = r->n_died;
     out->max_waiting = r->max_waiting;
     out->max_beyond_window = has_intake(r) ? r->backlog.most_in_intake : r->most_outside;
+    out->intake_window = r->o.intake.window;
     out->spilled = r->backlog.n_spilled;
     out->promotions = count_promotions(r);
     out->learns = r->o.router == SIM_FLOW || r->o.router == SIM_SHADOW;

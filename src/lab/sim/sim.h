@@ -144,11 +144,13 @@ enum sim_queue_type { SIM_CLASSIC, SIM_QUORUM };
 
 /* What `backend: harbinger` holds of a backlog (backlog.h). Jobs at workers do not count. */
 struct sim_intake {
-    uint64_t window;      /* waiting jobs from the intake; 0 = all, and the rest is ignored */
-    uint64_t bytes;       /* intake.window_bytes */
-    bool spills;          /* spill.enabled */
-    uint32_t lane_window; /* spill.window */
-    uint64_t body_bytes;  /* of every job; 0 = its size in the trace, if it has one */
+    uint64_t window; /* waiting jobs from the intake; 0 = all, and the rest is ignored */
+    uint64_t bytes;  /* intake.window_bytes */
+    uint32_t
+        per_worker; /* the window is at most this times the jobs that workers take; 0 = no limit */
+    bool spills;    /* spill.enabled */
+    uint32_t lane_window;           /* spill.window */
+    uint64_t body_bytes;            /* of every job; 0 = its size in the trace, if it has one */
     enum sim_queue_type queue_type; /* for the caller, who derives `window` from it */
 };
 
@@ -165,9 +167,9 @@ struct sim_options {
                         others wait before it as they came; 0 = all */
     struct sim_intake intake; /* ignored if `window` is set */
     uint32_t prefetch;        /* jobs that a worker takes at a time; it runs them one by one */
-    bool warm;  /* the history teaches the predictor */
-    bool size_bins;                        /* keys of the pipeline carry the size's bin */
-    uint64_t seed;                         /* of SIM_RANDOM */
+    bool warm;                /* the history teaches the predictor */
+    bool size_bins;           /* keys of the pipeline carry the size's bin */
+    uint64_t seed;            /* of SIM_RANDOM */
     struct hb_predictor_options predictor; /* its levels and default level are everybody's */
     struct hb_broker_options
         broker; /* lease_ns: 0 = none; levels: those of the predictor, whatever stands here;
@@ -209,11 +211,12 @@ struct sim_result {
     struct sim_window *windows; /* plan's number of them; a job is in that of its arrival */
     unsigned n_windows;
 
-    double compress;      /* C; 1 = times as they are */
-    mono_t ended_at;      /* the last completion */
-    double utilisation;   /* work / (workers x ended_at) */
-    uint64_t max_waiting; /* the most that waited at once */
+    double compress;            /* C; 1 = times as they are */
+    mono_t ended_at;            /* the last completion */
+    double utilisation;         /* work / (workers x ended_at) */
+    uint64_t max_waiting;       /* the most that waited at once */
     uint64_t max_beyond_window; /* ... of them in front of the window */
+    uint64_t intake_window;     /* as it applied to these workers */
     uint64_t spilled;           /* jobs that went through a spill queue */
     uint64_t promotions;
     uint64_t died; /* of the jobs: their last attempt was cut off by its lease, too */

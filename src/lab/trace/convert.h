@@ -36,7 +36,8 @@ struct convert_options {
     /* Tables only. When `end` is given, a job arrived at end - cost; else at `arrival`. */
     char separator;
     const char *arrival, *end, *cost, *duration;
-    const char *pod;  /* column; the field "pool" is this one without its last "-NUMBER". NULL: none */
+    const char
+        *pod; /* column; the field "pool" is this one without its last "-NUMBER". NULL: none */
     const char *done; /* column; rows that do not say 1 there are left out. NULL: none */
     enum convert_unit arrival_unit;  /* of `arrival` and `end` */
     enum convert_unit duration_unit; /* of `duration` and `cost` */

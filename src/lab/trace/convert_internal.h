@@ -13,7 +13,7 @@ enum { COLUMNS_MAX = 16, NO_COLUMN = INT_MAX };
 struct columns {
     int index[COLUMNS_MAX];
     bool is_pool[COLUMNS_MAX]; /* convert_options.pod */
-    int n; /* 0: there is none */
+    int n;                     /* 0: there is none */
 };
 
 /* One conversion under way, and the row at hand. */
