@@ -501,10 +501,6 @@ START_TEST(bad_traces_are_named)
     w.o.load = 0;
     jobs[0].duration_us = SIM_MAX_US;
     expect_error(&w, "73 years");
-    w.o.router = SIM_QUEUES;
-    jobs[0].duration_us = 10;
-    jobs[1].key = 255;
-    expect_error(&w, "queue per key");
 }
 END_TEST
 

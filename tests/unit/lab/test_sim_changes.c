@@ -71,6 +71,19 @@ START_TEST(a_window_bounds_who_can_overtake)
 }
 END_TEST
 
+/* The workers take turns, so c waits behind a although the other worker is free from 20 ms on. */
+START_TEST(a_prefetched_job_waits_at_its_worker)
+{
+    struct sim_job jobs[] = {JOB(0, 0, 100), JOB(0, 0, 10), JOB(0, 0, 10), JOB(0, 0, 10)};
+    static struct world w;
+    run(&w, jobs, ARRAY_SIZE(jobs), 2, "fifo:prefetch=2");
+    ck_assert_str_eq(w.order, "abdc");
+    ck_assert_int_eq(w.started_ms[2], 100);
+    ck_assert_int_eq(w.started_ms[3], 10);
+    ck_assert_uint_eq(w.max_waiting, 2);
+}
+END_TEST
+
 /* From the middle of the arrivals on, 50 ms, there are others. */
 START_TEST(workers_come_and_go)
 {
@@ -119,8 +132,8 @@ END_TEST
 
 Suite *suite(void)
 {
-    const TTest *const tests[] = {a_window_bounds_who_can_overtake, workers_come_and_go,
-                                  a_lease_ends_an_attempt, a_snapshot_is_all_that_a_restart_needs,
-                                  NULL};
+    const TTest *const tests[] = {a_window_bounds_who_can_overtake,       workers_come_and_go,
+                                  a_prefetched_job_waits_at_its_worker,   a_lease_ends_an_attempt,
+                                  a_snapshot_is_all_that_a_restart_needs, NULL};
     return suite_of("sim_changes", tests);
 }
