@@ -43,7 +43,8 @@ def harbinger(*args: object, given: str | None = None) -> str:
 
 def simulate(names: tuple[str, ...], *args: object) -> dict[float, Cell]:
     """Each arm against FIFO, by load."""
-    runs = json.loads(harbinger("simulate", *args, "--json", "--arms", ",".join(["fifo", *(ARMS[name] for name in names)])))["runs"]
+    arms = ",".join(["fifo", *(ARMS[name] for name in names)])
+    runs = json.loads(harbinger("simulate", *args, "--json", "--arms", arms))["runs"]
     cells = {}
     for at in range(0, len(runs), len(names) + 1):
         fifo_wait = runs[at]["all"]["max_wait_ms"]

@@ -88,5 +88,7 @@ refuses "a lease with a prefetch" 1 "broker.lease can be simulated only with a p
 refuses "too deep a backlog" 1 "more than 5000 jobs wait after 0 s: the workers are overloaded" \
     "$harbinger" simulate "${deep[@]}" -c spill.yaml --arms daemon --max-waiting 5000
 "$harbinger" simulate "${deep[@]}" --arms daemon:backend=kafka > out 2> err
-result "a wrong value of the configuration" "$([ $? -eq 2 ] && grep -q 'arm daemon: .*backend.*kafka' err || cat out err)"
+code=$?
+result "a wrong value of the configuration" "$([ $code -eq 2 ] || echo "exit code $code"
+    grep -q 'arm daemon: .*backend.*kafka' err || cat out err)"
 exit "$failed"
