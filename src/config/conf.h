@@ -250,6 +250,7 @@ struct conf {
         struct conf_sources producer;
         struct conf_sources label;
         struct conf_source size;
+        bool chain;
     } key;
 
     struct conf_labels static_levels; /* section `static` */

@@ -216,6 +216,17 @@ static bool check_sept(const struct conf *c, const struct conf *presets, struct 
     return fine;
 }
 
+static bool check_chain(const struct conf *c, struct conf_errors *errors)
+{
+    /* A listed queue may inherit a value that is meant for the other queues. */
+    bool inherited = c->is_listed && !conf_place_of(c, "key.chain")->in_entry;
+    if (!c->key.chain || c->policy == CONF_POLICY_SEPT || inherited)
+        return true;
+    disagree(c, errors, "key.chain", "policy",
+             "key.chain: has no meaning with policy: paper; set policy: sept, or remove it");
+    return false;
+}
+
 /* One is of no use without the other. */
 static bool check_rpc(const struct conf *c, struct conf_errors *errors)
 {
@@ -334,7 +345,8 @@ bool conf_queue_options_agree(const struct conf *c, const struct conf *presets,
     bool broker = check_broker(c, errors);
     bool predictor = check_predictor(c, errors);
     bool sept = check_sept(c, presets, errors);
-    return levels && durations && window && broker && predictor && sept;
+    bool chain = check_chain(c, errors);
+    return levels && durations && window && broker && predictor && chain && sept;
 }
 
 int conf_check(const struct conf *c, struct conf_errors *errors)

@@ -280,6 +280,9 @@ static const struct conf_option rows[] = {
           "headers and body fields of well-known frameworks, and then the routing key.")},
     {ROW("key.size", SOURCE, key.size, "none"), .sources = SIZES, R, .example = "body",
      HELP("Add a size class (a power of two) to the key: of the body's length, or of a number in another source.")},
+    {ROW("key.chain", BOOL, key.chain, "false"), R,
+     HELP("Estimate along the chain of producer, kind and size, so that a key with few durations leans on the part "
+          "before it. Turn it on whenever key.size is set. Needs policy: sept.")},
 
     {ROW("static", LABELS, static_levels, ""), RANGE("0", "9"), R, .example = "reserve_inventory: 0", SCOPE(QUEUE),
      HELP("Levels by hand, LABEL: LEVEL, for mode static; other labels get default_level.")},

@@ -66,6 +66,7 @@ void rules_of(const struct conf *c, struct pipeline_rules *out)
     out->key.n_label = sources_of(&c->key.label, out->key.label);
     out->key.size = source_of(&c->key.size);
     out->key.families = c->policy == CONF_POLICY_SEPT;
+    out->key.chain = c->key.chain && out->key.families;
 }
 
 void rules_pipeline_options(const struct conf *c, struct pipeline_options *out)
@@ -102,12 +103,24 @@ static int print_sources(struct buf *out, const char *name, const struct conf_so
     return r;
 }
 
-int rules_snapshot_context(const struct conf *c, struct buf *out)
+static int print_context(const struct conf *c, const struct conf_source *size, struct buf *out)
 {
     int r = print_sources(out, "key.producer", c->key.producer.v, c->key.producer.n);
     if (r == 0)
         r = print_sources(out, "; key.label", c->key.label.v, c->key.label.n);
     if (r == 0)
-        r = print_sources(out, "; key.size", &c->key.size, 1);
+        r = print_sources(out, "; key.size", size, 1);
     return r;
+}
+
+int rules_snapshot_context(const struct conf *c, struct buf *out)
+{
+    return print_context(c, &c->key.size, out);
+}
+
+int rules_other_snapshot_context(const struct conf *c, struct buf *out)
+{
+    bool chained = c->key.chain && c->policy == CONF_POLICY_SEPT;
+    struct conf_source none = {.kind = CONF_SOURCE_NONE};
+    return print_context(c, chained ? &none : &c->key.size, out);
 }

@@ -16,4 +16,9 @@ void rules_pipeline_options(const struct conf *c, struct pipeline_options *out);
 /* What a snapshot must agree on to be of use: the key's sources. 0 or ERR_NOMEM. */
 int rules_snapshot_context(const struct conf *c, struct buf *out) MUST_CHECK;
 
+/* A second context whose snapshots are valid for this configuration. With key.chain, it is the context without
+ * key.size, because the keys of such a snapshot are the chain's first two links. Otherwise it equals
+ * rules_snapshot_context. Returns 0 or ERR_NOMEM. */
+int rules_other_snapshot_context(const struct conf *c, struct buf *out) MUST_CHECK;
+
 #endif

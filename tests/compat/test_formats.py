@@ -33,6 +33,29 @@ def a_snapshot_of_policy_paper_is_loaded():
     _assert_snapshot("paper")
 
 
+def a_snapshot_is_loaded_with_the_chain():
+    """Its keys become the first two links, also if key.size is turned on together with the chain."""
+    released = {key["key"]: key["samples"] for key in release.document("sept.keys.json")}
+    for settings in ({"key.chain": "true"}, {"key.chain": "true", "key.size": "body"}):
+        with tempfile.TemporaryDirectory() as folder:
+            path = shutil.copyfile(FOLDER / "sept.snapshot", pathlib.Path(folder, "snapshot"))
+            for _ in range(2):
+                with product.offline_daemon({**settings, "snapshot.path": path}, config=FOLDER / "sept.yaml") as daemon:
+                    keys = json.loads(daemon.http("/keys")[1])["keys"]
+                    harness.equal({key["key"]: key["samples"] for key in keys}, released, "samples by key")
+                    why = json.loads(daemon.http("/why?key=billing/export/s12")[1])
+                    harness.equal([link["samples"] for link in why["chain"]["links"]], [150, 50, 0], "samples by link")
+                    harness.equal(re.findall(r"level=(?:warning|error) event=snapshot.*", daemon.log()), [], "complaints")
+
+
+def a_snapshot_of_other_sources_is_refused_with_a_warning_despite_the_chain():
+    with tempfile.TemporaryDirectory() as folder:
+        path = shutil.copyfile(FOLDER / "sept.snapshot", pathlib.Path(folder, "snapshot"))
+        settings = {"key.chain": "true", "key.size": "body", "key.label": "[type]", "snapshot.path": path}
+        with product.offline_daemon(settings, config=FOLDER / "sept.yaml") as daemon:
+            assert re.search(r"event=snapshot.load .*keys=0 .*key.label type; key.size body", daemon.log()), daemon.log()
+
+
 def _assert_journal(policy):
     assert_same(release.document(f"{policy}.replay.json"),
                 product.harbinger_json("replay", FOLDER / f"{policy}.journal", "-c", FOLDER / f"{policy}.yaml"))

@@ -16,6 +16,7 @@ unit_tests = {
     'keytable': predict_dep,
     'predictor': predict_dep,
     'sept_rule': predict_dep,
+    'chain': predict_dep,
     'histogram': predict_dep,
     'snapshot': predict_dep,
     'policy': policy_dep,

@@ -47,6 +47,36 @@ static const char *explain(const char *reason)
     return reason;
 }
 
+static const char *explain_estimate(const json_t *o)
+{
+    const char *reason = word(o, "reason");
+    bool chained = json_is_object(json_object_get(o, "chain"));
+    if (chained && strcmp(reason, "predicted") == 0)
+        return "from its own durations and the chain before it";
+    if (chained && strcmp(reason, "family") == 0)
+        return "from the chain before it: it has no durations itself";
+    return explain(reason);
+}
+
+static void print_chain(const json_t *chain)
+{
+    const json_t *links = json_object_get(chain, "links");
+    if (links == NULL)
+        return;
+    printf("chain       %.4g ms for any job\n", value(chain, "typical_ms"));
+    for (size_t i = 0; i < json_array_size(links); i++) {
+        const json_t *link = json_array_get(links, i);
+        const char *name = http_key_name(link);
+        double n = value(link, "samples");
+        printf("            %.4g ms for ", value(link, "estimate_ms"));
+        cli_print_text(name, strlen(name), 1000);
+        if (n > 0)
+            printf(" (%.4g ms from %.0f duration%s)\n", value(link, "own_ms"), n, n > 1 ? "s" : "");
+        else
+            puts(" (no durations)");
+    }
+}
+
 static void print_class(const json_t *o)
 {
     unsigned class = (unsigned)value(o, "class");
@@ -131,7 +161,8 @@ static void print(const json_t *o)
     printf("estimate    ");
     if (value(o, "estimate_ms") > 0)
         printf("%.4g ms, ", value(o, "estimate_ms"));
-    printf("%s (%s)\n", explain(word(o, "reason")), word(o, "reason"));
+    printf("%s (%s)\n", explain_estimate(o), word(o, "reason"));
+    print_chain(json_object_get(o, "chain"));
     if (json_is_true(json_object_get(o, "known")))
         printf("durations   %.0f, median %.4g ms, mean %.4g ms, p99 %.4g ms (%.3g medians)\n"
                "censored    %.1f %%\n",

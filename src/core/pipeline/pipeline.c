@@ -1,6 +1,7 @@
 #include "core/pipeline/pipeline.h"
 
 #include "core/pipeline/seen.h"
+#include "core/predict/chain.h"
 
 #include <math.h>
 #include <stdlib.h>
@@ -54,7 +55,6 @@ struct pipeline *pipeline_new(const struct pipeline_options *o, struct err *err)
     struct pipeline *pl = calloc(1, sizeof *pl);
     if (pl == NULL)
         goto out;
-    pl->rules = o->rules;
     pl->default_level = o->predictor.default_level;
     pl->is_sept = o->predictor.rule == HB_RULE_SEPT;
     /* SEPT puts most of the work into the last level. If an operator switches back to shadow mode
@@ -67,8 +67,10 @@ struct pipeline *pipeline_new(const struct pipeline_options *o, struct err *err)
     pl->predictor = hb_predictor_new(&o->predictor);
     pl->seen = seen_new(o->remembered_ids);
     pl->census = o->keeps_census ? census_new(&o->seed) : NULL;
-    if (pl->predictor != NULL && pl->seen != NULL && (pl->census != NULL || !o->keeps_census))
+    if (pl->predictor != NULL && pl->seen != NULL && (pl->census != NULL || !o->keeps_census)) {
+        pipeline_set_rules(pl, &o->rules);
         return pl;
+    }
 out:
     pipeline_free(pl);
     err_set(err, ERR_NOMEM, "no memory for %u keys and %zu remembered ids", o->predictor.max_keys,
@@ -89,6 +91,7 @@ void pipeline_free(struct pipeline *pl)
 void pipeline_set_rules(struct pipeline *pl, const struct pipeline_rules *rules)
 {
     pl->rules = *rules;
+    chain_enable(pl->predictor, rules->key.chain);
 }
 
 struct hb_predictor *pipeline_predictor(struct pipeline *pl)

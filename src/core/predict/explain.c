@@ -51,6 +51,21 @@ static enum hb_reason reason_of(const struct hb_predictor *p, const struct keyta
     return predictor_verdict(p, h, predictor_estimate(p, h));
 }
 
+/* `h` is the history of out->key, or NULL if the key is unknown. */
+static void describe_sept(const struct hb_predictor *p, const struct histogram *h,
+                          struct hb_key_info *out)
+{
+    if (p->chained) {
+        struct chain chain;
+        chain_trace(p, out->key, &chain);
+        out->reason = chain.reason;
+        out->estimate_ms = chain.estimate_ms;
+    } else {
+        out->reason = predictor_guess(p, h, NULL, &out->estimate_ms);
+    }
+    out->level = predictor_sept_level(p, out->estimate_ms);
+}
+
 static void describe(const struct hb_predictor *p, uint32_t slot, mono_t now,
                      struct hb_key_info *out)
 {
@@ -66,8 +81,7 @@ static void describe(const struct hb_predictor *p, uint32_t slot, mono_t now,
     };
     describe_history(p, h, out);
     if (p->options.rule == HB_RULE_SEPT) {
-        out->reason = predictor_guess(p, h, NULL, &out->estimate_ms);
-        out->level = predictor_sept_level(p, out->estimate_ms);
+        describe_sept(p, h, out);
         return;
     }
     out->reason = reason_of(p, e, h, now);
@@ -91,10 +105,8 @@ bool hb_predictor_explain(const struct hb_predictor *p, struct hb_key key, int64
         .level = p->options.default_level,
         .remembered_level = -1,
     };
-    if (p->options.rule == HB_RULE_SEPT) {
-        out->reason = predictor_guess(p, NULL, NULL, &out->estimate_ms);
-        out->level = predictor_sept_level(p, out->estimate_ms);
-    }
+    if (p->options.rule == HB_RULE_SEPT)
+        describe_sept(p, NULL, out);
     if (!valid)
         out->reason = HB_INVALID_KEY;
     else if (p->options.rule == HB_RULE_SEPT)

@@ -112,14 +112,20 @@ enum hb_reason predictor_verdict(const struct hb_predictor *p, const struct hist
     return HB_PREDICTED;
 }
 
+static void keep_summary(const struct hb_predictor *p, struct keytable_entry *e,
+                         const struct histogram *h, double summary_ms)
+{
+    e->estimate_ms = summary_ms;
+    e->verdict = (uint8_t)predictor_verdict(p, h, summary_ms);
+    e->changed = false;
+}
+
 /* Learning only marks an entry as changed: several durations between two lookups cost one summary.
  */
 static void refresh_entry(struct hb_predictor *p, struct keytable_entry *e, uint32_t slot)
 {
     const struct histogram *h = keytable_history(p->table, slot);
-    e->estimate_ms = predictor_estimate(p, h);
-    e->verdict = (uint8_t)predictor_verdict(p, h, e->estimate_ms);
-    e->changed = false;
+    keep_summary(p, e, h, predictor_estimate(p, h));
 }
 
 /* The checks in the order of the reference; the key is valid and boundaries are published. Being
@@ -172,10 +178,31 @@ static uint32_t find(const struct hb_predictor *p, struct hb_key key)
     return predictor_key_valid(key) ? keytable_find(p->table, key) : KEYTABLE_NONE;
 }
 
+/* The slot is that of the last link with durations. The summaries that the chain had to compute are kept for
+ * the next lookup. */
+static enum hb_reason estimate_by_chain(struct hb_predictor *p, struct hb_key key, uint32_t *slot,
+                                        double *estimate_ms)
+{
+    struct chain chain;
+    chain_trace(p, key, &chain);
+    *slot = KEYTABLE_NONE;
+    for (const struct chain_link *l = chain.links; l < chain.links + chain.n_links; l++) {
+        if (l->n == 0)
+            continue;
+        *slot = l->slot;
+        keep_summary(p, keytable_entry(p->table, l->slot), keytable_history(p->table, l->slot),
+                     l->own_ms);
+    }
+    *estimate_ms = chain.estimate_ms;
+    return chain.reason;
+}
+
 /* The estimate, and in *slot whose it is; KEYTABLE_NONE: of no key. */
 static enum hb_reason estimate_sept(struct hb_predictor *p, struct hb_key key, struct hb_key parent,
                                     uint32_t *slot, double *estimate_ms)
 {
+    if (p->chained)
+        return estimate_by_chain(p, key, slot, estimate_ms);
     *slot = find(p, key);
     if (*slot != KEYTABLE_NONE && keytable_history(p->table, *slot)->n > 0) {
         struct keytable_entry *e = keytable_entry(p->table, *slot);
@@ -339,6 +366,17 @@ static void refresh_boundaries(struct hb_predictor *p)
     }
 }
 
+/* Writes the keys that learn from a job with this valid key, and returns their number. */
+static size_t learners_of(const struct hb_predictor *p, struct hb_key key, struct hb_key parent,
+                          struct hb_key out[CHAIN_LINKS])
+{
+    if (p->chained)
+        return chain_links(key, out);
+    out[0] = key;
+    out[1] = parent;
+    return predictor_key_valid(parent) ? 2 : 1;
+}
+
 static void learn(struct hb_predictor *p, struct hb_key key, struct histogram_sample sample,
                   mono_t now)
 {
@@ -358,9 +396,9 @@ bool hb_predictor_observe(struct hb_predictor *p, struct hb_key key, struct hb_k
     struct histogram_sample sample = histogram_sample(p->layout, duration_ms);
     if (p->options.rule == HB_RULE_SEPT)
         predictor_sept_learn(p, hb_predictor_estimate(p, key, parent), sample.ms);
-    learn(p, key, sample, now);
-    if (predictor_key_valid(parent))
-        learn(p, parent, sample, now);
+    struct hb_key learners[CHAIN_LINKS];
+    for (size_t i = 0, n = learners_of(p, key, parent, learners); i < n; i++)
+        learn(p, learners[i], sample, now);
     histogram_add(p->layout, p->pooled, sample, p->pooled_growth);
     p->counters.observations++;
     p->counters.saturated += duration_ms > p->options.max_ms;
@@ -388,9 +426,9 @@ bool hb_predictor_censor(struct hb_predictor *p, struct hb_key key, struct hb_ke
         p->counters.rejected++;
         return false;
     }
-    mark(p, key, at_least_ms, now);
-    if (predictor_key_valid(parent))
-        mark(p, parent, at_least_ms, now);
+    struct hb_key learners[CHAIN_LINKS];
+    for (size_t i = 0, n = learners_of(p, key, parent, learners); i < n; i++)
+        mark(p, learners[i], at_least_ms, now);
     p->counters.censored++;
     return true;
 }

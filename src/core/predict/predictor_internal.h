@@ -6,6 +6,7 @@
 
 #include "core/predict/accounting.h"
 #include "core/predict/boundaries.h"
+#include "core/predict/chain.h"
 #include "core/predict/dial.h"
 #include "core/predict/drift.h"
 #include "core/predict/histogram.h"
@@ -38,6 +39,7 @@ struct hb_predictor {
     struct drift drift;
     struct hb_workload workload;
     struct typical typical;
+    bool chained; /* see chain.h */
     struct waitlist waitlist;
     uint32_t next_candidate; /* the slot where the search for a rarely used key goes on */
     struct hb_predictor_stats counters; /* only the ones that count up */

@@ -2,6 +2,7 @@
 
 #include "base/utf8.h"
 #include "core/pipeline/key_name.h"
+#include "core/predict/chain.h"
 #include "daemon/admin/stats.h"
 #include "io/os/clock.h"
 
@@ -167,6 +168,23 @@ static json_t *served(const struct member *m, const struct key *key, const struc
     return json_pack("{s:I, s:s}", "level", (json_int_t)decision.level, "reason", decision.reason);
 }
 
+/* The steps that lead to a key's estimate, or null without key.chain. */
+static json_t *chain_json(const struct hb_predictor *p, struct hb_key key)
+{
+    struct chain chain;
+    if (!chain_is_enabled(p))
+        return json_null();
+    chain_trace(p, key, &chain);
+    json_t *links = json_array();
+    for (const struct chain_link *l = chain.links; l < chain.links + chain.n_links; l++)
+        json_array_append_new(
+            links, json_pack("{s:o, s:o, s:I, s:o, s:o}", "key", key_json(l->key, key_print),
+                             "name", key_json(l->key, key_name_print), "samples", (json_int_t)l->n,
+                             "own_ms", l->n > 0 ? number(l->own_ms) : json_null(), "estimate_ms",
+                             number(l->estimate_ms)));
+    return json_pack("{s:o, s:o}", "typical_ms", number(chain.typical_ms), "links", links);
+}
+
 /* A report may name a key whose third part is no size bin. Only the encoded form can express such a key, so
  * that form is tried first. */
 static int read_key(const struct member *m, struct text typed, struct key *out)
@@ -196,8 +214,9 @@ json_t *keys_explain(const struct member *m, struct text typed)
     for (size_t i = 0; i < n; i++)
         json_array_append_new(boundaries, json_real(at[i]));
     json_t *o = describe(m, &info);
-    json_t *more = json_pack("{s:o, s:o, s:o}", "policy", policy_json(m), "boundaries_ms",
-                             boundaries, "served", served(m, &key, &info));
+    json_t *more =
+        json_pack("{s:o, s:o, s:o, s:o}", "policy", policy_json(m), "boundaries_ms", boundaries,
+                  "served", served(m, &key, &info), "chain", chain_json(p, info.key));
     if (json_object_update(o, more) < 0) {
         json_decref(o);
         o = NULL;

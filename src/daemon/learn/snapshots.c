@@ -60,8 +60,18 @@ struct take {
 static int take(void *ctx, const void *bytes, size_t n, struct err *err)
 {
     struct take *t = ctx;
-    return snapshot_decode(pipeline_predictor(t->s->pipeline), t->s->context.p, clock_now(), bytes,
-                           n, &t->loaded, err);
+    struct hb_predictor *p = pipeline_predictor(t->s->pipeline);
+    int r = snapshot_decode(p, t->s->context.p, clock_now(), bytes, n, &t->loaded, err);
+    if (r != ERR_MISMATCH)
+        return r;
+    /* If the other context fails too, the operator is told about the configured one. */
+    struct buf other = {0};
+    struct err ignored = {0};
+    if (rules_other_snapshot_context(t->s->conf, &other) == 0 &&
+        snapshot_decode(p, other.p, clock_now(), bytes, n, &t->loaded, &ignored) == 0)
+        r = 0;
+    buf_fini(&other);
+    return r;
 }
 
 static void load(struct snapshots *s)

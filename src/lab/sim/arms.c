@@ -47,6 +47,8 @@ const struct sim_arm sim_arms[] = {
     {"sept-priorities", "priorities as RabbitMQ has them, two thirds of the work in the last",
      SIM_FLOW,
      "policy=sept levels=5 broker.order=priorities sept.work_ratio=1.5 sept.min_dial=0.5"},
+    {"sept-chain", "sept with estimates by the chain of producer, kind and size", SIM_FLOW,
+     "policy=sept key.chain=true size_bins=true"},
     {"size-bins", "predictive, keys carry the size's bin", SIM_FLOW, "size_bins=true"},
     {NULL, NULL, SIM_FLOW, NULL},
 };
@@ -101,6 +103,7 @@ static const struct setting settings[] = {
     {"window", T_U64, offsetof(struct sim_options, window), NULL},
     {"warm", T_BOOL, offsetof(struct sim_options, warm), NULL},
     {"size_bins", T_BOOL, offsetof(struct sim_options, size_bins), NULL},
+    {"key.chain", T_BOOL, offsetof(struct sim_options, chain), NULL},
     {"levels", T_U32, PREDICTOR(levels), NULL},
     {"default_level", T_U32, PREDICTOR(default_level), NULL},
     {"broker.aging_threshold", T_DURATION, BROKER(aging_threshold_ns), NULL},

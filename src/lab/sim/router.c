@@ -95,6 +95,7 @@ static struct pipeline_rules rules_of(const struct sim_options *o)
         .max_duration_ms = (double)INFINITY,
     };
     rules.key.families = o->predictor.rule == HB_RULE_SEPT;
+    rules.key.chain = o->chain;
     if (o->size_bins)
         rules.key.size = (struct key_source){KEY_HEADER, SIZE_HEADER};
     return rules;

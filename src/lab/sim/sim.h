@@ -152,6 +152,7 @@ struct sim_options {
                         others wait before it as they came; 0 = all */
     bool warm;  /* the history teaches the predictor */
     bool size_bins;                        /* keys of the pipeline carry the size's bin */
+    bool chain;                            /* the option key.chain */
     uint64_t seed;                         /* of SIM_RANDOM */
     struct hb_predictor_options predictor; /* its levels and default level are everybody's */
     struct hb_broker_options

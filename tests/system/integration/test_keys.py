@@ -95,6 +95,37 @@ def a_report_teaches_the_kind_that_was_found():
                   [("-/", 1, None), ("-/Billing%3A%3AInvoiceJob", 1, "json:job_class")])
 
 
+def the_chain_estimates_a_new_size_from_its_kind():
+    """Each backend learns one duration: from a report, or from an ack at the proxy."""
+    for backend in BACKENDS:
+        with Vhost() as v:
+            v.channel.queue_bind(v.declare(INTAKE), "amq.topic", "#")
+            with Daemon({**backend, "key.chain": "true", "key.size": "header:pages"}, uri=v.uri()) as daemon:
+                _publish(v, headers={"job_type": "ocr", "pages": 300})
+                _finish_one_job(v, daemon)
+                harness.wait_until(lambda: daemon.status()["predictor"]["learned"] == 1, what=daemon.status)
+                keys = json.loads(_cli(daemon, "keys", "--json", "--sort", "key"))
+                equal([(key["key"], key["samples"]) for key in keys], [("-/", 1), ("-/ocr", 1), ("-/ocr/s8", 1)])
+                why = json.loads(_cli(daemon, "why", "--json", "-/ocr/s2"))
+                equal((why["reason"], why["estimate_ms"]), ("family", keys[1]["estimate_ms"]))
+                said = _cli(daemon, "why", "-/ocr/s2")
+                assert re.search(r"for -/ocr \(.* from 1 duration\)\n.* for -/ocr/s2 \(no durations\)", said), said
+
+
+def _finish_one_job(v, daemon):
+    if "proxy.listen" not in daemon.settings:
+        report = {"id": v.get(WORK)[1].headers["x-harbinger-id"], "duration_ms": 40}
+        v.channel.basic_publish("harbinger.reports", "", json.dumps(report))
+        return
+    daemon.wait_log("event=proxy.up")
+    with harness.connect(v.uri(port=re.findall(r"event=proxy.up address=\S*:(\d+)", daemon.log())[-1])) as connection:
+        channel = connection.channel()
+        channel.basic_qos(prefetch_count=1)
+        method, _, _ = next(channel.consume(WORK, inactivity_timeout=60))
+        connection.sleep(0.05)
+        channel.basic_ack(method.delivery_tag)
+
+
 def a_source_full_of_ids_is_reported():
     with Vhost() as v:
         v.channel.queue_bind(v.declare(INTAKE), "amq.topic", "#")
