@@ -87,6 +87,22 @@ def a_new_replica_gets_a_summary_and_orders_by_it():
         equal([body for _, body in worker.run(3)], ["4", "5", "6"], "the jobs that go first")
 
 
+def every_link_of_the_chain_reaches_the_other_replicas():
+    """The second replica gets five durations in a summary, and the next five as samples."""
+    settings = {"key.chain": "true", "key.size": "body"}
+    with Group() as group:
+        first = group.daemon(settings, "rabbitmq")
+        _report(group, 5, "job/s3")
+        wait_for(first, "predictor.learned", 5)
+        second = group.daemon(settings, "rabbitmq")
+        wait_for(second, "replicas.summaries.learned", 1)
+        meet(first, second)
+        _report(group, 5, "job/s9")
+        wanted = {"p/": 10, "p/job": 10, "p/job/s3": 5, "p/job/s9": 5}
+        for daemon in (first, second):
+            harness.wait_until(lambda d=daemon: _known(d) == wanted, what=lambda d=daemon: _known(d))
+
+
 def replicas_with_other_keys_ignore_each_other():
     with Group() as group:
         first = group.daemon(backend="rabbitmq")

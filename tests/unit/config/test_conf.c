@@ -394,6 +394,8 @@ START_TEST(what_sept_would_ignore_is_refused)
          "t:3:3: predictor.min_samples: has no meaning with policy: sept; set policy: paper"},
         {HERE "broker:\n  weights: [8, 3, 1]\n",
          "t:3:3: broker.weights: has no meaning with policy: sept; set policy: paper"},
+        {"policy: paper\nkey:\n  chain: true\n",
+         "t:3:3: key.chain: has no meaning with policy: paper; set policy: sept"},
         {HERE "mode: static\n", "which policy: sept counts with; set policy: paper"},
         {HERE "policy: sept\nwork:\n  respect_priority: always\n",
          "work.respect_priority: priorities set levels"},
