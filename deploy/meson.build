@@ -24,6 +24,7 @@ install_data(
   '../docs/simulate.md',
   '../docs/trace.md',
   '../docs/work-queue.md',
+  '../docs/keys.md',
   '../docs/workers-proxy.md',
   '../docs/workers-reports.md',
   install_dir: doc_dir)

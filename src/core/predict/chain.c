@@ -56,7 +56,7 @@ static struct chain_link follow(const struct hb_predictor *p, struct hb_key key,
 
 void chain_trace(const struct hb_predictor *p, struct hb_key key, struct chain *out)
 {
-    struct hb_key keys[CHAIN_LINKS];
+    struct hb_key keys[CHAIN_LINKS] = {0};
     out->n_links = chain_links(key, keys);
     out->reason = predictor_guess(p, NULL, NULL, &out->typical_ms);
     out->estimate_ms = out->typical_ms;

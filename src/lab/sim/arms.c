@@ -103,7 +103,6 @@ static const struct setting settings[] = {
     {"window", T_U64, offsetof(struct sim_options, window), NULL},
     {"warm", T_BOOL, offsetof(struct sim_options, warm), NULL},
     {"size_bins", T_BOOL, offsetof(struct sim_options, size_bins), NULL},
-    {"key.chain", T_BOOL, offsetof(struct sim_options, chain), NULL},
     {"levels", T_U32, PREDICTOR(levels), NULL},
     {"default_level", T_U32, PREDICTOR(default_level), NULL},
     {"broker.aging_threshold", T_DURATION, BROKER(aging_threshold_ns), NULL},
@@ -137,6 +136,7 @@ static const struct setting settings[] = {
     {"predictor.max", T_DURATION_MS, PREDICTOR(max_ms), NULL},
     {"predictor.max_keys", T_U32, PREDICTOR(max_keys), NULL},
     {"predictor.hysteresis", T_DOUBLE, PREDICTOR(hysteresis), NULL},
+    {"key.chain", T_BOOL, offsetof(struct sim_options, chain), NULL},
 };
 
 const char *sim_option_name(size_t i)
