@@ -47,6 +47,8 @@ const struct sim_arm sim_arms[] = {
     {"sept-priorities", "priorities as RabbitMQ has them, two thirds of the work in the last",
      SIM_FLOW,
      "policy=sept levels=5 broker.order=priorities sept.work_ratio=1.5 sept.min_dial=0.5"},
+    {"sept-chain", "sept with estimates by the chain of producer, kind and size", SIM_FLOW,
+     "policy=sept key.chain=true size_bins=true"},
     {"size-bins", "predictive, keys carry the size's bin", SIM_FLOW, "size_bins=true"},
     {NULL, NULL, SIM_FLOW, NULL},
 };
@@ -139,6 +141,7 @@ static const struct setting settings[] = {
     {"predictor.max", T_DURATION_MS, PREDICTOR(max_ms), NULL},
     {"predictor.max_keys", T_U32, PREDICTOR(max_keys), NULL},
     {"predictor.hysteresis", T_DOUBLE, PREDICTOR(hysteresis), NULL},
+    {"key.chain", T_BOOL, offsetof(struct sim_options, chain), NULL},
 };
 
 const char *sim_option_name(size_t i)

@@ -169,6 +169,7 @@ struct sim_options {
     uint32_t prefetch;        /* jobs that a worker takes at a time; it runs them one by one */
     bool warm;                /* the history teaches the predictor */
     bool size_bins;           /* keys of the pipeline carry the size's bin */
+    bool chain;               /* the option key.chain */
     uint64_t seed;            /* of SIM_RANDOM */
     struct hb_predictor_options predictor; /* its levels and default level are everybody's */
     struct hb_broker_options
