@@ -10,7 +10,7 @@ refused() { # NAME TEXT FILE
     refuses "$1" 1 "$2" "${replay[@]}" "$3"
 }
 
-echo "1..16"
+echo "1..17"
 head='time_ns\tevent\tkey\tlevel\tms\treason\n'
 {
     printf '%b' "$head"
@@ -32,6 +32,10 @@ result "a mode that is named applies to all jobs" "$(grep -q 'shop/mail.*shadow$
 same "otherwise a shadow journal is replayed in shadow mode" shadow.tsv again.tsv
 "$harbinger" replay --config /dev/null shadow.tsv --set mode=predictive > out
 result "and shows what predictive mode would change" "$(grep -q 'another estimate: 1,' out || cat out)"
+printf '9500\tlearned\tshop/new\t-\t5000\t-\n9600\tjob\tshop/new\t1\t-\tunready\n' | cat journal.tsv - > more.tsv
+"$harbinger" replay --config /dev/null more.tsv --out plain.tsv > out
+"$harbinger" replay --config /dev/null more.tsv --set key.chain=true --out chained.tsv > out
+result "key.chain applies" "$([ -s chained.tsv ] || echo "no output"; cmp -s plain.tsv chained.tsv && echo "no difference")"
 refused "no file" "nowhere: No such file or directory" nowhere
 : > empty
 refused "an empty file" "empty: the journal is empty" empty

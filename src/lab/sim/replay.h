@@ -33,9 +33,8 @@ void sim_replay_free(struct sim_replay *r);
 
 /* Each job is decided in the mode that its line shows, unless this sets one for all. */
 void sim_replay_set_mode(struct sim_replay *r, enum pipeline_mode mode);
-/* The levels of static mode, as in struct pipeline_rules. `ctx` is borrowed. */
-void sim_replay_set_levels(struct sim_replay *r, int (*level)(const void *ctx, struct text label),
-                           const void *ctx);
+/* Takes over what a journal does not record: the levels of static mode, which are borrowed, and key.chain. */
+void sim_replay_set_rules(struct sim_replay *r, const struct pipeline_rules *rules);
 
 /* Takes the next line, without its newline; the first one is the header. `out` gets the line as it is
  * now; NULL: nobody asks. 0, or negative with `e` set, without the line's number. */
