@@ -118,6 +118,7 @@ static struct sim_replay *replay_for(const struct conf *c, struct err *e)
     struct sim_replay *r = sim_replay_new(&o, e);
     if (r == NULL)
         return NULL;
+    sim_replay_set_chain(r, rules.key.chain);
     sim_replay_set_levels(r, rules.static_level, rules.static_ctx);
     if (c->place[conf_table_find("mode", strlen("mode"))].by != CONF_BY_DEFAULT)
         sim_replay_set_mode(r, rules.mode);

@@ -11,6 +11,7 @@
 struct sim_replay {
     struct pipeline *pipeline;
     bool families; /* of keys, as the rule wants them */
+    bool chain;
     enum pipeline_mode mode;
     bool mode_is_set; /* else it follows the journal */
     int (*static_level)(const void *ctx, struct text label);
@@ -35,7 +36,8 @@ static struct pipeline_rules rules_for(const struct sim_replay *r, bool has_bin)
                 .label = {{KEY_TYPE, NULL}},
                 .n_label = 1,
                 .size = {has_bin ? KEY_BODY : KEY_NONE, NULL},
-                .families = r->families},
+                .families = r->families,
+                .chain = r->chain},
         .max_duration_ms = (double)INFINITY,
     };
 }
@@ -195,6 +197,13 @@ void sim_replay_set_mode(struct sim_replay *r, enum pipeline_mode mode)
 {
     r->mode = mode;
     r->mode_is_set = true;
+}
+
+void sim_replay_set_chain(struct sim_replay *r, bool chain)
+{
+    r->chain = chain;
+    struct pipeline_rules rules = rules_for(r, false); /* a journal may begin with a duration */
+    pipeline_set_rules(r->pipeline, &rules);
 }
 
 void sim_replay_set_levels(struct sim_replay *r, int (*level)(const void *ctx, struct text label),

@@ -33,6 +33,8 @@ void sim_replay_free(struct sim_replay *r);
 
 /* Each job is decided in the mode that its line shows, unless this sets one for all. */
 void sim_replay_set_mode(struct sim_replay *r, enum pipeline_mode mode);
+/* Sets the option key.chain. */
+void sim_replay_set_chain(struct sim_replay *r, bool chain);
 /* The levels of static mode, as in struct pipeline_rules. `ctx` is borrowed. */
 void sim_replay_set_levels(struct sim_replay *r, int (*level)(const void *ctx, struct text label),
                            const void *ctx);

@@ -80,7 +80,7 @@ def _run_with_reports(folder, settings, rng):
 
 
 def reports_are_replayed_to_the_same_decisions():
-    for settings in (PAPER, {**OTHERS, "key.size": "body"}, SEPT):
+    for settings in (PAPER, {**OTHERS, "key.size": "body"}, SEPT, {**SEPT, "key.chain": "true", "key.size": "body"}):
         with tempfile.TemporaryDirectory() as name:
             folder = pathlib.Path(name)
             jobs, lessons = _run_with_reports(folder, settings, random.Random(len(settings)))
