@@ -17,6 +17,10 @@
 
 #define TICK (1 * MONO_S)
 
+/* The proxy would pass an early worker to RabbitMQ. That worker would get the jobs that the previous process has
+ * returned, and their delivery counts could not be reset. So clients wait for the start, but at most this long. */
+#define HOLD_CLIENTS_FOR (5 * MONO_S)
+
 /* Some supervisors signal both a process and its group. That is one request to stop, not two. */
 #define SAME_SIGNAL (100 * MONO_MS)
 
@@ -208,6 +212,7 @@ static void on_started(void *ctx, int result)
         return;
     }
     sm_move(&d->sm, DAEMON_RUNNING);
+    listeners_hold_proxy(&d->listeners, false);
     log_ready(d);
     sd_notify_state("READY=1");
     takeover_ready(&d->takeover);
@@ -218,6 +223,8 @@ static void on_tick(evutil_socket_t fd, short what, void *ctx)
     struct daemon *d = ctx;
     daemon_set_log(d);
     roster_tick(&d->roster, clock_now());
+    if (d->sm.state == DAEMON_STARTING && clock_now() - d->started_at >= HOLD_CLIENTS_FOR)
+        listeners_hold_proxy(&d->listeners, false);
     listeners_review(&d->listeners);
     if (sd_watchdog_for() > 0)
         sd_notify_state("WATCHDOG=1");
@@ -346,6 +353,7 @@ int daemon_run(struct daemon *d)
                   (int)strcspn(variable, "="), variable, "no option has it; it changes nothing");
     open_files_check(&d->roster);
     pause_journals(d, d->takeover.predecessor != NULL);
+    listeners_hold_proxy(&d->listeners, true);
     roster_start(&d->roster);
     if (event_base_dispatch(d->base) < 0)
         d->result = ERR_SYSTEM;

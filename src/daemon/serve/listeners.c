@@ -100,6 +100,12 @@ void listeners_fini(struct listeners *l)
     l->is_open = l->is_closing = false;
 }
 
+void listeners_hold_proxy(struct listeners *l, bool held)
+{
+    if (l->proxy != NULL)
+        proxy_server_hold(l->proxy, held);
+}
+
 void listeners_review(struct listeners *l)
 {
     if (l->proxy != NULL)

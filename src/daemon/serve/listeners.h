@@ -91,6 +91,9 @@ void listeners_close(struct listeners *l);
 /* Disconnects all workers. Their jobs go back to the scheduler. */
 void listeners_fini(struct listeners *l);
 
+/* While `held` is set, the proxy's new clients wait. */
+void listeners_hold_proxy(struct listeners *l, bool held);
+
 /* Call it once a second. */
 void listeners_review(struct listeners *l);
 /* Calls on_consumed again for each queue that has workers and no source. */

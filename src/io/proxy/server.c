@@ -155,6 +155,12 @@ static void on_accept_error(struct evconnlistener *l, void *ctx)
     (void)evtimer_add(s->resume, &pause);
 }
 
+void proxy_server_hold(struct proxy_server *s, bool held)
+{
+    if (s->listener != NULL)
+        (held ? evconnlistener_disable : evconnlistener_enable)(s->listener);
+}
+
 static int start_listening(struct proxy_server *s, struct err *e)
 {
     struct port_events events = {s->base, on_accept, on_accept_error, s, s->context.options.ports};

@@ -135,6 +135,9 @@ const char *proxy_server_unreachable(const struct proxy_server *s);
  * until then it may be results. */
 void proxy_server_shut(struct proxy_server *s);
 
+/* While `held` is set, new clients wait in the listening socket's backlog. */
+void proxy_server_hold(struct proxy_server *s, bool held);
+
 /* Reads certificate, key and authorities again. On an error (words in *e) the old ones stay. */
 int proxy_server_reload(struct proxy_server *s, struct err *e) MUST_CHECK;
 

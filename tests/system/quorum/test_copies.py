@@ -2,6 +2,7 @@
 import time
 
 from scene import DEAD, INTAKE, PARKED, QUORUM, Scene, Worker, equal, harness, intake, wait_for, wait_until
+from proxy import Proxy
 
 RELEASE_PERMISSIONS = ("^harbinger[.]", "^(harbinger[.]reports|amq[.]default)$", "^(jobs|harbinger[.](parked|reports))$")
 HEADERS = {"job_type": "mail", "nested": {"a": [1, "b"]}, "CC": ["nowhere"]}
@@ -116,6 +117,21 @@ def copies_wait_while_the_node_accepts_no_connections():
             harness.evaluate("ok = rabbit_maintenance:resume_all_client_listeners().")
         worker.work(20)
         equal(intake(daemon)["republished"], 20, "copies")
+        scene.finish_all(daemon)
+
+
+def a_worker_that_connects_during_the_start_gets_no_worn_job():
+    """The daemon's own connections are slow, and the worker's is not."""
+    with Scene() as scene, Proxy(harness.amqp_port()) as proxy:
+        scene.publish(1)
+        scene.wear(3)
+        proxy("delay all down 10")
+        daemon = scene.daemon(settings={"proxy.upstream": f"127.0.0.1:{harness.amqp_port()}"}, uri=proxy.uri(), wait=False)
+        daemon.wait_log("event=proxy.up")
+        scene.worker(daemon).take()
+        equal(intake(daemon)["republished"], 1, "copies")
+        daemon.kill()
+        daemon.start()
         scene.finish_all(daemon)
 
 
