@@ -16,6 +16,7 @@ unit_tests = {
     'keytable': predict_dep,
     'predictor': predict_dep,
     'sept_rule': predict_dep,
+    'chain': predict_dep,
     'histogram': predict_dep,
     'snapshot': predict_dep,
     'policy': policy_dep,
@@ -40,6 +41,7 @@ unit_tests = {
     'sharing': worker_model_dep,
     'bulletin': replica_dep,
     'replica_share': replica_dep,
+    'spill_lanes': spill_dep,
     'window': worker_model_dep,
   },
   'io': {

@@ -1,0 +1,210 @@
+#include "lab/sim/backlog.h"
+
+#define JUDGE_EVERY MONO_S
+
+/* routed_job.held_from of a job that a worker has got. */
+enum { RELEASED = SPILL_NOWHERE + 1 };
+
+void backlog_init(struct backlog *b, struct router *router)
+{
+    *b = (struct backlog){.limits = &router->options->intake, .router = router};
+    list_init(&b->window.jobs);
+    for (unsigned i = 0; i < SPILL_LANES; i++)
+        list_init(&b->lanes[i].head.jobs);
+}
+
+void backlog_add(struct backlog *b, struct routed_job *job)
+{
+    line_push(&b->intake, job);
+}
+
+/* ---- jobs in the scheduler ---- */
+
+static uint64_t bytes_of(const struct backlog *b, const struct routed_job *job)
+{
+    uint64_t bytes = b->limits->body_bytes;
+    if (bytes == 0 && job->job.size != SIM_NO_SIZE)
+        bytes = job->job.size;
+    return bytes < UINT32_MAX ? bytes : UINT32_MAX;
+}
+
+static struct backlog_held *held_from(struct backlog *b, unsigned from)
+{
+    return from == SPILL_NOWHERE ? &b->window : &b->lanes[from].head;
+}
+
+/* The job that passes the byte limit is still taken, so that no size of job can idle a worker. */
+static bool has_room(const struct backlog_held *held, uint64_t most, uint64_t most_bytes)
+{
+    return held->n < most && held->bytes < most_bytes;
+}
+
+static int hold(struct backlog *b, struct routed_job *job, unsigned from, mono_t now)
+{
+    int outcome = router_submit(b->router, job, now - job->received_at, now);
+    if (outcome != HB_BROKER_OK)
+        return outcome;
+    struct backlog_held *held = held_from(b, from);
+    list_push_back(&held->jobs, &job->held);
+    held->n++;
+    held->bytes += bytes_of(b, job);
+    job->held_from = (uint8_t)from;
+    if (job->kept_as != SPILL_NOWHERE)
+        b->lanes[job->kept_as].n_kept++;
+    return HB_BROKER_OK;
+}
+
+void backlog_release(struct backlog *b, struct routed_job *job)
+{
+    if (job->held_from == RELEASED) /* this is another attempt */
+        return;
+    struct backlog_held *held = held_from(b, job->held_from);
+    list_remove(&job->held);
+    held->n--;
+    held->bytes -= bytes_of(b, job);
+    if (job->kept_as != SPILL_NOWHERE)
+        b->lanes[job->kept_as].n_kept--;
+    job->held_from = RELEASED;
+}
+
+/* ---- lanes ---- */
+
+/* The job at hand counts as waiting. A window that is crowded by bytes has no room for the quota. */
+static void look(struct backlog *b)
+{
+    bool by_bytes = b->window.n > 0 && b->window.bytes >= b->limits->bytes / 2;
+    b->view.is_crowded = by_bytes || spill_crowds(b->window.n + 1, b->limits->window);
+    for (unsigned i = 0; i < SPILL_LANES; i++)
+        b->view.lanes[i].n_kept = by_bytes ? SPILL_QUOTA : b->lanes[i].n_kept;
+}
+
+/* Returns the lane that the job moves to. One that stays in a crowded window counts against the quota of its size. */
+static unsigned choose(struct backlog *b, struct routed_job *job, unsigned from, mono_t now)
+{
+    look(b);
+    if (!b->view.is_crowded && b->n_in_lanes == 0)
+        return SPILL_NOWHERE;
+    struct spill_job judged = {router_own_estimate(b->router, job, now), job->received_at, from};
+    unsigned to = spill_choose(&b->view, &judged);
+    if (to == SPILL_NOWHERE && from == SPILL_NOWHERE && b->view.is_crowded)
+        job->kept_as = (uint8_t)spill_lane_of(judged.estimate_ms);
+    return to;
+}
+
+static void spill(struct backlog *b, struct routed_job *job, unsigned to)
+{
+    struct spill_lane *seen = &b->view.lanes[to];
+    line_push(&b->lanes[to].queue, job);
+    b->n_in_lanes++;
+    seen->has_backlog = true;
+    if (job->received_at > seen->newest_at)
+        seen->newest_at = job->received_at;
+}
+
+/* A job has come from the intake or from a lane. It goes to the scheduler or to another lane. */
+static int place(struct backlog *b, struct routed_job *job, unsigned from, mono_t now)
+{
+    job->kept_as = SPILL_NOWHERE;
+    unsigned to = b->limits->spills ? choose(b, job, from, now) : SPILL_NOWHERE;
+    if (to == SPILL_NOWHERE)
+        return hold(b, job, from, now);
+    b->n_spilled += from == SPILL_NOWHERE;
+    spill(b, job, to);
+    return HB_BROKER_OK;
+}
+
+static bool head_has_room(const struct backlog *b, const struct backlog_lane *lane)
+{
+    return lane->queue.n > 0 && has_room(&lane->head, b->limits->lane_window, b->limits->bytes / 8);
+}
+
+/* A job that is judged on its way to one head can land in a lane that has been visited, so the search starts over. */
+static int fill_heads(struct backlog *b, mono_t now)
+{
+    for (unsigned i = 0; b->n_in_lanes > 0 && i < SPILL_LANES;) {
+        struct backlog_lane *lane = &b->lanes[i];
+        if (!head_has_room(b, lane)) {
+            i++;
+            continue;
+        }
+        struct routed_job *job = line_pop(&lane->queue);
+        b->n_in_lanes--;
+        b->view.lanes[i].has_backlog = lane->queue.n > 0;
+        int outcome = place(b, job, i, now);
+        if (outcome != HB_BROKER_OK)
+            return outcome;
+        i = 0;
+    }
+    return HB_BROKER_OK;
+}
+
+/* The estimate of a kind may have changed since its jobs came back from a lane. */
+static void judge_head(struct backlog *b, unsigned from, mono_t now)
+{
+    struct list *jobs = &b->lanes[from].head.jobs;
+    for (struct list *at = jobs->next, *next; at != jobs; at = next) {
+        struct routed_job *job = LIST_ENTRY(at, struct routed_job, held);
+        next = at->next;
+        unsigned to = choose(b, job, from, now);
+        if (to == SPILL_NOWHERE)
+            continue;
+        router_withdraw(b->router, job);
+        backlog_release(b, job);
+        spill(b, job, to);
+    }
+}
+
+static void judge_heads(struct backlog *b, mono_t now)
+{
+    if (b->n_in_lanes == 0 || now < b->judges_at)
+        return;
+    b->judges_at = mono_add(now, JUDGE_EVERY);
+    for (unsigned i = 0; i < SPILL_LANES; i++)
+        if (b->view.lanes[i].has_backlog)
+            judge_head(b, i, now);
+}
+
+/* ---- all of it ---- */
+
+static bool window_has_room(const struct backlog *b)
+{
+    if (b->intake.n == 0)
+        return false;
+    if (b->limits->spills && b->window.bytes >= b->limits->bytes / 2)
+        return true; /* the job only passes through */
+    return has_room(&b->window, b->limits->window, b->limits->bytes / 4 * 3);
+}
+
+/* Like the daemon, the simulator knows only how many jobs each queue has. */
+static void tell_scheduler(struct backlog *b)
+{
+    if (backlog_size(b) == 0 && !b->told_of_waiting)
+        return;
+    uint64_t n_unknown = b->intake.n;
+    double work_ms = 0;
+    for (unsigned i = 0; b->n_in_lanes > 0 && i < SPILL_LANES; i++) {
+        if (i < SPILL_SIZED_LANES)
+            work_ms += (double)b->lanes[i].queue.n * spill_lane_typical_ms(i);
+        else
+            n_unknown += b->lanes[i].queue.n;
+    }
+    scheduler_set_backlog_elsewhere(b->router->scheduler, n_unknown, work_ms);
+    b->told_of_waiting = backlog_size(b) > 0;
+}
+
+int backlog_advance(struct backlog *b, mono_t now)
+{
+    judge_heads(b, now);
+    int outcome = fill_heads(b, now);
+    while (outcome == HB_BROKER_OK && window_has_room(b)) {
+        struct routed_job *job = line_pop(&b->intake);
+        job->received_at = now;
+        outcome = place(b, job, SPILL_NOWHERE, now);
+        if (outcome == HB_BROKER_OK)
+            outcome = fill_heads(b, now);
+    }
+    if (b->intake.n > b->most_in_intake)
+        b->most_in_intake = b->intake.n;
+    tell_scheduler(b);
+    return outcome;
+}
