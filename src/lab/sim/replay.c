@@ -199,13 +199,18 @@ void sim_replay_set_mode(struct sim_replay *r, enum pipeline_mode mode)
     r->mode_is_set = true;
 }
 
-void sim_replay_set_rules(struct sim_replay *r, const struct pipeline_rules *rules)
+void sim_replay_set_chain(struct sim_replay *r, bool chain)
 {
-    r->static_level = rules->static_level;
-    r->static_ctx = rules->static_ctx;
-    r->chain = rules->key.chain;
-    struct pipeline_rules own = rules_for(r, false);
-    pipeline_set_rules(r->pipeline, &own);
+    r->chain = chain;
+    struct pipeline_rules rules = rules_for(r, false); /* a journal may begin with a duration */
+    pipeline_set_rules(r->pipeline, &rules);
+}
+
+void sim_replay_set_levels(struct sim_replay *r, int (*level)(const void *ctx, struct text label),
+                           const void *ctx)
+{
+    r->static_level = level;
+    r->static_ctx = ctx;
 }
 
 void sim_replay_free(struct sim_replay *r)
