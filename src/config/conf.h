@@ -202,6 +202,7 @@ struct conf {
         unsigned max_connections, max_streams;
         uint64_t max_message, max_connection_bytes;
         mono_t max_pull_wait;
+        bool durable;
     } rpc; /* with the harbinger backend */
 
     struct {
@@ -250,6 +251,7 @@ struct conf {
         struct conf_sources producer;
         struct conf_sources label;
         struct conf_source size;
+        bool chain;
     } key;
 
     struct conf_labels static_levels; /* section `static` */

@@ -15,7 +15,7 @@ daemon_lib = static_library('daemon',
   'intake/spilled.c',
   'learn/celery_control.c', 'learn/celery_events.c', 'learn/journal.c', 'learn/reports.c', 'learn/snapshots.c',
   'replicas/mailbox.c', 'replicas/replica_queue.c', 'replicas/replicas.c',
-  'serve/amqp.c', 'serve/grpc.c', 'serve/listeners.c', 'serve/sample.c',
+  'serve/amqp.c', 'serve/grpc.c', 'serve/grpc_durable.c', 'serve/listeners.c', 'serve/sample.c',
   'spill/divert.c', 'spill/spill.c', 'spill/store.c',
   dependencies: daemon_uses)
 daemon_dep = declare_dependency(link_with: daemon_lib, dependencies: daemon_uses)

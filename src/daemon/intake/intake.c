@@ -1,6 +1,7 @@
 #include "daemon/intake/intake.h"
 
 #include "daemon/intake/intake_internal.h"
+#include "io/amqp/submitted.h"
 #include "io/os/clock.h"
 
 #include <assert.h>
@@ -182,7 +183,7 @@ struct job intake_job_of(const struct delivery *d)
         .app_id = props_text(&props, PROP_APP_ID),
         .type = props_text(&props, PROP_TYPE),
         .exchange = message_exchange(m),
-        .routing_key = message_routing_key(m),
+        .routing_key = submitted_is(&props) ? (struct text){NULL, 0} : message_routing_key(m),
         .queue = text_of(o->origin != NULL ? o->origin : o->queue),
         .work_queue = text_of(o->work_queue),
         .body = message_body(m),
@@ -338,6 +339,7 @@ static void on_down(void *ctx, const struct loss *why)
         drop_stale(c);
         i->options.backend->ops->drop_stale(i->options.backend);
     }
+    intake_delivery_count_lost(i);
     intake_flow_lost(i);
     if (i->options.on_lost != NULL)
         i->options.on_lost(i->options.ctx, why);
@@ -386,7 +388,7 @@ int intake_new(struct link *l, const struct intake_options *o, struct intake **o
     i->rest = evtimer_new(link_base(l), on_rest, i);
     int r = i->channels != NULL && i->rest != NULL ? open_channels(i, l) : ERR_NOMEM;
     if (r == 0)
-        r = intake_delivery_count_init(i);
+        r = intake_delivery_count_init(i, l);
     if (r == 0 && intake_keeps(i))
         r = intake_keep_init(i, l);
     if (r < 0) {

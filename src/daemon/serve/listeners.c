@@ -100,6 +100,12 @@ void listeners_fini(struct listeners *l)
     l->is_open = l->is_closing = false;
 }
 
+void listeners_hold_proxy(struct listeners *l, bool held)
+{
+    if (l->proxy != NULL)
+        proxy_server_hold(l->proxy, held);
+}
+
 void listeners_review(struct listeners *l)
 {
     if (l->proxy != NULL)
@@ -184,6 +190,11 @@ uint64_t job_source_free_slots(const struct job_source *source, bool *asked)
 bool job_source_has_consumers(const struct job_source *source)
 {
     return at_proxy(source) != NULL && proxy_queue_has_consumers(at_proxy(source));
+}
+
+size_t job_source_unanswered(const struct job_source *source)
+{
+    return source != NULL && source->grpc != NULL ? serve_grpc_unanswered(source->grpc) : 0;
 }
 
 const struct proxy_stats *job_source_proxy_stats(const struct job_source *source)

@@ -22,13 +22,21 @@ bool lane_has_backlog(const struct lane *lane)
            (ready > 0 && intake_is_full(lane->reader));
 }
 
+/* What the intake takes beyond its window: the jobs on their way to a lane, and the lanes' quotas. */
+static uint32_t transit(const struct spill *s)
+{
+    uint32_t quotas = SPILL_LANES * SPILL_QUOTA, window = conf_intake_window(s->o.conf);
+    return s->o.conf->spill.unconfirmed + (quotas < window ? quotas : window);
+}
+
 /* RabbitMQ counts only the intake's ready messages. Harbinger keeps at most as many again, spilled or held. */
 static bool is_at_length_limit(const struct spill *s)
 {
     const struct queue_facts *f = s->o.facts;
     if (!f->max_length.is_set && !f->max_length_bytes.is_set)
         return false;
-    double kept = (double)(s->o.backlog->spilled + spill_unacked(s) + intake_bound(s->intake));
+    double kept = (double)(s->o.backlog->spilled + spill_unacked(s) +
+                           conf_intake_window(s->o.conf) + transit(s));
     return (f->max_length.is_set && kept >= (double)f->max_length.value) ||
            (f->max_length_bytes.is_set &&
             kept * s->mean_bytes >= (double)f->max_length_bytes.value);
@@ -124,7 +132,6 @@ static enum intake_turn send_to(struct lane *lane, struct delivery *d, const str
     note_estimate(lane, job->estimate_ms);
     delivery_begin_spilling(d);
     copier_put(lane->writer, d, 0);
-    intake_allow_transit(s->intake, s->o.conf->spill.unconfirmed);
     return INTAKE_DIVERTED;
 }
 
@@ -162,6 +169,9 @@ enum intake_turn spill_divert(struct spill *s, struct delivery *d, const struct 
     s->mean_bytes += ((double)job->body_bytes - s->mean_bytes) / (s->mean_bytes > 0 ? 256 : 1);
     if (!is_open(s) || !look(s, &view) || !can_leave(s, d, job))
         return INTAKE_SUBMIT;
+    intake_allow_transit(s->intake, transit(s));
+    if (d->redelivered && !view.is_crowded) /* it keeps its place ahead of the spilled jobs */
+        return INTAKE_SUBMIT;
     struct spill_job judged = judge(s, d, job, SPILL_NOWHERE, now);
     unsigned to = spill_choose(&view, &judged);
     if (to != SPILL_NOWHERE)
@@ -169,6 +179,12 @@ enum intake_turn spill_divert(struct spill *s, struct delivery *d, const struct 
     if (view.is_crowded)
         delivery_tally(d, spill_lane_of(judged.estimate_ms));
     return INTAKE_SUBMIT;
+}
+
+void spill_open_transit(struct spill *s)
+{
+    if (is_open(s) && intake_is_crowded(s->intake))
+        intake_allow_transit(s->intake, transit(s));
 }
 
 /* Returns the lane that a job from this lane moves to, or SPILL_NOWHERE. */

@@ -168,7 +168,7 @@ bool spill_open_lane(struct lane *lane)
     struct copier_events events = {.done = on_copied, .changed = on_writer_changed, .ctx = lane};
     o.queue = s->store.lanes[lane->index].name;
     o.spill_window = s->o.conf->spill.unconfirmed;
-    return open_reader(lane) && copier_new(&o, &events, &lane->writer) == 0;
+    return open_reader(lane) && copier_new(&o, s->o.consume, &events, &lane->writer) == 0;
 }
 
 void spill_follow(struct spill *s)
@@ -250,6 +250,7 @@ void spill_tick(struct spill *s, uint64_t window_bytes, mono_t now)
         s->o.backlog->spilled + spill_unacked(s) > 0 || s->purged_at != 0 || !s->store.has_counted;
     if (is_busy || now - s->counted_at >= IDLE_COUNT_EVERY)
         store_look(&s->store);
+    spill_open_transit(s);
     update_obstacle(s);
 }
 

@@ -34,7 +34,7 @@ START_TEST(defaults_are_the_documented_ones)
     ck_assert_uint_eq(c.amqp.frame_max, 131072);
     ck_assert_int_eq(c.amqp.reconnect_min, 500 * MONO_MS);
     ck_assert_uint_eq(conf_intake_window(&c), 2000);
-    ck_assert_uint_eq(c.intake.window_bytes, 16u << 20);
+    ck_assert_uint_eq(c.intake.window_bytes, 32u << 20);
     ck_assert_uint_eq(c.work.priorities.n, 0);
     ck_assert(!c.work.impersonate);
     ck_assert_int_eq(c.reports.max_duration, 11 * 86400 * MONO_S);
@@ -394,6 +394,8 @@ START_TEST(what_sept_would_ignore_is_refused)
          "t:3:3: predictor.min_samples: has no meaning with policy: sept; set policy: paper"},
         {HERE "broker:\n  weights: [8, 3, 1]\n",
          "t:3:3: broker.weights: has no meaning with policy: sept; set policy: paper"},
+        {"policy: paper\nkey:\n  chain: true\n",
+         "t:3:3: key.chain: has no meaning with policy: paper; set policy: sept"},
         {HERE "mode: static\n", "which policy: sept counts with; set policy: paper"},
         {HERE "policy: sept\nwork:\n  respect_priority: always\n",
          "work.respect_priority: priorities set levels"},
