@@ -29,7 +29,8 @@ RATE_ROUNDS, RATE_JOBS = (1, 5000) if QUICK else (7, 50_000)
 GIVE_UP_AFTER = 2000  # long jobs
 LONG, SHORT = "k0", "short"
 OUT = sys.stderr if AS_JSON else sys.stdout
-LANES = [f"harbinger.spill.{INTAKE}.{lane}" for lane in ("8ms", "64ms", "512ms", "4s", "33s", "262s", "longer", "unknown", "late")]
+LANES = [f"harbinger.spill.{INTAKE}.{lane}"
+         for lane in ("8ms", "32ms", "128ms", "512ms", "2s", "8s", "33s", "131s", "524s", "longer", "unknown", "late")]
 
 
 @contextlib.contextmanager

@@ -94,6 +94,10 @@ void delivery_set_in_hand(struct delivery *d, bool in_hand);
 
 /* Counts the job in one of its intake's tallies (intake_tally), until a worker starts it or it is settled. */
 void delivery_tally(struct delivery *d, unsigned tally);
+static inline bool delivery_is_tallied(const struct delivery *d, unsigned tally)
+{
+    return d->tally == tally + 1;
+}
 
 /* Brackets the time in which another module publishes a copy of a job that has no owner. If RabbitMQ has confirmed the
  * copy, the job is acked. Otherwise it is offered to the backend again. */

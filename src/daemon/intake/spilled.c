@@ -54,6 +54,20 @@ struct second_look {
     mono_t now;
 };
 
+static void enqueue_by_arrival(struct delivery *d)
+{
+    struct list *waiting = &intake_of(d)->waiting;
+    intake_untally(d);
+    intake_enqueue(d);
+    d->queued_at = d->queued_at != 0 ? d->queued_at : d->received_at;
+    struct list *before = d->link.prev;
+    while (before != waiting &&
+           LIST_ENTRY(before, struct delivery, link)->received_at > d->received_at)
+        before = before->prev;
+    list_remove(&d->link);
+    list_push_front(before, &d->link);
+}
+
 static bool look_again(void *ctx, void *owner, mono_t since)
 {
     const struct second_look *look = ctx;
@@ -63,7 +77,7 @@ static bool look_again(void *ctx, void *owner, mono_t since)
         return true;
     struct job job = intake_job_of(d);
     if (look->moves(i->options.ctx, d, &job, look->now) && intake_take_back(d))
-        intake_enqueue(d);
+        enqueue_by_arrival(d);
     return true;
 }
 

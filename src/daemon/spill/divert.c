@@ -5,6 +5,10 @@
 /* A copy stores its arrival in whole milliseconds. */
 #define ROUNDING (2 * MONO_MS)
 
+/* The intake has a tally for each lane's quota. This one is for jobs that stayed only because spilling was paused. */
+enum { OVERFLOW = SPILL_LANES };
+_Static_assert((int)OVERFLOW < (int)INTAKE_TALLIES, "the intake has room for each tally");
+
 static const struct store_lane *stored(const struct lane *lane)
 {
     return &lane->spill->store.lanes[lane->index];
@@ -152,6 +156,13 @@ static mono_t oldest_spilled(const struct spill *s, mono_t now)
     return oldest;
 }
 
+static enum intake_turn keep(struct delivery *d, bool is_crowded, unsigned tally)
+{
+    if (is_crowded)
+        delivery_tally(d, tally);
+    return INTAKE_SUBMIT;
+}
+
 enum intake_turn spill_divert(struct spill *s, struct delivery *d, const struct job *job,
                               mono_t now)
 {
@@ -167,24 +178,37 @@ enum intake_turn spill_divert(struct spill *s, struct delivery *d, const struct 
         d->queued_at = oldest;
     }
     s->mean_bytes += ((double)job->body_bytes - s->mean_bytes) / (s->mean_bytes > 0 ? 256 : 1);
-    if (!is_open(s) || !look(s, &view) || !can_leave(s, d, job))
+    if (!look(s, &view) || !can_leave(s, d, job))
         return INTAKE_SUBMIT;
+    if (!is_open(s))
+        return keep(d, view.is_crowded, OVERFLOW);
     intake_allow_transit(s->intake, transit(s));
     if (d->redelivered && !view.is_crowded) /* it keeps its place ahead of the spilled jobs */
         return INTAKE_SUBMIT;
     struct spill_job judged = judge(s, d, job, SPILL_NOWHERE, now);
     unsigned to = spill_choose(&view, &judged);
-    if (to != SPILL_NOWHERE)
-        return send_to(&s->lanes[to], d, &judged);
-    if (view.is_crowded)
-        delivery_tally(d, spill_lane_of(judged.estimate_ms));
-    return INTAKE_SUBMIT;
+    if (to == SPILL_NOWHERE)
+        return keep(d, view.is_crowded, spill_lane_of(judged.estimate_ms));
+    enum intake_turn turn = send_to(&s->lanes[to], d, &judged);
+    return turn == INTAKE_SUBMIT ? keep(d, view.is_crowded, OVERFLOW) : turn;
 }
 
-void spill_open_transit(struct spill *s)
+static bool has_overflowed(void *ctx, struct delivery *d, const struct job *job, mono_t now)
 {
-    if (is_open(s) && intake_is_crowded(s->intake))
+    return delivery_is_tallied(d, OVERFLOW);
+}
+
+void spill_clear_overflow(struct spill *s)
+{
+    if (!is_open(s))
+        return;
+    if (intake_is_crowded(s->intake))
         intake_allow_transit(s->intake, transit(s));
+    bool all_accept = true;
+    for (unsigned k = 0; k < SPILL_LANES; k++)
+        all_accept = all_accept && accepts(&s->lanes[k]);
+    if (all_accept && intake_tally(s->intake, OVERFLOW) > 0)
+        intake_divert_again(s->intake, has_overflowed);
 }
 
 /* Returns the lane that a job from this lane moves to, or SPILL_NOWHERE. */

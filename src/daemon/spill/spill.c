@@ -243,14 +243,14 @@ void spill_tick(struct spill *s, uint64_t window_bytes, mono_t now)
         intake_look(lane->reader);
         if (lane->index != SPILL_LATE && lane_has_backlog(lane))
             intake_divert_again(lane->reader, lane_would_move);
-        if (lane->writer != NULL)
+        if (lane->writer != NULL && !intake_is_crowded(s->intake))
             copier_forget_refusal(lane->writer);
     }
     bool is_busy =
         s->o.backlog->spilled + spill_unacked(s) > 0 || s->purged_at != 0 || !s->store.has_counted;
     if (is_busy || now - s->counted_at >= IDLE_COUNT_EVERY)
         store_look(&s->store);
-    spill_open_transit(s);
+    spill_clear_overflow(s);
     update_obstacle(s);
 }
 

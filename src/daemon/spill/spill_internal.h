@@ -51,8 +51,8 @@ void spill_pump_soon(struct spill *s);
 /* The callbacks of a lane's reader, whose context is the lane. */
 enum intake_turn lane_divert(void *ctx, struct delivery *d, const struct job *job, mono_t now);
 bool lane_would_move(void *ctx, struct delivery *d, const struct job *job, mono_t now);
-/* Lets the intake take more if its window has filled while no job could be spilled. */
-void spill_open_transit(struct spill *s);
+/* Spills the jobs that have filled the window while spilling was paused. */
+void spill_clear_overflow(struct spill *s);
 bool lane_has_backlog(const struct lane *lane);
 /* Why the queue's mode or rules forbid spilling, or NULL. */
 const char *spill_forbidden(const struct spill *s);

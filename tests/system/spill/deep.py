@@ -9,7 +9,7 @@ from harness import equal, wait_until  # noqa: E402
 
 __all__ = ["CLASSIC", "QUORUM", "equal", "everywhere", "harness", "pika", "proxied", "wait_until"]
 
-LANES = ("8ms", "64ms", "512ms", "4s", "33s", "262s", "longer", "unknown", "late")
+LANES = ("8ms", "32ms", "128ms", "512ms", "2s", "8s", "33s", "131s", "524s", "longer", "unknown", "late")
 WINDOW, LANE_WINDOW, UNCONFIRMED = 60, 10, 20
 SETTINGS = {"spill.enabled": "true", "intake.channels": 2, "intake.window": WINDOW // 2, "spill.window": LANE_WINDOW,
             "spill.unconfirmed": UNCONFIRMED}
@@ -20,9 +20,15 @@ def lanes(stage):
     return [f"harbinger.spill.{stage.intake}.{lane}" for lane in LANES]
 
 
+def _exists(queue):
+    return "true" in harness.evaluate(f'element(1, rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{queue}">>))) == ok.')
+
+
 def start(stage, settings=None, taught=True):
     stage.callback(harness.delete_queues, *lanes(stage))
     stage.start({**SETTINGS, **(settings or {})})
+    if stage.daemon:
+        wait_until(lambda: _exists(lanes(stage)[-1]), what="the spill queues")
     if taught:
         teach(stage)
 

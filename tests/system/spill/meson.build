@@ -2,5 +2,5 @@
 foreach name : ['window', 'spill', 'rules', 'faults']
   test('spill-' + name, with_rabbit, args: [python.full_path(), files('test_@0@.py'.format(name))],
     suite: ['spill', name == 'faults' ? 'fault' : 'integration', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 400,
-    depends: [faultproxy, harbingerd])
+    depends: [faultproxy, harbinger_cli, harbingerd])
 endforeach

@@ -155,7 +155,7 @@ def shadow_mode_spills_nothing(stage):
 
 
 @proxied(CLASSIC)
-def a_spill_queue_that_refuses_jobs_loses_none(stage):
+def a_spill_queue_that_refuses_jobs_loses_none_and_gets_them_later(stage):
     stage.declare()
     stage.callback(harness.ctl, "clear_policy", "bound")
     harness.ctl("set_policy", "bound", f"^harbinger.spill.{stage.intake}", '{"max-length": 30}')
@@ -163,6 +163,8 @@ def a_spill_queue_that_refuses_jobs_loses_none(stage):
     worker, job = stage.busy_worker()
     flood(stage, range(DEPTH), type="long")
     stage.daemon.wait_log("event=spill.paused")
+    harness.ctl("set_policy", "bound", "^none$", '{"max-length": 30}')
+    deep.wait_spilled(stage, DEPTH - 2 * WINDOW)
     job.ack()
     equal(sorted(worker.work(DEPTH), key=int), numbers(DEPTH), "the jobs")
     deep.expect_empty(stage)

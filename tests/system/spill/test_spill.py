@@ -1,4 +1,6 @@
 """Spilling reaches short jobs behind any backlog, and a spilled job keeps its place and its looks."""
+import subprocess
+
 import deep
 from deep import CLASSIC, LANE_WINDOW, WINDOW, equal, everywhere, flood, harness, numbers, proxied, spill, wait_until
 
@@ -140,6 +142,25 @@ def large_jobs_are_spilled_when_they_fill_the_bytes(stage):
     job.ack()
     equal(worker.work(1), ["mail"], "the next job")
     equal(sorted(body[:2] for body in worker.work(30)), [f"{n:02}" for n in range(30)], "the large jobs")
+
+
+def _command(stage, *words):
+    settings = [word for key, value in stage.daemon.settings.items() for word in ("--set", f"{key}={value}")]
+    return subprocess.run([harness.BUILD / "src/cli/harbinger", *words, "-c", "/dev/null", *settings], capture_output=True, text=True)
+
+
+@proxied()
+def restore_waits_for_the_daemon_to_stop_and_then_returns_every_job(stage):
+    stage.declare()
+    deep.start(stage)
+    worker, job = deep.backlog(stage, DEPTH)
+    assert _command(stage, "spill", "restore").returncode != 0, "restore ran beside the daemon"
+    job.ack()
+    worker.close()
+    equal(stage.daemon.stop(), 0, "the exit code of the daemon")
+    done = _command(stage, "spill", "restore", "--delete")
+    equal(done.returncode, 0, f"the exit code of restore ({done.stderr})")
+    equal(sorted(stage.worker(uri=harness.AMQP).work(DEPTH), key=int), numbers(DEPTH), "the jobs that a plain worker gets")
 
 
 harness.main(globals())
