@@ -368,6 +368,15 @@ static int usage(void)
     return 2;
 }
 
+/* A whole name means only that case. */
+static bool is_chosen(const char *name, const char *part)
+{
+    for (size_t i = 0; i < ARRAY_SIZE(cases); i++)
+        if (strcmp(cases[i].name, part) == 0)
+            return strcmp(name, part) == 0;
+    return strstr(name, part) != NULL;
+}
+
 int main(int argc, char **argv)
 {
     bool json = false;
@@ -390,7 +399,7 @@ int main(int argc, char **argv)
     json_t *all = json_object();
     printf("%-32s %12s %12s %12s\n", "operations per second", "median", "least", "most");
     for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
-        if (strstr(cases[i].name, part) == NULL)
+        if (!is_chosen(cases[i].name, part))
             continue;
         fprintf(stderr, "bench-broker: %s\n", cases[i].name);
         struct result r = run_case(&cases[i], runs);

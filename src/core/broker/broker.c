@@ -234,13 +234,14 @@ int hb_broker_submit(struct hb_broker *b, const struct hb_submission *s, int64_t
 int broker_submit_ranked(struct hb_broker *b, const struct hb_submission *s, uint8_t rank,
                          int64_t now, uint64_t *id, struct hb_message **message)
 {
-    return broker_submit_waited(b, s, rank, 0, now, id, message);
+    return broker_submit_with(b, s, (struct broker_extras){.rank = rank}, now, id, message);
 }
 
-int broker_submit_waited(struct hb_broker *b, const struct hb_submission *s, uint8_t rank,
-                         int64_t waited_for, int64_t now, uint64_t *id, struct hb_message **message)
+int broker_submit_with(struct hb_broker *b, const struct hb_submission *s,
+                       struct broker_extras extras, int64_t now, uint64_t *id,
+                       struct hb_message **message)
 {
-    if (rank > 0 && !b->has_ranks && !make_ranks(b))
+    if (extras.rank > 0 && !b->has_ranks && !make_ranks(b))
         return HB_BROKER_NOMEM;
     assert(s->level < b->options.levels);
     broker_see(b, now);
@@ -252,15 +253,19 @@ int broker_submit_waited(struct hb_broker *b, const struct hb_submission *s, uin
     if (r != HB_BROKER_OK)
         return refuse(b, r);
     struct hb_message *m = record_new(s, policy_has_accounts(b->policy));
-    if (m != NULL)
-        m->policy.rank = rank;
+    if (m != NULL) {
+        m->policy.rank = extras.rank;
+        m->policy.is_guess = extras.is_guess;
+        m->policy.is_learned = s->predicted && !extras.is_guess;
+    }
     if (m == NULL || !broker_admit(b, m)) {
         record_free(m);
         unclaim(b, bytes, expires_at != MONO_NEVER);
         return HB_BROKER_NOMEM;
     }
     m->id = ++b->last_id;
-    m->policy.arrived_at = b->now - (waited_for > 0 ? mono_min(waited_for, LONGEST_WAIT) : 0);
+    m->policy.arrived_at =
+        b->now - (extras.waited_for > 0 ? mono_min(extras.waited_for, LONGEST_WAIT) : 0);
     m->expires_at = expires_at;
     broker_place(b, m);
     b->count.submitted++;

@@ -8,11 +8,20 @@
 /* As hb_broker_submit. A message of a higher rank is served before all of lower ranks. */
 int broker_submit_ranked(struct hb_broker *b, const struct hb_submission *s, uint8_t rank,
                          int64_t now, uint64_t *id, struct hb_message **message);
-/* As broker_submit_ranked, for a message that first arrived `waited_for` ago and has waited elsewhere since. It takes
- * its place by that arrival, and its wait counts from then. Its time to live counts from now. */
-int broker_submit_waited(struct hb_broker *b, const struct hb_submission *s, uint8_t rank,
-                         int64_t waited_for, int64_t now, uint64_t *id,
-                         struct hb_message **message);
+
+/* What the owner knows of a message beyond struct hb_submission. */
+struct broker_extras {
+    /* It first arrived so long ago, and has waited elsewhere since. It takes its place by that arrival, and its wait
+     * counts from then. Its time to live counts from now. */
+    int64_t waited_for;
+    uint8_t rank;
+    bool is_guess; /* its estimate does not come from durations of its own key */
+};
+
+int broker_submit_with(struct hb_broker *b, const struct hb_submission *s,
+                       struct broker_extras extras, int64_t now, uint64_t *id,
+                       struct hb_message **message);
+
 /* Tells the order of service about jobs that wait outside the broker: how many have no estimate, and the sum of the
  * others' estimates. The values hold until the next call. */
 void broker_set_backlog_elsewhere(struct hb_broker *b, uint64_t n_unknown, double known_work_ms);

@@ -38,8 +38,13 @@ int scheduler_submit(struct scheduler *s, struct scheduler_message *m, mono_t no
         .predicted_ms = decision.prediction.estimate_ms,
         .ttl_ns = m->ttl_ns,
     };
-    int r = broker_submit_waited(s->broker, &submission, m->rank, m->waited_for, now, &m->id,
-                                 &m->message);
+    struct broker_extras extras = {
+        .waited_for = m->waited_for,
+        .rank = m->rank,
+        .is_guess = decision.estimate_ms >= 0 &&
+                    (decision.prediction.is_guess || decision.prediction.from_parent),
+    };
+    int r = broker_submit_with(s->broker, &submission, extras, now, &m->id, &m->message);
     if (r == HB_BROKER_OK)
         pipeline_commit(s->options.pipeline, &decision, now);
     return r;

@@ -68,6 +68,8 @@ static void advance(struct budget *b)
         m = message_at(node);
         if (is_servable(m)) {
             b->oldest = m;
+            __builtin_prefetch(node->next);
+            __builtin_prefetch((const char *)node->next + 64);
             return;
         }
         b->later -= work_from(m);
@@ -93,11 +95,6 @@ static bool is_later(const struct budget *b, const struct policy_msg *m)
 }
 
 /* ---- in and out ---- */
-
-static uint64_t whole_us(double ms)
-{
-    return (uint64_t)(fmin(fmax(ms, BUDGET_COST_MIN_MS), BUDGET_COST_MAX_MS) * 1000);
-}
 
 static mono_t arrival_of(const struct list *node)
 {
@@ -160,7 +157,7 @@ void budget_start(struct budget *b, struct policy_msg *m, double cost_ms, mono_t
     if (m == b->oldest)
         advance(b);
     m->waits = false;
-    m->charge = whole_us(cost_ms);
+    m->charge = budget_us(cost_ms);
     m->started_at = now;
     if (is_later(b, m))
         b->later += m->charge;
@@ -216,10 +213,10 @@ void budget_end(struct budget *b, struct policy_msg *m, double duration_ms, mono
         unlink_message(b, m);
         return;
     }
-    uint64_t work = duration_ms >= 0 ? whole_us(duration_ms) : m->charge;
+    uint64_t work = duration_ms >= 0 ? budget_us(duration_ms) : m->charge;
     b->ended = ENDED_DECAY * b->ended + 1;
     b->worked = ENDED_DECAY * b->worked + (double)work;
-    b->occupied = ENDED_DECAY * b->occupied + (double)whole_us(mono_to_ms(now - m->started_at));
+    b->occupied = ENDED_DECAY * b->occupied + (double)budget_us(mono_to_ms(now - m->started_at));
     uint64_t cost = occupied_by(b, work);
     if (is_later(b, m))
         b->later += cost - m->charge;

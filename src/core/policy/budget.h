@@ -63,6 +63,14 @@ struct budget {
 
 void budget_init(struct budget *b, double patience, double own_share, mono_t grace);
 
+/* A cost as it is counted: in whole microseconds, and within the limits above. */
+static inline uint64_t budget_us(double ms)
+{
+    if (!(ms > BUDGET_COST_MIN_MS))
+        ms = BUDGET_COST_MIN_MS;
+    return (uint64_t)(int64_t)((ms < BUDGET_COST_MAX_MS ? ms : BUDGET_COST_MAX_MS) * 1000);
+}
+
 /* A new message: writes m->place. */
 void budget_arrive(struct budget *b, struct policy_msg *m);
 

@@ -1,6 +1,5 @@
 #include "core/policy/groups.h"
 
-#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -16,6 +15,7 @@ bool groups_init(struct groups *g, uint64_t seed)
 void groups_fini(struct groups *g)
 {
     free(g->buckets);
+    free(g->positions);
     *g = (struct groups){0};
 }
 
@@ -43,22 +43,40 @@ static void grow(struct groups *g)
     *g = larger;
 }
 
+static bool add_ids(struct groups *g)
+{
+    if (g->n_ids > UINT32_MAX / 2)
+        return false;
+    uint32_t n = g->n_ids > 0 ? 2 * g->n_ids : 1u << FIRST_BITS;
+    uint32_t *positions = realloc(g->positions, n * sizeof *positions);
+    if (positions == NULL)
+        return false;
+    for (uint32_t id = g->n_ids; id < n; id++)
+        positions[id] = id + 1;
+    g->positions = positions;
+    g->n_ids = n;
+    return true;
+}
+
 static struct group *make(struct groups *g, struct hb_key key, size_t n_parent, uint64_t hash)
 {
+    if (g->free_id == g->n_ids && !add_ids(g))
+        return NULL;
     struct group *group = malloc(sizeof *group + key.n);
     if (group == NULL)
         return NULL;
-    *group = (struct group){
-        .hash = hash,
-        .n_key = (uint16_t)key.n,
-        .n_parent = (uint16_t)n_parent,
-        .estimate_ms = -1,
-        .own_class = HB_SIZE_CLASSES - 1,
-    };
+    memset(group, 0,
+           offsetof(struct group, recent.start)); /* only the first recent.n starts are ever read */
+    group->hash = hash;
+    group->id = g->free_id;
+    g->free_id = g->positions[group->id];
+    group->n_key = (uint16_t)key.n;
+    group->n_parent = (uint16_t)n_parent;
+    group_set_estimate(group, -1);
     line_init(&group->line, true);
     if (key.n > 0)
         memcpy(group->key, key.p, key.n);
-    if (++g->n > (size_t)1 << g->bits && g->bits < BITS_MAX)
+    if (++g->n > (size_t)1 << (g->bits - 1) && g->bits < BITS_MAX)
         grow(g);
     struct group **to = bucket(g, hash);
     group->next = *to;
@@ -70,6 +88,8 @@ struct group *groups_join(struct groups *g, struct hb_key key, size_t n_parent)
 {
     uint64_t hash = hash_bytes(&g->seed, key.p, key.n);
     struct group *group = *bucket(g, hash);
+    if (group != NULL)
+        group_prefetch(group);
     while (group != NULL && (group->hash != hash || group->n_key != key.n ||
                              (key.n > 0 && memcmp(group->key, key.p, key.n) != 0)))
         group = group->next;
@@ -89,7 +109,8 @@ bool groups_leave(struct groups *g, struct group *group)
         at = &(*at)->next;
     *at = group->next;
     g->n--;
-    free(group->recent);
+    g->positions[group->id] = g->free_id;
+    g->free_id = group->id;
     free(group);
     return true;
 }
@@ -105,18 +126,20 @@ void group_set_estimate(struct group *g, double estimate_ms)
 void group_started(struct group *g, const struct policy_msg *m, double estimate_ms,
                    mono_t begins_at)
 {
-    if (g->recent == NULL)
-        g->recent = calloc(1, sizeof *g->recent);
-    if (g->recent != NULL)
-        g->recent->start[g->recent->n++ % GROUP_STARTS] =
-            (struct group_start){m->place, begins_at, estimate_ms, -1};
+    g->recent.start[g->recent.n++ % GROUP_STARTS] =
+        (struct group_start){m->place, begins_at, estimate_ms, -1};
 }
 
-static struct group_start *find_start(const struct group *g, const struct policy_msg *m)
+static unsigned n_starts(const struct group *g)
 {
-    for (int i = 0; g->recent != NULL && i < GROUP_STARTS; i++)
-        if (g->recent->start[i].place == m->place)
-            return &g->recent->start[i];
+    return g->recent.n < GROUP_STARTS ? (unsigned)g->recent.n : GROUP_STARTS;
+}
+
+static struct group_start *find_start(struct group *g, const struct policy_msg *m)
+{
+    for (unsigned i = 0; i < n_starts(g); i++)
+        if (g->recent.start[i].place == m->place)
+            return &g->recent.start[i];
     return NULL;
 }
 
@@ -137,27 +160,39 @@ void group_ended(struct group *g, const struct policy_msg *m, double duration_ms
         *s = (struct group_start){0};
 }
 
-double group_expects(const struct group *g, mono_t now)
+static bool is_overdue(const struct group_start *s, mono_t now)
 {
-    double sorted[GROUP_STARTS];
+    return s->place != 0 && s->duration_ms < 0 && mono_to_ms(now - s->begins_at) > s->estimate_ms;
+}
+
+static double median_of_starts(const struct group *g, mono_t now)
+{
+    double sorted[GROUP_STARTS] = {0};
     int n = 0;
-    bool overdue = false;
-    if (g->recent == NULL || g->n_members == g->line.n || g->estimate_ms < 0)
-        return g->estimate_ms; /* nothing runs, or nothing is known */
-    for (int i = 0; i < GROUP_STARTS; i++) {
-        const struct group_start *s = &g->recent->start[i];
+    for (unsigned i = 0; i < n_starts(g); i++) {
+        const struct group_start *s = &g->recent.start[i];
         if (s->place == 0)
             continue;
         double ms = s->duration_ms;
-        if (ms < 0) {
-            double elapsed_ms = mono_to_ms(now - s->begins_at);
-            overdue = overdue || elapsed_ms > s->estimate_ms;
-            ms = fmax(elapsed_ms, s->estimate_ms);
-        }
+        if (ms < 0)
+            ms = is_overdue(s, now) ? mono_to_ms(now - s->begins_at) : s->estimate_ms;
         int k = n++;
         for (; k > 0 && sorted[k - 1] > ms; k--)
             sorted[k] = sorted[k - 1];
         sorted[k] = ms;
     }
-    return overdue ? fmax(g->estimate_ms, sorted[n / 2]) : g->estimate_ms;
+    return sorted[n / 2];
+}
+
+double group_expects(const struct group *g, mono_t now)
+{
+    if (g->n_members == g->line.n || g->estimate_ms < 0)
+        return g->estimate_ms; /* nothing runs, or nothing is known */
+    for (unsigned i = 0; i < n_starts(g); i++) {
+        if (!is_overdue(&g->recent.start[i], now))
+            continue;
+        double ms = median_of_starts(g, now);
+        return ms > g->estimate_ms ? ms : g->estimate_ms;
+    }
+    return g->estimate_ms;
 }

@@ -8,8 +8,8 @@
 #define HARBINGER_CORE_POLICY_GROUPS_H
 
 #include "base/hash.h"
-#include "base/heap.h"
 #include "core/policy/line.h"
+#include "core/policy/sept.h"
 
 /* How a job of the group went, or goes. */
 struct group_start {
@@ -22,23 +22,27 @@ struct group_start {
 /* Few, so that four slow jobs at once are a majority; as in the simulations that the policy was found by. */
 enum { GROUP_STARTS = 7 };
 
+struct group_starts {
+    uint64_t n; /* ever; the next goes to start[n % GROUP_STARTS] */
+    struct group_start start[GROUP_STARTS];
+};
+
 struct group {
     struct group *next; /* in its bucket */
     uint64_t hash;
     size_t n_members;
     struct line line;
-    struct heap_node node; /* while it is queued */
-    mono_t first_at;       /* the arrival and the place of its first message that can be served */
-    uint64_t first_place;
+    uint32_t id;           /* no other group has it while this one lives */
+    struct sept_work work; /* its part of the work that waits */
+    uint64_t estimated_at; /* how many jobs had ended when it got its estimate */
     bool queued;
+    bool is_learned;   /* its estimate changes only when one of its own jobs ends */
+    bool is_untried;   /* its estimate is a guess */
     uint8_t class;     /* it is queued in */
     uint8_t own_class; /* of estimate_ms; the last one for none */
     uint16_t n_key, n_parent;
     double estimate_ms; /* by its history; negative: nothing is known */
-    struct {
-        uint64_t n; /* ever; the next goes to start[n % GROUP_STARTS] */
-        struct group_start start[GROUP_STARTS];
-    } * recent; /* NULL: none yet, or no memory for it */
+    struct group_starts recent;
     char key[];
 };
 
@@ -47,6 +51,11 @@ struct groups {
     unsigned bits;
     size_t n;
     struct hash_seed seed;
+
+    /* By id: where a queued group stands in its heap. A heap writes many of these at a time, so they lie side by side.
+     * The cell of a free id holds the next free id. */
+    uint32_t *positions;
+    uint32_t n_ids, free_id; /* free_id == n_ids: all are taken */
 };
 
 /* False when memory is short. */
@@ -67,6 +76,13 @@ static inline struct hb_key group_key(const struct group *g)
 static inline struct hb_key group_parent(const struct group *g)
 {
     return (struct hb_key){g->n_parent > 0 ? g->key : NULL, g->n_parent};
+}
+
+/* Asks the processor to load a group that will be needed soon. */
+static inline void group_prefetch(const struct group *g)
+{
+    for (size_t at = 0; at < offsetof(struct group, recent); at += 64)
+        __builtin_prefetch((const char *)g + at);
 }
 
 /* What its history says now; negative: nothing is known. */

@@ -85,6 +85,8 @@ void line_release(struct line *l, struct policy_msg *m)
 static void insert_before(struct line *l, struct list *pos, struct policy_msg *m)
 {
     list_insert_before(pos, &m->link);
+    if (time_of(l, m) > l->newest_at)
+        l->newest_at = time_of(l, m);
     l->n++;
     l->n_held += m->held;
     if (!m->held)
@@ -101,8 +103,17 @@ static struct list *last_until(struct line *l, mono_t at)
 
 void line_add(struct line *l, struct policy_msg *m)
 {
-    bool is_last = l->n == 0 || time_of(l, message_at(l->waiting.prev)) <= time_of(l, m);
-    insert_before(l, is_last ? &l->waiting : last_until(l, time_of(l, m))->next, m);
+    if (l->n > 0 && time_of(l, m) < l->newest_at) {
+        insert_before(l, last_until(l, time_of(l, m))->next, m);
+        return;
+    }
+    /* The usual case reads no other message, since each would be a cache miss in a deep queue. */
+    l->newest_at = time_of(l, m);
+    list_push_back(&l->waiting, &m->link);
+    l->n++;
+    l->n_held += m->held;
+    if (!m->held && l->ready == &l->waiting)
+        l->ready = &m->link;
 }
 
 void line_insert(struct line *l, struct policy_msg *m)

@@ -16,6 +16,7 @@ struct line {
     struct list *latest; /* that was inserted, or who stood behind it; `waiting` itself: none */
     struct fingers *
         fingers; /* NULL until a long line gets a message from the past, and again once it is empty */
+    mono_t newest_at; /* no message in it has a later time */
     size_t n, n_held;
     bool by_arrival; /* the time of a message is its arrived_at, and not its placed_at */
 };

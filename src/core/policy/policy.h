@@ -50,6 +50,8 @@ struct policy_msg {
     uint8_t level;          /* now, 0 is served first; written by the policy */
     uint8_t original_level; /* as decided at ingress; never changes */
     uint8_t rank;           /* for policy_ranks_new; never changes */
+    bool is_guess;          /* the estimate does not come from durations of its own key */
+    bool is_learned;        /* it is known to come from them */
     bool held;              /* while it waits: it is not to be served; written by the policy */
     bool waits;             /* written by the policy */
 };
@@ -208,7 +210,8 @@ struct policy_sept_options {
     const struct hb_workload *workload; /* borrowed */
 
     /* A message that has waited for w may have been delayed by later ones for patience / (1 +
-     * patience) x w, and own_share x its own cost + grace besides. */
+     * patience) x w, and own_share x its own cost + grace besides; or, by keys, for a share of the
+     * time that the whole backlog takes, if that is more. */
     double patience, own_share; /* > 0; >= 0 */
     mono_t grace;
 

@@ -1,6 +1,10 @@
 #include "core/policy/sept.h"
 
-#include <math.h>
+/* Later messages may delay the oldest by this share of the time that the backlog takes (docs/sept.md). */
+#define BACKLOG_SHARE 0.45
+
+/* How many durations the mean job remembers. */
+#define MEAN_MEMORY 2000
 
 struct policy *policy_sept_new(const struct policy_sept_options *o)
 {
@@ -17,7 +21,22 @@ void sept_init(struct sept *s, const struct policy_ops *ops, const struct policy
 
 static double cost_ms(const struct sept *s, double estimate_ms)
 {
-    return hb_workload_cost_ms(s->o.workload, fmax(estimate_ms, 0));
+    return hb_workload_cost_ms(s->o.workload, estimate_ms > 0 ? estimate_ms : 0);
+}
+
+/* How long the workers need for all that waits, here and elsewhere. */
+static double backlog_ms(const struct sept *s)
+{
+    double n_unknown = (double)s->work.n_unknown + (double)s->elsewhere.n_unknown;
+    double known_ms = (double)s->work.known_us / 1000 + s->elsewhere.known_work_ms;
+    return (known_ms + n_unknown * s->mean_ms) / budget_workers(&s->budget);
+}
+
+static double limit_ms(const struct sept *s, double estimate_ms, double dial, mono_t now)
+{
+    double own = budget_limit_ms(&s->budget, cost_ms(s, estimate_ms), dial, now);
+    double by_backlog = dial * BACKLOG_SHARE * backlog_ms(s);
+    return own > by_backlog ? own : by_backlog;
 }
 
 bool sept_budget(const struct sept *s, double estimate_ms, mono_t now, struct policy_budget *out)
@@ -29,7 +48,7 @@ bool sept_budget(const struct sept *s, double estimate_ms, mono_t now, struct po
     *out = (struct policy_budget){
         .waited_ms = mono_to_ms(now - b->oldest->arrived_at),
         .delay_ms = budget_delay_ms(b),
-        .limit_ms = budget_limit_ms(b, cost_ms(s, estimate_ms), dial, now),
+        .limit_ms = limit_ms(s, estimate_ms, dial, now),
         .workers = budget_workers(b),
     };
     return true;
@@ -37,9 +56,10 @@ bool sept_budget(const struct sept *s, double estimate_ms, mono_t now, struct po
 
 bool sept_is_due(const struct sept *s, double estimate_ms, mono_t now)
 {
-    struct policy_budget b;
-    return hb_workload_dial(s->o.workload) <= 0 ||
-           (sept_budget(s, estimate_ms, now, &b) && b.delay_ms > b.limit_ms);
+    double dial = hb_workload_dial(s->o.workload);
+    if (dial <= 0)
+        return true;
+    return s->budget.later > 0 && budget_delay_ms(&s->budget) > limit_ms(s, estimate_ms, dial, now);
 }
 
 /* ---- the ways of a message ---- */
@@ -74,6 +94,10 @@ void sept_failed(struct sept *s, struct policy_msg *m, mono_t now)
 void sept_ended(struct sept *s, struct policy_msg *m, double duration_ms, mono_t now)
 {
     s->now = now;
+    if (duration_ms >= 0) {
+        s->n_durations += s->n_durations < MEAN_MEMORY;
+        s->mean_ms += ((double)budget_us(duration_ms) / 1000 - s->mean_ms) / s->n_durations;
+    }
     budget_end(&s->budget, m, duration_ms, now);
 }
 

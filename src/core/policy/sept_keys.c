@@ -5,6 +5,7 @@
  */
 #include "core/policy/budget.h"
 #include "core/policy/groups.h"
+#include "core/policy/key_heap.h"
 #include "core/policy/policy_impl.h"
 #include "core/policy/sept.h"
 
@@ -14,10 +15,19 @@
  * a bound, and the next pull goes on. */
 enum { LOOKS = 8 };
 
+/* The guess for a key with no job in hand is taken at face value once so many untried keys have been tried. */
+enum { WARY_FOR_KEYS = 256 };
+
+/* This class has room for all keys, so it can take one for which another class has no memory. */
+enum { LAST_CLASS = HB_SIZE_CLASSES - 1 };
+
 struct by_keys {
     struct sept sept;
     struct groups groups;
-    struct heap by_class[HB_SIZE_CLASSES];
+    struct key_heap by_class[HB_SIZE_CLASSES];
+    uint64_t n_ended;  /* attempts, each of which may have taught something */
+    uint64_t n_tried;  /* untried keys whose first job has ended */
+    double tried_ms;   /* the mean of those jobs */
     uint64_t occupied; /* classes with a queued key */
 };
 
@@ -31,38 +41,46 @@ static struct group *group_of(const struct policy_msg *m)
     return m->group;
 }
 
-static struct group *group_at(struct heap_node *node)
-{
-    return CONTAINER_OF(node, struct group, node);
-}
-
-static const struct group *look_at(const struct heap_node *node)
-{
-    return (const void *)((const char *)node - offsetof(struct group, node));
-}
-
 /* ---- the keys that can be served ---- */
 
-static bool came_before(const struct heap_node *a, const struct heap_node *b)
+/* The guess for an untried key comes from the latest jobs, and while SEPT works off a backlog, those are the short
+ * ones. So such a key counts as at least the mean job. Its first job reveals what all its jobs take, so they share the
+ * risk of that one. */
+static double least_for_untried(const struct by_keys *s, const struct group *g)
 {
-    const struct group *x = look_at(a), *y = look_at(b);
-    return x->first_at != y->first_at ? x->first_at < y->first_at : x->first_place < y->first_place;
+    double mean_ms = s->tried_ms > s->sept.mean_ms ? s->tried_ms : s->sept.mean_ms;
+    if (g->n_members > g->line.n)
+        return mean_ms;
+    return s->n_tried < WARY_FOR_KEYS ? mean_ms / (double)g->line.n : 0;
 }
 
-static unsigned class_of(const struct group *g, mono_t now)
+static unsigned class_of(const struct by_keys *s, const struct group *g, mono_t now)
 {
     double ms = group_expects(g, now);
+    if (g->is_untried && ms >= 0 && ms < least_for_untried(s, g))
+        ms = least_for_untried(s, g);
     return ms > g->estimate_ms ? hb_size_class(ms) : g->own_class;
+}
+
+static void count_work(struct by_keys *s, struct group *g)
+{
+    size_t n = g->queued ? g->line.n - g->line.n_held : 0;
+    struct sept_work work = sept_work_of(n, g->estimate_ms, g->is_untried);
+    sept_count_work(&s->sept, g->work, work);
+    g->work = work;
 }
 
 static void unqueue(struct by_keys *s, struct group *g)
 {
     if (!g->queued)
         return;
-    heap_remove(&s->by_class[g->class], &g->node, came_before);
-    if (s->by_class[g->class].top == NULL)
+    key_heap_remove(&s->by_class[g->class], s->groups.positions, g);
+    if (g->class != LAST_CLASS)
+        key_heap_trim(&s->by_class[g->class]);
+    if (s->by_class[g->class].n == 0)
         s->occupied &= ~(UINT64_C(1) << g->class);
     g->queued = false;
+    count_work(s, g);
 }
 
 /* Where it belongs, if something of it can be served. Before its first servable message changes, it
@@ -71,27 +89,32 @@ static void queue(struct by_keys *s, struct group *g, mono_t now)
 {
     if (line_is_idle(&g->line))
         return;
-    g->class = (uint8_t)class_of(g, now);
-    g->first_at = line_next(&g->line)->arrived_at;
-    g->first_place = line_next(&g->line)->place;
-    heap_add(&s->by_class[g->class], &g->node, came_before);
+    const struct policy_msg *first = line_next(&g->line);
+    g->class = (uint8_t)class_of(s, g, now);
+    if (!key_heap_reserve(&s->by_class[g->class], s->by_class[g->class].n + 1))
+        g->class = LAST_CLASS;
+    key_heap_add(&s->by_class[g->class], s->groups.positions,
+                 (struct key_entry){first->arrived_at, first->place, g, g->id});
     s->occupied |= UINT64_C(1) << g->class;
     g->queued = true;
+    count_work(s, g);
 }
 
 /* Its expectation may have changed; its first message has not. */
 static void reconsider(struct by_keys *s, struct group *g, mono_t now)
 {
-    if (g->queued && class_of(g, now) == g->class)
+    if (g->queued && class_of(s, g, now) == g->class) {
+        count_work(s, g);
         return;
+    }
     unqueue(s, g);
     queue(s, g, now);
 }
 
-/* An attempt of the key has ended, and may have taught something. */
 static void estimate_anew(const struct by_keys *s, struct group *g)
 {
     const struct policy_sept_options *o = &s->sept.o;
+    g->estimated_at = s->n_ended;
     if (o->estimate != NULL)
         group_set_estimate(g, o->estimate(o->ctx, group_key(g), group_parent(g)));
 }
@@ -101,22 +124,31 @@ static struct group *first_group(const struct by_keys *s)
 {
     unsigned cap = hb_workload_cap(s->sept.o.workload);
     uint64_t below = cap < HB_SIZE_CLASSES ? s->occupied & ((UINT64_C(1) << cap) - 1) : s->occupied;
-    if (below != 0)
-        return group_at(s->by_class[__builtin_ctzll(below)].top);
-    struct heap_node *first = NULL;
-    for (uint64_t rest = s->occupied; rest != 0; rest &= rest - 1) {
-        struct heap_node *top = s->by_class[__builtin_ctzll(rest)].top;
-        if (first == NULL || came_before(top, first))
+    uint64_t rest = below != 0 ? below & -below : s->occupied;
+    const struct key_entry *first = s->by_class[__builtin_ctzll(rest)].entries;
+    while ((rest &= rest - 1) != 0) {
+        const struct key_entry *top = s->by_class[__builtin_ctzll(rest)].entries;
+        if (key_entry_before(top, first))
             first = top;
     }
-    return group_at(first);
+    return first->group;
 }
 
-/* A job that runs for longer than was expected has told of its key what no duration has yet. */
+/* A key may be slower than it was when it was queued: other keys have taught something about it, or one of its jobs
+ * runs for longer than was expected. */
+static bool has_slowed(struct by_keys *s, struct group *g, mono_t now)
+{
+    if (!g->is_learned && g->estimated_at != s->n_ended) {
+        estimate_anew(s, g);
+        count_work(s, g);
+    }
+    return class_of(s, g, now) > g->class;
+}
+
 static struct policy_msg *best(struct by_keys *s, mono_t now)
 {
     struct group *g = first_group(s);
-    for (int looks = 0; looks < LOOKS && class_of(g, now) > g->class; looks++) {
+    for (int looks = 0; looks < LOOKS && has_slowed(s, g, now); looks++) {
         unqueue(s, g);
         queue(s, g, now);
         g = first_group(s);
@@ -130,7 +162,10 @@ static struct policy_msg *best(struct by_keys *s, mono_t now)
 static bool by_keys_admit(struct policy *p, struct policy_msg *m, struct hb_key key,
                           size_t n_parent)
 {
-    struct group *g = groups_join(&by_keys_of(p)->groups, key, n_parent);
+    struct by_keys *s = by_keys_of(p);
+    if (!key_heap_reserve(&s->by_class[LAST_CLASS], s->groups.n + 1))
+        return false;
+    struct group *g = groups_join(&s->groups, key, n_parent);
     if (g == NULL)
         return false;
     m->group = g;
@@ -142,11 +177,25 @@ static void by_keys_place(struct policy *p, struct policy_msg *m, mono_t now)
     struct by_keys *s = by_keys_of(p);
     struct group *g = group_of(m);
     sept_arrived(&s->sept, m, now);
-    if (m->arrived_at < g->first_at)
-        unqueue(s, g);
     line_add(&g->line, m);
+    if (line_next(&g->line) == m)
+        unqueue(s, g);
     group_set_estimate(g, m->estimate_ms);
+    g->estimated_at = s->n_ended;
+    g->is_untried = m->is_guess;
+    g->is_learned = m->is_learned;
     reconsider(s, g, s->sept.now);
+}
+
+/* The oldest message is often served next, and in a deep queue nothing around it is in the cache. */
+static void prefetch_around(const struct policy_msg *oldest)
+{
+    if (oldest == NULL)
+        return;
+    group_prefetch(group_of(oldest));
+    __builtin_prefetch(&group_of(oldest)->recent.start[GROUP_STARTS / 2]);
+    __builtin_prefetch(oldest->link.next);
+    __builtin_prefetch(&((const struct policy_msg *)oldest->link.next)->place);
 }
 
 static struct policy_msg *by_keys_next(struct policy *p, mono_t now)
@@ -164,6 +213,7 @@ static struct policy_msg *by_keys_next(struct policy *p, mono_t now)
     group_started(g, m, estimate_ms, mono_add(now, budget_lies_for(&s->sept.budget)));
     sept_started(&s->sept, m, estimate_ms, now);
     queue(s, g, now);
+    prefetch_around(s->sept.budget.oldest);
     return m;
 }
 
@@ -196,6 +246,7 @@ static void by_keys_requeue(struct policy *p, struct policy_msg *m, mono_t now)
 {
     struct by_keys *s = by_keys_of(p);
     sept_failed(&s->sept, m, now);
+    s->n_ended++;
     estimate_anew(s, group_of(m));
     come_back(s, m);
 }
@@ -234,6 +285,12 @@ static void by_keys_release(struct policy *p, struct policy_msg *m)
 static void leave(struct by_keys *s, struct policy_msg *m, double duration_ms)
 {
     struct group *g = group_of(m);
+    s->n_ended++;
+    if (g->is_untried && duration_ms >= 0) {
+        s->n_tried++;
+        s->tried_ms += (duration_ms - s->tried_ms) / (double)s->n_tried;
+        g->is_untried = false;
+    }
     group_ended(g, m, duration_ms);
     if (groups_leave(&s->groups, g))
         return;
@@ -276,6 +333,8 @@ static bool by_keys_budget(const struct policy *p, mono_t now, struct policy_bud
 static void by_keys_free(struct policy *p)
 {
     struct by_keys *s = by_keys_of(p);
+    for (unsigned i = 0; i < HB_SIZE_CLASSES; i++)
+        key_heap_fini(&s->by_class[i]);
     groups_fini(&s->groups);
     free(s);
 }
@@ -291,8 +350,6 @@ static const char *check_group(const struct by_keys *s, const struct group *g, s
         return "a key is not queued, or without a message to serve";
     if (g->queued && (s->occupied >> g->class & 1) == 0)
         return "a key is queued in a class that counts as empty";
-    if (g->queued && g->first_place != line_next(&g->line)->place)
-        return "a key is queued by another message than its first";
     if (g->n_members < g->line.n)
         return "a key has fewer members than wait";
     *n_queued += g->queued;
@@ -320,9 +377,13 @@ static const char *check_groups(const struct by_keys *s)
 static const char *by_keys_check(const struct policy *p)
 {
     const struct by_keys *s = (const struct by_keys *)p;
-    for (unsigned i = 0; i < HB_SIZE_CLASSES; i++)
-        if ((s->by_class[i].top != NULL) != ((s->occupied >> i & 1) != 0))
+    for (unsigned i = 0; i < HB_SIZE_CLASSES; i++) {
+        if ((s->by_class[i].n > 0) != ((s->occupied >> i & 1) != 0))
             return "the bitmap of classes is wrong";
+        const char *broken = key_heap_check(&s->by_class[i], s->groups.positions);
+        if (broken != NULL)
+            return broken;
+    }
     const char *broken = check_groups(s);
     return broken != NULL ? broken : budget_check(&s->sept.budget);
 }

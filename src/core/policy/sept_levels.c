@@ -121,7 +121,6 @@ static const struct policy_ops by_levels_ops = {
     .has_accounts = true,
     .free = by_levels_free,
     .place = by_levels_place,
-    .set_backlog_elsewhere = sept_set_backlog_elsewhere,
     .next = by_levels_next,
     .put_back = by_levels_put_back,
     .keep = sept_keep,

@@ -1,6 +1,7 @@
 #include "core/predict/accounting.h"
 
 #include <math.h>
+#include <string.h>
 
 #define CLASS_RATIO 1.5
 #define LOWEST_MS   1e-9  /* below every estimate */
@@ -27,12 +28,33 @@ static double lower_edge(double class)
     return pow(CLASS_RATIO, class - 1);
 }
 
+/* Class i ends at ends_ms[i], which is CLASS_RATIO to the power of i. */
+#define SQUARE(x) ((x) * (x))
+#define RATIO_4   SQUARE(SQUARE(CLASS_RATIO))
+#define RATIO_16  SQUARE(SQUARE(RATIO_4))
+#define ENDS_4(x) \
+    (x), (x)*CLASS_RATIO, (x)*SQUARE(CLASS_RATIO), (x)*SQUARE(CLASS_RATIO) * CLASS_RATIO
+#define ENDS_16(x)                                               \
+    ENDS_4(x), ENDS_4((x)*RATIO_4), ENDS_4((x)*SQUARE(RATIO_4)), \
+        ENDS_4((x)*SQUARE(RATIO_4) * RATIO_4)
+static const double ends_ms[HB_SIZE_CLASSES] = {ENDS_16(1.0), ENDS_16(RATIO_16),
+                                                ENDS_16(SQUARE(RATIO_16)),
+                                                ENDS_16(SQUARE(RATIO_16) * RATIO_16)};
+
+/* Each job is classed a dozen times, and log() is too slow for that. The bits of a double are its binary logarithm, too
+ * low by at most 0.09, so they give the class or the one below. */
 unsigned hb_size_class(double ms)
 {
+    enum { CLASSES_PER_OCTAVE = 1750 }; /* in 1024ths, rounded down */
     if (!(ms >= 1))
         return 0;
-    double class = floor(log(ms) / log(CLASS_RATIO)) + 1;
-    return class < HB_SIZE_CLASSES - 1 ? (unsigned)class : HB_SIZE_CLASSES - 1;
+    if (ms >= ends_ms[HB_SIZE_CLASSES - 2])
+        return HB_SIZE_CLASSES - 1;
+    uint64_t bits;
+    memcpy(&bits, &ms, sizeof bits);
+    uint64_t octaves = (bits >> 42) - (UINT64_C(1023) << 10); /* in 1024ths */
+    unsigned class = (unsigned)(octaves * CLASSES_PER_OCTAVE >> 20) + 1;
+    return class + (ms >= ends_ms[class]);
 }
 
 double hb_size_class_from(unsigned size_class)

@@ -25,10 +25,11 @@ void dial_init(struct dial *d, double doubt)
 
 static void compare(struct dial *d, const struct dial_entry *a, const struct dial_entry *b)
 {
+    if (a->estimate_ms < LEAST_RATIO * b->estimate_ms &&
+        b->estimate_ms < LEAST_RATIO * a->estimate_ms)
+        return;
     unsigned class_a = hb_size_class(a->estimate_ms), class_b = hb_size_class(b->estimate_ms);
-    double lower = fmin(a->estimate_ms, b->estimate_ms),
-           upper = fmax(a->estimate_ms, b->estimate_ms);
-    if (class_a == class_b || upper < LEAST_RATIO * lower)
+    if (class_a == class_b)
         return;
     double weight = sqrt(fabs(a->duration_ms - b->duration_ms));
     bool right = (class_a > class_b) == (a->duration_ms > b->duration_ms);

@@ -395,7 +395,7 @@ bool hb_predictor_observe(struct hb_predictor *p, struct hb_key key, struct hb_k
     }
     struct histogram_sample sample = histogram_sample(p->layout, duration_ms);
     if (p->options.rule == HB_RULE_SEPT)
-        predictor_sept_learn(p, hb_predictor_estimate(p, key, parent), sample.ms);
+        predictor_sept_learn(p, key, parent, sample.ms);
     struct hb_key learners[CHAIN_LINKS];
     for (size_t i = 0, n = learners_of(p, key, parent, learners); i < n; i++)
         learn(p, learners[i], sample, now);

@@ -82,7 +82,8 @@ enum hb_reason predictor_guess(const struct hb_predictor *p, const struct histog
 
 /* The level of an estimate by the rule SEPT, and what it learns of each duration besides. */
 unsigned predictor_sept_level(const struct hb_predictor *p, double estimate_ms);
-void predictor_sept_learn(struct hb_predictor *p, double estimate_ms, double duration_ms);
+void predictor_sept_learn(struct hb_predictor *p, struct hb_key key, struct hb_key parent,
+                          double duration_ms);
 
 void predictor_workload_init(struct hb_workload *w, double work_ratio);
 

@@ -56,10 +56,11 @@ void predictor_workload_init(struct hb_workload *w, double work_ratio)
 /* Once the dial by ingress is as sure as this, the early one is not worth its time. */
 #define SURE 0.99
 
-void predictor_sept_learn(struct hb_predictor *p, double estimate_ms, double duration_ms)
+void predictor_sept_learn(struct hb_predictor *p, struct hb_key key, struct hb_key parent,
+                          double duration_ms)
 {
     if (dial_trust(&p->workload.ingress) < SURE)
-        dial_learned(&p->workload.early, estimate_ms, duration_ms);
+        dial_learned(&p->workload.early, hb_predictor_estimate(p, key, parent), duration_ms);
     struct typical *t = &p->typical;
     double gain = fmax(TYPICAL_GAIN_MIN, 1 / ((double)t->n + 1));
     t->log2_ms += gain * (log2(fmax(duration_ms, p->options.min_ms)) - t->log2_ms);

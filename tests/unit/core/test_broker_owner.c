@@ -198,9 +198,9 @@ static void serve_by_first_arrival(enum hb_order order, uint64_t seed)
             jobs[n] = (struct job){0};
             s.owner = &jobs[n];
             s.key = k(n % 3 == 0 ? "a" : "b");
-            ck_assert_int_eq(
-                broker_submit_waited(b, &s, 0, now - arrived_at[n], now, NULL, &jobs[n].message),
-                HB_BROKER_OK);
+            struct broker_extras extras = {.waited_for = now - arrived_at[n]};
+            ck_assert_int_eq(broker_submit_with(b, &s, extras, now, NULL, &jobs[n].message),
+                             HB_BROKER_OK);
             n++;
         } else if (n_served < n) {
             int first = -1;

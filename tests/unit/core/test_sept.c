@@ -10,7 +10,7 @@
 
 enum { JOBS = 3000, WORKERS_MAX = 8 };
 
-static const double patience = 0.25, own_share = 0.25, grace_ms = 50;
+static const double patience = 0.25, own_share = 0.25, backlog_share = 0.45, grace_ms = 50;
 
 static struct policy *sept(bool by_levels, const struct hb_workload *workload)
 {
@@ -127,7 +127,8 @@ struct job {
     struct policy_account account;
     struct policy_msg m;
     double arrives_ms, takes_ms, waits_ms, fifo_ms;
-    double behind_ms; /* it came so long after the oldest, when it was overtaken */
+    double behind_ms;  /* it came so long after the oldest, when it was overtaken */
+    double backlog_ms; /* the most waiting work per worker, when it was overtaken */
 };
 
 struct shop {
@@ -167,6 +168,9 @@ static mono_t ns(double ms)
 static void note_overtaken(struct shop *s, const struct job *started, int n_arrived)
 {
     const struct job *oldest = NULL;
+    double work_ms = started->takes_ms;
+    for (int i = 0; i < n_arrived; i++)
+        work_ms += s->job[i].waits_ms < 0 ? s->job[i].takes_ms : 0;
     for (int i = 0; i < n_arrived && &s->job[i] < started; i++) {
         struct job *j = &s->job[i];
         if (j->waits_ms >= 0)
@@ -174,6 +178,7 @@ static void note_overtaken(struct shop *s, const struct job *started, int n_arri
         if (oldest == NULL)
             oldest = j;
         j->behind_ms = fmax(j->behind_ms, j->arrives_ms - oldest->arrives_ms);
+        j->backlog_ms = fmax(j->backlog_ms, work_ms / s->n_workers);
     }
 }
 
@@ -219,11 +224,15 @@ static void serve_by(struct shop *s, struct policy *p)
  *     and c is the greatest own share and grace.
  *
  * Hence w (1 - a) <= F + 2 J + a g + c, and 1 / (1 - a) is 1 + patience.
+ *
+ * Or the last overtaking was allowed by the backlog, which took B per worker then. The work that came later is then at
+ * most W x backlog_share x B and that one job, so w <= F + 2 J + backlog_share x B.
  */
 static double bound(const struct job *j, double longest_ms)
 {
     double c = own_share * longest_ms + grace_ms;
-    return (1 + patience) * (j->fifo_ms + 2 * longest_ms + c) + patience * j->behind_ms;
+    return fmax((1 + patience) * (j->fifo_ms + 2 * longest_ms + c) + patience * j->behind_ms,
+                j->fifo_ms + 2 * longest_ms + backlog_share * j->backlog_ms);
 }
 
 static void nobody_waits_too_long(bool by_levels, uint64_t seed)
@@ -271,6 +280,14 @@ END_TEST
 
 #define FAILS (-1.0)
 
+/* The first message is the long one. Its estimate keeps the backlog's allowance below its own budget. */
+static void join_flood(struct policy *p, struct message *flood, int i)
+{
+    flood[i].m = (struct policy_msg){.estimate_ms = i == 0 ? 100 : 10, .arrived_at = 0};
+    admit(p, &flood[i].m, i == 0);
+    policy_place(p, &flood[i].m, 0);
+}
+
 /* One long message, and a flood of short ones that keeps the worker busy for ever: with 10 ms each, of
  * which it tells `told_ms`, or rejects them where that is FAILS. It takes so many ahead and does them one by one. Returns when the long one is
  * begun. */
@@ -280,11 +297,9 @@ static double begun_in_a_flood(int ahead, double told_ms)
     static struct message flood[FLOOD];
     struct policy *p = sept(false, NULL);
     struct policy_msg *slow = &flood[0].m, *taken[AHEAD_MAX] = {0}, *m;
-    for (int i = 0; i < FLOOD; i++) {
-        flood[i].m = (struct policy_msg){.estimate_ms = i == 0 ? 400 : 10, .arrived_at = 0};
-        admit(p, &flood[i].m, i == 0);
-        policy_place(p, &flood[i].m, 0);
-    }
+    int n = 0;
+    while (n <= ahead)
+        join_flood(p, flood, n++);
     for (int i = 0; i < ahead; i++)
         taken[i] = policy_next(p, 0);
     double now = 0;
@@ -294,6 +309,7 @@ static double begun_in_a_flood(int ahead, double told_ms)
             policy_drop(p, taken[i], ns(now));
         else
             policy_done(p, taken[i], told_ms, ns(now));
+        join_flood(p, flood, n++);
         taken[i] = policy_next(p, ns(now));
         ck_assert_double_lt(now, 2000);
     }
@@ -309,7 +325,7 @@ static double begun_in_a_flood(int ahead, double told_ms)
  * taken ahead by then comes before it, and as much again has passed until that is known. */
 START_TEST(a_flood_delays_a_long_message_by_its_budget)
 {
-    double expected = (1 + patience) * (own_share * 400 + grace_ms);
+    double expected = (1 + patience) * (own_share * 100 + grace_ms);
     ck_assert_double_ge(begun_in_a_flood(1, 10), expected);
     ck_assert_double_le(begun_in_a_flood(1, 10), expected + 10);
     ck_assert_double_le(begun_in_a_flood(1, 0), expected + 10);
@@ -489,9 +505,83 @@ START_TEST(a_job_from_elsewhere_was_overtaken_by_what_came_after_it)
 }
 END_TEST
 
+START_TEST(the_backlog_elsewhere_widens_the_budget)
+{
+    static struct message slow, quick;
+    struct policy *p = sept(false, NULL);
+    struct policy_budget b;
+    place(p, &quick, 10, 0);
+    policy_done(p, policy_next(p, 0), 10, ns(10));
+    place(p, &slow, 100, 10);
+    policy_set_backlog_elsewhere(p,
+                                 (struct policy_backlog){.n_unknown = 500, .known_work_ms = 4900});
+    ck_assert(policy_budget(p, ns(10), &b));
+    ck_assert_double_eq_tol(b.limit_ms, backlog_share * (100 + 500 * 10 + 4900), 0.01);
+    policy_set_backlog_elsewhere(p, (struct policy_backlog){0});
+    ck_assert(policy_budget(p, ns(10), &b));
+    ck_assert_double_eq_tol(b.limit_ms, own_share * 100 + grace_ms, 0.01);
+    policy_remove(p, &slow.m);
+    policy_free(p);
+}
+END_TEST
+
+static double has_turned_long(void *ctx, struct hb_key key, struct hb_key parent)
+{
+    return key.p[1] == '0' ? 1e6 : 5000;
+}
+
+/* Key 0 came with a short estimate, and key 1 is longer. Then a job of key 2 ends after `took_ms`. */
+static void key_0_loses_its_turn(struct policy_sept_options o, bool is_guess, double took_ms)
+{
+    static const double estimates_ms[] = {10, 5000, 1};
+    static struct message all[3];
+    o.patience = patience;
+    o.grace = 1000 * MONO_S;
+    struct policy *p = policy_sept_new(&o);
+    for (unsigned i = 0; i < 3; i++) {
+        all[i].m =
+            (struct policy_msg){.estimate_ms = estimates_ms[i], .is_guess = is_guess && i == 0};
+        admit(p, &all[i].m, i);
+        policy_place(p, &all[i].m, 0);
+    }
+    ck_assert_ptr_eq(policy_next(p, 0), &all[2].m);
+    policy_done(p, &all[2].m, took_ms, ns(took_ms));
+    ck_assert_ptr_eq(policy_next(p, ns(took_ms)), &all[1].m);
+    policy_done(p, &all[1].m, -1, ns(took_ms));
+    policy_remove(p, &all[0].m);
+    policy_free(p);
+}
+
+START_TEST(the_front_key_is_estimated_again)
+{
+    key_0_loses_its_turn((struct policy_sept_options){.estimate = has_turned_long}, false, 1);
+}
+END_TEST
+
+START_TEST(an_untried_key_counts_as_the_mean_job)
+{
+    key_0_loses_its_turn((struct policy_sept_options){0}, true, 60000);
+}
+END_TEST
+
+START_TEST(size_classes_begin_where_they_say)
+{
+    for (unsigned class = 1; class < HB_SIZE_CLASSES; class ++) {
+        double from = hb_size_class_from(class);
+        ck_assert_uint_eq(hb_size_class(from * (1 - 1e-12)), class - 1);
+        for (int i = 0; i < 100; i++)
+            ck_assert_uint_eq(hb_size_class(from * (1 + 1e-12 + i * 0.005)), class);
+    }
+}
+END_TEST
+
 Suite *suite(void)
 {
-    const TTest *const tests[] = {a_job_from_elsewhere_was_overtaken_by_what_came_after_it,
+    const TTest *const tests[] = {the_backlog_elsewhere_widens_the_budget,
+                                  the_front_key_is_estimated_again,
+                                  an_untried_key_counts_as_the_mean_job,
+                                  size_classes_begin_where_they_say,
+                                  a_job_from_elsewhere_was_overtaken_by_what_came_after_it,
                                   nothing_learned_is_first_come_first_served,
                                   no_wait_exceeds_the_bound,
                                   a_flood_delays_a_long_message_by_its_budget,

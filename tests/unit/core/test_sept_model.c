@@ -13,7 +13,7 @@
 
 enum { ITEMS = 40, KEYS = 5, LEVELS = 4, STARTS = 7, LONGEST_LIFE = 30000 };
 
-static const double patience = 0.25, own_share = 0.25, grace_ms = 20;
+static const double patience = 0.25, own_share = 0.25, backlog_share = 0.45, grace_ms = 20;
 
 enum state { NOWHERE, WAITS, IN_HAND };
 
@@ -146,6 +146,17 @@ static double rank_of(struct world *w, const struct item *it)
     return w->by_levels ? it->m.original_level : hb_size_class(expects(w, it->key));
 }
 
+static double backlog_ms(const struct world *w)
+{
+    double us = 0;
+    for (int i = 0; i < ITEMS; i++) {
+        const struct item *it = &w->item[i];
+        if (it->state == WAITS && !it->held && !w->by_levels)
+            us += whole_us(w->known_ms[it->key]);
+    }
+    return us / 1000;
+}
+
 static struct item *chosen(struct world *w)
 {
     struct item *first = oldest(w), *best = NULL;
@@ -155,7 +166,8 @@ static struct item *chosen(struct world *w)
     double cost = w->by_levels ? first->m.estimate_ms : w->known_ms[first->key];
     double limit = patience / (1 + patience) * mono_to_ms(w->now - first->m.arrived_at) +
                    own_share * cost + grace_ms;
-    if (later_ms(w, first) / (double)(peak > 0 ? peak : 1) > limit) {
+    double workers = (double)(peak > 0 ? peak : 1);
+    if (later_ms(w, first) / workers > fmax(limit, backlog_share * backlog_ms(w) / workers)) {
         w->budget_pulls++;
         return first;
     }
