@@ -112,6 +112,31 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Workers take jobs from RabbitMQ itself, past Harbinger, and in no order. Restart them.
+      - alert: HarbingerBacklogOutOfReach
+        expr: harbinger_useless_deep_backlog == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}The backlog is deeper than the window, so short jobs wait behind it."
+          action: Set spill.enabled, or add workers.
+      # With rabbitmq_* metrics, this alert also fires while Harbinger is down.
+      - alert: HarbingerSpilledJobsStranded
+        expr: |
+          (harbinger_spill_ready > 0 and (harbinger_intake_passed_through == 1 or harbinger_intake_limit == 0))
+            or (rabbitmq_queue_messages_ready{queue=~"harbinger.spill.*"} > 0
+              and rabbitmq_queue_consumers{queue=~"harbinger.spill.*"} == 0)
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}Spilled jobs wait, and no worker gets them."
+          action: "Connect workers to Harbinger, or stop it and run \"harbinger spill restore\"."
+      - alert: HarbingerSpillPaused
+        expr: harbinger_spill_paused == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}Spilling is on, but no job can be spilled."
+          action: The member spill.obstacle of /status gives the reason.
       - alert: HarbingerDrift
         expr: harbinger_drift_alert == 1
         for: 15m

@@ -10,6 +10,9 @@
 /* How often a listed queue that holds no jobs asks for the number of its consumers. */
 #define IDLE_COUNT_EVERY (15 * MONO_S)
 
+/* The most questions that are asked in a row after a wake, while the intake is still adding subscriptions. */
+enum { EARLY_COUNTS = 30 };
+
 /* A backlog must be out of reach for this long before Harbinger gives advice about it. */
 #define OUT_OF_REACH_FOR (10 * MONO_S)
 
@@ -40,6 +43,36 @@ static void count_other_consumers(struct queue *q, mono_t now)
         q->received_at_count = intake_stats(q->intake)->received;
     }
     q->own_consumers = own;
+}
+
+/* An answer counts only if the intake's own subscriptions have not changed since the question. */
+bool backlog_take_answer(struct queue *q)
+{
+    struct queue_depth_value depth;
+    int own = intake_subscriptions(q->intake);
+    if (q->n_early_counts == 0 || !queue_depth_value(q->depth, &depth))
+        return false;
+    if (own > 0 && own == q->own_at_early_count) {
+        q->n_early_counts = 0;
+        q->has_counted = depth.consumers <= (uint32_t)own;
+        return q->has_counted;
+    }
+    q->own_at_early_count = own;
+    if (--q->n_early_counts > 0)
+        (void)queue_depth_look(q->depth, clock_now());
+    return false;
+}
+
+void backlog_wake(struct queue *q)
+{
+    const struct conf *conf = q->options.conf;
+    q->has_counted = false;
+    if (q->depth == NULL || q->topology.intake_facts->type != TOPOLOGY_CLASSIC ||
+        conf_deep_window(conf) == conf_intake_window(conf))
+        return;
+    q->n_early_counts = EARLY_COUNTS;
+    q->own_at_early_count = -1;
+    (void)queue_depth_look(q->depth, clock_now());
 }
 
 static bool is_nearly_full(const struct queue *q)

@@ -196,6 +196,13 @@ static enum intake_turn divert(void *ctx, struct delivery *d, const struct job *
     return spill_divert(q->spill, d, job, now);
 }
 
+static void on_depth(void *ctx)
+{
+    struct queue *q = ctx;
+    if (q->intake != NULL && backlog_take_answer(q))
+        size_intake(q);
+}
+
 static int start_spill(struct queue *q, const struct intake_options *intake)
 {
     struct spill_options o = {.conf = q->options.conf,
@@ -226,6 +233,8 @@ static int start_intake(struct queue *q)
         r = queue_depth_new(q->options.consume, name_of(q), &q->depth);
     if (r < 0)
         return r;
+    if (q->depth != NULL)
+        queue_depth_notify(q->depth, on_depth, q);
     struct intake_options o = {
         .queue = name_of(q),
         .work_queue = conf->work.queue,
@@ -531,6 +540,7 @@ static void on_wake(void *ctx)
 {
     struct queue *q = ctx;
     survey_look(&q->survey);
+    backlog_wake(q);
     spill_follow(q->spill);
 }
 

@@ -87,8 +87,10 @@ struct queue {
     uint64_t received_at_count; /* intake_stats.received at that time */
     mono_t shared_until;        /* the intake counts as having other consumers until then */
     bool has_counted;           /* RabbitMQ has answered that question */
-    mono_t out_of_reach_since;  /* spilling would have helped since then; else 0 */
-    uint64_t stand_in_losses;   /* proxy_stats.work_queue_losses at the latest tick */
+    unsigned n_early_counts;    /* see backlog_wake */
+    int own_at_early_count;
+    mono_t out_of_reach_since; /* spilling would have helped since then; else 0 */
+    uint64_t stand_in_losses;  /* proxy_stats.work_queue_losses at the latest tick */
     mono_t stand_in_lost_at;
 };
 

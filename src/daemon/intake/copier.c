@@ -373,6 +373,10 @@ static void on_lost(void *ctx, void *cookie, const struct loss *why)
     bool was_alone = d != NULL && d == r->trial;
     answered(r, d);
     r->proven_at = 0;
+    if (d != NULL && d->spilling && has_obstacle(r)) { /* it can run from the window instead */
+        hand_back(r, d, false);
+        return;
+    }
     if (d != NULL)
         queue_for_sending(r, d);
     if (why->kind != LOSS_CHANNEL && !loss_blames_message(why))

@@ -204,10 +204,10 @@ void spill_clear_overflow(struct spill *s)
         return;
     if (intake_is_crowded(s->intake))
         intake_allow_transit(s->intake, transit(s));
-    bool all_accept = true;
+    bool any_accepts = false;
     for (unsigned k = 0; k < SPILL_LANES; k++)
-        all_accept = all_accept && accepts(&s->lanes[k]);
-    if (all_accept && intake_tally(s->intake, OVERFLOW) > 0)
+        any_accepts = any_accepts || accepts(&s->lanes[k]);
+    if (any_accepts && intake_tally(s->intake, OVERFLOW) > 0)
         intake_divert_again(s->intake, has_overflowed);
 }
 

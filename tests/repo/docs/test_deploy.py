@@ -58,7 +58,8 @@ def _teach(daemon, count):
 @functools.cache
 def _all_metrics():
     out = {"up": {"job"}}
-    for settings in ({"policy": "paper", "predictor.global_min_samples": 1, "predictor.boundary_refresh_every": 1}, PROXY):
+    for settings in ({"policy": "paper", "predictor.global_min_samples": 1, "predictor.boundary_refresh_every": 1},
+                     {**PROXY, "spill.enabled": "true"}):
         harness.delete_topology()
         with Daemon(settings) as daemon:
             if "backend" not in settings:

@@ -29,6 +29,10 @@ def _stop_daemon(stage):
 def _kill_rabbitmq(stage):
     harness.rabbit_node("kill")
     harness.rabbit_node("start")
+    _reconnect(stage)
+
+
+def _reconnect(stage):
     stage.direct = stage.channel(harness.AMQP)
     stage.direct.confirm_delivery()
     stage.wait_readyz(200)
@@ -50,6 +54,8 @@ def killing_the_daemon_and_rabbitmq_loses_no_job(stage):
     faults = ([_kill_daemon, _kill_rabbitmq, _kill_daemon, _stop_daemon, _kill_daemon, _kill_daemon] * FAULTS)[:FAULTS]
     stage.declare()
     deep.start(stage, {"shutdown.timeout": "1s"})
+    harness.rabbit_node("restart")  # RabbitMQ 3.10 elects no leader for a quorum queue that it created just before a kill
+    _reconnect(stage)
     for fault in rng.sample(faults, FAULTS):
         flood(stage, range(sent, sent + BATCH), type=rng.choice(["long", "long", "new"]))
         sent += BATCH
