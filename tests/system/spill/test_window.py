@@ -48,7 +48,8 @@ def the_default_window_grows_with_a_backlog_and_shrinks_for_other_consumers(stag
     flood(stage, range(9000))
     stage.wait_held(9000)
     stage.worker(uri=harness.AMQP).take()
-    wait_until(lambda: stage.held() <= 4000, what=lambda: f"at most 4000 held jobs, not {stage.held()}")
+    # Some of the jobs that are given back return through the prefetch that stays.
+    wait_until(lambda: stage.ready() >= 3000, what=lambda: f"jobs for the other consumer; {stage.held()} are held")
 
 
 @proxied(QUORUM)
