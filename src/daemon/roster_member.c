@@ -67,7 +67,9 @@ static int join_vhost(struct member *m, const struct wanted_queue *w, struct err
     }
     vhost_enter(m->vhost, &m->conf);
     m->publish = m->vhost->publish;
-    if (!m->conf.is_listed || (m->conf.backend != CONF_BACKEND_RABBITMQ && !m->conf.rpc.durable))
+    bool publishes_much =
+        m->conf.backend == CONF_BACKEND_RABBITMQ || m->conf.rpc.durable || m->conf.spill.enabled;
+    if (!m->conf.is_listed || !publishes_much)
         return 0;
     return vhost_open_link(m->vhost, w->name, &m->publish, err);
 }
