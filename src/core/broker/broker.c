@@ -281,6 +281,7 @@ int hb_broker_withdraw(struct hb_broker *b, struct hb_message *m)
 {
     if (m->state != RECORD_WAITING)
         return HB_BROKER_UNKNOWN;
+    broker_tell_fate(b, m, BROKER_WITHDRAWN, -1);
     policy_remove(b->policy, &m->policy);
     ttl_remove(&b->ttl, m);
     broker_unclaim(b, m);

@@ -25,6 +25,7 @@ struct hb_broker {
     unsigned longest_run;
     broker_judge *judge;
     broker_pulled *pulled;
+    broker_fated *fated;
     void *judge_ctx;
     struct inflight inflight;
     struct ttl ttl;
@@ -62,6 +63,13 @@ static inline void broker_see(struct hb_broker *b, mono_t now)
 {
     if (now > b->now)
         b->now = now < MONO_NEVER ? now : MONO_NEVER - 1;
+}
+
+static inline void broker_tell_fate(const struct hb_broker *b, const struct hb_message *m,
+                                    enum broker_fate fate, double duration_ms)
+{
+    if (b->fated != NULL)
+        b->fated(b->events.ctx, m->id, fate, duration_ms, b->now);
 }
 
 /* Ends a call: tells that messages came to wait. */

@@ -78,6 +78,7 @@ static void die(struct hb_broker *b, struct hb_message *m, enum hb_dead_reason r
                 const char *details)
 {
     b->count.died[reason]++;
+    broker_tell_fate(b, m, BROKER_DIED, -1);
     broker_unclaim(b, m);
     if (m->has_owner)
         hand_back(b, m,

@@ -32,6 +32,7 @@ static void expire(struct hb_broker *b, struct attempt *a)
     double lease_ms = mono_to_ms(a->deadline - a->pulled_at);
     struct hb_message *m = broker_end_attempt(b, a, HISTORY_EXPIRED);
     b->count.leases_expired++;
+    broker_tell_fate(b, m, BROKER_OVERRAN, lease_ms);
     mark_censored(b, m, lease_ms);
     broker_fail(b, m, AT_LEASE_END, &why);
 }

@@ -51,4 +51,13 @@ void broker_set_judge(struct hb_broker *b, broker_judge *judge, void *ctx);
 typedef void broker_pulled(void *ctx, void *owner);
 void broker_on_pull(struct hb_broker *b, broker_pulled *pulled);
 
+/* What has become of an attempt, or of a message without one. */
+enum broker_fate { BROKER_ACKED, BROKER_FAILED, BROKER_OVERRAN, BROKER_DIED, BROKER_WITHDRAWN };
+
+/* Is called with the context of the broker's events, for messages with and without an owner. `duration_ms` is
+ * negative if it is not known. The function must not call the broker. */
+typedef void broker_fated(void *ctx, uint64_t id, enum broker_fate fate, double duration_ms,
+                          int64_t now);
+void broker_on_fate(struct hb_broker *b, broker_fated *fated);
+
 #endif

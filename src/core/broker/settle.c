@@ -8,6 +8,11 @@ void broker_on_pull(struct hb_broker *b, broker_pulled *pulled)
     b->pulled = pulled;
 }
 
+void broker_on_fate(struct hb_broker *b, broker_fated *fated)
+{
+    b->fated = fated;
+}
+
 void broker_set_judge(struct hb_broker *b, broker_judge *judge, void *ctx)
 {
     b->judge = judge;
@@ -88,6 +93,7 @@ static void accept_ack(struct hb_broker *b, struct attempt *a, double duration_m
     struct hb_message *m = broker_end_attempt(b, a, HISTORY_ACKED);
     bool expired = !m->has_owner && record_expired(m, b->now);
     bool teaches = !expired && believed;
+    broker_tell_fate(b, m, BROKER_ACKED, believed ? duration_ms : -1);
     if (teaches && m->n_key > 0) {
         b->count.learned++;
         tell(b, m, duration_ms, b->events.learn);
@@ -117,6 +123,7 @@ static struct hb_message *end_failed(struct hb_broker *b, struct attempt *a, dou
 {
     bool believed = plausible(duration_ms, a);
     struct hb_message *m = broker_end_attempt(b, a, ending);
+    broker_tell_fate(b, m, BROKER_FAILED, believed ? duration_ms : -1);
     if (believed && m->n_key > 0)
         tell(b, m, duration_ms, b->events.failed);
     return m;

@@ -35,6 +35,7 @@ struct pipeline {
     struct pipeline_observer observer;
     void (*share)(void *ctx, const struct shared_sample *s); /* may be NULL */
     void *share_ctx;
+    struct witness witness; /* all zero if there is none */
 
     /* The period that pipeline_advise is observing. */
     struct {
@@ -258,6 +259,42 @@ double pipeline_estimate(struct pipeline *pl, struct hb_key key, struct hb_key p
                                                  : -1;
 }
 
+/* ---- the witness ---- */
+
+void pipeline_set_witness(struct pipeline *pl, const struct witness *w)
+{
+    pl->witness = *w;
+}
+
+void pipeline_witness_arrival(const struct pipeline *pl, uint64_t number, const struct job *job,
+                              const struct decision *decision, mono_t at)
+{
+    struct witness_id id = {pl->instance, number != 0 ? number : pl->sequence};
+    if (pl->witness.arrived != NULL)
+        pl->witness.arrived(pl->witness.ctx, id, job, decision, at);
+}
+
+void pipeline_witness_outcome(const struct pipeline *pl, uint64_t number,
+                              enum witness_outcome outcome, double duration_ms, mono_t now)
+{
+    if (pl->witness.ended != NULL)
+        pl->witness.ended(pl->witness.ctx, (struct witness_id){pl->instance, number}, outcome,
+                          duration_ms <= pl->rules.max_duration_ms ? duration_ms : -1, now);
+}
+
+static void witness_report(const struct pipeline *pl, const struct report *r, mono_t now)
+{
+    static const enum witness_outcome outcomes[] = {[REPORT_OK] = WITNESS_OK,
+                                                    [REPORT_ERROR] = WITNESS_ERROR,
+                                                    [REPORT_TIMEOUT] = WITNESS_TIMEOUT};
+    struct id id;
+    if (pl->witness.ended == NULL || r == NULL || id_parse(r->id, &id) < 0)
+        return;
+    bool known = r->has_duration && r->duration_ms <= pl->rules.max_duration_ms;
+    pl->witness.ended(pl->witness.ctx, (struct witness_id){id.instance, id.sequence},
+                      outcomes[r->outcome], known ? r->duration_ms : -1, now);
+}
+
 /* ---- report -> learning ---- */
 
 static void count_duration(struct pipeline_stats *s, double ms)
@@ -441,6 +478,7 @@ void pipeline_report(struct pipeline *pl, const struct report *report, mono_t no
         return;
     }
     pl->period.reports++;
+    witness_report(pl, report, now);
     pl->stats.reports[take_report(pl, report, now)]++;
 }
 

@@ -24,6 +24,7 @@
 #include "core/pipeline/job.h"
 #include "core/pipeline/key.h"
 #include "core/pipeline/report.h"
+#include "core/pipeline/witness.h"
 
 #include <harbinger/broker.h>
 #include <harbinger/predictor.h>
@@ -219,6 +220,16 @@ void pipeline_share_with(struct pipeline *pl,
  * histogram of durations is not, so that its sum over the replicas counts each job once. Returns false
  * if the sample is refused or its id is already known. */
 bool pipeline_learn_shared(struct pipeline *pl, const struct shared_sample *s, mono_t now);
+
+/* From now on the witness, which is copied, is told of arrivals and outcomes. */
+void pipeline_set_witness(struct pipeline *pl, const struct witness *w);
+/* A backend calls this after pipeline_commit. `number` is the broker's id of the job, or 0 for the number in the id
+ * that pipeline_print_id has written. */
+void pipeline_witness_arrival(const struct pipeline *pl, uint64_t number, const struct job *job,
+                              const struct decision *decision, mono_t at);
+/* For an outcome that does not come as a report. */
+void pipeline_witness_outcome(const struct pipeline *pl, uint64_t number,
+                              enum witness_outcome outcome, double duration_ms, mono_t now);
 
 /* Signs that Harbinger cannot help as it is set up. They describe the latest complete period of 60
  * s. */

@@ -45,8 +45,10 @@ int scheduler_submit(struct scheduler *s, struct scheduler_message *m, mono_t no
                     (decision.prediction.is_guess || decision.prediction.from_parent),
     };
     int r = broker_submit_with(s->broker, &submission, extras, now, &m->id, &m->message);
-    if (r == HB_BROKER_OK)
-        pipeline_commit(s->options.pipeline, &decision, now);
+    if (r != HB_BROKER_OK)
+        return r;
+    pipeline_commit(s->options.pipeline, &decision, now);
+    pipeline_witness_arrival(s->options.pipeline, m->id, m->job, &decision, now - m->waited_for);
     return r;
 }
 
@@ -82,6 +84,18 @@ static void ended(void *ctx, void *owner, const struct hb_end *end, int64_t now)
         s->options.ended(s->options.ctx, owner, end, now);
 }
 
+static void tell_fate(void *ctx, uint64_t id, enum broker_fate fate, double duration_ms,
+                      int64_t now)
+{
+    static const enum witness_outcome outcomes[] = {[BROKER_ACKED] = WITNESS_OK,
+                                                    [BROKER_FAILED] = WITNESS_ERROR,
+                                                    [BROKER_OVERRAN] = WITNESS_TIMEOUT,
+                                                    [BROKER_DIED] = WITNESS_DEAD,
+                                                    [BROKER_WITHDRAWN] = WITNESS_WITHDRAWN};
+    const struct scheduler *s = ctx;
+    pipeline_witness_outcome(s->options.pipeline, id, outcomes[fate], duration_ms, now);
+}
+
 static double estimate(void *ctx, struct hb_key key, struct hb_key parent)
 {
     const struct scheduler *s = ctx;
@@ -111,8 +125,10 @@ struct scheduler *scheduler_new(const struct scheduler_options *o, struct err *e
         s->options.broker.workload = hb_predictor_workload(pipeline_predictor(o->pipeline));
         s->broker = hb_broker_new(&s->options.broker, &events);
     }
-    if (s != NULL && s->broker != NULL)
+    if (s != NULL && s->broker != NULL) {
+        broker_on_fate(s->broker, tell_fate);
         return s;
+    }
     free(s);
     err_set(err, ERR_NOMEM, "no memory for the broker");
     return NULL;

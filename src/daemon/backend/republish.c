@@ -20,13 +20,16 @@ static int submit(struct backend *backend, struct delivery *d, const struct job 
     char id[ID_PRINT_BYTES];
     if (!republish_has_room(b, d))
         return BACKEND_FULL;
+    mono_t arrived_at = d->queued_at != 0 ? d->queued_at : now;
     pipeline_decide(b->context.pipeline, job, now, &decision);
     size_t n_id = pipeline_print_id(b->context.pipeline, &decision, id);
     struct pending *pending = pending_new(&b->all, d, &decision, (struct text){id, n_id});
     int r = pending != NULL ? republish_forward(b, pending, now) : ERR_NOMEM;
-    if (r == 0)
-        pipeline_commit(b->context.pipeline, &decision, now);
-    return r;
+    if (r != 0)
+        return r;
+    pipeline_commit(b->context.pipeline, &decision, now);
+    pipeline_witness_arrival(b->context.pipeline, 0, job, &decision, arrived_at);
+    return 0;
 }
 
 static void drop_stale(struct backend *backend)

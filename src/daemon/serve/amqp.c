@@ -156,7 +156,7 @@ static int pull(void *ctx, uint64_t consumer, struct proxy_delivery *out)
         .redelivered = d.redelivered,
         .kind = hash_bytes(&w->seed, d.lesson.key.p, d.lesson.key.n),
         .estimate = d.lesson.predicted ? (mono_t)(d.lesson.estimate_ms * (double)MONO_MS) : 0,
-        .lesson = {w->lesson, sample_pack(&d.lesson, w->lesson)}};
+        .lesson = {w->lesson, sample_pack(&d.lesson, d.id, w->lesson)}};
     if (d.owner != NULL)
         from_delivery(w, d.owner, out);
     else
@@ -265,7 +265,10 @@ static void learn(void *ctx, struct text packed, double duration_ms)
     if (!sample_unpack(packed, &lesson))
         return;
     lesson.duration_ms = duration_ms;
-    pipeline_learn(scheduler_pipeline(w->source->scheduler), &lesson, clock_now());
+    struct pipeline *pipeline = scheduler_pipeline(w->source->scheduler);
+    mono_t now = clock_now();
+    pipeline_witness_outcome(pipeline, sample_job_id(packed), WITNESS_OK, duration_ms, now);
+    pipeline_learn(pipeline, &lesson, now);
 }
 
 /* ---- the server ---- */

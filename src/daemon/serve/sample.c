@@ -5,6 +5,7 @@
 
 /* A packed sample is this header, followed by the key. */
 struct head {
+    uint64_t id;
     double estimate_ms;
     uint16_t n_parent;
     uint8_t level;
@@ -14,14 +15,21 @@ struct head {
 _Static_assert(sizeof(struct head) + HB_KEY_MAX <= SAMPLE_BYTES,
                "a lesson of the longest key fits");
 
-size_t sample_pack(const struct hb_lesson *l, char out[SAMPLE_BYTES])
+size_t sample_pack(const struct hb_lesson *l, uint64_t id, char out[SAMPLE_BYTES])
 {
-    struct head head = {l->estimate_ms, (uint16_t)l->parent.n, (uint8_t)l->level, l->predicted};
+    struct head head = {id, l->estimate_ms, (uint16_t)l->parent.n, (uint8_t)l->level, l->predicted};
     if (l->key.n == 0 || l->key.n > HB_KEY_MAX)
         return 0;
     memcpy(out, &head, sizeof head);
     memcpy(out + sizeof head, l->key.p, l->key.n);
     return sizeof head + l->key.n;
+}
+
+uint64_t sample_job_id(struct text packed)
+{
+    struct head head;
+    memcpy(&head, packed.p, sizeof head);
+    return head.id;
 }
 
 bool sample_unpack(struct text packed, struct hb_lesson *out)

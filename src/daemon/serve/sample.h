@@ -13,12 +13,15 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-enum { SAMPLE_BYTES = 16 + HB_KEY_MAX };
+enum { SAMPLE_BYTES = 24 + HB_KEY_MAX };
 
 /* Returns the number of bytes written, or 0 if the key is empty or too long. */
-size_t sample_pack(const struct hb_lesson *l, char out[SAMPLE_BYTES]);
+size_t sample_pack(const struct hb_lesson *l, uint64_t id, char out[SAMPLE_BYTES]);
 /* Returns false if `packed` is not a packed sample. The key and parent in `out` point into
  * `packed`. */
 bool sample_unpack(struct text packed, struct hb_lesson *out) MUST_CHECK;
+
+/* Returns the broker's id of the job. sample_unpack must have accepted `packed`. */
+uint64_t sample_job_id(struct text packed);
 
 #endif

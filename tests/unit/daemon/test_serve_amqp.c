@@ -106,9 +106,10 @@ START_TEST(a_lesson_comes_back_whole)
     memset(key, 'k', sizeof key);
     for (size_t n = 7; n <= HB_KEY_MAX; n += HB_KEY_MAX - 7) {
         in.key = (struct hb_key){key, n};
-        size_t packed = sample_pack(&in, bytes);
+        size_t packed = sample_pack(&in, 77, bytes);
         ck_assert_uint_gt(packed, n);
         ck_assert(sample_unpack((struct text){bytes, packed}, &out));
+        ck_assert_uint_eq(sample_job_id((struct text){bytes, packed}), 77);
         ck_assert_uint_eq(out.key.n, n);
         ck_assert_mem_eq(out.key.p, key, n);
         ck_assert_uint_eq(out.parent.n, 7);
@@ -119,9 +120,9 @@ START_TEST(a_lesson_comes_back_whole)
         ck_assert(!sample_unpack((struct text){bytes, packed - n}, &out));
     }
     in.key.n = HB_KEY_MAX + 1;
-    ck_assert_uint_eq(sample_pack(&in, bytes), 0);
+    ck_assert_uint_eq(sample_pack(&in, 77, bytes), 0);
     in.key.n = 0;
-    ck_assert_uint_eq(sample_pack(&in, bytes), 0);
+    ck_assert_uint_eq(sample_pack(&in, 77, bytes), 0);
     ck_assert(!sample_unpack((struct text){NULL, 0}, &out));
 }
 END_TEST
