@@ -16,7 +16,7 @@ from harness import equal, wait_until  # noqa: E402
 from vhost import INTAKE, QUORUM, RELEASED_PERMISSIONS, Vhost  # noqa: E402
 
 LANES = [f"harbinger.spill.{INTAKE}.{lane}"
-         for lane in ("8ms", "64ms", "512ms", "4s", "33s", "262s", "longer", "unknown", "late")]
+         for lane in ("8ms", "32ms", "128ms", "512ms", "2s", "8s", "33s", "131s", "524s", "longer", "unknown", "late")]
 COPY = "x-harbinger-copy"
 SPILLS = {"backend": "harbinger", "spill.enabled": "true"}
 
@@ -71,7 +71,7 @@ def status_counts_each_lane() -> None:
         said = json.loads(v.cli("spill", "status", "--json"))
         equal((said["ready"], said["queues"][0]["queue"]), (7, INTAKE), "the total")
         equal([(lane["name"], lane["ready"]) for lane in said["queues"][0]["lanes"]],
-              list(zip(LANES, (1, 0, 2, 0, 2, 0, 0, 0, 2))))
+              list(zip(LANES, (1, 0, 2, 0, 2, 0, 0, 0, 2, 0, 0, 0))))
         assert "harbinger spill restore" in v.cli("spill", "status")
         v.cli("spill", "status", "jobs", code=2)
         v.cli("spill", "restore", "--batch", "0", code=2)
@@ -102,7 +102,7 @@ def jobs_come_back_oldest_first_and_empty_queues_are_deleted() -> None:
             _queues(v, kind, kind)
             bodies = _spill(v, 1000)
             said = v.cli("spill", "restore", "--delete", "--batch", "32")
-            assert "restored: 1000\n" in said and "deleted: 9 " in said and "management.uri" in said, said
+            assert "restored: 1000\n" in said and "deleted: 12 " in said and "management.uri" in said, said
             equal(_bodies(v), bodies, "the intake")
             equal(list(v.queues()), [INTAKE], "queues")
 
