@@ -226,6 +226,7 @@ void pipeline_decide(struct pipeline *pl, const struct job *job, mono_t now, str
 
     bool orders = (p->has_estimate || p->is_guess) && pl->rules.mode == PIPELINE_PREDICTIVE;
     out->estimate_ms = orders ? p->estimate_ms : -1;
+    out->has_arrived_before = false;
     out->is_scored = is_scored(pl, p);
     out->keep_priority = keeps_priority(pl, job);
     out->priority = job->priority;
@@ -234,10 +235,16 @@ void pipeline_decide(struct pipeline *pl, const struct job *job, mono_t now, str
         out->reason = PIPELINE_REASON_PRODUCER;
 }
 
+void pipeline_note_arrival(struct pipeline *pl, const struct decision *decision)
+{
+    hb_predictor_arrived(pl->predictor, &decision->prediction);
+}
+
 void pipeline_commit(struct pipeline *pl, const struct decision *decision, mono_t now)
 {
     pl->sequence++;
-    hb_predictor_arrived(pl->predictor, &decision->prediction);
+    if (!decision->has_arrived_before)
+        pipeline_note_arrival(pl, decision);
     count_job(pl, decision);
     if (pl->census != NULL)
         census_count(pl->census, &decision->visit, &decision->key, now);

@@ -61,7 +61,8 @@ struct decision {
     bool keep_priority; /* the producer's priority applies instead of `level` */
     uint8_t priority;   /* the producer's priority; larger is served first */
     struct hb_prediction prediction; /* the predictor's answer, even if the mode ignores it */
-    bool is_scored;                  /* its duration will be compared with the prediction */
+    bool has_arrived_before; /* so the mix of sizes already counts it; the caller may set this */
+    bool is_scored;          /* its duration will be compared with the prediction */
     struct key key;
     struct census_visit visit;
 };
@@ -162,6 +163,10 @@ struct hb_predictor *pipeline_predictor(struct pipeline *pl);
 const struct pipeline_stats *pipeline_stats(struct pipeline *pl);
 /* Returns NULL unless the option keeps_census is set. */
 const struct census *pipeline_census(const struct pipeline *pl);
+
+/* Counts a job that is spilled in the mix of arriving sizes. If only the jobs that come back were counted, the mix would
+ * lack the long ones. */
+void pipeline_note_arrival(struct pipeline *pl, const struct decision *decision);
 
 /* Decides about a job. The job is not counted yet, because a full backend may refuse it. */
 void pipeline_decide(struct pipeline *pl, const struct job *job, mono_t now, struct decision *out);

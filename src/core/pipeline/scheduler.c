@@ -22,6 +22,7 @@ int scheduler_submit(struct scheduler *s, struct scheduler_message *m, mono_t no
 {
     struct decision decision;
     pipeline_decide(s->options.pipeline, m->job, now, &decision);
+    decision.has_arrived_before = m->waited_for > 0;
     m->level = level_of(s, &decision);
     m->reason = decision.reason;
     m->estimate_ms = decision.estimate_ms;

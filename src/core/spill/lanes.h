@@ -39,7 +39,7 @@ struct spill_lane {
 };
 
 struct spill_view {
-    bool is_crowded; /* the intake's window is nearly full of waiting jobs */
+    bool is_crowded; /* the intake's window is full of waiting jobs */
     struct spill_lane lanes[SPILL_LANES];
 };
 
@@ -59,10 +59,17 @@ const char *spill_lane_name(unsigned lane);
 /* Returns the lane that the job moves to, or SPILL_NOWHERE if it stays in the scheduler. */
 unsigned spill_choose(const struct spill_view *view, const struct spill_job *job);
 
-/* Whether so many waiting jobs crowd a window. The rest of the window carries the jobs that are being spilled. */
-static inline bool spill_crowds(uint64_t waiting, uint64_t window)
+/* From this point on, the jobs that stay in the window count against their quotas. */
+static inline bool spill_is_filling(uint64_t waiting, uint64_t window)
 {
-    return waiting >= window - (window / 4 < 2000 ? window / 4 : 2000);
+    return waiting >= window - window / 4;
+}
+
+/* What the quotas can add to a full window. */
+static inline uint32_t spill_quotas(uint64_t window)
+{
+    uint32_t all = SPILL_LANES * SPILL_QUOTA;
+    return all < window ? all : (uint32_t)window;
 }
 
 #endif

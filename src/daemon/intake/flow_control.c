@@ -411,9 +411,16 @@ static size_t n_kept(const struct intake *i)
     return i->stats.unacked - i->stats.in_hand - i->stats.spilling - i->stats.waiting;
 }
 
+/* A few jobs at workers take their places from the window (intake_flow_taken). */
 bool intake_is_crowded(const struct intake *i)
 {
-    return !i->exact && spill_crowds(n_kept(i), whole_window(i));
+    size_t in_window = i->stats.in_hand > i->for_workers ? i->stats.in_hand - i->for_workers : 0;
+    return !i->exact && n_kept(i) + in_window >= whole_window(i);
+}
+
+bool intake_is_filling(const struct intake *i)
+{
+    return !i->exact && spill_is_filling(n_kept(i), whole_window(i));
 }
 
 bool intake_is_crowded_by_bytes(const struct intake *i)

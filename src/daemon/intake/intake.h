@@ -157,7 +157,8 @@ void intake_allow_transit(struct intake *i, uint32_t messages);
 void intake_follow(struct intake *i, const struct intake *origin, bool exists);
 /* The most messages that the intake would hold now. */
 uint32_t intake_bound(const struct intake *i);
-/* Whether waiting jobs nearly fill the whole window, and whether they fill half of its bytes. */
+/* Whether waiting jobs nearly fill the window, whether they fill it, and whether they fill half of its bytes. */
+bool intake_is_filling(const struct intake *i);
 bool intake_is_crowded(const struct intake *i);
 bool intake_is_crowded_by_bytes(const struct intake *i);
 /* The bytes that count against window_bytes. */

@@ -29,8 +29,7 @@ bool lane_has_backlog(const struct lane *lane)
 /* What the intake takes beyond its window: the jobs on their way to a lane, and the lanes' quotas. */
 static uint32_t transit(const struct spill *s)
 {
-    uint32_t quotas = SPILL_LANES * SPILL_QUOTA, window = conf_intake_window(s->o.conf);
-    return s->o.conf->spill.unconfirmed + (quotas < window ? quotas : window);
+    return s->o.conf->spill.unconfirmed + spill_quotas(conf_intake_window(s->o.conf));
 }
 
 /* RabbitMQ counts only the intake's ready messages. Harbinger keeps at most as many again, spilled or held. */
@@ -103,12 +102,12 @@ static bool look(const struct spill *s, struct spill_view *view)
 }
 
 static struct spill_job judge(const struct spill *s, const struct delivery *d,
-                              const struct job *job, unsigned from, mono_t now)
+                              const struct job *job, unsigned from, mono_t now,
+                              struct decision *decision)
 {
-    struct decision decision;
-    pipeline_decide(s->o.pipeline, job, now, &decision);
-    bool is_known = decision.prediction.has_estimate && decision.prediction.reason != HB_FAMILY;
-    return (struct spill_job){.estimate_ms = is_known ? decision.estimate_ms : -1,
+    pipeline_decide(s->o.pipeline, job, now, decision);
+    bool is_known = decision->prediction.has_estimate && decision->prediction.reason != HB_FAMILY;
+    return (struct spill_job){.estimate_ms = is_known ? decision->estimate_ms : -1,
                               .arrived_at = d->queued_at != 0 ? d->queued_at : d->received_at,
                               .from = from};
 }
@@ -156,9 +155,9 @@ static mono_t oldest_spilled(const struct spill *s, mono_t now)
     return oldest;
 }
 
-static enum intake_turn keep(struct delivery *d, bool is_crowded, unsigned tally)
+static enum intake_turn keep(struct delivery *d, bool counts, unsigned tally)
 {
-    if (is_crowded)
+    if (counts)
         delivery_tally(d, tally);
     return INTAKE_SUBMIT;
 }
@@ -178,18 +177,24 @@ enum intake_turn spill_divert(struct spill *s, struct delivery *d, const struct 
         d->queued_at = oldest;
     }
     s->mean_bytes += ((double)job->body_bytes - s->mean_bytes) / (s->mean_bytes > 0 ? 256 : 1);
-    if (!look(s, &view) || !can_leave(s, d, job))
+    bool is_filling = intake_is_filling(s->intake);
+    if (!(look(s, &view) || is_filling) || !can_leave(s, d, job))
         return INTAKE_SUBMIT;
     if (!is_open(s))
         return keep(d, view.is_crowded, OVERFLOW);
-    intake_allow_transit(s->intake, transit(s));
+    if (view.is_crowded)
+        intake_allow_transit(s->intake, transit(s));
     if (d->redelivered && !view.is_crowded) /* it keeps its place ahead of the spilled jobs */
         return INTAKE_SUBMIT;
-    struct spill_job judged = judge(s, d, job, SPILL_NOWHERE, now);
+    struct decision decision;
+    struct spill_job judged = judge(s, d, job, SPILL_NOWHERE, now, &decision);
     unsigned to = spill_choose(&view, &judged);
     if (to == SPILL_NOWHERE)
-        return keep(d, view.is_crowded, spill_lane_of(judged.estimate_ms));
+        return keep(d, is_filling, spill_lane_of(judged.estimate_ms));
+    bool is_new = d->queued_at == 0;
     enum intake_turn turn = send_to(&s->lanes[to], d, &judged);
+    if (turn == INTAKE_DIVERTED && is_new)
+        pipeline_note_arrival(s->o.pipeline, &decision);
     return turn == INTAKE_SUBMIT ? keep(d, view.is_crowded, OVERFLOW) : turn;
 }
 
@@ -220,7 +225,8 @@ static unsigned next_lane(struct lane *lane, const struct delivery *d, const str
     if (!is_open(s) || !lane_has_backlog(lane) || !can_leave(s, d, job))
         return SPILL_NOWHERE;
     (void)look(s, &view);
-    *judged = judge(s, d, job, lane->index, now);
+    struct decision decision;
+    *judged = judge(s, d, job, lane->index, now, &decision);
     unsigned to = spill_choose(&view, judged);
     if (to == SPILL_NOWHERE)
         note_estimate(lane, judged->estimate_ms);

@@ -73,20 +73,21 @@ void backlog_release(struct backlog *b, struct routed_job *job)
 static void look(struct backlog *b)
 {
     bool by_bytes = b->window.n > 0 && b->window.bytes >= b->limits->bytes / 2;
-    b->view.is_crowded = by_bytes || spill_crowds(b->window.n + 1, b->limits->window);
+    b->view.is_crowded = by_bytes || b->window.n + 1 >= b->limits->window;
     for (unsigned i = 0; i < SPILL_LANES; i++)
         b->view.lanes[i].n_kept = by_bytes ? SPILL_QUOTA : b->lanes[i].n_kept;
 }
 
-/* Returns the lane that the job moves to. One that stays in a crowded window counts against the quota of its size. */
+/* Returns the lane that the job moves to. One that stays in a filling window counts against the quota of its size. */
 static unsigned choose(struct backlog *b, struct routed_job *job, unsigned from, mono_t now)
 {
     look(b);
-    if (!b->view.is_crowded && b->n_in_lanes == 0)
+    bool is_filling = spill_is_filling(b->window.n + 1, b->limits->window);
+    if (!b->view.is_crowded && !is_filling && b->n_in_lanes == 0)
         return SPILL_NOWHERE;
     struct spill_job judged = {router_own_estimate(b->router, job, now), job->received_at, from};
     unsigned to = spill_choose(&b->view, &judged);
-    if (to == SPILL_NOWHERE && from == SPILL_NOWHERE && b->view.is_crowded)
+    if (to == SPILL_NOWHERE && from == SPILL_NOWHERE && is_filling)
         job->kept_as = (uint8_t)spill_lane_of(judged.estimate_ms);
     return to;
 }
@@ -109,6 +110,8 @@ static int place(struct backlog *b, struct routed_job *job, unsigned from, mono_
     if (to == SPILL_NOWHERE)
         return hold(b, job, from, now);
     b->n_spilled += from == SPILL_NOWHERE;
+    if (from == SPILL_NOWHERE)
+        router_note_arrival(b->router, job, now);
     spill(b, job, to);
     return HB_BROKER_OK;
 }
@@ -170,8 +173,8 @@ static bool window_has_room(const struct backlog *b)
 {
     if (b->intake.n == 0)
         return false;
-    if (b->limits->spills && b->window.bytes >= b->limits->bytes / 2)
-        return true; /* the job only passes through */
+    if (b->limits->spills)
+        return true; /* in a full window the job only passes through, or takes a place of its quota */
     return has_room(&b->window, b->limits->window, b->limits->bytes / 4 * 3);
 }
 

@@ -242,3 +242,13 @@ double router_own_estimate(struct router *r, const struct routed_job *job, mono_
     bool is_own = decision.prediction.has_estimate && decision.prediction.reason != HB_FAMILY;
     return is_own ? decision.estimate_ms : -1;
 }
+
+void router_note_arrival(struct router *r, const struct routed_job *job, mono_t now)
+{
+    if (!uses_flow(r->options->router))
+        return;
+    struct job view = job_of(r, &job->job);
+    struct decision decision;
+    pipeline_decide(r->pipeline, &view, now, &decision);
+    pipeline_note_arrival(r->pipeline, &decision);
+}

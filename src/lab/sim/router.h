@@ -63,6 +63,9 @@ int router_submit(struct router *r, struct routed_job *to, mono_t waited_for,
 /* Takes a waiting job out of the core again. */
 void router_withdraw(struct router *r, struct routed_job *job);
 
+/* See pipeline_note_arrival. */
+void router_note_arrival(struct router *r, const struct routed_job *job, mono_t now);
+
 /* The estimate in ms by which the job is spilled: negative if its kind has only a guess. The job is not counted. */
 double router_own_estimate(struct router *r, const struct routed_job *job, mono_t now);
 

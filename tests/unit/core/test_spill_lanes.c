@@ -31,13 +31,12 @@ START_TEST(estimates_have_their_lanes)
 }
 END_TEST
 
-START_TEST(a_window_is_crowded_before_it_is_full)
+START_TEST(the_quotas_count_before_the_window_is_full)
 {
-    ck_assert(!spill_crowds(2999, 4000));
-    ck_assert(spill_crowds(3000, 4000));
-    ck_assert(!spill_crowds(29999, 32000));
-    ck_assert(spill_crowds(30000, 32000));
-    ck_assert(spill_crowds(1, 1));
+    ck_assert(!spill_is_filling(2999, 4000));
+    ck_assert(spill_is_filling(3000, 4000));
+    ck_assert(spill_is_filling(1, 1));
+    ck_assert_uint_eq(spill_quotas(60), 60);
 }
 END_TEST
 
@@ -155,7 +154,7 @@ END_TEST
 Suite *suite(void)
 {
     const TTest *const tests[] = {estimates_have_their_lanes,
-                                  a_window_is_crowded_before_it_is_full,
+                                  the_quotas_count_before_the_window_is_full,
                                   only_a_crowded_window_begins_to_spill,
                                   a_job_queues_behind_older_ones_of_its_size_only,
                                   a_job_leaves_a_lane_only_if_it_blocks_shorter_ones,
