@@ -211,6 +211,12 @@ def delete_topology():
                   exchanges=["harbinger.reports"])
 
 
+def spill_queues(intake):
+    """The names of an intake's spill queues, the shortest jobs first."""
+    return [f"harbinger.spill.{intake}.{lane}"
+            for lane in ("8ms", "32ms", "128ms", "512ms", "2s", "8s", "33s", "131s", "524s", "longer", "unknown", "late")]
+
+
 def delete_queues(*queues, exchanges=()):
     with connect() as connection:
         channel = connection.channel()

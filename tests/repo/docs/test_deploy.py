@@ -67,6 +67,7 @@ def _all_metrics():
             text = daemon.http("/metrics")[1]
             equal(_run("promtool", "check", "metrics", input=text), "", "what promtool says of the metrics")
             out.update(_labels(text))
+    harness.delete_queues(*harness.spill_queues(oracle.INTAKE))  # a later daemon would find them and add their metrics
     with tempfile.NamedTemporaryFile("w", suffix=".yaml", encoding="utf-8") as listed:
         listed.write("queues: [{name: harbinger.intake}, {name: other, backend: rabbitmq}]\n")
         listed.flush()
@@ -295,13 +296,13 @@ def _false_clock(folder):
 
 
 def workers_that_hold_too_much_are_told():
-    """After a whole minute. The second time one holds all that the intake may."""
+    """After a whole minute. The second time one worker holds all that workers may have, and the whole window besides."""
     harness.delete_topology()
     address = workers.free_address()
     with tempfile.TemporaryDirectory() as name:
         env, clock = _false_clock(name)
-        with Daemon({**PROXY, "proxy.listen": address, "amqp.heartbeat": "1h", "intake.channels": 1, "intake.window": 30},
-                    env=env) as daemon:
+        with Daemon({**PROXY, "proxy.listen": address, "amqp.heartbeat": "1h", "intake.channels": 1, "intake.window": 30,
+                     "intake.worker_bytes": 0}, env=env) as daemon:
             oracle.publish(200)
             with pika.BlockingConnection(pika.URLParameters(f"amqp://guest:guest@{address}/%2f?heartbeat=0")) as batcher:
                 channel = batcher.channel()
@@ -322,7 +323,7 @@ def workers_that_hold_too_much_are_told():
                 connection.channel().basic_consume(oracle.WORK, lambda *_: None)
                 wait_until(lambda: daemon.status()["broker"]["in_flight"] == 30, what="a worker with all of the window")
                 clock.write_text("+122", encoding="ascii")
-                daemon.wait_log("raise intake.window")
+                daemon.wait_log("raise intake.worker_bytes")
 
 
 def jobs_that_are_all_alike_and_workers_that_report_nothing_are_told():

@@ -15,8 +15,7 @@ import harness  # noqa: E402
 from harness import equal, wait_until  # noqa: E402
 from vhost import INTAKE, QUORUM, RELEASED_PERMISSIONS, Vhost  # noqa: E402
 
-LANES = [f"harbinger.spill.{INTAKE}.{lane}"
-         for lane in ("8ms", "32ms", "128ms", "512ms", "2s", "8s", "33s", "131s", "524s", "longer", "unknown", "late")]
+LANES = harness.spill_queues(INTAKE)
 COPY = "x-harbinger-copy"
 SPILLS = {"backend": "harbinger", "spill.enabled": "true"}
 

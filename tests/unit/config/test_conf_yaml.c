@@ -85,7 +85,7 @@ static const struct bad bad[] = {
                                    "0 to 1h; example: heartbeat: 20s"},
     {"intake:\n  window_bytes: 1000\n", "t:2:17: intake.window_bytes: '1000' has no unit; expected "
                                         "a size with a unit (B, KiB, MiB, GiB), 4KiB to "
-                                        "4GiB; example: window_bytes: 16MiB"},
+                                        "4GiB; example: window_bytes: 32MiB"},
     {"predictor:\n  decay: nan\n", "t:2:10: predictor.decay: 'nan' is not a number; expected a "
                                    "number, above 0, at most 1; example: decay: 0.995"},
     {"key:\n  producer: [type]\n",
