@@ -29,8 +29,6 @@ RATE_ROUNDS, RATE_JOBS = (1, 5000) if QUICK else (7, 50_000)
 GIVE_UP_AFTER = 2000  # long jobs
 LONG, SHORT = "k0", "short"
 OUT = sys.stderr if AS_JSON else sys.stdout
-LANES = [f"harbinger.spill.{INTAKE}.{lane}"
-         for lane in ("8ms", "32ms", "128ms", "512ms", "2s", "8s", "33s", "131s", "524s", "longer", "unknown", "late")]
 
 
 @contextlib.contextmanager
@@ -47,7 +45,7 @@ def daemon_of(backend: str, spills: bool) -> Iterator[tuple[Any, str]]:
             harness.wait_until(lambda: daemon.status()["predictor"]["learned"] >= len(reports), what="the durations")
             yield daemon, f"amqp://guest:guest@{address}/%2f" if backend == "harbinger" else harness.AMQP
     harness.delete_topology()
-    harness.delete_queues(*LANES)
+    harness.delete_queues(*harness.spill_queues(INTAKE))
 
 
 def peak_mib(pid: int) -> float:
