@@ -7,6 +7,11 @@ scrape_configs:
   - job_name: harbinger
     static_configs:
       - targets: ["harbinger:9690"]
+    # With http.token_file, add:
+    #authorization: {credentials_file: /etc/prometheus/harbinger-token}
+    # With http.certificate, add:
+    #scheme: https
+    #tls_config: {ca_file: /etc/prometheus/harbinger-ca.pem}
   - job_name: rabbitmq
     metrics_path: /metrics/per-object
     static_configs:

@@ -4,6 +4,7 @@ Called by scripts/demo, beside a private RabbitMQ. A job's latency is the time f
 the end of its handler, both read from the machine's monotonic clock.
 """
 import collections
+import contextlib
 import json
 import os
 import pathlib
@@ -21,8 +22,10 @@ import pika
 ROOT = pathlib.Path(sys.argv[1])
 sys.path.insert(0, str(ROOT / "scripts/lib"))
 import demo_plot  # noqa: E402
+import demo_traffic  # noqa: E402
 
 AS_JSON = "--json" in sys.argv[2:]
+STAYS = "--stay" in sys.argv[2:]
 BY_ITSELF = "harbinger" in sys.argv[2:]  # its backend: no priority queue, the workers connect to it
 POLICY = "paper" if "paper" in sys.argv[2:] else "sept"
 URI = os.environ["HARBINGER_TEST_AMQP"]
@@ -181,7 +184,8 @@ class Sidecar:
             time.sleep(0.05)
         port = self.port("http")
         self.workers = f"amqp://guest:guest@127.0.0.1:{self.port('proxy')}/%2f" if BY_ITSELF else URI
-        self.status_url = f"http://127.0.0.1:{port}/status"
+        self.page_url = f"http://127.0.0.1:{port}/"
+        self.status_url = self.page_url + "status"
 
     def port(self, face):
         return re.search(rf"event={face}.up address=\S*:(\d+)", self.log.read_text(errors="replace")).group(1)
@@ -219,34 +223,33 @@ def summary(jobs, sent, seen):
         for j in jobs if j.number in latency]
 
 
-def run_arm(label, queues, uri, children, after_prelude=lambda jobs: None):
-    arm = Arm(*queues, uri, children)
-    try:
-        taught = prelude()
-        arm.run(taught, f"{label}: prelude")
-        after_prelude(len(taught))
-        jobs = schedule()
-        return summary(jobs, *arm.run(jobs, label))
-    finally:
-        arm.close()
+def measure(arm, label, after_prelude=lambda jobs: None):
+    taught = prelude()
+    arm.run(taught, f"{label}: prelude")
+    after_prelude(len(taught))
+    jobs = schedule()
+    return summary(jobs, *arm.run(jobs, label))
 
 
 def fifo(children):
     with pika.BlockingConnection(pika.URLParameters(URI)) as connection:
         connection.channel().queue_declare(FIFO, durable=True)
     try:
-        return run_arm("plain", (FIFO, FIFO), URI, children)
+        with contextlib.closing(Arm(FIFO, FIFO, URI, children)) as arm:
+            return measure(arm, "plain")
     finally:
         children.stop()
 
 
-def sidecar(children):
-    try:
-        daemon = Sidecar(children)
-        queues = (FIFO, FIFO) if BY_ITSELF else ("harbinger.intake", "harbinger.work")
-        return run_arm("Harbinger", queues, daemon.workers, children, daemon.wait_learned)
-    finally:
-        children.stop()
+def stay(arm, url):
+    """Publishes jobs until a signal ends the demo."""
+    say(f"\ndemo: the web page is at {url}\ndemo: jobs keep flowing; press Ctrl-C to stop.")
+    start = time.monotonic()
+    for number, arrival in enumerate(demo_traffic.arrivals()):
+        while (due := start + arrival.at - time.monotonic()) > 0:
+            arm.read_notes(due)
+        arm.read_notes(0)
+        arm.publish(Job(number, *arrival))
 
 
 ROWS = [("mean", "mean_ms"), ("short jobs, median", "short_p50_ms"), ("99 % within", "p99_ms"),
@@ -263,6 +266,23 @@ def table(results):
             yield f"{title:<20}{before:>11,.1f} ms{after:>11,.1f} ms{ratio:>9}"
         else:
             yield f"{title:<20}{before:>14}{after:>14}"
+
+
+def report(results, points, started):
+    plot = ROOT / "build/demo.svg"
+    plot.write_text(demo_plot.svg([("plain FIFO", points["fifo"]), ("Harbinger", points["sidecar"])]),
+                    encoding="utf-8")
+    out = sys.stderr if AS_JSON else sys.stdout
+    print("", *table(results), "", sep="\n", file=out)
+    print(f"Each job over time:     {plot}\n"
+          f"The daemon's log:       {ROOT / 'build/demo-harbingerd.log'}\n"
+          f"Its configuration:      {ROOT / 'config/harbinger.yaml'}\n"
+          "The web page:           scripts/demo --stay\n"
+          f"Your own queue:         README.md, section \"Use it\"\n"
+          f"({time.monotonic() - started:.0f} s)", file=out)
+    if AS_JSON:
+        print(json.dumps(results))
+    sys.stdout.flush()
 
 
 def end_by_signal(number, _):
@@ -282,23 +302,18 @@ def main():
         "demo: \"waiting\" counts the jobs that were sent so far and are not done.")
     children, results, points = Children(), {}, {}
     try:
-        for name, arm in (("fifo", fifo), ("sidecar", sidecar)):
-            results[name], points[name] = arm(children)
+        results["fifo"], points["fifo"] = fifo(children)
+        daemon = Sidecar(children)
+        queues = (FIFO, FIFO) if BY_ITSELF else ("harbinger.intake", "harbinger.work")
+        with contextlib.closing(Arm(*queues, daemon.workers, children)) as arm:
+            if STAYS:
+                say(f"demo: watch it at {daemon.page_url}")
+            results["sidecar"], points["sidecar"] = measure(arm, "Harbinger", daemon.wait_learned)
+            report(results, points, started)
+            if STAYS:
+                stay(arm, daemon.page_url)
     finally:
         children.stop(limit=5)
-    plot = ROOT / "build/demo.svg"
-    plot.write_text(demo_plot.svg([("plain FIFO", points["fifo"]), ("Harbinger", points["sidecar"])]),
-                    encoding="utf-8")
-    out = sys.stderr if AS_JSON else sys.stdout
-    print("", *table(results), "", sep="\n", file=out)
-    print(f"Each job over time:     {plot}\n"
-          f"The daemon's log:       {ROOT / 'build/demo-harbingerd.log'}\n"
-          f"Its configuration:      {ROOT / 'config/harbinger.yaml'}\n"
-          f"While harbingerd runs:  /metrics and /status at http.listen\n"
-          f"Your own queue:         README.md, section \"Use it\"\n"
-          f"({time.monotonic() - started:.0f} s)", file=out)
-    if AS_JSON:
-        print(json.dumps(results))
 
 
 try:

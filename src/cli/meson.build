@@ -1,6 +1,6 @@
 harbinger_cli = executable('harbinger',
   'commands.c', 'completion.c', 'main.c',
-  'common/args.c', 'common/grpc.c', 'common/http_get.c', 'common/queue_choice.c', 'common/rabbit.c', 'common/text.c',
+  'common/args.c', 'common/grpc.c', 'common/http_get.c', 'common/http_target.c', 'common/queue_choice.c', 'common/rabbit.c', 'common/text.c',
   'lab/lab.c', 'lab/lab_judge.c', 'lab/lab_print.c', 'lab/lab_programs.c', 'lab/lab_save.c', 'lab/replay.c',
   'lab/simulate.c', 'lab/simulate_input.c', 'lab/simulate_notes.c', 'lab/simulate_print.c',
   'lab/trace.c', 'lab/trace_convert.c',

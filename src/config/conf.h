@@ -286,7 +286,9 @@ struct conf {
     } journal;
 
     struct {
-        char *listen; /* "" = off; ADDRESS:PORT, port 0 = any */
+        char *listen;            /* "" = off; ADDRESS:PORT, port 0 = any */
+        char *certificate, *key; /* "" = no TLS */
+        char *token_file;        /* "" = no token */
     } http;
 
     struct {

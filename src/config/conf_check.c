@@ -239,6 +239,14 @@ static bool check_rpc(const struct conf *c, struct conf_errors *errors)
     return false;
 }
 
+static bool check_http(const struct conf *c, struct conf_errors *errors)
+{
+    if (c->http.key[0] == '\0' || c->http.certificate[0] != '\0')
+        return true;
+    disagree(c, errors, "http.key", "http.certificate", "http.key: needs http.certificate");
+    return false;
+}
+
 static bool check_proxy(const struct conf *c, struct conf_errors *errors)
 {
     struct hostport at;
@@ -358,10 +366,11 @@ int conf_check(const struct conf *c, struct conf_errors *errors)
     bool queues = check_queues(c, errors);
     bool rpc = check_rpc(c, errors);
     bool proxy = check_proxy(c, errors);
+    bool http = check_http(c, errors);
     bool tls = check_tls(c, errors);
     int list = conf_has_queues(c) ? conf_check_list(c, &presets, options && queues, errors) : 0;
     conf_fini(&presets);
     if (list < 0)
         return list;
-    return options && queues && rpc && proxy && tls ? 0 : ERR_CONFIG;
+    return options && queues && rpc && proxy && http && tls ? 0 : ERR_CONFIG;
 }

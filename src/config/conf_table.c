@@ -342,6 +342,13 @@ static const struct conf_option rows[] = {
 
     {ROW("http.listen", TEXT, http.listen, "127.0.0.1:9690"), .syntax = CONF_S_LISTEN,
      HELP("Address of /metrics, /status, /keys, /why, /livez and /readyz; port 0 = any free one, logged; \"\" = off.")},
+    {ROW("http.certificate", TEXT, http.certificate, ""), .example = "/etc/harbinger/server.pem",
+     HELP("PEM file with the server's certificate and its chain, read again on SIGHUP; \"\" = no TLS.")},
+    {ROW("http.key", TEXT, http.key, ""), .example = "/etc/harbinger/server.key",
+     HELP("PEM file with the private key; \"\" = the key is in the certificate's file.")},
+    {ROW("http.token_file", TEXT, http.token_file, ""), .example = "/etc/harbinger/http-token",
+     HELP("File whose first line clients must send as a bearer token, read again on SIGHUP. Probes of /livez and /readyz "
+          "need none. \"\" = no token.")},
 
     {ROW("admin.token_file", TEXT, admin.token_file, ""), .example = "/etc/harbinger/admin-token",
      HELP("File whose first line calls must bring that change things, dlq redrive, dlq purge, drain and purge; it is good for all "

@@ -147,8 +147,17 @@ static int check_entrances(const struct conf *c, struct conf_errors *errors)
     return both(r, check_secret(c, "admin.token_file", c->admin.token_file, errors));
 }
 
+static int check_http_files(const struct conf *c, struct conf_errors *errors)
+{
+    if (c->http.listen[0] == '\0')
+        return 0;
+    int r = check_shown(c, "http.certificate", c->http.certificate, c->http.key, errors);
+    return both(r, check_secret(c, "http.token_file", c->http.token_file, errors));
+}
+
 int checks_all(const struct conf *c, struct conf_errors *errors)
 {
     int r = checks_connection(c, errors);
+    r = both(r, check_http_files(c, errors));
     return conf_uses_backend(c, CONF_BACKEND_HARBINGER) ? both(r, check_entrances(c, errors)) : r;
 }

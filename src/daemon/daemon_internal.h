@@ -40,6 +40,7 @@ struct daemon {
     struct takeover takeover;
     struct listeners listeners;
     struct roster roster;
+    struct http *http; /* borrowed from admin_listen; NULL without http.listen */
 
     char reload_error[640];  /* the first error of the latest reload, or "" */
     struct buf restart_keys; /* changed options that need a restart, separated by spaces */

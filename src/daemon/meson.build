@@ -1,9 +1,11 @@
 daemon_uses = [checks_dep, config_dep, http_dep, proxy_dep, replica_dep, rpc_dep]
+subdir('admin/web')
 daemon_lib = static_library('daemon',
   'advice.c', 'backlog.c', 'daemon.c', 'logfile.c', 'queue.c', 'queue_check.c', 'memory_shares.c', 'named_log.c', 'reload.c',
   'open_files.c', 'roster.c', 'roster_list.c', 'roster_member.c', 'standing.c', 'survey.c', 'takeover.c', 'vhost.c',
   'admin/keys.c', 'admin/routes.c', 'admin/stats_collect.c', 'admin/stats_parts.c', 'admin/stats_table.c',
   'admin/stats_write.c',
+  'admin/overview.c', 'parked_depth.c', web_files_c,
   'backend/backends.c', 'backend/embedded.c', 'backend/embedded_end.c', 'backend/embedded_intake.c',
   'backend/embedded_prefetch.c', 'backend/embedded_source.c', 'backend/parking.c',
   'backend/queue_depth.c', 'backend/republish.c', 'backend/republish_breaker.c', 'backend/republish_pending.c',

@@ -6,7 +6,7 @@
 #include <sys/resource.h>
 
 enum {
-    PER_PROCESS = 128, /* the event loop, listening sockets, HTTP clients and name lookups */
+    PER_PROCESS = 192, /* the event loop, listening sockets, HTTP clients and name lookups */
     PER_VHOST = 3,     /* two connections, and a request to the management API */
     PER_QUEUE = 4,     /* a publishing connection, the journal, a snapshot and its eventfd */
     PER_WORKER = 2     /* its connection to the proxy, and the proxy's connection to RabbitMQ */

@@ -407,6 +407,7 @@ void queue_tick(struct queue *q, mono_t now)
         queue_check_tick(q->check, now);
         celery_events_tick(q->celery_events, now);
     }
+    parked_depth_tick(&q->parked_depth, now);
     if (q->backend->ops->tick != NULL)
         q->backend->ops->tick(q->backend, now);
     if (pipeline_advise(q->pipeline, now, &q->advice.pipeline))
@@ -453,6 +454,12 @@ void queue_leave(struct queue *q)
 }
 
 /* ---- state ---- */
+
+bool queue_count_parked(struct queue *q, mono_t now, uint32_t *out)
+{
+    return parked_depth_ask(&q->parked_depth, q->options.consume, q->options.conf->parked.queue,
+                            now, out);
+}
 
 void queue_backend_stats(const struct queue *q, struct backend_stats *out)
 {
@@ -655,6 +662,7 @@ void queue_free(struct queue *q)
     spill_free(q->spill);
     intake_free(q->intake);
     queue_depth_free(q->depth);
+    parked_depth_fini(&q->parked_depth);
     celery_events_free(q->celery_events);
     snapshots_free(q->snapshots);
     pipeline_free(q->pipeline);

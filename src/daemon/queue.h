@@ -25,6 +25,7 @@
 #include "daemon/learn/celery_events.h"
 #include "daemon/learn/journal.h"
 #include "daemon/learn/snapshots.h"
+#include "daemon/parked_depth.h"
 #include "daemon/replicas/replicas.h"
 #include "daemon/standing.h"
 #include "daemon/survey.h"
@@ -72,6 +73,7 @@ struct queue {
     struct reports *reports;             /* NULL while starting */
     struct celery_events *celery_events; /* NULL unless events are read from RabbitMQ */
     struct advice advice;
+    struct parked_depth parked_depth;
     char limited[720];     /* why the intake takes less than it could, or "" */
     bool intake_stopped;   /* by queue_stop_intake */
     bool has_tried;        /* on_started has been called */
@@ -123,6 +125,8 @@ const char *queue_not_ready(const struct queue *q);
 size_t queue_unacked(const struct queue *q);
 /* The bytes of its jobs that count against its share of the memory. */
 uint64_t queue_counted_bytes(const struct queue *q);
+/* Stores the number of jobs in parked.queue, as parked_depth_ask does. */
+bool queue_count_parked(struct queue *q, mono_t now, uint32_t *out);
 void queue_backend_stats(const struct queue *q, struct backend_stats *out);
 
 #endif

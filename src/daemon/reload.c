@@ -2,6 +2,7 @@
  * keep their values and are logged. A connection that RabbitMQ has refused is retried at once, with the
  * current contents of amqp.password_file. */
 #include "daemon/daemon_internal.h"
+#include "io/http/http.h"
 #include "io/os/clock.h"
 #include "io/os/systemd.h"
 #include "config/queues.h"
@@ -49,6 +50,14 @@ static void log_changes(struct daemon *d, const struct conf *fresh, bool taken)
     }
 }
 
+static void reload_http(struct daemon *d)
+{
+    struct err err = {0};
+    if (d->http != NULL && http_reload(d->http, &err) < 0)
+        log_event(&d->log.sink, LOG_ERROR, "http.reload", "reason=" LOG_Q " effect=" LOG_Q, err.msg,
+                  "the old certificate and token stay in use");
+}
+
 static int read_again(struct daemon *d, struct conf_errors *errors)
 {
     struct conf fresh;
@@ -62,6 +71,7 @@ static int read_again(struct daemon *d, struct conf_errors *errors)
         if (roster_reload(&d->roster))
             note_restart(d, "queues");
         listeners_reload(&d->listeners);
+        reload_http(d);
     }
     conf_fini(&fresh);
     return r;

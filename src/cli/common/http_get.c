@@ -2,6 +2,7 @@
 
 #include "base/buf.h"
 #include "cli/common/cli.h"
+#include "cli/common/http_target.h"
 #include "io/http/client.h"
 
 #include <event2/event.h>
@@ -19,9 +20,15 @@ static void on_answer(void *ctx, const struct http_answer *a)
 }
 
 /* Waits for the answer. Returns false if the address is not HOST:PORT, or memory is short. */
-static bool ask(const char *address, const char *path, struct http_answer *out)
+static bool ask(const struct http_target *target, const char *path, struct http_answer *out)
 {
-    struct http_question q = {.address = address, .path = path, .timeout = ANSWER_FOR};
+    struct http_question q = {
+        .address = target->address,
+        .path = path,
+        .authorization = target->authorization.p,
+        .tls = target->tls.ctx != NULL ? &target->tls : NULL,
+        .timeout = ANSWER_FOR,
+    };
     struct http_request *request = NULL;
     struct event_base *base = event_base_new();
     *out = (struct http_answer){0};
@@ -46,18 +53,36 @@ static bool is_explained(const struct http_answer *a)
            (a->status == 404 && json_is_string(json_object_get(a->body, "error")));
 }
 
-json_t *http_try(const char *address, const char *path, int *code, struct err *e)
+static void explain_silence(const struct http_target *target, const struct http_answer *a,
+                            struct err *e)
 {
-    const char *said;
+    if (target->tls.ctx == NULL)
+        err_set(e, ERR_LOST,
+                "%s: no answer; is harbingerd running, and this its http.listen? If it has "
+                "http.certificate, use --ca-file or --http https://%s",
+                target->address, target->address);
+    else if (a->why[0] != '\0')
+        (void)http_target_refused(target, a->why, e);
+    else
+        err_set(e, ERR_LOST,
+                "%s: no answer over TLS; is harbingerd running, with this http.listen and with "
+                "http.certificate?",
+                target->address);
+}
+
+static json_t *fetch(const struct http_target *target, const char *path, int *code, struct err *e)
+{
+    const char *said, *address = target->address;
     struct http_answer a;
-    *code = CLI_FAILED;
-    if (!ask(address, path, &a)) {
+    if (!ask(target, path, &a)) {
         *code = CLI_USAGE;
         err_set(e, ERR_INVALID, "--http: '%s' is not of the form HOST:PORT", address);
     } else if (a.status == 0) {
         *code = CLI_UNREACHABLE;
-        err_set(e, ERR_LOST, "%s: no answer; is harbingerd running, and this its http.listen?",
-                address);
+        explain_silence(target, &a, e);
+    } else if (a.status == 401) {
+        err_set(e, ERR_REFUSED, "%s %s; give --token-file a copy of its http.token_file", address,
+                target->authorization.n > 0 ? "refused the token" : "needs a token");
     } else if (a.body == NULL || (a.status != 200 && !is_explained(&a))) {
         err_set(e, ERR_PROTOCOL,
                 "%s answered %s with status %d: this is no harbingerd, or an older one", address,
@@ -70,6 +95,17 @@ json_t *http_try(const char *address, const char *path, int *code, struct err *e
     }
     json_decref(a.body);
     return NULL;
+}
+
+json_t *http_try(const struct args *w, const char *path, int *code, struct err *e)
+{
+    struct http_target target;
+    *code = CLI_FAILED;
+    json_t *answer = http_target_init(&target, w, http_address_of(w), e) == 0
+                         ? fetch(&target, path, code, e)
+                         : NULL;
+    http_target_fini(&target);
+    return answer;
 }
 
 static int add_parameter(const struct args *w, const char *option, struct buf *path)
@@ -94,7 +130,7 @@ json_t *http_try_queue(const struct args *w, const char *path, int *code, struct
     if (r < 0)
         err_set(e, r, "%s", err_name(r));
     else
-        answer = http_try(http_address_of(w), whole.p, code, e);
+        answer = http_try(w, whole.p, code, e);
     buf_fini(&whole);
     return answer;
 }

@@ -8,18 +8,20 @@
 #include <jansson.h>
 
 /* The rows of a command that asks a harbingerd. */
-#define HTTP_GET_OPTIONS                                                                   \
-    {"http", "HOST:PORT", "harbingerd's http.listen [HARBINGER_HTTP, or 127.0.0.1:9690]"}, \
-        QUEUE_OPTIONS
+#define HTTP_GET_OPTIONS                                                                       \
+    {"http", "HOST:PORT", "harbingerd's http.listen [HARBINGER_HTTP, or 127.0.0.1:9690]"},     \
+        {"token-file", "FILE", "a copy of http.token_file [HARBINGER_HTTP_TOKEN_FILE]"},       \
+        {"ca-file", "FILE", "use TLS, and trust this authority; or --http https://HOST:PORT"}, \
+        {"server-name", "NAME", "in the server's certificate [the host]"}, QUEUE_OPTIONS
 
-/* HOST:PORT of harbingerd. */
+/* The address of harbingerd as it was given: HOST:PORT, with or without http:// or https://. */
 const char *http_address_of(const struct args *w);
 
-/* The JSON object at `path` of the harbingerd there, which belongs to the caller; NULL, the exit code in *code, and
+/* The JSON object at `path` of the command's harbingerd, which belongs to the caller; NULL, the exit code in *code, and
  * the reason in *e. */
-json_t *http_try(const char *address, const char *path, int *code, struct err *e);
+json_t *http_try(const struct args *w, const char *path, int *code, struct err *e);
 
-/* The same at the command's address, with its --queue and --vhost added to the query. */
+/* The same, with the command's --queue and --vhost added to the query. */
 json_t *http_try_queue(const struct args *w, const char *path, int *code, struct err *e);
 
 /* As http_try_queue, but it prints the reason. */

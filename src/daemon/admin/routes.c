@@ -2,7 +2,9 @@
 
 #include "base/num.h"
 #include "daemon/admin/keys.h"
+#include "daemon/admin/overview.h"
 #include "daemon/admin/stats.h"
+#include "daemon/admin/web.h"
 #include "io/http/metrics.h"
 
 #include <stdlib.h>
@@ -135,13 +137,29 @@ static int fill_why(void *ctx, struct text query, struct buf *body)
     return r < 0 ? r : asked ? 200 : 400;
 }
 
+/* The web page asks every few seconds, so this JSON has no indentation. */
+static int fill_overview(void *ctx, struct text query, struct buf *body)
+{
+    struct choice c;
+    int refused = choose(ctx, query, &c, body);
+    if (refused != 0)
+        return refused;
+    json_t *overview = overview_json(ctx, c.is_named ? c.member : NULL);
+    char *text = json_dumps(overview, JSON_COMPACT | JSON_REAL_PRECISION(9));
+    int r = text != NULL ? buf_append(body, text, strlen(text)) : ERR_NOMEM;
+    free(text);
+    json_decref(overview);
+    return r < 0 ? r : 200;
+}
+
 static const struct http_route routes[] = {
     {"/metrics", METRICS_CONTENT_TYPE, fill_metrics},
     {"/status", "application/json", fill_status, true},
     {"/keys", "application/json", fill_keys, true},
     {"/why", "application/json", fill_why},
-    {"/livez", "text/plain; charset=utf-8", fill_livez},
-    {"/readyz", "text/plain; charset=utf-8", fill_readyz},
+    {"/livez", "text/plain; charset=utf-8", fill_livez, .is_probe = true},
+    {"/readyz", "text/plain; charset=utf-8", fill_readyz, .is_probe = true},
+    {"/overview", "application/json", fill_overview, true, .is_unlisted = true},
 };
 
 int admin_listen(struct daemon *d, struct http **out, struct err *err)
@@ -151,6 +169,11 @@ int admin_listen(struct daemon *d, struct http **out, struct err *err)
         .ports = &d->takeover.ports,
         .routes = routes,
         .n_routes = ARRAY_SIZE(routes),
+        .files = web_files,
+        .n_files = web_n_files,
+        .token_file = d->conf.http.token_file,
+        .certificate = d->conf.http.certificate,
+        .key = d->conf.http.key,
         .ctx = d,
         .log = &d->log.sink,
     };
@@ -158,7 +181,10 @@ int admin_listen(struct daemon *d, struct http **out, struct err *err)
     if (o.listen[0] == '\0')
         return 0;
     int r = http_new(d->base, &o, out, err);
+    d->http = *out;
     if (r == 0)
-        log_event(&d->log.sink, LOG_INFO, "http.up", "address=%s", http_address(*out));
+        log_event(&d->log.sink, LOG_INFO, "http.up", "address=%s tls=%s token=%s",
+                  http_address(*out), o.certificate[0] != '\0' ? "yes" : "no",
+                  o.token_file[0] != '\0' ? "yes" : "no");
     return r;
 }

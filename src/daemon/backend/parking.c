@@ -31,6 +31,8 @@ struct parking {
     struct list waiting, stuck; /* struct parking_job */
     struct buf props;
     uint64_t n_parked, n_failed, n_without_headers;
+    struct parking_reason reasons[PARKING_REASONS];
+    size_t n_reasons;
 };
 
 static const char *why_of(const struct parking_job *job)
@@ -123,6 +125,20 @@ static void pump(void *ctx)
         continue;
 }
 
+static void count_reason(struct parking *p, const char *why)
+{
+    struct parking_reason one = {0};
+    size_t i = 0;
+    snprintf(one.text, sizeof one.text, "%.*s", (int)strcspn(why, ":"), why);
+    while (i < p->n_reasons && strcmp(p->reasons[i].text, one.text) != 0)
+        i++;
+    if (i == PARKING_REASONS)
+        return;
+    if (i == p->n_reasons)
+        p->reasons[p->n_reasons++] = one;
+    p->reasons[i].jobs++;
+}
+
 /* ---- the publisher's events ---- */
 
 static void on_confirmed(void *ctx, void *cookie)
@@ -130,6 +146,7 @@ static void on_confirmed(void *ctx, void *cookie)
     struct parking *p = ctx;
     struct parking_job *job = cookie;
     p->n_parked++;
+    count_reason(p, why_of(job));
     log_event(p->log, LOG_WARN, "parked", "queue=" LOG_Q " id=%.*s key=%.*s reason=" LOG_Q,
               p->options.conf->parked.queue, (int)job->id.n, job->id.n > 0 ? job->id.p : "",
               (int)job->key.n, job->key.n > 0 ? job->key.p : "", why_of(job));
@@ -270,5 +287,7 @@ void parking_stats(const struct parking *p, struct parking_stats *out)
         .without_headers = p->n_without_headers,
         .n_waiting = waiting - late,
         .n_stuck = count(&p->stuck) + late,
+        .reasons = p->reasons,
+        .n_reasons = p->n_reasons,
     };
 }

@@ -45,11 +45,23 @@ struct parking_options {
     void *ctx;
 };
 
+enum { PARKING_REASONS = 8, PARKING_REASON_BYTES = 120 };
+
+/* How many jobs were parked for one reason. The text is the reason up to its first colon, because the details that
+ * follow differ from job to job and may come from a worker. */
+struct parking_reason {
+    char text[PARKING_REASON_BYTES];
+    uint64_t jobs;
+};
+
 struct parking_stats {
     uint64_t parked, failed;
     uint64_t without_headers; /* parked without our headers: no room in a frame */
     size_t n_waiting;         /* now: with those under way, unless they are stuck */
     size_t n_stuck;           /* now: could not be parked, or are not confirmed in time */
+    /* The first reasons since the start; jobs with further ones count in `parked` only. Borrowed. */
+    const struct parking_reason *reasons;
+    size_t n_reasons;
 };
 
 /* 0, ERR_INVALID or ERR_NOMEM. Link and log are borrowed. */

@@ -4,31 +4,50 @@
 #include "base/err.h"
 #include "base/list.h"
 #include "base/log.h"
+#include "io/http/answer.h"
+#include "io/http/credentials.h"
 #include "io/net/address.h"
 #include "io/os/clock.h"
 
 #include <errno.h>
-#include <event2/buffer.h>
-#include <event2/bufferevent.h>
 #include <event2/event.h>
+#include <fcntl.h>
+#include <microhttpd.h>
 #include <stdbool.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
 #define DEFAULT_CONNECTIONS 64
 #define DEFAULT_TIMEOUT     (5 * MONO_S)
-#define DEFAULT_HEAD_BYTES  8192
+#define DEFAULT_HEAD_BYTES  (16 << 10) /* browsers send the cookies of every port of a host */
 #define DEFAULT_UNREAD      (16 << 20)
 #define CROWDED_FOR         (100 * MONO_MS) /* what a client may take for its request even then */
 #define LOOK_AGAIN          (10 * MONO_MS)  /* for those who wait */
 
+#define TLS_VERSIONS "NORMAL:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2"
+
+/* A page may use this server's scripts, styles, images and JSON, and nothing else. Trusted Types make the browser
+ * refuse every attempt to parse a string as HTML. */
+#define CONTENT_POLICY                                                                      \
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src " \
+    "'self'; "                                                                              \
+    "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; "                         \
+    "require-trusted-types-for 'script'; trusted-types 'none'"
+
+/* An instance of libmicrohttpd, which has one certificate for its whole life. */
+struct engine {
+    struct MHD_Daemon *mhd;
+    struct event *ready; /* its epoll descriptor */
+};
+
 struct http {
     struct event_base *base;
     struct http_options options; /* with the defaults filled in */
+    struct http_credentials credentials;
+    struct engine engine;
     struct evconnlistener *listener;
+    struct event *again;  /* the engine has work that its descriptor does not announce */
     struct event *resume; /* accepting again after connections or descriptors ran out */
     struct event *heavy;  /* pending: not yet another heavy answer */
     struct list connections;
@@ -37,39 +56,49 @@ struct http {
     uint16_t port;
 };
 
+/* libmicrohttpd cannot be told to close a connection. It therefore gets a duplicate of the socket, and shutting down
+ * the original makes it let go. The original also stays open until the client has closed its side. */
 struct connection {
     struct list node;
     struct http *http;
-    struct bufferevent *io;
-    struct event *deadline;
-    bool waits; /* for its turn to get a heavy answer; its request is still in the input */
+    int fd;
+    int engine_fd; /* the duplicate, or -1 after the engine has closed it */
+    struct event *deadline, *linger;
+    char *target;                 /* the request's path and query, as they were sent */
+    struct MHD_Connection *waits; /* suspended until its turn for a heavy answer; else NULL */
+    size_t unread_bytes;          /* the size of its reply, until the kernel has all of it */
+    bool has_turn;
     bool replied;
-    bool had_time;    /* it may be cut when another one needs the room */
-    bool client_done; /* it has closed its sending side */
+    bool had_time; /* it may be cut when another one needs the room */
 };
 
-/* What was asked for; borrows the head. */
-struct request {
-    const char *method, *path;
-    size_t n_method, n_path;
-    struct text query; /* {NULL, 0}: none */
-};
+static void run_soon(struct http *h)
+{
+    static const struct timeval now = {0};
+    (void)evtimer_add(h->again, &now);
+}
 
-struct reply {
-    int status;
-    const char *content_type;
-    const char *extra; /* further header lines, or "" */
-    struct buf body;
-};
+static void stop_waiting(struct connection *c)
+{
+    if (c->waits != NULL) {
+        MHD_resume_connection(c->waits);
+        run_soon(c->http);
+    }
+    c->waits = NULL;
+}
 
 static void connection_free(struct connection *c)
 {
     struct http *h = c->http;
     list_remove(&c->node);
+    stop_waiting(c);
     if (c->deadline != NULL)
         event_free(c->deadline);
-    if (c->io != NULL)
-        bufferevent_free(c->io);
+    if (c->linger != NULL)
+        event_free(c->linger);
+    (void)shutdown(c->fd, SHUT_RDWR);
+    close(c->fd);
+    free(c->target);
     free(c);
     h->stats.connections--;
     if (h->stats.connections + 1 == h->options.max_connections) {
@@ -78,162 +107,26 @@ static void connection_free(struct connection *c)
     }
 }
 
-static const char *status_words(int status)
+/* Returns NULL if the connection was cut. */
+static struct connection *connection_of(struct http *h, struct MHD_Connection *session)
 {
-    switch (status) {
-    case 200: return "OK";
-    case 400: return "Bad Request";
-    case 404: return "Not Found";
-    case 405: return "Method Not Allowed";
-    case 431: return "Request Header Fields Too Large";
-    case 500: return "Internal Server Error";
-    case 503: return "Service Unavailable";
-    case 505: return "HTTP Version Not Supported";
-    default: return "Status";
+    const union MHD_ConnectionInfo *info =
+        MHD_get_connection_info(session, MHD_CONNECTION_INFO_CONNECTION_FD);
+    for (struct list *node = h->connections.next; node != &h->connections; node = node->next) {
+        struct connection *c = LIST_ENTRY(node, struct connection, node);
+        if (info != NULL && c->engine_fd == info->connect_fd)
+            return c;
     }
-}
-
-/* "METHOD SP PATH[?QUERY] SP HTTP/1.x"; false when it is not of that form. */
-static bool parse_request(const char *head, size_t n, struct request *out)
-{
-    const char *end = memchr(head, '\n', n);
-    const char *stop = end != NULL ? end : head + n;
-    if (stop > head && stop[-1] == '\r')
-        stop--;
-    const char *first = memchr(head, ' ', (size_t)(stop - head));
-    const char *second = first != NULL ? memchr(first + 1, ' ', (size_t)(stop - first - 1)) : NULL;
-    if (second == NULL || first == head || first[1] != '/' ||
-        stop - second != sizeof " HTTP/1.1" - 1 || memcmp(second, " HTTP/1.", 8) != 0)
-        return false;
-    const char *query = memchr(first, '?', (size_t)(second - first));
-    const char *path_end = query != NULL ? query : second;
-    *out = (struct request){
-        .method = head,
-        .path = first + 1,
-        .n_method = (size_t)(first - head),
-        .n_path = (size_t)(path_end - first - 1),
-    };
-    if (query != NULL)
-        out->query = (struct text){query + 1, (size_t)(second - query - 1)};
-    return true;
-}
-
-static bool equals(const char *p, size_t n, const char *word)
-{
-    return strlen(word) == n && memcmp(p, word, n) == 0;
-}
-
-static int list_paths(const struct http *h, const char *title, struct buf *body)
-{
-    int r = buf_printf(body, "%s\n\n", title);
-    for (size_t i = 0; r == 0 && i < h->options.n_routes; i++)
-        r = buf_printf(body, "%s\n", h->options.routes[i].path);
-    return r;
-}
-
-static const struct http_route *find_route(const struct http *h, const struct request *q)
-{
-    for (size_t i = 0; i < h->options.n_routes; i++)
-        if (equals(q->path, q->n_path, h->options.routes[i].path))
-            return &h->options.routes[i];
     return NULL;
 }
 
-/* After a heavy answer the loop is for others, as long as that took. */
-static int fill(struct http *h, const struct http_route *route, struct text query, struct buf *body)
-{
-    mono_t begun = clock_now();
-    int r = route->fill(h->options.ctx, query, body);
-    struct timeval pause = mono_timeval(clock_now() - begun);
-    if (route->is_heavy) {
-        (void)event_base_update_cache_time(h->base); /* else the pause would be over already */
-        (void)evtimer_add(h->heavy, &pause);
-    }
-    return r;
-}
-
-/* Status and body of a well-formed request. */
-static void answer(struct http *h, const struct request *q, struct reply *a)
-{
-    const struct http_route *route = find_route(h, q);
-    int r;
-    if (!equals(q->method, q->n_method, "GET") && !equals(q->method, q->n_method, "HEAD")) {
-        a->status = 405;
-        a->extra = "Allow: GET, HEAD\r\n";
-        r = buf_printf(&a->body, "only GET and HEAD\n");
-    } else if (route != NULL) {
-        a->content_type = route->content_type;
-        a->status = r = fill(h, route, q->query, &a->body);
-    } else if (equals(q->path, q->n_path, "/")) {
-        a->status = 200;
-        r = list_paths(h, "harbingerd", &a->body);
-    } else {
-        a->status = 404;
-        r = list_paths(h, "no such path; there are:", &a->body);
-    }
-    if (r >= 0)
-        return;
-    a->status = 500;
-    a->content_type = "text/plain";
-    buf_reset(&a->body);
-    log_event(h->options.log, LOG_ERROR, "http.failed", "path=" LOG_Q " reason=" LOG_Q,
-              route != NULL ? route->path : "/", err_name(r));
-}
-
-/* HEAD gets the headers of GET, Content-Length included, and no body (RFC 9110, 9.3.2). */
-static int queue_reply(struct connection *c, const struct reply *a, bool with_body)
-{
-    struct evbuffer *out = bufferevent_get_output(c->io);
-    if (evbuffer_add_printf(out,
-                            "HTTP/1.1 %d %s\r\nContent-Type: %s\r\nContent-Length: %zu\r\n"
-                            "Cache-Control: no-store\r\nConnection: close\r\n%s\r\n",
-                            a->status, status_words(a->status), a->content_type, a->body.n,
-                            a->extra) < 0)
-        return ERR_NOMEM;
-    if (with_body && a->body.n > 0 && evbuffer_add(out, a->body.p, a->body.n) < 0)
-        return ERR_NOMEM;
-    return 0;
-}
-
-/* The connection is freed when even the reply cannot be queued. */
-static void respond(struct connection *c, int status, const struct request *q)
-{
-    struct reply a = {.status = status, .content_type = "text/plain", .extra = ""};
-    /* Looked at before the input is drained, in which it is. */
-    bool with_body = q == NULL || !equals(q->method, q->n_method, "HEAD");
-    int r = 0;
-    c->replied = true;
-    c->http->stats.replied++;
-    if (q != NULL)
-        answer(c->http, q, &a);
-    else
-        r = buf_printf(&a.body, "%s\n", status_words(status));
-    struct evbuffer *in = bufferevent_get_input(c->io);
-    evbuffer_drain(in, evbuffer_get_length(in));
-    if (r == 0)
-        r = queue_reply(c, &a, with_body);
-    buf_fini(&a.body);
-    if (r < 0)
-        connection_free(c);
-}
-
-/* The length of the head with its blank line, 0 while it is incomplete. A bare LF is taken as a
- * line's end too. */
-static size_t head_length(struct evbuffer *in)
-{
-    struct evbuffer_ptr crlf = evbuffer_search(in, "\r\n\r\n", 4, NULL);
-    struct evbuffer_ptr lf = evbuffer_search(in, "\n\n", 2, NULL);
-    if (crlf.pos >= 0 && (lf.pos < 0 || crlf.pos < lf.pos))
-        return (size_t)crlf.pos + 4;
-    return lf.pos >= 0 ? (size_t)lf.pos + 2 : 0;
-}
+/* ---- heavy answers ---- */
 
 static size_t unread_bytes(struct http *h)
 {
     size_t n = 0;
     for (struct list *node = h->connections.next; node != &h->connections; node = node->next)
-        n += evbuffer_get_length(
-            bufferevent_get_output(LIST_ENTRY(node, struct connection, node)->io));
+        n += LIST_ENTRY(node, struct connection, node)->unread_bytes;
     return n;
 }
 
@@ -245,74 +138,180 @@ static bool may_be_heavy(struct http *h)
            unread_bytes(h) <= h->options.max_unread_bytes;
 }
 
-/* Nothing more is read meanwhile: it would have to be kept. */
-static bool must_wait(struct connection *c, const struct request *q)
+/* After a heavy answer the loop is for others, as long as that took. */
+static void rest(struct http *h, mono_t duration)
 {
-    const struct http_route *route = find_route(c->http, q);
-    c->waits = route != NULL && route->is_heavy && !may_be_heavy(c->http);
-    if (c->waits)
-        (void)bufferevent_disable(c->io, EV_READ);
-    return c->waits;
+    struct timeval pause = mono_timeval(duration);
+    (void)event_base_update_cache_time(h->base); /* else the pause would be over already */
+    (void)evtimer_add(h->heavy, &pause);
 }
 
-static void on_read(struct bufferevent *io, void *ctx)
-{
-    struct connection *c = ctx;
-    struct evbuffer *in = bufferevent_get_input(io);
-    size_t n_in = evbuffer_get_length(in), limit = c->http->options.max_head_bytes;
-    if (c->replied) {
-        evbuffer_drain(in, n_in);
-        return;
-    }
-    size_t n = head_length(in);
-    if (n == 0 && n_in < limit)
-        return;
-    struct request q;
-    const char *head =
-        n > 0 && n <= limit ? (const char *)evbuffer_pullup(in, (ev_ssize_t)n) : NULL;
-    if (head == NULL)
-        respond(c, 431, NULL);
-    else if (!parse_request(head, n, &q))
-        respond(c, 400, NULL);
-    else if (!must_wait(c, &q))
-        respond(c, 200, &q);
-}
-
-/* The next one of those who wait is looked at again. */
+/* Gives the turn to the connection that has waited longest. */
 static void on_heavy(evutil_socket_t fd, short what, void *ctx)
 {
     struct http *h = ctx;
     struct list *node = h->connections.next;
-    while (node != &h->connections && !LIST_ENTRY(node, struct connection, node)->waits)
+    while (node != &h->connections && LIST_ENTRY(node, struct connection, node)->waits == NULL)
         node = node->next;
-    if (node == &h->connections)
+    if (node == &h->connections || !may_be_heavy(h))
         return;
     struct connection *c = LIST_ENTRY(node, struct connection, node);
-    if (bufferevent_enable(c->io, EV_READ) < 0)
-        connection_free(c);
-    else
-        on_read(c->io, c);
+    c->has_turn = true;
+    stop_waiting(c);
 }
 
-/* All is handed to the kernel: say that nothing follows, and let the client close first. */
-static void on_write(struct bufferevent *io, void *ctx)
+/* ---- requests ---- */
+
+static bool add_headers(struct MHD_Response *response, const struct http_reply *reply)
 {
-    struct connection *c = ctx;
-    if (c->replied && !c->client_done)
-        (void)shutdown(bufferevent_getfd(io), SHUT_WR);
-    else if (c->replied)
-        connection_free(c);
+    const char *const headers[][2] = {
+        {"Content-Type", reply->content_type},
+        {"Cache-Control", "no-store"},
+        {"Connection", "close"},
+        {"Content-Security-Policy", CONTENT_POLICY},
+        {"X-Content-Type-Options", "nosniff"},
+        {reply->header, reply->header_value},
+    };
+    for (size_t i = 0; i < ARRAY_SIZE(headers) && headers[i][0] != NULL; i++)
+        if (MHD_add_response_header(response, headers[i][0], headers[i][1]) != MHD_YES)
+            return false;
+    return true;
 }
 
-static void on_event(struct bufferevent *io, short what, void *ctx)
+/* Takes the reply's body. */
+static enum MHD_Result send_reply(struct connection *c, struct MHD_Connection *session,
+                                  struct http_reply reply)
 {
-    struct connection *c = ctx;
-    c->client_done = true;
-    /* A client that closes its sending side after the request still wants the reply. */
-    if ((what & BEV_EVENT_EOF) == 0 || !c->replied ||
-        evbuffer_get_length(bufferevent_get_output(io)) == 0)
-        connection_free(c);
+    c->replied = true;
+    c->unread_bytes = reply.body.n;
+    c->http->stats.replied++;
+    struct MHD_Response *response =
+        MHD_create_response_from_buffer(reply.body.n, reply.body.p, MHD_RESPMEM_MUST_FREE);
+    if (response == NULL) {
+        buf_fini(&reply.body);
+        return MHD_NO;
+    }
+    enum MHD_Result r = add_headers(response, &reply)
+                            ? MHD_queue_response(session, (unsigned)reply.status, response)
+                            : MHD_NO;
+    MHD_destroy_response(response);
+    return r;
 }
+
+static enum MHD_Result on_request(void *ctx, struct MHD_Connection *session, const char *path,
+                                  const char *method, const char *version, const char *upload,
+                                  size_t *n_upload, // NOLINT(readability-non-const-parameter)
+                                  void **state)
+{
+    struct http *h = ctx;
+    struct connection *c = connection_of(h, session);
+    if (c == NULL || c->target == NULL)
+        return MHD_NO;
+    struct text token = {h->credentials.token.p, h->credentials.token.n};
+    struct http_ask ask = {
+        .method = method,
+        .target = c->target,
+        .accept = MHD_lookup_connection_value(session, MHD_HEADER_KIND, "Accept"),
+        .authorization = MHD_lookup_connection_value(session, MHD_HEADER_KIND, "Authorization"),
+    };
+    bool is_heavy = http_is_heavy(&h->options, token, &ask);
+    if (is_heavy && !c->has_turn && !may_be_heavy(h)) {
+        c->waits = session;
+        MHD_suspend_connection(session);
+        return MHD_YES;
+    }
+    mono_t begun = clock_now();
+    struct http_reply reply = http_answer(&h->options, token, &ask);
+    if (is_heavy)
+        rest(h, clock_now() - begun);
+    return send_reply(c, session, reply);
+}
+
+/* Routes get the query as it was sent, because libmicrohttpd would turn a plus into a space. */
+static void *on_target(void *ctx, const char *target, struct MHD_Connection *session)
+{
+    struct connection *c = connection_of(ctx, session);
+    if (c != NULL && c->target == NULL && target != NULL)
+        c->target = strdup(target);
+    return NULL;
+}
+
+/* Discards what the client still sends. Closing with unread input would reset the connection and lose the reply. */
+static void on_linger(evutil_socket_t fd, short what, void *ctx)
+{
+    char discarded[4096];
+    ssize_t n = recv(fd, discarded, sizeof discarded, MSG_DONTWAIT);
+    if (n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR))
+        connection_free(ctx);
+}
+
+static void on_session(void *ctx, struct MHD_Connection *session, void **state,
+                       enum MHD_ConnectionNotificationCode code)
+{
+    struct connection *c = connection_of(ctx, session);
+    if (c == NULL || code != MHD_CONNECTION_NOTIFY_CLOSED)
+        return;
+    c->engine_fd = -1;
+    c->unread_bytes = 0;
+    (void)shutdown(c->fd, SHUT_WR);
+    (void)event_add(c->linger, NULL); /* if this fails, the deadline ends the connection */
+}
+
+/* ---- the engine ---- */
+
+static void on_ready(evutil_socket_t fd, short what, void *ctx)
+{
+    struct http *h = ctx;
+    MHD_UNSIGNED_LONG_LONG wait_ms;
+    (void)MHD_run(h->engine.mhd);
+    if (MHD_get_timeout(h->engine.mhd, &wait_ms) == MHD_YES) /* it has no timers, so this is 0 */
+        run_soon(h);
+}
+
+static void engine_stop(struct engine *engine)
+{
+    if (engine->ready != NULL)
+        event_free(engine->ready);
+    if (engine->mhd != NULL)
+        MHD_stop_daemon(engine->mhd);
+    *engine = (struct engine){0};
+}
+
+static int engine_start(struct http *h, const struct http_credentials *with, struct engine *out,
+                        struct err *e)
+{
+    static char versions[] = TLS_VERSIONS;
+    bool has_tls = with->certificate.n > 0;
+    struct MHD_OptionItem tls[] = {
+        {has_tls ? MHD_OPTION_HTTPS_MEM_CERT : MHD_OPTION_END, 0, with->certificate.p},
+        {MHD_OPTION_HTTPS_MEM_KEY, 0, with->key.p},
+        {MHD_OPTION_HTTPS_PRIORITIES, 0, versions},
+        {MHD_OPTION_END, 0, NULL},
+    };
+    unsigned flags = MHD_USE_NO_LISTEN_SOCKET | MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME |
+                     (has_tls ? MHD_USE_TLS : 0);
+    /* clang-format off */
+    *out = (struct engine){MHD_start_daemon(flags, 0, NULL, NULL, on_request, h,
+        MHD_OPTION_URI_LOG_CALLBACK, on_target, h,
+        MHD_OPTION_NOTIFY_CONNECTION, on_session, h,
+        MHD_OPTION_CONNECTION_MEMORY_LIMIT, h->options.max_head_bytes,
+        MHD_OPTION_ARRAY, tls,
+        MHD_OPTION_END)};
+    /* clang-format on */
+    if (out->mhd == NULL && has_tls)
+        return err_set(e, ERR_INVALID, "http.certificate: GnuTLS cannot use '%s' or its key",
+                       h->options.certificate);
+    const union MHD_DaemonInfo *info =
+        out->mhd != NULL ? MHD_get_daemon_info(out->mhd, MHD_DAEMON_INFO_EPOLL_FD) : NULL;
+    if (info != NULL)
+        out->ready = event_new(h->base, info->epoll_fd, EV_READ | EV_PERSIST, on_ready, h);
+    if (out->ready != NULL && event_add(out->ready, NULL) == 0)
+        return 0;
+    engine_stop(out);
+    return err_set(e, ERR_NOMEM, "http.listen: out of memory or file descriptors");
+}
+
+/* ---- accepting ---- */
 
 static void on_deadline(evutil_socket_t fd, short what, void *ctx)
 {
@@ -365,13 +364,21 @@ static void make_room(struct http *h)
     connection_free(c);
 }
 
+static bool hand_to_engine(struct connection *c, const struct sockaddr *peer, int n)
+{
+    struct http *h = c->http;
+    c->engine_fd = fcntl(c->fd, F_DUPFD_CLOEXEC, 0);
+    run_soon(h);
+    /* The engine closes the duplicate, also if it refuses it. */
+    return c->engine_fd >= 0 &&
+           MHD_add_connection(h->engine.mhd, c->engine_fd, peer, (socklen_t)n) == MHD_YES;
+}
+
 static void on_accept(struct evconnlistener *listener, evutil_socket_t fd, struct sockaddr *peer,
                       int n, void *ctx)
 {
-    (void)peer;
-    (void)n;
     struct http *h = ctx;
-    struct connection *c = calloc(1, sizeof *c);
+    struct connection *c = malloc(sizeof *c);
     struct timeval limit = mono_timeval(h->options.timeout);
     h->stats.accepted++;
     if (c == NULL) {
@@ -380,23 +387,14 @@ static void on_accept(struct evconnlistener *listener, evutil_socket_t fd, struc
     }
     if (h->stats.connections >= h->options.max_connections)
         make_room(h);
-    c->http = h;
+    *c = (struct connection){.http = h, .fd = fd, .engine_fd = -1};
     list_push_back(&h->connections, &c->node);
     if (++h->stats.connections >= h->options.max_connections && find_displaced(h) == NULL)
         pause_accepting(h, CROWDED_FOR);
-    c->io = bufferevent_socket_new(h->base, fd, BEV_OPT_CLOSE_ON_FREE);
-    if (c->io == NULL)
-        close(fd);
     c->deadline = evtimer_new(h->base, on_deadline, c);
-    if (c->io == NULL || c->deadline == NULL || evtimer_add(c->deadline, &limit) < 0) {
-        connection_free(c);
-        return;
-    }
-    /* on_read looks after each read, so a client cannot make us hold more than two heads. A watermark
-     * would bound it too, but libevent dereferences NULL when it finds no memory for one. */
-    (void)bufferevent_set_max_single_read(c->io, h->options.max_head_bytes);
-    bufferevent_setcb(c->io, on_read, on_write, on_event, c);
-    if (bufferevent_enable(c->io, EV_READ | EV_WRITE) < 0)
+    c->linger = event_new(h->base, fd, EV_READ | EV_PERSIST, on_linger, c);
+    if (c->deadline == NULL || c->linger == NULL || evtimer_add(c->deadline, &limit) < 0 ||
+        !hand_to_engine(c, peer, n))
         connection_free(c);
 }
 
@@ -422,6 +420,51 @@ static void set_options(struct http *h, const struct http_options *options)
         h->options.max_unread_bytes = DEFAULT_UNREAD;
 }
 
+static void cut_all(struct http *h)
+{
+    for (struct list *node = list_first(&h->connections); node != NULL;
+         node = list_first(&h->connections))
+        connection_free(LIST_ENTRY(node, struct connection, node));
+}
+
+static int replace_engine(struct http *h, const struct http_credentials *with, struct err *e)
+{
+    struct engine fresh;
+    int r = engine_start(h, with, &fresh, e);
+    if (r < 0)
+        return r;
+    cut_all(h);
+    engine_stop(&h->engine);
+    h->engine = fresh;
+    return 0;
+}
+
+int http_reload(struct http *h, struct err *e)
+{
+    struct http_credentials fresh, old = h->credentials;
+    int r = http_credentials_read(&h->options, &fresh, e);
+    if (r == 0 && (h->engine.mhd == NULL || !http_credentials_same_tls(&fresh, &old)))
+        r = replace_engine(h, &fresh, e);
+    if (r == 0)
+        h->credentials = fresh;
+    http_credentials_fini(r == 0 ? &old : &fresh);
+    return r;
+}
+
+static int start_listening(struct http *h, struct err *e)
+{
+    struct port_events events = {h->base, on_accept, on_accept_error, h, h->options.ports};
+    int r = address_listen(h->options.listen, &events, &h->listener, e);
+    if (r < 0) {
+        (void)err_prefix(e, "http.listen");
+        return r;
+    }
+    union address at = address_of_listener(h->listener);
+    address_print(&at, h->address);
+    h->port = address_port(&at);
+    return 0;
+}
+
 int http_new(struct event_base *base, const struct http_options *options, struct http **out,
              struct err *e)
 {
@@ -431,36 +474,33 @@ int http_new(struct event_base *base, const struct http_options *options, struct
     h->base = base;
     list_init(&h->connections);
     set_options(h, options);
+    h->again = evtimer_new(base, on_ready, h);
     h->resume = evtimer_new(base, on_resume, h);
     h->heavy = evtimer_new(base, on_heavy, h);
-    struct port_events events = {base, on_accept, on_accept_error, h, options->ports};
-    int r = h->resume != NULL && h->heavy != NULL
-                ? address_listen(options->listen, &events, &h->listener, e)
-                : err_set(e, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
-    if (r < 0) {
+    int r = h->again != NULL && h->resume != NULL && h->heavy != NULL
+                ? http_reload(h, e)
+                : err_set(e, ERR_NOMEM, "http.listen: %s", err_name(ERR_NOMEM));
+    if (r == 0)
+        r = start_listening(h, e);
+    if (r < 0)
         http_free(h);
-        (void)err_prefix(e, "http.listen");
-        return r;
-    }
-    union address at = address_of_listener(h->listener);
-    address_print(&at, h->address);
-    h->port = address_port(&at);
-    *out = h;
-    return 0;
+    else
+        *out = h;
+    return r;
 }
 
 void http_free(struct http *h)
 {
     if (h == NULL)
         return;
-    for (struct list *node = list_first(&h->connections); node != NULL;
-         node = list_first(&h->connections))
-        connection_free(LIST_ENTRY(node, struct connection, node));
+    cut_all(h);
+    engine_stop(&h->engine);
     port_close(h->options.ports, h->listener);
-    if (h->resume != NULL)
-        event_free(h->resume);
-    if (h->heavy != NULL)
-        event_free(h->heavy);
+    struct event *timers[] = {h->again, h->resume, h->heavy};
+    for (size_t i = 0; i < ARRAY_SIZE(timers); i++)
+        if (timers[i] != NULL)
+            event_free(timers[i]);
+    http_credentials_fini(&h->credentials);
     free(h);
 }
 

@@ -1,14 +1,10 @@
 /*
- * A small HTTP/1.1 server for GET and HEAD on a few fixed paths: scrapes and probes.
+ * The server of the HTTP port: GET and HEAD on a few fixed paths, optionally with TLS and a bearer token.
  *
- * It runs on the daemon's event loop and never blocks it: a reply is written in memory and sent as
- * the client takes it. Everything is bounded: the number of connections (more wait in the kernel's
- * queue), a request's size, and the whole life of a connection, however slowly the client reads or
- * writes. One request per connection ("Connection: close"), no bodies. libevent's own server has no
- * limit on connections or on a request's total time before 2.2, hence this one.
- *
- * A connection reads the head of its request, writes the reply, and then waits for the client to
- * close, so that the reply is not lost to a reset when the client had sent more.
+ * libmicrohttpd speaks HTTP and TLS, on the daemon's event loop and without threads. This module accepts the
+ * connections, so that a new process can take the port over, and adds the limits that libmicrohttpd lacks. The number
+ * of connections is bounded (more wait in the kernel's queue), and so is the whole life of each, however slowly its
+ * client reads or writes. A connection serves one request.
  *
  * Slow clients do not lock out a probe: at the limit of connections, the oldest one that has no
  * answer after 100 ms is cut to make room, else the oldest of all.
@@ -41,7 +37,16 @@ struct http_route {
     /* What follows '?' in the request as it came; then appends the body and returns the status (200, 503, ...). A negative value is answered with
      * 500. Runs on the loop: it must not wait for anything, and must not free the server. */
     int (*fill)(void *ctx, struct text query, struct buf *body);
-    bool is_heavy; /* it can take many milliseconds, or have megabytes */
+    bool is_heavy;    /* it can take many milliseconds, or have megabytes */
+    bool is_probe;    /* without the token, a client still gets the status, but not the body */
+    bool is_unlisted; /* the index leaves it out */
+};
+
+/* A fixed file, which needs no token. Only clients that ask for HTML get the file at "/"; others get the index. */
+struct http_file {
+    const char *path, *content_type;
+    const unsigned char *bytes;
+    size_t n_bytes;
 };
 
 /* The value of NAME in a query "NAME=VALUE&...", unescaped and with a NUL behind it, appended to
@@ -53,11 +58,15 @@ struct http_options {
     struct ports *ports;             /* borrowed; may be NULL */
     const struct http_route *routes; /* borrowed; "/" is the server's own index */
     size_t n_routes;
+    const struct http_file *files; /* borrowed */
+    size_t n_files;
+    /* Borrowed paths; NULL or "" for none. Without `key`, the key is in the certificate's file. */
+    const char *token_file, *certificate, *key;
     void *ctx;                  /* for the routes */
     const struct log_sink *log; /* may be NULL */
     unsigned max_connections;   /* 0 means 64 */
     mono_t timeout;             /* of a connection's whole life; 0 means 5 s */
-    size_t max_head_bytes;      /* of a request; 0 means 8 KiB */
+    size_t max_head_bytes;      /* of a request and its reply together; 0 means 16 KiB */
     size_t max_unread_bytes;    /* of all answers, when a heavy one is begun; 0 means 16 MiB */
 };
 
@@ -70,10 +79,14 @@ struct http_stats {
     unsigned connections; /* open now */
 };
 
-/* Binds and listens. Returns 0; ERR_INVALID (the address), ERR_SYSTEM (it cannot be bound) or
- * ERR_NOMEM, with the address in *e and *out unchanged. `base` must outlive the server. */
+/* Binds and listens. Returns 0, or ERR_INVALID, ERR_SYSTEM or ERR_NOMEM
+ * with the option's name in *e and *out unchanged. `base` must outlive the server. */
 int http_new(struct event_base *base, const struct http_options *options, struct http **out,
              struct err *e) MUST_CHECK;
+
+/* Reads the token, the certificate and the key again. A changed certificate cuts the open connections. Returns 0, or
+ * a negative code with *e set, and then the old ones stay in use. */
+int http_reload(struct http *h, struct err *e) MUST_CHECK;
 
 /* Cuts all connections. NULL is fine. */
 void http_free(struct http *h);

@@ -19,7 +19,7 @@ REDUNDANT_C = "static inline int same(int a) { return a == a; }\n"
 @contextlib.contextmanager
 def _tree(files, exempt=()):
     """A project without git, as from an archive."""
-    for tool in "flake8", "mypy", "clang-tidy":
+    for tool in "flake8", "mypy", "clang-tidy", "eslint", "tsc":
         if not shutil.which(tool, path="/usr/bin"):
             raise harness.Skip(f"{tool} is not installed")
     with tempfile.TemporaryDirectory() as folder:
@@ -52,6 +52,17 @@ def each_tool_checks_its_own_files():
     equal((status, failures), (1, {"flake8 fails on tests/unused.py", "flake8 fails on tests/too_long.py",
                                    "mypy fails on scripts/untyped", "clang-tidy fails on tests/redundant.c",
                                    "clang-tidy fails on tests/uses_new.c"}), output)
+
+
+def the_scripts_of_the_page_are_linted_and_type_checked():
+    markup = 'document.body.innerHTML = "x";\n'
+    files = {"src/a/markup.js": markup, "src/a/vendor/theirs.js": markup,
+             "src/b/types.d.ts": "interface Job { ms: number }\n",
+             "src/b/mistyped.js": "/** @param {Job} job */\nexport const upper = job => job.ms.toUpperCase();\n"}
+    with _tree(files) as root:
+        status, output, failures = _check(root)
+    equal((status, failures), (1, {"eslint fails on src/a/markup.js", "tsc fails on src/b/mistyped.js"}), output)
+    assert "'toUpperCase' does not exist on type 'number'" in output, output
 
 
 def new_files_may_use_exempt_ones():

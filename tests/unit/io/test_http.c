@@ -170,10 +170,13 @@ START_TEST(routes_are_answered)
 {
     start((struct http_options){0});
     struct client c = ask("GET /metrics HTTP/1.1\r\nHost: x\r\nUser-Agent: y\r\n\r\n");
-    ck_assert_str_eq(
-        c.reply.p,
-        "HTTP/1.1 200 OK\r\nContent-Type: text/plain; version=0.0.4\r\nContent-Length: 6\r\n"
-        "Cache-Control: no-store\r\nConnection: close\r\n\r\nhello\n");
+    static const char *const headers[] = {
+        "\r\nContent-Type: text/plain; version=0.0.4\r\n", "\r\nContent-Length: 6\r\n",
+        "\r\nCache-Control: no-store\r\n", "\r\nConnection: close\r\n"};
+    ck_assert(begins(&c, "HTTP/1.1 200 OK\r\n"));
+    for (size_t i = 0; i < ARRAY_SIZE(headers); i++)
+        ck_assert_msg(strstr(c.reply.p, headers[i]) != NULL, "%s", c.reply.p);
+    ck_assert_str_eq(body(&c), "hello\n");
     client_close(&c);
     c = ask("GET /readyz?verbose=1 HTTP/1.0\n\n");
     ck_assert(begins(&c, "HTTP/1.1 503 Service Unavailable\r\n"));

@@ -1,0 +1,65 @@
+#include "cli/common/http_target.h"
+
+#include "io/os/secret.h"
+
+#include <string.h>
+
+/* The TLS module's advice names options of a section of the configuration. This name marks such advice. */
+#define SECTION "(command)"
+
+static bool skip(const char **text, const char *prefix)
+{
+    bool has_it = strncmp(*text, prefix, strlen(prefix)) == 0;
+    *text += has_it ? strlen(prefix) : 0;
+    return has_it;
+}
+
+/* HARBINGER_TOKEN_FILE is not used, because the gRPC token can change things and must not reach another port. */
+static int read_token(struct http_target *t, const struct args *w, struct err *e)
+{
+    const char *path = args_said(w, "token-file", "HARBINGER_HTTP_TOKEN_FILE");
+    if (path == NULL || path[0] == '\0')
+        return 0;
+    if (buf_printf(&t->authorization, "Bearer ") < 0)
+        return err_set(e, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+    return secret_read(path, &t->authorization, e) < 0 ? err_prefix(e, "--token-file") : 0;
+}
+
+static int read_trust(struct http_target *t, const struct args *w, struct err *e)
+{
+    t->tls.trust = (struct tls_trust){
+        .ca_file = args_said(w, "ca-file", "HARBINGER_CA_FILE"),
+        .server_name = args_text(w, "server-name", NULL),
+        .section = SECTION,
+    };
+    return tls_caller_read(&t->tls, e) < 0 ? err_prefix(e, "--ca-file") : 0;
+}
+
+int http_target_init(struct http_target *t, const struct args *w, const char *given, struct err *e)
+{
+    bool has_tls =
+        skip(&given, "https://") || (!skip(&given, "http://") && args_given(w, "ca-file"));
+    size_t n = strlen(given);
+    *t = (struct http_target){0};
+    snprintf(t->address, sizeof t->address, "%.*s", (int)(n - (n > 0 && given[n - 1] == '/')),
+             given);
+    int r = read_token(t, w, e);
+    return r == 0 && has_tls ? read_trust(t, w, e) : r;
+}
+
+int http_target_refused(const struct http_target *t, const char *why, struct err *e)
+{
+    const char *advice = strstr(why, SECTION) != NULL ? strrchr(why, ':') : NULL;
+    if (advice == NULL)
+        return err_set(e, ERR_LOST, "%s: %s", t->address, why);
+    return err_set(e, ERR_LOST, "%s: %.*s; check http.certificate, --ca-file and --server-name",
+                   t->address, (int)(advice - why), why);
+}
+
+void http_target_fini(struct http_target *t)
+{
+    if (t->authorization.p != NULL)
+        explicit_bzero(t->authorization.p, t->authorization.n);
+    buf_fini(&t->authorization);
+    tls_caller_fini(&t->tls);
+}

@@ -1,0 +1,183 @@
+// Polls the daemon and draws the page. One request is under way at a time, and none while the tab is hidden.
+import { get, hasToken, queryOf, Refusal, setToken } from "./api.js";
+import { showDetail } from "./detail.js";
+import { byId, fill } from "./dom.js";
+import { showHealth, showSummary } from "./summary.js";
+
+const OVERVIEW_EVERY_MS = 2000;
+const MANY_QUEUES = 50;
+const OVERVIEW_OF_MANY_EVERY_MS = 5000;
+const HISTORY_EVERY_MS = 10000; // the daemon adds a point to the charts this often
+const ALL_GAINS_EVERY_MS = 60000; // the daemon replays the jobs of every queue for this
+const MAX_KINDS = 200;
+
+/** The query that names the chosen queue, or "". */
+let chosen = "";
+let isPaused = false;
+let isBusy = false;
+let timer = 0;
+
+/** @type {{overview: Overview, time: Date} | undefined} */
+let latest;
+/** @type {Map<string, number>} */
+let rates = new Map();
+/** @type {Map<string, Gain>} */
+let gains = new Map();
+let gainsAt = -Infinity;
+/** @type {{of: string, at: number, keys: Keys, waits: Waits} | undefined} */
+let past;
+
+/**
+ * Arrivals per second since the previous overview. A restart of the daemon resets its counters.
+ * @param {Overview} now
+ */
+function updateRates(now) {
+  const seconds = latest ? now.uptime_s - latest.overview.uptime_s : 0;
+  const before = new Map((latest && seconds > 0 ? latest.overview.queues : []).map(queue => [queryOf(queue), queue.received]));
+  if (seconds > 0 && seconds < 1) return;
+  rates = new Map();
+  for (const queue of now.queues) {
+    const received = before.get(queryOf(queue));
+    if (received !== undefined && received <= queue.received) rates.set(queryOf(queue), (queue.received - received) / seconds);
+  }
+}
+
+/**
+ * Returns the overview without a detail if the daemon does not have that queue.
+ * @param {string} query
+ * @returns {Promise<Overview>}
+ */
+async function getOverview(query) {
+  try {
+    return await get(`overview?${query}`);
+  } catch (error) {
+    if (error instanceof Refusal && (error.status === 400 || error.status === 404)) return get("overview");
+    throw error;
+  }
+}
+
+/** The queue that the address names, or else the one that was chosen before. */
+function wanted() {
+  const named = new URLSearchParams(location.hash.slice(1));
+  const [vhost, queue] = [named.get("vhost"), named.get("queue")];
+  return vhost !== null && queue !== null ? queryOf({ vhost, queue }) : chosen;
+}
+
+/** Without a valid choice, the page shows the queue with the largest backlog. */
+async function updateOverview() {
+  let query = wanted();
+  let overview = await getOverview(query);
+  if (overview.detail === null && overview.queues.length > 0) {
+    query = queryOf(overview.queues.reduce((most, queue) => queue.backlog > most.backlog ? queue : most));
+    history.replaceState(null, "", `#${query}`);
+    overview = await getOverview(query);
+  }
+  chosen = overview.detail === null ? "" : query;
+  updateRates(overview);
+  latest = { overview, time: new Date() };
+}
+
+/** @param {string} query */
+async function getGains(query) {
+  /** @type {{queues: Gain[]}} */
+  const answer = await get(`gain?${query}`);
+  return new Map(answer.queues.map(gain => [queryOf(gain), gain]));
+}
+
+async function updateHistory() {
+  const now = performance.now();
+  if (chosen === "" || (past && past.of === chosen && now - past.at < HISTORY_EVERY_MS)) return;
+  const keys = await get(`keys?limit=${MAX_KINDS}&${chosen}`);
+  const waits = await get(`waits?${chosen}`);
+  gains = new Map([...gains, ...await getGains(chosen)]);
+  past = { of: chosen, at: now, keys, waits };
+}
+
+/** @param {number} nQueues */
+async function updateAllGains(nQueues) {
+  if (nQueues < 2 || performance.now() - gainsAt < ALL_GAINS_EVERY_MS) return;
+  gains = await getGains("");
+  gainsAt = performance.now();
+  draw();
+}
+
+function draw() {
+  if (!latest) return;
+  const { overview } = latest;
+  const rows = overview.queues.map(queue => {
+    const key = queryOf(queue);
+    const rate = rates.get(key);
+    return { ...queue, rate: rate === undefined ? null : rate, gain: gains.get(key), isChosen: key === chosen };
+  });
+  const row = rows.find(one => one.isChosen);
+  byId("login").hidden = byId("trouble").hidden = true;
+  byId("main").hidden = false;
+  byId("main").classList.remove("stale");
+  byId("detail").hidden = !row;
+  showSummary(overview, rows);
+  if (row && overview.detail && past) showDetail(row, overview.detail, past);
+}
+
+function askForToken() {
+  showHealth("locked", "muted");
+  byId("main").hidden = byId("trouble").hidden = true;
+  byId("login").hidden = false;
+  byId("refused").hidden = !hasToken();
+  byId("token").focus();
+}
+
+/** @param {unknown} error */
+function showTrouble(error) {
+  const problem = error instanceof Refusal ? `answered with ${error.message}` : "does not answer";
+  const age = latest ? ` The figures below are from ${latest.time.toLocaleTimeString()}.` : "";
+  showHealth("no answer", "bad");
+  fill(byId("trouble"), `harbingerd ${problem}. The page keeps trying.${age}`);
+  byId("trouble").hidden = false;
+  byId("main").classList.add("stale");
+}
+
+async function refresh() {
+  if (isBusy) return;
+  clearTimeout(timer);
+  if (document.hidden) return;
+  const address = location.hash;
+  let nQueues = 0;
+  isBusy = true;
+  try {
+    await updateOverview();
+    await updateHistory();
+    draw();
+    nQueues = latest ? latest.overview.queues.length : 0;
+    await updateAllGains(nQueues);
+  } catch (error) {
+    if (error instanceof Refusal && error.status === 401) {
+      askForToken();
+      return;
+    }
+    console.warn(error);
+    showTrouble(error);
+  } finally {
+    isBusy = false;
+  }
+  if (location.hash !== address && wanted() !== chosen) timer = setTimeout(refresh, 0); // a click came meanwhile
+  else if (!isPaused) timer = setTimeout(refresh, nQueues > MANY_QUEUES ? OVERVIEW_OF_MANY_EVERY_MS : OVERVIEW_EVERY_MS);
+}
+
+byId("login").addEventListener("submit", event => {
+  const input = /** @type {HTMLInputElement} */ (byId("token"));
+  event.preventDefault();
+  setToken(input.value.trim());
+  input.value = "";
+  refresh();
+});
+
+byId("pause").addEventListener("click", () => {
+  isPaused = !isPaused;
+  fill(byId("pause"), isPaused ? "Resume" : "Pause");
+  if (isPaused) clearTimeout(timer);
+  else refresh();
+});
+
+document.addEventListener("visibilitychange", () => isPaused || refresh());
+addEventListener("hashchange", refresh);
+refresh();

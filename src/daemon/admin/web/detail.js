@@ -1,0 +1,146 @@
+// The lower part of the page: the chosen queue.
+import { showCharts } from "./charts.js";
+import { byId, element, fill, name, prose, visible } from "./dom.js";
+import { change, changeOf, count, counted, duration, NONE, rate } from "./format.js";
+import { numbers, Table } from "./table.js";
+
+/** @typedef {import("./summary.js").QueueRow} QueueRow */
+/** @typedef {{title: string, figure: keyof Figures, of: Comparison}} FigureRow */
+/** @typedef {Kind & {share: number | null, change: number | null}} KindRow */
+
+/** @type {[string, keyof Figures][]} */
+const FIGURES = [["Mean latency", "mean_ms"], ["Median latency", "median_ms"], ["p99 latency", "p99_ms"],
+  ["Longest wait", "longest_wait_ms"]];
+
+/** @type {import("./table.js").Column<FigureRow>[]} */
+const gainColumns = [
+  { title: "", show: row => row.title, style: "wrap" },
+  { title: "FIFO", show: ({ of, figure }) => duration(of.fifo && of.fifo[figure]), style: "number" },
+  { title: "Harbinger", show: ({ of, figure }) => duration(of.harbinger && of.harbinger[figure]), style: "number" },
+  { title: "Change", show: ({ of, figure }) => change(changeOf(of, figure)), style: "number" },
+];
+
+/** @type {import("./table.js").Column<KindRow>[]} */
+const kindColumns = [
+  { title: "Kind", sortBy: row => row.name, show: row => name(row.name) },
+  numbers("Jobs", row => row.jobs, count, { minor: true, help: "Arrivals since the daemon started" }),
+  numbers("Work", row => row.share, share => share === null ? NONE : `${rate(100 * share)} %`,
+    { help: "Share of the workers' time" }),
+  numbers("Duration", row => row.samples > 0 ? row.median_ms : null, duration, { help: "Median" }),
+  numbers("p99 duration", row => row.samples > 0 ? row.tail_ms : null, duration, { minor: true }),
+  numbers("Wait", row => row.wait_median_ms, duration, { help: "Median wait for a worker" }),
+  numbers("p99 wait", row => row.wait_p99_ms, duration, { minor: true }),
+  numbers("vs FIFO", row => row.change, change, { help: "How Harbinger changes the mean latency; negative is faster" }),
+];
+
+/** @type {import("./table.js").Column<Consumer>[]} */
+const workerColumns = [
+  { title: "Address", sortBy: row => row.peer, show: row => name(row.peer) },
+  { title: "Client", sortBy: row => row.product, show: row => name(`${row.product} (${row.user})`), style: "minor" },
+  { title: "Acks", sortBy: row => row.acks, show: row => row.acks, style: "minor" },
+  numbers("Prefetch", row => row.prefetch || Infinity, count, { minor: true }),
+  numbers("Slots", row => row.concurrency || null, count, { help: "Jobs that it runs at once, as inferred from its acks" }),
+  numbers("In flight", row => row.in_flight, count),
+  numbers("Delivered", row => row.delivered, count, { minor: true, help: "To the whole connection" }),
+];
+
+/** @type {import("./table.js").Column<ParkedReason>[]} */
+const parkedColumns = [
+  { title: "Reason, since the daemon started", show: row => visible(row.reason), style: "wrap" },
+  numbers("Jobs", row => row.jobs, count),
+];
+
+const figures = new Table(byId("gain"), gainColumns);
+const kinds = new Table(byId("kinds"), kindColumns, {
+  sortedBy: "Work",
+  filter: { input: byId("kinds-filter"), text: row => row.name },
+});
+const workers = new Table(byId("workers"), workerColumns, { sortedBy: "Address" });
+const reasons = new Table(byId("parked"), parkedColumns, { sortedBy: "Jobs" });
+
+/**
+ * @param {QueueRow} queue
+ * @param {Detail} detail
+ */
+function showTiles(queue, detail) {
+  const isForecast = queue.gain !== undefined && queue.gain.measured === "fifo";
+  /** @type {[string, Node | string][]} */
+  const tiles = [
+    [isForecast ? "Mean latency, if on" : "Mean latency vs FIFO", change(changeOf(queue.gain))],
+    ["Backlog", count(queue.backlog)],
+    ["Arrivals per second", rate(queue.rate)],
+    detail.in_flight === null ? ["Workers", count(queue.workers)] : ["Jobs at workers", count(detail.in_flight)],
+  ];
+  fill(byId("tiles"), ...tiles.map(([title, value]) => element("div", "", element("dt", "", title), element("dd", "", value))));
+}
+
+/** @param {Gain | undefined} gain */
+function showGain(gain) {
+  const verdict = gain ? gain.verdict : "There is nothing to compare yet.";
+  fill(byId("verdict"), ...prose(verdict.charAt(0).toUpperCase() + verdict.slice(1)));
+  if (!gain || !gain.fifo || !gain.harbinger) {
+    figures.show([], "");
+    fill(byId("gain-note"));
+    return;
+  }
+  figures.show(FIGURES.map(([title, figure]) => ({ title, figure, of: gain })), "");
+  const [measured, replayed] = gain.measured === "fifo" ? ["FIFO", "Harbinger"] : ["Harbinger", "FIFO"];
+  fill(byId("gain-note"), `The ${measured} column was measured on the latest ${counted(gain.jobs, "job")}. The ${replayed} ` +
+    `column replays them with ${counted(gain.workers, "worker")}. Latency is a job's wait plus its duration.`);
+}
+
+/**
+ * @param {Keys} keys
+ * @param {Gain | undefined} gain
+ */
+function showKinds(keys, gain) {
+  const own = keys.keys.filter(kind => kind.key !== "" && !kind.key.endsWith("/")); // the others sum up a producer's kinds
+  const workOf = (/** @type {Kind} */ kind) => kind.samples * (kind.mean_ms || 0);
+  const work = own.reduce((sum, kind) => sum + workOf(kind), 0);
+  const gains = new Map((gain ? gain.kinds : []).map(kind => [kind.key, kind]));
+  kinds.show(own.map(kind => ({ ...kind, share: work > 0 ? workOf(kind) / work : null, change: changeOf(gains.get(kind.key)) })),
+    "No job has arrived yet.");
+  const isCut = keys.total > keys.keys.length;
+  fill(byId("kinds-count"), isCut ? `the ${count(own.length)} with the most work` : own.length > 0 ? count(own.length) : "");
+}
+
+/**
+ * @param {Queue} queue
+ * @param {Detail} detail
+ */
+function showWorkers(queue, detail) {
+  const grpc = detail.grpc_connections > 0 ? `; the daemon has ${counted(detail.grpc_connections, "gRPC connection")}` : "";
+  fill(byId("workers-count"), counted(queue.workers, "AMQP consumer") + grpc);
+  workers.show(detail.workers, queue.backend === "rabbitmq" || queue.passed_through ?
+    "This queue's workers consume from RabbitMQ, whose management UI lists them." :
+    "No AMQP worker consumes this queue through Harbinger.");
+}
+
+/** @param {Detail} detail */
+function showParked({ parked }) {
+  const queue = element("code", "", visible(parked.queue));
+  if (parked.queue === "") fill(byId("parked-depth"), "Parking is off.");
+  else if (parked.depth === null) fill(byId("parked-depth"), "RabbitMQ has not reported the length of ", queue, ".");
+  else fill(byId("parked-depth"), queue, " holds ", element("b", parked.depth > 0 ? "warn" : "", counted(parked.depth, "job")), ".");
+  const others = parked.jobs - parked.reasons.reduce((sum, one) => sum + one.jobs, 0);
+  reasons.show(others > 0 ? [...parked.reasons, { reason: "other reasons", jobs: others }] : parked.reasons,
+    "This daemon has parked no job of this queue since it started.");
+  fill(byId("parked-note"), ...prose(parked.depth || parked.jobs ?
+    "`harbinger parked list` shows the jobs, and `harbinger parked redrive` sends them back." : ""));
+}
+
+/**
+ * @param {QueueRow} queue
+ * @param {Detail} detail
+ * @param {{keys: Keys, waits: Waits}} history
+ */
+export function showDetail(queue, detail, { keys, waits }) {
+  fill(byId("queue-name"), visible(queue.queue));
+  fill(byId("queue-facts"), `vhost ${visible(queue.vhost)} · backend ${queue.backend} · mode ${queue.mode} · policy ${detail.policy}`);
+  showTiles(queue, detail);
+  showGain(queue.gain);
+  showCharts(waits);
+  showKinds(keys, queue.gain);
+  showWorkers(queue, detail);
+  showParked(detail);
+}

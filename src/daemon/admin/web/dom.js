@@ -1,0 +1,60 @@
+// Builds elements. Strings always become text nodes, so a job's name cannot turn into markup.
+
+/** @param {string} id */
+export function byId(id) {
+  const found = document.getElementById(id);
+  if (found === null) throw new Error(`the page has no #${id}`);
+  return found;
+}
+
+/**
+ * @template {keyof HTMLElementTagNameMap} Tag
+ * @param {Tag} tag
+ * @param {string} className
+ * @param {...(Node | string)} children
+ */
+export function element(tag, className, ...children) {
+  const made = document.createElement(tag);
+  if (className !== "") made.className = className;
+  made.append(...children);
+  return made;
+}
+
+/**
+ * Replaces the children only if they differ, so that a refresh keeps the focus and the selected text.
+ * @param {Element} parent
+ * @param {...(Node | string)} children
+ */
+export function fill(parent, ...children) {
+  const nodes = children.filter(child => child !== "").map(child => typeof child === "string" ? new Text(child) : child);
+  const old = parent.childNodes;
+  if (old.length !== nodes.length || nodes.some((node, i) => !node.isEqualNode(old[i]))) parent.replaceChildren(...nodes);
+}
+
+/**
+ * Spells out control characters and those that change the direction of text.
+ * @param {string} text
+ */
+export function visible(text) {
+  return text.replace(/[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu, c => `\\u${c.charCodeAt(0).toString(16).padStart(4, "0")}`);
+}
+
+/**
+ * A name from outside. It is cut to fit, and its tooltip has all of it.
+ * @param {string} text
+ * @param {string} [href]
+ */
+export function name(text, href) {
+  const made = element(href === undefined ? "span" : "a", "name", visible(text));
+  made.title = visible(text);
+  if (href !== undefined) made.setAttribute("href", href);
+  return made;
+}
+
+/**
+ * One of the daemon's sentences, in which `backticks` enclose commands.
+ * @param {string} text
+ */
+export function prose(text) {
+  return visible(text).split("`").map((part, i) => i % 2 === 1 ? element("code", "", part) : part);
+}

@@ -1,0 +1,56 @@
+// Turns numbers into text.
+import { element } from "./dom.js";
+
+export const NONE = "–";
+
+const whole = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
+const short = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
+
+/** @param {number | null} n */
+export function count(n) {
+  return n === null ? NONE : whole.format(n);
+}
+
+/**
+ * @param {number} n
+ * @param {string} noun
+ */
+export function counted(n, noun) {
+  return `${count(n)} ${noun}${n === 1 ? "" : "s"}`;
+}
+
+/** @param {number | null} n */
+export function rate(n) {
+  return n === null || n >= 100 ? count(n) : n.toFixed(1);
+}
+
+/** @param {number | null} ms */
+export function duration(ms) {
+  if (typeof ms !== "number") return NONE;
+  if (ms < 1) return `${Number(ms.toFixed(2))} ms`;
+  if (ms < 999.5) return `${short.format(ms)} ms`;
+  if (ms < 120e3) return `${short.format(ms / 1e3)} s`;
+  if (ms < 7200e3) return `${short.format(ms / 60e3)} min`;
+  return ms < 172800e3 ? `${short.format(ms / 3600e3)} h` : `${short.format(ms / 86400e3)} days`;
+}
+
+/**
+ * How much Harbinger changes a figure, as a share of its value under FIFO. Negative is faster.
+ * @param {Comparison | undefined} of
+ * @param {keyof Figures} figure
+ */
+export function changeOf(of, figure = "mean_ms") {
+  if (!of || !of.fifo || !of.harbinger || !(of.fifo[figure] > 0)) return null;
+  return of.harbinger[figure] / of.fifo[figure] - 1;
+}
+
+/**
+ * Changes below 5 % get no colour, because the replay is not that exact.
+ * @param {number | null} share
+ */
+export function change(share) {
+  if (share === null) return NONE;
+  const percent = Math.round(100 * share);
+  const sign = percent < 0 ? "−" : percent > 0 ? "+" : "";
+  return element("span", percent <= -5 ? "good" : percent >= 5 ? "warn" : "", `${sign}${count(Math.abs(percent))} %`);
+}

@@ -1,0 +1,124 @@
+// A table that can be sorted and filtered. A refresh reuses its rows, so the scroll position stays.
+import { element, fill } from "./dom.js";
+
+/**
+ * @template Row
+ * @typedef {object} Column
+ * @property {string} title
+ * @property {(row: Row) => Node | string} show
+ * @property {(row: Row) => number | string | null} [sortBy] without it, the column cannot be sorted
+ * @property {string} [style] "number" aligns right and sorts largest first; "minor" is hidden on narrow screens
+ * @property {string} [help]
+ */
+
+const collator = new Intl.Collator("en", { numeric: true });
+
+/**
+ * Rows without a value come last in both directions.
+ * @param {number | string | null} a
+ * @param {number | string | null} b
+ * @param {number} direction
+ */
+function compare(a, b, direction) {
+  if (a === null || b === null) return Number(a === null) - Number(b === null);
+  return direction * (typeof a === "number" && typeof b === "number" ? a - b : collator.compare(String(a), String(b)));
+}
+
+/** @template Row */
+export class Table {
+  /**
+   * @param {HTMLElement} parent
+   * @param {Column<Row>[]} columns
+   * @param {object} options
+   * @param {string} [options.sortedBy] a column's title
+   * @param {{input: HTMLElement, text: (row: Row) => string}} [options.filter]
+   * @param {(row: Row) => boolean} [options.isCurrent]
+   */
+  constructor(parent, columns, options = {}) {
+    this.columns = columns;
+    this.options = options;
+    /** @type {Row[]} */
+    this.rows = [];
+    this.ifEmpty = "";
+    this.sorted = -1;
+    this.direction = 1;
+    this.heads = columns.map((column, i) => this.makeHead(column, i));
+    this.body = element("tbody", "");
+    this.table = element("table", "", element("thead", "", element("tr", "", ...this.heads)), this.body);
+    this.empty = element("p", "empty");
+    parent.append(this.table, this.empty);
+    if (options.filter) options.filter.input.addEventListener("input", () => this.draw());
+    if (options.sortedBy) this.sort(columns.findIndex(column => column.title === options.sortedBy));
+  }
+
+  /**
+   * @param {Column<Row>} column
+   * @param {number} index
+   */
+  makeHead(column, index) {
+    const head = element("th", column.style || "", column.sortBy ? element("button", "", column.title) : column.title);
+    head.scope = "col";
+    if (column.help) head.title = column.help;
+    if (column.sortBy) head.addEventListener("click", () => this.sort(index));
+    return head;
+  }
+
+  /** @param {number} index */
+  sort(index) {
+    const first = this.heads[index].classList.contains("number") ? -1 : 1;
+    this.direction = index === this.sorted ? -this.direction : first;
+    this.sorted = index;
+    for (const head of this.heads) head.removeAttribute("aria-sort");
+    this.heads[index].setAttribute("aria-sort", this.direction > 0 ? "ascending" : "descending");
+    this.draw();
+  }
+
+  /**
+   * @param {Row[]} rows
+   * @param {string} ifEmpty
+   */
+  show(rows, ifEmpty) {
+    this.rows = rows;
+    this.ifEmpty = ifEmpty;
+    this.draw();
+  }
+
+  visibleRows() {
+    const filter = this.options.filter;
+    const wanted = filter && filter.input instanceof HTMLInputElement ? filter.input.value.toLowerCase() : "";
+    const rows = this.rows.filter(row => !filter || filter.text(row).toLowerCase().includes(wanted));
+    const sortBy = this.sorted >= 0 && this.columns[this.sorted].sortBy;
+    return sortBy ? rows.sort((a, b) => compare(sortBy(a), sortBy(b), this.direction)) : rows;
+  }
+
+  draw() {
+    const rows = this.visibleRows();
+    const { filter, isCurrent } = this.options;
+    while (this.body.rows.length > rows.length) this.body.deleteRow(-1);
+    while (this.body.rows.length < rows.length) {
+      this.body.append(element("tr", "", ...this.columns.map(column => element("td", column.style || ""))));
+    }
+    rows.forEach((row, i) => {
+      const line = this.body.rows[i];
+      this.columns.forEach((column, k) => fill(line.cells[k], column.show(row)));
+      if (isCurrent) line.setAttribute("aria-current", String(isCurrent(row)));
+    });
+    if (filter) filter.input.hidden = this.rows.length < 2 && rows.length === this.rows.length;
+    this.table.hidden = rows.length === 0;
+    fill(this.empty, this.rows.length > 0 ? "Nothing matches the filter." : this.ifEmpty);
+    this.empty.hidden = rows.length > 0 || this.empty.textContent === "";
+  }
+}
+
+/**
+ * A column of numbers.
+ * @template Row
+ * @param {string} title
+ * @param {(row: Row) => number | null} value
+ * @param {(value: number | null) => Node | string} format
+ * @param {{minor?: boolean, help?: string}} options
+ * @returns {Column<Row>}
+ */
+export function numbers(title, value, format, { minor = false, help = "" } = {}) {
+  return { title, sortBy: value, show: row => format(value(row)), style: minor ? "number minor" : "number", help };
+}

@@ -1,0 +1,100 @@
+"""Headless Chromium on the page of one daemon."""
+import os
+import pathlib
+import shutil
+
+from secured import harness, url_of
+
+FLAGS = ["--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
+         "--disable-component-update", "--disable-sync", "--disable-dev-shm-usage", "--no-proxy-server",
+         "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]
+WIDTHS = {"wide": 1280, "narrow": 375}
+
+
+def _start():
+    chromium, driver = shutil.which("chromium"), shutil.which("chromedriver")
+    try:
+        from selenium import webdriver
+        from selenium.webdriver.chrome.service import Service
+    except ImportError as error:
+        raise harness.Skip("python3-selenium is not installed") from error
+    if not chromium or not driver:
+        raise harness.Skip("chromium or chromium-driver is not installed")
+    options = webdriver.ChromeOptions()
+    options.binary_location = chromium
+    options.accept_insecure_certs = True  # the tests sign their own
+    options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
+    for flag in FLAGS + (["--no-sandbox"] if os.geteuid() == 0 else []):
+        options.add_argument(flag)
+    return webdriver.Chrome(service=Service(driver), options=options)
+
+
+class Page:
+    """Use `with`. At the end, the browser must have logged no error, except for those that contain a text of `expected`."""
+
+    def __init__(self, daemon, expected=()):
+        self.url, self.expected = url_of(daemon) + "/", expected
+        self.driver = _start()
+
+    def __enter__(self):
+        try:
+            self.resize(WIDTHS["wide"])
+            self.driver.get(self.url)
+        except BaseException:
+            self.driver.quit()
+            raise
+        return self
+
+    def __exit__(self, kind, *_):
+        try:
+            errors = [entry["message"] for entry in self.driver.get_log("browser")
+                      if not any(text in entry["message"] for text in self.expected)]
+        finally:
+            self.driver.quit()
+        harness.equal(errors, [], "the browser's console")
+
+    def run(self, script, *arguments):
+        return self.driver.execute_script(script, *arguments)
+
+    def find(self, selector):
+        return self.driver.find_element("css selector", selector)
+
+    def text(self, selector):
+        """What a person sees of the element; "" if it is hidden."""
+        return self.run("const e = document.querySelector(arguments[0]); return e.checkVisibility() ? e.innerText : ''", selector)
+
+    def wait_text(self, selector, wanted):
+        harness.wait_until(lambda: wanted in self.text(selector), what=lambda: f"{wanted!r} in {self.text(selector)!r}")
+
+    def column(self, table, index=0):
+        return self.run("return [...document.querySelectorAll(arguments[0])].map(row => row.cells[arguments[1]].textContent)",
+                        f"{table} tbody tr", index)
+
+    def wait_column(self, table, wanted, index=0):
+        harness.wait_until(lambda: self.column(table, index) == wanted, what=lambda: f"{wanted}, not {self.column(table, index)}")
+
+    def sort(self, table, title):
+        self.driver.find_element("xpath", f"//*[@id='{table[1:]}']//th/button[.='{title}']").click()
+
+    def resize(self, width, height=900):
+        self.driver.execute_cdp_cmd("Emulation.setDeviceMetricsOverride",
+                                    {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": False})
+
+    def set_scheme(self, scheme):
+        self.driver.execute_cdp_cmd("Emulation.setEmulatedMedia", {"features": [{"name": "prefers-color-scheme", "value": scheme}]})
+
+    def check_looks(self, name):
+        """The page must fit each width and follow the colour scheme. With HARBINGER_SCREENSHOTS, pictures are saved there."""
+        folder, backgrounds = os.environ.get("HARBINGER_SCREENSHOTS"), set()
+        for size, width in WIDTHS.items():
+            for scheme in "light", "dark":
+                self.resize(width)
+                self.set_scheme(scheme)
+                harness.wait_until(lambda: self.run("return document.documentElement.scrollWidth") <= width,
+                                   what=f"a page that fits {width} pixels")
+                backgrounds.add(self.find("body").value_of_css_property("background-color"))
+                if folder:
+                    self.resize(width, self.run("return document.documentElement.scrollHeight"))
+                    self.driver.save_screenshot(str(pathlib.Path(folder, f"{name}-{size}-{scheme}.png")))
+        harness.equal(len(backgrounds), 2, "background colours")
+        self.resize(WIDTHS["wide"])
