@@ -341,7 +341,7 @@ static const struct conf_option rows[] = {
      HELP("Bytes of jobs that all queues listed under queues hold together. It has no effect without that list.")},
 
     {ROW("http.listen", TEXT, http.listen, "127.0.0.1:9690"), .syntax = CONF_S_LISTEN,
-     HELP("Address of /metrics, /status, /keys, /why, /livez and /readyz; port 0 = any free one, logged; \"\" = off.")},
+     HELP("Address of the web page, /metrics, /status, /keys, /why, /livez and /readyz; port 0 = any free one, logged; \"\" = off.")},
     {ROW("http.certificate", TEXT, http.certificate, ""), .example = "/etc/harbinger/server.pem",
      HELP("PEM file with the server's certificate and its chain, read again on SIGHUP; \"\" = no TLS.")},
     {ROW("http.key", TEXT, http.key, ""), .example = "/etc/harbinger/server.key",

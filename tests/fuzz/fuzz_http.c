@@ -1,7 +1,7 @@
 /*
  * What anybody can send to the HTTP port: raw bytes over a connection, whose sending side then closes.
  * Whatever it is, nothing or a whole head of a reply comes back, and the connection ends. Each input is a
- * query as well. Exercises http/http.c and http/query.c.
+ * query as well. Exercises http/http.c, http/answer.c and http/query.c.
  */
 #include "base/buf.h"
 #include "fuzz/target.h"
@@ -52,7 +52,7 @@ static struct http *server(void)
         .listen = "127.0.0.1:0",
         .routes = routes,
         .n_routes = 1,
-        .max_head_bytes = 256,
+        .max_head_bytes = 2048, /* the head of the reply must fit too */
         .timeout = 60 * MONO_S, /* a busy machine may stand still for some of it */
     };
     static struct http *h;

@@ -68,6 +68,7 @@ struct connection {
     struct MHD_Connection *waits; /* suspended until its turn for a heavy answer; else NULL */
     size_t unread_bytes;          /* the size of its reply, until the kernel has all of it */
     bool has_turn;
+    bool input_ended; /* announce_ends has told the engine */
     bool replied;
     bool had_time; /* it may be cut when another one needs the room */
 };
@@ -259,6 +260,21 @@ static void on_session(void *ctx, struct MHD_Connection *session, void **state,
 
 /* ---- the engine ---- */
 
+/* libmicrohttpd polls edge-triggered and stops after a short read, so it misses the end of a stream that arrives
+ * together with half a request. Shutting down our reading side makes the kernel announce that end again. */
+static void announce_ends(struct http *h)
+{
+    char byte;
+    for (struct list *node = h->connections.next; node != &h->connections; node = node->next) {
+        struct connection *c = LIST_ENTRY(node, struct connection, node);
+        if (c->engine_fd < 0 || c->replied || c->waits != NULL || c->input_ended)
+            continue;
+        c->input_ended = recv(c->fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT) == 0;
+        if (c->input_ended)
+            (void)shutdown(c->fd, SHUT_RD);
+    }
+}
+
 static void on_ready(evutil_socket_t fd, short what, void *ctx)
 {
     struct http *h = ctx;
@@ -266,6 +282,8 @@ static void on_ready(evutil_socket_t fd, short what, void *ctx)
     (void)MHD_run(h->engine.mhd);
     if (MHD_get_timeout(h->engine.mhd, &wait_ms) == MHD_YES) /* it has no timers, so this is 0 */
         run_soon(h);
+    else
+        announce_ends(h);
 }
 
 static void engine_stop(struct engine *engine)

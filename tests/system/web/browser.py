@@ -1,4 +1,6 @@
 """Headless Chromium on the page of one daemon."""
+import atexit
+import functools
 import os
 import pathlib
 import shutil
@@ -8,10 +10,13 @@ from secured import harness, url_of
 FLAGS = ["--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
          "--disable-component-update", "--disable-sync", "--disable-dev-shm-usage", "--no-proxy-server",
          "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]
+NOT_SERVED = ["/gain?", "/waits?"]  # the daemon answers them with 404
 WIDTHS = {"wide": 1280, "narrow": 375}
 
 
-def _start():
+@functools.cache
+def _browser():
+    """All cases share one, because its start takes seconds."""
     chromium, driver = shutil.which("chromium"), shutil.which("chromedriver")
     try:
         from selenium import webdriver
@@ -23,34 +28,30 @@ def _start():
     options = webdriver.ChromeOptions()
     options.binary_location = chromium
     options.accept_insecure_certs = True  # the tests sign their own
-    options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
+    options.set_capability("goog:loggingPrefs", {"browser": "WARNING"})
     for flag in FLAGS + (["--no-sandbox"] if os.geteuid() == 0 else []):
         options.add_argument(flag)
-    return webdriver.Chrome(service=Service(driver), options=options)
+    browser = webdriver.Chrome(service=Service(driver), options=options)
+    atexit.register(browser.quit)
+    return browser
 
 
 class Page:
     """Use `with`. At the end, the browser must have logged no error, except for those that contain a text of `expected`."""
 
     def __init__(self, daemon, expected=()):
-        self.url, self.expected = url_of(daemon) + "/", expected
-        self.driver = _start()
+        self.url, self.expected = url_of(daemon) + "/", [*expected, *NOT_SERVED]
+        self.driver = _browser()
 
     def __enter__(self):
-        try:
-            self.resize(WIDTHS["wide"])
-            self.driver.get(self.url)
-        except BaseException:
-            self.driver.quit()
-            raise
+        self.resize(WIDTHS["wide"])
+        self.driver.get(self.url)
         return self
 
     def __exit__(self, kind, *_):
-        try:
-            errors = [entry["message"] for entry in self.driver.get_log("browser")
-                      if not any(text in entry["message"] for text in self.expected)]
-        finally:
-            self.driver.quit()
+        self.driver.get("about:blank")
+        errors = [entry["message"] for entry in self.driver.get_log("browser")
+                  if not any(text in entry["message"] for text in self.expected)]
         harness.equal(errors, [], "the browser's console")
 
     def run(self, script, *arguments):

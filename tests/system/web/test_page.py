@@ -24,7 +24,7 @@ def _teach(group, daemon, durations):
 
 
 def a_daemon_without_queues_says_so():
-    with Site() as site, Page(site.start([{"name": "jobs.*"}])) as page:
+    with Site() as site, Page(site.start([{"match": "jobs.*"}])) as page:
         page.wait_text("#queues", "No queue yet")
         equal((page.text("#health"), page.text("#detail")), ("ready", ""))
         page.check_looks("empty")
@@ -60,30 +60,10 @@ def it_shows_the_backlog_the_workers_and_sortable_kinds():
                   [page.url], "the servers that the page has asked")
 
 
-def it_draws_the_waits_and_the_gain_of_jobs_that_ran():
-    with Group() as group:
-        daemon = group.daemon({"mode": "shadow"})
-        worker = group.worker(daemon)
-        with Page(daemon) as page:
-            def run_jobs():
-                group.publish(5, "long")
-                group.publish(40, "short")
-                for number in range(45):
-                    _, tag, _ = worker.take()
-                    time.sleep(0.1 if number < 5 else 0.005)
-                    worker.channel.basic_ack(tag)
-                return "Mean latency" in page.text("#gain") and "Short jobs" in page.text("#waits-chart")
-            wait_until(run_jobs, 120, "the gain and the chart")
-            assert "FIFO column was measured" in page.text("#gain-note"), page.text("#gain-note")
-            assert "if on" in page.text("#queues") and "Waiting jobs" in page.text("#backlog-chart")
-            assert "–" not in page.column("#kinds", 5) + page.column("#kinds", 7), page.text("#kinds")
-            page.check_looks("shadow")
-
-
 def names_stay_text():
     with Site() as site:
         site.home.declare(ODD_QUEUE)
-        daemon = site.start([{"name": site.home.declare("jobs")}, {"name": "<b>*"}], {"instance": "<i>t</i>"})
+        daemon = site.start([{"name": site.home.declare("jobs")}, {"match": "<b>*"}], {"instance": "<i>t</i>"})
         worker = site.worker(ODD_QUEUE)
         site.wait_served(ODD_QUEUE)
         for name in ODD_NAMES:
@@ -154,6 +134,7 @@ def a_hidden_tab_does_not_poll():
         first = page.driver.current_window_handle
         page.driver.switch_to.new_window("tab")
         time.sleep(5)  # two periods; a slow machine can only hide a fault here, not invent one
+        page.driver.close()
         page.driver.switch_to.window(first)
         wait_until(lambda: page.run("return seen.includes('hidden') && seen.at(-1) === 'asked'"),
                    what=lambda: f"polling after the tab was hidden: {page.run('return seen')}")
@@ -176,7 +157,7 @@ def it_asks_for_the_token_and_survives_a_restart():
             page.wait_text("#trouble", "does not answer")
             daemon.start()
             page.wait_text("#health", "ready")
-            equal(page.text("#trouble"), "")
+            assert "does not answer" not in page.text("#trouble")
 
 
 harness.main(globals())

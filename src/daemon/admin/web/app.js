@@ -26,6 +26,8 @@ let gains = new Map();
 let gainsAt = -Infinity;
 /** @type {{of: string, at: number, keys: Keys, waits: Waits} | undefined} */
 let past;
+/** @type {Map<string, string>} A sentence for each route whose latest request was refused. */
+const refused = new Map();
 
 /**
  * Arrivals per second since the previous overview. A restart of the daemon resets its counters.
@@ -77,18 +79,36 @@ async function updateOverview() {
   latest = { overview, time: new Date() };
 }
 
+/**
+ * If the daemon or a reverse proxy refuses one route, the page names it and shows the rest.
+ * @template Answer
+ * @param {string} route
+ * @param {string} query
+ * @param {Answer} empty
+ * @returns {Promise<Answer>}
+ */
+async function getPart(route, query, empty) {
+  refused.delete(route);
+  try {
+    return await get(`${route}?${query}`);
+  } catch (error) {
+    if (!(error instanceof Refusal) || error.status === 401) throw error;
+    refused.set(route, `/${route} was answered with ${error.message}, so its figures are missing.`);
+    return empty;
+  }
+}
+
 /** @param {string} query */
 async function getGains(query) {
-  /** @type {{queues: Gain[]}} */
-  const answer = await get(`gain?${query}`);
+  const answer = await getPart("gain", query, { queues: /** @type {Gain[]} */ ([]) });
   return new Map(answer.queues.map(gain => [queryOf(gain), gain]));
 }
 
 async function updateHistory() {
   const now = performance.now();
   if (chosen === "" || (past && past.of === chosen && now - past.at < HISTORY_EVERY_MS)) return;
-  const keys = await get(`keys?limit=${MAX_KINDS}&${chosen}`);
-  const waits = await get(`waits?${chosen}`);
+  const keys = await getPart("keys", `limit=${MAX_KINDS}&${chosen}`, { total: 0, keys: [] });
+  const waits = await getPart("waits", chosen, { step_s: 0, points: [] });
   gains = new Map([...gains, ...await getGains(chosen)]);
   past = { of: chosen, at: now, keys, waits };
 }
@@ -110,7 +130,9 @@ function draw() {
     return { ...queue, rate: rate === undefined ? null : rate, gain: gains.get(key), isChosen: key === chosen };
   });
   const row = rows.find(one => one.isChosen);
-  byId("login").hidden = byId("trouble").hidden = true;
+  byId("login").hidden = true;
+  byId("trouble").hidden = refused.size === 0;
+  fill(byId("trouble"), [...refused.values()].join(" "));
   byId("main").hidden = false;
   byId("main").classList.remove("stale");
   byId("detail").hidden = !row;
