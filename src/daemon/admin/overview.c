@@ -70,7 +70,11 @@ static void warn_queue(struct warnings *w, const struct member *m, const struct 
     static const char ask_check[] = "run `harbinger check` for the details";
     w->of = s;
     if (!s->queue_ready && strcmp(s->queue_not_ready, m->queue->survey.problem) != 0)
-        warn(w, s->queue_not_ready, "see the daemon's log, and run `harbinger check`");
+        warn(
+            w, s->queue_not_ready,
+            m->queue->was_missing
+                ? "start the application that declares it, or correct its name in the configuration"
+                : "see the daemon's log, and run `harbinger check`");
     for (size_t i = 0; i < s->n_advice; i++) {
         if (s->advice[i] == m->queue->survey.problem) /* its colons do not introduce a fix */
             warn(w, s->advice[i], ask_check);
@@ -166,13 +170,14 @@ static json_t *row_json(const struct stats *s)
 {
     const struct backend_stats *b = &s->backend;
     uint64_t workers = b->broker.present ? s->served.consumers : b->work.depth.consumers;
+    size_t n_problems = s->n_advice > 0 || s->queue_ready ? s->n_advice : 1;
     return json_pack("{s:o, s:o, s:s, s:s, s:b, s:b, s:I, s:I, s:I, s:I, s:I}", "vhost",
                      text_json(s->vhost), "queue", text_json(s->conf.intake.queue), "backend",
                      s->backend_name, "mode", s->mode, "ready", (int)s->queue_ready,
                      "passed_through", (int)s->intake.passes, "received",
                      (json_int_t)s->intake.totals.received, "backlog", (json_int_t)s->backlog,
                      "workers", (json_int_t)workers, "parked", (json_int_t)b->parking.parked,
-                     "warnings", (json_int_t)s->n_advice + (json_int_t)s->check.n_findings);
+                     "warnings", (json_int_t)(n_problems + s->check.n_findings));
 }
 
 static json_t *rows_json(const struct daemon *d, const struct member *chosen, struct warnings *w)

@@ -233,7 +233,9 @@ def the_containers_packages_and_build_steps_are_right():
     _run("apt-cache", "show", *sorted(for_build | at_run))
     libraries = set()
     for program in (harness.DAEMON, harness.BUILD / "src/cli/harbinger"):
-        paths = map(os.path.realpath, re.findall(r"=> (\S+)", _run("ldd", program)))
+        found = dict(re.findall(r"(\S+) => (\S+)", _run("ldd", program)))
+        needed = re.findall(r"\(NEEDED\).*\[(.*)\]", _run("readelf", "-d", program))  # apt installs what these need in turn
+        paths = [os.path.realpath(found[name]) for name in needed if name in found]
         libraries |= {"*/" + "/".join(path.split("/")[-2:]) for path in paths}  # /lib or /usr/lib
     owners = {line.split(":")[0] for line in _run("dpkg", "-S", *sorted(libraries)).splitlines()}
     missing = owners - at_run - {"libc6", "libgcc-s1"}

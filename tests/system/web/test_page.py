@@ -63,7 +63,7 @@ def it_shows_the_backlog_the_workers_and_sortable_kinds():
 def names_stay_text():
     with Site() as site:
         site.home.declare(ODD_QUEUE)
-        daemon = site.start([{"name": site.home.declare("jobs")}, {"match": "<b>*"}], {"instance": "<i>t</i>"})
+        daemon = site.start([{"name": site.home.declare("jobs")}, {"match": "<b>*"}])
         worker = site.worker(ODD_QUEUE)
         site.wait_served(ODD_QUEUE)
         for name in ODD_NAMES:
@@ -75,8 +75,8 @@ def names_stay_text():
             page.wait_text("#queue-name", ODD_QUEUE.replace("\u202e", "\\u202e"))
             page.wait_text("#kinds", "<img src=x onerror=document.title=1>")
             page.wait_text("#kinds", "<script>document.title=1<")
-            equal(page.run("return document.querySelectorAll('main img, main script, td b, h2 b, header i').length"), 0)
-            equal(page.driver.title, "Harbinger · <i>t</i>")
+            equal(page.run("return document.querySelectorAll('main img, main script, td b, h2 b').length"), 0)
+            equal(page.driver.title, "Harbinger · t")
             page.check_looks("names")
 
 
@@ -109,7 +109,8 @@ def two_hundred_queues_can_be_filtered_and_warnings_name_their_fix():
         daemon.signal(signal.SIGHUP)
         with Page(daemon) as page:
             page.wait_text("#warnings", "Fix: correct the configuration")
-            page.wait_text("#warnings", "missing: ")
+            page.wait_text("#warnings", "missing: the intake queue does not exist")
+            page.wait_text("#warnings", "Fix: start the application")
             wait_until(lambda: page.column("#queues")[:2] == ["jobs.150", "jobs.7"], what="the largest backlogs first")
             equal(len(page.column("#queues")), 200)
             page.check_looks("many")

@@ -22,7 +22,7 @@ const gainColumns = [
 
 /** @type {import("./table.js").Column<KindRow>[]} */
 const kindColumns = [
-  { title: "Kind", sortBy: row => row.name, show: row => name(row.name) },
+  { title: "Kind", sortBy: row => row.name, show: row => row.key === "-" ? element("i", "muted", "unnamed jobs") : name(row.name) },
   numbers("Jobs", row => row.jobs, count, { minor: true, help: "Arrivals since the daemon started" }),
   numbers("Work", row => row.share, share => share === null ? NONE : `${rate(100 * share)} %`,
     { help: "Share of the workers' time" }),
@@ -97,9 +97,9 @@ function showKinds(keys, gain) {
   const own = keys.keys.filter(kind => kind.key !== "" && !kind.key.endsWith("/")); // the others sum up a producer's kinds
   const workOf = (/** @type {Kind} */ kind) => kind.samples * (kind.mean_ms || 0);
   const work = own.reduce((sum, kind) => sum + workOf(kind), 0);
+  const shareOf = (/** @type {Kind} */ kind) => work > 0 && kind.samples > 0 ? workOf(kind) / work : null;
   const gains = new Map((gain ? gain.kinds : []).map(kind => [kind.key, kind]));
-  kinds.show(own.map(kind => ({ ...kind, share: work > 0 ? workOf(kind) / work : null, change: changeOf(gains.get(kind.key)) })),
-    "No job has arrived yet.");
+  kinds.show(own.map(kind => ({ ...kind, share: shareOf(kind), change: changeOf(gains.get(kind.key)) })), "No job has arrived yet.");
   const isCut = keys.total > keys.keys.length;
   fill(byId("kinds-count"), isCut ? `the ${count(own.length)} with the most work` : own.length > 0 ? count(own.length) : "");
 }
@@ -120,7 +120,7 @@ function showWorkers(queue, detail) {
 function showParked({ parked }) {
   const queue = element("code", "", visible(parked.queue));
   if (parked.queue === "") fill(byId("parked-depth"), "Parking is off.");
-  else if (parked.depth === null) fill(byId("parked-depth"), "RabbitMQ has not reported the length of ", queue, ".");
+  else if (parked.depth === null) fill(byId("parked-depth"), "The length of ", queue, " is not known yet.");
   else fill(byId("parked-depth"), queue, " holds ", element("b", parked.depth > 0 ? "warn" : "", counted(parked.depth, "job")), ".");
   const others = parked.jobs - parked.reasons.reduce((sum, one) => sum + one.jobs, 0);
   reasons.show(others > 0 ? [...parked.reasons, { reason: "other reasons", jobs: others }] : parked.reasons,
