@@ -1,0 +1,191 @@
+"""Two replicas serve ten queues on three nodes for 45 minutes, with spilling and a random fault every few seconds.
+
+Runs under with-cluster. No job may be lost, and the memory of the first replica must stay flat. That replica suffers every
+fault except its own restart, so that a leak would add up. HARBINGER_SOAK_MINUTES and HARBINGER_FAULT_SEED change the run.
+"""
+import collections
+import concurrent.futures
+import contextlib
+import json
+import os
+import pathlib
+import random
+import signal
+import statistics
+import sys
+import tempfile
+import time
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
+import cluster  # noqa: E402
+import harness  # noqa: E402
+import traffic  # noqa: E402
+import workers  # noqa: E402
+from cluster import HOME, NODES  # noqa: E402
+from harness import equal  # noqa: E402
+
+MINUTES = float(os.environ.get("HARBINGER_SOAK_MINUTES", "45"))
+SEED = int(os.environ.get("HARBINGER_FAULT_SEED", "1"))
+DEAD = "dead"
+QUEUES = [*3 * [("classic", "harbinger")], *5 * [("quorum", "harbinger")], *2 * [("quorum", "rabbitmq")]]
+SETTINGS = {"backend": "harbinger", "rpc.listen": "", "shutdown.timeout": "5s"}
+# The window is much smaller than the producers' bursts, so that each burst is spilled.
+ENTRIES = {"harbinger": {"spill": {"enabled": True, "window": 10}, "intake": {"channels": 1, "window": 40}},
+           "rabbitmq": {"work": {"type": "quorum"}}}
+MOST_GROWTH = 1.1  # of the peak, from the first half of the run to its last quarter
+
+Sample = collections.namedtuple("Sample", "memory_kib open_files")
+
+
+def _rotated(items, by):
+    by %= len(items)
+    return items[by:] + items[:by]
+
+
+class System:
+    def __init__(self, stack):
+        self.random = random.Random(SEED)
+        self.names = [f"jobs{number}" for number in range(len(QUEUES))]
+        self.ledgers = {name: traffic.Ledger() for name in self.names}
+        self.nodes, self.addresses = [node.uri for node in NODES], [workers.free_address() for _ in range(2)]
+        self.producers, self.workers = [], []
+        self._declare_queues()
+        folder = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        entries = [{"name": name, "backend": backend, **ENTRIES[backend]} for name, (_, backend) in zip(self.names, QUEUES)]
+        (folder / "harbinger.yaml").write_text(f"queues: {json.dumps(entries)}\n", encoding="utf-8")
+        self.replicas = [stack.enter_context(self._replica(number, folder)) for number in range(2)]
+        for number in range(len(QUEUES)):
+            self._add_clients(number)
+        for client in self.workers + self.producers:
+            stack.callback(client.stopping.set)
+            client.start()
+
+    def _declare_queues(self):
+        with harness.connect(HOME.uri) as connection:
+            connection.channel().queue_declare(DEAD, durable=True, arguments={"x-queue-type": "quorum"})
+        for number, (kind, _) in enumerate(QUEUES):
+            with harness.connect(self.nodes[number % len(NODES)]) as connection:
+                connection.channel().queue_declare(self.names[number], durable=True, arguments={
+                    "x-queue-type": kind, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": DEAD})
+
+    def _replica(self, number, folder):
+        settings = {**SETTINGS, "instance": f"replica{number}", "proxy.listen": self.addresses[number],
+                    "snapshot.path": folder / f"snapshot{number}"}
+        return harness.Daemon(settings, uri=f"[{', '.join(_rotated(self.nodes, number))}]", config=folder / "harbinger.yaml")
+
+    def _add_clients(self, number):
+        name, is_proxied = self.names[number], QUEUES[number][1] == "harbinger"
+        uris = [f"amqp://guest:guest@{address}/%2f" for address in self.addresses] if is_proxied else self.nodes
+        self.producers.append(traffic.BurstProducer(_rotated(self.nodes, number), name, self.ledgers[name], SEED + number))
+        for place, kind in enumerate((traffic.SequentialWorker, traffic.PoolWorker, traffic.PollingWorker)):
+            self.workers.append(kind(_rotated(uris, number + place), name if is_proxied else f"harbinger.work.{name}",
+                                     self.ledgers[name]))
+
+    def crash_workers(self):
+        for worker in self.random.sample(self.workers, 5):
+            worker.crash()
+
+    def kill_replica(self):
+        self.replicas[1].kill()
+        self.replicas[1].start(wait=False)
+
+    def restart_replica(self):
+        self.replicas[1].wait_log("event=starting")  # by then it handles the signal
+        equal(self.replicas[1].stop(cluster.LIMIT_S), 0, "the replica's exit status")
+        self.replicas[1].start(wait=False)
+
+    def freeze_replica(self):
+        replica = self.random.choice(self.replicas)
+        replica.signal(signal.SIGSTOP)
+        time.sleep(self.random.uniform(0.5, 3))
+        replica.signal(signal.SIGCONT)
+
+    def reload_replica(self):
+        self.replicas[0].signal(signal.SIGHUP)
+
+    def close_connections(self):
+        HOME.evaluate('[catch rabbit_networking:close_connection(C, "soak") || C <- rabbit_networking:local_connections()].')
+
+    def sample(self):
+        for replica in self.replicas:
+            assert replica.process.poll() is None, f"a replica has ended by itself:\n{replica.log()[-3000:]}"
+        return Sample(self.replicas[0].memory_kib(), len(os.listdir(f"/proc/{self.replicas[0].process.pid}/fd")))
+
+    def spilled(self):
+        """By the first replica."""
+        return int(sum(value for name, value in self.replicas[0].metrics().items()
+                       if name.startswith("harbinger_spill_published_total")))
+
+    def missing(self):
+        return {name: sorted(jobs)[:10] for name, ledger in self.ledgers.items() if (jobs := ledger.missing())}
+
+    def finish(self):
+        for producer in self.producers:
+            producer.stopping.set()
+            producer.join(cluster.LIMIT_S)
+        harness.wait_until(lambda: not self.missing() or time.sleep(1), 5 * cluster.LIMIT_S,
+                           lambda: f"all jobs; missing: {self.missing()}; {self.replicas[0].status()['queues']}")
+
+
+def _take_node_away(fault, node):
+    with fault(node):
+        time.sleep(5)
+    time.sleep(20)  # its quorum queues catch up before the next node goes
+
+
+def _suffer(system):
+    """Injects faults until the time is up. One node at a time is away meanwhile. Returns the samples and the faults' counts."""
+    rng, samples, counts, away = system.random, [], collections.Counter(), None
+    faults = [*4 * [system.crash_workers], *2 * [system.freeze_replica], system.kill_replica, system.restart_replica,
+              system.reload_replica, system.close_connections]
+    began, minute = time.monotonic(), 0
+    with concurrent.futures.ThreadPoolExecutor(1) as background:
+        while (elapsed := time.monotonic() - began) < 60 * MINUTES:
+            time.sleep(rng.uniform(2, 6))
+            if away is None or away.done():
+                if away is not None:
+                    away.result()
+                fault = rng.choice([cluster.killed, cluster.stopped, cluster.drained])
+                away = background.submit(_take_node_away, fault, rng.choice(HOME.peers()))
+                counts[f"node_{fault.__name__}"] += 1
+            else:
+                fault = rng.choice(faults)
+                fault()
+                counts[fault.__name__] += 1
+            samples.append(system.sample())
+            if elapsed // 60 > minute:
+                minute += 1
+                done = sum(len(ledger.runs) for ledger in system.ledgers.values())
+                print(f"# minute {minute}: {done} jobs, {counts.total()} faults, {samples[-1]}", flush=True)
+        away.result()
+    return samples, counts
+
+
+def _assert_flat(samples, field):
+    values, quarter = [getattr(sample, field) for sample in samples], len(samples) // 4
+    medians = [statistics.median(values[k * quarter:(k + 1) * quarter]) for k in range(4)]
+    peaks = [max(values[k * quarter:(k + 1) * quarter]) for k in range(4)]
+    print(f"# {field} in each quarter: medians {medians}, peaks {peaks}", flush=True)
+    assert peaks[3] <= MOST_GROWTH * max(peaks[:2]), f"{field} still grows in the second half"
+
+
+def nothing_is_lost_and_memory_is_flat():
+    with contextlib.ExitStack() as stack:
+        system = System(stack)
+        samples, counts = _suffer(system)
+        print(f"# faults: {dict(counts)}", flush=True)
+        system.finish()
+        for (name, ledger), kind in zip(system.ledgers.items(), QUEUES):
+            print(f"# {name}, {kind}: {len(ledger.confirmed)} jobs, {ledger.repeats()} repeated", flush=True)
+            assert len(ledger.confirmed) > traffic.HIGH, f"{name} never got beyond its first burst"
+            equal(cluster.message_count(f"harbinger.parked.{name}"), 0, f"parked jobs of {name}")
+        print(f"# the first replica spilled {system.spilled()} jobs", flush=True)
+        assert system.spilled() > 0, "no job was spilled"
+        assert all(worker.is_alive() for worker in system.workers), "a worker has failed"
+        equal(cluster.message_count(DEAD), 0, "dead-lettered jobs")
+        for field in Sample._fields:
+            _assert_flat(samples, field)
+        equal([replica.stop() for replica in system.replicas], [0, 0], "the replicas' exit statuses")
+
+
+harness.main(globals())
