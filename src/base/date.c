@@ -120,3 +120,193 @@ int date_parse(struct text t, int64_t *out)
     *out = us;
     return 0;
 }
+
+/* ---- other spellings ---- */
+
+static char lower(char c)
+{
+    return c >= 'A' && c <= 'Z' ? (char)(c - 'A' + 'a') : c;
+}
+
+static bool is_letter(char c)
+{
+    return lower(c) >= 'a' && lower(c) <= 'z';
+}
+
+/* Takes a text off the front, in any case. `word` is in lower case. */
+static bool take_word(struct text *t, const char *word)
+{
+    size_t n = strlen(word);
+    for (size_t i = 0; i < n; i++)
+        if (i == t->n || lower(t->p[i]) != word[i])
+            return false;
+    *t = (struct text){t->p + n, t->n - n};
+    return true;
+}
+
+/* Skips these characters, and the no-break spaces that locales put into dates. */
+static void skip(struct text *t, const char *set)
+{
+    do {
+        while (t->n > 0 && *t->p != '\0' && strchr(set, *t->p) != NULL)
+            *t = (struct text){t->p + 1, t->n - 1};
+    } while (take_word(t, "\xc2\xa0") || take_word(t, "\xe2\x80\xaf"));
+}
+
+/* Takes up to `most` digits, and returns how many. */
+static size_t take_digits(struct text *t, size_t most, int *out)
+{
+    size_t n = 0;
+    while (n < most && n < t->n && is_digit(t->p[n]))
+        n++;
+    return take_number(t, n, out) ? n : 0;
+}
+
+/* Takes one of the English names, or at least its first three letters. Returns its number from 1, or 0. */
+static int take_name(struct text *t, const char *const *names, int n_names)
+{
+    size_t n = 0;
+    while (n < t->n && is_letter(t->p[n]))
+        n++;
+    for (int i = 0; n >= 3 && i < n_names; i++) {
+        size_t k = 0;
+        while (k < n && lower(t->p[k]) == names[i][k])
+            k++;
+        if (k == n) {
+            *t = (struct text){t->p + n, t->n - n};
+            return i + 1;
+        }
+    }
+    return 0;
+}
+
+static int take_month(struct text *t)
+{
+    static const char *const names[] = {"january", "february", "march", "april", "may", "june",
+        "july", "august", "september", "october", "november", "december"};
+    return take_name(t, names, 12);
+}
+
+static void skip_weekday(struct text *t)
+{
+    static const char *const names[] = {"monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"};
+    if (take_name(t, names, 7) > 0)
+        skip(t, " ,.");
+}
+
+struct day {
+    int year, month, day; /* year 0: it follows the time of day */
+};
+
+static bool take_year(struct text *t, int *year)
+{
+    size_t n = take_digits(t, 4, year);
+    if (n == 2)
+        *year += *year < 70 ? 2000 : 1900;
+    return n == 2 || n == 4;
+}
+
+/* What follows "Dec": "1, 2026", or just "1" as in "Dec  1 11:39:30 2026". */
+static bool take_day_after_month(struct text *t, struct day *d)
+{
+    skip(t, " .-");
+    if (take_digits(t, 2, &d->day) == 0)
+        return false;
+    (void)(take_word(t, "st") || take_word(t, "nd") || take_word(t, "rd") || take_word(t, "th"));
+    skip(t, " ,-");
+    return (t->n > 2 && (t->p[1] == ':' || t->p[2] == ':')) || take_year(t, &d->year);
+}
+
+static bool take_any_day(struct text *t, enum date_order order, struct day *d)
+{
+    int first, second;
+    if ((d->month = take_month(t)) > 0)
+        return take_day_after_month(t, d);
+    size_t n = take_digits(t, 4, &first);
+    if (n == 0 || n == 3 || t->n == 0)
+        return false;
+    char between = *t->p;
+    skip(t, " ./-");
+    bool named = (second = take_month(t)) > 0;
+    if (!named && take_digits(t, 2, &second) == 0)
+        return false;
+    skip(t, " ./-,");
+    if (n == 4) {
+        *d = (struct day){.year = first, .month = second};
+        return take_digits(t, 2, &d->day) > 0;
+    }
+    bool day_first = named || between == '.' || order == DATE_DAY_FIRST;
+    *d = (struct day){.month = day_first ? second : first, .day = day_first ? first : second};
+    return take_year(t, &d->year);
+}
+
+static bool take_any_time(struct text *t, int64_t *us)
+{
+    int hour, minute, second = 0;
+    size_t n = take_digits(t, 2, &hour);
+    bool colons = take_one_of(t, ':', ':');
+    if (n == 0 || !take_number(t, 2, &minute))
+        return false;
+    if ((!colons || take_one_of(t, ':', ':')) && (!take_number(t, 2, &second) || !take_fraction(t, us)))
+        return false;
+    skip(t, " ");
+    bool pm = take_word(t, "pm") || take_word(t, "p.m.");
+    if (pm || take_word(t, "am") || take_word(t, "a.m.")) {
+        if (hour > 12)
+            return false;
+        hour = hour % 12 + (pm ? 12 : 0);
+    }
+    *us += ((hour * 60 + minute) * INT64_C(60) + second) * US_PER_S;
+    return hour <= 23 && minute <= 59 && second <= 60;
+}
+
+/* A zone's name, an offset, or both, as in "GMT+1" and "+0100 CET". Names with several meanings (CST, IST, BST)
+ * count only after an offset. */
+static bool take_any_zone(struct text *t, int64_t *us)
+{
+    static const struct {
+        const char *name;
+        int hours;
+    } zones[] = {{"z", 0}, {"utc", 0}, {"gmt", 0}, {"cet", 1}, {"cest", 2}, {"eet", 2}, {"eest", 3}, {"jst", 9},
+                 {"est", -5}, {"edt", -4}, {"mst", -7}, {"mdt", -6}, {"pst", -8}, {"pdt", -7}};
+    int hours = 0, minutes = 0;
+    skip(t, " ");
+    for (size_t i = 0; i < ARRAY_SIZE(zones); i++) {
+        if (take_word(t, zones[i].name)) {
+            hours = zones[i].hours;
+            break;
+        }
+    }
+    int sign = t->n > 0 && *t->p == '-' ? -1 : 1;
+    if (take_one_of(t, '+', '-')) {
+        if (take_digits(t, 2, &hours) == 0)
+            return false;
+        (void)take_one_of(t, ':', ':');
+        if (take_digits(t, 2, &minutes) == 1)
+            return false;
+        skip(t, " ABCDEFGHIJKLMNOPQRSTUVWXYZ");
+    }
+    *us -= sign * INT64_C(60) * US_PER_S * (hours * 60 + minutes);
+    return hours <= 23 && minutes <= 59;
+}
+
+int date_parse_any(struct text t, enum date_order order, int64_t *out)
+{
+    struct day d = {0};
+    int64_t us = 0;
+    skip_weekday(&t);
+    if (!take_any_day(&t, order, &d) || (d.year > 0 && (t.n == 0 || is_digit(*t.p))))
+        return ERR_INVALID;
+    skip(&t, " ,Tt_:@");
+    if (take_word(&t, "at"))
+        skip(&t, " ");
+    if (!take_any_time(&t, &us) || !take_any_zone(&t, &us))
+        return ERR_INVALID;
+    skip(&t, " ");
+    if ((d.year == 0 && !take_number(&t, 4, &d.year)) || t.n > 0)
+        return ERR_INVALID;
+    if (d.year < 1 || d.month < 1 || d.month > 12 || d.day < 1 || d.day > days_in(d.year, d.month))
+        return ERR_INVALID;
+    *out = day_number(d.year, d.month, d.day) * 86400 * US_PER_S + us;
+    return 0;
+}

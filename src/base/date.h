@@ -14,4 +14,13 @@
  */
 int date_parse(struct text t, int64_t *out) MUST_CHECK;
 
+enum date_order { DATE_DAY_FIRST = 1, DATE_MONTH_FIRST };
+
+/*
+ * As date_parse, for the spellings of databases, spreadsheets and logs: 2026/12/01, 01.12.2026, 12/1/26, 1 Dec 2026 or
+ * Dec 1, 2026, then a time of day, with AM or PM and a zone such as UTC or CET. `order` applies to dates that end in
+ * the year and have slashes or hyphens.
+ */
+int date_parse_any(struct text t, enum date_order order, int64_t *out) MUST_CHECK;
+
 #endif

@@ -3,16 +3,20 @@
 #include "base/hash.h"
 #include "base/num.h"
 #include "lab/trace/convert_internal.h"
+#include "lab/trace/decode.h"
 
 #include <inttypes.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+
+enum { DETECT_BYTES = 64 * 1024 };
 
 static const struct {
     const char *name;
     struct convert_options options;
 } formats[] = {
-    {"swf", {.swf = true, .key = "user,queue"}},
+    {"swf", {.syntax = CONVERT_SWF, .key = "user,queue"}},
     {"azure",
      {.key = "app,func",
       .separator = ',',
@@ -40,13 +44,10 @@ static const struct {
       .done = "done",
       .arrival_unit = CONVERT_NS,
       .duration_unit = CONVERT_MS}},
-    {"csv",
-     {.key = "key",
-      .separator = ',',
-      .arrival = "arrival",
-      .duration = "duration",
-      .arrival_unit = CONVERT_S,
-      .duration_unit = CONVERT_S}},
+    {"csv", {.guess = true}},
+    {"json", {.syntax = CONVERT_JSON, .guess = true}},
+    {"celery-log", {.syntax = CONVERT_CELERY}},
+    {"auto", {.syntax = CONVERT_ANY, .guess = true}},
 };
 
 bool convert_options_for(const char *format, struct convert_options *out)
@@ -62,10 +63,10 @@ bool convert_options_for(const char *format, struct convert_options *out)
 
 bool convert_unit_of(const char *text, enum convert_unit *out)
 {
-    static const char *const units[] = {"ns", "us", "ms", "s"};
+    static const char *const units[] = {"ns", "us", "ms", "s", "min", "h", "days"};
     for (size_t i = 0; i < ARRAY_SIZE(units); i++) {
         if (strcmp(units[i], text) == 0) {
-            *out = (enum convert_unit)i;
+            *out = (enum convert_unit)(CONVERT_NS + i);
             return true;
         }
     }
@@ -74,7 +75,7 @@ bool convert_unit_of(const char *text, enum convert_unit *out)
 
 int conversion_skip(struct conversion *c, enum row_reason reason, int column)
 {
-    struct row_place place = {.file = input_name(c->lines.in), .line = c->lines.number};
+    struct row_place place = {.file = input_name(c->lines.in), .line = c->line};
     char what[48] = "";
     if (column != NO_COLUMN) {
         snprintf(what, sizeof what, "%.*s", (int)c->names[column].n, c->names[column].p);
@@ -85,6 +86,37 @@ int conversion_skip(struct conversion *c, enum row_reason reason, int column)
     return rows_skip(c->rows, reason, &place, c->e);
 }
 
+int conversion_refuse(struct conversion *c, const char *fmt, ...)
+{
+    char text[400];
+    va_list ap;
+    va_start(ap, fmt);
+    vsnprintf(text, sizeof text, fmt, ap);
+    va_end(ap);
+    for (char *p = text; *p != '\0'; p++) /* the text quotes the file, and goes to a terminal */
+        if ((unsigned char)*p < 0x20 || *p == 0x7f)
+            *p = '?';
+    err_set(c->e, ERR_INVALID, "%s:%" PRIu64 ": %s", input_name(c->lines.in), c->line, text);
+    return ERR_INVALID;
+}
+
+int conversion_no_memory(struct conversion *c)
+{
+    err_set(c->e, ERR_NOMEM, "%s: out of memory", input_name(c->lines.in));
+    return ERR_NOMEM;
+}
+
+void conversion_note(struct conversion *c, const char *fmt, ...)
+{
+    char text[400];
+    va_list ap;
+    va_start(ap, fmt);
+    vsnprintf(text, sizeof text, fmt, ap);
+    va_end(ap);
+    if (c->rows->note != NULL)
+        c->rows->note(c->rows->ctx, text);
+}
+
 int conversion_decimal(struct conversion *c, int column, double *out)
 {
     if ((size_t)column >= c->csv.n)
@@ -92,24 +124,6 @@ int conversion_decimal(struct conversion *c, int column, double *out)
     struct text t = c->csv.fields[column];
     if (num_parse_double(t.p, t.n, out) < 0)
         return conversion_skip(c, ROW_NUMBER, column);
-    return 1;
-}
-
-int conversion_size(struct conversion *c, uint64_t *out)
-{
-    double v = 0;
-    if (c->size.n == 0)
-        return 1;
-    int r = conversion_decimal(c, c->size.index[0], &v);
-    if (r <= 0)
-        return r;
-    if (v == -1 && c->options->swf) /* not known */
-        return 1;
-    if (v < 0)
-        return conversion_skip(c, ROW_NEGATIVE, c->size.index[0]);
-    if (v >= 0x1p63)
-        return conversion_skip(c, ROW_RANGE, c->size.index[0]);
-    *out = (uint64_t)v;
     return 1;
 }
 
@@ -162,11 +176,11 @@ static int name_of(struct conversion *c, const struct columns *columns, struct n
             return conversion_skip(c, ROW_FIELDS, NO_COLUMN);
         n_bytes += c->csv.fields[columns->index[i]].n;
     }
-    if (n_bytes == 0)
-        return conversion_skip(c, ROW_NO_KEY, columns->index[0]);
+    if (n_bytes == 0 && columns == &c->producer)
+        return 1;
     if (n_bytes > LINES_MAX_BYTES) /* one column, named again and again */
         return conversion_skip(c, ROW_RANGE, columns->index[0]);
-    size_t n = join(c, columns, text);
+    size_t n = n_bytes > 0 ? join(c, columns, text) : (size_t)sprintf(text, CONVERT_NO_KEY);
     if (n > TRACE_NAME_BYTES) {
         n = shorten(text, n);
         *shortened = true;
@@ -176,7 +190,7 @@ static int name_of(struct conversion *c, const struct columns *columns, struct n
         return err_set(c->e, r, "out of memory");
     if (r < 0 && names_valid((struct text){text, n}))
         return err_set(c->e, r, "%s:%" PRIu64 ": more than %d different keys or producers",
-                       input_name(c->lines.in), c->lines.number, TRACE_MAX_NAMES);
+                       input_name(c->lines.in), c->line, TRACE_MAX_NAMES);
     return r < 0 ? conversion_skip(c, ROW_CONTROL, NO_COLUMN) : 1;
 }
 
@@ -193,10 +207,66 @@ int conversion_names(struct conversion *c, struct trace_job *out)
 
 int conversion_take(struct conversion *c, const struct trace_job *job)
 {
+    if (c->set->n == CONVERT_JOBS_MAX)
+        return conversion_refuse(c, "more than %d jobs; split the file", CONVERT_JOBS_MAX);
     if (trace_set_add(c->set, job) < 0)
         return err_set(c->e, ERR_NOMEM, "out of memory after %zu jobs", c->set->n);
     rows_take(c->rows);
     return 0;
+}
+
+static bool holds(struct text t, const char *part)
+{
+    return memmem(t.p, t.n, part, strlen(part)) != NULL;
+}
+
+/* Skips blank lines, and the comments and code fences that come with pasted text. */
+static struct text from_content(struct text t)
+{
+    while (t.n > 0) {
+        const char *next = t.p + 1;
+        if (*t.p == '`' || *t.p == '/' || *t.p == '#')
+            next = memchr(t.p, '\n', t.n);
+        else if (strchr(" \t\r\n", *t.p) == NULL)
+            break;
+        if (next == NULL)
+            break;
+        t = (struct text){next, t.n - (size_t)(next - t.p)};
+    }
+    return t;
+}
+
+/* The syntax that the first bytes show, or a negative code. */
+static int detect_syntax(struct conversion *c)
+{
+    const uint8_t *p;
+    int64_t n = input_ahead(c->lines.in, DETECT_BYTES, &p, c->e);
+    if (n < 0)
+        return (int)n;
+    struct text t = from_content((struct text){(const char *)p, n < DETECT_BYTES ? (size_t)n : DETECT_BYTES});
+    if (t.n < 2)
+        return CONVERT_TABLE;
+    if (*t.p == '{' || (*t.p == '[' && strchr("{] \t\r\n", t.p[1]) != NULL))
+        return CONVERT_JSON;
+    if (holds(t, "/MainProcess]") || holds(t, "] succeeded in "))
+        return CONVERT_CELERY;
+    if (t.p[0] == ';' && t.p[1] == ' ')
+        return err_set(c->e, ERR_INVALID,
+                       "%s: this is no trace; for the Standard Workload Format, add --format swf",
+                       input_name(c->lines.in));
+    return CONVERT_TABLE;
+}
+
+static int read_rows(struct conversion *c)
+{
+    int syntax = c->options->syntax == CONVERT_ANY ? detect_syntax(c) : (int)c->options->syntax;
+    switch (syntax) {
+    case CONVERT_TABLE: return convert_table(c);
+    case CONVERT_SWF: return convert_swf(c);
+    case CONVERT_JSON: return convert_json(c);
+    case CONVERT_CELERY: return convert_celery(c);
+    default: return syntax;
+    }
 }
 
 int convert_read(struct trace_set *out, struct input *in, const struct convert_options *o,
@@ -205,8 +275,16 @@ int convert_read(struct trace_set *out, struct input *in, const struct convert_o
     struct conversion *c = calloc(1, sizeof *c);
     if (c == NULL)
         return err_set(e, ERR_NOMEM, "out of memory");
-    *c = (struct conversion){.set = out, .options = o, .rows = rows, .lines = {.in = in}, .e = e};
-    int r = o->swf ? convert_swf(c) : convert_table(c);
+    *c = (struct conversion){
+        .set = out, .options = o, .rows = rows, .lines = {.max_bytes = CONVERT_ROW_BYTES}, .e = e};
+    int r = decode_open(&c->lines.in, in, o->encoding, e);
+    if (r == 0)
+        r = read_rows(c);
+    if (r == 0)
+        rows->most_running = overlap_most(&c->running);
+    input_close(c->lines.in);
+    overlap_fini(&c->running);
+    csv_fini(&c->csv);
     free(c);
     if (r == 0 && trace_set_arrange(out) < 0)
         r = err_set(e, ERR_NOMEM, "out of memory to sort %zu jobs", out->n);

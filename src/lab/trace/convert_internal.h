@@ -4,6 +4,7 @@
 
 #include "lab/trace/convert.h"
 #include "lab/trace/csv.h"
+#include "lab/trace/overlap.h"
 
 #include <limits.h>
 
@@ -22,9 +23,12 @@ struct conversion {
     const struct convert_options *options;
     struct rows *rows;
     struct lines lines;
+    uint64_t line; /* where the row at hand begins */
     struct csv csv;
+    struct overlap running;
     struct err *e;
-    struct columns key, producer, arrival, end, cost, duration, size, done;
+    struct columns key, producer, arrival, start, end, cost, duration, size, done;
+    struct columns state, eta; /* only ever guessed */
     const struct text *names; /* of the columns, for messages */
 };
 
@@ -34,14 +38,21 @@ int conversion_skip(struct conversion *c, enum row_reason reason, int column);
 /* Each of these takes a value from the row at hand. 1; 0 when that skipped the row; negative when
  * that is an error. */
 int conversion_decimal(struct conversion *c, int column, double *out);
-int conversion_size(struct conversion *c, uint64_t *out);
 /* Key and producer. */
 int conversion_names(struct conversion *c, struct trace_job *out);
 
-/* Takes the job. 0, or ERR_NOMEM. */
+/* Sets the error, with the file and the line of the row at hand. Returns ERR_INVALID. */
+int conversion_refuse(struct conversion *c, const char *fmt, ...) PRINTF_LIKE(2, 3);
+int conversion_no_memory(struct conversion *c);
+/* Tells the user what was detected or assumed. */
+void conversion_note(struct conversion *c, const char *fmt, ...) PRINTF_LIKE(2, 3);
+
+/* Takes the job. 0, ERR_NOMEM, or ERR_INVALID beyond CONVERT_JOBS_MAX. */
 int conversion_take(struct conversion *c, const struct trace_job *job);
 
 int convert_swf(struct conversion *c);
 int convert_table(struct conversion *c);
+int convert_json(struct conversion *c);
+int convert_celery(struct conversion *c);
 
 #endif

@@ -55,6 +55,22 @@ static int take_times(struct conversion *c, double submit, double run, struct tr
     return 1;
 }
 
+static int take_size(struct conversion *c, uint64_t *out)
+{
+    double v = 0;
+    if (c->size.n == 0)
+        return 1;
+    int r = conversion_decimal(c, c->size.index[0], &v);
+    if (r <= 0 || v == -1) /* not known */
+        return r;
+    if (v < 0)
+        return conversion_skip(c, ROW_NEGATIVE, c->size.index[0]);
+    if (v >= 0x1p63)
+        return conversion_skip(c, ROW_RANGE, c->size.index[0]);
+    *out = (uint64_t)v;
+    return 1;
+}
+
 static int take_row(struct conversion *c, struct trace_job *job)
 {
     static const int needed[] = {SUBMIT, RUN, PROCESSORS, REQUESTED_PROCESSORS};
@@ -75,7 +91,7 @@ static int take_row(struct conversion *c, struct trace_job *job)
         return conversion_skip(c, ROW_PARALLEL, NO_COLUMN);
     int r = take_times(c, v[0], run, job);
     if (r == 1)
-        r = conversion_size(c, &job->size);
+        r = take_size(c, &job->size);
     return r == 1 ? conversion_names(c, job) : r;
 }
 
@@ -92,6 +108,7 @@ static int take_line(struct conversion *c, struct text line)
     struct trace_job job = {.size = TRACE_NO_SIZE, .producer = TRACE_NO_PRODUCER};
     if (is_comment(line))
         return 0;
+    c->line = c->lines.number;
     csv_split_blanks(&c->csv, line);
     int r = take_row(c, &job);
     return r == 1 ? conversion_take(c, &job) : r;

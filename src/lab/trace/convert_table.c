@@ -1,208 +1,204 @@
 /* Tables with a header row that names the columns. */
-#include "base/buf.h"
-#include "base/date.h"
-#include "base/num.h"
-#include "lab/trace/convert_internal.h"
+#include "lab/trace/header.h"
+#include "lab/trace/records.h"
 
-#include <math.h>
-#include <stdio.h>
+#include <inttypes.h>
 #include <stdlib.h>
 
-static const double us_per[] = {
-    [CONVERT_NS] = 1e-3, [CONVERT_US] = 1, [CONVERT_MS] = 1e3, [CONVERT_S] = 1e6};
+enum { HEADER_LINES = 30 }; /* the header is among the first lines, below titles and export details */
 
-struct header {
-    struct buf bytes; /* the names, one after the other */
-    struct text names[CSV_FIELDS_MAX];
-    size_t n;
+struct table {
+    struct conversion *c;
+    char separator;
+    struct buf line; /* the header, which `header` points into */
+    struct csv header;
+    struct records records;
+    uint64_t first_surplus; /* the line of the first row with too many fields */
 };
 
-static int header_keep(struct header *h, const struct csv *c)
+static bool consists_of(struct text t, const char *set)
 {
-    for (size_t i = 0; i < c->n; i++)
-        if (buf_append(&h->bytes, c->fields[i].p, c->fields[i].n) < 0)
-            return ERR_NOMEM;
-    size_t at = 0;
-    for (size_t i = 0; i < c->n; i++) {
-        h->names[i] = (struct text){h->bytes.p + at, c->fields[i].n};
-        at += c->fields[i].n;
+    for (size_t i = 0; i < t.n; i++)
+        if (strchr(set, t.p[i]) == NULL)
+            return false;
+    return true;
+}
+
+/* Empty rows, the rules and the "(6 rows)" of a database's shell, and the fence of a code block. */
+static bool is_decoration(struct text line)
+{
+    line = value_trim(line);
+    return consists_of(line, " \t,;|\"-+=:\x1a") || (line.n >= 3 && memcmp(line.p, "```", 3) == 0) ||
+           (*line.p == '(' && consists_of(line, "(0123456789 rows)"));
+}
+
+/* ---- the header ---- */
+
+/* Why no line was the header: the error of the line that had the most fields. */
+struct best_try {
+    size_t n_fields;
+    struct err e;
+};
+
+/* 1 if the line, split at this separator, has the columns; 0 if not; or ERR_NOMEM. */
+static int try_header(struct table *t, char separator, struct best_try *best)
+{
+    struct conversion *c = t->c;
+    int r = csv_split(&t->header, (struct text){t->line.p, t->line.n}, separator);
+    if (r == ERR_NOMEM)
+        return conversion_no_memory(c);
+    size_t n_fields = r == 0 ? t->header.n + 1 : 1;
+    if (r < 0) {
+        conversion_refuse(c, "%s", row_reason_text(ROW_QUOTE));
+    } else if (header_find(c, t->header.fields, t->header.n) == 0) {
+        t->separator = separator;
+        return 1;
     }
-    h->n = c->n;
+    if (n_fields > best->n_fields && best->n_fields <= 3)
+        *best = (struct best_try){n_fields, *c->e};
     return 0;
 }
 
-/* The first line's fields; a byte order mark in front of them is none of them. */
-static int read_header(struct conversion *c, struct header *h)
+static int try_line(struct table *t, struct text line, struct best_try *best)
 {
-    struct text line;
-    const char *file = input_name(c->lines.in);
-    int r = lines_next(&c->lines, &line, c->e);
-    if (r < 0)
-        return r;
-    if (r == 0)
-        return err_set(c->e, ERR_INVALID, "%s: empty, without a header row", file);
-    if (line.n >= 3 && memcmp(line.p, "\xef\xbb\xbf", 3) == 0)
-        line = (struct text){line.p + 3, line.n - 3};
-    if (csv_split(&c->csv, line, c->options->separator) < 0)
-        return err_set(c->e, ERR_INVALID, "%s:1: a quoted field that does not end", file);
-    if (header_keep(h, &c->csv) < 0)
-        return err_set(c->e, ERR_NOMEM, "out of memory");
-    c->names = h->names;
-    return 0;
-}
-
-static int no_such_column(struct conversion *c, const struct header *h, struct text name)
-{
-    char all[200];
-    size_t n = 0;
-    all[0] = '\0';
-    for (size_t i = 0; i < h->n && n < sizeof all; i++)
-        n += (size_t)snprintf(all + n, sizeof all - n, "%s%.*s", i > 0 ? ", " : "",
-                              (int)h->names[i].n, h->names[i].p);
-    return err_set(c->e, ERR_INVALID, "%s:1: there is no column '%.*s'; the header has: %s%s",
-                   input_name(c->lines.in), (int)name.n, name.p, all, n >= sizeof all ? "..." : "");
-}
-
-/* The columns that a list names; none for NULL. */
-static int find(struct conversion *c, const struct header *h, const char *list, struct columns *out)
-{
-    out->n = 0;
-    while (list != NULL && *list != '\0') {
-        struct text name = {list, strcspn(list, ",")};
-        bool is_pool = c->options->pod != NULL && text_equal(name, text_of("pool"));
-        struct text column = is_pool ? text_of(c->options->pod) : name;
-        size_t i = 0;
-        while (i < h->n && !text_equal(h->names[i], column))
-            i++;
-        if (i == h->n)
-            return no_such_column(c, h, column);
-        if (out->n == COLUMNS_MAX)
-            return err_set(c->e, ERR_INVALID, "more than %d columns in one key", COLUMNS_MAX);
-        out->is_pool[out->n] = is_pool;
-        out->index[out->n++] = (int)i;
-        list += name.n + (list[name.n] == ',');
+    if (line.n == 5 && memcmp(line.p, "sep=", 4) == 0 && line.p[4] != '"') { /* Excel's hint */
+        if (t->separator == '\0')
+            t->separator = line.p[4];
+        return 0;
     }
-    return 0;
-}
-
-static int find_all(struct conversion *c, const struct header *h)
-{
-    const struct convert_options *o = c->options;
-    const struct {
-        const char *list;
-        struct columns *out;
-    } wanted[] = {
-        {o->key, &c->key},
-        {o->producer, &c->producer},
-        {o->end != NULL ? NULL : o->arrival, &c->arrival},
-        {o->end, &c->end},
-        {o->end != NULL ? o->cost : NULL, &c->cost},
-        {o->duration, &c->duration},
-        {o->size, &c->size},
-        {o->done, &c->done},
-    };
-    for (size_t i = 0; i < ARRAY_SIZE(wanted); i++) {
-        int r = find(c, h, wanted[i].list, wanted[i].out);
-        if (r < 0)
-            return r;
-    }
-    if (c->key.n == 0 || c->duration.n != 1 || c->arrival.n + c->end.n != 1 ||
-        (c->end.n == 1 && c->cost.n != 1) || c->size.n > 1 || c->done.n > 1)
-        return err_set(c->e, ERR_INVALID,
-                       "a table needs columns for the key, and one each for duration and arrival "
-                       "(or end and cost)");
-    return 0;
-}
-
-/* A time of the row at hand in microseconds. 1, 0, negative as conversion_decimal. */
-static int take_time(struct conversion *c, int column, enum convert_unit unit, int64_t *out)
-{
-    double v = 0;
-    int r = conversion_decimal(c, column, &v);
-    if (r <= 0)
-        return r;
-    if (v < 0)
-        return conversion_skip(c, ROW_NEGATIVE, column);
-    if (v * us_per[unit] > (double)TRACE_MAX_US)
-        return conversion_skip(c, ROW_RANGE, column);
-    *out = (int64_t)llround(v * us_per[unit]);
-    return 1;
-}
-
-/* A moment of the row at hand, as a number or a date. As take_time. */
-static int take_moment(struct conversion *c, int column, enum convert_unit unit, int64_t *out)
-{
-    double v;
-    if ((size_t)column >= c->csv.n)
-        return conversion_skip(c, ROW_FIELDS, NO_COLUMN);
-    struct text t = c->csv.fields[column];
-    if (num_parse_double(t.p, t.n, &v) == 0)
-        return take_time(c, column, unit, out);
-    if (date_parse(t, out) < 0)
-        return conversion_skip(c, ROW_TIME, column);
-    if (*out < 0 || *out > TRACE_MAX_US)
-        return conversion_skip(c, ROW_RANGE, column);
-    return 1;
-}
-
-static int take_arrival(struct conversion *c, int64_t *out)
-{
-    const struct convert_options *o = c->options;
-    if (c->end.n == 0)
-        return take_moment(c, c->arrival.index[0], o->arrival_unit, out);
-    int64_t end = 0, cost = 0;
-    int r = take_moment(c, c->end.index[0], o->arrival_unit, &end);
-    if (r == 1)
-        r = take_time(c, c->cost.index[0], o->duration_unit, &cost);
-    if (r == 1)
-        *out = end - cost;
+    buf_reset(&t->line);
+    if (buf_append(&t->line, line.p, line.n) < 0)
+        return conversion_no_memory(t->c);
+    if (t->separator != '\0')
+        return try_header(t, t->separator, best);
+    int r = 0;
+    for (const char *p = ",;\t|"; r == 0 && *p != '\0'; p++)
+        if (*p == ',' || memchr(line.p, *p, line.n) != NULL)
+            r = try_header(t, *p, best);
     return r;
 }
 
-static int take_row(struct conversion *c, struct trace_job *job)
+static int read_header(struct table *t)
 {
-    if (c->done.n > 0) {
-        int column = c->done.index[0];
-        if ((size_t)column >= c->csv.n)
-            return conversion_skip(c, ROW_FIELDS, NO_COLUMN);
-        if (!text_equal(c->csv.fields[column], text_of("1")))
-            return conversion_skip(c, ROW_NOT_DONE, NO_COLUMN);
+    struct conversion *c = t->c;
+    struct best_try best = {0};
+    struct text line;
+    int r = 0;
+    while (c->lines.number < HEADER_LINES && (r = lines_next(&c->lines, &line, c->e)) == 1) {
+        c->line = c->lines.number;
+        r = is_decoration(line) ? 0 : try_line(t, line, &best);
+        if (r != 0)
+            break;
     }
-    int r = take_time(c, c->duration.index[0], c->options->duration_unit, &job->duration_us);
-    if (r == 1)
-        r = take_arrival(c, &job->arrival_us);
-    if (r == 1)
-        r = conversion_size(c, &job->size);
-    return r == 1 ? conversion_names(c, job) : r;
+    if (r != 0)
+        return r < 0 ? r : 0;
+    if (best.n_fields == 0)
+        return err_set(c->e, ERR_INVALID, "%s: empty, without a header row", input_name(c->lines.in));
+    *c->e = best.e;
+    return ERR_INVALID;
 }
 
-static int take_line(struct conversion *c, struct text line)
+/* ---- the rows ---- */
+
+static bool is_whole(struct text t)
 {
-    struct trace_job job = {.size = TRACE_NO_SIZE, .producer = TRACE_NO_PRODUCER};
-    if (line.n == 0)
+    return t.n > 0 && consists_of(t, "0123456789");
+}
+
+/* Surplus fields are harmless if they are empty, or come from separators in a last column that is not read. That
+ * cannot be told from a decimal comma if the last number that is read is whole and digits follow it. */
+static bool has_harmful_surplus(const struct table *t)
+{
+    const struct conversion *c = t->c;
+    const struct columns *numbers[] = {&c->arrival, &c->start, &c->end, &c->cost, &c->duration, &c->size};
+    size_t n = c->csv.n;
+    while (n > t->header.n && c->csv.fields[n - 1].n == 0)
+        n--;
+    if (c->csv.n <= t->header.n)
+        return false;
+    bool reads_last = (size_t)t->records.used[t->records.n_used - 1] + 1 == t->header.n;
+    if (reads_last)
+        return n > t->header.n;
+    int last = 0;
+    for (size_t i = 0; i < ARRAY_SIZE(numbers); i++)
+        for (int k = 0; k < numbers[i]->n; k++)
+            last = numbers[i]->index[k] > last ? numbers[i]->index[k] : last;
+    return is_whole(c->csv.fields[last]) && is_whole(c->csv.fields[last + 1]);
+}
+
+/* Adds lines to the row while a quoted field is open. 1 for a whole row, 0 for a bad one of a single line, or an error.
+ * If a quote that spans lines does not end properly, nobody can tell which of those lines are rows. */
+static int complete_row(struct table *t, struct text *row)
+{
+    struct conversion *c = t->c;
+    struct text added;
+    int r = csv_scan(*row, t->separator, false), more = 1;
+    while (r == CSV_OPEN && (more = lines_extend(&c->lines, row, &added, c->e)) == 1)
+        r = csv_scan(added, t->separator, true);
+    if (more == ERR_INVALID)
+        return err_prefix(c->e, "in the quoted field that begins in line %" PRIu64, c->line);
+    if (more < 0)
+        return more;
+    if (r == 0 || c->lines.number == c->line)
+        return r == 0;
+    return conversion_refuse(c,
+        "a quoted field begins here and does not end properly by line %" PRIu64
+        "; close it, and write a quote inside it as \"\"", c->lines.number);
+}
+
+static int take_line(struct table *t, struct text row, bool first)
+{
+    struct conversion *c = t->c;
+    c->line = c->lines.number;
+    int r = complete_row(t, &row);
+    if (r <= 0)
+        return r < 0 ? r : records_add_bad(&t->records, ROW_QUOTE);
+    if (is_decoration(row) || text_equal(row, (struct text){t->line.p, t->line.n})) /* of joined files */
         return 0;
-    if (csv_split(&c->csv, line, c->options->separator) < 0)
-        return conversion_skip(c, ROW_QUOTE, NO_COLUMN);
-    int r = take_row(c, &job);
-    return r == 1 ? conversion_take(c, &job) : r;
+    r = csv_split(&c->csv, row, t->separator);
+    if (r < 0)
+        return r == ERR_NOMEM ? conversion_no_memory(c) : records_add_bad(&t->records, ROW_QUOTE);
+    if (first && spelling_take_units(&t->records.spelling))
+        return 0;
+    if (!has_harmful_surplus(t))
+        return records_add(&t->records);
+    if (t->first_surplus == 0)
+        t->first_surplus = c->line;
+    return records_add_bad(&t->records, ROW_SURPLUS);
+}
+
+static int read_rows(struct table *t)
+{
+    struct conversion *c = t->c;
+    struct text line;
+    int r = 0;
+    for (bool first = true; r == 0 && (r = lines_next(&c->lines, &line, c->e)) == 1; first = false)
+        r = take_line(t, line, first);
+    if (r == 0)
+        r = records_finish(&t->records);
+    if (r < 0 || c->rows->skipped[ROW_SURPLUS] <= c->rows->taken)
+        return r;
+    c->line = t->first_surplus;
+    return conversion_refuse(c,
+        "most rows have more fields than the header; put quotes around values that contain '%c', "
+        "such as decimal commas, or export with another separator", t->separator);
 }
 
 int convert_table(struct conversion *c)
 {
-    struct text line;
-    struct header *h = calloc(1, sizeof *h);
-    if (h == NULL)
-        return err_set(c->e, ERR_NOMEM, "out of memory");
-    int r = read_header(c, h);
-    if (r == 0)
-        r = find_all(c, h);
-    while (r == 0) {
-        r = lines_next(&c->lines, &line, c->e);
-        if (r <= 0)
-            break;
-        r = take_line(c, line);
+    struct table *t = calloc(1, sizeof *t);
+    if (t == NULL)
+        return conversion_no_memory(c);
+    t->c = c;
+    t->separator = c->options->separator;
+    int r = read_header(t);
+    if (r == 0) {
+        records_init(&t->records, c);
+        r = read_rows(t);
     }
-    buf_fini(&h->bytes);
-    free(h);
+    records_fini(&t->records);
+    csv_fini(&t->header);
+    buf_fini(&t->line);
+    free(t);
     return r;
 }

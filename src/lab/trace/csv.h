@@ -1,23 +1,32 @@
-/* A line of separated fields, as RFC 4180 has them, except that a field cannot span lines. */
+/* A row of separated fields, as in RFC 4180. Blanks around a field are dropped, and a quote inside an unquoted field
+ * is an ordinary character. */
 #ifndef HARBINGER_LAB_TRACE_CSV_H
 #define HARBINGER_LAB_TRACE_CSV_H
 
+#include "base/buf.h"
 #include "base/text.h"
 #include "lab/trace/lines.h"
 
-enum { CSV_FIELDS_MAX = 256 };
+enum { CSV_FIELDS_MAX = 1024 };
+enum { CSV_OPEN = 1 };
 
 struct csv {
-    struct text fields[CSV_FIELDS_MAX]; /* in the line, or in `unquoted` */
+    struct text fields[CSV_FIELDS_MAX]; /* in the row, or in `unquoted` */
     size_t n;                           /* fields beyond the limit are not there */
-    char unquoted[LINES_MAX_BYTES];     /* fields that were quoted, without their quotes */
+    struct buf unquoted;                /* fields that were quoted, without their quotes */
 };
 
-/* 0, or ERR_INVALID when a quote does not end or something follows it. The fields are valid as long
- * as the line and until the next call. */
-int csv_split(struct csv *c, struct text line, char separator) MUST_CHECK;
+/* Whether a row ends with this line: 0 if so, CSV_OPEN if a quoted field goes on in the next line, ERR_INVALID if text
+ * follows a closing quote. `in_quotes`: the line before was CSV_OPEN. */
+int csv_scan(struct text line, char separator, bool in_quotes) MUST_CHECK;
+
+/* 0, ERR_NOMEM, or ERR_INVALID when a quote does not end or something follows it. The fields are valid as long
+ * as the row and until the next call. */
+int csv_split(struct csv *c, struct text row, char separator) MUST_CHECK;
 
 /* The fields of a line that blanks separate; no quotes. */
 void csv_split_blanks(struct csv *c, struct text line);
+
+void csv_fini(struct csv *c);
 
 #endif

@@ -10,13 +10,14 @@
 #include <unistd.h>
 #include <zlib.h>
 
-enum { WINDOW = 4 * INPUT_AHEAD_MAX, PACKED = 64 * 1024, GZIP_WINDOW_BITS = 15 + 16 };
+enum { WINDOW = 512 * 1024, PACKED = 64 * 1024, GZIP_WINDOW_BITS = 15 + 16 };
 
 struct input {
     char *name;
     int fd; /* -1: from memory */
     const uint8_t *memory;
     size_t n_memory, memory_read;
+    struct input_source source; /* used if it has a `read` */
     bool raw_end; /* nothing more comes from the file */
 
     bool gzip, inflating; /* inflating: inside a member */
@@ -24,6 +25,7 @@ struct input {
     uint8_t *packed; /* what has been read and not yet unpacked, when it is gzip */
 
     uint8_t *window;
+    size_t size;
     size_t from, to; /* the unread bytes of the window */
     uint64_t taken;
 };
@@ -43,6 +45,8 @@ static const struct {
 /* Up to `room` bytes as they are stored. 0 at the end. */
 static int64_t read_raw(struct input *in, uint8_t *out, size_t room, struct err *e)
 {
+    if (in->source.read != NULL)
+        return in->source.read(in->source.ctx, out, room, e);
     if (in->fd < 0) {
         size_t n = in->n_memory - in->memory_read;
         n = n < room ? n : room;
@@ -109,17 +113,33 @@ static int64_t read_gzip(struct input *in, uint8_t *out, size_t room, struct err
     return (int64_t)made;
 }
 
+/* Makes the window hold `n` bytes from the first unread one on. */
+static int make_room(struct input *in, size_t n, struct err *e)
+{
+    if (in->size - in->from >= n)
+        return 0;
+    memmove(in->window, in->window + in->from, in->to - in->from);
+    in->to -= in->from;
+    in->from = 0;
+    if (in->size >= 2 * n)
+        return 0;
+    uint8_t *larger = realloc(in->window, 2 * n);
+    if (larger == NULL)
+        return err_set(e, ERR_NOMEM, "%s: out of memory", in->name);
+    in->window = larger;
+    in->size = 2 * n;
+    return 0;
+}
+
 int64_t input_ahead(struct input *in, size_t n, const uint8_t **p, struct err *e)
 {
     assert(n <= INPUT_AHEAD_MAX);
-    if (in->to - in->from < n && WINDOW - in->from < INPUT_AHEAD_MAX) {
-        memmove(in->window, in->window + in->from, in->to - in->from);
-        in->to -= in->from;
-        in->from = 0;
-    }
+    if (in->to - in->from < n && make_room(in, n + INPUT_READ_MIN, e) < 0)
+        return ERR_NOMEM;
     while (in->to - in->from < n) {
-        int64_t more = in->gzip ? read_gzip(in, in->window + in->to, WINDOW - in->to, e)
-                                : read_raw(in, in->window + in->to, WINDOW - in->to, e);
+        size_t room = in->size - in->to < WINDOW ? in->size - in->to : WINDOW;
+        int64_t more = in->gzip ? read_gzip(in, in->window + in->to, room, e)
+                                : read_raw(in, in->window + in->to, room, e);
         if (more < 0)
             return more;
         if (more == 0)
@@ -185,6 +205,7 @@ static struct input *input_new(const char *name, int fd)
     in->fd = fd;
     in->name = strdup(name);
     in->window = malloc(WINDOW);
+    in->size = WINDOW;
     if (in->name != NULL && in->window != NULL)
         return in;
     in->fd = -1; /* stays the caller's */
@@ -228,10 +249,22 @@ int input_open_bytes(struct input **out, const char *name, const void *bytes, si
     return finish_open(in, out, e);
 }
 
+int input_open_source(struct input **out, const char *name, const struct input_source *source,
+                      struct err *e)
+{
+    *out = input_new(name, -1);
+    if (*out == NULL)
+        return err_set(e, ERR_NOMEM, "%s: out of memory", name);
+    (*out)->source = *source;
+    return 0;
+}
+
 void input_close(struct input *in)
 {
     if (in == NULL)
         return;
+    if (in->source.close != NULL)
+        in->source.close(in->source.ctx);
     if (in->packed != NULL)
         inflateEnd(&in->z);
     if (in->fd >= 0)
@@ -244,6 +277,7 @@ void input_close(struct input *in)
 
 int input_rewind(struct input *in, struct err *e)
 {
+    assert(in->source.read == NULL);
     if (in->fd >= 0 && lseek(in->fd, 0, SEEK_SET) < 0)
         return err_set(e, errno == ESPIPE ? ERR_INVALID : ERR_SYSTEM,
                        "%s: cannot be read a second time: %s", in->name, strerror(errno));

@@ -1,7 +1,7 @@
 /*
  * Bytes from a file, a pipe or memory, through a window that slides over them. Gzip (also several
  * members in a row) is recognised by its first bytes and unpacked on the way; other archives are
- * refused by their name. Memory is fixed, whatever the input.
+ * refused by their name. The window grows only to what a caller asks for.
  */
 #ifndef HARBINGER_LAB_TRACE_INPUT_H
 #define HARBINGER_LAB_TRACE_INPUT_H
@@ -13,7 +13,7 @@
 #include <stdint.h>
 
 /* The most that input_ahead can be asked for. */
-enum { INPUT_AHEAD_MAX = 128 * 1024 };
+enum { INPUT_AHEAD_MAX = 32 * 1024 * 1024 };
 
 struct input;
 
@@ -23,6 +23,20 @@ int input_open(struct input **out, const char *path, struct err *e) MUST_CHECK;
 /* Borrows the bytes until input_close. */
 int input_open_bytes(struct input **out, const char *name, const void *bytes, size_t n,
                      struct err *e) MUST_CHECK;
+
+/* A source of bytes that the caller implements. `read` returns how many it wrote, 0 at the end, or a negative
+ * code. It is given at least INPUT_READ_MIN bytes of room. */
+enum { INPUT_READ_MIN = 64 };
+struct input_source {
+    int64_t (*read)(void *ctx, uint8_t *out, size_t room, struct err *e);
+    void (*close)(void *ctx);
+    void *ctx;
+};
+
+/* The input owns the source if this returns 0. It cannot be rewound. */
+int input_open_source(struct input **out, const char *name, const struct input_source *source,
+                      struct err *e) MUST_CHECK;
+
 void input_close(struct input *in);
 
 /* Sets *p to the unread bytes and returns how many there are: at least `n`, unless the end comes

@@ -1,0 +1,152 @@
+/* JSON objects as the rows of a table. Its columns are the members of the first objects; "job.size" is a nested one. */
+#include "lab/trace/header.h"
+#include "lab/trace/json_rows.h"
+#include "lab/trace/records.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { FIRST_ROWS = 10000, FIRST_BYTES = 8 * 1024 * 1024, PATH_DEPTH = 4, NUMBER_BYTES = 32 };
+
+struct reader {
+    struct conversion *c;
+    struct json_rows rows;
+    struct {
+        json_t *object; /* NULL: a bad row */
+        uint64_t line;
+    } first[FIRST_ROWS];
+    size_t n_first;
+    struct names columns;
+    struct records records;
+    char numbers[CSV_FIELDS_MAX][NUMBER_BYTES]; /* the cells that are not strings */
+};
+
+/* Adds the names of the members that lie `depth` objects below this one. `path` holds its own name and a dot. */
+static int add_columns(struct reader *r, json_t *object, char *path, size_t n, int depth) /* NOLINT(misc-no-recursion): at most PATH_DEPTH deep */
+{
+    int code = 0;
+    for (void *i = json_object_iter(object); i != NULL && code != ERR_NOMEM; i = json_object_iter_next(object, i)) {
+        json_t *value = json_object_iter_value(i);
+        size_t end = n + strlen(json_object_iter_key(i));
+        uint32_t index;
+        if (end >= TRACE_NAME_BYTES || r->columns.n == CSV_FIELDS_MAX)
+            continue;
+        memcpy(path + n, json_object_iter_key(i), end - n);
+        path[end] = '.';
+        if (depth > 0)
+            code = add_columns(r, value, path, end + 1, depth - 1);
+        else if (!json_is_object(value) && !json_is_array(value))
+            code = names_add(&r->columns, (struct text){path, end}, &index, NULL);
+    }
+    return code == ERR_NOMEM ? code : 0;
+}
+
+/* A dot may be part of a member's own name, so each one is tried as the end of the first step. */
+static json_t *member(json_t *object, struct text path)
+{
+    char name[TRACE_NAME_BYTES + 1];
+    memcpy(name, path.p, path.n);
+    name[path.n] = '\0';
+    char *from = name, *dot = name;
+    json_t *value;
+    while ((value = json_object_get(object, from)) == NULL && (dot = strchr(dot, '.')) != NULL) {
+        *dot = '\0';
+        json_t *inner = json_object_get(object, from);
+        *dot++ = '.';
+        if (json_is_object(inner)) {
+            object = inner;
+            from = dot;
+        }
+    }
+    return value;
+}
+
+static struct text cell_of(json_t *value, char *number)
+{
+    if (json_is_string(value))
+        return value_trim((struct text){json_string_value(value), json_string_length(value)});
+    if (json_is_boolean(value))
+        return text_of(json_is_true(value) ? "true" : "false");
+    if (json_is_integer(value))
+        snprintf(number, NUMBER_BYTES, "%" JSON_INTEGER_FORMAT, json_integer_value(value));
+    else if (json_is_real(value)) /* the exponent keeps 1.234 from being read as thousands */
+        snprintf(number, NUMBER_BYTES, "%.16e", json_real_value(value));
+    else
+        number[0] = '\0';
+    return text_of(number);
+}
+
+static int take_row(struct reader *r, json_t *object, uint64_t line)
+{
+    struct conversion *c = r->c;
+    c->line = line;
+    if (object == NULL)
+        return records_add_bad(&r->records, ROW_JSON);
+    c->csv.n = r->columns.n;
+    for (size_t i = 0; i < r->records.n_used; i++) {
+        int column = r->records.used[i];
+        c->csv.fields[column] = cell_of(member(object, r->columns.texts[column]), r->numbers[i]);
+    }
+    return records_add(&r->records);
+}
+
+static int read_first(struct reader *r)
+{
+    int code = 1;
+    while (code == 1 && r->n_first < FIRST_ROWS && (r->n_first == 0 || input_offset(r->rows.in) < FIRST_BYTES)) {
+        code = json_rows_next(&r->rows, &r->first[r->n_first].object, r->c->e);
+        if (code == 1)
+            r->first[r->n_first++].line = r->rows.line;
+    }
+    return code < 0 ? code : 0;
+}
+
+static int find_columns(struct reader *r)
+{
+    struct conversion *c = r->c;
+    char path[TRACE_NAME_BYTES];
+    for (int depth = 0; depth < PATH_DEPTH; depth++)
+        for (size_t i = 0; i < r->n_first; i++)
+            if (add_columns(r, r->first[i].object, path, 0, depth) < 0)
+                return conversion_no_memory(c);
+    c->line = r->n_first > 0 ? r->first[0].line : 1;
+    if (r->columns.n == 0)
+        return conversion_refuse(c, "there is no valid JSON object with a job's fields");
+    return header_find(c, r->columns.texts, r->columns.n);
+}
+
+static int read_all(struct reader *r)
+{
+    json_t *object;
+    int code = read_first(r);
+    if (code == 0)
+        code = find_columns(r);
+    if (code < 0)
+        return code;
+    records_init(&r->records, r->c);
+    for (size_t i = 0; code == 0 && i < r->n_first; i++)
+        code = take_row(r, r->first[i].object, r->first[i].line);
+    while (code == 0 && (code = json_rows_next(&r->rows, &object, r->c->e)) == 1) {
+        code = take_row(r, object, r->rows.line);
+        json_decref(object);
+    }
+    return code == 0 ? records_finish(&r->records) : code;
+}
+
+int convert_json(struct conversion *c)
+{
+    struct reader *r = calloc(1, sizeof *r);
+    if (r == NULL)
+        return conversion_no_memory(c);
+    r->c = c;
+    r->rows = (struct json_rows){.in = c->lines.in, .max_bytes = CONVERT_ROW_BYTES};
+    names_init(&r->columns);
+    int code = read_all(r);
+    for (size_t i = 0; i < r->n_first; i++)
+        json_decref(r->first[i].object);
+    records_fini(&r->records);
+    names_fini(&r->columns);
+    json_rows_fini(&r->rows);
+    free(r);
+    return code;
+}

@@ -1,0 +1,280 @@
+#include "lab/trace/json_rows.h"
+
+#include "base/text.h"
+
+#include <inttypes.h>
+
+enum { END = -100, NO_ROW = 2, ALONE_BYTES = 256 };
+
+/* How the scan of an object ended. */
+enum extent { WHOLE, BROKEN, CUT_OFF, TOO_LONG };
+
+/* A look at the unread bytes. */
+struct look {
+    struct json_rows *j;
+    struct err *e;
+    const uint8_t *p;
+    size_t n;
+    int code; /* of a failed read */
+};
+
+/* The unread byte number i; END behind the last one and after an error. */
+static int at(struct look *l, size_t i)
+{
+    if (i >= l->n && l->code == 0) {
+        int64_t n = input_ahead(l->j->in, i + 1, &l->p, l->e);
+        l->n = n > 0 ? (size_t)n : 0;
+        l->code = n < 0 ? (int)n : 0;
+    }
+    return i < l->n ? l->p[i] : END;
+}
+
+static void consume(struct look *l, size_t n)
+{
+    for (size_t i = 0; i < n; i++)
+        l->j->n_newlines += l->p[i] == '\n';
+    input_skip(l->j->in, n);
+    l->p += n;
+    l->n -= n;
+}
+
+static int refuse(const struct look *l, const char *why, size_t limit, const char *unit)
+{
+    if (l->code < 0)
+        return l->code;
+    if (limit == 0)
+        return err_set(l->e, ERR_INVALID, "%s:%" PRIu64 ": %s", input_name(l->j->in), l->j->line, why);
+    return err_set(l->e, ERR_INVALID, "%s:%" PRIu64 ": %s more than %zu %s", input_name(l->j->in),
+                   l->j->line, why, limit, unit);
+}
+
+static bool is_blank(int c)
+{
+    return c == ' ' || c == '\t' || c == '\r' || c == '\n';
+}
+
+/* ---- the extent of a value ---- */
+
+/* Moves *i from a string's opening quote to its closing one. */
+static enum extent scan_string(struct look *l, size_t *i)
+{
+    for (++*i; *i <= l->j->max_bytes; ++*i) {
+        int c = at(l, *i);
+        if (c == '"')
+            return WHOLE;
+        if (c == '\n' || c == END)
+            return c == END ? CUT_OFF : BROKEN;
+        if (c == '\\' && at(l, *i + 1) != '\n' && at(l, *i + 1) != END)
+            ++*i;
+    }
+    return TOO_LONG;
+}
+
+/* Sets *n to the bytes of the object at the front. Returns an enum extent, or an error. A line that a killed writer
+ * left unfinished must not swallow the next one, so an object also ends where a new one begins a line. */
+static int scan_object(struct look *l, size_t *n)
+{
+    size_t depth = 0;
+    int last = 0;
+    for (*n = 0; *n <= l->j->max_bytes; ++*n) {
+        int c = at(l, *n);
+        enum extent string = c == '"' ? scan_string(l, n) : WHOLE;
+        if (c == END || string != WHOLE)
+            return c == END ? CUT_OFF : (int)string;
+        if (c == '\n' && at(l, *n + 1) == '{' && (l->j->by_lines || (depth == 1 && last != ':')))
+            return BROKEN;
+        if ((c == '{' || c == '[') && ++depth > JSON_ROWS_DEPTH)
+            return refuse(l, "JSON that is nested", JSON_ROWS_DEPTH, "levels deep");
+        if ((c == '}' || c == ']') && --depth == 0) {
+            ++*n;
+            return WHOLE;
+        }
+        last = is_blank(c) ? last : c;
+    }
+    return TOO_LONG;
+}
+
+/* ---- parsing ---- */
+
+static size_t starts_with(const char *p, const char *end, const char *word)
+{
+    size_t n = strlen(word);
+    return (size_t)(end - p) >= n && memcmp(p, word, n) == 0 ? n : 0;
+}
+
+/* Rewrites what Python and people write but JSON lacks: NaN and Infinity become "", and a trailing comma goes. */
+static void mend(char *p, const char *end)
+{
+    char *comma = NULL;
+    for (bool in_string = false; p < end; p++) {
+        if (in_string) {
+            in_string = *p != '"';
+            p += *p == '\\' && p + 1 < end;
+            continue;
+        }
+        size_t n = starts_with(p, end, "NaN") + starts_with(p, end, "Infinity") + starts_with(p, end, "-Infinity");
+        if (n > 0) {
+            memset(p, ' ', n);
+            memset(p, '"', 2);
+        }
+        if (comma != NULL && (*p == '}' || *p == ']'))
+            *comma = ' ';
+        if (!is_blank(*p))
+            comma = *p == ',' ? p : NULL;
+        in_string = *p == '"';
+    }
+}
+
+/* 0 with NULL in *out if the bytes are not valid, or ERR_NOMEM. */
+static int parse(struct look *l, size_t n, json_t **out)
+{
+    struct buf *copy = &l->j->copy;
+    *out = json_loadb((const char *)l->p, n, JSON_ALLOW_NUL, NULL);
+    if (*out != NULL)
+        return 0;
+    buf_reset(copy);
+    if (buf_append(copy, l->p, n) < 0)
+        return err_set(l->e, ERR_NOMEM, "%s: out of memory", input_name(l->j->in));
+    mend(copy->p, copy->p + n);
+    *out = json_loadb(copy->p, n, JSON_ALLOW_NUL, NULL);
+    if (*out == NULL) /* integers beyond 64 bits */
+        *out = json_loadb(copy->p, n, JSON_ALLOW_NUL | JSON_DECODE_INT_AS_REAL, NULL);
+    return 0;
+}
+
+/* ---- rows and envelopes ---- */
+
+static bool holds_rows(json_t *v)
+{
+    for (void *i = json_object_iter(v); i != NULL; i = json_object_iter_next(v, i))
+        if (!json_is_object(json_object_iter_value(i)))
+            return false;
+    return json_object_size(v) > 0 || json_is_object(json_array_get(v, 0));
+}
+
+/* Whether the object of n bytes at the front is all that the file has. */
+static bool is_alone(struct look *l, size_t n)
+{
+    size_t i = n;
+    while (i < n + ALONE_BYTES && (is_blank(at(l, i)) || at(l, i) == '`'))
+        i++;
+    return l->j->depth == 0 && l->j->n_rows == 0 && at(l, i) == END;
+}
+
+/* An object holds rows if it maps ids to objects, or if it is the whole file and a member holds rows. */
+static bool is_envelope(struct look *l, json_t *v, size_t n)
+{
+    bool alone = is_alone(l, n);
+    if (holds_rows(v))
+        return alone || strpbrk(json_object_iter_key(json_object_iter(v)), "0123456789") != NULL;
+    for (void *i = json_object_iter(v); alone && i != NULL; i = json_object_iter_next(v, i))
+        if (holds_rows(json_object_iter_value(i)))
+            return true;
+    return false;
+}
+
+static int enter(struct look *l)
+{
+    if (l->j->depth == JSON_ROWS_ENVELOPES)
+        return refuse(l, "the jobs are nested", JSON_ROWS_ENVELOPES, "levels deep");
+    l->j->open[l->j->depth++] = (char)*l->p;
+    consume(l, 1);
+    return NO_ROW;
+}
+
+static bool is_inside(const struct json_rows *j, char bracket)
+{
+    return j->depth > 0 && j->open[j->depth - 1] == bracket;
+}
+
+static int take_object(struct look *l, json_t **out)
+{
+    struct json_rows *j = l->j;
+    size_t n;
+    int extent = scan_object(l, &n);
+    if (extent < 0 || l->code < 0)
+        return l->code < 0 ? l->code : extent;
+    bool may_be_envelope = !is_inside(j, '[');
+    if (extent == TOO_LONG)
+        return may_be_envelope && !j->by_lines ? enter(l) : refuse(l, "an object of", j->max_bytes, "bytes");
+    if (extent == CUT_OFF && !j->by_lines)
+        return refuse(l, "the JSON is cut off: the object that begins here does not end", 0, NULL);
+    if (extent == WHOLE && parse(l, n, out) < 0)
+        return ERR_NOMEM;
+    if (*out != NULL && may_be_envelope && is_envelope(l, *out, n)) {
+        json_decref(*out);
+        *out = NULL;
+        return enter(l);
+    }
+    if (l->code < 0)
+        return l->code;
+    j->by_lines |= *out != NULL && j->depth == 0 && memchr(l->p, '\n', n) == NULL;
+    consume(l, n);
+    return 1;
+}
+
+/* Text that is no object: the names and plain members of an envelope, comments, or a bad row. */
+static int take_other(struct look *l)
+{
+    int first = at(l, 0);
+    bool is_comment = first == '/' || first == '#' || first == '`';
+    bool whole_line = is_comment || l->j->depth == 0;
+    size_t n = 0;
+    if (first == '"' && !whole_line && scan_string(l, &n) == WHOLE)
+        n++;
+    for (int c; n <= l->j->max_bytes && (c = at(l, n)) != END && c != '\n'; n++)
+        if (!whole_line && n > 0 && (c == ',' || c == ':' || c == ']' || c == '}'))
+            break;
+    if (n > l->j->max_bytes || l->code < 0)
+        return refuse(l, "a line of", l->j->max_bytes, "bytes");
+    consume(l, n);
+    return is_comment || is_inside(l->j, '{') ? NO_ROW : 1;
+}
+
+/* Whether the bracket at the front begins an array, rather than a line of text such as "[INFO] started". */
+static bool begins_array(struct look *l)
+{
+    int next = at(l, 1);
+    return l->j->depth > 0 || next == '{' || next == '[' || next == ']' || next == END || is_blank(next);
+}
+
+static int step(struct look *l, json_t **out)
+{
+    struct json_rows *j = l->j;
+    int c = at(l, 0);
+    j->line = j->n_newlines + 1;
+    if (c == END)
+        return j->depth > 0 ? refuse(l, "the JSON is cut off: a bracket is still open", 0, NULL) : l->code;
+    if (c == '{')
+        return take_object(l, out);
+    if (c == '[' && begins_array(l))
+        return l->code < 0 ? l->code : enter(l);
+    if ((c == ']' && is_inside(j, '[')) || (c == '}' && is_inside(j, '{')))
+        j->depth--;
+    else if (!is_blank(c) && c != ',' && c != ':' && c != '\x1e')
+        return take_other(l);
+    consume(l, 1);
+    return NO_ROW;
+}
+
+int json_rows_next(struct json_rows *j, json_t **out, struct err *e)
+{
+    struct look l = {.j = j, .e = e};
+    uint64_t from = input_offset(j->in);
+    int r;
+    *out = NULL;
+    while ((r = step(&l, out)) == NO_ROW)
+        if (input_offset(j->in) - from > j->max_bytes)
+            return refuse(&l, "no object in", j->max_bytes, "bytes");
+    j->n_rows += r == 1;
+    if (r < 0) {
+        json_decref(*out);
+        *out = NULL;
+    }
+    return r;
+}
+
+void json_rows_fini(struct json_rows *j)
+{
+    buf_fini(&j->copy);
+}
