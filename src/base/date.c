@@ -182,14 +182,16 @@ static int take_name(struct text *t, const char *const *names, int n_names)
 
 static int take_month(struct text *t)
 {
-    static const char *const names[] = {"january", "february", "march", "april", "may", "june",
-        "july", "august", "september", "october", "november", "december"};
+    static const char *const names[] = {"january",   "february", "march",    "april",
+                                        "may",       "june",     "july",     "august",
+                                        "september", "october",  "november", "december"};
     return take_name(t, names, 12);
 }
 
 static void skip_weekday(struct text *t)
 {
-    static const char *const names[] = {"monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"};
+    static const char *const names[] = {"monday", "tuesday",  "wednesday", "thursday",
+                                        "friday", "saturday", "sunday"};
     if (take_name(t, names, 7) > 0)
         skip(t, " ,.");
 }
@@ -247,7 +249,8 @@ static bool take_any_time(struct text *t, int64_t *us)
     bool colons = take_one_of(t, ':', ':');
     if (n == 0 || !take_number(t, 2, &minute))
         return false;
-    if ((!colons || take_one_of(t, ':', ':')) && (!take_number(t, 2, &second) || !take_fraction(t, us)))
+    if ((!colons || take_one_of(t, ':', ':')) &&
+        (!take_number(t, 2, &second) || !take_fraction(t, us)))
         return false;
     skip(t, " ");
     bool pm = take_word(t, "pm") || take_word(t, "p.m.");
@@ -267,8 +270,9 @@ static bool take_any_zone(struct text *t, int64_t *us)
     static const struct {
         const char *name;
         int hours;
-    } zones[] = {{"z", 0}, {"utc", 0}, {"gmt", 0}, {"cet", 1}, {"cest", 2}, {"eet", 2}, {"eest", 3}, {"jst", 9},
-                 {"est", -5}, {"edt", -4}, {"mst", -7}, {"mdt", -6}, {"pst", -8}, {"pdt", -7}};
+    } zones[] = {{"z", 0},    {"utc", 0},  {"gmt", 0},  {"cet", 1},  {"cest", 2},
+                 {"eet", 2},  {"eest", 3}, {"jst", 9},  {"est", -5}, {"edt", -4},
+                 {"mst", -7}, {"mdt", -6}, {"pst", -8}, {"pdt", -7}};
     int hours = 0, minutes = 0;
     skip(t, " ");
     for (size_t i = 0; i < ARRAY_SIZE(zones); i++) {

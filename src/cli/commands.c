@@ -140,7 +140,7 @@ const struct command commands[] = {
      "Serves the trace by each arm, at each load, with the daemon's own code and a clock that "
      "does\n"
      "not wait; prints latencies and their change against fifo. KIND is one of 'harbinger trace\n"
-     "generate'. Logs of other formats: 'harbinger trace convert' first.\n"
+     "generate'. FILE is a trace, or a job log that 'harbinger trace convert' can read.\n"
      "\n"
      "The arm daemon predicts harbingerd: it has the backend, window, byte limit and spilling of\n"
      "--config, or the daemon's defaults. --set overrides them: --set backend=harbinger.\n",
@@ -163,7 +163,7 @@ const struct command commands[] = {
      "Ctrl-C.\n"
      "Where standard output is no terminal, one picture follows the other.\n",
      cli_top_options, cli_top, true},
-    {"trace convert", "--format NAME [OPTION]... [FILE] [--out FILE]",
+    {"trace convert", "[--format NAME] [OPTION]... [FILE] [--out FILE]",
      "a log of another format as a trace",
      "Reads gzip directly. Rows come in any order. Bad rows are counted by reason and the first\n"
      "ones told; what a rule leaves out is counted, too.\n"
@@ -175,8 +175,12 @@ const struct command commands[] = {
      "         arrival time_frontend - totalCost_frontend, size requestBodySize\n"
      "results  messages.tsv of a production flow; key job_type, producer service. Left out: jobs\n"
      "         that were not done\n"
-     "csv      any table with a header row; columns key, arrival, duration, in seconds;\n"
-     "         arrivals also as dates, 2026-12-01T11:39:30.25+01:00\n",
+     "csv      any table with a header row. Columns are found by their usual names, such as task,\n"
+     "         received, started and runtime; separator, encoding, dates and units are detected\n"
+     "json     the same columns in JSON Lines, an array of objects, or Flower's /api/tasks\n"
+     "celery-log  the log of a Celery worker with --loglevel=INFO\n"
+     "\n"
+     "The last three need no --format.\n",
      cli_trace_convert_options, cli_trace_convert},
     {"trace info", "[--format NAME] [OPTION]... [FILE]",
      "how much work a log holds, and whether its keys tell the cost",

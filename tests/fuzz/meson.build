@@ -21,6 +21,7 @@ fuzz_targets = {
   'h2': rpc_world_dep,
   'hostport': wire_dep,
   'http': http_dep,
+  'logs': trace_dep,
   'preamble': proxy_dep,
   'key': pipeline_dep,
   'proto': rpc_world_dep,

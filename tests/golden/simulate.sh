@@ -55,7 +55,7 @@ result "the seed matters to what is random" "$(cmp -s a b && echo "no difference
 refused "no trace" 2 "either a FILE or --generate KIND:SEED"
 refused "two traces" 2 "either a FILE or --generate KIND:SEED" jobs.trace --generate toy
 refused "a file that is not there" 1 "none: No such file or directory" none
-refused "a file that is no trace" 1 "jobs.csv: this is no trace; \`harbinger trace convert\` makes one" jobs.csv
+refused "a file that is no trace" 1 "jobs.csv: this is no trace; \`harbinger trace convert\` makes one" --format trace jobs.csv
 head -c -5 jobs.trace > cut.trace
 "$harbinger" simulate cut.trace > out 2> err
 code=$?

@@ -45,7 +45,7 @@ golden no_format 2 "${h[@]}" info --format xml jobs.csv
 golden no_file 1 "${h[@]}" info nowhere.hbt
 golden no_trace 1 "${h[@]}" info log.swf
 golden wrong_option 2 "${h[@]}" info --serial a.hbt
-golden wrong_unit 2 "${h[@]}" info --format csv --unit h jobs.csv
+golden wrong_unit 2 "${h[@]}" info --format csv --unit week jobs.csv
 golden no_command 2 "${h[@]}" explode
 golden no_kind 2 "${h[@]}" generate nothing
 golden prodflow_11 0 "${h[@]}" generate prodflow --seed 11 --out p.hbt --json

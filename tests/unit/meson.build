@@ -112,6 +112,7 @@ unit_tests = {
   'lab': {
     'adverse': trace_dep,
     'convert': trace_dep,
+    'convert_logs': trace_dep,
     'generators': trace_dep,
     'info': trace_dep,
     'prodflow': trace_dep,

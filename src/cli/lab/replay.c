@@ -5,6 +5,7 @@
 #include "config/conf_table.h"
 #include "config/to_pipeline.h"
 #include "lab/sim/replay.h"
+#include "lab/trace/lines.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -18,13 +19,14 @@ const struct command_option cli_replay_options[] = {
 };
 
 struct files {
-    FILE *in, *out; /* out: NULL for none */
-    const char *in_name, *out_name;
+    struct input *in;
+    FILE *out; /* NULL for none */
+    const char *out_name;
 };
 
 static int bad_line(const struct files *f, uint64_t number, struct err *e)
 {
-    err_prefix(e, "%s:%" PRIu64, f->in_name, number);
+    err_prefix(e, "%s:%" PRIu64, input_name(f->in), number);
     return cli_failed(e);
 }
 
@@ -37,42 +39,32 @@ static bool write_line(const struct files *f, struct buf *line)
 
 /* ---- the journal ---- */
 
-static int take_line(struct sim_replay *r, struct text line, const struct files *f, struct buf *now)
+static int take_line(struct sim_replay *r, const struct lines *lines, struct text line,
+                     const struct files *f, struct buf *now)
 {
-    struct sim_replay_counts counts;
     struct err e;
-    sim_replay_counts(r, &counts);
-    if (line.p[line.n - 1] != '\n') {
+    if (lines->cut) {
         err_set(&e, ERR_INVALID, "the line is cut off");
-        return bad_line(f, counts.lines + 1, &e);
+        return bad_line(f, lines->number, &e);
     }
-    line.n--;
     if (sim_replay_line(r, line, f->out != NULL ? now : NULL, &e) < 0)
-        return bad_line(f, counts.lines + 1, &e);
+        return bad_line(f, lines->number, &e);
     return write_line(f, now) ? CLI_OK : cli_failed_file(f->out_name);
 }
 
 static int take_all(struct sim_replay *r, const struct files *f)
 {
-    char *line = NULL;
-    size_t cap = 0;
-    ssize_t n;
+    struct lines lines = {.in = f->in};
+    struct text line;
     struct buf now = {0};
-    struct sim_replay_counts counts;
-    int code = CLI_OK;
-    while (code == CLI_OK && (n = getline(&line, &cap, f->in)) > 0)
-        code = take_line(r, (struct text){line, (size_t)n}, f, &now);
-    if (code == CLI_OK && ferror(f->in) != 0)
-        code = cli_failed_file(f->in_name);
-    sim_replay_counts(r, &counts);
-    if (code == CLI_OK && counts.lines == 0) {
-        struct err e;
-        err_set(&e, ERR_INVALID, "%s: the journal is empty", f->in_name);
-        code = cli_failed(&e);
-    }
+    struct err e;
+    int code = CLI_OK, more = 0;
+    while (code == CLI_OK && (more = lines_next(&lines, &line, &e)) == 1)
+        code = take_line(r, &lines, line, f, &now);
     buf_fini(&now);
-    free(line);
-    return code;
+    if (more == 0 && lines.number == 0)
+        more = err_set(&e, ERR_INVALID, "%s: the journal is empty", input_name(f->in));
+    return more < 0 ? cli_failed(&e) : code;
 }
 
 /* ---- what came out ---- */
@@ -131,10 +123,7 @@ int cli_replay(struct args *w)
     struct err e;
     if (w->n_operands != 1)
         return args_usage(w, "one journal, or - for standard input");
-    bool from_stdin = strcmp(w->operands[0], "-") == 0;
-    struct files f = {.in = stdin,
-                      .in_name = from_stdin ? "standard input" : w->operands[0],
-                      .out_name = args_text(w, "out", NULL)};
+    struct files f = {.out_name = args_text(w, "out", NULL)};
     int code = queue_load_one(w, false, &conf);
     if (code != CLI_OK)
         return code;
@@ -143,11 +132,8 @@ int cli_replay(struct args *w)
         conf_fini(&conf);
         return cli_failed(&e);
     }
-    if (!from_stdin)
-        f.in = fopen(f.in_name, "re");
-    code = f.in != NULL ? replay(w, r, &f) : cli_failed_file(f.in_name);
-    if (!from_stdin && f.in != NULL)
-        fclose(f.in);
+    code = input_open(&f.in, w->operands[0], &e) == 0 ? replay(w, r, &f) : cli_failed(&e);
+    input_close(f.in);
     sim_replay_free(r);
     conf_fini(&conf);
     return code;

@@ -4,6 +4,7 @@
 #include "base/num.h"
 #include "cli/common/cli.h"
 #include "cli/common/queue_choice.h"
+#include "cli/lab/trace.h"
 #include "lab/sim/arms.h"
 
 #include <stdlib.h>
@@ -16,7 +17,8 @@ const struct command_option cli_simulate_options[] = {
     QUEUE_OPTIONS,
     {"arms", "ARM[,ARM]...", "what to compare [fifo,daemon]; 'help' lists them"},
     {"load", "X[,X]...", "compress arrivals to this use of the workers [as they are]"},
-    {"workers", "N", "so many jobs run at once [enough for a load of 0.8; 64 with --load]"},
+    {"workers", "N",
+     "so many jobs run at once [as in the log; else for a load of 0.8; 64 with --load]"},
     {"prefetch", "N", "jobs that each worker takes at a time [1]"},
     {"queue-type", "TYPE",
      "of the intake: 'classic' or 'quorum', whose window does not grow [classic]"},
@@ -33,6 +35,7 @@ const struct command_option cli_simulate_options[] = {
     {"json", NULL, "one JSON object instead of the table"},
     {"csv", NULL, "a row per run and part of it instead of the table"},
     {"log", "FILE", "every decision of the only run"},
+    TRACE_LOAD_OPTIONS,
     {0},
 };
 

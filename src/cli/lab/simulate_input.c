@@ -5,6 +5,7 @@
 #include "cli/lab/trace.h"
 
 #include <string.h>
+#include <sys/stat.h>
 
 /* ---- the trace ---- */
 
@@ -27,22 +28,46 @@ int simulate_input_generate(const struct args *w, struct simulate_input *in, con
     return cli_trace_from_seed(w, kind, seed, &in->set);
 }
 
+/* Each run reads a stored trace for itself, so that it need not fit into memory. */
+static bool is_stored_trace(const char *path)
+{
+    struct stat st;
+    struct trace_reader *r;
+    struct err e;
+    if (strcmp(path, "-") == 0 || stat(path, &st) < 0 || !S_ISREG(st.st_mode) ||
+        trace_open(&r, path, &e) < 0)
+        return false;
+    trace_close(r);
+    return true;
+}
+
+static int load(const struct args *w, struct simulate_input *in)
+{
+    struct rows rows;
+    int code = cli_trace_load(w, &in->set, &rows);
+    if (code == CLI_OK)
+        cli_trace_print_rows(stderr, &rows);
+    in->most_running = rows.most_running;
+    return code;
+}
+
 int simulate_input_open(const struct args *w, struct simulate_input *in)
 {
-    const char *what = args_text(w, "generate", NULL);
-    struct err e;
+    const char *what = args_text(w, "generate", NULL), *load_option = cli_trace_load_option(w);
     *in = (struct simulate_input){0};
     trace_set_init(&in->set);
     if (w->n_operands > 1)
         return args_usage(w, "unexpected argument '%s'", w->operands[1]);
     if ((what != NULL) == (w->n_operands == 1))
         return args_usage(w, "either a FILE or --generate KIND:SEED");
+    if (what != NULL && load_option != NULL)
+        return args_usage(w, "--%s applies to a FILE, not to --generate", load_option);
     if (what != NULL)
         return simulate_input_generate(w, in, what);
     in->name = w->operands[0];
     in->has_history = true;
-    if (strcmp(in->name, "-") == 0)
-        return trace_set_load(&in->set, in->name, &e) < 0 ? cli_failed(&e) : CLI_OK;
+    if (load_option != NULL || !is_stored_trace(in->name))
+        return load(w, in);
     in->path = in->name;
     return CLI_OK;
 }

@@ -70,6 +70,11 @@ void simulate_print_notes(const struct simulate *s)
         printf("The number of workers is a guess: the fewest that are busy for at most %.0f %% of "
                "the time. Set yours with --workers.\n",
                100 * SIMULATE_FITTED_LOAD);
+    if (s->workers_from == SIMULATE_WORKERS_OBSERVED)
+        puts("The number of workers is an estimate: the most jobs that ran at once in the log. Set "
+             "yours with --workers.\n"
+             "A worker's log does not show how long jobs waited in RabbitMQ. To simulate a "
+             "backlog, try --load 0.95.");
     if (s->workers_from == SIMULATE_WORKERS_ASSUMED)
         puts("The number of workers is assumed. Set yours with --workers.");
 }

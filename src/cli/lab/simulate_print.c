@@ -189,7 +189,7 @@ static json_t *run_json(const struct simulate *s, const struct simulate_run *r)
 
 json_t *simulate_json(const struct simulate *s)
 {
-    static const char *const workers_from[] = {"given", "fitted", "assumed"};
+    static const char *const workers_from[] = {"given", "fitted", "assumed", "observed"};
     json_t *runs = json_array();
     for (unsigned i = 0; i < s->n_runs; i++)
         json_array_append_new(runs, run_json(s, &s->runs[i]));

@@ -41,26 +41,38 @@ static const char *operand(const struct args *w)
     return w->n_operands > 0 ? w->operands[0] : "-";
 }
 
-static int convert(const struct args *w, const struct convert_options *o, struct trace_set *out,
-                   struct rows *rows, struct err *e)
+static void tell_note(void *ctx, const char *text)
+{
+    end_progress(ctx);
+    fprintf(stderr, "harbinger: note: %s\n", text);
+}
+
+static int convert(const struct args *w, const struct convert_options *o, struct input *in,
+                   struct trace_set *out, struct rows *rows)
 {
     struct progress progress = {.since = time(NULL)};
-    struct input *in;
-    int f = input_open(&in, operand(w), e);
-    if (f < 0)
-        return f;
     struct rows seen = {.strict = args_given(w, "strict"),
                         .tell = tell_row,
                         .progress = show_progress,
+                        .note = tell_note,
                         .ctx = &progress};
-    f = convert_read(out, in, o, &seen, e);
-    input_close(in);
+    struct err e;
+    int f = convert_read(out, in, o, &seen, &e);
     end_progress(&progress);
     seen.ctx = NULL;
     *rows = seen;
     if (f == 0 && rows_bad(rows) > ROWS_TOLD)
         fprintf(stderr, "harbinger: and %" PRIu64 " bad rows more\n", rows_bad(rows) - ROWS_TOLD);
-    return f;
+    return f < 0 ? cli_failed(&e) : CLI_OK;
+}
+
+const char *cli_trace_load_option(const struct args *w)
+{
+    static const struct command_option all[] = {TRACE_LOAD_OPTIONS};
+    for (size_t i = 0; i < ARRAY_SIZE(all); i++)
+        if (args_given(w, all[i].name))
+            return all[i].name;
+    return NULL;
 }
 
 /* An option that only makes sense for some formats. */
@@ -73,13 +85,20 @@ static int check_given(const struct args *w, bool wrong, const char *option, con
 
 static int check_options(const struct args *w, const char *format)
 {
-    static const char *const tables[] = {"arrival", "end",           "cost",     "duration",
-                                         "unit",    "duration-unit", "separator"};
-    static const char *const all[] = {"key", "producer", "size", "strict"};
+    static const char *const tables[] = {"arrival",  "start",     "end",           "cost",
+                                         "duration", "unit",      "duration-unit", "separator",
+                                         "decimal",  "date-order"};
+    static const char *const names[] = {"key", "producer", "size"};
+    static const char *const all[] = {"encoding", "strict"};
     bool native = strcmp(format, "trace") == 0, swf = strcmp(format, "swf") == 0;
-    int code = check_given(w, !swf, "serial", format);
+    bool celery = strcmp(format, "celery-log") == 0;
+    if (!swf && args_given(w, "serial"))
+        return args_usage(w, "--serial needs --format swf");
+    int code = check_given(w, strcmp(format, "json") == 0, "separator", format);
     for (size_t i = 0; code == CLI_OK && i < ARRAY_SIZE(tables); i++)
-        code = check_given(w, native || swf, tables[i], format);
+        code = check_given(w, native || swf || celery, tables[i], format);
+    for (size_t i = 0; code == CLI_OK && i < ARRAY_SIZE(names); i++)
+        code = check_given(w, native || celery, names[i], format);
     for (size_t i = 0; code == CLI_OK && i < ARRAY_SIZE(all); i++)
         code = check_given(w, native, all[i], format);
     return code;
@@ -89,7 +108,7 @@ static int take_unit(const struct args *w, const char *option, enum convert_unit
 {
     const char *text = args_text(w, option, NULL);
     if (text != NULL && !convert_unit_of(text, inout))
-        return args_usage(w, "--%s: '%s' is none of ns, us, ms, s", option, text);
+        return args_usage(w, "--%s: '%s' is none of ns, us, ms, s, min, h, days", option, text);
     return CLI_OK;
 }
 
@@ -106,6 +125,36 @@ static int take_separator(const struct args *w, char *inout)
     return CLI_OK;
 }
 
+/* 1 or 2 for the first or the second word, 0 without the option, -1 for another word. */
+static int choice_of(const struct args *w, const char *option, const char *first,
+                     const char *second)
+{
+    const char *text = args_text(w, option, NULL);
+    if (text == NULL)
+        return 0;
+    if (strcmp(text, first) == 0 || strcmp(text, second) == 0)
+        return strcmp(text, first) == 0 ? 1 : 2;
+    (void)args_usage(w, "--%s: '%s' is neither %s nor %s", option, text, first, second);
+    return -1;
+}
+
+static int take_spelling(const struct args *w, struct convert_options *o)
+{
+    int mark = choice_of(w, "decimal", "point", "comma");
+    int order = mark < 0 ? -1 : choice_of(w, "date-order", "dmy", "mdy");
+    if (order < 0)
+        return CLI_USAGE;
+    o->mark = (enum value_mark)mark;
+    o->date_order = (enum date_order)order;
+    o->encoding = args_text(w, "encoding", NULL);
+    int code = take_unit(w, "unit", &o->arrival_unit);
+    if (code == CLI_OK && args_given(w, "unit") && o->arrival_unit != CONVERT_DAYS)
+        o->duration_unit = o->arrival_unit;
+    if (code == CLI_OK)
+        code = take_unit(w, "duration-unit", &o->duration_unit);
+    return code == CLI_OK ? take_separator(w, &o->separator) : code;
+}
+
 /* The format's own options, with what the command line replaces. */
 static int take_options(const struct args *w, struct convert_options *o)
 {
@@ -116,41 +165,65 @@ static int take_options(const struct args *w, struct convert_options *o)
     if (args_given(w, "arrival"))
         o->end = NULL;
     o->arrival = args_text(w, "arrival", o->arrival);
+    o->start = args_text(w, "start", o->start);
     o->end = args_text(w, "end", o->end);
     o->duration = args_text(w, "duration", o->duration);
-    o->cost = args_text(w, "cost", o->cost != NULL ? o->cost : o->duration);
-    if (args_given(w, "arrival") && args_given(w, "end"))
-        return args_usage(w, "either --arrival or --end");
-    int code = take_unit(w, "unit", &o->arrival_unit);
-    if (code == CLI_OK && args_given(w, "unit"))
-        o->duration_unit = o->arrival_unit;
+    o->cost = args_text(w, "cost", o->cost);
+    return take_spelling(w, o);
+}
+
+/* Takes the input. */
+static int read_trace(struct input *in, struct trace_set *out)
+{
+    struct trace_reader *r;
+    struct err e;
+    if (trace_open_input(&r, in, &e) < 0)
+        return cli_failed(&e);
+    int f = trace_set_read(out, r, &e);
+    trace_close(r);
+    return f < 0 ? cli_failed(&e) : CLI_OK;
+}
+
+/* The input is opened only once, because it may be a pipe. */
+static int read_any(const struct args *w, const char *format, const struct convert_options *o,
+                    struct trace_set *out, struct rows *rows)
+{
+    struct input *in;
+    struct err e;
+    if (input_open(&in, operand(w), &e) < 0)
+        return cli_failed(&e);
+    int is_trace = o->syntax == CONVERT_ANY ? trace_begins(in, &e) : strcmp(format, "trace") == 0;
+    int code = is_trace < 0 ? cli_failed(&e) : is_trace ? check_options(w, "trace") : CLI_OK;
+    if (code == CLI_OK && is_trace)
+        return read_trace(in, out);
     if (code == CLI_OK)
-        code = take_unit(w, "duration-unit", &o->duration_unit);
-    return code == CLI_OK ? take_separator(w, &o->separator) : code;
+        code = convert(w, o, in, out, rows);
+    input_close(in);
+    return code;
 }
 
 int cli_trace_load(const struct args *w, struct trace_set *out, struct rows *rows)
 {
-    const char *format = args_text(w, "format", "trace");
+    const char *format = args_text(w, "format", "auto");
     struct convert_options o = {0};
-    struct err e = {0};
-    bool native = strcmp(format, "trace") == 0;
+    struct err e;
     trace_set_init(out);
     *rows = (struct rows){0};
-    if (!native && !convert_options_for(format, &o))
-        return args_usage(w, "--format: there is no format '%s'", format);
+    if (strcmp(format, "trace") != 0 && !convert_options_for(format, &o))
+        return args_usage(
+            w,
+            "--format: there is no format '%s'; use trace, csv, json, celery-log, swf, azure, "
+            "huawei or results",
+            format);
     if (w->n_operands > 1)
         return args_usage(w, "unexpected argument '%s'", w->operands[1]);
     int code = check_options(w, format);
     if (code == CLI_OK)
         code = take_options(w, &o);
-    if (code != CLI_OK)
+    if (code == CLI_OK)
+        code = read_any(w, format, &o, out, rows);
+    if (code != CLI_OK || out->n > 0)
         return code;
-    int f = native ? trace_set_load(out, operand(w), &e) : convert(w, &o, out, rows, &e);
-    if (f < 0)
-        return cli_failed(&e);
-    if (out->n > 0)
-        return CLI_OK;
     cli_trace_print_rows(stderr, rows);
     err_set(&e, ERR_INVALID, "%s: there is no job in it", operand(w));
     return cli_failed(&e);

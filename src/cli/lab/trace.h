@@ -10,22 +10,29 @@
 #include <jansson.h>
 
 /* The rows of the options that cli_trace_load reads. */
-#define TRACE_LOAD_OPTIONS                                                              \
-    {"format", "NAME", "trace (default), swf, azure, huawei, results or csv"},          \
-        {"key", "FIELD[,FIELD]", "what makes the key [by format]"},                     \
-        {"producer", "FIELD[,FIELD]", "what names the producer [by format]"},           \
-        {"size", "FIELD", "a number known at arrival [by format]"},                     \
-        {"serial", NULL, "SWF: only jobs that ran on one processor"},                   \
-        {"arrival", "COLUMN", "tables: when a job arrived [by format]"},                \
-        {"end", "COLUMN", "tables: when it ended; it arrived at end - cost"},           \
-        {"cost", "COLUMN", "tables: what is taken off the end [the duration]"},         \
-        {"duration", "COLUMN", "tables: how long it took [by format]"},                 \
-        {"unit", "UNIT", "tables: ns, us, ms or s, of all times [by format]"},          \
-        {"duration-unit", "UNIT", "tables: of duration and cost, if another one"},      \
-        {"separator", "CHARACTER", "tables: between fields; tab is written 'tab' [,]"}, \
-    {                                                                                   \
-        "strict", NULL, "the first bad row ends it"                                     \
-    }
+/* clang-format off */
+#define TRACE_LOAD_OPTIONS \
+    {"format", "NAME", "trace, csv, json or celery-log [detected]; swf, azure, huawei or results"}, \
+    {"key", "FIELD[,FIELD]", "what makes the key [by format]"}, \
+    {"producer", "FIELD[,FIELD]", "what names the producer [by format]"}, \
+    {"size", "FIELD", "a number known at arrival [by format]"}, \
+    {"serial", NULL, "SWF: only jobs that ran on one processor"}, \
+    {"arrival", "COLUMN", "when a job arrived [its usual names, or the start]"}, \
+    {"start", "COLUMN", "when a worker started it [its usual names]"}, \
+    {"end", "COLUMN", "when it ended [its usual names]"}, \
+    {"duration", "COLUMN", "how long it took [its usual names, or end - start]"}, \
+    {"cost", "COLUMN", "with --end alone, a job arrived at end - cost [the duration]"}, \
+    {"unit", "UNIT", "of all times: ns, us, ms, s, min, h; days for spreadsheet dates [detected]"}, \
+    {"duration-unit", "UNIT", "of duration and cost, if it differs"}, \
+    {"separator", "CHARACTER", "between fields; a tab is written 'tab' [detected]"}, \
+    {"decimal", "MARK", "'point' or 'comma' [detected]"}, \
+    {"date-order", "ORDER", "of dates such as 1/12/2026: 'dmy' or 'mdy' [detected]"}, \
+    {"encoding", "NAME", "as iconv names it [UTF-8, UTF-16, UTF-32 or Windows-1252]"}, \
+    {"strict", NULL, "stop at the first bad row"}
+/* clang-format on */
+
+/* The name of the first of those options that was given, or NULL. */
+const char *cli_trace_load_option(const struct args *w);
 
 /*
  * Reads the log that the command line names (one operand; none or "-" is standard input) in the

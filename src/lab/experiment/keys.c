@@ -1,11 +1,16 @@
 /* What an experiment says of keys: the level of each, and groups of them. */
 #include "base/num.h"
 #include "lab/experiment/simulate.h"
+#include "lab/trace/decode.h"
+#include "lab/trace/lines.h"
+#include "lab/trace/value.h"
 
-#include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+enum { MAP_LINE_BYTES = 4096 };
 
 void simulate_keys_init(struct simulate_keys *k)
 {
@@ -31,15 +36,6 @@ static int set_value(struct names *names, uint8_t **values, struct text name, ui
     return 0;
 }
 
-static struct text trimmed(struct text t)
-{
-    while (t.n > 0 && strchr(" \t\r\n", t.p[t.n - 1]) != NULL)
-        t.n--;
-    while (t.n > 0 && strchr(" \t", *t.p) != NULL)
-        t = (struct text){t.p + 1, t.n - 1};
-    return t;
-}
-
 int simulate_keys_map(struct simulate_keys *k, struct text key, uint8_t level)
 {
     return set_value(&k->mapped, &k->levels, key, level);
@@ -57,49 +53,66 @@ int simulate_keys_group(struct simulate_keys *k, const char *name, struct text k
     return set_value(&k->grouped, &k->groups, key, (uint8_t)g);
 }
 
-/* "KEY: LEVEL"; the last colon counts, since keys may have some. */
-static int take_map_line(struct simulate_keys *k, struct text line)
+static struct text unquoted(struct text t)
 {
-    const char *colon = memrchr(line.p, ':', line.n);
-    uint64_t level;
-    if (colon == NULL)
-        return ERR_INVALID;
-    struct text name = trimmed((struct text){line.p, (size_t)(colon - line.p)});
-    struct text number = trimmed((struct text){colon + 1, line.n - (size_t)(colon + 1 - line.p)});
-    if (num_parse_u64(number.p, number.n, &level) < 0 || level >= HB_LEVELS_MAX)
-        return ERR_INVALID;
-    return simulate_keys_map(k, name, (uint8_t)level);
+    t = value_trim(t);
+    bool quoted = t.n >= 2 && (*t.p == '"' || *t.p == '\'') && t.p[t.n - 1] == *t.p;
+    return quoted ? (struct text){t.p + 1, t.n - 2} : t;
 }
 
-static int take_map(struct simulate_keys *k, FILE *f, const char *path, struct err *e)
+/* "KEY: LEVEL"; the last colon counts, since keys may have some. */
+static bool split_entry(struct text line, struct text *name, uint64_t *level)
 {
-    char *line = NULL;
-    size_t room = 0, number = 0;
-    int code = 0;
-    for (ssize_t n; code == 0 && (n = getline(&line, &room, f)) >= 0;) {
-        struct text t = trimmed((struct text){line, (size_t)n});
-        number++;
-        if (t.n == 0 || *t.p == '#')
-            continue;
-        code = take_map_line(k, t);
-        if (code == ERR_NOMEM)
-            err_set(e, code, "%s", err_name(code));
-        else if (code < 0)
-            err_set(e, code, "%s:%zu: not of the form KEY: LEVEL", path, number);
+    const char *colon = memrchr(line.p, ':', line.n);
+    if (colon == NULL)
+        return false;
+    *name = unquoted((struct text){line.p, (size_t)(colon - line.p)});
+    struct text number = unquoted((struct text){colon + 1, line.n - (size_t)(colon + 1 - line.p)});
+    return num_parse_u64(number.p, number.n, level) == 0 && *level < HB_LEVELS_MAX;
+}
+
+/* A key may contain " #", so that begins a comment only behind a whole entry. */
+static int take_map_line(struct simulate_keys *k, struct text line)
+{
+    struct text name;
+    uint64_t level;
+    if (line.n == 0 || *line.p == '#' || value_is_one_of(line, "---,...,\x1a"))
+        return 0;
+    for (size_t n = 1; n <= line.n; n++) {
+        bool may_end =
+            n == line.n || (line.p[n] == '#' && (line.p[n - 1] == ' ' || line.p[n - 1] == '\t'));
+        if (may_end && split_entry((struct text){line.p, n}, &name, &level))
+            return simulate_keys_map(k, name, (uint8_t)level);
     }
-    if (code == 0 && ferror(f))
-        code = err_set(e, ERR_SYSTEM, "%s: %s", path, strerror(errno));
-    free(line);
+    return ERR_INVALID;
+}
+
+static int take_map(struct simulate_keys *k, struct input *in, struct err *e)
+{
+    struct lines lines = {.in = in, .max_bytes = MAP_LINE_BYTES};
+    struct text line;
+    int code;
+    while ((code = lines_next(&lines, &line, e)) == 1) {
+        code = take_map_line(k, value_trim(line));
+        if (code == ERR_NOMEM)
+            return err_set(e, code, "%s", err_name(code));
+        if (code < 0)
+            return err_set(e, code, "%s:%" PRIu64 ": not of the form KEY: LEVEL", input_name(in),
+                           lines.number);
+    }
     return code;
 }
 
 int simulate_keys_load(struct simulate_keys *k, const char *path, struct err *e)
 {
-    FILE *f = fopen(path, "re");
-    if (f == NULL)
-        return err_set(e, ERR_SYSTEM, "%s: %s", path, strerror(errno));
-    int code = take_map(k, f, path, e);
-    fclose(f);
+    struct input *raw = NULL, *in = NULL;
+    int code = input_open(&raw, path, e);
+    if (code == 0)
+        code = decode_open(&in, raw, NULL, e);
+    if (code == 0)
+        code = take_map(k, in, e);
+    input_close(in);
+    input_close(raw);
     return code;
 }
 

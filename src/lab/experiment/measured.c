@@ -121,13 +121,12 @@ static int take_row(struct table *t, char *line, struct err *e)
 
 static int read_table(struct table *t, FILE *f, struct err *e)
 {
-    char *line = NULL;
-    size_t room = 0;
-    int code = getline(&line, &room, f) > 0 ? take_header(t, line, e)
-                                            : err_set(e, ERR_INVALID, "%s: it is empty", t->path);
-    while (code == 0 && getline(&line, &room, f) > 0)
+    char line[4096]; /* the rest of a longer line is refused as a row of its own */
+    int code = fgets(line, sizeof line, f) != NULL
+                   ? take_header(t, line, e)
+                   : err_set(e, ERR_INVALID, "%s: it is empty", t->path);
+    while (code == 0 && fgets(line, sizeof line, f) != NULL)
         code = take_row(t, line, e);
-    free(line);
     if (code == 0 && t->n == 0)
         code = err_set(e, ERR_INVALID, "%s: there are no messages", t->path);
     return code;

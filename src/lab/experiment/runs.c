@@ -54,11 +54,16 @@ int simulate_make_plan(struct simulate *s, struct err *e)
 
 void simulate_guess_workers(struct simulate *s)
 {
-    s->workers_from = SIMULATE_WORKERS_ASSUMED;
-    if (s->loads[0] > 0 || s->info.span_us == 0)
+    double n = s->input.most_running;
+    if (n > 0) {
+        s->workers_from = SIMULATE_WORKERS_OBSERVED;
+    } else if (s->loads[0] > 0 || s->info.span_us == 0) {
+        s->workers_from = SIMULATE_WORKERS_ASSUMED;
         return;
-    double n = ceil(s->info.work_us / (double)s->info.span_us / SIMULATE_FITTED_LOAD);
-    s->workers_from = SIMULATE_WORKERS_FITTED;
+    } else {
+        s->workers_from = SIMULATE_WORKERS_FITTED;
+        n = ceil(s->info.work_us / (double)s->info.span_us / SIMULATE_FITTED_LOAD);
+    }
     for (unsigned i = 0; i < s->n_runs; i++)
         s->runs[i].o.workers = (uint32_t)fmax(1, fmin(n, 1000000));
 }

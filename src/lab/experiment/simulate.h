@@ -16,7 +16,8 @@ struct simulate_input {
     const char *path; /* NULL: in memory */
     const char *name; /* for people */
     struct trace_set set;
-    bool has_history; /* whether, unless the user says, a part of it only teaches */
+    bool has_history;      /* whether, unless the user says, a part of it only teaches */
+    uint32_t most_running; /* the most jobs that ran at once in a log; 0: unknown */
 };
 
 void simulate_input_fini(struct simulate_input *in);
@@ -77,7 +78,12 @@ struct simulate_progress {
     double spent_s; /* since the first run began */
 };
 
-enum simulate_workers { SIMULATE_WORKERS_GIVEN, SIMULATE_WORKERS_FITTED, SIMULATE_WORKERS_ASSUMED };
+enum simulate_workers {
+    SIMULATE_WORKERS_GIVEN,
+    SIMULATE_WORKERS_FITTED,
+    SIMULATE_WORKERS_ASSUMED,
+    SIMULATE_WORKERS_OBSERVED
+};
 
 #define SIMULATE_FITTED_LOAD 0.8
 
@@ -107,7 +113,8 @@ struct simulate {
 int simulate_make_runs(struct simulate *s, const struct sim_options *base,
                        struct err *e) MUST_CHECK;
 int simulate_make_plan(struct simulate *s, struct err *e) MUST_CHECK;
-/* For a user who has named no number of workers, once there is a plan. A trace that is served as it is gets as many
+/* For a user who has named no number of workers, once there is a plan. A log that shows when its jobs ran gets as
+ * many as ran at once. Any other trace that is served as it is gets as many
  * as keep its load at SIMULATE_FITTED_LOAD. A trace says nothing about them if a load is set or it has no span. */
 void simulate_guess_workers(struct simulate *s);
 /* Frees runs and plan. */

@@ -105,7 +105,8 @@ static bool take_outcome(struct text t, struct celery_line *out)
         if (!take(&t, "Retry in ") || !take_seconds(&t, &out->seconds))
             out->seconds = 0;
     } else {
-        return take(&t, "raised ") || take(&t, "INTERNAL ERROR") || take(&t, "ignored") || take(&t, "reject");
+        return take(&t, "raised ") || take(&t, "INTERNAL ERROR") || take(&t, "ignored") ||
+               take(&t, "reject");
     }
     return true;
 }

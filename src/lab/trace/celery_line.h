@@ -23,8 +23,8 @@ struct celery_line {
     int64_t at_us;
     double seconds;
     struct text name, id;
-    struct text source;  /* the container, as in "worker-1 | "; may be empty */
-    struct text process; /* such as ForkPoolWorker-1; empty in a custom format */
+    struct text source;            /* the container, as in "worker-1 | "; may be empty */
+    struct text process;           /* such as ForkPoolWorker-1; empty in a custom format */
     char plain[CELERY_LINE_BYTES]; /* the line without colours, which the texts point into */
 };
 

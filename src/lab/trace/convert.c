@@ -243,7 +243,8 @@ static int detect_syntax(struct conversion *c)
     int64_t n = input_ahead(c->lines.in, DETECT_BYTES, &p, c->e);
     if (n < 0)
         return (int)n;
-    struct text t = from_content((struct text){(const char *)p, n < DETECT_BYTES ? (size_t)n : DETECT_BYTES});
+    struct text t =
+        from_content((struct text){(const char *)p, n < DETECT_BYTES ? (size_t)n : DETECT_BYTES});
     if (t.n < 2)
         return CONVERT_TABLE;
     if (*t.p == '{' || (*t.p == '[' && strchr("{] \t\r\n", t.p[1]) != NULL))

@@ -60,8 +60,10 @@ static void *lookup(struct reader *r, struct map *m, struct text name, size_t si
 static int swap_free_time(struct reader *r, const struct celery_line *l, int64_t *out)
 {
     char name[TRACE_NAME_BYTES];
-    snprintf(name, sizeof name, "%.*s|%.*s", (int)l->process.n, l->process.p, (int)l->source.n, l->source.p);
-    if (l->process.n == 0 || text_equal(l->process, text_of("MainProcess")) || !names_valid(text_of(name)))
+    snprintf(name, sizeof name, "%.*s|%.*s", (int)l->process.n, l->process.p, (int)l->source.n,
+             l->source.p);
+    if (l->process.n == 0 || text_equal(l->process, text_of("MainProcess")) ||
+        !names_valid(text_of(name)))
         return 0;
     int64_t *free_us = lookup(r, &r->processes, text_of(name), sizeof *free_us);
     if (free_us == NULL)
@@ -71,11 +73,14 @@ static int swap_free_time(struct reader *r, const struct celery_line *l, int64_t
     return 0;
 }
 
-static int take_job(struct reader *r, const struct celery_line *l, int64_t arrival_us, int64_t start_us)
+static int take_job(struct reader *r, const struct celery_line *l, int64_t arrival_us,
+                    int64_t start_us)
 {
     struct conversion *c = r->c;
-    struct trace_job job = {.arrival_us = arrival_us, .duration_us = l->at_us - start_us,
-                            .size = TRACE_NO_SIZE, .producer = TRACE_NO_PRODUCER};
+    struct trace_job job = {.arrival_us = arrival_us,
+                            .duration_us = l->at_us - start_us,
+                            .size = TRACE_NO_SIZE,
+                            .producer = TRACE_NO_PRODUCER};
     c->csv.fields[0] = l->name;
     c->csv.n = 1;
     int code = conversion_names(c, &job);
@@ -98,7 +103,8 @@ static int64_t close_receipt(struct task *t)
 static int take_outcome(struct reader *r, const struct celery_line *l, struct task *t)
 {
     struct conversion *c = r->c;
-    int64_t arrival_us = close_receipt(t), free_us = 0, span_us = (int64_t)llround(l->seconds * 1e6);
+    int64_t arrival_us = close_receipt(t), free_us = 0,
+            span_us = (int64_t)llround(l->seconds * 1e6);
     t->due_us = l->event == CELERY_RETRIED ? l->at_us + span_us : 0;
     t->ended_us = l->at_us;
     t->outcome = l->event;
@@ -110,14 +116,16 @@ static int take_outcome(struct reader *r, const struct celery_line *l, struct ta
     arrival_us = arrival_us > l->at_us ? l->at_us : arrival_us;
     if (l->event == CELERY_SUCCEEDED || l->event == CELERY_KILLED) {
         int64_t start_us = l->at_us - span_us;
-        if (l->event == CELERY_SUCCEEDED && overlap_add(&c->running, start_us + CLOCK_ERROR_US, l->at_us) < 0)
+        if (l->event == CELERY_SUCCEEDED &&
+            overlap_add(&c->running, start_us + CLOCK_ERROR_US, l->at_us) < 0)
             return conversion_no_memory(c);
         return take_job(r, l, arrival_us >= 0 ? arrival_us : start_us, start_us);
     }
     if (arrival_us < 0)
         return conversion_skip(c, ROW_NO_START, NO_COLUMN);
     r->n_estimated++;
-    return take_job(r, l, arrival_us, free_us > arrival_us && free_us <= l->at_us ? free_us : arrival_us);
+    return take_job(r, l, arrival_us,
+                    free_us > arrival_us && free_us <= l->at_us ? free_us : arrival_us);
 }
 
 /* Two log handlers write each line twice. */
@@ -159,13 +167,17 @@ static int finish(struct reader *r)
     const struct task *tasks = (void *)r->tasks.values.p;
     if (r->n_events == 0)
         return err_set(c->e, ERR_INVALID,
-            "%s: no line has a time and a message such as \"Task NAME[ID] succeeded\"; run the worker with --loglevel=INFO",
-            input_name(c->lines.in));
+                       "%s: no line has a time and a message such as \"Task NAME[ID] succeeded\"; "
+                       "run the worker with --loglevel=INFO",
+                       input_name(c->lines.in));
     for (uint32_t i = 0; i < r->tasks.names.n; i++)
         c->rows->skipped[ROW_NOT_DONE] += (uint64_t)tasks[i].n_open;
     if (r->n_estimated > 0)
-        conversion_note(c, "Celery logs no runtime for failures and retries; it was estimated for %" PRIu64 " of the jobs",
-                        r->n_estimated);
+        conversion_note(
+            c,
+            "Celery logs no runtime for failures and retries; it was estimated for %" PRIu64
+            " of the jobs",
+            r->n_estimated);
     return 0;
 }
 
@@ -175,6 +187,13 @@ int convert_celery(struct conversion *c)
     struct reader r = {.c = c};
     struct text line;
     int code = 0;
+    const struct convert_options *o = c->options;
+    if (o->key != NULL || o->producer != NULL || o->size != NULL || o->arrival != NULL ||
+        o->start != NULL || o->end != NULL || o->duration != NULL)
+        return err_set(c->e, ERR_INVALID,
+                       "%s: this is a Celery log, which has no columns to name; "
+                       "for a table, add --format csv",
+                       input_name(c->lines.in));
     names_init(&r.tasks.names);
     names_init(&r.processes.names);
     c->names = &task;

@@ -29,7 +29,7 @@ struct conversion {
     struct err *e;
     struct columns key, producer, arrival, start, end, cost, duration, size, done;
     struct columns state, eta; /* only ever guessed */
-    const struct text *names; /* of the columns, for messages */
+    const struct text *names;  /* of the columns, for messages */
 };
 
 /* Skips the row at hand; `column` is the field to blame, NO_COLUMN for none. 0, or ERR_INVALID. */

@@ -22,10 +22,12 @@ struct reader {
 };
 
 /* Adds the names of the members that lie `depth` objects below this one. `path` holds its own name and a dot. */
-static int add_columns(struct reader *r, json_t *object, char *path, size_t n, int depth) /* NOLINT(misc-no-recursion): at most PATH_DEPTH deep */
+static int add_columns(struct reader *r, json_t *object, char *path, size_t n,
+                       int depth) /* NOLINT(misc-no-recursion): at most PATH_DEPTH deep */
 {
     int code = 0;
-    for (void *i = json_object_iter(object); i != NULL && code != ERR_NOMEM; i = json_object_iter_next(object, i)) {
+    for (void *i = json_object_iter(object); i != NULL && code != ERR_NOMEM;
+         i = json_object_iter_next(object, i)) {
         json_t *value = json_object_iter_value(i);
         size_t end = n + strlen(json_object_iter_key(i));
         uint32_t index;
@@ -93,7 +95,8 @@ static int take_row(struct reader *r, json_t *object, uint64_t line)
 static int read_first(struct reader *r)
 {
     int code = 1;
-    while (code == 1 && r->n_first < FIRST_ROWS && (r->n_first == 0 || input_offset(r->rows.in) < FIRST_BYTES)) {
+    while (code == 1 && r->n_first < FIRST_ROWS &&
+           (r->n_first == 0 || input_offset(r->rows.in) < FIRST_BYTES)) {
         code = json_rows_next(&r->rows, &r->first[r->n_first].object, r->c->e);
         if (code == 1)
             r->first[r->n_first++].line = r->rows.line;

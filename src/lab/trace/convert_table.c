@@ -5,7 +5,9 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-enum { HEADER_LINES = 30 }; /* the header is among the first lines, below titles and export details */
+enum {
+    HEADER_LINES = 30
+}; /* the header is among the first lines, below titles and export details */
 
 struct table {
     struct conversion *c;
@@ -28,7 +30,8 @@ static bool consists_of(struct text t, const char *set)
 static bool is_decoration(struct text line)
 {
     line = value_trim(line);
-    return consists_of(line, " \t,;|\"-+=:\x1a") || (line.n >= 3 && memcmp(line.p, "```", 3) == 0) ||
+    return consists_of(line, " \t,;|\"-+=:\x1a") ||
+           (line.n >= 3 && memcmp(line.p, "```", 3) == 0) ||
            (*line.p == '(' && consists_of(line, "(0123456789 rows)"));
 }
 
@@ -93,7 +96,8 @@ static int read_header(struct table *t)
     if (r != 0)
         return r < 0 ? r : 0;
     if (best.n_fields == 0)
-        return err_set(c->e, ERR_INVALID, "%s: empty, without a header row", input_name(c->lines.in));
+        return err_set(c->e, ERR_INVALID, "%s: empty, without a header row",
+                       input_name(c->lines.in));
     *c->e = best.e;
     return ERR_INVALID;
 }
@@ -110,7 +114,8 @@ static bool is_whole(struct text t)
 static bool has_harmful_surplus(const struct table *t)
 {
     const struct conversion *c = t->c;
-    const struct columns *numbers[] = {&c->arrival, &c->start, &c->end, &c->cost, &c->duration, &c->size};
+    const struct columns *numbers[] = {&c->arrival, &c->start,    &c->end,
+                                       &c->cost,    &c->duration, &c->size};
     size_t n = c->csv.n;
     while (n > t->header.n && c->csv.fields[n - 1].n == 0)
         n--;
@@ -142,8 +147,9 @@ static int complete_row(struct table *t, struct text *row)
     if (r == 0 || c->lines.number == c->line)
         return r == 0;
     return conversion_refuse(c,
-        "a quoted field begins here and does not end properly by line %" PRIu64
-        "; close it, and write a quote inside it as \"\"", c->lines.number);
+                             "a quoted field begins here and does not end properly by line %" PRIu64
+                             "; close it, and write a quote inside it as \"\"",
+                             c->lines.number);
 }
 
 static int take_line(struct table *t, struct text row, bool first)
@@ -153,7 +159,8 @@ static int take_line(struct table *t, struct text row, bool first)
     int r = complete_row(t, &row);
     if (r <= 0)
         return r < 0 ? r : records_add_bad(&t->records, ROW_QUOTE);
-    if (is_decoration(row) || text_equal(row, (struct text){t->line.p, t->line.n})) /* of joined files */
+    if (is_decoration(row) ||
+        text_equal(row, (struct text){t->line.p, t->line.n})) /* of joined files */
         return 0;
     r = csv_split(&c->csv, row, t->separator);
     if (r < 0)
@@ -179,9 +186,11 @@ static int read_rows(struct table *t)
     if (r < 0 || c->rows->skipped[ROW_SURPLUS] <= c->rows->taken)
         return r;
     c->line = t->first_surplus;
-    return conversion_refuse(c,
+    return conversion_refuse(
+        c,
         "most rows have more fields than the header; put quotes around values that contain '%c', "
-        "such as decimal commas, or export with another separator", t->separator);
+        "such as decimal commas, or export with another separator",
+        t->separator);
 }
 
 int convert_table(struct conversion *c)

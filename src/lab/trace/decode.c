@@ -119,7 +119,8 @@ static int64_t decode_read(void *ctx, uint8_t *out, size_t room, struct err *e)
             (void)iconv(d->iconv, &f.from, &f.left, &f.to, &f.room);
         if (f.left == (size_t)n)
             return err_set(e, ERR_INVALID,
-                           "%s: byte %" PRIu64 " is not %s; name the right encoding with --encoding",
+                           "%s: byte %" PRIu64
+                           " is not %s; name the right encoding with --encoding",
                            input_name(d->raw), input_offset(d->raw), d->encoding);
         input_skip(d->raw, (size_t)n - f.left);
         made = mend_line_ends(d, out, room - f.room);
@@ -151,7 +152,8 @@ int decode_open(struct input **out, struct input *raw, const char *encoding, str
     const struct input_source source = {decode_read, decode_close, d};
     int r = d->encoding == NULL || open_iconv(d, d->encoding)
                 ? input_open_source(out, input_name(raw), &source, e)
-                : err_set(e, ERR_INVALID, "there is no encoding '%s'; `iconv -l` lists them", d->encoding);
+                : err_set(e, ERR_INVALID, "there is no encoding '%s'; `iconv -l` lists them",
+                          d->encoding);
     if (r < 0)
         decode_close(d);
     return r;

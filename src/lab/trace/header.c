@@ -4,14 +4,17 @@
 #include <stdio.h>
 
 /* The usual names, the likeliest first. Each word is a list of columns of which a row's first filled one counts. */
-#define USUAL_KEY "key task_name task job_type job_class job_name name kind type class function handler job"
-#define USUAL_ARRIVAL                                                                              \
-    "arrival arrived arrived_at arrival_time enqueued enqueued_at queued queued_at submitted "     \
-    "submitted_at submit_time published_at sent,received sent_at received_at date_created created " \
+#define USUAL_KEY \
+    "key task_name task job_type job_class job_name name kind type class function handler job"
+#define USUAL_ARRIVAL                                                                          \
+    "arrival arrived arrived_at arrival_time enqueued enqueued_at queued queued_at submitted " \
+    "submitted_at submit_time published_at sent,received sent_at received_at date_created "    \
+    "created "                                                                                 \
     "created_at inserted_at"
 #define USUAL_START "start started started_at start_time date_started began begin"
-#define USUAL_END                                                                                 \
-    "end ended ended_at end_time finished finished_at finish_time date_done completed completed_at " \
+#define USUAL_END                                                                       \
+    "end ended ended_at end_time finished finished_at finish_time date_done completed " \
+    "completed_at "                                                                     \
     "done_at succeeded,failed,retried"
 #define USUAL_DURATION "duration runtime elapsed elapsed_time execution_time processing_time took"
 
@@ -47,7 +50,8 @@ double header_unit_us(struct text name)
     if (word.p == name.p)
         return 0;
     bool bracketed = word.p[-1] == '(' || word.p[-1] == '[';
-    return bracketed || !value_is_one_of(word, "m,min,h,d,day,hour,minute") ? value_unit_us(word) : 0;
+    return bracketed || !value_is_one_of(word, "m,min,h,d,day,hour,minute") ? value_unit_us(word)
+                                                                            : 0;
 }
 
 static bool same_letters(struct text a, struct text b)
@@ -81,7 +85,8 @@ static bool same_member(struct text column, struct text name)
     return same_letters(column, name) || same_without_unit(column, name);
 }
 
-static bool (*const matches[])(struct text, struct text) = {text_equal, same_letters, same_without_unit, same_member};
+static bool (*const matches[])(struct text, struct text) = {text_equal, same_letters,
+                                                            same_without_unit, same_member};
 enum { TOP_LEVEL = 3, NESTED = 4 }; /* how many of the matches to try */
 
 static int column_of(const struct header *h, struct text name, int n_matches)
@@ -95,7 +100,8 @@ static int column_of(const struct header *h, struct text name, int n_matches)
 }
 
 /* `advice` ends in a semicolon and a blank, or is empty. */
-static int no_such_column(const struct header *h, const char *what, struct text name, const char *advice)
+static int no_such_column(const struct header *h, const char *what, struct text name,
+                          const char *advice)
 {
     char all[200];
     size_t n = 0;
@@ -103,8 +109,8 @@ static int no_such_column(const struct header *h, const char *what, struct text 
     for (size_t i = 0; i < h->n && n < sizeof all; i++)
         n += (size_t)snprintf(all + n, sizeof all - n, "%s%.*s", i > 0 ? ", " : "",
                               (int)h->names[i].n, h->names[i].p);
-    return conversion_refuse(h->c, "there is no %s '%.*s'; %sthe header has: %s%s", what, (int)name.n,
-                             name.p, advice, all, n >= sizeof all ? "..." : "");
+    return conversion_refuse(h->c, "there is no %s '%.*s'; %sthe header has: %s%s", what,
+                             (int)name.n, name.p, advice, all, n >= sizeof all ? "..." : "");
 }
 
 /* The columns that a list names; none for NULL. */
@@ -129,7 +135,8 @@ static int find(const struct header *h, const char *list, struct columns *out)
 }
 
 /* Unless `out` has a column, it gets those of the first word that names any. */
-static void guess_among(const struct header *h, const char *usual, int n_matches, struct columns *out)
+static void guess_among(const struct header *h, const char *usual, int n_matches,
+                        struct columns *out)
 {
     for (bool more = out->n == 0; more;) {
         struct text name = {usual, strcspn(usual, ", ")};
@@ -157,7 +164,8 @@ static void guess_all(const struct header *h, int n_matches)
     }
     guess_among(h, USUAL_END, n_matches, &c->end);
     guess_among(h, "state status", n_matches, &c->state);
-    if (o->arrival == NULL && c->arrival.n > 0 && !text_equal(h->names[c->arrival.index[0]], text_of("arrival")))
+    if (o->arrival == NULL && c->arrival.n > 0 &&
+        !text_equal(h->names[c->arrival.index[0]], text_of("arrival")))
         guess_among(h, "eta", n_matches, &c->eta);
 }
 
@@ -171,7 +179,8 @@ static int check(const struct header *h)
     if (!has_beginning && (c->end.n == 0 || c->duration.n == 0))
         return no_such_column(h, "column", text_of("arrival"), "name it with --arrival; ");
     if (c->duration.n == 0 && c->end.n == 0)
-        return no_such_column(h, "column", text_of("duration"), "name it with --duration, or the end with --end; ");
+        return no_such_column(h, "column", text_of("duration"),
+                              "name it with --duration, or the end with --end; ");
     if (c->duration.n > 1 || c->cost.n > 1 || c->size.n > 1 || c->done.n > 1 ||
         (o->arrival != NULL && c->arrival.n > 1))
         return err_set(c->e, ERR_INVALID, "arrival, duration, cost and size take one column each");
@@ -186,9 +195,17 @@ int header_find(struct conversion *c, const struct text *names, size_t n)
         const char *list;
         struct columns *out;
     } wanted[] = {
-        {o->key, &c->key}, {o->producer, &c->producer}, {o->arrival, &c->arrival}, {o->start, &c->start},
-        {o->end, &c->end}, {o->end != NULL ? o->cost : NULL, &c->cost}, {o->duration, &c->duration},
-        {o->size, &c->size}, {o->done, &c->done}, {NULL, &c->state}, {NULL, &c->eta},
+        {o->key, &c->key},
+        {o->producer, &c->producer},
+        {o->arrival, &c->arrival},
+        {o->start, &c->start},
+        {o->end, &c->end},
+        {o->end != NULL ? o->cost : NULL, &c->cost},
+        {o->duration, &c->duration},
+        {o->size, &c->size},
+        {o->done, &c->done},
+        {NULL, &c->state},
+        {NULL, &c->eta},
     };
     c->names = names;
     for (size_t i = 0; i < ARRAY_SIZE(wanted); i++) {
@@ -223,14 +240,19 @@ void header_note(struct conversion *c)
     for (size_t i = 0; i < ARRAY_SIZE(roles); i++) {
         for (int k = 0; roles[i].needed && roles[i].given == NULL && k < roles[i].columns->n; k++) {
             struct text name = c->names[roles[i].columns->index[k]];
-            if (n < sizeof text && !same_letters(name, text_of(roles[i].option)) && names_valid(name))
+            if (n < sizeof text && !same_letters(name, text_of(roles[i].option)) &&
+                names_valid(name))
                 n += (size_t)snprintf(text + n, sizeof text - n, "%s%s%s '%.*s'",
-                                      k > 0 ? " or" : n > 0 ? ", " : "", k > 0 ? "" : roles[i].option,
-                                      k > 0 ? "" : " from", (int)name.n, name.p);
+                                      k > 0   ? " or"
+                                      : n > 0 ? ", "
+                                              : "",
+                                      k > 0 ? "" : roles[i].option, k > 0 ? "" : " from",
+                                      (int)name.n, name.p);
         }
     }
     if (n > 0)
         conversion_note(c, "reading %s", text);
     if (c->duration.n == 0 && c->start.n == 0)
-        conversion_note(c, "durations run from arrival to end and so include any wait; name the start with --start");
+        conversion_note(c, "durations run from arrival to end and so include any wait; name the "
+                           "start with --start");
 }

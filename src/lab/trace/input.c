@@ -18,7 +18,7 @@ struct input {
     const uint8_t *memory;
     size_t n_memory, memory_read;
     struct input_source source; /* used if it has a `read` */
-    bool raw_end; /* nothing more comes from the file */
+    bool raw_end;               /* nothing more comes from the file */
 
     bool gzip, inflating; /* inflating: inside a member */
     z_stream z;

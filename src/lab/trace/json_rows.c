@@ -43,7 +43,8 @@ static int refuse(const struct look *l, const char *why, size_t limit, const cha
     if (l->code < 0)
         return l->code;
     if (limit == 0)
-        return err_set(l->e, ERR_INVALID, "%s:%" PRIu64 ": %s", input_name(l->j->in), l->j->line, why);
+        return err_set(l->e, ERR_INVALID, "%s:%" PRIu64 ": %s", input_name(l->j->in), l->j->line,
+                       why);
     return err_set(l->e, ERR_INVALID, "%s:%" PRIu64 ": %s more than %zu %s", input_name(l->j->in),
                    l->j->line, why, limit, unit);
 }
@@ -112,7 +113,8 @@ static void mend(char *p, const char *end)
             p += *p == '\\' && p + 1 < end;
             continue;
         }
-        size_t n = starts_with(p, end, "NaN") + starts_with(p, end, "Infinity") + starts_with(p, end, "-Infinity");
+        size_t n = starts_with(p, end, "NaN") + starts_with(p, end, "Infinity") +
+                   starts_with(p, end, "-Infinity");
         if (n > 0) {
             memset(p, ' ', n);
             memset(p, '"', 2);
@@ -196,7 +198,8 @@ static int take_object(struct look *l, json_t **out)
         return l->code < 0 ? l->code : extent;
     bool may_be_envelope = !is_inside(j, '[');
     if (extent == TOO_LONG)
-        return may_be_envelope && !j->by_lines ? enter(l) : refuse(l, "an object of", j->max_bytes, "bytes");
+        return may_be_envelope && !j->by_lines ? enter(l)
+                                               : refuse(l, "an object of", j->max_bytes, "bytes");
     if (extent == CUT_OFF && !j->by_lines)
         return refuse(l, "the JSON is cut off: the object that begins here does not end", 0, NULL);
     if (extent == WHOLE && parse(l, n, out) < 0)
@@ -235,7 +238,8 @@ static int take_other(struct look *l)
 static bool begins_array(struct look *l)
 {
     int next = at(l, 1);
-    return l->j->depth > 0 || next == '{' || next == '[' || next == ']' || next == END || is_blank(next);
+    return l->j->depth > 0 || next == '{' || next == '[' || next == ']' || next == END ||
+           is_blank(next);
 }
 
 static int step(struct look *l, json_t **out)
@@ -244,7 +248,8 @@ static int step(struct look *l, json_t **out)
     int c = at(l, 0);
     j->line = j->n_newlines + 1;
     if (c == END)
-        return j->depth > 0 ? refuse(l, "the JSON is cut off: a bracket is still open", 0, NULL) : l->code;
+        return j->depth > 0 ? refuse(l, "the JSON is cut off: a bracket is still open", 0, NULL)
+                            : l->code;
     if (c == '{')
         return take_object(l, out);
     if (c == '[' && begins_array(l))

@@ -13,9 +13,9 @@ struct lines {
     struct input *in; /* borrowed */
     size_t max_bytes; /* of a line; 0: LINES_MAX_BYTES */
     bool allow_nul;
-    bool cut; /* the line last returned had no line end */
-    uint64_t number;  /* of the line last returned, from 1 */
-    size_t n_taken;   /* its bytes, which the next call takes off */
+    bool cut;        /* the line last returned had no line end */
+    uint64_t number; /* of the line last returned, from 1 */
+    size_t n_taken;  /* its bytes, which the next call takes off */
 };
 
 /* 1 with the line, without its end, valid until the next call; 0 at the end; or negative: as

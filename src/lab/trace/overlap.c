@@ -6,6 +6,7 @@
 
 int overlap_add(struct overlap *o, int64_t start, int64_t end)
 {
+    o->n_hidden += end <= start;
     if (end <= start)
         return 0;
     if (buf_append(&o->starts, &start, sizeof start) < 0)
@@ -24,7 +25,7 @@ uint32_t overlap_most(struct overlap *o)
 {
     int64_t *starts = (void *)o->starts.p, *ends = (void *)o->ends.p;
     size_t n = o->ends.n / sizeof *ends, ended = 0, most = 0;
-    if (n == 0)
+    if (n <= o->n_hidden)
         return 0;
     qsort(starts, n, sizeof *starts, compare);
     qsort(ends, n, sizeof *ends, compare);

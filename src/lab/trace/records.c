@@ -56,7 +56,8 @@ static bool is_unfinished(const struct spelling *s)
     const struct conversion *c = s->c;
     if (c->state.n > 0 && value_is_one_of(spelling_cell(s, c->state.index[0]), UNFINISHED))
         return true;
-    return c->duration.n == 0 && filled(s, &c->end) == NO_COLUMN && (size_t)c->end.index[0] < c->csv.n &&
+    return c->duration.n == 0 && filled(s, &c->end) == NO_COLUMN &&
+           (size_t)c->end.index[0] < c->csv.n &&
            (filled(s, &c->arrival) != NO_COLUMN || filled(s, &c->start) != NO_COLUMN);
 }
 
@@ -66,8 +67,10 @@ static int take_duration(struct spelling *s, struct times *t)
     bool has_value = filled(s, &c->duration) != NO_COLUMN;
     if (!has_value && is_unfinished(s))
         return conversion_skip(c, ROW_NOT_DONE, NO_COLUMN);
-    if (has_value || (c->duration.n > 0 && (filled(s, &c->start) == NO_COLUMN || filled(s, &c->end) == NO_COLUMN)))
-        return checked(c, spelling_duration(s, c->duration.index[0], &t->duration), c->duration.index[0]);
+    if (has_value || (c->duration.n > 0 &&
+                      (filled(s, &c->start) == NO_COLUMN || filled(s, &c->end) == NO_COLUMN)))
+        return checked(c, spelling_duration(s, c->duration.index[0], &t->duration),
+                       c->duration.index[0]);
     int r = need(s, c->start.n > 0 ? &c->start : &c->arrival, &t->start);
     if (r == 1)
         r = need(s, &c->end, &t->end);
@@ -80,7 +83,8 @@ static int take_duration(struct spelling *s, struct times *t)
 static int take_arrival(struct spelling *s, struct times *t)
 {
     struct conversion *c = s->c;
-    if (c->arrival.n > 0 && (filled(s, &c->arrival) != NO_COLUMN || filled(s, &c->start) == NO_COLUMN))
+    if (c->arrival.n > 0 &&
+        (filled(s, &c->arrival) != NO_COLUMN || filled(s, &c->start) == NO_COLUMN))
         return need(s, &c->arrival, &t->arrival);
     if (c->start.n > 0)
         return need(s, &c->start, &t->arrival);
@@ -117,7 +121,8 @@ static int take_row(struct spelling *s)
     struct trace_job job = {.size = TRACE_NO_SIZE, .producer = TRACE_NO_PRODUCER};
     struct times t = {UNKNOWN, UNKNOWN, UNKNOWN, 0};
     if (c->done.n > 0 && !text_equal(spelling_cell(s, c->done.index[0]), text_of("1")))
-        return conversion_skip(c, (size_t)c->done.index[0] < c->csv.n ? ROW_NOT_DONE : ROW_FIELDS, NO_COLUMN);
+        return conversion_skip(c, (size_t)c->done.index[0] < c->csv.n ? ROW_NOT_DONE : ROW_FIELDS,
+                               NO_COLUMN);
     int r = take_duration(s, &t);
     if (r == 1)
         r = take_arrival(s, &t);
@@ -205,8 +210,9 @@ int records_add_bad(struct records *r, enum row_reason reason)
 
 void records_init(struct records *r, struct conversion *c)
 {
-    const struct columns *all[] = {&c->key, &c->producer, &c->arrival, &c->start, &c->end, &c->cost,
-                                   &c->duration, &c->size, &c->done, &c->state, &c->eta};
+    const struct columns *all[] = {&c->key,  &c->producer, &c->arrival,  &c->start,
+                                   &c->end,  &c->cost,     &c->duration, &c->size,
+                                   &c->done, &c->state,    &c->eta};
     bool is_used[CSV_FIELDS_MAX] = {false};
     r->spelling.c = c;
     for (size_t i = 0; i < ARRAY_SIZE(all); i++)

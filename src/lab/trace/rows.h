@@ -17,15 +17,15 @@
     X(NEVER_RAN, false, "never ran")                   \
     X(PARALLEL, false, "not known to be serial")       \
     X(NOT_DONE, false, "not done")                     \
-    X(NO_START, false, "began before the log") \
+    X(NO_START, false, "began before the log")         \
     X(FIELDS, true, "too few fields")                  \
     X(QUOTE, true, "a quoted field that does not end") \
     X(NUMBER, true, "not a number")                    \
     X(TIME, true, "neither a number nor a date")       \
     X(NEGATIVE, true, "negative")                      \
     X(RANGE, true, "out of range")                     \
-    X(SURPLUS, true, "more fields than the header") \
-    X(JSON, true, "not a JSON object") \
+    X(SURPLUS, true, "more fields than the header")    \
+    X(JSON, true, "not a JSON object")                 \
     X(CONTROL, true, "a control character in a key or producer")
 
 enum row_reason {
@@ -44,7 +44,7 @@ struct rows {
     void *ctx;
 
     uint64_t taken, skipped[ROW_N_REASONS];
-    uint64_t shortened; /* taken, with a label in place of a key or producer of over 128 bytes */
+    uint64_t shortened;    /* taken, with a label in place of a key or producer of over 128 bytes */
     uint32_t most_running; /* the most jobs that ran at once; 0: the log does not show it */
 };
 

@@ -16,8 +16,8 @@ enum {
 };
 
 static const double us_per[] = {
-    [CONVERT_DETECT] = 0, [CONVERT_NS] = 1e-3, [CONVERT_US] = 1, [CONVERT_MS] = 1e3, [CONVERT_S] = 1e6,
-    [CONVERT_MIN] = 60e6, [CONVERT_H] = 3600e6, [CONVERT_DAYS] = DAY_US};
+    [CONVERT_DETECT] = 0, [CONVERT_NS] = 1e-3,  [CONVERT_US] = 1,     [CONVERT_MS] = 1e3,
+    [CONVERT_S] = 1e6,    [CONVERT_MIN] = 60e6, [CONVERT_H] = 3600e6, [CONVERT_DAYS] = DAY_US};
 
 static int shown(struct text t)
 {
@@ -92,7 +92,8 @@ static void observe(struct spelling *s, const struct columns *columns)
 void spelling_observe(struct spelling *s)
 {
     const struct conversion *c = s->c;
-    const struct columns *all[] = {&c->arrival, &c->start, &c->end, &c->cost, &c->duration, &c->size};
+    const struct columns *all[] = {&c->arrival, &c->start,    &c->end,
+                                   &c->cost,    &c->duration, &c->size};
     for (size_t i = 0; i < ARRAY_SIZE(all); i++)
         observe(s, all[i]);
 }
@@ -103,7 +104,8 @@ void spelling_observe(struct spelling *s)
 static double epoch_unit_us(const struct column_spelling *column)
 {
     for (int unit = CONVERT_MS; unit >= CONVERT_NS; unit--)
-        if (column->least * us_per[unit] >= 1e15 && column->least * us_per[unit] <= (double)TRACE_MAX_US)
+        if (column->least * us_per[unit] >= 1e15 &&
+            column->least * us_per[unit] <= (double)TRACE_MAX_US)
             return us_per[unit];
     return 0;
 }
@@ -118,7 +120,8 @@ static double stated_unit_us(const struct spelling *s, int column, enum convert_
 {
     if (option != CONVERT_DETECT)
         return us_per[option];
-    return s->columns[column].unit_us > 0 ? s->columns[column].unit_us : header_unit_us(s->c->names[column]);
+    return s->columns[column].unit_us > 0 ? s->columns[column].unit_us
+                                          : header_unit_us(s->c->names[column]);
 }
 
 /* Sets *fine if the unit is below a second and was told from the size of the numbers. */
@@ -132,8 +135,9 @@ static int settle_moments(struct spelling *s, const struct columns *columns, boo
             continue;
         if (may_be_serial(column))
             return conversion_refuse(s->c,
-                "%.*s: numbers such as %.5f may be a spreadsheet's dates or seconds; add --unit days or --unit s",
-                shown(name), name.p, column->least);
+                                     "%.*s: numbers such as %.5f may be a spreadsheet's dates or "
+                                     "seconds; add --unit days or --unit s",
+                                     shown(name), name.p, column->least);
         column->unit_us = epoch_unit_us(column);
         *fine |= column->unit_us > 0;
         if (column->unit_us == 0)
@@ -156,8 +160,9 @@ static int settle_duration(struct spelling *s, const struct columns *columns, bo
         return 0;
     if (!column->has_fraction)
         return conversion_refuse(s->c,
-            "%.*s: the unit is unclear, because the timestamps are not in seconds; add --duration-unit ms or --duration-unit s",
-            shown(name), name.p);
+                                 "%.*s: the unit is unclear, because the timestamps are not in "
+                                 "seconds; add --duration-unit ms or --duration-unit s",
+                                 shown(name), name.p);
     conversion_note(s->c, "the timestamps are not in seconds, but durations are read as seconds; "
                           "--duration-unit changes that");
     return 0;
@@ -194,7 +199,8 @@ static int refuse_cell(struct spelling *s, int column, const char *why)
 
 static int refuse_comma(struct spelling *s, int column)
 {
-    return refuse_cell(s, column,
+    return refuse_cell(
+        s, column,
         "the comma may mark decimals or thousands; add --decimal comma or --decimal point");
 }
 
@@ -229,7 +235,8 @@ static int take_date(struct spelling *s, int column, int64_t *out)
         }
     }
     if ((orders & order) == 0)
-        return refuse_cell(s, column,
+        return refuse_cell(
+            s, column,
             "the order of day and month is unclear; add --date-order dmy or --date-order mdy");
     *out = us[order];
     return *out < 0 || *out > TRACE_MAX_US ? ROW_RANGE : SPELLING_OK;

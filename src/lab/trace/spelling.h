@@ -22,7 +22,8 @@ struct spelling {
     unsigned marks;  /* of all columns */
     unsigned orders; /* of enum date_order, as the dates prove them */
     bool has_shift;
-    int64_t shift_us; /* while the order is unknown: how much later the dates are with the day first */
+    int64_t
+        shift_us; /* while the order is unknown: how much later the dates are with the day first */
 };
 
 /* A cell of the row at hand, trimmed; empty if the row is shorter. */

@@ -36,7 +36,13 @@ struct trace_job {
     uint32_t producer; /* TRACE_NO_PRODUCER: not known */
 };
 
+struct input;
 struct trace_reader;
+
+/* 1 if the unread bytes begin as a trace of any version does, 0 if not, or negative as input_ahead. */
+int trace_begins(struct input *in, struct err *e) MUST_CHECK;
+/* As trace_open. It takes the input, also when it fails. */
+int trace_open_input(struct trace_reader **out, struct input *in, struct err *e) MUST_CHECK;
 
 /* Opens a trace; "-" is standard input. 0 with *out, to be closed with trace_close; or negative, *e
  * naming the file: ERR_SYSTEM, ERR_NOMEM, ERR_CORRUPT (it is no trace, or of another version). */

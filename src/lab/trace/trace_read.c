@@ -216,8 +216,16 @@ static int read_magic(struct trace_reader *r, struct err *e)
     return 0;
 }
 
-/* Takes the input, also when it fails. */
-static int reader_new(struct trace_reader **out, struct input *in, struct err *e)
+int trace_begins(struct input *in, struct err *e)
+{
+    const uint8_t *p;
+    int64_t n = input_ahead(in, TRACE_MAGIC_BYTES, &p, e);
+    if (n < 0)
+        return (int)n;
+    return n >= TRACE_MAGIC_BYTES && memcmp(p, TRACE_MAGIC, TRACE_MAGIC_BYTES - 1) == 0;
+}
+
+int trace_open_input(struct trace_reader **out, struct input *in, struct err *e)
 {
     struct trace_reader *r = calloc(1, sizeof *r);
     if (r == NULL) {
@@ -240,7 +248,7 @@ int trace_open(struct trace_reader **out, const char *path, struct err *e)
 {
     struct input *in;
     int f = input_open(&in, path, e);
-    return f < 0 ? f : reader_new(out, in, e);
+    return f < 0 ? f : trace_open_input(out, in, e);
 }
 
 int trace_open_bytes(struct trace_reader **out, const char *name, const void *bytes, size_t n,
@@ -248,7 +256,7 @@ int trace_open_bytes(struct trace_reader **out, const char *name, const void *by
 {
     struct input *in;
     int f = input_open_bytes(&in, name, bytes, n, e);
-    return f < 0 ? f : reader_new(out, in, e);
+    return f < 0 ? f : trace_open_input(out, in, e);
 }
 
 void trace_close(struct trace_reader *r)

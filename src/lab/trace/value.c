@@ -60,7 +60,8 @@ bool value_is_one_of(struct text t, const char *list)
 
 bool value_is_missing(struct text t)
 {
-    return t.n == 0 || (!is_digit(*t.p) && value_is_one_of(t, "null,none,nil,nan,nat,na,n/a,#n/a,\\N,-"));
+    return t.n == 0 ||
+           (!is_digit(*t.p) && value_is_one_of(t, "null,none,nil,nan,nat,na,n/a,#n/a,\\N,-"));
 }
 
 /* ---- numbers ---- */
@@ -200,7 +201,8 @@ double value_unit_us(struct text name)
 static bool take_part(struct text *t, const char *ends, double *out)
 {
     size_t n = n_digits(*t);
-    if (n == t->n || t->p[n] == '\0' || strchr(ends, t->p[n]) == NULL || num_parse_double(t->p, n, out) < 0)
+    if (n == t->n || t->p[n] == '\0' || strchr(ends, t->p[n]) == NULL ||
+        num_parse_double(t->p, n, out) < 0)
         return false;
     *t = after(*t, n + 1);
     return true;

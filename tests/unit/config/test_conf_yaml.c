@@ -254,6 +254,17 @@ START_TEST(size_and_depth_are_limited)
 }
 END_TEST
 
+/* libyaml would take quadratic time for both, so the refusal must come from the beginning of the text. */
+START_TEST(brackets_and_directives_are_refused_at_once)
+{
+    struct conf_errors brackets = {0}, tags = {0};
+    ck_assert_int_eq(load_repeated("[", 50000, &brackets), ERR_CONFIG);
+    ck_assert_str_eq(brackets.line[brackets.n - 1], "t:1:17: nested too deeply");
+    ck_assert_int_eq(load_repeated("%TAG !a! b\n", 60000, &tags), ERR_CONFIG);
+    ck_assert_str_eq(tags.line[0], "t:1:1: %TAG directives are not used here");
+}
+END_TEST
+
 /* Each line doubles what the file describes. */
 START_TEST(aliases_cannot_expand_without_limit)
 {
@@ -355,11 +366,17 @@ END_TEST
 
 Suite *suite(void)
 {
-    const TTest *const tests[] = {all_errors_are_reported,     kept_errors_are_bounded,
-                                  what_is_skipped_is_one_node, size_and_depth_are_limited,
-                                  nul_bytes_are_refused,       empty_documents_are_the_defaults,
-                                  styles_mean_the_same,        aliases_cannot_expand_without_limit,
-                                  ordinary_yaml_is_accepted,   NULL};
+    const TTest *const tests[] = {all_errors_are_reported,
+                                  kept_errors_are_bounded,
+                                  what_is_skipped_is_one_node,
+                                  size_and_depth_are_limited,
+                                  brackets_and_directives_are_refused_at_once,
+                                  nul_bytes_are_refused,
+                                  empty_documents_are_the_defaults,
+                                  styles_mean_the_same,
+                                  aliases_cannot_expand_without_limit,
+                                  ordinary_yaml_is_accepted,
+                                  NULL};
     Suite *s = suite_of("conf_yaml", tests);
     TCase *table = tcase_create("bad documents");
     tcase_add_loop_test(table, bad_documents_are_refused_with_place_and_reason, 0,

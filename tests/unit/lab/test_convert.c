@@ -1,6 +1,5 @@
 #include "lab/trace/convert.h"
 
-#include "lab/trace/lines.h"
 #include "lib/testmain.h"
 
 #include <stdio.h>
@@ -273,8 +272,6 @@ START_TEST(csv_tells_bad_rows)
            "a,1,inf,3\n"
            "a,-1,1,3\n"
            "a,1,-0.001,3\n"
-           ",1,1,3\n"
-           "\"a,1,1,3\n"
            "\"a\"b,1,1,3\n"
            "a\tb,1,1,3\n"
            "a,1\n"
@@ -282,7 +279,9 @@ START_TEST(csv_tells_bad_rows)
            "a,1,1,1e300\n"
            "a,1,1,x\n"
            "\n"
-           "b,1,1,3,and,more\n",
+           "b,1,1,3,and,more\n"
+           "b,1,1,3\n"
+           "\"a,1,1,3\n",
            "0 1000000 b - 3\n");
     ck_assert_uint_eq(rows.taken, 1);
     ck_assert_uint_eq(rows_bad(&rows), 12);
@@ -290,12 +289,12 @@ START_TEST(csv_tells_bad_rows)
                            "log:3: duration 'inf': not a number\n"
                            "log:4: arrival '-1': negative\n"
                            "log:5: duration '-0.001': negative\n"
-                           "log:6: key '': no key\n"
-                           "log:7: a quoted field that does not end\n"
-                           "log:8: a quoted field that does not end\n"
-                           "log:9: a control character in a key or producer\n"
-                           "log:10: too few fields\n"
-                           "log:11: arrival '4000000000': out of range\n");
+                           "log:6: a quoted field that does not end\n"
+                           "log:7: a control character in a key or producer\n"
+                           "log:8: too few fields\n"
+                           "log:9: arrival '4000000000': out of range\n"
+                           "log:10: size '1e300': out of range\n"
+                           "log:11: size 'x': not a number\n");
     trace_set_fini(&set);
 }
 END_TEST
@@ -305,21 +304,23 @@ START_TEST(what_is_no_table_is_an_error)
 {
     struct convert_options o = options("csv");
     expect_error(&o, "", "log: empty, without a header row");
-    expect_error(&o, "a,b\n1,2\n", "log:1: there is no column 'key'; the header has: a, b");
+    expect_error(
+        &o, "a,b\n1,2\n",
+        "log:1: there is no column 'key'; name the kind of job with --key; the header has: a, b");
     expect_error(&o, "\"key,arrival\n", "log:1: a quoted field that does not end");
     static const char binary[] = "key,arrival,duration\na,1,\0";
     ck_assert_int_eq(convert(&o, binary, sizeof binary - 1), ERR_INVALID);
     ck_assert_str_eq(error.msg, "log:2: a NUL byte: this is no text");
     trace_set_fini(&set);
-    size_t n = LINES_MAX_BYTES + 100;
+    size_t n = CONVERT_ROW_BYTES + 100;
     char *line = malloc(n + 1);
     memset(line, 'x', n);
     memcpy(line, "key,arrival,duration\n", 21);
     line[n] = '\0';
-    ck_assert_int_eq(convert(&o, line, 21 + LINES_MAX_BYTES), 0); /* as long as may be */
+    ck_assert_int_eq(convert(&o, line, 21 + CONVERT_ROW_BYTES), 0); /* as long as may be */
     trace_set_fini(&set);
     ck_assert_uint_eq(rows_bad(&rows), 1);
-    expect_error(&o, line, "log:2: a line of more than 65536 bytes");
+    expect_error(&o, line, "log:2: a line of more than 16777216 bytes");
     free(line);
 }
 END_TEST

@@ -1,0 +1,67 @@
+#!/bin/bash
+# logs.sh HARBINGER: `trace` and `simulate` take job logs as they are, and every reader refuses an endless line.
+harbinger=$(readlink -f "$1")
+# shellcheck source=tests/golden/golden.sh
+. "$(dirname "$0")/golden.sh"
+
+says() { # NAME TEXT ARGUMENT...
+    local name=$1 text=$2
+    shift 2
+    "$harbinger" "$@" > out 2>&1
+    result "$name" "$(grep -qF -- "$text" out || echo "no '$text' in: $(cat out)")"
+}
+
+endless() { yes | tr -d '\n'; }
+
+# Three workers each start a job every 10 s.
+awk 'BEGIN {
+    print "Task;Queued At;Started At;Finished At"
+    for (i = 0; i < 60; i++) {
+        at = int(i / 3) * 10
+        printf "%s;%d;%d;%d,5\n", i % 3 ? "mail" : "report", at, at, at + (i % 3 ? 0 : 4)
+    }
+}' > jobs.csv
+printf 'what,at,from,to\na,1/2/2026 0:00,1/2/2026 0:01,1/2/2026 0:02\nb,1/3/2026 0:00,1/3/2026 0:00,1/3/2026 0:01\n' > named.csv
+named=(--key what --arrival at --start from --end to named.csv)
+printf 'task,received,runtime\na,46357.25,1\nb,46357.5,2\n' > serial.csv
+printf '[{"name":"a","received":1,"runtime":2}]' > jobs.json
+printf '[2026-12-01 11:39:30,000: INFO/ForkPoolWorker-1] Task a[1] succeeded in 3s: None\n' > worker.log
+
+echo "1..21"
+says "a table needs no options" "60 jobs, 2 keys, over 190 s" trace info jobs.csv
+says "the chosen columns are named" "key from 'Task', arrival from 'Queued At'" trace info jobs.csv
+says "columns can be named" "work 120 s" trace info "${named[@]}" --date-order mdy
+says "--date-order" "over 86400 s" trace info "${named[@]}" --date-order mdy
+says "--unit days leaves durations in seconds" "work 3 s" trace info --unit days serial.csv
+says "--format json" "work 2 s" trace info --format json jobs.json
+says "--format celery-log" "work 3 s" trace info --format celery-log worker.log
+refuses "a Celery log has no columns" 2 "--format celery-log does not take --key" \
+    "$harbinger" trace info --format celery-log --key a worker.log
+refuses "an unknown mark" 2 "--decimal: 'dot' is neither point nor comma" "$harbinger" trace info --decimal dot jobs.csv
+
+says "simulate counts the workers of a log" '"workers":3,' simulate jobs.csv --json
+says "and says where the number is from" '"workers_from":"observed"' simulate - --json < jobs.csv
+says "also with a load" '"workers":3,' simulate jobs.csv --json --load 0.9
+says "--workers overrides it" '"workers":2,' simulate jobs.csv --json --workers 2
+"$harbinger" trace convert jobs.csv --out jobs.hbt 2> /dev/null
+"$harbinger" simulate jobs.hbt --workers 1 --csv > trace.out
+"$harbinger" simulate jobs.csv --workers 1 --csv > log.out 2> /dev/null
+same "a log gives the figures of its trace" trace.out log.out
+"$harbinger" simulate <(cat jobs.hbt) --workers 1 --csv > pipe.out
+same "a trace may come from a pipe" trace.out pipe.out
+refuses "a trace has no columns" 2 "--format trace does not take --key" "$harbinger" simulate jobs.hbt --key a
+refuses "nor has a generator" 2 "--key applies to a FILE, not to --generate" "$harbinger" simulate --generate toy --key a
+
+printf 'mail: 0\nreport: 2\n' > plain.map
+printf '\357\273\277---\r\n"mail": 0 # see: below\r\n  report : "2"\r\n' > windows.map
+for map in plain windows; do
+    "$harbinger" simulate jobs.hbt --workers 1 --arms static --map $map.map --csv > $map.out
+done
+same "a map may have a byte order mark, quotes and comments" plain.out windows.out
+
+refuses "an endless map" 1 "standard input:1: a line of more than 4096 bytes" \
+    "$harbinger" simulate jobs.hbt --map - < <(endless)
+refuses "an endless journal" 1 "standard input:1: a line of more than 65536 bytes" \
+    "$harbinger" replay --config /dev/null - < <(endless)
+refuses "an endless log" 1 "standard input:1: a line of more than 16777216 bytes" "$harbinger" simulate - < <(endless)
+exit "$failed"

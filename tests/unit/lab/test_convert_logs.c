@@ -1,0 +1,321 @@
+/* Job logs as people have them. Most cases spell the same two jobs in another way. */
+#include "lab/trace/convert.h"
+
+#include "lib/testmain.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define TWO_JOBS                  "0 125000 mail\n10000000 12500000 report\n"
+#define HEAD                      "task,received,runtime\n"
+#define MAIL                      "{\"task\":\"mail\",\"received\":0,\"runtime\":0.125}"
+#define REPORT                    "{\"task\":\"report\",\"received\":10,\"runtime\":12.5}"
+#define LINE(time, process, text) "[2026-12-01 11:" time ": INFO/" process "] " text "\n"
+
+static struct convert_options options;
+static struct rows rows;
+static struct err error;
+static char jobs[1000]; /* "arrival duration key", in microseconds */
+
+static void reset(void)
+{
+    ck_assert(convert_options_for("auto", &options));
+}
+
+static int read_input(struct input *in)
+{
+    struct trace_set set;
+    rows = (struct rows){0};
+    trace_set_init(&set);
+    int r = convert_read(&set, in, &options, &rows, &error);
+    jobs[0] = '\0';
+    for (size_t i = 0, n = 0; r == 0 && i < set.n && n < sizeof jobs; i++) {
+        const struct trace_job *j = &set.jobs[i];
+        struct text key = set.keys.texts[j->key];
+        n += (size_t)snprintf(jobs + n, sizeof jobs - n, "%lld %lld %.*s\n",
+                              (long long)j->arrival_us, (long long)j->duration_us, (int)key.n,
+                              key.p);
+    }
+    trace_set_fini(&set);
+    input_close(in);
+    return r;
+}
+
+static int read_bytes(const char *p, size_t n)
+{
+    struct input *in;
+    ck_assert_int_eq(input_open_bytes(&in, "log", p, n, &error), 0);
+    return read_input(in);
+}
+
+static void expect(const char *log, const char *want, uint64_t n_bad)
+{
+    ck_assert_msg(read_bytes(log, strlen(log)) == 0, "%s, for:\n%s", error.msg, log);
+    ck_assert_msg(strcmp(jobs, want) == 0 && rows_bad(&rows) == n_bad,
+                  "%d bad rows and\n%sfor:\n%s", (int)rows_bad(&rows), jobs, log);
+}
+
+static void expect_each(const char *const *logs)
+{
+    reset();
+    for (; *logs != NULL; logs++)
+        expect(*logs, TWO_JOBS, 0);
+}
+
+static void expect_refusal(const char *log, const char *part)
+{
+    ck_assert_msg(read_bytes(log, strlen(log)) == ERR_INVALID, "read as\n%sfor:\n%s", jobs, log);
+    ck_assert_msg(strstr(error.msg, part) != NULL, "%s", error.msg);
+}
+
+START_TEST(separators_and_headers_are_detected)
+{
+    expect_each((const char *const[]){
+        HEAD "mail,0,0.125\nreport,10,12.5",
+        "task;received;runtime\r\nmail;0;0,125\r\nreport;10;12,5\r\n",
+        "task\treceived\truntime\rmail\t0\t0.125\rreport\t10\t12.5\r",
+        "sep=;\nTask Name;Enqueued At;Runtime (ms)\nmail;0;125\nreport;10;12.500,0\n",
+        "Jobs of Tuesday\n\ntaskName, createdAt, durationMs\nmail, 0, 125\n,,\nreport, 10, 12500\n",
+        " task | received | runtime\n------+---+---\n mail | 0 | 0.125\n report | 10 | 12.5\n(2 "
+        "rows)\n",
+        HEAD ",s,ms\nmail,0,125\nreport,10,12500\n", HEAD "mail,0,0.125\n" HEAD "report,10,12.5\n",
+        NULL});
+}
+END_TEST
+
+START_TEST(dates_have_many_spellings)
+{
+    static const char *const forms[] = {
+        "2026-12-01T11:39:%d.5Z",
+        "2026-12-01 11:39:%d.123456 UTC",
+        "2026-12-01 12:39:%d +0100 CET",
+        "2026/12/01 11:39:%d",
+        "01.12.2026 11:39:%d",
+        "12/1/2026 11:39:%d AM",
+        "13/12/26 23:39:%d",
+        "\"Tue, 01 Dec 2026 11:39:%d GMT\"",
+        "\"Dec 1, 2026, 1:39:%d PM\"",
+        "Tue Dec  1 11:39:%d 2026",
+        "17961251%d",
+        "17961251%d123",
+        "17961251%d123456",
+    };
+    reset();
+    for (size_t i = 0; i < ARRAY_SIZE(forms); i++) {
+        char log[200];
+        int n = (int)(strstr(forms[i], "%d") - forms[i]);
+        snprintf(log, sizeof log, HEAD "mail,%.*s30%s,0.125\nreport,%.*s40%s,12.5\n", n, forms[i],
+                 forms[i] + n + 2, n, forms[i], forms[i] + n + 2);
+        expect(log, TWO_JOBS, 0);
+    }
+    expect(HEAD "mail,12/31/2026 11:59:55 PM,0.125\nreport,1/1/2027 12:00:05 AM,12.5\n", TWO_JOBS,
+           0);
+    expect(HEAD "mail,2026-12-01 12:00:00 CET,0.125\nreport,2026-12-01 06:00:10 EST,12.5\n",
+           TWO_JOBS, 0);
+}
+END_TEST
+
+START_TEST(durations_have_many_spellings)
+{
+    expect_each((const char *const[]){
+        HEAD "mail,0,00:00:00.125\nreport,10,0 days 00:00:12.500000\n",
+        HEAD "mail,0,125 ms\nreport,10,12.5s\n", HEAD "mail,0,PT0.125S\nreport,10,PT0M12.5S\n",
+        HEAD "mail,0,\"0,125\"\nreport,10,1.25e1\n",
+        "task,received,started,finished\nmail,0,1,1.125\nreport,10,20,32.5\n",
+        "task,start,end\nmail,0,0.125\nreport,10,22.5\n",
+        "task,finished,duration\nmail,0.125,0.125\nreport,22.5,12.5\n", NULL});
+    expect(HEAD "a,0,\"1 day, 2:03:04\"\nb,1,1m2.5s\n", "0 93784000000 a\n1000000 62500000 b\n", 0);
+    expect(HEAD "a,0,1:30\nb,1,P1M\nc,2,1\n", "0 1000000 c\n", 2);
+}
+END_TEST
+
+START_TEST(what_is_ambiguous_names_its_option)
+{
+    static const char days[] = HEAD "mail,1/2/2026 23:59:55,0.125\nreport,1/3/2026 0:00:05,12.5\n";
+    static const char comma[] = "task;received;runtime\nmail;0;1,250\n";
+    static const char serial[] = HEAD "a,46357.25,1\nb,46357.5,2\n";
+    static const char epoch[] = HEAD "mail,1796125170123,125\nreport,1796125180123,12500\n";
+    reset();
+    expect_refusal(days, "log:3: received '1/3/2026 0:00:05': the order of day and month is "
+                         "unclear; add --date-order");
+    expect_refusal(comma, "add --decimal comma");
+    expect_refusal(serial, "add --unit days");
+    expect_refusal(epoch, "add --duration-unit ms");
+    expect_refusal(HEAD "mail,0,0,125\nreport,10,12,5\n",
+                   "log:2: most rows have more fields than the header");
+    expect_refusal("what,received,runtime\na,1,1\n", "--key");
+    options.date_order = DATE_MONTH_FIRST;
+    expect(days, TWO_JOBS, 0);
+    options.mark = VALUE_COMMA;
+    expect(comma, "0 1250000 mail\n", 0);
+    reset();
+    options.duration_unit = CONVERT_MS;
+    expect(epoch, TWO_JOBS, 0);
+    options.arrival_unit = CONVERT_DAYS;
+    expect(serial, "0 1000 a\n21600000000 2000 b\n", 0);
+}
+END_TEST
+
+START_TEST(a_quoted_cell_may_span_lines)
+{
+    expect_each((const char *const[]){"task,note,received,runtime\nmail,\"File \"\"a.py\"\", line "
+                                      "3\r\n\r\nError\",0,0.125\nreport,,10,12.5\n",
+                                      "task,received,runtime,result\nmail,0,0.125,\"sku,n,price\nA,"
+                                      "3,950\n\"\nreport,10,12.5,5\" disk\n",
+                                      NULL});
+    expect_refusal(HEAD "\"mail,0,0.125\nreport,10,12.5\n", "log:2: a quoted field begins here");
+}
+END_TEST
+
+START_TEST(a_row_without_a_key_or_a_size_is_a_job)
+{
+    reset();
+    options.size = "bytes";
+    expect("task,received,runtime,bytes\n,0,1,5\na,1,1,\nb,2,1,NULL\nc,3,1\n",
+           "0 1000000 (none)\n1000000 1000000 a\n2000000 1000000 b\n3000000 1000000 c\n", 0);
+}
+END_TEST
+
+START_TEST(encodings_are_detected)
+{
+    static const char latin[] = HEAD "gr\xfc\xdf,0,1\n", want[] = "0 1000000 gr\xc3\xbc\xc3\x9f\n";
+    char wide[2 * sizeof latin] = "\xff\xfe";
+    reset();
+    expect(latin, want, 0);
+    expect("\xef\xbb\xbf" HEAD "gr\xc3\xbc\xc3\x9f,0,1\n", want, 0);
+    for (size_t i = 0; i + 1 < sizeof latin; i++)
+        wide[2 + 2 * i] = latin[i];
+    for (size_t skip = 0; skip <= 2; skip += 2) {
+        ck_assert_int_eq(read_bytes(wide + skip, sizeof wide - skip), 0);
+        ck_assert_str_eq(jobs, want);
+    }
+    options.encoding = "UTF-8";
+    expect_refusal(latin, "byte 24 is not UTF-8; name the right encoding with --encoding");
+}
+END_TEST
+
+START_TEST(json_comes_in_lines_arrays_and_maps)
+{
+    expect_each((const char *const[]){
+        MAIL "\n\n" REPORT "\n", "[\n  " MAIL ",\n  " REPORT "\n]\n",
+        "{\"id-1\":" MAIL ",\"id-2\":" REPORT "}", "{\"total\":2,\"tasks\":[" MAIL "," REPORT "]}",
+        "[{\"fields\":" MAIL ",\"pk\":1},{\"fields\":" REPORT ",\"pk\":2}]",
+        "{\"task\":\"mail\",\"received\":\"0\",\"runtime\":\"125ms\",\"result\":NaN}\n" REPORT,
+        MAIL "\n{\"task\":\"mail\",\"received\":5,\"runtime\":null,\"state\":\"STARTED\"}\n" REPORT,
+        NULL});
+    expect(MAIL "\n{\"task\":\"cut\n" REPORT "\n{\"task\":", TWO_JOBS, 2);
+    expect_refusal("[" MAIL "," REPORT, "cut off");
+}
+END_TEST
+
+/* Flower has no runtime for a task that failed, and none at all for one that was revoked. */
+START_TEST(flower_failures_are_jobs)
+{
+    reset();
+    expect("{\"1\":{\"name\":\"mail\",\"state\":\"FAILURE\",\"sent\":null,\"received\":100,"
+           "\"started\":101,"
+           "\"succeeded\":null,\"failed\":101.125,\"runtime\":null},"
+           "\"2\":{\"name\":\"report\",\"state\":\"SUCCESS\",\"sent\":110,\"received\":111,"
+           "\"started\":112,"
+           "\"succeeded\":124.5,\"runtime\":12.5},"
+           "\"3\":{\"name\":\"mail\",\"state\":\"REVOKED\",\"received\":120}}",
+           TWO_JOBS, 0);
+    ck_assert_uint_eq(rows.skipped[ROW_NOT_DONE], 1);
+    ck_assert_uint_eq(rows.most_running, 1);
+}
+END_TEST
+
+START_TEST(celery_logs_pair_their_lines)
+{
+    /* clang-format off */
+    expect_each((const char *const[]){
+        " -------------- celery@host v5.3\n"
+        LINE("39:30,000", "MainProcess", "Task mail[a] received")
+        LINE("39:40,000", "MainProcess", "Received task: report[b]")
+        LINE("39:41,000", "ForkPoolWorker-1", "Task mail[a] succeeded in 0.125s: 'Task x[y] received'")
+        LINE("39:53,000", "ForkPoolWorker-2", "Task report[b] succeeded in 12.5s: None"),
+
+        "worker-1  | " LINE("39:30,000", "MainProcess", "Task mail[a] received")
+        "worker-1  | " LINE("39:30,125", "ForkPoolWorker-1", "Task mail[a] raised unexpected: KeyError()")
+        "worker-1  | Traceback (most recent call last):\n"
+        "worker-1  | " LINE("39:52,500", "ForkPoolWorker-1", "Task report[b] succeeded in 12.5s: None"),
+        NULL});
+    expect(LINE("39:30,000", "MainProcess", "Task mail[a] received")
+           LINE("39:30,900", "MainProcess", "Task mail[a] received")
+           LINE("39:31,000", "ForkPoolWorker-1", "Task mail[a] retry: Retry in 5s")
+           LINE("39:38,000", "ForkPoolWorker-1", "Task mail[a] succeeded in 2s: None")
+           LINE("39:39,000", "MainProcess", "Task mail[c] received"),
+           "0 1000000 mail\n6000000 2000000 mail\n", 0);
+    /* clang-format on */
+    ck_assert_uint_eq(rows.skipped[ROW_NOT_DONE], 1);
+    expect_refusal(LINE("39:30,000", "MainProcess", "celery@host ready."), "--loglevel=INFO");
+}
+END_TEST
+
+START_TEST(the_most_jobs_at_once_are_counted)
+{
+    reset();
+    ck_assert_int_eq(read_bytes(HEAD "a,0,9\nb,1,9\n", sizeof HEAD + 11), 0);
+    ck_assert_uint_eq(rows.most_running, 0); /* arrivals do not show when jobs ran */
+    expect("task,start,end\na,0,5\nb,1,3\nc,3,5\n",
+           "0 5000000 a\n1000000 2000000 b\n3000000 2000000 c\n", 0);
+    ck_assert_uint_eq(rows.most_running, 2);
+    expect("task,start,end\na,0,0\nb,0,0\nc,3,5\n", "0 0 a\n0 0 b\n3000000 2000000 c\n", 0);
+    ck_assert_uint_eq(rows.most_running, 0); /* the timestamps are too coarse */
+}
+END_TEST
+
+/* An input that begins with `first` and then repeats `byte` for ever. */
+struct endless {
+    const char *first;
+    char byte;
+    const char *refusal;
+};
+
+static int64_t read_endless(void *ctx, uint8_t *out, size_t room, struct err *e)
+{
+    struct endless *s = ctx;
+    memset(out, s->byte, room);
+    memcpy(out, s->first, strlen(s->first));
+    s->first = "";
+    return (int64_t)room;
+}
+
+START_TEST(endless_input_is_refused)
+{
+    struct endless cases[] = {
+        {HEAD, 'x', "log:2: a line of more than 16777216 bytes"},
+        {MAIL "\n{\"task\":\"", 'x', "log:2: an object of more than 16777216 bytes"},
+        {"[{\"a\":", '[', "nested more than 200 levels deep"},
+        {"[ ", '[', "nested more than 8 levels deep"},
+        {LINE("39:30,000", "MainProcess", "ready."), 'x',
+         "log:2: a line of more than 16777216 bytes"},
+    };
+    reset();
+    for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+        struct input *in;
+        const struct input_source source = {.read = read_endless, .ctx = &cases[i]};
+        ck_assert_int_eq(input_open_source(&in, "log", &source, &error), 0);
+        ck_assert_int_eq(read_input(in), ERR_INVALID);
+        ck_assert_msg(strstr(error.msg, cases[i].refusal) != NULL, "%s", error.msg);
+    }
+}
+END_TEST
+
+Suite *suite(void)
+{
+    const TTest *const tests[] = {separators_and_headers_are_detected,
+                                  dates_have_many_spellings,
+                                  durations_have_many_spellings,
+                                  what_is_ambiguous_names_its_option,
+                                  a_quoted_cell_may_span_lines,
+                                  a_row_without_a_key_or_a_size_is_a_job,
+                                  encodings_are_detected,
+                                  json_comes_in_lines_arrays_and_maps,
+                                  flower_failures_are_jobs,
+                                  celery_logs_pair_their_lines,
+                                  the_most_jobs_at_once_are_counted,
+                                  endless_input_is_refused,
+                                  NULL};
+    return suite_of("convert_logs", tests);
+}
