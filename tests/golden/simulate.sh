@@ -75,7 +75,7 @@ refused "a value out of range" 1 "arm fifo: predictor: default_level must be bel
     --set default_level=9
 refused "a map that is not there" 1 "none: No such file or directory" "${tiny[@]}" --map none
 echo "short" > bad
-refused "a bad map" 1 "bad:1: not of the form KEY: LEVEL" "${tiny[@]}" --map bad
+refused "a bad map" 1 "bad:1: not of the form KEY: LEVEL, with a level from 0 to 254" "${tiny[@]}" --map bad
 refused "no map" 2 "--arms: arm static: it needs a map with at least one key" jobs.trace --arms static
 refused "a share that is none" 2 "--history: '1' is not a share from 0 to 0.9" "${tiny[@]}" --history 1
 refused "no windows" 2 "--windows: '0' is not a whole number from 1 to 1000" "${tiny[@]}" --windows 0

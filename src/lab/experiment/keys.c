@@ -76,7 +76,7 @@ static int take_map_line(struct simulate_keys *k, struct text line)
 {
     struct text name;
     uint64_t level;
-    if (line.n == 0 || *line.p == '#' || value_is_one_of(line, "---,...,\x1a"))
+    if (line.n == 0 || *line.p == '#' || *line.p == '`' || value_is_one_of(line, "---,...,\x1a"))
         return 0;
     for (size_t n = 1; n <= line.n; n++) {
         bool may_end =
@@ -97,8 +97,9 @@ static int take_map(struct simulate_keys *k, struct input *in, struct err *e)
         if (code == ERR_NOMEM)
             return err_set(e, code, "%s", err_name(code));
         if (code < 0)
-            return err_set(e, code, "%s:%" PRIu64 ": not of the form KEY: LEVEL", input_name(in),
-                           lines.number);
+            return err_set(e, code,
+                           "%s:%" PRIu64 ": not of the form KEY: LEVEL, with a level from 0 to %d",
+                           input_name(in), lines.number, HB_LEVELS_MAX - 1);
     }
     return code;
 }

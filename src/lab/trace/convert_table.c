@@ -96,8 +96,7 @@ static int read_header(struct table *t)
     if (r != 0)
         return r < 0 ? r : 0;
     if (best.n_fields == 0)
-        return err_set(c->e, ERR_INVALID, "%s: empty, without a header row",
-                       input_name(c->lines.in));
+        return err_set(c->e, ERR_INVALID, "%s: the file is empty", input_name(c->lines.in));
     *c->e = best.e;
     return ERR_INVALID;
 }

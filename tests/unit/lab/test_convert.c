@@ -303,7 +303,7 @@ END_TEST
 START_TEST(what_is_no_table_is_an_error)
 {
     struct convert_options o = options("csv");
-    expect_error(&o, "", "log: empty, without a header row");
+    expect_error(&o, "", "log: the file is empty");
     expect_error(
         &o, "a,b\n1,2\n",
         "log:1: there is no column 'key'; name the kind of job with --key; the header has: a, b");
