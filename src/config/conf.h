@@ -286,6 +286,14 @@ struct conf {
     } journal;
 
     struct {
+        char *path; /* "" = off */
+        bool enabled;
+        struct conf_sources fields;
+        uint64_t max_bytes, buffer_bytes;
+        mono_t max_age;
+    } recorder;
+
+    struct {
         char *listen; /* "" = off; ADDRESS:PORT, port 0 = any */
     } http;
 

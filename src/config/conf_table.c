@@ -337,6 +337,22 @@ static const struct conf_option rows[] = {
     {ROW("journal.path", TEXT, journal.path, ""), .example = "/var/lib/harbinger/journal.tsv",
      HELP("File that is told each decision and each lesson, for harbinger replay; SIGHUP opens it again; \"\" = off.")},
 
+    {ROW("recorder.path", TEXT, recorder.path, ""), .example = "/var/lib/harbinger/recording",
+     HELP("Folder that gets the arrival and the outcome of every job, for harbinger simulate and harbinger advise. It is "
+          "created if its parent exists. \"\" = off.")},
+    {ROW("recorder.enabled", BOOL, recorder.enabled, "true"), R, SCOPE(QUEUE),
+     HELP("Whether jobs are recorded while recorder.path is set. Use it to pause the recorder, or to leave a queue out.")},
+    {ROW("recorder.fields", SOURCES, recorder.fields, "[]"), .sources = PRODUCERS | BIT(CONF_SOURCE_TYPE), R, SCOPE(QUEUE),
+     .example = "[header:tenant, json:job.pages]",
+     HELP("Up to 8 sources, as in the section key, whose values are recorded with each job. The source of key.size is "
+          "always recorded.")},
+    {ROW("recorder.max_bytes", SIZE, recorder.max_bytes, "1GiB"), RANGE("1MiB", "1024GiB"),
+     HELP("The oldest files are deleted to keep the folder within this size. A job takes about 350 bytes.")},
+    {ROW("recorder.max_age", DURATION, recorder.max_age, "7d"), RANGE("1min", "365d"),
+     HELP("A file is deleted when its first line is this old.")},
+    {ROW("recorder.buffer_bytes", SIZE, recorder.buffer_bytes, "8MiB"), RANGE("64KiB", "1GiB"),
+     HELP("Memory for lines that wait for the disk. When it is full, new lines are dropped and counted.")},
+
     {ROW("memory.limit", SIZE, memory.limit, "256MiB"), RANGE("1MiB", "1024GiB"), R,
      HELP("Bytes of jobs that all queues listed under queues hold together. It has no effect without that list.")},
 
@@ -389,6 +405,7 @@ static const struct {
                   "cold_eviction_grace and max_keys; the others belong to policy paper."},
     {"snapshot", CONF_SCOPE_QUEUE, "Keeping what was learned over a restart."},
     {"journal", CONF_SCOPE_QUEUE, "What was decided, and from what."},
+    {"recorder", CONF_SCOPE_DAEMON, "A bounded record of the jobs, without their bodies (docs/recorder.md)."},
     {"memory", CONF_SCOPE_DAEMON, "The memory that the queues of a list share."},
     {"http", CONF_SCOPE_DAEMON, "Metrics, health and status."},
     {"admin", CONF_SCOPE_DAEMON, "Who may change things in the harbinger backend."},

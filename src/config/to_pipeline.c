@@ -69,6 +69,13 @@ void rules_of(const struct conf *c, struct pipeline_rules *out)
     out->key.chain = c->key.chain && out->key.families;
 }
 
+size_t rules_recorded_fields(const struct conf *c, struct key_source out[KEY_MAX_SOURCES + 1])
+{
+    size_t n = sources_of(&c->recorder.fields, out);
+    out[n] = source_of(&c->key.size);
+    return n + 1;
+}
+
 void rules_pipeline_options(const struct conf *c, struct pipeline_options *out)
 {
     *out = (struct pipeline_options){

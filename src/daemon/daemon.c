@@ -223,6 +223,7 @@ static void on_tick(evutil_socket_t fd, short what, void *ctx)
     struct daemon *d = ctx;
     daemon_set_log(d);
     roster_tick(&d->roster, clock_now());
+    recorder_tick(d->recorder);
     if (d->sm.state == DAEMON_STARTING && clock_now() - d->started_at >= HOLD_CLIENTS_FOR)
         listeners_hold_proxy(&d->listeners, false);
     listeners_review(&d->listeners);
@@ -288,6 +289,7 @@ static int make_parts(struct daemon *d, struct err *err)
         .log = log_of(d),
         .instance = d->instance,
         .listeners = &d->listeners,
+        .recorder = d->recorder,
         .on_started = on_started,
         .on_idle = start_closing,
         .on_closed = on_closed,
@@ -324,6 +326,8 @@ struct daemon *daemon_new(const struct conf_from *from, struct conf *conf,
         err_set(err, r, "event loop: %s", err_name(r));
     else
         r = start_takeover(d, plan, err);
+    if (r == 0)
+        r = recorder_new(&d->conf, log_of(d), &d->recorder, err);
     if (r == 0)
         r = make_parts(d, err);
     if (r == 0)
@@ -369,6 +373,7 @@ void daemon_free(struct daemon *d)
         return;
     listeners_fini(&d->listeners);
     roster_fini(&d->roster);
+    recorder_free(d->recorder);
     takeover_fini(&d->takeover);
     struct event *const events[] = {d->tick,
                                     d->deadline,

@@ -39,6 +39,7 @@ struct daemon {
 
     struct takeover takeover;
     struct listeners listeners;
+    struct recorder *recorder; /* NULL without recorder.path */
     struct roster roster;
 
     char reload_error[640];  /* the first error of the latest reload, or "" */

@@ -418,6 +418,7 @@ void queue_reload(struct queue *q)
     struct pipeline_rules rules;
     rules_of(q->options.conf, &rules);
     pipeline_set_rules(q->pipeline, &rules);
+    recorded_queue_set(&q->recorded, q->options.recorder, q->options.conf, q->pipeline);
     queue_check_again(q->check);
     if (q->sm.state == QUEUE_STARTING && q->has_tried && link_is_up(q->options.consume))
         survey_connected(&q->survey);
@@ -564,6 +565,7 @@ static int make_parts(struct queue *q, struct err *err)
     q->pipeline = pipeline_new(&pipeline, err);
     if (q->pipeline == NULL)
         return err->code;
+    recorded_queue_set(&q->recorded, o->recorder, o->conf, q->pipeline);
     int r = snapshots_new(base, o->log, o->conf, q->pipeline, &q->snapshots);
     if (r < 0)
         return err_set(err, r, "snapshots: %s", err_name(r));
@@ -658,6 +660,7 @@ void queue_free(struct queue *q)
     celery_events_free(q->celery_events);
     snapshots_free(q->snapshots);
     pipeline_free(q->pipeline);
+    recorded_queue_fini(&q->recorded);
     if (q->is_unfit)
         journal_remove_if_empty(q->journal); /* such queues often have a new name each time */
     journal_free(q->journal);

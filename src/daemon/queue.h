@@ -24,6 +24,7 @@
 #include "daemon/intake/intake.h"
 #include "daemon/learn/celery_events.h"
 #include "daemon/learn/journal.h"
+#include "daemon/learn/recorder.h"
 #include "daemon/learn/snapshots.h"
 #include "daemon/replicas/replicas.h"
 #include "daemon/standing.h"
@@ -40,6 +41,7 @@ struct queue_options {
     struct link *consume, *publish;
     struct listeners *listeners;
     struct replicas *replicas;
+    struct recorder *recorder; /* NULL without recorder.path */
     struct management *management; /* NULL without management.uri */
     bool is_matched;               /* a glob has taken it on */
     /* The first attempt to start has ended. `result` is 0 if the queue runs, or else a negative code. A queue of a
@@ -67,6 +69,7 @@ struct queue {
     struct spill *spill;   /* NULL while starting */
     struct backlog backlog;
     struct journal *journal; /* NULL without journal.path */
+    struct recorded_queue recorded;
     struct snapshots *snapshots;
     struct replica_queue *replicas;
     struct reports *reports;             /* NULL while starting */

@@ -19,6 +19,7 @@ struct roster_options {
     const struct log_sink *log;
     const char *instance;
     struct listeners *listeners;
+    struct recorder *recorder; /* may be NULL */
 
     /* The queues have tried to start. `result` is negative if the daemon cannot go on. */
     void (*on_started)(void *ctx, int result);

@@ -31,6 +31,7 @@ broker_model_dep = declare_dependency(link_with: broker_model_lib, include_direc
 worker = executable('worker', 'worker.c', dependencies: client_dep)
 
 slowsync = shared_module('slowsync', 'slowsync.c', name_prefix: 'lib', override_options: 'b_sanitize=none')
+fulldisk = shared_module('fulldisk', 'fulldisk.c', name_prefix: 'lib', override_options: 'b_sanitize=none')
 
 # A sanitizer has its own allocator.
 if get_option('b_sanitize') == 'none'

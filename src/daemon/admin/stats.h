@@ -23,6 +23,7 @@ struct stats {
     bool ready;
     double uptime_s;
     uint64_t log_dropped;
+    struct recorder_stats recorder;
     struct {
         uint64_t taken, refused;
         const char *error, *waits_for_restart;

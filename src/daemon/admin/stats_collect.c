@@ -179,6 +179,7 @@ void stats_collect(const struct daemon *d, const struct member *m, struct stats 
     };
     out->ready = out->not_ready[0] == '\0';
     listeners_stats(&d->listeners, &out->listeners);
+    recorder_stats(d->recorder, &out->recorder);
     if (m != NULL)
         collect_member(m, out);
 }

@@ -1,0 +1,38 @@
+/*
+ * Reads a recording (docs/recorder.md) into a table of jobs.
+ *
+ * A job is an arrival joined to its outcomes by their id. The lines may come in any order and from any segment,
+ * because two processes write at once during a takeover. A job's duration is that of its first successful attempt
+ * with a duration, or else that of its first failed one.
+ *
+ * The rows that `struct rows` counts are the arrivals of the chosen queue, and the lines that cannot be read.
+ */
+#ifndef HARBINGER_LAB_RECORDING_READ_H
+#define HARBINGER_LAB_RECORDING_READ_H
+
+#include "lab/recording/table.h"
+#include "lab/trace/input.h"
+#include "lab/trace/rows.h"
+
+enum { RECORDED_NAME_BYTES = 256 };
+
+struct recorded_name {
+    char vhost[RECORDED_NAME_BYTES], queue[RECORDED_NAME_BYTES];
+};
+
+struct recording_query {
+    const char *queue, *vhost; /* NULL matches any; exactly one queue must match */
+    struct rows *rows;
+    struct recorded_name found; /* the result: which queue that was */
+};
+
+/* Both fill an initialized, empty table and arrange it. They return 0, or a negative code with `e` set: ERR_INVALID if
+ * no queue or several match, ERR_MISMATCH for a later version of the format, and the errors of input.h and rows.h. */
+
+/* `path` is a folder, whose files *.jsonl and *.jsonl.gz are read, or one such file. */
+int recording_read(const char *path, struct recording_query *q, struct job_table *out,
+                   struct err *e) MUST_CHECK;
+int recording_read_input(struct input *in, struct recording_query *q, struct job_table *out,
+                         struct err *e) MUST_CHECK;
+
+#endif
