@@ -28,6 +28,13 @@ const struct command commands[] = {
     {"drain", "[--wait] [--json]", "takes in nothing new any more; what is there is still served",
      "--wait      ends when nothing waits and nothing is in flight\n", cli_drain_options,
      .over_grpc = cli_drain},
+    {"advise", "RECORDING [-c FILE] [--queue NAME] [OPTION]...",
+     "which recorded fields would make better keys",
+     "RECORDING is the folder of harbingerd's recorder.path, or one of its files. Each field is\n"
+     "tried as the producer, the kind and the size. The first third of the jobs teaches, and the\n"
+     "second ranks the candidates by simulated mean latency. A change is advised only if it also\n"
+     "gains 5 % on the last third. The command prints the lines for the configuration.\n",
+     cli_advise_options, cli_advise},
     {"check", "[-c FILE] [--set KEY=VALUE]... [--json]",
      "what is wrong with a configuration and with what is at its RabbitMQ",
      "Reads the configuration as harbingerd does, tries its permissions, and looks at the\n"

@@ -1,6 +1,7 @@
 harbinger_cli = executable('harbinger',
   'commands.c', 'completion.c', 'main.c',
   'common/args.c', 'common/grpc.c', 'common/http_get.c', 'common/queue_choice.c', 'common/rabbit.c', 'common/text.c',
+  'lab/advise.c', 'lab/advise_print.c', 'lab/recorded.c',
   'lab/lab.c', 'lab/lab_judge.c', 'lab/lab_print.c', 'lab/lab_programs.c', 'lab/lab_save.c', 'lab/replay.c',
   'lab/simulate.c', 'lab/simulate_input.c', 'lab/simulate_notes.c', 'lab/simulate_print.c',
   'lab/trace.c', 'lab/trace_convert.c',
@@ -10,4 +11,4 @@ harbinger_cli = executable('harbinger',
   'ops/parked_rotate.c', 'ops/parked_show.c', 'ops/screen.c', 'ops/sender.c', 'ops/status.c', 'ops/top.c',
   'ops/spill.c', 'ops/spill_reader.c', 'ops/spill_restore.c', 'ops/spill_writer.c',
   'ops/purge.c', 'ops/why.c',
-  dependencies: [checks_dep, client_dep, config_dep, experiment_dep, http_dep], install: true)
+  dependencies: [advise_dep, checks_dep, client_dep, config_dep, experiment_dep, http_dep], install: true)

@@ -2,7 +2,7 @@
 
 #include "io/os/random.h"
 
-static struct key_source source_of(const struct conf_source *s)
+struct key_source rules_source(const struct conf_source *s)
 {
     switch (s->kind) {
     case CONF_SOURCE_USER_ID: return (struct key_source){KEY_USER_ID, NULL};
@@ -23,7 +23,7 @@ static size_t sources_of(const struct conf_sources *s, struct key_source out[KEY
 {
     _Static_assert(CONF_MAX_SOURCES == KEY_MAX_SOURCES, "one list must fit the other");
     for (size_t i = 0; i < s->n; i++)
-        out[i] = source_of(&s->v[i]);
+        out[i] = rules_source(&s->v[i]);
     return s->n;
 }
 
@@ -64,7 +64,7 @@ void rules_of(const struct conf *c, struct pipeline_rules *out)
     };
     out->key.n_producer = sources_of(&c->key.producer, out->key.producer);
     out->key.n_label = sources_of(&c->key.label, out->key.label);
-    out->key.size = source_of(&c->key.size);
+    out->key.size = rules_source(&c->key.size);
     out->key.families = c->policy == CONF_POLICY_SEPT;
     out->key.chain = c->key.chain && out->key.families;
 }
@@ -72,7 +72,7 @@ void rules_of(const struct conf *c, struct pipeline_rules *out)
 size_t rules_recorded_fields(const struct conf *c, struct key_source out[KEY_MAX_SOURCES + 1])
 {
     size_t n = sources_of(&c->recorder.fields, out);
-    out[n] = source_of(&c->key.size);
+    out[n] = rules_source(&c->key.size);
     return n + 1;
 }
 
@@ -98,7 +98,7 @@ static int print_source(struct buf *out, const struct conf_source *s)
 {
     if (s->kind == CONF_SOURCE_AUTO)
         return buf_printf(out, " header:job_type header:task type");
-    return buf_printf(out, " %s%s", key_source_word(source_of(s).kind),
+    return buf_printf(out, " %s%s", key_source_word(rules_source(s).kind),
                       s->name != NULL ? s->name : "");
 }
 

@@ -13,6 +13,9 @@ void rules_of(const struct conf *c, struct pipeline_rules *out);
 /* The same for all options; instance and seeds are drawn at random. */
 void rules_pipeline_options(const struct conf *c, struct pipeline_options *out);
 
+/* Borrows the source's name. */
+struct key_source rules_source(const struct conf_source *s);
+
 /* Writes the sources of recorder.fields and then that of key.size, and returns their number. Borrows as rules_of does. */
 size_t rules_recorded_fields(const struct conf *c, struct key_source out[KEY_MAX_SOURCES + 1]);
 

@@ -4,6 +4,7 @@
 
 #include "cli/common/args.h"
 
+int cli_advise(struct args *w);
 int cli_lab_cost(struct args *w);
 int cli_lab_hol(struct args *w);
 int cli_lab_judge(struct args *w);
@@ -17,6 +18,7 @@ int cli_trace_convert(struct args *w);
 int cli_trace_generate(struct args *w);
 int cli_trace_info(struct args *w);
 
+extern const struct command_option cli_advise_options[];
 extern const struct command_option cli_lab_cost_options[];
 extern const struct command_option cli_lab_hol_options[];
 extern const struct command_option cli_lab_judge_options[];

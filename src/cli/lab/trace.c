@@ -1,6 +1,7 @@
 #include "cli/lab/trace.h"
 
 #include "cli/common/cli.h"
+#include "cli/lab/recorded.h"
 #include "lab/trace/convert.h"
 
 #include <ctype.h>
@@ -137,6 +138,8 @@ int cli_trace_load(const struct args *w, struct trace_set *out, struct rows *row
     bool native = strcmp(format, "trace") == 0;
     trace_set_init(out);
     *rows = (struct rows){0};
+    if (cli_is_recording(w))
+        return cli_recording_to_set(w, out, rows);
     if (!native && !convert_options_for(format, &o))
         return args_usage(w, "--format: there is no format '%s'", format);
     if (w->n_operands > 1)

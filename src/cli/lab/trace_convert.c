@@ -1,6 +1,7 @@
 /* harbinger trace convert: a foreign log as a trace. */
 #include "base/num.h"
 #include "cli/common/cli.h"
+#include "cli/lab/recorded.h"
 #include "cli/lab/trace.h"
 #include "lab/trace/adverse.h"
 
@@ -9,6 +10,7 @@
 
 const struct command_option cli_trace_convert_options[] = {
     TRACE_LOAD_OPTIONS,
+    RECORDED_OPTIONS,
     {"shuffle", "SEED", "deal the durations out anew: keys say nothing about them"},
     {"flip", "SHARE", "from this share of the time on, short keys and long ones swap names"},
     {"out", "FILE", "where the trace goes [standard output]; gzip if it ends in .gz"},

@@ -1,5 +1,6 @@
 /* harbinger trace info: how much work a log holds, and whether its keys tell the cost. */
 #include "cli/common/cli.h"
+#include "cli/lab/recorded.h"
 #include "cli/lab/trace.h"
 #include "lab/trace/info.h"
 
@@ -10,6 +11,7 @@ enum { SEVERAL_SECONDS = 2000000 }; /* jobs that take so long */
 
 const struct command_option cli_trace_info_options[] = {
     TRACE_LOAD_OPTIONS,
+    RECORDED_OPTIONS,
     {"seed", "N", "of the sample of near pairs [1]"},
     {"json", NULL, "one JSON object instead of text"},
     {0},

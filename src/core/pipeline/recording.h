@@ -14,7 +14,7 @@ enum {
     RECORDING_VERSION = 1,
     RECORDING_MAX_FIELDS = KEY_MAX_SOURCES + 1, /* recorder.fields and key.size */
     RECORDING_NAME_BYTES = 255,                 /* a longer vhost, queue or source name is cut */
-    RECORDING_LINE_BYTES = 24 << 10,            /* no line is longer, even if all is escaped */
+    RECORDING_LINE_BYTES = 32 << 10,            /* no line is longer, even if all is escaped */
 };
 
 /* A zeroed struct is empty. */

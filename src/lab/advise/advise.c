@@ -1,5 +1,6 @@
 #include "lab/advise/advise.h"
 
+#include "core/pipeline/key_source.h"
 #include "lab/experiment/simulate.h"
 
 #include <math.h>
@@ -281,25 +282,48 @@ static void choose_loads(struct advise *a)
         a->workers = is_burst ? WORKERS_FOR_A_BURST : (uint32_t)fmax(1, fmin(fitted, 1000000));
 }
 
-static uint64_t mean_body_bytes(const struct job_table *t)
+/* Where the configuration accepts the source that a column holds. */
+static unsigned roles_of(const struct job_table *t, int column)
 {
-    double sum = 0;
-    for (size_t row = 0; row < t->n; row++) {
-        uint64_t size = job_table_size(t, row, JOB_TABLE_SIZE);
-        sum += size != TRACE_NO_SIZE ? (double)size : 0;
+    static const struct {
+        enum key_source_kind kind;
+        unsigned roles;
+    } sources[] = {
+        {KEY_HEADER, ADVISE_AS_ANY}, {KEY_JSON, ADVISE_AS_ANY}, {KEY_ROUTING_KEY, ADVISE_AS_ANY},
+        {KEY_EXCHANGE, ADVISE_AS_ANY}, {KEY_USER_ID, ADVISE_AS_PRODUCER | ADVISE_AS_KIND},
+        {KEY_APP_ID, ADVISE_AS_PRODUCER | ADVISE_AS_KIND}, {KEY_TYPE, ADVISE_AS_KIND},
+    };
+    const char *name = t->columns[column].name;
+    for (size_t i = 0; i < ARRAY_SIZE(sources); i++) {
+        const char *word = key_source_word(sources[i].kind);
+        size_t n = strlen(word);
+        bool takes_name = word[n - 1] == ':';
+        if (strncmp(name, word, n) == 0 && takes_name == (name[n] != '\0'))
+            return sources[i].roles;
     }
-    return (uint64_t)fmax(1, sum / (double)t->n);
+    return column == JOB_TABLE_SIZE ? ADVISE_AS_SIZE : 0;
+}
+
+const char *advise_column_name(const struct job_table *t, int column)
+{
+    if (column == JOB_TABLE_NONE)
+        return "none";
+    if (column < JOB_TABLE_FIELDS)
+        return column == JOB_TABLE_SIZE ? "body" : "as recorded";
+    return t->columns[column].name;
 }
 
 int advise_run(struct advise *a, struct err *e)
 {
-    struct search s = {.a = a, .e = e, .body_bytes = mean_body_bytes(a->table)};
+    struct search s = {.a = a, .e = e, .body_bytes = job_table_mean_body(a->table)};
     struct advise_keys path[ADVISE_STEPS + 1];
     choose_loads(a);
-    for (int i = 0; i < a->table->n_columns; i++)
+    for (int i = 0; i < a->table->n_columns; i++) {
+        a->fields[i] = (struct advise_field){.roles = roles_of(a->table, i), .was_tried = i == a->current.size};
         if (screen_shape(a->table, rows_until(a, RANKING), i, a->conf->predictor.max_keys,
                          &a->fields[i].shape) < 0)
             return no_memory(&s);
+    }
     if (measure_fifo(&s, RANKING) < 0 || measure_fifo(&s, HELD_OUT) < 0 ||
         try_keys(&s, a->current) < 0)
         return e->code;

@@ -16,7 +16,7 @@
 
 enum { ADVISE_LEAST_JOBS = 600, ADVISE_MAX_LOADS = 8, ADVISE_STEPS = 3 };
 enum { ADVISE_MAX_TRIALS = 1 + ADVISE_STEPS * 3 * (JOB_TABLE_MAX_COLUMNS + 1) };
-enum { ADVISE_AS_PRODUCER = 1, ADVISE_AS_KIND = 2, ADVISE_AS_SIZE = 4 };
+enum { ADVISE_AS_PRODUCER = 1, ADVISE_AS_KIND = 2, ADVISE_AS_SIZE = 4, ADVISE_AS_ANY = 7 };
 
 /* Columns of the table. A job that lacks the field for its producer or kind keeps the recorded one. */
 struct advise_keys {
@@ -31,7 +31,7 @@ struct advise_trial {
 };
 
 struct advise_field {
-    unsigned roles; /* input: where the configuration accepts it */
+    unsigned roles; /* where the configuration accepts it */
     struct field_shape shape;
     bool was_tried;
 };
@@ -49,7 +49,6 @@ struct advise {
     const struct job_table *table; /* arranged, with at least ADVISE_LEAST_JOBS jobs */
     const struct conf *conf;
     struct advise_keys current;
-    struct advise_field fields[JOB_TABLE_MAX_COLUMNS];
     unsigned n_threads, n_shown; /* the best n_shown trials also run on the last third */
     void (*progress)(size_t n_simulated); /* may be NULL */
 
@@ -59,6 +58,7 @@ struct advise {
     unsigned n_loads;
 
     /* The result. */
+    struct advise_field fields[JOB_TABLE_MAX_COLUMNS];
     struct advise_trial trials[ADVISE_MAX_TRIALS]; /* the best ranking first */
     size_t n_trials;
     const struct advise_trial *now, *advised; /* the same unless the verdict is ADVISE_CHANGE */
@@ -67,5 +67,8 @@ struct advise {
 
 /* Returns 0, or a negative code with `e` set. */
 int advise_run(struct advise *a, struct err *e) MUST_CHECK;
+
+/* Returns a column's source as the configuration spells it, or "as recorded" for the daemon's producer and kind. */
+const char *advise_column_name(const struct job_table *t, int column);
 
 #endif

@@ -1,6 +1,7 @@
 #include "lab/recording/read.h"
 
 #include "base/num.h"
+#include "base/utf8.h"
 #include "core/pipeline/json_scan.h"
 #include "core/pipeline/recording.h"
 
@@ -107,7 +108,23 @@ static bool microseconds_at(struct json_scan s, int64_t *out)
     return true;
 }
 
-/* Reads a string that may be too long for the scanner. Control characters become '?', because names are printed. */
+/* Names go to terminals and into JSON, so control characters and bytes that are not UTF-8 become '?'. */
+static void copy_printable(struct text t, char *out)
+{
+    for (size_t i = 0; i < t.n;) {
+        unsigned char c = (unsigned char)t.p[i];
+        size_t n = c < 0x80 ? c >= 0x20 && c != 0x7f : utf8_bytes(t.p + i, t.n - i);
+        if (n == 0 || (c == 0xc2 && (unsigned char)t.p[i + 1] < 0xa0)) {
+            out[i++] = '?';
+        } else {
+            memcpy(out + i, t.p + i, n);
+            i += n;
+        }
+    }
+    out[t.n] = '\0';
+}
+
+/* Reads a string that may be too long for the scanner. */
 static bool name_at(struct json_scan s, char *out, size_t size)
 {
     char scratch[JSON_SCAN_TEXT_BYTES];
@@ -120,10 +137,8 @@ static bool name_at(struct json_scan s, char *out, size_t size)
         t = text_of(json_string_value(longer));
     }
     bool fits = t.p != NULL && t.n < size;
-    for (size_t i = 0; fits && i < t.n; i++)
-        out[i] = (char)((unsigned char)t.p[i] < 0x20 || t.p[i] == 0x7f ? '?' : t.p[i]);
     if (fits)
-        out[t.n] = '\0';
+        copy_printable(t, out);
     json_decref(longer);
     return fits;
 }
@@ -419,6 +434,26 @@ static int finish(struct reading *r, const char *path, int code)
     buf_fini(&r->ids);
     buf_fini(&r->outcomes);
     return code;
+}
+
+bool recording_is_at(const char *path)
+{
+    struct stat st;
+    struct input *in;
+    struct err ignored;
+    struct line l;
+    const uint8_t *p;
+    if (strcmp(path, "-") == 0 || stat(path, &st) < 0)
+        return false;
+    if (!S_ISREG(st.st_mode) || input_open(&in, path, &ignored) < 0)
+        return S_ISDIR(st.st_mode);
+    int64_t n = input_ahead(in, LINE_BYTES, &p, &ignored);
+    const uint8_t *end = n > 0 ? memchr(p, '\n', (size_t)n) : NULL;
+    end = end != NULL && end > p && end[-1] == '\r' ? end - 1 : end;
+    bool is = end != NULL && end > p && split((struct text){(const char *)p, (size_t)(end - p)}, &l) &&
+              l.at[VERSION].p != NULL && l.at[EVENT].p != NULL && l.at[AT].p != NULL;
+    input_close(in);
+    return is;
 }
 
 int recording_read(const char *path, struct recording_query *q, struct job_table *out,

@@ -26,6 +26,9 @@ struct recording_query {
     struct recorded_name found; /* the result: which queue that was */
 };
 
+/* Whether `path` is a folder, or a regular file that begins like a recording. */
+bool recording_is_at(const char *path);
+
 /* Both fill an initialized, empty table and arrange it. They return 0, or a negative code with `e` set: ERR_INVALID if
  * no queue or several match, ERR_MISMATCH for a later version of the format, and the errors of input.h and rows.h. */
 

@@ -3,6 +3,7 @@
 #include "base/num.h"
 
 #include <inttypes.h>
+#include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -104,6 +105,16 @@ uint64_t job_table_size(const struct job_table *t, size_t row, int column)
     double v;
     bool is_size = cell.n > 0 && num_parse_double(cell.p, cell.n, &v) == 0 && v >= 0 && v < 0x1p63;
     return is_size ? (uint64_t)v : TRACE_NO_SIZE;
+}
+
+uint64_t job_table_mean_body(const struct job_table *t)
+{
+    double sum = 0;
+    for (size_t row = 0; row < t->n; row++) {
+        uint64_t size = job_table_size(t, row, JOB_TABLE_SIZE);
+        sum += size != TRACE_NO_SIZE ? (double)size : 0;
+    }
+    return (uint64_t)fmax(1, fmin(sum / (double)t->n, 0x1p40));
 }
 
 /* ---- order ---- */
