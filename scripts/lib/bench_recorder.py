@@ -28,7 +28,7 @@ TITLES = {"off": "recorder off, no page", "on": "recorder on, page open"}
 # The open page asks for the overview every 2 s, and for the rest every 10 s.
 QUEUE = urllib.parse.urlencode({"vhost": "/", "queue": INTAKE})
 OVERVIEW_EVERY_S, OVERVIEWS_PER_HISTORY = 2, 5
-OVERVIEW, HISTORY = [f"/overview?{QUEUE}"], [f"/keys?limit=500&{QUEUE}", f"/waits?{QUEUE}", f"/gain?{QUEUE}"]
+OVERVIEW, HISTORY = [f"/overview?{QUEUE}"], [f"/keys?limit=200&{QUEUE}", f"/waits?{QUEUE}", f"/gain?{QUEUE}"]
 
 Run = dict[str, float]
 

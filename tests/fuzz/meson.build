@@ -25,6 +25,7 @@ fuzz_targets = {
   'key': pipeline_dep,
   'proto': rpc_world_dep,
   'proxy_chan': proxy_world_dep,
+  'recording': advise_dep,
   'report': pipeline_dep,
   'server_version': amqp_dep,
   'settings': checks_dep,

@@ -47,6 +47,7 @@ unit_tests = {
   'io': {
     'store': os_dep,
     'saver': os_dep,
+    'segments': os_dep,
     'address': net_dep,
     'hostport': wire_dep,
     'http': http_dep,

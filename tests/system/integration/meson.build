@@ -80,6 +80,9 @@ test('proxy edges', with_rabbit, args: [python.full_path(), files('test_proxy_ed
 test('keys', with_rabbit, args: [python.full_path(), files('test_keys.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
 
+test('recorder', with_rabbit, args: [python.full_path(), files('test_recorder.py')],
+  suite: 'integration', protocol: 'tap', env: live_env, timeout: 300, depends: [fulldisk, harbinger_cli, harbingerd])
+
 # What depends on RabbitMQ's version, its delivery limits and its dead-lettering.
 foreach name : ['parked', 'routing_key', 'work_queue']
   test(name, with_rabbit, args: [python.full_path(), files('test_@0@.py'.format(name))],

@@ -182,7 +182,7 @@ def sighup_changes_the_fields_and_pauses_the_recorder():
 
 
 def a_folder_that_cannot_be_made_stops_the_start():
-    with Daemon({"recorder.path": "/nonexistent/recording"}, wait=False) as daemon:
+    with harness.Daemon({"recorder.path": "/nonexistent/recording"}, wait=False) as daemon:
         assert daemon.process.wait(30) != 0
         assert "recorder.path: /nonexistent/recording: No such file or directory" in daemon.log(), daemon.log()
 
