@@ -41,7 +41,7 @@ struct queue_options {
     struct link *consume, *publish;
     struct listeners *listeners;
     struct replicas *replicas;
-    struct recorder *recorder; /* NULL without recorder.path */
+    struct recorder *recorder;     /* NULL without recorder.path */
     struct management *management; /* NULL without management.uri */
     bool is_matched;               /* a glob has taken it on */
     /* The first attempt to start has ended. `result` is 0 if the queue runs, or else a negative code. A queue of a

@@ -32,7 +32,8 @@ static int take_loads(const struct args *w, struct advise *a)
         if (a->n_loads == ADVISE_MAX_LOADS)
             return args_usage(w, "--load: at most %d numbers", ADVISE_MAX_LOADS);
         if (num_parse_double(p, n, &load) < 0 || load <= 0 || load > 10)
-            return args_usage(w, "--load: '%.*s' is not a number above 0 and at most 10", (int)n, p);
+            return args_usage(w, "--load: '%.*s' is not a number above 0 and at most 10", (int)n,
+                              p);
         a->loads[a->n_loads++] = load;
         p = p[n] == ',' ? p + n + 1 : NULL;
     }
@@ -59,8 +60,10 @@ static int read_jobs(const struct args *w, uint64_t most, struct job_table *tabl
                      struct rows *rows, struct recorded_name *queue)
 {
     struct stat st;
-    if (stat(w->operands[0], &st) == 0 && S_ISREG(st.st_mode) && access(w->operands[0], R_OK) == 0 && !recording_is_at(w->operands[0])) {
-        fprintf(stderr, "harbinger: %s is no recording; name the folder of harbingerd's recorder.path\n",
+    if (stat(w->operands[0], &st) == 0 && S_ISREG(st.st_mode) &&
+        access(w->operands[0], R_OK) == 0 && !recording_is_at(w->operands[0])) {
+        fprintf(stderr,
+                "harbinger: %s is no recording; name the folder of harbingerd's recorder.path\n",
                 w->operands[0]);
         return CLI_FAILED;
     }
@@ -70,7 +73,9 @@ static int read_jobs(const struct args *w, uint64_t most, struct job_table *tabl
     cli_trace_print_rows(stderr, rows);
     if (table->n >= ADVISE_LEAST_JOBS)
         return job_table_arrange(table, most) < 0 ? cli_no_memory() : CLI_OK;
-    fprintf(stderr, "harbinger: advice needs at least %d jobs with a duration, and %s has %zu; record for longer\n",
+    fprintf(stderr,
+            "harbinger: advice needs at least %d jobs with a duration, and %s has %zu; record for "
+            "longer\n",
             ADVISE_LEAST_JOBS, w->operands[0], table->n);
     return CLI_FAILED;
 }
@@ -83,10 +88,10 @@ static void show_progress(size_t n_simulated)
 static int search(struct advise *a)
 {
     struct err e;
-    a->current = (struct advise_keys){
-        .producer = JOB_TABLE_PRODUCER,
-        .kind = JOB_TABLE_KIND,
-        .chain = a->conf->key.chain && a->conf->policy == CONF_POLICY_SEPT};
+    a->current =
+        (struct advise_keys){.producer = JOB_TABLE_PRODUCER,
+                             .kind = JOB_TABLE_KIND,
+                             .chain = a->conf->key.chain && a->conf->policy == CONF_POLICY_SEPT};
     int code = cli_recording_size_column(a->table, a->conf, &a->current.size);
     if (code != CLI_OK)
         return code;

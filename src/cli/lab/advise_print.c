@@ -65,14 +65,15 @@ static void print_heading(const struct advise *a, const struct recorded_name *qu
     cli_print_text(queue->queue, strlen(queue->queue), SIZE_MAX);
     printf("' in vhost '");
     cli_print_text(queue->vhost, strlen(queue->vhost), SIZE_MAX);
-    printf("': %zu jobs, %" PRIu32 " worker%s, ", a->table->n, a->workers, a->workers == 1 ? "" : "s");
+    printf("': %zu jobs, %" PRIu32 " worker%s, ", a->table->n, a->workers,
+           a->workers == 1 ? "" : "s");
     if (a->loads[0] == 0)
         printf("arrivals as recorded");
     for (unsigned i = 0; a->loads[0] > 0 && i < a->n_loads; i++)
         printf("%s%g", i == 0 ? "load " : ", ", a->loads[i]);
     printf("\n\n%*s%s\n  %-*s%-*s%-*s%9s%10s\n", 2 + 3 * NAME_COLUMNS - 6, "",
-           "mean latency against FIFO", NAME_COLUMNS, "producer", NAME_COLUMNS, "kind", NAME_COLUMNS,
-           "size", "ranking", "held out");
+           "mean latency against FIFO", NAME_COLUMNS, "producer", NAME_COLUMNS, "kind",
+           NAME_COLUMNS, "size", "ranking", "held out");
 }
 
 static void print_trial(const struct advise *a, const struct advise_trial *t)
@@ -147,9 +148,9 @@ int advise_print_json(const struct advise *a, const struct recorded_name *queue,
     for (size_t i = 0; i < a->n_trials; i++)
         failed |= json_array_append_new(trials, trial_json(a, &a->trials[i]));
     for (int i = JOB_TABLE_SIZE; i < a->table->n_columns; i++)
-            failed |= json_array_append_new(
-                fields, json_pack("{s:s, s:s?}", "name", advise_column_name(a->table, i),
-                                  "not_simulated", why_not_tried(&a->fields[i])));
+        failed |= json_array_append_new(
+            fields, json_pack("{s:s, s:s?}", "name", advise_column_name(a->table, i),
+                              "not_simulated", why_not_tried(&a->fields[i])));
     json_t *all = json_pack(
         "{s:s, s:s, s:I, s:I, s:o, s:s, s:s, s:s, s:o, s:o, s:o, s:o, s:o}", "vhost", queue->vhost,
         "queue", queue->queue, "jobs", (json_int_t)a->table->n, "workers", (json_int_t)a->workers,

@@ -106,7 +106,7 @@ static int take_part(const struct args *w, const struct job_table *t, const char
 
 static int take_flags(const struct args *w, const struct job_table *t, struct job_choice *choice)
 {
-    static const char *const foreign[] = {"serial", "arrival", "end",           "cost",
+    static const char *const foreign[] = {"serial", "arrival",  "end",           "cost",
                                           "unit",   "duration", "duration-unit", "separator"};
     struct job_part size = {.columns = {choice->size}, .n = 1};
     for (size_t i = 0; i < ARRAY_SIZE(foreign); i++)

@@ -276,7 +276,8 @@ static int read_options(const struct args *w, struct simulate *s, const struct l
     if (code == CLI_OK && simulate_make_runs(s, &base, &e) < 0)
         code = args_usage(w, "--arms: %s", e.msg);
     if (code == CLI_OK)
-        code = cli_is_recording(w) ? cli_recording_to_input(w, s) : simulate_input_open(w, &s->input);
+        code =
+            cli_is_recording(w) ? cli_recording_to_input(w, s) : simulate_input_open(w, &s->input);
     return code == CLI_OK ? take_split(w, s) : code;
 }
 
@@ -327,8 +328,10 @@ int cli_simulate(struct args *w)
     struct conf conf;
     if (strcmp(args_text(w, "arms", ""), "help") == 0)
         return print_arms();
-    if (!args_given(w, "config") && !cli_is_recording(w) && (args_given(w, "queue") || args_given(w, "vhost")))
-        return args_usage(w, "--queue and --vhost choose a queue of --config FILE or of a recording");
+    if (!args_given(w, "config") && !cli_is_recording(w) &&
+        (args_given(w, "queue") || args_given(w, "vhost")))
+        return args_usage(w,
+                          "--queue and --vhost choose a queue of --config FILE or of a recording");
     if (!args_given(w, "config"))
         return simulate_with(w, NULL);
     int code = queue_load_one(w, false, &conf);

@@ -93,8 +93,7 @@ static bool is_plain_number(struct text t)
     if (t.n > 15 || whole == 0 || (whole > 1 && t.p[at] == '0'))
         return false;
     at += whole;
-    return at == t.n ||
-           (t.p[at] == '.' && at + 1 < t.n && at + 1 + count_digits(t, at + 1) == t.n);
+    return at == t.n || (t.p[at] == '.' && at + 1 < t.n && at + 1 + count_digits(t, at + 1) == t.n);
 }
 
 static char *put_value(char *p, struct text t)
@@ -111,7 +110,8 @@ static char *put_value(char *p, struct text t)
 
 static char *put_name(char *p, const char *name)
 {
-    return put_escaped(p, (struct text){name, name != NULL ? strnlen(name, RECORDING_NAME_BYTES) : 0});
+    return put_escaped(p,
+                       (struct text){name, name != NULL ? strnlen(name, RECORDING_NAME_BYTES) : 0});
 }
 
 static bool has_field(const struct recording_layout *l, const struct key_source *s)
@@ -191,7 +191,8 @@ size_t recording_print_arrival(const struct recording_layout *l, struct witness_
     p = put_escaped(PUT(p, "\",\"producer\":\""), key_cut_part(&key));
     p = put_escaped(PUT(p, "\",\"kind\":\""), key_cut_part(&key));
     p = put_decimal(PUT(p, "\",\"size\":"), job->body_bytes);
-    p = put_ms(PUT(p, ",\"estimate_ms\":"), prediction->has_estimate ? prediction->estimate_ms : -1);
+    p = put_ms(PUT(p, ",\"estimate_ms\":"),
+               prediction->has_estimate ? prediction->estimate_ms : -1);
     p = put_fields(PUT(p, ",\"fields\":{"), l, job);
     return (size_t)(PUT(p, "}}\n") - out);
 }

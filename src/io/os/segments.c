@@ -34,8 +34,7 @@ static bool parse_name(const char *name, uint64_t *start_ms)
 {
     const size_t at = strlen(PREFIX), end = at + START_DIGITS + 1 + WRITER_DIGITS;
     return strlen(name) == end + strlen(SUFFIX) && strncmp(name, PREFIX, at) == 0 &&
-           strcmp(name + end, SUFFIX) == 0 &&
-           num_parse_u64(name + at, START_DIGITS, start_ms) == 0;
+           strcmp(name + end, SUFFIX) == 0 && num_parse_u64(name + at, START_DIGITS, start_ms) == 0;
 }
 
 static int is_segment(const struct dirent *entry)

@@ -31,8 +31,9 @@ struct segments {
     int fd; /* the open segment, or -1 */
     char name[64];
     int64_t opened_ms, pruned_ms;
-    uint64_t bytes;        /* of the open segment */
-    uint64_t folder_bytes; /* of all segments at the latest pruning, and what this writer has added since */
+    uint64_t bytes; /* of the open segment */
+    uint64_t
+        folder_bytes; /* of all segments at the latest pruning, and what this writer has added since */
 };
 
 /* Creates the folder if its parent exists, and checks that it is writable. Returns 0, or ERR_SYSTEM with `err` set. */

@@ -14,8 +14,8 @@
 enum { SPOOL_WRITE_EVERY_MS = 250 };
 
 struct spool_stats {
-    uint64_t written;                  /* lines */
-    uint64_t overflowed, refused;      /* lines dropped because of a full buffer; because of the disk */
+    uint64_t written;             /* lines */
+    uint64_t overflowed, refused; /* lines dropped because of a full buffer; because of the disk */
     uint64_t folder_bytes, buffered_bytes;
     int failure; /* the errno value of the latest write, or 0 */
 };

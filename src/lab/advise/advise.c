@@ -289,9 +289,13 @@ static unsigned roles_of(const struct job_table *t, int column)
         enum key_source_kind kind;
         unsigned roles;
     } sources[] = {
-        {KEY_HEADER, ADVISE_AS_ANY}, {KEY_JSON, ADVISE_AS_ANY}, {KEY_ROUTING_KEY, ADVISE_AS_ANY},
-        {KEY_EXCHANGE, ADVISE_AS_ANY}, {KEY_USER_ID, ADVISE_AS_PRODUCER | ADVISE_AS_KIND},
-        {KEY_APP_ID, ADVISE_AS_PRODUCER | ADVISE_AS_KIND}, {KEY_TYPE, ADVISE_AS_KIND},
+        {KEY_HEADER, ADVISE_AS_ANY},
+        {KEY_JSON, ADVISE_AS_ANY},
+        {KEY_ROUTING_KEY, ADVISE_AS_ANY},
+        {KEY_EXCHANGE, ADVISE_AS_ANY},
+        {KEY_USER_ID, ADVISE_AS_PRODUCER | ADVISE_AS_KIND},
+        {KEY_APP_ID, ADVISE_AS_PRODUCER | ADVISE_AS_KIND},
+        {KEY_TYPE, ADVISE_AS_KIND},
     };
     const char *name = t->columns[column].name;
     for (size_t i = 0; i < ARRAY_SIZE(sources); i++) {
@@ -319,7 +323,8 @@ int advise_run(struct advise *a, struct err *e)
     struct advise_keys path[ADVISE_STEPS + 1];
     choose_loads(a);
     for (int i = 0; i < a->table->n_columns; i++) {
-        a->fields[i] = (struct advise_field){.roles = roles_of(a->table, i), .was_tried = i == a->current.size};
+        a->fields[i] = (struct advise_field){.roles = roles_of(a->table, i),
+                                             .was_tried = i == a->current.size};
         if (screen_shape(a->table, rows_until(a, RANKING), i, a->conf->predictor.max_keys,
                          &a->fields[i].shape) < 0)
             return no_memory(&s);

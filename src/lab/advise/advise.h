@@ -49,7 +49,7 @@ struct advise {
     const struct job_table *table; /* arranged, with at least ADVISE_LEAST_JOBS jobs */
     const struct conf *conf;
     struct advise_keys current;
-    unsigned n_threads, n_shown; /* the best n_shown trials also run on the last third */
+    unsigned n_threads, n_shown;          /* the best n_shown trials also run on the last third */
     void (*progress)(size_t n_simulated); /* may be NULL */
 
     /* Set by the caller, or zero: advise_run then fills them in. */

@@ -8,7 +8,8 @@
 /* Names have no control characters, so single quotes can hold any of them. */
 static void put_source(FILE *f, const char *name)
 {
-    static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.:";
+    static const char plain[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.:";
     size_t n = strlen(name);
     if (n > 0 && strspn(name, plain) == n && name[n - 1] != ':') {
         fputs(name, f);
@@ -27,7 +28,8 @@ static void put_list(FILE *f, const char *option, const struct job_table *t, int
     fprintf(f, "  %s: [", option);
     if (column != JOB_TABLE_NONE)
         put_source(f, t->columns[column].name);
-    for (size_t i = 0, n = 1; column != JOB_TABLE_NONE && i < today->n && n < CONF_MAX_SOURCES; i++) {
+    for (size_t i = 0, n = 1; column != JOB_TABLE_NONE && i < today->n && n < CONF_MAX_SOURCES;
+         i++) {
         char name[SOURCE_NAME_BYTES];
         if (source_column(t, &today->v[i]) == column)
             continue;

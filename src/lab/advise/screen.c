@@ -14,7 +14,8 @@ static bool is_counter(const struct job_table *t, size_t n_rows, int column)
 {
     size_t lag = n_rows / 20 + 1, n_pairs = 0, n_rising = 0;
     for (size_t row = 0; row + lag < n_rows; row++) {
-        uint64_t early = job_table_size(t, row, column), late = job_table_size(t, row + lag, column);
+        uint64_t early = job_table_size(t, row, column),
+                 late = job_table_size(t, row + lag, column);
         if (early != TRACE_NO_SIZE && late != TRACE_NO_SIZE) {
             n_pairs++;
             n_rising += late > early;

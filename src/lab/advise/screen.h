@@ -15,7 +15,7 @@ struct field_shape {
     bool is_constant;           /* all rows agree, also in whether they have it */
     bool has_many_values;       /* too many to learn each one's duration */
     bool is_number;             /* nearly all values can be sizes */
-    bool is_counter;            /* a number that grows with time, such as a sequence number or a timestamp */
+    bool is_counter; /* a number that grows with time, such as a sequence number or a timestamp */
 };
 
 /* Looks at the first `n_rows` rows. Returns 0 or ERR_NOMEM. */

@@ -52,7 +52,19 @@ static int no_memory(const struct reading *r)
 /* ---- the members of a line ---- */
 
 enum member {
-    VERSION, EVENT, ID, AT, VHOST, QUEUE, PRODUCER, KIND, SIZE, FIELDS, OUTCOME, DURATION, N_MEMBERS
+    VERSION,
+    EVENT,
+    ID,
+    AT,
+    VHOST,
+    QUEUE,
+    PRODUCER,
+    KIND,
+    SIZE,
+    FIELDS,
+    OUTCOME,
+    DURATION,
+    N_MEMBERS
 };
 
 #define NAME(literal)                \
@@ -61,8 +73,9 @@ enum member {
     }
 
 static const struct text member_names[N_MEMBERS] = {
-    NAME("v"),        NAME("event"), NAME("id"),   NAME("at_ms"),  NAME("vhost"),   NAME("queue"),
-    NAME("producer"), NAME("kind"),  NAME("size"), NAME("fields"), NAME("outcome"), NAME("duration_ms")};
+    NAME("v"),     NAME("event"),  NAME("id"),       NAME("at_ms"),
+    NAME("vhost"), NAME("queue"),  NAME("producer"), NAME("kind"),
+    NAME("size"),  NAME("fields"), NAME("outcome"),  NAME("duration_ms")};
 
 /* Where each value begins; `p` is NULL for a member that is missing. */
 struct line {
@@ -133,7 +146,8 @@ static bool name_at(struct json_scan s, char *out, size_t size)
     struct text t = json_scan_text(s, scratch);
     json_t *longer = NULL;
     if (t.p == NULL) {
-        longer = json_loadb(s.p, (size_t)(s.end - s.p), JSON_DECODE_ANY | JSON_DISABLE_EOF_CHECK, NULL);
+        longer =
+            json_loadb(s.p, (size_t)(s.end - s.p), JSON_DECODE_ANY | JSON_DISABLE_EOF_CHECK, NULL);
         t = text_of(json_string_value(longer));
     }
     bool fits = t.p != NULL && t.n < size;
@@ -239,8 +253,8 @@ static int take_arrival(struct reading *r, const struct line *l, uint64_t id)
         return 0;
     if (buf_append(&r->ids, &id, sizeof id) < 0 || job_table_add(r->table, times) < 0)
         return no_memory(r);
-    if (put(r, JOB_TABLE_PRODUCER, l->at[PRODUCER]) < 0 || put(r, JOB_TABLE_KIND, l->at[KIND]) < 0 ||
-        put(r, JOB_TABLE_SIZE, l->at[SIZE]) < 0)
+    if (put(r, JOB_TABLE_PRODUCER, l->at[PRODUCER]) < 0 ||
+        put(r, JOB_TABLE_KIND, l->at[KIND]) < 0 || put(r, JOB_TABLE_SIZE, l->at[SIZE]) < 0)
         return r->e->code;
     return put_fields(r, l->at[FIELDS]);
 }
@@ -304,7 +318,8 @@ static int take_input(struct reading *r, struct input *in)
         if (end == NULL && n == LINE_BYTES) {
             input_skip(in, n);
             if ((damage += n) > LONGEST_DAMAGE)
-                return err_set(r->e, ERR_INVALID, "%s:%" PRIu64 ": the line has no end; this is no recording",
+                return err_set(r->e, ERR_INVALID,
+                               "%s:%" PRIu64 ": the line has no end; this is no recording",
                                r->place.file, r->place.line + 1);
             continue;
         }
@@ -359,7 +374,8 @@ static int take_folder(struct reading *r, const char *folder)
         return err_set(r->e, ERR_SYSTEM, "%s: %s", folder, strerror(errno));
     if (n == 0)
         code = err_set(r->e, ERR_INVALID,
-                       "%s has no file *.jsonl; name the folder of harbingerd's recorder.path", folder);
+                       "%s has no file *.jsonl; name the folder of harbingerd's recorder.path",
+                       folder);
     for (int i = 0; i < n; i++) {
         if (code == 0)
             code = take_segment(r, folder, list[i]->d_name);
@@ -450,7 +466,8 @@ bool recording_is_at(const char *path)
     int64_t n = input_ahead(in, LINE_BYTES, &p, &ignored);
     const uint8_t *end = n > 0 ? memchr(p, '\n', (size_t)n) : NULL;
     end = end != NULL && end > p && end[-1] == '\r' ? end - 1 : end;
-    bool is = end != NULL && end > p && split((struct text){(const char *)p, (size_t)(end - p)}, &l) &&
+    bool is = end != NULL && end > p &&
+              split((struct text){(const char *)p, (size_t)(end - p)}, &l) &&
               l.at[VERSION].p != NULL && l.at[EVENT].p != NULL && l.at[AT].p != NULL;
     input_close(in);
     return is;

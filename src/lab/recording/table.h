@@ -57,7 +57,8 @@ uint64_t job_table_mean_body(const struct job_table *t);
 struct job_part {
     int columns[JOB_PART_MAX_COLUMNS];
     int n;
-    bool first_only; /* the first cell that is present counts; otherwise all are joined as convert.h describes */
+    bool
+        first_only; /* the first cell that is present counts; otherwise all are joined as convert.h describes */
 };
 
 struct job_choice {

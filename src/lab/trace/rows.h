@@ -24,10 +24,10 @@
     X(NEGATIVE, true, "negative")                      \
     X(RANGE, true, "out of range")                     \
     X(NO_KEY, true, "no key")                          \
-    X(CUT, false, "cut off at the end of a file") \
-    X(NO_DURATION, false, "without a duration") \
-    X(WITHDRAWN, false, "returned to RabbitMQ") \
-    X(DAMAGED, true, "not a line of a recording") \
+    X(CUT, false, "cut off at the end of a file")      \
+    X(NO_DURATION, false, "without a duration")        \
+    X(WITHDRAWN, false, "returned to RabbitMQ")        \
+    X(DAMAGED, true, "not a line of a recording")      \
     X(CONTROL, true, "a control character in a key or producer")
 
 enum row_reason {

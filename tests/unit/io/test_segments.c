@@ -185,10 +185,12 @@ END_TEST
 Suite *suite(void)
 {
     Suite *s = suite_create("segments");
-    TCase *c = case_of("segments", (const TTest *const[]){
-        keeps_the_latest_lines_within_the_bound_while_the_clock_stands, two_writers_share_the_bound,
-        old_lines_go_even_if_no_new_ones_come, other_files_stay, a_deleted_folder_is_made_again,
-        a_write_that_fails_halfway_leaves_whole_lines, NULL});
+    TCase *c = case_of(
+        "segments",
+        (const TTest *const[]){keeps_the_latest_lines_within_the_bound_while_the_clock_stands,
+                               two_writers_share_the_bound, old_lines_go_even_if_no_new_ones_come,
+                               other_files_stay, a_deleted_folder_is_made_again,
+                               a_write_that_fails_halfway_leaves_whole_lines, NULL});
     tcase_add_checked_fixture(c, setup, teardown);
     suite_add_tcase(s, c);
     return s;
