@@ -19,6 +19,7 @@ install_data(
   '../docs/queue-rules.md',
   '../docs/queues.md', '../docs/quorum-queues.md',
   '../docs/rabbitmq-versions.md',
+  '../docs/recorder.md',
   '../docs/replicas.md',
   '../docs/sept.md',
   '../docs/simulate.md',
