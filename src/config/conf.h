@@ -286,7 +286,17 @@ struct conf {
     } journal;
 
     struct {
-        char *listen; /* "" = off; ADDRESS:PORT, port 0 = any */
+        char *path; /* "" = off */
+        bool enabled;
+        struct conf_sources fields;
+        uint64_t max_bytes, buffer_bytes;
+        mono_t max_age;
+    } recorder;
+
+    struct {
+        char *listen;            /* "" = off; ADDRESS:PORT, port 0 = any */
+        char *certificate, *key; /* "" = no TLS */
+        char *token_file;        /* "" = no token */
     } http;
 
     struct {

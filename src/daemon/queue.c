@@ -407,6 +407,7 @@ void queue_tick(struct queue *q, mono_t now)
         queue_check_tick(q->check, now);
         celery_events_tick(q->celery_events, now);
     }
+    parked_depth_tick(&q->parked_depth, now);
     if (q->backend->ops->tick != NULL)
         q->backend->ops->tick(q->backend, now);
     if (pipeline_advise(q->pipeline, now, &q->advice.pipeline))
@@ -418,6 +419,7 @@ void queue_reload(struct queue *q)
     struct pipeline_rules rules;
     rules_of(q->options.conf, &rules);
     pipeline_set_rules(q->pipeline, &rules);
+    recorded_queue_set(&q->recorded, q->options.recorder, q->options.conf, q->pipeline);
     queue_check_again(q->check);
     if (q->sm.state == QUEUE_STARTING && q->has_tried && link_is_up(q->options.consume))
         survey_connected(&q->survey);
@@ -453,6 +455,12 @@ void queue_leave(struct queue *q)
 }
 
 /* ---- state ---- */
+
+bool queue_count_parked(struct queue *q, mono_t now, uint32_t *out)
+{
+    return parked_depth_ask(&q->parked_depth, q->options.consume, q->options.conf->parked.queue,
+                            now, out);
+}
 
 void queue_backend_stats(const struct queue *q, struct backend_stats *out)
 {
@@ -564,6 +572,7 @@ static int make_parts(struct queue *q, struct err *err)
     q->pipeline = pipeline_new(&pipeline, err);
     if (q->pipeline == NULL)
         return err->code;
+    recorded_queue_set(&q->recorded, o->recorder, o->conf, q->pipeline);
     int r = snapshots_new(base, o->log, o->conf, q->pipeline, &q->snapshots);
     if (r < 0)
         return err_set(err, r, "snapshots: %s", err_name(r));
@@ -655,9 +664,11 @@ void queue_free(struct queue *q)
     spill_free(q->spill);
     intake_free(q->intake);
     queue_depth_free(q->depth);
+    parked_depth_fini(&q->parked_depth);
     celery_events_free(q->celery_events);
     snapshots_free(q->snapshots);
     pipeline_free(q->pipeline);
+    recorded_queue_fini(&q->recorded);
     if (q->is_unfit)
         journal_remove_if_empty(q->journal); /* such queues often have a new name each time */
     journal_free(q->journal);

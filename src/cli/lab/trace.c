@@ -1,6 +1,7 @@
 #include "cli/lab/trace.h"
 
 #include "cli/common/cli.h"
+#include "cli/lab/recorded.h"
 #include "lab/trace/convert.h"
 
 #include <ctype.h>
@@ -209,12 +210,14 @@ int cli_trace_load(const struct args *w, struct trace_set *out, struct rows *row
     struct err e;
     trace_set_init(out);
     *rows = (struct rows){0};
+    if (cli_is_recording(w))
+        return cli_recording_to_set(w, out, rows);
     if (strcmp(format, "trace") != 0 && !convert_options_for(format, &o))
-        return args_usage(
-            w,
-            "--format: there is no format '%s'; use trace, csv, json, celery-log, swf, azure, "
-            "huawei or results",
-            format);
+        return args_usage(w,
+                          "--format: there is no format '%s'; use trace, csv, json, celery-log, "
+                          "recording, swf, azure, "
+                          "huawei or results",
+                          format);
     if (w->n_operands > 1)
         return args_usage(w, "unexpected argument '%s'", w->operands[1]);
     int code = check_options(w, format);

@@ -12,7 +12,7 @@
 /* The rows of the options that cli_trace_load reads. */
 /* clang-format off */
 #define TRACE_LOAD_OPTIONS \
-    {"format", "NAME", "trace, csv, json or celery-log [detected]; swf, azure, huawei or results"}, \
+    {"format", "NAME", "trace, csv, json, celery-log or recording [detected]; swf, azure, huawei or results"}, \
     {"key", "FIELD[,FIELD]", "what makes the key [by format]"}, \
     {"producer", "FIELD[,FIELD]", "what names the producer [by format]"}, \
     {"size", "FIELD", "a number known at arrival [by format]"}, \

@@ -26,6 +26,10 @@
     X(RANGE, true, "out of range")                     \
     X(SURPLUS, true, "more fields than the header")    \
     X(JSON, true, "not a JSON object")                 \
+    X(CUT, false, "cut off at the end of a file")      \
+    X(NO_DURATION, false, "without a duration")        \
+    X(WITHDRAWN, false, "returned to RabbitMQ")        \
+    X(DAMAGED, true, "not a line of a recording")      \
     X(CONTROL, true, "a control character in a key or producer")
 
 enum row_reason {

@@ -15,7 +15,7 @@
 #include <string.h>
 #include <sys/resource.h>
 
-#define LARGE (4u << 20)
+#define LARGE (8u << 20) /* twice what Linux buffers for a sender by default */
 
 static int fill_hello(void *ctx, struct text query, struct buf *body)
 {
@@ -170,10 +170,13 @@ START_TEST(routes_are_answered)
 {
     start((struct http_options){0});
     struct client c = ask("GET /metrics HTTP/1.1\r\nHost: x\r\nUser-Agent: y\r\n\r\n");
-    ck_assert_str_eq(
-        c.reply.p,
-        "HTTP/1.1 200 OK\r\nContent-Type: text/plain; version=0.0.4\r\nContent-Length: 6\r\n"
-        "Cache-Control: no-store\r\nConnection: close\r\n\r\nhello\n");
+    static const char *const headers[] = {
+        "\r\nContent-Type: text/plain; version=0.0.4\r\n", "\r\nContent-Length: 6\r\n",
+        "\r\nCache-Control: no-store\r\n", "\r\nConnection: close\r\n"};
+    ck_assert(begins(&c, "HTTP/1.1 200 OK\r\n"));
+    for (size_t i = 0; i < ARRAY_SIZE(headers); i++)
+        ck_assert_msg(strstr(c.reply.p, headers[i]) != NULL, "%s", c.reply.p);
+    ck_assert_str_eq(body(&c), "hello\n");
     client_close(&c);
     c = ask("GET /readyz?verbose=1 HTTP/1.0\n\n");
     ck_assert(begins(&c, "HTTP/1.1 503 Service Unavailable\r\n"));
@@ -242,11 +245,10 @@ START_TEST(failed_handlers_are_500)
 }
 END_TEST
 
-/* Garbage is answered with 400 and never reaches a handler. */
+/* Garbage never reaches a handler. libmicrohttpd chooses the error, or closes the connection without one. */
 START_TEST(garbage_is_refused)
 {
     static const char *const requests[] = {
-        "\r\n\r\n",
         "GET\r\n\r\n",
         "GET /metrics\r\n\r\n",
         "GET /metrics HTTP/2.0\r\n\r\n",
@@ -260,7 +262,8 @@ START_TEST(garbage_is_refused)
     start((struct http_options){0});
     for (size_t i = 0; i < ARRAY_SIZE(requests); i++) {
         struct client c = ask(requests[i]);
-        ck_assert_msg(begins(&c, "HTTP/1.1 400 Bad Request\r\n"), "%zu: %s", i, c.reply.p);
+        ck_assert_msg(c.reply.n == 0 || begins(&c, "HTTP/1.1 4") || begins(&c, "HTTP/1.1 505 "),
+                      "%zu: %s", i, c.reply.p);
         client_close(&c);
     }
     ck_assert_int_eq(calls, 0);
