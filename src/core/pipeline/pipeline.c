@@ -35,7 +35,7 @@ struct pipeline {
     struct pipeline_observer observer;
     void (*share)(void *ctx, const struct shared_sample *s); /* may be NULL */
     void *share_ctx;
-    struct witness witness; /* all zero if there is none */
+    struct witness witness, meter; /* all zero if there is none */
 
     /* The period that pipeline_advise is observing. */
     struct {
@@ -266,20 +266,35 @@ void pipeline_set_witness(struct pipeline *pl, const struct witness *w)
     pl->witness = *w;
 }
 
+void pipeline_set_meter(struct pipeline *pl, const struct witness *w)
+{
+    pl->meter = *w;
+}
+
 void pipeline_witness_arrival(const struct pipeline *pl, uint64_t number, const struct job *job,
                               const struct decision *decision, mono_t at)
 {
     struct witness_id id = {pl->instance, number != 0 ? number : pl->sequence};
     if (pl->witness.arrived != NULL)
         pl->witness.arrived(pl->witness.ctx, id, job, decision, at);
+    if (pl->meter.arrived != NULL)
+        pl->meter.arrived(pl->meter.ctx, id, job, decision, at);
+}
+
+static void tell_outcome(const struct pipeline *pl, struct witness_id id,
+                         enum witness_outcome outcome, double duration_ms, mono_t now)
+{
+    if (pl->witness.ended != NULL)
+        pl->witness.ended(pl->witness.ctx, id, outcome, duration_ms, now);
+    if (pl->meter.ended != NULL && id.instance == pl->instance)
+        pl->meter.ended(pl->meter.ctx, id, outcome, duration_ms, now);
 }
 
 void pipeline_witness_outcome(const struct pipeline *pl, uint64_t number,
                               enum witness_outcome outcome, double duration_ms, mono_t now)
 {
-    if (pl->witness.ended != NULL)
-        pl->witness.ended(pl->witness.ctx, (struct witness_id){pl->instance, number}, outcome,
-                          duration_ms <= pl->rules.max_duration_ms ? duration_ms : -1, now);
+    tell_outcome(pl, (struct witness_id){pl->instance, number}, outcome,
+                 duration_ms <= pl->rules.max_duration_ms ? duration_ms : -1, now);
 }
 
 static void witness_report(const struct pipeline *pl, const struct report *r, mono_t now)
@@ -288,11 +303,11 @@ static void witness_report(const struct pipeline *pl, const struct report *r, mo
                                                     [REPORT_ERROR] = WITNESS_ERROR,
                                                     [REPORT_TIMEOUT] = WITNESS_TIMEOUT};
     struct id id;
-    if (pl->witness.ended == NULL || r == NULL || id_parse(r->id, &id) < 0)
+    if (r == NULL || id_parse(r->id, &id) < 0)
         return;
     bool known = r->has_duration && r->duration_ms <= pl->rules.max_duration_ms;
-    pl->witness.ended(pl->witness.ctx, (struct witness_id){id.instance, id.sequence},
-                      outcomes[r->outcome], known ? r->duration_ms : -1, now);
+    tell_outcome(pl, (struct witness_id){id.instance, id.sequence}, outcomes[r->outcome],
+                 known ? r->duration_ms : -1, now);
 }
 
 /* ---- report -> learning ---- */

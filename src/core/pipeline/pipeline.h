@@ -223,6 +223,8 @@ bool pipeline_learn_shared(struct pipeline *pl, const struct shared_sample *s, m
 
 /* From now on the witness, which is copied, is told of arrivals and outcomes. */
 void pipeline_set_witness(struct pipeline *pl, const struct witness *w);
+/* Sets a second witness, which is told only of this process's own jobs. It measures their waits. */
+void pipeline_set_meter(struct pipeline *pl, const struct witness *w);
 /* A backend calls this after pipeline_commit. `number` is the broker's id of the job, or 0 for the number in the id
  * that pipeline_print_id has written. */
 void pipeline_witness_arrival(const struct pipeline *pl, uint64_t number, const struct job *job,

@@ -1,0 +1,170 @@
+#include "core/gain/gain.h"
+
+#include "base/err.h"
+#include "core/gain/replay.h"
+
+#include <math.h>
+#include <stdlib.h>
+
+/* The compared jobs of one kind are adjacent in a summary's `jobs`. */
+struct group {
+    size_t first, n;
+    double work_ms;
+    uint16_t kind;
+};
+
+struct summary {
+    const struct timeline *timeline;
+    struct group *groups; /* by kind, and one for the jobs without a kind */
+    size_t n_groups;
+    uint32_t *jobs; /* indexes into the timeline */
+    size_t n_jobs;
+    mono_t *latencies;
+};
+
+static struct group *group_of(const struct summary *s, const struct timeline_job *j)
+{
+    return &s->groups[j->kind != KINDS_NONE ? j->kind : s->n_groups - 1];
+}
+
+static void group_jobs(struct summary *s)
+{
+    const struct timeline *t = s->timeline;
+    for (const struct timeline_job *j = t->jobs; j < t->jobs + t->n; j++)
+        group_of(s, j)->n += j->is_compared;
+    for (struct group *g = s->groups; g < s->groups + s->n_groups; g++) {
+        size_t n = g->n;
+        *g = (struct group){.first = s->n_jobs};
+        s->n_jobs += n;
+    }
+    for (const struct timeline_job *j = t->jobs; j < t->jobs + t->n; j++) {
+        struct group *g = group_of(s, j);
+        if (!j->is_compared)
+            continue;
+        s->jobs[g->first + g->n++] = (uint32_t)(j - t->jobs);
+        g->work_ms += mono_to_ms(j->duration);
+        g->kind = j->kind;
+    }
+}
+
+static double quantile_ms(const mono_t *sorted, size_t n, size_t percent)
+{
+    return mono_to_ms(sorted[(n * percent + 99) / 100 - 1]);
+}
+
+/* Leaving out the jobs that still wait would flatter the measured order, which has chosen whom to serve. So all jobs
+ * count, in both orders, with the time that they have spent until the horizon. */
+static struct gain_figures figures_of(const struct summary *s, size_t first, size_t n,
+                                      enum gain_order order)
+{
+    struct gain_figures f = {0};
+    mono_t horizon = s->timeline->horizon;
+    for (size_t i = 0; i < n; i++) {
+        const struct timeline_job *j = &s->timeline->jobs[s->jobs[first + i]];
+        mono_t start = mono_min(j->started_at[order], horizon);
+        double wait_ms = mono_to_ms(start - j->arrived_at);
+        s->latencies[i] = mono_min(mono_add(start, j->duration), horizon) - j->arrived_at;
+        f.mean_ms += mono_to_ms(s->latencies[i]) / (double)n;
+        f.mean_wait_ms += wait_ms / (double)n;
+        f.longest_wait_ms = fmax(f.longest_wait_ms, wait_ms);
+    }
+    timeline_sort_times(s->latencies, n);
+    f.median_ms = quantile_ms(s->latencies, n, 50);
+    f.p99_ms = quantile_ms(s->latencies, n, 99);
+    return f;
+}
+
+static double kind_spread_of(const struct summary *s)
+{
+    double mean = 0, variance = 0;
+    for (const struct group *g = s->groups; g < s->groups + s->n_groups; g++)
+        mean += g->work_ms / (double)s->n_jobs;
+    for (const struct group *g = s->groups; g < s->groups + s->n_groups; g++)
+        if (g->n > 0)
+            variance += pow(g->work_ms / (double)g->n - mean, 2) * (double)g->n / (double)s->n_jobs;
+    return mean > 0 ? sqrt(variance) / mean : 0;
+}
+
+static int by_work(const void *a, const void *b)
+{
+    const struct group *x = a, *y = b;
+    if (x->work_ms < y->work_ms || x->work_ms > y->work_ms)
+        return x->work_ms < y->work_ms ? 1 : -1;
+    return (x->n < y->n) - (x->n > y->n);
+}
+
+static int list_kinds(struct summary *s, const struct waits_record *record, struct gain *out)
+{
+    size_t most = record->n_keys < GAIN_MOST_KINDS ? record->n_keys : GAIN_MOST_KINDS;
+    out->kinds = calloc(most + 1, sizeof *out->kinds);
+    if (out->kinds == NULL)
+        return ERR_NOMEM;
+    qsort(s->groups, record->n_keys, sizeof *s->groups, by_work);
+    for (const struct group *g = s->groups; g < s->groups + most && g->n > 0; g++)
+        out->kinds[out->n_kinds++] =
+            (struct gain_kind){.key = record->keys[g->kind],
+                               .n_jobs = g->n,
+                               .by = {figures_of(s, g->first, g->n, GAIN_FIFO),
+                                      figures_of(s, g->first, g->n, GAIN_HARBINGER)}};
+    return 0;
+}
+
+static int sum_up(const struct timeline *t, const struct waits_record *record, struct gain *out)
+{
+    struct summary s = {.timeline = t,
+                        .groups = calloc(record->n_keys + 1, sizeof *s.groups),
+                        .n_groups = record->n_keys + 1,
+                        .jobs = calloc(t->n, sizeof *s.jobs),
+                        .latencies = calloc(t->n, sizeof *s.latencies)};
+    int r = ERR_NOMEM;
+    if (s.groups != NULL && s.jobs != NULL && s.latencies != NULL) {
+        group_jobs(&s);
+        out->n_jobs = s.n_jobs;
+        out->by[GAIN_FIFO] = figures_of(&s, 0, s.n_jobs, GAIN_FIFO);
+        out->by[GAIN_HARBINGER] = figures_of(&s, 0, s.n_jobs, GAIN_HARBINGER);
+        out->kind_spread = kind_spread_of(&s);
+        r = list_kinds(&s, record, out);
+    }
+    free(s.groups);
+    free(s.jobs);
+    free(s.latencies);
+    return r;
+}
+
+static int compare_orders(struct timeline *t, const struct waits_record *record,
+                          const struct gain_options *o, struct gain *out)
+{
+    struct pool pool;
+    int r = pool_infer(&pool, t);
+    if (r == 0)
+        r = replay_other_order(t, record, &pool, o);
+    if (r == 0)
+        r = sum_up(t, record, out);
+    if (r < 0)
+        return r;
+    out->workers = pool.usual;
+    out->n_open = t->n_open;
+    out->span = t->ends_at - pool.begins_at;
+    out->finding = gain_judge(out);
+    return 0;
+}
+
+int gain_compute(const struct waits_record *record, const struct gain_options *o, struct gain *out)
+{
+    struct timeline t;
+    int r = timeline_init(&t, record, o->measured);
+    size_t n_ended = t.n_finished + t.n_lost;
+    *out = (struct gain){.measured = o->measured, .finding = GAIN_TOO_FEW, .n_jobs = t.n_finished};
+    if (n_ended >= GAIN_LEAST_JOBS && t.n_timed < n_ended / 4)
+        out->finding = GAIN_NO_DURATIONS;
+    else if (r == 0 && t.n_finished >= GAIN_LEAST_JOBS)
+        r = compare_orders(&t, record, o, out);
+    timeline_fini(&t);
+    return r;
+}
+
+void gain_fini(struct gain *g)
+{
+    free(g->kinds);
+    *g = (struct gain){0};
+}

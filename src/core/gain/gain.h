@@ -1,0 +1,81 @@
+/*
+ * Compares the order in which the recorded jobs were served with the other one: FIFO with Harbinger's, or Harbinger's
+ * with FIFO. docs/gain.md describes the method.
+ *
+ *   timeline.c   decides which recorded jobs count, and fills in missing durations
+ *   pool.c       infers the workers from the times at which the jobs ran
+ *   replay.c     serves the jobs again with the daemon's own scheduler, under a virtual clock
+ *   gain.c       sums both orders up, overall and by kind
+ *   verdict.c    puts the result into one sentence
+ *
+ * The module is pure and shares nothing with the daemon, so it can run in another thread.
+ */
+#ifndef HARBINGER_CORE_GAIN_GAIN_H
+#define HARBINGER_CORE_GAIN_GAIN_H
+
+#include "core/waits/waits.h"
+
+#include <harbinger/broker.h>
+
+enum { GAIN_LEAST_JOBS = 20, GAIN_MOST_KINDS = 100, GAIN_VERDICT_BYTES = 400 };
+
+enum gain_order { GAIN_FIFO, GAIN_HARBINGER, GAIN_ORDERS };
+
+/* Harbinger's order is that of a pipeline in predictive mode with these options. */
+struct gain_options {
+    enum gain_order measured;
+    struct hb_predictor_options predictor;
+    struct hb_broker_options broker; /* only the options about the order count */
+    bool chain;                      /* the option key.chain */
+};
+
+/* The first three are latencies. Quantiles are by nearest rank. */
+struct gain_figures {
+    double mean_ms, median_ms, p99_ms, longest_wait_ms, mean_wait_ms;
+};
+
+struct gain_kind {
+    struct recorded_key key;
+    size_t n_jobs;
+    struct gain_figures by[GAIN_ORDERS];
+};
+
+enum gain_finding {
+    GAIN_TOO_FEW,      /* fewer than GAIN_LEAST_JOBS jobs have finished; there are no figures */
+    GAIN_NO_DURATIONS, /* most jobs have ended without a duration; there are no figures */
+    GAIN_NO_WAITS,
+    GAIN_ALIKE, /* the kinds take about equally long */
+    GAIN_SMALL,
+    GAIN_BETTER,
+    GAIN_WORSE,
+};
+
+struct gain {
+    enum gain_order measured;
+    enum gain_finding finding;
+    size_t n_jobs; /* those that are compared; without figures, those that have finished */
+    size_t n_open; /* those of them that have not finished */
+    unsigned workers;
+    mono_t span; /* from the first arrival to the last end */
+    double
+        kind_spread; /* the standard deviation of the kinds' mean durations, over the mean of all */
+    struct gain_figures by[GAIN_ORDERS];
+    struct gain_kind *kinds; /* the GAIN_MOST_KINDS with the most work, in that order */
+    size_t n_kinds;
+};
+
+/* Returns 0, ERR_NOMEM, or ERR_INVALID for options that are out of range. Call gain_fini in any case. */
+int gain_compute(const struct waits_record *record, const struct gain_options *o,
+                 struct gain *out) MUST_CHECK;
+void gain_fini(struct gain *g);
+
+static inline bool gain_has_figures(const struct gain *g)
+{
+    return g->finding != GAIN_TOO_FEW && g->finding != GAIN_NO_DURATIONS;
+}
+
+/* What the figures amount to. */
+enum gain_finding gain_judge(const struct gain *g);
+void gain_verdict(const struct gain *g, char out[GAIN_VERDICT_BYTES]);
+
+#endif

@@ -1,0 +1,240 @@
+#include "core/gain/pool.h"
+
+#include "base/err.h"
+#include "base/heap.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define LONGEST_TRANSIT (50 * MONO_MS)
+#define JITTER          (2 * MONO_MS) /* a job that waits for less than this has not queued */
+#define QUEUED_SHARE    0.9           /* of a period that gets its own number of workers */
+#define LEVEL_SHARE     0.1           /* so many jobs must run at once for this share of the time */
+#define TOLERANCE       1.1           /* of the total wait, before more workers are assumed */
+
+enum { GAP_STEPS = 14 };
+
+unsigned pool_workers_at(const struct pool *p, mono_t at, mono_t *until)
+{
+    mono_t i = mono_max(0, at - p->begins_at) / p->period;
+    *until = i < POOL_PERIODS ? p->begins_at + (i + 1) * p->period : MONO_NEVER;
+    return i < POOL_PERIODS && p->workers[i] >= 0 ? (unsigned)p->workers[i] : p->usual;
+}
+
+/* A job that has started. */
+struct run {
+    struct heap_node node; /* must be first */
+    mono_t arrived_at, started_at, duration, free_at;
+};
+
+/* Sorted times at which a count goes up or down by one. */
+struct steps {
+    mono_t *times;
+    size_t n, passed;
+};
+
+enum { STARTS, ENDS, JOINS, LEAVES, N_STEPS };
+
+struct study {
+    struct run *runs; /* by start */
+    size_t n_runs;
+    struct steps steps[N_STEPS];
+    mono_t *in_period, *in_all; /* by the number of running jobs: for how long others queued */
+    unsigned peak;
+};
+
+static int by_start(const void *a, const void *b)
+{
+    const struct run *x = a, *y = b;
+    return (x->started_at > y->started_at) - (x->started_at < y->started_at);
+}
+
+static void collect_runs(struct study *s, const struct timeline *t)
+{
+    for (const struct timeline_job *j = t->jobs; j < t->jobs + t->n; j++)
+        if (j->started_at[t->measured] != MONO_NEVER)
+            s->runs[s->n_runs++] = (struct run){.arrived_at = j->arrived_at,
+                                                .started_at = j->started_at[t->measured],
+                                                .duration = j->duration};
+    qsort(s->runs, s->n_runs, sizeof *s->runs, by_start);
+}
+
+/* The shortest waits are those of jobs that found an idle worker. */
+static mono_t find_transit(const struct study *s)
+{
+    mono_t *waits = s->steps[STARTS].times;
+    for (size_t i = 0; i < s->n_runs; i++)
+        waits[i] = s->runs[i].started_at - s->runs[i].arrived_at;
+    timeline_sort_times(waits, s->n_runs);
+    mono_t low = waits[s->n_runs / 50];
+    return low <= LONGEST_TRANSIT ? low : 0;
+}
+
+/* ---- how many run at once ---- */
+
+static void add_span(struct study *s, size_t up, size_t down, mono_t from, mono_t to)
+{
+    if (from >= to)
+        return;
+    s->steps[up].times[s->steps[up].n++] = from;
+    s->steps[down].times[s->steps[down].n++] = to;
+}
+
+static void collect_steps(struct study *s, const struct timeline *t, mono_t transit)
+{
+    for (const struct timeline_job *j = t->jobs; j < t->jobs + t->n; j++) {
+        mono_t start = j->started_at[t->measured];
+        add_span(s, JOINS, LEAVES, j->arrived_at + 2 * transit + JITTER, start);
+        if (start != MONO_NEVER)
+            add_span(s, STARTS, ENDS, start, start + j->duration);
+    }
+    for (size_t i = 0; i < N_STEPS; i++)
+        timeline_sort_times(s->steps[i].times, s->steps[i].n);
+}
+
+/* Passes all steps up to `now`, and returns the time of the next one. */
+static mono_t pass(struct study *s, mono_t now)
+{
+    mono_t next = MONO_NEVER;
+    for (struct steps *c = s->steps; c < s->steps + N_STEPS; c++) {
+        while (c->passed < c->n && c->times[c->passed] <= now)
+            c->passed++;
+        if (c->passed < c->n)
+            next = mono_min(next, c->times[c->passed]);
+    }
+    return next;
+}
+
+static mono_t sum_of(const mono_t *times, unsigned peak)
+{
+    mono_t sum = 0;
+    for (unsigned i = 0; i <= peak; i++)
+        sum += times[i];
+    return sum;
+}
+
+/* Measured times overlap a little, so the highest number that occurs at all is too high. */
+static unsigned level_of(const mono_t *times, unsigned peak)
+{
+    double wanted = LEVEL_SHARE * (double)sum_of(times, peak);
+    unsigned level = peak;
+    for (mono_t above = times[level]; level > 0 && (double)above < wanted;)
+        above += times[--level];
+    return level;
+}
+
+static int32_t study_period(struct study *s, mono_t from, mono_t to)
+{
+    memset(s->in_period, 0, (s->peak + 1) * sizeof *s->in_period);
+    for (mono_t now = from, next; now < to; now = next) {
+        next = mono_min(pass(s, now), to);
+        unsigned running = (unsigned)(s->steps[STARTS].passed - s->steps[ENDS].passed);
+        if (running > s->peak)
+            s->peak = running;
+        if (s->steps[JOINS].passed == s->steps[LEAVES].passed)
+            continue;
+        s->in_period[running] += next - now;
+        s->in_all[running] += running > 0 ? next - now : 0;
+    }
+    bool has_queued = (double)sum_of(s->in_period, s->peak) >= QUEUED_SHARE * (double)(to - from);
+    return has_queued ? (int32_t)level_of(s->in_period, s->peak) : -1;
+}
+
+/* ---- the fit ---- */
+
+static bool is_free_before(const struct heap_node *a, const struct heap_node *b)
+{
+    return ((const struct run *)a)->free_at < ((const struct run *)b)->free_at;
+}
+
+/* The total wait if this pool starts the jobs in their measured order. */
+static double total_wait(const struct study *s, const struct pool *p)
+{
+    struct heap busy = {0};
+    unsigned n_busy = 0;
+    mono_t now = p->begins_at, until;
+    double sum = 0;
+    for (struct run *r = s->runs; r < s->runs + s->n_runs; r++) {
+        now = mono_max(now, r->arrived_at + p->transit);
+        while (n_busy >= pool_workers_at(p, now, &until)) {
+            const struct run *first = (const struct run *)busy.top;
+            if (first == NULL || first->free_at > until) {
+                now = until;
+                continue;
+            }
+            now = mono_max(now, first->free_at);
+            heap_remove(&busy, busy.top, is_free_before);
+            n_busy--;
+        }
+        r->free_at = now + r->duration + p->gap;
+        heap_add(&busy, &r->node, is_free_before);
+        n_busy++;
+        sum += (double)(now - r->arrived_at);
+    }
+    return sum;
+}
+
+/* Where jobs hardly queue, the level says little. There are then at least as many workers as the short waits need. */
+static void fit_usual(const struct study *s, struct pool *p, double measured)
+{
+    unsigned low = level_of(s->in_all, s->peak), high = s->peak;
+    p->usual = low = low > 0 ? low : 1;
+    if (total_wait(s, p) <= TOLERANCE * measured)
+        return;
+    while (low < high) {
+        p->usual = (low + high) / 2;
+        if (total_wait(s, p) <= TOLERANCE * measured)
+            high = p->usual;
+        else
+            low = p->usual + 1;
+    }
+    p->usual = low;
+}
+
+/* The workers cannot have lost more time than they had. */
+static void fit_gap(const struct study *s, struct pool *p, double measured)
+{
+    mono_t low = 0, high = p->period * POOL_PERIODS / (mono_t)s->n_runs * p->usual;
+    for (unsigned i = 0; i < GAP_STEPS; i++) {
+        p->gap = (low + high) / 2;
+        if (total_wait(s, p) < measured)
+            low = p->gap;
+        else
+            high = p->gap;
+    }
+    p->gap = low;
+}
+
+static void infer(struct pool *p, struct study *s, const struct timeline *t)
+{
+    collect_runs(s, t);
+    *p = (struct pool){.begins_at = t->jobs[0].arrived_at, .transit = find_transit(s)};
+    p->period = (t->ends_at - p->begins_at) / POOL_PERIODS + 1;
+    collect_steps(s, t, p->transit);
+    for (mono_t i = 0; i < POOL_PERIODS; i++)
+        p->workers[i] =
+            study_period(s, p->begins_at + i * p->period, p->begins_at + (i + 1) * p->period);
+    double measured = 0;
+    for (size_t i = 0; i < s->n_runs; i++)
+        measured += (double)(s->runs[i].started_at - s->runs[i].arrived_at);
+    fit_usual(s, p, measured);
+    fit_gap(s, p, measured);
+}
+
+int pool_infer(struct pool *p, const struct timeline *t)
+{
+    size_t room = t->n + 1;
+    mono_t *times = calloc((N_STEPS + 2) * room, sizeof *times);
+    struct study s = {.runs = malloc(room * sizeof *s.runs)};
+    bool has_memory = times != NULL && s.runs != NULL;
+    if (has_memory) {
+        for (size_t i = 0; i < N_STEPS; i++)
+            s.steps[i].times = times + i * room;
+        s.in_period = times + N_STEPS * room;
+        s.in_all = s.in_period + room;
+        infer(p, &s, t);
+    }
+    free(times);
+    free(s.runs);
+    return has_memory ? 0 : ERR_NOMEM;
+}

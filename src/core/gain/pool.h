@@ -1,0 +1,34 @@
+/*
+ * Infers the workers from the times at which the recorded jobs ran. This needs no help from them, and it also counts
+ * the threads or processes behind one connection.
+ *
+ * While jobs queue, every worker is busy, so the number of running jobs is the number of workers. The timeline is cut
+ * into periods, and a period in which jobs queued throughout gets its own number. That follows autoscaling, outages, and
+ * jobs from before the record. The other periods get the usual number.
+ *
+ * A worker also loses time between two jobs, for example for the round trip of an ack. Near full load that gap decides
+ * how long the queue gets. It is therefore fitted: starting the jobs in their measured order must give the measured
+ * total wait.
+ */
+#ifndef HARBINGER_CORE_GAIN_POOL_H
+#define HARBINGER_CORE_GAIN_POOL_H
+
+#include "core/gain/timeline.h"
+
+enum { POOL_PERIODS = 256 };
+
+struct pool {
+    mono_t begins_at, period;
+    int32_t workers[POOL_PERIODS]; /* negative for the usual number */
+    unsigned usual;                /* at least 1 */
+    mono_t transit;                /* the time from a job's arrival to an idle worker */
+    mono_t gap;
+};
+
+/* The timeline must have a job that has started. Returns 0 or ERR_NOMEM. */
+int pool_infer(struct pool *p, const struct timeline *t) MUST_CHECK;
+
+/* The number of workers at a time. *until is the next time at which it may change, or MONO_NEVER. */
+unsigned pool_workers_at(const struct pool *p, mono_t at, mono_t *until);
+
+#endif

@@ -1,0 +1,178 @@
+#include "core/gain/replay.h"
+
+#include "base/heap.h"
+#include "base/num.h"
+#include "core/pipeline/scheduler.h"
+#include "core/predict/snapshot.h"
+
+#include <math.h>
+#include <stdlib.h>
+
+/* One for each job of the timeline. */
+struct attempt {
+    struct heap_node node; /* must be first */
+    mono_t free_at;
+    uint64_t id, token;
+};
+
+struct replay {
+    struct timeline *timeline;
+    const struct waits_record *record;
+    const struct pool *pool;
+    enum gain_order order;
+    struct pipeline_rules rules;
+    struct pipeline *pipeline;
+    struct scheduler *scheduler;
+    struct attempt *attempts;
+    struct heap busy;
+    unsigned n_busy;
+    size_t n_arrived, n_started;
+};
+
+static bool is_free_before(const struct heap_node *a, const struct heap_node *b)
+{
+    return ((const struct attempt *)a)->free_at < ((const struct attempt *)b)->free_at;
+}
+
+/* Makes up a message that has the recorded key. A key's third part is "s" and the logarithm of the size. */
+static struct job job_of(struct replay *r, const struct timeline_job *j)
+{
+    struct text key = {0};
+    if (j->kind != KINDS_NONE)
+        key = (struct text){r->record->keys[j->kind].raw, r->record->keys[j->kind].n};
+    struct job job = {.app_id = key_cut_part(&key)};
+    job.type = key_cut_part(&key);
+    struct text bin = key_cut_part(&key);
+    uint64_t power = 0;
+    bool has_bin = bin.n > 1 && num_parse_u64(bin.p + 1, bin.n - 1, &power) == 0 && power < 64;
+    job.body_bytes = has_bin ? UINT64_C(1) << power : 0;
+    r->rules.key.size.kind = has_bin ? KEY_BODY : KEY_NONE;
+    pipeline_set_rules(r->pipeline, &r->rules);
+    return job;
+}
+
+static mono_t next_arrival(const struct replay *r)
+{
+    const struct timeline *t = r->timeline;
+    return r->n_arrived < t->n ? t->jobs[r->n_arrived].arrived_at + r->pool->transit : MONO_NEVER;
+}
+
+static mono_t next_end(const struct replay *r)
+{
+    return r->busy.top != NULL ? ((const struct attempt *)r->busy.top)->free_at : MONO_NEVER;
+}
+
+static int arrive(struct replay *r, mono_t now)
+{
+    struct timeline_job *j = &r->timeline->jobs[r->n_arrived++];
+    struct job job = job_of(r, j);
+    struct scheduler_message m = {.job = &job, .owner = j, .rank = j->rank};
+    return scheduler_submit(r->scheduler, &m, now) == HB_BROKER_OK ? 0 : ERR_NOMEM;
+}
+
+static void end(struct replay *r, mono_t now)
+{
+    struct attempt *a = (struct attempt *)r->busy.top;
+    struct hb_settlement s = {.id = a->id,
+                              .token = a->token,
+                              .duration_ms =
+                                  mono_to_ms(r->timeline->jobs[a - r->attempts].duration)};
+    heap_remove(&r->busy, &a->node, is_free_before);
+    r->n_busy--;
+    (void)hb_broker_ack(scheduler_broker(r->scheduler), &s, now);
+}
+
+static int start(struct replay *r, mono_t now)
+{
+    struct hb_delivery d;
+    if (hb_broker_pull_unleased(scheduler_broker(r->scheduler), 0, now, &d) != HB_BROKER_OK)
+        return ERR_NOMEM;
+    struct timeline_job *j = d.owner;
+    struct attempt *a = &r->attempts[j - r->timeline->jobs];
+    j->started_at[r->order] = now;
+    *a =
+        (struct attempt){.free_at = now + j->duration + r->pool->gap, .id = d.id, .token = d.token};
+    heap_add(&r->busy, &a->node, is_free_before);
+    r->n_busy++;
+    r->n_started++;
+    return 0;
+}
+
+/* Handles all that happens at *now, and advances it to the next event. Aging is done whenever something else
+ * happens, because only a start can show its effect. */
+static int step(struct replay *r, mono_t *now)
+{
+    int result = 0;
+    mono_t until;
+    unsigned workers = pool_workers_at(r->pool, *now, &until);
+    while (next_end(r) <= *now)
+        end(r, *now);
+    while (result == 0 && next_arrival(r) <= *now)
+        result = arrive(r, *now);
+    (void)hb_broker_tick(scheduler_broker(r->scheduler), *now);
+    while (result == 0 && r->n_busy < workers && r->n_started < r->n_arrived)
+        result = start(r, *now);
+    *now = mono_min(until, mono_min(next_arrival(r), next_end(r)));
+    return result;
+}
+
+/* Limits, leases and times to live would only remove jobs that the record shows as served. */
+static struct hb_broker_options broker_options_of(const struct replay *r,
+                                                  const struct gain_options *o)
+{
+    struct hb_broker_options b = o->broker;
+    b.levels = o->predictor.levels;
+    b.ttl_ns = b.lease_ns = 0;
+    b.max_messages = b.max_bytes = 0;
+    b.history_entries = 1;
+    if (r->order == GAIN_FIFO)
+        b.order = HB_ORDER_FIFO;
+    return b;
+}
+
+static int make_parts(struct replay *r, const struct gain_options *o)
+{
+    struct err err = {0};
+    struct snapshot_loaded loaded;
+    r->rules = (struct pipeline_rules){
+        .mode = r->order == GAIN_FIFO ? PIPELINE_STATIC : PIPELINE_PREDICTIVE,
+        .key = {.producer = {{KEY_APP_ID, NULL}},
+                .n_producer = 1,
+                .label = {{KEY_TYPE, NULL}},
+                .n_label = 1,
+                .families = o->predictor.rule == HB_RULE_SEPT,
+                .chain = o->chain},
+        .max_duration_ms = (double)INFINITY,
+    };
+    r->pipeline = pipeline_new(
+        &(struct pipeline_options){.rules = r->rules, .predictor = o->predictor}, &err);
+    if (r->pipeline == NULL)
+        return err.code;
+    const struct buf *snapshot = &r->record->snapshot;
+    if (snapshot->n > 0 && snapshot_decode(pipeline_predictor(r->pipeline), "", next_arrival(r),
+                                           snapshot->p, snapshot->n, &loaded, &err) == ERR_NOMEM)
+        return ERR_NOMEM;
+    struct scheduler_options scheduler = {.pipeline = r->pipeline,
+                                          .broker = broker_options_of(r, o)};
+    r->scheduler = scheduler_new(&scheduler, &err);
+    if (r->scheduler == NULL)
+        return err.code;
+    r->attempts = calloc(r->timeline->n, sizeof *r->attempts);
+    return r->attempts != NULL ? 0 : ERR_NOMEM;
+}
+
+int replay_other_order(struct timeline *t, const struct waits_record *record,
+                       const struct pool *pool, const struct gain_options *o)
+{
+    struct replay r = {.timeline = t,
+                       .record = record,
+                       .pool = pool,
+                       .order = t->measured == GAIN_FIFO ? GAIN_HARBINGER : GAIN_FIFO};
+    int result = make_parts(&r, o);
+    for (mono_t now = next_arrival(&r); result == 0 && r.n_started < t->n && now < t->horizon;)
+        result = step(&r, &now);
+    scheduler_free(r.scheduler);
+    pipeline_free(r.pipeline);
+    free(r.attempts);
+    return result;
+}

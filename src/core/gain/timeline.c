@@ -1,0 +1,145 @@
+#include "core/gain/timeline.h"
+
+#include "base/err.h"
+
+#include <stdlib.h>
+
+/* What is known about one kind. Jobs without a kind share the last element. */
+struct kind_facts {
+    double sum_ms;
+    size_t n_timed;
+    int last_place; /* the latest place in the order of service from which a newer job has ended; 0 for none */
+};
+
+struct builder {
+    const struct waits_record *record;
+    struct kind_facts *kinds, all;
+};
+
+static struct kind_facts *facts_of(const struct builder *b, const struct recorded_job *j)
+{
+    return &b->kinds[j->kind != KINDS_NONE ? j->kind : b->record->n_keys];
+}
+
+static void sum_durations(struct builder *b)
+{
+    for (size_t i = 0; i < b->record->n_jobs; i++) {
+        const struct recorded_job *j = &b->record->jobs[i];
+        if (j->state != RECORDED_FINISHED || j->duration_ms < 0)
+            continue;
+        facts_of(b, j)->sum_ms += (double)j->duration_ms;
+        facts_of(b, j)->n_timed++;
+        b->all.sum_ms += (double)j->duration_ms;
+        b->all.n_timed++;
+    }
+}
+
+/* A job without a duration takes the mean of its kind, or else of all jobs. */
+static mono_t duration_of(const struct builder *b, const struct recorded_job *j)
+{
+    const struct kind_facts *like = facts_of(b, j)->n_timed > 0 ? facts_of(b, j) : &b->all;
+    double ms = (double)j->duration_ms;
+    if (ms < 0)
+        ms = like->n_timed > 0 ? like->sum_ms / (double)like->n_timed : 0;
+    mono_t duration = (mono_t)(ms * (double)MONO_MS);
+    return j->state == RECORDED_OPEN ? duration : mono_min(duration, j->ended_at - j->arrived_at);
+}
+
+static int place_of(const struct recorded_job *j)
+{
+    return 1 + (UINT8_MAX - j->rank) * (UINT8_MAX + 1) + j->level;
+}
+
+/* Not every job gets an outcome: a report can be lost, or go to another replica. Jobs of one kind and priority start
+ * in the order of their arrival. So a job no longer waits if such a newer one has ended, or if nothing waits at all. */
+static bool is_lost(const struct builder *b, const struct recorded_job *j)
+{
+    return j->state == RECORDED_OPEN &&
+           (!b->record->has_backlog || facts_of(b, j)->last_place >= place_of(j));
+}
+
+/* A scheduled job joins the queue, as far as other jobs are concerned, when it starts. */
+static void add(struct timeline *t, const struct builder *b, const struct recorded_job *j)
+{
+    struct timeline_job *to = &t->jobs[t->n++];
+    *to = (struct timeline_job){.arrived_at = j->arrived_at,
+                                .duration = duration_of(b, j),
+                                .started_at = {MONO_NEVER, MONO_NEVER},
+                                .number = (uint32_t)(j - b->record->jobs),
+                                .kind = j->kind,
+                                .rank = j->rank,
+                                .is_compared = j->state != RECORDED_FAILED && !j->is_scheduled};
+    if (j->state == RECORDED_OPEN) {
+        t->n_open++;
+        return;
+    }
+    to->started_at[t->measured] = j->ended_at - to->duration;
+    t->ends_at = mono_max(t->ends_at, j->ended_at);
+    if (j->is_scheduled)
+        to->arrived_at = to->started_at[t->measured];
+    else if (place_of(j) > facts_of(b, j)->last_place)
+        facts_of(b, j)->last_place = place_of(j);
+    t->n_finished += to->is_compared;
+    t->n_timed += to->is_compared && j->duration_ms >= 0;
+}
+
+static void add_newest_first(struct timeline *t, const struct builder *b)
+{
+    for (size_t i = b->record->n_jobs; i-- > 0;) {
+        const struct recorded_job *j = &b->record->jobs[i];
+        if (j->state == RECORDED_DROPPED || (j->is_scheduled && j->state == RECORDED_OPEN))
+            continue;
+        if (is_lost(b, j))
+            t->n_lost++;
+        else
+            add(t, b, j);
+    }
+}
+
+static int compare(mono_t a, mono_t b)
+{
+    return (a > b) - (a < b);
+}
+
+/* Jobs that were read together have the same time. */
+static int by_arrival(const void *a, const void *b)
+{
+    const struct timeline_job *x = a, *y = b;
+    if (x->arrived_at != y->arrived_at)
+        return compare(x->arrived_at, y->arrived_at);
+    return compare(x->number, y->number);
+}
+
+int timeline_init(struct timeline *t, const struct waits_record *record, enum gain_order measured)
+{
+    struct builder b = {.record = record, .kinds = calloc(record->n_keys + 1, sizeof *b.kinds)};
+    *t = (struct timeline){.jobs = malloc((record->n_jobs + 1) * sizeof *t->jobs),
+                           .measured = measured,
+                           .horizon = MONO_NEVER};
+    bool has_memory = b.kinds != NULL && t->jobs != NULL;
+    if (has_memory) {
+        sum_durations(&b);
+        add_newest_first(t, &b);
+        qsort(t->jobs, t->n, sizeof *t->jobs, by_arrival);
+    }
+    free(b.kinds);
+    if (t->n_open > 0)
+        t->horizon = t->ends_at = mono_max(t->ends_at, record->taken_at);
+    return has_memory ? 0 : ERR_NOMEM;
+}
+
+void timeline_fini(struct timeline *t)
+{
+    free(t->jobs);
+    *t = (struct timeline){0};
+}
+
+static int by_time(const void *a, const void *b)
+{
+    return compare(*(const mono_t *)a, *(const mono_t *)b);
+}
+
+void timeline_sort_times(mono_t *times, size_t n)
+{
+    qsort(times, n, sizeof *times, by_time);
+}

@@ -1,0 +1,35 @@
+/* The recorded jobs that a comparison uses, in the order of their arrival, with their times in both orders. */
+#ifndef HARBINGER_CORE_GAIN_TIMELINE_H
+#define HARBINGER_CORE_GAIN_TIMELINE_H
+
+#include "core/gain/gain.h"
+
+struct timeline_job {
+    mono_t arrived_at, duration;
+    mono_t started_at[GAIN_ORDERS]; /* MONO_NEVER if it had not started by the horizon */
+    uint32_t number;                /* its index in the record */
+    uint16_t kind;                  /* or KINDS_NONE */
+    uint8_t rank;
+    bool is_compared; /* false for a job that only keeps a worker busy, such as a failed one */
+};
+
+struct timeline {
+    struct timeline_job *jobs;
+    size_t n;
+    enum gain_order measured;
+    size_t n_finished, n_timed; /* jobs that have succeeded, and those of them with a duration */
+    size_t n_lost;              /* jobs that must have ended, but without an outcome */
+    size_t n_open;
+    mono_t horizon; /* both orders are cut off here; MONO_NEVER if no job is open */
+    mono_t ends_at; /* the horizon, or else the last end */
+};
+
+/* Returns 0 or ERR_NOMEM. Call timeline_fini in either case. */
+int timeline_init(struct timeline *t, const struct waits_record *record,
+                  enum gain_order measured) MUST_CHECK;
+void timeline_fini(struct timeline *t);
+
+/* Sorts times, the earliest first. */
+void timeline_sort_times(mono_t *times, size_t n);
+
+#endif

@@ -1,0 +1,127 @@
+#include "core/gain/gain.h"
+#include "core/pipeline/key_name.h"
+
+#include <math.h>
+#include <stdio.h>
+#include <string.h>
+
+#define LEAST_CHANGE  0.05 /* a smaller change of the mean latency is within the replay's error */
+#define LEAST_WAIT_MS 5.0
+#define LEAST_SPREAD  0.2
+
+enum { NAME_BYTES = 80, TIME_BYTES = 24 };
+
+static double change_of(const struct gain_figures by[GAIN_ORDERS])
+{
+    return by[GAIN_FIFO].mean_ms > 0 ? by[GAIN_HARBINGER].mean_ms / by[GAIN_FIFO].mean_ms - 1 : 0;
+}
+
+static bool hardly_waits(const struct gain_figures *f)
+{
+    return f->mean_wait_ms < fmax(LEAST_WAIT_MS, LEAST_CHANGE * f->mean_ms);
+}
+
+enum gain_finding gain_judge(const struct gain *g)
+{
+    double change = change_of(g->by);
+    if (hardly_waits(&g->by[GAIN_FIFO]) && hardly_waits(&g->by[GAIN_HARBINGER]))
+        return GAIN_NO_WAITS;
+    if (fabs(change) >= LEAST_CHANGE)
+        return change < 0 ? GAIN_BETTER : GAIN_WORSE;
+    return g->kind_spread < LEAST_SPREAD ? GAIN_ALIKE : GAIN_SMALL;
+}
+
+static const char *time_text(double ms, char out[TIME_BYTES])
+{
+    if (ms < 999.5)
+        snprintf(out, TIME_BYTES, "%.*f ms", ms < 10, ms);
+    else if (ms < 120000)
+        snprintf(out, TIME_BYTES, "%.1f s", ms / 1000);
+    else
+        snprintf(out, TIME_BYTES, "%.0f min", ms / 60000);
+    return out;
+}
+
+/* The kind whose mean latency grows by the largest share, or NULL if none grows noticeably. */
+static const struct gain_kind *who_pays(const struct gain *g)
+{
+    const struct gain_kind *worst = NULL;
+    for (size_t i = 0; i < g->n_kinds; i++)
+        if (change_of(g->kinds[i].by) >= (worst != NULL ? change_of(worst->by) : LEAST_CHANGE))
+            worst = &g->kinds[i];
+    return worst;
+}
+
+/* A long name is cut between two characters. */
+static void print_name(const struct recorded_key *recorded, char out[KEY_PRINT_BYTES])
+{
+    struct key key = {.n = recorded->n};
+    memcpy(key.raw, recorded->raw, key.n);
+    if (key_name_print(&key, out) <= NAME_BYTES)
+        return;
+    size_t n = NAME_BYTES - 3;
+    while (n > 0 && ((unsigned char)out[n] & 0xc0) == 0x80)
+        n--;
+    memcpy(out + n, "...", sizeof "...");
+}
+
+static void tell_better(const struct gain *g, char out[GAIN_VERDICT_BYTES])
+{
+    char from[TIME_BYTES], to[TIME_BYTES], name[KEY_PRINT_BYTES];
+    bool is_forecast = g->measured == GAIN_FIFO;
+    const struct gain_kind *payer = who_pays(g);
+    size_t n = (size_t)snprintf(
+        out, GAIN_VERDICT_BYTES, "Ordering %s the mean latency by %.0f %%, from %s to %s, ",
+        is_forecast ? "would cut" : "has cut", -100 * change_of(g->by),
+        time_text(g->by[GAIN_FIFO].mean_ms, from), time_text(g->by[GAIN_HARBINGER].mean_ms, to));
+    if (payer == NULL) {
+        snprintf(out + n, GAIN_VERDICT_BYTES - n, "and no kind %s noticeably later.",
+                 is_forecast ? "would finish" : "has finished");
+        return;
+    }
+    print_name(&payer->key, name);
+    snprintf(out + n, GAIN_VERDICT_BYTES - n, "and %.*s %s the most, with %.0f %% more latency.",
+             NAME_BYTES, name, is_forecast ? "would pay" : "has paid", 100 * change_of(payer->by));
+}
+
+void gain_verdict(const struct gain *g, char out[GAIN_VERDICT_BYTES])
+{
+    char wait[TIME_BYTES];
+    bool is_forecast = g->measured == GAIN_FIFO;
+    switch (g->finding) {
+    case GAIN_TOO_FEW:
+        snprintf(out, GAIN_VERDICT_BYTES,
+                 "It is too early to tell: the comparison needs %d finished jobs, and has %zu.",
+                 GAIN_LEAST_JOBS, g->n_jobs);
+        break;
+    case GAIN_NO_DURATIONS:
+        snprintf(out, GAIN_VERDICT_BYTES,
+                 "Most jobs end without a known duration, so there is nothing to replay: let the "
+                 "workers send reports, or start Celery with -E.");
+        break;
+    case GAIN_NO_WAITS:
+        snprintf(out, GAIN_VERDICT_BYTES,
+                 "Nothing waits here: jobs start after %s on average, so their order does not "
+                 "matter.",
+                 time_text(g->by[g->measured].mean_wait_ms, wait));
+        break;
+    case GAIN_ALIKE:
+        snprintf(out, GAIN_VERDICT_BYTES,
+                 "These kinds do not differ in duration, so ordering gains nothing unless "
+                 "key.label or key.size can tell short jobs from long ones.");
+        break;
+    case GAIN_SMALL:
+        snprintf(
+            out, GAIN_VERDICT_BYTES,
+            "Ordering %s the mean latency by less than %.0f %%, because short jobs rarely wait "
+            "behind jobs that are known to be longer.",
+            is_forecast ? "would change" : "has changed", 100 * LEAST_CHANGE);
+        break;
+    case GAIN_WORSE:
+        snprintf(out, GAIN_VERDICT_BYTES, "Ordering %s the mean latency by %.0f %%, so %s.",
+                 is_forecast ? "would raise" : "has raised", 100 * change_of(g->by),
+                 is_forecast ? "leave it off" : "consider mode: shadow");
+        break;
+    case GAIN_BETTER: tell_better(g, out); break;
+    }
+}

@@ -1,0 +1,40 @@
+/*
+ * The keys of the recorded jobs, each with a number and with its recent waits. A kind stays as long as a recorded job
+ * refers to it, and after that until its place is needed.
+ */
+#ifndef HARBINGER_CORE_WAITS_KINDS_H
+#define HARBINGER_CORE_WAITS_KINDS_H
+
+#include "base/hash.h"
+#include "core/waits/spread.h"
+
+#include <harbinger/predictor.h>
+
+enum { KINDS_NONE = UINT16_MAX, KINDS_BUCKETS = 1024 };
+
+struct kind {
+    struct spread waits, latencies;
+    uint32_t n_recorded; /* the recorded jobs that refer to it */
+    uint16_t next;       /* in its bucket */
+    uint16_t bucket;
+    uint16_t n_key;
+    char key[];
+};
+
+struct kinds {
+    struct hash_seed seed;
+    struct kind **v;
+    uint16_t n, room;
+    uint16_t next_victim;
+    uint16_t buckets[KINDS_BUCKETS];
+};
+
+void kinds_init(struct kinds *k, struct hash_seed seed);
+void kinds_fini(struct kinds *k);
+
+/* Returns the key's number, or KINDS_NONE. */
+uint16_t kinds_find(const struct kinds *k, struct hb_key key);
+/* The same, but it adds the key. It returns KINDS_NONE if `limit` kinds are in use, or if memory is short. */
+uint16_t kinds_add(struct kinds *k, struct hb_key key, uint16_t limit);
+
+#endif

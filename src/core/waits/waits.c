@@ -1,0 +1,377 @@
+#include "core/waits/waits.h"
+
+#include "base/err.h"
+#include "core/predict/snapshot.h"
+#include "core/waits/marks.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+enum {
+    FIRST_ROOM = 64,
+    JOBS_PER_KIND = 16,        /* the limit of kinds follows from that of jobs */
+    KIND_MEMORY = 2048,        /* a kind's quantiles describe about this many of its latest jobs */
+    MEAN_MEMORY = 4096,        /* the same for the mean duration */
+    SNAPSHOT_BYTES = 32 << 10, /* and two more for each job of the limit */
+};
+
+/* After a worker's event, an ack without a duration is expected to be followed by one for this long. */
+#define EVENTS_EXPECTED_FOR (60 * MONO_S)
+
+const char *const waits_size_names[WAITS_SIZES] = {"0-100ms", "100ms-1s", "1s-10s", "10s+",
+                                                   "unknown"};
+const double waits_bounds_s[WAITS_BOUNDS] = {0.003, 0.01, 0.03, 0.1, 0.3,  1,    3,
+                                             10,    30,   100,  300, 1000, 3000, 10000};
+
+/* A job from which a replay can start. */
+struct checkpoint {
+    uint64_t job; /* 0 if there is none */
+    struct buf snapshot;
+};
+
+/* What only a queue with jobs needs. */
+struct tables {
+    struct kinds kinds;
+    struct series series;
+    struct marks arrivals; /* for jobs that wait for longer than the ring remembers them */
+    struct marks upstream; /* when the jobs that are still in RabbitMQ got there */
+};
+
+struct waits {
+    const struct hb_predictor *predictor;
+    struct hash_seed seed;
+    struct tables *tables; /* NULL until the first job or backlog */
+    struct waits_totals totals;
+
+    struct recorded_job *ring; /* has the jobs from `first` to `last` */
+    size_t room, limit;        /* powers of two */
+    uint64_t first, last;
+    struct checkpoint older, newer;
+    uint64_t version;
+    bool has_backlog;
+
+    mono_t events_until;
+    double mean_ms;
+    unsigned n_mean;
+};
+
+struct waits *waits_new(const struct hb_predictor *predictor, struct hash_seed seed)
+{
+    struct waits *w = calloc(1, sizeof *w);
+    if (w != NULL)
+        *w = (struct waits){
+            .predictor = predictor, .seed = seed, .limit = WAITS_MOST_JOBS, .first = 1};
+    return w;
+}
+
+void waits_free(struct waits *w)
+{
+    if (w == NULL)
+        return;
+    if (w->tables != NULL)
+        kinds_fini(&w->tables->kinds);
+    buf_fini(&w->older.snapshot);
+    buf_fini(&w->newer.snapshot);
+    free(w->tables);
+    free(w->ring);
+    free(w);
+}
+
+static bool make_tables(struct waits *w, mono_t now)
+{
+    if (w->tables != NULL)
+        return true;
+    w->tables = calloc(1, sizeof *w->tables);
+    if (w->tables == NULL)
+        return false;
+    kinds_init(&w->tables->kinds, w->seed);
+    series_init(&w->tables->series, now);
+    marks_add(&w->tables->arrivals, 0, now);
+    return true;
+}
+
+/* ---- the ring ---- */
+
+static struct recorded_job *job_at(const struct waits *w, uint64_t job)
+{
+    return job >= w->first && job <= w->last ? &w->ring[job & (w->room - 1)] : NULL;
+}
+
+static struct kind *kind_at(const struct waits *w, uint16_t kind)
+{
+    return kind != KINDS_NONE ? w->tables->kinds.v[kind] : NULL;
+}
+
+static void keep_at_most(struct waits *w, size_t n)
+{
+    for (; w->last + 1 - w->first > n; w->first++) {
+        struct kind *kind = kind_at(w, job_at(w, w->first)->kind);
+        if (kind != NULL)
+            kind->n_recorded--;
+    }
+}
+
+static void resize(struct waits *w, size_t room)
+{
+    struct recorded_job *ring = malloc(room * sizeof *ring);
+    if (ring == NULL)
+        return;
+    keep_at_most(w, room);
+    for (uint64_t job = w->first; job <= w->last; job++)
+        ring[job & (room - 1)] = *job_at(w, job);
+    free(w->ring);
+    w->ring = ring;
+    w->room = room;
+}
+
+void waits_set_limit(struct waits *w, size_t n_jobs)
+{
+    w->limit = WAITS_LEAST_JOBS;
+    while (w->limit < WAITS_MOST_JOBS && 2 * w->limit <= n_jobs)
+        w->limit *= 2;
+    if (w->room > w->limit)
+        resize(w, w->limit);
+}
+
+void waits_start_over(struct waits *w)
+{
+    w->older.job = w->newer.job = 0;
+    w->version++;
+}
+
+/* Without memory for the snapshot, a replay starts from nothing. */
+static void take_checkpoint(struct waits *w, mono_t now)
+{
+    struct buf reused = w->older.snapshot;
+    w->older = w->newer;
+    w->newer = (struct checkpoint){w->last + 1, reused};
+    buf_reset(&w->newer.snapshot);
+    if (snapshot_encode_within(w->predictor, "", SNAPSHOT_BYTES + 2 * w->limit, now,
+                               &w->newer.snapshot) < 0)
+        buf_reset(&w->newer.snapshot);
+}
+
+/* ---- events ---- */
+
+static mono_t first_arrival(const struct waits *w, uint64_t job, mono_t at)
+{
+    mono_t upstream_at = at;
+    (void)marks_find(&w->tables->upstream, job, &upstream_at);
+    return mono_min(at, upstream_at);
+}
+
+void waits_arrived(struct waits *w, const struct waits_arrival *a, mono_t now)
+{
+    if (w->last + 1 - w->first == w->room && w->room < w->limit && make_tables(w, now))
+        resize(w, w->room > 0 ? 2 * w->room : FIRST_ROOM);
+    if (w->room == 0) {
+        w->first = ++w->last + 1;
+        return;
+    }
+    if (w->newer.job == 0 || w->last + 1 - w->newer.job >= w->limit / 2)
+        take_checkpoint(w, now);
+    keep_at_most(w, w->room - 1);
+    uint16_t kind = kinds_add(&w->tables->kinds, a->key, (uint16_t)(w->limit / JOBS_PER_KIND));
+    if (kind != KINDS_NONE)
+        kind_at(w, kind)->n_recorded++;
+    w->version++;
+    w->last++;
+    *job_at(w, w->last) = (struct recorded_job){
+        .arrived_at = first_arrival(w, w->last, a->at),
+        .ended_at = RECORDED_NEVER,
+        .duration_ms = -1,
+        .kind = kind,
+        .level = (uint8_t)a->level,
+        .rank = a->rank,
+        .is_scheduled = a->is_scheduled,
+    };
+}
+
+static void add_to(struct waits_histogram *h, mono_t time)
+{
+    double s = (double)time / (double)MONO_S;
+    size_t i = 0;
+    while (i < WAITS_BOUNDS && s > waits_bounds_s[i])
+        i++;
+    h->counts[i]++;
+    h->n++;
+    h->sum_s += s;
+}
+
+static size_t size_of(double ms)
+{
+    return ms < 0 ? WAITS_SIZE_UNKNOWN : (size_t)(ms >= 100) + (ms >= 1000) + (ms >= 10000);
+}
+
+static enum series_group group_of(struct waits *w, double ms)
+{
+    w->n_mean += w->n_mean < MEAN_MEMORY;
+    w->mean_ms += (ms - w->mean_ms) / w->n_mean;
+    return ms > w->mean_ms ? SERIES_LONG : SERIES_SHORT;
+}
+
+/* A job without a duration has a latency, but no wait. */
+static void count(struct waits *w, struct recorded_job *j, mono_t now)
+{
+    if (j->is_counted || j->is_scheduled)
+        return;
+    j->is_counted = true;
+    struct kind *kind = kind_at(w, j->kind);
+    double ms = (double)j->duration_ms;
+    mono_t latency = j->ended_at - j->arrived_at;
+    add_to(&w->totals.latencies[size_of(ms)], latency);
+    if (kind != NULL)
+        spread_add(&kind->latencies, latency, KIND_MEMORY);
+    if (ms < 0)
+        return;
+    mono_t wait = mono_max(0, latency - (mono_t)(ms * (double)MONO_MS));
+    add_to(&w->totals.waits[size_of(ms)], wait);
+    series_add_wait(&w->tables->series, group_of(w, ms), wait, now);
+    if (kind != NULL)
+        spread_add(&kind->waits, wait, KIND_MEMORY);
+}
+
+/* A worker may report any duration, but no job has run for longer than it has been here. If an ack without a duration
+ * came first, the job started no later than that: Celery acks before the work by default, and its events can be late. */
+static void set_end(struct recorded_job *j, double duration_ms, mono_t acked_at, mono_t now)
+{
+    mono_t most = mono_max(0, now - j->arrived_at);
+    j->ended_at = j->arrived_at + most;
+    j->duration_ms = -1;
+    if (!(duration_ms >= 0))
+        return;
+    mono_t took = duration_ms < mono_to_ms(most) ? (mono_t)(duration_ms * (double)MONO_MS) : most;
+    j->duration_ms = (float)mono_to_ms(took);
+    j->ended_at = mono_min(j->ended_at, mono_add(acked_at, took));
+}
+
+static void finish(struct waits *w, struct recorded_job *j, double duration_ms, mono_t now)
+{
+    bool is_second = j->state == RECORDED_FINISHED;
+    if (is_second && (j->duration_ms < 0) != (duration_ms < 0))
+        w->events_until = now + EVENTS_EXPECTED_FOR;
+    if (is_second && (j->duration_ms >= 0 || duration_ms < 0))
+        return;
+    set_end(j, duration_ms, is_second ? j->ended_at : RECORDED_NEVER, now);
+    j->state = RECORDED_FINISHED;
+    w->version++;
+    if (duration_ms >= 0 || now >= w->events_until)
+        count(w, j, now);
+}
+
+/* Leaving such a job out would hide exactly the longest waits. Its kind is no longer known. */
+static void finish_forgotten(struct waits *w, uint64_t job, double duration_ms, mono_t now)
+{
+    struct recorded_job j = {.arrived_at = now, .kind = KINDS_NONE};
+    if (!marks_find(&w->tables->arrivals, job, &j.arrived_at))
+        j.arrived_at = mono_min(job_at(w, w->first)->arrived_at, now);
+    finish(w, &j, duration_ms, now);
+}
+
+void waits_finished(struct waits *w, uint64_t job, double duration_ms, mono_t now)
+{
+    struct recorded_job *j = job_at(w, job);
+    if (j != NULL)
+        finish(w, j, duration_ms, now);
+    else if (w->room > 0 && job > 0 && job < w->first)
+        finish_forgotten(w, job, duration_ms, now);
+}
+
+void waits_failed(struct waits *w, uint64_t job, double duration_ms, mono_t now)
+{
+    struct recorded_job *j = job_at(w, job);
+    if (j == NULL || j->state == RECORDED_FINISHED)
+        return;
+    set_end(j, duration_ms, RECORDED_NEVER, now);
+    j->state = RECORDED_FAILED;
+    w->version++;
+}
+
+void waits_dropped(struct waits *w, uint64_t job)
+{
+    struct recorded_job *j = job_at(w, job);
+    if (j == NULL || j->state != RECORDED_OPEN)
+        return;
+    j->state = RECORDED_DROPPED;
+    w->version++;
+}
+
+void waits_tick(struct waits *w, uint64_t backlog, uint64_t n_upstream, mono_t now)
+{
+    if (w->tables == NULL && (backlog == 0 || !make_tables(w, now)))
+        return;
+    w->version += w->has_backlog || backlog > 0; /* the waiting jobs have got older */
+    w->has_backlog = backlog > 0;
+    series_add_backlog(&w->tables->series, backlog, now);
+    marks_add(&w->tables->arrivals, w->last, now);
+    if (n_upstream == 0)
+        w->tables->upstream.n = 0;
+    marks_add(&w->tables->upstream, w->last + n_upstream, now);
+}
+
+/* ---- what was measured ---- */
+
+const struct waits_totals *waits_totals(const struct waits *w)
+{
+    return &w->totals;
+}
+
+const struct kind *waits_of_kind(const struct waits *w, struct hb_key key)
+{
+    return w->tables != NULL ? kind_at(w, kinds_find(&w->tables->kinds, key)) : NULL;
+}
+
+const struct series *waits_series(const struct waits *w)
+{
+    return w->tables != NULL ? &w->tables->series : NULL;
+}
+
+double waits_short_below_ms(const struct waits *w)
+{
+    return w->mean_ms;
+}
+
+/* ---- the record ---- */
+
+uint64_t waits_version(const struct waits *w)
+{
+    return w->version;
+}
+
+static int copy_keys(const struct kinds *kinds, struct waits_record *out)
+{
+    out->keys = malloc((kinds->n + 1U) * sizeof *out->keys);
+    if (out->keys == NULL)
+        return ERR_NOMEM;
+    for (; out->n_keys < kinds->n; out->n_keys++) {
+        const struct kind *kind = kinds->v[out->n_keys];
+        out->keys[out->n_keys].n = kind->n_key;
+        memcpy(out->keys[out->n_keys].raw, kind->key, kind->n_key);
+    }
+    return 0;
+}
+
+/* If the ring has shrunk, it may have lost the jobs of both checkpoints. The newer snapshot is then a little old. */
+int waits_copy_record(const struct waits *w, mono_t now, struct waits_record *out)
+{
+    const struct checkpoint *from = w->older.job >= w->first ? &w->older : &w->newer;
+    *out = (struct waits_record){.taken_at = now, .has_backlog = w->has_backlog};
+    if (from->job == 0)
+        return 0;
+    uint64_t first = from->job > w->first ? from->job : w->first;
+    out->jobs = malloc((w->last + 1 - first) * sizeof *out->jobs);
+    if (out->jobs == NULL || copy_keys(&w->tables->kinds, out) < 0)
+        return ERR_NOMEM;
+    for (uint64_t job = first; job <= w->last; job++)
+        out->jobs[out->n_jobs++] = w->ring[job & (w->room - 1)];
+    return from->snapshot.n > 0 ? buf_append(&out->snapshot, from->snapshot.p, from->snapshot.n)
+                                : 0;
+}
+
+void waits_record_fini(struct waits_record *r)
+{
+    free(r->jobs);
+    free(r->keys);
+    buf_fini(&r->snapshot);
+    *r = (struct waits_record){0};
+}

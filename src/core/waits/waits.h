@@ -1,0 +1,122 @@
+/*
+ * Measures how long the jobs of one queue wait, and keeps a record of the latest ones for `harbinger gain`.
+ *
+ * A job's *latency* lasts from its arrival to its end, and its *wait* is the latency without the duration. The wait
+ * therefore includes the time in a worker's prefetch buffer and any failed attempts, and it needs no worker's clock.
+ *
+ * Jobs are numbered from 1 in the order in which the pipeline commits them. The record is a ring over these numbers.
+ * Twice per round it saves what the predictor knows, so that a replay can start from that.
+ *
+ * The module is pure. It allocates with the first job, and if memory is short it measures less. The functions that
+ * report an outcome accept any number.
+ */
+#ifndef HARBINGER_CORE_WAITS_WAITS_H
+#define HARBINGER_CORE_WAITS_WAITS_H
+
+#include "base/buf.h"
+#include "base/compiler.h"
+#include "core/waits/kinds.h"
+#include "core/waits/series.h"
+
+enum { WAITS_LEAST_JOBS = 512, WAITS_MOST_JOBS = 65536 };
+
+struct waits;
+
+/* Returns NULL if memory is short. The predictor is borrowed. */
+struct waits *waits_new(const struct hb_predictor *predictor, struct hash_seed seed) MUST_CHECK;
+void waits_free(struct waits *w);
+
+/* Limits the record to about this many jobs, within the bounds above. */
+void waits_set_limit(struct waits *w, size_t n_jobs);
+/* The order of service has changed, so a replay must not include earlier jobs. */
+void waits_start_over(struct waits *w);
+
+/* ---- events ---- */
+
+struct waits_arrival {
+    struct hb_key key;
+    mono_t at; /* in the past if the job has waited in a spill queue */
+    unsigned level;
+    uint8_t rank;      /* its producer's priority; higher ranks go first in any order */
+    bool is_scheduled; /* it is meant to run later, so its time until then is no wait */
+};
+
+void waits_arrived(struct waits *w, const struct waits_arrival *a, mono_t now);
+
+/* The job has succeeded. `duration_ms` is negative if it is not known. A worker's event can tell the duration in a
+ * second call, before or after the ack. */
+void waits_finished(struct waits *w, uint64_t job, double duration_ms, mono_t now);
+/* An attempt has failed. Unless another one succeeds, the job is only load for a replay. */
+void waits_failed(struct waits *w, uint64_t job, double duration_ms, mono_t now);
+/* The job has left without success. The call does nothing if a worker has run it. */
+void waits_dropped(struct waits *w, uint64_t job);
+
+/* Call it once a second. `backlog` is the number of all waiting jobs. `n_upstream` of them are still in RabbitMQ and
+ * will arrive in their order; their waits then count from the time at which the queue grew to include them. */
+void waits_tick(struct waits *w, uint64_t backlog, uint64_t n_upstream, mono_t now);
+
+/* ---- what was measured ---- */
+
+/* Jobs are counted by their duration: below 100 ms, 1 s and 10 s, longer, and unknown. */
+enum { WAITS_SIZES = 5, WAITS_SIZE_UNKNOWN = WAITS_SIZES - 1, WAITS_BOUNDS = 14 };
+extern const char *const waits_size_names[WAITS_SIZES];
+extern const double waits_bounds_s[WAITS_BOUNDS];
+
+struct waits_histogram {
+    uint64_t counts[WAITS_BOUNDS + 1], n;
+    double sum_s;
+};
+
+struct waits_totals {
+    struct waits_histogram waits[WAITS_SIZES], latencies[WAITS_SIZES];
+};
+
+/* The results are valid until the next event. The last two are NULL if there is nothing to tell. */
+const struct waits_totals *waits_totals(const struct waits *w);
+const struct kind *waits_of_kind(const struct waits *w, struct hb_key key);
+const struct series *waits_series(const struct waits *w);
+
+/* In the series, a job is short if it takes less than this: the mean of the recent durations. */
+double waits_short_below_ms(const struct waits *w);
+
+/* ---- the record ---- */
+
+enum recorded_state { RECORDED_OPEN, RECORDED_FINISHED, RECORDED_FAILED, RECORDED_DROPPED };
+
+/* A time is RECORDED_NEVER if it is not known. */
+#define RECORDED_NEVER MONO_NEVER
+
+struct recorded_job {
+    mono_t arrived_at, ended_at;
+    float duration_ms; /* negative if it is not known */
+    uint16_t kind;     /* or KINDS_NONE */
+    uint8_t level, rank;
+    uint8_t state; /* enum recorded_state */
+    bool is_scheduled;
+    bool is_counted; /* it is in the histograms */
+};
+
+struct recorded_key {
+    uint16_t n;
+    char raw[HB_KEY_MAX];
+};
+
+/* A copy of the record, which another thread may use. */
+struct waits_record {
+    struct recorded_job *jobs; /* in the order of their numbers */
+    size_t n_jobs;
+    struct recorded_key *keys; /* by kind */
+    size_t n_keys;
+    struct buf
+        snapshot; /* of the predictor before the first job, with the context ""; may be empty */
+    mono_t taken_at;
+    bool has_backlog; /* jobs were waiting at the latest tick */
+};
+
+/* A number that changes whenever a copy would. */
+uint64_t waits_version(const struct waits *w);
+/* Returns 0 or ERR_NOMEM. Call waits_record_fini in either case. */
+int waits_copy_record(const struct waits *w, mono_t now, struct waits_record *out) MUST_CHECK;
+void waits_record_fini(struct waits_record *r);
+
+#endif
