@@ -40,6 +40,14 @@ const struct command commands[] = {
     {"completion", "bash | zsh", "a script with which the shell completes these commands",
      "meson install puts both where the shells look for them.\n", cli_completion_options,
      cli_completion},
+    {"gain", "[--queue NAME] [--limit N] [--json]",
+     "what ordering would gain on your latest jobs, or has gained",
+     "The daemon replays each queue's latest jobs in the other order, with the workers that\n"
+     "it has observed. In shadow mode that foretells what mode: predictive would do. In the\n"
+     "other modes it shows what FIFO would have done.\n"
+     "latency   from a job's arrival to its end\n"
+     "wait      the latency without the job's own duration\n",
+     cli_gain_options, cli_gain, true},
     {"init", "[--uri URI] [--management URI] [--queue NAME]... [--out FILE] [OPTION]...",
      "looks at a RabbitMQ and writes a first configuration, in shadow mode",
      "With --management the file lists the queues that exist, and with --queue those that you "

@@ -9,5 +9,5 @@ harbinger_cli = executable('harbinger',
   'ops/keys_export.c', 'ops/parked.c', 'ops/parked_copy.c', 'ops/parked_guard.c', 'ops/parked_redrive.c',
   'ops/parked_rotate.c', 'ops/parked_show.c', 'ops/screen.c', 'ops/sender.c', 'ops/status.c', 'ops/top.c',
   'ops/spill.c', 'ops/spill_reader.c', 'ops/spill_restore.c', 'ops/spill_writer.c',
-  'ops/purge.c', 'ops/why.c',
+  'ops/gain.c', 'ops/purge.c', 'ops/why.c',
   dependencies: [checks_dep, client_dep, config_dep, experiment_dep, http_dep], install: true)

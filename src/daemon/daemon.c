@@ -369,6 +369,7 @@ void daemon_free(struct daemon *d)
         return;
     listeners_fini(&d->listeners);
     roster_fini(&d->roster);
+    replays_free(d->replays);
     takeover_fini(&d->takeover);
     struct event *const events[] = {d->tick,
                                     d->deadline,

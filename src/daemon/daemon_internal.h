@@ -37,6 +37,7 @@ struct daemon {
     struct event *signals[N_SIGNALS];
     struct event *tick, *deadline;
 
+    struct replays *replays; /* NULL until /gain is first asked */
     struct takeover takeover;
     struct listeners listeners;
     struct roster roster;

@@ -1,4 +1,4 @@
-daemon_uses = [checks_dep, config_dep, http_dep, proxy_dep, replica_dep, rpc_dep]
+daemon_uses = [checks_dep, config_dep, gain_dep, http_dep, proxy_dep, replica_dep, rpc_dep]
 daemon_lib = static_library('daemon',
   'advice.c', 'backlog.c', 'daemon.c', 'logfile.c', 'queue.c', 'queue_check.c', 'memory_shares.c', 'named_log.c', 'reload.c',
   'open_files.c', 'roster.c', 'roster_list.c', 'roster_member.c', 'standing.c', 'survey.c', 'takeover.c', 'vhost.c',
@@ -10,6 +10,7 @@ daemon_lib = static_library('daemon',
   'backend/republish_prefetch.c', 'backend/retries.c', 'backend/rewrite.c',
   'backend/handover.c', 'backend/republish_room.c', 'backend/republish_route.c',
   'backend/republish_rules.c', 'backend/republish_send.c', 'backend/republish_watch.c',
+  'admin/gain.c', 'gain/meter.c', 'gain/replays.c',
   'intake/copier.c', 'intake/delivery.c', 'intake/delivery_count.c', 'intake/flow_control.c',
   'intake/intake.c', 'intake/prefetch.c', 'intake/redelivery.c', 'intake/redelivery_index.c',
   'intake/spilled.c',

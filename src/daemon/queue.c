@@ -413,12 +413,27 @@ void queue_tick(struct queue *q, mono_t now)
         update_advice(q);
 }
 
+/* The jobs in the intake reach the pipeline in their order, unless they are spilled or others consume them. */
+void queue_tick_meter(struct queue *q, size_t n_queues, mono_t now)
+{
+    const struct conf *conf = q->options.conf;
+    bool is_only_way = q->backlog.spilled == 0 && now >= q->shared_until && !q->standing.passes;
+    struct meter_facts facts = {.backlog = queue_backlog(q),
+                                .n_upstream = is_only_way ? q->backlog.in_intake : 0,
+                                .n_queues = n_queues};
+    if (conf->work.respect_priority == CONF_RESPECT_AUTO || conf->mode == CONF_MODE_SHADOW)
+        facts.priorities =
+            queue_priorities_of(facts_of(q), link_server_version(q->options.consume));
+    meter_tick(&q->meter, &facts, now);
+}
+
 void queue_reload(struct queue *q)
 {
     struct pipeline_rules rules;
     rules_of(q->options.conf, &rules);
     pipeline_set_rules(q->pipeline, &rules);
     queue_check_again(q->check);
+    meter_reload(&q->meter);
     if (q->sm.state == QUEUE_STARTING && q->has_tried && link_is_up(q->options.consume))
         survey_connected(&q->survey);
 }
@@ -458,6 +473,17 @@ void queue_backend_stats(const struct queue *q, struct backend_stats *out)
 {
     *out = (struct backend_stats){0};
     q->backend->ops->stats(q->backend, out);
+}
+
+uint64_t queue_backlog(const struct queue *q)
+{
+    struct backend_stats backend;
+    struct spill_stats spill = spill_stats(q->spill);
+    queue_backend_stats(q, &backend);
+    return backend.broker.totals.waiting +
+           (q->intake != NULL ? intake_stats(q->intake)->waiting : 0) + q->backlog.in_intake +
+           spill.ready + spill.unconfirmed +
+           (backend.work.depth_known ? backend.work.depth.waiting : 0);
 }
 
 size_t queue_unacked(const struct queue *q)
@@ -567,6 +593,8 @@ static int make_parts(struct queue *q, struct err *err)
     int r = snapshots_new(base, o->log, o->conf, q->pipeline, &q->snapshots);
     if (r < 0)
         return err_set(err, r, "snapshots: %s", err_name(r));
+    if (meter_init(&q->meter, o->conf, q->pipeline) < 0)
+        return err_set(err, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
     if (reads_celery_events(o->conf))
         r = celery_events_new(o->consume, o->conf->celery.event_exchange, q->pipeline,
                               &q->celery_events);
@@ -656,6 +684,7 @@ void queue_free(struct queue *q)
     intake_free(q->intake);
     queue_depth_free(q->depth);
     celery_events_free(q->celery_events);
+    meter_fini(&q->meter);
     snapshots_free(q->snapshots);
     pipeline_free(q->pipeline);
     if (q->is_unfit)

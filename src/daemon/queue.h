@@ -21,6 +21,7 @@
 #include "daemon/advice.h"
 #include "daemon/backend.h"
 #include "daemon/backend/stats.h"
+#include "daemon/gain/meter.h"
 #include "daemon/intake/intake.h"
 #include "daemon/learn/celery_events.h"
 #include "daemon/learn/journal.h"
@@ -62,6 +63,7 @@ struct queue {
     bool was_missing; /* the intake, when the log last said so */
     bool was_present; /* at some time since the start */
     struct pipeline *pipeline;
+    struct meter meter;
     struct backend *backend;
     struct intake *intake; /* NULL while starting */
     struct spill *spill;   /* NULL while starting */
@@ -106,6 +108,8 @@ void queue_facts_changed(struct queue *q);
 
 /* Call it once a second. */
 void queue_tick(struct queue *q, mono_t now);
+/* Call it once a second too. The daemon's `n_queues` queues share the memory for their records of jobs. */
+void queue_tick_meter(struct queue *q, size_t n_queues, mono_t now);
 /* Limits the bytes of jobs that it holds to less than intake.window_bytes. */
 void queue_set_window_bytes(struct queue *q, uint64_t bytes);
 /* Applies the options that can change while the daemon runs. */
@@ -120,6 +124,8 @@ void queue_leave(struct queue *q);
 
 /* Why jobs do not flow, or "" if they do. The text is valid until the next event. */
 const char *queue_not_ready(const struct queue *q);
+/* The waiting jobs: held, in the intake, in the work queue and spilled. */
+uint64_t queue_backlog(const struct queue *q);
 size_t queue_unacked(const struct queue *q);
 /* The bytes of its jobs that count against its share of the memory. */
 uint64_t queue_counted_bytes(const struct queue *q);

@@ -146,6 +146,7 @@ void roster_tick(struct roster *r, mono_t now)
     roster_divide_memory(r);
     FOR_EACH_MEMBER (m, r) {
         queue_tick(m->queue, now);
+        queue_tick_meter(m->queue, r->n_members, now);
         if (m->queue->sm.state == QUEUE_RUNNING)
             vhost_tick(m->vhost, now);
         if (m->queue->options.is_matched)

@@ -16,5 +16,16 @@ size_t cli_print_text(const char *text, size_t n, size_t max);
 
 /* "1.2 s", "3 min", "2 h": for people. */
 void cli_format_age(int64_t ms, char out[32]);
+/* The same for a time that may be a fraction of a millisecond. */
+void cli_format_ms(double ms, char out[32]);
+
+/* These print as cli_print_text does, in at most `width` columns, which must be 4 or more. */
+
+/* Cuts a longer text with "...". Returns the number of columns. */
+size_t cli_print_within(const char *text, size_t width);
+/* The same, and fills the column with spaces. */
+void cli_print_column(const char *text, size_t width);
+/* Prints as many words as fit, and returns the rest of the text. */
+const char *cli_print_words(const char *text, size_t width);
 
 #endif

@@ -4,6 +4,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 /* Bytes of the character at p, with n bytes there; 0: it is none, or controls the terminal, as C1's do (U+0080..U+009F). */
 static size_t printable(const unsigned char *p, size_t n)
@@ -43,4 +44,47 @@ void cli_format_age(int64_t ms, char out[32])
         snprintf(out, 32, "%" PRId64 " min", ms / 60000);
     else
         snprintf(out, 32, "%" PRId64 " h", ms / 3600000);
+}
+
+void cli_format_ms(double ms, char out[32])
+{
+    if (ms < 999.5)
+        snprintf(out, 32, "%.*f ms", ms < 9.95, ms);
+    else
+        cli_format_age(ms < 1e15 ? (int64_t)(ms + 0.5) : INT64_MAX, out);
+}
+
+/* The bytes of the longest start of `text` that cli_print_text prints in at most `width` columns. */
+static size_t fitting(const char *text, size_t width)
+{
+    size_t i = 0, n = strlen(text);
+    for (size_t columns = 0; i < n;) {
+        size_t length = printable((const unsigned char *)text + i, n - i);
+        columns += length > 0 ? 1 : 4;
+        if (columns > width)
+            break;
+        i += length > 0 ? length : 1;
+    }
+    return i;
+}
+
+size_t cli_print_within(const char *text, size_t width)
+{
+    size_t n = strlen(text);
+    return cli_print_text(text, n, fitting(text, width) == n ? n : fitting(text, width - 3));
+}
+
+void cli_print_column(const char *text, size_t width)
+{
+    printf("%*s", (int)(width - cli_print_within(text, width)), "");
+}
+
+const char *cli_print_words(const char *text, size_t width)
+{
+    size_t n = fitting(text, width), end = n;
+    while (text[n] != '\0' && end > 0 && text[end] != ' ')
+        end--;
+    end = end > 0 ? end : n;
+    cli_print_text(text, end, SIZE_MAX);
+    return text + end + strspn(text + end, " ");
 }

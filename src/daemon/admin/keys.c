@@ -3,6 +3,7 @@
 #include "base/utf8.h"
 #include "core/pipeline/key_name.h"
 #include "core/predict/chain.h"
+#include "daemon/admin/gain.h"
 #include "daemon/admin/stats.h"
 #include "io/os/clock.h"
 
@@ -49,7 +50,7 @@ static json_t *source_json(const char source[CENSUS_SOURCE_BYTES])
 static json_t *describe(const struct member *m, const struct hb_key_info *i)
 {
     const struct census_entry *seen = census_find(census_of(m), (struct text){i->key.p, i->key.n});
-    return json_pack(
+    json_t *row = json_pack(
         "{s:o, s:o, s:o, s:I, s:b, s:s, s:I, s:I, s:I, s:o, s:o, s:o, s:o, s:o, s:o, s:f, s:f}",
         "key", key_json(i->key, key_print), "name", key_json(i->key, key_name_print), "source",
         seen != NULL ? source_json(seen->source) : json_null(), "jobs",
@@ -60,6 +61,10 @@ static json_t *describe(const struct member *m, const struct hb_key_info *i)
         "mean_ms", number(i->mean_ms), "tail_ms", number(i->tail_ms), "spread_ratio",
         number(i->spread_ratio), "censored_share", i->censored_share, "age_s",
         (double)i->age_ns / (double)MONO_S);
+    if (waits_add_to_key(row, m, i->key))
+        return row;
+    json_decref(row);
+    return NULL;
 }
 
 static json_t *policy_json(const struct member *m)

@@ -1,6 +1,7 @@
 #include "daemon/admin/routes.h"
 
 #include "base/num.h"
+#include "daemon/admin/gain.h"
 #include "daemon/admin/keys.h"
 #include "daemon/admin/stats.h"
 #include "io/http/metrics.h"
@@ -121,6 +122,35 @@ static int fill_keys(void *ctx, struct text query, struct buf *body)
     return r < 0 ? r : valid ? 200 : 400;
 }
 
+static int fill_gain(void *ctx, struct text query, struct buf *body)
+{
+    struct choice c;
+    int refused = choose(ctx, query, &c, body);
+    if (refused != 0)
+        return refused;
+    uint64_t max_age_ms = 10000;
+    struct buf given = {0};
+    bool valid =
+        !http_query(query, "max_age_ms", &given) ||
+        (num_parse_u64(given.p, given.n - 1, &max_age_ms) == 0 && max_age_ms <= UINT32_MAX);
+    buf_fini(&given);
+    if (!valid)
+        return refuse(body, 400, "max_age_ms must be a whole number, as in /gain?max_age_ms=10000");
+    int r = append_json(body,
+                        gain_page(ctx, c.is_named ? c.member : NULL, (mono_t)max_age_ms * MONO_MS));
+    return r < 0 ? r : 200;
+}
+
+static int fill_waits(void *ctx, struct text query, struct buf *body)
+{
+    struct choice c;
+    int refused = choose_one(ctx, query, &c, body);
+    if (refused != 0)
+        return refused;
+    int r = append_json(body, waits_page(c.member));
+    return r < 0 ? r : 200;
+}
+
 static int fill_why(void *ctx, struct text query, struct buf *body)
 {
     struct choice c;
@@ -138,6 +168,8 @@ static int fill_why(void *ctx, struct text query, struct buf *body)
 static const struct http_route routes[] = {
     {"/metrics", METRICS_CONTENT_TYPE, fill_metrics},
     {"/status", "application/json", fill_status, true},
+    {"/gain", "application/json", fill_gain, true},
+    {"/waits", "application/json", fill_waits, true},
     {"/keys", "application/json", fill_keys, true},
     {"/why", "application/json", fill_why},
     {"/livez", "text/plain; charset=utf-8", fill_livez},

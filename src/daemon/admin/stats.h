@@ -85,6 +85,7 @@ struct stats {
     size_t work_retries; /* jobs that wait to be published again, including suspects */
     double oldest_wait_s[CONF_MAX_LEVELS];
     struct pipeline_stats pipeline;
+    const struct waits_totals *waits;
     struct hb_predictor_stats predictor;
     double boundaries_ms[HB_LEVELS_MAX];
     size_t n_boundaries;

@@ -81,9 +81,8 @@ static void collect_queue(const struct queue *q, struct stats *s)
     collect_check(queue_check_verdict(q->check), s);
     queue_backend_stats(q, &s->backend);
     s->spill = spill_stats(q->spill);
-    s->backlog = s->backend.broker.totals.waiting + s->intake.totals.waiting +
-                 q->backlog.in_intake + s->spill.ready + s->spill.unconfirmed +
-                 (s->backend.work.depth_known ? s->backend.work.depth.waiting : 0);
+    s->backlog = queue_backlog(q);
+    s->waits = waits_totals(q->meter.waits);
     s->work_retries = s->backend.work.n_resend + s->backend.work.n_suspects;
     for (size_t i = 0; i < ARRAY_SIZE(s->oldest_wait_s); i++)
         s->oldest_wait_s[i] = (double)s->backend.broker.levels[i].oldest_wait_ns / (double)MONO_S;

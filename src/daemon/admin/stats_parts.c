@@ -138,6 +138,28 @@ void stats_job_durations(const struct stats *s, struct metrics *m)
     metrics_sample_histogram(m, NULL, 0, &h);
 }
 
+/* A size class appears with its first job, which keeps the page short for hundreds of queues. */
+static void write_by_size(struct metrics *m, const struct waits_histogram by_size[WAITS_SIZES])
+{
+    for (size_t i = 0; i < WAITS_SIZES; i++) {
+        struct metrics_label size = {"size", waits_size_names[i]};
+        struct metrics_histogram h = {waits_bounds_s, by_size[i].counts, WAITS_BOUNDS,
+                                      by_size[i].sum_s};
+        if (by_size[i].n > 0)
+            metrics_sample_histogram(m, &size, 1, &h);
+    }
+}
+
+void stats_job_waits(const struct stats *s, struct metrics *m)
+{
+    write_by_size(m, s->waits->waits);
+}
+
+void stats_job_latencies(const struct stats *s, struct metrics *m)
+{
+    write_by_size(m, s->waits->latencies);
+}
+
 /* ---- JSON ---- */
 
 static json_t *count_or_null(uint32_t n, uint32_t none)

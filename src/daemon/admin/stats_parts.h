@@ -10,6 +10,8 @@ extern const struct stat_axis stats_levels, stats_boundaries, stats_links, stats
 
 void stats_build_info(const struct stats *s, struct metrics *m);
 void stats_job_durations(const struct stats *s, struct metrics *m);
+void stats_job_waits(const struct stats *s, struct metrics *m);
+void stats_job_latencies(const struct stats *s, struct metrics *m);
 
 /* These return NULL if memory is short. */
 json_t *stats_proxy_clients(const struct stats *s);

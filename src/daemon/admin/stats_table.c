@@ -386,6 +386,10 @@ const struct stat_row stats_table[] = {
         "Messages whose producer's own priority stood."),
     {.metric = "harbinger_job_duration_seconds", .type = METRICS_HISTOGRAM,
         .help = "What jobs took, as learned from workers.", .samples = stats_job_durations},
+    {.metric = "harbinger_job_wait_seconds", .type = METRICS_HISTOGRAM,
+        .help = "How long finished jobs waited, by their own duration.", .samples = stats_job_waits},
+    {.metric = "harbinger_job_latency_seconds", .type = METRICS_HISTOGRAM,
+        .help = "The time from arrival to end of finished jobs, by their own duration.", .samples = stats_job_latencies},
 
     STATUS("advice.#", advice[0], EACH(pieces_of_advice, advice)),
     GAUGE(NULL, topology_problem, "harbinger_topology_problem",

@@ -1,0 +1,176 @@
+/* harbinger gain: what ordering would do to a queue's latest jobs, or has done. */
+#include "cli/common/cli.h"
+#include "cli/common/http_get.h"
+#include "cli/ops/commands.h"
+#include "io/os/clock.h"
+
+#include <inttypes.h>
+#include <math.h>
+#include <string.h>
+
+#define ASK_EVERY     (100 * MONO_MS)
+#define GIVE_UP_AFTER (60 * MONO_S)
+
+enum { WIDTH = 80, NAME_WIDTH = 26, USUAL_KINDS = 15, MOST_KINDS = 100 };
+
+const struct command_option cli_gain_options[] = {
+    HTTP_GET_OPTIONS,
+    {"limit", "N", "the number of kinds to list, those with the most work [15]"},
+    {"json", NULL, "the answer of /gain, with up to 100 kinds"},
+    {0},
+};
+
+static double value(const json_t *o, const char *member)
+{
+    return json_number_value(json_object_get(o, member));
+}
+
+static const char *word(const json_t *o, const char *member)
+{
+    const char *text = json_string_value(json_object_get(o, member));
+    return text != NULL ? text : "";
+}
+
+static void print_time(const json_t *o, const char *order, const char *figure, int width)
+{
+    char text[32];
+    cli_format_ms(value(json_object_get(o, order), figure), text);
+    printf(" %*s", width, text);
+}
+
+static void print_change(const json_t *o, const char *figure)
+{
+    double fifo = value(json_object_get(o, "fifo"), figure);
+    double percent = round(100 * (value(json_object_get(o, "harbinger"), figure) - fifo) / fifo);
+    if (!isfinite(percent))
+        printf(" %7s", "-");
+    else
+        printf(fabs(percent) < 1 ? " %5.0f %%" : " %+5.0f %%", percent + 0.0);
+}
+
+static void print_figures(const json_t *q)
+{
+    static const char *const rows[][2] = {{"mean latency", "mean_ms"},
+                                          {"median latency", "median_ms"},
+                                          {"p99 latency", "p99_ms"},
+                                          {"longest wait", "longest_wait_ms"}};
+    bool is_forecast = strcmp(word(q, "measured"), "fifo") == 0;
+    printf("\n%-16s %16s %21s %7s\n", "", is_forecast ? "FIFO (measured)" : "FIFO (replayed)",
+           is_forecast ? "Harbinger (replayed)" : "Harbinger (measured)", "change");
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        printf("%-16s", rows[i][0]);
+        print_time(q, "fifo", rows[i][1], 16);
+        print_time(q, "harbinger", rows[i][1], 21);
+        print_change(q, rows[i][1]);
+        puts("");
+    }
+}
+
+static void print_kinds(const json_t *kinds, size_t limit)
+{
+    printf("\n%-*s %6s %-26s %18s\n", NAME_WIDTH, "", "", "  ----- mean latency -----",
+           "-- longest wait --");
+    printf("%-*s %6s %8s %9s %7s %8s %9s\n", NAME_WIDTH, "kind, by work", "jobs", "FIFO",
+           "Harbinger", "change", "FIFO", "Harbinger");
+    for (size_t i = 0; i < json_array_size(kinds) && i < limit; i++) {
+        const json_t *k = json_array_get(kinds, i);
+        cli_print_column(word(k, "name"), NAME_WIDTH);
+        printf(" %6.0f", value(k, "jobs"));
+        print_time(k, "fifo", "mean_ms", 8);
+        print_time(k, "harbinger", "mean_ms", 9);
+        print_change(k, "mean_ms");
+        print_time(k, "fifo", "longest_wait_ms", 8);
+        print_time(k, "harbinger", "longest_wait_ms", 9);
+        puts("");
+    }
+    if (json_array_size(kinds) > limit)
+        printf("and %zu more; --limit N lists them\n", json_array_size(kinds) - limit);
+}
+
+static void print_sample(const json_t *q)
+{
+    char span[32];
+    cli_format_ms(value(q, "span_ms"), span);
+    printf("The latest %.0f jobs, over %s, with %.0f worker%s.\n", value(q, "jobs"), span,
+           value(q, "workers"), value(q, "workers") > 1 ? "s" : "");
+    if (value(q, "unfinished") > 0)
+        printf("%.0f of them have not finished, so both orders count only the time until now.\n",
+               value(q, "unfinished"));
+}
+
+static void print_queue(const json_t *q, size_t limit)
+{
+    fputs("queue '", stdout);
+    cli_print_text(word(q, "queue"), strlen(word(q, "queue")), SIZE_MAX);
+    fputs("' in vhost '", stdout);
+    cli_print_text(word(q, "vhost"), strlen(word(q, "vhost")), SIZE_MAX);
+    fputs("', mode ", stdout);
+    cli_print_text(word(q, "mode"), strlen(word(q, "mode")), SIZE_MAX);
+    puts("");
+    if (json_is_object(json_object_get(q, "fifo"))) {
+        print_sample(q);
+        print_figures(q);
+        print_kinds(json_object_get(q, "kinds"), limit);
+        puts("");
+    }
+    for (const char *rest = word(q, "verdict"); *rest != '\0'; puts(""))
+        rest = cli_print_words(rest, WIDTH);
+}
+
+static bool is_pending(const json_t *answer)
+{
+    const json_t *q;
+    size_t i;
+    json_array_foreach(json_object_get(answer, "queues"), i, q)
+    {
+        if (json_is_true(json_object_get(q, "pending")))
+            return true;
+    }
+    return false;
+}
+
+/* The daemon answers at once with what it has. Asks until every queue has been replayed since the command began. */
+static json_t *ask(const struct args *w, int *code)
+{
+    mono_t began_at = clock_now();
+    for (int64_t max_age_ms = 0;;) {
+        char path[64];
+        snprintf(path, sizeof path, "/gain?max_age_ms=%" PRId64, max_age_ms);
+        json_t *answer = http_get(w, path, code);
+        if (!is_pending(answer))
+            return answer;
+        if (clock_now() - began_at > GIVE_UP_AFTER) {
+            fputs("harbinger: the replay is still under way, so these figures are older\n", stderr);
+            return answer;
+        }
+        json_decref(answer);
+        clock_sleep_until(clock_now() + ASK_EVERY);
+        max_age_ms = (clock_now() - began_at + MONO_S) / MONO_MS; /* the request takes time too */
+    }
+}
+
+int cli_gain(struct args *w)
+{
+    uint64_t limit = USUAL_KINDS;
+    int code;
+    if (w->n_operands > 0)
+        return args_usage(w, "unexpected argument '%s'", w->operands[0]);
+    if (!args_number(w, "limit", 1, MOST_KINDS, &limit))
+        return CLI_USAGE;
+    json_t *answer = ask(w, &code);
+    if (answer == NULL)
+        return code;
+    const json_t *queues = json_object_get(answer, "queues");
+    if (args_given(w, "json")) {
+        json_dumpf(answer, stdout, JSON_INDENT(2) | JSON_REAL_PRECISION(9));
+        puts("");
+    } else if (json_array_size(queues) == 0) {
+        puts("The daemon has not taken on any queue yet.");
+    }
+    for (size_t i = 0; !args_given(w, "json") && i < json_array_size(queues); i++) {
+        fputs(i > 0 ? "\n" : "", stdout);
+        print_queue(json_array_get(queues, i), limit);
+    }
+    json_decref(answer);
+    return CLI_OK;
+}

@@ -1,0 +1,142 @@
+#include "daemon/admin/gain.h"
+
+#include "core/pipeline/key_name.h"
+#include "daemon/admin/stats.h"
+#include "io/http/json.h"
+#include "io/os/clock.h"
+
+#include <math.h>
+#include <stdio.h>
+#include <string.h>
+
+/* A negative time is not known. */
+static json_t *ms_json(double ms)
+{
+    return ms >= 0 ? json_real(round(ms * 1000) / 1000) : json_null();
+}
+
+/* ---- /gain ---- */
+
+static json_t *figures_json(const struct gain_figures *f)
+{
+    return json_pack("{s:o, s:o, s:o, s:o}", "mean_ms", ms_json(f->mean_ms), "median_ms",
+                     ms_json(f->median_ms), "p99_ms", ms_json(f->p99_ms), "longest_wait_ms",
+                     ms_json(f->longest_wait_ms));
+}
+
+static json_t *kind_json(const struct gain_kind *kind)
+{
+    struct key key = {.n = kind->key.n};
+    char printed[KEY_PRINT_BYTES], name[KEY_PRINT_BYTES];
+    memcpy(key.raw, kind->key.raw, key.n);
+    key_print(&key, printed);
+    key_name_print(&key, name);
+    return json_pack("{s:s, s:o, s:I, s:o, s:o}", "key", printed, "name", text_json(name), "jobs",
+                     (json_int_t)kind->n_jobs, "fifo", figures_json(&kind->by[GAIN_FIFO]),
+                     "harbinger", figures_json(&kind->by[GAIN_HARBINGER]));
+}
+
+static json_t *kinds_json(const struct gain *g)
+{
+    json_t *kinds = json_array();
+    for (size_t i = 0; i < g->n_kinds; i++) {
+        if (json_array_append_new(kinds, kind_json(&g->kinds[i])) < 0) {
+            json_decref(kinds);
+            return NULL;
+        }
+    }
+    return kinds;
+}
+
+static json_t *sentence_json(const struct replay_order *o)
+{
+    char text[GAIN_VERDICT_BYTES] = "The first replay is under way, so ask again in a moment.";
+    if (o->has_ended && o->result < 0)
+        snprintf(text, sizeof text, "The replay has failed: %s.", err_name(o->result));
+    else if (o->has_ended)
+        gain_verdict(&o->gain, text);
+    return text_json(text);
+}
+
+static json_t *queue_json(struct member *m, struct replays *replays, mono_t max_age)
+{
+    struct meter *meter = &m->queue->meter;
+    bool is_pending = meter_refresh(meter, replays, max_age, clock_now());
+    const struct replay_order *o = &meter->order;
+    const struct gain *g = &o->gain;
+    bool has_figures = o->has_ended && o->result == 0 && gain_has_figures(g);
+    return json_pack("{s:o, s:o, s:s, s:b, s:o, s:I, s:I, s:o, s:I, s:s, s:o, s:o, s:o, s:o}",
+                     "vhost", text_json(m->conf.vhost), "queue", text_json(m->conf.intake.queue),
+                     "mode", stats_mode_name(m->conf.mode), "pending", is_pending, "age_ms",
+                     ms_json(o->has_ended ? mono_to_ms(clock_now() - o->taken_at) : -1), "jobs",
+                     (json_int_t)g->n_jobs, "unfinished", (json_int_t)g->n_open, "span_ms",
+                     ms_json(mono_to_ms(g->span)), "workers", (json_int_t)g->workers, "measured",
+                     meter_measured(meter) == GAIN_FIFO ? "fifo" : "harbinger", "fifo",
+                     has_figures ? figures_json(&g->by[GAIN_FIFO]) : json_null(), "harbinger",
+                     has_figures ? figures_json(&g->by[GAIN_HARBINGER]) : json_null(), "kinds",
+                     kinds_json(g), "verdict", sentence_json(o));
+}
+
+json_t *gain_page(struct daemon *d, struct member *only, mono_t max_age)
+{
+    if (d->replays == NULL && (d->replays = replays_new(d->base)) == NULL)
+        return NULL;
+    json_t *queues = json_array();
+    FOR_EACH_MEMBER (m, &d->roster) {
+        if ((only == NULL || m == only) &&
+            json_array_append_new(queues, queue_json(m, d->replays, max_age)) < 0) {
+            json_decref(queues);
+            return NULL;
+        }
+    }
+    return json_pack("{s:o}", "queues", queues);
+}
+
+/* ---- /waits ---- */
+
+static json_t *group_json(const struct series_waits *w)
+{
+    return json_pack("{s:I, s:o, s:o}", "jobs", (json_int_t)w->jobs, "median_ms",
+                     ms_json((double)w->median_ms), "p99_ms", ms_json((double)w->p99_ms));
+}
+
+static json_t *points_json(const struct series *s)
+{
+    json_t *points = json_array();
+    mono_t to_unix = clock_read(CLOCK_REALTIME) - clock_now(), at;
+    for (size_t i = 0; s != NULL && i < series_length(s); i++) {
+        struct series_point p = series_point(s, i, &at);
+        json_t *point = json_pack(
+            "{s:I, s:I, s:o, s:o}", "at", (json_int_t)((at + to_unix) / MONO_S), "backlog",
+            (json_int_t)p.backlog, "short", group_json(&p.groups[SERIES_SHORT]), "long",
+            group_json(&p.groups[SERIES_LONG]));
+        if (json_array_append_new(points, point) < 0) {
+            json_decref(points);
+            return NULL;
+        }
+    }
+    return points;
+}
+
+json_t *waits_page(const struct member *m)
+{
+    const struct waits *w = m->queue->meter.waits;
+    return json_pack("{s:I, s:o, s:o}", "step_s", (json_int_t)(SERIES_STEP / MONO_S),
+                     "short_up_to_ms", ms_json(waits_short_below_ms(w)), "points",
+                     points_json(waits_series(w)));
+}
+
+/* ---- /keys and /why ---- */
+
+bool waits_add_to_key(json_t *row, const struct member *m, struct hb_key key)
+{
+    static const struct kind none;
+    const struct kind *k = waits_of_kind(m->queue->meter.waits, key);
+    k = k != NULL ? k : &none;
+    return json_object_set_new(row, "wait_median_ms",
+                               ms_json(spread_quantile_ms(&k->waits, 0.5))) == 0 &&
+           json_object_set_new(row, "wait_p99_ms", ms_json(spread_quantile_ms(&k->waits, 0.99))) ==
+               0 &&
+           json_object_set_new(row, "latency_median_ms",
+                               ms_json(spread_quantile_ms(&k->latencies, 0.5))) == 0;
+}

@@ -1,0 +1,18 @@
+/* The pages /gain and /waits (docs/gain.md). The functions return NULL if memory is short. */
+#ifndef HARBINGER_DAEMON_ADMIN_GAIN_H
+#define HARBINGER_DAEMON_ADMIN_GAIN_H
+
+#include "daemon/daemon_internal.h"
+
+#include <jansson.h>
+
+/* The latest comparison of one queue, or of all if `only` is NULL. It starts new ones where they are older than
+ * `max_age`, and marks those queues as pending. */
+json_t *gain_page(struct daemon *d, struct member *only, mono_t max_age);
+
+json_t *waits_page(const struct member *m);
+
+/* Adds a kind's recent waits to its row in /keys or /why. Returns false if memory is short. */
+bool waits_add_to_key(json_t *row, const struct member *m, struct hb_key key);
+
+#endif

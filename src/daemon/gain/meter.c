@@ -1,0 +1,114 @@
+#include "daemon/gain/meter.h"
+
+#include "io/os/clock.h"
+#include "io/os/random.h"
+
+/* The records of all queues together have about this many jobs. */
+enum { JOBS_OF_ALL_QUEUES = 4 * WAITS_MOST_JOBS };
+
+/* Celery's header for a task with a countdown or a date. */
+static bool is_scheduled(const struct job *job)
+{
+    char scratch[JOB_SCRATCH_BYTES];
+    return job->header != NULL && job->header(job->message, "eta", scratch).n > 0;
+}
+
+/* The pipeline's numbers count from 1, as those of the waits do. */
+static void on_arrived(void *ctx, struct witness_id id, const struct job *job,
+                       const struct decision *decision, mono_t at)
+{
+    const struct meter *m = ctx;
+    struct waits_arrival a = {
+        .key = {decision->key.raw, decision->key.n},
+        .at = at,
+        .level = decision->level,
+        .rank = queue_priority_rank(m->priorities, job->has_priority ? job->priority : -1),
+        .is_scheduled = is_scheduled(job),
+    };
+    waits_arrived(m->waits, &a, clock_now());
+}
+
+static void on_ended(void *ctx, struct witness_id id, enum witness_outcome outcome,
+                     double duration_ms, mono_t now)
+{
+    const struct meter *m = ctx;
+    switch (outcome) {
+    case WITNESS_OK: waits_finished(m->waits, id.number, duration_ms, now); break;
+    case WITNESS_ERROR:
+    case WITNESS_TIMEOUT: waits_failed(m->waits, id.number, duration_ms, now); break;
+    case WITNESS_DEAD:
+    case WITNESS_WITHDRAWN: waits_dropped(m->waits, id.number); break;
+    }
+}
+
+enum gain_order meter_measured(const struct meter *m)
+{
+    return m->mode == CONF_MODE_SHADOW ? GAIN_FIFO : GAIN_HARBINGER;
+}
+
+/* A priority queue at RabbitMQ serves strict levels, without aging or a budget. */
+static int describe(void *ctx, struct waits_record *record, struct gain_options *o)
+{
+    const struct meter *m = ctx;
+    *o = (struct gain_options){
+        .measured = meter_measured(m),
+        .predictor = *hb_predictor_options(pipeline_predictor(m->pipeline)),
+        .chain = m->conf->key.chain && m->conf->policy == CONF_POLICY_SEPT,
+    };
+    if (m->conf->backend == CONF_BACKEND_HARBINGER)
+        conf_broker_options(m->conf, &o->broker);
+    else
+        hb_broker_options_init(&o->broker);
+    o->broker.seed[0] = random_seed();
+    o->broker.seed[1] = random_seed();
+    return waits_copy_record(m->waits, clock_now(), record);
+}
+
+int meter_init(struct meter *m, const struct conf *conf, struct pipeline *pipeline)
+{
+    struct hash_seed seed = {random_seed(), random_seed()};
+    *m = (struct meter){.conf = conf,
+                        .pipeline = pipeline,
+                        .waits = waits_new(pipeline_predictor(pipeline), seed),
+                        .mode = conf->mode,
+                        .order = {.describe = describe, .ctx = m}};
+    if (m->waits == NULL)
+        return ERR_NOMEM;
+    pipeline_set_meter(pipeline, &(struct witness){on_arrived, on_ended, m});
+    return 0;
+}
+
+void meter_fini(struct meter *m)
+{
+    replay_order_reset(&m->order);
+    waits_free(m->waits);
+}
+
+void meter_tick(struct meter *m, const struct meter_facts *facts, mono_t now)
+{
+    m->priorities = facts->priorities;
+    waits_set_limit(m->waits, JOBS_OF_ALL_QUEUES / (facts->n_queues > 0 ? facts->n_queues : 1));
+    waits_tick(m->waits, facts->backlog, facts->n_upstream, now);
+}
+
+void meter_reload(struct meter *m)
+{
+    if (m->mode == m->conf->mode)
+        return;
+    m->mode = m->conf->mode;
+    waits_start_over(m->waits);
+    replay_order_reset(&m->order);
+}
+
+bool meter_refresh(struct meter *m, struct replays *replays, mono_t max_age, mono_t now)
+{
+    struct replay_order *o = &m->order;
+    uint64_t version = waits_version(m->waits);
+    bool is_good = o->has_ended && (now < o->rests_until || now - o->taken_at <= max_age ||
+                                    (o->version == version && o->result == 0));
+    if (!is_good && o->replays == NULL) {
+        o->version = version;
+        replays_add(replays, o);
+    }
+    return !is_good && o->replays != NULL;
+}

@@ -1,0 +1,46 @@
+/*
+ * The meter of one queue. It witnesses the pipeline's jobs, measures their waits, and keeps the latest comparison of
+ * the two orders (core/gain/gain.h).
+ */
+#ifndef HARBINGER_DAEMON_GAIN_METER_H
+#define HARBINGER_DAEMON_GAIN_METER_H
+
+#include "config/conf.h"
+#include "core/pipeline/pipeline.h"
+#include "daemon/gain/replays.h"
+#include "io/amqp/queue_facts.h"
+
+/* Only meter.c changes the fields. */
+struct meter {
+    const struct conf *conf; /* borrowed; always current */
+    struct pipeline *pipeline;
+    struct waits *waits;
+    enum conf_mode mode; /* in which the recorded jobs were served */
+    struct queue_priorities priorities;
+    struct replay_order order;
+};
+
+/* What the queue tells once a second. */
+struct meter_facts {
+    uint64_t backlog, n_upstream;       /* see waits_tick */
+    struct queue_priorities priorities; /* of the intake */
+    size_t n_queues;                    /* they share the memory for records */
+};
+
+/* The meter must not move, and the pipeline must not have had a job. Returns 0 or ERR_NOMEM. */
+int meter_init(struct meter *m, const struct conf *conf, struct pipeline *pipeline) MUST_CHECK;
+/* A zeroed meter needs nothing. */
+void meter_fini(struct meter *m);
+
+void meter_tick(struct meter *m, const struct meter_facts *facts, mono_t now);
+/* Call it after a reload. A new mode starts a new record. */
+void meter_reload(struct meter *m);
+
+/* The order that is in force. */
+enum gain_order meter_measured(const struct meter *m);
+
+/* Asks for a new comparison unless the latest one is current, or younger than `max_age`. Returns whether one is under
+ * way. */
+bool meter_refresh(struct meter *m, struct replays *replays, mono_t max_age, mono_t now);
+
+#endif
