@@ -30,7 +30,7 @@ install_data(
   install_dir: doc_dir)
 install_data('../config/experiments/cost.yaml', '../config/experiments/prodflow.yaml', '../config/experiments/replay.yaml', '../config/experiments/serverless.yaml', '../config/experiments/sept.yaml',
   '../config/experiments/sweep.yaml', '../config/experiments/table14.yaml', '../config/experiments/table15.yaml', '../config/experiments/traces.yaml', install_dir: doc_dir / 'examples' / 'experiments')
-install_data('../scripts/lab/lab_arms.py', '../scripts/lab/lab_runs.py', '../scripts/lab/lab_servers.py', install_dir: prefix / 'libexec' / 'harbinger')
+install_data('../scripts/lab/lab_arms.py', '../scripts/lab/lab_gain.py', '../scripts/lab/lab_runs.py', '../scripts/lab/lab_servers.py', install_dir: prefix / 'libexec' / 'harbinger')
 install_data('../scripts/lab/lab-cost', '../scripts/lab/lab-hol', '../scripts/lab/lab-prodflow', '../scripts/lab/lab-replay', '../scripts/lab/lab-report', '../scripts/lab/plot', '../scripts/lab/rabbit-node', '../scripts/lab/with-rabbit',
   install_dir: prefix / 'libexec' / 'harbinger', install_mode: 'rwxr-xr-x')
 install_data('../config/harbinger.yaml', '../config/harbinger-minimal.yaml', install_dir: doc_dir / 'examples')

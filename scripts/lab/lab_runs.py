@@ -181,6 +181,9 @@ class Lab:
         """Why the run does not count; "" where it does."""
         return ""
 
+    def keep(self, server, folder):
+        """Saves what else the server knows at the end of a run."""
+
     def describe(self, result):
         raise NotImplementedError
 
@@ -212,6 +215,7 @@ class Lab:
                     raise Failed(why)
                 result["cpu_s"].update(used.used())
                 result["harbinger"] = counters(server)
+                self.keep(server, folder)
             except Failed as why:
                 with open(options.out / FAILURES, "a", encoding="utf-8") as file:
                     print(f"seed {seed}, {arm.name}: {str(why).splitlines()[0]}", file=file)

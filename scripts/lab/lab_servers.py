@@ -16,6 +16,7 @@ import pika
 
 HERE = pathlib.Path(__file__).resolve().parent
 READY_S = 60
+GAIN_S = 60  # for the replay at the end of a run
 
 
 class Failed(Exception):
@@ -151,8 +152,20 @@ class Harbinger:
         return re.search(rf"event={face}\.up address=(\S+)", self.said()).group(1)
 
     def status(self):
+        return self.ask("/status")
+
+    def gain(self):
+        """The answer of /gain, once the daemon has replayed all jobs that have ended."""
+        end = time.monotonic() + GAIN_S
+        while any(queue["pending"] for queue in (answer := self.ask(f"/gain?max_age_ms={GAIN_S * 1000}"))["queues"]):
+            if time.monotonic() > end:
+                raise Failed(f"harbingerd has not replayed its jobs within {GAIN_S} s")
+            time.sleep(0.1)
+        return answer
+
+    def ask(self, path):
         try:
-            with urllib.request.urlopen(f"http://{self.address('http')}/status", timeout=30) as answer:
+            with urllib.request.urlopen(f"http://{self.address('http')}{path}", timeout=30) as answer:
                 return json.load(answer)
         except OSError as why:
             raise Failed(f"harbingerd does not answer: {why}") from None

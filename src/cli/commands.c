@@ -59,6 +59,7 @@ const struct command commands[] = {
      cli_init_options, cli_init, true},
     {"keys", "[--sort FIELD] [--limit N] [--json | --export static]", "what is known of each key",
      "samples   durations learned\n"
+     "wait      the median and the p99 of its recent jobs' waits\n"
      "jobs      jobs that have arrived since the daemon started\n"
      "source    where the label was found\n"
      "p99       the quantile predictor.spread_quantile\n"

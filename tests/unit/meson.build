@@ -43,6 +43,8 @@ unit_tests = {
     'replica_share': replica_dep,
     'spill_lanes': spill_dep,
     'window': worker_model_dep,
+    'waits': waits_dep,
+    'gain': gain_dep,
   },
   'io': {
     'store': os_dep,

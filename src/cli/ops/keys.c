@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define SORT_FIELDS "key, samples, median, p99, level, class, reason or age"
+#define SORT_FIELDS "key, samples, median, p99, wait, level, class, reason or age"
 
 const struct command_option cli_keys_options[] = {
     HTTP_GET_OPTIONS,
@@ -28,7 +28,7 @@ static const struct field {
 } fields[] = {
     {"age", "age_s", false},       {"key", "key", false},    {"samples", "samples", true},
     {"median", "median_ms", true}, {"p99", "tail_ms", true}, {"level", "level", true},
-    {"reason", "reason", false},   {"class", "class", true},
+    {"reason", "reason", false},   {"class", "class", true}, {"wait", "wait_median_ms", true},
 };
 
 static const struct field *sorted_by;
@@ -78,6 +78,14 @@ static json_t *sort(const json_t *keys)
     return out;
 }
 
+static void print_wait(const json_t *k, const char *member)
+{
+    if (json_is_number(json_object_get(k, member)))
+        printf(" %12.1f", value(k, member));
+    else
+        printf(" %12s", "-");
+}
+
 /* `rank`: the member that says who goes first, level or class. */
 static void print_key(const json_t *k, const char *rank)
 {
@@ -92,8 +100,10 @@ static void print_key(const json_t *k, const char *rank)
         printf("%12.1f %12.1f", value(k, "median_ms"), value(k, "tail_ms"));
     else
         printf("%12s %12s", "-", "-");
-    printf(" %12.1f %5.0f  %-12s %8s %9.0f  ", value(k, "estimate_ms"), value(k, rank), reason, age,
-           value(k, "jobs"));
+    printf(" %12.1f %5.0f  %-12s %8s", value(k, "estimate_ms"), value(k, rank), reason, age);
+    print_wait(k, "wait_median_ms");
+    print_wait(k, "wait_p99_ms");
+    printf(" %9.0f  ", value(k, "jobs"));
     source = source != NULL ? source : "-";
     cli_print_text(source, strlen(source), 80);
     puts("");
@@ -119,8 +129,9 @@ static int print(const struct args *w, const json_t *all, const json_t *keys)
         return CLI_OK;
     }
     const char *rank = http_says_by_keys(all) ? "class" : "level";
-    printf("%-32s %9s %12s %12s %12s %5s  %-12s %8s %9s  %s\n", "key", "samples", "median ms",
-           "p99 ms", "estimate ms", rank, "why", "active", "jobs", "source");
+    printf("%-32s %9s %12s %12s %12s %5s  %-12s %8s %12s %12s %9s  %s\n", "key", "samples",
+           "median ms", "p99 ms", "estimate ms", rank, "why", "active", "wait ms", "p99 wait ms",
+           "jobs", "source");
     for (size_t i = 0; i < json_array_size(keys); i++)
         print_key(json_array_get(keys, i), rank);
     size_t there = (size_t)json_integer_value(json_object_get(all, "total"));

@@ -14,6 +14,9 @@
 #define QUEUES_MAX    12 /* the longest ones are listed */
 #define CONSUMERS_MAX 4  /* of each one */
 
+/* No line is wider than WIDTH. Most lines begin with a label. */
+enum { WIDTH = 80, LABEL_WIDTH = 12, KEY_WIDTH = 24 };
+
 const struct command_option cli_top_options[] = {
     HTTP_GET_OPTIONS,
     {"interval", "SECONDS", "between two looks, from 1 to 3600 [1]"},
@@ -57,10 +60,22 @@ static const char *word(const json_t *o, const char *path)
     return text != NULL ? text : "";
 }
 
-static void print_word(const json_t *o, const char *path)
+static void print_word(const json_t *o, const char *path, size_t width)
 {
-    const char *text = word(o, path);
-    cli_print_text(text, strlen(text), SIZE_MAX);
+    cli_print_within(word(o, path), width);
+}
+
+/* Breaks a long text into lines. Returns whether there is room left. */
+static bool draw_text(struct top *t, const char *label, const char *text)
+{
+    bool room;
+    do {
+        printf("%-*s", LABEL_WIDTH, label);
+        label = "";
+        text = cli_print_words(text, WIDTH - LABEL_WIDTH);
+        room = screen_line(&t->screen);
+    } while (room && *text != '\0');
+    return room;
 }
 
 /* How fast a counter grows; one that began anew with the daemon is taken from 0. */
@@ -85,7 +100,7 @@ static void draw_backlog(struct top *t)
     if (!json_is_integer(at(t->now.status, "work.waiting")))
         return;
     printf("waiting     %.0f in ", value(t->now.status, "work.waiting"));
-    print_word(t->now.status, "work.queue");
+    print_word(t->now.status, "work.queue", 36);
     printf(", consumers %.0f", value(t->now.status, "work.consumers"));
     screen_line(&t->screen);
 }
@@ -112,9 +127,8 @@ static double received_before(const struct top *t, const json_t *queue)
 
 static void print_column(const json_t *o, const char *path, size_t width)
 {
-    const char *text = word(o, path);
-    size_t columns = cli_print_text(text, strlen(text), width);
-    printf("%*s", (int)(columns < width ? width - columns + 1 : 1), "");
+    cli_print_column(word(o, path), width);
+    putchar(' ');
 }
 
 static const char *state_of(const json_t *queue)
@@ -182,18 +196,20 @@ static bool draw_head(struct top *t)
     bool ours = json_is_object(at(s, "broker"));
     char up[32];
     cli_format_age((int64_t)(value(s, "uptime_s") * 1000), up);
-    printf("%s: harbingerd %s, %s, %s, policy %s, up %s: ", t->address, word(s, "version"),
-           word(s, "backend"), word(s, "mode"), word(s, "policy.name"), up);
-    if (json_is_true(at(s, "ready")))
-        fputs("ready", stdout);
-    else
-        print_word(s, "obstacle");
+    cli_print_within(t->address, 36);
+    printf(": harbingerd %s, up %s: %s", word(s, "version"), up,
+           json_is_true(at(s, "ready")) ? "ready" : "not ready");
+    screen_line(&t->screen);
+    if (!json_is_true(at(s, "ready")))
+        draw_text(t, "because", word(s, "obstacle"));
+    printf("backend     %s, mode %s, policy %s", word(s, "backend"), word(s, "mode"),
+           word(s, "policy.name"));
     screen_line(&t->screen);
     if (has_list(t)) {
         fputs("queue       ", stdout);
-        print_word(s, "intake.queue");
+        print_word(s, "intake.queue", 38);
         fputs(" in vhost ", stdout);
-        print_word(s, "vhost");
+        print_word(s, "vhost", 20);
         screen_line(&t->screen);
     }
     draw_backlog(t);
@@ -214,9 +230,7 @@ static bool draw_advice(struct top *t)
     bool room = true;
     json_array_foreach(at(t->now.status, "advice"), i, one)
     {
-        fputs("advice      ", stdout);
-        cli_print_text(json_string_value(one), json_string_length(one), SIZE_MAX);
-        room = screen_line(&t->screen);
+        room = room && draw_text(t, "advice", word(one, ""));
     }
     return room;
 }
@@ -253,12 +267,23 @@ static bool draw_levels(struct top *t)
     return room;
 }
 
-static void print_count(const json_t *consumer, const char *name, const char *if_null)
+/* Returns the number of columns. */
+static int print_count(const json_t *consumer, const char *name, const char *if_null)
 {
     if (json_is_number(at(consumer, name)))
-        printf("%s %.0f, ", name, value(consumer, name));
-    else
-        printf("%s %s, ", name, if_null);
+        return printf("%s %.0f, ", name, value(consumer, name));
+    return printf("%s %s, ", name, if_null);
+}
+
+/* Continues a consumer's line, or begins a new one if the name does not fit. */
+static bool draw_queue_of(struct top *t, const json_t *consumer, int columns)
+{
+    bool fits = (size_t)columns + strlen(", queue ") + strlen(word(consumer, "queue")) <= WIDTH;
+    if (!fits && !screen_line(&t->screen))
+        return false;
+    columns = fits ? columns + printf(", queue ") : printf("      queue ");
+    print_word(consumer, "queue", columns < WIDTH - 4 ? (size_t)(WIDTH - columns) : 4);
+    return true;
 }
 
 static bool draw_consumers(struct top *t, const json_t *client)
@@ -269,19 +294,31 @@ static bool draw_consumers(struct top *t, const json_t *client)
     {
         if (i == CONSUMERS_MAX)
             break;
-        fputs("    ", stdout);
-        print_count(one, "prefetch", "unlimited");
-        print_count(one, "concurrency", "unknown");
-        print_count(one, "window", "unlimited");
-        printf("acks %s", word(one, "acks"));
-        if (has_list(t)) {
-            fputs(", queue ", stdout);
-            print_word(one, "queue");
-        }
+        int columns = printf("    ");
+        columns += print_count(one, "prefetch", "unlimited");
+        columns += print_count(one, "concurrency", "unknown");
+        columns += print_count(one, "window", "unlimited");
+        columns += printf("acks %s", word(one, "acks"));
+        if (has_list(t) && !draw_queue_of(t, one, columns))
+            return false;
         if (!screen_line(&t->screen))
             return false;
     }
     return true;
+}
+
+/* The product's name gets the columns that are left. */
+static void print_client(const json_t *client)
+{
+    char counts[WIDTH - 32];
+    snprintf(counts, sizeof counts, "%s, %.0f at work, %.0f delivered", word(client, "state"),
+             value(client, "in_flight"), value(client, "delivered"));
+    size_t left = WIDTH - strlen(counts) - 6;
+    fputs("  ", stdout);
+    left -= cli_print_within(word(client, "peer"), left - 4);
+    fputs("  ", stdout);
+    print_word(client, "product", left);
+    printf("  %s", counts);
 }
 
 static bool draw_workers(struct top *t)
@@ -298,12 +335,7 @@ static bool draw_workers(struct top *t)
     {
         if (i == CLIENTS_MAX || !room)
             break;
-        fputs("  ", stdout);
-        print_word(one, "peer");
-        fputs("  ", stdout);
-        print_word(one, "product");
-        printf("  %s, %.0f at work, %.0f delivered", word(one, "state"), value(one, "in_flight"),
-               value(one, "delivered"));
+        print_client(one);
         room = screen_line(&t->screen) && draw_consumers(t, one);
     }
     return room;
@@ -329,15 +361,25 @@ static double samples_before(const struct top *t, const char *key)
     return 0;
 }
 
+static void print_time(const json_t *k, const char *member)
+{
+    char text[32] = "-";
+    if (json_is_number(at(k, member)) && value(k, "samples") > 0)
+        cli_format_ms(value(k, member), text);
+    printf(" %7s", text);
+}
+
 /* `rank`: the member that says who goes first, level or class. */
 static void draw_key(const struct top *t, const json_t *k, double all, const char *rank)
 {
-    const char *name = http_key_name(k);
-    size_t columns = cli_print_text(name, strlen(name), 60);
-    printf("%*s %5.1f %% %10.1f %12.1f %12.1f %5.0f", (int)(columns < 32 ? 32 - columns : 0), "",
-           all > 0 ? 100 * work(k) / all : 0,
-           rate(t, value(k, "samples"), samples_before(t, word(k, "key"))), value(k, "median_ms"),
-           value(k, "tail_ms"), value(k, rank));
+    double per_second = rate(t, value(k, "samples"), samples_before(t, word(k, "key")));
+    cli_print_column(http_key_name(k), KEY_WIDTH);
+    printf(" %5.1f %% %8.1f", all > 0 ? 100 * work(k) / all : 0, per_second);
+    print_time(k, "median_ms");
+    print_time(k, "tail_ms");
+    print_time(k, "wait_median_ms");
+    print_time(k, "wait_p99_ms");
+    printf(" %5.0f", value(k, rank));
 }
 
 /* They come with the most work first. */
@@ -349,8 +391,10 @@ static void draw_keys(struct top *t)
     size_t i;
     json_array_foreach(keys, i, one) all += http_is_family(one) ? 0 : work(one);
     screen_line(&t->screen);
-    printf("%-32s %7s %10s %12s %12s %5s", "key, by work", "share", "a second", "median ms",
-           "p99 ms", rank);
+    printf("%*s %15s %15s", KEY_WIDTH + 17, "", "-- duration --", "---- wait ----");
+    screen_line(&t->screen);
+    printf("%-*s %7s %8s %7s %7s %7s %7s %5s", KEY_WIDTH, "key, by work", "share", "a second",
+           "median", "p99", "median", "p99", rank);
     bool room = screen_line(&t->screen);
     json_array_foreach(keys, i, one)
     {
@@ -365,8 +409,8 @@ static bool draw(struct top *t)
 {
     screen_begin(&t->screen);
     if (t->now.status == NULL) {
-        fputs(t->trouble.msg, stdout);
-        screen_line(&t->screen);
+        for (const char *rest = t->trouble.msg; *rest != '\0'; screen_line(&t->screen))
+            rest = cli_print_words(rest, WIDTH);
     } else if (draw_queues(t) && draw_head(t) && draw_advice(t) && draw_levels(t) &&
                draw_workers(t)) {
         draw_keys(t);

@@ -149,6 +149,17 @@ static void print_head(const json_t *o)
         puts("mode        shadow: it waits in order of arrival; predictive would do this");
 }
 
+static void print_waits(const json_t *o)
+{
+    char median[32], p99[32], latency[32];
+    if (!json_is_number(json_object_get(o, "wait_median_ms")))
+        return;
+    cli_format_ms(value(o, "wait_median_ms"), median);
+    cli_format_ms(value(o, "wait_p99_ms"), p99);
+    cli_format_ms(value(o, "latency_median_ms"), latency);
+    printf("waits       median %s, p99 %s; the median latency is %s\n", median, p99, latency);
+}
+
 static void print(const json_t *o)
 {
     print_head(o);
@@ -172,6 +183,7 @@ static void print(const json_t *o)
         printf("durations   none yet, although %.0f jobs have arrived\n", value(o, "jobs"));
     else
         puts("durations   none: no such key was seen; harbinger keys lists those that were");
+    print_waits(o);
     if (!http_says_by_keys(o))
         print_levels(o);
     print_policy(o);

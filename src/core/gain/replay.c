@@ -8,6 +8,9 @@
 #include <math.h>
 #include <stdlib.h>
 
+/* A kind that the snapshot lacks is taught its first durations if it has at least FREQUENT_JOBS jobs. */
+enum { FREQUENT_JOBS = 20, TAUGHT_JOBS = 3 };
+
 /* One for each job of the timeline. */
 struct attempt {
     struct heap_node node; /* must be first */
@@ -161,6 +164,42 @@ static int make_parts(struct replay *r, const struct gain_options *o)
     return r->attempts != NULL ? 0 : ERR_NOMEM;
 }
 
+static void teach(struct replay *r, const struct timeline_job *j)
+{
+    struct hb_predictor *p = pipeline_predictor(r->pipeline);
+    struct job job = job_of(r, j);
+    struct key key;
+    struct key_part label;
+    struct hb_key_info known;
+    char scratch[JOB_SCRATCH_BYTES];
+    key_of(&r->rules.key, &job, &key, &label, scratch);
+    struct hb_key whole = {key.raw, key.n}, parent = {key_parent(&key).p, key.n_parent};
+    if (!hb_predictor_explain(p, whole, next_arrival(r), &known) || known.n < TAUGHT_JOBS)
+        (void)hb_predictor_observe(p, whole, parent, mono_to_ms(j->duration), next_arrival(r));
+}
+
+/* A record often begins at the daemon's start, with an empty predictor. But the operator switches ordering on later,
+ * when shadow mode has learned the frequent kinds, so a forecast must not depend on the luck of a cold start. Rare
+ * kinds are not taught, because that would tell the replay their durations in advance. */
+static int teach_frequent_kinds(struct replay *r)
+{
+    const struct timeline *t = r->timeline;
+    struct {
+        uint32_t n_jobs, n_taught;
+    } *kinds = calloc(r->record->n_keys + 1, sizeof *kinds);
+    if (kinds == NULL)
+        return ERR_NOMEM;
+    for (const struct timeline_job *j = t->jobs; j < t->jobs + t->n; j++)
+        if (j->kind != KINDS_NONE && j->started_at[t->measured] != MONO_NEVER)
+            kinds[j->kind].n_jobs++;
+    for (const struct timeline_job *j = t->jobs; j < t->jobs + t->n; j++)
+        if (j->kind != KINDS_NONE && kinds[j->kind].n_jobs >= FREQUENT_JOBS &&
+            kinds[j->kind].n_taught++ < TAUGHT_JOBS)
+            teach(r, j);
+    free(kinds);
+    return 0;
+}
+
 int replay_other_order(struct timeline *t, const struct waits_record *record,
                        const struct pool *pool, const struct gain_options *o)
 {
@@ -169,6 +208,8 @@ int replay_other_order(struct timeline *t, const struct waits_record *record,
                        .pool = pool,
                        .order = t->measured == GAIN_FIFO ? GAIN_HARBINGER : GAIN_FIFO};
     int result = make_parts(&r, o);
+    if (result == 0 && r.order == GAIN_HARBINGER)
+        result = teach_frequent_kinds(&r);
     for (mono_t now = next_arrival(&r); result == 0 && r.n_started < t->n && now < t->horizon;)
         result = step(&r, &now);
     scheduler_free(r.scheduler);

@@ -1,5 +1,5 @@
-/* Serves a timeline's jobs in the order that was not measured. The predictor starts from the record's snapshot, and
- * learns each duration only when the job ends in the replay. */
+/* Serves a timeline's jobs in the order that was not measured. The predictor starts from the record's snapshot and a few
+ * durations of each frequent kind. It learns the others only when their jobs end in the replay. */
 #ifndef HARBINGER_CORE_GAIN_REPLAY_H
 #define HARBINGER_CORE_GAIN_REPLAY_H
 

@@ -55,6 +55,15 @@ def _teach(daemon, count):
     oracle.wait_forwarded(daemon)
 
 
+def _finish_one_job(daemon):
+    """The histograms of waits appear with the first job that a report names by its id."""
+    with harness.connect() as connection:
+        channel = connection.channel()
+        properties = wait_until(lambda: channel.basic_get(oracle.WORK, auto_ack=True)[1], what="a job")
+        channel.basic_publish(oracle.REPORTS, "", json.dumps({"id": properties.headers["x-harbinger-id"], "duration_ms": 0}))
+    wait_until(lambda: 'harbinger_job_wait_seconds_count{size="0-100ms"}' in daemon.metrics(), what="its wait")
+
+
 @functools.cache
 def _all_metrics():
     out = {"up": {"job"}}
@@ -64,6 +73,7 @@ def _all_metrics():
         with Daemon(settings) as daemon:
             if "backend" not in settings:
                 _teach(daemon, 1)  # the levels' boundaries are shown once there are some
+                _finish_one_job(daemon)
             text = daemon.http("/metrics")[1]
             equal(_run("promtool", "check", "metrics", input=text), "", "what promtool says of the metrics")
             out.update(_labels(text))

@@ -1,0 +1,378 @@
+#include "core/gain/gain.h"
+
+#include "base/rng.h"
+#include "core/pipeline/scheduler.h"
+#include "lib/testmain.h"
+
+#include <math.h>
+#include <stdio.h>
+#include <string.h>
+
+enum { MOST_JOBS = 4000, MOST_WORKERS = 8 };
+
+#define BEGIN (1000 * MONO_S)
+
+struct planned {
+    mono_t at, duration;
+    const char *kind;
+    uint8_t rank;
+};
+
+/* Real scheduler and meter, with workers under a virtual clock that steps from event to event. */
+struct world {
+    struct planned jobs[MOST_JOBS];
+    size_t n_jobs;
+    unsigned workers, workers_later; /* the second applies from `change_at` on, unless it is 0 */
+    mono_t change_at, absent_until, stop_at, gap;
+    unsigned report_one_in; /* 0 for all */
+    bool has_no_durations;
+
+    struct waits *waits;
+    double mean_ms; /* the true mean latency of the jobs that have ended */
+};
+
+struct worker {
+    struct hb_delivery delivery;
+    mono_t ends_at, free_at; /* ends_at is 0 without a job */
+};
+
+static struct world world;
+
+static void plan(mono_t at, const char *kind, double ms)
+{
+    world.jobs[world.n_jobs++] =
+        (struct planned){BEGIN + at, (mono_t)(ms * (double)MONO_MS), kind, 0};
+}
+
+/* Nine of ten jobs are short. The load is given for four workers. */
+static void plan_mix(uint64_t seed, double load, double short_ms, double long_ms)
+{
+    struct rng rng = {seed};
+    double every_ms = (0.9 * short_ms + 0.1 * long_ms) / 4 / load, at_ms = 0;
+    world = (struct world){.workers = 4};
+    while (world.n_jobs < MOST_JOBS) {
+        bool is_long = rng_unit(&rng) < 0.1;
+        at_ms -= every_ms * log(1 - rng_unit(&rng));
+        plan((mono_t)(at_ms * (double)MONO_MS), is_long ? "long" : "short",
+             (is_long ? long_ms : short_ms) * (0.5 + rng_unit(&rng)));
+    }
+}
+
+static struct gain_options options_for(enum gain_order measured)
+{
+    struct gain_options o = {.measured = measured};
+    hb_predictor_options_init(&o.predictor);
+    hb_broker_options_init(&o.broker);
+    o.predictor.rule = HB_RULE_SEPT;
+    o.broker.order = HB_ORDER_SEPT;
+    return o;
+}
+
+static void on_arrived(void *ctx, struct witness_id id, const struct job *job,
+                       const struct decision *d, mono_t at)
+{
+    struct waits_arrival a = {{d->key.raw, d->key.n}, at, d->level, job->priority, false};
+    waits_arrived(world.waits, &a, at);
+}
+
+static void end_job(struct scheduler *s, struct worker *w, mono_t now)
+{
+    const struct planned *j = w->delivery.owner;
+    struct hb_settlement ack = {
+        .id = w->delivery.id, .token = w->delivery.token, .duration_ms = mono_to_ms(j->duration)};
+    ck_assert_int_eq(hb_broker_ack(scheduler_broker(s), &ack, now), HB_BROKER_OK);
+    if (world.report_one_in == 0 || ack.id % world.report_one_in == 0)
+        waits_finished(world.waits, ack.id, world.has_no_durations ? -1 : ack.duration_ms, now);
+    world.mean_ms += mono_to_ms(now - j->at) / (double)world.n_jobs;
+    *w = (struct worker){.free_at = now + world.gap};
+}
+
+static mono_t soonest(mono_t next, mono_t at, mono_t now)
+{
+    return at > now ? mono_min(next, at) : next;
+}
+
+/* Returns the time of the workers' next event. */
+static mono_t work(struct scheduler *s, struct worker workers[MOST_WORKERS], mono_t now)
+{
+    bool is_later = world.workers_later > 0 && now >= BEGIN + world.change_at;
+    unsigned n = now < BEGIN + world.absent_until ? 0
+                 : is_later                       ? world.workers_later
+                                                  : world.workers;
+    mono_t next = soonest(MONO_NEVER, BEGIN + world.absent_until, now);
+    for (struct worker *w = workers; w < workers + MOST_WORKERS; w++) {
+        if (w->ends_at != 0 && w->ends_at <= now)
+            end_job(s, w, now);
+        if (w < workers + n && w->ends_at == 0 && w->free_at <= now &&
+            hb_broker_pull_unleased(scheduler_broker(s), 0, now, &w->delivery) == HB_BROKER_OK)
+            w->ends_at = now + ((const struct planned *)w->delivery.owner)->duration;
+        next = soonest(soonest(next, w->ends_at, now), w->free_at, now);
+    }
+    return next;
+}
+
+static mono_t serve(struct scheduler *s)
+{
+    struct worker workers[MOST_WORKERS] = {0};
+    mono_t stop_at = world.stop_at > 0 ? BEGIN + world.stop_at : MONO_NEVER;
+    struct planned *j = world.jobs, *end = j + world.n_jobs;
+    for (mono_t now = j->at;;) {
+        for (; j < end && j->at <= now; j++) {
+            struct job job = {
+                .app_id = text_of("p"), .type = text_of(j->kind), .priority = j->rank};
+            struct scheduler_message m = {.job = &job, .owner = j, .rank = j->rank};
+            ck_assert_int_eq(scheduler_submit(s, &m, now), HB_BROKER_OK);
+        }
+        mono_t next = mono_min(work(s, workers, now), j < end ? j->at : MONO_NEVER);
+        if (next >= stop_at)
+            return now;
+        now = next;
+    }
+}
+
+/* Serves the planned jobs in this order, and returns what `harbinger gain` would then say. */
+static struct gain play(enum gain_order order)
+{
+    struct gain_options o = options_for(order);
+    struct err err = {0};
+    struct pipeline_options p = {
+        .rules = {.mode = order == GAIN_FIFO ? PIPELINE_SHADOW : PIPELINE_PREDICTIVE,
+                  .key = {.producer = {{KEY_APP_ID, NULL}},
+                          .n_producer = 1,
+                          .label = {{KEY_TYPE, NULL}},
+                          .n_label = 1,
+                          .families = true},
+                  .max_duration_ms = 1e9},
+        .predictor = o.predictor};
+    struct pipeline *pipeline = pipeline_new(&p, &err);
+    struct scheduler_options so = {.pipeline = pipeline, .broker = o.broker};
+    so.broker.order = order == GAIN_FIFO ? HB_ORDER_FIFO : HB_ORDER_SEPT;
+    struct scheduler *s = scheduler_new(&so, &err);
+    ck_assert_msg(s != NULL, "%s", err.msg);
+    world.mean_ms = 0;
+    world.waits = waits_new(pipeline_predictor(pipeline), (struct hash_seed){1, 2});
+    pipeline_set_meter(pipeline, &(struct witness){.arrived = on_arrived});
+    mono_t now = serve(s);
+    waits_tick(world.waits, world.stop_at > 0, 0, now);
+
+    struct waits_record record;
+    struct gain g;
+    ck_assert_int_eq(waits_copy_record(world.waits, now, &record), 0);
+    ck_assert_int_eq(gain_compute(&record, &o, &g), 0);
+    waits_record_fini(&record);
+    waits_free(world.waits);
+    scheduler_free(s);
+    pipeline_free(pipeline);
+    return g;
+}
+
+static double ratio_of(const struct gain *g)
+{
+    return g->by[GAIN_HARBINGER].mean_ms / g->by[GAIN_FIFO].mean_ms;
+}
+
+/* Plays both orders. Each must tell the true change within `points`. Returns the workers that shadow mode has seen. */
+static unsigned check_both_ways(double points)
+{
+    struct gain foretold = play(GAIN_FIFO), told = play(GAIN_HARBINGER);
+    double real = told.by[GAIN_HARBINGER].mean_ms / foretold.by[GAIN_FIFO].mean_ms;
+    unsigned workers = foretold.workers;
+    ck_assert_double_lt(real, 0.9);
+    ck_assert_double_eq_tol(ratio_of(&foretold), real, points / 100);
+    ck_assert_double_eq_tol(ratio_of(&told), real, points / 100);
+    gain_fini(&foretold);
+    gain_fini(&told);
+    return workers;
+}
+
+static void check_verdict(enum gain_order order, enum gain_finding finding, const char *words)
+{
+    char verdict[GAIN_VERDICT_BYTES];
+    struct gain g = play(order);
+    gain_verdict(&g, verdict);
+    ck_assert_msg(g.finding == finding && strstr(verdict, words) != NULL, "%s", verdict);
+    gain_fini(&g);
+}
+
+START_TEST(the_measured_figures_are_exact)
+{
+    world = (struct world){.workers = 1};
+    for (int i = 0; i < 100; i++)
+        plan(0, i % 2 ? "b" : "a", 10);
+    struct gain g = play(GAIN_FIFO);
+    const struct gain_figures *f = &g.by[GAIN_FIFO];
+    ck_assert(g.n_jobs == 100 && g.workers == 1 && g.span == MONO_S && g.n_kinds == 2);
+    ck_assert_double_eq_tol(f->mean_ms, 505, 1e-6);
+    ck_assert_double_eq_tol(f->median_ms, 500, 1e-6);
+    ck_assert_double_eq_tol(f->p99_ms, 990, 1e-6);
+    ck_assert_double_eq_tol(f->longest_wait_ms, 990, 1e-6);
+    ck_assert_double_eq_tol(g.kinds[0].by[GAIN_FIFO].mean_ms + g.kinds[1].by[GAIN_FIFO].mean_ms,
+                            1010, 1e-6);
+    gain_fini(&g);
+}
+END_TEST
+
+START_TEST(each_order_tells_the_other)
+{
+    for (uint64_t seed = 1; seed <= 3; seed++) {
+        plan_mix(seed, 0.95, 10, 300);
+        ck_assert_uint_eq(check_both_ways(5), 4);
+    }
+}
+END_TEST
+
+START_TEST(the_time_between_two_jobs_is_found)
+{
+    plan_mix(4, 0.85, 10, 300);
+    world.gap = 5 * MONO_MS;
+    ck_assert_uint_eq(check_both_ways(5), 4);
+}
+END_TEST
+
+START_TEST(a_changing_number_of_workers_is_followed)
+{
+    plan_mix(5, 1, 10, 300);
+    world.workers = 2;
+    world.workers_later = 8;
+    world.change_at = 20 * MONO_S;
+    check_both_ways(5);
+}
+END_TEST
+
+START_TEST(a_time_without_workers_is_kept)
+{
+    plan_mix(6, 0.8, 10, 300);
+    world.absent_until = 10 * MONO_S;
+    ck_assert_uint_eq(check_both_ways(5), 4);
+}
+END_TEST
+
+START_TEST(jobs_that_still_wait_count_in_both_orders)
+{
+    plan_mix(7, 2, 10, 300);
+    world.stop_at = 15 * MONO_S;
+    check_both_ways(5);
+    struct gain g = play(GAIN_HARBINGER);
+    ck_assert_uint_gt(g.n_open, 100);
+    gain_fini(&g);
+}
+END_TEST
+
+/* The daemon has learned both kinds by the time at which somebody reads the forecast. */
+START_TEST(a_burst_at_a_cold_start_is_foretold_for_known_kinds)
+{
+    for (mono_t every = MONO_US; every < 4 * MONO_MS; every += every / 4) {
+        world = (struct world){.workers = 1};
+        for (int i = 0; i < 100; i++)
+            plan(i * every, i % 2 ? "long" : "short", i % 2 ? 60 : 4);
+        struct gain g = play(GAIN_FIFO);
+        ck_assert_msg(ratio_of(&g) < 0.7, "%.2f at %.3f ms", ratio_of(&g), mono_to_ms(every));
+        gain_fini(&g);
+    }
+}
+END_TEST
+
+START_TEST(kinds_with_one_job_each_get_no_hindsight)
+{
+    static char names[400][8];
+    world = (struct world){.workers = 1};
+    for (int i = 0; i < 400; i++) {
+        snprintf(names[i], sizeof names[i], "k%d", i);
+        plan(i * MONO_US, names[i], i % 2 ? 60 : 4);
+    }
+    struct gain g = play(GAIN_FIFO);
+    ck_assert_double_eq_tol(ratio_of(&g), 1, 0.05);
+    ck_assert_uint_eq(g.n_kinds, GAIN_MOST_KINDS);
+    gain_fini(&g);
+}
+END_TEST
+
+START_TEST(priorities_hold_in_both_orders)
+{
+    plan_mix(8, 1.2, 10, 300);
+    for (size_t i = 0; i < world.n_jobs; i++)
+        world.jobs[i].rank = world.jobs[i].kind[0] == 's';
+    check_verdict(GAIN_FIFO, GAIN_SMALL, "would change the mean latency by less than 5 %");
+}
+END_TEST
+
+START_TEST(the_verdict_names_the_gain_and_who_pays)
+{
+    plan_mix(9, 1.2, 10, 300);
+    check_verdict(GAIN_FIFO, GAIN_BETTER, "p/long would pay the most");
+    check_verdict(GAIN_HARBINGER, GAIN_BETTER, "Ordering has cut the mean latency by");
+}
+END_TEST
+
+START_TEST(the_verdict_says_why_there_is_no_gain)
+{
+    plan_mix(10, 0.1, 10, 300);
+    check_verdict(GAIN_FIFO, GAIN_NO_WAITS, "Nothing waits here");
+    check_verdict(GAIN_HARBINGER, GAIN_NO_WAITS, "Nothing waits here");
+    plan_mix(11, 1.2, 50, 50);
+    check_verdict(GAIN_FIFO, GAIN_ALIKE, "These kinds do not differ");
+    world.has_no_durations = true;
+    check_verdict(GAIN_FIFO, GAIN_NO_DURATIONS, "without a known duration");
+    plan_mix(12, 1.2, 10, 300);
+    world.report_one_in = 10;
+    check_verdict(GAIN_FIFO, GAIN_NO_DURATIONS, "send reports");
+    world.report_one_in = 0;
+    world.n_jobs = GAIN_LEAST_JOBS - 1;
+    check_verdict(GAIN_FIFO, GAIN_TOO_FEW, "needs 20 finished jobs, and has 19");
+}
+END_TEST
+
+/* Whatever the times and states are, the replay ends and its figures are in order. */
+START_TEST(any_record_gives_sound_figures)
+{
+    static struct recorded_job jobs[200];
+    struct recorded_key keys[] = {{3, "p\037a"}, {6, "p\037a\037s9"}, {1, "-"}};
+    for (uint64_t seed = 0; seed < 200; seed++) {
+        struct rng rng = {seed};
+        double scale = pow(10, 12 * rng_unit(&rng));
+        for (struct recorded_job *j = jobs; j < jobs + ARRAY_SIZE(jobs); j++) {
+            uint64_t bits = rng_next(&rng);
+            *j = (struct recorded_job){.arrived_at = BEGIN + (mono_t)(scale * rng_unit(&rng)),
+                                       .duration_ms = (float)(scale / 1e6 * (rng_unit(&rng) - 0.2)),
+                                       .kind = bits % 4 < 3 ? bits % 4 : KINDS_NONE,
+                                       .rank = (bits >> 4) % 2,
+                                       .state =
+                                           (bits >> 8) % 2 ? RECORDED_FINISHED : (bits >> 9) % 4,
+                                       .is_scheduled = (bits >> 16) % 8 == 0};
+            j->ended_at = j->arrived_at + (mono_t)(scale * rng_unit(&rng));
+        }
+        struct waits_record record = {jobs,
+                                      ARRAY_SIZE(jobs),
+                                      keys,
+                                      ARRAY_SIZE(keys),
+                                      .taken_at = BEGIN + (mono_t)(2 * scale),
+                                      seed % 4 < 2};
+        struct gain_options o = options_for(seed % 2 ? GAIN_FIFO : GAIN_HARBINGER);
+        struct gain g;
+        ck_assert_int_eq(gain_compute(&record, &o, &g), 0);
+        ck_assert(gain_has_figures(&g) && g.workers >= 1);
+        for (const struct gain_figures *f = g.by; f < g.by + GAIN_ORDERS; f++)
+            ck_assert(f->mean_wait_ms >= 0 && f->mean_wait_ms <= f->mean_ms + 1e-6 &&
+                      f->median_ms >= 0 && f->median_ms <= f->p99_ms);
+        gain_fini(&g);
+    }
+}
+END_TEST
+
+Suite *suite(void)
+{
+    const TTest *const tests[] = {the_measured_figures_are_exact,
+                                  each_order_tells_the_other,
+                                  the_time_between_two_jobs_is_found,
+                                  a_changing_number_of_workers_is_followed,
+                                  a_time_without_workers_is_kept,
+                                  jobs_that_still_wait_count_in_both_orders,
+                                  a_burst_at_a_cold_start_is_foretold_for_known_kinds,
+                                  kinds_with_one_job_each_get_no_hindsight,
+                                  priorities_hold_in_both_orders,
+                                  the_verdict_names_the_gain_and_who_pays,
+                                  the_verdict_says_why_there_is_no_gain,
+                                  any_record_gives_sound_figures,
+                                  NULL};
+    return suite_of("gain", tests);
+}
