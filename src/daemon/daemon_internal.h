@@ -40,7 +40,9 @@ struct daemon {
     struct replays *replays; /* NULL until /gain is first asked */
     struct takeover takeover;
     struct listeners listeners;
+    struct recorder *recorder; /* NULL without recorder.path */
     struct roster roster;
+    struct http *http; /* borrowed from admin_listen; NULL without http.listen */
 
     char reload_error[640];  /* the first error of the latest reload, or "" */
     struct buf restart_keys; /* changed options that need a restart, separated by spaces */

@@ -78,7 +78,8 @@ has "the arm queues takes more keys than there are levels" "run['all']['n'] == 3
 result "the table says what is out of reach" "$(grep -q 'Up to 1993 jobs waited beyond the window' out || cat out)"
 
 refuses "a list needs --queue" 2 "which queue? Add --queue NAME" "$harbinger" simulate "${deep[@]}" -c list.yaml
-refuses "--queue needs a file" 2 "--queue and --vhost choose a queue of --config FILE" "$harbinger" simulate "${deep[@]}" --queue a
+refuses "--queue needs a file" 2 "--queue and --vhost choose a queue of --config FILE or of a recording" \
+    "$harbinger" simulate "${deep[@]}" --queue a
 refuses "an option of the daemon needs its arm" 2 "--set: backend applies only to the arm daemon; add that to --arms" \
     "$harbinger" simulate "${deep[@]}" --arms sept --set backend=harbinger
 refuses "an unknown type of queue" 2 "--queue-type: 'stream' is not classic or quorum" \
