@@ -157,11 +157,12 @@ class Harbinger:
     def gain(self):
         """The answer of /gain, once the daemon has replayed all jobs that have ended."""
         end = time.monotonic() + GAIN_S
-        while any(queue["pending"] for queue in (answer := self.ask(f"/gain?max_age_ms={GAIN_S * 1000}"))["queues"]):
-            if time.monotonic() > end:
-                raise Failed(f"harbingerd has not replayed its jobs within {GAIN_S} s")
+        while time.monotonic() < end:
+            answer = self.ask(f"/gain?max_age_ms={GAIN_S * 1000}")
+            if not any(queue["pending"] for queue in answer["queues"]):
+                return answer
             time.sleep(0.1)
-        return answer
+        raise Failed(f"harbingerd has not replayed its jobs within {GAIN_S} s")
 
     def ask(self, path):
         try:
