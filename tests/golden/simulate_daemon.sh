@@ -62,7 +62,7 @@ same "a named arm ignores the configuration" with without
 
 has "a body larger than the window idles no worker" "run['ended_s'] < 751" "${deep[@]}" -c held.yaml --body-bytes 1GiB
 has "the deepest backlog includes spilled jobs" \
-    "run['max_waiting'] == 5993 and run['daemon']['spilled'] > 2900 and run['daemon']['max_beyond_window'] == 0" \
+    "run['max_waiting'] == 5993 and run['daemon']['spilled'] == 5993 - 4000 and run['daemon']['max_beyond_window'] == 0" \
     "${deep[@]}" -c spill.yaml
 has "and jobs beyond the window" "run['max_waiting'] == 5993 and run['daemon']['max_beyond_window'] == 1993" \
     "${deep[@]}" -c held.yaml --queue-type quorum
