@@ -117,7 +117,8 @@ def main() -> None:
     print(f"{'backlog':>10}  {'':<18}{'take-in s':>10}{'peak MiB':>10}{'long jobs first':>17}{'start ms':>10}", file=OUT)
     for depth in DEPTHS:
         say(f"a backlog of {depth:,}")
-        arms = {"plain": behind_plain(depth), "rabbitmq": behind_daemon("rabbitmq", depth), "spill": behind_daemon("harbinger", depth)}
+        arms = {"plain": behind_plain(depth), "rabbitmq": behind_daemon("rabbitmq", depth),
+                "spill": behind_daemon("harbinger", depth)}
         results[str(depth)] = arms
         for name, arm in zip(("plain RabbitMQ", "backend: rabbitmq", "spilling"), arms.values()):
             first = f"over {GIVE_UP_AFTER:,}" if arm["long_jobs_before"] is None else cell(arm["long_jobs_before"])

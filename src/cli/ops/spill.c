@@ -97,7 +97,8 @@ int spill_delete(struct rabbit *r)
     struct spill_queues s;
     unsigned n_deleted = 0;
     bool ok = spill_count(r, &s);
-    for (unsigned lane = SPILL_LANES; ok && lane-- > 0;) {
+    for (unsigned left = SPILL_LANES; ok && left > 0; left--) {
+        unsigned lane = left - 1;
         ok = !s.lanes[lane].exists || delete_if_empty(r, s.names[lane]);
         n_deleted += ok && s.lanes[lane].exists;
     }

@@ -76,7 +76,8 @@ def killing_the_daemon_and_rabbitmq_loses_no_job(stage):
     equal(set(runs), set(deep.numbers(sent)), "the jobs that ran")
     equal((stage.ready(stage.dead), stage.ready(stage.parked)), (0, 0), "dead and parked jobs")
     repeats = sum(runs.values()) - sent
-    print(f"# {stage.kind}: {sent} jobs, {FAULTS} faults ({in_transit} while copies were unconfirmed), {repeats} repeats", flush=True)
+    print(f"# {stage.kind}: {sent} jobs, {FAULTS} faults ({in_transit} while copies were unconfirmed), {repeats} repeats",
+          flush=True)
     # A killed RabbitMQ also forgets the acks that it had not written, as it does without Harbinger.
     allowed = sum(2 * BATCH + 150 if fault is _kill_rabbitmq else 2 * UNCONFIRMED + 10 for fault in faults)
     assert repeats <= allowed, f"{repeats} repeated runs, at most {allowed} expected"

@@ -146,7 +146,8 @@ def large_jobs_are_spilled_when_they_fill_the_bytes(stage):
 
 def _command(stage, *words):
     settings = [word for key, value in stage.daemon.settings.items() for word in ("--set", f"{key}={value}")]
-    return subprocess.run([harness.BUILD / "src/cli/harbinger", *words, "-c", "/dev/null", *settings], capture_output=True, text=True)
+    return subprocess.run([harness.BUILD / "src/cli/harbinger", *words, "-c", "/dev/null", *settings],
+                          capture_output=True, text=True)
 
 
 @proxied()
