@@ -586,7 +586,8 @@ bool pipeline_advise(struct pipeline *pl, mono_t now, struct pipeline_advice *ou
         return false;
     *out = (struct pipeline_advice){
         .no_reports = pl->period.jobs >= ADVICE_MIN_JOBS && pl->period.reports == 0,
-        .one_key = pl->period.jobs >= ADVICE_MIN_KEYED && !pl->period.mixed_keys,
+        .one_key = pl->period.jobs >= ADVICE_MIN_KEYED && !pl->period.mixed_keys &&
+                   !pipeline_tells_kinds_apart(pl),
     };
     pl->period.ends_at = mono_add(now, ADVICE_PERIOD);
     pl->period.jobs = pl->period.reports = 0;
