@@ -49,6 +49,7 @@ struct backlog {
     uint64_t n_unsized;   /* those of both without an estimate */
     double sized_work_ms; /* the sum of the others' estimates */
     uint32_t window;      /* the most waiting jobs that the backend should hold */
+    bool must_let_go;     /* the intake sleeps, and even jobs that have failed here go back */
 };
 
 /* What a queue lends to its backend. All of it outlives the backend. When the daemon stops, the listeners

@@ -16,6 +16,9 @@ enum { EARLY_COUNTS = 30 };
 /* A backlog must be out of reach for this long before Harbinger gives advice about it. */
 #define OUT_OF_REACH_FOR (10 * MONO_S)
 
+/* Longer than Kubernetes waits before it restarts a worker that keeps crashing. */
+#define KEEP_FAILED_FOR (600 * MONO_S)
+
 /* Other consumers matter only for the jobs that the intake holds. Asking about hundreds of idle queues every second
  * would cost RabbitMQ more than the queues do, because their processes could never hibernate. */
 static bool count_is_due(const struct queue *q, int own, mono_t now)
@@ -122,11 +125,33 @@ static void advise(struct queue *q, mono_t now)
                   (unsigned long long)q->backlog.in_intake, q->advice.deep_backlog);
 }
 
+/* A sleeping intake keeps the jobs that have failed here, so that their attempts still count when the workers return.
+ * But the workers may have moved to another replica or to RabbitMQ, where they would never get these jobs. The first
+ * answer about consumers may still include the intake's own. Workers that poll are not counted, hence the time limit. */
+static void watch_failed_jobs(struct queue *q, mono_t now)
+{
+    struct queue_depth_value depth;
+    q->backlog.must_let_go = false;
+    if (intake_limit_now(q->intake) > 0 || queue_unacked(q) == 0) {
+        q->holds_asleep_since = 0;
+        q->n_counts_asleep = 0;
+        return;
+    }
+    if (q->holds_asleep_since == 0)
+        q->holds_asleep_since = now;
+    int own = intake_subscriptions(q->intake);
+    bool others_consume = own >= 0 && q->n_counts_asleep > 1 &&
+                          queue_depth_value(q->depth, &depth) && depth.consumers > (uint32_t)own;
+    q->backlog.must_let_go = others_consume || now - q->holds_asleep_since >= KEEP_FAILED_FOR;
+    q->n_counts_asleep += queue_depth_look(q->depth, now);
+}
+
 void backlog_tick(struct queue *q, mono_t now)
 {
     if (q->depth == NULL)
         return;
     count_other_consumers(q, now);
+    watch_failed_jobs(q, now);
     if (is_nearly_full(q))
         (void)queue_depth_look(q->depth, now);
     advise(q, now);

@@ -96,6 +96,8 @@ struct queue {
     bool has_counted;           /* RabbitMQ has answered that question */
     unsigned n_early_counts;    /* see backlog_wake */
     int own_at_early_count;
+    mono_t holds_asleep_since; /* the sleeping intake has held jobs since then; else 0 */
+    unsigned n_counts_asleep;  /* the questions about consumers that were asked meanwhile */
     mono_t out_of_reach_since; /* spilling would have helped since then; else 0 */
     uint64_t stand_in_losses;  /* proxy_stats.work_queue_losses at the latest tick */
     mono_t stand_in_lost_at;

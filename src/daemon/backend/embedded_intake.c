@@ -109,6 +109,8 @@ void embedded_size_intake(struct backend *backend, struct intake *intake)
         embedded_requeue_waiting(b, false);
         log_event(b->context.log, LOG_INFO, "intake.sleeps", "queue=" LOG_Q " reason=" LOG_Q,
                   conf->intake.queue, "no workers");
+    } else if (limit == 0 && b->context.backlog != NULL && b->context.backlog->must_let_go) {
+        embedded_requeue_waiting(b, true);
     } else if (before == 0 && limit > 0) {
         log_event(b->context.log, LOG_INFO, "intake.wakes", "queue=" LOG_Q " limit=%u",
                   conf->intake.queue, limit);

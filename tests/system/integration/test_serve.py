@@ -119,6 +119,18 @@ def _intake(daemon):
     return daemon.status()["intake"]
 
 
+def a_failed_job_goes_back_to_rabbitmq_when_the_workers_have_moved_there():
+    with _daemon({"intake.idle_after": "300ms"}) as daemon, _client(daemon) as worker, harness.connect() as connection:
+        oracle.publish(1)
+        failed = worker.pull()
+        worker.nack(failed, "not now")
+        wait_until(lambda: _intake(daemon)["state"] == "sleeping", what="an intake without workers")
+        equal(_intake(daemon)["held"], 1, "held asleep")
+        _, _, body = next(connection.channel().consume(INTAKE, auto_ack=True, inactivity_timeout=60))
+        equal(body, failed.payload, "the job at RabbitMQ's consumer")
+        equal(_intake(daemon)["held"], 0, "held afterwards")
+
+
 def without_workers_nothing_is_held_and_a_pull_wakes_the_intake():
     with _daemon({"intake.idle_after": "300ms"}) as daemon, _client(daemon) as worker:
         oracle.publish(10)
