@@ -347,7 +347,7 @@ static const struct conf_option rows[] = {
      HELP("Up to 8 sources, as in the section key, whose values are recorded with each job. The source of key.size is "
           "always recorded.")},
     {ROW("recorder.max_bytes", SIZE, recorder.max_bytes, "1GiB"), RANGE("1MiB", "1024GiB"),
-     HELP("The oldest files are deleted to keep the folder within this size. A job takes about 350 bytes.")},
+     HELP("The oldest files are deleted to keep the folder within this size. A job takes about 360 bytes.")},
     {ROW("recorder.max_age", DURATION, recorder.max_age, "7d"), RANGE("1min", "365d"),
      HELP("A file is deleted when its first line is this old.")},
     {ROW("recorder.buffer_bytes", SIZE, recorder.buffer_bytes, "8MiB"), RANGE("64KiB", "1GiB"),

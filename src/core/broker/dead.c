@@ -138,6 +138,7 @@ void dead_by_rejection(struct hb_broker *b, struct hb_message *m, const struct h
         die(b, m, HB_DEAD_PROCESSING_ERROR, details);
         return;
     }
+    broker_tell_fate(b, m, BROKER_DIED, -1);
     broker_unclaim(b, m);
     hand_back(b, m, (struct hb_end){.how = HB_ENDED_REJECTED, .details = details});
 }

@@ -11,7 +11,7 @@ import pika
 from vhost import INTAKE, WORK, Daemon, Vhost, harness
 
 equal = harness.equal
-PROXY = {"backend": "harbinger", "proxy.listen": "127.0.0.1:0"}
+PROXY = {"backend": "harbinger", "proxy.listen": "127.0.0.1:0", "rpc.listen": ""}
 FIELDS = {"recorder.fields": "[header:tenant, json:job.pages, user_id]"}
 TENANT = 'größe "a\\b"'
 
@@ -100,6 +100,28 @@ def each_job_is_recorded_with_the_listed_fields_and_nothing_else():
             equal(s.read("trace", "info")["jobs"], 20)
             equal([run["arm"] for run in s.read("simulate")["runs"]], ["fifo", "daemon"])
             equal(s.daemon.stop(), 0)
+
+
+def a_retry_and_a_rejection_are_outcomes_of_one_arrival():
+    with _scene({**PROXY, "mode": "shadow"}) as s:
+        s.publish(1)
+        s.worker.basic_reject(next(s.deliveries)[0].delivery_tag, requeue=True)
+        s.work(1)
+        s.publish(1)
+        s.worker.basic_reject(next(s.deliveries)[0].delivery_tag, requeue=False)
+        harness.wait_until(lambda: '"dead"' in s.text(), 20, s.text)
+        equal([line.get("outcome", "arrival") for line in s.lines()], ["arrival", "error", "ok", "arrival", "error", "dead"])
+
+
+def a_spilled_job_is_recorded_once():
+    window = {"spill.enabled": "true", "intake.channels": 1, "intake.window": 20, "spill.window": 10}
+    with _scene({**PROXY, **FIELDS, **window, "mode": "predictive"}) as s:
+        s.publish(200)
+        harness.wait_until(lambda: s.daemon.status()["spill"]["jobs"] > 50, 20, lambda: s.daemon.status()["spill"])
+        s.work(200)
+        harness.wait_until(lambda: s.text().count('"ok"') >= 200, 20, s.text)
+        equal(sorted(line["fields"]["json:job.pages"] for line in s.lines() if "fields" in line), list(range(200)))
+        equal(s.read("trace", "info")["jobs"], 200)
 
 
 def a_full_disk_drops_lines_and_no_jobs():
