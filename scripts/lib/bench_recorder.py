@@ -20,7 +20,7 @@ import workers as fleet
 from flood import flood
 
 AS_JSON, QUICK = "--json" in sys.argv[1:], "--quick" in sys.argv[1:]
-ROUNDS, COUNT, WARM_UP = (2, 10000, 2000) if QUICK else (10, 150000, 5000)
+ROUNDS, COUNT, WARM_UP = (6, 20000, 2000) if QUICK else (10, 150000, 5000)
 INTAKE, WORK = "harbinger.intake", "harbinger.work"
 TARGET = 0.05
 TITLES = {"off": "recorder off, no page", "on": "recorder on, page open"}

@@ -36,7 +36,7 @@ static int refuse_empty(const char *path, const struct rows *rows)
     cli_trace_print_rows(stderr, rows);
     fprintf(stderr, "harbinger: %s has no job with a duration%s\n", path,
             rows->skipped[ROW_NO_DURATION] > 0
-                ? "; with backend: rabbitmq, the workers must report durations"
+                ? "; workers must ack after the work, or report their durations"
                 : "");
     return CLI_FAILED;
 }
