@@ -55,7 +55,7 @@ result "the seed matters to what is random" "$(cmp -s a b && echo "no difference
 refused "no trace" 2 "either a FILE or --generate KIND:SEED"
 refused "two traces" 2 "either a FILE or --generate KIND:SEED" jobs.trace --generate toy
 refused "a file that is not there" 1 "none: No such file or directory" none
-refused "a file that is no trace" 1 "jobs.csv: this is no trace; \`harbinger trace convert\` makes one" jobs.csv
+refused "a file that is no trace" 1 "jobs.csv: this is no trace; \`harbinger trace convert\` makes one" --format trace jobs.csv
 head -c -5 jobs.trace > cut.trace
 "$harbinger" simulate cut.trace > out 2> err
 code=$?
@@ -75,7 +75,7 @@ refused "a value out of range" 1 "arm fifo: predictor: default_level must be bel
     --set default_level=9
 refused "a map that is not there" 1 "none: No such file or directory" "${tiny[@]}" --map none
 echo "short" > bad
-refused "a bad map" 1 "bad:1: not of the form KEY: LEVEL" "${tiny[@]}" --map bad
+refused "a bad map" 1 "bad:1: not of the form KEY: LEVEL, with a level from 0 to 254" "${tiny[@]}" --map bad
 refused "no map" 2 "--arms: arm static: it needs a map with at least one key" jobs.trace --arms static
 refused "a share that is none" 2 "--history: '1' is not a share from 0 to 0.9" "${tiny[@]}" --history 1
 refused "no windows" 2 "--windows: '0' is not a whole number from 1 to 1000" "${tiny[@]}" --windows 0
