@@ -28,6 +28,13 @@ const struct command commands[] = {
     {"drain", "[--wait] [--json]", "takes in nothing new any more; what is there is still served",
      "--wait      ends when nothing waits and nothing is in flight\n", cli_drain_options,
      .over_grpc = cli_drain},
+    {"advise", "RECORDING [-c FILE] [--queue NAME] [OPTION]...",
+     "which recorded fields would make better keys",
+     "RECORDING is the folder of harbingerd's recorder.path, or one of its files. Each field is\n"
+     "tried as the producer, the kind and the size. The first third of the jobs teaches, and the\n"
+     "second ranks the candidates by simulated mean latency. A change is advised only if it also\n"
+     "gains 5 % on the last third. The command prints the lines for the configuration.\n",
+     cli_advise_options, cli_advise},
     {"check", "[-c FILE] [--set KEY=VALUE]... [--json]",
      "what is wrong with a configuration and with what is at its RabbitMQ",
      "Reads the configuration as harbingerd does, tries its permissions, and looks at the\n"
@@ -40,6 +47,14 @@ const struct command commands[] = {
     {"completion", "bash | zsh", "a script with which the shell completes these commands",
      "meson install puts both where the shells look for them.\n", cli_completion_options,
      cli_completion},
+    {"gain", "[--queue NAME] [--limit N] [--json]",
+     "what ordering would gain on your latest jobs, or has gained",
+     "The daemon replays each queue's latest jobs in the other order, with the workers that\n"
+     "it has observed. In shadow mode that foretells what mode: predictive would do. In the\n"
+     "other modes it shows what FIFO would have done.\n"
+     "latency   from a job's arrival to its end\n"
+     "wait      the latency without the job's own duration\n",
+     cli_gain_options, cli_gain, true},
     {"init", "[--uri URI] [--management URI] [--queue NAME]... [--out FILE] [OPTION]...",
      "looks at a RabbitMQ and writes a first configuration, in shadow mode",
      "With --management the file lists the queues that exist, and with --queue those that you "
@@ -51,6 +66,7 @@ const struct command commands[] = {
      cli_init_options, cli_init, true},
     {"keys", "[--sort FIELD] [--limit N] [--json | --export static]", "what is known of each key",
      "samples   durations learned\n"
+     "wait      the median and the p99 of its recent jobs' waits\n"
      "jobs      jobs that have arrived since the daemon started\n"
      "source    where the label was found\n"
      "p99       the quantile predictor.spread_quantile\n"
@@ -140,7 +156,7 @@ const struct command commands[] = {
      "Serves the trace by each arm, at each load, with the daemon's own code and a clock that "
      "does\n"
      "not wait; prints latencies and their change against fifo. KIND is one of 'harbinger trace\n"
-     "generate'. Logs of other formats: 'harbinger trace convert' first.\n"
+     "generate'. FILE is a trace, or a job log that 'harbinger trace convert' can read.\n"
      "\n"
      "The arm daemon predicts harbingerd: it has the backend, window, byte limit and spilling of\n"
      "--config, or the daemon's defaults. --set overrides them: --set backend=harbinger.\n",
@@ -163,7 +179,7 @@ const struct command commands[] = {
      "Ctrl-C.\n"
      "Where standard output is no terminal, one picture follows the other.\n",
      cli_top_options, cli_top, true},
-    {"trace convert", "--format NAME [OPTION]... [FILE] [--out FILE]",
+    {"trace convert", "[--format NAME] [OPTION]... [FILE] [--out FILE]",
      "a log of another format as a trace",
      "Reads gzip directly. Rows come in any order. Bad rows are counted by reason and the first\n"
      "ones told; what a rule leaves out is counted, too.\n"
@@ -175,8 +191,12 @@ const struct command commands[] = {
      "         arrival time_frontend - totalCost_frontend, size requestBodySize\n"
      "results  messages.tsv of a production flow; key job_type, producer service. Left out: jobs\n"
      "         that were not done\n"
-     "csv      any table with a header row; columns key, arrival, duration, in seconds;\n"
-     "         arrivals also as dates, 2026-12-01T11:39:30.25+01:00\n",
+     "csv      any table with a header row. Columns are found by their usual names, such as task,\n"
+     "         received, started and runtime; separator, encoding, dates and units are detected\n"
+     "json     the same columns in JSON Lines, an array of objects, or Flower's /api/tasks\n"
+     "celery-log  the log of a Celery worker with --loglevel=INFO\n"
+     "\n"
+     "The last three need no --format.\n",
      cli_trace_convert_options, cli_trace_convert},
     {"trace info", "[--format NAME] [OPTION]... [FILE]",
      "how much work a log holds, and whether its keys tell the cost",

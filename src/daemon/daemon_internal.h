@@ -37,8 +37,10 @@ struct daemon {
     struct event *signals[N_SIGNALS];
     struct event *tick, *deadline;
 
+    struct replays *replays; /* NULL until /gain is first asked */
     struct takeover takeover;
     struct listeners listeners;
+    struct recorder *recorder; /* NULL without recorder.path */
     struct roster roster;
     struct http *http; /* borrowed from admin_listen; NULL without http.listen */
 

@@ -21,9 +21,11 @@
 #include "daemon/advice.h"
 #include "daemon/backend.h"
 #include "daemon/backend/stats.h"
+#include "daemon/gain/meter.h"
 #include "daemon/intake/intake.h"
 #include "daemon/learn/celery_events.h"
 #include "daemon/learn/journal.h"
+#include "daemon/learn/recorder.h"
 #include "daemon/learn/snapshots.h"
 #include "daemon/parked_depth.h"
 #include "daemon/replicas/replicas.h"
@@ -41,6 +43,7 @@ struct queue_options {
     struct link *consume, *publish;
     struct listeners *listeners;
     struct replicas *replicas;
+    struct recorder *recorder;     /* NULL without recorder.path */
     struct management *management; /* NULL without management.uri */
     bool is_matched;               /* a glob has taken it on */
     /* The first attempt to start has ended. `result` is 0 if the queue runs, or else a negative code. A queue of a
@@ -63,11 +66,13 @@ struct queue {
     bool was_missing; /* the intake, when the log last said so */
     bool was_present; /* at some time since the start */
     struct pipeline *pipeline;
+    struct meter meter;
     struct backend *backend;
     struct intake *intake; /* NULL while starting */
     struct spill *spill;   /* NULL while starting */
     struct backlog backlog;
     struct journal *journal; /* NULL without journal.path */
+    struct recorded_queue recorded;
     struct snapshots *snapshots;
     struct replica_queue *replicas;
     struct reports *reports;             /* NULL while starting */
@@ -91,6 +96,8 @@ struct queue {
     bool has_counted;           /* RabbitMQ has answered that question */
     unsigned n_early_counts;    /* see backlog_wake */
     int own_at_early_count;
+    mono_t holds_asleep_since; /* the sleeping intake has held jobs since then; else 0 */
+    unsigned n_counts_asleep;  /* the questions about consumers that were asked meanwhile */
     mono_t out_of_reach_since; /* spilling would have helped since then; else 0 */
     uint64_t stand_in_losses;  /* proxy_stats.work_queue_losses at the latest tick */
     mono_t stand_in_lost_at;
@@ -108,6 +115,8 @@ void queue_facts_changed(struct queue *q);
 
 /* Call it once a second. */
 void queue_tick(struct queue *q, mono_t now);
+/* Call it once a second too. The daemon's `n_queues` queues share the memory for their records of jobs. */
+void queue_tick_meter(struct queue *q, size_t n_queues, mono_t now);
 /* Limits the bytes of jobs that it holds to less than intake.window_bytes. */
 void queue_set_window_bytes(struct queue *q, uint64_t bytes);
 /* Applies the options that can change while the daemon runs. */
@@ -122,6 +131,8 @@ void queue_leave(struct queue *q);
 
 /* Why jobs do not flow, or "" if they do. The text is valid until the next event. */
 const char *queue_not_ready(const struct queue *q);
+/* The waiting jobs: held, in the intake, in the work queue and spilled. */
+uint64_t queue_backlog(const struct queue *q);
 size_t queue_unacked(const struct queue *q);
 /* The bytes of its jobs that count against its share of the memory. */
 uint64_t queue_counted_bytes(const struct queue *q);

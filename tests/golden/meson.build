@@ -1,5 +1,6 @@
 # What the command line says, byte for byte (NAME.expect), and of real logs, where there are some.
 test('golden trace', find_program('trace.sh'), args: harbinger_cli, suite: 'golden', protocol: 'tap')
+test('golden logs', find_program('logs.sh'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 120)
 test('golden simulate', find_program('simulate.sh'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 120)
 test('golden simulate daemon', find_program('simulate_daemon.sh'), args: harbinger_cli, suite: 'golden', protocol: 'tap',
   timeout: 120)
@@ -8,6 +9,8 @@ test('golden lab', find_program('lab.sh'), args: [harbinger_cli, meson.project_s
 test('real logs', find_program('real_logs.sh'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 120)
 test('chain on real logs', find_program('chain_logs.py'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 600)
 test('sept on real logs', find_program('sept_logs.py'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 600)
+test('recording', find_program('recording.py'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 240)
+test('advise on real logs', find_program('advise_logs.py'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 600)
 test('golden report', find_program('report.sh'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 120)
 test('golden judge', find_program('judge.sh'), args: harbinger_cli, suite: 'golden', protocol: 'tap')
 test('golden replay', find_program('replay.sh'), args: harbinger_cli, suite: 'golden', protocol: 'tap')

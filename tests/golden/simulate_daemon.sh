@@ -62,7 +62,7 @@ same "a named arm ignores the configuration" with without
 
 has "a body larger than the window idles no worker" "run['ended_s'] < 751" "${deep[@]}" -c held.yaml --body-bytes 1GiB
 has "the deepest backlog includes spilled jobs" \
-    "run['max_waiting'] == 5993 and run['daemon']['spilled'] > 2900 and run['daemon']['max_beyond_window'] == 0" \
+    "run['max_waiting'] == 5993 and run['daemon']['spilled'] == 5993 - 4000 and run['daemon']['max_beyond_window'] == 0" \
     "${deep[@]}" -c spill.yaml
 has "and jobs beyond the window" "run['max_waiting'] == 5993 and run['daemon']['max_beyond_window'] == 1993" \
     "${deep[@]}" -c held.yaml --queue-type quorum
@@ -78,7 +78,8 @@ has "the arm queues takes more keys than there are levels" "run['all']['n'] == 3
 result "the table says what is out of reach" "$(grep -q 'Up to 1993 jobs waited beyond the window' out || cat out)"
 
 refuses "a list needs --queue" 2 "which queue? Add --queue NAME" "$harbinger" simulate "${deep[@]}" -c list.yaml
-refuses "--queue needs a file" 2 "--queue and --vhost choose a queue of --config FILE" "$harbinger" simulate "${deep[@]}" --queue a
+refuses "--queue needs a file" 2 "--queue and --vhost choose a queue of --config FILE or of a recording" \
+    "$harbinger" simulate "${deep[@]}" --queue a
 refuses "an option of the daemon needs its arm" 2 "--set: backend applies only to the arm daemon; add that to --arms" \
     "$harbinger" simulate "${deep[@]}" --arms sept --set backend=harbinger
 refuses "an unknown type of queue" 2 "--queue-type: 'stream' is not classic or quorum" \

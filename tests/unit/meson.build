@@ -43,10 +43,13 @@ unit_tests = {
     'replica_share': replica_dep,
     'spill_lanes': spill_dep,
     'window': worker_model_dep,
+    'waits': waits_dep,
+    'gain': gain_dep,
   },
   'io': {
     'store': os_dep,
     'saver': os_dep,
+    'segments': os_dep,
     'address': net_dep,
     'hostport': wire_dep,
     'http': http_dep,
@@ -112,6 +115,7 @@ unit_tests = {
   'lab': {
     'adverse': trace_dep,
     'convert': trace_dep,
+    'convert_logs': trace_dep,
     'generators': trace_dep,
     'info': trace_dep,
     'prodflow': trace_dep,

@@ -4,6 +4,8 @@
 #include "base/num.h"
 #include "cli/common/cli.h"
 #include "cli/common/queue_choice.h"
+#include "cli/lab/recorded.h"
+#include "cli/lab/trace.h"
 #include "lab/sim/arms.h"
 
 #include <stdlib.h>
@@ -16,7 +18,8 @@ const struct command_option cli_simulate_options[] = {
     QUEUE_OPTIONS,
     {"arms", "ARM[,ARM]...", "what to compare [fifo,daemon]; 'help' lists them"},
     {"load", "X[,X]...", "compress arrivals to this use of the workers [as they are]"},
-    {"workers", "N", "so many jobs run at once [enough for a load of 0.8; 64 with --load]"},
+    {"workers", "N",
+     "so many jobs run at once [as in the log; else for a load of 0.8; 64 with --load]"},
     {"prefetch", "N", "jobs that each worker takes at a time [1]"},
     {"queue-type", "TYPE",
      "of the intake: 'classic' or 'quorum', whose window does not grow [classic]"},
@@ -33,6 +36,7 @@ const struct command_option cli_simulate_options[] = {
     {"json", NULL, "one JSON object instead of the table"},
     {"csv", NULL, "a row per run and part of it instead of the table"},
     {"log", "FILE", "every decision of the only run"},
+    TRACE_LOAD_OPTIONS,
     {0},
 };
 
@@ -275,7 +279,8 @@ static int read_options(const struct args *w, struct simulate *s, const struct l
     if (code == CLI_OK && simulate_make_runs(s, &base, &e) < 0)
         code = args_usage(w, "--arms: %s", e.msg);
     if (code == CLI_OK)
-        code = simulate_input_open(w, &s->input);
+        code =
+            cli_is_recording(w) ? cli_recording_to_input(w, s) : simulate_input_open(w, &s->input);
     return code == CLI_OK ? take_split(w, s) : code;
 }
 
@@ -326,8 +331,10 @@ int cli_simulate(struct args *w)
     struct conf conf;
     if (strcmp(args_text(w, "arms", ""), "help") == 0)
         return print_arms();
-    if (!args_given(w, "config") && (args_given(w, "queue") || args_given(w, "vhost")))
-        return args_usage(w, "--queue and --vhost choose a queue of --config FILE");
+    if (!args_given(w, "config") && !cli_is_recording(w) &&
+        (args_given(w, "queue") || args_given(w, "vhost")))
+        return args_usage(w,
+                          "--queue and --vhost choose a queue of --config FILE or of a recording");
     if (!args_given(w, "config"))
         return simulate_with(w, NULL);
     int code = queue_load_one(w, false, &conf);

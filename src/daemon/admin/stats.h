@@ -23,6 +23,7 @@ struct stats {
     bool ready;
     double uptime_s;
     uint64_t log_dropped;
+    struct recorder_stats recorder;
     struct {
         uint64_t taken, refused;
         const char *error, *waits_for_restart;
@@ -85,6 +86,7 @@ struct stats {
     size_t work_retries; /* jobs that wait to be published again, including suspects */
     double oldest_wait_s[CONF_MAX_LEVELS];
     struct pipeline_stats pipeline;
+    const struct waits_totals *waits;
     struct hb_predictor_stats predictor;
     double boundaries_ms[HB_LEVELS_MAX];
     size_t n_boundaries;
