@@ -1,0 +1,44 @@
+"""scripts/lib/parts.sh runs a part again unless it has passed on the same sources."""
+import pathlib
+import subprocess
+import sys
+import tempfile
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
+import harness  # noqa: E402
+from harness import equal  # noqa: E402
+
+RUNNER = f"""
+logs=build/logs passed_parts=build/long
+. {harness.ROOT}/scripts/lib/steps.sh
+. {harness.ROOT}/scripts/lib/parts.sh
+long_one() {{ echo ran one; check one true; }}
+long_two() {{ echo ran two; check first true; check second test -e build/fixed; }}
+run_parts "$@"
+finish
+"""
+
+
+def _run(folder, *words):
+    """The parts that ran, the last line and the exit status."""
+    done = subprocess.run(["bash", "-c", RUNNER, "test", *words], cwd=folder, stdout=subprocess.PIPE, text=True, check=False)
+    lines = done.stdout.splitlines()
+    return [line[4:] for line in lines if line.startswith("ran ")], lines[-1], done.returncode
+
+
+def a_run_resumes_with_the_parts_that_have_not_passed_on_these_sources():
+    passed = "3 passed, 0 failed, 0 skipped"
+    with tempfile.TemporaryDirectory() as name:
+        folder = pathlib.Path(name)
+        subprocess.run(["git", "init", "-q", folder], check=True)
+        (folder / ".gitignore").write_text("build\n", encoding="ascii")
+        equal(_run(folder, "resume", "one", "two"), (["one", "two"], "2 passed, 1 failed, 0 skipped", 1), "the first run")
+        (folder / "build/fixed").touch()
+        equal(_run(folder, "resume", "one", "two"), (["two"], passed, 0), "after a failure")
+        equal(_run(folder, "resume", "one", "two"), ([], passed, 0), "after a success")
+        equal(_run(folder, "again", "one"), (["one"], "1 passed, 0 failed, 0 skipped", 0), "a part by name")
+        (folder / "source.c").touch()
+        equal(_run(folder, "resume", "one", "two"), (["one", "two"], passed, 0), "after a change")
+
+
+harness.main(globals())
