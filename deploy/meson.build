@@ -33,6 +33,11 @@ install_data('../config/experiments/cost.yaml', '../config/experiments/prodflow.
 install_data('../scripts/lab/lab_arms.py', '../scripts/lab/lab_runs.py', '../scripts/lab/lab_servers.py', install_dir: prefix / 'libexec' / 'harbinger')
 install_data('../scripts/lab/lab-cost', '../scripts/lab/lab-hol', '../scripts/lab/lab-prodflow', '../scripts/lab/lab-replay', '../scripts/lab/lab-report', '../scripts/lab/plot', '../scripts/lab/rabbit-node', '../scripts/lab/with-rabbit',
   install_dir: prefix / 'libexec' / 'harbinger', install_mode: 'rwxr-xr-x')
+foreach name : ['cells', 'command', 'handlers', 'jobs', 'learners', 'replay', 'signal']
+  install_data('../scripts/lab/study_@0@.py'.format(name), install_dir: prefix / 'libexec' / 'harbinger')
+endforeach
+install_data('../scripts/lab/lab-learners', '../scripts/lab/lab-signal', '../scripts/lab/lab-simcheck',
+  install_dir: prefix / 'libexec' / 'harbinger', install_mode: 'rwxr-xr-x')
 install_data('../config/harbinger.yaml', '../config/harbinger-minimal.yaml', install_dir: doc_dir / 'examples')
 foreach folder : ['container', 'grafana', 'kubernetes', 'prometheus', 'rabbitmq']
   install_subdir(folder, install_dir: doc_dir / 'examples')

@@ -1,6 +1,9 @@
 """The arms of experiments on real servers: a broker and its order of service. All else is the same for all."""
 import collections
+import contextlib
 import urllib.parse
+
+import pika
 
 from lab_servers import Harbinger, Redis, connect
 
@@ -13,6 +16,10 @@ TYPES = ("send_order_email", "generate_invoice", "reserve_inventory", "resize_im
 TUNED = dict(zip(TYPES, (1, 1, 0, 2, 0, 0, 1, 1, 2)))
 MISCONFIGURED = dict(zip(TYPES, (0, 0, 0, 1, 2, 1, 1, 0, 0)))
 ORACLE = "oracle"
+# A window that a short run can overflow.
+SMALL_WINDOW = {"policy": "sept", "intake.channels": "1", "intake.window": "250"}
+SPILL_QUEUES = [f"harbinger.spill.{INTAKE}.{lane}"
+                for lane in "8ms 32ms 128ms 512ms 2s 8s 33s 131s 524s longer unknown late".split()]
 
 
 def by_hand(levels):
@@ -52,6 +59,11 @@ ARMS = {arm.name: arm for arm in (
          **by_hand({name: i for i, name in enumerate(TYPES)})}),
     Arm("harbinger-sept", "harbinger", "policy sept", None, {"policy": "sept"}),
     Arm("redis-fifo", "redis", "a list in Redis"))}
+# A replay has two more arms, for backlogs that are deeper than the window.
+REPLAY_ARMS = ARMS | {arm.name: arm for arm in (
+    Arm("proxy-sept-window", "proxy", "policy sept with a window of 250 jobs", None, SMALL_WINDOW),
+    Arm("proxy-sept-spill", "proxy", "the same window, and spilling", None,
+        {**SMALL_WINDOW, "spill.enabled": "true", "spill.window": "50"}))}
 
 # --- servers ------------------------------------------------------------------------------------
 
@@ -61,6 +73,10 @@ def clear_queues(uri):
         for queue in (DIRECT, INTAKE, WORK, REPORTS, PARKED):
             connection.channel().queue_delete(queue)
         connection.channel().exchange_delete(REPORTS)
+        with contextlib.suppress(pika.exceptions.ChannelClosedByBroker):  # a user who may not delete them has not made them
+            channel = connection.channel()
+            for queue in SPILL_QUEUES:
+                channel.queue_delete(queue)
 
 
 def start_daemon(arm, uri, folder, **more):

@@ -122,7 +122,7 @@ def counters(server):
         return {}
     status = server.status()
     broker = {name: value for name, value in (status["broker"] or {}).items() if name not in ("proxy", "rpc")}
-    return {"predictor": status["predictor"], "broker": broker}
+    return {"predictor": status["predictor"], "broker": broker, "spill": status.get("spill")}
 
 
 PRIVATE = "private"  # a node that goes with the program

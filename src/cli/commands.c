@@ -79,6 +79,13 @@ const struct command commands[] = {
      "figures\n"
      "in DIR for harbinger lab report.\n",
      cli_lab_judge_options, cli_lab_judge},
+    {"lab learners", "[JOBS] [OPTION]...", "eight online learners against per-key statistics",
+     "JOBS is a recording's folder or a trace; without it, the paper's six workloads are used.\n"
+     "Each learner estimates a job on arrival, and learns its duration when it has ended. They "
+     "are\n"
+     "global_mean, job_mean, job_ewma, linear_raw, linear_log, tree_raw, tree_log and\n"
+     "adaptive_tree_raw. The last five need River. Harbinger's own predictor runs beside them.\n",
+     cli_lab_learners_options, cli_lab_learners},
     {"lab prodflow", "[OPTION]...", "the production flow on real servers, by many ways to order it",
      "Five producers and four workers with real CPU work, the same for all: on RabbitMQ alone, "
      "with\n"
@@ -105,6 +112,17 @@ const struct command commands[] = {
      "generates one. Prints each criterion's mean over seeds or windows with its bootstrap\n"
      "interval, its bar, the margin, and which gates pass; '*' marks variants that flip a gate.\n",
      cli_lab_run_options, cli_lab_run},
+    {"lab signal", "[JOBS] [OPTION]...", "whether sizes and fields predict better than the key",
+     "JOBS is a recording's folder or a trace; without it, seven real handlers are timed.\n"
+     "Compares the median of each key with size bins, with each recorded field and with gradient\n"
+     "boosting, on jobs that they did not learn from. Needs scikit-learn.\n",
+     cli_lab_signal_options, cli_lab_signal},
+    {"lab simcheck", "[JOBS] [OPTION]...",
+     "the simulator against a real RabbitMQ, on the same jobs",
+     "JOBS is a recording's folder or a trace; without it, the production flow is used. Workers\n"
+     "sleep for as long as each job took. Two arms have a window of 250 jobs, with and without\n"
+     "spilling. The defaults take about four minutes.\n",
+     cli_lab_simcheck_options, cli_lab_simcheck},
     {"parked list", "[-c FILE] [--set KEY=VALUE]... [--limit N] [--json] [--yes]",
      "the messages in parked.queue, the oldest first, and why they are there",
      "Its number, id, key and reason. Takes none away; RabbitMQ marks them as redelivered.\n"
@@ -185,6 +203,9 @@ const struct command commands[] = {
      "least 20 jobs whose p99 is at most 16 times their p50. Durations below 1 ms count as 1 ms.\n"
      "Near jobs are at most 64 places apart; their cost differs when it does by more than 2x.\n",
      cli_trace_info_options, cli_trace_info},
+    {"trace export", "FILE", "the jobs of a trace as CSV",
+     "Prints the columns key, arrival, duration, producer and size. Times are in seconds.\n",
+     cli_trace_export_options, cli_trace_export},
     {"trace generate", "prodflow | prodflow-attempts | mg1 | toy | serverless [OPTION]...",
      "a trace from a seed",
      "prodflow    the reference's production flow, message by message: five services, nine types,\n"

@@ -7,27 +7,39 @@
 int cli_lab_cost(struct args *w);
 int cli_lab_hol(struct args *w);
 int cli_lab_judge(struct args *w);
+int cli_lab_learners(struct args *w);
 int cli_lab_prodflow(struct args *w);
 int cli_lab_replay(struct args *w);
 int cli_lab_report(struct args *w);
 int cli_lab_run(struct args *w);
+int cli_lab_signal(struct args *w);
+int cli_lab_simcheck(struct args *w);
 int cli_replay(struct args *w);
 int cli_simulate(struct args *w);
 int cli_trace_convert(struct args *w);
+int cli_trace_export(struct args *w);
 int cli_trace_generate(struct args *w);
 int cli_trace_info(struct args *w);
 
 extern const struct command_option cli_lab_cost_options[];
 extern const struct command_option cli_lab_hol_options[];
 extern const struct command_option cli_lab_judge_options[];
+extern const struct command_option cli_lab_learners_options[];
 extern const struct command_option cli_lab_prodflow_options[];
 extern const struct command_option cli_lab_replay_options[];
 extern const struct command_option cli_lab_report_options[];
 extern const struct command_option cli_lab_run_options[];
+extern const struct command_option cli_lab_signal_options[];
+extern const struct command_option cli_lab_simcheck_options[];
 extern const struct command_option cli_replay_options[];
 extern const struct command_option cli_simulate_options[];
 extern const struct command_option cli_trace_convert_options[];
+extern const struct command_option cli_trace_export_options[];
 extern const struct command_option cli_trace_generate_options[];
 extern const struct command_option cli_trace_info_options[];
+
+/* Replaces this process with a script of scripts/lab, which gets the options and at most one operand.
+ * Returns an exit code only if that fails. */
+int cli_lab_run_program(const struct args *w, const char *name, int n_operands);
 
 #endif

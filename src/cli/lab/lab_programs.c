@@ -71,6 +71,11 @@ static int run_options(const struct args *w, const char *name, int n_operands)
     return run(argv);
 }
 
+int cli_lab_run_program(const struct args *w, const char *name, int n_operands)
+{
+    return run_options(w, name, n_operands);
+}
+
 /* ---- the commands ---- */
 
 const struct command_option cli_lab_cost_options[] = {

@@ -1,0 +1,57 @@
+/* harbinger trace export: prints the jobs of a trace as CSV, for other programs. */
+#include "cli/common/cli.h"
+#include "cli/lab/trace.h"
+
+#include <inttypes.h>
+
+const struct command_option cli_trace_export_options[] = {
+    {0},
+};
+
+/* Names are always quoted. They contain no control characters, so each job stays on one line. */
+static void print_name(struct text name)
+{
+    putchar('"');
+    for (size_t i = 0; i < name.n; i++) {
+        if (name.p[i] == '"')
+            putchar('"');
+        putchar(name.p[i]);
+    }
+    putchar('"');
+}
+
+static void print_seconds(int64_t us)
+{
+    printf(",%" PRId64 ".%06" PRId64, us / 1000000, us % 1000000);
+}
+
+static void print_job(const struct trace_reader *r, const struct trace_job *job)
+{
+    print_name(trace_key(r, job->key));
+    print_seconds(job->arrival_us);
+    print_seconds(job->duration_us);
+    putchar(',');
+    if (job->producer != TRACE_NO_PRODUCER)
+        print_name(trace_producer(r, job->producer));
+    putchar(',');
+    if (job->size != TRACE_NO_SIZE)
+        printf("%" PRIu64, job->size);
+    putchar('\n');
+}
+
+int cli_trace_export(struct args *w)
+{
+    struct trace_reader *reader;
+    struct trace_job job;
+    struct err e;
+    if (w->n_operands != 1)
+        return args_usage(w, "one trace, or - for standard input");
+    if (trace_open(&reader, w->operands[0], &e) < 0)
+        return cli_failed(&e);
+    puts("key,arrival,duration,producer,size");
+    int code = trace_next(reader, &job, &e);
+    for (; code > 0; code = trace_next(reader, &job, &e))
+        print_job(reader, &job);
+    trace_close(reader);
+    return code < 0 ? cli_failed(&e) : CLI_OK;
+}

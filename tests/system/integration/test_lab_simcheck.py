@@ -1,0 +1,65 @@
+"""harbinger lab simcheck gives both sides the same jobs and the same configuration. No assertion depends on measured times."""
+import csv
+import json
+import pathlib
+import statistics
+import subprocess
+import sys
+import tempfile
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
+import harness  # noqa: E402
+import recordings  # noqa: E402
+from harness import equal  # noqa: E402
+
+ARMS = "proxy-sept-window,proxy-sept-spill"
+
+
+def _simcheck(*words, code=0):
+    done = subprocess.run([harness.BUILD / "src/cli/harbinger", "lab", "simcheck", "--uri", harness.AMQP, *map(str, words)],
+                          capture_output=True, text=True, check=False)
+    equal(done.returncode, code, f"the exit code of {words} ({done.stderr})")
+    assert "Traceback" not in done.stderr, done.stderr
+    return done.stdout if code == 0 else done.stderr
+
+
+def _mean_latency_ms(folder):
+    with open(folder / "messages.tsv", newline="", encoding="utf-8") as file:
+        return statistics.fmean((int(row["end_ns"]) - int(row["submit_ns"])) / 1e6
+                                for row in csv.DictReader(file, delimiter="\t"))
+
+
+def a_recording_deeper_than_the_window_runs_on_both_sides():
+    with tempfile.TemporaryDirectory() as name:
+        # After 100 jobs of history, 900 arrive ten times as fast as the workers finish them.
+        jobs = [("report", 9, {}, 60) if i % 4 == 0 else ("mail", 9, {}, 2) for i in range(1000)]
+        recording, out = recordings.write(pathlib.Path(name, "recording"), recordings.lines_of(jobs)), pathlib.Path(name, "out")
+        words = recording, "--out", out, "--arms", ARMS, "--workers", 8, "--load", 10, "--seconds", 1, "--late-ms", 1e6
+        fifo, window, spill = rows = json.loads(_simcheck(*words, "--json"))["arms"]
+        for row in rows:
+            equal((row["real"]["jobs"], row["simulated"]["jobs"]), (900, 900), row["arm"])
+            change = _mean_latency_ms(out / "seed-1" / row["arm"]) / _mean_latency_ms(out / "seed-1/rabbitmq-fifo") - 1
+            assert abs(row["gap_points"] - 100 * (row["simulated"]["change"] - change)) < 1e-6, row
+        assert fifo["simulated"]["backlog"] > 3 * window["simulated"]["window"] == 750, rows
+        assert spill["simulated"]["change"] < window["simulated"]["change"] - 0.1 < -0.2, rows
+        assert spill["simulated"]["spilled"] > 0 == window["simulated"]["spilled"] == window["real"]["spilled"], rows
+        real_run = json.loads((out / "seed-1/proxy-sept-spill/run.json").read_text(encoding="utf-8"))
+        equal(spill["real"]["spilled"], real_run["harbinger"]["spill"]["published"])
+
+        assert "900 jobs" in _simcheck(*words)
+        equal(json.loads(_simcheck(*words, "--json"))["arms"], rows, "the figures from the kept runs")
+        assert "another --out" in _simcheck(*words, "--speed", 2, code=1)
+        table = out / "seed-1/proxy-sept-spill/messages.tsv"
+        table.write_bytes(b"".join(table.read_bytes().splitlines(keepends=True)[:-1]))
+        assert "899 of 900 jobs" in _simcheck(*words, code=1)
+
+
+def jobs_that_cannot_be_replayed_get_a_message_with_the_fix():
+    with tempfile.TemporaryDirectory() as name:
+        for jobs, expected in ([("a", 1, {}, 5)], "too few"), ([("a", 1, {}, 5)] * 9 + [("a", 1, {}, 4e6)], "raise --speed"):
+            recording = recordings.write(pathlib.Path(name, "recording"), recordings.lines_of(jobs))
+            said = _simcheck(recording, "--out", pathlib.Path(name, "out"), code=1)
+            assert expected in said, said
+
+
+harness.main(globals())
