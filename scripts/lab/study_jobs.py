@@ -2,16 +2,19 @@
 import collections
 import csv
 import dataclasses
+import gzip
 import json
 import math
 import pathlib
 import subprocess
 import sys
-from typing import Any, BinaryIO, Iterable, Iterator
+import zlib
+from typing import Any, Iterable, Iterator
 
 from study_command import StudyError, cli, printable
 
 LINE_BYTES = 1 << 20
+SUFFIXES = ".jsonl", ".jsonl.gz"  # of a recording's segments
 LARGEST = 1e30  # of any number, so that sums and squares stay finite
 SIZE = "size"  # the feature that holds the size of the body, or the size in a trace
 
@@ -54,12 +57,16 @@ def feature_of(value: object) -> float | str:
 
 
 class Recording:
-    """Joins the arrivals and outcomes of a recording. It keeps the latest `limit` jobs of each queue that succeeded."""
+    """Joins the arrivals and outcomes of a recording. It keeps the latest `limit` jobs of each queue that succeeded.
+
+    An outcome may be read before its arrival, because two daemons write to the folder during a takeover.
+    """
 
     def __init__(self, limit: int) -> None:
         self.queues: dict[tuple[str, str], collections.deque[Job]] = collections.defaultdict(
             lambda: collections.deque(maxlen=limit))
         self.waiting: dict[str, tuple[tuple[str, str], Arrival]] = {}  # by id
+        self.ended: dict[str, tuple[float, float]] = {}  # the time and the duration of a success without an arrival, by id
         self.bad_lines = 0
 
     def take_line(self, line: bytes) -> None:
@@ -88,19 +95,25 @@ class Recording:
         if is_number(event.get("size")):
             features[SIZE] = float(event["size"])
         self.waiting[event["id"]] = (vhost, queue), Arrival(event["at_ms"], producer, kind, features)
+        self.join(event["id"])
         return True
 
     def take_outcome(self, event: dict[str, Any]) -> bool:
         """A failed attempt teaches nothing, as in the daemon. The job stays, because a retry may succeed."""
         duration = event.get("duration_ms")
-        if event.get("outcome") != "ok" or duration is None or event["id"] not in self.waiting:
+        if event.get("outcome") != "ok" or duration is None:
             return True
         if not is_number(duration) or duration < 0:
             return False
-        queue, arrival = self.waiting.pop(event["id"])
-        # The wall clock may have been set back in between.
-        self.queues[queue].append(Job(arrival, duration, max(event["at_ms"], arrival.at_ms + duration)))
+        self.ended.setdefault(event["id"], (event["at_ms"], duration))
+        self.join(event["id"])
         return True
+
+    def join(self, job_id: str) -> None:
+        if job_id in self.waiting and job_id in self.ended:
+            (queue, arrival), (at_ms, duration) = self.waiting.pop(job_id), self.ended.pop(job_id)
+            # The wall clock may have been set back in between.
+            self.queues[queue].append(Job(arrival, duration, max(at_ms, arrival.at_ms + duration)))
 
     def jobs_of(self, queue: str | None, vhost: str | None) -> list[Job]:
         chosen = [name for name in self.queues if vhost in (None, name[0]) and queue in (None, name[1])]
@@ -112,19 +125,24 @@ class Recording:
         raise StudyError(f"choose one queue with --queue and --vhost; the recording has {names}")
 
 
-def lines_of(file: BinaryIO, path: pathlib.Path) -> Iterator[bytes]:
-    while line := file.readline(LINE_BYTES + 1):
-        if len(line) > LINE_BYTES:
-            raise StudyError(f"{path} has a line of more than {LINE_BYTES:,} bytes, so it is not a recording")
-        yield line
+def lines_of(path: pathlib.Path) -> Iterator[bytes]:
+    try:
+        with gzip.open(path) if path.suffix == ".gz" else path.open("rb") as file:
+            while line := file.readline(LINE_BYTES + 1):
+                if len(line) > LINE_BYTES:
+                    raise StudyError(f"{path} has a line of more than {LINE_BYTES:,} bytes, so it is not a recording")
+                yield line
+    except FileNotFoundError:
+        pass  # a running daemon has deleted its oldest segment
+    except (EOFError, gzip.BadGzipFile, zlib.error) as error:
+        raise StudyError(f"{path} is not a whole gzip file: {error}") from None
 
 
 def read_recording(segments: Iterable[pathlib.Path], limit: int) -> Recording:
     recording = Recording(limit)
     for path in segments:
-        with path.open("rb") as file:
-            for line in lines_of(file, path):
-                recording.take_line(line)
+        for line in lines_of(path):
+            recording.take_line(line)
     return recording
 
 
@@ -149,9 +167,9 @@ def read_jobs(path: pathlib.Path, limit: int, queue: str | None = None, vhost: s
     """The latest `limit` jobs in their order of arrival. `path` is a recording's folder, one of its segments, or a trace."""
     if not path.exists():
         raise StudyError(f"there is no file or folder '{path}'")
-    if not path.is_dir() and path.suffix != ".jsonl":
+    if not path.is_dir() and not path.name.endswith(SUFFIXES):
         return read_trace(path, limit)
-    segments = sorted(path.glob("*.jsonl")) if path.is_dir() else [path]
+    segments = sorted(each for each in path.iterdir() if each.name.endswith(SUFFIXES)) if path.is_dir() else [path]
     if not segments:
         raise StudyError(f"{path} has no *.jsonl files; give the folder that recorder.path names")
     recording = read_recording(segments, limit)

@@ -31,27 +31,28 @@ def _mean_latency_ms(folder):
 
 def a_recording_deeper_than_the_window_runs_on_both_sides():
     with tempfile.TemporaryDirectory() as name:
-        # After 100 jobs of history, 900 arrive ten times as fast as the workers finish them.
-        jobs = [("report", 9, {}, 60) if i % 4 == 0 else ("mail", 9, {}, 2) for i in range(1000)]
+        # After 200 jobs of history, 1,800 arrive ten times as fast as the workers finish them. The reports fill the window.
+        jobs = [("report", 9, {}, 24) if i % 3 == 0 else ("mail", 9, {}, 1) for i in range(2000)]
         recording, out = recordings.write(pathlib.Path(name, "recording"), recordings.lines_of(jobs)), pathlib.Path(name, "out")
         words = recording, "--out", out, "--arms", ARMS, "--workers", 8, "--load", 10, "--seconds", 1, "--late-ms", 1e6
-        fifo, window, spill = rows = json.loads(_simcheck(*words, "--json"))["arms"]
+        _, window, spill = rows = json.loads(_simcheck(*words, "--json"))["arms"]
         for row in rows:
-            equal((row["real"]["jobs"], row["simulated"]["jobs"]), (900, 900), row["arm"])
+            equal((row["real"]["jobs"], row["simulated"]["jobs"]), (1800, 1800), row["arm"])
             change = _mean_latency_ms(out / "seed-1" / row["arm"]) / _mean_latency_ms(out / "seed-1/rabbitmq-fifo") - 1
             assert abs(row["gap_points"] - 100 * (row["simulated"]["change"] - change)) < 1e-6, row
-        assert fifo["simulated"]["backlog"] > 3 * window["simulated"]["window"] == 750, rows
+        assert window["simulated"]["backlog"] > 3 * window["simulated"]["window"] == 750, rows
         assert spill["simulated"]["change"] < window["simulated"]["change"] - 0.1 < -0.2, rows
         assert spill["simulated"]["spilled"] > 0 == window["simulated"]["spilled"] == window["real"]["spilled"], rows
         real_run = json.loads((out / "seed-1/proxy-sept-spill/run.json").read_text(encoding="utf-8"))
         equal(spill["real"]["spilled"], real_run["harbinger"]["spill"]["published"])
 
-        assert "900 jobs" in _simcheck(*words)
+        said = _simcheck(*words)
+        assert "1,800 jobs" in said and "window of proxy-sept-window" not in said, said
         equal(json.loads(_simcheck(*words, "--json"))["arms"], rows, "the figures from the kept runs")
         assert "another --out" in _simcheck(*words, "--speed", 2, code=1)
         table = out / "seed-1/proxy-sept-spill/messages.tsv"
         table.write_bytes(b"".join(table.read_bytes().splitlines(keepends=True)[:-1]))
-        assert "899 of 900 jobs" in _simcheck(*words, code=1)
+        assert "1,799 of 1,800 jobs" in _simcheck(*words, code=1)
 
 
 def jobs_that_cannot_be_replayed_get_a_message_with_the_fix():

@@ -1,5 +1,6 @@
 """harbinger lab learners and lab signal find a planted signal, find none in noise, and never use a duration too early."""
 import dataclasses
+import gzip
 import json
 import os
 import pathlib
@@ -185,6 +186,18 @@ def a_recording_yields_the_successful_jobs_of_one_queue():
     equal(job.arrival.features, {"size": 5, "json:n": 3, "header:x": "nan"})
     said = _harbinger("lab", "learners", folder, "--learners", "job_mean", code=1)
     assert "skipped: 1" in said and "--queue" in said and "'media' in vhost '/', 'orders'" in said, said
+
+
+def segments_may_be_compressed_and_out_of_order():
+    lines = recordings.lines_of([("mail", i, {}, 25) for i in range(10)])
+    expected = study_jobs.read_jobs(recordings.write(WORK / "ordered", lines), 10)
+    first = recordings.write(WORK / "reversed", lines[::-1]) / "000001.jsonl"
+    packed = first.with_suffix(".jsonl.gz")
+    packed.write_bytes(gzip.compress(first.read_bytes()))
+    first.unlink()
+    equal((len(expected), study_jobs.read_jobs(first.parent, 10)), (10, expected))
+    packed.write_bytes(packed.read_bytes()[:-20])
+    assert "not a whole gzip file" in _harbinger("lab", "learners", packed, "--learners", "job_mean", code=1)
 
 
 def damaged_recordings_never_crash_the_reader():
