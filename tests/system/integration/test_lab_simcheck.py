@@ -2,12 +2,13 @@
 import csv
 import json
 import pathlib
+import runpy
 import statistics
 import subprocess
 import sys
 import tempfile
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
+sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[3] / folder) for folder in ("tests/lib", "scripts/lab")]
 import harness  # noqa: E402
 import recordings  # noqa: E402
 from harness import equal  # noqa: E402
@@ -53,6 +54,13 @@ def a_recording_deeper_than_the_window_runs_on_both_sides():
         table = out / "seed-1/proxy-sept-spill/messages.tsv"
         table.write_bytes(b"".join(table.read_bytes().splitlines(keepends=True)[:-1]))
         assert "1,799 of 1,800 jobs" in _simcheck(*words, code=1)
+
+
+def idle_time_counts_only_while_jobs_wait():
+    idle_share = runpy.run_path(str(harness.ROOT / "scripts/lab/lab-simcheck"))["idle_share"]
+    # The second job waits for 10 ns, and the worker is idle for the last 2 of them. The third job does not wait.
+    rows = [dict(zip(("submit_ns", "first_start_ns", "end_ns"), times)) for times in ((0, 0, 8), (0, 10, 20), (90, 90, 99))]
+    equal((idle_share(rows, 1), idle_share(rows, 2)), (0.2, 0))
 
 
 def jobs_that_cannot_be_replayed_get_a_message_with_the_fix():
