@@ -24,7 +24,9 @@
 #include "daemon/intake/intake.h"
 #include "daemon/learn/celery_events.h"
 #include "daemon/learn/journal.h"
+#include "daemon/learn/recorder.h"
 #include "daemon/learn/snapshots.h"
+#include "daemon/parked_depth.h"
 #include "daemon/replicas/replicas.h"
 #include "daemon/standing.h"
 #include "daemon/survey.h"
@@ -40,6 +42,7 @@ struct queue_options {
     struct link *consume, *publish;
     struct listeners *listeners;
     struct replicas *replicas;
+    struct recorder *recorder;     /* NULL without recorder.path */
     struct management *management; /* NULL without management.uri */
     bool is_matched;               /* a glob has taken it on */
     /* The first attempt to start has ended. `result` is 0 if the queue runs, or else a negative code. A queue of a
@@ -67,11 +70,13 @@ struct queue {
     struct spill *spill;   /* NULL while starting */
     struct backlog backlog;
     struct journal *journal; /* NULL without journal.path */
+    struct recorded_queue recorded;
     struct snapshots *snapshots;
     struct replica_queue *replicas;
     struct reports *reports;             /* NULL while starting */
     struct celery_events *celery_events; /* NULL unless events are read from RabbitMQ */
     struct advice advice;
+    struct parked_depth parked_depth;
     char limited[720];     /* why the intake takes less than it could, or "" */
     bool intake_stopped;   /* by queue_stop_intake */
     bool has_tried;        /* on_started has been called */
@@ -123,6 +128,8 @@ const char *queue_not_ready(const struct queue *q);
 size_t queue_unacked(const struct queue *q);
 /* The bytes of its jobs that count against its share of the memory. */
 uint64_t queue_counted_bytes(const struct queue *q);
+/* Stores the number of jobs in parked.queue, as parked_depth_ask does. */
+bool queue_count_parked(struct queue *q, mono_t now, uint32_t *out);
 void queue_backend_stats(const struct queue *q, struct backend_stats *out);
 
 #endif

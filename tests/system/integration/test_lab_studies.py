@@ -12,7 +12,7 @@ import tempfile
 
 sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[3] / folder) for folder in ("tests/lib", "scripts/lab")]
 import harness  # noqa: E402
-import recordings  # noqa: E402
+import study_recordings as recordings  # noqa: E402
 import study_cells  # noqa: E402
 import study_jobs  # noqa: E402
 import study_replay  # noqa: E402
