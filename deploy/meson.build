@@ -23,6 +23,7 @@ install_data(
   '../docs/replicas.md',
   '../docs/sept.md',
   '../docs/simulate.md',
+  '../docs/studies.md',
   '../docs/trace.md',
   '../docs/work-queue.md',
   '../docs/keys.md',

@@ -188,6 +188,14 @@ def a_recording_yields_the_successful_jobs_of_one_queue():
     assert "skipped: 1" in said and "--queue" in said and "'media' in vhost '/', 'orders'" in said, said
 
 
+def the_daemons_own_recording_is_read():
+    [segment] = (harness.ROOT / "tests/compat/recording-1/daemon").glob("*.jsonl")
+    events = [json.loads(line) for line in segment.read_bytes().splitlines()]
+    durations = [event["duration_ms"] for event in events if event.get("outcome") == "ok" and event["duration_ms"] is not None]
+    assert durations
+    equal(sorted(job.duration_ms for job in study_jobs.read_jobs(segment.parent, 10000)), sorted(durations))
+
+
 def segments_may_be_compressed_and_out_of_order():
     lines = recordings.lines_of([("mail", i, {}, 25) for i in range(10)])
     expected = study_jobs.read_jobs(recordings.write(WORK / "ordered", lines), 10)
