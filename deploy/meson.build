@@ -20,15 +20,15 @@ install_data(
   '../docs/queues.md', '../docs/quorum-queues.md',
   '../docs/rabbitmq-versions.md',
   '../docs/recorder.md',
-  '../docs/replicas.md',
+  '../docs/clusters.md',
   '../docs/sept.md',
   '../docs/simulate.md',
   '../docs/studies.md',
   '../docs/trace.md',
   '../docs/work-queue.md',
   '../docs/keys.md',
-  '../docs/workers-proxy.md',
-  '../docs/workers-reports.md',
+  '../docs/frameworks.md',
+  '../docs/runbook.md',
   install_dir: doc_dir)
 install_data('../config/experiments/cost.yaml', '../config/experiments/prodflow.yaml', '../config/experiments/replay.yaml', '../config/experiments/serverless.yaml', '../config/experiments/sept.yaml',
   '../config/experiments/sweep.yaml', '../config/experiments/table14.yaml', '../config/experiments/table15.yaml', '../config/experiments/traces.yaml', install_dir: doc_dir / 'examples' / 'experiments')

@@ -5,7 +5,7 @@
 # A changed ConfigMap or password is in the pods after a minute or so. A new password is read at the next login; a new
 # configuration when each pod is told, `kubectl exec POD -- sh -c 'kill -HUP 1'`, or started anew,
 # `kubectl rollout restart deployment/harbinger`.
-# The pods share the backlog and what they learn, and a rollout does not idle the workers. See replicas.md.
+# The pods share the backlog and what they learn, and a rollout does not idle the workers. See clusters.md.
 # `kubectl exec POD -- harbinger top` and `harbinger check` look after it. Prometheus asks each pod, at port 9690.
 apiVersion: v1
 kind: ConfigMap

@@ -10,7 +10,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Harbinger is down. Workers that know no other way get no jobs.
-          action: "Start it, or let the workers pass it by: drop-in.md, \"When Harbinger is down\"."
+          action: "Start it, or let the workers pass it by: runbook.md, \"When Harbinger is down\"."
       - alert: HarbingerWorkersStarve
         expr: |
           rabbitmq_queue_messages_ready{queue=~"jobs|harbinger.intake|harbinger.work.*"} > 0
@@ -19,7 +19,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Jobs wait in {{ $labels.queue }}, and neither Harbinger nor a worker takes them.
-          action: "In harbinger.work: start the workers. Else Harbinger is down: drop-in.md, \"When Harbinger is down\"."
+          action: "In harbinger.work: start the workers. Else Harbinger is down: runbook.md, \"When Harbinger is down\"."
       - alert: HarbingerNotReady
         expr: harbinger_ready == 0
         for: 2m

@@ -19,14 +19,14 @@ tests:
           - exp_labels: {severity: critical, job: harbinger, instance: h}
             exp_annotations:
               summary: Harbinger is down. Workers that know no other way get no jobs.
-              action: "Start it, or let the workers pass it by: drop-in.md, \"When Harbinger is down\"."
+              action: "Start it, or let the workers pass it by: runbook.md, \"When Harbinger is down\"."
       - eval_time: 4m
         alertname: HarbingerWorkersStarve
         exp_alerts:
           - exp_labels: {severity: critical, vhost: /, queue: jobs}
             exp_annotations:
               summary: Jobs wait in jobs, and neither Harbinger nor a worker takes them.
-              action: &starve "In harbinger.work: start the workers. Else Harbinger is down: drop-in.md, \"When Harbinger is down\"."
+              action: &starve "In harbinger.work: start the workers. Else Harbinger is down: runbook.md, \"When Harbinger is down\"."
   - name: Harbinger moves jobs to workers that are gone
     interval: 1m
     input_series:

@@ -9,7 +9,7 @@ test('installation', find_program('install.sh'), args: meson.project_build_root(
 test('README', find_program('commands.sh'), args: meson.project_source_root(), suite: 'docs', protocol: 'tap')
 
 # The page is a script: it runs on a private node.
-test('drop-in', with_rabbit, args: ['--plugins', 'rabbitmq_shovel', files('run-page'), files('../../../docs/drop-in.md')],
+test('runbook', with_rabbit, args: ['--plugins', 'rabbitmq_shovel', files('run-page'), files('../../../docs/runbook.md')],
   suite: ['docs', 'broker', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 300, depends: [harbingerd, harbinger_cli])
 test('deploy', with_rabbit, args: ['--plugins', 'rabbitmq_prometheus', python.full_path(), files('test_deploy.py')],
   suite: ['docs', 'broker', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 180, depends: [harbingerd, harbinger_cli])
