@@ -4,32 +4,17 @@ prefix = get_option('prefix')
 doc_dir = prefix / get_option('datadir') / 'doc' / 'harbinger'
 install_man('man/harbinger.1', 'man/harbingerd.8', 'man/harbinger.yaml.5')
 install_data('../src/io/grpc/harbinger.proto', install_dir: get_option('datadir') / 'harbinger')
-install_data(
-  '../docs/amqp.md',
-  '../docs/backends.md',
-  '../docs/broker.md',
-  '../docs/celery.md',
-  '../docs/check.md',
-  '../docs/decisions.md',
-  '../docs/differences.md',
-  '../docs/drop-in.md',
-  '../docs/experiments.md',
-  '../docs/faults.md',
-  '../docs/performance.md',
-  '../docs/queue-rules.md',
-  '../docs/queues.md', '../docs/quorum-queues.md',
-  '../docs/rabbitmq-versions.md',
-  '../docs/recorder.md',
-  '../docs/clusters.md',
-  '../docs/sept.md',
-  '../docs/simulate.md',
-  '../docs/studies.md',
-  '../docs/trace.md',
-  '../docs/work-queue.md',
-  '../docs/keys.md',
-  '../docs/frameworks.md',
-  '../docs/runbook.md',
-  install_dir: doc_dir)
+
+# The manual's pages lie beside the README, so the manual's own README gets another name. link-docs adjusts the links.
+install_subdir('../docs', strip_directory: true, exclude_directories: 'results', exclude_files: 'README.md', install_dir: doc_dir)
+if import('fs').exists('../docs/README.md')
+  install_data('../docs/README.md', rename: 'index.md', install_dir: doc_dir)
+endif
+install_data('../README.md', '../CHANGELOG.md', '../CONTRIBUTING.md', '../DESIGN.md', '../LICENSE', install_dir: doc_dir)
+install_data('../src/daemon/admin/web/vendor/uplot/LICENSE', rename: 'LICENSE.uplot', install_dir: doc_dir)
+install_subdir('examples', exclude_directories: 'node/node_modules', exclude_files: 'c/meson.build', install_dir: doc_dir)
+meson.add_install_script('link-docs', doc_dir)
+
 install_data('../config/experiments/cost.yaml', '../config/experiments/prodflow.yaml', '../config/experiments/replay.yaml', '../config/experiments/serverless.yaml', '../config/experiments/sept.yaml',
   '../config/experiments/sweep.yaml', '../config/experiments/table14.yaml', '../config/experiments/table15.yaml', '../config/experiments/traces.yaml', install_dir: doc_dir / 'examples' / 'experiments')
 install_data('../scripts/lab/lab_arms.py', '../scripts/lab/lab_gain.py', '../scripts/lab/lab_runs.py', '../scripts/lab/lab_servers.py', install_dir: prefix / 'libexec' / 'harbinger')

@@ -5,7 +5,7 @@ set -u
 build=$1
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-echo "1..5"
+echo "1..6"
 failed=0
 said=$(DESTDIR="$work" meson install -C "$1" --no-rebuild 2>&1) || { echo "$said" | sed 's/^/# /'; exit 1; }
 
@@ -13,15 +13,16 @@ uninstall() {
     said=$(ninja -C "$build" uninstall 2>&1) || left="$said"
     left=${left:-}$(find "$work" -mindepth 2)
     if [ -z "$left" ]; then
-        echo "ok 5 - ninja uninstall leaves nothing"
+        echo "ok 6 - ninja uninstall leaves nothing"
     else
-        echo "not ok 5 - ninja uninstall leaves:"
+        echo "not ok 6 - ninja uninstall leaves:"
         echo "$left" | sed 's/^/# /'
         failed=1
     fi
 }
 
-missing=$(for file in harbinger harbinger.1 harbingerd harbingerd.8 harbinger.yaml.5 harbingerd.service amqp.md backends.md broker.md harbinger.proto harbinger-minimal.yaml harbinger.bash _harbinger lab-report plot; do
+missing=$(for file in harbinger harbinger.1 harbingerd harbingerd.8 harbinger.yaml.5 harbingerd.service amqp.md backends.md broker.md harbinger.proto harbinger-minimal.yaml harbinger.bash _harbinger lab-report plot \
+    README.md LICENSE sept-short.svg worker.py worker.mjs worker.c; do
     [ "$(find "$work" -type f -name "$file" | wc -l)" -eq 1 ] || echo "$file"
 done)
 if [ -z "$missing" ]; then
@@ -39,10 +40,20 @@ else
     failed=1
 fi
 
+docs=$(dirname "$(find "$work" -name amqp.md)")
+links=$(grep -hoP '\]\((?![a-z]+:)\K[^\s)#]+' "$docs"/*.md | sort -u)
+broken=$(echo "$links" | while read -r link; do [ -e "$docs/$link" ] || echo "$link"; done)
+if echo "$links" | grep -q '^img/' && grep -qE '\]\([a-z-]+\.md' "$docs/README.md" && [ -z "$broken" ]; then
+    echo "ok 3 - the links of the installed pages lead to installed files"
+else
+    echo "not ok 3 - the installed pages have lost their links, or link to what is missing: $broken"
+    failed=1
+fi
+
 # A sanitizer's runtime would have to be linked into the other program as well, and adds symbols.
 if [ "${HARBINGER_PLAIN:-1}" = 0 ]; then
-    echo "ok 3 - another program is built with the installed library # SKIP only in a plain build"
-    echo "ok 4 - what the headers declare is visible, and nothing else # SKIP only in a plain build"
+    echo "ok 4 - another program is built with the installed library # SKIP only in a plain build"
+    echo "ok 5 - what the headers declare is visible, and nothing else # SKIP only in a plain build"
     uninstall
     exit $failed
 fi
@@ -52,9 +63,9 @@ libs=$(dirname "$(find "$work" -name libharbinger.so)")
 # shellcheck disable=SC2086 # flags are words
 if cc -Wall -Werror "$(dirname "$0")/embed.c" -o "$work/embed" $flags &&
     said=$(LD_LIBRARY_PATH="$libs" "$work/embed") && [ "${said#* }" = "0 1" ]; then
-    echo "ok 3 - another program is built with the installed library"
+    echo "ok 4 - another program is built with the installed library"
 else
-    echo "not ok 3 - another program is built with the installed library: $flags: ${said:-}"
+    echo "not ok 4 - another program is built with the installed library: $flags: ${said:-}"
     failed=1
 fi
 
@@ -65,7 +76,7 @@ done | awk '{print $3}' | sort -u > "$work/visible"
 grep -hoE '\bhb_[a-z0-9_]+\(' "$include"/*.h | tr -d '(' | sort -u > "$work/declared"
 differ=$(comm -3 "$work/declared" "$work/visible" | tr -s '\t\n' ' ')
 if [ -s "$work/visible" ] && [ -z "$differ" ]; then
-    echo "ok 4 - what the headers declare is visible, and nothing else"
+    echo "ok 5 - what the headers declare is visible, and nothing else"
 else
     echo "not ok 4 - only declared, or only visible: $differ"
     failed=1
