@@ -1,18 +1,20 @@
 # RabbitMQ, Harbinger and Prometheus, to try them together:
 #   HARBINGER_PASSWORD=... podman-compose -f deploy/container/compose.yaml up
-# The password is one of letters and digits, as it stands in an address. Whoever may inspect the containers sees it.
-# (No container engine has run this file yet. scripts/lib/container does all steps of the Containerfile in a Debian of their own,
-# and starts the result.)
+# Use only letters and digits in the password, because it becomes part of a URI. Anyone who can inspect the containers sees it.
+# This file is not tested with a container engine. scripts/lib/container runs the Containerfile's steps in a fresh Debian root
+# and starts the result.
+# Every port is published on the host's loopback address only. Harbinger cannot see that, so it logs port.exposed.
+# Read security.md before you publish a port to a network.
 # Workers connect to port 5673 and consume the queue `jobs`; producers publish to port 5672. Harbinger waits
 # until one of them has declared the queue.
 services:
   rabbitmq:
     image: docker.io/library/rabbitmq:3.13-management
-    hostname: rabbitmq # its data are kept under this name
+    hostname: rabbitmq # RabbitMQ stores its data under this name
     environment:
       RABBITMQ_DEFAULT_USER: harbinger
-      RABBITMQ_DEFAULT_PASS: "${HARBINGER_PASSWORD:?say which}"
-    ports: ["5672:5672", "127.0.0.1:15672:15672"]
+      RABBITMQ_DEFAULT_PASS: "${HARBINGER_PASSWORD:?set HARBINGER_PASSWORD}"
+    ports: ["127.0.0.1:5672:5672", "127.0.0.1:15672:15672"]
     volumes: [rabbitmq:/var/lib/rabbitmq]
     healthcheck: {test: [CMD, rabbitmq-diagnostics, -q, check_port_connectivity], interval: 5s, retries: 24}
 
@@ -34,7 +36,7 @@ services:
       - --set=proxy.listen=0.0.0.0:5673
       - --set=http.listen=0.0.0.0:9690
       - --set=rpc.listen=
-    ports: ["5673:5673", "127.0.0.1:9690:9690"]
+    ports: ["127.0.0.1:5673:5673", "127.0.0.1:9690:9690"]
     volumes: [learned:/var/lib/harbinger]
 
   prometheus:

@@ -1,12 +1,13 @@
-# Two Harbingers before the AMQP workers of a RabbitMQ that is called "rabbitmq". Workers connect to harbinger:5673 and consume
-# the queue `jobs`; producers go on as they are.
+# Two Harbinger replicas between AMQP workers and the RabbitMQ service "rabbitmq". Workers connect to harbinger:5673 and
+# consume the queue `jobs`. Producers do not change.
 #   kubectl create secret generic harbinger --from-literal=password=...
 #   kubectl apply -f deploy/kubernetes/harbinger.yaml
-# A changed ConfigMap or password is in the pods after a minute or so. A new password is read at the next login; a new
-# configuration when each pod is told, `kubectl exec POD -- sh -c 'kill -HUP 1'`, or started anew,
-# `kubectl rollout restart deployment/harbinger`.
+# A changed ConfigMap or Secret reaches the pods after about a minute. A new password is read at the next login. To apply a new
+# configuration, run `kubectl exec POD -- sh -c 'kill -HUP 1'` for each pod, or `kubectl rollout restart deployment/harbinger`.
 # The pods share the backlog and what they learn, and a rollout does not idle the workers. See replicas.md.
-# `kubectl exec POD -- harbinger top` and `harbinger check` look after it. Prometheus asks each pod, at port 9690.
+# To inspect a pod, run `kubectl exec POD -- harbinger top` or `harbinger check`. Prometheus scrapes each pod on port 9690.
+# gRPC is off. The other two ports are open to the cluster without TLS, and port 9690 has no token, so the daemon logs
+# port.exposed. Restrict them with a NetworkPolicy, or add a token and certificates as security.md shows.
 apiVersion: v1
 kind: ConfigMap
 metadata: {name: harbinger}
@@ -34,7 +35,7 @@ kind: Service
 metadata: {name: harbinger}
 spec:
   selector: {app: harbinger}
-  sessionAffinity: ClientIP # Celery's events have a connection of their own, and say what the tasks of the other one took
+  sessionAffinity: ClientIP # a Celery worker sends its events on a second connection, which must reach the same pod
   ports: [{name: amqp, port: 5673}]
 ---
 apiVersion: apps/v1

@@ -1,5 +1,6 @@
 #include "daemon/daemon.h"
 
+#include "config/exposure.h"
 #include "config/validate.h"
 #include "daemon/daemon_internal.h"
 #include "daemon/open_files.h"
@@ -346,6 +347,16 @@ static void block_hangup(void)
     pthread_sigmask(SIG_BLOCK, &hangup, NULL);
 }
 
+static void log_exposed_ports(struct daemon *d)
+{
+    struct exposure found[EXPOSURE_MAX];
+    size_t n = exposure_find(&d->conf, found);
+    for (const struct exposure *e = found; e < found + n; e++)
+        log_event(log_of(d), LOG_WARN, "port.exposed",
+                  "option=%s address=%s effect=" LOG_Q " fix=" LOG_Q, e->option, e->address,
+                  e->risk, e->fix);
+}
+
 int daemon_run(struct daemon *d)
 {
     log_event(log_of(d), LOG_INFO, "starting", "instance=" LOG_Q " version=%s config=" LOG_Q,
@@ -356,6 +367,7 @@ int daemon_run(struct daemon *d)
         log_event(log_of(d), LOG_WARN, "variable.unknown", "name=%.*s effect=" LOG_Q,
                   (int)strcspn(variable, "="), variable, "no option has it; it changes nothing");
     open_files_check(&d->roster);
+    log_exposed_ports(d);
     pause_journals(d, d->takeover.predecessor != NULL);
     listeners_hold_proxy(&d->listeners, true);
     roster_start(&d->roster);

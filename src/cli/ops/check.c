@@ -1,6 +1,7 @@
 /* harbinger check: asks RabbitMQ as the configuration has it, and prints the verdict (docs/check.md). */
 #include "check/judge.h"
 #include "check/inquiry.h"
+#include "check/warnings.h"
 #include "cli/common/cli.h"
 #include "cli/common/rabbit.h"
 #include "cli/ops/commands.h"
@@ -12,7 +13,7 @@
 
 const struct command_option cli_check_options[] = {
     RABBIT_OPTIONS,
-    {"json", NULL, "one JSON object: findings, not_checked, rules"},
+    {"json", NULL, "one JSON object: findings, not_checked, rules, warnings"},
     {0},
 };
 
@@ -109,11 +110,19 @@ static void print_conclusion(const struct verdict *v, const char *configuration)
         printf("%s: nothing wrong found\n", configuration);
 }
 
-static void print_json(const struct verdict *v, const char *configuration)
+static void print_warnings(const json_t *warnings)
+{
+    static const struct column warning[3] = {
+        {"warning: ", "where"}, {": ", "what"}, {"; fix: ", "fix"}};
+    print_entries(warnings, warning);
+}
+
+static void print_json(const struct verdict *v, json_t *warnings, const char *configuration)
 {
     json_t *all = json_pack("{s:o}", "configuration", text_json(configuration));
     json_t *members = verdict_json(v);
     json_object_update(all, members);
+    json_object_set(all, "warnings", warnings);
     json_dumpf(all, stdout, JSON_INDENT(2));
     puts("");
     json_decref(members);
@@ -197,15 +206,18 @@ static int check_queues(const struct args *w, const struct conf *c, struct verdi
     return code;
 }
 
-static int conclude(const struct args *w, const struct verdict *all)
+/* Warnings do not change the exit code, because a firewall may protect the port. */
+static int conclude(const struct args *w, const struct verdict *all, json_t *warnings)
 {
     const char *configuration = conf_find(args_text(w, "config", NULL), CONF_USUAL_PATH);
     if (configuration == NULL)
         configuration = "built-in defaults";
-    if (args_given(w, "json"))
-        print_json(all, configuration);
-    else
+    if (args_given(w, "json")) {
+        print_json(all, warnings, configuration);
+    } else {
+        print_warnings(warnings);
         print_conclusion(all, configuration);
+    }
     return json_array_size(all->findings) > 0 ? CLI_FAILED
            : verdict_is_complete(all)         ? CLI_OK
                                               : CLI_UNREACHABLE;
@@ -224,8 +236,10 @@ int cli_check(struct args *w)
     note_errors(r, &errors, &general);
     int code = r == 0 ? check_queues(w, &conf, &general, &all) : CLI_OK;
     if (code == CLI_OK) {
+        json_t *warnings = r == 0 ? warnings_json(&conf) : json_array();
         report(w, &general, NULL, &all);
-        code = conclude(w, &all);
+        code = warnings != NULL ? conclude(w, &all, warnings) : cli_no_memory();
+        json_decref(warnings);
     }
     verdict_fini(&general);
     verdict_fini(&all);

@@ -1,5 +1,6 @@
 #include "daemon/admin/stats_parts.h"
 
+#include "check/warnings.h"
 #include "io/http/json.h"
 
 #include <stdio.h>
@@ -206,6 +207,11 @@ json_t *stats_proxy_clients(const struct stats *s)
 json_t *stats_verdict(const struct stats *s)
 {
     return verdict_json(s->check.verdict);
+}
+
+json_t *stats_warnings(const struct stats *s)
+{
+    return warnings_json(s->roster->options.conf);
 }
 
 static json_t *queue_summary(const struct stats *s)

@@ -16,6 +16,7 @@ void stats_job_latencies(const struct stats *s, struct metrics *m);
 /* These return NULL if memory is short. */
 json_t *stats_proxy_clients(const struct stats *s);
 json_t *stats_verdict(const struct stats *s);
+json_t *stats_warnings(const struct stats *s);
 json_t *stats_queues(const struct stats *s);
 json_t *stats_budget(const struct stats *s);
 

@@ -33,6 +33,7 @@ const struct stat_row stats_table[] = {
     STATUS("state", state),
     GAUGE("ready", ready, "harbinger_ready", "1 while messages can be forwarded, as /readyz says."),
     STATUS("obstacle", not_ready),
+    {.path = "warnings", .json = stats_warnings, .of_daemon = true},
     GAUGE("uptime_s", uptime_s, "harbinger_uptime_seconds", "Since the start."),
     {.metric = "harbinger_build_info", .type = METRICS_GAUGE,
         .help = "1; its labels say what runs.", .samples = stats_build_info, .of_daemon = true},

@@ -29,7 +29,8 @@ def secure_settings(folder):
 
 
 def address_of(daemon):
-    return harness.wait_until(lambda: re.findall(r"event=http.up address=(\S+)", daemon.log()), what="the HTTP port")[-1]
+    return harness.wait_until(lambda: re.findall(r"event=http.up address=(\S+)", daemon.log()), what="the HTTP port")[-1] \
+        .replace("0.0.0.0", "127.0.0.1")
 
 
 def url_of(daemon):

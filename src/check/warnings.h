@@ -1,0 +1,13 @@
+/* The member `warnings` of /status and of `harbinger check --json`. Pure. */
+#ifndef HARBINGER_CHECK_WARNINGS_H
+#define HARBINGER_CHECK_WARNINGS_H
+
+#include "config/conf.h"
+
+#include <jansson.h>
+
+/* Returns a new array with an object (where, what, fix) for each exposure of config/exposure.h, or NULL if
+ * memory is short. */
+json_t *warnings_json(const struct conf *c);
+
+#endif
