@@ -4,7 +4,7 @@
 #   kubectl apply -f deploy/kubernetes/harbinger.yaml
 # A changed ConfigMap or Secret reaches the pods after about a minute. A new password is read at the next login. To apply a new
 # configuration, run `kubectl exec POD -- sh -c 'kill -HUP 1'` for each pod, or `kubectl rollout restart deployment/harbinger`.
-# The pods share the backlog and what they learn, and a rollout does not idle the workers. See replicas.md.
+# The pods share the backlog and what they learn, and a rollout does not idle the workers. See clusters.md.
 # To inspect a pod, run `kubectl exec POD -- harbinger top` or `harbinger check`. Prometheus scrapes each pod on port 9690.
 # gRPC is off. The other two ports are open to the cluster without TLS, and port 9690 has no token, so the daemon logs
 # port.exposed. Restrict them with a NetworkPolicy, or add a token and certificates as security.md shows.
