@@ -7,6 +7,7 @@ test('usage', find_program('usage.sh'), args: meson.project_source_root(), suite
 test('installation', find_program('install.sh'), args: meson.project_build_root(), depends: [harbingerd, harbinger_cli, libharbinger, libharbinger_client],
   suite: 'docs', protocol: 'tap', env: plain_env)
 test('README', find_program('commands.sh'), args: meson.project_source_root(), suite: 'docs', protocol: 'tap')
+test('kept results', find_program('results.sh'), args: meson.project_source_root(), suite: 'docs', protocol: 'tap', env: plain_env, timeout: 300)
 
 # The page is a script: it runs on a private node.
 test('runbook', with_rabbit, args: ['--plugins', 'rabbitmq_shovel', files('run-page'), files('../../../docs/runbook.md')],
