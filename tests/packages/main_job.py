@@ -19,8 +19,9 @@ import pika
 
 URI = os.environ["HARBINGER_TEST_AMQP"]
 QUEUE = "jobs"
-KINDS = ["report"] * 5 + ["mail"] * 20
-SECONDS = {"report": 0.2, "mail": 0.002}
+N_LONG, N_SHORT = 4, 12
+KINDS = ["report"] * N_LONG + ["mail"] * N_SHORT
+SECONDS = {"report": 0.4, "mail": 0.002}
 MAX_ROUNDS = 40
 PATIENCE_S = 180
 
@@ -57,33 +58,48 @@ def ready_jobs(channel: Any) -> int:
     return channel.queue_declare(QUEUE, passive=True).method.message_count
 
 
-def run_round(channel: Any, proxy_port: int, number: int) -> list[str]:
+def publish(channel: Any, kind: str, body: str) -> None:
+    channel.basic_publish("", QUEUE, body, pika.BasicProperties(delivery_mode=2, headers={"job_type": kind}))
+
+
+def run_round(channel: Any, worker: Any, number: int) -> list[str]:
     """Returns the kinds of the jobs in the order in which the worker got them."""
+    deliveries = worker.consume(QUEUE, inactivity_timeout=PATIENCE_S)
+    # The worker holds this job until the daemon has the whole round.
+    publish(channel, "gate", "gate")
+    gate, _, body = next(deliveries)
+    assert body == b"gate", f"expected the round's first job, got {body!r}"
     sent = [f"{kind} {number}.{i}" for i, kind in enumerate(KINDS)]
-    for kind, body in zip(KINDS, sent):
-        channel.basic_publish("", QUEUE, body, pika.BasicProperties(delivery_mode=2, headers={"job_type": kind}))
+    for kind, text in zip(KINDS, sent):
+        publish(channel, kind, text)
     wait_until(lambda: ready_jobs(channel) == 0, "the daemon to take the jobs")
+    worker.basic_ack(gate.delivery_tag)
     received: list[str] = []
+    for _ in sent:
+        method, properties, body = next(deliveries)
+        assert method, f"these jobs did not arrive: {sorted(set(sent) - set(received))}"
+        time.sleep(SECONDS[properties.headers["job_type"]])
+        worker.basic_ack(method.delivery_tag)
+        received.append(body.decode())
+    assert sorted(received) == sorted(sent), f"sent {sent}, received {received}"
+    return [text.split()[0] for text in received]
+
+
+def overtaken(order: list[str]) -> int:
+    """Counts the pairs of a long and a short job in which the short one went first."""
+    return sum(order[:i].count("mail") for i, kind in enumerate(order) if kind == "report")
+
+
+def serve_until_short_jobs_go_first(channel: Any, proxy_port: int) -> str:
+    """Returns a summary. A long job whose budget is used up may go early, so three quarters of the pairs are enough."""
     with connect(proxy_port) as connection:
         worker = connection.channel()
         worker.basic_qos(prefetch_count=1)
-        for method, properties, body in worker.consume(QUEUE, inactivity_timeout=PATIENCE_S):
-            assert method, f"these jobs did not arrive: {sorted(set(sent) - set(received))}"
-            time.sleep(SECONDS[properties.headers["job_type"]])
-            worker.basic_ack(method.delivery_tag)
-            received.append(body.decode())
-            if len(received) == len(sent):
-                break
-    assert sorted(received) == sorted(sent), f"sent {sent}, received {received}"
-    return [body.split()[0] for body in received]
-
-
-def serve_until_short_jobs_go_first(channel: Any, proxy_port: int) -> int:
-    """Returns the number of jobs that it took."""
-    for number in range(1, MAX_ROUNDS + 1):
-        order = run_round(channel, proxy_port, number)
-        if order == KINDS[::-1]:
-            return number * len(KINDS)
+        for number in range(1, MAX_ROUNDS + 1):
+            order = run_round(channel, worker, number)
+            if overtaken(order) >= 0.75 * N_LONG * N_SHORT:
+                return (f"{number * (len(KINDS) + 1)} jobs, none lost or duplicated; in round {number} the short job went first "
+                        f"in {overtaken(order)} of {N_LONG * N_SHORT} pairs")
     raise AssertionError(f"after {MAX_ROUNDS} rounds the order is still {order}")
 
 
@@ -111,7 +127,7 @@ def main(root: pathlib.Path, enter: list[str]) -> None:
             try:
                 wait_until(lambda: daemon.poll() is not None or get(http_port, "/readyz"), "/readyz")
                 assert daemon.poll() is None, f"the daemon has ended with exit status {daemon.returncode}"
-                n_jobs = serve_until_short_jobs_go_first(channel, proxy_port)
+                summary = serve_until_short_jobs_go_first(channel, proxy_port)
                 assert "<html" in get(http_port, "/"), "the web page is missing"
                 keys = subprocess.check_output([*enter, "harbinger", "keys", "--http", f"127.0.0.1:{http_port}"], text=True)
                 assert all(kind in keys for kind in SECONDS), f"harbinger keys prints: {keys}"
@@ -121,7 +137,7 @@ def main(root: pathlib.Path, enter: list[str]) -> None:
                 daemon.kill()
         assert ready_jobs(channel) == 0, "finished jobs have returned to the queue"
     assert (state / "predictor.snapshot").exists(), "the daemon has not saved what it learned"
-    print(f"{n_jobs} jobs, none lost or duplicated; in the last round all short jobs overtook the long ones")
+    print(summary)
 
 
 if __name__ == "__main__":
