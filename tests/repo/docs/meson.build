@@ -8,8 +8,13 @@ test('installation', find_program('install.sh'), args: meson.project_build_root(
   suite: 'docs', protocol: 'tap', env: plain_env)
 test('README', find_program('commands.sh'), args: meson.project_source_root(), suite: 'docs', protocol: 'tap')
 
-# The page is a script: it runs on a private node.
-test('runbook', with_rabbit, args: ['--plugins', 'rabbitmq_shovel', files('run-page'), files('../../../docs/runbook.md')],
-  suite: ['docs', 'broker', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 300, depends: [harbingerd, harbinger_cli])
+test('links', python, args: files('test_links.py'), suite: 'docs', protocol: 'tap')
+
+# These pages are scripts, which run on a private node. Each page of the manual continues where the previous one ends.
+test('README with Celery', with_rabbit, args: files('run-page', '../../../README.md'),
+  suite: ['docs', 'broker', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 600, depends: [harbingerd, harbinger_cli])
+test('runbook', with_rabbit, args: ['--plugins', 'rabbitmq_shovel', files('run-page', '../../../docs/getting-started.md',
+    '../../../docs/monitoring.md', '../../../docs/troubleshooting.md', '../../../docs/runbook.md')],
+  suite: ['docs', 'broker', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 600, depends: [harbingerd, harbinger_cli])
 test('deploy', with_rabbit, args: ['--plugins', 'rabbitmq_prometheus', python.full_path(), files('test_deploy.py')],
   suite: ['docs', 'broker', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 180, depends: [harbingerd, harbinger_cli])
