@@ -3,6 +3,7 @@
     celery -A shop -b URL worker -Q orders,media -c 4 -E     runs the tasks
     python3 shop.py URL                                      sends a burst of tasks, and waits for their results
 """
+# mypy: allow-untyped-decorators
 import random
 import sys
 import time
