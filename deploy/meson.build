@@ -7,9 +7,7 @@ install_data('../src/io/grpc/harbinger.proto', install_dir: get_option('datadir'
 
 # The manual's pages lie beside the README, so the manual's own README gets another name. link-docs adjusts the links.
 install_subdir('../docs', strip_directory: true, exclude_directories: 'results', exclude_files: 'README.md', install_dir: doc_dir)
-if import('fs').exists('../docs/README.md')
-  install_data('../docs/README.md', rename: 'index.md', install_dir: doc_dir)
-endif
+install_data('../docs/README.md', rename: 'index.md', install_dir: doc_dir)
 install_data('../README.md', '../CHANGELOG.md', '../CONTRIBUTING.md', '../DESIGN.md', '../LICENSE', install_dir: doc_dir)
 install_data('../src/daemon/admin/web/vendor/uplot/LICENSE', rename: 'LICENSE.uplot', install_dir: doc_dir)
 install_subdir('examples', exclude_directories: 'node/node_modules', exclude_files: 'c/meson.build', install_dir: doc_dir)
