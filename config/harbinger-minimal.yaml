@@ -1,4 +1,4 @@
-# The least that a harbingerd somewhere else needs; all options: harbinger.yaml(5).
+# A minimal configuration of harbingerd. harbinger.yaml(5) describes all options.
 amqp:
   uri: amqp://guest:guest@127.0.0.1:5672/%2f
 intake:

@@ -1,5 +1,5 @@
 # Alert rules for Prometheus. The job is called "harbinger" (prometheus.yaml); the rules on rabbitmq_* need RabbitMQ's plugin
-# rabbitmq_prometheus, asked for its queues (/metrics/per-object). Put the name of your intake queue where "jobs" stands.
+# rabbitmq_prometheus, scraped at /metrics/per-object. Replace "jobs" with the name of your intake queue.
 # With `queues:` in Harbinger's configuration, the alerts about a queue carry the labels vhost and queue.
 groups:
   - name: harbinger
@@ -9,8 +9,8 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: Harbinger is down. Workers that know no other way get no jobs.
-          action: "Start it, or let the workers pass it by: runbook.md, \"When Harbinger is down\"."
+          summary: Harbinger is down. Workers without a fallback to RabbitMQ get no jobs.
+          action: "Start Harbinger, or point the workers at RabbitMQ. See runbook.md, \"When Harbinger is down\"."
       - alert: HarbingerWorkersStarve
         expr: |
           rabbitmq_queue_messages_ready{queue=~"jobs|harbinger.intake|harbinger.work.*"} > 0
@@ -18,21 +18,21 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: Jobs wait in {{ $labels.queue }}, and neither Harbinger nor a worker takes them.
-          action: "In harbinger.work: start the workers. Else Harbinger is down: runbook.md, \"When Harbinger is down\"."
+          summary: Jobs wait in {{ $labels.queue }}, which has no consumer.
+          action: "If the queue is harbinger.work, start the workers. Otherwise Harbinger is down. See runbook.md, \"When Harbinger is down\"."
       - alert: HarbingerNotReady
         expr: harbinger_ready == 0
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: Harbinger runs and moves no jobs. /readyz says why.
-          action: "Mostly it is RabbitMQ: away, without memory or disk, or it refuses the login. \"harbinger check\" says what to mend."
+          summary: Harbinger is running but cannot deliver jobs. /readyz gives the reason.
+          action: "Usually RabbitMQ is down, has a memory or disk alarm, or refuses the login. \"harbinger check\" names the fix."
       - alert: HarbingerQueueNotReady
         expr: harbinger_queue_ready == 0
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "Harbinger moves no jobs of {{ $labels.queue }} in vhost {{ $labels.vhost }}."
+          summary: "Harbinger cannot deliver the jobs of {{ $labels.queue }} in vhost {{ $labels.vhost }}."
           action: "/readyz?queue=NAME says why, and \"harbinger check --queue NAME\" names the fix."
       - alert: HarbingerStuck
         expr: harbinger_stuck > 0
@@ -40,8 +40,8 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ with $labels.queue }}{{ . }}: {{ end }}{{ $value }} jobs can neither be delivered nor parked. They are still in RabbitMQ; the log says why."
-          action: "Look for event=parking.failed, and mend the parked queue: it is missing, full or forbidden. With event=publisher.waits
-            it does not confirm: look at its node. Then it goes on by itself."
+          action: "If the log has event=parking.failed, the parked queue is missing, full or forbidden. If it has event=publisher.waits,
+            that queue does not confirm, so check its node. Harbinger resumes by itself after the fix."
       - alert: HarbingerIntakeLimited
         expr: harbinger_intake_limited == 1
         for: 5m
@@ -53,26 +53,26 @@ groups:
         expr: increase(harbinger_parked_total[10m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}Jobs went to the parked queue, each with the reason in x-harbinger-parked-reason."
-          action: "\"harbinger parked list\" shows them. With the cause mended, \"harbinger parked redrive all\" sends them again."
+          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}Jobs were parked. The header x-harbinger-parked-reason gives each reason."
+          action: "\"harbinger parked list\" shows them. Fix the cause, then run \"harbinger parked redrive all\"."
       - alert: HarbingerRestarts
         expr: changes(process_start_time_seconds{job="harbinger"}[15m]) > 2
         labels: {severity: warning}
         annotations:
           summary: Harbinger has started more than twice in 15 minutes.
-          action: "The end of the log before each start says why: journalctl -u harbingerd, or kubectl logs --previous."
+          action: "Read the last log lines before each start with journalctl -u harbingerd, or kubectl logs --previous."
       - alert: HarbingerConfigurationRefused
         expr: increase(harbinger_failed_reloads_total[10m]) > 0 or harbinger_topology_problem == 1
         labels: {severity: warning}
         annotations:
-          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}A configuration was refused, or RabbitMQ has other queues than it says. /status has the words."
-          action: "Harbinger goes on with what it had. \"harbinger check\" says what to mend; then reload."
+          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}A reload was refused, or RabbitMQ's queues differ from the configuration. /status has the details."
+          action: "Harbinger keeps its previous configuration. Apply the fix that \"harbinger check\" names, then reload."
       - alert: HarbingerForgets
         expr: increase(harbinger_snapshot_failures_total[10m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}What was learned cannot be saved, and the next restart would lose it. Jobs are not concerned."
-          action: "event=snapshot.save in the log says why: mostly a full disk, or a folder that is not Harbinger's."
+          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}The snapshot cannot be saved, so a restart would lose the learned durations. Jobs are not affected."
+          action: "The log event snapshot.save gives the reason, usually a full disk or a folder that Harbinger may not write to."
 
   - name: harbinger-use
     rules:
@@ -81,15 +81,15 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}No worker tells how long its jobs take, so nothing is learned and nothing goes first."
-          action: "/status says under advice how they would."
+          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}No worker reports durations, so Harbinger cannot learn or reorder jobs."
+          action: "The member advice of /status names the fix."
       - alert: HarbingerOneKey
         expr: harbinger_useless_one_key == 1
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}All jobs have the same key, so none can go before another. Set key.label."
-      # Where a worker does several jobs at once (Celery's -c), put twice as many for the 2.
+          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}All jobs have the same key, so Harbinger cannot reorder them. Set key.label."
+      # If a worker runs several jobs at once (Celery's -c), replace the 2 with twice that number.
       - alert: HarbingerLargePrefetch
         expr: |
           harbinger_useless_large_prefetch == 1
@@ -100,7 +100,7 @@ groups:
           summary: >-
             Workers hold jobs that can no longer be overtaken. With backend harbinger, the log event useless.large_prefetch
             names the fix. With backend rabbitmq, set each worker's prefetch to the number of jobs that it runs at once.
-      # With backend harbinger: who went on with RabbitMQ's address while Harbinger was restarted does not come back by himself.
+      # With backend harbinger: a worker that fell back to RabbitMQ while Harbinger restarted does not return by itself.
       - alert: HarbingerPassedBy
         expr: |
           sum(rabbitmq_queue_consumers{queue=~"jobs|harbinger.intake"})
@@ -111,7 +111,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: Workers take jobs from RabbitMQ itself, past Harbinger, and in no order. Restart them.
+          summary: Workers bypass Harbinger, so their jobs are not reordered. Restart them.
       - alert: HarbingerBacklogOutOfReach
         expr: harbinger_useless_deep_backlog == 1
         for: 15m
@@ -142,5 +142,5 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}What is predicted does not fit what jobs take. Look at \"harbinger keys\"."
-          action: "Where p99 is far above the median, one key has several kinds of work: key.label or key.size can part them."
+          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}The estimates do not match the actual durations. Look at \"harbinger keys\"."
+          action: "If a key's p99 is far above its median, it covers several kinds of job. Separate them with key.label or key.size."

@@ -1,5 +1,5 @@
-# What to scrape, for Prometheus: as a whole configuration, or its parts in yours. Harbinger answers other machines only where
-# http.listen says so, as 0.0.0.0:9690 does; its default is 127.0.0.1.
+# Use this Prometheus configuration as it is, or copy its parts into yours. Harbinger listens on 127.0.0.1 by default.
+# To scrape it from another machine, set http.listen to 0.0.0.0:9690, and protect the port as security.md shows.
 global:
   scrape_interval: 15s
 rule_files: [alerts.yaml]

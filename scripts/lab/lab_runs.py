@@ -349,10 +349,10 @@ def parser_of(name, doc, arms, usual=None):
     parser = argparse.ArgumentParser(prog=f"harbinger lab {name}", description=doc,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--uri", default=os.environ.get("HARBINGER_TEST_AMQP"),
-                        help="of the RabbitMQ; queues lab.prodflow* are deleted and made there [a private node]")
+                        help="the RabbitMQ to use; its queues lab.prodflow* are deleted and created [a private node]")
     parser.add_argument("--out", type=pathlib.Path, default=pathlib.Path(f"{name}-results"), help=f"folder [{name}-results]")
     parser.add_argument("--arms", type=chosen_from(arms), default=[arms[arm] for arm in usual or arms],
-                        help=f"which ones, 'help' lists them [{','.join(usual) if usual else 'all'}]")
+                        help=f"the arms to run; 'help' lists them [{','.join(usual) if usual else 'all'}]")
     return parser
 
 

@@ -252,7 +252,7 @@ def stay(arm, url):
         arm.publish(Job(number, *arrival))
 
 
-ROWS = [("mean", "mean_ms"), ("short jobs, median", "short_p50_ms"), ("99 % within", "p99_ms"),
+ROWS = [("mean latency", "mean_ms"), ("short jobs, median", "short_p50_ms"), ("p99 latency", "p99_ms"),
         ("longest wait", "longest_wait_ms"), ("lost", "lost"), ("duplicated", "duplicated")]
 
 

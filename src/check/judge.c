@@ -17,9 +17,9 @@ static void name_object(const struct topology_object *o, char out[300])
 /* Why AMQP has not shown an object's arguments. */
 static const char *why_hidden(const struct judge *j)
 {
-    return j->evidence->has_topology
-               ? "amqp.uri's user has no right to configure it, so it is not told its arguments"
-               : "amqp.topology is off";
+    return j->evidence->has_topology ? "the user in amqp.uri has no configure permission on it, so "
+                                       "RabbitMQ does not show its arguments"
+                                     : "amqp.topology is off";
 }
 
 /* ---- queues ---- */
@@ -59,8 +59,8 @@ static void say_difference(const struct judge *j, const char *where, const char 
                            const char *exists, const char *configured)
 {
     verdict_found(j->verdict, where,
-                  "delete it while it is empty, and harbingerd makes it anew; or configure the "
-                  "same, or another name",
+                  "delete it while it is empty, and harbingerd creates it again; or configure the "
+                  "same value, or another name",
                   "exists with %s %s, configured %s", name, exists, configured);
 }
 
@@ -148,7 +148,7 @@ static void judge_behind(const struct judge *j, const char *name)
         verdict_found(j->verdict, q.where, "use a classic queue, or backend: harbinger", "%s",
                       lack);
     else if (q.facts.type != TOPOLOGY_QUORUM && q.facts.max_priority < highest)
-        verdict_found(j->verdict, q.where, "declare it anew with that x-max-priority",
+        verdict_found(j->verdict, q.where, "declare it again with that x-max-priority",
                       "has x-max-priority %u, and the levels need %u", q.facts.max_priority,
                       highest);
     judge_queue(j, &q);
@@ -196,9 +196,10 @@ static void judge_work_exchange(const struct judge *j, const char *name, const c
                                 const struct topology_found *found)
 {
     if (has_alternate(j, name, where, found))
-        verdict_found(j->verdict, where,
-                      "remove it: Harbinger parks or waits with what nobody takes",
-                      "has an alternate exchange, and what that takes counts as delivered");
+        verdict_found(
+            j->verdict, where,
+            "remove the alternate exchange: Harbinger parks or retries unroutable jobs itself",
+            "has an alternate exchange, so unroutable jobs count as delivered");
     const json_t *all = bindings_of(j, name);
     bool skipped = json_array_size(all) > EVIDENCE_MAX_BEHIND;
     if (all != NULL && json_array_size(all) == 0)
@@ -267,8 +268,8 @@ static void judge_object(const struct judge *j, size_t index, struct judged_queu
     char where[300];
     name_object(o, where);
     if (found->away) {
-        verdict_found(j->verdict, where, "start the node that has it; RabbitMQ's log says more",
-                      "is there, but cannot be reached: its node or its process is down");
+        verdict_found(j->verdict, where, "start the node that hosts it, and see RabbitMQ's log",
+                      "exists, but cannot be reached: its node or its process is down");
     } else if (evidence_lacks(j->evidence, index)) {
         judge_missing(j, o, where);
     } else if (o->kind == TOPOLOGY_EXCHANGE && strcmp(o->name, j->conf->reports.exchange) == 0) {

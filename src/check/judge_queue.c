@@ -57,22 +57,23 @@ static void judge_life(const struct judge *j, const struct judged_queue *q)
                    ttl = settings_get(&q->settings, "message-ttl");
     char what[400];
     if (q->settings.transient)
-        found(j, q, "declare it durable", "is not durable: a restart of RabbitMQ takes it away");
+        found(j, q, "declare it durable", "is not durable: a restart of RabbitMQ deletes it");
     if (q->settings.auto_delete)
-        found(
-            j, q, "declare it without auto-delete",
-            q->role == JUDGED_INTAKE && j->conf->backend == CONF_BACKEND_RABBITMQ
-                ? "goes when its last consumer does: with backend rabbitmq that is harbingerd, so "
-                  "the queue and its jobs do not survive a restart of the daemon"
-                : "goes when its last consumer does");
+        found(j, q, "declare it without auto-delete",
+              q->role == JUDGED_INTAKE && j->conf->backend == CONF_BACKEND_RABBITMQ
+                  ? "is deleted when its last consumer leaves: with backend rabbitmq that is "
+                    "harbingerd, so the queue and its jobs do not survive a restart of the daemon"
+                  : "is deleted when its last consumer leaves");
     if (expires.value != NULL) {
-        snprintf(what, sizeof what, "%s: it goes when nobody has used it for so many ms",
+        snprintf(what, sizeof what,
+                 "%s: the queue is deleted when it has been unused for that many ms",
                  expires.words);
         found(j, q, "remove it", what);
     }
     /* Old reports may go. */
     if (ttl.value != NULL && q->role != JUDGED_REPORTS && !q->facts.has_dead_letters) {
-        snprintf(what, sizeof what, "%s: what waits for longer, in ms, is thrown away", ttl.words);
+        snprintf(what, sizeof what, "%s: messages that wait longer than that many ms are dropped",
+                 ttl.words);
         found(j, q, "remove it, or set a dead-letter-exchange", what);
     }
 }
@@ -174,7 +175,8 @@ static void judge_consumers(const struct judge *j, const struct judged_queue *q)
     if (widest > 0)
         snprintf(largest, sizeof largest, "%" JSON_INTEGER_FORMAT, widest);
     snprintf(what, sizeof what,
-             "%zu of %zu consumers have a large prefetch (up to %s): what they hold is in no order",
+             "%zu of %zu consumers have a large prefetch (up to %s): the jobs that they hold "
+             "cannot be reordered",
              n_wide, json_array_size(q->settings.consumers), largest);
     found(j, q,
           j->conf->backend == CONF_BACKEND_HARBINGER

@@ -12,7 +12,7 @@
 #define POLICY_GAPS (GAP(DEAD_LETTERS) | GAP(BOUND) | GAP(DELIVERY_LIMIT))
 
 #define TWICE_AS_LONG \
-    "the time can start anew when Harbinger receives a job, so a job can live up to twice as long"
+    "the TTL can restart when Harbinger receives a job, so a job can live up to twice as long"
 
 struct rules {
     const struct judge *judge;
@@ -50,7 +50,7 @@ static void judge_stand_in(const struct rules *r, const struct judged_queue *wor
     if (!intake->arguments_known || !work->facts.has_dead_letters ||
         (some && strcmp(work->facts.dead_letter_exchange, intake->dead_letter_exchange) == 0))
         return;
-    verdict_found(r->judge->verdict, work->where, "set the same one for the intake",
+    verdict_found(r->judge->verdict, work->where, "set the same dead-letter-exchange on the intake",
                   "has the dead-letter-exchange '%.200s', but what workers reject goes to that of "
                   "the intake, %s%.200s%s",
                   work->facts.dead_letter_exchange, some ? "'" : "",
@@ -161,7 +161,7 @@ static void list_priorities(const struct rules *r)
 static void list_rules(const struct rules *r)
 {
     const struct queue_facts *facts = &r->intake->facts;
-    const char *bound = "each stage can hold as much again";
+    const char *bound = "each stage can hold up to the limit";
     list_setting(r, "message-ttl", GAP(TTL), TWICE_AS_LONG);
     list_setting(r, "max-length", GAP(BOUND), bound);
     list_setting(r, "max-length-bytes", GAP(BOUND), bound);

@@ -5,58 +5,62 @@
 
 const struct command commands[] = {
     {"status", "[--json] [--watch[=SECONDS]] [--http HOST:PORT]",
-     "what waits on each level, and the totals",
-     "waiting     messages on the level; promoted: of these, those that aging has moved up\n"
-     "oldest      how long the level's next message has waited since its arrival\n"
-     "clock       the level's virtual clock, where levels share worker time by weights\n"
-     "learned     durations from acks; those from Celery's events are in 'harbinger keys' alone\n"
-     "Over HTTP, a picture of 'harbinger top', or /status. That is tried, too, when nobody says "
-     "where\n"
-     "Harbinger is and gRPC has no answer.\n",
+     "show the waiting jobs on each level, and the totals",
+     "waiting     jobs on the level\n"
+     "promoted    those of them that aging has moved up\n"
+     "oldest      how long the level's next job has waited since its arrival\n"
+     "clock       the level's virtual clock, if levels share worker time by weights\n"
+     "learned     durations learned from acks; only 'harbinger keys' includes Celery's events\n"
+     "With --http, the command prints one screen of 'harbinger top', or /status with --json. It "
+     "also\n"
+     "falls back to HTTP if no address is given and gRPC does not answer.\n",
      cli_status_options, .over_grpc = cli_status},
-    {"dlq list", "[--limit N] [--offset N] [--json]", "the dead letters, the oldest first",
-     "Without --limit, 20 of them. What came from the intake is not here: 'harbinger parked "
-     "list'.\n",
+    {"dlq list", "[--limit N] [--offset N] [--json]", "list the dead letters, oldest first",
+     "Dead letters are jobs that were submitted over gRPC. For jobs from the intake, use\n"
+     "'harbinger parked list'. Without --limit, the command lists 20.\n",
      cli_dlq_list_options, .over_grpc = cli_dlq_list},
-    {"dlq show", "ID [--json]", "one dead letter with its headers and payload", "",
+    {"dlq show", "ID [--json]", "show one dead letter with its headers and payload", "",
      cli_dlq_show_options, .over_grpc = cli_dlq_show},
-    {"dlq redrive", "ID | --all | --limit N", "dead letters live again, as if submitted now",
-     "Each keeps its id and its level, and has all its attempts again.\n", cli_dlq_redrive_options,
-     .over_grpc = cli_dlq_redrive},
-    {"dlq purge", "ID | --all, and --yes", "drops dead letters for good",
+    {"dlq redrive", "ID | --all | --limit N",
+     "queue dead letters again, as if they were submitted now",
+     "Each job keeps its id and its level, and its count of attempts is reset.\n",
+     cli_dlq_redrive_options, .over_grpc = cli_dlq_redrive},
+    {"dlq purge", "ID | --all, and --yes", "delete dead letters permanently",
      "Without --yes nothing is dropped.\n", cli_dlq_purge_options, .over_grpc = cli_dlq_purge},
-    {"drain", "[--wait] [--json]", "takes in nothing new any more; what is there is still served",
-     "--wait      ends when nothing waits and nothing is in flight\n", cli_drain_options,
+    {"drain", "[--wait] [--json]", "stop accepting new jobs, and finish the ones that are there",
+     "The daemon accepts no new jobs until it is restarted.\n", cli_drain_options,
      .over_grpc = cli_drain},
     {"advise", "RECORDING [-c FILE] [--queue NAME] [OPTION]...",
-     "which recorded fields would make better keys",
+     "suggest better keys from a recording",
      "RECORDING is the folder of harbingerd's recorder.path, or one of its files. Each field is\n"
-     "tried as the producer, the kind and the size. The first third of the jobs teaches, and the\n"
-     "second ranks the candidates by simulated mean latency. A change is advised only if it also\n"
-     "gains 5 % on the last third. The command prints the lines for the configuration.\n",
+     "tried as the producer, the kind and the size. The first third of the jobs is used for "
+     "training,\n"
+     "and the second ranks the candidates by simulated mean latency. A change is advised only if "
+     "it\n"
+     "also gains 5 % on the last third. The command prints the lines for the configuration.\n",
      cli_advise_options, cli_advise},
     {"check", "[-c FILE] [--set KEY=VALUE]... [--json]",
-     "what is wrong with a configuration and with what is at its RabbitMQ",
-     "Reads the configuration as harbingerd does, tries its permissions, and looks at the\n"
-     "queues and exchanges that it names. Prints each finding with its fix, and what becomes\n"
-     "of the intake's rules. Changes nothing. Policies and consumers are seen only with\n"
-     "management.uri. Exit status: 0 all is well, 1 something was found, 3 nothing was found,\n"
-     "but not everything could be checked. With a list of queues it checks all that have a name,\n"
-     "or the one of --queue.\n",
+     "check a configuration and its RabbitMQ for problems",
+     "Reads the configuration as harbingerd does, tests its permissions, and inspects the\n"
+     "queues and exchanges that it names. Prints each finding with its fix, and whether Harbinger\n"
+     "keeps each of the intake's rules. Changes nothing. Policies and consumers are checked only\n"
+     "with management.uri. With a list of queues, it checks all named entries, or the one that\n"
+     "--queue selects. It also warns about public ports that have no token or TLS.\n"
+     "Exit status: 0 no problem, 1 a problem was found, 3 no problem was found, but the check is\n"
+     "incomplete. Warnings do not change it.\n",
      cli_check_options, cli_check, true},
-    {"completion", "bash | zsh", "a script with which the shell completes these commands",
-     "meson install puts both where the shells look for them.\n", cli_completion_options,
-     cli_completion},
+    {"completion", "bash | zsh", "print a shell completion script",
+     "Installing Harbinger also installs both scripts.\n", cli_completion_options, cli_completion},
     {"gain", "[--queue NAME] [--limit N] [--json]",
-     "what ordering would gain on your latest jobs, or has gained",
+     "compare FIFO with Harbinger's order on your latest jobs",
      "The daemon replays each queue's latest jobs in the other order, with the workers that\n"
-     "it has observed. In shadow mode that foretells what mode: predictive would do. In the\n"
+     "it has observed. In shadow mode that predicts what mode: predictive would do. In the\n"
      "other modes it shows what FIFO would have done.\n"
      "latency   from a job's arrival to its end\n"
      "wait      the latency without the job's own duration\n",
      cli_gain_options, cli_gain, true},
     {"init", "[--uri URI] [--management URI] [--queue NAME]... [--out FILE] [OPTION]...",
-     "looks at a RabbitMQ and writes a first configuration, in shadow mode",
+     "write a first configuration for your RabbitMQ, in shadow mode",
      "With --management the file lists the queues that exist, and with --queue those that you "
      "name.\n"
      "Otherwise it covers every queue that a worker consumes through the proxy. Nothing changes "
@@ -64,97 +68,105 @@ const struct command commands[] = {
      "RabbitMQ, and no file is replaced without --force. A password in the URI goes into a second\n"
      "file, FILE.password without the .yaml, which only you can read.\n",
      cli_init_options, cli_init, true},
-    {"keys", "[--sort FIELD] [--limit N] [--json | --export static]", "what is known of each key",
+    {"keys", "[--sort FIELD] [--limit N] [--json | --export static]",
+     "list the keys with their durations, waits and levels",
      "samples   durations learned\n"
      "wait      the median and the p99 of its recent jobs' waits\n"
      "jobs      jobs that have arrived since the daemon started\n"
      "source    where the label was found\n"
-     "p99       the quantile predictor.spread_quantile\n"
-     "level     that its next message would get in mode: predictive, and why\n"
+     "p99       the duration at the quantile predictor.spread_quantile\n"
+     "level     the level that the key's next job would get in mode: predictive, and why\n"
      "--export static prints the levels as the section static of the configuration, for mode: "
      "static.\n",
      cli_keys_options, cli_keys, true},
-    {"lab cost", "[OPTION]...",
-     "what a message costs on each broker, with handlers that do nothing",
-     "Messages done a second, latency and the CPU time of each process at four rates: RabbitMQ, "
-     "with\n"
-     "Harbinger beside it and before its workers, Harbinger's own broker, and Redis. Finished runs "
-     "are\n"
-     "kept; all of them take some 90 minutes.\n",
+    {"lab cost", "[OPTION]...", "measure the cost per message on each broker, with empty handlers",
+     "Measures throughput, latency and each process's CPU time at four rates, on plain RabbitMQ, "
+     "on\n"
+     "both Harbinger backends, on Harbinger's gRPC broker, and on Redis. All runs together take "
+     "about\n"
+     "90 minutes. Finished runs are kept.\n",
      cli_lab_cost_options, cli_lab_cost},
-    {"lab hol", "[OPTION]...", "one-time passwords behind a bulk mailing, on a real RabbitMQ",
-     "A: a plain queue; B: priorities, prefetch 5000; C: priorities, prefetch 1; D: through\n"
-     "Harbinger, by a map, by what it has learned, and with equal costs, where there is nothing "
-     "to\n"
-     "learn. Prints and keeps the latencies; the full run takes some four minutes.\n",
+    {"lab hol", "[OPTION]...", "measure head-of-line blocking on a real RabbitMQ",
+     "One-time passwords (OTPs) arrive behind a bulk mailing. A is a plain queue, B has "
+     "priorities\n"
+     "and prefetch 5000, and C has priorities and prefetch 1. The D arms go through Harbinger: "
+     "with\n"
+     "static levels, with learned levels, and with equal durations, where there is nothing to "
+     "learn.\n"
+     "The command prints and saves the latencies. A full run takes about four minutes.\n",
      cli_lab_hol_options, cli_lab_hol},
-    {"lab judge", "EXPERIMENT DIR [OPTION]...", "criteria and gates of runs that were measured",
-     "DIR is that of harbinger lab prodflow or replay, EXPERIMENT a file as table14.yaml in "
-     "config/experiments.\n"
-     "Judges what is finished, by the seeds that both arms of a criterion have, and keeps the "
-     "figures\n"
-     "in DIR for harbinger lab report.\n",
+    {"lab judge", "EXPERIMENT DIR [OPTION]...",
+     "evaluate an experiment's criteria and gates on measured runs",
+     "DIR is the output folder of 'harbinger lab prodflow' or 'harbinger lab replay'. EXPERIMENT "
+     "is a\n"
+     "file like config/experiments/table14.yaml. Each criterion uses the seeds that both of its "
+     "arms\n"
+     "have finished. The figures are saved in DIR for 'harbinger lab report'.\n",
      cli_lab_judge_options, cli_lab_judge},
-    {"lab learners", "[JOBS] [OPTION]...", "eight online learners against per-key statistics",
+    {"lab learners", "[JOBS] [OPTION]...", "compare eight online learners with per-key statistics",
      "JOBS is a recording's folder or a trace; without it, the paper's six workloads are used.\n"
      "Each learner estimates a job on arrival, and learns its duration when it has ended. They "
      "are\n"
      "global_mean, job_mean, job_ewma, linear_raw, linear_log, tree_raw, tree_log and\n"
      "adaptive_tree_raw. The last five need River. Harbinger's own predictor runs beside them.\n",
      cli_lab_learners_options, cli_lab_learners},
-    {"lab prodflow", "[OPTION]...", "the production flow on real servers, by many ways to order it",
-     "Five producers and four workers with real CPU work, the same for all: on RabbitMQ alone, "
-     "with\n"
-     "Harbinger beside it or before its workers, on Harbinger's own broker, and on Redis. Five "
-     "minutes\n"
-     "a run; what is finished is kept, so that it can be stopped at any time and goes on later.\n",
+    {"lab prodflow", "[OPTION]...", "run the production flow on real servers, in several orders",
+     "Five producers and four workers do the same real CPU work in each arm: on plain RabbitMQ, "
+     "on\n"
+     "both Harbinger backends, on Harbinger's gRPC broker, and on Redis. A run takes five "
+     "minutes.\n"
+     "Finished runs are kept, so you can stop the command and resume it later.\n",
      cli_lab_prodflow_options, cli_lab_prodflow},
-    {"lab replay", "[TRACE] [OPTION]...",
-     "the jobs of a log on real servers, by many ways to order them",
-     "What Harbinger would do to your jobs: workers sleep for as long as each took. TRACE is a "
-     "file "
-     "of\n"
-     "harbinger trace convert; its first part teaches, the run begins there. Twenty minutes a run "
-     "and\n"
-     "as long as its backlog needs; what is finished is kept.\n",
+    {"lab replay", "[TRACE] [OPTION]...", "replay a trace on real servers, in several orders",
+     "Shows what Harbinger would do with your jobs. Workers sleep for as long as each job took. "
+     "TRACE\n"
+     "is a file from 'harbinger trace convert'. Its first part only trains the predictor. A run "
+     "takes\n"
+     "twenty minutes, plus the time to clear its backlog. Finished runs are kept.\n",
      cli_lab_replay_options, cli_lab_replay},
-    {"lab report", "DIR [OPTION]...", "a page about what lab run --out has kept",
-     "Writes one HTML file that needs nothing else: arms against FIFO, criteria and gates,\n"
-     "latencies by class, windows, and what was run. Its plots are gnuplot's.\n",
+    {"lab report", "DIR [OPTION]...", "write an HTML report from the results of 'lab run --out'",
+     "Writes one self-contained HTML file with each arm against FIFO, the criteria and gates, the\n"
+     "latencies by class and by window, and the parameters. The plots need gnuplot.\n",
      cli_lab_report_options, cli_lab_report},
     {"lab run", "EXPERIMENT [FILE] [OPTION]...",
-     "an experiment: criteria, intervals, gates, a sweep",
-     "EXPERIMENT is a YAML file as those in config/experiments; FILE is the trace, unless it\n"
-     "generates one. Prints each criterion's mean over seeds or windows with its bootstrap\n"
-     "interval, its bar, the margin, and which gates pass; '*' marks variants that flip a gate.\n",
+     "run a simulated experiment and evaluate its criteria",
+     "EXPERIMENT is a YAML file like those in config/experiments. FILE is the trace, unless the\n"
+     "experiment generates one. Prints each criterion's mean over seeds or windows, with its "
+     "bootstrap\n"
+     "interval, its bar (threshold) and the margin, and which gates pass. In a sweep, '*' marks "
+     "the\n"
+     "variants that change a gate's result.\n",
      cli_lab_run_options, cli_lab_run},
-    {"lab signal", "[JOBS] [OPTION]...", "whether sizes and fields predict better than the key",
+    {"lab signal", "[JOBS] [OPTION]...",
+     "test whether sizes and fields predict better than the key",
      "JOBS is a recording's folder or a trace; without it, seven real handlers are timed.\n"
      "Compares the median of each key with size bins, with each recorded field and with gradient\n"
      "boosting, on jobs that they did not learn from. Needs scikit-learn.\n",
      cli_lab_signal_options, cli_lab_signal},
     {"lab simcheck", "[JOBS] [OPTION]...",
-     "the simulator against a real RabbitMQ, on the same jobs",
+     "compare the simulator with a real RabbitMQ on the same jobs",
      "JOBS is a recording's folder or a trace; without it, the production flow is used. Workers\n"
      "sleep for as long as each job took. Two arms have a window of 250 jobs, with and without\n"
      "spilling. The defaults take about four minutes.\n",
      cli_lab_simcheck_options, cli_lab_simcheck},
     {"parked list", "[-c FILE] [--set KEY=VALUE]... [--limit N] [--json] [--yes]",
-     "the messages in parked.queue, the oldest first, and why they are there",
-     "Its number, id, key and reason. Takes none away; RabbitMQ marks them as redelivered.\n"
-     "With a list of queues it covers all that have a name, or the one of --queue.\n",
+     "list the jobs in parked.queue, oldest first, with their reasons",
+     "Prints each job's number, id, key and reason. No job is removed, but RabbitMQ marks them as\n"
+     "redelivered. With a list of queues, it covers all named entries, or the one that --queue "
+     "selects.\n",
      cli_parked_list_options, cli_parked_list, true},
     {"parked show", "N | ID [-c FILE] [--set KEY=VALUE]... [--json] [--yes]",
-     "one of them with its properties, headers and payload", "", cli_parked_show_options,
+     "show one parked job with its properties, headers and payload", "", cli_parked_show_options,
      cli_parked_show, true},
     {"parked redrive", "N | ID | all [-c FILE] [--set KEY=VALUE]... [--yes]",
-     "publishes one of them, or all that are there now, to the intake again",
-     "Without the headers that Harbinger had added. Each leaves the parked queue when RabbitMQ "
-     "has\n"
-     "confirmed the new one, so none is lost. A job goes back to the queue that it came from.\n",
+     "move one parked job, or all of them, back to the intake",
+     "The headers that Harbinger added are removed. A job leaves the parked queue only when "
+     "RabbitMQ\n"
+     "has confirmed its copy, so none is lost. Each job goes back to the queue that it came "
+     "from.\n",
      cli_parked_redrive_options, cli_parked_redrive, true},
     {"purge", "--yes [-c FILE] [--set KEY=VALUE]... [--connect ADDRESS] [--json]",
-     "drops all waiting jobs, in the intake and behind it",
+     "drop all waiting jobs, in RabbitMQ and in Harbinger",
      "Purges the intake and its spill queues at RabbitMQ.\n"
      "With backend: rabbitmq it then purges the work queue, and with\n"
      "backend: harbinger the jobs that one harbingerd holds; repeat it with --connect for each "
@@ -164,78 +176,84 @@ const struct command commands[] = {
      "Without --yes nothing is dropped. Exit status: 0 done, 1 a step was refused, 3 RabbitMQ or\n"
      "harbingerd could not be reached. The output says what was not covered.\n",
      cli_purge_options, cli_purge, true},
-    {"replay", "JOURNAL [OPTION]...", "the decisions that a daemon has recorded, taken again",
-     "JOURNAL is the file of the daemon's journal.path. With its configuration all decisions\n"
-     "are the same; with another one, it says how many are not. What a snapshot had taught\n"
-     "before the journal began is not known here.\n",
+    {"replay", "JOURNAL [OPTION]...", "repeat the decisions in a daemon's journal",
+     "JOURNAL is the file in the daemon's journal.path. With the daemon's configuration, every "
+     "decision\n"
+     "is the same. With another configuration, the command counts the differences. The journal "
+     "does\n"
+     "not include what the daemon loaded from a snapshot.\n",
      cli_replay_options, cli_replay},
     {"simulate", "FILE | --generate KIND[:SEED] [OPTION]...",
-     "what Harbinger would do to the jobs of a trace",
-     "Serves the trace by each arm, at each load, with the daemon's own code and a clock that "
-     "does\n"
-     "not wait; prints latencies and their change against fifo. KIND is one of 'harbinger trace\n"
-     "generate'. FILE is a trace, or a job log that 'harbinger trace convert' can read.\n"
-     "\n"
+     "simulate what Harbinger would do with the jobs of a trace",
+     "Runs each arm (a way to order the jobs) at each load, with the daemon's own code and a "
+     "simulated\n"
+     "clock. Prints the latencies and their change against fifo. KIND is a kind of 'harbinger "
+     "trace\n"
+     "generate'. FILE is a trace, or a job log that 'harbinger trace convert' can read.\n\n"
      "The arm daemon predicts harbingerd: it has the backend, window, byte limit and spilling of\n"
      "--config, or the daemon's defaults. --set overrides them: --set backend=harbinger.\n",
      cli_simulate_options, cli_simulate},
     {"spill status", "[-c FILE] [--set KEY=VALUE]... [--queue NAME] [--json]",
-     "how many jobs wait in a queue's spill queues",
+     "count the jobs in a queue's spill queues",
      "Asks RabbitMQ, so harbingerd need not run. Jobs that a daemon holds are not counted.\n"
-     "With a list of queues it covers all that have a name, or the one of --queue.\n",
+     "With a list of queues, it covers all named entries, or the one that --queue selects.\n",
      cli_spill_status_options, cli_spill_status, true},
     {"spill restore", "[-c FILE] [--set KEY=VALUE]... [--queue NAME] [--delete] [OPTION]...",
-     "moves spilled jobs back into their queue, the oldest first",
+     "move spilled jobs back into their queue, oldest first",
      "Stop harbingerd first, and use its configuration. A job leaves its spill queue when\n"
      "RabbitMQ has confirmed it in the queue, so an interruption loses nothing, and a kill can\n"
      "duplicate one batch. The command stops at the queue's length limit; run it again later.\n"
      "It sees a limit or a TTL that a policy sets only with management.uri.\n"
      "Exit status: 0 done, 1 jobs are left, 3 RabbitMQ could not be reached.\n",
      cli_spill_restore_options, cli_spill_restore, true},
-    {"top", "[--interval SECONDS]", "what a running harbingerd does, redrawn once a second",
-     "Rates, what is held and waits, workers, and the keys with the most work. Ends with q or "
-     "Ctrl-C.\n"
-     "Where standard output is no terminal, one picture follows the other.\n",
+    {"top", "[--interval SECONDS]", "show a live view of a running harbingerd",
+     "Shows rates, waiting jobs, workers, and the keys with the most work, once a second. Press q "
+     "or\n"
+     "Ctrl-C to quit. If standard output is not a terminal, the screens are printed one after "
+     "another.\n",
      cli_top_options, cli_top, true},
     {"trace convert", "[--format NAME] [OPTION]... [FILE] [--out FILE]",
-     "a log of another format as a trace",
-     "Reads gzip directly. Rows come in any order. Bad rows are counted by reason and the first\n"
-     "ones told; what a rule leaves out is counted, too.\n"
-     "\n"
-     "swf      jobs of the Standard Workload Format; key user,queue. Left out: jobs that never "
-     "ran\n"
+     "convert a job log into a trace",
+     "The log may be gzipped, and its rows may be in any order. Bad and skipped rows are counted "
+     "by\n"
+     "reason, and the first bad ones are reported.\n\n"
+     "swf      jobs of the Standard Workload Format; key user,queue. Skips jobs that never ran\n"
      "azure    Azure Functions 2021; key app,func, arrival end_timestamp - duration\n"
      "huawei   Huawei Cloud requests; key funcName,userID,pool, duration totalCost_worker,\n"
      "         arrival time_frontend - totalCost_frontend, size requestBodySize\n"
-     "results  messages.tsv of a production flow; key job_type, producer service. Left out: jobs\n"
-     "         that were not done\n"
+     "results  messages.tsv of a production flow; key job_type, producer service. Skips jobs\n"
+     "         that did not finish\n"
      "csv      any table with a header row. Columns are found by their usual names, such as task,\n"
      "         received, started and runtime; separator, encoding, dates and units are detected\n"
      "json     the same columns in JSON Lines, an array of objects, or Flower's /api/tasks\n"
-     "celery-log  the log of a Celery worker with --loglevel=INFO\n"
-     "\n"
+     "celery-log  the log of a Celery worker with --loglevel=INFO\n\n"
      "The last three need no --format.\n",
      cli_trace_convert_options, cli_trace_convert},
     {"trace info", "[--format NAME] [OPTION]... [FILE]",
-     "how much work a log holds, and whether its keys tell the cost",
-     "Reads a trace, or a log of another format as trace convert does. The first half of the jobs\n"
-     "predicts the second: by the median of all, by that of each key, and by that of keys with at\n"
-     "least 20 jobs whose p99 is at most 16 times their p50. Durations below 1 ms count as 1 ms.\n"
-     "Near jobs are at most 64 places apart; their cost differs when it does by more than 2x.\n",
+     "summarize a job log, and test whether its keys predict durations",
+     "Reads a trace, or any log that 'harbinger trace convert' reads. The first half of the jobs\n"
+     "predicts the second in three ways: by the global median, by each key's median, and by the "
+     "medians\n"
+     "of good keys only. A good key has at least 20 jobs, and a p99 of at most 16 times its p50.\n"
+     "Durations below 1 ms count as 1 ms. Two jobs are near if they are at most 64 places apart, "
+     "and\n"
+     "their costs differ if one takes more than twice as long as the other.\n",
      cli_trace_info_options, cli_trace_info},
-    {"trace export", "FILE", "the jobs of a trace as CSV",
+    {"trace export", "FILE", "print the jobs of a trace as CSV",
      "Prints the columns key, arrival, duration, producer and size. Times are in seconds.\n",
      cli_trace_export_options, cli_trace_export},
     {"trace generate", "prodflow | prodflow-attempts | mg1 | toy | serverless [OPTION]...",
-     "a trace from a seed",
-     "prodflow    the reference's production flow, message by message: five services, nine types,\n"
-     "            five phases. The duration is the planned cost\n"
-     "prodflow-attempts  the same, and failing first attempts as jobs of their own, key timeout\n"
-     "mg1         two classes at one server, whose waits have a closed form\n"
-     "toy         sustained overload of one worker by equal jobs of three classes; or a backlog\n"
+     "generate a synthetic trace from a seed",
+     "prodflow    the paper's production flow, message by message: five services, nine job types\n"
+     "            and five phases. Each duration is the planned cost\n"
+     "prodflow-attempts  the same, with failed first attempts as separate jobs with the key "
+     "timeout\n"
+     "mg1         two classes of jobs at one server, whose waits have a closed form\n"
+     "toy         one worker under sustained overload, or with a backlog, of equal jobs in three "
+     "classes\n"
      "serverless  a stand-in for Azure Functions 2021, with its published statistics\n",
      cli_trace_generate_options, cli_trace_generate},
-    {"why", "KEY [--json]", "what would happen to the next message of a key, and why",
+    {"why", "KEY [--json]", "explain how the next job of a key would be scheduled",
      "KEY is PRODUCER/LABEL as harbinger keys shows it, or percent-encoded as in x-harbinger-id.\n",
      cli_why_options, cli_why, true},
     {0},

@@ -108,7 +108,7 @@ int cli_completion(struct args *w)
         print_file_options();
         fputs(zsh_body, stdout);
     } else {
-        return args_usage(w, "which shell?");
+        return args_usage(w, "name the shell: bash or zsh");
     }
     return CLI_OK;
 }

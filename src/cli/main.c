@@ -20,8 +20,8 @@ static void print_commands(FILE *f)
 {
     static const char *const heads[] = {
         "usage: harbinger [OPTION]... COMMAND",
-        "\nWith backend: harbinger (status: with any):",
-        "\nOn files, without a running Harbinger:",
+        "\nCommands for backend: harbinger (status works with both backends):",
+        "\nCommands that work on files, without a running Harbinger:",
     };
     for (int i = 0; i < (int)ARRAY_SIZE(heads); i++) {
         fprintf(f, "%s\n\n", heads[i]);
@@ -54,14 +54,15 @@ static void print_options(const struct command_option *o)
                  arg[0] != '\0' && arg[0] != '[' ? " " : "", arg);
         printf("  %-24s %s\n", text, o->help);
     }
-    printf("  %-24s %s\n", "--help", "says this");
+    printf("  %-24s %s\n", "--help", "print this help");
 }
 
 static int print_help(const struct command *c)
 {
     if (c == &no_command) {
         print_commands(stdout);
-        puts("\nOptions with backend: harbinger (harbinger COMMAND --help has the others):\n");
+        puts("\nOptions of the commands for backend: harbinger (for others, see harbinger COMMAND "
+             "--help):\n");
     } else {
         printf("usage: harbinger %s %s\n\n%s.\n%s%s\n", c->name, c->args, c->help,
                c->more[0] != '\0' ? "\n" : "", c->more);
@@ -69,7 +70,7 @@ static int print_help(const struct command *c)
     print_options(c->options);
     if (c == &no_command || c->over_grpc != NULL)
         puts("\nHARBINGER_CONNECT, HARBINGER_TOKEN_FILE and HARBINGER_CA_FILE in the environment "
-             "stand for these options.\n"
+             "set the defaults of these options.\n"
              "Exit status: 0 done, 1 failed or refused, 2 usage, 3 no connection or no answer, 4 "
              "no such message.");
     return CLI_OK;
@@ -137,7 +138,7 @@ static int print_family(char **words, int n)
     FILE *f = asked ? stdout : stderr;
     if (n > 1)
         fprintf(f, "harbinger: there is no command '%s %s'\n", words[0], words[1]);
-    fprintf(f, "usage: harbinger %s COMMAND [OPTION]... (--help after a command says more)\n\n",
+    fprintf(f, "usage: harbinger %s COMMAND [OPTION]... (add --help to a command for details)\n\n",
             words[0]);
     const struct command *c = find_family(commands, words[0]);
     for (; c != NULL; c = find_family(c + 1, words[0]))
@@ -149,7 +150,9 @@ static int no_such_command(char **words, int n)
 {
     if (find_family(commands, words[0]) != NULL)
         return print_family(words, n);
-    fprintf(stderr, "harbinger: there is no command '%s'\nharbinger --help says what there is\n",
+    fprintf(stderr,
+            "harbinger: there is no command '%s'\n"
+            "harbinger --help lists the commands\n",
             words[0]);
     return CLI_USAGE;
 }

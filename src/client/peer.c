@@ -65,8 +65,8 @@ static void hang_up(struct peer *p, const char *why)
 static void hang_up_lost(struct peer *p)
 {
     hang_up(p, p->heard ? "the connection is lost"
-                        : "the connection ended before the server spoke HTTP/2: is it the port "
-                          "of rpc.listen, and does that want TLS?");
+                        : "the connection ended before the server spoke HTTP/2; check that this is "
+                          "the port of rpc.listen, and whether it needs TLS");
 }
 
 void peer_free(struct peer *p)

@@ -86,17 +86,17 @@ static bool check_durations(const struct conf *c, struct conf_errors *errors)
     bool fine = true;
     if (c->amqp.reconnect_min > c->amqp.reconnect_max) {
         disagree(c, errors, "amqp.reconnect_min", "amqp.reconnect_max",
-                 "amqp.reconnect_min: is above amqp.reconnect_max");
+                 "amqp.reconnect_min: must not be above amqp.reconnect_max");
         fine = false;
     }
     if (c->amqp.heartbeat % MONO_S != 0) {
         disagree(c, errors, "amqp.heartbeat", "amqp.heartbeat",
-                 "amqp.heartbeat: is not whole seconds, as AMQP wants; example: heartbeat: 20s");
+                 "amqp.heartbeat: must be whole seconds; example: heartbeat: 20s");
         fine = false;
     }
     if (c->predictor.min >= c->predictor.max) {
         disagree(c, errors, "predictor.min", "predictor.max",
-                 "predictor.min: is not below predictor.max");
+                 "predictor.min: must be below predictor.max");
         fine = false;
     }
     return fine;
@@ -151,15 +151,15 @@ static bool check_levels_by_hand(const struct conf *c, struct conf_errors *error
         return true;
     if (c->mode == CONF_MODE_STATIC) {
         disagree(c, errors, "mode", cause_of_order(c),
-                 "mode: static gives no estimates, which policy: sept counts with; set "
-                 "policy: paper, or mode: shadow or predictive");
+                 "mode: static gives no estimates, which policy: sept needs; set policy: paper, or "
+                 "mode: shadow or predictive");
         fine = false;
     }
     if (c->broker.order == CONF_ORDER_AUTO && c->work.respect_priority != CONF_RESPECT_NEVER &&
         c->work.respect_priority != CONF_RESPECT_AUTO) {
         disagree(c, errors, "work.respect_priority", cause_of_order(c),
-                 "work.respect_priority: priorities set levels, which policy sept looks at only "
-                 "with broker.order: levels");
+                 "work.respect_priority: priorities set levels, which policy sept uses only with "
+                 "broker.order: levels");
         fine = false;
     }
     return fine;
@@ -254,14 +254,14 @@ static bool check_proxy(const struct conf *c, struct conf_errors *errors)
     if (c->proxy.listen[0] != '\0' && !c->is_listed &&
         !conf_uses_backend(c, CONF_BACKEND_HARBINGER)) {
         disagree(c, errors, "proxy.listen", "backend",
-                 "proxy.listen: needs backend: harbinger; with the other one workers connect to "
-                 "RabbitMQ itself");
+                 "proxy.listen: needs backend: harbinger; with backend: rabbitmq, workers connect "
+                 "directly to RabbitMQ");
         fine = false;
     }
     if (c->proxy.listen[0] != '\0' && strcmp(c->proxy.listen, c->rpc.listen) == 0 &&
         hostport_split(c->proxy.listen, &at) && strcmp(at.port, "0") != 0) {
         disagree(c, errors, "proxy.listen", "rpc.listen",
-                 "proxy.listen: is rpc.listen too; expected an address of its own");
+                 "proxy.listen: is the same as rpc.listen; give each its own address");
         fine = false;
     }
     if (c->proxy.key[0] != '\0' && c->proxy.certificate[0] == '\0') {
@@ -322,7 +322,7 @@ static bool check_queues(const struct conf *c, struct conf_errors *errors)
             if (strcmp(queues[i].queue, queues[k].queue) != 0)
                 continue;
             char text[384];
-            snprintf(text, sizeof text, "%s: '%s' is %s too; expected a queue of its own",
+            snprintf(text, sizeof text, "%s: '%s' is also %s; give each its own queue",
                      queues[i].key, queues[i].queue, queues[k].key);
             disagree(c, errors, queues[i].key, queues[k].key, text);
             fine = false;

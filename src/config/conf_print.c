@@ -282,12 +282,10 @@ static int print_options(const struct conf *c, enum style style, struct buf *out
 int conf_print(const struct conf *c, struct buf *out)
 {
     static const char head[] =
-        "Configuration of harbingerd. Durations and sizes need a unit "
-        "(250ms, 16MiB); a boolean is true or false. "
-        "What is left out has its default. (R): SIGHUP takes over a change; "
-        "other changes need a restart. (Q): an entry of queues can override the "
-        "option. Variables of the environment go over "
-        "the file: HARBINGER_INTAKE_WINDOW=100.";
+        "Configuration of harbingerd. Durations and sizes need a unit (250ms, 16MiB), and a "
+        "boolean is true or false. An omitted option has its default. (R): SIGHUP applies a "
+        "change; other changes need a restart. (Q): an entry of queues can override the option. "
+        "Environment variables override the file, as in HARBINGER_INTAKE_WINDOW=100.";
     int r = print_comment(head, 0, out);
     return r < 0 ? r : print_options(c, WITH_HELP, out);
 }
@@ -300,7 +298,6 @@ int conf_print_origins(const struct conf *c, struct buf *out)
 int conf_doc_minimal(const struct conf *c, struct buf *out)
 {
     int r = print_comment(
-        "The least that a harbingerd somewhere else needs; all options: harbinger.yaml(5).", 0,
-        out);
+        "A minimal configuration of harbingerd. harbinger.yaml(5) describes all options.", 0, out);
     return r < 0 ? r : print_options(c, MINIMAL, out);
 }

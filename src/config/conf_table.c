@@ -35,53 +35,59 @@ static const char *const format_names[] = {"text", "json", NULL};
 
 static const struct conf_option rows[] = {
     {ROW("instance", TEXT, instance, ""), .syntax = CONF_S_INSTANCE, .example = "sidecar-1",
-     HELP("Name of this replica in message ids, connection names and the log; \"\" = the host name.")},
+     HELP("Name of this replica in message ids, connection names and the log. Empty means the host name.")},
     {ROW("backend", ENUM, backend, "rabbitmq"), .names = backend_names, SCOPE(QUEUE),
-     HELP("Who orders the messages: rabbitmq = a priority queue, the level becomes the priority; harbinger = the "
-          "broker inside, which holds the intake's deliveries until a worker has handled them.")},
+     HELP("How jobs reach the workers. With rabbitmq, Harbinger republishes each job to a priority queue, and its level "
+          "becomes its priority. With harbinger, it holds the intake's jobs unacknowledged and delivers them to the workers "
+          "itself.")},
     {ROW("mode", ENUM, mode, "predictive"), .names = mode_names, R, SCOPE(QUEUE),
-     HELP("How a message gets its level: static = from the table below, shadow = the same for all while predictions "
-          "are only recorded, predictive = from the prediction.")},
+     HELP("How a job gets its level. predictive uses the estimated duration. shadow is a dry run: Harbinger records its "
+          "estimates, but gives every job the same level. static uses the levels in the section static.")},
     {ROW("policy", ENUM, policy, "sept"), .names = policy_names, SCOPE(QUEUE),
-     HELP("What decides about levels and order: sept = the shortest expected work first, as far as a budget allows for each "
-          "message that is overtaken (docs/sept.md); paper = quantiles of the durations, aging, weights, and levels by hand "
-          "with the harbinger backend.")},
+     HELP("The scheduling policy. sept serves the shortest expected job first, and limits how long each job can be overtaken "
+          "(docs/sept.md). paper derives levels from quantiles of the durations. With the harbinger backend, aging, weights "
+          "and static levels need paper.")},
     {ROW("levels", UNSIGNED, levels, "3"), RANGE("1", "10"), SCOPE(QUEUE),
-     HELP("Number of cost levels. Each one costs RabbitMQ throughput; 1 = no priorities.")},
+     HELP("Number of levels that jobs are sorted into by duration. Each level costs RabbitMQ some throughput. 1 turns "
+          "priorities off.")},
     {ROW("default_level", LEVEL, default_level, "auto"), RANGE("0", "9"), SCOPE(QUEUE),
-     HELP("Level (0 = shortest work) of messages without a prediction; auto = the middle one.")},
+     HELP("Level of jobs that have no estimate. Level 0 holds the shortest jobs, and auto means the middle level.")},
 
     {ROW("amqp.uri", TEXTS, amqp.uri, "amqp://guest:guest@127.0.0.1:5672/%2f"), .syntax = CONF_S_URI, MINIMAL,
-     HELP("Where RabbitMQ is, or a list that is tried in order; RabbitMQ's query parameters are understood.")},
+     HELP("RabbitMQ's URI, or a list of URIs that are tried in order. RabbitMQ's query parameters are supported.")},
     {ROW("amqp.password_file", TEXT, amqp.password_file, ""), .example = "/etc/harbinger/password",
-     HELP("File whose first line replaces the URI's password, read at every connect; \"\" = none.")},
+     HELP("File whose first line overrides the password in the URI. It is read at every connect.")},
     {ROW("amqp.ca_file", TEXT, amqp.ca_file, ""), .example = "/etc/harbinger/ca.pem",
-     HELP("With amqps: PEM file with the authorities that may have signed RabbitMQ's certificate; \"\" = the system's. SIGHUP "
-          "reads it again, and those below.")},
+     HELP("PEM file with the certificate authorities to trust for amqps. Empty means the system's. SIGHUP reloads this file, "
+          "amqp.certificate and amqp.key.")},
     {ROW("amqp.server_name", TEXT, amqp.server_name, ""), .example = "rabbit.example",
-     HELP("With amqps: the name that must be in RabbitMQ's certificate; \"\" = the host of the URI.")},
+     HELP("Name that RabbitMQ's certificate must contain with amqps. Empty means the host in the URI.")},
     {ROW("amqp.certificate", TEXT, amqp.certificate, ""), .example = "/etc/harbinger/client.pem",
-     HELP("With amqps: PEM file with our own certificate and its chain, for a RabbitMQ that asks for one; \"\" = none.")},
+     HELP("PEM file with Harbinger's client certificate and its chain, if RabbitMQ requires one with amqps.")},
     {ROW("amqp.key", TEXT, amqp.key, ""), .example = "/etc/harbinger/client.key",
-     HELP("PEM file with its private key; \"\" = in the same file.")},
+     HELP("PEM file with the private key of amqp.certificate. Empty means that the key is in the certificate's file.")},
     {ROW("amqp.verify", BOOL, amqp.verify, "true"),
-     HELP("With amqps: false takes whoever answers for RabbitMQ, which hides what is sent from onlookers only.")},
+     HELP("Whether to verify RabbitMQ's certificate with amqps. With false, traffic is encrypted, but the server is not "
+          "authenticated.")},
     {ROW("amqp.heartbeat", DURATION, amqp.heartbeat, "20s"), RANGE("0", "1h"),
-     HELP("Heartbeat interval in whole seconds; a link is dead after two silent ones; 0 = what RabbitMQ proposes.")},
+     HELP("Heartbeat interval, in whole seconds. A connection counts as lost after two silent intervals. 0 accepts the "
+          "interval that RabbitMQ proposes.")},
     {ROW("amqp.frame_max", SIZE, amqp.frame_max, "128KiB"), RANGE("4KiB", "16MiB"),
-     HELP("Largest frame to ask for; RabbitMQ's own limit counts too, and from RabbitMQ 4.1 on at least 8KiB are used. "
-          "A message whose headers do not fit in one is parked, or stays unacked while a larger one would save them.")},
+     HELP("Largest AMQP frame to request. RabbitMQ's own limit also applies, and with RabbitMQ 4.1 or later at least 8KiB is "
+          "used. A message whose headers do not fit into a frame is parked, or stays unacknowledged if a larger frame would "
+          "hold them.")},
     {ROW("amqp.connect_timeout", DURATION, amqp.connect_timeout, "10s"), RANGE("100ms", "5min"),
-     HELP("Limit for connecting and opening a link.")},
+     HELP("Time limit for connecting to RabbitMQ, including the handshake.")},
     {ROW("amqp.confirm_timeout", DURATION, amqp.confirm_timeout, "30s"), RANGE("1s", "1h"),
-     HELP("A publish that RabbitMQ has not confirmed for this long, nor anything else meanwhile, counts as a lost "
-          "link.")},
+     HELP("The connection counts as lost if a publish is unconfirmed for this long and RabbitMQ has confirmed nothing else "
+          "meanwhile.")},
     {ROW("amqp.reconnect_min", DURATION, amqp.reconnect_min, "500ms"), RANGE("1ms", "1h"),
-     HELP("First pause before connecting again; it doubles, with jitter.")},
+     HELP("Delay before the first reconnect. It doubles with each attempt, with jitter.")},
     {ROW("amqp.reconnect_max", DURATION, amqp.reconnect_max, "30s"), RANGE("1ms", "1h"),
-     HELP("Longest pause before connecting again; after a refused login it is about 30 s, whatever this says.")},
+     HELP("Longest delay between reconnects. After a refused login, the delay is always about 30 s.")},
     {ROW("amqp.topology", ENUM, amqp.topology, "declare"), .names = topology_names,
-     HELP("Create the queues and exchanges that are missing, only check them, or do neither.")},
+     HELP("How Harbinger treats the queues and exchanges that it needs. declare creates the missing ones, check only verifies "
+          "them, and off does neither.")},
 
     {ROW("intake.queue", TEXT, intake.queue, "harbinger.intake"), .syntax = CONF_S_NAME, MINIMAL, SCOPE(DAEMON),
      HELP("Queue that producers publish to. To serve several queues, list them under queues instead.")},
@@ -89,148 +95,156 @@ static const struct conf_option rows[] = {
      HELP("Whether Harbinger creates a missing intake. With false it waits until the application has declared the queue, "
           "so that the application's own arguments apply.")},
     {ROW("intake.channels", UNSIGNED, intake.channels, "0"), RANGE("0", "32"),
-     HELP("Channels that consume: what is held long and acked in any order costs RabbitMQ less on several. 0 = 8 with "
-          "the harbinger backend, else 1. Unless the intake is known to be a classic queue, one channel holds the windows "
-          "of all.")},
+     HELP("Number of channels that consume the intake. Holding jobs and acknowledging them out of order costs RabbitMQ less "
+          "on several channels. 0 means 8 with the harbinger backend, and 1 otherwise. Unless the intake is known to be a "
+          "classic queue, one channel holds the combined window.")},
     {ROW("intake.window", UNSIGNED, intake.window, "0"), RANGE("0", "65535"),
-     HELP("Waiting jobs that Harbinger holds on each channel; at most 200000 on all of them. With 0, the rabbitmq backend "
-          "holds 2000. The harbinger backend holds 500, and up to 4000 when a classic queue has a deep backlog.")},
+     HELP("Number of waiting jobs that Harbinger holds on each channel; at most 200000 on all channels together. With 0, the "
+          "rabbitmq backend holds 2000. The harbinger backend holds 500, and up to 4000 when a classic queue has a deep "
+          "backlog.")},
     {ROW("intake.window_bytes", SIZE, intake.window_bytes, "32MiB"), RANGE("4KiB", "4GiB"),
-     HELP("Bytes of waiting jobs that Harbinger holds. A job of any size is taken while half is free. As many bytes again "
-          "may be held of jobs that can neither run nor be parked.")},
+     HELP("Limit on the bytes of waiting jobs that Harbinger holds. While half of it is free, a job of any size is accepted. "
+          "Jobs that can neither run nor be parked have a separate allowance of the same size.")},
     {ROW("intake.worker_bytes", SIZE, intake.worker_bytes, "1GiB"), RANGE("0", "1024GiB"),
-     HELP("The harbinger backend keeps a job in memory while a worker has it. Up to these bytes, such jobs do not count "
+     HELP("The harbinger backend keeps a job in memory while a worker has it. Up to this many bytes of such jobs do not count "
           "against the window.")},
     {ROW("intake.per_worker", UNSIGNED, intake.per_worker, "1000"), RANGE("1", "65535"), R,
-     HELP("The harbinger backend holds at most so many for each message that its workers can have at a time, so that "
-          "several sidecars share one intake; in whole channels.")},
+     HELP("The harbinger backend holds at most this many jobs for each job that its workers can take at once, so that several "
+          "replicas can share an intake. The limit is applied in whole channels.")},
     {ROW("intake.idle_after", DURATION, intake.idle_after, "5s"), RANGE("0", "365d"), R,
-     HELP("Without a worker for so long, the harbinger backend gives what waits back and takes nothing until one comes; "
-          "0 = it holds its whole window, with and without workers.")},
+     HELP("After this long without a worker, the harbinger backend returns its waiting jobs to RabbitMQ and stops consuming "
+          "until a worker connects. With 0, it always holds its whole window.")},
     {ROW("intake.delivery_timeout", DURATION, intake.delivery_timeout, "30min"), RANGE("0", "365d"),
-     HELP("RabbitMQ's consumer_timeout. The harbinger backend gives what waits for longer than a third of it back to "
-          "a classic intake and takes it again; 0 = never.")},
+     HELP("Set this to RabbitMQ's consumer_timeout. When a job has waited for a third of this time, the harbinger backend "
+          "returns it to a classic intake and consumes it again. 0 turns this off.")},
 
     {ROW("work.queue", TEXT, work.queue, "harbinger.work"), .syntax = CONF_S_NAME, MINIMAL,
      HELP("Priority queue that workers consume from.")},
     {ROW("work.type", ENUM, work.type, "classic"), .names = work_type_names,
-     HELP("Type of work.queue when the rabbitmq backend creates it. A quorum queue is replicated and takes over the intake's "
+     HELP("Type of work.queue when the rabbitmq backend creates it. A quorum queue is replicated and inherits the intake's "
           "delivery limit. It has no priorities before RabbitMQ 4.0, and before 4.3 it helps short jobs only if they are "
           "fewer than two in three.")},
     {ROW("work.exchange", TEXT, work.exchange, ""), .syntax = CONF_S_NAME_OR_EMPTY, .example = "tasks",
-     HELP("Exchange to publish to with the original routing key; \"\" = straight into work.queue.")},
+     HELP("Exchange to republish jobs to, with their original routing key. If it is empty, jobs go directly to work.queue.")},
     {ROW("work.routing_key", ENUM, work.routing_key, "both"), .names = routing_key_names,
      HELP("Routing key of a job in work.queue, which its dead-letter exchange routes by: the job's original key, the name "
           "of work.queue, or both, so that a binding on either matches. Ignored with work.exchange.")},
     {ROW("work.priorities", NUMBERS, work.priorities, "[]"), RANGE("0", "255"), .example = "[9, 5, 1]",
-     HELP("AMQP priority of each level, shortest work first; [] = levels-1 down to 0.")},
+     HELP("AMQP priority of each level, starting with the shortest jobs. An empty list counts down from levels-1 to 0.")},
     {ROW("work.respect_priority", ENUM, work.respect_priority, "auto"), .names = respect_names, R,
-     HELP("What a producer's priority does. auto = if the intake is a priority queue, higher priorities go first, and short "
-          "jobs go first within each priority. always = the priority replaces the job's level; nonzero = the same, except "
-          "for priority 0; never = it is ignored.")},
+     HELP("How a priority that the producer has set is treated. With auto, if the intake is a priority queue, higher "
+          "priorities go first, and short jobs go first within each priority. With always, the priority replaces the job's "
+          "level. nonzero does the same except for priority 0, and never ignores it.")},
     {ROW("work.impersonate", BOOL, work.impersonate, "false"),
-     HELP("Keep the property user_id; the sidecar's RabbitMQ user must have the tag impersonator.")},
+     HELP("Whether republished jobs keep the property user_id. Harbinger's RabbitMQ user then needs the tag impersonator.")},
 
     {ROW("spill.enabled", BOOL, spill.enabled, "false"), R,
      HELP("When the backlog outgrows the window, move jobs to spill queues in RabbitMQ, one for each size, so that short "
           "jobs are reached. Workers that bypass Harbinger do not see spilled jobs until `harbinger spill restore` has run.")},
     {ROW("spill.window", UNSIGNED, spill.window, "500"), RANGE("1", "65535"),
-     HELP("The oldest jobs of each spill queue that Harbinger holds and orders.")},
+     HELP("Number of jobs that Harbinger holds and orders from the head of each spill queue.")},
     {ROW("spill.unconfirmed", UNSIGNED, spill.unconfirmed, "1500"), RANGE("1", "65535"),
-     HELP("The most jobs that are on their way to a spill queue at a time. A crash can make so many jobs run twice.")},
+     HELP("Limit on the jobs that are published to a spill queue but not yet confirmed. A crash can make this many jobs run "
+          "twice.")},
 
     {ROW("sept.work_ratio", DOUBLE, sept.work_ratio, "0"), RANGE("0", "1000"),
-     HELP("The largest messages, which hold one part in so many of all work, stay in their order; 0 = 2 with the "
-          "harbinger backend, 1.5 with RabbitMQ, where nothing else protects them.")},
+     HELP("The longest jobs, which together make up 1/work_ratio of all work, keep their order among themselves. 0 means 2 "
+          "with the harbinger backend, and 1.5 with the rabbitmq backend, where nothing else protects them.")},
     {ROW("sept.patience", DOUBLE, sept.patience, "0.25"), RANGE(">0", "100"),
-     HELP("The harbinger backend lets a message wait for about so much longer, as a share, than first come, first "
-          "served would; more makes the others faster.")},
+     HELP("How much longer the harbinger backend lets a job wait than FIFO would, roughly, as a fraction: 0.25 is 25 % "
+          "longer. Higher values speed up the jobs that overtake it.")},
     {ROW("sept.own_share", DOUBLE, sept.own_share, "0.25"), RANGE("0", "100"),
-     HELP("A message may wait for this share of its own expected duration besides.")},
+     HELP("Extra wait that a job may have on top of sept.patience, as a fraction of its own expected duration.")},
     {ROW("sept.grace", DURATION, sept.grace, "1s"), RANGE("0", "365d"),
-     HELP("A message may wait for so much longer besides.")},
+     HELP("Fixed extra wait that a job may have on top of sept.patience and sept.own_share.")},
 
     {ROW("broker.order", ENUM, broker.order, "auto"), .names = order_names,
-     HELP("Which waiting message is next: auto = as the policy has it, sept by keys; levels = by strict levels under "
-          "sept too; fifo = by arrival.")},
+     HELP("How the next waiting job is chosen. auto follows the policy, so sept orders by key. levels uses strict levels even "
+          "with sept. fifo uses the order of arrival.")},
     {ROW("broker.aging_threshold", DURATION, broker.aging_threshold, "5s"), RANGE("0", "365d"),
-     HELP("A message that waited so long moves one level up; 0 = no aging.")},
+     HELP("A job that has waited this long moves up one level. 0 turns aging off.")},
     {ROW("broker.aging_interval", DURATION, broker.aging_interval, "500ms"), RANGE("1ms", "365d"),
-     HELP("Time between two looks for such messages.")},
+     HELP("How often the broker looks for jobs that are due to move up.")},
     {ROW("broker.weights", NUMBERS, broker.weights, "[]"), RANGE("1", "1000"), .example = "[8, 3, 1]",
-     HELP("Share of worker time for each level, shortest work first; [] = the shortest always goes first.")},
+     HELP("Each level's share of worker time, starting with the shortest jobs. With an empty list, the shortest jobs always "
+          "go first.")},
     {ROW("broker.pause_when_behind", ENUM, broker.pause_when_behind, "auto"), .names = pause_names,
-     HELP("Whether aging waits while the level above is behind with promoted messages; auto = with weights.")},
+     HELP("Whether aging pauses while the level above has a backlog of promoted jobs. With auto, it pauses only if "
+          "broker.weights is set.")},
     {ROW("broker.ttl", DURATION, broker.ttl, "0"), RANGE("0", "365d"),
-     HELP("A message without an expiration of its own is parked when it was not handled for so long; 0 = never.")},
+     HELP("A job that has no expiration of its own is parked if it is not handled within this time. 0 means no limit.")},
     {ROW("broker.max_attempts", U64, broker.max_attempts, "0"), RANGE("0", "1000000"),
-     HELP("A job is parked when this many attempts have failed. 0 = the intake's delivery limit applies if it has one; "
-          "otherwise 3, but no job is parked in shadow mode, or while many jobs fail and none succeeds.")},
+     HELP("A job is parked after this many failed attempts. With 0, the intake's delivery limit applies if it has one. "
+          "Otherwise the limit is 3, but no job is parked in shadow mode, or while many jobs fail and none succeeds.")},
     {ROW("broker.lease", DURATION, broker.lease, "30s"), RANGE("0", "365d"),
-     HELP("Time that a worker has for a message over gRPC; then the attempt has failed. 0 = no limit. Over AMQP it has as "
-          "long as its connection lasts.")},
+     HELP("Time that a gRPC worker has for a job before the attempt counts as failed. 0 means no limit. An AMQP worker keeps "
+          "a job for as long as its connection lasts.")},
     {ROW("broker.extendable_leases", BOOL, broker.extendable_leases, "false"),
-     HELP("Whether a worker may have its lease begin anew.")},
+     HELP("Whether a gRPC worker may renew its lease.")},
     {ROW("broker.history", DURATION, broker.history, "60s"), RANGE("0", "365d"),
-     HELP("How long a settlement is remembered, so that its repetition is answered as the first.")},
+     HELP("How long an ack or nack is remembered, so that a retry of it gets the same answer.")},
     {ROW("broker.history_entries", U64, broker.history_entries, "10000"), RANGE("1", "16777216"),
-     HELP("How many are.")},
+     HELP("Limit on the number of remembered acks and nacks.")},
     {ROW("broker.batch", U64, broker.batch, "256"), RANGE("1", "1048576"),
-     HELP("The most leases, expired messages or promotions handled in one go.")},
+     HELP("Limit on the expired leases, expired jobs or promotions that the broker handles in one pass.")},
     {ROW("broker.max_messages", U64, broker.max_messages, "1000000"), RANGE("0", "4294967295"),
-     HELP("Messages in the broker, those of the intake included; 0 = no bound.")},
+     HELP("Limit on the jobs in the broker, including those from the intake. 0 means no limit.")},
     {ROW("broker.max_bytes", SIZE, broker.max_bytes, "256MiB"), RANGE("0", "1024GiB"),
-     HELP("Bytes of those that clients have submitted; 0 = no bound. The intake has its own.")},
+     HELP("Limit on the bytes of jobs that were submitted over gRPC. 0 means no limit. Jobs from the intake count against "
+          "intake.window_bytes instead.")},
     {ROW("broker.max_dead", U64, broker.max_dead, "10000"), RANGE("0", "4294967295"),
-     HELP("Dead letters kept of those that clients have submitted; the intake's are parked.")},
+     HELP("Limit on the dead letters that are kept of jobs submitted over gRPC. Jobs from the intake are parked instead.")},
     {ROW("broker.max_dead_bytes", SIZE, broker.max_dead_bytes, "64MiB"), RANGE("0", "1024GiB"),
-     HELP("Their bytes.")},
+     HELP("Limit on the bytes of the dead letters.")},
     {ROW("broker.dead_overflow", ENUM, broker.dead_overflow, "drop_oldest"), .names = dead_names,
-     HELP("What happens when there are more.")},
+     HELP("What happens when the dead letters reach a limit: the oldest one is dropped, or new submissions are refused.")},
 
     {ROW("rpc.listen", TEXT, rpc.listen, "127.0.0.1:50051"), .syntax = CONF_S_LISTEN,
-     HELP("Address that workers and clients connect to with gRPC; port 0 = any free one, logged; \"\" = off.")},
+     HELP("Address of the gRPC server. Without rpc.token_file, anyone who can reach it can take and submit jobs. Set it to "
+          "\"\" if you use only the proxy. Port 0 picks a free port and logs it.")},
     {ROW("rpc.certificate", TEXT, rpc.certificate, ""), .example = "/etc/harbinger/server.pem",
-     HELP("PEM file with the server's certificate, read again on SIGHUP; \"\" = in the clear.")},
+     HELP("PEM file with the gRPC server's certificate. SIGHUP reloads it. Empty means no TLS.")},
     {ROW("rpc.key", TEXT, rpc.key, ""), .example = "/etc/harbinger/server.key",
-     HELP("PEM file with its private key.")},
+     HELP("PEM file with the private key of rpc.certificate.")},
     {ROW("rpc.token_file", TEXT, rpc.token_file, ""), .example = "/etc/harbinger/token",
-     HELP("File whose first line every call must bring as bearer token, read again on SIGHUP; \"\" = no token.")},
+     HELP("File whose first line gRPC clients must send as a bearer token. SIGHUP reloads it. Empty means that no token is "
+          "needed.")},
     {ROW("rpc.max_connections", UNSIGNED, rpc.max_connections, "1024"), RANGE("1", "65535"),
-     HELP("Connections at a time.")},
+     HELP("Limit on open gRPC connections.")},
     {ROW("rpc.max_streams", UNSIGNED, rpc.max_streams, "2048"), RANGE("1", "65535"),
-     HELP("Calls under way at a time on one connection.")},
+     HELP("Limit on concurrent calls on one connection.")},
     {ROW("rpc.max_message", SIZE, rpc.max_message, "4MiB"), RANGE("1KiB", "1GiB"),
-     HELP("Largest request that is taken.")},
+     HELP("Size of the largest request that the server accepts.")},
     {ROW("rpc.max_connection_bytes", SIZE, rpc.max_connection_bytes, "16MiB"), RANGE("2MiB", "4GiB"),
-     HELP("Bytes held for one connection, each way; one that leaves more unread can soon send no requests. One large "
-          "message may exceed it.")},
+     HELP("Buffer limit of one connection, in each direction. The server stops reading requests from a client that leaves "
+          "more than this unread. A single large message may exceed the limit.")},
     {ROW("rpc.max_pull_wait", DURATION, rpc.max_pull_wait, "5s"), RANGE("1ms", "1h"),
-     HELP("The longest that a Pull waits for a message.")},
+     HELP("Longest time that a Pull call waits for a job.")},
     {ROW("rpc.durable", BOOL, rpc.durable, "false"), SCOPE(QUEUE),
      HELP("Whether Submit publishes the job to the intake and answers after RabbitMQ's confirm. With false, a submitted "
           "job is in memory only, and a restart loses it.")},
 
     {ROW("proxy.listen", TEXT, proxy.listen, ""), .syntax = CONF_S_LISTEN, .example = "127.0.0.1:5673",
-     HELP("Address that AMQP workers connect to instead of RabbitMQ: they change host and port, nothing else; "
-          "port 0 = any free one, logged; \"\" = off.")},
+     HELP("Address of the AMQP proxy. Workers connect to it instead of to RabbitMQ, and change only their host and port. "
+          "Empty turns the proxy off. Port 0 picks a free port and logs it.")},
     {ROW("proxy.certificate", TEXT, proxy.certificate, ""), .example = "/etc/harbinger/server.pem",
-     HELP("PEM file with the server's certificate, read again on SIGHUP; \"\" = in the clear.")},
+     HELP("PEM file with the proxy's certificate. SIGHUP reloads it. Empty means no TLS.")},
     {ROW("proxy.key", TEXT, proxy.key, ""), .example = "/etc/harbinger/server.key",
-     HELP("PEM file with its private key; \"\" = it is in proxy.certificate.")},
+     HELP("PEM file with the private key of proxy.certificate. Empty means that the key is in the certificate's file.")},
     {ROW("proxy.proxy_protocol", BOOL, proxy.proxy_protocol, "false"),
      HELP("Require a PROXY protocol header (version 1 or 2) from a load balancer on every connection, and use the "
           "client address that it reports. Only the load balancer should be able to reach proxy.listen then.")},
     {ROW("proxy.upstream", TEXT, proxy.upstream, ""), .example = "rabbit.example:5672",
-     HELP("Host and port of the RabbitMQ that each worker gets a connection to, with its own user and password; "
-          "\"\" = those of amqp.uri.")},
+     HELP("Host and port of the RabbitMQ that the proxy connects each worker to, with the worker's own user and password. "
+          "Empty means the hosts and ports of amqp.uri.")},
     {ROW("proxy.upstream_tls", BOOL, proxy.upstream_tls, "false"),
-     HELP("Whether the connections to it use TLS, with amqp.ca_file, server_name and verify, and without a certificate "
-          "of their own; those to amqp.uri do where it says amqps.")},
+     HELP("Whether connections to proxy.upstream use TLS. They use amqp.ca_file, amqp.server_name and amqp.verify, but no "
+          "client certificate. Without proxy.upstream, amqps in amqp.uri turns TLS on.")},
     {ROW("proxy.max_connections", UNSIGNED, proxy.max_connections, "1024"), RANGE("1", "65535"),
-     HELP("Workers' connections at a time; each is one to RabbitMQ too. With a list of queues the default is 4096.")},
+     HELP("Limit on the workers' connections. Each one also opens a connection to RabbitMQ. With a list of queues, the "
+          "default is 4096.")},
     {ROW("proxy.max_connection_bytes", SIZE, proxy.max_connection_bytes, "1MiB"), RANGE("64KiB", "4GiB"),
-     HELP("Bytes held for one connection, each way; one message may pass it.")},
+     HELP("Buffer limit of one connection, in each direction. A single large message may exceed it.")},
     {ROW("proxy.max_window", UNSIGNED, proxy.max_window, "0"), RANGE("0", "65535"),
      HELP("A fixed limit on the jobs that a consumer has at a time, whatever its prefetch. It turns inference off, and "
           "durations are right only if it equals the number of jobs that the consumer runs at once. With 0, Harbinger "
@@ -242,34 +256,36 @@ static const struct conf_option rows[] = {
      HELP("Set this if Celery's workers run with task_acks_late and one process each. Harbinger detects late acks by "
           "itself when a worker runs several tasks at once.")},
     {ROW("proxy.barrier", BOOL, proxy.barrier, "true"),
-     HELP("Acks wait until what their channel has published before has reached RabbitMQ, as on RabbitMQ alone.")},
+     HELP("Whether a worker's ack waits until RabbitMQ has received what the same channel published before it. Plain RabbitMQ "
+          "keeps this order too.")},
     {ROW("proxy.serve_work_queue", BOOL, proxy.serve_work_queue, "true"), SCOPE(QUEUE),
      HELP("Whether workers that consume work.queue by name get the intake's jobs too. Read permission on work.queue is "
           "then enough to get them. With false, Harbinger does not use or create that queue. With a list of queues "
           "the default is false.")},
     {ROW("proxy.allow_guest", BOOL, proxy.allow_guest, "false"),
-     HELP("Whether user guest may come from other machines, which RabbitMQ itself refuses. So may AMQP 1.0 then: there "
-          "the proxy does not see who logs in.")},
+     HELP("Whether the user guest may connect from other machines, which RabbitMQ itself refuses. This also admits remote "
+          "AMQP 1.0 clients, whose user name the proxy cannot see.")},
 
     {ROW("parked.queue", TEXT, parked.queue, "harbinger.parked"), .syntax = CONF_S_NAME,
-     HELP("Queue for messages that RabbitMQ refuses, and with the harbinger backend for those that have failed too often, "
-          "with the reason in a header.")},
+     HELP("Queue for jobs that RabbitMQ refuses and, with the harbinger backend, for jobs that have failed too often. A "
+          "header gives the reason.")},
 
     {ROW("reports.exchange", TEXT, reports.exchange, "harbinger.reports"), .syntax = CONF_S_NAME,
      HELP("Fanout exchange that workers publish their reports to.")},
     {ROW("reports.queue", TEXT, reports.queue, "harbinger.reports"), .syntax = CONF_S_NAME,
-     HELP("Queue that the sidecar reads reports from.")},
+     HELP("Queue that Harbinger reads the reports from.")},
     {ROW("reports.max_duration", DURATION, reports.max_duration, "11d"), RANGE("1ms", "365d"), R,
-     HELP("Longer reported durations are refused.")},
+     HELP("Reports with a longer duration than this are rejected.")},
     {ROW("reports.remembered_ids", U64, reports.remembered_ids, "1000000"), RANGE("0", "100000000"),
-     HELP("Ids remembered so that a job is learned once. With a list of queues the default is 20000.")},
+     HELP("Number of job ids to remember, so that a repeated report is not learned twice. With a list of queues, the default "
+          "is 20000.")},
     {ROW("reports.share", BOOL, reports.share, "true"), SCOPE(VHOST),
      HELP("Replicas exchange what they learn and divide the backlog, through an exchange with the name of "
           "reports.exchange followed by .replicas. This needs amqp.topology: declare.")},
 
     {ROW("celery.event_exchange", TEXT, celery.event_exchange, "celeryev"), .syntax = CONF_S_NAME_OR_EMPTY, SCOPE(QUEUE),
-     HELP("Celery's setting event_exchange. With the rabbitmq backend and amqp.topology: declare, Harbinger learns "
-          "durations from the task events on this exchange; \"\" = off. The proxy recognizes events on any exchange.")},
+     HELP("Celery's setting event_exchange. With the rabbitmq backend and amqp.topology: declare, Harbinger learns durations "
+          "from the task events on this exchange. Empty turns that off. The proxy recognizes events on any exchange.")},
     {ROW("celery.enable_events", BOOL, celery.enable_events, "false"),
      HELP("Turn on the task events of all Celery workers in the vhost by remote control, every 5 seconds, so that "
           "they need no -E. Needs write permission on the control exchange.")},
@@ -277,69 +293,72 @@ static const struct conf_option rows[] = {
      HELP("Celery's setting control_exchange. celery.enable_events publishes to this name followed by .pidbox.")},
 
     {ROW("key.producer", SOURCES, key.producer, "[user_id, app_id]"), .sources = PRODUCERS, R,
-     HELP("Where a key's first part comes from: the first that is present, else \"-\".")},
+     HELP("Sources of a key's first part, the producer. The first source that is present wins. If none is, the producer is "
+          "\"-\".")},
     {ROW("key.label", SOURCES, key.label, "[auto]"), .sources = LABELS, R,
      HELP("Where a key's second part, the kind of job, comes from. The first source that is present wins. auto tries the "
           "headers and body fields of well-known frameworks, and then the routing key.")},
     {ROW("key.size", SOURCE, key.size, "none"), .sources = SIZES, R, .example = "body",
-     HELP("Add a size class (a power of two) to the key: of the body's length, or of a number in another source.")},
+     HELP("Source of a size class (a power of two) that is added to the key: body for the body's length, or another source "
+          "that holds a number.")},
     {ROW("key.chain", BOOL, key.chain, "false"), R,
-     HELP("Estimate along the chain of producer, kind and size, so that a key with few durations leans on the part "
-          "before it. Turn it on whenever key.size is set. Needs policy: sept.")},
+     HELP("Whether a key with few samples borrows from the estimates of its kind and its producer. Turn it on whenever "
+          "key.size is set. It needs policy: sept.")},
 
     {ROW("static", LABELS, static_levels, ""), RANGE("0", "9"), R, .example = "reserve_inventory: 0", SCOPE(QUEUE),
-     HELP("Levels by hand, LABEL: LEVEL, for mode static; other labels get default_level.")},
+     HELP("Fixed levels for mode: static, as LABEL: LEVEL. Other labels get default_level.")},
 
     {ROW("predictor.summary", ENUM, predictor.summary, "median"), .names = summary_names,
-     HELP("What stands for a key's durations.")},
+     HELP("Statistic of a key's durations that serves as its estimate.")},
     {ROW("predictor.min_samples", U64, predictor.min_samples, "20"), RANGE("1", "1073741824"),
-     HELP("Durations that a key must have before it is predicted.")},
+     HELP("Number of samples that a key needs before it gets an estimate.")},
     {ROW("predictor.boundary_refresh_every", U64, predictor.boundary_refresh_every, "256"), RANGE("1", "1073741824"),
-     HELP("Durations, of all keys, between two looks at the boundaries of the levels.")},
+     HELP("Number of samples, of all keys together, between two updates of the level boundaries.")},
     {ROW("predictor.global_min_samples", U64, predictor.global_min_samples, "100"), RANGE("0", "1073741824"),
-     HELP("Durations, of all keys, before the first boundaries.")},
+     HELP("Number of samples, of all keys together, before the first level boundaries are set.")},
     {ROW("predictor.spread_quantile", DOUBLE, predictor.spread_quantile, "0.99"), RANGE(">0.5", "1"),
-     HELP("Quantile that is compared with the median to see how far a key spreads.")},
+     HELP("Quantile that is compared with the median to measure how much a key's durations vary.")},
     {ROW("predictor.max_spread_ratio", DOUBLE, predictor.max_spread_ratio, "16"), RANGE("1", "1e9"),
-     HELP("Keys whose quantile is more than this many medians are not predicted.")},
+     HELP("A key gets no estimate if its predictor.spread_quantile is more than this many times its median.")},
     {ROW("predictor.max_censored_fraction", DOUBLE, predictor.max_censored_fraction, "0.05"), RANGE("0", "1"),
-     HELP("Keys with a larger share of timeouts are not predicted.")},
+     HELP("A key gets no estimate if more than this fraction of its jobs time out.")},
     {ROW("predictor.decay", DOUBLE, predictor.decay, "0.995"), RANGE(">0", "1"),
-     HELP("Weight that a key's older durations keep at each new one.")},
+     HELP("Factor that the weight of a key's older samples is multiplied by at each new sample.")},
     {ROW("predictor.global_decay", DOUBLE, predictor.global_decay, "0.9999"), RANGE(">0", "1"),
-     HELP("The same for the durations of all keys together.")},
+     HELP("Like predictor.decay, but for the pooled samples of all keys.")},
     {ROW("predictor.time_half_life", DURATION, predictor.time_half_life, "10min"), RANGE("0", "365d"),
-     HELP("Time in which a key's durations lose half of their weight; 0 = never.")},
+     HELP("Time in which a key's samples lose half of their weight. 0 turns this off.")},
     {ROW("predictor.stale_after", DURATION, predictor.stale_after, "30min"), RANGE("0", "365d"),
-     HELP("A key without activity for longer is forgotten; 0 = never.")},
+     HELP("A key that is inactive for longer than this is forgotten. 0 means never.")},
     {ROW("predictor.idle_eviction", DURATION, predictor.idle_eviction, "10min"), RANGE("0", "365d"),
-     HELP("A full table gives up keys idle for this long; 0 = never.")},
+     HELP("When the key table is full, keys that have been idle for this long are evicted. 0 means never.")},
     {ROW("predictor.cold_eviction_grace", DURATION, predictor.cold_eviction_grace, "30s"), RANGE("0", "365d"),
-     HELP("The same for keys that have fewer than min_samples durations; 0 = never. With policy sept, any value but 0 "
-          "also lets a busy new key replace a rarely used one at once.")},
+     HELP("Like predictor.idle_eviction, but for keys with fewer than predictor.min_samples samples. 0 means never. With "
+          "policy sept, any value but 0 also lets a busy new key replace a rarely used one at once.")},
     {ROW("predictor.histogram_bins", UNSIGNED, predictor.histogram_bins, "48"), RANGE("8", "1024"),
-     HELP("Bins of a key's histogram, geometric between min and max.")},
+     HELP("Number of bins in a key's histogram. They are spaced geometrically from predictor.min to predictor.max.")},
     {ROW("predictor.min", DURATION, predictor.min, "1ms"), RANGE("1us", "365d"),
-     HELP("Upper edge of the first bin.")},
+     HELP("Upper edge of the histogram's first bin.")},
     {ROW("predictor.max", DURATION, predictor.max, "10min"), RANGE("1us", "365d"),
-     HELP("Upper edge of the last bin; longer durations count as this.")},
+     HELP("Upper edge of the histogram's last bin. Longer durations count as this value.")},
     {ROW("predictor.max_keys", U64, predictor.max_keys, "16384"), RANGE("1", "8388608"),
-     HELP("Keys in the table.")},
+     HELP("Limit on the keys in the table.")},
     {ROW("predictor.hysteresis", DOUBLE, predictor.hysteresis, "0.1"), RANGE("0", "<1"),
-     HELP("How far, as a fraction, a boundary or a key must move before its level changes.")},
+     HELP("Fraction by which a boundary or a key's estimate must move before the key's level changes.")},
 
     {ROW("snapshot.path", TEXT, snapshot.path, "auto"), .example = "/var/lib/harbinger/predictor.snapshot",
-     HELP("File that keeps what was learned; auto = predictor.snapshot in $STATE_DIRECTORY, off where that is "
-          "unset; \"\" = off.")},
+     HELP("File in which Harbinger saves what it has learned. auto means predictor.snapshot in $STATE_DIRECTORY, or no "
+          "snapshot if that variable is unset. Empty turns snapshots off.")},
     {ROW("snapshot.interval", DURATION, snapshot.interval, "60s"), RANGE("1s", "365d"),
-     HELP("Time between two snapshots; one more is taken at shutdown.")},
+     HELP("Time between snapshots. One more is written at shutdown.")},
 
     {ROW("journal.path", TEXT, journal.path, ""), .example = "/var/lib/harbinger/journal.tsv",
-     HELP("File that is told each decision and each lesson, for harbinger replay; SIGHUP opens it again; \"\" = off.")},
+     HELP("File that logs every decision and every learned duration, for harbinger replay. SIGHUP reopens it. Empty turns the "
+          "journal off.")},
 
     {ROW("recorder.path", TEXT, recorder.path, ""), .example = "/var/lib/harbinger/recording",
-     HELP("Folder that gets the arrival and the outcome of every job, for harbinger simulate and harbinger advise. It is "
-          "created if its parent exists. \"\" = off.")},
+     HELP("Folder in which the arrival and the outcome of every job are recorded, for harbinger simulate and harbinger "
+          "advise. It is created if its parent exists. Empty turns the recorder off.")},
     {ROW("recorder.enabled", BOOL, recorder.enabled, "true"), R, SCOPE(QUEUE),
      HELP("Whether jobs are recorded while recorder.path is set. Use it to pause the recorder, or to leave a queue out.")},
     {ROW("recorder.fields", SOURCES, recorder.fields, "[]"), .sources = PRODUCERS | BIT(CONF_SOURCE_TYPE), R, SCOPE(QUEUE),
@@ -354,39 +373,44 @@ static const struct conf_option rows[] = {
      HELP("Memory for lines that wait for the disk. When it is full, new lines are dropped and counted.")},
 
     {ROW("memory.limit", SIZE, memory.limit, "256MiB"), RANGE("1MiB", "1024GiB"), R,
-     HELP("Bytes of jobs that all queues listed under queues hold together. It has no effect without that list.")},
+     HELP("Limit on the bytes of jobs that all queues listed under queues hold together. It has no effect without that list.")},
 
     {ROW("http.listen", TEXT, http.listen, "127.0.0.1:9690"), .syntax = CONF_S_LISTEN,
-     HELP("Address of the web page, /metrics, /status, /keys, /why, /livez and /readyz; port 0 = any free one, logged; \"\" = off.")},
+     HELP("Address of the web page, /metrics, /status, /keys, /why, /livez and /readyz. Without http.token_file, anyone who "
+          "can reach it sees the names of queues, jobs and users. Empty turns HTTP off. Port 0 picks a free port and logs it.")},
     {ROW("http.certificate", TEXT, http.certificate, ""), .example = "/etc/harbinger/server.pem",
-     HELP("PEM file with the server's certificate and its chain, read again on SIGHUP; \"\" = no TLS.")},
+     HELP("PEM file with the HTTP server's certificate and its chain. SIGHUP reloads it. Empty means no TLS.")},
     {ROW("http.key", TEXT, http.key, ""), .example = "/etc/harbinger/server.key",
-     HELP("PEM file with the private key; \"\" = the key is in the certificate's file.")},
+     HELP("PEM file with the private key of http.certificate. Empty means that the key is in the certificate's file.")},
     {ROW("http.token_file", TEXT, http.token_file, ""), .example = "/etc/harbinger/http-token",
-     HELP("File whose first line clients must send as a bearer token, read again on SIGHUP. Probes of /livez and /readyz "
-          "need none. \"\" = no token.")},
+     HELP("File whose first line HTTP clients must send as a bearer token, except for /livez and /readyz. SIGHUP reloads it. "
+          "Empty means that no token is needed.")},
 
     {ROW("admin.token_file", TEXT, admin.token_file, ""), .example = "/etc/harbinger/admin-token",
-     HELP("File whose first line calls must bring that change things, dlq redrive, dlq purge, drain and purge; it is good for all "
-          "other calls too; read again on SIGHUP; \"\" = such calls come over admin.socket alone.")},
+     HELP("File whose first line is the token for administrative gRPC calls: dlq redrive, dlq purge, drain and purge. The "
+          "token is also valid for all other calls. SIGHUP reloads it. If this is empty, administrative calls work only "
+          "through admin.socket.")},
     {ROW("admin.socket", TEXT, admin.socket, "auto"), .example = "/run/harbinger/admin.sock",
-     HELP("Unix socket for all calls of rpc.listen, without a token, for owner and group; auto = admin.sock in "
-          "$RUNTIME_DIRECTORY, off where that is unset; \"\" = off.")},
+     HELP("Unix socket that accepts all gRPC calls without a token, from the daemon's user and group. It exists only while "
+          "rpc.listen is set. auto means admin.sock in $RUNTIME_DIRECTORY, or no socket if that variable is unset. Empty "
+          "turns the socket off.")},
 
     {ROW("management.uri", TEXT, management.uri, ""), .syntax = CONF_S_HTTP_URI, .example = "http://rabbit.example:15672",
-     HELP("RabbitMQ's management API, where the daemon and harbinger check read what AMQP does not show: policies and consumers; with "
-          "amqp.uri's user and password unless it has its own, and the certificates of section amqp over https; \"\" = none.")},
+     HELP("URI of RabbitMQ's management API. The daemon and harbinger check use it to read policies and consumers, which AMQP "
+          "does not show. Without a login in this URI, they use the one of amqp.uri. For https, they use the certificates of "
+          "the section amqp. Empty turns this off.")},
 
     {ROW("log.level", ENUM, log.level, "info"), .names = log_names, R,
-     HELP("The least important events that are logged.")},
+     HELP("Lowest severity that is logged.")},
     {ROW("log.format", ENUM, log.format, "text"), .names = format_names, R,
-     HELP("How: text = time and KEY=VALUE fields, json = an object with the same fields; one line for each event.")},
+     HELP("Format of the log, which has one line for each event. text writes the time and KEY=VALUE fields, and json writes "
+          "an object with the same fields.")},
 
     {ROW("shutdown.timeout", DURATION, shutdown.timeout, "30s"), RANGE("0", "1h"),
-     HELP("After SIGTERM, everything that is left to do gets this long together: confirms, acks, closing.")},
+     HELP("Total time allowed after SIGTERM for outstanding confirms and acks, and for closing the connections.")},
     {ROW("shutdown.takeover_socket", TEXT, shutdown.takeover_socket, ""), .example = "/run/harbinger/takeover.sock",
-     HELP("Unix socket through which a process that is started with --takeover gets this daemon's ports; \"\" = none. "
-          "SIGUSR2 needs no socket.")},
+     HELP("Unix socket through which a new process, started with --takeover, gets this daemon's listening ports. Empty turns "
+          "it off. An upgrade with SIGUSR2 does not need it.")},
 };
 
 static const struct {
@@ -395,30 +419,31 @@ static const struct {
     const char *help;
 } sections[] = {
     {"amqp", CONF_SCOPE_VHOST, "The connection to RabbitMQ."},
-    {"intake", CONF_SCOPE_QUEUE, "Where messages come from."},
-    {"work", CONF_SCOPE_QUEUE, "Where messages go."},
+    {"intake", CONF_SCOPE_QUEUE, "The queue that Harbinger takes jobs from."},
+    {"work", CONF_SCOPE_QUEUE, "Where Harbinger sends the jobs, and with which priorities."},
     {"spill", CONF_SCOPE_QUEUE, "How the harbinger backend orders a backlog that is deeper than its window (docs/backlog.md)."},
-    {"sept", CONF_SCOPE_QUEUE, "Policy sept: how far messages may be overtaken."},
-    {"broker", CONF_SCOPE_QUEUE, "The harbinger backend's order of service, attempts and bounds. Aging and weights belong to policy paper."},
-    {"rpc", CONF_SCOPE_DAEMON, "The harbinger backend's gRPC workers and producers."},
-    {"proxy", CONF_SCOPE_DAEMON, "The harbinger backend's AMQP workers: on the work queue, and on the intake, they get what it holds; all "
-              "else is RabbitMQ's."},
-    {"parked", CONF_SCOPE_QUEUE, "Where messages go that nobody can take."},
-    {"reports", CONF_SCOPE_QUEUE, "What workers say about finished jobs."},
+    {"sept", CONF_SCOPE_QUEUE, "How long a job may be overtaken under policy sept."},
+    {"broker", CONF_SCOPE_QUEUE, "Order, retries and limits of the harbinger backend. Aging and weights apply only to policy "
+        "paper."},
+    {"rpc", CONF_SCOPE_DAEMON, "The harbinger backend's gRPC server for workers and producers (docs/security.md)."},
+    {"proxy", CONF_SCOPE_DAEMON, "The harbinger backend's AMQP proxy. Consumers of the intake or the work queue get their "
+        "jobs from Harbinger, and all other traffic is relayed to RabbitMQ."},
+    {"parked", CONF_SCOPE_QUEUE, "Where jobs go that cannot be delivered."},
+    {"reports", CONF_SCOPE_QUEUE, "The durations that workers report for finished jobs."},
     {"celery", CONF_SCOPE_VHOST, "How Harbinger gets durations from Celery's task events (docs/celery.md)."},
-    {"key", CONF_SCOPE_QUEUE, "What makes two messages the same kind of job. The sources user_id, app_id and type are AMQP properties. "
-            "routing_key has its ids replaced by *. json:FIELD is a member of a JSON body, or a path such as json:job.name."},
-    {"predictor", CONF_SCOPE_QUEUE, "How durations are learned and become levels. Of these, policy sept has decay, idle_eviction, "
-                  "cold_eviction_grace and max_keys; the others belong to policy paper."},
-    {"snapshot", CONF_SCOPE_QUEUE, "Keeping what was learned over a restart."},
-    {"journal", CONF_SCOPE_QUEUE, "What was decided, and from what."},
+    {"key", CONF_SCOPE_QUEUE, "How jobs are grouped into kinds. The sources user_id, app_id and type are AMQP properties. "
+        "routing_key has its ids replaced by *. json:FIELD is a member of a JSON body, or a path such as json:job.name."},
+    {"predictor", CONF_SCOPE_QUEUE, "How durations are learned and turned into levels. Policy sept uses only decay, "
+        "idle_eviction, cold_eviction_grace and max_keys. The other options apply to policy paper."},
+    {"snapshot", CONF_SCOPE_QUEUE, "How the learned durations survive a restart."},
+    {"journal", CONF_SCOPE_QUEUE, "A log of the scheduling decisions and their inputs."},
     {"recorder", CONF_SCOPE_DAEMON, "A bounded record of the jobs, without their bodies (docs/recorder.md)."},
     {"memory", CONF_SCOPE_DAEMON, "The memory that the queues of a list share."},
-    {"http", CONF_SCOPE_DAEMON, "Metrics, health and status."},
-    {"admin", CONF_SCOPE_DAEMON, "Who may change things in the harbinger backend."},
-    {"management", CONF_SCOPE_DAEMON, "What only RabbitMQ's management plugin tells."},
-    {"log", CONF_SCOPE_DAEMON, "Events on standard error."},
-    {"shutdown", CONF_SCOPE_DAEMON, "The end."},
+    {"http", CONF_SCOPE_DAEMON, "The web page, metrics, health checks and status (docs/security.md)."},
+    {"admin", CONF_SCOPE_DAEMON, "Access to the harbinger backend's administrative calls."},
+    {"management", CONF_SCOPE_DAEMON, "Access to RabbitMQ's management API."},
+    {"log", CONF_SCOPE_DAEMON, "The log, which is written to standard error."},
+    {"shutdown", CONF_SCOPE_DAEMON, "Stopping and upgrading the daemon."},
 };
 /* clang-format on */
 

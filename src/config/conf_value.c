@@ -233,7 +233,7 @@ const char *conf_syntax_problem(enum conf_syntax syntax, const struct conf_scala
     if (problem != NULL)
         return problem;
     if (!s->quoted && (s->n == 0 || scalar_is(s, "~") || scalar_is(s, "null")))
-        return "is no value (an empty text is written \"\")";
+        return "is not a value (write an empty string as \"\")";
     switch (syntax) {
     case CONF_S_ANY: return s->n <= MAX_TEXT ? NULL : "is too long";
     case CONF_S_NAME: return s->n == 0 ? "is empty" : s->n <= MAX_NAME ? NULL : "is too long";
@@ -241,7 +241,7 @@ const char *conf_syntax_problem(enum conf_syntax syntax, const struct conf_scala
     case CONF_S_INSTANCE:
         return s->n > 64                  ? "is too long"
                : all_of(s->p, s->n, word) ? NULL
-                                          : "has another character";
+                                          : "has an invalid character";
     case CONF_S_URI:
         if (s->n > MAX_TEXT)
             return "is too long";
@@ -386,11 +386,11 @@ int conf_value_set(const struct conf_option *o, struct conf *c, const struct con
     case CONF_T_TEXTS: return set_texts(o, c, v, why);
     case CONF_T_NUMBERS: return set_numbers(o, c, v, why);
     case CONF_T_SOURCES: return set_sources(o, c, v, why);
-    case CONF_T_LABELS: return refuse_shape(o, "a value stands where labels are expected", why);
+    case CONF_T_LABELS: return refuse_shape(o, "got a single value", why);
     default: break;
     }
     if (v->is_list)
-        return refuse_shape(o, "a list stands where one value is expected", why);
+        return refuse_shape(o, "got a list", why);
     const struct conf_scalar *s = &v->items[0];
     switch (o->type) {
     case CONF_T_TEXT: return set_text(o, c, s, why);
@@ -462,7 +462,7 @@ int conf_value_set_label(const struct conf_option *o, struct conf *c,
     if (problem != NULL)
         return refuse(o, label, problem, why);
     if (level->is_list)
-        return refuse_shape(o, "a list stands where one value is expected", why);
+        return refuse_shape(o, "got a list", why);
     union number v = {0};
     int r = read_number(o, &integer_kind, &level->items[0], &v, why);
     if (r < 0)

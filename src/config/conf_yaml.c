@@ -187,7 +187,7 @@ static void read_labels(struct reader *r, struct conf *to, const struct conf_opt
             if (!p.merged)
                 fail_at(r, p.key, "duplicate key '%s.%s'", o->key, label->p);
         } else if (p.value->kind != NODE_SCALAR) {
-            fail_at(r, p.value, "%s: a label has one level", o->key);
+            fail_at(r, p.value, "%s: a label takes a single level", o->key);
         } else {
             struct conf_value level = {&p.value->scalar, 1, false};
             note(r, p.key, conf_value_set_label(o, to, label, &level, why), why);
@@ -210,7 +210,7 @@ static bool read_value(struct reader *r, struct conf *to, const struct conf_opti
     for (const struct node *at = n->first; at != NULL && v.n < MAX_ITEMS; at = at->next) {
         const struct node *item = visit(r, at);
         if (item != NULL && item->kind != NODE_SCALAR)
-            fail_at(r, at, "%s: a list inside a list", o->key);
+            fail_at(r, at, "%s: lists cannot be nested", o->key);
         if (item == NULL || item->kind != NODE_SCALAR)
             return false;
         items[v.n++] = item->scalar;
@@ -309,8 +309,8 @@ static void read_name(struct reader *r, const struct pairs *p, unsigned *line, c
     const struct conf_scalar *s = &p->value->scalar;
     if (!is_first(r, p, key, line))
         return;
-    const char *problem =
-        p->value->kind == NODE_SCALAR ? conf_syntax_problem(CONF_S_NAME, s) : "is not one text";
+    const char *problem = p->value->kind == NODE_SCALAR ? conf_syntax_problem(CONF_S_NAME, s)
+                                                        : "is not a single string";
     if (problem != NULL) {
         fail_at(r, p->value, "%s: %s; expected a name of 1 to 255 bytes", key,
                 is_nothing(p->value) ? "has no value" : problem);

@@ -21,7 +21,7 @@ static int check_uris(const struct conf *c, struct conf_errors *errors)
         if (uri_parse(c->amqp.uri.v[i], &ignored, &e) == 0)
             continue;
         if (c->amqp.uri.n > 1)
-            snprintf(which, sizeof which, "number %zu of the list: ", i + 1);
+            snprintf(which, sizeof which, "entry %zu of the list: ", i + 1);
         snprintf(text, sizeof text, "amqp.uri: %s%s", which, e.msg);
         r = conf_refuse(c, "amqp.uri", text, errors);
     }
@@ -54,7 +54,7 @@ static int check_listens(const struct conf *c, struct conf_errors *errors)
         char text[sizeof e.msg + 96];
         if (options[i].where[0] == '\0' || address_parse(options[i].where, &ignored, &e) == 0)
             continue;
-        snprintf(text, sizeof text, "%s: %s; 0.0.0.0 is all of this machine", options[i].key,
+        snprintf(text, sizeof text, "%s: %s; use 0.0.0.0 for all interfaces", options[i].key,
                  e.msg);
         r = conf_refuse(c, options[i].key, text, errors);
     }

@@ -13,8 +13,8 @@ static const char *large_prefetch(struct advice *a, const struct advice_facts *f
     a->timed_acks = facts->proxy->timed;
     a->wide_acks = facts->proxy->wide_acks;
     if (facts->workers_have_everything)
-        return "workers hold all that the intake may, and nobody gets more: let them ask for a "
-               "smaller prefetch, or raise intake.worker_bytes";
+        return "workers hold as many jobs as the intake allows, so no more are delivered: lower "
+               "their prefetch, or raise intake.worker_bytes";
     if (wide >= MIN_ACKS && wide > timed)
         return "workers ack several jobs at once or hold their acks back, which hides how long "
                "each job takes: let them ack each job when it is done, or report durations";
@@ -38,9 +38,9 @@ void advice_update(struct advice *a, const struct advice_facts *facts, const str
                    const struct log_sink *log)
 {
     a->no_reports = no_reports(a, facts, conf);
-    a->one_key = a->pipeline.one_key
-                     ? "all messages have the same key: set key.label to what tells job types apart"
-                     : NULL;
+    a->one_key = a->pipeline.one_key ? "all messages have the same key: set key.label to a header "
+                                       "or field that distinguishes the job types"
+                                     : NULL;
     a->large_prefetch = large_prefetch(a, facts);
     if (a->no_reports != NULL)
         log_event(log, LOG_WARN, "useless.no_reports", "exchange=" LOG_Q " fix=" LOG_Q,

@@ -74,7 +74,8 @@ static void on_deadline(evutil_socket_t fd, short what, void *ctx)
 {
     struct daemon *d = ctx;
     log_event(log_of(d), LOG_WARN, "stopping.late", "held=%zu reason=" LOG_Q,
-              roster_unacked(&d->roster), "shutdown.timeout passed; RabbitMQ delivers these again");
+              roster_unacked(&d->roster),
+              "shutdown.timeout passed; RabbitMQ will redeliver the held jobs");
     if (d->sm.state == DAEMON_DRAINING)
         roster_save(&d->roster);
     sm_move(&d->sm, DAEMON_STOPPED);
@@ -365,7 +366,7 @@ int daemon_run(struct daemon *d)
     const char *variable;
     for (size_t at = 0; (variable = conf_stray_variable(d->from.environment, &at)) != NULL;)
         log_event(log_of(d), LOG_WARN, "variable.unknown", "name=%.*s effect=" LOG_Q,
-                  (int)strcspn(variable, "="), variable, "no option has it; it changes nothing");
+                  (int)strcspn(variable, "="), variable, "it matches no option and is ignored");
     open_files_check(&d->roster);
     log_exposed_ports(d);
     pause_journals(d, d->takeover.predecessor != NULL);

@@ -38,29 +38,28 @@ static const char usage[] =
     "       harbingerd --print-defaults | --help | --help-config | --version\n";
 
 static const char help[] =
-    "\nA sidecar for RabbitMQ: takes messages from an intake queue, learns how long each kind "
-    "takes, and\n"
-    "publishes them into a priority queue so that the shortest expected work is served first.\n"
-    "With backend: harbinger it holds them itself and serves workers over AMQP or gRPC; a message "
-    "is acked "
-    "to RabbitMQ\nwhen a worker has acked it. What clients submit over gRPC is in memory alone: a "
-    "restart loses it.\n\n"
-    "  -c, --config FILE    configuration, YAML; without it " CONF_USUAL_PATH "\n"
-    "                       if that is there, else the built-in defaults\n"
-    "      --set KEY=VALUE  overrides one option, e.g. --set mode=static; may be repeated\n"
-    "      --takeover       takes over the ports of the daemon at shutdown.takeover_socket\n"
-    "      --check          reads the configuration, says all that is wrong, exits\n"
-    "      --print-config   prints each option's value and where it comes from, exits\n"
-    "      --print-defaults prints the built-in configuration with its comments, exits\n"
-    "      --help-config    explains all options, exits\n"
+    "\nA sidecar for RabbitMQ that learns how long each kind of job takes, and lets short jobs go "
+    "first.\n"
+    "With backend: rabbitmq, it republishes the jobs of an intake queue to a priority queue.\n"
+    "With backend: harbinger, it holds them and delivers them over AMQP or gRPC, and acks each job "
+    "to\n"
+    "RabbitMQ when a worker has acked it. Without rpc.durable, a restart loses jobs submitted over "
+    "gRPC.\n\n"
+    "  -c, --config FILE    read this YAML configuration; the default is " CONF_USUAL_PATH
+    "\n                       if it exists, and otherwise the built-in defaults\n"
+    "      --set KEY=VALUE  override one option, e.g. --set mode=shadow; may be repeated\n"
+    "      --takeover       take over the ports of the daemon at shutdown.takeover_socket\n"
+    "      --check          check the configuration, report all errors, and exit\n"
+    "      --print-config   print each option's value and its source, and exit\n"
+    "      --print-defaults print the built-in configuration with its comments, and exit\n"
+    "      --help-config    describe all options, and exit\n"
     "      --help, --version\n\n"
-    "An option may also come from the environment, over the file and below --set: "
-    "HARBINGER_AMQP_URI for amqp.uri.\n"
-    "Signals: SIGTERM and SIGINT finish what is under way and exit 0, a second one exits at once; "
-    "SIGHUP reads the\n"
-    "configuration again. SIGUSR2 starts the program again, and the new process takes over.\n"
-    "Exit status: 0 stopped as told, 1 failed while running, 2 usage or "
-    "configuration.\n";
+    "Environment variables, such as HARBINGER_AMQP_URI for amqp.uri, override the file. --set "
+    "overrides both.\n"
+    "Signals: SIGTERM and SIGINT finish the jobs in flight and exit; a second signal exits at "
+    "once. SIGHUP\n"
+    "reloads the configuration. SIGUSR2 starts a new process, which takes over.\n"
+    "Exit status: 0 stopped on request, 1 failed while running, 2 usage or configuration error.\n";
 
 /* Everybody on the machine can read the arguments of a process: its passwords go as soon as they are
  * known here. */
@@ -231,7 +230,7 @@ static void tell_strays(const struct arguments *a)
 {
     const char *variable;
     for (size_t at = 0; (variable = conf_stray_variable(a->from.environment, &at)) != NULL;)
-        fprintf(stderr, "%.*s: no option has this variable; it changes nothing\n",
+        fprintf(stderr, "%.*s: this variable matches no option and is ignored\n",
                 (int)strcspn(variable, "="), variable);
 }
 

@@ -92,9 +92,10 @@ static void note_report(struct survey *s, const struct topology_report *report, 
     snprintf(s->problem, sizeof s->problem, "%.*s", (int)strcspn(report->problems, "\n"),
              report->problems);
     if (refused)
-        log_event(s->options.log, LOG_ERROR, "topology.refused", "fix=" LOG_Q,
-                  "what is refused needs the rights in harbingerd(8); what differs or is missing, "
-                  "'harbinger check' with the same options says how to mend");
+        log_event(
+            s->options.log, LOG_ERROR, "topology.refused", "fix=" LOG_Q,
+            "if access was refused, grant the permissions in harbingerd(8); if a queue or exchange "
+            "differs or is missing, run 'harbinger check' with the same options for the fix");
 }
 
 /* A problem is fatal only at the start. Later it is shown in /status until it is fixed. */

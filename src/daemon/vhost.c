@@ -133,7 +133,7 @@ static int make_links(struct vhost *v, struct err *err)
         return r;
     if (v->tls.ctx != NULL && v->tls.trust.anyone)
         log_event(log, LOG_WARN, "tls.unverified", "option=amqp.verify effect=" LOG_Q,
-                  "whoever answers is taken for RabbitMQ");
+                  "traffic is encrypted, but RabbitMQ's certificate is not verified");
     struct link_options o = publishing_options(v);
     o.name = "consume";
     o.on_up = on_connected;
@@ -238,7 +238,7 @@ void vhost_reload(struct vhost *v)
     if ((v->tls.ctx != NULL && tls_caller_read(&v->tls, &err) < 0) ||
         management_reload(v->management, &err) < 0)
         log_event(&v->log.sink, LOG_ERROR, "tls.reload", "reason=" LOG_Q " effect=" LOG_Q, err.msg,
-                  "the old files stay");
+                  "the old certificates stay in use");
 }
 
 /* ---- life cycle ---- */

@@ -54,9 +54,9 @@ rm runs/seed-8/new/run.json
 "$harbinger" lab judge x.yaml runs --json --out elsewhere > out
 result "a run without run.json does not count" "$(grep -c '"insufficient"' out | grep -v '^0$' > /dev/null || cat out; [ -e elsewhere/summary.json ] || ls)"
 printf 'x\n' >> runs/seed-7/old/messages.tsv
-refuses "a line that is none" 1 "runs/seed-7/old/messages.tsv:6: this is no finished message" "$harbinger" lab judge x.yaml runs
+refuses "a line that is none" 1 "runs/seed-7/old/messages.tsv:6: this row is not a finished message" "$harbinger" lab judge x.yaml runs
 refuses "no runs" 1 "nowhere: there is no finished run of harbinger lab prodflow or replay" "$harbinger" lab judge x.yaml nowhere
-refuses "lab run cannot measure" 2 "the runs of this experiment are measured: harbinger lab judge" "$harbinger" lab run x.yaml
+refuses "lab run cannot measure" 2 "this experiment uses measured runs; evaluate it with 'harbinger lab judge'" "$harbinger" lab run x.yaml
 sed '/^measured/d; s/arm: [a-z]*, base: old/arm: sept/' x.yaml > y.yaml
-refuses "lab judge does not simulate" 2 "this experiment is simulated: harbinger lab run" "$harbinger" lab judge y.yaml runs
+refuses "lab judge does not simulate" 2 "this experiment is simulated; run it with 'harbinger lab run'" "$harbinger" lab judge y.yaml runs
 exit "$failed"

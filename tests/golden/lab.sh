@@ -43,7 +43,7 @@ golden lab_json 0 "$harbinger" lab run windows.yaml flow.trace --json
 result "the same bytes on one thread" "$(diff "$here/lab_json.expect" one)"
 for file in "$experiments"/*.yaml; do
     "$harbinger" lab run "$file" nowhere > out 2> err
-    result "$(basename "$file") can be read" "$(grep -vE 'generates its trace|nowhere: No such|are measured|^usage' err)"
+    result "$(basename "$file") can be read" "$(grep -vE 'generates its trace|nowhere: No such|uses measured runs|^usage' err)"
 done
 
 refused "no YAML" "x.yaml:1: did not find expected node content" "a: [}"

@@ -106,7 +106,7 @@ def what_cannot_be_read_is_refused_with_the_reason():
     _refused("has no file *.jsonl", "simulate", WORK / "empty")
     _refused("the recording has version 2", "simulate", WORK / "later.jsonl")
     _refused("the line has no end", "trace", "info", "--format", "recording", "/dev/zero")
-    _refused("is no recording", "advise", harness.ROOT / "README.md")
+    _refused("is not a recording", "advise", harness.ROOT / "README.md")
     _refused("at least 600 jobs", "advise", FROZEN / "daemon")
     _refused("name the recording", "advise")
 

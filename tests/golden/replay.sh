@@ -40,11 +40,11 @@ refused "no file" "nowhere: No such file or directory" nowhere
 : > empty
 refused "an empty file" "empty: the journal is empty" empty
 printf 'key,arrival\n' > table
-refused "another file" "table:1: this is no journal of harbingerd (journal.path)" table
+refused "another file" "table:1: this is not a journal of harbingerd (journal.path)" table
 head -c -3 journal.tsv > cut.tsv
 refused "a line that is cut off" "cut.tsv:16: the line is cut off" cut.tsv
 printf '%bnonsense\n' "$head" > wrong
-refused "a wrong line" "wrong:2: this is no line of a journal" wrong
+refused "a wrong line" "wrong:2: this is not a journal line" wrong
 printf '%b9\tjob\ta\t1\t-\tx\n8\tjob\ta\t1\t-\tx\n' "$head" > back
 refused "a clock that went back" \
     "back:3: earlier than the line before: a daemon was started in between; replay each part by itself" back
@@ -54,5 +54,5 @@ refuses "a full disk" 1 "/dev/full: No space left on device" "${replay[@]}" jour
 code=$?
 result "an unknown option" "$([ $code -eq 1 ] || echo "exit code $code"
     grep -q "unknown key 'predictor.min_sample' (nearest: 'predictor.min_samples')" err || cat err)"
-refuses "two files" 2 "one journal, or - for standard input" "$harbinger" replay journal.tsv journal.tsv
+refuses "two files" 2 "name one journal, or - for standard input" "$harbinger" replay journal.tsv journal.tsv
 exit "$failed"

@@ -62,7 +62,7 @@ sed 's/"name": "a small [^,]*"/"name": null/' seeds/summary.json > other/summary
 refused "a name that is none" \
     "other: these results are of another version (AttributeError: 'NoneType' object has no attribute 'replace')" other
 refused "a page that cannot be written" "none/page.html: No such file or directory" seeds --out none/page.html
-refuses "two folders" 2 "one folder, that lab run --out has made" "$harbinger" lab report seeds seeds
+refuses "two folders" 2 "name one folder that 'harbinger lab run --out' has written" "$harbinger" lab report seeds seeds
 : > file
 refuses "results into a file" 1 "file: Not a directory" "$harbinger" lab run seeds.yaml --out file
 result "nothing is left behind" "$(ls -d -- *.part */*.part 2> /dev/null)"

@@ -52,10 +52,10 @@ result "the same from standard input" "$(diff <(tail -n +2 file) <(tail -n +2 pi
 "$harbinger" simulate "${tiny[@]}" --arms random --csv --seed 7 > b
 result "the seed matters to what is random" "$(cmp -s a b && echo "no difference")"
 
-refused "no trace" 2 "either a FILE or --generate KIND:SEED"
-refused "two traces" 2 "either a FILE or --generate KIND:SEED" jobs.trace --generate toy
+refused "no trace" 2 "give either a FILE or --generate KIND:SEED"
+refused "two traces" 2 "give either a FILE or --generate KIND:SEED" jobs.trace --generate toy
 refused "a file that is not there" 1 "none: No such file or directory" none
-refused "a file that is no trace" 1 "jobs.csv: this is no trace; \`harbinger trace convert\` makes one" --format trace jobs.csv
+refused "a file that is no trace" 1 "jobs.csv: this is not a trace; \`harbinger trace convert\` makes one" --format trace jobs.csv
 head -c -5 jobs.trace > cut.trace
 "$harbinger" simulate cut.trace > out 2> err
 code=$?
@@ -63,7 +63,7 @@ result "a trace that is cut off" "$([ $code -eq 1 ] || echo "exit code $code"; g
 refused "no workers" 2 "--workers: '0' is not a whole number from 1 to 1000000" "${tiny[@]}" --workers 0
 refused "a load that is no number" 2 "--load: 'nan' is not a number above 0 and at most 10" "${tiny[@]}" --load nan
 refused "a load of nothing" 2 "--load: '0' is not a number above 0 and at most 10" "${tiny[@]}" --load 0.5,0
-refused "an empty load" 2 "--load: 1..256 numbers between commas" "${tiny[@]}" --load 0.5,
+refused "an empty load" 2 "--load: expected 1 to 256 numbers, separated by commas" "${tiny[@]}" --load 0.5,
 refused "an unknown arm" 2 "--arms: there is no arm 'predictve'; the nearest one is 'predictive'" \
     "${tiny[@]}" --arms fifo,predictve
 refused "an unknown option of an arm" 2 \
@@ -80,9 +80,9 @@ refused "no map" 2 "--arms: arm static: it needs a map with at least one key" jo
 refused "a share that is none" 2 "--history: '1' is not a share from 0 to 0.9" "${tiny[@]}" --history 1
 refused "no windows" 2 "--windows: '0' is not a whole number from 1 to 1000" "${tiny[@]}" --windows 0
 refused "a split by nothing" 2 "--split: 'keys' is neither rows nor time" "${tiny[@]}" --split keys
-refused "a log of two runs" 2 "--log takes the decisions of one run: one arm, one load" "${tiny[@]}" --log log
+refused "a log of two runs" 2 "--log needs a single run: give one arm and one load" "${tiny[@]}" --log log
 refused "a log nowhere" 1 "/none/log: No such file or directory" "${tiny[@]}" --arms fifo --log /none/log
-refused "two formats" 2 "either --json or --csv" "${tiny[@]}" --json --csv
+refused "two formats" 2 "give either --json or --csv" "${tiny[@]}" --json --csv
 refused "overload" 1 "arm fifo: more than 2 jobs wait after 0.02 s: the workers are overloaded" \
     "${tiny[@]}" --max-waiting 2
 exit "$failed"

@@ -10,14 +10,15 @@
 #define SERVER_USUAL_SOCKET "/run/harbinger/admin.sock"
 
 /* The rows of such a command. */
-#define SERVER_OPTIONS                                                                         \
-    {"connect", "ADDRESS", "HOST:PORT of rpc.listen, or unix:PATH of admin.socket"},           \
-        {"token-file", "FILE", "its first line is sent as a bearer token"},                    \
-        {"ca-file", "FILE", "speak TLS; the server's certificate must be signed by this one"}, \
-        {"server-name", "NAME", "in the server's certificate [the host]"},                     \
-        {"timeout", "DURATION", "for each answer [5s]"},                                       \
-    {                                                                                          \
-        "version", NULL, "prints the version"                                                  \
+#define SERVER_OPTIONS                                                                        \
+    {"connect", "ADDRESS",                                                                    \
+     "the daemon's rpc.listen as HOST:PORT, or its admin.socket as unix:PATH"},               \
+        {"token-file", "FILE", "send the first line of FILE as a bearer token"},              \
+        {"ca-file", "FILE", "use TLS, and trust the certificate authority in FILE"},          \
+        {"server-name", "NAME", "the name to expect in the server's certificate [the host]"}, \
+        {"timeout", "DURATION", "how long to wait for each answer [5s]"},                     \
+    {                                                                                         \
+        "version", NULL, "print the version"                                                  \
     }
 
 extern const struct command_option server_options[]; /* these alone */

@@ -58,8 +58,8 @@ static void explain_silence(const struct http_target *target, const struct http_
 {
     if (target->tls.ctx == NULL)
         err_set(e, ERR_LOST,
-                "%s: no answer; is harbingerd running, and this its http.listen? If it has "
-                "http.certificate, use --ca-file or --http https://%s",
+                "%s: no answer; check that harbingerd is running and that this is its http.listen. "
+                "If it has http.certificate, use --ca-file or --http https://%s",
                 target->address, target->address);
     else if (a->why[0] != '\0')
         (void)http_target_refused(target, a->why, e);
@@ -84,9 +84,10 @@ static json_t *fetch(const struct http_target *target, const char *path, int *co
         err_set(e, ERR_REFUSED, "%s %s; give --token-file a copy of its http.token_file", address,
                 target->authorization.n > 0 ? "refused the token" : "needs a token");
     } else if (a.body == NULL || (a.status != 200 && !is_explained(&a))) {
-        err_set(e, ERR_PROTOCOL,
-                "%s answered %s with status %d: this is no harbingerd, or an older one", address,
-                path, a.status);
+        err_set(
+            e, ERR_PROTOCOL,
+            "%s answered %s with status %d: the server is not a harbingerd, or is an older version",
+            address, path, a.status);
     } else if ((said = json_string_value(json_object_get(a.body, "error"))) != NULL) {
         err_set(e, ERR_REFUSED, "%s", said);
     } else {

@@ -12,7 +12,8 @@
     {"http", "HOST:PORT", "harbingerd's http.listen [HARBINGER_HTTP, or 127.0.0.1:9690]"},     \
         {"token-file", "FILE", "a copy of http.token_file [HARBINGER_HTTP_TOKEN_FILE]"},       \
         {"ca-file", "FILE", "use TLS, and trust this authority; or --http https://HOST:PORT"}, \
-        {"server-name", "NAME", "in the server's certificate [the host]"}, QUEUE_OPTIONS
+        {"server-name", "NAME", "the name to expect in the server's certificate [the host]"},  \
+        QUEUE_OPTIONS
 
 /* The address of harbingerd as it was given: HOST:PORT, with or without http:// or https://. */
 const char *http_address_of(const struct args *w);

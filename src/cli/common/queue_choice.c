@@ -80,7 +80,7 @@ static int choose_listed(const struct conf *c, const char *vhost, const char *na
     if (name != NULL && out->n > 1)
         fprintf(stderr, "harbinger: several vhosts have a queue '%s'; add --vhost NAME\n", name);
     else if (vhost != NULL && out->n == 0 && !out->omits_globs)
-        fprintf(stderr, "harbinger: no entry is about the vhost '%s'\n", vhost);
+        fprintf(stderr, "harbinger: no entry covers the vhost '%s'\n", vhost);
     else
         return CLI_OK;
     return show_entries(c);

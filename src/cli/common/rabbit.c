@@ -24,8 +24,7 @@ int rabbit_conf(const struct args *w, bool files, struct conf *out, struct conf_
     if (given == NULL && from.path != NULL)
         fprintf(stderr, "harbinger: the configuration is %s\n", from.path);
     else if (given == NULL)
-        fputs("harbinger: there is no " CONF_USUAL_PATH "; the built-in defaults are taken\n",
-              stderr);
+        fputs("harbinger: there is no " CONF_USUAL_PATH "; using the built-in defaults\n", stderr);
     int r = conf_load(&from, out, errors);
     for (size_t i = 0; i < w->n_repeated; i++)
         conf_hide_passwords(w->repeated[i]); /* everybody can read a process's arguments */

@@ -17,10 +17,10 @@
 #include <stdbool.h>
 
 /* The rows of a command that reads the configuration. */
-#define RABBIT_OPTIONS                                                                    \
-    {"config", "FILE", "harbingerd's configuration, YAML [" CONF_USUAL_PATH "]", 'c'},    \
-        {"set", "KEY=VALUE",                                                              \
-         "overrides one option, e.g. --set parked.queue=mine; may be repeated", 0, true}, \
+#define RABBIT_OPTIONS                                                                             \
+    {"config", "FILE", "harbingerd's configuration, YAML [" CONF_USUAL_PATH "]", 'c'},             \
+        {"set", "KEY=VALUE", "override one option, e.g. --set parked.queue=mine; may be repeated", \
+         0, true},                                                                                 \
         QUEUE_OPTIONS
 
 /* The configuration as harbingerd reads it; which file that is goes to standard error where nobody has named one. `files`:

@@ -15,12 +15,12 @@ enum { USUAL_JOBS = 200000, USUAL_SHOWN = 8 };
 const struct command_option cli_advise_options[] = {
     {"config", "FILE", "the configuration that made the recording [the daemon's defaults]", 'c'},
     QUEUE_OPTIONS,
-    {"workers", "N", "so many jobs run at once [enough for a load of 0.8]"},
+    {"workers", "N", "number of jobs that run at once [enough for a load of 0.8]"},
     {"load", "X[,X]...", "compress arrivals to these loads [0.7,0.8,0.9; none with --workers]"},
     {"jobs", "N", "use only the latest N jobs [200000]"},
     {"limit", "N", "show the best N candidates [8]"},
-    {"threads", "N", "simulations at once [the cores]"},
-    {"json", NULL, "one JSON object instead of text"},
+    {"threads", "N", "number of parallel simulations [one per core]"},
+    {"json", NULL, "print one JSON object instead of text"},
     {0},
 };
 
@@ -63,7 +63,7 @@ static int read_jobs(const struct args *w, uint64_t most, struct job_table *tabl
     if (stat(w->operands[0], &st) == 0 && S_ISREG(st.st_mode) &&
         access(w->operands[0], R_OK) == 0 && !recording_is_at(w->operands[0])) {
         fprintf(stderr,
-                "harbinger: %s is no recording; name the folder of harbingerd's recorder.path\n",
+                "harbinger: %s is not a recording; name the folder of harbingerd's recorder.path\n",
                 w->operands[0]);
         return CLI_FAILED;
     }

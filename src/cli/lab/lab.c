@@ -10,9 +10,9 @@
 #include <unistd.h>
 
 const struct command_option cli_lab_run_options[] = {
-    {"threads", "N", "runs at once [the cores]"},
-    {"json", NULL, "one JSON object instead of the tables"},
-    {"out", "DIR", "keep the results there, for harbinger lab report"},
+    {"threads", "N", "number of parallel runs [one per core]"},
+    {"json", NULL, "print one JSON object instead of the tables"},
+    {"out", "DIR", "save the results in DIR, for 'harbinger lab report'"},
     {0},
 };
 
@@ -89,13 +89,15 @@ int cli_lab_run(struct args *w)
     struct err e = {0};
     int code;
     if (w->n_operands < 1 || w->n_operands > 2)
-        code = args_usage(w, "an experiment's file, and the trace unless it generates one");
+        code = args_usage(
+            w, "name the experiment's file, and a trace unless the experiment generates one");
     else if (x == NULL)
         code = cli_no_memory();
     else if (lab_experiment_read(x, w->operands[0], &e) < 0)
         code = cli_failed(&e);
     else if (x->measured)
-        code = args_usage(w, "the runs of this experiment are measured: harbinger lab judge");
+        code = args_usage(
+            w, "this experiment uses measured runs; evaluate it with 'harbinger lab judge'");
     else if ((x->trace == NULL) != (w->n_operands == 2))
         code = args_usage(w, x->trace == NULL ? "this experiment needs a trace's FILE"
                                               : "this experiment generates its trace");

@@ -9,8 +9,8 @@
 #include <string.h>
 
 const struct command_option cli_lab_judge_options[] = {
-    {"json", NULL, "one JSON object instead of the tables"},
-    {"out", "DIR", "where the figures go, for harbinger lab report [the runs' own]"},
+    {"json", NULL, "print one JSON object instead of the tables"},
+    {"out", "DIR", "where to save the figures for 'harbinger lab report' [the runs' folder]"},
     {0},
 };
 
@@ -105,8 +105,8 @@ static void print_arms(const struct lab_judged *j)
     puts("");
     for (unsigned a = 0; a < j->lab.n_specs; a++)
         print_arm(j, a);
-    printf("Medians over the seeds; wait: the longest one. By seed, against %s: change, of the "
-           "mean; load, of the time that handlers took.\n\n",
+    printf("Each figure is the median over the seeds; wait is the longest wait. change and load "
+           "compare the mean latency and the handlers' time with %s, seed by seed.\n\n",
            j->x.criteria[0].base);
 }
 
@@ -126,7 +126,7 @@ static int judge(const struct args *w, struct lab_judged *j)
     if (lab_experiment_read(&j->x, w->operands[0], &e) < 0)
         return cli_failed(&e);
     if (!j->x.measured)
-        return args_usage(w, "this experiment is simulated: harbinger lab run");
+        return args_usage(w, "this experiment is simulated; run it with 'harbinger lab run'");
     if (lab_judge_folder(j, w->operands[1], &e) < 0)
         return cli_failed(&e);
     int code = save(j, args_text(w, "out", w->operands[1]));
@@ -141,7 +141,7 @@ static int judge(const struct args *w, struct lab_judged *j)
 int cli_lab_judge(struct args *w)
 {
     if (w->n_operands != 2)
-        return args_usage(w, "an experiment's file, and the folder of its runs");
+        return args_usage(w, "name the experiment's file and the folder of its runs");
     struct lab_judged *j = calloc(1, sizeof *j);
     if (j == NULL)
         return cli_no_memory();

@@ -80,13 +80,13 @@ int cli_lab_run_program(const struct args *w, const char *name, int n_operands)
 
 const struct command_option cli_lab_cost_options[] = {
     {"uri", "URI",
-     "of the RabbitMQ; queues lab.prodflow* are deleted and made there [a private node]"},
+     "the RabbitMQ to use; its queues lab.prodflow* are deleted and created [a private node]"},
     {"out", "DIR", "where results go; finished runs there are kept [cost-results]"},
-    {"arms", "ARM[,ARM]...", "which ones, 'help' lists them [all]"},
-    {"rates", "N[,N]...", "messages a second that are offered [500,2000,5000,20000]"},
+    {"arms", "ARM[,ARM]...", "the arms to run; 'help' lists them [all]"},
+    {"rates", "N[,N]...", "offered rates, in messages per second [500,2000,5000,20000]"},
     {"seeds", "N[,N]...", "repetitions [1,2,3,4,5]"},
-    {"seconds", "N", "for each [30]"},
-    {"workers", "N", "that many processes [4]"},
+    {"seconds", "N", "length of the run at each rate [30]"},
+    {"workers", "N", "number of worker processes [4]"},
     {0},
 };
 
@@ -96,14 +96,16 @@ int cli_lab_cost(struct args *w)
 }
 
 const struct command_option cli_lab_hol_options[] = {
-    {"uri", "URI", "of the RabbitMQ; queues lab.hol.* are deleted and made there [a private node]"},
+    {"uri", "URI",
+     "the RabbitMQ to use; its queues lab.hol.* are deleted and created [a private node]"},
     {"out", "FOLDER", "where the files go [hol-results]"},
     {"arms", "ARM[,ARM]...",
-     "of A, B, C, D-static, D-learned, D-equal, D-proxy, B-mixed, C-mixed [all]"},
-    {"quick", NULL, "a tenth of the messages"},
-    {"burst", NULL, "OTPs in one tight loop instead of 4 ms apart"},
-    {"service-ms", "NUMBER", "what a message takes, where both kinds take the same [0.5]"},
-    {"policy", "NAME", "of Harbinger: paper or sept [paper; sept in D-proxy]"},
+     "the arms to run: A, B, C, D-static, D-learned, D-equal, D-proxy, B-mixed, C-mixed [all]"},
+    {"quick", NULL, "send only a tenth of the messages"},
+    {"burst", NULL, "send the OTPs all at once instead of 4 ms apart"},
+    {"service-ms", "NUMBER",
+     "duration of a message in the arms where both kinds take equally long [0.5]"},
+    {"policy", "NAME", "Harbinger's policy: paper or sept [paper; sept in D-proxy]"},
     {0},
 };
 
@@ -114,14 +116,14 @@ int cli_lab_hol(struct args *w)
 
 const struct command_option cli_lab_prodflow_options[] = {
     {"uri", "URI",
-     "of the RabbitMQ; queues lab.prodflow* are deleted and made there [a private node]"},
+     "the RabbitMQ to use; its queues lab.prodflow* are deleted and created [a private node]"},
     {"out", "DIR", "where results go; finished runs there are kept [prodflow-results]"},
-    {"arms", "ARM[,ARM]...", "which ones, 'help' lists them [all]"},
-    {"seeds", "N[,N]...", "which ones [11,22,33,44,55]"},
-    {"in-order", NULL, "arms as they are given with each seed, not in turn"},
-    {"seconds", "N", "of arrivals in a run [300]"},
-    {"rate-scale", "X", "times the base rates, for all arms [1.8]"},
-    {"workers", "N", "that many processes [4]"},
+    {"arms", "ARM[,ARM]...", "the arms to run; 'help' lists them [all]"},
+    {"seeds", "N[,N]...", "the seeds to run [11,22,33,44,55]"},
+    {"in-order", NULL, "run the arms in the given order for every seed, instead of rotating them"},
+    {"seconds", "N", "how long jobs arrive in each run [300]"},
+    {"rate-scale", "X", "multiply the base arrival rates by X in all arms [1.8]"},
+    {"workers", "N", "number of worker processes [4]"},
     {0},
 };
 
@@ -132,18 +134,17 @@ int cli_lab_prodflow(struct args *w)
 
 const struct command_option cli_lab_replay_options[] = {
     {"uri", "URI",
-     "of the RabbitMQ; queues lab.prodflow* are deleted and made there [a private node]"},
+     "the RabbitMQ to use; its queues lab.prodflow* are deleted and created [a private node]"},
     {"out", "DIR", "where results go; finished runs there are kept [replay-results]"},
-    {"arms", "ARM[,ARM]...", "which ones, 'help' lists them [the five first]"},
-    {"workers", "N", "jobs at once [64]"},
-    {"load", "X",
-     "share of the time that workers are busy, by moving arrivals; 0: as they are [0.8]"},
-    {"seconds", "N", "of arrivals in a run [1200]"},
-    {"history", "SHARE", "of the trace: it only teaches, and the run begins there [0.5]"},
-    {"speed", "X", "all times are divided by it [1]"},
-    {"late-ms", "MS",
-     "a run does not count in which more than 1 % were sent later after their time [10]"},
-    {"seed", "N", "of the trace that is made where there is none [1]"},
+    {"arms", "ARM[,ARM]...", "the arms to run; 'help' lists them [the first five]"},
+    {"workers", "N", "number of jobs that run at once [64]"},
+    {"load", "X", "scale the arrivals to this worker utilization; 0 leaves them unchanged [0.8]"},
+    {"seconds", "N", "how long jobs arrive in each run [1200]"},
+    {"history", "SHARE",
+     "fraction of the trace that only trains the predictor, before the run [0.5]"},
+    {"speed", "X", "divide all times by X [1]"},
+    {"late-ms", "MS", "discard a run if more than 1 % of its jobs were sent this late [10]"},
+    {"seed", "N", "seed of the trace that is generated if no TRACE is given [1]"},
     {0},
 };
 
@@ -153,7 +154,7 @@ int cli_lab_replay(struct args *w)
 }
 
 const struct command_option cli_lab_report_options[] = {
-    {"out", "FILE", "the page [DIR/report.html]"},
+    {"out", "FILE", "the HTML file to write [DIR/report.html]"},
     {0},
 };
 
@@ -161,7 +162,7 @@ int cli_lab_report(struct args *w)
 {
     char page[4096];
     if (w->n_operands != 1)
-        return args_usage(w, "one folder, that lab run --out has made");
+        return args_usage(w, "name one folder that 'harbinger lab run --out' has written");
     int n = snprintf(page, sizeof page, "%s/report.html", w->operands[0]);
     if (n < 0 || (size_t)n >= sizeof page)
         return args_usage(w, "the folder's name is too long");

@@ -13,8 +13,8 @@
 
 const struct command_option cli_replay_options[] = {
     RABBIT_OPTIONS,
-    {"out", "FILE", "the journal with the decisions as they are taken now"},
-    {"json", NULL, "one JSON object instead of the text"},
+    {"out", "FILE", "write the journal with the new decisions to FILE"},
+    {"json", NULL, "print one JSON object instead of text"},
     {0},
 };
 
@@ -122,7 +122,7 @@ int cli_replay(struct args *w)
     struct conf conf;
     struct err e;
     if (w->n_operands != 1)
-        return args_usage(w, "one journal, or - for standard input");
+        return args_usage(w, "name one journal, or - for standard input");
     struct files f = {.out_name = args_text(w, "out", NULL)};
     int code = queue_load_one(w, false, &conf);
     if (code != CLI_OK)

@@ -13,29 +13,32 @@
 #include <unistd.h>
 
 const struct command_option cli_simulate_options[] = {
-    {"generate", "KIND[:SEED]", "no file, but what 'harbinger trace generate KIND' makes"},
+    {"generate", "KIND[:SEED]",
+     "instead of reading FILE, generate a trace as 'harbinger trace generate KIND' does"},
     {"config", "FILE", "harbingerd's configuration, for the arm daemon [its defaults]", 'c'},
     QUEUE_OPTIONS,
-    {"arms", "ARM[,ARM]...", "what to compare [fifo,daemon]; 'help' lists them"},
-    {"load", "X[,X]...", "compress arrivals to this use of the workers [as they are]"},
+    {"arms", "ARM[,ARM]...", "the arms to compare; 'help' lists them [fifo,daemon]"},
+    {"load", "X[,X]...", "scale the arrivals to this worker utilization [unchanged]"},
     {"workers", "N",
-     "so many jobs run at once [as in the log; else for a load of 0.8; 64 with --load]"},
+     "number of jobs that run at once [as in the log; else for a load of 0.8; 64 with --load]"},
     {"prefetch", "N", "jobs that each worker takes at a time [1]"},
     {"queue-type", "TYPE",
-     "of the intake: 'classic' or 'quorum', whose window does not grow [classic]"},
-    {"body-bytes", "SIZE", "of every job, for the window's byte limit [the trace's sizes]"},
-    {"history", "SHARE", "the first part of the trace only teaches [0.5; 0 with --generate]"},
-    {"split", "BY", "history and windows by 'rows' or by 'time' [time]"},
-    {"windows", "N", "parts of the rest that are looked at one by one [7]"},
-    {"set", "NAME=VALUE[,NAME=VALUE]...", "options of the sidecar's configuration, for all arms"},
-    {"map", "FILE", "for the arm static: lines KEY: LEVEL"},
-    {"group", "NAME=KEY[,KEY]...[;...]", "sum these keys up, too"},
-    {"max-waiting", "N", "give up when more jobs wait [5000000]"},
-    {"seed", "N", "of the arm random [2026]"},
-    {"threads", "N", "runs at once [the cores]"},
-    {"json", NULL, "one JSON object instead of the table"},
-    {"csv", NULL, "a row per run and part of it instead of the table"},
-    {"log", "FILE", "every decision of the only run"},
+     "the intake's type: 'classic', or 'quorum', whose window does not grow [classic]"},
+    {"body-bytes", "SIZE",
+     "body size of every job, for the window's byte limit [the trace's sizes]"},
+    {"history", "SHARE",
+     "fraction of the trace that only trains the predictor [0.5; 0 with --generate]"},
+    {"split", "BY", "measure the history and the windows by 'rows' or by 'time' [time]"},
+    {"windows", "N", "split the rest of the trace into N parts, and report each one [7]"},
+    {"set", "NAME=VALUE[,NAME=VALUE]...", "set options of the daemon's configuration for all arms"},
+    {"map", "FILE", "the levels for the arm static, as lines KEY: LEVEL"},
+    {"group", "NAME=KEY[,KEY]...[;...]", "also report totals for these groups of keys"},
+    {"max-waiting", "N", "give up when more than N jobs wait [5000000]"},
+    {"seed", "N", "seed of the arm random [2026]"},
+    {"threads", "N", "number of parallel runs [one per core]"},
+    {"json", NULL, "print one JSON object instead of the table"},
+    {"csv", NULL, "print a CSV row for each run and each part of it"},
+    {"log", "FILE", "write every decision to FILE; needs a single arm and load"},
     TRACE_LOAD_OPTIONS,
     {0},
 };
@@ -66,7 +69,8 @@ static int take_loads(const struct args *w, struct simulate *s, char *text)
     if (text == NULL)
         return CLI_OK;
     if (!cut(text, parts, &s->n_loads))
-        return args_usage(w, "--load: 1..%d numbers between commas", SIMULATE_LIST_MAX);
+        return args_usage(w, "--load: expected 1 to %d numbers, separated by commas",
+                          SIMULATE_LIST_MAX);
     for (unsigned i = 0; i < s->n_loads && parts[i] != NULL; i++)
         if (num_parse_double(parts[i], strlen(parts[i]), &s->loads[i]) < 0 || s->loads[i] <= 0 ||
             s->loads[i] > 10)
@@ -97,7 +101,8 @@ static int set_all(const struct args *w, const struct simulate *s, struct sim_op
     const char *parts[SIMULATE_LIST_MAX] = {NULL};
     unsigned n;
     if (!cut(text, parts, &n))
-        return args_usage(w, "--set: 1..%d NAME=VALUE between commas", SIMULATE_LIST_MAX);
+        return args_usage(w, "--set: expected 1 to %d of NAME=VALUE, separated by commas",
+                          SIMULATE_LIST_MAX);
     for (unsigned i = 0; i < n && parts[i] != NULL; i++) {
         struct err e;
         size_t k = strcspn(parts[i], "=");
@@ -136,7 +141,8 @@ static int print_arms(void)
     printf("%-20s %s\n", DAEMON_ARM, "harbingerd with --config, or with its defaults");
     for (const struct sim_arm *a = sim_arms; a->name != NULL; a++)
         printf("%-20s %s\n", a->name, a->help);
-    puts("\nAny of them with other options: ARM:NAME=VALUE[:NAME=VALUE]..., weights as 8/3/1:");
+    puts("\nTo change an arm's options, write ARM:NAME=VALUE[:NAME=VALUE]..., with weights as "
+         "8/3/1:");
     for (size_t i = 0; sim_option_name(i) != NULL; i++)
         printf("%s%s", i == 0 ? "" : i % 4 == 0 ? ",\n" : ", ", sim_option_name(i));
     puts("\nThe arm daemon also takes every option of the configuration.");
@@ -200,7 +206,7 @@ static int open_log(const struct args *w, struct simulate *s)
     if (path == NULL)
         return CLI_OK;
     if (s->n_runs != 1)
-        return args_usage(w, "--log takes the decisions of one run: one arm, one load");
+        return args_usage(w, "--log needs a single run: give one arm and one load");
     FILE *log = fopen(path, "we");
     if (log == NULL)
         return cli_failed_file(path);
@@ -260,12 +266,13 @@ static int read_options(const struct args *w, struct simulate *s, const struct l
     uint64_t threads = (uint64_t)sysconf(_SC_NPROCESSORS_ONLN);
     sim_options_init(&base);
     if (args_given(w, "json") && args_given(w, "csv"))
-        return args_usage(w, "either --json or --csv");
+        return args_usage(w, "give either --json or --csv");
     if (!args_number(w, "threads", 1, 1024, &threads))
         return CLI_USAGE;
     s->n_threads = (unsigned)threads;
     if (!cut(lists->arms, s->arms, &s->n_arms))
-        return args_usage(w, "--arms: 1..%d arms between commas", SIMULATE_LIST_MAX);
+        return args_usage(w, "--arms: expected 1 to %d arms, separated by commas",
+                          SIMULATE_LIST_MAX);
     if (s->conf != NULL && !has_daemon_arm(s))
         fputs("harbinger: --config applies only to the arm daemon, which --arms does not name\n",
               stderr);

@@ -59,7 +59,7 @@ int simulate_input_open(const struct args *w, struct simulate_input *in)
     if (w->n_operands > 1)
         return args_usage(w, "unexpected argument '%s'", w->operands[1]);
     if ((what != NULL) == (w->n_operands == 1))
-        return args_usage(w, "either a FILE or --generate KIND:SEED");
+        return args_usage(w, "give either a FILE or --generate KIND:SEED");
     if (what != NULL && load_option != NULL)
         return args_usage(w, "--%s applies to a FILE, not to --generate", load_option);
     if (what != NULL)

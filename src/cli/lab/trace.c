@@ -109,7 +109,7 @@ static int take_unit(const struct args *w, const char *option, enum convert_unit
 {
     const char *text = args_text(w, option, NULL);
     if (text != NULL && !convert_unit_of(text, inout))
-        return args_usage(w, "--%s: '%s' is none of ns, us, ms, s, min, h, days", option, text);
+        return args_usage(w, "--%s: '%s' is not one of ns, us, ms, s, min, h, days", option, text);
     return CLI_OK;
 }
 
@@ -228,7 +228,7 @@ int cli_trace_load(const struct args *w, struct trace_set *out, struct rows *row
     if (code != CLI_OK || out->n > 0)
         return code;
     cli_trace_print_rows(stderr, rows);
-    err_set(&e, ERR_INVALID, "%s: there is no job in it", operand(w));
+    err_set(&e, ERR_INVALID, "%s: the file contains no job", operand(w));
     return cli_failed(&e);
 }
 
@@ -287,7 +287,8 @@ int cli_trace_save(const struct args *w, const struct trace_set *set, const char
     struct trace_writer *t;
     struct err e;
     if (strcmp(path, "-") == 0 && isatty(STDOUT_FILENO))
-        return args_usage(w, "a trace is no text for a terminal: --out FILE");
+        return args_usage(w,
+                          "a trace is binary and cannot be written to a terminal; use --out FILE");
     int f = trace_create(&t, path, &e);
     if (f == 0) {
         f = trace_set_write(set, t, &e);

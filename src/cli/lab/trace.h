@@ -13,21 +13,21 @@
 /* clang-format off */
 #define TRACE_LOAD_OPTIONS \
     {"format", "NAME", "trace, csv, json, celery-log or recording [detected]; swf, azure, huawei or results"}, \
-    {"key", "FIELD[,FIELD]", "what makes the key [by format]"}, \
-    {"producer", "FIELD[,FIELD]", "what names the producer [by format]"}, \
-    {"size", "FIELD", "a number known at arrival [by format]"}, \
-    {"serial", NULL, "SWF: only jobs that ran on one processor"}, \
+    {"key", "FIELD[,FIELD]", "the fields that form the key [by format]"}, \
+    {"producer", "FIELD[,FIELD]", "the fields that name the producer [by format]"}, \
+    {"size", "FIELD", "a numeric field that is known on arrival, such as the input's size [by format]"}, \
+    {"serial", NULL, "SWF: keep only jobs that ran on one processor"}, \
     {"arrival", "COLUMN", "when a job arrived [its usual names, or the start]"}, \
     {"start", "COLUMN", "when a worker started it [its usual names]"}, \
     {"end", "COLUMN", "when it ended [its usual names]"}, \
     {"duration", "COLUMN", "how long it took [its usual names, or end - start]"}, \
     {"cost", "COLUMN", "with --end alone, a job arrived at end - cost [the duration]"}, \
-    {"unit", "UNIT", "of all times: ns, us, ms, s, min, h; days for spreadsheet dates [detected]"}, \
-    {"duration-unit", "UNIT", "of duration and cost, if it differs"}, \
-    {"separator", "CHARACTER", "between fields; a tab is written 'tab' [detected]"}, \
-    {"decimal", "MARK", "'point' or 'comma' [detected]"}, \
-    {"date-order", "ORDER", "of dates such as 1/12/2026: 'dmy' or 'mdy' [detected]"}, \
-    {"encoding", "NAME", "as iconv names it [UTF-8, UTF-16, UTF-32 or Windows-1252]"}, \
+    {"unit", "UNIT", "unit of all times: ns, us, ms, s, min, h; days for spreadsheet dates [detected]"}, \
+    {"duration-unit", "UNIT", "unit of duration and cost, if it differs from --unit"}, \
+    {"separator", "CHARACTER", "the field separator; write a tab as 'tab' [detected]"}, \
+    {"decimal", "MARK", "the decimal mark: 'point' or 'comma' [detected]"}, \
+    {"date-order", "ORDER", "how to read dates such as 1/12/2026: 'dmy' or 'mdy' [detected]"}, \
+    {"encoding", "NAME", "the text encoding, as iconv names it [UTF-8, UTF-16, UTF-32 or Windows-1252]"}, \
     {"strict", NULL, "stop at the first bad row"}
 /* clang-format on */
 

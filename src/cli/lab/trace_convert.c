@@ -11,10 +11,10 @@
 const struct command_option cli_trace_convert_options[] = {
     TRACE_LOAD_OPTIONS,
     RECORDED_OPTIONS,
-    {"shuffle", "SEED", "deal the durations out anew: keys say nothing about them"},
-    {"flip", "SHARE", "from this share of the time on, short keys and long ones swap names"},
+    {"shuffle", "SEED", "shuffle the durations, so that keys no longer predict them"},
+    {"flip", "SHARE", "after this fraction of the time, swap the names of short and long keys"},
     {"out", "FILE", "where the trace goes [standard output]; gzip if it ends in .gz"},
-    {"json", NULL, "what became of the rows as one JSON object; needs --out FILE"},
+    {"json", NULL, "print the row counts as one JSON object; needs --out FILE"},
     {0},
 };
 
@@ -42,7 +42,7 @@ static int transform(const struct args *w, struct trace_set *set)
         return CLI_OK;
     const char *text = args_text(w, "flip", "");
     if (num_parse_double(text, strlen(text), &share) < 0 || !(share >= 0 && share <= 1))
-        return args_usage(w, "--flip: '%s' is not a share, 0..1", text);
+        return args_usage(w, "--flip: '%s' is not a fraction from 0 to 1", text);
     return trace_flip(set, share) == 0 ? CLI_OK : cli_no_memory();
 }
 

@@ -45,7 +45,7 @@ int cli_trace_export(struct args *w)
     struct trace_job job;
     struct err e;
     if (w->n_operands != 1)
-        return args_usage(w, "one trace, or - for standard input");
+        return args_usage(w, "name one trace, or - for standard input");
     if (trace_open(&reader, w->operands[0], &e) < 0)
         return cli_failed(&e);
     puts("key,arrival,duration,producer,size");

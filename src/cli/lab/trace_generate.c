@@ -13,19 +13,19 @@
 #include <string.h>
 
 const struct command_option cli_trace_generate_options[] = {
-    {"seed", "N", "everything follows from it [1]"},
+    {"seed", "N", "the random seed; the same seed gives the same trace [1]"},
     {"out", "FILE", "where the trace goes [nowhere with --json, else standard output]"},
-    {"json", NULL, "what was generated as one JSON object"},
+    {"json", NULL, "print a summary as one JSON object"},
     {"seconds", "S", "prodflow [300], toy [150]: how long jobs arrive"},
-    {"rate-scale", "X", "prodflow: times the base rates [1.8]"},
+    {"rate-scale", "X", "prodflow: multiply the base arrival rates by X [1.8]"},
     {"calibration", "NAME", "prodflow: ms per unit of work: v2, v3-sizebins, v3-aging [v2]"},
-    {"timeouts", NULL, "prodflow: the 1.5 s of a failing first attempt count, too"},
-    {"jobs", "N", "mg1 [1000000], serverless [1980951]: how many"},
-    {"load", "X", "mg1 [0.8], toy [1.2]: arrivals over capacity"},
-    {"short-share", "X", "mg1: of the jobs [0.9]"},
-    {"ratio", "X", "mg1: of a long job's size to a short one's [10]"},
+    {"timeouts", NULL, "prodflow: include the 1.5 s of a failed first attempt"},
+    {"jobs", "N", "mg1 [1000000], serverless [1980951]: number of jobs"},
+    {"load", "X", "mg1 [0.8], toy [1.2]: ratio of the arriving work to the capacity"},
+    {"short-share", "X", "mg1: fraction of the jobs that are short [0.9]"},
+    {"ratio", "X", "mg1: ratio of a long job's duration to a short one's [10]"},
     {"backlog", NULL, "toy: 48 jobs of each class at once, instead of overload"},
-    {"workers", "N", "toy: make the capacity [1]"},
+    {"workers", "N", "toy: number of workers that the load refers to [1]"},
     {"service", "DURATION", "mg1 (of a short job), toy: how long a job takes [10ms]"},
     {0},
 };
@@ -58,7 +58,7 @@ static bool take_service(const struct args *w, int64_t *inout_us)
     if (text == NULL)
         return true;
     if (num_parse_duration(text, strlen(text), &ns) < 0 || ns < MONO_US) {
-        args_usage(w, "--service: '%s' is not a duration as 10ms", text);
+        args_usage(w, "--service: '%s' is not a duration such as 10ms", text);
         return false;
     }
     *inout_us = ns / MONO_US;
@@ -297,7 +297,7 @@ static const struct kind *find_kind(const struct args *w, const char *name)
     for (size_t i = 0; i < ARRAY_SIZE(kinds); i++)
         if (strcmp(kinds[i].name, name) == 0)
             return &kinds[i];
-    args_usage(w, "there is no '%s'; one of prodflow, prodflow-attempts, mg1, toy, serverless",
+    args_usage(w, "unknown kind '%s'; use prodflow, prodflow-attempts, mg1, toy or serverless",
                name);
     return NULL;
 }
@@ -320,7 +320,7 @@ int cli_trace_generate(struct args *w)
 {
     uint64_t seed = 1;
     if (w->n_operands != 1)
-        return args_usage(w, "one of prodflow, prodflow-attempts, mg1, toy, serverless");
+        return args_usage(w, "name a kind: prodflow, prodflow-attempts, mg1, toy or serverless");
     const struct kind *k = find_kind(w, w->operands[0]);
     if (k == NULL)
         return CLI_USAGE;

@@ -12,8 +12,8 @@ enum { SEVERAL_SECONDS = 2000000 }; /* jobs that take so long */
 const struct command_option cli_trace_info_options[] = {
     TRACE_LOAD_OPTIONS,
     RECORDED_OPTIONS,
-    {"seed", "N", "of the sample of near pairs [1]"},
-    {"json", NULL, "one JSON object instead of text"},
+    {"seed", "N", "seed for sampling pairs of near jobs [1]"},
+    {"json", NULL, "print one JSON object instead of text"},
     {0},
 };
 

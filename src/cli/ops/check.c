@@ -13,7 +13,7 @@
 
 const struct command_option cli_check_options[] = {
     RABBIT_OPTIONS,
-    {"json", NULL, "one JSON object: findings, not_checked, rules, warnings"},
+    {"json", NULL, "print one JSON object: findings, not_checked, rules, warnings"},
     {0},
 };
 
@@ -58,8 +58,7 @@ static bool check(const struct conf *c, struct verdict *v)
     else if (r.why.code == ERR_REFUSED)
         verdict_found(
             v, "RabbitMQ",
-            "put the user, password and virtual host that RabbitMQ has into amqp.uri (and "
-            "amqp.password_file)",
+            "correct the user, password and virtual host in amqp.uri (and amqp.password_file)",
             "%s", r.why.msg);
     else
         verdict_unseen(v, "RabbitMQ", r.why.code != 0 ? r.why.msg : "it did not answer");

@@ -84,9 +84,9 @@ static json_t *describe(const HarbingerRpc__DlqEntry *d)
 const struct command_option cli_dlq_list_options[] = {
     SERVER_OPTIONS,
     QUEUE_OPTIONS,
-    {"json", NULL, "one JSON object instead of text"},
-    {"limit", "N", "so many at most [20]"},
-    {"offset", "N", "leaves out the first ones"},
+    {"json", NULL, "print one JSON object instead of text"},
+    {"limit", "N", "list at most N dead letters [20]"},
+    {"offset", "N", "skip the first N dead letters"},
     {0},
 };
 
@@ -145,7 +145,7 @@ int cli_dlq_list(struct server *s)
 const struct command_option cli_dlq_show_options[] = {
     SERVER_OPTIONS,
     QUEUE_OPTIONS,
-    {"json", NULL, "one JSON object instead of text"},
+    {"json", NULL, "print one JSON object instead of text"},
     {0},
 };
 
@@ -195,7 +195,8 @@ int cli_dlq_show(struct server *s)
     struct search it = {.id = choice(s->words, 0), .json = args_given(s->words, "json")};
     uint64_t total = 0;
     if (it.id == NULL)
-        return args_usage(s->words, "which dead letter?");
+        return args_usage(s->words,
+                          "name a dead letter by its id; 'harbinger dlq list' shows the ids");
     int code = walk(s, 0, UINT64_MAX, &total, print_if_it, &it);
     if (code != CLI_OK)
         return code;
@@ -210,8 +211,8 @@ int cli_dlq_show(struct server *s)
 const struct command_option cli_dlq_redrive_options[] = {
     SERVER_OPTIONS,
     QUEUE_OPTIONS,
-    {"limit", "N", "so many at most"},
-    {"all", NULL, "all of them"},
+    {"limit", "N", "redrive the oldest N dead letters"},
+    {"all", NULL, "select all dead letters"},
     {0},
 };
 
@@ -222,7 +223,7 @@ int cli_dlq_redrive(struct server *s)
     struct hb_rpc_error e;
     uint64_t n = 0, limit = 0;
     if (id == NULL)
-        return args_usage(w, "say one of an id, --all and --limit");
+        return args_usage(w, "give exactly one of an id, --all and --limit");
     if (!args_number(w, "limit", 1, INT32_MAX, &limit))
         return CLI_USAGE;
     if (admin_redrive(s->peer, id, (uint32_t)limit, &n, &e) != HB_RPC_OK)
@@ -232,7 +233,11 @@ int cli_dlq_redrive(struct server *s)
 }
 
 const struct command_option cli_dlq_purge_options[] = {
-    SERVER_OPTIONS, QUEUE_OPTIONS, {"all", NULL, "all of them"}, {"yes", NULL, "does it"}, {0},
+    SERVER_OPTIONS,
+    QUEUE_OPTIONS,
+    {"all", NULL, "select all dead letters"},
+    {"yes", NULL, "confirm the deletion"},
+    {0},
 };
 
 int cli_dlq_purge(struct server *s)
@@ -241,9 +246,9 @@ int cli_dlq_purge(struct server *s)
     struct hb_rpc_error e;
     uint64_t n = 0;
     if (id == NULL)
-        return args_usage(s->words, "say one of an id and --all");
+        return args_usage(s->words, "give either an id or --all");
     if (!args_given(s->words, "yes"))
-        return args_usage(s->words, "this cannot be undone: say --yes as well");
+        return args_usage(s->words, "this cannot be undone: add --yes to confirm");
     if (admin_purge(s->peer, id, &n, &e) != HB_RPC_OK)
         return server_failed(s, &e);
     printf("purged: %" PRIu64 "\n", n);

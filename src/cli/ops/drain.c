@@ -12,8 +12,8 @@
 const struct command_option cli_drain_options[] = {
     SERVER_OPTIONS,
     QUEUE_OPTIONS,
-    {"json", NULL, "one JSON object instead of text"},
-    {"wait", NULL, "until all is done"},
+    {"json", NULL, "print one JSON object instead of text"},
+    {"wait", NULL, "wait until no job is waiting or in flight"},
     {0},
 };
 

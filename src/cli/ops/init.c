@@ -19,14 +19,14 @@
 
 const struct command_option cli_init_options[] = {
     {"uri", "URI", "RabbitMQ's address [HARBINGER_AMQP_URI, or guest at 127.0.0.1:5672]"},
-    {"password-file", "FILE", "its first line is the password"},
-    {"ca-file", "FILE", "the authorities that may have signed RabbitMQ's certificate"},
+    {"password-file", "FILE", "read the password from the first line of FILE"},
+    {"ca-file", "FILE", "the certificate authorities to trust for RabbitMQ's certificate"},
     {"management", "URI", "the management API, which can list the queues"},
-    {"queue", "NAME", "lists this queue; may be repeated [all]", 0, true},
-    {"vhost", "NAME", "looks only at this vhost"},
+    {"queue", "NAME", "list this queue; may be repeated [all]", 0, true},
+    {"vhost", "NAME", "look only at this vhost"},
     {"listen", "ADDRESS:PORT", "where workers will connect [" USUAL_LISTEN "]"},
     {"out", "FILE", "the file to write, or - for standard output [" USUAL_OUT "]", 'o'},
-    {"force", NULL, "replaces the file, and its password file, if they exist"},
+    {"force", NULL, "replace the file, and its password file, if they exist"},
     {0},
 };
 

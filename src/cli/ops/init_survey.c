@@ -83,7 +83,8 @@ static json_t *ask_for_queues(struct rabbit *r, struct err *e)
     else if (reply.body == NULL)
         *e = reply.why;
     else if (!json_is_array(reply.body))
-        err_set(e, ERR_REFUSED, "the answer is no list of queues: is that the management API?");
+        err_set(e, ERR_REFUSED,
+                "the answer is not a list of queues; check that this is the management API");
     management_call_free(call);
     management_free(api);
     if (json_is_array(reply.body))

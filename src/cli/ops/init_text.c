@@ -147,8 +147,12 @@ static void put_listeners(struct writer *w, const struct conf *c)
     put(w,
         "\n\n# Metrics and health checks, and the commands top, keys and why.\nhttp:\n  listen: ");
     put_quoted(w, c->http.listen, false);
-    put(w, "\n\n# gRPC is off. The commands purge and drain need it; 127.0.0.1:50051 is the usual "
-           "address.\nrpc:\n  listen: \"\"\n");
+    put(w, "\n\n"
+           "# gRPC is off. The commands purge and drain need it; 127.0.0.1:50051 is the usual "
+           "address.\n"
+           "# If you turn it on, also set rpc.token_file: see docs/security.md.\n"
+           "rpc:\n"
+           "  listen: \"\"\n");
 }
 
 static void put_entry(struct writer *w, const struct found_queue *q, const char *home)

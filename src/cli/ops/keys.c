@@ -13,9 +13,9 @@
 const struct command_option cli_keys_options[] = {
     HTTP_GET_OPTIONS,
     {"sort", "FIELD", SORT_FIELDS " [age]"},
-    {"limit", "N", "so many at most, of those with the most work [1000]"},
-    {"json", NULL, "the answer as it came, sorted"},
-    {"export", "static", "lines for the configuration's section static"},
+    {"limit", "N", "list at most N keys, those with the most work [1000]"},
+    {"json", NULL, "print the daemon's JSON answer, sorted"},
+    {"export", "static", "print the levels as the configuration's section static"},
     {0},
 };
 

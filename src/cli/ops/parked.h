@@ -52,9 +52,9 @@ struct parked {
 };
 
 /* The row of a command that gives messages back. */
-#define PARKED_YES                                                                             \
-    {                                                                                          \
-        "yes", NULL, "the queue is classic, though this user may neither see that nor publish" \
+#define PARKED_YES                                                                              \
+    {                                                                                           \
+        "yes", NULL, "assume a classic queue if this user can neither see its type nor publish" \
     }
 
 /* CLI_OK, or an exit code with the reason said. parked_close in any case. */

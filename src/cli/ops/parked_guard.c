@@ -110,7 +110,7 @@ static int refuse(const struct parked *p, bool quorum, const struct err *why)
             "messages can only be looked at by publishing them again, and that fails: %s. Nothing "
             "was taken. Grant write permission on amq.default, or wait until the alarm is over%s\n",
             p->conf.parked.queue, quorum ? "is a quorum queue" : "may be a quorum queue", why->msg,
-            quorum ? "" : "; if it is a classic queue, say --yes");
+            quorum ? "" : "; if it is a classic queue, add --yes");
     return CLI_FAILED;
 }
 

@@ -25,7 +25,7 @@
 
 const struct command_option cli_parked_redrive_options[] = {
     RABBIT_OPTIONS,
-    {"ignore-origin", NULL, "sends each job to this configuration's queue, wherever it came from"},
+    {"ignore-origin", NULL, "send each job to this configuration's queue, wherever it came from"},
     PARKED_YES,
     {0},
 };
@@ -310,7 +310,7 @@ static int run(struct redrive *r)
         return parked_none(&r->p, r->operand);
     if (code == CLI_OK && r->why.code == 0 && r->p.n_pending > 0)
         err_set(&r->why, ERR_TIMEOUT, "RabbitMQ has not confirmed in time%s",
-                link_is_blocked(r->p.rabbit.link) ? ", for it is short of memory or disk" : "");
+                link_is_blocked(r->p.rabbit.link) ? ", because it has a memory or disk alarm" : "");
     printf("redriven: %" PRIu64 "\n", r->n_done);
     if (r->n_elsewhere > 0)
         printf("%" PRIu64 " of them came from another queue than '%s', and went back there\n",
@@ -335,7 +335,7 @@ int cli_parked_redrive(struct args *w)
 {
     struct redrive r = {.ignores_origin = args_given(w, "ignore-origin")};
     if (w->n_operands != 1)
-        return args_usage(w, "which message? Its number, its id, or all");
+        return args_usage(w, "name a message by its number or its id, or give 'all'");
     r.operand = strcmp(w->operands[0], "all") != 0 ? w->operands[0] : NULL;
     r.p.each = redrive_one;
     r.p.ctx = &r;

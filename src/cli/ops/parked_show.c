@@ -14,15 +14,15 @@
 
 const struct command_option cli_parked_list_options[] = {
     RABBIT_OPTIONS,
-    {"limit", "N", "at most this many for each queue, up to 65535 [20]"},
-    {"json", NULL, "one JSON object instead of text"},
+    {"limit", "N", "list at most N jobs of each queue, up to 65535 [20]"},
+    {"json", NULL, "print one JSON object instead of text"},
     PARKED_YES,
     {0},
 };
 
 const struct command_option cli_parked_show_options[] = {
     RABBIT_OPTIONS,
-    {"json", NULL, "one JSON object instead of text"},
+    {"json", NULL, "print one JSON object instead of text"},
     PARKED_YES,
     {0},
 };
@@ -276,7 +276,8 @@ int cli_parked_show(struct args *w)
 {
     struct view v = {.json = args_given(w, "json")};
     if (w->n_operands != 1)
-        return args_usage(w, "which message? Its number, or its id");
+        return args_usage(
+            w, "name a message by its number or its id; 'harbinger parked list' shows both");
     v.operand = w->operands[0];
     v.p.each = show_one;
     v.p.ctx = &v;

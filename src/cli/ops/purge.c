@@ -21,8 +21,8 @@
 
 const struct command_option cli_purge_options[] = {
     RABBIT_OPTIONS,
-    {"yes", NULL, "confirms that the jobs are to be dropped"},
-    {"json", NULL, "one JSON object: intake, spilled, work, held, complete, not_covered"},
+    {"yes", NULL, "confirm that the jobs are to be dropped"},
+    {"json", NULL, "print one JSON object: intake, spilled, work, held, complete, not_covered"},
     SERVER_OPTIONS,
     {0},
 };

@@ -11,7 +11,7 @@
 
 const struct command_option cli_spill_status_options[] = {
     RABBIT_OPTIONS,
-    {"json", NULL, "one JSON object: ready, queues"},
+    {"json", NULL, "print one JSON object: ready, queues"},
     {0},
 };
 

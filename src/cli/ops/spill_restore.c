@@ -25,8 +25,8 @@ enum { USUAL_BATCH = 100, LARGEST_BATCH = 1000 };
 const struct command_option cli_spill_restore_options[] = {
     RABBIT_OPTIONS,
     {"batch", "N", "jobs moved at a time, and held in memory per spill queue; 1 to 1000 [100]"},
-    {"delete", NULL, "deletes the spill queues once they are empty"},
-    {"ignore-limit", NULL, "goes on although the queue's length limit may drop jobs"},
+    {"delete", NULL, "delete the spill queues once they are empty"},
+    {"ignore-limit", NULL, "continue even if the queue's length limit may drop jobs"},
     {0},
 };
 

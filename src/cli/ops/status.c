@@ -16,9 +16,9 @@
 const struct command_option cli_status_options[] = {
     SERVER_OPTIONS,
     QUEUE_OPTIONS,
-    {"json", NULL, "one JSON object instead of text"},
-    {"watch", "[=SECONDS]", "again and again, every 2 seconds"},
-    {"http", "HOST:PORT", "asks http.listen, as there is no gRPC with the rabbitmq backend"},
+    {"json", NULL, "print one JSON object instead of text"},
+    {"watch", "[=SECONDS]", "refresh every 2 seconds, or every SECONDS"},
+    {"http", "HOST:PORT", "ask the daemon's http.listen; the rabbitmq backend has no gRPC"},
     {0},
 };
 

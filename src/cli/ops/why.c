@@ -10,7 +10,7 @@
 
 const struct command_option cli_why_options[] = {
     HTTP_GET_OPTIONS,
-    {"json", NULL, "the answer as it came"},
+    {"json", NULL, "print the daemon's JSON answer"},
     {0},
 };
 
@@ -34,11 +34,11 @@ static const char *explain(const char *reason)
         {"predicted", "from its own durations"},
         {"unready", "too few durations are known yet, of all keys together"},
         {"cold_key", "too few durations of this key are known"},
-        {"high_spread", "its durations are too far apart to say one number"},
+        {"high_spread", "its durations vary too much for one estimate"},
         {"censored", "too many of its deliveries ended without a duration"},
         {"stale_key", "it was not seen for too long"},
-        {"invalid_key", "it is no key"},
-        {"family", "from the latest durations of its producer: it is not known itself"},
+        {"invalid_key", "it is not a valid key"},
+        {"family", "from its producer's latest durations, because the key itself is not known"},
         {"pooled", "from the durations of all keys: neither it nor its producer is known"},
     };
     for (size_t i = 0; i < ARRAY_SIZE(all); i++)
@@ -123,8 +123,8 @@ static void print_policy(const json_t *o)
     else
         printf("cap         %.4g ms: %s\n", cap,
                value(o, "estimate_ms") >= cap
-                   ? "it is one of the large ones, which stay in their order"
-                   : "it may overtake what is expected to take longer");
+                   ? "this job is among the longest, which keep their order"
+                   : "this job may overtake jobs that are expected to take longer");
     if (json_is_object(b))
         printf("budget      the oldest has waited %.4g ms, and was delayed by later ones for %.4g "
                "of %.4g "
@@ -144,7 +144,7 @@ static void print_head(const json_t *o)
     else
         printf(": level %.0f\n", value(by_hand ? served : o, "level"));
     if (by_hand)
-        puts("mode        static: the level is by hand, whatever is known of it");
+        puts("mode        static: the level comes from the configuration, not from durations");
     else if (strcmp(word(served, "reason"), "shadow") == 0)
         puts("mode        shadow: it waits in order of arrival; predictive would do this");
 }
@@ -194,7 +194,7 @@ int cli_why(struct args *w)
     char path[4096];
     int code;
     if (w->n_operands != 1)
-        return args_usage(w, "which key? harbinger keys lists them");
+        return args_usage(w, "name a key; 'harbinger keys' lists them");
     char *key = evhttp_encode_uri(w->operands[0]);
     int n = snprintf(path, sizeof path, "/why?key=%s", key != NULL ? key : "");
     free(key);

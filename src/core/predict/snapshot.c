@@ -177,8 +177,9 @@ static int get_layout(struct decoder *d)
         return corrupt(d, "its layout");
     if (bins != l->bins || min_ms != l->min_ms || max_ms != l->max_ms)
         return err_set(d->err, ERR_MISMATCH,
-                       "the snapshot has %" PRIu64 " bins from %g to %g ms, this configuration %u "
-                       "bins from %g to %g ms: another policy, or other options of predictor",
+                       "the snapshot has %" PRIu64
+                       " bins from %g to %g ms, this configuration %u bins from %g to %g ms: the "
+                       "policy or the predictor's options differ",
                        bins, min_ms, max_ms, l->bins, l->min_ms, l->max_ms);
     if (levels != d->p->options.levels)
         return err_set(d->err, ERR_MISMATCH,

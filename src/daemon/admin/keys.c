@@ -210,7 +210,7 @@ json_t *keys_explain(const struct member *m, struct text typed)
     struct hb_predictor *p = predictor_of(m);
     size_t n;
     if (read_key(m, typed, &key) < 0)
-        return json_pack("{s:s}", "error", "this is no key as messages carry it, PRODUCER/LABEL");
+        return json_pack("{s:s}", "error", "this is not a valid key; expected PRODUCER/LABEL");
     (void)hb_predictor_explain(p, (struct hb_key){key.raw, key.n}, clock_now(), &info);
     if (info.n == 0 || info.reason == HB_COLD_KEY)
         look_further(m, &key, &info);

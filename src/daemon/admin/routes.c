@@ -45,7 +45,7 @@ static int choose(const struct daemon *d, struct text query, struct choice *out,
     buf_fini(&name);
     buf_fini(&vhost);
     if (n > 1)
-        return refuse(body, 400, "several queues fit; name both, as in ?queue=NAME&vhost=VHOST");
+        return refuse(body, 400, "several queues match; name both, as in ?queue=NAME&vhost=VHOST");
     return n == 0 && out->is_named
                ? refuse(body, 404, "the daemon has no such queue; /status lists its queues")
                : 0;
@@ -56,7 +56,7 @@ static int choose_one(const struct daemon *d, struct text query, struct choice *
 {
     int r = choose(d, query, out, body);
     return r == 0 && out->member == NULL
-               ? refuse(body, 404, "the daemon has not taken on any queue yet")
+               ? refuse(body, 404, "the daemon does not serve any queue yet")
                : r;
 }
 
@@ -118,8 +118,11 @@ static int fill_keys(void *ctx, struct text query, struct buf *body)
     struct buf given = {0};
     bool valid =
         !http_query(query, "limit", &given) || num_parse_u64(given.p, given.n - 1, &limit) == 0;
-    int r = valid ? append_json(body, keys_list(c.member, limit))
-                  : buf_printf(body, "{\"error\": \"how many? /keys?limit=1000\"}\n");
+    int r =
+        valid
+            ? append_json(body, keys_list(c.member, limit))
+            : buf_printf(body,
+                         "{\"error\": \"limit must be a whole number, as in /keys?limit=1000\"}\n");
     buf_fini(&given);
     return r < 0 ? r : valid ? 200 : 400;
 }
@@ -161,8 +164,9 @@ static int fill_why(void *ctx, struct text query, struct buf *body)
         return refused;
     struct buf key = {0};
     bool asked = http_query(query, "key", &key);
-    int r = asked ? append_json(body, keys_explain(c.member, text_of(key.p)))
-                  : buf_printf(body, "{\"error\": \"which key? /why?key=PRODUCER/LABEL\"}\n");
+    int r = asked
+                ? append_json(body, keys_explain(c.member, text_of(key.p)))
+                : buf_printf(body, "{\"error\": \"name a key, as in /why?key=PRODUCER/LABEL\"}\n");
     buf_fini(&key);
     return r < 0 ? r : asked ? 200 : 400;
 }

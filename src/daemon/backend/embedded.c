@@ -285,7 +285,7 @@ static void log_lost(const struct embedded *b)
         lost--;
     if (lost + s.dead > 0)
         log_event(b->context.log, LOG_WARN, "memory.lost", "messages=%zu dead=%zu reason=" LOG_Q,
-                  lost, s.dead, "submitted over gRPC, they were in memory alone");
+                  lost, s.dead, "they were submitted over gRPC and were only in memory");
 }
 
 /* Freeing the scheduler reports no ends, so the deliveries are requeued here. */

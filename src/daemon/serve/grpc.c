@@ -132,7 +132,7 @@ static void drain(void *ctx)
         return;
     l->drain_requested = true;
     log_event(l->log, LOG_INFO, "rpc.drain", "effect=" LOG_Q,
-              "nothing new is taken in until the next start");
+              "no new jobs are accepted until the next start");
     l->on_drain_request(l->ctx);
 }
 
@@ -213,7 +213,7 @@ static void log_up(const struct listeners *l)
               c->admin.token_file[0] != '\0' ? "yes" : "no", l->socket);
     if (!is_loopback(address) && c->rpc.token_file[0] == '\0')
         log_event(l->log, LOG_WARN, "rpc.open", "address=%s fix=" LOG_Q, address,
-                  "whoever reaches this address may take and submit messages: set rpc.token_file");
+                  "anyone who can reach this address can take and submit jobs: set rpc.token_file");
 }
 
 static void find_socket(struct listeners *l)

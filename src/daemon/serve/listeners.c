@@ -125,7 +125,7 @@ const char *listeners_not_ready(const struct listeners *l)
 
 void listeners_reload(struct listeners *l)
 {
-    static const char effect[] = "the old ones stay";
+    static const char effect[] = "the old certificate and tokens stay in use";
     struct err err = {0};
     if (l->grpc != NULL && rpc_server_reload(l->grpc, &err) < 0)
         log_event(l->log, LOG_ERROR, "rpc.reload", "reason=" LOG_Q " effect=" LOG_Q, err.msg,

@@ -262,8 +262,8 @@ static void on_deadline(evutil_socket_t fd, short what, void *arg)
     } else if (c->sm.state == CONN_CLOSING) {
         conn_fail(c, LOSS_CLOSED, "the broker did not answer the close in time");
     } else if (c->sm.state == CONN_START) {
-        conn_fail(c, LOSS_TIMEOUT, "%s port %u says nothing: is it for AMQP?", c->uri.host,
-                  c->uri.port);
+        conn_fail(c, LOSS_TIMEOUT, "%s port %u does not answer; check that it is an AMQP port",
+                  c->uri.host, c->uri.port);
     } else {
         conn_fail(c, LOSS_TIMEOUT, "no connection within the limit (in state %s)", sm_name(&c->sm));
     }

@@ -55,7 +55,7 @@ static bool fit_frame(struct conn *c)
 static void refuse_frame(struct conn *c, int error)
 {
     if (conn_meets_tls(c))
-        conn_fail(c, LOSS_TLS, "%s port %u speaks TLS: its address begins with amqps://",
+        conn_fail(c, LOSS_TLS, "%s port %u speaks TLS; use an address that begins with amqps://",
                   c->uri.host, c->uri.port);
     else if (c->sm.state == CONN_START && error != ERR_NOMEM)
         conn_fail(c, LOSS_PROTOCOL, "%s port %u does not speak AMQP 0-9-1: is it the right port?",
@@ -109,8 +109,8 @@ static void on_socket_error(struct conn *c, short what)
     if (c->sm.state == CONN_CLOSING)
         conn_fail(c, LOSS_CLOSED, "%s", words);
     else if (c->sm.state == CONN_START)
-        conn_fail(c, LOSS_CONNECT, "%s before it said a word: is port %u for AMQP?", words,
-                  c->uri.port);
+        conn_fail(c, LOSS_CONNECT, "%s before it sent anything; check that port %u is an AMQP port",
+                  words, c->uri.port);
     else
         conn_fail(c, LOSS_SOCKET, "%s (in state %s)", words, sm_name(&c->sm));
 }

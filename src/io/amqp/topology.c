@@ -200,7 +200,7 @@ static bool report_alternate(struct topology *t, const struct difference *d)
         return false;
     (void)shape_take(&t->shape, d);
     snprintf(said, sizeof said,
-             "has the alternate exchange '%.*s': what it takes counts as delivered",
+             "has the alternate exchange '%.*s', so unroutable jobs count as delivered",
              (int)d->exists.n, d->exists.p);
     line(t, &t->warnings, said);
     return true;

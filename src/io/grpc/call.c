@@ -381,8 +381,8 @@ void rpc_call_headers_done(struct rpc_call *c)
         rpc_call_finish(c, GRPC_UNAUTHENTICATED, "a valid bearer token is required");
     else if (c->method->changes && !may_change(c))
         rpc_call_finish(c, GRPC_PERMISSION_DENIED,
-                        "this changes things: it needs the token of admin.token_file "
-                        "(--token-file), or the Unix socket admin.socket (--connect unix:PATH)");
+                        "this call needs the token of admin.token_file (--token-file), or the Unix "
+                        "socket admin.socket (--connect unix:PATH)");
     else if (c->head.bad_timeout)
         rpc_call_finish(c, GRPC_INVALID_ARGUMENT, "grpc-timeout cannot be read");
     else if (s->shut)

@@ -110,8 +110,9 @@ void rpc_queue_select(struct rpc_call *c)
     else if (n == 0)
         rpc_call_finish(c, GRPC_NOT_FOUND, "no such queue is served here with backend: harbinger");
     else
-        rpc_call_finish(c, GRPC_INVALID_ARGUMENT,
-                        "several queues fit; set the metadata harbinger-queue and harbinger-vhost");
+        rpc_call_finish(
+            c, GRPC_INVALID_ARGUMENT,
+            "several queues match; set the metadata harbinger-queue and harbinger-vhost");
     buf_fini(&c->wanted_queue);
     buf_fini(&c->wanted_vhost);
 }

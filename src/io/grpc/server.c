@@ -124,7 +124,8 @@ static void on_accept(struct evconnlistener *l, evutil_socket_t fd, struct socka
         return;
     pause_accepting(s, l);
     log_event(s->options.log, LOG_WARN, "rpc.full", "connections=%u effect=" LOG_Q,
-              s->stats.connections, "who connects now waits until one ends: rpc.max_connections");
+              s->stats.connections,
+              "new clients wait until a connection closes; raise rpc.max_connections");
 }
 
 /* Whoever looks after a server that is full of others gets in all the same, up to a bound. */

@@ -38,8 +38,9 @@ int address_parse(const char *text, union address *out, struct err *e)
         snprintf(host, sizeof host, "127.0.0.1");
     if (parts.host.n < sizeof host && set(out, parts.bracketed, host, (uint16_t)port))
         return 0;
-    return err_set(e, ERR_INVALID, "'%s' is not an IP address in '%s' (IPv6 stands in brackets)",
-                   host, text);
+    return err_set(e, ERR_INVALID,
+                   "'%s' is not an IP address in '%s' (put an IPv6 address in brackets)", host,
+                   text);
 }
 
 union address address_of(const struct sockaddr *from, size_t n)

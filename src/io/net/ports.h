@@ -18,7 +18,8 @@
 enum { PORTS_MAX = 8, PORT_NAME_BYTES = 112 };
 
 #define PORT_IN_USE_FIX                                                                            \
-    ": stop who has it, or set another port; to replace a running harbingerd, send it SIGUSR2 or " \
+    ": stop the process that uses it, or set another port; to replace a running harbingerd, send " \
+    "it SIGUSR2 or "                                                                               \
     "use --takeover"
 
 struct port {

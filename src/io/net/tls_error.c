@@ -80,8 +80,8 @@ static void say_expired(struct tls_peer *peer, X509 *certificate, int depth)
                  whose, date, section_of(peer));
     else
         snprintf(peer->why, sizeof peer->why,
-                 "%s expired on %s: renew it there; %s.verify: false would take it as it is", whose,
-                 date, section_of(peer));
+                 "%s expired on %s: renew it on the server; %s.verify: false would skip the check",
+                 whose, date, section_of(peer));
 }
 
 static void say_early(struct tls_peer *peer, X509 *certificate, int depth)
@@ -90,7 +90,7 @@ static void say_early(struct tls_peer *peer, X509 *certificate, int depth)
     print_date(X509_get0_notBefore(certificate), date, sizeof date);
     print_whose(certificate, depth, whose, sizeof whose);
     snprintf(peer->why, sizeof peer->why,
-             "%s is not valid before %s: is a clock wrong? %s.verify: false would take it as it is",
+             "%s is not valid before %s: check the clocks; %s.verify: false would skip the check",
              whose, date, section_of(peer));
 }
 
@@ -99,7 +99,7 @@ static void say_other_name(struct tls_peer *peer, X509 *certificate)
     char names[80];
     print_names(certificate, names, sizeof names);
     snprintf(peer->why, sizeof peer->why,
-             "its certificate is for %s, not for %.60s: connect to such a name, or say which in "
+             "its certificate is for %s, not for %.60s: connect to one of those names, or set "
              "%s.server_name",
              names, peer->name, section_of(peer));
 }
@@ -109,7 +109,7 @@ static void say_unknown_issuer(struct tls_peer *peer, X509 *certificate)
     char issuer[64];
     print_subject(X509_get_issuer_name(certificate), issuer, sizeof issuer);
     snprintf(peer->why, sizeof peer->why,
-             "its certificate is signed by '%s', who is not trusted here: put that authority's "
+             "its certificate is signed by '%s', which is not trusted: put that authority's "
              "certificate into %s.ca_file",
              issuer, section_of(peer));
 }
@@ -144,15 +144,16 @@ int tls_on_verify(int fine, X509_STORE_CTX *store)
 static const char *words_of(int reason)
 {
     switch (reason) {
-    case SSL_R_TLSV13_ALERT_CERTIFICATE_REQUIRED: return "it wants a certificate of ours";
+    case SSL_R_TLSV13_ALERT_CERTIFICATE_REQUIRED: return "it requires a client certificate";
     case SSL_R_SSLV3_ALERT_HANDSHAKE_FAILURE:
-        return "it refused the handshake; it may want a certificate of ours";
-    case SSL_R_TLSV1_ALERT_UNKNOWN_CA: return "it does not know who signed our certificate";
-    case SSL_R_SSLV3_ALERT_CERTIFICATE_EXPIRED: return "our certificate has expired";
+        return "it refused the handshake; it may require a client certificate";
+    case SSL_R_TLSV1_ALERT_UNKNOWN_CA:
+        return "it does not trust the issuer of the client certificate";
+    case SSL_R_SSLV3_ALERT_CERTIFICATE_EXPIRED: return "the client certificate has expired";
     case SSL_R_SSLV3_ALERT_BAD_CERTIFICATE:
     case SSL_R_SSLV3_ALERT_CERTIFICATE_REVOKED:
     case SSL_R_SSLV3_ALERT_CERTIFICATE_UNKNOWN:
-    case SSL_R_SSLV3_ALERT_UNSUPPORTED_CERTIFICATE: return "it refused our certificate";
+    case SSL_R_SSLV3_ALERT_UNSUPPORTED_CERTIFICATE: return "it refused the client certificate";
     default: return NULL;
     }
 }
@@ -169,7 +170,7 @@ void tls_explain(const struct tls_peer *peer, unsigned long code, char out[TLS_W
         snprintf(out, TLS_WHY, "%s: see %s.certificate and %s.key", words, section_of(peer),
                  section_of(peer));
     else if (reason == SSL_R_WRONG_VERSION_NUMBER || reason == SSL_R_PACKET_LENGTH_TOO_LONG)
-        snprintf(out, TLS_WHY, "what answers there does not speak TLS: is it the right port?");
+        snprintf(out, TLS_WHY, "the server does not speak TLS; check the port");
     else
         snprintf(out, TLS_WHY, "TLS: %s", raw != NULL ? raw : "the other end closed the socket");
 }

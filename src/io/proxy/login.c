@@ -85,7 +85,7 @@ int login_start_ok(struct call *c)
         return FORWARD;
     s->context->stats.refused_guest++;
     int r = session_refuse(s, ACCESS_REFUSED,
-                           "ACCESS_REFUSED - user guest may come from this machine only",
+                           "ACCESS_REFUSED - user guest may connect only from this machine",
                            AMQP_CONNECTION_START_OK_METHOD);
     return r < 0 ? r : SWALLOW;
 }

@@ -119,9 +119,9 @@ void session_break(struct session *s, enum side from, int error)
     if (session_state(s) == SESSION_GREETING)
         r = buf_append(&s->out[SIDE_CLIENT].bytes, OUR_GREETING, SPLIT_GREETING);
     else if (own_fault)
-        r = session_refuse(s, FRAME_ERROR, "FRAME_ERROR - the stream cannot be read on", 0);
+        r = session_refuse(s, FRAME_ERROR, "FRAME_ERROR - the stream is malformed", 0);
     else
-        r = session_refuse(s, INTERNAL_ERROR, "INTERNAL_ERROR - the proxy's log says why", 0);
+        r = session_refuse(s, INTERNAL_ERROR, "INTERNAL_ERROR - see the proxy's log", 0);
     (void)r; /* out of memory: the end comes without words */
     if (!own_fault || !session_outlives_client(s))
         session_end(s, PROXY_FAIL);
@@ -349,8 +349,8 @@ static int forward(struct session *s, enum side from, const struct frame *f)
 /* One of the tables is full: only this client is to blame. */
 static int refuse_excess(struct session *s)
 {
-    return session_refuse(s, RESOURCE_ERROR, "RESOURCE_ERROR - more at once than the proxy keeps",
-                          0);
+    return session_refuse(s, RESOURCE_ERROR,
+                          "RESOURCE_ERROR - the proxy's buffer limit is exceeded", 0);
 }
 
 static int read_frames(struct session *s, enum side from, struct split *in, char *bytes, size_t n)

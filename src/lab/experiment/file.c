@@ -200,7 +200,7 @@ static int map_key(struct reader *r, yaml_node_t *key, yaml_node_t *value, void 
     if (take_whole(r, value, HB_LEVELS_MAX - 1, &level) < 0)
         return ERR_CONFIG;
     int code = simulate_keys_map(&r->x->keys, text_of(text_in(key)), (uint8_t)level);
-    return code < 0 ? fail(r, key, "this is no key") : 0;
+    return code < 0 ? fail(r, key, "this is not a valid key") : 0;
 }
 
 static int take_map(struct reader *r, yaml_node_t *key, yaml_node_t *value)
@@ -212,7 +212,7 @@ static int add_to_group(struct reader *r, yaml_node_t *item, void *ctx)
 {
     const char *text = text_in(item);
     if (text == NULL || simulate_keys_group(&r->x->keys, ctx, text_of(text)) < 0)
-        return fail(r, item, "this is no key, or the group is one too many");
+        return fail(r, item, "this is not a valid key, or there are too many groups");
     return 0;
 }
 
@@ -328,7 +328,7 @@ static int add_criterion(struct reader *r, yaml_node_t *key, yaml_node_t *value,
     struct sim_options o = x->options;
     struct err e;
     if (x->n_criteria == LAB_CRITERIA_MAX)
-        return fail(r, key, "one criterion too many");
+        return fail(r, key, "there are too many criteria");
     struct lab_criterion *c = &x->criteria[x->n_criteria++];
     *c = (struct lab_criterion){.name = text_in(key), .base = "fifo", .of = "all"};
     if (each_pair(r, value, set_criterion, c) < 0)
@@ -360,7 +360,7 @@ static int add_to_gate(struct reader *r, yaml_node_t *item, void *ctx)
 static int add_gate(struct reader *r, yaml_node_t *key, yaml_node_t *value, void *ctx)
 {
     if (r->x->n_gates == LAB_GATES_MAX)
-        return fail(r, key, "one gate too many");
+        return fail(r, key, "there are too many gates");
     struct lab_gate *g = &r->x->gates[r->x->n_gates++];
     g->name = text_in(key);
     return each_item(r, value, LAB_CRITERIA_MAX, add_to_gate, g);
@@ -377,7 +377,7 @@ static int add_variant(struct reader *r, yaml_node_t *item, void *ctx)
     struct err e;
     const char *value = text_in(item);
     if (r->x->n_variants == LAB_VARIANTS_MAX)
-        return fail(r, item, "one variant too many");
+        return fail(r, item, "there are too many variants");
     if (value == NULL)
         return fail(r, item, "a value is expected");
     if (sim_option_set(&o, text_of(ctx), text_of(value), &e) < 0)

@@ -114,7 +114,8 @@ static int take_row(struct table *t, char *line, struct err *e)
             n = 0;
     /* The phases' rows lie together, since messages are numbered by arrival. */
     if (n == 0 || take_values(t, fields, r) < 0 || (t->n > 0 && r->phase < r[-1].phase))
-        return err_set(e, ERR_INVALID, "%s:%zu: this is no finished message", t->path, t->n + 2);
+        return err_set(e, ERR_INVALID, "%s:%zu: this row is not a finished message", t->path,
+                       t->n + 2);
     t->n++;
     return 0;
 }

@@ -15,21 +15,21 @@
 
 static const char usage[] =
     "prodflow NAME=VALUE...\n"
-    "  to=URI from=URI      where producers send and workers take: amqp://, grpc://HOST:PORT or "
+    "  to=URI from=URI      where producers send and workers consume: amqp://, grpc://HOST:PORT or "
     "redis://HOST:PORT\n"
-    "  to_queue= from_queue=  the queues there\n"
-    "  table=FILE every=1   one line per message, or for each so many-th\n"
+    "  to_queue= from_queue=  the queues at those addresses\n"
+    "  table=FILE every=1   write one line for every Nth message\n"
     "  seed=11 seconds=300 rate_scale=1.8 workers=4 drain=180\n"
     "  levels=TYPE:LEVEL,...  or oracle: the level that producers give their messages\n"
     "  reports=1            workers report durations over AMQP\n"
-    "  requeues=1           workers reject what has failed, instead of publishing it anew\n"
-    "  streams=1            one gRPC call for many messages\n"
+    "  requeues=1           workers reject a failed job instead of publishing it again\n"
+    "  streams=1            use one gRPC call for many messages\n"
     "instead of the production flow:\n"
-    "  rate=N levels=turn   so many empty messages a second, of one level or of all in turn\n"
-    "  trace=FILE history=0.5 load=0 speed=1 windows=28  jobs of a trace, after a part that only "
-    "teaches\n"
-    "  snapshot=FILE set=KEY=VALUE...  no run, but what a harbingerd with these options knows "
-    "after that part\n";
+    "  rate=N levels=turn   send N empty messages per second, on one level or on all in turn\n"
+    "  trace=FILE history=0.5 load=0 speed=1 windows=28  send the jobs of a trace that follow its "
+    "history\n"
+    "  snapshot=FILE set=KEY=VALUE...  do not run; write what a harbingerd with these options "
+    "learns from the history\n";
 
 enum { SETTINGS_MAX = 64 };
 

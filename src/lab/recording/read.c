@@ -319,7 +319,7 @@ static int take_input(struct reading *r, struct input *in)
             input_skip(in, n);
             if ((damage += n) > LONGEST_DAMAGE)
                 return err_set(r->e, ERR_INVALID,
-                               "%s:%" PRIu64 ": the line has no end; this is no recording",
+                               "%s:%" PRIu64 ": the line has no end; this is not a recording",
                                r->place.file, r->place.line + 1);
             continue;
         }

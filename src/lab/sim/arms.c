@@ -8,7 +8,7 @@
 
 const struct sim_arm sim_arms[] = {
     {"fifo", "first come, first served", SIM_FIFO, ""},
-    {"static", "levels from a map by hand", SIM_MAP, ""},
+    {"static", "fixed levels from --map", SIM_MAP, ""},
     {"static-history", "levels from each key's median in the history", SIM_HISTORY, ""},
     {"random", "a level per key, at random", SIM_RANDOM, ""},
     {"shadow", "predicts and learns, but all have the default level", SIM_SHADOW, ""},

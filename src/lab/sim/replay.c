@@ -153,13 +153,13 @@ int sim_replay_line(struct sim_replay *r, struct text line, struct buf *out, str
     r->out = out;
     if (r->counts.lines++ == 0) {
         if (!is_head(line))
-            return err_set(e, ERR_INVALID, "this is no journal of harbingerd (journal.path)");
+            return err_set(e, ERR_INVALID, "this is not a journal of harbingerd (journal.path)");
         return out != NULL && buf_append(out, JOURNAL_HEAD, strlen(JOURNAL_HEAD)) < 0
                    ? err_set(e, ERR_NOMEM, "%s", err_name(ERR_NOMEM))
                    : 0;
     }
     if (journal_parse(line, r->families, &entry) < 0)
-        return err_set(e, ERR_INVALID, "this is no line of a journal");
+        return err_set(e, ERR_INVALID, "this is not a journal line");
     if (entry.at < r->last)
         return err_set(e, ERR_INVALID,
                        "earlier than the line before: a daemon was started in between; replay each "

@@ -252,9 +252,10 @@ static int detect_syntax(struct conversion *c)
     if (holds(t, "/MainProcess]") || holds(t, "] succeeded in "))
         return CONVERT_CELERY;
     if (t.p[0] == ';' && t.p[1] == ' ')
-        return err_set(c->e, ERR_INVALID,
-                       "%s: this is no trace; for the Standard Workload Format, add --format swf",
-                       input_name(c->lines.in));
+        return err_set(
+            c->e, ERR_INVALID,
+            "%s: this is not a trace; for the Standard Workload Format, add --format swf",
+            input_name(c->lines.in));
     return CONVERT_TABLE;
 }
 

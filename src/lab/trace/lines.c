@@ -28,7 +28,8 @@ static int read_line(struct lines *l, size_t from, struct text *out, struct err 
         return err_set(e, ERR_INVALID, "%s:%" PRIu64 ": a %s of more than %zu bytes",
                        input_name(l->in), l->number, from > 0 ? "row" : "line", most);
     if (!l->allow_nul && memchr(p + from, '\0', length - from) != NULL)
-        return err_set(e, ERR_INVALID, "%s:%" PRIu64 ": a NUL byte: this is no text",
+        return err_set(e, ERR_INVALID,
+                       "%s:%" PRIu64 ": found a NUL byte, so this is not a text file",
                        input_name(l->in), l->number);
     *out = (struct text){(const char *)p, length};
     return 1;

@@ -205,7 +205,8 @@ static int read_magic(struct trace_reader *r, struct err *e)
     if (n < 0)
         return (int)n;
     if (n < TRACE_MAGIC_BYTES || memcmp(p, TRACE_MAGIC, TRACE_MAGIC_BYTES - 1) != 0)
-        return err_set(e, ERR_CORRUPT, "%s: this is no trace; `harbinger trace convert` makes one",
+        return err_set(e, ERR_CORRUPT,
+                       "%s: this is not a trace; `harbinger trace convert` makes one",
                        input_name(r->in));
     if (p[TRACE_MAGIC_BYTES - 1] != (uint8_t)TRACE_MAGIC[TRACE_MAGIC_BYTES - 1])
         return err_set(e, ERR_CORRUPT, "%s: a trace of version %d, this Harbinger reads version %d",

@@ -18,15 +18,15 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: harbinger, instance: h}
             exp_annotations:
-              summary: Harbinger is down. Workers that know no other way get no jobs.
-              action: "Start it, or let the workers pass it by: runbook.md, \"When Harbinger is down\"."
+              summary: Harbinger is down. Workers without a fallback to RabbitMQ get no jobs.
+              action: "Start Harbinger, or point the workers at RabbitMQ. See runbook.md, \"When Harbinger is down\"."
       - eval_time: 4m
         alertname: HarbingerWorkersStarve
         exp_alerts:
           - exp_labels: {severity: critical, vhost: /, queue: jobs}
             exp_annotations:
-              summary: Jobs wait in jobs, and neither Harbinger nor a worker takes them.
-              action: &starve "In harbinger.work: start the workers. Else Harbinger is down: runbook.md, \"When Harbinger is down\"."
+              summary: Jobs wait in jobs, which has no consumer.
+              action: &starve "If the queue is harbinger.work, start the workers. Otherwise Harbinger is down. See runbook.md, \"When Harbinger is down\"."
   - name: Harbinger moves jobs to workers that are gone
     interval: 1m
     input_series:
@@ -39,7 +39,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, queue: harbinger.work}
             exp_annotations:
-              summary: Jobs wait in harbinger.work, and neither Harbinger nor a worker takes them.
+              summary: Jobs wait in harbinger.work, which has no consumer.
               action: *starve
   - name: workers that take from the queue themselves do not starve
     interval: 1m
@@ -80,7 +80,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning}
             exp_annotations:
-              summary: Workers take jobs from RabbitMQ itself, past Harbinger, and in no order. Restart them.
+              summary: Workers bypass Harbinger, so their jobs are not reordered. Restart them.
   - name: workers that take from the queue while Harbinger is down, as those of backend rabbitmq may
     interval: 1m
     input_series:
@@ -100,8 +100,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning}
             exp_annotations:
-              summary: Jobs went to the parked queue, each with the reason in x-harbinger-parked-reason.
-              action: "\"harbinger parked list\" shows them. With the cause mended, \"harbinger parked redrive all\" sends them again."
+              summary: Jobs were parked. The header x-harbinger-parked-reason gives each reason.
+              action: "\"harbinger parked list\" shows them. Fix the cause, then run \"harbinger parked redrive all\"."
       - {eval_time: 1m, alertname: HarbingerRestarts}
       - eval_time: 8m
         alertname: HarbingerRestarts
@@ -109,7 +109,7 @@ tests:
           - exp_labels: {severity: warning, job: harbinger}
             exp_annotations:
               summary: Harbinger has started more than twice in 15 minutes.
-              action: "The end of the log before each start says why: journalctl -u harbingerd, or kubectl logs --previous."
+              action: "Read the last log lines before each start with journalctl -u harbingerd, or kubectl logs --previous."
   - name: the intake is limited for long, not only during a short alarm
     interval: 1m
     input_series:
@@ -139,17 +139,17 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, vhost: shop, queue: media}
             exp_annotations:
-              summary: Harbinger moves no jobs of media in vhost shop.
+              summary: Harbinger cannot deliver the jobs of media in vhost shop.
               action: '/readyz?queue=NAME says why, and "harbinger check --queue NAME" names the fix.'
       - eval_time: 20m
         alertname: HarbingerOneKey
         exp_alerts:
           - exp_labels: {severity: warning, vhost: shop, queue: orders}
             exp_annotations:
-              summary: "orders: All jobs have the same key, so none can go before another. Set key.label."
+              summary: "orders: All jobs have the same key, so Harbinger cannot reorder them. Set key.label."
       - eval_time: 20m
         alertname: HarbingerPassedBy
         exp_alerts:
           - exp_labels: {severity: warning, vhost: shop, queue: orders}
             exp_annotations:
-              summary: Workers take jobs from RabbitMQ itself, past Harbinger, and in no order. Restart them.
+              summary: Workers bypass Harbinger, so their jobs are not reordered. Restart them.

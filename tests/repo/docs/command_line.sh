@@ -20,14 +20,14 @@ refused "a virtual host with a slash" "--set: amqp.uri: a / in the virtual host'
     --set "amqp.uri=amqp://h/a/b"
 refused "a port that is none" "--set: amqp.uri: the port is not a number from 1 to 65535" \
     --set "amqp.uri=amqp://h:x/"
-refused "one of several URIs" "--set: amqp.uri: number 2 of the list: unknown parameter 'x'" \
+refused "one of several URIs" "--set: amqp.uri: entry 2 of the list: unknown parameter 'x'" \
     --set "amqp.uri=[amqp://h/, amqp://h/?x=1]"
 refused "a URI where a host belongs, without its password" \
     "--set: proxy.upstream: '***@h:5672' is not HOST:PORT; example: rabbit.example:5672" \
     --set "proxy.upstream=amqp://user:secret@h:5672"
 refused "names where we listen, all at once" \
-    "--set: http.listen: 'web' is not an IP address in 'web:9690' (IPv6 stands in brackets); 0.0.0.0 is all of this machine
---set: proxy.listen: '*' is not an IP address in '*:5673' (IPv6 stands in brackets); 0.0.0.0 is all of this machine" \
+    "--set: http.listen: 'web' is not an IP address in 'web:9690' (put an IPv6 address in brackets); use 0.0.0.0 for all interfaces
+--set: proxy.listen: '*' is not an IP address in '*:5673' (put an IPv6 address in brackets); use 0.0.0.0 for all interfaces" \
     --set backend=harbinger --set http.listen=web:9690 --set "proxy.listen=*:5673"
 printf 'mode: static\namqp:\n  uri: amqp://h:0\n' > "$work/wrong.yaml"
 refused "the place in the file" "$work/wrong.yaml:3:3: amqp.uri: the port is not a number from 1 to 65535" \

@@ -193,7 +193,8 @@ START_TEST(a_mute_peer_is_given_up)
     link_start(r->link);
     WAIT_UNTIL(r, r->n_link_down >= 1);
     ck_assert_int_eq(r->link_why.kind, LOSS_TIMEOUT);
-    ck_assert_ptr_nonnull(strstr(r->link_why.text, "says nothing: is it for AMQP?"));
+    ck_assert_ptr_nonnull(
+        strstr(r->link_why.text, "does not answer; check that it is an AMQP port"));
     WAIT_UNTIL(r, strcmp(link_state_name(r->link), "connecting") == 0);
     rig_free(r);
     close(fd);

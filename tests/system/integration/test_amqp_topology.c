@@ -80,8 +80,8 @@ START_TEST(users_exchange_may_be_anything_and_its_alternate_is_told)
     run_topology(r, TOPOLOGY_DECLARE, asked, 2);
     ck_assert_int_eq(r->result, TOPOLOGY_OK);
     ck_assert_str_eq(r->warnings,
-                     "exchange 't.topic' has the alternate exchange 't.eater': what it "
-                     "takes counts as delivered\n");
+                     "exchange 't.topic' has the alternate exchange 't.eater', so unroutable "
+                     "jobs count as delivered\n");
     run_topology(r, TOPOLOGY_DECLARE, asked, 3);
     ck_assert_str_eq(r->problems, "exchange 't.missing' does not exist\n");
     rig_free(r);

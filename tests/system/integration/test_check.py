@@ -142,7 +142,7 @@ def the_daemon_serves_and_says_what_it_cannot_see():
         cases = (
             (v.uri(), {"management.uri": f"http://127.0.0.1:{silent.getsockname()[1]}"}, "no answer from the management API"),
             (released, _managed(), "the management API refuses the user"),
-            (v.uri(v.user("^$", *RELEASED_PERMISSIONS[1:])), {"amqp.topology": "check"}, "no right to configure it"),
+            (v.uri(v.user("^$", *RELEASED_PERMISSIONS[1:])), {"amqp.topology": "check"}, "no configure permission on it"),
             (released, {"amqp.topology": "off"}, "amqp.topology is off"),
         )
         for uri, settings, why in cases:

@@ -303,8 +303,8 @@ def check_knows_the_traps_of_each_queue():
     traps = (  # the queue's role, its arguments, other options, what is said
         ("intake", {"x-queue-type": "stream"}, {}, "is a stream"),
         ("intake", {"x-max-length-bytes": 9}, {}, "x-max-length-bytes 9 with drop-head throws away the oldest messages"),
-        ("intake", {"x-message-ttl": 9000}, {}, "x-message-ttl 9000: what waits for longer"),
-        ("intake", {"x-expires": 900000}, {}, "x-expires 900000: it goes"),
+        ("intake", {"x-message-ttl": 9000}, {}, "x-message-ttl 9000: messages that wait longer"),
+        ("intake", {"x-expires": 900000}, {}, "x-expires 900000: the queue is deleted"),
         ("parked", {**quorum, "x-delivery-limit": 9}, {}, "drops a message after 9 deliveries"),
         ("intake", {**quorum, "x-delivery-limit": 2, "x-dead-letter-exchange": "x"}, serving, "Harbinger steps aside"),
         ("parked", {"x-max-length": 9}, {}, "throws away the oldest parked messages"),
@@ -336,7 +336,7 @@ def check_knows_the_traps_of_each_queue():
                 equal(found, {}, f"{role} {arguments}")
         channel.queue_declare("t.queue", auto_delete=True)
         found = _found(_check(intake__queue="t.queue")[1])
-        equal([what.split(":")[0] for what in found["queue 't.queue'"]], ["is not durable", "goes when its last consumer does"])
+        equal([what.split(":")[0] for what in found["queue 't.queue'"]], ["is not durable", "is deleted when its last consumer leaves"])
     harness.delete_topology()
 
 
@@ -443,7 +443,7 @@ def check_says_what_its_user_may_not_see():
         assert code == 1 and all("the user has no" in one["what"] for one in result["findings"]), result
         why = {one["what"]: one["why"] for one in result["not_checked"]}
         for what in ("queue 'harbinger.intake'", "queue 'harbinger.work'", "exchange 'harbinger.reports'"):
-            assert "has no right to configure it" in why[what], why
+            assert "has no configure permission on it" in why[what], why
         assert "the management API refuses the user" in why["the consumers' prefetch"], why
         with tempfile.NamedTemporaryFile("w") as secret:
             print("guest", file=secret, flush=True)
@@ -570,7 +570,7 @@ def what_rabbitmq_does_not_confirm_is_not_redriven():
         harness.ctl("set_vm_memory_high_watermark", "0.00001")
         try:
             said = _beside("parked", "redrive", "all", code=1, amqp__confirm_timeout="3s")
-            assert "the rest stays in 'harbinger.parked': RabbitMQ has not confirmed in time, for it is short of" in said, said
+            assert "the rest stays in 'harbinger.parked': RabbitMQ has not confirmed in time, because it has a memory" in said, said
         finally:
             harness.ctl("set_vm_memory_high_watermark", "0.4")
         wait_until(lambda: harness.ready_count(channel, "harbinger.parked") == 1, what="the message in its old place")

@@ -439,7 +439,7 @@ def who_does_not_listen_or_speak_is_named():
             c.end(1)
             equal(c.lines("error"),
                   [f"RegisterProducer at 127.0.0.1:{port}: UNAVAILABLE: the connection ended before "
-                   "the server spoke HTTP/2: is it the port of rpc.listen, and does that want TLS?"])
+                   "the server spoke HTTP/2; check that this is the port of rpc.listen, and whether it needs TLS"])
 
 
 def a_unix_socket_that_lets_nobody_in_is_given_up():

@@ -206,12 +206,12 @@ def keys_and_why_say_what_is_known_under_policy_paper():
         assert "durations   60, median" in said and "dial" not in said, said
         said = _cli(daemon, "why", "shop/never")
         assert "too few durations of this key are known (cold_key)" in said, said
-        assert "this is no key" in _cli(daemon, "why", "a/b%00", code=1)
+        assert "this is not a valid key" in _cli(daemon, "why", "a/b%00", code=1)
         assert "--sort: 'x' is not one of" in _cli(daemon, "keys", "--sort", "x", code=2)
         status, body = daemon.http("/why")
-        assert status == 400 and "which key?" in body, (status, body)
+        assert status == 400 and "name a key" in body, (status, body)
         equal(daemon.stop(), 0, "exit code")
-        assert "is harbingerd running" in _cli(daemon, "keys", code=3)
+        assert "check that harbingerd is running" in _cli(daemon, "keys", code=3)
 
 
 def why_says_what_the_mode_makes_of_it():

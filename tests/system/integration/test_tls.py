@@ -152,7 +152,7 @@ def its_certificate_logs_it_in_without_a_password():
 
 def whoever_has_no_certificate_is_told_so():
     with _daemon(wait=False, certificate=None, key=None) as daemon:
-        daemon.wait_log("wants a certificate of ours: see amqp.certificate")
+        daemon.wait_log("requires a client certificate: see amqp.certificate")
 
 
 def workers_do_not_come_in_with_the_certificate_of_the_sidecar():
@@ -165,7 +165,7 @@ def workers_do_not_come_in_with_the_certificate_of_the_sidecar():
                 harness.connect(f"amqp://guest:guest@127.0.0.1:{port}/")
                 raise AssertionError("a worker is in")
             except pika.exceptions.AMQPConnectionError:
-                return 'reason="it wants a certificate of ours"' in daemon.log()
+                return 'reason="it requires a client certificate"' in daemon.log()
         harness.wait_until(refused_with_the_reason, what=lambda: f"the reason in the log:\n{daemon.log()[-3000:]}")
 
 
@@ -204,14 +204,14 @@ def a_new_authority_counts_from_sighup_on_and_a_broken_file_does_not():
     trusted = FOLDER / "trusted.pem"
     shutil.copy(FOLDER / "strange.pem", trusted)
     with _daemon(wait=False, host="localhost", ca_file=trusted, reconnect_min="120s", reconnect_max="120s") as daemon:
-        daemon.wait_log("signed by 'authority ours', who is not trusted here")
+        daemon.wait_log("signed by 'authority ours', which is not trusted")
         shutil.copy(FOLDER / "ours.pem", trusted)
         daemon.signal(signal.SIGHUP)
         daemon.wait_log("event=ready", 50)  # before the next try is due
         trusted.write_text("nothing")
         daemon.signal(signal.SIGHUP)
         daemon.wait_log("event=tls.reload")
-        daemon.wait_log("the old files stay")
+        daemon.wait_log("the old certificates stay in use")
         equal(daemon.status()["state"], "running")
 
 

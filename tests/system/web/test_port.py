@@ -83,7 +83,7 @@ def commands_take_the_token_and_the_authority():
                 ([*secure, *trust, "--token-file", group.folder / "wrong"], 1, "refused the token"),
                 ([*secure, *trust, "--token-file", group.folder / "none"], 1, "--token-file: '"),
                 ([*plain, *token], 3, "use --ca-file or --http https://"),
-                ([*secure, *token], 3, "who is not trusted here; check http.certificate, --ca-file"),
+                ([*secure, *token], 3, "which is not trusted; check http.certificate, --ca-file"),
                 ([*secure, *token, *trust, "--server-name", "other"], 3, "not for other; check")]:
             code, said = _cli("keys", *options)
             assert code == wanted and words in said, (options, code, said)

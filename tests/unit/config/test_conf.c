@@ -166,7 +166,7 @@ START_TEST(options_go_together)
     } cases[] = {
         {{"proxy.listen=127.0.0.1:1", "levels=3", "levels=3"}, "proxy.listen: needs backend"},
         {{"backend=harbinger", "proxy.listen=127.0.0.1:5", "rpc.listen=127.0.0.1:5"},
-         "proxy.listen: is rpc.listen too"},
+         "proxy.listen: is the same as rpc.listen"},
         {{"backend=harbinger", "proxy.listen=127.0.0.1:0", "rpc.listen=127.0.0.1:0"}, NULL},
         {{"proxy.key=/k", "levels=3", "levels=3"}, "proxy.key: needs proxy.certificate"},
         {{"proxy.certificate=/c", "levels=3", "levels=3"}, NULL},
@@ -203,7 +203,7 @@ START_TEST(bad_sets_change_nothing)
         {"=5", "--set: unknown key ''"},
         {"intake=5", "--set: 'intake' is a section; expected one of its options; example: --set "
                      "intake.queue=harbinger.intake"},
-        {"static=5", "--set: static: a value stands where labels are expected; expected labels "
+        {"static=5", "--set: static: got a single value; expected labels "
                      "with integers, each 0 to 9"},
         {"static.=5", "--set: static: '' is not a label of 1 to 128 bytes; expected labels with "
                       "integers, each 0 to 9; "
@@ -396,7 +396,7 @@ START_TEST(what_sept_would_ignore_is_refused)
          "t:3:3: broker.weights: has no meaning with policy: sept; set policy: paper"},
         {"policy: paper\nkey:\n  chain: true\n",
          "t:3:3: key.chain: has no meaning with policy: paper; set policy: sept"},
-        {HERE "mode: static\n", "which policy: sept counts with; set policy: paper"},
+        {HERE "mode: static\n", "which policy: sept needs; set policy: paper"},
         {HERE "policy: sept\nwork:\n  respect_priority: always\n",
          "work.respect_priority: priorities set levels"},
     };

@@ -160,7 +160,7 @@ START_TEST(all_errors_come_at_once)
                                "policy: paper\n";
     static const char *const expected[] = {
         "unknown key 'levls' (nearest: 'levels')", ":4:11: intake.window: 'none' is not an integer",
-        "--set: work.queue: '' is empty", ":6:3: predictor.min: is not below predictor.max",
+        "--set: work.queue: '' is empty", ":6:3: predictor.min: must be below predictor.max",
         ":9:3: amqp.uri: not this one"};
     static const char *const sets[] = {"work.queue="};
     char dir[64], path[128];

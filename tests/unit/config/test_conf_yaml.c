@@ -61,13 +61,13 @@ static const struct bad bad[] = {
     {"intake: 5\n", "t:1:9: intake: is a section; expected one KEY: VALUE per indented line"},
     {"intake: [a]\n", "t:1:9: intake: is a section; expected one KEY: VALUE per indented line"},
     {"mode:\n  a: b\n", "t:2:3: mode: is an option, not a section"},
-    {"mode: [static]\n", "t:1:7: mode: a list stands where one value is expected; expected static, "
+    {"mode: [static]\n", "t:1:7: mode: got a list; expected static, "
                          "shadow or predictive"},
-    {"amqp:\n  uri: [[amqp://a]]\n", "t:2:9: amqp.uri: a list inside a list"},
+    {"amqp:\n  uri: [[amqp://a]]\n", "t:2:9: amqp.uri: lists cannot be nested"},
     {"amqp:\n  uri: []\n",
      "t:2:8: amqp.uri: the list is empty; expected an amqp:// or amqps:// URI, or a list of them"},
     {"static: 5\n", "t:1:9: static: is a section; expected one KEY: VALUE per indented line"},
-    {"static:\n  a: [1]\n", "t:2:6: static: a label has one level"},
+    {"static:\n  a: [1]\n", "t:2:6: static: a label takes a single level"},
     /* the wrong type */
     {"levels: many\n",
      "t:1:9: levels: 'many' is not an integer; expected an integer, 1 to 10; example: levels: 3"},
@@ -118,18 +118,19 @@ static const struct bad bad[] = {
                            "reserve_inventory: 0"},
     {"static:\n  a: 0\n  \"a\\0b\": 1\n", "t:3:3: a key must be a plain word"},
     /* texts */
-    {"intake:\n  queue:\n", "t:2:9: intake.queue: '' is no value (an empty text is written \"\"); "
-                            "expected a name of 1 to 255 bytes; "
-                            "example: queue: harbinger.intake"},
+    {"intake:\n  queue:\n",
+     "t:2:9: intake.queue: '' is not a value (write an empty string as \"\"); "
+     "expected a name of 1 to 255 bytes; "
+     "example: queue: harbinger.intake"},
     {"intake:\n  queue: \"\"\n", "t:2:10: intake.queue: '' is empty; expected a name of 1 to 255 "
                                  "bytes; example: queue: harbinger.intake"},
-    {"intake:\n  queue: ~\n", "t:2:10: intake.queue: '~' is no value (an empty text is written "
+    {"intake:\n  queue: ~\n", "t:2:10: intake.queue: '~' is not a value (write an empty string as "
                               "\"\"); expected a name of 1 to 255 bytes; "
                               "example: queue: harbinger.intake"},
     {"intake:\n  queue: \"a\\0b\"\n", "t:2:10: intake.queue: 'a' has a control character; expected "
                                       "a name of 1 to 255 bytes; example: queue: "
                                       "harbinger.intake"},
-    {"instance: a/b\n", "t:1:11: instance: 'a/b' has another character; expected at most 64 "
+    {"instance: a/b\n", "t:1:11: instance: 'a/b' has an invalid character; expected at most 64 "
                         "letters, digits, '.', '_' or '-'; example: "
                         "instance: sidecar-1"},
     {"amqp:\n  uri: http://a\n", "t:2:8: amqp.uri: 'http://a' is not an AMQP URI; expected an "
@@ -159,11 +160,12 @@ static const struct bad bad[] = {
      "t:3:3: work.priorities: 3 priorities for 2 levels; expected one for each, or []"},
     {"static:\n  slow: 3\n", "t:1:1: static.slow: level 3 is not below levels (3)"},
     {"work:\n  queue: harbinger.intake\n",
-     "t:2:3: work.queue: 'harbinger.intake' is intake.queue too; expected a queue of its own"},
-    {"amqp:\n  reconnect_max: 100ms\n", "t:2:3: amqp.reconnect_min: is above amqp.reconnect_max"},
+     "t:2:3: work.queue: 'harbinger.intake' is also intake.queue; give each its own queue"},
+    {"amqp:\n  reconnect_max: 100ms\n",
+     "t:2:3: amqp.reconnect_min: must not be above amqp.reconnect_max"},
     {"amqp:\n  heartbeat: 1500ms\n",
-     "t:2:3: amqp.heartbeat: is not whole seconds, as AMQP wants; example: heartbeat: 20s"},
-    {"predictor:\n  min: 10min\n", "t:2:3: predictor.min: is not below predictor.max"},
+     "t:2:3: amqp.heartbeat: must be whole seconds; example: heartbeat: 20s"},
+    {"predictor:\n  min: 10min\n", "t:2:3: predictor.min: must be below predictor.max"},
 };
 
 /* Each of these documents is refused with exactly this first line, and leaves nothing behind. */

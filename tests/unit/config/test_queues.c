@@ -194,7 +194,7 @@ static const char *const bad[][2] = {
     {"queues:\n- mode: shadow\n", "t:2:3: queues: this entry has neither name nor match"},
     {"queues:\n- {name: a, match: b}\n", "t:2:3: queues: this entry has both name and match"},
     {"queues:\n- name:\n", "t:2:8: name: has no value"},
-    {"queues:\n- name: [a]\n", "t:2:9: name: is not one text"},
+    {"queues:\n- name: [a]\n", "t:2:9: name: is not a single string"},
     {"queues:\n- {name: a, vhost: \"\"}\n", "t:2:20: vhost: is empty"},
     {"queues:\n- match: *\n", "t:2:11: not valid YAML: did not find expected alphabetic or numeric "
                               "character (a text that begins with * needs quotes)"},

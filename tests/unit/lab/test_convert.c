@@ -310,7 +310,7 @@ START_TEST(what_is_no_table_is_an_error)
     expect_error(&o, "\"key,arrival\n", "log:1: a quoted field that does not end");
     static const char binary[] = "key,arrival,duration\na,1,\0";
     ck_assert_int_eq(convert(&o, binary, sizeof binary - 1), ERR_INVALID);
-    ck_assert_str_eq(error.msg, "log:2: a NUL byte: this is no text");
+    ck_assert_str_eq(error.msg, "log:2: found a NUL byte, so this is not a text file");
     trace_set_fini(&set);
     size_t n = CONVERT_ROW_BYTES + 100;
     char *line = malloc(n + 1);

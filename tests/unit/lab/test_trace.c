@@ -185,7 +185,7 @@ START_TEST(messages_name_the_place)
         size_t n;
         const char *message;
     } cases[] = {
-        {"hello, world", 12, "input: this is no trace; `harbinger trace convert` makes one"},
+        {"hello, world", 12, "input: this is not a trace; `harbinger trace convert` makes one"},
         {version2, 8, "input: a trace of version 2, this Harbinger reads version 1"},
         {"HBTRACE\x01\x03\x00\x00\x01", 12, "input: byte 12: the trace is cut off"},
         {"HBTRACE\x01\x41", 9, "input: byte 9: a record of unknown kind"},
