@@ -7,6 +7,7 @@ figure is the median of the rounds, and a cost is the median of the rounds' rati
 import contextlib
 import json
 import pathlib
+import statistics
 import sys
 import tempfile
 import threading
@@ -20,7 +21,7 @@ import workers as fleet
 from flood import flood
 
 AS_JSON, QUICK = "--json" in sys.argv[1:], "--quick" in sys.argv[1:]
-ROUNDS, COUNT, WARM_UP = (6, 20000, 2000) if QUICK else (10, 150000, 5000)
+ROUNDS, COUNT, WARM_UP = (6, 20000, 2000) if QUICK else (20, 100000, 5000)
 INTAKE, WORK = "harbinger.intake", "harbinger.work"
 TARGET = 0.05
 TITLES = {"off": "recorder off, no page", "on": "recorder on, page open"}
@@ -90,13 +91,20 @@ def report(runs: dict[str, list[Run]], missing: set[str]) -> None:
     cost = 1 - median_ratio(column("on", "per_s"), column("off", "per_s"))
     cpu = median_ratio(column("on", "daemon_us"), column("off", "daemon_us")) - 1
     dropped, size = sum(column("on", "dropped")), spread(column("on", "bytes_per_job"))[0]
-    met = cost < TARGET and dropped == 0 and not missing
-    print(f"\nrate {-cost:+.1%}, daemon's CPU time {cpu:+.1%}, {size:.0f} bytes per job, {dropped:.0f} lines dropped", file=out)
+    ratios = [on / off for on, off in zip(column("on", "per_s"), column("off", "per_s"))]
+    noise = 2 * statistics.stdev(ratios) / len(ratios) ** 0.5  # two standard errors
+    if dropped > 0 or missing or cost - noise >= TARGET:
+        verdict = "NOT MET"
+    else:
+        verdict = "met" if cost + noise < TARGET else "UNDECIDED, because the rounds differ too much"
+    print(f"\nrate {-cost:+.1%} +- {noise:.1%}, daemon's CPU time {cpu:+.1%}, {size:.0f} bytes per job, "
+          f"{dropped:.0f} lines dropped", file=out)
     if missing:
         print(f"these routes of the page failed, so their cost is not included: {', '.join(sorted(missing))}", file=out)
-    print(f"target: a cost under {TARGET:.0%} of the rate: {'met' if met else 'NOT MET'}", file=out)
+    print(f"target: a cost under {TARGET:.0%} of the rate: {verdict}", file=out)
     if AS_JSON:
-        print(json.dumps({"runs": runs, "rate_cost": cost, "cpu_cost": cpu, "failed_routes": sorted(missing), "met": met}))
+        print(json.dumps({"runs": runs, "rate_cost": cost, "noise": noise, "cpu_cost": cpu, "failed_routes": sorted(missing),
+                          "met": verdict == "met"}))
 
 
 def main() -> None:
