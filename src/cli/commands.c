@@ -213,8 +213,9 @@ const struct command commands[] = {
      "         received, started and runtime; separator, encoding, dates and units are detected\n"
      "json     the same columns in JSON Lines, an array of objects, or Flower's /api/tasks\n"
      "celery-log  the log of a Celery worker with --loglevel=INFO\n"
+     "recording   the folder of harbingerd's recorder.path, or one of its files\n"
      "\n"
-     "The last three need no --format.\n",
+     "The last four need no --format.\n",
      cli_trace_convert_options, cli_trace_convert},
     {"trace info", "[--format NAME] [OPTION]... [FILE]",
      "how much work a log holds, and whether its keys tell the cost",

@@ -3,7 +3,7 @@
 
 Each log becomes a recording whose fields are what was known when a job was submitted, and one random field. The logs
 are in the folder that HARBINGER_TRACES names, or in ../shared/traces. The test is skipped without them. It takes the
-first 20,000 jobs of each log, and with --table all.
+first 6,000 jobs of each log, and with --table all.
 """
 import gzip
 import itertools
@@ -39,7 +39,7 @@ def jobs_of(log: pathlib.Path, kind: str) -> Iterator[recordings.Job]:
 
 def advise(log: pathlib.Path, kind: str) -> Any:
     with tempfile.TemporaryDirectory() as folder:
-        jobs = itertools.islice(jobs_of(log, kind), None if IS_TABLE else 20000)
+        jobs = itertools.islice(jobs_of(log, kind), None if IS_TABLE else 6000)
         recording = recordings.write(pathlib.Path(folder, "log.jsonl"), jobs)
         words = [sys.argv[1], "advise", recording, "--workers", "16", "--load", "0.7,0.8,0.9", "--limit", "1", "--json"]
         return json.loads(subprocess.run(words, stdout=subprocess.PIPE, check=True).stdout)

@@ -108,6 +108,7 @@ def what_cannot_be_read_is_refused_with_the_reason():
     _refused("the line has no end", "trace", "info", "--format", "recording", "/dev/zero")
     _refused("is no recording", "advise", harness.ROOT / "README.md")
     _refused("at least 600 jobs", "advise", FROZEN / "daemon")
+    _refused("a recording does not take --start", "simulate", FROZEN / "daemon", "--start", "x")
     _refused("name the recording", "advise")
 
 
