@@ -24,6 +24,7 @@ install_data(
   '../docs/sept.md',
   '../docs/simulate.md',
   '../docs/trace.md',
+  '../docs/web.md',
   '../docs/work-queue.md',
   '../docs/keys.md',
   '../docs/workers-proxy.md',

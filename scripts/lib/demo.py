@@ -34,7 +34,7 @@ BULK, SHORT = ("report", 100.0, 600), ("thumbnail", 2.0, 1500)  # job_type, ms, 
 PRELUDE_EACH = 60
 SHORTS_OVER_S = 14.0
 STALLED_S = 30.0
-FIFO = "demo.fifo"
+FIFO = "demo.jobs"
 
 Job = collections.namedtuple("Job", "number at type ms")
 
@@ -118,7 +118,7 @@ class Arm:
 
     def publish(self, job):
         body = json.dumps({"ms": job.ms, "job": job.number}).encode()
-        properties = pika.BasicProperties(headers={"job_type": job.type}, delivery_mode=2,
+        properties = pika.BasicProperties(headers={"job_type": job.type}, delivery_mode=2, app_id="shop",
                                           content_type="application/json")
         sent = time.monotonic()
         self.channel.basic_publish("", self.intake, body, properties)
@@ -277,7 +277,7 @@ def report(results, points, started):
     print(f"Each job over time:     {plot}\n"
           f"The daemon's log:       {ROOT / 'build/demo-harbingerd.log'}\n"
           f"Its configuration:      {ROOT / 'config/harbinger.yaml'}\n"
-          "The web page:           scripts/demo --stay\n"
+          f"The web page:           {'see below' if STAYS else 'scripts/demo --stay'}\n"
           f"Your own queue:         README.md, section \"Use it\"\n"
           f"({time.monotonic() - started:.0f} s)", file=out)
     if AS_JSON:

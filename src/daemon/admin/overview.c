@@ -170,14 +170,14 @@ static json_t *row_json(const struct stats *s)
 {
     const struct backend_stats *b = &s->backend;
     uint64_t workers = b->broker.present ? s->served.consumers : b->work.depth.consumers;
-    size_t n_problems = s->n_advice > 0 || s->queue_ready ? s->n_advice : 1;
+    size_t n_warnings = (s->n_advice > 0 || s->queue_ready ? s->n_advice : 1) + s->check.n_findings;
     return json_pack("{s:o, s:o, s:s, s:s, s:b, s:b, s:I, s:I, s:I, s:I, s:I}", "vhost",
                      text_json(s->vhost), "queue", text_json(s->conf.intake.queue), "backend",
                      s->backend_name, "mode", s->mode, "ready", (int)s->queue_ready,
                      "passed_through", (int)s->intake.passes, "received",
                      (json_int_t)s->intake.totals.received, "backlog", (json_int_t)s->backlog,
                      "workers", (json_int_t)workers, "parked", (json_int_t)b->parking.parked,
-                     "warnings", (json_int_t)(n_problems + s->check.n_findings));
+                     "warnings", (json_int_t)n_warnings);
 }
 
 static json_t *rows_json(const struct daemon *d, const struct member *chosen, struct warnings *w)

@@ -8,9 +8,8 @@ import shutil
 from secured import harness, url_of
 
 FLAGS = ["--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
-         "--disable-component-update", "--disable-sync", "--disable-dev-shm-usage", "--no-proxy-server",
+         "--disable-component-update", "--disable-sync", "--disable-dev-shm-usage", "--no-proxy-server", "--disable-lcd-text",
          "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]
-NOT_SERVED = ["/gain?", "/waits?"]  # the daemon answers them with 404
 WIDTHS = {"wide": 1280, "narrow": 375}
 
 
@@ -39,8 +38,9 @@ def _browser():
 class Page:
     """Use `with`. At the end, the browser must have logged no error, except for those that contain a text of `expected`."""
 
-    def __init__(self, daemon, expected=()):
-        self.url, self.expected = url_of(daemon) + "/", [*expected, *NOT_SERVED]
+    def __init__(self, daemon_or_url, expected=()):
+        self.url = daemon_or_url if isinstance(daemon_or_url, str) else url_of(daemon_or_url) + "/"
+        self.expected = expected
         self.driver = _browser()
 
     def __enter__(self):
@@ -82,7 +82,8 @@ class Page:
                                     {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": False})
 
     def set_scheme(self, scheme):
-        self.driver.execute_cdp_cmd("Emulation.setEmulatedMedia", {"features": [{"name": "prefers-color-scheme", "value": scheme}]})
+        self.driver.execute_cdp_cmd("Emulation.setEmulatedMedia",
+                                    {"features": [{"name": "prefers-color-scheme", "value": scheme}]})
 
     def check_looks(self, name):
         """The page must fit each width and follow the colour scheme. With HARBINGER_SCREENSHOTS, pictures are saved there."""

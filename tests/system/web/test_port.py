@@ -72,7 +72,7 @@ def commands_take_the_token_and_the_authority():
         daemon = group.daemon(settings)
         token, trust = ["--token-file", settings["http.token_file"]], ["--ca-file", settings["http.certificate"]]
         plain, secure = ["--http", address_of(daemon)], ["--http", url_of(daemon) + "/"]
-        for command in ["status"], ["status", "--json"], ["keys"], ["why", "p/a"]:
+        for command in ["status"], ["status", "--json"], ["keys"], ["why", "p/a"], ["gain"]:
             code, said = _cli(*command, *plain, *token, *trust)
             equal(code, 0, said)
         code, said = _cli("keys", HARBINGER_HTTP=url_of(daemon), HARBINGER_HTTP_TOKEN_FILE=token[1], HARBINGER_CA_FILE=trust[1])

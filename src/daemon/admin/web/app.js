@@ -104,18 +104,28 @@ async function getGains(query) {
   return new Map(answer.queues.map(gain => [queryOf(gain), gain]));
 }
 
+/**
+ * The first request for a queue's gain only starts the replay, so the page asks again at its next refresh.
+ * @param {Gain | undefined} gain
+ */
+function isAwaited(gain) {
+  return gain !== undefined && gain.age_ms === null;
+}
+
 async function updateHistory() {
   const now = performance.now();
-  if (chosen === "" || (past && past.of === chosen && now - past.at < HISTORY_EVERY_MS)) return;
+  const isFresh = past && past.of === chosen && now - past.at < HISTORY_EVERY_MS && !isAwaited(gains.get(chosen));
+  if (chosen === "" || isFresh) return;
   const keys = await getPart("keys", `limit=${MAX_KINDS}&${chosen}`, { total: 0, keys: [] });
-  const waits = await getPart("waits", chosen, { step_s: 0, points: [] });
+  const waits = await getPart("waits", chosen, { short_up_to_ms: null, points: [] });
   gains = new Map([...gains, ...await getGains(chosen)]);
   past = { of: chosen, at: now, keys, waits };
 }
 
 /** @param {number} nQueues */
 async function updateAllGains(nQueues) {
-  if (nQueues < 2 || performance.now() - gainsAt < ALL_GAINS_EVERY_MS) return;
+  const isFresh = performance.now() - gainsAt < ALL_GAINS_EVERY_MS && ![...gains.values()].some(isAwaited);
+  if (nQueues < 2 || isFresh) return;
   gains = await getGains("");
   gainsAt = performance.now();
   draw();

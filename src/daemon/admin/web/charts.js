@@ -1,5 +1,5 @@
 // The charts of waits and of the backlog.
-import { byId, element } from "./dom.js";
+import { byId, element, fill } from "./dom.js";
 import { count, duration } from "./format.js";
 import uPlot from "./vendor/uplot/uPlot.esm.js";
 
@@ -113,10 +113,10 @@ const waitsChart = new Chart("waits-chart", {
     values: (_plot, ticks) => ticks.map(wait),
   },
   series: [
-    series("Short jobs", wait, { stroke: color("--accent") }),
-    series("p99", wait, { stroke: color("--accent"), width: 1, dash: [4, 4] }),
-    series("Long jobs", wait, { stroke: color("--long") }),
-    series("p99", wait, { stroke: color("--long"), width: 1, dash: [4, 4] }),
+    series("Short", wait, { class: "short", stroke: color("--accent") }),
+    series("p99", wait, { class: "short-p99", stroke: color("--accent"), width: 1, dash: [4, 4] }),
+    series("Long", wait, { class: "long", stroke: color("--long") }),
+    series("p99", wait, { class: "long-p99", stroke: color("--long"), width: 1, dash: [4, 4] }),
   ],
 });
 
@@ -124,7 +124,7 @@ const backlogChart = new Chart("backlog-chart", {
   height: 100,
   scale: { range: (_plot, _min, max) => [0, Math.max(4, 1.1 * max)] },
   axis: { space: 24, values: (_plot, ticks) => ticks.map(tick => Number.isInteger(tick) ? count(tick) : "") },
-  series: [series("Waiting jobs", count, { stroke: color("--backlog"), fill: () => `${color("--backlog")()}30` })],
+  series: [series("Waiting jobs", count, { class: "backlog", stroke: color("--backlog"), fill: () => `${color("--backlog")()}30` })],
 });
 
 /** @type {Waits | undefined} */
@@ -134,7 +134,8 @@ let shown;
 export function showCharts(waits) {
   if (waits === shown) return;
   shown = waits;
-  const { points } = waits;
+  const { points, short_up_to_ms: limit } = waits;
+  fill(byId("waits-note"), limit ? `median and p99; short jobs run less than ${duration(limit)}` : "");
   const times = points.map(point => point.at);
   const line = (/** @type {"short" | "long"} */ size, /** @type {"median_ms" | "p99_ms"} */ figure) =>
     points.map(point => point[size][figure]).map(ms => ms === null ? null : Math.max(ms, FLOOR_MS));

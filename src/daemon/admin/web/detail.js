@@ -76,8 +76,8 @@ function showTiles(queue, detail) {
 
 /** @param {Gain | undefined} gain */
 function showGain(gain) {
-  const verdict = gain ? gain.verdict : "There is nothing to compare yet.";
-  fill(byId("verdict"), ...prose(verdict.charAt(0).toUpperCase() + verdict.slice(1)));
+  const verdict = gain ? visible(gain.verdict) : "There is nothing to compare yet.";
+  fill(byId("verdict"), verdict.replace(/(\d) (%|(?:ms|s|min)\b)/g, "$1\u00a0$2")); // a unit stays on its number's line
   if (!gain || !gain.fifo || !gain.harbinger) {
     figures.show([], "");
     fill(byId("gain-note"));

@@ -52,9 +52,9 @@ export function name(text, href) {
 }
 
 /**
- * One of the daemon's sentences, in which `backticks` enclose commands.
+ * One of the daemon's sentences, in which `backticks` enclose commands. Other backticks may belong to a name, and stay.
  * @param {string} text
  */
 export function prose(text) {
-  return visible(text).split("`").map((part, i) => i % 2 === 1 ? element("code", "", part) : part);
+  return visible(text).split(/`(harbingerd? [^`]*)`/).map((part, i) => i % 2 === 1 ? element("code", "", part) : part);
 }

@@ -34,6 +34,13 @@ export function duration(ms) {
   return ms < 172800e3 ? `${short.format(ms / 3600e3)} h` : `${short.format(ms / 86400e3)} days`;
 }
 
+/** @param {number} seconds */
+export function uptime(seconds) {
+  if (seconds < 120) return `${Math.floor(seconds)} s`;
+  if (seconds < 7200) return `${Math.floor(seconds / 60)} min`;
+  return seconds < 172800 ? `${Math.floor(seconds / 3600)} h` : `${Math.floor(seconds / 86400)} days`;
+}
+
 /**
  * How much Harbinger changes a figure, as a share of its value under FIFO. Negative is faster.
  * @param {Comparison | undefined} of

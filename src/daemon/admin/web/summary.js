@@ -1,7 +1,7 @@
 // The upper part of the page: the daemon, the warnings and the table of queues.
 import { queryOf } from "./api.js";
 import { byId, element, fill, name, prose, visible } from "./dom.js";
-import { change, changeOf, count, counted, duration, rate } from "./format.js";
+import { change, changeOf, count, counted, rate, uptime } from "./format.js";
 import { numbers, Table } from "./table.js";
 
 /** @typedef {Queue & {rate: number | null, gain: Gain | undefined, isChosen: boolean}} QueueRow */
@@ -80,7 +80,7 @@ export function showSummary(overview, rows) {
   else showHealth("ready", "good");
   const instance = visible(overview.instance);
   document.title = `Harbinger · ${instance}`;
-  fill(byId("daemon"), `${instance} · version ${overview.version} · up ${duration(1000 * Math.ceil(overview.uptime_s))}`);
+  fill(byId("daemon"), `${instance} · version ${overview.version} · up ${uptime(overview.uptime_s)}`);
   showWarnings(overview);
   const backlog = rows.reduce((sum, row) => sum + row.backlog, 0);
   fill(byId("queues-count"), rows.length > 1 ? `${count(rows.length)}, with ${counted(backlog, "waiting job")}` : "");

@@ -54,6 +54,8 @@ interface Consumer {
 
 /** An element of `queues` in GET /gain */
 interface Gain extends QueueName, Comparison {
+  /** Null until the first replay has ended. */
+  age_ms: number | null;
   jobs: number;
   workers: number;
   measured: "fifo" | "harbinger";
@@ -80,6 +82,6 @@ interface Kind {
 }
 
 /** GET /waits */
-interface Waits { step_s: number; points: WaitPoint[] }
+interface Waits { short_up_to_ms: number | null; points: WaitPoint[] }
 interface WaitPoint { at: number; backlog: number; short: WaitFigures; long: WaitFigures }
 interface WaitFigures { jobs: number; median_ms: number | null; p99_ms: number | null }

@@ -1,0 +1,51 @@
+#!/usr/bin/python3
+"""demo_picture.py FILE: runs `scripts/demo --stay` for about four minutes, and saves a PNG of its web page."""
+import re
+import subprocess
+import sys
+import time
+
+from browser import Page
+from secured import harness
+
+TRAFFIC_S = 180  # enough for several bursts in the charts
+WIDTH = 1100
+
+
+def wait_for_address(demo):
+    for line in demo.stderr:
+        print(line, end="", file=sys.stderr)
+        if found := re.search(r"the web page is at (\S+)", line):
+            return found[1]
+    sys.exit("demo_picture.py: the demo ended before it showed its page")
+
+
+def save(url, path):
+    with Page(url) as page:
+        page.set_scheme("light")
+        page.wait_text("#gain", "Mean latency")
+        harness.wait_until(lambda: "–" not in page.text("#tiles"), what="the rate of arrivals")
+        page.resize(WIDTH, 2000)
+        bottom = page.run("return document.querySelector('#kinds').parentElement.getBoundingClientRect().bottom")
+        page.resize(WIDTH, round(bottom) + 12)
+        page.run("document.documentElement.style.overflow = 'hidden'")
+        time.sleep(1)  # the charts follow the new width
+        page.driver.save_screenshot(path)
+
+
+def main():
+    if len(sys.argv) != 2 or not sys.argv[1].endswith(".png"):
+        sys.exit(__doc__)
+    with subprocess.Popen([harness.ROOT / "scripts/demo", "--backend", "harbinger", "--stay"], stderr=subprocess.PIPE,
+                          text=True) as demo:
+        try:
+            url = wait_for_address(demo)
+            time.sleep(TRAFFIC_S)
+            save(url, sys.argv[1])
+        finally:
+            demo.terminate()
+            demo.communicate()
+
+
+if __name__ == "__main__":
+    main()
