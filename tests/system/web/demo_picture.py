@@ -8,7 +8,7 @@ import time
 from browser import Page
 from secured import harness
 
-TRAFFIC_S = 180  # enough for several bursts in the charts
+TRAFFIC_S = 150  # enough for several bursts in the charts
 WIDTH = 1100
 
 
@@ -23,9 +23,10 @@ def wait_for_address(demo):
 def save(url, path):
     with Page(url) as page:
         page.set_scheme("light")
+        page.resize(WIDTH, 1200)
+        time.sleep(TRAFFIC_S)
         page.wait_text("#gain", "Mean latency")
         harness.wait_until(lambda: "–" not in page.text("#tiles"), what="the rate of arrivals")
-        page.resize(WIDTH, 2000)
         bottom = page.run("return document.querySelector('#kinds').parentElement.getBoundingClientRect().bottom")
         page.resize(WIDTH, round(bottom) + 12)
         page.run("document.documentElement.style.overflow = 'hidden'")
@@ -36,12 +37,12 @@ def save(url, path):
 def main():
     if len(sys.argv) != 2 or not sys.argv[1].endswith(".png"):
         sys.exit(__doc__)
+    with Page("about:blank"):  # Chromium's start takes the processors from the workers, so it comes before the demo
+        pass
     with subprocess.Popen([harness.ROOT / "scripts/demo", "--backend", "harbinger", "--stay"], stderr=subprocess.PIPE,
                           text=True) as demo:
         try:
-            url = wait_for_address(demo)
-            time.sleep(TRAFFIC_S)
-            save(url, sys.argv[1])
+            save(wait_for_address(demo), sys.argv[1])
         finally:
             demo.terminate()
             demo.communicate()
