@@ -34,8 +34,8 @@ def _gain(daemon: Daemon, *words: str) -> Any:
 
 def _counts(daemon: Daemon, what: str) -> dict[str, float]:
     """The number of jobs in a histogram, by size class."""
-    found = ((re.fullmatch(rf'harbinger_job_{what}_seconds_count{{size="(.*)"}}', name), n) for name, n in daemon.metrics().items())
-    return {match[1]: n for match, n in found if match}
+    prefix = f"harbinger_job_{what}_seconds_count"
+    return {name.split('"')[1]: n for name, n in daemon.metrics().items() if name.startswith(prefix)}
 
 
 @contextlib.contextmanager
@@ -52,7 +52,7 @@ def _worker(v: Vhost, daemon: Daemon) -> Iterator[Any]:
 
 def _teach(v: Vhost, daemon: Daemon) -> None:
     """Enough durations for the daemon to trust its estimates."""
-    reports = [{"key": f"shop/{urllib.parse.quote(kind)}", "duration_ms": 1000 * seconds} for kind, seconds in SECONDS.items()] * 200
+    reports = [{"key": f"shop/{urllib.parse.quote(kind)}", "duration_ms": 1000 * SECONDS[kind]} for kind in SECONDS] * 200
     v.channel.basic_publish(REPORTS, "", json.dumps(reports))
     harness.wait_until(lambda: daemon.status()["predictor"]["learned"] == len(reports), 20, "the durations")
 

@@ -69,6 +69,19 @@ def each_way_serves_the_same_flow_and_goes_on_where_it_stopped():
         assert f"{table} has 50 of " in _lab("prodflow", *words, "--arms", ARMS[0], code=1)
 
 
+def the_forecast_stands_beside_the_measured_change():
+    with tempfile.TemporaryDirectory() as name:
+        folder = pathlib.Path(name)
+        said = _lab("prodflow", "--uri", harness.AMQP, "--out", name, "--seeds", str(SEED), "--seconds", "1", "--arms",
+                    "sidecar-sept-shadow,sidecar-sept")
+        means = [sum(int(row["end_ns"]) - int(row["submit_ns"]) for row in _rows(folder, arm))
+                 for arm in ("sidecar-sept-shadow", "sidecar-sept")]
+        [queue] = json.loads((folder / f"seed-{SEED}/sidecar-sept-shadow/gain.json").read_text(encoding="utf-8"))["queues"]
+        changes = (queue["harbinger"]["mean_ms"] / queue["fifo"]["mean_ms"], means[1] / means[0])
+        row = re.search(rf"^sidecar-sept-shadow +{SEED} +(\S+) % +(\S+) %", said, re.M)
+        equal(row and row.groups(), tuple(f"{100 * (change - 1):+.1f}" for change in changes), said)
+
+
 def a_run_ends_with_its_sidecar():
     with tempfile.TemporaryDirectory() as name:
         words = ("--uri", harness.AMQP, "--out", name, "--arms", "sidecar-sept", "--seeds", str(SEED), "--seconds", "30")
