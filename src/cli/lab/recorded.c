@@ -36,7 +36,7 @@ static int refuse_empty(const char *path, const struct rows *rows)
     cli_trace_print_rows(stderr, rows);
     fprintf(stderr, "harbinger: %s has no job with a duration%s\n", path,
             rows->skipped[ROW_NO_DURATION] > 0
-                ? "; with backend: rabbitmq, the workers must report durations"
+                ? "; workers must ack after the work, or report their durations"
                 : "");
     return CLI_FAILED;
 }
@@ -107,7 +107,8 @@ static int take_part(const struct args *w, const struct job_table *t, const char
 static int take_flags(const struct args *w, const struct job_table *t, struct job_choice *choice)
 {
     static const char *const foreign[] = {"serial", "arrival",  "end",           "cost",
-                                          "unit",   "duration", "duration-unit", "separator"};
+                                          "unit",   "duration", "duration-unit", "separator",
+                                          "start",  "decimal",  "date-order",    "encoding"};
     struct job_part size = {.columns = {choice->size}, .n = 1};
     for (size_t i = 0; i < ARRAY_SIZE(foreign); i++)
         if (option_of(w, foreign[i]) != NULL)
