@@ -25,6 +25,7 @@ install_data(
   '../docs/simulate.md',
   '../docs/studies.md',
   '../docs/trace.md',
+  '../docs/web.md',
   '../docs/work-queue.md',
   '../docs/keys.md',
   '../docs/workers-proxy.md',
