@@ -168,6 +168,7 @@ static void count_job(struct pipeline *pl, const struct decision *decision)
         pl->stats.by_level[decision->level]++;
 
     bool is_first = pl->period.jobs++ == 0;
+    pl->period.mixed_keys |= decision->has_arrived_before; /* spilling sorts jobs by their kind */
     if (pl->period.mixed_keys)
         return;
     bool hashed = pl->census != NULL && !decision->visit.refused;
@@ -586,8 +587,7 @@ bool pipeline_advise(struct pipeline *pl, mono_t now, struct pipeline_advice *ou
         return false;
     *out = (struct pipeline_advice){
         .no_reports = pl->period.jobs >= ADVICE_MIN_JOBS && pl->period.reports == 0,
-        .one_key = pl->period.jobs >= ADVICE_MIN_KEYED && !pl->period.mixed_keys &&
-                   !pipeline_tells_kinds_apart(pl),
+        .one_key = pl->period.jobs >= ADVICE_MIN_KEYED && !pl->period.mixed_keys,
     };
     pl->period.ends_at = mono_add(now, ADVICE_PERIOD);
     pl->period.jobs = pl->period.reports = 0;

@@ -242,7 +242,7 @@ void pipeline_witness_outcome(const struct pipeline *pl, uint64_t number,
  * s. */
 struct pipeline_advice {
     bool no_reports; /* at least 20 jobs arrived, but no duration was reported */
-    bool one_key; /* at least 100 jobs arrived, all with one key, and no keys are known to differ */
+    bool one_key;    /* at least 100 jobs arrived, all with the same key */
 };
 
 /* Call it at least once per second; fills *out and returns true when a period has just ended. */
