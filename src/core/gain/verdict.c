@@ -11,7 +11,7 @@
 
 enum { NAME_BYTES = 80, TIME_BYTES = 24 };
 
-static double change_of(const struct gain_figures by[GAIN_ORDERS])
+static double change_of(const struct gain_figures *by)
 {
     return by[GAIN_FIFO].mean_ms > 0 ? by[GAIN_HARBINGER].mean_ms / by[GAIN_FIFO].mean_ms - 1 : 0;
 }

@@ -51,7 +51,7 @@ static void warn_advice(struct warnings *w, const char *advice)
     char what[1024];
     const char *colon = strstr(advice, ": ");
     snprintf(what, sizeof what, "%.*s",
-             (int)(colon != NULL ? (size_t)(colon - advice) : sizeof what), advice);
+             (int)(colon != NULL ? (size_t)(colon - advice) : sizeof what - 1), advice);
     warn(w, what, colon != NULL ? colon + 2 : "");
 }
 

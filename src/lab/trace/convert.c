@@ -217,7 +217,7 @@ int conversion_take(struct conversion *c, const struct trace_job *job)
 
 static bool holds(struct text t, const char *part)
 {
-    return memmem(t.p, t.n, part, strlen(part)) != NULL;
+    return t.p != NULL && memmem(t.p, t.n, part, strlen(part)) != NULL;
 }
 
 /* Skips blank lines, and the comments and code fences that come with pasted text. */
