@@ -13,7 +13,7 @@ from oracle import INTAKE, REPORTS, WORK, queue_ready  # noqa: E402
 COUNT = 1000000 if harness.LONG else 50000
 IDS = 1000000 if harness.LONG else 50000
 KEYS, MAX_KEYS = 20000, 16384
-WARM_UP = 20000
+WARM_UP = 70000  # more than the record for `harbinger gain` holds
 ALLOWED_KIB = 2048
 SAMPLES = 100
 

@@ -99,9 +99,11 @@ def the_harbinger_backend_serves_the_short_ones_within_the_budget():
                 if kind == "slow":
                     break
                 overtakers += 1
-            # Each counts 4 ms; up to 200 ms and a fifth of the wait are allowed.
+            # Each counts 4 ms. The budget is 200 ms and a fifth of the wait, or 0.45 of the backlog, whose estimates
+            # can be a quarter too long.
             waited = 1000 * (time.monotonic() - began)
-            assert 25 <= overtakers <= (200 + waited / 5) / 4 + 10, (overtakers, waited)
+            backlog = 1.25 * (MS["slow"] + MS["quick"] * (400 - overtakers))
+            assert 25 <= overtakers <= max(200 + waited / 5, 0.45 * backlog) / 4 + 10, (overtakers, waited)
             budget = daemon.status()["policy"]["budget"]
             equal(budget["workers"], 1, "workers that it counts with")
             assert budget["oldest_waited_ms"] > 0, budget

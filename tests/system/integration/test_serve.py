@@ -132,7 +132,7 @@ def a_failed_job_goes_back_to_rabbitmq_when_the_workers_have_moved_there():
 
 
 def without_workers_nothing_is_held_and_a_pull_wakes_the_intake():
-    with _daemon({"intake.idle_after": "300ms"}) as daemon, _client(daemon) as worker:
+    with _daemon({"intake.idle_after": "300ms", "intake.window": 500}) as daemon, _client(daemon) as worker:
         oracle.publish(10)
         intake = _intake(daemon)
         equal((intake["state"], intake["limit"], intake["held"], intake["received"]), ("sleeping", 0, 0, 0), "at first")
