@@ -1,7 +1,12 @@
 #include "core/policy/sept.h"
 
+#include <math.h>
+
 /* Later messages may delay the oldest by this share of the time that the backlog takes (docs/sept.md). */
 #define BACKLOG_SHARE 0.45
+
+/* A backlog begins to count as a burst when the mean wait in it is this share of the longest. Steady arrivals give a half. */
+#define BURST_FROM 0.7
 
 /* How many durations the mean job remembers. */
 #define MEAN_MEMORY 2000
@@ -24,18 +29,39 @@ static double cost_ms(const struct sept *s, double estimate_ms)
     return hb_workload_cost_ms(s->o.workload, estimate_ms > 0 ? estimate_ms : 0);
 }
 
+/* 1 if all waiting messages arrived together, and 0 if they are spread over the oldest one's wait. */
+static double burstiness(const struct sept *s, mono_t now)
+{
+    uint64_t now_us = (uint64_t)(now / MONO_US);
+    mono_t longest_us = (now - s->budget.oldest->arrived_at) / MONO_US;
+    double mean_us =
+        (double)(int64_t)(s->n_waiting * now_us - s->arrivals_us) / (double)s->n_waiting;
+    return longest_us > 0 ? fmax(mean_us / (double)longest_us - BURST_FROM, 0) / (1 - BURST_FROM)
+                          : 1;
+}
+
+/* How much of the waiting messages' estimates is believed. An estimate that is far too long is corrected only when such
+ * jobs run, and a budget that grew with it would keep them waiting for as long as more arrive. So a message counts for
+ * no more than a mean job. A burst cannot feed on itself in this way, and counts in full. */
+static double credit(const struct sept *s, mono_t now)
+{
+    double known_ms = (double)s->work.known_us / 1000;
+    double by_mean_ms = ((double)s->n_waiting - (double)s->work.n_unknown) * s->mean_ms;
+    return known_ms > by_mean_ms ? fmin(fmax(by_mean_ms / known_ms, burstiness(s, now)), 1) : 1;
+}
+
 /* How long the workers need for all that waits, here and elsewhere. */
-static double backlog_ms(const struct sept *s)
+static double backlog_ms(const struct sept *s, mono_t now)
 {
     double n_unknown = (double)s->work.n_unknown + (double)s->elsewhere.n_unknown;
     double known_ms = (double)s->work.known_us / 1000 + s->elsewhere.known_work_ms;
-    return (known_ms + n_unknown * s->mean_ms) / budget_workers(&s->budget);
+    return (credit(s, now) * known_ms + n_unknown * s->mean_ms) / budget_workers(&s->budget);
 }
 
 static double limit_ms(const struct sept *s, double estimate_ms, double dial, mono_t now)
 {
     double own = budget_limit_ms(&s->budget, cost_ms(s, estimate_ms), dial, now);
-    double by_backlog = dial * BACKLOG_SHARE * backlog_ms(s);
+    double by_backlog = dial * BACKLOG_SHARE * backlog_ms(s, now);
     return own > by_backlog ? own : by_backlog;
 }
 
@@ -64,25 +90,39 @@ bool sept_is_due(const struct sept *s, double estimate_ms, mono_t now)
 
 /* ---- the ways of a message ---- */
 
+static void begin_waiting(struct sept *s, const struct policy_msg *m)
+{
+    s->waiting[m->level]++;
+    s->n_waiting++;
+    s->arrivals_us += (uint64_t)(m->arrived_at / MONO_US);
+}
+
+static void end_waiting(struct sept *s, const struct policy_msg *m)
+{
+    s->waiting[m->level]--;
+    s->n_waiting--;
+    s->arrivals_us -= (uint64_t)(m->arrived_at / MONO_US);
+}
+
 void sept_arrived(struct sept *s, struct policy_msg *m, mono_t now)
 {
     if (now > s->now)
         s->now = now;
     budget_arrive(&s->budget, m);
-    s->waiting[m->level]++;
+    begin_waiting(s, m);
 }
 
 void sept_started(struct sept *s, struct policy_msg *m, double estimate_ms, mono_t now)
 {
     s->now = now;
     budget_start(&s->budget, m, cost_ms(s, estimate_ms), now);
-    s->waiting[m->level]--;
+    end_waiting(s, m);
 }
 
 void sept_undone(struct sept *s, struct policy_msg *m)
 {
     budget_undo(&s->budget, m);
-    s->waiting[m->level]++;
+    begin_waiting(s, m);
 }
 
 void sept_failed(struct sept *s, struct policy_msg *m, mono_t now)
@@ -104,7 +144,7 @@ void sept_ended(struct sept *s, struct policy_msg *m, double duration_ms, mono_t
 void sept_removed(struct sept *s, struct policy_msg *m)
 {
     budget_remove(&s->budget, m);
-    s->waiting[m->level]--;
+    end_waiting(s, m);
 }
 
 void sept_set_backlog_elsewhere(struct policy *p, struct policy_backlog backlog)

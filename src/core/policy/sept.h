@@ -27,6 +27,8 @@ struct sept {
     struct policy_backlog elsewhere;
     mono_t now;                      /* the latest seen */
     size_t waiting[SEPT_LEVELS_MAX]; /* by level */
+    uint64_t n_waiting,
+        arrivals_us; /* all that wait, and the sum of their arrival times, which may wrap */
 };
 
 void sept_init(struct sept *s, const struct policy_ops *ops, const struct policy_sept_options *o);
