@@ -226,8 +226,10 @@ const struct command commands[] = {
      "csv      any table with a header row. Columns are found by their usual names, such as task,\n"
      "         received, started and runtime; separator, encoding, dates and units are detected\n"
      "json     the same columns in JSON Lines, an array of objects, or Flower's /api/tasks\n"
-     "celery-log  the log of a Celery worker with --loglevel=INFO\n\n"
-     "The last three need no --format.\n",
+     "celery-log  the log of a Celery worker with --loglevel=INFO\n"
+     "recording   the folder of harbingerd's recorder.path, or one of its files\n"
+     "\n"
+     "The last four need no --format.\n",
      cli_trace_convert_options, cli_trace_convert},
     {"trace info", "[--format NAME] [OPTION]... [FILE]",
      "summarize a job log, and test whether its keys predict durations",
