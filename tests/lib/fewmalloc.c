@@ -9,6 +9,7 @@
 #include <fcntl.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <unistd.h>
@@ -62,4 +63,12 @@ SEEN void *calloc(size_t n, size_t size)
 SEEN void *realloc(void *p, size_t n)
 {
     return fails() ? NULL : __libc_realloc(p, n);
+}
+
+/* The C library's version needs memory for its message, and otherwise says only "Unexpected error". */
+SEEN void __assert_fail(const char *claim, const char *file, unsigned line, const char *function);
+SEEN void __assert_fail(const char *claim, const char *file, unsigned line, const char *function)
+{
+    (void)fprintf(stderr, "%s:%u: %s: assertion '%s' failed\n", file, line, function, claim);
+    abort();
 }
