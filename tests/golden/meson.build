@@ -9,7 +9,7 @@ test('golden lab', find_program('lab.sh'), args: [harbinger_cli, meson.project_s
 test('real logs', find_program('real_logs.sh'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 120)
 test('chain on real logs', find_program('chain_logs.py'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 600)
 test('sept on real logs', find_program('sept_logs.py'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 600)
-test('sept with swapped keys', find_program('swapped_keys.py'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 240)
+test('sept with misleading estimates', find_program('sept_misled.py'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 240)
 test('recording', find_program('recording.py'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 240)
 test('advise on real logs', find_program('advise_logs.py'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 600)
 test('golden report', find_program('report.sh'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 120)

@@ -119,10 +119,21 @@ static void estimate_anew(const struct by_keys *s, struct group *g)
         group_set_estimate(g, o->estimate(o->ctx, group_key(g), group_parent(g)));
 }
 
+enum { FAR_BELOW = 4 };
+
+/* The accounts know only the estimates that jobs had on arrival. If a burst arrives just after the first short job has
+ * ended, they take all of it for short, and cap every class. Jobs far below the mean cannot be among the largest. */
+static unsigned cap_of(const struct by_keys *s)
+{
+    unsigned cap = hb_workload_cap(s->sept.o.workload);
+    unsigned least = hb_size_class(s->sept.mean_ms / FAR_BELOW);
+    return cap > least ? cap : least;
+}
+
 /* The first of the least class; the classes from the cap on are one. */
 static struct group *first_group(const struct by_keys *s)
 {
-    unsigned cap = hb_workload_cap(s->sept.o.workload);
+    unsigned cap = cap_of(s);
     uint64_t below = cap < HB_SIZE_CLASSES ? s->occupied & ((UINT64_C(1) << cap) - 1) : s->occupied;
     uint64_t rest = below != 0 ? below & -below : s->occupied;
     const struct key_entry *first = s->by_class[__builtin_ctzll(rest)].entries;
