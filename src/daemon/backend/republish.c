@@ -25,10 +25,11 @@ static int submit(struct backend *backend, struct delivery *d, const struct job 
     size_t n_id = pipeline_print_id(b->context.pipeline, &decision, id);
     struct pending *pending = pending_new(&b->all, d, &decision, (struct text){id, n_id});
     int r = pending != NULL ? republish_forward(b, pending, now) : ERR_NOMEM;
-    if (r != 0)
+    if (r != 0 && r != REPUBLISH_ENDED)
         return r;
     pipeline_commit(b->context.pipeline, &decision, now);
-    pipeline_witness_arrival(b->context.pipeline, 0, job, &decision, arrived_at);
+    if (r == 0)
+        pipeline_witness_arrival(b->context.pipeline, 0, job, &decision, arrived_at);
     return 0;
 }
 

@@ -48,8 +48,9 @@ int republish_open(struct republish *b) MUST_CHECK;
 
 /* Whether this new delivery can be forwarded now. */
 bool republish_has_room(const struct republish *b, const struct delivery *d);
-/* Returns 0 if the job is published, parked or done. Otherwise the job is freed without being settled, and
- * the result is BACKEND_FULL or a negative code. */
+enum { REPUBLISH_ENDED = BACKEND_FULL + 1 };
+/* Returns 0 if the job is published, and REPUBLISH_ENDED if it is parked or done, so that its message may be gone.
+ * Otherwise the job is freed without being settled, and the result is BACKEND_FULL or a negative code. */
 int republish_forward(struct republish *b, struct pending *job, mono_t now) MUST_CHECK;
 
 /* Publishes the jobs that wait for a retry, and notifies the intake if there is room for more. */

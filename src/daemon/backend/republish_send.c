@@ -326,7 +326,7 @@ int republish_forward(struct republish *b, struct pending *job, mono_t now)
         log_event(b->context.log, LOG_DEBUG, "work.echo", "queue=" LOG_Q " effect=" LOG_Q,
                   b->context.conf->work.queue, "a retried job is in that queue already");
         pending_settle(job, DELIVERY_ACK);
-        return 0;
+        return REPUBLISH_ENDED;
     }
     if (b->context.on_forward != NULL)
         b->context.on_forward(b->context.ctx, &job->delivery->message, pending_reported(job));
@@ -335,7 +335,7 @@ int republish_forward(struct republish *b, struct pending *job, mono_t now)
         return 0;
     if (r == PUBLISHER_TOO_BIG || r == ERR_INVALID) {
         park(b, job, "its headers do not fit into a frame of amqp.frame_max");
-        return 0;
+        return REPUBLISH_ENDED;
     }
     pending_free(job);
     return r < 0 ? r : BACKEND_FULL;
