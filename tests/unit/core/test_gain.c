@@ -232,7 +232,7 @@ END_TEST
 START_TEST(a_changing_number_of_workers_is_followed)
 {
     plan_mix(5, 1, 10, 300);
-    world.workers = 2;
+    world.workers = 3;
     world.workers_later = 8;
     world.change_at = 20 * MONO_S;
     check_both_ways(5);
