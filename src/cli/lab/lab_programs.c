@@ -40,8 +40,8 @@ static int run(const char *const argv[])
     char path[4096 + 64];
     struct err e;
     if (!find(argv[0], path, sizeof path)) {
-        err_set(&e, ERR_SYSTEM, "the program %s is not where it was installed (libexec/harbinger)",
-                argv[0]);
+        err_set(&e, ERR_SYSTEM,
+                "%s is missing from libexec/harbinger: install the package harbinger-lab", argv[0]);
         return cli_failed(&e);
     }
     execv(path, (char *const *)(uintptr_t)argv); /* it changes nothing (POSIX) */
