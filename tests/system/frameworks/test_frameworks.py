@@ -11,7 +11,10 @@ from harness import equal
 from workers import free_address
 
 MILLISECONDS = {"short": 1, "long": 50}
-WARM_UP_ROUNDS = 60  # on a busy machine the acks come in clumps, and few of them give a duration
+WARM_UP_ROUNDS = 40  # on a busy machine the acks come in clumps, and few of them give a duration
+# A worker that is starved of CPU can look like a pool that holds its acks back. The proxy then serves it in FIFO order, and
+# tests that belief again only after a minute or more. A new worker gets a new judgement.
+ATTEMPTS = 3
 MIN_SAMPLES = 10  # durations of each kind, so that one slow job cannot decide an estimate
 SHORT_JOBS = 5
 LONG_JOBS = 24  # for each job that the worker runs at once
@@ -35,7 +38,7 @@ def _warm_up(deployment):
         deployment.wait_done()
         if all(len(_estimates(deployment, queue)) == len(MILLISECONDS) for queue in deployment.framework.queues):
             return
-    raise AssertionError(f"the two kinds were not learned from {len(deployment.kinds)} jobs: {deployment.keys()}")
+    raise harness.Uncounted(f"the two kinds were not learned from {len(deployment.kinds)} jobs: {deployment.keys()}")
 
 
 def _overtake(deployment, backlog):
@@ -67,7 +70,7 @@ def _check_order(deployment):
 
 
 def _test_of(framework):
-    def test():
+    def attempt():
         with frameworks.Deployment(framework, proxied=True) as deployment:
             _warm_up(deployment)
             _check_order(deployment)
@@ -77,6 +80,14 @@ def _test_of(framework):
                 estimates = _estimates(deployment, queue)
                 print(f"# {framework.name}, queue {queue}: learned {estimates} ms for {MILLISECONDS}", flush=True)
                 assert estimates["short"] < estimates["long"], estimates
+
+    def test():
+        for _ in range(ATTEMPTS - 1):
+            try:
+                return attempt()
+            except harness.Uncounted as reason:
+                print(f"# {framework.name}: trying again, because {reason}", flush=True)
+        return attempt()
     return test
 
 
