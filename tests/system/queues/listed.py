@@ -73,11 +73,11 @@ class Site(contextlib.ExitStack):
     def write(self, entries):
         (self.folder / "harbinger.yaml").write_text(f"queues: {json.dumps(entries)}\n", encoding="utf-8")
 
-    def start(self, entries, settings=None, uri=None):
+    def start(self, entries, settings=None, uri=None, env=None):
         self.write(entries)
         settings = {"backend": "harbinger", "proxy.listen": "127.0.0.1:0", "rpc.listen": "", **(settings or {})}
         self.daemon = self.enter_context(
-            harness.Daemon(settings, uri=uri or self.home.uri(), config=self.folder / "harbinger.yaml"))
+            harness.Daemon(settings, uri=uri or self.home.uri(), env=env, config=self.folder / "harbinger.yaml"))
         self.push(self._stop)
         return self.daemon
 

@@ -24,7 +24,8 @@ def an_idle_queue_takes_less_than_a_mebibyte():
         raise harness.Skip("a sanitizer has its own allocator")
     with Site() as site:
         names = [site.home.declare(f"jobs{number}") for number in range(41)]
-        daemon = site.start([{"name": names[0]}])
+        # meson sets this variable, with which the C library fills every allocation and so makes unused tables resident.
+        daemon = site.start([{"name": names[0]}], env={"MALLOC_PERTURB_": "0"})
         before = daemon.memory_kib()
         site.reload([{"name": name} for name in names])
         wait_until(lambda: sum(one["ready"] for one in site.queues().values()) == len(names), what="all queues")
