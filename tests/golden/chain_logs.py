@@ -1,7 +1,8 @@
 #!/usr/bin/python3
 """chain_logs.py HARBINGER [--table]: simulates key.chain on published job logs, and checks it against FIFO.
 
-HARBINGER_TRACES names the folder with the logs. With --table, the script also runs the arms that docs/keys.md
+HARBINGER_TRACES names the folder with the logs, by default ../shared/traces.
+With --table, the script also runs the arms that docs/keys.md
 compares the chain with, and prints that page's figures.
 """
 import csv
@@ -80,10 +81,10 @@ def is_within_limits(workload: str, cell: Cell) -> bool:
 
 
 def main() -> int:
-    folder = os.environ.get("HARBINGER_TRACES")
-    paths = {name: path for name in LOGS for path in pathlib.Path(folder).glob(f"{name}*.swf*")} if folder else {}
+    folder = os.environ.get("HARBINGER_TRACES") or pathlib.Path(__file__).resolve().parents[3] / "shared/traces"
+    paths = {name: path for name in LOGS for path in pathlib.Path(folder).glob(f"{name}*.swf*")}
     if not paths:
-        print("1..0 # SKIP HARBINGER_TRACES names no folder of real logs")
+        print(f"1..0 # SKIP no real logs in {folder}")
         return 0
     arms = CHECKED + (COMPARED if "--table" in sys.argv else [])
     results = []

@@ -1,15 +1,12 @@
 #!/bin/sh
 # real_logs.sh HARBINGER: published logs have the published counts. They are not ours to pass on:
 # HARBINGER_TRACES names a folder with LPC-EGEE-2004-1.2-cln.swf.gz, from the Parallel Workloads
-# Archive.
+# Archive. The default is ../shared/traces.
 set -u
 export LC_ALL=C
 harbinger=$1
-if [ -z "${HARBINGER_TRACES:-}" ]; then
-    echo "1..0 # SKIP HARBINGER_TRACES names no folder of real logs"
-    exit 0
-fi
-log=$(find "$HARBINGER_TRACES" -name 'LPC-EGEE-2004-*-cln.swf*' 2> /dev/null | sort | head -n 1)
+: "${HARBINGER_TRACES:=$(dirname "$0")/../../../shared/traces}"
+log=$(find "$HARBINGER_TRACES/" -name 'LPC-EGEE-2004-*-cln.swf*' 2> /dev/null | sort | head -n 1)
 if [ -z "$log" ]; then
     echo "1..0 # SKIP no LPC-EGEE-2004-*-cln.swf in $HARBINGER_TRACES"
     exit 0
