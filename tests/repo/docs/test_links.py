@@ -11,7 +11,6 @@ import harness  # noqa: E402
 from harness import equal  # noqa: E402
 
 FOLDERS = ("config", "deploy", "docs", "include", "scripts", "src", "tests")
-KNOWN_BROKEN = {"docs/backlog.md: performance.md#deep-backlogs"}  # that section lacks the figures of `scripts/bench backlog`
 
 
 def _prose(page: pathlib.Path) -> str:
@@ -43,7 +42,6 @@ def relative_links_and_anchors_resolve() -> None:
     pages = [*harness.ROOT.glob("*.md"), *(page for name in FOLDERS for page in (harness.ROOT / name).rglob("*.md"))]
     broken = [f"{page.relative_to(harness.ROOT)}: {link}" for page in pages if "node_modules" not in page.parts
               for link in _broken(page)]
-    broken = [link for link in broken if link not in KNOWN_BROKEN]
     assert not broken, "broken links:\n" + "\n".join(broken)
 
 
