@@ -58,11 +58,15 @@ static double backlog_ms(const struct sept *s, mono_t now)
     return (credit(s, now) * known_ms + n_unknown * s->mean_ms) / budget_workers(&s->budget);
 }
 
-static double limit_ms(const struct sept *s, double estimate_ms, double dial, mono_t now)
+/* The oldest message's budget is the larger of these two limits. */
+static double own_limit_ms(const struct sept *s, double estimate_ms, double dial, mono_t now)
 {
-    double own = budget_limit_ms(&s->budget, cost_ms(s, estimate_ms), dial, now);
-    double by_backlog = dial * BACKLOG_SHARE * backlog_ms(s, now);
-    return own > by_backlog ? own : by_backlog;
+    return budget_limit_ms(&s->budget, cost_ms(s, estimate_ms), dial, now);
+}
+
+static double backlog_limit_ms(const struct sept *s, double dial, mono_t now)
+{
+    return dial * BACKLOG_SHARE * backlog_ms(s, now);
 }
 
 bool sept_budget(const struct sept *s, double estimate_ms, mono_t now, struct policy_budget *out)
@@ -74,7 +78,7 @@ bool sept_budget(const struct sept *s, double estimate_ms, mono_t now, struct po
     *out = (struct policy_budget){
         .waited_ms = mono_to_ms(now - b->oldest->arrived_at),
         .delay_ms = budget_delay_ms(b),
-        .limit_ms = limit_ms(s, estimate_ms, dial, now),
+        .limit_ms = fmax(own_limit_ms(s, estimate_ms, dial, now), backlog_limit_ms(s, dial, now)),
         .workers = budget_workers(b),
     };
     return true;
@@ -85,7 +89,11 @@ bool sept_is_due(const struct sept *s, double estimate_ms, mono_t now)
     double dial = hb_workload_dial(s->o.workload);
     if (dial <= 0)
         return true;
-    return s->budget.later > 0 && budget_delay_ms(&s->budget) > limit_ms(s, estimate_ms, dial, now);
+    if (s->budget.later == 0)
+        return false;
+    double delay_ms = budget_delay_ms(&s->budget);
+    return delay_ms > own_limit_ms(s, estimate_ms, dial, now) &&
+           delay_ms > backlog_limit_ms(s, dial, now);
 }
 
 /* ---- the ways of a message ---- */
