@@ -62,7 +62,8 @@ static struct gain_figures figures_of(const struct summary *s, size_t first, siz
     for (size_t i = 0; i < n; i++) {
         const struct timeline_job *j = &s->timeline->jobs[s->jobs[first + i]];
         mono_t start = mono_min(j->started_at[order], horizon);
-        double wait_ms = mono_to_ms(start - j->arrived_at);
+        double wait_ms =
+            mono_to_ms(mono_min(mono_add(start, j->failed_for), horizon) - j->arrived_at);
         s->latencies[i] = mono_min(mono_add(start, j->duration), horizon) - j->arrived_at;
         f.mean_ms += mono_to_ms(s->latencies[i]) / (double)n;
         f.mean_wait_ms += wait_ms / (double)n;

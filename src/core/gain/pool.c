@@ -12,7 +12,7 @@
 #define LEVEL_SHARE     0.1           /* so many jobs must run at once for this share of the time */
 #define TOLERANCE       1.1           /* of the total wait, before more workers are assumed */
 
-enum { GAP_STEPS = 14 };
+enum { GAP_STEPS = 14, LEAST_STARTS = 100 };
 
 unsigned pool_workers_at(const struct pool *p, mono_t at, mono_t *until)
 {
@@ -41,6 +41,9 @@ struct study {
     struct steps steps[N_STEPS];
     mono_t *in_period, *in_all; /* by the number of running jobs: for how long others queued */
     unsigned peak;
+    /* Of the periods in which jobs queued throughout: the idle time of all workers, and the jobs that started. */
+    double idle;
+    size_t n_starts;
 };
 
 static int by_start(const void *a, const void *b)
@@ -123,8 +126,17 @@ static unsigned level_of(const mono_t *times, unsigned peak)
     return level;
 }
 
+static double idle_time(const mono_t *times, unsigned peak, unsigned workers)
+{
+    double sum = 0;
+    for (unsigned running = 0; running <= peak; running++)
+        sum += ((double)workers - running) * (double)times[running];
+    return sum;
+}
+
 static int32_t study_period(struct study *s, mono_t from, mono_t to)
 {
+    size_t started = s->steps[STARTS].passed;
     memset(s->in_period, 0, (s->peak + 1) * sizeof *s->in_period);
     for (mono_t now = from, next; now < to; now = next) {
         next = mono_min(pass(s, now), to);
@@ -136,8 +148,12 @@ static int32_t study_period(struct study *s, mono_t from, mono_t to)
         s->in_period[running] += next - now;
         s->in_all[running] += running > 0 ? next - now : 0;
     }
-    bool has_queued = (double)sum_of(s->in_period, s->peak) >= QUEUED_SHARE * (double)(to - from);
-    return has_queued ? (int32_t)level_of(s->in_period, s->peak) : -1;
+    if ((double)sum_of(s->in_period, s->peak) < QUEUED_SHARE * (double)(to - from))
+        return -1;
+    unsigned level = level_of(s->in_period, s->peak);
+    s->idle += idle_time(s->in_period, s->peak, level);
+    s->n_starts += s->steps[STARTS].passed - started;
+    return (int32_t)level;
 }
 
 /* ---- the fit ---- */
@@ -219,6 +235,8 @@ static void infer(struct pool *p, struct study *s, const struct timeline *t)
         measured += (double)(s->runs[i].started_at - s->runs[i].arrived_at);
     fit_usual(s, p, measured);
     fit_gap(s, p, measured);
+    if (t->measured == GAIN_HARBINGER && s->n_starts >= LEAST_STARTS)
+        p->gap = mono_max(p->gap, (mono_t)(s->idle / (double)s->n_starts));
 }
 
 int pool_infer(struct pool *p, const struct timeline *t)

@@ -8,7 +8,8 @@
  *
  * A worker also loses time between two jobs, for example for the round trip of an ack. Near full load that gap decides
  * how long the queue gets. It is therefore fitted: starting the jobs in their measured order must give the measured
- * total wait.
+ * total wait. In Harbinger's order that fit is too low if the gaps vary: short jobs start as they arrive, so the fitted
+ * workers can fall behind the measured ones but never get ahead. The gap is then at least the observed idle time per job.
  */
 #ifndef HARBINGER_CORE_GAIN_POOL_H
 #define HARBINGER_CORE_GAIN_POOL_H

@@ -41,7 +41,7 @@ static mono_t duration_of(const struct builder *b, const struct recorded_job *j)
     double ms = (double)j->duration_ms;
     if (ms < 0)
         ms = like->n_timed > 0 ? like->sum_ms / (double)like->n_timed : 0;
-    mono_t duration = (mono_t)(ms * (double)MONO_MS);
+    mono_t duration = (mono_t)((ms + (double)j->failed_ms) * (double)MONO_MS);
     return j->state == RECORDED_OPEN ? duration : mono_min(duration, j->ended_at - j->arrived_at);
 }
 
@@ -69,6 +69,7 @@ static void add(struct timeline *t, const struct builder *b, const struct record
                                 .kind = j->kind,
                                 .rank = j->rank,
                                 .is_compared = j->state != RECORDED_FAILED && !j->is_scheduled};
+    to->failed_for = mono_min((mono_t)((double)j->failed_ms * (double)MONO_MS), to->duration);
     if (j->state == RECORDED_OPEN) {
         t->n_open++;
         return;

@@ -5,7 +5,9 @@
 #include "core/gain/gain.h"
 
 struct timeline_job {
-    mono_t arrived_at, duration;
+    mono_t arrived_at;
+    mono_t duration;   /* of all its attempts, as if each had followed the last at once */
+    mono_t failed_for; /* the part of `duration` before the last attempt */
     mono_t started_at[GAIN_ORDERS]; /* MONO_NEVER if it had not started by the horizon */
     uint32_t number;                /* its index in the record */
     uint16_t kind;                  /* or KINDS_NONE */

@@ -236,6 +236,8 @@ static void count(struct waits *w, struct recorded_job *j, mono_t now)
 static void set_end(struct recorded_job *j, double duration_ms, mono_t acked_at, mono_t now)
 {
     mono_t most = mono_max(0, now - j->arrived_at);
+    if (j->state == RECORDED_FAILED && j->duration_ms > 0)
+        j->failed_ms += j->duration_ms;
     j->ended_at = j->arrived_at + most;
     j->duration_ms = -1;
     if (!(duration_ms >= 0))

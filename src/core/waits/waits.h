@@ -46,7 +46,7 @@ void waits_arrived(struct waits *w, const struct waits_arrival *a, mono_t now);
 /* The job has succeeded. `duration_ms` is negative if it is not known. A worker's event can tell the duration in a
  * second call, before or after the ack. */
 void waits_finished(struct waits *w, uint64_t job, double duration_ms, mono_t now);
-/* An attempt has failed. Unless another one succeeds, the job is only load for a replay. */
+/* An attempt has failed. Its duration counts as load in a replay, whether or not another attempt succeeds. */
 void waits_failed(struct waits *w, uint64_t job, double duration_ms, mono_t now);
 /* The job has left without success. The call does nothing if a worker has run it. */
 void waits_dropped(struct waits *w, uint64_t job);
@@ -89,6 +89,7 @@ enum recorded_state { RECORDED_OPEN, RECORDED_FINISHED, RECORDED_FAILED, RECORDE
 struct recorded_job {
     mono_t arrived_at, ended_at;
     float duration_ms; /* negative if it is not known */
+    float failed_ms;   /* the durations of the attempts before the latest one */
     uint16_t kind;     /* or KINDS_NONE */
     uint8_t level, rank;
     uint8_t state; /* enum recorded_state */

@@ -1,6 +1,7 @@
 #include "core/gain/gain.h"
 
 #include "base/rng.h"
+#include "core/broker/owner.h"
 #include "core/pipeline/scheduler.h"
 #include "lib/testmain.h"
 
@@ -16,6 +17,8 @@ struct planned {
     mono_t at, duration;
     const char *kind;
     uint8_t rank;
+    mono_t fails_after; /* its first attempt fails after this time, unless that is 0 */
+    bool has_failed;
 };
 
 /* Real scheduler and meter, with workers under a virtual clock that steps from event to event. */
@@ -24,6 +27,7 @@ struct world {
     size_t n_jobs;
     unsigned workers, workers_later; /* the second applies from `change_at` on, unless it is 0 */
     mono_t change_at, absent_until, stop_at, gap;
+    unsigned gap_one_in;    /* only one job in so many is followed by the gap; 0 for all */
     unsigned report_one_in; /* 0 for all */
     bool has_no_durations;
 
@@ -40,8 +44,8 @@ static struct world world;
 
 static void plan(mono_t at, const char *kind, double ms)
 {
-    world.jobs[world.n_jobs++] =
-        (struct planned){BEGIN + at, (mono_t)(ms * (double)MONO_MS), kind, 0};
+    world.jobs[world.n_jobs++] = (struct planned){
+        .at = BEGIN + at, .duration = (mono_t)(ms * (double)MONO_MS), .kind = kind};
 }
 
 /* Nine of ten jobs are short. The load is given for four workers. */
@@ -75,16 +79,44 @@ static void on_arrived(void *ctx, struct witness_id id, const struct job *job,
     waits_arrived(world.waits, &a, at);
 }
 
+static mono_t next_attempt_of(const struct planned *j)
+{
+    return j->fails_after > 0 && !j->has_failed ? j->fails_after : j->duration;
+}
+
+/* As in RabbitMQ, a requeued job keeps its place. */
+static struct broker_retry requeue(void *ctx, void *owner, bool failed)
+{
+    return (struct broker_retry){.keeps_place = true};
+}
+
+static void fail_job(struct scheduler *s, struct worker *w, mono_t now)
+{
+    struct planned *j = w->delivery.owner;
+    struct hb_settlement nack = {.id = w->delivery.id,
+                                 .token = w->delivery.token,
+                                 .duration_ms = mono_to_ms(j->fails_after)};
+    ck_assert_int_eq(hb_broker_nack(scheduler_broker(s), &nack, now), HB_BROKER_OK);
+    waits_failed(world.waits, nack.id, nack.duration_ms, now);
+    j->has_failed = true;
+    *w = (struct worker){.free_at = now};
+}
+
 static void end_job(struct scheduler *s, struct worker *w, mono_t now)
 {
     const struct planned *j = w->delivery.owner;
+    if (j->fails_after > 0 && !j->has_failed) {
+        fail_job(s, w, now);
+        return;
+    }
     struct hb_settlement ack = {
         .id = w->delivery.id, .token = w->delivery.token, .duration_ms = mono_to_ms(j->duration)};
     ck_assert_int_eq(hb_broker_ack(scheduler_broker(s), &ack, now), HB_BROKER_OK);
     if (world.report_one_in == 0 || ack.id % world.report_one_in == 0)
         waits_finished(world.waits, ack.id, world.has_no_durations ? -1 : ack.duration_ms, now);
     world.mean_ms += mono_to_ms(now - j->at) / (double)world.n_jobs;
-    *w = (struct worker){.free_at = now + world.gap};
+    bool has_gap = world.gap_one_in == 0 || ack.id % world.gap_one_in == 0;
+    *w = (struct worker){.free_at = now + (has_gap ? world.gap : 0)};
 }
 
 static mono_t soonest(mono_t next, mono_t at, mono_t now)
@@ -105,7 +137,7 @@ static mono_t work(struct scheduler *s, struct worker workers[MOST_WORKERS], mon
             end_job(s, w, now);
         if (w < workers + n && w->ends_at == 0 && w->free_at <= now &&
             hb_broker_pull_unleased(scheduler_broker(s), 0, now, &w->delivery) == HB_BROKER_OK)
-            w->ends_at = now + ((const struct planned *)w->delivery.owner)->duration;
+            w->ends_at = now + next_attempt_of(w->delivery.owner);
         next = soonest(soonest(next, w->ends_at, now), w->free_at, now);
     }
     return next;
@@ -118,6 +150,7 @@ static mono_t serve(struct scheduler *s)
     struct planned *j = world.jobs, *end = j + world.n_jobs;
     for (mono_t now = j->at;;) {
         for (; j < end && j->at <= now; j++) {
+            j->has_failed = false;
             struct job job = {
                 .app_id = text_of("p"), .type = text_of(j->kind), .priority = j->rank};
             struct scheduler_message m = {.job = &job, .owner = j, .rank = j->rank};
@@ -149,6 +182,7 @@ static struct gain play(enum gain_order order)
     so.broker.order = order == GAIN_FIFO ? HB_ORDER_FIFO : HB_ORDER_SEPT;
     struct scheduler *s = scheduler_new(&so, &err);
     ck_assert_msg(s != NULL, "%s", err.msg);
+    broker_set_judge(scheduler_broker(s), requeue, NULL);
     world.mean_ms = 0;
     world.waits = waits_new(pipeline_predictor(pipeline), (struct hash_seed){1, 2});
     pipeline_set_meter(pipeline, &(struct witness){.arrived = on_arrived});
@@ -226,6 +260,30 @@ START_TEST(the_time_between_two_jobs_is_found)
     plan_mix(4, 0.85, 10, 300);
     world.gap = 5 * MONO_MS;
     ck_assert_uint_eq(check_both_ways(5), 4);
+}
+END_TEST
+
+/* Workers that are short of CPU lose much time after a few jobs, and none after the others. */
+START_TEST(uneven_times_between_jobs_are_found)
+{
+    for (uint64_t seed = 1; seed <= 3; seed++) {
+        plan_mix(seed, 0.9, 10, 300);
+        world.gap = 100 * MONO_MS;
+        world.gap_one_in = 17;
+        ck_assert_uint_eq(check_both_ways(2), 4);
+    }
+}
+END_TEST
+
+/* Harbinger serves these attempts after the peak. FIFO would have spent the time on them in the middle of it. */
+START_TEST(failed_attempts_move_with_their_jobs)
+{
+    for (uint64_t seed = 1; seed <= 3; seed++) {
+        plan_mix(seed, 0.9, 10, 300);
+        for (size_t i = 0; i < world.n_jobs / 2; i++)
+            world.jobs[i].fails_after = world.jobs[i].kind[0] == 'l' && i % 4 == 0 ? 2 * MONO_S : 0;
+        ck_assert_uint_eq(check_both_ways(3), 4);
+    }
 }
 END_TEST
 
@@ -364,6 +422,8 @@ Suite *suite(void)
     const TTest *const tests[] = {the_measured_figures_are_exact,
                                   each_order_tells_the_other,
                                   the_time_between_two_jobs_is_found,
+                                  uneven_times_between_jobs_are_found,
+                                  failed_attempts_move_with_their_jobs,
                                   a_changing_number_of_workers_is_followed,
                                   a_time_without_workers_is_kept,
                                   jobs_that_still_wait_count_in_both_orders,
