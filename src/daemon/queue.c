@@ -1,4 +1,4 @@
-#include "daemon/queue.h"
+#include "daemon/queue_internal.h"
 
 #include "config/to_pipeline.h"
 #include "daemon/backend/backends.h"
@@ -20,143 +20,7 @@ static const struct sm_state states[] = {
     [QUEUE_STOPPING] = {"stopping", 0},
 };
 
-static const char *name_of(const struct queue *q)
-{
-    return q->options.conf->intake.queue;
-}
-
-static const struct queue_facts *facts_of(const struct queue *q)
-{
-    return q->topology.intake_facts;
-}
-
-/* ---- steering the intake ---- */
-
-/* Logs when the intake begins and ceases to take less for the safety of the jobs. */
-static void update_limited(struct queue *q)
-{
-    char reason[600], limited[sizeof q->limited] = "";
-    intake_limitation(q->intake, reason, sizeof reason);
-    if (reason[0] != '\0')
-        snprintf(limited, sizeof limited, "%s, because %s", q->backend->ops->limited_effect,
-                 reason);
-    if (strcmp(limited, q->limited) == 0)
-        return;
-    memcpy(q->limited, limited, sizeof limited);
-    if (limited[0] != '\0')
-        log_event(q->options.log, LOG_WARN, "intake.limited", "queue=" LOG_Q " reason=" LOG_Q,
-                  name_of(q), limited);
-    else
-        log_event(q->options.log, LOG_INFO, "intake.unlimited", "queue=" LOG_Q, name_of(q));
-}
-
-static void size_intake(void *ctx)
-{
-    struct queue *q = ctx;
-    if (q->sm.state != QUEUE_RUNNING)
-        return;
-    update_limited(q);
-    backlog_update(q);
-    q->backend->ops->size_intake(q->backend, q->intake);
-    spill_follow(q->spill);
-}
-
-static void describe_to_intake(struct queue *q)
-{
-    const struct queue_facts *facts = facts_of(q);
-    bool unlimited =
-        facts->delivery_limit < 0 && link_server_version(q->options.consume).major >= 4;
-    struct intake_queue queue = {
-        .may_count = facts->type != TOPOLOGY_CLASSIC,
-        .quorum = facts->type == TOPOLOGY_QUORUM,
-        .has_limit = facts->has_delivery_limit && !unlimited,
-        .limit = facts->delivery_limit > 0 ? (uint64_t)facts->delivery_limit : 0,
-        .auto_delete = facts->auto_delete,
-        .single_active = facts->single_active,
-        .shared = clock_now() < q->shared_until || q->standing.passes,
-        .off_limits = q->survey.in_doubt || facts->type == TOPOLOGY_STREAM || facts->exclusive,
-        .in_order = q->options.conf->mode == CONF_MODE_SHADOW || facts->max_priority > 0,
-        .ttl_ms = facts->message_ttl_ms,
-        .max_length = facts->max_length,
-        .max_length_bytes = facts->max_length_bytes,
-        .consumer_timeout = backend_keeps_deliveries(q->backend) ? q->standing.consumer_timeout : 0,
-    };
-    intake_set_queue(q->intake, &queue);
-}
-
-/* Deliveries are renewed before RabbitMQ's consumer timeout only on a classic queue. A quorum queue would
- * count each renewal against its delivery limit. There, and if the type is unknown, the timeout closes the
- * channel, and the intake recognises the redeliveries. */
-static void update_renewal(struct queue *q)
-{
-    bool renews = backend_keeps_deliveries(q->backend) && facts_of(q)->type == TOPOLOGY_CLASSIC;
-    mono_t timeout = q->options.conf->intake.delivery_timeout;
-    if (timeout > 0 && q->standing.consumer_timeout > 0)
-        timeout = q->standing.consumer_timeout;
-    mono_t age = renews ? timeout / 3 : 0;
-    if (age == q->renew_after)
-        return;
-    q->renew_after = age;
-    intake_renew_after(q->intake, age);
-    log_event(q->options.log, LOG_INFO, "intake.renewal", "queue=" LOG_Q " after_s=%.1f",
-              name_of(q), (double)age / (double)MONO_S);
-}
-
-static bool backend_has_jobs(const struct queue *q)
-{
-    struct backend_stats s;
-    queue_backend_stats(q, &s);
-    return s.broker.totals.waiting + s.broker.totals.in_flight > 0;
-}
-
-/* To take workers over is to cancel their consumers at RabbitMQ. A queue whose arguments are hidden may be auto-delete,
- * and would go with the last of them. */
-static bool must_subscribe_first(const struct queue *q)
-{
-    return !facts_of(q)->arguments_known && intake_subscriptions(q->intake) <= 0 &&
-           !q->intake_stopped && job_source_has_consumers(q->backend->source);
-}
-
-/* RabbitMQ closes the channel of a consumer that is passed to a deleted queue, whereas a deletion only cancels
- * consumers. So the workers stay until it is known whether the queue exists. */
-static bool doubt_moves_workers(const struct queue *q)
-{
-    return q->survey.in_doubt && (!q->survey.unanswered || q->standing.passes ||
-                                  !job_source_has_consumers(q->backend->source));
-}
-
-/* Returns whether `passes` has changed. */
-static bool update_standing(struct queue *q)
-{
-    mono_t now = clock_now();
-    bool is_consumed = intake_is_up(q->intake);
-    standing_note_state(&q->history, is_consumed, now);
-    struct standing_view view = {.conf = q->options.conf,
-                                 .facts = facts_of(q),
-                                 .version = link_server_version(q->options.consume),
-                                 .history = &q->history,
-                                 .in_doubt = doubt_moves_workers(q),
-                                 .has_jobs = !is_consumed && backend_has_jobs(q)};
-    struct standing before = q->standing;
-    q->standing = standing_of(&view, now);
-    q->standing.takes_over = before.passes && !q->standing.passes && must_subscribe_first(q);
-    q->standing.passes = q->standing.passes || q->standing.takes_over || q->is_leaving;
-    if (q->standing.aside != NULL && q->standing.aside != before.aside)
-        log_event(q->options.log, LOG_WARN, "queue.stepped_aside",
-                  "queue=" LOG_Q " reason=" LOG_Q " effect=" LOG_Q, name_of(q), q->standing.aside,
-                  "the proxy passes its workers to RabbitMQ, and its jobs keep their order");
-    return q->standing.passes != before.passes;
-}
-
-static void steer(struct queue *q)
-{
-    bool moves_workers = update_standing(q);
-    describe_to_intake(q);
-    size_intake(q);
-    update_renewal(q);
-    if (moves_workers)
-        job_source_review(q->backend->source);
-}
+/* ---- the intake ---- */
 
 static void tell_gone(const struct queue *q)
 {
@@ -171,7 +35,7 @@ static void doubt(struct queue *q, bool is_gone)
     if (is_gone)
         tell_gone(q);
     survey_doubt(&q->survey);
-    steer(q);
+    queue_steer(q);
 }
 
 static void on_lost(void *ctx, const struct loss *why)
@@ -200,7 +64,7 @@ static void on_depth(void *ctx)
 {
     struct queue *q = ctx;
     if (q->intake != NULL && backlog_take_answer(q))
-        size_intake(q);
+        queue_size_intake(q);
 }
 
 static int start_spill(struct queue *q, const struct intake_options *intake)
@@ -251,7 +115,7 @@ static int start_intake(struct queue *q)
                    .may_declare = conf->amqp.topology == CONF_TOPOLOGY_DECLARE,
                    .window_bytes = conf->intake.window_bytes,
                    .confirm_timeout_for = conf->amqp.confirm_timeout},
-        .on_change = size_intake,
+        .on_change = queue_size_intake,
         .on_lost = on_lost,
         .divert = divert,
         .on_idle = on_idle,
@@ -290,7 +154,7 @@ void queue_facts_changed(struct queue *q)
     q->was_missing = missing;
     q->was_present = q->was_present || !missing;
     if (q->intake != NULL)
-        steer(q);
+        queue_steer(q);
     else if (missing || q->is_unfit)
         tell_tried(q, ERR_CONFIG);
 }
@@ -352,13 +216,6 @@ void queue_connected(struct queue *q)
     survey_connected(&q->survey);
 }
 
-/* Whether workers that name work.queue at the proxy have been turned away, and that queue is still not there. */
-static bool lacks_stand_in(const struct queue *q)
-{
-    return q->stand_in_losses > 0 &&
-           (q->topology.work_facts->missing || q->topology.work_facts->away);
-}
-
 /* Returns whether RabbitMQ has cancelled or refused such a worker since the latest check. */
 static bool stand_in_was_lost(struct queue *q)
 {
@@ -378,7 +235,7 @@ static bool may_lack_topology(const struct queue *q)
         return false;
     queue_backend_stats(q, &s);
     return (!intake_is_up(q->intake) && q->standing.aside == NULL) || s.parking.n_stuck > 0 ||
-           s.work.failing || lacks_stand_in(q) || !reports_is_up(q->reports);
+           s.work.failing || queue_lacks_stand_in(q) || !reports_is_up(q->reports);
 }
 
 static void update_advice(struct queue *q)
@@ -402,7 +259,7 @@ void queue_tick(struct queue *q, mono_t now)
         backlog_tick(q, now);
         intake_look(q->intake);
         spill_tick(q->spill, q->window_bytes, now);
-        steer(q);
+        queue_steer(q);
         survey_tick(&q->survey, stand_in_was_lost(q) || may_lack_topology(q), now);
         queue_check_tick(q->check, now);
         celery_events_tick(q->celery_events, now);
@@ -467,86 +324,6 @@ void queue_leave(struct queue *q)
     q->is_leaving = q->standing.passes = true;
     job_source_review(q->backend->source);
     queue_drain(q);
-}
-
-/* ---- state ---- */
-
-bool queue_count_parked(struct queue *q, mono_t now, uint32_t *out)
-{
-    return parked_depth_ask(&q->parked_depth, q->options.consume, q->options.conf->parked.queue,
-                            now, out);
-}
-
-void queue_backend_stats(const struct queue *q, struct backend_stats *out)
-{
-    *out = (struct backend_stats){0};
-    q->backend->ops->stats(q->backend, out);
-}
-
-uint64_t queue_backlog(const struct queue *q)
-{
-    struct backend_stats backend;
-    struct spill_stats spill = spill_stats(q->spill);
-    queue_backend_stats(q, &backend);
-    return backend.broker.totals.waiting +
-           (q->intake != NULL ? intake_stats(q->intake)->waiting : 0) + q->backlog.in_intake +
-           spill.ready + spill.unconfirmed +
-           (backend.work.depth_known ? backend.work.depth.waiting : 0);
-}
-
-size_t queue_unacked(const struct queue *q)
-{
-    return q->intake != NULL ? intake_stats(q->intake)->unacked + spill_unacked(q->spill) : 0;
-}
-
-uint64_t queue_counted_bytes(const struct queue *q)
-{
-    return q->intake != NULL ? intake_counted_bytes(q->intake) + spill_stats(q->spill).held_bytes
-                             : 0;
-}
-
-static bool is_full_of_stuck_jobs(const struct queue *q, size_t n_stuck)
-{
-    return n_stuck > 0 && n_stuck == queue_unacked(q) && intake_is_full(q->intake);
-}
-
-#define MISSING "the intake queue does not exist"
-
-static const char *why_not_running(const struct queue *q)
-{
-    if (q->sm.state != QUEUE_STARTING || !q->has_tried)
-        return sm_name(&q->sm);
-    if (q->was_missing)
-        return MISSING;
-    if (q->is_unfit)
-        return q->standing.aside;
-    return q->survey.problem[0] != '\0' ? q->survey.problem : sm_name(&q->sm);
-}
-
-/* A cause is reported before its effects: without a connection, for example, parking fails too. */
-const char *queue_not_ready(const struct queue *q)
-{
-    const struct backend *b = q->backend;
-    struct backend_stats s;
-    if (q->sm.state != QUEUE_RUNNING)
-        return why_not_running(q);
-    if (queue_check_obstacle(q->check)[0] != '\0')
-        return queue_check_obstacle(q->check);
-    if (q->was_missing)
-        return MISSING;
-    const char *reason = b->ops->not_ready != NULL ? b->ops->not_ready(b) : "";
-    if (reason[0] != '\0')
-        return reason;
-    if (!intake_is_up(q->intake) && q->standing.aside == NULL)
-        return intake_is_frozen(q->intake) && q->limited[0] != '\0'
-                   ? q->limited
-                   : "the intake queue is not consumed";
-    if (lacks_stand_in(q))
-        return "workers name work.queue, which RabbitMQ cannot serve now";
-    queue_backend_stats(q, &s);
-    if (is_full_of_stuck_jobs(q, s.parking.n_stuck))
-        return "messages that cannot be parked fill the intake's window";
-    return s.work.failing ? s.work.reason : "";
 }
 
 /* ---- life cycle ---- */

@@ -54,7 +54,7 @@ struct queue_options {
     void *ctx;
 };
 
-/* Only queue.c changes the fields. The statistics read them. */
+/* Only the queue's own files and backlog.c change the fields. The statistics read them. */
 struct queue {
     struct queue_options options;
     struct sm sm;

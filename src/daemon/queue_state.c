@@ -1,0 +1,86 @@
+/* Answers questions about a queue: its backlog, its memory, and why it is not ready. */
+#include "daemon/queue_internal.h"
+
+bool queue_lacks_stand_in(const struct queue *q)
+{
+    return q->stand_in_losses > 0 &&
+           (q->topology.work_facts->missing || q->topology.work_facts->away);
+}
+
+bool queue_count_parked(struct queue *q, mono_t now, uint32_t *out)
+{
+    return parked_depth_ask(&q->parked_depth, q->options.consume, q->options.conf->parked.queue,
+                            now, out);
+}
+
+void queue_backend_stats(const struct queue *q, struct backend_stats *out)
+{
+    *out = (struct backend_stats){0};
+    q->backend->ops->stats(q->backend, out);
+}
+
+uint64_t queue_backlog(const struct queue *q)
+{
+    struct backend_stats backend;
+    struct spill_stats spill = spill_stats(q->spill);
+    queue_backend_stats(q, &backend);
+    return backend.broker.totals.waiting +
+           (q->intake != NULL ? intake_stats(q->intake)->waiting : 0) + q->backlog.in_intake +
+           spill.ready + spill.unconfirmed +
+           (backend.work.depth_known ? backend.work.depth.waiting : 0);
+}
+
+size_t queue_unacked(const struct queue *q)
+{
+    return q->intake != NULL ? intake_stats(q->intake)->unacked + spill_unacked(q->spill) : 0;
+}
+
+uint64_t queue_counted_bytes(const struct queue *q)
+{
+    return q->intake != NULL ? intake_counted_bytes(q->intake) + spill_stats(q->spill).held_bytes
+                             : 0;
+}
+
+static bool is_full_of_stuck_jobs(const struct queue *q, size_t n_stuck)
+{
+    return n_stuck > 0 && n_stuck == queue_unacked(q) && intake_is_full(q->intake);
+}
+
+#define MISSING "the intake queue does not exist"
+
+static const char *why_not_running(const struct queue *q)
+{
+    if (q->sm.state != QUEUE_STARTING || !q->has_tried)
+        return sm_name(&q->sm);
+    if (q->was_missing)
+        return MISSING;
+    if (q->is_unfit)
+        return q->standing.aside;
+    return q->survey.problem[0] != '\0' ? q->survey.problem : sm_name(&q->sm);
+}
+
+/* A cause is reported before its effects: without a connection, for example, parking fails too. */
+const char *queue_not_ready(const struct queue *q)
+{
+    const struct backend *b = q->backend;
+    struct backend_stats s;
+    if (q->sm.state != QUEUE_RUNNING)
+        return why_not_running(q);
+    if (queue_check_obstacle(q->check)[0] != '\0')
+        return queue_check_obstacle(q->check);
+    if (q->was_missing)
+        return MISSING;
+    const char *reason = b->ops->not_ready != NULL ? b->ops->not_ready(b) : "";
+    if (reason[0] != '\0')
+        return reason;
+    if (!intake_is_up(q->intake) && q->standing.aside == NULL)
+        return intake_is_frozen(q->intake) && q->limited[0] != '\0'
+                   ? q->limited
+                   : "the intake queue is not consumed";
+    if (queue_lacks_stand_in(q))
+        return "workers name work.queue, which RabbitMQ cannot serve now";
+    queue_backend_stats(q, &s);
+    if (is_full_of_stuck_jobs(q, s.parking.n_stuck))
+        return "messages that cannot be parked fill the intake's window";
+    return s.work.failing ? s.work.reason : "";
+}
