@@ -108,6 +108,16 @@ static int fill_status(void *ctx, struct text query, struct buf *body)
     return r < 0 ? r : 200;
 }
 
+/* Leaves *number as it is if the query lacks the parameter. Returns false if its value is no whole number. */
+static bool query_number(struct text query, const char *name, uint64_t *number)
+{
+    struct buf given = {0};
+    bool valid =
+        !http_query(query, name, &given) || num_parse_u64(given.p, given.n - 1, number) == 0;
+    buf_fini(&given);
+    return valid;
+}
+
 static int fill_keys(void *ctx, struct text query, struct buf *body)
 {
     struct choice c;
@@ -115,16 +125,10 @@ static int fill_keys(void *ctx, struct text query, struct buf *body)
     if (refused != 0)
         return refused;
     uint64_t limit = 1000;
-    struct buf given = {0};
-    bool valid =
-        !http_query(query, "limit", &given) || num_parse_u64(given.p, given.n - 1, &limit) == 0;
-    int r =
-        valid
-            ? append_json(body, keys_list(c.member, limit))
-            : buf_printf(body,
-                         "{\"error\": \"limit must be a whole number, as in /keys?limit=1000\"}\n");
-    buf_fini(&given);
-    return r < 0 ? r : valid ? 200 : 400;
+    if (!query_number(query, "limit", &limit))
+        return refuse(body, 400, "limit must be a whole number, as in /keys?limit=1000");
+    int r = append_json(body, keys_list(c.member, limit));
+    return r < 0 ? r : 200;
 }
 
 static int fill_gain(void *ctx, struct text query, struct buf *body)
@@ -134,12 +138,7 @@ static int fill_gain(void *ctx, struct text query, struct buf *body)
     if (refused != 0)
         return refused;
     uint64_t max_age_ms = 10000;
-    struct buf given = {0};
-    bool valid =
-        !http_query(query, "max_age_ms", &given) ||
-        (num_parse_u64(given.p, given.n - 1, &max_age_ms) == 0 && max_age_ms <= UINT32_MAX);
-    buf_fini(&given);
-    if (!valid)
+    if (!query_number(query, "max_age_ms", &max_age_ms) || max_age_ms > UINT32_MAX)
         return refuse(body, 400, "max_age_ms must be a whole number, as in /gain?max_age_ms=10000");
     int r = append_json(body,
                         gain_page(ctx, c.is_named ? c.member : NULL, (mono_t)max_age_ms * MONO_MS));
