@@ -9,7 +9,6 @@ from harness import equal, wait_until  # noqa: E402
 
 __all__ = ["CLASSIC", "QUORUM", "equal", "everywhere", "harness", "pika", "proxied", "wait_until"]
 
-LANES = ("8ms", "32ms", "128ms", "512ms", "2s", "8s", "33s", "131s", "524s", "longer", "unknown", "late")
 WINDOW, LANE_WINDOW, UNCONFIRMED = 60, 10, 20
 SETTINGS = {"spill.enabled": "true", "intake.channels": 2, "intake.window": WINDOW // 2, "spill.window": LANE_WINDOW,
             "spill.unconfirmed": UNCONFIRMED}
@@ -17,7 +16,7 @@ MILLISECONDS = {"short": 2, "long": 20_000}
 
 
 def lanes(stage):
-    return [f"harbinger.spill.{stage.intake}.{lane}" for lane in LANES]
+    return harness.spill_queues(stage.intake)
 
 
 def _exists(queue):

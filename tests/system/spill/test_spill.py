@@ -50,7 +50,7 @@ def a_short_job_is_reached_once_the_kinds_of_a_cold_backlog_are_known(stage):
     stage.publish(["mail"], type="short")
     deep.wait_spilled(stage, DEPTH - 2 * WINDOW)
     deep.teach(stage)
-    unknown = deep.lanes(stage)[deep.LANES.index("unknown")]
+    unknown = next(lane for lane in deep.lanes(stage) if lane.endswith(".unknown"))
     wait_until(lambda: stage.ready(unknown) == 0 and spill(stage)["unconfirmed"] == 0, what="the unknown jobs to be sorted")
     job.ack()
     order = worker.work(DEPTH + 1)
