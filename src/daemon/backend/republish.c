@@ -82,6 +82,7 @@ static void stats(const struct backend *backend, struct backend_stats *out)
     work->unconfirmed = publisher_pending(b->main) + publisher_pending(b->single);
     work->depth_known = work_room_depth(b->room, &work->depth);
     work->full = work_room_is_full(b->room);
+    work->limit = work_room_limit(b->room);
     work->held_back = worker_watch_reason(b->watch);
     work->holds_back = work->held_back[0] != '\0';
     work->differences = b->rules.gap_names;

@@ -19,8 +19,9 @@ static uint32_t depth_when_full(const struct work_stats *work, uint32_t before,
 /* Behind work.exchange, a job that waits for its own queue must not keep the others out. */
 static uint32_t forwardable_at_once(const struct backend_stats *s, bool has_exchange)
 {
+    uint32_t batch = s->work.limit < COPIER_WINDOW ? (uint32_t)s->work.limit : COPIER_WINDOW;
     if (s->work.confirmed > 0 && !s->work.failing && !s->work.full)
-        return COPIER_WINDOW + (uint32_t)s->parking.n_stuck;
+        return batch + (uint32_t)s->parking.n_stuck;
     size_t waiting = has_exchange ? s->work.n_resend + s->work.n_suspects + s->parking.n_stuck : 0;
     return waiting < COPIER_WINDOW ? 1 + (uint32_t)waiting : COPIER_WINDOW;
 }

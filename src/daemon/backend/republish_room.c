@@ -150,6 +150,11 @@ bool work_room_is_full(const struct work_room *r)
     return work_room_depth(r, &depth) && depth.waiting >= limit_of(r);
 }
 
+uint64_t work_room_limit(const struct work_room *r)
+{
+    return r != NULL ? limit_of(r) : UINT64_MAX;
+}
+
 bool work_room_depth(const struct work_room *r, struct queue_depth_value *out)
 {
     return r != NULL && queue_depth_value(r->depth, out);

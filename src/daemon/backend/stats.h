@@ -16,6 +16,7 @@ struct work_stats {
     const char *reason;      /* why publishing fails, or "" */
     bool failing;            /* there is such a reason */
     bool full;               /* the work queue is at its length limit, so jobs wait for room */
+    uint64_t limit;          /* that limit in jobs, as far as it is known; else UINT64_MAX */
     const char *held_back;   /* why no jobs are taken from the intake, or "" */
     bool holds_back;         /* there is such a reason */
     const char *differences; /* the intake's rules that the work queue does not keep, or "" */

@@ -214,7 +214,10 @@ void intake_copied(struct delivery *d, bool copied)
         intake_settle(d, DELIVERY_REQUEUE);
     } else {
         d->twin = false;
-        intake_enqueue(d);
+        if (returns_left(i, d) < 1) /* one more lost channel would drop it */
+            intake_enqueue_first(d);
+        else
+            intake_enqueue(d);
         intake_pump(i);
     }
 }

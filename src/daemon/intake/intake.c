@@ -212,6 +212,11 @@ void intake_enqueue(struct delivery *d)
     wait_for_backend(d, false);
 }
 
+void intake_enqueue_first(struct delivery *d)
+{
+    wait_for_backend(d, true);
+}
+
 /* Returns false if the job has to wait. */
 static bool offer(struct intake *i, struct delivery *d, mono_t now)
 {

@@ -117,6 +117,8 @@ void intake_settle(struct delivery *d, enum delivery_outcome how);
 void intake_forget(struct delivery *d);
 /* Appends a delivery that has no owner to the list of those that wait for the backend. */
 void intake_enqueue(struct delivery *d);
+/* The same, but ahead of the jobs that already wait. */
+void intake_enqueue_first(struct delivery *d);
 /* Takes a job back from the backend or from the waiting list. Returns false if a worker has started
  * the job, it is being copied or parked, or the backend cannot withdraw jobs. */
 bool intake_take_back(struct delivery *d);

@@ -129,18 +129,35 @@ def backend_rabbitmq_takes_nothing_during_an_alarm():
 
 
 def backend_rabbitmq_waits_while_both_queues_are_full():
-    with harness.delivery_timeout(2), Scene({**QUORUM, **TO_DEAD, "x-overflow": "reject-publish"}) as scene:
+    with Scene({**QUORUM, **TO_DEAD, "x-overflow": "reject-publish"}) as scene:
         scene.publish(100)
         scene.wear(2)
         scene.set_policy(INTAKE, {"delivery-limit": 3, "max-length": 5})
         scene.set_policy(WORK, FULL_WORK_QUEUE)
-        daemon = scene.daemon("rabbitmq")
-        daemon.wait_log("event=consumer.down")
+        with harness.delivery_timeout(2):
+            daemon = scene.daemon("rabbitmq")
+            daemon.wait_log("event=consumer.down")
         received = intake(daemon)["received"]
         harness.time.sleep(3)  # it would have consumed again by now
         equal(intake(daemon)["received"], received, "deliveries")
         equal(daemon.http("/readyz")[0], 503, "/readyz")
         scene.clear_policy(WORK)
+        scene.finish_all(daemon, at_most_twice=2)
+
+
+def backend_rabbitmq_takes_no_more_than_fits_into_the_work_queue():
+    with Scene({**QUORUM, **TO_DEAD, "x-overflow": "reject-publish"}) as scene:
+        scene.channel.queue_declare(WORK, durable=True,
+                                    arguments={"x-max-priority": 2, "x-max-length": 2, "x-overflow": "reject-publish"})
+        scene.publish(100)
+        scene.wear(2)
+        scene.set_policy(INTAKE, {"delivery-limit": 3, "max-length": 5})
+        daemon = scene.daemon("rabbitmq")
+        worker = scene.worker(daemon)
+        for _ in range(60):
+            worker.work(1)
+            assert intake(daemon)["prefetch"] <= 2, intake(daemon)
+        worker.close()
         scene.finish_all(daemon, at_most_twice=2)
 
 
