@@ -9,6 +9,7 @@ import sys
 import time
 
 import celery
+import celery.result
 
 app = celery.Celery("shop", backend="rpc://")
 app.conf.task_routes = {"orders.*": {"queue": "orders"}, "media.*": {"queue": "media"}}
@@ -42,8 +43,7 @@ def main() -> None:
     random.shuffle(tasks)
     results = [task.delay() for task in tasks]
     print(f"Sent {len(results)} tasks. Waiting for the workers.", flush=True)
-    for result in results:
-        result.get()
+    celery.result.ResultSet(results).join_native()  # get() would wait a second for each result that has already arrived
     print("All tasks are done.")
 
 
