@@ -34,6 +34,7 @@ BULK, SHORT = ("report", 100.0, 600), ("thumbnail", 2.0, 1500)  # job_type, ms, 
 PRELUDE_EACH = 60
 SHORTS_OVER_S = 14.0
 STALLED_S = 30.0
+CLEANUP_S = 12
 FIFO = "demo.jobs"
 
 Job = collections.namedtuple("Job", "number at type ms")
@@ -285,22 +286,32 @@ def report(results, points, started):
     sys.stdout.flush()
 
 
-def end_by_signal(number, _):
-    """Once: a second one, which a terminal and our parent may both send, must not stop the cleaning up."""
+def end_by_signal(children, number):
+    """Ignores further signals, because a terminal and our parent may both send one.
+
+    The exception can strike anywhere. A destructor swallows it, and pika may then wait forever to close its connection.
+    So an alarm ends the demo if the usual cleanup has not.
+    """
+    def end_now(*_):
+        for process in children.all:
+            process.kill()
+        os._exit(128 + number)
     for each in (signal.SIGINT, signal.SIGTERM):
         signal.signal(each, signal.SIG_IGN)
+    signal.signal(signal.SIGALRM, end_now)
+    signal.alarm(CLEANUP_S)
     sys.exit(128 + number)
 
 
 def main():
+    children, results, points = Children(), {}, {}
     for each in (signal.SIGINT, signal.SIGTERM):
-        signal.signal(each, end_by_signal)
+        signal.signal(each, lambda number, _: end_by_signal(children, number))
     started = time.monotonic()
     say(f"demo: {BULK[2]} '{BULK[0]}' jobs of {BULK[1]:g} ms arrive at once, then {SHORT[2]:,} "
         f"'{SHORT[0]}' jobs of {SHORT[1]:g} ms; {WORKERS} workers.\n"
         f"demo: no message has a priority. Uncounted prelude: {2 * PRELUDE_EACH} jobs in each run.\n"
         "demo: \"waiting\" counts the jobs that were sent so far and are not done.")
-    children, results, points = Children(), {}, {}
     try:
         results["fifo"], points["fifo"] = fifo(children)
         daemon = Sidecar(children)
