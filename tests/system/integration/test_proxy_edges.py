@@ -603,6 +603,7 @@ def many_consumers_share_fairly():
                 ready, _, _ = select.select([raw.socket], [], [], 0) if not raw.bytes else ([1], 0, 0)
                 if ready and done < 2000:
                     raw.wait_for(DELIVER)
+                    equal([raw.next()[0], raw.next()[0]], [2, 3], "the header and body frames")
                     counts[i] += 1
                     done += 1
                     raw.ack(counts[i])
