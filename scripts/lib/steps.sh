@@ -3,14 +3,16 @@
 #
 # A run consists of phases, one after the other. A phase is a shell function that starts its steps with `need` or
 # `beside`. Because these run in subshells, results are collected in files under $logs: each step appends its counts to
-# `counts`, and NAME.running exists while the step NAME runs.
+# `counts` and what has failed to `failures`, and NAME.running exists while the step NAME runs.
 
 : "${logs:?}"
 mkdir -p "$logs"
 rm -f "$logs"/*.running
 : > "$logs/counts"
+: > "$logs/failures"
 
 groups=() # the process groups of the running phase
+label=-   # marks the counts of the steps that start from now on
 
 # Ends what `beside` has started, with all its processes. A terminal's Ctrl-C does not reach their process groups.
 stop_groups() {
@@ -42,7 +44,7 @@ beside() {
 }
 
 add_counts() { # PASSED FAILED SKIPPED
-    echo "$*" >> "$logs/counts"
+    echo "$* $label" >> "$logs/counts"
 }
 
 # step NAME COMMAND...: prints one line when the command has ended, and the end of its output if it failed.
@@ -58,6 +60,7 @@ step() {
     fi
     printf '%-24sFAILED  %d s, exit code %d; the end of %s:\n%s\n' "$name" $((SECONDS - started)) $status "$logs/$name.log" \
         "$(tail -n 40 "$logs/$name.log" | sed 's/^/    /')"
+    echo "$name failed; see $logs/$name.log" >> "$logs/failures"
     return 1
 }
 
@@ -69,11 +72,15 @@ check() {
 # suites NAME BUILD-DIR COMMAND...: a step that runs `meson test --logbase NAME`, and counts the single tests that meson
 # recorded. A failure that left no record is counted all the same.
 suites() {
-    local name=$1 records=$2/meson-logs/$1 since status=0 passed failed skipped
+    local name=$1 records=$2/meson-logs/$1 since status=0 passed failed skipped details
     since=$(date +%s)
     step "$name" "${@:3}" || status=$?
     read -r passed failed skipped < <(/usr/bin/python3 scripts/lib/count.py "$since" "$records.junit.xml")
-    if [ $status -ne 0 ]; then /usr/bin/python3 scripts/lib/failures.py "$since" "$records.json"; fi
+    if [ $status -ne 0 ]; then
+        details=$(/usr/bin/python3 scripts/lib/failures.py "$since" "$records.json")
+        echo "$details"
+        grep -aE '^    [^ ]|^      (not ok |# because: )' <<< "$details" | sed 's/; the end of what it said:$//' >> "$logs/failures"
+    fi
     if [ -z "$failed" ] || { [ $status -ne 0 ] && [ "$failed" -eq 0 ]; }; then failed=1; fi
     add_counts "${passed:-0}" "$failed" "${skipped:-0}"
 }
@@ -126,8 +133,9 @@ phase() {
     printf '== %s: %d min %02d s; the machine used %d CPU seconds\n' "$1" $((took / 60)) $((took % 60)) $(($(cpu_seconds) - cpu))
 }
 
-# Prints the last line and ends the run.
+# Repeats what has failed, prints the last line and ends the run.
 finish() {
+    cat "$logs/failures"
     awk '{ passed += $1; failed += $2; skipped += $3 }
         END { printf "%d passed, %d failed, %d skipped\n", passed, failed, skipped; exit failed > 0 }' "$logs/counts"
     exit

@@ -34,6 +34,13 @@ class Skip(Exception):
     """The machine lacks what the test needs; the text says what."""
 
 
+def _reason(error):
+    """One line with the places that a failure went through, the innermost first, and its message."""
+    frames = [frame for frame in traceback.extract_tb(error.__traceback__)[1:] if not frame.filename.startswith("/usr/lib")]
+    places = " < ".join(f"{pathlib.Path(frame.filename).name}:{frame.lineno}" for frame in reversed(frames))
+    return f"{places}: {type(error).__name__}: {' '.join(str(error).split())[:600]}"
+
+
 def main(names):
     """Runs each public function of a test file, in order, and speaks TAP. Arguments choose by part of name."""
     tests = [(name, item) for name, item in names.items()
@@ -53,7 +60,7 @@ def main(names):
             print(f"ok {number} {name} # SKIP {reason}", flush=True)
         except BaseException as error:  # pylint: disable=broad-except
             failed += 1
-            print(f"not ok {number} {name}", flush=True)
+            print(f"not ok {number} {name}\n# because: {_reason(error)}", flush=True)
             traceback.print_exc()
             if isinstance(error, (KeyboardInterrupt, SystemExit)):
                 raise

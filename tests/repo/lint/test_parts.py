@@ -14,9 +14,17 @@ logs=build/logs passed_parts=build/long
 . {harness.ROOT}/scripts/lib/parts.sh
 long_one() {{ echo ran one; check one true; }}
 long_two() {{ echo ran two; check first true; check second test -e build/fixed; }}
+long_waiter() {{ echo ran waiter; beside check waiter timeout 60 sh -c 'until test -e build/begun; do sleep 0.1; done'; }}
+long_broken() {{ echo ran broken; beside check broken sh -c 'touch build/begun; false'; }}
 run_parts "$@"
 finish
 """
+
+
+def _checkout(name):
+    subprocess.run(["git", "init", "-q", name], check=True)
+    pathlib.Path(name, ".gitignore").write_text("build\n", encoding="ascii")
+    return pathlib.Path(name)
 
 
 def _run(folder, *words):
@@ -29,9 +37,7 @@ def _run(folder, *words):
 def a_run_resumes_with_the_parts_that_have_not_passed_on_these_sources():
     passed = "3 passed, 0 failed, 0 skipped"
     with tempfile.TemporaryDirectory() as name:
-        folder = pathlib.Path(name)
-        subprocess.run(["git", "init", "-q", folder], check=True)
-        (folder / ".gitignore").write_text("build\n", encoding="ascii")
+        folder = _checkout(name)
         equal(_run(folder, "resume", "one", "two"), (["one", "two"], "2 passed, 1 failed, 0 skipped", 1), "the first run")
         (folder / "build/fixed").touch()
         equal(_run(folder, "resume", "one", "two"), (["two"], passed, 0), "after a failure")
@@ -39,6 +45,15 @@ def a_run_resumes_with_the_parts_that_have_not_passed_on_these_sources():
         equal(_run(folder, "again", "one"), (["one"], "1 passed, 0 failed, 0 skipped", 0), "a part by name")
         (folder / "source.c").touch()
         equal(_run(folder, "resume", "one", "two"), (["one", "two"], passed, 0), "after a change")
+
+
+def parts_that_run_side_by_side_pass_or_fail_by_themselves():
+    failed = "1 passed, 1 failed, 0 skipped"
+    with tempfile.TemporaryDirectory() as name:
+        folder = _checkout(name)
+        equal(_run(folder, "resume", "waiter broken"), (["waiter", "broken"], failed, 1), "the first run")
+        equal(_run(folder, "resume", "waiter broken"), (["broken"], failed, 1), "the second run")
+        equal((folder / "build/logs/failures").read_text(encoding="ascii"), "broken failed; see build/logs/broken.log\n")
 
 
 harness.main(globals())
