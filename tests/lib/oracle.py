@@ -209,9 +209,9 @@ def queue_ready(queue):
         return harness.ready_count(connection.channel(), queue)
 
 
-def unsettled():
+def unsettled(queue=INTAKE):
     """Messages of the intake, with those that were delivered and not acked: they may still be on the wire."""
-    count = harness.message_count(INTAKE)
+    count = harness.message_count(queue)
     if count != 0:
         time.sleep(0.1)  # callers poll for 0, and each question starts several processes
     return count

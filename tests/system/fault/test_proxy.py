@@ -61,6 +61,8 @@ def _expect_nothing_left(arm, limit=30):
 def _finish(arm, producers, workers, **bounds):
     """All that was confirmed is handled, settled, and as often as allowed."""
     _wait_seen(workers, set().union(*(p.confirmed for p in producers)), 120)
+    # A job that a killed worker had begun counts as seen, but it still needs a worker.
+    wait_until(lambda: oracle.unsettled(arm.intake) == 0, 60, lambda: f"all acked, not {oracle.unsettled(arm.intake)} left")
     workers.stop()
     _expect_nothing_left(arm)
     judge(producers, workers, **bounds)
@@ -72,7 +74,8 @@ def killed_workers_and_sidecars_lose_nothing():
     rng, prefetch, fleet = random.Random(1), 4, 3
     deaths = ["worker"] * WORKER_KILLS + ["sidecar"] * (SIDECAR_KILLS if arms.NAME == "proxy" else 0)
     rng.shuffle(deaths)
-    with arms.Arm() as arm, _workers(arm, count=fleet, prefetch=prefetch, handle_ms=1) as workers:
+    with arms.Arm({"intake.channels": 4, "intake.window": 20}) as arm, \
+            _workers(arm, count=fleet, prefetch=prefetch, handle_ms=1) as workers:
         producer = _producer(arm, COUNT)
         for number, death in enumerate(deaths, 1):
             goal = number * COUNT // (len(deaths) + 2)
@@ -88,7 +91,7 @@ def killed_workers_and_sidecars_lose_nothing():
                 arm.daemon.start()
         producer.done()
         equal(len(producer.confirmed), COUNT, "confirmed")
-        # What RabbitMQ has yet to read of a killed sidecar's acks comes again: 0.1 s of work if it is busy.
+        # What RabbitMQ has yet to read of a killed sidecar's acks comes again. The window keeps that below 100 jobs.
         _finish(arm, [producer], workers,
                 at_most_duplicated=prefetch * WORKER_KILLS + 100 * deaths.count("sidecar"))
 
