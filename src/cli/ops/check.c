@@ -103,8 +103,8 @@ static void print(const struct verdict *v)
 static void print_conclusion(const struct verdict *v, const char *configuration)
 {
     if (!verdict_is_complete(v))
-        printf("%s: the check is incomplete, and what was not checked can lose jobs\n",
-               configuration);
+        printf("%s: %sthe check is incomplete; each \"not checked\" line says what it needs\n",
+               configuration, json_array_size(v->findings) == 0 ? "no finding so far, but " : "");
     else if (json_array_size(v->findings) == 0)
         printf("%s: nothing wrong found\n", configuration);
 }
