@@ -8,7 +8,6 @@
 #include "config/step_aside.h"
 #include "daemon/backlog.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -31,10 +31,9 @@ struct embedded {
     bool succeeded; /* a job has, since the retries were last reviewed */
     uint64_t n_expired;
 
-    struct intake *intake;  /* the queue's intake; NULL until it has started */
-    mono_t worked_at;       /* the latest time that workers had or wanted a job */
-    bool get_was_empty;     /* a basic.get has found nothing since the intake was last sized */
-    uint32_t own_consumers; /* the intake's subscriptions when their number was last known */
+    struct intake *intake; /* the queue's intake; NULL until it has started */
+    mono_t worked_at;      /* the latest time that workers had or wanted a job */
+    bool get_was_empty;    /* a basic.get has found nothing since the intake was last sized */
 
     struct share share;
     uint32_t slots; /* of the workers, when the intake was last sized */

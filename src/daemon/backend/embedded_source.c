@@ -55,14 +55,14 @@ static void on_deleted(void *ctx)
 
 static void describe(void *ctx, struct proxy_intake *out)
 {
-    struct embedded *b = ctx;
-    int own = b->intake != NULL ? intake_subscriptions(b->intake) : 0;
-    if (own >= 0)
-        b->own_consumers = (uint32_t)own;
+    const struct embedded *b = ctx;
+    struct subscriptions_count own = {0};
+    if (b->intake != NULL)
+        own = intake_subscription_bounds(b->intake);
     *out = (struct proxy_intake){
         .passes = b->context.standing->passes,
         .ignores_exclusive = b->context.facts->type == TOPOLOGY_QUORUM,
-        .own_consumers = b->own_consumers,
+        .own_consumers = own,
         .ack_timeout = b->context.standing->consumer_timeout,
     };
 }

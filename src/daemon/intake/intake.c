@@ -508,6 +508,17 @@ int intake_subscriptions(const struct intake *i)
     return sum;
 }
 
+struct subscriptions_count intake_subscription_bounds(const struct intake *i)
+{
+    struct subscriptions_count sum = {0};
+    for (unsigned k = 0; k < i->n_channels; k++) {
+        struct subscriptions_count one = consumer_subscription_bounds(i->channels[k].consumer);
+        sum.least += one.least;
+        sum.most += one.most;
+    }
+    return sum;
+}
+
 unsigned intake_channels_up(const struct intake *i)
 {
     unsigned n = 0;

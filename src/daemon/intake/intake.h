@@ -227,6 +227,8 @@ bool intake_is_full(const struct intake *i);
 bool intake_expects_more(const struct intake *i);
 /* How many consumers RabbitMQ counts for this intake; -1 while that is changing. */
 int intake_subscriptions(const struct intake *i);
+/* The bounds of that number, which hold during a change too. */
+struct subscriptions_count intake_subscription_bounds(const struct intake *i);
 /* The number of channels that are consuming. */
 unsigned intake_channels_up(const struct intake *i);
 /* The state for display, such as "consuming", "paused" or "sleeping". If a channel should consume

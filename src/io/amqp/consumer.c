@@ -400,6 +400,11 @@ int consumer_subscriptions(const struct consumer *c)
     return c->n_calls > 0 ? -1 : (int)c->subs.n;
 }
 
+struct subscriptions_count consumer_subscription_bounds(const struct consumer *c)
+{
+    return subscriptions_count(&c->subs);
+}
+
 bool consumer_is_at_rest(const struct consumer *c)
 {
     if (c->ch == NULL || !c->quorum_care)

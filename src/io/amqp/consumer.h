@@ -32,6 +32,7 @@
 #include "io/amqp/loss.h"
 #include "io/amqp/message.h"
 #include "io/amqp/settle.h"
+#include "io/amqp/subscriptions.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -121,6 +122,8 @@ bool consumer_delivery_is_minimal(const struct consumer *c);
 uint32_t consumer_unsettled(const struct consumer *c);
 /* How many consumers RabbitMQ counts for this one; -1 while that is changing. */
 int consumer_subscriptions(const struct consumer *c);
+/* The bounds of that number, which hold during a change too. */
+struct subscriptions_count consumer_subscription_bounds(const struct consumer *c);
 /* Whether its channel can close without losing a settlement or returning a delivery unseen: nothing is
  * subscribed, and RabbitMQ has had time to apply all settlements. */
 bool consumer_is_at_rest(const struct consumer *c);

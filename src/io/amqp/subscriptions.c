@@ -74,6 +74,14 @@ bool subscriptions_may_cancel(const struct subscriptions *s, const struct subscr
     return false;
 }
 
+struct subscriptions_count subscriptions_count(const struct subscriptions *s)
+{
+    struct subscriptions_count count = {.most = s->n};
+    for (unsigned i = 0; i < s->n; i++)
+        count.least += s->v[i].confirmed && !s->v[i].cancelling;
+    return count;
+}
+
 struct subscription *subscriptions_find(struct subscriptions *s, uint32_t serial)
 {
     for (unsigned i = 0; i < s->n; i++)

@@ -60,6 +60,14 @@ bool subscriptions_match(const struct subscriptions *s, uint16_t prefetch);
 bool subscriptions_may_cancel(const struct subscriptions *s, const struct subscription *sub,
                               uint16_t prefetch);
 
+/* How many consumers RabbitMQ may count for some subscriptions. The two bounds differ while a
+ * basic.consume or a basic.cancel awaits its answer. */
+struct subscriptions_count {
+    uint32_t least, most;
+};
+
+struct subscriptions_count subscriptions_count(const struct subscriptions *s);
+
 /* NULL when there is none with that serial. */
 struct subscription *subscriptions_find(struct subscriptions *s, uint32_t serial);
 void subscriptions_note_delivery(struct subscriptions *s, struct subscription *sub);

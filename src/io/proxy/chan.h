@@ -108,13 +108,14 @@ struct chan {
     bool deferred;    /* frames of its client wait (defer.h) */
     struct list uses; /* queue_use.node */
     unsigned n_uses;
-    struct named_queue declared; /* the queue that an empty name means */
-    struct qos each, all;        /* of each new consumer; of all together */
-    uint32_t counted;            /* unsettled deliveries of ours to consumers: `all` bounds them */
-    uint32_t theirs;             /* those of RabbitMQ, which bounds them itself */
-    uint64_t last_tag;           /* in the client's numbering */
-    uint64_t get_number;         /* a consumer's, for basic.get; 0 = none yet */
-    struct pacing *get_pacing;   /* NULL before the first delivery to a basic.get */
+    struct named_queue declared;               /* the queue that an empty name means */
+    struct subscriptions_count own_at_declare; /* the service's, at the last queue.declare */
+    struct qos each, all;                      /* of each new consumer; of all together */
+    uint32_t counted;          /* unsettled deliveries of ours to consumers: `all` bounds them */
+    uint32_t theirs;           /* those of RabbitMQ, which bounds them itself */
+    uint64_t last_tag;         /* in the client's numbering */
+    uint64_t get_number;       /* a consumer's, for basic.get; 0 = none yet */
+    struct pacing *get_pacing; /* NULL before the first delivery to a basic.get */
     struct sharing *group; /* pacing.c; NULL while its connection has had jobs of only one queue */
     struct tags tags;
     struct list consumers;

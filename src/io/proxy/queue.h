@@ -45,6 +45,7 @@ struct proxy_queue {
     struct list consumers; /* proxy_consumer.of_queue */
     unsigned n_local,
         n_exclusive; /* local consumers that are not cancelled; the exclusive ones among them */
+    uint32_t n_elsewhere; /* the intake's other consumers at RabbitMQ, as of the last declaration */
 
     mono_t ack_timeout;    /* as of the latest review */
     mono_t evented_until;  /* its workers send Celery's events, so their acks are not timed */

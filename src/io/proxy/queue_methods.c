@@ -29,7 +29,28 @@ int queue_on_declare(struct call *c)
     if (c->a.cut)
         return FORWARD;
     c->ch->declared = (struct named_queue){QUEUE_OTHER, NULL};
-    return chan_find_queue(c->ch, name, false, &c->ch->declared) < 0 ? ERR_NOMEM : FORWARD;
+    if (chan_find_queue(c->ch, name, false, &c->ch->declared) < 0)
+        return ERR_NOMEM;
+    if (c->ch->declared.kind == QUEUE_INTAKE)
+        c->ch->own_at_declare = proxy_queue_describe(c->ch->declared.use->queue).own_consumers;
+    return FORWARD;
+}
+
+static uint32_t without(uint32_t all, uint32_t some)
+{
+    return all > some ? all - some : 0;
+}
+
+/* Takes the service's subscriptions out of RabbitMQ's count. If they have changed since the request, RabbitMQ may have
+ * counted before or after that. The result is then the possible number that is nearest to the last one. */
+static uint32_t count_elsewhere(const struct chan *ch, const struct proxy_queue *q, uint32_t all)
+{
+    struct subscriptions_count now = proxy_queue_describe(q).own_consumers;
+    bool was_noted = ch->declared.kind == QUEUE_INTAKE && ch->declared.use->queue == q;
+    struct subscriptions_count before = was_noted ? ch->own_at_declare : now;
+    uint32_t least = without(all, before.most > now.most ? before.most : now.most);
+    uint32_t most = without(all, before.least < now.least ? before.least : now.least);
+    return q->n_elsewhere < least ? least : q->n_elsewhere > most ? most : q->n_elsewhere;
 }
 
 int queue_on_declare_ok(struct call *c)
@@ -43,11 +64,11 @@ int queue_on_declare_ok(struct call *c)
         return ERR_NOMEM;
     if (named.kind == QUEUE_OTHER)
         return FORWARD;
-    const struct proxy_queue *q = named.use->queue;
+    struct proxy_queue *q = named.use->queue;
     wire_put32(messages, clamped(wire_get32(messages) + proxy_queue_waiting(q)));
     if (named.kind == QUEUE_INTAKE) {
-        uint32_t all = wire_get32(consumers), own = proxy_queue_describe(q).own_consumers;
-        wire_put32(consumers, clamped((uint64_t)(all > own ? all - own : 0) + q->n_local));
+        q->n_elsewhere = count_elsewhere(c->ch, q, wire_get32(consumers));
+        wire_put32(consumers, clamped((uint64_t)q->n_elsewhere + q->n_local));
     }
     return FORWARD;
 }

@@ -10,6 +10,7 @@
 #include "base/mono.h"
 #include "base/notifier.h"
 #include "base/text.h"
+#include "io/amqp/subscriptions.h"
 
 #include <harbinger/broker.h>
 
@@ -64,8 +65,9 @@ struct proxy_settlement {
 struct proxy_intake {
     bool passes;            /* its consumers go straight to RabbitMQ */
     bool ignores_exclusive; /* it is a quorum queue, which has no exclusive consumers */
-    uint32_t own_consumers; /* the service's subscriptions, which RabbitMQ counts as consumers */
-    mono_t ack_timeout;     /* RabbitMQ's consumer timeout; 0 if there is none or it is not known */
+    struct subscriptions_count
+        own_consumers;  /* the service's subscriptions, which RabbitMQ counts as consumers */
+    mono_t ack_timeout; /* RabbitMQ's consumer timeout; 0 if there is none or it is not known */
 };
 
 /* What all queues of a server share. */

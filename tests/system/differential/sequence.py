@@ -293,8 +293,8 @@ class Sequence:
         """The application's own declaration. Its counts are those that the sequence waits for."""
         self.scene.note(worker.channel.name, "> declare")
         answer = worker.channel.call(spec.Queue.Declare(queue=QUEUE, durable=True, arguments=self.scene.arguments))
-        assert answer.fields == {"queue": QUEUE, "message_count": len(self.waiting),
-                                 "consumer_count": self._consumer_count()}, answer
+        harness.equal(answer.fields, {"queue": QUEUE, "message_count": len(self.waiting),
+                                      "consumer_count": self._consumer_count()}, answer.name)
         return True
 
     def _delete(self):

@@ -304,7 +304,7 @@ START_TEST(a_declaration_counts_jobs_and_workers)
 {
     struct frame f;
     fresh_worker(5, 0);
-    talk.intake.own_consumers = 8;
+    talk.intake.own_consumers = (struct subscriptions_count){8, 8};
     put_method(&talk_bytes, 1, AMQP_QUEUE_DECLARE_OK_METHOD, "sll", "intake", 10U, 10U);
     talk_feed(SIDE_UPSTREAM);
     ck_assert(proxy_world_take(&talk, SIDE_CLIENT, &f));
@@ -312,6 +312,43 @@ START_TEST(a_declaration_counts_jobs_and_workers)
     args_short(&a);
     ck_assert_uint_eq(args_u32(&a), 13);
     ck_assert_uint_eq(args_u32(&a), 3);
+    talk_finish();
+}
+END_TEST
+
+/* The consumer count that a client gets if RabbitMQ counts `all` while the service's subscriptions change. */
+static uint32_t consumers_declared(struct subscriptions_count at_request, uint32_t all,
+                                   struct subscriptions_count at_answer)
+{
+    struct frame f;
+    talk.intake.own_consumers = at_request;
+    put_method(&talk_bytes, 1, AMQP_QUEUE_DECLARE_METHOD, "wsbl", 0U, "intake", 1U, 0U);
+    talk_feed(SIDE_CLIENT);
+    ck_assert(proxy_world_take(&talk, SIDE_UPSTREAM, &f));
+    talk.intake.own_consumers = at_answer;
+    put_method(&talk_bytes, 1, AMQP_QUEUE_DECLARE_OK_METHOD, "sll", "intake", 0U, all);
+    talk_feed(SIDE_UPSTREAM);
+    ck_assert(proxy_world_take(&talk, SIDE_CLIENT, &f));
+    struct args a = {f.payload + 4, f.n - 4, false};
+    args_short(&a);
+    args_u32(&a);
+    return args_u32(&a);
+}
+
+/* One worker is local, and two others consume at RabbitMQ. */
+START_TEST(a_changing_subscription_is_not_counted_as_a_worker)
+{
+    const struct subscriptions_count four = {4, 4}, five = {5, 5}, changing = {4, 5};
+    fresh_worker(5, 0);
+    ck_assert_uint_eq(consumers_declared(four, 6, four), 3);
+    for (uint32_t all = 6; all <= 7; all++) {
+        ck_assert_uint_eq(consumers_declared(four, all, changing), 3);
+        ck_assert_uint_eq(consumers_declared(four, all, five), 3);
+        ck_assert_uint_eq(consumers_declared(changing, all, four), 3);
+        ck_assert_uint_eq(consumers_declared(five, all, four), 3);
+    }
+    ck_assert_uint_eq(consumers_declared(four, 7, four), 4);
+    ck_assert_uint_eq(consumers_declared(changing, 4, changing), 1);
     talk_finish();
 }
 END_TEST
@@ -528,6 +565,7 @@ Suite *suite(void)
                                   a_passed_intake_is_not_probed,
                                   a_cancel_waits_for_the_end_of_a_content,
                                   a_declaration_counts_jobs_and_workers,
+                                  a_changing_subscription_is_not_counted_as_a_worker,
                                   a_purge_covers_the_waiting_jobs,
                                   a_quiet_purge_gets_no_answer,
                                   a_refused_purge_drops_nothing,

@@ -105,6 +105,18 @@ START_TEST(any_sequence_of_goals_stays_bounded_and_converges)
 }
 END_TEST
 
+START_TEST(the_count_is_uncertain_until_rabbitmq_has_answered)
+{
+    const struct subscriptions s = {.v = {{.confirmed = true},
+                                          {.confirmed = true, .surplus = true},
+                                          {.confirmed = true, .cancelling = true},
+                                          {.serial = 4}},
+                                    .n = 4};
+    ck_assert_uint_eq(subscriptions_count(&s).least, 2);
+    ck_assert_uint_eq(subscriptions_count(&s).most, 4);
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {
@@ -113,6 +125,7 @@ Suite *suite(void)
         an_anchored_queue_gets_a_new_subscription_before_the_last_one_goes,
         a_single_active_consumer_is_noticed_and_replaced,
         any_sequence_of_goals_stays_bounded_and_converges,
+        the_count_is_uncertain_until_rabbitmq_has_answered,
         NULL};
     return suite_of("subscriptions", tests);
 }
