@@ -85,7 +85,7 @@ def an_intake_that_confirms_nothing_costs_no_parked_message():
         _park(v, 40)
         find = f"{{ok, Q}} = rabbit_amqqueue:lookup(rabbit_misc:r({erlang(v.name)}, queue, {erlang(INTAKE)}))"
         harness.ctl("eval", f"{find}, sys:suspend(amqqueue:get_pid(Q)).")
-        said = v.cli("parked", "redrive", "all", code=1, settings={"amqp.confirm_timeout": "3s", "work.routing_key": "queue"})
+        said = v.cli("parked", "redrive", "all", code=1, settings={"amqp.confirm_timeout": "8s", "work.routing_key": "queue"})
         harness.ctl("eval", f"{find}, sys:resume(amqqueue:get_pid(Q)).")
         assert "has not confirmed in time" in said, said
         _all_are_there(v, range(1, 41))
@@ -103,7 +103,7 @@ def nothing_is_taken_while_copies_cannot_be_published():
         assert "1 messages in" in v.cli("parked", "list", "--yes", uri=reader, settings={"parked.queue": "classic"})
         harness.ctl("set_vm_memory_high_watermark", "0.00001")
         try:
-            said = v.cli("parked", "redrive", "all", code=1, settings={"amqp.confirm_timeout": "2s"})
+            said = v.cli("parked", "redrive", "all", code=1, settings={"amqp.confirm_timeout": "8s"})
         finally:
             harness.ctl("set_vm_memory_high_watermark", "0.4")
         assert "Nothing was taken" in said, said

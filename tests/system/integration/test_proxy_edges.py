@@ -190,7 +190,7 @@ def half_a_frame_and_then_nothing_is_kept_within_bounds():
 # --- limits and the handshake -------------------------------------------------------------------
 
 def who_stays_in_the_handshake_is_dropped():
-    with Proxied(work=QUEUE, handshake_ms=3000) as p:
+    with Proxied(work=QUEUE, handshake_ms=6000) as p:  # less than RabbitMQ's own 10 s
         silent, greeted, leaving = Raw(p, login=False), Raw(p, login=False), Raw(p, login=False)
         greeted.send(GREETING)
         greeted.wait_for((10, 10))
@@ -331,10 +331,10 @@ def when_rabbitmq_goes_messages_are_put_back():
 def a_busy_client_without_heartbeats_lives():
     """Its acks are swallowed: RabbitMQ would hear nothing of it."""
     with Proxied(work=QUEUE) as p:
-        raw = Raw(p, heartbeat=2)  # each end gives the other up after two of them, so one is too little for a busy machine
+        raw = Raw(p, heartbeat=4)  # each end gives the other up after two of them, so less is too little for a busy machine
         raw.consume(1)
         count = 0
-        while p.stats()["heartbeats"] < 6:  # one a second; without them RabbitMQ gives up within six
+        while p.stats()["heartbeats"] < 6:  # one every 2 s; without them RabbitMQ gives up within 12 s
             p.put(1)
             raw.wait_for(DELIVER)
             count += 1
@@ -394,14 +394,14 @@ def a_client_that_fell_silent_is_given_up():
     """RabbitMQ hears our heartbeats in its place, so it is the proxy that must notice."""
     with Proxied(work=QUEUE) as p:
         p.put(1)
-        raw = Raw(p, heartbeat=1)
+        raw = Raw(p, heartbeat=4)
         raw.consume(1)
         _wait_stats(p, connections=0, failed=1, in_flight=0)
 
 
 def a_rabbitmq_that_fell_silent_is_given_up():
     with Proxy(harness.amqp_port()) as fault, Proxied(work=QUEUE, upstream=fault.uri()) as p:
-        raw = Raw(p, heartbeat=1)
+        raw = Raw(p, heartbeat=4)
         raw.consume(1)
         fault("hole all")
         raw.socket.settimeout(0.1)

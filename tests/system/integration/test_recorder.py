@@ -99,7 +99,7 @@ def _scene(settings):
 
 def each_job_is_recorded_with_the_listed_fields_and_nothing_else():
     for backend in (PROXY, {"backend": "rabbitmq"}):
-        with _scene({**backend, **FIELDS}) as s:
+        with _scene({**backend, **FIELDS, "intake.channels": 1}) as s:  # each channel has its own order
             s.run(20)
             s.wait(lambda state: state["lines"] == 40)
             assert "SECRET" not in s.text()
@@ -190,6 +190,8 @@ def a_recording_goes_on_after_a_kill():
         s.daemon.kill()
         with open(next(s.folder.iterdir()), "a", encoding="ascii") as segment:
             segment.write('{"v":1,"event":"arri')  # as if the kill had come during a write
+        harness.wait_until(lambda: s.v.channel.queue_declare(INTAKE, passive=True).method.consumer_count == 0,
+                           what="RabbitMQ to notice the kill")  # a purge leaves unacked jobs
         s.v.channel.queue_purge(INTAKE)
         s.daemon.start()
         s.connect()

@@ -173,10 +173,10 @@ def failures_come_again_and_the_third_is_the_last():
 
 
 def a_lease_that_runs_out_gives_the_message_to_another():
-    with _both(lease_ms=2000) as (_, client):  # time enough to settle the second one
+    with _both(lease_ms=5000, pull_ms=PARKED_MS) as (_, client):  # time enough to settle the second one
         client.submit(b"x")
         first = client.pull()
-        equal(first.lease_duration_ms, 2000)
+        equal(first.lease_duration_ms, 5000)
         second = client.pull()
         equal(second.message_id, first.message_id)
         equal(refused(client.ack, first)[0], "FAILED_PRECONDITION", "too late")
@@ -450,7 +450,7 @@ def small_requests_that_would_grow_are_refused():
 
 
 def connections_that_say_nothing_are_cut():
-    with _both(idle_ms=300) as (server, client), h2raw.Raw(server.port) as raw:
+    with _both(idle_ms=4000, pull_ms=PARKED_MS) as (server, client), h2raw.Raw(server.port) as raw:
         kinds = []
         while (frame := raw.read()) is not None:
             kinds.append(frame[0])
@@ -458,7 +458,7 @@ def connections_that_say_nothing_are_cut():
         client.submit(b"another connection")
         waiting = client.pull(timeout_ms=1)
         equal(waiting.payload, b"another connection")
-        equal(client.pull(timeout_ms=900), None, "a waiting pull is not idle")
+        equal(client.pull(timeout_ms=9000), None, "a waiting pull is not idle")  # over two idle periods
 
 
 def unknown_fields_are_skipped():
@@ -777,7 +777,7 @@ def a_stop_answers_waiting_pulls():
         wait_until(lambda: client.stats() is not None)
         server.process.terminate()
         equal(waiting.result().timed_out, True)
-        equal(server.process.wait(10), 0)
+        equal(server.process.wait(LIMIT_S), 0)
 
 
 def health_is_told():

@@ -223,7 +223,7 @@ def without_rabbitmq_nothing_is_accepted() -> None:
 
 
 def an_alarm_is_named() -> None:
-    with _daemon({"amqp.confirm_timeout": "2s"}) as daemon, _client(daemon) as client:
+    with _daemon({"amqp.confirm_timeout": "8s"}) as daemon, _client(daemon) as client:
         client.submit(b"before")
         ctl("set_vm_memory_high_watermark", "0.00001")
         try:

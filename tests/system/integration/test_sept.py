@@ -76,7 +76,7 @@ def the_harbinger_backend_serves_the_short_ones_within_the_budget():
         raise harness.Skip("python3-grpcio is not installed")
     harness.delete_topology()
     settings = {"policy": "sept", "backend": "harbinger", "rpc.listen": "127.0.0.1:0", "sept.grace": "200ms",
-                "sept.own_share": "0", "intake.per_worker": "65535", "rpc.max_pull_wait": "60s"}
+                "sept.own_share": "0", "intake.per_worker": "65535", "rpc.max_pull_wait": "60s", "intake.idle_after": "0"}
     with Daemon(settings) as daemon, harness.connect() as connection:
         channel = connection.channel()
         address = wait_until(lambda: re.findall(r"event=rpc.up address=(\S+)", daemon.log()), what="rpc.up")[-1]

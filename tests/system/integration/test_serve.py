@@ -55,7 +55,7 @@ def a_worker_sees_body_headers_and_properties():
 
 
 def durations_of_settlements_order_what_comes_next():
-    with _daemon() as daemon, _client(daemon) as worker:
+    with _daemon({"intake.idle_after": "0"}) as daemon, _client(daemon) as worker:
         for _ in range(15):
             for kind, ms in (("slow", 900.0), ("fast", 2.0)):
                 _publish(b"x", headers={"job_type": kind})
@@ -178,9 +178,10 @@ def drain_takes_nothing_new_and_serves_what_is_held():
     with _daemon({"intake.idle_after": "0", "admin.socket": socket}) as daemon, _client(daemon) as client:
         _publish(b"held")
         wait_until(lambda: daemon.status()["broker"]["waiting"] == 1, what="one held")
-        equal(rpc.refused(client.stub.Drain, rpc.pb.DrainRequest(), timeout=5)[0], "PERMISSION_DENIED", "without the right")
+        equal(rpc.refused(client.stub.Drain, rpc.pb.DrainRequest(), timeout=rpc.LIMIT_S)[0], "PERMISSION_DENIED",
+              "without the right")
         with rpc.Client(f"unix:{socket}") as admin:
-            admin.stub.Drain(rpc.pb.DrainRequest(), timeout=5)
+            admin.stub.Drain(rpc.pb.DrainRequest(), timeout=rpc.LIMIT_S)
         equal(rpc.refused(client.submit, b"x")[0], "UNAVAILABLE", "a submission")
         wait_until(lambda: daemon.status()["intake"]["state"] == "draining", what="draining")
         oracle.publish(5)
