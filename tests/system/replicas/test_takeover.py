@@ -6,6 +6,7 @@ import re
 import signal
 import socket
 import sys
+import threading
 
 import pika
 from group import Group, harness, value, wait_for
@@ -179,11 +180,19 @@ def sigusr2_starts_a_successor_and_tells_systemd():
         notify.bind(str(group.folder / "notify"))
         notify.setsockopt(socket.SOL_SOCKET, socket.SO_PASSCRED, 1)
         notify.settimeout(60)
+        heard = queue.SimpleQueue()
+
+        def listen():
+            """The socket may hold only ten messages, and the watchdog sends one a second. Further ones would be dropped."""
+            with contextlib.suppress(OSError):
+                while True:
+                    text, control, _, _ = notify.recvmsg(4096, 64)
+                    heard.put((int.from_bytes(control[0][2][:4], sys.byteorder), text.decode()))
 
         def hear():
             """(sender, text)"""
-            text, control, _, _ = notify.recvmsg(4096, 64)
-            return int.from_bytes(control[0][2][:4], sys.byteorder), text.decode()
+            return heard.get(timeout=60)
+        threading.Thread(target=listen, daemon=True).start()
         config = group.folder / "harbinger.yaml"
         config.write_text("mode: shadow\n", encoding="ascii")
         old = group.daemon({"http.listen": workers.free_address()}, config=config,
