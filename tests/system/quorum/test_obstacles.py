@@ -77,7 +77,7 @@ def a_job_that_cannot_be_parked_either_keeps_no_job_out():
         worker = scene.worker(daemon)
         worker.channel.basic_nack(worker.take()[0].delivery_tag)
         worker.work(4)
-        equal(daemon.status()["broker"]["parking"]["stuck"], 1, "jobs that cannot be parked")
+        wait_until(lambda: daemon.status()["broker"]["parking"]["stuck"] == 1, what="one job that cannot be parked")
 
 
 def behind_an_exchange_an_unroutable_job_keeps_no_job_out():

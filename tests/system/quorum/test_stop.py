@@ -75,7 +75,7 @@ def an_auto_delete_intake_outlives_the_sleep_between_two_gets():
         scene.runs[int(body)] += 1
         wait_for(daemon, "a sleeping intake", lambda s: s["state"] == "sleeping" and s["held"] <= 1)
         wait_calm(daemon)
-        assert scene.ready() >= 18
+        wait_until(lambda: scene.ready() >= 18, what="the jobs back in the intake")
         scene.finish_all(daemon, queue=WORK)
 
 
