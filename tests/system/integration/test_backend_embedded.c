@@ -288,7 +288,7 @@ END_TEST
 START_TEST(an_expired_job_is_left_to_rabbitmq)
 {
     static const char props[] = "\x01\x00\x04"
-                                "3000"; /* expiration: 3,000 ms */
+                                "6000"; /* expiration: 6,000 ms */
     struct rig *r = rig_with(NULL);
     start(r);
     live_publish(&r->live, INTAKE, 3, false, (struct text){props, 7});

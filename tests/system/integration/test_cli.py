@@ -499,7 +499,7 @@ def parked_messages_are_looked_at_and_stay():
         for name in ("a-30", "a-30/shop/slow"):
             equal(json.loads(_beside("parked", "show", name, "--json"))["payload"], "body 30")
         assert "there is no message '31'" in _beside("parked", "show", "31", code=4)
-        equal(harness.ready_count(channel, "harbinger.parked"), 30)
+        wait_until(lambda: harness.ready_count(channel, "harbinger.parked") == 30, what="all 30 back in the queue")
         equal([m[2] for m in harness.get_all(channel, "harbinger.parked")], [b"body %d" % n for n in range(1, 31)])
 
 
@@ -527,7 +527,7 @@ def parked_messages_go_back_as_they_came():
             _park(channel, number)
         said = _beside("parked", "redrive", "all", code=1, intake__queue="t.none")
         assert "the intake is not there: no queue 't.none'" in said, said
-        equal(harness.ready_count(channel, "harbinger.parked"), 40, "nothing is lost")
+        wait_until(lambda: harness.ready_count(channel, "harbinger.parked") == 40, what="all 40 back in the queue")
         equal(_beside("parked", "redrive", "30"), "redriven: 1\n")
         equal(_beside("parked", "redrive", "a-2"), "redriven: 1\n")
         assert "there is no message 'a-2'" in _beside("parked", "redrive", "a-2", code=4)

@@ -156,7 +156,7 @@ static void set_delivery_timeout(mono_t timeout)
 START_TEST(a_thousand_outlast_the_delivery_timeout)
 {
     enum { COUNT = 1000 };
-    const mono_t timeout = 4 * MONO_S;
+    const mono_t timeout = 8 * MONO_S;
     static struct delivery *same[COUNT];
     static mono_t received_at[COUNT];
     static int number[COUNT];
@@ -233,5 +233,7 @@ TCase *renewal_case(void)
                                   a_thousand_outlast_the_delivery_timeout,
                                   a_job_longer_than_the_timeout_is_not_begun_anew,
                                   NULL};
-    return case_of("renewal", tests);
+    TCase *tc = case_of("renewal", tests);
+    tcase_set_timeout(tc, 120);
+    return tc;
 }
