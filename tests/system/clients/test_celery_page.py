@@ -25,6 +25,7 @@ def headers_and_properties_arrive_as_they_were_sent():
     with Shop(SETTINGS) as shop, harness.connect() as connection:
         shop.run("[sleep.apply_async([0], countdown=3600, expires=7200).id]")
         channel = connection.channel()
+        wait_until(lambda: harness.ready_count(channel, "celery") > 0, what="the task")  # Celery asks for no confirm
         method, sent, body = channel.basic_get("celery")
         channel.basic_nack(method.delivery_tag, requeue=True)
         assert sent.headers["task"] == "sleep" and sent.headers["eta"] and sent.headers["expires"], sent.headers

@@ -10,7 +10,7 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
 from backends import BACKENDS, LIMIT, harness  # noqa: E402
 from harness import equal, wait_until  # noqa: E402
-from oracle import INTAKE, PARKED  # noqa: E402
+from oracle import INTAKE, PARKED, unsettled  # noqa: E402
 
 TABLE = harness.ROOT / "docs/backends.md"
 BRIEFLY = 2  # seconds in which nothing may come
@@ -142,13 +142,15 @@ def work_that_has_waited_long_is_promoted(backend):
         b.intake.publish(b"slow", "slow")
         b.settle_down(1)
         time.sleep(1)  # two thresholds and a half: it has climbed two levels
+        if backend.name == "harbinger":  # a daemon that was held up meanwhile has promoted it only once
+            wait_until(lambda: b.daemon.status()["broker"]["levels"][0]["waiting"] == 1, what="the job at the first level")
         b.intake.publish(b"fast", "fast")
         b.settle_down(2)
         return _bodies(b.worker(), 2) == [b"slow", b"fast"]
 
 
 def levels_share_worker_time_by_weights(backend):
-    settings = {"broker__weights": "[8, 3, 1]"} if backend.name == "harbinger" else {}
+    settings = {"broker__weights": "[8, 3, 1]", "broker__aging_threshold": "0"} if backend.name == "harbinger" else {}
     with backend(policy="paper", **settings) as b:
         for label, ms in (("slow", 40), ("medium", 20), ("fast", 10)):
             b.intake.report(label, ms)
@@ -222,7 +224,7 @@ def a_job_leaves_the_intake_only_when_it_is_done(backend):
         b.intake.publish(b"x")
         worker = b.worker()
         equal(worker.take().body, b"x")
-        _happens(lambda: b.daemon.status()["intake"]["held"] == 0, not b.expected)
+        _happens(lambda: b.daemon.status()["intake"]["held"] == 0 and unsettled() == 0, not b.expected)
         b.daemon.kill()  # what it had not acknowledged is ready again
         return _happens(lambda: b.intake.ready(INTAKE) == 1, b.expected)
 

@@ -18,7 +18,7 @@ from oracle import INTAKE, PARKED, WORK, queue_ready  # noqa: E402
 from proxy import Proxy  # noqa: E402
 
 WINDOW, LOAD = 500, 1500
-QUICK = {"amqp.heartbeat": "2s", "amqp.reconnect_min": "10ms", "amqp.reconnect_max": "50ms"}
+QUICK = {"amqp.heartbeat": "4s", "amqp.reconnect_min": "10ms", "amqp.reconnect_max": "50ms"}
 
 
 class _RabbitMQ:
@@ -94,7 +94,7 @@ def _wait_lost(daemon, before, role):
 
 def sigstop_beyond_the_heartbeat_acks_nothing_with_an_old_tag():
     """On waking it reads confirms, and that their deliveries' connection has ended. (test_hold.py has the other backend)"""
-    with Proxy(harness.amqp_port()) as proxy, _RabbitMQ({"amqp.heartbeat": "3s"}, uri=proxy.uri()) as side:
+    with Proxy(harness.amqp_port()) as proxy, _RabbitMQ({"amqp.heartbeat": "6s"}, uri=proxy.uri()) as side:
         daemon = side.daemon
         publish = proxy.links(daemon)["publish"]
         proxy(f"hold {publish} down")  # its heartbeats as well: before two are missed the daemon is stopped

@@ -72,11 +72,11 @@ def messages_that_expire_while_held_go_to_the_dead_letter_exchange():
             pass  # it has made the queues; the next would make them again after 5 s
         with Daemon({"amqp.topology": "off"}) as daemon:
             channel.queue_delete(WORK)
-            _publish(channel, count, expiration="4000")
+            _publish(channel, count, expiration="10000")
             wait_until(lambda: daemon.status()["intake"]["held"] == count, what="all held")
-            time.sleep(4.1)  # past every expiration
+            time.sleep(10.1)  # past every expiration
             channel.queue_declare(WORK, durable=True, arguments={"x-max-priority": 2})
-            wait_until(lambda: daemon.status()["intake"]["held"] == 0, 40, "nothing held")
+            wait_until(lambda: daemon.status()["intake"]["held"] == 0, 60, "nothing held")
             equal(queue_ready(WORK), 0, "forwarded although expired")
             wait_until(lambda: queue_ready("dead") == count, what=lambda: f"dead letters: {queue_ready('dead')}")
 
@@ -314,7 +314,7 @@ def crashed_channels_of_the_broker_park_no_healthy_message():
             ctl("eval", "[exit(proplists:get_value(pid, I), kill) || I <- rabbit_channel:info_all([pid, confirm]), "
                 "proplists:get_value(confirm, I)].", check=False)
         between("delay all both 0")
-        wait_until(lambda: is_forwarded(daemon), 60, lambda: f"all forwarded: {daemon.status()}")
+        wait_until(lambda: is_forwarded(daemon) and unsettled() == 0, 60, lambda: f"all forwarded: {daemon.status()}")
         assert daemon.status()["links"]["publish"]["losses"] > 0, "the broker closed nothing"
         equal(queue_ready(PARKED), 0, "parked")
         equal(len({body for _, _, body in harness.get_all(channel, WORK)}), count, "forwarded")

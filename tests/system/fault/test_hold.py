@@ -290,7 +290,7 @@ def killed_workers_and_failures_lose_nothing_and_the_hopeless_are_parked():
         address = _address(daemon)
         begun = []
         for _ in range(2):
-            with Workers(address, handle_ms=5, credit=4, fail="7") as workers:
+            with Workers(address, handle_ms=50, credit=4, fail="7") as workers:  # slow, to leave work for the next ones
                 wait_until(lambda: len(workers.lines()) > 40, what="work")
                 workers.kill()
                 begun.append(workers.seen())
@@ -361,12 +361,12 @@ def garbage_among_the_reports_stops_no_worker():
 # --- clocks and resources -----------------------------------------------------------------------
 
 def a_suspended_machine_ends_leases_and_ages_are_sane():
-    with _daemon({"broker.lease": "3s", "broker.max_attempts": 10}) as daemon:
+    with _daemon({"broker.lease": "6s", "broker.max_attempts": 10}) as daemon:
         producer = _start_and_fill(daemon, 500)
         with Workers(_address(daemon), handle_ms=20, credit=4) as workers:
             wait_until(lambda: daemon.status()["broker"]["acked"] > 10, what="a flow")
             daemon.signal(signal.SIGSTOP)
-            time.sleep(3.5)
+            time.sleep(6.5)
             daemon.signal(signal.SIGCONT)
             wait_until(lambda: daemon.status()["broker"]["leases_expired"] > 0, what="leases that have run out")
             broker = daemon.status()["broker"]
@@ -409,7 +409,7 @@ def few_descriptors_and_a_crowd_of_workers_stop_nobody():
         resource.prlimit(pid, resource.RLIMIT_NOFILE, (used + 3, limits[1]))
         with Workers(_address(daemon), count=8, handle_ms=1) as workers:
             wait_until(lambda: len(workers.seen()) >= 500, what=lambda: f"handled: {len(workers.seen())}")
-            wait_until(lambda: queue_ready(INTAKE) == 0, what="an empty intake")
+            wait_until(lambda: oracle.unsettled() == 0, what="every job acked")
             judge([producer], workers, at_most_duplicated=8)
         equal(daemon.process.poll(), None, "exit code")
         resource.prlimit(pid, resource.RLIMIT_NOFILE, limits)

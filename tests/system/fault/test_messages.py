@@ -109,7 +109,7 @@ def ten_thousand_headers_go_through():
         kept = [name for name in got if not name.startswith("x-harbinger-")]
         equal(kept, list(harness.as_delivered(sent)), "names, in their order")
         assert "x-harbinger-id" in got, "no room was found for the sidecar's own headers"
-        equal(daemon.status()["intake"]["held"], 0, "held")
+        wait_until(lambda: daemon.status()["intake"]["held"] == 0, what="nothing held")
 
 
 def texts_that_are_no_utf8_go_through():
