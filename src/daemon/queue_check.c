@@ -10,6 +10,8 @@
 #define USUAL_PAUSE (60 * MONO_S)
 #define SHORT_PAUSE (5 * MONO_S)
 #define PREPARE_FOR (3 * MONO_S)
+/* A work queue that is created without the intake's policies lacks them for good, so it is worth a longer wait. */
+#define PREPARE_HEIR_FOR (10 * MONO_S)
 
 /* The management API shows the policies of a new queue after 5 s, or 10 s for a quorum queue. */
 #define AWAIT_POLICIES_FOR (12 * MONO_S)
@@ -154,13 +156,17 @@ static bool set_timer(struct queue_check *c, mono_t after)
     return evtimer_add(c->prepare_timer, &limit) == 0;
 }
 
+static bool may_create_heir(const struct conf *conf)
+{
+    return conf->backend == CONF_BACKEND_RABBITMQ && conf->work.exchange[0] == '\0' &&
+           conf->amqp.topology == CONF_TOPOLOGY_DECLARE;
+}
+
 /* Whether the work queue is about to be created from an intake whose policies do not show yet. */
 static bool heir_awaits_policies(const struct queue_check *c)
 {
     const struct conf *conf = c->options.conf;
-    return conf->backend == CONF_BACKEND_RABBITMQ && conf->work.exchange[0] == '\0' &&
-           conf->amqp.topology == CONF_TOPOLOGY_DECLARE &&
-           evidence_awaits_policies(&c->evidence, name_of(c)) &&
+    return may_create_heir(conf) && evidence_awaits_policies(&c->evidence, name_of(c)) &&
            evidence_answer(&c->evidence, QUESTION_QUEUE(conf->work.queue), NULL) == NULL;
 }
 
@@ -175,7 +181,8 @@ static void on_prepare_answered(void *ctx, bool lost)
 
 static bool ask_before_topology(struct queue_check *c, unsigned trials)
 {
-    return set_timer(c, PREPARE_FOR) && start(c, trials, on_prepare_answered);
+    mono_t limit = may_create_heir(c->options.conf) ? PREPARE_HEIR_FOR : PREPARE_FOR;
+    return set_timer(c, limit) && start(c, trials, on_prepare_answered);
 }
 
 static void on_prepare_timer(evutil_socket_t fd, short what, void *ctx)
