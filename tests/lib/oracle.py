@@ -221,8 +221,8 @@ def is_forwarded(daemon):
     """Whether the intake is empty and the daemon holds nothing."""
     def holds_nothing():
         return daemon.status()["intake"].get("held", 1) == 0
-    # First, for it is cheap to ask; and again, for something may have come out of the queue meanwhile.
-    return holds_nothing() and queue_ready(INTAKE) == 0 and holds_nothing()
+    # The cheap questions come first. Only RabbitMQ knows of deliveries that are still on their way to the daemon.
+    return holds_nothing() and queue_ready(INTAKE) == 0 and unsettled() == 0 and holds_nothing()
 
 
 def wait_forwarded(daemon, limit=60):

@@ -62,7 +62,7 @@ class Script:
 
     def stop(self):
         self.stopping.set()
-        self.server.stop(0.5).wait()  # a call that it cuts off ends as cancelled, which stops a client
+        self.server.stop(3).wait()  # a call that it cuts off ends as cancelled, which stops a client
 
     def named(self, name):
         return [c for c in self.calls if c.name == name]

@@ -1,7 +1,9 @@
 """Workers of the harbinger backend (tests/lib/worker.c), and what they have handled."""
 import collections
 import pathlib
+import re
 import shutil
+import signal
 import socket
 import subprocess
 import tempfile
@@ -21,6 +23,11 @@ def free_address():
     kept.bind(("127.0.0.1", 0))
     _kept.append(kept)
     return f"127.0.0.1:{kept.getsockname()[1]}"
+
+
+def _catches_sigterm(process):
+    status = pathlib.Path(f"/proc/{process.pid}/status").read_text(encoding="ascii")
+    return int(re.search(r"SigCgt:\s+(\w+)", status).group(1), 16) >> (signal.SIGTERM - 1) & 1
 
 
 class Workers:
@@ -58,6 +65,8 @@ class Workers:
 
     def stop(self):
         """SIGTERM; each must end by itself."""
+        harness.wait_until(lambda: all(p.poll() is not None or _catches_sigterm(p) for p in self.processes),
+                           what="workers that handle SIGTERM")
         for process in self.processes:
             process.terminate()
         for process in self.processes:

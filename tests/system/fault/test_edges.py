@@ -314,7 +314,7 @@ def crashed_channels_of_the_broker_park_no_healthy_message():
             ctl("eval", "[exit(proplists:get_value(pid, I), kill) || I <- rabbit_channel:info_all([pid, confirm]), "
                 "proplists:get_value(confirm, I)].", check=False)
         between("delay all both 0")
-        wait_until(lambda: is_forwarded(daemon) and unsettled() == 0, 60, lambda: f"all forwarded: {daemon.status()}")
+        wait_until(lambda: is_forwarded(daemon), 60, lambda: f"all forwarded: {daemon.status()}")
         assert daemon.status()["links"]["publish"]["losses"] > 0, "the broker closed nothing"
         equal(queue_ready(PARKED), 0, "parked")
         equal(len({body for _, _, body in harness.get_all(channel, WORK)}), count, "forwarded")

@@ -2,8 +2,6 @@
 import http.client
 import os
 import pathlib
-import re
-import signal
 import struct
 import sys
 import tempfile
@@ -59,11 +57,6 @@ def _revive(daemon):
     return True
 
 
-def _catches_sigterm(process):
-    status = pathlib.Path(f"/proc/{process.pid}/status").read_text(encoding="ascii")
-    return int(re.search(r"SigCgt:\s+(\w+)", status).group(1), 16) >> (signal.SIGTERM - 1) & 1
-
-
 def _ask_all(daemon):
     """Whatever it answers, or does not."""
     for path in ("/status", "/metrics"):
@@ -108,7 +101,6 @@ def failed_allocations_lose_nothing():
             wait_until(lambda: queue_ready(INTAKE) < LOAD, 60, "workers that keep up over many rounds")
         wait_handled(daemon, 120)
         workers.revive()  # one that was told in the last moment of a round ends later
-        wait_until(lambda: all(map(_catches_sigterm, workers.processes)), what="workers that can be stopped")
         workers.stop()
         judge(producers, workers, at_most_duplicated=CHANNELS * EACH * len(producers))
         equal(daemon.stop(), 0, "exit code")

@@ -118,6 +118,11 @@ def _dead_letters_what_fails_and_reports_an_error(command):
 
 
 def _holds_one_job_on_two_connections_and_finishes_it_at_sigterm(command):
+    """The example workers do not say when a job begins. A signal that comes too early shows nothing, so it is sent later."""
+    assert any(_finishes_at_sigterm(command, after_s) for after_s in (0.3, 0.6, 1.0)), "the job in hand was not finished"
+
+
+def _finishes_at_sigterm(command, after_s):
     with _Case(command) as case:
         case.start()
 
@@ -134,16 +139,19 @@ def _holds_one_job_on_two_connections_and_finishes_it_at_sigterm(command):
             case.publish(b'{"ms": 1500}', number)
         taken = wait_until(lambda: 3 - case.ready(QUEUE), what="a job taken")
         assert taken <= at_most(), f"prefetch 1: {taken} jobs taken"
-        time.sleep(0.3)  # what has left the queue may still be on its way to the worker
+        time.sleep(after_s)  # what has left the queue may still be on its way to the worker
         case.process.send_signal(signal.SIGTERM)
         begun = at_most()
         equal(case.process.wait(60), 0, "exit code")
-        wait_until(lambda: case.ready(REPORTS) > 0 and case.ready(REPORTS) + case.ready(QUEUE) == 3,
+        wait_until(lambda: case.ready(REPORTS) + case.ready(QUEUE) == 3,
                    what=lambda: f"each job done or in the queue: {case.ready(REPORTS)}, {case.ready(QUEUE)}")
+        if case.ready(REPORTS) == 0:
+            return False
         done = [_fields(*report[1:])["id"] for report in case.reports(1)]
         equal(done, [f"t-{number}/-/t" for number in range(len(done))], "the finished job")
         assert len(done) <= begun, f"begun after SIGTERM: {done}"
         equal(case.ready(DEAD), 0, "dead letters")
+    return True
 
 
 def _fails_when_its_queue_is_gone(command):

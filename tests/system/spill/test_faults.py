@@ -57,9 +57,9 @@ def killing_the_daemon_and_rabbitmq_loses_no_job(stage):
     harness.rabbit_node("restart")  # RabbitMQ 3.10 elects no leader for a quorum queue that it created just before a kill
     _reconnect(stage)
     for fault in rng.sample(faults, FAULTS):
+        published = spill(stage)["published"]
         flood(stage, range(sent, sent + BATCH), type=rng.choice(["long", "long", "new"]))
         sent += BATCH
-        published = spill(stage)["published"]
         worker = stage.worker(prefetch=5)
         runs.update(worker.work(rng.randint(1, 150)))
         wait_until(lambda before=published: spill(stage)["published"] > before, what=lambda: f"spilling: {spill(stage)}")
