@@ -20,7 +20,15 @@ def lanes(stage):
 
 
 def _exists(queue):
-    return "true" in harness.evaluate(f'element(1, rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{queue}">>))) == ok.')
+    """RabbitMQ lists a quorum queue before the queue has started, so that kind must also have a leader."""
+    return "true" in harness.evaluate(f"""
+        case rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{queue}">>)) of
+            {{error, _}} -> false;
+            {{ok, Q}} -> case amqqueue:get_pid(Q) of
+                             {{_, _}} = Server -> element(1, ra:members(Server, 1000)) == ok;
+                             Pid -> is_pid(Pid)
+                         end
+        end.""")
 
 
 def start(stage, settings=None, taught=True):

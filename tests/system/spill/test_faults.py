@@ -33,6 +33,8 @@ def _kill_rabbitmq(stage):
 
 
 def _reconnect(stage):
+    if harness.rabbitmq_major() < 4:  # RabbitMQ 3.10 may restart a new quorum queue as a follower that never calls an election
+        harness.evaluate("[ra:trigger_election({Name, node()}) || {Name, follower} <- ets:tab2list(ra_state)].")
     stage.direct = stage.channel(harness.AMQP)
     stage.direct.confirm_delivery()
     stage.wait_readyz(200)
