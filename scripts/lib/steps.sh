@@ -7,17 +7,24 @@
 
 : "${logs:?}"
 mkdir -p "$logs"
-rm -f "$logs"/*.running
+rm -f "$logs"/*.running "$logs"/*.succeeded
 : > "$logs/counts"
 : > "$logs/failures"
 
 groups=() # the process groups of the running phase
 label=-   # marks the counts of the steps that start from now on
 
+# A long run uses each process ID several times, so `kill -0` and `wait` cannot be trusted with a job that has ended.
+is_running() { # PID
+    grep -qx "$1" <<< "$(jobs -rp)"
+}
+
 # Ends what `beside` has started, with all its processes. A terminal's Ctrl-C does not reach their process groups.
 stop_groups() {
     local group
-    for group in "${groups[@]}"; do kill -TERM -- "-$group" 2> /dev/null; done
+    for group in "${groups[@]}"; do
+        if is_running "$group"; then kill -TERM -- "-$group" 2> /dev/null; fi
+    done
     wait
 }
 
@@ -37,7 +44,7 @@ beside() {
     (
         set +m
         trap 'exit 143' TERM # bash runs the trap after the current command, which lets that command clean up
-        "$@"
+        "$@" && : > "$logs/$BASHPID.succeeded"
     ) < /dev/null &
     groups+=($!)
     set +m
@@ -99,10 +106,10 @@ need() {
 
 next_progress=300
 
-# Waits for a background job and returns its exit code. Every five minutes it prints the last line of each running step.
+# Waits for a background job and returns whether it has succeeded. Every five minutes it prints the last line of each running step.
 await() { # PID
     local file
-    while kill -0 "$1" 2> /dev/null; do
+    while is_running "$1"; do
         sleep 0.5
         [ $SECONDS -ge $next_progress ] || continue
         for file in "$logs"/*.running; do
@@ -112,7 +119,7 @@ await() { # PID
         done
         next_progress=$((next_progress + 300))
     done
-    wait "$1"
+    rm "$logs/$1.succeeded" 2> /dev/null
 }
 
 # The CPU seconds that the whole machine has used. A shell's own accounting would miss the brokers, which are detached.

@@ -16,6 +16,9 @@ long_one() {{ echo ran one; check one true; }}
 long_two() {{ echo ran two; check first true; check second test -e build/fixed; }}
 long_waiter() {{ echo ran waiter; beside check waiter timeout 60 sh -c 'until test -e build/begun; do sleep 0.1; done'; }}
 long_broken() {{ echo ran broken; beside check broken sh -c 'touch build/begun; false'; }}
+long_forgotten() {{ beside check forgotten true; wait; }}
+die() {{ kill -KILL $BASHPID; }}
+long_killed() {{ beside die; }}
 run_parts "$@"
 finish
 """
@@ -54,6 +57,13 @@ def parts_that_run_side_by_side_pass_or_fail_by_themselves():
         equal(_run(folder, "resume", "waiter broken"), (["waiter", "broken"], failed, 1), "the first run")
         equal(_run(folder, "resume", "waiter broken"), (["broken"], failed, 1), "the second run")
         equal((folder / "build/logs/failures").read_text(encoding="ascii"), "broken failed; see build/logs/broken.log\n")
+
+
+def a_step_counts_by_how_it_ended_even_if_the_shell_has_forgotten_it():
+    """A plain `wait` makes bash forget the exit status, as the reuse of a process ID does."""
+    with tempfile.TemporaryDirectory() as name:
+        equal(_run(_checkout(name), "again", "forgotten")[1:], ("1 passed, 0 failed, 0 skipped", 0), "a forgotten step")
+        equal(_run(name, "again", "killed")[1:], ("0 passed, 1 failed, 0 skipped", 1), "a killed step")
 
 
 harness.main(globals())
