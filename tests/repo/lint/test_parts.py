@@ -66,4 +66,14 @@ def a_step_counts_by_how_it_ended_even_if_the_shell_has_forgotten_it():
         equal(_run(name, "again", "killed")[1:], ("0 passed, 1 failed, 0 skipped", 1), "a killed step")
 
 
+def a_build_folder_is_configured_again_after_an_interrupted_setup():
+    with tempfile.TemporaryDirectory() as name:
+        folder = pathlib.Path(name)
+        (folder / "meson.build").write_text("project('p')\n", encoding="ascii")
+        for _ in range(2):
+            subprocess.run([harness.ROOT / "scripts/lib/configure", "build"], cwd=folder, stdout=subprocess.DEVNULL, check=True)
+            assert (folder / "build/build.ninja").exists(), "meson has not written build.ninja"
+            (folder / "build/build.ninja").unlink()
+
+
 harness.main(globals())
