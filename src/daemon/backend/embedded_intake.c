@@ -78,6 +78,15 @@ static void give_back_depth(struct embedded *b, uint32_t limit_before)
         b->n_given_back += embedded_requeue_some(b, waiting - window);
 }
 
+/* A sleeping intake keeps the jobs that have failed here, because a requeue would forget their attempts. On a quorum
+ * queue a copy carries the attempts instead, and keeping a job is dangerous: if a channel has only cancelled subscriptions
+ * when its node fails, RabbitMQ never returns its jobs. */
+static bool may_let_go_of_failed(const struct embedded *b)
+{
+    return intake_copies_failed_jobs(b->intake) ||
+           (b->context.backlog != NULL && b->context.backlog->must_let_go);
+}
+
 void embedded_size_intake(struct backend *backend, struct intake *intake)
 {
     struct embedded *b = embedded_of(backend);
@@ -105,11 +114,10 @@ void embedded_size_intake(struct backend *backend, struct intake *intake)
     b->worked_at = sizing.worked_at;
     uint32_t limit = intake_limit_now(intake);
     if (before > 0 && limit == 0) {
-        /* A job that has failed here stays, or its attempts would be forgotten. */
-        embedded_requeue_waiting(b, false);
+        embedded_requeue_waiting(b, may_let_go_of_failed(b));
         log_event(b->context.log, LOG_INFO, "intake.sleeps", "queue=" LOG_Q " reason=" LOG_Q,
                   conf->intake.queue, "no workers");
-    } else if (limit == 0 && b->context.backlog != NULL && b->context.backlog->must_let_go) {
+    } else if (limit == 0 && may_let_go_of_failed(b)) {
         embedded_requeue_waiting(b, true);
     } else if (before == 0 && limit > 0) {
         log_event(b->context.log, LOG_INFO, "intake.wakes", "queue=" LOG_Q " limit=%u",

@@ -183,6 +183,8 @@ void intake_set_queue(struct intake *i, const struct intake_queue *queue);
  * fix that, or "" if they can. While there is an obstacle, the owner should take as little as
  * possible. */
 const char *intake_obstacle(const struct intake *i);
+/* Whether the queue is known to be a quorum queue, and a requeued job would keep its failed attempts in a copy. */
+bool intake_copies_failed_jobs(const struct intake *i);
 /* Writes why the intake must not hold a backlog, as the second half of a sentence, or "" if it may. */
 void intake_limitation(const struct intake *i, char *out, size_t size);
 /* Whether RabbitMQ is known to take publishes on the link for copies. The first call starts the probes

@@ -242,4 +242,30 @@ def workers_of_a_quorum_intake_are_served_while_the_work_queues_node_is_down():
             equal(daemon.http("/readyz")[0], 200, "the status of /readyz")
 
 
+def a_job_that_failed_at_a_sleeping_replica_survives_the_death_of_its_node():
+    """RabbitMQ never returns the jobs of a channel that has only cancelled subscriptions when its node dies."""
+    intake, address = "asleep-intake", workers.free_address()
+    with harness.connect(HOME.uri) as connection:
+        connection.channel().queue_declare(intake, durable=True, arguments={"x-queue-type": "quorum"})
+    settings = {"backend": "harbinger", "rpc.listen": "", "proxy.listen": address, "intake.queue": intake,
+                "intake.idle_after": "100ms", "work.queue": "asleep-work", "parked.queue": "asleep-parked",
+                "reports.exchange": "asleep-reports", "reports.queue": "asleep-reports"}
+    Producer(HOME.uri, intake).publish(1)
+    with harness.Daemon(settings, uri=FOLLOWER.uri) as daemon:
+        worker = harness.connect(f"amqp://guest:guest@{address}/%2f")
+        channel = worker.channel()
+        channel.basic_reject(wait_until(lambda: channel.basic_get(intake)[0], "the job").delivery_tag, requeue=True)
+
+        def is_at_rest():
+            state = daemon.status()["intake"]
+            return state["state"] == "sleeping" and state["held"] == 0
+        wait_until(is_at_rest, lambda: f"a sleeping intake that holds nothing: {daemon.status()['intake']}")
+        worker.close()  # a close right after the reject would not have counted as a failure
+        assert daemon.metrics()["harbinger_intake_republished_total"] >= 1, "the failed job was not copied"
+        wait_until(lambda: cluster.message_count(intake) == 1, "only the copy in the intake")
+        with cluster.killed(FOLLOWER), harness.connect(HOME.uri) as connection:
+            channel = connection.channel()
+            equal(wait_until(lambda: channel.basic_get(intake, auto_ack=True)[2], "the job at another node"), b"0", "the job")
+
+
 harness.main(globals())

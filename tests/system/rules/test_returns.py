@@ -47,6 +47,22 @@ def the_delivery_limit_dead_letters_a_poison_job(stage):
 
 
 @proxied(QUORUM)
+def a_sleeping_intake_lets_go_of_a_failed_job_and_its_attempts_still_count(stage):
+    stage.declare({"x-delivery-limit": 4})
+    stage.start({"intake.idle_after": "100ms"})
+    stage.publish(["poison"])
+    channel = stage.channel()
+    for attempt in range(5):
+        method, properties, _ = wait_until(lambda: (got := channel.basic_get(stage.intake))[0] and got, what="the job")
+        equal((properties.headers or {}).get("x-delivery-count", 0), attempt, "the job's count")
+        channel.basic_reject(method.delivery_tag, requeue=True)
+        wait_until(lambda: stage.ready() + stage.ready(stage.dead) == 1 and stage.daemon.status()["intake"]["held"] == 0,
+                   what="the job in RabbitMQ")
+    equal(list(stage.dead_letters(1)), ["poison"], "dead letters")
+    stage.expect_empty()
+
+
+@proxied(QUORUM)
 def max_attempts_overrides_the_delivery_limit(stage):
     stage.declare({"x-delivery-limit": 10})
     stage.start({"broker.max_attempts": 2})
