@@ -123,13 +123,15 @@ void intake_retry_homebound(struct intake *i)
     }
 }
 
+/* A queue that is still subscribed to exists, even if a question about it has failed. That happens while a node goes down,
+ * which is the worst moment to cancel the subscriptions: a quorum queue might never return their jobs. */
 void intake_follow(struct intake *i, const struct intake *origin, bool exists)
 {
     struct intake_queue queue = {
         .may_count = origin->queue.may_count,
         .quorum = origin->queue.quorum,
         .shared = origin->queue.shared,
-        .off_limits = origin->queue.off_limits || !exists,
+        .off_limits = origin->queue.off_limits || (!exists && intake_channels_up(i) == 0),
         .ttl_ms = origin->queue.ttl_ms,
         .consumer_timeout = origin->queue.consumer_timeout,
     };

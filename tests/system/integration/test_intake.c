@@ -333,6 +333,24 @@ START_TEST(it_takes_as_much_as_its_limit_says)
 }
 END_TEST
 
+/* A spill queue seems to be missing when a question about it fails, as it does while a node goes down. */
+START_TEST(a_spill_queue_that_seems_missing_keeps_its_subscriptions)
+{
+    struct rig *r = rig_new("i.lane", "quorum");
+    struct end *lane = &r->end[0], *origin = &r->end[1];
+    start(r, lane, "i.lane", 1, 50);
+    start(r, origin, "i.lane", 1, 50);
+    intake_follow(lane->intake, origin->intake, false);
+    ck_assert_uint_eq(intake_channels_up(lane->intake), 1);
+    ck_assert(intake_is_up(lane->intake));
+    link_abort(lane->link, &cut);
+    LIVE_UNTIL(&r->live, stats(lane)->downs > 0);
+    intake_follow(lane->intake, origin->intake, false);
+    ck_assert_uint_eq(stats(lane)->prefetch, 0);
+    rig_free(r);
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {a_loss_begins_nothing_anew,
@@ -344,6 +362,7 @@ Suite *suite(void)
                                   what_is_due_while_draining_is_given_back,
                                   acks_in_any_order_over_eight_channels,
                                   it_takes_as_much_as_its_limit_says,
+                                  a_spill_queue_that_seems_missing_keeps_its_subscriptions,
                                   NULL};
     Suite *s = suite_of("intake", tests);
     suite_add_tcase(s, renewal_case()); /* the last: it sets the node's delivery timeout */
