@@ -5,6 +5,7 @@
 #include "daemon/daemon_internal.h"
 #include "daemon/open_files.h"
 #include "io/os/clock.h"
+#include "io/os/heap.h"
 #include "io/os/systemd.h"
 #include "config/queues.h"
 
@@ -229,6 +230,8 @@ static void on_tick(evutil_socket_t fd, short what, void *ctx)
     if (d->sm.state == DAEMON_STARTING && clock_now() - d->started_at >= HOLD_CLIENTS_FOR)
         listeners_hold_proxy(&d->listeners, false);
     listeners_review(&d->listeners);
+    if (clock_now() >= d->trim_at)
+        d->trim_at = heap_trim();
     if (sd_watchdog_for() > 0)
         sd_notify_state("WATCHDOG=1");
 }

@@ -31,6 +31,7 @@ struct daemon {
     mono_t started_at;
     time_t started_on;       /* the same moment as Unix time */
     mono_t stop_signaled_at; /* the first SIGTERM or SIGINT */
+    mono_t trim_at;          /* when the heap is trimmed next */
 
     struct logfile log;
     struct event_base *base;

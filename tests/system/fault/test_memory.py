@@ -1,4 +1,5 @@
-"""The daemon's memory is bounded: it stays flat once its tables are full."""
+"""The daemon's memory is bounded: it stays flat once its tables are full, and it falls after a backlog."""
+import itertools
 import pathlib
 import sys
 import time
@@ -6,6 +7,7 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
 import pika  # noqa: E402
+import workers  # noqa: E402
 from harness import Daemon, equal, wait_until  # noqa: E402
 from load import Load  # noqa: E402
 from oracle import INTAKE, REPORTS, WORK, queue_ready  # noqa: E402
@@ -16,6 +18,7 @@ KEYS, MAX_KEYS = 20000, 16384
 WARM_UP = 70000  # more than the record for `harbinger gain` holds
 ALLOWED_KIB = 2048
 SAMPLES = 100
+BACKLOG, JOB_KIB = 1000, 20
 
 
 def _fill_tables(daemon):
@@ -66,11 +69,31 @@ def memory_is_flat_when_the_tables_are_full():
         wait_until(lambda: queue_ready(REPORTS) == 0, 120, "all reports read")
         samples.append(daemon.memory_kib())
         rate = COUNT / (time.monotonic() - started)
-        low, high = min(samples) - samples[0], max(samples) - samples[0]
+        growth = max(sample - lowest for sample, lowest in zip(samples, itertools.accumulate(samples, min)))
         print(f"# {COUNT} messages at {rate:.0f}/s; {at_start} KiB at the start, {samples[0]} KiB with full tables; "
-              f"then {low:+d} to {high:+d} KiB in {len(samples)} samples", flush=True)
+              f"then it grew by at most {growth} KiB in {len(samples)} samples", flush=True)
         equal(daemon.status()["predictor"]["keys"], MAX_KEYS, "keys")
-        assert -ALLOWED_KIB <= low and high <= ALLOWED_KIB, f"not flat: {samples}"
+        assert growth <= ALLOWED_KIB, f"not flat: {samples}"
+
+
+def the_memory_of_a_backlog_is_returned_to_the_system():
+    """The last job stays, and with it the top of the heap, which is all that glibc would return by itself."""
+    harness.delete_topology()
+    address = workers.free_address()
+    settings = {"backend": "harbinger", "rpc.listen": "", "proxy.listen": address, "intake.idle_after": "0"}
+    with Daemon(settings) as daemon, harness.connect() as producer, \
+            harness.connect(f"amqp://guest:guest@{address}/%2f") as worker:
+        at_start, channel = daemon.memory_kib(), producer.channel()
+        for _ in range(BACKLOG):
+            channel.basic_publish("", INTAKE, bytes(1024 * JOB_KIB))
+        wait_until(lambda: daemon.status()["intake"]["held"] == BACKLOG, what="the whole backlog held")
+        taken = daemon.memory_kib() - at_start
+        assert taken >= 0.9 * BACKLOG * JOB_KIB, f"the backlog takes only {taken} KiB"
+        channel = worker.channel()
+        for _ in range(BACKLOG - 1):
+            wait_until(lambda: channel.basic_get(INTAKE, auto_ack=True)[0], what="a job")
+        wait_until(lambda: daemon.memory_kib() - at_start <= taken / 4, 120,
+                   lambda: f"memory returned: {daemon.memory_kib() - at_start} of {taken} KiB are left")
 
 
 harness.main(globals())
