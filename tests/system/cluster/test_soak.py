@@ -28,11 +28,16 @@ MINUTES = float(os.environ.get("HARBINGER_SOAK_MINUTES", "45"))
 SEED = int(os.environ.get("HARBINGER_FAULT_SEED", "1"))
 DEAD = "dead"
 QUEUES = [*3 * [("classic", "harbinger")], *5 * [("quorum", "harbinger")], *2 * [("quorum", "rabbitmq")]]
-SETTINGS = {"backend": "harbinger", "rpc.listen": "", "shutdown.timeout": "5s"}
+# The two tables are small enough to fill in the first quarter. At their default sizes they would look like a leak.
+SETTINGS = {"backend": "harbinger", "rpc.listen": "", "shutdown.timeout": "5s",
+            "broker.history_entries": 1000, "reports.remembered_ids": 10_000}
 # The window is much smaller than the producers' bursts, so that each burst is spilled.
 ENTRIES = {"harbinger": {"spill": {"enabled": True, "window": 10}, "intake": {"channels": 1, "window": 40}},
            "rabbitmq": {"work": {"type": "quorum"}}}
-MOST_GROWTH = 1.1  # of the peak, from the first half of the run to its last quarter
+# From the first half of the run to its last quarter. Memory is judged by its medians, because a peak only shows how many bursts
+# happened to coincide. Files are judged by their peaks, because the medians depend on which replica the workers have chosen.
+MOST_GROWTH = 1.1
+JUDGED_BY = {"memory_kib": statistics.median, "open_files": max}
 
 Sample = collections.namedtuple("Sample", "memory_kib open_files")
 
@@ -163,10 +168,11 @@ def _suffer(system):
 
 def _assert_flat(samples, field):
     values, quarter = [getattr(sample, field) for sample in samples], len(samples) // 4
-    medians = [statistics.median(values[k * quarter:(k + 1) * quarter]) for k in range(4)]
-    peaks = [max(values[k * quarter:(k + 1) * quarter]) for k in range(4)]
-    print(f"# {field} in each quarter: medians {medians}, peaks {peaks}", flush=True)
-    assert peaks[3] <= MOST_GROWTH * max(peaks[:2]), f"{field} still grows in the second half"
+    quarters = [values[k * quarter:(k + 1) * quarter] for k in range(4)]
+    print(f"# {field} in each quarter: medians {list(map(statistics.median, quarters))}, peaks {list(map(max, quarters))}",
+          flush=True)
+    levels = list(map(JUDGED_BY[field], quarters))
+    assert levels[3] <= MOST_GROWTH * max(levels[:2]), f"{field} still grows in the second half"
 
 
 def nothing_is_lost_and_memory_is_flat():
