@@ -50,6 +50,7 @@ struct backlog {
     double sized_work_ms; /* the sum of the others' estimates */
     uint32_t window;      /* the most waiting jobs that the backend should hold */
     bool must_let_go;     /* the intake sleeps, and even jobs that have failed here go back */
+    bool looks_empty;     /* the intake sleeps and holds jobs, and its queue shows none as ready */
 };
 
 /* What a queue lends to its backend. All of it outlives the backend. When the daemon stops, the listeners

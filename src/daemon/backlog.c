@@ -131,7 +131,7 @@ static void advise(struct queue *q, mono_t now)
 static void watch_failed_jobs(struct queue *q, mono_t now)
 {
     struct queue_depth_value depth;
-    q->backlog.must_let_go = false;
+    q->backlog.must_let_go = q->backlog.looks_empty = false;
     if (intake_limit_now(q->intake) > 0 || queue_unacked(q) == 0) {
         q->holds_asleep_since = 0;
         q->n_counts_asleep = 0;
@@ -140,8 +140,9 @@ static void watch_failed_jobs(struct queue *q, mono_t now)
     if (q->holds_asleep_since == 0)
         q->holds_asleep_since = now;
     int own = intake_subscriptions(q->intake);
-    bool others_consume = own >= 0 && q->n_counts_asleep > 1 &&
-                          queue_depth_value(q->depth, &depth) && depth.consumers > (uint32_t)own;
+    bool is_counted = q->n_counts_asleep > 1 && queue_depth_value(q->depth, &depth);
+    bool others_consume = own >= 0 && is_counted && depth.consumers > (uint32_t)own;
+    q->backlog.looks_empty = is_counted && depth.waiting == 0;
     q->backlog.must_let_go = others_consume || now - q->holds_asleep_since >= KEEP_FAILED_FOR;
     q->n_counts_asleep += queue_depth_look(q->depth, now);
 }

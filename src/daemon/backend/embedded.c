@@ -167,6 +167,20 @@ static bool has_failed_here(const struct delivery *d)
     return d->failed_here || hb_broker_failures(d->cookie) > hb_broker_failed_attempts(d->cookie);
 }
 
+struct embedded_waiting embedded_count_waiting(struct embedded *b)
+{
+    struct list *const lists[] = {&b->retries.streak, &b->all};
+    struct embedded_waiting n = {0};
+    for (size_t i = 0; i < ARRAY_SIZE(lists); i++) {
+        for (struct list *node = lists[i]->next; node != lists[i]; node = node->next) {
+            const struct delivery *d = LIST_ENTRY(node, struct delivery, link);
+            if (is_waiting(&b->backend, d))
+                ++*(has_failed_here(d) ? &n.failed : &n.others);
+        }
+    }
+    return n;
+}
+
 size_t embedded_end_waiting(struct embedded *b, bool even_failed, void (*end)(struct delivery *d))
 {
     struct list *const lists[] = {&b->retries.streak, &b->all};

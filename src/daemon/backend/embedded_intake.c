@@ -78,13 +78,26 @@ static void give_back_depth(struct embedded *b, uint32_t limit_before)
         b->n_given_back += embedded_requeue_some(b, waiting - window);
 }
 
-/* A sleeping intake keeps the jobs that have failed here, because a requeue would forget their attempts. On a quorum
- * queue a copy carries the attempts instead, and keeping a job is dangerous: if a channel has only cancelled subscriptions
- * when its node fails, RabbitMQ never returns its jobs. */
-static bool may_let_go_of_failed(const struct embedded *b)
+static void keep_failed(struct embedded *b, bool keeps)
 {
-    return intake_copies_failed_jobs(b->intake) ||
-           (b->context.backlog != NULL && b->context.backlog->must_let_go);
+    b->keeps_failed = keeps;
+    intake_keep_jobs_asleep(b->intake, keeps);
+}
+
+/* The subscription that stays for the failed jobs may have taken another job. That one must not be hidden from an
+ * autoscaler that waits for a ready job, nor stay when the failed jobs have expired. */
+static void review_sleep(struct embedded *b)
+{
+    const struct backlog *backlog = b->context.backlog;
+    bool lets_go = backlog != NULL && backlog->must_let_go;
+    if (!lets_go && b->keeps_failed) {
+        struct embedded_waiting n = embedded_count_waiting(b);
+        lets_go = n.failed == 0 || (n.others > 0 && backlog != NULL && backlog->looks_empty);
+    }
+    if (lets_go) {
+        keep_failed(b, false);
+        embedded_requeue_waiting(b, true);
+    }
 }
 
 void embedded_size_intake(struct backend *backend, struct intake *intake)
@@ -108,18 +121,22 @@ void embedded_size_intake(struct backend *backend, struct intake *intake)
     b->slots = sizing.slots < UINT32_MAX ? (uint32_t)sizing.slots : UINT32_MAX;
     intake_set_worker_slots(intake, b->slots);
     follow_backlog(b, &sizing);
+    if (before > 0)
+        keep_failed(b, sizing.slots == 0 && intake_may_count_deliveries(intake) &&
+                           embedded_count_waiting(b).failed > 0);
     limit_to_workers(b, &sizing);
     give_back_depth(b, before);
     b->get_was_empty = false;
     b->worked_at = sizing.worked_at;
     uint32_t limit = intake_limit_now(intake);
     if (before > 0 && limit == 0) {
-        embedded_requeue_waiting(b, may_let_go_of_failed(b));
+        /* A job that has failed here stays, or its attempts would be forgotten. */
+        embedded_requeue_waiting(b, false);
         log_event(b->context.log, LOG_INFO, "intake.sleeps", "queue=" LOG_Q " reason=" LOG_Q,
                   conf->intake.queue, "no workers");
-    } else if (limit == 0 && may_let_go_of_failed(b)) {
-        embedded_requeue_waiting(b, true);
-    } else if (before == 0 && limit > 0) {
+    } else if (limit == 0) {
+        review_sleep(b);
+    } else if (before == 0) {
         log_event(b->context.log, LOG_INFO, "intake.wakes", "queue=" LOG_Q " limit=%u",
                   conf->intake.queue, limit);
         if (b->context.on_wake != NULL)

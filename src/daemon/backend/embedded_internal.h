@@ -34,6 +34,7 @@ struct embedded {
     struct intake *intake; /* the queue's intake; NULL until it has started */
     mono_t worked_at;      /* the latest time that workers had or wanted a job */
     bool get_was_empty;    /* a basic.get has found nothing since the intake was last sized */
+    bool keeps_failed; /* jobs that have failed here stay, or would stay, while the intake sleeps */
 
     struct share share;
     uint32_t slots; /* of the workers, when the intake was last sized */
@@ -57,6 +58,10 @@ static inline struct hb_broker *broker_of(const struct embedded *b)
 void embedded_start_ticking(struct embedded *b);
 /* Takes a waiting job out of the scheduler. Returns false if a worker has started it. */
 bool embedded_withdraw(struct backend *backend, struct delivery *d);
+struct embedded_waiting {
+    size_t failed, others; /* `failed` counts the jobs that have failed here */
+};
+struct embedded_waiting embedded_count_waiting(struct embedded *b);
 /* Withdraws the waiting jobs and hands each to `end`. Returns their number. */
 size_t embedded_end_waiting(struct embedded *b, bool even_failed, void (*end)(struct delivery *d));
 void embedded_requeue_waiting(struct embedded *b, bool even_failed);

@@ -57,16 +57,12 @@ static void forgive_streak(struct retries *r)
     }
 }
 
-/* A copy that brings failed attempts may be of a job that this streak has counted already. If it counted again, one
- * poison job could pass for an outage. */
 static void join_streak(struct retries *r, struct delivery *d)
 {
     if (d->in_streak)
         return;
     d->in_streak = true;
     keep_apart(r, d);
-    if (r->n_failing > 0 && d->failures > 0 && !d->failed_here)
-        return;
     if (r->n_failing < OUTAGE_JOBS && ++r->n_failing == OUTAGE_JOBS)
         forgive_streak(r);
 }

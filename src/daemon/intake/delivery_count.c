@@ -63,12 +63,6 @@ const char *intake_obstacle(const struct intake *i)
     return i->copier != NULL ? copier_obstacle(i->copier) : "";
 }
 
-bool intake_copies_failed_jobs(const struct intake *i)
-{
-    return (i->queue.quorum || i->counts_deliveries) && i->copier != NULL &&
-           intake_obstacle(i)[0] == '\0';
-}
-
 bool intake_can_publish(struct intake *i)
 {
     copier_keep_proven(i->copier);

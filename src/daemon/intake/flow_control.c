@@ -85,7 +85,7 @@ static uint32_t bounded_limit(const struct intake *i)
 static uint32_t ceiling(const struct intake *i)
 {
     if (intake_sleeps(i))
-        return intake_keeps_queue_alive(i);
+        return intake_stays_subscribed(i);
     uint32_t limit = bounded_limit(i);
     uint32_t wanted = i->recovering > limit && !i->exact ? i->recovering : limit;
     wanted = wanted < intake_largest_limit(i) ? wanted : intake_largest_limit(i);
@@ -383,6 +383,14 @@ void intake_limit_exactly(struct intake *i, uint32_t messages)
 uint32_t intake_limit_now(const struct intake *i)
 {
     return i->limit;
+}
+
+void intake_keep_jobs_asleep(struct intake *i, bool keeps)
+{
+    bool was_subscribed = intake_sleeps(i) && intake_stays_subscribed(i);
+    i->keeps_jobs_asleep = keeps;
+    if (was_subscribed)
+        intake_flow_fit(i);
 }
 
 void intake_freeze(struct intake *i, bool frozen)

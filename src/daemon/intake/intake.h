@@ -171,6 +171,9 @@ void intake_divert_again(struct intake *i, bool (*moves)(void *ctx, struct deliv
 /* Changes window_bytes. Jobs that the intake holds already stay. */
 void intake_set_window_bytes(struct intake *i, uint64_t bytes);
 
+/* Tells the intake, before its limit falls to 0, whether jobs will stay here while it sleeps. On a quorum queue it then
+ * keeps one subscription with a prefetch of 1, and so may take one more job. */
+void intake_keep_jobs_asleep(struct intake *i, bool keeps);
 /* While the intake is frozen, the prefetch does not grow and a lost channel does not resume
  * consuming. Unacked deliveries stay. */
 void intake_freeze(struct intake *i, bool frozen);
@@ -183,8 +186,6 @@ void intake_set_queue(struct intake *i, const struct intake_queue *queue);
  * fix that, or "" if they can. While there is an obstacle, the owner should take as little as
  * possible. */
 const char *intake_obstacle(const struct intake *i);
-/* Whether the queue is known to be a quorum queue, and a requeued job would keep its failed attempts in a copy. */
-bool intake_copies_failed_jobs(const struct intake *i);
 /* Writes why the intake must not hold a backlog, as the second half of a sentence, or "" if it may. */
 void intake_limitation(const struct intake *i, char *out, size_t size);
 /* Whether RabbitMQ is known to take publishes on the link for copies. The first call starts the probes

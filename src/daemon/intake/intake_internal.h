@@ -41,6 +41,7 @@ struct intake {
     mono_t saturated_at; /* the latest time that the prefetch was full; 0: never */
     bool exact;          /* the limit was set by intake_limit_exactly */
     bool frozen, paused_for_bytes;
+    bool keeps_jobs_asleep; /* see intake_keep_jobs_asleep */
 
     /* redelivery.c */
     struct redelivery_index redeliveries;
@@ -98,12 +99,14 @@ static inline bool intake_sleeps(const struct intake *i)
     return i->limit == 0 || i->queue.off_limits;
 }
 
-/* An auto-delete queue would be deleted, with its jobs, if the sleeping intake cancelled its last
- * subscription. */
-static inline bool intake_keeps_queue_alive(const struct intake *i)
+/* Whether the sleeping intake must not cancel its last subscription. An auto-delete queue would be deleted with its
+ * jobs. A quorum queue never returns the jobs of a channel that has only cancelled subscriptions when its node fails,
+ * unless the queue has a single active consumer. */
+static inline bool intake_stays_subscribed(const struct intake *i)
 {
-    return i->queue.auto_delete && !i->queue.off_limits && i->stats.prefetch > 0 &&
-           intake_channels_up(i) > 0;
+    bool could_strand = i->keeps_jobs_asleep && i->queue.may_count && !i->queue.single_active;
+    return (i->queue.auto_delete || could_strand) && !i->queue.off_limits &&
+           i->stats.prefetch > 0 && intake_channels_up(i) > 0;
 }
 
 /* intake.c */

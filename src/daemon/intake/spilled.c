@@ -135,6 +135,7 @@ void intake_follow(struct intake *i, const struct intake *origin, bool exists)
         .ttl_ms = origin->queue.ttl_ms,
         .consumer_timeout = origin->queue.consumer_timeout,
     };
+    i->keeps_jobs_asleep = origin->keeps_jobs_asleep && i->stats.unacked > 0;
     intake_set_queue(i, &queue);
     intake_freeze(i, origin->frozen);
     if (i->renew_after != origin->renew_after)

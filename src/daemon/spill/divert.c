@@ -168,6 +168,9 @@ enum intake_turn spill_divert(struct spill *s, struct delivery *d, const struct 
     struct spill_view view;
     if (s == NULL || s->store.is_absent)
         return INTAKE_SUBMIT;
+    if (intake_limit_now(s->intake) ==
+        0) /* the last subscription must not empty a sleeping intake */
+        return INTAKE_SUBMIT;
     /* Such a job was in a window before, probably ahead of the spilled ones. It has no record of its arrival. */
     if (d->redelivered && d->queued_at == 0) {
         mono_t oldest = oldest_spilled(s, now);

@@ -255,15 +255,12 @@ def a_job_that_failed_at_a_sleeping_replica_survives_the_death_of_its_node():
         worker = harness.connect(f"amqp://guest:guest@{address}/%2f")
         channel = worker.channel()
         channel.basic_reject(wait_until(lambda: channel.basic_get(intake)[0], "the job").delivery_tag, requeue=True)
-
-        def is_at_rest():
-            state = daemon.status()["intake"]
-            return state["state"] == "sleeping" and state["held"] == 0
-        wait_until(is_at_rest, lambda: f"a sleeping intake that holds nothing: {daemon.status()['intake']}")
-        worker.close()  # a close right after the reject would not have counted as a failure
-        assert daemon.metrics()["harbinger_intake_republished_total"] >= 1, "the failed job was not copied"
-        wait_until(lambda: cluster.message_count(intake) == 1, "only the copy in the intake")
-        with cluster.killed(FOLLOWER), harness.connect(HOME.uri) as connection:
+        wait_until(lambda: daemon.status()["intake"]["state"] == "sleeping", "a sleeping intake")
+        worker.close()  # right after the reject, a close would have kept it from counting as a failure
+        wait_until(lambda: daemon.status()["intake"]["held"] == 1, "the failed job in the daemon")
+        with cluster.killed(FOLLOWER):
+            wait_until(lambda: FOLLOWER.name not in HOME.connected_peers(), "the loss of the node")
+        with harness.connect(HOME.uri) as connection:
             channel = connection.channel()
             equal(wait_until(lambda: channel.basic_get(intake, auto_ack=True)[2], "the job at another node"), b"0", "the job")
 

@@ -1,7 +1,7 @@
 """What becomes of a job that its worker does not finish: delivery counts and limits, outages, timeouts and transactions."""
 import collections
 
-from stage import CLASSIC, QUORUM, Worker, everywhere, harness, proxied
+from stage import CLASSIC, QUORUM, Job, Worker, everywhere, harness, proxied
 from harness import equal, wait_until
 
 
@@ -47,18 +47,30 @@ def the_delivery_limit_dead_letters_a_poison_job(stage):
 
 
 @proxied(QUORUM)
-def a_sleeping_intake_lets_go_of_a_failed_job_and_its_attempts_still_count(stage):
+def a_sleeping_intake_that_keeps_a_failed_job_hides_no_new_job(stage):
+    """Its first subscription stays for the failed job's sake. That one usually delivers "done", and so has room for "new"."""
+    def is_asleep_with(n_jobs, n_consumers):
+        state = stage.daemon.status()["intake"]
+        consumers = stage.direct.queue_declare(stage.intake, passive=True).method.consumer_count
+        return (state["state"], state["held"], consumers) == ("sleeping", n_jobs, n_consumers)
+
+    def get():
+        return Job(channel, *wait_until(lambda: (got := channel.basic_get(stage.intake))[0] and got, what="a job"))
+
     stage.declare({"x-delivery-limit": 4})
     stage.start({"intake.idle_after": "100ms"})
-    stage.publish(["poison"])
+    stage.publish(["done", "failing"])
     channel = stage.channel()
-    for attempt in range(5):
-        method, properties, _ = wait_until(lambda: (got := channel.basic_get(stage.intake))[0] and got, what="the job")
-        equal((properties.headers or {}).get("x-delivery-count", 0), attempt, "the job's count")
-        channel.basic_reject(method.delivery_tag, requeue=True)
-        wait_until(lambda: stage.ready() + stage.ready(stage.dead) == 1 and stage.daemon.status()["intake"]["held"] == 0,
-                   what="the job in RabbitMQ")
-    equal(list(stage.dead_letters(1)), ["poison"], "dead letters")
+    jobs = {job.body: job for job in (get(), get())}
+    jobs["done"].ack()
+    jobs["failing"].requeue()
+    wait_until(lambda: is_asleep_with(1, 1), what="a sleeping intake with the failed job and one subscription")
+    stage.publish(["new"])
+    wait_until(lambda: (is_asleep_with(0, 0) and stage.ready() == 2) or (is_asleep_with(1, 1) and stage.ready() == 1),
+               what="the new job ready in RabbitMQ")
+    print(f"# {stage.ready()} jobs are ready")
+    counts = {job.ack(): job.headers.get("x-delivery-count", 0) for job in (get(), get())}
+    equal(counts, {"failing": 1, "new": 0}, "the jobs' counts")
     stage.expect_empty()
 
 

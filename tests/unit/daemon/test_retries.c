@@ -188,22 +188,6 @@ START_TEST(under_the_default_limit_other_jobs_are_tried_early)
 }
 END_TEST
 
-/* Each time that its worker stays away, a job of a quorum queue is replaced by a copy with the same counts. */
-START_TEST(the_copies_of_one_poison_job_are_no_outage)
-{
-    struct retry_rules rules =
-        rules_for((struct queue_facts){.type = TOPOLOGY_QUORUM}, v4, CONF_MODE_PREDICTIVE, 0);
-    start();
-    for (int n = 1; n <= 21; n++) {
-        ck_assert_uint_eq(give_back(&rules, 0, true).failures, n);
-        ck_assert(job[0]->exhausted == (n == 21));
-        retries_forget(job[0]);
-        job[0]->failed_here = false;
-    }
-    finish();
-}
-END_TEST
-
 START_TEST(in_order_a_job_keeps_its_place_and_every_return_counts)
 {
     struct retry_rules rules = {.in_order = true};
@@ -229,7 +213,6 @@ Suite *suite(void)
                                   configured_attempts_count_in_an_outage_too,
                                   a_delivery_limit_ends_a_job_at_the_next_failure,
                                   under_the_default_limit_other_jobs_are_tried_early,
-                                  the_copies_of_one_poison_job_are_no_outage,
                                   in_order_a_job_keeps_its_place_and_every_return_counts,
                                   NULL};
     return suite_of("retries", tests);
