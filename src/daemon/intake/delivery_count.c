@@ -130,7 +130,8 @@ static void hand_to_copier(struct delivery *d)
     d->copying = true;
     delivery_set_in_hand(d, false);
     copier_set_ttl(i->copier, i->queue.ttl_ms);
-    bool can_wait = !i->draining && returns_left(i, d) >= 1;
+    /* Without a subscription, the job would be stranded if the node failed during the wait. */
+    bool can_wait = !i->draining && !intake_sleeps(i) && returns_left(i, d) >= 1;
     copier_put(i->copier, d, can_wait ? i->copy_from : 0);
 }
 

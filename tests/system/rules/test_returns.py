@@ -47,28 +47,22 @@ def the_delivery_limit_dead_letters_a_poison_job(stage):
 
 
 @proxied(QUORUM)
-def a_sleeping_intake_that_keeps_a_failed_job_hides_no_new_job(stage):
-    """Its first subscription stays for the failed job's sake. That one usually delivers "done", and so has room for "new"."""
-    def is_asleep_with(n_jobs, n_consumers):
+def a_failed_job_sleeps_with_a_subscription_and_keeps_its_count(stage):
+    def is_asleep_with_one_subscription():
         state = stage.daemon.status()["intake"]
-        consumers = stage.direct.queue_declare(stage.intake, passive=True).method.consumer_count
-        return (state["state"], state["held"], consumers) == ("sleeping", n_jobs, n_consumers)
+        return (state["state"], state["held"], state["prefetch"], state["consumers"]) == ("sleeping", 1, 1, 1)
 
     def get():
         return Job(channel, *wait_until(lambda: (got := channel.basic_get(stage.intake))[0] and got, what="a job"))
 
     stage.declare({"x-delivery-limit": 4})
     stage.start({"intake.idle_after": "100ms"})
-    stage.publish(["done", "failing"])
+    stage.publish(["failing"])
     channel = stage.channel()
-    jobs = {job.body: job for job in (get(), get())}
-    jobs["done"].ack()
-    jobs["failing"].requeue()
-    wait_until(lambda: is_asleep_with(1, 1), what="a sleeping intake with the failed job and one subscription")
+    get().requeue()
+    wait_until(is_asleep_with_one_subscription, what="a sleeping intake with the failed job and one subscription")
     stage.publish(["new"])
-    wait_until(lambda: (is_asleep_with(0, 0) and stage.ready() == 2) or (is_asleep_with(1, 1) and stage.ready() == 1),
-               what="the new job ready in RabbitMQ")
-    print(f"# {stage.ready()} jobs are ready")
+    wait_until(lambda: stage.ready() >= 1, what="the new job ready in RabbitMQ, where an autoscaler sees it")
     counts = {job.ack(): job.headers.get("x-delivery-count", 0) for job in (get(), get())}
     equal(counts, {"failing": 1, "new": 0}, "the jobs' counts")
     stage.expect_empty()
