@@ -303,6 +303,8 @@ class Daemon:
         self.settings = {"amqp.uri": uri or AMQP, "http.listen": "127.0.0.1:0", "instance": "t",
                          "snapshot.path": "", "amqp.reconnect_min": "100ms",
                          "amqp.reconnect_max": "1s", **(settings or {})}
+        if self.settings.get("backend") == "harbinger":  # tests that run side by side would collide on the default port
+            self.settings.setdefault("rpc.listen", "127.0.0.1:0")
         self.config = config
         self.env = {**os.environ, **(env or {})}
         self.process = None
