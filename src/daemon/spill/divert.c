@@ -168,8 +168,8 @@ enum intake_turn spill_divert(struct spill *s, struct delivery *d, const struct 
     struct spill_view view;
     if (s == NULL || s->store.is_absent)
         return INTAKE_SUBMIT;
-    if (intake_limit_now(s->intake) ==
-        0) /* the last subscription must not empty a sleeping intake */
+    /* A sleeping intake may keep one subscription. Spilling its jobs would slowly empty the queue. */
+    if (intake_limit_now(s->intake) == 0)
         return INTAKE_SUBMIT;
     /* Such a job was in a window before, probably ahead of the spilled ones. It has no record of its arrival. */
     if (d->redelivered && d->queued_at == 0) {
