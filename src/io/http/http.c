@@ -64,9 +64,10 @@ struct connection {
     int fd;
     int engine_fd; /* the duplicate, or -1 after the engine has closed it */
     struct event *deadline, *linger;
-    char *target;                 /* the request's path and query, as they were sent */
-    struct MHD_Connection *waits; /* suspended until its turn for a heavy answer; else NULL */
-    size_t unread_bytes;          /* the size of its reply, until the kernel has all of it */
+    struct MHD_Connection *session; /* NULL unless the engine works on this connection */
+    char *target;                   /* the request's path and query, as they were sent */
+    struct MHD_Connection *waits;   /* suspended until its turn for a heavy answer; else NULL */
+    size_t unread_bytes;            /* the size of its reply, until the kernel has all of it */
     bool has_turn;
     bool input_ended; /* announce_ends has told the engine */
     bool replied;
@@ -250,7 +251,10 @@ static void on_session(void *ctx, struct MHD_Connection *session, void **state,
                        enum MHD_ConnectionNotificationCode code)
 {
     struct connection *c = connection_of(ctx, session);
-    if (c == NULL || code != MHD_CONNECTION_NOTIFY_CLOSED)
+    if (c == NULL)
+        return;
+    c->session = code == MHD_CONNECTION_NOTIFY_STARTED ? session : NULL;
+    if (c->session != NULL)
         return;
     c->engine_fd = -1;
     c->unread_bytes = 0;
@@ -275,15 +279,29 @@ static void announce_ends(struct http *h)
     }
 }
 
+/* If a query has more arguments than fit into a connection's memory, libmicrohttpd 0.9.75 queues a refusal but
+ * never sends it. A refusal that is still queued when the engine is idle therefore ends the connection. */
+static void end_stalled(struct http *h)
+{
+    for (struct list *node = h->connections.next; node != &h->connections; node = node->next) {
+        struct connection *c = LIST_ENTRY(node, struct connection, node);
+        if (c->session != NULL && !c->replied &&
+            MHD_get_connection_info(c->session, MHD_CONNECTION_INFO_HTTP_STATUS) != NULL)
+            (void)shutdown(c->fd, SHUT_RDWR);
+    }
+}
+
 static void on_ready(evutil_socket_t fd, short what, void *ctx)
 {
     struct http *h = ctx;
     MHD_UNSIGNED_LONG_LONG wait_ms;
     (void)MHD_run(h->engine.mhd);
-    if (MHD_get_timeout(h->engine.mhd, &wait_ms) == MHD_YES) /* it has no timers, so this is 0 */
+    if (MHD_get_timeout(h->engine.mhd, &wait_ms) == MHD_YES) { /* it has no timers, so this is 0 */
         run_soon(h);
-    else
-        announce_ends(h);
+        return;
+    }
+    end_stalled(h);
+    announce_ends(h);
 }
 
 static void engine_stop(struct engine *engine)

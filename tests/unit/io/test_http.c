@@ -290,6 +290,36 @@ START_TEST(large_heads_are_refused)
 }
 END_TEST
 
+/* Each argument, cookie and header takes memory beyond its text. Wherever the memory runs out, the connection ends. */
+START_TEST(heads_of_many_parts_end_without_the_timeout)
+{
+    static const char *const forms[][3] = {
+        {"GET /metrics?", "a=1&", " HTTP/1.1\r\n\r\n"},
+        {"GET /metrics HTTP/1.1\r\nCookie: ", "a=1; ", "\r\n\r\n"},
+        {"GET /metrics HTTP/1.1\r\n", "a: 1\r\n", "\r\n"},
+    };
+    start((struct http_options){.max_head_bytes = 2048});
+    for (size_t i = 0; i < ARRAY_SIZE(forms); i++) {
+        for (int parts = 1; parts < 600; parts += 1 + parts / 16) {
+            struct client c;
+            struct buf request = {0};
+            ck_assert_int_eq(buf_printf(&request, "%s", forms[i][0]), 0);
+            for (int k = 0; k < parts; k++)
+                ck_assert_int_eq(buf_printf(&request, "%s", forms[i][1]), 0);
+            ck_assert_int_eq(buf_printf(&request, "%s", forms[i][2]), 0);
+            client_open(&c, request.p, request.n);
+            run_until_closed(&c, 1);
+            ck_assert(parts > 8 || begins(&c, "HTTP/1.1 200 "));
+            ck_assert(parts < 100 || c.reply.n == 0 || begins(&c, "HTTP/1.1 4"));
+            client_close(&c);
+            buf_fini(&request);
+        }
+    }
+    ck_assert_uint_eq(http_stats(server).timed_out, 0);
+    stop();
+}
+END_TEST
+
 /* A request may come in pieces of any size. */
 START_TEST(requests_may_come_byte_by_byte)
 {
@@ -593,6 +623,7 @@ Suite *suite(void)
                                   failed_handlers_are_500,
                                   garbage_is_refused,
                                   large_heads_are_refused,
+                                  heads_of_many_parts_end_without_the_timeout,
                                   requests_may_come_byte_by_byte,
                                   slow_clients_hold_nobody_up,
                                   slow_clients_are_cut_off,
