@@ -1,4 +1,4 @@
-# What release 0.1.0 wrote is still read, and its public names still exist. See README.md.
+# What the releases wrote is still read, and their public names still exist. See README.md.
 compat_depends = [harbingerd, harbinger_cli, libharbinger, libharbinger_client]
 
 foreach name : ['names', 'formats']
@@ -8,3 +8,8 @@ endforeach
 
 test('compat-with-rabbitmq', with_rabbit, args: [python.full_path(), files('test_with_rabbitmq.py')],
   suite: ['compat', 'integration', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 180, depends: [compat_depends, prodflow])
+
+foreach name : ['stored_jobs', 'replicas']
+  test('compat-' + name.replace('_', '-'), with_rabbit, args: [python.full_path(), files('test_@0@.py'.format(name))],
+    suite: ['compat', 'integration'], protocol: 'tap', env: live_env, timeout: 300, depends: compat_depends)
+endforeach

@@ -9,17 +9,20 @@ import grpc
 import harness
 import parse
 import product
-import release
 import released_client
+from release import V0_1, V0_2
 
 
-def commands():
+def commands(known=()):
+    """A command may work although the first page of the help does not list it, so those in `known` are tried too."""
     found = {f"harbingerd {flag}" for flag in re.findall(r"(?<![\w-])--?[a-z][\w-]*", product.harbingerd("--help"))}
-    for command in ["", *re.findall(r"^  ([a-z]+(?: [a-z]+)?)  +\S", product.harbinger("--help"), re.M)]:
-        name = f"harbinger {command}".strip()
-        found.add(name)
-        for flags in re.findall(r"^  (?:(-\w), )?(--[\w-]+)", product.harbinger(*command.split(), "--help"), re.M):
-            found |= {f"{name} {flag}" for flag in flags if flag}
+    listed = re.findall(r"^  ([a-z]+(?: [a-z]+)?)  +\S", product.harbinger("--help"), re.M)
+    names = {f"harbinger {command}" for command in listed} | {line for line in known if re.fullmatch(r"harbinger( \w+)+", line)}
+    for name in "harbinger", *names:
+        text = product.harbinger(*name.split()[1:], "--help", statuses=(0, 2))
+        if re.search(rf"^usage: {name}\b", text, re.M):
+            flags = re.findall(r"^  (?:(-\w), )?(--[\w-]+)", text, re.M)
+            found |= {name} | {f"{name} {flag}" for pair in flags for flag in pair if flag}
     return found
 
 
@@ -32,6 +35,13 @@ def symbols(name):
 def installed_paths():
     """Without the programs' private helpers in libexec, and the library files that are named for the full version."""
     return {path for path in product.installed() if not re.search(r"^prefix/libexec/|\.so(\.\d+){3}$", path)}
+
+
+def by_meson_option(pattern):
+    """Turns a pattern below the prefix, such as "share/man/man1/harbinger.1", into the form of installed_paths()."""
+    folders = {"bin/": "bindir/", "include/": "includedir/", "share/man/": "mandir/", "share/": "datadir/",
+               "lib*/**/systemd/": "prefix/lib/systemd/", "lib*/**/": "libdir/"}
+    return next(option + pattern.removeprefix(start) for start, option in folders.items() if pattern.startswith(start))
 
 
 def _sources():
@@ -49,26 +59,38 @@ def log_events():
 
 
 def header_names():
-    """The AMQP headers that the source code names, including those that only malformed messages get."""
-    return {name for text in _sources() for name in re.findall(r'"(x-harbinger-[a-z-]+)"', text)}
+    """The AMQP headers among the programs' string constants, including those that only malformed messages get."""
+    code = harness.DAEMON.read_bytes() + product.installed()["bindir/harbinger"].read_bytes()
+    return {name.decode() for name in re.findall(rb"(x-harbinger-[a-z-]+)\0", code)}
 
 
-def _members(outputs):
-    return {f"{name}: {member}" for name, value in outputs.items() for member in parse.json_members(value)}
-
-
-def json_of_file_commands():
-    trace, lab = release.FOLDER / "trace.hbt", release.FOLDER / "lab"
+def _file_commands(release, experiment, to_convert, more=None):
+    """{command: its output} for the commands that work on the release's files."""
+    trace = release.folder / "trace.hbt"
     with tempfile.TemporaryDirectory() as folder:
-        out = pathlib.Path(folder)
         commands_and_arguments = {
             "simulate": [trace, "--workers", "2", "--threads", "1"],
             "trace generate": ["prodflow", "--seconds", "5"],
-            "trace convert": ["--format", "results", lab / "measured/seed-11/harbinger-fifo/messages.tsv", "--out", out / "t"],
-            "lab run": [lab / "simulated.yaml", trace, "--threads", "1"],
+            "trace convert": [*to_convert, "--out", f"{folder}/t.hbt"],
+            "lab run": [release.folder / experiment, trace, "--threads", "1"],
+            **(more or {}),
         }
-        return _members({command: product.harbinger_json(*command.split(), *arguments)
-                         for command, arguments in commands_and_arguments.items()})
+        return {command: product.harbinger_json(*command.split(), *arguments)
+                for command, arguments in commands_and_arguments.items()}
+
+
+def json_of_file_commands_0_1():
+    results = V0_1.folder / "lab/measured/seed-11/harbinger-fifo/messages.tsv"
+    return parse.members_by_source(_file_commands(V0_1, "lab/simulated.yaml", ["--format", "results", results]), ": ")
+
+
+def json_of_file_commands_0_2():
+    recording, = V0_2.folder.glob("recording-*")
+    with tempfile.TemporaryDirectory() as folder:
+        exported = pathlib.Path(folder, "log.csv")
+        exported.write_text(product.harbinger("trace", "export", V0_2.folder / "trace.hbt"), encoding="utf-8")
+        outputs = _file_commands(V0_2, "lab.yaml", [exported], {"advise": [recording, "--threads", "1"]})
+    return parse.members_by_source({command.replace(" ", "-"): value for command, value in outputs.items()}, " ")
 
 
 def json_of_daemon_commands():
@@ -84,7 +106,7 @@ def json_of_daemon_commands():
                 client.nack(dead)
             rpc, http = ("--connect", f"unix:{admin}"), ("--http", product.address(daemon, "http"))
             key = json.loads(daemon.http("/keys")[1])["keys"][-1]["key"]
-            return _members({
+            return parse.members_by_source({
                 "/keys": json.loads(daemon.http("/keys?limit=1")[1]),
                 "/why": json.loads(daemon.http(f"/why?key={key}")[1]),
                 "keys": product.harbinger_json("keys", *http),
@@ -93,4 +115,4 @@ def json_of_daemon_commands():
                 "dlq list": product.harbinger_json("dlq", "list", *rpc),
                 "dlq show": product.harbinger_json("dlq", "show", dead.message_id, *rpc),
                 "drain": product.harbinger_json("drain", *rpc),
-            })
+            }, ": ")

@@ -29,16 +29,21 @@ def _publish_job(channel, user):
         headers={"CC": ["audit"], "attempt": 7}))
 
 
-def _connect_worker(daemon):
+def connect_worker(daemon):
     if daemon.settings["backend"] == "rabbitmq":
         return harness.connect()
-    return harness.connect(port=int(product.address(daemon, "proxy").split(":")[1]))
+    return harness.connect(port=product.proxy_port(daemon))
 
 
-def _receive(channel):
-    method, properties, body = next(channel.consume(WORK, inactivity_timeout=60))
-    harness.equal(body, b"job", "the delivery")
-    return method.delivery_tag, properties
+def receive(channel, queue):
+    """Waits for the next job: (method, properties, body)."""
+    delivery = next(channel.consume(queue, inactivity_timeout=60))
+    harness.equal(delivery[2], b"job", "the delivery")
+    return delivery
+
+
+def report(channel, **members):
+    channel.basic_publish("harbinger.reports", "", json.dumps({"outcome": "ok", **members}))
 
 
 def typed_headers(headers):
@@ -50,16 +55,15 @@ def names_after_a_job(backend, policy):
     """Starts a daemon, runs one job through it, and stops it."""
     harness.delete_topology()
     with harness.Daemon({**product.listeners(backend), "policy": policy}) as daemon:
-        with _connect_worker(daemon) as connection:
+        with connect_worker(daemon) as connection:
             channel = connection.channel()
             _publish_job(channel, _user())
-            tag, properties = _receive(channel)
+            method, properties, _ = receive(channel, WORK)
             if backend == "rabbitmq":
-                report = {"id": properties.headers["x-harbinger-id"], "duration_ms": 12.5, "outcome": "ok"}
-                channel.basic_publish("harbinger.reports", "", json.dumps(report))
+                report(channel, id=properties.headers["x-harbinger-id"], duration_ms=12.5)
                 harness.wait_until(lambda: daemon.status()["predictor"]["learned"] == 1, what="the report is learned")
                 harness.wait_until(lambda: daemon.status()["work"]["waiting"] is not None, what="the work queue's depth")
-            channel.basic_ack(tag)
+            channel.basic_ack(method.delivery_tag)
             metrics, status = daemon.http("/metrics")[1], daemon.status()
         harness.equal(daemon.stop(), 0, "the daemon's exit status")
         return Names(parse.metrics(metrics), parse.label_values(metrics), parse.json_members(status),
@@ -85,22 +89,38 @@ def json_of_check():
     return parse.json_members(json.loads(harbinger("check", "--json", statuses=(1,))))
 
 
-def take_message(queue):
-    """The queue's only message as a JSON value: its body, and the properties that are set."""
+def set_properties(properties):
+    return {name: value for name, value in vars(properties).items() if value is not None}
+
+
+def described(method, properties, body):
+    """A delivery as a JSON value."""
+    return {"exchange": method.exchange, "routing_key": method.routing_key, "body": body.decode(),
+            "properties": set_properties(properties)}
+
+
+def take_delivery(queue):
+    """The queue's only message, with its route."""
     with harness.connect() as connection:
         channel = connection.channel()
-        (_, properties, body), = harness.wait_until(lambda: harness.get_all(channel, queue), what=f"a message in {queue}")
-    return {"body": body.decode(), "properties": {name: value for name, value in vars(properties).items() if value is not None}}
+        delivery, = harness.wait_until(lambda: harness.get_all(channel, queue), what=f"a message in {queue}")
+    return described(*delivery)
+
+
+def take_message(queue):
+    """The queue's only message: its body, and the properties that are set."""
+    delivery = take_delivery(queue)
+    return {"body": delivery["body"], "properties": delivery["properties"]}
 
 
 def park_a_failed_job():
     """The message that backend harbinger parks when a worker has failed at a job."""
     harness.delete_topology()
     with harness.Daemon({**product.listeners("harbinger"), "broker.max_attempts": 1}) as daemon:
-        with _connect_worker(daemon) as connection:
+        with connect_worker(daemon) as connection:
             channel = connection.channel()
             _publish_job(channel, _user())
-            channel.basic_nack(_receive(channel)[0], requeue=True)
+            channel.basic_nack(receive(channel, WORK)[0].delivery_tag, requeue=True)
             return take_message(PARKED)
 
 
@@ -129,10 +149,14 @@ def put_in_parked_queue(message):
         channel.basic_publish("", PARKED, message["body"], pika.BasicProperties(**message["properties"]), mandatory=True)
 
 
-def listed(message):
-    put_in_parked_queue(message)
+def list_and_show():
     return {"list": json.loads(harbinger("parked", "list", "--json")),
             "show": json.loads(harbinger("parked", "show", "1", "--json"))}
+
+
+def listed(message):
+    put_in_parked_queue(message)
+    return list_and_show()
 
 
 def redriven(message):

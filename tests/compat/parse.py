@@ -14,6 +14,11 @@ def json_members(value, path=""):
     return found
 
 
+def members_by_source(outputs, separator):
+    """The members of several JSON values, each after the name of the command or route that printed it."""
+    return {source + separator + member for source, value in outputs.items() for member in json_members(value)}
+
+
 def _labels(text):
     for name, labels in re.findall(r"^(\w+)\{(.*)\} ", text, re.M):
         for label, value in re.findall(r'(\w+)="((?:[^"\\]|\\.)*)"', labels):
@@ -39,9 +44,9 @@ def log_fields(text):
 
 
 def options(text):
-    """The output of --print-config, as "section.key = value"."""
+    """The output of --print-config, as "section.key = value", without the list of queues."""
     found, section = set(), ""
-    for indent, key, value in re.findall(r"^( *)(\w+):(.*?)(?: # [^#\n]*)?$", text, re.M):
+    for indent, key, value in re.findall(r"^( *)(\w+):(.*?)(?: # [^#\n]*)?$", text.split("\nqueues:")[0], re.M):
         if not indent:
             section = "" if value else key + "."
         if value:

@@ -69,6 +69,18 @@ def address(daemon, listener):
     return re.search(rf"event={listener}\.up address=(\S+)", daemon.log())[1]
 
 
+def proxy_port(daemon):
+    return int(address(daemon, "proxy").split(":")[1])
+
+
+def http_json(daemon, path):
+    return json.loads(daemon.http(path)[1])
+
+
+def samples_by_key(daemon, query=""):
+    return {key["key"]: key["samples"] for key in http_json(daemon, "/keys" + query)["keys"]}
+
+
 def listeners(backend):
     """Settings that choose a backend and put its listeners on free ports."""
     proxy = {"proxy.listen": "127.0.0.1:0"} if backend == "harbinger" else {}
@@ -76,12 +88,19 @@ def listeners(backend):
 
 
 @contextlib.contextmanager
+def running_daemon(settings=None, kind=harness.Daemon, **options):
+    """A daemon that ends with a clean stop, which is also when a sanitizer reports leaks."""
+    with kind(settings, **options) as daemon:
+        yield daemon
+        harness.equal(daemon.stop(), 0, "the daemon's exit status")
+
+
+@contextlib.contextmanager
 def offline_daemon(settings=None, **options):
-    """A daemon without RabbitMQ: its URI names a port that is ours and refuses connections. It ends with a clean stop."""
+    """A daemon without RabbitMQ: its URI names a port that is ours and refuses connections."""
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
         uri = f"amqp://guest:guest@127.0.0.1:{closed.getsockname()[1]}/%2f"
-        with harness.Daemon(settings, uri=uri, wait=False, **options) as daemon:
+        with running_daemon(settings, uri=uri, wait=False, **options) as daemon:
             daemon.wait_log("link.down")
             yield daemon
-            harness.equal(daemon.stop(), 0, "the daemon's exit status")

@@ -1,11 +1,11 @@
-"""A gRPC client that is generated from the release's .proto file, like the clients that users built then."""
+"""A gRPC client that is generated from the .proto file of release 0.1.0, like the clients that users built then."""
 import functools
 import importlib
 import sys
 import tempfile
 
 import product
-import release
+from release import V0_1
 
 LIMIT_S = 60
 
@@ -14,7 +14,7 @@ LIMIT_S = 60
 def modules():
     """The generated modules: messages and stubs."""
     with tempfile.TemporaryDirectory() as folder:
-        product.run(sys.executable, "-m", "grpc_tools.protoc", f"-I{release.FOLDER}", f"--python_out={folder}",
+        product.run(sys.executable, "-m", "grpc_tools.protoc", f"-I{V0_1.folder}", f"--python_out={folder}",
                     f"--grpc_python_out={folder}", "harbinger.proto")
         sys.path.insert(0, folder)
         return importlib.import_module("harbinger_pb2"), importlib.import_module("harbinger_pb2_grpc")

@@ -1,7 +1,10 @@
-"""The public names of the release still exist. New names pass; a removed or renamed one fails. Needs no RabbitMQ."""
+"""The public names of the releases still exist. New names pass; a removed or renamed one fails. Needs no RabbitMQ."""
+import fnmatch
 import json
 import os
 import pathlib
+import platform
+import re
 import sys
 
 import grpc
@@ -12,41 +15,55 @@ import harness  # noqa: E402
 import offline  # noqa: E402
 import parse  # noqa: E402
 import product  # noqa: E402
-import release  # noqa: E402
 import released_client  # noqa: E402
+import tour  # noqa: E402
 from harness import equal  # noqa: E402
-from release import assert_kept  # noqa: E402
+from release import RELEASES, V0_1, V0_2, assert_kept, of_all_releases  # noqa: E402
+
+# Another default for one of these would send an unchanged configuration to another backend, queue, port or file.
+FIXED_DEFAULTS = ("backend", "*.queue", "*.exchange", "*_exchange", "amqp.uri", "http.listen", "proxy.listen", "snapshot.path")
 
 
 def libharbinger_exports_its_symbols():
-    assert_kept(release.lines("libharbinger.symbols"), offline.symbols("libharbinger"))
+    assert_kept(of_all_releases("libharbinger.symbols"), offline.symbols("libharbinger"))
 
 
 def libharbinger_client_exports_its_symbols():
-    assert_kept(release.lines("libharbinger-client.symbols"), offline.symbols("libharbinger-client"))
+    assert_kept(of_all_releases("libharbinger-client.symbols"), offline.symbols("libharbinger-client"))
 
 
 def functions_keep_their_types():
-    statements = abi.functions()
-    exported = release.lines("libharbinger.symbols", "hb_") | release.lines("libharbinger-client.symbols", "hb_")
-    equal(len(statements), len(exported), "functions found in the release's headers")
-    abi.assert_compiles(statements)
+    for release in RELEASES:
+        statements = abi.functions(release)
+        exported = release.lines("libharbinger.symbols", "hb_") | release.lines("libharbinger-client.symbols", "hb_")
+        equal(len(statements), len(exported), f"functions found in the headers of {release.version}")
+        abi.assert_compiles(statements)
 
 
 def structs_keep_their_layouts():
-    abi.assert_compiles(abi.struct_layouts())
+    for release in RELEASES:
+        abi.assert_compiles(abi.struct_layouts(release))
+
+
+def sizes_and_offsets_are_those_measured_on_x86_64():
+    if platform.machine() != "x86_64":
+        raise harness.Skip("the figures hold only on x86-64")
+    abi.assert_compiles(abi.measured_layouts(V0_2))
 
 
 def constants_keep_their_values():
-    abi.assert_compiles(abi.constants())
+    for release in RELEASES:
+        abi.assert_compiles(abi.constants(release))
 
 
 def files_are_installed_at_the_same_paths():
-    assert_kept(release.lines("installed.txt"), offline.installed_paths())
+    released = V0_1.lines("installed.txt") | {offline.by_meson_option(line) for line in V0_2.lines("installed.txt")}
+    assert_kept(released, offline.installed_paths())
 
 
 def commands_and_flags_exist():
-    assert_kept(release.lines("commands.txt"), offline.commands())
+    released = of_all_releases("commands.txt")
+    assert_kept(released, offline.commands(released))
 
 
 def _options(*arguments, config=os.devnull, env=None):
@@ -54,25 +71,38 @@ def _options(*arguments, config=os.devnull, env=None):
 
 
 def options_exist():
-    """Their defaults may change."""
-    assert_kept({line.split(" =")[0] for line in release.lines("options.txt")}, {line.split(" =")[0] for line in _options()})
+    """Most defaults may change."""
+    assert_kept({line.split(" =")[0] for line in of_all_releases("options.txt")}, {line.split(" =")[0] for line in _options()})
+
+
+def defaults_name_the_same_backend_queues_and_ports():
+    assert_kept({line for line in V0_2.lines("options.txt")
+                 if any(fnmatch.fnmatch(line.split(" =")[0], pattern) for pattern in FIXED_DEFAULTS)}, _options())
 
 
 def the_sample_configuration_is_read_as_before():
-    assert_kept(release.lines("options.txt"), _options(config=release.FOLDER / "defaults.yaml"))
+    for release in RELEASES:
+        assert_kept(release.lines("options.txt"), _options(config=release.folder / "defaults.yaml"))
+
+
+def the_file_of_harbinger_init_is_read_as_before():
+    assert_kept({f"{option} = {value}" for option, value in V0_2.expected("file of init").items()},
+                _options(config=V0_2.folder / "init.yaml"))
 
 
 def options_accept_the_same_words():
-    choices = list(parse.option_choices((release.FOLDER / "defaults.yaml").read_text(encoding="utf-8")))
-    assert ("work.respect_priority", "nonzero") in choices, choices
-    for option, word in choices:
-        policy = "sept" if option == "broker.order" else "paper"
-        assert_kept({f"{option} = {word}"}, _options("--set", f"policy={policy}", "--set", f"{option}={word}"))
+    """The last setting of each choice is the word. Those before it are what the word needs."""
+    offered = list(parse.option_choices(V0_1.text("defaults.yaml")))
+    assert ("work.respect_priority", "nonzero") in offered, offered
+    choices = {f"policy={'sept' if option == 'broker.order' else 'paper'} {option}={word}" for option, word in offered}
+    for settings in map(str.split, sorted(choices | V0_2.lines("choices.txt"))):
+        assert_kept({settings[-1].replace("=", " = ")}, _options(*(word for one in settings for word in ("--set", one))))
 
 
 def environment_variables_set_options():
-    assert_kept({"instance = a", "intake.window_bytes = 1MiB"},
-                _options(env={"HARBINGER_INSTANCE": "a", "HARBINGER_INTAKE_WINDOW_BYTES": "1MiB"}))
+    variables = {"HARBINGER_INSTANCE": "a", "HARBINGER_INTAKE_WINDOW_BYTES": "1MiB", "HARBINGER_RECORDER_MAX_AGE": "2d"}
+    values = zip(("instance", "intake.window_bytes", "recorder.max_age"), V0_2.expected("environment"))
+    assert_kept({f"{option} = {value}" for option, value in values}, _options(env=variables))
 
 
 def http_routes_answer_as_before():
@@ -84,8 +114,8 @@ def http_routes_answer_as_before():
 
 def _assert_metrics_and_status(backend):
     with product.offline_daemon(product.listeners(backend)) as daemon:
-        assert_kept(release.lines("metrics.txt", f"{backend} alone "), parse.metrics(daemon.http("/metrics")[1]))
-        assert_kept(release.lines("status.txt", f"{backend} alone "), parse.json_members(daemon.status()))
+        assert_kept(V0_1.lines("metrics.txt", f"{backend} alone "), parse.metrics(daemon.http("/metrics")[1]))
+        assert_kept(V0_1.lines("status.txt", f"{backend} alone "), parse.json_members(daemon.status()))
 
 
 def metrics_and_status_members_exist_with_backend_rabbitmq():
@@ -96,16 +126,25 @@ def metrics_and_status_members_exist_with_backend_harbinger():
     _assert_metrics_and_status("harbinger")
 
 
+def an_offline_daemon_with_backend_rabbitmq_shows_the_names_of_0_2():
+    tour.assert_offline_daemon_keeps_its_names("rabbitmq")
+
+
+def an_offline_daemon_with_backend_harbinger_shows_the_names_of_0_2():
+    tour.assert_offline_daemon_keeps_its_names("harbinger")
+
+
 def commands_on_files_print_the_same_json_members():
-    assert_kept(release.lines("json-files.txt"), offline.json_of_file_commands())
+    assert_kept(V0_1.lines("json-files.txt"), offline.json_of_file_commands_0_1())
+    assert_kept(V0_2.lines("json.txt", "files "), offline.json_of_file_commands_0_2())
 
 
 def commands_on_a_daemon_print_the_same_json_members():
-    assert_kept(release.lines("json-daemon.txt"), offline.json_of_daemon_commands())
+    assert_kept(V0_1.lines("json-daemon.txt"), offline.json_of_daemon_commands())
 
 
 def log_events_are_still_in_the_source():
-    assert_kept(release.lines("log-events.txt"), offline.log_events())
+    assert_kept(of_all_releases("log-events.txt"), offline.log_events())
 
 
 def the_json_log_has_the_same_members():
@@ -114,12 +153,12 @@ def the_json_log_has_the_same_members():
     assert_kept({"time", "level", "event", "instance", "version", "config"}, json.loads(starting))
 
 
-def amqp_headers_are_still_in_the_source():
-    assert_kept(release.lines("header-names.txt"), offline.header_names())
+def amqp_headers_are_still_in_the_programs():
+    assert_kept(of_all_releases("header-names.txt"), offline.header_names())
 
 
 def the_proto_file_keeps_its_calls_and_fields():
-    assert_kept(parse.proto((release.FOLDER / "harbinger.proto").read_text(encoding="utf-8")),
+    assert_kept({line for release in RELEASES for line in parse.proto(release.text("harbinger.proto"))},
                 parse.proto(product.installed()["datadir/harbinger/harbinger.proto"].read_text(encoding="utf-8")))
 
 
@@ -148,7 +187,9 @@ def _is_implemented(channel, method):
 
 def every_grpc_call_is_implemented():
     service = released_client.modules()[0].DESCRIPTOR.services_by_name["Broker"]
-    methods = {f"/{service.full_name}/{name}" for name in service.methods_by_name} | {"/grpc.health.v1.Health/Check"}
+    names = {name for release in RELEASES for name in re.findall(r"^ *rpc (\w+)", release.text("harbinger.proto"), re.M)}
+    assert names > set(service.methods_by_name), names
+    methods = {f"/{service.full_name}/{name}" for name in names} | {"/grpc.health.v1.Health/Check"}
     with product.offline_daemon(product.listeners("harbinger")) as daemon, _channel(daemon) as channel:
         assert not _is_implemented(channel, f"/{service.full_name}/NoSuchCall")
         assert_kept(methods, {method for method in methods if _is_implemented(channel, method)})

@@ -1,0 +1,76 @@
+"""Jobs that release 0.2.0 left in RabbitMQ reach a worker whole: spilled, copied, parked and forwarded ones."""
+import json
+import pathlib
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+import harness  # noqa: E402
+import online  # noqa: E402
+import product  # noqa: E402
+import topology  # noqa: E402
+from oracle import INTAKE, PARKED, WORK  # noqa: E402
+from release import V0_2, assert_same  # noqa: E402
+
+
+def _as_worker_sees_it(delivery):
+    """What is left of the expiration depends on the clock. No header of the copy may reach the worker."""
+    job = online.described(*delivery)
+    job["properties"]["expiration"] = "expiration" in job["properties"]
+    job["left_over"] = [name for name in job["properties"]["headers"] if name.startswith("x-harbinger-copy")]
+    return job
+
+
+def a_spilled_job_is_delivered_although_spilling_is_off():
+    with topology.left_by_release("classic", "spilled"):
+        with product.running_daemon({**product.listeners("harbinger"), "spill.enabled": "false"}) as daemon:
+            with online.connect_worker(daemon) as connection:
+                worker = connection.channel()
+                delivery = online.receive(worker, INTAKE)
+                worker.basic_ack(delivery[0].delivery_tag)
+    assert_same(V0_2.expected("spilled job"), _as_worker_sees_it(delivery))
+
+
+def a_spilled_job_is_counted_and_restored():
+    with topology.left_by_release("classic", "spilled"):
+        counted = json.loads(online.harbinger("spill", "status", "--json", "--set", "backend=harbinger"))["ready"]
+        online.harbinger("spill", "restore", "--set", "backend=harbinger")
+        job = online.take_delivery(INTAKE)
+    assert_same(V0_2.expected("spill restore"), {**job, "counted": counted, "attempt": job["properties"]["headers"]["attempt"]})
+
+
+def a_copied_job_keeps_its_route_and_its_failed_attempt():
+    """The job has failed once. With two attempts allowed, its next failure parks it."""
+    with topology.left_by_release("quorum", "copied"):
+        with product.running_daemon({**product.listeners("harbinger"), "broker.max_attempts": 2}) as daemon:
+            with online.connect_worker(daemon) as connection:
+                worker = connection.channel()
+                delivery = online.receive(worker, INTAKE)
+                worker.basic_nack(delivery[0].delivery_tag)
+                parked = online.take_message(PARKED)
+    assert_same(V0_2.expected("copied job"), {"job": _as_worker_sees_it(delivery), "parked": parked["body"]})
+
+
+def _assert_parked_job(name):
+    with topology.left_by_release("classic", name):
+        printed = online.list_and_show()
+        online.harbinger("parked", "redrive", "all")
+        assert_same(V0_2.expected(f"parked job, {name}"), {**printed, "redriven": online.take_delivery(INTAKE)})
+
+
+def a_failed_job_is_listed_shown_and_redriven():
+    _assert_parked_job("failed")
+
+
+def a_refused_job_is_listed_shown_and_redriven():
+    _assert_parked_job("refused")
+
+
+def the_report_of_a_forwarded_job_is_learned():
+    """The job has waited in the work queue during the upgrade, so its id is one that the release made."""
+    with topology.left_by_release("work", "forwarded") as channel, product.running_daemon({"backend": "rabbitmq"}) as daemon:
+        online.report(channel, id=online.take_message(WORK)["properties"]["headers"]["x-harbinger-id"], duration_ms=40)
+        harness.wait_until(lambda: daemon.status()["predictor"]["learned"], what="the report is learned")
+        harness.equal(product.samples_by_key(daemon), dict.fromkeys(V0_2.expected("forwarded job"), 1), "samples by key")
+
+
+harness.main(globals())
