@@ -68,8 +68,11 @@ def assert_offline_daemon_keeps_its_names(backend):
 
 
 def _run_jobs(channel, daemon):
-    """Runs jobs of two kinds. Returns the names and types of the headers that Harbinger has added."""
-    must_report, added = daemon.settings["backend"] == "rabbitmq", set()
+    """Runs jobs of two kinds. Returns the names and types of the headers that Harbinger has added.
+
+    The worker reports with either backend, because the proxy takes no duration from an ack that comes at once.
+    """
+    is_forwarded, added = daemon.settings["backend"] == "rabbitmq", set()
     for number in range(N_JOBS):
         channel.basic_publish(topology.JOBS, "job", b"job", pika.BasicProperties(
             app_id="shop", type=("mail", "report")[number % 2], user_id="guest", headers={"CC": ["audit"]}))
@@ -77,10 +80,9 @@ def _run_jobs(channel, daemon):
         worker = connection.channel()
         worker.basic_qos(prefetch_count=1)
         for _ in range(N_JOBS):
-            method, properties, _ = online.receive(worker, WORK if must_report else INTAKE)
-            if must_report:
-                duration_ms = 2 if properties.type == "mail" else 12
-                online.report(channel, id=properties.headers["x-harbinger-id"], duration_ms=duration_ms)
+            method, properties, _ = online.receive(worker, WORK if is_forwarded else INTAKE)
+            job = {"id": properties.headers["x-harbinger-id"]} if is_forwarded else {"key": f"guest/{properties.type}"}
+            online.report(channel, **job, queue=INTAKE, duration_ms=2 if properties.type == "mail" else 12)
             worker.basic_ack(method.delivery_tag)
             added |= online.typed_headers(properties.headers)
     return added
