@@ -80,5 +80,8 @@ int main(int argc, char **argv)
         amqp_destroy_envelope(&job);
     }
     amqp_connection_close(work, AMQP_REPLY_SUCCESS);
+    /* Without a clean close RabbitMQ may drop the last report. During an alarm it does not answer. */
+    MUST(!amqp_set_rpc_timeout(reports, &(struct timeval){10, 0}));
+    amqp_connection_close(reports, AMQP_REPLY_SUCCESS);
     MUST(!amqp_destroy_connection(work) && !amqp_destroy_connection(reports));
 }

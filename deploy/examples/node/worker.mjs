@@ -57,13 +57,14 @@ async function job(message) {
   if (outcome === 'ok') channel.ack(message);
   else channel.nack(message, false, false); // gone, but for a dead-letter exchange
 }
-await channel.consume(queue, (message) => {
-  if (message === null) die('the queue is gone, or the node that has it');
-  else if (!stop) current = job(message); // a job that comes while stopping goes back to the queue
-});
+// The handler comes first, because a job can begin before consume() has returned.
 process.on('SIGTERM', async () => {
   stop = true;
   await current; // the current job is finished
   await Promise.allSettled([channel.close(), reportChannel.close()]); // sends what waits in them
   await Promise.allSettled([work.close(), reports.close()]);
+});
+await channel.consume(queue, (message) => {
+  if (message === null) die('the queue is gone, or the node that has it');
+  else if (!stop) current = job(message); // a job that comes while stopping goes back to the queue
 });
