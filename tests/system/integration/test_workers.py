@@ -1,9 +1,12 @@
 """The example workers beside a plain queue: without the sidecar they are ordinary workers."""
 import json
+import os
 import pathlib
+import shlex
 import signal
 import subprocess
 import sys
+import tempfile
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
@@ -25,6 +28,70 @@ def _node():
 
 def _c():
     return [str(harness.BUILD / "deploy/examples/c/worker")]
+
+
+# A gate replaces the sleep that is an example's job. It prints "begun", waits until the worker has handled SIGTERM, and
+# prints "finished". So the signal always arrives during the job. Each function returns a command and its environment.
+
+def _gated_python(_folder):
+    python, script = _python()
+    return [python, "-c", """
+import runpy, signal, sys, time
+def gate(_seconds):
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+    print("begun", flush=True)
+    signal.sigwait([signal.SIGTERM])
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGTERM])
+    signal.raise_signal(signal.SIGTERM)
+    print("finished", flush=True)
+time.sleep = gate
+runpy.run_path(sys.argv.pop(1), run_name="__main__")
+""", script], {}
+
+
+def _gated_node(folder):
+    (folder / "gate.cjs").write_text("""
+const timers = require('node:timers/promises');
+timers.setTimeout = async () => {
+  if (process.listenerCount('SIGTERM') === 0) console.log('unhandled'); // the gate's listener would hide this
+  const signalled = require('node:events').once(process, 'SIGTERM');
+  console.log('begun');
+  await signalled;
+  await timers.setImmediate();
+  console.log('finished');
+};
+require('node:module').syncBuiltinESMExports();
+""", encoding="ascii")
+    node, script = _node()
+    return [node, "--require", str(folder / "gate.cjs"), script], {}
+
+
+def _gated_c(folder):
+    """The signal interrupts the sleep, as it does a real one. The job is finished only if the worker resumes the sleep."""
+    source = r"""
+#include <signal.h>
+#include <stdio.h>
+int nanosleep(const struct timespec *wanted, struct timespec *left)
+{
+    static int interrupted;
+    sigset_t term, before;
+    if (interrupted) {
+        interrupted = 0;
+        dprintf(1, "finished\n");
+        return 0;
+    }
+    sigemptyset(&term);
+    sigaddset(&term, SIGTERM);
+    sigprocmask(SIG_BLOCK, &term, &before);
+    dprintf(1, "begun\n");
+    interrupted = sigsuspend(&before);
+    sigprocmask(SIG_SETMASK, &before, NULL);
+    return -1;
+}
+"""
+    compiler = shlex.split(os.environ.get("CC", "cc"))
+    subprocess.run([*compiler, "-shared", "-fPIC", "-o", folder / "gate.so", "-xc", "-"], input=source, text=True, check=True)
+    return _c(), harness.preload(folder / "gate.so")
 
 
 class _Case:
@@ -51,8 +118,8 @@ class _Case:
             headers["x-harbinger-id"] = f"t-{number:x}/-/t"
         self.channel.basic_publish("", QUEUE, body, pika.BasicProperties(headers=headers, delivery_mode=2))
 
-    def start(self):
-        self.process = subprocess.Popen([*self.command, harness.AMQP, QUEUE], stdin=subprocess.DEVNULL)
+    def start(self, **options):
+        self.process = subprocess.Popen([*self.command, harness.AMQP, QUEUE], stdin=subprocess.DEVNULL, **options)
 
     def ready(self, queue):
         return harness.ready_count(self.channel, queue)
@@ -117,41 +184,45 @@ def _dead_letters_what_fails_and_reports_an_error(command):
         wait_until(lambda: case.ready(DEAD) == 1, what="the bad job among the dead letters")
 
 
-def _holds_one_job_on_two_connections_and_finishes_it_at_sigterm(command):
-    """The example workers do not say when a job begins. A signal that comes too early shows nothing, so it is sent later."""
-    assert any(_finishes_at_sigterm(command, after_s) for after_s in (0.3, 0.6, 1.0)), "the job in hand was not finished"
+def _links():
+    """The number of connections that have exactly one channel."""
+    return int(harness.evaluate("length([one || [{channels, 1}] <- rabbit_networking:connection_info_all([channels])])."))
 
 
-def _finishes_at_sigterm(command, after_s):
-    with _Case(command) as case:
-        case.start()
+def _stall_reports():
+    """Suspends the worker's channel for reports until the worker closes it or disconnects, as a busy RabbitMQ may."""
+    harness.evaluate("""
+        [Channel] = [P || [{pid, P}, {consumer_count, 0}, {confirm, false}]
+                          <- rabbit_channel:info_all([pid, consumer_count, confirm])],
+        Wait = fun Again() ->
+                   {messages, Inbox} = process_info(Channel, messages),
+                   Ends = lists:keymember('EXIT', 1, Inbox) orelse length([M || {'$gen_cast', M} <- Inbox]) > 1,
+                   Ends orelse begin timer:sleep(10), Again() end
+               end,
+        Caller = self(),
+        spawn(fun() -> erlang:suspend_process(Channel), Caller ! suspended, Wait() end),
+        receive suspended -> ok end.""")
 
-        def links():  # before there is work: rabbitmqctl may take longer than a job
-            rows = harness.ctl("list_connections", "pid", "channels").splitlines()
-            return len([row for row in rows if row.endswith("\t1")])
-        wait_until(lambda: links() == 3, 60, "the worker's two connections and ours")
-        published = time.monotonic()
 
-        def at_most():
-            """So many jobs can be begun by now: one, and another for each that could be finished, should we be late."""
-            return 1 + int((time.monotonic() - published) / 1.49)
-        for number in range(3):
-            case.publish(b'{"ms": 1500}', number)
-        taken = wait_until(lambda: 3 - case.ready(QUEUE), what="a job taken")
-        assert taken <= at_most(), f"prefetch 1: {taken} jobs taken"
-        time.sleep(after_s)  # what has left the queue may still be on its way to the worker
-        case.process.send_signal(signal.SIGTERM)
-        begun = at_most()
-        equal(case.process.wait(60), 0, "exit code")
-        wait_until(lambda: case.ready(REPORTS) + case.ready(QUEUE) == 3,
-                   what=lambda: f"each job done or in the queue: {case.ready(REPORTS)}, {case.ready(QUEUE)}")
-        if case.ready(REPORTS) == 0:
-            return False
-        done = [_fields(*report[1:])["id"] for report in case.reports(1)]
-        equal(done, [f"t-{number}/-/t" for number in range(len(done))], "the finished job")
-        assert len(done) <= begun, f"begun after SIGTERM: {done}"
-        equal(case.ready(DEAD), 0, "dead letters")
-    return True
+def _holds_one_job_on_two_connections_and_finishes_it_at_sigterm(gated):
+    with tempfile.TemporaryDirectory(prefix="harbinger-gate.") as folder:
+        command, env = gated(pathlib.Path(folder))
+        log = pathlib.Path(folder, "log")
+        with _Case(command) as case, log.open("wb") as output:
+            for number in range(3):
+                case.publish(b'{"ms": 1500}', number)
+            case.start(stdout=output, env={**os.environ, **env})
+            wait_until(log.read_bytes, what="a job that has begun")
+            wait_until(lambda: _links() == 3, 60, "the worker's two connections and ours")
+            equal(case.ready(QUEUE), 2, "jobs that a prefetch of 1 leaves in the queue")
+            _stall_reports()
+            case.process.send_signal(signal.SIGTERM)
+            equal(case.process.wait(60), 0, "exit code")
+            equal(log.read_text(encoding="ascii").split(), ["begun", "finished"], "one whole job, and none after SIGTERM")
+            wait_until(lambda: (case.ready(REPORTS), case.ready(QUEUE)) == (1, 2),
+                       what=lambda: f"one job done and two in the queue: {case.ready(REPORTS)}, {case.ready(QUEUE)}")
+            equal([_fields(*report[1:])["id"] for report in case.reports(1)], ["t-0/-/t"], "the finished job")
+            equal(case.ready(DEAD), 0, "dead letters")
 
 
 def _fails_when_its_queue_is_gone(command):
@@ -188,15 +259,15 @@ def c_worker_dead_letters_what_fails():
 
 
 def python_worker_finishes_its_job_at_sigterm():
-    _holds_one_job_on_two_connections_and_finishes_it_at_sigterm(_python())
+    _holds_one_job_on_two_connections_and_finishes_it_at_sigterm(_gated_python)
 
 
 def node_worker_finishes_its_job_at_sigterm():
-    _holds_one_job_on_two_connections_and_finishes_it_at_sigterm(_node())
+    _holds_one_job_on_two_connections_and_finishes_it_at_sigterm(_gated_node)
 
 
 def c_worker_finishes_its_job_at_sigterm():
-    _holds_one_job_on_two_connections_and_finishes_it_at_sigterm(_c())
+    _holds_one_job_on_two_connections_and_finishes_it_at_sigterm(_gated_c)
 
 
 def python_worker_fails_when_its_queue_is_gone():
