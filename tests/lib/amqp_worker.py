@@ -2,8 +2,12 @@
 
 Prints what tests/lib/worker.c prints: for each message that it has begun with, its number and the SHA-256 of its
 body, before it acks; "ready" whenever it consumes. SIGTERM ends it after the message at hand.
+
+It reads one byte from its standard input before each message, so a test can hold it back (workers.Gate). After the
+end of the input it runs freely.
 """
 import hashlib
+import os
 import signal
 import sys
 import time
@@ -23,6 +27,7 @@ def stop(*_):
 def handle(channel, method, _properties, body):
     if stopping:
         return
+    os.read(0, 1)
     number = int(body.split(b" ", 1)[0])
     sys.stdout.write(f"{number} {hashlib.sha256(body).hexdigest()}\n")
     sys.stdout.flush()

@@ -1,5 +1,6 @@
 """Workers of the harbinger backend (tests/lib/worker.c), and what they have handled."""
 import collections
+import os
 import pathlib
 import re
 import shutil
@@ -30,10 +31,36 @@ def _catches_sigterm(process):
     return int(re.search(r"SigCgt:\s+(\w+)", status).group(1), 16) >> (signal.SIGTERM - 1) & 1
 
 
+class Gate:
+    """Limits how many jobs AmqpWorkers may begin, all together. They share a pipe, and each job takes one byte from it."""
+
+    def __init__(self):
+        self.output, write_end = os.pipe()
+        self.input = os.fdopen(write_end, "wb", buffering=0)
+        self.allowed = 0
+
+    def allow(self, total):
+        """Raises the limit to `total` jobs since the start."""
+        self.input.write(bytes(total - self.allowed))
+        self.allowed = total
+
+    def open(self):
+        """Removes the limit."""
+        self.input.close()
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.open()
+        os.close(self.output)
+
+
 class Workers:
     """`count` of them, each with a log of what it has begun with. Leaves no process behind (use `with`)."""
 
-    def __init__(self, address, count=2, **options):
+    def __init__(self, address, count=2, gate=None, **options):
+        self.stdin = gate.output if gate else subprocess.DEVNULL
         self.dir = pathlib.Path(tempfile.mkdtemp(prefix="harbinger-workers."))
         self.command = self.command_for(address, **options)
         self.processes = [self._start(number) for number in range(count)]
@@ -44,7 +71,7 @@ class Workers:
 
     def _start(self, number):
         with open(self.dir / str(number), "ab") as log:
-            return subprocess.Popen(self.command, stdin=subprocess.DEVNULL, stdout=log)
+            return subprocess.Popen(self.command, stdin=self.stdin, stdout=log)
 
     def revive(self):
         """Starts those again that have ended."""

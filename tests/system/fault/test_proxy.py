@@ -15,7 +15,7 @@ import oracle  # noqa: E402
 import pika  # noqa: E402
 from harness import equal, wait_until  # noqa: E402
 from proxy import Proxy  # noqa: E402
-from workers import AmqpWorkers, judge  # noqa: E402
+from workers import AmqpWorkers, Gate, judge  # noqa: E402
 
 COUNT = 12000 if harness.LONG else 1500
 WORKER_KILLS, SIDECAR_KILLS = (20, 5) if harness.LONG else (6, 2)
@@ -70,15 +70,45 @@ def _finish(arm, producers, workers, **bounds):
 
 # --- what dies ----------------------------------------------------------------------------------
 
+def _wait_acked(arm, producer, count):
+    """Waits until RabbitMQ has applied the acks of `count` jobs."""
+    def acked():
+        confirmed = len(producer.confirmed)  # read first, so that jobs which arrive meanwhile can only lower the result
+        return confirmed - oracle.unsettled(arm.intake)
+    wait_until(lambda: acked() >= count, 60, lambda: f"{count} acks at RabbitMQ, not {acked()}")
+
+
+def _kill_sidecar(arm, link, gate, workers, lost_acks):
+    """Kills a daemon that holds a backlog, after `lost_acks` further jobs whose acks never reach RabbitMQ."""
+    wait_until(lambda: arm.daemon.status()["broker"]["waiting"] >= 100, what="a backlog in the daemon")
+    link(f"drop {link.links(arm.daemon)['consume']} up")
+    goal = len(workers.lines()) + lost_acks
+    gate.allow(gate.allowed + lost_acks)
+    wait_until(lambda: len(workers.lines()) >= goal, what=f"{lost_acks} more jobs")
+    arm.daemon.kill()
+    link("close all rst")
+    arm.daemon.start()
+
+
 def killed_workers_and_sidecars_lose_nothing():
+    """A killed worker repeats at most its prefetch. A killed sidecar repeats the jobs at the workers, and those whose acks
+    RabbitMQ has not applied. While RabbitMQ stalls, those can be the whole window, so the test sets their number: a gate
+    holds the workers until RabbitMQ has caught up, and then lets as many jobs through as the workers can hold."""
     rng, prefetch, fleet = random.Random(1), 4, 3
     deaths = ["worker"] * WORKER_KILLS + ["sidecar"] * (SIDECAR_KILLS if arms.NAME == "proxy" else 0)
     rng.shuffle(deaths)
-    with arms.Arm({"intake.channels": 4, "intake.window": 20}) as arm, \
-            _workers(arm, count=fleet, prefetch=prefetch, handle_ms=1) as workers:
+    goals = [number * COUNT // (len(deaths) + 2) for number in range(1, len(deaths) + 1)]
+    lost_acks = prefetch * fleet
+    repeats = [prefetch if death == "worker" else prefetch * fleet + lost_acks for death in deaths]
+    with Proxy(harness.amqp_port()) as link, arms.Arm(daemon_uri=link.uri()) as arm, Gate() as gate, \
+            _workers(arm, count=fleet, gate=gate, prefetch=prefetch, handle_ms=1) as workers:
         producer = _producer(arm, COUNT)
-        for number, death in enumerate(deaths, 1):
-            goal = number * COUNT // (len(deaths) + 2)
+        for number, (death, goal) in enumerate(zip(deaths, goals)):
+            if "sidecar" in deaths[number:]:
+                following = deaths.index("sidecar", number)
+                gate.allow(goals[following] + sum(repeats[:following]))
+            else:
+                gate.open()
             wait_until(lambda goal=goal: len(workers.seen()) >= goal, 60,
                        lambda goal=goal: f"{goal} begun with: {len(workers.seen())}")
             if death == "worker":
@@ -87,13 +117,13 @@ def killed_workers_and_sidecars_lose_nothing():
                 victim.wait()
                 workers.revive()
             else:
-                arm.daemon.kill()
-                arm.daemon.start()
+                _wait_acked(arm, producer, goal)
+                _kill_sidecar(arm, link, gate, workers, lost_acks)
+        gate.open()
         producer.done()
         equal(len(producer.confirmed), COUNT, "confirmed")
-        # What RabbitMQ has yet to read of a killed sidecar's acks comes again. The window keeps that below 100 jobs.
-        _finish(arm, [producer], workers,
-                at_most_duplicated=prefetch * WORKER_KILLS + 100 * deaths.count("sidecar"))
+        _finish(arm, [producer], workers, at_least_duplicated=lost_acks * deaths.count("sidecar"),
+                at_most_duplicated=sum(repeats))
 
 
 def a_broker_restart_under_load_loses_nothing():
