@@ -9,7 +9,7 @@ import random
 import time
 
 import deep
-from deep import UNCONFIRMED, equal, flood, harness, pika, proxied, spill, wait_until
+from deep import UNCONFIRMED, WINDOW, equal, flood, harness, pika, proxied, spill, wait_until
 
 SEED = int(os.environ.get("HARBINGER_FAULT_SEED", "1"))
 FAULTS = int(os.environ.get("HARBINGER_FAULT_COUNT", "40" if harness.LONG else "6"))
@@ -33,11 +33,20 @@ def _kill_rabbitmq(stage):
 
 
 def _reconnect(stage):
-    if harness.rabbitmq_major() < 4:  # RabbitMQ 3.10 may restart a new quorum queue as a follower that never calls an election
-        harness.evaluate("[ra:trigger_election({Name, node()}) || {Name, follower} <- ets:tab2list(ra_state)].")
+    # RabbitMQ 3.10 and 4.2 may restart a new quorum queue as a follower that never calls an election.
+    harness.evaluate("[ra:trigger_election({element(1, Row), node()}) "
+                     "|| Row <- ets:tab2list(ra_state), element(2, Row) == follower].")
     stage.direct = stage.channel(harness.AMQP)
     stage.direct.confirm_delivery()
     stage.wait_readyz(200)
+
+
+def _expect_spilling(stage, jobs, kind):
+    """Spilling goes on beside a worker. That takes new jobs to show, because all earlier ones may be spilled already."""
+    # The intake can keep a window, the lanes' quotas (at most another window) and the jobs at the worker.
+    goal = spill(stage)["published"] + len(jobs) - 3 * WINDOW
+    flood(stage, jobs, type=kind)
+    wait_until(lambda: spill(stage)["published"] >= goal, what=lambda: f"{goal} published: {spill(stage)}")
 
 
 def _finish(stage, sent, runs):
@@ -59,12 +68,12 @@ def killing_the_daemon_and_rabbitmq_loses_no_job(stage):
     harness.rabbit_node("restart")  # RabbitMQ 3.10 elects no leader for a quorum queue that it created just before a kill
     _reconnect(stage)
     for fault in rng.sample(faults, FAULTS):
-        published = spill(stage)["published"]
-        flood(stage, range(sent, sent + BATCH), type=rng.choice(["long", "long", "new"]))
-        sent += BATCH
+        kind = rng.choice(["long", "long", "new"])
+        flood(stage, range(sent, sent + BATCH // 2), type=kind)
         worker = stage.worker(prefetch=5)
         runs.update(worker.work(rng.randint(1, 150)))
-        wait_until(lambda before=published: spill(stage)["published"] > before, what=lambda: f"spilling: {spill(stage)}")
+        _expect_spilling(stage, range(sent + BATCH // 2, sent + BATCH), kind)
+        sent += BATCH
         flood(stage, range(sent, sent + BATCH), type="long")
         sent += BATCH
         time.sleep(rng.uniform(0, 0.05))
