@@ -67,20 +67,27 @@ def assert_offline_daemon_keeps_its_names(backend):
         _assert_log_fields(daemon, f"{backend}-alone")
 
 
+def _publish(channel, kinds):
+    for kind in kinds:
+        channel.basic_publish(topology.JOBS, "job", b"job", pika.BasicProperties(
+            app_id="shop", type=kind, user_id="guest", headers={"CC": ["audit"]}))
+
+
 def _run_jobs(channel, daemon):
     """Runs jobs of two kinds. Returns the names and types of the headers that Harbinger has added.
 
-    The worker reports with either backend, because the proxy takes no duration from an ack that comes at once.
+    The proxy takes no duration from an ack that comes at once, so the worker reports with either backend. The histogram of
+    waits needs one timed ack, so the first job lasts until the others are published.
     """
     is_forwarded, added = daemon.settings["backend"] == "rabbitmq", set()
-    for number in range(N_JOBS):
-        channel.basic_publish(topology.JOBS, "job", b"job", pika.BasicProperties(
-            app_id="shop", type=("mail", "report")[number % 2], user_id="guest", headers={"CC": ["audit"]}))
+    _publish(channel, ["mail"])
     with online.connect_worker(daemon) as connection:
         worker = connection.channel()
         worker.basic_qos(prefetch_count=1)
-        for _ in range(N_JOBS):
+        for number in range(N_JOBS):
             method, properties, _ = online.receive(worker, WORK if is_forwarded else INTAKE)
+            if number == 0:
+                _publish(channel, ["report"] + ["mail", "report"] * (N_JOBS // 2 - 1))
             job = {"id": properties.headers["x-harbinger-id"]} if is_forwarded else {"key": f"guest/{properties.type}"}
             online.report(channel, **job, queue=INTAKE, duration_ms=2 if properties.type == "mail" else 12)
             worker.basic_ack(method.delivery_tag)
