@@ -9,6 +9,7 @@ import json
 import os
 import pathlib
 import re
+import resource
 import shutil
 import signal
 import subprocess
@@ -20,6 +21,8 @@ import urllib.error
 import urllib.request
 
 import pika
+
+import quick_ctl
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 BUILD = pathlib.Path(os.environ.get("HARBINGER_BUILD", ROOT / "build"))
@@ -68,16 +71,28 @@ def main(names):
     sys.exit(1 if failed else 0)
 
 
+def _cpu_seconds():
+    """The CPU time of this thread and of the processes that have been waited for."""
+    children = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return time.thread_time() + children.ru_utime + children.ru_stime
+
+
 def wait_until(condition, limit=60.0, what="the condition"):
-    """Polls until condition() is true and returns its value; fails after `limit` seconds: many, for a busy machine."""
-    end = time.monotonic() + limit
+    """Polls until condition() is true and returns its value; fails after `limit` seconds: many, for a busy machine.
+
+    Many programs wait at once, and their polling would take the processors from what they wait for. So as a wait goes on, a
+    costly condition is asked less often.
+    """
+    started = time.monotonic()
     while True:
+        cpu = _cpu_seconds()
         value = condition()
         if value:
             return value
-        if time.monotonic() > end:
+        waited = time.monotonic() - started
+        if waited > limit:
             raise AssertionError(f"not within {limit} s: {what() if callable(what) else what}")
-        time.sleep(0.02)
+        time.sleep(max(0.02, min(waited / 4, 100 * (_cpu_seconds() - cpu), 0.2)))
 
 
 class Uncounted(Exception):
@@ -131,26 +146,13 @@ def rabbit_node(*args, check=True):
     return done.stdout
 
 
-# The commands of rabbitmqctl that tests use most and that take effect at once, by name and number of arguments. Each
-# start of rabbitmqctl costs most of a CPU second.
-_CTL_IN_ERLANG = {
-    ("add_user", 2): "rabbit_auth_backend_internal:add_user({0}, {1}, {by})",
-    ("delete_user", 1): "rabbit_auth_backend_internal:delete_user({0}, {by})",
-    ("set_permissions", 6): "rabbit_auth_backend_internal:set_permissions({2}, {1}, {3}, {4}, {5}, {by})",  # -p VHOST first
-    ("clear_policy", 1): 'rabbit_policy:delete(<<"/">>, {0}, {by})',
-}
-
-
 def ctl(*args, check=True):
-    call = _CTL_IN_ERLANG.get((args[0], len(args) - 1))
-    if call is not None:
-        binaries = [f"<<{','.join(map(str, word.encode()))}>>" for word in args[1:]]
-        return rabbit_node("eval", "ok = " + call.format(*binaries, by='<<"test">>') + ".", check=check)
-    return rabbit_node("ctl", "-q", *args, check=check)
+    """rabbitmqctl, or its equivalent from quick_ctl."""
+    return rabbit_node(*quick_ctl.node_command(args), check=check)
 
 
 def evaluate(expression):
-    """The value of an Erlang expression on the node, as text. Unlike ctl("eval", ...) it costs almost no CPU."""
+    """The value of an Erlang expression on the node, as text. It costs almost no CPU."""
     return rabbit_node("eval", expression).strip()
 
 

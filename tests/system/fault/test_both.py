@@ -322,17 +322,14 @@ def a_revoked_permission_is_waited_for():
 
 # --- queues and virtual hosts that crash --------------------------------------------------------
 
-def _crash_when(queue, count):
-    """Kills the queue's process once there are so many messages in it: with more in its mailbox, as it is held up before.
-    RabbitMQ does it by itself, and so in time."""
-    ctl("eval", f"""spawn(fun() ->
-        Look = fun(Look) ->
-            {{ok, Q}} = rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{queue}">>)),
-            [{{messages, N}}] = rabbit_amqqueue:info(Q, [messages]),
-            Pid = amqqueue:get_pid(Q),
-            if N < {count} -> timer:sleep(2), Look(Look);
-               true -> erlang:suspend_process(Pid), timer:sleep(1000), exit(Pid, kill) end
-        end, Look(Look) end).""")
+def _crash_with_unconfirmed(queue, publish):
+    """Kills the queue's process with messages in its mailbox, which it can never confirm. publish() makes sure that some come."""
+    process = f'amqqueue:get_pid(element(2, rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{queue}">>))))'
+    harness.suspend_queue(queue)
+    publish()
+    wait_until(lambda: harness.evaluate(f"""{{messages, Mailbox}} = process_info({process}, messages),
+        length([M || {{'$gen_cast', M}} <- Mailbox, element(1, M) =:= deliver]).""") != "0", what=f"messages for {queue}")
+    harness.evaluate(f"exit({process}, kill).")
 
 
 def crashed_queues_lose_nothing_and_what_was_nacked_is_published_again():
@@ -342,17 +339,18 @@ def crashed_queues_lose_nothing_and_what_was_nacked_is_published_again():
         with Proxy(harness.amqp_port()) as proxy, backend(uri=proxy.uri()) as side:
             proxy("delay all both 20")  # a flow of some length
             producers = []
+
+            def publish(producers=producers):
+                producers.append(oracle.Producer(LOAD, LOAD * len(producers)))
             for queue in (WORK, INTAKE) if backend is _RabbitMQ else (INTAKE,):
-                _crash_when(queue, 300)
-                producers.append(oracle.Producer(2 * LOAD, 2 * LOAD * len(producers)).done())
-                for _ in range(5 if queue == WORK else 0):  # the queue may have confirmed everything before its crash
-                    time.sleep(3)
-                    if side.daemon.status()["work"]["nacked"] > 0:
-                        break
-                    _crash_when(queue, 1)
-                    producers.append(oracle.Producer(2 * LOAD, 2 * LOAD * len(producers)).done())
-            if backend is _RabbitMQ:
-                wait_until(lambda: side.daemon.status()["work"]["nacked"] > 0, what="nacked messages")
+                handled = side.handled()
+                publish()
+                wait_until(lambda h=handled: side.handled() >= h + 300, what="a flow")
+                _crash_with_unconfirmed(queue, publish)
+                for producer in producers:
+                    producer.done()
+                if queue == WORK:
+                    wait_until(lambda: side.daemon.status()["work"]["nacked"] > 0, what="nacked messages")
             ctl("close_all_connections", "so that they come")
             side.judge(producers, at_most_duplicated=sum(len(p.digests) for p in producers))
         equal(queue_ready(PARKED), 0, "parked")

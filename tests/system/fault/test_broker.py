@@ -4,7 +4,6 @@ A death of the broker counts only if at least 100 messages were held, and at lea
 """
 import os
 import pathlib
-import re
 import signal
 import sys
 import time
@@ -86,28 +85,26 @@ def broker_stop_app_and_start_app_lose_nothing():
     _broker_death_under_load_loses_nothing(STOPS, lambda: ctl("stop_app"), lambda: ctl("start_app"))
 
 
-def _daemon_connections(daemon):
-    """{"consume" or "publish": broker's pid of that connection}"""
-    out = {}
-    for line in ctl("list_connections", "pid", "client_properties").splitlines():
-        for role in ("consume", "publish"):
-            if re.search(rf'connection_name[^}}]*{role}', line):
-                out[role] = line.split("\t")[0]
-    assert len(out) == 2, f"connections: {ctl('list_connections', 'pid', 'client_properties')}"
-    return out
+def _close_link(role):
+    """RabbitMQ closes the daemon's connection for "consume" or "publish"."""
+    closed = harness.evaluate(f"""length([rabbit_networking:close_connection(P, "test") || P <- rabbit_networking:connections(),
+        [{{client_properties, L}}] <- [catch rabbit_networking:connection_info(P, [client_properties])],
+        {{<<"connection_name">>, _, Name}} <- L, binary:match(Name, <<"{role}">>) =/= nomatch]).""")
+    equal(closed, "1", f"connections for {role}")
 
 
 def closing_one_link_stops_the_other_and_loses_nothing():
     with _fresh() as daemon:
         producers = []
         for role in ("publish", "consume"):
-            before = daemon.status()["links"][role]["losses"]
-            pid = _daemon_connections(daemon)[role]
+            before = daemon.status()
             producers.append(oracle.Producer(100000, sum(len(p.digests) for p in producers)))
-            ctl("close_connection", pid, "test")
-            wait_until(lambda: daemon.status()["links"][role]["losses"] > before, what=f"a lost {role} link")
+            wait_until(lambda: daemon.status()["intake"]["acked"] > before["intake"]["acked"] + WINDOW, what="a flow")
+            _close_link(role)
+            wait_until(lambda: daemon.status()["links"][role]["losses"] > before["links"][role]["losses"],
+                       what=f"a lost {role} link")
             producers[-1].stop().done()
-            oracle.wait_forwarded(daemon, 180)  # rabbitmqctl takes its time, in which much was published
+            oracle.wait_forwarded(daemon)
         equal(daemon.process.poll(), None, "exit code")
         oracle.settle(daemon, producers, at_most_duplicated=2 * WINDOW)
 

@@ -311,8 +311,12 @@ def crashed_channels_of_the_broker_park_no_healthy_message():
         between("delay all both 60")
         _publish(channel, count)
         for _ in range(6):
+            before = wait_until(lambda: (s := daemon.status())["ready"] and (s["work"]["unconfirmed"] or is_forwarded(daemon)) and s,
+                                what="a daemon that publishes")
             ctl("eval", "[exit(proplists:get_value(pid, I), kill) || I <- rabbit_channel:info_all([pid, confirm]), "
-                "proplists:get_value(confirm, I)].", check=False)
+                "proplists:get_value(confirm, I)].")
+            wait_until(lambda: daemon.status()["links"]["publish"]["losses"] > before["links"]["publish"]["losses"],
+                       what="a lost link")
         between("delay all both 0")
         wait_until(lambda: is_forwarded(daemon), 60, lambda: f"all forwarded: {daemon.status()}")
         assert daemon.status()["links"]["publish"]["losses"] > 0, "the broker closed nothing"

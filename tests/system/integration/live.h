@@ -59,10 +59,8 @@ static inline void live_run_for(struct live *l, int ms)
 static inline void live_ctl(const char *args)
 {
     char command[600];
-    const char *dir = getenv("HARBINGER_TEST_NODE_DIR");
-    ck_assert_ptr_nonnull(dir);
-    snprintf(command, sizeof command, "'%s/rabbit-node' ctl '%s' %s > /dev/null 2>&1", LIVE_LIB,
-             dir, args);
+    snprintf(command, sizeof command, "/usr/bin/python3 -B '%s/quick_ctl.py' %s > /dev/null 2>&1",
+             LIVE_LIB, args);
     int status = system(command);
     ck_assert_msg(status == 0, "%s: %d", command, status);
 }

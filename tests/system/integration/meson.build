@@ -4,7 +4,7 @@ python = find_program('/usr/bin/python3')
 live_env = plain_env + {'HARBINGER_BUILD': meson.project_build_root(), 'PYTHONDONTWRITEBYTECODE': '1'}
 
 test('workers', with_rabbit, args: [python.full_path(), files('test_workers.py')],
-  suite: ['integration', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 180,
+  suite: 'integration', protocol: 'tap', env: live_env, timeout: 180,
   depends: example_worker)
 
 test('faultproxy', python, args: files('test_faultproxy.py'),
@@ -40,17 +40,17 @@ test('amqp', with_rabbit,
   args: executable('test_amqp', 'amqp_rig.c', 'test_amqp.c', 'test_amqp_consumer.c', 'test_amqp_link.c',
     'test_amqp_publisher.c', 'test_amqp_topology.c', dependencies: [amqp_dep, testmain_dep],
     link_args: '-Wl,--wrap=evutil_getaddrinfo',
-    c_args: '-DLIVE_LIB="@0@"'.format(meson.project_source_root() / 'scripts' / 'lab')),
-  suite: ['integration', 'rabbitmq4'], protocol: 'tap', env: tap_env, timeout: 240)
+    c_args: '-DLIVE_LIB="@0@"'.format(meson.project_source_root() / 'tests' / 'lib')),
+  suite: ['integration', 'rabbitmq3'], protocol: 'tap', env: tap_env, timeout: 240)
 test('tls', python, args: files('test_tls.py'),
-  suite: ['integration', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 120, depends: faultproxy)
+  suite: 'integration', protocol: 'tap', env: live_env, timeout: 120, depends: faultproxy)
 test('serve', with_rabbit, args: [python.full_path(), files('test_serve.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 120)
 foreach name, parts : {'intake': ['intake_rig.c', 'test_intake_renewal.c'], 'backend_embedded': []}
   test(name, with_rabbit,
     args: executable('test_' + name, 'test_@0@.c'.format(name), parts, dependencies: [daemon_dep, testmain_dep],
-      c_args: '-DLIVE_LIB="@0@"'.format(meson.project_source_root() / 'scripts' / 'lab')),
-    suite: ['integration', 'rabbitmq4'], protocol: 'tap', env: tap_env, timeout: 180)
+      c_args: '-DLIVE_LIB="@0@"'.format(meson.project_source_root() / 'tests' / 'lib')),
+    suite: 'integration', protocol: 'tap', env: tap_env, timeout: 180)
 endforeach
 
 # The C client against a broker after a script, on Python's gRPC.
@@ -58,27 +58,27 @@ test('client', python, args: files('test_client.py'),
   suite: ['integration', 'plain'], protocol: 'tap', env: live_env, timeout: 180, depends: rpc_client)
 test('cli', with_rabbit, args: ['--plugins', 'rabbitmq_management', '--conf', 'collect_statistics_interval = 300',
     python.full_path(), files('test_cli.py')],
-  suite: ['integration', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 240, depends: [rpc_client, rpc_server, harbinger_cli])
+  suite: 'integration', protocol: 'tap', env: live_env, timeout: 240, depends: [rpc_client, rpc_server, harbinger_cli])
 test('grpc examples', python, args: files('test_grpc_examples.py'),
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 120,
   depends: [example_grpc, rpc_server, harbinger_cli])
 
 # The AMQP proxy as the daemon's face.
 test('amqp_workers', with_rabbit, args: [python.full_path(), files('test_amqp_workers.py')],
-  suite: ['integration', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 180, depends: harbinger_cli)
+  suite: 'integration', protocol: 'tap', env: live_env, timeout: 180, depends: harbinger_cli)
 
 test('proxy_connections', with_rabbit, args: [python.full_path(), files('test_proxy_connections.py')],
-  suite: ['integration', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 180, depends: harbingerd)
+  suite: 'integration', protocol: 'tap', env: live_env, timeout: 180, depends: harbingerd)
 
 test('windows', with_rabbit, args: [python.full_path(), files('test_windows.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
 
 # The AMQP proxy with a broker of its own.
 test('proxy', with_rabbit, args: [python.full_path(), files('test_proxy.py')],
-  suite: ['integration', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 300,
+  suite: ['integration', 'rabbitmq3'], protocol: 'tap', env: live_env, timeout: 300,
   depends: [proxy_server, load])
 test('proxy edges', with_rabbit, args: [python.full_path(), files('test_proxy_edges.py')],
-  suite: ['integration', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 300,
+  suite: ['integration', 'rabbitmq3'], protocol: 'tap', env: live_env, timeout: 300,
   depends: [proxy_server, faultproxy])
 
 test('keys', with_rabbit, args: [python.full_path(), files('test_keys.py')],
@@ -88,22 +88,22 @@ test('recorder', with_rabbit, args: [python.full_path(), files('test_recorder.py
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 300, depends: [fulldisk, harbinger_cli, harbingerd])
 
 # What depends on RabbitMQ's version, its delivery limits and its dead-lettering.
-foreach name : ['parked', 'routing_key', 'work_queue']
+foreach name, tags : {'parked': ['rabbitmq3'], 'routing_key': [], 'work_queue': ['rabbitmq3']}
   test(name, with_rabbit, args: [python.full_path(), files('test_@0@.py'.format(name))],
-    suite: ['integration', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 300, priority: 1,
+    suite: ['integration'] + tags, protocol: 'tap', env: live_env, timeout: 300, priority: 1,
     depends: [harbinger_cli, harbingerd])
 endforeach
 test('check', with_rabbit, args: ['--plugins', 'rabbitmq_management', '--conf', 'collect_statistics_interval = 300',
     python.full_path(), files('test_check.py')],
-  suite: ['integration', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 400, priority: 1,
+  suite: 'integration', protocol: 'tap', env: live_env, timeout: 400, priority: 1,
   depends: [harbinger_cli, harbingerd])
 test('versions', with_rabbit, args: ['--plugins', 'rabbitmq_management', '--conf', 'collect_statistics_interval = 300',
     python.full_path(), files('test_versions.py')],
-  suite: ['integration', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 300, priority: 1,
+  suite: ['integration', 'rabbitmq3'], protocol: 'tap', env: live_env, timeout: 300, priority: 1,
     depends: [harbinger_cli, harbingerd])
 
 test('init', with_rabbit, args: ['--plugins', 'rabbitmq_management', python.full_path(), files('test_init.py')],
-  suite: ['integration', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
+  suite: 'integration', protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
 test('cli queues', with_rabbit, args: [python.full_path(), files('test_cli_queues.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
 test('purge', with_rabbit, args: [python.full_path(), files('test_purge.py')],
@@ -111,9 +111,9 @@ test('purge', with_rabbit, args: [python.full_path(), files('test_purge.py')],
 test('rpc large', python, args: files('test_rpc_large.py'),
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 120, depends: rpc_server)
 test('rpc durable', with_rabbit, args: [python.full_path(), files('test_rpc_durable.py')],
-  suite: ['integration', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 300, depends: harbingerd)
+  suite: 'integration', protocol: 'tap', env: live_env, timeout: 300, depends: harbingerd)
 test('spill cli', with_rabbit, args: ['--plugins', 'rabbitmq_management', '--conf', 'collect_statistics_interval = 300',
     python.full_path(), files('test_spill_cli.py')],
-  suite: ['integration', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 300, depends: harbinger_cli)
+  suite: 'integration', protocol: 'tap', env: live_env, timeout: 300, depends: harbinger_cli)
 test('gain live', with_rabbit, args: [python.full_path(), files('test_gain.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 180, depends: [harbinger_cli, harbingerd])
