@@ -3,13 +3,15 @@
 #
 # A run consists of phases, one after the other. A phase is a shell function that starts its steps with `need` or
 # `beside`. Because these run in subshells, results are collected in files under $logs: each step appends its counts to
-# `counts` and what has failed to `failures`, and NAME.running exists while the step NAME runs.
+# `counts`, what has failed to `failures`, and the times of its test programs to `times.tsv`. NAME.running exists while the
+# step NAME runs.
 
 : "${logs:?}"
 mkdir -p "$logs"
 rm -f "$logs"/*.running "$logs"/*.succeeded
 : > "$logs/counts"
 : > "$logs/failures"
+: > "$logs/times.tsv"
 
 groups=() # the process groups of the running phase
 label=-   # marks the counts of the steps that start from now on
@@ -76,13 +78,14 @@ check() {
     if step "$@"; then add_counts 1 0 0; else add_counts 0 1 0; fi
 }
 
-# suites NAME BUILD-DIR COMMAND...: a step that runs `meson test --logbase NAME`, and counts the single tests that meson
+# suites NAME BUILD-DIR COMMAND...: a step that runs `run-suites BUILD-DIR NAME`, and counts the single tests that meson
 # recorded. A failure that left no record is counted all the same.
 suites() {
-    local name=$1 records=$2/meson-logs/$1 since status=0 passed failed skipped details
+    local name=$1 records=$2/meson-logs/$1-with-cpu-time since status=0 passed failed skipped details
     since=$(date +%s)
     step "$name" "${@:3}" || status=$?
     read -r passed failed skipped < <(/usr/bin/python3 scripts/lib/count.py "$since" "$records.junit.xml")
+    /usr/bin/python3 scripts/lib/times.py "$since" "$logs/times.tsv" "$name" "$records.json"
     if [ $status -ne 0 ]; then
         details=$(/usr/bin/python3 scripts/lib/failures.py "$since" "$records.json")
         echo "$details"
@@ -140,8 +143,9 @@ phase() {
     printf '== %s: %d min %02d s; the machine used %d CPU seconds\n' "$1" $((took / 60)) $((took % 60)) $(($(cpu_seconds) - cpu))
 }
 
-# Repeats what has failed, prints the last line and ends the run.
+# Lists the costliest test programs, repeats what has failed, prints the last line and ends the run.
 finish() {
+    if [ -s "$logs/times.tsv" ]; then /usr/bin/python3 scripts/lib/times.py "$logs/times.tsv"; fi
     cat "$logs/failures"
     awk '{ passed += $1; failed += $2; skipped += $3 }
         END { printf "%d passed, %d failed, %d skipped\n", passed, failed, skipped; exit failed > 0 }' "$logs/counts"
