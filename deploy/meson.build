@@ -29,9 +29,10 @@ foreach folder : ['container', 'grafana', 'kubernetes', 'prometheus', 'rabbitmq'
 endforeach
 
 # The shells' completion comes from the tables of the program itself.
+completions = []
 foreach shell, place : {'bash': ['harbinger.bash', 'bash-completion/completions'], 'zsh': ['_harbinger', 'zsh/site-functions']}
-  custom_target('completion ' + shell, output: place[0], command: [harbinger_cli, 'completion', shell], capture: true,
-    install: true, install_dir: get_option('datadir') / place[1])
+  completions += custom_target('completion ' + shell, output: place[0], command: [harbinger_cli, 'completion', shell],
+    capture: true, install: true, install_dir: get_option('datadir') / place[1])
 endforeach
 
 # The unit and its drop-in in the tree are for /usr; these call what was installed.

@@ -1,7 +1,4 @@
-# Suites are words: unit, script, golden, conformance, fault, memory, fuzz, header, layer, docs, integration, clients.
-# Some tests have a second one: `peer` tries RabbitMQ without us; `plain` looks, as some faults do, at how much memory is
-# taken, and under a sanitizer that says nothing. `rabbitmq4` depends on RabbitMQ's behaviour and runs a second time, on
-# RabbitMQ 4. `broker` needs a broker although its first suite does not. docs/testing.md describes them all.
+# docs/testing.md describes the suites, and the tags that say on which build and which RabbitMQ a test runs.
 dep_check = dependency('check', version: '>= 0.15')
 tap_env = {'CK_TAP_LOG_FILE_NAME': '-', 'CK_VERBOSITY': 'silent'}
 
@@ -16,3 +13,9 @@ subdir('compat')
 subdir('repo/lint')
 subdir('repo/docs')
 subdir('bench')
+
+# Everything that is installed, and the few programs that the suite `release` needs besides.
+if plain
+  alias_target('release-suite', harbingerd, harbinger_cli, prodflow, libharbinger, libharbinger_client, completions,
+    example_worker, example_grpc, planted, fewmalloc, load, worker)
+endif

@@ -20,6 +20,7 @@ import urllib.request
 import pika
 
 ROOT = pathlib.Path(sys.argv[1])
+BUILD = pathlib.Path(os.environ.get("HARBINGER_BUILD", ROOT / "build"))
 sys.path.insert(0, str(ROOT / "scripts/lib"))
 import demo_plot  # noqa: E402
 import demo_traffic  # noqa: E402
@@ -165,7 +166,7 @@ class Arm:
 
 class Sidecar:
     def __init__(self, children):
-        self.log = ROOT / "build/demo-harbingerd.log"
+        self.log = BUILD / "demo-harbingerd.log"
         settings = {"amqp.uri": URI, "mode": "predictive", "snapshot.path": "", "instance": "demo",
                     "http.listen": "127.0.0.1:0", "policy": POLICY}
         if BY_ITSELF:
@@ -173,7 +174,7 @@ class Sidecar:
                              "rpc.listen": ""})
             if POLICY == "paper":
                 settings["broker.aging_threshold"] = "0"  # strict, as RabbitMQ's priorities are
-        command = [str(ROOT / "build/src/daemon/harbingerd"), "-c", "/dev/null"]
+        command = [str(BUILD / "src/daemon/harbingerd"), "-c", "/dev/null"]
         for key, value in settings.items():
             command += ["--set", f"{key}={value}"]
         with open(self.log, "wb") as log:
@@ -270,13 +271,13 @@ def table(results):
 
 
 def report(results, points, started):
-    plot = ROOT / "build/demo.svg"
+    plot = BUILD / "demo.svg"
     plot.write_text(demo_plot.svg([("plain FIFO", points["fifo"]), ("Harbinger", points["sidecar"])]),
                     encoding="utf-8")
     out = sys.stderr if AS_JSON else sys.stdout
     print("", *table(results), "", sep="\n", file=out)
     print(f"Each job over time:     {plot}\n"
-          f"The daemon's log:       {ROOT / 'build/demo-harbingerd.log'}\n"
+          f"The daemon's log:       {BUILD / 'demo-harbingerd.log'}\n"
           f"Its configuration:      {ROOT / 'config/harbinger.yaml'}\n"
           f"The web page:           {'see below' if STAYS else 'scripts/demo --stay'}\n"
           f"Your own queue:         README.md, section \"Use it\"\n"

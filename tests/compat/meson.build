@@ -7,7 +7,7 @@ foreach name : ['names', 'formats']
 endforeach
 
 test('compat-with-rabbitmq', with_rabbit, args: [python.full_path(), files('test_with_rabbitmq.py')],
-  suite: ['compat', 'integration', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 180, depends: [compat_depends, prodflow])
+  suite: ['compat', 'integration'], protocol: 'tap', env: live_env, timeout: 180, depends: [compat_depends, prodflow])
 
 foreach name : ['stored_jobs', 'replicas']
   test('compat-' + name.replace('_', '-'), with_rabbit, args: [python.full_path(), files('test_@0@.py'.format(name))],

@@ -7,11 +7,14 @@ test('golden simulate daemon', find_program('simulate_daemon.sh'), args: harbing
 test('golden lab', find_program('lab.sh'), args: [harbinger_cli, meson.project_source_root() / 'config/experiments'],
   suite: 'golden', protocol: 'tap', timeout: 120)
 test('real logs', find_program('real_logs.sh'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 120)
-test('chain on real logs', find_program('chain_logs.py'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 600)
-test('sept on real logs', find_program('sept_logs.py'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 600)
+test('chain on real logs', find_program('chain_logs.py'), args: harbinger_cli,
+  suite: ['golden', 'studies', 'release'], protocol: 'tap', timeout: 600)
+test('sept on real logs', find_program('sept_logs.py'), args: harbinger_cli,
+  suite: ['golden', 'studies', 'release'], protocol: 'tap', timeout: 600)
 test('sept with misleading estimates', find_program('sept_misled.py'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 240)
 test('recording', find_program('recording.py'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 240)
-test('advise on real logs', find_program('advise_logs.py'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 600)
+test('advise on real logs', find_program('advise_logs.py'), args: harbinger_cli,
+  suite: ['golden', 'studies', 'release'], protocol: 'tap', timeout: 600)
 test('golden report', find_program('report.sh'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 120)
 test('golden judge', find_program('judge.sh'), args: harbinger_cli, suite: 'golden', protocol: 'tap')
 test('golden replay', find_program('replay.sh'), args: harbinger_cli, suite: 'golden', protocol: 'tap')

@@ -5,7 +5,7 @@ test('manual pages', find_program('man.sh'), args: docs_args, suite: 'docs', pro
 test('command line', find_program('command_line.sh'), args: [harbingerd, conf_gen], suite: 'docs', protocol: 'tap')
 test('usage', find_program('usage.sh'), args: meson.project_source_root(), suite: 'docs', protocol: 'tap')
 test('installation', find_program('install.sh'), args: meson.project_build_root(), depends: [harbingerd, harbinger_cli, libharbinger, libharbinger_client],
-  suite: 'docs', protocol: 'tap', env: plain_env)
+  suite: ['docs', 'release'], protocol: 'tap', env: plain_env)
 test('README', find_program('commands.sh'), args: meson.project_source_root(), suite: 'docs', protocol: 'tap')
 test('kept results', find_program('results.sh'), args: meson.project_source_root(), suite: 'docs', protocol: 'tap', env: plain_env, timeout: 300)
 
@@ -13,9 +13,9 @@ test('links', python, args: files('test_links.py'), suite: 'docs', protocol: 'ta
 
 # These pages are scripts, which run on a private node. Each page of the manual continues where the previous one ends.
 test('README with Celery', with_rabbit, args: files('run-page', '../../../README.md'),
-  suite: ['docs', 'broker', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 600, depends: [harbingerd, harbinger_cli])
+  suite: ['docs', 'broker', 'rabbitmq3'], protocol: 'tap', env: live_env, timeout: 600, depends: [harbingerd, harbinger_cli])
 test('runbook', with_rabbit, args: ['--plugins', 'rabbitmq_shovel', files('run-page', '../../../docs/getting-started.md',
     '../../../docs/monitoring.md', '../../../docs/troubleshooting.md', '../../../docs/runbook.md')],
-  suite: ['docs', 'broker', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 600, depends: [harbingerd, harbinger_cli])
+  suite: ['docs', 'broker'], protocol: 'tap', env: live_env, timeout: 600, depends: [harbingerd, harbinger_cli])
 test('deploy', with_rabbit, args: ['--plugins', 'rabbitmq_prometheus', python.full_path(), files('test_deploy.py')],
-  suite: ['docs', 'broker', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 180, depends: [harbingerd, harbinger_cli])
+  suite: ['docs', 'broker', 'release'], protocol: 'tap', env: live_env, timeout: 180, depends: [harbingerd, harbinger_cli])

@@ -4,10 +4,11 @@ plain_env = {'HARBINGER_PLAIN': plain ? '1' : '0'}
 pure_libs = [base_lib, predict_lib, policy_lib, broker_lib, pipeline_lib, replica_lib, spill_lib, window_lib, waits_lib, gain_lib, stats_lib, sim_lib]
 
 test('imports', find_program('imports.sh'), args: [files('allowed.txt'), pure_libs],
-  suite: 'layer', protocol: 'tap', env: plain_env)
+  suite: ['layer', 'release'], protocol: 'tap', env: plain_env)
+planted = static_library('planted', 'planted.c')
 test('imports refuses a clock', find_program('imports.sh'),
-  args: ['--refuses', 'time', files('allowed.txt'), static_library('planted', 'planted.c')],
-  suite: 'layer', protocol: 'tap', env: plain_env)
+  args: ['--refuses', 'time', files('allowed.txt'), planted],
+  suite: ['layer', 'release'], protocol: 'tap', env: plain_env)
 test('arrows', find_program('/usr/bin/python3'), args: [files('arrows.py'), meson.project_source_root()],
   suite: 'layer', protocol: 'tap')
 test('headers alone', find_program('headers.sh'),

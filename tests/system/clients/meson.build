@@ -9,14 +9,14 @@ client_tests = {
 }
 
 foreach name, command : client_tests
-  foreach arm : ['direct', 'proxy']
+  foreach arm, tags : {'direct': ['peer'], 'proxy': name == 'pika' ? ['rabbitmq3'] : []}
     test('clients-@0@-@1@'.format(name, arm), with_rabbit, args: command,
-      suite: ['clients'] + (arm == 'direct' ? ['peer'] : ['rabbitmq4']), protocol: 'tap',
+      suite: ['clients'] + tags, protocol: 'tap',
       env: live_env + {'HARBINGER_TEST_ARM': arm}, timeout: 240, depends: [harbingerd, flood, load])
   endforeach
 endforeach
 
 test('clients-celery-page', with_rabbit, args: [python.full_path(), files('test_celery_page.py')],
-  suite: ['clients', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 180, depends: harbingerd)
+  suite: 'clients', protocol: 'tap', env: live_env, timeout: 180, depends: harbingerd)
 test('clients-celery-events', with_rabbit, args: [python.full_path(), files('test_celery_events.py')],
-  suite: ['clients', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 300, depends: harbingerd)
+  suite: 'clients', protocol: 'tap', env: live_env, timeout: 300, depends: harbingerd)

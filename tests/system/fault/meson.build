@@ -4,25 +4,25 @@
 # A sanitizer has its own allocator.
 if plain
   test('fault-few-allocations', with_rabbit, args: [python.full_path(), files('test_few_allocations.py')],
-    suite: 'allocations', protocol: 'tap', env: live_env, timeout: 300, priority: 1,
+    suite: ['allocations', 'release'], protocol: 'tap', env: live_env, timeout: 300, priority: 1,
     depends: [fewmalloc, worker])
 endif
 
 foreach name : ['both', 'edges', 'broker', 'hold', 'messages', 'kill', 'reports']
   test('fault-' + name, with_rabbit, args: [python.full_path(), files('test_@0@.py'.format(name))],
-    suite: ['fault', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 600, priority: 1,
+    suite: ['fault'] + (name == 'messages' ? ['rabbitmq3'] : []), protocol: 'tap', env: live_env, timeout: 600, priority: 1,
     depends: [faultproxy, load, slowsync, worker])
 endforeach
 
 # A sanitizer keeps freed memory, so there is nothing to see.
 if plain
   test('memory', with_rabbit, args: [python.full_path(), files('test_memory.py')],
-    suite: 'memory', protocol: 'tap', env: live_env, timeout: 180, is_parallel: false, depends: load)
+    suite: ['memory', 'release'], protocol: 'tap', env: live_env, timeout: 180, is_parallel: false, depends: load)
 endif
 
 # AMQP workers of their own; the same must hold on RabbitMQ alone and through the proxy.
 foreach arm : ['direct', 'proxy']
   test('fault-proxy-' + arm, with_rabbit, args: [python.full_path(), files('test_proxy.py')],
-    suite: ['fault'] + (arm == 'direct' ? ['peer'] : ['rabbitmq4']), protocol: 'tap',
+    suite: ['fault'] + (arm == 'direct' ? ['peer'] : []), protocol: 'tap',
     env: live_env + {'HARBINGER_TEST_ARM': arm}, timeout: 300, priority: 1, depends: [faultproxy, harbingerd])
 endforeach

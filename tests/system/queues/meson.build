@@ -1,6 +1,11 @@
 # One daemon with a list of queues.
 foreach name : ['list', 'reload', 'scale', 'sharing']
   test('queues-' + name, with_rabbit, args: [python.full_path(), files('test_@0@.py'.format(name))],
-    suite: ['queues', 'integration', 'rabbitmq4'], protocol: 'tap', env: live_env, timeout: 300,
+    suite: ['queues', 'integration'], protocol: 'tap', env: live_env, timeout: 300,
     depends: [harbingerd, rpc_server, rpc_client, crowd])
 endforeach
+
+if plain
+  test('queues-memory', with_rabbit, args: [python.full_path(), files('test_memory.py')],
+    suite: ['queues', 'memory', 'release'], protocol: 'tap', env: live_env, timeout: 180, depends: harbingerd)
+endif

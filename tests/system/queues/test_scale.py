@@ -19,20 +19,6 @@ def the_benchmark_runs():
         assert figures["proxy"]["busy_1"]["per_s"]["median"] > 0, figures
 
 
-def an_idle_queue_takes_less_than_a_mebibyte():
-    if not harness.PLAIN:
-        raise harness.Skip("a sanitizer has its own allocator")
-    with Site() as site:
-        names = [site.home.declare(f"jobs{number}") for number in range(41)]
-        # meson sets this variable, with which the C library fills every allocation and so makes unused tables resident.
-        daemon = site.start([{"name": names[0]}], env={"MALLOC_PERTURB_": "0"})
-        before = daemon.memory_kib()
-        site.reload([{"name": name} for name in names])
-        wait_until(lambda: sum(one["ready"] for one in site.queues().values()) == len(names), what="all queues")
-        each = (daemon.memory_kib() - before) / (len(names) - 1)
-        assert each < 1024, f"{each:.0f} KiB for each queue"
-
-
 def a_queue_uses_further_channels_only_for_a_backlog():
     with Site() as site:
         site.start([{"name": site.home.declare("jobs")}], {"intake.window": 20})
