@@ -26,7 +26,7 @@ SETUPS = [
 ]
 PLAIN = Setup("plain", None)
 
-KILLS = 24  # more than the default delivery limit
+KILLS = 24 if harness.LONG else 8  # more than the default delivery limit, or than the limit of 3
 
 
 def _scenario(play):

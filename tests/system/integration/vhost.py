@@ -3,6 +3,7 @@ import json
 import pathlib
 import subprocess
 import sys
+import tempfile
 import uuid
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
@@ -88,8 +89,11 @@ class Vhost:
 
     def queues(self):
         """{name: (type, arguments)}"""
-        listed = json.loads(harness.ctl("list_queues", "-p", self.name, "name", "type", "arguments", "--formatter", "json"))
-        return {one["name"]: (one["type"], {name: value for name, _, value in one["arguments"]}) for one in listed}
+        with tempfile.NamedTemporaryFile("r", encoding="utf-8") as file:
+            self._eval(f"""ok = file:write_file({erlang(file.name)}, rabbit_json:encode([
+                [element(4, amqqueue:get_name(Q)), amqqueue:get_type(Q), [[K, V] || {{K, _, V}} <- amqqueue:get_arguments(Q)]]
+                || Q <- rabbit_amqqueue:list({erlang(self.name)})]))""")
+            return {name: (module.split("_")[1], dict(arguments)) for name, module, arguments in json.load(file)}
 
     def command(self, *words, settings=None, uri=None):
         options = {"amqp.uri": uri or self.uri(), **(settings or {})}

@@ -1,6 +1,6 @@
 # Backlogs that are deeper than the window, and jobs that are larger.
 foreach name : ['window', 'spill', 'rules', 'faults']
   test('spill-' + name, with_rabbit, args: [python.full_path(), files('test_@0@.py'.format(name))],
-    suite: ['spill'] + (name == 'faults' ? ['fault', 'rabbitmq3'] : ['integration']), protocol: 'tap', env: live_env,
-    timeout: 400, depends: [faultproxy, harbinger_cli, harbingerd])
+    suite: ['spill', name == 'faults' ? 'fault' : 'integration'], protocol: 'tap', env: live_env, timeout: 400,
+    depends: [faultproxy, harbinger_cli, harbingerd])
 endforeach
