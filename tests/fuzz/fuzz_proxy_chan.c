@@ -182,6 +182,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         size_t n = data[1] < size - 2 ? data[1] : size - 2;
         if (!run(&w, data[0], (struct input){data + 2, n}))
             break;
+        MUST(proxy_context_move(&w.context) > w.context.now);
         (void)proxy_context_pump(&w.context);
         (void)session_window(&w.session);
         data += 2 + n;

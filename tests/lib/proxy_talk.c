@@ -123,6 +123,7 @@ const char *talk_said(enum side to)
 
 void talk_pump(void)
 {
+    (void)proxy_context_move(&talk.context);
     (void)proxy_context_pump(&talk.context);
 }
 

@@ -18,7 +18,7 @@ void talk_finish(void);
 
 /* talk_bytes comes in from that side, without an error. */
 void talk_feed(enum side from);
-/* Waiting messages are given to those who are ready. */
+/* Consumers move if they are due, and waiting messages are given to those who are ready. */
 void talk_pump(void);
 
 /* All that went to a side since the last look, its methods and bodies in order: "deliver c 1/0 o1". */

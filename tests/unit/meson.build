@@ -77,6 +77,7 @@ unit_tests = {
     'proxy_returns': proxy_talk_dep,
     'proxy_answers': proxy_talk_dep,
     'proxy_intake': proxy_talk_dep,
+    'proxy_moves': proxy_talk_dep,
     'proxy_login': proxy_talk_dep,
     'proxy_windows': proxy_talk_dep,
     'proxy_queues': proxy_talk_dep,

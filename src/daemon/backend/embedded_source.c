@@ -61,7 +61,7 @@ static void describe(void *ctx, struct proxy_intake *out)
         own = intake_subscription_bounds(b->intake);
     *out = (struct proxy_intake){
         .passes = b->context.standing->passes,
-        .ignores_exclusive = b->context.facts->type == TOPOLOGY_QUORUM,
+        .is_quorum = b->context.facts->type == TOPOLOGY_QUORUM,
         .own_consumers = own,
         .ack_timeout = b->context.standing->consumer_timeout,
     };

@@ -2,6 +2,7 @@
 
 #include "base/err.h"
 #include "io/proxy/local.h"
+#include "io/proxy/move.h"
 #include "io/proxy/queue_methods.h"
 
 #include <stdlib.h>
@@ -44,6 +45,7 @@ struct chan *chan_new(struct session *s, uint16_t number)
     list_init(&ch->returning);
     list_init(&ch->asking);
     list_init(&ch->purging);
+    list_init(&ch->move.node);
     s->channels[number] = ch;
     s->n_open++;
     return ch;
@@ -55,12 +57,13 @@ void chan_free(struct chan *ch)
     while ((node = list_first(&ch->consumers)) != NULL) {
         struct proxy_consumer *c = LIST_ENTRY(node, struct proxy_consumer, node);
         c->unsettled = 0;
-        c->awaited = false;
+        c->awaited = c->joining = false;
         chan_consumer_cancel(c);
     }
     list_remove(&ch->returning);
     list_remove(&ch->asking);
     queue_abandon_request(ch);
+    move_abandon(ch);
     chan_end_uses(ch);
     tags_fini(&ch->tags);
     barrier_fini(&ch->barrier);
@@ -96,11 +99,17 @@ void chan_consumer_name(struct proxy_consumer *c, struct text tag)
         memcpy(c->tag, tag.p, c->n_tag);
 }
 
-struct proxy_consumer *chan_consumer_find(struct chan *ch, struct text tag)
+struct text chan_consumer_tag(const struct proxy_consumer *c, enum side side)
+{
+    bool has_alias = side == SIDE_UPSTREAM && c->alias[0] != '\0';
+    return has_alias ? text_of(c->alias) : (struct text){c->tag, c->n_tag};
+}
+
+struct proxy_consumer *chan_consumer_find(struct chan *ch, struct text tag, enum side side)
 {
     for (struct list *node = ch->consumers.next; node != &ch->consumers; node = node->next) {
         struct proxy_consumer *c = LIST_ENTRY(node, struct proxy_consumer, node);
-        if (c->over || !text_equal((struct text){c->tag, c->n_tag}, tag))
+        if ((c->over && !c->joining) || !text_equal(chan_consumer_tag(c, side), tag))
             continue;
         list_remove(node);
         list_push_front(&ch->consumers, node);
@@ -139,7 +148,7 @@ void chan_consumer_set_ours(struct proxy_consumer *c, bool ours)
 
 void chan_consumer_stop(struct proxy_consumer *c)
 {
-    local_stopping(c);
+    local_set(c, false);
     stop_taking(c);
     c->active = false;
     c->stopped = true;
@@ -154,7 +163,7 @@ void chan_consumer_cancel(struct proxy_consumer *c)
 
 void chan_consumer_release(struct proxy_consumer *c)
 {
-    if (!c->over || c->awaited || c->unsettled > 0)
+    if (!c->over || c->awaited || c->joining || c->unsettled > 0)
         return;
     list_remove(&c->node);
     c->chan->session->n_consumers--;

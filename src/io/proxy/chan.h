@@ -7,7 +7,7 @@
  *   pacing.c     how many a consumer gets, and how long they take
  *   local.c      consumers of the intake   probe.c      whether a client may consume it
  *   tx.c         transactions              evict.c      closing a channel in RabbitMQ's place
- *   queue.c      which queue a name means
+ *   queue.c      which queue a name means  move.c       between local and real consumers
  *   queue_methods.c   declare, purge and delete
  */
 #ifndef HARBINGER_IO_PROXY_CHAN_H
@@ -49,6 +49,8 @@ struct proxy_consumer {
     bool is_movable;       /* it names the intake, so it can be local */
     struct buf arguments;  /* of its basic.consume, in that case */
     bool local;            /* RabbitMQ does not know it (local.h), and nobody has cancelled it */
+    bool joining;  /* the proxy has cancelled its subscription, and cancel-ok has not come */
+    bool was_real; /* the proxy has cancelled a subscription of it before */
     bool exclusive;
     bool owes_cancel;  /* its queue is gone, and the client has not been told yet */
     bool ours;         /* it gets the service's jobs */
@@ -61,6 +63,7 @@ struct proxy_consumer {
     bool no_ack;
     uint8_t n_tag;
     char tag[255];
+    char alias[32]; /* its tag at RabbitMQ (move.h), or "" if that is the client's */
 };
 
 /* A request whose answer decides what becomes of it. RabbitMQ answers gets in order, and consumes, but a
@@ -97,6 +100,16 @@ struct content {
     uint64_t body_left;
 };
 
+/* The state of move.c. */
+struct chan_move {
+    struct list node; /* context.moving, or none */
+    bool defers; /* the session's deferral is this channel's, for consumers that become local */
+    mono_t cancels_at;  /* while it defers */
+    unsigned n_joining; /* consumers */
+    bool has_global;    /* RabbitMQ applies `all`: the client's last basic.qos was a global one */
+    unsigned n_own_qos, n_client_qos; /* unanswered basic.qos; the proxy's were sent first */
+};
+
 struct chan {
     struct session *session;
     uint16_t number;
@@ -129,6 +142,7 @@ struct chan {
     struct awaited *awaited;
     unsigned awaited_first, n_awaited, awaited_cap;
     struct barrier barrier;
+    struct chan_move move;
 
     /* evict.c */
     enum chan_refusal refusal;
@@ -168,7 +182,9 @@ static inline bool content_is_under_way(const struct content *c)
 /* A new consumer with a reference of its own, on its channel. NULL when memory is short. */
 struct proxy_consumer *chan_consumer_new(struct chan *ch);
 void chan_consumer_name(struct proxy_consumer *c, struct text tag);
-struct proxy_consumer *chan_consumer_find(struct chan *ch, struct text tag);
+/* The tag by which that side knows the consumer, and the consumer that it means by a tag. */
+struct text chan_consumer_tag(const struct proxy_consumer *c, enum side side);
+struct proxy_consumer *chan_consumer_find(struct chan *ch, struct text tag, enum side side);
 /* RabbitMQ has it: it takes messages, if it is ours and not stopped already. */
 void chan_consumer_start(struct proxy_consumer *c);
 /* An active consumer begins or ceases to get the service's jobs. */

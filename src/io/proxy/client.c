@@ -5,6 +5,7 @@
 #include "io/proxy/chan.h"
 #include "io/proxy/frames.h"
 #include "io/proxy/local.h"
+#include "io/proxy/move.h"
 #include "io/proxy/probe.h"
 #include "io/proxy/queue_methods.h"
 #include "io/proxy/tx.h"
@@ -68,6 +69,8 @@ static int on_close(struct call *c)
 
 bool session_outlives_client(struct session *s)
 {
+    if (session_state(s) == SESSION_OPEN)
+        move_hear_last_frames(s);
     if (session_state(s) == SESSION_OPEN) {
         sm_move(&s->sm, SESSION_CLOSING);
         session_leave(s, PROXY_FAIL);
@@ -153,6 +156,8 @@ static int on_qos(struct call *c)
     if (c->a.cut)
         return FORWARD;
     (global ? &c->ch->all : &c->ch->each)->asked = count;
+    c->ch->move.has_global = global;
+    c->ch->move.n_client_qos++;
     for (struct list *node = c->ch->consumers.next; global && node != &c->ch->consumers;
          node = node->next)
         chan_consumer_wake(LIST_ENTRY(node, struct proxy_consumer, node));
@@ -195,11 +200,13 @@ static int admit(struct call *c, struct named_queue named)
     return is_ours ? probe_request(c, named.use) : FORWARD;
 }
 
-/* RabbitMQ cannot notice a reused tag if one of the two consumers is local. */
+/* RabbitMQ cannot notice a reused tag if one of the two consumers is local or has an alias. */
 static bool reuses_tag(struct chan *ch, struct text tag, bool is_local)
 {
-    const struct proxy_consumer *other = tag.n > 0 ? chan_consumer_find(ch, tag) : NULL;
-    return other != NULL && !other->stopped && (is_local || other->local);
+    const struct proxy_consumer *other =
+        tag.n > 0 ? chan_consumer_find(ch, tag, SIDE_CLIENT) : NULL;
+    return other != NULL && !other->stopped &&
+           (is_local || other->local || other->alias[0] != '\0');
 }
 
 static int refuse_tag(struct session *s, struct text tag)
@@ -267,14 +274,14 @@ static int on_cancel(struct call *c)
     enum { NOWAIT = 1 };
     struct text tag = args_short(&c->a);
     char *bits = args_take(&c->a, 1);
-    struct proxy_consumer *consumer = c->a.cut ? NULL : chan_consumer_find(c->ch, tag);
+    struct proxy_consumer *consumer = c->a.cut ? NULL : chan_consumer_find(c->ch, tag, SIDE_CLIENT);
     if (consumer == NULL)
         return FORWARD;
     consumer->left_at = c->s->context->now;
     consumer->left_quietly = (*bits & NOWAIT) != 0;
     *bits = (char)(*bits & ~NOWAIT);
     chan_consumer_stop(consumer);
-    return FORWARD;
+    return move_retag(c, consumer, SIDE_UPSTREAM);
 }
 
 static int on_get(struct call *c)

@@ -3,6 +3,7 @@
 #include "base/err.h"
 #include "io/amqp/codec.h"
 #include "io/proxy/hosts.h"
+#include "io/proxy/move.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -448,6 +449,7 @@ void proxy_conn_shut(struct proxy_conn *c)
     if (is_beside_work(c) || session_begun(&c->session) > 0)
         return;
     if (state == SESSION_OPEN) {
+        move_hear_last_frames(&c->session);
         if (session_refuse(&c->session, CONNECTION_FORCED,
                            "CONNECTION_FORCED - the proxy is going down", 0) < 0)
             end(c, PROXY_PUT_BACK);

@@ -26,6 +26,7 @@ struct proxy_context {
     struct list asking;  /* chan.asking: whose basic.get is not answered yet, the first one first */
     struct list dirty;   /* session.dirty: who has something to be sent, or an end to come to */
     struct list purging; /* chan.purging: the first to be answered first */
+    struct list moving;  /* chan.move.node: one of their consumers may have to move */
     uint64_t n_numbers;
 
     struct list queues; /* proxy_queue.node */
@@ -67,6 +68,9 @@ bool proxy_context_pump(struct proxy_context *w);
 /* Answers each basic.get that waits for a service that wakes, as soon as there is a message, or is none.
  * The time of the next look; MONO_NEVER. */
 mono_t proxy_context_answer_gets(struct proxy_context *w);
+
+/* Moves the consumers that can move now (move.h). Returns when to call it again, or MONO_NEVER. */
+mono_t proxy_context_move(struct proxy_context *w);
 
 /* Answers each purge whose time has come. Returns the time of the next one, or MONO_NEVER. */
 mono_t proxy_context_end_purges(struct proxy_context *w);

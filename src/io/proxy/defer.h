@@ -1,7 +1,7 @@
 /*
  * Some requests of a client cannot be handled until the proxy has an answer of its own: a probe for a permission,
- * or the end of a purge. Meanwhile the later frames of that channel wait, so that they keep their order. Other
- * channels go on, as they would on RabbitMQ. A session awaits one such answer at a time.
+ * the end of a purge, or the cancel of a consumer that moves. Meanwhile the later frames of that channel wait, so that
+ * they keep their order. Other channels go on, as they would on RabbitMQ. A session awaits one such answer at a time.
  */
 #ifndef HARBINGER_IO_PROXY_DEFER_H
 #define HARBINGER_IO_PROXY_DEFER_H

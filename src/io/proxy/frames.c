@@ -236,3 +236,23 @@ int frames_put_cancel(struct buf *out, uint16_t channel, struct text tag, bool n
     put8(put_short(w, tag), nowait);
     return 0;
 }
+
+int frames_put_qos(struct buf *out, uint16_t channel, uint16_t count, bool global)
+{
+    char *w = put_method(out, channel, AMQP_BASIC_QOS_METHOD, 4 + 2 + 1);
+    if (w == NULL)
+        return ERR_NOMEM;
+    put8(put16(put32(w, 0), count), global);
+    return 0;
+}
+
+int frames_put_retagged(struct buf *out, const struct frame *f, struct text tag)
+{
+    size_t used = 4 + 1 + (size_t)(uint8_t)f->payload[4];
+    struct text rest = {f->payload + used, f->n - used};
+    char *w = put_method(out, f->channel, wire_get32(f->payload), 1 + tag.n + rest.n);
+    if (w == NULL)
+        return ERR_NOMEM;
+    put_bytes(put_short(w, tag), rest);
+    return 0;
+}

@@ -57,5 +57,9 @@ int frames_put_consume(struct buf *out, uint16_t channel,
                        const struct frames_consume *c) MUST_CHECK;
 int frames_put_consume_ok(struct buf *out, uint16_t channel, struct text tag) MUST_CHECK;
 int frames_put_cancel(struct buf *out, uint16_t channel, struct text tag, bool nowait) MUST_CHECK;
+int frames_put_qos(struct buf *out, uint16_t channel, uint16_t count, bool global) MUST_CHECK;
+
+/* A copy of `f` with another consumer tag. `f` is a method whose arguments begin with a whole one. */
+int frames_put_retagged(struct buf *out, const struct frame *f, struct text tag) MUST_CHECK;
 
 #endif

@@ -3,6 +3,7 @@
 #include "base/err.h"
 #include "base/hash.h"
 #include "io/amqp/header.h"
+#include "io/proxy/move.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -38,10 +39,10 @@ bool local_is_excluded(const struct proxy_queue *q, const struct frames_consume 
 {
     bool wants_all = (request->bits & CONSUME_EXCLUSIVE) != 0;
     bool conflicts = q->n_exclusive > 0 || (wants_all && q->n_local + q->stats.consumers > 0);
-    return conflicts && !proxy_queue_describe(q).ignores_exclusive;
+    return conflicts && !proxy_queue_describe(q).is_quorum;
 }
 
-static void set_local(struct proxy_consumer *c, bool local)
+void local_set(struct proxy_consumer *c, bool local)
 {
     struct proxy_queue *q = c->queue;
     if (c->local == local)
@@ -52,15 +53,10 @@ static void set_local(struct proxy_consumer *c, bool local)
         q->n_exclusive += local ? 1 : -1u;
 }
 
-void local_stopping(struct proxy_consumer *c)
-{
-    set_local(c, false);
-}
-
 void local_channel_ends(struct chan *ch)
 {
     for (struct list *node = ch->consumers.next; node != &ch->consumers; node = node->next)
-        set_local(LIST_ENTRY(node, struct proxy_consumer, node), false);
+        local_set(LIST_ENTRY(node, struct proxy_consumer, node), false);
 }
 
 static int send_sync(struct chan *ch, const struct awaited *a)
@@ -87,7 +83,7 @@ static void invent_tag(struct proxy_consumer *c)
 int local_consume(struct proxy_consumer *c, bool unasked)
 {
     c->ours = true;
-    set_local(c, true);
+    local_set(c, true);
     if (c->n_tag == 0)
         invent_tag(c);
     return send_sync(c->chan,
@@ -107,54 +103,20 @@ bool local_is_sync(struct text consumer_tag)
 
 /* ---- changes from the service's side; what cannot be sent now is tried again at the next review ---- */
 
-static bool can_send(const struct proxy_consumer *c, enum side to)
-{
-    const struct chan *ch = c->chan;
-    return !c->awaited && ch->state == CHAN_OPEN && session_state(ch->session) == SESSION_OPEN &&
-           !content_is_under_way(&ch->content[to == SIDE_CLIENT ? SIDE_UPSTREAM : SIDE_CLIENT]);
-}
-
-static int put_cancel(struct proxy_consumer *c, enum side to)
-{
-    struct session *s = c->chan->session;
-    session_touch(s);
-    return frames_put_cancel(&s->out[to].bytes, c->chan->number, (struct text){c->tag, c->n_tag},
-                             true);
-}
-
 /* If the client has cancelled meanwhile, the answer to that ends the consumer. */
 static void tell_cancelled(struct proxy_consumer *c)
 {
-    if (c->left_at > 0 || !can_send(c, SIDE_CLIENT))
+    struct chan *ch = c->chan;
+    struct session *s = ch->session;
+    if (c->left_at > 0 || c->awaited || ch->state != CHAN_OPEN ||
+        session_state(s) != SESSION_OPEN || content_is_under_way(&ch->content[SIDE_UPSTREAM]))
         return;
-    if (c->chan->session->hears_cancel && put_cancel(c, SIDE_CLIENT) < 0)
-        return;
-    c->owes_cancel = false;
-    chan_consumer_cancel(c);
-}
-
-static void make_real(struct proxy_consumer *c)
-{
-    struct session *s = c->chan->session;
-    struct frames_consume request = {.queue = text_of(c->queue->intake.text),
-                                     .tag = {c->tag, c->n_tag},
-                                     .bits = CONSUME_NOWAIT | (c->no_ack ? CONSUME_NO_ACK : 0) |
-                                             (c->exclusive ? CONSUME_EXCLUSIVE : 0),
-                                     .arguments = {c->arguments.p, c->arguments.n}};
-    if (frames_put_consume(&s->out[SIDE_UPSTREAM].bytes, c->chan->number, &request) < 0)
+    if (s->hears_cancel && frames_put_cancel(&s->out[SIDE_CLIENT].bytes, ch->number,
+                                             chan_consumer_tag(c, SIDE_CLIENT), true) < 0)
         return;
     session_touch(s);
-    set_local(c, false);
-    chan_consumer_set_ours(c, false);
-}
-
-/* RabbitMQ has accepted the real consumer, so no probe is needed. */
-static void make_local(struct proxy_consumer *c)
-{
-    if (put_cancel(c, SIDE_UPSTREAM) < 0)
-        return;
-    set_local(c, true);
-    chan_consumer_set_ours(c, true);
+    c->owes_cancel = false;
+    chan_consumer_cancel(c);
 }
 
 void local_review(struct proxy_queue *q)
@@ -165,9 +127,8 @@ void local_review(struct proxy_queue *q)
         next = node->next;
         if (c->owes_cancel && !c->over)
             tell_cancelled(c);
-        else if (c->is_movable && c->active && c->local == passes && !q->context->shut &&
-                 can_send(c, SIDE_UPSTREAM))
-            (passes ? make_real : make_local)(c);
+        else
+            move_review(c, passes);
     }
 }
 

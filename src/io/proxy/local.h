@@ -6,8 +6,8 @@
  * The sync cancels a consumer tag that does not exist. RabbitMQ answers it in order with the channel's other requests,
  * and the proxy turns that answer into the client's. The client's own basic.cancel can simply be forwarded.
  *
- * While the service passes the intake through, its consumers are real ones. They are moved from one form to the
- * other without the client noticing.
+ * While the service passes the intake through, its consumers are real ones. move.h moves them from one form to the
+ * other.
  */
 #ifndef HARBINGER_IO_PROXY_LOCAL_H
 #define HARBINGER_IO_PROXY_LOCAL_H
@@ -26,14 +26,14 @@ bool local_is_excluded(const struct proxy_queue *q, const struct frames_consume 
 int local_consume(struct proxy_consumer *c, bool unasked) MUST_CHECK;
 int local_get(struct chan *ch, struct proxy_queue *q, bool no_ack) MUST_CHECK;
 bool local_is_sync(struct text consumer_tag);
-/* Call it before a consumer is stopped. */
-void local_stopping(struct proxy_consumer *c);
+/* Sets `local`, and keeps the queue's counts of local and exclusive consumers. */
+void local_set(struct proxy_consumer *c, bool local);
 /* Either side has closed the channel, so its consumers no longer count or exclude others. */
 void local_channel_ends(struct chan *ch);
 
 /* Cancels all local consumers, as RabbitMQ does when their queue is deleted. */
 void local_cancel_all(struct proxy_queue *q);
-/* Moves consumers to the form that the service wants, and sends the cancels that had to wait. */
+/* Begins to move consumers to the form that the service wants, and sends the cancels that had to wait. */
 void local_review(struct proxy_queue *q);
 
 #endif

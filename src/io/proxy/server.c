@@ -45,6 +45,7 @@ static mono_t do_what_is_due(struct proxy_server *s)
     pacing_tick(&s->context);
     mono_t next = proxy_context_end_purges(&s->context);
     next = mono_min(next, proxy_context_end_returns(&s->context));
+    next = mono_min(next, proxy_context_move(&s->context));
     return mono_min(next, proxy_context_answer_gets(&s->context));
 }
 

@@ -63,8 +63,8 @@ struct proxy_settlement {
 
 /* What the service knows about the intake now. */
 struct proxy_intake {
-    bool passes;            /* its consumers go straight to RabbitMQ */
-    bool ignores_exclusive; /* it is a quorum queue, which has no exclusive consumers */
+    bool passes;    /* its consumers go straight to RabbitMQ */
+    bool is_quorum; /* such a queue has no exclusive consumers */
     struct subscriptions_count
         own_consumers;  /* the service's subscriptions, which RabbitMQ counts as consumers */
     mono_t ack_timeout; /* RabbitMQ's consumer timeout; 0 if there is none or it is not known */

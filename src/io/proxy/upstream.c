@@ -5,6 +5,7 @@
 #include "io/proxy/defer.h"
 #include "io/proxy/frames.h"
 #include "io/proxy/local.h"
+#include "io/proxy/move.h"
 #include "io/proxy/queue_methods.h"
 #include "io/proxy/tx.h"
 
@@ -88,6 +89,7 @@ static int on_channel_close(struct call *c)
         c->ch->state = CHAN_EVICTED;
     local_channel_ends(c->ch);
     queue_abandon_request(c->ch);
+    move_abandon(c->ch);
     if (code == AMQP_NOT_FOUND)
         note_lost_work_queue(c->ch);
     if (code != AMQP_PRECONDITION_FAILED)
@@ -161,25 +163,45 @@ static int on_cancel_ok(struct call *c)
     struct awaited a;
     if (local_is_sync(tag) && chan_answered(c->ch, REPLY_SYNC, &a))
         return answer_local(c->ch, &a);
-    struct proxy_consumer *consumer = c->a.cut ? NULL : chan_consumer_find(c->ch, tag);
+    struct proxy_consumer *consumer =
+        c->a.cut ? NULL : chan_consumer_find(c->ch, tag, SIDE_UPSTREAM);
     if (consumer == NULL)
         return FORWARD;
-    bool unasked = consumer->left_quietly;
+    if (consumer->joining) {
+        move_cancelled(consumer);
+        return SWALLOW;
+    }
+    int r = consumer->left_quietly ? SWALLOW : move_retag(c, consumer, SIDE_CLIENT);
     chan_consumer_cancel(consumer);
-    return unasked ? SWALLOW : FORWARD;
+    return r;
+}
+
+static int on_qos_ok(struct call *c)
+{
+    struct chan_move *m = &c->ch->move;
+    if (m->n_own_qos > 0) {
+        m->n_own_qos--;
+        return SWALLOW;
+    }
+    m->n_client_qos -= m->n_client_qos > 0;
+    return FORWARD;
 }
 
 /* The queue is gone. What its client cancels at the same time is answered all the same. */
 static int on_cancel(struct call *c)
 {
     struct text tag = args_short(&c->a);
-    struct proxy_consumer *consumer = c->a.cut ? NULL : chan_consumer_find(c->ch, tag);
-    if (consumer == NULL || consumer->left_at > 0)
-        return FORWARD;
+    struct proxy_consumer *consumer =
+        c->a.cut ? NULL : chan_consumer_find(c->ch, tag, SIDE_UPSTREAM);
+    if (consumer != NULL && consumer->over)
+        return SWALLOW; /* it was joining, and the proxy has told the client */
+    int r = move_retag(c, consumer, SIDE_CLIENT);
+    if (consumer == NULL || consumer->left_at > 0 || c->ch->state == CHAN_LEAVING)
+        return r;
     if (consumer->ours && !consumer->is_movable)
         QUEUE_COUNT(consumer->queue, work_queue_losses, 1);
     chan_consumer_cancel(consumer);
-    return FORWARD;
+    return r;
 }
 
 /* ---- deliveries ---- */
@@ -209,8 +231,10 @@ static int on_deliver(struct call *c)
     char *at = args_take(&c->a, 8);
     if (c->a.cut)
         return FORWARD;
-    struct proxy_consumer *consumer = chan_consumer_find(c->ch, tag);
-    return number(c, at, consumer, consumer != NULL && consumer->no_ack);
+    struct proxy_consumer *consumer = chan_consumer_find(c->ch, tag, SIDE_UPSTREAM);
+    bool no_ack = consumer != NULL && consumer->no_ack;
+    int r = c->ch->state == CHAN_LEAVING ? FORWARD : number(c, at, consumer, no_ack);
+    return r < 0 ? r : move_retag(c, consumer, SIDE_CLIENT);
 }
 
 static int on_get_ok(struct call *c)
@@ -248,14 +272,15 @@ static int on_get_empty(struct call *c)
 
 /* The frequent ones first. */
 static const struct handler rows[] = {
-    {AMQP_BASIC_DELIVER_METHOD, .handle = on_deliver},
+    {AMQP_BASIC_DELIVER_METHOD, .always = true, .handle = on_deliver},
     {AMQP_CHANNEL_FLOW_OK_METHOD, .always = true, .handle = on_flow_ok},
     {AMQP_BASIC_GET_OK_METHOD, .handle = on_get_ok},
     {AMQP_BASIC_GET_EMPTY_METHOD, .handle = on_get_empty},
     {AMQP_BASIC_CONSUME_OK_METHOD, .always = true, .handle = on_consume_ok},
     {AMQP_BASIC_RECOVER_OK_METHOD, .handle = on_recover_ok},
     {AMQP_BASIC_CANCEL_OK_METHOD, .always = true, .handle = on_cancel_ok},
-    {AMQP_BASIC_CANCEL_METHOD, .handle = on_cancel},
+    {AMQP_BASIC_CANCEL_METHOD, .always = true, .handle = on_cancel},
+    {AMQP_BASIC_QOS_OK_METHOD, .always = true, .handle = on_qos_ok},
     {AMQP_QUEUE_DECLARE_OK_METHOD, .handle = queue_on_declare_ok},
     {AMQP_QUEUE_PURGE_OK_METHOD, .handle = queue_on_purge_ok},
     {AMQP_QUEUE_DELETE_OK_METHOD, .handle = queue_on_delete_ok},

@@ -5,6 +5,9 @@ foreach name : ['list', 'reload', 'scale', 'sharing']
     depends: [harbingerd, rpc_server, rpc_client, crowd])
 endforeach
 
+test('queues-moves', with_rabbit, args: [python.full_path(), files('test_moves.py')],
+  suite: ['queues', 'integration', 'rabbitmq3'], protocol: 'tap', env: live_env, timeout: 300, depends: harbingerd)
+
 if plain
   test('queues-memory', with_rabbit, args: [python.full_path(), files('test_memory.py')],
     suite: ['queues', 'memory', 'release'], protocol: 'tap', env: live_env, timeout: 180, depends: harbingerd)

@@ -29,6 +29,7 @@ static bool say(enum side from)
 static void pump(void)
 {
     countdown = left;
+    (void)proxy_context_move(&w.context);
     (void)proxy_context_pump(&w.context);
     left = countdown;
     countdown = -1;
@@ -70,6 +71,7 @@ static void review(bool passes)
     w.intake.passes = passes;
     countdown = left;
     local_review(w.queue);
+    (void)proxy_context_move(&w.context);
     left = countdown;
     countdown = -1;
 }
@@ -169,6 +171,11 @@ static bool lived_with_two_queues(void)
     pump();
     proxy_queue_review(w.second);
     pump(); /* what has failed is tried again */
+    put_method(&b, 3, AMQP_BASIC_CANCEL_OK_METHOD, "s", "c");
+    if (!say(SIDE_UPSTREAM))
+        return false;
+    pump();
+    pump();
     MUST(proxy_queue_stats(w.second)->in_flight == 1);
     return client(AMQP_BASIC_ACK_METHOD, 1, 0);
 }

@@ -227,7 +227,7 @@ START_TEST(an_exclusive_consumer_keeps_others_out)
         talk_finish();
     }
     fresh_worker(0, EXCLUSIVE);
-    talk.intake.ignores_exclusive = true;
+    talk.intake.is_quorum = true;
     consume(1, "d", 0);
     UPSTREAM_GETS("cancel");
     talk_finish();
@@ -252,6 +252,7 @@ START_TEST(consumers_move_to_rabbitmq_and_back_unnoticed)
     fresh_worker(1, 0);
     talk.intake.passes = true;
     local_review(talk.queue);
+    talk_pump();
     UPSTREAM_GETS("consume 0 intake");
     proxy_world_put(&talk, 1);
     talk_ack(1, 0);
@@ -259,7 +260,10 @@ START_TEST(consumers_move_to_rabbitmq_and_back_unnoticed)
     ck_assert_int_eq(talk.message[1].state, PROXY_ACK);
     talk.intake.passes = false;
     local_review(talk.queue);
+    talk_pump();
     talk_upstream_delivers("c", 7, "u7");
+    put_method(&talk_bytes, 1, AMQP_BASIC_CANCEL_OK_METHOD, "s", "c");
+    talk_feed(SIDE_UPSTREAM);
     talk_pump();
     talk_ack(2, 0);
     UPSTREAM_GETS("cancel ack 7/0");

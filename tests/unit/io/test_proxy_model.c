@@ -27,9 +27,15 @@ struct settlement {
     bool multiple, requeue;
 };
 
+struct taker {
+    char tag[40]; /* "" if this place is free */
+    bool no_ack;
+};
+
 struct rabbit {
-    bool open, is_taker[CONSUMERS];
-    bool no_ack[CONSUMERS];
+    bool open;
+    struct taker takers[CONSUMERS];
+    unsigned prefetch; /* of the next consumer */
     uint64_t next_tag;
     unsigned n;
     uint64_t tag[MESSAGES]; /* 0: in its queue */
@@ -51,7 +57,8 @@ struct client {
     int consumer_state
         [CONSUMERS]; /* 0 none, 1 there, 2 being cancelled, 3 the same without an answer */
     bool no_ack[CONSUMERS], asked[CONSUMERS], ours[CONSUMERS];
-    unsigned all; /* the prefetch of the whole channel; 0: none */
+    unsigned n_qos; /* unanswered */
+    unsigned all;   /* the prefetch of the whole channel; 0: none */
     uint64_t last_tag;
     uint64_t tag[2][MESSAGES]; /* 0: does not have it */
     int consumer[2][MESSAGES];
@@ -128,34 +135,48 @@ static void rabbit_commit(struct rabbit *r)
     put_method(&r->out, 1, AMQP_TX_COMMIT_OK_METHOD, "");
 }
 
+static struct taker *taker_of(struct rabbit *r, struct text tag)
+{
+    for (int i = 0; i < CONSUMERS; i++)
+        if (text_equal(tag, text_of(r->takers[i].tag)))
+            return &r->takers[i];
+    return NULL;
+}
+
+/* The client sets PREFETCH for each of its consumers. */
 static void rabbit_consume(struct rabbit *r, struct args *in)
 {
-    char name[8];
     args_u16(in);
     args_short(in);
-    int c = consumer_of(args_short(in));
+    struct text tag = args_short(in);
     uint8_t bits = args_u8(in);
-    MUST(!r->is_taker[c]);
-    r->is_taker[c] = true;
-    r->no_ack[c] = (bits & 2) != 0;
-    name_of(c, name);
+    struct taker *s = taker_of(r, text_of(""));
+    MUST(s != NULL && taker_of(r, tag) == NULL && r->prefetch == PREFETCH);
+    snprintf(s->tag, sizeof s->tag, "%.*s", (int)tag.n, tag.p);
+    s->no_ack = (bits & 2) != 0;
     if ((bits & 8) == 0)
-        put_method(&r->out, 1, AMQP_BASIC_CONSUME_OK_METHOD, "s", name);
+        put_method(&r->out, 1, AMQP_BASIC_CONSUME_OK_METHOD, "s", s->tag);
 }
 
 static void rabbit_cancel(struct rabbit *r, struct args *in)
 {
-    char name[8];
+    char name[40];
     struct text tag = args_short(in);
-    if (text_equal(tag, text_of(PROXY_WORLD_SYNC))) {
-        put_sync_ok(&r->out, 1);
-        return;
-    }
-    int c = consumer_of(tag);
-    r->is_taker[c] = false;
-    name_of(c, name);
+    struct taker *s = taker_of(r, tag);
+    if (s != NULL)
+        s->tag[0] = '\0';
+    snprintf(name, sizeof name, "%.*s", (int)tag.n, tag.p);
     if ((args_u8(in) & 1) == 0)
         put_method(&r->out, 1, AMQP_BASIC_CANCEL_OK_METHOD, "s", name);
+}
+
+static void rabbit_qos(struct rabbit *r, struct args *in)
+{
+    args_u32(in);
+    unsigned count = args_u16(in);
+    if (args_u8(in) == 0)
+        r->prefetch = count;
+    put_method(&r->out, 1, AMQP_BASIC_QOS_OK_METHOD, "");
 }
 
 static unsigned rabbit_next(const struct rabbit *r)
@@ -185,8 +206,7 @@ static void rabbit_send(struct rabbit *r, const char *consumer, bool no_ack)
 static void rabbit_close(struct rabbit *r)
 {
     rabbit_requeue_all(r);
-    for (int c = 0; c < CONSUMERS; c++)
-        r->is_taker[c] = false;
+    memset(r->takers, 0, sizeof r->takers);
     r->open = r->tx = false;
     put_method(&r->out, 1, AMQP_CHANNEL_CLOSE_OK_METHOD, "");
 }
@@ -254,7 +274,7 @@ static void rabbit_hears(struct all *a, struct frame *f)
     case AMQP_TX_SELECT_METHOD: r->tx = true; break;
     case AMQP_TX_COMMIT_METHOD: rabbit_commit(r); break;
     case AMQP_TX_ROLLBACK_METHOD: r->n_uncommitted = 0; break;
-    case AMQP_BASIC_QOS_METHOD: put_method(&r->out, 1, AMQP_BASIC_QOS_OK_METHOD, ""); break;
+    case AMQP_BASIC_QOS_METHOD: rabbit_qos(r, &in); break;
     default: MUST(!"a method that nobody sent");
     }
 }
@@ -262,12 +282,9 @@ static void rabbit_hears(struct all *a, struct frame *f)
 static void rabbit_acts(struct all *a)
 {
     struct rabbit *r = &a->rabbit;
-    char name[8];
-    int c = (int)below(a, CONSUMERS);
-    if (!r->open || !r->is_taker[c] || rabbit_next(r) == 0)
-        return;
-    name_of(c, name);
-    rabbit_send(r, name, r->no_ack[c]);
+    const struct taker *s = &r->takers[below(a, CONSUMERS)];
+    if (r->open && s->tag[0] != '\0' && rabbit_next(r) > 0)
+        rabbit_send(r, s->tag, s->no_ack);
 }
 
 /* ---- the client ---- */
@@ -358,8 +375,8 @@ static void client_hears(struct all *a, struct frame *f)
         memset(c->consumer_state, 0, sizeof c->consumer_state);
         break;
     case AMQP_CHANNEL_OPEN_OK_METHOD:
-    case AMQP_CHANNEL_FLOW_OK_METHOD:
-    case AMQP_BASIC_QOS_OK_METHOD: break;
+    case AMQP_CHANNEL_FLOW_OK_METHOD: break;
+    case AMQP_BASIC_QOS_OK_METHOD: MUST(c->n_qos-- > 0); break;
     default: MUST(!"a method that nobody sent");
     }
 }
@@ -404,6 +421,14 @@ static void client_settles_some(struct all *a)
 
 static const char *const queues[] = {"work", "intake", "other"};
 
+/* Between two consumers the channel has another prefetch, which a consumer that moves must not get. */
+static void client_sets_prefetch(struct client *c, unsigned count)
+{
+    put_method(&c->out, 1, AMQP_BASIC_QOS_METHOD, "lwb", 0U, count, 0U);
+    put_method(&c->out, 1, AMQP_BASIC_QOS_METHOD, "lwb", 0U, c->all, 1U);
+    c->n_qos += 2;
+}
+
 static void client_consumes(struct all *a)
 {
     struct client *c = &a->client;
@@ -423,8 +448,11 @@ static void client_consumes(struct all *a)
         for (int k = 0; k < 2; k++) /* what it still has is an earlier consumer's of that name */
             for (unsigned j = 1; j < MESSAGES; j++)
                 c->consumer[k][j] = c->consumer[k][j] == i ? -2 : c->consumer[k][j];
+        client_sets_prefetch(c, PREFETCH);
         put_method(&c->out, 1, AMQP_BASIC_CONSUME_METHOD, "wssbt", 0U, queues[queue], name,
                    (c->no_ack[i] ? 2U : 0U) | (c->asked[i] ? 0U : 8U));
+        if (below(a, 2) == 0)
+            client_sets_prefetch(c, 50);
     }
 }
 
@@ -434,9 +462,7 @@ static void client_acts(struct all *a)
     if (!c->open) {
         c->open = true;
         put_method(&c->out, 1, AMQP_CHANNEL_OPEN_METHOD, "s", "");
-        put_method(&c->out, 1, AMQP_BASIC_QOS_METHOD, "lwb", 0U, (unsigned)PREFETCH, 0U);
         c->all = below(a, 2 * PREFETCH);
-        put_method(&c->out, 1, AMQP_BASIC_QOS_METHOD, "lwb", 0U, c->all, 1U);
         c->tx = below(a, 4) == 0;
         if (c->tx)
             put_method(&c->out, 1, AMQP_TX_SELECT_METHOD, "");
@@ -519,8 +545,10 @@ static void step(struct all *a)
         a->w.wakes = below(a, 3) == 0;
         if (below(a, 30) == 0)
             a->w.intake.passes = below(a, 3) == 0;
+        a->w.intake.is_quorum = below(a, 4) == 0;
         if (below(a, 4) == 0)
             local_review(a->w.queue);
+        MUST(proxy_context_move(&a->w.context) > a->w.context.now);
         MUST(proxy_context_answer_gets(&a->w.context) > a->w.context.now);
         MUST(proxy_context_end_returns(&a->w.context) > a->w.context.now);
         (void)proxy_context_pump(&a->w.context);
@@ -537,6 +565,7 @@ static void settle_down(struct all *a)
     a->w.wakes = a->w.intake.passes = false;
     for (int i = 0; i < 20; i++) {
         local_review(a->w.queue);
+        (void)proxy_context_move(&a->w.context);
         comes_in(a, SIDE_CLIENT, &a->client.out, SIZE_MAX);
         goes_out(a, SIDE_UPSTREAM, UINT32_MAX);
         comes_in(a, SIDE_UPSTREAM, &a->rabbit.out, SIZE_MAX);
@@ -553,7 +582,7 @@ static void agree(struct all *a)
 {
     const struct client *c = &a->client;
     bool any_wait = false;
-    MUST(!c->getting);
+    MUST(!c->getting && c->n_qos == 0);
     for (unsigned i = 1; i <= a->w.n_messages; i++) {
         int state = a->w.message[i].state;
         MUST(c->acked[OURS][i] == (state == PROXY_ACK || state == PROXY_DISCARD));

@@ -293,6 +293,8 @@ START_TEST(a_service_takes_over_consumers_and_leaves_again)
     ck_assert_int_eq(proxy_world_serve_second(&talk), 0);
     ck_assert_int_eq(proxy_world_serve_second(&talk), ERR_INVALID);
     talk_pump();
+    put_method(&talk_bytes, 1, AMQP_BASIC_CANCEL_OK_METHOD, "s", "b");
+    talk_feed(SIDE_UPSTREAM);
     CLIENT_GETS("deliver b 1/0 u1");
     ack_and_pump(1);
     UPSTREAM_GETS("cancel ack 1/0");
@@ -301,7 +303,7 @@ START_TEST(a_service_takes_over_consumers_and_leaves_again)
     proxy_world_end_second(&talk, false);
     talk_pump();
     UPSTREAM_GETS("consume 0 second");
-    talk_upstream_delivers("b", 2, "u2");
+    talk_upstream_delivers("amq.harbinger.8000000000000002", 2, "u2");
     CLIENT_GETS("deliver b 3/0 u2");
     proxy_context_end_turn(&talk.context);
     ck_assert_uint_eq(talk.n_offers, 1);
