@@ -28,7 +28,7 @@ struct rules {
 const char *judge_step_aside_reason(const struct judge *j, const struct judged_queue *intake)
 {
     return j->conf->backend == CONF_BACKEND_HARBINGER
-               ? queue_step_aside_reason(&intake->facts, j->evidence->version)
+               ? queue_unkept_rule(&intake->facts, j->evidence->version)
                : NULL;
 }
 

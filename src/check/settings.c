@@ -133,8 +133,9 @@ static void add_text(const struct settings *s, const char *full_name, struct sha
 /* The settings become the arguments of an equivalent queue, so that one function derives all facts. */
 struct queue_facts settings_facts(const struct settings *s)
 {
-    static const char *const numbers[] = {"x-message-ttl", "x-max-length", "x-max-length-bytes",
-                                          "x-consumer-timeout", "x-max-priority"};
+    static const char *const numbers[] = {"x-message-ttl",      "x-max-length",
+                                          "x-max-length-bytes", "x-consumer-timeout",
+                                          "x-max-priority",     "x-expires"};
     struct shape shape;
     shape_init(&shape);
     shape.auto_delete = s->auto_delete;

@@ -43,6 +43,7 @@ enum conf_backend { CONF_BACKEND_RABBITMQ, CONF_BACKEND_HARBINGER };
 enum conf_policy { CONF_POLICY_PAPER, CONF_POLICY_SEPT };
 enum conf_order { CONF_ORDER_AUTO, CONF_ORDER_LEVELS, CONF_ORDER_FIFO };
 enum conf_pause { CONF_PAUSE_AUTO, CONF_PAUSE_ALWAYS, CONF_PAUSE_NEVER };
+enum conf_hold { CONF_HOLD_SAFE, CONF_HOLD_ALWAYS };
 enum conf_dead { CONF_DEAD_DROP_OLDEST, CONF_DEAD_REFUSE };
 enum conf_topology { CONF_TOPOLOGY_DECLARE, CONF_TOPOLOGY_CHECK, CONF_TOPOLOGY_OFF };
 enum conf_routing_key { CONF_KEY_BOTH, CONF_KEY_ORIGINAL, CONF_KEY_QUEUE };
@@ -164,6 +165,8 @@ struct conf {
         unsigned per_worker;     /* held for each message that the workers can have */
         mono_t idle_after;       /* without workers; 0 = never */
         mono_t delivery_timeout; /* RabbitMQ's; 0 = none */
+        enum conf_hold hold;
+        struct conf_texts ignore_rules; /* arguments and policy keys; may be empty */
     } intake;
 
     struct {

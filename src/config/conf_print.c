@@ -77,7 +77,8 @@ int conf_value_print(const struct conf_option *o, const struct conf *c, bool red
     switch (o->type) {
     case CONF_T_TEXT:
         return print_uri(*(char *const *)at, redact && o->syntax == CONF_S_HTTP_URI, out);
-    case CONF_T_TEXTS: return print_texts(at, redact && !is_preset(o, at), out);
+    case CONF_T_TEXTS:
+        return print_texts(at, redact && o->syntax == CONF_S_URI && !is_preset(o, at), out);
     case CONF_T_BOOL: return buf_printf(out, "%s", *(const bool *)at ? "true" : "false");
     case CONF_T_UNSIGNED: return buf_printf(out, "%u", *(const unsigned *)at);
     case CONF_T_U64: return buf_printf(out, "%" PRIu64, *(const uint64_t *)at);

@@ -8,6 +8,7 @@ static const char *const backend_names[] = {"rabbitmq", "harbinger", NULL};
 static const char *const policy_names[] = {"paper", "sept", NULL};
 static const char *const order_names[] = {"auto", "levels", "fifo", NULL};
 static const char *const pause_names[] = {"auto", "always", "never", NULL};
+static const char *const hold_names[] = {"safe", "always", NULL};
 static const char *const dead_names[] = {"drop_oldest", "refuse_submits", NULL};
 static const char *const topology_names[] = {"declare", "check", "off", NULL};
 static const char *const work_type_names[] = {"classic", "quorum", NULL};
@@ -117,6 +118,12 @@ static const struct conf_option rows[] = {
     {ROW("intake.delivery_timeout", DURATION, intake.delivery_timeout, "30min"), RANGE("0", "365d"),
      HELP("Set this to RabbitMQ's consumer_timeout. When a job has waited for a third of this time, the harbinger backend "
           "returns it to a classic intake and consumes it again. 0 turns this off.")},
+    {ROW("intake.hold", ENUM, intake.hold, "safe"), .names = hold_names, R,
+     HELP("When the harbinger backend holds jobs. With always, it also holds them in shadow mode, and while the intake has "
+          "consumers that do not come through Harbinger.")},
+    {ROW("intake.ignore_rules", TEXTS, intake.ignore_rules, "[]"), .syntax = CONF_S_NAME, R, .example = "[x-team]",
+     HELP("Queue arguments and policy keys that do not affect how jobs are delivered. The harbinger backend passes the workers "
+          "to RabbitMQ while the intake has one that is neither known nor listed here (docs/check.md).")},
 
     {ROW("work.queue", TEXT, work.queue, "harbinger.work"), .syntax = CONF_S_NAME, MINIMAL,
      HELP("Priority queue that workers consume from.")},

@@ -272,19 +272,22 @@ static int set_text(const struct conf_option *o, struct conf *c, const struct co
     return 0;
 }
 
+enum { MAX_NAMES = 64 };
+
 static int set_texts(const struct conf_option *o, struct conf *c, const struct conf_value *v,
                      char why[CONF_WHY])
 {
-    if (v->n == 0)
+    bool are_uris = o->syntax == CONF_S_URI;
+    if (v->n == 0 && are_uris)
         return refuse_shape(o, "the list is empty", why);
-    if (v->n > MAX_URIS)
+    if (v->n > (are_uris ? MAX_URIS : MAX_NAMES))
         return refuse_shape(o, "the list is too long", why);
     for (size_t i = 0; i < v->n; i++) {
         const char *problem = conf_syntax_problem(o->syntax, &v->items[i]);
         if (problem != NULL)
             return refuse(o, &v->items[i], problem, why);
     }
-    struct conf_texts t = {.v = calloc(v->n, sizeof *t.v)};
+    struct conf_texts t = {.v = calloc(v->n + 1, sizeof *t.v)};
     if (t.v == NULL)
         return ERR_NOMEM;
     for (; t.n < v->n; t.n++) {

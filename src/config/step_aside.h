@@ -5,10 +5,18 @@
 #ifndef HARBINGER_CONFIG_STEP_ASIDE_H
 #define HARBINGER_CONFIG_STEP_ASIDE_H
 
+#include "config/conf.h"
 #include "io/amqp/queue_facts.h"
 
-/* Why Harbinger steps aside for the queue, as a clause such as "it is a stream", or NULL if it does not. */
-const char *queue_step_aside_reason(const struct queue_facts *facts, struct server_version v);
+enum { STEP_ASIDE_BYTES = 400 };
+
+/* Why Harbinger steps aside for the queue, as a clause such as "it is a stream", or NULL if it does not.
+ * The text is in `out`. It may contain names that users have chosen. */
+const char *queue_step_aside_reason(const struct conf *conf, const struct queue_facts *facts,
+                                    struct server_version v, char out[STEP_ASIDE_BYTES]);
+
+/* The same for the rules that Harbinger knows and cannot keep, whatever its options. The text is static. */
+const char *queue_unkept_rule(const struct queue_facts *facts, struct server_version v);
 
 /* With a smaller delivery limit, a restart or two could drop a job that no worker has seen. */
 enum { LEAST_DELIVERY_LIMIT = 3 };

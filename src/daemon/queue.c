@@ -197,7 +197,7 @@ static bool is_fit(void *ctx)
     q->is_unfit =
         f->exclusive || f->type == TOPOLOGY_STREAM || (q->options.is_matched && f->auto_delete);
     q->standing.aside =
-        q->is_unfit ? queue_step_aside_reason(f, link_server_version(q->options.consume)) : NULL;
+        q->is_unfit ? queue_unkept_rule(f, link_server_version(q->options.consume)) : NULL;
     if (q->is_unfit && !was_unfit)
         log_event(q->options.log, q->options.is_matched ? LOG_INFO : LOG_WARN, "queue.not_taken",
                   "queue=" LOG_Q " reason=" LOG_Q, name_of(q), q->standing.aside);

@@ -7,9 +7,10 @@
 #include <event2/event.h>
 #include <stdlib.h>
 
-#define USUAL_PAUSE (60 * MONO_S)
-#define SHORT_PAUSE (5 * MONO_S)
-#define PREPARE_FOR (3 * MONO_S)
+#define USUAL_PAUSE    (60 * MONO_S)
+#define SHORT_PAUSE    (5 * MONO_S)
+#define EXPIRING_PAUSE (10 * MONO_S)
+#define PREPARE_FOR    (3 * MONO_S)
 /* A work queue that is created without the intake's policies lacks them for good, so it is worth a longer wait. */
 #define PREPARE_HEIR_FOR (10 * MONO_S)
 
@@ -30,6 +31,7 @@ struct queue_check {
     struct settings known[TOPOLOGY_OF_MAX]; /* from the management API; intake and work queue */
     struct verdict verdict;
     bool has_verdict;
+    struct queue_number n_ready; /* in the intake */
 
     struct inquiry *inquiry; /* under way, or NULL */
     unsigned due_trials;     /* for the next inquiry, in addition to the usual ones */
@@ -134,6 +136,9 @@ static void take_settings(struct queue_check *c, size_t index)
 static void take_all_settings(struct queue_check *c)
 {
     const struct topology_of *t = c->options.topology;
+    const json_t *ready = json_object_get(
+        evidence_answer(&c->evidence, QUESTION_QUEUE(name_of(c)), NULL), "messages_ready");
+    c->n_ready = (struct queue_number){json_is_integer(ready), json_integer_value(ready)};
     for (size_t i = 0; i < t->n; i++)
         if (i == 0 || &t->facts[i] == t->work_facts)
             take_settings(c, i);
@@ -273,8 +278,11 @@ static mono_t next_pause(struct queue_check *c)
         awaits =
             awaits || evidence_awaits_policies(&c->evidence, c->evidence.wanted.objects[i].name);
     c->n_short_pauses = awaits ? c->n_short_pauses + 1 : 0;
-    return may_not_read(c) || (awaits && c->n_short_pauses <= MAX_SHORT_PAUSES) ? SHORT_PAUSE
-                                                                                : USUAL_PAUSE;
+    if (may_not_read(c) || (awaits && c->n_short_pauses <= MAX_SHORT_PAUSES))
+        return SHORT_PAUSE;
+    bool counts =
+        c->options.management != NULL && c->options.conf->backend == CONF_BACKEND_HARBINGER;
+    return counts && c->options.topology->intake_facts->expires ? EXPIRING_PAUSE : USUAL_PAUSE;
 }
 
 static void on_inquired(void *ctx, bool lost)
@@ -283,13 +291,13 @@ static void on_inquired(void *ctx, bool lost)
     stop(c);
     if (!link_is_up(c->options.link))
         return;
+    take_all_settings(c);
     mono_t pause = next_pause(c);
     if (!c->due_again) {
         c->due_at = clock_now() + pause;
         c->due_trials = pause == USUAL_PAUSE ? COUNT_WORK : 0;
     }
     c->management_is_slow = c->evidence.no_management.code == ERR_LOST;
-    take_all_settings(c);
     renew_verdict(c);
     c->options.on_facts(c->options.ctx);
 }
@@ -349,7 +357,18 @@ void queue_check_take_topology(struct queue_check *c, const struct topology_repo
     queue_check_tick(c, clock_now());
 }
 
+void queue_check_declared(struct queue_check *c, struct text arguments)
+{
+}
+
 /* ---- state ---- */
+
+bool queue_check_ready_count(const struct queue_check *c, uint64_t *out)
+{
+    bool is_known = c->n_ready.is_set && c->n_ready.value >= 0;
+    *out = is_known ? (uint64_t)c->n_ready.value : 0;
+    return is_known;
+}
 
 const struct verdict *queue_check_verdict(const struct queue_check *c)
 {

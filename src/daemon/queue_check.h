@@ -46,6 +46,10 @@ void queue_check_complete(struct queue_check *c, size_t index, const struct shap
 /* Call it when a topology check has been answered. */
 void queue_check_take_topology(struct queue_check *c, const struct topology_report *report);
 
+/* Call it with the argument table, without its length, of each declaration of the intake that the proxy has
+ * relayed and RabbitMQ has accepted. It calls on_facts if the facts have changed. */
+void queue_check_declared(struct queue_check *c, struct text arguments);
+
 /* Call it once a second while the queue runs. */
 void queue_check_tick(struct queue_check *c, mono_t now);
 /* Repeats everything at the next tick. */
@@ -53,6 +57,10 @@ void queue_check_again(struct queue_check *c);
 
 /* The latest verdict, or NULL before the first. It is valid until the next event. */
 const struct verdict *queue_check_verdict(const struct queue_check *c);
+/* The intake's ready messages by the management API's latest answer; false if that did not tell. Unlike a
+ * passive declaration, the question does not keep an expiring queue alive. For such a queue it is asked every
+ * 10 s. */
+bool queue_check_ready_count(const struct queue_check *c, uint64_t *out);
 /* Why the queue cannot be ready, or "". */
 const char *queue_check_obstacle(const struct queue_check *c);
 

@@ -30,8 +30,12 @@ struct standing standing_of(const struct standing_view *v, mono_t now)
 {
     const struct standing_history *h = v->history;
     struct standing s = {.consumer_timeout = certain_timeout(v)};
-    if (v->conf->backend == CONF_BACKEND_HARBINGER)
-        s.aside = queue_step_aside_reason(v->facts, v->version);
+    static char reason[STEP_ASIDE_BYTES];
+    if (v->conf->backend == CONF_BACKEND_HARBINGER) {
+        s.aside = queue_unkept_rule(v->facts, v->version);
+        if (s.aside == NULL)
+            s.aside = queue_step_aside_reason(v->conf, v->facts, v->version, reason);
+    }
     bool is_long_down = h->down_since != 0 && now - h->down_since >= PASS_WHEN_DOWN_FOR;
     s.passes = s.aside != NULL || v->in_doubt || h->forbidden || (is_long_down && !v->has_jobs);
     return s;

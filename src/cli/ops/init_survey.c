@@ -116,7 +116,7 @@ static void describe(struct found_queue *q, const json_t *answer, struct server_
     struct queue_facts facts = settings_facts(&settings);
     settings_fini(&settings);
     if (q->left_out == NULL)
-        q->left_out = queue_step_aside_reason(&facts, version);
+        q->left_out = queue_unkept_rule(&facts, version);
     if (json_is_integer(consumers))
         note_counts(q, facts.type == TOPOLOGY_QUORUM ? "quorum, " : "",
                     json_integer_value(consumers),

@@ -51,6 +51,7 @@ struct queue_facts queue_facts_of(enum topology_queue_type type, const struct sh
     struct queue_facts facts = {
         .type = type,
         .auto_delete = shape->auto_delete,
+        .expires = number_of(shape, "x-expires").is_set,
         .single_active = single != NULL && single->number != 0,
         .has_delivery_limit = limit.is_set,
         .delivery_limit = limit.value,

@@ -45,6 +45,7 @@ struct queue_facts {
     bool policies_known;  /* the values below include what policies set */
 
     bool auto_delete;
+    bool expires; /* RabbitMQ deletes it when it has been unused for a while */
     bool single_active;
     bool has_delivery_limit; /* it is set explicitly; RabbitMQ 4's default does not count */
     int64_t delivery_limit;  /* a negative value means unlimited only from RabbitMQ 4.0 on */

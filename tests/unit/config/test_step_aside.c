@@ -32,7 +32,7 @@ START_TEST(each_rule_has_its_reason)
 {
     for (size_t i = 0; i < ARRAY_SIZE(queues); i++) {
         struct server_version v = {.major = queues[i].major};
-        const char *got = queue_step_aside_reason(&queues[i].facts, v), *wanted = queues[i].reason;
+        const char *got = queue_unkept_rule(&queues[i].facts, v), *wanted = queues[i].reason;
         ck_assert_msg(wanted == NULL ? got == NULL : got != NULL && strstr(got, wanted) != NULL,
                       "queue %zu: %s", i, got != NULL ? got : "no reason");
     }
