@@ -91,6 +91,10 @@ void meter_tick(struct meter *m, const struct meter_facts *facts, mono_t now)
     waits_tick(m->waits, facts->backlog, facts->n_upstream, now);
 }
 
+void meter_counted(struct meter *m, uint64_t ready, mono_t now)
+{
+}
+
 void meter_reload(struct meter *m)
 {
     if (m->mode == m->conf->mode)

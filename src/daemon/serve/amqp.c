@@ -252,6 +252,13 @@ static void deleted(void *ctx)
     w->source->deleted(w->source->ctx);
 }
 
+static void declared(void *ctx, struct text arguments)
+{
+    const struct serve_amqp *w = ctx;
+    if (w->source->declared != NULL)
+        w->source->declared(w->source->ctx, arguments);
+}
+
 static void describe(void *ctx, struct proxy_intake *out)
 {
     const struct serve_amqp *w = ctx;
@@ -369,6 +376,7 @@ int serve_amqp_new(struct listeners *l, const struct job_source *source, struct 
         .describe = describe,
         .purge = purge,
         .deleted = deleted,
+        .declared = declared,
         .pull = pull,
         .settle = settle,
         .touched = touched,

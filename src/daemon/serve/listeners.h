@@ -38,6 +38,7 @@ struct job_source {
     uint64_t (*spilled)(void *ctx);
     /* As in struct proxy_service. */
     void (*deleted)(void *ctx);
+    void (*declared)(void *ctx, struct text arguments); /* may be NULL */
     void (*describe)(void *ctx, struct proxy_intake *out);
     /* Whether a basic.nack with requeue leaves a job's delivery count as it is. */
     bool (*ignores_nacks)(void *ctx);

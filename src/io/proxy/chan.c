@@ -1,9 +1,11 @@
 #include "io/proxy/chan.h"
 
 #include "base/err.h"
+#include "io/proxy/declarations.h"
 #include "io/proxy/local.h"
 #include "io/proxy/move.h"
 #include "io/proxy/queue_methods.h"
+#include "io/proxy/workers.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -45,6 +47,7 @@ struct chan *chan_new(struct session *s, uint16_t number)
     list_init(&ch->returning);
     list_init(&ch->asking);
     list_init(&ch->purging);
+    list_init(&ch->declarations);
     list_init(&ch->move.node);
     s->channels[number] = ch;
     s->n_open++;
@@ -62,6 +65,9 @@ void chan_free(struct chan *ch)
     }
     list_remove(&ch->returning);
     list_remove(&ch->asking);
+    for (unsigned i = 0; i < ch->n_awaited; i++)
+        workers_get_ends(&ch->awaited[ch->awaited_first + i]);
+    declarations_fini(ch);
     queue_abandon_request(ch);
     move_abandon(ch);
     chan_end_uses(ch);
@@ -121,6 +127,8 @@ struct proxy_consumer *chan_consumer_find(struct chan *ch, struct text tag, enum
 void chan_consumer_start(struct proxy_consumer *c)
 {
     c->active = !c->stopped;
+    if (c->queue != NULL)
+        proxy_queue_touch(c->queue);
     if (!c->ours || !c->active)
         return;
     c->chan->session->n_takers++;
@@ -202,6 +210,7 @@ int chan_await(struct chan *ch, const struct awaited *a)
     ch->awaited[ch->n_awaited++] = *a;
     if (a->consumer != NULL)
         a->consumer->awaited = true;
+    workers_get_begins(a);
     return 0;
 }
 
@@ -221,5 +230,6 @@ bool chan_answered(struct chan *ch, enum awaited_reply reply, struct awaited *ou
     ch->awaited_first = --ch->n_awaited > 0 ? ch->awaited_first + 1 : 0;
     if (out->consumer != NULL)
         out->consumer->awaited = false;
+    workers_get_ends(out);
     return true;
 }

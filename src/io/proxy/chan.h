@@ -9,6 +9,7 @@
  *   tx.c         transactions              evict.c      closing a channel in RabbitMQ's place
  *   queue.c      which queue a name means  move.c       between local and real consumers
  *   queue_methods.c   declare, purge and delete
+ *   declarations.c    what a declaration says      workers.c    what RabbitMQ counts as consumers
  */
 #ifndef HARBINGER_IO_PROXY_CHAN_H
 #define HARBINGER_IO_PROXY_CHAN_H
@@ -29,6 +30,15 @@
 
 /* ---- consumers ---- */
 
+/* What RabbitMQ has of one consumer of the intake (workers.c). */
+struct upstream_share {
+    bool is_subscribed;      /* from the basic.consume until RabbitMQ confirms the end */
+    uint32_t n_jobs;         /* its unsettled deliveries */
+    uint32_t n_ended;        /* the subscriptions that have ended with some of those, at most */
+    uint32_t n_ended_jobs;   /* their deliveries */
+    uint64_t last_ended_tag; /* none of these has a higher tag, in the client's numbering */
+};
+
 /* A consumer of any queue: RabbitMQ's deliveries name theirs, and it must be known whether those are
  * to be acknowledged. One that was cancelled stays until its deliveries are settled. */
 struct proxy_consumer {
@@ -46,11 +56,13 @@ struct proxy_consumer {
     struct list watched;   /* context.watched, or none */
     uint32_t unsettled;    /* its deliveries, RabbitMQ's too: they keep it here */
     struct list of_queue;  /* queue.consumers, or none */
-    bool is_movable;       /* it names the intake, so it can be local */
-    struct buf arguments;  /* of its basic.consume, in that case */
-    bool local;            /* RabbitMQ does not know it (local.h), and nobody has cancelled it */
-    bool joining;  /* the proxy has cancelled its subscription, and cancel-ok has not come */
-    bool was_real; /* the proxy has cancelled a subscription of it before */
+    bool names_intake;
+    struct upstream_share share;
+    bool is_movable;      /* it names the intake, and it can be local */
+    struct buf arguments; /* of its basic.consume, in that case */
+    bool local;           /* RabbitMQ does not know it (local.h), and nobody has cancelled it */
+    bool joining;         /* the proxy has cancelled its subscription, and cancel-ok has not come */
+    bool was_real;        /* the proxy has cancelled a subscription of it before */
     bool exclusive;
     bool owes_cancel;  /* its queue is gone, and the client has not been told yet */
     bool ours;         /* it gets the service's jobs */
@@ -73,6 +85,7 @@ struct awaited {
     struct proxy_consumer *consumer; /* NULL for basic.get */
     struct proxy_queue *queue;       /* of a get; NULL if the proxy has no record of it */
     bool ours, no_ack;               /* of a get */
+    bool is_passed;                  /* of a get: RabbitMQ answers it from the intake */
     bool unasked;                    /* of a consume: the client does not want to hear the answer */
 };
 
@@ -158,6 +171,10 @@ struct chan {
     bool tx;
     uint32_t last_commit, last_committed; /* that the client has sent; that RabbitMQ has answered */
 
+    /* declarations.c */
+    struct list declarations;                 /* the oldest first */
+    uint32_t n_declares, n_declares_answered; /* of any queue, with an answer */
+
     /* queue_methods.c */
     enum queue_request request; /* whose answer the proxy acts on */
     struct proxy_queue *request_for;
@@ -205,6 +222,8 @@ bool chan_answered(struct chan *ch, enum awaited_reply reply, struct awaited *ou
 
 uint32_t chan_window(const struct chan *ch);
 uint32_t chan_consumer_window(const struct proxy_consumer *c);
+/* Whether one of ours could take a message now. */
+bool chan_consumer_has_room(const struct proxy_consumer *c);
 /* The consumer may be able to take one: in line again, if it is in none. */
 void chan_consumer_wake(struct proxy_consumer *c);
 /* Out of the line, or of where it waits to get in. */

@@ -9,6 +9,7 @@
 #include "io/proxy/probe.h"
 #include "io/proxy/queue_methods.h"
 #include "io/proxy/tx.h"
+#include "io/proxy/workers.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -182,6 +183,7 @@ static double priority_of(struct text arguments)
 static int await_consume(struct call *c, struct proxy_consumer *new, char *bits)
 {
     bool unasked = (*bits & CONSUME_NOWAIT) != 0;
+    new->share.is_subscribed = new->names_intake;
     if (unasked && new->number == 0) {
         chan_consumer_start(new);
         return FORWARD;
@@ -218,7 +220,7 @@ static int refuse_tag(struct session *s, struct text tag)
 }
 
 static struct proxy_consumer *consumer_for(struct chan *ch, const struct frames_consume *request,
-                                           struct named_queue named)
+                                           struct named_queue named, bool is_movable)
 {
     enum queue_kind kind = named.kind;
     struct proxy_consumer *new = chan_consumer_new(ch);
@@ -234,7 +236,9 @@ static struct proxy_consumer *consumer_for(struct chan *ch, const struct frames_
     new->priority = priority_of(request->arguments);
     new->qos.asked = ch->each.asked;
     chan_consumer_name(new, request->tag);
-    return kind != QUEUE_INTAKE || local_register(new, request) == 0 ? new : NULL;
+    new->names_intake = kind == QUEUE_INTAKE;
+    new->exclusive = new->names_intake && (request->bits & CONSUME_EXCLUSIVE) != 0;
+    return !is_movable || local_register(new, request) == 0 ? new : NULL;
 }
 
 static int on_consume(struct call *c)
@@ -248,11 +252,10 @@ static int on_consume(struct call *c)
     struct named_queue named;
     if (chan_find_queue(c->ch, queue, true, &named) < 0)
         return ERR_NOMEM;
-    if (named.kind == QUEUE_INTAKE && (c->a.cut || !local_accepts(request.arguments)))
-        named = (struct named_queue){QUEUE_OTHER, NULL};
+    bool is_movable = named.kind == QUEUE_INTAKE && !c->a.cut && local_accepts(request.arguments);
     if (c->s->n_consumers >= c->s->context->options.max_consumers)
         return ERR_INVALID;
-    int verdict = admit(c, named);
+    int verdict = admit(c, is_movable ? named : (struct named_queue){QUEUE_OTHER, NULL});
     bool is_local = verdict == PROBE_ALLOWED;
     if (!is_local && verdict != FORWARD)
         return verdict;
@@ -260,7 +263,7 @@ static int on_consume(struct call *c)
         return refuse_tag(c->s, tag);
     if (is_local && local_is_excluded(named.use->queue, &request))
         return chan_refuse(c->ch, named.use->queue, EVICT_EXCLUSIVE);
-    struct proxy_consumer *new = consumer_for(c->ch, &request, named);
+    struct proxy_consumer *new = consumer_for(c->ch, &request, named, is_movable);
     if (new == NULL)
         return ERR_NOMEM;
     return is_local ? local_consume(new, (request.bits & CONSUME_NOWAIT) != 0)
@@ -296,10 +299,16 @@ static int on_get(struct call *c)
         return ERR_NOMEM;
     struct proxy_queue *q = named.use != NULL ? named.use->queue : NULL;
     int verdict = admit(c, named);
-    if (verdict != FORWARD)
-        return verdict == PROBE_ALLOWED ? local_get(c->ch, q, no_ack) : verdict;
-    struct awaited a = {
-        .reply = REPLY_GET, .queue = q, .ours = named.kind == QUEUE_WORK, .no_ack = no_ack};
+    if (verdict != FORWARD && verdict != PROBE_ALLOWED)
+        return verdict;
+    workers_count_get(named);
+    if (verdict == PROBE_ALLOWED)
+        return local_get(c->ch, q, no_ack);
+    struct awaited a = {.reply = REPLY_GET,
+                        .queue = q,
+                        .ours = named.kind == QUEUE_WORK,
+                        .is_passed = named.kind == QUEUE_INTAKE,
+                        .no_ack = no_ack};
     return chan_await(c->ch, &a);
 }
 

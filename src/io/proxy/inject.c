@@ -55,6 +55,13 @@ static bool consumer_is_full(const struct proxy_consumer *c)
     return !c->no_ack && (c->unsettled >= chan_consumer_window(c) || !pacing_has_room(c));
 }
 
+bool chan_consumer_has_room(const struct proxy_consumer *c)
+{
+    return c->ours && c->active && is_serving(c->chan) && !consumer_is_full(c) &&
+           !channel_is_blocked(c) && pacing_has_shared_room(c) &&
+           !session_is_full(c->chan->session);
+}
+
 /* ---- turns ---- */
 
 static const struct proxy_consumer *consumer_at(const struct heap_node *node)

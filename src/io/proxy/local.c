@@ -28,7 +28,6 @@ bool local_accepts(struct text arguments)
 
 int local_register(struct proxy_consumer *c, const struct frames_consume *request)
 {
-    c->exclusive = (request->bits & CONSUME_EXCLUSIVE) != 0;
     c->is_movable = true;
     if (request->arguments.n == 0)
         return 0;
@@ -84,6 +83,7 @@ int local_consume(struct proxy_consumer *c, bool unasked)
 {
     c->ours = true;
     local_set(c, true);
+    proxy_queue_touch(c->queue);
     if (c->n_tag == 0)
         invent_tag(c);
     return send_sync(c->chan,

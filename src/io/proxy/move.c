@@ -87,6 +87,7 @@ static int make_real(struct proxy_consumer *c)
     if (r < 0)
         return r;
     session_touch(s);
+    c->share.is_subscribed = true;
     local_set(c, false);
     chan_consumer_set_ours(c, false);
     return 0;

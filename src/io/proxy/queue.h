@@ -47,6 +47,11 @@ struct proxy_queue {
         n_exclusive; /* local consumers that are not cancelled; the exclusive ones among them */
     uint32_t n_elsewhere; /* the intake's other consumers at RabbitMQ, as of the last declaration */
 
+    /* workers.c */
+    uint32_t n_passed_jobs;
+    uint32_t n_open_gets; /* of the intake at RabbitMQ: not answered, or not settled */
+    uint64_t n_gets, n_bound_gets, n_passed_deliveries;
+
     mono_t ack_timeout;    /* as of the latest review */
     mono_t evented_until;  /* its workers send Celery's events, so their acks are not timed */
     mono_t reorders_until; /* `reorders` is asked again then */

@@ -1,6 +1,7 @@
 #include "io/proxy/queue_methods.h"
 
 #include "base/err.h"
+#include "io/proxy/declarations.h"
 #include "io/proxy/defer.h"
 #include "io/proxy/frames.h"
 
@@ -33,7 +34,7 @@ int queue_on_declare(struct call *c)
         return ERR_NOMEM;
     if (c->ch->declared.kind == QUEUE_INTAKE)
         c->ch->own_at_declare = proxy_queue_describe(c->ch->declared.use->queue).own_consumers;
-    return FORWARD;
+    return declarations_note(c, c->ch->declared);
 }
 
 static uint32_t without(uint32_t all, uint32_t some)
@@ -58,7 +59,9 @@ int queue_on_declare_ok(struct call *c)
     struct text name = args_short(&c->a);
     char *messages = args_take(&c->a, 4), *consumers = args_take(&c->a, 4);
     struct named_queue named;
-    if (c->a.cut || name.n == 0)
+    if (declarations_accept(c->ch) == SWALLOW)
+        return SWALLOW;
+    if (c->a.cut || name.n == 0 || c->ch->state == CHAN_LEAVING)
         return FORWARD;
     if (chan_find_queue(c->ch, name, false, &named) < 0)
         return ERR_NOMEM;

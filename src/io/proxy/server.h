@@ -158,6 +158,27 @@ void proxy_queue_cancel_consumers(struct proxy_queue *q);
 uint64_t proxy_queue_free_slots(const struct proxy_queue *q);
 /* Whether a worker consumes it through the proxy, be it at RabbitMQ. */
 bool proxy_queue_has_consumers(const struct proxy_queue *q);
+
+/* The workers of one queue, as they are now. */
+struct proxy_workers {
+    uint32_t local;  /* consumers of the intake that get the service's jobs, or are about to */
+    uint32_t passed; /* active consumers of the intake that are real ones at RabbitMQ */
+    /* The most that RabbitMQ's count of the intake's consumers includes for this proxy's clients. */
+    uint32_t counted;
+    uint32_t bound;       /* active consumers that name the work queue: they cannot be passed */
+    uint32_t passed_jobs; /* RabbitMQ's own deliveries from the intake that are not settled */
+    bool has_exclusive;   /* one of the local or passed consumers is exclusive */
+    bool has_room;        /* a local consumer could take a job right now */
+
+    /* These only count up. */
+    uint64_t n_gets;       /* basic.get that names the intake, passed or not */
+    uint64_t n_bound_gets; /* basic.get that names the work queue */
+    uint64_t n_passed_deliveries;
+};
+
+/* It looks at each consumer of the queue. */
+struct proxy_workers proxy_queue_workers(const struct proxy_queue *q);
+
 /* Only the counts of its consumers and deliveries are set. */
 const struct proxy_stats *proxy_queue_stats(const struct proxy_queue *q);
 

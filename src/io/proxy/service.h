@@ -102,6 +102,10 @@ struct proxy_service {
     /* A client has deleted the intake. It may call proxy_queue_cancel_consumers. May be NULL. */
     void (*deleted)(void *ctx);
 
+    /* RabbitMQ has accepted a client's declaration of the intake, which was not passive. `arguments` is the content
+     * of its table. May be NULL. */
+    void (*declared)(void *ctx, struct text arguments);
+
     /* The next message for `consumer`, a number that the server never uses twice; its top bit is
      * set, so that it is no consumer of another face. There is no lease: the message is the
      * consumer's until it is settled. HB_BROKER_OK, EMPTY or NOMEM. */
@@ -112,7 +116,7 @@ struct proxy_service {
      * no other effect. What comes in front again does so newest first. */
     int (*settle)(void *ctx, const struct proxy_settlement *s);
 
-    /* The service was used: its next deadline may be another one. Once per turn of the loop. */
+    /* The service was used, or a worker has come: its next deadline may be another one. Once per turn of the loop. */
     void (*touched)(void *ctx);
 
     /* Although none waits, messages may come within moments, since somebody asked for one: a basic.get is

@@ -77,6 +77,7 @@ struct session {
     bool leaves;       /* RabbitMQ was told connection.close, by the client or in its place */
     bool hears_cancel; /* the client has the capability consumer_cancel_notify */
     struct deferral deferral;
+    size_t declaration_bytes; /* declarations.c */
     char vhost[256], user[64], product[64];
     bool
         acks_early; /* its client library is Celery's, which acks tasks before the work by default */

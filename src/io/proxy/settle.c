@@ -4,6 +4,7 @@
 #include "base/err.h"
 #include "io/proxy/frames.h"
 #include "io/proxy/local.h"
+#include "io/proxy/workers.h"
 
 #include <assert.h>
 
@@ -154,6 +155,7 @@ static void settle_tag(struct chan *ch, struct tag *tag, enum proxy_outcome outc
 static void forget_tag(struct chan *ch, struct tag *tag)
 {
     struct proxy_consumer *c = tag->consumer;
+    workers_settled(tag);
     tags_remove(&ch->tags, tag);
     ch->theirs -= c != NULL;
     make_way(ch, c);

@@ -41,7 +41,7 @@ struct tag {
     bool nacked;        /* settled by basic.nack */
     uint32_t
         commit; /* the number of the commit that will settle it, from 1; 0: the client has not settled it */
-    struct proxy_queue *queue;       /* ours only */
+    struct proxy_queue *queue;       /* of RabbitMQ's: NULL unless it comes from an intake */
     struct sharing_job *job;         /* ours only: its place in the inferred window, or NULL */
     mono_t ran;                      /* how long its job ran, by that window; negative: not known */
     struct proxy_consumer *consumer; /* NULL: it was asked for by basic.get */

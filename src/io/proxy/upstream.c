@@ -8,6 +8,7 @@
 #include "io/proxy/move.h"
 #include "io/proxy/queue_methods.h"
 #include "io/proxy/tx.h"
+#include "io/proxy/workers.h"
 
 /* ---- connection ---- */
 
@@ -167,6 +168,7 @@ static int on_cancel_ok(struct call *c)
         c->a.cut ? NULL : chan_consumer_find(c->ch, tag, SIDE_UPSTREAM);
     if (consumer == NULL)
         return FORWARD;
+    workers_unsubscribed(consumer);
     if (consumer->joining) {
         move_cancelled(consumer);
         return SWALLOW;
@@ -193,6 +195,8 @@ static int on_cancel(struct call *c)
     struct text tag = args_short(&c->a);
     struct proxy_consumer *consumer =
         c->a.cut ? NULL : chan_consumer_find(c->ch, tag, SIDE_UPSTREAM);
+    if (consumer != NULL)
+        workers_unsubscribed(consumer);
     if (consumer != NULL && consumer->over)
         return SWALLOW; /* it was joining, and the proxy has told the client */
     int r = move_retag(c, consumer, SIDE_CLIENT);
@@ -206,13 +210,15 @@ static int on_cancel(struct call *c)
 
 /* ---- deliveries ---- */
 
-/* RabbitMQ's own delivery gets the client's next number. */
-static int number(struct call *c, char *at, struct proxy_consumer *consumer, bool no_ack)
+/* RabbitMQ's own delivery gets the client's next number. `intake` is NULL if it comes from another queue. */
+static int number(struct call *c, char *at, struct proxy_consumer *consumer,
+                  struct proxy_queue *intake, bool no_ack)
 {
     struct chan *ch = c->ch;
     struct tag new = {.kind = TAG_UPSTREAM,
                       .client = ch->last_tag + 1,
                       .id = wire_get64(at),
+                      .queue = intake,
                       .consumer = consumer};
     int r = no_ack ? 0 : tags_append(&ch->tags, &new);
     if (r < 0)
@@ -221,6 +227,7 @@ static int number(struct call *c, char *at, struct proxy_consumer *consumer, boo
         ch->theirs++;
         consumer->unsettled++;
     }
+    workers_delivered(&new, no_ack);
     wire_put64(at, ++ch->last_tag);
     return FORWARD;
 }
@@ -233,7 +240,9 @@ static int on_deliver(struct call *c)
         return FORWARD;
     struct proxy_consumer *consumer = chan_consumer_find(c->ch, tag, SIDE_UPSTREAM);
     bool no_ack = consumer != NULL && consumer->no_ack;
-    int r = c->ch->state == CHAN_LEAVING ? FORWARD : number(c, at, consumer, no_ack);
+    struct proxy_queue *intake =
+        consumer != NULL && consumer->names_intake ? consumer->queue : NULL;
+    int r = c->ch->state == CHAN_LEAVING ? FORWARD : number(c, at, consumer, intake, no_ack);
     return r < 0 ? r : move_retag(c, consumer, SIDE_CLIENT);
 }
 
@@ -248,7 +257,7 @@ static int on_get_ok(struct call *c)
     bool known = chan_answered(c->ch, REPLY_GET, &a);
     if (known && a.queue != NULL)
         proxy_queue_offer(a.queue);
-    return number(c, at, NULL, known && a.no_ack);
+    return number(c, at, NULL, known && a.is_passed ? a.queue : NULL, known && a.no_ack);
 }
 
 /* What it had sent between the client's recover and this is void too. */
@@ -281,7 +290,7 @@ static const struct handler rows[] = {
     {AMQP_BASIC_CANCEL_OK_METHOD, .always = true, .handle = on_cancel_ok},
     {AMQP_BASIC_CANCEL_METHOD, .always = true, .handle = on_cancel},
     {AMQP_BASIC_QOS_OK_METHOD, .always = true, .handle = on_qos_ok},
-    {AMQP_QUEUE_DECLARE_OK_METHOD, .handle = queue_on_declare_ok},
+    {AMQP_QUEUE_DECLARE_OK_METHOD, .always = true, .handle = queue_on_declare_ok},
     {AMQP_QUEUE_PURGE_OK_METHOD, .handle = queue_on_purge_ok},
     {AMQP_QUEUE_DELETE_OK_METHOD, .handle = queue_on_delete_ok},
     {AMQP_TX_COMMIT_OK_METHOD, .handle = tx_on_commit_ok},

@@ -1,0 +1,88 @@
+#include "io/proxy/workers.h"
+
+void workers_count_get(struct named_queue named)
+{
+    if (named.kind == QUEUE_OTHER)
+        return;
+    struct proxy_queue *q = named.use->queue;
+    q->n_gets += named.kind == QUEUE_INTAKE;
+    q->n_bound_gets += named.kind == QUEUE_WORK;
+    proxy_queue_touch(q);
+}
+
+void workers_get_begins(const struct awaited *a)
+{
+    if (a->is_passed)
+        a->queue->n_open_gets++;
+}
+
+void workers_get_ends(const struct awaited *a)
+{
+    if (a->is_passed)
+        a->queue->n_open_gets--;
+}
+
+void workers_unsubscribed(struct proxy_consumer *c)
+{
+    struct upstream_share *share = &c->share;
+    share->is_subscribed = false;
+    share->n_ended += share->n_jobs > share->n_ended_jobs;
+    share->n_ended_jobs = share->n_jobs;
+    share->last_ended_tag = c->chan->last_tag;
+}
+
+void workers_delivered(const struct tag *tag, bool no_ack)
+{
+    struct proxy_queue *q = tag->queue;
+    if (q == NULL)
+        return;
+    q->n_passed_deliveries++;
+    if (no_ack)
+        return;
+    q->n_passed_jobs++;
+    if (tag->consumer != NULL)
+        tag->consumer->share.n_jobs++;
+    else
+        q->n_open_gets++;
+}
+
+void workers_settled(const struct tag *tag)
+{
+    struct proxy_queue *q = tag->queue;
+    if (q == NULL)
+        return;
+    if (--q->n_passed_jobs == 0 && q->context->shut)
+        proxy_queue_touch(q);
+    if (tag->consumer == NULL) {
+        q->n_open_gets--;
+        return;
+    }
+    struct upstream_share *share = &tag->consumer->share;
+    share->n_jobs--;
+    share->n_ended_jobs -= tag->client <= share->last_ended_tag;
+    if (share->n_ended > share->n_ended_jobs)
+        share->n_ended = share->n_ended_jobs;
+}
+
+struct proxy_workers proxy_queue_workers(const struct proxy_queue *q)
+{
+    bool is_quorum = proxy_queue_describe(q).is_quorum;
+    struct proxy_workers w = {.local = q->n_local,
+                              .counted = is_quorum ? q->n_open_gets : 0,
+                              .passed_jobs = q->n_passed_jobs,
+                              .has_exclusive = q->n_exclusive > 0,
+                              .n_gets = q->n_gets,
+                              .n_bound_gets = q->n_bound_gets,
+                              .n_passed_deliveries = q->n_passed_deliveries};
+    for (struct list *node = q->consumers.next; node != &q->consumers; node = node->next) {
+        const struct proxy_consumer *c = LIST_ENTRY(node, struct proxy_consumer, of_queue);
+        bool is_active = c->active && c->chan->state == CHAN_OPEN;
+        bool is_passed = is_active && c->share.is_subscribed && !c->local;
+        w.passed += is_passed;
+        w.bound += is_active && !c->names_intake;
+        w.counted += c->share.is_subscribed + (is_quorum ? c->share.n_ended : 0);
+        w.has_exclusive = w.has_exclusive || (is_passed && c->exclusive);
+        w.has_room = w.has_room || (c->local && chan_consumer_has_room(c));
+    }
+    return w;
+}

@@ -1,0 +1,25 @@
+/*
+ * Counts a queue's workers for proxy_queue_workers, and what RabbitMQ has of them.
+ *
+ * RabbitMQ counts a subscription from its basic.consume until its cancel-ok. A quorum queue goes on counting one that
+ * has ended, and counts each basic.get, for as long as their deliveries are not settled.
+ */
+#ifndef HARBINGER_IO_PROXY_WORKERS_H
+#define HARBINGER_IO_PROXY_WORKERS_H
+
+#include "io/proxy/chan.h"
+
+/* A client has sent basic.get for this queue. */
+void workers_count_get(struct named_queue named);
+/* A request begins and ceases to be awaited. Only a basic.get that is passed counts. */
+void workers_get_begins(const struct awaited *a);
+void workers_get_ends(const struct awaited *a);
+
+/* RabbitMQ has ended the consumer's subscription, if it had one. */
+void workers_unsubscribed(struct proxy_consumer *c);
+
+/* For RabbitMQ's own deliveries. Only those from an intake count. */
+void workers_delivered(const struct tag *tag, bool no_ack);
+void workers_settled(const struct tag *tag);
+
+#endif
