@@ -1,0 +1,50 @@
+#include "core/hold/headcount.h"
+
+static uint32_t larger(uint32_t a, uint32_t b)
+{
+    return a > b ? a : b;
+}
+
+void headcount_know(struct headcount *c, uint32_t known)
+{
+    c->most_known = larger(c->most_known, known);
+    c->most_known_in_excess = larger(c->most_known_in_excess, known);
+}
+
+void headcount_ask(struct headcount *c, uint32_t known, mono_t now)
+{
+    c->asked_at = now;
+    c->most_known = known;
+    if (c->unanswered_since == 0)
+        c->unanswered_since = now;
+}
+
+void headcount_answer(struct headcount *c, uint32_t ready, uint32_t consumers, mono_t now)
+{
+    c->as_of = c->asked_at;
+    c->unanswered_since = 0;
+    c->ready = ready;
+    c->consumers = consumers;
+    if (consumers <= c->most_known) {
+        c->excess_since = 0;
+        c->foreign = 0;
+        return;
+    }
+    c->least_count = consumers < c->least_count ? consumers : c->least_count;
+    if (c->excess_since == 0 || c->least_count <= c->most_known_in_excess) {
+        c->excess_since = now;
+        c->least_count = consumers;
+        c->most_known_in_excess = c->most_known;
+    }
+    if (c->foreign > 0 || c->as_of - c->excess_since >= HEADCOUNT_LASTS)
+        c->foreign = consumers - c->most_known;
+}
+
+void headcount_start_over(struct headcount *c)
+{
+    c->unanswered_since = 0;
+    if (c->foreign > 0)
+        return;
+    c->as_of = 0;
+    c->excess_since = 0;
+}

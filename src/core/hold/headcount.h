@@ -1,0 +1,47 @@
+/*
+ * Finds consumers of a queue that do not come through Harbinger. RabbitMQ tells only how many consumers a queue has, so
+ * the *known* ones are subtracted: the intake's subscriptions, the passed workers, and the same figure of each replica.
+ *
+ * RabbitMQ's answer and the replicas' figures are of different ages. An excess therefore counts only if every answer of a
+ * whole second exceeds the highest figure of that second.
+ *
+ * The module is pure.
+ */
+#ifndef HARBINGER_CORE_HOLD_HEADCOUNT_H
+#define HARBINGER_CORE_HOLD_HEADCOUNT_H
+
+#include "base/mono.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define HEADCOUNT_LASTS (1 * MONO_S)
+
+/* Zero it before the first use. Only headcount.c changes the fields. A time of 0 means never. */
+struct headcount {
+    mono_t asked_at;         /* the latest question */
+    mono_t unanswered_since; /* the first question after the latest answer */
+    mono_t as_of;            /* when the question of the latest answer was asked */
+    uint32_t ready, consumers;
+    uint32_t foreign; /* how many consumers are certain to be foreign */
+
+    uint32_t most_known;  /* since the latest question */
+    mono_t excess_since;  /* the first of the answers in a row that have had an excess */
+    uint32_t least_count; /* of those answers */
+    uint32_t most_known_in_excess;
+};
+
+/* Call it whenever the number of known consumers may have changed, and before each of the two calls below. */
+void headcount_know(struct headcount *c, uint32_t known);
+void headcount_ask(struct headcount *c, uint32_t known, mono_t now);
+void headcount_answer(struct headcount *c, uint32_t ready, uint32_t consumers, mono_t now);
+/* Forgets an excess that is not certain yet, and that a question is overdue. */
+void headcount_start_over(struct headcount *c);
+
+/* Whether a question that was asked at `since` or later has shown that every consumer is known. */
+static inline bool headcount_is_clear(const struct headcount *c, mono_t since)
+{
+    return c->as_of != 0 && c->as_of >= since && c->excess_since == 0;
+}
+
+#endif

@@ -1,0 +1,338 @@
+#include "core/hold/hold_internal.h"
+
+/* Held jobs leave no trace if the workers finish them, so they get this long unless other consumers are waiting. */
+#define DRAIN_FOR          (10 * MONO_S)
+#define DRAIN_ON_DEMAND_FOR (30 * MONO_S)
+
+/* For an answer that usually takes a round trip: a consumer's start, or a subscription's end. */
+#define AWAIT_FOR (2 * MONO_S)
+#define LOOK_AGAIN (20 * MONO_MS)
+
+/* Jobs that cannot go to RabbitMQ tend to come one after another. */
+#define PINNED_FOR (10 * MONO_S)
+
+/* The pauses between questions. The usual one ends just before the next tick. */
+#define ASK_OFTEN   (100 * MONO_MS)
+#define ASK_USUALLY (900 * MONO_MS)
+#define ASK_RARELY  (15 * MONO_S)
+
+/* After a longer gap between two steps, the daemon was frozen and has not read what RabbitMQ sent meanwhile. */
+#define LONGEST_GAP (3 * MONO_S)
+
+const char *hold_state_name(enum hold_state state)
+{
+    static const char *const names[] = {
+        [HOLD_PASSING] = "passing", [HOLD_JOINING] = "joining", [HOLD_HOLDING] = "holding", [HOLD_LEAVING] = "leaving"};
+    return names[state];
+}
+
+/* ---- what is new ---- */
+
+static uint32_t sum(uint32_t a, uint32_t b)
+{
+    return a <= UINT32_MAX - b ? a + b : UINT32_MAX;
+}
+
+static struct peers add_up(const struct hold_replicas *r)
+{
+    struct peers p = {.is_uncounted = r->may_be_unheard};
+    for (size_t i = 0; i < r->n; i++) {
+        const struct replica_stance *one = &r->stances[i];
+        bool is_active = r->loads[i].slots > 0 || r->loads[i].held > 0;
+        p.consumers = sum(p.consumers, one->consumers);
+        p.is_uncounted = p.is_uncounted || (!one->is_told && is_active);
+        p.one_insists = p.one_insists || one->insists;
+        p.one_holds = p.one_holds || is_active || one->state == HOLD_JOINING || one->state == HOLD_HOLDING;
+        p.one_stays = p.one_stays || (one->is_told && !one->is_going);
+    }
+    return p;
+}
+
+static uint32_t own_consumers(const struct step *s)
+{
+    return sum(s->f->intake.counted, s->f->workers.counted);
+}
+
+static void note_answer(const struct step *s)
+{
+    struct hold *h = s->h;
+    const struct hold_facts *f = s->f;
+    if (has_lasted(s, h->stepped_at, LONGEST_GAP) || !f->intake.link_is_up) {
+        headcount_start_over(&h->count);
+        h->stalled_since = h->unsubscribed_since = 0;
+    }
+    headcount_know(&h->count, sum(own_consumers(s), s->peers.consumers));
+    /* A quorum queue that cannot be reached answers with zeros. */
+    if (f->answer.is_new && (f->answer.consumers > 0 || !is_subscribed(s)))
+        headcount_answer(&h->count, f->answer.ready, f->answer.consumers, s->now);
+}
+
+static void note_workers(const struct step *s)
+{
+    struct hold *h = s->h;
+    const struct hold_workers *w = &s->f->workers;
+    if (w->has_polled)
+        h->polled_at = s->now;
+    if (w->has_bound)
+        h->bound_at = s->now;
+    if (w->has_polled || w->has_bound || w->local + w->passed > 0)
+        h->worked_at = s->now;
+    if (s->f->intake.has_pinned)
+        h->pinned_at = s->now;
+    h->was_watched = h->was_watched || w->are_watched;
+    track(s, &h->workers_since, has_passable_workers(s));
+    share_measure(&h->share, w->n_finished, w->in_flight, s->now);
+}
+
+/* ---- without an obstacle ---- */
+
+/* The intake subscribes only when every consumer is known, or it could take the backlog from foreign ones. Passed workers
+ * stay at RabbitMQ until it has. */
+static void take(const struct step *s, struct hold_decision *d)
+{
+    struct hold *h = s->h;
+    if (!was_taking(s))
+        h->joining_since = s->now;
+    bool may_subscribe = h->decision.state == HOLD_HOLDING || !obstacle_heeds_count(s) ||
+                         (was_taking(s) && h->decision.limit > 0) || headcount_is_clear(&h->count, h->joining_since);
+    bool holds = h->decision.state == HOLD_HOLDING || (may_subscribe && is_subscribed(s));
+    d->state = holds ? HOLD_HOLDING : HOLD_JOINING;
+    d->passes = !holds && h->decision.passes && has_passable_workers(s);
+    if (!may_subscribe || d->passes) {
+        d->is_exact = true;
+        d->limit = may_subscribe || s->f->intake.most_subscribed > 0;
+    } else if (s->f->intake.cannot_copy) {
+        sizing_lean(s, d); /* RabbitMQ could drop the jobs of a backlog, and only acks empty a full queue */
+    } else {
+        sizing_backlog(s, d);
+    }
+}
+
+/* ---- with an obstacle ---- */
+
+static mono_t drain_time(enum hold_obstacle obstacle)
+{
+    return obstacle == HOLD_DRAIN ? DRAIN_ON_DEMAND_FOR : obstacle == HOLD_RULE || obstacle == HOLD_SHADOW ? DRAIN_FOR : 0;
+}
+
+static bool is_going(const struct step *s)
+{
+    return s->f->is_stopping || s->f->is_removed;
+}
+
+static bool can_consume(const struct step *s)
+{
+    return s->f->intake.link_is_up && !s->f->queue.is_unchecked && !is_going(s) && !s->f->is_drained;
+}
+
+static bool has_bound_workers(const struct step *s)
+{
+    return was_within(s, s->h->bound_at, s->o->idle_after > 0 ? mono_min(s->o->idle_after, PATIENCE) : PATIENCE);
+}
+
+/* Only a worker that Harbinger serves can get a pinned job. */
+static bool keeps_workers_for_pinned(const struct step *s, enum hold_obstacle obstacle)
+{
+    bool lingers = can_consume(s) && obstacle != HOLD_REFUSED && obstacle != HOLD_STALL;
+    return !is_going(s) && has_passable_workers(s) && was_within(s, s->h->pinned_at, lingers ? PINNED_FOR : 1);
+}
+
+/* A first worker that is passed takes its whole prefetch, so it waits for a count that is younger than itself. */
+static bool awaits_verdict(const struct step *s, enum hold_obstacle obstacle)
+{
+    const struct hold *h = s->h;
+    if (obstacle != HOLD_FOREIGN || h->pause > 0)
+        return false;
+    return h->workers_since == 0 ||
+           (!h->decision.passes && h->count.as_of < h->workers_since && !has_lasted(s, h->workers_since, AWAIT_FOR));
+}
+
+static bool should_pass(const struct step *s, enum hold_obstacle obstacle, bool serves)
+{
+    const struct hold_facts *f = s->f;
+    bool passed = s->h->decision.passes;
+    if (obstacle == HOLD_STOPPING)
+        return passed;
+    if (obstacle == HOLD_IDLE || awaits_verdict(s, obstacle))
+        return false;
+    if (serves)
+        return passed && f->workers.passed > 0 && can_consume(s) && obstacle != HOLD_REFUSED && !is_subscribed(s);
+    /* RabbitMQ would refuse an exclusive consumer beside the intake. */
+    return passed || !f->workers.has_exclusive || f->intake.most_subscribed == 0;
+}
+
+/* Whether the intake keeps one subscription, because RabbitMQ could delete the queue without it. Policies and arguments
+ * may be hidden, so every queue is treated like that until a count shows the passed workers. */
+static bool needs_anchor(const struct step *s, const struct hold_decision *d)
+{
+    const struct hold *h = s->h;
+    const struct hold_facts *f = s->f;
+    if (h->decision.limit == 0 || !is_subscribed(s) || f->is_stopping || f->workers.has_exclusive)
+        return false;
+    if (f->workers.local + f->workers.passed == 0)
+        return f->queue.auto_delete && !f->is_removed;
+    bool has_others = h->count.as_of >= h->passing_since && h->count.consumers > f->intake.counted;
+    return !d->passes || !(has_others || has_lasted(s, h->passing_since, AWAIT_FOR));
+}
+
+/* Spilled jobs stay for a replica that holds the queue, or that will see to them after this one has gone. A daemon that has
+ * just started gives its workers time to connect. */
+static bool should_restore(const struct step *s, enum hold_obstacle obstacle)
+{
+    const struct hold_facts *f = s->f;
+    if (!f->intake.link_is_up || f->queue.is_unchecked || f->queue.is_in_doubt || s->peers.one_holds)
+        return false;
+    if (is_going(s))
+        return !f->has_successor && !s->peers.one_stays && !f->queue.cannot_restore;
+    return obstacle != HOLD_IDLE || has_lasted(s, s->h->started_at, s->o->idle_after);
+}
+
+/* The waiting jobs for which the limit has no place. */
+static uint32_t surplus_of(const struct step *s, const struct hold_decision *d)
+{
+    const struct hold_intake *i = &s->f->intake;
+    uint32_t kept = i->unacked - i->returning;
+    uint32_t over = kept > d->limit ? kept - d->limit : 0;
+    return d->limit == 0 || over > i->waiting ? i->waiting : over;
+}
+
+/* A job that went back before the subscriptions are cancelled would come again at once. The slots of bound workers come and
+ * go, so their surplus has to last. */
+static bool may_give_back(const struct step *s, const struct hold_decision *d)
+{
+    const struct hold *h = s->h;
+    if (has_lasted(s, h->surplus_since, AWAIT_FOR))
+        return true;
+    return d->limit == 0 && h->decision.limit == 0 && s->f->intake.most_subscribed == 0;
+}
+
+static void leave(const struct step *s, struct hold_decision *d)
+{
+    struct hold *h = s->h;
+    const struct hold_facts *f = s->f;
+    mono_t deadline = s->now + drain_time(d->obstacle);
+    h->drains_until = h->decision.state == HOLD_HOLDING ? deadline : mono_min(h->drains_until, deadline);
+    if (f->intake.waiting == 0 || !(has_passable_workers(s) || has_bound_workers(s)))
+        h->drains_until = 0;
+    bool drains = s->now < h->drains_until, is_pinned = keeps_workers_for_pinned(s, d->obstacle);
+
+    d->passes = should_pass(s, d->obstacle, drains || is_pinned);
+    track(s, &h->passing_since, d->passes);
+    bool is_lean = d->obstacle != HOLD_IDLE && (has_bound_workers(s) || is_pinned);
+    bool retries = d->obstacle == HOLD_REFUSED && has_passable_workers(s) && can_consume(s);
+    bool is_anchored = needs_anchor(s, d);
+    d->is_exact = true;
+    if (is_lean && can_consume(s))
+        sizing_lean(s, d);
+    else
+        d->limit = retries || is_anchored;
+
+    uint32_t surplus = surplus_of(s, d);
+    track(s, &h->surplus_since, surplus > 0 && !drains && !(is_pinned && f->intake.cannot_copy));
+    d->give_back = h->surplus_since != 0 && may_give_back(s, d) ? surplus : 0;
+    d->restores = should_restore(s, d->obstacle);
+    bool is_switching = (is_anchored && !is_lean && has_passable_workers(s)) ||
+                        (d->limit == 0 && f->intake.most_subscribed > 0);
+    bool has_leftovers = is_switching || surplus > 0 || f->intake.returning > 0 || (d->restores && f->queue.spilled > 0);
+    d->state = has_leftovers ? HOLD_LEAVING : HOLD_PASSING;
+}
+
+/* ---- in every state ---- */
+
+static mono_t pause_between_questions(const struct step *s, const struct hold_decision *d)
+{
+    const struct hold *h = s->h;
+    const struct hold_facts *f = s->f;
+    const struct headcount *c = &h->count;
+    mono_t needed_since = d->state == HOLD_JOINING ? h->joining_since : h->workers_since;
+    bool is_anchored = d->passes && d->limit > 0 && was_within(s, h->passing_since, AWAIT_FOR);
+    if (c->asked_at == 0 || c->asked_at < needed_since)
+        return 0;
+    if (is_anchored)
+        return LOOK_AGAIN;
+    if ((c->excess_since != 0 && c->foreign == 0) || (d->state == HOLD_JOINING && c->as_of < needed_since) ||
+        (h->was_watched && s->o->is_shadow))
+        return ASK_OFTEN;
+    bool is_busy = f->intake.unacked > 0 || h->was_watched || h->stalled_since != 0 ||
+                   (h->workers_since != 0 && (c->ready > 0 || c->foreign > 0));
+    return is_busy || !s->o->asks_rarely ? ASK_USUALLY : ASK_RARELY;
+}
+
+/* A question counts as a use of the queue, so it would keep one that expires alive. Each question about a missing queue is
+ * an error in RabbitMQ's log. */
+static void ask(const struct step *s, struct hold_decision *d)
+{
+    struct hold *h = s->h;
+    const struct hold_facts *f = s->f;
+    bool is_used = h->worked_at == s->now || f->intake.most_subscribed > 0 || d->state == HOLD_JOINING;
+    if (!f->intake.link_is_up || f->queue.is_unchecked || f->queue.is_in_doubt || f->answer.is_due ||
+        (f->queue.expires && !is_used))
+        return;
+    mono_t pause = pause_between_questions(s, d);
+    d->asks = s->now - h->count.asked_at >= pause;
+    if (d->asks) {
+        headcount_ask(&h->count, sum(own_consumers(s), s->peers.consumers), s->now);
+        h->was_watched = false;
+    } else if (pause < ASK_USUALLY) {
+        d->next = mono_min(d->next, h->count.asked_at + pause);
+    }
+}
+
+/* Replicas that pass only for each other's sake must not insist, or none of them would ever hold again. */
+static struct replica_stance stance_of(const struct step *s, const struct hold_decision *d)
+{
+    bool is_own = d->obstacle != HOLD_NO_OBSTACLE && d->obstacle != HOLD_IDLE && d->obstacle != HOLD_REPLICA;
+    bool depends_on_rabbitmq = (d->passes && has_passable_workers(s)) || (has_bound_workers(s) && can_consume(s));
+    return (struct replica_stance){
+        .is_told = true,
+        .state = (uint8_t)d->state,
+        .insists = is_own && !s->f->is_stopping && depends_on_rabbitmq,
+        .is_going = is_going(s),
+        .is_bypassed = s->f->bypassed,
+        .consumers = own_consumers(s),
+    };
+}
+
+/* While the connection is down, the workers may be about to get the held jobs from RabbitMQ. */
+static bool is_shared(const struct step *s, const struct hold_decision *d)
+{
+    return d->state != HOLD_HOLDING || s->now < s->h->shared_until || s->h->count.excess_since != 0 ||
+           (!s->f->intake.link_is_up && has_passable_workers(s));
+}
+
+void hold_init(struct hold *h, mono_t now)
+{
+    *h = (struct hold){
+        .decision = {.state = HOLD_PASSING, .obstacle = HOLD_UNCHECKED, .passes = true, .next = MONO_NEVER},
+        .started_at = now,
+    };
+}
+
+const struct hold_decision *hold_step(struct hold *h, const struct hold_options *o, const struct hold_facts *f,
+                                      mono_t now)
+{
+    const struct step s = {h, o, f, add_up(&f->replicas), now};
+    note_answer(&s);
+    note_workers(&s);
+    struct hold_decision d = {.obstacle = obstacle_find(&s), .window = o->window, .next = MONO_NEVER};
+    if (d.obstacle == HOLD_NO_OBSTACLE) {
+        h->surplus_since = h->passing_since = 0;
+        take(&s, &d);
+    } else {
+        leave(&s, &d);
+    }
+    if (d.is_exact)
+        h->own_limit = h->share.cap = 0;
+    /* A copy joins the tail of the queue, and a rule may depend on the order or refuse the copy. */
+    d.copies = !f->queue.has_rule && !f->queue.is_unchecked && !f->queue.is_in_doubt;
+    d.is_shared = is_shared(&s, &d);
+    d.stance = stance_of(&s, &d);
+    if (d.limit != h->decision.limit || d.state != h->decision.state)
+        h->changed_at = now;
+    if (d.state == HOLD_LEAVING)
+        d.next = now + (was_within(&s, h->changed_at, AWAIT_FOR) ? LOOK_AGAIN : ASK_OFTEN);
+    ask(&s, &d);
+    h->stepped_at = now;
+    h->decision = d;
+    return &h->decision;
+}

@@ -1,0 +1,201 @@
+/*
+ * Decides whether `backend: harbinger` holds a queue's jobs, how many, and which go back to RabbitMQ.
+ *
+ * Holding can do harm that plain RabbitMQ would not, so it lasts only while no *obstacle* stands against it. Otherwise the
+ * proxy *passes* the workers: they consume at RabbitMQ, and the proxy is a wire.
+ *
+ *                a worker, and no obstacle
+ *     PASSING ───────────────────────────────► JOINING
+ *      ▲   ▲            an obstacle              │ │
+ *      │   └─────────────────────────────────────┘ │ every consumer is known,
+ *      │ no job waits here or in a spill queue     ▼ and the intake is subscribed
+ *     LEAVING ◄─────────────────────────────── HOLDING
+ *                       an obstacle
+ *
+ * One side always subscribes before the other cancels, because RabbitMQ may delete a queue that has no consumer.
+ *
+ * Some workers are *bound*: they use gRPC or name work.queue, so they cannot be passed. During an obstacle the intake takes
+ * one job for each of their slots.
+ *
+ * The module is pure. The caller gathers the facts, calls hold_step, and carries out the decision. It does so once a
+ * second, at the decision's deadline, after each answer about the queue, and soon after any other fact has changed in a
+ * state other than HOLDING.
+ */
+#ifndef HARBINGER_CORE_HOLD_HOLD_H
+#define HARBINGER_CORE_HOLD_HOLD_H
+
+#include "base/mono.h"
+#include "core/hold/headcount.h"
+#include "core/replica/share.h"
+#include "core/replica/stance.h"
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/* Replicas exchange these numbers, and the names are public. */
+enum hold_state { HOLD_PASSING, HOLD_JOINING, HOLD_HOLDING, HOLD_LEAVING, HOLD_N_STATES };
+
+/* The first obstacle that applies is the one that counts. The names are public. */
+#define HOLD_OBSTACLE_MAP(X)                                                                     \
+    X(HOLD_NO_OBSTACLE, "")                                                                      \
+    X(HOLD_STOPPING, "stopping")     /* the daemon stops */                                      \
+    X(HOLD_REMOVED, "removed")       /* the daemon gives the queue up */                         \
+    X(HOLD_BYPASS, "bypass")         /* an operator has asked for it */                          \
+    X(HOLD_CONNECTION, "connection") /* the daemon's own connection is refused or down */        \
+    X(HOLD_UNCHECKED, "unchecked")   /* the queue is not checked yet, or may be gone */          \
+    X(HOLD_RULE, "rule")             /* the queue has a rule that Harbinger cannot keep */       \
+    X(HOLD_DRAIN, "drain")           /* an operator has drained the daemon */                    \
+    X(HOLD_SHADOW, "shadow")         /* the mode */                                              \
+    X(HOLD_FOREIGN, "foreign")       /* a consumer does not come through Harbinger */            \
+    X(HOLD_STALL, "stall")           /* a job has waited although a worker had room */           \
+    X(HOLD_REFUSED, "refused")       /* RabbitMQ does not let the intake subscribe */            \
+    X(HOLD_REPLICA, "replica")       /* another replica passes its workers */                    \
+    X(HOLD_IDLE, "idle")             /* there is no worker */
+
+enum hold_obstacle {
+#define HOLD_OBSTACLE_ENUM(name, word) name,
+    HOLD_OBSTACLE_MAP(HOLD_OBSTACLE_ENUM)
+#undef HOLD_OBSTACLE_ENUM
+        HOLD_N_OBSTACLES
+};
+
+const char *hold_state_name(enum hold_state state);
+const char *hold_obstacle_name(enum hold_obstacle obstacle);
+
+/* They may differ from one step to the next. */
+struct hold_options {
+    uint32_t window;         /* the most waiting jobs */
+    uint32_t deep_window;    /* the same for a classic queue that no other replica consumes */
+    uint32_t channel_window; /* a limit is rounded up to a multiple of this */
+    uint32_t per_worker;     /* the most waiting jobs for each slot of the workers */
+    mono_t idle_after;       /* 0 means that the whole window is held even without workers */
+    bool spills;
+    bool is_shadow;
+    bool always;     /* shadow mode, foreign consumers and other replicas are no obstacles */
+    bool asks_rarely; /* the daemon has many queues, and questions keep an idle one from hibernating */
+};
+
+/* ---- facts ---- */
+
+struct hold_queue {
+    bool is_unchecked; /* it is not checked yet, missing or out of reach */
+    bool is_in_doubt;  /* it may be gone, and RabbitMQ has not said so yet */
+    bool has_rule;     /* one that Harbinger cannot keep */
+    bool is_classic;   /* otherwise it is, or may be, a quorum queue */
+    bool single_active, auto_delete, expires;
+    uint64_t spilled; /* jobs that are in spill queues or on their way to or from them */
+    bool cannot_restore;
+};
+
+struct hold_intake {
+    bool link_is_up, login_is_refused;
+    bool is_refused; /* RabbitMQ has refused a subscription, and has accepted none since */
+    /* RabbitMQ has at least and at most so many subscriptions. The two differ while one is added or cancelled. */
+    uint32_t least_subscribed, most_subscribed;
+    uint32_t counted;   /* the most consumers that RabbitMQ counts for it */
+    uint32_t prefetch;
+    bool is_full;
+    uint32_t unacked;   /* all of its deliveries */
+    uint32_t waiting;   /* deliveries that no worker has and that are not on their way back */
+    uint32_t startable; /* jobs that a worker would get now */
+    uint32_t returning; /* deliveries on their way back */
+    uint32_t stuck;     /* deliveries that can neither run nor go back */
+    bool awaits_redeliveries;
+    bool cannot_copy;   /* jobs that are close to their delivery limit cannot be replaced */
+    bool has_pinned;    /* a waiting job cannot go to RabbitMQ: it is only in memory, or RabbitMQ could drop it */
+};
+
+struct hold_workers {
+    uint32_t local, passed; /* consumers of the intake at the proxy, by who serves them */
+    uint32_t counted;       /* the most consumers that RabbitMQ counts for the proxy's clients */
+    bool has_exclusive;
+    bool has_room;     /* a local consumer could take a job, or a basic.get has found none since the last step */
+    bool has_polled;   /* with basic.get, since the last step */
+    bool has_bound;    /* a bound worker has a job or wants one, or has asked since the last step */
+    bool are_watched;  /* passed workers have had jobs since the last step */
+    uint32_t slots;    /* jobs at workers that Harbinger serves, plus those that they would take now */
+    uint32_t in_flight;
+    uint64_t n_started, n_finished; /* they count up */
+};
+
+struct hold_replicas {
+    const struct replica_load *loads;
+    const struct replica_stance *stances;
+    size_t n;
+    bool may_be_unheard; /* one has fallen silent, and an alarm at RabbitMQ would explain that */
+};
+
+/* The state of the question about the queue's messages and consumers. */
+struct hold_answer {
+    bool is_due; /* a question is under way, so no other can be asked */
+    bool is_new; /* the two numbers have come since the last step */
+    uint32_t ready, consumers;
+};
+
+struct hold_facts {
+    bool is_stopping, is_removed, bypassed, is_drained;
+    bool has_successor; /* a new process has taken the daemon's place */
+    struct hold_queue queue;
+    struct hold_intake intake;
+    struct hold_workers workers;
+    struct hold_replicas replicas;
+    struct hold_answer answer;
+};
+
+/* ---- the decision ---- */
+
+struct hold_decision {
+    enum hold_state state;
+    enum hold_obstacle obstacle;
+    bool passes; /* the proxy passes the intake's consumers and each basic.get to RabbitMQ */
+
+    uint32_t limit;  /* of the intake; 0 cancels all subscriptions */
+    uint32_t window; /* the largest that the limit can be */
+    bool is_exact;   /* the limit includes the jobs at workers, and nothing raises it */
+    bool is_shared;  /* another consumer may get a job whose delivery is lost */
+
+    /* So many waiting jobs go back now: the oldest, or an even spread in the state HOLDING. */
+    uint32_t give_back;
+    bool copies;   /* a job that no worker has had goes back as a copy, so that it is not marked as redelivered */
+    bool restores; /* spilled jobs go back to the intake */
+
+    bool asks;     /* ask RabbitMQ now for the queue's messages and consumers */
+    mono_t next;   /* the deadline for the next step, or MONO_NEVER */
+
+    struct replica_load load; /* for the other replicas */
+    struct replica_stance stance;
+};
+
+/* Only the files in core/hold change the fields. A time of 0 means never, or not now. */
+struct hold {
+    struct hold_decision decision; /* the latest */
+    struct headcount count;
+    struct share share;
+    mono_t started_at, stepped_at;
+
+    /* when each was last seen */
+    mono_t worked_at, polled_at, bound_at, pinned_at;
+    mono_t shared_until;
+
+    /* since when each has lasted */
+    mono_t workers_since, joining_since, passing_since, changed_at;
+    mono_t link_down_since, unsubscribed_since, stalled_since, surplus_since;
+    uint64_t n_started;
+
+    /* A foreign consumer or a stall is a *setback*. Joining waits until `calm_at`. */
+    enum hold_obstacle setback;
+    mono_t calm_at, pause, interrupted_at;
+
+    mono_t drains_until; /* the workers may finish the held jobs until then */
+    uint32_t own_limit;  /* the limit without the cap that the other replicas cause; 0 unless it holds a backlog */
+    bool was_watched;    /* since the latest question */
+};
+
+/* `now` must be above 0. */
+void hold_init(struct hold *h, mono_t now);
+/* Returns h->decision. */
+const struct hold_decision *hold_step(struct hold *h, const struct hold_options *o, const struct hold_facts *f,
+                                      mono_t now);
+
+#endif

@@ -1,0 +1,75 @@
+/*
+ * What the files of the state machine share. obstacle.c finds what stands against holding, sizing.c says how many jobs to
+ * hold, and hold.c moves between the states.
+ */
+#ifndef HARBINGER_CORE_HOLD_HOLD_INTERNAL_H
+#define HARBINGER_CORE_HOLD_HOLD_INTERNAL_H
+
+#include "core/hold/hold.h"
+
+/* How long workers may have to wait for Harbinger before they get their jobs from RabbitMQ. */
+#define PATIENCE (5 * MONO_S)
+
+/* The other replicas, added up. */
+struct peers {
+    uint32_t consumers;
+    bool is_uncounted; /* one of them may have consumers that it has not told */
+    bool one_insists, one_holds, one_stays;
+};
+
+/* One call of hold_step. h->decision is still the previous one. */
+struct step {
+    struct hold *h;
+    const struct hold_options *o;
+    const struct hold_facts *f;
+    struct peers peers;
+    mono_t now;
+};
+
+static inline bool has_lasted(const struct step *s, mono_t since, mono_t span)
+{
+    return since != 0 && s->now - since >= span;
+}
+
+static inline bool was_within(const struct step *s, mono_t at, mono_t span)
+{
+    return at != 0 && s->now - at < span;
+}
+
+/* Keeps *since at the first of the steps in a row for which `holds` is true, or at 0. */
+static inline void track(const struct step *s, mono_t *since, bool holds)
+{
+    if (!holds || *since == 0)
+        *since = holds ? s->now : 0;
+}
+
+static inline bool is_subscribed(const struct step *s)
+{
+    return s->f->intake.least_subscribed > 0;
+}
+
+static inline bool was_taking(const struct step *s)
+{
+    return s->h->decision.state == HOLD_JOINING || s->h->decision.state == HOLD_HOLDING;
+}
+
+/* A worker that polls is absent between two requests. */
+static inline bool has_passable_workers(const struct step *s)
+{
+    return s->f->workers.local + s->f->workers.passed > 0 || was_within(s, s->h->polled_at, PATIENCE);
+}
+
+/* obstacle.c */
+
+/* Also keeps the times that the obstacles depend on. */
+enum hold_obstacle obstacle_find(const struct step *s);
+/* Whether the count of consumers can keep the queue from being held. */
+bool obstacle_heeds_count(const struct step *s);
+
+/* sizing.c */
+
+/* Each sets the decision's limit and what belongs to it. The first may also give jobs back to other replicas. */
+void sizing_backlog(const struct step *s, struct hold_decision *d);
+void sizing_lean(const struct step *s, struct hold_decision *d);
+
+#endif

@@ -1,0 +1,124 @@
+#include "core/hold/hold_internal.h"
+
+/* Each interruption sends the oldest jobs to the tail of the queue, so joining waits longer after each one. */
+#define FIRST_PAUSE   (5 * MONO_S)
+#define LONGEST_PAUSE (300 * MONO_S)
+#define CALM_RESETS   (600 * MONO_S)
+
+const char *hold_obstacle_name(enum hold_obstacle obstacle)
+{
+#define HOLD_OBSTACLE_NAME(name, word) [name] = (word),
+    static const char *const names[] = {HOLD_OBSTACLE_MAP(HOLD_OBSTACLE_NAME)};
+#undef HOLD_OBSTACLE_NAME
+    return names[obstacle];
+}
+
+/* A replica that cannot tell its consumers shares its backlog only with replicas that hold. If this one took it for
+ * foreign and passed, the workers here would starve. */
+bool obstacle_heeds_count(const struct step *s)
+{
+    return !s->o->always && !s->peers.is_uncounted;
+}
+
+/* Passing helps only workers that can be passed. Bound ones are better off with the jobs that are here, and with the acks
+ * that wait for the connection. */
+static bool lacks_connection(const struct step *s)
+{
+    const struct hold_intake *i = &s->f->intake;
+    track(s, &s->h->link_down_since, !i->link_is_up);
+    if (s->h->decision.state == HOLD_HOLDING && !has_passable_workers(s) && (i->unacked > 0 || i->awaits_redeliveries))
+        return false;
+    return !i->link_is_up && (i->login_is_refused || has_lasted(s, s->h->link_down_since, PATIENCE));
+}
+
+static bool is_refused(const struct step *s)
+{
+    const struct hold_intake *i = &s->f->intake;
+    track(s, &s->h->unsubscribed_since, s->h->decision.limit > 0 && i->link_is_up && !is_subscribed(s));
+    return !is_subscribed(s) && (i->is_refused || has_lasted(s, s->h->unsubscribed_since, PATIENCE));
+}
+
+/* The cause does not matter. While RabbitMQ does not answer, jobs may be waiting there. */
+static bool has_stalled(const struct step *s)
+{
+    struct hold *h = s->h;
+    const struct hold_facts *f = s->f;
+    bool job_waits =
+        f->intake.startable > 0 || f->queue.spilled > 0 || h->count.ready > 0 || h->count.unanswered_since != 0;
+    /* A worker that polls shows its room only now and then. */
+    bool has_room = f->workers.has_room || (h->stalled_since != 0 && was_within(s, h->polled_at, PATIENCE));
+    track(s, &h->stalled_since,
+          was_taking(s) && f->intake.link_is_up && job_waits && has_room && f->workers.n_started == h->n_started);
+    h->n_started = f->workers.n_started;
+    return f->workers.has_room && has_lasted(s, h->stalled_since, PATIENCE);
+}
+
+static void note_setback(const struct step *s, enum hold_obstacle setback)
+{
+    struct hold *h = s->h;
+    if (h->decision.state == HOLD_HOLDING || setback == HOLD_STALL) {
+        h->pause = h->pause > 0 ? mono_min(2 * h->pause, LONGEST_PAUSE) : FIRST_PAUSE;
+        h->interrupted_at = s->now;
+    }
+    h->setback = setback;
+    /* One answer can miss a foreign consumer while a worker at the proxy comes or goes. Passed workers lose nothing by
+     * waiting for more answers, but a first worker that is passed takes its whole prefetch. */
+    h->calm_at = s->now + mono_max(h->pause, h->decision.passes ? HEADCOUNT_LASTS : 0);
+}
+
+static enum hold_obstacle find_setback(const struct step *s)
+{
+    struct hold *h = s->h;
+    if (has_lasted(s, h->interrupted_at, CALM_RESETS))
+        h->pause = 0;
+    bool stalled = has_stalled(s);
+    if (h->count.foreign > 0 && obstacle_heeds_count(s))
+        note_setback(s, HOLD_FOREIGN);
+    else if (stalled)
+        note_setback(s, HOLD_STALL);
+    else if (s->now >= h->calm_at || (h->setback == HOLD_FOREIGN && s->o->always))
+        h->setback = HOLD_NO_OBSTACLE;
+    return h->setback;
+}
+
+/* A redelivery may be that of a finished job, whose ack would be forgotten without a subscription. */
+static bool is_idle(const struct step *s)
+{
+    if (s->o->idle_after == 0 || s->h->worked_at == s->now)
+        return false;
+    return !was_taking(s) || !(was_within(s, s->h->worked_at, s->o->idle_after) || s->f->intake.awaits_redeliveries);
+}
+
+/* RabbitMQ closes the channel of a consumer that is passed to a deleted queue, whereas a deletion only cancels consumers.
+ * So local workers stay until it is known whether the queue exists. */
+static bool is_unchecked(const struct step *s)
+{
+    const struct hold_queue *q = &s->f->queue;
+    return q->is_unchecked || (q->is_in_doubt && (s->h->decision.passes || s->f->workers.local == 0));
+}
+
+enum hold_obstacle obstacle_find(const struct step *s)
+{
+    const struct hold_facts *f = s->f;
+    enum hold_obstacle setback = find_setback(s);
+    const bool applies[HOLD_N_OBSTACLES] = {
+        [HOLD_STOPPING] = f->is_stopping,
+        [HOLD_REMOVED] = f->is_removed,
+        [HOLD_BYPASS] = f->bypassed,
+        [HOLD_CONNECTION] = lacks_connection(s),
+        [HOLD_UNCHECKED] = is_unchecked(s),
+        /* RabbitMQ would refuse the intake beside an exclusive consumer. */
+        [HOLD_RULE] = f->queue.has_rule || (f->workers.has_exclusive && f->workers.passed > 0),
+        [HOLD_DRAIN] = f->is_drained,
+        [HOLD_SHADOW] = s->o->is_shadow && !s->o->always,
+        [HOLD_FOREIGN] = setback == HOLD_FOREIGN,
+        [HOLD_STALL] = setback == HOLD_STALL,
+        [HOLD_REFUSED] = is_refused(s),
+        [HOLD_REPLICA] = s->peers.one_insists && !s->o->always,
+        [HOLD_IDLE] = is_idle(s),
+    };
+    for (enum hold_obstacle o = HOLD_STOPPING; o < HOLD_N_OBSTACLES; o++)
+        if (applies[o])
+            return o;
+    return HOLD_NO_OBSTACLE;
+}

@@ -1,0 +1,98 @@
+#include "core/hold/hold_internal.h"
+
+/* Another replica that restarts or reconnects is away for a moment only. */
+#define SHARED_FOR (60 * MONO_S)
+
+static uint32_t smaller(uint64_t a, uint32_t b)
+{
+    return a < b ? (uint32_t)a : b;
+}
+
+/* A deep window would keep the backlog from other consumers, and giving it back costs a quorum job a delivery. */
+static uint32_t window_of(const struct step *s)
+{
+    struct hold *h = s->h;
+    if (s->peers.consumers > 0 || h->count.foreign > 0)
+        h->shared_until = s->now + SHARED_FOR;
+    bool is_known = h->own_limit > s->o->window || headcount_is_clear(&h->count, h->joining_since);
+    bool is_alone = is_known && s->now >= h->shared_until;
+    return is_alone && s->f->queue.is_classic && !s->o->is_shadow ? s->o->deep_window : s->o->window;
+}
+
+/* Each change replaces a subscription. So the limit rises at once, but falls only when half of it would be enough. A deep
+ * window and spilling both need the whole backlog, however few the workers are. */
+static uint32_t limit_for_workers(const struct step *s, uint32_t window)
+{
+    const struct hold_options *o = s->o;
+    uint32_t before = smaller(s->h->own_limit, window), slots = s->f->workers.slots;
+    if (o->idle_after == 0 || o->spills || window > o->window)
+        return window;
+    if (slots == 0 && before > 0)
+        return before;
+    uint64_t wanted = (uint64_t)(slots > 0 ? slots : 1) * o->per_worker;
+    if (wanted <= before && wanted > before / 2)
+        return before;
+    return smaller((wanted + o->channel_window - 1) / o->channel_window * o->channel_window, window);
+}
+
+static struct replica_load load_of(const struct step *s, uint32_t limit)
+{
+    const struct hold *h = s->h;
+    const struct hold_intake *i = &s->f->intake;
+    uint32_t held = i->unacked - i->returning;
+    return (struct replica_load){
+        .slots = smaller(s->f->workers.slots, h->own_limit),
+        .held = held,
+        .waiting = held - smaller(s->f->workers.in_flight, held),
+        .room = held < limit && !i->is_full ? limit - held : 0,
+        .capped = h->share.cap > 0,
+        .done = h->share.done,
+        .busy_s = h->share.busy_s,
+    };
+}
+
+/* Returns the number of jobs that the other replicas should have instead. With an idle_after of 0, the operator wants the
+ * whole window whatever the workers do. */
+static uint32_t share_with_replicas(const struct step *s)
+{
+    struct hold *h = s->h;
+    struct share_view view = {
+        .own = load_of(s, h->decision.limit),
+        .limit = h->own_limit,
+        .others = s->f->replicas.loads,
+        .n_others = s->o->idle_after > 0 && is_subscribed(s) ? s->f->replicas.n : 0,
+    };
+    uint32_t excess = share_decide(&h->share, &view, s->now);
+    return s->f->intake.returning == 0 ? excess : 0; /* the others' figures lack the jobs that are under way */
+}
+
+void sizing_backlog(const struct step *s, struct hold_decision *d)
+{
+    struct hold *h = s->h;
+    const struct hold_intake *i = &s->f->intake;
+    d->window = window_of(s);
+    /* Other consumers have come, and would idle while a deep backlog is held here. */
+    bool was_deep = h->own_limit > d->window && !s->o->spills && i->waiting > d->window;
+    h->own_limit = limit_for_workers(s, d->window);
+    uint32_t excess = share_with_replicas(s);
+    d->give_back = was_deep ? i->waiting - d->window : excess;
+    d->limit = h->share.cap > 0 ? smaller(h->share.cap, h->own_limit) : h->own_limit;
+
+    /* To lower the prefetch is to cancel a subscription. If the node of a cancelled subscription fails, a quorum queue keeps
+     * its unacked jobs from everyone until the node is back. So there a lower limit only stops the prefetch from growing. */
+    uint32_t reached = h->decision.is_exact ? 0 : smaller(i->prefetch, h->decision.limit);
+    if (!s->f->queue.is_classic && d->limit < reached)
+        d->limit = smaller(reached, d->window);
+    if (is_subscribed(s))
+        d->load = load_of(s, d->limit);
+}
+
+/* Jobs that can neither run nor go back get extra slots, so that they do not keep other jobs out. Without slots the limit
+ * is 1, because a worker may be between two jobs. */
+void sizing_lean(const struct step *s, struct hold_decision *d)
+{
+    const struct hold_workers *w = &s->f->workers;
+    uint64_t slots = (uint64_t)w->slots + s->f->intake.stuck + (w->has_polled && w->has_room);
+    d->is_exact = true;
+    d->limit = slots == 0 || s->f->queue.single_active ? 1 : smaller(slots, s->o->window);
+}

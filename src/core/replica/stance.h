@@ -1,0 +1,23 @@
+/* What a replica tells the others about its part in a queue, so that all of them hold or pass together (core/hold/hold.h). */
+#ifndef HARBINGER_CORE_REPLICA_STANCE_H
+#define HARBINGER_CORE_REPLICA_STANCE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct replica_stance {
+    bool is_told;       /* false for a replica of version 0.2.0, whose other fields are zero */
+    uint8_t state;      /* enum hold_state */
+    bool insists;       /* its workers get their jobs from RabbitMQ for a reason of its own */
+    bool is_going;      /* it stops, or gives the queue up */
+    bool is_bypassed;   /* it knows of an operator's bypass */
+    uint32_t consumers; /* the most that RabbitMQ counts for its intake and its passed workers */
+};
+
+static inline bool replica_stances_equal(const struct replica_stance *a, const struct replica_stance *b)
+{
+    return a->is_told == b->is_told && a->state == b->state && a->insists == b->insists &&
+           a->is_going == b->is_going && a->is_bypassed == b->is_bypassed && a->consumers == b->consumers;
+}
+
+#endif
