@@ -23,6 +23,7 @@ struct backend;
 struct backend_stats;
 struct conf;
 struct delivery;
+struct hold_decision;
 struct intake;
 struct job_source;
 struct link;
@@ -31,26 +32,14 @@ struct log_sink;
 struct message;
 struct pipeline;
 struct queue_facts;
-struct replica_load;
 struct topology_report;
 
-/* Who serves the queue's workers now (standing.h). */
-struct standing {
-    bool passes;     /* the proxy passes them to RabbitMQ */
-    bool takes_over; /* `passes` ends as soon as the intake has subscribed, so it must not sleep */
-    const char *aside;       /* why Harbinger steps aside for the queue's rules, or NULL */
-    mono_t consumer_timeout; /* RabbitMQ's; 0 unless it is known for certain */
-};
-
-/* The queue's jobs that wait in RabbitMQ, and what follows from that for the window. */
+/* The queue's jobs that wait in RabbitMQ. */
 struct backlog {
-    uint64_t in_intake;   /* ready messages; it is known only while the window is nearly full */
+    uint64_t in_intake;   /* ready messages, at the latest count */
     uint64_t spilled;     /* jobs in spill queues that the backend does not have */
     uint64_t n_unsized;   /* those of both without an estimate */
     double sized_work_ms; /* the sum of the others' estimates */
-    uint32_t window;      /* the most waiting jobs that the backend should hold */
-    bool must_let_go;     /* the intake sleeps, and even jobs that have failed here go back */
-    bool looks_empty;     /* the intake sleeps and holds jobs, and its queue shows none as ready */
 };
 
 /* What a queue lends to its backend. All of it outlives the backend. When the daemon stops, the listeners
@@ -63,7 +52,11 @@ struct backend_context {
     const struct queue_facts *facts; /* of the intake; always current */
     struct listeners *listeners;     /* may be NULL if no workers are to be served */
 
-    const struct standing *standing;      /* always current */
+    /* These three are always current. */
+    struct intake *const *intake;     /* NULL until it has started */
+    const struct hold_decision *hold; /* only for a backend that keeps its deliveries */
+    const mono_t *consumer_timeout;   /* RabbitMQ's; 0 unless it is known for certain */
+
     const struct backlog *backlog;        /* always current; may be NULL */
     const struct queue_facts *work_facts; /* of work.queue; all zero if it is not checked */
 
@@ -73,8 +66,10 @@ struct backend_context {
     void (*on_deleted)(void *ctx);
     /* A client has purged the queue. Drops the spilled jobs and returns their number. May be NULL. */
     uint64_t (*on_purge)(void *ctx);
-    /* The intake begins to consume after a time without workers. May be NULL. */
-    void (*on_wake)(void *ctx);
+    /* RabbitMQ has accepted a declaration of the intake through the proxy. May be NULL. */
+    void (*on_declared)(void *ctx, struct text arguments);
+    /* Workers have pulled or settled. May be NULL. */
+    void (*on_used)(void *ctx);
     void *ctx;
 };
 
@@ -88,14 +83,11 @@ struct backend_ops {
      * delivery may belong to any intake. */
     int (*submit)(struct backend *b, struct delivery *d, const struct job *job, mono_t now);
 
-    /* Sets how much the queue's intake takes. It is called when the intake has started, whenever its
-     * limitation changes, and once a second, until the backend is drained. */
-    void (*size_intake)(struct backend *b, struct intake *intake);
-    /* What happens while intake_limitation gives a reason, as the first half of a sentence. */
+    /* What happens while the intake cannot publish copies, as the first half of a sentence. */
     const char *limited_effect;
 
-    /* The daemon stops. The backend takes nothing more, and returns the deliveries that are not under
-     * way. */
+    /* The daemon stops. The backend takes nothing more. One that has deliveries only briefly returns those that are
+     * not under way. */
     void (*drain)(struct backend *b);
     void (*stats)(const struct backend *b, struct backend_stats *out); /* `out` is zeroed */
     /* Requeues the deliveries that are left. The intake must still exist. */
@@ -111,21 +103,25 @@ struct backend_ops {
     void (*topology_checked)(struct backend *b, const struct topology_report *report);
     /* The intake queue is gone, and its jobs with it. */
     void (*queue_gone)(struct backend *b);
-    /* Divides the backlog with the other replicas of the queue, and describes this one in `own`, which is
-     * zeroed. It is called a few times per second, and once a second if there are none. */
-    void (*share)(struct backend *b, const struct replica_load *others, size_t n_others, mono_t now,
-                  struct replica_load *own);
     /* The predictor has learned from another replica, so waiting jobs may need another order. */
     void (*estimates_changed)(struct backend *b);
 
-    /* ---- when an intake loses a channel ----
-     *
-     * RabbitMQ then delivers that channel's messages again. A backend that has deliveries only briefly
-     * sets `drop_stale`, and forgets them. A backend that keeps them for long sets the other four, and
-     * the intake matches each redelivery to the delivery that the backend still has. */
+    /* ---- for a backend that has deliveries only briefly ---- */
 
+    /* Sets how much the queue's intake takes. It is called when the intake has started, whenever its state changes, and once
+     * a second, until the backend is drained. */
+    void (*size_intake)(struct backend *b, struct intake *intake);
+    /* The intake has lost a channel, whose messages RabbitMQ delivers again. The backend forgets them. */
     void (*drop_stale)(struct backend *b);
 
+    /* ---- for a backend that keeps its deliveries ----
+     *
+     * core/hold decides how many it gets. When a channel is lost, the intake matches each redelivery to the delivery that the
+     * backend still has. */
+
+    /* Returns at most n waiting jobs to RabbitMQ, and their number. They are the oldest ones, or with `for_replicas` an even
+     * spread. */
+    size_t (*give_back)(struct backend *b, size_t n, bool for_replicas);
     /* Whether no worker has started the job. */
     bool (*is_waiting)(struct backend *b, const struct delivery *d);
     /* Hands a waiting job back to the intake. Returns false if a worker has started it. */

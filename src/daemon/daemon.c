@@ -59,7 +59,7 @@ static void on_closed(void *ctx)
     event_base_loopbreak(d->base);
 }
 
-static void start_draining(struct daemon *d, const char *why)
+static void start_draining(struct daemon *d, const char *why, bool has_successor)
 {
     struct timeval limit = mono_timeval(d->conf.shutdown.timeout);
     sd_notify_state("STOPPING=1");
@@ -68,7 +68,7 @@ static void start_draining(struct daemon *d, const char *why)
     event_add(d->deadline, &limit);
     sm_move(&d->sm, DAEMON_DRAINING);
     listeners_drain(&d->listeners);
-    roster_drain(&d->roster);
+    roster_drain(&d->roster, has_successor);
 }
 
 static void on_deadline(evutil_socket_t fd, short what, void *ctx)
@@ -88,7 +88,7 @@ static void on_stop_signal(evutil_socket_t signal, short what, void *ctx)
     struct daemon *d = ctx;
     if (d->sm.state == DAEMON_STARTING || d->sm.state == DAEMON_RUNNING) {
         d->stop_signaled_at = clock_now();
-        start_draining(d, signal == SIGTERM ? "SIGTERM" : "SIGINT");
+        start_draining(d, signal == SIGTERM ? "SIGTERM" : "SIGINT", false);
         return;
     }
     if (d->stop_signaled_at == 0) /* it drains after a takeover, and this is the first signal */
@@ -153,7 +153,7 @@ static void give_way(struct daemon *d, const char *why)
         snapshots_stop(m->queue->snapshots);
     pause_journals(d, true);
     if (d->sm.state == DAEMON_STARTING || d->sm.state == DAEMON_RUNNING)
-        start_draining(d, why);
+        start_draining(d, why, true);
     else
         listeners_drain(&d->listeners);
 }
@@ -221,6 +221,19 @@ static void on_started(void *ctx, int result)
     takeover_ready(&d->takeover);
 }
 
+/* A daemon whose own login is refused does not get past its start, but its proxy serves workers all the same. It must not
+ * replace a predecessor, which may still have a connection. */
+static bool is_a_wire_while_starting(const struct daemon *d)
+{
+    if (d->sm.state != DAEMON_STARTING || d->takeover.predecessor != NULL ||
+        clock_now() - d->started_at < HOLD_CLIENTS_FOR)
+        return false;
+    FOR_EACH_MEMBER (m, &d->roster)
+        if (queue_is_a_wire(m->queue))
+            return true;
+    return false;
+}
+
 static void on_tick(evutil_socket_t fd, short what, void *ctx)
 {
     struct daemon *d = ctx;
@@ -229,6 +242,8 @@ static void on_tick(evutil_socket_t fd, short what, void *ctx)
     recorder_tick(d->recorder);
     if (d->sm.state == DAEMON_STARTING && clock_now() - d->started_at >= HOLD_CLIENTS_FOR)
         listeners_hold_proxy(&d->listeners, false);
+    if (is_a_wire_while_starting(d))
+        sd_notify_state("READY=1");
     listeners_review(&d->listeners);
     if (clock_now() >= d->trim_at)
         d->trim_at = heap_trim();
@@ -240,7 +255,8 @@ const char *daemon_not_ready(const struct daemon *d)
 {
     const char *reason = roster_not_ready(&d->roster);
     bool is_starting = d->sm.state == DAEMON_STARTING;
-    if (d->sm.state != DAEMON_RUNNING && !(is_starting && reason[0] != '\0'))
+    if (d->sm.state != DAEMON_RUNNING && !(is_starting && reason[0] != '\0') &&
+        !is_a_wire_while_starting(d))
         return sm_name(&d->sm);
     return reason[0] != '\0' ? reason : listeners_not_ready(&d->listeners);
 }

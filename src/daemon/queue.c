@@ -5,8 +5,6 @@
 #include "daemon/serve/listeners.h"
 #include "io/amqp/uri.h"
 #include "io/os/clock.h"
-#include "config/step_aside.h"
-#include "daemon/backlog.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -34,36 +32,35 @@ static void doubt(struct queue *q, bool is_gone)
     if (is_gone)
         tell_gone(q);
     survey_doubt(&q->survey);
-    queue_steer(q);
+    steering_review(q);
 }
 
 static void on_lost(void *ctx, const struct loss *why)
 {
     struct queue *q = ctx;
-    enum intake_loss loss = standing_note_loss(&q->history, why, facts_of(q)->type,
-                                               link_server_version(q->options.consume));
+    enum intake_loss loss =
+        losses_note(&q->losses, why, facts_of(q)->type, link_server_version(q->options.consume));
     if (loss != INTAKE_LOSS_OTHER)
         doubt(q, loss == INTAKE_LOSS_GONE);
+    else
+        steering_review_soon(q);
+}
+
+void queue_tell_if_idle(struct queue *q)
+{
+    if (intake_view(q->intake).is_idle && spill_is_idle(q->spill))
+        q->options.on_idle(q->options.ctx);
 }
 
 static void on_idle(void *ctx)
 {
-    const struct queue *q = ctx;
-    if (intake_is_idle(q->intake) && spill_is_idle(q->spill))
-        q->options.on_idle(q->options.ctx);
+    queue_tell_if_idle(ctx);
 }
 
 static enum intake_turn divert(void *ctx, struct delivery *d, const struct job *job, mono_t now)
 {
     const struct queue *q = ctx;
     return spill_divert(q->spill, d, job, now);
-}
-
-static void on_depth(void *ctx)
-{
-    struct queue *q = ctx;
-    if (q->intake != NULL && backlog_take_answer(q))
-        queue_size_intake(q);
 }
 
 static int start_spill(struct queue *q, const struct intake_options *intake)
@@ -92,12 +89,8 @@ static int start_intake(struct queue *q)
     explicit_bzero(uri.password, sizeof uri.password);
     if (r == 0 && q->reports == NULL)
         r = reports_new(q->options.consume, conf->reports.queue, q->pipeline, &q->reports);
-    if (r == 0 && q->depth == NULL && backend_keeps_deliveries(q->backend))
-        r = queue_depth_new(q->options.consume, name_of(q), &q->depth);
     if (r < 0)
         return r;
-    if (q->depth != NULL)
-        queue_depth_notify(q->depth, on_depth, q);
     struct intake_options o = {
         .queue = name_of(q),
         .work_queue = conf->work.queue,
@@ -114,7 +107,7 @@ static int start_intake(struct queue *q)
                    .may_declare = conf->amqp.topology == CONF_TOPOLOGY_DECLARE,
                    .window_bytes = conf->intake.window_bytes,
                    .confirm_timeout_for = conf->amqp.confirm_timeout},
-        .on_change = queue_size_intake,
+        .on_change = steering_review_soon,
         .on_lost = on_lost,
         .divert = divert,
         .on_idle = on_idle,
@@ -153,7 +146,7 @@ void queue_facts_changed(struct queue *q)
     q->was_missing = missing;
     q->was_present = q->was_present || !missing;
     if (q->intake != NULL)
-        queue_steer(q);
+        steering_review(q);
     else if (missing || q->is_unfit)
         tell_tried(q, ERR_CONFIG);
 }
@@ -196,11 +189,13 @@ static bool is_fit(void *ctx)
     bool was_unfit = q->is_unfit;
     q->is_unfit =
         f->exclusive || f->type == TOPOLOGY_STREAM || (q->options.is_matched && f->auto_delete);
-    q->standing.aside =
-        q->is_unfit ? queue_unkept_rule(f, link_server_version(q->options.consume)) : NULL;
+    if (!q->is_unfit ||
+        queue_step_aside_reason(q->options.conf, f, link_server_version(q->options.consume),
+                                q->aside) == NULL)
+        q->aside[0] = '\0';
     if (q->is_unfit && !was_unfit)
         log_event(q->options.log, q->options.is_matched ? LOG_INFO : LOG_WARN, "queue.not_taken",
-                  "queue=" LOG_Q " reason=" LOG_Q, name_of(q), q->standing.aside);
+                  "queue=" LOG_Q " reason=" LOG_Q, name_of(q), q->aside);
     return !q->is_unfit;
 }
 
@@ -213,6 +208,7 @@ static void on_prepared(void *ctx)
 void queue_connected(struct queue *q)
 {
     survey_connected(&q->survey);
+    steering_review_soon(q);
 }
 
 /* Returns whether RabbitMQ has cancelled or refused such a worker since the latest check. */
@@ -233,7 +229,7 @@ static bool may_lack_topology(const struct queue *q)
     if (q->was_missing && !q->options.conf->intake.create)
         return false;
     queue_backend_stats(q, &s);
-    return (!intake_is_up(q->intake) && q->standing.aside == NULL) || s.parking.n_stuck > 0 ||
+    return (!intake_view(q->intake).is_up && q->aside[0] == '\0') || s.parking.n_stuck > 0 ||
            s.work.failing || queue_lacks_stand_in(q) || !reports_is_up(q->reports);
 }
 
@@ -245,7 +241,7 @@ static void update_advice(struct queue *q)
     struct advice_facts facts = {
         .proxy = job_source_proxy_stats(q->backend->source),
         .workers_have_everything = jobs->waiting == 0 && jobs->in_flight > 0 && q->intake != NULL &&
-                                   intake_is_full(q->intake),
+                                   intake_view(q->intake).is_full,
     };
     advice_update(&q->advice, &facts, q->options.conf, q->options.log);
 }
@@ -254,11 +250,12 @@ void queue_tick(struct queue *q, mono_t now)
 {
     if (q->sm.state == QUEUE_STARTING)
         survey_tick(&q->survey, false, now);
-    if (q->sm.state == QUEUE_RUNNING) {
-        backlog_tick(q, now);
+    if (q->intake != NULL) {
         intake_look(q->intake);
         spill_tick(q->spill, q->window_bytes, now);
-        queue_steer(q);
+    }
+    steering_review(q);
+    if (q->sm.state == QUEUE_RUNNING) {
         survey_tick(&q->survey, stand_in_was_lost(q) || may_lack_topology(q), now);
         queue_check_tick(q->check, now);
         celery_events_tick(q->celery_events, now);
@@ -274,7 +271,10 @@ void queue_tick(struct queue *q, mono_t now)
 void queue_tick_meter(struct queue *q, size_t n_queues, mono_t now)
 {
     const struct conf *conf = q->options.conf;
-    bool is_only_way = q->backlog.spilled == 0 && now >= q->shared_until && !q->standing.passes;
+    const struct hold *h = &q->steering.hold;
+    bool is_only_way = queue_can_hold(q) && q->backlog.spilled == 0 && now >= h->shared_until &&
+                       h->count.foreign == 0 && h->worked_at == h->stepped_at &&
+                       !h->decision.passes;
     struct meter_facts facts = {.backlog = queue_backlog(q),
                                 .n_upstream = is_only_way ? q->backlog.in_intake : 0,
                                 .n_queues = n_queues};
@@ -292,6 +292,7 @@ void queue_reload(struct queue *q)
     recorded_queue_set(&q->recorded, q->options.recorder, q->options.conf, q->pipeline);
     queue_check_again(q->check);
     meter_reload(&q->meter);
+    steering_review_soon(q);
     if (q->sm.state == QUEUE_STARTING && q->has_tried && link_is_up(q->options.consume))
         survey_connected(&q->survey);
 }
@@ -303,26 +304,36 @@ void queue_set_window_bytes(struct queue *q, uint64_t bytes)
         intake_set_window_bytes(q->intake, q->window_bytes);
 }
 
+/* A backend that holds jobs leaves in the order that core/hold decides. */
+static void stop_consuming(struct queue *q)
+{
+    if (queue_can_hold(q)) {
+        steering_review_soon(q);
+    } else if (q->intake != NULL) {
+        spill_drain(q->spill);
+        intake_drain(q->intake);
+    }
+}
+
 void queue_stop_intake(struct queue *q)
 {
     q->intake_stopped = true;
-    spill_drain(q->spill);
-    if (q->intake != NULL)
-        intake_drain(q->intake);
+    stop_consuming(q);
 }
 
-void queue_drain(struct queue *q)
+void queue_drain(struct queue *q, bool has_successor)
 {
     sm_move(&q->sm, QUEUE_STOPPING);
+    q->has_successor = has_successor;
     q->backend->ops->drain(q->backend);
-    queue_stop_intake(q);
+    stop_consuming(q);
 }
 
 void queue_leave(struct queue *q)
 {
-    q->is_leaving = q->standing.passes = true;
-    job_source_review(q->backend->source);
-    queue_drain(q);
+    q->is_leaving = true;
+    queue_drain(q, false);
+    steering_review(q); /* the roster may free it before the end of the turn */
 }
 
 /* ---- life cycle ---- */
@@ -345,13 +356,10 @@ static void on_deleted(void *ctx)
     doubt(ctx, true);
 }
 
-/* Nobody notices if the queue is replaced while the intake sleeps. */
-static void on_wake(void *ctx)
+static void on_declared(void *ctx, struct text arguments)
 {
-    struct queue *q = ctx;
-    survey_look(&q->survey);
-    backlog_wake(q);
-    spill_follow(q->spill);
+    const struct queue *q = ctx;
+    queue_check_declared(q->check, arguments);
 }
 
 /* Reading the events takes a queue, which the daemon may create only with `amqp.topology: declare`. */
@@ -393,19 +401,32 @@ static int make_parts(struct queue *q, struct err *err)
                                       .listeners = o->listeners,
                                       .facts = facts_of(q),
                                       .work_facts = q->topology.work_facts,
-                                      .standing = &q->standing,
+                                      .intake = &q->intake,
+                                      .hold = &q->steering.hold.decision,
+                                      .consumer_timeout = &q->consumer_timeout,
                                       .backlog = &q->backlog,
                                       .on_purge = on_purge,
                                       .on_forward = on_forward,
                                       .on_deleted = on_deleted,
-                                      .on_wake = on_wake,
+                                      .on_declared = on_declared,
+                                      .on_used = steering_used,
                                       .ctx = q};
     return backend_new(&context, &q->backend, err);
 }
 
+static void on_replica_news(void *ctx)
+{
+    steering_review(ctx);
+}
+
 static int join_replicas(struct queue *q, struct err *err)
 {
-    struct replica_queue_options o = {q->options.conf, q->options.log, q->pipeline, q->backend};
+    struct replica_queue_options o = {q->options.conf,
+                                      q->options.log,
+                                      q->pipeline,
+                                      q->backend,
+                                      queue_can_hold(q) ? on_replica_news : NULL,
+                                      q};
     int r = replica_queue_new(q->options.replicas, &o, &q->replicas);
     return r < 0 ? err_set(err, r, "%s", err_name(r)) : 0;
 }
@@ -443,7 +464,8 @@ int queue_new(const struct queue_options *o, struct queue **out, struct err *err
                                                      .on_looked = on_looked,
                                                      .is_fit = is_fit,
                                                      .ctx = q});
-    q->standing.passes = true; /* until the intake runs */
+    if (r == 0 && steering_init(q) < 0)
+        r = err_set(err, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
     if (r == 0)
         r = make_parts(q, err);
     if (r == 0)
@@ -467,7 +489,7 @@ void queue_free(struct queue *q)
     backend_free(q->backend);
     spill_free(q->spill);
     intake_free(q->intake);
-    queue_depth_free(q->depth);
+    steering_fini(q);
     parked_depth_fini(&q->parked_depth);
     celery_events_free(q->celery_events);
     meter_fini(&q->meter);

@@ -7,7 +7,7 @@
  *             pipeline ─► journal, snapshots
  *
  *   starting   No check has confirmed yet that the queues and exchanges exist.
- *   running    The intake consumes.
+ *   running    The intake consumes as much as the steering allows.
  *   stopping   The daemon stops. Jobs that are under way can still finish.
  */
 #ifndef HARBINGER_DAEMON_QUEUE_H
@@ -16,6 +16,7 @@
 #include "base/log.h"
 #include "base/sm.h"
 #include "config/conf.h"
+#include "config/step_aside.h"
 #include "config/to_topology.h"
 #include "core/pipeline/pipeline.h"
 #include "daemon/advice.h"
@@ -27,9 +28,10 @@
 #include "daemon/learn/journal.h"
 #include "daemon/learn/recorder.h"
 #include "daemon/learn/snapshots.h"
+#include "daemon/losses.h"
 #include "daemon/parked_depth.h"
 #include "daemon/replicas/replicas.h"
-#include "daemon/standing.h"
+#include "daemon/steering.h"
 #include "daemon/survey.h"
 #include "daemon/learn/reports.h"
 #include "daemon/spill/spill.h"
@@ -54,17 +56,18 @@ struct queue_options {
     void *ctx;
 };
 
-/* Only the queue's own files and backlog.c change the fields. The statistics read them. */
+/* Only the queue's own files and its steering change the fields. The statistics read them. */
 struct queue {
     struct queue_options options;
     struct sm sm;
     struct topology_of topology; /* what must exist at RabbitMQ, and what is known about it */
     struct survey survey;
     struct queue_check *check;
-    struct standing standing;
-    struct standing_history history;
-    bool was_missing; /* the intake, when the log last said so */
-    bool was_present; /* at some time since the start */
+    struct steering steering;
+    struct losses losses;
+    char aside[STEP_ASIDE_BYTES]; /* the rule that Harbinger cannot keep, or "" */
+    bool was_missing;             /* the intake, when the log last said so */
+    bool was_present;             /* at some time since the start */
     struct pipeline *pipeline;
     struct meter meter;
     struct backend *backend;
@@ -84,22 +87,13 @@ struct queue {
     bool has_tried;        /* on_started has been called */
     bool is_unfit;         /* it is a kind of queue that is never taken on */
     bool is_leaving;       /* by queue_leave */
+    bool has_successor;    /* by queue_drain */
     uint64_t window_bytes; /* its share of the memory */
 
     /* Only for a backend that keeps its deliveries. */
-    mono_t renew_after;        /* the age at which deliveries are renewed; 0 for never */
-    struct queue_depth *depth; /* counts the intake's consumers */
-    int own_consumers; /* how many of them were ours when RabbitMQ was asked; -1 if unknown */
-    mono_t counted_at; /* when RabbitMQ was last asked */
-    uint64_t received_at_count; /* intake_stats.received at that time */
-    mono_t shared_until;        /* the intake counts as having other consumers until then */
-    bool has_counted;           /* RabbitMQ has answered that question */
-    unsigned n_early_counts;    /* see backlog_wake */
-    int own_at_early_count;
-    mono_t holds_asleep_since; /* the sleeping intake has held jobs since then; else 0 */
-    unsigned n_counts_asleep;  /* the questions about consumers that were asked meanwhile */
-    mono_t out_of_reach_since; /* spilling would have helped since then; else 0 */
-    uint64_t stand_in_losses;  /* proxy_stats.work_queue_losses at the latest tick */
+    mono_t renew_after;       /* the age at which deliveries are renewed; 0 for never */
+    mono_t consumer_timeout;  /* RabbitMQ's; 0 unless it is known for certain */
+    uint64_t stand_in_losses; /* proxy_stats.work_queue_losses at the latest tick */
     mono_t stand_in_lost_at;
 };
 
@@ -122,13 +116,27 @@ void queue_set_window_bytes(struct queue *q, uint64_t bytes);
 /* Applies the options that can change while the daemon runs. */
 void queue_reload(struct queue *q);
 
-/* Takes no new jobs until the next start. Workers still get the jobs that are already here. */
+/* Takes no new jobs until the next start. Workers get some time for the jobs that are already here. */
 void queue_stop_intake(struct queue *q);
-/* Takes no new jobs and returns the waiting ones. If the intake has started, on_idle follows. */
-void queue_drain(struct queue *q);
+/* Takes no new jobs and returns the waiting ones. If the intake has started, on_idle follows. Spilled jobs
+ * stay where they are for a successor, which is a process that has taken this one's place. */
+void queue_drain(struct queue *q, bool has_successor);
 /* Drains it while the daemon goes on. The proxy passes its workers to RabbitMQ. */
 void queue_leave(struct queue *q);
 
+/* Whether its backend holds jobs at all, and whether it does so now. */
+static inline bool queue_can_hold(const struct queue *q)
+{
+    return backend_keeps_deliveries(q->backend);
+}
+
+static inline bool queue_holds(const struct queue *q)
+{
+    return q->steering.hold.decision.state == HOLD_HOLDING;
+}
+
+/* Whether the proxy's workers get their jobs from RabbitMQ, although the daemon itself cannot consume the queue. */
+bool queue_is_a_wire(const struct queue *q);
 /* Why jobs do not flow, or "" if they do. The text is valid until the next event. */
 const char *queue_not_ready(const struct queue *q);
 /* The waiting jobs: held, in the intake, in the work queue and spilled. */

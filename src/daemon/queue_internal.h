@@ -2,6 +2,7 @@
 #ifndef HARBINGER_DAEMON_QUEUE_INTERNAL_H
 #define HARBINGER_DAEMON_QUEUE_INTERNAL_H
 
+#include "daemon/backend/queue_depth.h"
 #include "daemon/queue.h"
 
 static inline const char *name_of(const struct queue *q)
@@ -14,12 +15,14 @@ static inline const struct queue_facts *facts_of(const struct queue *q)
     return q->topology.intake_facts;
 }
 
-/* queue_steering.c */
+/* queue.c */
 
-/* Applies the latest facts to the intake, and moves the workers if the queue's standing has changed. */
-void queue_steer(struct queue *q);
-/* Only updates how much the intake takes. `ctx` is the queue. */
-void queue_size_intake(void *ctx);
+/* Calls on_idle if the queue is drained. */
+void queue_tell_if_idle(struct queue *q);
+
+/* queue_intake.c */
+
+void queue_describe_to_intake(struct queue *q);
 
 /* queue_state.c */
 

@@ -37,13 +37,14 @@ size_t queue_unacked(const struct queue *q)
 
 uint64_t queue_counted_bytes(const struct queue *q)
 {
-    return q->intake != NULL ? intake_counted_bytes(q->intake) + spill_stats(q->spill).held_bytes
-                             : 0;
+    return q->intake != NULL
+               ? intake_view(q->intake).counted_bytes + spill_stats(q->spill).held_bytes
+               : 0;
 }
 
 static bool is_full_of_stuck_jobs(const struct queue *q, size_t n_stuck)
 {
-    return n_stuck > 0 && n_stuck == queue_unacked(q) && intake_is_full(q->intake);
+    return n_stuck > 0 && n_stuck == queue_unacked(q) && intake_view(q->intake).is_full;
 }
 
 #define MISSING "the intake queue does not exist"
@@ -55,8 +56,23 @@ static const char *why_not_running(const struct queue *q)
     if (q->was_missing)
         return MISSING;
     if (q->is_unfit)
-        return q->standing.aside;
+        return q->aside;
     return q->survey.problem[0] != '\0' ? q->survey.problem : sm_name(&q->sm);
+}
+
+/* Without a connection of its own, the daemon needs some sign that workers can reach RabbitMQ. With proxy.upstream, the proxy
+ * checks that itself. */
+bool queue_is_a_wire(const struct queue *q)
+{
+    const struct conf *conf = q->options.conf;
+    const struct hold_decision *d = &q->steering.hold.decision;
+    if (!queue_can_hold(q) || !d->passes || conf->proxy.listen[0] == '\0' ||
+        d->obstacle == HOLD_UNCHECKED || q->sm.state == QUEUE_STOPPING)
+        return false;
+    if (link_is_up(q->options.consume))
+        return q->intake != NULL && !q->was_missing && !queue_lacks_stand_in(q);
+    return link_is_refused(q->options.consume) || q->steering.workers.passed > 0 ||
+           conf->proxy.upstream[0] != '\0';
 }
 
 /* A cause is reported before its effects: without a connection, for example, parking fails too. */
@@ -73,10 +89,10 @@ const char *queue_not_ready(const struct queue *q)
     const char *reason = b->ops->not_ready != NULL ? b->ops->not_ready(b) : "";
     if (reason[0] != '\0')
         return reason;
-    if (!intake_is_up(q->intake) && q->standing.aside == NULL)
-        return intake_is_frozen(q->intake) && q->limited[0] != '\0'
-                   ? q->limited
-                   : "the intake queue is not consumed";
+    struct intake_view intake = intake_view(q->intake);
+    if (!intake.is_up && q->aside[0] == '\0')
+        return intake.is_frozen && q->limited[0] != '\0' ? q->limited
+                                                         : "the intake queue is not consumed";
     if (queue_lacks_stand_in(q))
         return "workers name work.queue, which RabbitMQ cannot serve now";
     queue_backend_stats(q, &s);

@@ -206,12 +206,12 @@ void roster_stop_intakes(struct roster *r)
         queue_stop_intake(m->queue);
 }
 
-void roster_drain(struct roster *r)
+void roster_drain(struct roster *r, bool has_successor)
 {
     r->state = ROSTER_DRAINING;
     FOR_EACH_MEMBER (m, r)
         if (m->queue->sm.state != QUEUE_STOPPING)
-            queue_drain(m->queue);
+            queue_drain(m->queue, has_successor);
     roster_review_soon(r);
 }
 

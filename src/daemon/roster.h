@@ -96,7 +96,7 @@ void roster_offer(struct roster *r, const char *vhost, const char *name);
 
 /* These apply queue_stop_intake, queue_drain, snapshots_save and vhost_close to all. */
 void roster_stop_intakes(struct roster *r);
-void roster_drain(struct roster *r);
+void roster_drain(struct roster *r, bool has_successor);
 void roster_save(struct roster *r);
 void roster_close(struct roster *r);
 

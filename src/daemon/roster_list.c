@@ -109,14 +109,12 @@ void roster_review_matched(struct member *m, mono_t now)
     struct backend_stats backend;
     queue_backend_stats(m->queue, &backend);
     uint64_t n_uses = backend.broker.totals.pulled + backend.broker.totals.submitted;
-    /* The intake is awake while any worker waits for a job, also over gRPC. */
-    bool is_awake = m->queue->intake != NULL && m->conf.intake.idle_after > 0 &&
-                    intake_limit_now(m->queue->intake) > 0;
-    if (n_uses != m->n_uses || is_awake || job_source_has_consumers(source))
+    const struct hold *h = &m->queue->steering.hold;
+    if (n_uses != m->n_uses || h->worked_at > m->used_at || job_source_has_consumers(source))
         m->used_at = now;
     m->n_uses = n_uses;
     if (m->queue->is_unfit)
-        member_leave(m, m->queue->standing.aside);
+        member_leave(m, m->queue->aside);
     else if (m->queue->was_missing)
         member_leave(m, "it has been deleted");
     else if (now - m->used_at >= KEEP_UNUSED_FOR)

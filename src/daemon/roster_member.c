@@ -161,7 +161,9 @@ bool member_is_done(const struct member *m)
 {
     struct backend_stats backend;
     const struct queue *q = m->queue;
+    /* A stop closes the connections of passed workers, so it waits for their jobs too. */
     if (q->sm.state != QUEUE_STOPPING || job_source_unanswered(q->backend->source) > 0 ||
+        (!q->is_leaving && job_source_workers(q->backend->source).passed_jobs > 0) ||
         (q->intake != NULL && (!m->is_idle || queue_unacked(q) > 0)))
         return false;
     const struct proxy_stats *proxy = job_source_proxy_stats(q->backend->source);
@@ -186,5 +188,7 @@ void member_free(struct member *m)
 const char *member_not_ready(const struct member *m)
 {
     const char *down = link_down_reason(m->vhost->consume);
+    if (queue_is_a_wire(m->queue))
+        return "";
     return down[0] != '\0' ? down : queue_not_ready(m->queue);
 }

@@ -32,7 +32,7 @@ fuzz_targets = {
   'settings': checks_dep,
   'snapshot': predict_dep,
   'split': proxy_dep,
-  'standing': declare_dependency(sources: files('../../src/daemon/standing.c'), dependencies: [config_dep, amqp_dep]),
+  'losses': declare_dependency(sources: files('../../src/daemon/losses.c'), dependencies: [config_dep, amqp_dep]),
   'submitted': amqp_dep,
   'trace': trace_dep,
 }

@@ -1,11 +1,11 @@
 #include "core/hold/hold_internal.h"
 
 /* Held jobs leave no trace if the workers finish them, so they get this long unless other consumers are waiting. */
-#define DRAIN_FOR          (10 * MONO_S)
+#define DRAIN_FOR           (10 * MONO_S)
 #define DRAIN_ON_DEMAND_FOR (30 * MONO_S)
 
 /* For an answer that usually takes a round trip: a consumer's start, or a subscription's end. */
-#define AWAIT_FOR (2 * MONO_S)
+#define AWAIT_FOR  (2 * MONO_S)
 #define LOOK_AGAIN (20 * MONO_MS)
 
 /* Jobs that cannot go to RabbitMQ tend to come one after another. */
@@ -21,8 +21,10 @@
 
 const char *hold_state_name(enum hold_state state)
 {
-    static const char *const names[] = {
-        [HOLD_PASSING] = "passing", [HOLD_JOINING] = "joining", [HOLD_HOLDING] = "holding", [HOLD_LEAVING] = "leaving"};
+    static const char *const names[] = {[HOLD_PASSING] = "passing",
+                                        [HOLD_JOINING] = "joining",
+                                        [HOLD_HOLDING] = "holding",
+                                        [HOLD_LEAVING] = "leaving"};
     return names[state];
 }
 
@@ -42,7 +44,8 @@ static struct peers add_up(const struct hold_replicas *r)
         p.consumers = sum(p.consumers, one->consumers);
         p.is_uncounted = p.is_uncounted || (!one->is_told && is_active);
         p.one_insists = p.one_insists || one->insists;
-        p.one_holds = p.one_holds || is_active || one->state == HOLD_JOINING || one->state == HOLD_HOLDING;
+        p.one_holds =
+            p.one_holds || is_active || one->state == HOLD_JOINING || one->state == HOLD_HOLDING;
         p.one_stays = p.one_stays || (one->is_told && !one->is_going);
     }
     return p;
@@ -94,7 +97,8 @@ static void take(const struct step *s, struct hold_decision *d)
     if (!was_taking(s))
         h->joining_since = s->now;
     bool may_subscribe = h->decision.state == HOLD_HOLDING || !obstacle_heeds_count(s) ||
-                         (was_taking(s) && h->decision.limit > 0) || headcount_is_clear(&h->count, h->joining_since);
+                         (was_taking(s) && h->decision.limit > 0) ||
+                         headcount_is_clear(&h->count, h->joining_since);
     bool holds = h->decision.state == HOLD_HOLDING || (may_subscribe && is_subscribed(s));
     d->state = holds ? HOLD_HOLDING : HOLD_JOINING;
     d->passes = !holds && h->decision.passes && has_passable_workers(s);
@@ -102,7 +106,8 @@ static void take(const struct step *s, struct hold_decision *d)
         d->is_exact = true;
         d->limit = may_subscribe || s->f->intake.most_subscribed > 0;
     } else if (s->f->intake.cannot_copy) {
-        sizing_lean(s, d); /* RabbitMQ could drop the jobs of a backlog, and only acks empty a full queue */
+        sizing_lean(
+            s, d); /* RabbitMQ could drop the jobs of a backlog, and only acks empty a full queue */
     } else {
         sizing_backlog(s, d);
     }
@@ -112,7 +117,9 @@ static void take(const struct step *s, struct hold_decision *d)
 
 static mono_t drain_time(enum hold_obstacle obstacle)
 {
-    return obstacle == HOLD_DRAIN ? DRAIN_ON_DEMAND_FOR : obstacle == HOLD_RULE || obstacle == HOLD_SHADOW ? DRAIN_FOR : 0;
+    return obstacle == HOLD_DRAIN                             ? DRAIN_ON_DEMAND_FOR
+           : obstacle == HOLD_RULE || obstacle == HOLD_SHADOW ? DRAIN_FOR
+                                                              : 0;
 }
 
 static bool is_going(const struct step *s)
@@ -122,19 +129,22 @@ static bool is_going(const struct step *s)
 
 static bool can_consume(const struct step *s)
 {
-    return s->f->intake.link_is_up && !s->f->queue.is_unchecked && !is_going(s) && !s->f->is_drained;
+    return s->f->intake.link_is_up && !s->f->queue.is_unchecked && !is_going(s) &&
+           !s->f->is_drained;
 }
 
 static bool has_bound_workers(const struct step *s)
 {
-    return was_within(s, s->h->bound_at, s->o->idle_after > 0 ? mono_min(s->o->idle_after, PATIENCE) : PATIENCE);
+    return was_within(s, s->h->bound_at,
+                      s->o->idle_after > 0 ? mono_min(s->o->idle_after, PATIENCE) : PATIENCE);
 }
 
 /* Only a worker that Harbinger serves can get a pinned job. */
 static bool keeps_workers_for_pinned(const struct step *s, enum hold_obstacle obstacle)
 {
     bool lingers = can_consume(s) && obstacle != HOLD_REFUSED && obstacle != HOLD_STALL;
-    return !is_going(s) && has_passable_workers(s) && was_within(s, s->h->pinned_at, lingers ? PINNED_FOR : 1);
+    return !is_going(s) && has_passable_workers(s) &&
+           was_within(s, s->h->pinned_at, lingers ? PINNED_FOR : 1);
 }
 
 /* A first worker that is passed takes its whole prefetch, so it waits for a count that is younger than itself. */
@@ -143,8 +153,8 @@ static bool awaits_verdict(const struct step *s, enum hold_obstacle obstacle)
     const struct hold *h = s->h;
     if (obstacle != HOLD_FOREIGN || h->pause > 0)
         return false;
-    return h->workers_since == 0 ||
-           (!h->decision.passes && h->count.as_of < h->workers_since && !has_lasted(s, h->workers_since, AWAIT_FOR));
+    return h->workers_since == 0 || (!h->decision.passes && h->count.as_of < h->workers_since &&
+                                     !has_lasted(s, h->workers_since, AWAIT_FOR));
 }
 
 static bool should_pass(const struct step *s, enum hold_obstacle obstacle, bool serves)
@@ -156,7 +166,8 @@ static bool should_pass(const struct step *s, enum hold_obstacle obstacle, bool 
     if (obstacle == HOLD_IDLE || awaits_verdict(s, obstacle))
         return false;
     if (serves)
-        return passed && f->workers.passed > 0 && can_consume(s) && obstacle != HOLD_REFUSED && !is_subscribed(s);
+        return passed && f->workers.passed > 0 && can_consume(s) && obstacle != HOLD_REFUSED &&
+               !is_subscribed(s);
     /* RabbitMQ would refuse an exclusive consumer beside the intake. */
     return passed || !f->workers.has_exclusive || f->intake.most_subscribed == 0;
 }
@@ -180,7 +191,8 @@ static bool needs_anchor(const struct step *s, const struct hold_decision *d)
 static bool should_restore(const struct step *s, enum hold_obstacle obstacle)
 {
     const struct hold_facts *f = s->f;
-    if (!f->intake.link_is_up || f->queue.is_unchecked || f->queue.is_in_doubt || s->peers.one_holds)
+    if (!f->intake.link_is_up || f->queue.is_unchecked || f->queue.is_in_doubt ||
+        s->peers.one_holds)
         return false;
     if (is_going(s))
         return !f->has_successor && !s->peers.one_stays && !f->queue.cannot_restore;
@@ -211,7 +223,8 @@ static void leave(const struct step *s, struct hold_decision *d)
     struct hold *h = s->h;
     const struct hold_facts *f = s->f;
     mono_t deadline = s->now + drain_time(d->obstacle);
-    h->drains_until = h->decision.state == HOLD_HOLDING ? deadline : mono_min(h->drains_until, deadline);
+    h->drains_until =
+        h->decision.state == HOLD_HOLDING ? deadline : mono_min(h->drains_until, deadline);
     if (f->intake.waiting == 0 || !(has_passable_workers(s) || has_bound_workers(s)))
         h->drains_until = 0;
     bool drains = s->now < h->drains_until, is_pinned = keeps_workers_for_pinned(s, d->obstacle);
@@ -233,7 +246,8 @@ static void leave(const struct step *s, struct hold_decision *d)
     d->restores = should_restore(s, d->obstacle);
     bool is_switching = (is_anchored && !is_lean && has_passable_workers(s)) ||
                         (d->limit == 0 && f->intake.most_subscribed > 0);
-    bool has_leftovers = is_switching || surplus > 0 || f->intake.returning > 0 || (d->restores && f->queue.spilled > 0);
+    bool has_leftovers = is_switching || surplus > 0 || f->intake.returning > 0 ||
+                         (d->restores && f->queue.spilled > 0);
     d->state = has_leftovers ? HOLD_LEAVING : HOLD_PASSING;
 }
 
@@ -250,7 +264,8 @@ static mono_t pause_between_questions(const struct step *s, const struct hold_de
         return 0;
     if (is_anchored)
         return LOOK_AGAIN;
-    if ((c->excess_since != 0 && c->foreign == 0) || (d->state == HOLD_JOINING && c->as_of < needed_since) ||
+    if ((c->excess_since != 0 && c->foreign == 0) ||
+        (d->state == HOLD_JOINING && c->as_of < needed_since) ||
         (h->was_watched && s->o->is_shadow))
         return ASK_OFTEN;
     bool is_busy = f->intake.unacked > 0 || h->was_watched || h->stalled_since != 0 ||
@@ -264,9 +279,10 @@ static void ask(const struct step *s, struct hold_decision *d)
 {
     struct hold *h = s->h;
     const struct hold_facts *f = s->f;
-    bool is_used = h->worked_at == s->now || f->intake.most_subscribed > 0 || d->state == HOLD_JOINING;
-    if (!f->intake.link_is_up || f->queue.is_unchecked || f->queue.is_in_doubt || f->answer.is_due ||
-        (f->queue.expires && !is_used))
+    bool is_used =
+        h->worked_at == s->now || f->intake.most_subscribed > 0 || d->state == HOLD_JOINING;
+    if (!f->intake.link_is_up || f->queue.is_unchecked || f->queue.is_in_doubt ||
+        f->answer.is_due || (f->queue.expires && !is_used))
         return;
     mono_t pause = pause_between_questions(s, d);
     d->asks = s->now - h->count.asked_at >= pause;
@@ -281,8 +297,10 @@ static void ask(const struct step *s, struct hold_decision *d)
 /* Replicas that pass only for each other's sake must not insist, or none of them would ever hold again. */
 static struct replica_stance stance_of(const struct step *s, const struct hold_decision *d)
 {
-    bool is_own = d->obstacle != HOLD_NO_OBSTACLE && d->obstacle != HOLD_IDLE && d->obstacle != HOLD_REPLICA;
-    bool depends_on_rabbitmq = (d->passes && has_passable_workers(s)) || (has_bound_workers(s) && can_consume(s));
+    bool is_own =
+        d->obstacle != HOLD_NO_OBSTACLE && d->obstacle != HOLD_IDLE && d->obstacle != HOLD_REPLICA;
+    bool depends_on_rabbitmq =
+        (d->passes && has_passable_workers(s)) || (has_bound_workers(s) && can_consume(s));
     return (struct replica_stance){
         .is_told = true,
         .state = (uint8_t)d->state,
@@ -296,25 +314,29 @@ static struct replica_stance stance_of(const struct step *s, const struct hold_d
 /* While the connection is down, the workers may be about to get the held jobs from RabbitMQ. */
 static bool is_shared(const struct step *s, const struct hold_decision *d)
 {
-    return d->state != HOLD_HOLDING || s->now < s->h->shared_until || s->h->count.excess_since != 0 ||
-           (!s->f->intake.link_is_up && has_passable_workers(s));
+    return d->state != HOLD_HOLDING || s->now < s->h->shared_until ||
+           s->h->count.excess_since != 0 || (!s->f->intake.link_is_up && has_passable_workers(s));
 }
 
 void hold_init(struct hold *h, mono_t now)
 {
     *h = (struct hold){
-        .decision = {.state = HOLD_PASSING, .obstacle = HOLD_UNCHECKED, .passes = true, .next = MONO_NEVER},
+        .decision = {.state = HOLD_PASSING,
+                     .obstacle = HOLD_UNCHECKED,
+                     .passes = true,
+                     .next = MONO_NEVER},
         .started_at = now,
     };
 }
 
-const struct hold_decision *hold_step(struct hold *h, const struct hold_options *o, const struct hold_facts *f,
-                                      mono_t now)
+const struct hold_decision *hold_step(struct hold *h, const struct hold_options *o,
+                                      const struct hold_facts *f, mono_t now)
 {
     const struct step s = {h, o, f, add_up(&f->replicas), now};
     note_answer(&s);
     note_workers(&s);
-    struct hold_decision d = {.obstacle = obstacle_find(&s), .window = o->window, .next = MONO_NEVER};
+    struct hold_decision d = {
+        .obstacle = obstacle_find(&s), .window = o->window, .next = MONO_NEVER};
     if (d.obstacle == HOLD_NO_OBSTACLE) {
         h->surplus_since = h->passing_since = 0;
         take(&s, &d);

@@ -37,20 +37,20 @@
 enum hold_state { HOLD_PASSING, HOLD_JOINING, HOLD_HOLDING, HOLD_LEAVING, HOLD_N_STATES };
 
 /* The first obstacle that applies is the one that counts. The names are public. */
-#define HOLD_OBSTACLE_MAP(X)                                                                     \
-    X(HOLD_NO_OBSTACLE, "")                                                                      \
-    X(HOLD_STOPPING, "stopping")     /* the daemon stops */                                      \
-    X(HOLD_REMOVED, "removed")       /* the daemon gives the queue up */                         \
-    X(HOLD_BYPASS, "bypass")         /* an operator has asked for it */                          \
-    X(HOLD_CONNECTION, "connection") /* the daemon's own connection is refused or down */        \
-    X(HOLD_UNCHECKED, "unchecked")   /* the queue is not checked yet, or may be gone */          \
-    X(HOLD_RULE, "rule")             /* the queue has a rule that Harbinger cannot keep */       \
-    X(HOLD_DRAIN, "drain")           /* an operator has drained the daemon */                    \
-    X(HOLD_SHADOW, "shadow")         /* the mode */                                              \
-    X(HOLD_FOREIGN, "foreign")       /* a consumer does not come through Harbinger */            \
-    X(HOLD_STALL, "stall")           /* a job has waited although a worker had room */           \
-    X(HOLD_REFUSED, "refused")       /* RabbitMQ does not let the intake subscribe */            \
-    X(HOLD_REPLICA, "replica")       /* another replica passes its workers */                    \
+#define HOLD_OBSTACLE_MAP(X)                                                               \
+    X(HOLD_NO_OBSTACLE, "")                                                                \
+    X(HOLD_STOPPING, "stopping")     /* the daemon stops */                                \
+    X(HOLD_REMOVED, "removed")       /* the daemon gives the queue up */                   \
+    X(HOLD_BYPASS, "bypass")         /* an operator has asked for it */                    \
+    X(HOLD_CONNECTION, "connection") /* the daemon's own connection is refused or down */  \
+    X(HOLD_UNCHECKED, "unchecked")   /* the queue is not checked yet, or may be gone */    \
+    X(HOLD_RULE, "rule")             /* the queue has a rule that Harbinger cannot keep */ \
+    X(HOLD_DRAIN, "drain")           /* an operator has drained the daemon */              \
+    X(HOLD_SHADOW, "shadow")         /* the mode */                                        \
+    X(HOLD_FOREIGN, "foreign")       /* a consumer does not come through Harbinger */      \
+    X(HOLD_STALL, "stall")           /* a job has waited although a worker had room */     \
+    X(HOLD_REFUSED, "refused")       /* RabbitMQ does not let the intake subscribe */      \
+    X(HOLD_REPLICA, "replica")       /* another replica passes its workers */              \
     X(HOLD_IDLE, "idle")             /* there is no worker */
 
 enum hold_obstacle {
@@ -72,8 +72,9 @@ struct hold_options {
     mono_t idle_after;       /* 0 means that the whole window is held even without workers */
     bool spills;
     bool is_shadow;
-    bool always;     /* shadow mode, foreign consumers and other replicas are no obstacles */
-    bool asks_rarely; /* the daemon has many queues, and questions keep an idle one from hibernating */
+    bool always; /* shadow mode, foreign consumers and other replicas are no obstacles */
+    bool
+        asks_rarely; /* the daemon has many queues, and questions keep an idle one from hibernating */
 };
 
 /* ---- facts ---- */
@@ -93,7 +94,7 @@ struct hold_intake {
     bool is_refused; /* RabbitMQ has refused a subscription, and has accepted none since */
     /* RabbitMQ has at least and at most so many subscriptions. The two differ while one is added or cancelled. */
     uint32_t least_subscribed, most_subscribed;
-    uint32_t counted;   /* the most consumers that RabbitMQ counts for it */
+    uint32_t counted; /* the most consumers that RabbitMQ counts for it */
     uint32_t prefetch;
     bool is_full;
     uint32_t unacked;   /* all of its deliveries */
@@ -102,19 +103,21 @@ struct hold_intake {
     uint32_t returning; /* deliveries on their way back */
     uint32_t stuck;     /* deliveries that can neither run nor go back */
     bool awaits_redeliveries;
-    bool cannot_copy;   /* jobs that are close to their delivery limit cannot be replaced */
-    bool has_pinned;    /* a waiting job cannot go to RabbitMQ: it is only in memory, or RabbitMQ could drop it */
+    bool cannot_copy; /* jobs that are close to their delivery limit cannot be replaced */
+    bool
+        has_pinned; /* a waiting job cannot go to RabbitMQ: it is only in memory, or RabbitMQ could drop it */
 };
 
 struct hold_workers {
     uint32_t local, passed; /* consumers of the intake at the proxy, by who serves them */
     uint32_t counted;       /* the most consumers that RabbitMQ counts for the proxy's clients */
     bool has_exclusive;
-    bool has_room;     /* a local consumer could take a job, or a basic.get has found none since the last step */
-    bool has_polled;   /* with basic.get, since the last step */
-    bool has_bound;    /* a bound worker has a job or wants one, or has asked since the last step */
-    bool are_watched;  /* passed workers have had jobs since the last step */
-    uint32_t slots;    /* jobs at workers that Harbinger serves, plus those that they would take now */
+    bool
+        has_room; /* a local consumer could take a job, or a basic.get has found none since the last step */
+    bool has_polled;  /* with basic.get, since the last step */
+    bool has_bound;   /* a bound worker has a job or wants one, or has asked since the last step */
+    bool are_watched; /* passed workers have had jobs since the last step */
+    uint32_t slots; /* jobs at workers that Harbinger serves, plus those that they would take now */
     uint32_t in_flight;
     uint64_t n_started, n_finished; /* they count up */
 };
@@ -157,11 +160,12 @@ struct hold_decision {
 
     /* So many waiting jobs go back now: the oldest, or an even spread in the state HOLDING. */
     uint32_t give_back;
-    bool copies;   /* a job that no worker has had goes back as a copy, so that it is not marked as redelivered */
+    bool
+        copies; /* a job that no worker has had goes back as a copy, so that it is not marked as redelivered */
     bool restores; /* spilled jobs go back to the intake */
 
-    bool asks;     /* ask RabbitMQ now for the queue's messages and consumers */
-    mono_t next;   /* the deadline for the next step, or MONO_NEVER */
+    bool asks;   /* ask RabbitMQ now for the queue's messages and consumers */
+    mono_t next; /* the deadline for the next step, or MONO_NEVER */
 
     struct replica_load load; /* for the other replicas */
     struct replica_stance stance;
@@ -188,14 +192,15 @@ struct hold {
     mono_t calm_at, pause, interrupted_at;
 
     mono_t drains_until; /* the workers may finish the held jobs until then */
-    uint32_t own_limit;  /* the limit without the cap that the other replicas cause; 0 unless it holds a backlog */
-    bool was_watched;    /* since the latest question */
+    uint32_t
+        own_limit; /* the limit without the cap that the other replicas cause; 0 unless it holds a backlog */
+    bool was_watched; /* since the latest question */
 };
 
 /* `now` must be above 0. */
 void hold_init(struct hold *h, mono_t now);
 /* Returns h->decision. */
-const struct hold_decision *hold_step(struct hold *h, const struct hold_options *o, const struct hold_facts *f,
-                                      mono_t now);
+const struct hold_decision *hold_step(struct hold *h, const struct hold_options *o,
+                                      const struct hold_facts *f, mono_t now);
 
 #endif

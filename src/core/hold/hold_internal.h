@@ -56,7 +56,8 @@ static inline bool was_taking(const struct step *s)
 /* A worker that polls is absent between two requests. */
 static inline bool has_passable_workers(const struct step *s)
 {
-    return s->f->workers.local + s->f->workers.passed > 0 || was_within(s, s->h->polled_at, PATIENCE);
+    return s->f->workers.local + s->f->workers.passed > 0 ||
+           was_within(s, s->h->polled_at, PATIENCE);
 }
 
 /* obstacle.c */

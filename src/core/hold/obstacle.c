@@ -26,16 +26,20 @@ static bool lacks_connection(const struct step *s)
 {
     const struct hold_intake *i = &s->f->intake;
     track(s, &s->h->link_down_since, !i->link_is_up);
-    if (s->h->decision.state == HOLD_HOLDING && !has_passable_workers(s) && (i->unacked > 0 || i->awaits_redeliveries))
+    if (s->h->decision.state == HOLD_HOLDING && !has_passable_workers(s) &&
+        (i->unacked > 0 || i->awaits_redeliveries))
         return false;
-    return !i->link_is_up && (i->login_is_refused || has_lasted(s, s->h->link_down_since, PATIENCE));
+    return !i->link_is_up &&
+           (i->login_is_refused || has_lasted(s, s->h->link_down_since, PATIENCE));
 }
 
 static bool is_refused(const struct step *s)
 {
     const struct hold_intake *i = &s->f->intake;
-    track(s, &s->h->unsubscribed_since, s->h->decision.limit > 0 && i->link_is_up && !is_subscribed(s));
-    return !is_subscribed(s) && (i->is_refused || has_lasted(s, s->h->unsubscribed_since, PATIENCE));
+    track(s, &s->h->unsubscribed_since,
+          s->h->decision.limit > 0 && i->link_is_up && !is_subscribed(s));
+    return !is_subscribed(s) &&
+           (i->is_refused || has_lasted(s, s->h->unsubscribed_since, PATIENCE));
 }
 
 /* The cause does not matter. While RabbitMQ does not answer, jobs may be waiting there. */
@@ -43,12 +47,14 @@ static bool has_stalled(const struct step *s)
 {
     struct hold *h = s->h;
     const struct hold_facts *f = s->f;
-    bool job_waits =
-        f->intake.startable > 0 || f->queue.spilled > 0 || h->count.ready > 0 || h->count.unanswered_since != 0;
+    bool job_waits = f->intake.startable > 0 || f->queue.spilled > 0 || h->count.ready > 0 ||
+                     h->count.unanswered_since != 0;
     /* A worker that polls shows its room only now and then. */
-    bool has_room = f->workers.has_room || (h->stalled_since != 0 && was_within(s, h->polled_at, PATIENCE));
+    bool has_room =
+        f->workers.has_room || (h->stalled_since != 0 && was_within(s, h->polled_at, PATIENCE));
     track(s, &h->stalled_since,
-          was_taking(s) && f->intake.link_is_up && job_waits && has_room && f->workers.n_started == h->n_started);
+          was_taking(s) && f->intake.link_is_up && job_waits && has_room &&
+              f->workers.n_started == h->n_started);
     h->n_started = f->workers.n_started;
     return f->workers.has_room && has_lasted(s, h->stalled_since, PATIENCE);
 }
@@ -86,7 +92,8 @@ static bool is_idle(const struct step *s)
 {
     if (s->o->idle_after == 0 || s->h->worked_at == s->now)
         return false;
-    return !was_taking(s) || !(was_within(s, s->h->worked_at, s->o->idle_after) || s->f->intake.awaits_redeliveries);
+    return !was_taking(s) ||
+           !(was_within(s, s->h->worked_at, s->o->idle_after) || s->f->intake.awaits_redeliveries);
 }
 
 /* RabbitMQ closes the channel of a consumer that is passed to a deleted queue, whereas a deletion only cancels consumers.
@@ -94,7 +101,8 @@ static bool is_idle(const struct step *s)
 static bool is_unchecked(const struct step *s)
 {
     const struct hold_queue *q = &s->f->queue;
-    return q->is_unchecked || (q->is_in_doubt && (s->h->decision.passes || s->f->workers.local == 0));
+    return q->is_unchecked ||
+           (q->is_in_doubt && (s->h->decision.passes || s->f->workers.local == 0));
 }
 
 enum hold_obstacle obstacle_find(const struct step *s)

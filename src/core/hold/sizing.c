@@ -16,7 +16,8 @@ static uint32_t window_of(const struct step *s)
         h->shared_until = s->now + SHARED_FOR;
     bool is_known = h->own_limit > s->o->window || headcount_is_clear(&h->count, h->joining_since);
     bool is_alone = is_known && s->now >= h->shared_until;
-    return is_alone && s->f->queue.is_classic && !s->o->is_shadow ? s->o->deep_window : s->o->window;
+    return is_alone && s->f->queue.is_classic && !s->o->is_shadow ? s->o->deep_window
+                                                                  : s->o->window;
 }
 
 /* Each change replaces a subscription. So the limit rises at once, but falls only when half of it would be enough. A deep
@@ -32,7 +33,8 @@ static uint32_t limit_for_workers(const struct step *s, uint32_t window)
     uint64_t wanted = (uint64_t)(slots > 0 ? slots : 1) * o->per_worker;
     if (wanted <= before && wanted > before / 2)
         return before;
-    return smaller((wanted + o->channel_window - 1) / o->channel_window * o->channel_window, window);
+    return smaller((wanted + o->channel_window - 1) / o->channel_window * o->channel_window,
+                   window);
 }
 
 static struct replica_load load_of(const struct step *s, uint32_t limit)
@@ -63,7 +65,9 @@ static uint32_t share_with_replicas(const struct step *s)
         .n_others = s->o->idle_after > 0 && is_subscribed(s) ? s->f->replicas.n : 0,
     };
     uint32_t excess = share_decide(&h->share, &view, s->now);
-    return s->f->intake.returning == 0 ? excess : 0; /* the others' figures lack the jobs that are under way */
+    return s->f->intake.returning == 0
+               ? excess
+               : 0; /* the others' figures lack the jobs that are under way */
 }
 
 void sizing_backlog(const struct step *s, struct hold_decision *d)

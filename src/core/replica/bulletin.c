@@ -8,6 +8,8 @@ enum record { RECORD_QUEUE = 1, RECORD_SAMPLE, RECORD_SUMMARY };
 enum { RECORD_HEAD_BYTES = 5 };
 enum { LEAVING = 1 };
 enum { ASKS = 1, GONE = 2, HAS_REPORTS = 4, CAPPED = 8 };
+enum { INSISTS = 1, GOING = 2, BYPASSED = 4 };
+enum { STANCE_BYTES = 6 };
 enum { TIMED_OUT = 1, REPORTED = 2, PREDICTED = 4 };
 
 #define LARGEST_REAL 1e15 /* sums and products of such numbers stay finite */
@@ -63,6 +65,15 @@ int bulletin_put_head(struct buf *out, const struct bulletin_head *h)
     return w.failed;
 }
 
+static void put_stance(struct writer *w, const struct replica_stance *s)
+{
+    put_uint(w, s->state, 1);
+    put_uint(w,
+             flag(s->insists, INSISTS) | flag(s->is_going, GOING) | flag(s->is_bypassed, BYPASSED),
+             1);
+    put_uint(w, s->consumers, 4);
+}
+
 int bulletin_put_queue(struct buf *out, const struct bulletin_queue *q)
 {
     const uint64_t numbers[] = {q->keys_hash, q->reports_hash, q->n_known, q->wants_from};
@@ -81,6 +92,8 @@ int bulletin_put_queue(struct buf *out, const struct bulletin_queue *q)
         put_uint(&w, counts[i], 4);
     put_double(&w, q->load.done);
     put_double(&w, q->load.busy_s);
+    if (q->stance.is_told)
+        put_stance(&w, &q->stance);
     return end_record(&w, start);
 }
 
@@ -160,6 +173,17 @@ static int get_head(struct reader *r, struct bulletin_head *h)
     return r->short_ || h->sender == 0 || !is_name(h->instance) ? ERR_CORRUPT : 0;
 }
 
+static struct replica_stance get_stance(struct reader *r)
+{
+    struct replica_stance s = {.is_told = true, .state = (uint8_t)get_uint(r, 1)};
+    uint64_t flags = get_uint(r, 1);
+    s.insists = flags & INSISTS;
+    s.is_going = flags & GOING;
+    s.is_bypassed = flags & BYPASSED;
+    s.consumers = (uint32_t)get_uint(r, 4);
+    return s;
+}
+
 static bool read_queue(struct reader *r, const struct bulletin_visitor *v)
 {
     struct bulletin_queue q = {0};
@@ -178,6 +202,8 @@ static bool read_queue(struct reader *r, const struct bulletin_visitor *v)
         *counts[i] = (uint32_t)get_uint(r, 4);
     q.load.done = get_double(r);
     q.load.busy_s = get_double(r);
+    if (r->left >= STANCE_BYTES)
+        q.stance = get_stance(r);
     if (r->short_ || q.name.n == 0 || !is_name(q.name) || !is_name(q.work_queue) ||
         !is_amount(q.load.done) || !is_amount(q.load.busy_s))
         return false;

@@ -14,10 +14,12 @@ struct replica_stance {
     uint32_t consumers; /* the most that RabbitMQ counts for its intake and its passed workers */
 };
 
-static inline bool replica_stances_equal(const struct replica_stance *a, const struct replica_stance *b)
+static inline bool replica_stances_equal(const struct replica_stance *a,
+                                         const struct replica_stance *b)
 {
     return a->is_told == b->is_told && a->state == b->state && a->insists == b->insists &&
-           a->is_going == b->is_going && a->is_bypassed == b->is_bypassed && a->consumers == b->consumers;
+           a->is_going == b->is_going && a->is_bypassed == b->is_bypassed &&
+           a->consumers == b->consumers;
 }
 
 #endif

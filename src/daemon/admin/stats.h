@@ -76,6 +76,16 @@ struct stats {
         size_t copying;
     } intake;
     struct {
+        bool present; /* the backend holds jobs */
+        const char *state, *obstacle, *reason;
+        bool in_state[HOLD_N_STATES], has_obstacle[HOLD_N_OBSTACLES];
+        bool unordered; /* an operator should hear of the obstacle */
+        uint32_t foreign_consumers;
+        uint32_t
+            share; /* the most that is held for the sake of other replicas; 0 if there is no such cap */
+        uint64_t given_back; /* to them */
+    } hold;
+    struct {
         const struct verdict *verdict; /* NULL until the first check has ended */
         bool has_ended;
         size_t n_findings, n_unseen;

@@ -23,23 +23,40 @@ static void collect_intake(const struct queue *q, struct stats *s)
 {
     s->intake.state = "not started";
     s->intake.limited = q->limited;
-    s->intake.stepped_aside = q->standing.aside != NULL ? q->standing.aside : "";
-    s->intake.passes = q->options.conf->backend == CONF_BACKEND_HARBINGER && q->standing.passes;
+    s->intake.stepped_aside = q->aside;
     s->intake.is_limited = q->limited[0] != '\0';
-    s->intake.shared = clock_now() < q->shared_until;
     s->intake.channels = conf_intake_channels(q->options.conf);
     s->intake.window = conf_intake_window(q->options.conf);
     if (q->intake == NULL)
         return;
+    struct intake_view view = intake_view(q->intake);
     s->intake.totals = *intake_stats(q->intake);
-    if (intake_bound(q->intake) > s->intake.window)
-        s->intake.window = intake_bound(q->intake);
-    s->intake.state = intake_state_name(q->intake);
-    s->intake.limit = intake_limit_now(q->intake);
-    s->intake.channels_up = intake_channels_up(q->intake);
-    int subscriptions = intake_subscriptions(q->intake); /* negative while they change */
-    s->intake.consumers = subscriptions >= 0 ? (unsigned)subscriptions : s->intake.channels_up;
-    s->intake.copying = intake_n_copying(q->intake);
+    if (view.bound > s->intake.window)
+        s->intake.window = view.bound;
+    s->intake.state = view.state;
+    s->intake.limit = view.limit;
+    s->intake.channels_up = view.channels_up;
+    s->intake.consumers = view.subscriptions.least;
+    s->intake.copying = view.copying;
+}
+
+static void collect_hold(const struct queue *q, struct stats *s)
+{
+    const struct hold *h = &q->steering.hold;
+    s->hold.state = s->hold.obstacle = s->hold.reason = "";
+    s->hold.present = queue_can_hold(q);
+    if (!s->hold.present)
+        return;
+    s->hold.state = hold_state_name(h->decision.state);
+    s->hold.obstacle = hold_obstacle_name(h->decision.obstacle);
+    s->hold.reason = q->steering.reason;
+    s->hold.in_state[h->decision.state] = s->hold.has_obstacle[h->decision.obstacle] = true;
+    s->hold.unordered = steering_is_unordered(&q->steering);
+    s->hold.foreign_consumers = h->count.foreign;
+    s->hold.share = h->share.cap;
+    s->hold.given_back = q->steering.n_given_back;
+    s->intake.passes = h->decision.passes;
+    s->intake.shared = clock_now() < h->shared_until || h->count.foreign > 0;
 }
 
 static void collect_predictor(struct hb_predictor *p, struct stats *s)
@@ -78,6 +95,7 @@ static void collect_queue(const struct queue *q, struct stats *s)
     s->mode = stats_mode_name(q->options.conf->mode);
     s->in_mode[q->options.conf->mode] = true;
     collect_intake(q, s);
+    collect_hold(q, s);
     collect_check(queue_check_verdict(q->check), s);
     queue_backend_stats(q, &s->backend);
     s->spill = spill_stats(q->spill);
@@ -95,8 +113,9 @@ static void collect_queue(const struct queue *q, struct stats *s)
 
 static const char *stranded(const struct stats *s)
 {
-    return s->spill.ready > 0 && s->intake.passes
-               ? "workers consume from RabbitMQ and do not see the spilled jobs: run `harbinger "
+    return s->spill.cannot_restore && s->intake.passes
+               ? "workers consume from RabbitMQ, and the intake does not take the spilled jobs "
+                 "back: see `harbinger "
                  "spill restore`"
                : NULL;
 }

@@ -60,6 +60,34 @@ static const char *name_modes(const struct stats *s, size_t index, char scratch[
 
 const struct stat_axis stats_modes = {"mode", count_modes, name_modes};
 
+static size_t count_hold_states(const struct stats *s)
+{
+    return HOLD_N_STATES;
+}
+
+static const char *name_hold_states(const struct stats *s, size_t index,
+                                    char scratch[STAT_NAME_BYTES])
+{
+    return hold_state_name((enum hold_state)index);
+}
+
+const struct stat_axis stats_hold_states = {"state", count_hold_states, name_hold_states};
+
+/* The axis leaves HOLD_NO_OBSTACLE out. */
+static size_t count_hold_obstacles(const struct stats *s)
+{
+    return HOLD_N_OBSTACLES - 1;
+}
+
+static const char *name_hold_obstacles(const struct stats *s, size_t index,
+                                       char scratch[STAT_NAME_BYTES])
+{
+    return hold_obstacle_name((enum hold_obstacle)(index + 1));
+}
+
+const struct stat_axis stats_hold_obstacles = {"obstacle", count_hold_obstacles,
+                                               name_hold_obstacles};
+
 static size_t count_dead_reasons(const struct stats *s)
 {
     return HB_N_DEAD_REASONS;

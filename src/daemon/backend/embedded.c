@@ -38,8 +38,6 @@ static void on_tick(evutil_socket_t fd, short what, void *ctx)
     mono_t now = clock_now();
     mono_t next = hb_broker_tick(broker_of(b), now);
     embedded_review_retries(b);
-    if (b->draining)
-        embedded_requeue_waiting(b, true);
     hb_broker_stats(broker_of(b), &s);
     if (s.waiting + s.in_flight > 0)
         arm(b, next > now ? next - now : 0);
@@ -121,6 +119,7 @@ static int submit(struct backend *backend, struct delivery *d, const struct job 
         return r;
     }
     d->cookie = m.message;
+    b->n_deliveries++;
     hb_broker_set_failed_attempts(broker_of(b), m.message, d->failures);
     list_push_back(&b->all, &d->link);
     embedded_start_ticking(b);
@@ -144,6 +143,7 @@ bool embedded_withdraw(struct backend *backend, struct delivery *d)
     (void)hb_broker_withdraw(broker_of(embedded_of(backend)), d->cookie);
     retries_forget(d);
     d->cookie = NULL;
+    embedded_of(backend)->n_deliveries--;
     return true;
 }
 
@@ -167,29 +167,17 @@ static bool has_failed_here(const struct delivery *d)
     return d->failed_here || hb_broker_failures(d->cookie) > hb_broker_failed_attempts(d->cookie);
 }
 
-struct embedded_waiting embedded_count_waiting(struct embedded *b)
-{
-    struct list *const lists[] = {&b->retries.streak, &b->all};
-    struct embedded_waiting n = {0};
-    for (size_t i = 0; i < ARRAY_SIZE(lists); i++) {
-        for (struct list *node = lists[i]->next; node != lists[i]; node = node->next) {
-            const struct delivery *d = LIST_ENTRY(node, struct delivery, link);
-            if (is_waiting(&b->backend, d))
-                ++*(has_failed_here(d) ? &n.failed : &n.others);
-        }
-    }
-    return n;
-}
-
-size_t embedded_end_waiting(struct embedded *b, bool even_failed, void (*end)(struct delivery *d))
+/* `may_end` may be NULL for all. */
+static size_t end_oldest(struct embedded *b, size_t most, bool (*may_end)(const struct delivery *d),
+                         void (*end)(struct delivery *d))
 {
     struct list *const lists[] = {&b->retries.streak, &b->all};
     size_t n = 0;
     for (size_t i = 0; i < ARRAY_SIZE(lists); i++) {
-        for (struct list *node = lists[i]->next, *next; node != lists[i]; node = next) {
+        for (struct list *node = lists[i]->next, *next; node != lists[i] && n < most; node = next) {
             struct delivery *d = LIST_ENTRY(node, struct delivery, link);
             next = node->next;
-            if ((even_failed || !has_failed_here(d)) && embedded_withdraw(&b->backend, d)) {
+            if ((may_end == NULL || may_end(d)) && embedded_withdraw(&b->backend, d)) {
                 end(d);
                 n++;
             }
@@ -200,14 +188,9 @@ size_t embedded_end_waiting(struct embedded *b, bool even_failed, void (*end)(st
     return n;
 }
 
-static void requeue(struct delivery *d)
+size_t embedded_end_waiting(struct embedded *b, void (*end)(struct delivery *d))
 {
-    delivery_settle(d, DELIVERY_REQUEUE);
-}
-
-void embedded_requeue_waiting(struct embedded *b, bool even_failed)
-{
-    embedded_end_waiting(b, even_failed, requeue);
+    return end_oldest(b, SIZE_MAX, NULL, end);
 }
 
 /* A job that has failed here stays, or its attempts would be forgotten. */
@@ -218,7 +201,7 @@ static bool can_move(struct embedded *b, const struct delivery *d)
 }
 
 /* An even spread leaves both replicas the same mix of kinds and ages, so both order as one daemon would. */
-size_t embedded_requeue_some(struct embedded *b, size_t n)
+static size_t give_away(struct embedded *b, size_t n)
 {
     size_t n_movable = 0, n_requeued = 0, credit = 0;
     for (struct list *node = b->all.next; node != &b->all; node = node->next)
@@ -240,6 +223,13 @@ size_t embedded_requeue_some(struct embedded *b, size_t n)
     return n_requeued;
 }
 
+static size_t give_back(struct backend *backend, size_t n, bool for_replicas)
+{
+    struct embedded *b = embedded_of(backend);
+    return for_replicas ? give_away(b, n)
+                        : end_oldest(b, n, delivery_can_go_back, delivery_give_back);
+}
+
 static void estimates_changed(struct backend *backend)
 {
     broker_estimate_anew(broker_of(embedded_of(backend)));
@@ -250,7 +240,7 @@ static void queue_gone(struct backend *backend)
 {
     struct embedded *b = embedded_of(backend);
     job_source_cancel_consumers(&b->source);
-    embedded_end_waiting(b, true, delivery_abandon);
+    embedded_end_waiting(b, delivery_abandon);
 }
 
 /* ---- life cycle ---- */
@@ -259,7 +249,6 @@ static void drain(struct backend *backend)
 {
     struct embedded *b = embedded_of(backend);
     b->draining = b->source.is_draining = true;
-    embedded_requeue_waiting(b, true);
     parking_drop_useless(b->parking);
 }
 
@@ -281,8 +270,7 @@ static void stats(const struct backend *backend, struct backend_stats *out)
     parking_stats(b->parking, &out->parking);
     out->broker.present = true;
     out->broker.expired = b->n_expired;
-    out->broker.share = b->share.cap;
-    out->broker.given_back = b->n_given_back;
+    out->broker.deliveries = b->n_deliveries;
     out->broker.has_budget = hb_broker_budget(broker, now, &out->broker.budget);
     hb_broker_stats(broker, &out->broker.totals);
     for (unsigned i = 0; i < b->context.conf->levels; i++)
@@ -331,15 +319,14 @@ static void embedded_free(struct backend *backend)
 static const struct backend_ops ops = {
     .name = "harbinger",
     .submit = submit,
-    .size_intake = embedded_size_intake,
     .limited_effect =
         "Harbinger takes only jobs that workers can start at once and does not reorder them",
     .drain = drain,
     .stats = stats,
     .free = embedded_free,
     .queue_gone = queue_gone,
-    .share = embedded_share,
     .estimates_changed = estimates_changed,
+    .give_back = give_back,
     .is_waiting = is_waiting,
     .withdraw = embedded_withdraw,
     .suspend = suspend,

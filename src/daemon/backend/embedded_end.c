@@ -112,6 +112,7 @@ void embedded_on_ended(void *ctx, void *owner, const struct hb_end *end, int64_t
     struct delivery *d = owner;
     retries_forget(d);
     d->cookie = NULL;
+    b->n_deliveries--;
     delivery_set_in_hand(d, false);
     if (b->refused)
         event_active(b->room, EV_TIMEOUT, 0);

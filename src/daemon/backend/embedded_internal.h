@@ -3,13 +3,11 @@
  *
  *   embedded.c          takes deliveries into the scheduler, and has the life cycle
  *   embedded_end.c      retries, parks and settles jobs
- *   embedded_intake.c   decides how much the intake takes, and what goes to other replicas
  *   embedded_source.c   answers the listeners
  */
 #ifndef HARBINGER_DAEMON_BACKEND_EMBEDDED_INTERNAL_H
 #define HARBINGER_DAEMON_BACKEND_EMBEDDED_INTERNAL_H
 
-#include "core/replica/share.h"
 #include "daemon/backend/embedded.h"
 #include "daemon/backend/parking.h"
 #include "daemon/backend/retries.h"
@@ -30,17 +28,7 @@ struct embedded {
     bool refused;   /* the scheduler has refused a job, so the intakes wait for room */
     bool succeeded; /* a job has, since the retries were last reviewed */
     uint64_t n_expired;
-
-    struct intake *intake; /* the queue's intake; NULL until it has started */
-    mono_t worked_at;      /* the latest time that workers had or wanted a job */
-    bool get_was_empty;    /* a basic.get has found nothing since the intake was last sized */
-    bool keeps_failed; /* jobs that have failed here stay, or would stay, while the intake sleeps */
-
-    struct share share;
-    uint32_t slots; /* of the workers, when the intake was last sized */
-    uint32_t
-        own_limit; /* the intake's limit without the share's cap; 0 while it holds no backlog */
-    uint64_t n_given_back;
+    size_t n_deliveries; /* in the scheduler */
 };
 
 static inline struct embedded *embedded_of(struct backend *backend)
@@ -58,15 +46,8 @@ static inline struct hb_broker *broker_of(const struct embedded *b)
 void embedded_start_ticking(struct embedded *b);
 /* Takes a waiting job out of the scheduler. Returns false if a worker has started it. */
 bool embedded_withdraw(struct backend *backend, struct delivery *d);
-struct embedded_waiting {
-    size_t failed, others; /* `failed` counts the jobs that have failed here */
-};
-struct embedded_waiting embedded_count_waiting(struct embedded *b);
 /* Withdraws the waiting jobs and hands each to `end`. Returns their number. */
-size_t embedded_end_waiting(struct embedded *b, bool even_failed, void (*end)(struct delivery *d));
-void embedded_requeue_waiting(struct embedded *b, bool even_failed);
-/* Requeues at most n waiting jobs, evenly spread over the backlog. Returns their number. */
-size_t embedded_requeue_some(struct embedded *b, size_t n);
+size_t embedded_end_waiting(struct embedded *b, void (*end)(struct delivery *d));
 
 /* embedded_end.c */
 
@@ -82,12 +63,6 @@ void embedded_stop_parking(struct embedded *b);
 /* Returns false if memory is short. */
 bool embedded_park(struct embedded *b, struct delivery *d, const char *why,
                    enum delivery_outcome once_parked) MUST_CHECK;
-
-/* embedded_intake.c */
-
-void embedded_size_intake(struct backend *backend, struct intake *intake);
-void embedded_share(struct backend *backend, const struct replica_load *others, size_t n_others,
-                    mono_t now, struct replica_load *own);
 
 /* embedded_source.c */
 

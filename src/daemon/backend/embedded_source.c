@@ -1,11 +1,17 @@
+#include "core/hold/hold.h"
 #include "daemon/backend/embedded_internal.h"
 #include "io/amqp/link.h"
+
+static struct intake *intake_of(const struct embedded *b)
+{
+    return *b->context.intake;
+}
 
 static void on_returned(void *ctx)
 {
     struct embedded *b = ctx;
-    if (b->intake != NULL)
-        intake_suspend_awaited(b->intake);
+    if (intake_of(b) != NULL)
+        intake_suspend_awaited(intake_of(b));
     if (b->retries.has_exhausted)
         embedded_review_retries(b);
 }
@@ -16,8 +22,8 @@ static void on_used(void *ctx)
     embedded_start_ticking(b);
     on_returned(b);
     embedded_review_retries(b);
-    if (b->intake != NULL && !b->draining && intake_limit_now(b->intake) == 0)
-        embedded_size_intake(&b->backend, b->intake);
+    if (b->context.on_used != NULL)
+        b->context.on_used(b->context.ctx);
 }
 
 static uint64_t spilled(void *ctx)
@@ -29,20 +35,20 @@ static uint64_t spilled(void *ctx)
 static bool expects_more(void *ctx)
 {
     struct embedded *b = ctx;
-    b->get_was_empty = true;
-    return b->intake != NULL &&
-           (intake_expects_more(b->intake) || (!b->draining && spilled(b) > 0));
+    b->source.get_was_empty = true;
+    return intake_of(b) != NULL &&
+           (intake_view(intake_of(b)).expects_more || (!b->draining && spilled(b) > 0));
 }
 
 static uint64_t purge(void *ctx)
 {
     struct embedded *b = ctx;
-    if (b->intake == NULL)
+    if (intake_of(b) == NULL)
         return 0;
-    size_t n = intake_purge(b->intake);
+    size_t n = intake_purge(intake_of(b));
     if (b->context.on_purge != NULL)
         n += b->context.on_purge(b->context.ctx);
-    n += embedded_end_waiting(b, true, delivery_purge);
+    n += embedded_end_waiting(b, delivery_purge);
     return n;
 }
 
@@ -53,17 +59,24 @@ static void on_deleted(void *ctx)
         b->context.on_deleted(b->context.ctx);
 }
 
+static void on_declared(void *ctx, struct text arguments)
+{
+    const struct embedded *b = ctx;
+    if (b->context.on_declared != NULL)
+        b->context.on_declared(b->context.ctx, arguments);
+}
+
 static void describe(void *ctx, struct proxy_intake *out)
 {
     const struct embedded *b = ctx;
     struct subscriptions_count own = {0};
-    if (b->intake != NULL)
-        own = intake_subscription_bounds(b->intake);
+    if (intake_of(b) != NULL)
+        own = intake_view(intake_of(b)).subscriptions;
     *out = (struct proxy_intake){
-        .passes = b->context.standing->passes,
+        .passes = b->context.hold->passes,
         .is_quorum = b->context.facts->type == TOPOLOGY_QUORUM,
         .own_consumers = own,
-        .ack_timeout = b->context.standing->consumer_timeout,
+        .ack_timeout = *b->context.consumer_timeout,
     };
 }
 
@@ -87,6 +100,7 @@ void embedded_make_source(struct embedded *b)
                                     .purge = purge,
                                     .spilled = spilled,
                                     .deleted = on_deleted,
+                                    .declared = on_declared,
                                     .describe = describe,
                                     .ignores_nacks = ignores_nacks,
                                     .ctx = b};

@@ -104,6 +104,11 @@ bool queue_depth_look(struct queue_depth *q, mono_t now)
     return true;
 }
 
+bool queue_depth_is_asking(const struct queue_depth *q)
+{
+    return q->asking;
+}
+
 void queue_depth_hurry(struct queue_depth *q)
 {
     q->not_before = 0;

@@ -1,6 +1,6 @@
 /*
  * Polls RabbitMQ for the number of ready messages and consumers of a queue. The request is a
- * passive queue.declare, sent once a second. It has its own channel, and only one request is in
+ * passive queue.declare. It has its own channel, and only one request is in
  * flight at a time, so nothing else waits for the answer. For a queue that expires when it is
  * unused, each request counts as a use.
  */
@@ -33,6 +33,7 @@ void queue_depth_notify(struct queue_depth *q, void (*on_answer)(void *ctx), voi
 
 /* Sends a request, unless one is in flight or RabbitMQ has recently refused one. Returns whether it did. */
 bool queue_depth_look(struct queue_depth *q, mono_t now);
+bool queue_depth_is_asking(const struct queue_depth *q);
 /* Ends the pause after a refusal. Call it when the queue may have been created. */
 void queue_depth_hurry(struct queue_depth *q);
 

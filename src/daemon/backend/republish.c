@@ -94,7 +94,7 @@ static void size_intake(struct backend *backend, struct intake *intake)
     struct backend_stats s = {0};
     b->intake = intake;
     if (!worker_watch_takes(b->watch)) {
-        intake_limit(intake, 0);
+        intake_steer(intake, &(struct intake_order){.limit = 0});
         return;
     }
     stats(backend, &s);

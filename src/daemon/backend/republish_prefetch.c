@@ -32,14 +32,17 @@ void republish_size_intake(const struct backend_context *context, const struct b
                            uint32_t *stalled_depth, struct intake *intake)
 {
     bool has_exchange = context->conf->work.exchange[0] != '\0';
-    bool cannot_copy = intake_obstacle(intake)[0] != '\0';
+    bool may_count = context->facts->type != TOPOLOGY_CLASSIC;
+    struct intake_view view = intake_view(intake);
+    bool cannot_copy = view.obstacle[0] != '\0';
     bool may_forward = cannot_copy && has_exchange && link_is_up(context->publish) &&
                        !link_is_blocked(context->publish);
     *stalled_depth = cannot_copy ? depth_when_full(&s->work, *stalled_depth, intake) : 0;
-    intake_freeze(intake, intake_may_count_deliveries(intake) &&
-                              (*stalled_depth > 0 || !(intake_can_publish(intake) || may_forward)));
-    if (cannot_copy)
-        intake_limit_exactly(intake, forwardable_at_once(s, has_exchange));
-    else
-        intake_limit(intake, UINT32_MAX);
+    struct intake_order order = {
+        .limit = cannot_copy ? forwardable_at_once(s, has_exchange) : UINT32_MAX,
+        .is_exact = cannot_copy,
+        .is_frozen = may_count && (*stalled_depth > 0 || !(view.can_publish || may_forward)),
+        .proves_publishing = may_count,
+    };
+    intake_steer(intake, &order);
 }

@@ -33,9 +33,11 @@ static int own_consumers(const struct worker_watch *w)
 {
     if (w->intake == NULL)
         return 0;
-    if (intake_may_count_deliveries(w->intake) && intake_stats(w->intake)->unacked > 0)
-        return -1;
-    return intake_subscriptions(w->intake);
+    struct subscriptions_count own = intake_view(w->intake).subscriptions;
+    bool may_count = w->context->facts->type != TOPOLOGY_CLASSIC;
+    return own.least != own.most || (may_count && intake_stats(w->intake)->unacked > 0)
+               ? -1
+               : (int)own.most;
 }
 
 static void tell(struct worker_watch *w, enum handover_state before)

@@ -39,10 +39,8 @@ struct broker_stats {
     struct hb_level_stats levels[CONF_MAX_LEVELS];
     bool has_budget;
     struct hb_budget budget;
-    uint64_t expired; /* discarded because their own expiration passed */
-    uint32_t
-        share; /* the most that is held for the sake of other replicas; 0 if there is no such cap */
-    uint64_t given_back; /* waiting jobs that were requeued for other replicas */
+    uint64_t expired;  /* discarded because their own expiration passed */
+    size_t deliveries; /* its jobs that came from RabbitMQ */
 };
 
 struct backend_stats {

@@ -40,6 +40,8 @@ struct copier_options {
     const char *login; /* the user that the link logs in as; copied */
     bool impersonate;  /* that user may keep other users' user_id */
     bool may_declare;  /* the exchange and its binding may be created */
+    bool
+        keeps_route; /* a job is handed back rather than copied with another routing key or without its history */
     /* If not 0, `queue` is a spill queue, and so many copies may be unconfirmed. They go through the default exchange. */
     uint32_t spill_window;
     uint64_t window_bytes;
@@ -49,7 +51,7 @@ struct copier_options {
 struct copier_events {
     /* The job is the caller's again. `copied`: RabbitMQ has confirmed its copy. */
     void (*done)(void *ctx, struct delivery *d, bool copied);
-    /* copier_obstacle or copier_is_proven has changed. */
+    /* copier_obstacle or copier_is_proven has changed; may be NULL. */
     void (*changed)(void *ctx);
     void *ctx;
 };

@@ -95,7 +95,7 @@ mono_t delivery_waited_before(const struct delivery *d, mono_t now, int64_t unix
 void delivery_expire(struct delivery *d)
 {
     if (intake_of(d)->options.origin != NULL) {
-        intake_send_home(d);
+        delivery_send_home(d);
         return;
     }
     bool came_back = d->generation > 0 && d->delivery_count > 0 && !d->came_again &&

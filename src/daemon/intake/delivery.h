@@ -47,6 +47,7 @@ struct delivery {
     /* It was matched to a redelivery, which may be an identical message that expires later. */
     bool came_again : 1;
     bool in_hand : 1;      /* see delivery_set_in_hand */
+    bool was_in_hand : 1;  /* at any time */
     bool spilling : 1;     /* it is on its way to a spill queue */
     bool unspillable : 1;  /* its copy would not fit a frame */
     bool rejected : 1;     /* by a worker; only the intake queue can dead-letter it (spilled.c) */
@@ -80,9 +81,22 @@ struct delivery *delivery_clone(const struct delivery *d);
  * redelivery. */
 void delivery_settle(struct delivery *d, enum delivery_outcome how);
 
-/* Returns a job to the queue for another replica, and frees it. A job that RabbitMQ has counted a return for is copied
- * instead. The delivery must not await redelivery. */
+/* Whether neither a worker here nor any other consumer can have had the job. */
+static inline bool delivery_is_unseen(const struct delivery *d)
+{
+    return !d->redelivered && !d->was_in_hand;
+}
+
+/* Returns a job that has no owner to the queue that it belongs to. As far as the intake's order allows, an unseen job goes
+ * back as a copy, which is not marked as redelivered, and so does one that has failed here, whose attempts still count then. */
+void delivery_give_back(struct delivery *d);
+/* The same for another replica. The delivery must not await redelivery. */
 void delivery_give_away(struct delivery *d);
+/* False if the job would stay here, because RabbitMQ could drop it and it cannot be copied. */
+bool delivery_can_go_back(const struct delivery *d);
+
+/* Copies a job that has no owner from a spill queue into the queue that it belongs to. */
+void delivery_send_home(struct delivery *d);
 
 /* Marks a delivery that may be stuck until an operator fixes something. Its bytes move from
  * unacked_bytes to aside_bytes, so that they do not keep other messages out. The call does nothing

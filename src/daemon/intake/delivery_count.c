@@ -8,13 +8,11 @@
  * a crash in the middle of the replacement.
  *
  * When the copy cannot be published, the worn job goes to the backend, because being done is the other way
- * out. The owner then limits the intake (intake_obstacle), and the other worn jobs stay in RabbitMQ.
+ * out. The owner then limits the intake, and the other worn jobs stay in RabbitMQ.
  * A worn job is requeued only by a stop that cannot copy it, or when memory would be at risk.
  */
 #include "daemon/intake/intake_internal.h"
 #include "io/os/clock.h"
-
-#include <stdio.h>
 
 enum { ASSUMED_LIMIT = 3 };
 
@@ -51,43 +49,6 @@ bool intake_can_copy(const struct intake *i)
 size_t intake_n_copying(const struct intake *i)
 {
     return i->copier != NULL ? copier_pending(i->copier) : 0;
-}
-
-size_t intake_n_stuck_copies(const struct intake *i)
-{
-    return i->copier != NULL ? copier_stuck(i->copier) : 0;
-}
-
-const char *intake_obstacle(const struct intake *i)
-{
-    return i->copier != NULL ? copier_obstacle(i->copier) : "";
-}
-
-bool intake_can_publish(struct intake *i)
-{
-    copier_keep_proven(i->copier);
-    return copier_is_proven(i->copier);
-}
-
-bool intake_may_count_deliveries(const struct intake *i)
-{
-    return i->queue.may_count;
-}
-
-bool intake_has_small_limit(const struct intake *i)
-{
-    return i->queue.may_count && i->queue.has_limit && i->queue.limit < ASSUMED_LIMIT;
-}
-
-void intake_limitation(const struct intake *i, char *out, size_t size)
-{
-    out[0] = '\0';
-    if (intake_obstacle(i)[0] != '\0')
-        snprintf(out, size, "it cannot publish to the intake to reset delivery counts: %s",
-                 intake_obstacle(i));
-    else if (intake_keeps(i) && intake_has_small_limit(i))
-        snprintf(out, size,
-                 "the intake's delivery limit is too small for a backlog; set it to 3 or more");
 }
 
 /* ---- arrivals ---- */
@@ -154,7 +115,7 @@ void delivery_give_away(struct delivery *d)
 {
     struct intake *i = intake_of(d);
     if (d->delivery_count == 0 || !i->queue.may_count || !intake_can_copy(i)) {
-        delivery_settle(d, DELIVERY_REQUEUE);
+        delivery_give_back(d);
         return;
     }
     i->copy_from = clock_now() + DEFER_FOR;
@@ -180,6 +141,12 @@ void intake_copy_if_worn(struct delivery *d)
         d = intake_keeps(i) && returns_left(i, d) < 1 ? intake_split_off_delivery(d) : NULL;
     if (d != NULL)
         intake_copy(d);
+}
+
+bool delivery_can_go_back(const struct delivery *d)
+{
+    const struct intake *i = intake_of(d);
+    return !intake_needs_copy(i, d) || intake_can_copy(i) || i->draining || d->awaits_redelivery;
 }
 
 bool intake_spare_return(struct delivery *d)
@@ -252,6 +219,7 @@ void intake_delivery_count_look(struct intake *i, bool silent)
         return;
     for (unsigned k = 0; k < i->n_channels; k++)
         consumer_each(i->channels[k].consumer, count_and_copy, &n_worn);
+    i->has_worn = n_worn > 0;
     /* A queue delivers returned messages first. After a first delivery, or when it is empty, no worn job
      * is left in it. */
     bool is_empty = silent && intake_channels_up(i) > 0 && i->stats.unacked < i->stats.prefetch;

@@ -24,7 +24,7 @@ static uint32_t whole_window(const struct intake *i)
     uint32_t whole = intake_whole_window(&i->options);
     if (intake_uses_one_channel(i) && whole > UINT16_MAX)
         whole = UINT16_MAX;
-    return i->depth > whole ? i->depth : whole;
+    return i->order.depth > whole ? i->order.depth : whole;
 }
 
 uint32_t intake_largest_limit(const struct intake *i)
@@ -49,7 +49,7 @@ static void apply(struct intake *i)
     for (unsigned k = 0; k < i->n_channels; k++) {
         struct intake_channel *c = &i->channels[k];
         uint16_t share = intake_share(i, c);
-        if (share == 0 || i->draining || (i->frozen && !consumer_is_up(c->consumer))) {
+        if (share == 0 || i->draining || (i->order.is_frozen && !consumer_is_up(c->consumer))) {
             consumer_pause(c->consumer);
             continue;
         }
@@ -75,29 +75,30 @@ static uint32_t bounded_limit(const struct intake *i)
             i->typical_bytes > 0 ? (uint64_t)q->max_length_bytes.value / i->typical_bytes : 1;
         most = n < most ? n : most;
     }
-    most = most + i->worker_slots > 0 ? most + i->worker_slots : 1;
-    bool counts_workers = i->exact && i->limit < whole_window(i);
-    uint32_t limit = i->limit + (counts_workers ? 0 : i->for_workers + i->transit);
+    most = most + i->order.worker_slots > 0 ? most + i->order.worker_slots : 1;
+    bool counts_workers = i->order.is_exact && i->order.limit < whole_window(i);
+    uint32_t limit = i->order.limit + (counts_workers ? 0 : i->for_workers + i->transit);
     return most < limit ? (uint32_t)most : limit;
 }
 
-/* The most that the prefetch may be. */
-static uint32_t ceiling(const struct intake *i)
+/* An auto-delete queue would be deleted with its jobs if the sleeping intake cancelled its last subscription. */
+static bool stays_subscribed(const struct intake *i)
+{
+    return i->queue.auto_delete && !i->queue.off_limits && i->stats.prefetch > 0 &&
+           intake_channels_up(i) > 0;
+}
+
+uint32_t intake_ceiling(const struct intake *i)
 {
     if (intake_sleeps(i))
-        return intake_stays_subscribed(i);
+        return stays_subscribed(i);
     uint32_t limit = bounded_limit(i);
-    uint32_t wanted = i->recovering > limit && !i->exact ? i->recovering : limit;
+    uint32_t wanted = i->recovering > limit && !i->order.is_exact ? i->recovering : limit;
     wanted = wanted < intake_largest_limit(i) ? wanted : intake_largest_limit(i);
     if (wanted <= UINT16_MAX)
         return wanted;
     struct prefetch_layout layout = layout_of(i);
     return wanted < prefetch_capacity(&layout) ? wanted : prefetch_capacity(&layout);
-}
-
-uint32_t intake_bound(const struct intake *i)
-{
-    return ceiling(i);
 }
 
 static uint32_t n_unsettled(const struct intake *i)
@@ -130,7 +131,7 @@ static uint32_t prefetch_with(const struct intake *i, uint32_t most_more)
     for (unsigned k = 0; k < i->n_channels; k++)
         load.unsettled[k] = consumer_unsettled(i->channels[k].consumer);
     uint32_t fits = prefetch_that_fits(&load, most_more);
-    return fits < ceiling(i) ? fits : ceiling(i);
+    return fits < intake_ceiling(i) ? fits : intake_ceiling(i);
 }
 
 /* RabbitMQ deals messages to all subscribed channels in turn, and each channel acks by itself. A queue without a
@@ -151,13 +152,15 @@ static void grow(struct intake *i, uint32_t most_more, bool any_step)
 {
     uint32_t now = i->stats.prefetch;
     uint32_t useful = useful_prefetch(i);
-    if (now >= useful || now >= ceiling(i) || i->paused_for_bytes || i->draining || i->frozen)
+    if (now >= useful || now >= intake_ceiling(i) || i->paused_for_bytes || i->draining ||
+        i->order.is_frozen)
         return;
     if (i->n_arrived < now && !is_saturated(i))
         return;
     uint32_t next = prefetch_with(i, most_more);
     next = next < useful ? next : useful;
-    if (next > now && (any_step || next >= now + now / 2 || next == ceiling(i) || next == useful))
+    if (next > now &&
+        (any_step || next >= now + now / 2 || next == intake_ceiling(i) || next == useful))
         set_prefetch(i, next);
 }
 
@@ -165,7 +168,7 @@ static void grow(struct intake *i, uint32_t most_more, bool any_step)
  * them are likely to follow, so the prefetch stays as it is (but see intake_flow_copied). */
 static void grow_unless_copying(struct intake *i, bool any_step)
 {
-    if (intake_n_copying(i) == 0 || i->exact)
+    if (intake_n_copying(i) == 0 || i->order.is_exact)
         grow(i, GROWTH * i->stats.prefetch, any_step);
 }
 
@@ -195,8 +198,8 @@ void intake_flow_arrived(struct intake *i)
 {
     i->n_arrived += i->n_arrived < UINT32_MAX;
     intake_flow_note_use(i);
-    if (i->queue.max_length_bytes.is_set && i->stats.prefetch / 2 > ceiling(i))
-        set_prefetch(i, ceiling(i)); /* the messages have become much larger */
+    if (i->queue.max_length_bytes.is_set && i->stats.prefetch / 2 > intake_ceiling(i))
+        set_prefetch(i, intake_ceiling(i)); /* the messages have become much larger */
     grow_unless_copying(i, false);
 }
 
@@ -225,7 +228,7 @@ void intake_unpause(struct intake *i)
     uint32_t next = prefetch_with(i, UINT32_MAX),
              useful = intake_whole_window(&i->options) + (uint32_t)i->stats.unacked;
     next = next < useful ? next : useful;
-    if (next > i->stats.prefetch && !i->frozen)
+    if (next > i->stats.prefetch && !i->order.is_frozen)
         set_prefetch(i, next);
 }
 
@@ -240,7 +243,7 @@ void intake_flow_freed(struct intake *i)
 void intake_flow_taken(struct intake *i)
 {
     uint32_t in_hand = (uint32_t)i->stats.in_hand;
-    if (in_hand > i->for_workers + i->limit / 8 &&
+    if (in_hand > i->for_workers + i->order.limit / 8 &&
         i->stats.in_hand_bytes <= i->options.worker_bytes)
         i->for_workers = in_hand + in_hand / 4;
     intake_flow_freed(i);
@@ -268,8 +271,8 @@ bool intake_starts_gradually(const struct intake *i)
 
 void intake_flow_start_over(struct intake *i)
 {
-    set_prefetch(i,
-                 intake_starts_gradually(i) || i->paused_for_bytes ? ceiling(i) > 0 : ceiling(i));
+    set_prefetch(i, intake_starts_gradually(i) || i->paused_for_bytes ? intake_ceiling(i) > 0
+                                                                      : intake_ceiling(i));
 }
 
 /* What the channel had delivered comes again, so the prefetch may exceed the limit until it has. On a
@@ -302,7 +305,7 @@ void intake_flow_look(struct intake *i, bool silent)
 
 void intake_flow_init(struct intake *i)
 {
-    i->limit = intake_whole_window(&i->options);
+    i->order.limit = intake_whole_window(&i->options);
     intake_flow_start_over(i);
 }
 
@@ -313,25 +316,12 @@ void intake_flow_stop(struct intake *i)
 
 void intake_flow_fit(struct intake *i)
 {
-    if (i->stats.prefetch > ceiling(i))
-        set_prefetch(i, ceiling(i));
-    else if (i->stats.prefetch == 0 && ceiling(i) > 0)
+    if (i->stats.prefetch > intake_ceiling(i))
+        set_prefetch(i, intake_ceiling(i));
+    else if (i->stats.prefetch == 0 && intake_ceiling(i) > 0)
         intake_flow_start_over(i);
     if (intake_sleeps(i))
         intake_give_back_waiting(i);
-}
-
-void intake_set_worker_slots(struct intake *i, uint32_t slots)
-{
-    uint32_t before = ceiling(i);
-    i->worker_slots = slots;
-    if (ceiling(i) > before)
-        grow_unless_copying(i, true);
-}
-
-void intake_allow_depth(struct intake *i, uint32_t messages)
-{
-    i->depth = messages;
 }
 
 void intake_allow_transit(struct intake *i, uint32_t messages)
@@ -350,61 +340,24 @@ void intake_set_window_bytes(struct intake *i, uint64_t bytes)
         intake_flow_freed(i);
 }
 
-static void set_limit(struct intake *i, uint32_t limit, bool exact)
+void intake_steer(struct intake *i, const struct intake_order *order)
 {
-    bool raised = limit > i->limit && i->stats.prefetch > 0;
-    i->limit = limit;
-    i->exact = exact;
+    bool had_prefetch = i->stats.prefetch > 0, was_frozen = i->order.is_frozen;
+    /* The bound of a length limit rises by single slots, and workers would idle without them. */
+    bool any_step = order->worker_slots > i->order.worker_slots && order->limit == i->order.limit;
+    uint32_t before = intake_ceiling(i);
+    i->order = *order;
+    if (order->limit > whole_window(i))
+        i->order.limit = whole_window(i);
+    if (order->proves_publishing && i->copier != NULL)
+        copier_keep_proven(i->copier);
     if (i->stats.awaiting_redelivery == 0)
         i->recovering = 0;
+    if (was_frozen != order->is_frozen)
+        apply(i);
     intake_flow_fit(i);
-    if (raised)
-        grow_unless_copying(i, false);
-}
-
-void intake_limit(struct intake *i, uint32_t messages)
-{
-    uint32_t whole = whole_window(i), window = i->options.window;
-    set_limit(i, messages >= whole ? whole : (messages + window - 1) / window * window, false);
-}
-
-void intake_limit_unrounded(struct intake *i, uint32_t messages)
-{
-    uint32_t whole = whole_window(i);
-    set_limit(i, messages < whole ? messages : whole, false);
-}
-
-void intake_limit_exactly(struct intake *i, uint32_t messages)
-{
-    uint32_t whole = whole_window(i);
-    set_limit(i, messages < whole ? messages : whole, true);
-}
-
-uint32_t intake_limit_now(const struct intake *i)
-{
-    return i->limit;
-}
-
-void intake_keep_jobs_asleep(struct intake *i, bool keeps)
-{
-    bool was_subscribed = intake_sleeps(i) && intake_stays_subscribed(i);
-    i->keeps_jobs_asleep = keeps;
-    if (was_subscribed)
-        intake_flow_fit(i);
-}
-
-void intake_freeze(struct intake *i, bool frozen)
-{
-    if (i->frozen == frozen)
-        return;
-    i->frozen = frozen;
-    apply(i);
-    grow_unless_copying(i, false);
-}
-
-bool intake_is_frozen(const struct intake *i)
-{
-    return i->frozen;
+    if (had_prefetch && (intake_ceiling(i) > before || was_frozen))
+        grow_unless_copying(i, any_step && intake_ceiling(i) > before);
 }
 
 bool intake_is_full(const struct intake *i)
@@ -423,17 +376,17 @@ static size_t n_kept(const struct intake *i)
 bool intake_is_crowded(const struct intake *i)
 {
     size_t in_window = i->stats.in_hand > i->for_workers ? i->stats.in_hand - i->for_workers : 0;
-    return !i->exact && n_kept(i) + in_window >= whole_window(i);
+    return !i->order.is_exact && n_kept(i) + in_window >= whole_window(i);
 }
 
 bool intake_is_filling(const struct intake *i)
 {
-    return !i->exact && spill_is_filling(n_kept(i), whole_window(i));
+    return !i->order.is_exact && spill_is_filling(n_kept(i), whole_window(i));
 }
 
 bool intake_is_crowded_by_bytes(const struct intake *i)
 {
-    return !i->exact && n_kept(i) > 1 &&
+    return !i->order.is_exact && n_kept(i) > 1 &&
            !prefetch_half_is_free(intake_counted_bytes(i) - i->stats.spilling_bytes,
                                   i->options.window_bytes);
 }

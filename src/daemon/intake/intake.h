@@ -17,8 +17,8 @@
  * With a backend that keeps its deliveries, these bounds are for waiting jobs. Jobs at workers come on top, and the
  * owner may raise the limit above the window when the backlog is deep.
  *
- * Within these bounds the intake takes only as much as its owner asks for (intake_limit), so that a
- * replica with few workers leaves messages to other replicas. With a limit of 0 the intake sleeps.
+ * Within these bounds the intake takes only as much as its owner orders (intake_steer). It decides nothing about
+ * that itself. With a limit of 0 the intake sleeps.
  *
  * A quorum queue counts every return against a message's delivery limit. The intake replaces a job
  * by a fresh copy before its own returns can use that limit up (delivery_count.c).
@@ -29,7 +29,7 @@
  * is withdrawn from the backend. At most twice the window awaits redelivery.
  *
  * For such a backend the intake also renews deliveries before RabbitMQ's delivery timeout would
- * close their channel (intake_renew_after). It requeues jobs that no worker has started, oldest
+ * close their channel (`renew_after`). It requeues jobs that no worker has started, oldest
  * first and a few at a time, and receives them again. No worker may start such a job until it is
  * back, because another consumer may get it. If the timeout is known for certain, every other delivery is renewed
  * just before it, even one whose job is running. A closed channel would cost each of them the same, and would
@@ -51,13 +51,11 @@
 
 struct intake;
 
-enum { INTAKE_TALLIES = 15 };
-
 /* What becomes of a job that is about to be offered to the backend. */
 enum intake_turn {
     INTAKE_SUBMIT,
     INTAKE_DIVERTED, /* the callback has taken it */
-    INTAKE_WAIT,     /* it and all later jobs wait for intake_pump */
+    INTAKE_WAIT,     /* it and all later jobs wait for intake_pump (spilling.h) */
 };
 
 struct intake_options {
@@ -71,7 +69,7 @@ struct intake_options {
     uint64_t window_bytes, worker_bytes;
     struct backend *backend;      /* borrowed */
     struct copier_options copies; /* without a link, no job is ever copied */
-    /* intake_obstacle or intake_can_publish has changed; may be NULL. */
+    /* A channel has subscribed, or `obstacle` or `can_publish` of the view has changed; may be NULL. */
     void (*on_change)(void *ctx);
     /* A channel's consumer is lost, and its deliveries have been dealt with; may be NULL. */
     void (*on_lost)(void *ctx, const struct loss *why);
@@ -94,6 +92,49 @@ struct intake_queue {
     bool in_order;      /* jobs must arrive in exactly the queue's order */
     struct queue_number ttl_ms, max_length, max_length_bytes;
     mono_t consumer_timeout; /* 0 unless it is known for certain */
+    mono_t renew_after;      /* the age at which a backend's deliveries are renewed; 0 for never */
+};
+
+/* How much the intake takes, and how it gives jobs back. */
+struct intake_order {
+    /* The most unacked messages, within the window. Deliveries above a lowered limit stay until they are settled. With 0 the
+     * intake consumes nothing, and gives back late arrivals and the deliveries that the backend has not taken. */
+    uint32_t limit;
+    uint32_t
+        depth; /* lets the limit exceed the configured window; the prefetch follows only when it is full */
+    bool
+        is_exact; /* jobs at workers count against the limit, and a lost channel does not raise it */
+    /* RabbitMQ's length limits count only ready messages. So from a queue with such a limit, the intake takes at most that
+     * limit plus these many jobs, which are at workers or about to be. */
+    uint32_t worker_slots;
+    bool is_frozen; /* the prefetch does not grow, and a lost channel does not resume consuming */
+    bool proves_publishing;            /* starts the probes behind the view's `can_publish` */
+    bool copies_unseen, copies_failed; /* see delivery_give_back */
+};
+
+/* The intake's state. Texts are valid until the next event. */
+struct intake_view {
+    const char *state; /* for display, such as "consuming", "paused" or "sleeping" */
+    uint32_t limit;
+    uint32_t bound; /* the most messages that it would hold now */
+    bool is_up; /* every channel that should consume does so, or was paused by the intake itself */
+    bool is_full; /* nothing arrives until a delivery is settled */
+    bool is_frozen;
+    bool is_idle; /* it is drained, so that on_idle has been or would be called */
+    bool
+        expects_more; /* deliveries may be about to arrive: it is waking, copying, or has just had a full prefetch */
+    unsigned channels_up;
+    struct subscriptions_count subscriptions;
+    uint64_t counted_bytes; /* that count against window_bytes */
+
+    /* Why jobs that are close to their delivery limit cannot be replaced by copies, and how to fix that, or "". The owner
+     * should then take as little as possible. */
+    const char *obstacle;
+    bool can_publish; /* RabbitMQ is known to take publishes on the link for copies */
+    bool has_worn;    /* it had such jobs at the latest intake_look */
+    size_t copying;   /* jobs whose copies are not confirmed yet */
+    size_t
+        stuck_copies; /* those that RabbitMQ neither confirms nor refuses; they can neither run nor be requeued */
 };
 
 struct intake_stats {
@@ -128,115 +169,29 @@ void intake_free(struct intake *i);
  * raises the prefetch if that is full of deliveries that make no progress. */
 void intake_look(struct intake *i);
 
-/* Offers waiting deliveries to the backend until it is full. */
-void intake_pump(struct intake *i);
-
-/* Limits the prefetch to `messages`, rounded up to whole channels. The initial limit is the whole
- * window. Deliveries above a lowered limit stay until they are settled. With a limit of 0 the
- * intake sleeps: it consumes nothing, and requeues late arrivals and the deliveries that the
- * backend has not taken.
- *
- * The call is cheap if nothing changes. If a lost channel has raised the prefetch above the limit,
- * the call lowers it again once no delivery awaits redelivery. */
-void intake_limit(struct intake *i, uint32_t messages);
-/* Like intake_limit, but the limit is not rounded. */
-void intake_limit_unrounded(struct intake *i, uint32_t messages);
-/* Like intake_limit, but the limit is not rounded and a lost channel does not raise it. Use it to
- * take only the jobs that workers can start at once. */
-void intake_limit_exactly(struct intake *i, uint32_t messages);
-uint32_t intake_limit_now(const struct intake *i);
-/* RabbitMQ's length limits count only ready messages. So from a queue with such a limit, the intake takes at most
- * that limit plus these many jobs, which are at workers or about to be. */
-void intake_set_worker_slots(struct intake *i, uint32_t slots);
-
-/* Lets the limits exceed the configured window, up to `messages`. The prefetch follows only when it is full. */
-void intake_allow_depth(struct intake *i, uint32_t messages);
-/* Adds so many messages to the limit, for jobs that pass through to a spill queue. */
-void intake_allow_transit(struct intake *i, uint32_t messages);
-/* Gives a spill queue's intake the limit, the pause and the rules of the queue that its jobs belong to. */
-void intake_follow(struct intake *i, const struct intake *origin, bool exists);
-/* The most messages that the intake would hold now. */
-uint32_t intake_bound(const struct intake *i);
-/* Whether waiting jobs nearly fill the window, whether they fill it, and whether they fill half of its bytes. */
-bool intake_is_filling(const struct intake *i);
-bool intake_is_crowded(const struct intake *i);
-bool intake_is_crowded_by_bytes(const struct intake *i);
-/* The bytes that count against window_bytes. */
-uint64_t intake_counted_bytes(const struct intake *i);
-uint32_t intake_tally(const struct intake *i, unsigned tally);
-/* Asks `divert` again about the jobs that wait in the backend. `moves` selects those worth asking about. */
-void intake_divert_again(struct intake *i, bool (*moves)(void *ctx, struct delivery *d,
-                                                         const struct job *job, mono_t now));
-
+/* Call it whenever something is learned about the queue. */
+void intake_set_queue(struct intake *i, const struct intake_queue *queue);
+/* Until the first call, the limit is the whole window. A call is cheap if nothing changes. If a lost channel has raised the
+ * prefetch above the limit, it lowers the prefetch again once no delivery awaits redelivery. */
+void intake_steer(struct intake *i, const struct intake_order *order);
 /* Changes window_bytes. Jobs that the intake holds already stay. */
 void intake_set_window_bytes(struct intake *i, uint64_t bytes);
-
-/* Tells the intake, before its limit falls to 0, whether jobs will stay here while it sleeps. On a quorum queue it then
- * keeps one subscription with a prefetch of 1, and so may take one more job. */
-void intake_keep_jobs_asleep(struct intake *i, bool keeps);
-/* While the intake is frozen, the prefetch does not grow and a lost channel does not resume
- * consuming. Unacked deliveries stay. */
-void intake_freeze(struct intake *i, bool frozen);
-bool intake_is_frozen(const struct intake *i);
-
-/* Call whenever something is learned about the queue. */
-void intake_set_queue(struct intake *i, const struct intake_queue *queue);
-
-/* Returns why jobs that are close to their delivery limit cannot be replaced by copies, and how to
- * fix that, or "" if they can. While there is an obstacle, the owner should take as little as
- * possible. */
-const char *intake_obstacle(const struct intake *i);
-/* Writes why the intake must not hold a backlog, as the second half of a sentence, or "" if it may. */
-void intake_limitation(const struct intake *i, char *out, size_t size);
-/* Whether RabbitMQ is known to take publishes on the link for copies. The first call starts the probes
- * that find this out. */
-bool intake_can_publish(struct intake *i);
-/* Whether the queue is a quorum queue, or of unknown type. */
-bool intake_may_count_deliveries(const struct intake *i);
-/* Whether the queue's delivery limit is known to be too small for holding a backlog. */
-bool intake_has_small_limit(const struct intake *i);
-/* The number of jobs whose copies are not confirmed yet. */
-size_t intake_n_copying(const struct intake *i);
-/* The number of jobs whose copies RabbitMQ neither confirms nor refuses. These jobs can neither run
- * nor be requeued. */
-size_t intake_n_stuck_copies(const struct intake *i);
 
 /* Call it when a worker has returned a job to the backend. If the queue may have other consumers,
  * it suspends the waiting jobs whose delivery tags are gone, so that no worker here starts them. */
 void intake_suspend_awaited(struct intake *i);
 
-/* Sets the age at which deliveries are renewed. 0, the default, turns renewal off. It applies only
- * to a backend that keeps its deliveries. */
-void intake_renew_after(struct intake *i, mono_t age);
-
 /* Acks the deliveries that the backend has not taken yet, and returns their number. */
 size_t intake_purge(struct intake *i);
 
-/* Stops consuming and requeues the waiting deliveries. on_idle is called when the backend has
+/* Stops consuming for good and gives the waiting deliveries back. on_idle is called when the backend has
  * settled all of its deliveries. From now on, a job that is due for renewal or whose channel is
  * lost is withdrawn from the backend, and RabbitMQ gives it to another consumer. */
 void intake_drain(struct intake *i);
-bool intake_is_draining(const struct intake *i);
-/* Whether it is drained, so that on_idle has been or would be called. */
-bool intake_is_idle(const struct intake *i);
 
-/* Whether every channel that should consume does so, or was paused by the intake itself. */
-bool intake_is_up(const struct intake *i);
-/* Whether the bound on messages or bytes is reached, so that nothing arrives until a delivery is
- * settled. */
-bool intake_is_full(const struct intake *i);
-/* Whether deliveries may be about to arrive although none is here: the intake is waking, copying, or has
- * just had a full prefetch. */
-bool intake_expects_more(const struct intake *i);
-/* How many consumers RabbitMQ counts for this intake; -1 while that is changing. */
-int intake_subscriptions(const struct intake *i);
-/* The bounds of that number, which hold during a change too. */
-struct subscriptions_count intake_subscription_bounds(const struct intake *i);
-/* The number of channels that are consuming. */
-unsigned intake_channels_up(const struct intake *i);
-/* The state for display, such as "consuming", "paused" or "sleeping". If a channel should consume
- * and does not, it is the state of the first such channel. */
-const char *intake_state_name(const struct intake *i);
 const struct intake_stats *intake_stats(const struct intake *i);
+struct intake_view intake_view(const struct intake *i);
+/* The most consumers that RabbitMQ counts for the intake (consumer_counted). */
+uint32_t intake_counted_consumers(struct intake *i);
 
 #endif

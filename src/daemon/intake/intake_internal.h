@@ -1,10 +1,16 @@
-/* What the intake's files share. intake.c takes and settles deliveries, flow_control.c sets the prefetch,
- * redelivery.c keeps deliveries that outlive their tags, delivery_count.c protects their delivery count, and spilled.c
- * has what concerns spill queues. */
+/*
+ * What the intake's files share:
+ *
+ *   intake.c          the life cycle                     view.c            answers about its state
+ *   receive.c         deliveries on their way in         settle.c          deliveries on their way out
+ *   flow_control.c    the prefetch                       give_back.c       jobs that go back unmarked
+ *   redelivery.c      deliveries that outlive their tags delivery_count.c  their delivery count
+ *   spilled.c         spill queues
+ */
 #ifndef HARBINGER_DAEMON_INTAKE_INTAKE_INTERNAL_H
 #define HARBINGER_DAEMON_INTAKE_INTAKE_INTERNAL_H
 
-#include "daemon/intake/intake.h"
+#include "daemon/intake/spilling.h"
 #include "daemon/intake/redelivery_index.h"
 #include "daemon/intake/prefetch.h"
 
@@ -31,26 +37,23 @@ struct intake {
     uint64_t received_before; /* stats.received at the latest intake_look */
 
     /* flow_control.c */
-    uint32_t limit;      /* set by the owner; stats.prefetch grows towards it */
-    uint32_t recovering; /* after a loss, the prefetch that lets all awaited deliveries return */
-    uint32_t n_arrived;  /* deliveries since the prefetch changed */
-    uint32_t worker_slots;
-    uint32_t depth, transit; /* see intake_allow_depth and intake_allow_transit */
-    uint32_t for_workers;    /* what jobs at workers add to the limit */
+    struct intake_order order; /* stats.prefetch grows towards its limit */
+    uint32_t recovering;  /* after a loss, the prefetch that lets all awaited deliveries return */
+    uint32_t n_arrived;   /* deliveries since the prefetch changed */
+    uint32_t transit;     /* see intake_allow_transit */
+    uint32_t for_workers; /* what jobs at workers add to the limit */
     uint64_t typical_bytes;
     mono_t saturated_at; /* the latest time that the prefetch was full; 0: never */
-    bool exact;          /* the limit was set by intake_limit_exactly */
-    bool frozen, paused_for_bytes;
-    bool keeps_jobs_asleep; /* see intake_keep_jobs_asleep */
+    bool paused_for_bytes;
 
     /* redelivery.c */
     struct redelivery_index redeliveries;
     struct event *timer;    /* NULL unless the backend keeps its deliveries */
-    mono_t renew_after;     /* 0 if deliveries are not renewed */
     bool counts_deliveries; /* a redelivery has shown that it is a quorum queue */
 
     /* spilled.c */
     struct list homebound; /* struct delivery: ended here, and not yet taken by the copier */
+    size_t n_homebound;
     uint32_t tallies[INTAKE_TALLIES];
 
     /* delivery_count.c */
@@ -58,6 +61,11 @@ struct intake {
     mono_t worn_at;          /* the latest time that a worn job was handed to the copier */
     mono_t copy_from;        /* copies that can wait are deferred until then */
     bool saw_first_delivery; /* since the latest intake_look */
+    bool has_worn;           /* at the latest intake_look */
+
+    /* give_back.c */
+    struct link *link;
+    struct copier *returner; /* NULL unless jobs are being given back */
 };
 
 static inline struct intake *intake_of(const struct delivery *d)
@@ -96,22 +104,26 @@ static inline bool intake_uses_one_channel(const struct intake *i)
 
 static inline bool intake_sleeps(const struct intake *i)
 {
-    return i->limit == 0 || i->queue.off_limits;
+    return i->order.limit == 0 || i->queue.off_limits;
 }
 
-/* Whether the sleeping intake must not cancel its last subscription. An auto-delete queue would be deleted with its
- * jobs. A quorum queue never returns the jobs of a channel that has only cancelled subscriptions when its node fails,
- * unless the queue has a single active consumer. */
-static inline bool intake_stays_subscribed(const struct intake *i)
-{
-    bool could_strand = i->keeps_jobs_asleep && i->queue.may_count && !i->queue.single_active;
-    return (i->queue.auto_delete || could_strand) && !i->queue.off_limits &&
-           i->stats.prefetch > 0 && intake_channels_up(i) > 0;
-}
+/* view.c */
 
-/* intake.c */
+unsigned intake_channels_up(const struct intake *i);
+bool intake_is_idle(const struct intake *i);
 
+/* receive.c */
+
+/* The callbacks of a channel's consumer. */
+void intake_on_delivery(void *ctx, struct delivery_id id, bool redelivered, struct message *m);
+void intake_on_up(void *ctx);
+void intake_on_down(void *ctx, const struct loss *why);
 struct job intake_job_of(const struct delivery *d);
+/* Takes a delivery out of that list, if it is there. */
+void intake_dequeue(struct delivery *d);
+
+/* settle.c */
+
 /* Sends one ack or nack, and counts it. */
 void intake_settle_id(struct intake_channel *c, struct delivery_id id, enum delivery_outcome how);
 /* As delivery_settle, but DELIVERY_REQUEUE is always a nack. */
@@ -125,12 +137,22 @@ void intake_enqueue_first(struct delivery *d);
 /* Takes a job back from the backend or from the waiting list. Returns false if a worker has started
  * the job, it is being copied or parked, or the backend cannot withdraw jobs. */
 bool intake_take_back(struct delivery *d);
-void intake_give_back_waiting(struct intake *i);
 void intake_tell_if_idle(struct intake *i);
+
+/* give_back.c */
+
+void intake_give_back_waiting(struct intake *i);
+/* Call it once a second. */
+void intake_give_back_look(struct intake *i);
 
 /* flow_control.c */
 
 void intake_flow_init(struct intake *i);
+/* The most that the prefetch may be now. */
+uint32_t intake_ceiling(const struct intake *i);
+/* The bytes that count against window_bytes. */
+uint64_t intake_counted_bytes(const struct intake *i);
+bool intake_expects_more(const struct intake *i);
 /* The highest that the limit can be now, with all that comes on top of the window. */
 uint32_t intake_largest_limit(const struct intake *i);
 bool intake_starts_gradually(const struct intake *i);
@@ -166,6 +188,8 @@ bool intake_needs_copy(const struct intake *i, const struct delivery *d);
 /* Whether a requeue is too dangerous for this delivery, although its bytes do not fit. */
 bool intake_must_take(const struct intake *i, const struct delivery *d);
 bool intake_can_copy(const struct intake *i);
+/* The jobs that are being replaced because of their delivery count. */
+size_t intake_n_copying(const struct intake *i);
 /* Call it when a channel is lost. */
 void intake_delivery_count_lost(struct intake *i);
 /* Replaces a job that has no owner by a copy. */
@@ -182,8 +206,6 @@ void intake_copied(struct delivery *d, bool copied);
 
 /* spilled.c */
 
-/* Ends a job from a spill queue that was rejected or has expired. */
-void intake_send_home(struct delivery *d);
 void intake_retry_homebound(struct intake *i);
 void intake_untally(struct delivery *d);
 
@@ -192,6 +214,8 @@ void intake_untally(struct delivery *d);
 /* 0 or ERR_NOMEM. */
 int intake_keep_init(struct intake *i, struct link *l) MUST_CHECK;
 void intake_keep_fini(struct intake *i);
+/* Call it when the age for renewals has changed. */
+void intake_keep_rearm(struct intake *i);
 
 /* Call it when a channel is lost. All of its deliveries then await redelivery. */
 void intake_keep_all(struct intake_channel *c);

@@ -251,11 +251,11 @@ void intake_keep_all(struct intake_channel *c)
     count(i);
 }
 
-/* Requeues a job without awaiting it, because the intake would not consume it again. */
+/* Returns a job without awaiting it, because the intake would not consume it again. */
 static void give_back(struct delivery *d)
 {
     if (intake_take_back(d))
-        delivery_settle(d, DELIVERY_REQUEUE);
+        delivery_give_back(d);
 }
 
 static void renew(struct delivery *d, mono_t now)
@@ -276,7 +276,7 @@ static bool renew_if_due(void *ctx, void *owner, mono_t since)
 {
     const struct renewal *r = ctx;
     struct intake *i = r->intake;
-    if (mono_add(since, i->renew_after) > r->now || i->redeliveries.n >= RENEWALS)
+    if (mono_add(since, i->queue.renew_after) > r->now || i->redeliveries.n >= RENEWALS)
         return false;
     if (is_unstarted(owner)) {
         if (takes_nothing(i))
@@ -290,7 +290,7 @@ static bool renew_if_due(void *ctx, void *owner, mono_t since)
 static bool look_if_due(void *ctx, void *owner, mono_t since)
 {
     struct renewal *r = ctx;
-    r->any = r->any || mono_add(since, r->intake->renew_after) <= r->now;
+    r->any = r->any || mono_add(since, r->intake->queue.renew_after) <= r->now;
     return false; /* the channel's other deliveries are younger */
 }
 
@@ -306,7 +306,7 @@ static bool may_give_back(const struct intake *i, const struct intake_channel *c
 static void renew_the_due(struct intake *i, mono_t now)
 {
     struct renewal r = {i, now, false};
-    if (i->renew_after == 0 || i->counts_deliveries)
+    if (i->queue.renew_after == 0 || i->counts_deliveries)
         return;
     for (unsigned k = 0; k < i->n_channels; k++)
         consumer_each(i->channels[k].consumer, look_if_due, &r);
@@ -344,7 +344,7 @@ static void rescue_the_oldest(struct intake *i, mono_t now)
 
 static void arm(struct intake *i)
 {
-    mono_t period = i->renew_after > 0 ? i->renew_after : i->queue.consumer_timeout / 3;
+    mono_t period = i->queue.renew_after > 0 ? i->queue.renew_after : i->queue.consumer_timeout / 3;
     mono_t for_ns = period / LOOKS_PER_TIME;
     if (for_ns == 0 || for_ns > LOOK_EVERY)
         for_ns = LOOK_EVERY;
@@ -365,9 +365,8 @@ static void on_timer(evutil_socket_t fd, short what, void *ctx)
     intake_tell_if_idle(i);
 }
 
-void intake_renew_after(struct intake *i, mono_t age)
+void intake_keep_rearm(struct intake *i)
 {
-    i->renew_after = age;
     if (i->timer != NULL)
         arm(i);
 }

@@ -93,7 +93,7 @@ void intake_divert_again(struct intake *i, bool (*moves)(void *ctx, struct deliv
 /* ---- home from a spill queue ---- */
 
 /* If the delivery is lost or the daemon stops first, the job stays in its spill queue and comes again. */
-void intake_send_home(struct delivery *d)
+void delivery_send_home(struct delivery *d)
 {
     struct intake *i = intake_of(d);
     bool is_gone = d->awaits_redelivery || delivery_is_stale(d);
@@ -105,6 +105,7 @@ void intake_send_home(struct delivery *d)
     d->copying = true;
     if (!intake_can_copy(i)) {
         list_push_back(&i->homebound, &d->link);
+        i->n_homebound++;
         return;
     }
     copier_set_ttl(i->copier, i->queue.ttl_ms);
@@ -118,8 +119,9 @@ void intake_retry_homebound(struct intake *i)
         struct delivery *d = LIST_ENTRY(list_first(&i->homebound), struct delivery, link);
         more = &d->link != last;
         list_remove(&d->link);
+        i->n_homebound--;
         d->copying = false;
-        intake_send_home(d);
+        delivery_send_home(d);
     }
 }
 
@@ -134,14 +136,7 @@ void intake_follow(struct intake *i, const struct intake *origin, bool exists)
         .off_limits = origin->queue.off_limits || (!exists && intake_channels_up(i) == 0),
         .ttl_ms = origin->queue.ttl_ms,
         .consumer_timeout = origin->queue.consumer_timeout,
+        .renew_after = origin->queue.renew_after,
     };
-    i->keeps_jobs_asleep = origin->keeps_jobs_asleep && i->stats.unacked > 0;
     intake_set_queue(i, &queue);
-    intake_freeze(i, origin->frozen);
-    if (i->renew_after != origin->renew_after)
-        intake_renew_after(i, origin->renew_after);
-    if (origin->exact)
-        intake_limit_exactly(i, origin->limit);
-    else
-        intake_limit_unrounded(i, origin->limit);
 }

@@ -91,6 +91,7 @@ static struct bulletin_queue describe(const struct replica_queue *q)
         .n_known = n_known(q),
         .wants_from = q->must_want ? q->wants_from : 0,
         .load = q->load,
+        .stance = q->stance,
     };
 }
 
@@ -169,16 +170,35 @@ static bool same_counts(const struct replica_load *a, const struct replica_load 
            a->room == b->room && a->capped == b->capped;
 }
 
-static void share_backlog(struct replica_queue *q, mono_t now)
+struct hold_replicas replica_queue_others(const struct replica_queue *q,
+                                          struct replica_load loads[REPLICA_MAX_PEERS],
+                                          struct replica_stance stances[REPLICA_MAX_PEERS])
 {
-    struct replica_load others[REPLICA_MAX_PEERS], own = {0};
-    for (size_t i = 0; i < q->n_views; i++)
-        others[i] = q->views[i].load;
-    q->backend->ops->share(q->backend, others, q->n_views, now, &own);
-    bool is_due = own.held > 0 && now - q->described_at >= SPEED_EVERY;
-    if (q->n_views > 0 && (is_due || !same_counts(&own, &q->load)))
+    for (size_t i = 0; i < q->n_views; i++) {
+        loads[i] = q->views[i].load;
+        stances[i] = q->views[i].stance;
+    }
+    return (struct hold_replicas){loads, stances, q->n_views,
+                                  clock_now() < q->replicas->muted_until};
+}
+
+void replica_queue_tell(struct replica_queue *q, const struct replica_load *load,
+                        const struct replica_stance *stance)
+{
+    bool is_due = load->held > 0 && clock_now() - q->described_at >= SPEED_EVERY;
+    bool is_urgent = !replica_stances_equal(stance, &q->stance);
+    if (q->n_views > 0 && (is_due || is_urgent || !same_counts(load, &q->load)))
         q->has_news = true;
-    q->load = own;
+    if (q->n_views > 0 && is_urgent)
+        replicas_hurry(q->replicas);
+    q->load = *load;
+    q->stance = *stance;
+}
+
+static void tell_news(const struct replica_queue *q)
+{
+    if (q->on_news != NULL)
+        q->on_news(q->ctx);
 }
 
 /* A summary replaces what is known here, so it must have clearly more. Replicas that exchange their samples
@@ -202,8 +222,8 @@ void replica_queue_tick(struct replica_queue *q, mono_t now)
     if (q->estimates_changed && ops->estimates_changed != NULL)
         ops->estimates_changed(q->backend);
     q->estimates_changed = false;
-    if (ops->share != NULL)
-        share_backlog(q, now);
+    if (q->n_views > 0)
+        tell_news(q);
     if (q->n_views > 0 && now >= q->may_want_at)
         want_summary(q, now);
 }
@@ -268,8 +288,10 @@ static struct peer_view *add_view(struct replica_queue *q, uint64_t peer)
 static void remove_view(struct replica_queue *q, uint64_t peer)
 {
     struct peer_view *view = find_view(q, peer);
-    if (view != NULL)
+    if (view != NULL) {
         *view = q->views[--q->n_views];
+        tell_news(q);
+    }
     if (q->wants_from == peer) {
         q->wants_from = 0;
         q->may_want_at = 0;
@@ -305,6 +327,10 @@ void replica_queue_hear(struct replica_queue *q, const struct peer *from,
                   "its samples are not used, because its policy or its options under key differ");
     view->keys_differ = !same_keys;
     view->load = record->load;
+    bool has_moved = !replica_stances_equal(&view->stance, &record->stance);
+    view->stance = record->stance;
+    if (has_moved)
+        tell_news(q);
     /* A reports queue of our own may still hold reports that the peer has learned long ago. */
     view->n_known = same_keys && (same_reports || !record->has_reports) ? record->n_known : 0;
     view->wants_summary = view->wants_summary || record->wants_from == q->replicas->mailbox.id;
@@ -389,6 +415,8 @@ int replica_queue_new(struct replicas *r, const struct replica_queue_options *o,
                                 .log = o->log,
                                 .pipeline = o->pipeline,
                                 .backend = o->backend,
+                                .on_news = o->on_news,
+                                .ctx = o->ctx,
                                 .asks = true};
     list_push_back(&r->queues, &q->node);
     pipeline_share_with(q->pipeline, on_sample, q);

@@ -82,11 +82,15 @@ static void forget(struct replicas *r, struct peer *p, const char *why)
 
 static void forget_silent(struct replicas *r, mono_t now)
 {
+    bool is_muted = link_is_blocked(r->mailbox.publish);
+    if (!is_muted && r->muted_until == MONO_NEVER)
+        r->muted_until = now + SILENT_AFTER;
     for (size_t i = r->n_peers; i-- > 0;) {
         if (now - r->peers[i].heard_at < SILENT_AFTER)
             continue;
         forget(r, &r->peers[i], "it has fallen silent");
         r->expects_until = now + EXPECT_FOR;
+        r->muted_until = is_muted ? MONO_NEVER : r->muted_until;
     }
 }
 
@@ -218,7 +222,6 @@ static void on_timer(evutil_socket_t fd, short what, void *ctx)
 {
     struct replicas *r = ctx;
     mono_t now = clock_now();
-    r->hurries = false;
     mailbox_tick(&r->mailbox, now);
     forget_silent(r, now);
     for (struct list *node = r->queues.next; node != &r->queues; node = node->next)
@@ -227,6 +230,7 @@ static void on_timer(evutil_socket_t fd, short what, void *ctx)
         send_news(r, now);
         send_summaries(r, now);
     }
+    r->hurries = false;
     arm(r, r->n_peers > 0 ? TICK : TICK_ALONE);
 }
 

@@ -18,6 +18,7 @@
 
 #include "base/compiler.h"
 #include "config/conf.h"
+#include "core/hold/hold.h"
 #include "core/pipeline/pipeline.h"
 #include "daemon/backend.h"
 #include "io/amqp/link.h"
@@ -60,6 +61,10 @@ struct replica_queue_options {
     const struct log_sink *log;
     struct pipeline *pipeline;
     struct backend *backend;
+    /* It is time to call replica_queue_others and replica_queue_tell. This comes before each bulletin while the queue has other
+     * replicas, and when one of them changes its stance. May be NULL. */
+    void (*on_news)(void *ctx);
+    void *ctx;
 };
 
 /* Adds a queue. Returns 0 or ERR_NOMEM. */
@@ -67,6 +72,13 @@ int replica_queue_new(struct replicas *r, const struct replica_queue_options *o,
                       struct replica_queue **out) MUST_CHECK;
 /* NULL does nothing. */
 void replica_queue_free(struct replica_queue *q);
+/* What the other replicas have said last. The result points into the two arrays. */
+struct hold_replicas replica_queue_others(const struct replica_queue *q,
+                                          struct replica_load loads[REPLICA_MAX_PEERS],
+                                          struct replica_stance stances[REPLICA_MAX_PEERS]);
+/* Describes this replica to them. A new stance is sent at once, and a new load with the next bulletin. */
+void replica_queue_tell(struct replica_queue *q, const struct replica_load *load,
+                        const struct replica_stance *stance);
 struct replica_queue_stats replica_queue_stats(const struct replica_queue *q);
 
 #endif

@@ -32,6 +32,8 @@ struct replicas {
     uint64_t sequence;
     mono_t heartbeat_at;  /* when the next bulletin is due even without news */
     mono_t expects_until; /* a peer that has fallen silent may come back */
+    /* A peer that has fallen silent may only be unable to publish, as this replica is. MONO_NEVER while that lasts. */
+    mono_t muted_until;
     bool closed;
     uint64_t n_sent, n_received, n_refused;
 };
@@ -42,6 +44,7 @@ struct peer_view {
     uint64_t n_known; /* samples; 0 if its summary must not be used here */
     bool wants_summary, keys_differ;
     struct replica_load load;
+    struct replica_stance stance;
 };
 
 struct replica_queue {
@@ -51,6 +54,8 @@ struct replica_queue {
     const struct log_sink *log;
     struct pipeline *pipeline;
     struct backend *backend;
+    void (*on_news)(void *ctx);
+    void *ctx;
 
     struct peer_view *views;
     size_t n_views;
@@ -58,6 +63,7 @@ struct replica_queue {
     /* For the next bulletin. */
     bool has_news, asks;
     struct replica_load load;
+    struct replica_stance stance;
     struct buf samples; /* as records */
     size_t n_samples;
     mono_t described_at;
@@ -93,7 +99,7 @@ bool replicas_send(struct replicas *r, uint64_t to, struct text records);
 
 /* replica_queue.c */
 
-/* Lets the backend adjust its share, and asks for a summary if a peer knows much more. */
+/* Lets the queue adjust its share, and asks for a summary if a peer knows much more. */
 void replica_queue_tick(struct replica_queue *q, mono_t now);
 /* Appends the queue's record and its samples if there is news. */
 void replica_queue_put_news(struct replica_queue *q, struct buf *out, mono_t now);

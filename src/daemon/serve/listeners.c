@@ -179,12 +179,26 @@ void job_source_cancel_consumers(const struct job_source *source)
         proxy_queue_cancel_consumers(at_proxy(source));
 }
 
-uint64_t job_source_free_slots(const struct job_source *source, bool *asked)
+struct proxy_workers job_source_workers(const struct job_source *source)
 {
-    if (source->listeners == NULL || source->listeners->is_closing)
-        return 0;
-    return (source->grpc != NULL ? serve_grpc_free_slots(source->grpc, asked) : 0) +
-           (source->amqp != NULL ? serve_amqp_free_slots(source->amqp, asked) : 0);
+    return at_proxy(source) != NULL ? proxy_queue_workers(at_proxy(source))
+                                    : (struct proxy_workers){0};
+}
+
+struct job_demand job_source_take_demand(struct job_source *source)
+{
+    struct job_demand demand = {.proxy = job_source_workers(source),
+                                .get_was_empty = source->get_was_empty};
+    source->get_was_empty = false;
+    if (source->grpc != NULL && !source->listeners->is_closing) {
+        demand.free_slots = serve_grpc_free_slots(source->grpc, &demand.grpc_wants);
+        demand.grpc_wants = demand.grpc_wants || demand.free_slots > 0;
+    }
+    if (at_proxy(source) != NULL) {
+        demand.free_slots += proxy_queue_free_slots(at_proxy(source));
+        demand.at_proxy = proxy_queue_stats(at_proxy(source))->in_flight;
+    }
+    return demand;
 }
 
 bool job_source_has_consumers(const struct job_source *source)

@@ -43,7 +43,8 @@ struct job_source {
     /* Whether a basic.nack with requeue leaves a job's delivery count as it is. */
     bool (*ignores_nacks)(void *ctx);
     void *ctx;
-    bool is_draining; /* it takes no new jobs */
+    bool is_draining;   /* it takes no new jobs */
+    bool get_was_empty; /* since job_source_take_demand; the owner sets it */
 
     /* The listeners set these. */
     const struct listeners *listeners;
@@ -113,9 +114,18 @@ void listeners_reload(struct listeners *l);
 void job_source_review(const struct job_source *source);
 /* The intake is gone, so the proxy cancels its consumers. */
 void job_source_cancel_consumers(const struct job_source *source);
-/* How many more jobs the workers would take now. Sets *asked if a worker has asked for a job since the
- * previous call. */
-uint64_t job_source_free_slots(const struct job_source *source, bool *asked);
+struct job_demand {
+    struct proxy_workers proxy;
+    uint64_t free_slots; /* how many more jobs the workers would take now */
+    size_t at_proxy;     /* its jobs that AMQP workers have */
+    bool
+        grpc_wants; /* a gRPC worker waits for a job, or has asked for one since the previous call */
+    bool get_was_empty;
+};
+
+struct job_demand job_source_take_demand(struct job_source *source);
+/* `source` may be NULL. */
+struct proxy_workers job_source_workers(const struct job_source *source);
 bool job_source_has_consumers(const struct job_source *source);
 /* The gRPC submissions whose producers wait for RabbitMQ's confirm. `source` may be NULL. */
 size_t job_source_unanswered(const struct job_source *source);

@@ -62,8 +62,8 @@ const char *spill_forbidden(const struct spill *s)
 
 static bool is_open(const struct spill *s)
 {
-    return s->o.conf->spill.enabled && !s->draining && s->purged_at == 0 &&
-           spill_forbidden(s) == NULL;
+    return s->o.conf->spill.enabled && s->mode == SPILL_FEEDS && !s->draining &&
+           s->purged_at == 0 && spill_forbidden(s) == NULL;
 }
 
 /* A job with a priority of its own must not queue behind jobs of another priority. */
@@ -141,7 +141,7 @@ static enum intake_turn send_to(struct lane *lane, struct delivery *d, const str
 /* Returns the arrival of the oldest spilled job, 0 if there is none, or MONO_NEVER if that is about to show. */
 static mono_t oldest_spilled(const struct spill *s, mono_t now)
 {
-    bool is_patient = s->woke_at == 0 || now - s->woke_at < CATCH_UP_FOR;
+    bool is_patient = now - s->mode_since < CATCH_UP_FOR;
     mono_t oldest = 0;
     if (!s->store.has_counted && s->o.conf->spill.enabled && is_patient)
         return MONO_NEVER;
@@ -166,10 +166,7 @@ enum intake_turn spill_divert(struct spill *s, struct delivery *d, const struct 
                               mono_t now)
 {
     struct spill_view view;
-    if (s == NULL || s->store.is_absent)
-        return INTAKE_SUBMIT;
-    /* A sleeping intake may keep one subscription. Spilling its jobs would slowly empty the queue. */
-    if (intake_limit_now(s->intake) == 0)
+    if (s == NULL || s->store.is_absent || s->mode != SPILL_FEEDS)
         return INTAKE_SUBMIT;
     /* Such a job was in a window before, probably ahead of the spilled ones. It has no record of its arrival. */
     if (d->redelivered && d->queued_at == 0) {
@@ -250,6 +247,10 @@ enum intake_turn lane_divert(void *ctx, struct delivery *d, const struct job *jo
     spill_count(s);
     if (s->purged_at != 0 && d->received_at <= s->purged_at + ROUNDING) {
         delivery_purge(d);
+        return INTAKE_DIVERTED;
+    }
+    if (s->mode == SPILL_RESTORES) {
+        delivery_send_home(d);
         return INTAKE_DIVERTED;
     }
     if (lane->oldest_at == 0) {

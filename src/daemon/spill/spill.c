@@ -156,6 +156,7 @@ static bool open_reader(struct lane *lane)
     if (intake_new(s->o.consume, &o, &lane->reader) < 0)
         return false;
     intake_follow(lane->reader, s->intake, true);
+    intake_steer(lane->reader, &s->order);
     return true;
 }
 
@@ -171,17 +172,39 @@ bool spill_open_lane(struct lane *lane)
     return open_reader(lane) && copier_new(&o, s->o.consume, &events, &lane->writer) == 0;
 }
 
-void spill_follow(struct spill *s)
+/* Another replica may have spilled jobs since the latest count. */
+static bool awaits_count(const struct spill *s)
+{
+    return s->mode == SPILL_RESTORES && !s->store.is_absent && s->counted_at < s->mode_since;
+}
+
+static void steer_readers(struct spill *s)
+{
+    FOR_EACH_READER (lane, s) {
+        intake_follow(lane->reader, s->intake, s->store.lanes[lane->index].exists);
+        intake_steer(lane->reader, &s->order);
+    }
+}
+
+void spill_steer(struct spill *s, enum spill_mode mode, const struct intake_order *order)
 {
     if (s == NULL || s->draining)
         return;
-    bool sleeps = intake_limit_now(s->intake) == 0;
-    if (sleeps || s->woke_at == 0)
-        s->woke_at = sleeps ? 0 : clock_now();
-    FOR_EACH_READER (lane, s) {
-        intake_follow(lane->reader, s->intake, s->store.lanes[lane->index].exists);
-        lane->oldest_at = sleeps ? 0 : lane->oldest_at;
+    if (mode != s->mode) {
+        s->mode = mode;
+        s->mode_since = clock_now();
+        FOR_EACH_READER (lane, s)
+            lane->oldest_at = 0;
+        spill_pump_soon(s);
     }
+    s->order = mode == SPILL_FEEDS
+                   ? (struct intake_order){.limit = order->limit,
+                                           .is_exact = order->is_exact,
+                                           .is_frozen = order->is_frozen}
+                   : (struct intake_order){.limit = mode == SPILL_RESTORES ? UINT32_MAX : 0};
+    steer_readers(s);
+    if (awaits_count(s))
+        store_look(&s->store);
 }
 
 /* RabbitMQ's count already reflects the deliveries so far. */
@@ -198,7 +221,8 @@ static void on_counted(void *ctx)
         if (ready_in(s, k) > 0)
             (void)open_reader(&s->lanes[k]); /* the next count tries again */
     spill_count(s);
-    spill_follow(s);
+    if (!s->draining)
+        steer_readers(s);
     spill_pump_soon(s);
 }
 
@@ -290,9 +314,15 @@ struct spill_stats spill_stats(const struct spill *s)
     out.obstacle = s->obstacle;
     out.has_obstacle = s->obstacle[0] != '\0';
     FOR_EACH_READER (lane, s) {
-        out.held_bytes += intake_counted_bytes(lane->reader);
-        out.received += intake_stats(lane->reader)->received;
+        const struct intake_stats *stats = intake_stats(lane->reader);
+        struct intake_view view = intake_view(lane->reader);
+        out.held_bytes += view.counted_bytes;
+        out.received += stats->received;
+        out.in_hand += stats->in_hand;
+        out.left += stats->waiting + view.copying;
+        out.cannot_restore = out.cannot_restore || view.obstacle[0] != '\0';
     }
+    out.left += out.ready + out.unconfirmed + (awaits_count(s) ? 1 : 0);
     return out;
 }
 
@@ -302,7 +332,8 @@ void spill_drain(struct spill *s)
 {
     if (s == NULL || s->draining)
         return;
-    uint64_t left = spill_stats(s).jobs;
+    struct spill_stats stats = spill_stats(s);
+    uint64_t left = stats.jobs - stats.in_hand;
     s->draining = true;
     if (left > 0)
         log_event(s->o.log, LOG_WARN, "spill.left", "queue=" LOG_Q " jobs=%" PRIu64 " fix=" LOG_Q,
@@ -314,11 +345,11 @@ void spill_drain(struct spill *s)
 
 bool spill_is_idle(const struct spill *s)
 {
-    bool idle = true;
     if (s == NULL)
         return true;
+    bool idle = s->draining;
     FOR_EACH_READER (lane, s)
-        idle = idle && intake_is_idle(lane->reader);
+        idle = idle && intake_view(lane->reader).is_idle;
     return idle;
 }
 

@@ -6,7 +6,8 @@
  *
  * core/spill/lanes.h decides which job goes where. A job is acked only after RabbitMQ has confirmed its copy. Whenever
  * a copy cannot be published, the job stays in the window, as it would without spilling. Spill queues that exist are
- * drained whether or not spilling is on.
+ * drained whether or not spilling is on. Workers at RabbitMQ cannot see them, so when no daemon holds the queue, their jobs
+ * are *restored*: copied back into the intake.
  */
 #ifndef HARBINGER_DAEMON_SPILL_SPILL_H
 #define HARBINGER_DAEMON_SPILL_SPILL_H
@@ -38,6 +39,10 @@ struct spill_stats {
     uint64_t unconfirmed, published, received;
     const char *obstacle; /* why no job is spilled although spilling is on, or "" */
     bool has_obstacle;
+    uint64_t in_hand; /* its jobs at workers */
+    /* Its jobs that the backend does not have. While they are restored, that is at least 1 until RabbitMQ has been asked. */
+    uint64_t left;
+    bool cannot_restore; /* the intake does not take their copies */
 };
 
 /* Returns 0 or ERR_NOMEM. `intake` must outlive the result. */
@@ -51,12 +56,18 @@ enum intake_turn spill_divert(struct spill *s, struct delivery *d, const struct 
 
 /* Call it once a second. `window_bytes` is the queue's share of the memory. */
 void spill_tick(struct spill *s, uint64_t window_bytes, mono_t now);
-/* Call it when the limit or the rules of the queue's intake have changed. */
-void spill_follow(struct spill *s);
+enum spill_mode {
+    SPILL_RESTS, /* the spill queues are left alone */
+    SPILL_FEEDS, /* jobs are spilled, and come back to the backend */
+    SPILL_RESTORES,
+};
+
+/* Call it whenever the queue's intake has been steered, with the same order. */
+void spill_steer(struct spill *s, enum spill_mode mode, const struct intake_order *order);
 /* Drops the spilled jobs that the backend does not have, and returns their number. */
 uint64_t spill_purge(struct spill *s);
 
-/* As intake_drain and intake_is_idle. */
+/* As intake_drain and the `is_idle` of an intake's view. */
 void spill_drain(struct spill *s);
 bool spill_is_idle(const struct spill *s);
 size_t spill_unacked(const struct spill *s);

@@ -2,6 +2,7 @@
 #ifndef HARBINGER_DAEMON_SPILL_SPILL_INTERNAL_H
 #define HARBINGER_DAEMON_SPILL_SPILL_INTERNAL_H
 
+#include "daemon/intake/spilling.h"
 #include "daemon/spill/spill.h"
 #include "daemon/spill/store.h"
 
@@ -11,10 +12,9 @@ struct lane {
     struct intake *reader; /* NULL until the lane has had a job */
     struct copier *writer; /* the same, for a job from this daemon */
     mono_t newest_at;      /* as in struct spill_lane */
-    mono_t
-        oldest_at;  /* the arrival of the first job that came back since the intake woke; else 0 */
-    double mean_ms; /* of the estimates of its recent jobs; 0 if none has passed */
-    uint64_t received; /* the reader's count, as far as it is subtracted from `ready` */
+    mono_t oldest_at;      /* the arrival of the first job that came back in this mode; else 0 */
+    double mean_ms;        /* of the estimates of its recent jobs; 0 if none has passed */
+    uint64_t received;     /* the reader's count, as far as it is subtracted from `ready` */
 };
 
 struct spill {
@@ -30,7 +30,9 @@ struct spill {
     uint64_t n_published;
     double mean_bytes;
     mono_t counted_at;
-    mono_t woke_at; /* 0 while the intake sleeps */
+    enum spill_mode mode;
+    mono_t mode_since;
+    struct intake_order order; /* of the lanes' readers */
 
     mono_t
         purged_at; /* jobs that arrived until then are dropped; 0 after the spill queues are purged */

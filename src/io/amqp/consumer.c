@@ -65,7 +65,7 @@ static void go_down(struct consumer *c, const struct loss *why)
     channel_free(c->ch);
     c->ch = NULL;
     subscriptions_clear(&c->subs);
-    c->n_calls = 0;
+    c->n_calls = c->n_cancelled = 0;
     c->surplus_since = 0;
     c->up_said = false;
     mono_t delay = backoff_down(&c->backoff, clock_now(), link_jitter(c->link));
@@ -393,11 +393,6 @@ bool consumer_delivery_is_minimal(const struct consumer *c)
 uint32_t consumer_unsettled(const struct consumer *c)
 {
     return c->ch != NULL ? c->settle.n_held : 0;
-}
-
-int consumer_subscriptions(const struct consumer *c)
-{
-    return c->n_calls > 0 ? -1 : (int)c->subs.n;
 }
 
 struct subscriptions_count consumer_subscription_bounds(const struct consumer *c)

@@ -120,10 +120,11 @@ void consumer_use_quorum_care(struct consumer *c, bool on);
 bool consumer_delivery_is_minimal(const struct consumer *c);
 /* Deliveries that the owner has not settled. */
 uint32_t consumer_unsettled(const struct consumer *c);
-/* How many consumers RabbitMQ counts for this one; -1 while that is changing. */
-int consumer_subscriptions(const struct consumer *c);
-/* The bounds of that number, which hold during a change too. */
+/* How many subscriptions RabbitMQ has for this consumer. */
 struct subscriptions_count consumer_subscription_bounds(const struct consumer *c);
+/* The most consumers that RabbitMQ counts for this one. With quorum care that includes the cancelled subscriptions that may
+ * still have unacked deliveries. */
+uint32_t consumer_counted(struct consumer *c);
 /* Whether its channel can close without losing a settlement or returning a delivery unseen: nothing is
  * subscribed, and RabbitMQ has had time to apply all settlements. */
 bool consumer_is_at_rest(const struct consumer *c);

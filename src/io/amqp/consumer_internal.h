@@ -34,6 +34,7 @@ struct consumer {
     struct subscriptions subs;
     struct settle settle;
     unsigned n_calls;     /* subscriptions and cancels that RabbitMQ has not answered */
+    uint32_t n_cancelled; /* at most so many cancelled subscriptions have unacked deliveries */
     mono_t older_until;   /* acks wait for older ones; 0: none does */
     mono_t active_at;     /* with quorum care: the latest delivery, settlement or subscription */
     mono_t surplus_since; /* a subscription has waited to be cancelled since; 0: none waits */

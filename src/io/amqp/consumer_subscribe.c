@@ -95,6 +95,7 @@ static void on_cancelled(void *ctx, const amqp_method_t *reply)
         return;
     }
     subscriptions_remove(&c->subs, sub);
+    c->n_cancelled++;
     answered(c);
 }
 
@@ -163,6 +164,13 @@ static uint32_t count_orphans(const struct consumer *c)
     for (unsigned i = 0; i < c->subs.n; i++)
         n -= settle_unacked_of(&c->settle, c->subs.v[i].serial);
     return n;
+}
+
+uint32_t consumer_counted(struct consumer *c)
+{
+    uint32_t orphans = c->n_cancelled > 0 && c->quorum_care ? count_orphans(c) : 0;
+    c->n_cancelled = orphans < c->n_cancelled ? orphans : c->n_cancelled;
+    return subscriptions_count(&c->subs).most + c->n_cancelled;
 }
 
 void consumer_adjust(struct consumer *c, bool any_room)

@@ -52,6 +52,7 @@ struct link {
     bool hurried;   /* while it was connecting */
     char said[320]; /* why it was lost last */
     char down_reason[512];
+    bool was_refused; /* by the loss that down_reason is about */
     struct server_version version;
     struct link_stats stats;
     uint64_t n_answers;
@@ -61,6 +62,7 @@ static void note_down(struct link *l, const struct loss *why)
 {
     char words[320];
     loss_format(why, words, sizeof words);
+    l->was_refused = loss_is_refusal(why);
     snprintf(l->down_reason, sizeof l->down_reason, "no %.16s connection to %.150s: %s", l->name,
              l->peer, words);
 }
@@ -68,6 +70,11 @@ static void note_down(struct link *l, const struct loss *why)
 const char *link_down_reason(const struct link *l)
 {
     return l->down_reason;
+}
+
+bool link_is_refused(const struct link *l)
+{
+    return l->down_reason[0] != '\0' && l->was_refused;
 }
 
 static void release(struct link *l)

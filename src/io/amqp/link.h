@@ -103,6 +103,8 @@ bool link_is_up(const struct link *l);
 /* Why the latest connection or attempt failed, as a sentence. "" while the link is up and before the first
  * failure. */
 const char *link_down_reason(const struct link *l);
+/* Whether that was a refusal of the login or the virtual host, so that RabbitMQ itself is there. */
+bool link_is_refused(const struct link *l);
 /* An alarm at the broker: it does not read what has published. The log has its words. */
 bool link_is_blocked(const struct link *l);
 /* Never started, or stopped, closed, and on_stopped told (true in it): the loop may end. */

@@ -48,6 +48,16 @@ static void release(struct backend *b, struct delivery *h)
     e->suspended[index_of(e, h)] = false;
 }
 
+void limit(struct end *e, uint32_t messages)
+{
+    intake_steer(e->intake, &(struct intake_order){.limit = messages});
+}
+
+void renew_after(struct end *e, mono_t age)
+{
+    intake_set_queue(e->intake, &(struct intake_queue){.renew_after = age});
+}
+
 void settle(struct end *e, int number)
 {
     struct delivery *h = e->got[number];
@@ -98,7 +108,7 @@ void start(struct rig *r, struct end *e, const char *queue, unsigned channels, u
     };
     e->link = live_link(&r->live, "consume");
     ck_assert_int_eq(intake_new(e->link, &o, &e->intake), 0);
-    LIVE_UNTIL(&r->live, intake_is_up(e->intake));
+    LIVE_UNTIL(&r->live, intake_view(e->intake).is_up);
 }
 
 static void stop(struct end *e)

@@ -2,7 +2,7 @@
 #ifndef HARBINGER_TESTS_INTAKE_RIG_H
 #define HARBINGER_TESTS_INTAKE_RIG_H
 
-#include "daemon/intake/intake.h"
+#include "daemon/intake/spilling.h"
 #include "live.h"
 
 enum { MOST = 20000 };
@@ -30,6 +30,9 @@ void rig_free(struct rig *r);
 void start(struct rig *r, struct end *e, const char *queue, unsigned channels, uint16_t window);
 struct backend *backend_of(struct end *e);
 const struct intake_stats *stats(const struct end *e);
+
+void limit(struct end *e, uint32_t messages);
+void renew_after(struct end *e, mono_t age);
 
 /* Done with the one at this place, or with all that are held. */
 void settle(struct end *e, int number);

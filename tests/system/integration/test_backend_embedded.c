@@ -1,6 +1,7 @@
 /* The harbinger backend against a live RabbitMQ, pulled from and settled without a network between:
  * what its deliveries become at the intake. */
 #include "config/to_pipeline.h"
+#include "core/hold/hold.h"
 #include "daemon/backend/embedded.h"
 #include "daemon/backend/stats.h"
 #include "daemon/intake/intake.h"
@@ -17,7 +18,8 @@ struct rig {
     struct link *consume, *publish;
     struct pipeline *pipeline;
     struct queue_facts facts; /* no rules */
-    struct standing standing;
+    struct hold_decision hold;
+    mono_t consumer_timeout;
     struct backend *backend;
     struct intake *intake;
     bool idle;
@@ -77,11 +79,13 @@ static void start(struct rig *r)
                                       .publish = r->publish,
                                       .pipeline = r->pipeline,
                                       .facts = &r->facts,
-                                      .standing = &r->standing};
+                                      .intake = &r->intake,
+                                      .hold = &r->hold,
+                                      .consumer_timeout = &r->consumer_timeout};
     ck_assert_int_eq(embedded_new(&context, &r->backend, &err), 0);
     o.backend = r->backend;
     ck_assert_int_eq(intake_new(r->consume, &o, &r->intake), 0);
-    LIVE_UNTIL(&r->live, intake_is_up(r->intake));
+    LIVE_UNTIL(&r->live, intake_view(r->intake).is_up);
 }
 
 static void stop(struct rig *r)
@@ -322,7 +326,7 @@ START_TEST(after_a_loss_nothing_is_discarded_by_its_age)
     link_abort(r->consume, &cut);
     LIVE_UNTIL(&r->live, intake(r)->downs > 0 && intake(r)->unacked == 0);
     ck_assert_uint_eq(intake(r)->discarded, 0);
-    LIVE_UNTIL(&r->live, intake_is_up(r->intake));
+    LIVE_UNTIL(&r->live, intake_view(r->intake).is_up);
     live_publish(&r->live, INTAKE, 1, false, (struct text){props, 7});
     LIVE_UNTIL(&r->live, stats(r).submitted == 2);
     link_stop(r->consume);
@@ -361,10 +365,12 @@ START_TEST(stopping_gives_back_what_waits)
     struct hb_settlement done = pull(r), failed = pull(r);
     r->backend->ops->drain(r->backend);
     intake_drain(r->intake);
+    ck_assert_uint_eq(r->backend->ops->give_back(r->backend, SIZE_MAX, false), 8);
     ck_assert_uint_eq(intake(r)->unacked, 2);
     ck_assert(!r->idle);
     ck_assert_int_eq(hb_broker_ack(broker(r), &done, clock_now()), HB_BROKER_OK);
     ck_assert_int_eq(hb_broker_nack(broker(r), &failed, clock_now()), HB_BROKER_OK);
+    ck_assert_uint_eq(r->backend->ops->give_back(r->backend, SIZE_MAX, false), 1);
     LIVE_UNTIL(&r->live, r->idle);
     stop(r);
     look_into(r, INTAKE, 9);

@@ -11,9 +11,9 @@ START_TEST(what_waits_is_renewed_and_keeps_its_place)
     start(r, e, "i.renew", 4, 200);
     live_publish(&r->live, "i.renew", 800, false, (struct text){NULL, 0});
     LIVE_UNTIL(&r->live, e->n_got == 800);
-    intake_renew_after(e->intake, 300 * MONO_MS);
+    renew_after(e, 300 * MONO_MS);
     LIVE_UNTIL(&r->live, stats(e)->renewed >= 2400);
-    intake_renew_after(e->intake, 0);
+    renew_after(e, 0);
     LIVE_UNTIL(&r->live, stats(e)->awaiting_redelivery == 0);
     ck_assert_uint_eq(stats(e)->recognised, stats(e)->renewed);
     ck_assert_int_eq(e->n_got, 800);
@@ -36,13 +36,13 @@ START_TEST(what_is_at_a_worker_is_not_renewed)
     LIVE_UNTIL(&r->live, e->n_got == 100);
     for (int i = 0; i < 90; i++)
         e->begun[i] = true;
-    intake_renew_after(e->intake, 100 * MONO_MS);
+    renew_after(e, 100 * MONO_MS);
     LIVE_UNTIL(&r->live, stats(e)->renewed >= 20);
     for (int i = 0; i < 90; i++)
         ck_assert(!e->got[i]->awaits_redelivery);
     ck_assert_uint_le(stats(e)->awaiting_redelivery, 10);
     settle_all(e);
-    intake_renew_after(e->intake, 0);
+    renew_after(e, 0);
     LIVE_UNTIL(&r->live, stats(e)->acked == 100 && stats(e)->awaiting_redelivery == 0);
     expect_empty(r, "i.begun");
     rig_free(r);
@@ -58,9 +58,9 @@ START_TEST(what_does_not_come_back_is_withdrawn)
     live_publish(&r->live, "i.other", 100, false, (struct text){NULL, 0});
     LIVE_UNTIL(&r->live, e->n_got == 100);
     start(r, other, "i.other", 1, 100);
-    intake_renew_after(e->intake, 100 * MONO_MS);
+    renew_after(e, 100 * MONO_MS);
     LIVE_UNTIL(&r->live, other->n_got > 10);
-    intake_renew_after(e->intake, 0);
+    renew_after(e, 0);
     LIVE_UNTIL(&r->live, stats(e)->awaiting_redelivery == 0);
     ck_assert_int_gt(e->n_withdrawn, 10);
     ck_assert_uint_eq(stats(e)->unacked + stats(other)->unacked, 100);
@@ -99,8 +99,8 @@ START_TEST(two_that_renew_one_queue_begin_with_nothing_twice)
     start(r, a, "i.two", 2, 50);
     start(r, b, "i.two", 2, 50);
     live_publish(&r->live, "i.two", COUNT, false, (struct text){NULL, 0});
-    intake_renew_after(a->intake, 60 * MONO_MS);
-    intake_renew_after(b->intake, 60 * MONO_MS);
+    renew_after(a, 60 * MONO_MS);
+    renew_after(b, 60 * MONO_MS);
     for (int turns = 0; stats(a)->acked + stats(b)->acked < COUNT && turns < 1500; turns++) {
         work(a, n_begun);
         work(b, n_begun);
@@ -127,7 +127,7 @@ START_TEST(a_quorum_queue_is_not_renewed_for_long)
     start(r, e, "i.quorum", 1, 20);
     live_publish(&r->live, "i.quorum", 20, false, (struct text){NULL, 0});
     LIVE_UNTIL(&r->live, e->n_got == 20);
-    intake_renew_after(e->intake, 100 * MONO_MS);
+    renew_after(e, 100 * MONO_MS);
     LIVE_UNTIL(&r->live, stats(e)->renewed > 0 && stats(e)->awaiting_redelivery == 0);
     uint64_t renewed = stats(e)->renewed;
     live_run_for(&r->live, 500);
@@ -164,7 +164,7 @@ START_TEST(a_thousand_outlast_the_delivery_timeout)
     struct rig *r = rig_new("i.timeout", NULL);
     struct end *e = &r->end[0];
     start(r, e, "i.timeout", 8, 125);
-    intake_renew_after(e->intake, timeout / 6); /* the machine may pause for the rest */
+    renew_after(e, timeout / 6); /* the machine may pause for the rest */
     live_publish(&r->live, "i.timeout", COUNT, false, (struct text){NULL, 0});
     LIVE_UNTIL(&r->live, e->n_got == COUNT);
     for (int i = 0; i < COUNT; i++) {
@@ -174,7 +174,7 @@ START_TEST(a_thousand_outlast_the_delivery_timeout)
     }
     live_run_for(&r->live, (int)(3 * timeout / MONO_MS));
     ck_assert_uint_ge(stats(e)->renewed, 3 * COUNT);
-    intake_renew_after(e->intake, 0);
+    renew_after(e, 0);
     LIVE_UNTIL(&r->live, stats(e)->awaiting_redelivery == 0);
     ck_assert_uint_eq(stats(e)->recognised, stats(e)->renewed);
     ck_assert_uint_eq(stats(e)->downs, 0);
@@ -200,7 +200,7 @@ START_TEST(a_job_longer_than_the_timeout_is_not_begun_anew)
     struct rig *r = rig_new("i.late", NULL);
     struct end *e = &r->end[0];
     start(r, e, "i.late", 1, 30);
-    intake_renew_after(e->intake, timeout / 6);
+    renew_after(e, timeout / 6);
     live_publish(&r->live, "i.late", 30, false, (struct text){NULL, 0});
     LIVE_UNTIL(&r->live, e->n_got == 30);
     for (int i = 0; i < 10; i++)
@@ -214,7 +214,7 @@ START_TEST(a_job_longer_than_the_timeout_is_not_begun_anew)
     ck_assert_int_eq(e->n_got, 30);
     ck_assert_int_eq(e->n_withdrawn, 0);
     ck_assert_uint_eq(stats(e)->unacked, 20);
-    intake_renew_after(e->intake, 0);
+    renew_after(e, 0);
     LIVE_UNTIL(&r->live, stats(e)->awaiting_redelivery == 0);
     settle_all(e);
     LIVE_UNTIL(&r->live, stats(e)->acked == 30);

@@ -1,9 +1,9 @@
 /*
- * Exercises src/daemon/standing.c on the text with which RabbitMQ closes a channel.
+ * Exercises src/daemon/losses.c on the text with which RabbitMQ closes a channel.
  *
  * A timeout that is read from the text is a whole number of milliseconds, at most a year, and stands in the text.
  */
-#include "daemon/standing.h"
+#include "daemon/losses.h"
 #include "fuzz/target.h"
 
 #include <inttypes.h>
@@ -14,11 +14,11 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct loss why = {.kind = LOSS_CHANNEL, .code = 406};
-    struct standing_history h = {0};
+    struct losses h = {0};
     char printed[32];
     if (size > 0)
         memcpy(why.text, data, size < sizeof why.text ? size : sizeof why.text - 1);
-    (void)standing_note_loss(&h, &why, TOPOLOGY_QUORUM, (struct server_version){4, 2, 0});
+    (void)losses_note(&h, &why, TOPOLOGY_QUORUM, (struct server_version){4, 2, 0});
     mono_t t = h.seen_timeout;
     snprintf(printed, sizeof printed, "%" PRId64 " ms", t / MONO_MS);
     if (t < 0 || t > MONO_S * 3600 * 24 * 365 || t % MONO_MS != 0 ||

@@ -1,0 +1,27 @@
+/* What daemon/spill needs of an intake: of the queue's own, whose jobs it diverts, and of those that read the spill queues. */
+#ifndef HARBINGER_DAEMON_INTAKE_SPILLING_H
+#define HARBINGER_DAEMON_INTAKE_SPILLING_H
+
+#include "daemon/intake/intake.h"
+
+enum { INTAKE_TALLIES = 15 };
+
+/* Offers waiting deliveries to the backend until it is full. */
+void intake_pump(struct intake *i);
+/* Asks `divert` again about the jobs that wait in the backend. `moves` selects those worth asking about. */
+void intake_divert_again(struct intake *i, bool (*moves)(void *ctx, struct delivery *d,
+                                                         const struct job *job, mono_t now));
+/* Adds so many messages to the limit, for jobs that pass through to a spill queue. */
+void intake_allow_transit(struct intake *i, uint32_t messages);
+/* Gives a spill queue's intake the rules of the queue that its jobs belong to. */
+void intake_follow(struct intake *i, const struct intake *origin, bool exists);
+
+/* These are asked for each job. Whether waiting jobs nearly fill the window, whether they fill it, whether they fill half of
+ * its bytes, and whether nothing arrives until a delivery is settled. */
+bool intake_is_filling(const struct intake *i);
+bool intake_is_crowded(const struct intake *i);
+bool intake_is_crowded_by_bytes(const struct intake *i);
+bool intake_is_full(const struct intake *i);
+uint32_t intake_tally(const struct intake *i, unsigned tally);
+
+#endif

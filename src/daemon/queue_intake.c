@@ -1,0 +1,71 @@
+/* Tells the intake what kind of queue it consumes, and reports when it has to take less than it could. */
+#include "daemon/queue_internal.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* Logs when the intake begins and ceases to take less for the safety of the jobs. */
+static void update_limited(struct queue *q)
+{
+    char limited[sizeof q->limited] = "";
+    const char *obstacle = intake_view(q->intake).obstacle;
+    if (obstacle[0] != '\0')
+        snprintf(limited, sizeof limited,
+                 "%s, because it cannot publish to the intake to reset delivery counts: %s",
+                 q->backend->ops->limited_effect, obstacle);
+    if (strcmp(limited, q->limited) == 0)
+        return;
+    memcpy(q->limited, limited, sizeof limited);
+    if (limited[0] != '\0')
+        log_event(q->options.log, LOG_WARN, "intake.limited", "queue=" LOG_Q " reason=" LOG_Q,
+                  name_of(q), limited);
+    else
+        log_event(q->options.log, LOG_INFO, "intake.unlimited", "queue=" LOG_Q, name_of(q));
+}
+
+/* Deliveries are renewed before RabbitMQ's consumer timeout only on a classic queue. A quorum queue would
+ * count each renewal against its delivery limit. There, and if the type is unknown, the timeout closes the
+ * channel, and the intake recognises the redeliveries. */
+static void update_renewal(struct queue *q)
+{
+    bool renews = queue_can_hold(q) && facts_of(q)->type == TOPOLOGY_CLASSIC;
+    mono_t timeout = q->options.conf->intake.delivery_timeout;
+    if (timeout > 0 && q->consumer_timeout > 0)
+        timeout = q->consumer_timeout;
+    mono_t age = renews ? timeout / 3 : 0;
+    if (age == q->renew_after)
+        return;
+    q->renew_after = age;
+    log_event(q->options.log, LOG_INFO, "intake.renewal", "queue=" LOG_Q " after_s=%.1f",
+              name_of(q), (double)age / (double)MONO_S);
+}
+
+void queue_describe_to_intake(struct queue *q)
+{
+    const struct queue_facts *facts = facts_of(q);
+    struct server_version version = link_server_version(q->options.consume);
+    bool unlimited = facts->delivery_limit < 0 && version.major >= 4;
+    if (queue_can_hold(q))
+        q->consumer_timeout = losses_certain_timeout(&q->losses, facts, version,
+                                                     q->options.conf->intake.delivery_timeout);
+    update_renewal(q);
+    update_limited(q);
+    struct intake_queue queue = {
+        .may_count = facts->type != TOPOLOGY_CLASSIC,
+        .quorum = facts->type == TOPOLOGY_QUORUM,
+        .has_limit = facts->has_delivery_limit && !unlimited,
+        .limit = facts->delivery_limit > 0 ? (uint64_t)facts->delivery_limit : 0,
+        .auto_delete =
+            facts->auto_delete && !queue_can_hold(q), /* core/hold keeps a subscription itself */
+        .single_active = facts->single_active,
+        .shared = q->steering.hold.decision.is_shared,
+        .off_limits = q->survey.in_doubt || facts->type == TOPOLOGY_STREAM || facts->exclusive,
+        .in_order = q->options.conf->mode == CONF_MODE_SHADOW || facts->max_priority > 0,
+        .ttl_ms = facts->message_ttl_ms,
+        .max_length = facts->max_length,
+        .max_length_bytes = facts->max_length_bytes,
+        .consumer_timeout = q->consumer_timeout,
+        .renew_after = q->renew_after,
+    };
+    intake_set_queue(q->intake, &queue);
+}

@@ -1,0 +1,184 @@
+#include "daemon/queue_internal.h"
+#include "daemon/serve/listeners.h"
+#include "io/os/clock.h"
+
+#include <event2/event.h>
+
+static bool is_nearly_full(const struct queue *q)
+{
+    const struct intake_stats *s = intake_stats(q->intake);
+    return s->prefetch > 0 && (s->unacked >= s->prefetch - s->prefetch / 8 || intake_view(q->intake).is_full);
+}
+
+/* ---- backend: harbinger ---- */
+
+/* An intake that has room takes each job at once, and an older answer would count its jobs twice. An expiring queue without
+ * workers is not asked, so the management API's count stands in. */
+static uint64_t ready_in_intake(const struct queue *q)
+{
+    const struct hold *h = &q->steering.hold;
+    uint64_t ready = h->count.ready;
+    if (facts_of(q)->missing || queue_depth_not_found(q->steering.depth))
+        return 0;
+    if (queue_holds(q))
+        return is_nearly_full(q) || h->stalled_since != 0 ? ready : 0;
+    if (facts_of(q)->expires && h->worked_at != h->stepped_at)
+        (void)queue_check_ready_count(q->check, &ready);
+    return ready;
+}
+
+static void update_backlog(struct queue *q)
+{
+    struct backlog *b = &q->backlog;
+    b->n_unsized = b->in_intake = ready_in_intake(q);
+    b->sized_work_ms = 0;
+    spill_add_work(q->spill, b);
+    scheduler_set_backlog_elsewhere(q->backend->source->scheduler, b->n_unsized, b->sized_work_ms);
+}
+
+static void order_intakes(struct queue *q, const struct hold_facts *f, const struct hold_decision *d)
+{
+    struct intake_order order = {
+        .limit = d->limit,
+        .depth = d->window,
+        .is_exact = d->is_exact,
+        .worker_slots = f->workers.slots,
+        .copies_unseen = d->copies,
+        /* Workers that keep crashing leave the queue idle in between. */
+        .copies_failed = d->copies && d->obstacle == HOLD_IDLE,
+    };
+    queue_describe_to_intake(q);
+    intake_steer(q->intake, &order);
+    spill_steer(q->spill, d->state == HOLD_HOLDING ? SPILL_FEEDS : d->restores ? SPILL_RESTORES : SPILL_RESTS, &order);
+    if (d->limit > 0 || !(f->is_stopping || f->is_removed || f->is_drained))
+        return;
+    if (!q->steering.has_drained_intake)
+        intake_drain(q->intake);
+    q->steering.has_drained_intake = true;
+    if (q->sm.state == QUEUE_STOPPING && d->state == HOLD_PASSING) {
+        spill_drain(q->spill);
+        queue_tell_if_idle(q);
+    }
+}
+
+static void set_timer(struct steering *s, mono_t now)
+{
+    if (s->hold.decision.next == MONO_NEVER)
+        return;
+    struct timeval tv = mono_timeval(s->hold.decision.next - now);
+    evtimer_add(s->timer, &tv);
+}
+
+static void step(struct queue *q)
+{
+    struct steering *s = &q->steering;
+    struct steering_input in;
+    struct hold_decision before = s->hold.decision;
+    mono_t now = clock_now();
+    evtimer_del(s->timer);
+    steering_gather(q, &in);
+    const struct hold_decision *d = hold_step(&s->hold, &in.options, &in.facts, now);
+    set_timer(s, now);
+    size_t n_given_back = 0;
+    if (q->intake != NULL) {
+        /* Nobody notices if the queue is replaced while the intake sleeps. */
+        if (d->state == HOLD_JOINING && before.state != HOLD_JOINING) {
+            survey_look(&q->survey);
+            queue_depth_hurry(s->depth);
+        }
+        if (d->asks)
+            (void)queue_depth_look(s->depth, now); /* core/hold notices that no answer comes */
+        if (in.facts.answer.is_new && d->passes)
+            meter_counted(&q->meter, s->hold.count.ready, now);
+        order_intakes(q, &in.facts, d);
+        if (d->give_back > 0)
+            n_given_back = q->backend->ops->give_back(q->backend, d->give_back, d->state == HOLD_HOLDING);
+        update_backlog(q);
+    }
+    if (d->passes != before.passes)
+        job_source_review(q->backend->source);
+    if (d->is_shared && !before.is_shared && q->intake != NULL)
+        intake_suspend_awaited(q->intake);
+    replica_queue_tell(q->replicas, &d->load, &d->stance);
+    steering_report(q, &before, n_given_back, now);
+}
+
+/* ---- backend: rabbitmq ---- */
+
+/* Jobs wait in the intake only while it does not take them all. */
+static void size_for_forwarding(struct queue *q)
+{
+    struct queue_depth_value depth;
+    if (q->sm.state != QUEUE_RUNNING)
+        return;
+    queue_describe_to_intake(q);
+    q->backend->ops->size_intake(q->backend, q->intake);
+    struct intake_view view = intake_view(q->intake);
+    struct intake_order lanes = {.limit = view.limit, .is_frozen = view.is_frozen};
+    spill_steer(q->spill, SPILL_FEEDS, &lanes);
+    bool leaves_jobs = !q->survey.in_doubt && (view.channels_up == 0 || is_nearly_full(q));
+    q->backlog.in_intake = leaves_jobs && queue_depth_value(q->steering.depth, &depth) ? depth.waiting : 0;
+    if (leaves_jobs && !q->steering.has_new_answer)
+        (void)queue_depth_look(q->steering.depth, clock_now());
+    q->steering.has_new_answer = false;
+}
+
+/* ---- events ---- */
+
+void steering_review(struct queue *q)
+{
+    if (queue_can_hold(q))
+        step(q);
+    else
+        size_for_forwarding(q);
+}
+
+void steering_review_soon(void *ctx)
+{
+    const struct queue *q = ctx;
+    event_active(q->steering.timer, EV_TIMEOUT, 0);
+}
+
+/* Once a second is enough while the workers are served, whether from a backlog or one job at a time. */
+void steering_used(void *ctx)
+{
+    const struct queue *q = ctx;
+    const struct hold_decision *d = &q->steering.hold.decision;
+    bool is_settled = d->state == HOLD_HOLDING ? link_is_up(q->options.consume) : d->state == HOLD_PASSING && d->limit > 1;
+    if (!is_settled)
+        steering_review_soon(ctx);
+}
+
+static void on_timer(evutil_socket_t fd, short what, void *ctx)
+{
+    steering_review(ctx);
+}
+
+/* Without workers it stays unnoticed that the queue is gone, or intake.create would bring it back. */
+static void on_answer(void *ctx)
+{
+    struct queue *q = ctx;
+    struct steering *s = &q->steering;
+    s->has_new_answer = true;
+    if (queue_depth_not_found(s->depth) && s->hold.workers_since != 0)
+        survey_look(&q->survey);
+    steering_review(q);
+}
+
+int steering_init(struct queue *q)
+{
+    struct steering *s = &q->steering;
+    hold_init(&s->hold, clock_now());
+    s->timer = evtimer_new(link_base(q->options.consume), on_timer, q);
+    if (s->timer == NULL || queue_depth_new(q->options.consume, name_of(q), &s->depth) < 0)
+        return ERR_NOMEM;
+    queue_depth_notify(s->depth, on_answer, q);
+    return 0;
+}
+
+void steering_fini(struct queue *q)
+{
+    queue_depth_free(q->steering.depth);
+    if (q->steering.timer != NULL)
+        event_free(q->steering.timer);
+}

@@ -1,0 +1,127 @@
+#include "daemon/queue_internal.h"
+#include "daemon/serve/listeners.h"
+
+static uint32_t clamped(uint64_t n)
+{
+    return n < UINT32_MAX ? (uint32_t)n : UINT32_MAX;
+}
+
+static uint64_t without(uint64_t all, uint64_t some)
+{
+    return all > some ? all - some : 0;
+}
+
+static struct hold_options options_of(const struct conf *conf)
+{
+    return (struct hold_options){
+        .window = conf_intake_window(conf),
+        .deep_window = conf_deep_window(conf),
+        .channel_window = conf_channel_window(conf),
+        .per_worker = conf->intake.per_worker,
+        .idle_after = conf->intake.idle_after,
+        .spills = conf->spill.enabled,
+        .is_shadow = conf->mode == CONF_MODE_SHADOW,
+        .always = conf->intake.hold == CONF_HOLD_ALWAYS,
+        .asks_rarely = conf->is_listed,
+    };
+}
+
+static struct hold_queue gather_queue(struct queue *q, const struct spill_stats *spill)
+{
+    const struct queue_facts *f = facts_of(q);
+    if (q->intake != NULL &&
+        queue_step_aside_reason(q->options.conf, f, link_server_version(q->options.consume), q->aside) == NULL)
+        q->aside[0] = '\0';
+    return (struct hold_queue){
+        .is_unchecked = q->intake == NULL || (q->survey.in_doubt && !q->survey.unanswered),
+        .is_in_doubt = q->survey.in_doubt && q->survey.unanswered,
+        .has_rule = q->aside[0] != '\0',
+        .is_classic = f->type == TOPOLOGY_CLASSIC,
+        .single_active = f->single_active,
+        .auto_delete = f->auto_delete,
+        .expires = f->expires,
+        .spilled = spill->left,
+        .cannot_restore = spill->cannot_restore,
+    };
+}
+
+/* While jobs are held, those from spill queues have windows of their own. Afterwards they are leftovers like any other. */
+static struct hold_intake gather_intake(struct queue *q, const struct backend_stats *backend,
+                                        const struct spill_stats *spill)
+{
+    struct hold_intake out = {.link_is_up = link_is_up(q->options.consume),
+                              .login_is_refused = link_is_refused(q->options.consume)};
+    if (q->intake == NULL)
+        return out;
+    const struct intake_stats *s = intake_stats(q->intake);
+    const struct hb_broker_stats *jobs = &backend->broker.totals;
+    struct intake_view view = intake_view(q->intake);
+    uint64_t in_backend = without(backend->broker.deliveries, s->in_hand + spill->in_hand);
+    if (view.subscriptions.least > 0)
+        q->losses.forbidden = false;
+    out.is_refused = q->losses.forbidden || queue_check_obstacle(q->check)[0] != '\0';
+    out.least_subscribed = view.subscriptions.least;
+    out.most_subscribed = view.subscriptions.most;
+    out.counted = intake_counted_consumers(q->intake);
+    out.prefetch = s->prefetch;
+    out.is_full = view.is_full;
+    out.unacked = clamped(queue_holds(q) ? s->unacked : queue_unacked(q));
+    out.waiting = clamped(in_backend + s->waiting);
+    out.startable = clamped(jobs->waiting - jobs->held);
+    out.returning = clamped(view.copying);
+    out.stuck = clamped(view.stuck_copies + backend->parking.n_waiting + backend->parking.n_stuck);
+    out.awaits_redeliveries = s->awaiting_redelivery > 0;
+    out.cannot_copy = view.obstacle[0] != '\0';
+    out.has_pinned = jobs->waiting > in_backend || (out.cannot_copy && view.has_worn && out.waiting > 0);
+    return out;
+}
+
+static struct hold_workers gather_workers(struct queue *q, const struct hb_broker_stats *jobs)
+{
+    struct job_demand now = job_source_take_demand(q->backend->source);
+    struct proxy_workers before = q->steering.workers;
+    q->steering.workers = now.proxy;
+    bool has_grpc = now.grpc_wants || jobs->in_flight > now.at_proxy;
+    return (struct hold_workers){
+        .local = now.proxy.local,
+        .passed = now.proxy.passed,
+        .counted = now.proxy.counted,
+        .has_exclusive = now.proxy.has_exclusive,
+        .has_room = now.proxy.has_room || now.get_was_empty,
+        .has_polled = now.proxy.n_gets != before.n_gets,
+        .has_bound = has_grpc || now.proxy.bound > 0 || now.proxy.n_bound_gets != before.n_bound_gets,
+        .are_watched = now.proxy.n_passed_deliveries != before.n_passed_deliveries,
+        .slots = clamped(jobs->in_flight + now.free_slots),
+        .in_flight = clamped(jobs->in_flight),
+        .n_started = jobs->pulled,
+        .n_finished = jobs->acked + jobs->rejected,
+    };
+}
+
+static struct hold_answer gather_answer(struct steering *s)
+{
+    struct queue_depth_value value = {0};
+    bool is_new = s->has_new_answer && queue_depth_value(s->depth, &value);
+    s->has_new_answer = false;
+    return (struct hold_answer){
+        .is_due = queue_depth_is_asking(s->depth), .is_new = is_new, .ready = value.waiting, .consumers = value.consumers};
+}
+
+void steering_gather(struct queue *q, struct steering_input *out)
+{
+    struct backend_stats backend;
+    struct spill_stats spill = spill_stats(q->spill);
+    queue_backend_stats(q, &backend);
+    out->options = options_of(q->options.conf);
+    out->facts = (struct hold_facts){
+        .is_stopping = q->sm.state == QUEUE_STOPPING && !q->is_leaving,
+        .is_removed = q->is_leaving,
+        .is_drained = q->intake_stopped,
+        .has_successor = q->has_successor,
+        .queue = gather_queue(q, &spill),
+        .intake = gather_intake(q, &backend, &spill),
+        .workers = gather_workers(q, &backend.broker.totals),
+        .replicas = replica_queue_others(q->replicas, out->loads, out->stances),
+        .answer = gather_answer(&q->steering),
+    };
+}
