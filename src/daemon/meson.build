@@ -21,6 +21,7 @@ daemon_lib = static_library('daemon',
   'learn/celery_control.c', 'learn/celery_events.c', 'learn/journal.c', 'learn/reports.c', 'learn/snapshots.c',
   'learn/recorder.c',
   'replicas/mailbox.c', 'replicas/replica_queue.c', 'replicas/replicas.c',
+  'intake/message_job.c',
   'serve/amqp.c', 'serve/grpc.c', 'serve/grpc_durable.c', 'serve/listeners.c', 'serve/sample.c',
   'spill/divert.c', 'spill/spill.c', 'spill/store.c',
   dependencies: daemon_uses)

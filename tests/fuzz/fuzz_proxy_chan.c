@@ -12,6 +12,7 @@
 #include "base/err.h"
 #include "fuzz/target.h"
 #include "io/proxy/local.h"
+#include "io/proxy/workers.h"
 #include "lib/proxy_world.h"
 
 #include <string.h>
@@ -57,6 +58,23 @@ static void put_frame(struct buf *b, uint8_t type, struct input in, const uint32
     MUST(buf_append(b, "\xce", 1) == 0);
 }
 
+/* A whole delivery, which may be a copy. */
+static void put_delivery(struct buf *b, uint16_t ch, const char *tag, unsigned bits)
+{
+    struct buf props = {0};
+    put_copy_props(&props, (struct copy_history){.generation = bits & 1,
+                                                 .received_ms = 1,
+                                                 .is_fresh = (bits & 2) != 0,
+                                                 .is_rejected = (bits & 4) != 0});
+    if ((bits & 8) != 0)
+        put_method(b, ch, AMQP_BASIC_GET_OK_METHOD, "qbssl", (uint64_t)bits, 0U, "copies", "", 0U);
+    else
+        put_method(b, ch, AMQP_BASIC_DELIVER_METHOD, "sqbss", tag, (uint64_t)bits, 0U, "copies",
+                   "");
+    put_content_with(b, ch, (struct text){props.p, props.n}, text_of("body"), 3);
+    buf_fini(&props);
+}
+
 /* Random bytes rarely name the intake, or answer a probe or a sync. */
 static void put_for_intake(const struct proxy_world *w, struct buf *b, uint8_t what,
                            struct input in)
@@ -65,7 +83,7 @@ static void put_for_intake(const struct proxy_world *w, struct buf *b, uint8_t w
     unsigned bits = in.n > 1 ? in.p[1] : 0;
     const char *tag = (bits & 0x80) != 0 ? "" : (bits & 0x40) != 0 ? "d" : "c";
     const char *queue = queues[in.n > 2 ? in.p[2] % ARRAY_SIZE(queues) : 0];
-    switch (what % 14) {
+    switch (what % 18) {
     case 0: put_method(b, ch, AMQP_BASIC_CONSUME_METHOD, "wssbt", 0U, queue, tag, bits); break;
     case 1: put_method(b, ch, AMQP_BASIC_GET_METHOD, "wsb", 0U, queue, bits); break;
     case 2: put_method(b, ch, AMQP_QUEUE_PURGE_METHOD, "wsb", 0U, queue, bits); break;
@@ -79,7 +97,11 @@ static void put_for_intake(const struct proxy_world *w, struct buf *b, uint8_t w
     case 10: put_method(b, spare, methods[bits % ARRAY_SIZE(methods)], "ws", 403U, ""); break;
     case 11: put_method(b, ch, AMQP_CHANNEL_CLOSE_METHOD, "wsww", 406U, "", 0U, 0U); break;
     case 12: put_method(b, ch, AMQP_BASIC_NACK_METHOD, "qb", (uint64_t)(bits >> 2), bits); break;
-    default: put_sync_ok(b, ch); break;
+    case 13: put_sync_ok(b, ch); break;
+    case 14: put_delivery(b, ch, tag, bits); break;
+    case 15: put_method(b, ch, AMQP_BASIC_CONSUME_OK_METHOD, "s", tag); break;
+    case 16: put_method(b, ch, AMQP_QUEUE_DECLARE_METHOD, "wsbp", 0U, queue, bits, 1U); break;
+    default: put_method(b, ch, AMQP_QUEUE_DECLARE_OK_METHOD, "sll", queue, 0U, 0U); break;
     }
 }
 
@@ -123,7 +145,11 @@ static void other(struct proxy_world *w, uint8_t what)
             continue;
         (void)session_drained(&w->session);
         break;
-    case 3: w->draining = !w->draining; break;
+    case 3:
+        w->draining = !w->draining;
+        if (w->n_messages > 30 && !w->context.shut)
+            proxy_context_shut(&w->context);
+        break;
     case 4: w->intake.passes = !w->intake.passes; break;
     case 5: local_review(w->queue); break;
     case 6: local_cancel_all(w->queue); break;
@@ -185,6 +211,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         MUST(proxy_context_move(&w.context) > w.context.now);
         (void)proxy_context_pump(&w.context);
         (void)session_window(&w.session);
+        (void)proxy_queue_workers(w.queue);
+        (void)workers_is_busy(&w.session);
         data += 2 + n;
         size -= 2 + n;
     }

@@ -45,6 +45,7 @@ static const struct {
     {AMQP_BASIC_GET_EMPTY_METHOD, "get-empty", ""},
     {AMQP_BASIC_ACK_METHOD, "ack", "qb"},
     {AMQP_BASIC_NACK_METHOD, "nack", "qb"},
+    {AMQP_BASIC_REJECT_METHOD, "reject", "qb"},
     {AMQP_BASIC_CONSUME_METHOD, "consume", "ws"},
     {AMQP_BASIC_CONSUME_OK_METHOD, "consume-ok", ""},
     {AMQP_BASIC_CANCEL_METHOD, "cancel", ""},

@@ -93,19 +93,67 @@ static int settle(void *ctx, const struct proxy_settlement *s)
     return HB_BROKER_OK;
 }
 
+/* A watched job's lesson is "wN". */
+static unsigned long number_in(struct text lesson)
+{
+    char digits[16] = "";
+    MUST(lesson.n > 0 && lesson.n < sizeof digits);
+    memcpy(digits, lesson.p, lesson.n);
+    return strtoul(digits + (digits[0] == 'w'), NULL, 10);
+}
+
 static void learn(void *ctx, struct text lesson, double duration_ms)
 {
     struct proxy_world *w = world_of(ctx);
-    char digits[16] = "";
-    MUST(lesson.n < sizeof digits);
-    memcpy(digits, lesson.p, lesson.n);
-    unsigned long i = strtoul(digits, NULL, 10);
+    unsigned long i = number_in(lesson);
+    if (lesson.p[0] == 'w') {
+        w->watched[i].event_ms = duration_ms;
+        return;
+    }
     MUST(belongs_to(ctx, i));
     w->message[i].event_ms = duration_ms;
 }
 
+enum { LAST_WATCHED = PROXY_WORLD_MESSAGES - 1 };
+
+static void watch(void *ctx, const struct proxy_passed *job, struct proxy_delivery *out)
+{
+    struct proxy_world *w = world_of(ctx);
+    unsigned i = w->n_watched += w->n_watched < LAST_WATCHED;
+    struct text exchange = message_exchange(job->message), body = message_body(job->message),
+                key = message_routing_key(job->message);
+    struct proxy_watched *to = &w->watched[i];
+    *to = (struct proxy_watched){.state = AT_WORKER,
+                                 .is_second = ctx == &w->sources[1],
+                                 .n_body = body.n,
+                                 .body_bytes = job->body_bytes,
+                                 .received_ms = job->received_ms};
+    snprintf(to->words, sizeof to->words, "%.*s/%.*s/%.*s", (int)exchange.n, exchange.p, (int)key.n,
+             key.p, (int)(body.n < 8 ? body.n : 8), body.p);
+    snprintf(w->lesson, sizeof w->lesson, "w%u", i);
+    out->lesson = text_of(w->lesson);
+    out->due_at = i <= w->n_kept ? w->context.now + 3600 * MONO_S : 0;
+}
+
+static void watched(void *ctx, struct text lesson, enum proxy_outcome outcome, double duration_ms)
+{
+    struct proxy_world *w = world_of(ctx);
+    unsigned long i = number_in(lesson);
+    MUST(lesson.p[0] == 'w' && i >= 1 && i <= w->n_watched && outcome < PROXY_N_OUTCOMES);
+    MUST(w->watched[i].state == AT_WORKER || i == LAST_WATCHED);
+    w->watched[i].state = (int)outcome;
+    w->watched[i].duration_ms = duration_ms;
+}
+
+static void declared(void *ctx, struct text arguments)
+{
+    world_of(ctx)->n_declared++;
+    world_of(ctx)->declared_bytes = arguments.n;
+}
+
 static void touched(void *ctx)
 {
+    world_of(ctx)->n_touched++;
 }
 
 static bool draining(void *ctx)
@@ -171,7 +219,12 @@ static int serve(struct proxy_world *w, bool is_second)
                                     .describe = describe,
                                     .purge = purge,
                                     .deleted = deleted,
-                                    .learn = learn};
+                                    .declared = declared,
+                                    .learn = learn,
+                                    .watch = watch,
+                                    .watched = watched};
+    service.copies =
+        (struct copy_route){text_of(service.intake), text_of("copies"), text_of("daemon")};
     return proxy_context_serve(&w->context, &service, is_second ? &w->second : &w->queue);
 }
 
@@ -269,19 +322,34 @@ void put_method(struct buf *out, uint16_t channel, uint32_t method, const char *
     buf_fini(&p);
 }
 
-void put_content(struct buf *out, uint16_t channel, const char *body)
+void put_content_with(struct buf *out, uint16_t channel, struct text props, struct text body,
+                      size_t part)
 {
     struct buf p = {0};
     put_number(&p, AMQP_BASIC_CLASS, 2);
     put_number(&p, 0, 2);
-    put_number(&p, strlen(body), 8);
-    put_number(&p, 0, 2);
+    put_number(&p, body.n, 8);
+    append(&p, props.p, props.n);
     put_frame(out, AMQP_FRAME_HEADER, channel, &p);
-    buf_reset(&p);
-    append(&p, body, strlen(body));
-    if (p.n > 0)
+    for (size_t at = 0; at < body.n; at += p.n) {
+        buf_reset(&p);
+        append(&p, body.p + at, body.n - at < part ? body.n - at : part);
         put_frame(out, AMQP_FRAME_BODY, channel, &p);
+    }
     buf_fini(&p);
+}
+
+void put_content(struct buf *out, uint16_t channel, const char *body)
+{
+    put_content_with(out, channel, (struct text){"\0", 2}, text_of(body), SIZE_MAX);
+}
+
+void put_copy_props(struct buf *out, struct copy_history history)
+{
+    struct message_address address = {text_of("shop"), text_of("orders")};
+    struct message *m = message_new(0, &address, (struct text){"\0", 2}, 0);
+    MUST(m != NULL && copy_props(m, &(struct copy_request){.history = history}, out) == 0);
+    message_free(m);
 }
 
 void put_probe_allowed(struct buf *out, uint16_t channel)
@@ -386,6 +454,7 @@ static void check_records(struct proxy_context *context)
         MUST(q->is_served && q->n_uses == 0);
         MUST(q->ready.top == NULL && list_empty(&q->consumers));
         MUST(q->n_local == 0 && q->n_exclusive == 0);
+        MUST(q->n_passed_jobs == 0 && q->n_open_gets == 0);
         MUST(q->stats.in_flight == 0 && q->stats.consumers == 0);
     }
 }
@@ -398,10 +467,14 @@ void proxy_world_fini(struct proxy_world *w)
     MUST(w->session.n_open == 0 && w->session.n_consumers == 0 && w->session.in_flight == 0);
     MUST(list_empty(&w->session.stalled) && list_empty(&w->session.sharers));
     MUST(w->context.stats.in_flight == 0 && w->context.stats.consumers == 0);
+    MUST(w->session.n_watched == 0 && w->session.declaration_bytes == 0);
     check_records(&w->context);
     MUST(list_empty(&w->context.watched) && list_empty(&w->context.purging));
     session_fini(&w->session);
     proxy_context_fini(&w->context);
     for (unsigned i = 1; i <= w->n_messages; i++)
         MUST(w->message[i].state != AT_WORKER);
+    for (unsigned i = 1; i <= w->n_watched;
+         i++) /* the second service may have ended before its jobs */
+        MUST(w->watched[i].state != AT_WORKER || w->watched[i].is_second);
 }

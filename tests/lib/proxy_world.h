@@ -37,6 +37,17 @@ struct proxy_message {
     unsigned settled; /* the latest settlement, of all, from 1 */
 };
 
+/* A job that RabbitMQ has delivered from an intake, as the service has heard of it. */
+struct proxy_watched {
+    int state; /* AT_WORKER, or an outcome */
+    bool is_second;
+    double duration_ms, event_ms;
+    size_t n_body; /* the bytes that the service saw */
+    uint64_t body_bytes;
+    int64_t received_ms;
+    char words[48]; /* exchange, routing key and the beginning of the body */
+};
+
 /* The context of a service's functions. */
 struct proxy_source {
     struct proxy_world *world;
@@ -53,12 +64,18 @@ struct proxy_world {
     struct session session;
     struct proxy_message message[PROXY_WORLD_MESSAGES]; /* by number, from 1 */
     unsigned n_messages;
+    struct proxy_watched
+        watched[PROXY_WORLD_MESSAGES]; /* from 1; later ones share the last place */
+    unsigned n_watched;
+    unsigned n_touched;
+    unsigned n_declared;
+    size_t declared_bytes; /* of the latest declaration's arguments */
     uint64_t n_tokens;
     unsigned n_settled;
     bool draining, wakes;
     struct proxy_intake intake; /* what the service says about the intake */
     unsigned n_deleted;         /* times that the service heard of its deletion */
-    unsigned n_kept;            /* messages up to this number are due in an hour */
+    unsigned n_kept; /* messages up to this number are due in an hour; watched ones too */
     char body[32], props[32], lesson[16];
 };
 
@@ -91,6 +108,13 @@ void put_method(struct buf *out, uint16_t channel, uint32_t method, const char *
 /* `format`: b w l q are integers of 1, 2, 4 and 8 bytes (unsigned; q uint64_t), s a short text
  * (const char *), t an empty table. */
 void put_content(struct buf *out, uint16_t channel, const char *body);
+
+/* The same with raw properties, in body frames of at most `part` bytes. */
+void put_content_with(struct buf *out, uint16_t channel, struct text props, struct text body,
+                      size_t part);
+/* Appends the properties of a copy of a job that was published to "shop" with the routing key "orders". Copies go
+ * through the exchange "copies". */
+void put_copy_props(struct buf *out, struct copy_history history);
 
 /* RabbitMQ's answers to a probe (io/proxy/probe.h) from a client that may consume the intake. */
 void put_probe_allowed(struct buf *out, uint16_t channel);

@@ -78,6 +78,8 @@ unit_tests = {
     'proxy_answers': proxy_talk_dep,
     'proxy_intake': proxy_talk_dep,
     'proxy_moves': proxy_talk_dep,
+    'proxy_passed': proxy_talk_dep,
+    'proxy_workers': proxy_talk_dep,
     'proxy_login': proxy_talk_dep,
     'proxy_windows': proxy_talk_dep,
     'proxy_queues': proxy_talk_dep,

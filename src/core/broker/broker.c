@@ -213,6 +213,12 @@ void broker_estimate_anew(struct hb_broker *b)
     policy_estimate_anew(b->policy);
 }
 
+uint64_t broker_skip_id(struct hb_broker *b)
+{
+    b->n_skipped_ids++;
+    return ++b->last_id;
+}
+
 void broker_set_backlog_elsewhere(struct hb_broker *b, uint64_t n_unknown, double known_work_ms)
 {
     bool is_work = known_work_ms > 0 && isfinite(known_work_ms);

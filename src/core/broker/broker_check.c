@@ -18,7 +18,7 @@ static const char *check_counts(const struct hb_broker *b)
         return "more messages are here or ended than were taken in";
     if (c->retried + c->died[HB_DEAD_MAX_RETRIES] > failures)
         return "more messages failed than attempts";
-    if (c->pulled != b->last_token || c->submitted != b->last_id)
+    if (c->pulled != b->last_token || c->submitted + b->n_skipped_ids != b->last_id)
         return "numbers are lost or used twice";
     if (living == 0 && (c->bytes != 0 || b->ttl.reserved != 0))
         return "messages that are gone have left claims behind";

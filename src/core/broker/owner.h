@@ -22,6 +22,9 @@ int broker_submit_with(struct hb_broker *b, const struct hb_submission *s,
                        struct broker_extras extras, int64_t now, uint64_t *id,
                        struct hb_message **message);
 
+/* Returns the next id, for a job that is served elsewhere. No message gets it. */
+uint64_t broker_skip_id(struct hb_broker *b);
+
 /* Tells the order of service about jobs that wait outside the broker: how many have no estimate, and the sum of the
  * others' estimates. The values hold until the next call. */
 void broker_set_backlog_elsewhere(struct hb_broker *b, uint64_t n_unknown, double known_work_ms);

@@ -58,6 +58,12 @@ static bool is_lost(const struct builder *b, const struct recorded_job *j)
            (!b->record->has_backlog || facts_of(b, j)->last_place >= place_of(j));
 }
 
+/* A passed job says nothing about Harbinger's order, but it has kept a worker busy. */
+static bool is_in_measured_order(const struct timeline *t, const struct recorded_job *j)
+{
+    return !j->is_passed || t->measured == GAIN_FIFO;
+}
+
 /* A scheduled job joins the queue, as far as other jobs are concerned, when it starts. */
 static void add(struct timeline *t, const struct builder *b, const struct recorded_job *j)
 {
@@ -68,7 +74,8 @@ static void add(struct timeline *t, const struct builder *b, const struct record
                                 .number = (uint32_t)(j - b->record->jobs),
                                 .kind = j->kind,
                                 .rank = j->rank,
-                                .is_compared = j->state != RECORDED_FAILED && !j->is_scheduled};
+                                .is_compared = j->state != RECORDED_FAILED && !j->is_scheduled &&
+                                               is_in_measured_order(t, j)};
     to->failed_for = mono_min((mono_t)((double)j->failed_ms * (double)MONO_MS), to->duration);
     if (j->state == RECORDED_OPEN) {
         t->n_open++;
@@ -89,6 +96,8 @@ static void add_newest_first(struct timeline *t, const struct builder *b)
     for (size_t i = b->record->n_jobs; i-- > 0;) {
         const struct recorded_job *j = &b->record->jobs[i];
         if (j->state == RECORDED_DROPPED || (j->is_scheduled && j->state == RECORDED_OPEN))
+            continue;
+        if (j->state == RECORDED_OPEN && !is_in_measured_order(t, j))
             continue;
         if (is_lost(b, j))
             t->n_lost++;

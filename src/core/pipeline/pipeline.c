@@ -227,7 +227,7 @@ void pipeline_decide(struct pipeline *pl, const struct job *job, mono_t now, str
 
     bool orders = (p->has_estimate || p->is_guess) && pl->rules.mode == PIPELINE_PREDICTIVE;
     out->estimate_ms = orders ? p->estimate_ms : -1;
-    out->has_arrived_before = false;
+    out->has_arrived_before = out->is_passed = false;
     out->is_scored = is_scored(pl, p);
     out->keep_priority = keeps_priority(pl, job);
     out->priority = job->priority;

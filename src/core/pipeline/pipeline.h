@@ -62,6 +62,7 @@ struct decision {
     uint8_t priority;   /* the producer's priority; larger is served first */
     struct hb_prediction prediction; /* the predictor's answer, even if the mode ignores it */
     bool has_arrived_before; /* so the mix of sizes already counts it; the caller may set this */
+    bool is_passed;          /* RabbitMQ serves it, whatever its level; the caller may set this */
     bool is_scored;          /* its duration will be compared with the prediction */
     struct key key;
     struct census_visit visit;

@@ -53,6 +53,36 @@ int scheduler_submit(struct scheduler *s, struct scheduler_message *m, mono_t no
     return r;
 }
 
+void scheduler_pass(struct scheduler *s, const struct job *job, mono_t waited_for, mono_t now,
+                    struct scheduler_passed *out)
+{
+    struct decision *d = &out->decision;
+    pipeline_decide(s->options.pipeline, job, now, d);
+    d->has_arrived_before = waited_for > 0;
+    d->is_passed = true;
+    out->id = broker_skip_id(s->broker);
+    out->lesson = (struct hb_lesson){
+        .key = {d->key.raw, d->key.n},
+        .parent = {d->key.n_parent > 0 ? d->key.raw : NULL, d->key.n_parent},
+        .predicted = d->is_scored,
+        .level = d->prediction.level,
+        .estimate_ms = d->prediction.estimate_ms,
+    };
+    pipeline_commit(s->options.pipeline, d, now);
+    pipeline_witness_arrival(s->options.pipeline, out->id, job, d, now - waited_for);
+}
+
+void scheduler_end_passed(struct scheduler *s, uint64_t id, enum witness_outcome outcome,
+                          const struct hb_lesson *lesson, mono_t now)
+{
+    struct pipeline *pipeline = s->options.pipeline;
+    pipeline_witness_outcome(pipeline, id, outcome, lesson->duration_ms, now);
+    if (lesson->duration_ms >= 0 && outcome == WITNESS_OK)
+        pipeline_learn(pipeline, lesson, now);
+    else if (lesson->duration_ms >= 0 && outcome == WITNESS_ERROR)
+        pipeline_learn_failure(pipeline, lesson, now);
+}
+
 void scheduler_set_backlog_elsewhere(struct scheduler *s, uint64_t n_unknown, double known_work_ms)
 {
     broker_set_backlog_elsewhere(s->broker, n_unknown, known_work_ms);

@@ -62,6 +62,21 @@ struct scheduler_message {
  * levels - 1 - p, or 0 if that is negative. */
 int scheduler_submit(struct scheduler *s, struct scheduler_message *m, mono_t now) MUST_CHECK;
 
+/* A *passed* job goes from RabbitMQ to a worker without waiting here. The pipeline counts it and learns from it as from
+ * a submitted one, and its id is from the same sequence. */
+struct scheduler_passed {
+    uint64_t id;
+    struct decision decision;
+    struct hb_lesson lesson; /* points into `decision` */
+};
+
+/* `waited_for` is as in struct scheduler_message. */
+void scheduler_pass(struct scheduler *s, const struct job *job, mono_t waited_for, mono_t now,
+                    struct scheduler_passed *out);
+/* The lesson's duration is negative if it is not known. */
+void scheduler_end_passed(struct scheduler *s, uint64_t id, enum witness_outcome outcome,
+                          const struct hb_lesson *lesson, mono_t now);
+
 /* Tells the scheduler about the jobs that wait in RabbitMQ: how many have no estimate, and the sum of the others'
  * estimates. A job without an estimate counts as a mean job. The values hold until the next call. */
 void scheduler_set_backlog_elsewhere(struct scheduler *s, uint64_t n_unknown, double known_work_ms);

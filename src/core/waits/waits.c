@@ -17,6 +17,7 @@ enum {
 
 /* After a worker's event, an ack without a duration is expected to be followed by one for this long. */
 #define EVENTS_EXPECTED_FOR (60 * MONO_S)
+#define COUNTS_LAST_FOR     (3 * MONO_S)
 
 const char *const waits_size_names[WAITS_SIZES] = {"0-100ms", "100ms-1s", "1s-10s", "10s+",
                                                    "unknown"};
@@ -49,6 +50,10 @@ struct waits {
     struct checkpoint older, newer;
     uint64_t version;
     bool has_backlog;
+
+    /* The counts of RabbitMQ. The marks in `upstream` count the jobs that have left it in other ways too. */
+    mono_t counted_until, last_seen_at;
+    uint64_t n_gone, n_missing;
 
     mono_t events_until;
     double mean_ms;
@@ -156,7 +161,7 @@ static void take_checkpoint(struct waits *w, mono_t now)
 static mono_t first_arrival(const struct waits *w, uint64_t job, mono_t at)
 {
     mono_t upstream_at = at;
-    (void)marks_find(&w->tables->upstream, job, &upstream_at);
+    (void)marks_find(&w->tables->upstream, job + w->n_gone, &upstream_at);
     return mono_min(at, upstream_at);
 }
 
@@ -184,7 +189,9 @@ void waits_arrived(struct waits *w, const struct waits_arrival *a, mono_t now)
         .level = (uint8_t)a->level,
         .rank = a->rank,
         .is_scheduled = a->is_scheduled,
+        .is_passed = a->is_passed,
     };
+    w->last_seen_at = now;
 }
 
 static void add_to(struct waits_histogram *h, mono_t time)
@@ -306,9 +313,38 @@ void waits_tick(struct waits *w, uint64_t backlog, uint64_t n_upstream, mono_t n
     w->has_backlog = backlog > 0;
     series_add_backlog(&w->tables->series, backlog, now);
     marks_add(&w->tables->arrivals, w->last, now);
+    if (now < w->counted_until)
+        return;
     if (n_upstream == 0)
         w->tables->upstream.n = 0;
-    marks_add(&w->tables->upstream, w->last + n_upstream, now);
+    marks_add(&w->tables->upstream, w->last + w->n_gone + n_upstream, now);
+}
+
+/*
+ * The jobs that have arrived here and those that wait in RabbitMQ are all that have ever reached it. The marks tell when
+ * that sum passed a job's number. Two things disturb the sum:
+ *
+ * It falls when jobs expire, are purged or go to other consumers, and for a moment while deliveries are on their way. Only
+ * what is missing twice in a row is taken for gone.
+ *
+ * Jobs can come and go between two counts. Those that wait now came after them, however long ago the last count was.
+ */
+void waits_counted(struct waits *w, uint64_t n_upstream, mono_t now)
+{
+    w->counted_until = now + COUNTS_LAST_FOR;
+    if (w->tables == NULL && (n_upstream == 0 || !make_tables(w, now)))
+        return;
+    struct marks *marks = &w->tables->upstream;
+    struct mark latest = marks->n > 0 ? marks->v[marks->n - 1] : (struct mark){0};
+    uint64_t arrived = w->last + w->n_gone;
+    if (arrived > latest.count && w->last_seen_at > latest.at)
+        marks_add(marks, arrived, w->last_seen_at);
+    uint64_t missing =
+        latest.count > arrived + n_upstream ? latest.count - arrived - n_upstream : 0;
+    uint64_t gone = missing < w->n_missing ? missing : w->n_missing;
+    w->n_gone += gone;
+    w->n_missing = missing - gone;
+    marks_add(marks, arrived + gone + n_upstream, now);
 }
 
 /* ---- what was measured ---- */

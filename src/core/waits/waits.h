@@ -39,6 +39,7 @@ struct waits_arrival {
     unsigned level;
     uint8_t rank;      /* its producer's priority; higher ranks go first in any order */
     bool is_scheduled; /* it is meant to run later, so its time until then is no wait */
+    bool is_passed;    /* RabbitMQ has served it, in its own order */
 };
 
 void waits_arrived(struct waits *w, const struct waits_arrival *a, mono_t now);
@@ -54,6 +55,10 @@ void waits_dropped(struct waits *w, uint64_t job);
 /* Call it once a second. `backlog` is the number of all waiting jobs. `n_upstream` of them are still in RabbitMQ and
  * will arrive in their order; their waits then count from the time at which the queue grew to include them. */
 void waits_tick(struct waits *w, uint64_t backlog, uint64_t n_upstream, mono_t now);
+
+/* While jobs are passed, they arrive only when a worker gets them. Call it with each count of those that wait in RabbitMQ,
+ * at least once a second. It then takes the place of `n_upstream`. */
+void waits_counted(struct waits *w, uint64_t n_upstream, mono_t now);
 
 /* ---- what was measured ---- */
 
@@ -93,7 +98,7 @@ struct recorded_job {
     uint16_t kind;     /* or KINDS_NONE */
     uint8_t level, rank;
     uint8_t state; /* enum recorded_state */
-    bool is_scheduled;
+    bool is_scheduled, is_passed;
     bool is_counted; /* it is in the histograms */
 };
 

@@ -24,6 +24,7 @@ static void on_arrived(void *ctx, struct witness_id id, const struct job *job,
         .level = decision->level,
         .rank = queue_priority_rank(m->priorities, job->has_priority ? job->priority : -1),
         .is_scheduled = is_scheduled(job),
+        .is_passed = decision->is_passed,
     };
     waits_arrived(m->waits, &a, clock_now());
 }
@@ -93,6 +94,7 @@ void meter_tick(struct meter *m, const struct meter_facts *facts, mono_t now)
 
 void meter_counted(struct meter *m, uint64_t ready, mono_t now)
 {
+    waits_counted(m->waits, ready, now);
 }
 
 void meter_reload(struct meter *m)

@@ -33,7 +33,8 @@ int meter_init(struct meter *m, const struct conf *conf, struct pipeline *pipeli
 void meter_fini(struct meter *m);
 
 void meter_tick(struct meter *m, const struct meter_facts *facts, mono_t now);
-/* RabbitMQ has answered that `ready` jobs wait in the intake, whose workers are passed to it. */
+/* RabbitMQ has answered that `ready` jobs wait in the intake, whose workers are passed to it. If it has
+ * other consumers, give only the share of this daemon's workers. */
 void meter_counted(struct meter *m, uint64_t ready, mono_t now);
 /* Call it after a reload. A new mode starts a new record. */
 void meter_reload(struct meter *m);

@@ -4,7 +4,10 @@
 #include "config/to_proxy.h"
 #include "config/to_tls.h"
 #include "daemon/intake/delivery.h"
+#include "daemon/intake/message_job.h"
 #include "daemon/serve/sample.h"
+#include "io/amqp/header_names.h"
+#include "io/amqp/uri.h"
 #include "io/grpc/pb.h"
 #include "io/os/clock.h"
 #include "io/os/random.h"
@@ -13,6 +16,7 @@
 #include "io/amqp/copy.h"
 #include "config/queues.h"
 
+#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -25,7 +29,8 @@ struct serve_amqp {
     struct buf props; /* of the latest job, if they had to be made or changed */
     bool asked;       /* a worker has pulled since serve_amqp_free_slots */
     struct hash_seed seed;
-    char lesson[SAMPLE_BYTES]; /* of the latest delivery */
+    char lesson[SAMPLE_BYTES];             /* of the latest delivery */
+    char copies_exchange[256], login[256]; /* proxy_service.copies */
 };
 
 static struct hb_broker *broker_of(const struct serve_amqp *w)
@@ -90,6 +95,22 @@ static mono_t due_at(struct text eta)
     return wait > 0 ? mono_add(clock_now(), wait) : 0;
 }
 
+/* Only Celery's messages have a `task` header. In others, `eta` may mean something else. */
+static void note_celery(const struct props *props, struct proxy_delivery *out)
+{
+    out->not_celery = props_header_text(props, text_of("task")).n == 0;
+    if (!out->not_celery)
+        out->due_at = due_at(props_header_text(props, text_of("eta")));
+}
+
+static void note_lesson(struct serve_amqp *w, const struct hb_lesson *lesson, uint64_t id,
+                        struct proxy_delivery *out)
+{
+    out->kind = hash_bytes(&w->seed, lesson->key.p, lesson->key.n);
+    out->estimate = lesson->predicted ? (mono_t)(lesson->estimate_ms * (double)MONO_MS) : 0;
+    out->lesson = (struct text){w->lesson, sample_pack(lesson, id, w->lesson)};
+}
+
 /* RabbitMQ's x-delivery-count includes Harbinger's own returns and misses those of the workers. If memory is short,
  * it stays. */
 static void correct_delivery_count(struct serve_amqp *w, const struct delivery *d,
@@ -122,10 +143,7 @@ static void from_delivery(struct serve_amqp *w, const struct delivery *h,
     out->body = message_body(m);
     if (h->redelivered || h->returns > 0)
         correct_delivery_count(w, h, &props, out);
-    /* Only Celery's messages have a `task` header. In others, `eta` may mean something else. */
-    out->not_celery = props_header_text(&props, text_of("task")).n == 0;
-    if (!out->not_celery)
-        out->due_at = due_at(props_header_text(&props, text_of("eta")));
+    note_celery(&props, out);
 }
 
 /* If memory is short, the job goes out without headers. */
@@ -150,13 +168,8 @@ static int pull(void *ctx, uint64_t consumer, struct proxy_delivery *out)
     int r = hb_broker_pull_unleased(broker_of(w), consumer, clock_now(), &d);
     if (r != HB_BROKER_OK)
         return r;
-    *out = (struct proxy_delivery){
-        .id = d.id,
-        .token = d.token,
-        .redelivered = d.redelivered,
-        .kind = hash_bytes(&w->seed, d.lesson.key.p, d.lesson.key.n),
-        .estimate = d.lesson.predicted ? (mono_t)(d.lesson.estimate_ms * (double)MONO_MS) : 0,
-        .lesson = {w->lesson, sample_pack(&d.lesson, d.id, w->lesson)}};
+    *out = (struct proxy_delivery){.id = d.id, .token = d.token, .redelivered = d.redelivered};
+    note_lesson(w, &d.lesson, d.id, out);
     if (d.owner != NULL)
         from_delivery(w, d.owner, out);
     else
@@ -278,6 +291,68 @@ static void learn(void *ctx, struct text packed, double duration_ms)
     pipeline_learn(pipeline, &lesson, now);
 }
 
+/* ---- jobs that RabbitMQ delivers itself ---- */
+
+static_assert(PROXY_WATCHED_BODY_BYTES >= KEY_JSON_BODY_BYTES, "a passed job gets the same key");
+
+/* A copy tells when Harbinger first received its job. A producer could claim any time. */
+static mono_t waited_for(const struct proxy_passed *passed)
+{
+    enum { MOST_MS = 7 * 24 * 3600 * 1000 };
+    int64_t ms = passed->received_ms > 0 ? clock_unix_ms() - passed->received_ms : 0;
+    return ms > 0 && ms < MOST_MS ? ms * MONO_MS : 0;
+}
+
+static void watch(void *ctx, const struct proxy_passed *passed, struct proxy_delivery *out)
+{
+    struct serve_amqp *w = ctx;
+    const struct conf *c = w->source->conf;
+    struct job job = message_job(passed->message, c->intake.queue, c->work.queue);
+    struct props props = message_props(passed->message);
+    struct scheduler_passed counted;
+    job.body_bytes = passed->body_bytes;
+    scheduler_pass(w->source->scheduler, &job, waited_for(passed), clock_now(), &counted);
+    note_lesson(w, &counted.lesson, counted.id, out);
+    note_celery(&props, out);
+}
+
+/* A job that RabbitMQ delivers again cannot be recognised, so it counts as a new one. */
+static void watched(void *ctx, struct text packed, enum proxy_outcome outcome, double duration_ms)
+{
+    struct scheduler *scheduler = ((const struct serve_amqp *)ctx)->source->scheduler;
+    struct hb_lesson lesson;
+    if (!sample_unpack(packed, &lesson))
+        return;
+    uint64_t id = sample_job_id(packed);
+    mono_t now = clock_now();
+    lesson.duration_ms = duration_ms;
+    if (outcome == PROXY_FAIL || outcome == PROXY_DISCARD)
+        scheduler_end_passed(scheduler, id, WITNESS_ERROR, &lesson, now);
+    if (outcome != PROXY_ACK)
+        lesson.duration_ms = -1;
+    scheduler_end_passed(scheduler, id,
+                         outcome == PROXY_ACK       ? WITNESS_OK
+                         : outcome == PROXY_DISCARD ? WITNESS_DEAD
+                                                    : WITNESS_WITHDRAWN,
+                         &lesson, now);
+}
+
+/* The same as the copier's. A queue whose name is too long has no exchange for copies. */
+static struct copy_route route_of_copies(struct serve_amqp *w)
+{
+    const struct conf *c = w->source->conf;
+    struct uri uri;
+    struct err ignored = {0};
+    if (c->amqp.uri.n > 0 && uri_parse(c->amqp.uri.v[0], &uri, &ignored) == 0)
+        snprintf(w->login, sizeof w->login, "%s", uri.user);
+    explicit_bzero(&uri, sizeof uri);
+    if (snprintf(w->copies_exchange, sizeof w->copies_exchange, COPIES_EXCHANGE_PREFIX "%s",
+                 c->intake.queue) >= (int)sizeof w->copies_exchange)
+        w->copies_exchange[0] = '\0';
+    return (struct copy_route){text_of(c->intake.queue), text_of(w->copies_exchange),
+                               text_of(w->login)};
+}
+
 /* ---- the server ---- */
 
 static mono_t now(void *ctx)
@@ -385,6 +460,9 @@ int serve_amqp_new(struct listeners *l, const struct job_source *source, struct 
         .keeps_prefetch = keeps_prefetch,
         .waiting = waiting,
         .learn = learn,
+        .watch = watch,
+        .watched = watched,
+        .copies = route_of_copies(w),
     };
     int r = proxy_server_serve(l->proxy, &service, &w->queue);
     if (r < 0) {

@@ -9,6 +9,8 @@
  *   a broken connection              The worker's oldest job has failed. Its other jobs are put back, and
  *                                    ten such events count as one failure.
  *
+ * While the workers are passed to RabbitMQ, the scheduler only counts their jobs and learns from them.
+ *
  * A delivery has no lease, because the proxy watches the worker's connection.
  *
  * A job from the intake goes out as its producer published it. A job that was submitted over gRPC comes from

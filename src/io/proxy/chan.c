@@ -4,6 +4,7 @@
 #include "io/proxy/declarations.h"
 #include "io/proxy/local.h"
 #include "io/proxy/move.h"
+#include "io/proxy/passed.h"
 #include "io/proxy/queue_methods.h"
 #include "io/proxy/workers.h"
 
@@ -68,6 +69,7 @@ void chan_free(struct chan *ch)
     for (unsigned i = 0; i < ch->n_awaited; i++)
         workers_get_ends(&ch->awaited[ch->awaited_first + i]);
     declarations_fini(ch);
+    passed_fini(ch);
     queue_abandon_request(ch);
     move_abandon(ch);
     chan_end_uses(ch);
@@ -173,6 +175,8 @@ void chan_consumer_release(struct proxy_consumer *c)
 {
     if (!c->over || c->awaited || c->joining || c->unsettled > 0)
         return;
+    if (c->queue != NULL && c->queue->context->shut)
+        proxy_queue_touch(c->queue);
     list_remove(&c->node);
     c->chan->session->n_consumers--;
     list_remove(&c->of_queue);

@@ -10,6 +10,7 @@
  *   queue.c      which queue a name means  move.c       between local and real consumers
  *   queue_methods.c   declare, purge and delete
  *   declarations.c    what a declaration says      workers.c    what RabbitMQ counts as consumers
+ *   passed.c          RabbitMQ's own deliveries from a served intake
  */
 #ifndef HARBINGER_IO_PROXY_CHAN_H
 #define HARBINGER_IO_PROXY_CHAN_H
@@ -33,6 +34,7 @@
 /* What RabbitMQ has of one consumer of the intake (workers.c). */
 struct upstream_share {
     bool is_subscribed;      /* from the basic.consume until RabbitMQ confirms the end */
+    bool retires;            /* the proxy has cancelled it because it stops */
     uint32_t n_jobs;         /* its unsettled deliveries */
     uint32_t n_ended;        /* the subscriptions that have ended with some of those, at most */
     uint32_t n_ended_jobs;   /* their deliveries */
@@ -56,6 +58,7 @@ struct proxy_consumer {
     struct list watched;   /* context.watched, or none */
     uint32_t unsettled;    /* its deliveries, RabbitMQ's too: they keep it here */
     struct list of_queue;  /* queue.consumers, or none */
+    uint32_t n_watched;    /* those of RabbitMQ's that passed.c follows */
     bool names_intake;
     struct upstream_share share;
     bool is_movable;      /* it names the intake, and it can be local */
@@ -123,6 +126,18 @@ struct chan_move {
     unsigned n_own_qos, n_client_qos; /* unanswered basic.qos; the proxy's were sent first */
 };
 
+/* The state of passed.c: the delivery whose frames are coming from RabbitMQ. */
+struct passing {
+    enum { PASSING_NONE, PASSING_HEADER, PASSING_BODY, PASSING_REJECTED } stage;
+    struct proxy_queue *queue;
+    bool no_ack;
+    struct buf method;       /* the frame, as the client is to get it */
+    size_t flag_at;          /* where it has `redelivered`, in front of the address */
+    struct message *message; /* NULL before the header, or if memory was short */
+    size_t n_body;           /* what that has of the body so far */
+    struct proxy_passed job;
+};
+
 struct chan {
     struct session *session;
     uint16_t number;
@@ -139,6 +154,7 @@ struct chan {
     struct qos each, all;                      /* of each new consumer; of all together */
     uint32_t counted;          /* unsettled deliveries of ours to consumers: `all` bounds them */
     uint32_t theirs;           /* those of RabbitMQ, which bounds them itself */
+    uint32_t n_watched;        /* those of them that passed.c follows */
     uint64_t last_tag;         /* in the client's numbering */
     uint64_t get_number;       /* a consumer's, for basic.get; 0 = none yet */
     struct pacing *get_pacing; /* NULL before the first delivery to a basic.get */
@@ -156,6 +172,7 @@ struct chan {
     unsigned awaited_first, n_awaited, awaited_cap;
     struct barrier barrier;
     struct chan_move move;
+    struct passing passing;
 
     /* evict.c */
     enum chan_refusal refusal;
@@ -243,6 +260,8 @@ int chan_end_asking(struct chan *ch) MUST_CHECK;
  * RabbitMQ's is only forgotten. The client cannot settle it again. `batch` is as for pacing_settled. */
 int chan_settle(struct chan *ch, struct tag *tag, enum proxy_outcome outcome,
                 uint32_t batch) MUST_CHECK;
+/* Forgets one of RabbitMQ's, which knows how it has ended or will be told. */
+void chan_forget(struct chan *ch, struct tag *tag, enum proxy_outcome outcome);
 /* Decides what was returned up to then: put back where its consumer has left, else a failure. */
 void chan_end_returns(struct chan *ch, mono_t until);
 /* Settles all of ours at once, whatever is published, and forgets RabbitMQ's. PROXY_PUT_BACK, or PROXY_FAIL: its

@@ -4,6 +4,7 @@
 #include "io/amqp/codec.h"
 #include "io/proxy/hosts.h"
 #include "io/proxy/move.h"
+#include "io/proxy/workers.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -435,7 +436,9 @@ void proxy_conn_flush(struct proxy_conn *c)
 static bool is_beside_work(const struct proxy_conn *c)
 {
     const struct session *s = &c->session;
-    return s->n_takers == 0 && s->in_flight == 0 && c->server->context.stats.in_flight > 0;
+    const struct proxy_context *w = s->context;
+    return s->n_takers == 0 && s->in_flight == 0 && (w->stats.in_flight > 0 || w->awaits_passed) &&
+           !workers_has_passed(s);
 }
 
 void proxy_conn_shut(struct proxy_conn *c)
@@ -446,7 +449,7 @@ void proxy_conn_shut(struct proxy_conn *c)
         arm(c->deadline, END_WITHIN);
         session_touch(&c->session);
     }
-    if (is_beside_work(c) || session_begun(&c->session) > 0)
+    if (is_beside_work(c) || session_begun(&c->session) > 0 || workers_is_busy(&c->session))
         return;
     if (state == SESSION_OPEN) {
         move_hear_last_frames(&c->session);

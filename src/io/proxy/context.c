@@ -1,6 +1,12 @@
 #include "io/proxy/context.h"
 
+#include "io/proxy/declarations.h"
+#include "io/proxy/local.h"
+
 #define TOP_BIT (UINT64_C(1) << 63)
+
+/* During an alarm RabbitMQ may not read a cancel at all. */
+#define CANCELS_WITHIN MONO_S
 
 void proxy_context_init(struct proxy_context *w, const struct proxy_options *o,
                         const struct proxy_host *host)
@@ -34,8 +40,9 @@ void proxy_context_end_turn(struct proxy_context *w)
 {
     struct list *node;
     while ((node = list_first(&w->used)) != NULL) {
-        const struct proxy_queue *q = LIST_ENTRY(node, struct proxy_queue, used);
+        struct proxy_queue *q = LIST_ENTRY(node, struct proxy_queue, used);
         list_remove(node);
+        declarations_catch_up(q);
         q->service.touched(q->service.ctx);
     }
     while ((node = list_first(&w->offers)) != NULL) {
@@ -44,6 +51,14 @@ void proxy_context_end_turn(struct proxy_context *w)
         if (!q->is_served && !w->shut)
             w->host.consumed(w->host.ctx, q->vhost, q->intake.text);
     }
+}
+
+void proxy_context_shut(struct proxy_context *w)
+{
+    w->shut = true;
+    w->cancels_until = w->now + CANCELS_WITHIN;
+    for (struct list *node = w->queues.next; node != &w->queues; node = node->next)
+        local_review(LIST_ENTRY(node, struct proxy_queue, node));
 }
 
 uint64_t proxy_context_number(struct proxy_context *w)

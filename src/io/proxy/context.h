@@ -47,6 +47,9 @@ struct proxy_context {
     unsigned n_silent;                     /* services without a notifier */
     bool is_pumping;
     bool shut;
+    mono_t
+        cancels_until;  /* once it is shut, a client waits this long for its subscriptions to end */
+    bool awaits_passed; /* it is shut, and a queue had passed jobs at the end of the latest turn */
 };
 
 void proxy_context_init(struct proxy_context *w, const struct proxy_options *o,
@@ -57,6 +60,9 @@ void proxy_context_fini(struct proxy_context *w);
 void proxy_context_wake(struct proxy_context *w);
 /* Tells the services that they have been used, and the host which queues workers consume. */
 void proxy_context_end_turn(struct proxy_context *w);
+
+/* Nothing more is delivered, and the passed consumers of served queues begin to become local ones. */
+void proxy_context_shut(struct proxy_context *w);
 
 /* Another number for the service: see proxy_service.pull. */
 uint64_t proxy_context_number(struct proxy_context *w);

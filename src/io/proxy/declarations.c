@@ -6,6 +6,7 @@
 #include <string.h>
 
 enum { PASSIVE = 1, NOWAIT = 16 };
+enum { MOST_KEPT_BYTES = 4096 };
 
 struct declaration {
     struct list node; /* chan.declarations */
@@ -19,8 +20,34 @@ struct declaration {
 /* What a client declares beyond its memory limit, without reading an answer, is not told. */
 static bool is_wanted(const struct session *s, struct named_queue named, struct text arguments)
 {
-    return named.kind == QUEUE_INTAKE && named.use->queue->service.declared != NULL &&
+    if (named.kind != QUEUE_INTAKE)
+        return false;
+    const struct proxy_queue *q = named.use->queue;
+    return (q->is_served ? q->service.declared != NULL : arguments.n > 0) &&
            s->declaration_bytes + arguments.n < s->context->options.max_connection_bytes;
+}
+
+bool declarations_has_arguments(struct args a)
+{
+    return (args_u8(&a) & PASSIVE) == 0 && args_long(&a).n > 0;
+}
+
+/* If memory is short, they are not kept. */
+static void tell_or_keep(struct proxy_queue *q, struct text arguments)
+{
+    buf_fini(&q->arguments);
+    if (q->service.declared != NULL)
+        q->service.declared(q->service.ctx, arguments);
+    else if (!q->is_served && arguments.n <= MOST_KEPT_BYTES &&
+             buf_append(&q->arguments, arguments.p, arguments.n) < 0)
+        buf_fini(&q->arguments);
+}
+
+void declarations_catch_up(struct proxy_queue *q)
+{
+    if (q->arguments.n > 0 && q->service.declared != NULL)
+        q->service.declared(q->service.ctx, (struct text){q->arguments.p, q->arguments.n});
+    buf_fini(&q->arguments);
 }
 
 int declarations_note(struct call *c, struct named_queue named)
@@ -64,9 +91,7 @@ int declarations_accept(struct chan *ch)
     ch->n_declares_answered += ch->n_declares_answered != ch->n_declares;
     if (d == NULL || d->number != ch->n_declares_answered)
         return FORWARD;
-    const struct proxy_service *service = &d->queue->service;
-    if (service->declared != NULL) /* the service may have ended since */
-        service->declared(service->ctx, (struct text){d->arguments, d->n});
+    tell_or_keep(d->queue, (struct text){d->arguments, d->n});
     int verdict = d->is_unasked ? SWALLOW : FORWARD;
     forget(ch, d);
     return verdict;

@@ -75,11 +75,16 @@ static size_t content_bytes(uint32_t frame_max, const struct proxy_delivery *d)
            n_parts * CODEC_FRAME_OVERHEAD + d->body.n;
 }
 
+static char *put_content_header(char *w, uint16_t channel, struct text props, uint64_t body_bytes)
+{
+    w = put_head(w, AMQP_FRAME_HEADER, channel, CODEC_CONTENT_HEADER + props.n);
+    w = put64(put16(put16(w, AMQP_BASIC_CLASS), 0), body_bytes);
+    return put_end(put_bytes(w, props));
+}
+
 static char *put_content(char *w, const struct frames_place *at, const struct proxy_delivery *d)
 {
-    w = put_head(w, AMQP_FRAME_HEADER, at->channel, CODEC_CONTENT_HEADER + d->props.n);
-    w = put64(put16(put16(w, AMQP_BASIC_CLASS), 0), d->body.n);
-    w = put_end(put_bytes(w, d->props));
+    w = put_content_header(w, at->channel, d->props, d->body.n);
     struct text left = d->body;
     while (left.n > 0) {
         size_t part = body_part(at->frame_max), n = left.n < part ? left.n : part;
@@ -118,6 +123,22 @@ int frames_put_get_ok(struct buf *out, const struct frames_place *at, uint32_t l
     return 0;
 }
 
+int frames_put_readdressed(struct buf *out, struct text front, const struct proxy_delivery *d,
+                           struct text rest, uint64_t body_bytes)
+{
+    uint16_t channel = wire_get16(front.p + 1);
+    struct text kept = {front.p + HEAD, front.n - HEAD};
+    size_t n = kept.n + 1 + 1 + d->exchange.n + 1 + d->routing_key.n + rest.n;
+    char *w = buf_extend(out, n + CODEC_FRAME_OVERHEAD + CODEC_FRAME_OVERHEAD +
+                                  CODEC_CONTENT_HEADER + d->props.n);
+    if (w == NULL)
+        return ERR_NOMEM;
+    w = put8(put_bytes(put_head(w, AMQP_FRAME_METHOD, channel, n), kept), d->redelivered);
+    w = put_end(put_bytes(put_short(put_short(w, d->exchange), d->routing_key), rest));
+    put_content_header(w, channel, d->props, body_bytes);
+    return 0;
+}
+
 /* ---- methods ---- */
 
 /* A method with one byte behind its number. */
@@ -141,16 +162,27 @@ int frames_put_flow(struct buf *out, uint16_t channel)
     return put_small(out, channel, AMQP_CHANNEL_FLOW_METHOD, 1);
 }
 
-int frames_put_ack(struct buf *out, uint16_t channel, uint64_t tag)
+/* Its bits are all 0. */
+static int put_settlement(struct buf *out, uint16_t channel, uint32_t method, uint64_t tag)
 {
     char *w = buf_extend(out, 4 + 8 + 1 + CODEC_FRAME_OVERHEAD);
     if (w == NULL)
         return ERR_NOMEM;
-    w = put32(put_head(w, AMQP_FRAME_METHOD, channel, 4 + 8 + 1), AMQP_BASIC_ACK_METHOD);
+    w = put32(put_head(w, AMQP_FRAME_METHOD, channel, 4 + 8 + 1), method);
     wire_put64(w, tag);
     w[8] = 0;
     put_end(w + 9);
     return 0;
+}
+
+int frames_put_ack(struct buf *out, uint16_t channel, uint64_t tag)
+{
+    return put_settlement(out, channel, AMQP_BASIC_ACK_METHOD, tag);
+}
+
+int frames_put_reject(struct buf *out, uint16_t channel, uint64_t tag)
+{
+    return put_settlement(out, channel, AMQP_BASIC_REJECT_METHOD, tag);
 }
 
 /* Channel 0 is the connection's, whose close has the same arguments. */

@@ -26,6 +26,11 @@ int frames_put_deliver(struct buf *out, const struct frames_place *at, struct te
 int frames_put_get_ok(struct buf *out, const struct frames_place *at, uint32_t left,
                       const struct proxy_delivery *d) MUST_CHECK;
 
+/* The method and the content header of a delivery that gets another flag, address and properties. `front` is the old
+ * method's frame up to the flag, and `rest` what follows its routing key. */
+int frames_put_readdressed(struct buf *out, struct text front, const struct proxy_delivery *d,
+                           struct text rest, uint64_t body_bytes) MUST_CHECK;
+
 int frames_put_get_empty(struct buf *out, uint16_t channel) MUST_CHECK;
 
 /* channel.flow with active = 1. */
@@ -33,6 +38,9 @@ int frames_put_flow(struct buf *out, uint16_t channel) MUST_CHECK;
 
 /* basic.ack of one delivery. */
 int frames_put_ack(struct buf *out, uint16_t channel, uint64_t tag) MUST_CHECK;
+
+/* basic.reject without requeue. */
+int frames_put_reject(struct buf *out, uint16_t channel, uint64_t tag) MUST_CHECK;
 
 /* connection.close; `method` is the one to blame, 0 for none. `text` is cut to 255 bytes. */
 int frames_put_close(struct buf *out, uint16_t code, const char *text, uint32_t method) MUST_CHECK;

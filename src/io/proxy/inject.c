@@ -239,7 +239,7 @@ static int remember(const struct receiver *to, const struct proxy_delivery *d, u
                       .at = ch->session->context->now,
                       .due_at = to->consumer != NULL ? d->due_at : 0,
                       .evented = to->evented,
-                      .behind = may_wait_for_other_queues(to) || ch->theirs > 0,
+                      .behind = may_wait_for_other_queues(to) || ch->theirs > ch->n_watched,
                       .not_celery = d->not_celery,
                       .ran = DURATION_UNKNOWN,
                       .queue = to->queue,

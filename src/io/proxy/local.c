@@ -54,8 +54,12 @@ void local_set(struct proxy_consumer *c, bool local)
 
 void local_channel_ends(struct chan *ch)
 {
-    for (struct list *node = ch->consumers.next; node != &ch->consumers; node = node->next)
-        local_set(LIST_ENTRY(node, struct proxy_consumer, node), false);
+    for (struct list *node = ch->consumers.next; node != &ch->consumers; node = node->next) {
+        struct proxy_consumer *c = LIST_ENTRY(node, struct proxy_consumer, node);
+        local_set(c, false);
+        if (c->queue != NULL && c->queue->context->shut)
+            proxy_queue_touch(c->queue);
+    }
 }
 
 static int send_sync(struct chan *ch, const struct awaited *a)

@@ -20,7 +20,8 @@ static struct proxy_consumer *consumer_at(struct list *node)
 
 static bool wants_to_move(const struct proxy_consumer *c, bool passes)
 {
-    return c->is_movable && c->active && !c->joining && c->local == passes;
+    bool may_move = c->chan->session->context->shut ? c->names_intake && !passes : c->is_movable;
+    return may_move && c->active && !c->joining && c->local == passes;
 }
 
 /* The service may have changed its mind since the review. */
@@ -136,6 +137,7 @@ static void send_cancels(struct chan *ch)
             frames_put_cancel(out, ch->number, chan_consumer_tag(c, SIDE_UPSTREAM), false) < 0)
             continue;
         c->joining = c->was_real = true;
+        c->share.retires = ch->session->context->shut;
         ch->move.n_joining++;
         local_set(c, true);
     }
@@ -204,7 +206,7 @@ void move_hear_last_frames(struct session *s)
 static mono_t step(struct chan *ch)
 {
     const struct proxy_context *w = ch->session->context;
-    if (ch->state != CHAN_OPEN || session_state(ch->session) != SESSION_OPEN || w->shut) {
+    if (ch->state != CHAN_OPEN || session_state(ch->session) != SESSION_OPEN) {
         if (ch->move.n_joining == 0)
             stop_deferring(ch);
         return MONO_NEVER;

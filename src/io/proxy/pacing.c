@@ -28,14 +28,20 @@ static bool gains_from_narrow_window(const struct proxy_consumer *c)
            (!pacing_acks_early(c->pacing) || c->queue->context->now < c->queue->evented_until);
 }
 
-/* Beside deliveries that no window limits, a narrow one would be unfair, because those would fill the worker. */
+/* RabbitMQ gives a passed consumer its whole prefetch. Beside such deliveries, a narrow window would be unfair, because
+ * those would fill the worker. What a consumer still has from the time when it was passed is in its own window. */
+static bool is_beside_rabbitmq(const struct proxy_consumer *c)
+{
+    return !c->ours || c->chan->theirs > c->n_watched;
+}
+
 static struct window_bounds bounds_of(const struct proxy_consumer *c)
 {
     if (c == NULL)
         return (struct window_bounds){.least = UINT32_MAX};
     const struct proxy_context *context = c->chan->session->context;
     struct window_bounds bounds = {.prefetch = prefetch_of(c)};
-    if (!gains_from_narrow_window(c) || c->chan->theirs > 0 ||
+    if (is_beside_rabbitmq(c) || !gains_from_narrow_window(c) ||
         sharing_is_crowded(&c->pacing->sharing))
         bounds.least = bounds.prefetch > 0 ? bounds.prefetch : context->options.unlimited_window;
     return bounds;
@@ -44,7 +50,7 @@ static struct window_bounds bounds_of(const struct proxy_consumer *c)
 static enum sharing_wish wish_of(const struct proxy_consumer *c)
 {
     const struct proxy_service *service = &c->queue->service;
-    if (c->chan->theirs > 0 ||
+    if (is_beside_rabbitmq(c) ||
         (service->keeps_prefetch != NULL && service->keeps_prefetch(service->ctx)))
         return WISH_WIDE;
     return gains_from_narrow_window(c) ? WISH_NARROW : WISH_ANY;
@@ -314,5 +320,7 @@ struct proxy_consumer_row pacing_describe(const struct proxy_consumer *c)
     } else if (!c->no_ack && chan_window(c->chan) < row.window) {
         row.window = chan_window(c->chan);
     }
+    if (!c->ours)
+        row.window = c->no_ack || row.prefetch == 0 ? QOS_NO_LIMIT : row.prefetch;
     return row;
 }

@@ -93,6 +93,7 @@ static void release(struct proxy_queue *q)
     list_remove(&q->used);
     list_remove(&q->offer);
     list_remove(&q->intake.bucket);
+    buf_fini(&q->arguments);
     free(q);
 }
 
@@ -114,6 +115,7 @@ int proxy_context_serve(struct proxy_context *w, const struct proxy_service *ser
     if (q->is_served)
         return ERR_INVALID;
     q->is_served = true;
+    q->n_services++;
     q->service = *service;
     q->reorders_until = 0;
     q->work.text = service->work;
@@ -122,6 +124,10 @@ int proxy_context_serve(struct proxy_context *w, const struct proxy_service *ser
     if (service->available != NULL)
         notifier_subscribe(service->available, &q->available, on_available, q);
     w->n_silent += service->available == NULL;
+    if (q->arguments.n > 0) {
+        proxy_queue_touch(q);
+        proxy_context_wake(w);
+    }
     *out = q;
     return 0;
 }
@@ -145,6 +151,9 @@ struct proxy_intake proxy_queue_describe(const struct proxy_queue *q)
     struct proxy_intake intake = {0};
     if (q->service.describe != NULL)
         q->service.describe(q->service.ctx, &intake);
+    /* At a stop, workers finish the jobs that they have. As local consumers they get no more. */
+    if (q->context->shut && q->is_served)
+        intake.passes = false;
     return intake;
 }
 
@@ -248,6 +257,11 @@ int chan_find_queue(struct chan *ch, struct text name, bool to_consume, struct n
     }
     *out = (struct named_queue){known != NULL ? known->kind : QUEUE_INTAKE, use};
     return 0;
+}
+
+bool chan_has_spare_uses(const struct chan *ch)
+{
+    return ch->n_uses < MOST_USES / 2;
 }
 
 void chan_end_uses(struct chan *ch)

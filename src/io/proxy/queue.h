@@ -8,6 +8,7 @@
 #ifndef HARBINGER_IO_PROXY_QUEUE_H
 #define HARBINGER_IO_PROXY_QUEUE_H
 
+#include "base/buf.h"
 #include "base/heap.h"
 #include "base/list.h"
 #include "io/proxy/server.h"
@@ -35,6 +36,9 @@ struct proxy_queue {
     bool is_served;
     bool was_offered; /* to proxy_host.consumed */
     unsigned n_uses;
+    uint32_t n_services;    /* that it has had */
+    mono_t next_flow_touch; /* passed.c */
+    struct buf arguments;   /* declarations.c: of the latest declaration while it had no service */
     struct proxy_stats stats; /* only the counts of its consumers and deliveries */
 
     struct heap ready;   /* proxy_consumer.ready: who could take a message, the next one on top */
@@ -80,6 +84,8 @@ struct named_queue {
  * a record for an unknown queue, if the host wants to hear of such queues. Returns 0 or ERR_NOMEM. */
 int chan_find_queue(struct chan *ch, struct text name, bool to_consume,
                     struct named_queue *out) MUST_CHECK;
+/* Whether the channel can afford records of queues that it may never consume. */
+bool chan_has_spare_uses(const struct chan *ch);
 void chan_end_uses(struct chan *ch);
 
 /* Returns 0, ERR_NOMEM, or ERR_INVALID if the queue has a service already. */

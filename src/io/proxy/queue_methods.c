@@ -30,7 +30,8 @@ int queue_on_declare(struct call *c)
     if (c->a.cut)
         return FORWARD;
     c->ch->declared = (struct named_queue){QUEUE_OTHER, NULL};
-    if (chan_find_queue(c->ch, name, false, &c->ch->declared) < 0)
+    bool starts_record = declarations_has_arguments(c->a) && chan_has_spare_uses(c->ch);
+    if (chan_find_queue(c->ch, name, starts_record, &c->ch->declared) < 0)
         return ERR_NOMEM;
     if (c->ch->declared.kind == QUEUE_INTAKE)
         c->ch->own_at_declare = proxy_queue_describe(c->ch->declared.use->queue).own_consumers;

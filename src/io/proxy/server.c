@@ -3,6 +3,7 @@
 #include "io/amqp/uri.h"
 #include "io/net/resolver.h"
 #include "io/proxy/conn.h"
+#include "io/proxy/workers.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -60,6 +61,7 @@ static void wake_at(struct proxy_server *s, mono_t next)
 
 static void send_away(struct proxy_server *s)
 {
+    s->context.awaits_passed = workers_any_passed_jobs(&s->context);
     for (struct list *node = s->conns.next; node != &s->conns; node = node->next)
         proxy_conn_shut(LIST_ENTRY(node, struct proxy_conn, node));
 }
@@ -73,6 +75,8 @@ static void on_end_of_turn(evutil_socket_t fd, short what, void *ctx)
     proxy_server_look_at_clock(s);
     mono_t next = do_what_is_due(s);
     bool more = proxy_context_pump(&s->context);
+    if (s->context.now < s->context.cancels_until)
+        next = mono_min(next, s->context.now + WINDOW_TICK);
     wake_at(s, mono_min(next, pacing_next_tick(&s->context)));
     if (s->context.shut)
         send_away(s);
@@ -326,7 +330,8 @@ void proxy_server_shut(struct proxy_server *s)
 {
     if (s->context.shut)
         return;
-    s->context.shut = true;
+    proxy_server_look_at_clock(s);
+    proxy_context_shut(&s->context);
     port_close(s->context.options.ports, s->listener);
     s->listener = NULL;
     proxy_server_wake(s);

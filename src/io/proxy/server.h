@@ -132,7 +132,10 @@ const char *proxy_server_unreachable(const struct proxy_server *s);
 /* Nothing listens any more and nothing more is delivered. A consumer with nothing in flight is closed
  * as RabbitMQ does when it stops (320), the others when they have settled what they have:
  * proxy_stats.in_flight says how much that is. When that is 0, those who only publish are closed, too:
- * until then it may be results. */
+ * until then it may be results.
+ *
+ * The passed consumers of served queues are cancelled at RabbitMQ, without their clients noticing, and are then closed
+ * in the same way. Wait for proxy_workers.passed_jobs too. A queue is touched whenever that may have fallen to 0. */
 void proxy_server_shut(struct proxy_server *s);
 
 /* While `held` is set, new clients wait in the listening socket's backlog. */
@@ -165,10 +168,12 @@ struct proxy_workers {
     uint32_t passed; /* active consumers of the intake that are real ones at RabbitMQ */
     /* The most that RabbitMQ's count of the intake's consumers includes for this proxy's clients. */
     uint32_t counted;
-    uint32_t bound;       /* active consumers that name the work queue: they cannot be passed */
-    uint32_t passed_jobs; /* RabbitMQ's own deliveries from the intake that are not settled */
-    bool has_exclusive;   /* one of the local or passed consumers is exclusive */
-    bool has_room;        /* a local consumer could take a job right now */
+    uint32_t bound; /* active consumers that name the work queue: they cannot be passed */
+    /* RabbitMQ's own deliveries from the intake that are not settled. Once the server is shut, each passed consumer counts
+     * as one more until its connection is closed, because deliveries or acks may be on their way. */
+    uint32_t passed_jobs;
+    bool has_exclusive; /* one of the local or passed consumers is exclusive */
+    bool has_room;      /* a local consumer could take a job right now */
 
     /* These only count up. */
     uint64_t n_gets;       /* basic.get that names the intake, passed or not */

@@ -10,6 +10,7 @@
 #include "base/mono.h"
 #include "base/notifier.h"
 #include "base/text.h"
+#include "io/amqp/copy.h"
 #include "io/amqp/subscriptions.h"
 
 #include <harbinger/broker.h>
@@ -40,6 +41,15 @@ struct proxy_delivery {
 };
 
 enum { PROXY_LESSON_MAX = 512 };
+
+/* A job that RabbitMQ itself has delivered from the intake. A copy has been restored. */
+struct proxy_passed {
+    const struct message *message; /* with the first PROXY_WATCHED_BODY_BYTES of its body */
+    uint64_t body_bytes;
+    int64_t received_ms; /* as in struct copy_history */
+};
+
+enum { PROXY_WATCHED_BODY_BYTES = 64 << 10 };
 
 /* How a delivery ended. */
 enum proxy_outcome {
@@ -116,7 +126,8 @@ struct proxy_service {
      * no other effect. What comes in front again does so newest first. */
     int (*settle)(void *ctx, const struct proxy_settlement *s);
 
-    /* The service was used, or a worker has come: its next deadline may be another one. Once per turn of the loop. */
+    /* The service was used, a worker has come, or passed jobs flow (at most ten times a second): its next deadline may
+     * be another one. Once per turn of the loop. */
     void (*touched)(void *ctx);
 
     /* Although none waits, messages may come within moments, since somebody asked for one: a basic.get is
@@ -138,6 +149,14 @@ struct proxy_service {
     /* A worker's own event tells how long the job of a delivery with that lesson took, which is also
      * what its ack then does not tell. May be NULL: events are not read. */
     void (*learn)(void *ctx, struct text lesson, double duration_ms);
+
+    /* A worker is getting a job from RabbitMQ. The function sets `kind`, `estimate`, `not_celery`, `due_at` and `lesson`
+     * of `out`. May be NULL: such jobs are neither watched nor restored, and the rest is not used. */
+    void (*watch)(void *ctx, const struct proxy_passed *job, struct proxy_delivery *out);
+    /* How that delivery has ended. It is called once for each, unless the service ends first. PROXY_PUT_BACK also means
+     * that the proxy cannot follow the job. `duration_ms` is negative if it is not known. */
+    void (*watched)(void *ctx, struct text lesson, enum proxy_outcome outcome, double duration_ms);
+    struct copy_route copies; /* its texts are borrowed */
 };
 
 #endif

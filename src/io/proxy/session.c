@@ -5,6 +5,7 @@
 #include "io/proxy/chan.h"
 #include "io/proxy/defer.h"
 #include "io/proxy/frames.h"
+#include "io/proxy/passed.h"
 #include "io/proxy/probe.h"
 
 #include <stdlib.h>
@@ -166,13 +167,14 @@ unsigned session_consumers(const struct session *s,
                            struct proxy_consumer_row out[PROXY_CONSUMER_ROWS])
 {
     unsigned n = 0;
-    for (unsigned i = 0; i < s->n_channels && n < s->n_takers; i++) {
+    for (unsigned i = 0; i < s->n_channels && n < PROXY_CONSUMER_ROWS; i++) {
         const struct chan *ch = s->channels[i];
         if (ch == NULL)
             continue;
         for (struct list *node = ch->consumers.next; node != &ch->consumers; node = node->next) {
             const struct proxy_consumer *c = LIST_ENTRY(node, struct proxy_consumer, node);
-            if (c->ours && c->active && n < PROXY_CONSUMER_ROWS)
+            bool is_served = c->ours || (c->names_intake && c->queue->is_served);
+            if (is_served && c->active && n < PROXY_CONSUMER_ROWS)
                 out[n++] = pacing_describe(c);
         }
     }
@@ -184,7 +186,7 @@ unsigned session_consumers(const struct session *s,
 /* Until it consumes, a client sends each request after the reply to the previous one. */
 static void time_round_trip(struct session *s, enum side from)
 {
-    if (s->delivered > 0)
+    if (s->delivered > 0 || s->has_passed)
         return;
     if (from == SIDE_CLIENT && s->asked_at > 0)
         s->round_trip = mono_min(s->round_trip, s->context->now - s->asked_at);
@@ -241,6 +243,8 @@ static int content_ended(struct chan *ch, enum side from)
         read_event(ch->session, ch->number);
         return chan_barrier_step(ch);
     }
+    if (passed_is_under_way(ch))
+        passed_complete(ch);
     chan_wake(ch);
     return 0;
 }
@@ -278,6 +282,8 @@ static int handle_method(struct session *s, enum side from, struct frame *f)
 {
     struct call c = {s, chan_of(s, f->channel), f, {f->payload, f->n, false}};
     uint32_t method = args_u32(&c.a);
+    if (from == SIDE_UPSTREAM && passed_is_under_way(c.ch) && passed_interrupt(c.ch) < 0)
+        return ERR_NOMEM;
     if (c.ch != NULL)
         c.ch->content[from] = (struct content){.header_due = begins_content(from, method)};
     const struct handler *h =
@@ -342,7 +348,8 @@ static int hand_on(struct session *s, enum side from, const char *bytes, size_t 
 
 static int forward(struct session *s, enum side from, const struct frame *f)
 {
-    int r = hand_on(s, from, f->raw, f->n_raw);
+    struct chan *ch = from == SIDE_UPSTREAM ? chan_of(s, f->channel) : NULL;
+    int r = passed_is_under_way(ch) ? passed_content(ch, f) : hand_on(s, from, f->raw, f->n_raw);
     return r == 0 ? follow_content(s, from, f) : r;
 }
 

@@ -75,6 +75,7 @@ struct session {
     bool has_vhost;    /* `vhost` is that one */
     bool forced;       /* the connection ends for a reason that is not the client's */
     bool leaves;       /* RabbitMQ was told connection.close, by the client or in its place */
+    bool has_passed;   /* it has had a job that passed.c has watched */
     bool hears_cancel; /* the client has the capability consumer_cancel_notify */
     struct deferral deferral;
     size_t declaration_bytes; /* declarations.c */
@@ -93,6 +94,7 @@ struct session {
     unsigned n_consumers;   /* of any queue; those that are cancelled and have unsettled ones too */
     unsigned n_takers;      /* of the work queue */
     uint32_t in_flight;     /* ours */
+    uint32_t n_watched;     /* passed.c */
     uint64_t delivered;
 
     struct sharing *group;    /* pacing.c; NULL while it has had jobs of only one queue */
@@ -161,7 +163,7 @@ uint32_t session_begun(const struct session *s);
 /* There is something for whoever looks after its sockets. */
 void session_touch(struct session *s);
 
-/* Describes its first consumers of the work queue. Returns how many it has written. */
+/* Describes its first consumers of served queues. Returns how many it has written. */
 unsigned session_consumers(const struct session *s,
                            struct proxy_consumer_row out[PROXY_CONSUMER_ROWS]);
 

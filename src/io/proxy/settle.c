@@ -4,6 +4,7 @@
 #include "base/err.h"
 #include "io/proxy/frames.h"
 #include "io/proxy/local.h"
+#include "io/proxy/passed.h"
 #include "io/proxy/workers.h"
 
 #include <assert.h>
@@ -38,7 +39,10 @@ static mono_t run_time(const struct chan *ch, const struct tag *tag)
     uint32_t clamp = w->options.max_window > 0 ? w->options.max_window : 1;
     if (pacing_of(ch, tag) != NULL)
         return tag->ran;
-    bool is_narrow = chan_consumer_window(tag->consumer) <= clamp || chan_window(ch) <= clamp;
+    uint32_t own = tag->consumer->qos.asked, all = ch->all.asked;
+    bool is_narrow = tag->kind == TAG_UPSTREAM
+                         ? (own > 0 && own <= clamp) || (all > 0 && all <= clamp)
+                         : chan_consumer_window(tag->consumer) <= clamp || chan_window(ch) <= clamp;
     return is_narrow ? w->now - tag->at : DURATION_UNKNOWN;
 }
 
@@ -151,10 +155,14 @@ static void settle_tag(struct chan *ch, struct tag *tag, enum proxy_outcome outc
     settle_now(ch, &h);
 }
 
-/* RabbitMQ's own: it knows, or will be told. */
-static void forget_tag(struct chan *ch, struct tag *tag)
+void chan_forget(struct chan *ch, struct tag *tag, enum proxy_outcome outcome)
 {
     struct proxy_consumer *c = tag->consumer;
+    if (tag->watch != NULL) {
+        double ms = outcome == PROXY_FAIL ? failed_after(ch, tag) : known_ms(ch, tag, outcome);
+        pacing_settled(ch, tag, PROXY_PUT_BACK, 0);
+        passed_settled(ch, tag, outcome, ms);
+    }
     workers_settled(tag);
     tags_remove(&ch->tags, tag);
     ch->theirs -= c != NULL;
@@ -190,7 +198,7 @@ int chan_settle(struct chan *ch, struct tag *tag, enum proxy_outcome outcome, ui
         return 0;
     }
     if (tag->kind == TAG_UPSTREAM) {
-        forget_tag(ch, tag);
+        chan_forget(ch, tag, outcome);
         return 0;
     }
     if (!must_wait(ch, outcome)) {
@@ -214,7 +222,7 @@ unsigned chan_not_due(struct chan *ch)
     struct tag *tag;
     for (uint64_t from = 0; ch->all.kept > 0 && (tag = tags_from(&ch->tags, from)) != NULL;) {
         from = tag->client + 1;
-        n += tag->due_at > ch->session->context->now;
+        n += tag->kind == TAG_OURS && tag->due_at > ch->session->context->now;
     }
     return n;
 }
@@ -252,7 +260,7 @@ void chan_settle_all(struct chan *ch, enum proxy_outcome outcome)
     }
     while ((tag = tags_newest(&ch->tags)) != NULL) {
         if (tag->kind == TAG_UPSTREAM)
-            forget_tag(ch, tag);
+            chan_forget(ch, tag, outcome);
         else
             settle_tag(ch, tag, outcome);
     }
@@ -313,7 +321,7 @@ static void take_back(struct chan *ch, enum tag_kind kind)
         if (tag->commit != 0)
             continue;
         if (kind == TAG_UPSTREAM)
-            forget_tag(ch, tag);
+            chan_forget(ch, tag, PROXY_PUT_BACK);
         else
             settle_tag(ch, tag, PROXY_PUT_BACK);
     }

@@ -18,6 +18,7 @@
 struct proxy_consumer;
 struct proxy_queue;
 struct sharing_job;
+struct watch;
 
 enum tag_kind {
     TAG_GONE,
@@ -26,6 +27,7 @@ enum tag_kind {
     TAG_RETURNED, /* ours, and settled as the client sees it: how it ends is not decided yet */
 };
 
+/* Of RabbitMQ's deliveries, only a watched one has times, a job, and the flags that describe it. */
 struct tag {
     enum tag_kind kind;
     uint8_t tx_outcome; /* the enum proxy_outcome that its commit applies */
@@ -34,16 +36,17 @@ struct tag {
     uint64_t token;     /* ours only */
     mono_t at;          /* delivered; returned */
     double failed_ms;   /* returned: after so long; negative: not known */
-    mono_t due_at;      /* ours only: its worker keeps it until then; 0: no */
-    bool evented;       /* ours only: runtimes.h remembers it */
-    bool behind;        /* ours only: it may have waited for jobs that no window has seen */
-    bool not_celery;    /* ours only: as in struct proxy_delivery */
+    mono_t due_at;      /* its worker keeps it until then; 0: no */
+    bool evented;       /* runtimes.h remembers it */
+    bool behind;        /* it may have waited for jobs that no window has seen */
+    bool not_celery;    /* as in struct proxy_delivery */
     bool nacked;        /* settled by basic.nack */
     uint32_t
         commit; /* the number of the commit that will settle it, from 1; 0: the client has not settled it */
     struct proxy_queue *queue;       /* of RabbitMQ's: NULL unless it comes from an intake */
-    struct sharing_job *job;         /* ours only: its place in the inferred window, or NULL */
+    struct sharing_job *job;         /* its place in the inferred window, or NULL */
     mono_t ran;                      /* how long its job ran, by that window; negative: not known */
+    struct watch *watch;             /* passed.c; NULL unless it is RabbitMQ's and watched */
     struct proxy_consumer *consumer; /* NULL: it was asked for by basic.get */
 };
 

@@ -6,6 +6,7 @@
 #include "io/proxy/frames.h"
 #include "io/proxy/local.h"
 #include "io/proxy/move.h"
+#include "io/proxy/passed.h"
 #include "io/proxy/queue_methods.h"
 #include "io/proxy/tx.h"
 #include "io/proxy/workers.h"
@@ -229,7 +230,7 @@ static int number(struct call *c, char *at, struct proxy_consumer *consumer,
     }
     workers_delivered(&new, no_ack);
     wire_put64(at, ++ch->last_tag);
-    return FORWARD;
+    return passed_begin(c, intake, consumer, no_ack);
 }
 
 static int on_deliver(struct call *c)
@@ -243,7 +244,7 @@ static int on_deliver(struct call *c)
     struct proxy_queue *intake =
         consumer != NULL && consumer->names_intake ? consumer->queue : NULL;
     int r = c->ch->state == CHAN_LEAVING ? FORWARD : number(c, at, consumer, intake, no_ack);
-    return r < 0 ? r : move_retag(c, consumer, SIDE_CLIENT);
+    return r != FORWARD ? r : move_retag(c, consumer, SIDE_CLIENT);
 }
 
 static int on_get_ok(struct call *c)

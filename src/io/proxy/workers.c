@@ -64,6 +64,70 @@ void workers_settled(const struct tag *tag)
         share->n_ended = share->n_ended_jobs;
 }
 
+/* ---- a stop ---- */
+
+/* A client that was sent away has its last acks confirmed by RabbitMQ's close-ok, or is cut within seconds. */
+static bool delays_stop(const struct proxy_consumer *c)
+{
+    const struct session *s = c->chan->session;
+    return s->context->shut && (c->share.is_subscribed || c->share.retires) &&
+           (c->chan->state == CHAN_OPEN || session_state(s) == SESSION_REFUSED);
+}
+
+bool workers_any_passed_jobs(const struct proxy_context *w)
+{
+    for (struct list *node = w->queues.next; node != &w->queues; node = node->next) {
+        const struct proxy_queue *q = LIST_ENTRY(node, struct proxy_queue, node);
+        if (q->is_served && proxy_queue_workers(q).passed_jobs > 0)
+            return true;
+    }
+    return false;
+}
+
+static bool has_consumer(const struct chan *ch, bool only_subscribed)
+{
+    for (struct list *node = ch->consumers.next; node != &ch->consumers; node = node->next) {
+        const struct proxy_consumer *c = LIST_ENTRY(node, struct proxy_consumer, node);
+        if (delays_stop(c) && c->queue->is_served && (c->share.is_subscribed || !only_subscribed))
+            return true;
+    }
+    return false;
+}
+
+static bool has_job_due_by(struct chan *ch, mono_t time)
+{
+    const struct tag *tag;
+    for (uint64_t to = UINT64_MAX; (tag = tags_newest_of(&ch->tags, TAG_UPSTREAM, to)) != NULL;
+         to = tag->client - 1)
+        if (tag->queue != NULL && tag->queue->is_served && tag->due_at <= time)
+            return true;
+    return false;
+}
+
+bool workers_has_passed(const struct session *s)
+{
+    for (unsigned i = 0; i < s->n_channels; i++) {
+        struct chan *ch = s->channels[i];
+        if (ch != NULL && (has_consumer(ch, false) || has_job_due_by(ch, MONO_NEVER)))
+            return true;
+    }
+    return false;
+}
+
+bool workers_is_busy(const struct session *s)
+{
+    const struct proxy_context *w = s->context;
+    for (unsigned i = 0; i < s->n_channels; i++) {
+        struct chan *ch = s->channels[i];
+        if (ch != NULL &&
+            (has_job_due_by(ch, w->now) || (w->now < w->cancels_until && has_consumer(ch, true))))
+            return true;
+    }
+    return false;
+}
+
+/* ---- the counts ---- */
+
 struct proxy_workers proxy_queue_workers(const struct proxy_queue *q)
 {
     bool is_quorum = proxy_queue_describe(q).is_quorum;
@@ -79,6 +143,7 @@ struct proxy_workers proxy_queue_workers(const struct proxy_queue *q)
         bool is_active = c->active && c->chan->state == CHAN_OPEN;
         bool is_passed = is_active && c->share.is_subscribed && !c->local;
         w.passed += is_passed;
+        w.passed_jobs += delays_stop(c);
         w.bound += is_active && !c->names_intake;
         w.counted += c->share.is_subscribed + (is_quorum ? c->share.n_ended : 0);
         w.has_exclusive = w.has_exclusive || (is_passed && c->exclusive);

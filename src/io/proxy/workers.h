@@ -22,4 +22,12 @@ void workers_unsubscribed(struct proxy_consumer *c);
 void workers_delivered(const struct tag *tag, bool no_ack);
 void workers_settled(const struct tag *tag);
 
+/* The rest is for a stop, and concerns only served queues. */
+
+bool workers_any_passed_jobs(const struct proxy_context *w);
+/* Whether the client has passed consumers or jobs. */
+bool workers_has_passed(const struct session *s);
+/* Whether it may have begun a passed job, or may still get one. */
+bool workers_is_busy(const struct session *s);
+
 #endif

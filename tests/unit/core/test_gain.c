@@ -30,6 +30,8 @@ struct world {
     unsigned gap_one_in;    /* only one job in so many is followed by the gap; 0 for all */
     unsigned report_one_in; /* 0 for all */
     bool has_no_durations;
+    bool
+        is_passed; /* the meter sees a job only when a worker gets it, and counts the others ten times a second */
 
     struct waits *waits;
     double mean_ms; /* the true mean latency of the jobs that have ended */
@@ -75,8 +77,25 @@ static struct gain_options options_for(enum gain_order measured)
 static void on_arrived(void *ctx, struct witness_id id, const struct job *job,
                        const struct decision *d, mono_t at)
 {
-    struct waits_arrival a = {{d->key.raw, d->key.n}, at, d->level, job->priority, false};
-    waits_arrived(world.waits, &a, at);
+    struct waits_arrival a = {
+        .key = {d->key.raw, d->key.n}, .at = at, .level = d->level, .rank = job->priority};
+    if (!world.is_passed)
+        waits_arrived(world.waits, &a, at);
+}
+
+static void see_passed(const struct hb_delivery *d, mono_t now)
+{
+    struct waits_arrival a = {.key = d->lesson.key, .at = now, .is_passed = true};
+    waits_arrived(world.waits, &a, now);
+}
+
+/* Takes the counts that are due before `until`. */
+static void count_waiting(struct scheduler *s, mono_t *due_at, mono_t until)
+{
+    struct hb_broker_stats stats;
+    hb_broker_stats(scheduler_broker(s), &stats);
+    for (; world.is_passed && *due_at < until; *due_at += 100 * MONO_MS)
+        waits_counted(world.waits, stats.waiting, *due_at);
 }
 
 static mono_t next_attempt_of(const struct planned *j)
@@ -136,8 +155,11 @@ static mono_t work(struct scheduler *s, struct worker workers[MOST_WORKERS], mon
         if (w->ends_at != 0 && w->ends_at <= now)
             end_job(s, w, now);
         if (w < workers + n && w->ends_at == 0 && w->free_at <= now &&
-            hb_broker_pull_unleased(scheduler_broker(s), 0, now, &w->delivery) == HB_BROKER_OK)
+            hb_broker_pull_unleased(scheduler_broker(s), 0, now, &w->delivery) == HB_BROKER_OK) {
             w->ends_at = now + next_attempt_of(w->delivery.owner);
+            if (world.is_passed)
+                see_passed(&w->delivery, now);
+        }
         next = soonest(soonest(next, w->ends_at, now), w->free_at, now);
     }
     return next;
@@ -148,7 +170,7 @@ static mono_t serve(struct scheduler *s)
     struct worker workers[MOST_WORKERS] = {0};
     mono_t stop_at = world.stop_at > 0 ? BEGIN + world.stop_at : MONO_NEVER;
     struct planned *j = world.jobs, *end = j + world.n_jobs;
-    for (mono_t now = j->at;;) {
+    for (mono_t now = j->at, count_at = now;;) {
         for (; j < end && j->at <= now; j++) {
             j->has_failed = false;
             struct job job = {
@@ -159,6 +181,7 @@ static mono_t serve(struct scheduler *s)
         mono_t next = mono_min(work(s, workers, now), j < end ? j->at : MONO_NEVER);
         if (next >= stop_at)
             return now;
+        count_waiting(s, &count_at, next);
         now = next;
     }
 }
@@ -252,6 +275,41 @@ START_TEST(each_order_tells_the_other)
         plan_mix(seed, 0.95, 10, 300);
         ck_assert_uint_eq(check_both_ways(5), 4);
     }
+}
+END_TEST
+
+START_TEST(passed_jobs_and_counts_foretell_too)
+{
+    for (uint64_t seed = 1; seed <= 4; seed++) {
+        plan_mix(seed, seed <= 2 ? 0.95 : 0.85, 10, 300);
+        struct gain told = play(GAIN_HARBINGER), seen = play(GAIN_FIFO);
+        world.is_passed = true;
+        struct gain foretold = play(GAIN_FIFO);
+        double real = told.by[GAIN_HARBINGER].mean_ms / seen.by[GAIN_FIFO].mean_ms;
+        ck_assert_double_eq_tol(ratio_of(&foretold), real, 0.05);
+        gain_fini(&told);
+        gain_fini(&seen);
+        gain_fini(&foretold);
+    }
+}
+END_TEST
+
+START_TEST(passed_jobs_do_not_count_as_harbingers_order)
+{
+    struct recorded_job jobs[60];
+    struct gain_options o = options_for(GAIN_HARBINGER);
+    for (unsigned i = 0; i < ARRAY_SIZE(jobs); i++)
+        jobs[i] = (struct recorded_job){.arrived_at = BEGIN + i * MONO_S,
+                                        .ended_at = BEGIN + i * MONO_S + 10 * MONO_MS,
+                                        .duration_ms = 10,
+                                        .kind = KINDS_NONE,
+                                        .state = RECORDED_FINISHED,
+                                        .is_passed = i < 35};
+    struct waits_record record = {.jobs = jobs, .n_jobs = ARRAY_SIZE(jobs)};
+    struct gain g;
+    ck_assert_int_eq(gain_compute(&record, &o, &g), 0);
+    ck_assert_uint_eq(g.n_jobs, 25);
+    gain_fini(&g);
 }
 END_TEST
 
@@ -421,6 +479,8 @@ Suite *suite(void)
 {
     const TTest *const tests[] = {the_measured_figures_are_exact,
                                   each_order_tells_the_other,
+                                  passed_jobs_and_counts_foretell_too,
+                                  passed_jobs_do_not_count_as_harbingers_order,
                                   the_time_between_two_jobs_is_found,
                                   uneven_times_between_jobs_are_found,
                                   failed_attempts_move_with_their_jobs,

@@ -1,5 +1,6 @@
 #include "core/pipeline/scheduler.h"
 
+#include "core/broker/broker_check.h"
 #include "lib/testmain.h"
 
 #include <string.h>
@@ -223,11 +224,41 @@ START_TEST(bad_options_are_refused_with_words)
 }
 END_TEST
 
+static void note_number(void *ctx, struct witness_id id, const struct job *job,
+                        const struct decision *decision, mono_t at)
+{
+    uint64_t *latest = ctx;
+    ck_assert_uint_eq(id.number, ++*latest);
+    ck_assert_int_eq(decision->is_passed, id.number == 2);
+}
+
+START_TEST(a_passed_job_teaches_and_shares_the_numbers)
+{
+    struct fixture x;
+    struct scheduler_passed passed;
+    struct job job = {.app_id = text_of("p"), .type = text_of("b"), .header = no_header};
+    uint64_t latest = 0;
+    setup(&x, PIPELINE_PREDICTIVE);
+    pipeline_set_meter(x.pipeline, &(struct witness){.arrived = note_number, .ctx = &latest});
+    ck_assert_uint_eq(submit(&x, "a", NULL, 1).id, 1);
+    scheduler_pass(x.scheduler, &job, 0, 2, &passed);
+    ck_assert_uint_eq(passed.id, 2);
+    ck_assert_uint_eq(submit(&x, "a", NULL, 3).id, 3);
+    passed.lesson.duration_ms = 40;
+    scheduler_end_passed(x.scheduler, passed.id, WITNESS_OK, &passed.lesson, 4);
+    ck_assert_uint_eq(pipeline_stats(x.pipeline)->jobs, 3);
+    ck_assert_double_eq(pipeline_stats(x.pipeline)->duration_ms, 40);
+    ck_assert_ptr_null(hb_broker_check(scheduler_broker(x.scheduler)));
+    teardown(&x);
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {acks_teach_the_next_decision,
                                   long_failures_teach_by_the_rule_sept,
                                   owners_hear_of_the_end,
+                                  a_passed_job_teaches_and_shares_the_numbers,
                                   a_producers_priority_is_a_level,
                                   a_full_broker_is_passed_on,
                                   bad_options_are_refused_with_words,

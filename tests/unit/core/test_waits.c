@@ -136,6 +136,49 @@ START_TEST(the_time_in_the_intake_counts)
 }
 END_TEST
 
+/* A worker gets the next job from RabbitMQ. Returns when that job is taken to have got there, in ms. */
+static int64_t pass(int64_t ms)
+{
+    struct waits_record r;
+    arrive("a", AT(ms));
+    ck_assert_int_eq(waits_copy_record(w, AT(ms), &r), 0);
+    mono_t at = r.jobs[r.n_jobs - 1].arrived_at;
+    waits_record_fini(&r);
+    return (at - AT(0)) / MONO_MS;
+}
+
+START_TEST(a_passed_job_arrives_when_the_count_grew_to_include_it)
+{
+    begin();
+    ck_assert_int_eq(pass(0), 0);
+    waits_counted(w, 0, AT(100));
+    ck_assert_int_eq(pass(1000), 1000); /* a burst begins long after that count */
+    waits_counted(w, 2, AT(1100));
+    waits_tick(w, 2, 0, AT(1150));
+    waits_counted(w, 3, AT(1200));
+    ck_assert_int_eq(pass(2000), 1050);
+    ck_assert_int_eq(pass(3000), 1100);
+    waits_counted(w, 0, AT(3999)); /* the last one is on its way */
+    ck_assert_int_eq(pass(4000), 1200);
+    waits_counted(w, 0, AT(4100));
+    ck_assert_int_eq(pass(5000), 5000);
+    end();
+}
+END_TEST
+
+START_TEST(jobs_that_leave_rabbitmq_otherwise_do_not_age_later_ones)
+{
+    begin();
+    waits_counted(w, 1000, AT(0));
+    waits_counted(w, 0, AT(1000));
+    waits_counted(w, 0, AT(2000));
+    ck_assert_int_eq(pass(2500), 2500);
+    waits_counted(w, 1, AT(2600));
+    ck_assert_int_eq(pass(9000), 2600);
+    end();
+}
+END_TEST
+
 START_TEST(the_record_and_its_kinds_are_bounded)
 {
     struct waits_record r;
@@ -224,6 +267,8 @@ Suite *suite(void)
                                   an_event_tells_the_duration_after_an_early_ack,
                                   a_job_that_waits_beyond_the_record_is_still_measured,
                                   the_time_in_the_intake_counts,
+                                  a_passed_job_arrives_when_the_count_grew_to_include_it,
+                                  jobs_that_leave_rabbitmq_otherwise_do_not_age_later_ones,
                                   the_record_and_its_kinds_are_bounded,
                                   the_series_keeps_an_hour_of_short_and_long_jobs,
                                   quantiles_are_close_and_old_times_fade,
