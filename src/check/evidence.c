@@ -1,5 +1,6 @@
 #include "check/evidence.h"
 
+#include "check/partition.h"
 #include "config/spill.h"
 #include "io/amqp/header_names.h"
 
@@ -174,8 +175,23 @@ void evidence_forget_answers(struct evidence *e)
 {
     evidence_fini(e);
     e->no_management = (struct err){0};
+    e->has_just_answered = e->intake_was_unreadable = false;
     if (e->conf->management.uri[0] == '\0')
         err_set(&e->no_management, ERR_CONFIG, "management.uri is not set");
+}
+
+void evidence_forget_intake(struct evidence *e)
+{
+    char key[KEY_BYTES];
+    json_object_del(e->answers, key_of(&QUESTION_QUEUE(e->conf->intake.queue), key));
+    json_object_del(e->answers, key_of(&QUESTION_QUEUE_SOURCES(e->conf->intake.queue), key));
+    e->has_just_answered = e->intake_was_unreadable = false;
+}
+
+static bool is_about_intake(const struct evidence *e, const struct management_path *question)
+{
+    return strcmp(question->kind, "queues") == 0 && question->rest[0] == '\0' &&
+           strcmp(question->name, e->conf->intake.queue) == 0;
 }
 
 void evidence_take_answer(struct evidence *e, const struct management_path *question,
@@ -183,6 +199,10 @@ void evidence_take_answer(struct evidence *e, const struct management_path *ques
 {
     char key[KEY_BYTES];
     bool has_body = json_is_object(a->body) || json_is_array(a->body);
+    /* A connection that breaks right after an answer has cut this one. Otherwise the API is just down. */
+    if (is_about_intake(e, question))
+        e->intake_was_unreadable = a->not_json || (a->broke_off && e->has_just_answered);
+    e->has_just_answered = a->why.code != ERR_LOST;
     /* Each further question would wait for its time limit too. */
     if (a->why.code == ERR_LOST || (a->body == NULL && question->name == NULL)) {
         e->no_management = a->why;
@@ -207,8 +227,8 @@ const json_t *evidence_answer(const struct evidence *e, struct management_path q
     return json_is_string(entry) ? NULL : entry;
 }
 
-static bool is_open(const struct evidence *e, struct management_path question,
-                    struct management_path *out)
+bool evidence_is_open(const struct evidence *e, struct management_path question,
+                      struct management_path *out)
 {
     char key[KEY_BYTES];
     *out = question;
@@ -226,16 +246,16 @@ const char *evidence_bound_queue(const json_t *binding)
 static bool next_about_work_exchange(const struct evidence *e, const char *name,
                                      struct management_path *out)
 {
-    if (is_open(e, QUESTION_EXCHANGE(name), out))
+    if (evidence_is_open(e, QUESTION_EXCHANGE(name), out))
         return true;
     const json_t *exchange = evidence_answer(e, QUESTION_EXCHANGE(name), NULL);
     const char *policy = json_string_value(json_object_get(exchange, "policy"));
-    if (policy != NULL && is_open(e, QUESTION_POLICY(policy), out))
+    if (policy != NULL && evidence_is_open(e, QUESTION_POLICY(policy), out))
         return true;
     const json_t *bindings = evidence_answer(e, QUESTION_BINDINGS(name), NULL);
     for (size_t i = 0; i < json_array_size(bindings) && i < EVIDENCE_MAX_BEHIND; i++) {
         const char *queue = evidence_bound_queue(json_array_get(bindings, i));
-        if (queue != NULL && is_open(e, QUESTION_QUEUE(queue), out))
+        if (queue != NULL && evidence_is_open(e, QUESTION_QUEUE(queue), out))
             return true;
     }
     return false;
@@ -245,10 +265,10 @@ static bool next_about(const struct evidence *e, const struct topology_object *o
                        struct management_path *out)
 {
     if (o->kind == TOPOLOGY_QUEUE)
-        return is_open(e, QUESTION_QUEUE(o->name), out);
+        return evidence_is_open(e, QUESTION_QUEUE(o->name), out);
     if (o->kind != TOPOLOGY_EXCHANGE || o->optional)
         return false;
-    return is_open(e, QUESTION_BINDINGS(o->name), out) ||
+    return evidence_is_open(e, QUESTION_BINDINGS(o->name), out) ||
            (strcmp(o->name, e->conf->work.exchange) == 0 &&
             next_about_work_exchange(e, o->name, out));
 }
@@ -257,14 +277,18 @@ bool evidence_next_question(const struct evidence *e, bool own_queues, struct ma
 {
     if (e->no_management.code != 0)
         return false;
-    if (is_open(e, QUESTION_LOGIN, out))
+    if (evidence_is_open(e, QUESTION_LOGIN, out))
         return true;
     for (size_t i = 0; i < e->wanted.n; i++) {
         bool is_own = i == 0 || &e->wanted.facts[i] == e->wanted.work_facts;
         if ((is_own || !own_queues) && next_about(e, &e->wanted.objects[i], out))
             return true;
     }
-    return false;
+    if (e->conf->backend != CONF_BACKEND_HARBINGER)
+        return false;
+    struct partition_search search = partition_search(e);
+    *out = search.question;
+    return search.has_question;
 }
 
 /* ---- both ---- */

@@ -41,6 +41,8 @@ struct evidence {
     const struct conf *conf; /* borrowed */
     struct server_version version;
     bool counts_spilled; /* the owner may set it; a daemon knows its spilled jobs without asking */
+    /* The owner may set it. A daemon knows more about the intake than one check can see. */
+    const struct queue_facts *intake_in_force;
 
     /* What AMQP has shown. */
     struct topology_of wanted;
@@ -50,8 +52,10 @@ struct evidence {
     struct probe probes[N_TRIALS];
 
     /* What the management API has answered. */
-    json_t *answers;          /* by path: the body, or a string that says why there is none */
-    struct err no_management; /* why the API cannot be asked; its code is 0 if it can */
+    json_t *answers;            /* by path: the body, or a string that says why there is none */
+    struct err no_management;   /* why the API cannot be asked; its code is 0 if it can */
+    bool has_just_answered;     /* an earlier question of this inquiry got an answer */
+    bool intake_was_unreadable; /* the answer about the intake was cut, or was not JSON */
 };
 
 void evidence_init(struct evidence *e, const struct conf *c);
@@ -81,6 +85,11 @@ bool evidence_next_question(const struct evidence *e, bool own_queues, struct ma
 void evidence_take_answer(struct evidence *e, const struct management_path *question,
                           const struct management_answer *a);
 void evidence_forget_answers(struct evidence *e);
+/* Forgets only the answers about the intake and its bindings, so that these are asked for again. */
+void evidence_forget_intake(struct evidence *e);
+/* Whether the question has not been asked. It is copied to *out. */
+bool evidence_is_open(const struct evidence *e, struct management_path question,
+                      struct management_path *out);
 
 /* The borrowed answer to a question, or NULL with the reason in *why. `why` may be NULL. */
 const json_t *evidence_answer(const struct evidence *e, struct management_path question,
@@ -99,5 +108,10 @@ const char *evidence_bound_queue(const json_t *binding);
 #define QUESTION_EXCHANGE(name) ((struct management_path){"exchanges", (name), ""})
 #define QUESTION_BINDINGS(name) ((struct management_path){"exchanges", (name), "/bindings/source"})
 #define QUESTION_POLICY(name)   ((struct management_path){"policies", (name), ""})
+
+/* The bindings that lead to a queue or an exchange. */
+#define QUESTION_QUEUE_SOURCES(name) ((struct management_path){"queues", (name), "/bindings"})
+#define QUESTION_EXCHANGE_SOURCES(name) \
+    ((struct management_path){"exchanges", (name), "/bindings/destination"})
 
 #endif

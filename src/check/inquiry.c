@@ -135,7 +135,10 @@ int inquiry_run(const struct inquiry_job *job, struct inquiry **out)
         return ERR_NOMEM;
     *i = (struct inquiry){.job = *job, .untried = job->trials};
     job->evidence->version = link_server_version(job->link);
-    evidence_forget_answers(job->evidence);
+    if (job->intake_only)
+        evidence_forget_intake(job->evidence);
+    else
+        evidence_forget_answers(job->evidence);
     i->step = event_new(link_base(job->link), -1, 0, on_step, i);
     int r = i->step == NULL ? ERR_NOMEM : job->topology ? ask_topology(i) : 0;
     if (r < 0) {

@@ -296,7 +296,8 @@ static const char *route_obstacle(const struct judge *j)
 void judge(const struct evidence *e, struct verdict *out)
 {
     const struct conf *c = e->conf;
-    const struct judge j = {c, e, out};
+    struct step_aside aside;
+    const struct judge j = {c, e, out, judge_steps_aside(e, &aside) ? &aside : NULL};
     const char *const names[N_JUDGED_ROLES] = {[JUDGED_INTAKE] = c->intake.queue,
                                                [JUDGED_WORK] = c->work.queue,
                                                [JUDGED_PARKED] = c->parked.queue,

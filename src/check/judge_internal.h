@@ -3,6 +3,7 @@
 #define HARBINGER_CHECK_JUDGE_INTERNAL_H
 
 #include "check/judge.h"
+#include "config/step_aside.h"
 
 /* RabbitMQ's own for quorum queues, from 4.0 on. */
 enum { DEFAULT_DELIVERY_LIMIT = 20 };
@@ -11,6 +12,7 @@ struct judge {
     const struct conf *conf;
     const struct evidence *evidence;
     struct verdict *verdict;
+    const struct step_aside *aside; /* NULL unless Harbinger steps aside for the intake */
 };
 
 enum judged_role { JUDGED_INTAKE, JUDGED_WORK, JUDGED_PARKED, JUDGED_REPORTS, N_JUDGED_ROLES };
@@ -30,8 +32,8 @@ void judge_lost_keys(const struct judge *j, const struct judged_queue *work, con
 /* judge_rules.c: what becomes of the intake's rules. */
 void judge_rules(const struct judge *j, const struct judged_queue *intake,
                  const struct judged_queue *work);
-/* Why Harbinger steps aside for the intake, or NULL if it does not. */
-const char *judge_step_aside_reason(const struct judge *j, const struct judged_queue *intake);
+/* Returns false if Harbinger does not step aside for the intake. */
+bool judge_steps_aside(const struct evidence *e, struct step_aside *out);
 
 /* judge_spill.c */
 void judge_spill(const struct judge *j, const struct judged_queue *intake);

@@ -134,7 +134,7 @@ static void judge_quorum(const struct judge *j, const struct judged_queue *q)
         found(j, q, "remove the delivery limit from its arguments and policies",
               "has a negative delivery limit, which before RabbitMQ 4.0 drops a message at its "
               "first return");
-    else if (q->role == JUDGED_INTAKE && judge_step_aside_reason(j, q) == NULL)
+    else if (q->role == JUDGED_INTAKE && j->aside == NULL)
         judge_intake_limit(j, q, limit);
     else if (q->role == JUDGED_PARKED)
         judge_parked_limit(j, q, limit);
@@ -142,7 +142,7 @@ static void judge_quorum(const struct judge *j, const struct judged_queue *q)
 
 static void judge_type(const struct judge *j, const struct judged_queue *q)
 {
-    bool steps_aside = q->role == JUDGED_INTAKE && judge_step_aside_reason(j, q) != NULL;
+    bool steps_aside = q->role == JUDGED_INTAKE && j->aside != NULL;
     if (q->facts.type == TOPOLOGY_STREAM && !steps_aside)
         found(j, q, "use a classic or a quorum queue",
               "is a stream, where an ack means nothing and a restart skips messages");

@@ -1,6 +1,7 @@
 /* For each rule that the intake has, whether Harbinger keeps it, and within which limit. */
 #include "check/judge_internal.h"
-#include "config/step_aside.h"
+#include "check/partition.h"
+#include "check/sightings.h"
 #include "config/work_queue.h"
 
 #include <stdio.h>
@@ -18,28 +19,62 @@ struct rules {
     const struct judge *judge;
     const struct judged_queue *intake;
     bool republishes;
-    const char *stepped_aside; /* why, or NULL */
-    bool work_is_unseen;       /* the rules depend on a queue whose settings are unknown */
+    bool work_is_unseen; /* the rules depend on a queue whose settings are unknown */
     unsigned gaps, possible_gaps;
 };
 
 /* ---- backend: harbinger ---- */
 
-const char *judge_step_aside_reason(const struct judge *j, const struct judged_queue *intake)
+/* The intake's facts as a daemon would have them before any client has declared the queue. */
+static struct queue_facts intake_facts(const struct evidence *e)
 {
-    return j->conf->backend == CONF_BACKEND_HARBINGER
-               ? queue_unkept_rule(&intake->facts, j->evidence->version)
-               : NULL;
+    const char *name = e->conf->intake.queue;
+    struct settings settings;
+    evidence_settings(e, name, &settings);
+    struct queue_facts facts = settings_facts(&settings);
+    facts.exclusive = facts.exclusive || e->wanted.facts[0].exclusive;
+    settings_fini(&settings);
+
+    struct sightings seen = {0};
+    sightings_take_shown(&seen, &e->wanted.facts[0], &e->found[0].shape);
+    sightings_take_answers(&seen, e);
+    settings_of_answer(evidence_answer(e, QUESTION_QUEUE(name), NULL), e->version, &settings);
+    sightings_apply(&seen, e->conf, &settings, &facts);
+    settings_fini(&settings);
+    sightings_fini(&seen);
+    return facts;
+}
+
+bool judge_steps_aside(const struct evidence *e, struct step_aside *out)
+{
+    struct queue_facts facts = e->intake_in_force != NULL ? *e->intake_in_force : intake_facts(e);
+    if (facts.partition == PARTITION_UNDECIDED)
+        facts.partition = PARTITION_NONE;
+    return e->conf->backend == CONF_BACKEND_HARBINGER &&
+           queue_steps_aside(e->conf, &facts, e->version, out);
 }
 
 static void judge_stepping_aside(const struct rules *r)
 {
-    if (r->stepped_aside == NULL)
+    const struct step_aside *aside = r->judge->aside;
+    if (aside == NULL)
         return;
     verdict_found(r->judge->verdict, r->intake->where,
-                  "to have the jobs reordered, use a queue without that rule",
-                  "Harbinger steps aside and does not reorder it, because %s", r->stepped_aside);
+                  aside->fix != NULL ? aside->fix
+                                     : "to have the jobs reordered, use a queue without that rule",
+                  "Harbinger steps aside and does not reorder it, because %s", aside->reason);
     verdict_blame(r->judge->verdict, "step-aside");
+}
+
+/* If the API has not shown the queue either, the verdict says so already. */
+static void judge_bindings(const struct rules *r)
+{
+    const struct evidence *e = r->judge->evidence;
+    const char *gap = partition_search(e).gap;
+    char what[400];
+    snprintf(what, sizeof what, "whether %s is a hash partition", r->intake->where);
+    if (gap != NULL && evidence_answer(e, QUESTION_QUEUE(e->conf->intake.queue), NULL) != NULL)
+        verdict_unseen(r->judge->verdict, what, gap);
 }
 
 /* Workers' rejects go to the intake, whichever queue they name. */
@@ -111,7 +146,7 @@ static void list(const struct rules *r, const char *rule, unsigned gaps, const c
     enum work_gap gap = 0;
     while (gap < WORK_N_GAPS && (gaps & (r->gaps | r->possible_gaps) & 1U << gap) == 0)
         gap++;
-    if (r->stepped_aside != NULL)
+    if (r->judge->aside != NULL)
         verdict_rule(v, rule, RULE_STEPPED_ASIDE, "RabbitMQ applies it");
     else if (gap < WORK_N_GAPS)
         verdict_rule(v, rule, RULE_NOT_KEPT, work_gap_words(gap)->effect);
@@ -150,7 +185,7 @@ static void list_priorities(const struct rules *r)
     const char *rule = s.value != NULL ? s.words : "the priorities of a quorum queue";
     if (queue_priorities_of(&r->intake->facts, r->judge->evidence->version).kind == PRIORITIES_NONE)
         return;
-    if (c->work.respect_priority == CONF_RESPECT_NEVER && r->stepped_aside == NULL)
+    if (c->work.respect_priority == CONF_RESPECT_NEVER && r->judge->aside == NULL)
         verdict_rule(r->judge->verdict, rule, RULE_NOT_KEPT, "work.respect_priority is never");
     else
         list(r, rule, GAP(RANKS),
@@ -187,15 +222,15 @@ static void list_common_rules(const struct rules *r)
 void judge_rules(const struct judge *j, const struct judged_queue *intake,
                  const struct judged_queue *work)
 {
-    struct rules r = {.judge = j,
-                      .intake = intake,
-                      .republishes = j->conf->backend == CONF_BACKEND_RABBITMQ,
-                      .stepped_aside = judge_step_aside_reason(j, intake)};
+    struct rules r = {
+        .judge = j, .intake = intake, .republishes = j->conf->backend == CONF_BACKEND_RABBITMQ};
     judge_stepping_aside(&r);
-    if (r.republishes)
+    if (r.republishes) {
         judge_gaps(&r, work);
-    else
+    } else {
+        judge_bindings(&r);
         judge_stand_in(&r, work);
+    }
     list_rules(&r);
     list_common_rules(&r);
 }

@@ -5,6 +5,7 @@
 #include "config/to_tls.h"
 #include "io/amqp/uri.h"
 #include "io/http/client.h"
+#include "io/os/clock.h"
 #include "io/os/secret.h"
 
 #include <event2/event.h>
@@ -14,7 +15,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define ANSWER_FOR (10 * MONO_S)
+#define ANSWER_FOR   (10 * MONO_S)
+#define POLL_SPACING (400 * MONO_MS)
 
 /* A queue's answer has about 600 bytes for each consumer. */
 enum { MAX_RUNNING = 4, MAX_ANSWER_BYTES = 8 << 20 };
@@ -31,6 +33,8 @@ struct management {
     struct list waiting;
     size_t n_running;
     struct event *pump;
+    bool is_silent;
+    mono_t reserved_until;
 };
 
 struct management_call {
@@ -38,6 +42,7 @@ struct management_call {
     struct list node; /* while it waits */
     struct buf path, authorization;
     struct http_request *request; /* while it runs */
+    mono_t started_at;
     void (*done)(void *ctx, const struct management_answer *a);
     void *ctx;
 };
@@ -119,6 +124,9 @@ static void on_answer(void *ctx, const struct http_answer *a)
     struct management_call *call = ctx;
     struct management_answer answer = {.body = a->status == 200 ? a->body : NULL,
                                        .not_found = a->status == 404};
+    answer.not_json = a->status == 200 && a->body == NULL;
+    answer.broke_off = a->status == 0 && clock_now() - call->started_at < ANSWER_FOR - MONO_S;
+    call->management->is_silent = a->status == 0;
     if (answer.body == NULL)
         explain(call, a, &answer.why);
     call->done(call->ctx, &answer);
@@ -128,6 +136,7 @@ static void on_answer(void *ctx, const struct http_answer *a)
 static int start(struct management_call *call, struct err *e)
 {
     struct management *m = call->management;
+    call->started_at = clock_now();
     *e = m->unusable;
     int r = e->code;
     if (r == 0 && m->is_secure && m->tls.ctx == NULL)
@@ -205,6 +214,18 @@ void management_call_free(struct management_call *call)
     buf_fini(&call->path);
     wipe(&call->authorization);
     free(call);
+}
+
+bool management_is_silent(const struct management *m)
+{
+    return m->is_silent;
+}
+
+mono_t management_reserve(struct management *m, mono_t earliest)
+{
+    mono_t at = earliest > m->reserved_until ? earliest : m->reserved_until;
+    m->reserved_until = at + POLL_SPACING;
+    return at;
 }
 
 /* ---- life cycle ---- */

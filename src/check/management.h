@@ -7,6 +7,7 @@
 
 #include "base/compiler.h"
 #include "base/err.h"
+#include "base/mono.h"
 #include "config/conf.h"
 
 #include <jansson.h>
@@ -24,6 +25,8 @@ struct management_path {
 struct management_answer {
     json_t *body;   /* borrowed; NULL if the request has failed */
     bool not_found; /* status 404 */
+    bool not_json;  /* status 200 with a body that cannot be read */
+    bool broke_off; /* the connection ended before the time limit, without a whole answer */
     struct err why; /* why it has failed; ERR_LOST if there was no answer */
 };
 
@@ -37,6 +40,11 @@ void management_free(struct management *m);
 /* Reads the TLS files again. Returns 0, or a negative code with `e` set; the old files then stay in use. NULL
  * does nothing. */
 int management_reload(struct management *m, struct err *e) MUST_CHECK;
+
+/* Whether the request that ended last got no answer. */
+bool management_is_silent(const struct management *m);
+/* Reserves a time for a poll, at `earliest` or later. The times are spaced, so that many queues take turns. */
+mono_t management_reserve(struct management *m, mono_t earliest);
 
 /* Starts a request. `done` is called once, from the loop, and must free the call. Returns 0 or ERR_NOMEM. */
 int management_ask(struct management *m, const struct management_path *path,

@@ -33,6 +33,8 @@
 #define CONF_MAX_WINDOW  200000u /* messages held on all channels of the intake */
 #define CONF_MAX_BYTES   (1u << 20)
 
+#define CONF_MAX_IGNORED_RULES 64
+
 #define CONF_USUAL_ATTEMPTS 3
 
 #define CONF_LEVEL_AUTO (-1)

@@ -123,7 +123,8 @@ static const struct conf_option rows[] = {
           "consumers that do not come through Harbinger.")},
     {ROW("intake.ignore_rules", TEXTS, intake.ignore_rules, "[]"), .syntax = CONF_S_NAME, R, .example = "[x-team]",
      HELP("Queue arguments and policy keys that do not affect how jobs are delivered. The harbinger backend passes the workers "
-          "to RabbitMQ while the intake has one that is neither known nor listed here (docs/check.md).")},
+          "to RabbitMQ while the intake has one that is neither known nor listed here. List x-consistent-hash or "
+          "x-modulus-hash to reorder a queue behind such an exchange (docs/check.md).")},
 
     {ROW("work.queue", TEXT, work.queue, "harbinger.work"), .syntax = CONF_S_NAME, MINIMAL,
      HELP("Priority queue that workers consume from.")},

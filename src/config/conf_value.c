@@ -272,15 +272,13 @@ static int set_text(const struct conf_option *o, struct conf *c, const struct co
     return 0;
 }
 
-enum { MAX_NAMES = 64 };
-
 static int set_texts(const struct conf_option *o, struct conf *c, const struct conf_value *v,
                      char why[CONF_WHY])
 {
     bool are_uris = o->syntax == CONF_S_URI;
     if (v->n == 0 && are_uris)
         return refuse_shape(o, "the list is empty", why);
-    if (v->n > (are_uris ? MAX_URIS : MAX_NAMES))
+    if (v->n > (are_uris ? MAX_URIS : CONF_MAX_IGNORED_RULES))
         return refuse_shape(o, "the list is too long", why);
     for (size_t i = 0; i < v->n; i++) {
         const char *problem = conf_syntax_problem(o->syntax, &v->items[i]);

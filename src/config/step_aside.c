@@ -1,5 +1,7 @@
 #include "config/step_aside.h"
 
+#include "config/known_rules.h"
+
 #include <stdio.h>
 
 static bool is_zero(struct queue_number n)
@@ -27,12 +29,60 @@ const char *queue_unkept_rule(const struct queue_facts *facts, struct server_ver
     return NULL;
 }
 
+static const char *hash_type(enum queue_partition partition)
+{
+    return partition == PARTITION_CONSISTENT_HASH ? CONSISTENT_HASH
+           : partition == PARTITION_MODULUS_HASH  ? MODULUS_HASH
+                                                  : NULL;
+}
+
+static bool may_be_partition(const struct conf *conf, const struct queue_facts *facts)
+{
+    return facts->partition == PARTITION_UNDECIDED && !facts->missing &&
+           !(known_by_option(conf, text_of(CONSISTENT_HASH)) &&
+             known_by_option(conf, text_of(MODULUS_HASH)));
+}
+
+bool queue_steps_aside(const struct conf *conf, const struct queue_facts *facts,
+                       struct server_version v, struct step_aside *out)
+{
+    const char *reason = queue_unkept_rule(facts, v), *hash = hash_type(facts->partition);
+    out->fix = NULL;
+    if (reason != NULL) {
+        snprintf(out->reason, sizeof out->reason, "%s", reason);
+    } else if (hash != NULL && !known_by_option(conf, text_of(hash))) {
+        snprintf(out->reason, sizeof out->reason,
+                 "it is a partition behind an %s exchange, which keeps the jobs of a key in order",
+                 hash);
+        out->fix = "if their order does not matter, add the exchange's type to intake.ignore_rules";
+    } else if (facts->has_unknown_rule) {
+        snprintf(out->reason, sizeof out->reason,
+                 "it has the %s '%s', which Harbinger does not know",
+                 facts->unknown_is_policy ? "policy key" : "argument", facts->unknown_rule);
+        out->fix = "if that rule does not affect waiting or returned jobs, add it to "
+                   "intake.ignore_rules";
+    } else if (facts->unreadable) {
+        snprintf(out->reason, sizeof out->reason,
+                 "RabbitMQ's answer about its arguments is cut or cannot be read");
+        out->fix = conf->management.uri[0] == '\0'
+                       ? "set management.uri, or give the queue a shorter name"
+                       : "make sure that the management API at management.uri shows the queue";
+    } else if (may_be_partition(conf, facts)) {
+        snprintf(out->reason, sizeof out->reason,
+                 "the management API has not shown yet whether it is a hash partition");
+    } else {
+        return false;
+    }
+    return true;
+}
+
 const char *queue_step_aside_reason(const struct conf *conf, const struct queue_facts *facts,
                                     struct server_version v, char out[STEP_ASIDE_BYTES])
 {
-    const char *unkept = queue_unkept_rule(facts, v);
-    if (unkept == NULL)
+    struct step_aside aside;
+    if (!queue_steps_aside(conf, facts, v, &aside))
         return NULL;
-    snprintf(out, STEP_ASIDE_BYTES, "%s", unkept);
+    snprintf(out, STEP_ASIDE_BYTES, "%s%s%s", aside.reason, aside.fix != NULL ? "; " : "",
+             aside.fix != NULL ? aside.fix : "");
     return out;
 }

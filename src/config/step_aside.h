@@ -11,9 +11,18 @@
 enum { STEP_ASIDE_BYTES = 400 };
 
 /* Why Harbinger steps aside for the queue, as a clause such as "it is a stream", or NULL if it does not.
- * The text is in `out`. It may contain names that users have chosen. */
+ * The text is in `out`. It ends with the fix, if there is one, and may contain a name that a client has chosen. */
 const char *queue_step_aside_reason(const struct conf *conf, const struct queue_facts *facts,
                                     struct server_version v, char out[STEP_ASIDE_BYTES]);
+
+struct step_aside {
+    char reason[240];
+    const char *fix; /* static; NULL if only a queue without that rule helps */
+};
+
+/* The same with the fix apart from the reason. Returns false if Harbinger does not step aside. */
+bool queue_steps_aside(const struct conf *conf, const struct queue_facts *facts,
+                       struct server_version v, struct step_aside *out);
 
 /* The same for the rules that Harbinger knows and cannot keep, whatever its options. The text is static. */
 const char *queue_unkept_rule(const struct queue_facts *facts, struct server_version v);

@@ -2,21 +2,27 @@
 
 #include "check/inquiry.h"
 #include "check/judge.h"
+#include "check/sightings.h"
 #include "io/os/clock.h"
 
 #include <event2/event.h>
 #include <stdlib.h>
+#include <string.h>
 
-#define USUAL_PAUSE    (60 * MONO_S)
-#define SHORT_PAUSE    (5 * MONO_S)
-#define EXPIRING_PAUSE (10 * MONO_S)
-#define PREPARE_FOR    (3 * MONO_S)
+#define USUAL_PAUSE (60 * MONO_S)
+#define SHORT_PAUSE (5 * MONO_S)
+#define PREPARE_FOR (3 * MONO_S)
 /* A work queue that is created without the intake's policies lacks them for good, so it is worth a longer wait. */
 #define PREPARE_HEIR_FOR (10 * MONO_S)
 
 /* The management API shows the policies of a new queue after 5 s, or 10 s for a quorum queue. */
 #define AWAIT_POLICIES_FOR (12 * MONO_S)
 #define POLICY_PAUSE       (500 * MONO_MS)
+
+/* The API's statistics, which have the policies, are no fresher than this. */
+#define POLL_PAUSE (5 * MONO_S)
+/* RabbitMQ logs an error for each argument that a look asks for, and clients can declare as often as they like. */
+#define LOOK_PAUSE (10 * MONO_S)
 
 /* A node that collects no statistics never shows policies, so the short pauses must end. */
 enum { MAX_SHORT_PAUSES = 3 };
@@ -32,6 +38,13 @@ struct queue_check {
     struct verdict verdict;
     bool has_verdict;
     struct queue_number n_ready; /* in the intake */
+    struct sightings sightings;
+    bool was_just_declared; /* since the latest topology job began */
+    bool was_replaced;      /* a declaration since then has contradicted the facts */
+    mono_t may_look_at;     /* for that reason */
+    mono_t poll_at;         /* for the intake alone; 0 if no poll is planned */
+    mono_t turn_at;         /* the latest time that was reserved for one */
+    bool poll_again;        /* the inquiry under way began too early to count as a poll */
 
     struct inquiry *inquiry; /* under way, or NULL */
     unsigned due_trials;     /* for the next inquiry, in addition to the usual ones */
@@ -62,6 +75,13 @@ static void stop(struct queue_check *c)
     c->inquiry = NULL;
 }
 
+static bool holds_jobs(const struct queue_check *c)
+{
+    return c->options.conf->backend == CONF_BACKEND_HARBINGER;
+}
+
+static void on_polled(void *ctx, bool lost);
+
 static bool start(struct queue_check *c, unsigned trials, void (*done)(void *ctx, bool lost))
 {
     struct inquiry_job job = {.link = c->options.link,
@@ -69,9 +89,11 @@ static bool start(struct queue_check *c, unsigned trials, void (*done)(void *ctx
                               .evidence = &c->evidence,
                               .trials = trials,
                               .own_queues = c->preparing,
+                              .intake_only = done == on_polled,
                               .done = done,
                               .ctx = c};
     stop(c);
+    c->poll_again = false;
     return inquiry_run(&job, &c->inquiry) == 0;
 }
 
@@ -85,7 +107,7 @@ static void write_facts(const struct settings *s, struct queue_facts *facts)
 }
 
 /* AMQP's arguments are newer than the API's, because the queue may just have been replaced. */
-void queue_check_complete(struct queue_check *c, size_t index, const struct shape *shape)
+static void add_policies(struct queue_check *c, size_t index, const struct shape *shape)
 {
     struct queue_facts *facts = &c->options.topology->facts[index];
     struct settings *known = &c->known[index], fresh;
@@ -100,6 +122,59 @@ void queue_check_complete(struct queue_check *c, size_t index, const struct shap
     fresh.policy = json_incref(known->policy);
     write_facts(&fresh, facts);
     settings_fini(&fresh);
+}
+
+/* Returns whether the intake's facts have changed. */
+static bool apply_sightings(struct queue_check *c)
+{
+    struct queue_facts *facts = &c->options.topology->facts[0], before = *facts;
+    if (!holds_jobs(c))
+        return false;
+    sightings_apply(&c->sightings, c->options.conf, &c->known[0], facts);
+    return !queue_facts_equal(&before, facts);
+}
+
+static void poll_soon(struct queue_check *c)
+{
+    c->poll_again = c->inquiry != NULL;
+    c->poll_at = clock_now();
+}
+
+/* Jobs must not be reordered before the bindings of a new queue are known. */
+static void await_bindings(struct queue_check *c)
+{
+    c->sightings.partition = c->options.management != NULL ? PARTITION_UNDECIDED : PARTITION_NONE;
+}
+
+static void stop_awaiting_bindings(struct queue_check *c)
+{
+    if (c->sightings.partition == PARTITION_UNDECIDED)
+        c->sightings.partition = PARTITION_NONE;
+}
+
+static void take_shown(struct queue_check *c)
+{
+    const struct queue_facts *facts = &c->options.topology->facts[0];
+    if (facts->away)
+        return;
+    sightings_take_shown(&c->sightings, facts, &c->found[0].shape);
+    if (facts->missing) {
+        c->sightings.api = API_SILENT;
+        await_bindings(c);
+        if (!c->was_just_declared)
+            sightings_forget_declared(&c->sightings);
+    } else if (c->sightings.partition == PARTITION_UNDECIDED) {
+        poll_soon(c);
+    }
+}
+
+void queue_check_complete(struct queue_check *c, size_t index, const struct shape *shape)
+{
+    if (index == 0)
+        take_shown(c);
+    add_policies(c, index, shape);
+    if (index == 0)
+        apply_sightings(c);
 }
 
 static void log_policy(const struct queue_check *c, const char *queue, const json_t *before,
@@ -133,7 +208,8 @@ static void take_settings(struct queue_check *c, size_t index)
         write_facts(known, facts);
 }
 
-static void take_all_settings(struct queue_check *c)
+/* `is_whole`: the inquiry has ended, so an answer that is missing will not come. */
+static void take_answers(struct queue_check *c, bool is_whole)
 {
     const struct topology_of *t = c->options.topology;
     const json_t *ready = json_object_get(
@@ -142,16 +218,23 @@ static void take_all_settings(struct queue_check *c)
     for (size_t i = 0; i < t->n; i++)
         if (i == 0 || &t->facts[i] == t->work_facts)
             take_settings(c, i);
+    sightings_take_answers(&c->sightings, &c->evidence);
+    if (t->facts[0].missing)
+        await_bindings(c);
+    else if (is_whole && !c->poll_again)
+        stop_awaiting_bindings(c);
+    apply_sightings(c);
 }
 
 /* ---- before a topology check ---- */
 
 static void finish_preparing(struct queue_check *c)
 {
+    bool is_whole = c->inquiry == NULL;
     stop(c);
     evtimer_del(c->prepare_timer);
     c->preparing = false;
-    take_all_settings(c);
+    take_answers(c, is_whole);
     c->options.on_prepared(c->options.ctx);
 }
 
@@ -278,11 +361,33 @@ static mono_t next_pause(struct queue_check *c)
         awaits =
             awaits || evidence_awaits_policies(&c->evidence, c->evidence.wanted.objects[i].name);
     c->n_short_pauses = awaits ? c->n_short_pauses + 1 : 0;
-    if (may_not_read(c) || (awaits && c->n_short_pauses <= MAX_SHORT_PAUSES))
-        return SHORT_PAUSE;
-    bool counts =
-        c->options.management != NULL && c->options.conf->backend == CONF_BACKEND_HARBINGER;
-    return counts && c->options.topology->intake_facts->expires ? EXPIRING_PAUSE : USUAL_PAUSE;
+    bool is_blind = c->sightings.api == API_UNREADABLE && c->options.topology->facts[0].unreadable;
+    return may_not_read(c) || is_blind || (awaits && c->n_short_pauses <= MAX_SHORT_PAUSES)
+               ? SHORT_PAUSE
+               : USUAL_PAUSE;
+}
+
+/* A poll that the API refuses would only fill RabbitMQ's log. The count of an expiring queue cannot wait for its turn. */
+static void plan_poll(struct queue_check *c)
+{
+    mono_t now = clock_now();
+    if (c->poll_again)
+        c->poll_at = now;
+    else if (c->sightings.api != API_ANSWERED || !holds_jobs(c))
+        c->poll_at = 0;
+    else if (c->options.topology->facts[0].expires)
+        c->poll_at = now + POLL_PAUSE;
+    else if (c->turn_at > now)
+        c->poll_at = c->turn_at;
+    else
+        c->poll_at = c->turn_at = management_reserve(c->options.management, now + POLL_PAUSE);
+}
+
+static void publish(struct queue_check *c)
+{
+    plan_poll(c);
+    renew_verdict(c);
+    c->options.on_facts(c->options.ctx);
 }
 
 static void on_inquired(void *ctx, bool lost)
@@ -291,24 +396,66 @@ static void on_inquired(void *ctx, bool lost)
     stop(c);
     if (!link_is_up(c->options.link))
         return;
-    take_all_settings(c);
+    take_answers(c, true);
     mono_t pause = next_pause(c);
     if (!c->due_again) {
         c->due_at = clock_now() + pause;
         c->due_trials = pause == USUAL_PAUSE ? COUNT_WORK : 0;
     }
     c->management_is_slow = c->evidence.no_management.code == ERR_LOST;
-    renew_verdict(c);
+    publish(c);
+}
+
+static void on_polled(void *ctx, bool lost)
+{
+    struct queue_check *c = ctx;
+    stop(c);
+    if (!link_is_up(c->options.link))
+        return;
+    take_answers(c, true);
+    /* Only a whole inquiry tries the API again after a failure. */
+    mono_t retry_at = clock_now() + SHORT_PAUSE;
+    if (c->sightings.api != API_ANSWERED && c->due_at > retry_at)
+        c->due_at = retry_at;
+    publish(c);
+}
+
+/* During an inquiry the evidence has gaps, and the verdict follows at its end. */
+static void tell_changes(struct queue_check *c)
+{
+    if (!apply_sightings(c))
+        return;
+    if (c->has_verdict && c->inquiry == NULL && !c->preparing)
+        renew_verdict(c);
     c->options.on_facts(c->options.ctx);
+}
+
+static bool is_poll_due(const struct queue_check *c, mono_t now)
+{
+    return c->poll_at != 0 && now >= c->poll_at && holds_jobs(c) && c->options.management != NULL &&
+           !c->options.topology->facts[0].missing;
+}
+
+/* If memory is short, the next tick tries again. */
+static void start_due(struct queue_check *c, mono_t now)
+{
+    if (c->inquiry != NULL || c->preparing || !link_is_up(c->options.link))
+        return;
+    if (now >= c->due_at) {
+        c->due_again = false;
+        start(c, c->due_trials | (may_not_read(c) ? READ_INTAKE : 0), on_inquired);
+    } else if (is_poll_due(c, now)) {
+        start(c, 0, on_polled);
+    }
 }
 
 void queue_check_tick(struct queue_check *c, mono_t now)
 {
-    if (c->inquiry != NULL || c->preparing || now < c->due_at || !link_is_up(c->options.link))
-        return;
-    c->due_again = false;
-    /* If memory is short, the next tick tries again. */
-    start(c, c->due_trials | (may_not_read(c) ? READ_INTAKE : 0), on_inquired);
+    /* Behind an API that does not answer, each of many queues would wait for its own time limit. */
+    if (c->options.management != NULL && management_is_silent(c->options.management))
+        stop_awaiting_bindings(c);
+    start_due(c, now);
+    tell_changes(c); /* a reload may have changed intake.ignore_rules */
 }
 
 static void repeat(struct queue_check *c, unsigned trials)
@@ -337,8 +484,11 @@ static uint64_t situation_of(const struct queue_check *c)
     return situation;
 }
 
-struct topology_found *queue_check_found(struct queue_check *c)
+struct topology_found *queue_check_start_topology(struct queue_check *c)
 {
+    if (c->was_replaced)
+        c->may_look_at = clock_now() + LOOK_PAUSE;
+    c->was_just_declared = c->was_replaced = false;
     return c->found;
 }
 
@@ -354,11 +504,41 @@ void queue_check_take_topology(struct queue_check *c, const struct topology_repo
     unsigned done = before == 0 ? COUNT_WORK | (is_answered ? READ_INTAKE : 0) : 0;
     stop(c);
     repeat(c, INQUIRY_ALL_TRIALS & ~done);
-    queue_check_tick(c, clock_now());
+    start_due(c, clock_now());
 }
+
+/* ---- the clients' declarations ---- */
 
 void queue_check_declared(struct queue_check *c, struct text arguments)
 {
+    if (!holds_jobs(c))
+        return;
+    enum declared_news news = sightings_take_declared(&c->sightings, arguments, clock_now());
+    c->was_just_declared = true;
+    c->was_replaced = c->was_replaced || news == DECLARED_OTHER_QUEUE;
+    if (news != DECLARED_NOTHING_NEW)
+        poll_soon(c);
+    tell_changes(c);
+}
+
+void queue_check_doubt(struct queue_check *c)
+{
+    sightings_forget_declared(&c->sightings);
+}
+
+void queue_check_catch_up(struct queue_check *c)
+{
+    sightings_distrust_limits(&c->sightings, clock_now());
+    if (c->sightings.api != API_ANSWERED)
+        return;
+    /* A worker may have bound the queue just before it began to consume. */
+    poll_soon(c);
+    start_due(c, clock_now());
+}
+
+bool queue_check_wants_look(const struct queue_check *c, mono_t now)
+{
+    return c->was_replaced && now >= c->may_look_at;
 }
 
 /* ---- state ---- */
@@ -389,6 +569,8 @@ int queue_check_new(const struct queue_check_options *o, struct queue_check **ou
         return ERR_NOMEM;
     c->options = *o;
     evidence_init(&c->evidence, o->conf);
+    c->evidence.intake_in_force = &o->topology->facts[0];
+    await_bindings(c);
     c->prepare_timer = evtimer_new(link_base(o->link), on_prepare_timer, c);
     if (c->prepare_timer == NULL) {
         queue_check_free(c);
@@ -407,6 +589,7 @@ void queue_check_free(struct queue_check *c)
         event_free(c->prepare_timer);
     for (size_t i = 0; i < ARRAY_SIZE(c->known); i++)
         settings_fini(&c->known[i]);
+    sightings_fini(&c->sightings);
     verdict_fini(&c->verdict);
     evidence_fini(&c->evidence);
     free(c);

@@ -5,6 +5,8 @@
  * Before a topology check, the policies are read, so that a new work queue inherits them. After it, the
  * permissions are probed and the evidence is judged. RabbitMQ logs an error for each probe, so the probes are
  * repeated only after a reconnect, a reload or a change in what exists. The rest is repeated every minute.
+ * With `backend: harbinger`, the intake and its bindings are also polled every few seconds, because a new rule can
+ * make it unsafe to hold jobs.
  *
  * While the management API does not answer, the policies that it showed last stay in force.
  */
@@ -39,8 +41,8 @@ void queue_check_free(struct queue_check *c);
 /* Call it before a topology check. If it returns true, that check should wait for on_prepared, which follows
  * within seconds. */
 bool queue_check_prepare(struct queue_check *c);
-/* For `found` in the job of a topology check. */
-struct topology_found *queue_check_found(struct queue_check *c);
+/* Call it when a topology job starts. Returns the job's `found`. */
+struct topology_found *queue_check_start_topology(struct queue_check *c);
 /* For `complete` in any topology job. */
 void queue_check_complete(struct queue_check *c, size_t index, const struct shape *shape);
 /* Call it when a topology check has been answered. */
@@ -49,6 +51,13 @@ void queue_check_take_topology(struct queue_check *c, const struct topology_repo
 /* Call it with the argument table, without its length, of each declaration of the intake that the proxy has
  * relayed and RabbitMQ has accepted. It calls on_facts if the facts have changed. */
 void queue_check_declared(struct queue_check *c, struct text arguments);
+
+/* The intake may have been replaced, so the declarations before now no longer count. */
+void queue_check_doubt(struct queue_check *c);
+/* Nobody has watched the intake for a while. */
+void queue_check_catch_up(struct queue_check *c);
+/* Whether a declaration has shown that the intake was replaced since the latest topology job. */
+bool queue_check_wants_look(const struct queue_check *c, mono_t now);
 
 /* Call it once a second while the queue runs. */
 void queue_check_tick(struct queue_check *c, mono_t now);
@@ -59,7 +68,7 @@ void queue_check_again(struct queue_check *c);
 const struct verdict *queue_check_verdict(const struct queue_check *c);
 /* The intake's ready messages by the management API's latest answer; false if that did not tell. Unlike a
  * passive declaration, the question does not keep an expiring queue alive. For such a queue it is asked every
- * 10 s. */
+ * 5 s, however many queues there are. */
 bool queue_check_ready_count(const struct queue_check *c, uint64_t *out);
 /* Why the queue cannot be ready, or "". */
 const char *queue_check_obstacle(const struct queue_check *c);

@@ -45,7 +45,7 @@ static int start(struct survey *s, const struct topology_object *objects, size_t
         .objects = objects,
         .n_objects = n,
         .facts = s->options.topology->facts,
-        .found = queue_check_found(s->options.check),
+        .found = queue_check_start_topology(s->options.check),
         .complete = complete_facts,
         .done = done,
         .ctx = s,
@@ -165,11 +165,17 @@ static bool is_free(const struct survey *s)
            link_is_up(s->options.link);
 }
 
-void survey_look(struct survey *s)
+static void look(struct survey *s)
 {
     /* If memory is short, the facts stay as they are until the next look. */
     if (is_free(s))
         (void)start(s, &s->intake, 1, on_looked);
+}
+
+void survey_look(struct survey *s)
+{
+    queue_check_catch_up(s->options.check);
+    look(s);
 }
 
 void survey_doubt(struct survey *s)
@@ -177,6 +183,7 @@ void survey_doubt(struct survey *s)
     if (s->in_doubt)
         return;
     start_doubting(s);
+    queue_check_doubt(s->options.check);
     s->unanswered = true;
     s->checked_at = s->doubted_at;
     stop(s); /* its answer may be older than the loss */
@@ -204,8 +211,9 @@ void survey_tick(struct survey *s, bool failing, mono_t now)
     mono_t look_pause = now - s->doubted_at < LOOK_EAGERLY_FOR ? LOOK_EAGERLY : LOOK_LATER;
     if ((failing || s->problem[0] != '\0') && now - s->checked_at >= check_pause)
         survey_check(s);
-    else if (s->in_doubt && now - s->looked_at >= look_pause)
-        survey_look(s);
+    else if ((s->in_doubt && now - s->looked_at >= look_pause) ||
+             queue_check_wants_look(s->options.check, now))
+        look(s);
 }
 
 void survey_init(struct survey *s, const struct survey_options *o)

@@ -4,6 +4,7 @@
  * The questions come to an end, the facts hold no negative bound, and the verdict can be printed as JSON.
  */
 #include "check/judge.h"
+#include "check/partition.h"
 #include "fuzz/target.h"
 
 #include <stdlib.h>
@@ -32,7 +33,7 @@ static void check_verdict(json_t *body, const char *yaml, struct server_version 
     e.version = v;
     for (int n = 0; evidence_next_question(&e, false, &question); n++) {
         evidence_take_answer(&e, &question, &(struct management_answer){.body = body});
-        if (n > 2 * EVIDENCE_MAX_BEHIND)
+        if (n > 2 * (EVIDENCE_MAX_BEHIND + PARTITION_MAX_EXCHANGES))
             abort();
     }
     verdict_init(&verdict);

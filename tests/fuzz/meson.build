@@ -18,6 +18,7 @@ fuzz_targets = {
   'config': config_dep,
   'copy': amqp_dep, # not the whole daemon
   'deaths': amqp_dep,
+  'declared': checks_dep,
   'h2': rpc_world_dep,
   'hostport': wire_dep,
   'http': http_dep,

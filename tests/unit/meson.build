@@ -89,6 +89,7 @@ unit_tests = {
     'conf': config_dep,
     'conf_from': config_dep,
     'conf_yaml': config_dep,
+    'known_rules': config_dep,
     'step_aside': config_dep,
     'queues': config_dep,
     'to_pipeline': config_dep,
@@ -96,6 +97,7 @@ unit_tests = {
   },
   'check': {
     'judge': checks_dep,
+    'sightings': checks_dep,
   },
   'daemon': {
     'advice': daemon_dep,

@@ -67,6 +67,36 @@ struct queue_facts queue_facts_of(enum topology_queue_type type, const struct sh
     return facts;
 }
 
+static bool numbers_equal(struct queue_number a, struct queue_number b)
+{
+    return a.is_set == b.is_set && a.value == b.value;
+}
+
+bool queue_arguments_agree(const struct queue_facts *a, const struct queue_facts *b)
+{
+    return numbers_equal(a->message_ttl_ms, b->message_ttl_ms) &&
+           numbers_equal(a->max_length, b->max_length) &&
+           numbers_equal(a->max_length_bytes, b->max_length_bytes) && a->expires == b->expires &&
+           a->single_active == b->single_active && a->has_dead_letters == b->has_dead_letters &&
+           a->has_dead_letter_key == b->has_dead_letter_key &&
+           strcmp(a->dead_letter_exchange, b->dead_letter_exchange) == 0 &&
+           strcmp(a->dead_letter_key, b->dead_letter_key) == 0;
+}
+
+bool queue_facts_equal(const struct queue_facts *a, const struct queue_facts *b)
+{
+    return queue_arguments_agree(a, b) && a->type == b->type && a->missing == b->missing &&
+           a->away == b->away && a->exclusive == b->exclusive &&
+           a->arguments_known == b->arguments_known && a->policies_known == b->policies_known &&
+           a->auto_delete == b->auto_delete && a->has_delivery_limit == b->has_delivery_limit &&
+           a->delivery_limit == b->delivery_limit &&
+           numbers_equal(a->consumer_timeout_ms, b->consumer_timeout_ms) &&
+           a->max_priority == b->max_priority && a->unreadable == b->unreadable &&
+           a->partition == b->partition && a->has_unknown_rule == b->has_unknown_rule &&
+           a->unknown_is_policy == b->unknown_is_policy &&
+           strcmp(a->unknown_rule, b->unknown_rule) == 0;
+}
+
 enum { QUORUM_STANDARD_PRIORITY = 4, QUORUM_HIGHEST_PRIORITY = 31 };
 
 struct queue_priorities queue_priorities_of(const struct queue_facts *facts,

@@ -34,6 +34,17 @@ struct queue_number {
     int64_t value;
 };
 
+#define CONSISTENT_HASH "x-consistent-hash"
+#define MODULUS_HASH    "x-modulus-hash"
+
+/* Whether a queue is bound to an exchange that keeps the jobs with one key together. */
+enum queue_partition {
+    PARTITION_NONE,      /* as far as anyone can see */
+    PARTITION_UNDECIDED, /* the management API is about to tell */
+    PARTITION_CONSISTENT_HASH,
+    PARTITION_MODULUS_HASH,
+};
+
 /* The rules that RabbitMQ applies to a queue. All zero when nothing could be seen. AMQP shows the arguments
  * to a user with configure permission, and policies to nobody. */
 struct queue_facts {
@@ -55,6 +66,13 @@ struct queue_facts {
     char dead_letter_exchange[256];
     bool has_dead_letter_key;
     char dead_letter_key[256];
+
+    bool unreadable; /* an answer about its arguments was cut or could not be read */
+    /* Only check/sightings.h sets the rest, and only for the intake. */
+    enum queue_partition partition;
+    bool has_unknown_rule; /* intake.ignore_rules does not list it either */
+    bool unknown_is_policy;
+    char unknown_rule[128]; /* in printable ASCII, perhaps cut */
 };
 
 enum queue_probe { QUEUE_PROBE_NONE, QUEUE_PROBE_TYPE, QUEUE_PROBE_UNTYPED };
@@ -72,6 +90,11 @@ bool queue_probe_take(enum queue_probe *probe, const struct difference *d, struc
 
 /* The facts of a queue of this type and shape. */
 struct queue_facts queue_facts_of(enum topology_queue_type type, const struct shape *shape);
+
+/* Whether the arguments that RabbitMQ compares for classic and quorum queues alike are the same, as far as the facts
+ * show them. RabbitMQ's relaxed checks compare them too. */
+bool queue_arguments_agree(const struct queue_facts *a, const struct queue_facts *b);
+bool queue_facts_equal(const struct queue_facts *a, const struct queue_facts *b);
 
 /* How a queue orders messages by their `priority` property. */
 struct queue_priorities {

@@ -26,15 +26,24 @@ static struct text bare_value(struct text t)
     return (struct text){a, b != NULL ? (size_t)(b - a) : left};
 }
 
+/* RabbitMQ cuts its words at 255 bytes. A value is complete if it is "none" or has both of its quotes. */
+static bool is_complete(struct text value)
+{
+    const char *open = value.n > 0 ? memchr(value.p, '\'', value.n) : NULL;
+    return open != NULL ? memchr(open + 1, '\'', value.n - (size_t)(open + 1 - value.p)) != NULL
+                        : text_equal(value, text_of("none"));
+}
+
 bool difference_read(const char *words, struct difference *out)
 {
     out->arg = between(words, "inequivalent arg '", "'");
     out->received = bare_value(between(words, "received ", " but current is "));
-    out->exists = bare_value(between(words, "but current is ", "\n"));
+    struct text exists = between(words, "but current is ", "\n");
+    out->exists = bare_value(exists);
     const char *current = strstr(words, "but current is ");
     out->exists_type =
         current != NULL ? between(current, "of type '", "'") : (struct text){NULL, 0};
-    return out->arg.p != NULL && out->received.p != NULL && out->exists.p != NULL;
+    return out->arg.p != NULL && out->received.p != NULL && is_complete(exists);
 }
 
 void shape_init(struct shape *s)

@@ -29,7 +29,7 @@ struct difference {
     struct text exists_type; /* longstr, long, bool, ...; absent where the words have none */
 };
 
-/* False when the words are of another form. */
+/* False when the words are of another form, or are cut before the end of the value. */
 bool difference_read(const char *words, struct difference *out) MUST_CHECK;
 
 enum shape_kind { SHAPE_TEXT, SHAPE_NUMBER, SHAPE_BOOL };

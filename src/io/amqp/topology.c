@@ -43,6 +43,7 @@ struct topology {
     enum topology_queue_type first_type;  /* of the first object */
     uint32_t n_ready;                     /* of the current queue */
     bool missing, away, exclusive, whole; /* the current object */
+    bool unreadable; /* RabbitMQ has named a difference that could not be taken over */
     struct buf problems, warnings, notes, unmet;
     bool first_is_absent; /* the first object is missing or away */
     bool postponed;
@@ -242,6 +243,8 @@ static bool take_difference(struct topology *t, const char *words)
         return judge_type(t);
     if (known && !is_configured(o, d.arg) && shape_take(&t->shape, &d))
         return true;
+    /* A probe is refused as invalid if the queue has just been deleted. */
+    t->unreadable = strstr(words, " - invalid arg '") == NULL;
     bool is_allowed = o->inherit != NULL && !(known && is_configured(o, d.arg));
     if (!is_users_own(o) && !is_allowed)
         report_difference(t, words);
@@ -255,8 +258,10 @@ static void ask(struct topology *t);
 /* A queue that is away will come back with the rules that it had. */
 static void note_facts(const struct topology *t, struct queue_facts *facts)
 {
-    if (!t->away)
+    if (!t->away) {
         *facts = queue_facts_of(t->type, &t->shape);
+        facts->unreadable = t->unreadable;
+    }
     facts->missing = t->missing;
     facts->away = t->away;
     facts->exclusive = t->exclusive;
@@ -277,7 +282,7 @@ static void next_object(struct topology *t)
         t->first_type = t->type;
         t->first_is_absent = t->missing || t->away;
     }
-    t->missing = t->away = t->exclusive = t->whole = t->lacks_dead_letters = false;
+    t->missing = t->away = t->exclusive = t->whole = t->unreadable = t->lacks_dead_letters = false;
     t->at++;
     shape_init(&t->shape);
     t->probe = QUEUE_PROBE_NONE;

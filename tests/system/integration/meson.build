@@ -97,6 +97,10 @@ test('check', with_rabbit, args: ['--plugins', 'rabbitmq_management', '--conf', 
     python.full_path(), files('test_check.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 400, priority: 1,
   depends: [harbinger_cli, harbingerd])
+test('obstacles', with_rabbit, args: ['--plugins', 'rabbitmq_management rabbitmq_consistent_hash_exchange',
+    python.full_path(), files('test_obstacles.py')],
+  suite: ['integration', 'rabbitmq3'], protocol: 'tap', env: live_env, timeout: 300, priority: 1,
+  depends: [harbinger_cli, harbingerd])
 test('versions', with_rabbit, args: ['--plugins', 'rabbitmq_management', '--conf', 'collect_statistics_interval = 300',
     python.full_path(), files('test_versions.py')],
   suite: ['integration', 'rabbitmq3'], protocol: 'tap', env: live_env, timeout: 300, priority: 1,

@@ -81,6 +81,7 @@ static void given(const char *yaml, struct server_version version)
     if (conf.management.uri[0] == '\0')
         return;
     intake("classic", "{}", "{}");
+    answer(QUESTION_QUEUE_SOURCES(conf.intake.queue), parse("[{'source': ''}]"));
     queue(conf.parked.queue, "classic", "{}", "[]");
     queue(conf.work.queue, "classic", "{'x-max-priority': 2}", "{}");
     queue(conf.reports.queue, "classic",
@@ -119,6 +120,27 @@ static struct queue_facts facts_of(const char *type, const char *arguments, cons
     settings_fini(&s);
     return facts;
 }
+
+START_TEST(each_obstacle_is_a_finding_with_its_fix)
+{
+    given(MANAGED HARBINGER, v4_2);
+    intake("classic", "{}", "{'delayed-retry-min': 5}");
+    says("findings", "because it has the policy key 'delayed-retry-min', which Harbinger does not");
+    says("findings", "add it to intake.ignore_rules");
+
+    given(MANAGED HARBINGER, v4_2);
+    answer(QUESTION_QUEUE_SOURCES(conf.intake.queue), parse("[{'source': 'accounts'}]"));
+    says("not_checked", "is a hash partition");
+    answer(QUESTION_EXCHANGE("accounts"), parse("{'type': 'x-modulus-hash'}"));
+    says("findings", "because it is a partition behind an x-modulus-hash exchange");
+    says("rules", "stepped aside");
+
+    given(HARBINGER, v4_2);
+    evidence.found[0].whole = false;
+    evidence.wanted.facts[0].unreadable = true;
+    says("findings", "is cut or cannot be read\", \"fix\": \"set management.uri");
+}
+END_TEST
 
 START_TEST(the_smaller_number_and_the_arguments_text_apply)
 {
@@ -260,7 +282,8 @@ END_TEST
 
 Suite *suite(void)
 {
-    const TTest *const tests[] = {the_smaller_number_and_the_arguments_text_apply,
+    const TTest *const tests[] = {each_obstacle_is_a_finding_with_its_fix,
+                                  the_smaller_number_and_the_arguments_text_apply,
                                   a_limit_wins_over_unlimited_from_4_0_on,
                                   the_policys_overflow_wins_only_on_a_quorum_queue,
                                   a_verdict_is_complete_only_if_everything_was_seen,

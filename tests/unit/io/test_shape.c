@@ -32,6 +32,20 @@ START_TEST(words_are_taken_apart)
 }
 END_TEST
 
+/* Wherever the words are cut, no part of a value passes for the whole. */
+START_TEST(a_cut_value_is_not_read)
+{
+    static const char whole[] = WORDS("x-message-ttl", "none", "the value '2500' of type 'long'");
+    for (int n = 0; n < (int)sizeof whole; n++) {
+        char words[sizeof whole + 3];
+        struct difference d;
+        snprintf(words, sizeof words, "%.*s...", n, whole);
+        ck_assert_msg(!difference_read(words, &d) || text_equal(d.exists, text_of("2500")), "%s",
+                      words);
+    }
+}
+END_TEST
+
 /* Each difference is taken over once; the same one again means that taking it over does not help.
  */
 START_TEST(differences_are_taken_over_once)
@@ -98,7 +112,8 @@ END_TEST
 
 Suite *suite(void)
 {
-    const TTest *const tests[] = {words_are_taken_apart, differences_are_taken_over_once,
-                                  no_type_is_classic, what_does_not_fit_is_left, NULL};
+    const TTest *const tests[] = {words_are_taken_apart,           a_cut_value_is_not_read,
+                                  differences_are_taken_over_once, no_type_is_classic,
+                                  what_does_not_fit_is_left,       NULL};
     return suite_of("shape", tests);
 }

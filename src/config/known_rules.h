@@ -1,0 +1,20 @@
+/*
+ * The queue arguments and policy keys that Harbinger knows. It keeps such a rule, steps aside for it (step_aside.h), or
+ * knows that the rule does not care who holds a job. Any other rule may act on the jobs that are ready in RabbitMQ, and
+ * would then miss those that Harbinger holds. Pure.
+ */
+#ifndef HARBINGER_CONFIG_KNOWN_RULES_H
+#define HARBINGER_CONFIG_KNOWN_RULES_H
+
+#include "base/text.h"
+#include "config/conf.h"
+
+/* An argument without the prefix "x-" counts as known: it is the application's own, and RabbitMQ only stores it. */
+bool known_argument(struct text name);
+bool known_policy_key(struct text name);
+
+/* Whether intake.ignore_rules has this name. The prefix "x-" is optional on both sides, so one entry covers an
+ * argument and the policy key with the same meaning. */
+bool known_by_option(const struct conf *conf, struct text name);
+
+#endif
