@@ -12,9 +12,16 @@ lowest and the highest, and a ratio is the median of each round's.
 
 `prefetch_250` is `live` with workers that ask for 250 messages at a time. It compares RabbitMQ alone with the proxy at its
 default settings, where it learns durations and chooses each worker's window. The column `sidecar` is the daemon's CPU time.
+
+Both also run with the workers behind HAProxy as a bare TCP relay, and behind the proxy in shadow mode, where it passes them to
+RabbitMQ and only watches. For HAProxy, `sidecar` is its CPU time. With --passing only these two run, beside RabbitMQ alone.
 """
 import json
+import shutil
+import socket
+import subprocess
 import sys
+import tempfile
 
 from measure import broker_pid, cpu_us, median_ratio, say, spread  # first: it finds what the tests share
 import arm as arms
@@ -22,8 +29,8 @@ import harness
 import workers as fleet
 from flood import Flood, flood
 
-AS_JSON, QUICK = "--json" in sys.argv[1:], "--quick" in sys.argv[1:]
-ROUNDS = 1 if QUICK else 5
+AS_JSON, QUICK, PASSING_ONLY = (flag in sys.argv[1:] for flag in ("--json", "--quick", "--passing"))
+ROUNDS = 1 if QUICK else 9 if PASSING_ONLY else 5
 LIVE, DRAIN, RATE, STEADY_S, HELD = (10000, 10000, 500, 3, 20000) if QUICK else (60000, 30000, 500, 8, 100000)
 STATIC = {"mode": "static", "policy": "paper", "rpc.listen": "", **{f"static.k{level}": level for level in range(3)}}
 INTAKE, WORK, ALONE = "harbinger.intake", "harbinger.work", "bench.alone"
@@ -52,6 +59,44 @@ class Alone:
 
     def start(self):
         """What follows the workers' start, where the messages wait already."""
+
+    def sidecar_pids(self):
+        return [self.daemon.process.pid] if self.daemon else []
+
+
+class Relay(Alone):
+    """The workers reach RabbitMQ through HAProxy, which has one thread as harbingerd does."""
+
+    def __enter__(self):
+        super().__enter__()
+        address = fleet.free_address()
+        host, port = address.split(":")
+        self.workers = f"amqp://guest:guest@{address}/%2f"
+        self.config = tempfile.NamedTemporaryFile("w", suffix=".cfg", encoding="ascii")
+        self.config.write("global\n nbthread 1\n maxconn 100\n"
+                          f"listen amqp\n mode tcp\n bind {address}\n"
+                          " timeout connect 5s\n timeout client 1h\n timeout server 1h\n"
+                          f" server rabbitmq 127.0.0.1:{harness.amqp_port()}\n")
+        self.config.flush()
+        self.process = subprocess.Popen([shutil.which("haproxy") or "/usr/sbin/haproxy", "-db", "-f", self.config.name])
+
+        def listens():
+            assert self.process.poll() is None, "HAProxy has ended"
+            with socket.socket() as probe:
+                return probe.connect_ex((host, int(port))) == 0
+        harness.wait_until(listens, 20, "HAProxy")
+        return self
+
+    def __exit__(self, *_):
+        self.process.kill()
+        self.process.wait()
+        self.config.close()
+
+    def options(self):
+        return {"types": 3}
+
+    def sidecar_pids(self):
+        return [self.process.pid]
 
 
 class Hop(Alone):
@@ -105,13 +150,35 @@ class DefaultProxy(Proxy):
         self.settings = {name: self.settings[name] for name in ("backend", "proxy.listen", "rpc.listen")}
 
 
-ARMS = {"alone": Alone, "alone_3": lambda: Alone(levels=3), "hop": Hop, "proxy": Proxy, "proxy_default": DefaultProxy}
+class Shadow(DefaultProxy):
+    """The proxy passes the workers to the same queue as HAProxy does, and watches."""
+    intake, work = ALONE, ALONE
+
+    def __enter__(self):
+        Alone.__enter__(self)
+        self.settings.update({"mode": "shadow", "intake.queue": ALONE})
+        return super().__enter__()
+
+    def __exit__(self, kind, *details):
+        try:
+            if kind is None:
+                status = self.daemon.status()
+                assert status["broker"]["proxy"]["delivered"] == 0, f"it has held jobs: {status}"
+                assert json.loads(self.daemon.http("/keys")[1])["total"] > 0, f"it has not watched: {status}"
+        finally:
+            super().__exit__(kind, *details)
+
+
+ARMS = {"alone": Alone, "alone_3": lambda: Alone(levels=3), "hop": Hop, "proxy": Proxy, "proxy_default": DefaultProxy,
+        "relay": Relay, "proxy_shadow": Shadow}
+PASSING = ("relay", "proxy_shadow")
 TITLES = {"alone": "RabbitMQ alone", "alone_3": "RabbitMQ alone, 3 levels", "hop": "republishing, 3 levels",
-          "proxy": "proxy, 3 levels", "proxy_default": "proxy, default settings"}
+          "proxy": "proxy, 3 levels", "proxy_default": "proxy, default settings",
+          "relay": "HAProxy", "proxy_shadow": "proxy, shadow mode"}
 
 
 def measured(arm, count, **options):
-    pids = [broker_pid()] + ([arm.daemon.process.pid] if arm.daemon else [])
+    pids = [broker_pid()] + arm.sidecar_pids()
     result = flood(harness.AMQP, arm.intake, arm.workers, arm.work, count, cpu=pids, **arm.options(), **options)
     assert result["again"] == 0, f"{result['again']} messages came more than once"
     result["broker_us"], *sidecar = result["cpu_us"]
@@ -153,10 +220,13 @@ def drain(arm):
 
 # Each subject's measurement, its title, and the arms that it runs on.
 WITH_LEVELS = ("alone", "alone_3", "hop", "proxy")
-SUBJECTS = {"live": (live, f"live, {LIVE:,}", (*WITH_LEVELS, "proxy_default")),
-            "prefetch_250": (prefetch_250, f"live, prefetch 250, {LIVE:,}", ("alone", "proxy_default")),
+SUBJECTS = {"live": (live, f"live, {LIVE:,}", (*WITH_LEVELS, "proxy_default", *PASSING)),
+            "prefetch_250": (prefetch_250, f"live, prefetch 250, {LIVE:,}", ("alone", "proxy_default", *PASSING)),
             "steady": (steady, f"steady, {RATE} a second", WITH_LEVELS),
             "drain": (drain, f"drain, {DRAIN:,}", WITH_LEVELS)}
+if PASSING_ONLY:
+    ARMS = {name: ARMS[name] for name in ("alone", *PASSING)}
+    SUBJECTS = {name: SUBJECTS[name] for name in ("live", "prefetch_250")}
 
 
 def memory():
@@ -205,6 +275,12 @@ def targets(rounds, bytes_per_message):
     def column(subject, arm, name):
         return [run[name] for run in rounds[subject][arm]]
     out = []
+    if "proxy_shadow" in rounds["live"]:
+        for subject, prefetch in (("live", 1), ("prefetch_250", 250)):
+            ratio = median_ratio(column(subject, "proxy_shadow", "per_s"), column(subject, "relay", "per_s"))
+            out.append((f"prefetch {prefetch}, shadow mode to HAProxy", round(ratio, 2), ">= 0.95", ratio >= 0.95))
+    if PASSING_ONLY:
+        return out
     if "proxy" in rounds["live"]:
         for arm, wanted in (("alone_3", 1.5), ("hop", 2.5)):
             ratio = median_ratio(column("live", "proxy", "per_s"), column("live", arm, "per_s"))
@@ -232,9 +308,10 @@ def report(rounds, held):
         for arm, runs in arms_of.items():
             text, results[subject][arm] = row(TITLES[arm], runs)
             print(text, file=out)
-    middle, low, high = spread(held, 0)
-    results["bytes_per_message"] = {"median": middle, "low": low, "high": high, "through_proxy": "proxy" in rounds["live"]}
-    print(f"\nheld messages of 256 bytes: {middle:,.0f} [{low:,.0f}-{high:,.0f}] bytes each", file=out)
+    middle, low, high = spread(held or [0], 0)
+    if held:
+        results["bytes_per_message"] = {"median": middle, "low": low, "high": high, "through_proxy": "proxy" in rounds["live"]}
+        print(f"\nheld messages of 256 bytes: {middle:,.0f} [{low:,.0f}-{high:,.0f}] bytes each", file=out)
     print("\ntargets", file=out)
     results["targets"] = []
     for what, value, wanted, met in targets(rounds, middle):
@@ -246,7 +323,7 @@ def report(rounds, held):
 
 def main():
     names = [name for name in ARMS if not name.startswith("proxy") or arms.proxy_is_built()]
-    if "proxy" not in names:
+    if not arms.proxy_is_built():
         say("this harbingerd has no proxy: the other arms alone")
     rounds = {subject: {name: [] for name in names if name in runs_on} for subject, (_, _, runs_on) in SUBJECTS.items()}
     held = []
@@ -257,7 +334,8 @@ def main():
                 for subject, (measure, _, runs_on) in SUBJECTS.items():
                     if name in runs_on:
                         rounds[subject][name].append(measure(arm))
-        held.append(memory())
+        if not PASSING_ONLY:
+            held.append(memory())
     report(rounds, held)
 
 

@@ -119,5 +119,7 @@ test('rpc durable', with_rabbit, args: [python.full_path(), files('test_rpc_dura
 test('spill cli', with_rabbit, args: ['--plugins', 'rabbitmq_management', '--conf', 'collect_statistics_interval = 300',
     python.full_path(), files('test_spill_cli.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 300, depends: harbinger_cli)
+test('shadow', with_rabbit, args: [python.full_path(), files('test_shadow.py')],
+  suite: 'integration', protocol: 'tap', env: live_env, timeout: 180, depends: harbingerd)
 test('gain live', with_rabbit, args: [python.full_path(), files('test_gain.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 180, depends: [harbinger_cli, harbingerd])

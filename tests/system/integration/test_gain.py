@@ -62,7 +62,7 @@ def _clear_backlog(v: Vhost, daemon: Daemon, channel: Any, kinds: list[str]) -> 
     before = sum(_counts(daemon, "latency").values())
     for kind in kinds:
         v.channel.basic_publish("", INTAKE, b"", pika.BasicProperties(app_id="shop", type=kind))
-    jobs = channel.consume(WORK, inactivity_timeout=20)
+    jobs = channel.consume(INTAKE if "proxy.listen" in daemon.settings else WORK, inactivity_timeout=20)
     for _ in kinds:
         method, properties, _ = next(jobs)
         time.sleep(SECONDS[properties.type])
