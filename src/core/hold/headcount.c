@@ -21,6 +21,8 @@ void headcount_ask(struct headcount *c, uint32_t known, mono_t now)
 
 void headcount_answer(struct headcount *c, uint32_t ready, uint32_t consumers, mono_t now)
 {
+    /* Answers that lie far apart do not show that an excess has lasted. */
+    bool follows_closely = c->asked_at - c->as_of <= 2 * HEADCOUNT_LASTS;
     c->as_of = c->asked_at;
     c->unanswered_since = 0;
     c->ready = ready;
@@ -31,7 +33,7 @@ void headcount_answer(struct headcount *c, uint32_t ready, uint32_t consumers, m
         return;
     }
     c->least_count = consumers < c->least_count ? consumers : c->least_count;
-    if (c->excess_since == 0 || c->least_count <= c->most_known_in_excess) {
+    if (c->excess_since == 0 || !follows_closely || c->least_count <= c->most_known_in_excess) {
         c->excess_since = now;
         c->least_count = consumers;
         c->most_known_in_excess = c->most_known;
