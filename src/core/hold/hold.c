@@ -222,7 +222,7 @@ static void leave(const struct step *s, struct hold_decision *d)
 {
     struct hold *h = s->h;
     const struct hold_facts *f = s->f;
-    mono_t deadline = s->now + drain_time(d->obstacle);
+    mono_t deadline = s->now + (h->setback == HOLD_NO_OBSTACLE ? drain_time(d->obstacle) : 0);
     h->drains_until =
         h->decision.state == HOLD_HOLDING ? deadline : mono_min(h->drains_until, deadline);
     if (f->intake.waiting == 0 || !(has_passable_workers(s) || has_bound_workers(s)))

@@ -53,8 +53,8 @@ static bool has_stalled(const struct step *s)
     bool has_room =
         f->workers.has_room || (h->stalled_since != 0 && was_within(s, h->polled_at, PATIENCE));
     track(s, &h->stalled_since,
-          was_taking(s) && f->intake.link_is_up && job_waits && has_room &&
-              f->workers.n_started == h->n_started);
+          (was_taking(s) || s->now < h->drains_until) && f->intake.link_is_up && job_waits &&
+              has_room && f->workers.n_started == h->n_started);
     h->n_started = f->workers.n_started;
     return f->workers.has_room && has_lasted(s, h->stalled_since, PATIENCE);
 }
