@@ -48,7 +48,8 @@ static bool has_stalled(const struct step *s)
     struct hold *h = s->h;
     const struct hold_facts *f = s->f;
     bool job_waits = f->intake.startable > 0 || f->queue.spilled > 0 || h->count.ready > 0 ||
-                     h->count.unanswered_since != 0;
+                     h->count.unanswered_since != 0 ||
+                     (s->peers.one_has_spare && f->intake.waiting == 0);
     /* A worker that polls shows its room only now and then. */
     bool has_room =
         f->workers.has_room || (h->stalled_since != 0 && was_within(s, h->polled_at, PATIENCE));
