@@ -42,10 +42,10 @@ static struct replica_load load_of(const struct step *s, uint32_t limit)
     const struct hold *h = s->h;
     const struct hold_intake *i = &s->f->intake;
     uint32_t held = i->unacked - i->returning;
-    /* A worker that polls has no slot between two requests, and still wants its share. */
-    bool polls = s->f->workers.slots == 0 && was_within(s, h->polled_at, PATIENCE);
+    /* A worker has no slot between two polls, or while it is full of jobs from RabbitMQ. It still takes part. */
+    uint32_t slots = s->f->workers.slots > 0 ? s->f->workers.slots : has_passable_workers(s);
     return (struct replica_load){
-        .slots = smaller(polls ? 1 : s->f->workers.slots, h->own_limit),
+        .slots = smaller(slots, h->own_limit),
         .held = held,
         .waiting = held - smaller(s->f->workers.in_flight, held),
         .room = held < limit && !i->is_full ? limit - held : 0,
