@@ -83,6 +83,8 @@ static void note_workers(const struct step *s)
         h->worked_at = s->now;
     if (s->f->intake.has_pinned)
         h->pinned_at = s->now;
+    if (w->n_started != h->n_started)
+        h->job_started_at = s->now;
     h->was_watched = h->was_watched || w->are_watched;
     track(s, &h->workers_since, has_passable_workers(s));
     share_measure(&h->share, w->n_finished, w->in_flight, s->now);

@@ -179,7 +179,7 @@ struct hold {
     mono_t started_at, stepped_at;
 
     /* when each was last seen */
-    mono_t worked_at, polled_at, bound_at, pinned_at;
+    mono_t worked_at, polled_at, bound_at, pinned_at, job_started_at;
     mono_t shared_until;
 
     /* since when each has lasted */

@@ -3,6 +3,8 @@
 /* Another replica that restarts or reconnects is away for a moment only. */
 #define SHARED_FOR (60 * MONO_S)
 
+#define SPEED_REFUTED_AFTER (2 * MONO_S) /* without the start of a job */
+
 static uint32_t smaller(uint64_t a, uint32_t b)
 {
     return a < b ? (uint32_t)a : b;
@@ -66,6 +68,10 @@ static uint32_t share_with_replicas(const struct step *s)
         .others = s->f->replicas.loads,
         .n_others = s->o->idle_after > 0 && is_subscribed(s) ? s->f->replicas.n : 0,
     };
+    /* Jobs that the workers should clear in a moment are not moved. But the speed that says so outlasts the fast jobs. */
+    if (!was_within(s, h->job_started_at, SPEED_REFUTED_AFTER) &&
+        view.own.slots * view.own.done >= view.own.busy_s)
+        view.own.done = view.own.busy_s = 0;
     uint32_t excess = share_decide(&h->share, &view, s->now);
     return s->f->intake.returning == 0
                ? excess
