@@ -43,13 +43,16 @@ static struct replica_load load_of(const struct step *s, uint32_t limit)
 {
     const struct hold *h = s->h;
     const struct hold_intake *i = &s->f->intake;
+    const struct hold_workers *w = &s->f->workers;
     uint32_t held = i->unacked - i->returning;
-    /* A worker has no slot between two polls, or while it is full of jobs from RabbitMQ. It still takes part. */
-    uint32_t slots = s->f->workers.slots > 0 ? s->f->workers.slots : has_passable_workers(s);
+    /* Workers without a slot still take part. One that polls counts as a free slot, and consumers, which are full of jobs from
+     * RabbitMQ, as a taken one. */
+    uint32_t slots = w->slots > 0 ? w->slots : has_passable_workers(s);
+    bool is_taken = w->slots == 0 && w->local + w->passed > 0;
     return (struct replica_load){
         .slots = smaller(slots, h->own_limit),
-        .held = held,
-        .waiting = held - smaller(s->f->workers.in_flight, held),
+        .held = held + is_taken,
+        .waiting = held - smaller(w->in_flight, held),
         .room = held < limit && !i->is_full ? limit - held : 0,
         .capped = h->share.cap > 0,
         .done = h->share.done,
