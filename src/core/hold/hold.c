@@ -204,13 +204,19 @@ static bool should_restore(const struct step *s, enum hold_obstacle obstacle)
     return obstacle != HOLD_IDLE || has_lasted(s, s->h->started_at, s->o->idle_after);
 }
 
-/* The waiting jobs for which the limit has no place. */
+/* The waiting jobs for which the limit has no place. If running jobs belong to cancelled subscriptions, the others have room
+ * for a whole limit of waiting ones. Those would come again at once, unless another worker is free. */
 static uint32_t surplus_of(const struct step *s, const struct hold_decision *d)
 {
     const struct hold_intake *i = &s->f->intake;
     uint32_t kept = i->unacked - i->returning;
     uint32_t over = kept > d->limit ? kept - d->limit : 0;
-    return d->limit == 0 || over > i->waiting ? i->waiting : over;
+    const struct headcount *c = &s->h->count;
+    bool may_be_wanted =
+        c->ready == 0 && (c->consumers > i->counted || (d->passes && has_passable_workers(s)));
+    uint32_t stay = may_be_wanted ? 0 : d->limit;
+    uint32_t spare = i->waiting > stay ? i->waiting - stay : 0;
+    return d->limit == 0 || over > spare ? spare : over;
 }
 
 /* A job that went back before the subscriptions are cancelled would come again at once. The slots of bound workers come and
@@ -248,6 +254,8 @@ static void leave(const struct step *s, struct hold_decision *d)
     uint32_t surplus = surplus_of(s, d);
     track(s, &h->surplus_since, surplus > 0 && !drains && !(is_pinned && f->intake.cannot_copy));
     d->give_back = h->surplus_since != 0 && may_give_back(s, d) ? surplus : 0;
+    if (d->give_back > 0 && d->limit > 0)
+        h->surplus_since = s->now;
     d->restores = should_restore(s, d->obstacle);
     bool is_switching = (is_anchored && !is_lean && has_passable_workers(s)) ||
                         (d->limit == 0 && f->intake.most_subscribed > 0);
