@@ -3,7 +3,7 @@
 /* Another replica that restarts or reconnects is away for a moment only. */
 #define SHARED_FOR (60 * MONO_S)
 
-#define SPEED_REFUTED_AFTER (2 * MONO_S) /* without the start of a job */
+#define STILL_AFTER (2 * MONO_S) /* without the start of a job */
 
 static uint32_t smaller(uint64_t a, uint32_t b)
 {
@@ -71,9 +71,12 @@ static uint32_t share_with_replicas(const struct step *s)
         .others = s->f->replicas.loads,
         .n_others = s->o->idle_after > 0 && is_subscribed(s) ? s->f->replicas.n : 0,
     };
+    bool stands_still = !was_within(s, h->job_started_at, STILL_AFTER);
+    /* The others give jobs only to a replica without a cap. */
+    if (stands_still && view.own.held < view.own.slots)
+        h->share.cap = 0;
     /* Jobs that the workers should clear in a moment are not moved. But the speed that says so outlasts the fast jobs. */
-    if (!was_within(s, h->job_started_at, SPEED_REFUTED_AFTER) &&
-        view.own.slots * view.own.done >= view.own.busy_s)
+    if (stands_still && view.own.slots * view.own.done >= view.own.busy_s)
         view.own.done = view.own.busy_s = 0;
     uint32_t excess = share_decide(&h->share, &view, s->now);
     return s->f->intake.returning == 0
