@@ -11,6 +11,7 @@ const struct command commands[] = {
      "oldest      how long the level's next job has waited since its arrival\n"
      "clock       the level's virtual clock, if levels share worker time by weights\n"
      "learned     durations learned from acks; only 'harbinger keys' includes Celery's events\n"
+     "Only the jobs that Harbinger holds are counted, so a queue that it passes shows none.\n"
      "With --http, the command prints one screen of 'harbinger top', or /status with --json. It "
      "also\n"
      "falls back to HTTP if no address is given and gRPC does not answer.\n",
@@ -28,8 +29,10 @@ const struct command commands[] = {
     {"dlq purge", "ID | --all, and --yes", "delete dead letters permanently",
      "Without --yes nothing is dropped.\n", cli_dlq_purge_options, .over_grpc = cli_dlq_purge},
     {"drain", "[--wait] [--json]", "stop accepting new jobs, and finish the ones that are there",
-     "The daemon accepts no new jobs until it is restarted.\n", cli_drain_options,
-     .over_grpc = cli_drain},
+     "The daemon takes no new jobs until it is restarted. The proxy's workers then get the "
+     "intake's\n"
+     "jobs from RabbitMQ. To switch one queue on all replicas and back, use 'harbinger bypass'.\n",
+     cli_drain_options, .over_grpc = cli_drain},
     {"advise", "RECORDING [-c FILE] [--queue NAME] [OPTION]...",
      "suggest better keys from a recording",
      "RECORDING is the folder of harbingerd's recorder.path, or one of its files. Each field is\n"
@@ -39,13 +42,24 @@ const struct command commands[] = {
      "it\n"
      "also gains 5 % on the last third. The command prints the lines for the configuration.\n",
      cli_advise_options, cli_advise},
+    {"bypass", "[QUEUE [--off]] [-c FILE] [OPTION]...",
+     "make a queue plain RabbitMQ for a while, as for a migration",
+     "Every replica passes the queue's workers to RabbitMQ and gives its waiting jobs back. "
+     "Workers\n"
+     "stay connected. The command returns when all waiting jobs are in the queue. The bypass is\n"
+     "recorded in RabbitMQ, so it lasts through restarts until --off ends it, and harbingerd need\n"
+     "not run. Use harbingerd's configuration. Without QUEUE, the bypassed queues are listed.\n"
+     "Exit status: 0 done, 1 refused, or a replica may still hold jobs, 3 RabbitMQ could not be\n"
+     "reached.\n",
+     cli_bypass_options, cli_bypass, true},
     {"check", "[-c FILE] [--set KEY=VALUE]... [--json]",
      "check a configuration and its RabbitMQ for problems",
      "Reads the configuration as harbingerd does, tests its permissions, and inspects the\n"
      "queues and exchanges that it names. Prints each finding with its fix, and whether Harbinger\n"
      "keeps each of the intake's rules. Changes nothing. Policies and consumers are checked only\n"
      "with management.uri. With a list of queues, it checks all named entries, or the one that\n"
-     "--queue selects. It also warns about public ports that have no token or TLS.\n"
+     "--queue selects. It also warns about public ports that have no token or TLS, and about a\n"
+     "running daemon that does not order a queue's jobs.\n"
      "Exit status: 0 no problem, 1 a problem was found, 3 no problem was found, but the check is\n"
      "incomplete. Warnings do not change it.\n",
      cli_check_options, cli_check, true},
@@ -200,7 +214,8 @@ const struct command commands[] = {
      cli_spill_status_options, cli_spill_status, true},
     {"spill restore", "[-c FILE] [--set KEY=VALUE]... [--queue NAME] [--delete] [OPTION]...",
      "move spilled jobs back into their queue, oldest first",
-     "Stop harbingerd first, and use its configuration. A job leaves its spill queue when\n"
+     "A running harbingerd does this by itself when it stops holding the queue. Use the command,\n"
+     "with the daemon's configuration, when none runs. A job leaves its spill queue when\n"
      "RabbitMQ has confirmed it in the queue, so an interruption loses nothing, and a kill can\n"
      "duplicate one batch. The command stops at the queue's length limit; run it again later.\n"
      "It sees a limit or a TTL that a policy sets only with management.uri.\n"

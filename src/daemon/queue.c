@@ -133,10 +133,10 @@ void queue_facts_changed(struct queue *q)
     if (q->intake == NULL && !q->options.conf->is_listed)
         return;
     if (missing && !q->was_missing) {
-        log_event(
-            q->options.log, LOG_WARN, "intake.missing", "queue=" LOG_Q " effect=" LOG_Q, name_of(q),
-            q->options.conf->intake.create ? "no jobs flow until it is created again"
-                                           : "Harbinger waits until the application declares it");
+        log_event(q->options.log, LOG_WARN, "intake.missing", "queue=" LOG_Q " effect=" LOG_Q,
+                  name_of(q),
+                  queue_may_create_intake(q) ? "no jobs flow until it is created again"
+                                             : "Harbinger waits until the application declares it");
         if (q->was_present) /* jobs from before the daemon's start may belong to a queue that is being migrated */
             (void)spill_purge(q->spill);
         tell_gone(q);
@@ -207,7 +207,7 @@ static void on_prepared(void *ctx)
 
 void queue_connected(struct queue *q)
 {
-    survey_connected(&q->survey);
+    queue_survey_when_known(q);
     steering_review_soon(q);
 }
 
@@ -226,7 +226,7 @@ static bool stand_in_was_lost(struct queue *q)
 static bool may_lack_topology(const struct queue *q)
 {
     struct backend_stats s;
-    if (q->was_missing && !q->options.conf->intake.create)
+    if (q->was_missing && !queue_may_create_intake(q))
         return false;
     queue_backend_stats(q, &s);
     return (!intake_view(q->intake).is_up && q->aside[0] == '\0') || s.parking.n_stuck > 0 ||
@@ -294,7 +294,7 @@ void queue_reload(struct queue *q)
     meter_reload(&q->meter);
     steering_review_soon(q);
     if (q->sm.state == QUEUE_STARTING && q->has_tried && link_is_up(q->options.consume))
-        survey_connected(&q->survey);
+        queue_survey_when_known(q);
 }
 
 void queue_set_window_bytes(struct queue *q, uint64_t bytes)
@@ -474,6 +474,7 @@ int queue_new(const struct queue_options *o, struct queue **out, struct err *err
         queue_free(q);
         return r;
     }
+    queue_join_bypasses(q);
     *out = q;
     return 0;
 }
@@ -482,6 +483,7 @@ void queue_free(struct queue *q)
 {
     if (q == NULL)
         return;
+    bypass_leave(&q->bypass);
     replica_queue_free(q->replicas);
     survey_fini(&q->survey);
     queue_check_free(q->check);

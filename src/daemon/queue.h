@@ -22,6 +22,7 @@
 #include "daemon/advice.h"
 #include "daemon/backend.h"
 #include "daemon/backend/stats.h"
+#include "daemon/bypass.h"
 #include "daemon/gain/meter.h"
 #include "daemon/intake/intake.h"
 #include "daemon/learn/celery_events.h"
@@ -45,6 +46,7 @@ struct queue_options {
     struct link *consume, *publish;
     struct listeners *listeners;
     struct replicas *replicas;
+    struct bypasses *bypasses;
     struct recorder *recorder;     /* NULL without recorder.path */
     struct management *management; /* NULL without management.uri */
     bool is_matched;               /* a glob has taken it on */
@@ -64,6 +66,8 @@ struct queue {
     struct survey survey;
     struct queue_check *check;
     struct steering steering;
+    struct bypass bypass;
+    bool owes_survey; /* the link has come up, and the survey waits for the marker */
     struct losses losses;
     char aside[STEP_ASIDE_BYTES]; /* the rule that Harbinger cannot keep, or "" */
     bool was_missing;             /* the intake, when the log last said so */

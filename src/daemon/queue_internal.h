@@ -29,4 +29,13 @@ void queue_describe_to_intake(struct queue *q);
 /* Whether workers that name work.queue at the proxy have been turned away, and that queue is still not there. */
 bool queue_lacks_stand_in(const struct queue *q);
 
+/* queue_bypass.c */
+
+void queue_join_bypasses(struct queue *q);
+/* Calls survey_connected as soon as it is known whether the queue is bypassed. */
+void queue_survey_when_known(struct queue *q);
+bool queue_may_create_intake(const struct queue *q);
+/* Whether the queue must not begin to hold, because it may be bypassed. */
+bool queue_awaits_marker(const struct queue *q);
+
 #endif

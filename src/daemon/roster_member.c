@@ -99,6 +99,7 @@ static int make_queue(struct member *m, bool is_matched, struct err *err)
         .listeners = m->roster->options.listeners,
         .management = m->vhost->management,
         .replicas = m->vhost->replicas,
+        .bypasses = m->vhost->bypasses,
         .recorder = m->roster->options.recorder,
         .is_matched = is_matched,
         .on_started = on_started,

@@ -33,7 +33,8 @@ static struct hold_queue gather_queue(struct queue *q, const struct spill_stats 
         queue_step_aside_reason(q->options.conf, f, link_server_version(q->options.consume), q->aside) == NULL)
         q->aside[0] = '\0';
     return (struct hold_queue){
-        .is_unchecked = q->intake == NULL || (q->survey.in_doubt && !q->survey.unanswered),
+        .is_unchecked = q->intake == NULL || queue_awaits_marker(q) ||
+                        (q->survey.in_doubt && !q->survey.unanswered),
         .is_in_doubt = q->survey.in_doubt && q->survey.unanswered,
         .has_rule = q->aside[0] != '\0',
         .is_classic = f->type == TOPOLOGY_CLASSIC,
@@ -116,6 +117,7 @@ void steering_gather(struct queue *q, struct steering_input *out)
     out->facts = (struct hold_facts){
         .is_stopping = q->sm.state == QUEUE_STOPPING && !q->is_leaving,
         .is_removed = q->is_leaving,
+        .bypassed = q->bypass.is_on,
         .is_drained = q->intake_stopped,
         .has_successor = q->has_successor,
         .queue = gather_queue(q, &spill),

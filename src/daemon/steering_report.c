@@ -25,7 +25,7 @@ static struct words words_for(const struct queue *q, enum hold_obstacle obstacle
     switch (obstacle) {
     case HOLD_STOPPING: return (struct words){"the daemon is stopping", ""};
     case HOLD_REMOVED: return (struct words){"the daemon is giving the queue up", ""};
-    case HOLD_BYPASS: return (struct words){"an operator has bypassed the queue; end that with `harbinger bypass --off`", ""};
+    case HOLD_BYPASS: return (struct words){"an operator has bypassed the queue; end that with `harbinger bypass QUEUE --off`", ""};
     case HOLD_CONNECTION: return (struct words){"the daemon has ", link_down_reason(q->options.consume)[0] != '\0'
                                                                        ? link_down_reason(q->options.consume)
                                                                        : "no connection to RabbitMQ"};

@@ -226,6 +226,7 @@ void vhost_retry_now(struct vhost *v)
     link_hurry(v->consume);
     each_link(v, link_hurry);
     replicas_retry_now(v->replicas);
+    bypasses_read_again(v->bypasses);
     celery_control_retry_now(v->celery_control);
 }
 
@@ -248,7 +249,8 @@ static int make_shared_parts(struct vhost *v, struct err *err)
 {
     const struct conf *c = &v->conf;
     if (replicas_new(v->consume, v->publish, v->options.daemon_conf, v->options.instance,
-                     &v->replicas) < 0)
+                     &v->replicas) < 0 ||
+        bypasses_new(v->consume, v->replicas, v->options.daemon_conf, &v->bypasses) < 0)
         return err_set(err, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
     if (!c->celery.enable_events)
         return 0;
@@ -271,6 +273,7 @@ int vhost_new(const struct vhost_options *o, struct conf *conf, struct vhost **o
     named_log_init(&v->log, o->log, v->conf.is_listed ? v->conf.vhost : NULL, NULL);
     if (o->first != NULL) {
         v->replicas = o->first->replicas;
+        v->bypasses = o->first->bypasses;
         o->first->n_channels++; /* this keeps it open */
     }
     int r = make_links(v, err);
@@ -291,10 +294,12 @@ void vhost_free(struct vhost *v)
     if (v == NULL)
         return;
     list_remove(&v->node);
-    if (v->options.first != NULL)
+    if (v->options.first != NULL) {
         v->options.first->n_channels--;
-    else
+    } else {
+        bypasses_free(v->bypasses);
         replicas_free(v->replicas);
+    }
     celery_control_free(v->celery_control);
     management_free(v->management);
     free_own_links(v, true);

@@ -14,6 +14,7 @@
 #include "base/list.h"
 #include "check/management.h"
 #include "config/conf.h"
+#include "daemon/bypass.h"
 #include "daemon/learn/celery_control.h"
 #include "daemon/named_log.h"
 #include "daemon/replicas/replicas.h"
@@ -48,6 +49,7 @@ struct vhost {
     struct management *management;         /* NULL without management.uri */
     struct celery_control *celery_control; /* NULL without celery.enable_events */
     struct replicas *replicas;
+    struct bypasses *bypasses;
     struct list own_links; /* struct own_link */
     unsigned n_channels;   /* that its queues may need */
     bool is_started, is_closing;

@@ -29,6 +29,7 @@ fuzz_targets = {
   'proxy_chan': proxy_world_dep,
   'recording': advise_dep,
   'report': pipeline_dep,
+  'roll_call': replica_dep,
   'server_version': amqp_dep,
   'settings': checks_dep,
   'snapshot': predict_dep,

@@ -41,6 +41,7 @@ unit_tests = {
     'sharing': worker_model_dep,
     'bulletin': replica_dep,
     'replica_share': replica_dep,
+    'roll_call': replica_dep,
     'spill_lanes': spill_dep,
     'window': worker_model_dep,
     'waits': waits_dep,
@@ -86,6 +87,7 @@ unit_tests = {
     'proxy_model': proxy_world_dep,
   },
   'config': {
+    'bypass': config_dep,
     'conf': config_dep,
     'conf_from': config_dep,
     'conf_yaml': config_dep,

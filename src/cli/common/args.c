@@ -72,6 +72,11 @@ bool args_given(const struct args *w, const char *option)
     return w->values[row_of(w, option)] != NULL;
 }
 
+void args_set(struct args *w, const char *option, const char *value)
+{
+    w->values[row_of(w, option)] = value;
+}
+
 bool args_number(const struct args *w, const char *option, uint64_t min, uint64_t max,
                  uint64_t *inout)
 {

@@ -55,6 +55,8 @@ const char *args_text(const struct args *w, const char *option, const char *othe
 /* The same, else that of the variable of the environment that stands for it; NULL: neither says anything. */
 const char *args_said(const struct args *w, const char *option, const char *variable);
 bool args_given(const struct args *w, const char *option);
+/* Gives an option the value of an operand that stands for it. The text is borrowed. */
+void args_set(struct args *w, const char *option, const char *value);
 /* A whole number from `min` to `max`. False when the text is none, which has been said then. */
 bool args_number(const struct args *w, const char *option, uint64_t min, uint64_t max,
                  uint64_t *inout) MUST_CHECK;

@@ -4,6 +4,7 @@
 #include "check/warnings.h"
 #include "cli/common/cli.h"
 #include "cli/common/rabbit.h"
+#include "cli/ops/check_hold.h"
 #include "cli/ops/commands.h"
 #include "io/http/json.h"
 
@@ -13,7 +14,7 @@
 
 const struct command_option cli_check_options[] = {
     RABBIT_OPTIONS,
-    {"json", NULL, "print one JSON object: findings, not_checked, rules, warnings"},
+    {"json", NULL, "print one JSON object: findings, not_checked, rules, hold, warnings"},
     {0},
 };
 
@@ -47,13 +48,14 @@ static bool collect(struct rabbit *r, struct evidence *e)
 }
 
 /* Returns whether RabbitMQ could be reached. */
-static bool check(const struct conf *c, struct verdict *v)
+static bool check(const struct conf *c, struct verdict *v, struct hold_report *hold)
 {
     struct rabbit r;
     struct evidence e;
     evidence_init(&e, c);
     e.counts_spilled = true;
-    if (rabbit_open(&r, c) == 0 && collect(&r, &e))
+    bool is_collected = rabbit_open(&r, c) == 0 && collect(&r, &e);
+    if (is_collected)
         judge(&e, v);
     else if (r.why.code == ERR_REFUSED)
         verdict_found(
@@ -63,6 +65,8 @@ static bool check(const struct conf *c, struct verdict *v)
     else
         verdict_unseen(v, "RabbitMQ", r.why.code != 0 ? r.why.msg : "it did not answer");
     bool reached = r.up || r.why.code == ERR_REFUSED;
+    if (is_collected)
+        hold_report_add(hold, &r);
     rabbit_close(&r);
     evidence_fini(&e);
     return reached;
@@ -116,11 +120,13 @@ static void print_warnings(const json_t *warnings)
     print_entries(warnings, warning);
 }
 
-static void print_json(const struct verdict *v, json_t *warnings, const char *configuration)
+static void print_json(const struct verdict *v, json_t *hold, json_t *warnings,
+                       const char *configuration)
 {
     json_t *all = json_pack("{s:o}", "configuration", text_json(configuration));
     json_t *members = verdict_json(v);
     json_object_update(all, members);
+    json_object_set(all, "hold", hold);
     json_object_set(all, "warnings", warnings);
     json_dumpf(all, stdout, JSON_INDENT(2));
     puts("");
@@ -173,7 +179,7 @@ static void note_errors(int r, const struct conf_errors *errors, struct verdict 
 
 /* Returns false if RabbitMQ could not be reached. */
 static bool check_queue(const struct args *w, const struct conf *c, const struct chosen_queue *q,
-                        struct verdict *all)
+                        struct verdict *all, struct hold_report *hold)
 {
     struct conf own;
     struct conf_errors errors = {0};
@@ -181,7 +187,7 @@ static bool check_queue(const struct args *w, const struct conf *c, const struct
     verdict_init(&v);
     int r = conf_for_queue(c, q->entry, q->vhost, q->name, &own, &errors);
     note_errors(r, &errors, &v);
-    bool reached = r < 0 || check(&own, &v);
+    bool reached = r < 0 || check(&own, &v, hold);
     conf_fini(&own);
     report(w, &v, q->entry != NULL ? q : NULL, all);
     return reached;
@@ -189,13 +195,13 @@ static bool check_queue(const struct args *w, const struct conf *c, const struct
 
 /* What concerns no single queue goes to `general`. Returns CLI_OK, or an exit code after printing the reason. */
 static int check_queues(const struct args *w, const struct conf *c, struct verdict *general,
-                        struct verdict *all)
+                        struct verdict *all, struct hold_report *hold)
 {
     struct queue_choice choice;
     int code = queue_choose(w, c, &choice);
     size_t n_checked = 0;
     for (bool reached = code == CLI_OK; reached && n_checked < choice.n; n_checked++)
-        reached = check_queue(w, c, &choice.v[n_checked], all);
+        reached = check_queue(w, c, &choice.v[n_checked], all, hold);
     if (n_checked < choice.n)
         verdict_unseen(general, "the other queues", "RabbitMQ cannot be reached");
     if (choice.omits_globs)
@@ -205,15 +211,19 @@ static int check_queues(const struct args *w, const struct conf *c, struct verdi
     return code;
 }
 
-/* Warnings do not change the exit code, because a firewall may protect the port. */
-static int conclude(const struct args *w, const struct verdict *all, json_t *warnings)
+/* Warnings do not change the exit code, because a firewall may protect the port, and a bypass may be meant. */
+static int conclude(const struct args *w, const struct verdict *all, const struct hold_report *hold,
+                    json_t *warnings)
 {
     const char *configuration = conf_find(args_text(w, "config", NULL), CONF_USUAL_PATH);
     if (configuration == NULL)
         configuration = "built-in defaults";
+    if (json_array_extend(warnings, hold->warnings) < 0)
+        return cli_no_memory();
     if (args_given(w, "json")) {
-        print_json(all, warnings, configuration);
+        print_json(all, hold->states, warnings, configuration);
     } else {
+        hold_report_print(hold);
         print_warnings(warnings);
         print_conclusion(all, configuration);
     }
@@ -227,19 +237,22 @@ int cli_check(struct args *w)
     struct conf conf;
     struct conf_errors errors = {0};
     struct verdict general, all;
+    struct hold_report hold;
     if (w->n_operands > 0)
         return args_usage(w, "unexpected argument '%s'", w->operands[0]);
     verdict_init(&general);
     verdict_init(&all);
+    hold_report_init(&hold, &conf);
     int r = rabbit_conf(w, true, &conf, &errors);
     note_errors(r, &errors, &general);
-    int code = r == 0 ? check_queues(w, &conf, &general, &all) : CLI_OK;
+    int code = r == 0 ? check_queues(w, &conf, &general, &all, &hold) : CLI_OK;
     if (code == CLI_OK) {
         json_t *warnings = r == 0 ? warnings_json(&conf) : json_array();
         report(w, &general, NULL, &all);
-        code = warnings != NULL ? conclude(w, &all, warnings) : cli_no_memory();
+        code = warnings != NULL ? conclude(w, &all, &hold, warnings) : cli_no_memory();
         json_decref(warnings);
     }
+    hold_report_fini(&hold);
     verdict_fini(&general);
     verdict_fini(&all);
     conf_fini(&conf);

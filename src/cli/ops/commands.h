@@ -4,6 +4,7 @@
 
 #include "cli/common/args.h"
 
+int cli_bypass(struct args *w);
 int cli_check(struct args *w);
 int cli_gain(struct args *w);
 int cli_init(struct args *w);
@@ -17,6 +18,7 @@ int cli_spill_status(struct args *w);
 int cli_top(struct args *w);
 int cli_why(struct args *w);
 
+extern const struct command_option cli_bypass_options[];
 extern const struct command_option cli_check_options[];
 extern const struct command_option cli_gain_options[];
 extern const struct command_option cli_init_options[];

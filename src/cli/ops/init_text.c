@@ -252,7 +252,8 @@ int init_configuration(const struct init_plan *plan, struct buf *out)
     put(&w, "# Written by harbinger init. harbinger.yaml(5) describes all options.\n#\n");
     if (w.result == 0)
         w.result = init_next_steps(plan, "# ", out);
-    put(&w, "\n# In shadow mode Harbinger learns how long jobs take, but does not reorder them.\n"
+    put(&w, "\n# In shadow mode Harbinger learns how long jobs take, but leaves them in RabbitMQ, "
+            "in their order.\n"
             "mode: shadow\n\n"
             "# Harbinger delivers the jobs to the workers through its AMQP proxy.\n"
             "backend: harbinger\n\n");

@@ -128,7 +128,7 @@ static void print_status(const struct chosen_queue *q, const struct conf *c,
     if (s->consumers > 0)
         puts("A harbingerd consumes them, and the jobs that it holds are not counted.");
     else if (s->ready > 0)
-        puts("Nobody consumes them now. 'harbinger spill restore' moves them back to the queue.");
+        puts("Nobody consumes them now. Start harbingerd, or run 'harbinger spill restore'.");
 }
 
 static json_t *status_json(const struct conf *c, const struct spill_queues *s)

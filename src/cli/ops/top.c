@@ -135,7 +135,11 @@ static const char *state_of(const json_t *queue)
 {
     if (!json_is_true(at(queue, "ready")))
         return "not ready";
-    return json_is_true(at(queue, "passed_through")) ? "passed on" : word(queue, "mode");
+    if (strcmp(word(queue, "hold.obstacle"), "bypass") == 0)
+        return "bypassed";
+    /* An older daemon has no `hold`, and passes workers on only for a reason that is worth showing. */
+    const char *is_passed = at(queue, "hold") != NULL ? "hold.unordered" : "passed_through";
+    return json_is_true(at(queue, is_passed)) ? "passed on" : word(queue, "mode");
 }
 
 /* Queues that are not ready come first, and then those with the most waiting jobs. */
@@ -190,6 +194,25 @@ static bool draw_queues(struct top *t)
 
 /* ---- one queue ---- */
 
+/* The backend rabbitmq holds nothing, and has no such state. */
+static void draw_hold(struct top *t)
+{
+    const json_t *hold = at(t->now.status, "hold");
+    if (word(hold, "state")[0] == '\0')
+        return;
+    fputs("state       ", stdout);
+    print_word(hold, "state", 12);
+    if (word(hold, "obstacle")[0] != '\0') {
+        fputs(", obstacle ", stdout);
+        print_word(hold, "obstacle", 12);
+    }
+    if (json_is_true(at(hold, "unordered")))
+        fputs(": jobs are not reordered", stdout);
+    screen_line(&t->screen);
+    if (word(hold, "reason")[0] != '\0')
+        draw_text(t, "because", word(hold, "reason"));
+}
+
 static bool draw_head(struct top *t)
 {
     const json_t *s = t->now.status;
@@ -212,6 +235,7 @@ static bool draw_head(struct top *t)
         print_word(s, "vhost", 20);
         screen_line(&t->screen);
     }
+    draw_hold(t);
     draw_backlog(t);
     printf("a second    in %.1f, out %.1f, learned %.1f", rate_of(t, "intake.received"),
            rate_of(t, ours ? "broker.acked" : "work.confirmed"), rate_of(t, "predictor.learned"));

@@ -20,4 +20,7 @@ json_t *stats_warnings(const struct stats *s);
 json_t *stats_queues(const struct stats *s);
 json_t *stats_budget(const struct stats *s);
 
+/* A queue's state and obstacle, for the lists of queues. */
+json_t *stats_hold(const struct stats *s);
+
 #endif

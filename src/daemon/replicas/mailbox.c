@@ -1,6 +1,7 @@
 #include "daemon/replicas/mailbox.h"
 
 #include "core/replica/bulletin.h"
+#include "core/replica/roll_call.h"
 #include "io/amqp/channel.h"
 #include "io/os/clock.h"
 #include "io/os/random.h"
@@ -156,6 +157,9 @@ static int bind_queue(struct mailbox *m)
     int r = channel_call(m->in, AMQP_EXCHANGE_DECLARE_METHOD, &declare, NULL);
     if (r == 0)
         r = channel_call(m->in, AMQP_QUEUE_BIND_METHOD, &bind, NULL);
+    bind.routing_key = lib_bytes(text_of(ROLL_CALL_KEY));
+    if (r == 0)
+        r = channel_call(m->in, AMQP_QUEUE_BIND_METHOD, &bind, NULL);
     bind.routing_key = lib_bytes(key_for(MAILBOX_ALL, key));
     return r < 0 ? r : channel_call(m->in, AMQP_QUEUE_BIND_METHOD, &bind, on_bound);
 }
@@ -199,9 +203,9 @@ bool mailbox_send(struct mailbox *m, uint64_t to, struct text bytes)
 
 /* ---- life cycle ---- */
 
-void mailbox_init(struct mailbox *m, const char *reports_exchange)
+void mailbox_init(struct mailbox *m, const struct conf *daemon_conf)
 {
-    (void)snprintf(m->exchange, sizeof m->exchange, "%.200s.replicas", reports_exchange);
+    conf_replicas_exchange(daemon_conf, m->exchange);
     backoff_init(&m->backoff, RETRY_MIN, RETRY_MAX);
 }
 

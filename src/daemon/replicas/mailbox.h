@@ -1,7 +1,7 @@
 /*
  * Carries bulletins between the replicas of one vhost. They share the direct exchange
- * `<reports.exchange>.replicas`. Each binds an exclusive queue to it, with the key "all" and with its own
- * id. RabbitMQ deletes the queue with its connection, and the exchange with its last queue.
+ * `<reports.exchange>.replicas`. Each binds an exclusive queue to it, with the key "all", with the key of
+ * roll calls and with its own id. RabbitMQ deletes the queue with its connection, and the exchange with its last queue.
  *
  * Delivery is best effort: nothing is confirmed, and a full queue drops its oldest bulletins. A failure is
  * logged and retried, and never affects jobs.
@@ -10,6 +10,7 @@
 #define HARBINGER_DAEMON_REPLICAS_MAILBOX_H
 
 #include "base/text.h"
+#include "config/replicas.h"
 #include "io/amqp/backoff.h"
 #include "io/amqp/link.h"
 
@@ -23,7 +24,7 @@ struct mailbox {
     bool (*on_bulletin)(void *ctx, struct text bytes); /* returns whether it is an own one */
     void *ctx;
 
-    char exchange[216], queue[256];
+    char exchange[CONF_REPLICAS_EXCHANGE_BYTES], queue[256];
     struct channel *in, *out; /* NULL between attempts */
     bool binding, bound;
     mono_t next_attempt_at;
@@ -31,7 +32,7 @@ struct mailbox {
     char problem[320]; /* why RabbitMQ has refused the latest attempt, or "" */
 };
 
-void mailbox_init(struct mailbox *m, const char *reports_exchange);
+void mailbox_init(struct mailbox *m, const struct conf *daemon_conf);
 /* Call it before the links are freed. */
 void mailbox_fini(struct mailbox *m);
 

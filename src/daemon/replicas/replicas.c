@@ -44,9 +44,8 @@ void replicas_hurry(struct replicas *r)
 
 /* ---- peers ---- */
 
-static void ask_about_all(void *ctx)
+static void ask_about_all(struct replicas *r)
 {
-    struct replicas *r = ctx;
     for (struct list *node = r->queues.next; node != &r->queues; node = node->next)
         queue_at(node)->asks = true;
     r->heartbeat_at = 0;
@@ -146,9 +145,35 @@ static void on_summary(void *ctx, const struct bulletin_summary *s)
         replica_queue_adopt(&in->source, s);
 }
 
+static void on_open(void *ctx)
+{
+    struct replicas *r = ctx;
+    ask_about_all(r);
+    if (r->listener.on_open != NULL)
+        r->listener.on_open(r->listener.ctx);
+}
+
+/* Returns false if the bytes are no roll call. */
+static bool answer_call(struct replicas *r, struct text bytes)
+{
+    struct roll_call call;
+    if (!roll_call_read(bytes, &call))
+        return false;
+    struct roll_answer answer = {.sender = r->mailbox.id, .round = call.round};
+    struct buf out = {0};
+    (void)snprintf(answer.instance, sizeof answer.instance, "%s", r->instance);
+    if (r->listener.on_call != NULL && r->listener.on_call(r->listener.ctx, &call, &answer) &&
+        mailbox_can_send(&r->mailbox) && roll_answer_put(&out, &answer) == 0)
+        (void)mailbox_send(&r->mailbox, call.caller, (struct text){out.p, out.n});
+    buf_fini(&out);
+    return true;
+}
+
 static bool on_bulletin(void *ctx, struct text bytes)
 {
     struct replicas *r = ctx;
+    if (answer_call(r, bytes))
+        return false;
     struct reading in = {.replicas = r};
     struct bulletin_visitor visitor = {on_head, on_queue, on_sample, on_summary, &in};
     int result = bulletin_read(bytes, &visitor);
@@ -251,15 +276,6 @@ static void watch(struct replicas *r, struct link *l, struct link_watch *w)
     link_join(l, &w->user);
 }
 
-static const char *why_off(const struct conf *conf)
-{
-    if (!conf->reports.share)
-        return "reports.share is false";
-    if (conf->amqp.topology != CONF_TOPOLOGY_DECLARE)
-        return "amqp.topology does not allow Harbinger to declare an exchange and a queue";
-    return NULL;
-}
-
 int replicas_new(struct link *consume, struct link *publish, const struct conf *conf,
                  const char *instance, struct replicas **out)
 {
@@ -272,15 +288,15 @@ int replicas_new(struct link *consume, struct link *publish, const struct conf *
         return ERR_NOMEM;
     }
     r->instance = instance;
-    r->off = why_off(conf);
+    r->off = conf_replicas_off(conf);
     list_init(&r->queues);
     r->mailbox = (struct mailbox){.consume = consume,
                                   .publish = publish,
                                   .id = random_seed() | 1,
-                                  .on_open = ask_about_all,
+                                  .on_open = on_open,
                                   .on_bulletin = on_bulletin,
                                   .ctx = r};
-    mailbox_init(&r->mailbox, conf->reports.exchange);
+    mailbox_init(&r->mailbox, conf);
     watch(r, consume, &r->watches[0]);
     watch(r, publish, &r->watches[1]);
     if (r->off != NULL)
@@ -315,6 +331,11 @@ void replicas_free(struct replicas *r)
     mailbox_fini(&r->mailbox);
     event_free(r->timer);
     free(r);
+}
+
+void replicas_listen(struct replicas *r, const struct roll_listener *listener)
+{
+    r->listener = *listener;
 }
 
 void replicas_retry_now(struct replicas *r)

@@ -20,6 +20,7 @@
 #include "config/conf.h"
 #include "core/hold/hold.h"
 #include "core/pipeline/pipeline.h"
+#include "core/replica/roll_call.h"
 #include "daemon/backend.h"
 #include "io/amqp/link.h"
 
@@ -54,6 +55,17 @@ void replicas_close(struct replicas *r);
 /* Ends the wait after RabbitMQ has refused something. */
 void replicas_retry_now(struct replicas *r);
 struct replicas_stats replicas_stats(const struct replicas *r);
+
+/* Whoever answers the roll calls. */
+struct roll_listener {
+    void (*on_open)(void *ctx); /* calls may have been missed until now */
+    /* Returns whether it has filled in an answer, whose sender, round and instance are set already. */
+    bool (*on_call)(void *ctx, const struct roll_call *call, struct roll_answer *answer);
+    void *ctx;
+};
+
+/* Copies the listener. One that is all zero ends the listening. */
+void replicas_listen(struct replicas *r, const struct roll_listener *listener);
 
 /* All of it is borrowed. */
 struct replica_queue_options {

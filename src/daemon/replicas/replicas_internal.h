@@ -23,6 +23,7 @@ struct replicas {
     const char *instance;
     const char *off; /* why the mailbox is not used, or NULL */
     struct mailbox mailbox;
+    struct roll_listener listener;
     struct link_watch watches[2];
     struct event *timer;
     bool hurries;       /* the timer is about to fire */

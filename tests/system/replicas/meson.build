@@ -1,6 +1,6 @@
 # Several daemons on one queue, and one that takes over from another.
-foreach name : ['backlog', 'learning', 'takeover']
+foreach name : ['backlog', 'bypass', 'learning', 'takeover']
   test('replicas-' + name, with_rabbit, args: [python.full_path(), files('test_@0@.py'.format(name))],
     suite: ['replicas', 'integration'], protocol: 'tap', env: live_env, timeout: 300,
-    depends: [harbingerd])
+    depends: [harbingerd, harbinger_cli])
 endforeach

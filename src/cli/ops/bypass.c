@@ -1,0 +1,316 @@
+/* harbinger bypass: records a bypass in RabbitMQ, and waits until every replica has acted on it. */
+#include "cli/common/cli.h"
+#include "cli/ops/caller.h"
+#include "cli/ops/commands.h"
+#include "cli/ops/marker.h"
+#include "cli/ops/spill.h"
+#include "config/bypass.h"
+#include "io/os/clock.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#define ROUND_PAUSE    (100 * MONO_MS)
+#define PROGRESS_EVERY (1 * MONO_S)
+
+const struct command_option cli_bypass_options[] = {
+    RABBIT_OPTIONS,
+    {"off", NULL, "end the bypass, so that Harbinger orders the queue again"},
+    {"timeout", "SECONDS", "how long to wait for the replicas [60]"},
+    {0},
+};
+
+struct switching {
+    struct rabbit rabbit;
+    struct caller *caller;
+    enum roll_expectation expects;
+    mono_t timeout;
+    uint64_t n_spilled;
+    struct buf told; /* the latest progress that was printed */
+};
+
+static bool turns_on(const struct switching *s)
+{
+    return s->expects == ROLL_EXPECTS_BYPASS;
+}
+
+/* ---- who is not done ---- */
+
+static int describe_answer(const struct switching *s, const struct roll_answer *a, struct buf *out)
+{
+    if (turns_on(s) && a->is_blind)
+        return buf_printf(out,
+                          "'%s' may not read the marker; grant its user configure on names that "
+                          "begin with " CONF_BYPASS_MARKER "\n",
+                          a->instance);
+    if (a->is_bypassed != turns_on(s))
+        return buf_printf(out, "'%s' has not read the marker yet\n", a->instance);
+    return buf_printf(out, "'%s' is %s, and holds %" PRIu32 " waiting jobs\n", a->instance,
+                      a->state, a->n_waiting);
+}
+
+/* Writes one line for each thing that the command waits for. */
+static int describe(const struct switching *s, struct buf *out)
+{
+    const struct roll *roll = &s->caller->roll;
+    uint32_t n_silent = roll_n_silent(roll);
+    int r = 0;
+    for (size_t i = 0; r == 0 && i < roll->n_answers; i++)
+        if (!roll_answer_meets(&roll->answers[i], s->expects))
+            r = describe_answer(s, &roll->answers[i], out);
+    if (r == 0 && n_silent > 0)
+        r = buf_printf(out, "no answer from %" PRIu32 " of the queue's daemons\n", n_silent);
+    if (r == 0 && s->n_spilled > 0)
+        r = buf_printf(out, "%" PRIu64 " jobs are in spill queues\n", s->n_spilled);
+    return r;
+}
+
+/* Progress is for people, so it goes where errors go. The names come from other processes. */
+static void print_lines(const char *prefix, const struct buf *lines)
+{
+    bool begins = true;
+    for (size_t i = 0; i < lines->n; i++) {
+        unsigned char c = (unsigned char)lines->p[i];
+        fputs(begins ? prefix : "", stderr);
+        begins = c == '\n';
+        fputc(begins || (c >= ' ' && c != 0x7f) ? c : '?', stderr);
+    }
+}
+
+static void print_progress(struct switching *s)
+{
+    struct buf lines = {0};
+    if (describe(s, &lines) == 0 &&
+        !text_equal((struct text){lines.p, lines.n}, (struct text){s->told.p, s->told.n}))
+        print_lines("waiting: ", &lines);
+    buf_fini(&s->told);
+    s->told = lines;
+}
+
+static void print_fixes(const struct switching *s)
+{
+    const struct caller *c = s->caller;
+    if (link_is_blocked(s->rabbit.link))
+        fprintf(stderr, "harbinger: %s\n", c->problem);
+    else if (roll_n_silent(&c->roll) > 0 && c->problem[0] != '\0')
+        fprintf(stderr,
+                "harbinger: %s. A daemon also reads the marker when it starts and on SIGHUP, and "
+                "'harbinger top' shows its state\n",
+                c->problem);
+    else if (roll_n_silent(&c->roll) > 0)
+        fprintf(stderr,
+                "harbinger: a silent daemon is frozen, is older than this command, or cannot use "
+                "'%s'; the consumers of '%s' at RabbitMQ show its address. Stop it, or see its "
+                "log\n",
+                c->exchange, c->roll.reports_queue);
+    else if (s->n_spilled > 0 && c->roll.n_answers == 0)
+        fputs("harbinger: no daemon runs; 'harbinger spill restore' moves them back\n", stderr);
+}
+
+static int fail(const struct switching *s)
+{
+    struct buf lines = {0};
+    if (describe(s, &lines) == 0)
+        print_lines("harbinger: ", &lines);
+    buf_fini(&lines);
+    print_fixes(s);
+    fputs(turns_on(s) ? "harbinger: jobs may still wait outside the queue. The bypass stays "
+                        "recorded: run the command again to wait for it, or end it with --off\n"
+                      : "harbinger: the marker is removed, but a daemon may still bypass the "
+                        "queue for a few seconds\n",
+          stderr);
+    return CLI_FAILED;
+}
+
+static int succeed(const struct switching *s)
+{
+    const struct conf *c = s->rabbit.conf;
+    const struct roll *roll = &s->caller->roll;
+    uint64_t n_running = 0;
+    for (size_t i = 0; i < roll->n_answers; i++)
+        n_running += roll->answers[i].n_running;
+    queue_print(&(struct chosen_queue){.vhost = c->vhost, .name = c->intake.queue});
+    fputs(turns_on(s) ? " is bypassed" : " is not bypassed", stdout);
+    if (roll->n_answers == 0)
+        puts("; no daemon serves it now");
+    else
+        printf(" on %zu %s%s\n", roll->n_answers, roll->n_answers == 1 ? "replica" : "replicas",
+               turns_on(s) ? "; all waiting jobs are in RabbitMQ" : "");
+    if (turns_on(s) && n_running > 0)
+        printf("workers have not yet acknowledged %" PRIu64 " of the jobs from Harbinger\n",
+               n_running);
+    return CLI_OK;
+}
+
+/* ---- switching ---- */
+
+/* The other spill queues exist only if the first one does. A daemon without the permission for them has never spilled. */
+static bool count_spilled(struct switching *s)
+{
+    struct rabbit *r = &s->rabbit;
+    struct spill_queues spill = {0};
+    conf_spill_queue_name(r->conf, 0, spill.names[0]);
+    if (!spill_count_one(r, spill.names[0], &spill.lanes[0]))
+        return r->refused_with == AMQP_ACCESS_REFUSED && !r->conf->spill.enabled;
+    bool is_counted = !spill.lanes[0].exists || spill_count(r, &spill);
+    s->n_spilled = spill.ready;
+    return is_counted;
+}
+
+static bool is_hopeless(const struct switching *s)
+{
+    const struct roll *roll = &s->caller->roll;
+    return s->caller->problem[0] != '\0' || (roll->n_answers == 0 && roll->n_consumers == 0);
+}
+
+/* A connection that an alarm has blocked can count nothing more. */
+static int await_replicas(struct switching *s)
+{
+    static const bool never = false;
+    mono_t start = clock_now(), told_at = start;
+    for (;;) {
+        if (!caller_count(s->caller) || !caller_call(s->caller, s->expects))
+            return spill_failed(&s->rabbit);
+        bool are_done = roll_meets(&s->caller->roll, s->expects);
+        if (turns_on(s) && link_is_blocked(s->rabbit.link))
+            return fail(s);
+        if (are_done && turns_on(s) && !count_spilled(s))
+            return spill_failed(&s->rabbit);
+        if (are_done && s->n_spilled == 0)
+            return succeed(s);
+        mono_t now = clock_now();
+        if (is_hopeless(s) || now - start >= s->timeout)
+            return fail(s);
+        if (now - told_at >= PROGRESS_EVERY) {
+            print_progress(s);
+            told_at = now;
+        }
+        if (!rabbit_run(&s->rabbit, &never, are_done ? PROGRESS_EVERY : ROUND_PAUSE) &&
+            s->rabbit.lost)
+            return spill_failed(&s->rabbit);
+    }
+}
+
+static int marker_failed(const struct rabbit *r)
+{
+    int code = spill_failed(r);
+    if (r->refused_with == AMQP_ACCESS_REFUSED)
+        fputs("harbinger: nothing was changed. Grant the user in amqp.uri configure, write and "
+              "read on names that begin with " CONF_BYPASS_MARKER "\n",
+              stderr);
+    return code;
+}
+
+static int switch_queue(struct switching *s, const struct conf *all, const struct conf *own)
+{
+    struct rabbit *r = &s->rabbit;
+    const char *queue = own->intake.queue;
+    int code;
+    if (own->backend == CONF_BACKEND_RABBITMQ) {
+        fprintf(stderr,
+                "harbinger: '%s' has backend: rabbitmq, which cannot be bypassed. Its waiting jobs "
+                "are in RabbitMQ already, in the work queue; stop harbingerd to keep new ones in "
+                "the intake\n",
+                queue);
+        return CLI_FAILED;
+    }
+    if (rabbit_open(r, own) < 0)
+        code = spill_failed(r);
+    else if ((s->caller = caller_new(r, all)) == NULL)
+        code = cli_no_memory();
+    else if (turns_on(s) ? marker_set(r, queue) : marker_remove(r, queue))
+        code = await_replicas(s);
+    else
+        code = marker_failed(r);
+    caller_free(s->caller);
+    rabbit_close(r);
+    buf_fini(&s->told);
+    return code;
+}
+
+/* ---- listing ---- */
+
+/* Covers the queues from `first` on that are in its vhost, over one connection. */
+static int list_vhost(const struct conf *all, const struct queue_choice *choice, size_t first)
+{
+    struct conf own;
+    struct rabbit r;
+    bool has_any = false, is_set;
+    int code = queue_conf(all, &choice->v[first], &own);
+    if (code != CLI_OK)
+        return code;
+    bool ok = rabbit_open(&r, &own) == 0 && marker_read(&r, NULL, &has_any);
+    for (const struct chosen_queue *q = &choice->v[first];
+         ok && has_any && q < choice->v + choice->n; q++) {
+        if (strcmp(q->vhost, own.vhost) != 0)
+            continue;
+        ok = marker_read(&r, q->name, &is_set);
+        if (ok && is_set) {
+            queue_print(q);
+            puts(" is bypassed");
+        }
+    }
+    code = ok ? CLI_OK : marker_failed(&r);
+    rabbit_close(&r);
+    conf_fini(&own);
+    return code;
+}
+
+static int list(const struct conf *all, const struct queue_choice *choice)
+{
+    int code = CLI_OK;
+    for (size_t i = 0; code == CLI_OK && i < choice->n; i++) {
+        size_t first = 0;
+        while (strcmp(choice->v[first].vhost, choice->v[i].vhost) != 0)
+            first++;
+        if (first == i)
+            code = list_vhost(all, choice, i);
+    }
+    if (choice->omits_globs)
+        fputs("harbinger: queues that only a match entry covers are left out; RabbitMQ lists an "
+              "exchange " CONF_BYPASS_MARKER ".QUEUE for each bypass\n",
+              stderr);
+    return code;
+}
+
+/* ---- the command ---- */
+
+static int take_arguments(struct args *w, struct switching *s)
+{
+    uint64_t seconds = 60;
+    if (w->n_operands > 1)
+        return args_usage(w, "unexpected argument '%s'", w->operands[1]);
+    if (w->n_operands == 1 && args_given(w, "queue"))
+        return args_usage(w, "name the queue only once");
+    if (w->n_operands == 1)
+        args_set(w, "queue", w->operands[0]);
+    if (args_given(w, "off") && !args_given(w, "queue"))
+        return args_usage(w, "--off needs the name of a queue");
+    if (!args_number(w, "timeout", 1, 86400, &seconds))
+        return CLI_USAGE;
+    s->timeout = (mono_t)seconds * MONO_S;
+    s->expects = args_given(w, "off") ? ROLL_EXPECTS_NO_BYPASS : ROLL_EXPECTS_BYPASS;
+    return CLI_OK;
+}
+
+int cli_bypass(struct args *w)
+{
+    struct switching s = {0};
+    struct conf all, own = {0};
+    struct conf_errors errors = {0};
+    struct queue_choice choice;
+    int code = take_arguments(w, &s);
+    if (code != CLI_OK)
+        return code;
+    if (rabbit_conf(w, true, &all, &errors) < 0)
+        return rabbit_conf_failed(&errors);
+    code = queue_choose(w, &all, &choice);
+    if (code == CLI_OK && !args_given(w, "queue"))
+        code = list(&all, &choice);
+    else if (code == CLI_OK && (code = queue_conf(&all, &choice.v[0], &own)) == CLI_OK)
+        code = switch_queue(&s, &all, &own);
+    conf_fini(&own);
+    queue_choice_fini(&choice);
+    conf_fini(&all);
+    return code;
+}

@@ -1,0 +1,173 @@
+#include "cli/ops/caller.h"
+
+#include "cli/ops/spill.h"
+#include "io/amqp/channel.h"
+#include "io/os/random.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#define OPEN_WITHIN   (10 * MONO_S)
+#define ANSWER_WITHIN (3 * MONO_S)
+/* When no daemon is known, one with a reports queue of its own may still answer. */
+#define UNKNOWN_WITHIN (1 * MONO_S)
+
+static void on_delivery(void *ctx, uint64_t tag, bool redelivered, struct message *m)
+{
+    struct caller *c = ctx;
+    struct roll_answer answer;
+    if (roll_answer_read(message_body(m), &answer))
+        roll_add(&c->roll, &answer);
+    message_free(m);
+    c->is_done = c->roll.n_answers > 0 && roll_n_silent(&c->roll) == 0;
+}
+
+static void give_up(struct caller *c, const char *reason)
+{
+    (void)snprintf(c->problem, sizeof c->problem,
+                   "the command cannot use the replicas' exchange (%.300s); it needs configure, "
+                   "write and read on names that begin with '%.100s', and room for one temporary "
+                   "queue",
+                   reason, c->exchange);
+    c->is_done = true;
+}
+
+static void on_closed(void *ctx, const struct loss *why)
+{
+    give_up(ctx, why->text);
+}
+
+static void on_cancel(void *ctx)
+{
+    give_up(ctx, "its queue was deleted");
+}
+
+static void on_returned(void *ctx, uint16_t code, struct text why, struct message *m)
+{
+    message_free(m);
+    give_up(ctx, "it was deleted");
+}
+
+static void on_bound(void *ctx, const amqp_method_t *reply)
+{
+    struct caller *c = ctx;
+    c->is_done = true;
+}
+
+/* The queue also gets the calls. So none is unroutable when no daemon runs, which RabbitMQ would count. */
+static int bind_queue(struct caller *c, amqp_bytes_t queue, const char *own_key)
+{
+    amqp_exchange_declare_t declare = {.exchange = lib_bytes(text_of(c->exchange)),
+                                       .type = lib_bytes(text_of("direct")),
+                                       .durable = true,
+                                       .auto_delete = true};
+    amqp_queue_bind_t bind = {
+        .queue = queue, .exchange = declare.exchange, .routing_key = lib_bytes(text_of(own_key))};
+    int r = channel_call(c->channel, AMQP_EXCHANGE_DECLARE_METHOD, &declare, NULL);
+    if (r == 0)
+        r = channel_call(c->channel, AMQP_QUEUE_BIND_METHOD, &bind, NULL);
+    bind.routing_key = lib_bytes(text_of(ROLL_CALL_KEY));
+    return r < 0 ? r : channel_call(c->channel, AMQP_QUEUE_BIND_METHOD, &bind, on_bound);
+}
+
+static int open_queue(struct caller *c)
+{
+    char key[17], name[ROLL_NAME_BYTES];
+    (void)snprintf(key, sizeof key, "%016" PRIx64, c->id);
+    (void)snprintf(name, sizeof name, "%s.%s", c->exchange, key);
+    struct channel_options options = {.max_message_bytes = ROLL_CALL_MAX_BYTES,
+                                      .cut_larger = true,
+                                      .on_closed = on_closed,
+                                      .on_delivery = on_delivery,
+                                      .on_returned = on_returned,
+                                      .on_cancel = on_cancel,
+                                      .ctx = c};
+    amqp_queue_declare_t declare = {
+        .queue = lib_bytes(text_of(name)), .exclusive = true, .auto_delete = true};
+    amqp_basic_consume_t consume = {.queue = declare.queue, .no_ack = true};
+    struct conn *conn = link_conn(c->rabbit->link);
+    int r = conn != NULL ? channel_new(conn, &options, &c->channel) : ERR_LOST;
+    if (r == 0)
+        r = channel_call(c->channel, AMQP_QUEUE_DECLARE_METHOD, &declare, NULL);
+    if (r == 0)
+        r = channel_call(c->channel, AMQP_BASIC_CONSUME_METHOD, &consume, NULL);
+    return r < 0 ? r : bind_queue(c, declare.queue, key);
+}
+
+static void start_listening(struct caller *c)
+{
+    c->is_done = false;
+    int r = open_queue(c);
+    if (r < 0)
+        give_up(c, err_name(r));
+    else if (!rabbit_run(c->rabbit, &c->is_done, OPEN_WITHIN))
+        give_up(c, c->rabbit->why.msg);
+}
+
+static int send_call(struct caller *c, enum roll_expectation expects)
+{
+    static const char no_properties[2] = {0};
+    struct roll_call call = {.caller = c->id, .round = c->roll.round, .expects = expects};
+    struct buf bytes = {0};
+    (void)snprintf(call.queue, sizeof call.queue, "%s", c->rabbit->conf->intake.queue);
+    int r = roll_call_put(&bytes, &call);
+    struct codec_content content = {{no_properties, sizeof no_properties}, {bytes.p, bytes.n}};
+    if (r == 0)
+        r = channel_publish(c->channel, text_of(c->exchange), text_of(ROLL_CALL_KEY), &content);
+    buf_fini(&bytes);
+    return r;
+}
+
+bool caller_count(struct caller *c)
+{
+    struct queue_count reports;
+    c->roll.round++;
+    c->roll.n_answers = 0;
+    if (!spill_count_one(c->rabbit, c->roll.reports_queue, &reports))
+        return false;
+    c->roll.n_consumers = reports.consumers;
+    return true;
+}
+
+bool caller_call(struct caller *c, enum roll_expectation expects)
+{
+    if (c->problem[0] == '\0' && c->channel == NULL)
+        start_listening(c);
+    int r = c->problem[0] == '\0' ? send_call(c, expects) : 0;
+    if (r < 0)
+        give_up(c, err_name(r));
+    c->is_done = c->problem[0] != '\0';
+    if (!rabbit_run(c->rabbit, &c->is_done,
+                    c->roll.n_consumers > 0 ? ANSWER_WITHIN : UNKNOWN_WITHIN))
+        c->is_done = true; /* the roll shows who is silent */
+    if (link_is_blocked(c->rabbit->link))
+        (void)snprintf(c->problem, sizeof c->problem,
+                       "RabbitMQ has a resource alarm and takes no message; end the alarm first");
+    return !c->rabbit->lost;
+}
+
+struct caller *caller_new(struct rabbit *r, const struct conf *daemon_conf)
+{
+    struct caller *c = calloc(1, sizeof *c);
+    const char *off = conf_replicas_off(daemon_conf);
+    if (c == NULL)
+        return NULL;
+    c->rabbit = r;
+    c->id = random_seed() | 1;
+    c->roll.reports_queue = r->conf->reports.queue;
+    conf_replicas_exchange(daemon_conf, c->exchange);
+    if (off != NULL)
+        (void)snprintf(c->problem, sizeof c->problem,
+                       "%s, so the command cannot reach a running daemon; use reports.share: true "
+                       "and amqp.topology: declare",
+                       off);
+    return c;
+}
+
+void caller_free(struct caller *c)
+{
+    if (c == NULL)
+        return;
+    channel_free(c->channel);
+    free(c);
+}

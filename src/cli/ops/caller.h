@@ -1,0 +1,34 @@
+/*
+ * Asks the replicas about the configuration's queue with a roll call (core/replica/roll_call.h). The answers arrive in an
+ * exclusive queue, which goes with the command's connection.
+ */
+#ifndef HARBINGER_CLI_OPS_CALLER_H
+#define HARBINGER_CLI_OPS_CALLER_H
+
+#include "cli/common/rabbit.h"
+#include "config/replicas.h"
+#include "core/replica/roll_call.h"
+
+struct caller {
+    struct rabbit *rabbit;
+    struct roll roll; /* the latest round */
+    /* Why no replica can be called, with the fix, or "". A round then only counts the daemons. */
+    char problem[640];
+
+    uint64_t id;
+    char exchange[CONF_REPLICAS_EXCHANGE_BYTES];
+    struct channel *channel;
+    bool is_done; /* with what the loop is running for */
+};
+
+/* Borrows `r`, which is open. `daemon_conf` is the whole configuration, not the queue's. Returns NULL if memory is short. */
+struct caller *caller_new(struct rabbit *r, const struct conf *daemon_conf);
+/* NULL does nothing. */
+void caller_free(struct caller *c);
+
+/* Begins a round by counting the daemons. Returns false if RabbitMQ has refused or not answered; the rabbit says why. */
+bool caller_count(struct caller *c) MUST_CHECK;
+/* Calls, and waits until all who are known have answered, or for a short while. Returns false if the connection is lost. */
+bool caller_call(struct caller *c, enum roll_expectation expects) MUST_CHECK;
+
+#endif

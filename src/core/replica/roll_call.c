@@ -1,0 +1,153 @@
+#include "core/replica/roll_call.h"
+
+#include "base/bytes.h"
+
+#define CALL_MAGIC   "HBRC"
+#define ANSWER_MAGIC "HBRA"
+
+enum { MAGIC_BYTES = 4, VERSION = 1 };
+enum { BYPASSED = 1, PASSING = 2, UNORDERED = 4, BLIND = 8 };
+
+/* ---- writing ---- */
+
+static void put_head(struct writer *w, const char *magic, uint64_t id, uint32_t round)
+{
+    put_bytes(w, magic, MAGIC_BYTES);
+    put_uint(w, VERSION, 1);
+    put_uint(w, id, 8);
+    put_uint(w, round, 4);
+}
+
+/* Each field's array is small enough for its length to fit. */
+static void put_string(struct writer *w, const char *s, size_t length_bytes)
+{
+    put_uint(w, strlen(s), length_bytes);
+    put_bytes(w, s, strlen(s));
+}
+
+int roll_call_put(struct buf *out, const struct roll_call *c)
+{
+    struct writer w = {.out = out};
+    put_head(&w, CALL_MAGIC, c->caller, c->round);
+    put_uint(&w, c->expects, 1);
+    put_string(&w, c->queue, 1);
+    return w.failed;
+}
+
+int roll_answer_put(struct buf *out, const struct roll_answer *a)
+{
+    struct writer w = {.out = out};
+    put_head(&w, ANSWER_MAGIC, a->sender, a->round);
+    put_uint(&w,
+             (a->is_bypassed ? BYPASSED : 0U) | (a->is_passing ? PASSING : 0U) |
+                 (a->is_unordered ? UNORDERED : 0U) | (a->is_blind ? BLIND : 0U),
+             1);
+    put_uint(&w, a->n_peers, 4);
+    put_uint(&w, a->n_waiting, 4);
+    put_uint(&w, a->n_running, 4);
+    put_string(&w, a->instance, 1);
+    put_string(&w, a->reports_queue, 1);
+    put_string(&w, a->state, 1);
+    put_string(&w, a->obstacle, 1);
+    put_string(&w, a->reason, 2);
+    return w.failed;
+}
+
+/* ---- reading ---- */
+
+static bool get_head(struct reader *r, const char *magic, uint64_t *id, uint32_t *round)
+{
+    const unsigned char *start = get_bytes(r, MAGIC_BYTES);
+    if (start == NULL || memcmp(start, magic, MAGIC_BYTES) != 0 || get_uint(r, 1) != VERSION)
+        return false;
+    *id = get_uint(r, 8);
+    *round = (uint32_t)get_uint(r, 4);
+    return *id != 0;
+}
+
+static bool get_string(struct reader *r, size_t length_bytes, char *out, size_t size)
+{
+    size_t n = get_uint(r, length_bytes);
+    const unsigned char *p = get_bytes(r, n);
+    if (r->short_ || memchr(p, '\0', n) != NULL)
+        return false;
+    n = n < size ? n : size - 1;
+    memcpy(out, p, n);
+    out[n] = '\0';
+    return true;
+}
+
+bool roll_call_read(struct text bytes, struct roll_call *out)
+{
+    struct reader r = {.p = (const unsigned char *)bytes.p, .left = bytes.n};
+    *out = (struct roll_call){0};
+    if (!get_head(&r, CALL_MAGIC, &out->caller, &out->round))
+        return false;
+    uint64_t expects = get_uint(&r, 1);
+    if (expects <= ROLL_EXPECTS_NO_BYPASS)
+        out->expects = (enum roll_expectation)expects;
+    return get_string(&r, 1, out->queue, sizeof out->queue);
+}
+
+bool roll_answer_read(struct text bytes, struct roll_answer *out)
+{
+    struct reader r = {.p = (const unsigned char *)bytes.p, .left = bytes.n};
+    *out = (struct roll_answer){0};
+    if (!get_head(&r, ANSWER_MAGIC, &out->sender, &out->round))
+        return false;
+    uint64_t flags = get_uint(&r, 1);
+    out->is_bypassed = flags & BYPASSED;
+    out->is_passing = flags & PASSING;
+    out->is_unordered = flags & UNORDERED;
+    out->is_blind = flags & BLIND;
+    out->n_peers = (uint32_t)get_uint(&r, 4);
+    out->n_waiting = (uint32_t)get_uint(&r, 4);
+    out->n_running = (uint32_t)get_uint(&r, 4);
+    return get_string(&r, 1, out->instance, sizeof out->instance) &&
+           get_string(&r, 1, out->reports_queue, sizeof out->reports_queue) &&
+           get_string(&r, 1, out->state, sizeof out->state) &&
+           get_string(&r, 1, out->obstacle, sizeof out->obstacle) &&
+           get_string(&r, 2, out->reason, sizeof out->reason);
+}
+
+/* ---- counting ---- */
+
+void roll_add(struct roll *r, const struct roll_answer *a)
+{
+    size_t i = 0;
+    while (i < r->n_answers && r->answers[i].sender != a->sender)
+        i++;
+    if (a->round != r->round || i == ARRAY_SIZE(r->answers))
+        return;
+    r->answers[i] = *a;
+    r->n_answers += i == r->n_answers;
+}
+
+uint32_t roll_n_silent(const struct roll *r)
+{
+    int64_t by_consumers = r->n_consumers, by_peers = 0;
+    for (const struct roll_answer *a = r->answers; a < r->answers + r->n_answers; a++) {
+        int64_t missed = (int64_t)a->n_peers + 1 - (int64_t)r->n_answers;
+        by_consumers -= strcmp(a->reports_queue, r->reports_queue) == 0;
+        by_peers = missed > by_peers ? missed : by_peers;
+    }
+    return (uint32_t)(by_consumers > by_peers ? by_consumers : by_peers);
+}
+
+bool roll_answer_meets(const struct roll_answer *a, enum roll_expectation expects)
+{
+    switch (expects) {
+    case ROLL_EXPECTS_BYPASS: return a->is_bypassed && a->is_passing && !a->is_blind;
+    case ROLL_EXPECTS_NO_BYPASS: return !a->is_bypassed;
+    case ROLL_EXPECTS_NOTHING: break;
+    }
+    return true;
+}
+
+bool roll_meets(const struct roll *r, enum roll_expectation expects)
+{
+    for (size_t i = 0; i < r->n_answers; i++)
+        if (!roll_answer_meets(&r->answers[i], expects))
+            return false;
+    return roll_n_silent(r) == 0;
+}

@@ -1,0 +1,81 @@
+/*
+ * A roll call lets a command ask all replicas how they serve one queue. It travels through the replicas' exchange with
+ * a routing key of its own, so a release that does not know it never gets it, and no replica takes the caller for a peer.
+ * Numbers and texts are written as in bulletin.h.
+ *
+ *   call     "HBRC"  u8 version  u64 caller  u32 round  u8 expectation  text8 queue
+ *   answer   "HBRA"  u8 version  u64 sender  u32 round  u8 flags (1 bypassed, 2 passing, 4 unordered, 8 blind)
+ *            u32 peers, waiting, running  text8 instance, reports queue, state, obstacle  text16 reason
+ *
+ * A reader skips unknown flags, and bytes after the fields that it knows.
+ *
+ * Answers alone cannot show that nobody is missing: a frozen replica holds jobs and says nothing. So the caller has two
+ * witnesses. Every daemon that serves the queue consumes its reports queue, whose consumers RabbitMQ counts. And each
+ * replica that answers says how many peers it knows, which covers those with a reports queue of their own.
+ *
+ * The module is pure.
+ */
+#ifndef HARBINGER_CORE_REPLICA_ROLL_CALL_H
+#define HARBINGER_CORE_REPLICA_ROLL_CALL_H
+
+#include "base/buf.h"
+#include "base/text.h"
+#include "core/replica/share.h"
+
+#define ROLL_CALL_KEY "roll-call" /* an answer's routing key is the caller's id */
+
+enum { ROLL_CALL_MAX_BYTES = 4096, ROLL_NAME_BYTES = 256 };
+
+/* A replica that believes otherwise reads the marker again. It never takes the caller's word for it. */
+enum roll_expectation { ROLL_EXPECTS_NOTHING, ROLL_EXPECTS_BYPASS, ROLL_EXPECTS_NO_BYPASS };
+
+struct roll_call {
+    uint64_t caller; /* random; never 0 */
+    uint32_t round;
+    enum roll_expectation expects;
+    char queue[ROLL_NAME_BYTES];
+};
+
+/* A reader cuts the texts that are too long. */
+struct roll_answer {
+    uint64_t sender;
+    uint32_t round;
+    bool is_bypassed;
+    bool is_passing;   /* no job waits in the replica */
+    bool is_unordered; /* its obstacle is one that the operator should hear of */
+    bool is_blind;     /* RabbitMQ does not let it read the marker */
+    uint32_t n_peers;  /* the other replicas that serve the queue, as far as it knows */
+    uint32_t n_waiting, n_running;
+    char instance[64];
+    char reports_queue[ROLL_NAME_BYTES]; /* "" while it does not consume one */
+    char state[16], obstacle[16], reason[768];
+};
+
+/* Each appends to `out`. Returns 0 or ERR_NOMEM. */
+int roll_call_put(struct buf *out, const struct roll_call *c) MUST_CHECK;
+int roll_answer_put(struct buf *out, const struct roll_answer *a) MUST_CHECK;
+
+/* Each takes any bytes, and returns whether they are such a message. */
+bool roll_call_read(struct text bytes, struct roll_call *out) MUST_CHECK;
+bool roll_answer_read(struct text bytes, struct roll_answer *out) MUST_CHECK;
+
+/* One round. Count the consumers before the call is sent: a replica that stops later then cannot stand in for a silent one. */
+struct roll {
+    uint32_t round;
+    const char *reports_queue; /* borrowed */
+    uint32_t n_consumers;      /* of that queue */
+    struct roll_answer answers[REPLICA_MAX_PEERS + 1];
+    size_t n_answers;
+};
+
+/* Ignores an answer to another round. A second answer of the same sender replaces the first. */
+void roll_add(struct roll *r, const struct roll_answer *a);
+/* How many daemons are known to serve the queue and have not answered. */
+uint32_t roll_n_silent(const struct roll *r);
+/* Whether the replica has done what the caller expects. With a bypass, that includes holding no waiting job, and being able
+ * to find the marker after a restart. */
+bool roll_answer_meets(const struct roll_answer *a, enum roll_expectation expects);
+/* Whether nobody is silent and every answer meets the expectation. */
+bool roll_meets(const struct roll *r, enum roll_expectation expects);
+
+#endif

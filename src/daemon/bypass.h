@@ -1,0 +1,51 @@
+/*
+ * Knows which queues of a vhost `harbinger bypass` has switched off. The truth is a marker in RabbitMQ (config/bypass.h).
+ * It is read after each connect, on SIGHUP, when a roll call (core/replica/roll_call.h) expects something else than the
+ * daemon believes, and every few seconds while it exists. This module also answers the roll calls.
+ *
+ * The markers are read once more whenever the replicas' mailbox opens. A command sets the marker before it calls, so
+ * either that reading sees the marker or the call arrives.
+ */
+#ifndef HARBINGER_DAEMON_BYPASS_H
+#define HARBINGER_DAEMON_BYPASS_H
+
+#include "base/list.h"
+#include "config/conf.h"
+#include "core/replica/roll_call.h"
+#include "daemon/replicas/replicas.h"
+#include "io/amqp/link.h"
+
+struct bypasses; /* one per vhost */
+
+/* One queue. Its owner sets the first group of fields and calls bypass_join. Only bypass.c changes the others. */
+struct bypass {
+    const char *queue;
+    const struct log_sink *log;
+    void (*on_change)(void *ctx); /* of is_known or is_on; called from the loop */
+    /* Fills in how the queue is served. */
+    void (*describe)(void *ctx, struct roll_answer *answer);
+    void *ctx;
+
+    bool is_known; /* the marker was read on this connection; until then, hold and create nothing */
+    bool is_on;
+
+    struct bypasses *all;
+    struct list node;
+    bool must_read, expects_marker;
+    bool is_blind; /* RabbitMQ has refused the latest reading, which counts as no bypass */
+    mono_t read_at;
+};
+
+/* Everything is borrowed. `conf` is the daemon's. Returns 0 or ERR_NOMEM. */
+int bypasses_new(struct link *consume, struct replicas *replicas, const struct conf *conf,
+                 struct bypasses **out) MUST_CHECK;
+/* Call it after all queues have left, and before the replicas and the link are freed. NULL does nothing. */
+void bypasses_free(struct bypasses *all);
+void bypasses_read_again(struct bypasses *all);
+
+/* b->is_known may be true at once, without a call of on_change. */
+void bypass_join(struct bypass *b, struct bypasses *all);
+/* Does nothing if it has not joined. */
+void bypass_leave(struct bypass *b);
+
+#endif

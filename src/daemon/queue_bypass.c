@@ -1,0 +1,84 @@
+/* What a bypass (bypass.h) means for one queue, and what the queue answers to a roll call. */
+#include "daemon/queue_internal.h"
+
+#include <stdio.h>
+
+static bool is_known(const struct queue *q)
+{
+    return !queue_can_hold(q) || q->bypass.is_known;
+}
+
+/* The script that has asked for the bypass may be replacing the queue. */
+bool queue_may_create_intake(const struct queue *q)
+{
+    return q->options.conf->intake.create && is_known(q) && !q->bypass.is_on;
+}
+
+/* A short loss of the link does not interrupt holding. It is only the start that waits for the marker. */
+bool queue_awaits_marker(const struct queue *q)
+{
+    enum hold_state state = q->steering.hold.decision.state;
+    return !is_known(q) && link_is_up(q->options.consume) &&
+           (state == HOLD_PASSING || state == HOLD_JOINING);
+}
+
+static void update_topology(struct queue *q)
+{
+    struct topology_object *intake = &q->topology.objects[0];
+    intake->must_exist = intake->may_be_missing = !queue_may_create_intake(q);
+}
+
+void queue_survey_when_known(struct queue *q)
+{
+    update_topology(q);
+    q->owes_survey = !is_known(q);
+    if (!q->owes_survey && link_is_up(q->options.consume))
+        survey_connected(&q->survey);
+}
+
+static void on_change(void *ctx)
+{
+    struct queue *q = ctx;
+    update_topology(q);
+    if (q->sm.state != QUEUE_STOPPING &&
+        (q->owes_survey || (q->was_missing && queue_may_create_intake(q))))
+        queue_survey_when_known(q);
+    steering_review_soon(q);
+}
+
+static uint32_t clamped(uint64_t n)
+{
+    return n < UINT32_MAX ? (uint32_t)n : UINT32_MAX;
+}
+
+/* Jobs that came over gRPC are only in memory, and can wait here in any state. */
+static void describe(void *ctx, struct roll_answer *a)
+{
+    const struct queue *q = ctx;
+    const struct hold_decision *d = &q->steering.hold.decision;
+    struct backend_stats backend;
+    queue_backend_stats(q, &backend);
+    a->n_waiting = clamped(backend.broker.totals.waiting +
+                           (q->intake != NULL ? intake_stats(q->intake)->waiting : 0));
+    a->n_running = clamped(backend.broker.totals.in_flight);
+    a->n_peers = clamped(replica_queue_stats(q->replicas).peers);
+    a->is_passing = d->state == HOLD_PASSING && a->n_waiting == 0;
+    a->is_unordered = steering_is_unordered(&q->steering);
+    (void)snprintf(a->state, sizeof a->state, "%s", hold_state_name(d->state));
+    (void)snprintf(a->obstacle, sizeof a->obstacle, "%s", hold_obstacle_name(d->obstacle));
+    (void)snprintf(a->reason, sizeof a->reason, "%s", q->steering.reason);
+    if (q->reports != NULL && reports_is_up(q->reports))
+        (void)snprintf(a->reports_queue, sizeof a->reports_queue, "%s",
+                       q->options.conf->reports.queue);
+}
+
+void queue_join_bypasses(struct queue *q)
+{
+    q->bypass = (struct bypass){.queue = name_of(q),
+                                .log = q->options.log,
+                                .on_change = on_change,
+                                .describe = describe,
+                                .ctx = q};
+    if (queue_can_hold(q))
+        bypass_join(&q->bypass, q->options.bypasses);
+}

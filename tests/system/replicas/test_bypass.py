@@ -1,0 +1,174 @@
+"""`harbinger bypass` on replicas, and what the commands say about a queue that is not ordered."""
+import json
+import re
+import signal
+import subprocess
+
+import pika
+
+from group import JOBS, Group, harness, meet, value, wait_for
+from listed import Site, Worker, publish
+
+equal = harness.equal
+
+SETTINGS = {"backend": "harbinger", "intake.queue": JOBS}
+PROXY = {"backend": "harbinger", "proxy.listen": "127.0.0.1:0"}
+NO_MARKERS = r"^(jobs|amq\.default|harbinger\.(?!bypass).*)$"
+
+
+def _cli(group, *words, settings=None, **options):
+    return group.vhost.cli(*words, settings={**SETTINGS, **(settings or {})}, **options)
+
+
+def _exists(group, exchange):
+    try:
+        with group.vhost.connection.channel() as channel:
+            channel.exchange_declare(exchange, passive=True)
+        return True
+    except pika.exceptions.ChannelClosedByBroker:
+        return False
+
+
+def _warnings(group):
+    return [one["what"] for one in json.loads(_cli(group, "check", "--json", code=None))["warnings"]]
+
+
+def _state(daemon):
+    hold = value(daemon, "hold")
+    return hold["state"], hold["obstacle"]
+
+
+def a_bypass_covers_all_replicas_and_a_restart_until_it_is_ended():
+    with Group() as group:
+        daemons = [group.daemon({"instance": name}) for name in "ab"]
+        meet(*daemons)
+        workers = [group.worker(daemon) for daemon in daemons]
+        for daemon in daemons:
+            wait_for(daemon, "hold.state", "holding")
+        group.publish(100)
+        running = [worker.take() for worker in workers]
+        group.vhost.wait_depth(JOBS, 0)
+
+        assert "is bypassed on 2 replicas" in _cli(group, "bypass", JOBS)
+        equal(group.ready(), 96, "ready jobs when the command returns")  # a passed worker gets its prefetch anew
+        running += [worker.take() for worker in workers]
+        equal([_state(daemon) for daemon in daemons], [("passing", "bypass")] * 2)
+        equal(_cli(group, "bypass"), f"queue 'jobs' in vhost '{group.vhost.name}' is bypassed\n")
+        got = [group.channel.basic_get(JOBS, auto_ack=True) for _ in range(96)]
+        equal([body for method, _, body in got if method.redelivered], [], "marked jobs")
+        equal(sorted(int(job[2]) for job in got + running), list(range(100)))
+
+        for worker, (_, tag, _) in zip(workers * 2, running):
+            worker.channel.basic_ack(tag)
+        group.publish(2)
+        for worker in workers:
+            worker.channel.basic_ack(worker.take()[1])
+            equal(worker.cancelled, 0)
+
+        workers.pop().close()
+        equal(daemons.pop().stop(), 0)
+        daemons.append(group.daemon({"instance": "c"}))
+        workers.append(group.worker(daemons[1]))
+        group.publish(10)
+        for worker in workers:
+            worker.take()
+        equal((_state(daemons[1]), value(daemons[1], "intake.held"), group.ready()), (("passing", "bypass"), 0, 8))
+        assert "event=queue.holds" not in daemons[1].log()
+
+        assert "is not bypassed on 2 replicas" in _cli(group, "bypass", JOBS, "--off")
+        for daemon in daemons:
+            wait_for(daemon, "hold.state", "holding")
+        group.vhost.wait_depth(JOBS, 0)
+        equal((_cli(group, "bypass"), _exists(group, "harbinger.bypass")), ("", False))
+
+
+def a_bypass_needs_no_daemon_and_keeps_a_deleted_intake_deleted():
+    with Group() as group:
+        assert "no daemon serves it now" in _cli(group, "bypass", JOBS)
+        equal(_warnings(group), ["it is bypassed, so no daemon orders its jobs"])
+        group.channel.queue_delete(JOBS)
+        daemon = group.daemon({"intake.create": "true"}, wait=False)
+        daemon.wait_log("event=intake.missing")
+        assert JOBS not in group.vhost.queues()
+        _cli(group, "bypass", JOBS, "--off")
+        daemon.wait_log("event=intake.found")
+
+
+def a_glob_that_takes_a_bypassed_queue_on_does_not_hold_it():
+    with Site() as site:
+        names = [site.home.declare(name) for name in ("jobs.a", "jobs." + "b" * 200, "jobs.c")]
+        site.start([{"name": names[2]}, {"match": "jobs.*"}])
+        command = [*site.home.command("bypass", names[1], settings=PROXY),
+                   f"--config={site.folder}/harbinger.yaml"]
+        subprocess.check_output(command)
+        for name in names:
+            site.worker(name)
+            publish(site.home, name, range(3))
+        for name in names[0], names[2]:
+            site.home.wait_depth(name, 0)
+        harness.wait_until(lambda: site.status(names[1])["hold"]["obstacle"] == "bypass", what="the bypass")
+        equal(site.status(names[1])["intake"]["held"], 0)
+        site.home.wait_depth(names[1], 2)
+
+
+def a_daemon_that_does_not_answer_is_no_success():
+    with Group() as group:
+        daemon = group.daemon()
+        wait_for(daemon, "replicas.connected", True)
+        daemon.signal(signal.SIGSTOP)
+        try:
+            assert "no answer from 1 of the queue's daemons" in _cli(group, "bypass", JOBS, "--timeout=1", code=1)
+        finally:
+            daemon.signal(signal.SIGCONT)
+        wait_for(daemon, "hold.obstacle", "bypass")
+
+
+def a_daemon_that_cannot_be_called_reads_the_marker_on_sighup():
+    with Group() as group:
+        alone = {"reports.share": "false"}
+        daemon = group.daemon(alone)
+        harness.wait_until(lambda: group.channel.queue_declare("harbinger.reports", passive=True).method.consumer_count,
+                           what="the daemon's consumer")
+        assert "use reports.share: true" in _cli(group, "bypass", JOBS, settings=alone, code=1)
+        daemon.signal(signal.SIGHUP)
+        wait_for(daemon, "hold.obstacle", "bypass")
+
+
+def a_refusal_names_its_fix_and_changes_nothing():
+    with Group() as group:
+        for permissions in (NO_MARKERS, ".*", ".*"), (".*", NO_MARKERS, ".*"), (".*", ".*", NO_MARKERS):
+            uri = group.vhost.uri(group.vhost.user(*permissions))
+            assert "names that begin with harbinger.bypass" in _cli(group, "bypass", JOBS, uri=uri, code=1)
+        assert "cannot be bypassed" in _cli(group, "bypass", JOBS, settings={"backend": "rabbitmq"}, code=1)
+        for words in ["other"], ["--off"], [JOBS, "more"], [JOBS, "--timeout=0"]:
+            _cli(group, "bypass", *words, code=2)
+        equal([_exists(group, name) for name in ("harbinger.bypass", "harbinger.bypass.jobs")], [False, False])
+
+
+def spilled_jobs_without_a_daemon_are_no_success():
+    with Group() as group:
+        group.publish(3, queue=group.vhost.declare(harness.spill_queues(JOBS)[0]))
+        said = _cli(group, "bypass", JOBS, code=1)
+        assert "3 jobs are in spill queues" in said and "harbinger spill restore" in said, said
+
+
+def check_and_status_name_the_workers_that_have_gone_past_the_proxy():
+    with Group() as group:
+        daemon = group.daemon({"instance": "a"})
+        worker = group.worker(daemon)
+        wait_for(daemon, "hold.state", "holding")
+        wait_for(daemon, "replicas.connected", True)
+        equal(_warnings(group), [])
+        assert "state: holding, daemon a\n" in _cli(group, "check", code=None)
+        worker.close()
+        group.callback(Worker(group.vhost.uri(), [JOBS]).close)
+        wait_for(daemon, "hold.obstacle", "foreign")
+        wait_for(daemon, "hold.state", "passing")
+        (warning,) = _warnings(group)
+        assert warning.startswith("the daemon 'a' does not order its jobs (foreign): "), warning
+        http = re.search(r"event=http.up address=(\S+)", daemon.log()).group(1)
+        said = subprocess.check_output([harness.BUILD / "src/cli/harbinger", "status", f"--http={http}"], text=True)
+        assert re.search(r"state +passing, obstacle foreign", said), said
+
+
+harness.main(globals())

@@ -1,0 +1,141 @@
+#include "core/replica/roll_call.h"
+
+#include "lib/testmain.h"
+
+static struct roll roll;
+
+static void begin(uint32_t n_consumers)
+{
+    roll = (struct roll){.round = 7, .reports_queue = "reports", .n_consumers = n_consumers};
+}
+
+static struct roll_answer done(uint64_t sender)
+{
+    return (struct roll_answer){.sender = sender,
+                                .round = 7,
+                                .is_bypassed = true,
+                                .is_passing = true,
+                                .reports_queue = "reports"};
+}
+
+static void add(struct roll_answer a)
+{
+    roll_add(&roll, &a);
+}
+
+START_TEST(a_call_has_fixed_bytes_and_may_grow)
+{
+    static const char bytes[] = "HBRC\1\5\0\0\0\0\0\0\0\7\0\0\0\1\4jobs";
+    struct roll_call call = {5, 7, ROLL_EXPECTS_BYPASS, "jobs"}, got;
+    struct buf out = {0};
+    ck_assert_int_eq(roll_call_put(&out, &call), 0);
+    ck_assert_uint_eq(out.n, sizeof bytes - 1);
+    ck_assert_mem_eq(out.p, bytes, out.n);
+    ck_assert(roll_call_read((struct text){bytes, sizeof bytes}, &got));
+    ck_assert(got.caller == 5 && got.round == 7 && got.expects == ROLL_EXPECTS_BYPASS);
+    ck_assert_str_eq(got.queue, "jobs");
+    for (size_t n = 0; n < out.n; n++)
+        ck_assert(!roll_call_read((struct text){bytes, n}, &got));
+    buf_fini(&out);
+}
+END_TEST
+
+START_TEST(an_answer_arrives_whole_or_not_at_all)
+{
+    struct roll_answer sent = {.sender = 3,
+                               .round = 9,
+                               .is_bypassed = true,
+                               .is_unordered = true,
+                               .n_peers = 1,
+                               .n_waiting = 99,
+                               .n_running = 2,
+                               .instance = "a",
+                               .reports_queue = "reports",
+                               .state = "leaving",
+                               .obstacle = "bypass",
+                               .reason = "why: fix"},
+                       got;
+    struct buf out = {0};
+    ck_assert_int_eq(roll_answer_put(&out, &sent), 0);
+    for (size_t n = 0; n < out.n; n++)
+        ck_assert(!roll_answer_read((struct text){out.p, n}, &got));
+    ck_assert(roll_answer_read((struct text){out.p, out.n}, &got));
+    ck_assert(got.sender == 3 && got.round == 9);
+    ck_assert(got.is_bypassed && !got.is_passing && got.is_unordered && !got.is_blind);
+    ck_assert(got.n_peers == 1 && got.n_waiting == 99 && got.n_running == 2);
+    ck_assert_str_eq(got.instance, "a");
+    ck_assert_str_eq(got.reports_queue, "reports");
+    ck_assert_str_eq(got.state, "leaving");
+    ck_assert_str_eq(got.obstacle, "bypass");
+    ck_assert_str_eq(got.reason, "why: fix");
+    buf_fini(&out);
+}
+END_TEST
+
+START_TEST(each_consumer_of_the_reports_queue_must_answer_this_round)
+{
+    struct roll_answer late = done(2), apart = done(3);
+    late.round = 6;
+    strcpy(apart.reports_queue, "its own");
+    begin(2);
+    add(done(1));
+    add(done(1));
+    add(late);
+    add(apart);
+    ck_assert_uint_eq(roll_n_silent(&roll), 1);
+    ck_assert(!roll_meets(&roll, ROLL_EXPECTS_BYPASS));
+    add(done(2));
+    ck_assert(roll_meets(&roll, ROLL_EXPECTS_BYPASS));
+}
+END_TEST
+
+START_TEST(each_peer_that_a_replica_knows_must_answer)
+{
+    struct roll_answer first = done(1);
+    first.n_peers = 2;
+    begin(1);
+    add(first);
+    ck_assert_uint_eq(roll_n_silent(&roll), 2);
+    add(done(2));
+    add(done(3));
+    ck_assert_uint_eq(roll_n_silent(&roll), 0);
+}
+END_TEST
+
+START_TEST(a_bypass_is_done_only_where_it_is_known_lasts_and_nothing_is_held)
+{
+    struct roll_answer unaware = done(1), leaving = done(1), blind = done(1);
+    unaware.is_bypassed = leaving.is_passing = false;
+    blind.is_blind = true;
+    ck_assert(!roll_answer_meets(&unaware, ROLL_EXPECTS_BYPASS));
+    ck_assert(!roll_answer_meets(&leaving, ROLL_EXPECTS_BYPASS));
+    ck_assert(!roll_answer_meets(&blind, ROLL_EXPECTS_BYPASS));
+    ck_assert(roll_answer_meets(&unaware, ROLL_EXPECTS_NO_BYPASS));
+    ck_assert(!roll_answer_meets(&leaving, ROLL_EXPECTS_NO_BYPASS));
+    begin(0);
+    ck_assert(roll_meets(&roll, ROLL_EXPECTS_BYPASS));
+    add(leaving);
+    ck_assert(!roll_meets(&roll, ROLL_EXPECTS_BYPASS));
+}
+END_TEST
+
+START_TEST(answers_beyond_the_table_count_as_silent)
+{
+    begin(ARRAY_SIZE(roll.answers) + 1);
+    for (uint64_t sender = 1; sender <= roll.n_consumers; sender++)
+        add(done(sender));
+    ck_assert_uint_eq(roll_n_silent(&roll), 1);
+}
+END_TEST
+
+Suite *suite(void)
+{
+    const TTest *const tests[] = {a_call_has_fixed_bytes_and_may_grow,
+                                  an_answer_arrives_whole_or_not_at_all,
+                                  each_consumer_of_the_reports_queue_must_answer_this_round,
+                                  each_peer_that_a_replica_knows_must_answer,
+                                  a_bypass_is_done_only_where_it_is_known_lasts_and_nothing_is_held,
+                                  answers_beyond_the_table_count_as_silent,
+                                  NULL};
+    return suite_of("roll_call", tests);
+}
