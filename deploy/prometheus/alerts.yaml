@@ -112,6 +112,21 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Workers bypass Harbinger, so their jobs are not reordered. Restart them.
+      # Shadow mode and a queue without workers are not worth an alert, and other alerts cover a daemon that stops.
+      - alert: HarbingerNotOrdering
+        expr: harbinger_hold_obstacle{obstacle!~"|idle|shadow|stopping|bypass"} == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}Jobs are served in RabbitMQ's order, because of the obstacle '{{ $labels.obstacle }}'."
+          action: "\"harbinger top\" and hold.reason in /status name the fix."
+      - alert: HarbingerBypassForgotten
+        expr: harbinger_hold_obstacle{obstacle="bypass"} == 1
+        for: 2h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}The queue has been bypassed for two hours, so its jobs are not reordered."
+          action: "When the migration is over, run \"harbinger bypass QUEUE --off\"."
       - alert: HarbingerBacklogOutOfReach
         expr: harbinger_useless_deep_backlog == 1
         for: 15m
@@ -129,7 +144,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ with $labels.queue }}{{ . }}: {{ end }}Spilled jobs wait, and no worker gets them."
-          action: "Connect workers to Harbinger, or stop it and run \"harbinger spill restore\"."
+          action: "If Harbinger is down, start it or run \"harbinger spill restore\". Otherwise its log says why it cannot move them back."
       - alert: HarbingerSpillPaused
         expr: harbinger_spill_paused == 1
         for: 15m

@@ -1,6 +1,7 @@
 #include "daemon/admin/overview.h"
 
 #include "daemon/admin/stats.h"
+#include "daemon/admin/stats_parts.h"
 #include "io/http/json.h"
 #include "io/os/clock.h"
 
@@ -55,6 +56,22 @@ static void warn_advice(struct warnings *w, const char *advice)
     warn(w, what, colon != NULL ? colon + 2 : "");
 }
 
+/* A queue that is not ready has a warning for that. */
+static bool warns_of_order(const struct stats *s)
+{
+    return s->hold.unordered && s->queue_ready;
+}
+
+/* The reason has the form "PROBLEM; FIX". */
+static void warn_unordered(struct warnings *w, const char *reason)
+{
+    char what[1024];
+    const char *rest = strstr(reason, "; ");
+    snprintf(what, sizeof what, "jobs are not reordered: %.*s",
+             (int)(rest != NULL ? (size_t)(rest - reason) : strlen(reason)), reason);
+    warn(w, what, rest != NULL ? rest + 2 : "");
+}
+
 static void warn_finding(struct warnings *w, json_t *finding)
 {
     char text[1024];
@@ -75,6 +92,8 @@ static void warn_queue(struct warnings *w, const struct member *m, const struct 
             m->queue->was_missing
                 ? "start the application that declares it, or correct its name in the configuration"
                 : "see the daemon's log, and run `harbinger check`");
+    if (warns_of_order(s))
+        warn_unordered(w, s->hold.reason);
     for (size_t i = 0; i < s->n_advice; i++) {
         if (s->advice[i] == m->queue->survey.problem) /* its colons do not introduce a fix */
             warn(w, s->advice[i], ask_check);
@@ -170,14 +189,15 @@ static json_t *row_json(const struct stats *s)
 {
     const struct backend_stats *b = &s->backend;
     uint64_t workers = b->broker.present ? s->served.consumers : b->work.depth.consumers;
-    size_t n_warnings = (s->n_advice > 0 || s->queue_ready ? s->n_advice : 1) + s->check.n_findings;
-    return json_pack("{s:o, s:o, s:s, s:s, s:b, s:b, s:I, s:I, s:I, s:I, s:I}", "vhost",
+    size_t n_warnings = (s->n_advice > 0 || s->queue_ready ? s->n_advice : 1) +
+                        s->check.n_findings + warns_of_order(s);
+    return json_pack("{s:o, s:o, s:s, s:s, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:o}", "vhost",
                      text_json(s->vhost), "queue", text_json(s->conf.intake.queue), "backend",
                      s->backend_name, "mode", s->mode, "ready", (int)s->queue_ready,
                      "passed_through", (int)s->intake.passes, "received",
                      (json_int_t)s->intake.totals.received, "backlog", (json_int_t)s->backlog,
                      "workers", (json_int_t)workers, "parked", (json_int_t)b->parking.parked,
-                     "warnings", (json_int_t)n_warnings);
+                     "warnings", (json_int_t)n_warnings, "hold", stats_hold(s));
 }
 
 static json_t *rows_json(const struct daemon *d, const struct member *chosen, struct warnings *w)

@@ -88,6 +88,32 @@ tests:
       - {series: 'rabbitmq_queue_consumers{queue="jobs"}', values: '5x30'}
     alert_rule_test:
       - {eval_time: 25m, alertname: HarbingerPassedBy}
+  - name: obstacles that last, and those that are normal
+    interval: 1m
+    input_series:
+      - {series: 'harbinger_hold_obstacle{queue="a", obstacle="foreign"}', values: '1x140'}
+      - {series: 'harbinger_hold_obstacle{queue="a", obstacle="rule"}', values: '0x140'}
+      - {series: 'harbinger_hold_obstacle{queue="b", obstacle="shadow"}', values: '1x140'}
+      - {series: 'harbinger_hold_obstacle{queue="c", obstacle="idle"}', values: '1x140'}
+      - {series: 'harbinger_hold_obstacle{queue="d"}', values: '1x140'}
+      - {series: 'harbinger_hold_obstacle{queue="e", obstacle="bypass"}', values: '1x140'}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: HarbingerNotOrdering}
+      - eval_time: 20m
+        alertname: HarbingerNotOrdering
+        exp_alerts:
+          - exp_labels: {severity: warning, queue: a, obstacle: foreign}
+            exp_annotations:
+              summary: "a: Jobs are served in RabbitMQ's order, because of the obstacle 'foreign'."
+              action: "\"harbinger top\" and hold.reason in /status name the fix."
+      - {eval_time: 60m, alertname: HarbingerBypassForgotten}
+      - eval_time: 130m
+        alertname: HarbingerBypassForgotten
+        exp_alerts:
+          - exp_labels: {severity: warning, queue: e, obstacle: bypass}
+            exp_annotations:
+              summary: "e: The queue has been bypassed for two hours, so its jobs are not reordered."
+              action: "When the migration is over, run \"harbinger bypass QUEUE --off\"."
   - name: parked jobs, and restarts
     interval: 1m
     input_series:

@@ -56,6 +56,22 @@ def it_shows_the_backlog_the_workers_and_sortable_kinds():
             equal(set(asked), {page.url}, "the servers that the page has asked")
 
 
+def it_shows_the_state_and_what_keeps_a_queue_from_being_ordered():
+    with Group() as group:
+        daemon = group.daemon()
+        group.worker(daemon)
+        group.publish(8)
+        with Page(daemon) as page:
+            page.wait_text("#hold", "holding")
+            equal(page.text("#warnings"), "")
+            group.vhost.cli("bypass", JOBS, settings={"backend": "harbinger", "intake.queue": JOBS})
+            page.wait_text("#hold", "passing")
+            page.wait_text("#hold", "Obstacle: bypass")
+            page.wait_column("#queues", ["bypassed"], 2)
+            page.wait_text("#warnings", "--off")
+            page.check_looks("bypassed")
+
+
 def names_stay_text():
     with Site() as site:
         site.home.declare(ODD_QUEUE)

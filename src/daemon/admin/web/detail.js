@@ -74,6 +74,22 @@ function showTiles(queue, detail) {
   fill(byId("tiles"), ...tiles.map(([title, value]) => element("div", "", element("dt", "", title), element("dd", "", value))));
 }
 
+/** @type {Record<string, string>} */
+const HOLD_STATES = {
+  passing: "Waiting jobs are in RabbitMQ, in their order.",
+  joining: "Harbinger is about to take the waiting jobs.",
+  holding: "Harbinger holds the waiting jobs, and picks the next one.",
+  leaving: "Harbinger gives the waiting jobs up.",
+};
+
+/** @param {Hold} hold */
+function showHold({ state, obstacle, reason, unordered }) {
+  const tone = unordered ? "warn" : state === "holding" ? "good" : "muted";
+  const why = obstacle === "" ? [] : [" Obstacle: ", element("code", "", obstacle), reason === "" ? "." : " – ", ...prose(reason)];
+  byId("hold").hidden = state === "";
+  fill(byId("hold"), element("span", `pill ${tone}`, state), ` ${HOLD_STATES[state] || ""}`, ...why);
+}
+
 /** @param {Gain | undefined} gain */
 function showGain(gain) {
   const verdict = gain ? visible(gain.verdict) : "There is nothing to compare yet.";
@@ -137,6 +153,7 @@ function showParked({ parked }) {
 export function showDetail(queue, detail, { keys, waits }) {
   fill(byId("queue-name"), visible(queue.queue));
   fill(byId("queue-facts"), `vhost ${visible(queue.vhost)} · backend ${queue.backend} · mode ${queue.mode} · policy ${detail.policy}`);
+  showHold(queue.hold);
   showTiles(queue, detail);
   showGain(queue.gain);
   showCharts(waits);

@@ -9,7 +9,8 @@ import { numbers, Table } from "./table.js";
 /** @param {Queue} queue */
 function stateOf(queue) {
   if (!queue.ready) return { text: "not ready", tone: "bad" };
-  if (queue.passed_through) return { text: "passed on", tone: "warn" };
+  if (queue.hold.obstacle === "bypass") return { text: "bypassed", tone: "warn" };
+  if (queue.hold.unordered) return { text: "passed on", tone: "warn" };
   return { text: queue.mode, tone: queue.mode === "predictive" ? "good" : "muted" };
 }
 

@@ -20,12 +20,16 @@ interface Queue extends QueueName {
   mode: string;
   ready: boolean;
   passed_through: boolean;
+  hold: Hold;
   received: number;
   backlog: number;
   workers: number;
   parked: number;
   warnings: number;
 }
+
+/** `state` is "" with `backend: rabbitmq`. `unordered` means that the operator should hear of the obstacle. */
+interface Hold { state: string; obstacle: string; reason: string; unordered: boolean }
 
 /** `vhost` and `queue` name the first of the `queues` that have the warning. They are null for the daemon's own. */
 interface Warning { what: string; fix: string; vhost: string | null; queue: string | null; queues: number }
