@@ -112,6 +112,12 @@ static bool has_list(const struct top *t)
     return at(t->now.status, "memory_limit") != NULL;
 }
 
+/* The jobs of passed workers never reach the intake. */
+static double received(const json_t *queue)
+{
+    return value(queue, "received") + value(queue, "hold.passed_deliveries");
+}
+
 static double received_before(const struct top *t, const json_t *queue)
 {
     size_t i;
@@ -120,7 +126,7 @@ static double received_before(const struct top *t, const json_t *queue)
     {
         if (json_equal(at(one, "name"), at(queue, "name")) &&
             json_equal(at(one, "vhost"), at(queue, "vhost")))
-            return value(one, "received");
+            return received(one);
     }
     return 0;
 }
@@ -178,9 +184,8 @@ static bool draw_queues(struct top *t)
         const json_t *q = shown[i] = next_queue(queues, shown, i);
         print_column(q, "name", 24);
         print_column(q, "vhost", 12);
-        printf("%-10s %9.1f %8.0f %7.0f", state_of(q),
-               rate(t, value(q, "received"), received_before(t, q)), value(q, "waiting"),
-               value(q, "consumers"));
+        printf("%-10s %9.1f %8.0f %7.0f", state_of(q), rate(t, received(q), received_before(t, q)),
+               value(q, "waiting"), value(q, "consumers") + value(q, "hold.passed_workers"));
         room = screen_line(&t->screen);
     }
     if (n == 0)
@@ -211,6 +216,12 @@ static void draw_hold(struct top *t)
     screen_line(&t->screen);
     if (word(hold, "reason")[0] != '\0')
         draw_text(t, "because", word(hold, "reason"));
+    if (strcmp(word(hold, "state"), "passing") != 0)
+        return;
+    printf("at RabbitMQ %.0f jobs wait; %.0f workers of the proxy get %.1f a second",
+           value(t->now.status, "backlog"), value(hold, "passed_workers"),
+           rate_of(t, "hold.passed_deliveries"));
+    screen_line(&t->screen);
 }
 
 static bool draw_head(struct top *t)

@@ -188,16 +188,18 @@ static json_t *detail_json(const struct member *m, const struct stats *s)
 static json_t *row_json(const struct stats *s)
 {
     const struct backend_stats *b = &s->backend;
-    uint64_t workers = b->broker.present ? s->served.consumers : b->work.depth.consumers;
+    uint64_t workers =
+        b->broker.present ? s->served.consumers + s->hold.passed_workers : b->work.depth.consumers;
+    uint64_t received = s->intake.totals.received + s->hold.passed_deliveries;
     size_t n_warnings = (s->n_advice > 0 || s->queue_ready ? s->n_advice : 1) +
                         s->check.n_findings + warns_of_order(s);
     return json_pack("{s:o, s:o, s:s, s:s, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:o}", "vhost",
                      text_json(s->vhost), "queue", text_json(s->conf.intake.queue), "backend",
                      s->backend_name, "mode", s->mode, "ready", (int)s->queue_ready,
-                     "passed_through", (int)s->intake.passes, "received",
-                     (json_int_t)s->intake.totals.received, "backlog", (json_int_t)s->backlog,
-                     "workers", (json_int_t)workers, "parked", (json_int_t)b->parking.parked,
-                     "warnings", (json_int_t)n_warnings, "hold", stats_hold(s));
+                     "passed_through", (int)s->intake.passes, "received", (json_int_t)received,
+                     "backlog", (json_int_t)s->backlog, "workers", (json_int_t)workers, "parked",
+                     (json_int_t)b->parking.parked, "warnings", (json_int_t)n_warnings, "hold",
+                     stats_hold(s));
 }
 
 static json_t *rows_json(const struct daemon *d, const struct member *chosen, struct warnings *w)

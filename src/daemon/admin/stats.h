@@ -81,6 +81,8 @@ struct stats {
         bool in_state[HOLD_N_STATES], has_obstacle[HOLD_N_OBSTACLES];
         bool unordered; /* an operator should hear of the obstacle */
         uint32_t foreign_consumers;
+        uint32_t passed_workers;    /* consumers that the proxy passes to RabbitMQ */
+        uint64_t passed_deliveries; /* to such consumers, since the start */
         uint32_t
             share; /* the most that is held for the sake of other replicas; 0 if there is no such cap */
         uint64_t given_back; /* to them */

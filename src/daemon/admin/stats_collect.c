@@ -53,6 +53,8 @@ static void collect_hold(const struct queue *q, struct stats *s)
     s->hold.in_state[h->decision.state] = s->hold.has_obstacle[h->decision.obstacle] = true;
     s->hold.unordered = steering_is_unordered(&q->steering);
     s->hold.foreign_consumers = h->count.foreign;
+    s->hold.passed_workers = q->steering.workers.passed;
+    s->hold.passed_deliveries = q->steering.workers.n_passed_deliveries;
     s->hold.share = h->share.cap;
     s->hold.given_back = q->steering.n_given_back;
     s->intake.passes = h->decision.passes;

@@ -244,8 +244,10 @@ json_t *stats_warnings(const struct stats *s)
 
 json_t *stats_hold(const struct stats *s)
 {
-    return json_pack("{s:s, s:s, s:o, s:b}", "state", s->hold.state, "obstacle", s->hold.obstacle,
-                     "reason", text_json(s->hold.reason), "unordered", (int)s->hold.unordered);
+    return json_pack("{s:s, s:s, s:o, s:b, s:I, s:I}", "state", s->hold.state, "obstacle",
+                     s->hold.obstacle, "reason", text_json(s->hold.reason), "unordered",
+                     (int)s->hold.unordered, "passed_workers", (json_int_t)s->hold.passed_workers,
+                     "passed_deliveries", (json_int_t)s->hold.passed_deliveries);
 }
 
 static json_t *queue_summary(const struct stats *s)

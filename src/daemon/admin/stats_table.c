@@ -121,6 +121,8 @@ const struct stat_row stats_table[] = {
     STATUS("hold.obstacle", hold.obstacle),
     STATUS("hold.reason", hold.reason),
     STATUS("hold.unordered", hold.unordered),
+    STATUS("hold.passed_workers", hold.passed_workers),
+    STATUS("hold.passed_deliveries", hold.passed_deliveries),
 
     ONLY_IF(hold.present, NULL),
     GAUGE(NULL, hold.in_state[0], "harbinger_hold_state",

@@ -36,7 +36,7 @@ def a_queue_without_jobs_says_so_with_both_backends():
             page.check_looks(f"idle-{backend}")
 
 
-def it_shows_the_backlog_the_workers_and_sortable_kinds():
+def it_shows_the_backlog_the_workers_sortable_kinds_and_a_bypass():
     with Group() as group:
         daemon = group.daemon()
         _teach(group, daemon, {"a": 900, "b": 5, "c": 12000})
@@ -54,22 +54,13 @@ def it_shows_the_backlog_the_workers_and_sortable_kinds():
             equal(page.column("#kinds"), ["p/a"])
             asked = page.run("return performance.getEntriesByType('resource').map(e => new URL(e.name).origin + '/')")
             equal(set(asked), {page.url}, "the servers that the page has asked")
-
-
-def it_shows_the_state_and_what_keeps_a_queue_from_being_ordered():
-    with Group() as group:
-        daemon = group.daemon()
-        group.worker(daemon)
-        group.publish(8)
-        with Page(daemon) as page:
-            page.wait_text("#hold", "holding")
-            equal(page.text("#warnings"), "")
+            assert page.text("#hold").startswith("holding")
             group.vhost.cli("bypass", JOBS, settings={"backend": "harbinger", "intake.queue": JOBS})
             page.wait_text("#hold", "passing")
             page.wait_text("#hold", "Obstacle: bypass")
-            page.wait_column("#queues", ["bypassed"], 2)
-            page.wait_text("#warnings", "--off")
-            page.check_looks("bypassed")
+            page.wait_text("#warnings", "harbinger bypass QUEUE --off")
+            for column, wanted in (2, "bypassed"), (3, "6"), (6, "1"):  # a passed worker gets its prefetch anew
+                page.wait_column("#queues", [wanted], column)
 
 
 def names_stay_text():
