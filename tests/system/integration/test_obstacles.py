@@ -70,6 +70,16 @@ def a_relayed_declaration_shows_an_unknown_argument_until_the_queue_is_replaced(
             equal(_reason(daemon), "")
 
 
+def a_relayed_declaration_shows_known_rules_to_a_daemon_that_may_not_configure_the_queue():
+    with Vhost() as v:
+        single = {"x-single-active-consumer": True}
+        v.declare(INTAKE, single)
+        with _proxied(v, uri=v.uri(v.user(f"^(?!{INTAKE}$)", ".*", ".*"))) as (daemon, channel):
+            equal(_reason(daemon), "")
+            channel.queue_declare(INTAKE, durable=True, arguments=single)
+            _wait_aside(daemon, "single active consumer")
+
+
 def a_cut_answer_counts_unless_the_management_api_shows_the_arguments():
     with Vhost() as v:
         queue = v.declare("jobs".ljust(150, "s"), {"x-message-ttl": 2500})
