@@ -67,7 +67,7 @@ static uint32_t share_with_replicas(const struct step *s)
     struct hold *h = s->h;
     struct share_view view = {
         .own = load_of(s, h->decision.limit),
-        .limit = h->own_limit,
+        .limit = h->own_limit > s->f->intake.waiting ? h->own_limit : s->f->intake.waiting,
         .others = s->f->replicas.loads,
         .n_others = s->o->idle_after > 0 && is_subscribed(s) ? s->f->replicas.n : 0,
     };
