@@ -47,6 +47,7 @@ static struct peers add_up(const struct hold_replicas *r)
         p.one_holds =
             p.one_holds || is_active || one->state == HOLD_JOINING || one->state == HOLD_HOLDING;
         p.one_has_spare = p.one_has_spare || (r->loads[i].capped && r->loads[i].waiting > 0);
+        p.one_is_idle = p.one_is_idle || r->loads[i].held < r->loads[i].slots;
         p.one_stays = p.one_stays || (one->is_told && !one->is_going);
     }
     return p;

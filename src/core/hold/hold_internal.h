@@ -15,6 +15,7 @@ struct peers {
     uint32_t consumers;
     bool is_uncounted; /* one of them may have consumers that it has not told */
     bool one_insists, one_holds, one_stays;
+    bool one_is_idle;   /* it has a free slot */
     bool one_has_spare; /* jobs wait there beyond its share */
 };
 

@@ -75,8 +75,10 @@ static uint32_t share_with_replicas(const struct step *s)
     /* The others give jobs only to a replica without a cap. */
     if (stands_still && view.own.held < view.own.slots)
         h->share.cap = 0;
-    /* Jobs that the workers should clear in a moment are not moved. But the speed that says so outlasts the fast jobs. */
-    if (stands_still && view.own.slots * view.own.done >= view.own.busy_s)
+    /* An excess that the workers clear within a second is not moved. But the speed that says so outlasts the fast jobs, and
+    * the excess of a long backlog may be just what an idle replica needs. */
+    double per_s = view.own.busy_s > 0 ? view.own.slots * view.own.done / view.own.busy_s : 0;
+    if (per_s >= 1 && (stands_still || (s->peers.one_is_idle && view.own.waiting > per_s)))
         view.own.done = view.own.busy_s = 0;
     uint32_t excess = share_decide(&h->share, &view, s->now);
     return s->f->intake.returning == 0
