@@ -45,10 +45,10 @@ static struct replica_load load_of(const struct step *s, uint32_t limit)
     const struct hold_intake *i = &s->f->intake;
     const struct hold_workers *w = &s->f->workers;
     uint32_t held = i->unacked - i->returning;
-    /* Workers without a slot still take part. One that polls counts as a free slot, and consumers, which are full of jobs from
-     * RabbitMQ, as a taken one. */
-    uint32_t slots = w->slots > 0 ? w->slots : has_passable_workers(s);
+    /* A worker that polls has no slot between two requests, and counts as a free one. Consumers that are full of jobs from
+     * RabbitMQ have none either, and count as a taken one. */
     bool is_taken = w->slots == 0 && w->local + w->passed > 0;
+    uint64_t slots = (uint64_t)w->slots + is_taken + was_within(s, h->polled_at, PATIENCE);
     return (struct replica_load){
         .slots = smaller(slots, h->own_limit),
         .held = held + is_taken,
