@@ -185,7 +185,7 @@ static bool needs_anchor(const struct step *s, const struct hold_decision *d)
     if (h->decision.limit == 0 || !is_subscribed(s) || f->is_stopping || f->workers.has_exclusive)
         return false;
     if (f->workers.local + f->workers.passed == 0)
-        return f->queue.auto_delete && !f->is_removed;
+        return f->queue.auto_delete && !f->is_removed && h->count.foreign == 0;
     /* Another replica's intake may be about to cancel too, so only a count that lacks nobody will do. */
     bool has_others = f->answer.is_new && h->count.as_of >= h->passing_since &&
                       f->workers.passed > 0 && h->count.consumers >= h->count.most_known;
