@@ -79,11 +79,16 @@ static void copy_text(struct text from, char out[256])
 /* x-consumer-timeout is left out, because RabbitMQ does not compare it before 4.3. */
 static bool is_compared(const char *name)
 {
-    static const char *const names[] = {
-        "x-queue-type",          "x-message-ttl",  "x-expires",
-        "x-max-length",          "x-max-priority", "x-max-length-bytes",
-        SHAPE_DEAD_LETTER_KEY,   "x-delivery-limit", SHAPE_DEAD_LETTER_EXCHANGE,
-        "x-single-active-consumer"};
+    static const char *const names[] = {"x-queue-type",
+                                        "x-message-ttl",
+                                        "x-expires",
+                                        "x-max-length",
+                                        "x-max-priority",
+                                        "x-max-length-bytes",
+                                        SHAPE_DEAD_LETTER_KEY,
+                                        "x-delivery-limit",
+                                        SHAPE_DEAD_LETTER_EXCHANGE,
+                                        "x-single-active-consumer"};
     for (size_t i = 0; i < ARRAY_SIZE(names); i++)
         if (strcmp(name, names[i]) == 0)
             return true;
@@ -166,7 +171,8 @@ enum declared_news sightings_take_declared(struct sightings *s, struct text argu
                                                                 : NULL;
     /* RabbitMQ compares every argument that it has shown. */
     bool lacks_shown = n_shown < json_object_size(s->shown_names);
-    bool was_replaced = lacks_shown || (s->has_declared && !queue_arguments_agree(&facts, &s->declared));
+    bool was_replaced =
+        lacks_shown || (s->has_declared && !queue_arguments_agree(&facts, &s->declared));
     bool is_other = (before != NULL && !queue_arguments_agree(&facts, before)) || lacks_shown ||
                     (s->shown.unreadable && !s->has_declared && arguments.n == 0);
     if (was_replaced)
@@ -176,7 +182,9 @@ enum declared_news sightings_take_declared(struct sightings *s, struct text argu
     s->limits_are_stale = false;
     s->declared_at = now;
     bool has_new_name = add_declared_names(s, arguments);
-    return is_other ? DECLARED_OTHER_QUEUE : has_new_name ? DECLARED_NEW_NAME : DECLARED_NOTHING_NEW;
+    return is_other       ? DECLARED_OTHER_QUEUE
+           : has_new_name ? DECLARED_NEW_NAME
+                          : DECLARED_NOTHING_NEW;
 }
 
 void sightings_forget_declared(struct sightings *s)

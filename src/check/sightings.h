@@ -20,7 +20,7 @@
 struct sightings {
     /* From the management API. */
     enum { API_SILENT, API_ANSWERED, API_UNREADABLE } api; /* its latest answer about the intake */
-    enum queue_partition partition;                        /* the owner may set PARTITION_UNDECIDED */
+    enum queue_partition partition; /* the owner may set PARTITION_UNDECIDED */
 
     /* From the daemon's own declarations. */
     struct queue_facts shown;
@@ -32,7 +32,7 @@ struct sightings {
     bool limits_are_stale; /* see sightings_distrust_limits */
     mono_t declared_at;
     struct queue_facts declared; /* by the latest one */
-    json_t *declared_names;      /* the unknown arguments of all; false if the API has overruled one */
+    json_t *declared_names; /* the unknown arguments of all; false if the API has overruled one */
 };
 
 void sightings_fini(struct sightings *s);

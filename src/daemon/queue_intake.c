@@ -5,7 +5,7 @@
 #include <string.h>
 
 /* Logs when the intake begins and ceases to take less for the safety of the jobs. */
-static void update_limited(struct queue *q)
+static void update_limited(struct queue *q, const struct intake_queue *queue)
 {
     char limited[sizeof q->limited] = "";
     const char *obstacle = intake_view(q->intake).obstacle;
@@ -13,6 +13,12 @@ static void update_limited(struct queue *q)
         snprintf(limited, sizeof limited,
                  "%s, because it cannot publish to the intake to reset delivery counts: %s",
                  q->backend->ops->limited_effect, obstacle);
+    else if (queue_can_hold(q) && queue->may_count && queue->has_limit &&
+             queue->limit < LEAST_DELIVERY_LIMIT)
+        snprintf(limited, sizeof limited,
+                 "%s, because the intake's delivery limit is too small for a backlog; set it to 3 "
+                 "or more",
+                 q->backend->ops->limited_effect);
     if (strcmp(limited, q->limited) == 0)
         return;
     memcpy(q->limited, limited, sizeof limited);
@@ -49,7 +55,6 @@ void queue_describe_to_intake(struct queue *q)
         q->consumer_timeout = losses_certain_timeout(&q->losses, facts, version,
                                                      q->options.conf->intake.delivery_timeout);
     update_renewal(q);
-    update_limited(q);
     struct intake_queue queue = {
         .may_count = facts->type != TOPOLOGY_CLASSIC,
         .quorum = facts->type == TOPOLOGY_QUORUM,
@@ -67,5 +72,6 @@ void queue_describe_to_intake(struct queue *q)
         .consumer_timeout = q->consumer_timeout,
         .renew_after = q->renew_after,
     };
+    update_limited(q, &queue);
     intake_set_queue(q->intake, &queue);
 }

@@ -7,7 +7,8 @@
 static bool is_nearly_full(const struct queue *q)
 {
     const struct intake_stats *s = intake_stats(q->intake);
-    return s->prefetch > 0 && (s->unacked >= s->prefetch - s->prefetch / 8 || intake_view(q->intake).is_full);
+    return s->prefetch > 0 &&
+           (s->unacked >= s->prefetch - s->prefetch / 8 || intake_view(q->intake).is_full);
 }
 
 /* ---- backend: harbinger ---- */
@@ -36,7 +37,8 @@ static void update_backlog(struct queue *q)
     scheduler_set_backlog_elsewhere(q->backend->source->scheduler, b->n_unsized, b->sized_work_ms);
 }
 
-static void order_intakes(struct queue *q, const struct hold_facts *f, const struct hold_decision *d)
+static void order_intakes(struct queue *q, const struct hold_facts *f,
+                          const struct hold_decision *d)
 {
     struct intake_order order = {
         .limit = d->limit,
@@ -49,7 +51,11 @@ static void order_intakes(struct queue *q, const struct hold_facts *f, const str
     };
     queue_describe_to_intake(q);
     intake_steer(q->intake, &order);
-    spill_steer(q->spill, d->state == HOLD_HOLDING ? SPILL_FEEDS : d->restores ? SPILL_RESTORES : SPILL_RESTS, &order);
+    spill_steer(q->spill,
+                d->state == HOLD_HOLDING ? SPILL_FEEDS
+                : d->restores            ? SPILL_RESTORES
+                                         : SPILL_RESTS,
+                &order);
     if (d->limit > 0 || !(f->is_stopping || f->is_removed || f->is_drained))
         return;
     if (!q->steering.has_drained_intake)
@@ -82,7 +88,8 @@ static void step(struct queue *q)
     size_t n_given_back = 0;
     if (q->intake != NULL) {
         /* Nobody notices if the queue is replaced while the intake sleeps. */
-        if (d->state == HOLD_JOINING && before.state != HOLD_JOINING) {
+        if ((d->state == HOLD_JOINING && before.state != HOLD_JOINING) ||
+            (d->obstacle == HOLD_RULE && s->hold.workers_since == now)) {
             survey_look(&q->survey);
             queue_depth_hurry(s->depth);
         }
@@ -92,7 +99,8 @@ static void step(struct queue *q)
             meter_counted(&q->meter, s->hold.count.ready, now);
         order_intakes(q, &in.facts, d);
         if (d->give_back > 0)
-            n_given_back = q->backend->ops->give_back(q->backend, d->give_back, d->state == HOLD_HOLDING);
+            n_given_back =
+                q->backend->ops->give_back(q->backend, d->give_back, d->state == HOLD_HOLDING);
         update_backlog(q);
     }
     if (d->passes != before.passes)
@@ -117,7 +125,8 @@ static void size_for_forwarding(struct queue *q)
     struct intake_order lanes = {.limit = view.limit, .is_frozen = view.is_frozen};
     spill_steer(q->spill, SPILL_FEEDS, &lanes);
     bool leaves_jobs = !q->survey.in_doubt && (view.channels_up == 0 || is_nearly_full(q));
-    q->backlog.in_intake = leaves_jobs && queue_depth_value(q->steering.depth, &depth) ? depth.waiting : 0;
+    q->backlog.in_intake =
+        leaves_jobs && queue_depth_value(q->steering.depth, &depth) ? depth.waiting : 0;
     if (leaves_jobs && !q->steering.has_new_answer)
         (void)queue_depth_look(q->steering.depth, clock_now());
     q->steering.has_new_answer = false;
@@ -144,7 +153,8 @@ void steering_used(void *ctx)
 {
     const struct queue *q = ctx;
     const struct hold_decision *d = &q->steering.hold.decision;
-    bool is_settled = d->state == HOLD_HOLDING ? link_is_up(q->options.consume) : d->state == HOLD_PASSING && d->limit > 1;
+    bool is_settled = d->state == HOLD_HOLDING ? link_is_up(q->options.consume)
+                                               : d->state == HOLD_PASSING && d->limit > 1;
     if (!is_settled)
         steering_review_soon(ctx);
 }

@@ -25,8 +25,8 @@ struct steering {
 
     /* steering_report.c */
     bool sleeps;
-    uint64_t n_given_back; /* to other replicas */
-    char reason[640];      /* why no jobs are held, as a sentence, or "" */
+    uint64_t n_given_back;     /* to other replicas */
+    char reason[640];          /* why no jobs are held, as a sentence, or "" */
     mono_t out_of_reach_since; /* spilling would have helped since then; else 0 */
 };
 
@@ -55,6 +55,7 @@ struct steering_input {
 
 /* Facts that count "since the last step" are told only once. */
 void steering_gather(struct queue *q, struct steering_input *out);
-void steering_report(struct queue *q, const struct hold_decision *before, size_t n_given_back, mono_t now);
+void steering_report(struct queue *q, const struct hold_decision *before, size_t n_given_back,
+                     mono_t now);
 
 #endif

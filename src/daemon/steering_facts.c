@@ -30,7 +30,8 @@ static struct hold_queue gather_queue(struct queue *q, const struct spill_stats 
 {
     const struct queue_facts *f = facts_of(q);
     if (q->intake != NULL &&
-        queue_step_aside_reason(q->options.conf, f, link_server_version(q->options.consume), q->aside) == NULL)
+        queue_step_aside_reason(q->options.conf, f, link_server_version(q->options.consume),
+                                q->aside) == NULL)
         q->aside[0] = '\0';
     return (struct hold_queue){
         .is_unchecked = q->intake == NULL || queue_awaits_marker(q) ||
@@ -73,7 +74,8 @@ static struct hold_intake gather_intake(struct queue *q, const struct backend_st
     out.stuck = clamped(view.stuck_copies + backend->parking.n_waiting + backend->parking.n_stuck);
     out.awaits_redeliveries = s->awaiting_redelivery > 0;
     out.cannot_copy = view.obstacle[0] != '\0';
-    out.has_pinned = jobs->waiting > in_backend || (out.cannot_copy && view.has_worn && out.waiting > 0);
+    out.has_pinned =
+        jobs->waiting > in_backend || (out.cannot_copy && view.has_worn && out.waiting > 0);
     return out;
 }
 
@@ -90,7 +92,8 @@ static struct hold_workers gather_workers(struct queue *q, const struct hb_broke
         .has_exclusive = now.proxy.has_exclusive,
         .has_room = now.proxy.has_room || now.get_was_empty,
         .has_polled = now.proxy.n_gets != before.n_gets,
-        .has_bound = has_grpc || now.proxy.bound > 0 || now.proxy.n_bound_gets != before.n_bound_gets,
+        .has_bound =
+            has_grpc || now.proxy.bound > 0 || now.proxy.n_bound_gets != before.n_bound_gets,
         .are_watched = now.proxy.n_passed_deliveries != before.n_passed_deliveries,
         .slots = clamped(jobs->in_flight + now.free_slots),
         .in_flight = clamped(jobs->in_flight),
@@ -104,8 +107,10 @@ static struct hold_answer gather_answer(struct steering *s)
     struct queue_depth_value value = {0};
     bool is_new = s->has_new_answer && queue_depth_value(s->depth, &value);
     s->has_new_answer = false;
-    return (struct hold_answer){
-        .is_due = queue_depth_is_asking(s->depth), .is_new = is_new, .ready = value.waiting, .consumers = value.consumers};
+    return (struct hold_answer){.is_due = queue_depth_is_asking(s->depth),
+                                .is_new = is_new,
+                                .ready = value.waiting,
+                                .consumers = value.consumers};
 }
 
 void steering_gather(struct queue *q, struct steering_input *out)

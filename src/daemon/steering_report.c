@@ -25,10 +25,13 @@ static struct words words_for(const struct queue *q, enum hold_obstacle obstacle
     switch (obstacle) {
     case HOLD_STOPPING: return (struct words){"the daemon is stopping", ""};
     case HOLD_REMOVED: return (struct words){"the daemon is giving the queue up", ""};
-    case HOLD_BYPASS: return (struct words){"an operator has bypassed the queue; end that with `harbinger bypass QUEUE --off`", ""};
-    case HOLD_CONNECTION: return (struct words){"the daemon has ", link_down_reason(q->options.consume)[0] != '\0'
-                                                                       ? link_down_reason(q->options.consume)
-                                                                       : "no connection to RabbitMQ"};
+    case HOLD_BYPASS:
+        return (struct words){
+            "an operator has bypassed the queue; end that with `harbinger bypass QUEUE --off`", ""};
+    case HOLD_CONNECTION:
+        return (struct words){"the daemon has ", link_down_reason(q->options.consume)[0] != '\0'
+                                                     ? link_down_reason(q->options.consume)
+                                                     : "no connection to RabbitMQ"};
     case HOLD_UNCHECKED:
         return (struct words){facts_of(q)->missing ? "the queue does not exist"
                               : facts_of(q)->away  ? "the queue's node is down"
@@ -36,19 +39,31 @@ static struct words words_for(const struct queue *q, enum hold_obstacle obstacle
                               ""};
     case HOLD_RULE:
         return (struct words){"Harbinger steps aside for the queue, because ",
-                              q->aside[0] != '\0' ? q->aside : "it has an exclusive consumer at RabbitMQ"};
-    case HOLD_DRAIN: return (struct words){"an operator has drained the daemon; restart it to hold jobs again", ""};
-    case HOLD_SHADOW: return (struct words){"shadow mode only watches; set `mode: predictive` to order the jobs", ""};
+                              q->aside[0] != '\0' ? q->aside
+                                                  : "it has an exclusive consumer at RabbitMQ"};
+    case HOLD_DRAIN:
+        return (struct words){"an operator has drained the daemon; restart it to hold jobs again",
+                              ""};
+    case HOLD_SHADOW:
+        return (struct words){"shadow mode only watches; set `mode: predictive` to order the jobs",
+                              ""};
     case HOLD_FOREIGN:
         return (struct words){
-            q->steering.hold.count.foreign > 0 ? "the queue has consumers that do not come through Harbinger"
-                                               : "the queue has lately had consumers that did not come through Harbinger",
-            "; connect them to the proxy, or set `intake.hold: always` if they are replicas that cannot exchange messages"};
+            q->steering.hold.count.foreign > 0
+                ? "the queue has consumers that do not come through Harbinger"
+                : "the queue has lately had consumers that did not come through Harbinger",
+            "; connect them to the proxy, or set `intake.hold: always` if they are replicas that "
+            "cannot exchange messages"};
     case HOLD_STALL:
-        return (struct words){"a job has waited for 5 s although a worker had room; Harbinger will try again", ""};
+        return (struct words){
+            "a job has waited for 5 s although a worker had room; Harbinger will try again", ""};
     case HOLD_REFUSED:
-        return (struct words){"RabbitMQ does not let the daemon consume the queue; its user needs the read permission", ""};
-    case HOLD_REPLICA: return (struct words){"another replica passes its workers to RabbitMQ; its /status says why", ""};
+        return (struct words){"RabbitMQ does not let the daemon consume the queue; its user needs "
+                              "the read permission",
+                              ""};
+    case HOLD_REPLICA:
+        return (struct words){
+            "another replica passes its workers to RabbitMQ; its /status says why", ""};
     case HOLD_IDLE: return (struct words){"no workers", ""};
     case HOLD_NO_OBSTACLE:
     case HOLD_N_OBSTACLES: break;
@@ -59,12 +74,13 @@ static struct words words_for(const struct queue *q, enum hold_obstacle obstacle
 static void log_obstacle(const struct queue *q, enum hold_obstacle obstacle)
 {
     const struct log_sink *log = q->options.log;
-    bool is_asked_for = obstacle == HOLD_REMOVED || obstacle == HOLD_BYPASS || obstacle == HOLD_DRAIN || obstacle == HOLD_SHADOW;
+    bool is_asked_for = obstacle == HOLD_REMOVED || obstacle == HOLD_BYPASS ||
+                        obstacle == HOLD_DRAIN || obstacle == HOLD_SHADOW;
     /* A missing queue and a rule have warnings of their own. */
     bool warns = !is_asked_for && obstacle != HOLD_UNCHECKED && obstacle != HOLD_RULE;
     if (obstacle == HOLD_RULE && q->aside[0] != '\0')
-        log_event(log, LOG_WARN, "queue.stepped_aside", "queue=" LOG_Q " reason=" LOG_Q " effect=" LOG_Q, name_of(q),
-                  q->aside, PASSES);
+        log_event(log, LOG_WARN, "queue.stepped_aside",
+                  "queue=" LOG_Q " reason=" LOG_Q " effect=" LOG_Q, name_of(q), q->aside, PASSES);
     if (obstacle != HOLD_NO_OBSTACLE && obstacle != HOLD_IDLE && obstacle != HOLD_STOPPING)
         log_event(log, warns ? LOG_WARN : LOG_INFO, "queue.passes",
                   "queue=" LOG_Q " obstacle=%s reason=" LOG_Q " effect=" LOG_Q, name_of(q),
@@ -78,18 +94,21 @@ static void log_sleep(struct queue *q, const struct hold_decision *d)
         return;
     s->sleeps = d->limit == 0;
     if (s->sleeps)
-        log_event(q->options.log, LOG_INFO, "intake.sleeps", "queue=" LOG_Q " reason=" LOG_Q, name_of(q),
+        log_event(q->options.log, LOG_INFO, "intake.sleeps", "queue=" LOG_Q " reason=" LOG_Q,
+                  name_of(q),
                   s->reason[0] != '\0' ? s->reason : "its consumers are not counted yet");
     else
-        log_event(q->options.log, LOG_INFO, "intake.wakes", "queue=" LOG_Q " limit=%u", name_of(q), d->limit);
+        log_event(q->options.log, LOG_INFO, "intake.wakes", "queue=" LOG_Q " limit=%u", name_of(q),
+                  d->limit);
 }
 
 static void advise_spilling(struct queue *q, mono_t now)
 {
     const struct conf *conf = q->options.conf;
     struct steering *s = &q->steering;
-    bool would_help = queue_holds(q) && !s->hold.decision.is_exact && q->backlog.in_intake > 0 && !conf->spill.enabled &&
-                      conf->mode == CONF_MODE_PREDICTIVE && pipeline_tells_kinds_apart(q->pipeline);
+    bool would_help = queue_holds(q) && !s->hold.decision.is_exact && q->backlog.in_intake > 0 &&
+                      !conf->spill.enabled && conf->mode == CONF_MODE_PREDICTIVE &&
+                      pipeline_tells_kinds_apart(q->pipeline);
     if (!would_help || s->out_of_reach_since == 0)
         s->out_of_reach_since = would_help ? now : 0;
     bool had_advice = q->advice.deep_backlog != NULL;
@@ -103,14 +122,16 @@ static void advise_spilling(struct queue *q, mono_t now)
                   (unsigned long long)q->backlog.in_intake, q->advice.deep_backlog);
 }
 
-void steering_report(struct queue *q, const struct hold_decision *before, size_t n_given_back, mono_t now)
+void steering_report(struct queue *q, const struct hold_decision *before, size_t n_given_back,
+                     mono_t now)
 {
     struct steering *s = &q->steering;
     const struct hold_decision *d = &s->hold.decision;
     struct words words = words_for(q, d->obstacle);
     char reason[sizeof s->reason];
     snprintf(reason, sizeof reason, "%s%s", words.first, words.detail);
-    bool is_news = d->obstacle != before->obstacle || (d->obstacle == HOLD_RULE && strcmp(reason, s->reason) != 0);
+    bool is_news = d->obstacle != before->obstacle ||
+                   (d->obstacle == HOLD_RULE && strcmp(reason, s->reason) != 0);
     memcpy(s->reason, reason, sizeof reason);
     if (is_news)
         log_obstacle(q, d->obstacle);
@@ -119,8 +140,8 @@ void steering_report(struct queue *q, const struct hold_decision *before, size_t
         log_event(q->options.log, LOG_INFO, "queue.holds", "queue=" LOG_Q, name_of(q));
     if (d->state == HOLD_HOLDING && n_given_back > 0) {
         s->n_given_back += n_given_back;
-        log_event(q->options.log, LOG_INFO, "intake.gave_back", "queue=" LOG_Q " jobs=%zu share=%u", name_of(q),
-                  n_given_back, s->hold.share.cap);
+        log_event(q->options.log, LOG_INFO, "intake.gave_back", "queue=" LOG_Q " jobs=%zu share=%u",
+                  name_of(q), n_given_back, s->hold.share.cap);
     }
     advise_spilling(q, now);
 }

@@ -21,7 +21,8 @@ static void take_words(struct sightings *seen, struct text input)
         sightings_take_shown(seen, &(struct queue_facts){0}, &shape);
 }
 
-static struct queue_facts declare(struct sightings *seen, const struct conf *conf, struct text table)
+static struct queue_facts declare(struct sightings *seen, const struct conf *conf,
+                                  struct text table)
 {
     struct queue_facts f = {0};
     char text[STEP_ASIDE_BYTES];

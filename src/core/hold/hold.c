@@ -237,7 +237,8 @@ static void leave(const struct step *s, struct hold_decision *d)
     mono_t deadline = s->now + (h->setback == HOLD_NO_OBSTACLE ? drain_time(d->obstacle) : 0);
     h->drains_until =
         h->decision.state == HOLD_HOLDING ? deadline : mono_min(h->drains_until, deadline);
-    if (f->intake.waiting == 0 || !(has_passable_workers(s) || has_bound_workers(s)))
+    bool is_deserted = s->o->idle_after > 0 && !was_within(s, h->worked_at, s->o->idle_after);
+    if (f->intake.waiting == 0 || is_deserted)
         h->drains_until = 0;
     bool drains = s->now < h->drains_until, is_pinned = keeps_workers_for_pinned(s, d->obstacle);
 

@@ -60,7 +60,8 @@ static void fall_back(struct copier *r, const char *why)
         "queue=" LOG_Q " exchange=" LOG_Q " reason=" LOG_Q " effect=" LOG_Q " fix=" LOG_Q,
         r->o.queue, r->exchange, why,
         r->o.keeps_route ? "jobs that go back to the queue are marked as redelivered"
-                         : "copies have the queue's name as their routing key; one that a worker rejects is also parked",
+                         : "copies have the queue's name as their routing key; one that a worker "
+                           "rejects is also parked",
         "bind this fanout exchange to the queue and let Harbinger write to it; see harbingerd(8)");
 }
 

@@ -50,7 +50,8 @@ static int publish_copy(struct copier *r, struct delivery *d, bool bare, mono_t 
 static bool send_next(struct copier *r, struct delivery *d, mono_t now)
 {
     d->via_exchange = copier_uses_exchange(r, d, now);
-    if (r->o.keeps_route && !d->via_exchange && !text_equal(message_routing_key(&d->message), text_of(r->o.queue))) {
+    if (r->o.keeps_route && !d->via_exchange &&
+        !text_equal(message_routing_key(&d->message), text_of(r->o.queue))) {
         hand_back(r, d, false);
         return true;
     }
@@ -63,7 +64,8 @@ static bool send_next(struct copier *r, struct delivery *d, mono_t now)
     if (r->trial != NULL || (alone && !list_empty(&r->sent)))
         return false;
     int result = publish_copy(r, d, false, now);
-    if ((d->spilling || r->o.keeps_route) && (result == PUBLISHER_TOO_BIG || result == ERR_INVALID)) {
+    if ((d->spilling || r->o.keeps_route) &&
+        (result == PUBLISHER_TOO_BIG || result == ERR_INVALID)) {
         d->unspillable = true;
         hand_back(r, d, false);
         return true;
@@ -71,7 +73,8 @@ static bool send_next(struct copier *r, struct delivery *d, mono_t now)
     if (result == PUBLISHER_TOO_BIG)
         result = publish_copy(r, d, true, now);
     if (result == PUBLISHER_TOO_BIG || result == ERR_INVALID)
-        copier_meet_obstacle(r, true, "a job's headers do not fit into a frame; raise amqp.frame_max");
+        copier_meet_obstacle(r, true,
+                             "a job's headers do not fit into a frame; raise amqp.frame_max");
     if (result != 0)
         return false;
     list_remove(&d->link);
@@ -189,8 +192,8 @@ static void on_nacked(void *ctx, void *cookie)
     answered(r, cookie);
     if (cookie != NULL)
         queue_for_sending(r, cookie);
-    copier_meet_obstacle(r, true,
-                  "the queue is full and rejects publishes; add workers or raise its length limit");
+    copier_meet_obstacle(
+        r, true, "the queue is full and rejects publishes; add workers or raise its length limit");
 }
 
 /* The copy may have arrived. Sending it again risks a duplicate, and giving up would risk the same. */

@@ -33,7 +33,8 @@ static bool is_worth_a_copy(const struct intake *i, const struct delivery *d)
 {
     if (d->awaits_redelivery || delivery_is_stale(d))
         return false;
-    return (i->order.copies_unseen && delivery_is_unseen(d)) || (i->order.copies_failed && d->failed_here);
+    return (i->order.copies_unseen && delivery_is_unseen(d)) ||
+           (i->order.copies_failed && d->failed_here);
 }
 
 void delivery_give_back(struct delivery *d)

@@ -205,4 +205,3 @@ void intake_on_down(void *ctx, const struct loss *why)
         i->options.on_lost(i->options.ctx, why);
     intake_tell_if_idle(i);
 }
-

@@ -117,4 +117,3 @@ void delivery_set_aside(struct delivery *d)
     i->stats.aside_bytes += message_bytes(&d->message);
     intake_flow_freed(i);
 }
-

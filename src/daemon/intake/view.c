@@ -61,7 +61,8 @@ struct intake_view intake_view(const struct intake *i)
         .obstacle = i->copier != NULL ? copier_obstacle(i->copier) : "",
         .can_publish = i->copier != NULL && copier_is_proven(i->copier),
         .has_worn = i->has_worn,
-        .copying = intake_n_copying(i) + i->n_homebound + (i->returner != NULL ? copier_pending(i->returner) : 0),
+        .copying = intake_n_copying(i) + i->n_homebound +
+                   (i->returner != NULL ? copier_pending(i->returner) : 0),
         .stuck_copies = i->copier != NULL ? copier_stuck(i->copier) : 0,
     };
     for (unsigned k = 0; k < i->n_channels; k++) {

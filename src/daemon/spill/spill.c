@@ -338,7 +338,7 @@ void spill_drain(struct spill *s)
     if (left > 0)
         log_event(s->o.log, LOG_WARN, "spill.left", "queue=" LOG_Q " jobs=%" PRIu64 " fix=" LOG_Q,
                   s->o.intake.queue, left,
-                  "unless a daemon serves this queue again, run `harbinger spill restore`");
+                  "unless another daemon serves this queue, run `harbinger spill restore`");
     FOR_EACH_READER (lane, s)
         intake_drain(lane->reader);
 }

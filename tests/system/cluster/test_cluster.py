@@ -242,27 +242,52 @@ def workers_of_a_quorum_intake_are_served_while_the_work_queues_node_is_down():
             equal(daemon.http("/readyz")[0], 200, "the status of /readyz")
 
 
-def a_job_that_failed_at_a_sleeping_replica_survives_the_death_of_its_node():
-    """RabbitMQ never returns the jobs of a channel that has only cancelled subscriptions when its node dies."""
-    intake, address = "asleep-intake", workers.free_address()
+def _daemon_at_follower(name, settings):
+    """Returns a daemon for a new quorum queue with this name, and the URI of its proxy."""
+    address = workers.free_address()
     with harness.connect(HOME.uri) as connection:
-        connection.channel().queue_declare(intake, durable=True, arguments={"x-queue-type": "quorum"})
-    settings = {"backend": "harbinger", "rpc.listen": "", "proxy.listen": address, "intake.queue": intake,
-                "intake.idle_after": "100ms", "work.queue": "asleep-work", "parked.queue": "asleep-parked",
-                "reports.exchange": "asleep-reports", "reports.queue": "asleep-reports"}
-    Producer(HOME.uri, intake).publish(1)
-    with harness.Daemon(settings, uri=FOLLOWER.uri) as daemon:
-        worker = harness.connect(f"amqp://guest:guest@{address}/%2f")
-        channel = worker.channel()
-        channel.basic_reject(wait_until(lambda: channel.basic_get(intake)[0], "the job").delivery_tag, requeue=True)
-        wait_until(lambda: daemon.status()["intake"]["state"] == "sleeping", "a sleeping intake")
-        worker.close()  # right after the reject, a close would have kept it from counting as a failure
-        wait_until(lambda: daemon.status()["intake"]["held"] == 1, "the failed job in the daemon")
-        with cluster.killed(FOLLOWER):
-            wait_until(lambda: FOLLOWER.name not in HOME.connected_peers(), "the loss of the node")
-        with harness.connect(HOME.uri) as connection:
+        connection.channel().queue_declare(name, durable=True, arguments={"x-queue-type": "quorum"})
+    own = {option: f"{name}-{option.split('.')[0]}" for option in ("work.queue", "parked.queue", "reports.exchange", "reports.queue")}
+    settings = {"backend": "harbinger", "rpc.listen": "", "proxy.listen": address, "intake.queue": name, **own, **settings}
+    return harness.Daemon(settings, uri=FOLLOWER.uri), f"amqp://guest:guest@{address}/%2f"
+
+
+def _bodies_at_home(queue, count):
+    bodies = []
+    with harness.connect(HOME.uri) as connection:
+        channel = connection.channel()
+        wait_until(lambda: bodies.extend(int(body) for _, _, body in harness.get_all(channel, queue)) or len(bodies) >= count,
+                   lambda: f"{count} jobs of {queue} at another node, not {len(bodies)}")
+    return sorted(bodies)
+
+
+def a_node_that_dies_after_workers_have_left_strands_no_job():
+    """RabbitMQ does not return the jobs of a cancelled subscription when its node dies. All workers have left one daemon, after
+    a job had failed there. Three of four have left the other, so it needs only a quarter of its prefetch."""
+    asleep, asleep_uri = _daemon_at_follower("asleep", {"intake.idle_after": "100ms"})
+    fewer, fewer_uri = _daemon_at_follower("fewer", {"intake.per_worker": 10, "intake.window": 10, "intake.channels": 4})
+    with asleep, fewer:
+        Producer(HOME.uri, "asleep").publish(1)
+        with harness.connect(asleep_uri) as worker:
+            channel = worker.channel()
+            channel.basic_reject(wait_until(lambda: channel.basic_get("asleep")[0], "the job").delivery_tag, requeue=True)
+            wait_until(lambda: asleep.status()["hold"]["state"] == "passing", "a daemon that holds nothing")
+
+        Producer(HOME.uri, "fewer").publish(40)
+        connections = [harness.connect(fewer_uri) for _ in range(4)]
+        for connection in connections:
             channel = connection.channel()
-            equal(wait_until(lambda: channel.basic_get(intake, auto_ack=True)[2], "the job at another node"), b"0", "the job")
+            channel.basic_qos(prefetch_count=1)
+            channel.basic_consume("fewer", lambda *_: None)
+        wait_until(lambda: fewer.status()["intake"]["held"] == 40, "all jobs in the daemon")
+        for connection in connections[1:]:
+            connection.close()
+        left_at = fewer.status()["uptime_s"]
+        wait_until(lambda: fewer.status()["uptime_s"] > left_at + 2, "two reviews of the limit")
+
+        with cluster.killed(FOLLOWER):
+            equal(_bodies_at_home("asleep", 1), [0], "the job that had failed")
+            equal(_bodies_at_home("fewer", 40), list(range(40)), "the jobs that were held")
 
 
 harness.main(globals())

@@ -440,7 +440,7 @@ def rabbitmq_itself_sees_neither_held_jobs_nor_workers():
     compare(scenario, CLASSIC)
 
 
-def jobs_that_harbinger_has_returned_are_marked_as_redelivered():
+def jobs_that_harbinger_has_given_back_are_not_marked_as_redelivered():
     def scenario(scene):
         worker, job = _busy_worker(scene)
         scene.publish()
@@ -449,7 +449,7 @@ def jobs_that_harbinger_has_returned_are_marked_as_redelivered():
         scene.ack(worker, job)
         scene.network.wait(lambda: scene.counts(scene.direct) == (1, 0), "the job to be ready in RabbitMQ")
         job = scene.take(scene.worker("later", 1))[0]
-        harness.equal(job.fields["redelivered"], scene.differs("`redelivered`"), "the flag")
+        harness.equal(job.fields["redelivered"], False, "the flag")
         scene.note("count", job.properties.get("headers", {}).get("x-delivery-count", 0))
     for arguments in CLASSIC, QUORUM:
         compare(scenario, arguments, settings=SOON_IDLE)

@@ -154,7 +154,7 @@ def a_get_now_and_then_is_enough():
                 worker.channel.basic_ack(method.delivery_tag)
             return body
         equal([wait_until(got, 60, "a message") for _ in range(2)], [b"x", b"y"], "bodies")
-        wait_until(lambda: _intake(daemon)["acked"] == 2, what="their acks")
+        wait_until(lambda: harness.message_count(INTAKE) == 0, what="their acks")
 
 
 def without_consumers_all_goes_back():

@@ -104,13 +104,14 @@ def the_daemon_reports_what_check_reports():
                 equal(daemon.metrics()["harbinger_check_findings"], 1)
 
 
-def the_daemon_is_not_ready_without_read_permission():
+def without_read_permission_the_daemon_is_ready_only_if_it_can_pass_workers():
     for settings in ({}, PROXY, {**PROXY, "amqp.topology": "off"}):
         with Vhost() as v:
             with Daemon(settings | {"amqp.topology": "declare"}, uri=v.uri()):
                 user = v.user(".*", ".*", f"^(?!{INTAKE}$)")
             with Daemon(settings, uri=v.uri(user)) as daemon:
-                equal(daemon.http("/readyz"), (503, "the user has no read permission on the intake queue\n"))
+                equal(daemon.http("/readyz"),
+                      (200, "ok\n") if settings else (503, "the user has no read permission on the intake queue\n"))
                 _verdict(daemon, "no read permission")
                 v.permit(user, ".*", ".*", ".*")
                 daemon.wait_log("event=check.cleared")

@@ -169,7 +169,7 @@ def shadow_mode_keeps_the_order_of_arrival():
             for _ in range(3):
                 kinds = ["slow", "quick", "quick", "slow", "quick"] * 20
                 _publish(channel, kinds)
-                wait_until(lambda: daemon.status()["broker"]["waiting"] == 100, what="all in the broker")
+                wait_until(lambda: daemon.status()["backlog"] >= 100, what="all jobs in the backlog")
                 served = []
                 for _ in range(100):
                     message = worker.pull()

@@ -124,11 +124,9 @@ def a_failed_job_goes_back_to_rabbitmq_when_the_workers_have_moved_there():
         oracle.publish(1)
         failed = worker.pull()
         worker.nack(failed, "not now")
-        wait_until(lambda: _intake(daemon)["state"] == "sleeping", what="an intake without workers")
-        equal(_intake(daemon)["held"], 1, "held asleep")
         _, _, body = next(connection.channel().consume(INTAKE, auto_ack=True, inactivity_timeout=60))
         equal(body, failed.payload, "the job at RabbitMQ's consumer")
-        equal(_intake(daemon)["held"], 0, "held afterwards")
+        wait_until(lambda: _intake(daemon)["held"] == 0, what="a daemon that holds nothing")
 
 
 def without_workers_nothing_is_held_and_a_pull_wakes_the_intake():
@@ -144,14 +142,13 @@ def without_workers_nothing_is_held_and_a_pull_wakes_the_intake():
         worker.ack(first)
         failed = worker.pull()
         worker.nack(failed, "not now")
-        # What has failed stays, or its attempts would be forgotten.
-        wait_until(lambda: _intake(daemon)["state"] == "sleeping" and queue_ready(INTAKE) == 8, what="all given back")
-        equal(_intake(daemon)["held"], 1, "held asleep")
-        again = worker.pull()
-        equal(again.payload, failed.payload, "the next one")
-        worker.ack(again)
-        for _ in range(8):
-            worker.ack(worker.pull())
+        wait_until(lambda: _intake(daemon)["held"] == 0 and queue_ready(INTAKE) == 9, what="all given back")
+        payloads = []
+        for _ in range(9):
+            job = worker.pull()
+            payloads.append(job.payload)
+            worker.ack(job)
+        assert failed.payload in payloads and len(set(payloads)) == 9, payloads
         equal(worker.pull(100), None, "more")
         wait_until(lambda: queue_ready(INTAKE) == 0 and _intake(daemon)["held"] == 0, what="an empty intake")
         equal(daemon.stop(), 0, "exit code")

@@ -126,7 +126,7 @@ def a_worker_that_gathers_before_single_acks_gets_every_batch():
 
 
 def a_window_that_cannot_help_is_the_whole_prefetch():
-    for settings in {"mode": "shadow"}, {"proxy.narrow_windows": "false"}:
+    for settings in {"mode": "shadow", "intake.hold": "always"}, {"proxy.narrow_windows": "false"}:
         with _daemon(**settings) as daemon, _Worker(daemon, 50) as worker:
             _publish(1)
             worker.gather(1)

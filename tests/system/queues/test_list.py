@@ -22,7 +22,8 @@ def queues_of_one_name_in_two_vhosts_stay_apart():
         for vhost in site.home, other:
             done = site.worker("jobs", vhost=vhost).run(10)
             equal(sorted(body for _, body in done), [f"{vhost.name}-{n}" for n in range(10)], "jobs")
-            wait_until(lambda v=vhost: site.status("jobs", v)["broker"]["acked"] == 10, what="the acks")
+        wait_until(lambda: site.status("jobs")["broker"]["acked"] == 10, what="the acks")
+        wait_until(lambda: site.status("jobs", other)["hold"]["passed_deliveries"] == 10, what="the passed jobs")
         equal([site.status("jobs", vhost)["mode"] for vhost in (site.home, other)], ["predictive", "shadow"])
         equal(daemon.http("/status?queue=jobs")[0], 400, "the status for an ambiguous name")
         equal(daemon.http("/keys?queue=none")[0], 404, "the status for an unknown name")
@@ -73,7 +74,7 @@ def a_missing_or_refused_queue_delays_no_other():
         site.worker("good").run(5)
         equal(site.status("good")["broker"]["proxy"]["delivered"], 5)
         equal([daemon.http("/readyz")[0], site.ask("/readyz", "late")[0], site.ask("/readyz", "jobs", closed)[0]],
-              [200, 503, 503])
+              [200, 503, 200], "readiness; the proxy passes the workers of a vhost that refuses the daemon")
         equal([name for name in site.home.queues() if "late" in name], [], "queues that were made for a missing one")
         site.worker("secret").run(5)  # RabbitMQ serves what the daemon may not read
         publish(closed, "jobs", ["direct"])

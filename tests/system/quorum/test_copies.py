@@ -104,7 +104,7 @@ def copies_wait_while_the_node_accepts_no_connections():
         scene.wear(1)
         other = Worker(scene, harness.AMQP, INTAKE, 20)
         wait_until(lambda: len(other.poll()) == 20, what="all jobs at the other consumer")
-        daemon = scene.daemon()
+        daemon = scene.daemon(settings={"intake.hold": "always"})  # the other consumer stands for a replica
         worker = scene.worker(daemon)
         daemon.wait_log(f"event=consumer.up queue={INTAKE}")
         time.sleep(1.1)  # a subscription that is younger than a second defers nothing

@@ -52,8 +52,9 @@ def a_replica_that_is_cut_off_from_a_shared_classic_queue_starts_nothing():
 
 
 def an_auto_delete_intake_outlives_a_burst_of_large_jobs():
+    """The daemon's user cannot see that the queue is auto-delete, or the daemon would step aside."""
     with Scene({}, limit=None, auto_delete=True) as scene:
-        daemon = scene.daemon(settings={"intake.window_bytes": "256KiB"})
+        daemon = scene.daemon(settings={"intake.window_bytes": "256KiB"}, uri=scene.user("blind", "^harbinger", ".*", ".*"))
         worker = scene.worker(daemon, queue=WORK)
         scene.publish(100)
         wait_for(daemon, "a large prefetch", lambda s: s["held"] == 100)
@@ -65,7 +66,7 @@ def an_auto_delete_intake_outlives_a_burst_of_large_jobs():
         scene.finish_all(daemon, queue=WORK)
 
 
-def an_auto_delete_intake_outlives_the_sleep_between_two_gets():
+def an_auto_delete_intake_outlives_the_pause_between_two_gets():
     with Scene({}, limit=None, auto_delete=True) as scene:
         scene.publish(20)
         daemon = scene.daemon()
@@ -73,7 +74,7 @@ def an_auto_delete_intake_outlives_the_sleep_between_two_gets():
             channel = connection.channel()
             body = wait_until(lambda: channel.basic_get(WORK, auto_ack=True)[2], what="a job")
         scene.runs[int(body)] += 1
-        wait_for(daemon, "a sleeping intake", lambda s: s["state"] == "sleeping" and s["held"] <= 1)
+        wait_for(daemon, "an intake that keeps one subscription", lambda s: s["limit"] == 1 and s["held"] <= 1)
         wait_calm(daemon)
         wait_until(lambda: scene.ready() >= 18, what="the jobs back in the intake")
         scene.finish_all(daemon, queue=WORK)

@@ -44,7 +44,7 @@ def _busy_and_idle(group, daemon):
     group.publish(1)
     _, tag, _ = busy.take()
     idle = group.worker(daemon)
-    wait_for(daemon, "broker.proxy.consumers", 2)
+    wait_for(daemon, "hold.passed_workers" if value(daemon, "mode") == "shadow" else "broker.proxy.consumers", 2)
     return busy, tag, idle
 
 

@@ -47,11 +47,7 @@ def the_delivery_limit_dead_letters_a_poison_job(stage):
 
 
 @proxied(QUORUM)
-def a_failed_job_sleeps_with_a_subscription_and_keeps_its_count(stage):
-    def is_asleep_with_one_subscription():
-        state = stage.daemon.status()["intake"]
-        return (state["state"], state["held"], state["prefetch"], state["consumers"]) == ("sleeping", 1, 1, 1)
-
+def a_failed_job_goes_back_when_the_workers_have_left_and_keeps_its_count(stage):
     def get():
         return Job(channel, *wait_until(lambda: (got := channel.basic_get(stage.intake))[0] and got, what="a job"))
 
@@ -60,9 +56,9 @@ def a_failed_job_sleeps_with_a_subscription_and_keeps_its_count(stage):
     stage.publish(["failing"])
     channel = stage.channel()
     get().requeue()
-    wait_until(is_asleep_with_one_subscription, what="a sleeping intake with the failed job and one subscription")
+    wait_until(lambda: stage.daemon.status()["hold"]["state"] == "passing" and stage.ready() == 1,
+               what="the job ready in RabbitMQ, where an autoscaler sees it")
     stage.publish(["new"])
-    wait_until(lambda: stage.ready() >= 1, what="the new job ready in RabbitMQ, where an autoscaler sees it")
     counts = {job.ack(): job.headers.get("x-delivery-count", 0) for job in (get(), get())}
     equal(counts, {"failing": 1, "new": 0}, "the jobs' counts")
     stage.expect_empty()

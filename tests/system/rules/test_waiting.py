@@ -92,7 +92,7 @@ def a_higher_priority_goes_first(stage):
 
 @proxied(CLASSIC)
 def a_higher_priority_goes_first_in_shadow_mode(stage):
-    _expect_priorities(stage, {"mode": "shadow"})
+    _expect_priorities(stage, {"mode": "shadow", "intake.hold": "always"})
 
 
 @everywhere(QUORUM)

@@ -100,18 +100,14 @@ def spill_queues_have_the_type_of_the_intake_and_stay_empty_without_a_deep_backl
 
 
 @proxied()
-def spill_queues_are_drained_after_a_restart_with_spilling_off(stage):
+def spill_queues_are_drained_after_a_crash_with_spilling_off(stage):
     stage.declare()
     deep.start(stage)
-    worker, job = deep.backlog(stage, DEPTH)
-    job.ack()
-    worker.take().requeue()
-    worker.close()
-    equal(stage.daemon.stop(), 0, "the exit code")
-    assert "event=spill.left" in stage.daemon.log()
+    deep.backlog(stage, DEPTH)
+    stage.daemon.kill()
     stage.daemon.settings["spill.enabled"] = "false"
     stage.daemon.start()
-    equal(sorted(stage.worker().work(DEPTH), key=int), numbers(DEPTH), "the jobs")
+    equal(sorted(stage.worker().work(DEPTH + 1)), sorted([*numbers(DEPTH), "first"]), "the jobs")
     deep.expect_empty(stage)
 
 

@@ -107,7 +107,8 @@ START_TEST(an_unknown_rule_counts_until_it_is_gone_or_ignored)
 {
     begin();
     REASON(NULL);
-    api_shows("{'arguments': {'x-a': 1, 'x-b': 1, 'own': 1}, 'effective_policy_definition': {'c': 1}}");
+    api_shows(
+        "{'arguments': {'x-a': 1, 'x-b': 1, 'own': 1}, 'effective_policy_definition': {'c': 1}}");
     REASON("argument 'x-a', which Harbinger does not know; if that rule");
     set("intake.ignore_rules=x-a");
     REASON("argument 'x-b'");
@@ -256,10 +257,11 @@ END_TEST
 
 START_TEST(an_api_that_is_down_or_refuses_is_no_obstacle)
 {
-    static const struct management_answer failures[] = {{.why.code = ERR_LOST, .broke_off = true},
-                                                        {.why.code = ERR_LOST},
-                                                        {.why.code = ERR_REFUSED},
-                                                        {.why.code = ERR_REFUSED, .not_found = true}};
+    static const struct management_answer failures[] = {
+        {.why.code = ERR_LOST, .broke_off = true},
+        {.why.code = ERR_LOST},
+        {.why.code = ERR_REFUSED},
+        {.why.code = ERR_REFUSED, .not_found = true}};
     for (size_t i = 0; i < ARRAY_SIZE(failures); i++) {
         begin();
         api_fails(failures[i]);

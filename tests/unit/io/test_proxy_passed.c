@@ -326,10 +326,12 @@ START_TEST(a_get_is_restored_and_timed)
     passed_worker(NULL, 1, 0);
     put_method(&talk_bytes, 1, AMQP_BASIC_GET_METHOD, "wsb", 0U, "intake", 0U);
     talk_feed(SIDE_CLIENT);
-    put_method(&talk_bytes, 1, AMQP_BASIC_GET_OK_METHOD, "qbssl", (uint64_t)9, 0U, "", "intake", 5U);
+    put_method(&talk_bytes, 1, AMQP_BASIC_GET_OK_METHOD, "qbssl", (uint64_t)9, 0U, "", "intake",
+               5U);
     put_copy((struct copy_history){.is_fresh = true});
     talk_feed(SIDE_UPSTREAM);
-    put_method(&wanted, 1, AMQP_BASIC_GET_OK_METHOD, "qbssl", (uint64_t)1, 0U, "shop", "orders", 5U);
+    put_method(&wanted, 1, AMQP_BASIC_GET_OK_METHOD, "qbssl", (uint64_t)1, 0U, "shop", "orders",
+               5U);
     check_restored(&wanted);
     wait_ms(20);
     talk_ack(1, 0);
@@ -369,19 +371,18 @@ Suite *suite(void)
     Suite *s = suite_create("proxy_passed");
     TCase *tc = case_of(
         "passed",
-        (const TTest *[]){a_job_goes_on_byte_for_byte_in_whatever_pieces_it_comes,
-                          the_service_sees_only_the_beginning_of_a_large_body,
-                          a_delivery_without_its_content_is_handed_on,
-                          durations_behind_a_prefetch_are_inferred,
-                          without_inference_a_prefetch_hides_durations,
-                          a_job_behind_one_of_an_unserved_queue_has_no_duration,
-                          a_job_without_an_ack_ends_at_once, an_event_tells_the_duration,
-                          a_later_service_hears_nothing_of_an_earlier_ones_job,
-                          a_worker_that_becomes_local_gets_a_narrow_window_at_once,
-                          a_copy_that_came_another_way_keeps_its_address,
-                          a_copy_for_an_alias_has_the_clients_tag, a_get_is_restored_and_timed,
-                          a_rejected_copy_goes_back_and_takes_no_tag,
-                          in_a_transaction_a_rejected_copy_is_delivered, NULL});
+        (const TTest *[]){
+            a_job_goes_on_byte_for_byte_in_whatever_pieces_it_comes,
+            the_service_sees_only_the_beginning_of_a_large_body,
+            a_delivery_without_its_content_is_handed_on, durations_behind_a_prefetch_are_inferred,
+            without_inference_a_prefetch_hides_durations,
+            a_job_behind_one_of_an_unserved_queue_has_no_duration,
+            a_job_without_an_ack_ends_at_once, an_event_tells_the_duration,
+            a_later_service_hears_nothing_of_an_earlier_ones_job,
+            a_worker_that_becomes_local_gets_a_narrow_window_at_once,
+            a_copy_that_came_another_way_keeps_its_address, a_copy_for_an_alias_has_the_clients_tag,
+            a_get_is_restored_and_timed, a_rejected_copy_goes_back_and_takes_no_tag,
+            in_a_transaction_a_rejected_copy_is_delivered, NULL});
     tcase_add_loop_test(tc, each_end_is_told_with_its_duration, 0, 2);
     tcase_add_loop_test(tc, a_copy_is_restored, 0, 4);
     suite_add_tcase(s, tc);

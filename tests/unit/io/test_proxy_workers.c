@@ -14,11 +14,11 @@ static struct proxy_workers workers(void)
     return proxy_queue_workers(talk.queue);
 }
 
-#define COUNTS(n_local, n_passed, n_counted)               \
-    do {                                                   \
-        ck_assert_uint_eq(workers().local, n_local);       \
-        ck_assert_uint_eq(workers().passed, n_passed);     \
-        ck_assert_uint_eq(workers().counted, n_counted);   \
+#define COUNTS(n_local, n_passed, n_counted)             \
+    do {                                                 \
+        ck_assert_uint_eq(workers().local, n_local);     \
+        ck_assert_uint_eq(workers().passed, n_passed);   \
+        ck_assert_uint_eq(workers().counted, n_counted); \
     } while (0)
 
 static void forget_what_was_said(void)

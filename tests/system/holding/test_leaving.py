@@ -1,0 +1,87 @@
+"""When the daemon stops holding a queue, it leaves no mark on a job and no job behind."""
+import signal
+
+import held
+from held import ALL, CLASSIC, JOBS, QUORUM, deep, equal, everywhere, harness, proxied, wait_state, wait_until
+
+QUICKLY_IDLE = {"intake.idle_after": "100ms"}
+
+
+def _at_rabbitmq(stage, count):
+    """Takes all jobs from the intake as a consumer at RabbitMQ would. Returns {body: redelivered}."""
+    wait_until(lambda: stage.ready() == count, what=lambda: f"{count} ready jobs, not {stage.ready()}")
+    jobs = harness.get_all(stage.direct, stage.intake)
+    equal(len(jobs), count, "jobs")
+    return {body.decode(): method.redelivered for method, _, body in jobs}
+
+
+@everywhere()
+def only_the_job_that_a_worker_had_is_marked_after_the_workers_have_left(stage):
+    stage.declare()
+    stage.start(QUICKLY_IDLE)
+    worker, _ = held.backlog(stage)
+    worker.close()
+    if stage.daemon:
+        wait_state(stage, "passing", "idle")
+        wait_until(lambda: stage.daemon.metrics()["harbinger_backlog_jobs"] == JOBS + 1, what="the backlog in the metric")
+    worker = stage.worker(prefetch=0)
+    jobs = [worker.take() for _ in range(JOBS + 1)]
+    equal({job.body: job.redelivered for job in jobs}, {"first": True, **dict.fromkeys(ALL, False)}, "the marks")
+    equal([job.headers for job in jobs if job.body == "0"], [{}], "the headers of a job")
+
+
+@proxied()
+def a_stop_marks_no_job(stage):
+    stage.declare()
+    stage.start()
+    _, job = held.backlog(stage)
+    stage.daemon.signal(signal.SIGTERM)
+    equal(_at_rabbitmq(stage, JOBS), dict.fromkeys(ALL, False), "the marks")
+    job.ack()
+    equal(stage.daemon.process.wait(60), 0, "the exit code")
+    equal(stage.ready(), 0, "jobs that came back at the exit")
+
+
+@proxied(QUORUM)
+def jobs_are_requeued_if_the_daemon_may_not_publish_copies(stage):
+    """That refusal must not keep the daemon from holding the queue again."""
+    harness.ctl("add_user", "mute", "secret")
+    stage.callback(harness.ctl, "delete_user", "mute")
+    harness.ctl("set_permissions", "-p", "/", "mute", ".*", "^rules", ".*")
+    stage.declare()
+    stage.start(QUICKLY_IDLE, uri=harness.AMQP.replace("guest:guest", "mute:secret"))
+    worker, _ = held.backlog(stage)
+    worker.close()
+    wait_state(stage, "passing", "idle")
+    wait_until(lambda: stage.ready() == JOBS + 1, what="all jobs in RabbitMQ")
+    assert stage.worker().take().redelivered
+    stage.wait_held(JOBS)
+    equal(stage.daemon.status()["intake"]["limited"], "", "the reason for a limit")
+
+
+@proxied()
+def a_stop_restores_spilled_jobs(stage):
+    stage.declare()
+    deep.start(stage)
+    _, job = deep.backlog(stage, 300)
+    stage.daemon.signal(signal.SIGTERM)
+    stage.daemon.wait_log("event=stopping")
+    job.ack()
+    equal(stage.daemon.process.wait(60), 0, "the exit code")
+    equal(_at_rabbitmq(stage, 300), dict.fromkeys(deep.numbers(300), False), "the marks")
+    equal(sum(map(stage.ready, deep.lanes(stage))), 0, "spilled jobs")
+
+
+@proxied(CLASSIC)
+def a_restarted_daemon_without_workers_restores_spilled_jobs(stage):
+    stage.declare()
+    deep.start(stage, QUICKLY_IDLE)
+    deep.backlog(stage, 300)
+    stage.daemon.kill()
+    stage.daemon.settings["spill.enabled"] = "false"
+    stage.daemon.start()
+    equal(sorted(_at_rabbitmq(stage, 301)), sorted([*deep.numbers(300), "first"]), "the jobs")
+    deep.expect_empty(stage)
+
+
+harness.main(globals())

@@ -1,0 +1,108 @@
+"""Each obstacle passes the workers to RabbitMQ on their old connections, and its end brings ordering back."""
+import signal
+
+import held
+from held import ALL, CLASSIC, JOBS, QUORUM, equal, everywhere, harness, proxied, wait_state, wait_until
+
+
+def _own_user(stage):
+    """Adds a user for the daemon, and returns its URI."""
+    harness.ctl("add_user", "daemon", "secret")
+    harness.ctl("set_permissions", "-p", "/", "daemon", ".*", ".*", ".*")
+    return harness.AMQP.replace("guest:guest", "daemon:secret")
+
+
+@everywhere()
+def a_consumer_at_rabbitmq_gets_the_jobs_that_were_held(stage):
+    stage.declare()
+    stage.start()
+    worker, job = held.backlog(stage)
+    foreign = stage.worker(uri=harness.AMQP)
+    if stage.daemon:
+        equal(wait_state(stage, "passing", "foreign")["foreign_consumers"], 1, "foreign consumers")
+        equal(stage.daemon.metrics()['harbinger_hold_obstacle{obstacle="foreign"}'], 1, "the metric")
+        assert f'event=queue.passes queue="{stage.intake}" obstacle=foreign' in stage.daemon.log()
+    jobs = []
+
+    def all_have_come():
+        for one in foreign.poll():
+            jobs.append(one)
+            one.ack()
+        foreign.in_hand.clear()
+        return len(jobs) + len(worker.poll()) == JOBS  # a worker that is passed gets its prefetch again
+    wait_until(all_have_come, what=lambda: f"{JOBS} jobs, not {len(jobs)}")
+    equal(sorted((one.body, one.redelivered) for one in jobs + worker.in_hand), [(body, False) for body in ALL], "the jobs")
+    job.ack()
+    worker.work(len(worker.in_hand))
+    foreign.close()
+    stage.expect_empty()
+    if stage.daemon:
+        held.expect_ordering(stage, worker)
+
+
+@proxied(QUORUM)
+def a_worker_that_comes_after_a_foreign_consumer_is_passed_before_any_job_is_held(stage):
+    stage.declare()
+    stage.start()
+    foreign = stage.worker(uri=harness.AMQP)
+    stage.publish(range(JOBS))
+    foreign.take()
+    stage.worker().take()
+    wait_state(stage, "passing", "foreign")
+    equal((stage.daemon.status()["intake"]["received"], stage.ready()), (0, JOBS - 2), "jobs taken, and jobs that are ready")
+
+
+@proxied(CLASSIC)
+def hold_always_ignores_a_foreign_consumer(stage):
+    stage.declare()
+    stage.start({"intake.hold": "always"})
+    held.backlog(stage)
+    stage.worker(uri=harness.AMQP)
+    wait_until(lambda: stage.daemon.status()["hold"]["foreign_consumers"] == 1, what="the foreign consumer in /status")
+    equal((stage.daemon.status()["hold"]["state"], stage.held()), ("holding", JOBS), "the state and the held jobs")
+
+
+@proxied(CLASSIC)
+def workers_are_served_while_the_daemons_user_is_deleted(stage):
+    stage.declare()
+    stage.start(uri=_own_user(stage))
+    stage.callback(harness.ctl, "delete_user", "daemon", check=False)
+    worker, job = held.backlog(stage)
+    harness.ctl("delete_user", "daemon")
+    assert "access refused" in wait_state(stage, "passing", "connection")["reason"]
+    stage.wait_readyz(200)
+    job.ack()
+    equal(sorted(worker.work(JOBS + 1)), [*ALL, "first"], "the jobs, with the one that was running")
+    _own_user(stage)
+    stage.daemon.signal(signal.SIGHUP)
+    held.expect_ordering(stage, worker)
+
+
+@proxied(CLASSIC)
+def a_daemon_whose_login_is_refused_from_the_start_is_a_wire(stage):
+    stage.declare()
+    stage.start(uri=harness.AMQP.replace("guest:guest", "nobody:secret"), wait=False)
+    stage.wait_readyz(200)
+    stage.publish(["job"])
+    equal(stage.worker().work(1), ["job"], "the job")
+
+
+@proxied(CLASSIC)
+def a_stall_passes_the_workers(stage):
+    """One job at a worker uses up all the bytes, so the daemon takes none for the other worker."""
+    stage.declare()
+    stage.start({"intake.window_bytes": "4KiB", "intake.worker_bytes": 0})
+    busy = stage.worker()
+    stage.publish([letter * 20_000 for letter in "ab"])
+    job = busy.take()
+    idle = stage.worker()
+    wait_until(lambda: busy.poll() or idle.poll(), what="the second job")
+    wait_state(stage, "passing", "stall")
+    job.ack()
+    equal([one.ack()[0] for one in busy.in_hand + idle.in_hand], ["b"], "the second job")
+    idle.close()
+    busy.in_hand.clear()
+    held.expect_ordering(stage, busy)
+
+
+harness.main(globals())
