@@ -36,6 +36,7 @@ struct upstream_share {
     bool is_subscribed;      /* from the basic.consume until RabbitMQ confirms the end */
     bool retires;            /* the proxy has cancelled it because it stops */
     uint32_t n_jobs;         /* its unsettled deliveries */
+    mono_t settled_at;       /* the latest one that was settled; 0 if there was none */
     uint32_t n_ended;        /* the subscriptions that have ended with some of those, at most */
     uint32_t n_ended_jobs;   /* their deliveries */
     uint64_t last_ended_tag; /* none of these has a higher tag, in the client's numbering */

@@ -75,11 +75,11 @@ static void on_end_of_turn(evutil_socket_t fd, short what, void *ctx)
     proxy_server_look_at_clock(s);
     mono_t next = do_what_is_due(s);
     bool more = proxy_context_pump(&s->context);
-    if (s->context.now < s->context.cancels_until)
-        next = mono_min(next, s->context.now + WINDOW_TICK);
-    wake_at(s, mono_min(next, pacing_next_tick(&s->context)));
     if (s->context.shut)
         send_away(s);
+    if (s->context.awaits_passed) /* some of what it waits for is only time */
+        next = mono_min(next, s->context.now + WINDOW_TICK);
+    wake_at(s, mono_min(next, pacing_next_tick(&s->context)));
     list_init(&now);
     while ((node = list_first(&s->context.dirty)) != NULL) {
         list_remove(node);

@@ -1,5 +1,9 @@
 #include "io/proxy/workers.h"
 
+/* A channel holds acks back while a quorum queue is busy with earlier ones, and drops them if it is closed meanwhile.
+ * Nothing tells when they are through. */
+#define QUORUM_ACKS_WITHIN (250 * MONO_MS)
+
 void workers_count_get(struct named_queue named)
 {
     if (named.kind == QUEUE_OTHER)
@@ -59,6 +63,7 @@ void workers_settled(const struct tag *tag)
     }
     struct upstream_share *share = &tag->consumer->share;
     share->n_jobs--;
+    share->settled_at = q->context->now;
     share->n_ended_jobs -= tag->client <= share->last_ended_tag;
     if (share->n_ended > share->n_ended_jobs)
         share->n_ended = share->n_ended_jobs;
@@ -84,11 +89,22 @@ bool workers_any_passed_jobs(const struct proxy_context *w)
     return false;
 }
 
-static bool has_consumer(const struct chan *ch, bool only_subscribed)
+/* Whether a delivery to it, or an ack of it, may be on its way. */
+static bool is_in_motion(const struct proxy_consumer *c)
+{
+    const struct proxy_context *w = c->queue->context;
+    const struct upstream_share *share = &c->share;
+    if (share->is_subscribed)
+        return w->now < w->cancels_until;
+    return share->settled_at > 0 && w->now < share->settled_at + QUORUM_ACKS_WITHIN &&
+           proxy_queue_describe(c->queue).is_quorum;
+}
+
+static bool has_consumer(const struct chan *ch, bool only_in_motion)
 {
     for (struct list *node = ch->consumers.next; node != &ch->consumers; node = node->next) {
         const struct proxy_consumer *c = LIST_ENTRY(node, struct proxy_consumer, node);
-        if (delays_stop(c) && c->queue->is_served && (c->share.is_subscribed || !only_subscribed))
+        if (delays_stop(c) && c->queue->is_served && (!only_in_motion || is_in_motion(c)))
             return true;
     }
     return false;
@@ -119,8 +135,7 @@ bool workers_is_busy(const struct session *s)
     const struct proxy_context *w = s->context;
     for (unsigned i = 0; i < s->n_channels; i++) {
         struct chan *ch = s->channels[i];
-        if (ch != NULL &&
-            (has_job_due_by(ch, w->now) || (w->now < w->cancels_until && has_consumer(ch, true))))
+        if (ch != NULL && (has_job_due_by(ch, w->now) || has_consumer(ch, true)))
             return true;
     }
     return false;

@@ -27,7 +27,7 @@ void workers_settled(const struct tag *tag);
 bool workers_any_passed_jobs(const struct proxy_context *w);
 /* Whether the client has passed consumers or jobs. */
 bool workers_has_passed(const struct session *s);
-/* Whether it may have begun a passed job, or may still get one. */
+/* Whether it may have begun a passed job, may still get one, or has acks that RabbitMQ may not be done with. */
 bool workers_is_busy(const struct session *s);
 
 #endif

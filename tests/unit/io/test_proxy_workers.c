@@ -311,6 +311,24 @@ START_TEST(an_idle_worker_waits_for_the_cancel_but_not_for_ever)
 }
 END_TEST
 
+START_TEST(a_quorum_queue_gets_time_for_the_last_acks)
+{
+    passed_worker();
+    talk.intake.is_quorum = true;
+    talk_upstream_delivers("c", 1, "u1");
+    shut();
+    talk.context.now += 100 * MONO_MS;
+    talk_pump();
+    cancel_ok("c");
+    talk.context.now += 10 * MONO_S;
+    talk_ack(1, 0);
+    ck_assert(workers_is_busy(&talk.session));
+    talk.context.now += 250 * MONO_MS;
+    ck_assert(!workers_is_busy(&talk.session));
+    talk_finish();
+}
+END_TEST
+
 START_TEST(a_task_that_is_not_due_does_not_delay_a_stop)
 {
     passed_worker();
@@ -352,6 +370,7 @@ Suite *suite(void)
                                   a_new_service_hears_of_the_declaration_before_it,
                                   a_passed_worker_finishes_its_jobs_and_gets_no_more,
                                   an_idle_worker_waits_for_the_cancel_but_not_for_ever,
+                                  a_quorum_queue_gets_time_for_the_last_acks,
                                   a_task_that_is_not_due_does_not_delay_a_stop,
                                   a_stop_leaves_the_consumers_of_other_queues_alone,
                                   NULL};
