@@ -148,10 +148,16 @@ static const char *state_of(const json_t *queue)
     return json_is_true(at(queue, is_passed)) ? "passed on" : word(queue, "mode");
 }
 
+/* The jobs of a queue that passes its workers wait in RabbitMQ. */
+static double waiting(const json_t *queue)
+{
+    return value(queue, strcmp(word(queue, "hold.state"), "passing") == 0 ? "backlog" : "waiting");
+}
+
 /* Queues that are not ready come first, and then those with the most waiting jobs. */
 static double urgency(const json_t *queue)
 {
-    return json_is_true(at(queue, "ready")) ? value(queue, "waiting") : (double)INFINITY;
+    return json_is_true(at(queue, "ready")) ? waiting(queue) : (double)INFINITY;
 }
 
 /* The most urgent queue that is not among the first `n` of `shown`. */
@@ -185,7 +191,7 @@ static bool draw_queues(struct top *t)
         print_column(q, "name", 24);
         print_column(q, "vhost", 12);
         printf("%-10s %9.1f %8.0f %7.0f", state_of(q), rate(t, received(q), received_before(t, q)),
-               value(q, "waiting"), value(q, "consumers") + value(q, "hold.passed_workers"));
+               waiting(q), value(q, "consumers") + value(q, "hold.passed_workers"));
         room = screen_line(&t->screen);
     }
     if (n == 0)

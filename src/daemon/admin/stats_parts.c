@@ -255,16 +255,18 @@ static json_t *queue_summary(const struct stats *s)
     const struct backend_stats *b = &s->backend;
     uint64_t waiting = b->broker.present ? b->broker.totals.waiting : b->work.depth.waiting;
     uint64_t workers = b->broker.present ? s->served.consumers : b->work.depth.consumers;
-    return json_pack(
-        "{s:o, s:o, s:s, s:s, s:s, s:b, s:o, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:o}",
-        "vhost", text_json(s->vhost), "name", text_json(s->conf.intake.queue), "backend",
-        s->backend_name, "mode", s->mode, "state", s->queue_state, "ready", (int)s->queue_ready,
-        "obstacle", text_json(s->queue_not_ready), "matched", (int)s->is_matched, "passed_through",
-        (int)s->intake.passes, "received", (json_int_t)s->intake.totals.received, "waiting",
-        (json_int_t)waiting, "in_flight", (json_int_t)b->broker.totals.in_flight, "consumers",
-        (json_int_t)workers, "held_bytes", (json_int_t)s->intake.totals.unacked_bytes, "keys",
-        (json_int_t)s->predictor.keys, "warnings",
-        (json_int_t)s->n_advice + (json_int_t)s->check.n_findings, "hold", stats_hold(s));
+    return json_pack("{s:o, s:o, s:s, s:s, s:s, s:b, s:o, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:I, "
+                     "s:I, s:I, s:o}",
+                     "vhost", text_json(s->vhost), "name", text_json(s->conf.intake.queue),
+                     "backend", s->backend_name, "mode", s->mode, "state", s->queue_state, "ready",
+                     (int)s->queue_ready, "obstacle", text_json(s->queue_not_ready), "matched",
+                     (int)s->is_matched, "passed_through", (int)s->intake.passes, "received",
+                     (json_int_t)s->intake.totals.received, "waiting", (json_int_t)waiting,
+                     "in_flight", (json_int_t)b->broker.totals.in_flight, "consumers",
+                     (json_int_t)workers, "held_bytes", (json_int_t)s->intake.totals.unacked_bytes,
+                     "keys", (json_int_t)s->predictor.keys, "warnings",
+                     (json_int_t)s->n_advice + (json_int_t)s->check.n_findings, "backlog",
+                     (json_int_t)s->backlog, "hold", stats_hold(s));
 }
 
 json_t *stats_queues(const struct stats *s)
