@@ -97,7 +97,7 @@ def the_daemon_reports_what_check_reports():
             with Daemon(settings, uri=v.uri()) as daemon:
                 _reloaded_until(daemon, lambda: (check := daemon.status()["check"]) and not check["not_checked"])
                 result = _check(v, settings=settings)
-                del result["configuration"]
+                del result["configuration"], result["hold"]
                 equal(result.pop("warnings"), daemon.status()["warnings"])
                 equal(_verdict(daemon), result)
                 equal(daemon.log().count("level=warning event=check.finding"), 1, daemon.log())
