@@ -63,8 +63,7 @@ static void add_marker(struct hold_report *h, struct rabbit *r)
     bool has_any, is_set;
     if (marker_read(r, NULL, &has_any) && has_any &&
         marker_read(r, r->conf->intake.queue, &is_set) && is_set)
-        warn(h, r->conf, "it is bypassed, so no daemon orders its jobs",
-             "run 'harbinger bypass QUEUE --off'");
+        warn(h, r->conf, "a bypass is recorded for it", "run 'harbinger bypass QUEUE --off'");
 }
 
 /* After one silence no other queue is asked about, since each would wait as long. */

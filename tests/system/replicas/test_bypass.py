@@ -85,7 +85,7 @@ def a_bypass_covers_all_replicas_and_a_restart_until_it_is_ended():
 def a_bypass_needs_no_daemon_and_keeps_a_deleted_intake_deleted():
     with Group() as group:
         assert "no daemon serves it now" in _cli(group, "bypass", JOBS)
-        equal(_warnings(group), ["it is bypassed, so no daemon orders its jobs"])
+        equal(_warnings(group), ["a bypass is recorded for it"])
         group.channel.queue_delete(JOBS)
         daemon = group.daemon({"intake.create": "true"}, wait=False)
         daemon.wait_log("event=intake.missing")
