@@ -42,6 +42,8 @@ unit_tests = {
     'bulletin': replica_dep,
     'replica_share': replica_dep,
     'roll_call': replica_dep,
+    'headcount': hold_dep,
+    'hold': hold_dep,
     'spill_lanes': spill_dep,
     'window': worker_model_dep,
     'waits': waits_dep,

@@ -1,0 +1,277 @@
+/* Single decisions of the state machine, with their exact numbers. tests/sim tests how they work together. */
+#include "core/hold/hold.h"
+
+#include "lib/testmain.h"
+
+static struct hold hold;
+static struct hold_options options;
+static struct hold_facts facts;
+static struct replica_load peer_load;
+static struct replica_stance peer_stance;
+static uint32_t n_foreign;
+static mono_t now;
+
+static void begin(void)
+{
+    now = MONO_S;
+    n_foreign = 0;
+    options = (struct hold_options){.window = 4000,
+                                    .deep_window = 4000,
+                                    .channel_window = 1,
+                                    .per_worker = 1000,
+                                    .idle_after = 5 * MONO_S};
+    facts = (struct hold_facts){.queue.is_classic = true, .intake.link_is_up = true};
+    hold_init(&hold, now);
+}
+
+/* Steps until nothing changes, with an intake and a proxy that obey at once and a RabbitMQ that answers at once. */
+static const struct hold_decision *settle(void)
+{
+    const struct hold_decision *d = NULL;
+    for (int i = 0; i < 6; i++) {
+        d = hold_step(&hold, &options, &facts, now);
+        struct hold_intake *in = &facts.intake;
+        struct hold_workers *w = &facts.workers;
+        uint32_t n_consumers = w->local + w->passed;
+        in->least_subscribed = in->most_subscribed = in->counted =
+            d->limit > 0 && in->link_is_up && !in->is_refused;
+        w->counted = w->passed = d->passes ? n_consumers : 0;
+        w->local = n_consumers - w->passed;
+        uint32_t others = n_foreign + (facts.replicas.n > 0 ? peer_stance.consumers : 0);
+        facts.answer =
+            (struct hold_answer){.is_new = d->asks, .consumers = in->counted + w->counted + others};
+    }
+    return d;
+}
+
+static const struct hold_decision *after_ms(mono_t ms)
+{
+    for (; ms > 100; ms -= 100) {
+        now += 100 * MONO_MS;
+        settle();
+    }
+    now += ms * MONO_MS;
+    return settle();
+}
+
+static uint32_t limit_for(uint32_t slots)
+{
+    facts.workers.slots = slots;
+    facts.workers.local = slots > 0 && facts.workers.passed == 0;
+    return settle()->limit;
+}
+
+static void add_peer(struct replica_load load)
+{
+    peer_load = load;
+    peer_stance = (struct replica_stance){.is_told = true, .state = HOLD_HOLDING, .consumers = 1};
+    facts.replicas = (struct hold_replicas){.loads = &peer_load, .stances = &peer_stance, .n = 1};
+}
+
+/* ---- how many jobs ---- */
+
+/* The monotonic clock starts at boot, so it may show less than idle_after. */
+START_TEST(it_starts_asleep_and_holds_in_proportion_to_the_slots)
+{
+    begin();
+    ck_assert_uint_eq(limit_for(0), 0);
+    ck_assert_uint_eq(after_ms(10000)->limit, 0);
+    ck_assert_uint_eq(limit_for(1), 1000);
+    ck_assert_uint_eq(limit_for(3), 3000);
+    ck_assert_uint_eq(limit_for(4), 4000);
+    ck_assert_uint_eq(limit_for(UINT32_MAX), 4000);
+}
+END_TEST
+
+START_TEST(the_limit_falls_when_half_would_do)
+{
+    begin();
+    limit_for(4);
+    ck_assert_uint_eq(limit_for(3), 4000);
+    ck_assert_uint_eq(limit_for(2), 2000);
+    ck_assert_uint_eq(limit_for(3), 3000);
+    ck_assert_uint_eq(limit_for(1), 1000);
+}
+END_TEST
+
+START_TEST(the_limit_is_rounded_up_to_whole_channels)
+{
+    begin();
+    options.per_worker = 1;
+    ck_assert_uint_eq(limit_for(7), 7);
+    options.channel_window = 250;
+    ck_assert_uint_eq(limit_for(251), 500);
+}
+END_TEST
+
+START_TEST(the_limit_of_a_quorum_queue_stays_above_its_prefetch)
+{
+    begin();
+    facts.queue.is_classic = false;
+    limit_for(4);
+    facts.intake.prefetch = 2500;
+    ck_assert_uint_eq(limit_for(1), 2500);
+}
+END_TEST
+
+START_TEST(it_sleeps_after_idle_after_without_workers)
+{
+    begin();
+    limit_for(2);
+    ck_assert_uint_eq(limit_for(0), 2000);
+    ck_assert_uint_eq(after_ms(4999)->limit, 2000);
+    ck_assert_uint_eq(after_ms(1)->limit, 0);
+    ck_assert_int_eq(hold.decision.obstacle, HOLD_IDLE);
+}
+END_TEST
+
+START_TEST(it_does_not_sleep_while_a_redelivery_is_awaited)
+{
+    begin();
+    limit_for(1);
+    facts.intake.awaits_redeliveries = true;
+    limit_for(0);
+    ck_assert_uint_eq(after_ms(60000)->limit, 1000);
+    facts.intake.awaits_redeliveries = false;
+    ck_assert_uint_eq(settle()->limit, 0);
+}
+END_TEST
+
+START_TEST(without_idle_after_it_holds_the_whole_window)
+{
+    begin();
+    options.idle_after = 0;
+    ck_assert_uint_eq(limit_for(0), 4000);
+    ck_assert_uint_eq(limit_for(1), 4000);
+}
+END_TEST
+
+START_TEST(a_deep_window_lasts_until_another_replica_consumes)
+{
+    begin();
+    options.deep_window = 50000;
+    ck_assert_uint_eq(limit_for(1), 50000);
+    facts.intake.unacked = facts.intake.waiting = 9000;
+    add_peer((struct replica_load){0});
+    const struct hold_decision *d = hold_step(&hold, &options, &facts, now);
+    ck_assert_uint_eq(d->window, 4000);
+    ck_assert_uint_eq(d->give_back, 5000);
+}
+END_TEST
+
+START_TEST(bound_workers_get_one_job_for_each_slot_during_an_obstacle)
+{
+    begin();
+    facts.bypassed = facts.workers.has_bound = true;
+    facts.workers.slots = 7;
+    ck_assert_uint_eq(settle()->limit, 7);
+    ck_assert(hold.decision.is_exact);
+    facts.workers.slots = UINT32_MAX;
+    ck_assert_uint_eq(settle()->limit, 4000);
+    facts.workers = (struct hold_workers){0};
+    ck_assert_uint_eq(after_ms(4999)->limit, 1);
+    ck_assert_uint_eq(after_ms(1)->limit, 0);
+}
+END_TEST
+
+/* ---- obstacles ---- */
+
+static void expect_passing(enum hold_obstacle obstacle)
+{
+    const struct hold_decision *d = after_ms(100);
+    ck_assert_str_eq(hold_obstacle_name(d->obstacle), hold_obstacle_name(obstacle));
+    ck_assert_str_eq(hold_state_name(d->state), "passing");
+    ck_assert(d->passes);
+}
+
+static void expect_holding(void)
+{
+    ck_assert_str_eq(hold_state_name(after_ms(100)->state), "holding");
+    ck_assert(!hold.decision.passes);
+}
+
+START_TEST(workers_pass_while_a_rule_a_bypass_or_a_refusal_lasts)
+{
+    const struct {
+        bool *fact;
+        enum hold_obstacle obstacle;
+    } cases[] = {{&facts.queue.has_rule, HOLD_RULE},
+                 {&facts.queue.is_unchecked, HOLD_UNCHECKED},
+                 {&facts.bypassed, HOLD_BYPASS},
+                 {&options.is_shadow, HOLD_SHADOW},
+                 {&facts.intake.is_refused, HOLD_REFUSED}};
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        begin();
+        limit_for(1);
+        *cases[i].fact = true;
+        ck_assert(settle()->passes);
+        after_ms(2000); /* an unchecked queue is not asked whether the workers have arrived */
+        expect_passing(cases[i].obstacle);
+        *cases[i].fact = false;
+        expect_holding();
+    }
+}
+END_TEST
+
+START_TEST(workers_pass_after_five_seconds_without_a_link_or_at_a_refused_login)
+{
+    begin();
+    limit_for(1);
+    facts.intake.link_is_up = false;
+    settle();
+    ck_assert(!after_ms(4999)->passes);
+    ck_assert(after_ms(1)->passes);
+    facts.intake.link_is_up = true;
+    expect_holding();
+    facts.intake = (struct hold_intake){.login_is_refused = true};
+    expect_passing(HOLD_CONNECTION);
+}
+END_TEST
+
+START_TEST(each_foreign_consumer_doubles_the_pause_before_holding)
+{
+    begin();
+    limit_for(1);
+    for (mono_t pause_ms = 5000; pause_ms <= 20000; pause_ms *= 2) {
+        n_foreign = 1;
+        after_ms(2000);
+        expect_passing(HOLD_FOREIGN);
+        n_foreign = 0;
+        after_ms(pause_ms - 200);
+        expect_passing(HOLD_FOREIGN);
+        after_ms(1000);
+        expect_holding();
+    }
+}
+END_TEST
+
+START_TEST(always_holds_despite_shadow_mode_and_foreign_consumers)
+{
+    begin();
+    options.always = options.is_shadow = true;
+    n_foreign = 1;
+    limit_for(1);
+    after_ms(5000);
+    expect_holding();
+}
+END_TEST
+
+Suite *suite(void)
+{
+    const TTest *const tests[] = {
+        it_starts_asleep_and_holds_in_proportion_to_the_slots,
+        the_limit_falls_when_half_would_do,
+        the_limit_is_rounded_up_to_whole_channels,
+        the_limit_of_a_quorum_queue_stays_above_its_prefetch,
+        it_sleeps_after_idle_after_without_workers,
+        it_does_not_sleep_while_a_redelivery_is_awaited,
+        without_idle_after_it_holds_the_whole_window,
+        a_deep_window_lasts_until_another_replica_consumes,
+        bound_workers_get_one_job_for_each_slot_during_an_obstacle,
+        workers_pass_while_a_rule_a_bypass_or_a_refusal_lasts,
+        workers_pass_after_five_seconds_without_a_link_or_at_a_refused_login,
+        each_foreign_consumer_doubles_the_pause_before_holding,
+        always_holds_despite_shadow_mode_and_foreign_consumers,
+        NULL};
+    return suite_of("hold", tests);
+}
