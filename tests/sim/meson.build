@@ -1,0 +1,12 @@
+# The state machine of core/hold in a simulated world. `scripts/test --long simulation` runs a million seeds.
+hold_sim = executable('hold_sim', 'intake.c', 'invariants.c', 'main.c', 'plants.c', 'rabbit.c', 'replica.c', 'scenario.c',
+  'workers.c', 'world.c', include_directories: tests_inc, dependencies: hold_dep)
+
+test('sim-seeds', hold_sim, args: ['seeds', '3000'], suite: 'sim', protocol: 'tap', timeout: 120, priority: -1)
+test('sim-plants', hold_sim, args: 'plants', suite: 'sim', protocol: 'tap', timeout: 120, priority: -1)
+
+# What the model takes for granted about RabbitMQ. The cluster needs RabbitMQ 4, as the suite `cluster` does.
+test('sim-quirks', with_rabbit, args: [python.full_path(), files('test_quirks.py')],
+  suite: 'peer', protocol: 'tap', env: live_env, timeout: 180)
+test('sim-cluster-quirks', find_program('../system/cluster/with-cluster'),
+  args: [python.full_path(), files('test_cluster_quirks.py')], suite: 'peer', protocol: 'tap', env: live_env, timeout: 600)

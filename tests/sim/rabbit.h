@@ -1,0 +1,56 @@
+/*
+ * A model of one queue of RabbitMQ. Each of its quirks has a test against a real node, in the suite `peer`:
+ *
+ *   quirk                                                      test in test_quirks.py
+ *   consumers with room are served in turn, up to a prefetch   consumers_are_served_in_turn_up_to_their_prefetch
+ *   a new subscription gets its whole prefetch                 a_new_subscription_gets_its_whole_prefetch
+ *   a nack or a closed connection marks a job, a copy does     a_return_marks_a_job_and_a_copy_joins_the_tail
+ *     not, and the copy joins the tail
+ *   a passive declare counts ready jobs, and a new consumer    a_question_shows_a_new_consumer_at_once
+ *   a quorum queue counts a cancelled consumer and a           a_quorum_queue_counts_whoever_has_unacked_jobs
+ *     basic.get while they have unacked jobs
+ *   a quorum queue marks a delivery that crosses a cancel      a_quorum_queue_marks_what_crosses_a_cancel
+ *   an auto-delete queue ends with its last consumer, and a    an_auto_delete_queue_ends_with_its_last_consumer
+ *     passive declare does not show that it will
+ *   a basic.get renews x-expires, and so does a passive        a_question_renews_an_expiring_classic_queue
+ *     declare of a classic queue
+ *   an exclusive consumer tolerates no other                   an_exclusive_consumer_tolerates_no_other
+ *   an alarm blocks only connections that publish              an_alarm_blocks_only_publishers
+ *   a full queue may refuse a copy                             a_full_queue_refuses_a_copy
+ *
+ *   quirk                                                      test in test_cluster_quirks.py
+ *   a quorum queue keeps the jobs of a cancelled               a_dead_node_strands_the_jobs_of_a_cancelled_consumer
+ *     subscription while its node is dead
+ *   a quorum queue that cannot be reached answers with zeros   an_unreachable_quorum_queue_answers_with_zeros
+ *
+ * The model leaves out delivery limits, timeouts, priorities and single active consumers.
+ */
+#ifndef HARBINGER_TESTS_SIM_RABBIT_H
+#define HARBINGER_TESTS_SIM_RABBIT_H
+
+#include "sim/world.h"
+
+/* Frames, for connection_up. */
+handler rabbit_on_consume, rabbit_on_cancel;           /* of a subscription */
+handler rabbit_on_ack, rabbit_on_nack;                 /* of a delivery */
+handler rabbit_on_copy, rabbit_on_spill;               /* of a delivery that an intake holds */
+handler rabbit_on_get, rabbit_on_ask, rabbit_on_close; /* of a connection */
+
+/* As far as a daemon can tell. */
+static inline bool may_be_quorum(const struct rabbit *q)
+{
+    return q->is_quorum || q->hides_arguments;
+}
+
+void rabbit_publish(struct world *w, struct job *j);
+void rabbit_dispatch(struct world *w);
+/* The connection has ended. */
+void rabbit_drop(struct world *w, const struct connection *c);
+/* Moves up to `n` jobs from the spill queue to the tail of the queue. */
+void rabbit_restore(struct world *w, unsigned n);
+void rabbit_release_stranded(struct world *w);
+unsigned rabbit_n_active(const struct rabbit *q);
+/* Deletes the queue if it has been unused for long enough. */
+void rabbit_expire(struct world *w);
+
+#endif

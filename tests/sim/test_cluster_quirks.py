@@ -1,0 +1,47 @@
+"""A real cluster has the quirks of the model in rabbit.c that one node cannot show. Runs under with-cluster."""
+import pathlib
+import sys
+
+from quirks import QUORUM, Consumer, harness, queue
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "system/cluster"))
+import cluster  # noqa: E402
+from cluster import FOLLOWER, HOME, LEADER  # noqa: E402
+
+
+def _needs_rabbitmq_4():
+    with harness.connect(HOME.uri) as connection:
+        if connection._impl.server_properties["version"].startswith("3."):
+            raise harness.Skip("it needs RabbitMQ 4")
+
+
+def a_dead_node_strands_the_jobs_of_a_cancelled_consumer():
+    """The job of an active consumer on the same node comes back, so the queue has seen the node die."""
+    _needs_rabbitmq_4()
+    with queue("stranded", HOME.uri, arguments=QUORUM) as q:
+        q.publish(b"cancelled", b"active")
+        cancelled = Consumer(q, 1, q.open_channel(FOLLOWER.uri))
+        cancelled.wait_for(1)
+        cancelled.cancel()
+        Consumer(q, 1, q.open_channel(FOLLOWER.uri)).wait_for(1)
+        with cluster.killed(FOLLOWER):
+            cluster.wait_until(lambda: q.counts()[0] > 0, "the return of a job")
+            harness.equal(q.take_all(), [(b"active", True)])
+        cluster.wait_until(lambda: q.counts()[0] > 0, "the return of the stranded job")
+        harness.equal(q.take_all(), [(b"cancelled", True)])
+
+
+def an_unreachable_quorum_queue_answers_with_zeros():
+    """The queue's only member is on the node that dies."""
+    _needs_rabbitmq_4()
+    with queue("unreachable", LEADER.uri, arguments={"x-quorum-initial-group-size": 1, **QUORUM}) as q:
+        q.publish(b"1", b"2")
+        q.channel = q.open_channel(HOME.uri)
+        Consumer(q, 1, q.open_channel(HOME.uri)).wait_for(1)
+        harness.equal(q.counts(), (1, 1))
+        with cluster.killed(LEADER):
+            harness.equal(q.counts(), (0, 0))
+
+
+if __name__ == "__main__":
+    harness.main(globals())
