@@ -47,8 +47,8 @@ static bool has_stalled(const struct step *s)
 {
     struct hold *h = s->h;
     const struct hold_facts *f = s->f;
-    /* A replica cannot lower its prefetch on a quorum queue, so the jobs that it gives back are never ready for long. */
-    bool waits_elsewhere = !f->queue.is_classic && s->peers.one_has_spare && f->intake.waiting == 0;
+    /* The jobs that another replica gives back may return to it before a count sees them. */
+    bool waits_elsewhere = s->peers.one_has_spare && f->intake.waiting == 0;
     bool job_waits = f->intake.startable > 0 || f->queue.spilled > 0 || h->count.ready > 0 ||
                      h->count.unanswered_since != 0 || waits_elsewhere;
     /* A worker that polls shows its room only now and then. */
