@@ -238,7 +238,9 @@ static void leave(const struct step *s, struct hold_decision *d)
     h->drains_until =
         h->decision.state == HOLD_HOLDING ? deadline : mono_min(h->drains_until, deadline);
     bool is_deserted = s->o->idle_after > 0 && !was_within(s, h->worked_at, s->o->idle_after);
-    if (f->intake.waiting == 0 || is_deserted)
+    /* A queue that expires needs a subscription for as long as consumers are served here. */
+    bool is_unanchored = f->workers.local > 0 && !f->workers.has_exclusive && !is_subscribed(s);
+    if (f->intake.waiting == 0 || is_deserted || is_unanchored)
         h->drains_until = 0;
     bool drains = s->now < h->drains_until, is_pinned = keeps_workers_for_pinned(s, d->obstacle);
 
