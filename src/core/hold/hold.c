@@ -106,6 +106,9 @@ static void take(const struct step *s, struct hold_decision *d)
     bool holds = h->decision.state == HOLD_HOLDING || (may_subscribe && is_subscribed(s));
     d->state = holds ? HOLD_HOLDING : HOLD_JOINING;
     d->passes = !holds && h->decision.passes && has_passable_workers(s);
+    /* Passed workers that poll can blur the count for as long as a foreign consumer stays. */
+    d->restores =
+        !may_subscribe && has_lasted(s, h->joining_since, AWAIT_FOR) && !s->peers.one_holds;
     if (!may_subscribe || d->passes) {
         d->is_exact = true;
         d->limit = may_subscribe || s->f->intake.most_subscribed > 0;

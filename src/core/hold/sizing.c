@@ -99,7 +99,7 @@ void sizing_backlog(const struct step *s, struct hold_decision *d)
     d->limit = h->share.cap > 0 ? smaller(h->share.cap, h->own_limit) : h->own_limit;
 
     /* To lower the prefetch is to cancel a subscription. If the node of a cancelled subscription fails, a quorum queue keeps
-     * its unacked jobs from everyone until the node is back. So there a lower limit only stops the prefetch from growing. */
+     * its unacked jobs from everyone until it elects a leader. So there a lower limit only stops the prefetch from growing. */
     uint32_t reached = h->decision.is_exact ? 0 : smaller(i->prefetch, h->decision.limit);
     if (!s->f->queue.is_classic && d->limit < reached)
         d->limit = smaller(reached, d->window);
