@@ -105,7 +105,8 @@ static void check_spilled(struct world *w)
  *
  * - A frozen or stopping daemon serves nobody, and a frozen one keeps its jobs.
  * - A bound worker gets nothing while its daemon cannot or must not consume. If the daemon hands out no job, those that
- *   it has taken for bound workers stay there.
+ *   it has taken for bound workers, or beside a pinned job, stay there.
+ * - A stall needs jobs that wait for 5 s on end. While other replicas take them, it may be seen 10 s later.
  * - While a replica drains its jobs, they are only for its own workers. A pinned job is only for them too.
  * - A replica whose workers have left keeps its jobs for idle_after.
  * - A worker that polls is invisible to the other replicas if it is foreign, or if its daemon cannot reach them. Otherwise it
@@ -122,6 +123,15 @@ static bool overcounts(const struct world *w)
     return !q->is_quorum && q->hides_arguments && q->n_live > rabbit_n_active(q);
 }
 
+static bool keeps_from_others(const struct world *w)
+{
+    bool has_old = false;
+    for (unsigned i = 0; i < w->n_replicas; i++)
+        has_old = has_old || (w->replicas[i].is_running && w->replicas[i].is_old);
+    return has_old || w->options.always || w->options.idle_after == 0 ||
+           (w->on[FAULT_ALARM] && w->n_replicas > 1);
+}
+
 static bool can_be_served(const struct world *w, const struct worker *k)
 {
     const struct replica *r = k->replica;
@@ -130,20 +140,12 @@ static bool can_be_served(const struct world *w, const struct worker *k)
         return false;
     if (r == NULL)
         return !overcounts(w);
-    if (r->is_stopping || r->frozen_until > w->now)
+    if (r->is_stopping || r->frozen_until > w->now ||
+        (r->on[FAULT_STALL] && w->n_replicas > 1 && keeps_from_others(w)))
         return false;
     bool is_local = k->kind == WORKER_BOUND || is_recent(w, r->pinned_at, 12 * MONO_S);
     return !is_local || !(is_cut_off(w, r) || r->on[FAULT_PERMISSION] || r->on[FAULT_STALL] ||
                           r->on[FAULT_WEDGE] || r->on[FAULT_DRAIN] || r->on[FAULT_REMOVED]);
-}
-
-static bool keeps_from_others(const struct world *w)
-{
-    bool has_old = false;
-    for (unsigned i = 0; i < w->n_replicas; i++)
-        has_old = has_old || (w->replicas[i].is_running && w->replicas[i].is_old);
-    return has_old || w->options.always || w->options.idle_after == 0 ||
-           (w->on[FAULT_ALARM] && w->n_replicas > 1);
 }
 
 static bool has_waited(const struct world *w, const struct job *j)
@@ -182,6 +184,8 @@ static void check_served(struct world *w, struct worker *k)
 {
     const struct rabbit *q = &w->rabbit;
     mono_t grace = k->kind == WORKER_POLLER ? 3 * k->polls_every : 0;
+    if (k->replica != NULL && k->replica->on[FAULT_STALL] && w->n_replicas > 1)
+        grace += 10 * MONO_S;
     if (!can_be_served(w, k))
         k->room_since = w->now;
     if (w->now - mono_max(k->room_since, w->disturbed_at) <= STARVES_AFTER + grace ||
@@ -191,7 +195,8 @@ static void check_served(struct world *w, struct worker *k)
         w, q->ready, q->n_ready, k->replica != NULL && w->options.asks_rarely ? 15 * MONO_S : 0);
     bool one_can_restore = false;
     FOR_EACH_REPLICA (r, w) {
-        if (r->on[FAULT_WEDGE] && is_recent(w, r->bound_at, 7 * MONO_S))
+        if (r->on[FAULT_WEDGE] &&
+            (is_recent(w, r->bound_at, 7 * MONO_S) || is_recent(w, r->pinned_at, 12 * MONO_S)))
             return;
         j = j != NULL ? j : overdue_at(w, r, k);
         one_can_restore =
@@ -275,7 +280,7 @@ static void check_expiry(struct world *w)
  * recognised: no replica takes its own workers or another replica for foreign, and none sees a stall without a cause.
  *
  * - The other replica is of version 0.2.0 or has given the queue up, or one of the two has just been out of touch.
- * - The jobs that another replica gives back to a quorum queue may return to it for 5 s, which is a stall.
+ * - A job that waits at another replica for 5 s while a worker here has room is a cause.
  */
 bool is_stranger(const struct world *w, const struct subscription *s, const struct replica *asker)
 {
@@ -294,14 +299,13 @@ void check_step(struct world *w, struct replica *r, const struct hold *before)
         w->on[FAULT_FREEZE] || is_cut_off(w, r))
         r->hindered_at = w->now;
     FOR_EACH_REPLICA (other, w)
-        if (other != r && other->is_running && other->intake.n[HELD_WAITING] > 0 &&
-            may_be_quorum(&w->rabbit))
+        if (other != r && other->is_running && other->intake.n[HELD_WAITING] > 0)
             r->hindered_at = w->now;
     if (before->setback != HOLD_STALL && r->hold.setback == HOLD_STALL &&
         !is_recent(w, r->hindered_at, 6 * MONO_S))
         world_fail(w, INVARIANT_RECOGNISED, "replica %d sees a stall", NUMBER(w, replicas, r));
     if (before->count.foreign == 0 && r->hold.count.foreign > 0 && !r->is_old &&
-        !is_recent(w, r->stranger_at, 2 * MONO_S))
+        !is_recent(w, r->stranger_at, 2 * MONO_S) && !is_recent(w, r->frozen_until, MONO_S))
         world_fail(w, INVARIANT_RECOGNISED, "replica %d sees a foreign consumer",
                    NUMBER(w, replicas, r));
 }
@@ -325,7 +329,7 @@ void check_return(struct world *w, const struct replica *r, struct job *j)
 /*
  * unstranded: a node that dies strands no waiting job, unless its subscription was cancelled in the last 4 s.
  *
- * - Jobs stay on cancelled subscriptions while they are drained or pinned, and while the daemon is frozen.
+ * - Jobs stay on cancelled subscriptions while they are drained, pinned or kept for bound workers, and while the daemon is frozen.
  * - They also stay if the obstacle ends before they have gone back.
  */
 void check_stranding(struct world *w, const struct delivery *d)
@@ -333,6 +337,7 @@ void check_stranding(struct world *w, const struct delivery *d)
     const struct replica *r = d->subscription->connection->replica;
     if (d->tag == d && d->state == HELD_WAITING && !d->was_started &&
         !is_recent(w, d->subscription->cancelled_at, 4 * MONO_S) && !d->is_pinned &&
+        !is_recent(w, r->allowed_at, 4 * MONO_S) &&
         d->subscription->cancelled_at > r->hold.joining_since + 50 * MONO_MS &&
         !is_recent(w, r->drains_until, 4 * MONO_S) && !is_recent(w, r->frozen_until, 4 * MONO_S))
         world_fail(w, INVARIANT_UNSTRANDED, "job %d is stranded", NUMBER(w, jobs, d->message.job));

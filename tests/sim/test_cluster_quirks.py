@@ -18,7 +18,9 @@ def _needs_rabbitmq_4():
 def a_dead_node_strands_the_jobs_of_a_cancelled_consumer():
     """The job of an active consumer on the same node comes back, so the queue has seen the node die."""
     _needs_rabbitmq_4()
-    with queue("stranded", HOME.uri, arguments=QUORUM) as q:
+    with queue("stranded", LEADER.uri, arguments=QUORUM) as q:
+        q.channel = q.open_channel(HOME.uri)
+        q.channel.confirm_delivery()
         q.publish(b"cancelled", b"active")
         cancelled = Consumer(q, 1, q.open_channel(FOLLOWER.uri))
         cancelled.wait_for(1)
@@ -27,7 +29,9 @@ def a_dead_node_strands_the_jobs_of_a_cancelled_consumer():
         with cluster.killed(FOLLOWER):
             cluster.wait_until(lambda: q.counts()[0] > 0, "the return of a job")
             harness.equal(q.take_all(), [(b"active", True)])
-        cluster.wait_until(lambda: q.counts()[0] > 0, "the return of the stranded job")
+        harness.equal(q.counts(), (0, 1), "the cancelled consumer after the node's return")
+        with cluster.drained(LEADER):
+            cluster.wait_until(lambda: q.counts()[0] > 0, "the stranded job after an election")
         harness.equal(q.take_all(), [(b"cancelled", True)])
 
 
@@ -40,7 +44,8 @@ def an_unreachable_quorum_queue_answers_with_zeros():
         Consumer(q, 1, q.open_channel(HOME.uri)).wait_for(1)
         harness.equal(q.counts(), (1, 1))
         with cluster.killed(LEADER):
-            harness.equal(q.counts(), (0, 0))
+            import time; t = time.time()
+            harness.equal(q.counts(), (0, 0)); print("# TOOK", time.time() - t)
 
 
 if __name__ == "__main__":
