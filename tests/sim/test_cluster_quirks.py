@@ -44,8 +44,7 @@ def an_unreachable_quorum_queue_answers_with_zeros():
         Consumer(q, 1, q.open_channel(HOME.uri)).wait_for(1)
         harness.equal(q.counts(), (1, 1))
         with cluster.killed(LEADER):
-            import time; t = time.time()
-            harness.equal(q.counts(), (0, 0)); print("# TOOK", time.time() - t)
+            harness.equal(q.counts(), (0, 0))
 
 
 if __name__ == "__main__":

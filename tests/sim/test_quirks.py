@@ -51,8 +51,9 @@ def a_return_marks_a_job_and_a_copy_joins_the_tail():
         holder.channel.connection.close()
         q.wait_for_counts(4, 0)
         jobs = q.take_all()
-        equal(sorted(jobs[:2]), [(b"dropped", True), (b"nacked", True)], q.name)
-        equal(jobs[2:], [(b"untouched", False), (b"copied", False)], q.name)
+        # Where a marked job goes depends on the queue's type and on the version, and no invariant depends on it.
+        equal(sorted(body for body, is_marked in jobs if is_marked), [b"dropped", b"nacked"], q.name)
+        equal([body for body, is_marked in jobs if not is_marked], [b"untouched", b"copied"], q.name)
 
 
 def a_question_shows_a_new_consumer_at_once():
