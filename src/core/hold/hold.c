@@ -191,7 +191,8 @@ static bool needs_anchor(const struct step *s, const struct hold_decision *d)
         return f->queue.auto_delete && !f->is_removed && h->count.foreign == 0;
     /* Another replica's intake may be about to cancel too, so only a count that lacks nobody will do. */
     bool has_others = f->answer.is_new && h->count.as_of >= h->passing_since &&
-                      f->workers.passed > 0 && h->count.consumers >= h->count.most_known;
+                      f->workers.passed > 0 && h->count.consumers >= h->count.most_known &&
+                      !s->peers.is_uncounted;
     return !d->passes || !(has_others || has_lasted(s, h->passing_since, AWAIT_FOR));
 }
 
