@@ -107,7 +107,8 @@ static void check_spilled(struct world *w)
  * - A bound worker gets nothing while its daemon cannot or must not consume. If the daemon hands out no job, those that
  *   it has taken for bound workers, or beside a pinned job, stay there.
  * - A stall needs jobs that wait for 5 s on end. While other replicas take them, it may be seen 10 s later.
- * - While a replica drains its jobs, they are only for its own workers. A pinned job is only for them too.
+ * - While a replica drains its jobs, they are only for its own workers. A pinned job is only for them too, and so is a
+ *   backlog that RabbitMQ could drop because worn jobs cannot be copied.
  * - A replica whose workers have left keeps its jobs for idle_after.
  * - A worker that polls is invisible to the other replicas if it is foreign, or if its daemon cannot reach them. Otherwise it
  *   has three polls more.
@@ -168,7 +169,9 @@ static const struct job *overdue_at(struct world *w, const struct replica *r,
 {
     if (!is_awake(w, r) || is_recent(w, r->allowed_at, 4 * MONO_S))
         return NULL;
-    if (k->replica != r && (keeps_from_others(w) || w->now < r->drains_until + 5 * MONO_S))
+    bool cannot_copy = r->on[FAULT_PIN] && r->on[FAULT_COPIES];
+    if (k->replica != r &&
+        (keeps_from_others(w) || cannot_copy || w->now < r->drains_until + 5 * MONO_S))
         return NULL;
 
     for (unsigned at = 0; at < r->intake.n_held; at++) {
