@@ -313,7 +313,8 @@ void check_step(struct world *w, struct replica *r, const struct hold *before)
                    NUMBER(w, replicas, r));
 }
 
-/* calm: no job is given back 20 times during obstacles, which is a quorum queue's default delivery limit.
+/*
+ * calm: no job is given back 20 times during obstacles, which is a quorum queue's default delivery limit.
  *
  * - Replicas that share a quorum queue cannot lower their prefetch, so they give jobs back until those reach another one.
  */

@@ -105,7 +105,7 @@ static void poll(struct world *w, const struct event *e)
         r->seen.has_polled = true;
         replica_touch(w, r);
     }
-    if (is_passed(k)) {
+    if (r == NULL || r->decision.passes) {
         k->is_getting = true;
         connection_up(w, &k->connection, rabbit_on_get, &k->connection);
         return;

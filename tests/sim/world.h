@@ -67,7 +67,7 @@ struct connection {
 
 struct job {
     mono_t takes;
-    mono_t returned_at;
+    mono_t returned_at;  /* a replica has given it back */
     mono_t waits_since;  /* its publication, or the end of its latest start */
     unsigned n_messages; /* in RabbitMQ */
     unsigned n_starts, n_excuses, n_returns;
