@@ -23,7 +23,8 @@
  *     subscription when its node dies
  *   a quorum queue that cannot be reached answers with zeros   an_unreachable_quorum_queue_answers_with_zeros
  *
- * The model releases stranded jobs when the fault ends; RabbitMQ does so at the next election. It leaves out delivery limits, timeouts, priorities and single active consumers.
+ * The model releases stranded jobs when the fault ends; RabbitMQ does so at the next election.
+ * It leaves out delivery limits, timeouts, priorities and single active consumers.
  */
 #ifndef HARBINGER_TESTS_SIM_RABBIT_H
 #define HARBINGER_TESTS_SIM_RABBIT_H
