@@ -247,7 +247,8 @@ def _daemon_at_follower(name, settings):
     address = workers.free_address()
     with harness.connect(HOME.uri) as connection:
         connection.channel().queue_declare(name, durable=True, arguments={"x-queue-type": "quorum"})
-    own = {option: f"{name}-{option.split('.')[0]}" for option in ("work.queue", "parked.queue", "reports.exchange", "reports.queue")}
+    own = {option: f"{name}-{option.split('.')[0]}"
+           for option in ("work.queue", "parked.queue", "reports.exchange", "reports.queue")}
     settings = {"backend": "harbinger", "rpc.listen": "", "proxy.listen": address, "intake.queue": name, **own, **settings}
     return harness.Daemon(settings, uri=FOLLOWER.uri), f"amqp://guest:guest@{address}/%2f"
 

@@ -70,7 +70,7 @@ def shorter_work_goes_first(backend):
 
 
 def shadow_mode_keeps_the_order_of_arrival(backend):
-    with backend(mode="shadow", intake__channels=1) as b:
+    with backend(mode="shadow", intake__channels=1, intake__hold="always") as b:
         return _order_of_three(b) == [b"slow", b"medium", b"fast"]
 
 

@@ -88,6 +88,19 @@ def a_daemon_whose_login_is_refused_from_the_start_is_a_wire(stage):
 
 
 @proxied(CLASSIC)
+def a_worker_that_cannot_be_passed_gets_one_job_at_a_time_during_an_obstacle(stage):
+    stage.declare()
+    stage.start({"mode": "shadow"})
+    stage.publish(range(JOBS))
+    worker = stage.worker(queue=stage.work)
+    for number in range(JOBS):
+        job = worker.take()
+        equal((job.body, stage.ready()), (str(number), JOBS - number - 1), "the job, and those that are ready behind it")
+        job.ack()
+    wait_state(stage, "passing", "shadow")
+
+
+@proxied(CLASSIC)
 def a_stall_passes_the_workers(stage):
     """One job at a worker uses up all the bytes, so the daemon takes none for the other worker."""
     stage.declare()

@@ -161,7 +161,7 @@ def shadow_mode_keeps_the_order_of_arrival():
         raise harness.Skip("python3-grpcio is not installed")
     harness.delete_topology()
     settings = {"policy": "sept", "backend": "harbinger", "rpc.listen": "127.0.0.1:0", "mode": "shadow",
-                "intake.channels": "1", "intake.idle_after": "0"}
+                "intake.channels": "1", "intake.idle_after": "0", "intake.hold": "always"}
     with Daemon(settings) as daemon, harness.connect() as connection:
         channel = connection.channel()
         address = wait_until(lambda: re.findall(r"event=rpc.up address=(\S+)", daemon.log()), what="rpc.up")[-1]
@@ -169,7 +169,7 @@ def shadow_mode_keeps_the_order_of_arrival():
             for _ in range(3):
                 kinds = ["slow", "quick", "quick", "slow", "quick"] * 20
                 _publish(channel, kinds)
-                wait_until(lambda: daemon.status()["backlog"] >= 100, what="all jobs in the backlog")
+                wait_until(lambda: daemon.status()["broker"]["waiting"] == 100, what="all in the broker")
                 served = []
                 for _ in range(100):
                     message = worker.pull()

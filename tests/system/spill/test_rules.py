@@ -145,7 +145,7 @@ def an_urgent_job_is_never_spilled(stage):
 @proxied(CLASSIC)
 def shadow_mode_spills_nothing(stage):
     stage.declare()
-    deep.start(stage, {"mode": "shadow"})
+    deep.start(stage, {"mode": "shadow", "intake.hold": "always"})
     worker, job = stage.busy_worker()
     flood(stage, range(DEPTH), type="long")
     stage.wait_held(WINDOW - 1)
