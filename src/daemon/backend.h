@@ -52,9 +52,10 @@ struct backend_context {
     const struct queue_facts *facts; /* of the intake; always current */
     struct listeners *listeners;     /* may be NULL if no workers are to be served */
 
-    /* These three are always current. */
+    /* These are always current. */
     struct intake *const *intake;     /* NULL until it has started */
     const struct hold_decision *hold; /* only for a backend that keeps its deliveries */
+    const char *hold_reason;          /* for that decision; may be NULL */
     const mono_t *consumer_timeout;   /* RabbitMQ's; 0 unless it is known for certain */
 
     const struct backlog *backlog;        /* always current; may be NULL */

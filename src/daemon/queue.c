@@ -403,6 +403,7 @@ static int make_parts(struct queue *q, struct err *err)
                                       .work_facts = q->topology.work_facts,
                                       .intake = &q->intake,
                                       .hold = &q->steering.hold.decision,
+                                      .hold_reason = q->steering.reason,
                                       .consumer_timeout = &q->consumer_timeout,
                                       .backlog = &q->backlog,
                                       .on_purge = on_purge,

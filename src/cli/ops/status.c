@@ -62,6 +62,10 @@ static int print_json(const HarbingerRpc__StatsResponse *s)
                   "in_flight", (json_int_t)s->in_flight, "dead", (json_int_t)s->dead, "draining",
                   (int)s->draining, "levels", levels, "totals", totals, "amqp_connections",
                   (json_int_t)s->amqp_connections, "amqp_clients", clients);
+    if (s->hold_state[0] != '\0')
+        json_object_set_new(all, "hold",
+                            json_pack("{s:s, s:s, s:s}", "state", s->hold_state, "obstacle",
+                                      s->hold_obstacle, "reason", s->hold_reason));
     int r = all != NULL ? json_dumpf(all, stdout, JSON_COMPACT) : -1;
     puts("");
     json_decref(all);
@@ -109,11 +113,26 @@ static void print_clients(const HarbingerRpc__StatsResponse *s)
         printf("and %" PRIu64 " more\n", s->amqp_connections - s->n_amqp_clients);
 }
 
+/* An older daemon leaves these texts empty. */
+static void print_line(const char *label, const char *text, const char *obstacle)
+{
+    if (text[0] == '\0')
+        return;
+    fputs(label, stdout);
+    cli_print_text(text, strlen(text), SIZE_MAX);
+    fputs(obstacle[0] != '\0' ? ", obstacle " : "", stdout);
+    cli_print_text(obstacle, strlen(obstacle), SIZE_MAX);
+    puts("");
+}
+
 static int print_table(const struct server *server, const HarbingerRpc__StatsResponse *s)
 {
-    printf("%s: %" PRIu64 " waiting, %" PRIu64 " in flight, %" PRIu64 " dead%s\n\n",
+    printf("%s: %" PRIu64 " waiting, %" PRIu64 " in flight, %" PRIu64 " dead%s\n",
            server->client.address, s->waiting, s->in_flight, s->dead,
            s->draining ? ", draining" : "");
+    print_line("state    ", s->hold_state, s->hold_obstacle);
+    print_line("because  ", s->hold_reason, "");
+    puts("");
     printf("%5s %10s %10s %10s %12s %10s %12s\n", "level", "waiting", "promoted", "oldest", "pulls",
            "promotions", "clock ms");
     for (size_t i = 0; i < s->n_levels; i++)

@@ -80,6 +80,13 @@ static void describe(void *ctx, struct proxy_intake *out)
     };
 }
 
+static void hold(void *ctx, struct rpc_hold *out)
+{
+    const struct backend_context *c = &((const struct embedded *)ctx)->context;
+    *out = (struct rpc_hold){hold_state_name(c->hold->state), hold_obstacle_name(c->hold->obstacle),
+                             c->hold_reason != NULL ? c->hold_reason : ""};
+}
+
 static bool ignores_nacks(void *ctx)
 {
     const struct embedded *b = ctx;
@@ -98,6 +105,7 @@ void embedded_make_source(struct embedded *b)
                                     .returned = on_returned,
                                     .expects_more = expects_more,
                                     .purge = purge,
+                                    .hold = hold,
                                     .spilled = spilled,
                                     .deleted = on_deleted,
                                     .declared = on_declared,

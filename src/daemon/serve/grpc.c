@@ -167,6 +167,15 @@ static uint64_t learned(void *ctx)
     return s.observations;
 }
 
+static struct rpc_hold hold(void *ctx)
+{
+    const struct serve_grpc *w = ctx;
+    struct rpc_hold out = {"", "", ""};
+    if (w->source->hold != NULL)
+        w->source->hold(w->source->ctx, &out);
+    return out;
+}
+
 struct client_visitor {
     void (*each)(void *ctx, const struct rpc_amqp_client *c);
     void *ctx;
@@ -275,6 +284,7 @@ int serve_grpc_new(struct listeners *l, const struct job_source *source, struct 
         .touched = touched,
         .purge = purge,
         .learned = learned,
+        .hold = hold,
     };
     if (service.store == NULL || durable_new(source, service.instance, &w->durable) == 0)
         w->queue = rpc_server_serve(l->grpc, &service);

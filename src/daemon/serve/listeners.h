@@ -14,6 +14,7 @@
 #include "io/grpc/server.h"
 #include "io/proxy/server.h"
 
+struct rpc_hold;
 struct event_base;
 struct link;
 struct queue_facts;
@@ -34,6 +35,8 @@ struct job_source {
     bool (*expects_more)(void *ctx);
     /* Drops the waiting jobs that came from the intake, and returns their number. */
     uint64_t (*purge)(void *ctx);
+    /* Whether the intake's jobs are held, and why not. May be NULL. */
+    void (*hold)(void *ctx, struct rpc_hold *out);
     /* The jobs that wait in spill queues. May be NULL. */
     uint64_t (*spilled)(void *ctx);
     /* As in struct proxy_service. */

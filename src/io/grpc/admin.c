@@ -237,6 +237,15 @@ void rpc_stats_now(struct rpc_call *c, const ProtobufCMessage *m)
     fill_stats(&r, &stats);
     if (c->queue->service.learned != NULL)
         r.learned = c->queue->service.learned(c->queue->service.ctx);
+    char reason[768];
+    if (c->queue->service.hold != NULL) {
+        struct rpc_hold hold = c->queue->service.hold(c->queue->service.ctx);
+        (void)snprintf(reason, sizeof reason, "%s", hold.reason);
+        utf8_repair(reason, strlen(reason)); /* protobuf's strings must be UTF-8 */
+        r.hold_state = (char *)hold.state;
+        r.hold_obstacle = (char *)hold.obstacle;
+        r.hold_reason = reason;
+    }
     r.draining = s->host.draining(s->host.ctx);
     r.n_levels = hb_broker_options(c->queue->service.broker)->levels;
     r.levels = pointers;

@@ -35,6 +35,11 @@ struct rpc_receipt;
  * at the end of this turn of the event loop. */
 void rpc_receipt_settle(struct rpc_receipt *r, int status, const char *text);
 
+/* The texts are valid until the next event. */
+struct rpc_hold {
+    const char *state, *obstacle, *reason;
+};
+
 /* What a delivery carries to its consumer. */
 struct rpc_view {
     struct hb_bytes payload;
@@ -109,6 +114,9 @@ struct rpc_service {
     /* Returns the number of durations learned from all sources. If it is NULL, the broker's own
      * count is used. */
     uint64_t (*learned)(void *ctx);
+
+    /* Says whether the intake's jobs are held, and why not. May be NULL. */
+    struct rpc_hold (*hold)(void *ctx);
 };
 
 struct buf;

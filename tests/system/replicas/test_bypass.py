@@ -154,7 +154,7 @@ def spilled_jobs_without_a_daemon_are_no_success():
 
 def check_and_status_name_the_workers_that_have_gone_past_the_proxy():
     with Group() as group:
-        daemon = group.daemon({"instance": "a"})
+        daemon = group.daemon({"instance": "a", "rpc.listen": "127.0.0.1:0"})
         worker = group.worker(daemon)
         wait_for(daemon, "hold.state", "holding")
         wait_for(daemon, "replicas.connected", True)
@@ -166,9 +166,10 @@ def check_and_status_name_the_workers_that_have_gone_past_the_proxy():
         wait_for(daemon, "hold.state", "passing")
         (warning,) = _warnings(group)
         assert warning.startswith("the daemon 'a' does not order its jobs (foreign): "), warning
-        http = re.search(r"event=http.up address=(\S+)", daemon.log()).group(1)
-        said = subprocess.check_output([harness.BUILD / "src/cli/harbinger", "status", f"--http={http}"], text=True)
-        assert re.search(r"state +passing, obstacle foreign", said), said
+        for option, server in ("--http", "http"), ("--connect", "rpc"):
+            address = re.search(rf"event={server}.up address=(\S+)", daemon.log()).group(1)
+            said = subprocess.check_output([harness.BUILD / "src/cli/harbinger", "status", option, address], text=True)
+            assert re.search(r"state +passing, obstacle foreign", said), said
 
 
 harness.main(globals())
