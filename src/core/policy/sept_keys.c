@@ -119,14 +119,25 @@ static void estimate_anew(const struct by_keys *s, struct group *g)
         group_set_estimate(g, o->estimate(o->ctx, group_key(g), group_parent(g)));
 }
 
-enum { FAR_BELOW = 4 };
+enum { FAR_BELOW = 4, COLD_START_DURATIONS = 100 };
+
+/* The first jobs that end are the short ones, because they are served first. So at a cold start the waiting jobs may tell
+ * the mean better. */
+static double mean_job_ms(const struct sept *s)
+{
+    double n_known = (double)s->n_waiting - (double)s->work.n_unknown;
+    if (s->n_durations >= COLD_START_DURATIONS || n_known <= 0)
+        return s->mean_ms;
+    double waiting_ms = (double)s->work.known_us / 1000 / n_known;
+    return waiting_ms > s->mean_ms ? waiting_ms : s->mean_ms;
+}
 
 /* The accounts know only the estimates that jobs had on arrival. If a burst arrives just after the first short job has
  * ended, they take all of it for short, and cap every class. Jobs far below the mean cannot be among the largest. */
 static unsigned cap_of(const struct by_keys *s)
 {
     unsigned cap = hb_workload_cap(s->sept.o.workload);
-    unsigned least = hb_size_class(s->sept.mean_ms / FAR_BELOW);
+    unsigned least = hb_size_class(mean_job_ms(&s->sept) / FAR_BELOW);
     return cap > least ? cap : least;
 }
 

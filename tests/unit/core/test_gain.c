@@ -383,6 +383,10 @@ START_TEST(a_burst_at_a_cold_start_is_foretold_for_known_kinds)
             plan(i * every, i % 2 ? "long" : "short", i % 2 ? 60 : 4);
         struct gain g = play(GAIN_FIFO);
         ck_assert_msg(ratio_of(&g) < 0.7, "%.2f at %.3f ms", ratio_of(&g), mono_to_ms(every));
+        struct gain cold = play(GAIN_HARBINGER);
+        ck_assert_double_eq_tol(cold.by[GAIN_HARBINGER].mean_ms / g.by[GAIN_FIFO].mean_ms,
+                                ratio_of(&g), 0.06);
+        gain_fini(&cold);
         gain_fini(&g);
     }
 }
