@@ -67,6 +67,13 @@ static void order_intakes(struct queue *q, const struct hold_facts *f,
     }
 }
 
+/* The meter sees only the jobs that come through this proxy, and the other consumers take their part of the rest. */
+static uint64_t ready_for_own_workers(const struct headcount *c, const struct hold_facts *f)
+{
+    uint32_t own = f->workers.counted + f->intake.counted;
+    return own > 0 && own < c->consumers ? (uint64_t)c->ready * own / c->consumers : c->ready;
+}
+
 static void set_timer(struct steering *s, mono_t now)
 {
     if (s->hold.decision.next == MONO_NEVER)
@@ -96,7 +103,7 @@ static void step(struct queue *q)
         if (d->asks)
             (void)queue_depth_look(s->depth, now); /* core/hold notices that no answer comes */
         if (in.facts.answer.is_new && d->passes)
-            meter_counted(&q->meter, s->hold.count.ready, now);
+            meter_counted(&q->meter, ready_for_own_workers(&s->hold.count, &in.facts), now);
         order_intakes(q, &in.facts, d);
         if (d->give_back > 0)
             n_given_back =

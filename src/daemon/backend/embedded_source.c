@@ -75,6 +75,7 @@ static void describe(void *ctx, struct proxy_intake *out)
     *out = (struct proxy_intake){
         .passes = b->context.hold->passes,
         .is_quorum = b->context.facts->type == TOPOLOGY_QUORUM,
+        .may_be_quorum = b->context.facts->type == TOPOLOGY_UNKNOWN,
         .own_consumers = own,
         .ack_timeout = *b->context.consumer_timeout,
     };

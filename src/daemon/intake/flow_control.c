@@ -251,7 +251,7 @@ void intake_flow_taken(struct intake *i)
         grow_unless_copying(i, i->stats.unacked == in_hand);
 }
 
-/* A quorum queue keeps the jobs of a cancelled subscription from everyone while its node is down, so its limit stays. */
+/* A quorum queue keeps the jobs of a cancelled subscription from everyone if its node fails, so its limit stays. */
 static void follow_workers_down(struct intake *i)
 {
     if (i->for_workers == 0 || i->stats.in_hand > i->for_workers / 4 ||

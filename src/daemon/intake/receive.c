@@ -1,56 +1,12 @@
 /* A delivery's way from its consumer to the backend. */
 #include "daemon/intake/intake_internal.h"
-#include "io/amqp/submitted.h"
+#include "daemon/intake/message_job.h"
 #include "io/os/clock.h"
-
-#include <assert.h>
-
-/* ---- what the pipeline sees of a message ---- */
-
-static struct text job_header(const void *message, const char *name,
-                              char scratch[JOB_SCRATCH_BYTES])
-{
-    struct props props = message_props(message);
-    struct header h;
-    static_assert(JOB_SCRATCH_BYTES >= HEADER_SCRATCH_BYTES, "a number fits");
-    if (!props_header(&props, text_of(name), &h))
-        return (struct text){NULL, 0};
-    return header_value(&h, scratch);
-}
-
-static bool job_next_header(const void *message, size_t *at, struct text *name, struct text *value)
-{
-    struct props props = message_props(message);
-    struct header h;
-    if (!props_header_next(&props, at, &h))
-        return false;
-    *name = h.name;
-    *value = h.type == 'S' || h.type == 'x' ? h.value : (struct text){NULL, 0};
-    return true;
-}
 
 struct job intake_job_of(const struct delivery *d)
 {
-    const struct message *m = &d->message;
     const struct intake_options *o = &intake_of(d)->options;
-    struct props props = message_props(m);
-    int64_t priority = props_number(&props, PROP_PRIORITY);
-    return (struct job){
-        .user_id = props_text(&props, PROP_USER_ID),
-        .app_id = props_text(&props, PROP_APP_ID),
-        .type = props_text(&props, PROP_TYPE),
-        .exchange = message_exchange(m),
-        .routing_key = submitted_is(&props) ? (struct text){NULL, 0} : message_routing_key(m),
-        .queue = text_of(o->origin != NULL ? o->origin : o->queue),
-        .work_queue = text_of(o->work_queue),
-        .body = message_body(m),
-        .has_priority = priority >= 0,
-        .priority = priority >= 0 ? (uint8_t)priority : 0,
-        .body_bytes = message_body(m).n,
-        .message = m,
-        .header = job_header,
-        .next_header = job_next_header,
-    };
+    return message_job(&d->message, o->origin != NULL ? o->origin : o->queue, o->work_queue);
 }
 
 /* ---- jobs that wait for the backend ---- */

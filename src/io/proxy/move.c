@@ -121,7 +121,7 @@ static bool plan_cancels(struct chan *ch, mono_t *quiet)
         if (!is_due(c, false))
             continue;
         any = true;
-        if (proxy_queue_describe(c->queue).is_quorum)
+        if (proxy_intake_needs_care(proxy_queue_describe(c->queue)))
             *quiet = QUIET_BEFORE_CANCEL;
     }
     return any;

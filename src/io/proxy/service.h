@@ -73,12 +73,19 @@ struct proxy_settlement {
 
 /* What the service knows about the intake now. */
 struct proxy_intake {
-    bool passes;    /* its consumers go straight to RabbitMQ */
-    bool is_quorum; /* such a queue has no exclusive consumers */
+    bool passes;        /* its consumers go straight to RabbitMQ */
+    bool is_quorum;     /* such a queue has no exclusive consumers */
+    bool may_be_quorum; /* its type is not known */
     struct subscriptions_count
         own_consumers;  /* the service's subscriptions, which RabbitMQ counts as consumers */
     mono_t ack_timeout; /* RabbitMQ's consumer timeout; 0 if there is none or it is not known */
 };
+
+/* Whether cancels and counts of consumers need the care that a quorum queue needs. */
+static inline bool proxy_intake_needs_care(struct proxy_intake intake)
+{
+    return intake.is_quorum || intake.may_be_quorum;
+}
 
 /* What all queues of a server share. */
 struct proxy_host {

@@ -97,7 +97,7 @@ static bool is_in_motion(const struct proxy_consumer *c)
     if (share->is_subscribed)
         return w->now < w->cancels_until;
     return share->settled_at > 0 && w->now < share->settled_at + QUORUM_ACKS_WITHIN &&
-           proxy_queue_describe(c->queue).is_quorum;
+           proxy_intake_needs_care(proxy_queue_describe(c->queue));
 }
 
 static bool has_consumer(const struct chan *ch, bool only_in_motion)
@@ -145,7 +145,7 @@ bool workers_is_busy(const struct session *s)
 
 struct proxy_workers proxy_queue_workers(const struct proxy_queue *q)
 {
-    bool is_quorum = proxy_queue_describe(q).is_quorum;
+    bool is_quorum = proxy_intake_needs_care(proxy_queue_describe(q));
     struct proxy_workers w = {.local = q->n_local,
                               .counted = is_quorum ? q->n_open_gets : 0,
                               .passed_jobs = q->n_passed_jobs,
