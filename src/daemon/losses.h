@@ -7,8 +7,8 @@
 #include "io/amqp/queue_facts.h"
 
 struct losses {
-    bool
-        forbidden; /* RabbitMQ has refused a subscription; the owner clears it when one is accepted */
+    /* RabbitMQ has refused a subscription; the owner clears it when one is accepted. */
+    bool forbidden;
     mono_t seen_timeout; /* from RabbitMQ's message about a timeout; 0 if there was none */
 };
 

@@ -325,6 +325,7 @@ void queue_drain(struct queue *q, bool has_successor)
 {
     sm_move(&q->sm, QUEUE_STOPPING);
     q->has_successor = has_successor;
+    q->stopping_since = clock_now();
     q->backend->ops->drain(q->backend);
     stop_consuming(q);
 }

@@ -92,6 +92,7 @@ struct queue {
     bool is_unfit;         /* it is a kind of queue that is never taken on */
     bool is_leaving;       /* by queue_leave */
     bool has_successor;    /* by queue_drain */
+    mono_t stopping_since; /* the same */
     uint64_t window_bytes; /* its share of the memory */
 
     /* Only for a backend that keeps its deliveries. */

@@ -24,9 +24,10 @@ uint64_t queue_backlog(const struct queue *q)
     struct backend_stats backend;
     struct spill_stats spill = spill_stats(q->spill);
     queue_backend_stats(q, &backend);
-    return backend.broker.totals.waiting +
-           (q->intake != NULL ? intake_stats(q->intake)->waiting : 0) + q->backlog.in_intake +
-           spill.ready + spill.unconfirmed +
+    uint64_t in_transit =
+        q->intake != NULL ? intake_stats(q->intake)->waiting + intake_view(q->intake).copying : 0;
+    return backend.broker.totals.waiting + in_transit + q->backlog.in_intake + spill.ready +
+           spill.unconfirmed + spill.moving +
            (backend.work.depth_known ? backend.work.depth.waiting : 0);
 }
 

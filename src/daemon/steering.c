@@ -37,6 +37,16 @@ static void update_backlog(struct queue *q)
     scheduler_set_backlog_elsewhere(q->backend->source->scheduler, b->n_unsized, b->sized_work_ms);
 }
 
+/* Replicas that hear each other agree on who restores. */
+static enum spill_mode spill_mode_of(const struct hold_facts *f, const struct hold_decision *d)
+{
+    if (d->state == HOLD_HOLDING)
+        return SPILL_FEEDS;
+    if (!d->restores)
+        return SPILL_RESTS;
+    return f->replicas.n > 0 ? SPILL_RESTORES : SPILL_RESTORES_UNREAD;
+}
+
 static void order_intakes(struct queue *q, const struct hold_facts *f,
                           const struct hold_decision *d)
 {
@@ -51,11 +61,7 @@ static void order_intakes(struct queue *q, const struct hold_facts *f,
     };
     queue_describe_to_intake(q);
     intake_steer(q->intake, &order);
-    spill_steer(q->spill,
-                d->state == HOLD_HOLDING ? SPILL_FEEDS
-                : d->restores            ? SPILL_RESTORES
-                                         : SPILL_RESTS,
-                &order);
+    spill_steer(q->spill, spill_mode_of(f, d), &order);
     if (d->limit > 0 || !(f->is_stopping || f->is_removed || f->is_drained))
         return;
     if (!q->steering.has_drained_intake)

@@ -34,7 +34,7 @@ struct steering {
 int steering_init(struct queue *q) MUST_CHECK;
 void steering_fini(struct queue *q);
 
-/* Applies the latest facts. Do not call it from a callback of the broker or the proxy. */
+/* Applies the latest facts. Do not call it from a callback of the broker. */
 void steering_review(struct queue *q);
 /* The same at the end of this turn of the event loop. It may be called from anywhere. `ctx` is the queue. */
 void steering_review_soon(void *ctx);

@@ -1,5 +1,8 @@
 #include "daemon/queue_internal.h"
 #include "daemon/serve/listeners.h"
+#include "io/os/clock.h"
+
+#define LAST_COPIES_TAKE (3 * MONO_S)
 
 static uint32_t clamped(uint64_t n)
 {
@@ -26,6 +29,14 @@ static struct hold_options options_of(const struct conf *conf)
     };
 }
 
+/* Copies that are under way when shutdown.timeout passes would run twice. */
+static bool is_out_of_time(const struct queue *q)
+{
+    mono_t timeout = q->options.conf->shutdown.timeout;
+    return q->sm.state == QUEUE_STOPPING && !q->is_leaving &&
+           clock_now() - q->stopping_since >= timeout - mono_min(timeout / 4, LAST_COPIES_TAKE);
+}
+
 static struct hold_queue gather_queue(struct queue *q, const struct spill_stats *spill)
 {
     const struct queue_facts *f = facts_of(q);
@@ -43,7 +54,7 @@ static struct hold_queue gather_queue(struct queue *q, const struct spill_stats 
         .auto_delete = f->auto_delete,
         .expires = f->expires,
         .spilled = spill->left,
-        .cannot_restore = spill->cannot_restore,
+        .cannot_restore = spill->cannot_restore || is_out_of_time(q),
     };
 }
 

@@ -217,8 +217,8 @@ struct replica {
     struct bulletin told, heard[MAX_REPLICAS];
 
     /* for the invariants */
-    mono_t
-        troubled_at; /* the latest time that it could not talk to RabbitMQ or the other replicas */
+    /* The latest time that it could not talk to RabbitMQ or the other replicas. */
+    mono_t troubled_at;
     mono_t stranger_at, hindered_at, allowed_at, bound_at, pinned_at;
     mono_t drains_until, overfull_since, obstructed_since;
 };

@@ -113,8 +113,8 @@ static void take(const struct step *s, struct hold_decision *d)
         d->is_exact = true;
         d->limit = may_subscribe || s->f->intake.most_subscribed > 0;
     } else if (s->f->intake.cannot_copy) {
-        sizing_lean(
-            s, d); /* RabbitMQ could drop the jobs of a backlog, and only acks empty a full queue */
+        /* RabbitMQ could drop the jobs of a backlog, and only acks empty a full queue. */
+        sizing_lean(s, d);
     } else {
         sizing_backlog(s, d);
     }

@@ -73,8 +73,8 @@ struct hold_options {
     bool spills;
     bool is_shadow;
     bool always; /* shadow mode, foreign consumers and other replicas are no obstacles */
-    bool
-        asks_rarely; /* the daemon has many queues, and questions keep an idle one from hibernating */
+    /* The daemon has many queues, and questions keep an idle one from hibernating. */
+    bool asks_rarely;
 };
 
 /* ---- facts ---- */
@@ -104,16 +104,16 @@ struct hold_intake {
     uint32_t stuck;     /* deliveries that can neither run nor go back */
     bool awaits_redeliveries;
     bool cannot_copy; /* jobs that are close to their delivery limit cannot be replaced */
-    bool
-        has_pinned; /* a waiting job cannot go to RabbitMQ: it is only in memory, or RabbitMQ could drop it */
+    /* A waiting job cannot go to RabbitMQ: it is only in memory, or RabbitMQ could drop it. */
+    bool has_pinned;
 };
 
 struct hold_workers {
     uint32_t local, passed; /* consumers of the intake at the proxy, by who serves them */
     uint32_t counted;       /* the most consumers that RabbitMQ counts for the proxy's clients */
     bool has_exclusive;
-    bool
-        has_room; /* a local consumer could take a job, or a basic.get has found none since the last step */
+    /* A local consumer could take a job, or a basic.get has found none since the last step. */
+    bool has_room;
     bool has_polled;  /* with basic.get, since the last step */
     bool has_bound;   /* a bound worker has a job or wants one, or has asked since the last step */
     bool are_watched; /* passed workers have had jobs since the last step */
@@ -160,8 +160,8 @@ struct hold_decision {
 
     /* So many waiting jobs go back now: the oldest, or an even spread in the state HOLDING. */
     uint32_t give_back;
-    bool
-        copies; /* a job that no worker has had goes back as a copy, so that it is not marked as redelivered */
+    /* A job that no worker has had goes back as a copy, so that it is not marked as redelivered. */
+    bool copies;
     bool restores; /* spilled jobs go back to the intake */
 
     bool asks;   /* ask RabbitMQ now for the queue's messages and consumers */
@@ -192,8 +192,8 @@ struct hold {
     mono_t calm_at, pause, interrupted_at;
 
     mono_t drains_until; /* the workers may finish the held jobs until then */
-    uint32_t
-        own_limit; /* the limit without the cap that the other replicas cause; 0 unless it holds a backlog */
+    /* The limit without the cap that the other replicas cause; 0 unless it holds a backlog. */
+    uint32_t own_limit;
     bool was_watched; /* since the latest question */
 };
 

@@ -76,14 +76,13 @@ static uint32_t share_with_replicas(const struct step *s)
     if (stands_still && view.own.held < view.own.slots)
         h->share.cap = 0;
     /* An excess that the workers clear within a second is not moved. But the speed that says so outlasts the fast jobs, and
-    * the excess of a long backlog may be just what an idle replica needs. */
+     * the excess of a long backlog may be just what an idle replica needs. */
     double per_s = view.own.busy_s > 0 ? view.own.slots * view.own.done / view.own.busy_s : 0;
     if (per_s >= 1 && (stands_still || (s->peers.one_is_idle && view.own.waiting > per_s)))
         view.own.done = view.own.busy_s = 0;
     uint32_t excess = share_decide(&h->share, &view, s->now);
-    return s->f->intake.returning == 0
-               ? excess
-               : 0; /* the others' figures lack the jobs that are under way */
+    /* The others' figures lack the jobs that are under way. */
+    return s->f->intake.returning == 0 ? excess : 0;
 }
 
 void sizing_backlog(const struct step *s, struct hold_decision *d)

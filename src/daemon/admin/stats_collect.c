@@ -115,11 +115,11 @@ static void collect_queue(const struct queue *q, struct stats *s)
 
 static const char *stranded(const struct stats *s)
 {
-    return s->spill.cannot_restore && s->intake.passes
-               ? "workers consume from RabbitMQ, and the intake does not take the spilled jobs "
-                 "back: see `harbinger "
-                 "spill restore`"
-               : NULL;
+    bool stays = s->spill.cannot_restore || (s->spill.ready > 0 && s->hold.in_state[HOLD_PASSING]);
+    return stays && s->intake.passes ? "workers consume from RabbitMQ and do not see the spilled "
+                                       "jobs, which the daemon cannot restore: run "
+                                       "`harbinger spill restore`"
+                                     : NULL;
 }
 
 static void collect_advice(const struct queue *q, struct stats *s)

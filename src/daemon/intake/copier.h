@@ -40,8 +40,8 @@ struct copier_options {
     const char *login; /* the user that the link logs in as; copied */
     bool impersonate;  /* that user may keep other users' user_id */
     bool may_declare;  /* the exchange and its binding may be created */
-    bool
-        keeps_route; /* a job is handed back rather than copied with another routing key or without its history */
+    /* A job is handed back rather than copied with another routing key or without its history. */
+    bool keeps_route;
     /* If not 0, `queue` is a spill queue, and so many copies may be unconfirmed. They go through the default exchange. */
     uint32_t spill_window;
     uint64_t window_bytes;

@@ -31,8 +31,8 @@ struct copier {
     mono_t deferred_until;
     const struct link *source;
     struct knock *knock;
-    mono_t
-        closed_since; /* the source's node accepts no connections; 0 if it did at the latest knock */
+    /* The source's node accepts no connections; 0 if it did at the latest knock. */
+    mono_t closed_since;
     size_t n_pending;
     struct queue_number ttl_ms;
     struct buf props;

@@ -353,9 +353,9 @@ void intake_steer(struct intake *i, const struct intake_order *order)
         copier_keep_proven(i->copier);
     if (i->stats.awaiting_redelivery == 0)
         i->recovering = 0;
+    intake_flow_fit(i);
     if (was_frozen != order->is_frozen)
         apply(i);
-    intake_flow_fit(i);
     if (had_prefetch && (intake_ceiling(i) > before || was_frozen))
         grow_unless_copying(i, any_step && intake_ceiling(i) > before);
 }

@@ -100,10 +100,10 @@ struct intake_order {
     /* The most unacked messages, within the window. Deliveries above a lowered limit stay until they are settled. With 0 the
      * intake consumes nothing, and gives back late arrivals and the deliveries that the backend has not taken. */
     uint32_t limit;
-    uint32_t
-        depth; /* lets the limit exceed the configured window; the prefetch follows only when it is full */
-    bool
-        is_exact; /* jobs at workers count against the limit, and a lost channel does not raise it */
+    /* Lets the limit exceed the configured window; the prefetch follows only when it is full. */
+    uint32_t depth;
+    /* Jobs at workers count against the limit, and a lost channel does not raise it. */
+    bool is_exact;
     /* RabbitMQ's length limits count only ready messages. So from a queue with such a limit, the intake takes at most that
      * limit plus these many jobs, which are at workers or about to be. */
     uint32_t worker_slots;
@@ -120,9 +120,10 @@ struct intake_view {
     bool is_up; /* every channel that should consume does so, or was paused by the intake itself */
     bool is_full; /* nothing arrives until a delivery is settled */
     bool is_frozen;
+    bool is_lost; /* its first channel has lost its consumer, or was refused one */
     bool is_idle; /* it is drained, so that on_idle has been or would be called */
-    bool
-        expects_more; /* deliveries may be about to arrive: it is waking, copying, or has just had a full prefetch */
+    /* Deliveries may be about to arrive: it is waking, copying, or has just had a full prefetch. */
+    bool expects_more;
     unsigned channels_up;
     struct subscriptions_count subscriptions;
     uint64_t counted_bytes; /* that count against window_bytes */
@@ -133,8 +134,8 @@ struct intake_view {
     bool can_publish; /* RabbitMQ is known to take publishes on the link for copies */
     bool has_worn;    /* it had such jobs at the latest intake_look */
     size_t copying;   /* jobs whose copies are not confirmed yet */
-    size_t
-        stuck_copies; /* those that RabbitMQ neither confirms nor refuses; they can neither run nor be requeued */
+    /* Those that RabbitMQ neither confirms nor refuses; they can neither run nor be requeued. */
+    size_t stuck_copies;
 };
 
 struct intake_stats {

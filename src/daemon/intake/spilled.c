@@ -121,7 +121,11 @@ void intake_retry_homebound(struct intake *i)
         list_remove(&d->link);
         i->n_homebound--;
         d->copying = false;
-        delivery_send_home(d);
+        /* Unless the job has ended, `divert` decides again, because workers may want it by now. */
+        if (d->rejected || i->draining || d->awaits_redelivery)
+            delivery_send_home(d);
+        else
+            intake_enqueue(d);
     }
 }
 

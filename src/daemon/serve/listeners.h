@@ -121,8 +121,8 @@ struct job_demand {
     struct proxy_workers proxy;
     uint64_t free_slots; /* how many more jobs the workers would take now */
     size_t at_proxy;     /* its jobs that AMQP workers have */
-    bool
-        grpc_wants; /* a gRPC worker waits for a job, or has asked for one since the previous call */
+    /* A gRPC worker waits for a job, or has asked for one since the previous call. */
+    bool grpc_wants;
     bool get_was_empty;
 };
 

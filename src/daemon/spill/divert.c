@@ -249,7 +249,7 @@ enum intake_turn lane_divert(void *ctx, struct delivery *d, const struct job *jo
         delivery_purge(d);
         return INTAKE_DIVERTED;
     }
-    if (s->mode == SPILL_RESTORES) {
+    if (spill_restores(s)) {
         delivery_send_home(d);
         return INTAKE_DIVERTED;
     }

@@ -133,6 +133,29 @@ static uint64_t lane_bytes(const struct spill *s)
     return bytes > LEAST_LANE_BYTES ? bytes : LEAST_LANE_BYTES;
 }
 
+/* Another replica may have spilled jobs since the latest count. */
+static bool awaits_count(const struct spill *s)
+{
+    return spill_restores(s) && !s->store.is_absent && s->counted_at < s->mode_since;
+}
+
+static void note_own_readers(struct lane *lane)
+{
+    uint32_t n = lane->reader != NULL ? intake_counted_consumers(lane->reader) : 0;
+    lane->own_readers = n > lane->own_readers ? n : lane->own_readers;
+}
+
+static void steer_reader(struct lane *lane)
+{
+    const struct spill *s = lane->spill;
+    struct intake_order order = s->order;
+    note_own_readers(lane);
+    if (s->mode == SPILL_RESTORES_UNREAD && (awaits_count(s) || lane->has_other_reader))
+        order.limit = 0;
+    intake_follow(lane->reader, s->intake, s->store.lanes[lane->index].exists);
+    intake_steer(lane->reader, &order);
+}
+
 static bool open_reader(struct lane *lane)
 {
     struct spill *s = lane->spill;
@@ -155,8 +178,7 @@ static bool open_reader(struct lane *lane)
         return true;
     if (intake_new(s->o.consume, &o, &lane->reader) < 0)
         return false;
-    intake_follow(lane->reader, s->intake, true);
-    intake_steer(lane->reader, &s->order);
+    steer_reader(lane);
     return true;
 }
 
@@ -172,18 +194,10 @@ bool spill_open_lane(struct lane *lane)
     return open_reader(lane) && copier_new(&o, s->o.consume, &events, &lane->writer) == 0;
 }
 
-/* Another replica may have spilled jobs since the latest count. */
-static bool awaits_count(const struct spill *s)
-{
-    return s->mode == SPILL_RESTORES && !s->store.is_absent && s->counted_at < s->mode_since;
-}
-
 static void steer_readers(struct spill *s)
 {
-    FOR_EACH_READER (lane, s) {
-        intake_follow(lane->reader, s->intake, s->store.lanes[lane->index].exists);
-        intake_steer(lane->reader, &s->order);
-    }
+    FOR_EACH_READER (lane, s)
+        steer_reader(lane);
 }
 
 void spill_steer(struct spill *s, enum spill_mode mode, const struct intake_order *order)
@@ -201,7 +215,7 @@ void spill_steer(struct spill *s, enum spill_mode mode, const struct intake_orde
                    ? (struct intake_order){.limit = order->limit,
                                            .is_exact = order->is_exact,
                                            .is_frozen = order->is_frozen}
-                   : (struct intake_order){.limit = mode == SPILL_RESTORES ? UINT32_MAX : 0};
+                   : (struct intake_order){.limit = spill_restores(s) ? UINT32_MAX : 0};
     steer_readers(s);
     if (awaits_count(s))
         store_look(&s->store);
@@ -210,13 +224,19 @@ void spill_steer(struct spill *s, enum spill_mode mode, const struct intake_orde
 /* RabbitMQ's count already reflects the deliveries so far. */
 static void before_count(void *ctx)
 {
-    spill_count(ctx);
+    struct spill *s = ctx;
+    spill_count(s);
+    note_own_readers(&s->lanes[s->store.asking]);
 }
 
 static void on_counted(void *ctx)
 {
     struct spill *s = ctx;
     s->counted_at = clock_now();
+    for (struct lane *lane = s->lanes; lane < s->lanes + SPILL_LANES; lane++) {
+        lane->has_other_reader = s->store.lanes[lane->index].consumers > lane->own_readers;
+        lane->own_readers = 0;
+    }
     for (unsigned k = 0; k < SPILL_LANES && !s->draining; k++)
         if (ready_in(s, k) > 0)
             (void)open_reader(&s->lanes[k]); /* the next count tries again */
@@ -319,10 +339,14 @@ struct spill_stats spill_stats(const struct spill *s)
         out.held_bytes += view.counted_bytes;
         out.received += stats->received;
         out.in_hand += stats->in_hand;
-        out.left += stats->waiting + view.copying;
+        out.moving += stats->waiting + view.copying;
+        bool is_anothers = s->mode == SPILL_RESTORES_UNREAD && lane->has_other_reader;
+        if (s->store.lanes[lane->index].exists && !view.is_lost && !is_anothers &&
+            s->purged_at == 0)
+            out.left += ready_in(s, lane->index);
         out.cannot_restore = out.cannot_restore || view.obstacle[0] != '\0';
     }
-    out.left += out.ready + out.unconfirmed + (awaits_count(s) ? 1 : 0);
+    out.left += out.moving + out.unconfirmed + (awaits_count(s) ? 1 : 0);
     return out;
 }
 

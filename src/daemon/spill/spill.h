@@ -40,7 +40,10 @@ struct spill_stats {
     const char *obstacle; /* why no job is spilled although spilling is on, or "" */
     bool has_obstacle;
     uint64_t in_hand; /* its jobs at workers */
-    /* Its jobs that the backend does not have. While they are restored, that is at least 1 until RabbitMQ has been asked. */
+    /* Its jobs that have left a spill queue for the intake or the backend, and are not there yet. */
+    uint64_t moving;
+    /* Its jobs within reach that the backend does not have. While they are restored, that is at least 1 until RabbitMQ has
+     * been asked. */
     uint64_t left;
     bool cannot_restore; /* the intake does not take their copies */
 };
@@ -60,6 +63,8 @@ enum spill_mode {
     SPILL_RESTS, /* the spill queues are left alone */
     SPILL_FEEDS, /* jobs are spilled, and come back to the backend */
     SPILL_RESTORES,
+    /* The same, except for a spill queue that has another consumer. That is a replica which this one cannot hear. */
+    SPILL_RESTORES_UNREAD,
 };
 
 /* Call it whenever the queue's intake has been steered, with the same order. */

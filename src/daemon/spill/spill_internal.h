@@ -13,8 +13,10 @@ struct lane {
     struct copier *writer; /* the same, for a job from this daemon */
     mono_t newest_at;      /* as in struct spill_lane */
     mono_t oldest_at;      /* the arrival of the first job that came back in this mode; else 0 */
-    double mean_ms;        /* of the estimates of its recent jobs; 0 if none has passed */
-    uint64_t received;     /* the reader's count, as far as it is subtracted from `ready` */
+    uint32_t own_readers;  /* the most consumers that `reader` has had since the previous count */
+    bool has_other_reader;
+    double mean_ms;    /* of the estimates of its recent jobs; 0 if none has passed */
+    uint64_t received; /* the reader's count, as far as it is subtracted from `ready` */
 };
 
 struct spill {
@@ -39,6 +41,11 @@ struct spill {
     bool purge_is_sent;
     char obstacle[600];
 };
+
+static inline bool spill_restores(const struct spill *s)
+{
+    return s->mode == SPILL_RESTORES || s->mode == SPILL_RESTORES_UNREAD;
+}
 
 /* spill.c */
 

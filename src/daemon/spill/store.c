@@ -26,6 +26,7 @@ static void on_declared(void *ctx, const amqp_method_t *reply)
     s->before_count(s->ctx);
     s->lanes[s->asking].exists = true;
     s->lanes[s->asking].ready = ok->message_count;
+    s->lanes[s->asking].consumers = ok->consumer_count;
     go_on(s, s->asking + 1);
 }
 

@@ -16,8 +16,9 @@ struct store_lane {
     bool exists;
     /* RabbitMQ's latest count. The owner adds what it publishes and subtracts what it receives. */
     int64_t ready;
-    mono_t not_before; /* RabbitMQ has refused a request */
-    bool differs;      /* it cannot be declared, so it is only asked for */
+    uint32_t consumers; /* at that count */
+    mono_t not_before;  /* RabbitMQ has refused a request */
+    bool differs;       /* it cannot be declared, so it is only asked for */
     bool must_purge;
 };
 

@@ -47,8 +47,8 @@ struct proxy_context {
     unsigned n_silent;                     /* services without a notifier */
     bool is_pumping;
     bool shut;
-    mono_t
-        cancels_until;  /* once it is shut, a client waits this long for its subscriptions to end */
+    /* Once it is shut, a client waits this long for its subscriptions to end. */
+    mono_t cancels_until;
     bool awaits_passed; /* it is shut, and a queue had passed jobs at the end of the latest turn */
 };
 

@@ -84,4 +84,29 @@ def a_restarted_daemon_without_workers_restores_spilled_jobs(stage):
     deep.expect_empty(stage)
 
 
+@proxied(CLASSIC)
+def an_idle_replica_that_cannot_hear_the_other_leaves_its_spilled_jobs_alone(stage):
+    stage.declare()
+    deep.start(stage, {"reports.share": "false"})
+    deep.backlog(stage, 300)
+    holder = stage.daemon
+    published = deep.spill(stage)["published"]
+    stage.start({**deep.SETTINGS, **QUICKLY_IDLE, "reports.share": "false"})
+    wait_until(lambda: deep.spill(stage)["jobs"] > 0 and stage.daemon.status()["uptime_s"] > 3, what="several counts")
+    equal((deep.spill(stage)["received"], holder.status()["spill"]["published"]), (0, published), "jobs restored and spilled")
+
+
+@proxied(CLASSIC)
+def spilled_jobs_that_cannot_be_restored_run_when_the_workers_return(stage):
+    stage.declare()
+    deep.start(stage, QUICKLY_IDLE)
+    worker, _ = deep.backlog(stage, 300)
+    stage.callback(harness.evaluate, "rabbit_alarm:clear_alarm({resource_limit, disk, node()}), rabbit_alarm:get_alarms().")
+    harness.evaluate("rabbit_alarm:set_alarm({{resource_limit, disk, node()}, []}), rabbit_alarm:get_alarms().")
+    received = deep.spill(stage)["received"]
+    worker.close()
+    wait_until(lambda: deep.spill(stage)["received"] > received, what="the attempt to restore")
+    equal(sorted(stage.worker().work(301)), sorted([*deep.numbers(300), "first"]), "the jobs")
+
+
 harness.main(globals())

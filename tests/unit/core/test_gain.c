@@ -30,8 +30,8 @@ struct world {
     unsigned gap_one_in;    /* only one job in so many is followed by the gap; 0 for all */
     unsigned report_one_in; /* 0 for all */
     bool has_no_durations;
-    bool
-        is_passed; /* the meter sees a job only when a worker gets it, and counts the others ten times a second */
+    /* The meter sees a job only when a worker gets it, and counts the others ten times a second. */
+    bool is_passed;
 
     struct waits *waits;
     double mean_ms; /* the true mean latency of the jobs that have ended */
