@@ -6,6 +6,7 @@
 #include "io/amqp/uri.h"
 #include "io/os/clock.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -91,6 +92,7 @@ static int start_intake(struct queue *q)
         r = reports_new(q->options.consume, conf->reports.queue, q->pipeline, &q->reports);
     if (r < 0)
         return r;
+    (void)snprintf(q->login, sizeof q->login, "%s", uri.user);
     struct intake_options o = {
         .queue = name_of(q),
         .work_queue = conf->work.queue,
@@ -102,7 +104,7 @@ static int start_intake(struct queue *q)
         .backend = q->backend,
         .copies = {.link = q->options.publish,
                    .queue = name_of(q),
-                   .login = uri.user,
+                   .login = q->login,
                    .impersonate = conf->work.impersonate,
                    .may_declare = conf->amqp.topology == CONF_TOPOLOGY_DECLARE,
                    .window_bytes = conf->intake.window_bytes,

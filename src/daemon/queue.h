@@ -72,6 +72,7 @@ struct queue {
     char aside[STEP_ASIDE_BYTES]; /* the rule that Harbinger cannot keep, or "" */
     bool was_missing;             /* the intake, when the log last said so */
     bool was_present;             /* at some time since the start */
+    char login[256];              /* as whom copies are published */
     struct pipeline *pipeline;
     struct meter meter;
     struct backend *backend;

@@ -85,7 +85,6 @@ int copier_new(const struct copier_options *o, const struct link *source,
     list_init(&r->deferred);
     list_init(&r->unsent);
     list_init(&r->sent);
-    snprintf(r->login, sizeof r->login, "%s", o->login);
     if (o->spill_window > 0 ||
         snprintf(r->exchange, sizeof r->exchange, COPIES_EXCHANGE_PREFIX "%s", o->queue) >=
             (int)sizeof r->exchange)
@@ -180,5 +179,5 @@ bool copier_is_proven(const struct copier *r)
 
 struct copy_route copier_route(const struct copier *r)
 {
-    return (struct copy_route){text_of(r->o.queue), text_of(r->exchange), text_of(r->login)};
+    return (struct copy_route){text_of(r->o.queue), text_of(r->exchange), text_of(r->o.login)};
 }

@@ -37,7 +37,7 @@ struct copier;
 struct copier_options {
     struct link *link; /* the publishing link; borrowed */
     const char *queue; /* borrowed */
-    const char *login; /* the user that the link logs in as; copied */
+    const char *login; /* the user that the link logs in as; borrowed */
     bool impersonate;  /* that user may keep other users' user_id */
     bool may_declare;  /* the exchange and its binding may be created */
     /* A job is handed back rather than copied with another routing key or without its history. */

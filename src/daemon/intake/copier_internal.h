@@ -22,7 +22,6 @@ enum exchange_state { EXCHANGE_UNKNOWN, EXCHANGE_DECLARING, EXCHANGE_UNTRIED, EX
 struct copier {
     struct copier_options o;
     struct copier_events events;
-    char login[256];
     char exchange[256]; /* "": the queue's name is too long to derive one */
     struct publisher *publisher;
     struct channel *setup; /* declares the exchange */

@@ -28,7 +28,7 @@ static int publish_copy(struct copier *r, struct delivery *d, bool bare, mono_t 
         .now_ms = now_ms,
         .queue_ttl_ms = r->ttl_ms,
         .user = r->user,
-        .login = text_of(r->login),
+        .login = text_of(r->o.login),
         .bare = bare,
         .carries_deaths = server_version_at_least(link_server_version(r->o.link), 4, 0),
     };

@@ -384,8 +384,6 @@ int spill_new(const struct spill_options *o, struct intake *intake, struct spill
         return ERR_NOMEM;
     s->o = *o;
     s->intake = intake;
-    (void)snprintf(s->login, sizeof s->login, "%s", o->intake.copies.login);
-    s->o.intake.copies.login = s->login;
     s->window_bytes = o->intake.window_bytes;
     for (unsigned k = 0; k < SPILL_LANES; k++)
         s->lanes[k] = (struct lane){.spill = s, .index = k};

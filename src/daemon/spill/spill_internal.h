@@ -21,7 +21,6 @@ struct lane {
 
 struct spill {
     struct spill_options o;
-    char login[256];
     struct intake *intake;
     struct store store;
     struct lane lanes[SPILL_LANES];
