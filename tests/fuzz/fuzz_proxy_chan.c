@@ -67,10 +67,9 @@ static void put_delivery(struct buf *b, uint16_t ch, const char *tag, unsigned b
                                                  .is_fresh = (bits & 2) != 0,
                                                  .is_rejected = (bits & 4) != 0});
     if ((bits & 8) != 0)
-        put_method(b, ch, AMQP_BASIC_GET_OK_METHOD, "qbssl", (uint64_t)bits, 0U, "copies", "", 0U);
+        put_method(b, ch, AMQP_BASIC_GET_OK_METHOD, "qbssl", (uint64_t)bits, 0U, COPIES, "", 0U);
     else
-        put_method(b, ch, AMQP_BASIC_DELIVER_METHOD, "sqbss", tag, (uint64_t)bits, 0U, "copies",
-                   "");
+        put_method(b, ch, AMQP_BASIC_DELIVER_METHOD, "sqbss", tag, (uint64_t)bits, 0U, COPIES, "");
     put_content_with(b, ch, (struct text){props.p, props.n}, text_of("body"), 3);
     buf_fini(&props);
 }

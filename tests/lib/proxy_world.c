@@ -223,8 +223,6 @@ static int serve(struct proxy_world *w, bool is_second)
                                     .learn = learn,
                                     .watch = watch,
                                     .watched = watched};
-    service.copies =
-        (struct copy_route){text_of(service.intake), text_of("copies"), text_of("daemon")};
     return proxy_context_serve(&w->context, &service, is_second ? &w->second : &w->queue);
 }
 

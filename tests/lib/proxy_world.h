@@ -112,8 +112,10 @@ void put_content(struct buf *out, uint16_t channel, const char *body);
 /* The same with raw properties, in body frames of at most `part` bytes. */
 void put_content_with(struct buf *out, uint16_t channel, struct text props, struct text body,
                       size_t part);
+#define COPIES "harbinger.copies.intake"
+
 /* Appends the properties of a copy of a job that was published to "shop" with the routing key "orders". Copies go
- * through the exchange "copies". */
+ * through the exchange COPIES. */
 void put_copy_props(struct buf *out, struct copy_history history);
 
 /* RabbitMQ's answers to a probe (io/proxy/probe.h) from a client that may consume the intake. */

@@ -76,6 +76,7 @@ static void describe(void *ctx, struct proxy_intake *out)
         .passes = b->context.hold->passes,
         .is_quorum = b->context.facts->type == TOPOLOGY_QUORUM,
         .may_be_quorum = b->context.facts->type == TOPOLOGY_UNKNOWN,
+        .single_active = b->context.facts->single_active,
         .own_consumers = own,
         .ack_timeout = *b->context.consumer_timeout,
     };

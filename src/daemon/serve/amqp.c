@@ -29,8 +29,7 @@ struct serve_amqp {
     struct buf props; /* of the latest job, if they had to be made or changed */
     bool asked;       /* a worker has pulled since serve_amqp_free_slots */
     struct hash_seed seed;
-    char lesson[SAMPLE_BYTES];             /* of the latest delivery */
-    char copies_exchange[256], login[256]; /* proxy_service.copies */
+    char lesson[SAMPLE_BYTES]; /* of the latest delivery */
 };
 
 static struct hb_broker *broker_of(const struct serve_amqp *w)
@@ -337,22 +336,6 @@ static void watched(void *ctx, struct text packed, enum proxy_outcome outcome, d
                          &lesson, now);
 }
 
-/* The same as the copier's. A queue whose name is too long has no exchange for copies. */
-static struct copy_route route_of_copies(struct serve_amqp *w)
-{
-    const struct conf *c = w->source->conf;
-    struct uri uri;
-    struct err ignored = {0};
-    if (c->amqp.uri.n > 0 && uri_parse(c->amqp.uri.v[0], &uri, &ignored) == 0)
-        snprintf(w->login, sizeof w->login, "%s", uri.user);
-    explicit_bzero(&uri, sizeof uri);
-    if (snprintf(w->copies_exchange, sizeof w->copies_exchange, COPIES_EXCHANGE_PREFIX "%s",
-                 c->intake.queue) >= (int)sizeof w->copies_exchange)
-        w->copies_exchange[0] = '\0';
-    return (struct copy_route){text_of(c->intake.queue), text_of(w->copies_exchange),
-                               text_of(w->login)};
-}
-
 /* ---- the server ---- */
 
 static mono_t now(void *ctx)
@@ -370,6 +353,16 @@ static void consumed(void *ctx, const char *vhost, const char *queue)
 {
     const struct listeners *l = ctx;
     l->on_consumed(l->ctx, vhost, queue);
+}
+
+static const char *note_login(struct listeners *l)
+{
+    struct uri uri;
+    struct err ignored = {0};
+    if (l->conf->amqp.uri.n > 0 && uri_parse(l->conf->amqp.uri.v[0], &uri, &ignored) == 0)
+        snprintf(l->login, sizeof l->login, "%s", uri.user);
+    explicit_bzero(&uri, sizeof uri);
+    return l->login;
 }
 
 static int listen_at(struct listeners *l, const struct uri *upstreams, size_t n, struct err *err)
@@ -393,6 +386,7 @@ static int listen_at(struct listeners *l, const struct uri *upstreams, size_t n,
         .no_barrier = !c->proxy.barrier,
         .guest_anyone = c->proxy.allow_guest,
         .seed = {random_seed(), random_seed()},
+        .login = note_login(l),
         .log = l->log,
     };
     options.trust.certificate = options.trust.key = NULL;
@@ -462,7 +456,6 @@ int serve_amqp_new(struct listeners *l, const struct job_source *source, struct 
         .learn = learn,
         .watch = watch,
         .watched = watched,
-        .copies = route_of_copies(w),
     };
     int r = proxy_server_serve(l->proxy, &service, &w->queue);
     if (r < 0) {

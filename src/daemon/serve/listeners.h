@@ -73,6 +73,7 @@ struct listeners {
     struct rpc_server *grpc;    /* NULL unless it listens */
     struct proxy_server *proxy; /* NULL unless it listens */
     char socket[256];           /* the path of the admin socket, or "" */
+    char login[256];            /* proxy_options.login */
     bool drain_requested;
     bool stopping; /* the daemon stops, so no more jobs are handed out */
 };

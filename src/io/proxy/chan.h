@@ -34,9 +34,7 @@
 /* What RabbitMQ has of one consumer of the intake (workers.c). */
 struct upstream_share {
     bool is_subscribed;      /* from the basic.consume until RabbitMQ confirms the end */
-    bool retires;            /* the proxy has cancelled it because it stops */
     uint32_t n_jobs;         /* its unsettled deliveries */
-    mono_t settled_at;       /* the latest one that was settled; 0 if there was none */
     uint32_t n_ended;        /* the subscriptions that have ended with some of those, at most */
     uint32_t n_ended_jobs;   /* their deliveries */
     uint64_t last_ended_tag; /* none of these has a higher tag, in the client's numbering */
@@ -137,6 +135,7 @@ struct passing {
     struct message *message; /* NULL before the header, or if memory was short */
     size_t n_body;           /* what that has of the body so far */
     struct proxy_passed job;
+    bool is_watched; /* `message` has the beginning of its body */
 };
 
 struct chan {

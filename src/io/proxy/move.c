@@ -4,6 +4,7 @@
 #include "io/proxy/defer.h"
 #include "io/proxy/frames.h"
 #include "io/proxy/local.h"
+#include "io/proxy/workers.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -20,7 +21,8 @@ static struct proxy_consumer *consumer_at(struct list *node)
 
 static bool wants_to_move(const struct proxy_consumer *c, bool passes)
 {
-    bool may_move = c->chan->session->context->shut ? c->names_intake && !passes : c->is_movable;
+    bool may_move =
+        c->chan->session->context->shut ? !passes && workers_may_retire(c) : c->is_movable;
     return may_move && c->active && !c->joining && c->local == passes;
 }
 
@@ -137,7 +139,6 @@ static void send_cancels(struct chan *ch)
             frames_put_cancel(out, ch->number, chan_consumer_tag(c, SIDE_UPSTREAM), false) < 0)
             continue;
         c->joining = c->was_real = true;
-        c->share.retires = ch->session->context->shut;
         ch->move.n_joining++;
         local_set(c, true);
     }

@@ -34,7 +34,7 @@ int passed_begin(struct call *c, struct proxy_queue *intake, struct proxy_consum
                  bool no_ack)
 {
     struct passing *p = &c->ch->passing;
-    if (intake == NULL || intake->service.watch == NULL || session_state(c->s) == SESSION_REFUSED)
+    if (intake == NULL || session_state(c->s) == SESSION_REFUSED)
         return FORWARD;
     size_t n_rest = c->a.n;
     args_u8(&c->a);
@@ -48,7 +48,7 @@ int passed_begin(struct call *c, struct proxy_queue *intake, struct proxy_consum
                 : buf_append(&p->method, c->f->raw, c->f->n_raw);
     if (r < 0)
         return r;
-    c->s->has_passed = true;
+    c->s->has_passed = c->s->has_passed || intake->is_served;
     p->stage = PASSING_HEADER;
     p->flag_at = p->method.n - 1 - n_rest;
     p->queue = intake;
@@ -141,12 +141,12 @@ static int on_header(struct chan *ch, const struct frame *f)
     if (f->n >= CODEC_CONTENT_HEADER) {
         uint64_t n = p->job.body_bytes = wire_get64(f->payload + 4);
         struct text props = {f->payload + CODEC_CONTENT_HEADER, f->n - CODEC_CONTENT_HEADER};
-        p->message = message_new(0, &address, props,
-                                 n < PROXY_WATCHED_BODY_BYTES ? n : PROXY_WATCHED_BODY_BYTES);
+        uint64_t most = p->queue->service.watch != NULL ? PROXY_WATCHED_BODY_BYTES : 0;
+        p->is_watched = most > 0;
+        p->message = message_new(0, &address, props, n < most ? n : most);
     }
     struct copy_restored restored;
-    if (p->message != NULL && p->queue->is_served &&
-        copy_restore(p->message, &p->queue->service.copies, &restored) == 0 &&
+    if (p->message != NULL && copy_restore(p->message, &p->queue->copies, &restored) == 0 &&
         restored.message != NULL)
         return hand_on_restored(ch, &restored, (struct text){a.p, a.n});
     int r = buf_append(to_client(ch), p->method.p, p->method.n);
@@ -238,7 +238,8 @@ static void show(struct chan *ch)
 void passed_complete(struct chan *ch)
 {
     struct passing *p = &ch->passing;
-    if (p->stage == PASSING_BODY && p->message != NULL && p->queue->service.watch != NULL)
+    if (p->stage == PASSING_BODY && p->message != NULL && p->is_watched &&
+        p->queue->service.watch != NULL)
         show(ch);
     end(p);
 }

@@ -1,7 +1,7 @@
 /*
  * Watches the jobs that RabbitMQ itself delivers from a served intake, so that the service learns from them as from its
  * own. The proxy limits none of them, and their frames go on as they came, with one exception: a copy (io/amqp/copy.h) is
- * restored to the job that its producer sent.
+ * restored to the job that its producer sent. That needs no service, because an earlier daemon may have left the copy.
  *
  * Only the content header shows whether a message is a copy. So the method in front of it is kept until then, which
  * delays nothing that a client could use. Body frames go on at once, and the service sees the job after the last one.
@@ -11,8 +11,8 @@
 
 #include "io/proxy/chan.h"
 
-/* Takes over a basic.deliver or basic.get-ok whose delivery tag has just been read and renumbered, if the intake's service
- * watches. `consumer` is NULL for the latter. Returns SWALLOW, FORWARD if it does not watch, or ERR_NOMEM. */
+/* Takes over a basic.deliver or basic.get-ok whose delivery tag has just been read and renumbered. `consumer` is NULL for
+ * the latter. Returns SWALLOW, FORWARD if `intake` is NULL, or ERR_NOMEM. */
 int passed_begin(struct call *c, struct proxy_queue *intake, struct proxy_consumer *consumer,
                  bool no_ack) MUST_CHECK;
 

@@ -2,6 +2,7 @@
 
 #include "base/err.h"
 #include "base/hash.h"
+#include "io/amqp/header_names.h"
 #include "io/proxy/chan.h"
 
 #include <stdlib.h>
@@ -61,17 +62,21 @@ static struct queue_name *find_name(struct proxy_context *w, const char *vhost, 
 
 static struct proxy_queue *record_new(struct proxy_context *w, const char *vhost, struct text name)
 {
+    struct text prefix = text_of(COPIES_EXCHANGE_PREFIX);
     size_t vhost_bytes = strlen(vhost) + 1;
-    struct proxy_queue *q = calloc(1, sizeof *q + vhost_bytes + name.n + 1);
+    struct proxy_queue *q = calloc(1, sizeof *q + vhost_bytes + prefix.n + name.n + 1);
     if (q == NULL)
         return NULL;
+    char *exchange = q->names + vhost_bytes, *intake = exchange + prefix.n;
     memcpy(q->names, vhost, vhost_bytes);
+    memcpy(exchange, prefix.p, prefix.n);
     if (name.n > 0)
-        memcpy(q->names + vhost_bytes, name.p, name.n);
+        memcpy(intake, name.p, name.n);
     q->context = w;
     q->vhost = q->names;
-    q->intake =
-        (struct queue_name){.queue = q, .text = q->names + vhost_bytes, .kind = QUEUE_INTAKE};
+    q->copies = (struct copy_route){text_of(intake), text_of(exchange),
+                                    text_of(w->options.login != NULL ? w->options.login : "")};
+    q->intake = (struct queue_name){.queue = q, .text = intake, .kind = QUEUE_INTAKE};
     q->work = (struct queue_name){.queue = q, .kind = QUEUE_WORK};
     q->service = no_service(q);
     struct list *const lists[] = {&q->node,      &q->pending,       &q->used,       &q->offer,
@@ -200,7 +205,7 @@ void proxy_queue_offer(struct proxy_queue *q)
 
 /* ---- channels ---- */
 
-static struct queue_use *find_use(struct chan *ch, const struct proxy_queue *q)
+struct queue_use *chan_find_use(struct chan *ch, const struct proxy_queue *q)
 {
     for (struct list *node = ch->uses.next; node != &ch->uses; node = node->next) {
         struct queue_use *use = LIST_ENTRY(node, struct queue_use, node);
@@ -241,7 +246,7 @@ int chan_find_queue(struct chan *ch, struct text name, bool to_consume, struct n
     if (name.n == 0 || !s->has_vhost)
         return 0;
     const struct queue_name *known = find_name(s->context, s->vhost, name, false);
-    struct queue_use *use = known != NULL ? find_use(ch, known->queue) : NULL;
+    struct queue_use *use = known != NULL ? chan_find_use(ch, known->queue) : NULL;
     if (use == NULL) {
         if ((known == NULL || !known->queue->is_served) && !(to_consume && may_track(ch, name)))
             return 0;
@@ -269,6 +274,9 @@ void chan_end_uses(struct chan *ch)
     for (struct list *node = ch->uses.next, *next; node != &ch->uses; node = next) {
         struct queue_use *use = LIST_ENTRY(node, struct queue_use, node);
         next = node->next;
+        use->queue->n_settling_uses -= use->settled_at > 0;
+        if (use->settled_at > 0 && use->queue->context->shut)
+            proxy_queue_touch(use->queue);
         use->queue->n_uses--;
         release(use->queue);
         free(use);

@@ -53,7 +53,8 @@ struct proxy_queue {
 
     /* workers.c */
     uint32_t n_passed_jobs;
-    uint32_t n_open_gets; /* of the intake at RabbitMQ: not answered, or not settled */
+    uint32_t n_settling_uses; /* those with a `settled_at` */
+    uint32_t n_open_gets;     /* of the intake at RabbitMQ: not answered, or not settled */
     uint64_t n_gets, n_bound_gets, n_passed_deliveries;
 
     mono_t ack_timeout;    /* as of the latest review */
@@ -61,7 +62,8 @@ struct proxy_queue {
     mono_t reorders_until; /* `reorders` is asked again then */
     bool reorders;
 
-    const char *vhost; /* in `names` */
+    const char *vhost;        /* in `names` */
+    struct copy_route copies; /* its queue and exchange are in `names` */
     char names[];
 };
 
@@ -72,6 +74,7 @@ struct queue_use {
     struct list node; /* chan.uses, the latest first */
     struct proxy_queue *queue;
     mono_t may_read_until; /* probe.c */
+    mono_t settled_at;     /* workers.c: of its latest passed job; 0 if there was none */
 };
 
 /* A queue as a client has named it. */
@@ -84,6 +87,8 @@ struct named_queue {
  * a record for an unknown queue, if the host wants to hear of such queues. Returns 0 or ERR_NOMEM. */
 int chan_find_queue(struct chan *ch, struct text name, bool to_consume,
                     struct named_queue *out) MUST_CHECK;
+/* Returns NULL if the channel has not named that queue. */
+struct queue_use *chan_find_use(struct chan *ch, const struct proxy_queue *q);
 /* Whether the channel can afford records of queues that it may never consume. */
 bool chan_has_spare_uses(const struct chan *ch);
 void chan_end_uses(struct chan *ch);

@@ -73,6 +73,7 @@ struct proxy_options {
     uint64_t seed[2]; /* of a table of task ids; draw it at random once per process */
     bool guest_anyone; /* user guest also from other machines, to whom RabbitMQ refuses it */
 
+    const char *login; /* as whom the daemon publishes copies (passed.h); borrowed, may be NULL */
     const struct log_sink *log; /* may be NULL */
 };
 
@@ -169,8 +170,8 @@ struct proxy_workers {
     /* The most that RabbitMQ's count of the intake's consumers includes for this proxy's clients. */
     uint32_t counted;
     uint32_t bound; /* active consumers that name the work queue: they cannot be passed */
-    /* RabbitMQ's own deliveries from the intake that are not settled. Once the server is shut, each passed consumer counts
-     * as one more until its connection is closed, because deliveries or acks may be on their way. */
+    /* RabbitMQ's own deliveries from the intake that are not settled. Once the server is shut, each passed consumer and each
+     * channel that has settled such a job count as one more, because deliveries or acks may be on their way. */
     uint32_t passed_jobs;
     bool has_exclusive; /* one of the local or passed consumers is exclusive */
     bool has_room;      /* a local consumer could take a job right now */

@@ -76,6 +76,7 @@ struct proxy_intake {
     bool passes;        /* its consumers go straight to RabbitMQ */
     bool is_quorum;     /* such a queue has no exclusive consumers */
     bool may_be_quorum; /* its type is not known */
+    bool single_active; /* it delivers to one consumer at a time */
     struct subscriptions_count
         own_consumers;  /* the service's subscriptions, which RabbitMQ counts as consumers */
     mono_t ack_timeout; /* RabbitMQ's consumer timeout; 0 if there is none or it is not known */
@@ -158,12 +159,11 @@ struct proxy_service {
     void (*learn)(void *ctx, struct text lesson, double duration_ms);
 
     /* A worker is getting a job from RabbitMQ. The function sets `kind`, `estimate`, `not_celery`, `due_at` and `lesson`
-     * of `out`. May be NULL: such jobs are neither watched nor restored, and the rest is not used. */
+     * of `out`. May be NULL: such jobs are not watched, and `watched` is not used. */
     void (*watch)(void *ctx, const struct proxy_passed *job, struct proxy_delivery *out);
     /* How that delivery has ended. It is called once for each, unless the service ends first. PROXY_PUT_BACK also means
      * that the proxy cannot follow the job. `duration_ms` is negative if it is not known. */
     void (*watched)(void *ctx, struct text lesson, enum proxy_outcome outcome, double duration_ms);
-    struct copy_route copies; /* its texts are borrowed */
 };
 
 #endif

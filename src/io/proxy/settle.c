@@ -163,7 +163,7 @@ void chan_forget(struct chan *ch, struct tag *tag, enum proxy_outcome outcome)
         pacing_settled(ch, tag, PROXY_PUT_BACK, 0);
         passed_settled(ch, tag, outcome, ms);
     }
-    workers_settled(tag);
+    workers_settled(ch, tag);
     tags_remove(&ch->tags, tag);
     ch->theirs -= c != NULL;
     make_way(ch, c);

@@ -50,20 +50,22 @@ void workers_delivered(const struct tag *tag, bool no_ack)
         q->n_open_gets++;
 }
 
-void workers_settled(const struct tag *tag)
+void workers_settled(struct chan *ch, const struct tag *tag)
 {
     struct proxy_queue *q = tag->queue;
     if (q == NULL)
         return;
     if (--q->n_passed_jobs == 0 && q->context->shut)
         proxy_queue_touch(q);
+    struct queue_use *use = chan_find_use(ch, q);
+    q->n_settling_uses += use->settled_at == 0;
+    use->settled_at = q->context->now > 0 ? q->context->now : 1;
     if (tag->consumer == NULL) {
         q->n_open_gets--;
         return;
     }
     struct upstream_share *share = &tag->consumer->share;
     share->n_jobs--;
-    share->settled_at = q->context->now;
     share->n_ended_jobs -= tag->client <= share->last_ended_tag;
     if (share->n_ended > share->n_ended_jobs)
         share->n_ended = share->n_ended_jobs;
@@ -71,11 +73,16 @@ void workers_settled(const struct tag *tag)
 
 /* ---- a stop ---- */
 
+bool workers_may_retire(const struct proxy_consumer *c)
+{
+    return c->names_intake && !c->exclusive && !proxy_queue_describe(c->queue).single_active;
+}
+
 /* A client that was sent away has its last acks confirmed by RabbitMQ's close-ok, or is cut within seconds. */
 static bool delays_stop(const struct proxy_consumer *c)
 {
     const struct session *s = c->chan->session;
-    return s->context->shut && (c->share.is_subscribed || c->share.retires) &&
+    return s->context->shut && c->share.is_subscribed &&
            (c->chan->state == CHAN_OPEN || session_state(s) == SESSION_REFUSED);
 }
 
@@ -89,33 +96,47 @@ bool workers_any_passed_jobs(const struct proxy_context *w)
     return false;
 }
 
-/* Whether a delivery to it, or an ack of it, may be on its way. */
-static bool is_in_motion(const struct proxy_consumer *c)
-{
-    const struct proxy_context *w = c->queue->context;
-    const struct upstream_share *share = &c->share;
-    if (share->is_subscribed)
-        return w->now < w->cancels_until;
-    return share->settled_at > 0 && w->now < share->settled_at + QUORUM_ACKS_WITHIN &&
-           proxy_intake_needs_care(proxy_queue_describe(c->queue));
-}
-
+/* Without `only_in_motion`, it need not be one to which a delivery may be on its way. */
 static bool has_consumer(const struct chan *ch, bool only_in_motion)
 {
+    const struct proxy_context *w = ch->session->context;
     for (struct list *node = ch->consumers.next; node != &ch->consumers; node = node->next) {
         const struct proxy_consumer *c = LIST_ENTRY(node, struct proxy_consumer, node);
-        if (delays_stop(c) && c->queue->is_served && (!only_in_motion || is_in_motion(c)))
+        if (delays_stop(c) && c->queue->is_served &&
+            (!only_in_motion || (w->now < w->cancels_until && workers_may_retire(c))))
             return true;
     }
     return false;
 }
 
-static bool has_job_due_by(struct chan *ch, mono_t time)
+/* Without `only_in_motion`, its acks may be through. */
+static bool has_settled(const struct chan *ch, bool only_in_motion)
+{
+    for (struct list *node = ch->uses.next; node != &ch->uses; node = node->next) {
+        const struct queue_use *use = LIST_ENTRY(node, struct queue_use, node);
+        if (use->settled_at > 0 && use->queue->is_served &&
+            (!only_in_motion || (ch->session->context->now < use->settled_at + QUORUM_ACKS_WITHIN &&
+                                 proxy_intake_needs_care(proxy_queue_describe(use->queue)))))
+            return true;
+    }
+    return false;
+}
+
+/* A consumer that goes on getting jobs would never be done. */
+static bool is_last_of_its_jobs(const struct tag *tag)
+{
+    const struct proxy_consumer *c = tag->consumer;
+    return c == NULL || !c->share.is_subscribed || workers_may_retire(c);
+}
+
+static bool has_job(struct chan *ch, bool only_awaited)
 {
     const struct tag *tag;
     for (uint64_t to = UINT64_MAX; (tag = tags_newest_of(&ch->tags, TAG_UPSTREAM, to)) != NULL;
          to = tag->client - 1)
-        if (tag->queue != NULL && tag->queue->is_served && tag->due_at <= time)
+        if (tag->queue != NULL && tag->queue->is_served &&
+            (!only_awaited ||
+             (tag->due_at <= ch->session->context->now && is_last_of_its_jobs(tag))))
             return true;
     return false;
 }
@@ -124,18 +145,19 @@ bool workers_has_passed(const struct session *s)
 {
     for (unsigned i = 0; i < s->n_channels; i++) {
         struct chan *ch = s->channels[i];
-        if (ch != NULL && (has_consumer(ch, false) || has_job_due_by(ch, MONO_NEVER)))
+        if (ch != NULL && (has_consumer(ch, false) || has_job(ch, false) || has_settled(ch, false)))
             return true;
     }
     return false;
 }
 
+/* RabbitMQ has requeued the jobs of a channel that it has closed. */
 bool workers_is_busy(const struct session *s)
 {
-    const struct proxy_context *w = s->context;
     for (unsigned i = 0; i < s->n_channels; i++) {
         struct chan *ch = s->channels[i];
-        if (ch != NULL && (has_job_due_by(ch, w->now) || has_consumer(ch, true)))
+        if (ch != NULL && !ch->deaf &&
+            (has_job(ch, true) || has_consumer(ch, true) || has_settled(ch, true)))
             return true;
     }
     return false;
@@ -148,7 +170,8 @@ struct proxy_workers proxy_queue_workers(const struct proxy_queue *q)
     bool is_quorum = proxy_intake_needs_care(proxy_queue_describe(q));
     struct proxy_workers w = {.local = q->n_local,
                               .counted = is_quorum ? q->n_open_gets : 0,
-                              .passed_jobs = q->n_passed_jobs,
+                              .passed_jobs =
+                                  q->n_passed_jobs + (q->context->shut ? q->n_settling_uses : 0),
                               .has_exclusive = q->n_exclusive > 0,
                               .n_gets = q->n_gets,
                               .n_bound_gets = q->n_bound_gets,
@@ -160,7 +183,8 @@ struct proxy_workers proxy_queue_workers(const struct proxy_queue *q)
         w.passed += is_passed;
         w.passed_jobs += delays_stop(c);
         w.bound += is_active && !c->names_intake;
-        w.counted += c->share.is_subscribed + (is_quorum ? c->share.n_ended : 0);
+        if (!c->chan->deaf)
+            w.counted += c->share.is_subscribed + (is_quorum ? c->share.n_ended : 0);
         w.has_exclusive = w.has_exclusive || (is_passed && c->exclusive);
         w.has_room = w.has_room || (c->local && chan_consumer_has_room(c));
     }

@@ -20,10 +20,13 @@ void workers_unsubscribed(struct proxy_consumer *c);
 
 /* For RabbitMQ's own deliveries. Only those from an intake count. */
 void workers_delivered(const struct tag *tag, bool no_ack);
-void workers_settled(const struct tag *tag);
+void workers_settled(struct chan *ch, const struct tag *tag);
 
 /* The rest is for a stop, and concerns only served queues. */
 
+/* Whether the consumer may be cancelled at RabbitMQ while it finishes its jobs. If it has the queue to itself, its
+ * successor would overtake them. */
+bool workers_may_retire(const struct proxy_consumer *c);
 bool workers_any_passed_jobs(const struct proxy_context *w);
 /* Whether the client has passed consumers or jobs. */
 bool workers_has_passed(const struct session *s);

@@ -281,7 +281,7 @@ START_TEST(a_copy_is_restored)
     unsigned flag = (unsigned)_i >> 1;
     struct buf wanted = {0};
     passed_worker(NULL, 1, 0);
-    copy_comes("c", "copies", flag, (struct copy_history){.is_fresh = is_fresh});
+    copy_comes("c", COPIES, flag, (struct copy_history){.is_fresh = is_fresh});
     put_method(&wanted, 1, AMQP_BASIC_DELIVER_METHOD, "sqbss", "c", (uint64_t)1,
                (unsigned)(flag || !is_fresh), "shop", "orders");
     check_restored(&wanted);
@@ -289,6 +289,22 @@ START_TEST(a_copy_is_restored)
     ck_assert_int_eq(talk.watched[1].received_ms, 77);
     talk_ack(1, 0);
     UPSTREAM_GETS("ack 9/0");
+    talk_finish();
+}
+END_TEST
+
+START_TEST(a_copy_is_restored_before_its_queue_has_a_service)
+{
+    struct buf wanted = {0};
+    passed_worker(NULL, 1, 0);
+    proxy_world_hear_offers(&talk);
+    talk_consume("unserved", "d", 0);
+    forget_what_was_said();
+    copy_comes("d", "harbinger.copies.unserved", 0, (struct copy_history){.is_fresh = true});
+    put_method(&wanted, 1, AMQP_BASIC_DELIVER_METHOD, "sqbss", "d", (uint64_t)1, 0U, "shop",
+               "orders");
+    check_restored(&wanted);
+    ck_assert_uint_eq(talk.n_watched, 0);
     talk_finish();
 }
 END_TEST
@@ -311,7 +327,7 @@ START_TEST(a_copy_for_an_alias_has_the_clients_tag)
     passed_worker(NULL, 1, 0);
     become_local();
     passes(true);
-    copy_comes("amq.harbinger.8000000000000002", "copies", 0,
+    copy_comes("amq.harbinger.8000000000000002", COPIES, 0,
                (struct copy_history){.is_fresh = true});
     put_method(&wanted, 1, AMQP_BASIC_DELIVER_METHOD, "sqbss", "c", (uint64_t)1, 0U, "shop",
                "orders");
@@ -343,7 +359,7 @@ END_TEST
 START_TEST(a_rejected_copy_goes_back_and_takes_no_tag)
 {
     passed_worker(NULL, 1, 0);
-    copy_comes("c", "copies", 0, (struct copy_history){.is_rejected = true});
+    copy_comes("c", COPIES, 0, (struct copy_history){.is_rejected = true});
     UPSTREAM_GETS("reject 9/0");
     ck_assert_uint_eq(outbox_bytes(&talk.session.out[SIDE_CLIENT]), 0);
     ck_assert_uint_eq(proxy_queue_workers(talk.queue).passed_jobs, 0);
@@ -359,7 +375,7 @@ START_TEST(in_a_transaction_a_rejected_copy_is_delivered)
     passed_worker(NULL, 1, 0);
     put_method(&talk_bytes, 1, AMQP_TX_SELECT_METHOD, "");
     talk_feed(SIDE_CLIENT);
-    copy_comes("c", "copies", 0, (struct copy_history){.is_rejected = true});
+    copy_comes("c", COPIES, 0, (struct copy_history){.is_rejected = true});
     UPSTREAM_GETS("tx");
     CLIENT_GETS("deliver c 1/1 jo b");
     talk_finish();
@@ -380,6 +396,7 @@ Suite *suite(void)
             a_job_without_an_ack_ends_at_once, an_event_tells_the_duration,
             a_later_service_hears_nothing_of_an_earlier_ones_job,
             a_worker_that_becomes_local_gets_a_narrow_window_at_once,
+            a_copy_is_restored_before_its_queue_has_a_service,
             a_copy_that_came_another_way_keeps_its_address, a_copy_for_an_alias_has_the_clients_tag,
             a_get_is_restored_and_timed, a_rejected_copy_goes_back_and_takes_no_tag,
             in_a_transaction_a_rejected_copy_is_delivered, NULL});

@@ -329,6 +329,49 @@ START_TEST(a_quorum_queue_gets_time_for_the_last_acks)
 }
 END_TEST
 
+START_TEST(a_polling_worker_gets_that_time_too)
+{
+    begin(true);
+    talk.intake.is_quorum = true;
+    get("intake");
+    put_method(&talk_bytes, 1, AMQP_BASIC_GET_OK_METHOD, "qbssl", (uint64_t)1, 0U, "", "", 0U);
+    put_content_with(&talk_bytes, 1, (struct text){"\0", 2}, text_of("job"), 3);
+    talk_feed(SIDE_UPSTREAM);
+    shut();
+    talk_ack(1, 0);
+    ck_assert(workers_is_busy(&talk.session));
+    talk.context.now += 250 * MONO_MS;
+    ck_assert(!workers_is_busy(&talk.session) && workers_has_passed(&talk.session));
+    ck_assert_uint_eq(workers().passed_jobs, 1); /* until its connection is closed */
+    talk_finish();
+}
+END_TEST
+
+START_TEST(a_single_active_consumer_is_not_cancelled_with_jobs_in_hand)
+{
+    passed_worker();
+    talk.intake.single_active = true;
+    talk_upstream_delivers("c", 1, "u1");
+    shut();
+    UPSTREAM_GETS("");
+    ck_assert(!workers_is_busy(&talk.session) && workers_has_passed(&talk.session));
+    talk_finish();
+}
+END_TEST
+
+START_TEST(a_channel_that_rabbitmq_has_closed_is_neither_counted_nor_awaited)
+{
+    passed_worker();
+    talk_upstream_delivers("c", 1, "u1");
+    put_method(&talk_bytes, 1, AMQP_CHANNEL_CLOSE_METHOD, "wsww", 406U, "timeout", 0U, 0U);
+    talk_feed(SIDE_UPSTREAM);
+    COUNTS(0, 0, 0);
+    shut();
+    ck_assert(!workers_is_busy(&talk.session));
+    talk_finish();
+}
+END_TEST
+
 START_TEST(a_task_that_is_not_due_does_not_delay_a_stop)
 {
     passed_worker();
@@ -371,6 +414,9 @@ Suite *suite(void)
                                   a_passed_worker_finishes_its_jobs_and_gets_no_more,
                                   an_idle_worker_waits_for_the_cancel_but_not_for_ever,
                                   a_quorum_queue_gets_time_for_the_last_acks,
+                                  a_polling_worker_gets_that_time_too,
+                                  a_single_active_consumer_is_not_cancelled_with_jobs_in_hand,
+                                  a_channel_that_rabbitmq_has_closed_is_neither_counted_nor_awaited,
                                   a_task_that_is_not_due_does_not_delay_a_stop,
                                   a_stop_leaves_the_consumers_of_other_queues_alone,
                                   NULL};
