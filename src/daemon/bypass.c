@@ -61,9 +61,11 @@ static void ask_soon(struct bypasses *all)
 
 /* ---- answers ---- */
 
+/* A refusal does not end a bypass: the permissions may be what a script is replacing. */
 static void settle(struct bypass *b, enum marker marker)
 {
-    bool is_on = marker == MARKER_PRESENT, is_news = !b->is_known || is_on != b->is_on;
+    bool is_on = marker == MARKER_PRESENT || (marker == MARKER_FORBIDDEN && b->is_on);
+    bool is_news = !b->is_known || is_on != b->is_on;
     if (is_on && !b->is_on)
         log_event(b->log, LOG_INFO, "bypass.on", "queue=" LOG_Q, b->queue);
     else if (!is_on && b->is_on)
@@ -131,8 +133,7 @@ static void take_refusal(struct bypasses *all, const struct loss *why)
         log_event(link_log(all->link), LOG_WARN, "bypass.unavailable",
                   "reason=" LOG_Q " effect=" LOG_Q " fix=" LOG_Q, why->text,
                   "this daemon ignores 'harbinger bypass'",
-                  "grant configure on names that begin with " CONF_BYPASS_MARKER
-                  ", and send SIGHUP");
+                  "grant configure on names that begin with " CONF_BYPASS_MARKER "");
     all->has_warned = true;
     take_answer(all, MARKER_FORBIDDEN);
 }
@@ -272,6 +273,9 @@ static bool on_call(void *ctx, const struct roll_call *call, struct roll_answer 
     }
     if (b == NULL)
         return false;
+    /* The operator may have granted the permission since. Each refusal is a line in RabbitMQ's log. */
+    if (expects_marker && all->is_blind && call->round == 1)
+        read_vhost(all);
     if (call->expects != ROLL_EXPECTS_NOTHING && expects_marker != b->is_on) {
         b->must_read = true;
         b->expects_marker = expects_marker;

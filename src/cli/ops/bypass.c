@@ -92,7 +92,7 @@ static void print_fixes(const struct switching *s)
     const struct caller *c = s->caller;
     if (link_is_blocked(s->rabbit.link))
         fprintf(stderr, "harbinger: %s\n", c->problem);
-    else if (roll_n_silent(&c->roll) > 0 && c->problem[0] != '\0')
+    else if (c->problem[0] != '\0')
         fprintf(stderr,
                 "harbinger: %s. A daemon also reads the marker when it starts and on SIGHUP, and "
                 "'harbinger top' shows its state\n",
@@ -107,6 +107,15 @@ static void print_fixes(const struct switching *s)
         fputs("harbinger: no daemon runs; 'harbinger spill restore' moves them back\n", stderr);
 }
 
+static void print_what_stays(const struct switching *s)
+{
+    fputs(turns_on(s) ? "harbinger: jobs may still wait outside the queue. The bypass stays "
+                        "recorded: run the command again to wait for it, or end it with --off\n"
+                      : "harbinger: the marker is removed, but a daemon may still bypass the "
+                        "queue for a few seconds\n",
+          stderr);
+}
+
 static int fail(const struct switching *s)
 {
     struct buf lines = {0};
@@ -114,12 +123,15 @@ static int fail(const struct switching *s)
         print_lines("harbinger: ", &lines);
     buf_fini(&lines);
     print_fixes(s);
-    fputs(turns_on(s) ? "harbinger: jobs may still wait outside the queue. The bypass stays "
-                        "recorded: run the command again to wait for it, or end it with --off\n"
-                      : "harbinger: the marker is removed, but a daemon may still bypass the "
-                        "queue for a few seconds\n",
-          stderr);
+    print_what_stays(s);
     return CLI_FAILED;
+}
+
+static int fail_at_rabbitmq(const struct switching *s)
+{
+    int code = spill_failed(&s->rabbit);
+    print_what_stays(s);
+    return code;
 }
 
 static int succeed(const struct switching *s)
@@ -163,19 +175,20 @@ static bool is_hopeless(const struct switching *s)
     return s->caller->problem[0] != '\0' || (roll->n_answers == 0 && roll->n_consumers == 0);
 }
 
-/* A connection that an alarm has blocked can count nothing more. */
+/* Without a call, nothing shows that no daemon runs: one may have a reports queue of its own. */
 static int await_replicas(struct switching *s)
 {
     static const bool never = false;
     mono_t start = clock_now(), told_at = start;
     for (;;) {
-        if (!caller_count(s->caller) || !caller_call(s->caller, s->expects))
-            return spill_failed(&s->rabbit);
+        bool is_counted = caller_count(s->caller); /* the call goes out in any case */
+        if (!caller_call(s->caller, s->expects) || !is_counted)
+            return fail_at_rabbitmq(s);
         bool are_done = roll_meets(&s->caller->roll, s->expects);
-        if (turns_on(s) && link_is_blocked(s->rabbit.link))
+        if (turns_on(s) && s->caller->problem[0] != '\0')
             return fail(s);
         if (are_done && turns_on(s) && !count_spilled(s))
-            return spill_failed(&s->rabbit);
+            return fail_at_rabbitmq(s);
         if (are_done && s->n_spilled == 0)
             return succeed(s);
         mono_t now = clock_now();
@@ -187,7 +200,7 @@ static int await_replicas(struct switching *s)
         }
         if (!rabbit_run(&s->rabbit, &never, are_done ? PROGRESS_EVERY : ROUND_PAUSE) &&
             s->rabbit.lost)
-            return spill_failed(&s->rabbit);
+            return fail_at_rabbitmq(s);
     }
 }
 

@@ -130,6 +130,8 @@ def a_daemon_that_cannot_be_called_reads_the_marker_on_sighup():
         harness.wait_until(lambda: group.channel.queue_declare("harbinger.reports", passive=True).method.consumer_count,
                            what="the daemon's consumer")
         assert "use reports.share: true" in _cli(group, "bypass", JOBS, settings=alone, code=1)
+        elsewhere = {**alone, "reports.queue": "another-replicas-reports"}
+        assert "use reports.share: true" in _cli(group, "bypass", JOBS, settings=elsewhere, code=1)
         daemon.signal(signal.SIGHUP)
         wait_for(daemon, "hold.obstacle", "bypass")
 
