@@ -13,7 +13,7 @@
 /* Each text says what is wrong and how to fix it, or is NULL. */
 struct advice {
     const char *no_reports, *one_key, *large_prefetch;
-    const char *deep_backlog; /* backlog.c updates it every second */
+    const char *deep_backlog; /* steering_report.c updates it every second */
 
     struct pipeline_advice pipeline; /* written by pipeline_advise */
     uint64_t timed_acks, wide_acks;  /* the proxy's counters at the previous update */

@@ -41,8 +41,9 @@ bool difference_read(const char *words, struct difference *out)
     struct text exists = between(words, "but current is ", "\n");
     out->exists = bare_value(exists);
     const char *current = strstr(words, "but current is ");
-    out->exists_type =
-        current != NULL ? between(current, "of type '", "'") : (struct text){NULL, 0};
+    struct text type = between(current != NULL ? current : "", "of type '", "'");
+    /* A type that is cut counts as absent. RabbitMQ refuses a wrong guess again. */
+    out->exists_type = type.p != NULL && type.p[type.n] == '\'' ? type : (struct text){NULL, 0};
     return out->arg.p != NULL && out->received.p != NULL && is_complete(exists);
 }
 

@@ -46,6 +46,17 @@ START_TEST(a_cut_value_is_not_read)
 }
 END_TEST
 
+START_TEST(a_cut_type_counts_as_absent)
+{
+    struct difference d;
+    ck_assert(
+        difference_read("inequivalent arg 'x-dead-letter-routing-key' for queue 'q' in vhost '/': "
+                        "received none but current is the value 'k' of type 'longs...",
+                        &d));
+    ck_assert(text_equal(d.exists, text_of("k")) && d.exists_type.n == 0);
+}
+END_TEST
+
 /* Each difference is taken over once; the same one again means that taking it over does not help.
  */
 START_TEST(differences_are_taken_over_once)
@@ -112,8 +123,12 @@ END_TEST
 
 Suite *suite(void)
 {
-    const TTest *const tests[] = {words_are_taken_apart,           a_cut_value_is_not_read,
-                                  differences_are_taken_over_once, no_type_is_classic,
-                                  what_does_not_fit_is_left,       NULL};
+    const TTest *const tests[] = {words_are_taken_apart,
+                                  a_cut_value_is_not_read,
+                                  a_cut_type_counts_as_absent,
+                                  differences_are_taken_over_once,
+                                  no_type_is_classic,
+                                  what_does_not_fit_is_left,
+                                  NULL};
     return suite_of("shape", tests);
 }
