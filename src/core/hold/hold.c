@@ -327,7 +327,6 @@ static struct replica_stance stance_of(const struct step *s, const struct hold_d
         .state = (uint8_t)d->state,
         .insists = is_own && !s->f->is_stopping && depends_on_rabbitmq,
         .is_going = is_going(s),
-        .is_bypassed = s->f->bypassed,
         .consumers = own_consumers(s),
     };
 }

@@ -9,7 +9,7 @@
  *   1 queue     text8 name  text8 work queue  u8 flags (1 asks, 2 gone, 4 has reports, 8 capped)
  *               u64 keys hash  u64 reports hash  u64 samples known  u64 summary wanted from
  *               u32 slots, held, waiting, room  f64 done, busy_s
- *               from 0.3.0 on, if it holds jobs at all: u8 state  u8 flags (1 insists, 2 going, 4 bypassed)  u32 consumers
+ *               from 0.3.0 on, if it holds jobs at all: u8 state  u8 flags (1 insists, 2 going)  u32 consumers
  *   2 sample    u8 flags (1 timed out, 2 reported, 4 predicted)  u8 level  f64 duration_ms, estimate_ms
  *               text16 key  u16 length of the parent  text8 id
  *   3 summary   u8 count, and for each u64 sender and u64 sequence  text32 snapshot

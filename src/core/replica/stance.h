@@ -10,7 +10,6 @@ struct replica_stance {
     uint8_t state;      /* enum hold_state */
     bool insists;       /* its workers get their jobs from RabbitMQ for a reason of its own */
     bool is_going;      /* it stops, or gives the queue up */
-    bool is_bypassed;   /* it knows of an operator's bypass */
     uint32_t consumers; /* the most that RabbitMQ counts for its intake and its passed workers */
 };
 
@@ -18,8 +17,7 @@ static inline bool replica_stances_equal(const struct replica_stance *a,
                                          const struct replica_stance *b)
 {
     return a->is_told == b->is_told && a->state == b->state && a->insists == b->insists &&
-           a->is_going == b->is_going && a->is_bypassed == b->is_bypassed &&
-           a->consumers == b->consumers;
+           a->is_going == b->is_going && a->consumers == b->consumers;
 }
 
 #endif
