@@ -129,8 +129,9 @@ struct proxy_consumer *chan_consumer_find(struct chan *ch, struct text tag, enum
 void chan_consumer_start(struct proxy_consumer *c)
 {
     c->active = !c->stopped;
-    if (c->queue != NULL)
-        proxy_queue_touch(c->queue);
+    if (c->queue == NULL)
+        return;
+    proxy_queue_touch(c->queue);
     if (!c->ours || !c->active)
         return;
     c->chan->session->n_takers++;

@@ -37,7 +37,7 @@ static mono_t run_time(const struct chan *ch, const struct tag *tag)
 {
     const struct proxy_context *w = ch->session->context;
     uint32_t clamp = w->options.max_window > 0 ? w->options.max_window : 1;
-    if (pacing_of(ch, tag) != NULL)
+    if (tag->consumer == NULL || pacing_of(ch, tag) != NULL)
         return tag->ran;
     uint32_t own = tag->consumer->qos.asked, all = ch->all.asked;
     bool is_narrow = tag->kind == TAG_UPSTREAM

@@ -15,8 +15,8 @@ END_TEST
 START_TEST(long_names_stay_apart_and_whole_characters)
 {
     char queue[256] = "", first[CONF_MARKER_NAME_BYTES], second[CONF_MARKER_NAME_BYTES];
-    for (size_t i = 0; i < 254; i += 2)
-        memcpy(queue + i, "\xc3\xa4", 2);
+    for (size_t i = 0; i < 254; i++)
+        queue[i] = "\xc3\xa4"[i % 2];
     conf_bypass_marker_name(queue, first);
     queue[254] = 'x';
     conf_bypass_marker_name(queue, second);
