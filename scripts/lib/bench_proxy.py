@@ -30,8 +30,10 @@ import workers as fleet
 from flood import Flood, flood
 
 AS_JSON, QUICK, PASSING_ONLY = (flag in sys.argv[1:] for flag in ("--json", "--quick", "--passing"))
-ROUNDS = 1 if QUICK else 9 if PASSING_ONLY else 5
+ROUNDS = 1 if QUICK else 25 if PASSING_ONLY else 5
 LIVE, DRAIN, RATE, STEADY_S, HELD = (10000, 10000, 500, 3, 20000) if QUICK else (60000, 30000, 500, 8, 100000)
+if PASSING_ONLY and not QUICK:
+    LIVE = 20000  # one round's ratio varies by more than the target's margin, so there are many short rounds
 STATIC = {"mode": "static", "policy": "paper", "rpc.listen": "", **{f"static.k{level}": level for level in range(3)}}
 INTAKE, WORK, ALONE = "harbinger.intake", "harbinger.work", "bench.alone"
 ROW = ("per_s", "p50_us", "p99_us", "broker_us", "sidecar_us", "workers_us", "publisher_us")
