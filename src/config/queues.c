@@ -358,7 +358,7 @@ const char *conf_name_problem(const char *name)
 
 static bool is_name(const char *text)
 {
-    return text[0] != '\0' && strlen(text) <= MAX_NAME;
+    return text != NULL && text[0] != '\0' && strlen(text) <= MAX_NAME;
 }
 
 int conf_for_queue(const struct conf *c, const struct conf_entry *entry, const char *vhost,

@@ -164,14 +164,14 @@ static int send_question(struct bypasses *all, const char *marker)
 {
     struct channel_options options = {.on_closed = on_closed, .ctx = all};
     amqp_exchange_delete_t unused = {.exchange = lib_bytes(text_of(marker)), .if_unused = true};
-    amqp_exchange_declare_t passive = {
+    amqp_exchange_declare_t declare = {
         .exchange = unused.exchange, .type = lib_bytes(text_of("fanout")), .passive = true};
     int r = all->channel == NULL ? channel_new(link_conn(all->link), &options, &all->channel) : 0;
     if (r < 0)
         return r;
     return all->question.deletes
                ? channel_call(all->channel, AMQP_EXCHANGE_DELETE_METHOD, &unused, on_reply)
-               : channel_call(all->channel, AMQP_EXCHANGE_DECLARE_METHOD, &passive, on_reply);
+               : channel_call(all->channel, AMQP_EXCHANGE_DECLARE_METHOD, &declare, on_reply);
 }
 
 /* `b` is NULL for the vhost's marker. A delete needs a majority of the cluster's nodes, which may be electing a leader when

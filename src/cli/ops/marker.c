@@ -63,9 +63,9 @@ bool marker_read(struct rabbit *r, const char *queue, bool *is_set)
         if (r->refused_with != AMQP_ACCESS_REFUSED)
             return !*is_set || r->refused_with == AMQP_PRECONDITION_FAILED;
     }
-    amqp_exchange_declare_t passive = {.exchange = lib_bytes(text_of(name)),
+    amqp_exchange_declare_t declare = {.exchange = lib_bytes(text_of(name)),
                                        .type = lib_bytes(text_of("fanout")),
                                        .passive = true};
-    *is_set = rabbit_call(r, AMQP_EXCHANGE_DECLARE_METHOD, &passive, NULL, NULL);
+    *is_set = rabbit_call(r, AMQP_EXCHANGE_DECLARE_METHOD, &declare, NULL, NULL);
     return *is_set || r->refused_with == AMQP_NOT_FOUND;
 }
