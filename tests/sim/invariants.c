@@ -139,7 +139,7 @@ static bool can_be_served(const struct world *w, const struct worker *k)
     bool is_invisible = k->kind == WORKER_POLLER && (r == NULL || is_cut_off(w, r));
     if (!k->is_connected || k->n_jobs >= k->prefetch || is_invisible)
         return false;
-    if (r == NULL)
+    if (r == NULL || (!r->has_queue && overcounts(w)))
         return !overcounts(w);
     if (r->is_stopping || r->frozen_until > w->now ||
         (r->on[FAULT_STALL] && w->n_replicas > 1 && keeps_from_others(w)))
@@ -334,13 +334,14 @@ void check_return(struct world *w, const struct replica *r, struct job *j)
  * unstranded: a node that dies strands no waiting job, unless its subscription was cancelled in the last 4 s.
  *
  * - Jobs stay on cancelled subscriptions while they are drained, pinned or kept for bound workers, and while the daemon is frozen.
- * - They also stay if the obstacle ends before they have gone back.
+ * - They also stay if the obstacle ends before they have gone back, and if a return could drop them because copies are refused.
  */
 void check_stranding(struct world *w, const struct delivery *d)
 {
     const struct replica *r = d->subscription->connection->replica;
     if (d->tag == d && d->state == HELD_WAITING && !d->was_started &&
         !is_recent(w, d->subscription->cancelled_at, 4 * MONO_S) && !d->is_pinned &&
+        !(r->on[FAULT_COPIES] && r->pinned_at >= d->subscription->cancelled_at) &&
         !is_recent(w, r->allowed_at, 4 * MONO_S) &&
         d->subscription->cancelled_at > r->hold.joining_since + 50 * MONO_MS &&
         !is_recent(w, r->drains_until, 4 * MONO_S) && !is_recent(w, r->frozen_until, 4 * MONO_S))

@@ -82,7 +82,12 @@ static void begin_at(struct world *w, const struct fault *f, struct replica *r)
     case FAULT_STOP:
     case FAULT_OLD_VERSION: replica_stop(w, r); break;
     case FAULT_CRASH: replica_crash(w, r); break;
-    case FAULT_FREEZE: r->frozen_until = mono_max(r->frozen_until, f->until); break;
+    case FAULT_FREEZE:
+        r->frozen_until = mono_max(r->frozen_until, f->until);
+        /* A drain begins only when the daemon sees the obstacle. */
+        if (r->drains_until > w->now && r->decision.state == HOLD_HOLDING)
+            r->drains_until += f->until - w->now;
+        break;
     case FAULT_PIN: pin_a_job(w, r); break;
     case FAULT_DRAIN:
         r->drains_until =

@@ -140,6 +140,12 @@ static bool can_consume(const struct step *s)
            !s->f->is_drained;
 }
 
+/* A subscription of the intake could overtake an exclusive consumer on its way to RabbitMQ, which would then refuse it. */
+static bool may_subscribe(const struct step *s)
+{
+    return can_consume(s) && !(s->f->workers.has_exclusive && s->f->workers.counted > 0);
+}
+
 static bool has_bound_workers(const struct step *s)
 {
     return was_within(s, s->h->bound_at,
@@ -173,7 +179,7 @@ static bool should_pass(const struct step *s, enum hold_obstacle obstacle, bool 
     if (obstacle == HOLD_IDLE || awaits_verdict(s, obstacle))
         return false;
     if (serves)
-        return passed && f->workers.passed > 0 && can_consume(s) && obstacle != HOLD_REFUSED &&
+        return passed && f->workers.passed > 0 && may_subscribe(s) && obstacle != HOLD_REFUSED &&
                !is_subscribed(s);
     /* RabbitMQ would refuse an exclusive consumer beside the intake. */
     return passed || !f->workers.has_exclusive || f->intake.most_subscribed == 0;
@@ -189,10 +195,11 @@ static bool needs_anchor(const struct step *s, const struct hold_decision *d)
         return false;
     if (f->workers.local + f->workers.passed == 0)
         return f->queue.auto_delete && !f->is_removed && h->count.foreign == 0;
-    /* Another replica's intake may be about to cancel too, so only a count that lacks nobody will do. */
-    bool has_others = f->answer.is_new && h->count.as_of >= h->passing_since &&
-                      f->workers.passed > 0 && h->count.consumers >= h->count.most_known &&
-                      !s->peers.is_uncounted;
+    /* Another replica's intake may be about to cancel too, so only a count that lacks nobody will do. One that
+     * has left is counted without being known, so no count will do for a queue that is known to be auto-delete. */
+    bool has_others = !f->queue.auto_delete && f->answer.is_new &&
+                      h->count.as_of >= h->passing_since && f->workers.passed > 0 &&
+                      h->count.consumers >= h->count.most_known && !s->peers.is_uncounted;
     return !d->passes || !(has_others || has_lasted(s, h->passing_since, AWAIT_FOR));
 }
 
@@ -251,10 +258,10 @@ static void leave(const struct step *s, struct hold_decision *d)
     d->passes = should_pass(s, d->obstacle, drains || is_pinned);
     track(s, &h->passing_since, d->passes);
     bool is_lean = d->obstacle != HOLD_IDLE && (has_bound_workers(s) || is_pinned);
-    bool retries = d->obstacle == HOLD_REFUSED && has_passable_workers(s) && can_consume(s);
+    bool retries = d->obstacle == HOLD_REFUSED && has_passable_workers(s) && may_subscribe(s);
     bool is_anchored = needs_anchor(s, d);
     d->is_exact = true;
-    if (is_lean && can_consume(s))
+    if (is_lean && may_subscribe(s))
         sizing_lean(s, d);
     else
         d->limit = retries || is_anchored;
@@ -320,12 +327,15 @@ static struct replica_stance stance_of(const struct step *s, const struct hold_d
 {
     bool is_own =
         d->obstacle != HOLD_NO_OBSTACLE && d->obstacle != HOLD_IDLE && d->obstacle != HOLD_REPLICA;
+    /* A count that stays blurred can hide a foreign consumer from the replicas that hold. */
+    bool is_in_doubt =
+        d->state == HOLD_JOINING && d->limit == 0 && has_lasted(s, s->h->joining_since, PATIENCE);
     bool depends_on_rabbitmq =
         (d->passes && has_passable_workers(s)) || (has_bound_workers(s) && can_consume(s));
     return (struct replica_stance){
         .is_told = true,
         .state = (uint8_t)d->state,
-        .insists = is_own && !s->f->is_stopping && depends_on_rabbitmq,
+        .insists = (is_own || is_in_doubt) && !s->f->is_stopping && depends_on_rabbitmq,
         .is_going = is_going(s),
         .consumers = own_consumers(s),
     };
