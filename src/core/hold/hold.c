@@ -181,8 +181,9 @@ static bool should_pass(const struct step *s, enum hold_obstacle obstacle, bool 
     if (serves)
         return passed && f->workers.passed > 0 && may_subscribe(s) && obstacle != HOLD_REFUSED &&
                !is_subscribed(s);
-    /* RabbitMQ would refuse an exclusive consumer beside the intake. */
-    return passed || !f->workers.has_exclusive || f->intake.most_subscribed == 0;
+    /* RabbitMQ would refuse an exclusive consumer beside the intake, and the first worker to come may be one. */
+    return passed || f->intake.most_subscribed == 0 ||
+           (has_passable_workers(s) && !f->workers.has_exclusive);
 }
 
 /* Whether the intake keeps one subscription, because RabbitMQ could delete the queue without it. Policies and arguments
