@@ -89,6 +89,8 @@ static bool cannot_restore(const struct world *w)
 static void check_spilled(struct world *w)
 {
     bool one_passes = false, one_holds = false;
+    for (unsigned i = 0; cannot_restore(w) && i < w->rabbit.n_spilled; i++)
+        w->rabbit.spilled[i].job->waits_since = w->now; /* see the exceptions of `served` */
     FOR_EACH_REPLICA (r, w) {
         one_passes = one_passes || (!is_cut_off(w, r) && !r->is_stopping);
         one_holds = one_holds || (r->has_queue && r->decision.obstacle == HOLD_NO_OBSTACLE);
@@ -116,6 +118,7 @@ static void check_spilled(struct world *w)
  * - A daemon with many queues asks about an idle one only every 15 s, so it sees that much later that jobs are ready.
  * - `intake.hold: always`, an idle_after of 0 and version 0.2.0 keep jobs from the workers of others. Beside version 0.2.0,
  *   and during an alarm, the other replicas do that too, because they cannot count.
+ * - Spilled jobs wait for as long as `empty` allows it.
  * - The few jobs that `empty` allows during an obstacle wait for the workers that they were taken for.
  */
 static bool overcounts(const struct world *w)
@@ -167,7 +170,8 @@ static const struct job *overdue_in(const struct world *w, const struct message 
 static const struct job *overdue_at(struct world *w, const struct replica *r,
                                     const struct worker *k)
 {
-    if (!is_awake(w, r) || is_recent(w, r->allowed_at, 4 * MONO_S))
+    mono_t until_stall_is_seen = r->on[FAULT_WEDGE] ? 5 * MONO_S : 0;
+    if (!is_awake(w, r) || is_recent(w, r->allowed_at, 4 * MONO_S + until_stall_is_seen))
         return NULL;
     bool cannot_copy = r->on[FAULT_PIN] && r->on[FAULT_COPIES];
     if (k->replica != r &&
@@ -283,7 +287,8 @@ static void check_expiry(struct world *w)
  * recognised: no replica takes its own workers or another replica for foreign, and none sees a stall without a cause.
  *
  * - The other replica is of version 0.2.0 or has given the queue up, or one of the two has just been out of touch.
- * - A job that waits at another replica for 5 s while a worker here has room is a cause.
+ * - A job that waits at another replica for 5 s while a worker here has room is a cause. So is the last message of one
+ *   that has ended.
  */
 bool is_stranger(const struct world *w, const struct subscription *s, const struct replica *asker)
 {
@@ -302,7 +307,8 @@ void check_step(struct world *w, struct replica *r, const struct hold *before)
         w->on[FAULT_FREEZE] || is_cut_off(w, r))
         r->hindered_at = w->now;
     FOR_EACH_REPLICA (other, w)
-        if (other != r && other->is_running && other->intake.n[HELD_WAITING] > 0)
+        if (other != r && (other->is_running ? other->intake.n[HELD_WAITING] > 0
+                                             : is_recent(w, other->troubled_at, MONO_S)))
             r->hindered_at = w->now;
     if (before->setback != HOLD_STALL && r->hold.setback == HOLD_STALL &&
         !is_recent(w, r->hindered_at, 6 * MONO_S))
