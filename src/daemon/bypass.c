@@ -133,7 +133,7 @@ static void take_refusal(struct bypasses *all, const struct loss *why)
         log_event(link_log(all->link), LOG_WARN, "bypass.unavailable",
                   "reason=" LOG_Q " effect=" LOG_Q " fix=" LOG_Q, why->text,
                   "this daemon ignores 'harbinger bypass'",
-                  "grant configure on names that begin with " CONF_BYPASS_MARKER "");
+                  "grant configure on names that begin with " CONF_BYPASS_MARKER);
     all->has_warned = true;
     take_answer(all, MARKER_FORBIDDEN);
 }

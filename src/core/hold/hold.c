@@ -141,7 +141,7 @@ static bool can_consume(const struct step *s)
 }
 
 /* A subscription of the intake could overtake an exclusive consumer on its way to RabbitMQ, which would then refuse it. */
-static bool may_subscribe(const struct step *s)
+static bool can_subscribe(const struct step *s)
 {
     return can_consume(s) && !(s->f->workers.has_exclusive && s->f->workers.counted > 0);
 }
@@ -179,7 +179,7 @@ static bool should_pass(const struct step *s, enum hold_obstacle obstacle, bool 
     if (obstacle == HOLD_IDLE || awaits_verdict(s, obstacle))
         return false;
     if (serves)
-        return passed && f->workers.passed > 0 && may_subscribe(s) && obstacle != HOLD_REFUSED &&
+        return passed && f->workers.passed > 0 && can_subscribe(s) && obstacle != HOLD_REFUSED &&
                !is_subscribed(s);
     /* RabbitMQ would refuse an exclusive consumer beside the intake, and the first worker to come may be one. */
     return passed || f->intake.most_subscribed == 0 ||
@@ -259,10 +259,10 @@ static void leave(const struct step *s, struct hold_decision *d)
     d->passes = should_pass(s, d->obstacle, drains || is_pinned);
     track(s, &h->passing_since, d->passes);
     bool is_lean = d->obstacle != HOLD_IDLE && (has_bound_workers(s) || is_pinned);
-    bool retries = d->obstacle == HOLD_REFUSED && has_passable_workers(s) && may_subscribe(s);
+    bool retries = d->obstacle == HOLD_REFUSED && has_passable_workers(s) && can_subscribe(s);
     bool is_anchored = needs_anchor(s, d);
     d->is_exact = true;
-    if (is_lean && may_subscribe(s))
+    if (is_lean && can_subscribe(s))
         sizing_lean(s, d);
     else
         d->limit = retries || is_anchored;
