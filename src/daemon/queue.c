@@ -89,7 +89,8 @@ static int start_intake(struct queue *q)
     int r = uri_parse(conf->amqp.uri.v[0], &uri, &ignored);
     explicit_bzero(uri.password, sizeof uri.password);
     if (r == 0 && q->reports == NULL)
-        r = reports_new(q->options.consume, conf->reports.queue, q->pipeline, &q->reports);
+        r = reports_new(q->options.consume, conf->reports.queue, conf->reports.exchange,
+                        q->pipeline, &q->reports);
     if (r < 0)
         return r;
     (void)snprintf(q->login, sizeof q->login, "%s", uri.user);

@@ -11,6 +11,7 @@
 struct reports {
     struct pipeline *pipeline;
     struct consumer *consumer;
+    const char *exchange;
     uint64_t received;
 };
 
@@ -38,11 +39,12 @@ static void take_headers(struct reports *r, const struct message *m)
     pipeline_report(r->pipeline, usable ? &report : NULL, clock_now());
 }
 
+/* Whoever may write to the default exchange can reach any queue. Only the reports exchange has a permission of its own. */
 static void on_delivery(void *ctx, struct delivery_id id, bool redelivered, struct message *m)
 {
     struct reports *r = ctx;
     r->received++;
-    if (m->body_cut)
+    if (m->body_cut || !text_equal(message_exchange(m), text_of(r->exchange)))
         pipeline_report(r->pipeline, NULL, clock_now());
     else if (message_body(m).n > 0)
         pipeline_report_body(r->pipeline, message_body(m).p, message_body(m).n, clock_now());
@@ -52,12 +54,14 @@ static void on_delivery(void *ctx, struct delivery_id id, bool redelivered, stru
     (void)consumer_ack(r->consumer, id); /* a report that comes again is told by its id */
 }
 
-int reports_new(struct link *l, const char *queue, struct pipeline *pipeline, struct reports **out)
+int reports_new(struct link *l, const char *queue, const char *exchange, struct pipeline *pipeline,
+                struct reports **out)
 {
     struct reports *r = calloc(1, sizeof *r);
     if (r == NULL)
         return ERR_NOMEM;
     r->pipeline = pipeline;
+    r->exchange = exchange;
     struct consumer_options o = {
         .queue = queue,
         .prefetch = PREFETCH,

@@ -15,8 +15,9 @@
 
 struct reports;
 
-/* 0, ERR_INVALID or ERR_NOMEM. Everything is borrowed. */
-int reports_new(struct link *l, const char *queue, struct pipeline *pipeline,
+/* 0, ERR_INVALID or ERR_NOMEM. Everything is borrowed. A message that has not come through `exchange` counts as
+ * malformed. */
+int reports_new(struct link *l, const char *queue, const char *exchange, struct pipeline *pipeline,
                 struct reports **out) MUST_CHECK;
 void reports_free(struct reports *r);
 

@@ -69,6 +69,16 @@ def each_bad_report_is_counted_by_reason_and_teaches_nothing():
         _wait_read(daemon)
 
 
+def a_report_that_bypasses_the_exchange_teaches_nothing():
+    with _fresh() as daemon, harness.connect() as connection:
+        channel = connection.channel()
+        _report(channel, json.dumps(_event("-/first", number=1)).encode())
+        wait_until(lambda: _results(daemon)["learned"] == 1, what="the first report")
+        channel.basic_publish("", REPORTS, json.dumps(_event("-/forged", number=2)).encode())
+        wait_until(lambda: sum(_results(daemon).values()) == 2, what="the second report")
+        equal((_results(daemon)["learned"], _results(daemon)["malformed"]), (1, 1), "learned and malformed")
+
+
 def a_replayed_id_teaches_once_and_a_forged_key_is_bounded():
     with _fresh({"predictor.max_keys": "1024"}) as daemon, harness.connect() as connection:
         channel = connection.channel()

@@ -146,7 +146,7 @@ def listed_queues_share_one_mailbox_and_keep_their_samples_apart():
             return json.loads(daemon.http(f"/status?queue={name}")[1])
         first = start()
         harness.wait_until(lambda: status(first, "q3")["reports"]["consuming"], what="the reports consumer")
-        group.channel.basic_publish("", status(first, "q3")["reports"]["queue"], '{"key": "p/job", "duration_ms": 5}')
+        group.channel.basic_publish("harbinger.reports", "", '{"key": "p/job", "queue": "q3", "duration_ms": 5}')
         harness.wait_until(lambda: status(first, "q3")["predictor"]["learned"] == 1, what="the report")
         second = start()
         harness.wait_until(lambda: status(second, "q3")["replicas"]["summaries"]["learned"] == 1, what="the summary")
