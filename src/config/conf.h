@@ -330,6 +330,7 @@ struct conf {
 
     struct {
         uint64_t limit; /* of the jobs that all queues of the list hold together */
+        uint64_t gain_jobs;
     } memory;
 
     bool cut;                                  /* the file could not be read to its end */

@@ -382,6 +382,9 @@ static const struct conf_option rows[] = {
 
     {ROW("memory.limit", SIZE, memory.limit, "256MiB"), RANGE("1MiB", "1024GiB"), R,
      HELP("Limit on the bytes of jobs that all queues listed under queues hold together. It has no effect without that list.")},
+    {ROW("memory.gain_jobs", U64, memory.gain_jobs, "262144"), RANGE("512", "16777216"), R,
+     HELP("Number of finished and waiting jobs that all queues together remember for harbinger gain, at 32 bytes each. A queue's "
+          "share is rounded down to a power of two from 512 to 65536.")},
 
     {ROW("http.listen", TEXT, http.listen, "127.0.0.1:9690"), .syntax = CONF_S_LISTEN,
      HELP("Address of the web page, /metrics, /status, /keys, /why, /livez and /readyz. Without http.token_file, anyone who "

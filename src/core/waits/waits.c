@@ -371,6 +371,11 @@ double waits_short_below_ms(const struct waits *w)
 
 /* ---- the record ---- */
 
+struct waits_fill waits_fill(const struct waits *w)
+{
+    return (struct waits_fill){w->last + 1 - w->first, w->limit};
+}
+
 uint64_t waits_version(const struct waits *w)
 {
     return w->version;

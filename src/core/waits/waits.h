@@ -119,6 +119,12 @@ struct waits_record {
     bool has_backlog; /* jobs were waiting at the latest tick */
 };
 
+struct waits_fill {
+    size_t n_jobs, limit;
+};
+
+struct waits_fill waits_fill(const struct waits *w);
+
 /* A number that changes whenever a copy would. */
 uint64_t waits_version(const struct waits *w);
 /* Returns 0 or ERR_NOMEM. Call waits_record_fini in either case. */

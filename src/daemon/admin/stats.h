@@ -99,6 +99,7 @@ struct stats {
     double oldest_wait_s[CONF_MAX_LEVELS];
     struct pipeline_stats pipeline;
     const struct waits_totals *waits;
+    struct waits_fill gain_record;
     struct hb_predictor_stats predictor;
     double boundaries_ms[HB_LEVELS_MAX];
     size_t n_boundaries;

@@ -103,6 +103,7 @@ static void collect_queue(const struct queue *q, struct stats *s)
     s->spill = spill_stats(q->spill);
     s->backlog = queue_backlog(q);
     s->waits = waits_totals(q->meter.waits);
+    s->gain_record = waits_fill(q->meter.waits);
     s->work_retries = s->backend.work.n_resend + s->backend.work.n_suspects;
     for (size_t i = 0; i < ARRAY_SIZE(s->oldest_wait_s); i++)
         s->oldest_wait_s[i] = (double)s->backend.broker.levels[i].oldest_wait_ns / (double)MONO_S;

@@ -410,6 +410,8 @@ const struct stat_row stats_table[] = {
         .help = "Wait of finished jobs, by job duration.", .samples = stats_job_waits},
     {.metric = "harbinger_job_latency_seconds", .type = METRICS_HISTOGRAM,
         .help = "Time from arrival to completion of finished jobs, by job duration.", .samples = stats_job_latencies},
+    GAUGE(NULL, gain_record.n_jobs, "harbinger_gain_jobs", "Jobs that are remembered for harbinger gain."),
+    GAUGE(NULL, gain_record.limit, "harbinger_gain_max_jobs", "Limit on harbinger_gain_jobs."),
 
     STATUS("advice.#", advice[0], EACH(pieces_of_advice, advice)),
     GAUGE(NULL, topology_problem, "harbinger_topology_problem",

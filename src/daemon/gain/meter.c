@@ -3,9 +3,6 @@
 #include "io/os/clock.h"
 #include "io/os/random.h"
 
-/* The records of all queues together have about this many jobs. */
-enum { JOBS_OF_ALL_QUEUES = 4 * WAITS_MOST_JOBS };
-
 /* Celery's header for a task with a countdown or a date. */
 static bool is_scheduled(const struct job *job)
 {
@@ -88,7 +85,8 @@ void meter_fini(struct meter *m)
 void meter_tick(struct meter *m, const struct meter_facts *facts, mono_t now)
 {
     m->priorities = facts->priorities;
-    waits_set_limit(m->waits, JOBS_OF_ALL_QUEUES / (facts->n_queues > 0 ? facts->n_queues : 1));
+    size_t n_queues = facts->n_queues > 0 ? facts->n_queues : 1;
+    waits_set_limit(m->waits, m->conf->memory.gain_jobs / n_queues);
     waits_tick(m->waits, facts->backlog, facts->n_upstream, now);
 }
 

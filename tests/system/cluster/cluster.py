@@ -66,6 +66,12 @@ def quorum_states(*queues):
     return wait_until(ask, f"leaders of {queues}")
 
 
+def durable_queues():
+    names = HOME.evaluate("[binary_to_list(element(4, amqqueue:get_name(Q))) "
+                          "|| Q <- rabbit_amqqueue:list(), amqqueue:is_durable(Q)].")
+    return re.findall(r'"([^"]+)"', names)
+
+
 def message_count(queue):
     """Ready and unacked messages together."""
     if HOME.evaluate(f"amqqueue:get_type({_lookup(queue)}).") == "rabbit_quorum_queue":

@@ -1,7 +1,8 @@
 """Two replicas serve ten queues on three nodes for 45 minutes, with spilling and a random fault every few seconds.
 
-Runs under with-cluster. No job may be lost, and the memory of the first replica must stay flat. That replica suffers every
-fault except its own restart, so that a leak would add up. HARBINGER_SOAK_MINUTES and HARBINGER_FAULT_SEED change the run.
+Runs under with-cluster. No job may be lost or stranded, and the memory of the first replica must stay flat once its tables are
+full. That replica suffers every fault except its own restart, so that a leak would add up. HARBINGER_SOAK_MINUTES and
+HARBINGER_FAULT_SEED change the run.
 """
 import collections
 import concurrent.futures
@@ -10,6 +11,7 @@ import json
 import os
 import pathlib
 import random
+import re
 import signal
 import statistics
 import sys
@@ -26,11 +28,17 @@ from harness import equal  # noqa: E402
 
 MINUTES = float(os.environ.get("HARBINGER_SOAK_MINUTES", "45"))
 SEED = int(os.environ.get("HARBINGER_FAULT_SEED", "1"))
+FILLED_WITHIN_S = 60 * MINUTES / 4
 DEAD = "dead"
 QUEUES = [*3 * [("classic", "harbinger")], *5 * [("quorum", "harbinger")], *2 * [("quorum", "rabbitmq")]]
-# The two tables are small enough to fill in the first quarter. At their default sizes they would look like a leak.
+# The tables are small enough to fill in the first quarter. At their default sizes they would look like a leak.
 SETTINGS = {"backend": "harbinger", "rpc.listen": "", "shutdown.timeout": "5s",
-            "broker.history_entries": 1000, "reports.remembered_ids": 10_000}
+            "broker.history_entries": 64, "reports.remembered_ids": 256, "memory.gain_jobs": 512 * len(QUEUES)}
+# The tables that grow with a queue's jobs: the metrics of their size and their limit, and the backends that fill them.
+TABLES = [("harbinger_gain_jobs", "harbinger_gain_max_jobs", {"harbinger", "rabbitmq"}),
+          ("harbinger_broker_history", "harbinger_broker_max_history", {"harbinger"}),
+          ("harbinger_remembered_ids", "harbinger_max_remembered_ids", {"rabbitmq"})]
+HELD = ["harbinger_intake_held", "harbinger_intake_unbacked", "harbinger_spill_jobs", "harbinger_proxy_in_flight"]
 # The window is much smaller than the producers' bursts, so that each burst is spilled.
 ENTRIES = {"harbinger": {"spill": {"enabled": True, "window": 10}, "intake": {"channels": 1, "window": 40}},
            "rabbitmq": {"work": {"type": "quorum"}}}
@@ -47,6 +55,15 @@ def _rotated(items, by):
     return items[by:] + items[:by]
 
 
+def _by_queue(replica):
+    """{metric: {queue: value}} for the metrics whose only labels name a queue."""
+    figures = collections.defaultdict(dict)
+    for sample, value in replica.metrics().items():
+        if found := re.fullmatch(r'(\w+)\{vhost="/",queue="(\w+)"\}', sample):
+            figures[found[1]][found[2]] = value
+    return figures
+
+
 class System:
     def __init__(self, stack):
         self.random = random.Random(SEED)
@@ -54,6 +71,8 @@ class System:
         self.ledgers = {name: traffic.Ledger() for name in self.names}
         self.nodes, self.addresses = [node.uri for node in NODES], [workers.free_address() for _ in range(2)]
         self.producers, self.workers = [], []
+        self.unfilled = {(name, size, limit): "not measured" for name, (_, backend) in zip(self.names, QUEUES)
+                         for size, limit, backends in TABLES if backend in backends}
         self._declare_queues()
         folder = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()))
         entries = [{"name": name, "backend": backend, **ENTRIES[backend]} for name, (_, backend) in zip(self.names, QUEUES)]
@@ -61,6 +80,7 @@ class System:
         self.replicas = [stack.enter_context(self._replica(number, folder)) for number in range(2)]
         for number in range(len(QUEUES)):
             self._add_clients(number)
+        self.watch_tables()
         for client in self.workers + self.producers:
             stack.callback(client.stopping.set)
             client.start()
@@ -116,20 +136,44 @@ class System:
             assert replica.process.poll() is None, f"a replica has ended by itself:\n{replica.log()[-3000:]}"
         return Sample(self.replicas[0].memory_kib(), len(os.listdir(f"/proc/{self.replicas[0].process.pid}/fd")))
 
+    def watch_tables(self):
+        """Strikes the first replica's full tables off `unfilled`. A queue gets only short jobs until its tables are full."""
+        figures = _by_queue(self.replicas[0])
+        for table in list(self.unfilled):
+            size, limit = (figures[metric][table[0]] for metric in table[1:])
+            self.unfilled[table] = f"{size:.0f} of {limit:.0f}"
+            if size == limit:
+                del self.unfilled[table]
+        for producer in self.producers:
+            is_filling = any(name == producer.queue for name, _, _ in self.unfilled)
+            producer.kinds = ["short"] if is_filling else list(traffic.DURATIONS_S)
+
     def spilled(self):
         """By the first replica."""
-        return int(sum(value for name, value in self.replicas[0].metrics().items()
-                       if name.startswith("harbinger_spill_published_total")))
+        return sum(_by_queue(self.replicas[0])["harbinger_spill_published_total"].values())
 
     def missing(self):
         return {name: sorted(jobs)[:10] for name, ledger in self.ledgers.items() if (jobs := ledger.missing())}
 
+    def leftovers(self):
+        """The messages, ready or unacked, in every queue of the vhost, and the jobs that a replica believes it has.
+
+        RabbitMQ's count includes the jobs of cancelled consumers and dead channels, which no replica knows of.
+        """
+        left = {name: cluster.message_count(name) for name in cluster.durable_queues()}
+        assert left.keys() >= {DEAD, *self.names}, f"RabbitMQ lists only {list(left)}"
+        for number, figures in enumerate(map(_by_queue, self.replicas)):
+            left |= {f"{metric} of {name}, replica {number}": count for metric in HELD for name, count in figures[metric].items()}
+        return {place: count for place, count in left.items() if count > 0}
+
     def finish(self):
+        """Waits until every confirmed job has run and the workers have also finished all duplicates."""
         for producer in self.producers:
             producer.stopping.set()
             producer.join(cluster.LIMIT_S)
-        harness.wait_until(lambda: not self.missing() or time.sleep(1), 5 * cluster.LIMIT_S,
-                           lambda: f"all jobs; missing: {self.missing()}; {self.replicas[0].status()['queues']}")
+        harness.wait_until(lambda: not (self.missing() or self.leftovers()) or time.sleep(1), 3 * cluster.LIMIT_S,
+                           lambda: f"all jobs; missing: {self.missing()}; stranded: {self.leftovers()}; "
+                                   f"{[replica.status()['queues'] for replica in self.replicas]}")
 
 
 def _take_node_away(fault, node):
@@ -158,6 +202,11 @@ def _suffer(system):
                 fault()
                 counts[fault.__name__] += 1
             samples.append(system.sample())
+            if system.unfilled:
+                assert elapsed < FILLED_WITHIN_S, f"tables that the first quarter has not filled: {system.unfilled}"
+                system.watch_tables()
+                if not system.unfilled:
+                    print(f"# all tables are full after {time.monotonic() - began:.0f} s", flush=True)
             if elapsed // 60 > minute:
                 minute += 1
                 done = sum(len(ledger.runs) for ledger in system.ledgers.values())
@@ -184,11 +233,9 @@ def nothing_is_lost_and_memory_is_flat():
         for (name, ledger), kind in zip(system.ledgers.items(), QUEUES):
             print(f"# {name}, {kind}: {len(ledger.confirmed)} jobs, {ledger.repeats()} repeated", flush=True)
             assert len(ledger.confirmed) > traffic.HIGH, f"{name} never got beyond its first burst"
-            equal(cluster.message_count(f"harbinger.parked.{name}"), 0, f"parked jobs of {name}")
-        print(f"# the first replica spilled {system.spilled()} jobs", flush=True)
+        print(f"# the first replica spilled {system.spilled():.0f} jobs", flush=True)
         assert system.spilled() > 0, "no job was spilled"
         assert all(worker.is_alive() for worker in system.workers), "a worker has failed"
-        equal(cluster.message_count(DEAD), 0, "dead-lettered jobs")
         for field in Sample._fields:
             _assert_flat(samples, field)
         equal([replica.stop() for replica in system.replicas], [0, 0], "the replicas' exit statuses")

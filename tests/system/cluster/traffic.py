@@ -74,13 +74,14 @@ class BurstProducer(Client):
     def __init__(self, uris, queue, ledger, seed):
         super().__init__(uris, queue, ledger)
         self.random, self.numbers, self.in_burst = random.Random(seed), itertools.count(), False
+        self.kinds = list(DURATIONS_S)
 
     def serve(self, channel):
         channel.confirm_delivery()
         while not self.stopping.is_set():
             self.in_burst = self.ledger.backlog() < (HIGH if self.in_burst else LOW)
             if self.in_burst:
-                self._publish(channel, next(self.numbers), self.random.choice(list(DURATIONS_S)))
+                self._publish(channel, next(self.numbers), self.random.choice(self.kinds))
             else:
                 self.connection.sleep(0.5)
 
