@@ -10,7 +10,7 @@
 #define GAP(name) (1U << WORK_GAP_##name)
 
 /* A policy on the work queue can close these gaps. */
-#define POLICY_GAPS (GAP(DEAD_LETTERS) | GAP(BOUND) | GAP(DELIVERY_LIMIT))
+#define POLICY_GAPS (GAP(DEAD_LETTERS) | GAP(BOUND) | GAP(DELIVERY_LIMIT) | GAP(RETRY_DELAY))
 
 #define TWICE_AS_LONG \
     "the TTL can restart when Harbinger receives a job, so a job can live up to twice as long"
@@ -204,6 +204,10 @@ static void list_rules(const struct rules *r)
     list_priorities(r);
     list_delivery_limit(r);
     list_setting(r, "consumer-timeout", 0, NULL);
+    if (queue_delays_retries(facts, r->judge->evidence->version))
+        list_setting(r, "delayed-retry-type", GAP(RETRY_DELAY),
+                     r->republishes ? NULL
+                                    : "it also delays the jobs that Harbinger returns unseen");
     if (facts->single_active)
         list(r, "x-single-active-consumer", GAP(SINGLE_ACTIVE), NULL);
     if (facts->auto_delete)

@@ -73,7 +73,8 @@ static bool argument_wins(const struct settings *s, const char *name, const json
     if (argument == NULL || policy == NULL)
         return argument != NULL;
     if (!json_is_integer(argument) || !json_is_integer(policy))
-        return s->type != TOPOLOGY_QUORUM || strcmp(name, "overflow") != 0;
+        return s->type != TOPOLOGY_QUORUM ||
+               (strcmp(name, "overflow") != 0 && strcmp(name, "delayed-retry-type") != 0);
     json_int_t a = json_integer_value(argument), p = json_integer_value(policy);
     bool one_is_unlimited = (a < 0 || p < 0) && strcmp(name, "delivery-limit") == 0 &&
                             server_version_at_least(s->version, 4, 0);
@@ -133,9 +134,9 @@ static void add_text(const struct settings *s, const char *full_name, struct sha
 /* The settings become the arguments of an equivalent queue, so that one function derives all facts. */
 struct queue_facts settings_facts(const struct settings *s)
 {
-    static const char *const numbers[] = {"x-message-ttl",      "x-max-length",
-                                          "x-max-length-bytes", "x-consumer-timeout",
-                                          "x-max-priority",     "x-expires"};
+    static const char *const numbers[] = {
+        "x-message-ttl",  "x-max-length", "x-max-length-bytes", "x-consumer-timeout",
+        "x-max-priority", "x-expires",    RETRY_DELAY_MIN,      RETRY_DELAY_MAX};
     struct shape shape;
     shape_init(&shape);
     shape.auto_delete = s->auto_delete;
@@ -147,6 +148,7 @@ struct queue_facts settings_facts(const struct settings *s)
     add_text(s, SHAPE_DEAD_LETTER_EXCHANGE, &shape);
     add_text(s, SHAPE_DEAD_LETTER_KEY, &shape);
     add_text(s, "x-overflow", &shape);
+    add_text(s, RETRY_DELAY_TYPE, &shape);
     if (json_is_true(json_object_get(s->arguments, "x-single-active-consumer")))
         shape_add_flag(&shape, "x-single-active-consumer");
     struct queue_facts facts = queue_facts_of(s->type, &shape);

@@ -76,7 +76,8 @@ static void copy_text(struct text from, char out[256])
     out[n] = '\0';
 }
 
-/* x-consumer-timeout is left out, because RabbitMQ does not compare it before 4.3. */
+/* x-consumer-timeout is left out, because RabbitMQ does not compare it before 4.3. Delayed retry has no effect before
+ * then. */
 static bool is_compared(const char *name)
 {
     static const char *const names[] = {"x-queue-type",
@@ -88,7 +89,10 @@ static bool is_compared(const char *name)
                                         SHAPE_DEAD_LETTER_KEY,
                                         "x-delivery-limit",
                                         SHAPE_DEAD_LETTER_EXCHANGE,
-                                        "x-single-active-consumer"};
+                                        "x-single-active-consumer",
+                                        RETRY_DELAY_TYPE,
+                                        RETRY_DELAY_MIN,
+                                        RETRY_DELAY_MAX};
     for (size_t i = 0; i < ARRAY_SIZE(names); i++)
         if (strcmp(name, names[i]) == 0)
             return true;

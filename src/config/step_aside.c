@@ -55,6 +55,12 @@ bool queue_steps_aside(const struct conf *conf, const struct queue_facts *facts,
                  "it is a partition behind an %s exchange, which keeps the jobs of a key in order",
                  hash);
         out->fix = "if their order does not matter, add the exchange's type to intake.ignore_rules";
+    } else if (queue_delays_retries(facts, v) &&
+               !known_by_option(conf, text_of(RETRY_DELAY_TYPE))) {
+        snprintf(
+            out->reason, sizeof out->reason,
+            "it has delayed retry, which would also delay the jobs that Harbinger returns unseen");
+        out->fix = "if that is acceptable, add delayed-retry-type to intake.ignore_rules";
     } else if (facts->has_unknown_rule) {
         snprintf(out->reason, sizeof out->reason,
                  "it has the %s '%s', which Harbinger does not know",

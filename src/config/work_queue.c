@@ -44,6 +44,13 @@ static void add_bound(struct shape *shape, const char *name, struct queue_number
         shape_add(shape, name, NULL, bound.value > 0 ? bound.value : 1);
 }
 
+static void add_retry_delay(struct shape *shape, struct queue_retry_delay delay)
+{
+    shape_add(shape, RETRY_DELAY_TYPE, delay.type, 0);
+    shape_add(shape, RETRY_DELAY_MIN, NULL, delay.min_ms);
+    shape_add(shape, RETRY_DELAY_MAX, NULL, delay.max_ms);
+}
+
 void work_queue_shape(const struct work_view *v, struct shape *shape)
 {
     const struct queue_facts *intake = v->intake;
@@ -66,6 +73,8 @@ void work_queue_shape(const struct work_view *v, struct shape *shape)
         shape_add(shape, "x-message-ttl", NULL, intake->message_ttl_ms.value);
     if (intake->single_active)
         shape_add_flag(shape, "x-single-active-consumer");
+    if (quorum && queue_delays_retries(intake, v->version))
+        add_retry_delay(shape, intake->retry_delay);
     /* From 4.3 on, a classic queue refuses this argument. */
     if (intake->consumer_timeout_ms.is_set &&
         (quorum || !server_version_at_least(v->version, 4, 3)))
@@ -126,6 +135,8 @@ unsigned work_queue_gaps(const struct work_view *v, unsigned n_ranks_seen)
         [WORK_GAP_SINGLE_ACTIVE] = seen && intake->single_active && !work->single_active,
         [WORK_GAP_DELIVERY_COUNT] = classic && intake->type == TOPOLOGY_QUORUM,
         [WORK_GAP_DELIVERY_LIMIT] = seen && has_another_limit(v),
+        [WORK_GAP_RETRY_DELAY] = seen && queue_delays_retries(intake, v->version) &&
+                                 !queue_delays_retries(work, v->version),
         [WORK_GAP_LEVELS] = seen && !intake->single_active && merges_levels(v),
         [WORK_GAP_RANKS] = !listed && !work->missing && lacks_bands(v, n_ranks_seen),
         [WORK_GAP_LISTED] = listed && work_has_ranks(v, n_ranks_seen),
@@ -170,6 +181,11 @@ const struct work_gap_words *work_gap_words(enum work_gap gap)
                                      "the work queue's delivery limit differs from the intake's, "
                                      "unless a policy makes them equal",
                                      "set such a policy, or " REPLACE},
+        [WORK_GAP_RETRY_DELAY] =
+            {"delayed-retry",
+             "the intake delays retries, but the work queue delivers a returned job again at once, "
+             "unless it is a quorum queue and a policy gives it a delay",
+             "set work.type: quorum and " REPLACE},
         [WORK_GAP_LEVELS] =
             {"levels", "the work queue has too few priorities, so some levels are served alike",
              "lower `levels`, or " REPLACE "; a quorum queue has no priorities "

@@ -31,10 +31,11 @@ static void update_limited(struct queue *q, const struct intake_queue *queue)
 
 /* Deliveries are renewed before RabbitMQ's consumer timeout only on a classic queue. A quorum queue would
  * count each renewal against its delivery limit. There, and if the type is unknown, the timeout closes the
- * channel, and the intake recognises the redeliveries. */
+ * channel, and the intake recognises the redeliveries. From 4.3 on, a classic queue has no timeout. */
 static void update_renewal(struct queue *q)
 {
-    bool renews = queue_can_hold(q) && facts_of(q)->type == TOPOLOGY_CLASSIC;
+    bool renews = queue_can_hold(q) && facts_of(q)->type == TOPOLOGY_CLASSIC &&
+                  !server_version_at_least(link_server_version(q->options.consume), 4, 3);
     mono_t timeout = q->options.conf->intake.delivery_timeout;
     if (timeout > 0 && q->consumer_timeout > 0)
         timeout = q->consumer_timeout;

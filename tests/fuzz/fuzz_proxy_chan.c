@@ -149,7 +149,10 @@ static void other(struct proxy_world *w, uint8_t what)
         if (w->n_messages > 30 && !w->context.shut)
             proxy_context_shut(&w->context);
         break;
-    case 4: w->intake.passes = !w->intake.passes; break;
+    case 4:
+        w->intake.passes = !w->intake.passes;
+        w->queue->times_consumers = w->n_messages % 2 != 0;
+        break;
     case 5: local_review(w->queue); break;
     case 6: local_cancel_all(w->queue); break;
     default: session_enforce_timeout(&w->session, 15 * MONO_MS); break;

@@ -79,6 +79,7 @@ static void describe(void *ctx, struct proxy_intake *out)
         .single_active = b->context.facts->single_active,
         .own_consumers = own,
         .ack_timeout = *b->context.consumer_timeout,
+        .times_consumers = server_version_at_least(link_server_version(b->context.consume), 4, 3),
     };
 }
 

@@ -43,6 +43,19 @@ static bool copy_text(const struct shape *shape, const char *name, char out[256]
     return true;
 }
 
+/* RabbitMQ delays nothing without a type that it knows and a positive minimum. */
+static struct queue_retry_delay retry_delay_of(const struct shape *shape)
+{
+    static const char *const types[] = {"all", "failed", "returned"};
+    const struct shape_extra *type = shape_find(shape, RETRY_DELAY_TYPE);
+    int64_t min = number_of(shape, RETRY_DELAY_MIN).value;
+    int64_t max = number_of(shape, RETRY_DELAY_MAX).value;
+    for (size_t i = 0; type != NULL && min > 0 && i < ARRAY_SIZE(types); i++)
+        if (strcmp(type->text, types[i]) == 0)
+            return (struct queue_retry_delay){types[i], min, max > 0 ? max : min};
+    return (struct queue_retry_delay){0};
+}
+
 struct queue_facts queue_facts_of(enum topology_queue_type type, const struct shape *shape)
 {
     const struct shape_extra *single = shape_find(shape, "x-single-active-consumer");
@@ -59,6 +72,7 @@ struct queue_facts queue_facts_of(enum topology_queue_type type, const struct sh
         .max_length = number_of(shape, "x-max-length"),
         .max_length_bytes = number_of(shape, "x-max-length-bytes"),
         .consumer_timeout_ms = number_of(shape, "x-consumer-timeout"),
+        .retry_delay = retry_delay_of(shape),
         .max_priority = priority < UINT8_MAX ? (uint8_t)priority : UINT8_MAX,
     };
     facts.has_dead_letters =
@@ -91,10 +105,19 @@ bool queue_facts_equal(const struct queue_facts *a, const struct queue_facts *b)
            a->auto_delete == b->auto_delete && a->has_delivery_limit == b->has_delivery_limit &&
            a->delivery_limit == b->delivery_limit &&
            numbers_equal(a->consumer_timeout_ms, b->consumer_timeout_ms) &&
-           a->max_priority == b->max_priority && a->unreadable == b->unreadable &&
-           a->partition == b->partition && a->has_unknown_rule == b->has_unknown_rule &&
+           a->retry_delay.type == b->retry_delay.type &&
+           a->retry_delay.min_ms == b->retry_delay.min_ms &&
+           a->retry_delay.max_ms == b->retry_delay.max_ms && a->max_priority == b->max_priority &&
+           a->unreadable == b->unreadable && a->partition == b->partition &&
+           a->has_unknown_rule == b->has_unknown_rule &&
            a->unknown_is_policy == b->unknown_is_policy &&
            strcmp(a->unknown_rule, b->unknown_rule) == 0;
+}
+
+bool queue_delays_retries(const struct queue_facts *facts, struct server_version v)
+{
+    return facts->retry_delay.type != NULL && facts->type != TOPOLOGY_CLASSIC &&
+           server_version_at_least(v, 4, 3);
 }
 
 enum { QUORUM_STANDARD_PRIORITY = 4, QUORUM_HIGHEST_PRIORITY = 31 };

@@ -34,6 +34,16 @@ struct queue_number {
     int64_t value;
 };
 
+/* From RabbitMQ 4.3 on, a quorum queue can keep a returned message back for a while. */
+struct queue_retry_delay {
+    const char *type; /* static: "all", "failed" or "returned"; NULL if nothing is delayed */
+    int64_t min_ms, max_ms;
+};
+
+#define RETRY_DELAY_TYPE "x-delayed-retry-type"
+#define RETRY_DELAY_MIN  "x-delayed-retry-min"
+#define RETRY_DELAY_MAX  "x-delayed-retry-max"
+
 #define CONSISTENT_HASH "x-consistent-hash"
 #define MODULUS_HASH    "x-modulus-hash"
 
@@ -61,7 +71,8 @@ struct queue_facts {
     bool has_delivery_limit; /* it is set explicitly; RabbitMQ 4's default does not count */
     int64_t delivery_limit;  /* a negative value means unlimited only from RabbitMQ 4.0 on */
     struct queue_number message_ttl_ms, max_length, max_length_bytes, consumer_timeout_ms;
-    uint8_t max_priority; /* x-max-priority of a classic queue; 0 if it has none */
+    struct queue_retry_delay retry_delay; /* as it is set; see queue_delays_retries */
+    uint8_t max_priority;                 /* x-max-priority of a classic queue; 0 if it has none */
     bool has_dead_letters;
     char dead_letter_exchange[256];
     bool has_dead_letter_key;
@@ -95,6 +106,9 @@ struct queue_facts queue_facts_of(enum topology_queue_type type, const struct sh
  * show them. RabbitMQ's relaxed checks compare them too. */
 bool queue_arguments_agree(const struct queue_facts *a, const struct queue_facts *b);
 bool queue_facts_equal(const struct queue_facts *a, const struct queue_facts *b);
+
+/* Older versions and classic queues accept these settings, at least in a policy, and ignore them. */
+bool queue_delays_retries(const struct queue_facts *facts, struct server_version v);
 
 /* How a queue orders messages by their `priority` property. */
 struct queue_priorities {

@@ -18,7 +18,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum { SHAPE_EXTRAS = 12 };
+enum { SHAPE_EXTRAS = 16 };
 
 #define SHAPE_DEAD_LETTER_EXCHANGE "x-dead-letter-exchange"
 #define SHAPE_DEAD_LETTER_KEY      "x-dead-letter-routing-key"

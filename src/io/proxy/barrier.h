@@ -28,6 +28,7 @@ struct barrier_held {
     struct proxy_settlement settlement;
     struct proxy_consumer *consumer; /* NULL for basic.get */
     struct proxy_queue *queue;
+    bool timed_out; /* as in struct tag */
 };
 
 /* Zeroed: nothing published, nothing held. */

@@ -51,7 +51,8 @@ struct proxy_consumer {
     struct chan *chan;
     struct proxy_queue *queue; /* NULL if the proxy has no record of it */
     uint64_t number;           /* for the service; ours only */
-    double priority; /* x-priority: a higher one that can take a message is served first */
+    double priority;    /* x-priority: a higher one that can take a message is served first */
+    mono_t ack_timeout; /* its own x-consumer-timeout, or 0 */
     struct qos qos;
     struct pacing *pacing; /* NULL before its first delivery, and without inference */
     struct list watched;   /* context.watched, or none */
@@ -66,11 +67,13 @@ struct proxy_consumer {
     bool joining;         /* the proxy has cancelled its subscription, and cancel-ok has not come */
     bool was_real;        /* the proxy has cancelled a subscription of it before */
     bool exclusive;
-    bool owes_cancel;  /* its queue is gone, and the client has not been told yet */
-    bool ours;         /* it gets the service's jobs */
-    bool awaited;      /* its consume-ok is: that will name it */
-    bool active;       /* RabbitMQ has it, and nobody has cancelled it */
-    bool stopped;      /* somebody has */
+    bool timed_out; /* the proxy has cancelled it for that */
+    bool
+        owes_cancel; /* it has timed out or its queue is gone, and the client has not been told yet */
+    bool ours;       /* it gets the service's jobs */
+    bool awaited;    /* its consume-ok is: that will name it */
+    bool active;     /* RabbitMQ has it, and nobody has cancelled it */
+    bool stopped;    /* somebody has */
     mono_t left_at;    /* the client has, at this time; 0 = not */
     bool left_quietly; /* it does not want to hear the answer */
     bool over;         /* RabbitMQ will not name it again */
@@ -177,6 +180,7 @@ struct chan {
     /* evict.c */
     enum chan_refusal refusal;
     const struct proxy_queue *refused_for;
+    mono_t exceeded; /* the timeout, with EVICT_TIMED_OUT */
     bool has_unknown_tag;
     uint64_t unknown_tag; /* the first one that the client has named */
 
@@ -260,6 +264,8 @@ int chan_end_asking(struct chan *ch) MUST_CHECK;
  * RabbitMQ's is only forgotten. The client cannot settle it again. `batch` is as for pacing_settled. */
 int chan_settle(struct chan *ch, struct tag *tag, enum proxy_outcome outcome,
                 uint32_t batch) MUST_CHECK;
+/* Gives one of ours back to the service as a nack would. The client may still settle it. */
+void chan_time_out(struct chan *ch, struct tag *tag);
 /* Forgets one of RabbitMQ's, which knows how it has ended or will be told. */
 void chan_forget(struct chan *ch, struct tag *tag, enum proxy_outcome outcome);
 /* Decides what was returned up to then: put back where its consumer has left, else a failure. */
@@ -289,7 +295,7 @@ void chan_barrier_end(struct chan *ch, enum proxy_outcome outcome);
 /* Both return SWALLOW or ERR_NOMEM. The second is for RabbitMQ's channel.close that follows. */
 int chan_refuse(struct chan *ch, const struct proxy_queue *q, enum chan_refusal why) MUST_CHECK;
 int chan_tell_refusal(struct chan *ch) MUST_CHECK;
-/* `least` is the shortest ack timeout of any queue. */
+/* `least` is the shortest ack timeout of any queue or consumer. */
 void chan_enforce_timeout(struct chan *ch, mono_t least);
 /* Puts the client's own tag into RabbitMQ's complaint about NO_TAG. FORWARD if `close` is another one. */
 int chan_tell_unknown_tag(struct chan *ch, struct args *close) MUST_CHECK;

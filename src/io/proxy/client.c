@@ -252,7 +252,8 @@ static int on_consume(struct call *c)
     struct named_queue named;
     if (chan_find_queue(c->ch, queue, true, &named) < 0)
         return ERR_NOMEM;
-    bool is_movable = named.kind == QUEUE_INTAKE && !c->a.cut && local_accepts(request.arguments);
+    bool is_movable = named.kind == QUEUE_INTAKE && !c->a.cut &&
+                      local_accepts(named.use->queue, request.arguments);
     if (c->s->n_consumers >= c->s->context->options.max_consumers)
         return ERR_INVALID;
     int verdict = admit(c, is_movable ? named : (struct named_queue){QUEUE_OTHER, NULL});
@@ -285,6 +286,13 @@ static int on_cancel(struct call *c)
     *bits = (char)(*bits & ~NOWAIT);
     chan_consumer_stop(consumer);
     return move_retag(c, consumer, SIDE_UPSTREAM);
+}
+
+/* RabbitMQ 4.3 lets a client answer its cancel, but only for a consumer that it knows. */
+static int on_cancel_ok(struct call *c)
+{
+    struct text tag = args_short(&c->a);
+    return !c->a.cut && local_has_timed_out(c->ch, tag) ? SWALLOW : FORWARD;
 }
 
 static int on_get(struct call *c)
@@ -446,6 +454,7 @@ static const struct handler rows[] = {
     {AMQP_BASIC_QOS_METHOD, .handle = on_qos},
     {AMQP_BASIC_CONSUME_METHOD, .handle = on_consume},
     {AMQP_BASIC_CANCEL_METHOD, .handle = on_cancel},
+    {AMQP_BASIC_CANCEL_OK_METHOD, .handle = on_cancel_ok},
     {AMQP_BASIC_RECOVER_METHOD, .handle = on_recover_with_answer},
     {AMQP_BASIC_RECOVER_ASYNC_METHOD, .handle = on_recover},
     {AMQP_QUEUE_DECLARE_METHOD, .handle = queue_on_declare},

@@ -1,10 +1,15 @@
 /*
  * Closes a channel for a reason that only the proxy knows. RabbitMQ must close its side too, and requeue what it has
  * delivered there. So the proxy acks a tag that does not exist, and rewords RabbitMQ's channel.close.
+ *
+ * One such reason is the consumer timeout. From RabbitMQ 4.3 on, a quorum queue is gentler: it takes back only the overdue
+ * delivery, cancels its consumer, and ignores a late ack. A consumer can then also choose its own timeout. The channel is
+ * still closed if there is no consumer to cancel, or if the client would not understand a cancel.
  */
 #include "io/amqp/codec.h"
 #include "io/proxy/chan.h"
 #include "io/proxy/frames.h"
+#include "io/proxy/local.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -18,29 +23,50 @@ int chan_refuse(struct chan *ch, const struct proxy_queue *q, enum chan_refusal 
     return r < 0 ? r : SWALLOW;
 }
 
-/* The queue of a delivery that has exceeded its timeout, or NULL. */
-static const struct proxy_queue *find_overdue(struct chan *ch, mono_t least)
+static mono_t timeout_of(const struct tag *tag)
 {
-    const struct tag *tag;
-    for (uint64_t from = 0; (tag = tags_from(&ch->tags, from)) != NULL; from = tag->client + 1) {
-        if (tag->kind != TAG_OURS)
+    const struct proxy_consumer *c = tag->consumer;
+    bool has_own = tag->queue->times_consumers && c != NULL && c->ack_timeout > 0;
+    return has_own ? c->ack_timeout : tag->queue->ack_timeout;
+}
+
+/* The oldest delivery from the tag `from` on that has exceeded its timeout, or NULL. */
+static struct tag *find_overdue(struct chan *ch, uint64_t from, mono_t least)
+{
+    for (struct tag *tag; (tag = tags_from(&ch->tags, from)) != NULL; from = tag->client + 1) {
+        if (tag->kind != TAG_OURS || tag->timed_out)
             continue;
         mono_t age = ch->session->context->now - tag->at;
         if (age <= least)
             break;
-        if (tag->queue->ack_timeout > 0 && age > tag->queue->ack_timeout)
-            return tag->queue;
+        if (timeout_of(tag) > 0 && age > timeout_of(tag))
+            return tag;
     }
     return NULL;
+}
+
+static bool cancel_is_enough(const struct chan *ch, const struct tag *tag)
+{
+    const struct proxy_consumer *c = tag->consumer;
+    return tag->queue->times_consumers && ch->session->hears_cancel && c != NULL &&
+           ((c->local && !c->joining) || c->timed_out);
 }
 
 /* A worker that hangs will not answer the close, so its jobs go to other workers at once. */
 void chan_enforce_timeout(struct chan *ch, mono_t least)
 {
-    const struct proxy_queue *q = find_overdue(ch, least);
-    if (q != NULL && ch->state == CHAN_OPEN && !ch->deferred &&
-        !content_is_under_way(&ch->content[SIDE_CLIENT]) &&
-        chan_refuse(ch, q, EVICT_TIMED_OUT) >= 0)
+    if (ch->state != CHAN_OPEN || ch->deferred)
+        return;
+    struct tag *tag = find_overdue(ch, 0, least);
+    for (; tag != NULL && cancel_is_enough(ch, tag);
+         tag = find_overdue(ch, tag->client + 1, least)) {
+        local_time_out(tag->consumer);
+        chan_time_out(ch, tag);
+    }
+    if (tag == NULL || content_is_under_way(&ch->content[SIDE_CLIENT]))
+        return;
+    ch->exceeded = timeout_of(tag);
+    if (chan_refuse(ch, tag->queue, EVICT_TIMED_OUT) >= 0)
         chan_settle_all(ch, PROXY_FAIL);
 }
 
@@ -65,7 +91,7 @@ int chan_tell_refusal(struct chan *ch)
         snprintf(text, sizeof text,
                  "PRECONDITION_FAILED - delivery acknowledgement on channel %u timed out. Timeout "
                  "value used: %" PRId64 " ms",
-                 ch->number, q->ack_timeout / MONO_MS);
+                 ch->number, ch->exceeded / MONO_MS);
     else
         snprintf(text, sizeof text, "%s - queue '%.100s' in vhost '%.100s' %s",
                  of_queue[ch->refusal].name, q->intake.text, q->vhost, of_queue[ch->refusal].words);

@@ -15,20 +15,47 @@ enum { MOST_ARGUMENT_BYTES = 1024 };
 
 /* ---- requests ---- */
 
-bool local_accepts(struct text arguments)
+static bool find_argument(struct text arguments, const char *name, struct header *out)
+{
+    for (size_t at = 0; header_next(arguments, true, &at, out) == 0;)
+        if (text_equal(out->name, text_of(name)))
+            return true;
+    return false;
+}
+
+static bool is_integer(const struct header *h)
+{
+    return strchr("bBsuIil", h->type) != NULL;
+}
+
+/* Returns a consumer's own timeout, 0 if it has none, and -1 if RabbitMQ would refuse the value. */
+static mono_t own_timeout(struct text arguments)
 {
     struct header h;
-    if (arguments.n > MOST_ARGUMENT_BYTES)
+    double ms;
+    if (!find_argument(arguments, "x-consumer-timeout", &h))
+        return 0;
+    if (!is_integer(&h) || !header_number(&h, &ms) || ms < 0)
+        return -1;
+    return ms < (double)(MONO_NEVER / MONO_MS) ? mono_max(1, (mono_t)ms * MONO_MS) : MONO_NEVER;
+}
+
+bool local_accepts(const struct proxy_queue *q, struct text arguments)
+{
+    struct header h;
+    if (arguments.n > MOST_ARGUMENT_BYTES ||
+        (find_argument(arguments, "x-priority", &h) && !is_integer(&h)))
         return false;
-    for (size_t at = 0; header_next(arguments, true, &at, &h) == 0;)
-        if (text_equal(h.name, text_of("x-priority")) && strchr("bBsuIil", h.type) == NULL)
-            return false;
-    return true;
+    struct proxy_intake intake = proxy_queue_describe(q);
+    mono_t timeout = intake.times_consumers ? own_timeout(arguments) : 0;
+    return timeout == 0 ||
+           (timeout > 0 && proxy_intake_needs_care(intake)); /* a classic queue refuses it */
 }
 
 int local_register(struct proxy_consumer *c, const struct frames_consume *request)
 {
     c->is_movable = true;
+    c->ack_timeout = mono_max(0, own_timeout(request->arguments));
     if (request->arguments.n == 0)
         return 0;
     return buf_append(&c->arguments, request->arguments.p, request->arguments.n);
@@ -134,6 +161,25 @@ void local_review(struct proxy_queue *q)
         else
             move_review(c, passes);
     }
+}
+
+void local_time_out(struct proxy_consumer *c)
+{
+    if (c->timed_out)
+        return;
+    c->timed_out = c->owes_cancel = true;
+    chan_consumer_stop(c);
+    tell_cancelled(c);
+}
+
+bool local_has_timed_out(const struct chan *ch, struct text tag)
+{
+    for (struct list *node = ch->consumers.next; node != &ch->consumers; node = node->next) {
+        const struct proxy_consumer *c = LIST_ENTRY(node, struct proxy_consumer, node);
+        if (c->timed_out && text_equal(chan_consumer_tag(c, SIDE_CLIENT), tag))
+            return true;
+    }
+    return false;
 }
 
 void local_cancel_all(struct proxy_queue *q)

@@ -16,7 +16,7 @@
 #include "io/proxy/frames.h"
 
 /* Whether the proxy can keep a consumer with these arguments. RabbitMQ is left to judge the others. */
-bool local_accepts(struct text arguments);
+bool local_accepts(const struct proxy_queue *q, struct text arguments);
 
 /* Makes a new consumer of the intake movable. 0 or ERR_NOMEM. */
 int local_register(struct proxy_consumer *c, const struct frames_consume *request) MUST_CHECK;
@@ -35,5 +35,10 @@ void local_channel_ends(struct chan *ch);
 void local_cancel_all(struct proxy_queue *q);
 /* Begins to move consumers to the form that the service wants, and sends the cancels that had to wait. */
 void local_review(struct proxy_queue *q);
+
+/* Cancels a local consumer that has kept a delivery for too long. That delivery must still be unsettled. */
+void local_time_out(struct proxy_consumer *c);
+/* Whether a consumer with this tag was cancelled in that way, and still has deliveries. */
+bool local_has_timed_out(const struct chan *ch, struct text tag);
 
 #endif

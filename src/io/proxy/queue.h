@@ -58,6 +58,7 @@ struct proxy_queue {
     uint64_t n_gets, n_bound_gets, n_passed_deliveries;
 
     mono_t ack_timeout;    /* as of the latest review */
+    bool times_consumers;  /* the same; never for a classic queue */
     mono_t evented_until;  /* its workers send Celery's events, so their acks are not timed */
     mono_t reorders_until; /* `reorders` is asked again then */
     bool reorders;

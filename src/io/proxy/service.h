@@ -78,8 +78,9 @@ struct proxy_intake {
     bool may_be_quorum; /* its type is not known */
     bool single_active; /* it delivers to one consumer at a time */
     struct subscriptions_count
-        own_consumers;  /* the service's subscriptions, which RabbitMQ counts as consumers */
-    mono_t ack_timeout; /* RabbitMQ's consumer timeout; 0 if there is none or it is not known */
+        own_consumers;    /* the service's subscriptions, which RabbitMQ counts as consumers */
+    mono_t ack_timeout;   /* RabbitMQ's consumer timeout; 0 if there is none or it is not known */
+    bool times_consumers; /* as from RabbitMQ 4.3 on: see evict.c */
 };
 
 /* Whether cancels and counts of consumers need the care that a quorum queue needs. */

@@ -28,7 +28,9 @@ bool proxy_queue_has_consumers(const struct proxy_queue *q)
 
 void proxy_queue_review(struct proxy_queue *q)
 {
-    q->ack_timeout = proxy_queue_describe(q).ack_timeout;
+    struct proxy_intake intake = proxy_queue_describe(q);
+    q->ack_timeout = intake.ack_timeout;
+    q->times_consumers = intake.times_consumers && proxy_intake_needs_care(intake);
     local_review(q);
     proxy_queue_wake(q);
     if (!q->is_served && !q->was_offered && proxy_queue_has_consumers(q))
@@ -42,6 +44,17 @@ void proxy_queue_cancel_consumers(struct proxy_queue *q)
     proxy_context_wake(q->context);
 }
 
+static mono_t shortest_timeout(const struct proxy_queue *q)
+{
+    mono_t least = q->ack_timeout > 0 ? q->ack_timeout : MONO_NEVER;
+    for (struct list *node = q->consumers.next; q->times_consumers && node != &q->consumers;
+         node = node->next) {
+        mono_t own = LIST_ENTRY(node, struct proxy_consumer, of_queue)->ack_timeout;
+        least = own > 0 ? mono_min(least, own) : least;
+    }
+    return least;
+}
+
 void proxy_server_review(struct proxy_server *s)
 {
     struct list *queues = &s->context.queues;
@@ -50,8 +63,7 @@ void proxy_server_review(struct proxy_server *s)
     for (struct list *node = queues->next; node != queues; node = node->next) {
         struct proxy_queue *q = LIST_ENTRY(node, struct proxy_queue, node);
         proxy_queue_review(q);
-        if (q->ack_timeout > 0)
-            least = mono_min(least, q->ack_timeout);
+        least = mono_min(least, shortest_timeout(q));
     }
     for (struct list *node = s->conns.next; least < MONO_NEVER && node != &s->conns;
          node = node->next)

@@ -144,8 +144,8 @@ bool session_drained(struct session *s);
 void session_wake_sharers(struct session *s);
 /* So much waits for the client that nothing is injected. */
 bool session_is_full(const struct session *s);
-/* Closes each channel that has kept a delivery of ours for longer than its queue's ack timeout, as RabbitMQ does.
- * `least` is the shortest timeout of any queue. */
+/* Takes back the deliveries of ours that have exceeded their ack timeout, as RabbitMQ does (evict.c).
+ * `least` is the shortest timeout of any queue or consumer. */
 void session_enforce_timeout(struct session *s, mono_t least);
 /* Bytes held, both ways. */
 size_t session_held_bytes(const struct session *s);

@@ -113,7 +113,7 @@ static void settle_now(struct chan *ch, const struct barrier_held *h)
     struct proxy_queue *q = h->queue;
     proxy_queue_touch(q);
     QUEUE_COUNT(q, settled[h->settlement.outcome], 1);
-    if (q->service.settle(q->service.ctx, &h->settlement) != HB_BROKER_OK)
+    if (h->timed_out || q->service.settle(q->service.ctx, &h->settlement) != HB_BROKER_OK)
         QUEUE_COUNT(q, stale, 1);
     QUEUE_COUNT(q, in_flight, (size_t)-1);
     ch->session->in_flight--;
@@ -133,7 +133,18 @@ static struct barrier_held held_of(const struct chan *ch, const struct tag *tag,
                        .by_nack = tag->nacked},
         .consumer = tag->consumer,
         .queue = tag->queue,
+        .timed_out = tag->timed_out,
     };
+}
+
+void chan_time_out(struct chan *ch, struct tag *tag)
+{
+    struct proxy_queue *q = tag->queue;
+    struct proxy_settlement s = held_of(ch, tag, PROXY_FAIL).settlement;
+    s.by_nack = tag->timed_out = true;
+    proxy_queue_touch(q);
+    if (q->service.settle(q->service.ctx, &s) != HB_BROKER_OK)
+        QUEUE_COUNT(q, stale, 1);
 }
 
 /* Its worker has no more to do with it. */

@@ -121,11 +121,49 @@ static struct queue_facts facts_of(const char *type, const char *arguments, cons
     return facts;
 }
 
+#define DELAY_ARGUMENTS "{'x-delayed-retry-type': 'failed', 'x-delayed-retry-min': 500}"
+#define DELAY_POLICY    "{'delayed-retry-type': 'all', 'delayed-retry-min': 200}"
+
+static const struct {
+    struct server_version version;
+    const char *type, *arguments, *policy;
+    bool passes;
+} retry_delays[] = {
+    {{4, 3, 0}, "quorum", DELAY_ARGUMENTS, "{}", true},
+    {{4, 3, 1}, "quorum", "{}", DELAY_POLICY, true},
+    {{4, 3, 1}, "quorum", "{'x-delayed-retry-type': 'disabled'}", DELAY_POLICY, true},
+    {{4, 3, 1}, "quorum", DELAY_ARGUMENTS, "{'delayed-retry-type': 'disabled'}", false},
+    {{4, 3, 0}, "quorum", "{'x-delayed-retry-type': 'all'}", "{}", false},
+    {{4, 3, 1}, "classic", "{}", DELAY_POLICY, false},
+    {{4, 2, 5}, "quorum", DELAY_ARGUMENTS, "{}", false},
+};
+
+static bool passes_for_retry_delay(const char *yaml, size_t i)
+{
+    given(yaml, retry_delays[i].version);
+    intake(retry_delays[i].type, retry_delays[i].arguments, retry_delays[i].policy);
+    bool steps_aside = strstr(judged("findings"), "steps aside") != NULL;
+    if (steps_aside)
+        says("findings", "because it has delayed retry");
+    return steps_aside;
+}
+
+START_TEST(delayed_retry_passes_the_workers_where_it_acts)
+{
+    for (size_t i = 0; i < ARRAY_SIZE(retry_delays); i++) {
+        ck_assert_msg(passes_for_retry_delay(MANAGED HARBINGER, i) == retry_delays[i].passes,
+                      "row %zu", i);
+        ck_assert(!passes_for_retry_delay(
+            MANAGED HARBINGER "intake: {ignore_rules: [delayed-retry-type]}\n", i));
+    }
+}
+END_TEST
+
 START_TEST(each_obstacle_is_a_finding_with_its_fix)
 {
     given(MANAGED HARBINGER, v4_2);
-    intake("classic", "{}", "{'delayed-retry-min': 5}");
-    says("findings", "because it has the policy key 'delayed-retry-min', which Harbinger does not");
+    intake("classic", "{}", "{'new-rule': 5}");
+    says("findings", "because it has the policy key 'new-rule', which Harbinger does not");
     says("findings", "add it to intake.ignore_rules");
 
     given(MANAGED HARBINGER, v4_2);
@@ -283,6 +321,7 @@ END_TEST
 Suite *suite(void)
 {
     const TTest *const tests[] = {each_obstacle_is_a_finding_with_its_fix,
+                                  delayed_retry_passes_the_workers_where_it_acts,
                                   the_smaller_number_and_the_arguments_text_apply,
                                   a_limit_wins_over_unlimited_from_4_0_on,
                                   the_policys_overflow_wins_only_on_a_quorum_queue,

@@ -81,7 +81,7 @@ END_TEST
 START_TEST(other_names_are_unknown)
 {
     static const char *const names[] = {
-        "x-delayed-retry-min", "x-message-deduplication", "x-max-length-", "x-max", "x-ha", "x-",
+        "x-delayed-retry", "x-message-deduplication", "x-max-length-", "x-max", "x-ha", "x-",
         "x-x-expires"};
     for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
         ck_assert_msg(!known_argument(text_of(names[i])), "%s", names[i]);

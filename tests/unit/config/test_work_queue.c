@@ -73,6 +73,25 @@ static unsigned gaps(void)
     return work_queue_gaps(&view, ranks.n);
 }
 
+START_TEST(only_a_quorum_work_queue_can_delay_retries)
+{
+    struct queue_facts delaying = quorum();
+    delaying.retry_delay = (struct queue_retry_delay){"failed", 500, 9000};
+    given("work: {type: quorum}", v4_3, delaying, quorum());
+    ck_assert_uint_eq(gaps(), 1 << WORK_GAP_RETRY_DELAY);
+    ck_assert_ptr_nonnull(strstr(
+        created(), "delayed-retry-type=failed;delayed-retry-min=500;delayed-retry-max=9000;"));
+    ck_assert_uint_eq(gaps(), 0);
+
+    given("", v4_3, delaying, classic(2));
+    ck_assert_ptr_null(strstr(created(), "delayed-retry"));
+    ck_assert_uint_eq(gaps(), 1 << WORK_GAP_DELIVERY_COUNT | 1 << WORK_GAP_RETRY_DELAY);
+
+    given("work: {type: quorum}", v4_2, delaying, quorum());
+    ck_assert_ptr_null(strstr(created(), "delayed-retry"));
+}
+END_TEST
+
 START_TEST(a_new_queue_inherits_and_has_no_gap)
 {
     struct queue_facts rich = classic(10);
@@ -199,6 +218,7 @@ END_TEST
 Suite *suite(void)
 {
     const TTest *const tests[] = {a_new_queue_inherits_and_has_no_gap,
+                                  only_a_quorum_work_queue_can_delay_retries,
                                   a_name_that_may_be_cut_short_is_not_inherited,
                                   a_quorum_queue_takes_over_the_delivery_limit,
                                   levels_map_to_the_priorities_of_the_version,

@@ -553,6 +553,107 @@ START_TEST(a_worker_that_overruns_loses_its_jobs_at_once)
 }
 END_TEST
 
+static void be_rabbitmq_4_3(mono_t timeout)
+{
+    talk.intake.times_consumers = talk.intake.is_quorum = talk.session.hears_cancel = true;
+    talk.intake.ack_timeout = timeout;
+    proxy_queue_review(talk.queue);
+}
+
+static void enforce_after(mono_t time)
+{
+    pass_time(time);
+    session_enforce_timeout(&talk.session, 1);
+}
+
+START_TEST(rabbitmq_4_3_cancels_the_consumer_and_ignores_its_late_ack)
+{
+    fresh_worker(1, 0);
+    be_rabbitmq_4_3(2 * MONO_S);
+    enforce_after(MONO_S);
+    proxy_world_put(&talk, 1);
+    talk_pump();
+    forget_what_was_said();
+
+    enforce_after(MONO_S + 1);
+    talk_pump();
+    CLIENT_GETS("cancel");
+    ck_assert(talk.message[1].state == AT_REST && talk.message[1].by_nack);
+    ck_assert_int_eq(talk.message[2].state, AT_WORKER);
+    put_method(&talk_bytes, 1, AMQP_BASIC_CANCEL_OK_METHOD, "s", "c");
+    talk_feed(SIDE_CLIENT);
+
+    enforce_after(MONO_S);
+    ck_assert_int_eq(talk.message[2].state, AT_REST);
+    talk_ack(2, 1);
+    talk_pump();
+    ck_assert(talk.message[1].state == AT_REST && talk.message[2].state == AT_REST);
+    ck_assert_uint_eq(talk.n_settled, 2);
+    CLIENT_GETS("");
+    UPSTREAM_GETS("");
+    talk_finish();
+}
+END_TEST
+
+START_TEST(rabbitmq_4_3_closes_a_client_that_hears_no_cancel)
+{
+    fresh_worker(1, 0);
+    be_rabbitmq_4_3(MONO_S);
+    talk.session.hears_cancel = false;
+    enforce_after(MONO_S + 1);
+    ck_assert_int_eq(talk.message[1].state, AT_REST);
+    UPSTREAM_GETS(FAKE_ACK);
+    talk_finish();
+}
+END_TEST
+
+/* x-consumer-timeout as a table with one entry. */
+#define OWN_TIMEOUT(type, value)                \
+    (struct text)                               \
+    {                                           \
+        "\x12x-consumer-timeout" type value, 24 \
+    }
+
+START_TEST(a_consumer_of_rabbitmq_4_3_has_its_own_timeout)
+{
+    fresh_worker(1, 0);
+    struct proxy_consumer *c =
+        LIST_ENTRY(list_first(&talk.queue->consumers), struct proxy_consumer, of_queue);
+    struct frames_consume request = {.arguments = OWN_TIMEOUT("I", "\0\0\x0b\xb8")};
+    ck_assert_int_eq(local_register(c, &request), 0);
+    be_rabbitmq_4_3(MONO_S);
+    enforce_after(3 * MONO_S);
+    ck_assert_int_eq(talk.message[1].state, AT_WORKER);
+
+    talk.intake = (struct proxy_intake){.is_quorum = true}; /* older versions ignore the argument */
+    proxy_queue_review(talk.queue);
+    enforce_after(1);
+    ck_assert_int_eq(talk.message[1].state, AT_WORKER);
+
+    be_rabbitmq_4_3(0);
+    enforce_after(0);
+    ck_assert_int_eq(talk.message[1].state, AT_REST);
+    CLIENT_GETS("cancel");
+    talk_finish();
+}
+END_TEST
+
+START_TEST(rabbitmq_4_3_is_left_to_refuse_a_timeout)
+{
+    const struct text valid = OWN_TIMEOUT("I", "\0\0\x0b\xb8"),
+                      negative = OWN_TIMEOUT("I", "\xff\0\0\0"),
+                      word = OWN_TIMEOUT("S", "\0\0\0\0");
+    talk_fresh();
+    ck_assert(local_accepts(talk.queue, valid) && local_accepts(talk.queue, word));
+    be_rabbitmq_4_3(0);
+    ck_assert(local_accepts(talk.queue, valid));
+    ck_assert(!local_accepts(talk.queue, negative) && !local_accepts(talk.queue, word));
+    talk.intake.is_quorum = false;
+    ck_assert(!local_accepts(talk.queue, valid));
+    talk_finish();
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {a_refused_client_gets_rabbitmqs_answer_and_no_job,
@@ -581,6 +682,10 @@ Suite *suite(void)
                                   a_failed_commit_acks_nothing,
                                   a_recover_spares_what_the_transaction_has_settled,
                                   a_worker_that_overruns_loses_its_jobs_at_once,
+                                  rabbitmq_4_3_cancels_the_consumer_and_ignores_its_late_ack,
+                                  rabbitmq_4_3_closes_a_client_that_hears_no_cancel,
+                                  a_consumer_of_rabbitmq_4_3_has_its_own_timeout,
+                                  rabbitmq_4_3_is_left_to_refuse_a_timeout,
                                   NULL};
     return suite_of("proxy_intake", tests);
 }
