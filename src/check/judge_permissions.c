@@ -18,7 +18,7 @@ static const char *const effects[N_TRIALS] = {
         "a job that harbingerd has copied is dead-lettered without its routing key",
     [TRIAL_BIND_REPORTS] = "harbingerd cannot bind it, and does not start",
     [TRIAL_CREATE_INTAKE] = CANNOT_CREATE,
-    [TRIAL_CREATE_PARKED] = CANNOT_CREATE,
+    [TRIAL_CREATE_PARKED] = "harbingerd cannot create it when it has to park a job",
     [TRIAL_CREATE_WORK] = CANNOT_CREATE,
     [TRIAL_CREATE_REPORTS] = CANNOT_CREATE,
     [TRIAL_CREATE_REPORTS_EXCHANGE] = CANNOT_CREATE,

@@ -97,6 +97,11 @@ enum conf_backend conf_entry_backend(const struct conf *c, const struct conf_ent
     return at->in_entry && !at->wrong ? e->overrides->backend : c->backend;
 }
 
+bool conf_entry_sets(const struct conf *c, const char *key)
+{
+    return conf_place_of(c, key)->in_entry;
+}
+
 bool conf_uses_backend(const struct conf *c, enum conf_backend backend)
 {
     bool used = c->backend == backend;

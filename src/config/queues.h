@@ -46,4 +46,7 @@ bool conf_is_reserved_queue(const char *name);
 int conf_queue_path(const char *path, const char *vhost, const char *name,
                     struct buf *out) MUST_CHECK;
 
+/* Whether the entry itself sets this option of a configuration that conf_for_queue has made. */
+bool conf_entry_sets(const struct conf *c, const char *key);
+
 #endif

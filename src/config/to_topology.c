@@ -2,6 +2,8 @@
 
 #include "config/work_queue.h"
 
+#include <string.h>
+
 #define REPORTS_MAX_LENGTH 100000
 #define REPORTS_TTL_MS     600000
 
@@ -77,21 +79,53 @@ static void add_destination(const struct conf *c, struct topology_of *t)
         add_route(c, t);
 }
 
+/* Reports can come as soon as a daemon with one queue is ready, and at any time from the workers of a work queue. */
 static void add_reports(const struct conf *c, struct topology_of *t)
 {
+    bool on_demand = c->amqp.topology == CONF_TOPOLOGY_DECLARE && c->is_listed &&
+                     c->backend == CONF_BACKEND_HARBINGER;
     t->report_args[0] = (struct topology_arg){.name = "x-max-length", .number = REPORTS_MAX_LENGTH};
     t->report_args[1] = (struct topology_arg){.name = "x-message-ttl", .number = REPORTS_TTL_MS};
     t->report_args[2] = (struct topology_arg){.name = "x-overflow", .text = "drop-head"};
     add(t, (struct topology_object){
                .kind = TOPOLOGY_EXCHANGE, .name = c->reports.exchange, .type = "fanout"});
+    t->reports_index = t->n;
     add(t, (struct topology_object){.kind = TOPOLOGY_QUEUE,
                                     .name = c->reports.queue,
+                                    .on_demand = on_demand,
                                     .creation = TOPOLOGY_AS_CLASSIC,
                                     .args = t->report_args,
                                     .n_args = ARRAY_SIZE(t->report_args),
                                     .option = "reports.queue"});
-    add(t, (struct topology_object){
-               .kind = TOPOLOGY_BINDING, .name = c->reports.queue, .type = c->reports.exchange});
+    add(t, (struct topology_object){.kind = TOPOLOGY_BINDING,
+                                    .name = c->reports.queue,
+                                    .type = c->reports.exchange,
+                                    .on_demand = on_demand});
+}
+
+struct topology_object topology_parked_queue(const struct conf *c)
+{
+    return (struct topology_object){.kind = TOPOLOGY_QUEUE,
+                                    .name = c->parked.queue,
+                                    .any_arguments = true,
+                                    .on_demand = c->amqp.topology == CONF_TOPOLOGY_DECLARE,
+                                    .creation = TOPOLOGY_AS_FIRST};
+}
+
+static bool dead_letters_to(const struct queue_facts *f, const char *queue)
+{
+    return f->has_dead_letters && f->dead_letter_exchange[0] == '\0' && f->has_dead_letter_key &&
+           strcmp(f->dead_letter_key, queue) == 0;
+}
+
+bool topology_demand_parked(struct topology_of *t)
+{
+    struct topology_object *parked = &t->objects[TOPOLOGY_PARKED];
+    if (!parked->on_demand || (!dead_letters_to(t->intake_facts, parked->name) &&
+                               !dead_letters_to(t->work_facts, parked->name)))
+        return false;
+    parked->on_demand = false;
+    return true;
 }
 
 void topology_of(const struct conf *c, struct topology_of *out)
@@ -105,10 +139,10 @@ void topology_of(const struct conf *c, struct topology_of *out)
                                       .any_arguments = true,
                                       .must_exist = !c->intake.create,
                                       .may_be_missing = !c->intake.create});
-    add(out, (struct topology_object){.kind = TOPOLOGY_QUEUE,
-                                      .name = c->parked.queue,
-                                      .any_arguments = true,
-                                      .creation = TOPOLOGY_AS_FIRST});
+    add(out, topology_parked_queue(c));
+    /* The runbook has a policy dead-letter the work queue's jobs to it, and policies may be hidden. */
+    if (c->backend == CONF_BACKEND_RABBITMQ && !c->is_listed)
+        out->objects[TOPOLOGY_PARKED].on_demand = false;
     if (c->backend == CONF_BACKEND_RABBITMQ)
         add_destination(c, out);
     else if (c->proxy.listen[0] != '\0' && c->proxy.serve_work_queue)

@@ -9,11 +9,13 @@
 #include <stddef.h>
 
 #define TOPOLOGY_OF_MAX 10
+#define TOPOLOGY_PARKED 1 /* the index of the parked queue */
 
 struct topology_of {
     struct topology_object objects[TOPOLOGY_OF_MAX]; /* the intake first */
     struct queue_facts facts[TOPOLOGY_OF_MAX];       /* filled in by topology_run */
     size_t n;
+    size_t reports_index; /* of the reports queue; its binding follows */
     const struct conf *conf;
     /* What a new work queue inherits. It is facts[0], unless the owner points it to facts of its own. */
     const struct queue_facts *intake_facts;
@@ -24,5 +26,9 @@ struct topology_of {
 
 /* Borrows `c`. The result points into itself: it must not be moved. */
 void topology_of(const struct conf *c, struct topology_of *out);
+struct topology_object topology_parked_queue(const struct conf *c);
+/* RabbitMQ drops dead letters for a missing queue, so the parked queue cannot wait for its first job if the facts send them
+ * there. Returns whether that is news, which the next check acts on. */
+bool topology_demand_parked(struct topology_of *t);
 
 #endif

@@ -8,12 +8,14 @@
 struct parked_depth {
     struct queue_depth *depth; /* NULL while idle */
     mono_t wanted_at, asked_at;
+    uint64_t n_parked;
 };
 
 /* Asks RabbitMQ, at most once a second, and stores its previous answer in *out. Returns false if there is none yet.
+ * A missing queue is empty, and is asked rarely unless `n_parked`, the number of jobs that this daemon has parked, changes.
  * The link and the name are borrowed until parked_depth_fini. */
-bool parked_depth_ask(struct parked_depth *p, struct link *l, const char *queue, mono_t now,
-                      uint32_t *out);
+bool parked_depth_ask(struct parked_depth *p, struct link *l, const char *queue, uint64_t n_parked,
+                      mono_t now, uint32_t *out);
 /* Call it once a second. */
 void parked_depth_tick(struct parked_depth *p, mono_t now);
 void parked_depth_fini(struct parked_depth *p);

@@ -88,9 +88,6 @@ static int start_intake(struct queue *q)
     struct err ignored = {0};
     int r = uri_parse(conf->amqp.uri.v[0], &uri, &ignored);
     explicit_bzero(uri.password, sizeof uri.password);
-    if (r == 0 && q->reports == NULL)
-        r = reports_new(q->options.consume, conf->reports.queue, conf->reports.exchange,
-                        q->pipeline, &q->reports);
     if (r < 0)
         return r;
     (void)snprintf(q->login, sizeof q->login, "%s", uri.user);
@@ -135,7 +132,8 @@ void queue_facts_changed(struct queue *q)
     bool missing = facts_of(q)->missing;
     if (q->intake == NULL && !q->options.conf->is_listed)
         return;
-    if (missing && !q->was_missing) {
+    bool has_gone = missing && !q->was_missing;
+    if (has_gone) {
         log_event(q->options.log, LOG_WARN, "intake.missing", "queue=" LOG_Q " effect=" LOG_Q,
                   name_of(q),
                   queue_may_create_intake(q) ? "no jobs flow until it is created again"
@@ -148,6 +146,9 @@ void queue_facts_changed(struct queue *q)
     }
     q->was_missing = missing;
     q->was_present = q->was_present || !missing;
+    q->own.has_tidied = q->own.has_tidied && missing;
+    if (has_gone && q->sm.state == QUEUE_RUNNING)
+        (void)queue_tidy(q);
     if (q->intake != NULL)
         steering_review(q);
     else if (missing || q->is_unfit)
@@ -158,8 +159,10 @@ static int take_report(struct queue *q, const struct topology_report *report)
 {
     if (q->backend->ops->topology_checked != NULL)
         q->backend->ops->topology_checked(q->backend, report);
+    int r = queue_take_reports(q);
     if (q->sm.state == QUEUE_STARTING) {
-        int r = start_intake(q);
+        if (r == 0)
+            r = start_intake(q);
         if (r < 0)
             return r;
         sm_move(&q->sm, QUEUE_RUNNING);
@@ -233,7 +236,8 @@ static bool may_lack_topology(const struct queue *q)
         return false;
     queue_backend_stats(q, &s);
     return (!intake_view(q->intake).is_up && q->aside[0] == '\0') || s.parking.n_stuck > 0 ||
-           s.work.failing || queue_lacks_stand_in(q) || !reports_is_up(q->reports);
+           s.work.failing || queue_lacks_stand_in(q) ||
+           (q->reports != NULL && !reports_is_up(q->reports));
 }
 
 static void update_advice(struct queue *q)
@@ -492,7 +496,7 @@ void queue_free(struct queue *q)
     replica_queue_free(q->replicas);
     survey_fini(&q->survey);
     queue_check_free(q->check);
-    reports_free(q->reports);
+    queue_own_fini(q);
     backend_free(q->backend);
     spill_free(q->spill);
     intake_free(q->intake);

@@ -34,6 +34,7 @@
 #include "daemon/replicas/replicas.h"
 #include "daemon/steering.h"
 #include "daemon/survey.h"
+#include "io/amqp/removal.h"
 #include "daemon/learn/reports.h"
 #include "daemon/spill/spill.h"
 
@@ -59,6 +60,16 @@ struct queue_options {
 };
 
 /* Only the queue's own files and its steering change the fields. The statistics read them. */
+/* What queue_own.c keeps. */
+struct own_queues {
+    struct topology *creation; /* of the reports queue; NULL unless it is under way */
+    struct removal *removal;   /* the same */
+    mono_t awaited_since;      /* when a worker began to wait for the reports consumer, or 0 */
+    uint64_t earlier_reports;  /* messages from reports queues that have been removed */
+    bool has_tidied;           /* since the intake went missing */
+    bool has_left;             /* the removal for queue_leave has been started */
+};
+
 struct queue {
     struct queue_options options;
     struct sm sm;
@@ -83,7 +94,8 @@ struct queue {
     struct recorded_queue recorded;
     struct snapshots *snapshots;
     struct replica_queue *replicas;
-    struct reports *reports;             /* NULL while starting */
+    struct reports *reports; /* NULL until it is needed */
+    struct own_queues own;
     struct celery_events *celery_events; /* NULL unless events are read from RabbitMQ */
     struct advice advice;
     struct parked_depth parked_depth;
@@ -129,6 +141,9 @@ void queue_stop_intake(struct queue *q);
 void queue_drain(struct queue *q, bool has_successor);
 /* Drains it while the daemon goes on. The proxy passes its workers to RabbitMQ. */
 void queue_leave(struct queue *q);
+/* Removes the own queues that a listed queue no longer needs, because it has left or its intake is gone. Returns false
+ * while that is under way; a queue that has left calls on_idle at the end. */
+bool queue_tidy(struct queue *q);
 
 /* Whether its backend holds jobs at all, and whether it does so now. */
 static inline bool queue_can_hold(const struct queue *q)

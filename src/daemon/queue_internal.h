@@ -24,6 +24,17 @@ void queue_tell_if_idle(struct queue *q);
 
 void queue_describe_to_intake(struct queue *q);
 
+/* queue_own.c */
+
+/* Call it after each topology check. It consumes the reports queue if that exists. Returns 0 or a negative code. */
+int queue_take_reports(struct queue *q) MUST_CHECK;
+/* Call it after each step of core/hold. It creates the reports queue when a report could come. */
+void queue_review_reports(struct queue *q, mono_t now);
+/* Whether the queue must not begin to hold, because a roll call could not count this daemon yet. */
+bool queue_awaits_reports(const struct queue *q);
+bool queue_reports_are_late(const struct queue *q);
+void queue_own_fini(struct queue *q);
+
 /* queue_state.c */
 
 /* Whether workers that name work.queue at the proxy have been turned away, and that queue is still not there. */

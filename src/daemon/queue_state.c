@@ -9,8 +9,10 @@ bool queue_lacks_stand_in(const struct queue *q)
 
 bool queue_count_parked(struct queue *q, mono_t now, uint32_t *out)
 {
+    struct backend_stats s;
+    queue_backend_stats(q, &s);
     return parked_depth_ask(&q->parked_depth, q->options.consume, q->options.conf->parked.queue,
-                            now, out);
+                            s.parking.parked, now, out);
 }
 
 void queue_backend_stats(const struct queue *q, struct backend_stats *out)

@@ -61,6 +61,8 @@ static void free_those_that_left(struct roster *r)
         if (!m->is_saved && m->queue->intake != NULL)
             snapshots_save(m->queue->snapshots);
         m->is_saved = true;
+        if (!queue_tidy(m->queue))
+            continue;
         if (snapshots_is_saving(m->queue->snapshots))
             continue; /* freeing it now would make all queues wait for the disk */
         log_event(&m->log.sink, LOG_INFO, "queue.removed", "%s", "");

@@ -106,6 +106,7 @@ static void step(struct queue *q)
             survey_look(&q->survey);
             queue_depth_hurry(s->depth);
         }
+        queue_review_reports(q, now);
         if (d->asks)
             (void)queue_depth_look(s->depth, now); /* core/hold notices that no answer comes */
         if (in.facts.answer.is_new && d->passes)

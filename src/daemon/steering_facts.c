@@ -45,7 +45,7 @@ static struct hold_queue gather_queue(struct queue *q, const struct spill_stats 
                                 q->aside) == NULL)
         q->aside[0] = '\0';
     return (struct hold_queue){
-        .is_unchecked = q->intake == NULL || queue_awaits_marker(q) ||
+        .is_unchecked = q->intake == NULL || queue_awaits_marker(q) || queue_reports_are_late(q) ||
                         (q->survey.in_doubt && !q->survey.unanswered),
         .is_in_doubt = q->survey.in_doubt && q->survey.unanswered,
         .has_rule = q->aside[0] != '\0',
@@ -133,6 +133,7 @@ void steering_gather(struct queue *q, struct steering_input *out)
     out->facts = (struct hold_facts){
         .is_stopping = q->sm.state == QUEUE_STOPPING && !q->is_leaving,
         .is_removed = q->is_leaving,
+        .is_uncountable = queue_awaits_reports(q),
         .bypassed = q->bypass.is_on,
         .is_drained = q->intake_stopped,
         .has_successor = q->has_successor,

@@ -35,6 +35,8 @@ static void complete_facts(void *ctx, size_t index, const struct shape *shape)
 {
     const struct survey *s = ctx;
     queue_check_complete(s->options.check, index, shape);
+    if (index < TOPOLOGY_PARKED && s->is_checking)
+        (void)topology_demand_parked(s->options.topology);
 }
 
 static int start(struct survey *s, const struct topology_object *objects, size_t n,
@@ -52,6 +54,7 @@ static int start(struct survey *s, const struct topology_object *objects, size_t
     };
     stop(s);
     s->looked_at = clock_now();
+    s->is_checking = n > 1;
     return topology_run(s->options.link, &job, &s->run);
 }
 
@@ -74,6 +77,11 @@ static void log_lines(const struct survey *s, enum log_level level, const char *
     }
 }
 
+void survey_log_notes(const struct survey *s, const struct topology_report *report)
+{
+    log_lines(s, LOG_INFO, "topology.note", report->notes);
+}
+
 /* The first check starts when the link comes up. If it gets no answer, only a reconnect starts another.
  * The queues of a list share their link, so they start over with a look instead. */
 static void check_failed(const struct survey *s)
@@ -86,7 +94,7 @@ static void check_failed(const struct survey *s)
 static void note_report(struct survey *s, const struct topology_report *report, bool refused)
 {
     log_lines(s, LOG_WARN, "topology.warning", report->warnings);
-    log_lines(s, LOG_INFO, "topology.note", report->notes);
+    survey_log_notes(s, report);
     log_lines(s, refused ? LOG_ERROR : LOG_WARN, "topology.problem", report->problems);
     s->warned = report->warnings[0] != '\0';
     snprintf(s->problem, sizeof s->problem, "%.*s", (int)strcspn(report->problems, "\n"),
@@ -209,7 +217,8 @@ void survey_tick(struct survey *s, bool failing, mono_t now)
         return;
     mono_t check_pause = failing ? RECHECK_WHILE_FAILING : RECHECK_OLD_PROBLEM;
     mono_t look_pause = now - s->doubted_at < LOOK_EAGERLY_FOR ? LOOK_EAGERLY : LOOK_LATER;
-    if ((failing || s->problem[0] != '\0') && now - s->checked_at >= check_pause)
+    if (((failing || s->problem[0] != '\0') && now - s->checked_at >= check_pause) ||
+        (s->has_checked && topology_demand_parked(s->options.topology)))
         survey_check(s);
     else if ((s->in_doubt && now - s->looked_at >= look_pause) ||
              queue_check_wants_look(s->options.check, now))

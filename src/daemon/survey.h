@@ -35,6 +35,7 @@ struct survey {
     struct topology_object intake;
     mono_t checked_at, looked_at, doubted_at;
     bool has_checked;  /* a check has let the queue start */
+    bool is_checking;  /* `run` is no look */
     bool preparing;    /* a check waits for survey_prepared */
     bool in_doubt;     /* no check has found the intake since it was lost or missing */
     bool unanswered;   /* RabbitMQ has not said yet what has become of the lost intake */
@@ -56,6 +57,9 @@ void survey_prepared(struct survey *s);
 void survey_look(struct survey *s);
 /* RabbitMQ has cancelled or refused the intake's consumer, so the queue may be gone or be another one. */
 void survey_doubt(struct survey *s);
+
+/* Logs what a topology job of the owner's has created. */
+void survey_log_notes(const struct survey *s, const struct topology_report *report);
 
 /* Call it once a second. `failing`: something fails in a way that a missing queue or exchange would explain. */
 void survey_tick(struct survey *s, bool failing, mono_t now);

@@ -200,13 +200,29 @@ def broker_greeting():
     return b"AMQP\x03\x01\x00\x00" if rabbitmq_major() >= 4 else b"AMQP\x00\x00\x09\x01"
 
 
+def is_unneeded(channel, queue):
+    """Whether it is a parked queue that does not exist yet. Such a queue is empty. The question leaves `channel` open."""
+    if "parked" not in queue:
+        return False
+    try:
+        with channel.connection.channel() as spare:
+            spare.queue_declare(queue, passive=True)
+    except pika.exceptions.ChannelClosedByBroker as refusal:
+        return "no queue" in refusal.reply_text
+    return False
+
+
 def ready_count(channel, queue):
+    if is_unneeded(channel, queue):
+        return 0
     return channel.queue_declare(queue, passive=True).method.message_count
 
 
 def get_all(channel, queue):
     """Takes all ready messages, acked: a list of (method, properties, body)."""
     out = []
+    if is_unneeded(channel, queue):
+        return out
     while True:
         got = channel.basic_get(queue, auto_ack=True)
         if got[0] is None:

@@ -3,6 +3,7 @@
 #include "base/num.h"
 #include "cli/common/cli.h"
 #include "cli/ops/parked_rotate.h"
+#include "cli/ops/spill.h"
 #include "core/pipeline/id.h"
 #include "io/amqp/codec.h"
 #include "io/amqp/header_names.h"
@@ -12,24 +13,20 @@
 
 #define SMALL_BODY_BYTES 4096
 
-static void on_count(void *ctx, const void *decoded)
-{
-    struct parked *p = ctx;
-    p->n_there = ((const amqp_queue_declare_ok_t *)decoded)->message_count;
-}
-
 int parked_failed(const struct parked *p)
 {
     cli_failed(&p->rabbit.why);
     return p->rabbit.why.code == ERR_REFUSED ? CLI_FAILED : CLI_UNREACHABLE;
 }
 
+/* The queue does not exist until a job is parked. */
 static int count(struct parked *p)
 {
-    amqp_queue_declare_t declare = {.queue = lib_bytes(text_of(p->conf.parked.queue)),
-                                    .passive = true};
-    if (rabbit_call(&p->rabbit, AMQP_QUEUE_DECLARE_METHOD, &declare, on_count, p))
+    struct queue_count count;
+    if (spill_count_one(&p->rabbit, p->conf.parked.queue, &count)) {
+        p->n_there = count.ready;
         return CLI_OK;
+    }
     /* RabbitMQ 4.2.6 and 4.3.0 answer only users with the configure permission. */
     p->n_there = PARKED_UNCOUNTED;
     return p->rabbit.refused_with == AMQP_ACCESS_REFUSED ? CLI_OK : parked_failed(p);

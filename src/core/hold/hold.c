@@ -100,9 +100,9 @@ static void take(const struct step *s, struct hold_decision *d)
     struct hold *h = s->h;
     if (!was_taking(s))
         h->joining_since = s->now;
-    bool may_subscribe = h->decision.state == HOLD_HOLDING || !obstacle_heeds_count(s) ||
-                         (was_taking(s) && h->decision.limit > 0) ||
-                         headcount_is_clear(&h->count, h->joining_since);
+    bool knows_all = !obstacle_heeds_count(s) || (was_taking(s) && h->decision.limit > 0) ||
+                     headcount_is_clear(&h->count, h->joining_since);
+    bool may_subscribe = h->decision.state == HOLD_HOLDING || (knows_all && !s->f->is_uncountable);
     bool holds = h->decision.state == HOLD_HOLDING || (may_subscribe && is_subscribed(s));
     d->state = holds ? HOLD_HOLDING : HOLD_JOINING;
     d->passes = !holds && h->decision.passes && has_passable_workers(s);

@@ -10,7 +10,7 @@
  * A reader skips unknown flags, and bytes after the fields that it knows.
  *
  * Answers alone cannot show that nobody is missing: a frozen replica holds jobs and says nothing. So the caller has two
- * witnesses. Every daemon that serves the queue consumes its reports queue, whose consumers RabbitMQ counts. And each
+ * witnesses. A daemon consumes the queue's reports queue before it holds a job, and RabbitMQ counts those consumers. And each
  * replica that answers says how many peers it knows, which covers those with a reports queue of their own.
  *
  * The module is pure.

@@ -155,7 +155,8 @@ static void collect_member(const struct member *m, struct stats *s)
     s->topology_problem = q->survey.problem[0] != '\0';
     s->topology_warning = q->survey.warned;
     s->reports_consuming = q->reports != NULL && reports_is_up(q->reports);
-    s->report_messages = q->reports != NULL ? reports_received(q->reports) : 0;
+    s->report_messages =
+        q->own.earlier_reports + (q->reports != NULL ? reports_received(q->reports) : 0);
     s->celery_events = celery_events_stats(q->celery_events);
     s->celery_control = celery_control_stats(v->celery_control);
     s->replicas = replicas_stats(v->replicas);

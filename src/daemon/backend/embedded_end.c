@@ -81,7 +81,7 @@ int embedded_start_parking(struct embedded *b)
 {
     const struct backend_context *c = &b->context;
     struct parking_options parking = {
-        .conf = c->conf, .done = on_parked, .useless = is_useless, .ctx = b};
+        .conf = c->conf, .intake = c->facts, .done = on_parked, .useless = is_useless, .ctx = b};
     return parking_new(c->publish, c->log, &parking, &b->parking);
 }
 

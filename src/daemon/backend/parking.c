@@ -1,5 +1,6 @@
 #include "daemon/backend/parking.h"
 
+#include "config/to_topology.h"
 #include "daemon/backend/rewrite.h"
 #include "io/amqp/publisher.h"
 #include "io/os/random.h"
@@ -28,6 +29,9 @@ struct parking {
     struct parking_options options;
     struct publisher *publisher;
     struct event *retry;
+    struct link *link;
+    struct topology_object queue;
+    struct topology *creation;  /* NULL unless it is under way */
     struct list waiting, stuck; /* struct parking_job */
     struct buf props;
     uint64_t n_parked, n_failed, n_without_headers;
@@ -61,6 +65,7 @@ static void arm(struct parking *p, mono_t for_ns)
 static void failed(struct parking *p, struct parking_job *job, const char *why)
 {
     p->n_failed++;
+    job->was_returned = false;
     log_event(p->log, LOG_ERROR, "parking.failed",
               "queue=" LOG_Q " id=%.*s reason=" LOG_Q " parked_for=" LOG_Q,
               p->options.conf->parked.queue, (int)job->id.n, job->id.n > 0 ? job->id.p : "", why,
@@ -121,7 +126,7 @@ static bool publish_head(struct parking *p)
 static void pump(void *ctx)
 {
     struct parking *p = ctx;
-    while (publish_head(p))
+    while (p->creation == NULL && publish_head(p))
         continue;
 }
 
@@ -139,6 +144,38 @@ static void count_reason(struct parking *p, const char *why)
     p->reasons[i].jobs++;
 }
 
+/* ---- a missing queue ---- */
+
+static void on_created(void *ctx, const struct topology_report *report)
+{
+    struct parking *p = ctx;
+    bool has_failed = report->problems[0] != '\0';
+    const char *said = has_failed ? report->problems : report->notes;
+    if (said[0] != '\0')
+        log_event(p->log, has_failed ? LOG_WARN : LOG_INFO,
+                  has_failed ? "topology.problem" : "topology.note", "text=" LOG_QN,
+                  (int)strcspn(said, "\n"), said);
+    topology_free(p->creation);
+    p->creation = NULL;
+    pump(p);
+}
+
+/* Returns whether the queue is being created. */
+static bool create_queue(struct parking *p)
+{
+    struct topology_job job = {.mode = TOPOLOGY_DECLARE,
+                               .objects = &p->queue,
+                               .n_objects = 1,
+                               .expects_missing = true,
+                               .first_type = p->options.intake->type,
+                               .done = on_created,
+                               .ctx = p};
+    if (p->creation != NULL)
+        return true;
+    p->queue = topology_parked_queue(p->options.conf);
+    return p->queue.on_demand && topology_run(p->link, &job, &p->creation) == 0;
+}
+
 /* ---- the publisher's events ---- */
 
 static void on_confirmed(void *ctx, void *cookie)
@@ -153,11 +190,27 @@ static void on_confirmed(void *ctx, void *cookie)
     p->options.done(p->options.ctx, job);
 }
 
+/* The job keeps its place before those that have not been tried. */
+static void put_back(struct parking *p, struct parking_job *job)
+{
+    struct list *before = p->waiting.next;
+    while (before != &p->waiting && job_of(before)->was_returned)
+        before = before->next;
+    put(before, job);
+}
+
 static void on_returned(void *ctx, void *cookie, uint16_t code, struct text why)
 {
+    struct parking *p = ctx;
+    struct parking_job *job = cookie;
     char text[200];
+    if (!job->was_returned && create_queue(p)) {
+        job->was_returned = true;
+        put_back(p, job);
+        return;
+    }
     snprintf(text, sizeof text, "returned (%u): %.*s", code, (int)why.n, why.p);
-    failed(ctx, cookie, text);
+    failed(p, job, text);
 }
 
 static void on_nacked(void *ctx, void *cookie)
@@ -196,6 +249,7 @@ int parking_new(struct link *l, const struct log_sink *log, const struct parking
     if (p == NULL)
         return ERR_NOMEM;
     p->log = log;
+    p->link = l;
     p->options = *o;
     list_init(&p->waiting);
     list_init(&p->stuck);
@@ -228,6 +282,7 @@ void parking_free(struct parking *p)
 {
     if (p == NULL)
         return;
+    topology_free(p->creation);
     publisher_free(p->publisher);
     if (p->retry != NULL)
         event_free(p->retry);

@@ -2,6 +2,8 @@
  * Messages that go to the parked queue, for people to look at: published with confirms, one by one,
  * with the reason and the intake's name in headers. Each stays with its owner until RabbitMQ has confirmed it.
  *
+ * With `amqp.topology: declare`, the queue is created when RabbitMQ returns a message for want of it.
+ *
  * What cannot be parked (queue missing or full; message refused there too) is told in the log and tried
  * again every 30 s. A queue that does not confirm is waited for, since it may have the message, and so is a
  * lost link.
@@ -16,6 +18,7 @@
 #include "config/conf.h"
 #include "daemon/intake/delivery.h"
 #include "io/amqp/link.h"
+#include "io/amqp/queue_facts.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -33,10 +36,12 @@ struct parking_job {
     unsigned level;
     char *why;         /* parking's; freed by parking_forget */
     unsigned n_blamed; /* times that the connection broke while it was under way */
+    bool was_returned; /* so the queue has been declared for it, since its last failure */
 };
 
 struct parking_options {
-    const struct conf *conf; /* parked, intake, amqp.confirm_timeout; borrowed */
+    const struct conf *conf;          /* parked, intake, amqp.confirm_timeout; borrowed */
+    const struct queue_facts *intake; /* the type for a new parked queue; borrowed */
     /* RabbitMQ has it. */
     void (*done)(void *ctx, struct parking_job *job);
     /* Before each try and after a failed one: true when the owner has settled it otherwise, and the

@@ -18,7 +18,7 @@ struct queue_depth {
     struct link *link;
     const char *queue;
     struct channel *ch; /* NULL while closed */
-    bool asking, known, not_found;
+    bool asking, known, not_found, is_away;
     mono_t asked_at;
     mono_t not_before;
     struct queue_depth_value size; /* valid while `known` is set */
@@ -78,6 +78,7 @@ static void on_closed(void *ctx, const struct loss *why)
     if (why->kind != LOSS_CHANNEL)
         return;
     q->not_found = why->code == AMQP_NOT_FOUND;
+    q->is_away = loss_says_away(why);
     q->not_before = clock_now() + REFUSED_FOR;
     tell(q);
 }
@@ -117,6 +118,11 @@ void queue_depth_hurry(struct queue_depth *q)
 bool queue_depth_not_found(const struct queue_depth *q)
 {
     return q->not_found;
+}
+
+bool queue_depth_is_missing(const struct queue_depth *q)
+{
+    return q->not_found && !q->is_away;
 }
 
 bool queue_depth_value(const struct queue_depth *q, struct queue_depth_value *out)

@@ -39,6 +39,8 @@ void queue_depth_hurry(struct queue_depth *q);
 
 /* Whether RabbitMQ's latest answer was that the queue does not exist or that its node is down. */
 bool queue_depth_not_found(const struct queue_depth *q);
+/* The same, but only if the queue does not exist. */
+bool queue_depth_is_missing(const struct queue_depth *q);
 
 /* Returns false while the depth is unknown: there is no connection, the queue does not exist, or a
  * request has been unanswered for 10 s. */

@@ -383,8 +383,11 @@ static int open_publishers(struct republish *b, struct link *l)
     r = publisher_new(l, &o, &b->single);
     if (r < 0)
         return r;
-    struct parking_options parking = {
-        .conf = conf, .done = on_parked, .useless = parking_is_useless, .ctx = b};
+    struct parking_options parking = {.conf = conf,
+                                      .intake = b->context.facts,
+                                      .done = on_parked,
+                                      .useless = parking_is_useless,
+                                      .ctx = b};
     return parking_new(l, b->context.log, &parking, &b->parking);
 }
 

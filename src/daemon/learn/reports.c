@@ -9,10 +9,10 @@
 #define PREFETCH 100
 
 struct reports {
-    struct pipeline *pipeline;
+    struct reports_options options;
     struct consumer *consumer;
-    const char *exchange;
     uint64_t received;
+    bool has_tried;
 };
 
 static struct text field(const struct message *m, const char *name)
@@ -36,7 +36,7 @@ static void take_headers(struct reports *r, const struct message *m)
     bool usable =
         report_from_fields(field(m, "id"), field(m, "key"), duration, field(m, "outcome"), &report);
     report.queue = field(m, "queue");
-    pipeline_report(r->pipeline, usable ? &report : NULL, clock_now());
+    pipeline_report(r->options.pipeline, usable ? &report : NULL, clock_now());
 }
 
 /* Whoever may write to the default exchange can reach any queue. Only the reports exchange has a permission of its own. */
@@ -44,30 +44,43 @@ static void on_delivery(void *ctx, struct delivery_id id, bool redelivered, stru
 {
     struct reports *r = ctx;
     r->received++;
-    if (m->body_cut || !text_equal(message_exchange(m), text_of(r->exchange)))
-        pipeline_report(r->pipeline, NULL, clock_now());
+    if (m->body_cut || !text_equal(message_exchange(m), text_of(r->options.exchange)))
+        pipeline_report(r->options.pipeline, NULL, clock_now());
     else if (message_body(m).n > 0)
-        pipeline_report_body(r->pipeline, message_body(m).p, message_body(m).n, clock_now());
+        pipeline_report_body(r->options.pipeline, message_body(m).p, message_body(m).n,
+                             clock_now());
     else
         take_headers(r, m);
     message_free(m);
     (void)consumer_ack(r->consumer, id); /* a report that comes again is told by its id */
 }
 
-int reports_new(struct link *l, const char *queue, const char *exchange, struct pipeline *pipeline,
-                struct reports **out)
+static void on_tried(void *ctx)
+{
+    struct reports *r = ctx;
+    r->has_tried = true;
+    r->options.on_change(r->options.ctx);
+}
+
+static void on_down(void *ctx, const struct loss *why)
+{
+    on_tried(ctx);
+}
+
+int reports_new(struct link *l, const struct reports_options *options, struct reports **out)
 {
     struct reports *r = calloc(1, sizeof *r);
     if (r == NULL)
         return ERR_NOMEM;
-    r->pipeline = pipeline;
-    r->exchange = exchange;
+    r->options = *options;
     struct consumer_options o = {
-        .queue = queue,
+        .queue = options->queue,
         .prefetch = PREFETCH,
         .max_message_bytes = REPORT_MAX_BYTES,
         .cut_larger = true, /* counted as malformed without being kept */
         .on_delivery = on_delivery,
+        .on_up = on_tried,
+        .on_down = on_down,
         .ctx = r,
     };
     int e = consumer_new(l, &o, &r->consumer);
@@ -90,6 +103,11 @@ void reports_free(struct reports *r)
 bool reports_is_up(const struct reports *r)
 {
     return consumer_is_up(r->consumer);
+}
+
+bool reports_has_tried(const struct reports *r)
+{
+    return r->has_tried;
 }
 
 uint64_t reports_received(const struct reports *r)

@@ -15,13 +15,23 @@
 
 struct reports;
 
-/* 0, ERR_INVALID or ERR_NOMEM. Everything is borrowed. A message that has not come through `exchange` counts as
- * malformed. */
-int reports_new(struct link *l, const char *queue, const char *exchange, struct pipeline *pipeline,
+/* All of it is borrowed. */
+struct reports_options {
+    const char *queue;
+    const char *exchange; /* a message that has not come through it counts as malformed */
+    struct pipeline *pipeline;
+    void (*on_change)(void *ctx); /* the consumer has come up, or has failed */
+    void *ctx;
+};
+
+/* 0, ERR_INVALID or ERR_NOMEM. */
+int reports_new(struct link *l, const struct reports_options *options,
                 struct reports **out) MUST_CHECK;
 void reports_free(struct reports *r);
 
 bool reports_is_up(const struct reports *r);
+/* Whether the first attempt to consume has ended, in success or not. */
+bool reports_has_tried(const struct reports *r);
 /* Messages taken from the side queue; one may hold a list of reports. */
 uint64_t reports_received(const struct reports *r);
 

@@ -250,6 +250,8 @@ int channel_call(struct channel *ch, amqp_method_number_t id, void *decoded,
 /* Every answer's number is its method's plus one, but for exchange.unbind. */
 static bool is_reply(amqp_method_number_t call, amqp_method_number_t reply)
 {
+    if (call == AMQP_BASIC_GET_METHOD && reply == AMQP_BASIC_GET_EMPTY_METHOD)
+        return true;
     return call == AMQP_EXCHANGE_UNBIND_METHOD ? reply == AMQP_EXCHANGE_UNBIND_OK_METHOD
                                                : reply == call + 1;
 }

@@ -4,7 +4,7 @@ amqp_lib = static_library('amqp',
   'consumer_subscribe.c', 'copy.c', 'deaths.c',
   'declare.c', 'handshake.c', 'header.c', 'knock.c', 'link.c', 'loss.c', 'message.c', 'probe.c', 'props.c',
   'publisher.c', 'queue_facts.c', 'server_version.c', 'settle.c', 'shape.c', 'socket.c', 'subscriptions.c',
-  'topology.c', 'uri.c',
+  'removal.c', 'topology.c', 'uri.c',
   'submitted.c',
   c_args: '-DHARBINGER_VERSION="@0@"'.format(meson.project_version()),
   dependencies: amqp_uses)

@@ -46,6 +46,7 @@ struct topology {
     bool unreadable; /* RabbitMQ has named a difference that could not be taken over */
     struct buf problems, warnings, notes, unmet;
     bool first_is_absent; /* the first object is missing or away */
+    bool previous_is_missing;
     bool postponed;
     bool
         lacks_dead_letters; /* the current queue is being created without the ones that it should inherit */
@@ -282,6 +283,7 @@ static void next_object(struct topology *t)
         t->first_type = t->type;
         t->first_is_absent = t->missing || t->away;
     }
+    t->previous_is_missing = t->missing;
     t->missing = t->away = t->exclusive = t->whole = t->unreadable = t->lacks_dead_letters = false;
     t->at++;
     shape_init(&t->shape);
@@ -370,7 +372,7 @@ static void answered(void *ctx, const amqp_method_t *reply)
             t, &t->warnings,
             "was created without the intake's dead-letter exchange, which needs read permission on "
             "this queue and write permission on that exchange; set it by a policy");
-    if (t->step == EXISTS || (t->step == CREATE && queue)) {
+    if (t->step == EXISTS || (t->step == CREATE && queue && !t->job.expects_missing)) {
         start_comparing(t);
     } else {
         warn_of_drops(t);
@@ -381,7 +383,7 @@ static void answered(void *ctx, const amqp_method_t *reply)
 }
 
 /* The object is missing. A new queue gets its type as an argument. */
-static void start_creating(struct topology *t)
+static void prepare_creation(struct topology *t)
 {
     const struct topology_object *o = current(t);
     t->step = CREATE;
@@ -391,22 +393,22 @@ static void start_creating(struct topology *t)
         queue_shape_like(&t->shape, t->first_type, link_server_version(t->link));
     else if (o->creation == TOPOLOGY_AS_CLASSIC || has_arg(o, text_of("x-max-priority")))
         shape_add(&t->shape, "x-queue-type", "classic", 0);
-    ask(t);
 }
 
 static void on_missing(struct topology *t)
 {
     const struct topology_object *o = current(t);
     bool must_wait = o->inherit != NULL && t->first_is_absent;
-    bool may_create = t->job.mode == TOPOLOGY_DECLARE && !o->must_exist;
+    bool may_create = t->job.mode == TOPOLOGY_DECLARE && !o->must_exist && !o->on_demand;
     if (may_create && !must_wait) {
-        start_creating(t);
+        prepare_creation(t);
+        ask(t);
         return;
     }
     t->missing = true;
     if (may_create)
         t->postponed = true;
-    else if (!o->may_be_missing)
+    else if (!o->may_be_missing && !o->on_demand)
         problem(t, TOPOLOGY_MISSING);
     next_object(t);
 }
@@ -450,6 +452,8 @@ static void on_refused(struct topology *t, const struct loss *why)
     } else if (t->step == CREATE && why->code == 403 && give_up_dead_letters(t)) {
         ask(t);
         return;
+    } else if (t->step == CREATE && why->code == 406 && t->job.expects_missing) {
+        line(t, &t->notes, "exists already");
     } else if (t->step == EXISTS && why->code == 403 && !o->optional) {
         line(t, &t->notes,
              "is assumed to exist: this RabbitMQ shows it only to a user with a permission on it "
@@ -504,6 +508,8 @@ static int ask_current(struct topology *t)
     if (r < 0)
         return r;
     evtimer_add(t->deadline, &limit);
+    if (o->kind == TOPOLOGY_QUEUE && t->step == EXISTS && t->job.expects_missing)
+        prepare_creation(t);
     if (o->kind == TOPOLOGY_BINDING)
         t->step = BIND;
     if (o->kind == TOPOLOGY_EXCHANGE_ACCESS || o->kind == TOPOLOGY_QUEUE_ACCESS)
@@ -525,6 +531,7 @@ static bool is_skipped(const struct topology *t)
     /* The default exchange is always there and may not be declared; bindings cannot be asked for. */
     return (o->kind == TOPOLOGY_EXCHANGE && o->name[0] == '\0') ||
            (o->kind == TOPOLOGY_BINDING && t->job.mode == TOPOLOGY_CHECK) ||
+           (o->kind == TOPOLOGY_BINDING && o->on_demand && t->previous_is_missing) ||
            (o->optional && (t->unmet.n > 0 || t->postponed));
 }
 
@@ -577,6 +584,7 @@ int topology_run(struct link *l, const struct topology_job *job, struct topology
         return ERR_NOMEM;
     t->link = l;
     t->job = *job;
+    t->first_type = job->first_type;
     shape_init(&t->shape);
     for (size_t i = 0; job->found != NULL && i < job->n_objects; i++)
         job->found[i] = (struct topology_found){0};

@@ -75,8 +75,10 @@ struct topology_object {
                                 arguments */
     bool must_exist;         /* never created: missing is a problem under declare too */
     bool may_be_missing;     /* if it is missing and not created, only its facts say so */
-    bool auto_delete;        /* of an exchange */
-    bool optional;           /* a failure is no problem: see topology_report.unmet */
+    bool
+        on_demand; /* it is created by a job with expects_missing; a binding waits for the object before it */
+    bool auto_delete; /* of an exchange */
+    bool optional;    /* a failure is no problem: see topology_report.unmet */
     enum topology_creation creation;
     /* Only for an heir: a queue that takes over rules of the job's first object. The function adds the
      * arguments that it is created with. An heir is not created while the first object is missing or away,
@@ -126,6 +128,11 @@ struct topology_job {
     enum topology_mode mode;
     const struct topology_object *objects;
     size_t n_objects;
+    /* The queues are created without asking first, which would be an error in RabbitMQ's log. One that exists is taken
+     * as it is. */
+    bool expects_missing;
+    enum topology_queue_type
+        first_type;               /* for TOPOLOGY_AS_FIRST, if the object is the first itself */
     struct queue_facts *facts;    /* NULL, or one per object; see the top of this file */
     struct topology_found *found; /* NULL, or one per object, written before `done`; its shape
                                      leaves out the configured arguments */

@@ -73,7 +73,9 @@ def durable_queues():
 
 
 def message_count(queue):
-    """Ready and unacked messages together."""
+    """Ready and unacked messages together. A parked queue that was never needed has none."""
+    if "parked" in queue and HOME.evaluate(f"{_lookup(queue)}.") == "not_found":
+        return 0
     if HOME.evaluate(f"amqqueue:get_type({_lookup(queue)}).") == "rabbit_quorum_queue":
         return quorum_states(queue)[0].messages
     return int(HOME.evaluate(f"[{{messages, N}}] = rabbit_amqqueue:info({_lookup(queue)}, [messages]), N."))

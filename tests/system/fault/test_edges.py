@@ -289,6 +289,7 @@ def a_queue_that_does_not_confirm_holds_up_no_suspect():
 def a_parked_queue_that_does_not_confirm_is_told_and_gets_no_copies():
     with harness.connect() as connection, _small_frames(), _fresh({"amqp.confirm_timeout": "8s"}) as daemon:
         channel = connection.channel()
+        channel.queue_declare(PARKED, durable=True)
         harness.suspend_queue(PARKED)
         try:
             _publish(channel, 2, headers={"large": "x" * 9000})

@@ -409,6 +409,7 @@ START_TEST(what_cannot_be_parked_stays)
     struct rig *r = rig_with("broker.max_attempts=1");
     start(r);
     ck_assert_int_eq(conf_set(&r->conf, "parked.queue=b.none", NULL), 0);
+    ck_assert_int_eq(conf_set(&r->conf, "amqp.topology=check", NULL), 0);
     live_publish(&r->live, INTAKE, 1, false, (struct text){NULL, 0});
     LIVE_UNTIL(&r->live, stats(r).waiting == 1);
     nack_one(r);

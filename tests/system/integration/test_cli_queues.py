@@ -68,9 +68,9 @@ def parked_list_covers_all_named_queues():
         _park(v, f"{PARKED}.r.1", b"3")
         entries = {"name": "a"}, {"name": "unused"}, {"name": "b", "vhost": w.name}, {"match": "r.*"}
         with _configuration(v, *entries, **PROXY) as config:
-            listed = _run("parked", "list", "--json", config, code=1)
+            listed = _run("parked", "list", "--json", config)
             equal([(one["vhost"], one["queue"]) for one in listed["messages"]], [(v.name, "a"), (w.name, "b")])
-            equal(([one["total"] for one in listed["queues"]], listed["total"]), ([1, None, 1], 2))
+            equal(([one["total"] for one in listed["queues"]], listed["total"]), ([1, 0, 1], 2))
             said = _run("parked", "list", config, f"--vhost={w.name}")
             assert f"queue 'b' in vhost '{w.name}':" in said and "'a'" not in said and "match entry" in said, said
             equal(_run("parked", "show", "1", "--json", config, "--queue=r.1")["payload"], "3")

@@ -85,6 +85,7 @@ class Vhost:
 
     def get(self, queue):
         """Waits for a message, and leaves it unacknowledged: (method, properties, body)."""
+        harness.wait_until(lambda: not harness.is_unneeded(self.channel, queue), what=f"the queue {queue}")
         return harness.wait_until(lambda: (got := self.channel.basic_get(queue))[0] and got, what=f"a message in {queue}")
 
     def queues(self):

@@ -113,6 +113,11 @@ class Site(contextlib.ExitStack):
     def wait_served(self, name, consumers=1, vhost=None):
         self.wait_for(name, vhost, ready=True, passed_through=False, consumers=consumers)
 
+    def wait_holding(self, name):
+        """From then on the queue also gets reports."""
+        self.wait_served(name)
+        harness.wait_until(lambda: self.status(name)["hold"]["state"] == "holding", what=f"that {name} is held")
+
     def ask(self, route, name, vhost=None):
         return self.daemon.http(f"{route}?queue={urllib.parse.quote(name)}&vhost={(vhost or self.home).name}")
 

@@ -1,5 +1,5 @@
 # One daemon with a list of queues.
-foreach name : ['list', 'reload', 'scale', 'sharing']
+foreach name : ['list', 'quotas', 'reload', 'scale', 'sharing']
   test('queues-' + name, with_rabbit, args: [python.full_path(), files('test_@0@.py'.format(name))],
     suite: ['queues', 'integration'], protocol: 'tap', env: live_env, timeout: 300,
     depends: [harbingerd, rpc_server, rpc_client, crowd])

@@ -43,7 +43,9 @@ def metrics_and_log_lines_name_the_queue():
         equal((metrics["harbinger_proxy_connections"], metrics["harbinger_queues"]), (1, 2))
         families = re.findall(r"^# TYPE (\S+)", daemon.http("/metrics")[1], re.M)
         equal([name for name, count in collections.Counter(families).items() if count > 1], [], "repeated families")
-        notes = [line for line in daemon.log().splitlines() if "harbinger.parked.idle" in line]
+        site.worker("idle")
+        site.wait_holding("idle")
+        notes = [line for line in daemon.log().splitlines() if "'harbinger.reports.idle'" in line]
         assert notes and all(f'vhost="{site.home.name}" queue="idle"' in line for line in notes), notes
 
 

@@ -39,7 +39,7 @@ def no_glob_takes_on_a_private_queue():
         wait_until(lambda: daemon.log().count("event=queue.removed") == 2, what="that two queues were looked at and left")
         equal([name for _, name in site.queues()], ["jobs"])
         made = [name for name in site.home.queues() if name not in private and ".replicas." not in name]
-        equal(sorted(made), ["harbinger.parked.jobs", "harbinger.reports.jobs", "jobs"])
+        equal(sorted(made), ["harbinger.reports.jobs", "jobs"])
         equal([path.name for path in site.folder.glob("journal*")], [f"journal.{site.home.name}.jobs.tsv"])
         for name in private:
             publish(site.home, name, [name])
@@ -125,6 +125,9 @@ def each_queue_keeps_its_own_snapshot():
         for name in "a", "b/c":
             site.home.declare(name)
         daemon = site.start([{"name": "a"}, {"name": "b/c"}], {"snapshot.path": site.folder / "predictor.snapshot"})
+        worker = site.worker("a")
+        site.wait_holding("a")
+        worker.close()
         site.home.channel.basic_publish("harbinger.reports", "", '{"key": "/job", "queue": "a", "duration_ms": 5}')
         keys = wait_until(lambda: site.summary("a")["keys"], what="the key")
         equal(daemon.stop(), 0)

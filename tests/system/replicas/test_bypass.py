@@ -114,6 +114,8 @@ def a_glob_that_takes_a_bypassed_queue_on_does_not_hold_it():
 def a_daemon_that_does_not_answer_is_no_success():
     with Group() as group:
         daemon = group.daemon()
+        group.worker(daemon)
+        wait_for(daemon, "hold.state", "holding")
         wait_for(daemon, "replicas.connected", True)
         daemon.signal(signal.SIGSTOP)
         try:

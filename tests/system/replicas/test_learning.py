@@ -144,6 +144,7 @@ def listed_queues_share_one_mailbox_and_keep_their_samples_apart():
 
         def status(daemon, name):
             return json.loads(daemon.http(f"/status?queue={name}")[1])
+        group.channel.basic_consume("q3", lambda *_: None)  # its reports queue is created for a consumer
         first = start()
         harness.wait_until(lambda: status(first, "q3")["reports"]["consuming"], what="the reports consumer")
         group.channel.basic_publish("harbinger.reports", "", '{"key": "p/job", "queue": "q3", "duration_ms": 5}')
