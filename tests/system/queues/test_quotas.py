@@ -15,7 +15,8 @@ def _park_one(site, name):
     site.worker(name)
     site.wait_holding(name)
     publish(site.home, name, range(2))
-    wait_until(lambda: site.home.depth(f"harbinger.parked.{name}") + site.status(name)["broker"]["in_flight"] == 2, what="parking")
+    parked = f"harbinger.parked.{name}"
+    wait_until(lambda: site.home.depth(parked) + site.status(name)["broker"]["in_flight"] == 2, what="parking")
 
 
 def the_reports_queue_comes_with_a_worker_and_goes_with_the_intake():
