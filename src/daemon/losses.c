@@ -6,6 +6,23 @@
 
 #define USUAL_TIMEOUT      (1800 * MONO_S) /* the default of intake.delivery_timeout */
 #define LONGEST_TIMEOUT_MS (INT64_C(365) * 24 * 3600 * 1000)
+/* The proxy looks for overdue jobs once a second. */
+#define OVERRUN_LASTS (3 * MONO_S)
+
+/* With a smaller age, jobs that are delivered after the loss could exceed it. */
+bool losses_note_overrun(struct losses *h, const struct loss *why, mono_t now)
+{
+    if (why->kind != LOSS_CANCEL || why->unacked_for < OVERRUN_LASTS)
+        return false;
+    h->overrun = why->unacked_for;
+    h->overrun_until = now + OVERRUN_LASTS;
+    return true;
+}
+
+mono_t losses_overrun(const struct losses *h, mono_t now)
+{
+    return now < h->overrun_until ? h->overrun : 0;
+}
 
 /* The default of the option is only a guess, because a node can be configured otherwise. */
 mono_t losses_certain_timeout(const struct losses *h, const struct queue_facts *facts,

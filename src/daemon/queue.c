@@ -41,6 +41,12 @@ static void on_lost(void *ctx, const struct loss *why)
     struct queue *q = ctx;
     enum intake_loss loss =
         losses_note(&q->losses, why, facts_of(q)->type, link_server_version(q->options.consume));
+    /* A doubt would pass the workers, and RabbitMQ would give them the running jobs again. */
+    if (loss == INTAKE_LOSS_MAYBE_GONE && q->sm.state == QUEUE_RUNNING &&
+        losses_note_overrun(&q->losses, why, clock_now())) {
+        survey_look(&q->survey);
+        loss = INTAKE_LOSS_OTHER;
+    }
     if (loss != INTAKE_LOSS_OTHER)
         doubt(q, loss == INTAKE_LOSS_GONE);
     else

@@ -1,6 +1,8 @@
 /* Tells the intake what kind of queue it consumes, and reports when it has to take less than it could. */
 #include "daemon/queue_internal.h"
 
+#include "io/os/clock.h"
+
 #include <stdio.h>
 #include <string.h>
 
@@ -73,6 +75,9 @@ void queue_describe_to_intake(struct queue *q)
         .consumer_timeout = q->consumer_timeout,
         .renew_after = q->renew_after,
     };
+    mono_t overrun = losses_overrun(&q->losses, clock_now());
+    if (overrun > 0 && queue_can_hold(q))
+        q->consumer_timeout = overrun; /* for the proxy alone */
     update_limited(q, &queue);
     intake_set_queue(q->intake, &queue);
 }

@@ -30,7 +30,8 @@ static void set_on_demand(struct queue *q, bool on_demand)
 static int consume_reports(struct queue *q)
 {
     struct reports_options o = {.queue = q->options.conf->reports.queue,
-                                .exchange = q->options.conf->reports.exchange, .pipeline = q->pipeline,
+                                .exchange = q->options.conf->reports.exchange,
+                                .pipeline = q->pipeline,
                                 .on_change = steering_review_soon,
                                 .ctx = q};
     set_on_demand(q, false); /* from now on a check brings it back */

@@ -91,11 +91,21 @@ static void on_closed(void *ctx, const struct loss *why)
     consumer_leave(c);
 }
 
+static bool note_age(void *ctx, void *owner, mono_t since)
+{
+    struct loss *why = ctx;
+    why->unacked_for = clock_now() - since;
+    return false; /* the others are younger */
+}
+
 static void on_cancel(void *ctx)
 {
     struct consumer *c = ctx;
     struct loss why = {.kind = LOSS_CANCEL};
-    snprintf(why.text, sizeof why.text, "queue '%.200s' was deleted or moved", c->queue);
+    bool may_be_timeout = server_version_at_least(link_server_version(c->link), 4, 3);
+    snprintf(why.text, sizeof why.text, "queue '%.180s' was deleted or moved%s", c->queue,
+             may_be_timeout ? ", or its consumer timeout has passed" : "");
+    settle_each(&c->settle, note_age, &why);
     life_enter(&c->life);
     go_down(c, &why);
     consumer_leave(c);

@@ -7,6 +7,7 @@
 #define HARBINGER_IO_AMQP_LOSS_H
 
 #include "base/log.h"
+#include "base/mono.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -23,7 +24,7 @@
     X(LOSS_CONNECTION, "connection closed by the broker") /* code and text are the broker's */ \
     X(LOSS_CHANNEL, "channel closed by the broker")       /* the connection lives on */        \
     X(LOSS_BESIDE, "lost beside a message that the broker refused")                            \
-    X(LOSS_CANCEL, "consumer cancelled by the broker") /* its queue is gone or moved */        \
+    X(LOSS_CANCEL, "consumer cancelled by the broker") /* its queue is gone, or a timeout */   \
     X(LOSS_CHANNELS, "no channel number left")         /* channel_max, ours or its own */      \
     X(LOSS_NOMEM, "out of memory")
 
@@ -35,8 +36,9 @@ enum loss_kind {
 
 struct loss {
     enum loss_kind kind;
-    uint16_t code;  /* AMQP reply code (404, 406, 320, ...); 0 where the broker said nothing */
-    char text[256]; /* terminated; the broker's words or ours; never holds a password */
+    uint16_t code;      /* AMQP reply code (404, 406, 320, ...); 0 where the broker said nothing */
+    char text[256];     /* terminated; the broker's words or ours; never holds a password */
+    mono_t unacked_for; /* with LOSS_CANCEL: the age of the oldest unacked delivery, or 0 */
 };
 
 /* "access refused", ... Never NULL. */

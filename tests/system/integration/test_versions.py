@@ -2,8 +2,8 @@
 import json
 import tempfile
 
-from later_rabbit import LaterRabbit
 from vhost import INTAKE, PARKED, QUORUM, RELEASED_PERMISSIONS, REPORTS, WORK, Daemon, Vhost, harness
+from later_rabbit import LaterRabbit
 
 equal = harness.equal
 

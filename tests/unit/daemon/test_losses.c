@@ -73,10 +73,27 @@ START_TEST(a_cancel_means_that_the_queue_is_gone_unless_it_may_be_a_timeout)
 }
 END_TEST
 
+START_TEST(the_age_at_a_cancel_is_a_timeout_for_a_moment)
+{
+    const mono_t now = 9000 * MONO_S;
+    history = (struct losses){0};
+    struct loss cancel = {.kind = LOSS_CANCEL, .unacked_for = MONO_S};
+    ck_assert(!losses_note_overrun(&history, &cancel, now));
+    ck_assert_int_eq(losses_overrun(&history, now), 0);
+    cancel.unacked_for = 1800 * MONO_S;
+    ck_assert(losses_note_overrun(&history, &cancel, now));
+    ck_assert_int_eq(losses_overrun(&history, now + 2 * MONO_S), 1800 * MONO_S);
+    ck_assert_int_eq(losses_overrun(&history, now + 3 * MONO_S), 0);
+}
+END_TEST
+
 Suite *suite(void)
 {
-    const TTest *const tests[] = {
-        a_refusal_is_remembered, only_a_certain_timeout_is_enforced, other_texts_name_no_timeout,
-        a_cancel_means_that_the_queue_is_gone_unless_it_may_be_a_timeout, NULL};
+    const TTest *const tests[] = {a_refusal_is_remembered,
+                                  only_a_certain_timeout_is_enforced,
+                                  other_texts_name_no_timeout,
+                                  a_cancel_means_that_the_queue_is_gone_unless_it_may_be_a_timeout,
+                                  the_age_at_a_cancel_is_a_timeout_for_a_moment,
+                                  NULL};
     return suite_of("losses", tests);
 }

@@ -6,7 +6,8 @@ import struct
 import threading
 
 METHOD = 1
-START, EXCHANGE_DECLARE, QUEUE_DECLARE = (struct.pack(">HH", *ids) for ids in ((10, 10), (40, 10), (50, 10)))
+START, EXCHANGE_DECLARE, QUEUE_DECLARE, CANCEL, DELIVER = (
+    struct.pack(">HH", *ids) for ids in ((10, 10), (40, 10), (50, 10), (60, 30), (60, 60)))
 
 
 class LaterRabbit:
@@ -17,6 +18,7 @@ class LaterRabbit:
 
     def __init__(self, upstream_port, version, passive=""):
         self.upstream_port, self.version, self.passive = upstream_port, version.encode(), passive
+        self.latest_delivery, self.between_frames = None, threading.Lock()
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.port = self.listener.getsockname()[1]
         threading.Thread(target=self._serve, daemon=True).start()
@@ -27,6 +29,13 @@ class LaterRabbit:
     def __exit__(self, *_):
         self.listener.shutdown(socket.SHUT_RDWR)
         self.listener.close()
+
+    def time_out(self):
+        """Cancels the consumer of the latest delivery, as RabbitMQ 4.3 does after a consumer timeout."""
+        client, channel, tag = self.latest_delivery
+        method = CANCEL + tag + b"\x01"
+        with self.between_frames:
+            client.sendall(bytes([METHOD]) + channel + struct.pack(">I", len(method)) + method + b"\xce")
 
     def _serve(self):
         with contextlib.suppress(OSError):
@@ -43,7 +52,10 @@ class LaterRabbit:
                 rest = bytearray(stream.read(struct.unpack(">I", head[3:])[0] + 1))
                 if head[0] == METHOD:
                     self._edit(rest)
-                sink.sendall(head + rest)
+                    if rest.startswith(DELIVER):
+                        self.latest_delivery = sink, head[1:3], bytes(rest[4:5 + rest[4]])
+                with self.between_frames if greeting_bytes == 0 else contextlib.nullcontext():
+                    sink.sendall(head + rest)
         with contextlib.suppress(OSError):
             sink.shutdown(socket.SHUT_RDWR)
 

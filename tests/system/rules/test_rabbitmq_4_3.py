@@ -1,0 +1,95 @@
+"""What the daemon does in the place of RabbitMQ 4.3. A relay makes the test's older node announce that version.
+
+The expectations come from RabbitMQ's source, so these tests have no control.
+"""
+import time
+import urllib.parse
+
+from stage import QUORUM, Job, equal, harness, proxied, wait_until
+from later_rabbit import LaterRabbit
+
+LEAST_OVERRUN_S = 3  # the daemon takes no younger delivery for the cause of a cancel
+
+
+def _start(stage, settings=None):
+    port = urllib.parse.urlsplit(harness.AMQP).port
+    relay = stage.enter_context(LaterRabbit(port, "4.3.5"))
+    stage.start(settings, uri=harness.AMQP.replace(f":{port}", f":{relay.port}"))
+    return relay
+
+
+def _wait_state(stage, state):
+    wait_until(lambda: stage.daemon.status()["hold"]["state"] == state, what=lambda: stage.daemon.status()["hold"])
+
+
+def _busy_worker(stage):
+    """Its job is old enough to explain a cancel."""
+    worker = stage.worker()
+    _wait_state(stage, "holding")
+    stage.publish(["slow"])
+    wait_until(worker.poll, what="a delivery")
+    time.sleep(LEAST_OVERRUN_S)
+    return worker
+
+
+def _expect_handover(stage, channel, overrun, other):
+    """Another worker gets the overrun job. The late ack of the first one is no error, and does not end that job."""
+    again = other.take()
+    equal((again.body, again.redelivered), (overrun.body, True))
+    overrun.ack()
+    channel.queue_declare(stage.intake, passive=True)
+    again.requeue()
+    equal(other.work(1), [overrun.body])
+    stage.expect_empty()
+
+
+@proxied(QUORUM)
+def a_worker_that_overruns_its_own_timeout_is_cancelled(stage):
+    stage.declare()
+    _start(stage)
+    channel, jobs, cancels = stage.channel(), [], []
+    channel.add_on_cancel_callback(cancels.append)
+    channel.basic_consume(stage.intake, lambda *delivery: jobs.append(Job(*delivery)), arguments={"x-consumer-timeout": 200})
+    _wait_state(stage, "holding")
+    stage.publish(["slow"])
+    wait_until(lambda: channel.connection.process_data_events(0.01) or cancels, what="basic.cancel")
+    equal([job.body for job in jobs], ["slow"])
+    _expect_handover(stage, channel, jobs[0], stage.worker())
+
+
+@proxied(QUORUM)
+def a_timeout_that_nobody_has_announced_frees_the_job(stage):
+    stage.declare()
+    relay = _start(stage, {"intake.channels": 1})
+    stuck = _busy_worker(stage)
+    healthy = stage.worker()
+    relay.time_out()
+    stuck.wait_cancelled()
+    _expect_handover(stage, stuck.channel, stuck.take(), healthy)
+    assert "event=queue.passes" not in stage.daemon.log().partition("event=consumer.down")[2]
+
+
+@proxied(QUORUM)
+def a_deletion_is_not_mistaken_for_a_timeout(stage):
+    stage.declare()
+    _start(stage)
+    _busy_worker(stage)
+    idle = stage.worker()
+    stage.direct.queue_delete(stage.intake)
+    idle.wait_cancelled()
+
+
+@proxied(QUORUM)
+def delayed_retry_passes_the_workers(stage):
+    arguments = {"x-delayed-retry-type": "failed", "x-delayed-retry-min": 1000}
+    stage.declare(arguments)
+    _start(stage, {"amqp.topology": "off"})  # the older node does not compare these arguments, so probes would deny them
+    stage.declare(arguments, stage.channel())
+    worker = stage.worker()
+    wait_until(lambda: "delayed retry" in stage.daemon.status()["hold"]["reason"], what=lambda: stage.daemon.status()["hold"])
+    _wait_state(stage, "passing")
+    stage.publish(["job"])
+    equal(worker.work(1), ["job"])
+
+
+harness.main(globals())
