@@ -189,7 +189,7 @@ struct conf {
         struct conf_numbers weights; /* empty: strict; else one per level */
         enum conf_pause pause_when_behind;
         mono_t ttl;            /* 0 = for ever */
-        uint64_t max_attempts; /* 0 = the delivery limit, or CONF_USUAL_ATTEMPTS */
+        uint64_t max_attempts; /* 0 = not set; see conf_forwards_retries */
         mono_t lease;          /* 0 = no limit */
         bool extendable_leases;
         mono_t history;
@@ -438,6 +438,9 @@ void conf_predictor_options(const struct conf *c, struct hb_predictor_options *o
 
 /* Section `broker` and levels as the broker takes them; the seed stays 0. */
 void conf_broker_options(const struct conf *c, struct hb_broker_options *out);
+
+/* Whether the requeues of workers at the proxy go to RabbitMQ, which then judges the retries. */
+bool conf_forwards_retries(const struct conf *c);
 
 /* Whether one of the addresses in amqp.uri is over TLS. */
 bool conf_has_tls(const struct conf *c);

@@ -51,3 +51,8 @@ void conf_broker_options(const struct conf *c, struct hb_broker_options *out)
     out->dead_overflow =
         c->broker.dead_overflow == CONF_DEAD_REFUSE ? HB_DEAD_REFUSE_SUBMITS : HB_DEAD_DROP_OLDEST;
 }
+
+bool conf_forwards_retries(const struct conf *c)
+{
+    return c->proxy.listen[0] != '\0' && c->broker.max_attempts == 0;
+}

@@ -182,8 +182,9 @@ static const struct conf_option rows[] = {
     {ROW("broker.ttl", DURATION, broker.ttl, "0"), RANGE("0", "365d"),
      HELP("A job that has no expiration of its own is parked if it is not handled within this time. 0 means no limit.")},
     {ROW("broker.max_attempts", U64, broker.max_attempts, "0"), RANGE("0", "1000000"),
-     HELP("A job is parked after this many failed attempts. With 0, the intake's delivery limit applies if it has one. "
-          "Otherwise the limit is 3, but no job is parked in shadow mode, or while many jobs fail and none succeeds.")},
+     HELP("A job is parked after this many failed attempts. With 0, RabbitMQ judges the retries of AMQP workers, as it "
+          "does without Harbinger. A gRPC worker's job then gets as many attempts as the intake's delivery limit allows, or 3 "
+          "if it has none.")},
     {ROW("broker.lease", DURATION, broker.lease, "30s"), RANGE("0", "365d"),
      HELP("Time that a gRPC worker has for a job before the attempt counts as failed. 0 means no limit. An AMQP worker keeps "
           "a job for as long as its connection lasts.")},

@@ -63,6 +63,9 @@ void queue_describe_to_intake(struct queue *q)
         .quorum = facts->type == TOPOLOGY_QUORUM,
         .has_limit = facts->has_delivery_limit && !unlimited,
         .limit = facts->delivery_limit > 0 ? (uint64_t)facts->delivery_limit : 0,
+        .judges = queue_can_hold(q) && conf_forwards_retries(q->options.conf),
+        .returns_last =
+            facts->type == TOPOLOGY_QUORUM && version.major < 4 && !facts->has_delivery_limit,
         .auto_delete =
             facts->auto_delete && !queue_can_hold(q), /* core/hold keeps a subscription itself */
         .single_active = facts->single_active,

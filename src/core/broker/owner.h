@@ -37,6 +37,10 @@ void broker_estimate_anew(struct hb_broker *b);
 /* The owner of a delivery that is in flight, or NULL. */
 void *broker_owner_of(struct hb_broker *b, const struct hb_settlement *s);
 
+/* Ends a delivery whose retry is the owner's business, and withdraws the message without an `ended` event. `failed` says
+ * whether the attempt counts as by hb_broker_nack or as by hb_broker_return. The results are those of hb_broker_return. */
+int broker_hand_back(struct hb_broker *b, const struct hb_settlement *s, bool failed, int64_t now);
+
 /* What becomes of a message that comes back from a consumer. */
 struct broker_retry {
     uint32_t failures; /* its failed attempts from now on */

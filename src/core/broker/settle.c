@@ -143,6 +143,26 @@ int hb_broker_nack(struct hb_broker *b, const struct hb_settlement *s, int64_t n
     return r;
 }
 
+int broker_hand_back(struct hb_broker *b, const struct hb_settlement *s, bool failed, int64_t now)
+{
+    struct attempt *a;
+    broker_see(b, now);
+    int r = broker_find_attempt(b, s, NULL, &a);
+    if (a != NULL) {
+        struct hb_message *m = failed ? end_failed(b, a, s->duration_ms, HISTORY_NACKED)
+                                      : broker_end_attempt(b, a, HISTORY_NACKED);
+        b->count.nacked += failed;
+        b->count.retried += failed;
+        b->count.returned += !failed;
+        policy_drop(b->policy, &m->policy, b->now);
+        broker_tell_fate(b, m, BROKER_WITHDRAWN, -1);
+        broker_unclaim(b, m);
+        record_free(m);
+    }
+    broker_leave(b);
+    return r;
+}
+
 int hb_broker_reject(struct hb_broker *b, const struct hb_settlement *s, int64_t now)
 {
     static const enum history_ending rejected = HISTORY_REJECTED;

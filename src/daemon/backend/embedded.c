@@ -38,6 +38,10 @@ static void on_tick(evutil_socket_t fd, short what, void *ctx)
     mono_t now = clock_now();
     mono_t next = hb_broker_tick(broker_of(b), now);
     embedded_review_retries(b);
+    if (b->awaits_return) {
+        b->awaits_return = false;
+        notifier_notify(scheduler_available(b->scheduler));
+    }
     hb_broker_stats(broker_of(b), &s);
     if (s.waiting + s.in_flight > 0)
         arm(b, next > now ? next - now : 0);
@@ -155,7 +159,7 @@ static void suspend(struct backend *backend, struct delivery *d)
 
 static void resume(struct backend *backend, struct delivery *d)
 {
-    if (d->cookie != NULL && !d->deferred && !d->exhausted)
+    if (d->cookie != NULL && !d->deferred)
         hb_broker_release(broker_of(embedded_of(backend)), d->cookie);
 }
 

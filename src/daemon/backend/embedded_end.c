@@ -1,10 +1,13 @@
 #include "daemon/backend/embedded_internal.h"
+#include "daemon/intake/message_job.h"
 #include "io/amqp/link.h"
+#include "io/os/clock.h"
 
 #include <event2/event.h>
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 /* ---- parking ---- */
 
@@ -14,7 +17,19 @@ struct dead_letter {
     struct delivery *delivery;
     struct parking_job job;
     enum delivery_outcome once_parked;
+    char key[];
 };
+
+/* Writes the job's key as the header x-harbinger-key has it, and returns its length. */
+static size_t print_key(const struct embedded *b, const struct delivery *d,
+                        char out[KEY_PRINT_BYTES])
+{
+    const struct conf *c = b->context.conf;
+    struct job job = message_job(&d->message, c->intake.queue, c->work.queue);
+    struct decision decision;
+    pipeline_decide(b->context.pipeline, &job, clock_now(), &decision);
+    return key_print(&decision.key, out);
+}
 
 static void dead_letter_free(struct dead_letter *letter)
 {
@@ -47,11 +62,15 @@ static bool is_useless(void *ctx, struct parking_job *job)
 bool embedded_park(struct embedded *b, struct delivery *d, const char *why,
                    enum delivery_outcome once_parked)
 {
-    struct dead_letter *letter = malloc(sizeof *letter);
+    char key[KEY_PRINT_BYTES];
+    size_t n_key = print_key(b, d, key);
+    struct dead_letter *letter = malloc(sizeof *letter + n_key);
     if (letter == NULL)
         return false;
     *letter =
         (struct dead_letter){.delivery = d, .job = {.delivery = d}, .once_parked = once_parked};
+    memcpy(letter->key, key, n_key);
+    letter->job.key = (struct text){letter->key, n_key};
     list_init(&letter->job.lane);
     list_push_back(&b->dead_letters, &letter->all);
     parking_put(b->parking, &letter->job, why);
@@ -63,6 +82,17 @@ static void park_dead(struct embedded *b, struct delivery *d, const struct hb_en
     char why[1400];
     snprintf(why, sizeof why, "%s: %s", hb_dead_reason_name(end->reason), end->details);
     if (!embedded_park(b, d, why, DELIVERY_ACK))
+        delivery_settle(d, DELIVERY_REQUEUE);
+}
+
+/* RabbitMQ would dead-letter or drop the job. Unless it is certain to arrive somewhere, a copy is parked first. */
+static void end_at_delivery_limit(struct embedded *b, struct delivery *d)
+{
+    char why[120];
+    snprintf(why, sizeof why, "delivery_limit: workers have returned it %u times", d->returns);
+    if (b->context.facts->has_dead_letters && !d->misrouted)
+        delivery_settle(d, DELIVERY_DISCARD);
+    else if (!embedded_park(b, d, why, DELIVERY_DISCARD))
         delivery_settle(d, DELIVERY_REQUEUE);
 }
 
@@ -106,16 +136,22 @@ static bool has_outlived_broker_ttl(const struct embedded *b, const struct deliv
            !delivery_is_expired(d, now);
 }
 
-void embedded_on_ended(void *ctx, void *owner, const struct hb_end *end, int64_t now)
+/* The broker has let go of the job. */
+static void take_out(struct embedded *b, struct delivery *d)
 {
-    struct embedded *b = ctx;
-    struct delivery *d = owner;
     retries_forget(d);
     d->cookie = NULL;
     b->n_deliveries--;
     delivery_set_in_hand(d, false);
     if (b->refused)
         event_active(b->room, EV_TIMEOUT, 0);
+}
+
+void embedded_on_ended(void *ctx, void *owner, const struct hb_end *end, int64_t now)
+{
+    struct embedded *b = ctx;
+    struct delivery *d = owner;
+    take_out(b, d);
     if (end->how == HB_ENDED_ACKED) {
         b->succeeded = true;
         delivery_settle(d, DELIVERY_ACK);
@@ -124,12 +160,52 @@ void embedded_on_ended(void *ctx, void *owner, const struct hb_end *end, int64_t
     } else if (end->reason == HB_DEAD_TTL_EXPIRED && !has_outlived_broker_ttl(b, d, now)) {
         b->n_expired++;
         delivery_expire(d);
+    } else if (end->reason == HB_DEAD_MAX_RETRIES && embedded_retry_rules(b).is_delivery_limit) {
+        end_at_delivery_limit(b, d);
     } else {
         park_dead(b, d, end);
     }
 }
 
-/* ---- retries ---- */
+/* ---- retries that RabbitMQ judges ---- */
+
+enum { MANY_RETURNS = 5 };
+
+#define WARN_EVERY (60 * MONO_S)
+
+static void warn_if_it_keeps_coming_back(struct embedded *b, const struct delivery *d)
+{
+    const struct queue_facts *facts = b->context.facts;
+    char key[KEY_PRINT_BYTES];
+    mono_t now = clock_now();
+    if (d->returns + 1 < MANY_RETURNS || now < b->may_warn_at ||
+        (facts->has_delivery_limit && facts->delivery_limit >= 0))
+        return;
+    b->may_warn_at = now + WARN_EVERY;
+    log_event(b->context.log, LOG_WARN, "job.keeps_returning",
+              "queue=" LOG_Q " key=%.*s returns=%u fix=" LOG_Q, b->context.conf->intake.queue,
+              (int)print_key(b, d, key), key, d->returns + 1u,
+              "if the job cannot succeed, set broker.max_attempts to park it, or give the queue a "
+              "delivery limit");
+}
+
+void embedded_pass_on(void *ctx, struct delivery *d, bool by_nack)
+{
+    struct embedded *b = ctx;
+    take_out(b, d);
+    warn_if_it_keeps_coming_back(b, d);
+    delivery_return(d, by_nack);
+}
+
+/* At its delivery limit, RabbitMQ would dead-letter a misrouted copy with the wrong routing key. */
+bool embedded_retries_here(void *ctx, const struct delivery *d)
+{
+    const struct embedded *b = ctx;
+    return !conf_forwards_retries(b->context.conf) ||
+           (d->misrouted && embedded_retry_rules(b).is_delivery_limit);
+}
+
+/* ---- retries that Harbinger counts ---- */
 
 struct retry_rules embedded_retry_rules(const struct embedded *b)
 {
@@ -149,33 +225,6 @@ struct broker_retry embedded_judge(void *ctx, void *owner, bool failed)
     return retries_judge(&b->retries, &rules, owner, failed);
 }
 
-/* RabbitMQ would dead-letter or drop the job. Unless it is certain to arrive somewhere, a copy is parked first. */
-static void end_exhausted(struct embedded *b, struct delivery *d)
-{
-    char why[120];
-    snprintf(why, sizeof why, "delivery_limit: workers have returned it %u times", d->returns);
-    if (!embedded_withdraw(&b->backend, d))
-        return;
-    if (b->context.facts->has_dead_letters && !d->misrouted)
-        delivery_settle(d, DELIVERY_DISCARD);
-    else if (!embedded_park(b, d, why, DELIVERY_DISCARD))
-        delivery_settle(d, DELIVERY_REQUEUE);
-    if (b->refused)
-        event_active(b->room, EV_TIMEOUT, 0);
-}
-
-static void end_all_exhausted(struct embedded *b)
-{
-    struct list *apart = &b->retries.streak;
-    b->retries.has_exhausted = false;
-    for (struct list *node = apart->next, *next; node != apart; node = next) {
-        struct delivery *d = LIST_ENTRY(node, struct delivery, link);
-        next = node->next;
-        if (d->exhausted)
-            end_exhausted(b, d);
-    }
-}
-
 static void release_deferred(struct embedded *b)
 {
     struct list *apart = &b->retries.streak;
@@ -191,8 +240,6 @@ static void release_deferred(struct embedded *b)
 void embedded_review_retries(struct embedded *b)
 {
     struct retries *r = &b->retries;
-    if (r->has_exhausted)
-        end_all_exhausted(b);
     if (b->succeeded)
         retries_note_success(r, &b->all);
     b->succeeded = false;

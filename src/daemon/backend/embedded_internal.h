@@ -25,8 +25,10 @@ struct embedded {
     struct retries retries;
     struct list dead_letters; /* struct dead_letter */
     bool draining;
-    bool refused;   /* the scheduler has refused a job, so the intakes wait for room */
-    bool succeeded; /* a job has, since the retries were last reviewed */
+    bool refused;       /* the scheduler has refused a job, so the intakes wait for room */
+    bool succeeded;     /* a job has, since the retries were last reviewed */
+    bool awaits_return; /* workers were refused a job, so that a returned one can go first */
+    mono_t may_warn_at; /* about a job that keeps coming back */
     uint64_t n_expired;
     size_t n_deliveries; /* in the scheduler */
 };
@@ -55,6 +57,9 @@ struct retry_rules embedded_retry_rules(const struct embedded *b);
 struct broker_retry embedded_judge(void *ctx, void *owner, bool failed);
 void embedded_reject(struct embedded *b, struct delivery *d);
 void embedded_on_ended(void *ctx, void *owner, const struct hb_end *end, int64_t now);
+/* These two are as in struct job_source. */
+bool embedded_retries_here(void *ctx, const struct delivery *d);
+void embedded_pass_on(void *ctx, struct delivery *d, bool by_nack);
 /* Carries out what the broker's callbacks could only decide. Call it after workers have used the broker. */
 void embedded_review_retries(struct embedded *b);
 int embedded_start_parking(struct embedded *b) MUST_CHECK;

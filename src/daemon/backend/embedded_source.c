@@ -12,8 +12,6 @@ static void on_returned(void *ctx)
     struct embedded *b = ctx;
     if (intake_of(b) != NULL)
         intake_suspend_awaited(intake_of(b));
-    if (b->retries.has_exhausted)
-        embedded_review_retries(b);
 }
 
 static void on_used(void *ctx)
@@ -90,11 +88,14 @@ static void hold(void *ctx, struct rpc_hold *out)
                              c->hold_reason != NULL ? c->hold_reason : ""};
 }
 
-static bool ignores_nacks(void *ctx)
+/* Where the queue's order counts, no job may overtake one that a worker has just returned. */
+static bool awaits_return(void *ctx)
 {
-    const struct embedded *b = ctx;
-    return server_version_at_least(link_server_version(b->context.consume), 4, 3) &&
-           embedded_retry_rules(b).has_delivery_limit;
+    struct embedded *b = ctx;
+    bool awaits = intake_of(b) != NULL && intake_expects_return(intake_of(b)) &&
+                  embedded_retry_rules(b).in_order;
+    b->awaits_return = b->awaits_return || awaits;
+    return awaits;
 }
 
 void embedded_make_source(struct embedded *b)
@@ -113,7 +114,9 @@ void embedded_make_source(struct embedded *b)
                                     .deleted = on_deleted,
                                     .declared = on_declared,
                                     .describe = describe,
-                                    .ignores_nacks = ignores_nacks,
+                                    .retries_here = embedded_retries_here,
+                                    .pass_on = embedded_pass_on,
+                                    .awaits_return = awaits_return,
                                     .ctx = b};
     b->backend.source = &b->source;
 }

@@ -16,11 +16,11 @@ struct retry_rules retry_rules_of(const struct conf *c, const struct queue_facts
         return rules;
     if (facts->has_delivery_limit && (facts->delivery_limit >= 0 || !from_4)) {
         int64_t limit = facts->delivery_limit > 0 ? facts->delivery_limit : 0;
-        rules.has_delivery_limit = true;
-        rules.delivery_limit = limit < UINT32_MAX ? (uint32_t)limit : UINT32_MAX;
+        rules.is_delivery_limit = true;
+        rules.max_attempts = limit < UINT16_MAX ? (uint32_t)limit + 1 : 0;
     } else if (!facts->has_delivery_limit && facts->type == TOPOLOGY_QUORUM && from_4) {
-        rules.has_delivery_limit = true;
-        rules.delivery_limit = DEFAULT_DELIVERY_LIMIT;
+        rules.is_delivery_limit = true;
+        rules.max_attempts = DEFAULT_DELIVERY_LIMIT + 1;
         /* A policy may have raised the limit, so that the jobs would survive an outage. */
         rules.spares_outages = !facts->policies_known && !rules.in_order;
     } else if (c->mode != CONF_MODE_SHADOW) {
@@ -41,12 +41,6 @@ bool retries_is_outage(const struct retries *r)
     return r->n_failing >= OUTAGE_JOBS;
 }
 
-static void keep_apart(struct retries *r, struct delivery *d)
-{
-    list_remove(&d->link);
-    list_push_back(&r->streak, &d->link);
-}
-
 static void forgive_streak(struct retries *r)
 {
     for (struct list *node = r->streak.next; node != &r->streak; node = node->next) {
@@ -62,7 +56,8 @@ static void join_streak(struct retries *r, struct delivery *d)
     if (d->in_streak)
         return;
     d->in_streak = true;
-    keep_apart(r, d);
+    list_remove(&d->link);
+    list_push_back(&r->streak, &d->link);
     if (r->n_failing < OUTAGE_JOBS && ++r->n_failing == OUTAGE_JOBS)
         forgive_streak(r);
 }
@@ -83,30 +78,17 @@ static bool count_failure(struct retries *r, const struct retry_rules *rules, st
     return true;
 }
 
-/* A job that was returned without having been started may have been in a worker's prefetch only because Harbinger
- * changed the order. Such a return ends no job. */
-static bool exceeds_limit(const struct retry_rules *rules, const struct delivery *d, bool counted)
-{
-    return (counted || rules->in_order) && d->returns > rules->delivery_limit;
-}
-
 struct broker_retry retries_judge(struct retries *r, const struct retry_rules *rules,
                                   struct delivery *d, bool failed)
 {
-    bool has_limit = rules->has_delivery_limit || rules->max_attempts > 0;
-    bool counted = failed && has_limit && count_failure(r, rules, d);
+    bool counted = failed && rules->max_attempts > 0 && count_failure(r, rules, d);
     if (d->returns < d->failures) /* gRPC workers' failures are counted only here */
         d->returns = d->failures;
-    struct broker_retry retry = {.failures = d->failures, .keeps_place = rules->in_order};
-    if (rules->has_delivery_limit && exceeds_limit(rules, d, counted)) {
-        d->exhausted = r->has_exhausted = retry.held = true;
-        keep_apart(r, d);
-        return retry;
-    }
-    bool by_attempts = counted && !rules->has_delivery_limit;
-    retry.dies = by_attempts && d->failures >= rules->max_attempts;
-    bool is_last = by_attempts && d->failures + 1u == rules->max_attempts && d->streak_failures > 0;
-    bool repeats = rules->has_delivery_limit && d->streak_failures >= CONF_USUAL_ATTEMPTS - 1;
+    struct broker_retry retry = {.failures = d->failures,
+                                 .dies = counted && d->failures >= rules->max_attempts,
+                                 .keeps_place = rules->in_order};
+    bool is_last = counted && d->failures + 1u == rules->max_attempts && d->streak_failures > 0;
+    bool repeats = rules->is_delivery_limit && d->streak_failures >= CONF_USUAL_ATTEMPTS - 1;
     if (failed && !retry.dies && rules->spares_outages &&
         (is_last || repeats || retries_is_outage(r)))
         d->deferred = r->has_deferred = retry.held = true;
@@ -119,7 +101,7 @@ static void let_go(struct retries *r, struct list *to)
     for (struct list *node = r->streak.next, *next; node != &r->streak; node = next) {
         struct delivery *d = LIST_ENTRY(node, struct delivery, link);
         next = node->next;
-        if (!d->in_streak && !d->deferred && !d->exhausted) {
+        if (!d->in_streak && !d->deferred) {
             list_remove(node);
             list_push_back(to, node);
         }
@@ -150,6 +132,6 @@ void retries_released(struct retries *r, struct list *to)
 void retries_forget(struct delivery *d)
 {
     list_remove(&d->link);
-    d->in_streak = d->deferred = d->exhausted = false;
+    d->in_streak = d->deferred = false;
     d->streak_failures = 0;
 }

@@ -1,9 +1,10 @@
 /*
- * Decides what becomes of a job that a worker gives back, for `backend: harbinger`. The module is pure.
+ * Counts the attempts of jobs that Harbinger retries itself: those of gRPC workers, and all if broker.max_attempts is set.
+ * RabbitMQ judges the others (intake/returns.c). The module is pure.
  *
- * A queue's delivery limit is applied as RabbitMQ applies it. Without one, a job is parked after a few failed
- * attempts, so that it cannot block the workers for ever. But when the workers' database is down, every job fails,
- * and none of them is to blame. So a failure counts only if it says something about the job:
+ * Without that option, a job gets the attempts that the queue's delivery limit allows, or else a few. But when the workers'
+ * database is down, every job fails, and none of them is to blame. So a failure counts only if it says something about
+ * the job:
  *
  *   - The jobs that have failed since the latest success are the *streak*.
  *   - Before a job of the streak gets its last attempt, it is *deferred*: the other waiting jobs go first.
@@ -27,17 +28,17 @@ enum { OUTAGE_JOBS = 5 };
 struct retry_rules {
     uint32_t max_attempts; /* 0: no limit */
     bool spares_outages;
-    bool has_delivery_limit; /* it takes the place of max_attempts */
-    uint32_t delivery_limit;
-    bool in_order; /* a job keeps its place, and every return counts */
+    bool
+        is_delivery_limit; /* max_attempts comes from the queue, whose dead letters then get the job */
+    bool in_order;         /* a job keeps its place */
 };
 
 struct retries {
-    struct list
-        streak; /* struct delivery, by its `link`; the jobs of the streak, and the deferred and exhausted ones */
+    /* struct delivery, by its `link`: the jobs of the streak, and the deferred ones */
+    struct list streak;
     uint32_t n_failing; /* the length of the streak, with the jobs that have ended since */
-    bool has_deferred, has_exhausted; /* `streak` may have such jobs */
-    bool may_release; /* a job has succeeded, so the deferred ones need not wait any longer */
+    bool has_deferred;  /* `streak` may have such jobs */
+    bool may_release;   /* a job has succeeded, so the deferred ones need not wait any longer */
 };
 
 struct retry_rules retry_rules_of(const struct conf *c, const struct queue_facts *facts,
@@ -46,12 +47,11 @@ struct retry_rules retry_rules_of(const struct conf *c, const struct queue_facts
 void retries_init(struct retries *r);
 bool retries_is_outage(const struct retries *r);
 
-/* Updates the job's counts, and may move it from its list to r->streak. A job that has exceeded the delivery limit
- * is held and marked `exhausted`, and the caller must end it. */
+/* Updates the job's counts, and may move it from its list to r->streak. */
 struct broker_retry retries_judge(struct retries *r, const struct retry_rules *rules,
                                   struct delivery *d, bool failed);
 
-/* Ends the streak. Its jobs move to `to`, except those that are deferred or exhausted. */
+/* Ends the streak. Its jobs move to `to`, except those that are deferred. */
 void retries_note_success(struct retries *r, struct list *to);
 /* Call it after releasing the deferred jobs and clearing their marks. */
 void retries_released(struct retries *r, struct list *to);

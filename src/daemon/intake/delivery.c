@@ -4,7 +4,6 @@
 #include "daemon/intake/intake_internal.h"
 #include "io/os/clock.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 struct delivery *delivery_of(struct message *m)
@@ -13,21 +12,6 @@ struct delivery *delivery_of(struct message *m)
     memset(d, 0, offsetof(struct delivery, message));
     list_init(&d->link);
     return d;
-}
-
-struct delivery *delivery_clone(const struct delivery *d)
-{
-    /* Includes the struct delivery in front of the message. */
-    size_t bytes = message_bytes(&d->message);
-    struct delivery *clone = malloc(bytes);
-    if (clone == NULL)
-        return NULL;
-    memcpy(clone, d, bytes);
-    list_init(&clone->link);
-    clone->cookie = NULL;
-    clone->aside = clone->in_hand = false;
-    clone->tally = 0;
-    return clone;
 }
 
 bool delivery_is_stale(const struct delivery *d)
@@ -98,7 +82,7 @@ void delivery_expire(struct delivery *d)
         delivery_send_home(d);
         return;
     }
-    bool came_back = d->generation > 0 && d->delivery_count > 0 && !d->came_again &&
+    bool came_back = d->generation > 0 && d->delivery_count > d->failures && !d->came_again &&
                      !d->awaits_redelivery && delivery_is_expired(d, clock_now());
     intake_settle(d, came_back ? DELIVERY_DISCARD : DELIVERY_REQUEUE);
 }

@@ -21,6 +21,7 @@ enum delivery_outcome {
     DELIVERY_ACK,     /* the backend has taken responsibility for the message */
     DELIVERY_DISCARD, /* nack without requeue: the queue's dead-letter exchange gets it */
     DELIVERY_REQUEUE, /* back into the intake: a nack with requeue, or a copy (delivery_count.c) */
+    DELIVERY_REJECT,  /* basic.reject with requeue; only for delivery_return */
 };
 
 struct delivery {
@@ -35,13 +36,16 @@ struct delivery {
     };
     mono_t received_at; /* for a copy, when its original was first received */
     mono_t queued_at;   /* its place in the order of arrival, if that is not now; else 0 */
-    uint16_t failures;  /* attempts that failed at workers; a copy carries them */
+    uint16_t failures;  /* attempts that Harbinger has counted itself, or that a copy has carried */
     uint16_t returns;   /* times that workers gave it back, whether or not they had started it */
     uint8_t delivery_count; /* RabbitMQ's x-delivery-count of the latest delivery */
+    uint8_t charged;        /* the part of that count that workers have caused (returns.c) */
     uint8_t generation;     /* see struct copy_history */
     /* RabbitMQ's flag when the delivery first arrived; also set for a copy. */
     bool redelivered : 1;
-    bool waiting : 1; /* the backend has not taken it yet */
+    bool is_redelivery : 1; /* RabbitMQ's flag of the latest delivery */
+    bool is_assumed : 1;    /* `charged` is a guess */
+    bool waiting : 1;       /* the backend has not taken it yet */
     /* Its delivery tag is gone, and RabbitMQ will redeliver it (redelivery_index.h). */
     bool awaits_redelivery : 1;
     /* It was matched to a redelivery, which may be an identical message that expires later. */
@@ -54,7 +58,6 @@ struct delivery {
     uint8_t tally : 4;     /* see delivery_tally; 0 if it is in none */
     bool aside : 1;        /* see delivery_set_aside */
     bool copying : 1;      /* the copier has it */
-    bool twin : 1;         /* it stands in for a job at a worker (intake_split_off_delivery) */
     bool via_exchange : 1; /* set by the copier: the copy goes through the fanout exchange */
     bool misrouted : 1;    /* RabbitMQ has a copy whose routing key differs from the job's */
     bool failed_here : 1;  /* `failures` is higher than the count in RabbitMQ's message */
@@ -64,7 +67,6 @@ struct delivery {
     bool in_streak : 1;          /* it has failed since then */
     bool outlived_streak : 1;    /* another job has succeeded since its latest failure */
     bool deferred : 1;           /* no worker may start it now */
-    bool exhausted : 1;          /* it has exceeded the delivery limit */
     struct message message;
 };
 
@@ -72,14 +74,19 @@ struct delivery {
  * message. */
 struct delivery *delivery_of(struct message *m);
 
-/* Returns a duplicate with the same message and delivery tag and without an owner, or NULL if
- * memory is short. */
-struct delivery *delivery_clone(const struct delivery *d);
-
 /* Settles and frees the delivery. If its channel is gone, nothing is sent and RabbitMQ redelivers
  * the message. If the delivery was kept across that loss, the outcome is applied to the
  * redelivery. */
 void delivery_settle(struct delivery *d, enum delivery_outcome how);
+
+/* Passes a worker's requeue on to RabbitMQ, which then decides whether the job comes again. The job has no owner. */
+void delivery_return(struct delivery *d, bool by_nack);
+
+/* What workers have used of the job's attempts. A copy carries this number. */
+static inline uint16_t delivery_attempts(const struct delivery *d)
+{
+    return d->failures > d->charged ? d->failures : d->charged;
+}
 
 /* Whether neither a worker here nor any other consumer can have had the job. */
 static inline bool delivery_is_unseen(const struct delivery *d)

@@ -5,7 +5,7 @@
  * come from a policy, which AMQP does not show, so it is assumed to be 3 unless a smaller one is known. A
  * job is "worn" when it has fewer than two returns left. The intake replaces a worn job by a fresh copy
  * as soon as it arrives, and does not requeue it. So every job that it holds survives a crash, and so does
- * a crash in the middle of the replacement.
+ * a crash in the middle of the replacement. A job that only workers have worn needs no copy (returns.c).
  *
  * When the copy cannot be published, the worn job goes to the backend, because being done is the other way
  * out. The owner then limits the intake, and the other worn jobs stay in RabbitMQ.
@@ -32,7 +32,7 @@ static bool is_worn(const struct intake *i, const struct delivery *d)
 
 bool intake_needs_copy(const struct intake *i, const struct delivery *d)
 {
-    return d->delivery_count > 0 && is_worn(i, d);
+    return d->delivery_count > d->charged && is_worn(i, d);
 }
 
 bool intake_must_take(const struct intake *i, const struct delivery *d)
@@ -74,6 +74,7 @@ struct delivery *intake_unwrap(struct intake *i, struct message *m, bool redeliv
     int64_t age_ms = history->received_ms > 0 ? clock_unix_ms() - history->received_ms : 0;
     d->received_at = clock_now() - (age_ms > 0 ? age_ms : 0) * MONO_MS;
     d->delivery_count = count;
+    d->is_redelivery = redelivered;
     d->generation = history->generation;
     d->returns = d->failures = history->failures;
     d->queued_at = history->received_ms > 0 ? d->received_at : 0;
@@ -130,23 +131,19 @@ void intake_delivery_count_lost(struct intake *i)
         copier_stop_deferring(i->copier);
 }
 
-/* A job at a worker is not copied, because another consumer could run the copy. But when one more lost
- * channel would drop the job, that risk is the smaller one. */
+/* A job at a worker is not copied, because another consumer could run the copy. */
 void intake_copy_if_worn(struct delivery *d)
 {
     const struct intake *i = intake_of(d);
-    if (d->copying || !intake_needs_copy(i, d) || !intake_can_copy(i))
-        return;
-    if (!intake_take_back(d))
-        d = intake_keeps(i) && returns_left(i, d) < 1 ? intake_split_off_delivery(d) : NULL;
-    if (d != NULL)
+    if (!d->copying && intake_needs_copy(i, d) && intake_can_copy(i) && intake_take_back(d))
         intake_copy(d);
 }
 
 bool delivery_can_go_back(const struct delivery *d)
 {
     const struct intake *i = intake_of(d);
-    return !intake_needs_copy(i, d) || intake_can_copy(i) || i->draining || d->awaits_redelivery;
+    return d->delivery_count == 0 || !is_worn(i, d) || intake_can_copy(i) || i->draining ||
+           d->awaits_redelivery;
 }
 
 bool intake_spare_return(struct delivery *d)
@@ -154,7 +151,7 @@ bool intake_spare_return(struct delivery *d)
     struct intake *i = intake_of(d);
     bool worn = is_worn(i, d);
     if (d->awaits_redelivery || delivery_is_stale(d) ||
-        !(worn || (d->failed_here && i->queue.may_count)))
+        !(worn || ((d->failed_here || d->charged > 0) && i->queue.may_count)))
         return false;
     if (intake_can_copy(i))
         intake_copy(d);
@@ -174,14 +171,9 @@ void intake_copied(struct delivery *d, bool copied)
         intake_settle(d, DELIVERY_ACK);
         return;
     }
-    bool is_gone = d->awaits_redelivery || delivery_is_stale(d);
-    if (d->twin && !is_gone && intake_rejoin(d)) {
-        intake_flow_freed(i);
-        intake_tell_if_idle(i);
-    } else if (is_gone || i->draining) {
+    if (d->awaits_redelivery || delivery_is_stale(d) || i->draining) {
         intake_settle(d, DELIVERY_REQUEUE);
     } else {
-        d->twin = false;
         if (returns_left(i, d) < 1) /* one more lost channel would drop it */
             intake_enqueue_first(d);
         else

@@ -395,6 +395,6 @@ bool intake_expects_more(const struct intake *i)
 {
     if (i->draining || i->queue.off_limits)
         return false;
-    return intake_channels_up(i) == 0 || intake_n_copying(i) > 0 ||
+    return intake_channels_up(i) == 0 || intake_n_copying(i) > 0 || intake_expects_return(i) ||
            (i->saturated_at != 0 && clock_now() - i->saturated_at < MORE_ARRIVES_WITHIN);
 }

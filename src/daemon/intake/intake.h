@@ -21,7 +21,7 @@
  * that itself. With a limit of 0 the intake sleeps.
  *
  * A quorum queue counts every return against a message's delivery limit. The intake replaces a job
- * by a fresh copy before its own returns can use that limit up (delivery_count.c).
+ * by a fresh copy before its own returns can use that limit up (delivery_count.c). The workers' returns do count (returns.c).
  *
  * A backend that keeps deliveries for long also keeps them when their channel is lost. RabbitMQ
  * redelivers the messages, and the intake matches each one to the delivery that the backend still
@@ -85,6 +85,8 @@ struct intake_queue {
     bool quorum;        /* it is known to be a quorum queue */
     bool has_limit;     /* its argument x-delivery-limit is known */
     uint64_t limit;     /* the value of x-delivery-limit, if has_limit */
+    bool judges;        /* AMQP workers' requeues are passed on to it */
+    bool returns_last;  /* a requeued message joins its tail */
     bool auto_delete;   /* it would be deleted with our last subscription */
     bool single_active; /* only its oldest consumer gets messages */
     bool shared;        /* it has other consumers */
@@ -181,6 +183,9 @@ void intake_set_window_bytes(struct intake *i, uint64_t bytes);
 /* Call it when a worker has returned a job to the backend. If the queue may have other consumers,
  * it suspends the waiting jobs whose delivery tags are gone, so that no worker here starts them. */
 void intake_suspend_awaited(struct intake *i);
+
+/* Whether a job that a worker has just returned is on its way back from RabbitMQ. */
+bool intake_expects_return(const struct intake *i);
 
 /* Acks the deliveries that the backend has not taken yet, and returns their number. */
 size_t intake_purge(struct intake *i);

@@ -5,7 +5,7 @@
  *   receive.c         deliveries on their way in         settle.c          deliveries on their way out
  *   flow_control.c    the prefetch                       give_back.c       jobs that go back unmarked
  *   redelivery.c      deliveries that outlive their tags delivery_count.c  their delivery count
- *   spilled.c         spill queues
+ *   spilled.c         spill queues                       returns.c         jobs that workers give back
  */
 #ifndef HARBINGER_DAEMON_INTAKE_INTAKE_INTERNAL_H
 #define HARBINGER_DAEMON_INTAKE_INTAKE_INTERNAL_H
@@ -50,6 +50,13 @@ struct intake {
     struct redelivery_index redeliveries;
     struct event *timer;    /* NULL unless the backend keeps its deliveries */
     bool counts_deliveries; /* a redelivery has shown that it is a quorum queue */
+
+    /* returns.c */
+    struct redelivery_index returned;
+    uint32_t n_expected; /* of the returned jobs, those that should be back by expected_until */
+    mono_t expected_until;
+    uint32_t n_assumed; /* deliveries with is_assumed */
+    mono_t flooded_at;  /* the latest time that there were too many of them */
 
     /* spilled.c */
     struct list homebound; /* struct delivery: ended here, and not yet taken by the copier */
@@ -204,6 +211,17 @@ void intake_delivery_count_look(struct intake *i, bool silent);
 /* The copier is done with a job. */
 void intake_copied(struct delivery *d, bool copied);
 
+/* returns.c */
+
+/* 0 or ERR_NOMEM. */
+int intake_returns_init(struct intake *i, const struct hash_seed *seed) MUST_CHECK;
+void intake_returns_fini(struct intake *i);
+void intake_returns_look(struct intake *i, mono_t now);
+/* Whether the arrival is a copy whose count is still below its original's. It must be rejected once more. */
+bool intake_owes_return(const struct delivery *arrival);
+/* Finds out how much of a new arrival's count is the workers'. A job that a worker here has returned gets its place back. */
+void intake_attribute(struct delivery *arrival);
+
 /* spilled.c */
 
 void intake_retry_homebound(struct intake *i);
@@ -218,18 +236,12 @@ void intake_keep_fini(struct intake *i);
 void intake_keep_rearm(struct intake *i);
 
 /* Call it when a channel is lost. All of its deliveries then await redelivery. */
-void intake_keep_all(struct intake_channel *c);
+void intake_keep_all(struct intake_channel *c, const struct loss *why);
 /* Frees a delivery that is settled while it awaits redelivery. An ack or discard is recorded, and
  * is applied to the redelivery. */
 void intake_keep_settlement(struct delivery *d, enum delivery_outcome how);
 /* Returns true if `arrival` matches an awaited delivery. `arrival` is then freed. */
 bool intake_recognise(struct delivery *arrival);
-/* Prepares the copying of a job that a worker is running. Returns a twin that takes over the job's
- * delivery tag, or NULL if memory is short. The job itself then awaits the twin's copy. */
-struct delivery *intake_split_off_delivery(struct delivery *d);
-/* Call it if the twin could not be copied. Its job gets the delivery tag back, and the twin is
- * freed. Returns false if that job was given up in the meantime. */
-bool intake_rejoin(struct delivery *twin);
 /* Drops awaited jobs that no worker has started, until a delivery of this size fits. They are not
  * lost, because RabbitMQ has them. */
 void intake_keep_free_bytes(struct intake *i, size_t bytes);

@@ -48,7 +48,8 @@ static bool offer(struct intake *i, struct delivery *d, mono_t now)
     struct job job = intake_job_of(d);
     /* Read now, because submit may free a delivery that is not suspended. */
     bool suspended = delivery_is_suspended(d);
-    enum intake_turn turn = i->options.divert != NULL && !d->rejected
+    bool stays = d->rejected || (d->returns > 0 && i->options.origin == NULL);
+    enum intake_turn turn = i->options.divert != NULL && !stays
                                 ? i->options.divert(i->options.ctx, d, &job, now)
                                 : INTAKE_SUBMIT;
     if (turn != INTAKE_SUBMIT)
@@ -84,12 +85,18 @@ static void take(struct intake *i, struct delivery *d)
 {
     struct intake_channel *c = d->channel;
     size_t bytes = message_bytes(&d->message);
+    if (intake_owes_return(d)) {
+        intake_settle_id(c, d->id, DELIVERY_REJECT);
+        message_free(&d->message);
+        return;
+    }
     if (!intake_flow_admit(c, bytes, intake_must_take(i, d))) {
         i->stats.overflow++;
         intake_settle_id(c, d->id, DELIVERY_REQUEUE);
         message_free(&d->message);
         return;
     }
+    intake_attribute(d);
     i->stats.unacked++;
     i->stats.unacked_bytes += bytes;
     consumer_own(c->consumer, d->id, d, clock_now());
@@ -150,7 +157,7 @@ void intake_on_down(void *ctx, const struct loss *why)
     i->stats.downs++;
     c->lost = true;
     if (intake_keeps(i)) {
-        intake_keep_all(c);
+        intake_keep_all(c, why);
     } else {
         drop_stale(c);
         i->options.backend->ops->drop_stale(i->options.backend);

@@ -17,6 +17,8 @@
  * lookup. */
 enum { RENEWALS = 256 };
 
+enum { BUCKETS = 4096 };
+
 #define RESCUE_MARGIN (60 * MONO_S)
 
 #define LOOK_EVERY     (1 * MONO_S)
@@ -33,7 +35,7 @@ static bool is_unstarted(const struct delivery *d)
 
 static void count(struct intake *i)
 {
-    i->stats.awaiting_redelivery = i->redeliveries.n - i->redeliveries.n_copied;
+    i->stats.awaiting_redelivery = i->redeliveries.n;
 }
 
 /* Stops waiting for a redelivery. If a worker has started the job, the entry stays until the job
@@ -115,7 +117,7 @@ void intake_keep_settlement(struct delivery *d, enum delivery_outcome how)
     struct awaited *a = d->awaited;
     if (a == NULL)
         i->stats.stale++;
-    else if (how != DELIVERY_REQUEUE)
+    else if (how == DELIVERY_ACK || how == DELIVERY_DISCARD)
         redelivery_settle(&i->redeliveries, a, how, clock_now());
     intake_forget(d);
 }
@@ -135,28 +137,11 @@ static void adopt_redelivery(struct intake *i, struct delivery *d, const struct 
     d->delivery_count = arrival->delivery_count;
     d->generation = arrival->generation;
     d->misrouted = arrival->misrouted;
-    d->came_again = d->came_again || !arrival->twin;
+    d->came_again = d->is_redelivery = true;
     consumer_own(d->channel->consumer, d->id, d, clock_now());
     if (suspended && !d->waiting)
         b->ops->resume(b, d);
-    if (!arrival->twin)
-        intake_copy_if_worn(d);
-}
-
-struct delivery *intake_split_off_delivery(struct delivery *d)
-{
-    struct intake *i = intake_of(d);
-    struct delivery *twin = delivery_clone(d);
-    if (twin == NULL)
-        return NULL;
-    struct awaited *a = redelivery_add(&i->redeliveries, d, clock_now());
-    if (a != NULL)
-        redelivery_await_copy(&i->redeliveries, a, clock_now());
-    twin->twin = true;
-    consumer_own(twin->channel->consumer, twin->id, twin, clock_now());
-    i->stats.unacked++;
-    i->stats.unacked_bytes += message_bytes(&twin->message);
-    return twin;
+    intake_copy_if_worn(d);
 }
 
 /* The entry's job takes over the arrival's delivery, or its recorded settlement is applied to it. */
@@ -165,21 +150,11 @@ static void resolve(struct intake *i, struct awaited *found, const struct delive
     struct awaited was = *found;
     redelivery_remove(&i->redeliveries, found);
     count(i);
+    i->stats.recognised++;
     if (was.delivery != NULL)
         adopt_redelivery(i, was.delivery, arrival, was.suspended);
     else
         intake_settle_id(arrival->channel, arrival->id, was.settled);
-}
-
-bool intake_rejoin(struct delivery *twin)
-{
-    struct intake *i = intake_of(twin);
-    struct awaited *found = redelivery_find_original(&i->redeliveries, twin);
-    if (found == NULL)
-        return false;
-    resolve(i, found, twin);
-    intake_forget(twin);
-    return true;
 }
 
 bool intake_recognise(struct delivery *arrival)
@@ -190,10 +165,26 @@ bool intake_recognise(struct delivery *arrival)
         return false;
     if (found->delivery != NULL && arrival->delivery_count > found->delivery->delivery_count)
         i->counts_deliveries = true;
-    i->stats.recognised++;
     resolve(i, found, arrival);
     message_free(&arrival->message);
     return true;
+}
+
+/* When RabbitMQ closes a channel, it requeues the deliveries before it says so. Their redeliveries can therefore be on the
+ * other channels already, where they were taken for new jobs. */
+static bool recognise_late(void *ctx, void *owner, mono_t since)
+{
+    const mono_t *now = ctx;
+    struct delivery *early = owner;
+    struct intake *i = intake_of(early);
+    if (!early->is_redelivery || *now - since > REDELIVERED_WITHIN || !is_unstarted(early))
+        return true;
+    struct awaited *found = redelivery_find(&i->redeliveries, early, is_unstarted);
+    if (found != NULL && intake_take_back(early)) {
+        resolve(i, found, early);
+        intake_forget(early);
+    }
+    return i->redeliveries.n > 0;
 }
 
 /* ---- timeouts and renewal ---- */
@@ -227,10 +218,7 @@ static void give_up_the_overdue(struct intake *i, mono_t now)
         mono_t from = a->since > since ? a->since : since;
         if (mono_add(from, patience) > now)
             return;
-        if (a->copied && a->delivery == NULL && !takes_nothing(i))
-            redelivery_touch(&i->redeliveries, a, now); /* the copy is behind the whole backlog */
-        else
-            give_up(i, a, now);
+        give_up(i, a, now);
     }
 }
 
@@ -241,11 +229,14 @@ static bool keep(void *ctx, void *owner, mono_t since)
     return true;
 }
 
-void intake_keep_all(struct intake_channel *c)
+void intake_keep_all(struct intake_channel *c, const struct loss *why)
 {
     struct intake *i = c->intake;
     mono_t now = clock_now();
     consumer_each(c->consumer, keep, &now);
+    for (unsigned k = 0; k < i->n_channels && why->kind == LOSS_CHANNEL; k++)
+        if (&i->channels[k] != c)
+            consumer_each(i->channels[k].consumer, recognise_late, &now);
     if (takes_nothing(i))
         give_up_the_overdue(i, now);
     count(i);
@@ -357,6 +348,7 @@ static void on_timer(evutil_socket_t fd, short what, void *ctx)
     struct intake *i = ctx;
     mono_t now = clock_now();
     give_up_the_overdue(i, now);
+    intake_returns_look(i, now);
     intake_suspend_awaited(i);
     renew_the_due(i, now);
     rescue_the_oldest(i, now);
@@ -375,7 +367,8 @@ int intake_keep_init(struct intake *i, struct link *l)
 {
     struct hash_seed seed = {random_seed(), random_seed()};
     i->timer = evtimer_new(link_base(l), on_timer, i);
-    if (i->timer == NULL || redelivery_init(&i->redeliveries, &seed) < 0)
+    if (i->timer == NULL || redelivery_init(&i->redeliveries, &seed, BUCKETS) < 0 ||
+        intake_returns_init(i, &seed) < 0)
         return ERR_NOMEM;
     arm(i);
     return 0;
@@ -391,6 +384,7 @@ void intake_keep_fini(struct intake *i)
             redelivery_remove(&i->redeliveries, a);
     }
     redelivery_fini(&i->redeliveries);
+    intake_returns_fini(i);
     if (i->timer != NULL)
         event_free(i->timer);
 }

@@ -1,11 +1,8 @@
 #include "daemon/intake/redelivery_index.h"
 
 #include "base/err.h"
-#include "io/amqp/copy.h"
 
 #include <stdlib.h>
-
-enum { BUCKETS = 4096 };
 
 /* Lists of struct awaited, in the order in which the entries were added. */
 struct redelivery_bucket {
@@ -77,12 +74,12 @@ static void digest_of(const struct redelivery_index *ix, const struct message *m
 
 /* ---- the table ---- */
 
-int redelivery_init(struct redelivery_index *ix, const struct hash_seed *seed)
+int redelivery_init(struct redelivery_index *ix, const struct hash_seed *seed, size_t n_buckets)
 {
-    struct redelivery_bucket *buckets = malloc(BUCKETS * sizeof *buckets);
+    struct redelivery_bucket *buckets = malloc(n_buckets * sizeof *buckets);
     if (buckets == NULL)
         return ERR_NOMEM;
-    *ix = (struct redelivery_index){.seed = *seed, .buckets = buckets};
+    *ix = (struct redelivery_index){.seed = *seed, .buckets = buckets, .n_buckets = n_buckets};
     list_init(&ix->order);
     return 0;
 }
@@ -96,27 +93,37 @@ void redelivery_fini(struct redelivery_index *ix)
 /* Most intakes never await a redelivery. Their buckets are never written, and so cost no memory. */
 static struct redelivery_bucket *bucket_of(struct redelivery_index *ix, const uint64_t digest[2])
 {
-    for (size_t i = 0; !ix->has_buckets && i < BUCKETS; i++) {
+    for (size_t i = 0; !ix->has_buckets && i < ix->n_buckets; i++) {
         list_init(&ix->buckets[i].all);
         list_init(&ix->buckets[i].unsettled);
     }
     ix->has_buckets = true;
-    return &ix->buckets[digest[0] % BUCKETS];
+    return &ix->buckets[digest[0] % ix->n_buckets];
+}
+
+struct awaited *redelivery_note(struct redelivery_index *ix, const struct delivery *d, mono_t now)
+{
+    struct awaited *a = malloc(sizeof *a);
+    if (a == NULL)
+        return NULL;
+    *a = (struct awaited){.since = now, .generation = d->generation};
+    digest_of(ix, &d->message, a->digest);
+    list_init(&a->unsettled);
+    list_push_back(&bucket_of(ix, a->digest)->all, &a->bucket);
+    list_push_back(&ix->order, &a->order);
+    ix->n++;
+    return a;
 }
 
 struct awaited *redelivery_add(struct redelivery_index *ix, struct delivery *d, mono_t now)
 {
-    struct awaited *a = malloc(sizeof *a);
+    struct awaited *a = redelivery_note(ix, d, now);
     d->awaits_redelivery = true;
     d->awaited = a;
     if (a == NULL)
         return NULL;
-    *a = (struct awaited){.since = now, .delivery = d, .generation = d->generation};
-    digest_of(ix, &d->message, a->digest);
-    list_push_back(&bucket_of(ix, a->digest)->all, &a->bucket);
+    a->delivery = d;
     list_push_back(&bucket_of(ix, a->digest)->unsettled, &a->unsettled);
-    list_push_back(&ix->order, &a->order);
-    ix->n++;
     return a;
 }
 
@@ -127,7 +134,6 @@ void redelivery_remove(struct redelivery_index *ix, struct awaited *a)
     list_remove(&a->order);
     if (a->delivery != NULL)
         a->delivery->awaits_redelivery = false;
-    ix->n_copied -= a->copied;
     free(a);
     ix->n--;
 }
@@ -142,14 +148,6 @@ void redelivery_settle(struct redelivery_index *ix, struct awaited *a, enum deli
     redelivery_touch(ix, a, now);
 }
 
-void redelivery_await_copy(struct redelivery_index *ix, struct awaited *a, mono_t now)
-{
-    a->copied_at = now;
-    ix->n_copied += !a->copied;
-    a->copied = true;
-    a->generation = copy_next_generation(a->generation);
-}
-
 void redelivery_touch(struct redelivery_index *ix, struct awaited *a, mono_t now)
 {
     a->since = now;
@@ -162,27 +160,6 @@ static bool is_equal(const struct awaited *a, const uint64_t digest[2], uint8_t 
     return a->digest[0] == digest[0] && a->digest[1] == digest[1] && a->generation == generation;
 }
 
-/* The awaited copy may have gone to another consumer. An identical job that Harbinger first
- * received after the copy was made must not be mistaken for it. A copy records that time in whole
- * milliseconds, hence the margin. */
-static bool is_later_job(const struct awaited *a, const struct delivery *arrival)
-{
-    return a->copied && arrival->received_at > a->copied_at + 2 * MONO_MS;
-}
-
-struct awaited *redelivery_find_original(struct redelivery_index *ix, const struct delivery *twin)
-{
-    uint64_t digest[2];
-    digest_of(ix, &twin->message, digest);
-    const struct redelivery_bucket *b = bucket_of(ix, digest);
-    for (struct list *node = b->all.prev; node != &b->all; node = node->prev) {
-        struct awaited *a = LIST_ENTRY(node, struct awaited, bucket);
-        if (a->copied && is_equal(a, digest, copy_next_generation(twin->generation)))
-            return a;
-    }
-    return NULL;
-}
-
 struct awaited *redelivery_find(struct redelivery_index *ix, const struct delivery *arrival,
                                 bool (*is_untouched)(const struct delivery *d))
 {
@@ -193,15 +170,14 @@ struct awaited *redelivery_find(struct redelivery_index *ix, const struct delive
     const struct redelivery_bucket *b = bucket_of(ix, digest);
     for (struct list *node = b->unsettled.next; node != &b->unsettled; node = node->next) {
         struct awaited *a = LIST_ENTRY(node, struct awaited, unsettled);
-        if (is_equal(a, digest, arrival->generation) && !is_later_job(a, arrival) &&
-            is_untouched(a->delivery))
+        if (is_equal(a, digest, arrival->generation) && is_untouched(a->delivery))
             return a;
     }
     if (!arrival->redelivered)
         return NULL;
     for (struct list *node = b->all.next; node != &b->all; node = node->next) {
         struct awaited *a = LIST_ENTRY(node, struct awaited, bucket);
-        if (is_equal(a, digest, arrival->generation) && !is_later_job(a, arrival))
+        if (is_equal(a, digest, arrival->generation))
             return a;
     }
     return NULL;

@@ -26,13 +26,16 @@ struct awaited {
     struct list order, bucket, unsettled; /* `unsettled` is linked only while `delivery` is set */
     uint64_t digest[2];
     mono_t since;
-    mono_t copied_at;              /* valid if `copied` is set */
     struct delivery *delivery;     /* NULL if the delivery was settled in the meantime */
     enum delivery_outcome settled; /* the outcome, if `delivery` is NULL */
     /* Another consumer may have the job, so no worker here may start it. */
     bool suspended;
-    bool copied;        /* see redelivery_await_copy */
     uint8_t generation; /* keeps a copy and its original from matching each other */
+
+    /* What returns.c remembers of a job that a worker has given back. */
+    uint8_t own_count;
+    uint16_t returns;
+    mono_t received_at, queued_at;
 };
 
 struct redelivery_index {
@@ -40,28 +43,25 @@ struct redelivery_index {
     struct redelivery_bucket *buckets;
     bool has_buckets;  /* they are initialised at their first use */
     struct list order; /* by `since`, the oldest first */
-    size_t n;
-    size_t n_copied; /* entries that await a copy (redelivery_await_copy) */
+    size_t n, n_buckets;
 };
 
 /* The seed must be random. Returns 0 or ERR_NOMEM. */
-int redelivery_init(struct redelivery_index *ix, const struct hash_seed *seed) MUST_CHECK;
+int redelivery_init(struct redelivery_index *ix, const struct hash_seed *seed,
+                    size_t n_buckets) MUST_CHECK;
 /* The index must be empty. A zeroed index is allowed. */
 void redelivery_fini(struct redelivery_index *ix);
 
 /* Adds the delivery and sets its awaits_redelivery. Returns the entry, or NULL if memory is short,
  * in which case the redelivery will not be recognised. */
 struct awaited *redelivery_add(struct redelivery_index *ix, struct delivery *d, mono_t now);
+/* Adds an entry without a delivery. Returns NULL if memory is short. */
+struct awaited *redelivery_note(struct redelivery_index *ix, const struct delivery *d, mono_t now);
 /* Frees the entry. If the entry has a delivery, the caller must give that a new id or free it. */
 void redelivery_remove(struct redelivery_index *ix, struct awaited *a);
 /* Records the outcome, detaches the delivery for the caller to free, and touches the entry. */
 void redelivery_settle(struct redelivery_index *ix, struct awaited *a, enum delivery_outcome how,
                        mono_t now);
-/* Makes the entry wait for the copy that is replacing its message. The copy joins the tail of the
- * queue, so it can take long to arrive. */
-void redelivery_await_copy(struct redelivery_index *ix, struct awaited *a, mono_t now);
-/* Returns the entry that awaits the copy of `twin`, or NULL if there is none. */
-struct awaited *redelivery_find_original(struct redelivery_index *ix, const struct delivery *twin);
 /* Makes the entry the newest one, as if it had just been added. */
 void redelivery_touch(struct redelivery_index *ix, struct awaited *a, mono_t now);
 
@@ -73,7 +73,8 @@ void redelivery_touch(struct redelivery_index *ix, struct awaited *a, mono_t now
  *
  * If there is no such entry, the oldest of the other identical entries matches, but only if
  * `arrival` is flagged as redelivered. A new message is never settled by work that started before
- * it arrived. The first search has to step over identical jobs that are at workers. */
+ * it arrived. The first search has to step over identical jobs that are at workers.
+ * `is_untouched` may be NULL if no entry has a delivery. */
 struct awaited *redelivery_find(struct redelivery_index *ix, const struct delivery *arrival,
                                 bool (*is_untouched)(const struct delivery *d));
 

@@ -32,9 +32,10 @@ void intake_forget(struct delivery *d)
     leave_hand(d);
     intake_untally(d);
     intake_dequeue(d);
+    i->n_assumed -= d->is_assumed;
     if (d->awaits_redelivery && d->awaited != NULL)
         redelivery_remove(&i->redeliveries, d->awaited);
-    i->stats.awaiting_redelivery = i->redeliveries.n - i->redeliveries.n_copied;
+    i->stats.awaiting_redelivery = i->redeliveries.n;
     i->stats.unacked--;
     *(d->aside ? &i->stats.aside_bytes : &i->stats.unacked_bytes) -= message_bytes(&d->message);
     message_free(&d->message);
@@ -69,8 +70,9 @@ void intake_tell_if_idle(struct intake *i)
 void intake_settle_id(struct intake_channel *c, struct delivery_id id, enum delivery_outcome how)
 {
     struct intake *i = c->intake;
-    int r = how == DELIVERY_ACK ? consumer_ack(c->consumer, id)
-                                : consumer_nack(c->consumer, id, how == DELIVERY_REQUEUE);
+    int r = how == DELIVERY_ACK      ? consumer_ack(c->consumer, id)
+            : how == DELIVERY_REJECT ? consumer_reject(c->consumer, id)
+                                     : consumer_nack(c->consumer, id, how == DELIVERY_REQUEUE);
     if (r != 0) {
         i->stats.stale++;
         return;
@@ -78,7 +80,8 @@ void intake_settle_id(struct intake_channel *c, struct delivery_id id, enum deli
     switch (how) {
     case DELIVERY_ACK: i->stats.acked++; break;
     case DELIVERY_DISCARD: i->stats.discarded++; break;
-    case DELIVERY_REQUEUE: i->stats.requeued++; break;
+    case DELIVERY_REQUEUE:
+    case DELIVERY_REJECT: i->stats.requeued++; break;
     }
 }
 

@@ -110,18 +110,18 @@ static void note_lesson(struct serve_amqp *w, const struct hb_lesson *lesson, ui
     out->lesson = (struct text){w->lesson, sample_pack(lesson, id, w->lesson)};
 }
 
-/* RabbitMQ's x-delivery-count includes Harbinger's own returns and misses those of the workers. If memory is short,
- * it stays. */
+/* RabbitMQ's x-delivery-count includes Harbinger's own returns, and misses the retries that Harbinger counts itself. If memory
+ * is short, it stays. */
 static void correct_delivery_count(struct serve_amqp *w, const struct delivery *d,
                                    const struct props *props, struct proxy_delivery *out)
 {
     struct text name = text_of("x-delivery-count");
     bool counts = w->source->facts->type == TOPOLOGY_QUORUM || d->delivery_count > 0;
-    if (!counts || props->opaque || (d->returns == 0 && copy_delivery_count(&d->message) == 0) ||
-        (d->returns == 0 && !d->redelivered))
+    uint16_t n = out->is_judged ? delivery_attempts(d) : d->returns;
+    if (!counts || props->opaque || n == copy_delivery_count(&d->message))
         return;
     char value[8] = {0};
-    put_u32(value + 4, d->returns);
+    put_u32(value + 4, n);
     struct header count = {name, 'l', {value, sizeof value}};
     struct props_edit edit = {
         .priority = -1, .strip = &name, .n_strip = 1, .add = &count, .n_add = 1};
@@ -135,6 +135,7 @@ static void from_delivery(struct serve_amqp *w, const struct delivery *h,
 {
     const struct message *m = &h->message;
     out->redelivered |= h->redelivered;
+    out->is_judged = !w->source->retries_here(w->source->ctx, h);
     out->exchange = message_exchange(m);
     out->routing_key = message_routing_key(m);
     struct props props = message_props(m);
@@ -164,6 +165,8 @@ static int pull(void *ctx, uint64_t consumer, struct proxy_delivery *out)
     struct serve_amqp *w = ctx;
     struct hb_delivery d;
     w->asked = true;
+    if (w->source->awaits_return(w->source->ctx))
+        return HB_BROKER_EMPTY;
     int r = hb_broker_pull_unleased(broker_of(w), consumer, clock_now(), &d);
     if (r != HB_BROKER_OK)
         return r;
@@ -178,12 +181,20 @@ static int pull(void *ctx, uint64_t consumer, struct proxy_delivery *out)
     return r;
 }
 
-/* Counts a return as a quorum queue would. A worker is not to blame for a return that the daemon's stop causes. */
-static void count_return(const struct serve_amqp *w, const struct hb_settlement *s)
+/* A stop disconnects the workers. */
+static bool is_own_return(const struct serve_amqp *w, const struct proxy_settlement *s)
 {
-    struct delivery *d = broker_owner_of(broker_of(w), s);
-    if (d != NULL && !w->listeners->stopping && d->returns < UINT16_MAX)
-        d->returns++;
+    return s->is_unsent || (w->listeners->stopping && s->outcome != PROXY_FAIL);
+}
+
+/* A lost or closed channel becomes basic.reject, because RabbitMQ 4.3 counts both and does not count a nack. */
+static int pass_on(const struct serve_amqp *w, const struct proxy_settlement *s,
+                   const struct hb_settlement *h, struct delivery *d)
+{
+    int r = broker_hand_back(broker_of(w), h, s->outcome == PROXY_FAIL, clock_now());
+    if (r == HB_BROKER_OK)
+        w->source->pass_on(w->source->ctx, d, s->by_nack);
+    return r;
 }
 
 static int settle_at_broker(const struct serve_amqp *w, const struct proxy_settlement *s)
@@ -192,10 +203,13 @@ static int settle_at_broker(const struct serve_amqp *w, const struct proxy_settl
     static const char refused[] = "by its worker, without requeue";
     struct hb_settlement h = {
         .consumer = s->consumer, .id = s->id, .token = s->token, .duration_ms = s->duration_ms};
-    if (s->outcome == PROXY_FAIL && s->by_nack && w->source->ignores_nacks(w->source->ctx))
-        return hb_broker_return(broker_of(w), &h, clock_now());
-    if (s->outcome != PROXY_ACK && s->outcome != PROXY_DISCARD)
-        count_return(w, &h);
+    bool comes_back = s->outcome != PROXY_ACK && s->outcome != PROXY_DISCARD;
+    struct delivery *d = comes_back ? broker_owner_of(broker_of(w), &h) : NULL;
+    if (d != NULL && !w->source->retries_here(w->source->ctx, d))
+        return is_own_return(w, s) ? hb_broker_return(broker_of(w), &h, clock_now())
+                                   : pass_on(w, s, &h, d);
+    if (d != NULL && !is_own_return(w, s))
+        d->returns += d->returns < UINT16_MAX;
     switch (s->outcome) {
     case PROXY_ACK: return hb_broker_ack(broker_of(w), &h, clock_now());
     case PROXY_FAIL:

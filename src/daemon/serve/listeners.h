@@ -20,6 +20,8 @@ struct link;
 struct queue_facts;
 
 /* A queue whose jobs the listeners hand out. A message that has an owner is a struct delivery. */
+struct delivery;
+
 struct job_source {
     const struct conf *conf; /* the queue's */
     const struct log_sink *log;
@@ -43,8 +45,12 @@ struct job_source {
     void (*deleted)(void *ctx);
     void (*declared)(void *ctx, struct text arguments); /* may be NULL */
     void (*describe)(void *ctx, struct proxy_intake *out);
-    /* Whether a basic.nack with requeue leaves a job's delivery count as it is. */
-    bool (*ignores_nacks)(void *ctx);
+    /* Whether the job stays in the scheduler when an AMQP worker gives it back. */
+    bool (*retries_here)(void *ctx, const struct delivery *d);
+    /* Gives any other job back to RabbitMQ, after broker_hand_back. */
+    void (*pass_on)(void *ctx, struct delivery *d, bool by_nack);
+    /* Whether AMQP workers must get no job for a moment. The scheduler notifies them afterwards. */
+    bool (*awaits_return)(void *ctx);
     void *ctx;
     bool is_draining;   /* it takes no new jobs */
     bool get_was_empty; /* since job_source_take_demand; the owner sets it */

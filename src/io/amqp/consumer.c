@@ -128,6 +128,10 @@ static int send_settlement(struct consumer *c, const struct settle_frame *f)
         amqp_basic_ack_t ack = {.delivery_tag = f->tag, .multiple = f->multiple};
         return channel_send(c->ch, AMQP_BASIC_ACK_METHOD, &ack);
     }
+    if (f->verdict == SETTLE_REJECT) {
+        amqp_basic_reject_t reject = {.delivery_tag = f->tag, .requeue = true};
+        return channel_send(c->ch, AMQP_BASIC_REJECT_METHOD, &reject);
+    }
     amqp_basic_nack_t nack = {
         .delivery_tag = f->tag, .multiple = f->multiple, .requeue = f->verdict == SETTLE_REQUEUE};
     return channel_send(c->ch, AMQP_BASIC_NACK_METHOD, &nack);
@@ -347,6 +351,11 @@ int consumer_ack(struct consumer *c, struct delivery_id id)
 int consumer_nack(struct consumer *c, struct delivery_id id, bool requeue)
 {
     return settle(c, id, requeue ? SETTLE_REQUEUE : SETTLE_NACK);
+}
+
+int consumer_reject(struct consumer *c, struct delivery_id id)
+{
+    return settle(c, id, SETTLE_REJECT);
 }
 
 void consumer_flush(struct consumer *c)

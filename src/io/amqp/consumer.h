@@ -84,6 +84,8 @@ void consumer_free(struct consumer *c);
 int consumer_ack(struct consumer *c, struct delivery_id id);
 /* requeue false: dead-lettered or dropped by the queue's own rules. */
 int consumer_nack(struct consumer *c, struct delivery_id id, bool requeue);
+/* Requeues by basic.reject, which RabbitMQ 4.3 counts as a failed delivery. It does not count a nack. */
+int consumer_reject(struct consumer *c, struct delivery_id id);
 /* Whether it can still be settled. */
 bool consumer_holds(const struct consumer *c, struct delivery_id id);
 

@@ -27,7 +27,8 @@
 /* Outcomes. */
 enum { SETTLE_FULL = 1, SETTLE_STALE = 2 };
 
-enum settle_verdict { SETTLE_ACK, SETTLE_NACK, SETTLE_REQUEUE };
+/* The last one is basic.reject with requeue. */
+enum settle_verdict { SETTLE_ACK, SETTLE_NACK, SETTLE_REQUEUE, SETTLE_REJECT };
 
 struct delivery_id {
     uint32_t slot, serial;

@@ -191,8 +191,12 @@ static int pull(struct proxy_queue *q, uint64_t number, struct proxy_delivery *d
 static void settle_unasked(struct proxy_queue *q, uint64_t number, const struct proxy_delivery *d,
                            enum proxy_outcome outcome)
 {
-    struct proxy_settlement s = {
-        .consumer = number, .id = d->id, .token = d->token, .outcome = outcome, .duration_ms = -1};
+    struct proxy_settlement s = {.consumer = number,
+                                 .id = d->id,
+                                 .token = d->token,
+                                 .outcome = outcome,
+                                 .duration_ms = -1,
+                                 .is_unsent = outcome == PROXY_PUT_BACK};
     QUEUE_COUNT(q, settled[outcome], 1);
     if (q->service.settle(q->service.ctx, &s) != HB_BROKER_OK)
         QUEUE_COUNT(q, stale, 1);
@@ -241,6 +245,7 @@ static int remember(const struct receiver *to, const struct proxy_delivery *d, u
                       .evented = to->evented,
                       .behind = may_wait_for_other_queues(to) || ch->theirs > ch->n_watched,
                       .not_celery = d->not_celery,
+                      .is_judged = d->is_judged,
                       .ran = DURATION_UNKNOWN,
                       .queue = to->queue,
                       .consumer = to->consumer};

@@ -23,6 +23,7 @@
 struct proxy_delivery {
     uint64_t id, token;
     bool redelivered; /* a worker has had it before: what the worker sees as the AMQP flag */
+    bool is_judged;   /* RabbitMQ judges its retries, so a requeue is settled at once */
     mono_t due_at;    /* its worker keeps it until then and takes others meanwhile; 0: no */
 
     uint64_t kind;   /* a hash of its key */
@@ -69,6 +70,7 @@ struct proxy_settlement {
     enum proxy_outcome outcome;
     double duration_ms; /* of the handler, be it that it failed; negative: not known */
     bool by_nack; /* the worker sent basic.nack, which RabbitMQ 4.3 does not count as a delivery */
+    bool is_unsent; /* memory was short, so the worker has never had it */
 };
 
 /* What the service knows about the intake now. */

@@ -13,7 +13,7 @@
 
 /* A worker that stops in order may return what it has not begun by a requeue of each, which says the
  * same as a failure, right before it cancels its consumer or closes (pika does), or for what was on
- * its way, after. So what becomes of a requeue is decided a moment later. */
+ * its way, after. So where attempts are counted, what becomes of a requeue is decided a moment later. */
 #define RETURN_WAIT (50 * MONO_MS)
 #define LEAVE_LASTS MONO_S
 
@@ -203,7 +203,8 @@ static void return_it(struct chan *ch, struct tag *tag)
 int chan_settle(struct chan *ch, struct tag *tag, enum proxy_outcome outcome, uint32_t batch)
 {
     pacing_settled(ch, tag, outcome, batch);
-    if (outcome == PROXY_FAIL && tag->kind == TAG_OURS && tag->consumer != NULL) {
+    if (outcome == PROXY_FAIL && tag->kind == TAG_OURS && tag->consumer != NULL &&
+        !tag->is_judged) {
         return_it(ch, tag);
         chan_consumer_wake(tag->consumer);
         return 0;
@@ -212,11 +213,14 @@ int chan_settle(struct chan *ch, struct tag *tag, enum proxy_outcome outcome, ui
         chan_forget(ch, tag, outcome);
         return 0;
     }
+    struct barrier_held h = held_of(ch, tag, outcome);
+    if (outcome == PROXY_FAIL && tag->is_judged)
+        h.settlement.duration_ms = failed_after(ch, tag);
     if (!must_wait(ch, outcome)) {
-        settle_tag(ch, tag, outcome);
+        drop_tag(ch, tag);
+        settle_now(ch, &h);
         return 0;
     }
-    struct barrier_held h = held_of(ch, tag, outcome);
     int r = barrier_hold(&ch->barrier, &h);
     if (r < 0)
         return r;

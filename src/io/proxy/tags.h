@@ -40,6 +40,7 @@ struct tag {
     bool evented;       /* runtimes.h remembers it */
     bool behind;        /* it may have waited for jobs that no window has seen */
     bool not_celery;    /* as in struct proxy_delivery */
+    bool is_judged;     /* the same */
     bool timed_out;     /* ours, and the service has it back, so its settlement changes nothing */
     bool nacked;        /* settled by basic.nack */
     uint32_t

@@ -82,12 +82,6 @@ class Sequence:
 
     def _on_dead_letter(self, event):
         self.dying.discard(_number(event))
-        if self.returns[_number(event)] > self.limit and not self.steps_aside and self.scene.differs("delivery limit"):
-            headers = event.properties["headers"]
-            summaries = [(headers, name) for name in headers if name.endswith("-death-reason")]
-            for table, name in [(headers["x-death"][0], "reason"), *summaries]:
-                assert table[name] == "rejected", event
-                table[name] = "delivery_limit"
 
     def _settled(self, worker, tag, outcome):
         job = worker.held.pop(tag).job

@@ -1,10 +1,11 @@
 """A job whose delivery count was reset is still the same job, to its worker and to the dead-letter exchange."""
 import time
 
-from scene import DEAD, INTAKE, PARKED, QUORUM, Scene, Worker, equal, harness, intake, wait_for, wait_until
+from scene import DEAD, INTAKE, PARKED, QUORUM, Scene, Worker, cut, equal, harness, intake, wait_for, wait_until
 from proxy import Proxy
 
 RELEASE_PERMISSIONS = ("^harbinger[.]", "^(harbinger[.]reports|amq[.]default)$", "^(jobs|harbinger[.](parked|reports))$")
+OWN_COUNT = {"broker.max_attempts": 9}  # no worker's return reaches RabbitMQ, so even a single job's count is Harbinger's doing
 HEADERS = {"job_type": "mail", "nested": {"a": [1, "b"]}, "CC": ["nowhere"]}
 
 
@@ -28,7 +29,7 @@ def a_worker_sees_the_job_as_it_was_published():
         scene.publish(1, size=100, exchange="events", key="order.paid", channel=shop.channel(), user_id="shop",
                       expiration="600000", headers=HEADERS, message_id="m", priority=1)
         scene.wear(2)
-        _, (method, properties, body) = _take_a_copy(scene, scene.daemon())
+        _, (method, properties, body) = _take_a_copy(scene, scene.daemon(settings=OWN_COUNT))
         equal((method.exchange, method.routing_key, method.redelivered), ("events", "order.paid", True), "the delivery")
         equal((properties.user_id, properties.expiration, properties.message_id, properties.priority, properties.delivery_mode),
               ("shop", "600000", "m", 1, 2), "the properties")
@@ -47,7 +48,7 @@ def a_rejected_copy_is_dead_lettered_with_its_routing_key():
     with _behind_topic_exchanges() as scene:
         scene.publish(1, exchange="events", key="order.paid")
         scene.wear(2)
-        worker, (method, _, _) = _take_a_copy(scene, scene.daemon())
+        worker, (method, _, _) = _take_a_copy(scene, scene.daemon(settings=OWN_COUNT))
         worker.channel.basic_reject(method.delivery_tag, requeue=False)
         wait_until(lambda: scene.ready(DEAD) == 1, what="a dead letter")
         equal(harness.get_all(scene.channel, DEAD)[0][0].routing_key, "order.paid", "its routing key")
@@ -58,7 +59,7 @@ def without_permission_for_the_exchange_a_rejected_copy_is_parked():
     with _behind_topic_exchanges() as scene:
         scene.publish(1, exchange="events", key="order.paid")
         scene.wear(2)
-        daemon = scene.daemon(uri=scene.user("sidecar", *RELEASE_PERMISSIONS))
+        daemon = scene.daemon(settings=OWN_COUNT, uri=scene.user("sidecar", *RELEASE_PERMISSIONS))
         worker, (method, _, _) = _take_a_copy(scene, daemon)
         equal((method.exchange, method.routing_key), ("events", "order.paid"), "the address")
         worker.channel.basic_reject(method.delivery_tag, requeue=False)
@@ -97,6 +98,34 @@ def failed_attempts_outlive_restarts():
         wait_until(lambda: scene.ready(PARKED) == 1, what="a parked job")
 
 
+def lost_connections_cost_a_failing_job_none_of_its_deliveries():
+    with Scene() as scene, Proxy(harness.amqp_port()) as proxy:
+        scene.publish(1)
+        daemon = scene.daemon(settings={"proxy.upstream": f"127.0.0.1:{harness.amqp_port()}"}, uri=proxy.uri())
+        worker = scene.worker(daemon)
+        for count in range(4):
+            method, properties, _ = worker.take()
+            equal((properties.headers or {}).get("x-delivery-count", 0), count, "the count")
+            if count < 3:
+                cut(daemon, proxy)
+                wait_for(daemon, "the redelivery", lambda s: s["unbacked"] == 0)
+            worker.channel.basic_reject(method.delivery_tag)
+        wait_until(lambda: scene.ready(DEAD) == 1, what="a dead letter")
+        equal(harness.get_all(scene.channel, DEAD)[0][1].headers["x-first-death-reason"], "delivery_limit", "its reason")
+
+
+def a_poison_job_ends_at_the_limit_although_it_moves_between_replicas():
+    with Scene() as scene:
+        workers = [scene.worker(scene.daemon(settings={"instance": name, "intake.hold": "always"})) for name in "abc"]
+        scene.publish(1)
+        for count in range(4):
+            worker = wait_until(lambda: next((worker for worker in workers if worker.poll()), None), what="a delivery")
+            method, properties, _ = worker.take()
+            equal((properties.headers or {}).get("x-delivery-count", 0), count, "the count")
+            worker.channel.basic_reject(method.delivery_tag)
+        wait_until(lambda: scene.ready(DEAD) == 1, what="a dead letter")
+
+
 def copies_wait_while_the_node_accepts_no_connections():
     """A node that drains closes its listeners, then another replica's connection, and then the daemon's."""
     with Scene() as scene:
@@ -104,7 +133,7 @@ def copies_wait_while_the_node_accepts_no_connections():
         scene.wear(1)
         other = Worker(scene, harness.AMQP, INTAKE, 20)
         wait_until(lambda: len(other.poll()) == 20, what="all jobs at the other consumer")
-        daemon = scene.daemon(settings={"intake.hold": "always"})  # the other consumer stands for a replica
+        daemon = scene.daemon(settings={**OWN_COUNT, "intake.hold": "always"})  # the other consumer stands for a replica
         worker = scene.worker(daemon)
         daemon.wait_log(f"event=consumer.up queue={INTAKE}")
         time.sleep(1.1)  # a subscription that is younger than a second defers nothing
@@ -126,7 +155,8 @@ def a_worker_that_connects_during_the_start_gets_no_worn_job():
         scene.publish(1)
         scene.wear(3)
         proxy("delay all down 10")
-        daemon = scene.daemon(settings={"proxy.upstream": f"127.0.0.1:{harness.amqp_port()}"}, uri=proxy.uri(), wait=False)
+        daemon = scene.daemon(settings={**OWN_COUNT, "proxy.upstream": f"127.0.0.1:{harness.amqp_port()}"}, uri=proxy.uri(),
+                              wait=False)
         daemon.wait_log("event=proxy.up")
         scene.worker(daemon).take()
         equal(intake(daemon)["republished"], 1, "copies")

@@ -122,13 +122,13 @@ def a_replica_that_is_full_after_a_lost_connection_returns_nothing_in_a_loop():
         scene.finish_all(first, at_most_twice=1)
 
 
-def a_running_job_outlasts_many_lost_connections_and_runs_once():
+def a_running_job_outlasts_as_many_lost_connections_as_the_limit_allows_and_runs_once():
     with Scene() as scene, Proxy(harness.amqp_port()) as proxy:
         scene.publish(20)
         daemon = scene.daemon(settings={"proxy.upstream": f"127.0.0.1:{harness.amqp_port()}"}, uri=proxy.uri())
         busy = scene.worker(daemon)
         long_job = busy.take()
-        for _ in range(ROUNDS):
+        for _ in range(3):
             _holds_all(scene, daemon)
             cut(daemon, proxy)
         _holds_all(scene, daemon)
@@ -147,6 +147,9 @@ def with_a_known_limit_below_3_it_holds_only_what_workers_can_start():
                 worker.work(2)
                 wait_calm(daemon)
                 assert intake(daemon)["held"] <= 2, intake(daemon)
+                last = worker.take()  # a close would return it, which costs it a delivery as it does without Harbinger
+                worker.channel.basic_cancel(last[0].consumer_tag)
+                worker.finish(last)
                 worker.close()
                 wait_asleep(daemon)
             assert "set it to 3 or more" in intake(daemon)["limited"] and "event=intake.limited" in daemon.log()

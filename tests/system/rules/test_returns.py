@@ -1,6 +1,8 @@
 """What becomes of a job that its worker does not finish: delivery counts and limits, outages, timeouts and transactions."""
 import collections
+import re
 
+import pika
 from stage import CLASSIC, QUORUM, Job, Worker, everywhere, harness, proxied
 from harness import equal, wait_until
 
@@ -41,7 +43,7 @@ def the_delivery_limit_dead_letters_a_poison_job(stage):
     stage.publish(["poison"])
     for _ in range(5):
         worker.take().requeue()
-    equal(list(stage.dead_letters(1)), ["poison"], "dead letters")
+    equal(stage.dead_letters(1), {"poison": "delivery_limit"}, "dead letters")
     stage.expect_empty()
     equal(worker.poll(), [], "further deliveries")
 
@@ -78,8 +80,7 @@ def max_attempts_overrides_the_delivery_limit(stage):
 
 @everywhere()
 def all_jobs_run_after_an_outage_of_the_workers(stage):
-    """Fifty failures would park all of the jobs at three attempts each, or use up the default delivery limit of two of them.
-    A policy, which the daemon cannot see, has raised that limit."""
+    """A policy, which the daemon cannot see, has raised the default delivery limit."""
     stage.declare()
     if stage.kind == QUORUM:
         stage.set_policy({"delivery-limit": 1000})
@@ -93,22 +94,53 @@ def all_jobs_run_after_an_outage_of_the_workers(stage):
     stage.expect_empty()
 
 
-@proxied(CLASSIC)
-def a_poison_job_among_healthy_ones_is_parked(stage):
+@everywhere(CLASSIC)
+def a_job_that_fails_among_healthy_ones_runs_until_it_succeeds(stage):
     stage.declare()
     stage.start()
     worker = stage.worker()
-    stage.publish(["poison", *range(10)])
-    runs = collections.Counter()
-    while runs["poison"] < 3 or len(runs) < 11:
+    stage.channel().basic_publish("", stage.intake, "failing", pika.BasicProperties(type="invoice"))
+    for number in range(12):
         job = worker.take()
-        runs[job.body] += 1
-        if job.body == "poison":
-            job.requeue()
-        else:
-            job.ack()
+        equal((job.body, job.redelivered), ("failing", number > 0), "the job and its flag")
+        stage.publish([number])
+        other = stage.worker()
+        equal(other.take().ack(), str(number), "the healthy job")
+        other.close()
+        job.requeue()
+    equal(worker.take().ack(), "failing")
+    stage.expect_empty()
+    if stage.daemon:
+        warning, = re.findall(r"level=warning event=job.keeps_returning .*", stage.daemon.log())
+        assert "invoice" in warning and "returns=5" in warning and "broker.max_attempts" in warning, warning
+
+
+@everywhere(QUORUM)
+def a_job_that_ends_its_workers_gets_the_deliveries_that_the_limit_allows(stage):
+    """Between two workers, Harbinger gives the job back as a copy, whose count starts at 0."""
+    stage.declare({"x-delivery-limit": 4})
+    stage.start({"intake.idle_after": "100ms"})
+    stage.publish(["poison"])
+    for count in range(5):
+        wait_until(lambda: stage.ready() == 1 and (not stage.daemon or stage.daemon.status()["intake"]["held"] == 0),
+                   what="the job in RabbitMQ")
+        worker = stage.worker()
+        equal(worker.take().headers.get("x-delivery-count", 0), count, "the count")
+        worker.close()
+    equal(stage.dead_letters(1), {"poison": "delivery_limit"}, "dead letters")
+    stage.expect_empty()
+
+
+@proxied(CLASSIC)
+def a_parked_job_names_its_kind(stage):
+    stage.declare()
+    stage.start({"broker.max_attempts": 1})
+    stage.channel().basic_publish("", stage.intake, "poison", pika.BasicProperties(type="invoice"))
+    stage.worker().take().requeue()
     wait_until(lambda: stage.ready(stage.parked) == 1, what="a parked job")
-    equal((sum(runs.values()), worker.poll()), (13, []), "runs and further deliveries")
+    key = stage.channel().basic_get(stage.parked, auto_ack=True)[1].headers["x-harbinger-key"]
+    assert key.endswith("/invoice"), key
+    stage.daemon.wait_log(f"key={key} reason=")
 
 
 @proxied()

@@ -67,7 +67,7 @@ static struct delivery *take(struct redelivery_index *u, struct message *m, bool
 START_TEST(what_differs_in_anything_is_not_taken)
 {
     struct redelivery_index u;
-    ck_assert_int_eq(redelivery_init(&u, &seed), 0);
+    ck_assert_int_eq(redelivery_init(&u, &seed, 4096), 0);
     struct delivery *h = delivery(message("body", "n", 1));
     struct awaited *a = redelivery_add(&u, h, 5);
     ck_assert_ptr_nonnull(a);
@@ -90,7 +90,7 @@ END_TEST
 START_TEST(the_count_of_deliveries_makes_no_difference)
 {
     struct redelivery_index u;
-    ck_assert_int_eq(redelivery_init(&u, &seed), 0);
+    ck_assert_int_eq(redelivery_init(&u, &seed, 4096), 0);
     struct delivery *h = delivery(message("b", "x-delivery-count", 1));
     ck_assert_ptr_nonnull(redelivery_add(&u, h, 0));
     ck_assert_ptr_eq(take(&u, message("b", "x-delivery-count", 2), true), h);
@@ -104,7 +104,7 @@ START_TEST(equal_messages_are_interchangeable)
 {
     struct redelivery_index u;
     struct delivery *h[3];
-    ck_assert_int_eq(redelivery_init(&u, &seed), 0);
+    ck_assert_int_eq(redelivery_init(&u, &seed, 4096), 0);
     for (int i = 0; i < 3; i++)
         ck_assert_ptr_nonnull(redelivery_add(&u, h[i] = delivery(message("same", "n", 1)), i));
     redelivery_remove(&u, h[1]->awaited);
@@ -121,7 +121,7 @@ END_TEST
 START_TEST(a_new_message_is_taken_only_for_an_untouched_one)
 {
     struct redelivery_index u;
-    ck_assert_int_eq(redelivery_init(&u, &seed), 0);
+    ck_assert_int_eq(redelivery_init(&u, &seed, 4096), 0);
     struct delivery *begun = delivery(message("same", "n", 1)),
                     *idle = delivery(message("same", "n", 1));
     begun->cookie = begun;
@@ -140,7 +140,7 @@ END_TEST
 START_TEST(an_untouched_one_is_taken_first)
 {
     struct redelivery_index u;
-    ck_assert_int_eq(redelivery_init(&u, &seed), 0);
+    ck_assert_int_eq(redelivery_init(&u, &seed, 4096), 0);
     struct delivery *begun = delivery(message("same", "n", 1)),
                     *idle = delivery(message("same", "n", 1));
     begun->cookie = begun;
@@ -159,7 +159,7 @@ START_TEST(a_settled_one_keeps_its_turn)
 {
     struct redelivery_index u;
     struct delivery *h[3];
-    ck_assert_int_eq(redelivery_init(&u, &seed), 0);
+    ck_assert_int_eq(redelivery_init(&u, &seed, 4096), 0);
     for (int i = 0; i < 3; i++) {
         h[i] = delivery(message("same", "n", 1));
         h[i]->cookie = h[i];
@@ -187,7 +187,7 @@ START_TEST(equal_ones_that_were_settled_cost_no_search)
     enum { AWAITED_MOST = 400000 };
     struct redelivery_index u;
     struct delivery *h = delivery(message("tick", "n", 1));
-    ck_assert_int_eq(redelivery_init(&u, &seed), 0);
+    ck_assert_int_eq(redelivery_init(&u, &seed, 4096), 0);
     for (int i = 0; i < AWAITED_MOST; i++) {
         struct awaited *a = redelivery_add(&u, h, i);
         ck_assert_ptr_nonnull(a);
@@ -210,7 +210,7 @@ END_TEST
 START_TEST(the_oldest_is_first)
 {
     struct redelivery_index u;
-    ck_assert_int_eq(redelivery_init(&u, &seed), 0);
+    ck_assert_int_eq(redelivery_init(&u, &seed, 4096), 0);
     struct delivery *first = delivery(message("a", "n", 1)),
                     *second = delivery(message("b", "n", 1));
     struct awaited *a = redelivery_add(&u, first, 1), *b = redelivery_add(&u, second, 2);
@@ -233,18 +233,11 @@ START_TEST(a_copy_is_not_taken_for_its_original)
     struct delivery *original = delivery(message("a", "n", 1)),
                     *copy = delivery(message("a", "n", 1));
     copy->generation = 1;
-    ck_assert_int_eq(redelivery_init(&u, &seed), 0);
+    ck_assert_int_eq(redelivery_init(&u, &seed, 4096), 0);
     struct awaited *a = redelivery_add(&u, original, 0);
     ck_assert_ptr_null(find(&u, copy, true));
-    redelivery_await_copy(&u, a, MONO_S);
-    ck_assert_ptr_eq(redelivery_find_original(&u, original), a);
-    copy->received_at = 2 * MONO_S; /* an identical job that came later */
-    ck_assert_ptr_null(find(&u, copy, true));
-    copy->received_at = 0;
-    ck_assert_ptr_eq(find(&u, copy, true), a);
-    ck_assert_ptr_null(find(&u, original, true));
+    ck_assert_ptr_eq(find(&u, original, true), a);
     redelivery_remove(&u, a);
-    ck_assert_uint_eq(u.n_copied, 0);
     release(original);
     release(copy);
     redelivery_fini(&u);

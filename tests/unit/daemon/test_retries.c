@@ -36,7 +36,7 @@ static void finish(void)
         free(job[i]);
 }
 
-/* An AMQP worker gives job i back. */
+/* A worker gives job i back. */
 static struct broker_retry give_back(const struct retry_rules *rules, unsigned i, bool failed)
 {
     job[i]->deferred = false;
@@ -58,24 +58,24 @@ START_TEST(the_rules_follow_the_queue_unless_max_attempts_is_set)
     const enum conf_mode on = CONF_MODE_PREDICTIVE;
     struct queue_facts classic = {.type = TOPOLOGY_CLASSIC}, quorum = {.type = TOPOLOGY_QUORUM};
     struct retry_rules r = rules_for(classic, v4, on, 0);
-    ck_assert(r.max_attempts == 3 && r.spares_outages && !r.has_delivery_limit && !r.in_order);
+    ck_assert(r.max_attempts == 3 && r.spares_outages && !r.is_delivery_limit && !r.in_order);
     r = rules_for(classic, v4, CONF_MODE_SHADOW, 0);
-    ck_assert(r.max_attempts == 0 && !r.has_delivery_limit && r.in_order);
+    ck_assert(r.max_attempts == 0 && !r.is_delivery_limit && r.in_order);
     r = rules_for(quorum, v4, on, 7);
-    ck_assert(r.max_attempts == 7 && !r.spares_outages && !r.has_delivery_limit);
-    ck_assert(!rules_for(quorum, v3, on, 0).has_delivery_limit);
+    ck_assert(r.max_attempts == 7 && !r.spares_outages && !r.is_delivery_limit);
+    ck_assert(!rules_for(quorum, v3, on, 0).is_delivery_limit);
     r = rules_for(quorum, v4, on, 0);
-    ck_assert(r.has_delivery_limit && r.delivery_limit == 20 && r.spares_outages);
+    ck_assert(r.is_delivery_limit && r.max_attempts == 21 && r.spares_outages);
     quorum.policies_known = true;
     ck_assert(!rules_for(quorum, v4, on, 0).spares_outages);
     quorum.has_delivery_limit = true;
     quorum.delivery_limit = INT64_MAX;
-    ck_assert_uint_eq(rules_for(quorum, v4, on, 0).delivery_limit, UINT32_MAX);
+    ck_assert_uint_eq(rules_for(quorum, v4, on, 0).max_attempts, 0);
     quorum.delivery_limit = -1;
     r = rules_for(quorum, v4, on, 0);
-    ck_assert(!r.has_delivery_limit && r.max_attempts == 3);
+    ck_assert(!r.is_delivery_limit && r.max_attempts == 3);
     r = rules_for(quorum, v3, on, 0);
-    ck_assert(r.has_delivery_limit && r.delivery_limit == 0);
+    ck_assert(r.is_delivery_limit && r.max_attempts == 1);
 }
 END_TEST
 
@@ -160,18 +160,15 @@ END_TEST
 
 START_TEST(a_delivery_limit_ends_a_job_at_the_next_failure)
 {
-    struct retry_rules rules = {.has_delivery_limit = true, .delivery_limit = 3};
+    struct queue_facts facts = {.has_delivery_limit = true, .delivery_limit = 3};
+    struct retry_rules rules = rules_for(facts, v4, CONF_MODE_PREDICTIVE, 0);
     start();
     for (int n = 0; n < 3; n++) {
-        ck_assert(!give_back(&rules, 0, true).held);
-        ck_assert(!retries_judge(&retries, &rules, job[1], true).held); /* a gRPC worker */
+        struct broker_retry retry = give_back(&rules, 0, true);
+        ck_assert(!retry.held && !retry.dies);
     }
-    ck_assert(!give_back(&rules, 0, false).held);
-    struct broker_retry retry = give_back(&rules, 0, true);
-    ck_assert(retry.held && !retry.dies && job[0]->exhausted && retries.has_exhausted);
-    ck_assert(retries_judge(&retries, &rules, job[1], true).held);
-    retries_released(&retries, &others);
-    ck_assert(list_first(&retries.streak) == &job[0]->link);
+    ck_assert(!give_back(&rules, 0, false).dies);
+    ck_assert(give_back(&rules, 0, true).dies);
     finish();
 }
 END_TEST
@@ -183,12 +180,12 @@ START_TEST(under_the_default_limit_other_jobs_are_tried_early)
         rules_for((struct queue_facts){.type = TOPOLOGY_QUORUM}, v4, CONF_MODE_PREDICTIVE, 0);
     start();
     ck_assert(!give_back(&rules, 0, true).held);
-    ck_assert(give_back(&rules, 0, true).held && job[0]->deferred && !job[0]->exhausted);
+    ck_assert(give_back(&rules, 0, true).held && job[0]->deferred);
     finish();
 }
 END_TEST
 
-START_TEST(in_order_a_job_keeps_its_place_and_every_return_counts)
+START_TEST(in_order_a_job_keeps_its_place)
 {
     struct retry_rules rules = {.in_order = true};
     start();
@@ -196,10 +193,6 @@ START_TEST(in_order_a_job_keeps_its_place_and_every_return_counts)
         struct broker_retry retry = give_back(&rules, 0, true);
         ck_assert(retry.keeps_place && !retry.dies && !retry.held);
     }
-    rules.has_delivery_limit = true;
-    rules.delivery_limit = 1;
-    ck_assert(!give_back(&rules, 1, false).held);
-    ck_assert(give_back(&rules, 1, false).held && job[1]->exhausted);
     finish();
 }
 END_TEST
@@ -213,7 +206,7 @@ Suite *suite(void)
                                   configured_attempts_count_in_an_outage_too,
                                   a_delivery_limit_ends_a_job_at_the_next_failure,
                                   under_the_default_limit_other_jobs_are_tried_early,
-                                  in_order_a_job_keeps_its_place_and_every_return_counts,
+                                  in_order_a_job_keeps_its_place,
                                   NULL};
     return suite_of("retries", tests);
 }
