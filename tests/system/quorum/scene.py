@@ -15,6 +15,7 @@ from harness import equal, wait_until  # noqa: E402
 INTAKE, DEAD, WORK, PARKED = "jobs", "jobs.dead", "harbinger.work", "harbinger.parked"
 QUORUM = {"x-queue-type": "quorum"}
 TO_DEAD = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": DEAD}
+OWN_COUNT = {"broker.max_attempts": 9}  # no worker's return reaches RabbitMQ, so even a single job's count is Harbinger's doing
 FULL_WORK_QUEUE = {"max-length": 1, "overflow": "reject-publish"}
 
 
@@ -22,7 +23,7 @@ class Worker:
     """A consumer that does nothing until the test tells it to."""
 
     def __init__(self, scene, uri, queue, prefetch):
-        self.scene, self.in_hand = scene, []
+        self.scene, self.prefetch, self.in_hand = scene, prefetch, []
         self.connection = harness.connect(uri)
         self.channel = self.connection.channel()
         self.channel.basic_qos(prefetch_count=prefetch)

@@ -1,11 +1,10 @@
 """A job whose delivery count was reset is still the same job, to its worker and to the dead-letter exchange."""
 import time
 
-from scene import DEAD, INTAKE, PARKED, QUORUM, Scene, Worker, cut, equal, harness, intake, wait_for, wait_until
+from scene import DEAD, INTAKE, OWN_COUNT, PARKED, QUORUM, Scene, Worker, cut, equal, harness, intake, wait_for, wait_until
 from proxy import Proxy
 
 RELEASE_PERMISSIONS = ("^harbinger[.]", "^(harbinger[.]reports|amq[.]default)$", "^(jobs|harbinger[.](parked|reports))$")
-OWN_COUNT = {"broker.max_attempts": 9}  # no worker's return reaches RabbitMQ, so even a single job's count is Harbinger's doing
 HEADERS = {"job_type": "mail", "nested": {"a": [1, "b"]}, "CC": ["nowhere"]}
 
 

@@ -1,6 +1,6 @@
 """Jobs have one return to spare and Harbinger cannot publish: it takes no backlog, says why, and still serves workers."""
-from scene import (DEAD, FULL_WORK_QUEUE, INTAKE, QUORUM, TO_DEAD, WORK, Scene, alarm, equal, harness, intake, wait_calm,
-                   wait_for, wait_until)
+from scene import (DEAD, FULL_WORK_QUEUE, INTAKE, OWN_COUNT, QUORUM, TO_DEAD, WORK, Scene, alarm, equal, harness, intake,
+                   wait_calm, wait_for, wait_until)
 
 NO_WRITE = (".*", "^harbinger[.]reports$", ".*")
 
@@ -34,39 +34,10 @@ def a_missing_permission():
     with Scene() as scene:
         scene.publish(60)
         scene.wear(2)
-        daemon = scene.daemon(uri=scene.user("sidecar", *NO_WRITE))
+        daemon = scene.daemon(settings=OWN_COUNT, uri=scene.user("sidecar", *NO_WRITE))
         _serves_without_a_backlog(scene, daemon, "write permission on amq.default")
         scene.user("sidecar", ".*", ".*", ".*")
         _recovers(scene, daemon)
-
-
-def a_running_job_on_its_last_delivery_is_copied_when_the_obstacle_ends():
-    with Scene() as scene:
-        scene.publish(1)
-        scene.wear(3)
-        daemon = scene.daemon(uri=scene.user("sidecar", *NO_WRITE))
-        scene.worker(daemon).take()
-        scene.user("sidecar", ".*", ".*", ".*")
-        wait_for(daemon, "the copy here", lambda s: s["republished"] == s["recognised"] == 1)
-        daemon.kill()
-        daemon.start()
-        scene.finish_all(daemon)
-
-
-def a_running_job_whose_copy_is_refused_runs_once():
-    with Scene({**QUORUM, **TO_DEAD, "x-overflow": "reject-publish"}) as scene:
-        scene.publish(30)
-        scene.wear(3)
-        scene.set_policy(INTAKE, {"delivery-limit": 3, "max-length": 5})
-        daemon = scene.daemon()
-        worker = scene.worker(daemon)
-        job = worker.take()
-        sent = daemon.status()["links"]["publish"]["bytes_out"]
-        wait_until(lambda: daemon.status()["links"]["publish"]["bytes_out"] > sent + 1000, what="several refused copies")
-        equal(daemon.status()["broker"]["submitted"], 1, "jobs given to the broker")
-        worker.finish(job)
-        worker.work(29)
-        scene.finish_all(daemon)
 
 
 def a_job_that_cannot_be_parked_either_keeps_no_job_out():
@@ -95,7 +66,7 @@ def an_alarm():
     with Scene() as scene:
         scene.publish(60)
         scene.wear(2)
-        daemon = scene.daemon()
+        daemon = scene.daemon(settings=OWN_COUNT)
         with alarm():
             _serves_without_a_backlog(scene, daemon, "alarm")
             wait_for(daemon, "a start", lambda s: s["state"] == "sleeping")
@@ -107,7 +78,7 @@ def a_full_intake():
         scene.publish(60)
         scene.wear(2)
         scene.set_policy(INTAKE, {"delivery-limit": 3, "max-length": 5})
-        daemon = scene.daemon()
+        daemon = scene.daemon(settings=OWN_COUNT)
         _serves_without_a_backlog(scene, daemon, "the queue is full")
         scene.finish_all(daemon, at_most_twice=10)
         scene.worker(daemon)

@@ -37,16 +37,22 @@ class _Run:
         wait_for(self.daemon, "deliveries", lambda s: s["held"] > 0)
 
     def _work(self):
+        """A job that stayed at a worker through many events would use up its deliveries, as it does without Harbinger."""
         if self.holds:
-            self.worker.work(self.rng.randint(1, 4))
+            self.worker.work(max(self.rng.randint(1, 4), self.worker.prefetch))
 
     def idle(self):
+        self._work()
         if self.holds:
             self.worker.close()
             wait_for(self.daemon, "sleep", lambda s: s["state"] == "sleeping" and s["republishing"] == 0)
         self._hire()
 
     def restart(self):
+        self._work()
+        self._restart()
+
+    def _restart(self):
         if self.holds:
             self.worker.close()
         equal(self.daemon.stop(), 0, "exit code")
@@ -70,7 +76,7 @@ class _Run:
         with harness.delivery_timeout(1):
             self.restart()  # a channel reads the setting when it opens
             self.daemon.wait_log("timed out")
-        self.restart()
+        self._restart()
 
     def large_jobs(self):
         self.daemon.signal(signal.SIGSTOP)
@@ -82,6 +88,7 @@ class _Run:
         self._work()
 
     def lost_connection_during_an_alarm(self):
+        self._work()
         self.may_run_twice += 4
         with alarm():
             cut(self.daemon, self.proxy)
@@ -90,7 +97,7 @@ class _Run:
 
 def _mix(backend):
     with Scene() as scene, Proxy(harness.amqp_port()) as proxy:
-        scene.publish(100 + 2 * EVENTS)
+        scene.publish(100 + 4 * EVENTS)
         run = _Run(scene, proxy, backend)
         kinds = [name for name in vars(_Run) if not name.startswith("_")]
         events = (kinds * EVENTS)[:EVENTS]
