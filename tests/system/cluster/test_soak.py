@@ -28,7 +28,6 @@ from harness import equal  # noqa: E402
 
 MINUTES = float(os.environ.get("HARBINGER_SOAK_MINUTES", "45"))
 SEED = int(os.environ.get("HARBINGER_FAULT_SEED", "1"))
-FILLED_WITHIN_S = 60 * MINUTES / 4
 DEAD = "dead"
 QUEUES = [*3 * [("classic", "harbinger")], *5 * [("quorum", "harbinger")], *2 * [("quorum", "rabbitmq")]]
 # The tables are small enough to fill in the first quarter. At their default sizes they would look like a leak.
@@ -71,8 +70,6 @@ class System:
         self.ledgers = {name: traffic.Ledger() for name in self.names}
         self.nodes, self.addresses = [node.uri for node in NODES], [workers.free_address() for _ in range(2)]
         self.producers, self.workers = [], []
-        self.unfilled = {(name, size, limit): "not measured" for name, (_, backend) in zip(self.names, QUEUES)
-                         for size, limit, backends in TABLES if backend in backends}
         self._declare_queues()
         folder = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()))
         entries = [{"name": name, "backend": backend, **ENTRIES[backend]} for name, (_, backend) in zip(self.names, QUEUES)]
@@ -80,7 +77,6 @@ class System:
         self.replicas = [stack.enter_context(self._replica(number, folder)) for number in range(2)]
         for number in range(len(QUEUES)):
             self._add_clients(number)
-        self.watch_tables()
         for client in self.workers + self.producers:
             stack.callback(client.stopping.set)
             client.start()
@@ -102,6 +98,7 @@ class System:
         name, is_proxied = self.names[number], QUEUES[number][1] == "harbinger"
         uris = [f"amqp://guest:guest@{address}/%2f" for address in self.addresses] if is_proxied else self.nodes
         self.producers.append(traffic.BurstProducer(_rotated(self.nodes, number), name, self.ledgers[name], SEED + number))
+        self.producers[-1].kinds = ["short"]  # until the tables are full
         for place, kind in enumerate((traffic.SequentialWorker, traffic.PoolWorker, traffic.PollingWorker)):
             self.workers.append(kind(_rotated(uris, number + place), name if is_proxied else f"harbinger.work.{name}",
                                      self.ledgers[name]))
@@ -136,17 +133,23 @@ class System:
             assert replica.process.poll() is None, f"a replica has ended by itself:\n{replica.log()[-3000:]}"
         return Sample(self.replicas[0].memory_kib(), len(os.listdir(f"/proc/{self.replicas[0].process.pid}/fd")))
 
-    def watch_tables(self):
-        """Strikes the first replica's full tables off `unfilled`. A queue gets only short jobs until its tables are full."""
-        figures = _by_queue(self.replicas[0])
-        for table in list(self.unfilled):
-            size, limit = (figures[metric][table[0]] for metric in table[1:])
-            self.unfilled[table] = f"{size:.0f} of {limit:.0f}"
-            if size == limit:
-                del self.unfilled[table]
+    def fill_tables(self):
+        """Waits until the first replica's tables are full, and then lets the producers add longer jobs."""
+        unfilled = {(name, size, limit): "not measured" for name, (_, backend) in zip(self.names, QUEUES)
+                    for size, limit, backends in TABLES if backend in backends}
+
+        def are_full():
+            time.sleep(1)
+            figures = _by_queue(self.replicas[0])
+            for table in list(unfilled):
+                size, limit = (figures[metric][table[0]] for metric in table[1:])
+                unfilled[table] = f"{size:.0f} of {limit:.0f}"
+                if size == limit:
+                    del unfilled[table]
+            return not unfilled
+        harness.wait_until(are_full, 60 * MINUTES / 4, lambda: f"full tables in the first quarter: {unfilled}")
         for producer in self.producers:
-            is_filling = any(name == producer.queue for name, _, _ in self.unfilled)
-            producer.kinds = ["short"] if is_filling else list(traffic.DURATIONS_S)
+            producer.kinds = list(traffic.DURATIONS_S)
 
     def spilled(self):
         """By the first replica."""
@@ -183,11 +186,16 @@ def _take_node_away(fault, node):
 
 
 def _suffer(system):
-    """Injects faults until the time is up. One node at a time is away meanwhile. Returns the samples and the faults' counts."""
+    """Fills the tables, and injects faults until the time is up. One node at a time is away meanwhile.
+
+    Returns the samples and the faults' counts.
+    """
     rng, samples, counts, away = system.random, [], collections.Counter(), None
     faults = [*4 * [system.crash_workers], *2 * [system.freeze_replica], system.kill_replica, system.restart_replica,
               system.reload_replica, system.close_connections]
     began, minute = time.monotonic(), 0
+    system.fill_tables()
+    print(f"# all tables are full after {time.monotonic() - began:.0f} s", flush=True)
     with concurrent.futures.ThreadPoolExecutor(1) as background:
         while (elapsed := time.monotonic() - began) < 60 * MINUTES:
             time.sleep(rng.uniform(2, 6))
@@ -202,11 +210,6 @@ def _suffer(system):
                 fault()
                 counts[fault.__name__] += 1
             samples.append(system.sample())
-            if system.unfilled:
-                assert elapsed < FILLED_WITHIN_S, f"tables that the first quarter has not filled: {system.unfilled}"
-                system.watch_tables()
-                if not system.unfilled:
-                    print(f"# all tables are full after {time.monotonic() - began:.0f} s", flush=True)
             if elapsed // 60 > minute:
                 minute += 1
                 done = sum(len(ledger.runs) for ledger in system.ledgers.values())
