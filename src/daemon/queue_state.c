@@ -70,7 +70,7 @@ bool queue_is_a_wire(const struct queue *q)
     const struct conf *conf = q->options.conf;
     const struct hold_decision *d = &q->steering.hold.decision;
     if (!queue_can_hold(q) || !d->passes || conf->proxy.listen[0] == '\0' ||
-        d->obstacle == HOLD_UNCHECKED || q->sm.state == QUEUE_STOPPING)
+        d->obstacle == HOLD_UNCHECKED || d->is_out_of_reach || q->sm.state == QUEUE_STOPPING)
         return false;
     if (link_is_up(q->options.consume))
         return q->intake != NULL && !q->was_missing && !queue_lacks_stand_in(q);
@@ -89,6 +89,8 @@ const char *queue_not_ready(const struct queue *q)
         return queue_check_obstacle(q->check);
     if (q->was_missing)
         return MISSING;
+    if (q->steering.hold.decision.is_out_of_reach)
+        return STEERING_OUT_OF_REACH;
     const char *reason = b->ops->not_ready != NULL ? b->ops->not_ready(b) : "";
     if (reason[0] != '\0')
         return reason;

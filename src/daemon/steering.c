@@ -55,6 +55,7 @@ static void order_intakes(struct queue *q, const struct hold_facts *f,
         .depth = d->window,
         .is_exact = d->is_exact,
         .worker_slots = f->workers.slots,
+        .heeds_returns = d->heeds_returns,
         .copies_unseen = d->copies,
         /* Workers that keep crashing leave the queue idle in between. */
         .copies_failed = d->copies && d->obstacle == HOLD_IDLE,
@@ -111,12 +112,16 @@ static void step(struct queue *q)
             (void)queue_depth_look(s->depth, now); /* core/hold notices that no answer comes */
         if (in.facts.answer.is_new && d->passes)
             meter_counted(&q->meter, ready_for_own_workers(&s->hold.count, &in.facts), now);
+        if (d->drops_channels)
+            intake_drop_channels(q->intake);
         order_intakes(q, &in.facts, d);
         if (d->give_back > 0)
             n_given_back =
                 q->backend->ops->give_back(q->backend, d->give_back, d->state == HOLD_HOLDING);
         update_backlog(q);
     }
+    if (d->pauses != before.pauses)
+        scheduler_pause(q->backend->source->scheduler, d->pauses);
     if (d->passes != before.passes)
         job_source_review(q->backend->source);
     if (d->is_shared && !before.is_shared && q->intake != NULL)
@@ -162,14 +167,14 @@ void steering_review_soon(void *ctx)
     event_active(q->steering.timer, EV_TIMEOUT, 0);
 }
 
-/* Once a second is enough while the workers are served, whether from a backlog or one job at a time. */
+/* A step now and then is enough while the workers are served, whether from a backlog or one job at a time. */
 void steering_used(void *ctx)
 {
     const struct queue *q = ctx;
     const struct hold_decision *d = &q->steering.hold.decision;
     bool is_settled = d->state == HOLD_HOLDING ? link_is_up(q->options.consume)
                                                : d->state == HOLD_PASSING && d->limit > 1;
-    if (!is_settled)
+    if (!is_settled || clock_now() - q->steering.hold.stepped_at >= HOLD_STEP_WHILE_SERVING)
         steering_review_soon(ctx);
 }
 

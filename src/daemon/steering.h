@@ -41,6 +41,9 @@ void steering_review_soon(void *ctx);
 /* Workers have pulled or settled. `ctx` is the queue. */
 void steering_used(void *ctx);
 
+#define STEERING_OUT_OF_REACH \
+    "the queue does not answer through this RabbitMQ node; check the network and the cluster"
+
 /* Whether the obstacle is one that an operator should hear of. */
 bool steering_is_unordered(const struct steering *s);
 

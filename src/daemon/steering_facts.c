@@ -76,6 +76,9 @@ static struct hold_intake gather_intake(struct queue *q, const struct backend_st
     out.least_subscribed = view.subscriptions.least;
     out.most_subscribed = view.subscriptions.most;
     out.counted = intake_counted_consumers(q->intake);
+    out.heard_at = link_heard_at(q->options.consume);
+    out.n_received = s->received;
+    out.has_only_returns = view.has_only_returns;
     out.prefetch = s->prefetch;
     out.is_full = view.is_full;
     out.unacked = clamped(queue_holds(q) ? s->unacked : queue_unacked(q));

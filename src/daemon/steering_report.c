@@ -55,8 +55,10 @@ static struct words words_for(const struct queue *q, enum hold_obstacle obstacle
             "; connect them to the proxy, or set `intake.hold: always` if they are replicas that "
             "cannot exchange messages"};
     case HOLD_STALL:
-        return (struct words){
-            "a job has waited for 5 s although a worker had room; Harbinger will try again", ""};
+        return (struct words){q->steering.hold.decision.is_out_of_reach
+                                  ? STEERING_OUT_OF_REACH
+                                  : "a job could not start although a worker had room",
+                              "; Harbinger will try again"};
     case HOLD_REFUSED:
         return (struct words){"RabbitMQ does not let the daemon consume the queue; its user needs "
                               "the read permission",

@@ -401,7 +401,7 @@ static int pull(struct hb_broker *b, const struct puller *to, int64_t now, struc
     if (!inflight_reserve(&b->inflight)) {
         r = HB_BROKER_NOMEM;
     } else {
-        struct hb_message *m = next_alive(b);
+        struct hb_message *m = b->is_paused ? NULL : next_alive(b);
         if (m != NULL) {
             deliver(b, m, to, out);
             r = HB_BROKER_OK;
@@ -409,6 +409,13 @@ static int pull(struct hb_broker *b, const struct puller *to, int64_t now, struc
     }
     broker_leave(b);
     return r;
+}
+
+void broker_pause(struct hb_broker *b, bool is_paused)
+{
+    b->came_to_wait = b->is_paused && !is_paused;
+    b->is_paused = is_paused;
+    broker_leave(b);
 }
 
 int hb_broker_pull(struct hb_broker *b, uint64_t consumer, int64_t now, struct hb_delivery *out)

@@ -33,6 +33,7 @@ struct hb_broker {
     struct list dead; /* the oldest first */
     mono_t now;       /* the latest seen */
     uint64_t last_id, last_token, n_skipped_ids;
+    bool is_paused;
     bool came_to_wait; /* since the last call of events.available */
 
     /* Everything that is counted as it happens, what is there now included. waiting, held, in_flight

@@ -31,6 +31,9 @@ void broker_set_backlog_elsewhere(struct hb_broker *b, uint64_t n_unknown, doubl
 /* See policy_ranks_options.longest_run. Call it before the first rank above 0 is submitted. */
 void broker_limit_rank_runs(struct hb_broker *b, unsigned longest_run);
 
+/* While it is paused, a pull finds no message. Everything else goes on. */
+void broker_pause(struct hb_broker *b, bool is_paused);
+
 /* Reorders the waiting messages after the predictor has learned from jobs that ran elsewhere. */
 void broker_estimate_anew(struct hb_broker *b);
 

@@ -11,6 +11,9 @@
 /* Jobs that cannot go to RabbitMQ tend to come one after another. */
 #define PINNED_FOR (10 * MONO_S)
 
+/* A daemon that has held returned jobs for this long is not one that crashes at every start. */
+#define PROBATION (1 * MONO_S)
+
 /* The pauses between questions. The usual one ends just before the next tick. */
 #define ASK_OFTEN   (100 * MONO_MS)
 #define ASK_USUALLY (900 * MONO_MS)
@@ -62,7 +65,9 @@ static void note_answer(const struct step *s)
 {
     struct hold *h = s->h;
     const struct hold_facts *f = s->f;
-    if (has_lasted(s, h->stepped_at, LONGEST_GAP) || !f->intake.link_is_up) {
+    bool starts_over = has_lasted(s, h->stepped_at, LONGEST_GAP) || !f->intake.link_is_up;
+    contact_note(s, starts_over);
+    if (starts_over) {
         headcount_start_over(&h->count);
         h->stalled_since = h->unsubscribed_since = 0;
     }
@@ -93,6 +98,15 @@ static void note_workers(const struct step *s)
 
 /* ---- without an obstacle ---- */
 
+/* A quorum queue delivers returned jobs first, so one that begins with them has probably seen a crash. Each further crash
+ * would cost every held job a delivery, and a job cannot be replaced by a copy before it has been received. So the daemon
+ * first takes only what its workers can start. The intake must know that beforehand, because its prefetch grows with the
+ * first delivery. */
+static bool heeds_returns(const struct step *s)
+{
+    return !s->f->queue.single_active && !has_lasted(s, s->h->returns_since, PROBATION);
+}
+
 /* The intake subscribes only when every consumer is known, or it could take the backlog from foreign ones. Passed workers
  * stay at RabbitMQ until it has. */
 static void take(const struct step *s, struct hold_decision *d)
@@ -115,6 +129,9 @@ static void take(const struct step *s, struct hold_decision *d)
     } else if (s->f->intake.cannot_copy) {
         /* RabbitMQ could drop the jobs of a backlog, and only acks empty a full queue. */
         sizing_lean(s, d);
+    } else if (s->f->intake.has_only_returns && d->heeds_returns) {
+        sizing_lean(s, d);
+        d->next = h->returns_since + PROBATION;
     } else {
         sizing_backlog(s, d);
     }
@@ -293,7 +310,7 @@ static mono_t pause_between_questions(const struct step *s, const struct hold_de
         return 0;
     if (is_anchored)
         return LOOK_AGAIN;
-    if ((c->excess_since != 0 && c->foreign == 0) ||
+    if (contact_needs_proof(s) || (c->excess_since != 0 && c->foreign == 0) ||
         (d->state == HOLD_JOINING && c->as_of < needed_since) ||
         (h->was_watched && s->o->is_shadow))
         return ASK_OFTEN;
@@ -317,6 +334,7 @@ static void ask(const struct step *s, struct hold_decision *d)
     d->asks = s->now - h->count.asked_at >= pause;
     if (d->asks) {
         headcount_ask(&h->count, sum(own_consumers(s), s->peers.consumers), s->now);
+        contact_ask(s);
         h->was_watched = false;
     } else if (pause < ASK_USUALLY) {
         d->next = mono_min(d->next, h->count.asked_at + pause);
@@ -355,6 +373,7 @@ void hold_init(struct hold *h, mono_t now)
         .decision = {.state = HOLD_PASSING,
                      .obstacle = HOLD_UNCHECKED,
                      .passes = true,
+                     .heeds_returns = true,
                      .next = MONO_NEVER},
         .started_at = now,
     };
@@ -366,8 +385,11 @@ const struct hold_decision *hold_step(struct hold *h, const struct hold_options 
     const struct step s = {h, o, f, add_up(&f->replicas), now};
     note_answer(&s);
     note_workers(&s);
-    struct hold_decision d = {
-        .obstacle = obstacle_find(&s), .window = o->window, .next = MONO_NEVER};
+    track(&s, &h->returns_since, f->intake.has_only_returns);
+    struct hold_decision d = {.obstacle = obstacle_find(&s),
+                              .window = o->window,
+                              .heeds_returns = heeds_returns(&s),
+                              .next = MONO_NEVER};
     if (d.obstacle == HOLD_NO_OBSTACLE) {
         h->surplus_since = h->passing_since = 0;
         take(&s, &d);
@@ -385,6 +407,7 @@ const struct hold_decision *hold_step(struct hold *h, const struct hold_options 
     if (d.state == HOLD_LEAVING)
         d.next = now + (was_within(&s, h->changed_at, AWAIT_FOR) ? LOOK_AGAIN : ASK_OFTEN);
     ask(&s, &d);
+    contact_decide(&s, &d);
     h->stepped_at = now;
     h->decision = d;
     return &h->decision;

@@ -19,7 +19,7 @@
  *
  * The module is pure. The caller gathers the facts, calls hold_step, and carries out the decision. It does so once a
  * second, at the decision's deadline, after each answer about the queue, and soon after any other fact has changed in a
- * state other than HOLDING.
+ * state other than HOLDING. While jobs start in that state, it does so every HOLD_STEP_WHILE_SERVING.
  */
 #ifndef HARBINGER_CORE_HOLD_HOLD_H
 #define HARBINGER_CORE_HOLD_HOLD_H
@@ -32,6 +32,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+
+#define HOLD_STEP_WHILE_SERVING (100 * MONO_MS)
 
 /* Replicas exchange these numbers, and the names are public. */
 enum hold_state { HOLD_PASSING, HOLD_JOINING, HOLD_HOLDING, HOLD_LEAVING, HOLD_N_STATES };
@@ -91,6 +93,10 @@ struct hold_queue {
 
 struct hold_intake {
     bool link_is_up, login_is_refused;
+    mono_t heard_at;     /* the latest byte on the link, for whichever queue */
+    uint64_t n_received; /* it counts up */
+    /* RabbitMQ has counted a return for each delivery that the daemon has had so far, and there was at least one. */
+    bool has_only_returns;
     bool is_refused; /* RabbitMQ has refused a subscription, and has accepted none since */
     /* RabbitMQ has at least and at most so many subscriptions. The two differ while one is added or cancelled. */
     uint32_t least_subscribed, most_subscribed;
@@ -165,6 +171,15 @@ struct hold_decision {
     bool copies;
     bool restores; /* spilled jobs go back to the intake */
 
+    /* RabbitMQ may not get the acks, so no held job starts. */
+    bool pauses;
+    /* The queue has not been heard for seconds, although the link is up. */
+    bool is_out_of_reach;
+    /* The queue has probably taken the deliveries back without saying so. The intake closes its channels now. */
+    bool drops_channels;
+    /* While the intake has only returns, its prefetch grows only to an exact limit. */
+    bool heeds_returns;
+
     bool asks;   /* ask RabbitMQ now for the queue's messages and consumers */
     mono_t next; /* the deadline for the next step, or MONO_NEVER */
 
@@ -172,10 +187,26 @@ struct hold_decision {
     struct replica_stance stance;
 };
 
+/* See contact.c. */
+struct contact {
+    bool is_asking, is_late;
+    bool has_zeros; /* the latest answer lacked consumers that the queue must have */
+    bool is_lost;
+    mono_t silent_since;   /* the first question that the queue itself has not answered */
+    mono_t round_trips[2]; /* the latest first */
+    /* at the previous step */
+    bool was_parted;
+    uint64_t n_received;
+    /* at the latest question */
+    bool was_subscribed;
+    uint64_t n_started;
+};
+
 /* Only the files in core/hold change the fields. A time of 0 means never, or not now. */
 struct hold {
     struct hold_decision decision; /* the latest */
     struct headcount count;
+    struct contact contact;
     struct share share;
     mono_t started_at, stepped_at;
 
@@ -185,7 +216,7 @@ struct hold {
 
     /* since when each has lasted */
     mono_t workers_since, joining_since, passing_since, changed_at;
-    mono_t link_down_since, unsubscribed_since, stalled_since, surplus_since;
+    mono_t link_down_since, unsubscribed_since, stalled_since, surplus_since, returns_since;
     uint64_t n_started;
 
     /* A foreign consumer or a stall is a *setback*. Joining waits until `calm_at`. */

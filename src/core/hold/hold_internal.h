@@ -1,6 +1,6 @@
 /*
  * What the files of the state machine share. obstacle.c finds what stands against holding, sizing.c says how many jobs to
- * hold, and hold.c moves between the states.
+ * hold, contact.c finds out whether the queue still hears the intake, and hold.c moves between the states.
  */
 #ifndef HARBINGER_CORE_HOLD_HOLD_INTERNAL_H
 #define HARBINGER_CORE_HOLD_HOLD_INTERNAL_H
@@ -60,6 +60,23 @@ static inline bool has_passable_workers(const struct step *s)
 {
     return s->f->workers.local + s->f->workers.passed > 0 ||
            was_within(s, s->h->polled_at, PATIENCE);
+}
+
+/* contact.c */
+
+/* Call it first in each step. With `starts_over`, the silence so far proves nothing. */
+void contact_note(const struct step *s, bool starts_over);
+/* A question is being asked. */
+void contact_ask(const struct step *s);
+/* Whether the next question should come soon. */
+bool contact_needs_proof(const struct step *s);
+/* Call it last in each step. */
+void contact_decide(const struct step *s, struct hold_decision *d);
+
+/* The node answers, but it cannot reach the queue. */
+static inline bool contact_is_parted(const struct contact *c)
+{
+    return c->is_lost && c->has_zeros;
 }
 
 /* obstacle.c */

@@ -79,7 +79,7 @@ static enum hold_obstacle find_setback(const struct step *s)
     struct hold *h = s->h;
     if (has_lasted(s, h->interrupted_at, CALM_RESETS))
         h->pause = 0;
-    bool stalled = has_stalled(s);
+    bool stalled = has_stalled(s) || (was_taking(s) && contact_is_parted(&h->contact));
     if (h->count.foreign > 0 && obstacle_heeds_count(s))
         note_setback(s, HOLD_FOREIGN);
     else if (stalled)
@@ -122,7 +122,7 @@ enum hold_obstacle obstacle_find(const struct step *s)
         [HOLD_DRAIN] = f->is_drained,
         [HOLD_SHADOW] = s->o->is_shadow && !s->o->always,
         [HOLD_FOREIGN] = setback == HOLD_FOREIGN,
-        [HOLD_STALL] = setback == HOLD_STALL,
+        [HOLD_STALL] = setback == HOLD_STALL || contact_is_parted(&s->h->contact),
         [HOLD_REFUSED] = is_refused(s),
         [HOLD_REPLICA] = s->peers.one_insists && !s->o->always,
         [HOLD_IDLE] = is_idle(s),

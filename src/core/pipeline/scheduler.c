@@ -88,6 +88,11 @@ void scheduler_set_backlog_elsewhere(struct scheduler *s, uint64_t n_unknown, do
     broker_set_backlog_elsewhere(s->broker, n_unknown, known_work_ms);
 }
 
+void scheduler_pause(struct scheduler *s, bool is_paused)
+{
+    broker_pause(s->broker, is_paused);
+}
+
 /* ---- the broker's events ---- */
 
 static void learn(void *ctx, const struct hb_lesson *lesson, int64_t now)

@@ -80,5 +80,7 @@ void scheduler_end_passed(struct scheduler *s, uint64_t id, enum witness_outcome
 /* Tells the scheduler about the jobs that wait in RabbitMQ: how many have no estimate, and the sum of the others'
  * estimates. A job without an estimate counts as a mean job. The values hold until the next call. */
 void scheduler_set_backlog_elsewhere(struct scheduler *s, uint64_t n_unknown, double known_work_ms);
+/* While it is paused, no worker gets a job. */
+void scheduler_pause(struct scheduler *s, bool is_paused);
 
 #endif

@@ -80,6 +80,7 @@ struct stats {
         const char *state, *obstacle, *reason;
         bool in_state[HOLD_N_STATES], has_obstacle[HOLD_N_OBSTACLES];
         bool unordered; /* an operator should hear of the obstacle */
+        bool paused;
         uint32_t foreign_consumers;
         uint32_t passed_workers;    /* consumers that the proxy passes to RabbitMQ */
         uint64_t passed_deliveries; /* to such consumers, since the start */

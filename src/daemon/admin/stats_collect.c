@@ -52,6 +52,7 @@ static void collect_hold(const struct queue *q, struct stats *s)
     s->hold.reason = q->steering.reason;
     s->hold.in_state[h->decision.state] = s->hold.has_obstacle[h->decision.obstacle] = true;
     s->hold.unordered = steering_is_unordered(&q->steering);
+    s->hold.paused = h->decision.pauses;
     s->hold.foreign_consumers = h->count.foreign;
     s->hold.passed_workers = q->steering.workers.passed;
     s->hold.passed_deliveries = q->steering.workers.n_passed_deliveries;

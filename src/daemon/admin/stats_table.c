@@ -121,6 +121,7 @@ const struct stat_row stats_table[] = {
     STATUS("hold.obstacle", hold.obstacle),
     STATUS("hold.reason", hold.reason),
     STATUS("hold.unordered", hold.unordered),
+    STATUS("hold.paused", hold.paused),
     STATUS("hold.passed_workers", hold.passed_workers),
     STATUS("hold.passed_deliveries", hold.passed_deliveries),
 

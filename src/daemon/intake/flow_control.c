@@ -155,6 +155,8 @@ static void grow(struct intake *i, uint32_t most_more, bool any_step)
     if (now >= useful || now >= intake_ceiling(i) || i->paused_for_bytes || i->draining ||
         i->order.is_frozen)
         return;
+    if (i->has_only_returns && i->order.heeds_returns && !i->order.is_exact)
+        return;
     if (i->n_arrived < now && !is_saturated(i))
         return;
     uint32_t next = prefetch_with(i, most_more);
@@ -192,6 +194,15 @@ void intake_flow_note_use(struct intake *i)
 {
     if (i->stats.prefetch < whole_window(i) && i->stats.unacked >= i->stats.prefetch)
         i->saturated_at = clock_now();
+}
+
+void intake_flow_note_count(struct intake *i, unsigned delivery_count)
+{
+    bool had_only_returns = i->has_only_returns;
+    i->has_only_returns = delivery_count > 0 && (had_only_returns || i->stats.received == 1) &&
+                          i->options.origin == NULL;
+    if (i->has_only_returns != had_only_returns && i->options.on_change != NULL)
+        i->options.on_change(i->options.ctx);
 }
 
 void intake_flow_arrived(struct intake *i)

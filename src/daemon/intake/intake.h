@@ -69,7 +69,7 @@ struct intake_options {
     uint64_t window_bytes, worker_bytes;
     struct backend *backend;      /* borrowed */
     struct copier_options copies; /* without a link, no job is ever copied */
-    /* A channel has subscribed, or `obstacle` or `can_publish` of the view has changed; may be NULL. */
+    /* A channel has subscribed, or `obstacle`, `can_publish` or `has_only_returns` of the view has changed; may be NULL. */
     void (*on_change)(void *ctx);
     /* A channel's consumer is lost, and its deliveries have been dealt with; may be NULL. */
     void (*on_lost)(void *ctx, const struct loss *why);
@@ -110,6 +110,8 @@ struct intake_order {
      * limit plus these many jobs, which are at workers or about to be. */
     uint32_t worker_slots;
     bool is_frozen; /* the prefetch does not grow, and a lost channel does not resume consuming */
+    bool
+        heeds_returns; /* while the view `has_only_returns`, only an exact limit raises the prefetch */
     bool proves_publishing;            /* starts the probes behind the view's `can_publish` */
     bool copies_unseen, copies_failed; /* see delivery_give_back */
 };
@@ -122,6 +124,8 @@ struct intake_view {
     bool is_up; /* every channel that should consume does so, or was paused by the intake itself */
     bool is_full; /* nothing arrives until a delivery is settled */
     bool is_frozen;
+    /* RabbitMQ has counted a return for each delivery so far, and there was at least one. */
+    bool has_only_returns;
     bool is_lost; /* its first channel has lost its consumer, or was refused one */
     bool is_idle; /* it is drained, so that on_idle has been or would be called */
     /* Deliveries may be about to arrive: it is waking, copying, or has just had a full prefetch. */
@@ -186,6 +190,9 @@ void intake_suspend_awaited(struct intake *i);
 
 /* Whether a job that a worker has just returned is on its way back from RabbitMQ. */
 bool intake_expects_return(const struct intake *i);
+
+/* Closes its channels, because the queue cannot be reached through them. That is a loss like any other. */
+void intake_drop_channels(struct intake *i);
 
 /* Acks the deliveries that the backend has not taken yet, and returns their number. */
 size_t intake_purge(struct intake *i);

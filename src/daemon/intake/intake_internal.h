@@ -45,6 +45,7 @@ struct intake {
     uint64_t typical_bytes;
     mono_t saturated_at; /* the latest time that the prefetch was full; 0: never */
     bool paused_for_bytes;
+    bool has_only_returns; /* see the view */
 
     /* redelivery.c */
     struct redelivery_index redeliveries;
@@ -170,6 +171,7 @@ void intake_flow_start_over(struct intake *i);
 /* Whether a new delivery of this size is taken. It may pause the intake. */
 bool intake_flow_admit(struct intake_channel *c, size_t bytes, bool must_take);
 /* These functions report events that may change the prefetch. */
+void intake_flow_note_count(struct intake *i, unsigned delivery_count);
 void intake_flow_arrived(struct intake *i);
 void intake_flow_copied(struct intake *i);
 void intake_flow_taken(struct intake *i); /* a worker has taken a job */

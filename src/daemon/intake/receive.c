@@ -117,6 +117,7 @@ void intake_on_delivery(void *ctx, struct delivery_id id, bool redelivered, stru
     i->stats.redelivered += redelivered;
     d->channel = c;
     d->id = id;
+    intake_flow_note_count(i, d->delivery_count);
     if (!intake_recognise(d))
         take(i, d);
     intake_flow_arrived(i);

@@ -54,6 +54,7 @@ struct intake_view intake_view(const struct intake *i)
         .is_up = !i->queue.off_limits && first_not_consuming(i, true) == NULL,
         .is_full = intake_is_full(i),
         .is_frozen = i->order.is_frozen,
+        .has_only_returns = i->has_only_returns,
         .is_lost = i->channels[0].lost,
         .is_idle = intake_is_idle(i),
         .expects_more = intake_expects_more(i),

@@ -165,6 +165,11 @@ void conn_wake(struct conn *c)
     }
 }
 
+mono_t conn_heard_at(const struct conn *c)
+{
+    return c->heard_at;
+}
+
 bool conn_is_closing(const struct conn *c)
 {
     return c->close_pending;

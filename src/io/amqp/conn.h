@@ -99,6 +99,8 @@ void conn_wake(struct conn *c);
  * itself, within 10 ms. False: now is the time. With `after_pause` it waits also when nothing was
  * written lately, unless the connection closes. */
 bool conn_put_off(struct conn *c, bool after_pause) MUST_CHECK;
+/* When its latest bytes were read. */
+mono_t conn_heard_at(const struct conn *c);
 /* Its close is about to be sent: this turn is the last chance to write. */
 bool conn_is_closing(const struct conn *c);
 /* Gives the channel a number and joins it. Returns the number, or 0 when there is none left or the

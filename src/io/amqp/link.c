@@ -426,6 +426,12 @@ bool link_is_stopped(const struct link *l)
     return l->sm.state == STOPPED && l->stop_told;
 }
 
+mono_t link_heard_at(const struct link *l)
+{
+    const struct conn *c = link_conn(l);
+    return c != NULL ? conn_heard_at(c) : 0;
+}
+
 bool link_is_blocked(const struct link *l)
 {
     return l->blocked;

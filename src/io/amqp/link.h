@@ -107,6 +107,8 @@ const char *link_down_reason(const struct link *l);
 bool link_is_refused(const struct link *l);
 /* An alarm at the broker: it does not read what has published. The log has its words. */
 bool link_is_blocked(const struct link *l);
+/* When RabbitMQ's latest bytes were read, or 0 unless the link is up. */
+mono_t link_heard_at(const struct link *l);
 /* Never started, or stopped, closed, and on_stopped told (true in it): the loop may end. */
 bool link_is_stopped(const struct link *l);
 /* "stopped", "waiting", "connecting", "up", "closing". */

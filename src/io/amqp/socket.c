@@ -96,6 +96,7 @@ static void take_in(struct conn *c, size_t n)
     c->n_rx += n;
     c->bytes_in += n;
     c->heard = true;
+    c->heard_at = clock_now();
     handle_input(c);
 }
 

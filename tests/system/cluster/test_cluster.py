@@ -91,6 +91,10 @@ def _wait_for_confirms(group):
         wait_until(lambda: len(deployment.producer.confirmed) >= goal, f"confirms from {deployment.intake}")
 
 
+def _wait_for_readyz(replica, status):
+    wait_until(lambda: replica.http("/readyz")[0] == status, lambda: f"/readyz with {status}: {replica.status()['hold']}")
+
+
 @_scenario
 def _leader_killed():
     """All jobs are finished while the node is still down."""
@@ -104,7 +108,7 @@ def _leader_killed():
 
 @_scenario
 def _node_cut_off():
-    """The second replica stays connected to the minority, and its workers go on. A backlog remains when the partition heals.
+    """The second replica stays connected to the minority until it has noticed that. A backlog remains when the partition heals.
 
     The node is a follower. In RabbitMQ 4.2.5 a leader that was cut off with uncommitted entries sometimes never catches up
     ("term mismatch" in its log), and then delivers nothing to any consumer on its node.
@@ -112,7 +116,13 @@ def _node_cut_off():
     with deployments("cut", SETUPS) as group:
         with _traffic(group), cluster.cut_off(FOLLOWER):
             _wait_for_confirms(group)
+            for deployment in group:
+                if deployment.setup.backend == "harbinger":
+                    _wait_for_readyz(deployment.replicas[1], 503)
+                    deployment.at_workers += len(deployment.workers)
             _work_and_wait(group, 5)
+        for deployment in group:
+            _wait_for_readyz(deployment.replicas[1], 200)
         _work(group, 5)
         settle(group)
         return _finish(group)
@@ -200,6 +210,10 @@ def killing_replicas_loses_nothing_with_backend_rabbitmq():
 
 def cutting_off_a_node_loses_nothing_with_backend_harbinger():
     _assert_nothing_lost(_node_cut_off(), "harbinger")
+
+
+def cutting_off_a_node_repeats_no_more_jobs_than_were_at_workers_with_backend_harbinger():
+    _assert_few_repeated(_node_cut_off(), "harbinger")
 
 
 def cutting_off_a_node_loses_nothing_with_backend_rabbitmq():

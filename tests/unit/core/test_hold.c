@@ -256,6 +256,119 @@ START_TEST(always_holds_despite_shadow_mode_and_foreign_consumers)
 }
 END_TEST
 
+/* ---- contact with the queue ---- */
+
+static const struct hold_decision *step_after_ms(mono_t ms, struct hold_answer answer)
+{
+    now += ms * MONO_MS;
+    facts.answer = answer;
+    return hold_step(&hold, &options, &facts, now);
+}
+
+static const struct hold_answer due = {.is_due = true}, zeros = {.is_new = true},
+                                proof = {.is_new = true, .consumers = 1};
+
+/* Ends with a question that has just been asked. */
+static void serve_a_backlog(bool is_classic)
+{
+    begin();
+    facts.queue.is_classic = is_classic;
+    limit_for(1);
+    facts.intake.unacked = facts.intake.waiting = facts.intake.startable = 100;
+    facts.workers.n_started += 7;
+    ck_assert(!step_after_ms(100, (struct hold_answer){0})->asks);
+    facts.workers.n_started++;
+    ck_assert(step_after_ms(0, (struct hold_answer){0})->asks);
+    ck_assert_int_eq(hold.decision.next, now + 200 * MONO_MS);
+}
+
+START_TEST(no_job_starts_while_an_answer_is_late)
+{
+    serve_a_backlog(true);
+    ck_assert(!step_after_ms(199, due)->pauses);
+    ck_assert(step_after_ms(1, due)->pauses);
+    facts.intake.heard_at = now; /* a heartbeat proves no ack */
+    ck_assert(step_after_ms(1, due)->pauses);
+    ck_assert(!step_after_ms(1, proof)->pauses);
+}
+END_TEST
+
+START_TEST(a_refused_question_proves_the_link)
+{
+    serve_a_backlog(true);
+    for (int i = 0; i < 10; i++) {
+        ck_assert(!step_after_ms(1000, (struct hold_answer){0})->pauses);
+        ck_assert(!hold.decision.is_out_of_reach);
+    }
+}
+END_TEST
+
+START_TEST(the_patience_is_twice_the_round_trip)
+{
+    serve_a_backlog(true);
+    facts.workers.n_started += 8;
+    ck_assert(step_after_ms(700, proof)->asks);
+    ck_assert_int_eq(hold.decision.next,
+                     now + 200 * MONO_MS); /* one slow answer may have been a cut */
+    facts.workers.n_started += 8;
+    ck_assert(step_after_ms(500, proof)->asks);
+    ck_assert(!step_after_ms(999, due)->pauses);
+    ck_assert(step_after_ms(1, due)->pauses);
+}
+END_TEST
+
+START_TEST(an_answer_may_wait_behind_deliveries)
+{
+    for (int own = 0; own < 2; own++) {
+        serve_a_backlog(true);
+        for (int ms = 100; ms <= 6000; ms += 100) {
+            facts.intake.heard_at = now + 100 * MONO_MS;
+            facts.intake.n_received += (unsigned)own;
+            ck_assert_int_eq(step_after_ms(100, due)->pauses, !own && ms >= 5000);
+            ck_assert_int_eq(hold.decision.is_out_of_reach, !own && ms >= 5000);
+        }
+    }
+}
+END_TEST
+
+START_TEST(bound_workers_that_are_alone_on_a_classic_queue_go_on)
+{
+    serve_a_backlog(true);
+    facts.workers.local = 0;
+    facts.workers.has_bound = true;
+    ck_assert(!step_after_ms(1000, due)->pauses);
+}
+END_TEST
+
+START_TEST(zeros_pause_at_once_and_drop_the_channels_after_two_seconds)
+{
+    serve_a_backlog(false);
+    for (int ms = 100; ms < 2000; ms += 100) {
+        ck_assert(step_after_ms(100, zeros)->pauses);
+        ck_assert(hold.decision.state == HOLD_HOLDING && !hold.decision.drops_channels);
+    }
+    ck_assert(step_after_ms(100, zeros)->drops_channels);
+    ck_assert(hold.decision.is_out_of_reach && hold.decision.obstacle == HOLD_STALL);
+    ck_assert(!step_after_ms(900, zeros)->drops_channels);
+    ck_assert(hold.decision.is_out_of_reach && hold.decision.asks);
+    ck_assert(!step_after_ms(1, proof)->is_out_of_reach);
+}
+END_TEST
+
+START_TEST(a_queue_that_begins_with_returns_is_held_after_a_second_or_a_first_delivery)
+{
+    for (int lasts = 0; lasts < 2; lasts++) {
+        begin();
+        facts.queue.is_classic = false;
+        facts.intake.has_only_returns = true;
+        ck_assert_uint_eq(limit_for(2), 2);
+        ck_assert(after_ms(999)->is_exact && hold.decision.heeds_returns);
+        facts.intake.has_only_returns = lasts;
+        ck_assert_uint_eq(after_ms(lasts)->limit, 2000);
+    }
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {
@@ -272,6 +385,13 @@ Suite *suite(void)
         workers_pass_after_five_seconds_without_a_link_or_at_a_refused_login,
         each_foreign_consumer_doubles_the_pause_before_holding,
         always_holds_despite_shadow_mode_and_foreign_consumers,
+        no_job_starts_while_an_answer_is_late,
+        a_refused_question_proves_the_link,
+        the_patience_is_twice_the_round_trip,
+        an_answer_may_wait_behind_deliveries,
+        bound_workers_that_are_alone_on_a_classic_queue_go_on,
+        zeros_pause_at_once_and_drop_the_channels_after_two_seconds,
+        a_queue_that_begins_with_returns_is_held_after_a_second_or_a_first_delivery,
         NULL};
     return suite_of("hold", tests);
 }

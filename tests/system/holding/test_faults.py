@@ -1,0 +1,66 @@
+"""Faults that holding could make worse than they are on plain RabbitMQ."""
+import time
+
+import held
+from held import ALL, CLASSIC, JOBS, QUORUM, equal, harness, proxied, wait_until
+from proxy import Proxy
+
+PROBATION_S = 1
+
+
+def _cut(stage):
+    """Returns the link, and a worker that has acked its job after the daemon has noticed the cut."""
+    link = stage.enter_context(Proxy(harness.amqp_port()))
+    stage.declare()
+    stage.start(uri=link.uri())
+    worker, job = held.backlog(stage)
+    link("hold all both")
+    wait_until(lambda: stage.daemon.status()["hold"]["paused"], what="the pause")
+    job.ack()
+    wait_until(lambda: stage.daemon.status()["intake"]["acked"] == 1, what="the ack in the daemon")
+    equal(stage.held(), JOBS, "jobs that have not started")
+    return link, worker
+
+
+@proxied()
+def no_held_job_starts_while_the_link_is_cut(stage):
+    link, worker = _cut(stage)
+    link("resume all both")
+    equal(sorted(worker.work(JOBS)), ALL, "the jobs after the cut")
+    stage.expect_empty()
+
+
+@proxied(CLASSIC)
+def a_long_cut_makes_the_daemon_unready_and_copies_no_job(stage):
+    link, worker = _cut(stage)
+    stage.wait_readyz(503, "does not answer")
+    held.wait_state(stage, "leaving", "stall")
+    equal((stage.held(), stage.daemon.status()["intake"]["republishing"]), (JOBS, 0), "held jobs, and copies")
+    link("resume all both")
+    stage.wait_readyz(200)
+    equal(sorted(worker.work(JOBS)), ALL, "the jobs after the cut")
+    stage.expect_empty()
+
+
+@proxied(QUORUM)
+def after_a_crash_the_daemon_first_takes_only_what_its_workers_can_start(stage):
+    stage.declare({"x-delivery-limit": 3})
+    stage.start()
+    held.backlog(stage)
+    stage.daemon.kill()
+    wait_until(lambda: stage.ready() == JOBS + 1, what="the returned jobs")
+    stage.daemon.start()
+    began = time.monotonic()
+    worker = stage.worker()
+    job = worker.take()
+
+    def holds_all():
+        received = stage.daemon.status()["intake"]["received"]
+        assert received == 1 or time.monotonic() - began >= PROBATION_S, f"it has taken {received} jobs at once"
+        return stage.held() == JOBS
+    wait_until(holds_all, what="the backlog in the daemon")
+    equal(sorted([job.ack(), *worker.work(JOBS)]), sorted(["first", *ALL]), "the jobs")
+    stage.expect_empty()
+
+
+harness.main(globals())
