@@ -15,8 +15,8 @@
  */
 #include "core/hold/hold_internal.h"
 
-#define LATE_AFTER         (200 * MONO_MS)
-#define UNREACHABLE_AFTER  (2 * MONO_S)
+#define LATE_AFTER        (200 * MONO_MS)
+#define UNREACHABLE_AFTER (2 * MONO_S)
 
 /* A question costs RabbitMQ about as much as a job does, so a slow queue is not asked more often than usual. */
 enum { STARTS_PER_QUESTION = 8 };
@@ -60,7 +60,7 @@ void contact_note(const struct step *s, bool starts_over)
     if (c->is_asking && !f->answer.is_due)
         note_answer(s);
     if (starts_over || f->intake.n_received != c->n_received || f->queue.is_unchecked ||
-        f->queue.is_in_doubt) {
+        f->queue.is_in_doubt || (c->has_zeros && !expects_consumers(s))) {
         c->has_zeros = c->is_late = false;
         c->silent_since = c->is_asking ? s->now : 0;
     }

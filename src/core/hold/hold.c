@@ -315,6 +315,7 @@ static mono_t pause_between_questions(const struct step *s, const struct hold_de
         (h->was_watched && s->o->is_shadow))
         return ASK_OFTEN;
     bool is_busy = f->intake.unacked > 0 || h->was_watched || h->stalled_since != 0 ||
+                   h->contact.is_lost ||
                    (h->workers_since != 0 && (c->ready > 0 || c->foreign > 0));
     return is_busy || !s->o->asks_rarely ? ASK_USUALLY : ASK_RARELY;
 }

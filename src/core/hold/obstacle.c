@@ -84,7 +84,8 @@ static enum hold_obstacle find_setback(const struct step *s)
         note_setback(s, HOLD_FOREIGN);
     else if (stalled)
         note_setback(s, HOLD_STALL);
-    else if (s->now >= h->calm_at || (h->setback == HOLD_FOREIGN && s->o->always))
+    else if ((s->now >= h->calm_at && !h->contact.is_lost) ||
+             (h->setback == HOLD_FOREIGN && s->o->always))
         h->setback = HOLD_NO_OBSTACLE;
     return h->setback;
 }
@@ -122,7 +123,7 @@ enum hold_obstacle obstacle_find(const struct step *s)
         [HOLD_DRAIN] = f->is_drained,
         [HOLD_SHADOW] = s->o->is_shadow && !s->o->always,
         [HOLD_FOREIGN] = setback == HOLD_FOREIGN,
-        [HOLD_STALL] = setback == HOLD_STALL || contact_is_parted(&s->h->contact),
+        [HOLD_STALL] = setback == HOLD_STALL,
         [HOLD_REFUSED] = is_refused(s),
         [HOLD_REPLICA] = s->peers.one_insists && !s->o->always,
         [HOLD_IDLE] = is_idle(s),
