@@ -95,10 +95,11 @@ static bool is_startable(const struct replica *r, const struct delivery *d)
     return d->state == HELD_WAITING && (d->tag != NULL || !r->intake.suspends_lost);
 }
 
-struct delivery *intake_pull(struct replica *r, struct worker *k)
+struct delivery *intake_pull(struct world *w, struct replica *r, struct worker *k)
 {
     struct intake *i = &r->intake;
-    if (i->n[HELD_WAITING] + i->n_lost == 0 || r->is_stopping || r->on[FAULT_WEDGE])
+    if (i->n[HELD_WAITING] + i->n_lost == 0 || r->is_stopping || r->decision.pauses ||
+        r->on[FAULT_WEDGE])
         return NULL;
     struct delivery *d = NULL;
     for (unsigned at = 0; at < i->n_held; at++)
@@ -110,11 +111,13 @@ struct delivery *intake_pull(struct replica *r, struct worker *k)
     set_state(i, d, HELD_RUNNING);
     d->worker = k;
     d->was_started = true;
+    r->seen.n_started++;
+    if (d->tag != NULL && check_is_reckless(w, r))
+        return d;
     if (d->tag != NULL && d->tag->is_unacked)
         d->tag->may_repeat = true;
     else if (d->tag != NULL || i->was_alone) /* see the exceptions of `once` */
         d->message.job->n_excuses++;
-    r->seen.n_started++;
     return d;
 }
 
@@ -177,7 +180,7 @@ void intake_adjust(struct world *w, struct replica *r)
         i->goal = r->decision.is_exact ? bound : bound > 0;
     else if (i->goal > bound)
         i->goal = bound;
-    else if (is_full && i->goal < bound)
+    else if (is_full && i->goal < bound && !(i->has_only_returns && r->decision.heeds_returns))
         i->goal = 4 * i->goal < bound ? 4 * i->goal : bound;
     for (unsigned at = 0; at < c->n_known; at++) {
         struct subscription *s = c->known[at];
@@ -247,14 +250,28 @@ static bool should_spill(const struct world *w, const struct replica *r, const s
            !r->on[FAULT_COPIES] && r->intake.n[HELD_WAITING] > w->options.window * 3 / 4;
 }
 
+static void note_arrival(struct world *w, struct replica *r, const struct delivery *d)
+{
+    struct intake *i = &r->intake;
+    bool had_only_returns = i->has_only_returns;
+    i->has_only_returns =
+        w->rabbit.is_quorum && d->message.is_marked && (had_only_returns || i->n_received == 0);
+    i->n_received++;
+    i->heard_at = w->now;
+    if (i->has_only_returns != had_only_returns)
+        replica_step_at(w, r, w->now);
+}
+
 void intake_on_delivery(struct world *w, const struct event *e)
 {
     struct replica *r = e->host;
     struct intake *i = &r->intake;
-    struct delivery *d = e->object, *awaited = find_awaited(i, d);
+    struct delivery *d = e->object,
+                    *awaited = w->plant->overlooks_redeliveries ? NULL : find_awaited(i, d);
     if (!d->is_unacked)
         return; /* it has crossed a cancel */
     TRACE(w, "replica %d receives job %d", NUMBER(w, replicas, r), NUMBER(w, jobs, d->message.job));
+    note_arrival(w, r, d);
     d->has_arrived = true;
     d->subscription->n_unsettled++;
     struct delivery *held = awaited != NULL ? awaited : d;
@@ -280,6 +297,7 @@ void intake_on_delivery(struct world *w, const struct event *e)
 void intake_on_answer(struct world *w, const struct event *e)
 {
     struct intake *i = &e->host->intake;
+    i->heard_at = w->now;
     i->answer = (struct hold_answer){.is_new = true, .ready = e->a, .consumers = e->b};
     i->was_alone = e->b <= i->connection.n_known || e->host->hold.count.excess_since == 0;
     for (unsigned peer = 0; peer < w->n_replicas; peer++)
@@ -288,7 +306,7 @@ void intake_on_answer(struct world *w, const struct event *e)
     replica_step_at(w, e->host, w->now);
 }
 
-static void on_checked(struct world *w, const struct event *e)
+void intake_on_checked(struct world *w, const struct event *e)
 {
     e->host->is_checked = true;
 
@@ -298,7 +316,7 @@ static void on_checked(struct world *w, const struct event *e)
 void intake_connect(struct world *w, struct replica *r)
 {
     struct intake *i = &r->intake;
-    if (r->on[FAULT_LINK])
+    if (r->on[FAULT_LINK] || r->on[FAULT_CUT])
         return;
     i->login_is_refused = r->on[FAULT_LOGIN] > 0;
     if (i->login_is_refused)
@@ -307,8 +325,9 @@ void intake_connect(struct world *w, struct replica *r)
     i->connection.replica = r;
     connection_open(w, &i->connection);
     i->is_up = true;
+    r->unheard_start_at = 0;
     r->troubled_at = w->now;
-    connection_down(w, &i->connection, (struct event){.run = on_checked});
+    connection_down(w, &i->connection, (struct event){.run = intake_on_checked});
     intake_adjust(w, r);
 }
 
@@ -345,6 +364,19 @@ void intake_lose_link(struct world *w, struct replica *r, mono_t noticed_after)
              (struct event){.run = on_loss, .host = r, .epoch = &r->epoch});
 }
 
+void intake_lose_channel(struct world *w, struct replica *r)
+{
+    struct intake *i = &r->intake;
+    if (!r->is_running || !i->connection.is_open)
+        return;
+    on_loss(w, &(struct event){.host = r});
+    connection_open(w, &i->connection);
+    i->is_up = true;
+    i->suspends_lost = i->suspends_lost || w->rabbit.is_quorum;
+    i->retries_at = w->now + world_ms(w, 0, 1000);
+    r->troubled_at = w->now;
+}
+
 /* Once a second. */
 void intake_look(struct world *w, struct replica *r)
 {
@@ -367,7 +399,9 @@ struct hold_intake intake_facts(const struct world *w, const struct replica *r)
         .link_is_up = i->is_up,
         .login_is_refused = i->login_is_refused,
         .is_refused = i->is_refused,
-
+        .heard_at = i->heard_at,
+        .n_received = i->n_received,
+        .has_only_returns = i->has_only_returns,
         .prefetch = i->goal,
         .unacked = i->n_held - i->n_lost,
         .waiting = i->n[HELD_WAITING],

@@ -32,9 +32,14 @@ static bool is_awake(const struct world *w, const struct replica *r)
     return r->is_running && r->has_queue && r->frozen_until <= w->now;
 }
 
+static bool is_unheard(const struct replica *r)
+{
+    return r->on[FAULT_CUT] || r->on[FAULT_PARTITION];
+}
+
 static bool is_cut_off(const struct world *w, const struct replica *r)
 {
-    return !is_awake(w, r) || !r->intake.connection.is_open;
+    return !is_awake(w, r) || !r->intake.connection.is_open || is_unheard(r);
 }
 
 /* kept: every confirmed job is in RabbitMQ until a worker has settled it. */
@@ -50,7 +55,8 @@ void check_ack(struct world *w, const struct job *j)
  * - A job that arrives in the state PASSING may wait until the next step.
  * - Within its limit, the intake takes jobs for bound workers, and around a pinned job. It also takes one if it must stay
  *   subscribed to an auto-delete queue without consumers, or tries whether it is still refused.
- * - Held jobs may be drained first. Pinned jobs stay, and so do copies during an alarm.
+ * - Held jobs may be drained first. Pinned jobs stay, and so do copies during an alarm. Nothing can go back over a link
+ *   that is cut, or from a node that is parted from the queue.
  * - Spilled jobs stay while copies are impossible or a replica is frozen, and until workers have had time to connect.
  */
 static uint32_t allowance(struct world *w, const struct replica *r)
@@ -62,7 +68,7 @@ static uint32_t allowance(struct world *w, const struct replica *r)
 
 static void check_held(struct world *w, struct replica *r)
 {
-    bool has_too_many = is_awake(w, r) && r->intake.n[HELD_WAITING] > 0 &&
+    bool has_too_many = is_awake(w, r) && !is_unheard(r) && r->intake.n[HELD_WAITING] > 0 &&
                         r->intake.n[HELD_WAITING] > allowance(w, r) &&
                         !is_recent(w, r->pinned_at, 2 * MONO_S);
     if (lasts(w, &r->overfull_since, has_too_many && r->decision.state == HOLD_PASSING) >
@@ -105,9 +111,10 @@ static void check_spilled(struct world *w)
  * served: no worker, foreign or not, has room for 10 s while one and the same job waits anywhere. A fault that begins or ends
  * restarts the 10 s.
  *
- * - A frozen or stopping daemon serves nobody, and a frozen one keeps its jobs.
+ * - A frozen or stopping daemon serves nobody, and a frozen one keeps its jobs. So does one that the queue cannot hear.
  * - A bound worker gets nothing while its daemon cannot or must not consume. If the daemon hands out no job, those that
  *   it has taken for bound workers, or beside a pinned job, stay there.
+ * - An exclusive consumer cannot be passed while the queue does not hear the intake's cancel.
  * - A stall needs jobs that wait for 5 s on end. While other replicas take them, it may be seen 10 s later.
  * - While a replica drains its jobs, they are only for its own workers. A pinned job is only for them too, and so is a
  *   backlog that RabbitMQ could drop because worn jobs cannot be copied.
@@ -144,7 +151,7 @@ static bool can_be_served(const struct world *w, const struct worker *k)
         return false;
     if (r == NULL || (!r->has_queue && overcounts(w)))
         return !overcounts(w);
-    if (r->is_stopping || r->frozen_until > w->now ||
+    if (r->is_stopping || r->frozen_until > w->now || (k->is_exclusive && is_unheard(r)) ||
         (r->on[FAULT_STALL] && w->n_replicas > 1 && keeps_from_others(w)))
         return false;
     bool is_local = k->kind == WORKER_BOUND || is_recent(w, r->pinned_at, 12 * MONO_S);
@@ -171,7 +178,8 @@ static const struct job *overdue_at(struct world *w, const struct replica *r,
                                     const struct worker *k)
 {
     mono_t until_stall_is_seen = r->on[FAULT_WEDGE] ? 5 * MONO_S : 0;
-    if (!is_awake(w, r) || is_recent(w, r->allowed_at, 4 * MONO_S + until_stall_is_seen))
+    if (!is_awake(w, r) || is_unheard(r) ||
+        is_recent(w, r->allowed_at, 4 * MONO_S + until_stall_is_seen))
         return NULL;
     bool cannot_copy = r->on[FAULT_PIN] && r->on[FAULT_COPIES];
     if (k->replica != r &&
@@ -221,6 +229,7 @@ static void check_served(struct world *w, struct worker *k)
  *
  * - During an alarm a copy would not be confirmed.
  * - A copy could break a rule, so none is made while the queue has one, is not checked, or may be gone.
+ * - A link that is cut or parted from the queue counts as lost when the daemon stops.
  */
 void check_nack(struct world *w, const struct replica *r, const struct delivery *d)
 {
@@ -235,7 +244,7 @@ void check_exit(struct world *w, const struct replica *r)
 {
     for (unsigned at = 0; at < r->intake.n_held; at++)
         if (r->intake.held[at]->state == HELD_WAITING && r->intake.held[at]->tag != NULL &&
-            !is_recent(w, r->frozen_until, 2 * MONO_S))
+            !is_recent(w, r->frozen_until, 2 * MONO_S) && !is_unheard(r))
             check_nack(w, r, r->intake.held[at]);
 }
 
@@ -244,8 +253,29 @@ void check_exit(struct world *w, const struct replica *r)
  *
  * - So does a start before the daemon has noticed that its link is lost, or after that if the latest answer had shown no
  *   other consumer.
- * - So does the loss of the link between a copy and the ack of its original.
+ * - While the queue does not hear the intake, starts earn one only for a question's pause and patience after the first of
+ *   them. That does not bind a daemon whose jobs nobody else can get, or one that does not ask because the queue may be gone.
+ * - A daemon misses a partition if it cannot ask, or has no subscription whose absence it could notice.
+ * - The loss of the link between a copy and the ack of its original earns one too.
  */
+bool check_is_reckless(struct world *w, struct replica *r)
+{
+    if (!is_unheard(r))
+        return false;
+    bool has_rivals =
+        may_be_quorum(&w->rabbit) || r->decision.is_shared || r->hold.workers_since != 0;
+    if (r->unheard_start_at == 0 || !has_rivals || r->on[FAULT_DOUBT] || r->misses_partition)
+        r->unheard_start_at = w->now;
+    return w->now - mono_max(r->unheard_start_at, r->frozen_until) > 1300 * MONO_MS;
+}
+
+static void note_partition(const struct world *w, struct replica *r)
+{
+    bool can_notice = is_awake(w, r) && !r->on[FAULT_CUT] && !r->on[FAULT_DOUBT] &&
+                      (r->hold.contact.has_zeros || intake_facts(w, r).least_subscribed > 0);
+    r->misses_partition = r->misses_partition || !can_notice;
+}
+
 void check_start(struct world *w, struct job *j)
 {
     if (++j->n_starts > 1 + j->n_excuses)
@@ -355,6 +385,23 @@ void check_stranding(struct world *w, const struct delivery *d)
 }
 
 /*
+ * spared: a crash loop does not use up a delivery limit of 3 for jobs that wait behind those that the workers can start.
+ */
+void check_crash(struct world *w, const struct replica *r)
+{
+    enum { DELIVERY_LIMIT = 3 };
+    uint32_t slots = 1;
+    FOR_EACH_WORKER (k, w)
+        slots += k->replica == r ? k->prefetch : 0;
+    for (unsigned at = slots; at < r->intake.n_held; at++) {
+        struct delivery *d = r->intake.held[at];
+        if (d->state == HELD_WAITING && d->tag != NULL &&
+            ++d->tag->message.n_spent > DELIVERY_LIMIT)
+            world_fail(w, INVARIANT_SPARED, "job %d is dropped", NUMBER(w, jobs, d->message.job));
+    }
+}
+
+/*
  * recovers: after the last fault every job runs, and each replica that has a worker holds again. Five setbacks make it wait
  * for 80 s.
  *
@@ -389,6 +436,9 @@ void check_event(struct world *w)
     FOR_EACH_REPLICA (r, w)
         if (r->intake.n[HELD_WAITING] > 0 || r->overfull_since != 0 || r->obstructed_since != 0)
             check_held(w, r);
+    FOR_EACH_REPLICA (r, w)
+        if (r->on[FAULT_PARTITION])
+            note_partition(w, r);
     rabbit_expire(w);
 
     FOR_EACH_WORKER (k, w)

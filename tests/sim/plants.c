@@ -57,6 +57,26 @@ static void return_whatever_waits(struct hold_decision *d)
     d->give_back = d->is_exact ? UINT32_MAX : d->give_back;
 }
 
+static void never_pause(struct hold_decision *d)
+{
+    d->pauses = false;
+}
+
+static void keep_stale_channels(struct hold_decision *d)
+{
+    d->drops_channels = false;
+}
+
+static void ignore_returns(struct hold_decision *d)
+{
+    d->heeds_returns = false;
+}
+
+static void overlook_returns(struct hold_facts *f)
+{
+    f->intake.has_only_returns = false;
+}
+
 const struct plant plants[] = {
     {"ack-before-confirm", INVARIANT_KEPT, .acks_before_confirm = true},
     {"overlook-waiting-jobs", INVARIANT_EMPTY, .in_facts = overlook_waiting_jobs},
@@ -71,5 +91,10 @@ const struct plant plants[] = {
     {"overlook-exclusive-consumers", INVARIANT_CONNECTED, .in_facts = overlook_exclusive_consumers},
     {"keep-jobs-asleep", INVARIANT_UNSTRANDED, .in_decision = keep_jobs_asleep},
     {"always-insist", INVARIANT_RECOVERS, .in_decision = always_insist},
+    {"never-pause", INVARIANT_ONCE, .in_decision = never_pause},
+    {"keep-stale-channels", INVARIANT_ONCE, .in_decision = keep_stale_channels},
+    {"hold-returns-at-once", INVARIANT_SPARED, .in_facts = overlook_returns,
+     .in_decision = ignore_returns},
+    {"overlook-redeliveries", INVARIANT_ONCE, .overlooks_redeliveries = true},
 };
 const size_t n_plants = ARRAY_SIZE(plants);

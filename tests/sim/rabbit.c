@@ -57,8 +57,10 @@ static void deliver(struct world *w, struct subscription *s)
         return;
     }
     struct delivery *d = &w->deliveries[w->n_deliveries++];
-    *d = (struct delivery){
-        .message = take_first(q->ready, &q->n_ready), .subscription = s, .is_unacked = true};
+    *d = (struct delivery){.message = take_first(q->ready, &q->n_ready),
+                           .subscription = s,
+                           .sent_at = w->now,
+                           .is_unacked = true};
     q->unacked[q->n_unacked++] = d;
     s->n_unacked++;
     handler *arrive = s->connection->worker != NULL ? worker_on_delivery : intake_on_delivery;
@@ -69,7 +71,7 @@ static bool has_room(const struct subscription *s)
 {
     const struct connection *c = s->connection;
     return s->is_active && s->n_unacked < s->prefetch &&
-           (c->worker != NULL || !c->replica->on[FAULT_STALL]);
+           (c->worker != NULL || !(c->replica->on[FAULT_STALL] || c->replica->on[FAULT_PARTITION]));
 }
 
 void rabbit_dispatch(struct world *w)
@@ -102,12 +104,14 @@ static void requeue(struct world *w, struct delivery *d)
 {
     struct rabbit *q = &w->rabbit;
     settle(q, d);
-    insert(w, q->ready, &q->n_ready, 0, (struct message){d->message.job, true});
+    insert(w, q->ready, &q->n_ready, 0, (struct message){d->message.job, true, d->message.n_spent});
 }
 
 void rabbit_on_ack(struct world *w, const struct event *e)
 {
     struct delivery *d = e->object;
+    if (!d->is_unacked)
+        return;
     settle(&w->rabbit, d);
     d->message.job->n_messages--;
     check_ack(w, d->message.job);
@@ -116,7 +120,9 @@ void rabbit_on_ack(struct world *w, const struct event *e)
 
 void rabbit_on_nack(struct world *w, const struct event *e)
 {
-    requeue(w, e->object);
+    struct delivery *d = e->object;
+    if (d->is_unacked)
+        requeue(w, d);
     rabbit_dispatch(w);
 }
 
@@ -126,7 +132,7 @@ void rabbit_publish(struct world *w, struct job *j)
 {
     struct rabbit *q = &w->rabbit;
     j->n_messages++;
-    insert(w, q->ready, &q->n_ready, q->n_ready, (struct message){j, false});
+    insert(w, q->ready, &q->n_ready, q->n_ready, (struct message){.job = j});
     rabbit_dispatch(w);
 }
 
@@ -145,7 +151,7 @@ static void take_copy(struct world *w, const struct event *e, bool spills)
     d->may_repeat = accepts;
     if (accepts && spills) {
         d->message.job->n_messages++;
-        insert(w, q->spilled, &q->n_spilled, q->n_spilled, (struct message){d->message.job, false});
+        insert(w, q->spilled, &q->n_spilled, q->n_spilled, (struct message){.job = d->message.job});
     } else if (accepts) {
         rabbit_publish(w, d->message.job);
     }
@@ -248,22 +254,42 @@ void rabbit_on_ask(struct world *w, const struct event *e)
     struct rabbit *q = &w->rabbit;
     struct connection *c = e->object;
     struct event answer = {.run = intake_on_answer, .object = c->replica};
+    bool reaches = !w->on[FAULT_UNREACHABLE] && !c->replica->on[FAULT_PARTITION];
     if (!q->is_quorum)
         q->used_at = w->now;
-    for (unsigned i = 0; i < q->n_live && !w->on[FAULT_UNREACHABLE]; i++) {
+    for (unsigned i = 0; i < q->n_live && reaches; i++) {
         if (!q->live[i]->is_active && !q->is_quorum)
             continue;
         answer.b++;
         if (is_stranger(w, q->live[i], c->replica))
             c->replica->stranger_at = w->now;
     }
-    answer.a = w->on[FAULT_UNREACHABLE] ? 0 : q->n_ready;
+    answer.a = reaches ? q->n_ready : 0;
     connection_down(w, c, answer);
 }
 
 void rabbit_on_close(struct world *w, const struct event *e)
 {
     connection_break(w, e->object);
+}
+
+static void excuse(const struct world *w, const struct delivery *d)
+{
+    d->message.job->n_excuses += d->may_repeat;
+    if (d->may_repeat)
+        d->message.job->waits_since = w->now;
+}
+
+void rabbit_suspect(struct world *w, const struct connection *c)
+{
+    struct rabbit *q = &w->rabbit;
+    for (unsigned i = q->n_unacked; i-- > 0;) {
+        struct delivery *d = q->unacked[i];
+        if (d->subscription->connection == c && d->subscription->is_active) {
+            excuse(w, d);
+            requeue(w, d);
+        }
+    }
 }
 
 void rabbit_drop(struct world *w, const struct connection *c)
@@ -275,13 +301,12 @@ void rabbit_drop(struct world *w, const struct connection *c)
         struct delivery *d = q->unacked[i];
         if (d->subscription->connection != c)
             continue;
-        d->message.job->n_excuses += d->may_repeat;
-        if (d->may_repeat)
-            d->message.job->waits_since = w->now;
+        excuse(w, d);
         if (strands && !d->subscription->is_active) {
             check_stranding(w, d);
             settle(q, d);
-            insert(w, q->stranded, &q->n_stranded, 0, (struct message){d->message.job, true});
+            insert(w, q->stranded, &q->n_stranded, 0,
+                   (struct message){d->message.job, true, d->message.n_spent});
         } else {
             requeue(w, d);
         }

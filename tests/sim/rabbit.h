@@ -22,9 +22,11 @@
  *   a quorum queue keeps the jobs of a cancelled               a_dead_node_strands_the_jobs_of_a_cancelled_consumer
  *     subscription when its node dies
  *   a quorum queue that cannot be reached answers with zeros   an_unreachable_quorum_queue_answers_with_zeros
+ *   a quorum queue takes back the jobs of a consumer whose     a_partition_returns_jobs_without_telling_their_consumer
+ *     node is parted from it, and does not tell the consumer
  *
  * The model releases stranded jobs when the fault ends; RabbitMQ does so at the next election.
- * It leaves out delivery limits, timeouts, priorities and single active consumers.
+ * It leaves out priorities and single active consumers. It counts only the deliveries that a crash loop costs.
  */
 #ifndef HARBINGER_TESTS_SIM_RABBIT_H
 #define HARBINGER_TESTS_SIM_RABBIT_H
@@ -47,6 +49,8 @@ void rabbit_publish(struct world *w, struct job *j);
 void rabbit_dispatch(struct world *w);
 /* The connection has ended. */
 void rabbit_drop(struct world *w, const struct connection *c);
+/* The queue takes back what the connection's subscriptions have, and does not tell it. */
+void rabbit_suspect(struct world *w, const struct connection *c);
 /* Moves up to `n` jobs from the spill queue to the tail of the queue. */
 void rabbit_restore(struct world *w, unsigned n);
 void rabbit_release_stranded(struct world *w);

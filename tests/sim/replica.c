@@ -19,12 +19,17 @@ static void hear(struct world *w, const struct event *e)
     b->at = from->told.at != 0 ? w->now : 0;
 }
 
+static bool is_linked(const struct replica *r)
+{
+    return r->intake.connection.is_open && !r->on[FAULT_CUT] && !r->on[FAULT_PARTITION];
+}
+
 static void broadcast(struct world *w, struct replica *r)
 {
-    if (!r->intake.connection.is_open || w->on[FAULT_ALARM])
+    if (!is_linked(r) || w->on[FAULT_ALARM])
         return;
     FOR_EACH_REPLICA (other, w)
-        if (other != r && other->is_running && other->intake.connection.is_open)
+        if (other != r && other->is_running && is_linked(other))
             world_at(w, w->now + r->intake.connection.latency + other->intake.connection.latency,
                      (struct event){.run = hear,
                                     .object = r,
@@ -159,11 +164,13 @@ static void decide(struct world *w, struct replica *r)
         d->stance = (struct replica_stance){0};
     w->reached[d->state] |= 1u << d->obstacle;
     TRACE(w,
-          "replica %d: %s %s%s limit=%u%s back=%u%s%s%s | subscribed=%u..%u unacked=%u waiting=%u "
+          "replica %d: %s %s%s limit=%u%s back=%u%s%s%s%s%s | subscribed=%u..%u unacked=%u "
+          "waiting=%u "
           "returning=%u spilled=%u "
           "local=%u passed=%u slots=%u counted=%u+%u | ready=%u consumers=%u%s",
           NUMBER(w, replicas, r), hold_state_name(d->state), hold_obstacle_name(d->obstacle),
           d->passes ? " passes" : "", d->limit, d->is_exact ? " exact" : "", d->give_back,
+          d->pauses ? " pauses" : "", d->drops_channels ? " drops" : "",
           d->restores ? " restores" : "", d->asks ? " asks" : "",
           d->stance.insists ? " insists" : "", f.intake.least_subscribed, f.intake.most_subscribed,
           f.intake.unacked, f.intake.waiting, f.intake.returning, r->n_spilled, f.workers.local,
@@ -175,7 +182,7 @@ static void decide(struct world *w, struct replica *r)
 static void move_spilled(struct world *w, struct replica *r)
 {
     const struct intake *i = &r->intake;
-    if (!i->connection.is_open)
+    if (!is_linked(r))
         return;
     if (r->decision.restores && !r->on[FAULT_COPIES] && !w->on[FAULT_ALARM])
         rabbit_restore(w, MAX_MESSAGES);
@@ -187,6 +194,8 @@ static void move_spilled(struct world *w, struct replica *r)
 static void carry_out(struct world *w, struct replica *r)
 {
     const struct hold_decision *d = &r->decision;
+    if (d->drops_channels)
+        intake_lose_channel(w, r);
     r->intake.suspends_lost = r->intake.n_lost > 0 && (r->intake.suspends_lost || d->is_shared);
     intake_adjust(w, r);
     workers_move(w, r);
@@ -235,6 +244,8 @@ void replica_touch(struct world *w, struct replica *r)
         move_spilled(w, r);
     if (d->state == HOLD_HOLDING ? !r->intake.is_up : d->state != HOLD_PASSING || d->limit <= 1)
         replica_step_at(w, r, w->now);
+    if (w->now - r->hold.stepped_at >= HOLD_STEP_WHILE_SERVING)
+        replica_step_at(w, r, w->now);
 }
 
 static void tick(struct world *w, const struct event *e)
@@ -260,6 +271,27 @@ static void let_worker_in(struct world *w, const struct event *e)
     worker_review(w, e->object);
 }
 
+static void start_again(struct world *w, const struct event *e)
+{
+    struct replica *r = e->object;
+    if (!r->on[FAULT_STOP] && !r->on[FAULT_CRASH])
+        replica_start(w, r);
+}
+
+static void crash_again(struct world *w, const struct event *e)
+{
+    replica_crash_in_loop(w, e->object);
+}
+
+void replica_crash_in_loop(struct world *w, struct replica *r)
+{
+    if (!r->is_running)
+        return;
+    check_crash(w, r);
+    replica_crash(w, r);
+    world_at(w, w->now + world_ms(w, 50, 1000), (struct event){.run = start_again, .object = r});
+}
+
 void replica_start(struct world *w, struct replica *r)
 {
     if (r->is_running)
@@ -280,8 +312,14 @@ void replica_start(struct world *w, struct replica *r)
     intake_connect(w, r);
     world_at(w, w->now + world_ms(w, 1, 1000),
              (struct event){.run = tick, .host = r, .epoch = &r->epoch});
+    if (r->on[FAULT_CRASH_LOOP])
+        world_at(w, w->now + world_ms(w, 1, 900),
+                 (struct event){.run = crash_again, .object = r, .epoch = &r->epoch});
     FOR_EACH_WORKER (k, w)
         if (k->replica == r)
-            world_at(w, w->now + (world_chance(w, 30) ? 0 : world_ms(w, 0, 3000)),
+            world_at(w,
+                     w->now + (r->on[FAULT_CRASH_LOOP] || world_chance(w, 30)
+                                   ? 0
+                                   : world_ms(w, 0, 3000)),
                      (struct event){.run = let_worker_in, .object = k, .host = r});
 }

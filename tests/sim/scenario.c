@@ -3,6 +3,10 @@
 
 /* ---- faults ---- */
 
+/* The daemon cannot tell a shorter one from an election, and then runs its held jobs twice. */
+#define SHORTEST_PARTITION (4500 * MONO_MS)
+#define CONSUMER_TIMEOUT   (3 * MONO_S)
+
 enum scope { ONE_REPLICA, ONE_OR_ALL, EVERYWHERE };
 
 static const struct {
@@ -33,6 +37,10 @@ static const struct {
     [FAULT_ALARM] = {"an alarm", EVERYWHERE, 2, 25000},
     [FAULT_UNREACHABLE] = {"the queue cannot be reached", EVERYWHERE, 1, 15000},
     [FAULT_DOUBT] = {"the queue may be gone", ONE_OR_ALL, 1, 1000},
+    [FAULT_CUT] = {"the link is cut", ONE_OR_ALL, 3, 20000},
+    [FAULT_PARTITION] = {"the node is parted from the queue", ONE_REPLICA, 3, 20000},
+    [FAULT_CRASH_LOOP] = {"a crash loop", ONE_REPLICA, 3, 15000},
+    [FAULT_TIMEOUT] = {"an unannounced consumer timeout", ONE_OR_ALL, 2, 30000},
 };
 
 static void review_worker(struct world *w, const struct event *e)
@@ -67,6 +75,35 @@ static void pin_a_job(struct world *w, struct replica *r)
     }
 }
 
+/* RabbitMQ's heartbeats run out, and the daemon's a little later. */
+static void miss_heartbeats(struct world *w, const struct event *e)
+{
+    struct replica *r = e->object;
+    if (!r->on[FAULT_CUT])
+        return;
+    w->disturbed_at = w->now;
+    intake_lose_link(w, r, world_ms(w, 0, 2000));
+}
+
+static void check_timeout(struct world *w, const struct event *e)
+{
+    struct replica *r = e->object;
+    if (!r->on[FAULT_TIMEOUT])
+        return;
+    for (unsigned i = 0; i < w->rabbit.n_unacked && !r->on[FAULT_CUT] && r->frozen_until <= w->now;
+         i++) {
+        const struct delivery *d = w->rabbit.unacked[i];
+        if (d->subscription->connection == &r->intake.connection &&
+            w->now - d->sent_at > CONSUMER_TIMEOUT) {
+            TRACE(w, "replica %d overruns the consumer timeout", NUMBER(w, replicas, r));
+            w->disturbed_at = w->now;
+            intake_lose_channel(w, r);
+            break;
+        }
+    }
+    world_at(w, w->now + 500 * MONO_MS, *e);
+}
+
 static void begin_at(struct world *w, const struct fault *f, struct replica *r)
 {
     switch (f->kind) {
@@ -79,6 +116,17 @@ static void begin_at(struct world *w, const struct fault *f, struct replica *r)
         world_at(w, w->now + (f->until - f->from) / 2,
                  (struct event){.run = kill_node, .object = r});
         break;
+    case FAULT_CUT:
+        r->cut_until = mono_max(r->cut_until, f->until);
+        world_at(w, w->now + world_ms(w, 2000, 15000),
+                 (struct event){.run = miss_heartbeats, .object = r});
+        break;
+    case FAULT_PARTITION:
+        r->parted_until = mono_max(r->parted_until, f->until);
+        rabbit_suspect(w, &r->intake.connection);
+        break;
+    case FAULT_CRASH_LOOP: replica_crash_in_loop(w, r); break;
+    case FAULT_TIMEOUT: check_timeout(w, &(struct event){.run = check_timeout, .object = r}); break;
     case FAULT_STOP:
     case FAULT_OLD_VERSION: replica_stop(w, r); break;
     case FAULT_CRASH: replica_crash(w, r); break;
@@ -109,8 +157,16 @@ static void end_at(struct world *w, const struct fault *f, struct replica *r)
     if ((f->kind == FAULT_STOP || f->kind == FAULT_CRASH) && !r->on[FAULT_STOP] &&
         !r->on[FAULT_CRASH])
         replica_start(w, r);
-    if (f->kind == FAULT_ALARM || f->kind == FAULT_FREEZE)
+    if (f->kind == FAULT_ALARM || f->kind == FAULT_FREEZE || f->kind == FAULT_CUT ||
+        f->kind == FAULT_PARTITION)
         r->troubled_at = w->now;
+    if (!r->on[FAULT_CUT] && !r->on[FAULT_PARTITION])
+        r->unheard_start_at = 0;
+    /* See the exceptions of `once`. */
+    if (f->kind == FAULT_PARTITION && !r->on[FAULT_PARTITION] && r->misses_partition) {
+        r->misses_partition = false;
+        intake_lose_link(w, r, 0);
+    }
     if (f->kind == FAULT_NODE)
         rabbit_release_stranded(w);
 }
@@ -157,14 +213,24 @@ static struct worker *add_worker(struct world *w, struct replica *r, enum worker
     return k;
 }
 
+/* Replicas that crash in turn hand their jobs to each other. Only copies save those, and the model makes none. */
+static bool has_crash_loop(const struct world *w)
+{
+    for (unsigned i = 0; i + 1 < w->n_faults; i++)
+        if (w->faults[i].kind == FAULT_CRASH_LOOP)
+            return true;
+    return false;
+}
+
 static enum fault_kind draw_kind(struct world *w)
 {
     for (;;) {
         enum fault_kind kind = world_below(w, N_FAULT_KINDS);
         bool fits = kind == FAULT_FOREIGN
                         ? !w->workers[0].is_exclusive && w->n_workers < MAX_WORKERS
-                    : kind == FAULT_UNREACHABLE ? w->rabbit.is_quorum
-                                                : true;
+                    : kind == FAULT_UNREACHABLE || kind == FAULT_PARTITION ? w->rabbit.is_quorum
+                    : kind == FAULT_CRASH_LOOP ? w->rabbit.is_quorum && !has_crash_loop(w)
+                                               : true;
         if (world_below(w, 5) < kinds[kind].weight && fits)
             return kind;
     }
@@ -180,6 +246,7 @@ static void add_fault(struct world *w, unsigned n_own_workers)
     f->from += f->from != 0 ? world_ms(w, 0, world_chance(w, 50) ? 40 : 2500)
                             : START + world_ms(w, 0, 25000);
     f->until = f->from + world_ms(w, 1, world_chance(w, 20) ? 500 : kinds[f->kind].longest_ms);
+    f->until += f->kind == FAULT_PARTITION ? SHORTEST_PARTITION : 0;
     if (kinds[f->kind].scope == ONE_REPLICA ||
         (kinds[f->kind].scope == ONE_OR_ALL && world_chance(w, 50)))
         f->replica = &w->replicas[world_below(w, w->n_replicas)];

@@ -47,5 +47,20 @@ def an_unreachable_quorum_queue_answers_with_zeros():
             harness.equal(q.counts(), (0, 0))
 
 
+def a_partition_returns_jobs_without_telling_their_consumer():
+    """The consumer's node answers with zeros meanwhile. Afterwards the consumer gets the job beside its first delivery."""
+    _needs_rabbitmq_4()
+    with queue("parted", HOME.uri, arguments=QUORUM) as q:
+        q.publish(b"1")
+        consumer = Consumer(q, 1, q.open_channel(FOLLOWER.uri))
+        consumer.wait_for(1)
+        asking = q.open_channel(FOLLOWER.uri)
+        with cluster.cut_off(FOLLOWER):
+            cluster.wait_until(lambda: q.counts() == (1, 0), "the return of the job")
+            answer = asking.queue_declare(q.name, passive=True).method
+            harness.equal((answer.message_count, answer.consumer_count), (0, 0), "the answer of the parted node")
+        consumer.wait_for(2)
+
+
 if __name__ == "__main__":
     harness.main(globals())

@@ -70,7 +70,7 @@ void workers_serve(struct world *w, struct replica *r)
         struct worker *k = &w->workers[r->turn];
         if (k->replica != r || !has_local_room(k))
             continue;
-        struct delivery *d = intake_pull(r, k);
+        struct delivery *d = intake_pull(w, r, k);
         if (d == NULL)
             return;
         start(w, k, d);
@@ -110,7 +110,7 @@ static void poll(struct world *w, const struct event *e)
         connection_up(w, &k->connection, rabbit_on_get, &k->connection);
         return;
     }
-    struct delivery *d = intake_pull(r, k);
+    struct delivery *d = intake_pull(w, r, k);
     if (d != NULL) {
         start(w, k, d);
         intake_adjust(w, r);

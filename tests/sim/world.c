@@ -154,10 +154,20 @@ void connection_break(struct world *w, struct connection *c)
     rabbit_drop(w, c);
 }
 
+/* A node that is parted from the queue still answers questions. Workers have nodes and links of their own. */
+static mono_t arrival(const struct world *w, const struct connection *c, handler *run)
+{
+    if (c->worker != NULL)
+        return w->now + c->latency;
+    bool needs_queue = run != rabbit_on_ask && run != intake_on_answer && run != intake_on_checked;
+    mono_t until = mono_max(c->replica->cut_until, needs_queue ? c->replica->parted_until : 0);
+    return mono_max(w->now, until) + c->latency;
+}
+
 void connection_up(struct world *w, struct connection *c, handler *run, void *object)
 {
     if (c->is_open)
-        world_at(w, w->now + c->latency,
+        world_at(w, arrival(w, c, run),
                  (struct event){.run = run, .object = object, .epoch = &c->epoch});
 }
 
@@ -165,7 +175,7 @@ void connection_down(struct world *w, struct connection *c, struct event e)
 {
     e.host = c->replica;
     e.epoch = &c->epoch;
-    world_at(w, w->now + c->latency, e);
+    world_at(w, arrival(w, c, e.run), e);
 }
 
 void connection_know(struct world *w, struct subscription *s)

@@ -76,7 +76,8 @@ struct job {
 
 struct message {
     struct job *job;
-    bool is_marked; /* as redelivered */
+    bool is_marked;   /* as redelivered */
+    unsigned n_spent; /* the deliveries that a crash loop has cost it in a backlog */
 };
 
 /* A basic.get that has found a job counts as a cancelled subscription. */
@@ -99,6 +100,7 @@ struct delivery {
     struct message message;
     struct subscription *subscription;
     /* at RabbitMQ */
+    mono_t sent_at;
     bool is_unacked;
     bool has_arrived;
     bool may_repeat; /* a worker runs it or has finished it, or its copy is published */
@@ -170,6 +172,10 @@ enum fault_kind {
     FAULT_ALARM,
     FAULT_UNREACHABLE,
     FAULT_DOUBT,
+    FAULT_CUT,
+    FAULT_PARTITION,
+    FAULT_CRASH_LOOP,
+    FAULT_TIMEOUT,
     N_FAULT_KINDS
 };
 
@@ -186,6 +192,9 @@ struct intake {
     struct connection connection;
     bool is_up, login_is_refused, is_refused, is_blocked;
     mono_t retries_at, awaits_until;
+    mono_t heard_at;
+    uint64_t n_received;
+    bool has_only_returns;
     uint32_t for_workers;
     uint32_t goal; /* the prefetch that it has grown to */
     struct delivery *held[MAX_MESSAGES];
@@ -207,6 +216,8 @@ struct replica {
     int on[N_FAULT_KINDS]; /* how many faults of each kind it has */
     bool is_running, is_stopping, has_queue, is_checked, is_old;
     uint32_t epoch, timer_epoch;
+    /* Until then the link is cut, or the node is parted from the queue. Frames wait meanwhile. */
+    mono_t cut_until, parted_until;
     mono_t frozen_until, steps_at, tells_at, stops_by;
     struct hold hold;
     struct hold_decision decision;
@@ -220,6 +231,9 @@ struct replica {
     /* The latest time that it could not talk to RabbitMQ or the other replicas. */
     mono_t troubled_at;
     mono_t stranger_at, hindered_at, allowed_at, bound_at, pinned_at;
+    mono_t
+        unheard_start_at; /* the first start of a held job since the queue has ceased to hear the intake */
+    bool misses_partition;
     mono_t drains_until, overfull_since, obstructed_since;
 };
 
@@ -237,6 +251,7 @@ struct replica {
     X(INVARIANT_CALM, "calm")             \
     X(INVARIANT_CONNECTED, "connected")   \
     X(INVARIANT_UNSTRANDED, "unstranded") \
+    X(INVARIANT_SPARED, "spared")         \
     X(INVARIANT_RECOVERS, "recovers")
 
 enum invariant {
@@ -251,7 +266,7 @@ struct plant {
     enum invariant breaks;
     void (*in_facts)(struct hold_facts *f);
     void (*in_decision)(struct hold_decision *d);
-    bool acks_before_confirm;
+    bool acks_before_confirm, overlooks_redeliveries;
 };
 
 struct world {
@@ -321,21 +336,25 @@ void scenario_make(struct world *w);
 void replica_start(struct world *w, struct replica *r);
 void replica_stop(struct world *w, struct replica *r);
 void replica_crash(struct world *w, struct replica *r);
+/* It starts again soon, and then crashes again if the fault lasts. */
+void replica_crash_in_loop(struct world *w, struct replica *r);
 void replica_step_at(struct world *w, struct replica *r, mono_t at);
 /* A worker has come, pulled or settled. */
 void replica_touch(struct world *w, struct replica *r);
 
 /* intake.c */
 handler intake_on_consume_ok, intake_on_refusal, intake_on_cancel_ok, intake_on_delivery,
-    intake_on_answer, intake_on_confirm, intake_on_blocked;
+    intake_on_answer, intake_on_confirm, intake_on_blocked, intake_on_checked;
 void intake_connect(struct world *w, struct replica *r);
 void intake_lose_link(struct world *w, struct replica *r, mono_t noticed_after);
+/* The channel ends, and the link stays. */
+void intake_lose_channel(struct world *w, struct replica *r);
 void intake_adjust(struct world *w, struct replica *r);
 void intake_give_back(struct world *w, struct replica *r, uint32_t n);
 void intake_look(struct world *w, struct replica *r);
 struct hold_intake intake_facts(const struct world *w, const struct replica *r);
 /* Returns the job that the worker starts, or NULL. */
-struct delivery *intake_pull(struct replica *r, struct worker *k);
+struct delivery *intake_pull(struct world *w, struct replica *r, struct worker *k);
 void intake_finish(struct world *w, struct replica *r, struct delivery *d);
 void intake_take_back(struct world *w, struct replica *r, const struct worker *k);
 
@@ -356,6 +375,9 @@ void check_nack(struct world *w, const struct replica *r, const struct delivery 
 void check_return(struct world *w, const struct replica *r, struct job *j);
 void check_exit(struct world *w, const struct replica *r);
 void check_start(struct world *w, struct job *j);
+/* A worker starts a held job. Returns whether the daemon should know that its ack may be lost. */
+bool check_is_reckless(struct world *w, struct replica *r);
+void check_crash(struct world *w, const struct replica *r);
 void check_deletion(struct world *w, bool has_expired);
 void check_stranding(struct world *w, const struct delivery *d);
 bool is_stranger(const struct world *w, const struct subscription *s, const struct replica *asker);
