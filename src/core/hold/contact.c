@@ -79,10 +79,11 @@ void contact_ask(const struct step *s)
         c->silent_since = s->now;
 }
 
-/* If nobody else can get a held job, the intake recognises its redelivery and acks it then. */
+/* A running job may come to wait again. If nobody else can get a held job, the intake recognises its redelivery and acks it
+ * then. */
 static bool has_jobs_at_stake(const struct step *s)
 {
-    return s->f->intake.waiting > 0 &&
+    return (s->f->intake.waiting > 0 || s->f->intake.unacked > 0) &&
            (!s->f->queue.is_classic || has_passable_workers(s) || s->h->decision.is_shared);
 }
 
@@ -90,7 +91,8 @@ bool contact_needs_proof(const struct step *s)
 {
     const struct contact *c = &s->h->contact;
     return (c->has_zeros && !c->is_lost) ||
-           (has_jobs_at_stake(s) && s->f->workers.n_started - c->n_started >= STARTS_PER_QUESTION);
+           (s->f->intake.waiting > 0 && has_jobs_at_stake(s) &&
+            s->f->workers.n_started - c->n_started >= STARTS_PER_QUESTION);
 }
 
 void contact_decide(const struct step *s, struct hold_decision *d)
