@@ -358,7 +358,8 @@ void check_return(struct world *w, const struct replica *r, struct job *j)
 {
     j->returned_at = w->now;
     if (w->now < r->drains_until + 5 * MONO_S || is_recent(w, r->allowed_at, 4 * MONO_S) ||
-        r->decision.obstacle == HOLD_IDLE)
+        r->decision.obstacle == HOLD_IDLE ||
+        (w->options.always && w->n_replicas > 1 && r->decision.state == HOLD_HOLDING))
         j->waits_since = w->now; /* see the exceptions of `served` */
     if (r->decision.state != HOLD_HOLDING && ++j->n_returns >= 20)
         world_fail(w, INVARIANT_CALM, "job %d goes to and fro", NUMBER(w, jobs, j));

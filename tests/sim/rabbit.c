@@ -149,6 +149,8 @@ static void take_copy(struct world *w, const struct event *e, bool spills)
     }
     bool accepts = !c->replica->on[FAULT_COPIES];
     d->may_repeat = accepts;
+    if (!d->is_unacked) /* a partition has come between the copy and the ack */
+        d->message.job->n_excuses += accepts;
     if (accepts && spills) {
         d->message.job->n_messages++;
         insert(w, q->spilled, &q->n_spilled, q->n_spilled, (struct message){.job = d->message.job});

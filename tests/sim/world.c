@@ -87,12 +87,24 @@ void world_at(struct world *w, mono_t at, struct event e)
     push(w, (struct appointment){mono_max(at, w->now), w->serial++, slot});
 }
 
+/* A node that is parted from the queue still answers questions. Workers have nodes and links of their own. */
+static mono_t held_up_until(const struct event *e)
+{
+    if (e->over == NULL || e->over->worker != NULL || !e->over->is_open)
+        return 0;
+    const struct replica *r = e->over->replica;
+    bool needs_queue =
+        e->run != rabbit_on_ask && e->run != intake_on_answer && e->run != intake_on_checked;
+    return mono_max(r->cut_until, needs_queue ? r->parted_until : 0);
+}
+
 static void run_next(struct world *w)
 {
     struct appointment a = pop(w);
     struct event e = w->slots[a.slot];
-    if (e.host != NULL && e.host->frozen_until > a.at) {
-        a.at = e.host->frozen_until;
+    mono_t until = mono_max(e.host != NULL ? e.host->frozen_until : 0, held_up_until(&e));
+    if (until > a.at) {
+        a.at = until;
         push(w, a);
         return;
     }
@@ -154,28 +166,19 @@ void connection_break(struct world *w, struct connection *c)
     rabbit_drop(w, c);
 }
 
-/* A node that is parted from the queue still answers questions. Workers have nodes and links of their own. */
-static mono_t arrival(const struct world *w, const struct connection *c, handler *run)
-{
-    if (c->worker != NULL)
-        return w->now + c->latency;
-    bool needs_queue = run != rabbit_on_ask && run != intake_on_answer && run != intake_on_checked;
-    mono_t until = mono_max(c->replica->cut_until, needs_queue ? c->replica->parted_until : 0);
-    return mono_max(w->now, until) + c->latency;
-}
-
 void connection_up(struct world *w, struct connection *c, handler *run, void *object)
 {
     if (c->is_open)
-        world_at(w, arrival(w, c, run),
-                 (struct event){.run = run, .object = object, .epoch = &c->epoch});
+        world_at(w, w->now + c->latency,
+                 (struct event){.run = run, .object = object, .over = c, .epoch = &c->epoch});
 }
 
 void connection_down(struct world *w, struct connection *c, struct event e)
 {
     e.host = c->replica;
     e.epoch = &c->epoch;
-    world_at(w, arrival(w, c, e.run), e);
+    e.over = c;
+    world_at(w, w->now + c->latency, e);
 }
 
 void connection_know(struct world *w, struct subscription *s)

@@ -41,8 +41,9 @@ struct event {
     handler *run;
     void *object;
     uint32_t a, b;
-    struct replica *host;  /* the event waits while this daemon is frozen */
-    const uint32_t *epoch; /* the event is dropped if this number changes */
+    struct replica *host;          /* the event waits while this daemon is frozen */
+    const struct connection *over; /* a frame waits while its link is cut */
+    const uint32_t *epoch;         /* the event is dropped if this number changes */
     uint32_t epoch_was;
 };
 

@@ -114,14 +114,14 @@ def _node_cut_off():
     ("term mismatch" in its log), and then delivers nothing to any consumer on its node.
     """
     with deployments("cut", SETUPS) as group:
+        holding = [deployment for deployment in group if deployment.setup.backend == "harbinger"]
         with _traffic(group), cluster.cut_off(FOLLOWER):
             _wait_for_confirms(group)
-            for deployment in group:
-                if deployment.setup.backend == "harbinger":
-                    _wait_for_readyz(deployment.replicas[1], 503)
-                    deployment.at_workers += len(deployment.workers)
+            for deployment in holding:
+                _wait_for_readyz(deployment.replicas[1], 503)
+                deployment.at_workers += len(deployment.workers)
             _work_and_wait(group, 5)
-        for deployment in group:
+        for deployment in holding:
             _wait_for_readyz(deployment.replicas[1], 200)
         _work(group, 5)
         settle(group)
