@@ -64,6 +64,7 @@ void queue_describe_to_intake(struct queue *q)
         .has_limit = facts->has_delivery_limit && !unlimited,
         .limit = facts->delivery_limit > 0 ? (uint64_t)facts->delivery_limit : 0,
         .judges = queue_can_hold(q) && conf_forwards_retries(q->options.conf),
+        .ignores_nacks = server_version_at_least(version, 4, 3),
         .returns_last =
             facts->type == TOPOLOGY_QUORUM && version.major < 4 && !facts->has_delivery_limit,
         .auto_delete =

@@ -8,6 +8,7 @@ import threading
 METHOD = 1
 START, EXCHANGE_DECLARE, QUEUE_DECLARE, CANCEL, DELIVER = (
     struct.pack(">HH", *ids) for ids in ((10, 10), (40, 10), (50, 10), (60, 30), (60, 60)))
+RETURNS = {struct.pack(">HH", 60, 120): "nack", struct.pack(">HH", 60, 90): "reject"}
 
 
 class LaterRabbit:
@@ -19,6 +20,7 @@ class LaterRabbit:
     def __init__(self, upstream_port, version, passive=""):
         self.upstream_port, self.version, self.passive = upstream_port, version.encode(), passive
         self.latest_delivery, self.between_frames = None, threading.Lock()
+        self.returns = []  # 'nack' or 'reject', for each such frame of a client
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.port = self.listener.getsockname()[1]
         threading.Thread(target=self._serve, daemon=True).start()
@@ -60,7 +62,9 @@ class LaterRabbit:
             sink.shutdown(socket.SHUT_RDWR)
 
     def _edit(self, method):
-        if method.startswith(START):
+        if bytes(method[:4]) in RETURNS:
+            self.returns.append(RETURNS[bytes(method[:4])])
+        elif method.startswith(START):
             at = method.index(b"\x07versionS") + 13
             length = method[at - 1]
             method[at:at + length] = self.version.ljust(length, b"-")

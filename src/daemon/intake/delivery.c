@@ -2,6 +2,7 @@
 
 #include "base/num.h"
 #include "daemon/intake/intake_internal.h"
+#include "io/amqp/copy.h"
 #include "io/os/clock.h"
 
 #include <string.h>
@@ -82,8 +83,10 @@ void delivery_expire(struct delivery *d)
         delivery_send_home(d);
         return;
     }
-    bool came_back = d->generation > 0 && d->delivery_count > d->failures && !d->came_again &&
-                     !d->awaits_redelivery && delivery_is_expired(d, clock_now());
+    bool was_requeued =
+        d->delivery_count > d->failures || copy_acquired_count(&d->message) > d->failures;
+    bool came_back = d->generation > 0 && was_requeued && !d->came_again && !d->awaits_redelivery &&
+                     delivery_is_expired(d, clock_now());
     intake_settle(d, came_back ? DELIVERY_DISCARD : DELIVERY_REQUEUE);
 }
 

@@ -53,10 +53,18 @@ size_t intake_n_copying(const struct intake *i)
 
 /* ---- arrivals ---- */
 
+/* On a first delivery the header is the producer's, or that of another queue. On RabbitMQ 4.3 it stays so through nacks,
+ * but the true count cannot exceed that of all returns. */
+static uint8_t count_of(const struct intake *i, const struct message *m, bool redelivered)
+{
+    uint8_t count = redelivered ? copy_delivery_count(m) : 0;
+    uint8_t most = count > 0 && i->queue.ignores_nacks ? copy_acquired_count(m) : 0;
+    return most > 0 && most < count ? most : count;
+}
+
 struct delivery *intake_unwrap(struct intake *i, struct message *m, bool redelivered)
 {
-    /* On a first delivery the header is the producer's, or that of another queue. */
-    uint8_t count = redelivered ? copy_delivery_count(m) : 0;
+    uint8_t count = count_of(i, m, redelivered);
     struct copy_restored restored = {0};
     i->saw_first_delivery = i->saw_first_delivery || !redelivered;
     if (i->copier != NULL) {

@@ -86,6 +86,7 @@ struct intake_queue {
     bool has_limit;     /* its argument x-delivery-limit is known */
     uint64_t limit;     /* the value of x-delivery-limit, if has_limit */
     bool judges;        /* AMQP workers' requeues are passed on to it */
+    bool ignores_nacks; /* from RabbitMQ 4.3 on, a nack does not count as a delivery */
     bool returns_last;  /* a requeued message joins its tail */
     bool auto_delete;   /* it would be deleted with our last subscription */
     bool single_active; /* only its oldest consumer gets messages */

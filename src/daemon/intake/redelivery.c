@@ -170,7 +170,7 @@ bool intake_recognise(struct delivery *arrival)
     return true;
 }
 
-/* When RabbitMQ closes a channel, it requeues the deliveries before it says so. Their redeliveries can therefore be on the
+/* When RabbitMQ closes a channel or, from 4.3 on, times a consumer out, it requeues the deliveries before it says so. Their redeliveries can therefore be on the
  * other channels already, where they were taken for new jobs. */
 static bool recognise_late(void *ctx, void *owner, mono_t since)
 {
@@ -234,7 +234,8 @@ void intake_keep_all(struct intake_channel *c, const struct loss *why)
     struct intake *i = c->intake;
     mono_t now = clock_now();
     consumer_each(c->consumer, keep, &now);
-    for (unsigned k = 0; k < i->n_channels && why->kind == LOSS_CHANNEL; k++)
+    bool may_be_timeout = why->kind == LOSS_CHANNEL || why->kind == LOSS_CANCEL;
+    for (unsigned k = 0; k < i->n_channels && may_be_timeout; k++)
         if (&i->channels[k] != c)
             consumer_each(i->channels[k].consumer, recognise_late, &now);
     if (takes_nothing(i))

@@ -24,18 +24,19 @@ static void forget_oldest(struct intake *i)
 }
 
 /* If memory is short, the job comes back as one that another replica has returned. */
-static void remember(struct intake *i, struct delivery *d, mono_t now)
+static void remember(struct intake *i, struct delivery *d, bool counts, mono_t now)
 {
     struct awaited *a = redelivery_note(&i->returned, d, now);
     if (a == NULL)
         return;
-    a->own_count = (uint8_t)(d->delivery_count - d->charged);
+    a->own_count = d->delivery_count > d->charged ? d->delivery_count - d->charged : 0;
     a->returns = d->returns;
     a->received_at = d->received_at;
     a->queued_at = d->queued_at != 0 ? d->queued_at : d->received_at;
     if (i->returned.n > MOST_REMEMBERED)
         forget_oldest(i);
-    if (i->queue.returns_last || (i->queue.has_limit && d->delivery_count >= i->queue.limit))
+    if (i->queue.returns_last ||
+        (counts && i->queue.has_limit && d->delivery_count >= i->queue.limit))
         return;
     i->n_expected = intake_expects_return(i) ? i->n_expected + 1 : 1;
     i->expected_until = now + BACK_WITHIN;
@@ -47,13 +48,14 @@ void delivery_return(struct delivery *d, bool by_nack)
     struct intake *i = intake_of(d);
     bool has_tag = !d->awaits_redelivery && !delivery_is_stale(d);
     bool is_spilled = i->options.origin != NULL;
+    bool counts = !(by_nack && i->queue.ignores_nacks);
     d->returns += d->returns < UINT16_MAX;
     if (has_tag && (is_spilled || (intake_needs_copy(i, d) && intake_can_copy(i)))) {
-        d->failures = delivery_attempts(d) + (delivery_attempts(d) < UINT16_MAX);
+        d->failures = delivery_attempts(d) + (counts && delivery_attempts(d) < UINT16_MAX);
         (is_spilled ? delivery_send_home : intake_copy)(d);
         return;
     }
-    remember(i, d, clock_now());
+    remember(i, d, counts, clock_now());
     intake_settle(d, by_nack ? DELIVERY_REQUEUE : DELIVERY_REJECT);
 }
 

@@ -55,6 +55,12 @@ uint8_t copy_delivery_count(const struct message *m)
     return (uint8_t)number_of(&props, "x-delivery-count", UINT8_MAX);
 }
 
+uint8_t copy_acquired_count(const struct message *m)
+{
+    struct props props = message_props(m);
+    return (uint8_t)number_of(&props, "x-acquired-count", UINT8_MAX);
+}
+
 /* The time of the latest dead-lettering, from x-death; 0 when there was none. */
 static int64_t last_death(const struct props *props)
 {

@@ -77,6 +77,8 @@ int copy_restore(const struct message *m, const struct copy_route *route,
 
 /* The x-delivery-count of a delivery, at most 255; 0 without that header. */
 uint8_t copy_delivery_count(const struct message *m);
+/* The same for x-acquired-count. RabbitMQ 4.3 counts every return there, and only failed deliveries in the other header. */
+uint8_t copy_acquired_count(const struct message *m);
 
 static inline uint8_t copy_next_generation(uint8_t generation)
 {

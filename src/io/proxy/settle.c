@@ -335,6 +335,7 @@ static void take_back(struct chan *ch, enum tag_kind kind)
         to = tag->client - 1;
         if (tag->commit != 0)
             continue;
+        tag->nacked = true; /* RabbitMQ counts a recover as it counts a nack */
         if (kind == TAG_UPSTREAM)
             chan_forget(ch, tag, PROXY_PUT_BACK);
         else

@@ -2,6 +2,7 @@
 
 The expectations come from RabbitMQ's source, so these tests have no control.
 """
+import socket
 import time
 import urllib.parse
 
@@ -77,6 +78,23 @@ def a_deletion_is_not_mistaken_for_a_timeout(stage):
     idle = stage.worker()
     stage.direct.queue_delete(stage.intake)
     idle.wait_cancelled()
+
+
+@proxied(QUORUM)
+def each_return_reaches_rabbitmq_as_one_that_it_counts_alike(stage):
+    stage.declare()
+    relay = _start(stage)
+    worker = stage.worker()
+    _wait_state(stage, "holding")
+    stage.publish(["job"])
+    worker.channel.basic_nack(worker.take().tag)
+    worker.take().requeue()
+    worker.take()
+    worker.channel.basic_recover(requeue=True)
+    wait_until(worker.poll, what="the recovered job")
+    worker.channel.connection._impl._transport._sock.shutdown(socket.SHUT_RDWR)
+    equal(stage.worker().work(1), ["job"])
+    equal(relay.returns, ["nack", "reject", "nack", "reject"])
 
 
 @proxied(QUORUM)

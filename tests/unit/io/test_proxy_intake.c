@@ -607,6 +607,16 @@ START_TEST(rabbitmq_4_3_closes_a_client_that_hears_no_cancel)
 }
 END_TEST
 
+START_TEST(a_recover_is_passed_on_as_a_nack)
+{
+    fresh_worker(1, 0);
+    put_method(&talk_bytes, 1, AMQP_BASIC_RECOVER_ASYNC_METHOD, "b", 1U);
+    talk_feed(SIDE_CLIENT);
+    ck_assert(talk.message[1].n_put_back == 1 && talk.message[1].by_nack);
+    talk_finish();
+}
+END_TEST
+
 /* x-consumer-timeout as a table with one entry. */
 #define OWN_TIMEOUT(type, value)                \
     (struct text)                               \
@@ -686,6 +696,7 @@ Suite *suite(void)
                                   rabbitmq_4_3_closes_a_client_that_hears_no_cancel,
                                   a_consumer_of_rabbitmq_4_3_has_its_own_timeout,
                                   rabbitmq_4_3_is_left_to_refuse_a_timeout,
+                                  a_recover_is_passed_on_as_a_nack,
                                   NULL};
     return suite_of("proxy_intake", tests);
 }
