@@ -266,8 +266,7 @@ void intake_on_delivery(struct world *w, const struct event *e)
 {
     struct replica *r = e->host;
     struct intake *i = &r->intake;
-    struct delivery *d = e->object,
-                    *awaited = w->plant->overlooks_redeliveries ? NULL : find_awaited(i, d);
+    struct delivery *d = e->object, *awaited = find_awaited(i, d);
     if (!d->is_unacked)
         return; /* it has crossed a cancel */
     TRACE(w, "replica %d receives job %d", NUMBER(w, replicas, r), NUMBER(w, jobs, d->message.job));

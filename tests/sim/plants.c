@@ -95,6 +95,5 @@ const struct plant plants[] = {
     {"keep-stale-channels", INVARIANT_ONCE, .in_decision = keep_stale_channels},
     {"hold-returns-at-once", INVARIANT_SPARED, .in_facts = overlook_returns,
      .in_decision = ignore_returns},
-    {"overlook-redeliveries", INVARIANT_ONCE, .overlooks_redeliveries = true},
 };
 const size_t n_plants = ARRAY_SIZE(plants);

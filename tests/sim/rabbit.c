@@ -149,8 +149,6 @@ static void take_copy(struct world *w, const struct event *e, bool spills)
     }
     bool accepts = !c->replica->on[FAULT_COPIES];
     d->may_repeat = accepts;
-    if (!d->is_unacked) /* a partition has come between the copy and the ack */
-        d->message.job->n_excuses += accepts;
     if (accepts && spills) {
         d->message.job->n_messages++;
         insert(w, q->spilled, &q->n_spilled, q->n_spilled, (struct message){.job = d->message.job});
@@ -288,6 +286,8 @@ void rabbit_suspect(struct world *w, const struct connection *c)
     for (unsigned i = q->n_unacked; i-- > 0;) {
         struct delivery *d = q->unacked[i];
         if (d->subscription->connection == c && d->subscription->is_active) {
+            /* A copy that is under way will still arrive. */
+            d->may_repeat = d->may_repeat || d->state == HELD_RETURNING;
             excuse(w, d);
             requeue(w, d);
         }

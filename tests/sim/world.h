@@ -267,7 +267,7 @@ struct plant {
     enum invariant breaks;
     void (*in_facts)(struct hold_facts *f);
     void (*in_decision)(struct hold_decision *d);
-    bool acks_before_confirm, overlooks_redeliveries;
+    bool acks_before_confirm;
 };
 
 struct world {
