@@ -131,7 +131,7 @@ static void unclaim(struct hb_broker *b, uint64_t bytes, bool has_deadline)
 
 void broker_unclaim(struct hb_broker *b, const struct hb_message *m)
 {
-    unclaim(b, record_bytes(m), m->expires_at != MONO_NEVER);
+    unclaim(b, record_bytes(m), record_expires_at(m) != MONO_NEVER);
 }
 
 /* ---- ways to wait, and out of it ---- */
@@ -258,7 +258,7 @@ int broker_submit_with(struct hb_broker *b, const struct hb_submission *s,
     int r = broker_claim(b, bytes, expires_at != MONO_NEVER);
     if (r != HB_BROKER_OK)
         return refuse(b, r);
-    struct hb_message *m = record_new(s, policy_has_accounts(b->policy));
+    struct hb_message *m = record_new(s, policy_has_accounts(b->policy), expires_at);
     if (m != NULL) {
         m->policy.rank = extras.rank;
         m->policy.is_guess = extras.is_guess;
@@ -272,7 +272,6 @@ int broker_submit_with(struct hb_broker *b, const struct hb_submission *s,
     m->id = ++b->last_id;
     m->policy.arrived_at =
         b->now - (extras.waited_for > 0 ? mono_min(extras.waited_for, LONGEST_WAIT) : 0);
-    m->expires_at = expires_at;
     broker_place(b, m);
     b->count.submitted++;
     if (id != NULL)

@@ -34,7 +34,7 @@ static void add_claims(const struct list *head, struct claims *c)
 {
     for (const struct list *node = head->next; node != head; node = node->next) {
         const struct attempt *a = (const struct attempt *)node;
-        c->with_deadline += a->m->expires_at != MONO_NEVER;
+        c->with_deadline += record_expires_at(a->m) != MONO_NEVER;
         c->bytes += record_bytes(a->m);
         if (a->token > c->last_token)
             c->last_token = a->token;

@@ -182,9 +182,9 @@ static struct hb_message *find_letter(struct hb_broker *b, uint64_t id)
 /* Its own time to live starts anew; one that was for ever stays so. */
 static mono_t new_expiry(const struct hb_broker *b, const struct hb_message *m)
 {
-    if (m->expires_at == MONO_NEVER)
+    if (record_expires_at(m) == MONO_NEVER)
         return MONO_NEVER;
-    return mono_add(b->now, m->expires_at - m->policy.arrived_at);
+    return mono_add(b->now, record_expires_at(m) - m->policy.arrived_at);
 }
 
 static int revive(struct hb_broker *b, struct hb_message *m)
@@ -202,7 +202,8 @@ static int revive(struct hb_broker *b, struct hb_message *m)
     m->n_details = 0;
     m->failures = m->deliveries = 0;
     m->abandoned = 0;
-    m->expires_at = expires_at;
+    if (m->has_deadline)
+        record_deadline(m)->expires_at = expires_at;
     m->policy.arrived_at = b->now;
     broker_place(b, m);
     return HB_BROKER_OK;
@@ -264,7 +265,7 @@ const char *dead_check(const struct hb_broker *b)
     mono_t before = INT64_MIN;
     for (struct list *link = b->dead.next; link != &b->dead; link = link->next, n++) {
         const struct hb_message *m = letter_of(link);
-        if (m->state != RECORD_DEAD || m->has_owner || m->ttl_slot != 0)
+        if (m->state != RECORD_DEAD || m->has_owner || record_ttl_slot(m) != 0)
             return "a dead letter is taken for something else";
         if (m->policy.placed_at < before)
             return "the dead letters are out of order";

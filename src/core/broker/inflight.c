@@ -134,7 +134,7 @@ static const char *check_list(const struct inflight *f, const struct list *head,
         const struct attempt *a = (const struct attempt *)node;
         if (inflight_find(f, a->id) != a)
             return "a delivery is not found by its message's id";
-        if (a->m->id != a->id || a->m->state != RECORD_IN_FLIGHT || a->m->ttl_slot != 0)
+        if (a->m->id != a->id || a->m->state != RECORD_IN_FLIGHT || record_ttl_slot(a->m) != 0)
             return "a message in flight is taken for something else";
         if ((a->deadline == MONO_NEVER) != (head == &f->unleased))
             return "a lease is among those without, or the reverse";

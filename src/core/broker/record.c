@@ -33,12 +33,7 @@ static void fill(struct hb_message *m, const struct hb_submission *s)
     put(at, s->payload.p, s->payload.n);
 }
 
-static size_t room_before(const struct hb_message *m)
-{
-    return m->has_account ? sizeof(struct policy_account) : 0;
-}
-
-struct hb_message *record_new(const struct hb_submission *s, bool has_account)
+struct hb_message *record_new(const struct hb_submission *s, bool has_account, mono_t expires_at)
 {
     bool has_key = s->key.n <= HB_KEY_MAX;
     double estimate_ms = isfinite(s->estimate_ms) ? s->estimate_ms : -1;
@@ -53,6 +48,7 @@ struct hb_message *record_new(const struct hb_submission *s, bool has_account)
         .state = RECORD_WAITING,
         .has_owner = s->owner != NULL,
         .has_account = has_account,
+        .has_deadline = expires_at != MONO_NEVER,
         .predicted = s->predicted,
         .has_predicted_ms = s->predicted && s->predicted_ms != estimate_ms,
     };
@@ -60,19 +56,21 @@ struct hb_message *record_new(const struct hb_submission *s, bool has_account)
         return NULL;
     size_t size = offsetof(struct hb_message, bytes) + front_size(&head) + head.n_key +
                   s->headers.n + s->payload.n;
-    char *block = malloc(room_before(&head) + (size > sizeof head ? size : sizeof head));
+    char *block = malloc(record_room_before(&head) + (size > sizeof head ? size : sizeof head));
     if (block == NULL)
         return NULL;
-    struct hb_message *m = (void *)(block + room_before(&head));
+    struct hb_message *m = (void *)(block + record_room_before(&head));
     *m = head;
     fill(m, s);
-    return (void *)(block + room_before(&head));
+    if (m->has_deadline)
+        *record_deadline(m) = (struct record_deadline){.expires_at = expires_at};
+    return (void *)(block + record_room_before(&head));
 }
 
 void record_free(struct hb_message *m)
 {
     if (m != NULL)
-        free((char *)m - room_before(m));
+        free((char *)m - record_room_before(m));
 }
 
 static const unsigned char *key_at(const struct hb_message *m)
@@ -87,7 +85,7 @@ static const unsigned char *details_at(const struct hb_message *m)
 
 struct hb_message *record_add_details(struct hb_message *m, const char *text)
 {
-    size_t room = room_before(m), n = strlen(text) + 1;
+    size_t room = record_room_before(m), n = strlen(text) + 1;
     size_t before = (size_t)(details_at(m) - (const unsigned char *)m);
     if (n > UINT16_MAX)
         return m;

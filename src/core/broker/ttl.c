@@ -41,7 +41,7 @@ static bool before(const struct ttl_entry *a, const struct ttl_entry *b)
 static void set(struct ttl *t, size_t i, struct ttl_entry e)
 {
     t->heap[i] = e;
-    e.m->ttl_slot = (uint32_t)i + 1;
+    record_deadline(e.m)->slot = (uint32_t)i + 1;
 }
 
 static void sift_up(struct ttl *t, size_t i, struct ttl_entry e)
@@ -78,20 +78,20 @@ static void sift_down(struct ttl *t, size_t i, struct ttl_entry e)
 
 void ttl_add(struct ttl *t, struct hb_message *m)
 {
-    if (m->expires_at == MONO_NEVER)
+    if (record_expires_at(m) == MONO_NEVER)
         return;
     assert(t->n < t->reserved);
     t->n++;
-    sift_up(t, t->n - 1, (struct ttl_entry){m->expires_at, m});
+    sift_up(t, t->n - 1, (struct ttl_entry){record_expires_at(m), m});
 }
 
 void ttl_remove(struct ttl *t, struct hb_message *m)
 {
-    if (m->ttl_slot == 0)
+    if (record_ttl_slot(m) == 0)
         return;
-    size_t i = m->ttl_slot - 1;
+    size_t i = record_ttl_slot(m) - 1;
     struct ttl_entry last = t->heap[--t->n];
-    m->ttl_slot = 0;
+    record_deadline(m)->slot = 0;
     if (i == t->n)
         return;
     if (i > 0 && before(&last, &t->heap[(i - 1) / ARITY]))
@@ -106,7 +106,7 @@ const char *ttl_check(const struct ttl *t)
         return "the heap of deadlines has no room for its messages";
     for (size_t i = 0; i < t->n; i++) {
         const struct ttl_entry *e = &t->heap[i];
-        if (e->m->ttl_slot != i + 1 || e->m->expires_at != e->expires_at)
+        if (record_ttl_slot(e->m) != i + 1 || record_expires_at(e->m) != e->expires_at)
             return "a message does not know its place among the deadlines";
         if (e->m->state != RECORD_WAITING)
             return "a message that does not wait is among the deadlines";

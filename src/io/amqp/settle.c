@@ -7,6 +7,12 @@
 
 enum { CHUNK = 128 };
 
+/* The widths of the fields of struct settle_slot. */
+#define INDEX_MASK  ((1u << 18) - 1)
+#define SOURCE_MASK ((1u << 25) - 1)
+
+/* ---- slots and their lists ---- */
+
 static size_t n_chunks(const struct settle *s)
 {
     return ((size_t)s->n_slots + CHUNK - 1) / CHUNK;
@@ -14,11 +20,44 @@ static size_t n_chunks(const struct settle *s)
 
 static struct settle_slot *slot_at(const struct settle *s, uint32_t index)
 {
-    return &s->chunks[index / CHUNK][index % CHUNK];
+    return &s->chunks[(index - SLOTS_FIRST) / CHUNK][(index - SLOTS_FIRST) % CHUNK];
+}
+
+static struct settle_slot *node_at(struct settle *s, uint32_t index)
+{
+    return index < SLOTS_FIRST ? &s->heads[index] : slot_at(s, index);
+}
+
+static bool is_empty(const struct settle *s, uint32_t list)
+{
+    return s->heads[list].next == list;
+}
+
+static uint64_t tag_of(const struct settle *s, const struct settle_slot *slot)
+{
+    return slot->number - s->base;
+}
+
+static void append(struct settle *s, uint32_t index, uint32_t list)
+{
+    struct settle_slot *slot = slot_at(s, index), *head = &s->heads[list];
+    slot->prev = head->prev;
+    slot->next = list & INDEX_MASK;
+    node_at(s, head->prev)->next = index & INDEX_MASK;
+    head->prev = index & INDEX_MASK;
+}
+
+static void move(struct settle *s, uint32_t index, uint32_t list)
+{
+    const struct settle_slot *slot = slot_at(s, index);
+    node_at(s, slot->prev)->next = slot->next;
+    node_at(s, slot->next)->prev = slot->prev;
+    append(s, index, list);
 }
 
 void settle_init(struct settle *s, uint32_t n_slots)
 {
+    assert(n_slots <= INDEX_MASK + 1 - SLOTS_FIRST);
     *s = (struct settle){.n_slots = n_slots};
     settle_reset(s);
 }
@@ -33,18 +72,11 @@ void settle_fini(struct settle *s)
 
 void settle_reset(struct settle *s)
 {
-    list_init(&s->free);
-    list_init(&s->held);
-    list_init(&s->done);
-    list_init(&s->nacked);
+    for (uint32_t list = 0; list < SLOTS_FIRST; list++)
+        s->heads[list].next = s->heads[list].prev = list & INDEX_MASK;
+    s->base = s->last_number;
     s->n_used = s->n_held = s->n_done = s->n_deferred = 0;
     s->covered = s->urgent = false;
-}
-
-static void move(struct settle_slot *slot, struct list *to)
-{
-    list_remove(&slot->node);
-    list_push_back(to, &slot->node);
 }
 
 /* Slots are allocated when all earlier ones are taken, because most channels never come near their window. */
@@ -59,34 +91,35 @@ static bool add_free_slot(struct settle *s)
         *chunk = malloc(CHUNK * sizeof **chunk);
     if (*chunk == NULL)
         return false;
-    struct settle_slot *slot = slot_at(s, s->n_used);
-    *slot = (struct settle_slot){.index = s->n_used++};
-    list_push_back(&s->free, &slot->node);
+    uint32_t index = SLOTS_FIRST + s->n_used++;
+    *slot_at(s, index) = (struct settle_slot){0};
+    append(s, index, SLOTS_FREE);
     return true;
 }
 
+/* ---- held deliveries ---- */
+
 int settle_add(struct settle *s, uint64_t tag, struct delivery_id *out)
 {
-    if (list_empty(&s->free) && s->n_used < s->n_slots && !add_free_slot(s))
+    if (is_empty(s, SLOTS_FREE) && s->n_used < s->n_slots && !add_free_slot(s))
         return ERR_NOMEM;
-    struct list *first = list_first(&s->free);
-    if (first == NULL)
+    if (is_empty(s, SLOTS_FREE))
         return SETTLE_FULL;
-    struct settle_slot *taken = LIST_ENTRY(first, struct settle_slot, node);
-    taken->tag = tag;
+    uint32_t index = s->heads[SLOTS_FREE].next;
+    struct settle_slot *taken = slot_at(s, index);
+    taken->number = s->last_number = s->base + tag;
     taken->owner = NULL;
-    taken->serial = ++s->last_serial;
     taken->held = true;
-    move(taken, &s->held);
+    move(s, index, SLOTS_HELD);
     s->n_held++;
-    *out = (struct delivery_id){taken->index, taken->serial};
+    *out = (struct delivery_id){index, (uint32_t)taken->number};
     return 0;
 }
 
 bool settle_holds(const struct settle *s, struct delivery_id id)
 {
-    return id.slot < s->n_used && slot_at(s, id.slot)->held &&
-           slot_at(s, id.slot)->serial == id.serial;
+    return id.slot >= SLOTS_FIRST && id.slot - SLOTS_FIRST < s->n_used &&
+           slot_at(s, id.slot)->held && (uint32_t)slot_at(s, id.slot)->number == id.serial;
 }
 
 void settle_own(struct settle *s, struct delivery_id id, void *owner, mono_t since)
@@ -98,9 +131,9 @@ void settle_own(struct settle *s, struct delivery_id id, void *owner, mono_t sin
 
 void settle_each(struct settle *s, bool (*each)(void *ctx, void *owner, mono_t since), void *ctx)
 {
-    for (struct list *node = s->held.next, *next; node != &s->held; node = next) {
-        const struct settle_slot *slot = LIST_ENTRY(node, struct settle_slot, node);
-        next = node->next;
+    for (uint32_t at = s->heads[SLOTS_HELD].next; at != SLOTS_HELD;) {
+        const struct settle_slot *slot = slot_at(s, at);
+        at = slot->next;
         if (slot->owner != NULL && !each(ctx, slot->owner, slot->since))
             return;
     }
@@ -113,11 +146,11 @@ int settle_decide(struct settle *s, struct delivery_id id, enum settle_verdict v
     struct settle_slot *decided = slot_at(s, id.slot);
     s->covered = false;
     decided->held = false;
-    decided->verdict = (uint8_t)verdict;
+    decided->verdict = verdict & 3u;
     s->n_held--;
     s->n_done++;
     s->urgent = s->urgent || verdict != SETTLE_ACK;
-    move(decided, verdict == SETTLE_ACK ? &s->done : &s->nacked);
+    move(s, id.slot, verdict == SETTLE_ACK ? SLOTS_DONE : SLOTS_NACKED);
     return 0;
 }
 
@@ -135,7 +168,7 @@ int settle_defer_requeue(struct settle *s, struct delivery_id id)
 void settle_set_source(struct settle *s, struct delivery_id id, uint32_t source)
 {
     assert(settle_holds(s, id));
-    slot_at(s, id.slot)->source = source;
+    slot_at(s, id.slot)->source = source & SOURCE_MASK;
 }
 
 uint32_t settle_unacked(const struct settle *s)
@@ -143,25 +176,21 @@ uint32_t settle_unacked(const struct settle *s)
     return s->n_held + s->n_done + s->n_deferred;
 }
 
-static uint32_t count_of(const struct list *list, uint32_t source)
+uint32_t settle_unacked_of(const struct settle *s, uint32_t source)
 {
     uint32_t n = 0;
-    for (const struct list *node = list->next; node != list; node = node->next)
-        n += ((const struct settle_slot *)(const void *)node)->source == source;
+    for (uint32_t list = SLOTS_HELD; list < SLOTS_FIRST; list++)
+        for (uint32_t at = s->heads[list].next; at != list; at = slot_at(s, at)->next)
+            n += slot_at(s, at)->source == (source & SOURCE_MASK);
     return n;
 }
 
-uint32_t settle_unacked_of(const struct settle *s, uint32_t source)
-{
-    static_assert(offsetof(struct settle_slot, node) == 0, "a node is its slot");
-    return count_of(&s->held, source) + count_of(&s->done, source) + count_of(&s->nacked, source);
-}
+/* ---- frames ---- */
 
-static void release(struct settle *s, struct settle_slot *slot)
+static void release(struct settle *s, uint32_t index)
 {
-    slot->tag = 0;
     s->n_done--;
-    move(slot, &s->free);
+    move(s, index, SLOTS_FREE);
 }
 
 /* Makes one ack of all those that are older than every held delivery; false when there are none.
@@ -169,17 +198,16 @@ static void release(struct settle *s, struct settle_slot *slot)
  * of them. */
 static bool take_covered(struct settle *s, struct settle_frame *out)
 {
-    struct list *oldest = list_first(&s->held), *next;
     uint64_t limit =
-        oldest != NULL ? LIST_ENTRY(oldest, struct settle_slot, node)->tag : UINT64_MAX;
+        is_empty(s, SLOTS_HELD) ? UINT64_MAX : tag_of(s, slot_at(s, s->heads[SLOTS_HELD].next));
     uint64_t highest = 0;
-    for (struct list *at = s->done.next; at != &s->done; at = next) {
-        struct settle_slot *slot = LIST_ENTRY(at, struct settle_slot, node);
-        next = at->next;
-        if (slot->tag >= limit)
+    for (uint32_t at = s->heads[SLOTS_DONE].next, next; at != SLOTS_DONE; at = next) {
+        uint64_t tag = tag_of(s, slot_at(s, at));
+        next = slot_at(s, at)->next;
+        if (tag >= limit)
             continue;
-        highest = slot->tag > highest ? slot->tag : highest;
-        release(s, slot);
+        highest = tag > highest ? tag : highest;
+        release(s, at);
     }
     s->covered = true;
     if (highest == 0)
@@ -192,15 +220,17 @@ static bool take_covered(struct settle *s, struct settle_frame *out)
  * dead letters. */
 int settle_next(struct settle *s, bool all, struct settle_frame *out)
 {
-    struct list *first = list_first(list_empty(&s->nacked) ? &s->done : &s->nacked);
-    if (first == NULL) {
+    uint32_t list = is_empty(s, SLOTS_NACKED) ? SLOTS_DONE : SLOTS_NACKED;
+    uint32_t first = s->heads[list].next;
+    if (first == list) {
         s->urgent = false;
         return 0;
     }
-    struct settle_slot *slot = LIST_ENTRY(first, struct settle_slot, node);
-    *out = (struct settle_frame){.tag = slot->tag, .verdict = (enum settle_verdict)slot->verdict};
-    if (slot->verdict != SETTLE_ACK) {
-        release(s, slot);
+    const struct settle_slot *slot = slot_at(s, first);
+    *out = (struct settle_frame){.tag = tag_of(s, slot),
+                                 .verdict = (enum settle_verdict)slot->verdict};
+    if (list == SLOTS_NACKED) {
+        release(s, first);
         return 1;
     }
     s->urgent = false;
@@ -208,27 +238,21 @@ int settle_next(struct settle *s, bool all, struct settle_frame *out)
         return 1;
     if (!all)
         return 0;
-    release(s, slot);
+    release(s, first);
     return 1;
-}
-
-static void take_deferred(struct settle *s, struct settle_slot *slot, struct settle_frame *out)
-{
-    out->tag = slot->tag;
-    slot->tag = 0;
-    s->n_deferred--;
-    move(slot, &s->free);
 }
 
 int settle_next_requeue(struct settle *s, bool singles, struct settle_frame *out)
 {
     assert(s->n_done == 0);
     *out = (struct settle_frame){.multiple = true, .verdict = SETTLE_REQUEUE};
-    for (struct list *at = s->held.next, *next; s->n_deferred > 0; at = next) {
-        struct settle_slot *slot = LIST_ENTRY(at, struct settle_slot, node);
-        next = at->next;
+    for (uint32_t at = s->heads[SLOTS_HELD].next, next; s->n_deferred > 0; at = next) {
+        const struct settle_slot *slot = slot_at(s, at);
+        next = slot->next;
         if (!slot->held) {
-            take_deferred(s, slot, out);
+            out->tag = tag_of(s, slot);
+            s->n_deferred--;
+            move(s, at, SLOTS_FREE);
             if (!out->multiple)
                 break;
         } else if (out->tag != 0 || !singles) {

@@ -17,7 +17,6 @@
 #define HARBINGER_IO_AMQP_SETTLE_H
 
 #include "base/compiler.h"
-#include "base/list.h"
 #include "base/mono.h"
 
 #include <stdbool.h>
@@ -34,31 +33,35 @@ struct delivery_id {
     uint32_t slot, serial;
 };
 
+/* There is a slot for each held job, so its lists link by index, which takes less memory than pointers do. */
 struct settle_slot {
-    struct list node;
-    uint64_t tag; /* 0 = free */
-    void *owner;  /* these two: what settle_own said */
+    void *owner; /* these two: what settle_own said */
     mono_t since;
-    uint32_t index, serial;
-    uint32_t source; /* the subscription that delivered it; see settle_set_source */
-    bool held;
-    uint8_t verdict; /* enum settle_verdict */
+    uint64_t number; /* its tag, plus `base` */
+    uint64_t next : 18, prev : 18;
+    uint64_t source : 25; /* the subscription that delivered it; see settle_set_source */
+    uint64_t held : 1;
+    uint64_t verdict : 2; /* enum settle_verdict */
 };
 
+/* The first indices are the heads of the lists. DONE and NACKED are decided and not sent yet: the acks, and the others. */
+enum { SLOTS_FREE, SLOTS_HELD, SLOTS_DONE, SLOTS_NACKED, SLOTS_FIRST };
+
 struct settle {
+    struct settle_slot heads[SLOTS_FIRST];
     struct settle_slot **chunks;
     uint32_t n_slots;
     uint32_t n_used; /* the slots from this one on are not initialised */
-    uint32_t last_serial;
+    uint64_t base;   /* the last number of the earlier channels */
+    uint64_t last_number;
     uint32_t n_held;
     uint32_t n_done;     /* decided, not sent */
     uint32_t n_deferred; /* requeues that wait in `held`; not counted in n_held */
     bool urgent;         /* a nack is among them */
     bool covered;        /* no ack in `done` is older than every held delivery */
-    struct list free, held;
-    struct list done, nacked; /* decided and not sent yet: the acks, and the nacks */
 };
 
+/* There can be 2^18 - SLOTS_FIRST slots. */
 void settle_init(struct settle *s, uint32_t n_slots);
 void settle_fini(struct settle *s);
 /* Forgets everything: the channel is gone. */
