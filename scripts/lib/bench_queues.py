@@ -224,6 +224,17 @@ def measure(plan: Plan, size: int) -> tuple[Figures, Rounds]:
     return figures, rounds
 
 
+def measure_start(plan: Plan) -> dict[str, Any]:
+    """Only the first start with the larger number of queues."""
+    size = plan.sizes[-1]
+    figures: Figures = {}
+    declare_queues(plan, size)
+    before = cpu_us(broker_pid())
+    with started_daemon(plan, size, figures):
+        rabbitmq_ms = (cpu_us(broker_pid()) - before) / 1000
+    return {**start_target(size, figures), "daemon_cpu_ms": round(figures["start_cpu_ms"]), "rabbitmq_cpu_ms": round(rabbitmq_ms)}
+
+
 # ---- reporting ----
 
 def rates(runs: list[Figures]) -> list[float]:
@@ -234,13 +245,19 @@ def busy_ratio(runs: dict[int, list[Figures]]) -> float:
     return float(round(median_ratio(rates(runs[max(runs)]), rates(runs[1])), 2))
 
 
+def start_target(size: int, figures: Figures) -> dict[str, Any]:
+    seconds = round(figures["start_s"], 2)
+    return {"what": f"seconds until {size} queues are ready", "value": seconds, "wanted": "<= 5", "met": seconds <= 5}
+
+
 def targets(size: int, figures: Figures, rounds: Rounds) -> list[dict[str, Any]]:
     """An idle queue is charged with its share of the whole process, including its workers' connections."""
     memory = round(max(figures["idle_mib"], figures["used_mib"]) / size, 2)
     ratio = busy_ratio(rounds[PROXY])
     return [{"what": "daemon's MiB for each idle queue", "value": memory, "wanted": "<= 1", "met": memory <= 1},
             {"what": f"message rate of {max(rounds[PROXY])} busy queues to that of one", "value": ratio, "wanted": ">= 0.8",
-             "met": ratio >= 0.8}]
+             "met": ratio >= 0.8},
+            start_target(size, figures)]
 
 
 def report_rounds(size: int, rounds: Rounds, out: TextIO) -> dict[str, Any]:
@@ -281,8 +298,12 @@ def main() -> None:
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--json", action="store_true", help="print one object with the numbers as the last line")
     parser.add_argument("--quick", action="store_true", help="use few queues and messages, to see that the benchmark works")
+    parser.add_argument("--start", action="store_true", help="measure only the time until all queues are ready")
     arguments = parser.parse_args()
     plan = QUICK if arguments.quick else Plan()
+    if arguments.start:
+        print(json.dumps(measure_start(plan)))
+        return
     results = report(plan, {size: measure(plan, size) for size in plan.sizes}, sys.stderr if arguments.json else sys.stdout)
     if arguments.quick:  # a test runs it, on a node that other tests use too
         delete_vhosts(plan)

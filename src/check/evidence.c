@@ -11,19 +11,24 @@
  * not that management.uri is wrong. */
 #define QUESTION_LOGIN ((struct management_path){"whoami", NULL, ""})
 
+#define NOT_SHOWN "the management API does not show it to this user"
+#define POLICIES  "effective_policy_definition"
+
 enum { KEY_BYTES = 320 };
 
 void evidence_init(struct evidence *e, const struct conf *c)
 {
     *e = (struct evidence){.conf = c};
     topology_of(c, &e->wanted);
+    conf_spill_queue_name(c, 0, e->spill_queue);
     evidence_forget_answers(e);
 }
 
 void evidence_fini(struct evidence *e)
 {
     json_decref(e->answers);
-    e->answers = NULL;
+    json_decref(e->earlier_intake);
+    e->answers = e->earlier_intake = NULL;
 }
 
 /* ---- the topology ---- */
@@ -79,9 +84,13 @@ static bool probe_if(bool needed, enum probe_kind kind, const char *name, struct
     return snprintf(out->name, sizeof out->name, "%s", name) < (int)sizeof out->name && needed;
 }
 
+/* This probe cannot be quiet, so it is not sent for each queue of a list that may never be needed. */
 static bool probe_creation(const struct evidence *e, const char *queue, struct probe *out)
 {
-    return probe_if(evidence_awaits(e, TOPOLOGY_QUEUE, queue), PROBE_CONFIGURE_QUEUE, queue, out);
+    int i = evidence_index(e, TOPOLOGY_QUEUE, queue);
+    bool can_wait = e->is_quiet && e->conf->is_listed && i >= 0 && e->wanted.objects[i].on_demand;
+    return probe_if(evidence_awaits(e, TOPOLOGY_QUEUE, queue) && !can_wait, PROBE_CONFIGURE_QUEUE,
+                    queue, out);
 }
 
 static struct queue_facts intake_facts(const struct evidence *e)
@@ -183,21 +192,60 @@ void evidence_forget_answers(struct evidence *e)
 void evidence_forget_intake(struct evidence *e)
 {
     char key[KEY_BYTES];
-    json_object_del(e->answers, key_of(&QUESTION_QUEUE(e->conf->intake.queue), key));
+    json_decref(e->earlier_intake);
+    e->earlier_intake = json_incref(
+        json_object_get(e->answers, key_of(&QUESTION_QUEUE(e->conf->intake.queue), key)));
+    json_object_del(e->answers, key);
+    json_object_del(e->answers, key_of(&QUESTION_RULES(e->conf->intake.queue), key));
     json_object_del(e->answers, key_of(&QUESTION_QUEUE_SOURCES(e->conf->intake.queue), key));
     e->has_just_answered = e->intake_was_unreadable = false;
 }
 
+static bool is_about_queue(const struct management_path *question)
+{
+    return strcmp(question->kind, "queues") == 0 && question->rest[0] != '/';
+}
+
 static bool is_about_intake(const struct evidence *e, const struct management_path *question)
 {
-    return strcmp(question->kind, "queues") == 0 && question->rest[0] == '\0' &&
-           strcmp(question->name, e->conf->intake.queue) == 0;
+    return is_about_queue(question) && strcmp(question->name, e->conf->intake.queue) == 0;
+}
+
+/* It takes `entry`. */
+static void store(struct evidence *e, const struct management_path *question, json_t *entry)
+{
+    char key[KEY_BYTES];
+    if (json_object_set_new_nocheck(e->answers, key_of(question, key), entry) < 0)
+        err_set(&e->no_management, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+}
+
+/* Returns a copy of `answer` with this member of `from`, if that has it. */
+static json_t *with_member(json_t *answer, const json_t *from, const char *name)
+{
+    json_t *copy = json_copy(answer), *value = json_object_get(from, name);
+    if (value != NULL && json_is_object(copy) && json_object_set(copy, name, value) < 0) {
+        json_decref(copy);
+        return NULL;
+    }
+    return copy;
+}
+
+/* The answer without statistics stands for both questions if it is a refusal, or has all that is needed. */
+static void merge(struct evidence *e, const struct management_path *question, json_t *entry)
+{
+    struct management_path whole = QUESTION_QUEUE(question->name);
+    const json_t *earlier = is_about_intake(e, question) ? e->earlier_intake : NULL;
+    if (question->rest[0] == '\0')
+        store(e, &whole,
+              with_member(entry, evidence_answer(e, QUESTION_RULES(whole.name), NULL), POLICIES));
+    else if (json_is_string(entry) ||
+             (e->skips_statistics && json_object_get(entry, POLICIES) != NULL))
+        store(e, &whole, with_member(entry, earlier, "consumer_details"));
 }
 
 void evidence_take_answer(struct evidence *e, const struct management_path *question,
                           const struct management_answer *a)
 {
-    char key[KEY_BYTES];
     bool has_body = json_is_object(a->body) || json_is_array(a->body);
     /* A connection that breaks right after an answer has cut this one. Otherwise the API is just down. */
     if (is_about_intake(e, question))
@@ -211,10 +259,12 @@ void evidence_take_answer(struct evidence *e, const struct management_path *ques
     if (e->answers == NULL)
         e->answers = json_object();
     json_t *entry = has_body       ? json_incref(a->body)
-                    : a->not_found ? json_string("the management API does not show it to this user")
+                    : a->not_found ? json_string(NOT_SHOWN)
                                    : json_string_nocheck(a->why.msg);
-    if (json_object_set_new_nocheck(e->answers, key_of(question, key), entry) < 0)
-        err_set(&e->no_management, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+    store(e, question, json_incref(entry));
+    if (entry != NULL && is_about_queue(question))
+        merge(e, question, entry);
+    json_decref(entry);
 }
 
 const json_t *evidence_answer(const struct evidence *e, struct management_path question,
@@ -243,6 +293,19 @@ const char *evidence_bound_queue(const json_t *binding)
                : NULL;
 }
 
+/* RabbitMQ 3 shows no policies without statistics. */
+static bool next_about_queue(const struct evidence *e, const char *name,
+                             struct management_path *out)
+{
+    if (!evidence_is_open(e, QUESTION_QUEUE(name), out))
+        return false;
+    struct management_path whole = *out;
+    if (!server_version_at_least(e->version, 4, 0) ||
+        !evidence_is_open(e, QUESTION_RULES(name), out))
+        *out = whole;
+    return true;
+}
+
 static bool next_about_work_exchange(const struct evidence *e, const char *name,
                                      struct management_path *out)
 {
@@ -255,7 +318,7 @@ static bool next_about_work_exchange(const struct evidence *e, const char *name,
     const json_t *bindings = evidence_answer(e, QUESTION_BINDINGS(name), NULL);
     for (size_t i = 0; i < json_array_size(bindings) && i < EVIDENCE_MAX_BEHIND; i++) {
         const char *queue = evidence_bound_queue(json_array_get(bindings, i));
-        if (queue != NULL && evidence_is_open(e, QUESTION_QUEUE(queue), out))
+        if (queue != NULL && next_about_queue(e, queue, out))
             return true;
     }
     return false;
@@ -265,7 +328,7 @@ static bool next_about(const struct evidence *e, const struct topology_object *o
                        struct management_path *out)
 {
     if (o->kind == TOPOLOGY_QUEUE)
-        return evidence_is_open(e, QUESTION_QUEUE(o->name), out);
+        return next_about_queue(e, o->name, out);
     if (o->kind != TOPOLOGY_EXCHANGE || o->optional)
         return false;
     return evidence_is_open(e, QUESTION_BINDINGS(o->name), out) ||
@@ -280,10 +343,13 @@ bool evidence_next_question(const struct evidence *e, bool own_queues, struct ma
     if (evidence_is_open(e, QUESTION_LOGIN, out))
         return true;
     for (size_t i = 0; i < e->wanted.n; i++) {
-        bool is_own = i == 0 || &e->wanted.facts[i] == e->wanted.work_facts;
-        if ((is_own || !own_queues) && next_about(e, &e->wanted.objects[i], out))
+        const struct topology_object *o = &e->wanted.objects[i];
+        if ((o->kind == TOPOLOGY_QUEUE || !own_queues) && next_about(e, o, out))
             return true;
     }
+    if (own_queues && e->is_quiet && !e->conf->spill.enabled &&
+        next_about_queue(e, e->spill_queue, out))
+        return true;
     if (e->conf->backend != CONF_BACKEND_HARBINGER)
         return false;
     struct partition_search search = partition_search(e);
@@ -303,6 +369,13 @@ bool evidence_settings(const struct evidence *e, const char *queue, struct setti
     const struct topology_found *found = &e->found[i];
     bool is_shown = found->exists && (found->whole || found->shape.n_extra > 0);
     return is_shown && settings_of_shape(found->type, &found->shape, e->version, out);
+}
+
+bool evidence_shows_missing(const struct evidence *e, const char *queue)
+{
+    const char *why;
+    return evidence_answer(e, QUESTION_QUEUE(e->conf->intake.queue), NULL) != NULL &&
+           evidence_answer(e, QUESTION_QUEUE(queue), &why) == NULL && strcmp(why, NOT_SHOWN) == 0;
 }
 
 bool evidence_awaits_policies(const struct evidence *e, const char *queue)

@@ -8,6 +8,7 @@
 #include "base/err.h"
 #include "check/management.h"
 #include "check/settings.h"
+#include "config/spill.h"
 #include "config/to_topology.h"
 #include "core/spill/lanes.h"
 #include "io/amqp/probe.h"
@@ -41,6 +42,7 @@ struct evidence {
     const struct conf *conf; /* borrowed */
     struct server_version version;
     bool counts_spilled; /* the owner may set it; a daemon knows its spilled jobs without asking */
+    bool is_quiet;       /* the owner may set it; the probes then avoid errors in RabbitMQ's log */
     /* The owner may set it. A daemon knows more about the intake than one check can see. */
     const struct queue_facts *intake_in_force;
 
@@ -52,7 +54,10 @@ struct evidence {
     struct probe probes[N_TRIALS];
 
     /* What the management API has answered. */
-    json_t *answers;            /* by path: the body, or a string that says why there is none */
+    json_t *answers;        /* by path: the body, or a string that says why there is none */
+    json_t *earlier_intake; /* the answer that evidence_forget_intake has taken out, or NULL */
+    bool skips_statistics;  /* they are asked for only if a queue's policies need them */
+    char spill_queue[CONF_QUEUE_NAME_BYTES]; /* the first one */
     struct err no_management;   /* why the API cannot be asked; its code is 0 if it can */
     bool has_just_answered;     /* an earlier question of this inquiry got an answer */
     bool intake_was_unreadable; /* the answer about the intake was cut, or was not JSON */
@@ -80,7 +85,7 @@ bool evidence_spills(const struct evidence *e);
 bool evidence_probe_for(const struct evidence *e, enum trial trial, struct probe *out);
 
 /* Writes the next question for the management API, which borrows from the evidence. Returns false if none is
- * left. `own_queues` limits the questions to the intake and the work queue. */
+ * left. `own_queues` limits the questions to what a daemon needs before its topology check. */
 bool evidence_next_question(const struct evidence *e, bool own_queues, struct management_path *out);
 void evidence_take_answer(struct evidence *e, const struct management_path *question,
                           const struct management_answer *a);
@@ -98,6 +103,8 @@ const json_t *evidence_answer(const struct evidence *e, struct management_path q
 /* Writes a queue's settings from the management API, or else from AMQP. Returns false if neither has shown
  * them. */
 bool evidence_settings(const struct evidence *e, const char *queue, struct settings *out);
+/* Whether the API has said that there is no such queue. That counts only if it shows the intake. */
+bool evidence_shows_missing(const struct evidence *e, const char *queue);
 /* Whether the API knows the queue, but not yet its policies. */
 bool evidence_awaits_policies(const struct evidence *e, const char *queue);
 
@@ -108,6 +115,11 @@ const char *evidence_bound_queue(const json_t *binding);
 #define QUESTION_EXCHANGE(name) ((struct management_path){"exchanges", (name), ""})
 #define QUESTION_BINDINGS(name) ((struct management_path){"exchanges", (name), "/bindings/source"})
 #define QUESTION_POLICY(name)   ((struct management_path){"policies", (name), ""})
+
+/* RabbitMQ 4.2 answers this with the policies that apply now. The statistics have them only after a few seconds. The answer is
+ * merged into that of QUESTION_QUEUE. */
+#define WITHOUT_STATISTICS   "?disable_stats=true"
+#define QUESTION_RULES(name) ((struct management_path){"queues", (name), WITHOUT_STATISTICS})
 
 /* The bindings that lead to a queue or an exchange. */
 #define QUESTION_QUEUE_SOURCES(name) ((struct management_path){"queues", (name), "/bindings"})

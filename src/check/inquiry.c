@@ -81,6 +81,8 @@ static bool depends_on_policies(enum trial trial)
 /* A probe that is repeated keeps its old result until the new one arrives. */
 static void send_next_probe(struct inquiry *i)
 {
+    const struct evidence *e = i->job.evidence;
+    const char *readable = e->is_quiet ? e->conf->intake.queue : NULL;
     for (enum trial trial = 0; trial < N_TRIALS && i->probe == NULL; trial++) {
         struct probe next, *slot = &i->job.evidence->probes[trial];
         if ((i->untried & 1U << trial) == 0 || (i->call != NULL && depends_on_policies(trial)))
@@ -89,7 +91,7 @@ static void send_next_probe(struct inquiry *i)
         bool needed = evidence_probe_for(i->job.evidence, trial, &next);
         if (!needed || strcmp(slot->name, next.name) != 0 || slot->kind != next.kind)
             *slot = next;
-        if (needed && probe_send(i->job.link, slot, on_probed, i, &i->probe) < 0)
+        if (needed && probe_send(i->job.link, slot, readable, on_probed, i, &i->probe) < 0)
             slot->result = PROBE_UNANSWERED;
     }
 }
@@ -135,6 +137,7 @@ int inquiry_run(const struct inquiry_job *job, struct inquiry **out)
         return ERR_NOMEM;
     *i = (struct inquiry){.job = *job, .untried = job->trials};
     job->evidence->version = link_server_version(job->link);
+    job->evidence->skips_statistics = job->skips_statistics;
     if (job->intake_only)
         evidence_forget_intake(job->evidence);
     else

@@ -19,9 +19,10 @@ struct inquiry_job {
     struct management *management; /* NULL without management.uri */
     struct evidence *evidence;
     bool topology;
-    unsigned trials;  /* the bit 1 << trial for each probe to send */
-    bool own_queues;  /* as in evidence_next_question */
-    bool intake_only; /* keep the management API's other answers */
+    unsigned trials;       /* the bit 1 << trial for each probe to send */
+    bool own_queues;       /* as in evidence_next_question */
+    bool intake_only;      /* keep the management API's other answers */
+    bool skips_statistics; /* as in struct evidence */
     /* `lost`: the topology could not be asked, so nothing else was. It may free the inquiry. */
     void (*done)(void *ctx, bool lost);
     void *ctx;

@@ -227,8 +227,9 @@ static void judge_reports_exchange(const struct judge *j, const char *name, cons
         const char *to = evidence_bound_queue(json_array_get(all, i));
         bound = bound || (to != NULL && strcmp(to, j->conf->reports.queue) == 0);
     }
-    if (all != NULL && !bound &&
-        !evidence_awaits(j->evidence, TOPOLOGY_QUEUE, j->conf->reports.queue))
+    bool can_wait = j->evidence->wanted.objects[j->evidence->wanted.reports_index].on_demand &&
+                    evidence_awaits(j->evidence, TOPOLOGY_QUEUE, j->conf->reports.queue);
+    if (all != NULL && !bound && !can_wait)
         verdict_found(j->verdict, where, "bind it, or start harbingerd with amqp.topology: declare",
                       "is not bound to queue '%s': no report arrives", j->conf->reports.queue);
 }

@@ -34,6 +34,7 @@ struct management {
     size_t n_running;
     struct event *pump;
     bool is_silent;
+    mono_t answered_at;
     mono_t reserved_until;
 };
 
@@ -127,6 +128,8 @@ static void on_answer(void *ctx, const struct http_answer *a)
     answer.not_json = a->status == 200 && a->body == NULL;
     answer.broke_off = a->status == 0 && clock_now() - call->started_at < ANSWER_FOR - MONO_S;
     call->management->is_silent = a->status == 0;
+    if (a->status != 0)
+        call->management->answered_at = clock_now();
     if (answer.body == NULL)
         explain(call, a, &answer.why);
     call->done(call->ctx, &answer);
@@ -219,6 +222,11 @@ void management_call_free(struct management_call *call)
 bool management_is_silent(const struct management *m)
 {
     return m->is_silent;
+}
+
+mono_t management_answered_at(const struct management *m)
+{
+    return m->answered_at;
 }
 
 mono_t management_reserve(struct management *m, mono_t earliest)

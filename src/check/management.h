@@ -43,6 +43,8 @@ int management_reload(struct management *m, struct err *e) MUST_CHECK;
 
 /* Whether the request that ended last got no answer. */
 bool management_is_silent(const struct management *m);
+/* When any request was last answered, or 0. */
+mono_t management_answered_at(const struct management *m);
 /* Reserves a time for a poll, at `earliest` or later. The times are spaced, so that many queues take turns. */
 mono_t management_reserve(struct management *m, mono_t earliest);
 

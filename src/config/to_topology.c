@@ -87,8 +87,10 @@ static void add_reports(const struct conf *c, struct topology_of *t)
     t->report_args[0] = (struct topology_arg){.name = "x-max-length", .number = REPORTS_MAX_LENGTH};
     t->report_args[1] = (struct topology_arg){.name = "x-message-ttl", .number = REPORTS_TTL_MS};
     t->report_args[2] = (struct topology_arg){.name = "x-overflow", .text = "drop-head"};
-    add(t, (struct topology_object){
-               .kind = TOPOLOGY_EXCHANGE, .name = c->reports.exchange, .type = "fanout"});
+    add(t, (struct topology_object){.kind = TOPOLOGY_EXCHANGE,
+                                    .name = c->reports.exchange,
+                                    .type = "fanout",
+                                    .is_declared_first = true});
     t->reports_index = t->n;
     add(t, (struct topology_object){.kind = TOPOLOGY_QUEUE,
                                     .name = c->reports.queue,

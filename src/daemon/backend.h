@@ -71,6 +71,8 @@ struct backend_context {
     void (*on_declared)(void *ctx, struct text arguments);
     /* Workers have pulled or settled. May be NULL. */
     void (*on_used)(void *ctx);
+    /* As in struct proxy_service. May be NULL. */
+    bool (*confirms_timeout)(void *ctx, mono_t overdue_at);
     void *ctx;
 };
 

@@ -3,6 +3,7 @@
 #include "config/to_pipeline.h"
 #include "daemon/backend/backends.h"
 #include "daemon/serve/listeners.h"
+#include "io/amqp/lib.h"
 #include "io/amqp/uri.h"
 #include "io/os/clock.h"
 
@@ -20,8 +21,10 @@ static const struct sm_state states[] = {
 
 /* ---- the intake ---- */
 
-static void tell_gone(const struct queue *q)
+static void tell_gone(struct queue *q)
 {
+    queue_check_forget(q->check);
+    q->losses = (struct losses){0};
     if (q->backend->ops->queue_gone != NULL)
         q->backend->ops->queue_gone(q->backend);
 }
@@ -47,6 +50,8 @@ static void on_lost(void *ctx, const struct loss *why)
         survey_look(&q->survey);
         loss = INTAKE_LOSS_OTHER;
     }
+    if (why->code == AMQP_PRECONDITION_FAILED)
+        q->timed_out_at = clock_now();
     if (loss != INTAKE_LOSS_OTHER)
         doubt(q, loss == INTAKE_LOSS_GONE);
     else
@@ -78,6 +83,7 @@ static int start_spill(struct queue *q, const struct intake_options *intake)
                               .pipeline = q->pipeline,
                               .facts = facts_of(q),
                               .backlog = &q->backlog,
+                              .has_no_queues = queue_check_shows_no_spill(q->check),
                               .intake = *intake};
     int r = spill_new(&o, q->intake, &q->spill);
     if (r < 0) {
@@ -217,6 +223,12 @@ static void on_prepared(void *ctx)
     survey_prepared(&q->survey);
 }
 
+static void on_sighted(void *ctx)
+{
+    struct queue *q = ctx;
+    survey_sighted(&q->survey);
+}
+
 void queue_connected(struct queue *q)
 {
     queue_survey_when_known(q);
@@ -270,7 +282,7 @@ void queue_tick(struct queue *q, mono_t now)
     steering_review(q);
     if (q->sm.state == QUEUE_RUNNING) {
         survey_tick(&q->survey, stand_in_was_lost(q) || may_lack_topology(q), now);
-        queue_check_tick(q->check, now);
+        queue_check_tick(q->check, queue_has_had_jobs(q), now);
         celery_events_tick(q->celery_events, now);
     }
     parked_depth_tick(&q->parked_depth, now);
@@ -425,6 +437,7 @@ static int make_parts(struct queue *q, struct err *err)
                                       .on_deleted = on_deleted,
                                       .on_declared = on_declared,
                                       .on_used = steering_used,
+                                      .confirms_timeout = queue_confirms_timeout,
                                       .ctx = q};
     return backend_new(&context, &q->backend, err);
 }
@@ -454,6 +467,7 @@ static int make_check(struct queue *q, struct err *err)
                                     .management = q->options.management,
                                     .topology = &q->topology,
                                     .on_prepared = on_prepared,
+                                    .on_sighted = on_sighted,
                                     .on_facts = on_looked,
                                     .ctx = q};
     int r = queue_check_new(&o, &q->check);

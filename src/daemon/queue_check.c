@@ -1,5 +1,6 @@
 #include "daemon/queue_check.h"
 
+#include "check/guess.h"
 #include "check/inquiry.h"
 #include "check/judge.h"
 #include "check/sightings.h"
@@ -24,6 +25,9 @@
 /* RabbitMQ logs an error for each argument that a look asks for, and clients can declare as often as they like. */
 #define LOOK_PAUSE (10 * MONO_S)
 
+/* A rule that nobody could confirm for this long is applied as it is remembered. */
+#define CONFIRM_WITHIN (12 * MONO_S)
+
 /* A node that collects no statistics never shows policies, so the short pauses must end. */
 enum { MAX_SHORT_PAUSES = 3 };
 
@@ -35,6 +39,10 @@ struct queue_check {
     struct evidence evidence;
     struct topology_found found[TOPOLOGY_OF_MAX]; /* of the topology check that is under way */
     struct settings known[TOPOLOGY_OF_MAX]; /* from the management API; intake and work queue */
+    struct topology_guess last_seen;        /* the intake, as AMQP has shown it whole */
+    bool has_last_seen;
+    bool shows_no_spill;
+    struct management_call *search; /* for the missing intake; NULL unless it is under way */
     struct verdict verdict;
     bool has_verdict;
     struct queue_number n_ready; /* in the intake */
@@ -47,6 +55,8 @@ struct queue_check {
     bool poll_again;        /* the inquiry under way began too early to count as a poll */
 
     struct inquiry *inquiry; /* under way, or NULL */
+    mono_t asked_at;         /* when the latest one began */
+    mono_t read_as_of;       /* the same, for the latest one that has ended */
     unsigned due_trials;     /* for the next inquiry, in addition to the usual ones */
     mono_t due_at;
     bool due_again; /* the inquiry under way began too early to count */
@@ -54,6 +64,7 @@ struct queue_check {
     uint64_t situation; /* see situation_of; 0 before the first topology check */
 
     bool preparing;
+    bool is_prepared; /* the answers are fresh, and no topology check has used them */
     mono_t prepare_started_at;
     struct event *prepare_timer; /* ends the inquiry, or the pause before the next one */
     bool management_is_slow;     /* so topology checks do not wait for it */
@@ -90,10 +101,14 @@ static bool start(struct queue_check *c, unsigned trials, void (*done)(void *ctx
                               .trials = trials,
                               .own_queues = c->preparing,
                               .intake_only = done == on_polled,
+                              .skips_statistics =
+                                  c->preparing ||
+                                  (done == on_polled && !c->options.topology->facts[0].expires),
                               .done = done,
                               .ctx = c};
     stop(c);
     c->poll_again = false;
+    c->asked_at = clock_now();
     return inquiry_run(&job, &c->inquiry) == 0;
 }
 
@@ -163,15 +178,40 @@ static void take_shown(struct queue_check *c)
         await_bindings(c);
         if (!c->was_just_declared)
             sightings_forget_declared(&c->sightings);
-    } else if (c->sightings.partition == PARTITION_UNDECIDED) {
+    } else if (c->sightings.partition == PARTITION_UNDECIDED && holds_jobs(c)) {
         poll_soon(c);
     }
 }
 
+/* The intake is always asked for over AMQP: the management API may be that of another cluster. */
+enum topology_hint queue_check_hint(const struct queue_check *c, size_t index,
+                                    struct topology_guess *guess)
+{
+    const char *queue = c->options.topology->objects[index].name;
+    struct settings told = {0};
+    if (index > 0 && c->is_prepared && evidence_shows_missing(&c->evidence, queue))
+        return TOPOLOGY_KNOWN_MISSING;
+    bool is_guessed =
+        index > 0 && settings_of_answer(evidence_answer(&c->evidence, QUESTION_QUEUE(queue), NULL),
+                                        c->evidence.version, &told)
+            ? guess_of_settings(&told, guess)
+            : guess_of_settings(&c->known[index], guess);
+    settings_fini(&told);
+    if (!is_guessed && index == 0 && c->has_last_seen) {
+        *guess = c->last_seen;
+        is_guessed = true;
+    }
+    return is_guessed ? TOPOLOGY_GUESSED : TOPOLOGY_NO_HINT;
+}
+
 void queue_check_complete(struct queue_check *c, size_t index, const struct shape *shape)
 {
-    if (index == 0)
+    if (index == 0) {
+        c->has_last_seen = shape != NULL;
+        if (shape != NULL)
+            c->last_seen.shape = *shape;
         take_shown(c);
+    }
     add_policies(c, index, shape);
     if (index == 0)
         apply_sightings(c);
@@ -214,6 +254,7 @@ static void take_answers(struct queue_check *c, bool is_whole)
     const struct topology_of *t = c->options.topology;
     const json_t *ready = json_object_get(
         evidence_answer(&c->evidence, QUESTION_QUEUE(name_of(c)), NULL), "messages_ready");
+    c->read_as_of = c->asked_at;
     c->n_ready = (struct queue_number){json_is_integer(ready), json_integer_value(ready)};
     for (size_t i = 0; i < t->n; i++)
         if (i == 0 || &t->facts[i] == t->work_facts)
@@ -234,6 +275,8 @@ static void finish_preparing(struct queue_check *c)
     stop(c);
     evtimer_del(c->prepare_timer);
     c->preparing = false;
+    c->is_prepared = true;
+    c->shows_no_spill = evidence_shows_missing(&c->evidence, c->evidence.spill_queue);
     take_answers(c, is_whole);
     c->options.on_prepared(c->options.ctx);
 }
@@ -273,9 +316,20 @@ static bool ask_before_topology(struct queue_check *c, unsigned trials)
     return set_timer(c, limit) && start(c, trials, on_prepare_answered);
 }
 
+/* The queues of a vhost take turns, so the API may be working through the questions of others. */
+static bool api_is_busy(const struct queue_check *c)
+{
+    mono_t now = clock_now();
+    return c->inquiry != NULL && c->options.management != NULL &&
+           now - management_answered_at(c->options.management) < MONO_S &&
+           now - c->prepare_started_at < AWAIT_POLICIES_FOR;
+}
+
 static void on_prepare_timer(evutil_socket_t fd, short what, void *ctx)
 {
     struct queue_check *c = ctx;
+    if (api_is_busy(c) && set_timer(c, MONO_S))
+        return;
     c->management_is_slow = c->inquiry != NULL;
     if (c->inquiry != NULL || !ask_before_topology(c, 0))
         finish_preparing(c);
@@ -286,6 +340,7 @@ static void on_prepare_timer(evutil_socket_t fd, short what, void *ctx)
 bool queue_check_prepare(struct queue_check *c)
 {
     bool first = c->situation == 0;
+    c->is_prepared = false;
     if (!first && !c->preparing && (c->options.management == NULL || c->management_is_slow))
         return false;
     c->preparing = true;
@@ -432,7 +487,7 @@ static void tell_changes(struct queue_check *c)
 
 static bool is_poll_due(const struct queue_check *c, mono_t now)
 {
-    return c->poll_at != 0 && now >= c->poll_at && holds_jobs(c) && c->options.management != NULL &&
+    return c->poll_at != 0 && now >= c->poll_at && c->options.management != NULL &&
            !c->options.topology->facts[0].missing;
 }
 
@@ -449,8 +504,19 @@ static void start_due(struct queue_check *c, mono_t now)
     }
 }
 
-void queue_check_tick(struct queue_check *c, mono_t now)
+/* A job must not expire by a TTL that was gone when it was published, so a policy's TTL is read twice as often as it lasts. */
+static void keep_ttl_fresh(struct queue_check *c, mono_t now)
 {
+    const json_t *ttl = json_object_get(c->known[0].policy, "message-ttl");
+    if (json_is_integer(ttl) && c->sightings.api == API_ANSWERED && c->inquiry == NULL &&
+        (now - c->read_as_of) / MONO_MS >= json_integer_value(ttl) / 2)
+        c->poll_at = now;
+}
+
+void queue_check_tick(struct queue_check *c, bool has_jobs, mono_t now)
+{
+    if (has_jobs)
+        keep_ttl_fresh(c, now);
     /* Behind an API that does not answer, each of many queues would wait for its own time limit. */
     if (c->options.management != NULL && management_is_silent(c->options.management))
         stop_awaiting_bindings(c);
@@ -495,6 +561,7 @@ struct topology_found *queue_check_start_topology(struct queue_check *c)
 void queue_check_take_topology(struct queue_check *c, const struct topology_report *report)
 {
     uint64_t before = c->situation;
+    c->is_prepared = false;
     if (c->options.conf->amqp.topology != CONF_TOPOLOGY_OFF)
         evidence_take_topology(&c->evidence, c->options.topology, c->found, report);
     c->situation = situation_of(c);
@@ -526,10 +593,60 @@ void queue_check_doubt(struct queue_check *c)
     sightings_forget_declared(&c->sightings);
 }
 
+void queue_check_forget(struct queue_check *c)
+{
+    settings_fini(&c->known[0]);
+    c->has_last_seen = false;
+    c->n_ready = (struct queue_number){0};
+}
+
+static void on_sought(void *ctx, const struct management_answer *a)
+{
+    struct queue_check *c = ctx;
+    struct settings told;
+    if (c->options.topology->facts[0].missing &&
+        settings_of_answer(a->body, c->evidence.version, &told)) {
+        settings_fini(&c->known[0]);
+        c->known[0] = told; /* for the guess */
+        json_decref(told.policy);
+        c->known[0].policy = NULL; /* the check that follows reads and logs it */
+    }
+    management_call_free(c->search);
+    c->search = NULL;
+    if (!a->not_found)
+        c->options.on_sighted(c->options.ctx);
+}
+
+/* Only an API that has accepted the login means a missing queue by 404. */
+bool queue_check_seek(struct queue_check *c)
+{
+    struct management *m = c->options.management;
+    if (m == NULL || management_is_silent(m) || c->evidence.no_management.code != 0)
+        return false;
+    return c->search != NULL ||
+           management_ask(m, &QUESTION_RULES(name_of(c)), on_sought, c, &c->search) == 0;
+}
+
+bool queue_check_shows_no_spill(const struct queue_check *c)
+{
+    return c->shows_no_spill;
+}
+
+bool queue_check_confirms(struct queue_check *c, mono_t since)
+{
+    mono_t now = clock_now();
+    if (c->known[0].policy == NULL || c->read_as_of >= since || now - since >= CONFIRM_WITHIN)
+        return true;
+    if (c->inquiry == NULL || c->asked_at < since)
+        poll_soon(c);
+    start_due(c, now);
+    return false;
+}
+
 void queue_check_catch_up(struct queue_check *c)
 {
     sightings_distrust_limits(&c->sightings, clock_now());
-    if (c->sightings.api != API_ANSWERED)
+    if (c->sightings.api != API_ANSWERED || !holds_jobs(c))
         return;
     /* A worker may have bound the queue just before it began to consume. */
     poll_soon(c);
@@ -569,6 +686,7 @@ int queue_check_new(const struct queue_check_options *o, struct queue_check **ou
         return ERR_NOMEM;
     c->options = *o;
     evidence_init(&c->evidence, o->conf);
+    c->evidence.is_quiet = true;
     c->evidence.intake_in_force = &o->topology->facts[0];
     await_bindings(c);
     c->prepare_timer = evtimer_new(link_base(o->link), on_prepare_timer, c);
@@ -585,6 +703,7 @@ void queue_check_free(struct queue_check *c)
     if (c == NULL)
         return;
     stop(c);
+    management_call_free(c->search);
     if (c->prepare_timer != NULL)
         event_free(c->prepare_timer);
     for (size_t i = 0; i < ARRAY_SIZE(c->known); i++)

@@ -49,11 +49,44 @@ static void update_renewal(struct queue *q)
               name_of(q), (double)age / (double)MONO_S);
 }
 
+/* RabbitMQ's words about a timeout may have been about a setting that has changed since. */
+static void review_seen_timeout(struct queue *q)
+{
+    struct queue_number now = facts_of(q)->consumer_timeout_ms;
+    if (now.is_set != q->own_timeout_ms.is_set || now.value != q->own_timeout_ms.value)
+        q->losses.seen_timeout = 0;
+    q->own_timeout_ms = now;
+}
+
+/* Nothing but another overrun can confirm a timeout that only RabbitMQ's words have shown. That costs the intake its channel,
+ * so the words are trusted for a while. */
+#define TRUST_WORDS_FOR (600 * MONO_S)
+
+bool queue_confirms_timeout(void *ctx, mono_t overdue_at)
+{
+    struct queue *q = ctx;
+    mono_t seen = q->losses.seen_timeout;
+    if (seen == 0 || overdue_at - q->timed_out_at < TRUST_WORDS_FOR + seen)
+        return queue_check_confirms(q->check, overdue_at);
+    q->losses.seen_timeout = 0;
+    steering_review_soon(q);
+    return false;
+}
+
+bool queue_has_had_jobs(struct queue *q)
+{
+    const struct intake_stats *s = intake_stats(q->intake);
+    bool has_new = s->received != q->n_received;
+    q->n_received = s->received;
+    return has_new || s->unacked > 0;
+}
+
 void queue_describe_to_intake(struct queue *q)
 {
     const struct queue_facts *facts = facts_of(q);
     struct server_version version = link_server_version(q->options.consume);
     bool unlimited = facts->delivery_limit < 0 && version.major >= 4;
+    review_seen_timeout(q);
     if (queue_can_hold(q))
         q->consumer_timeout = losses_certain_timeout(&q->losses, facts, version,
                                                      q->options.conf->intake.delivery_timeout);

@@ -23,6 +23,10 @@ void queue_tell_if_idle(struct queue *q);
 /* queue_intake.c */
 
 void queue_describe_to_intake(struct queue *q);
+/* For confirms_timeout in struct backend_context. */
+bool queue_confirms_timeout(void *ctx, mono_t overdue_at);
+/* Whether the intake holds jobs, or has had any since the last call. */
+bool queue_has_had_jobs(struct queue *q);
 
 /* queue_own.c */
 

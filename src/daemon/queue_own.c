@@ -114,6 +114,15 @@ static bool is_derived(const struct queue *q, const char *option)
     return q->options.is_matched || !conf_entry_sets(q->options.conf, option);
 }
 
+/* Asking for one that was never created would be an error in RabbitMQ's log. One that dead letters need has to stay. */
+static bool may_have_parked_queue(const struct queue *q)
+{
+    struct backend_stats s;
+    queue_backend_stats(q, &s);
+    return q->topology.objects[TOPOLOGY_PARKED].on_demand &&
+           (!q->topology.facts[TOPOLOGY_PARKED].missing || s.parking.parked > 0);
+}
+
 static struct removal_item *add_item(struct removal_job *job, const char *queue)
 {
     struct removal_item *item = &job->items[job->n_items++];
@@ -162,8 +171,7 @@ bool queue_tidy(struct queue *q)
     if (!conf->is_listed || conf->amqp.topology != CONF_TOPOLOGY_DECLARE || q->own.has_left)
         return true;
     q->own.has_left = q->is_leaving;
-    if (is_gone && !q->own.has_tidied && is_derived(q, "parked.queue") &&
-        q->topology.objects[TOPOLOGY_PARKED].on_demand)
+    if (is_gone && !q->own.has_tidied && is_derived(q, "parked.queue") && may_have_parked_queue(q))
         add_item(&job, conf->parked.queue);
     q->own.has_tidied = is_gone;
     if (queue_can_hold(q) && (q->reports != NULL || q->own.creation != NULL) &&

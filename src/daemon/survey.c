@@ -14,6 +14,8 @@
 #define LOOK_EAGERLY_FOR (60 * MONO_S)
 #define LOOK_EAGERLY     (900 * MONO_MS)
 #define LOOK_LATER       (5 * MONO_S)
+/* While the management API does the looking, AMQP only guards against its being that of another cluster. */
+#define LOOK_RARELY (60 * MONO_S)
 
 static enum topology_mode mode_of(const struct conf *c)
 {
@@ -39,6 +41,12 @@ static void complete_facts(void *ctx, size_t index, const struct shape *shape)
         (void)topology_demand_parked(s->options.topology);
 }
 
+static enum topology_hint hint(void *ctx, size_t index, struct topology_guess *guess)
+{
+    const struct survey *s = ctx;
+    return queue_check_hint(s->options.check, index, guess);
+}
+
 static int start(struct survey *s, const struct topology_object *objects, size_t n,
                  void (*done)(void *ctx, const struct topology_report *report))
 {
@@ -49,6 +57,7 @@ static int start(struct survey *s, const struct topology_object *objects, size_t
         .facts = s->options.topology->facts,
         .found = queue_check_start_topology(s->options.check),
         .complete = complete_facts,
+        .hint = hint,
         .done = done,
         .ctx = s,
     };
@@ -130,10 +139,9 @@ static void on_checked(void *ctx, const struct topology_report *report)
     topology_free(run);
 }
 
-void survey_prepared(struct survey *s)
+static void start_check(struct survey *s)
 {
     const struct topology_of *wanted = s->options.topology;
-    s->preparing = false;
     s->checked_at = clock_now();
     if (start(s, wanted->objects, wanted->n, on_checked) < 0)
         check_failed(s);
@@ -142,9 +150,10 @@ void survey_prepared(struct survey *s)
 void survey_check(struct survey *s)
 {
     stop(s);
+    s->looks_first = false;
     s->preparing = queue_check_prepare(s->options.check);
     if (!s->preparing)
-        survey_prepared(s);
+        start_check(s);
 }
 
 /* ---- looks ---- */
@@ -153,7 +162,8 @@ static void on_looked(void *ctx, const struct topology_report *report)
 {
     struct survey *s = ctx;
     const struct queue_facts *intake = &s->options.topology->facts[0];
-    bool answered = report->result != TOPOLOGY_LOST;
+    bool answered = report->result != TOPOLOGY_LOST, is_prepared = s->looks_first;
+    s->looks_first = false;
     stop(s);
     if (!answered)
         return;
@@ -162,7 +172,11 @@ static void on_looked(void *ctx, const struct topology_report *report)
         s->checked_at = clock_now();
     if (intake->missing)
         start_doubting(s);
-    else if (s->in_doubt && !intake->away && (s->has_checked || s->options.is_fit(s->options.ctx)))
+    bool is_due = s->in_doubt && !intake->missing && !intake->away &&
+                  (s->has_checked || s->options.is_fit(s->options.ctx));
+    if (is_due && is_prepared)
+        start_check(s);
+    else if (is_due)
         survey_check(s);
     s->options.on_looked(s->options.ctx);
 }
@@ -178,6 +192,28 @@ static void look(struct survey *s)
     /* If memory is short, the facts stay as they are until the next look. */
     if (is_free(s))
         (void)start(s, &s->intake, 1, on_looked);
+}
+
+void survey_prepared(struct survey *s)
+{
+    s->preparing = false;
+    if (s->looks_first)
+        look(s);
+    else
+        start_check(s);
+}
+
+void survey_sighted(struct survey *s)
+{
+    look(s);
+}
+
+static void look_for_intake(struct survey *s, mono_t now)
+{
+    s->sought_at = now;
+    if (!s->options.topology->facts[0].missing || now - s->looked_at >= LOOK_RARELY ||
+        !queue_check_seek(s->options.check))
+        look(s);
 }
 
 void survey_look(struct survey *s)
@@ -208,7 +244,10 @@ void survey_connected(struct survey *s)
     }
     start_doubting(s);
     stop(s);
-    survey_look(s);
+    s->looks_first = s->options.conf->management.uri[0] != '\0';
+    s->preparing = s->looks_first && queue_check_prepare(s->options.check);
+    if (!s->preparing)
+        survey_look(s);
 }
 
 void survey_tick(struct survey *s, bool failing, mono_t now)
@@ -220,9 +259,10 @@ void survey_tick(struct survey *s, bool failing, mono_t now)
     if (((failing || s->problem[0] != '\0') && now - s->checked_at >= check_pause) ||
         (s->has_checked && topology_demand_parked(s->options.topology)))
         survey_check(s);
-    else if ((s->in_doubt && now - s->looked_at >= look_pause) ||
-             queue_check_wants_look(s->options.check, now))
+    else if (queue_check_wants_look(s->options.check, now))
         look(s);
+    else if (s->in_doubt && now - mono_max(s->looked_at, s->sought_at) >= look_pause)
+        look_for_intake(s, now);
 }
 
 void survey_init(struct survey *s, const struct survey_options *o)

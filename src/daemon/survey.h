@@ -33,10 +33,11 @@ struct survey {
     struct survey_options options;
     struct topology *run; /* the check or look that is under way, or NULL */
     struct topology_object intake;
-    mono_t checked_at, looked_at, doubted_at;
+    mono_t checked_at, looked_at, sought_at, doubted_at;
     bool has_checked;  /* a check has let the queue start */
     bool is_checking;  /* `run` is no look */
     bool preparing;    /* a check waits for survey_prepared */
+    bool looks_first;  /* the preparation is for a look, and for the check that may follow it */
     bool in_doubt;     /* no check has found the intake since it was lost or missing */
     bool unanswered;   /* RabbitMQ has not said yet what has become of the lost intake */
     char problem[512]; /* the first problem that the latest check found, or "" */
@@ -55,6 +56,8 @@ void survey_check(struct survey *s);
 void survey_prepared(struct survey *s);
 /* Does nothing while a check or another look is under way. */
 void survey_look(struct survey *s);
+/* Call it from the on_sighted of `check`. */
+void survey_sighted(struct survey *s);
 /* RabbitMQ has cancelled or refused the intake's consumer, so the queue may be gone or be another one. */
 void survey_doubt(struct survey *s);
 

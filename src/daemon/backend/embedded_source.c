@@ -81,6 +81,12 @@ static void describe(void *ctx, struct proxy_intake *out)
     };
 }
 
+static bool confirms_timeout(void *ctx, mono_t overdue_at)
+{
+    const struct backend_context *c = &((const struct embedded *)ctx)->context;
+    return c->confirms_timeout == NULL || c->confirms_timeout(c->ctx, overdue_at);
+}
+
 static void hold(void *ctx, struct rpc_hold *out)
 {
     const struct backend_context *c = &((const struct embedded *)ctx)->context;
@@ -114,6 +120,7 @@ void embedded_make_source(struct embedded *b)
                                     .deleted = on_deleted,
                                     .declared = on_declared,
                                     .describe = describe,
+                                    .confirms_timeout = confirms_timeout,
                                     .retries_here = embedded_retries_here,
                                     .pass_on = embedded_pass_on,
                                     .awaits_return = awaits_return,

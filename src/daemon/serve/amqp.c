@@ -285,6 +285,12 @@ static void declared(void *ctx, struct text arguments)
         w->source->declared(w->source->ctx, arguments);
 }
 
+static bool confirms_timeout(void *ctx, mono_t overdue_at)
+{
+    const struct serve_amqp *w = ctx;
+    return w->source->confirms_timeout(w->source->ctx, overdue_at);
+}
+
 static void describe(void *ctx, struct proxy_intake *out)
 {
     const struct serve_amqp *w = ctx;
@@ -457,6 +463,7 @@ int serve_amqp_new(struct listeners *l, const struct job_source *source, struct 
         .work = c->proxy.serve_work_queue ? c->work.queue : NULL,
         .intake = c->intake.queue,
         .describe = describe,
+        .confirms_timeout = confirms_timeout,
         .purge = purge,
         .deleted = deleted,
         .declared = declared,

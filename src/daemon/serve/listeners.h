@@ -45,6 +45,7 @@ struct job_source {
     void (*deleted)(void *ctx);
     void (*declared)(void *ctx, struct text arguments); /* may be NULL */
     void (*describe)(void *ctx, struct proxy_intake *out);
+    bool (*confirms_timeout)(void *ctx, mono_t overdue_at);
     /* Whether the job stays in the scheduler when an AMQP worker gives it back. */
     bool (*retries_here)(void *ctx, const struct delivery *d);
     /* Gives any other job back to RabbitMQ, after broker_hand_back. */

@@ -390,6 +390,8 @@ int spill_new(const struct spill_options *o, struct intake *intake, struct spill
     s->store = (struct store){.conf = o->conf,
                               .facts = o->facts,
                               .link = o->consume,
+                              .is_absent = o->has_no_queues,
+                              .has_counted = o->has_no_queues,
                               .before_count = before_count,
                               .on_counted = on_counted,
                               .ctx = s};

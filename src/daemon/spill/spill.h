@@ -27,6 +27,7 @@ struct spill_options {
     struct pipeline *pipeline;
     const struct queue_facts *facts; /* of the intake; always current */
     struct backlog *backlog;         /* its field `spilled` is kept current */
+    bool has_no_queues; /* none are left from an earlier run, so RabbitMQ need not be asked */
     /* The options of the queue's intake. The lanes' intakes take its backend, its copier's options and on_idle. */
     struct intake_options intake;
 };

@@ -14,6 +14,8 @@
 
 struct probe_call {
     struct probe *probe;
+    struct link *link;
+    bool is_quiet; /* the question under way */
     struct channel *ch;
     struct event *deadline;
     void (*done)(void *ctx);
@@ -66,10 +68,15 @@ static void on_reply(void *ctx, const amqp_method_t *reply)
     finish(c, PROBE_GRANTED);
 }
 
+static int ask(struct probe_call *c, const char *readable);
+
 static void on_closed(void *ctx, const struct loss *why)
 {
     struct probe_call *c = ctx;
-    finish(c, probe_result_of(c->probe->kind, why));
+    if (!c->is_quiet)
+        finish(c, probe_result_of(c->probe->kind, why));
+    else if (why->kind != LOSS_CHANNEL || ask(c, NULL) < 0)
+        finish(c, PROBE_UNANSWERED);
 }
 
 static void on_deadline(evutil_socket_t fd, short what, void *ctx)
@@ -120,24 +127,45 @@ static int send_method(struct channel *ch, const struct probe *p)
     return channel_call(ch, AMQP_QUEUE_DECLARE_METHOD, &m, on_reply);
 }
 
-int probe_send(struct link *l, struct probe *p, void (*done)(void *ctx), void *ctx,
-               struct probe_call **out)
+/* RabbitMQ checks the default exchange under this name. */
+#define DEFAULT_EXCHANGE "amq.default"
+
+static int send_quietly(struct channel *ch, const struct probe *p, const char *readable)
 {
-    struct conn *conn = link_conn(l);
-    if (conn == NULL)
-        return ERR_LOST;
+    bool reads = p->kind == PROBE_READ_QUEUE;
+    amqp_exchange_unbind_t m = {
+        .destination = bytes_of(reads || p->name[0] == '\0' ? DEFAULT_EXCHANGE : p->name),
+        .source = bytes_of(reads ? p->name : readable),
+        .routing_key = bytes_of(NO_SUCH_BINDING)};
+    return channel_call(ch, AMQP_EXCHANGE_UNBIND_METHOD, &m, on_reply);
+}
+
+static int ask(struct probe_call *c, const char *readable)
+{
+    struct channel_options options = {.on_closed = on_closed, .ctx = c};
+    struct conn *conn = link_conn(c->link);
+    enum probe_kind kind = c->probe->kind;
+    channel_free(c->ch);
+    c->ch = NULL;
+    c->is_quiet = readable != NULL && (kind == PROBE_READ_QUEUE || kind == PROBE_WRITE_EXCHANGE);
+    int r = conn != NULL ? channel_new(conn, &options, &c->ch) : ERR_LOST;
+    if (r < 0)
+        return r;
+    return c->is_quiet ? send_quietly(c->ch, c->probe, readable) : send_method(c->ch, c->probe);
+}
+
+int probe_send(struct link *l, struct probe *p, const char *readable, void (*done)(void *ctx),
+               void *ctx, struct probe_call **out)
+{
     struct probe_call *c = malloc(sizeof *c);
     if (c == NULL)
         return ERR_NOMEM;
-    *c = (struct probe_call){.probe = p, .done = done, .ctx = ctx};
-    struct channel_options options = {.on_closed = on_closed, .ctx = c};
+    *c = (struct probe_call){.probe = p, .link = l, .done = done, .ctx = ctx};
     struct timeval limit = mono_timeval(ANSWER_FOR);
     c->deadline = evtimer_new(link_base(l), on_deadline, c);
     int r = c->deadline != NULL && evtimer_add(c->deadline, &limit) == 0 ? 0 : ERR_NOMEM;
     if (r == 0)
-        r = channel_new(conn, &options, &c->ch);
-    if (r == 0)
-        r = send_method(c->ch, p);
+        r = ask(c, readable);
     if (r < 0)
         probe_call_free(c);
     else

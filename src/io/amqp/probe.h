@@ -5,6 +5,10 @@
  * AMQP cannot ask for a permission. But RabbitMQ checks permissions before anything else, so a request that
  * is invalid for another reason is refused with 403 without the permission, and for that other reason with
  * it. Either way RabbitMQ logs one channel error.
+ *
+ * A *quiet* probe first removes a binding that does not exist, which needs write permission on one name and read permission
+ * on another, and is no error. Only if that is refused does the usual probe follow. The binding is between exchanges, so a
+ * backend that grants by kind and not only by name can make a quiet probe miss a lack.
  */
 #ifndef HARBINGER_IO_AMQP_PROBE_H
 #define HARBINGER_IO_AMQP_PROBE_H
@@ -43,9 +47,10 @@ struct probe {
 };
 
 /* Sends the probe, and writes its result before it calls `done` from the loop. `p` is borrowed until then.
+ * `readable` is NULL, or it makes the probe quiet: it is a name that the user should be able to read.
  * `done` may free the call. Returns 0, or a negative code if nothing was sent. */
-int probe_send(struct link *l, struct probe *p, void (*done)(void *ctx), void *ctx,
-               struct probe_call **out) MUST_CHECK;
+int probe_send(struct link *l, struct probe *p, const char *readable, void (*done)(void *ctx),
+               void *ctx, struct probe_call **out) MUST_CHECK;
 /* NULL does nothing. */
 void probe_call_free(struct probe_call *c);
 

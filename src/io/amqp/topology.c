@@ -20,6 +20,7 @@
 /* What is being asked about the current object. A refused question costs its channel, so each may
  * need a new one. */
 enum step {
+    BEGIN,   /* nothing has been asked */
     EXISTS,  /* passive */
     CREATE,  /* it was missing */
     COMPARE, /* it was there: declared as configured, to hear of differences */
@@ -43,6 +44,8 @@ struct topology {
     enum topology_queue_type first_type;  /* of the first object */
     uint32_t n_ready;                     /* of the current queue */
     bool missing, away, exclusive, whole; /* the current object */
+    bool is_guessed; /* `shape` comes from a guess, and not from RabbitMQ's answers */
+    bool is_unasked; /* it is being declared without the passive question */
     bool unreadable; /* RabbitMQ has named a difference that could not be taken over */
     struct buf problems, warnings, notes, unmet;
     bool first_is_absent; /* the first object is missing or away */
@@ -232,6 +235,15 @@ static bool judge_type(struct topology *t)
     return true;
 }
 
+/* Whether a refusal shows that the guess was wrong. The answer to a probe does not. */
+static bool refutes_guess(const struct topology *t, const char *words)
+{
+    struct difference d;
+    return t->is_guessed &&
+           (t->probe != QUEUE_PROBE_TYPE || !difference_read(words, &d) ||
+            !text_equal(d.arg, text_of("x-queue-type")) || !text_equal(d.exists, text_of("none")));
+}
+
 /* 406 to a declaration as configured, or as it has turned out to be so far. True: ask again. */
 static bool take_difference(struct topology *t, const char *words)
 {
@@ -289,7 +301,8 @@ static void next_object(struct topology *t)
     shape_init(&t->shape);
     t->probe = QUEUE_PROBE_NONE;
     t->type = TOPOLOGY_UNKNOWN;
-    t->step = EXISTS;
+    t->is_guessed = t->is_unasked = false;
+    t->step = BEGIN;
     ask(t);
 }
 
@@ -307,10 +320,49 @@ static void start_comparing(struct topology *t)
 {
     const struct topology_object *o = current(t);
     t->step = COMPARE;
+    t->is_guessed = false;
+    t->type = TOPOLOGY_UNKNOWN;
     shape_init(&t->shape);
     if (o->kind == TOPOLOGY_QUEUE && configured_type(o) == NULL)
         t->probe = QUEUE_PROBE_TYPE;
     ask(t);
+}
+
+/* This is the last of the declarations that would lead to the guessed shape, with the same probes. */
+static void compare_with(struct topology *t, const struct topology_guess *guess)
+{
+    const struct shape_extra *named = shape_find(&guess->shape, "x-queue-type");
+    bool is_quorum = named != NULL && queue_type_named(text_of(named->text)) == TOPOLOGY_QUORUM;
+    t->step = COMPARE;
+    t->is_guessed = true;
+    t->shape = guess->shape;
+    t->type = is_quorum ? TOPOLOGY_QUORUM : TOPOLOGY_UNKNOWN;
+    t->probe = is_quorum           ? QUEUE_PROBE_NONE
+               : guess->is_untyped ? QUEUE_PROBE_UNTYPED
+                                   : QUEUE_PROBE_TYPE;
+    if (t->probe == QUEUE_PROBE_TYPE)
+        shape_remove(&t->shape, "x-queue-type");
+    ask(t);
+}
+
+static enum topology_hint hint_of(const struct topology *t, struct topology_guess *guess)
+{
+    return t->job.hint != NULL && current(t)->kind == TOPOLOGY_QUEUE
+               ? t->job.hint(t->job.ctx, t->at, guess)
+               : TOPOLOGY_NO_HINT;
+}
+
+/* A queue that has just been created is as it was declared. Configured arguments need no guess. */
+static void on_exists(struct topology *t)
+{
+    const struct topology_object *o = current(t);
+    struct topology_guess guess = {.shape = t->shape};
+    bool takes_guess = o->kind == TOPOLOGY_QUEUE && (o->n_args == 0 || is_users_own(o));
+    bool is_new = t->step == CREATE && o->n_args == 0;
+    if (takes_guess && (is_new || hint_of(t, &guess) == TOPOLOGY_GUESSED))
+        compare_with(t, &guess);
+    else
+        start_comparing(t);
 }
 
 /* RabbitMQ has accepted the declaration. Only a classic queue accepts a probe. */
@@ -365,6 +417,7 @@ static void answered(void *ctx, const amqp_method_t *reply)
     bool queue = current(t)->kind == TOPOLOGY_QUEUE;
     if (queue)
         t->n_ready = ((const amqp_queue_declare_ok_t *)reply->decoded)->message_count;
+    t->is_unasked = false;
     if (t->step == CREATE)
         line(t, &t->notes, "was created");
     if (t->step == CREATE && t->lacks_dead_letters)
@@ -373,7 +426,7 @@ static void answered(void *ctx, const amqp_method_t *reply)
             "was created without the intake's dead-letter exchange, which needs read permission on "
             "this queue and write permission on that exchange; set it by a policy");
     if (t->step == EXISTS || (t->step == CREATE && queue && !t->job.expects_missing)) {
-        start_comparing(t);
+        on_exists(t);
     } else {
         warn_of_drops(t);
         warn_of_negative_limit(t);
@@ -442,8 +495,12 @@ static void on_refused(struct topology *t, const struct loss *why)
     const struct topology_object *o = current(t);
     char said[400];
     snprintf(said, sizeof said, "was refused: %s (%u)", why->text, why->code);
-    if (t->job.found != NULL && why->code != 404)
+    if (t->job.found != NULL && why->code != 404 && (why->code == 406 || !t->is_unasked))
         t->job.found[t->at].exists = true;
+    if (t->is_guessed && why->code != 406) { /* nothing has confirmed it */
+        shape_init(&t->shape);
+        t->type = TOPOLOGY_UNKNOWN;
+    }
     if (loss_says_away(why)) {
         tell_away(t, said);
     } else if (t->step == EXISTS && why->code == 404) {
@@ -454,6 +511,15 @@ static void on_refused(struct topology *t, const struct loss *why)
         return;
     } else if (t->step == CREATE && why->code == 406 && t->job.expects_missing) {
         line(t, &t->notes, "exists already");
+    } else if (t->is_unasked && (why->code == 403 || t->step == CREATE)) {
+        t->is_unasked = t->lacks_dead_letters = false;
+        t->step = EXISTS;
+        shape_init(&t->shape);
+        ask(t);
+        return;
+    } else if (t->step == COMPARE && why->code == 406 && refutes_guess(t, why->text)) {
+        start_comparing(t);
+        return;
     } else if (t->step == EXISTS && why->code == 403 && !o->optional) {
         line(t, &t->notes,
              "is assumed to exist: this RabbitMQ shows it only to a user with a permission on it "
@@ -508,8 +574,6 @@ static int ask_current(struct topology *t)
     if (r < 0)
         return r;
     evtimer_add(t->deadline, &limit);
-    if (o->kind == TOPOLOGY_QUEUE && t->step == EXISTS && t->job.expects_missing)
-        prepare_creation(t);
     if (o->kind == TOPOLOGY_BINDING)
         t->step = BIND;
     if (o->kind == TOPOLOGY_EXCHANGE_ACCESS || o->kind == TOPOLOGY_QUEUE_ACCESS)
@@ -535,12 +599,32 @@ static bool is_skipped(const struct topology *t)
            (o->optional && (t->unmet.n > 0 || t->postponed));
 }
 
+/* Chooses the first question. Returns false if the object is known to be missing. */
+static bool begin(struct topology *t)
+{
+    const struct topology_object *o = current(t);
+    struct topology_guess unused;
+    t->step = EXISTS;
+    if (o->kind == TOPOLOGY_QUEUE && t->job.expects_missing) {
+        prepare_creation(t);
+    } else if (o->is_declared_first && t->job.mode == TOPOLOGY_DECLARE) {
+        t->step = COMPARE;
+        t->is_unasked = true;
+    } else if (hint_of(t, &unused) == TOPOLOGY_KNOWN_MISSING) {
+        t->is_unasked = true;
+        return false;
+    }
+    return true;
+}
+
 static void ask(struct topology *t)
 {
     while (t->at < t->job.n_objects && is_skipped(t))
         t->at++;
     if (t->at == t->job.n_objects)
         finish(t, t->result);
+    else if (t->step == BEGIN && !begin(t))
+        on_missing(t);
     else if (ask_current(t) < 0)
         finish(t, TOPOLOGY_LOST);
 }

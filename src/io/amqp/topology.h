@@ -14,6 +14,8 @@
  *   - 403 (no configure permission) leaves what the passive question told, with a note.
  *   - From RabbitMQ 4.2.6 on even the passive question needs a permission. A 403 to it is a note too:
  *     the object is assumed to exist.
+ *   - Each refusal is an error in RabbitMQ's log. So a queue is first declared as the caller guesses it. If RabbitMQ
+ *     refuses that, the questions start from nothing.
  *   - Bindings cannot be asked for: `declare` binds (idempotent), `check` notes nothing.
  *
  * A queue's type, auto-delete flag and x-delivery-limit (struct queue_facts) are written to
@@ -77,8 +79,9 @@ struct topology_object {
     bool may_be_missing;     /* if it is missing and not created, only its facts say so */
     bool
         on_demand; /* it is created by a job with expects_missing; a binding waits for the object before it */
-    bool auto_delete; /* of an exchange */
-    bool optional;    /* a failure is no problem: see topology_report.unmet */
+    bool auto_delete;       /* of an exchange */
+    bool is_declared_first; /* an exchange of ours: one declaration creates or compares it */
+    bool optional;          /* a failure is no problem: see topology_report.unmet */
     enum topology_creation creation;
     /* Only for an heir: a queue that takes over rules of the job's first object. The function adds the
      * arguments that it is created with. An heir is not created while the first object is missing or away,
@@ -99,6 +102,18 @@ struct topology_found {
     bool away;  /* it is there and cannot be reached now, which is all that is known */
     bool whole; /* `shape` has everything; false: no right to ask, or more than it can hold */
     struct shape shape;
+};
+
+/* What a queue is believed to be. */
+struct topology_guess {
+    struct shape shape; /* a quorum queue's has x-queue-type */
+    bool is_untyped;    /* it is a classic queue that was declared without that argument */
+};
+
+enum topology_hint {
+    TOPOLOGY_NO_HINT,
+    TOPOLOGY_GUESSED,
+    TOPOLOGY_KNOWN_MISSING, /* RabbitMQ is not asked */
 };
 
 enum topology_mode { TOPOLOGY_DECLARE, TOPOLOGY_CHECK, TOPOLOGY_OFF };
@@ -139,6 +154,8 @@ struct topology_job {
     /* NULL, or it may add to an object's facts, which have just been written. `shape` is NULL unless all of
      * the object's arguments are known. */
     void (*complete)(void *ctx, size_t index, const struct shape *shape);
+    /* NULL, or it is asked before each queue. It writes `guess` with TOPOLOGY_GUESSED. */
+    enum topology_hint (*hint)(void *ctx, size_t index, struct topology_guess *guess);
     void (*done)(void *ctx, const struct topology_report *report);
     void *ctx;
 };

@@ -30,6 +30,12 @@ static mono_t timeout_of(const struct tag *tag)
     return has_own ? c->ack_timeout : tag->queue->ack_timeout;
 }
 
+static bool is_confirmed(const struct tag *tag)
+{
+    const struct proxy_service *s = &tag->queue->service;
+    return s->confirms_timeout == NULL || s->confirms_timeout(s->ctx, tag->at + timeout_of(tag));
+}
+
 /* The oldest delivery from the tag `from` on that has exceeded its timeout, or NULL. */
 static struct tag *find_overdue(struct chan *ch, uint64_t from, mono_t least)
 {
@@ -39,7 +45,7 @@ static struct tag *find_overdue(struct chan *ch, uint64_t from, mono_t least)
         mono_t age = ch->session->context->now - tag->at;
         if (age <= least)
             break;
-        if (timeout_of(tag) > 0 && age > timeout_of(tag))
+        if (timeout_of(tag) > 0 && age > timeout_of(tag) && is_confirmed(tag))
             return tag;
     }
     return NULL;

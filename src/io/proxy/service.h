@@ -118,6 +118,9 @@ struct proxy_service {
 
     /* May be NULL: `out` stays zeroed. */
     void (*describe)(void *ctx, struct proxy_intake *out);
+    /* A delivery has exceeded ack_timeout at that time. Returns whether that timeout still applies; otherwise the next
+     * review asks again. May be NULL. */
+    bool (*confirms_timeout)(void *ctx, mono_t overdue_at);
     /* Drops the waiting jobs, and returns their number. May be NULL. */
     uint64_t (*purge)(void *ctx);
     /* A client has deleted the intake. It may call proxy_queue_cancel_consumers. May be NULL. */

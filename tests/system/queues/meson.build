@@ -8,6 +8,10 @@ endforeach
 test('queues-moves', with_rabbit, args: [python.full_path(), files('test_moves.py')],
   suite: ['queues', 'integration', 'rabbitmq3'], protocol: 'tap', env: live_env, timeout: 300, depends: harbingerd)
 
+test('queues-quiet', with_rabbit, args: ['--plugins', 'rabbitmq_management', '--conf', 'collect_statistics_interval = 300',
+    python.full_path(), files('test_quiet.py')],
+  suite: ['queues', 'integration', 'rabbitmq3'], protocol: 'tap', env: live_env, timeout: 300, depends: harbingerd)
+
 if plain
   test('queues-memory', with_rabbit, args: [python.full_path(), files('test_memory.py')],
     suite: ['queues', 'memory', 'release'], protocol: 'tap', env: live_env, timeout: 180, depends: harbingerd)

@@ -14,7 +14,7 @@ def the_benchmark_runs():
                           stdout=subprocess.PIPE, text=True, check=True)
     results = json.loads(done.stdout.splitlines()[-1])
     equal(list(results["queues"]), ["4", "12"], "the numbers of queues")
-    equal(len(results["targets"]), 2, "targets")
+    equal(len(results["targets"]), 3, "targets")
     for figures in results["queues"].values():
         assert figures["proxy"]["busy_1"]["per_s"]["median"] > 0, figures
 
