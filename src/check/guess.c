@@ -32,7 +32,6 @@ bool guess_of_settings(const struct settings *s, struct topology_guess *out)
     out->shape.auto_delete = s->auto_delete;
     out->is_untyped = !is_typed;
     shape_add(&out->shape, "x-queue-type", s->type == TOPOLOGY_QUORUM ? "quorum" : "classic", 0);
-    json_object_foreach(s->arguments, name, value)
-        add_argument(name, value, &out->shape);
+    json_object_foreach(s->arguments, name, value) add_argument(name, value, &out->shape);
     return true;
 }

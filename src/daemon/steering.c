@@ -183,13 +183,14 @@ static void on_timer(evutil_socket_t fd, short what, void *ctx)
     steering_review(ctx);
 }
 
-/* Without workers it stays unnoticed that the queue is gone, or intake.create would bring it back. */
+/* Without workers it stays unnoticed that a single queue is gone, or intake.create would bring it back. */
 static void on_answer(void *ctx)
 {
     struct queue *q = ctx;
     struct steering *s = &q->steering;
     s->has_new_answer = true;
-    if (queue_depth_not_found(s->depth) && s->hold.workers_since != 0)
+    if (queue_depth_not_found(s->depth) &&
+        (s->hold.workers_since != 0 || q->options.conf->is_listed))
         survey_look(&q->survey);
     steering_review(q);
 }

@@ -17,6 +17,9 @@
 /* While the management API does the looking, AMQP only guards against its being that of another cluster. */
 #define LOOK_RARELY (60 * MONO_S)
 
+/* A quorum queue cancels its consumers first, and goes on answering declarations until its deletion is complete. */
+#define DELETION_TAKES (1 * MONO_S)
+
 static enum topology_mode mode_of(const struct conf *c)
 {
     switch (c->amqp.topology) {
@@ -64,6 +67,7 @@ static int start(struct survey *s, const struct topology_object *objects, size_t
     stop(s);
     s->looked_at = clock_now();
     s->is_checking = n > 1;
+    s->owes_look = s->owes_look && s->looked_at - s->doubted_at < DELETION_TAKES;
     return topology_run(s->options.link, &job, &s->run);
 }
 
@@ -228,7 +232,7 @@ void survey_doubt(struct survey *s)
         return;
     start_doubting(s);
     queue_check_doubt(s->options.check);
-    s->unanswered = true;
+    s->unanswered = s->owes_look = true;
     s->checked_at = s->doubted_at;
     stop(s); /* its answer may be older than the loss */
     survey_look(s);
@@ -259,7 +263,9 @@ void survey_tick(struct survey *s, bool failing, mono_t now)
     if (((failing || s->problem[0] != '\0') && now - s->checked_at >= check_pause) ||
         (s->has_checked && topology_demand_parked(s->options.topology)))
         survey_check(s);
-    else if (queue_check_wants_look(s->options.check, now))
+    else if (queue_check_wants_look(s->options.check, now) ||
+             (s->owes_look && !s->in_doubt && s->options.conf->is_listed &&
+              now - s->doubted_at >= DELETION_TAKES))
         look(s);
     else if (s->in_doubt && now - mono_max(s->looked_at, s->sought_at) >= look_pause)
         look_for_intake(s, now);

@@ -39,6 +39,7 @@ struct survey {
     bool preparing;    /* a check waits for survey_prepared */
     bool looks_first;  /* the preparation is for a look, and for the check that may follow it */
     bool in_doubt;     /* no check has found the intake since it was lost or missing */
+    bool owes_look;    /* none has begun well after the intake was lost */
     bool unanswered;   /* RabbitMQ has not said yet what has become of the lost intake */
     char problem[512]; /* the first problem that the latest check found, or "" */
     bool warned;       /* that check found something that may lose or reorder messages */
