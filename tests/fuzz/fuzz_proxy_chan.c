@@ -13,6 +13,7 @@
 #include "fuzz/target.h"
 #include "io/proxy/local.h"
 #include "io/proxy/workers.h"
+#include "io/proxy/permission.h"
 #include "lib/proxy_world.h"
 
 #include <string.h>
@@ -74,13 +75,15 @@ static void put_delivery(struct buf *b, uint16_t ch, const char *tag, unsigned b
     buf_fini(&props);
 }
 
-/* Random bytes rarely name the intake, or answer a probe or a sync. */
+/* Random bytes rarely name the intake, or answer a trial or a sync. */
 static void put_for_intake(const struct proxy_world *w, struct buf *b, uint8_t what,
                            struct input in)
 {
-    uint16_t ch = in.n > 0 ? 1 + in.p[0] % 3 : 1, spare = w->session.deferral.probe_channel;
+    uint16_t ch = in.n > 0 ? 1 + in.p[0] % 3 : 1;
     unsigned bits = in.n > 1 ? in.p[1] : 0;
     const char *tag = (bits & 0x80) != 0 ? "" : (bits & 0x40) != 0 ? "d" : "c";
+    if ((bits & 0xc0) == 0xc0)
+        tag = proxy_world_trial(w, ch);
     const char *queue = queues[in.n > 2 ? in.p[2] % ARRAY_SIZE(queues) : 0];
     switch (what % 18) {
     case 0: put_method(b, ch, AMQP_BASIC_CONSUME_METHOD, "wssbt", 0U, queue, tag, bits); break;
@@ -92,8 +95,11 @@ static void put_for_intake(const struct proxy_world *w, struct buf *b, uint8_t w
     case 6: put_method(b, ch, AMQP_TX_COMMIT_METHOD, ""); break;
     case 7: put_method(b, ch, AMQP_TX_COMMIT_OK_METHOD, ""); break;
     case 8: put_method(b, ch, AMQP_TX_ROLLBACK_METHOD, ""); break;
-    case 9: put_probe_allowed(b, spare); break;
-    case 10: put_method(b, spare, methods[bits % ARRAY_SIZE(methods)], "ws", 403U, ""); break;
+    case 9:
+        put_method(b, ch, (bits & 1) != 0 ? AMQP_BASIC_CANCEL_METHOD : AMQP_BASIC_CANCEL_OK_METHOD,
+                   "sb", tag, bits >> 1);
+        break;
+    case 10: put_method(b, 0, UPDATE_SECRET_METHOD, "ls", 0U, ""); break;
     case 11: put_method(b, ch, AMQP_CHANNEL_CLOSE_METHOD, "wsww", 406U, "", 0U, 0U); break;
     case 12: put_method(b, ch, AMQP_BASIC_NACK_METHOD, "qb", (uint64_t)(bits >> 2), bits); break;
     case 13: put_sync_ok(b, ch); break;
@@ -201,6 +207,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                                     .max_window = size % 3,
                                     .infer = size % 6 == 0};
     proxy_world_init(&w, &o);
+    w.intake.own_consumers.least = 1;
+    w.session.rechecks_consumers = true;
     w.intake.ack_timeout = 15 * MONO_MS;
     proxy_queue_review(w.queue);
     proxy_world_hear_offers(&w);

@@ -189,12 +189,6 @@ void talk_flow_ok(void)
     talk_feed(SIDE_UPSTREAM);
 }
 
-void talk_probe_allowed(void)
-{
-    put_probe_allowed(&talk_bytes, talk.session.deferral.probe_channel);
-    talk_feed(SIDE_UPSTREAM);
-}
-
 void talk_sync_ok(void)
 {
     put_sync_ok(&talk_bytes, 1);

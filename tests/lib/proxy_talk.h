@@ -39,7 +39,6 @@ void talk_worker(unsigned prefetch);
 /* RabbitMQ says. */
 void talk_upstream_delivers(const char *consumer, uint64_t tag, const char *body);
 void talk_flow_ok(void);
-void talk_probe_allowed(void);
 void talk_sync_ok(void);
 
 #endif

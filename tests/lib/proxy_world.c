@@ -4,6 +4,7 @@
 #include "io/amqp/wire.h"
 #include "io/proxy/chan.h"
 #include "io/proxy/local.h"
+#include "io/proxy/permission.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -350,11 +351,25 @@ void put_copy_props(struct buf *out, struct copy_history history)
     message_free(m);
 }
 
-void put_probe_allowed(struct buf *out, uint16_t channel)
+void proxy_world_permit(struct proxy_world *w, uint16_t channel)
 {
-    put_method(out, channel, AMQP_CHANNEL_OPEN_OK_METHOD, "l", 0U);
-    put_method(out, channel, AMQP_CHANNEL_CLOSE_METHOD, "wsww", 406U,
-               "PRECONDITION_FAILED - invalid arg 'x-priority' for queue 'intake'", 60U, 20U);
+    struct named_queue named;
+    struct chan *ch = chan_of(&w->session, channel);
+    MUST(chan_find_queue(ch, text_of("intake"), true, &named) == 0);
+    permission_granted(ch, named.use->queue);
+}
+
+const char *proxy_world_trial(const struct proxy_world *w, uint16_t channel)
+{
+    const struct chan *ch = chan_of(&w->session, channel);
+    if (ch == NULL)
+        return "";
+    for (struct list *node = ch->consumers.next; node != &ch->consumers; node = node->next) {
+        const struct proxy_consumer *c = LIST_ENTRY(node, struct proxy_consumer, node);
+        if (c->trial.stage != TRIAL_NONE)
+            return c->trial.tag;
+    }
+    return "";
 }
 
 void put_sync_ok(struct buf *out, uint16_t channel)
@@ -399,8 +414,8 @@ static void say_hello(struct proxy_world *w)
     w->session.out[SIDE_UPSTREAM].at = 8;
     put_method(&b, 0, AMQP_CONNECTION_TUNE_METHOD, "wlw", 0U, 0U, 60U);
     MUST(proxy_world_feed(w, SIDE_UPSTREAM, &b) == 0);
-    put_method(&b, 0, AMQP_CONNECTION_TUNE_OK_METHOD, "wlw", (unsigned)PROXY_WORLD_SPARE, 4096U,
-               0U);
+    put_method(&b, 0, AMQP_CONNECTION_TUNE_OK_METHOD, "wlw", (unsigned)PROXY_WORLD_CHANNEL_MAX,
+               4096U, 0U);
     put_method(&b, 0, AMQP_CONNECTION_OPEN_METHOD, "ssb", "/", "", 0U);
     MUST(proxy_world_feed(w, SIDE_CLIENT, &b) == 0);
     put_method(&b, 0, AMQP_CONNECTION_OPEN_OK_METHOD, "s", "");

@@ -19,7 +19,7 @@
 #include <stdint.h>
 
 enum { PROXY_WORLD_MESSAGES = 4096 };
-enum { PROXY_WORLD_SPARE = 100 }; /* the highest channel number, which a probe borrows */
+enum { PROXY_WORLD_CHANNEL_MAX = 100 };
 
 #define PROXY_WORLD_SYNC "amq.harbinger.sync"
 
@@ -118,8 +118,10 @@ void put_content_with(struct buf *out, uint16_t channel, struct text props, stru
  * through the exchange COPIES. */
 void put_copy_props(struct buf *out, struct copy_history history);
 
-/* RabbitMQ's answers to a probe (io/proxy/probe.h) from a client that may consume the intake. */
-void put_probe_allowed(struct buf *out, uint16_t channel);
+/* RabbitMQ has just let the channel read the intake, so its requests need no trial for a second. */
+void proxy_world_permit(struct proxy_world *w, uint16_t channel);
+/* The tag of a trial on that channel (io/proxy/trial.h), or "". */
+const char *proxy_world_trial(const struct proxy_world *w, uint16_t channel);
 /* Its answer to a sync (io/proxy/local.h). */
 void put_sync_ok(struct buf *out, uint16_t channel);
 

@@ -80,6 +80,7 @@ unit_tests = {
     'proxy_returns': proxy_talk_dep,
     'proxy_answers': proxy_talk_dep,
     'proxy_intake': proxy_talk_dep,
+    'proxy_trial': proxy_talk_dep,
     'proxy_moves': proxy_talk_dep,
     'proxy_passed': proxy_talk_dep,
     'proxy_workers': proxy_talk_dep,

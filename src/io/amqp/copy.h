@@ -6,6 +6,11 @@
  * carries the original values in headers that begin with COPY_PREFIX. Restoring removes these headers,
  * so a worker sees the job as its producer sent it.
  *
+ * A producer can set the same headers. So the route that they name is restored only from a copy that is *proven* by something
+ * that RabbitMQ has checked: it came through the queue's exchange for copies or from a spill queue, or it is *signed* with
+ * Harbinger's login as its user_id. The other headers say nothing that a producer could not decide for its own job anyway,
+ * except that an early time of receipt would put the job ahead of others.
+ *
  * Pure.
  */
 #ifndef HARBINGER_IO_AMQP_COPY_H
@@ -30,6 +35,8 @@ struct copy_history {
     bool is_fresh;       /* its worker is to see a first delivery */
     /* A worker has rejected the job. It is back in its queue only so that the queue dead-letters it. */
     bool is_rejected;
+    bool
+        is_proven; /* set by copy_restore; without it, received_ms must not decide the order of jobs */
 };
 
 /* What becomes of the property user_id, which RabbitMQ accepts only from that user or an impersonator. */
@@ -52,7 +59,13 @@ struct copy_request {
      * never reach its count. The history then moves to a header of the copy, and restoring joins the two. */
     bool carries_deaths;
     bool is_stored; /* it goes to a spill queue, where it must not expire; not with `bare` */
+    /* `login` becomes its user_id even if the job has none, unless `user` is COPY_USER_DROP. Sign only a copy that needs it,
+     * because a consumer that publishes the message again as it is would be refused. */
+    bool is_signed;
 };
+
+/* Whether a copy that reaches `queue` through the default exchange would have another route than the job. */
+bool copy_changes_route(const struct message *m, struct text queue);
 
 /* Appends the raw properties of the copy to `out`. 0, ERR_NOMEM or ERR_INVALID as props_edit. */
 int copy_props(const struct message *m, const struct copy_request *request,
@@ -60,7 +73,8 @@ int copy_props(const struct message *m, const struct copy_request *request,
 
 /* Where this daemon's copies are published, and as whom. */
 struct copy_route {
-    struct text queue, exchange, login;
+    struct text queue, exchange, login; /* `login` is empty if it is not known */
+    bool is_spill_queue;
 };
 
 struct copy_restored {

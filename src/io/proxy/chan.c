@@ -18,6 +18,13 @@ struct chan *chan_of(const struct session *s, uint16_t number)
     return number < s->n_channels ? s->channels[number] : NULL;
 }
 
+struct buf *chan_to_upstream(struct chan *ch)
+{
+    session_touch(ch->session);
+    return content_is_under_way(&ch->content[SIDE_CLIENT]) ? &ch->after_content
+                                                           : &ch->session->out[SIDE_UPSTREAM].bytes;
+}
+
 static int make_room(struct session *s, uint16_t number)
 {
     unsigned n = s->n_channels > 0 ? s->n_channels : 4;
@@ -62,6 +69,7 @@ void chan_free(struct chan *ch)
         struct proxy_consumer *c = LIST_ENTRY(node, struct proxy_consumer, node);
         c->unsettled = 0;
         c->awaited = c->joining = false;
+        c->trial.stage = TRIAL_NONE;
         chan_consumer_cancel(c);
     }
     list_remove(&ch->returning);
@@ -76,6 +84,7 @@ void chan_free(struct chan *ch)
     tags_fini(&ch->tags);
     barrier_fini(&ch->barrier);
     free(ch->awaited);
+    buf_fini(&ch->after_content);
     pacing_free(ch->get_pacing);
     pacing_free_group(ch->group);
     ch->session->channels[ch->number] = NULL;
@@ -174,7 +183,7 @@ void chan_consumer_cancel(struct proxy_consumer *c)
 
 void chan_consumer_release(struct proxy_consumer *c)
 {
-    if (!c->over || c->awaited || c->joining || c->unsettled > 0)
+    if (!c->over || c->awaited || c->joining || c->trial.stage != TRIAL_NONE || c->unsettled > 0)
         return;
     if (c->queue != NULL && c->queue->context->shut)
         proxy_queue_touch(c->queue);

@@ -5,12 +5,13 @@
  *   client.c     what the client says      upstream.c   what RabbitMQ says
  *   settle.c     how deliveries end        inject.c     how they begin
  *   pacing.c     how many a consumer gets, and how long they take
- *   local.c      consumers of the intake   probe.c      whether a client may consume it
+ *   local.c      consumers of the intake   trial.c      how RabbitMQ judges them first
  *   tx.c         transactions              evict.c      closing a channel in RabbitMQ's place
  *   queue.c      which queue a name means  move.c       between local and real consumers
  *   queue_methods.c   declare, purge and delete
  *   declarations.c    what a declaration says      workers.c    what RabbitMQ counts as consumers
  *   passed.c          RabbitMQ's own deliveries from a served intake
+ *   permission.c      how long its verdict lasts
  */
 #ifndef HARBINGER_IO_PROXY_CHAN_H
 #define HARBINGER_IO_PROXY_CHAN_H
@@ -40,6 +41,16 @@ struct upstream_share {
     uint64_t last_ended_tag; /* none of these has a higher tag, in the client's numbering */
 };
 
+/* The state of trial.c. */
+struct trial {
+    enum { TRIAL_NONE, TRIAL_SUBSCRIBED, TRIAL_CANCELLED } stage;
+    bool acks;    /* the proxy acks its jobs, because the client does not */
+    uint64_t job; /* RabbitMQ's tag of a job that has come before the cancel could be sent; or 0 */
+    bool answers_client; /* its cancel-ok stands for the one that the client awaits */
+    mono_t quiet_at;     /* no delivery is expected after this time */
+    char tag[32];
+};
+
 /* A consumer of any queue: RabbitMQ's deliveries name theirs, and it must be known whether those are
  * to be acknowledged. One that was cancelled stays until its deliveries are settled. */
 struct proxy_consumer {
@@ -66,6 +77,8 @@ struct proxy_consumer {
     bool local;           /* RabbitMQ does not know it (local.h), and nobody has cancelled it */
     bool joining;         /* the proxy has cancelled its subscription, and cancel-ok has not come */
     bool was_real;        /* the proxy has cancelled a subscription of it before */
+    struct trial trial;
+    bool is_doubted; /* its client's credentials have changed since its latest trial began */
     bool exclusive;
     bool timed_out; /* the proxy has cancelled it for that */
     bool
@@ -90,8 +103,9 @@ struct awaited {
     struct proxy_consumer *consumer; /* NULL for basic.get */
     struct proxy_queue *queue;       /* of a get; NULL if the proxy has no record of it */
     bool ours, no_ack;               /* of a get */
-    bool is_passed;                  /* of a get: RabbitMQ answers it from the intake */
-    bool unasked;                    /* of a consume: the client does not want to hear the answer */
+    bool
+        is_passed; /* of a get: RabbitMQ answers it from the intake; with `ours`, if it has a job */
+    bool unasked;  /* of a consume: the client does not want to hear the answer */
 };
 
 enum { AWAITED_MAX = 1024 };
@@ -122,10 +136,12 @@ struct content {
 struct chan_move {
     struct list node; /* context.moving, or none */
     bool defers; /* the session's deferral is this channel's, for consumers that become local */
-    mono_t cancels_at;  /* while it defers */
-    unsigned n_joining; /* consumers */
-    bool has_global;    /* RabbitMQ applies `all`: the client's last basic.qos was a global one */
-    unsigned n_own_qos, n_client_qos; /* unanswered basic.qos; the proxy's were sent first */
+    bool defers_for_trial; /* the same for a trial that must get no second job */
+    mono_t cancels_at;     /* while it defers */
+    unsigned n_joining;    /* consumers */
+    bool has_global; /* RabbitMQ applies `all`: the client's last basic.qos was a global one */
+    unsigned n_own_qos, n_client_qos; /* unanswered basic.qos */
+    unsigned n_client_first;          /* those of the client's that were sent before the proxy's */
 };
 
 /* The state of passed.c: the delivery whose frames are coming from RabbitMQ. */
@@ -173,6 +189,9 @@ struct chan {
     bool asks_no_ack;
     struct awaited *awaited;
     unsigned awaited_first, n_awaited, awaited_cap;
+    struct buf
+        after_content; /* the proxy's own frames that wait for the end of the client's content */
+    const struct proxy_consumer *unannounced; /* trial.c: its consume-ok is held back; or NULL */
     struct barrier barrier;
     struct chan_move move;
     struct passing passing;
@@ -183,10 +202,6 @@ struct chan {
     mono_t exceeded; /* the timeout, with EVICT_TIMED_OUT */
     bool has_unknown_tag;
     uint64_t unknown_tag; /* the first one that the client has named */
-
-    /* probe.c */
-    struct queue_use *probed;
-    bool probe_refused; /* the deferred request goes to RabbitMQ */
 
     /* tx.c */
     bool tx;
@@ -212,6 +227,9 @@ struct chan *chan_new(struct session *s, uint16_t number);
 void chan_free(struct chan *ch);
 struct chan *chan_of(const struct session *s, uint16_t number);
 
+/* Where the proxy appends frames of its own for RabbitMQ. They wait while the client is sending a content. */
+struct buf *chan_to_upstream(struct chan *ch);
+
 static inline bool content_is_under_way(const struct content *c)
 {
     return c->header_due || c->body_left > 0;
@@ -222,6 +240,10 @@ struct proxy_consumer *chan_consumer_new(struct chan *ch);
 void chan_consumer_name(struct proxy_consumer *c, struct text tag);
 /* The tag by which that side knows the consumer, and the consumer that it means by a tag. */
 struct text chan_consumer_tag(const struct proxy_consumer *c, enum side side);
+static inline bool chan_consumer_has_other_tag(const struct proxy_consumer *c)
+{
+    return c->alias[0] != '\0' || c->trial.stage != TRIAL_NONE;
+}
 struct proxy_consumer *chan_consumer_find(struct chan *ch, struct text tag, enum side side);
 /* RabbitMQ has it: it takes messages, if it is ours and not stopped already. */
 void chan_consumer_start(struct proxy_consumer *c);

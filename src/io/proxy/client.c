@@ -6,8 +6,9 @@
 #include "io/proxy/frames.h"
 #include "io/proxy/local.h"
 #include "io/proxy/move.h"
-#include "io/proxy/probe.h"
+#include "io/proxy/permission.h"
 #include "io/proxy/queue_methods.h"
+#include "io/proxy/trial.h"
 #include "io/proxy/tx.h"
 #include "io/proxy/workers.h"
 
@@ -193,13 +194,11 @@ static int await_consume(struct call *c, struct proxy_consumer *new, char *bits)
         c->ch, &(struct awaited){.reply = REPLY_CONSUME, .consumer = new, .unasked = unasked});
 }
 
-/* Returns PROBE_ALLOWED if the proxy answers the request itself, and otherwise as probe_request. */
-static int admit(struct call *c, struct named_queue named)
+/* Whether the request is for the service's jobs. */
+static bool is_served(const struct call *c, struct named_queue named)
 {
-    bool is_ours = named.kind == QUEUE_INTAKE && named.use != NULL &&
-                   !proxy_queue_describe(named.use->queue).passes;
-    c->ch->probe_refused = c->ch->probe_refused && is_ours;
-    return is_ours ? probe_request(c, named.use) : FORWARD;
+    return named.kind == QUEUE_INTAKE && named.use != NULL && session_state(c->s) == SESSION_OPEN &&
+           !proxy_queue_describe(named.use->queue).passes;
 }
 
 /* RabbitMQ cannot notice a reused tag if one of the two consumers is local or has an alias. */
@@ -208,7 +207,7 @@ static bool reuses_tag(struct chan *ch, struct text tag, bool is_local)
     const struct proxy_consumer *other =
         tag.n > 0 ? chan_consumer_find(ch, tag, SIDE_CLIENT) : NULL;
     return other != NULL && !other->stopped &&
-           (is_local || other->local || other->alias[0] != '\0');
+           (is_local || other->local || chan_consumer_has_other_tag(other));
 }
 
 static int refuse_tag(struct session *s, struct text tag)
@@ -256,19 +255,19 @@ static int on_consume(struct call *c)
                       local_accepts(named.use->queue, request.arguments);
     if (c->s->n_consumers >= c->s->context->options.max_consumers)
         return ERR_INVALID;
-    int verdict = admit(c, is_movable ? named : (struct named_queue){QUEUE_OTHER, NULL});
-    bool is_local = verdict == PROBE_ALLOWED;
-    if (!is_local && verdict != FORWARD)
-        return verdict;
+    bool is_local = is_movable && is_served(c, named);
     if (reuses_tag(c->ch, tag, is_local))
         return refuse_tag(c->s, tag);
-    if (is_local && local_is_excluded(named.use->queue, &request))
+    if (is_local && local_is_excluded(named.use->queue, (request.bits & CONSUME_EXCLUSIVE) != 0))
         return chan_refuse(c->ch, named.use->queue, EVICT_EXCLUSIVE);
     struct proxy_consumer *new = consumer_for(c->ch, &request, named, is_movable);
     if (new == NULL)
         return ERR_NOMEM;
-    return is_local ? local_consume(new, (request.bits & CONSUME_NOWAIT) != 0)
-                    : await_consume(c, new, bits);
+    if (!is_local)
+        return await_consume(c, new, bits);
+    bool unasked = (request.bits & CONSUME_NOWAIT) != 0;
+    return permission_covers_consume(c->ch, named.use) ? local_consume(new, unasked)
+                                                       : trial_begin(new, unasked);
 }
 
 /* Until RabbitMQ has answered, deliveries may come that need to be known as the consumer's. So it is asked
@@ -285,7 +284,8 @@ static int on_cancel(struct call *c)
     consumer->left_quietly = (*bits & NOWAIT) != 0;
     *bits = (char)(*bits & ~NOWAIT);
     chan_consumer_stop(consumer);
-    return move_retag(c, consumer, SIDE_UPSTREAM);
+    int r = trial_client_cancels(consumer);
+    return r != FORWARD ? r : move_retag(c, consumer, SIDE_UPSTREAM);
 }
 
 /* RabbitMQ 4.3 lets a client answer its cancel, but only for a consumer that it knows. */
@@ -306,15 +306,13 @@ static int on_get(struct call *c)
     if (chan_find_queue(c->ch, queue, true, &named) < 0)
         return ERR_NOMEM;
     struct proxy_queue *q = named.use != NULL ? named.use->queue : NULL;
-    int verdict = admit(c, named);
-    if (verdict != FORWARD && verdict != PROBE_ALLOWED)
-        return verdict;
+    bool is_ours = is_served(c, named);
     workers_count_get(named);
-    if (verdict == PROBE_ALLOWED)
+    if (is_ours && permission_covers_get(c->ch, named.use))
         return local_get(c->ch, q, no_ack);
     struct awaited a = {.reply = REPLY_GET,
                         .queue = q,
-                        .ours = named.kind == QUEUE_WORK,
+                        .ours = is_ours || named.kind == QUEUE_WORK,
                         .is_passed = named.kind == QUEUE_INTAKE,
                         .no_ack = no_ack};
     return chan_await(c->ch, &a);
@@ -470,6 +468,7 @@ static const struct handler rows[] = {
     {AMQP_CONNECTION_START_OK_METHOD, .connection = true, .handle = login_start_ok},
     {AMQP_CONNECTION_TUNE_OK_METHOD, .connection = true, .handle = on_tune_ok},
     {AMQP_CONNECTION_OPEN_METHOD, .connection = true, .handle = on_open},
+    {UPDATE_SECRET_METHOD, .connection = true, .handle = permission_on_update_secret},
     {AMQP_CONNECTION_CLOSE_METHOD, .connection = true, .handle = on_close},
     {AMQP_CONNECTION_CLOSE_OK_METHOD, .connection = true, .handle = on_close_ok},
 };

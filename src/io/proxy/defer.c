@@ -15,8 +15,7 @@ bool defer_applies(const struct session *s, const struct frame *f)
     if (f->channel == 0)
         return f->type == AMQP_FRAME_METHOD;
     const struct chan *ch = chan_of(s, f->channel);
-    return f->channel == s->deferral.probe_channel || f->channel == s->deferral.channel ||
-           (ch != NULL && ch->deferred);
+    return f->channel == s->deferral.channel || (ch != NULL && ch->deferred);
 }
 
 int defer_frame(struct session *s, const struct frame *f)

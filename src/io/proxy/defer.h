@@ -1,6 +1,6 @@
 /*
- * Some requests of a client cannot be handled until the proxy has an answer of its own: a probe for a permission,
- * the end of a purge, or the cancel of a consumer that moves. Meanwhile the later frames of that channel wait, so that
+ * Some requests of a client cannot be handled until the proxy has an answer of its own:
+ * the end of a purge, or the cancel of a consumer that moves or of a trial. Meanwhile the later frames of that channel wait, so that
  * they keep their order. Other channels go on, as they would on RabbitMQ. A session awaits one such answer at a time.
  */
 #ifndef HARBINGER_IO_PROXY_DEFER_H

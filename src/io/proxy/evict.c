@@ -18,8 +18,7 @@ int chan_refuse(struct chan *ch, const struct proxy_queue *q, enum chan_refusal 
 {
     ch->refusal = why;
     ch->refused_for = q;
-    session_touch(ch->session);
-    int r = frames_put_ack(&ch->session->out[SIDE_UPSTREAM].bytes, ch->number, NO_TAG);
+    int r = frames_put_ack(chan_to_upstream(ch), ch->number, NO_TAG);
     return r < 0 ? r : SWALLOW;
 }
 

@@ -221,16 +221,6 @@ int frames_put_close_ok(struct buf *out)
     return put_method(out, 0, AMQP_CONNECTION_CLOSE_OK_METHOD, 0) != NULL ? 0 : ERR_NOMEM;
 }
 
-int frames_put_channel_open(struct buf *out, uint16_t channel)
-{
-    return put_small(out, channel, AMQP_CHANNEL_OPEN_METHOD, 0 /* bytes of an unused text */);
-}
-
-int frames_put_channel_close_ok(struct buf *out, uint16_t channel)
-{
-    return put_method(out, channel, AMQP_CHANNEL_CLOSE_OK_METHOD, 0) != NULL ? 0 : ERR_NOMEM;
-}
-
 int frames_put_purge_ok(struct buf *out, uint16_t channel, uint32_t count)
 {
     char *w = put_method(out, channel, AMQP_QUEUE_PURGE_OK_METHOD, 4);
@@ -251,13 +241,23 @@ int frames_put_consume(struct buf *out, uint16_t channel, const struct frames_co
     return 0;
 }
 
-int frames_put_consume_ok(struct buf *out, uint16_t channel, struct text tag)
+static int put_tag(struct buf *out, uint16_t channel, uint32_t method, struct text tag)
 {
-    char *w = put_method(out, channel, AMQP_BASIC_CONSUME_OK_METHOD, 1 + tag.n);
+    char *w = put_method(out, channel, method, 1 + tag.n);
     if (w == NULL)
         return ERR_NOMEM;
     put_short(w, tag);
     return 0;
+}
+
+int frames_put_consume_ok(struct buf *out, uint16_t channel, struct text tag)
+{
+    return put_tag(out, channel, AMQP_BASIC_CONSUME_OK_METHOD, tag);
+}
+
+int frames_put_cancel_ok(struct buf *out, uint16_t channel, struct text tag)
+{
+    return put_tag(out, channel, AMQP_BASIC_CANCEL_OK_METHOD, tag);
 }
 
 int frames_put_cancel(struct buf *out, uint16_t channel, struct text tag, bool nowait)

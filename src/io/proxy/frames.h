@@ -49,8 +49,6 @@ int frames_put_channel_close(struct buf *out, uint16_t channel, uint16_t code, c
                              uint32_t method) MUST_CHECK;
 int frames_put_close_ok(struct buf *out) MUST_CHECK;
 
-int frames_put_channel_open(struct buf *out, uint16_t channel) MUST_CHECK;
-int frames_put_channel_close_ok(struct buf *out, uint16_t channel) MUST_CHECK;
 int frames_put_purge_ok(struct buf *out, uint16_t channel, uint32_t count) MUST_CHECK;
 
 enum { CONSUME_NO_ACK = 2, CONSUME_EXCLUSIVE = 4, CONSUME_NOWAIT = 8 };
@@ -64,6 +62,7 @@ struct frames_consume {
 int frames_put_consume(struct buf *out, uint16_t channel,
                        const struct frames_consume *c) MUST_CHECK;
 int frames_put_consume_ok(struct buf *out, uint16_t channel, struct text tag) MUST_CHECK;
+int frames_put_cancel_ok(struct buf *out, uint16_t channel, struct text tag) MUST_CHECK;
 int frames_put_cancel(struct buf *out, uint16_t channel, struct text tag, bool nowait) MUST_CHECK;
 int frames_put_qos(struct buf *out, uint16_t channel, uint16_t count, bool global) MUST_CHECK;
 

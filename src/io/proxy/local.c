@@ -4,6 +4,7 @@
 #include "base/hash.h"
 #include "io/amqp/header.h"
 #include "io/proxy/move.h"
+#include "io/proxy/trial.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -61,9 +62,8 @@ int local_register(struct proxy_consumer *c, const struct frames_consume *reques
     return buf_append(&c->arguments, request->arguments.p, request->arguments.n);
 }
 
-bool local_is_excluded(const struct proxy_queue *q, const struct frames_consume *request)
+bool local_is_excluded(const struct proxy_queue *q, bool wants_all)
 {
-    bool wants_all = (request->bits & CONSUME_EXCLUSIVE) != 0;
     bool conflicts = q->n_exclusive > 0 || (wants_all && q->n_local + q->stats.consumers > 0);
     return conflicts && !proxy_queue_describe(q).is_quorum;
 }
@@ -100,8 +100,10 @@ static int send_sync(struct chan *ch, const struct awaited *a)
 }
 
 /* The tag has the form and the length of RabbitMQ's. */
-static void invent_tag(struct proxy_consumer *c)
+void local_name(struct proxy_consumer *c)
 {
+    if (c->n_tag > 0)
+        return;
     const uint64_t *seed = c->chan->session->context->options.seed;
     uint64_t random =
         hash_bytes(&(struct hash_seed){seed[1], seed[0]}, &c->number, sizeof c->number);
@@ -115,8 +117,7 @@ int local_consume(struct proxy_consumer *c, bool unasked)
     c->ours = true;
     local_set(c, true);
     proxy_queue_touch(c->queue);
-    if (c->n_tag == 0)
-        invent_tag(c);
+    local_name(c);
     return send_sync(c->chan,
                      &(struct awaited){.reply = REPLY_SYNC, .consumer = c, .unasked = unasked});
 }
@@ -140,7 +141,8 @@ static void tell_cancelled(struct proxy_consumer *c)
     struct chan *ch = c->chan;
     struct session *s = ch->session;
     if (c->left_at > 0 || c->awaited || ch->state != CHAN_OPEN ||
-        session_state(s) != SESSION_OPEN || content_is_under_way(&ch->content[SIDE_UPSTREAM]))
+        session_state(s) != SESSION_OPEN || content_is_under_way(&ch->content[SIDE_UPSTREAM]) ||
+        trial_announce(ch) < 0)
         return;
     if (s->hears_cancel && frames_put_cancel(&s->out[SIDE_CLIENT].bytes, ch->number,
                                              chan_consumer_tag(c, SIDE_CLIENT), true) < 0)

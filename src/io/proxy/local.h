@@ -2,7 +2,8 @@
  * A *local* consumer is a consumer of the intake that exists only in the proxy. A real one would compete with
  * Harbinger for the queue's messages, and one on another queue would depend on that queue's permissions and node.
  *
- * After the probe (probe.h), the proxy sends RabbitMQ a *sync* in place of the client's basic.consume or basic.get.
+ * RabbitMQ judges it first, in a trial (trial.h). While that verdict lasts (permission.h), the proxy sends RabbitMQ only a
+ * *sync* in place of the client's basic.consume or basic.get.
  * The sync cancels a consumer tag that does not exist. RabbitMQ answers it in order with the channel's other requests,
  * and the proxy turns that answer into the client's. The client's own basic.cancel can simply be forwarded.
  *
@@ -20,8 +21,10 @@ bool local_accepts(const struct proxy_queue *q, struct text arguments);
 
 /* Makes a new consumer of the intake movable. 0 or ERR_NOMEM. */
 int local_register(struct proxy_consumer *c, const struct frames_consume *request) MUST_CHECK;
-/* Whether RabbitMQ would refuse the request because of an exclusive consumer. */
-bool local_is_excluded(const struct proxy_queue *q, const struct frames_consume *request);
+/* Whether RabbitMQ would refuse a new consumer because of an exclusive consumer. */
+bool local_is_excluded(const struct proxy_queue *q, bool wants_all);
+/* Gives the consumer a tag, unless the client has chosen one. */
+void local_name(struct proxy_consumer *c);
 /* Starts a registered consumer as a local one, or a basic.get. SWALLOW, or negative as a handler. */
 int local_consume(struct proxy_consumer *c, bool unasked) MUST_CHECK;
 int local_get(struct chan *ch, struct proxy_queue *q, bool no_ack) MUST_CHECK;

@@ -4,13 +4,12 @@
 #include "io/proxy/defer.h"
 #include "io/proxy/frames.h"
 #include "io/proxy/local.h"
+#include "io/proxy/trial.h"
 #include "io/proxy/workers.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
-/* A quorum queue has committed the last acks by then, and has sent the deliveries for which they made room. */
-#define QUIET_BEFORE_CANCEL (50 * MONO_MS)
 /* For a move that has to wait for the end of a content, for an answer, or for memory. */
 #define RETRY_AFTER (10 * MONO_MS)
 
@@ -23,7 +22,8 @@ static bool wants_to_move(const struct proxy_consumer *c, bool passes)
 {
     bool may_move =
         c->chan->session->context->shut ? !passes && workers_may_retire(c) : c->is_movable;
-    return may_move && c->active && !c->joining && c->local == passes;
+    bool awaits_trial = c->trial.stage != TRIAL_NONE && (!passes || c->exclusive);
+    return may_move && !awaits_trial && c->active && !c->joining && c->local == passes;
 }
 
 /* The service may have changed its mind since the review. */
@@ -32,7 +32,7 @@ static bool is_due(const struct proxy_consumer *c, bool passes)
     return wants_to_move(c, passes) && proxy_queue_describe(c->queue).passes == passes;
 }
 
-static void schedule(struct chan *ch)
+void move_schedule(struct chan *ch)
 {
     struct proxy_context *w = ch->session->context;
     if (!list_empty(&ch->move.node))
@@ -44,7 +44,7 @@ static void schedule(struct chan *ch)
 void move_review(struct proxy_consumer *c, bool passes)
 {
     if (wants_to_move(c, passes))
-        schedule(c->chan);
+        move_schedule(c->chan);
 }
 
 /* ---- to RabbitMQ ---- */
@@ -58,25 +58,19 @@ static int put_prefetch(const struct chan *ch, struct buf *out, uint32_t count)
     return r;
 }
 
-/* Appends all the frames, or none. */
-static int put_subscription(struct proxy_consumer *c, struct buf *out)
+int move_put_subscription(struct chan *ch, const struct frames_consume *request, uint32_t prefetch)
 {
-    struct chan *ch = c->chan;
-    struct frames_consume request = {.queue = text_of(c->queue->intake.text),
-                                     .tag = chan_consumer_tag(c, SIDE_UPSTREAM),
-                                     .bits = CONSUME_NOWAIT | (c->no_ack ? CONSUME_NO_ACK : 0) |
-                                             (c->exclusive ? CONSUME_EXCLUSIVE : 0),
-                                     .arguments = {c->arguments.p, c->arguments.n}};
-    if (c->qos.asked == ch->each.asked)
-        return frames_put_consume(out, ch->number, &request);
+    struct buf *out = chan_to_upstream(ch);
+    if (prefetch == ch->each.asked)
+        return frames_put_consume(out, ch->number, request);
     size_t before = out->n;
-    if (put_prefetch(ch, out, c->qos.asked) < 0 ||
-        frames_put_consume(out, ch->number, &request) < 0 ||
+    if (put_prefetch(ch, out, prefetch) < 0 || frames_put_consume(out, ch->number, request) < 0 ||
         put_prefetch(ch, out, ch->each.asked) < 0) {
         out->n = before;
         return ERR_NOMEM;
     }
     ch->move.n_own_qos += ch->move.has_global ? 4 : 2;
+    ch->move.n_client_first = ch->move.n_client_qos;
     return 0;
 }
 
@@ -86,10 +80,14 @@ static int make_real(struct proxy_consumer *c)
     if (c->was_real)
         snprintf(c->alias, sizeof c->alias, "amq.harbinger.%" PRIx64,
                  proxy_context_number(s->context));
-    int r = put_subscription(c, &s->out[SIDE_UPSTREAM].bytes);
+    struct frames_consume request = {.queue = text_of(c->queue->intake.text),
+                                     .tag = chan_consumer_tag(c, SIDE_UPSTREAM),
+                                     .bits = CONSUME_NOWAIT | (c->no_ack ? CONSUME_NO_ACK : 0) |
+                                             (c->exclusive ? CONSUME_EXCLUSIVE : 0),
+                                     .arguments = {c->arguments.p, c->arguments.n}};
+    int r = move_put_subscription(c->chan, &request, c->qos.asked);
     if (r < 0)
         return r;
-    session_touch(s);
     c->share.is_subscribed = true;
     local_set(c, false);
     chan_consumer_set_ours(c, false);
@@ -103,7 +101,7 @@ static mono_t pass_consumers(struct chan *ch)
         struct proxy_consumer *c = consumer_at(node);
         if (!is_due(c, true))
             continue;
-        /* The answers to the proxy's basic.qos can be told from the client's only by coming first. */
+        /* The answers to the proxy's basic.qos and to the client's differ only in their order. */
         bool must_retry = c->qos.asked != ch->each.asked && ch->move.n_client_qos > 0;
         if (must_retry || make_real(c) < 0)
             return ch->session->context->now + RETRY_AFTER;
@@ -124,12 +122,12 @@ static bool plan_cancels(struct chan *ch, mono_t *quiet)
             continue;
         any = true;
         if (proxy_intake_needs_care(proxy_queue_describe(c->queue)))
-            *quiet = QUIET_BEFORE_CANCEL;
+            *quiet = MOVE_QUIET_BEFORE_CANCEL;
     }
     return any;
 }
 
-/* RabbitMQ has accepted the real consumers, so they need no probe. One that memory is short for waits for the next review. */
+/* RabbitMQ has accepted the real consumers, so they need no trial. One that memory is short for waits for the next review. */
 static void send_cancels(struct chan *ch)
 {
     struct buf *out = &ch->session->out[SIDE_UPSTREAM].bytes;
@@ -147,9 +145,9 @@ static void send_cancels(struct chan *ch)
 
 static void stop_deferring(struct chan *ch)
 {
-    if (ch->move.defers)
+    if (ch->move.defers || ch->move.defers_for_trial)
         defer_end(ch->session);
-    ch->move.defers = false;
+    ch->move.defers = ch->move.defers_for_trial = false;
 }
 
 /* Returns when to go on, or MONO_NEVER. */
@@ -183,7 +181,7 @@ void move_cancelled(struct proxy_consumer *c)
     if (--ch->move.n_joining > 0)
         return;
     stop_deferring(ch);
-    schedule(ch);
+    move_schedule(ch);
 }
 
 /* ---- both ways ---- */
@@ -217,6 +215,7 @@ static mono_t step(struct chan *ch)
     if (content_is_under_way(&ch->content[SIDE_CLIENT]))
         return w->now + RETRY_AFTER;
     mono_t next = pass_consumers(ch);
+    next = mono_min(next, trial_step(ch));
     return mono_min(next, take_consumers(ch));
 }
 
@@ -236,7 +235,7 @@ mono_t proxy_context_move(struct proxy_context *w)
 /* A client that was refused has been told connection.close, and gets nothing after it. */
 int move_retag(struct call *call, const struct proxy_consumer *c, enum side to)
 {
-    if (c == NULL || c->alias[0] == '\0' || session_state(call->s) == SESSION_REFUSED)
+    if (c == NULL || !chan_consumer_has_other_tag(c) || session_state(call->s) == SESSION_REFUSED)
         return FORWARD;
     session_touch(call->s);
     int r = frames_put_retagged(&call->s->out[to].bytes, call->f, chan_consumer_tag(c, to));

@@ -21,6 +21,18 @@
 
 #include "io/proxy/chan.h"
 
+/* A quorum queue has committed the last acks by then, and has sent the deliveries for which they made room. */
+#define MOVE_QUIET_BEFORE_CANCEL (50 * MONO_MS)
+
+struct frames_consume;
+
+/* Sends a basic.consume with that prefetch, and leaves the channel's prefetch as it was. Sends all the frames, or returns
+ * ERR_NOMEM. */
+int move_put_subscription(struct chan *ch, const struct frames_consume *request,
+                          uint32_t prefetch) MUST_CHECK;
+/* Has proxy_context_move look at the channel's consumers and their trials. */
+void move_schedule(struct chan *ch);
+
 /* Begins to move the consumer, if its service wants the other form. proxy_context_move does the rest. */
 void move_review(struct proxy_consumer *c, bool passes);
 /* RabbitMQ has answered the cancel of a consumer that is `joining`. The consumer may be freed. */

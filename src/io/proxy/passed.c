@@ -43,7 +43,7 @@ int passed_begin(struct call *c, struct proxy_queue *intake, struct proxy_consum
     if (c->a.cut)
         return FORWARD;
     buf_reset(&p->method);
-    int r = consumer != NULL && consumer->alias[0] != '\0'
+    int r = consumer != NULL && chan_consumer_has_other_tag(consumer)
                 ? frames_put_retagged(&p->method, c->f, chan_consumer_tag(consumer, SIDE_CLIENT))
                 : buf_append(&p->method, c->f->raw, c->f->n_raw);
     if (r < 0)
@@ -112,7 +112,7 @@ static int hand_on_restored(struct chan *ch, const struct copy_restored *restore
     const struct copy_history *history = &restored->history;
     message_free(p->message);
     p->message = restored->message;
-    p->job.received_ms = history->received_ms;
+    p->job.received_ms = history->is_proven ? history->received_ms : 0;
     if (history->is_rejected && reject(ch)) {
         p->stage = PASSING_REJECTED;
         return 0;

@@ -71,11 +71,18 @@ struct proxy_queue {
 /* Adds to a count of the queue and of the whole server. */
 #define QUEUE_COUNT(q, field, n) ((q)->stats.field += (n), (q)->context->stats.field += (n))
 
+/* The state of permission.c. Zeroed, it permits nothing. */
+struct read_verdict {
+    mono_t ends_at;
+    mono_t idle_at; /* it ends then too, unless another basic.get comes first */
+    bool owes_get;
+};
+
 struct queue_use {
     struct list node; /* chan.uses, the latest first */
     struct proxy_queue *queue;
-    mono_t may_read_until; /* probe.c */
-    mono_t settled_at;     /* workers.c: of its latest passed job; 0 if there was none */
+    struct read_verdict verdict;
+    mono_t settled_at; /* workers.c: of its latest passed job; 0 if there was none */
 };
 
 /* A queue as a client has named it. */

@@ -6,7 +6,7 @@
 #include "io/proxy/defer.h"
 #include "io/proxy/frames.h"
 #include "io/proxy/passed.h"
-#include "io/proxy/probe.h"
+#include "io/proxy/trial.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -241,7 +241,10 @@ static int content_ended(struct chan *ch, enum side from)
 {
     if (from == SIDE_CLIENT) {
         read_event(ch->session, ch->number);
-        return chan_barrier_step(ch);
+        struct buf *own = &ch->after_content;
+        int r = own->n > 0 ? buf_append(chan_to_upstream(ch), own->p, own->n) : 0;
+        buf_fini(own);
+        return r < 0 ? r : chan_barrier_step(ch);
     }
     if (passed_is_under_way(ch))
         passed_complete(ch);
@@ -278,11 +281,19 @@ static const struct handler *handler_of(const struct handlers *all, uint32_t met
     return NULL;
 }
 
+static bool answers_own_qos(const struct chan *ch, uint32_t method)
+{
+    return method == AMQP_BASIC_QOS_OK_METHOD && ch->move.n_own_qos > 0;
+}
+
 static int handle_method(struct session *s, enum side from, struct frame *f)
 {
     struct call c = {s, chan_of(s, f->channel), f, {f->payload, f->n, false}};
     uint32_t method = args_u32(&c.a);
     if (from == SIDE_UPSTREAM && passed_is_under_way(c.ch) && passed_interrupt(c.ch) < 0)
+        return ERR_NOMEM;
+    if (from == SIDE_UPSTREAM && c.ch != NULL && !answers_own_qos(c.ch, method) &&
+        trial_announce(c.ch) < 0)
         return ERR_NOMEM;
     if (c.ch != NULL)
         c.ch->content[from] = (struct content){.header_due = begins_content(from, method)};
@@ -331,8 +342,6 @@ static int handle_frame(struct session *s, enum side from, struct frame *f)
 {
     if (f->type == SPLIT_GREETING_TYPE)
         return handle_greeting(s, f);
-    if (from == SIDE_UPSTREAM && probe_owns(s, f))
-        return probe_answered(s, f);
     if (session_state(s) == SESSION_REFUSED)
         return hear_after_refusal(s, from, f);
     if (from == SIDE_CLIENT && defer_applies(s, f))

@@ -54,9 +54,6 @@ static inline size_t outbox_bytes(const struct outbox *o)
 /* The client's frames that wait until the proxy has an answer for one of its channels (defer.h). */
 struct deferral {
     uint16_t channel; /* that channel; 0 if no answer is awaited */
-    uint16_t
-        probe_channel; /* the number that the probe has borrowed, until the frames go on; or 0 */
-    enum { PROBE_NONE, PROBE_OPENING, PROBE_ASKED, PROBE_CLOSING } probe;
     struct buf frames;
 };
 
@@ -71,12 +68,14 @@ struct session {
     uint16_t channel_max, heartbeat_s; /* heartbeat_s: once tuned; 0 = none */
     uint32_t frame_offer;              /* the largest frame_max that RabbitMQ lets it ask for */
     uint32_t frame_max;
-    bool chosen;       /* it has asked for a virtual host */
-    bool has_vhost;    /* `vhost` is that one */
-    bool forced;       /* the connection ends for a reason that is not the client's */
-    bool leaves;       /* RabbitMQ was told connection.close, by the client or in its place */
-    bool has_passed;   /* it has had a job that passed.c has watched */
-    bool hears_cancel; /* the client has the capability consumer_cancel_notify */
+    bool was_let_in;         /* RabbitMQ has accepted its login */
+    bool chosen;             /* it has asked for a virtual host */
+    bool has_vhost;          /* `vhost` is that one */
+    bool forced;             /* the connection ends for a reason that is not the client's */
+    bool leaves;             /* RabbitMQ was told connection.close, by the client or in its place */
+    bool has_passed;         /* it has had a job that passed.c has watched */
+    bool hears_cancel;       /* the client has the capability consumer_cancel_notify */
+    bool rechecks_consumers; /* RabbitMQ does so after connection.update-secret */
     struct deferral deferral;
     size_t declaration_bytes; /* declarations.c */
     char vhost[256], user[64], product[64];

@@ -175,6 +175,7 @@ void chan_forget(struct chan *ch, struct tag *tag, enum proxy_outcome outcome)
         passed_settled(ch, tag, outcome, ms);
     }
     workers_settled(ch, tag);
+    ch->counted -= tag->is_counted;
     tags_remove(&ch->tags, tag);
     ch->theirs -= c != NULL;
     make_way(ch, c);

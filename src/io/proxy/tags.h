@@ -42,6 +42,7 @@ struct tag {
     bool not_celery;    /* as in struct proxy_delivery */
     bool is_judged;     /* the same */
     bool timed_out;     /* ours, and the service has it back, so its settlement changes nothing */
+    bool is_counted;    /* RabbitMQ's, and yet a part of chan.counted, because a trial has got it */
     bool nacked;        /* settled by basic.nack */
     uint32_t
         commit; /* the number of the commit that will settle it, from 1; 0: the client has not settled it */

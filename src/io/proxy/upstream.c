@@ -7,7 +7,9 @@
 #include "io/proxy/local.h"
 #include "io/proxy/move.h"
 #include "io/proxy/passed.h"
+#include "io/proxy/permission.h"
 #include "io/proxy/queue_methods.h"
+#include "io/proxy/trial.h"
 #include "io/proxy/tx.h"
 #include "io/proxy/workers.h"
 
@@ -32,6 +34,7 @@ static int on_tune(struct call *c)
 
 static int on_open_ok(struct call *c)
 {
+    c->s->was_let_in = true;
     if (session_state(c->s) == SESSION_HANDSHAKE)
         sm_move(&c->s->sm, SESSION_OPEN);
     return FORWARD;
@@ -78,7 +81,8 @@ static void note_lost_work_queue(struct chan *ch)
 {
     for (unsigned i = 0; i < ch->n_awaited; i++) {
         const struct awaited *a = &ch->awaited[ch->awaited_first + i];
-        if (a->reply != REPLY_SYNC && (a->consumer != NULL ? a->consumer->ours : a->ours))
+        if (a->reply != REPLY_SYNC && !a->is_passed &&
+            (a->consumer != NULL ? a->consumer->ours : a->ours))
             QUEUE_COUNT(a->consumer != NULL ? a->consumer->queue : a->queue, work_queue_losses, 1);
     }
 }
@@ -126,6 +130,8 @@ static int on_consume_ok(struct call *c)
     struct awaited a;
     if (c->a.cut || !chan_answered(c->ch, REPLY_CONSUME, &a))
         return FORWARD;
+    if (a.consumer->trial.stage != TRIAL_NONE)
+        return trial_accepted(a.consumer, a.unasked);
     chan_consumer_name(a.consumer, tag);
     if (a.consumer->is_movable)
         proxy_queue_offer(a.consumer->queue);
@@ -165,8 +171,10 @@ static int on_cancel_ok(struct call *c)
     struct awaited a;
     if (local_is_sync(tag) && chan_answered(c->ch, REPLY_SYNC, &a))
         return answer_local(c->ch, &a);
-    struct proxy_consumer *consumer =
-        c->a.cut ? NULL : chan_consumer_find(c->ch, tag, SIDE_UPSTREAM);
+    struct proxy_consumer *consumer = trial_find(c->ch, tag);
+    if (consumer != NULL)
+        return trial_ended(consumer);
+    consumer = c->a.cut ? NULL : chan_consumer_find(c->ch, tag, SIDE_UPSTREAM);
     if (consumer == NULL)
         return FORWARD;
     workers_unsubscribed(consumer);
@@ -182,10 +190,11 @@ static int on_cancel_ok(struct call *c)
 static int on_qos_ok(struct call *c)
 {
     struct chan_move *m = &c->ch->move;
-    if (m->n_own_qos > 0) {
+    if (m->n_own_qos > 0 && m->n_client_first == 0) {
         m->n_own_qos--;
         return SWALLOW;
     }
+    m->n_client_first -= m->n_client_first > 0;
     m->n_client_qos -= m->n_client_qos > 0;
     return FORWARD;
 }
@@ -194,8 +203,10 @@ static int on_qos_ok(struct call *c)
 static int on_cancel(struct call *c)
 {
     struct text tag = args_short(&c->a);
-    struct proxy_consumer *consumer =
-        c->a.cut ? NULL : chan_consumer_find(c->ch, tag, SIDE_UPSTREAM);
+    struct proxy_consumer *consumer = trial_find(c->ch, tag);
+    if (consumer != NULL)
+        return trial_revoked(consumer);
+    consumer = c->a.cut ? NULL : chan_consumer_find(c->ch, tag, SIDE_UPSTREAM);
     if (consumer != NULL)
         workers_unsubscribed(consumer);
     if (consumer != NULL && consumer->over)
@@ -219,6 +230,8 @@ static int number(struct call *c, char *at, struct proxy_consumer *consumer,
     struct tag new = {.kind = TAG_UPSTREAM,
                       .client = ch->last_tag + 1,
                       .id = wire_get64(at),
+                      .is_counted =
+                          !no_ack && consumer != NULL && consumer->trial.stage != TRIAL_NONE,
                       .queue = intake,
                       .consumer = consumer};
     int r = no_ack ? 0 : tags_append(&ch->tags, &new);
@@ -226,6 +239,7 @@ static int number(struct call *c, char *at, struct proxy_consumer *consumer,
         return r;
     if (!no_ack && consumer != NULL) {
         ch->theirs++;
+        ch->counted += new.is_counted;
         consumer->unsettled++;
     }
     workers_delivered(&new, no_ack);
@@ -240,11 +254,29 @@ static int on_deliver(struct call *c)
     if (c->a.cut)
         return FORWARD;
     struct proxy_consumer *consumer = chan_consumer_find(c->ch, tag, SIDE_UPSTREAM);
+    if (consumer == NULL && (consumer = trial_find(c->ch, tag)) != NULL &&
+        trial_delivered(consumer, wire_get64(at)) < 0)
+        return ERR_NOMEM;
     bool no_ack = consumer != NULL && consumer->no_ack;
     struct proxy_queue *intake =
         consumer != NULL && consumer->names_intake ? consumer->queue : NULL;
     int r = c->ch->state == CHAN_LEAVING ? FORWARD : number(c, at, consumer, intake, no_ack);
     return r != FORWARD ? r : move_retag(c, consumer, SIDE_CLIENT);
+}
+
+/* RabbitMQ's job has overtaken those that wait in the service, and its count lacks them. `a` begins after the tag. */
+static void note_overtaking(struct chan *ch, struct proxy_queue *q, struct args a)
+{
+    uint64_t waiting = proxy_queue_waiting(q);
+    args_u8(&a);
+    args_short(&a);
+    args_short(&a);
+    char *count = args_take(&a, 4);
+    if (waiting == 0 || a.cut)
+        return;
+    permission_owe_get(ch, q);
+    waiting += wire_get32(count);
+    wire_put32(count, waiting < UINT32_MAX ? (uint32_t)waiting : UINT32_MAX);
 }
 
 static int on_get_ok(struct call *c)
@@ -258,6 +290,10 @@ static int on_get_ok(struct call *c)
     bool known = chan_answered(c->ch, REPLY_GET, &a);
     if (known && a.queue != NULL)
         proxy_queue_offer(a.queue);
+    if (known && a.ours && a.is_passed) {
+        permission_granted(c->ch, a.queue);
+        note_overtaking(c->ch, a.queue, c->a);
+    }
     return number(c, at, NULL, known && a.is_passed ? a.queue : NULL, known && a.no_ack);
 }
 
@@ -277,6 +313,8 @@ static int on_get_empty(struct call *c)
         return ERR_NOMEM;
     if (!chan_answered(c->ch, REPLY_GET, &a) || !a.ours)
         return FORWARD;
+    if (a.is_passed)
+        permission_granted(c->ch, a.queue);
     return answer_get(c->ch, &a);
 }
 
@@ -297,6 +335,7 @@ static const struct handler rows[] = {
     {AMQP_TX_COMMIT_OK_METHOD, .handle = tx_on_commit_ok},
     {AMQP_CHANNEL_CLOSE_METHOD, .always = true, .handle = on_channel_close},
     {AMQP_CHANNEL_CLOSE_OK_METHOD, .always = true, .handle = on_channel_close_ok},
+    {AMQP_CONNECTION_START_METHOD, .connection = true, .handle = permission_on_start},
     {AMQP_CONNECTION_TUNE_METHOD, .connection = true, .handle = on_tune},
     {AMQP_CONNECTION_OPEN_OK_METHOD, .connection = true, .handle = on_open_ok},
     {AMQP_CONNECTION_CLOSE_METHOD, .connection = true, .handle = on_close},

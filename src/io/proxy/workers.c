@@ -184,7 +184,8 @@ struct proxy_workers proxy_queue_workers(const struct proxy_queue *q)
         w.passed_jobs += delays_stop(c);
         w.bound += is_active && !c->names_intake;
         if (!c->chan->deaf)
-            w.counted += c->share.is_subscribed + (is_quorum ? c->share.n_ended : 0);
+            w.counted += c->share.is_subscribed + (c->trial.stage != TRIAL_NONE) +
+                         (is_quorum ? c->share.n_ended : 0);
         w.has_exclusive = w.has_exclusive || (is_passed && c->exclusive);
         w.has_room = w.has_room || (c->local && chan_consumer_has_room(c));
     }

@@ -1,7 +1,5 @@
 """Queue and consumer features that the seeded sequences do not reach, on plain RabbitMQ and through the proxy."""
 import contextlib
-import os
-import pathlib
 import time
 
 from pika import spec
@@ -434,9 +432,6 @@ def rabbitmq_itself_sees_neither_held_jobs_nor_workers():
         harness.equal(_is_listed("busy"), not scene.differs("RabbitMQ's own view"), "whether RabbitMQ lists the worker")
         purged = scene.direct.call(spec.Queue.Purge(queue=QUEUE)).fields["message_count"]
         harness.equal(purged, 0 if scene.differs("purge and if-empty") else 2, "jobs purged at RabbitMQ")
-        if scene.differs("RabbitMQ's log"):
-            logs = list(pathlib.Path(os.environ["HARBINGER_TEST_NODE_DIR"]).glob("log/*.log"))
-            harness.wait_until(lambda: any(b"invalid arg 'x-priority'" in log.read_bytes() for log in logs), what="the probe")
     compare(scenario, CLASSIC)
 
 
@@ -455,12 +450,12 @@ def jobs_that_harbinger_has_given_back_are_not_marked_as_redelivered():
         compare(scenario, arguments, settings=SOON_IDLE)
 
 
-def a_quorum_queue_accepts_a_prefetch_for_the_channel_only_at_the_proxy():
+def a_quorum_queue_refuses_a_prefetch_for_the_channel():
     def scenario(scene):
         channel = scene.channel("worker")
         scene.call(channel, spec.Basic.Qos(prefetch_count=2, global_qos=True))
         answer = channel.call(spec.Basic.Consume(queue=QUEUE))
-        harness.equal(answer.name, "Basic.ConsumeOk" if scene.differs("global prefetch") else "Connection.Close", "the answer")
+        harness.equal(answer.name, "Connection.Close", "the answer")
     compare(scenario, QUORUM)
 
 

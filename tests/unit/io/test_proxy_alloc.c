@@ -50,6 +50,7 @@ static bool publish(void)
 
 static bool opened(void)
 {
+    w.intake.own_consumers.least = 1;
     put_method(&b, 9, AMQP_CHANNEL_OPEN_METHOD, "s", "");
     put_method(&b, 1, AMQP_CHANNEL_OPEN_METHOD, "s", "");
     put_method(&b, 1, AMQP_BASIC_CONSUME_METHOD, "wssbp", 0U, "intake", "c", 0U, 1U);
@@ -57,10 +58,8 @@ static bool opened(void)
     put_method(&b, 1, AMQP_BASIC_GET_METHOD, "wsb", 0U, "work", 0U);
     if (!say(SIDE_CLIENT))
         return false;
-    put_probe_allowed(&b, PROXY_WORLD_SPARE);
-    if (!say(SIDE_UPSTREAM))
-        return false;
-    put_sync_ok(&b, 1);
+    put_method(&b, 1, AMQP_BASIC_CONSUME_OK_METHOD, "s", proxy_world_trial(&w, 1));
+    put_method(&b, 1, AMQP_BASIC_CANCEL_OK_METHOD, "s", proxy_world_trial(&w, 1));
     put_method(&b, 1, AMQP_BASIC_CONSUME_OK_METHOD, "s", "d");
     put_method(&b, 1, AMQP_BASIC_GET_EMPTY_METHOD, "s", "");
     return say(SIDE_UPSTREAM);

@@ -59,15 +59,15 @@ START_TEST(no_name_means_the_last_declared_queue)
     declare("intake");
     put_method(&talk_bytes, 1, AMQP_QUEUE_DECLARE_OK_METHOD, "sll", "other", 0U, 0U);
     talk_feed(SIDE_UPSTREAM);
+    proxy_world_permit(&talk, 1);
     consume("", "c", 0);
-    talk_probe_allowed();
     declare("");
     consume("", "own", 0);
     put_method(&talk_bytes, 1, AMQP_QUEUE_DECLARE_OK_METHOD, "sll", "intake", 0U, 0U);
     put_method(&talk_bytes, 1, AMQP_QUEUE_DECLARE_OK_METHOD, "sll", "amq.gen-1", 0U, 0U);
     talk_feed(SIDE_UPSTREAM);
     consume("", "again", 0);
-    UPSTREAM_GETS("method:3276810 method:3276810 open consume 0 intake channel.close-ok cancel "
+    UPSTREAM_GETS("method:3276810 method:3276810 cancel "
                   "method:3276810 consume 0  consume 0 ");
     talk_finish();
 }

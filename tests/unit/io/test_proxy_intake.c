@@ -1,4 +1,4 @@
-/* What the proxy does in RabbitMQ's place for the intake: probes, local consumers, purges, deletions, transactions
+/* What the proxy does in RabbitMQ's place for the intake: local consumers, purges, deletions, transactions
  * and closing a channel. */
 #include "io/proxy/chan.h"
 #include "io/proxy/local.h"
@@ -11,7 +11,6 @@ enum { EXCLUSIVE = 4, NO_ANSWER = 8 };                    /* of basic.consume */
 enum { IF_UNUSED = 1, IF_EMPTY = 2, DELETE_QUIETLY = 4 }; /* of queue.delete */
 enum { REQUEUE = 2 };                                     /* of basic.nack */
 
-#define PROBE    "open consume 0 intake"
 #define FAKE_ACK "ack 9223372036854775807/0"
 
 static void forget_what_was_said(void)
@@ -79,8 +78,8 @@ static void fresh_worker(unsigned n_jobs, unsigned bits)
 {
     fresh_channel(n_jobs);
     talk_qos(2);
+    proxy_world_permit(&talk, 1);
     consume(1, "c", bits);
-    talk_probe_allowed();
     talk_sync_ok();
     talk_pump();
     forget_what_was_said();
@@ -93,107 +92,6 @@ static void pass_time(mono_t time)
     (void)proxy_context_end_returns(&talk.context);
     ck_assert_int_eq(proxy_world_resume(&talk), 0);
 }
-
-/* ---- the probe ---- */
-
-static const struct {
-    unsigned code;
-    const char *text;
-} refusals[] = {
-    {403, "ACCESS_REFUSED - read access to queue 'intake' refused"},
-    {404, "NOT_FOUND - no queue 'intake'"},
-    {405, "RESOURCE_LOCKED"},
-    {406, "PRECONDITION_FAILED - invalid arg"},
-};
-
-START_TEST(a_refused_client_gets_rabbitmqs_answer_and_no_job)
-{
-    for (size_t i = 0; i < ARRAY_SIZE(refusals); i++) {
-        fresh_channel(1);
-        consume(1, "c", 0);
-        says(SIDE_UPSTREAM, PROXY_WORLD_SPARE, AMQP_CHANNEL_OPEN_OK_METHOD);
-        upstream_closes(PROXY_WORLD_SPARE, refusals[i].code, refusals[i].text);
-        talk_pump();
-        UPSTREAM_GETS(PROBE " channel.close-ok consume 0 intake");
-        CLIENT_GETS("");
-        request(AMQP_BASIC_GET_METHOD, "intake", 0);
-        UPSTREAM_GETS(PROBE);
-        talk_finish();
-    }
-}
-END_TEST
-
-START_TEST(a_probe_that_is_accepted_leaves_no_consumer)
-{
-    fresh_channel(0);
-    consume(1, "c", 0);
-    says(SIDE_UPSTREAM, PROXY_WORLD_SPARE, AMQP_CHANNEL_OPEN_OK_METHOD);
-    says(SIDE_UPSTREAM, PROXY_WORLD_SPARE, AMQP_BASIC_CONSUME_OK_METHOD);
-    put_content(&talk_bytes, PROXY_WORLD_SPARE, "u1");
-    says(SIDE_UPSTREAM, PROXY_WORLD_SPARE, AMQP_CHANNEL_CLOSE_OK_METHOD);
-    UPSTREAM_GETS(PROBE " channel.close cancel");
-    CLIENT_GETS("");
-    talk_finish();
-}
-END_TEST
-
-START_TEST(a_verdict_lasts_for_a_minute)
-{
-    fresh_worker(0, 0);
-    pass_time(59 * MONO_S);
-    request(AMQP_BASIC_GET_METHOD, "intake", 0);
-    talk_sync_ok();
-    UPSTREAM_GETS("cancel");
-    CLIENT_GETS("get-empty");
-    pass_time(MONO_S);
-    request(AMQP_BASIC_GET_METHOD, "intake", 0);
-    UPSTREAM_GETS(PROBE);
-    talk_finish();
-}
-END_TEST
-
-/* The probed channel, the borrowed number and connection.close wait. Other channels go on. */
-START_TEST(frames_keep_their_order_behind_a_probe)
-{
-    fresh_channel(0);
-    consume(1, "c", NO_ANSWER);
-    talk_publish("r1");
-    says(SIDE_CLIENT, 2, AMQP_CHANNEL_OPEN_METHOD);
-    says(SIDE_CLIENT, PROXY_WORLD_SPARE, AMQP_CHANNEL_OPEN_METHOD);
-    put_method(&talk_bytes, 0, AMQP_CONNECTION_CLOSE_METHOD, "wsww", 200U, "", 0U, 0U);
-    talk_feed(SIDE_CLIENT);
-    UPSTREAM_GETS(PROBE " open");
-    talk_probe_allowed();
-    UPSTREAM_GETS("channel.close-ok cancel publish r1 open close 200");
-    talk_finish();
-}
-END_TEST
-
-START_TEST(each_channel_is_probed_in_turn)
-{
-    fresh_channel(0);
-    says(SIDE_CLIENT, 2, AMQP_CHANNEL_OPEN_METHOD);
-    consume(1, "c", 0);
-    consume(2, "c", 0);
-    UPSTREAM_GETS("open " PROBE);
-    talk_probe_allowed();
-    UPSTREAM_GETS("channel.close-ok cancel " PROBE);
-    talk_probe_allowed();
-    UPSTREAM_GETS("channel.close-ok cancel");
-    talk_finish();
-}
-END_TEST
-
-START_TEST(a_closing_connection_does_not_wait_for_a_probe)
-{
-    fresh_channel(0);
-    consume(1, "c", 0);
-    upstream_closes(0, 320, "");
-    says(SIDE_CLIENT, 0, AMQP_CONNECTION_CLOSE_OK_METHOD);
-    ck_assert_int_eq(session_state(&talk.session), SESSION_ENDED);
-    talk_finish();
-}
-END_TEST
 
 /* ---- local consumers ---- */
 
@@ -240,9 +138,9 @@ START_TEST(a_closed_channel_has_no_consumers)
     fresh_worker(0, EXCLUSIVE);
     upstream_closes(1, 406, "");
     says(SIDE_CLIENT, 2, AMQP_CHANNEL_OPEN_METHOD);
+    proxy_world_permit(&talk, 2);
     consume(2, "d", 0);
-    talk_probe_allowed();
-    UPSTREAM_GETS("open " PROBE " channel.close-ok cancel");
+    UPSTREAM_GETS("open cancel");
     talk_finish();
 }
 END_TEST
@@ -272,7 +170,7 @@ START_TEST(consumers_move_to_rabbitmq_and_back_unnoticed)
 }
 END_TEST
 
-START_TEST(a_passed_intake_is_not_probed)
+START_TEST(a_passed_intake_needs_no_trial)
 {
     fresh_channel(1);
     talk.intake.passes = true;
@@ -666,18 +564,12 @@ END_TEST
 
 Suite *suite(void)
 {
-    const TTest *const tests[] = {a_refused_client_gets_rabbitmqs_answer_and_no_job,
-                                  a_probe_that_is_accepted_leaves_no_consumer,
-                                  a_verdict_lasts_for_a_minute,
-                                  frames_keep_their_order_behind_a_probe,
-                                  each_channel_is_probed_in_turn,
-                                  a_closing_connection_does_not_wait_for_a_probe,
-                                  a_consumer_without_a_tag_gets_one,
+    const TTest *const tests[] = {a_consumer_without_a_tag_gets_one,
                                   a_reused_tag_ends_the_connection,
                                   an_exclusive_consumer_keeps_others_out,
                                   a_closed_channel_has_no_consumers,
                                   consumers_move_to_rabbitmq_and_back_unnoticed,
-                                  a_passed_intake_is_not_probed,
+                                  a_passed_intake_needs_no_trial,
                                   a_cancel_waits_for_the_end_of_a_content,
                                   a_declaration_counts_jobs_and_workers,
                                   a_changing_subscription_is_not_counted_as_a_worker,

@@ -10,6 +10,7 @@
 #include "io/amqp/wire.h"
 #include "io/proxy/args.h"
 #include "io/proxy/local.h"
+#include "io/proxy/trial.h"
 #include "io/proxy/qos.h"
 #include "lib/proxy_world.h"
 #include "lib/testmain.h"
@@ -27,6 +28,8 @@ struct settlement {
     bool multiple, requeue;
 };
 
+enum { TAKERS = 2 * CONSUMERS }; /* one may be passed while its trial lasts */
+
 struct taker {
     char tag[40]; /* "" if this place is free */
     bool no_ack;
@@ -34,7 +37,7 @@ struct taker {
 
 struct rabbit {
     bool open;
-    struct taker takers[CONSUMERS];
+    struct taker takers[TAKERS];
     unsigned prefetch; /* of the next consumer */
     uint64_t next_tag;
     unsigned n;
@@ -137,13 +140,13 @@ static void rabbit_commit(struct rabbit *r)
 
 static struct taker *taker_of(struct rabbit *r, struct text tag)
 {
-    for (int i = 0; i < CONSUMERS; i++)
+    for (int i = 0; i < TAKERS; i++)
         if (text_equal(tag, text_of(r->takers[i].tag)))
             return &r->takers[i];
     return NULL;
 }
 
-/* The client sets PREFETCH for each of its consumers. */
+/* The client sets PREFETCH for each of its consumers. Only a trial has arguments. */
 static void rabbit_consume(struct rabbit *r, struct args *in)
 {
     args_u16(in);
@@ -151,7 +154,9 @@ static void rabbit_consume(struct rabbit *r, struct args *in)
     struct text tag = args_short(in);
     uint8_t bits = args_u8(in);
     struct taker *s = taker_of(r, text_of(""));
-    MUST(s != NULL && taker_of(r, tag) == NULL && r->prefetch == PREFETCH);
+    if (s == NULL)
+        abort();
+    MUST(taker_of(r, tag) == NULL && r->prefetch == (args_long(in).n > 0 ? 1 : PREFETCH));
     snprintf(s->tag, sizeof s->tag, "%.*s", (int)tag.n, tag.p);
     s->no_ack = (bits & 2) != 0;
     if ((bits & 8) == 0)
@@ -165,7 +170,7 @@ static void rabbit_cancel(struct rabbit *r, struct args *in)
     struct taker *s = taker_of(r, tag);
     if (s != NULL)
         s->tag[0] = '\0';
-    snprintf(name, sizeof name, "%.*s", (int)tag.n, tag.p);
+    snprintf(name, sizeof name, "%.*s", (int)tag.n, tag.p != NULL ? tag.p : "");
     if ((args_u8(in) & 1) == 0)
         put_method(&r->out, 1, AMQP_BASIC_CANCEL_OK_METHOD, "s", name);
 }
@@ -227,11 +232,6 @@ static void rabbit_hears(struct all *a, struct frame *f)
 {
     struct rabbit *r = &a->rabbit;
     struct args in = {f->payload, f->n, false};
-    if (f->channel == PROXY_WORLD_SPARE) {
-        if (args_u32(&in) == AMQP_BASIC_CONSUME_METHOD)
-            put_probe_allowed(&r->out, f->channel);
-        return;
-    }
     if (f->type != AMQP_FRAME_METHOD) { /* no other frame may come in a content */
         MUST(r->in_publish);
         r->in_publish = f->type == AMQP_FRAME_HEADER && wire_get64(f->payload + 4) > 0;
@@ -279,11 +279,19 @@ static void rabbit_hears(struct all *a, struct frame *f)
     }
 }
 
+/* The proxy acks a trial's job for a consumer without acks, and a close or a recover may overtake that. */
+static bool could_repeat_a_job(struct all *a, const struct taker *s)
+{
+    struct chan *ch = chan_of(&a->w.session, 1);
+    const struct proxy_consumer *c = ch != NULL ? trial_find(ch, text_of(s->tag)) : NULL;
+    return c != NULL && c->trial.acks;
+}
+
 static void rabbit_acts(struct all *a)
 {
     struct rabbit *r = &a->rabbit;
-    const struct taker *s = &r->takers[below(a, CONSUMERS)];
-    if (r->open && s->tag[0] != '\0' && rabbit_next(r) > 0)
+    const struct taker *s = &r->takers[below(a, TAKERS)];
+    if (r->open && s->tag[0] != '\0' && !could_repeat_a_job(a, s) && rabbit_next(r) > 0)
         rabbit_send(r, s->tag, s->no_ack);
 }
 
@@ -546,6 +554,7 @@ static void step(struct all *a)
         if (below(a, 30) == 0)
             a->w.intake.passes = below(a, 3) == 0;
         a->w.intake.is_quorum = below(a, 4) == 0;
+        a->w.intake.own_consumers.least = below(a, 2);
         if (below(a, 4) == 0)
             local_review(a->w.queue);
         MUST(proxy_context_move(&a->w.context) > a->w.context.now);
@@ -563,6 +572,7 @@ static void step(struct all *a)
 static void settle_down(struct all *a)
 {
     a->w.wakes = a->w.intake.passes = false;
+    a->w.intake.own_consumers.least = 1;
     for (int i = 0; i < 20; i++) {
         local_review(a->w.queue);
         (void)proxy_context_move(&a->w.context);
@@ -589,6 +599,9 @@ static void agree(struct all *a)
         MUST((c->tag[OURS][i] > 0) == (state == AT_WORKER));
         any_wait = any_wait || state == AT_REST;
     }
+    /* A trial's job fills the channel's prefetch too, and the client cannot tell it from RabbitMQ's others. */
+    const struct chan *ch = chan_of(&a->w.session, 1);
+    any_wait = any_wait && ch != NULL && ch->counted < chan_window(ch);
     for (int i = 0; i < CONSUMERS; i++)
         MUST(!any_wait || !c->ours[i] || c->consumer_state[i] != 1 || !has_room(c, i));
     for (unsigned i = 1; i <= a->rabbit.n; i++) {

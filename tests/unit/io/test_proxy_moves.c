@@ -97,9 +97,9 @@ static void local_worker(unsigned n_jobs)
     talk_open_channel();
     talk_qos(2);
     qos_ok();
+    proxy_world_permit(&talk, 1);
     put_method(&talk_bytes, 1, AMQP_BASIC_CONSUME_METHOD, "wssbt", 0U, "intake", "c", 0U);
     talk_feed(SIDE_CLIENT);
-    talk_probe_allowed();
     talk_sync_ok();
     proxy_world_put(&talk, n_jobs);
     talk_pump();

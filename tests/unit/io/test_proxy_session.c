@@ -112,12 +112,12 @@ START_TEST(names_lead_to_the_service)
     talk_open_channel();
     talk_qos(1);
     (void)talk_said(SIDE_UPSTREAM);
+    proxy_world_permit(&talk, 1);
     put_method(&talk_bytes, 1, AMQP_BASIC_CONSUME_METHOD, "wssbt", 0U, "intake", "first", 0U);
     talk_feed(SIDE_CLIENT);
-    talk_probe_allowed();
     talk_sync_ok();
     talk_pump();
-    UPSTREAM_GETS("open consume 0 intake channel.close-ok cancel");
+    UPSTREAM_GETS("cancel");
     CLIENT_GETS("consume-ok deliver first 1/0 o1");
     put_method(&talk_bytes, 1, AMQP_QUEUE_DECLARE_METHOD, "wsbt", 0U, "intake", 0U);
     talk_feed(SIDE_CLIENT);

@@ -182,10 +182,10 @@ START_TEST(a_local_consumer_is_told_at_once_and_has_room_by_its_window)
     ck_assert(workers().bound == 1 && !workers().has_room);
     says(SIDE_CLIENT, AMQP_BASIC_CANCEL_METHOD, "w");
     ck_assert_uint_eq(workers().bound, 0);
+    proxy_world_permit(&talk, 1);
+    (void)was_touched();
     put_method(&talk_bytes, 1, AMQP_BASIC_CONSUME_METHOD, "wssbt", 0U, "intake", "c", 0U);
     talk_feed(SIDE_CLIENT);
-    (void)was_touched();
-    talk_probe_allowed();
     COUNTS(1, 0, 0);
     ck_assert(was_touched() && !workers().has_room);
     talk_sync_ok();
