@@ -1,7 +1,7 @@
 /*
  * One client: its socket, the one to RabbitMQ that is made for it, and the session between them.
  * What comes in is handled at once; what goes out is written at the end of the loop's turn, all
- * together. A connection is freed only there.
+ * together. A connection is freed only there, or when a new one takes its place.
  */
 #ifndef HARBINGER_IO_PROXY_CONN_H
 #define HARBINGER_IO_PROXY_CONN_H

@@ -118,6 +118,23 @@ bool proxy_server_may_log(struct proxy_server *s)
 
 /* ---- listening ---- */
 
+/* Closes the oldest connection that has not logged in, if there is one. A worker logs in within milliseconds, so it is hardly
+ * ever the oldest. In a tunnel nobody sees the login, and RabbitMQ's own timeout applies. */
+static void make_room(struct proxy_server *s)
+{
+    for (struct list *node = s->conns.next; node != &s->conns; node = node->next) {
+        struct proxy_conn *c = LIST_ENTRY(node, struct proxy_conn, node);
+        if (c->session.was_let_in || session_state(&c->session) == SESSION_TUNNEL)
+            continue;
+        s->context.stats.timed_out++;
+        PROXY_LOG(c, LOG_INFO, "proxy.timeout", "peer=%s state=%s reason=" LOG_Q, c->peer,
+                  sm_name(&c->session.sm),
+                  "it has not logged in, and another client needs its place");
+        proxy_conn_free(c);
+        return;
+    }
+}
+
 static void on_accept(struct evconnlistener *l, evutil_socket_t fd, struct sockaddr *from, int n,
                       void *ctx)
 {
@@ -127,6 +144,8 @@ static void on_accept(struct evconnlistener *l, evutil_socket_t fd, struct socka
     address_print(&a, peer);
     proxy_server_look_at_clock(s);
     s->context.stats.accepted++;
+    if (s->context.stats.connections >= s->context.options.max_connections)
+        make_room(s);
     if (s->context.stats.connections < s->context.options.max_connections) {
         proxy_conn_new(s, fd, &a, false);
         return;

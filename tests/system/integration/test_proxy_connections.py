@@ -142,6 +142,22 @@ def a_client_beyond_the_limit_is_told_why_and_can_fail_over():
             equal(connection.port, harness.amqp_port(), "the port after the failover")
 
 
+def clients_that_never_log_in_make_room_for_those_that_do():
+    with _proxy(max_connections=3) as (daemon, address):
+        worker = Client(address)
+        equal(worker.login(), OPEN_OK)
+        silent, hesitant = Client(address), Client(address)
+        hesitant.socket.sendall(GREETING)
+        equal(hesitant.receive(), START)
+        later = []
+        for displaced in silent, hesitant:
+            later.append(Client(address))
+            equal(later[-1].login(), OPEN_OK)
+            equal(displaced.receive(), None)
+        equal((_stats(daemon)["connections"], _stats(daemon)["refused"]), (3, 0))
+        worker.say_goodbye()
+
+
 def silent_clients_beyond_the_limit_hold_a_bounded_number_of_sockets():
     with _proxy(max_connections=1) as (daemon, address):
         first = Client(address)
