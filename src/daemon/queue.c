@@ -96,13 +96,7 @@ static int start_spill(struct queue *q, const struct intake_options *intake)
 static int start_intake(struct queue *q)
 {
     const struct conf *conf = q->options.conf;
-    struct uri uri;
-    struct err ignored = {0};
-    int r = uri_parse(conf->amqp.uri.v[0], &uri, &ignored);
-    explicit_bzero(uri.password, sizeof uri.password);
-    if (r < 0)
-        return r;
-    (void)snprintf(q->login, sizeof q->login, "%s", uri.user);
+    uri_login(conf->amqp.uri.v[0], q->login);
     struct intake_options o = {
         .queue = name_of(q),
         .work_queue = conf->work.queue,
@@ -125,7 +119,7 @@ static int start_intake(struct queue *q)
         .on_idle = on_idle,
         .ctx = q,
     };
-    r = intake_new(q->options.consume, &o, &q->intake);
+    int r = intake_new(q->options.consume, &o, &q->intake);
     return r < 0 ? r : start_spill(q, &o);
 }
 

@@ -50,6 +50,22 @@ def a_copied_job_keeps_its_route_and_its_failed_attempt():
     assert_same(V0_2.expected("copied job"), {"job": _as_worker_sees_it(delivery), "parked": parked["body"]})
 
 
+def a_copy_in_the_default_exchange_keeps_its_route_only_if_it_is_signed():
+    """Release 0.2.0 did not sign its copies."""
+    signed = json.loads((pathlib.Path(__file__).parent / "copy-2" / "signed.json").read_text(encoding="utf-8"))
+    headers = {name: value for name, value in signed["properties"]["headers"].items() if name != "x-harbinger-copy-version"}
+    with topology.empty() as channel:
+        channel.queue_declare(INTAKE, durable=True)
+        with product.running_daemon(product.listeners("harbinger")) as daemon:
+            for message, route in ((signed, ("harbinger.jobs", "mail.send")), ({**signed, "properties": {"headers": headers}}, ("", INTAKE))):
+                topology.publish(channel, message)
+                with online.connect_worker(daemon) as connection:
+                    worker = connection.channel()
+                    method, properties, _ = online.receive(worker, INTAKE)
+                    worker.basic_ack(method.delivery_tag)
+                harness.equal((method.exchange, method.routing_key, properties.user_id, properties.headers), (*route, None, {}))
+
+
 def _assert_parked_job(name):
     with topology.left_by_release("classic", name):
         printed = online.list_and_show()

@@ -48,14 +48,17 @@ def _header(value):
     return pika.compat.long(time.time() * 1000 if value["int64"] == "now" else value["int64"])
 
 
+def publish(channel, message):
+    properties = pika.BasicProperties(**message["properties"])
+    properties.headers = {name: _header(value) for name, value in properties.headers.items()}
+    channel.basic_publish(message["exchange"], message["routing_key"], message["body"], properties, mandatory=True)
+
+
 @contextlib.contextmanager
 def left_by_release(setup, message_name):
     """Like empty(), but with what the release declared in a set-up of rabbitmq.json, and with one of its messages."""
     stored = V0_2.document("rabbitmq.json")
-    message = stored["messages"][message_name]
-    properties = pika.BasicProperties(**message["properties"])
-    properties.headers = {name: _header(value) for name, value in properties.headers.items()}
     with empty() as channel:
         _declare(channel, stored["declared"][setup])
-        channel.basic_publish(message["exchange"], message["routing_key"], message["body"], properties, mandatory=True)
+        publish(channel, stored["messages"][message_name])
         yield channel

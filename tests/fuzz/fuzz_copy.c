@@ -38,7 +38,8 @@ static void restores_once(struct text raw)
 static void survives_a_copy(struct text raw)
 {
     struct message *job = delivered("events", "order.paid", raw);
-    struct copy_request request = {{1000, 1, 1}, 2000, COPY_USER_VOUCH, route.login, false};
+    struct copy_request request = {
+        {1000, 1, 1}, 2000, COPY_USER_VOUCH, route.login, .is_signed = true};
     struct buf out = {0};
     struct copy_restored back;
     must(copy_props(job, &request, &out) == 0);

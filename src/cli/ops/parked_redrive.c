@@ -119,6 +119,14 @@ static bool is_incomplete(const struct props *props)
     return props_header(props, text_of(X_HARBINGER_LEFT_OUT), &left_out);
 }
 
+/* Harbinger keeps properties whole only if it cannot read them. Readable ones are somebody else's, and could pass for a copy. */
+static bool is_opaque(struct text raw)
+{
+    struct props props;
+    props_parse(&props, raw);
+    return props.opaque;
+}
+
 /* As it came to the intake: without what Harbinger has added, and with what it had moved into headers, the priority, the
  * expiration and the user, where RabbitMQ lets this one say so. */
 static int original(struct redrive *r, const struct props *props)
@@ -135,7 +143,7 @@ static int original(struct redrive *r, const struct props *props)
     };
     struct header whole;
     buf_reset(&r->props);
-    if (props_header(props, text_of(X_HARBINGER_PROPERTIES), &whole))
+    if (props_header(props, text_of(X_HARBINGER_PROPERTIES), &whole) && is_opaque(whole.value))
         return buf_append(&r->props, whole.value.p, whole.value.n);
     return props->opaque ? buf_append(&r->props, props->raw, props->n_raw)
                          : props_edit(props, &edit, &r->props);

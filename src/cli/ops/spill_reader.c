@@ -50,7 +50,8 @@ static void on_cancel(void *ctx)
 static void on_delivery(void *ctx, uint64_t tag, bool redelivered, struct message *m)
 {
     struct lane *l = ctx;
-    struct copy_route route = {text_of(l->name), text_of(""), text_of(l->reader->login)};
+    struct copy_route route = {text_of(l->name), text_of(""), text_of(l->reader->login),
+                               .is_spill_queue = true};
     struct copy_restored restored;
     l->reader->has_news = true;
     if (l->n_to_come == 0 || l->n_jobs == l->reader->batch) {

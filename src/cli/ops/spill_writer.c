@@ -17,9 +17,14 @@ static bool has_own_key(const struct spill_writer *w, const struct spilled *job)
     return job->has_address && !text_equal(message_routing_key(job->message), intake_of(w));
 }
 
+static bool has_own_route(const struct spill_writer *w, const struct spilled *job)
+{
+    return job->has_address && copy_changes_route(job->message, intake_of(w));
+}
+
 static bool uses_exchange(const struct spill_writer *w, const struct spilled *job)
 {
-    return w->exchange[0] != '\0' && has_own_key(w, job);
+    return w->exchange[0] != '\0' && has_own_route(w, job);
 }
 
 static bool has_other_user(const struct spill_writer *w, const struct spilled *job)

@@ -3,10 +3,9 @@
  * A copy starts with a
  * delivery count of 0, so acknowledging the original after the confirm resets the count.
  *
- * A copy keeps the job's routing key, because a dead-letter exchange routes by it. A job whose key is
- * the queue's name goes through the default exchange. Any other goes through a fanout exchange that is
- * bound to the queue. Where permissions do not allow that, the default exchange is used and the copy is
- * `misrouted`.
+ * A copy keeps the job's routing key, because a dead-letter exchange routes by it. A job that came through the
+ * default exchange goes through it again. Any other goes through a fanout exchange that is bound to the queue.
+ * Where permissions do not allow that, the default exchange is used, and the copy is signed and may be `misrouted`.
  *
  * During a resource alarm RabbitMQ neither takes nor refuses a message, so the job could neither run nor
  * be given up. Therefore an unroutable probe goes first, and jobs are sent only when it has come back.

@@ -1,4 +1,4 @@
-/* The fanout exchange through which a copy keeps its routing key. */
+/* The fanout exchange through which a copy keeps its routing key, and which proves the route that it names. */
 #include "daemon/intake/copier_internal.h"
 #include "io/amqp/lib.h"
 
@@ -7,7 +7,7 @@
 bool copier_uses_exchange(const struct copier *r, const struct delivery *d, mono_t now)
 {
     return r->exchange[0] != '\0' && now >= r->fallback_until &&
-           !text_equal(message_routing_key(&d->message), text_of(r->o.queue));
+           copy_changes_route(&d->message, text_of(r->o.queue));
 }
 
 /* Whatever the answer was, an administrator may have made the exchange. The first copy will show. */

@@ -9,10 +9,17 @@
 
 /* ---- publishing ---- */
 
+/* Nothing else would prove the route that its copy names. */
+static bool needs_signature(const struct copier *r, const struct delivery *d)
+{
+    return !d->via_exchange && !d->spilling && copy_changes_route(&d->message, text_of(r->o.queue));
+}
+
 static bool has_user_id(const struct copier *r, const struct delivery *d)
 {
     struct props props = message_props(&d->message);
-    return r->user != COPY_USER_DROP && props_text(&props, PROP_USER_ID).p != NULL;
+    return r->user != COPY_USER_DROP &&
+           (props_text(&props, PROP_USER_ID).p != NULL || needs_signature(r, d));
 }
 
 static int publish_copy(struct copier *r, struct delivery *d, bool bare, mono_t now)
@@ -25,6 +32,7 @@ static int publish_copy(struct copier *r, struct delivery *d, bool bare, mono_t 
                     .is_fresh = delivery_is_unseen(d),
                     .is_rejected = d->rejected},
         .is_stored = d->spilling,
+        .is_signed = needs_signature(r, d),
         .now_ms = now_ms,
         .queue_ttl_ms = r->ttl_ms,
         .user = r->user,
@@ -46,12 +54,18 @@ static int publish_copy(struct copier *r, struct delivery *d, bool bare, mono_t 
     return publisher_publish(r->publisher, &what);
 }
 
+static bool would_lose_route(const struct copier *r, const struct delivery *d)
+{
+    return needs_signature(r, d) &&
+           (r->user == COPY_USER_DROP ||
+            !text_equal(message_routing_key(&d->message), text_of(r->o.queue)));
+}
+
 /* False: nothing more can be sent now. */
 static bool send_next(struct copier *r, struct delivery *d, mono_t now)
 {
     d->via_exchange = copier_uses_exchange(r, d, now);
-    if (r->o.keeps_route && !d->via_exchange &&
-        !text_equal(message_routing_key(&d->message), text_of(r->o.queue))) {
+    if (r->o.keeps_route && would_lose_route(r, d)) {
         hand_back(r, d, false);
         return true;
     }
@@ -143,27 +157,31 @@ static void answered(struct copier *r, const struct delivery *d)
     run_in(r, 0);
 }
 
-static void probe_came_back(struct copier *r)
+/* The probe may be confirmed or returned. Returns false if the answer is about a copy. */
+static bool ends_probe(struct copier *r, const struct delivery *d)
 {
+    answered(r, d);
+    if (d != NULL)
+        return false;
     bool is_first = r->proven_at == 0;
     r->proven_at = clock_now();
     if (has_obstacle(r) && !r->queue_refuses)
         copier_clear_obstacle(r);
     else if (is_first)
         tell_changed(r);
+    return true;
 }
 
 static void on_confirmed(void *ctx, void *cookie)
 {
     struct copier *r = ctx;
     struct delivery *d = cookie;
-    answered(r, d);
-    if (d == NULL) {
-        probe_came_back(r);
+    if (ends_probe(r, d))
         return;
-    }
     r->proven_at = clock_now();
-    r->user_works = r->user_works || has_user_id(r, d);
+    /* A signature says nothing about the right to keep another user's id. */
+    bool shows_way = r->user != COPY_USER_KEEP || !needs_signature(r, d);
+    r->user_works = r->user_works || (has_user_id(r, d) && shows_way);
     if (d->via_exchange)
         r->exchange_state = EXCHANGE_WORKS;
     copier_clear_obstacle(r);
@@ -174,11 +192,8 @@ static void on_returned(void *ctx, void *cookie, uint16_t code, struct text why)
 {
     struct copier *r = ctx;
     struct delivery *d = cookie;
-    answered(r, d);
-    if (d == NULL) {
-        probe_came_back(r);
+    if (ends_probe(r, d))
         return;
-    }
     queue_for_sending(r, d);
     if (d->via_exchange)
         copier_exchange_failed(r, "the exchange is not bound to the queue");

@@ -70,7 +70,8 @@ struct delivery *intake_unwrap(struct intake *i, struct message *m, bool redeliv
     if (i->copier != NULL) {
         struct copy_route route = copier_route(i->copier);
         if (i->options.origin != NULL)
-            route = (struct copy_route){.queue = text_of(i->options.queue), .login = route.login};
+            route = (struct copy_route){
+                .queue = text_of(i->options.queue), .login = route.login, .is_spill_queue = true};
         /* Short of memory the copy goes on as it is. */
         if (copy_restore(m, &route, &restored) == 0 && restored.message != NULL) {
             message_free(m);
@@ -85,7 +86,9 @@ struct delivery *intake_unwrap(struct intake *i, struct message *m, bool redeliv
     d->is_redelivery = redelivered;
     d->generation = history->generation;
     d->returns = d->failures = history->failures;
-    d->queued_at = history->received_ms > 0 ? d->received_at : 0;
+    d->queued_at = history->received_ms == 0 ? 0
+                   : history->is_proven      ? d->received_at
+                                             : clock_now();
     d->misrouted = restored.misrouted && i->options.origin == NULL;
     d->rejected = history->is_rejected;
     d->redelivered = redelivered || (history->received_ms > 0 && !history->is_fresh);

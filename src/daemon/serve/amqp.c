@@ -375,19 +375,11 @@ static void consumed(void *ctx, const char *vhost, const char *queue)
     l->on_consumed(l->ctx, vhost, queue);
 }
 
-static const char *note_login(struct listeners *l)
-{
-    struct uri uri;
-    struct err ignored = {0};
-    if (l->conf->amqp.uri.n > 0 && uri_parse(l->conf->amqp.uri.v[0], &uri, &ignored) == 0)
-        snprintf(l->login, sizeof l->login, "%s", uri.user);
-    explicit_bzero(&uri, sizeof uri);
-    return l->login;
-}
-
 static int listen_at(struct listeners *l, const struct uri *upstreams, size_t n, struct err *err)
 {
     const struct conf *c = l->conf;
+    if (c->amqp.uri.n > 0)
+        uri_login(c->amqp.uri.v[0], l->login);
     struct proxy_options options = {
         .listen = c->proxy.listen,
         .ports = l->ports,
@@ -406,7 +398,7 @@ static int listen_at(struct listeners *l, const struct uri *upstreams, size_t n,
         .no_barrier = !c->proxy.barrier,
         .guest_anyone = c->proxy.allow_guest,
         .seed = {random_seed(), random_seed()},
-        .login = note_login(l),
+        .login = l->login,
         .log = l->log,
     };
     options.trust.certificate = options.trust.key = NULL;

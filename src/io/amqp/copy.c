@@ -20,7 +20,11 @@
 #define FRESH       COPY_PREFIX "-fresh"
 #define REJECTED    COPY_PREFIX "-rejected"
 #define DIED        COPY_PREFIX "-died"
+#define VERSION     COPY_PREFIX "-version"
 #define DEATHS      COPY_PREFIX "-deaths"
+
+/* A copy without the header VERSION has a user_id only if its job has one. */
+enum { SIGNED_VERSION = 2 };
 
 #define TEXT(literal) (literal), sizeof(literal) - 1
 
@@ -89,8 +93,8 @@ static int64_t rejection_mark(const struct props *props)
 /* ---- making a copy ---- */
 
 struct additions {
-    struct header headers[11];
-    char numbers[11][8];
+    struct header headers[12];
+    char numbers[12][8];
     size_t n;
 };
 
@@ -135,12 +139,18 @@ static struct text time_left(struct text expiration, const struct copy_request *
     return text_of(out);
 }
 
+bool copy_changes_route(const struct message *m, struct text queue)
+{
+    return message_exchange(m).n > 0 || !text_equal(message_routing_key(m), queue);
+}
+
 int copy_props(const struct message *m, const struct copy_request *request, struct buf *out)
 {
     struct props props = message_props(m);
     struct text user_id = props_text(&props, PROP_USER_ID);
     struct text expiration = props_text(&props, PROP_EXPIRATION);
-    bool moves_user = user_id.p != NULL && request->user != COPY_USER_KEEP;
+    bool signs = request->is_signed && request->user != COPY_USER_DROP && !request->bare;
+    bool moves_user = user_id.p != NULL && (signs || request->user != COPY_USER_KEEP);
     bool moves_deaths = request->carries_deaths && !request->bare;
     struct additions a = {.n = 0};
     char left[24];
@@ -174,7 +184,9 @@ int copy_props(const struct message *m, const struct copy_request *request, stru
     add_renamed(&a, &props, "CC", CC);
     if (moves_user)
         add_text(&a, USER_ID, user_id);
-    if (moves_user && request->user == COPY_USER_VOUCH)
+    if (signs)
+        add_number(&a, VERSION, SIGNED_VERSION);
+    if (signs || (moves_user && request->user == COPY_USER_VOUCH))
         edit.user_id = request->login;
     edit.n_add = a.n;
     return props_edit(&props, &edit, out);
@@ -200,6 +212,11 @@ static bool is_in_place(const struct message *m, const struct props *props,
            short_text(props, EXCHANGE).p != NULL && short_text(props, ROUTING_KEY).p != NULL;
 }
 
+static bool is_signed(const struct props *props, const struct copy_route *route)
+{
+    return route->login.n > 0 && text_equal(props_text(props, PROP_USER_ID), route->login);
+}
+
 /* Adds the whole dead-letter history, if the copy carries one. `joined` holds its bytes. */
 static int restore_deaths(const struct props *props, struct additions *a, struct props_edit *edit,
                           struct buf *joined)
@@ -222,11 +239,12 @@ static int restore_deaths(const struct props *props, struct additions *a, struct
 static int restored_props(const struct props *props, const struct copy_route *route, bool in_place,
                           struct buf *out)
 {
-    struct text sender = props_text(props, PROP_USER_ID), user_id = short_text(props, USER_ID);
+    struct text user_id = short_text(props, USER_ID);
     struct additions a = {.n = 0};
     struct props_edit edit = {
         .priority = -1, .strip_prefix = text_of(COPY_PREFIX), .add = a.headers};
-    if (sender.p != NULL && text_equal(sender, route->login))
+    edit.drop_user_id = user_id.p == NULL && number_of(props, VERSION, UINT8_MAX) >= SIGNED_VERSION;
+    if (is_signed(props, route))
         edit.user_id = user_id;
     else
         add_text(&a, X_HARBINGER_USER_ID, user_id);
@@ -254,14 +272,18 @@ int copy_restore(const struct message *m, const struct copy_route *route, struct
     struct message_address address = {message_exchange(m), message_routing_key(m)};
     bool in_place = is_in_place(m, &props, route);
     if (in_place) {
-        address =
-            (struct message_address){short_text(&props, EXCHANGE), short_text(&props, ROUTING_KEY)};
+        struct message_address named = {short_text(&props, EXCHANGE),
+                                        short_text(&props, ROUTING_KEY)};
+        out->misrouted = !text_equal(named.routing_key, address.routing_key);
+        out->history.is_proven =
+            route->is_spill_queue || address.exchange.n > 0 || is_signed(&props, route);
+        if (out->history.is_proven)
+            address = named;
         out->history.received_ms = number_of(&props, RECEIVED, LARGEST_EXACT);
         out->history.failures = (uint16_t)number_of(&props, FAILURES, UINT16_MAX);
         out->history.is_fresh = number_of(&props, FRESH, 1) > 0;
         out->history.is_rejected =
             number_of(&props, REJECTED, LARGEST_EXACT) == rejection_mark(&props);
-        out->misrouted = !text_equal(address.routing_key, message_routing_key(m));
     }
     struct buf raw = {0};
     struct text body = message_body(m);

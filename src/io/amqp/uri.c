@@ -245,3 +245,12 @@ void uri_print(const struct uri *u, char *out, size_t size)
     n = encode(u->vhost, out, size, n);
     out[n] = '\0';
 }
+
+void uri_login(const char *text, char out[256])
+{
+    struct uri uri;
+    struct err ignored = {0};
+    bool is_named = uri_parse(text, &uri, &ignored) == 0 && uri.mechanism == URI_PLAIN;
+    snprintf(out, sizeof uri.user, "%s", is_named ? uri.user : "");
+    explicit_bzero(&uri, sizeof uri);
+}

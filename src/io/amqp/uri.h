@@ -33,6 +33,9 @@ struct uri {
 /* Returns 0, or ERR_CONFIG with a message that names the part and never shows the password. */
 int uri_parse(const char *text, struct uri *out, struct err *e) MUST_CHECK;
 
+/* The user that RabbitMQ will know the client as; "" if `text` is invalid, or a certificate names the user. */
+void uri_login(const char *text, char out[256]);
+
 /* "amqp://user@host:port/vhost" or amqps, percent-encoded; no password, ever. Cut if `size` is short;
  * URI_PRINT_MAX suffices. */
 enum { URI_PRINT_MAX = 2400 };

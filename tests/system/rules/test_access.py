@@ -1,4 +1,9 @@
 """A worker that names the intake is served exactly when RabbitMQ would serve it, and /readyz fails when workers cannot be."""
+import os
+import pathlib
+
+import pika
+
 from stage import CLASSIC, everywhere, harness, proxied, refusal
 import proxy
 from harness import equal, wait_until
@@ -52,6 +57,76 @@ def a_revoked_permission_stops_new_consumers_on_an_open_connection(stage):
     stage.allow("reader", read="nothing")
     channel = worker.channel.connection.channel()
     equal(refusal(lambda: channel.basic_consume(stage.intake, print))[0], 403, "the reply code")
+
+
+def _channels():
+    return harness.evaluate("[pid_to_list(P) || P <- rabbit_channel:list_local()].")
+
+
+def _wait_until_hibernating(others):
+    """Waits for the channel that is not among the others. It forgets its permissions then, after a second or more without work."""
+    question = (f"[process_info(P, [current_function, current_stacktrace]) || P <- rabbit_channel:list_local(), "
+                f"not lists:member(pid_to_list(P), {others})].")
+    wait_until(lambda: "hibernate" in harness.evaluate(question), what=lambda: f"an idle channel: {harness.evaluate(question)}")
+
+
+@everywhere(CLASSIC)
+def a_running_consumer_outlasts_its_permission_but_not_its_user(stage):
+    stage.declare()
+    stage.start()
+    harness.ctl("add_user", "leaver", "secret")
+    stage.allow("leaver", read=stage.intake)
+    worker = stage.worker(uri=stage.uri.replace("guest:guest", "leaver:secret"))
+    stage.allow("leaver", read="nothing")
+    stage.publish(["job"])
+    equal(worker.work(1), ["job"], "the job")
+    harness.ctl("delete_user", "leaver")
+    try:
+        worker.take()
+        raise AssertionError("the worker is still connected")
+    except pika.exceptions.ConnectionClosedByBroker as closed:
+        equal(closed.reply_code, 320, "the reply code")
+
+
+@everywhere(CLASSIC)
+def a_revoked_permission_stops_basic_get_once_the_channel_has_been_idle(stage):
+    stage.declare()
+    stage.start()
+    stage.busy_worker()
+    stage.publish(["allowed", "secret"])
+    stage.wait_held(2)
+    others = _channels()
+    channel = stage.channel(stage.user("reader", read=stage.intake))
+    equal(channel.basic_get(stage.intake, auto_ack=True)[2], b"allowed", "the body")
+    stage.allow("reader", read="nothing")
+    _wait_until_hibernating(others)
+    equal(refusal(lambda: channel.basic_get(stage.intake))[0], 403, "the reply code")
+
+
+@everywhere()
+def a_worker_needs_no_second_channel_and_causes_no_error(stage):
+    stage.declare()
+    stage.start()
+    stage.busy_worker()
+    stage.publish(["job"])
+    stage.wait_held(1)
+    uri = stage.user("thrifty", read=stage.intake)
+    harness.ctl("set_user_limits", "thrifty", '{"max-channels": 1}')
+    equal(stage.worker(uri=uri).work(1), ["job"], "the job")
+    logs = pathlib.Path(os.environ["HARBINGER_TEST_NODE_DIR"]).glob("log/*.log")
+    equal([line for log in logs for line in log.read_text().splitlines() if "[error]" in line and "thrifty" in line], [], "errors")
+
+
+@everywhere(CLASSIC)
+def a_producer_cannot_choose_the_route_that_a_worker_sees(stage):
+    stage.declare()
+    stage.start()
+    stage.busy_worker()
+    stage.publish(["job"], headers={
+        "x-harbinger-copy": 1, "x-harbinger-copy-exchange": "billing", "x-harbinger-copy-routing-key": "refund"})
+    stage.wait_held(1)
+    method = next(stage.channel().consume(stage.intake, inactivity_timeout=30))[0]
+    equal((method.exchange, method.routing_key), ("", stage.intake), "the route")
 
 
 @proxied()

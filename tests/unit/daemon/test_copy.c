@@ -116,6 +116,51 @@ START_TEST(a_user_id_that_we_did_not_vouch_for_stays_a_header)
 }
 END_TEST
 
+static struct message *anonymous_copy(const char *exchange, const char *key, bool is_signed)
+{
+    struct message_address address = {text_of("events"), text_of("order.paid")};
+    struct message *m = message_new(0, &address, (struct text){"\0", 2}, 0);
+    struct copy_request request = {
+        .history = {1000, 0, 1}, .login = route.login, .is_signed = is_signed};
+    struct buf raw = {0};
+    ck_assert_int_eq(copy_props(m, &request, &raw), 0);
+    message_free(m);
+    return message_at(exchange, key, &raw);
+}
+
+/* A producer can write all the headers of a copy, and its own user_id. */
+START_TEST(a_route_is_restored_only_with_a_proof)
+{
+    struct copy_route spill = {.queue = route.queue, .is_spill_queue = true},
+                      nameless = {.queue = route.queue};
+    const struct {
+        struct message *copy;
+        const struct copy_route *route;
+        bool is_proven;
+    } cases[] = {
+        {anonymous_copy("", "jobs", false), &route, false},
+        {anonymous_copy("", "jobs", false), &nameless, false},
+        {copy_at("", "jobs", COPY_USER_KEEP, 0), &route, false},
+        {anonymous_copy("", "jobs", true), &nameless, false},
+        {anonymous_copy("", "jobs", true), &route, true},
+        {anonymous_copy("copies", "order.paid", false), &route, true},
+        {anonymous_copy("", "jobs", false), &spill, true},
+    };
+    for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+        struct copy_restored r;
+        bool is_proven = cases[i].is_proven;
+        ck_assert_int_eq(copy_restore(cases[i].copy, cases[i].route, &r), 0);
+        ck_assert(r.history.is_proven == is_proven);
+        ck_assert(text_equal(message_exchange(r.message), text_of(is_proven ? "events" : "")));
+        ck_assert(
+            text_equal(message_routing_key(r.message), text_of(is_proven ? "order.paid" : "jobs")));
+        ck_assert(!has(r.message, PROP_USER_ID, "sidecar"));
+        message_free(r.message);
+        message_free(cases[i].copy);
+    }
+}
+END_TEST
+
 /* It went through a retry queue, or somebody moved it: the address is the new one, and the attempts start over. */
 START_TEST(a_copy_that_has_left_the_queue_has_no_history)
 {
@@ -170,6 +215,7 @@ Suite *suite(void)
     const TTest *const tests[] = {a_copy_has_no_count_no_cc_our_user_and_the_time_that_is_left,
                                   restoring_gives_the_job_and_its_history_back,
                                   a_user_id_that_we_did_not_vouch_for_stays_a_header,
+                                  a_route_is_restored_only_with_a_proof,
                                   a_copy_that_has_left_the_queue_has_no_history,
                                   the_counts_of_x_death_go_on_across_a_copy,
                                   NULL};

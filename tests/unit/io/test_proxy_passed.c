@@ -321,6 +321,21 @@ START_TEST(a_copy_that_came_another_way_keeps_its_address)
 }
 END_TEST
 
+START_TEST(a_producers_imitation_of_a_copy_keeps_its_address_and_has_not_waited)
+{
+    struct buf wanted = {0};
+    passed_worker(NULL, 1, 0);
+    put_method(&talk_bytes, 1, AMQP_BASIC_DELIVER_METHOD, "sqbss", "c", (uint64_t)9, 0U, "",
+               "intake");
+    put_copy((struct copy_history){.is_fresh = true});
+    talk_feed(SIDE_UPSTREAM);
+    put_method(&wanted, 1, AMQP_BASIC_DELIVER_METHOD, "sqbss", "c", (uint64_t)1, 0U, "", "intake");
+    check_restored(&wanted);
+    ck_assert_int_eq(talk.watched[1].received_ms, 0);
+    talk_finish();
+}
+END_TEST
+
 START_TEST(a_copy_for_an_alias_has_the_clients_tag)
 {
     struct buf wanted = {0};
@@ -342,7 +357,7 @@ START_TEST(a_get_is_restored_and_timed)
     passed_worker(NULL, 1, 0);
     put_method(&talk_bytes, 1, AMQP_BASIC_GET_METHOD, "wsb", 0U, "intake", 0U);
     talk_feed(SIDE_CLIENT);
-    put_method(&talk_bytes, 1, AMQP_BASIC_GET_OK_METHOD, "qbssl", (uint64_t)9, 0U, "", "intake",
+    put_method(&talk_bytes, 1, AMQP_BASIC_GET_OK_METHOD, "qbssl", (uint64_t)9, 0U, COPIES, "orders",
                5U);
     put_copy((struct copy_history){.is_fresh = true});
     talk_feed(SIDE_UPSTREAM);
@@ -398,6 +413,7 @@ Suite *suite(void)
             a_worker_that_becomes_local_gets_a_narrow_window_at_once,
             a_copy_is_restored_before_its_queue_has_a_service,
             a_copy_that_came_another_way_keeps_its_address, a_copy_for_an_alias_has_the_clients_tag,
+            a_producers_imitation_of_a_copy_keeps_its_address_and_has_not_waited,
             a_get_is_restored_and_timed, a_rejected_copy_goes_back_and_takes_no_tag,
             in_a_transaction_a_rejected_copy_is_delivered, NULL});
     tcase_add_loop_test(tc, each_end_is_told_with_its_duration, 0, 2);
