@@ -42,7 +42,10 @@ static void dead_letter_settle(struct dead_letter *letter, enum delivery_outcome
 {
     struct delivery *d = letter->delivery;
     dead_letter_free(letter);
-    delivery_settle(d, how);
+    if (d->channel != NULL)
+        delivery_settle(d, how);
+    else
+        message_free(&d->message); /* of embedded_park_passed */
 }
 
 static void on_parked(void *ctx, struct parking_job *job)
@@ -54,9 +57,10 @@ static void on_parked(void *ctx, struct parking_job *job)
 static bool is_useless(void *ctx, struct parking_job *job)
 {
     const struct embedded *b = ctx;
-    if (b->draining)
+    bool can_go_back = b->draining && job->delivery->channel != NULL;
+    if (can_go_back)
         dead_letter_settle(LIST_ENTRY(job, struct dead_letter, job), DELIVERY_REQUEUE);
-    return b->draining;
+    return can_go_back;
 }
 
 bool embedded_park(struct embedded *b, struct delivery *d, const char *why,
@@ -97,14 +101,40 @@ static void end_at_delivery_limit(struct embedded *b, struct delivery *d)
 }
 
 /* A dead-letter exchange may find no route for a copy that has lost its routing key, and would drop it. */
+static const char rejected_misrouted[] =
+    "rejected by its worker, and dead-lettered with the queue's name in "
+    "place of its routing key";
+
 void embedded_reject(struct embedded *b, struct delivery *d)
 {
-    static const char why[] = "rejected by its worker, and dead-lettered with the queue's name in "
-                              "place of its routing key";
     if (!d->misrouted)
         delivery_settle(d, DELIVERY_DISCARD);
-    else if (!embedded_park(b, d, why, DELIVERY_DISCARD))
+    else if (!embedded_park(b, d, rejected_misrouted, DELIVERY_DISCARD))
         delivery_settle(d, DELIVERY_REQUEUE);
+}
+
+/* RabbitMQ has the worker's reject already, so there is no delivery to settle, and no prefetch that would bound these jobs. */
+void embedded_park_passed(void *ctx, const struct message *m)
+{
+    enum { MOST_UNPARKED = 100 };
+    struct embedded *b = ctx;
+    struct parking_stats stats;
+    if (b->parking == NULL)
+        return;
+    parking_stats(b->parking, &stats);
+    if (stats.n_stuck >= MOST_UNPARKED)
+        return;
+    struct message_address address = {message_exchange(m), message_routing_key(m)};
+    struct props props = message_props(m);
+    struct text body = message_body(m);
+    struct message *own =
+        message_new(offsetof(struct delivery, message), &address, props_raw(&props), body.n);
+    if (own == NULL)
+        return;
+    if (body.n > 0)
+        memcpy(message_body_at(own, 0), body.p, body.n);
+    if (!embedded_park(b, delivery_of(own), rejected_misrouted, DELIVERY_DISCARD))
+        message_free(own);
 }
 
 int embedded_start_parking(struct embedded *b)

@@ -56,6 +56,8 @@ size_t embedded_end_waiting(struct embedded *b, void (*end)(struct delivery *d))
 struct retry_rules embedded_retry_rules(const struct embedded *b);
 struct broker_retry embedded_judge(void *ctx, void *owner, bool failed);
 void embedded_reject(struct embedded *b, struct delivery *d);
+/* As `park` in struct job_source. */
+void embedded_park_passed(void *ctx, const struct message *m);
 void embedded_on_ended(void *ctx, void *owner, const struct hb_end *end, int64_t now);
 /* These two are as in struct job_source. */
 bool embedded_retries_here(void *ctx, const struct delivery *d);

@@ -115,6 +115,7 @@ void embedded_make_source(struct embedded *b)
                                     .returned = on_returned,
                                     .expects_more = expects_more,
                                     .purge = purge,
+                                    .park = embedded_park_passed,
                                     .hold = hold,
                                     .spilled = spilled,
                                     .deleted = on_deleted,

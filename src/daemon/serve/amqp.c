@@ -272,6 +272,13 @@ static uint64_t purge(void *ctx)
     return w->source->purge(w->source->ctx);
 }
 
+static void park(void *ctx, const struct message *m)
+{
+    const struct serve_amqp *w = ctx;
+    if (w->source->park != NULL)
+        w->source->park(w->source->ctx, m);
+}
+
 static void deleted(void *ctx)
 {
     const struct serve_amqp *w = ctx;
@@ -457,6 +464,7 @@ int serve_amqp_new(struct listeners *l, const struct job_source *source, struct 
         .describe = describe,
         .confirms_timeout = confirms_timeout,
         .purge = purge,
+        .park = park,
         .deleted = deleted,
         .declared = declared,
         .pull = pull,

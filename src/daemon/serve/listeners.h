@@ -37,6 +37,8 @@ struct job_source {
     bool (*expects_more)(void *ctx);
     /* Drops the waiting jobs that came from the intake, and returns their number. */
     uint64_t (*purge)(void *ctx);
+    /* As in struct proxy_service. May be NULL. */
+    void (*park)(void *ctx, const struct message *m);
     /* Whether the intake's jobs are held, and why not. May be NULL. */
     void (*hold)(void *ctx, struct rpc_hold *out);
     /* The jobs that wait in spill queues. May be NULL. */

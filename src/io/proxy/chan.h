@@ -154,6 +154,7 @@ struct passing {
     struct message *message; /* NULL before the header, or if memory was short */
     size_t n_body;           /* what that has of the body so far */
     struct proxy_passed job;
+    bool may_park;   /* it is misrouted, and `message` gets the whole body */
     bool is_watched; /* `message` has the beginning of its body */
 };
 

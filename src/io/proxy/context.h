@@ -37,6 +37,7 @@ struct proxy_context {
     struct list names[PROXY_NAME_BUCKETS]; /* queue_name.bucket */
 
     struct runtimes runtimes;
+    size_t misrouted_bytes; /* passed.c keeps these for unsettled jobs */
 
     /* pacing.c */
     struct list watched; /* proxy_consumer.watched: their inferred window is full */

@@ -10,6 +10,9 @@
 /* A worker without a prefetch can take a million jobs. Those beyond this number are counted, but not followed. */
 enum { MOST_WATCHED = 32768 };
 
+/* Misrouted jobs are kept whole until they are settled, up to this much for all clients. */
+enum { MOST_MISROUTED_BYTES = 64 << 20 };
+
 enum { KEEP_METHOD_BYTES = 1024 };
 
 /* The service hears that jobs flow at most this often. */
@@ -19,6 +22,7 @@ enum { KEEP_METHOD_BYTES = 1024 };
 struct watch {
     uint32_t service; /* proxy_queue.n_services: a later service knows nothing of the job */
     uint32_t n;
+    struct message *misrouted; /* the job, if it is to be parked when it is rejected; or NULL */
     char lesson[];
 };
 
@@ -61,6 +65,7 @@ static void end(struct passing *p)
 {
     message_free(p->message);
     p->message = NULL;
+    p->may_park = false;
     p->stage = PASSING_NONE;
     if (p->method.cap > KEEP_METHOD_BYTES)
         buf_fini(&p->method);
@@ -105,6 +110,24 @@ static bool reject(struct chan *ch)
     return true;
 }
 
+/* Makes room for the whole body, if there is memory for it. */
+static void prepare_parking(struct passing *p)
+{
+    size_t used = p->queue->context->misrouted_bytes;
+    if (p->queue->service.park == NULL || used > MOST_MISROUTED_BYTES ||
+        p->job.body_bytes > MOST_MISROUTED_BYTES - used)
+        return;
+    struct message_address address = {message_exchange(p->message),
+                                      message_routing_key(p->message)};
+    struct props props = message_props(p->message);
+    struct message *whole = message_new(0, &address, props_raw(&props), p->job.body_bytes);
+    if (whole == NULL)
+        return;
+    message_free(p->message);
+    p->message = whole;
+    p->may_park = true;
+}
+
 /* `rest` is what follows the routing key in the method. */
 static int hand_on_restored(struct chan *ch, const struct copy_restored *restored, struct text rest)
 {
@@ -113,6 +136,8 @@ static int hand_on_restored(struct chan *ch, const struct copy_restored *restore
     message_free(p->message);
     p->message = restored->message;
     p->job.received_ms = history->is_proven ? history->received_ms : 0;
+    if (restored->misrouted)
+        prepare_parking(p);
     if (history->is_rejected && reject(ch)) {
         p->stage = PASSING_REJECTED;
         return 0;
@@ -198,7 +223,7 @@ static bool follow(struct chan *ch, struct tag *tag, const struct proxy_delivery
         free(watch);
         return false;
     }
-    *watch = (struct watch){tag->queue->n_services, (uint32_t)d->lesson.n};
+    *watch = (struct watch){tag->queue->n_services, (uint32_t)d->lesson.n, NULL};
     if (d->lesson.n > 0)
         memcpy(watch->lesson, d->lesson.p, d->lesson.n);
     tag->watch = watch;
@@ -229,10 +254,16 @@ static void show(struct chan *ch)
     }
     bool evented = q->service.learn != NULL && runtimes_remember(&w->runtimes, &d, q);
     struct tag *tag = current_tag(ch);
-    if (tag != NULL && follow(ch, tag, &d))
-        tag->evented = evented;
-    else
+    if (tag == NULL || !follow(ch, tag, &d)) {
         q->service.watched(q->service.ctx, d.lesson, p->no_ack ? PROXY_ACK : PROXY_PUT_BACK, -1);
+        return;
+    }
+    tag->evented = evented;
+    if (p->may_park) {
+        w->misrouted_bytes += message_bytes(p->message);
+        tag->watch->misrouted = p->message;
+        p->message = NULL;
+    }
 }
 
 void passed_complete(struct chan *ch)
@@ -241,6 +272,8 @@ void passed_complete(struct chan *ch)
     if (p->stage == PASSING_BODY && p->message != NULL && p->is_watched &&
         p->queue->service.watch != NULL)
         show(ch);
+    if (p->stage == PASSING_REJECTED && p->may_park && p->queue->service.park != NULL)
+        p->queue->service.park(p->queue->service.ctx, p->message);
     end(p);
 }
 
@@ -252,6 +285,12 @@ void passed_settled(struct chan *ch, struct tag *tag, enum proxy_outcome outcome
     if (q->is_served && watch->service == q->n_services)
         q->service.watched(q->service.ctx, (struct text){watch->lesson, watch->n}, outcome,
                            duration_ms);
+    if (watch->misrouted != NULL) {
+        if (outcome == PROXY_DISCARD && q->service.park != NULL)
+            q->service.park(q->service.ctx, watch->misrouted);
+        q->context->misrouted_bytes -= message_bytes(watch->misrouted);
+        message_free(watch->misrouted);
+    }
     ch->session->n_watched--;
     if (tag->consumer != NULL) {
         ch->n_watched--;

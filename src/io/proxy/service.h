@@ -164,6 +164,10 @@ struct proxy_service {
      * what its ack then does not tell. May be NULL: events are not read. */
     void (*learn)(void *ctx, struct text lesson, double duration_ms);
 
+    /* A job from RabbitMQ has been rejected, and its copy there is misrouted (io/amqp/copy.h), so it may find no
+     * dead-letter queue. `m` is borrowed. May be NULL. */
+    void (*park)(void *ctx, const struct message *m);
+
     /* A worker is getting a job from RabbitMQ. The function sets `kind`, `estimate`, `not_celery`, `due_at` and `lesson`
      * of `out`. May be NULL: such jobs are not watched, and `watched` is not used. */
     void (*watch)(void *ctx, const struct proxy_passed *job, struct proxy_delivery *out);

@@ -1,6 +1,8 @@
 """A job whose delivery count was reset is still the same job, to its worker and to the dead-letter exchange."""
 import time
 
+import pika
+
 from scene import DEAD, INTAKE, OWN_COUNT, PARKED, QUORUM, Scene, Worker, cut, equal, harness, intake, wait_for, wait_until
 from proxy import Proxy
 
@@ -65,6 +67,18 @@ def without_permission_for_the_exchange_a_rejected_copy_is_parked():
         wait_until(lambda: scene.ready(PARKED) == 1, what="a parked job")
         equal(harness.get_all(scene.channel, PARKED)[0][1].headers["x-harbinger-routing-key"], "order.paid", "its routing key")
         assert "event=intake.copies_misrouted" in daemon.log()
+
+
+def a_misrouted_copy_that_a_passed_worker_rejects_is_parked():
+    with _behind_topic_exchanges() as scene:
+        body = bytes(200000)
+        headers = {"x-harbinger-copy": 1, "x-harbinger-copy-exchange": "events", "x-harbinger-copy-routing-key": "order.paid"}
+        scene.channel.basic_publish("", INTAKE, body, pika.BasicProperties(headers=headers, user_id="guest"))
+        worker = scene.worker(scene.daemon(settings={"mode": "shadow"}))
+        worker.channel.basic_reject(worker.take()[0].delivery_tag, requeue=False)
+        wait_until(lambda: scene.ready(PARKED) == 1, what="a parked job")
+        _, properties, parked = harness.get_all(scene.channel, PARKED)[0]
+        equal((properties.headers["x-harbinger-routing-key"], parked == body), ("order.paid", True), "its routing key and body")
 
 
 def a_copy_expires_when_the_job_would_have():
