@@ -66,6 +66,9 @@ static void note_answer(const struct step *s)
     struct hold *h = s->h;
     const struct hold_facts *f = s->f;
     bool starts_over = has_lasted(s, h->stepped_at, LONGEST_GAP) || !f->intake.link_is_up;
+    /* The workers have been waiting for the link since it fell silent. */
+    if (!f->intake.link_is_up && h->decision.pauses)
+        h->link_down_since = h->contact.silent_since;
     contact_note(s, starts_over);
     if (starts_over) {
         headcount_start_over(&h->count);

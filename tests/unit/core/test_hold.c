@@ -293,6 +293,16 @@ START_TEST(no_job_starts_while_an_answer_is_late)
 }
 END_TEST
 
+START_TEST(a_pause_counts_towards_the_five_seconds_without_a_link)
+{
+    serve_a_backlog(true);
+    ck_assert(step_after_ms(2000, due)->pauses);
+    facts.intake.link_is_up = false;
+    ck_assert(!step_after_ms(2999, (struct hold_answer){0})->passes);
+    ck_assert(step_after_ms(1, (struct hold_answer){0})->passes);
+}
+END_TEST
+
 START_TEST(a_refused_question_proves_the_link)
 {
     serve_a_backlog(true);
@@ -386,6 +396,7 @@ Suite *suite(void)
         each_foreign_consumer_doubles_the_pause_before_holding,
         always_holds_despite_shadow_mode_and_foreign_consumers,
         no_job_starts_while_an_answer_is_late,
+        a_pause_counts_towards_the_five_seconds_without_a_link,
         a_refused_question_proves_the_link,
         the_patience_is_twice_the_round_trip,
         an_answer_may_wait_behind_deliveries,
