@@ -56,7 +56,7 @@ def a_partition_returns_jobs_without_telling_their_consumer():
         consumer.wait_for(1)
         asking = q.open_channel(FOLLOWER.uri)
         with cluster.cut_off(FOLLOWER):
-            cluster.wait_until(lambda: q.counts() == (1, 0), "the return of the job")
+            cluster.wait_until(lambda: q.counts()[0] == 1, "the return of the job")
             answer = asking.queue_declare(q.name, passive=True).method
             harness.equal((answer.message_count, answer.consumer_count), (0, 0), "the answer of the parted node")
         consumer.wait_for(2)

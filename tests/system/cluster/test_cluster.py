@@ -14,7 +14,7 @@ import harness  # noqa: E402
 import workers  # noqa: E402
 from clients import Producer, Worker  # noqa: E402
 from cluster import FOLLOWER, HOME, LEADER, NODES, wait_until  # noqa: E402
-from deployment import Setup, deployments, intake_states, settle  # noqa: E402
+from deployment import WORKERS_PER_REPLICA, Setup, deployments, intake_states, settle  # noqa: E402
 from harness import equal  # noqa: E402
 
 SETUPS = [
@@ -119,7 +119,8 @@ def _node_cut_off():
             _wait_for_confirms(group)
             for deployment in holding:
                 _wait_for_readyz(deployment.replicas[1], 503)
-                deployment.at_workers += len(deployment.workers)
+                # Its workers may have got through the five jobs of the traffic before it paused.
+                deployment.at_workers += WORKERS_PER_REPLICA * (1 + 5)
             _work_and_wait(group, 5)
         for deployment in holding:
             _wait_for_readyz(deployment.replicas[1], 200)

@@ -79,15 +79,19 @@ def _wait_acked(arm, producer, count):
 
 
 def _kill_sidecar(arm, link, gate, workers, lost_acks):
-    """Kills a daemon that holds a backlog, after `lost_acks` further jobs whose acks never reach RabbitMQ."""
+    """Kills a daemon that holds a backlog, after `lost_acks` further jobs whose acks never reach RabbitMQ. The daemon may
+    pause before that, so the function returns how many have run."""
     wait_until(lambda: arm.daemon.status()["broker"]["waiting"] >= 100, what="a backlog in the daemon")
     link(f"drop {link.links(arm.daemon)['consume']} up")
-    goal = len(workers.lines()) + lost_acks
+    before = len(workers.lines())
     gate.allow(gate.allowed + lost_acks)
-    wait_until(lambda: len(workers.lines()) >= goal, what=f"{lost_acks} more jobs")
+    wait_until(lambda: len(workers.lines()) >= before + lost_acks or arm.daemon.status()["hold"]["paused"],
+               what=f"{lost_acks} more jobs")
+    unacked = min(len(workers.lines()) - before, lost_acks)
     arm.daemon.kill()
     link("close all rst")
     arm.daemon.start()
+    return unacked
 
 
 def killed_workers_and_sidecars_lose_nothing():
@@ -98,7 +102,7 @@ def killed_workers_and_sidecars_lose_nothing():
     deaths = ["worker"] * WORKER_KILLS + ["sidecar"] * (SIDECAR_KILLS if arms.NAME == "proxy" else 0)
     rng.shuffle(deaths)
     goals = [number * COUNT // (len(deaths) + 2) for number in range(1, len(deaths) + 1)]
-    lost_acks = prefetch * fleet
+    lost_acks, surely_repeated = prefetch * fleet, 0
     repeats = [prefetch if death == "worker" else prefetch * fleet + lost_acks for death in deaths]
     with Proxy(harness.amqp_port()) as link, arms.Arm(daemon_uri=link.uri()) as arm, Gate() as gate, \
             _workers(arm, count=fleet, gate=gate, prefetch=prefetch, handle_ms=1) as workers:
@@ -118,12 +122,11 @@ def killed_workers_and_sidecars_lose_nothing():
                 workers.revive()
             else:
                 _wait_acked(arm, producer, goal)
-                _kill_sidecar(arm, link, gate, workers, lost_acks)
+                surely_repeated += _kill_sidecar(arm, link, gate, workers, lost_acks)
         gate.open()
         producer.done()
         equal(len(producer.confirmed), COUNT, "confirmed")
-        _finish(arm, [producer], workers, at_least_duplicated=lost_acks * deaths.count("sidecar"),
-                at_most_duplicated=sum(repeats))
+        _finish(arm, [producer], workers, at_least_duplicated=surely_repeated, at_most_duplicated=sum(repeats))
 
 
 def a_broker_restart_under_load_loses_nothing():
