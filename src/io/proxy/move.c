@@ -49,27 +49,32 @@ void move_review(struct proxy_consumer *c, bool passes)
 
 /* ---- to RabbitMQ ---- */
 
-/* Sets the prefetch of the channel's next consumers. That clears a global prefetch, which is therefore set again. */
-static int put_prefetch(const struct chan *ch, struct buf *out, uint32_t count)
+/* Sets the prefetch of the channel's next consumers. That clears a global prefetch, which `with_global` sets again. */
+static int put_prefetch(const struct chan *ch, struct buf *out, uint32_t count, bool with_global)
 {
     int r = frames_put_qos(out, ch->number, (uint16_t)count, false);
-    if (r == 0 && ch->move.has_global)
+    if (r == 0 && with_global)
         r = frames_put_qos(out, ch->number, (uint16_t)ch->all.asked, true);
     return r;
 }
 
+/* Where a global prefetch would replace the consumer's own, it is restored only after the basic.consume. */
 int move_put_subscription(struct chan *ch, const struct frames_consume *request, uint32_t prefetch)
 {
     struct buf *out = chan_to_upstream(ch);
-    if (prefetch == ch->each.asked)
+    bool has_global = ch->move.has_global;
+    bool is_replaced = has_global && ch->session->may_ignore_global && prefetch > 0;
+    bool global_first = has_global && !is_replaced;
+    if (prefetch == ch->each.asked && !is_replaced)
         return frames_put_consume(out, ch->number, request);
     size_t before = out->n;
-    if (put_prefetch(ch, out, prefetch) < 0 || frames_put_consume(out, ch->number, request) < 0 ||
-        put_prefetch(ch, out, ch->each.asked) < 0) {
+    if (put_prefetch(ch, out, prefetch, global_first) < 0 ||
+        frames_put_consume(out, ch->number, request) < 0 ||
+        put_prefetch(ch, out, ch->each.asked, has_global) < 0) {
         out->n = before;
         return ERR_NOMEM;
     }
-    ch->move.n_own_qos += ch->move.has_global ? 4 : 2;
+    ch->move.n_own_qos += 2U + global_first + has_global;
     ch->move.n_client_first = ch->move.n_client_qos;
     return 0;
 }

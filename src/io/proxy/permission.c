@@ -45,6 +45,7 @@ int permission_on_start(struct call *c)
         if (h.type != 'S' || !text_equal(h.name, text_of("version")))
             continue;
         struct server_version v = server_version_parse(h.value);
+        c->s->may_ignore_global = server_version_at_least(v, 4, 3);
         c->s->rechecks_consumers =
             server_version_at_least(v, 4, 3) || (server_version_at_least(v, 4, 2) && v.patch >= 6);
     }

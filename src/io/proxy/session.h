@@ -68,13 +68,15 @@ struct session {
     uint16_t channel_max, heartbeat_s; /* heartbeat_s: once tuned; 0 = none */
     uint32_t frame_offer;              /* the largest frame_max that RabbitMQ lets it ask for */
     uint32_t frame_max;
-    bool was_let_in;         /* RabbitMQ has accepted its login */
-    bool chosen;             /* it has asked for a virtual host */
-    bool has_vhost;          /* `vhost` is that one */
-    bool forced;             /* the connection ends for a reason that is not the client's */
-    bool leaves;             /* RabbitMQ was told connection.close, by the client or in its place */
-    bool has_passed;         /* it has had a job that passed.c has watched */
-    bool hears_cancel;       /* the client has the capability consumer_cancel_notify */
+    bool was_let_in;   /* RabbitMQ has accepted its login */
+    bool chosen;       /* it has asked for a virtual host */
+    bool has_vhost;    /* `vhost` is that one */
+    bool forced;       /* the connection ends for a reason that is not the client's */
+    bool leaves;       /* RabbitMQ was told connection.close, by the client or in its place */
+    bool has_passed;   /* it has had a job that passed.c has watched */
+    bool hears_cancel; /* the client has the capability consumer_cancel_notify */
+    bool
+        may_ignore_global; /* by default, RabbitMQ 4.3 takes a global prefetch for that of each consumer */
     bool rechecks_consumers; /* RabbitMQ does so after connection.update-secret */
     struct deferral deferral;
     size_t declaration_bytes; /* declarations.c */

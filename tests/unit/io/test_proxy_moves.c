@@ -137,17 +137,21 @@ static const struct {
     unsigned global_before, each, global_after;
     const char *frames;
     unsigned n_answers;
+    bool is_4_3;
 } prefetches[] = {
     {0, 50, 0, "qos 2/0 consume c qos 50/0", 2},
     {0, 0, 0, "qos 2/0 consume c qos 0/0", 2},
     {0, 50, 9, "qos 2/0 qos 9/1 consume c qos 50/0 qos 9/1", 4},
     {9, 50, 0, "qos 2/0 consume c qos 50/0", 2}, /* the client has cleared the global one */
     {0, 2, 9, "consume c", 0},
+    {0, 50, 9, "qos 2/0 consume c qos 50/0 qos 9/1", 3, true},
+    {0, 2, 9, "qos 2/0 consume c qos 2/0 qos 9/1", 3, true},
 };
 
 START_TEST(the_subscription_gets_the_original_prefetch)
 {
     local_worker(0);
+    talk.session.may_ignore_global = prefetches[_i].is_4_3;
     if (prefetches[_i].global_before > 0)
         global_qos(prefetches[_i].global_before);
     talk_qos(prefetches[_i].each);
