@@ -84,13 +84,18 @@ static bool probe_if(bool needed, enum probe_kind kind, const char *name, struct
     return snprintf(out->name, sizeof out->name, "%s", name) < (int)sizeof out->name && needed;
 }
 
-/* This probe cannot be quiet, so it is not sent for each queue of a list that may never be needed. */
-static bool probe_creation(const struct evidence *e, const char *queue, struct probe *out)
+/* A daemon does not probe for each queue of a list that may never be needed. The first use shows a refusal. */
+static bool can_wait(const struct evidence *e, const char *queue)
 {
     int i = evidence_index(e, TOPOLOGY_QUEUE, queue);
-    bool can_wait = e->is_quiet && e->conf->is_listed && i >= 0 && e->wanted.objects[i].on_demand;
-    return probe_if(evidence_awaits(e, TOPOLOGY_QUEUE, queue) && !can_wait, PROBE_CONFIGURE_QUEUE,
-                    queue, out);
+    return e->is_quiet && e->conf->is_listed && i >= 0 && e->wanted.objects[i].on_demand &&
+           evidence_lacks(e, (size_t)i);
+}
+
+static bool probe_creation(const struct evidence *e, const char *queue, struct probe *out)
+{
+    return probe_if(evidence_awaits(e, TOPOLOGY_QUEUE, queue) && !can_wait(e, queue),
+                    PROBE_CONFIGURE_QUEUE, queue, out);
 }
 
 static struct queue_facts intake_facts(const struct evidence *e)
@@ -136,7 +141,8 @@ bool evidence_probe_for(const struct evidence *e, enum trial trial, struct probe
     snprintf(copies, sizeof copies, COPIES_EXCHANGE_PREFIX "%s", c->intake.queue);
     switch (trial) {
     case TRIAL_READ_INTAKE: return probe_if(true, PROBE_READ_QUEUE, c->intake.queue, out);
-    case TRIAL_READ_REPORTS: return probe_if(true, PROBE_READ_QUEUE, c->reports.queue, out);
+    case TRIAL_READ_REPORTS:
+        return probe_if(!can_wait(e, c->reports.queue), PROBE_READ_QUEUE, c->reports.queue, out);
     case TRIAL_WRITE_DEFAULT: return probe_if(true, PROBE_WRITE_EXCHANGE, "", out);
     case TRIAL_WRITE_WORK_EXCHANGE:
         return probe_if(republishes && c->work.exchange[0] != '\0', PROBE_WRITE_EXCHANGE,
@@ -148,7 +154,7 @@ bool evidence_probe_for(const struct evidence *e, enum trial trial, struct probe
     case TRIAL_BIND_REPORTS:
         probe_if(true, PROBE_BIND, c->reports.queue, out);
         snprintf(out->exchange, sizeof out->exchange, "%s", c->reports.exchange);
-        return c->amqp.topology == CONF_TOPOLOGY_DECLARE;
+        return c->amqp.topology == CONF_TOPOLOGY_DECLARE && !can_wait(e, c->reports.queue);
     case TRIAL_CREATE_INTAKE: return probe_creation(e, c->intake.queue, out);
     case TRIAL_CREATE_PARKED: return probe_creation(e, c->parked.queue, out);
     case TRIAL_CREATE_WORK: return probe_creation(e, c->work.queue, out);

@@ -155,6 +155,9 @@ static void on_created(void *ctx, const struct topology_report *report)
         log_event(p->log, has_failed ? LOG_WARN : LOG_INFO,
                   has_failed ? "topology.problem" : "topology.note", "text=" LOG_QN,
                   (int)strcspn(said, "\n"), said);
+    for (struct list *node = p->waiting.next;
+         report->result == TOPOLOGY_LOST && node != &p->waiting; node = node->next)
+        job_of(node)->was_returned = false; /* RabbitMQ may never have got the declaration */
     topology_free(p->creation);
     p->creation = NULL;
     pump(p);

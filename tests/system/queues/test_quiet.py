@@ -40,7 +40,7 @@ def a_start_and_the_first_workers_cause_no_error():
         for name in kinds:
             site.worker(name)
             site.wait_holding(name)
-        equal([error for error in _errors(site) if "x-priority" not in error], [])
+        equal(_errors(site), [])
 
 
 def a_missing_queue_is_asked_for_once_over_amqp():

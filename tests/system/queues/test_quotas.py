@@ -51,6 +51,16 @@ def the_parked_queue_comes_with_a_job_and_goes_only_if_it_is_empty():
             assert "event=parking.failed" not in daemon.log() and "event=link.down" not in daemon.log(), daemon.log()
 
 
+def spill_queues_go_with_a_deleted_queue():
+    with Site() as site:
+        site.start([{"match": "jobs"}], {"spill.enabled": "true"})
+        site.worker(site.home.declare("jobs"))
+        wait_until(lambda: set(_own(site)) >= set(harness.spill_queues("jobs")), what="the spill queues")
+        site.wait_holding("jobs")
+        site.home.channel.queue_delete("jobs")
+        wait_until(lambda: not _own(site), what=lambda: _own(site))
+
+
 def a_queue_that_an_entry_names_stays():
     with Site() as site:
         mine = site.home.declare("harbinger.mine")

@@ -1,5 +1,6 @@
 #include "check/judge.h"
 
+#include "check/guess.h"
 #include "lib/testmain.h"
 
 #include <stdlib.h>
@@ -318,6 +319,92 @@ START_TEST(a_silent_api_is_asked_once)
 }
 END_TEST
 
+/* Starts a poll, and returns how its first question about the intake ends. */
+static const char *poll_intake(struct server_version version)
+{
+    struct management_path question;
+    given(MANAGED HARBINGER, version);
+    answer((struct management_path){"whoami", NULL, ""}, parse("{}"));
+    evidence.skips_statistics = true;
+    evidence_forget_intake(&evidence);
+    ck_assert(evidence_next_question(&evidence, false, &question));
+    return question.rest;
+}
+
+static bool intake_is_answered(void)
+{
+    struct management_path question;
+    return !evidence_is_open(&evidence, QUESTION_QUEUE(conf.intake.queue), &question);
+}
+
+static int64_t intake_ttl(void)
+{
+    struct settings s;
+    ck_assert(evidence_settings(&evidence, conf.intake.queue, &s));
+    int64_t ttl = settings_facts(&s).message_ttl_ms.value;
+    settings_fini(&s);
+    return ttl;
+}
+
+START_TEST(statistics_are_asked_for_only_if_the_policies_need_them)
+{
+    ck_assert_str_eq(poll_intake(v3_13), "");
+
+    ck_assert_str_eq(poll_intake(v4_2), "?disable_stats=true");
+    answer(QUESTION_RULES(conf.intake.queue), queue_info("classic", "{}", "{'message-ttl': 7}"));
+    ck_assert(intake_is_answered());
+    ck_assert_int_eq(intake_ttl(), 7);
+
+    poll_intake(v4_2);
+    answer(QUESTION_RULES(conf.intake.queue), queue_info("classic", "{}", NULL));
+    ck_assert(!intake_is_answered());
+    intake("classic", "{}", "{'message-ttl': 8}");
+    ck_assert_int_eq(intake_ttl(), 8);
+}
+END_TEST
+
+START_TEST(the_policy_in_the_statistics_yields_to_the_current_one)
+{
+    poll_intake(v4_2);
+    evidence.skips_statistics = false;
+    answer(QUESTION_RULES(conf.intake.queue), queue_info("classic", "{}", "{'message-ttl': 7}"));
+    ck_assert(!intake_is_answered());
+    intake("classic", "{}", "{'message-ttl': 1}");
+    ck_assert_int_eq(intake_ttl(), 7);
+}
+END_TEST
+
+START_TEST(a_404_means_missing_only_beside_a_visible_intake)
+{
+    const struct management_answer not_found = {.not_found = true, .why = {ERR_REFUSED, "404"}};
+    poll_intake(v4_2);
+    evidence_take_answer(&evidence, &QUESTION_RULES(conf.parked.queue), &not_found);
+    ck_assert(!evidence_shows_missing(&evidence, conf.parked.queue));
+    intake("classic", "{}", "{}");
+    ck_assert(evidence_shows_missing(&evidence, conf.parked.queue));
+    ck_assert(!evidence_shows_missing(&evidence, conf.reports.queue));
+}
+END_TEST
+
+START_TEST(a_guess_has_the_known_arguments_only)
+{
+    static struct topology_guess guess;
+    struct settings s;
+    given(MANAGED, v4_2);
+    intake("classic", "{'x-team': 'blue', 'x-max-length': 5, 'x-single-active-consumer': false}",
+           "{'message-ttl': 7}");
+    ck_assert(evidence_settings(&evidence, conf.intake.queue, &s));
+    ck_assert(guess_of_settings(&s, &guess) && guess.is_untyped);
+    ck_assert_uint_eq(guess.shape.n_extra, 3);
+    ck_assert_str_eq(shape_find(&guess.shape, "x-queue-type")->text, "classic");
+    ck_assert_int_eq(shape_find(&guess.shape, "x-max-length")->number, 5);
+    ck_assert_int_eq(shape_find(&guess.shape, "x-single-active-consumer")->number, 0);
+    s.type = TOPOLOGY_STREAM;
+    ck_assert(!guess_of_settings(&s, &guess));
+    settings_fini(&s);
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {each_obstacle_is_a_finding_with_its_fix,
@@ -332,6 +419,10 @@ Suite *suite(void)
                                   each_rule_is_kept_limited_or_left_to_rabbitmq,
                                   a_gap_that_a_policy_may_close_is_not_checked,
                                   a_silent_api_is_asked_once,
+                                  statistics_are_asked_for_only_if_the_policies_need_them,
+                                  the_policy_in_the_statistics_yields_to_the_current_one,
+                                  a_404_means_missing_only_beside_a_visible_intake,
+                                  a_guess_has_the_known_arguments_only,
                                   NULL};
     return suite_of("judge", tests);
 }
