@@ -79,11 +79,14 @@ static int park_too_large(struct embedded *b, struct delivery *d)
     return embedded_park(b, d, why, DELIVERY_ACK) ? 0 : ERR_NOMEM;
 }
 
+/* broker.ttl does not start over when a job comes back from a worker. */
 static int64_t time_to_live(const struct embedded *b, const struct delivery *d, mono_t now)
 {
     mono_t left = delivery_lives_for(d, now), broker_ttl = b->context.conf->broker.ttl;
+    if (broker_ttl > 0 && d->returns > 0)
+        broker_ttl = mono_max(broker_ttl - (now - d->received_at), 1);
     if (left == MONO_NEVER)
-        return HB_TTL_DEFAULT;
+        return broker_ttl;
     left = mono_add(left - delivery_waited_before(d, now, clock_unix_ms()), EXPIRY_MARGIN);
     return broker_ttl > 0 && !delivery_has_expiration(d) ? mono_min(left, broker_ttl) : left;
 }

@@ -132,6 +132,15 @@ def a_job_that_ends_its_workers_gets_the_deliveries_that_the_limit_allows(stage)
 
 
 @proxied(CLASSIC)
+def broker_ttl_parks_a_job_that_keeps_coming_back(stage):
+    stage.declare()
+    stage.start({"broker.ttl": "300ms"})
+    worker = stage.worker()
+    stage.publish(["poison"])
+    wait_until(lambda: worker.poll() and worker.take().requeue() or stage.ready(stage.parked) == 1, what="a parked job")
+
+
+@proxied(CLASSIC)
 def a_parked_job_names_its_kind(stage):
     stage.declare()
     stage.start({"broker.max_attempts": 1})
