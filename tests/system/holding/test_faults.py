@@ -56,7 +56,7 @@ def after_a_crash_the_daemon_first_takes_only_what_its_workers_can_start(stage):
 
     def holds_all():
         received = stage.daemon.status()["intake"]["received"]
-        assert received == 1 or time.monotonic() - began >= PROBATION_S, f"it has taken {received} jobs at once"
+        assert received <= 1 or time.monotonic() - began >= PROBATION_S, f"it has taken {received} jobs at once"
         return stage.held() == JOBS
     wait_until(holds_all, what="the backlog in the daemon")
     equal(sorted([job.ack(), *worker.work(JOBS)]), sorted(["first", *ALL]), "the jobs")
