@@ -11,7 +11,7 @@
  *   queue_methods.c   declare, purge and delete
  *   declarations.c    what a declaration says      workers.c    what RabbitMQ counts as consumers
  *   passed.c          RabbitMQ's own deliveries from a served intake
- *   permission.c      how long its verdict lasts
+ *   permission.c      how long its verdict lasts     arrival.c    the first worker of an idle service
  */
 #ifndef HARBINGER_IO_PROXY_CHAN_H
 #define HARBINGER_IO_PROXY_CHAN_H
@@ -144,6 +144,14 @@ struct chan_move {
     unsigned n_client_first;          /* those of the client's that were sent before the proxy's */
 };
 
+/* The state of arrival.c. */
+struct arrival {
+    struct proxy_queue *queue; /* for whose service the channel's frames wait; or NULL */
+    mono_t since;
+    mono_t expected_at; /* when the service last expected more jobs */
+    bool is_over;       /* the next request has waited already */
+};
+
 /* The state of passed.c: the delivery whose frames are coming from RabbitMQ. */
 struct passing {
     enum { PASSING_NONE, PASSING_HEADER, PASSING_BODY, PASSING_REJECTED } stage;
@@ -195,6 +203,7 @@ struct chan {
     const struct proxy_consumer *unannounced; /* trial.c: its consume-ok is held back; or NULL */
     struct barrier barrier;
     struct chan_move move;
+    struct arrival arrival;
     struct passing passing;
 
     /* evict.c */

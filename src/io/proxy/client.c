@@ -2,6 +2,7 @@
 #include "base/err.h"
 #include "io/amqp/codec.h"
 #include "io/amqp/header.h"
+#include "io/proxy/arrival.h"
 #include "io/proxy/chan.h"
 #include "io/proxy/frames.h"
 #include "io/proxy/local.h"
@@ -256,6 +257,11 @@ static int on_consume(struct call *c)
     if (c->s->n_consumers >= c->s->context->options.max_consumers)
         return ERR_INVALID;
     bool is_local = is_movable && is_served(c, named);
+    int r = is_local && !permission_covers_consume(c->ch, named.use)
+                ? arrival_wait(c, named.use->queue)
+                : FORWARD;
+    if (r != FORWARD)
+        return r;
     if (reuses_tag(c->ch, tag, is_local))
         return refuse_tag(c->s, tag);
     if (is_local && local_is_excluded(named.use->queue, (request.bits & CONSUME_EXCLUSIVE) != 0))
@@ -307,8 +313,12 @@ static int on_get(struct call *c)
         return ERR_NOMEM;
     struct proxy_queue *q = named.use != NULL ? named.use->queue : NULL;
     bool is_ours = is_served(c, named);
+    bool is_covered = is_ours && permission_covers_get(c->ch, named.use);
+    int r = is_ours && !is_covered ? arrival_wait(c, q) : FORWARD;
+    if (r != FORWARD)
+        return r;
     workers_count_get(named);
-    if (is_ours && permission_covers_get(c->ch, named.use))
+    if (is_covered)
         return local_get(c->ch, q, no_ack);
     struct awaited a = {.reply = REPLY_GET,
                         .queue = q,

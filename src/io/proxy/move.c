@@ -1,6 +1,7 @@
 #include "io/proxy/move.h"
 
 #include "base/err.h"
+#include "io/proxy/arrival.h"
 #include "io/proxy/defer.h"
 #include "io/proxy/frames.h"
 #include "io/proxy/local.h"
@@ -150,6 +151,7 @@ static void send_cancels(struct chan *ch)
 
 static void stop_deferring(struct chan *ch)
 {
+    arrival_end(ch);
     if (ch->move.defers || ch->move.defers_for_trial)
         defer_end(ch->session);
     ch->move.defers = ch->move.defers_for_trial = false;
@@ -221,6 +223,7 @@ static mono_t step(struct chan *ch)
         return w->now + RETRY_AFTER;
     mono_t next = pass_consumers(ch);
     next = mono_min(next, trial_step(ch));
+    next = mono_min(next, arrival_step(ch));
     return mono_min(next, take_consumers(ch));
 }
 

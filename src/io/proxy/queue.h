@@ -48,7 +48,8 @@ struct proxy_queue {
 
     struct list consumers; /* proxy_consumer.of_queue */
     unsigned n_local,
-        n_exclusive; /* local consumers that are not cancelled; the exclusive ones among them */
+        n_exclusive;     /* local consumers that are not cancelled; the exclusive ones among them */
+    unsigned n_arriving; /* channels that wait for the service (arrival.h) */
     uint32_t n_elsewhere; /* the intake's other consumers at RabbitMQ, as of the last declaration */
 
     /* workers.c */

@@ -168,7 +168,7 @@ bool workers_is_busy(const struct session *s)
 struct proxy_workers proxy_queue_workers(const struct proxy_queue *q)
 {
     bool is_quorum = proxy_intake_needs_care(proxy_queue_describe(q));
-    struct proxy_workers w = {.local = q->n_local,
+    struct proxy_workers w = {.local = q->n_local + q->n_arriving,
                               .counted = is_quorum ? q->n_open_gets : 0,
                               .passed_jobs =
                                   q->n_passed_jobs + (q->context->shut ? q->n_settling_uses : 0),

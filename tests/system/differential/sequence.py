@@ -304,10 +304,6 @@ class Sequence:
         weights = {self.publish: 14, self.publish_expiring: 6, self.publish_in_transaction: 4, self.consume: 9,
                    self.cancel: 4, self.get: 5, self.ack: 22, self.drop: 7, self.requeue: 10, self.commit: 12,
                    self.rollback: 3, self.recover: 2, self.leave: 4, self.purge: 1, self.declare: 2}
-        # While Harbinger is idle, a consumer's first job comes from RabbitMQ, and returns by another way than the held ones.
-        self.consume(self.workers[0])
-        self.cancel(self.workers[0])
-        self._rest()
         while steps > 0:
             operation = self.random.choices(list(weights), list(weights.values()))[0]
             if operation(self.random.choice(self.workers)):

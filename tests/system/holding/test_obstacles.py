@@ -47,11 +47,9 @@ def a_worker_that_comes_after_a_foreign_consumer_is_passed_before_any_job_is_hel
     foreign = stage.worker(uri=harness.AMQP)
     stage.publish(range(JOBS))
     foreign.take()
-    worker = stage.worker()
-    worker.take()  # the job of its trial, which RabbitMQ does not count against the prefetch of the passed consumer
-    worker.take()
+    stage.worker().take()
     wait_state(stage, "passing", "foreign")
-    equal((stage.daemon.status()["intake"]["received"], stage.ready()), (0, JOBS - 3), "jobs taken, and jobs that are ready")
+    equal((stage.daemon.status()["intake"]["received"], stage.ready()), (0, JOBS - 2), "jobs taken, and jobs that are ready")
 
 
 @proxied(CLASSIC)

@@ -237,6 +237,25 @@ START_TEST(of_two_exclusive_consumers_on_trial_only_the_first_is_admitted)
 }
 END_TEST
 
+/* The service fills its window, or finds an obstacle, or takes too long. */
+START_TEST(the_first_worker_waits_for_an_idle_service)
+{
+    begin(0);
+    talk.wakes = true;
+    consume("c", 0);
+    pass_time(MONO_S);
+    UPSTREAM_GETS("");
+    ck_assert_uint_eq(proxy_queue_workers(talk.queue).local, 1);
+    talk.wakes = _i > 0;
+    talk.intake.passes = _i == 1;
+    pass_time(_i == 2 ? MONO_S : 4 * MONO_MS);
+    ck_assert_int_eq(proxy_world_resume(&talk), 0);
+    UPSTREAM_GETS(_i == 1 ? "consume 0 intake" : TRIAL);
+    ck_assert_uint_eq(proxy_queue_workers(talk.queue).local, 0);
+    talk_finish();
+}
+END_TEST
+
 /* ---- basic.get ---- */
 
 START_TEST(a_verdict_ends_after_an_idle_second_or_ten_busy_ones)
@@ -352,6 +371,7 @@ Suite *suite(void)
                         0, 2);
     tcase_add_loop_test(tc, a_trial_is_never_the_last_consumer_to_leave, 0, 2);
     tcase_add_loop_test(tc, a_newer_rabbitmq_judges_the_consumer_by_its_new_secret, 0, 2);
+    tcase_add_loop_test(tc, the_first_worker_waits_for_an_idle_service, 0, 3);
     suite_add_tcase(s, tc);
     return s;
 }
