@@ -301,7 +301,8 @@ void parking_put(struct parking *p, struct parking_job *job, const char *why)
 {
     free(job->why);
     job->why = strdup(why);
-    delivery_set_aside(job->delivery); /* the parked queue may have to be mended first */
+    if (job->delivery->channel != NULL)
+        delivery_set_aside(job->delivery); /* the parked queue may have to be mended first */
     put(&p->waiting, job);
     pump(p);
 }

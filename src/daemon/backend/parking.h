@@ -29,9 +29,9 @@ struct parking;
 /* One message on its way; the owner embeds it. Zeroed, with `lane` made by list_init, it is nowhere.
  */
 struct parking_job {
-    struct list lane; /* the rest is read when it is sent */
-    struct delivery *delivery;
-    struct text id, key; /* for its headers; empty: none */
+    struct list lane;          /* the rest is read when it is sent */
+    struct delivery *delivery; /* it has no channel if the intake has not received it */
+    struct text id, key;       /* for its headers; empty: none */
     const char *level_reason;
     unsigned level;
     char *why;         /* parking's; freed by parking_forget */
