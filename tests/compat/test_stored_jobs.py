@@ -54,10 +54,11 @@ def a_copy_in_the_default_exchange_keeps_its_route_only_if_it_is_signed():
     """Release 0.2.0 did not sign its copies."""
     signed = json.loads((pathlib.Path(__file__).parent / "copy-2" / "signed.json").read_text(encoding="utf-8"))
     headers = {name: value for name, value in signed["properties"]["headers"].items() if name != "x-harbinger-copy-version"}
+    unsigned = {**signed, "properties": {"headers": headers}}
     with topology.empty() as channel:
         channel.queue_declare(INTAKE, durable=True)
         with product.running_daemon(product.listeners("harbinger")) as daemon:
-            for message, route in ((signed, ("harbinger.jobs", "mail.send")), ({**signed, "properties": {"headers": headers}}, ("", INTAKE))):
+            for message, route in (signed, ("harbinger.jobs", "mail.send")), (unsigned, ("", INTAKE)):
                 topology.publish(channel, message)
                 with online.connect_worker(daemon) as connection:
                     worker = connection.channel()

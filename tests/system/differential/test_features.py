@@ -116,7 +116,15 @@ def length_limits_are_exact_without_a_worker():
         scene.note("accepted", scene.publish(8, size=100))
         depth = scene.note("counts", scene.counts())[0]
         scene.receive(scene.dead, 0 if scene.arguments.get("x-overflow") == "reject-publish" else 8 - depth)
-        scene.work(scene.worker("worker", 1), depth)
+        worker = scene.worker("worker", 1)
+        if "x-max-length-bytes" not in scene.arguments or not documented("length limits"):
+            return scene.work(worker, depth)
+        bodies = []  # Harbinger may hold fewer than all, and the worker's trial then gets one from behind them
+        for _ in range(depth):
+            job = scene.take(worker)[0]
+            scene.ack(worker, job)
+            bodies.append(job.body)
+        return scene.note("the jobs", sorted(bodies))
     compare(scenario, {**CLASSIC, "x-max-length": 3})
     compare(scenario, {**CLASSIC, "x-max-length-bytes": 350, "x-overflow": "reject-publish"})
     compare(scenario, {**CLASSIC, "x-max-length": 3, "x-overflow": "reject-publish-dlx"})

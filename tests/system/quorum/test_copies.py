@@ -62,7 +62,7 @@ def without_permission_for_the_exchange_a_rejected_copy_is_parked():
         scene.wear(2)
         daemon = scene.daemon(settings=OWN_COUNT, uri=scene.user("sidecar", *RELEASE_PERMISSIONS))
         worker, (method, properties, _) = _take_a_copy(scene, daemon)
-        equal((method.exchange, method.routing_key, properties.user_id), ("events", "order.paid", None), "the address and the user")
+        equal((method.exchange, method.routing_key, properties.user_id), ("events", "order.paid", None), "the route and the user")
         worker.channel.basic_reject(method.delivery_tag, requeue=False)
         wait_until(lambda: scene.ready(PARKED) == 1, what="a parked job")
         equal(harness.get_all(scene.channel, PARKED)[0][1].headers["x-harbinger-routing-key"], "order.paid", "its routing key")

@@ -64,7 +64,7 @@ def _channels():
 
 
 def _wait_until_hibernating(others):
-    """Waits for the channel that is not among the others. It forgets its permissions then, after a second or more without work."""
+    """Waits for the channel that is not among the others. It forgets its permissions then."""
     question = (f"[process_info(P, [current_function, current_stacktrace]) || P <- rabbit_channel:list_local(), "
                 f"not lists:member(pid_to_list(P), {others})].")
     wait_until(lambda: "hibernate" in harness.evaluate(question), what=lambda: f"an idle channel: {harness.evaluate(question)}")
@@ -114,7 +114,8 @@ def a_worker_needs_no_second_channel_and_causes_no_error(stage):
     harness.ctl("set_user_limits", "thrifty", '{"max-channels": 1}')
     equal(stage.worker(uri=uri).work(1), ["job"], "the job")
     logs = pathlib.Path(os.environ["HARBINGER_TEST_NODE_DIR"]).glob("log/*.log")
-    equal([line for log in logs for line in log.read_text().splitlines() if "[error]" in line and "thrifty" in line], [], "errors")
+    lines = [line for log in logs for line in log.read_text(errors="replace").splitlines()]
+    equal([line for line in lines if "[error]" in line and "thrifty" in line], [], "errors")
 
 
 @everywhere(CLASSIC)
