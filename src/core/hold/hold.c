@@ -340,7 +340,7 @@ static void ask(const struct step *s, struct hold_decision *d)
         headcount_ask(&h->count, sum(own_consumers(s), s->peers.consumers), s->now);
         contact_ask(s);
         h->was_watched = false;
-    } else if (pause < ASK_USUALLY) {
+    } else if (pause < ASK_USUALLY || f->intake.waiting > 0) {
         d->next = mono_min(d->next, h->count.asked_at + pause);
     }
 }
