@@ -300,8 +300,8 @@ void intake_on_answer(struct world *w, const struct event *e)
     i->answer = (struct hold_answer){.is_new = true, .ready = e->a, .consumers = e->b};
     i->was_alone = e->b <= i->connection.n_known || e->host->hold.count.excess_since == 0;
     for (unsigned peer = 0; peer < w->n_replicas; peer++)
-        i->was_alone = i->was_alone &&
-                       (e->host->heard[peer].at == 0 || e->host->heard[peer].stance.consumers == 0);
+        i->was_alone = i->was_alone && (e->host->heard[peer].stance.consumers == 0 ||
+                                        w->now - e->host->heard[peer].at >= FORGETS_AFTER);
     replica_step_at(w, e->host, w->now);
 }
 

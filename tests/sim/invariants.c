@@ -318,7 +318,8 @@ static void check_expiry(struct world *w)
  *
  * - The other replica is of version 0.2.0 or has given the queue up, or one of the two has just been out of touch.
  * - A job that waits at another replica for 5 s while a worker here has room is a cause. So is the last message of one
- *   that has ended.
+ *   that has ended, is cut off, or is parted from the queue.
+ * - An answer that a freeze or a cut link has delayed tells of the consumers that were there before.
  */
 bool is_stranger(const struct world *w, const struct subscription *s, const struct replica *asker)
 {
@@ -337,14 +338,16 @@ void check_step(struct world *w, struct replica *r, const struct hold *before)
         w->on[FAULT_FREEZE] || is_cut_off(w, r))
         r->hindered_at = w->now;
     FOR_EACH_REPLICA (other, w)
-        if (other != r && (other->is_running ? other->intake.n[HELD_WAITING] > 0
-                                             : is_recent(w, other->troubled_at, MONO_S)))
+        if (other != r &&
+            (other->is_running ? other->intake.n[HELD_WAITING] > 0 || is_unheard(other)
+                               : is_recent(w, other->troubled_at, MONO_S)))
             r->hindered_at = w->now;
     if (before->setback != HOLD_STALL && r->hold.setback == HOLD_STALL &&
         !is_recent(w, r->hindered_at, 6 * MONO_S))
         world_fail(w, INVARIANT_RECOGNISED, "replica %d sees a stall", NUMBER(w, replicas, r));
     if (before->count.foreign == 0 && r->hold.count.foreign > 0 && !r->is_old &&
-        !is_recent(w, r->stranger_at, 2 * MONO_S) && !is_recent(w, r->frozen_until, MONO_S))
+        !is_recent(w, r->stranger_at, 2 * MONO_S) &&
+        !is_recent(w, mono_max(r->frozen_until, r->cut_until), MONO_S))
         world_fail(w, INVARIANT_RECOGNISED, "replica %d sees a foreign consumer",
                    NUMBER(w, replicas, r));
 }
@@ -378,6 +381,7 @@ void check_stranding(struct world *w, const struct delivery *d)
     const struct replica *r = d->subscription->connection->replica;
     if (d->tag == d && d->state == HELD_WAITING && !d->was_started &&
         !is_recent(w, d->subscription->cancelled_at, 4 * MONO_S) && !d->is_pinned &&
+        !d->subscription->lacked_copies &&
         !(r->on[FAULT_COPIES] && r->pinned_at >= d->subscription->cancelled_at) &&
         !is_recent(w, r->allowed_at, 4 * MONO_S) &&
         d->subscription->cancelled_at > r->hold.joining_since + 50 * MONO_MS &&

@@ -220,6 +220,8 @@ void rabbit_on_cancel(struct world *w, const struct event *e)
     bool was_active = s->is_active;
     s->is_active = false;
     s->cancelled_at = q->used_at = w->now;
+    s->lacked_copies =
+        c->replica != NULL && c->replica->on[FAULT_PIN] && c->replica->on[FAULT_COPIES];
     for (unsigned i = q->n_unacked; q->is_quorum && i-- > 0;)
         if (q->unacked[i]->subscription == s && !q->unacked[i]->has_arrived && world_chance(w, 50))
             requeue(w, q->unacked[i]);

@@ -1,10 +1,9 @@
 /* A model of daemon/steering.c and of the daemon around it. Only hold_step is the real thing. */
 #include "sim/rabbit.h"
 
-#define TICK          (1 * MONO_S)
-#define TELLS_EVERY   (250 * MONO_MS)
-#define FORGETS_AFTER (5 * MONO_S) /* a silent replica */
-#define STOPS_WITHIN  (10 * MONO_S)
+#define TICK         (1 * MONO_S)
+#define TELLS_EVERY  (250 * MONO_MS)
+#define STOPS_WITHIN (10 * MONO_S)
 
 /* ---- the other replicas ---- */
 

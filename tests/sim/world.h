@@ -28,7 +28,8 @@ enum {
     MAX_EVENTS = 500000,
 };
 
-#define START (1 * MONO_S)
+#define START         (1 * MONO_S)
+#define FORGETS_AFTER (5 * MONO_S) /* a silent replica */
 
 struct world;
 
@@ -90,6 +91,7 @@ struct subscription {
     bool is_active;
     uint32_t n_unacked;
     mono_t cancelled_at;
+    bool lacked_copies; /* when it was cancelled, worn jobs could not be copied */
     /* at the client */
     bool is_confirmed, is_cancelling, has_ended;
     uint32_t n_unsettled;
