@@ -52,6 +52,12 @@ static mono_t now_of(void *ctx)
 
 /* ---- the service ---- */
 
+/* A trial ends only when the service has subscribed to the intake. */
+static void describe(void *ctx, struct proxy_intake *out)
+{
+    out->own_consumers = (struct subscriptions_count){1, 1};
+}
+
 static int pull(void *ctx, uint64_t consumer, struct proxy_delivery *out)
 {
     static const char props[] = {0x10, 0, 2}; /* delivery mode 2 */
@@ -287,6 +293,7 @@ static int make(struct program *p, int argc, char **argv, struct err *e)
         .vhost = vhost != NULL ? vhost : "/",
         .work = option(argc, argv, "work"),
         .intake = option(argc, argv, "intake"),
+        .describe = describe,
         .pull = pull,
         .settle = settle,
         .touched = touched,

@@ -411,7 +411,6 @@ def the_intake_may_be_the_workers_own_queue():
         ch = c.channel()
         ch.queue_declare(QUEUE, durable=True)
         ch.queue_declare("proxy.intake", durable=True)
-        ch.basic_publish("", "proxy.intake", b"99:not for workers")
         got = []
         ch.basic_qos(prefetch_count=1)
         tag = ch.basic_consume("proxy.intake", lambda *a: got.append(number(a[3])))
