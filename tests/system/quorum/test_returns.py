@@ -102,9 +102,9 @@ def bursts_of_large_jobs_after_small_ones_lose_nothing():
 def a_replica_that_is_full_after_a_lost_connection_returns_nothing_in_a_loop():
     settings = {"intake.window_bytes": "256KiB", **HOLD_ALL}
     with Scene() as scene, Proxy(harness.amqp_port()) as proxy:
-        scene.publish(100, size=10_000)
         first = scene.daemon(settings={**settings, "proxy.upstream": f"127.0.0.1:{harness.amqp_port()}"}, uri=proxy.uri())
         busy = scene.worker(first)
+        scene.publish(100, size=10_000)  # only now, or the trial of the worker would get a job from behind the window
         long_job = busy.take()
         wait_calm(first)
         proxy("refuse on")
