@@ -92,7 +92,7 @@ static int64_t time_to_live(const struct embedded *b, const struct delivery *d, 
 }
 
 /* Shadow mode keeps the queue's order, whatever work.respect_priority says. */
-static uint8_t rank_of(const struct embedded *b, const struct job *job)
+static uint8_t priority_rank_of(const struct embedded *b, const struct job *job)
 {
     const struct backend_context *c = &b->context;
     if (c->conf->work.respect_priority != CONF_RESPECT_AUTO && c->conf->mode != CONF_MODE_SHADOW)
@@ -103,6 +103,14 @@ static uint8_t rank_of(const struct embedded *b, const struct job *job)
     return queue_priority_rank(p, job->has_priority ? job->priority : -1);
 }
 
+/* In shadow mode, a returned job is first by its old place. */
+static uint8_t rank_of(const struct embedded *b, const struct delivery *d, const struct job *job)
+{
+    uint8_t rank = priority_rank_of(b, job);
+    bool goes_first = delivery_goes_first(d) && b->context.conf->mode != CONF_MODE_SHADOW;
+    return goes_first && rank < UINT8_MAX ? rank + 1 : rank;
+}
+
 static int submit(struct backend *backend, struct delivery *d, const struct job *job, mono_t now)
 {
     struct embedded *b = embedded_of(backend);
@@ -110,7 +118,7 @@ static int submit(struct backend *backend, struct delivery *d, const struct job 
         .job = job,
         .owner = d,
         .ttl_ns = time_to_live(b, d, now),
-        .rank = rank_of(b, job),
+        .rank = rank_of(b, d, job),
         .waited_for = d->queued_at != 0 && d->queued_at < now ? now - d->queued_at : 0};
     if (b->draining)
         return BACKEND_FULL;

@@ -82,6 +82,9 @@ void delivery_settle(struct delivery *d, enum delivery_outcome how);
 /* Passes a worker's requeue on to RabbitMQ, which then decides whether the job comes again. The job has no owner. */
 void delivery_return(struct delivery *d, bool by_nack);
 
+/* Whether workers have used so many of the job's deliveries that it should not wait here, where a crash would cost it another. */
+bool delivery_goes_first(const struct delivery *d);
+
 /* What workers have used of the job's attempts. A copy carries this number. */
 static inline uint16_t delivery_attempts(const struct delivery *d)
 {

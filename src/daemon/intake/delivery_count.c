@@ -17,6 +17,7 @@
 enum { ASSUMED_LIMIT = 3 };
 
 #define STEADY_AFTER (1 * MONO_S)
+#define KNOCK_FIRST  (10 * MONO_MS) /* any deferral makes the copier look at the node */
 #define DEFER_FOR    (500 * MONO_MS)
 
 static int returns_left(const struct intake *i, const struct delivery *d)
@@ -33,6 +34,11 @@ static bool is_worn(const struct intake *i, const struct delivery *d)
 bool intake_needs_copy(const struct intake *i, const struct delivery *d)
 {
     return d->delivery_count > d->charged && is_worn(i, d);
+}
+
+bool delivery_goes_first(const struct delivery *d)
+{
+    return d->charged > 0 && is_worn(intake_of(d), d) && !intake_of(d)->queue.returns_last;
 }
 
 bool intake_must_take(const struct intake *i, const struct delivery *d)
@@ -127,7 +133,7 @@ void delivery_give_away(struct delivery *d)
 {
     struct intake *i = intake_of(d);
     if (d->delivery_count == 0 || !i->queue.may_count || !intake_can_copy(i)) {
-        delivery_give_back(d);
+        intake_give_back(d, clock_now() + KNOCK_FIRST);
         return;
     }
     i->copy_from = clock_now() + DEFER_FOR;

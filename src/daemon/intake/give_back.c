@@ -37,7 +37,7 @@ static bool is_worth_a_copy(const struct intake *i, const struct delivery *d)
            (i->order.copies_failed && d->failed_here);
 }
 
-void delivery_give_back(struct delivery *d)
+void intake_give_back(struct delivery *d, mono_t not_before)
 {
     struct intake *i = intake_of(d);
     if (i->options.origin != NULL && intake_can_copy(i)) {
@@ -45,10 +45,15 @@ void delivery_give_back(struct delivery *d)
     } else if (i->options.origin == NULL && is_worth_a_copy(i, d) && has_returner(i)) {
         d->copying = true;
         copier_set_ttl(i->returner, i->queue.ttl_ms);
-        copier_put(i->returner, d, 0);
+        copier_put(i->returner, d, not_before);
     } else {
         delivery_settle(d, DELIVERY_REQUEUE);
     }
+}
+
+void delivery_give_back(struct delivery *d)
+{
+    intake_give_back(d, 0);
 }
 
 /* A job that is close to its delivery limit and cannot be copied rejoins the list. So the loop counts the jobs instead of

@@ -149,6 +149,8 @@ void intake_tell_if_idle(struct intake *i);
 
 /* give_back.c */
 
+/* As delivery_give_back. `not_before` is as in copier_put. */
+void intake_give_back(struct delivery *d, mono_t not_before);
 void intake_give_back_waiting(struct intake *i);
 /* Call it once a second. */
 void intake_give_back_look(struct intake *i);

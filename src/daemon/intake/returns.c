@@ -99,10 +99,12 @@ static bool drop_assumption(void *ctx, void *owner, mono_t since)
 }
 
 /* Nothing shows who has returned this job. A few such jobs come from the workers of another replica, and their counts must
- * stand, or a poison job would never end. More than the workers here can have at once are the backlog of a lost replica. */
+ * stand, or a poison job would never end. More than the workers here can have at once are the backlog of a lost replica, and
+ * so is what comes right after a loss of our own. */
 static void assume(struct intake *i, struct delivery *d, mono_t now)
 {
-    bool is_flood = i->flooded_at != 0 && now - i->flooded_at < FLOOD_LASTS;
+    mono_t began = mono_max(i->flooded_at, d->channel->up_at);
+    bool is_flood = began != 0 && now - began < FLOOD_LASTS;
     if (!is_flood && (i->n_assumed == 0 || i->n_assumed < i->order.worker_slots)) {
         d->is_assumed = true;
         i->n_assumed++;

@@ -181,12 +181,6 @@ static int pull(void *ctx, uint64_t consumer, struct proxy_delivery *out)
     return r;
 }
 
-/* A stop disconnects the workers. */
-static bool is_own_return(const struct serve_amqp *w, const struct proxy_settlement *s)
-{
-    return s->is_unsent || (w->listeners->stopping && s->outcome != PROXY_FAIL);
-}
-
 /* A lost or closed channel becomes basic.reject, because RabbitMQ 4.3 counts both and does not count a nack. */
 static int pass_on(const struct serve_amqp *w, const struct proxy_settlement *s,
                    const struct hb_settlement *h, struct delivery *d)
@@ -206,9 +200,9 @@ static int settle_at_broker(const struct serve_amqp *w, const struct proxy_settl
     bool comes_back = s->outcome != PROXY_ACK && s->outcome != PROXY_DISCARD;
     struct delivery *d = comes_back ? broker_owner_of(broker_of(w), &h) : NULL;
     if (d != NULL && !w->source->retries_here(w->source->ctx, d))
-        return is_own_return(w, s) ? hb_broker_return(broker_of(w), &h, clock_now())
-                                   : pass_on(w, s, &h, d);
-    if (d != NULL && !is_own_return(w, s))
+        return s->is_blameless ? hb_broker_return(broker_of(w), &h, clock_now())
+                               : pass_on(w, s, &h, d);
+    if (d != NULL && !s->is_blameless)
         d->returns += d->returns < UINT16_MAX;
     switch (s->outcome) {
     case PROXY_ACK: return hb_broker_ack(broker_of(w), &h, clock_now());

@@ -196,7 +196,7 @@ static void settle_unasked(struct proxy_queue *q, uint64_t number, const struct 
                                  .token = d->token,
                                  .outcome = outcome,
                                  .duration_ms = -1,
-                                 .is_unsent = outcome == PROXY_PUT_BACK};
+                                 .is_blameless = outcome == PROXY_PUT_BACK};
     QUEUE_COUNT(q, settled[outcome], 1);
     if (q->service.settle(q->service.ctx, &s) != HB_BROKER_OK)
         QUEUE_COUNT(q, stale, 1);

@@ -70,7 +70,8 @@ struct proxy_settlement {
     enum proxy_outcome outcome;
     double duration_ms; /* of the handler, be it that it failed; negative: not known */
     bool by_nack; /* the worker sent basic.nack, which RabbitMQ 4.3 does not count as a delivery */
-    bool is_unsent; /* memory was short, so the worker has never had it */
+    bool
+        is_blameless; /* the proxy or RabbitMQ has taken it from the worker, or it was never sent */
 };
 
 /* What the service knows about the intake now. */

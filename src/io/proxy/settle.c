@@ -108,8 +108,15 @@ static void make_way(struct chan *ch, struct proxy_consumer *c)
     chan_wake(ch);
 }
 
-static void settle_now(struct chan *ch, const struct barrier_held *h)
+/* When a node closes its connections, the daemon's own are next, and that costs the job a delivery already. */
+static bool is_blameless(const struct session *s, enum proxy_outcome outcome)
 {
+    return outcome == PROXY_PUT_BACK && (s->forced || session_state(s) == SESSION_ENDED);
+}
+
+static void settle_now(struct chan *ch, struct barrier_held *h)
+{
+    h->settlement.is_blameless = is_blameless(ch->session, h->settlement.outcome);
     struct proxy_queue *q = h->queue;
     proxy_queue_touch(q);
     QUEUE_COUNT(q, settled[h->settlement.outcome], 1);
