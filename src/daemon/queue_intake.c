@@ -98,8 +98,8 @@ void queue_describe_to_intake(struct queue *q)
         .limit = facts->delivery_limit > 0 ? (uint64_t)facts->delivery_limit : 0,
         .judges = queue_can_hold(q) && conf_forwards_retries(q->options.conf),
         .ignores_nacks = server_version_at_least(version, 4, 3),
-        .returns_last =
-            facts->type == TOPOLOGY_QUORUM && version.major < 4 && !facts->has_delivery_limit,
+        .returns_last = facts->type == TOPOLOGY_QUORUM && version.major < 4 &&
+                        !facts->has_delivery_limit && q->options.conf->mode != CONF_MODE_SHADOW,
         .auto_delete =
             facts->auto_delete && !queue_can_hold(q), /* core/hold keeps a subscription itself */
         .single_active = facts->single_active,

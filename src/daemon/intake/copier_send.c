@@ -27,7 +27,7 @@ static int publish_copy(struct copier *r, struct delivery *d, bool bare, mono_t 
     int64_t now_ms = clock_unix_ms();
     struct copy_request request = {
         .history = {.received_ms = now_ms - (now - d->received_at) / MONO_MS,
-                    .failures = delivery_attempts(d),
+                    .failures = d->is_assumed ? d->failures : delivery_attempts(d),
                     .generation = copy_next_generation(d->generation),
                     .is_fresh = delivery_is_unseen(d),
                     .is_rejected = d->rejected},

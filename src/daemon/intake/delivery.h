@@ -85,7 +85,7 @@ void delivery_return(struct delivery *d, bool by_nack);
 /* Whether workers have used so many of the job's deliveries that it should not wait here, where a crash would cost it another. */
 bool delivery_goes_first(const struct delivery *d);
 
-/* What workers have used of the job's attempts. A copy carries this number. */
+/* What workers have used of the job's attempts. A copy carries this number, unless it is a guess. */
 static inline uint16_t delivery_attempts(const struct delivery *d)
 {
     return d->failures > d->charged ? d->failures : d->charged;

@@ -168,7 +168,7 @@ bool intake_spare_return(struct delivery *d)
     struct intake *i = intake_of(d);
     bool worn = is_worn(i, d);
     if (d->awaits_redelivery || delivery_is_stale(d) ||
-        !(worn || ((d->failed_here || d->charged > 0) && i->queue.may_count)))
+        !(worn || (d->failed_here && i->queue.may_count)))
         return false;
     if (intake_can_copy(i))
         intake_copy(d);

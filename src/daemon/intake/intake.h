@@ -87,7 +87,7 @@ struct intake_queue {
     uint64_t limit;     /* the value of x-delivery-limit, if has_limit */
     bool judges;        /* AMQP workers' requeues are passed on to it */
     bool ignores_nacks; /* from RabbitMQ 4.3 on, a nack does not count as a delivery */
-    bool returns_last;  /* a requeued message joins its tail */
+    bool returns_last;  /* a requeued job goes to the tail, as on RabbitMQ 3 without a limit */
     bool auto_delete;   /* it would be deleted with our last subscription */
     bool single_active; /* only its oldest consumer gets messages */
     bool shared;        /* it has other consumers */

@@ -57,7 +57,7 @@ struct intake {
     uint32_t n_expected; /* of the returned jobs, those that should be back by expected_until */
     mono_t expected_until;
     uint32_t n_assumed; /* deliveries with is_assumed */
-    mono_t flooded_at;  /* the latest time that there were too many of them */
+    bool is_flooded;    /* counted jobs come from a loss, so nothing is assumed */
 
     /* spilled.c */
     struct list homebound; /* struct delivery: ended here, and not yet taken by the copier */

@@ -156,7 +156,7 @@ void intake_on_down(void *ctx, const struct loss *why)
     struct intake_channel *c = ctx;
     struct intake *i = c->intake;
     i->stats.downs++;
-    c->lost = true;
+    c->lost = i->is_flooded = true;
     if (intake_keeps(i)) {
         intake_keep_all(c, why);
     } else {

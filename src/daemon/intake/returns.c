@@ -14,7 +14,6 @@ enum { BUCKETS = 256, MOST_REMEMBERED = 4096 };
 
 #define REMEMBER_FOR (60 * MONO_S) /* another replica may have the job meanwhile */
 #define BACK_WITHIN  (1 * MONO_S)
-#define FLOOD_LASTS  (1 * MONO_S)
 
 /* ---- on the way out ---- */
 
@@ -76,7 +75,7 @@ bool intake_owes_return(const struct delivery *arrival)
 {
     const struct intake_queue *q = &intake_of(arrival)->queue;
     return arrival->delivery_count < carried_count(arrival) && q->judges && q->may_count &&
-           !q->returns_last && !arrival->rejected && !arrival->misrouted &&
+           !arrival->rejected && !arrival->misrouted &&
            (!arrival->is_redelivery || arrival->delivery_count > 0);
 }
 
@@ -99,20 +98,18 @@ static bool drop_assumption(void *ctx, void *owner, mono_t since)
 }
 
 /* Nothing shows who has returned this job. A few such jobs come from the workers of another replica, and their counts must
- * stand, or a poison job would never end. More than the workers here can have at once are the backlog of a lost replica, and
- * so is what comes right after a loss of our own. */
-static void assume(struct intake *i, struct delivery *d, mono_t now)
+ * stand, or a poison job would never end. More than the workers here can have at once are a *flood*: the backlog of a lost
+ * replica. A loss of our own begins one too. It ends with a first delivery, because returned jobs come first. */
+static void assume(struct intake *i, struct delivery *d)
 {
-    mono_t began = mono_max(i->flooded_at, d->channel->up_at);
-    bool is_flood = began != 0 && now - began < FLOOD_LASTS;
-    if (!is_flood && (i->n_assumed == 0 || i->n_assumed < i->order.worker_slots)) {
+    if (!i->is_flooded && (i->n_assumed == 0 || i->n_assumed < i->order.worker_slots)) {
         d->is_assumed = true;
         i->n_assumed++;
         d->charged = d->delivery_count;
         d->returns = d->returns > d->charged ? d->returns : d->charged;
         return;
     }
-    i->flooded_at = now;
+    i->is_flooded = true;
     for (unsigned k = 0; k < i->n_channels && i->n_assumed > 0; k++)
         consumer_each(i->channels[k].consumer, drop_assumption, i);
 }
@@ -131,6 +128,7 @@ static void restore(struct intake *i, struct delivery *d, struct awaited *a)
 void intake_attribute(struct delivery *arrival)
 {
     struct intake *i = intake_of(arrival);
+    i->is_flooded = i->is_flooded && arrival->is_redelivery;
     if (!arrival->is_redelivery || !i->queue.judges)
         return;
     struct awaited *a = redelivery_find(&i->returned, arrival, NULL);
@@ -138,7 +136,7 @@ void intake_attribute(struct delivery *arrival)
     if (a != NULL)
         restore(i, arrival, a);
     else if (arrival->delivery_count > arrival->charged)
-        assume(i, arrival, clock_now());
+        assume(i, arrival);
 }
 
 /* ---- life cycle ---- */

@@ -179,6 +179,7 @@ def readyz_fails_while_the_proxy_cannot_reach_its_upstream(stage):
 @proxied(CLASSIC)
 def readyz_fails_while_workers_name_a_work_queue_that_is_lost(stage):
     stage.declare()
+    stage.direct.queue_declare(stage.parked, durable=True)
     stage.start()  # it creates the other queues
     stage.daemon.stop()
     stage.start({"amqp.topology": "check"})
