@@ -33,16 +33,25 @@ static bool counts_deliveries(struct text name)
            text_equal(name, text_of("x-acquired-count"));
 }
 
-static void add_header(struct digesting *d, const struct header *h)
+/* The order of the headers does not count. RabbitMQ 3 sorts them when it adds one, and a restored copy has CC elsewhere. */
+static void add_headers(struct digesting *d, const struct props *props)
 {
-    add(d, PROP_COUNT + 1u, h->name.p, h->name.n);
-    add(d, (uint64_t)(unsigned char)h->type << 8, h->value.p, h->value.n);
+    struct header h;
+    uint64_t sum[2] = {0};
+    for (size_t at = 0; props_header_next(props, &at, &h);) {
+        if (counts_deliveries(h.name))
+            continue;
+        struct digesting one = *d;
+        add(&one, PROP_COUNT + 1u, h.name.p, h.name.n);
+        add(&one, (uint64_t)(unsigned char)h.type << 8, h.value.p, h.value.n);
+        sum[0] += one.seed[0].k0;
+        sum[1] += one.seed[1].k0;
+    }
+    add(d, PROP_HEADERS, sum, sizeof sum);
 }
 
 static void add_props(struct digesting *d, const struct props *props)
 {
-    struct header h;
-    size_t at = 0;
     if (props->opaque)
         add(d, PROP_COUNT, props->raw, props->n_raw);
     for (unsigned which = 0; which < PROP_COUNT; which++) {
@@ -50,14 +59,7 @@ static void add_props(struct digesting *d, const struct props *props)
         if (which != PROP_HEADERS && field.p != NULL)
             add(d, which, field.p, field.n);
     }
-    while (props_header_next(props, &at, &h)) {
-        if (counts_deliveries(h.name))
-            continue;
-        if (!text_equal(h.name, text_of("CC")))
-            add_header(d, &h);
-    }
-    if (props_header(props, text_of("CC"), &h)) /* last, because a restored copy has it elsewhere */
-        add_header(d, &h);
+    add_headers(d, props);
 }
 
 static void digest_of(const struct redelivery_index *ix, const struct message *m, uint64_t out[2])

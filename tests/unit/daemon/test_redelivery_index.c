@@ -244,9 +244,32 @@ START_TEST(a_copy_is_not_taken_for_its_original)
 }
 END_TEST
 
+static struct message *with_headers(const char headers[8])
+{
+    char props[14] = {0x20, 0, 0, 0, 0, 8};
+    struct message_address address = {text_of(""), text_of("intake")};
+    memcpy(props + 6, headers, 8);
+    return message_new(offsetof(struct delivery, message), &address,
+                       (struct text){props, sizeof props}, 0);
+}
+
+START_TEST(the_order_of_headers_makes_no_difference)
+{
+    struct redelivery_index u;
+    struct delivery *job = delivery(with_headers("\1zt\1\1at\0"));
+    ck_assert_int_eq(redelivery_init(&u, &seed, 4096), 0);
+    ck_assert_ptr_nonnull(redelivery_add(&u, job, 0));
+    ck_assert_ptr_null(take(&u, with_headers("\1at\1\1zt\0"), true));
+    ck_assert_ptr_eq(take(&u, with_headers("\1at\0\1zt\1"), true), job);
+    release(job);
+    redelivery_fini(&u);
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {a_copy_is_not_taken_for_its_original,
+                                  the_order_of_headers_makes_no_difference,
                                   what_differs_in_anything_is_not_taken,
                                   the_count_of_deliveries_makes_no_difference,
                                   equal_messages_are_interchangeable,
