@@ -46,8 +46,9 @@ def a_job_that_cannot_be_parked_either_keeps_no_job_out():
         scene.wear(2)
         daemon = scene.daemon(settings={"broker.max_attempts": 1}, uri=scene.user("sidecar", *NO_WRITE))
         worker = scene.worker(daemon)
+        worker.work(1)  # a new consumer's first job can come straight from RabbitMQ
         worker.channel.basic_nack(worker.take()[0].delivery_tag)
-        worker.work(4)
+        worker.work(3)
         wait_until(lambda: daemon.status()["broker"]["parking"]["stuck"] == 1, what="one job that cannot be parked")
 
 
