@@ -95,12 +95,13 @@ void redelivery_fini(struct redelivery_index *ix)
 /* Most intakes never await a redelivery. Their buckets are never written, and so cost no memory. */
 static struct redelivery_bucket *bucket_of(struct redelivery_index *ix, const uint64_t digest[2])
 {
+    size_t at = digest[0] % ix->n_buckets;
     for (size_t i = 0; !ix->has_buckets && i < ix->n_buckets; i++) {
         list_init(&ix->buckets[i].all);
         list_init(&ix->buckets[i].unsettled);
     }
     ix->has_buckets = true;
-    return &ix->buckets[digest[0] % ix->n_buckets];
+    return &ix->buckets[at];
 }
 
 struct awaited *redelivery_note(struct redelivery_index *ix, const struct delivery *d, mono_t now)

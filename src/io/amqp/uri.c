@@ -248,7 +248,7 @@ void uri_print(const struct uri *u, char *out, size_t size)
 
 void uri_login(const char *text, char out[256])
 {
-    struct uri uri;
+    struct uri uri = {.port = 0};
     struct err ignored = {0};
     bool is_named = uri_parse(text, &uri, &ignored) == 0 && uri.mechanism == URI_PLAIN;
     snprintf(out, sizeof uri.user, "%s", is_named ? uri.user : "");
