@@ -65,6 +65,7 @@ class Worker(threading.Thread):
         self.goal = 0  # it finishes jobs until it has finished this many
         self.deliveries = collections.deque()
         self.stopping = False
+        self.subscribed = threading.Event()
         self.start()
 
     def allow(self, count):
@@ -91,6 +92,7 @@ class Worker(threading.Thread):
         channel = connection.channel()
         channel.basic_qos(prefetch_count=1)
         channel.basic_consume(self.queue, self._on_delivery)
+        self.subscribed.set()
         while not self.stopping and channel.is_open and channel.consumer_tags:
             if self.deliveries and len(self.finished) < self.goal:
                 tag, number = self.deliveries.popleft()

@@ -242,13 +242,15 @@ def workers_of_a_quorum_intake_are_served_while_the_work_queues_node_is_down():
         def start_worker():
             worker = Worker([f"amqp://guest:guest@{address}/%2f"], intake)
             stack.callback(setattr, worker, "stopping", True)
-            wait_until(worker.holds_a_job, "a job at the worker")
+            wait_until(worker.subscribed.is_set, "the worker's subscription")
             return worker
 
-        producer.publish(30)
         old = start_worker()
+        producer.publish(30)
+        wait_until(lambda: old.holds_a_job() and daemon.status()["intake"]["held"] == 30, "all jobs in the daemon")
         with cluster.killed(FOLLOWER):
             new = start_worker()
+            wait_until(new.holds_a_job, "a job at the new worker")
             for worker in old, new:
                 worker.allow(30)
             wait_until(lambda: len(old.finished + new.finished) == 30, "all jobs finished")
@@ -289,12 +291,12 @@ def a_node_that_dies_after_workers_have_left_strands_no_job():
             channel.basic_reject(wait_until(lambda: channel.basic_get("asleep")[0], "the job").delivery_tag, requeue=True)
             wait_until(lambda: asleep.status()["hold"]["state"] == "passing", "a daemon that holds nothing")
 
-        Producer(HOME.uri, "fewer").publish(40)
         connections = [harness.connect(fewer_uri) for _ in range(4)]
         for connection in connections:
             channel = connection.channel()
             channel.basic_qos(prefetch_count=1)
             channel.basic_consume("fewer", lambda *_: None)
+        Producer(HOME.uri, "fewer").publish(40)  # only now, or a worker's trial would get one of them
         wait_until(lambda: fewer.status()["intake"]["held"] == 40, "all jobs in the daemon")
         for connection in connections[1:]:
             connection.close()

@@ -232,6 +232,9 @@ class Deployment:
     def keys(self, queue=None):
         return self._ask("/keys", queue or self.framework.queue)["keys"]
 
+    def state(self):
+        return [{route: self._ask(route, queue) for route in ("/keys", "/status")} for queue in self.framework.queues]
+
     def received(self):
         """The jobs that the daemon has taken from RabbitMQ."""
         return sum(self._ask("/status", queue)["intake"]["received"] for queue in self.framework.queues)

@@ -46,9 +46,10 @@ def _overtake(deployment, backlog):
 
     Returns how many long jobs were unfinished once the daemon had the short ones, and how many finished after them all.
     """
+    before = deployment.received()  # it may lack the first job, which can go to the worker's trial
     long = deployment.send(["long"] * backlog, MILLISECONDS)
     short = deployment.send(["short"] * SHORT_JOBS, MILLISECONDS)
-    deployment.wait(lambda: deployment.received() >= len(deployment.kinds), "the backlog's arrival")
+    deployment.wait(lambda: deployment.received() >= before + backlog + SHORT_JOBS, "the backlog's arrival")
     arrival = len(deployment.done)
     deployment.wait_done()
     order = [number for number, _ in deployment.done]
@@ -64,7 +65,7 @@ def _check_order(deployment):
             return
         # If the producer was held up, the worker has finished much of the backlog, and the round shows nothing.
         if waiting >= 0.75 * backlog:
-            assert overtaken > waiting / 2, f"the short jobs overtook only {overtaken} of {waiting} long ones"
+            assert overtaken > waiting / 2, f"the short jobs overtook only {overtaken} of {waiting} long ones: {deployment.state()}"
             return
     raise AssertionError("the producer is too slow to build a backlog")
 

@@ -50,12 +50,14 @@ def jobs_are_requeued_if_the_daemon_may_not_publish_copies(stage):
     harness.ctl("set_permissions", "-p", "/", "mute", ".*", "^rules", ".*")
     stage.declare()
     stage.start(QUICKLY_IDLE, uri=harness.AMQP.replace("guest:guest", "mute:secret"))
-    worker, _ = held.backlog(stage)
+    worker, job = held.backlog(stage)
+    worker.channel.basic_cancel(*worker.channel.consumer_tags)
+    job.ack()  # a job that the worker and the daemon have both returned would need a copy
     worker.close()
     wait_state(stage, "passing", "idle")
-    wait_until(lambda: stage.ready() == JOBS + 1, what="all jobs in RabbitMQ")
+    wait_until(lambda: stage.ready() == JOBS, what="all jobs in RabbitMQ")
     assert stage.worker().take().redelivered
-    stage.wait_held(JOBS)
+    stage.wait_held(JOBS - 1)
     equal(stage.daemon.status()["intake"]["limited"], "", "the reason for a limit")
 
 

@@ -540,11 +540,11 @@ def parked_messages_go_back_as_they_came():
               ({"job_type": "slow"}, 7, 2, "t", "guest", "600000"))
         _park(channel, 1, **{"x-harbinger-left-out": 9000})
         _park(channel, 2)
-        _park(channel, 3, **{"x-harbinger-properties": b"\x10\0\2"})
+        _park(channel, 3, **{"x-harbinger-properties": b"\x10\0\2"})  # they are readable, so Harbinger has not put them there
         said = _beside("parked", "redrive", "all", code=1)
         assert "the rest stays in 'harbinger.parked': 1 without their headers" in said, said
         equal([(m[2], m[1].delivery_mode, m[1].headers) for m in harness.get_all(channel, "harbinger.intake")],
-              [(b"body 2", 2, {"job_type": "slow"}), (b"body 3", 2, None)])
+              [(b"body 2", 2, {"job_type": "slow"}), (b"body 3", 2, {"job_type": "slow"})])
         wait_until(lambda: harness.ready_count(channel, "harbinger.parked") == 1, what="the one that was kept")
         equal([m[2] for m in harness.get_all(channel, "harbinger.parked")], [b"body 1"])
         _park(channel, 1)

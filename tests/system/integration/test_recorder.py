@@ -117,15 +117,26 @@ def each_job_is_recorded_with_the_listed_fields_and_nothing_else():
             equal(s.daemon.stop(), 0)
 
 
-def a_retry_and_a_rejection_are_outcomes_of_one_arrival():
-    with _scene({**PROXY, "mode": "shadow"}) as s:
+def _retry_one_job_and_reject_another(settings):
+    with _scene({**PROXY, "mode": "predictive", **settings}) as s:
         s.publish(1)
         s.worker.basic_reject(s.take()[0].delivery_tag, requeue=True)
         s.work(1)
         s.publish(1)
         s.worker.basic_reject(s.take()[0].delivery_tag, requeue=False)
         harness.wait_until(lambda: '"dead"' in s.text(), 20, s.text)
-        equal([line.get("outcome", "arrival") for line in s.lines()], ["arrival", "error", "ok", "arrival", "error", "dead"])
+        return [line.get("outcome", "arrival") for line in s.lines()]
+
+
+def a_retry_by_rabbitmq_is_a_new_arrival():
+    for mode in ("shadow", "predictive"):
+        equal(_retry_one_job_and_reject_another({"mode": mode}),
+              ["arrival", "error", "withdrawn", "arrival", "ok", "arrival", "error", "dead"], mode)
+
+
+def with_max_attempts_a_retry_and_a_rejection_are_outcomes_of_one_arrival():
+    equal(_retry_one_job_and_reject_another({"broker.max_attempts": 3}),
+          ["arrival", "error", "ok", "arrival", "error", "dead"])
 
 
 def a_spilled_job_is_recorded_once():

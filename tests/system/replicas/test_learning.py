@@ -178,6 +178,7 @@ def _serves_alone(group, daemon, reason):
 def a_daemon_that_may_not_share_serves_and_says_why():
     with Group() as group:
         _serves_alone(group, group.daemon({"reports.share": "false"}), "reports.share")
+        group.channel.queue_declare("harbinger.parked", durable=True)  # a daemon that only checks cannot create it later
         _serves_alone(group, group.daemon({"amqp.topology": "check"}), "amqp.topology")
         name = f"user-{group.vhost.name}"
         known = r"^(jobs|amq\.default|harbinger\.(work|parked|reports))$"
