@@ -295,6 +295,8 @@ def targets(rounds, bytes_per_message):
             out.append((what, round(ratio, 2), f">= {wanted}", ratio >= wanted))
             cpu = spread(column(subject, "proxy_default", "sidecar_us"), 1)[0]
             out.append((f"prefetch {prefetch}, daemon's CPU us per message", cpu, "<= 8", cpu <= 8))
+        ratio = median_ratio(column("live", "proxy_default", "per_s"), column("prefetch_250", "alone", "per_s"))
+        out.append(("default proxy at prefetch 1 to RabbitMQ at 250", round(ratio, 2), ">= 1", ratio >= 1))
     what = "bytes for each held message" + ("" if "proxy" in rounds["live"] else ", no proxy")
     return out + [(what, round(bytes_per_message), "<= 500", bytes_per_message <= 500)]
 
