@@ -65,7 +65,8 @@ def _check_order(deployment):
             return
         # If the producer was held up, the worker has finished much of the backlog, and the round shows nothing.
         if waiting >= 0.75 * backlog:
-            assert overtaken > waiting / 2, f"the short jobs overtook only {overtaken} of {waiting} long ones: {deployment.state()}"
+            assert overtaken > waiting / 2, \
+                f"the short jobs overtook only {overtaken} of {waiting} long ones: {deployment.state()}"
             return
     raise AssertionError("the producer is too slow to build a backlog")
 
