@@ -55,7 +55,7 @@ bool queue_steps_aside(const struct conf *conf, const struct queue_facts *facts,
                  "it is a partition behind an %s exchange, which keeps the jobs of a key in order",
                  hash);
         out->fix = "if their order does not matter, add the exchange's type to intake.ignore_rules";
-    } else if (queue_delays_retries(facts, v) &&
+    } else if (queue_asks_for_retry_delay(facts) &&
                !known_by_option(conf, text_of(RETRY_DELAY_TYPE))) {
         snprintf(
             out->reason, sizeof out->reason,

@@ -114,10 +114,14 @@ bool queue_facts_equal(const struct queue_facts *a, const struct queue_facts *b)
            strcmp(a->unknown_rule, b->unknown_rule) == 0;
 }
 
+bool queue_asks_for_retry_delay(const struct queue_facts *facts)
+{
+    return facts->retry_delay.type != NULL && facts->type != TOPOLOGY_CLASSIC;
+}
+
 bool queue_delays_retries(const struct queue_facts *facts, struct server_version v)
 {
-    return facts->retry_delay.type != NULL && facts->type != TOPOLOGY_CLASSIC &&
-           server_version_at_least(v, 4, 3);
+    return queue_asks_for_retry_delay(facts) && server_version_at_least(v, 4, 3);
 }
 
 enum { QUORUM_STANDARD_PRIORITY = 4, QUORUM_HIGHEST_PRIORITY = 31 };

@@ -136,7 +136,7 @@ static const struct {
     {{4, 3, 1}, "quorum", DELAY_ARGUMENTS, "{'delayed-retry-type': 'disabled'}", false},
     {{4, 3, 0}, "quorum", "{'x-delayed-retry-type': 'all'}", "{}", false},
     {{4, 3, 1}, "classic", "{}", DELAY_POLICY, false},
-    {{4, 2, 5}, "quorum", DELAY_ARGUMENTS, "{}", false},
+    {{4, 2, 5}, "quorum", DELAY_ARGUMENTS, "{}", true},
 };
 
 static bool passes_for_retry_delay(const char *yaml, size_t i)
@@ -149,7 +149,7 @@ static bool passes_for_retry_delay(const char *yaml, size_t i)
     return steps_aside;
 }
 
-START_TEST(delayed_retry_passes_the_workers_where_it_acts)
+START_TEST(delayed_retry_passes_the_workers_where_it_may_act)
 {
     for (size_t i = 0; i < ARRAY_SIZE(retry_delays); i++) {
         ck_assert_msg(passes_for_retry_delay(MANAGED HARBINGER, i) == retry_delays[i].passes,
@@ -408,7 +408,7 @@ END_TEST
 Suite *suite(void)
 {
     const TTest *const tests[] = {each_obstacle_is_a_finding_with_its_fix,
-                                  delayed_retry_passes_the_workers_where_it_acts,
+                                  delayed_retry_passes_the_workers_where_it_may_act,
                                   the_smaller_number_and_the_arguments_text_apply,
                                   a_limit_wins_over_unlimited_from_4_0_on,
                                   the_policys_overflow_wins_only_on_a_quorum_queue,
