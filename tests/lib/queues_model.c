@@ -88,7 +88,8 @@ static struct job *take(struct list *stage)
 static struct window_bounds bounds_of(const struct run *r, const struct consumer *c)
 {
     bool is_wide = c->m->wish != WISH_NARROW || sharing_is_crowded(&c->sharing);
-    return (struct window_bounds){r->m->prefetch, is_wide ? r->m->prefetch : 0};
+    return (struct window_bounds){.prefetch = r->m->prefetch,
+                                  .least = is_wide ? r->m->prefetch : 0};
 }
 
 static bool can_take(const struct run *r, const struct consumer *c)

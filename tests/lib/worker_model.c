@@ -6,7 +6,14 @@
 #include <math.h>
 #include <stdlib.h>
 
-enum stage { NOT_STARTED, RUNS, DONE, ACK_TRAVELS };
+enum stage { NOT_STARTED, AWAITS_TOKEN, RUNS, DONE, ACK_TRAVELS };
+
+enum { LIMITED_KIND = 2, HICCUP_EVERY = 97, LEAST_SAMPLES = 5 };
+
+struct lesson {
+    mono_t sum;
+    unsigned n;
+};
 
 struct model_job {
     struct flight flight;
@@ -28,6 +35,10 @@ struct run {
     unsigned n_ends;
     unsigned *acks, n_acks, next_ack; /* the acks in the order in which they were sent */
     unsigned arrived, started;
+    unsigned n_limited,
+        next_limited; /* the jobs that await a token; none is older than the second */
+    mono_t token_at, wakes_at, arrival_at;
+    struct lesson lessons[LIMITED_KIND + 1];
     struct model_result result;
 };
 
@@ -49,11 +60,14 @@ static void make_jobs(struct run *r, bool sorted, uint64_t seed)
     for (unsigned i = 0; i < r->n; i++) {
         double draw = sorted ? (double)((i + seed * 7) % period) / period : uniform(&rng);
         bool is_long = draw < m->long_share;
-        double ms = is_long ? m->long_ms : m->short_ms;
         double normal = sqrt(-2 * log(uniform(&rng))) * cos(2 * M_PI * uniform(&rng));
         struct model_job *job = &r->jobs[i];
-        job->flight.kind = is_long;
-        job->flight.estimate = i < 8 * m->handlers ? DURATION_UNKNOWN : from_ms(ms);
+        bool is_limited = m->limited > 0 && i % m->limited_every >= m->limited_every - m->limited;
+        job->flight.kind = is_limited ? LIMITED_KIND : is_long;
+        double ms = is_long && !is_limited ? m->long_ms : m->short_ms;
+        job->flight.estimate =
+            i < 8 * m->handlers ? DURATION_UNKNOWN : from_ms(ms * (1 + 49 * m->slow_share));
+        ms *= m->slow_share > 0 && uniform(&rng) < m->slow_share ? 50 : 1;
         job->duration = from_ms(ms * exp(m->sigma * normal) + (i == 0 ? m->first_ms : 0));
         job->held = i < r->n / 2 && uniform(&rng) < m->hold_share;
     }
@@ -61,7 +75,10 @@ static void make_jobs(struct run *r, bool sorted, uint64_t seed)
 
 static struct window_bounds bounds_of(const struct run *r)
 {
-    return (struct window_bounds){r->m->prefetch, r->m->least};
+    bool is_learning =
+        r->m->learns && (r->lessons[0].n < LEAST_SAMPLES || r->lessons[1].n < LEAST_SAMPLES);
+    return (struct window_bounds){.prefetch = r->m->prefetch,
+                                  .least = is_learning ? r->m->prefetch : r->m->least};
 }
 
 static bool has_room(const struct run *r)
@@ -75,9 +92,13 @@ static void deliver(struct run *r)
 {
     while (r->sent < r->n && has_room(r)) {
         struct model_job *job = &r->jobs[r->sent++];
-        job->at = r->now + r->trip / 2;
+        mono_t delay = r->sent % HICCUP_EVERY == 0 ? from_ms(r->m->hiccup_ms) : 0;
+        job->at = r->arrival_at = mono_max(r->arrival_at, r->now + r->trip / 2 + delay);
         if (r->sent > r->n / 4)
             r->result.waiting += r->waiting / (0.75 * r->n);
+        const struct lesson *l = &r->lessons[job->flight.kind];
+        if (r->m->learns)
+            job->flight.estimate = l->n >= LEAST_SAMPLES ? l->sum / l->n : DURATION_UNKNOWN;
         window_delivered(&r->window, &job->flight, r->now);
     }
 }
@@ -103,6 +124,10 @@ static void receive_ack(struct run *r, struct model_job *job)
         return;
     }
     mono_t took = window_acked(&r->window, &job->flight, bounds_of(r), r->now);
+    if (took >= 0) {
+        r->lessons[job->flight.kind].sum += took;
+        r->lessons[job->flight.kind].n++;
+    }
     r->result.reported += took >= 0;
     r->result.accurate += took >= 0 && llabs(took - job->duration) <= job->duration / 10 + r->trip;
 }
@@ -139,8 +164,31 @@ static void finish(struct run *r, struct model_job *job)
         flush(r);
 }
 
+/* Returns NULL if no job can start. A job that awaits a token lets the others pass. */
+static struct model_job *next_job(struct run *r)
+{
+    for (;;) {
+        if (r->n_limited > 0 && r->now >= r->token_at) {
+            while (r->jobs[r->next_limited].stage != AWAITS_TOKEN)
+                r->next_limited++;
+            r->n_limited--;
+            r->token_at = r->now + from_ms(r->m->token_ms);
+            return &r->jobs[r->next_limited];
+        }
+        if (r->started == r->released)
+            return NULL;
+        struct model_job *job = &r->jobs[r->started++];
+        if (job->flight.kind != LIMITED_KIND)
+            return job;
+        job->stage = AWAITS_TOKEN;
+        r->n_limited++;
+    }
+}
+
 static void start_jobs(struct run *r)
 {
+    if (r->now < r->wakes_at)
+        return;
     const struct model_worker *m = r->m;
     unsigned handlers = m->later > 0 && r->finished > r->n / 3 ? m->later : m->handlers;
     if (m->acks == ACKS_AFTER_READ) {
@@ -151,8 +199,8 @@ static void start_jobs(struct run *r)
         r->released = r->arrived;
     else if (r->arrived - r->released >= m->batch)
         r->released += m->batch;
-    while (r->started < r->released && r->running < handlers) {
-        struct model_job *job = &r->jobs[r->started++];
+    struct model_job *job;
+    while (r->running < handlers && (job = next_job(r)) != NULL) {
         job->duration = job->held
                             ? from_ms(50 * m->long_ms)
                             : (mono_t)((double)job->duration * (1 + m->contention * r->running));
@@ -165,6 +213,13 @@ static void start_jobs(struct run *r)
         if (m->acks == ACKS_AT_START)
             send_ack(r, job);
     }
+    if (r->running == 0)
+        r->wakes_at = r->now + from_ms(m->nap_ms);
+}
+
+static mono_t if_ahead(const struct run *r, mono_t at)
+{
+    return at > r->now ? at : MONO_NEVER;
 }
 
 /* Moves the clock to the next event, and handles it. */
@@ -176,7 +231,9 @@ static void step(struct run *r)
     mono_t end = r->n_ends > 0 ? r->end_at[first] : MONO_NEVER;
     mono_t arrival = r->arrived < r->sent ? r->jobs[r->arrived].at : MONO_NEVER;
     mono_t ack = r->next_ack < r->n_acks ? r->jobs[r->acks[r->next_ack]].at : MONO_NEVER;
-    r->now = mono_min(mono_min(mono_min(end, arrival), mono_min(ack, r->flush_at)), r->tick_at);
+    mono_t timer =
+        mono_min(mono_min(if_ahead(r, r->token_at), if_ahead(r, r->wakes_at)), r->tick_at);
+    r->now = mono_min(mono_min(mono_min(end, arrival), mono_min(ack, r->flush_at)), timer);
     if (r->now == end) {
         struct model_job *job = r->ends[first];
         r->ends[first] = r->ends[--r->n_ends];
@@ -189,7 +246,7 @@ static void step(struct run *r)
         receive_ack(r, &r->jobs[r->acks[r->next_ack++]]);
     } else if (r->now == r->flush_at) {
         flush(r);
-    } else {
+    } else if (r->now == r->tick_at) {
         r->tick_at += WINDOW_TICK;
         if (!has_room(r))
             window_tick(&r->window, bounds_of(r), r->now);

@@ -30,7 +30,14 @@ struct model_worker {
     double wake_ms;    /* added to a job that finds the worker without work */
     double contention; /* each other running job adds this share to a duration */
     double hold_share; /* these jobs stay unacked for 50 long jobs' time without using a handler */
+    double nap_ms;     /* it sleeps for this long whenever it finds no job */
+    double token_ms;   /* a rate limit: jobs of a third kind start at least this far apart */
+    unsigned limited,
+        limited_every; /* that many jobs in a row are of this kind, in every so many */
     double trip_ms;    /* the round trip; 0 means 0.3 */
+    double hiccup_ms;  /* about one delivery in a hundred takes this much longer */
+    double slow_share; /* these jobs take 50 times as long as others of their kind */
+    bool learns;       /* estimates are the mean of the window's durations, and not the truth */
     bool looks_like_celery;
     unsigned least;  /* window_bounds.least */
     unsigned rounds; /* jobs per handler; 0 means 400 */

@@ -4,7 +4,10 @@
 
 #include <math.h>
 
-enum { HIDDEN_SLOTS = 4, MIN_EVIDENCE = 4, MIN_RANK_PERIOD = 32 };
+enum { HIDDEN_SLOTS = 4, MIN_EVIDENCE = 4, MIN_RANK_PERIOD = 32, LEAST_POOL = 3, PAUSE_RATIO = 8 };
+
+/* Few jobs take more than this many times their estimate. */
+enum { ESTIMATE_MARGIN = 4 };
 
 /* Deviations of log durations: before any is measured, and the least that is believed. */
 #define FIRST_NOISE 0.15
@@ -161,9 +164,14 @@ static bool may_be_in_one_read(const struct concurrency *c, const struct flight 
     return job->in_burst && !c->overtakes && c->slots == 1;
 }
 
+bool concurrency_may_lead_clump(const struct concurrency *c, const struct flight *job)
+{
+    return may_be_in_one_read(c, job) && c->spacing >= SPACING_SOME_CLUMPED;
+}
+
 static bool may_share_its_time(const struct concurrency *c, const struct flight *job)
 {
-    if (!may_be_in_one_read(c, job) || c->spacing < SPACING_SOME_CLUMPED)
+    if (!concurrency_may_lead_clump(c, job))
         return false;
     const struct kind_times *k = find_kind(c, job->kind);
     return k == NULL || k->fastest > CLUMP_LATENCY;
@@ -180,18 +188,39 @@ mono_t concurrency_duration(const struct concurrency *c, const struct flight *jo
 
 mono_t concurrency_longest_running(const struct concurrency *c)
 {
-    mono_t longest = 0;
+    mono_t longest = 0, usual = 0;
     for (struct list *node = c->jobs.next; node != c->first_queued; node = node->next) {
         const struct flight *job = flight_at(node);
         const struct kind_times *k = find_kind(c, job->kind);
         longest = mono_max(longest, k != NULL && k->cost >= 0 ? k->longest : c->longest);
         longest = mono_max(longest, job->estimate);
+        usual = mono_max(usual, concurrency_longest_gap(c, job) / 2);
     }
+    /* A time far beyond the usual one may have been a pause. One job can be that slow again, but hardly all of a pool. */
+    if (c->overtakes && c->n_running >= LEAST_POOL)
+        return longest / PAUSE_RATIO > usual ? usual : longest;
     if (c->overtakes)
         return longest;
     /* An event loop may run the waiting jobs too before it writes an ack. */
     return longest + (c->spacing >= SPACING_SOME_CLUMPED ? c->queued_cost
                                                          : mono_min(c->queued_cost, 8 * longest));
+}
+
+/* Either measure can include a pause. The estimate does if the worker sleeps whenever it runs out of jobs, and the time
+ * of a job that waited inside does under a rate limit. So the lower one counts. */
+mono_t concurrency_longest_gap(const struct concurrency *c, const struct flight *job)
+{
+    const struct kind_times *k = find_kind(c, job->kind);
+    mono_t by_worker = k != NULL && k->longest_fed > 0 ? k->longest_fed : MONO_NEVER;
+    return job->estimate > 0 && job->estimate < by_worker / ESTIMATE_MARGIN
+               ? ESTIMATE_MARGIN * job->estimate
+               : by_worker;
+}
+
+mono_t concurrency_fastest(const struct concurrency *c, const struct flight *job)
+{
+    const struct kind_times *k = find_kind(c, job->kind);
+    return k != NULL ? k->fastest : MONO_NEVER;
 }
 
 /* ---- rank ---- */
@@ -404,6 +433,8 @@ static void note_cost(struct concurrency *c, const struct flight *job, mono_t no
     if (job->started_at < 0 || may_share_its_time(c, job))
         return;
     add_cost(&k->cost, &k->longest, now - job->started_at);
+    if (job->ahead >= c->slots)
+        k->longest_fed = mono_max(now - job->started_at, k->longest_fed - k->longest_fed / 64);
     add_cost(&c->mean_cost, &c->longest, now - job->started_at);
 }
 

@@ -60,9 +60,10 @@ struct baseline {
 struct kind_times {
     uint64_t kind;
     struct baseline baseline;
-    mono_t cost;    /* a running mean of its durations by the model, or DURATION_UNKNOWN */
-    mono_t longest; /* a slowly decaying maximum of them */
-    mono_t fastest; /* the least time from a delivery to its ack */
+    mono_t cost;        /* a running mean of its durations by the model, or DURATION_UNKNOWN */
+    mono_t longest;     /* a slowly decaying maximum of them */
+    mono_t longest_fed; /* the same over jobs that waited inside the worker; 0 if there was none */
+    mono_t fastest;     /* the least time from a delivery to its ack */
 };
 
 /* What the jobs that were delivered beyond the slots have shown since the latest verdict. */
@@ -145,6 +146,15 @@ void concurrency_removed(struct concurrency *c, struct flight *job, mono_t now);
 
 /* The longest time until the next ack that the running jobs explain. */
 mono_t concurrency_longest_running(const struct concurrency *c);
+
+/* The longest time before this job's ack that its work explains, or MONO_NEVER if that is not known. */
+mono_t concurrency_longest_gap(const struct concurrency *c, const struct flight *job);
+
+/* The least time from a delivery to its ack for the kind of this job, or MONO_NEVER. */
+mono_t concurrency_fastest(const struct concurrency *c, const struct flight *job);
+
+/* Whether the worker may have run the jobs that were delivered with this one before it wrote the ack. */
+bool concurrency_may_lead_clump(const struct concurrency *c, const struct flight *job);
 
 /* Whether its acks come in order and in clumps. */
 bool concurrency_clumps(const struct concurrency *c);

@@ -2,141 +2,223 @@
 
 #include "core/window/sizes.h"
 
+#include <stdlib.h>
+
 #define STEP          (80 * MONO_MS) /* the shortest silence that widens a window */
 #define MOST_PATIENCE (60 * MONO_S)
+#define OVERHEAD      (25 * MONO_MS) /* an ack may take this much longer than its job */
 
-/* Factors of the window per step. It grows fast if the worker is new, or is known to need many jobs. */
+/* A delivery can be delayed by this much beyond the round trip. */
+#define LEAST_DELAY (5 * MONO_MS)
+
+/* This many late acks in a row raise the floor, and one more after each time that this was in vain. Jobs that have all
+ * become slower look the same until their estimate has caught up, so such a run doubles the window only up to a limit. */
+enum { LATE_RUN = 2, MOST_FAILED = 6, MOST_BLAMED = 128 };
+
+/* The silences of a timer differ by less than one part in TIMER_TOLERANCE. A pool acks more often than one handler, so
+ * the margin over the fastest job shrinks with its size. */
+enum { TIMER_TOLERANCE = 10, TIMER_MARGIN = 4 };
+
+/* Factors of the window per step. It grows fast if the worker is new. */
 enum { SLOW_GROWTH = 2, FAST_GROWTH = 4 };
 
-/* The lifetime of a floor, in multiples of its size. */
-enum { FIRST_FLOOR_ROUNDS = 4, FLOOR_GROWTH = 8, MOST_FLOOR_ROUNDS = 4096 };
-
-/* A floor also lasts this many times as long as the silence that set it, up to a limit. */
-enum { FLOOR_SILENCES = 50 };
+/* A floor has TRIAL_SILENCES to prove useful, and then lasts for a multiple of the lost time, up to a limit. */
+enum { TRIAL_SILENCES = 4, FLOOR_LOSSES = 50, DOUBT = 8 };
 #define MOST_FLOOR_TIME (600 * MONO_S)
 
-/* A stall can repeat the previous one for this many multiples of that one's size, plus enough acks for a wide probe
- * to shrink and a baseline to follow. */
-enum { REPEAT_ROUNDS = 2, REPEAT_ACKS = 512 };
+/* The work that waits inside a worker with a floor: one part in this many of its pause, up to a limit. */
+enum { LEAD_SHARE = 20 };
+#define MOST_LEAD (50 * MONO_MS)
 
-/* An event loop ends its stalls at a smaller window than this. */
-enum { LARGE_BATCH = 64 };
+/* ---- stalls ---- */
 
-/* Whether a stall that began now would look like the previous one. */
-static bool would_repeat(const struct stall *s, const struct concurrency *c)
+static bool may_have_idle_handlers(const struct concurrency *c, uint32_t share)
 {
-    return c->n_settled < s->repeats_until && c->n_unacked <= s->last_size * 3 / 4;
+    return c->n_settled == 0 && (share == 0 || c->n_unacked < share);
 }
 
-static bool seems_to_need_a_batch(const struct stall *s, const struct concurrency *c)
-{
-    return would_repeat(s, c) &&
-           (s->floor > 0 || (concurrency_clumps(c) && s->last_size > LARGE_BATCH));
-}
-
-/* How long the worker may be silent. Before its first ack, it may have any number of idle handlers. */
+/* How long the worker's jobs let it be silent. */
 static mono_t patience(const struct stall *s, const struct concurrency *c)
 {
-    if (c->n_settled == 0)
-        return STEP;
-    /* The waits for earlier batches count as long jobs, so such a worker is judged by the mean. */
-    mono_t explained = seems_to_need_a_batch(s, c) ? c->mean_cost : concurrency_longest_running(c);
+    mono_t explained = concurrency_longest_running(c);
+    /* A worker that has the jobs that it needs may still be in a pause like its previous one. */
+    if (c->n_unacked >= s->floor)
+        explained = mono_max(explained, s->silence);
     /* A batch that waited through a lull looks like a very long job, so the wait has a limit. */
     return STEP + mono_min(2 * explained, MOST_PATIENCE);
 }
 
-bool stall_is_due(struct stall *s, const struct concurrency *c, mono_t now)
+bool stall_is_due(struct stall *s, const struct concurrency *c, uint32_t share, mono_t now)
 {
     if (now - s->progress_at < STEP || now < s->widen_at)
         return false;
+    if (may_have_idle_handlers(c, share))
+        return true;
+    if (now >= s->patient_until)
+        s->patient_until = s->progress_at + patience(s, c);
+    return now >= s->patient_until;
+}
+
+void stall_widen(struct stall *s, const struct concurrency *c, uint32_t share, mono_t now)
+{
+    bool is_new = c->n_settled == 0;
     if (s->size == 0)
-        s->widen_at = s->progress_at + patience(s, c);
-    return now >= s->widen_at;
+        s->began_with = c->n_unacked;
+    s->size = times(c->n_unacked, is_new && s->size > 0 ? FAST_GROWTH : SLOW_GROWTH);
+    s->size = larger(s->size, s->floor);
+    if (share > 0 && may_have_idle_handlers(c, share) && concurrency_longest_running(c) > 0)
+        s->size = smaller(s->size, share);
+    s->widen_at = now + (is_new ? STEP : patience(s, c) / 2);
 }
 
-static void begin(struct stall *s, const struct concurrency *c)
+/* ---- floors ---- */
+
+/* One slow job looks just like a wait for a batch, so the first floor from a stall is short. */
+static void raise_floor(struct stall *s, uint32_t narrow, mono_t silence, mono_t now)
 {
-    s->repeats = would_repeat(s, c);
-    s->n_steps = 0;
-    bool continues = c->n_settled < s->repeats_until && (s->repeats || s->floor > 0);
-    s->narrow = continues ? smaller(s->narrow, c->n_unacked) : c->n_unacked;
+    bool is_doubtful =
+        s->floor == 0 && s->size > 0 && narrow > s->began_with && s->rank_needed == 0;
+    s->floor = larger(s->floor, times(narrow, 2));
+    silence = mono_min(silence, MOST_PATIENCE);
+    s->silence = mono_max(s->silence, silence);
+    s->lost = (s->has_floor ? s->lost : 0) + (is_doubtful ? silence / DOUBT : silence);
+    s->floor_until = mono_max(s->floor_until, now + TRIAL_SILENCES * silence);
 }
 
-void stall_widen(struct stall *s, const struct concurrency *c, mono_t now)
+static void keep_floor(struct stall *s, mono_t now)
 {
-    if (s->size == 0)
-        begin(s, c);
-    bool is_fast = c->n_settled == 0 || s->repeats;
-    s->size = times(c->n_unacked, is_fast && s->n_steps > 0 ? FAST_GROWTH : SLOW_GROWTH);
-    s->n_steps++;
-    if (s->repeats)
-        s->size = larger(s->size, s->floor);
-    s->widen_at = now + (is_fast ? STEP : patience(s, c) / 2);
+    s->floor_until = mono_min(s->floor_until + FLOOR_LOSSES * s->lost, now + MOST_FLOOR_TIME);
+    s->lost = 0;
+    if (s->rank_needed > 0)
+        s->n_failed = s->rank_needed = 0;
 }
 
-/* The floor is twice the window that ended the stall, so that one batch can gather while another one runs. */
-static void set_floor(struct stall *s, const struct concurrency *c, mono_t silence, mono_t now)
+static void forget_floor(struct stall *s)
 {
-    s->floor_rounds = s->floor == 0 ? FIRST_FLOOR_ROUNDS
-                                    : smaller(FLOOR_GROWTH * s->floor_rounds, MOST_FLOOR_ROUNDS);
-    s->floor = times(c->n_unacked, 2);
-    s->floor_until = c->n_settled + (uint64_t)s->floor_rounds * c->n_unacked;
-    s->floor_held_until =
-        now + FLOOR_SILENCES * mono_min(silence, MOST_FLOOR_TIME / FLOOR_SILENCES);
+    s->floor = s->rank_needed = 0;
+    s->silence = 0;
 }
 
-/* Until its time is over, the floor outlasts the job that is being settled. */
-static void hold_floor(struct stall *s, const struct concurrency *c, mono_t now)
+uint32_t stall_floor(const struct stall *s)
 {
-    uint64_t until = c->n_settled + 2;
-    if (now >= s->floor_held_until || s->floor_until >= until)
+    return s->has_floor ? s->floor : 0;
+}
+
+mono_t stall_lead(const struct stall *s)
+{
+    return s->has_floor ? mono_min(s->silence / LEAD_SHARE, MOST_LEAD) : 0;
+}
+
+/* ---- acks ---- */
+
+/* Waits for a rate limit become part of a kind's estimate. But a timer gives them away: they are all equally long, and
+ * far longer than the kind's fastest job. */
+static bool follows_timer(const struct stall *s, const struct concurrency *c,
+                          const struct flight *job, mono_t silence)
+{
+    mono_t per_job = (silence - LEAST_DELAY) * smaller(c->n_running, TIMER_MARGIN);
+    return llabs(silence - s->last_silence) < silence / TIMER_TOLERANCE &&
+           per_job / TIMER_MARGIN > concurrency_fastest(c, job);
+}
+
+static bool is_late(const struct stall *s, const struct concurrency *c, struct stall_ack ack,
+                    mono_t now)
+{
+    mono_t silence = now - s->progress_at;
+    bool is_long = silence - OVERHEAD > concurrency_longest_gap(c, ack.job);
+    return ack.is_early ? is_long && now > s->busy_until
+                        : is_long || follows_timer(s, c, ack.job, silence);
+}
+
+/* Whether the job may have arrived after the worker had finished all others. */
+static bool found_it_idle(const struct stall *s, const struct concurrency *c,
+                          const struct flight *job)
+{
+    return !concurrency_may_lead_clump(c, job) &&
+           (job->ahead == 0 || s->progress_at - job->sent_at < c->round_trip + LEAST_DELAY);
+}
+
+/* Returns the number of jobs that were too few, or 0. Any job can be slow by chance, so a late ack needs a second sign:
+ * the worker has never been on time with so few jobs, or it has needed a floor before.
+ *
+ * A worker that had run out of jobs lacked only the next one, however far the window has grown during its pause. */
+static uint32_t too_few(const struct stall *s, const struct concurrency *c,
+                        const struct flight *job)
+{
+    uint32_t enough = s->enough > 0 ? s->enough : MOST_WINDOW, had = job->ahead + 1;
+    bool has_grown = s->size > 0 && c->n_unacked > s->began_with;
+    bool needed_floor = s->floor > 0 && s->rank_needed == 0;
+    if (found_it_idle(s, c, job) && (!has_grown || s->began_with <= had) &&
+        (had < enough || needed_floor || s->n_late > 1))
+        return had;
+    if (has_grown)
+        return s->began_with < enough ? c->n_unacked : 0;
+    return needed_floor && c->n_unacked < smaller(enough, 2 * c->slots + 1) ? c->n_unacked : 0;
+}
+
+/* Without such a sign, a run of late acks means that the jobs are slow, or that the worker keeps them back. Only in the
+ * second case does a job from beyond the window overtake them, so the floor must show that. */
+static bool blame(struct stall *s, const struct concurrency *c, const struct flight *job,
+                  mono_t now)
+{
+    uint32_t narrow = too_few(s, c, job), run = LATE_RUN + s->n_failed;
+    if (narrow > 0)
+        s->rank_needed = 0;
+    else if (s->n_late < run)
+        return false;
+    else if (s->n_late == run)
+        s->rank_needed = c->n_unacked + 1;
+    raise_floor(s, narrow > 0 ? narrow : smaller(c->n_unacked, MOST_BLAMED), now - s->progress_at,
+                now);
+    return true;
+}
+
+static void restart_peak(struct stall *s, mono_t now)
+{
+    s->peak = 0;
+    s->peak_since = now;
+}
+
+/* A job may have been part of a batch. So it shows only that the most jobs that were ever unacked beside it suffice. */
+static void note_on_time(struct stall *s, const struct concurrency *c, const struct flight *job,
+                         mono_t now)
+{
+    if (s->has_floor && s->lost > 0 && now - s->progress_at < s->silence / 2 &&
+        concurrency_rank(c, job) >= s->rank_needed)
+        keep_floor(s, now);
+    s->peak = larger(s->peak, c->n_unacked);
+    if (job->sent_at < s->peak_since)
         return;
-    s->repeats_until += until - s->floor_until;
-    s->floor_until = until;
+    s->enough = s->enough > 0 ? smaller(s->enough, s->peak) : s->peak;
+    if (!s->has_floor && s->peak <= s->floor / 2)
+        forget_floor(s);
+    restart_peak(s, now);
 }
 
-/* A job that runs unusually long ends its stall at any window. A worker that needs a batch stalls again before it
- * has finished a job in a narrow window, and at about the same window. Any other stall leaves a live floor alone. */
+bool stall_acked(struct stall *s, const struct concurrency *c, struct stall_ack ack, mono_t now)
+{
+    bool late = is_late(s, c, ack, now), is_stalled = s->size > 0;
+    s->last_silence = now - s->progress_at;
+    if (ack.is_early)
+        s->busy_until = mono_max(s->busy_until, now + 2 * ack.job->estimate);
+    s->n_late = late && (ack.was_full || is_stalled) && c->n_settled > 0 ? s->n_late + 1 : 0;
+    if (late || is_stalled)
+        restart_peak(s, now);
+    else
+        note_on_time(s, c, ack.job, now);
+    return s->n_late > 0 && blame(s, c, ack.job, now);
+}
+
 uint32_t stall_end(struct stall *s, const struct concurrency *c, mono_t now)
 {
-    uint32_t n = c->n_unacked;
-    mono_t silence = now - s->progress_at;
-    hold_floor(s, c, now);
+    uint32_t n = s->size > 0 ? c->n_unacked : 0;
     s->progress_at = now;
-    s->widen_at = 0;
-    if (s->size > 0 || n > s->narrow)
-        s->wide_at = now;
-    if (s->size == 0)
-        return 0;
-    uint32_t expected = s->floor > 0 ? smaller(s->floor, s->last_size) : s->last_size;
-    if (s->repeats && n >= expected / 2)
-        set_floor(s, c, silence, now);
-    else
-        s->floor = stall_floor(s, c);
-    s->repeats_until =
-        (s->floor > 0 ? s->floor_until : c->n_settled) + REPEAT_ROUNDS * (uint64_t)n + REPEAT_ACKS;
-    s->last_size = n;
+    s->widen_at = s->patient_until = 0;
     s->size = 0;
-    return n;
-}
-
-/* A worker that needs a batch acks a job only after a whole batch has been unacked beside it. So a job disproves the
- * need if, from its delivery to its ack, no more jobs were unacked than at the start of the stall. */
-void stall_acked(struct stall *s, const struct concurrency *c, const struct flight *job)
-{
-    if (job->sent_at > s->wide_at && c->n_settled >= s->floor_until) {
-        s->repeats_until = 0;
-        s->floor = 0;
+    s->has_floor = now < s->floor_until;
+    if (!s->has_floor && s->rank_needed > 0) {
+        s->n_failed += s->n_failed < MOST_FAILED;
+        forget_floor(s);
     }
-}
-
-uint32_t stall_floor(const struct stall *s, const struct concurrency *c)
-{
-    return c->n_settled < s->floor_until ? s->floor : 0;
-}
-
-void stall_raise_floor(struct stall *s, const struct concurrency *c, uint32_t size, uint64_t until)
-{
-    s->floor = larger(stall_floor(s, c), size);
-    s->floor_until = until;
+    return n;
 }

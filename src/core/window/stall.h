@@ -1,14 +1,13 @@
 /*
- * Widens a consumer's window while it is full and no ack comes in the expected time. The module is pure and
- * allocates nothing.
+ * Finds out whether a consumer's window costs throughput, and widens it if so. The module is pure and allocates nothing.
  *
- * A silent worker may have idle handlers beside long jobs, or it may wait for a batch. Both need more jobs, so the
- * window grows with the clock until the next ack. A worker that needs a batch stalls again as soon as its window
- * is narrow. If stalls repeat like that, twice the window that ended them becomes a floor. The floor expires, because
- * the worker may have changed, and it lasts longer each time that it is needed again.
+ * A worker whose window is full must not take longer for an ack than its jobs explain. If it does, it may be waiting
+ * for more jobs: it gathers a batch, sleeps because it has found its buffer empty, or keeps jobs back for a rate limit.
+ * The remedy is the same for all of them.
  *
- * Lifetimes are counted in the consumer's acks, so that an idle time does not use them up. A floor also lasts
- * for a multiple of the silence that set it, so that a worker with very short jobs loses little time to stalls.
+ *   Stall.  While the worker is silent, the window grows with the clock until the next ack.
+ *   Floor.  If a late ack is unlikely to be chance, twice the window becomes the floor, on trial. If the floor helps, it
+ *           stays for 50 times the time that was lost. Trying the narrow window again thus costs about 2 % of the time.
  */
 #ifndef HARBINGER_CORE_WINDOW_STALL_H
 #define HARBINGER_CORE_WINDOW_STALL_H
@@ -17,37 +16,51 @@
 
 /* All zero is the initial state. */
 struct stall {
-    mono_t progress_at; /* the latest ack, or the first delivery after an idle time */
-    mono_t widen_at;    /* the window does not grow before this */
+    mono_t progress_at;   /* the latest ack, or the first delivery after an idle time */
+    mono_t widen_at;      /* the window does not grow before this */
+    mono_t patient_until; /* its jobs explain the silence until then; 0 until that is needed */
+    uint32_t size;        /* the window during a stall; else 0 */
+    uint32_t began_with;  /* the unacked jobs at the start of that stall */
 
-    uint32_t size;    /* the window during a stall; else 0 */
-    uint32_t n_steps; /* how often this stall has widened the window */
-    bool repeats;     /* this stall looks like the previous one */
+    mono_t last_silence; /* before the latest ack */
+    mono_t busy_until;   /* jobs that were acked at their start may run until then */
+    uint32_t n_late;     /* the late acks in a row, while the window was full */
+    uint32_t n_failed;   /* the floors in a row that such a run has set in vain */
 
-    uint32_t narrow;    /* the least window at which this stall and those that it repeats began */
-    mono_t wide_at;     /* the latest time at which more jobs than that were unacked */
-    uint32_t last_size; /* the unacked jobs at the end of the previous stall */
-    uint64_t repeats_until; /* a stall that begins before this ack can repeat the previous one */
+    uint32_t enough; /* the fewest jobs with which the worker has been on time; 0 if unknown */
+    uint32_t peak;   /* the most unacked jobs since `peak_since` */
+    mono_t peak_since;
 
-    uint32_t floor; /* applies until the ack `floor_until` */
-    uint64_t floor_until;
-    mono_t floor_held_until; /* `floor_until` moves along with the acks until this time */
-    uint32_t floor_rounds;   /* its lifetime, in multiples of its size */
+    uint32_t floor; /* it is remembered after its end, until half of it has proved enough */
+    bool has_floor; /* it applies */
+    mono_t floor_until;
+    mono_t silence;       /* the longest one that was blamed on the window */
+    mono_t lost;          /* the sum of such silences, until the floor has helped */
+    uint32_t rank_needed; /* only an ack of this rank shows that the floor helps; 0 for any */
 };
 
-/* Whether the worker has been silent for longer than its jobs explain. Ask only while the window is full. */
-bool stall_is_due(struct stall *s, const struct concurrency *c, mono_t now);
+/* Whether the worker has been silent for longer than its jobs explain. Ask only while the window is full. A worker that
+ * has never acked may have any number of idle handlers, so its jobs explain no silence until it has `share` of them.
+ * A `share` of 0 means no limit. */
+bool stall_is_due(struct stall *s, const struct concurrency *c, uint32_t share, mono_t now);
 /* Begins a stall, or takes its next step. */
-void stall_widen(struct stall *s, const struct concurrency *c, mono_t now);
+void stall_widen(struct stall *s, const struct concurrency *c, uint32_t share, mono_t now);
 
+struct stall_ack {
+    const struct flight *job;
+    bool is_early; /* the worker is only starting the job */
+    bool was_full; /* the window, and not the prefetch, has kept more jobs from the worker */
+};
+
+/* The worker has acked a job by itself. Returns whether the ack is late because of the window. Call it before stall_end
+ * and concurrency_acked. */
+bool stall_acked(struct stall *s, const struct concurrency *c, struct stall_ack ack, mono_t now);
 /* A job is about to be settled. If that ends a stall, it returns the number of unacked jobs, and otherwise 0. */
 uint32_t stall_end(struct stall *s, const struct concurrency *c, mono_t now);
-/* The worker has acked this job by itself. Call it after stall_end. */
-void stall_acked(struct stall *s, const struct concurrency *c, const struct flight *job);
 
 /* The floor that applies now, or 0. */
-uint32_t stall_floor(const struct stall *s, const struct concurrency *c);
-/* Makes the floor at least `size`, until the ack `until`. */
-void stall_raise_floor(struct stall *s, const struct concurrency *c, uint32_t size, uint64_t until);
+uint32_t stall_floor(const struct stall *s);
+/* How much work should wait inside the worker, so that a delayed delivery does not make it pause. 0 without a floor. */
+mono_t stall_lead(const struct stall *s);
 
 #endif

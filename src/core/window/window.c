@@ -70,11 +70,11 @@ static uint32_t inferred_size(const struct window *w)
 
 static uint32_t least_size(const struct window *w, struct window_bounds bounds)
 {
-    uint32_t least = larger(bounds.least, stall_floor(&w->stall, &w->worker));
+    uint32_t least = larger(bounds.least, stall_floor(&w->stall));
     if (w->worker.n_settled < w->batches_until ||
         (concurrency_is_hidden(&w->worker) && !w->retesting))
         return larger(least, bounds.prefetch > 0 ? bounds.prefetch
-                                                 : larger(WINDOW_WIDE, w->stall.last_size));
+                                                 : larger(WINDOW_WIDE, times(w->batch, 2)));
     return least;
 }
 
@@ -100,11 +100,13 @@ static bool is_short(const struct window *w, const struct flight *job)
 }
 
 /* Each short job lets one more job follow it. That job may be a long one, which is then committed too early by
- * no more than the short job's time. */
+ * no more than the short job's time. A worker that pauses without jobs gets its lead behind any job. */
 static bool may_send_ahead(const struct window *w)
 {
     const struct concurrency *c = &w->worker;
     mono_t budget = mono_max(LEAST_AHEAD, AHEAD_ROUND_TRIPS * c->round_trip);
+    if (c->queued_cost / c->slots < stall_lead(&w->stall) && c->n_unacked < WINDOW_WIDE)
+        return true;
     return w->phase != WINDOW_BASELINE && c->n_unacked - c->n_running < w->n_short &&
            c->queued_cost / c->slots < budget;
 }
@@ -240,7 +242,7 @@ static void advance(struct window *w, struct window_bounds bounds, mono_t now)
             end_baseline(w, now);
     } else if (w->stall.size == 0 && retest_is_due(w, now) &&
                (c->n_unacked == 0 ||
-                (bounds.least <= larger(c->slots / 2, 1) && stall_floor(&w->stall, c) == 0))) {
+                (bounds.least <= larger(c->slots / 2, 1) && stall_floor(&w->stall) == 0))) {
         start_retest(w, now);
     } else if (w->phase == WINDOW_STEADY && now >= w->probe_at) {
         start_baseline(
@@ -255,7 +257,7 @@ void window_tick(struct window *w, struct window_bounds bounds, mono_t now)
     if (now >= w->probe_held_until)
         w->probe_held_until = 0;
     advance(w, bounds, now);
-    if (window_has_room(w, bounds) || !stall_is_due(&w->stall, &w->worker, now))
+    if (window_has_room(w, bounds) || !stall_is_due(&w->stall, &w->worker, bounds.share, now))
         return;
     /* The probe that follows a baseline may be enough to end the silence. It still counts as a stall, or a worker
      * that needs a batch would wait again at every baseline. */
@@ -264,7 +266,7 @@ void window_tick(struct window *w, struct window_bounds bounds, mono_t now)
             concurrency_set_slots(&w->worker, w->retest_slots);
         end_baseline(w, now);
     }
-    stall_widen(&w->stall, &w->worker, now);
+    stall_widen(&w->stall, &w->worker, bounds.share, now);
 }
 
 /* The window that has ended a stall stays as a probe, until verdicts narrow it. */
@@ -323,8 +325,10 @@ static uint32_t samples_needed(const struct window *w, struct window_bounds boun
 
 mono_t window_acked(struct window *w, struct flight *job, struct window_bounds bounds, mono_t now)
 {
+    bool was_full = w->worker.n_unacked != bounds.prefetch && !window_has_room(w, bounds);
+    struct stall_ack ack = {.job = job, .is_early = w->acks_early, .was_full = was_full};
+    bool has_paused = stall_acked(&w->stall, &w->worker, ack, now) && job->ahead == 0;
     note_progress(w, now);
-    stall_acked(&w->stall, &w->worker, job);
     if (w->acks_early)
         look_for_late_acks(w, job, now);
     switch (concurrency_acked(&w->worker, job, samples_needed(w, bounds), now)) {
@@ -337,8 +341,11 @@ mono_t window_acked(struct window *w, struct flight *job, struct window_bounds b
     case VERDICT_NONE: break;
     }
     mono_t ran = window_removed(w, job, now);
+    /* The time of this job includes a pause, and so may the baselines. */
+    if (has_paused)
+        concurrency_start_over(&w->worker, w->worker.slots);
     advance(w, bounds, now);
-    return ran;
+    return has_paused ? DURATION_UNKNOWN : ran;
 }
 
 bool window_hides_durations(const struct window *w)
@@ -348,6 +355,6 @@ bool window_hides_durations(const struct window *w)
 
 void window_acked_batch(struct window *w, uint32_t n)
 {
+    w->batch = w->worker.n_settled < w->batches_until ? larger(w->batch, n) : n;
     w->batches_until = w->worker.n_settled + BATCH_MEMORY * (uint64_t)n;
-    stall_raise_floor(&w->stall, &w->worker, times(n, 2), w->batches_until);
 }

@@ -9,6 +9,7 @@
  *                 them. Each success widens the probe, so a large or growing pool is found in a few rounds.
  *   Stall.        While the window is full and no ack comes in the expected time, it grows with the clock
  *                 (stall.h). That serves large pools with long jobs, and workers that gather a batch.
+ *   Floor.        A window at which the acks come late is not used again for some time (stall.h).
  *   Send-ahead.   Behind a short job the next one is delivered early, and very short jobs up to a few round
  *                 trips of work, so that the worker does not wait for the network.
  *   Batch acks.   A consumer that acks several jobs at once, or holds acks back, gets its whole prefetch.
@@ -30,6 +31,8 @@ enum { WINDOW_WIDE = 250 };
 struct window_bounds {
     uint32_t prefetch; /* 0 for no limit */
     uint32_t least;    /* the window is not narrower than this, unless the prefetch is */
+    uint32_t
+        share; /* the most that it gets before its first ack, while estimates explain its silence; 0 for no limit */
 };
 
 enum window_phase {
@@ -56,6 +59,7 @@ struct window {
     mono_t baseline_since, retest_at;
 
     struct stall stall;
+    uint32_t batch;         /* the most jobs that one of its recent acks has covered */
     uint64_t batches_until; /* the consumer counts as acking in batches until this ack */
 
     bool acks_early;       /* it acks a job when it starts it */

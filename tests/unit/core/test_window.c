@@ -1,13 +1,16 @@
 /* The inferred window against simulated workers. Plain RabbitMQ, which fills the prefetch, is the control. */
 #include "core/window/window.h"
 
+#include "base/rng.h"
 #include "lib/testmain.h"
 #include "lib/worker_model.h"
+
+#include <stdio.h>
 
 #define MIXED     .short_ms = 5, .long_ms = 200, .long_share = 0.25
 #define EQUAL(ms) .short_ms = (ms), .long_ms = (ms)
 
-enum { SEEDS = 3 };
+enum { SEEDS = 3, DRAWN_WORKERS = 400 };
 
 /* Workers that start jobs in order and ack each one after the work. */
 static const struct model_worker ordinary[] = {
@@ -83,6 +86,35 @@ static const struct model_worker batching[] = {
     {"acks two with multiple", 1, 250, MIXED, .sigma = 0.3, .acks = ACKS_MULTIPLE, .batch = 2},
 };
 
+#define NAPS(ms) .sigma = 0.05, .nap_ms = (ms), .rounds = 6000
+#define LIMITED(n, every, ms) \
+    .sigma = 0.05, .limited = (n), .limited_every = (every), .token_ms = (ms), .rounds = 2000
+#define CELERY .acks = ACKS_AT_START, .looks_like_celery = true
+
+/* Workers that sleep when they find no job, as Laravel's does. */
+static const struct model_worker napping[] = {
+    {"naps", 1, 1000, MIXED, NAPS(3000)},
+    {"naps, small prefetch", 1, 10, MIXED, NAPS(3000)},
+    {"naps, delayed deliveries", 1, 1000, MIXED, NAPS(3000), .hiccup_ms = 30},
+    {"naps, learned estimates", 1, 1000, MIXED, NAPS(3000), .learns = true},
+    {"naps briefly", 1, 1000, MIXED, NAPS(400)},
+    {"naps very briefly", 1, 100, MIXED, NAPS(50)},
+    {"naps, equal jobs", 1, 100, EQUAL(50), NAPS(3000)},
+    {"naps, far away", 1, 1000, MIXED, NAPS(1000), .trip_ms = 20},
+};
+
+/* Workers that keep some jobs waiting for a rate limit, and run others meanwhile. */
+static const struct model_worker limited[] = {
+    {"limits every tenth job", 4, 16, MIXED, LIMITED(1, 10, 100)},
+    {"limits 10 in a row", 4, 16, MIXED, LIMITED(10, 1000, 1000)},
+    {"limits 10 in a row, learned estimates", 4, 16, MIXED, LIMITED(10, 1000, 1000),
+     .learns = true},
+    {"limits 50 in a row", 4, 100, MIXED, LIMITED(50, 1000, 200)},
+    {"large pool, limits 100 in a row", 16, 250, MIXED, LIMITED(100, 4000, 100)},
+    {"Celery, limits 10 in a row", 4, 16, MIXED, LIMITED(10, 1000, 1000), CELERY},
+    {"Celery, limits 50 in a row", 4, 100, MIXED, LIMITED(50, 1000, 200), CELERY},
+};
+
 static void expect_throughput(const struct model_worker *m, double start_up_ms)
 {
     for (unsigned run = 0; run < 2 * SEEDS; run++) {
@@ -114,6 +146,107 @@ START_TEST(workers_that_need_a_batch_keep_their_throughput)
 {
     for (size_t i = 0; i < ARRAY_SIZE(batching); i++)
         expect_throughput(&batching[i], 2000);
+}
+END_TEST
+
+START_TEST(workers_that_pause_keep_their_throughput)
+{
+    for (size_t i = 0; i < ARRAY_SIZE(napping); i++)
+        expect_throughput(&napping[i], 0);
+    for (size_t i = 0; i < ARRAY_SIZE(limited); i++)
+        expect_throughput(&limited[i], 0);
+}
+END_TEST
+
+/* It needs only its next job, so short jobs can still overtake. */
+START_TEST(a_napping_worker_keeps_a_narrow_window)
+{
+    const struct model_worker m = {"naps", 1, 1000, MIXED, NAPS(400)};
+    for (unsigned run = 0; run < 2 * SEEDS; run++) {
+        struct model_result r = model_run(&m, true, run % 2 == 1, 1 + run / 2);
+        ck_assert_msg(r.slots == 1 && r.waiting < 5 && r.accurate > 0.95,
+                      "%u slots, %.1f wait, %.2f right", r.slots, r.waiting, r.accurate);
+    }
+}
+END_TEST
+
+static unsigned one_of(struct rng *rng, unsigned a, unsigned b, unsigned c)
+{
+    return (unsigned[]){a, b, c}[rng_next(rng) % 3];
+}
+
+/* Each trait is drawn by itself, so a worker may nap, have a rate limit and ack early all at once. */
+static struct model_worker draw_worker(uint64_t seed)
+{
+    struct rng rng = {seed};
+    struct model_worker m = {.name = "drawn", .handlers = one_of(&rng, 1, 1, 4)};
+    m.handlers *= one_of(&rng, 1, 1, 3);
+    m.prefetch = m.handlers * one_of(&rng, 4, 20, 100);
+    m.short_ms = one_of(&rng, 2, 5, 30);
+    m.long_ms = one_of(&rng, 50, 200, 500);
+    m.long_share = one_of(&rng, 10, 25, 50) / 100.0;
+    m.sigma = one_of(&rng, 3, 20, 50) / 100.0;
+    m.trip_ms = one_of(&rng, 3, 10, 50) / 10.0;
+    m.hiccup_ms = one_of(&rng, 0, 0, 20);
+    m.first_ms = one_of(&rng, 0, 0, 1000);
+    m.rounds = 4000;
+    double mean_ms = m.short_ms + m.long_share * (m.long_ms - m.short_ms);
+    m.nap_ms = one_of(&rng, 0, 2, 20) * (m.handlers == 1 ? mean_ms : 0);
+    m.acks = one_of(&rng, ACKS_AFTER_WORK, ACKS_AFTER_WORK, ACKS_AT_START);
+    m.looks_like_celery = m.acks == ACKS_AT_START;
+    switch (rng_next(&rng) % 6) {
+    case 0:
+    case 1:
+        m.limited = m.prefetch / one_of(&rng, 2, 3, 4);
+        m.limited_every = m.limited * one_of(&rng, 10, 30, 100);
+        m.token_ms = 0.7 * mean_ms * m.limited_every / m.limited / m.handlers;
+        break;
+    case 2:
+        m.acks = one_of(&rng, ACKS_MULTIPLE, ACKS_TOGETHER, ACKS_TOGETHER);
+        m.looks_like_celery = false;
+        m.batch = m.prefetch / 2;
+        break;
+    case 3:
+        m.gathers = true;
+        m.batch = m.prefetch / 2;
+        break;
+    default: break;
+    }
+    m.learns = !m.looks_like_celery && rng_next(&rng) % 3 > 0;
+    return m;
+}
+
+/* Some of the drawn workers are beyond the limits in docs/frameworks.md, or finish too soon to make up for the time that
+ * it takes to recognise them. */
+START_TEST(nine_in_ten_drawn_workers_keep_their_throughput)
+{
+    unsigned n_slowed = 0;
+    double sum = 0;
+    for (unsigned seed = 1; seed <= DRAWN_WORKERS; seed++) {
+        struct model_worker m = draw_worker(seed);
+        double ratio = model_run(&m, false, seed % 2 == 1, seed).total_ms /
+                       model_run(&m, true, seed % 2 == 1, seed).total_ms;
+        ck_assert_msg(ratio > 0.6, "seed %u: %.2f of the throughput", seed, ratio);
+        n_slowed += ratio < 0.95;
+        sum += ratio;
+    }
+    printf("# %u of %d drawn workers are below 0.95, and the mean is %.3f\n", n_slowed,
+           DRAWN_WORKERS, sum / DRAWN_WORKERS);
+    ck_assert_uint_le(n_slowed, DRAWN_WORKERS / 10);
+    ck_assert_double_ge(sum / DRAWN_WORKERS, 0.975);
+}
+END_TEST
+
+/* Its late acks are no fault of the window, and a floor does not help. */
+START_TEST(a_worker_with_slow_outliers_does_not_keep_its_prefetch)
+{
+    const struct model_worker m = {
+        "outliers",    1, 250, MIXED, .sigma = 0.1, .slow_share = 0.15, .learns = true,
+        .rounds = 6000};
+    double waiting = 0;
+    for (unsigned run = 0; run < 2 * SEEDS; run++)
+        waiting += model_run(&m, true, run % 2 == 1, 1 + run / 2).waiting / (2 * SEEDS);
+    ck_assert_double_lt(waiting, m.prefetch / 10.0);
 }
 END_TEST
 
@@ -324,50 +457,56 @@ START_TEST(a_shrinking_probe_leaves_the_start_of_a_burst_to_the_scheduler)
 }
 END_TEST
 
-/* The worker is silent until it has `n` jobs, and then acks them all. */
-static mono_t stall_until(struct stall *s, struct concurrency *c, uint32_t from, uint32_t n,
-                          mono_t now)
+/* Delivers jobs of ten seconds to a silent worker during this time. Returns how many it has then. */
+static uint32_t fill(struct window *w, uint32_t share, mono_t from, mono_t until)
 {
-    c->n_unacked = from;
-    stall_widen(s, c, now);
-    for (c->n_unacked = n; c->n_unacked > 0; c->n_unacked--, c->n_settled++)
-        (void)stall_end(s, c, now + 100 * MONO_MS);
-    return now + 100 * MONO_MS;
+    static struct flight jobs[250];
+    struct window_bounds bounds = {.prefetch = ARRAY_SIZE(jobs), .share = share};
+    for (mono_t now = from; now < until; now += WINDOW_TICK) {
+        window_tick(w, bounds, now);
+        while (window_has_room(w, bounds)) {
+            jobs[w->worker.n_unacked].estimate = 10 * MONO_S;
+            window_delivered(w, &jobs[w->worker.n_unacked], now);
+        }
+    }
+    return w->worker.n_unacked;
 }
 
-START_TEST(a_floor_outlives_a_stall_with_another_cause)
+START_TEST(a_new_worker_gets_only_its_share_while_estimates_explain_its_silence)
 {
-    struct stall s = {0};
-    struct concurrency c;
-    concurrency_init(&c, 1, 0);
-    mono_t now = stall_until(&s, &c, 1, 10, 0);
-    ck_assert_uint_eq(stall_floor(&s, &c), 0);
-    now = stall_until(&s, &c, 1, 10, now);
-    ck_assert_uint_eq(stall_floor(&s, &c), 20);
-    (void)stall_until(&s, &c, 20, 25, now);
-    ck_assert_uint_eq(stall_floor(&s, &c), 20);
+    struct window w;
+    window_init(&w, 1, MONO_MS);
+    ck_assert_uint_eq(fill(&w, 1, MONO_S, 5 * MONO_S), 1);
+    ck_assert_uint_eq(fill(&w, 7, 5 * MONO_S, 6 * MONO_S), 7); /* a backlog has come */
+    ck_assert_uint_eq(fill(&w, 7, 6 * MONO_S, 20 * MONO_S), 7);
+    ck_assert_uint_eq(fill(&w, 7, 20 * MONO_S, 70 * MONO_S), 250);
 }
 END_TEST
 
 Suite *suite(void)
 {
-    const TTest *const tests[] = {ordinary_workers_keep_their_throughput,
-                                  awkward_workers_keep_their_throughput,
-                                  workers_that_need_a_batch_keep_their_throughput,
-                                  concurrency_and_durations_are_found,
-                                  few_jobs_wait_inside_a_worker,
-                                  an_event_loop_with_blocking_handlers_is_sequential,
-                                  an_event_loop_that_wakes_slowly_is_sequential,
-                                  a_wide_window_still_gives_durations,
-                                  equal_jobs_show_the_concurrency_by_their_timing,
-                                  the_belief_follows_a_pool_that_changes,
-                                  acks_that_say_nothing_give_no_durations,
-                                  a_job_starts_when_it_comes_among_the_oldest,
-                                  a_full_window_widens_by_the_clock,
-                                  a_probe_leaves_the_start_of_a_burst_to_the_scheduler,
-                                  a_wide_probe_of_an_event_loop_shrinks_quickly,
-                                  a_shrinking_probe_leaves_the_start_of_a_burst_to_the_scheduler,
-                                  a_floor_outlives_a_stall_with_another_cause,
-                                  NULL};
+    const TTest *const tests[] = {
+        ordinary_workers_keep_their_throughput,
+        awkward_workers_keep_their_throughput,
+        workers_that_need_a_batch_keep_their_throughput,
+        workers_that_pause_keep_their_throughput,
+        a_napping_worker_keeps_a_narrow_window,
+        nine_in_ten_drawn_workers_keep_their_throughput,
+        a_worker_with_slow_outliers_does_not_keep_its_prefetch,
+        concurrency_and_durations_are_found,
+        few_jobs_wait_inside_a_worker,
+        an_event_loop_with_blocking_handlers_is_sequential,
+        an_event_loop_that_wakes_slowly_is_sequential,
+        a_wide_window_still_gives_durations,
+        equal_jobs_show_the_concurrency_by_their_timing,
+        the_belief_follows_a_pool_that_changes,
+        acks_that_say_nothing_give_no_durations,
+        a_job_starts_when_it_comes_among_the_oldest,
+        a_full_window_widens_by_the_clock,
+        a_probe_leaves_the_start_of_a_burst_to_the_scheduler,
+        a_wide_probe_of_an_event_loop_shrinks_quickly,
+        a_shrinking_probe_leaves_the_start_of_a_burst_to_the_scheduler,
+        a_new_worker_gets_only_its_share_while_estimates_explain_its_silence,
+        NULL};
     return suite_of("window", tests);
 }
