@@ -66,6 +66,7 @@ static int pull(void *ctx, uint64_t consumer, struct proxy_delivery *out)
         .token = m->token,
         .redelivered = m->n_failed + m->n_put_back + m->n_abandoned > 0,
         .due_at = i <= w->n_kept ? w->context.now + 3600 * MONO_S : 0,
+        .estimate = w->estimate,
         .exchange = text_of("e"),
         .routing_key = text_of("key"),
         .props = {props, 3 + (size_t)n},

@@ -76,6 +76,7 @@ struct proxy_world {
     struct proxy_intake intake; /* what the service says about the intake */
     unsigned n_deleted;         /* times that the service heard of its deletion */
     unsigned n_kept; /* messages up to this number are due in an hour; watched ones too */
+    mono_t estimate; /* of every message; 0 if there is none */
     char body[32], props[32], lesson[16];
 };
 

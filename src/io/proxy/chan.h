@@ -57,6 +57,7 @@ struct proxy_consumer {
     struct list node;       /* its channel's; the latest used first */
     struct heap_node ready; /* queue.ready, while it is in line */
     uint64_t turn;          /* context.n_turns when it got in line */
+    uint32_t load;          /* pacing_load when it took its place in the line */
     bool in_line;
     struct list stalled; /* chan.stalled, session.stalled, session.sharers, or none */
     struct chan *chan;

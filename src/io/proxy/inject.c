@@ -1,6 +1,9 @@
 /*
- * Who gets the next message. Those who could take one stand in their queue's line (queue.ready), by priority and
- * then by arrival; whoever is at the front and cannot is put where what it lacks will be noticed, so
+ * Who gets the next message. Those who could take one stand in their queue's line (queue.ready), by priority, then by
+ * load, and then by arrival. A window is wider than its worker, so without the load a job could wait inside a busy
+ * worker while another one is idle.
+ *
+ * Whoever is at the front and cannot is put where what it lacks will be noticed, so
  * nobody is looked for. (The line is a heap: a place costs the same, whatever priorities clients ask for.) The queues
  * that may have a message take turns, one delivery each.
  *
@@ -72,16 +75,19 @@ static const struct proxy_consumer *consumer_at(const struct heap_node *node)
 static bool is_served_before(const struct heap_node *a, const struct heap_node *b)
 {
     const struct proxy_consumer *x = consumer_at(a), *y = consumer_at(b);
-    return x->priority > y->priority || (x->priority == y->priority && x->turn < y->turn);
+    if (x->priority > y->priority || x->priority < y->priority)
+        return x->priority > y->priority;
+    return x->load != y->load ? x->load < y->load : x->turn < y->turn;
 }
 
 static void take_place(struct proxy_consumer *c)
 {
+    c->load = pacing_load(c);
     heap_add(&c->queue->ready, &c->ready, is_served_before);
     c->in_line = true;
 }
 
-/* Behind those of its own priority and of higher ones. */
+/* Behind the consumers with the same priority and load. */
 static void line_up(struct proxy_consumer *c)
 {
     c->turn = c->chan->session->context->n_turns++;
@@ -99,6 +105,10 @@ void chan_consumer_leave_line(struct proxy_consumer *c)
 
 void chan_consumer_wake(struct proxy_consumer *c)
 {
+    if (c->in_line && c->load != pacing_load(c)) {
+        heap_remove(&c->queue->ready, &c->ready, is_served_before);
+        take_place(c);
+    }
     if (!c->ours || !c->active || c->in_line || !list_empty(&c->stalled))
         return;
     if (consumer_is_full(c))

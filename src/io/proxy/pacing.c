@@ -136,6 +136,13 @@ static uint64_t profile_id(const struct proxy_consumer *c)
     return hash_bytes(&by_user, s->product, strlen(s->product));
 }
 
+static uint64_t queue_id(const struct proxy_consumer *c)
+{
+    const uint64_t *seed = c->queue->context->options.seed;
+    const char *name = c->queue->intake.text;
+    return hash_bytes(&(struct hash_seed){seed[0], seed[1]}, name, strlen(name));
+}
+
 static struct pacing_profile *profile_of(struct proxy_context *context, uint64_t id)
 {
     return &context->profiles[id % PACING_PROFILES];
@@ -147,8 +154,10 @@ static struct pacing *pacing_new(struct chan *ch, const struct proxy_consumer *c
     if (p == NULL)
         return NULL;
     p->profile = c != NULL ? profile_id(c) : 0;
+    p->queue_id = c != NULL ? queue_id(c) : 0;
     p->takes_time = false;
     const struct pacing_profile *known = profile_of(ch->session->context, p->profile);
+    p->is_familiar = c != NULL && known->id == p->profile && known->confirmed_on == p->queue_id;
     sharing_init(&p->sharing, known->id == p->profile ? known->slots : 1,
                  round_trip_of(ch->session));
     return p;
@@ -215,9 +224,10 @@ static void note_ack(struct pacing *p, struct tag *tag, struct proxy_context *co
         p->sharing.wish = wish_of(c);
     tag->ran = sharing_acked(&p->sharing, tag->job, bounds_of(c), context->now);
     p->takes_time = p->takes_time || tag->ran >= context->options.early_ack;
+    const struct concurrency *pool = &sharing_pool(&p->sharing)->window.worker;
     if (c != NULL)
         *profile_of(context, p->profile) =
-            (struct pacing_profile){p->profile, sharing_pool(&p->sharing)->window.worker.slots};
+            (struct pacing_profile){p->profile, pool->slots, pool->confirmed ? p->queue_id : 0};
 }
 
 void pacing_settled(struct chan *ch, struct tag *tag, enum proxy_outcome outcome, uint32_t batch)
@@ -251,6 +261,14 @@ bool pacing_has_shared_room(const struct proxy_consumer *c)
     return c->pacing == NULL || sharing_has_room(&c->pacing->sharing);
 }
 
+uint32_t pacing_load(const struct proxy_consumer *c)
+{
+    if (c->pacing == NULL || !proxy_queue_reorders(c->queue))
+        return 0;
+    const struct concurrency *worker = &c->pacing->sharing.window.worker;
+    return (uint32_t)(UINT64_C(1000) * worker->n_unacked / worker->slots);
+}
+
 void pacing_watch(struct proxy_consumer *c)
 {
     bool could_widen = c->pacing != NULL && c->active && !is_at_prefetch(c);
@@ -258,11 +276,27 @@ void pacing_watch(struct proxy_consumer *c)
         list_push_back(&c->chan->session->context->watched, &c->watched);
 }
 
+/* A new consumer at a long job is as silent as a large pool with idle handlers. If similar consumers of its queue have
+ * shown their concurrency, it has its jobs already. Otherwise it may take its share of the backlog, but no more. */
+static uint32_t share_of(const struct proxy_consumer *c)
+{
+    const struct proxy_queue *q = c->queue;
+    if (c->pacing->is_familiar)
+        return 1;
+    if (q->stats.consumers <= 1 || c->pacing->sharing.window.worker.n_settled > 0)
+        return 0;
+    uint64_t share = (proxy_queue_waiting(q) + q->stats.in_flight) / q->stats.consumers;
+    return share < UINT32_MAX ? (uint32_t)share + (share == 0) : 0;
+}
+
 /* Returns whether the consumer still waits for a window that can widen. */
 static bool tick(struct proxy_consumer *c, mono_t now)
 {
-    if (!pacing_has_room(c))
-        window_tick(&c->pacing->sharing.window, bounds_of(c), now);
+    if (!pacing_has_room(c)) {
+        struct window_bounds bounds = bounds_of(c);
+        bounds.share = share_of(c);
+        window_tick(&c->pacing->sharing.window, bounds, now);
+    }
     sharing_tick(&c->pacing->sharing, now);
     bool waits_for_group = !pacing_has_shared_room(c) && !list_empty(&c->stalled);
     return !is_at_prefetch(c) && (!pacing_has_room(c) || waits_for_group);

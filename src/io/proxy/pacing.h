@@ -25,13 +25,16 @@ enum { PACING_PROFILES = 64 };
 struct pacing_profile {
     uint64_t id;
     uint32_t slots;
+    uint64_t confirmed_on; /* pacing.queue_id if a probe has found no more handlers; else 0 */
 };
 
 /* It exists from the first delivery to its consumer or channel. */
 struct pacing {
     struct sharing sharing;
     uint64_t profile;
-    bool takes_time; /* an ack has come later than proxy_options.early_ack */
+    uint64_t queue_id; /* a hash of its queue's name */
+    bool is_familiar;  /* its profile was confirmed on that queue when it got its first job */
+    bool takes_time;   /* an ack has come later than proxy_options.early_ack */
 };
 
 /* Both accept NULL. A group must have no members left. */
@@ -54,6 +57,9 @@ bool pacing_acks_early(const struct pacing *p);
 bool pacing_has_room(const struct proxy_consumer *c);
 /* Whether the windows that it shares with other consumers have room. */
 bool pacing_has_shared_room(const struct proxy_consumer *c);
+/* Its unacked jobs per slot, in thousandths. It is 0 while the order of jobs does not matter or nothing is inferred,
+ * so that consumers then take turns as they do on RabbitMQ. */
+uint32_t pacing_load(const struct proxy_consumer *c);
 /* The consumer waits for an ack. Its window is checked again at the next tick. */
 void pacing_watch(struct proxy_consumer *c);
 /* Widens the windows of stalled consumers if a tick is due, and puts them in line. */

@@ -1,4 +1,5 @@
 /* How many deliveries a worker has at a time: its prefetch, the operator's clamp, and other queues. */
+#include "io/proxy/pacing.h"
 #include "lib/proxy_talk.h"
 #include "lib/testmain.h"
 
@@ -107,11 +108,97 @@ START_TEST(a_turn_is_not_lost_with_its_consumer)
 }
 END_TEST
 
+/* ---- inferred windows ---- */
+
+static void start_inferring(mono_t estimate)
+{
+    talk_fresh_with(&(struct proxy_options){.max_channels = 5,
+                                            .max_consumers = 5,
+                                            .max_connection_bytes = 1 << 20,
+                                            .unlimited_window = 250,
+                                            .early_ack = MONO_MS,
+                                            .infer = true});
+    talk.estimate = estimate;
+    talk_open_channel();
+}
+
+static void add_consumer(const char *tag, unsigned prefetch)
+{
+    talk_qos(prefetch);
+    talk_consume("work", tag, 0);
+}
+
+static void pass_time(mono_t time)
+{
+    talk_pump();
+    for (mono_t end = talk.context.now + time; talk.context.now < end;) {
+        talk.context.now += WINDOW_TICK;
+        pacing_tick(&talk.context);
+        talk_pump();
+    }
+    (void)talk_said(SIDE_CLIENT);
+}
+
+/* Both windows have widened, and "a" has waited longer in the line. */
+START_TEST(a_job_goes_to_the_consumer_with_a_free_slot)
+{
+    start_inferring(0);
+    add_consumer("a", 10);
+    add_consumer("b", 10);
+    proxy_world_put(&talk, 2);
+    pass_time(MONO_S);
+    talk_ack(2, 0);
+    proxy_world_put(&talk, 1);
+    talk_pump();
+    CLIENT_GETS("deliver b 3/0 o3");
+    talk_finish();
+}
+END_TEST
+
+START_TEST(a_new_consumer_at_a_long_job_takes_only_its_share_of_the_backlog)
+{
+    start_inferring(10 * MONO_S);
+    add_consumer("a", 1);
+    add_consumer("b", 250);
+    proxy_world_put(&talk, 40);
+    pass_time(5 * MONO_S);
+    ck_assert_uint_eq(talk.context.stats.in_flight, 1 + 20);
+    talk_finish();
+}
+END_TEST
+
+START_TEST(a_new_consumer_is_expected_to_be_like_the_others_of_its_queue)
+{
+    start_inferring(10 * MONO_S);
+    add_consumer("a", 250);
+    for (uint64_t tag = 1; tag <= 2; tag++) {
+        proxy_world_put(&talk, 1);
+        pass_time(10 * MONO_S);
+        talk_ack(tag, 0);
+    }
+    proxy_world_put(&talk, 200);
+    for (uint64_t tag = 3; tag <= 20; tag++) {
+        pass_time(10 * MONO_S);
+        talk_ack(tag, 0);
+    }
+    pass_time(MONO_S);
+    uint64_t before = talk.context.stats.in_flight;
+    add_consumer("b", 250);
+    pass_time(5 * MONO_S);
+    ck_assert_uint_eq(talk.context.stats.in_flight, before + 1);
+    talk_finish();
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {only_what_is_kept_lifts_the_clamp,
                                   what_is_kept_lifts_the_clamp_of_its_consumer,
                                   another_queue_takes_no_room_from_the_work_queue,
-                                  a_turn_is_not_lost_with_its_consumer, NULL};
+                                  a_turn_is_not_lost_with_its_consumer,
+                                  a_job_goes_to_the_consumer_with_a_free_slot,
+                                  a_new_consumer_at_a_long_job_takes_only_its_share_of_the_backlog,
+                                  a_new_consumer_is_expected_to_be_like_the_others_of_its_queue,
+                                  NULL};
     return suite_of("proxy_windows", tests);
 }
