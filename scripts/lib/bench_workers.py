@@ -5,7 +5,7 @@ settings, and the daemon is told nothing about kinds of jobs or windows.
 
 One job in four takes 200 ms and the others 5 ms. After a warm-up that is not counted, a backlog of about six seconds is
 published at once. Latency runs from just before the publish to the end of the job. Throughput is the number of jobs divided
-by the time from the first publish to the last end.
+by the time from the first publish to the last end. The arms celery-limit-* add a few tasks with a `rate_limit`.
 """
 import argparse
 import dataclasses
@@ -14,18 +14,21 @@ import pathlib
 import random
 import statistics
 import sys
+import time
 from typing import Any
 
 from measure import say  # first: it finds what the tests share
 import harness
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "tests/system/frameworks"))
-from frameworks import FRAMEWORKS, Deployment, Framework  # noqa: E402
+from frameworks import FRAMEWORKS, PAUSING, Deployment, Framework  # noqa: E402
 
-MILLISECONDS = {"short": 5, "long": 200}
+ARMS = FRAMEWORKS + PAUSING
+MILLISECONDS = {"short": 5, "long": 200, "limited": 5}
 MIX = ["long", "short", "short", "short"]
 BACKLOG_MS = 6000
 WARM_UP_MS, MIN_WARM_UP_JOBS = 2000, 112  # even a sequential worker shows the daemon 28 long jobs
+LIMITED_WARM_UP_JOBS, TOKEN_S = 24, 0.25  # their kind is learned from tasks that stay within the rate limit
 GIVE_UP_S = 40
 MAX_LATENCY_RATIO, MIN_THROUGHPUT_RATIO = 0.2, 0.95
 
@@ -47,6 +50,7 @@ def workload(framework: Framework, milliseconds: int, min_jobs: int = 0) -> list
     """Kinds of jobs that keep the worker busy for that long, in a random order that is the same in every run."""
     groups = round(framework.concurrency * milliseconds / sum(MILLISECONDS[kind] for kind in MIX))
     kinds = MIX * max(groups, min_jobs // len(MIX))
+    kinds += ["limited"] * round(framework.limited_share * len(kinds))
     random.Random(1).shuffle(kinds)
     return kinds
 
@@ -55,6 +59,10 @@ def measure(framework: Framework, proxied: bool) -> Run:
     with Deployment(framework, proxied) as deployment:
         deployment.send(workload(framework, WARM_UP_MS, MIN_WARM_UP_JOBS), MILLISECONDS)
         deployment.wait_done()
+        for _ in range(LIMITED_WARM_UP_JOBS if framework.limited_share else 0):
+            deployment.send(["limited"], MILLISECONDS)
+            deployment.wait_done()
+            time.sleep(TOKEN_S)
         # The backlog arrives while a job is running. An idle Symfony worker would first sleep for up to a second.
         lead, = deployment.send(["long"], MILLISECONDS)
         deployment.wait(lambda: lead in deployment.begun, "the start of a job")
@@ -107,14 +115,14 @@ def row(name: str, result: dict[str, Any]) -> str:
 def parse() -> tuple[list[Framework], bool]:
     parser = argparse.ArgumentParser(prog="scripts/bench workers", description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
-    known = ", ".join(framework.name for framework in FRAMEWORKS)
+    known = ", ".join(framework.name for framework in ARMS)
     parser.add_argument("names", nargs="*", metavar="NAME", help=f"a framework or the start of its name: {known} [all]")
     parser.add_argument("--json", action="store_true", help="print one object with the numbers; the table goes to stderr")
     options = parser.parse_intermixed_args()
     for name in options.names:
-        if not any(framework.name.startswith(name) for framework in FRAMEWORKS):
+        if not any(framework.name.startswith(name) for framework in ARMS):
             parser.error(f"'{name}' is not one of {known}")
-    return [framework for framework in FRAMEWORKS if framework.name.startswith(tuple(options.names) or "")], options.json
+    return [framework for framework in ARMS if framework.name.startswith(tuple(options.names) or "")], options.json
 
 
 def main() -> None:

@@ -32,6 +32,11 @@ def long(number, milliseconds):
     run(number, milliseconds)
 
 
+@app.task(name="jobs.limited", rate_limit="4/s")
+def limited(number, milliseconds):
+    run(number, milliseconds)
+
+
 def produce():
     for line in sys.stdin:
         kind, number, milliseconds = line.split()

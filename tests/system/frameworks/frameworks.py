@@ -3,7 +3,7 @@
 All programs in this folder follow one protocol. They connect to the URI in JOBS_BROKER. A producer reads lines of
 "KIND NUMBER MILLISECONDS", where KIND is short or long, and prints "sent NUMBER" just before it publishes the job. A worker
 prints "begun NUMBER", sleeps for that long, and prints "done NUMBER". Lines are timed here as they arrive, so the
-programs need no common clock.
+programs need no common clock. Celery also has the kind "limited", with a rate limit of four tasks per second.
 """
 import collections
 import contextlib
@@ -48,6 +48,7 @@ class Framework:
     concurrency: int = 1
     queue: str = "jobs"
     more_queues: tuple[str, ...] = ()  # job number N goes to queues[N % len(queues)]
+    limited_share: float = 0  # the benchmark adds this many jobs with a rate limit for each other job
 
     @property
     def queues(self):
@@ -114,6 +115,13 @@ FRAMEWORKS = (
     Framework("java", _java),
     Framework("go", lambda: _with_roles(go_program())),
     Framework("nestjs", _nestjs),
+)
+
+# Workers that pause in a narrow window although they have free handlers. Only the benchmark runs them.
+PAUSING = (
+    Framework("laravel-loop", lambda: _with_roles("/usr/bin/php", "laravel_loop.php")),
+    *(Framework(f"celery-limit-{acks}", functools.partial(_celery, lambda: PYTHON, acks == "late-acks"), 4, "celery",
+                limited_share=0.025) for acks in ("events", "late-acks")),
 )
 
 ON_TWO_QUEUES = tuple(
