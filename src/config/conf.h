@@ -37,8 +37,9 @@
 
 #define CONF_USUAL_ATTEMPTS 3
 
-#define CONF_LEVEL_AUTO (-1)
-#define CONF_PATH_AUTO  "auto"
+#define CONF_LEVEL_AUTO   (-1)
+#define CONF_RESERVE_AUTO CONF_LEVEL_AUTO
+#define CONF_PATH_AUTO    "auto"
 
 enum conf_mode { CONF_MODE_STATIC, CONF_MODE_SHADOW, CONF_MODE_PREDICTIVE };
 enum conf_backend { CONF_BACKEND_RABBITMQ, CONF_BACKEND_HARBINGER };
@@ -180,7 +181,8 @@ struct conf {
         double work_ratio; /* 0 = as the backend wants */
         double patience, own_share;
         mono_t grace;
-    } sept; /* with policy sept */
+        int reserve; /* slots, or CONF_RESERVE_AUTO */
+    } sept;          /* with policy sept */
 
     struct {
         enum conf_order order;

@@ -227,6 +227,26 @@ static bool check_chain(const struct conf *c, struct conf_errors *errors)
     return false;
 }
 
+/* Only the order by keys can leave a slot idle. A listed queue may inherit a value that is meant for the other queues. */
+static bool check_reserve(const struct conf *c, struct conf_errors *errors)
+{
+    if (c->sept.reserve == 0 || (c->is_listed && !conf_place_of(c, "sept.reserve")->in_entry))
+        return true;
+    if (!conf_uses_backend(c, CONF_BACKEND_HARBINGER))
+        disagree(c, errors, "sept.reserve", "backend",
+                 "sept.reserve: needs backend: harbinger; with backend: rabbitmq, RabbitMQ gives "
+                 "the next job to any free worker");
+    else if (c->policy != CONF_POLICY_SEPT)
+        disagree(c, errors, "sept.reserve", "policy",
+                 "sept.reserve: has no meaning with policy: paper; set policy: sept, or remove it");
+    else if (c->broker.order != CONF_ORDER_AUTO)
+        disagree(c, errors, "sept.reserve", "broker.order",
+                 "sept.reserve: needs the order by keys; set broker.order: auto, or remove it");
+    else
+        return true;
+    return false;
+}
+
 /* One is of no use without the other. */
 static bool check_rpc(const struct conf *c, struct conf_errors *errors)
 {
@@ -354,7 +374,8 @@ bool conf_queue_options_agree(const struct conf *c, const struct conf *presets,
     bool predictor = check_predictor(c, errors);
     bool sept = check_sept(c, presets, errors);
     bool chain = check_chain(c, errors);
-    return levels && durations && window && broker && predictor && chain && sept;
+    bool reserve = check_reserve(c, errors);
+    return levels && durations && window && broker && predictor && chain && sept && reserve;
 }
 
 int conf_check(const struct conf *c, struct conf_errors *errors)

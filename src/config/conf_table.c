@@ -165,6 +165,10 @@ static const struct conf_option rows[] = {
      HELP("Extra wait that a job may have on top of sept.patience, as a fraction of its own expected duration.")},
     {ROW("sept.grace", DURATION, sept.grace, "1s"), RANGE("0", "365d"),
      HELP("Fixed extra wait that a job may have on top of sept.patience and sept.own_share.")},
+    {ROW("sept.reserve", LEVEL, sept.reserve, "0"), RANGE("0", "65535"), R,
+     HELP("Number of worker slots that long jobs may not use, so that a short job need not wait for one to end. auto chooses "
+          "the number, and lends the slots to long jobs in overload and while no short jobs come. Long jobs wait longer in "
+          "return. It needs the harbinger backend (docs/sept.md).")},
 
     {ROW("broker.order", ENUM, broker.order, "auto"), .names = order_names,
      HELP("How the next waiting job is chosen. auto follows the policy, so sept orders by key. levels uses strict levels even "

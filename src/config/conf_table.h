@@ -20,7 +20,7 @@ enum conf_type {
     CONF_T_DURATION, /* mono_t */
     CONF_T_SIZE,     /* uint64_t */
     CONF_T_ENUM,     /* an enum of int's size, one of `names` */
-    CONF_T_LEVEL,    /* int: CONF_LEVEL_AUTO or a level */
+    CONF_T_LEVEL,    /* int: CONF_LEVEL_AUTO or a number, such as a level */
     CONF_T_NUMBERS,  /* struct conf_numbers */
     CONF_T_SOURCE,   /* struct conf_source, one of `sources` */
     CONF_T_SOURCES,  /* struct conf_sources */

@@ -150,6 +150,7 @@ static void now_waits(struct hb_broker *b, struct hb_message *m)
 
 void broker_place(struct hb_broker *b, struct hb_message *m)
 {
+    reserving_count_idle_time(b);
     policy_place(b->policy, &m->policy, m->policy.arrived_at);
     now_waits(b, m);
 }
@@ -273,6 +274,8 @@ int broker_submit_with(struct hb_broker *b, const struct hb_submission *s,
     m->policy.arrived_at =
         b->now - (extras.waited_for > 0 ? mono_min(extras.waited_for, LONGEST_WAIT) : 0);
     broker_place(b, m);
+    if (b->reserve.wanted != 0 && extras.waited_for <= 0)
+        reserve_arrived(&b->reserve, extras.is_guess ? -1 : m->policy.estimate_ms, b->now);
     b->count.submitted++;
     if (id != NULL)
         *id = m->id;
@@ -346,7 +349,8 @@ static void kill_selected(struct hb_broker *b, struct hb_message *m)
 static struct hb_message *next_alive(struct hb_broker *b)
 {
     struct policy_msg *p;
-    while ((p = policy_next(b->policy, b->now)) != NULL) {
+    while ((p = b->reserve.wanted != 0 ? reserving_next(b) : policy_next(b->policy, b->now)) !=
+           NULL) {
         if (!record_expired(record_of(p), b->now))
             return record_of(p);
         kill_selected(b, record_of(p));
@@ -370,6 +374,9 @@ static void deliver(struct hb_broker *b, struct hb_message *m, const struct pull
     a->consumer = to->consumer;
     a->token = ++b->last_token;
     a->pulled_at = b->now;
+    a->is_short = b->reserve.wanted != 0 &&
+                  policy_is_short(b->policy, &m->policy, b->reserve.short_classes, b->now);
+    a->is_kept = false;
     b->count.pulled++;
     *out = (struct hb_delivery){
         .id = m->id,
@@ -430,9 +437,11 @@ int hb_broker_pull_unleased(struct hb_broker *b, uint64_t consumer, int64_t now,
 
 void hb_broker_keep(struct hb_broker *b, const struct hb_delivery *d)
 {
-    const struct attempt *a = inflight_find(&b->inflight, d->id);
-    if (a != NULL && a->token == d->token)
-        policy_keep(b->policy, &a->m->policy);
+    struct attempt *a = inflight_find(&b->inflight, d->id);
+    if (a == NULL || a->token != d->token)
+        return;
+    a->is_kept = true;
+    policy_keep(b->policy, &a->m->policy);
 }
 
 int64_t hb_broker_tick(struct hb_broker *b, int64_t now)
@@ -448,6 +457,7 @@ int64_t hb_broker_tick(struct hb_broker *b, int64_t now)
     struct attempt *first = inflight_first(&b->inflight);
     if (first != NULL)
         next = mono_min(next, first->deadline);
+    next = mono_min(next, reserving_tick(b));
     broker_leave(b);
     next = mono_min(next, ttl_next(&b->ttl));
     /* What is left is due at once, even if the caller's clock has gone back. */

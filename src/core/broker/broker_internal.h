@@ -7,6 +7,7 @@
  *   lease.c     attempts that end by themselves, and those extended, returned or abandoned
  *   settle.c    ack, nack and reject
  *   dead.c      death, and the letters that are kept
+ *   reserving.c the slots that are kept for short jobs
  */
 #ifndef HARBINGER_CORE_BROKER_BROKER_INTERNAL_H
 #define HARBINGER_CORE_BROKER_BROKER_INTERNAL_H
@@ -16,6 +17,14 @@
 #include "core/broker/owner.h"
 #include "core/broker/record.h"
 #include "core/broker/ttl.h"
+#include "core/policy/reserve.h"
+
+/* See reserving.c. */
+struct withholding {
+    bool is_on;
+    uint32_t n_idle; /* slots */
+    mono_t counted_until;
+};
 
 struct hb_broker {
     struct hb_broker_options options;
@@ -33,6 +42,9 @@ struct hb_broker {
     struct list dead; /* the oldest first */
     mono_t now;       /* the latest seen */
     uint64_t last_id, last_token, n_skipped_ids;
+    struct reserve reserve;
+    uint32_t slots; /* of the workers; 0 if they are not known */
+    struct withholding withholding;
     bool is_paused;
     bool came_to_wait; /* since the last call of events.available */
 
@@ -113,6 +125,17 @@ struct hb_message *broker_end_attempt(struct hb_broker *b, struct attempt *a,
 /* An attempt at this message has failed: it comes to wait again, or dies. */
 void broker_fail(struct hb_broker *b, struct hb_message *m, enum checkpoint where,
                  const struct hb_bytes *why);
+
+/* ---- reserving.c ---- */
+
+/* As policy_next, within the reserve, which must be on. */
+struct policy_msg *reserving_next(struct hb_broker *b);
+/* Call it before a message comes to wait, which must not be charged for earlier idle time. */
+void reserving_count_idle_time(struct hb_broker *b);
+/* A slot has become free, so consumers that were refused a job should pull again. */
+void reserving_look_again(struct hb_broker *b);
+/* Returns when it must be called next. */
+mono_t reserving_tick(struct hb_broker *b);
 
 /* ---- dead.c ---- */
 

@@ -13,6 +13,7 @@ struct hb_message *broker_end_attempt(struct hb_broker *b, struct attempt *a,
                                  .ending = ending,
                              });
     inflight_remove(&b->inflight, a);
+    reserving_look_again(b);
     return m;
 }
 

@@ -34,6 +34,29 @@ void broker_limit_rank_runs(struct hb_broker *b, unsigned longest_run);
 /* While it is paused, a pull finds no message. Everything else goes on. */
 void broker_pause(struct hb_broker *b, bool is_paused);
 
+enum { BROKER_RESERVE_AUTO = -1 };
+
+/*
+ * Keeps slots for short jobs (docs/sept.md). `wanted` is 0, a number of slots or BROKER_RESERVE_AUTO. `slots` is how many
+ * jobs the workers can run at once; with 0, nothing is kept. Both hold until the next call. Only HB_ORDER_SEPT has a reserve.
+ *
+ * A pull can then return HB_BROKER_EMPTY although jobs wait. Pull again after the event `available`. It may come from
+ * hb_broker_tick, whose result includes the time at which the reserve may be lent.
+ */
+void broker_set_reserve(struct hb_broker *b, int wanted, uint32_t slots);
+
+/* Whether a consumer with so many slots must get no job now. That is so while slots are kept and long jobs hold all of its
+ * own, because the job would wait inside it. */
+bool broker_passes_over(struct hb_broker *b, uint64_t consumer, uint32_t slots, int64_t now);
+
+struct broker_reserve {
+    const char *state; /* static text: "off", "kept", or why no slot is kept */
+    uint32_t slots, kept;
+    double short_below_ms;
+};
+
+struct broker_reserve broker_reserve(const struct hb_broker *b, int64_t now);
+
 /* Reorders the waiting messages after the predictor has learned from jobs that ran elsewhere. */
 void broker_estimate_anew(struct hb_broker *b);
 

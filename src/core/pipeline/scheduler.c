@@ -88,6 +88,12 @@ void scheduler_set_backlog_elsewhere(struct scheduler *s, uint64_t n_unknown, do
     broker_set_backlog_elsewhere(s->broker, n_unknown, known_work_ms);
 }
 
+void scheduler_set_reserve(struct scheduler *s, int wanted, uint32_t slots)
+{
+    broker_set_reserve(s->broker, wanted == SCHEDULER_RESERVE_AUTO ? BROKER_RESERVE_AUTO : wanted,
+                       slots);
+}
+
 void scheduler_pause(struct scheduler *s, bool is_paused)
 {
     broker_pause(s->broker, is_paused);

@@ -80,6 +80,12 @@ void scheduler_end_passed(struct scheduler *s, uint64_t id, enum witness_outcome
 /* Tells the scheduler about the jobs that wait in RabbitMQ: how many have no estimate, and the sum of the others'
  * estimates. A job without an estimate counts as a mean job. The values hold until the next call. */
 void scheduler_set_backlog_elsewhere(struct scheduler *s, uint64_t n_unknown, double known_work_ms);
+enum { SCHEDULER_RESERVE_AUTO = -1 };
+
+/* Sets the option sept.reserve, and how many jobs the workers can run at once (0 if that is not known). A pull can then find
+ * no job although some wait. Pull again after a job has arrived or ended, and after calling hb_broker_tick at the time that it
+ * has asked for. scheduler_available notifies of all three. */
+void scheduler_set_reserve(struct scheduler *s, int wanted, uint32_t slots);
 /* While it is paused, no worker gets a job. */
 void scheduler_pause(struct scheduler *s, bool is_paused);
 

@@ -231,6 +231,14 @@ void budget_drop(struct budget *b, struct policy_msg *m)
     unlink_message(b, m);
 }
 
+void budget_idle(struct budget *b, double ms)
+{
+    if (b->oldest == NULL)
+        return;
+    account_of(message_at(b->arrivals.prev))->behind += budget_us(ms);
+    b->later += budget_us(ms);
+}
+
 void budget_remove(struct budget *b, struct policy_msg *m)
 {
     if (m == b->oldest)

@@ -88,6 +88,9 @@ void budget_end(struct budget *b, struct policy_msg *m, double duration_ms, mono
  * have hung. */
 void budget_drop(struct budget *b, struct policy_msg *m);
 
+/* Slots were left idle for this long in all. It counts as work that came after every message that is here. */
+void budget_idle(struct budget *b, double ms);
+
 /* A waiting message leaves. */
 void budget_remove(struct budget *b, struct policy_msg *m);
 

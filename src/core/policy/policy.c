@@ -57,6 +57,25 @@ struct policy_msg *policy_next(struct policy *p, mono_t now)
     return m;
 }
 
+struct policy_msg *policy_next_short(struct policy *p, unsigned short_classes, mono_t now)
+{
+    struct policy_msg *m = p->ops->next_short(p, short_classes, now);
+    if (m != NULL)
+        p->n_waiting--;
+    return m;
+}
+
+bool policy_is_short(const struct policy *p, const struct policy_msg *m, unsigned short_classes,
+                     mono_t now)
+{
+    return p->ops->is_short(p, m, short_classes, now);
+}
+
+void policy_idled(struct policy *p, double ms)
+{
+    p->ops->idled(p, ms);
+}
+
 void policy_put_back(struct policy *p, struct policy_msg *m)
 {
     p->ops->put_back(p, m);

@@ -102,6 +102,17 @@ void policy_set_backlog_elsewhere(struct policy *p, struct policy_backlog backlo
 /* Takes the message to be served next out of the order; NULL when none waits but those held back. */
 struct policy_msg *policy_next(struct policy *p, mono_t now);
 
+/* These three serve the reserve (reserve.h), and only the order by keys has them. A message is short if its key's own
+ * durations put it into one of the first `short_classes` size classes. */
+
+/* As policy_next, but it takes only a short message, whatever the budget says. */
+struct policy_msg *policy_next_short(struct policy *p, unsigned short_classes, mono_t now);
+/* Whether a message that was just handed out is short. */
+bool policy_is_short(const struct policy *p, const struct policy_msg *m, unsigned short_classes,
+                     mono_t now);
+/* Slots were left idle for this long in all. That counts as work that has overtaken every waiting message. */
+void policy_idled(struct policy *p, double ms);
+
 /*
  * Undoes policy_next for a message that no worker got, and whose placement has not changed since: it
  * is again where it was, in front of what was placed after it, with level and placement time
@@ -162,7 +173,9 @@ void policy_level_stats(const struct policy *p, unsigned level, struct policy_le
 /* How far the message that came first has been overtaken, and how far it may be. */
 struct policy_budget {
     double waited_ms, delay_ms, limit_ms;
-    double workers; /* that it counts with */
+    double workers;         /* that it counts with */
+    double own_limit_ms;    /* the limit without the allowance for a deep backlog */
+    double waiting_work_ms; /* the estimates of all that waits, here and elsewhere */
 };
 
 /* False: the policy has no such thing, or nothing waits. */

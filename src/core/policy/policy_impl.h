@@ -15,6 +15,11 @@ struct policy_ops {
     void (*set_backlog_elsewhere)(struct policy *p,
                                   struct policy_backlog backlog); /* may be NULL */
     struct policy_msg *(*next)(struct policy *p, mono_t now);
+    /* A policy has all of these three, or none. */
+    struct policy_msg *(*next_short)(struct policy *p, unsigned short_classes, mono_t now);
+    bool (*is_short)(const struct policy *p, const struct policy_msg *m, unsigned short_classes,
+                     mono_t now);
+    void (*idled)(struct policy *p, double ms);
     void (*put_back)(struct policy *p, struct policy_msg *m);
     void (*keep)(struct policy *p, struct policy_msg *m); /* NULL: not interested */
     void (*requeue)(struct policy *p, struct policy_msg *m, mono_t now);

@@ -81,6 +81,31 @@ static struct policy_msg *ranks_next(struct policy *p, mono_t now)
     return policy_next(from, now);
 }
 
+/* A short message may use a slot that a long one of a higher rank may not. */
+static struct policy_msg *ranks_next_short(struct policy *p, unsigned short_classes, mono_t now)
+{
+    const struct ranks *r = ranks_of(p);
+    struct policy_msg *m = NULL;
+    for (unsigned rank = r->n_ranks; m == NULL && rank-- > 0;)
+        if (r->of[rank] != NULL)
+            m = policy_next_short(r->of[rank], short_classes, now);
+    return m;
+}
+
+static bool ranks_is_short(const struct policy *p, const struct policy_msg *m,
+                           unsigned short_classes, mono_t now)
+{
+    return policy_is_short(inner(p, m), m, short_classes, now);
+}
+
+static void ranks_idled(struct policy *p, double ms)
+{
+    const struct ranks *r = ranks_of(p);
+    for (unsigned rank = 0; rank < r->n_ranks; rank++)
+        if (r->of[rank] != NULL)
+            policy_idled(r->of[rank], ms);
+}
+
 static void ranks_put_back(struct policy *p, struct policy_msg *m)
 {
     policy_put_back(inner(p, m), m);
@@ -168,9 +193,22 @@ static void ranks_estimate_anew(struct policy *p)
             policy_estimate_anew(r->of[rank]);
 }
 
+/* The budget is that of the highest rank that waits, but the waiting work is that of all ranks. */
 static bool ranks_budget(const struct policy *p, mono_t now, struct policy_budget *out)
 {
-    return policy_budget(highest_to_serve(const_ranks_of(p)), now, out);
+    const struct ranks *r = const_ranks_of(p);
+    double work_ms = 0;
+    bool found = false;
+    for (unsigned rank = 0; rank < r->n_ranks; rank++) {
+        struct policy_budget budget;
+        if (r->of[rank] == NULL || !policy_budget(r->of[rank], now, &budget))
+            continue;
+        work_ms += budget.waiting_work_ms;
+        *out = budget;
+        found = true;
+    }
+    out->waiting_work_ms = work_ms;
+    return found;
 }
 
 static const char *ranks_check(const struct policy *p)
@@ -196,6 +234,9 @@ static const struct policy_ops ranks_ops = {
     .place = ranks_place,
     .set_backlog_elsewhere = ranks_set_backlog_elsewhere,
     .next = ranks_next,
+    .next_short = ranks_next_short,
+    .is_short = ranks_is_short,
+    .idled = ranks_idled,
     .put_back = ranks_put_back,
     .keep = ranks_keep,
     .requeue = ranks_requeue,

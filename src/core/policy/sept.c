@@ -50,12 +50,18 @@ static double credit(const struct sept *s, mono_t now)
     return known_ms > by_mean_ms ? fmin(fmax(by_mean_ms / known_ms, burstiness(s, now)), 1) : 1;
 }
 
-/* How long the workers need for all that waits, here and elsewhere. */
-static double backlog_ms(const struct sept *s, mono_t now)
+/* The work that waits, here and elsewhere, if so much of its estimates is believed. */
+static double waiting_work_ms(const struct sept *s, double believed)
 {
     double n_unknown = (double)s->work.n_unknown + (double)s->elsewhere.n_unknown;
     double known_ms = (double)s->work.known_us / 1000 + s->elsewhere.known_work_ms;
-    return (credit(s, now) * known_ms + n_unknown * s->mean_ms) / budget_workers(&s->budget);
+    return believed * known_ms + n_unknown * s->mean_ms;
+}
+
+/* How long the workers need for it. */
+static double backlog_ms(const struct sept *s, mono_t now)
+{
+    return waiting_work_ms(s, credit(s, now)) / budget_workers(&s->budget);
 }
 
 /* The oldest message's budget is the larger of these two limits. */
@@ -75,11 +81,14 @@ bool sept_budget(const struct sept *s, double estimate_ms, mono_t now, struct po
     if (b->oldest == NULL)
         return false;
     double dial = hb_workload_dial(s->o.workload);
+    double own_ms = own_limit_ms(s, estimate_ms, dial, now);
     *out = (struct policy_budget){
         .waited_ms = mono_to_ms(now - b->oldest->arrived_at),
         .delay_ms = budget_delay_ms(b),
-        .limit_ms = fmax(own_limit_ms(s, estimate_ms, dial, now), backlog_limit_ms(s, dial, now)),
+        .limit_ms = fmax(own_ms, backlog_limit_ms(s, dial, now)),
         .workers = budget_workers(b),
+        .own_limit_ms = own_ms,
+        .waiting_work_ms = waiting_work_ms(s, 1),
     };
     return true;
 }

@@ -178,6 +178,23 @@ static struct policy_msg *best(struct by_keys *s, mono_t now)
     return line_next(&g->line);
 }
 
+/* An untried key is not short, whatever its class. So many keys at the top of a class are searched for another one. */
+enum { SHORT_LOOKS = 64 };
+
+static struct group *first_short_group(const struct by_keys *s, unsigned short_classes)
+{
+    const struct key_entry *first = NULL;
+    for (unsigned class = 0; class < short_classes && first == NULL; class ++) {
+        const struct key_heap *h = &s->by_class[class];
+        for (size_t i = 0; i < h->n && i < SHORT_LOOKS && first != h->entries; i++) {
+            const struct key_entry *e = &h->entries[i];
+            if (!e->group->is_untried && (first == NULL || key_entry_before(e, first)))
+                first = e;
+        }
+    }
+    return first != NULL ? first->group : NULL;
+}
+
 /* ---- the order of service ---- */
 
 /* A dead letter has the time of its death where the group goes, and keeps it if it stays dead. */
@@ -220,14 +237,8 @@ static void prefetch_around(const struct policy_msg *oldest)
     __builtin_prefetch(&((const struct policy_msg *)oldest->link.next)->place);
 }
 
-static struct policy_msg *by_keys_next(struct policy *p, mono_t now)
+static struct policy_msg *hand_out(struct by_keys *s, struct policy_msg *m, mono_t now)
 {
-    struct by_keys *s = by_keys_of(p);
-    struct policy_msg *m = s->sept.budget.oldest;
-    if (m == NULL)
-        return NULL;
-    if (!sept_is_due(&s->sept, group_of(m)->estimate_ms, now))
-        m = best(s, now);
     struct group *g = group_of(m);
     double estimate_ms = group_expects(g, now);
     unqueue(s, g);
@@ -237,6 +248,41 @@ static struct policy_msg *by_keys_next(struct policy *p, mono_t now)
     queue(s, g, now);
     prefetch_around(s->sept.budget.oldest);
     return m;
+}
+
+static struct policy_msg *by_keys_next(struct policy *p, mono_t now)
+{
+    struct by_keys *s = by_keys_of(p);
+    struct policy_msg *m = s->sept.budget.oldest;
+    if (m == NULL)
+        return NULL;
+    if (!sept_is_due(&s->sept, group_of(m)->estimate_ms, now))
+        m = best(s, now);
+    return hand_out(s, m, now);
+}
+
+static struct policy_msg *by_keys_next_short(struct policy *p, unsigned short_classes, mono_t now)
+{
+    struct by_keys *s = by_keys_of(p);
+    struct group *g = first_short_group(s, short_classes);
+    for (int looks = 0; g != NULL && looks < LOOKS && has_slowed(s, g, now); looks++) {
+        unqueue(s, g);
+        queue(s, g, now);
+        g = first_short_group(s, short_classes);
+    }
+    return g != NULL ? hand_out(s, line_next(&g->line), now) : NULL;
+}
+
+static bool by_keys_is_short(const struct policy *p, const struct policy_msg *m,
+                             unsigned short_classes, mono_t now)
+{
+    const struct group *g = group_of(m);
+    return !g->is_untried && class_of((const struct by_keys *)p, g, now) < short_classes;
+}
+
+static void by_keys_idled(struct policy *p, double ms)
+{
+    budget_idle(&by_keys_of(p)->sept.budget, ms);
 }
 
 static void come_back(struct by_keys *s, struct policy_msg *m)
@@ -418,6 +464,9 @@ static const struct policy_ops by_keys_ops = {
     .place = by_keys_place,
     .set_backlog_elsewhere = sept_set_backlog_elsewhere,
     .next = by_keys_next,
+    .next_short = by_keys_next_short,
+    .is_short = by_keys_is_short,
+    .idled = by_keys_idled,
     .put_back = by_keys_put_back,
     .keep = by_keys_keep,
     .requeue = by_keys_requeue,
