@@ -81,6 +81,24 @@ static uint64_t ready_for_own_workers(const struct headcount *c, const struct ho
     return own > 0 && own < c->consumers ? (uint64_t)c->ready * own / c->consumers : c->ready;
 }
 
+/* A worker that polls shows itself only now and then. */
+#define UNCOUNTED_FOR (60 * MONO_S)
+
+/* Slots are kept only if this daemon serves all of the queue's workers and can count them. */
+static void update_reserve(struct queue *q, const struct steering_input *in, mono_t now)
+{
+    struct steering *s = &q->steering;
+    const struct job_source *source = q->backend->source;
+    int wanted = q->options.conf->sept.reserve;
+    if (in->has_uncounted_worker)
+        s->uncounted_until = now + UNCOUNTED_FOR;
+    bool counts = wanted != 0 && !in->options.is_shadow && !s->hold.decision.is_shared &&
+                  now >= s->uncounted_until;
+    scheduler_set_reserve(source->scheduler,
+                          wanted == CONF_RESERVE_AUTO ? SCHEDULER_RESERVE_AUTO : wanted,
+                          counts ? job_source_slots(source) : 0);
+}
+
 static void set_timer(struct steering *s, mono_t now)
 {
     if (s->hold.decision.next == MONO_NEVER)
@@ -120,6 +138,7 @@ static void step(struct queue *q)
                 q->backend->ops->give_back(q->backend, d->give_back, d->state == HOLD_HOLDING);
         update_backlog(q);
     }
+    update_reserve(q, &in, now);
     if (d->pauses != before.pauses)
         scheduler_pause(q->backend->source->scheduler, d->pauses);
     if (d->passes != before.passes)

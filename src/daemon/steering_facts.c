@@ -93,18 +93,28 @@ static struct hold_intake gather_intake(struct queue *q, const struct backend_st
     return out;
 }
 
-static struct hold_workers gather_workers(struct queue *q, const struct hb_broker_stats *jobs)
+/* A slot that the reserve keeps idle is no room for the jobs that wait, and so no sign of a stall. */
+static bool is_room_reserved(const struct broker_stats *b)
 {
+    return b->reserve.kept > 0 && b->totals.in_flight > 0 && b->totals.waiting > b->totals.held;
+}
+
+static struct hold_workers gather_workers(struct queue *q, const struct broker_stats *broker,
+                                          bool *has_uncounted)
+{
+    const struct hb_broker_stats *jobs = &broker->totals;
     struct job_demand now = job_source_take_demand(q->backend->source);
     struct proxy_workers before = q->steering.workers;
     q->steering.workers = now.proxy;
     bool has_grpc = now.grpc_wants || jobs->in_flight > now.at_proxy;
+    *has_uncounted = has_grpc || now.proxy.n_gets != before.n_gets ||
+                     now.proxy.n_bound_gets != before.n_bound_gets;
     return (struct hold_workers){
         .local = now.proxy.local,
         .passed = now.proxy.passed,
         .counted = now.proxy.counted,
         .has_exclusive = now.proxy.has_exclusive,
-        .has_room = now.proxy.has_room || now.get_was_empty,
+        .has_room = (now.proxy.has_room || now.get_was_empty) && !is_room_reserved(broker),
         .has_polled = now.proxy.n_gets != before.n_gets,
         .has_bound =
             has_grpc || now.proxy.bound > 0 || now.proxy.n_bound_gets != before.n_bound_gets,
@@ -142,7 +152,7 @@ void steering_gather(struct queue *q, struct steering_input *out)
         .has_successor = q->has_successor,
         .queue = gather_queue(q, &spill),
         .intake = gather_intake(q, &backend, &spill),
-        .workers = gather_workers(q, &backend.broker.totals),
+        .workers = gather_workers(q, &backend.broker, &out->has_uncounted_worker),
         .replicas = replica_queue_others(q->replicas, out->loads, out->stances),
         .answer = gather_answer(&q->steering),
     };

@@ -27,6 +27,8 @@ unit_tests = {
     'shares': policy_dep,
     'broker': broker_dep,
     'broker_owner': broker_dep,
+    'reserve': broker_dep,
+    'slots': slots_dep,
     'broker_model': [broker_dep, broker_model_dep],
     'key': pipeline_dep,
     'key_name': pipeline_dep,

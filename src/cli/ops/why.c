@@ -109,6 +109,38 @@ static const char *order_words(double dial, double least)
     return dial < 0.95 && least == 0 ? "in part, so that budgets are smaller" : "well";
 }
 
+/* What stands behind the words of RESERVE_STATE_MAP. */
+static const char *why_not_kept(const char *state)
+{
+    static const struct {
+        const char *state, *words;
+    } all[] = {
+        {"unknown_slots", "Harbinger does not serve all workers, or cannot count their slots"},
+        {"few_slots", "the workers have too few"},
+        {"learning", "the estimates have not proved right yet"},
+        {"few_short", "most jobs are not short"},
+        {"quiet", "no short job has come lately"},
+        {"load", "long jobs need them all to keep up"},
+        {"backlog", "too much work waits"},
+        {"budget", "the oldest job has been delayed enough"},
+    };
+    for (size_t i = 0; i < ARRAY_SIZE(all); i++)
+        if (strcmp(all[i].state, state) == 0)
+            return all[i].words;
+    return state;
+}
+
+static void print_reserve(const json_t *r)
+{
+    const char *state = word(r, "state");
+    if (strcmp(state, "kept") == 0)
+        printf("reserve     %.0f of %.0f slots, for jobs that are expected to take less than %.4g "
+               "ms\n",
+               value(r, "slots"), value(r, "worker_slots"), value(r, "short_below_ms"));
+    else if (state[0] != '\0' && strcmp(state, "off") != 0)
+        printf("reserve     no slots: %s (%s)\n", why_not_kept(state), state);
+}
+
 static void print_policy(const json_t *o)
 {
     const json_t *p = json_object_get(o, "policy"), *b = json_object_get(p, "budget");
@@ -130,6 +162,7 @@ static void print_policy(const json_t *o)
                "of %.4g "
                "ms\n",
                value(b, "oldest_waited_ms"), value(b, "overtaken_ms"), value(b, "limit_ms"));
+    print_reserve(json_object_get(p, "reserve"));
 }
 
 /* What follows it is the prediction, which only the predictive mode obeys. */

@@ -471,6 +471,11 @@ const struct stat_row stats_table[] = {
         "How long later jobs have delayed the oldest waiting job so far.", FROM_MS),
     GAUGE(NULL, backend.broker.budget.limit_ms, "harbinger_sept_limit_seconds",
         "Limit on harbinger_sept_overtaken_seconds. Above it, the oldest job goes next.", FROM_MS),
+    STATUS("policy.reserve.state", backend.broker.reserve.state),
+    GAUGE("policy.reserve.slots", backend.broker.reserve.kept, "harbinger_sept_reserve_slots",
+        "Worker slots that are kept for short jobs now; 0 while they are lent to long jobs."),
+    STATUS("policy.reserve.worker_slots", backend.broker.reserve.slots),
+    STATUS("policy.reserve.short_below_ms", backend.broker.reserve.short_below_ms),
 
     ALWAYS,
     GAUGE(NULL, process.started_on, "process_start_time_seconds", "Start time since the Unix epoch in seconds."),

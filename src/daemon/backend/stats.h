@@ -3,6 +3,7 @@
 #define HARBINGER_DAEMON_BACKEND_STATS_H
 
 #include "config/conf.h"
+#include "core/broker/owner.h"
 #include "daemon/backend/parking.h"
 #include "daemon/backend/queue_depth.h"
 
@@ -39,6 +40,7 @@ struct broker_stats {
     struct hb_level_stats levels[CONF_MAX_LEVELS];
     bool has_budget;
     struct hb_budget budget;
+    struct broker_reserve reserve;
     uint64_t expired;  /* discarded because their own expiration passed */
     size_t deliveries; /* its jobs that came from RabbitMQ */
 };

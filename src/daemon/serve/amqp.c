@@ -252,6 +252,13 @@ static bool keeps_prefetch(void *ctx)
     return !c->proxy.narrow_windows || c->mode == CONF_MODE_SHADOW;
 }
 
+static bool passes_over(void *ctx, uint64_t consumer, uint32_t slots)
+{
+    const struct serve_amqp *w = ctx;
+    return w->source->conf->sept.reserve != 0 &&
+           broker_passes_over(broker_of(w), consumer, slots, clock_now());
+}
+
 static uint64_t waiting(void *ctx)
 {
     const struct job_source *source = ((const struct serve_amqp *)ctx)->source;
@@ -467,6 +474,7 @@ int serve_amqp_new(struct listeners *l, const struct job_source *source, struct 
         .wakes = wakes,
         .reorders = reorders,
         .keeps_prefetch = keeps_prefetch,
+        .passes_over = passes_over,
         .waiting = waiting,
         .learn = learn,
         .watch = watch,

@@ -201,6 +201,11 @@ struct job_demand job_source_take_demand(struct job_source *source)
     return demand;
 }
 
+uint32_t job_source_slots(const struct job_source *source)
+{
+    return at_proxy(source) != NULL ? proxy_queue_slots(at_proxy(source)) : 0;
+}
+
 bool job_source_has_consumers(const struct job_source *source)
 {
     return at_proxy(source) != NULL && proxy_queue_has_consumers(at_proxy(source));

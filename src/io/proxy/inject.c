@@ -5,6 +5,7 @@
  * that may have a message take turns, one delivery each.
  *
  *   its own window is full                        its next settlement wakes it, or pacing_tick
+ *   the service passes it over                    the same
  *   its channel's window; a content, recover or   chan.stalled
  *   flow off there
  *   a window that it shares with others is full   session.sharers
@@ -13,6 +14,7 @@
 #include "io/proxy/chan.h"
 
 #include "base/err.h"
+#include "io/proxy/capacity.h"
 #include "io/proxy/frames.h"
 
 enum { PUMP_MOST = 4096 /* deliveries in one go */ };
@@ -156,7 +158,7 @@ static bool park(struct proxy_consumer *c)
 {
     if (!is_serving(c->chan))
         return true;
-    if (consumer_is_full(c)) {
+    if (consumer_is_full(c) || capacity_passes_over(c)) {
         pacing_watch(c);
         chan_wake(c->chan); /* its turn is another's */
         return true;

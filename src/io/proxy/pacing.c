@@ -2,6 +2,7 @@
 
 #include "base/err.h"
 #include "base/hash.h"
+#include "io/proxy/capacity.h"
 #include "io/proxy/chan.h"
 
 #include <stdlib.h>
@@ -148,6 +149,7 @@ static struct pacing *pacing_new(struct chan *ch, const struct proxy_consumer *c
         return NULL;
     p->profile = c != NULL ? profile_id(c) : 0;
     p->takes_time = false;
+    p->slots = (struct slots){0};
     const struct pacing_profile *known = profile_of(ch->session->context, p->profile);
     sharing_init(&p->sharing, known->id == p->profile ? known->slots : 1,
                  round_trip_of(ch->session));
@@ -228,6 +230,7 @@ void pacing_settled(struct chan *ch, struct tag *tag, enum proxy_outcome outcome
         return;
     if (outcome == PROXY_ACK && batch == 0) {
         note_ack(p, tag, context);
+        capacity_acked(tag->consumer, &tag->job->flights[0]);
     } else {
         mono_t ran = sharing_removed(&p->sharing, tag->job, context->now);
         tag->ran = batch == 0 ? ran : DURATION_UNKNOWN;

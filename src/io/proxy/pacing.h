@@ -11,6 +11,7 @@
 #define HARBINGER_IO_PROXY_PACING_H
 
 #include "base/compiler.h"
+#include "core/slots/slots.h"
 #include "core/window/sharing.h"
 #include "io/proxy/server.h"
 
@@ -30,6 +31,7 @@ struct pacing_profile {
 /* It exists from the first delivery to its consumer or channel. */
 struct pacing {
     struct sharing sharing;
+    struct slots slots; /* capacity.c */
     uint64_t profile;
     bool takes_time; /* an ack has come later than proxy_options.early_ack */
 };

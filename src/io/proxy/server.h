@@ -160,6 +160,8 @@ void proxy_queue_review(struct proxy_queue *q);
 void proxy_queue_cancel_consumers(struct proxy_queue *q);
 /* How many more jobs its consumers would take now. */
 uint64_t proxy_queue_free_slots(const struct proxy_queue *q);
+/* How many jobs its consumers can run at once (core/slots/slots.h), or 0 if that is not known of one of them. */
+uint32_t proxy_queue_slots(const struct proxy_queue *q);
 /* Whether a worker consumes it through the proxy, be it at RabbitMQ. */
 bool proxy_queue_has_consumers(const struct proxy_queue *q);
 

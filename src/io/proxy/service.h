@@ -157,6 +157,10 @@ struct proxy_service {
      * reordered. May be NULL: no. */
     bool (*keeps_prefetch)(void *ctx);
 
+    /* A consumer that runs so many jobs at once has at least that many. Returns whether it must get no more for now. It
+     * is asked again within WINDOW_TICK. May be NULL: no. */
+    bool (*passes_over)(void *ctx, uint64_t consumer, uint32_t slots);
+
     /* Messages that wait: added to what RabbitMQ tells clients that declare the queue. May be NULL.
      */
     uint64_t (*waiting)(void *ctx);

@@ -396,6 +396,13 @@ START_TEST(what_sept_would_ignore_is_refused)
          "t:3:3: broker.weights: has no meaning with policy: sept; set policy: paper"},
         {"policy: paper\nkey:\n  chain: true\n",
          "t:3:3: key.chain: has no meaning with policy: paper; set policy: sept"},
+        {"sept:\n  reserve: auto\n", "t:2:3: sept.reserve: needs backend: harbinger"},
+        {HERE "queues:\n  - {name: a, backend: rabbitmq, sept: {reserve: 1}}\n",
+         "sept.reserve: needs backend: harbinger"},
+        {HERE "policy: paper\nsept:\n  reserve: 1\n",
+         "sept.reserve: has no meaning with policy: paper"},
+        {HERE "broker:\n  order: levels\nsept:\n  reserve: 1\n",
+         "sept.reserve: needs the order by keys"},
         {HERE "mode: static\n", "which policy: sept needs; set policy: paper"},
         {HERE "policy: sept\nwork:\n  respect_priority: always\n",
          "work.respect_priority: priorities set levels"},
@@ -411,6 +418,9 @@ START_TEST(what_sept_would_ignore_is_refused)
     struct conf c = load("policy: sept\npredictor:\n  min_samples: 20\n  max_keys: 5\n");
     conf_fini(&c);
     c = load(HERE "policy: sept\nbroker:\n  order: levels\nwork:\n  respect_priority: always\n");
+    conf_fini(&c);
+    c = load(HERE "sept:\n  reserve: auto\nqueues:\n  - {name: a, backend: rabbitmq}\n");
+    ck_assert_int_eq(c.sept.reserve, CONF_RESERVE_AUTO);
     conf_fini(&c);
     c = load("mode: static\n");
     conf_fini(&c);

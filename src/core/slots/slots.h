@@ -1,0 +1,40 @@
+/*
+ * Counts one consumer's slots for the reserve (core/policy/reserve.h). The module is pure and allocates nothing.
+ *
+ * The window's belief will not do for that. It can be too high, and it falls while the worker has little to do. The ranks of
+ * the acks never overshoot (core/window/concurrency.h), so the count starts from the highest rank that the consumer has ever
+ * shown.
+ *
+ * But a reserve that trusted this lower bound would never deliver enough jobs to raise it. So the consumer counts as having
+ * one more slot until its prefetch or a job shows otherwise. The next short job that gets this slot either overtakes all
+ * others and proves it, or has to wait and shows the limit.
+ */
+#ifndef HARBINGER_CORE_SLOTS_SLOTS_H
+#define HARBINGER_CORE_SLOTS_SLOTS_H
+
+#include "base/mono.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* All zero is a new consumer. */
+struct slots {
+    uint32_t proved;
+    uint64_t punctual_kinds; /* a bit for each kind that has met its estimate here */
+    bool is_limit;           /* a job beyond the proved slots has had to wait */
+};
+
+struct slots_ack {
+    uint32_t proved; /* the highest rank lately, this ack's included */
+    uint32_t ahead;  /* the unacked jobs at the job's delivery */
+    uint64_t kind;   /* a hash of its key */
+    mono_t estimate; /* of its duration; 0 or less if there is none */
+    mono_t took;     /* from its delivery to its ack */
+};
+
+void slots_acked(struct slots *s, struct slots_ack ack);
+
+/* `prefetch` is 0 for no limit. */
+uint32_t slots_count(const struct slots *s, uint32_t prefetch);
+
+#endif

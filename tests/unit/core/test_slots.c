@@ -1,0 +1,59 @@
+/* Counting a consumer's slots from its acks. */
+#include "core/slots/slots.h"
+#include "lib/testmain.h"
+
+enum { MAIL = 1, STRANGER = 2 };
+
+/* A job with an estimate of 10 ms. */
+static void ack(struct slots *s, uint64_t kind, uint32_t ahead, uint32_t proved, mono_t took_ms)
+{
+    slots_acked(s, (struct slots_ack){.proved = proved,
+                                      .ahead = ahead,
+                                      .kind = kind,
+                                      .estimate = 10 * MONO_MS,
+                                      .took = took_ms * MONO_MS});
+}
+
+START_TEST(a_pool_is_tried_until_a_job_waits)
+{
+    struct slots s = {0};
+    for (uint32_t rank = 1; rank <= 4; rank++) {
+        ack(&s, MAIL, rank - 1, rank, 10);
+        ck_assert_uint_eq(slots_count(&s, 0), rank + 1);
+    }
+    ack(&s, MAIL, 4, 4, 500);
+    ck_assert_uint_eq(slots_count(&s, 0), 4);
+    ack(&s, MAIL, 0, 1, 10); /* in a quiet time */
+    ck_assert_uint_eq(slots_count(&s, 0), 4);
+    ack(&s, MAIL, 4, 5, 10); /* the pool has grown */
+    ck_assert_uint_eq(slots_count(&s, 0), 6);
+}
+END_TEST
+
+START_TEST(the_prefetch_is_a_limit)
+{
+    struct slots s = {0};
+    ck_assert_uint_eq(slots_count(&s, 1), 1);
+    ck_assert_uint_eq(slots_count(&s, 10), 2);
+    ack(&s, MAIL, 3, 4, 10);
+    ck_assert_uint_eq(slots_count(&s, 4), 4);
+}
+END_TEST
+
+START_TEST(a_slow_job_alone_shows_no_limit)
+{
+    struct slots s = {0};
+    ack(&s, MAIL, 1, 2, 10);
+    ack(&s, MAIL, 1, 2, 500);     /* it had a proved slot */
+    ack(&s, MAIL, 2, 2, 60);      /* it may just have been slow */
+    ack(&s, STRANGER, 2, 2, 500); /* its estimate may be a guess */
+    ck_assert_uint_eq(slots_count(&s, 0), 3);
+}
+END_TEST
+
+Suite *suite(void)
+{
+    const TTest *const tests[] = {a_pool_is_tried_until_a_job_waits, the_prefetch_is_a_limit,
+                                  a_slow_job_alone_shows_no_limit, NULL};
+    return suite_of("slots", tests);
+}
