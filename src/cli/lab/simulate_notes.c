@@ -1,5 +1,6 @@
 /* harbinger simulate: what the figures rest on, for the reader of the table and in the JSON. */
 #include "base/num.h"
+#include "cli/common/cli.h"
 #include "cli/lab/simulate.h"
 
 #include <inttypes.h>
@@ -56,12 +57,25 @@ static void print_daemon(const struct simulate *s, unsigned arm)
         puts("  The simulated work queue is a classic one. A quorum queue can gain less.");
 }
 
+/* The workers for the short keys follow the load, so there is a number for each run of the arm. */
+static void print_split(const struct simulate *s, unsigned arm)
+{
+    char below[32];
+    cli_format_ms(mono_to_ms(s->runs[arm].result.split_below), below);
+    printf("%s: workers for the keys with a median below %s:", s->runs[arm].arm, below);
+    for (unsigned i = arm; i < s->n_runs; i += s->n_arms)
+        printf("%s %lu", i > arm ? "," : "", (unsigned long)s->runs[i].result.split_workers);
+    puts(".");
+}
+
 void simulate_print_notes(const struct simulate *s)
 {
     for (unsigned i = 0; i < s->n_arms; i++) {
         const struct simulate_run *r = &s->runs[i];
         if (r->conf != NULL)
             print_daemon(s, i);
+        if (r->o.router == SIM_SPLIT)
+            print_split(s, i);
         if (r->o.router == SIM_QUEUES && s->info.n_keys > HB_LEVELS_MAX)
             printf("%s: the %lu keys share %d queues.\n", r->arm, (unsigned long)s->info.n_keys,
                    HB_LEVELS_MAX);

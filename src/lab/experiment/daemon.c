@@ -52,6 +52,7 @@ static void take_conf(struct sim_options *o, const struct conf *c)
     o->router = router_of(c->mode);
     o->size_bins = c->key.size.kind != CONF_SOURCE_NONE;
     o->chain = c->key.chain && c->policy == CONF_POLICY_SEPT;
+    o->reserve = c->sept.reserve == CONF_RESERVE_AUTO ? SIM_RESERVE_AUTO : c->sept.reserve;
     conf_predictor_options(c, &o->predictor);
     take_order(&o->broker, c);
 }

@@ -28,6 +28,7 @@ const struct sim_arm sim_arms[] = {
     {"oracle-aging-off", "true durations, nothing is promoted", SIM_ORACLE,
      "broker.aging_threshold=0"},
     {"queues", "a queue per key with equal shares of worker time", SIM_QUEUES, ""},
+    {"split", "two FIFO queues with their own workers, for short and long keys", SIM_SPLIT, ""},
     {"mean", "predictive by each key's mean", SIM_FLOW, "predictor.summary=mean"},
     {"p75", "predictive by each key's 75th percentile", SIM_FLOW, "predictor.summary=p75"},
     {"no-decay", "predictive, nothing fades", SIM_FLOW,
@@ -40,6 +41,8 @@ const struct sim_arm sim_arms[] = {
      "policy=sept"},
     {"sept-fast", "the same with a larger budget", SIM_FLOW,
      "policy=sept sept.work_ratio=3 sept.patience=0.5"},
+    {"sept-reserve", "the same as sept, with slots kept for short jobs", SIM_FLOW,
+     "policy=sept sept.reserve=auto"},
     {"sept-early", "the same, a message weighed when it comes", SIM_FLOW,
      "policy=sept levels=64 broker.order=levels"},
     {"sept-levels", "the same with strict levels", SIM_FLOW,
@@ -66,7 +69,8 @@ enum setting_type {
     T_WORD,
     T_POLICY,
     T_ORDER,
-    T_WEIGHTS
+    T_WEIGHTS,
+    T_RESERVE
 };
 
 struct setting {
@@ -142,6 +146,9 @@ static const struct setting settings[] = {
     {"predictor.max_keys", T_U32, PREDICTOR(max_keys), NULL},
     {"predictor.hysteresis", T_DOUBLE, PREDICTOR(hysteresis), NULL},
     {"key.chain", T_BOOL, offsetof(struct sim_options, chain), NULL},
+    {"sept.reserve", T_RESERVE, offsetof(struct sim_options, reserve), NULL},
+    {"split.workers", T_U32, offsetof(struct sim_options, split_workers), NULL},
+    {"split.below", T_DURATION, offsetof(struct sim_options, split_below), NULL},
 };
 
 const char *sim_option_name(size_t i)
@@ -171,6 +178,16 @@ static bool take_u32(struct text value, uint32_t *field)
     if (num_parse_u64(value.p, value.n, &n) < 0 || n > INT32_MAX)
         return false;
     *field = (uint32_t)n;
+    return true;
+}
+
+static bool take_reserve(struct text value, int *field)
+{
+    uint32_t n = 0;
+    bool is_auto = text_equal(value, text_of("auto"));
+    if (!is_auto && !take_u32(value, &n))
+        return false;
+    *field = is_auto ? SIM_RESERVE_AUTO : (int)n;
     return true;
 }
 
@@ -249,6 +266,7 @@ static bool take_value(const struct setting *s, struct text value, struct sim_op
     case T_POLICY: return take_policy(s, value, o);
     case T_ORDER: return take_order(s, value, o);
     case T_WEIGHTS: return take_weights(value, o);
+    case T_RESERVE: return take_reserve(value, field);
     }
     return false;
 }

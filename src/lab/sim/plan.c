@@ -128,8 +128,8 @@ static void find_medians(struct sim_plan *p, const uint64_t *sorted, uint64_t n)
         p->median_us[k] = -1;
     for (uint64_t from = 0, to; from < n; from = to) {
         uint64_t key = sorted[from] >> DURATION_BITS;
-        for (to = from + 1; to < n && sorted[to] >> DURATION_BITS == key; to++)
-            ;
+        for (to = from; to < n && sorted[to] >> DURATION_BITS == key; to++)
+            p->key_work_us[key] += (double)(sorted[to] & DURATION_MASK);
         uint64_t median = sorted[from + quantile_index(to - from, 0.5)];
         p->median_us[key] = (int64_t)(median & DURATION_MASK);
     }
@@ -204,8 +204,10 @@ static int fill(struct sim_plan *p, struct survey *s, const struct sim_source *s
     s->room = x.n;
     s->references = malloc(x.n * sizeof s->references[0]);
     p->median_us = malloc(x.n_keys * sizeof p->median_us[0]);
+    p->key_work_us = calloc(x.n_keys, sizeof p->key_work_us[0]);
     p->quantile_us = malloc(triangle(HB_LEVELS_MAX + 1) * sizeof p->quantile_us[0]);
-    if (s->references == NULL || p->median_us == NULL || p->quantile_us == NULL)
+    if (s->references == NULL || p->median_us == NULL || p->key_work_us == NULL ||
+        p->quantile_us == NULL)
         return err_set(e, ERR_NOMEM, "no memory for the durations of %llu jobs",
                        (unsigned long long)x.n);
     struct border border = border_of(&p->split, &x);
@@ -244,6 +246,7 @@ void sim_plan_free(struct sim_plan *p)
     if (p == NULL)
         return;
     free(p->median_us);
+    free(p->key_work_us);
     free(p->quantile_us);
     free(p);
 }

@@ -11,6 +11,7 @@ struct sim_plan {
     int64_t last_us;
 
     int64_t *median_us;   /* by key, of its reference durations; negative: it has none */
+    double *key_work_us;  /* by key, the sum of its reference durations */
     int64_t *quantile_us; /* plan_boundary */
 };
 

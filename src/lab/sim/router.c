@@ -44,7 +44,7 @@ int router_adjust(const struct sim_plan *plan, struct sim_options *o, struct err
     char why[160];
     if (o->router == SIM_QUEUES)
         adjust_queues(plan, o);
-    if (o->router == SIM_FIFO)
+    if (o->router == SIM_FIFO || o->router == SIM_SPLIT)
         o->broker.order = HB_ORDER_FIFO;
     if (o->router == SIM_MAP && o->map == NULL)
         return err_set(e, ERR_INVALID, "there is no map from keys to levels");

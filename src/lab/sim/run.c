@@ -6,9 +6,13 @@
 #include "lab/sim/measure.h"
 #include "lab/sim/pool.h"
 #include "lab/sim/router.h"
+#include "lab/sim/split.h"
 
+#include <assert.h>
 #include <math.h>
 #include <stdlib.h>
+
+static_assert((int)SIM_RESERVE_AUTO == (int)SCHEDULER_RESERVE_AUTO, "it is passed on as it is");
 
 #define PROGRESS_EVERY (1 << 14)
 
@@ -48,6 +52,7 @@ struct run {
     struct line outside; /* before the option `window` */
     uint64_t most_outside;
     struct backlog backlog; /* with the option `intake` */
+    struct split split;     /* with SIM_SPLIT */
 
     struct pool jobs; /* that are here */
     struct measure measure;
@@ -106,6 +111,11 @@ static bool has_intake(const struct run *r)
     return r->o.intake.window > 0;
 }
 
+static bool is_split(const struct run *r)
+{
+    return r->o.router == SIM_SPLIT;
+}
+
 /* What leaves the backlog waits in the scheduler, and the other way round. */
 static int advance_backlog(struct run *r, struct err *e)
 {
@@ -120,6 +130,12 @@ static int advance_backlog(struct run *r, struct err *e)
 /* There may be room again. */
 static int let_in(struct run *r, struct err *e)
 {
+    struct routed_job *job;
+    while (is_split(r) && (job = split_take(&r->split, r->n_workers)) != NULL)
+        if (enter(r, job, e) < 0)
+            return e->code;
+    if (r->o.broker.max_messages > 0 && split_size(&r->split) > r->o.broker.max_messages)
+        return refused(r, HB_BROKER_FULL, e);
     while (r->outside.n > 0 && !is_full(r))
         if (enter(r, line_pop(&r->outside), e) < 0)
             return e->code;
@@ -140,11 +156,14 @@ static int arrive(struct run *r, struct err *e)
     job->duration = r->next.duration_us * MONO_US;
     job->row = row;
     job->window = (uint16_t)plan_window(r->plan, row, r->next.arrival_us);
-    if (has_intake(r))
+    if (is_split(r))
+        split_add(&r->split, job);
+    else if (has_intake(r))
         backlog_add(&r->backlog, job);
     else
         line_push(&r->outside, job);
-    uint64_t all = r->n_waiting + r->n_prefetched + r->outside.n + backlog_size(&r->backlog);
+    uint64_t all = r->n_waiting + r->n_prefetched + r->outside.n + backlog_size(&r->backlog) +
+                   split_size(&r->split);
     if (all > r->max_waiting)
         r->max_waiting = all;
     return look_ahead(r, e);
@@ -216,15 +235,15 @@ static int hand_out(struct run *r, const struct hb_delivery *d, struct err *e)
     return 0;
 }
 
-/* Hands out until no worker is idle or nothing waits. */
+/* Hands out until no worker is idle, nothing waits, or only the reserve is left. */
 static int dispatch(struct run *r, struct err *e)
 {
     struct hb_delivery d;
     while (r->idle.n > 0 && r->n_waiting > 0) {
         int outcome = hb_broker_pull(r->broker, idle_first(&r->idle), r->now, &d);
-        if (outcome == HB_BROKER_EMPTY && r->o.broker.lease_ns > 0) {
+        if (outcome == HB_BROKER_EMPTY) {
             count_waiting(r);
-            continue;
+            break;
         }
         if (outcome != HB_BROKER_OK)
             return refused(r, outcome, e);
@@ -248,6 +267,8 @@ static void leaves(struct run *r, struct routed_job *job, mono_t took)
                                  .latency = job->started_at - job->arrived_at + took,
                                  .duration = took,
                              });
+    if (is_split(r))
+        split_ended(&r->split, job);
     pool_put(&r->jobs, job);
     r->n_done++;
 }
@@ -321,6 +342,7 @@ static int change(struct run *r, struct err *e)
     if (r->o.workers_later > 0) {
         idle_change(&r->idle, r->n_workers, r->o.workers_later);
         r->n_workers = r->o.workers_later;
+        scheduler_set_reserve(r->router.scheduler, r->o.reserve, r->n_workers);
     }
     return r->o.restart != SIM_RESTART_NONE ? restart(r, e) : 0;
 }
@@ -341,10 +363,23 @@ static void age_until(struct run *r, mono_t t)
     }
 }
 
+/* When to pull again for a job that waits although a worker is idle. Only the reserve causes that. */
+static mono_t next_look(struct run *r)
+{
+    if (r->o.reserve == 0 || r->idle.n == 0 || r->n_waiting == 0)
+        return MONO_NEVER;
+    return hb_broker_tick(r->broker, r->now);
+}
+
 static int step(struct run *r, struct err *e)
 {
     mono_t completes_at = completions_next_at(&r->running);
     mono_t t = mono_min(completes_at, r->next_at);
+    mono_t looks_at = next_look(r);
+    if (looks_at < t) {
+        r->now = looks_at;
+        return dispatch(r, e);
+    }
     if (t > LAST_MOMENT)
         return err_set(e, ERR_INVALID, "the simulated time passes 73 years");
     age_until(r, t);
@@ -424,6 +459,10 @@ static int check_options(struct run *r, struct err *e)
         return err_set(e, ERR_INVALID, "prefetch must be 1..%d", SIM_PREFETCH_MAX);
     if (r->o.prefetch > 1 && r->o.broker.lease_ns > 0)
         return err_set(e, ERR_INVALID, "broker.lease can be simulated only with a prefetch of 1");
+    if (is_split(r)) {
+        r->o.prefetch = 1;
+        r->o.window = r->o.intake.window = 0;
+    }
     if (r->o.window > 0)
         r->o.intake.window = 0;
     uint64_t for_workers = (uint64_t)r->o.intake.per_worker * r->o.workers * r->o.prefetch;
@@ -431,7 +470,11 @@ static int check_options(struct run *r, struct err *e)
         r->o.intake.window = for_workers;
     if (find_compress(r, e) < 0 || router_adjust(r->plan, &r->o, e) < 0)
         return e->code;
-    return 0;
+    if (r->o.broker.order != HB_ORDER_SEPT || r->o.router != SIM_FLOW)
+        r->o.reserve = 0;
+    if (r->o.reserve != 0 && r->o.prefetch > 1)
+        return err_set(e, ERR_INVALID, "sept.reserve can be simulated only with a prefetch of 1");
+    return is_split(r) ? split_init(&r->split, r->plan, &r->o, r->compress, e) : 0;
 }
 
 static bool get_memory(struct run *r)
@@ -457,6 +500,7 @@ static int set_up(struct run *r, const struct sim_source *s, struct err *e)
         return err_set(e, ERR_NOMEM, "no memory for %llu jobs and %lu workers",
                        (unsigned long long)r->plan->info.n_evaluation, (unsigned long)r->o.workers);
     r->broker = scheduler_broker(r->router.scheduler);
+    scheduler_set_reserve(r->router.scheduler, r->o.reserve, r->n_workers);
     backlog_init(&r->backlog, &r->router);
     bool changes = r->o.workers_later > 0 || r->o.restart != SIM_RESTART_NONE;
     int64_t middle_us = r->plan->first_us + r->plan->info.span_us / 2;
@@ -505,6 +549,8 @@ static int report(struct run *r, struct sim_result *out, struct err *e)
     out->max_beyond_window = has_intake(r) ? r->backlog.most_in_intake : r->most_outside;
     out->intake_window = r->o.intake.window;
     out->spilled = r->backlog.n_spilled;
+    out->split_workers = r->split.short_workers;
+    out->split_below = r->split.below_us * MONO_US;
     out->promotions = count_promotions(r);
     out->learns = r->o.router == SIM_FLOW || r->o.router == SIM_SHADOW;
     hb_predictor_stats(pipeline_predictor(r->router.pipeline), &out->predictor);

@@ -105,7 +105,8 @@ void sim_plan_info(const struct sim_plan *p, struct sim_plan_info *out);
     X(SIM_HISTORY, "history") /* the key's median reference duration, against their quantiles */ \
     X(SIM_RANDOM, "random")   /* a level per key, drawn from the seed and the key's text */      \
     X(SIM_ORACLE, "oracle")   /* the true duration, against the reference quantiles */           \
-    X(SIM_QUEUES, "queues")   /* a level per key, equal shares of worker time, no aging */
+    X(SIM_QUEUES, "queues")   /* a level per key, equal shares of worker time, no aging */       \
+    X(SIM_SPLIT, "split")     /* a FIFO queue for short keys, one for the rest (split.h) */
 
 enum sim_router {
 #define SIM_ROUTER_ENUM(name, word) name,
@@ -154,7 +155,7 @@ struct sim_intake {
     enum sim_queue_type queue_type; /* for the caller, who derives `window` from it */
 };
 
-enum { SIM_GROUPS = 16, SIM_PREFETCH_MAX = 65535 };
+enum { SIM_GROUPS = 16, SIM_PREFETCH_MAX = 65535, SIM_RESERVE_AUTO = -1 };
 
 struct sim_options {
     uint32_t workers; /* 1..1000000 */
@@ -171,6 +172,9 @@ struct sim_options {
     bool size_bins;           /* keys of the pipeline carry the size's bin */
     bool chain;               /* the option key.chain */
     uint64_t seed;            /* of SIM_RANDOM */
+    int reserve;              /* slots or SIM_RESERVE_AUTO; only the order by keys has one */
+    uint32_t split_workers;   /* SIM_SPLIT: the workers of the short keys; 0 = by their load */
+    mono_t split_below;       /* SIM_SPLIT: a key's median that is not short; 0 = by the trace */
     struct hb_predictor_options predictor; /* its levels and default level are everybody's */
     struct hb_broker_options
         broker; /* lease_ns: 0 = none; levels: those of the predictor, whatever stands here;
@@ -219,6 +223,8 @@ struct sim_result {
     uint64_t max_beyond_window; /* ... of them in front of the window */
     uint64_t intake_window;     /* as it applied to these workers */
     uint64_t spilled;           /* jobs that went through a spill queue */
+    uint32_t split_workers;     /* SIM_SPLIT: both as they applied */
+    mono_t split_below;
     uint64_t promotions;
     uint64_t died; /* of the jobs: their last attempt was cut off by its lease, too */
     bool learns;   /* the predictor had a part in it */

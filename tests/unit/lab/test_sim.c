@@ -392,6 +392,52 @@ START_TEST(queues_share_alike)
 }
 END_TEST
 
+/* k0 is long and k1 short. Each waits for its own workers, even if the others are idle. */
+START_TEST(a_split_gives_each_queue_its_workers)
+{
+    struct sim_job jobs[] = {JOB(0, 0, 1000), JOB(0, 0, 1000),  JOB(0, 0, 1000), JOB(1, 5, 10),
+                             JOB(1, 5, 10),   JOB(1, 1500, 10), JOB(1, 1500, 10)};
+    struct world w;
+    world_init(&w, jobs, ARRAY_SIZE(jobs));
+    w.o.router = SIM_SPLIT;
+    w.o.workers = 3;
+    run(&w);
+    ck_assert_int_eq(w.code, 0);
+    ck_assert_uint_eq(w.result.split_workers, 1);
+    ck_assert_str_eq(order(&w), "abdecfg");
+    ck_assert_int_eq(started_ms(&w, 2), 1000);
+    ck_assert_int_eq(started_ms(&w, 6), 1510);
+    w.o.split_workers = 2;
+    run(&w);
+    ck_assert_int_eq(started_ms(&w, 2), 2000);
+    w.o.split_workers = 3;
+    run(&w);
+    ck_assert_int_eq(w.code, ERR_INVALID);
+}
+END_TEST
+
+/* The first two jobs teach the durations. */
+START_TEST(the_reserve_leaves_a_worker_to_short_jobs)
+{
+    struct sim_job jobs[] = {JOB(0, 0, 1000), JOB(1, 2000, 10), JOB(0, 3000, 1000),
+                             JOB(0, 3000, 1000), JOB(1, 3100, 10)};
+    struct world w;
+    world_init(&w, jobs, ARRAY_SIZE(jobs));
+    w.o.router = SIM_FLOW;
+    w.o.workers = 2;
+    hb_predictor_options_sept(&w.o.predictor);
+    w.o.broker.order = HB_ORDER_SEPT;
+    run(&w);
+    ck_assert_int_eq(started_ms(&w, 4), 4000);
+    w.o.reserve = 1;
+    run(&w);
+    ck_assert_int_eq(w.code, 0);
+    ck_assert_int_eq(started_ms(&w, 4), 3100);
+    ck_assert_int_eq(started_ms(&w, 3), 4000);
+    sim_result_fini(&w.result);
+}
+END_TEST
+
 static unsigned group_of_key(void *ctx, struct text key)
 {
     return (unsigned)(key.p[1] - '0');
@@ -570,6 +616,8 @@ Suite *suite(void)
     tcase_add_test(t, oracle_and_classes_go_by_the_terciles);
     tcase_add_test(t, static_history_knows_the_keys_of_the_history);
     tcase_add_test(t, queues_share_alike);
+    tcase_add_test(t, a_split_gives_each_queue_its_workers);
+    tcase_add_test(t, the_reserve_leaves_a_worker_to_short_jobs);
     tcase_add_test(t, groups_are_summed_up);
     tcase_add_test(t, random_levels_hang_on_seed_and_key);
     tcase_add_test(t, bad_options_are_named);
