@@ -297,6 +297,12 @@ void queue_tick_meter(struct queue *q, size_t n_queues, mono_t now)
     struct meter_facts facts = {.backlog = queue_backlog(q),
                                 .n_upstream = is_only_way ? q->backlog.in_intake : 0,
                                 .n_queues = n_queues};
+    if (queue_can_hold(q)) {
+        struct proxy_slots slots = job_source_slots(q->backend->source);
+        facts.slots = slots.known;
+        facts.idle_slots = slots.idle;
+        facts.is_bypassed = h->count.foreign > 0;
+    }
     if (conf->work.respect_priority == CONF_RESPECT_AUTO || conf->mode == CONF_MODE_SHADOW)
         facts.priorities =
             queue_priorities_of(facts_of(q), link_server_version(q->options.consume));

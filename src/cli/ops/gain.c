@@ -96,6 +96,9 @@ static void print_sample(const json_t *q)
     if (value(q, "unfinished") > 0)
         printf("%.0f of them have not finished, so both orders count only the time until now.\n",
                value(q, "unfinished"));
+    if (value(q, "idle_share") >= 0.01)
+        printf("Workers sat idle for %.0f %% of their time while jobs waited.\n",
+               100 * value(q, "idle_share"));
 }
 
 static void print_queue(const json_t *q, size_t limit)

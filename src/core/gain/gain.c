@@ -136,7 +136,7 @@ static int compare_orders(struct timeline *t, const struct waits_record *record,
                           const struct gain_options *o, struct gain *out)
 {
     struct pool pool;
-    int r = pool_infer(&pool, t);
+    int r = pool_infer(&pool, t, &record->staffing);
     if (r == 0)
         r = replay_other_order(t, record, &pool, o);
     if (r == 0)
@@ -144,6 +144,7 @@ static int compare_orders(struct timeline *t, const struct waits_record *record,
     if (r < 0)
         return r;
     out->workers = pool.usual;
+    out->idle_share = pool.idle_share;
     out->n_open = t->n_open;
     out->span = t->ends_at - pool.begins_at;
     out->finding = gain_judge(out);
@@ -156,7 +157,9 @@ int gain_compute(const struct waits_record *record, const struct gain_options *o
     int r = timeline_init(&t, record, o->measured);
     size_t n_ended = t.n_finished + t.n_lost;
     *out = (struct gain){.measured = o->measured, .finding = GAIN_TOO_FEW, .n_jobs = t.n_finished};
-    if (n_ended >= GAIN_LEAST_JOBS && t.n_timed < n_ended / 4)
+    if (o->is_bypassed)
+        out->finding = GAIN_BYPASSED;
+    else if (n_ended >= GAIN_LEAST_JOBS && t.n_timed < n_ended / 4)
         out->finding = GAIN_NO_DURATIONS;
     else if (r == 0 && t.n_finished >= GAIN_LEAST_JOBS)
         r = compare_orders(&t, record, o, out);

@@ -6,7 +6,7 @@
  *   pool.c       infers the workers from the times at which the jobs ran
  *   replay.c     serves the jobs again with the daemon's own scheduler, under a virtual clock
  *   gain.c       sums both orders up, overall and by kind
- *   verdict.c    puts the result into one sentence
+ *   verdict.c    puts the result into words
  *
  * The module is pure and shares nothing with the daemon, so it can run in another thread.
  */
@@ -27,6 +27,7 @@ struct gain_options {
     struct hb_predictor_options predictor;
     struct hb_broker_options broker; /* only the options about the order count */
     bool chain;                      /* the option key.chain */
+    bool is_bypassed;                /* some workers do not come through Harbinger */
 };
 
 /* The first three are latencies. Quantiles are by nearest rank. */
@@ -43,6 +44,7 @@ struct gain_kind {
 enum gain_finding {
     GAIN_TOO_FEW,      /* fewer than GAIN_LEAST_JOBS jobs have finished; there are no figures */
     GAIN_NO_DURATIONS, /* most jobs have ended without a duration; there are no figures */
+    GAIN_BYPASSED,     /* the record lacks the jobs of some workers; there are no figures */
     GAIN_NO_WAITS,
     GAIN_ALIKE, /* the kinds take about equally long */
     GAIN_SMALL,
@@ -58,6 +60,8 @@ struct gain {
     unsigned workers;
     mono_t span; /* from the first arrival to the last end */
     double
+        idle_share; /* of the workers' time: they had no job in the measured order, although jobs waited */
+    double
         kind_spread; /* the standard deviation of the kinds' mean durations, over the mean of all */
     struct gain_figures by[GAIN_ORDERS];
     struct gain_kind *kinds; /* the GAIN_MOST_KINDS with the most work, in that order */
@@ -71,7 +75,8 @@ void gain_fini(struct gain *g);
 
 static inline bool gain_has_figures(const struct gain *g)
 {
-    return g->finding != GAIN_TOO_FEW && g->finding != GAIN_NO_DURATIONS;
+    return g->finding != GAIN_TOO_FEW && g->finding != GAIN_NO_DURATIONS &&
+           g->finding != GAIN_BYPASSED;
 }
 
 /* What the figures amount to. */

@@ -3,6 +3,7 @@
 #include "base/err.h"
 #include "base/heap.h"
 
+#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -11,6 +12,7 @@
 #define QUEUED_SHARE    0.9           /* of a period that gets its own number of workers */
 #define LEVEL_SHARE     0.1           /* so many jobs must run at once for this share of the time */
 #define TOLERANCE       1.1           /* of the total wait, before more workers are assumed */
+#define LEAST_IDLE      0.01          /* a smaller share of idle time corrects nothing */
 
 enum { GAP_STEPS = 14, LEAST_STARTS = 100 };
 
@@ -239,7 +241,26 @@ static void infer(struct pool *p, struct study *s, const struct timeline *t)
         p->gap = mono_max(p->gap, (mono_t)(s->idle / (double)s->n_starts));
 }
 
-int pool_infer(struct pool *p, const struct timeline *t)
+/* Gives the workers back the time for which they sat idle. */
+static void add_idle_time(struct pool *p, const struct staffing *staffing, size_t n_runs)
+{
+    mono_t ends_at = p->begins_at + POOL_PERIODS * p->period, until;
+    double idle = staffing_idle(staffing, p->begins_at, ends_at), all = 0;
+    int32_t workers[POOL_PERIODS];
+    for (mono_t i = 0, at = p->begins_at; i < POOL_PERIODS; i++, at += p->period) {
+        unsigned seen = pool_workers_at(p, at, &until), known = staffing_slots(staffing, at, until);
+        workers[i] = (int32_t)(known > seen ? known : seen);
+        all += (double)workers[i] * (double)p->period;
+    }
+    p->idle_share = fmin(idle / fmax(all, 1), 1);
+    if (p->idle_share < LEAST_IDLE)
+        return;
+    memcpy(p->workers, workers, sizeof workers);
+    p->usual = (unsigned)fmax(round(all / (double)(ends_at - p->begins_at)), p->usual);
+    p->gap = mono_max(p->gap - (mono_t)(idle / (double)n_runs), 0);
+}
+
+int pool_infer(struct pool *p, const struct timeline *t, const struct staffing *staffing)
 {
     size_t room = t->n + 1;
     mono_t *times = calloc((N_STEPS + 2) * room, sizeof *times);
@@ -251,6 +272,8 @@ int pool_infer(struct pool *p, const struct timeline *t)
         s.in_period = times + N_STEPS * room;
         s.in_all = s.in_period + room;
         infer(p, &s, t);
+        if (t->measured == GAIN_HARBINGER)
+            add_idle_time(p, staffing, s.n_runs);
     }
     free(times);
     free(s.runs);

@@ -10,6 +10,9 @@
  * how long the queue gets. It is therefore fitted: starting the jobs in their measured order must give the measured
  * total wait. In Harbinger's order that fit is too low if the gaps vary: short jobs start as they arrive, so the fitted
  * workers can fall behind the measured ones but never get ahead. The gap is then at least the observed idle time per job.
+ *
+ * Harbinger's order can leave workers idle while jobs wait, which FIFO would not. The times alone would show that as fewer
+ * workers or a longer gap, and so blame FIFO for it too. The staffing tells the two apart.
  */
 #ifndef HARBINGER_CORE_GAIN_POOL_H
 #define HARBINGER_CORE_GAIN_POOL_H
@@ -24,10 +27,12 @@ struct pool {
     unsigned usual;                /* at least 1 */
     mono_t transit;                /* the time from a job's arrival to an idle worker */
     mono_t gap;
+    double idle_share; /* see struct gain */
 };
 
 /* The timeline must have a job that has started. Returns 0 or ERR_NOMEM. */
-int pool_infer(struct pool *p, const struct timeline *t) MUST_CHECK;
+int pool_infer(struct pool *p, const struct timeline *t,
+               const struct staffing *staffing) MUST_CHECK;
 
 /* The number of workers at a time. *until is the next time at which it may change, or MONO_NEVER. */
 unsigned pool_workers_at(const struct pool *p, mono_t at, mono_t *until);

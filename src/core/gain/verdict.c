@@ -8,6 +8,7 @@
 #define LEAST_CHANGE  0.05 /* a smaller change of the mean latency is within the replay's error */
 #define LEAST_WAIT_MS 5.0
 #define LEAST_SPREAD  0.2
+#define LEAST_IDLE    0.02
 
 enum { NAME_BYTES = 80, TIME_BYTES = 24 };
 
@@ -84,6 +85,24 @@ static void tell_better(const struct gain *g, char out[GAIN_VERDICT_BYTES])
              NAME_BYTES, name, is_forecast ? "would pay" : "has paid", 100 * change_of(payer->by));
 }
 
+static void tell_worse(const struct gain *g, char out[GAIN_VERDICT_BYTES])
+{
+    double rise = 100 * change_of(g->by);
+    if (g->idle_share >= LEAST_IDLE)
+        snprintf(out, GAIN_VERDICT_BYTES,
+                 "Harbinger has raised the mean latency by %.0f %%: workers sat idle for %.0f %% "
+                 "of their "
+                 "time while jobs waited. Unless you have asked for that, consider mode: shadow.",
+                 rise, 100 * g->idle_share);
+    else if (g->measured == GAIN_FIFO)
+        snprintf(out, GAIN_VERDICT_BYTES,
+                 "Ordering would raise the mean latency by %.0f %%, so leave it off.", rise);
+    else
+        snprintf(out, GAIN_VERDICT_BYTES,
+                 "Ordering has raised the mean latency by %.0f %%, so consider mode: shadow.",
+                 rise);
+}
+
 void gain_verdict(const struct gain *g, char out[GAIN_VERDICT_BYTES])
 {
     char wait[TIME_BYTES];
@@ -98,6 +117,12 @@ void gain_verdict(const struct gain *g, char out[GAIN_VERDICT_BYTES])
         snprintf(out, GAIN_VERDICT_BYTES,
                  "Most jobs end without a known duration, so there is nothing to replay: let the "
                  "workers send reports, or start Celery with -E.");
+        break;
+    case GAIN_BYPASSED:
+        snprintf(out, GAIN_VERDICT_BYTES,
+                 "Some workers consume this queue at RabbitMQ, so Harbinger does not see all jobs "
+                 "and cannot "
+                 "compare the orders: connect every worker to the proxy.");
         break;
     case GAIN_NO_WAITS:
         snprintf(out, GAIN_VERDICT_BYTES,
@@ -117,11 +142,7 @@ void gain_verdict(const struct gain *g, char out[GAIN_VERDICT_BYTES])
             "behind jobs that are known to be longer.",
             is_forecast ? "would change" : "has changed", 100 * LEAST_CHANGE);
         break;
-    case GAIN_WORSE:
-        snprintf(out, GAIN_VERDICT_BYTES, "Ordering %s the mean latency by %.0f %%, so %s.",
-                 is_forecast ? "would raise" : "has raised", 100 * change_of(g->by),
-                 is_forecast ? "leave it off" : "consider mode: shadow");
-        break;
+    case GAIN_WORSE: tell_worse(g, out); break;
     case GAIN_BETTER: tell_better(g, out); break;
     }
 }

@@ -36,6 +36,7 @@ struct tables {
     struct series series;
     struct marks arrivals; /* for jobs that wait for longer than the ring remembers them */
     struct marks upstream; /* when the jobs that are still in RabbitMQ got there */
+    struct staffing staffing;
 };
 
 struct waits {
@@ -320,6 +321,12 @@ void waits_tick(struct waits *w, uint64_t backlog, uint64_t n_upstream, mono_t n
     marks_add(&w->tables->upstream, w->last + w->n_gone + n_upstream, now);
 }
 
+void waits_staffed(struct waits *w, uint32_t slots, uint32_t idle, mono_t now)
+{
+    if (w->tables != NULL)
+        staffing_note(&w->tables->staffing, slots, idle, now);
+}
+
 /*
  * The jobs that have arrived here and those that wait in RabbitMQ are all that have ever reached it. The marks tell when
  * that sum passed a job's number. Two things disturb the sum:
@@ -401,6 +408,7 @@ int waits_copy_record(const struct waits *w, mono_t now, struct waits_record *ou
     *out = (struct waits_record){.taken_at = now, .has_backlog = w->has_backlog};
     if (from->job == 0)
         return 0;
+    out->staffing = w->tables->staffing;
     uint64_t first = from->job > w->first ? from->job : w->first;
     out->jobs = malloc((w->last + 1 - first) * sizeof *out->jobs);
     if (out->jobs == NULL || copy_keys(&w->tables->kinds, out) < 0)

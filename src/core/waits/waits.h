@@ -17,6 +17,7 @@
 #include "base/compiler.h"
 #include "core/waits/kinds.h"
 #include "core/waits/series.h"
+#include "core/waits/staffing.h"
 
 enum { WAITS_LEAST_JOBS = 512, WAITS_MOST_JOBS = 65536 };
 
@@ -55,6 +56,9 @@ void waits_dropped(struct waits *w, uint64_t job);
 /* Call it once a second. `backlog` is the number of all waiting jobs. `n_upstream` of them are still in RabbitMQ and
  * will arrive in their order; their waits then count from the time at which the queue grew to include them. */
 void waits_tick(struct waits *w, uint64_t backlog, uint64_t n_upstream, mono_t now);
+
+/* Call it once a second. See staffing.h. */
+void waits_staffed(struct waits *w, uint32_t slots, uint32_t idle, mono_t now);
 
 /* While jobs are passed, they arrive only when a worker gets them. Call it with each count of those that wait in RabbitMQ,
  * at least once a second. It then takes the place of `n_upstream`. */
@@ -117,6 +121,7 @@ struct waits_record {
         snapshot; /* of the predictor before the first job, with the context ""; may be empty */
     mono_t taken_at;
     bool has_backlog; /* jobs were waiting at the latest tick */
+    struct staffing staffing;
 };
 
 struct waits_fill {

@@ -65,7 +65,7 @@ static json_t *queue_json(struct member *m, struct replays *replays, mono_t max_
     const struct replay_order *o = &meter->order;
     const struct gain *g = &o->gain;
     bool has_figures = o->has_ended && o->result == 0 && gain_has_figures(g);
-    return json_pack("{s:o, s:o, s:s, s:b, s:o, s:I, s:I, s:o, s:I, s:s, s:o, s:o, s:o, s:o}",
+    return json_pack("{s:o, s:o, s:s, s:b, s:o, s:I, s:I, s:o, s:I, s:s, s:o, s:o, s:o, s:o, s:f}",
                      "vhost", text_json(m->conf.vhost), "queue", text_json(m->conf.intake.queue),
                      "mode", stats_mode_name(m->conf.mode), "pending", is_pending, "age_ms",
                      ms_json(o->has_ended ? mono_to_ms(clock_now() - o->taken_at) : -1), "jobs",
@@ -74,7 +74,8 @@ static json_t *queue_json(struct member *m, struct replays *replays, mono_t max_
                      meter_measured(meter) == GAIN_FIFO ? "fifo" : "harbinger", "fifo",
                      has_figures ? figures_json(&g->by[GAIN_FIFO]) : json_null(), "harbinger",
                      has_figures ? figures_json(&g->by[GAIN_HARBINGER]) : json_null(), "kinds",
-                     kinds_json(g), "verdict", sentence_json(o));
+                     kinds_json(g), "verdict", sentence_json(o), "idle_share",
+                     round(g->idle_share * 1000) / 1000);
 }
 
 json_t *gain_page(struct daemon *d, struct member *only, mono_t max_age)

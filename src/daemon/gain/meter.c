@@ -50,6 +50,7 @@ static int describe(void *ctx, struct waits_record *record, struct gain_options 
     const struct meter *m = ctx;
     *o = (struct gain_options){
         .measured = meter_measured(m),
+        .is_bypassed = m->is_bypassed,
         .predictor = *hb_predictor_options(pipeline_predictor(m->pipeline)),
         .chain = m->conf->key.chain && m->conf->policy == CONF_POLICY_SEPT,
     };
@@ -82,12 +83,22 @@ void meter_fini(struct meter *m)
     waits_free(m->waits);
 }
 
+static void start_over(struct meter *m)
+{
+    waits_start_over(m->waits);
+    replay_order_reset(&m->order);
+}
+
 void meter_tick(struct meter *m, const struct meter_facts *facts, mono_t now)
 {
     m->priorities = facts->priorities;
     size_t n_queues = facts->n_queues > 0 ? facts->n_queues : 1;
     waits_set_limit(m->waits, m->conf->memory.gain_jobs / n_queues);
     waits_tick(m->waits, facts->backlog, facts->n_upstream, now);
+    waits_staffed(m->waits, facts->slots, facts->idle_slots, now);
+    if (m->is_bypassed != facts->is_bypassed)
+        start_over(m);
+    m->is_bypassed = facts->is_bypassed;
 }
 
 void meter_counted(struct meter *m, uint64_t ready, mono_t now)
@@ -100,8 +111,7 @@ void meter_reload(struct meter *m)
     if (m->mode == m->conf->mode)
         return;
     m->mode = m->conf->mode;
-    waits_start_over(m->waits);
-    replay_order_reset(&m->order);
+    start_over(m);
 }
 
 bool meter_refresh(struct meter *m, struct replays *replays, mono_t max_age, mono_t now)

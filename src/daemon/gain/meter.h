@@ -18,6 +18,7 @@ struct meter {
     enum conf_mode mode; /* in which the recorded jobs were served */
     struct queue_priorities priorities;
     struct replay_order order;
+    bool is_bypassed;
 };
 
 /* What the queue tells once a second. */
@@ -25,6 +26,8 @@ struct meter_facts {
     uint64_t backlog, n_upstream;       /* see waits_tick */
     struct queue_priorities priorities; /* of the intake */
     size_t n_queues;                    /* they share the memory for records */
+    uint32_t slots, idle_slots;         /* see staffing.h */
+    bool is_bypassed;                   /* some workers do not come through Harbinger */
 };
 
 /* The meter must not move, and the pipeline must not have had a job. Returns 0 or ERR_NOMEM. */

@@ -185,6 +185,11 @@ struct proxy_workers job_source_workers(const struct job_source *source)
                                     : (struct proxy_workers){0};
 }
 
+struct proxy_slots job_source_slots(const struct job_source *source)
+{
+    return at_proxy(source) != NULL ? proxy_queue_slots(at_proxy(source)) : (struct proxy_slots){0};
+}
+
 struct job_demand job_source_take_demand(struct job_source *source)
 {
     struct job_demand demand = {.proxy = job_source_workers(source),

@@ -139,6 +139,7 @@ struct job_demand {
 struct job_demand job_source_take_demand(struct job_source *source);
 /* `source` may be NULL. */
 struct proxy_workers job_source_workers(const struct job_source *source);
+struct proxy_slots job_source_slots(const struct job_source *source);
 bool job_source_has_consumers(const struct job_source *source);
 /* The gRPC submissions whose producers wait for RabbitMQ's confirm. `source` may be NULL. */
 size_t job_source_unanswered(const struct job_source *source);

@@ -185,6 +185,15 @@ struct proxy_workers {
 /* It looks at each consumer of the queue. */
 struct proxy_workers proxy_queue_workers(const struct proxy_queue *q);
 
+/* Of the consumers whose unacked jobs show whether they are busy. */
+struct proxy_slots {
+    uint32_t known; /* they have run so many jobs at once */
+    uint32_t idle;  /* those without a job, if one waits here or inside a worker; else 0 */
+};
+
+/* It looks at each consumer of the queue too. */
+struct proxy_slots proxy_queue_slots(const struct proxy_queue *q);
+
 /* Only the counts of its consumers and deliveries are set. */
 const struct proxy_stats *proxy_queue_stats(const struct proxy_queue *q);
 

@@ -120,6 +120,20 @@ def shadow_mode_foretells_and_predictive_mode_looks_back() -> None:
                 _check_gain(daemon, "harbinger", len(backlog))
 
 
+def there_is_no_figure_while_a_worker_bypasses_the_proxy() -> None:
+    def answer() -> Any:
+        return _gain(daemon)[0]
+
+    with Vhost() as v, Daemon({**BACKENDS[1], "mode": "shadow"}, uri=v.uri()) as daemon, _worker(v, daemon) as channel:
+        _clear_backlog(v, daemon, channel, ["short"] * 40)
+        equal(answer()["jobs"], 40)
+        tag = v.channel.basic_consume(INTAKE, lambda *_: None)
+        harness.wait_until(lambda: "connect every worker to the proxy" in answer()["verdict"], what=answer)
+        equal((answer()["fifo"], answer()["harbinger"]), (None, None), "the figures")
+        v.channel.basic_cancel(tag)
+        harness.wait_until(lambda: "too early to tell" in answer()["verdict"], what=answer)
+
+
 def each_queue_of_a_list_has_its_answer() -> None:
     with Vhost() as v, tempfile.NamedTemporaryFile("w", suffix=".yaml", encoding="utf-8", buffering=1) as config:
         config.write(f"queues: [{{name: {v.declare('a')}}}, {{name: {v.declare('b')}, mode: shadow}}]\n")

@@ -32,6 +32,10 @@ struct world {
     bool has_no_durations;
     /* The meter sees a job only when a worker gets it, and counts the others ten times a second. */
     bool is_passed;
+    /* In Harbinger's order, so many workers get no job from `change_at` on. The meter is told once a second. */
+    unsigned starved;
+    bool is_bypassed;
+    enum gain_order order;
 
     struct waits *waits;
     double mean_ms; /* the true mean latency of the jobs that have ended */
@@ -151,6 +155,8 @@ static mono_t work(struct scheduler *s, struct worker workers[MOST_WORKERS], mon
                  : is_later                       ? world.workers_later
                                                   : world.workers;
     mono_t next = soonest(MONO_NEVER, BEGIN + world.absent_until, now);
+    if (world.order == GAIN_HARBINGER && now >= BEGIN + world.change_at)
+        n -= world.starved;
     for (struct worker *w = workers; w < workers + MOST_WORKERS; w++) {
         if (w->ends_at != 0 && w->ends_at <= now)
             end_job(s, w, now);
@@ -165,12 +171,21 @@ static mono_t work(struct scheduler *s, struct worker workers[MOST_WORKERS], mon
     return next;
 }
 
+static void count_slots(struct scheduler *s, mono_t *due_at, mono_t until)
+{
+    struct hb_broker_stats stats;
+    hb_broker_stats(scheduler_broker(s), &stats);
+    for (; world.starved > 0 && *due_at < until; *due_at += MONO_S)
+        waits_staffed(world.waits, world.workers,
+                      stats.waiting > 0 ? world.workers - (uint32_t)stats.in_flight : 0, *due_at);
+}
+
 static mono_t serve(struct scheduler *s)
 {
     struct worker workers[MOST_WORKERS] = {0};
     mono_t stop_at = world.stop_at > 0 ? BEGIN + world.stop_at : MONO_NEVER;
     struct planned *j = world.jobs, *end = j + world.n_jobs;
-    for (mono_t now = j->at, count_at = now;;) {
+    for (mono_t now = j->at, count_at = now, staff_at = now;;) {
         for (; j < end && j->at <= now; j++) {
             j->has_failed = false;
             struct job job = {
@@ -182,6 +197,7 @@ static mono_t serve(struct scheduler *s)
         if (next >= stop_at)
             return now;
         count_waiting(s, &count_at, next);
+        count_slots(s, &staff_at, next);
         now = next;
     }
 }
@@ -207,6 +223,8 @@ static struct gain play(enum gain_order order)
     ck_assert_msg(s != NULL, "%s", err.msg);
     broker_set_judge(scheduler_broker(s), requeue, NULL);
     world.mean_ms = 0;
+    world.order = order;
+    o.is_bypassed = world.is_bypassed;
     world.waits = waits_new(pipeline_predictor(pipeline), (struct hash_seed){1, 2});
     pipeline_set_meter(pipeline, &(struct witness){.arrived = on_arrived});
     mono_t now = serve(s);
@@ -355,6 +373,48 @@ START_TEST(a_changing_number_of_workers_is_followed)
 }
 END_TEST
 
+/* Without the staffing, this looks like the test above in reverse, and FIFO would get the blame too. */
+START_TEST(workers_that_sat_idle_count_against_harbinger)
+{
+    for (uint64_t seed = 1; seed <= 3; seed++) {
+        plan_mix(seed, 0.9, 100, 300);
+        world.starved = 1;
+        world.change_at = (mono_t)(seed - 1) * 30 * MONO_S;
+        struct gain fifo = play(GAIN_FIFO), told = play(GAIN_HARBINGER);
+        double real = told.by[GAIN_HARBINGER].mean_ms / fifo.by[GAIN_FIFO].mean_ms;
+        ck_assert_double_gt(real, 2);
+        ck_assert_double_eq_tol(ratio_of(&told), real, 0.1 * real);
+        ck_assert_double_eq_tol(told.idle_share, 0.2, 0.06);
+        ck_assert_uint_eq(told.workers, 4);
+        gain_fini(&fifo);
+        gain_fini(&told);
+    }
+    check_verdict(GAIN_HARBINGER, GAIN_WORSE, "workers sat idle for");
+}
+END_TEST
+
+START_TEST(a_long_staffing_keeps_its_idle_time_and_never_adds_slots)
+{
+    static struct staffing s;
+    struct rng rng = {1};
+    uint32_t slots[5000];
+    double idle = 0;
+    for (size_t i = 0; i < ARRAY_SIZE(slots); i++) {
+        uint32_t n = rng_next(&rng) % 3;
+        slots[i] = 3 + rng_next(&rng) % 2;
+        staffing_note(&s, slots[i], n, BEGIN + (mono_t)i * MONO_S);
+        idle += n * (double)MONO_S;
+    }
+    ck_assert_double_eq_tol(staffing_idle(&s, 0, BEGIN + 5000 * MONO_S), idle, 1e-3 * idle);
+    for (size_t i = 0; i < ARRAY_SIZE(slots); i++) {
+        mono_t at = BEGIN + (mono_t)i * MONO_S;
+        uint32_t known = staffing_slots(&s, at, at + MONO_MS);
+        ck_assert(known >= 3 && known <= slots[i]);
+    }
+    ck_assert_uint_eq(staffing_slots(&s, BEGIN - 1, BEGIN + 1), 0);
+}
+END_TEST
+
 START_TEST(a_time_without_workers_is_kept)
 {
     plan_mix(6, 0.8, 10, 300);
@@ -437,6 +497,9 @@ START_TEST(the_verdict_says_why_there_is_no_gain)
     world.report_one_in = 10;
     check_verdict(GAIN_FIFO, GAIN_NO_DURATIONS, "send reports");
     world.report_one_in = 0;
+    world.is_bypassed = true;
+    check_verdict(GAIN_FIFO, GAIN_BYPASSED, "connect every worker to the proxy");
+    world.is_bypassed = false;
     world.n_jobs = GAIN_LEAST_JOBS - 1;
     check_verdict(GAIN_FIFO, GAIN_TOO_FEW, "needs 20 finished jobs, and has 19");
 }
@@ -489,6 +552,8 @@ Suite *suite(void)
                                   uneven_times_between_jobs_are_found,
                                   failed_attempts_move_with_their_jobs,
                                   a_changing_number_of_workers_is_followed,
+                                  workers_that_sat_idle_count_against_harbinger,
+                                  a_long_staffing_keeps_its_idle_time_and_never_adds_slots,
                                   a_time_without_workers_is_kept,
                                   jobs_that_still_wait_count_in_both_orders,
                                   a_burst_at_a_cold_start_is_foretold_for_known_kinds,

@@ -1,0 +1,38 @@
+/*
+ * The history of a queue's slots: how many the workers are known to have, and how many of them sat idle while jobs waited.
+ * Without it, an idle worker looks like one that has left.
+ *
+ * The memory is fixed. A full history joins its shifts in pairs, which keeps the idle time and the lower number of slots.
+ */
+#ifndef HARBINGER_CORE_WAITS_STAFFING_H
+#define HARBINGER_CORE_WAITS_STAFFING_H
+
+#include "base/mono.h"
+
+#include <stddef.h>
+#include <stdint.h>
+
+enum { STAFFING_SHIFTS = 128 };
+
+/* It lasts until the next one begins. */
+struct shift {
+    mono_t begins_at;
+    uint32_t slots;
+    float idle; /* a mean over its time */
+};
+
+/* All zero is an empty history. */
+struct staffing {
+    struct shift shifts[STAFFING_SHIFTS];
+    size_t n;
+};
+
+/* The counts hold until the next call. */
+void staffing_note(struct staffing *s, uint32_t slots, uint32_t idle, mono_t now);
+
+/* The least number of slots in this time; 0 if it begins before the history. */
+uint32_t staffing_slots(const struct staffing *s, mono_t from, mono_t to);
+/* The idle time of all slots together, in nanoseconds. */
+double staffing_idle(const struct staffing *s, mono_t from, mono_t to);
+
+#endif
