@@ -84,6 +84,16 @@ static uint64_t ready_for_own_workers(const struct headcount *c, const struct ho
 /* A worker that polls shows itself only now and then. */
 #define UNCOUNTED_FOR (60 * MONO_S)
 
+/* `auto` lends its slots before a count that is too low costs throughput. A fixed number does not, so it waits until no
+ * slot is on trial. */
+static uint32_t slots_for_reserve(const struct job_source *source, int wanted)
+{
+    struct proxy_slots slots = job_source_slots(source);
+    if (slots.is_partial || (slots.trial > 0 && wanted != CONF_RESERVE_AUTO))
+        return 0;
+    return slots.known + slots.trial;
+}
+
 /* Slots are kept only if this daemon serves all of the queue's workers and can count them. */
 static void update_reserve(struct queue *q, const struct steering_input *in, mono_t now)
 {
@@ -96,7 +106,7 @@ static void update_reserve(struct queue *q, const struct steering_input *in, mon
                   now >= s->uncounted_until;
     scheduler_set_reserve(source->scheduler,
                           wanted == CONF_RESERVE_AUTO ? SCHEDULER_RESERVE_AUTO : wanted,
-                          counts ? job_source_slots(source) : 0);
+                          counts ? slots_for_reserve(source, wanted) : 0);
 }
 
 static void set_timer(struct steering *s, mono_t now)

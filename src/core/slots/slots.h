@@ -1,12 +1,13 @@
 /*
- * Counts one consumer's slots for the reserve (core/policy/reserve.h). The module is pure and allocates nothing.
+ * Counts one consumer's slots, for the reserve (core/policy/reserve.h) and for the staffing (core/waits/staffing.h). The
+ * module is pure and allocates nothing.
  *
  * The window's belief will not do for that. It can be too high, and it falls while the worker has little to do. The ranks of
- * the acks never overshoot (core/window/concurrency.h), so the count starts from the highest rank that the consumer has ever
- * shown.
+ * the acks never overshoot (core/window/concurrency.h), so the *known* slots are the highest rank that the consumer has
+ * shown. They fall only when a job has to wait for one of them.
  *
- * But a reserve that trusted this lower bound would never deliver enough jobs to raise it. So the consumer counts as having
- * one more slot until its prefetch or a job shows otherwise. The next short job that gets this slot either overtakes all
+ * But a reserve that trusted this lower bound would never deliver enough jobs to raise it. So the consumer has one more slot
+ * *on trial*, until its window or a job shows otherwise. The next short job that gets this slot either overtakes all
  * others and proves it, or has to wait and shows the limit.
  */
 #ifndef HARBINGER_CORE_SLOTS_SLOTS_H
@@ -34,7 +35,9 @@ struct slots_ack {
 
 void slots_acked(struct slots *s, struct slots_ack ack);
 
-/* `prefetch` is 0 for no limit. */
-uint32_t slots_count(const struct slots *s, uint32_t prefetch);
+/* At least 1. */
+uint32_t slots_known(const struct slots *s);
+/* 1 if a consumer that may get `window` jobs at once could have another slot, and else 0. */
+uint32_t slots_on_trial(const struct slots *s, uint32_t window);
 
 #endif

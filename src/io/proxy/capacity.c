@@ -14,38 +14,59 @@ void capacity_acked(const struct proxy_consumer *c, const struct flight *job)
                                    .took = c->queue->context->now - job->sent_at});
 }
 
-/* A consumer at its prefetch has no room anyway, so the prefetch does not matter here. */
+/* A consumer at its window has no room anyway, so the window does not matter here. */
 bool capacity_passes_over(const struct proxy_consumer *c)
 {
     const struct proxy_service *service = &c->queue->service;
     if (c->pacing == NULL || service->passes_over == NULL)
         return false;
-    uint32_t slots = slots_count(&c->pacing->slots, 0);
+    const struct slots *s = &c->pacing->slots;
+    uint32_t slots = slots_known(s) + slots_on_trial(s, UINT32_MAX);
     return c->unsettled >= slots && service->passes_over(service->ctx, c->number, slots);
 }
 
-/* Returns 0 if the acks do not tell when jobs end. Without inference, the operator's window is the concurrency. */
-static uint32_t slots_of(const struct proxy_consumer *c)
+/* A worker of several queues may be busy with another one, and one that acks early may be busy with acked jobs. */
+static bool shows_its_work(const struct proxy_consumer *c, const struct proxy_consumer_row *row)
 {
-    struct proxy_consumer_row row = pacing_describe(c);
-    if (strcmp(row.acks, "late") != 0 && strcmp(row.acks, "unknown") != 0)
-        return 0;
-    if (!c->queue->context->options.infer)
-        return c->chan->session->acks_early ? 0 : row.window;
-    return slots_count(c->pacing != NULL ? &c->pacing->slots : &(struct slots){0}, row.prefetch);
+    const struct session *s = c->chan->session;
+    if (s->group != NULL || (!s->context->options.infer && s->acks_early))
+        return false;
+    return strcmp(row->acks, "late") == 0 || strcmp(row->acks, "unknown") == 0;
 }
 
-uint32_t proxy_queue_slots(const struct proxy_queue *q)
+/* Without inference, the operator's window is the concurrency. */
+static struct proxy_slots slots_of(const struct proxy_consumer *c)
 {
-    uint64_t all = 0;
+    struct proxy_consumer_row row = pacing_describe(c);
+    const struct slots *s = c->pacing != NULL ? &c->pacing->slots : &(struct slots){0};
+    if (!shows_its_work(c, &row))
+        return (struct proxy_slots){.is_partial = true};
+    if (!c->queue->context->options.infer)
+        return row.window <= UINT16_MAX ? (struct proxy_slots){.known = row.window}
+                                        : (struct proxy_slots){.is_partial = true};
+    uint32_t known = slots_known(s);
+    return (struct proxy_slots){.known =
+                                    row.prefetch > 0 && row.prefetch < known ? row.prefetch : known,
+                                .trial = slots_on_trial(s, row.window)};
+}
+
+struct proxy_slots proxy_queue_slots(const struct proxy_queue *q)
+{
+    struct proxy_slots all = {0};
+    bool has_waiting = proxy_queue_waiting(q) > 0;
     for (struct list *node = q->consumers.next; node != &q->consumers; node = node->next) {
         const struct proxy_consumer *c = LIST_ENTRY(node, struct proxy_consumer, of_queue);
         if (!c->ours || !c->active)
             continue;
-        uint32_t slots = slots_of(c);
-        if (slots == 0)
-            return 0;
-        all += slots;
+        struct proxy_slots own = slots_of(c);
+        all.known += own.known;
+        all.trial += own.trial;
+        all.idle += own.known > c->unsettled ? own.known - c->unsettled : 0;
+        all.is_partial = all.is_partial || own.is_partial;
+        has_waiting = has_waiting || (own.known > 0 && c->pacing != NULL &&
+                                      c->unsettled > c->pacing->sharing.window.worker.slots &&
+                                      c->unsettled > own.known);
     }
-    return all < UINT32_MAX ? (uint32_t)all : 0;
+    all.idle = has_waiting ? all.idle : 0;
+    return all;
 }

@@ -1,4 +1,5 @@
-/* How many jobs a queue's consumers can run at once, for a service that keeps some of these slots for short jobs. */
+/* How many jobs a queue's consumers can run at once, for the reserve and for `harbinger gain`. It also has
+ * proxy_queue_slots. */
 #ifndef HARBINGER_IO_PROXY_CAPACITY_H
 #define HARBINGER_IO_PROXY_CAPACITY_H
 

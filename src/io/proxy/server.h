@@ -160,8 +160,6 @@ void proxy_queue_review(struct proxy_queue *q);
 void proxy_queue_cancel_consumers(struct proxy_queue *q);
 /* How many more jobs its consumers would take now. */
 uint64_t proxy_queue_free_slots(const struct proxy_queue *q);
-/* How many jobs its consumers can run at once (core/slots/slots.h), or 0 if that is not known of one of them. */
-uint32_t proxy_queue_slots(const struct proxy_queue *q);
 /* Whether a worker consumes it through the proxy, be it at RabbitMQ. */
 bool proxy_queue_has_consumers(const struct proxy_queue *q);
 
@@ -186,6 +184,18 @@ struct proxy_workers {
 
 /* It looks at each consumer of the queue. */
 struct proxy_workers proxy_queue_workers(const struct proxy_queue *q);
+
+/* How many jobs a queue's consumers can run at once (core/slots/slots.h). */
+struct proxy_slots {
+    uint32_t known; /* they have run so many jobs at once */
+    uint32_t idle; /* the known slots without a job, if one waits here or inside a worker; else 0 */
+    uint32_t trial; /* slots that they may have beyond the known ones */
+    bool
+        is_partial; /* a consumer is left out, because its unacked jobs do not show whether it is busy */
+};
+
+/* It looks at each consumer of the queue too. */
+struct proxy_slots proxy_queue_slots(const struct proxy_queue *q);
 
 /* Only the counts of its consumers and deliveries are set. */
 const struct proxy_stats *proxy_queue_stats(const struct proxy_queue *q);
