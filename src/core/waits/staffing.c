@@ -1,24 +1,42 @@
 #include "core/waits/staffing.h"
 
 #include <math.h>
+#include <string.h>
+
+/* Forgetting a slot for some time is so much worse than blurring when slots were idle in that time. */
+#define SLOT_WEIGHT 16
 
 static mono_t end_of(const struct staffing *s, size_t i)
 {
     return i + 1 < s->n ? s->shifts[i + 1].begins_at : MONO_NEVER;
 }
 
-static void join_pairs(struct staffing *s, mono_t now)
+/* What is lost by joining a shift with the next one. Records cover the latest jobs, so old shifts matter less. */
+static double cost_of_joining(const struct staffing *s, size_t i, mono_t now)
 {
-    for (size_t i = 0; i < s->n; i += 2) {
-        struct shift a = s->shifts[i], b = s->shifts[i + 1];
-        double first = (double)(b.begins_at - a.begins_at),
-               second = (double)(mono_min(end_of(s, i + 1), now) - b.begins_at);
-        double idle = (double)a.idle * first + (double)b.idle * second;
-        s->shifts[i / 2] = (struct shift){.begins_at = a.begins_at,
-                                          .slots = a.slots < b.slots ? a.slots : b.slots,
-                                          .idle = (float)(idle / fmax(first + second, 1))};
-    }
-    s->n /= 2;
+    const struct shift *a = &s->shifts[i], *b = a + 1;
+    mono_t ends_at = mono_min(end_of(s, i + 1), now);
+    double larger_for =
+        (double)(a->slots > b->slots ? b->begins_at - a->begins_at : ends_at - b->begins_at);
+    double lost = fabs((double)a->slots - (double)b->slots) * larger_for;
+    return ((double)(ends_at - a->begins_at) + SLOT_WEIGHT * lost) /
+           (double)(now - a->begins_at + 1);
+}
+
+static void join_cheapest_pair(struct staffing *s, mono_t now)
+{
+    size_t at = 0;
+    for (size_t i = 1; i + 1 < s->n; i++)
+        if (cost_of_joining(s, i, now) < cost_of_joining(s, at, now))
+            at = i;
+    struct shift *a = &s->shifts[at], *b = a + 1;
+    double first = (double)(b->begins_at - a->begins_at),
+           second = (double)(mono_min(end_of(s, at + 1), now) - b->begins_at);
+    a->idle =
+        (float)(((double)a->idle * first + (double)b->idle * second) / fmax(first + second, 1));
+    a->slots = a->slots < b->slots ? a->slots : b->slots;
+    s->n--;
+    memmove(b, b + 1, (s->n - at - 1) * sizeof *b);
 }
 
 void staffing_note(struct staffing *s, uint32_t slots, uint32_t idle, mono_t now)
@@ -27,7 +45,7 @@ void staffing_note(struct staffing *s, uint32_t slots, uint32_t idle, mono_t now
     if (last != NULL && last->slots == slots && fabsf(last->idle - (float)idle) < 0.5F)
         return;
     if (s->n == STAFFING_SHIFTS)
-        join_pairs(s, now);
+        join_cheapest_pair(s, now);
     s->shifts[s->n++] = (struct shift){now, slots, (float)idle};
 }
 

@@ -2,7 +2,8 @@
  * The history of a queue's slots: how many the workers are known to have, and how many of them sat idle while jobs waited.
  * Without it, an idle worker looks like one that has left.
  *
- * The memory is fixed. A full history joins its shifts in pairs, which keeps the idle time and the lower number of slots.
+ * The memory is fixed. A full history joins two shifts, which keeps the idle time and the lower number of slots. It prefers
+ * old and short shifts with the same number of slots.
  */
 #ifndef HARBINGER_CORE_WAITS_STAFFING_H
 #define HARBINGER_CORE_WAITS_STAFFING_H
