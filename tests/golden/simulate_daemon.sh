@@ -25,13 +25,13 @@ overtakes() {
         END { if (n != 6001 || NR != 6002 || before < least || before > most) print n " jobs, " before " first" }' log 2>&1)"
 }
 
-# has NAME EXPRESSION ARGUMENT...: the Python expression holds for `doc`, the JSON, whose last run is `run`.
+# has NAME EXPRESSION ARGUMENT...: the Python expression holds for `doc`, the JSON, whose second or only run is `run`.
 has() {
     local name=$1 expression=$2
     shift 2
     result "$name" "$("$harbinger" simulate "$@" --json 2>&1 | python3 -c "import json, sys
 doc = json.load(sys.stdin)
-run = doc['runs'][-1]
+run = doc['runs'][:2][-1]
 assert ($expression), doc" 2>&1)"
 }
 
@@ -39,7 +39,7 @@ echo 'backend: harbinger' > held.yaml
 printf 'backend: harbinger\nspill: {enabled: true}\n' > spill.yaml
 printf 'queues:\n  - name: a\n  - name: b\n    backend: harbinger\n    intake: {channels: 1, window: 100}\n' > list.yaml
 
-echo "1..30"
+echo "1..33"
 overtakes "by default RabbitMQ's priorities reach the short job" 8 8
 overtakes "a classic queue's window grows" 8 8 -c held.yaml
 overtakes "a quorum queue's window does not" 2001 2008 -c held.yaml --queue-type quorum
@@ -68,6 +68,11 @@ has "and jobs beyond the window" "run['max_waiting'] == 5993 and run['daemon']['
     "${deep[@]}" -c held.yaml --queue-type quorum
 has "the default is the daemon's backend" "[r['arm'] for r in doc['runs']] == ['fifo', 'daemon'] and
 run['daemon']['backend'] == 'rabbitmq'" "${deep[@]}"
+has "a daemon that can have a reserve is shown with one" "doc['runs'][2]['arm'] == 'daemon:sept.reserve=auto'" \
+    "${deep[@]}" -c held.yaml
+has "but not if it has one" "len(doc['runs']) == 2" "${deep[@]}" -c held.yaml --set sept.reserve=1
+has "a split says how it was made" "run['split'] == {'workers': 2, 'below_ms': 50}" \
+    "${deep[@]}" --arms split:split.workers=2:split.below=50ms
 has "the workers are fitted to the trace" "doc['workers_from'] == 'fitted' and run['workers'] == 8" deep.trace --history 0
 has "with a load they are assumed" "doc['workers_from'] == 'assumed' and run['workers'] == 64" deep.trace --load 0.5
 seq 300 | sed 's/.*/k&,&,2/; 1i key,arrival,duration' | "$harbinger" trace convert --format csv --out keys.trace

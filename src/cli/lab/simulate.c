@@ -17,7 +17,9 @@ const struct command_option cli_simulate_options[] = {
      "instead of reading FILE, generate a trace as 'harbinger trace generate KIND' does"},
     {"config", "FILE", "harbingerd's configuration, for the arm daemon [its defaults]", 'c'},
     QUEUE_OPTIONS,
-    {"arms", "ARM[,ARM]...", "the arms to compare; 'help' lists them [fifo,daemon]"},
+    {"arms", "ARM[,ARM]...",
+     "the arms to compare; 'help' lists them [fifo,daemon, and daemon with a reserve if it can "
+     "have one]"},
     {"load", "X[,X]...", "scale the arrivals to this worker utilization [unchanged]"},
     {"workers", "N",
      "number of jobs that run at once [as in the log; else for a load of 0.8; 64 with --load]"},
@@ -255,6 +257,17 @@ static int print_results(const struct args *w, const struct simulate *s)
     return args_given(w, "csv") ? simulate_print_csv(s) : simulate_print_table(s);
 }
 
+/* Without --arms, the reserve is shown beside a daemon that could have one. Wrong options are reported later. */
+static void offer_reserve(struct simulate *s, const struct sim_options *base)
+{
+    struct sim_options o = *base;
+    struct err e;
+    struct conf *c = daemon_arm_apply(&o, s->conf, s->settings, DAEMON_ARM, &e);
+    if (c != NULL && o.reserve == 0 && sim_can_reserve(&o) && o.prefetch == 1)
+        s->arms[s->n_arms++] = DAEMON_ARM ":sept.reserve=auto";
+    daemon_arm_free(c);
+}
+
 struct lists {
     char *arms, *loads; /* copies, to be cut */
 };
@@ -279,6 +292,8 @@ static int read_options(const struct args *w, struct simulate *s, const struct l
     int code = take_loads(w, s, lists->loads);
     if (code == CLI_OK)
         code = take_base(w, s, &base);
+    if (code == CLI_OK && !args_given(w, "arms"))
+        offer_reserve(s, &base);
     if (code == CLI_OK)
         code = simulate_keys_read(w, keys);
     struct err e;

@@ -51,10 +51,23 @@ static size_t arm_width(const struct simulate *s)
     return width;
 }
 
+/* A reserve or a split trades the long jobs' mean for the short jobs' tail, so the table then shows both. */
+static bool keeps_slots(const struct simulate *s)
+{
+    for (unsigned i = 0; i < s->n_arms; i++) {
+        const struct sim_options *o = &s->runs[i].o;
+        if (o->router == SIM_SPLIT || (o->reserve != 0 && sim_can_reserve(o)))
+            return true;
+    }
+    return false;
+}
+
 static void print_columns(const struct simulate *s, size_t width)
 {
     printf("%-*s %10s %9s %9s %10s %10s %10s %10s %9s", (int)width, "arm", "mean", "vs fifo",
            "windows", "p50", "p99", "max wait", "short p50", "backlog");
+    if (keeps_slots(s))
+        printf(" %10s %10s", "short p99", "long mean");
     for (unsigned g = 1; g <= s->keys->n_groups; g++)
         printf(" %10.10s p50", s->keys->group_names[g]);
     puts(" predicted");
@@ -73,6 +86,11 @@ static void print_run(const struct simulate *s, const struct simulate_run *r, si
     print_cell(&x->all, x->all.max_wait_ms, 10);
     print_cell(&x->by_class[0], x->by_class[0].p50_ms, 10);
     printf(" %9" PRIu64, x->max_waiting);
+    if (keeps_slots(s)) {
+        const struct sim_figures *longest = &x->by_class[SIM_CLASSES - 1];
+        print_cell(&x->by_class[0], x->by_class[0].p99_ms, 10);
+        print_cell(longest, longest->mean_ms, 10);
+    }
     for (unsigned g = 1; g <= s->keys->n_groups; g++)
         print_cell(&x->by_group[g], x->by_group[g].p50_ms, 14);
     if (x->learns && x->predictor.lookups > 0)
@@ -182,6 +200,10 @@ static json_t *run_json(const struct simulate *s, const struct simulate_run *r)
     json_object_set_new(run, "prefetch", json_integer(r->o.prefetch));
     if (r->conf != NULL)
         json_object_set_new(run, "daemon", simulate_daemon_json(r));
+    if (r->o.router == SIM_SPLIT)
+        json_object_set_new(run, "split",
+                            json_pack("{s:I, s:f}", "workers", (json_int_t)x->split_workers,
+                                      "below_ms", mono_to_ms(x->split_below)));
     if (x->learns)
         json_object_set_new(run, "predictor", predictor_json(&x->predictor));
     return run;

@@ -470,7 +470,7 @@ static int check_options(struct run *r, struct err *e)
         r->o.intake.window = for_workers;
     if (find_compress(r, e) < 0 || router_adjust(r->plan, &r->o, e) < 0)
         return e->code;
-    if (r->o.broker.order != HB_ORDER_SEPT || r->o.router != SIM_FLOW)
+    if (!sim_can_reserve(&r->o))
         r->o.reserve = 0;
     if (r->o.reserve != 0 && r->o.prefetch > 1)
         return err_set(e, ERR_INVALID, "sept.reserve can be simulated only with a prefetch of 1");

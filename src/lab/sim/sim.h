@@ -195,6 +195,12 @@ struct sim_options {
  * 5 s / 500 ms, no weights (8, 3, 1 if they are switched on), at most 5 million waiting. */
 void sim_options_init(struct sim_options *o);
 
+/* Only the order by keys has a reserve. */
+static inline bool sim_can_reserve(const struct sim_options *o)
+{
+    return o->broker.order == HB_ORDER_SEPT && o->router == SIM_FLOW;
+}
+
 /* Of a set of jobs, in ms. Latency is completion - arrival, wait is start - arrival, slowdown is
  * latency / max(duration, 1 ms). Quantiles are nearest rank, of whole microseconds. */
 struct sim_figures {
