@@ -38,10 +38,10 @@ static void print_time(const json_t *o, const char *order, const char *figure, i
     printf(" %*s", width, text);
 }
 
-static void print_change(const json_t *o, const char *figure)
+static void print_change(const json_t *o, const char *from, const char *to, const char *figure)
 {
-    double fifo = value(json_object_get(o, "fifo"), figure);
-    double percent = round(100 * (value(json_object_get(o, "harbinger"), figure) - fifo) / fifo);
+    double before = value(json_object_get(o, from), figure);
+    double percent = round(100 * (value(json_object_get(o, to), figure) - before) / before);
     if (!isfinite(percent))
         printf(" %7s", "-");
     else
@@ -61,7 +61,7 @@ static void print_figures(const json_t *q)
         printf("%-16s", rows[i][0]);
         print_time(q, "fifo", rows[i][1], 16);
         print_time(q, "harbinger", rows[i][1], 21);
-        print_change(q, rows[i][1]);
+        print_change(q, "fifo", "harbinger", rows[i][1]);
         puts("");
     }
 }
@@ -78,13 +78,44 @@ static void print_kinds(const json_t *kinds, size_t limit)
         printf(" %6.0f", value(k, "jobs"));
         print_time(k, "fifo", "mean_ms", 8);
         print_time(k, "harbinger", "mean_ms", 9);
-        print_change(k, "mean_ms");
+        print_change(k, "fifo", "harbinger", "mean_ms");
         print_time(k, "fifo", "longest_wait_ms", 8);
         print_time(k, "harbinger", "longest_wait_ms", 9);
         puts("");
     }
     if (json_array_size(kinds) > limit)
         printf("and %zu more; --limit N lists them\n", json_array_size(kinds) - limit);
+}
+
+static void print_reserve(const json_t *r)
+{
+    static const char *const rows[][3] = {{"short jobs' mean latency", "short", "mean_ms"},
+                                          {"short jobs' p99 latency", "short", "p99_ms"},
+                                          {"long jobs' mean latency", "long", "mean_ms"},
+                                          {"long jobs' longest wait", "long", "longest_wait_ms"}};
+    char title[48], below[32];
+    snprintf(title, sizeof title, "sept.reserve: %.8s", word(r, "setting"));
+    if (!json_is_true(json_object_get(r, "has_effect"))) {
+        printf("\n%s makes no difference to these jobs.\n", title);
+        return;
+    }
+    printf("\n%-*s %18s %16s %7s\n", NAME_WIDTH, title, "without (replayed)", "with (replayed)",
+           "change");
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        const json_t *side = json_object_get(r, rows[i][1]);
+        if (value(side, "jobs") < 1)
+            continue;
+        printf("%-*s", NAME_WIDTH, rows[i][0]);
+        print_time(side, "without", rows[i][2], 18);
+        print_time(side, "with", rows[i][2], 16);
+        print_change(side, "without", "with", rows[i][2]);
+        puts("");
+    }
+    cli_format_ms(value(r, "short_below_ms"), below);
+    printf("Short jobs take less than %s. %s\n", below,
+           json_is_true(json_object_get(r, "configured"))
+               ? "The option is set."
+               : "The option is off; it needs late acks.");
 }
 
 static void print_sample(const json_t *q)
@@ -114,6 +145,8 @@ static void print_queue(const json_t *q, size_t limit)
         print_sample(q);
         print_figures(q);
         print_kinds(json_object_get(q, "kinds"), limit);
+        if (json_is_object(json_object_get(q, "reserve")))
+            print_reserve(json_object_get(q, "reserve"));
         puts("");
     }
     for (const char *rest = word(q, "verdict"); *rest != '\0'; puts(""))

@@ -5,6 +5,7 @@
 
 #include <math.h>
 #include <stdlib.h>
+#include <string.h>
 
 /* The compared jobs of one kind are adjacent in a summary's `jobs`. */
 struct group {
@@ -110,6 +111,34 @@ static int list_kinds(struct summary *s, const struct waits_record *record, stru
     return 0;
 }
 
+static bool is_short_kind(const struct group *g, double below_ms)
+{
+    return g->work_ms < below_ms * (double)g->n;
+}
+
+/* It overwrites `jobs`, so the jobs must be grouped again afterwards. */
+static struct gain_side side_of(struct summary *s, double short_below_ms, bool is_short)
+{
+    const struct timeline *t = s->timeline;
+    size_t n = 0;
+    for (const struct timeline_job *j = t->jobs; j < t->jobs + t->n; j++)
+        if (j->is_compared && is_short_kind(group_of(s, j), short_below_ms) == is_short)
+            s->jobs[n++] = (uint32_t)(j - t->jobs);
+    if (n == 0)
+        return (struct gain_side){0};
+    return (struct gain_side){n, figures_of(s, 0, n, GAIN_UNRESERVED),
+                              figures_of(s, 0, n, GAIN_RESERVED)};
+}
+
+static void sum_up_reserve(struct summary *s, struct gain_reserve *out)
+{
+    out->short_jobs = side_of(s, out->short_below_ms, true);
+    out->long_jobs = side_of(s, out->short_below_ms, false);
+    memset(s->groups, 0, s->n_groups * sizeof *s->groups);
+    s->n_jobs = 0;
+    group_jobs(s);
+}
+
 static int sum_up(const struct timeline *t, const struct waits_record *record, struct gain *out)
 {
     struct summary s = {.timeline = t,
@@ -120,6 +149,8 @@ static int sum_up(const struct timeline *t, const struct waits_record *record, s
     int r = ERR_NOMEM;
     if (s.groups != NULL && s.jobs != NULL && s.latencies != NULL) {
         group_jobs(&s);
+        if (out->reserve.is_possible)
+            sum_up_reserve(&s, &out->reserve);
         out->n_jobs = s.n_jobs;
         out->by[GAIN_FIFO] = figures_of(&s, 0, s.n_jobs, GAIN_FIFO);
         out->by[GAIN_HARBINGER] = figures_of(&s, 0, s.n_jobs, GAIN_HARBINGER);
@@ -132,13 +163,55 @@ static int sum_up(const struct timeline *t, const struct waits_record *record, s
     return r;
 }
 
+static void copy_starts(struct timeline *t, enum gain_order from, enum gain_order to)
+{
+    for (struct timeline_job *j = t->jobs; j < t->jobs + t->n; j++)
+        j->started_at[to] = j->started_at[from];
+}
+
+/* A reserve that has withheld no job has changed nothing, which saves a replay. */
+static int replay_reserve(struct timeline *t, const struct waits_record *record,
+                          const struct pool *pool, const struct gain_options *o,
+                          struct gain_reserve *out)
+{
+    struct replay_reserve seen;
+    int r = replay_in_order(t, record, pool, o, GAIN_RESERVED, &seen);
+    if (r < 0)
+        return r;
+    *out = (struct gain_reserve){.is_possible = true,
+                                 .setting = replay_reserve_of(o, GAIN_RESERVED),
+                                 .is_on = o->reserve != 0,
+                                 .has_withheld = seen.has_withheld,
+                                 .short_below_ms = seen.short_below_ms};
+    if (seen.has_withheld)
+        return replay_in_order(t, record, pool, o, GAIN_UNRESERVED, &seen);
+    copy_starts(t, GAIN_RESERVED, GAIN_UNRESERVED);
+    return 0;
+}
+
+static int replay_all(struct timeline *t, const struct waits_record *record,
+                      const struct pool *pool, const struct gain_options *o,
+                      struct gain_reserve *reserve)
+{
+    struct replay_reserve seen;
+    int r = o->broker.order == HB_ORDER_SEPT ? replay_reserve(t, record, pool, o, reserve) : 0;
+    if (r < 0)
+        return r;
+    if (t->measured == GAIN_HARBINGER)
+        return replay_in_order(t, record, pool, o, GAIN_FIFO, &seen);
+    if (!reserve->is_possible)
+        return replay_in_order(t, record, pool, o, GAIN_HARBINGER, &seen);
+    copy_starts(t, reserve->is_on ? GAIN_RESERVED : GAIN_UNRESERVED, GAIN_HARBINGER);
+    return 0;
+}
+
 static int compare_orders(struct timeline *t, const struct waits_record *record,
                           const struct gain_options *o, struct gain *out)
 {
     struct pool pool;
     int r = pool_infer(&pool, t, &record->staffing);
     if (r == 0)
-        r = replay_other_order(t, record, &pool, o);
+        r = replay_all(t, record, &pool, o, &out->reserve);
     if (r == 0)
         r = sum_up(t, record, out);
     if (r < 0)

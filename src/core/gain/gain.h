@@ -19,7 +19,10 @@
 
 enum { GAIN_LEAST_JOBS = 20, GAIN_MOST_KINDS = 100, GAIN_VERDICT_BYTES = 400 };
 
-enum gain_order { GAIN_FIFO, GAIN_HARBINGER, GAIN_ORDERS };
+/* One of the first two was measured. The last two are Harbinger's order without and with a reserve. Both of them are
+ * replayed, so that the replay's error does not pass for an effect of the reserve. */
+enum gain_order { GAIN_FIFO, GAIN_HARBINGER, GAIN_UNRESERVED, GAIN_RESERVED };
+enum { GAIN_ORDERS = GAIN_HARBINGER + 1, GAIN_ALL_ORDERS = GAIN_RESERVED + 1 };
 
 /* Harbinger's order is that of a pipeline in predictive mode with these options. */
 struct gain_options {
@@ -27,7 +30,8 @@ struct gain_options {
     struct hb_predictor_options predictor;
     struct hb_broker_options broker; /* only the options about the order count */
     bool chain;                      /* the option key.chain */
-    bool is_bypassed;                /* some workers do not come through Harbinger */
+    int reserve;      /* slots or SCHEDULER_RESERVE_AUTO; only the order by keys has one */
+    bool is_bypassed; /* some workers do not come through Harbinger */
 };
 
 /* The first three are latencies. Quantiles are by nearest rank. */
@@ -39,6 +43,22 @@ struct gain_kind {
     struct recorded_key key;
     size_t n_jobs;
     struct gain_figures by[GAIN_ORDERS];
+};
+
+/* Some of the jobs, without and with the reserve. The figures are 0 if there is no such job. */
+struct gain_side {
+    size_t n_jobs;
+    struct gain_figures without, with;
+};
+
+/* What the configured reserve does, or what `auto` would do if there is none. */
+struct gain_reserve {
+    bool is_possible; /* the order can have a reserve; otherwise nothing else is set */
+    int setting;      /* as in gain_options, but never 0 */
+    bool is_on;
+    bool has_withheld; /* it has kept a job from a free worker */
+    double short_below_ms;
+    struct gain_side short_jobs, long_jobs; /* by the mean duration of their kind */
 };
 
 enum gain_finding {
@@ -64,6 +84,7 @@ struct gain {
     double
         kind_spread; /* the standard deviation of the kinds' mean durations, over the mean of all */
     struct gain_figures by[GAIN_ORDERS];
+    struct gain_reserve reserve;
     struct gain_kind *kinds; /* the GAIN_MOST_KINDS with the most work, in that order */
     size_t n_kinds;
 };

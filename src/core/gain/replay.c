@@ -2,6 +2,7 @@
 
 #include "base/heap.h"
 #include "base/num.h"
+#include "core/broker/owner.h"
 #include "core/pipeline/scheduler.h"
 #include "core/predict/snapshot.h"
 
@@ -23,6 +24,8 @@ struct replay {
     const struct waits_record *record;
     const struct pool *pool;
     enum gain_order order;
+    int reserve;
+    bool has_withheld;
     struct pipeline_rules rules;
     struct pipeline *pipeline;
     struct scheduler *scheduler;
@@ -85,11 +88,12 @@ static void end(struct replay *r, mono_t now)
     (void)hb_broker_ack(scheduler_broker(r->scheduler), &s, now);
 }
 
-static int start(struct replay *r, mono_t now)
+/* Returns false if the reserve keeps the worker idle. */
+static bool start(struct replay *r, mono_t now)
 {
     struct hb_delivery d;
     if (hb_broker_pull_unleased(scheduler_broker(r->scheduler), 0, now, &d) != HB_BROKER_OK)
-        return ERR_NOMEM;
+        return false;
     struct timeline_job *j = d.owner;
     struct attempt *a = &r->attempts[j - r->timeline->jobs];
     j->started_at[r->order] = now;
@@ -98,7 +102,7 @@ static int start(struct replay *r, mono_t now)
     heap_add(&r->busy, &a->node, is_free_before);
     r->n_busy++;
     r->n_started++;
-    return 0;
+    return true;
 }
 
 /* Handles all that happens at *now, and advances it to the next event. Aging is done whenever something else
@@ -108,13 +112,21 @@ static int step(struct replay *r, mono_t *now)
     int result = 0;
     mono_t until;
     unsigned workers = pool_workers_at(r->pool, *now, &until);
+    scheduler_set_reserve(r->scheduler, r->reserve, workers);
     while (next_end(r) <= *now)
         end(r, *now);
     while (result == 0 && next_arrival(r) <= *now)
         result = arrive(r, *now);
     (void)hb_broker_tick(scheduler_broker(r->scheduler), *now);
-    while (result == 0 && r->n_busy < workers && r->n_started < r->n_arrived)
-        result = start(r, *now);
+    while (result == 0 && r->n_busy < workers && r->n_started < r->n_arrived) {
+        if (start(r, *now))
+            continue;
+        if (broker_reserve(scheduler_broker(r->scheduler), *now).kept == 0)
+            return ERR_NOMEM;
+        r->has_withheld = true;
+        until = mono_min(until, hb_broker_tick(scheduler_broker(r->scheduler), *now));
+        break;
+    }
     *now = mono_min(until, mono_min(next_arrival(r), next_end(r)));
     return result;
 }
@@ -200,18 +212,29 @@ static int teach_frequent_kinds(struct replay *r)
     return 0;
 }
 
-int replay_other_order(struct timeline *t, const struct waits_record *record,
-                       const struct pool *pool, const struct gain_options *o)
+int replay_reserve_of(const struct gain_options *o, enum gain_order order)
+{
+    if (order == GAIN_RESERVED && o->reserve == 0)
+        return SCHEDULER_RESERVE_AUTO;
+    return order == GAIN_RESERVED || order == GAIN_HARBINGER ? o->reserve : 0;
+}
+
+int replay_in_order(struct timeline *t, const struct waits_record *record, const struct pool *pool,
+                    const struct gain_options *o, enum gain_order order, struct replay_reserve *out)
 {
     struct replay r = {.timeline = t,
                        .record = record,
                        .pool = pool,
-                       .order = t->measured == GAIN_FIFO ? GAIN_HARBINGER : GAIN_FIFO};
+                       .order = order,
+                       .reserve = replay_reserve_of(o, order)};
     int result = make_parts(&r, o);
-    if (result == 0 && r.order == GAIN_HARBINGER)
+    if (result == 0 && order != GAIN_FIFO)
         result = teach_frequent_kinds(&r);
     for (mono_t now = next_arrival(&r); result == 0 && r.n_started < t->n && now < t->horizon;)
         result = step(&r, &now);
+    if (result == 0)
+        *out = (struct replay_reserve){
+            r.has_withheld, broker_reserve(scheduler_broker(r.scheduler), 0).short_below_ms};
     scheduler_free(r.scheduler);
     pipeline_free(r.pipeline);
     free(r.attempts);

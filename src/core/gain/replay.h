@@ -1,12 +1,22 @@
-/* Serves a timeline's jobs in the order that was not measured. The predictor starts from the record's snapshot and a few
+/* Serves a timeline's jobs in an order that was not measured. The predictor starts from the record's snapshot and a few
  * durations of each frequent kind. It learns the others only when their jobs end in the replay. */
 #ifndef HARBINGER_CORE_GAIN_REPLAY_H
 #define HARBINGER_CORE_GAIN_REPLAY_H
 
 #include "core/gain/pool.h"
 
-/* Sets the jobs' starts in that order. Returns 0, ERR_NOMEM or ERR_INVALID. */
-int replay_other_order(struct timeline *t, const struct waits_record *record,
-                       const struct pool *pool, const struct gain_options *o) MUST_CHECK;
+/* What a replay has seen of the reserve. */
+struct replay_reserve {
+    bool has_withheld;     /* it has kept a job from a free worker */
+    double short_below_ms; /* at the end */
+};
+
+/* Sets the jobs' starts in this order. Returns 0, ERR_NOMEM or ERR_INVALID. */
+int replay_in_order(struct timeline *t, const struct waits_record *record, const struct pool *pool,
+                    const struct gain_options *o, enum gain_order order,
+                    struct replay_reserve *out) MUST_CHECK;
+
+/* The setting of the reserve in this order. */
+int replay_reserve_of(const struct gain_options *o, enum gain_order order);
 
 #endif

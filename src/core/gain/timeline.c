@@ -70,7 +70,7 @@ static void add(struct timeline *t, const struct builder *b, const struct record
     struct timeline_job *to = &t->jobs[t->n++];
     *to = (struct timeline_job){.arrived_at = j->arrived_at,
                                 .duration = duration_of(b, j),
-                                .started_at = {MONO_NEVER, MONO_NEVER},
+                                .started_at = {MONO_NEVER, MONO_NEVER, MONO_NEVER, MONO_NEVER},
                                 .number = (uint32_t)(j - b->record->jobs),
                                 .kind = j->kind,
                                 .rank = j->rank,

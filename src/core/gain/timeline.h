@@ -8,9 +8,9 @@ struct timeline_job {
     mono_t arrived_at;
     mono_t duration;   /* of all its attempts, as if each had followed the last at once */
     mono_t failed_for; /* the part of `duration` before the last attempt */
-    mono_t started_at[GAIN_ORDERS]; /* MONO_NEVER if it had not started by the horizon */
-    uint32_t number;                /* its index in the record */
-    uint16_t kind;                  /* or KINDS_NONE */
+    mono_t started_at[GAIN_ALL_ORDERS]; /* MONO_NEVER if it had not started by the horizon */
+    uint32_t number;                    /* its index in the record */
+    uint16_t kind;                      /* or KINDS_NONE */
     uint8_t rank;
     bool is_compared; /* false for a job that only keeps a worker busy, such as a failed one */
 };

@@ -48,6 +48,25 @@ static json_t *kinds_json(const struct gain *g)
     return kinds;
 }
 
+static json_t *side_json(const struct gain_side *s)
+{
+    return json_pack("{s:I, s:o, s:o}", "jobs", (json_int_t)s->n_jobs, "without",
+                     s->n_jobs > 0 ? figures_json(&s->without) : json_null(), "with",
+                     s->n_jobs > 0 ? figures_json(&s->with) : json_null());
+}
+
+static json_t *reserve_json(const struct gain_reserve *r)
+{
+    char setting[16] = "auto";
+    if (!r->is_possible)
+        return json_null();
+    if (r->setting > 0)
+        snprintf(setting, sizeof setting, "%d", r->setting);
+    return json_pack("{s:s, s:b, s:b, s:o, s:o, s:o}", "setting", setting, "configured", r->is_on,
+                     "has_effect", r->has_withheld, "short_below_ms", ms_json(r->short_below_ms),
+                     "short", side_json(&r->short_jobs), "long", side_json(&r->long_jobs));
+}
+
 static json_t *sentence_json(const struct replay_order *o)
 {
     char text[GAIN_VERDICT_BYTES] = "The first replay is under way, so ask again in a moment.";
@@ -65,17 +84,18 @@ static json_t *queue_json(struct member *m, struct replays *replays, mono_t max_
     const struct replay_order *o = &meter->order;
     const struct gain *g = &o->gain;
     bool has_figures = o->has_ended && o->result == 0 && gain_has_figures(g);
-    return json_pack("{s:o, s:o, s:s, s:b, s:o, s:I, s:I, s:o, s:I, s:s, s:o, s:o, s:o, s:o, s:f}",
-                     "vhost", text_json(m->conf.vhost), "queue", text_json(m->conf.intake.queue),
-                     "mode", stats_mode_name(m->conf.mode), "pending", is_pending, "age_ms",
-                     ms_json(o->has_ended ? mono_to_ms(clock_now() - o->taken_at) : -1), "jobs",
-                     (json_int_t)g->n_jobs, "unfinished", (json_int_t)g->n_open, "span_ms",
-                     ms_json(mono_to_ms(g->span)), "workers", (json_int_t)g->workers, "measured",
-                     meter_measured(meter) == GAIN_FIFO ? "fifo" : "harbinger", "fifo",
-                     has_figures ? figures_json(&g->by[GAIN_FIFO]) : json_null(), "harbinger",
-                     has_figures ? figures_json(&g->by[GAIN_HARBINGER]) : json_null(), "kinds",
-                     kinds_json(g), "verdict", sentence_json(o), "idle_share",
-                     round(g->idle_share * 1000) / 1000);
+    return json_pack(
+        "{s:o, s:o, s:s, s:b, s:o, s:I, s:I, s:o, s:I, s:s, s:o, s:o, s:o, s:o, s:f, s:o}", "vhost",
+        text_json(m->conf.vhost), "queue", text_json(m->conf.intake.queue), "mode",
+        stats_mode_name(m->conf.mode), "pending", is_pending, "age_ms",
+        ms_json(o->has_ended ? mono_to_ms(clock_now() - o->taken_at) : -1), "jobs",
+        (json_int_t)g->n_jobs, "unfinished", (json_int_t)g->n_open, "span_ms",
+        ms_json(mono_to_ms(g->span)), "workers", (json_int_t)g->workers, "measured",
+        meter_measured(meter) == GAIN_FIFO ? "fifo" : "harbinger", "fifo",
+        has_figures ? figures_json(&g->by[GAIN_FIFO]) : json_null(), "harbinger",
+        has_figures ? figures_json(&g->by[GAIN_HARBINGER]) : json_null(), "kinds", kinds_json(g),
+        "verdict", sentence_json(o), "idle_share", round(g->idle_share * 1000) / 1000, "reserve",
+        has_figures ? reserve_json(&g->reserve) : json_null());
 }
 
 json_t *gain_page(struct daemon *d, struct member *only, mono_t max_age)

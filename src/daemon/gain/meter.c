@@ -1,5 +1,6 @@
 #include "daemon/gain/meter.h"
 
+#include "core/pipeline/scheduler.h"
 #include "io/os/clock.h"
 #include "io/os/random.h"
 
@@ -50,6 +51,8 @@ static int describe(void *ctx, struct waits_record *record, struct gain_options 
     const struct meter *m = ctx;
     *o = (struct gain_options){
         .measured = meter_measured(m),
+        .reserve = m->conf->sept.reserve == CONF_RESERVE_AUTO ? SCHEDULER_RESERVE_AUTO
+                                                              : m->conf->sept.reserve,
         .is_bypassed = m->is_bypassed,
         .predictor = *hb_predictor_options(pipeline_predictor(m->pipeline)),
         .chain = m->conf->key.chain && m->conf->policy == CONF_POLICY_SEPT,

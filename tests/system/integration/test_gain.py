@@ -134,6 +134,47 @@ def there_is_no_figure_while_a_worker_bypasses_the_proxy() -> None:
         harness.wait_until(lambda: "too early to tell" in answer()["verdict"], what=answer)
 
 
+def a_reserved_slot_takes_only_short_jobs_and_counts_as_idle() -> None:
+    """One worker stays at a long job. The other is offered a short one each time, although long ones have waited longer."""
+    def publish(kind: str) -> None:
+        v.channel.basic_publish("", INTAKE, b"", pika.BasicProperties(app_id="shop", type=kind))
+
+    def serve_short_job() -> Any:
+        publish("short")
+        method, properties, _ = next(jobs)
+        equal(properties.type, "short")
+        time.sleep(SECONDS["short"])
+        free.basic_ack(method.delivery_tag)
+        return _gain(daemon)[0]
+
+    with Vhost() as v, tempfile.NamedTemporaryFile("w", suffix=".yaml", encoding="utf-8", buffering=1) as config:
+        config.write("sept: {reserve: 1}\n")
+        with (Daemon(BACKENDS[1], uri=v.uri(), config=config.name) as daemon, _worker(v, daemon) as busy,
+              _worker(v, daemon) as free):
+            reports = [{"key": "shop/short", "duration_ms": 5}, {"key": "shop/hour", "duration_ms": 3_600_000}] * 200
+            v.channel.basic_publish(REPORTS, "", json.dumps(reports))
+            harness.wait_until(lambda: daemon.status()["predictor"]["learned"] == len(reports), 20, "the durations")
+            busy.basic_consume(INTAKE, lambda *_: None)
+            harness.wait_until(lambda: daemon.status()["policy"]["reserve"]["state"] == "few_slots", what=daemon.status)
+            publish("hour")
+            harness.wait_until(lambda: daemon.status()["broker"]["in_flight"] == 1, what=daemon.status)
+            jobs = free.consume(INTAKE, inactivity_timeout=0.1)
+            next(jobs)
+            jobs = (job for job in jobs if job[0] is not None)
+            harness.wait_until(lambda: daemon.metrics()["harbinger_sept_reserve_slots"] == 1, what=daemon.status)
+            assert "\nreserve     1 of 2 slots" in _cli(daemon, "why", "shop/short")
+            publish("hour")
+            harness.wait_until(lambda: serve_short_job()["idle_share"] > 0, 60, "idle time")
+            reserve = _gain(daemon)[0]["reserve"]
+            equal((reserve["setting"], reserve["configured"], reserve["long"]["jobs"]), ("1", True, 2))
+            said = _cli(daemon, "gain")
+            assert "\nsept.reserve: 1 " in said and max(map(len, said.splitlines())) <= 80, said
+            config.seek(0)
+            config.write("sept: {reserve: 0}\n")
+            daemon.signal(signal.SIGHUP)
+            equal(next(jobs)[1].type, "hour", "the job after the reload")
+
+
 def each_queue_of_a_list_has_its_answer() -> None:
     with Vhost() as v, tempfile.NamedTemporaryFile("w", suffix=".yaml", encoding="utf-8", buffering=1) as config:
         config.write(f"queues: [{{name: {v.declare('a')}}}, {{name: {v.declare('b')}, mode: shadow}}]\n")

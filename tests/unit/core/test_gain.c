@@ -34,6 +34,7 @@ struct world {
     bool is_passed;
     /* In Harbinger's order, so many workers get no job from `change_at` on. The meter is told once a second. */
     unsigned starved;
+    int reserve; /* in Harbinger's order */
     bool is_bypassed;
     enum gain_order order;
 
@@ -175,7 +176,7 @@ static void count_slots(struct scheduler *s, mono_t *due_at, mono_t until)
 {
     struct hb_broker_stats stats;
     hb_broker_stats(scheduler_broker(s), &stats);
-    for (; world.starved > 0 && *due_at < until; *due_at += MONO_S)
+    for (; (world.starved > 0 || world.reserve != 0) && *due_at < until; *due_at += MONO_S)
         waits_staffed(world.waits, world.workers,
                       stats.waiting > 0 ? world.workers - (uint32_t)stats.in_flight : 0, *due_at);
 }
@@ -225,6 +226,8 @@ static struct gain play(enum gain_order order)
     world.mean_ms = 0;
     world.order = order;
     o.is_bypassed = world.is_bypassed;
+    o.reserve = world.reserve;
+    scheduler_set_reserve(s, world.reserve, world.workers);
     world.waits = waits_new(pipeline_predictor(pipeline), (struct hash_seed){1, 2});
     pipeline_set_meter(pipeline, &(struct witness){.arrived = on_arrived});
     mono_t now = serve(s);
@@ -415,6 +418,65 @@ START_TEST(a_long_staffing_keeps_its_idle_time_and_never_adds_slots)
 }
 END_TEST
 
+/* A reserve changes the idle slots every few seconds, for as long as the daemon runs. */
+START_TEST(a_busy_staffing_remembers_its_slots_and_recent_idle_time)
+{
+    enum { SECONDS = 50000, LATELY = 2000 };
+    static struct staffing s;
+    mono_t end = BEGIN + SECONDS * MONO_S;
+    staffing_note(&s, 0, 0, BEGIN);
+    for (uint32_t i = 1; i < SECONDS; i++)
+        staffing_note(&s, 4, i % 2 + (i >= SECONDS - LATELY), BEGIN + i * MONO_S);
+    ck_assert_uint_eq(staffing_slots(&s, BEGIN + 2 * MONO_S, end), 4);
+    ck_assert_double_eq_tol(staffing_idle(&s, end - LATELY * MONO_S, end) / (double)MONO_S,
+                            1.5 * LATELY, 0.05 * LATELY);
+}
+END_TEST
+
+static const struct gain_figures *harbinger_of(const struct gain *g, bool is_short)
+{
+    return &g->kinds[is_short].by[GAIN_HARBINGER];
+}
+
+/* Long jobs have the most work, so they are the first kind. */
+START_TEST(the_reserve_is_foretold_and_its_idle_slots_count)
+{
+    for (uint64_t seed = 1; seed <= 3; seed++) {
+        plan_mix(seed, 0.6, 20, 2000);
+        struct gain fifo = play(GAIN_FIFO), off = play(GAIN_HARBINGER);
+        world.reserve = SCHEDULER_RESERVE_AUTO;
+        struct gain shadow = play(GAIN_FIFO), on = play(GAIN_HARBINGER);
+        double real = on.by[GAIN_HARBINGER].mean_ms / fifo.by[GAIN_FIFO].mean_ms;
+        double long_ms = harbinger_of(&on, false)->mean_ms;
+        ck_assert_double_gt(long_ms, 1.1 * harbinger_of(&off, false)->mean_ms);
+        ck_assert_double_eq_tol(ratio_of(&shadow), real, 0.05);
+        ck_assert_double_eq_tol(ratio_of(&on), real, 0.05);
+        ck_assert(on.workers == 4 && on.idle_share > 0.03);
+        struct gain *const all[] = {&fifo, &off, &shadow, &on};
+        for (size_t i = 0; i < ARRAY_SIZE(all); i++) {
+            const struct gain_reserve *r = &all[i]->reserve;
+            ck_assert(r->has_withheld && r->is_on == (i >= 2));
+            ck_assert_uint_eq(r->short_jobs.n_jobs, on.kinds[1].n_jobs);
+            ck_assert_double_lt(r->short_jobs.with.mean_ms, r->short_jobs.without.mean_ms / 2);
+            ck_assert_double_eq_tol(r->long_jobs.with.mean_ms, long_ms, 0.05 * long_ms);
+        }
+        for (size_t i = 0; i < ARRAY_SIZE(all); i++)
+            gain_fini(all[i]);
+    }
+}
+END_TEST
+
+START_TEST(a_reserve_without_short_jobs_changes_nothing)
+{
+    plan_mix(1, 0.6, 100, 300);
+    struct gain g = play(GAIN_FIFO);
+    ck_assert(g.reserve.is_possible && !g.reserve.has_withheld);
+    ck_assert_uint_eq(g.reserve.long_jobs.n_jobs, MOST_JOBS);
+    ck_assert_double_eq_tol(g.reserve.long_jobs.with.mean_ms, g.by[GAIN_HARBINGER].mean_ms, 1e-6);
+    gain_fini(&g);
+}
+END_TEST
+
 START_TEST(a_time_without_workers_is_kept)
 {
     plan_mix(6, 0.8, 10, 300);
@@ -554,6 +616,9 @@ Suite *suite(void)
                                   a_changing_number_of_workers_is_followed,
                                   workers_that_sat_idle_count_against_harbinger,
                                   a_long_staffing_keeps_its_idle_time_and_never_adds_slots,
+                                  a_busy_staffing_remembers_its_slots_and_recent_idle_time,
+                                  the_reserve_is_foretold_and_its_idle_slots_count,
+                                  a_reserve_without_short_jobs_changes_nothing,
                                   a_time_without_workers_is_kept,
                                   jobs_that_still_wait_count_in_both_orders,
                                   a_burst_at_a_cold_start_is_foretold_for_known_kinds,
