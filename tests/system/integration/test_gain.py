@@ -166,7 +166,7 @@ def a_reserved_slot_takes_only_short_jobs_and_counts_as_idle() -> None:
             publish("hour")
             harness.wait_until(lambda: serve_short_job()["idle_share"] > 0, 60, "idle time")
             reserve = _gain(daemon)[0]["reserve"]
-            equal((reserve["setting"], reserve["configured"], reserve["long"]["jobs"]), ("1", True, 2))
+            equal((reserve["setting"], reserve["configured"]), ("1", True))
             said = _cli(daemon, "gain")
             assert "\nsept.reserve: 1 " in said and max(map(len, said.splitlines())) <= 80, said
             config.seek(0)

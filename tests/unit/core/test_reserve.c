@@ -83,7 +83,7 @@ static void ack(struct world *w, size_t i)
 }
 
 /* In each round, a long job and `n_short` short ones arrive and are served at once. */
-static void teach(struct world *w, unsigned rounds, unsigned n_short, mono_t round_ms)
+static void play_rounds(struct world *w, unsigned rounds, unsigned n_short, mono_t round_ms)
 {
     for (unsigned i = 0; i < rounds * (n_short + 1); i++) {
         w->now += round_ms * MONO_MS / (n_short + 1);
@@ -115,7 +115,7 @@ START_TEST(long_jobs_leave_a_slot_to_short_ones)
 {
     struct world w;
     start_world(&w, BROKER_RESERVE_AUTO, 4);
-    teach(&w, 10, 9, 1000);
+    play_rounds(&w, 10, 9, 1000);
     submit(&w, "long", 5);
     ck_assert_str_eq(pull_all(&w), "lll");
     submit(&w, "short", 1);
@@ -147,7 +147,7 @@ START_TEST(the_size_follows_the_arrivals)
     for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
         struct world w;
         start_world(&w, BROKER_RESERVE_AUTO, rows[i].slots);
-        teach(&w, rows[i].rounds, rows[i].n_short, rows[i].round_ms);
+        play_rounds(&w, rows[i].rounds, rows[i].n_short, rows[i].round_ms);
         struct broker_reserve r = broker_reserve(w.b, w.now);
         ck_assert_msg(strcmp(r.state, rows[i].state) == 0 && r.kept == rows[i].kept,
                       "row %zu: %s, %u", i, r.state, r.kept);
@@ -160,7 +160,7 @@ START_TEST(the_timer_lends_the_slot_when_short_jobs_stop)
 {
     struct world w;
     start_world(&w, BROKER_RESERVE_AUTO, 4);
-    teach(&w, 10, 19, 1000);
+    play_rounds(&w, 10, 19, 1000);
     submit(&w, "long", 4);
     ck_assert_str_eq(pull_all(&w), "lll");
     mono_t ms = ms_until_notified(&w);
@@ -175,7 +175,7 @@ START_TEST(a_backlog_gets_the_slot_wherever_it_waits)
 {
     struct world w;
     start_world(&w, BROKER_RESERVE_AUTO, 4);
-    teach(&w, 100, 9, 1000);
+    play_rounds(&w, 100, 9, 1000);
     submit(&w, "long", 20);
     ck_assert_str_eq(pull_all(&w), "lll");
     broker_set_backlog_elsewhere(w.b, 0, 20 * LONG_MS);
@@ -195,16 +195,19 @@ START_TEST(an_idle_slot_uses_up_the_budget)
 {
     struct world w;
     start_world(&w, BROKER_RESERVE_AUTO, 4);
-    teach(&w, 100, 9, 1000);
+    play_rounds(&w, 100, 9, 1000);
     submit(&w, "long", 4);
     ck_assert_str_eq(pull_all(&w), "lll");
     mono_t began = w.now;
-    while (strcmp(state(&w), "kept") == 0 && w.now - began < 60 * MONO_S) {
-        w.now += 500 * MONO_MS;
+    while (w.n_running == 3 && w.now - began < 60 * MONO_S) {
         submit(&w, "short", 1);
-        ck_assert(pull_for(&w, 1) != 0);
+        ck_assert_int_eq(pull_for(&w, 1), 's');
         ack(&w, 3);
-        (void)pull_all(&w);
+        ck_assert_str_eq(pull_all(&w), "");
+        w.now += 500 * MONO_MS;
+        (void)hb_broker_tick(w.b, w.now);
+        if (strcmp(state(&w), "budget") == 0)
+            ck_assert_str_eq(pull_all(&w), "l");
     }
     ck_assert_double_eq_tol(mono_to_ms(w.now - began), 23000, 2500);
     ck_assert_uint_eq(w.n_running, 4);
@@ -239,7 +242,7 @@ START_TEST(guesses_and_overruns_are_long)
 {
     struct world w;
     start_world(&w, 1, 3);
-    teach(&w, 10, 9, 1000);
+    play_rounds(&w, 10, 9, 1000);
     submit(&w, "long", 1);
     submit(&w, "short", 1);
     ck_assert_str_eq(pull_all(&w), "sl");
@@ -271,7 +274,7 @@ START_TEST(all_ranks_share_the_slots)
 {
     struct world w;
     start_world(&w, 1, 3);
-    teach(&w, 10, 9, 1000);
+    play_rounds(&w, 10, 9, 1000);
     submit(&w, "short", 1);
     for (uint8_t rank = 0; rank < 4; rank++)
         submit_with(&w, "long", (struct broker_extras){.rank = rank});
@@ -284,7 +287,7 @@ START_TEST(a_consumer_full_of_long_jobs_is_passed_over)
 {
     struct world w;
     start_world(&w, 1, 4);
-    teach(&w, 10, 9, 1000);
+    play_rounds(&w, 10, 9, 1000);
     submit(&w, "long", 1);
     ck_assert_int_eq(pull_for(&w, 1), 'l');
     submit(&w, "short", 2);
@@ -303,7 +306,7 @@ START_TEST(every_job_is_served_and_the_accounts_hold)
 {
     enum { SLOTS = 8, STEPS = 5000 };
     struct world w;
-    uint64_t dice = (uint64_t)_i;
+    struct rng dice = {(uint64_t)_i};
     start_world(&w, _i % 2 == 0 ? BROKER_RESERVE_AUTO : 3, SLOTS);
     for (int step = 0; step < STEPS || w.n_running > 0; step++) {
         uint64_t roll = rng_next(&dice) % 100, which = rng_next(&dice);
