@@ -241,8 +241,25 @@ static void infer(struct pool *p, struct study *s, const struct timeline *t)
         p->gap = mono_max(p->gap, (mono_t)(s->idle / (double)s->n_starts));
 }
 
-/* Gives the workers back the time for which they sat idle. */
-static void add_idle_time(struct pool *p, const struct staffing *staffing, size_t n_runs)
+/* The median time from an end to the start of a job that was waiting for it, or MONO_NEVER if no job has waited so. */
+static mono_t usual_handover(const struct study *s)
+{
+    const struct steps *ends = &s->steps[ENDS];
+    mono_t *times = s->steps[JOINS].times;
+    size_t n = 0, n_ended = 0;
+    for (const struct run *r = s->runs; r < s->runs + s->n_runs; r++) {
+        while (n_ended < ends->n && ends->times[n_ended] <= r->started_at)
+            n_ended++;
+        if (n_ended > 0 && ends->times[n_ended - 1] > r->arrived_at)
+            times[n++] = r->started_at - ends->times[n_ended - 1];
+    }
+    timeline_sort_times(times, n);
+    return n > 0 ? times[n / 2] : MONO_NEVER;
+}
+
+/* Gives the workers back the time for which they sat idle. The fitted gap explains the waits that this time has caused,
+ * which can be more than the time itself. So it is also limited to the gap that was observed. */
+static void add_idle_time(struct pool *p, const struct staffing *staffing, const struct study *s)
 {
     mono_t ends_at = p->begins_at + POOL_PERIODS * p->period, until;
     double idle = staffing_idle(staffing, p->begins_at, ends_at), all = 0;
@@ -257,7 +274,8 @@ static void add_idle_time(struct pool *p, const struct staffing *staffing, size_
         return;
     memcpy(p->workers, workers, sizeof workers);
     p->usual = (unsigned)fmax(round(all / (double)(ends_at - p->begins_at)), p->usual);
-    p->gap = mono_max(p->gap - (mono_t)(idle / (double)n_runs), 0);
+    p->gap = mono_max(p->gap - (mono_t)(idle / (double)s->n_runs), 0);
+    p->gap = mono_min(p->gap, usual_handover(s));
 }
 
 int pool_infer(struct pool *p, const struct timeline *t, const struct staffing *staffing)
@@ -273,7 +291,7 @@ int pool_infer(struct pool *p, const struct timeline *t, const struct staffing *
         s.in_all = s.in_period + room;
         infer(p, &s, t);
         if (t->measured == GAIN_HARBINGER)
-            add_idle_time(p, staffing, s.n_runs);
+            add_idle_time(p, staffing, &s);
     }
     free(times);
     free(s.runs);

@@ -12,7 +12,8 @@
  * workers can fall behind the measured ones but never get ahead. The gap is then at least the observed idle time per job.
  *
  * Harbinger's order can leave workers idle while jobs wait, which FIFO would not. The times alone would show that as fewer
- * workers or a longer gap, and so blame FIFO for it too. The staffing tells the two apart.
+ * workers or a longer gap, and so blame FIFO for it too. The staffing tells the two apart. This also covers
+ * the slots that a reserve keeps for short jobs.
  */
 #ifndef HARBINGER_CORE_GAIN_POOL_H
 #define HARBINGER_CORE_GAIN_POOL_H
