@@ -11,6 +11,7 @@ import argparse
 import concurrent.futures
 import dataclasses
 import json
+import math
 import pathlib
 import random
 import statistics
@@ -66,7 +67,9 @@ class Run:
 
 
 def arms_of(scene: Scene) -> list[Arm]:
-    splits = [Arm(f"split {n}", short_slots=n) for n in range(1, 2 + scene.slots // 8)]
+    """A split whose short queue is busy most of the time cannot be the best, and may never drain."""
+    fewest = math.ceil(2 * SHORT_LOAD * scene.slots)
+    splits = [Arm(f"split {n}", short_slots=n) for n in range(fewest, 2 + scene.slots // 8)]
     return [Arm("plain"), *splits, Arm("no reserve", "0"), Arm("reserve", "auto"), Arm("reserve pools", "auto", has_pools=True)]
 
 
@@ -198,15 +201,16 @@ def main() -> None:
     options = parser.parse_args()
     scenes = [Scene(4, USUAL_LOAD, 8, 8), Scene(4, OVERLOAD, 4, 4)] if options.quick else [
         scene for slots in (4, 16) for scene in (Scene(slots, USUAL_LOAD, 30, 60), Scene(slots, OVERLOAD, 10, 20))]
-    lines, judged, numbers = [], [], []
+    out = sys.stderr if options.json else sys.stdout
+    judged, numbers = [], []
     for number, scene in enumerate(scenes, 1):
         say(f"{number} of {len(scenes)}: {scene.slots} slots at a load of {scene.load}, {scene.end_s:.0f} s")
         results = measure(scene)
-        lines += table(scene, results)
+        print(*table(scene, results), sep="\n", file=out, flush=True)
         judged += targets(scene, results)
         numbers.append({"slots": scene.slots, "load": scene.load, "arms": results})
-    print(*lines, "", *(f"{t['what']:<82}{t['value']:>9} {t['wanted']:<9} {'met' if t['met'] else 'NOT MET'}" for t in judged),
-          sep="\n", file=sys.stderr if options.json else sys.stdout)
+    print("", *(f"{t['what']:<82}{t['value']:>9} {t['wanted']:<9} {'met' if t['met'] else 'NOT MET'}" for t in judged),
+          sep="\n", file=out)
     if options.json:
         print(json.dumps({"scenes": numbers, "targets": judged}))
 
