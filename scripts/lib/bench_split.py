@@ -181,7 +181,8 @@ def targets(scene: Scene, results: dict[str, dict[str, float]]) -> list[dict[str
             ratio = round(own["long_mean_ms"] / results[best]["long_mean_ms"], 3)
             rows = [(f"short jobs' p99 wait in ms, against {best}", wait, f"<= {most:.1f}", wait <= most),
                     (f"long jobs' mean latency, to {best}", ratio, f"<= {MAX_LATENCY_RATIO}", ratio <= MAX_LATENCY_RATIO)]
-        judged += [{"what": f"{scene.slots} slots, load {scene.load}, {name}: {what}", "value": value, "wanted": wanted, "met": met}
+        judged += [{"what": f"{scene.slots} slots, load {scene.load}, {name}: {what}", "value": value, "wanted": wanted,
+                    "met": met}
                    for what, value, wanted, met in rows]
     return judged
 
