@@ -6,7 +6,7 @@
  *   pool.c       infers the workers from the times at which the jobs ran
  *   replay.c     serves the jobs again with the daemon's own scheduler, under a virtual clock
  *   gain.c       sums both orders up, overall and by kind
- *   verdict.c    puts the result into one sentence
+ *   verdict.c    puts the result into words
  *
  * The module is pure and shares nothing with the daemon, so it can run in another thread.
  */
@@ -19,7 +19,10 @@
 
 enum { GAIN_LEAST_JOBS = 20, GAIN_MOST_KINDS = 100, GAIN_VERDICT_BYTES = 400 };
 
-enum gain_order { GAIN_FIFO, GAIN_HARBINGER, GAIN_ORDERS };
+/* One of the first two was measured. The last two are Harbinger's order without and with a reserve. Both of them are
+ * replayed, so that the replay's error does not pass for an effect of the reserve. */
+enum gain_order { GAIN_FIFO, GAIN_HARBINGER, GAIN_UNRESERVED, GAIN_RESERVED };
+enum { GAIN_ORDERS = GAIN_HARBINGER + 1, GAIN_ALL_ORDERS = GAIN_RESERVED + 1 };
 
 /* Harbinger's order is that of a pipeline in predictive mode with these options. */
 struct gain_options {
@@ -27,6 +30,8 @@ struct gain_options {
     struct hb_predictor_options predictor;
     struct hb_broker_options broker; /* only the options about the order count */
     bool chain;                      /* the option key.chain */
+    int reserve;      /* slots or SCHEDULER_RESERVE_AUTO; only the order by keys has one */
+    bool is_bypassed; /* some workers do not come through Harbinger */
 };
 
 /* The first three are latencies. Quantiles are by nearest rank. */
@@ -40,9 +45,26 @@ struct gain_kind {
     struct gain_figures by[GAIN_ORDERS];
 };
 
+/* Some of the jobs, without and with the reserve. The figures are 0 if there is no such job. */
+struct gain_side {
+    size_t n_jobs;
+    struct gain_figures without, with;
+};
+
+/* What the configured reserve does, or what `auto` would do if there is none. */
+struct gain_reserve {
+    bool is_possible; /* the order can have a reserve; otherwise nothing else is set */
+    int setting;      /* as in gain_options, but never 0 */
+    bool is_on;
+    bool has_withheld; /* it has kept a job from a free worker */
+    double short_below_ms;
+    struct gain_side short_jobs, long_jobs; /* by the mean duration of their kind */
+};
+
 enum gain_finding {
     GAIN_TOO_FEW,      /* fewer than GAIN_LEAST_JOBS jobs have finished; there are no figures */
     GAIN_NO_DURATIONS, /* most jobs have ended without a duration; there are no figures */
+    GAIN_BYPASSED,     /* the record lacks the jobs of some workers; there are no figures */
     GAIN_NO_WAITS,
     GAIN_ALIKE, /* the kinds take about equally long */
     GAIN_SMALL,
@@ -58,8 +80,11 @@ struct gain {
     unsigned workers;
     mono_t span; /* from the first arrival to the last end */
     double
+        idle_share; /* of the workers' time: they had no job in the measured order, although jobs waited */
+    double
         kind_spread; /* the standard deviation of the kinds' mean durations, over the mean of all */
     struct gain_figures by[GAIN_ORDERS];
+    struct gain_reserve reserve;
     struct gain_kind *kinds; /* the GAIN_MOST_KINDS with the most work, in that order */
     size_t n_kinds;
 };
@@ -71,7 +96,8 @@ void gain_fini(struct gain *g);
 
 static inline bool gain_has_figures(const struct gain *g)
 {
-    return g->finding != GAIN_TOO_FEW && g->finding != GAIN_NO_DURATIONS;
+    return g->finding != GAIN_TOO_FEW && g->finding != GAIN_NO_DURATIONS &&
+           g->finding != GAIN_BYPASSED;
 }
 
 /* What the figures amount to. */

@@ -3,6 +3,7 @@
 #include "base/err.h"
 #include "base/heap.h"
 
+#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -11,6 +12,7 @@
 #define QUEUED_SHARE    0.9           /* of a period that gets its own number of workers */
 #define LEVEL_SHARE     0.1           /* so many jobs must run at once for this share of the time */
 #define TOLERANCE       1.1           /* of the total wait, before more workers are assumed */
+#define LEAST_IDLE      0.01          /* a smaller share of idle time corrects nothing */
 
 enum { GAP_STEPS = 14, LEAST_STARTS = 100 };
 
@@ -239,7 +241,44 @@ static void infer(struct pool *p, struct study *s, const struct timeline *t)
         p->gap = mono_max(p->gap, (mono_t)(s->idle / (double)s->n_starts));
 }
 
-int pool_infer(struct pool *p, const struct timeline *t)
+/* The median time from an end to the start of a job that was waiting for it, or MONO_NEVER if no job has waited so. */
+static mono_t usual_handover(const struct study *s)
+{
+    const struct steps *ends = &s->steps[ENDS];
+    mono_t *times = s->steps[JOINS].times;
+    size_t n = 0, n_ended = 0;
+    for (const struct run *r = s->runs; r < s->runs + s->n_runs; r++) {
+        while (n_ended < ends->n && ends->times[n_ended] <= r->started_at)
+            n_ended++;
+        if (n_ended > 0 && ends->times[n_ended - 1] > r->arrived_at)
+            times[n++] = r->started_at - ends->times[n_ended - 1];
+    }
+    timeline_sort_times(times, n);
+    return n > 0 ? times[n / 2] : MONO_NEVER;
+}
+
+/* Gives the workers back the time for which they sat idle. The fitted gap explains the waits that this time has caused,
+ * which can be more than the time itself. So it is also limited to the gap that was observed. */
+static void add_idle_time(struct pool *p, const struct staffing *staffing, const struct study *s)
+{
+    mono_t ends_at = p->begins_at + POOL_PERIODS * p->period, until;
+    double idle = staffing_idle(staffing, p->begins_at, ends_at), all = 0;
+    int32_t workers[POOL_PERIODS];
+    for (mono_t i = 0, at = p->begins_at; i < POOL_PERIODS; i++, at += p->period) {
+        unsigned seen = pool_workers_at(p, at, &until), known = staffing_slots(staffing, at, until);
+        workers[i] = (int32_t)(known > seen ? known : seen);
+        all += (double)workers[i] * (double)p->period;
+    }
+    p->idle_share = fmin(idle / fmax(all, 1), 1);
+    if (p->idle_share < LEAST_IDLE)
+        return;
+    memcpy(p->workers, workers, sizeof workers);
+    p->usual = (unsigned)fmax(round(all / (double)(ends_at - p->begins_at)), p->usual);
+    p->gap = mono_max(p->gap - (mono_t)(idle / (double)s->n_runs), 0);
+    p->gap = mono_min(p->gap, usual_handover(s));
+}
+
+int pool_infer(struct pool *p, const struct timeline *t, const struct staffing *staffing)
 {
     size_t room = t->n + 1;
     mono_t *times = calloc((N_STEPS + 2) * room, sizeof *times);
@@ -251,6 +290,8 @@ int pool_infer(struct pool *p, const struct timeline *t)
         s.in_period = times + N_STEPS * room;
         s.in_all = s.in_period + room;
         infer(p, &s, t);
+        if (t->measured == GAIN_HARBINGER)
+            add_idle_time(p, staffing, &s);
     }
     free(times);
     free(s.runs);

@@ -2,6 +2,7 @@
 
 #include "base/err.h"
 #include "base/hash.h"
+#include "io/proxy/capacity.h"
 #include "io/proxy/chan.h"
 
 #include <stdlib.h>
@@ -156,6 +157,7 @@ static struct pacing *pacing_new(struct chan *ch, const struct proxy_consumer *c
     p->profile = c != NULL ? profile_id(c) : 0;
     p->queue_id = c != NULL ? queue_id(c) : 0;
     p->takes_time = false;
+    p->slots = (struct slots){0};
     const struct pacing_profile *known = profile_of(ch->session->context, p->profile);
     p->is_familiar = c != NULL && known->id == p->profile && known->confirmed_on == p->queue_id;
     sharing_init(&p->sharing, known->id == p->profile ? known->slots : 1,
@@ -238,6 +240,7 @@ void pacing_settled(struct chan *ch, struct tag *tag, enum proxy_outcome outcome
         return;
     if (outcome == PROXY_ACK && batch == 0) {
         note_ack(p, tag, context);
+        capacity_acked(tag->consumer, &tag->job->flights[0]);
     } else {
         mono_t ran = sharing_removed(&p->sharing, tag->job, context->now);
         tag->ran = batch == 0 ? ran : DURATION_UNKNOWN;

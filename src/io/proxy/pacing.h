@@ -11,6 +11,7 @@
 #define HARBINGER_IO_PROXY_PACING_H
 
 #include "base/compiler.h"
+#include "core/slots/slots.h"
 #include "core/window/sharing.h"
 #include "io/proxy/server.h"
 
@@ -31,6 +32,7 @@ struct pacing_profile {
 /* It exists from the first delivery to its consumer or channel. */
 struct pacing {
     struct sharing sharing;
+    struct slots slots; /* capacity.c */
     uint64_t profile;
     uint64_t queue_id; /* a hash of its queue's name */
     bool is_familiar;  /* its profile was confirmed on that queue when it got its first job */

@@ -185,6 +185,18 @@ struct proxy_workers {
 /* It looks at each consumer of the queue. */
 struct proxy_workers proxy_queue_workers(const struct proxy_queue *q);
 
+/* How many jobs a queue's consumers can run at once (core/slots/slots.h). */
+struct proxy_slots {
+    uint32_t known; /* they have run so many jobs at once */
+    uint32_t idle; /* the known slots without a job, if one waits here or inside a worker; else 0 */
+    uint32_t trial; /* slots that they may have beyond the known ones */
+    bool
+        is_partial; /* a consumer is left out, because its unacked jobs do not show whether it is busy */
+};
+
+/* It looks at each consumer of the queue too. */
+struct proxy_slots proxy_queue_slots(const struct proxy_queue *q);
+
 /* Only the counts of its consumers and deliveries are set. */
 const struct proxy_stats *proxy_queue_stats(const struct proxy_queue *q);
 
