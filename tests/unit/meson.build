@@ -32,6 +32,7 @@ unit_tests = {
     'key_name': pipeline_dep,
     'key_source': pipeline_dep,
     'census': pipeline_dep,
+    'overdue': pipeline_dep,
     'id': pipeline_dep,
     'journal': pipeline_dep,
     'seen': pipeline_dep,

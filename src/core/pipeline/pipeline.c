@@ -1,5 +1,6 @@
 #include "core/pipeline/pipeline.h"
 
+#include "core/pipeline/overdue.h"
 #include "core/pipeline/seen.h"
 #include "core/predict/chain.h"
 
@@ -30,7 +31,8 @@ struct pipeline {
     uint64_t instance, sequence;
     uint64_t n_learned; /* durations since the start, including a history */
     struct seen *seen;
-    struct census *census; /* may be NULL */
+    struct census *census;   /* may be NULL */
+    struct overdue *overdue; /* may be NULL */
     struct pipeline_stats stats;
     struct pipeline_observer observer;
     void (*share)(void *ctx, const struct shared_sample *s); /* may be NULL */
@@ -86,6 +88,7 @@ void pipeline_free(struct pipeline *pl)
     hb_predictor_free(pl->predictor);
     seen_free(pl->seen);
     census_free(pl->census);
+    free(pl->overdue);
     free(pl);
 }
 
@@ -93,6 +96,13 @@ void pipeline_set_rules(struct pipeline *pl, const struct pipeline_rules *rules)
 {
     pl->rules = *rules;
     chain_enable(pl->predictor, rules->key.chain);
+}
+
+int pipeline_bound_waits(struct pipeline *pl)
+{
+    if (pl->is_sept && pl->overdue == NULL)
+        pl->overdue = calloc(1, sizeof *pl->overdue);
+    return pl->is_sept && pl->overdue == NULL ? ERR_NOMEM : 0;
 }
 
 struct hb_predictor *pipeline_predictor(struct pipeline *pl)
@@ -161,6 +171,7 @@ static void count_job(struct pipeline *pl, const struct decision *decision)
 {
     const struct key *key = &decision->key;
     pl->stats.jobs++;
+    pl->stats.demoted += decision->is_demoted;
     pl->stats.by_predicted[decision->prediction.level]++;
     if (decision->keep_priority)
         pl->stats.kept_priority++;
@@ -234,6 +245,13 @@ void pipeline_decide(struct pipeline *pl, const struct job *job, mono_t now, str
     pipeline_choose_level(pl, p, label.text, out);
     if (out->keep_priority)
         out->reason = PIPELINE_REASON_PRODUCER;
+    out->is_demoted = pl->overdue != NULL && pl->rules.mode == PIPELINE_PREDICTIVE &&
+                      !out->keep_priority && out->level != pl->shadow_level &&
+                      overdue_is_due(pl->overdue, now);
+    if (out->is_demoted) {
+        out->level = pl->shadow_level;
+        out->reason = PIPELINE_REASON_OVERDUE;
+    }
 }
 
 void pipeline_note_arrival(struct pipeline *pl, const struct decision *decision)
@@ -247,6 +265,10 @@ void pipeline_commit(struct pipeline *pl, const struct decision *decision, mono_
     if (!decision->has_arrived_before)
         pipeline_note_arrival(pl, decision);
     count_job(pl, decision);
+    if (pl->overdue != NULL)
+        overdue_published(pl->overdue, pl->sequence,
+                          decision->level == pl->shadow_level && !decision->keep_priority,
+                          decision->estimate_ms, now);
     if (pl->census != NULL)
         census_count(pl->census, &decision->visit, &decision->key, now);
     if (pl->observer.decided != NULL)
@@ -294,6 +316,8 @@ static void tell_outcome(const struct pipeline *pl, struct witness_id id,
 {
     if (pl->witness.ended != NULL)
         pl->witness.ended(pl->witness.ctx, id, outcome, duration_ms, now);
+    if (pl->overdue != NULL && id.instance == pl->instance)
+        overdue_reported(pl->overdue, id.number, duration_ms);
     if (pl->meter.ended != NULL && id.instance == pl->instance)
         pl->meter.ended(pl->meter.ctx, id, outcome, duration_ms, now);
 }

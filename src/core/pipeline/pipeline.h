@@ -63,6 +63,7 @@ struct decision {
     struct hb_prediction prediction; /* the predictor's answer, even if the mode ignores it */
     bool has_arrived_before; /* so the mix of sizes already counts it; the caller may set this */
     bool is_passed;          /* RabbitMQ serves it, whatever its level; the caller may set this */
+    bool is_demoted;         /* it has the last level because a job there is overdue */
     bool is_scored;          /* its duration will be compared with the prediction */
     struct key key;
     struct census_visit visit;
@@ -121,10 +122,11 @@ enum pipeline_report_result {
 /* Returns the result's name from the list above, never NULL. */
 const char *pipeline_report_result_name(enum pipeline_report_result r);
 
-/* A decision's reason is one of the predictor's reasons, or one of these three. */
+/* A decision's reason is one of the predictor's reasons, or one of these. */
 #define PIPELINE_REASON_STATIC   "static"
 #define PIPELINE_REASON_SHADOW   "shadow"
 #define PIPELINE_REASON_PRODUCER "producer_priority"
+#define PIPELINE_REASON_OVERDUE  "overdue"
 
 /* The histogram of durations has these upper bounds, in ms, and one more bucket for longer
  * durations. */
@@ -134,7 +136,8 @@ extern const double pipeline_duration_bounds_ms[PIPELINE_N_DURATION_BOUNDS];
 struct pipeline_stats {
     uint64_t jobs;                    /* committed decisions */
     uint64_t by_level[HB_LEVELS_MAX]; /* those jobs by level, except kept_priority */
-    uint64_t kept_priority;           /* jobs that kept their producer's priority */
+    uint64_t demoted;       /* jobs that got the last level because a job there was overdue */
+    uint64_t kept_priority; /* jobs that kept their producer's priority */
     uint64_t
         by_predicted[HB_LEVELS_MAX]; /* jobs by the level that predictive mode would give them */
     uint64_t durations[PIPELINE_N_DURATION_BOUNDS + 1]; /* histogram of the learned durations */
@@ -157,6 +160,10 @@ void pipeline_free(struct pipeline *pl);
 
 /* Replaces the rules. What has been learned is kept. */
 void pipeline_set_rules(struct pipeline *pl, const struct pipeline_rules *rules);
+
+/* Call it before the first job if the levels are strict priorities. Under the rule SEPT, the pipeline then bounds the wait of
+ * the last level's jobs (overdue.h). Returns 0 or ERR_NOMEM. */
+int pipeline_bound_waits(struct pipeline *pl) MUST_CHECK;
 
 /* Gives access to the predictor's statistics, keys and snapshot. The pipeline owns the
  * predictor. */

@@ -153,7 +153,8 @@ struct scheduler *scheduler_new(const struct scheduler_options *o, struct err *e
         err_set(err, ERR_INVALID, "broker: %s", why);
         return NULL;
     }
-    struct scheduler *s = calloc(1, sizeof *s);
+    bool has_budget = o->broker.order != HB_ORDER_PAPER || pipeline_bound_waits(o->pipeline) == 0;
+    struct scheduler *s = has_budget ? calloc(1, sizeof *s) : NULL;
     if (s != NULL) {
         struct hb_broker_events events = {learn, failed, censor, ended, estimate, available, s};
         notifier_init(&s->available);

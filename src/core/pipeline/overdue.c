@@ -1,0 +1,74 @@
+#include "core/pipeline/overdue.h"
+
+#include <math.h>
+
+/* A third of the work overtakes by design (sept.work_ratio). */
+#define WAIT_SHARE 0.35
+/* The job may be running, and long jobs often take many times their estimate. */
+#define OWN_MULTIPLE 20
+#define GRACE_MS     1000
+/* A deep backlog may be overtaken for longer, as in core/policy. */
+#define BACKLOG_SHARE 0.45
+
+enum { MEAN_OF = 200 };
+
+static unsigned place_of(const struct overdue *o, unsigned i)
+{
+    return (o->first + i) % OVERDUE_MARKS;
+}
+
+static void thin_out(struct overdue *o)
+{
+    o->n_marks /= 2;
+    for (unsigned i = 1; i < o->n_marks; i++)
+        o->marks[place_of(o, i)] = o->marks[place_of(o, 2 * i)];
+}
+
+void overdue_published(struct overdue *o, uint64_t number, bool is_last_level, double estimate_ms,
+                       mono_t now)
+{
+    uint8_t *byte = &o->is_ahead[number % OVERDUE_JOBS / 8], bit = (uint8_t)(1u << number % 8);
+    *byte = (uint8_t)(is_last_level ? *byte & ~bit : *byte | bit);
+    o->newest = number;
+    if (!is_last_level)
+        return;
+    if (o->n_marks == OVERDUE_MARKS)
+        thin_out(o);
+    o->marks[place_of(o, o->n_marks++)] =
+        (struct overdue_mark){number, now, fmax(estimate_ms, 0), o->reported, o->n_last++};
+}
+
+static bool was_ahead(const struct overdue *o, uint64_t number)
+{
+    return o->newest - number < OVERDUE_JOBS &&
+           (o->is_ahead[number % OVERDUE_JOBS / 8] >> number % 8 & 1);
+}
+
+void overdue_reported(struct overdue *o, uint64_t number, double duration_ms)
+{
+    if (number == 0 || number > o->newest)
+        return;
+    o->reported.all_ms += fmax(duration_ms, 0);
+    if (was_ahead(o, number)) {
+        o->reported.ahead_ms += fmax(duration_ms, 0);
+        return;
+    }
+    if (duration_ms >= 0)
+        o->mean_last_ms += (duration_ms - o->mean_last_ms) / MEAN_OF;
+    for (; o->n_marks > 0 && o->marks[o->first].number <= number; o->n_marks--)
+        o->first = place_of(o, 1);
+}
+
+bool overdue_is_due(const struct overdue *o, mono_t now)
+{
+    if (o->n_marks == 0)
+        return false;
+    const struct overdue_mark *oldest = &o->marks[o->first];
+    double all_ms = o->reported.all_ms - oldest->before.all_ms;
+    double ahead_ms = o->reported.ahead_ms - oldest->before.ahead_ms;
+    double age_ms = mono_to_ms(now - oldest->at);
+    double delay_ms = fmin(ahead_ms, all_ms > 0 ? age_ms * ahead_ms / all_ms : 0);
+    double backlog_ms = (double)(o->n_last - oldest->n_before) * o->mean_last_ms;
+    return ahead_ms > BACKLOG_SHARE * backlog_ms &&
+           delay_ms > WAIT_SHARE * age_ms + OWN_MULTIPLE * oldest->estimate_ms + GRACE_MS;
+}

@@ -1,0 +1,57 @@
+/*
+ * The overtake budget for a priority queue, where a job cannot be moved once it is published. While the oldest job of the
+ * last level is *overdue*, new jobs get that level too, so that nothing more overtakes it.
+ *
+ * Only publishes and reports are known. The last level is served in order, so the report of one of its jobs shows that all
+ * earlier ones have started. The next one counts as the oldest that waits, although it may be running. Its delay is its age
+ * times the share of the work reported since its arrival that came from higher levels. That needs neither the number of workers
+ * nor right estimates. docs/sept.md has the allowances.
+ *
+ * If reports are lost, the delay seems to grow. The jobs that then join the last level end that with their own reports.
+ *
+ * Pure.
+ */
+#ifndef HARBINGER_CORE_PIPELINE_OVERDUE_H
+#define HARBINGER_CORE_PIPELINE_OVERDUE_H
+
+#include "base/mono.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+
+enum { OVERDUE_MARKS = 256, OVERDUE_JOBS = 1 << 16 };
+
+struct overdue_work {
+    double all_ms, ahead_ms; /* all that was reported, and the part of the higher levels */
+};
+
+/* A job of the last level. */
+struct overdue_mark {
+    uint64_t number;
+    mono_t at;
+    double estimate_ms;
+    struct overdue_work before;
+    uint64_t n_before; /* earlier jobs of that level */
+};
+
+/* It starts zeroed. */
+struct overdue {
+    struct overdue_work reported;
+    uint64_t newest;
+    uint64_t n_last; /* jobs of the last level so far */
+    double mean_last_ms; /* of their recent durations */
+    uint8_t is_ahead[OVERDUE_JOBS / 8]; /* a bit for each of the latest jobs; older ones count as the last level's */
+    /* A ring, oldest first. When it is full, every second mark is dropped, and a later job then stands in for the oldest. */
+    struct overdue_mark marks[OVERDUE_MARKS];
+    unsigned first, n_marks;
+};
+
+/* Jobs are numbered from 1, without gaps. `estimate_ms` is negative if there is none. */
+void overdue_published(struct overdue *o, uint64_t number, bool is_last_level, double estimate_ms,
+                       mono_t now);
+/* An attempt has ended. `duration_ms` is negative if it is not known. */
+void overdue_reported(struct overdue *o, uint64_t number, double duration_ms);
+
+bool overdue_is_due(const struct overdue *o, mono_t now);
+
+#endif
