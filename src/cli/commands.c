@@ -273,5 +273,13 @@ const struct command commands[] = {
     {"why", "KEY [--json]", "explain how the next job of a key would be scheduled",
      "KEY is PRODUCER/LABEL as harbinger keys shows it, or percent-encoded as in x-harbinger-id.\n",
      cli_why_options, cli_why, true},
+    {"work restore", "[-c FILE] [--set KEY=VALUE]... [--queue NAME] [OPTION]...",
+     "move the work queue's jobs back into their queue",
+     "This is the rollback of backend rabbitmq. Stop harbingerd first, and use its configuration.\n"
+     "A job leaves the work queue when RabbitMQ has confirmed it in the queue, so an interruption\n"
+     "loses nothing, and a kill can duplicate one batch. The command stops at the queue's length\n"
+     "limit; run it again later.\n"
+     "Exit status: 0 done, 1 jobs are left, 3 RabbitMQ could not be reached.\n",
+     cli_work_restore_options, cli_work_restore, true},
     {0},
 };

@@ -6,13 +6,12 @@
 #include "cli/common/cli.h"
 #include "cli/ops/commands.h"
 #include "cli/ops/parked.h"
-#include "cli/ops/parked_copy.h"
+#include "cli/ops/unforward.h"
 #include "config/route.h"
 #include "io/amqp/header_names.h"
 #include "io/amqp/publisher.h"
 #include "io/amqp/uri.h"
 #include "io/os/random.h"
-#include "config/work_priority.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -119,34 +118,12 @@ static bool is_incomplete(const struct props *props)
     return props_header(props, text_of(X_HARBINGER_LEFT_OUT), &left_out);
 }
 
-/* Harbinger keeps properties whole only if it cannot read them. Readable ones are somebody else's, and could pass for a copy. */
-static bool is_opaque(struct text raw)
-{
-    struct props props;
-    props_parse(&props, raw);
-    return props.opaque;
-}
-
-/* As it came to the intake: without what Harbinger has added, and with what it had moved into headers, the priority, the
- * expiration and the user, where RabbitMQ lets this one say so. */
 static int original(struct redrive *r, const struct props *props)
 {
     struct text user = props_header_text(props, text_of(X_HARBINGER_USER_ID));
-    bool may = r->p.conf.work.impersonate || text_equal(user, text_of(r->user));
-    struct props_edit edit = {
-        .priority = (int)work_producer_priority(props),
-        .strip_prefix = text_of(X_HARBINGER_PREFIX),
-        .strip = parked_copy_stripped,
-        .n_strip = PARKED_COPY_N_STRIPPED,
-        .user_id = may && user.n > 0 ? user : (struct text){NULL, 0},
-        .expiration = props_header_text(props, text_of(X_HARBINGER_EXPIRATION)),
-    };
-    struct header whole;
     buf_reset(&r->props);
-    if (props_header(props, text_of(X_HARBINGER_PROPERTIES), &whole) && is_opaque(whole.value))
-        return buf_append(&r->props, whole.value.p, whole.value.n);
-    return props->opaque ? buf_append(&r->props, props->raw, props->n_raw)
-                         : props_edit(props, &edit, &r->props);
+    return unforward_props(props, r->p.conf.work.impersonate || text_equal(user, text_of(r->user)),
+                           &r->props);
 }
 
 /* Jobs that release 0.1.0 has parked, and those that RabbitMQ has dead-lettered here, name no origin. */

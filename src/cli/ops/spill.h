@@ -15,11 +15,13 @@ struct spill_queues {
     char names[SPILL_LANES][CONF_QUEUE_NAME_BYTES];
     struct queue_count lanes[SPILL_LANES];
     uint64_t ready, consumers; /* of all lanes */
+    bool is_work_queue;        /* it stands in as the only lane */
 };
 
-/* Both return false if RabbitMQ has refused or not answered, and r->why says why. A missing queue is no failure. */
+/* These return false if RabbitMQ has refused or not answered, and r->why says why. A missing queue is no failure. */
 bool spill_count_one(struct rabbit *r, const char *queue, struct queue_count *out) MUST_CHECK;
 bool spill_count(struct rabbit *r, struct spill_queues *out) MUST_CHECK;
+bool spill_count_work_queue(struct rabbit *r, struct spill_queues *out) MUST_CHECK;
 
 /* Prints r->why, and returns the exit code for it. */
 int spill_failed(const struct rabbit *r);

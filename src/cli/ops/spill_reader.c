@@ -1,5 +1,6 @@
 #include "cli/ops/spill_reader.h"
 
+#include "cli/ops/unforward.h"
 #include "io/amqp/channel.h"
 
 #include <stdlib.h>
@@ -21,6 +22,7 @@ struct spill_reader {
     struct rabbit *rabbit;
     const char *login;
     uint16_t batch;
+    bool is_work_queue;
     struct lane lanes[SPILL_LANES];
     bool has_news;
     struct err why; /* its code is 0 until something has failed */
@@ -47,11 +49,23 @@ static void on_cancel(void *ctx)
     fail(ctx, ERR_REFUSED, "the queue was deleted, or its node is down");
 }
 
+static int restore(const struct lane *l, const struct message *m, struct copy_restored *out)
+{
+    const struct spill_reader *s = l->reader;
+    const struct conf *conf = s->rabbit->conf;
+    struct copy_route route = {text_of(l->name), text_of(""), text_of(s->login),
+                               .is_spill_queue = true};
+    if (!s->is_work_queue)
+        return copy_restore(m, &route, out);
+    *out = (struct copy_restored){
+        .message =
+            unforward_message(m, conf->intake.queue, conf->work.impersonate ? NULL : s->login)};
+    return out->message != NULL ? 0 : ERR_NOMEM;
+}
+
 static void on_delivery(void *ctx, uint64_t tag, bool redelivered, struct message *m)
 {
     struct lane *l = ctx;
-    struct copy_route route = {text_of(l->name), text_of(""), text_of(l->reader->login),
-                               .is_spill_queue = true};
     struct copy_restored restored;
     l->reader->has_news = true;
     if (l->n_to_come == 0 || l->n_jobs == l->reader->batch) {
@@ -59,7 +73,7 @@ static void on_delivery(void *ctx, uint64_t tag, bool redelivered, struct messag
         message_free(m);
         return;
     }
-    if (copy_restore(m, &route, &restored) < 0) {
+    if (restore(l, m, &restored) < 0) {
         l->n_to_come = 0;
         fail(l, ERR_NOMEM, err_name(ERR_NOMEM));
         message_free(m);
@@ -73,7 +87,8 @@ static void on_delivery(void *ctx, uint64_t tag, bool redelivered, struct messag
     l->jobs[l->n_jobs++] =
         (struct spilled){.message = m,
                          .history = restored.history,
-                         .has_address = !text_equal(message_routing_key(m), route.queue),
+                         .has_address = !text_equal(message_routing_key(m), text_of(l->name)),
+                         .is_plain = l->reader->is_work_queue,
                          .tag = tag};
 }
 
@@ -226,7 +241,8 @@ struct spill_reader *spill_reader_new(struct rabbit *r, const struct spill_queue
     struct spill_reader *s = malloc(sizeof *s);
     if (s == NULL)
         return NULL;
-    *s = (struct spill_reader){.rabbit = r, .login = login, .batch = batch};
+    *s = (struct spill_reader){
+        .rabbit = r, .login = login, .batch = batch, .is_work_queue = queues->is_work_queue};
     for (unsigned i = 0; i < SPILL_LANES; i++) {
         struct lane *l = &s->lanes[i];
         *l = (struct lane){

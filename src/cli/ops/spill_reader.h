@@ -1,6 +1,7 @@
 /*
  * Reads the spill queues as one sequence, the oldest job first. Each lane is in order of arrival, so the oldest job
- * is at the front of one of them. It works in batches: fill, take some jobs, acknowledge.
+ * is at the front of one of them. The work queue is read in its own order.
+ * The reader works in batches: fill, take some jobs, acknowledge.
  *
  * It consumes exclusively, which a classic queue enforces and a quorum queue ignores. It reads only as many jobs as
  * were counted, so it ends even if a daemon spills them again.
@@ -15,6 +16,7 @@ struct spilled {
     struct message *message; /* as its producer sent it */
     struct copy_history history;
     bool has_address; /* false if it was not spilled by a daemon, and has lost its routing key */
+    bool is_plain;    /* it goes back without the headers of a copy */
     bool is_moved;    /* the caller sets it when the intake has the job */
     uint64_t tag;
 };

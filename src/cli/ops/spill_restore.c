@@ -1,7 +1,7 @@
 /*
- * harbinger spill restore: moves spilled jobs back into the intake.
+ * harbinger spill restore and harbinger work restore: they move jobs back into the intake.
  *
- * A job leaves its spill queue only after RabbitMQ has confirmed it in the intake. A kill can therefore duplicate one
+ * A job leaves its queue only after RabbitMQ has confirmed it in the intake. A kill can therefore duplicate one
  * batch, and loses nothing. SIGINT and SIGTERM let the batch finish.
  */
 #include "base/num.h"
@@ -30,6 +30,13 @@ const struct command_option cli_spill_restore_options[] = {
     {0},
 };
 
+const struct command_option cli_work_restore_options[] = {
+    RABBIT_OPTIONS,
+    {"batch", "N", "jobs moved at a time, and held in memory; 1 to 1000 [100]"},
+    {"ignore-limit", NULL, "continue even if the queue's length limit may drop jobs"},
+    {0},
+};
+
 struct restore {
     struct conf conf;
     struct rabbit rabbit;
@@ -37,7 +44,7 @@ struct restore {
     struct spill_writer writer;
     struct spill_reader *reader;
     char login[256];
-    bool ignores_limit, is_interrupted;
+    bool from_work_queue, ignores_limit, is_interrupted;
     mono_t shown_at;
     struct err why; /* it has stopped early */
 
@@ -269,6 +276,12 @@ static void restore(struct restore *r)
 
 /* ---- the command ---- */
 
+static bool count_source(struct restore *r, struct spill_queues *out)
+{
+    return r->from_work_queue ? spill_count_work_queue(&r->rabbit, out)
+                              : spill_count(&r->rabbit, out);
+}
+
 static int report(struct restore *r)
 {
     const struct spill_writer *w = &r->writer;
@@ -284,13 +297,12 @@ static int report(struct restore *r)
                "-user-id, because this user is no impersonator\n",
                w->n_other_user);
     if (r->why.code == 0 && w->n_moved + left > 0) {
-        if (!spill_count(&r->rabbit, &now))
+        if (!count_source(r, &now))
             return spill_failed(&r->rabbit);
         left = now.ready;
         if (left > 0)
-            err_set(
-                &r->why, ERR_REFUSED,
-                "more jobs were spilled meanwhile. Stop harbingerd, and run this command again");
+            err_set(&r->why, ERR_REFUSED,
+                    "more jobs have come meanwhile. Stop harbingerd, and run this command again");
     }
     if (r->why.code == 0)
         return CLI_OK;
@@ -301,6 +313,31 @@ static int report(struct restore *r)
     return r->why.code == ERR_LOST || r->why.code == ERR_TIMEOUT ? CLI_UNREACHABLE : CLI_FAILED;
 }
 
+/* Sets r->why if somebody else uses the queues. A daemon would forward the jobs again, and it shows at the reports queue. */
+static bool find_users(struct restore *r)
+{
+    struct queue_count reports = {0};
+    bool may_forward = r->from_work_queue && r->conf.backend == CONF_BACKEND_RABBITMQ;
+    if (may_forward && !spill_count_one(&r->rabbit, r->conf.reports.queue, &reports))
+        return false;
+    if (reports.consumers > 0)
+        err_set(&r->why, ERR_REFUSED,
+                "a harbingerd consumes '%.100s' and would forward the jobs again, so nothing was "
+                "moved. Stop it first",
+                r->conf.reports.queue);
+    else if (r->queues.consumers > 0 && r->from_work_queue)
+        err_set(
+            &r->why, ERR_REFUSED,
+            "'%.100s' has workers, so nothing was moved. Stop them, or let them finish its jobs",
+            r->conf.work.queue);
+    else if (r->queues.consumers > 0)
+        err_set(&r->why, ERR_REFUSED,
+                "the spill queues of '%.100s' have consumers, so nothing was moved. Stop every "
+                "harbingerd that serves this queue, or leave the jobs to it",
+                r->conf.intake.queue);
+    return true;
+}
+
 static int run(struct restore *r, bool deletes)
 {
     struct uri uri;
@@ -309,24 +346,25 @@ static int run(struct restore *r, bool deletes)
     snprintf(r->login, sizeof r->login, "%s", uri.user);
     explicit_bzero(&uri, sizeof uri);
     r->conf.amqp.frame_max = CODEC_FRAME_MOST; /* whatever was spilled must fit */
-    if (rabbit_open(&r->rabbit, &r->conf) < 0 || !spill_count(&r->rabbit, &r->queues))
-        return spill_failed(&r->rabbit);
-    if (r->queues.consumers > 0) {
+    if (r->from_work_queue && r->conf.work.exchange[0] != '\0') {
         err_set(&r->why, ERR_REFUSED,
-                "the spill queues of '%.100s' have consumers, so nothing was moved. Stop every "
-                "harbingerd that serves this queue, or leave the jobs to it",
-                r->conf.intake.queue);
+                "with work.exchange the jobs are in your own queues, so there is nothing to move");
         return cli_failed(&r->why);
     }
+    if (rabbit_open(&r->rabbit, &r->conf) < 0 || !count_source(r, &r->queues) || !find_users(r))
+        return spill_failed(&r->rabbit);
+    if (r->why.code != 0)
+        return cli_failed(&r->why);
     if (r->queues.ready > 0)
         restore(r);
     int code = report(r);
     return code == CLI_OK && deletes ? spill_delete(&r->rabbit) : code;
 }
 
-int cli_spill_restore(struct args *w)
+static int command(struct args *w, bool from_work_queue)
 {
-    struct restore r = {.ignores_limit = args_given(w, "ignore-limit")};
+    struct restore r = {.from_work_queue = from_work_queue,
+                        .ignores_limit = args_given(w, "ignore-limit")};
     const char *given = args_text(w, "batch", NULL);
     uint64_t batch = USUAL_BATCH;
     if (w->n_operands > 0)
@@ -340,9 +378,19 @@ int cli_spill_restore(struct args *w)
         (struct spill_writer){.rabbit = &r.rabbit, .login = r.login, .batch = (uint16_t)batch};
     int code = queue_load_one(w, true, &r.conf);
     if (code == CLI_OK)
-        code = run(&r, args_given(w, "delete"));
+        code = run(&r, !from_work_queue && args_given(w, "delete"));
     if (r.rabbit.base != NULL)
         rabbit_close(&r.rabbit);
     conf_fini(&r.conf);
     return code;
+}
+
+int cli_spill_restore(struct args *w)
+{
+    return command(w, false);
+}
+
+int cli_work_restore(struct args *w)
+{
+    return command(w, true);
 }

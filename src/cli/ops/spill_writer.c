@@ -45,7 +45,7 @@ static int publish(struct spill_writer *w, const struct spilled *job, bool bare)
                                    .now_ms = clock_unix_ms(),
                                    .user = has_other_user(w, job) ? w->user : COPY_USER_KEEP,
                                    .login = text_of(w->login),
-                                   .bare = bare || !job->has_address,
+                                   .bare = bare || job->is_plain || !job->has_address,
                                    .queue_ttl_ms = w->queue_ttl_ms};
     request.history.generation = copy_next_generation(job->history.generation);
     if (request.history.received_ms == 0)

@@ -1,0 +1,59 @@
+#include "cli/ops/unforward.h"
+
+#include "cli/ops/parked_copy.h"
+#include "config/work_priority.h"
+#include "io/amqp/header_names.h"
+
+#include <string.h>
+
+/* Harbinger keeps properties whole only if it cannot read them. Readable ones are somebody else's, and could pass for a copy. */
+static bool is_opaque(struct text raw)
+{
+    struct props props;
+    props_parse(&props, raw);
+    return props.opaque;
+}
+
+int unforward_props(const struct props *props, bool with_user, struct buf *out)
+{
+    struct text user = props_header_text(props, text_of(X_HARBINGER_USER_ID));
+    struct props_edit edit = {
+        .priority = (int)work_producer_priority(props),
+        .strip_prefix = text_of(X_HARBINGER_PREFIX),
+        .strip = parked_copy_stripped,
+        .n_strip = PARKED_COPY_N_STRIPPED,
+        .user_id = with_user && user.n > 0 ? user : (struct text){NULL, 0},
+        .expiration = props_header_text(props, text_of(X_HARBINGER_EXPIRATION)),
+    };
+    struct header whole;
+    if (props_header(props, text_of(X_HARBINGER_PROPERTIES), &whole) && is_opaque(whole.value))
+        return buf_append(out, whole.value.p, whole.value.n);
+    return props->opaque ? buf_append(out, props->raw, props->n_raw)
+                         : props_edit(props, &edit, out);
+}
+
+/* A forwarded job names its address unless it came through the default exchange. */
+static struct message_address address_of(const struct props *props, const char *intake)
+{
+    struct message_address named = {props_header_text(props, text_of(X_HARBINGER_EXCHANGE)),
+                                    props_header_text(props, text_of(X_HARBINGER_ROUTING_KEY))};
+    bool is_named = named.exchange.n > 0 && named.exchange.n <= UINT8_MAX &&
+                    named.routing_key.p != NULL && named.routing_key.n <= UINT8_MAX;
+    return is_named ? named : (struct message_address){text_of(""), text_of(intake)};
+}
+
+struct message *unforward_message(const struct message *m, const char *intake, const char *login)
+{
+    struct props props = message_props(m);
+    struct message_address address = address_of(&props, intake);
+    struct text body = message_body(m);
+    struct text user = props_header_text(&props, text_of(X_HARBINGER_USER_ID));
+    struct buf raw = {0};
+    struct message *out = NULL;
+    if (unforward_props(&props, login == NULL || text_equal(user, text_of(login)), &raw) == 0)
+        out = message_new(0, &address, (struct text){raw.p, raw.n}, body.n);
+    buf_fini(&raw);
+    if (out != NULL && body.n > 0)
+        memcpy(message_body_at(out, 0), body.p, body.n);
+    return out;
+}
