@@ -221,6 +221,10 @@ static void list_common_rules(const struct rules *r)
     list(r, "purge and delete if-empty", 0,
          r->republishes ? "they miss the jobs in the work queue; use 'harbinger purge'"
                         : "they cover the jobs that Harbinger holds only if sent to the proxy");
+    if (r->republishes && server_version_at_least(r->judge->evidence->version, 4, 0))
+        list(r, "AMQP 1.0 messages", 0,
+             "AMQP 1.0 workers lose to, subject, absolute-expiry-time, group-sequence and "
+             "reply-to-group-id");
 }
 
 void judge_rules(const struct judge *j, const struct judged_queue *intake,
