@@ -232,6 +232,7 @@ struct conf {
         struct conf_numbers priorities; /* empty, or one per level; conf_priority resolves it */
         enum conf_respect respect_priority;
         bool impersonate;
+        unsigned limit_without_workers;
     } work;
 
     struct {

@@ -143,6 +143,9 @@ static const struct conf_option rows[] = {
      HELP("How a priority that the producer has set is treated. With auto, if the intake is a priority queue, higher "
           "priorities go first, and short jobs go first within each priority. With always, the priority replaces the job's "
           "level. nonzero does the same except for priority 0, and never ignores it.")},
+    {ROW("work.limit_without_workers", UNSIGNED, work.limit_without_workers, "10"), RANGE("0", "1000000"),
+     HELP("Most jobs that the rabbitmq backend puts into work.queue until it has seen a worker there. The rest stays in the "
+          "intake. 0 means no limit.")},
     {ROW("work.impersonate", BOOL, work.impersonate, "false"),
      HELP("Whether republished jobs keep the property user_id. Harbinger's RabbitMQ user then needs the tag impersonator.")},
 

@@ -11,7 +11,7 @@
 #include <string.h>
 
 /* Besides those of its intake, a queue has channels for reports, its depth, Celery's events and checks. */
-enum { OTHER_CHANNELS = 4, WORK_QUEUE_CHANNELS = 2 };
+enum { OTHER_CHANNELS = 4, WORK_QUEUE_CHANNELS = 3 };
 
 struct own_link {
     struct list node;

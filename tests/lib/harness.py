@@ -324,7 +324,8 @@ class Daemon:
         if self.settings.get("backend") == "harbinger":  # tests that run side by side would collide on the default port
             self.settings.setdefault("rpc.listen", "127.0.0.1:0")
         self.config = config
-        self.env = {**os.environ, **(env or {})}
+        # Most tests look at the work queue instead of consuming it.
+        self.env = {**os.environ, "HARBINGER_WORK_LIMIT_WITHOUT_WORKERS": "0", **(env or {})}
         self.process = None
         self.start(wait)
 

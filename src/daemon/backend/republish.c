@@ -7,6 +7,9 @@
 #include <event2/event.h>
 #include <stdlib.h>
 
+/* A reconnect is quicker than this, and should not cost the waiting jobs a delivery. */
+enum { DOWN_TICKS = 5 };
+
 static struct republish *republish_of(struct backend *backend)
 {
     return CONTAINER_OF(backend, struct republish, backend);
@@ -88,24 +91,36 @@ static void stats(const struct backend *backend, struct backend_stats *out)
     work->differences = b->rules.gap_names;
 }
 
+/* While nothing can be published, the jobs belong in the intake, where workers can reach them. But an intake that ends with
+ * its last consumer would take them with it. */
+static bool steps_back(const struct republish *b)
+{
+    const struct queue_facts *intake = b->context.facts;
+    bool cannot_publish = link_is_blocked(b->context.publish) || b->down_ticks >= DOWN_TICKS;
+    return cannot_publish && !intake->auto_delete && !intake->expires;
+}
+
 static void size_intake(struct backend *backend, struct intake *intake)
 {
     struct republish *b = republish_of(backend);
     struct backend_stats s = {0};
     b->intake = intake;
-    if (!worker_watch_takes(b->watch)) {
+    if (!worker_watch_takes(b->watch) || steps_back(b)) {
         intake_steer(intake, &(struct intake_order){.limit = 0});
         return;
     }
     stats(backend, &s);
-    republish_size_intake(&b->context, &s, &b->stalled_depth, intake);
+    republish_size_intake(&b->context, &s, work_room_is_rationed(b->room), &b->stalled_depth,
+                          intake);
 }
 
 static void on_watch_changed(void *ctx)
 {
     struct republish *b = ctx;
+    work_room_ration(b->room, worker_watch_ration(b->watch));
     if (b->intake != NULL && !b->draining)
         size_intake(&b->backend, b->intake);
+    republish_pump(b);
 }
 
 static uint32_t n_unconfirmed(void *ctx)
@@ -137,6 +152,7 @@ static void look(struct republish *b, bool hurry)
 static void tick(struct backend *backend, mono_t now)
 {
     struct republish *b = republish_of(backend);
+    b->down_ticks = link_is_up(b->context.publish) ? 0 : b->down_ticks + 1;
     if (b->checked)
         look(b, false);
 }
@@ -163,7 +179,10 @@ static int watch_work_queue(struct republish *b)
         .ctx = b,
     };
     int r = work_room_new(&o, &b->room);
-    return r < 0 ? r : worker_watch_new(&b->context, on_watch_changed, b, &b->watch);
+    if (r == 0)
+        r = worker_watch_new(&b->context, on_watch_changed, b, &b->watch);
+    work_room_ration(b->room, worker_watch_ration(b->watch));
+    return r;
 }
 
 static void drain(struct backend *backend)
@@ -177,6 +196,7 @@ static void republish_free(struct backend *backend)
     struct republish *b = republish_of(backend);
     publisher_free(b->main);
     publisher_free(b->single);
+    canary_free(b->canary);
     parking_free(b->parking);
     work_room_free(b->room);
     worker_watch_free(b->watch);
@@ -219,7 +239,9 @@ int republish_new(const struct backend_context *context, struct backend **out, s
     list_init(&b->later);
     list_init(&b->nacked);
     list_init(&b->suspects);
-    int r = republish_open(b);
+    int r = pipeline_bound_waits(context->pipeline);
+    if (r == 0)
+        r = republish_open(b);
     if (r == 0 && conf->work.exchange[0] == '\0')
         r = watch_work_queue(b);
     if (r < 0) {

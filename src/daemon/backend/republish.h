@@ -10,6 +10,8 @@
  *
  *   The destination fails (a missing or full queue, a missing exchange, no permission).
  *       All jobs wait. After 1 to 30 s one job is tried, and then the rest (republish_breaker.h).
+ *   RabbitMQ has an alarm (canary.h), or the connection stays down.
+ *       The jobs that were not published go back to the intake, and no more are taken.
  *   The connection is lost.
  *       Unconfirmed jobs are published again from memory when it is back.
  *   RabbitMQ refuses one message, for example for its user id or size.

@@ -12,6 +12,7 @@
 #include "daemon/backend/republish_rules.h"
 #include "daemon/backend/republish_watch.h"
 #include "daemon/backend/stats.h"
+#include "io/amqp/canary.h"
 #include "io/amqp/publisher.h"
 
 struct republish {
@@ -19,6 +20,7 @@ struct republish {
     struct backend_context context;
     struct publisher *main;   /* publishes a window of jobs at a time */
     struct publisher *single; /* publishes suspects one by one */
+    struct canary *canary;
     struct parking *parking;
     struct work_room *room;     /* NULL with work.exchange */
     struct worker_watch *watch; /* NULL with work.exchange */
@@ -30,6 +32,7 @@ struct republish {
     struct event *retry; /* the breaker's timer */
     bool checked;        /* the topology has been checked */
     bool draining;
+    unsigned down_ticks; /* in a row at which the publishing link was down */
 
     /* Lists of struct pending, oldest first. */
     struct list all;

@@ -29,7 +29,7 @@ static uint32_t forwardable_at_once(const struct backend_stats *s, bool has_exch
 /* This backend gets rid of a job only by publishing it. From a queue that counts deliveries it takes
  * nothing while that is known to fail. With work.exchange it may lack only the permission for the probe. */
 void republish_size_intake(const struct backend_context *context, const struct backend_stats *s,
-                           uint32_t *stalled_depth, struct intake *intake)
+                           bool is_rationed, uint32_t *stalled_depth, struct intake *intake)
 {
     bool has_exchange = context->conf->work.exchange[0] != '\0';
     bool may_count = context->facts->type != TOPOLOGY_CLASSIC;
@@ -38,9 +38,10 @@ void republish_size_intake(const struct backend_context *context, const struct b
     bool may_forward = cannot_copy && has_exchange && link_is_up(context->publish) &&
                        !link_is_blocked(context->publish);
     *stalled_depth = cannot_copy ? depth_when_full(&s->work, *stalled_depth, intake) : 0;
+    uint32_t limit = cannot_copy ? forwardable_at_once(s, has_exchange) : UINT32_MAX;
     struct intake_order order = {
-        .limit = cannot_copy ? forwardable_at_once(s, has_exchange) : UINT32_MAX,
-        .is_exact = cannot_copy,
+        .limit = is_rationed ? 1 + (uint32_t)s->parking.n_stuck : limit,
+        .is_exact = cannot_copy || is_rationed,
         .is_frozen = may_count && (*stalled_depth > 0 || !(view.can_publish || may_forward)),
         .proves_publishing = may_count,
     };

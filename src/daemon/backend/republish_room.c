@@ -27,6 +27,8 @@ struct work_room {
     bool drained;
     uint32_t learned_limit; /* 0 for none */
     mono_t learned_at;
+    uint32_t ration; /* 0 for none */
+    bool was_answered;
 };
 
 static uint64_t limit_of(const struct work_room *r)
@@ -90,6 +92,7 @@ static void on_answer(void *ctx)
     struct work_room *r = ctx;
     struct queue_depth_value depth;
     r->n_covered = r->n_answered_at_request;
+    r->was_answered = true;
     if (r->refused && queue_depth_value(r->depth, &depth))
         watch_refusal(r, depth.waiting);
     r->options.on_answer(r->options.ctx);
@@ -98,11 +101,26 @@ static void on_answer(void *ctx)
 bool work_room_admits(struct work_room *r)
 {
     struct queue_depth_value depth;
-    if (!work_room_depth(r, &depth) ||
-        depth.waiting + (r->n_published - r->n_covered) < limit_of(r))
+    if (!work_room_depth(r, &depth))
+        return !work_room_is_rationed(r) || work_room_is_absent(r);
+    uint64_t most = depth.waiting + (r->n_published - r->n_covered);
+    if (most < limit_of(r) && (r->ration == 0 || most < r->ration))
         return true;
     look_soon(r);
     return false;
+}
+
+void work_room_ration(struct work_room *r, uint32_t n_jobs)
+{
+    if (r != NULL)
+        r->ration = n_jobs;
+}
+
+bool work_room_is_rationed(const struct work_room *r)
+{
+    struct queue_depth_value depth;
+    return r != NULL && r->ration > 0 &&
+           (!r->was_answered || work_room_is_absent(r) || work_room_depth(r, &depth));
 }
 
 void work_room_published(struct work_room *r, size_t body_bytes)

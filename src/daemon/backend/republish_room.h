@@ -39,6 +39,11 @@ void work_room_free(struct work_room *r);
 /* Asks for the depth. Call it once a second. With `hurry`, an earlier refusal does not delay it. */
 void work_room_look(struct work_room *r, bool hurry);
 
+/* Keeps the queue to this many jobs as well; 0 ends that. */
+void work_room_ration(struct work_room *r, uint32_t n_jobs);
+/* Whether a ration applies. It cannot if RabbitMQ refuses to tell the depth. */
+bool work_room_is_rationed(const struct work_room *r);
+
 /* Whether another job may be published. If not, on_answer follows. */
 bool work_room_admits(struct work_room *r);
 void work_room_published(struct work_room *r, size_t body_bytes);

@@ -133,6 +133,7 @@ static void on_confirmed(void *ctx, void *cookie)
     struct republish *b = ctx;
     struct pending *job = cookie;
     b->stats.confirmed++;
+    canary_note_confirm(b->canary);
     b->route.returned = false;
     breaker_works(&b->breaker, job->has_waited);
     if (b->breaker.sm.state == BREAKER_FLOWING)
@@ -309,8 +310,12 @@ static bool parking_is_useless(void *ctx, struct parking_job *job)
 
 bool republish_has_room(const struct republish *b, const struct delivery *d)
 {
-    return takes_more(b) && publisher_is_up(b->main) &&
-           publisher_has_room(b->main, message_bytes(&d->message));
+    if (!takes_more(b) || !publisher_is_up(b->main) ||
+        !publisher_has_room(b->main, message_bytes(&d->message)))
+        return false;
+    struct route route =
+        route_of(b->context.conf, b->route.fanout, message_routing_key(&d->message));
+    return canary_is_clear(b->canary, route.exchange, route.routing_key);
 }
 
 /* Whether the job is an echo of one that work.queue already has (see route.h). While work.queue
@@ -381,6 +386,8 @@ static int open_publishers(struct republish *b, struct link *l)
     o.on_lost = on_single_lost;
     o.on_down = NULL;
     r = publisher_new(l, &o, &b->single);
+    if (r == 0)
+        r = canary_new(l, on_up_or_room, b, &b->canary);
     if (r < 0)
         return r;
     struct parking_options parking = {.conf = conf,

@@ -10,10 +10,13 @@
 #include "io/os/random.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #define REASON                                                                                  \
     "the intake has other consumers (workers that have not moved, or another replica), and no " \
     "worker of the work queue has been seen"
+
+#define RATION_REASON "the work queue has jobs, and no worker of it has been seen"
 
 struct worker_watch {
     const struct backend_context *context;
@@ -25,6 +28,7 @@ struct worker_watch {
     int own_at_request;
     uint32_t work_depth;
     bool intake_was_gone, warned;
+    bool ration_is_used; /* the work queue has as many jobs as it may without a worker */
 };
 
 /* How many of the intake's consumers are ours, or -1 if that is uncertain. A quorum queue goes on counting
@@ -40,34 +44,47 @@ static int own_consumers(const struct worker_watch *w)
                : (int)own.most;
 }
 
-static void tell(struct worker_watch *w, enum handover_state before)
+/* Logs what has changed since the reason was `before`. */
+static void tell(struct worker_watch *w, const char *before)
 {
-    const struct conf *conf = w->context->conf;
-    if (w->handover.state == before)
+    const char *queue = w->context->conf->work.queue, *reason = worker_watch_reason(w);
+    if (strcmp(reason, before) == 0)
         return;
-    if (w->handover.state == HANDOVER_WAITING)
+    if (reason[0] != '\0')
         log_event(w->context->log, w->warned ? LOG_INFO : LOG_WARN, "work.no_workers",
-                  "queue=" LOG_Q " reason=" LOG_Q " effect=" LOG_Q " fix=" LOG_Q, conf->work.queue,
-                  REASON, "Harbinger leaves the jobs in the intake",
-                  "let the workers consume the work queue as well");
-    else if (before == HANDOVER_WAITING)
-        log_event(w->context->log, LOG_INFO, "work.taking", "queue=" LOG_Q, conf->work.queue);
-    w->warned = w->warned || w->handover.state == HANDOVER_WAITING;
-    w->on_change(w->ctx);
+                  "queue=" LOG_Q " reason=" LOG_Q " effect=" LOG_Q " fix=" LOG_Q, queue, reason,
+                  "Harbinger leaves the jobs in the intake",
+                  w->work_depth == 0
+                      ? "let the workers consume the work queue as well"
+                      : "let the workers consume the work queue as well, or stop harbingerd and "
+                        "run `harbinger work restore`");
+    else
+        log_event(w->context->log, LOG_INFO, "work.taking", "queue=" LOG_Q, queue);
+    w->warned = w->warned || reason[0] != '\0';
+}
+
+static void change(struct worker_watch *w, struct handover next)
+{
+    const char *before = worker_watch_reason(w);
+    bool is_new = next.state != w->handover.state;
+    w->handover = next;
+    tell(w, before);
+    if (is_new)
+        w->on_change(w->ctx);
 }
 
 static void counted(struct worker_watch *w, bool has_others)
 {
-    enum handover_state before = w->handover.state;
-    handover_counted(&w->handover, has_others);
-    tell(w, before);
+    struct handover next = w->handover;
+    handover_counted(&next, has_others);
+    change(w, next);
 }
 
 static void worker_seen(struct worker_watch *w)
 {
-    enum handover_state before = w->handover.state;
-    handover_worker_seen(&w->handover);
-    tell(w, before);
+    struct handover next = w->handover;
+    handover_worker_seen(&next);
+    change(w, next);
 }
 
 /* If RabbitMQ refuses to count, nothing speaks against taking jobs. */
@@ -127,6 +144,16 @@ void worker_watch_depth(struct worker_watch *w, struct queue_depth_value depth)
     w->work_depth = depth.waiting;
     if (depth.consumers > 0 || fell)
         worker_seen(w);
+    const char *before = worker_watch_reason(w);
+    w->ration_is_used = worker_watch_ration(w) > 0 && depth.waiting >= worker_watch_ration(w);
+    tell(w, before);
+}
+
+uint32_t worker_watch_ration(const struct worker_watch *w)
+{
+    return w != NULL && w->handover.state != HANDOVER_DONE
+               ? w->context->conf->work.limit_without_workers
+               : 0;
 }
 
 bool worker_watch_takes(const struct worker_watch *w)
@@ -136,7 +163,11 @@ bool worker_watch_takes(const struct worker_watch *w)
 
 const char *worker_watch_reason(const struct worker_watch *w)
 {
-    return w != NULL && w->handover.state == HANDOVER_WAITING ? REASON : "";
+    if (w == NULL || w->handover.state == HANDOVER_DONE)
+        return "";
+    if (w->handover.state == HANDOVER_WAITING)
+        return REASON;
+    return w->ration_is_used ? RATION_REASON : "";
 }
 
 int worker_watch_new(const struct backend_context *context, void (*on_change)(void *ctx), void *ctx,

@@ -8,7 +8,7 @@
 
 struct worker_watch;
 
-/* `on_change` is called when worker_watch_takes may have changed. The context is borrowed. Returns 0 or
+/* `on_change` is called when worker_watch_takes or worker_watch_ration may have changed. The context is borrowed. Returns 0 or
  * ERR_NOMEM. */
 int worker_watch_new(const struct backend_context *context, void (*on_change)(void *ctx), void *ctx,
                      struct worker_watch **out) MUST_CHECK;
@@ -23,6 +23,8 @@ void worker_watch_look(struct worker_watch *w, const struct intake *intake, bool
 void worker_watch_depth(struct worker_watch *w, struct queue_depth_value depth);
 
 bool worker_watch_takes(const struct worker_watch *w);
+/* The most jobs that the work queue may have for now, or 0 for any number. */
+uint32_t worker_watch_ration(const struct worker_watch *w);
 /* Why no jobs are taken although they could be, or "". */
 const char *worker_watch_reason(const struct worker_watch *w);
 

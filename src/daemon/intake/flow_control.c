@@ -367,7 +367,9 @@ void intake_steer(struct intake *i, const struct intake_order *order)
     intake_flow_fit(i);
     if (was_frozen != order->is_frozen)
         apply(i);
-    if (had_prefetch && (intake_ceiling(i) > before || was_frozen))
+    if (!intake_keeps(i) && !intake_starts_gradually(i) && intake_ceiling(i) > before)
+        intake_flow_start_over(i);
+    else if (had_prefetch && (intake_ceiling(i) > before || was_frozen))
         grow_unless_copying(i, any_step && intake_ceiling(i) > before);
 }
 
