@@ -156,6 +156,17 @@ def evaluate(expression):
     return rabbit_node("eval", expression).strip()
 
 
+@contextlib.contextmanager
+def suspended_queue(name, vhost="/"):
+    """Meanwhile a classic queue confirms nothing, although RabbitMQ goes on reading its publishers."""
+    process = f'amqqueue:get_pid(element(2, rabbit_amqqueue:lookup(rabbit_misc:r(<<"{vhost}">>, queue, <<"{name}">>))))'
+    evaluate(f"sys:suspend({process}).")
+    try:
+        yield
+    finally:
+        evaluate(f"sys:resume({process}).")
+
+
 def fact(name):
     return dict(line.split("=", 1) for line in rabbit_node("facts").split())[name]
 

@@ -38,9 +38,11 @@ struct overdue_mark {
 struct overdue {
     struct overdue_work reported;
     uint64_t newest;
-    uint64_t n_last; /* jobs of the last level so far */
+    uint64_t n_last;     /* jobs of the last level so far */
     double mean_last_ms; /* of their recent durations */
-    uint8_t is_ahead[OVERDUE_JOBS / 8]; /* a bit for each of the latest jobs; older ones count as the last level's */
+    uint8_t
+        is_ahead[OVERDUE_JOBS /
+                 8]; /* a bit for each of the latest jobs; older ones count as the last level's */
     /* A ring, oldest first. When it is full, every second mark is dropped, and a later job then stands in for the oldest. */
     struct overdue_mark marks[OVERDUE_MARKS];
     unsigned first, n_marks;

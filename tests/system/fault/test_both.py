@@ -97,10 +97,13 @@ def sigstop_beyond_the_heartbeat_acks_nothing_with_an_old_tag():
     with Proxy(harness.amqp_port()) as proxy, _RabbitMQ({"amqp.heartbeat": "6s"}, uri=proxy.uri()) as side:
         daemon = side.daemon
         publish = proxy.links(daemon)["publish"]
-        proxy(f"hold {publish} down")  # its heartbeats as well: before two are missed the daemon is stopped
-        producer = oracle.Producer(1000)
-        status = wait_until(lambda: (s := daemon.status())["intake"]["held"] == WINDOW and s, what="a full window")
         published = WINDOW - WINDOW // 4
+        with harness.suspended_queue(WORK):
+            producer = oracle.Producer(1000)
+            wait_until(lambda: (s := daemon.status())["intake"]["held"] == WINDOW and s["work"]["unconfirmed"] >= published,
+                       what=lambda: f"a full window: {daemon.status()}")
+            proxy(f"hold {publish} down")  # its heartbeats as well: before two are missed the daemon is stopped
+        status = daemon.status()
         equal((status["work"]["unconfirmed"], sum(status["predictor"]["outcomes"].values())), (published, published),
               "published without a confirm, and decided about")
         before = _losses(daemon)
@@ -378,11 +381,12 @@ def a_wall_clock_that_jumps_expires_nothing():
         env, offset = harness.fake_wall_clock(folder)
         with _RabbitMQ({"amqp.heartbeat": "30s"}, uri=proxy.uri(), env=env) as side:
             publish = proxy.links(side.daemon)["publish"]
-            proxy(f"hold {publish} down")
-            channel = connection.channel()
-            for _ in range(100):
-                channel.basic_publish("", INTAKE, b"x", pika.BasicProperties(expiration="600000"))
-            wait_until(lambda: side.daemon.status()["work"]["unconfirmed"] == 100, what="100 without a confirm")
+            with harness.suspended_queue(WORK):
+                channel = connection.channel()
+                for _ in range(100):
+                    channel.basic_publish("", INTAKE, b"x", pika.BasicProperties(expiration="600000"))
+                wait_until(lambda: side.daemon.status()["work"]["unconfirmed"] == 100, what="100 without a confirm")
+                proxy(f"hold {publish} down")
             offset.write_text("+5h", encoding="ascii")
             proxy(f"close {publish} rst")  # what is sent again is looked at first
             wait_until(lambda: side.handled() == 100, what=lambda: f"100 handled: {side.daemon.status()}")

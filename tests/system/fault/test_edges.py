@@ -126,9 +126,10 @@ def stop_ends_soon_when_the_publishing_link_is_lost_meanwhile():
         channel = connection.channel()
         with Daemon(uri=between.uri()) as daemon:
             number = between.links(daemon)["publish"]
-            between(f"hold {number} down")
-            _publish(channel, 50)
-            wait_until(lambda: daemon.status()["work"]["unconfirmed"] == 50, what="50 unconfirmed")
+            with harness.suspended_queue(WORK):
+                _publish(channel, 50)
+                wait_until(lambda: daemon.status()["work"]["unconfirmed"] == 50, what="50 unconfirmed")
+                between(f"hold {number} down")
             daemon.signal(signal.SIGTERM)
             daemon.wait_log("event=stopping")
             between("refuse on")

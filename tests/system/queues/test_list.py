@@ -173,21 +173,22 @@ def each_queue_of_the_rabbitmq_backend_has_its_own_work_queue_and_reports():
             equal([site.status(name)["reports"][field] for field in ("learned", "other_queue")], [1, 1], name)
 
 
+def _has_connection_in_flow_control(vhost):
+    return "flow" in harness.evaluate(
+        "[S || C <- rabbit_networking:connections(), [{vhost, V}, {state, S}] <- [catch rabbit_reader:info(C, [vhost, state])], "
+        f'V =:= <<"{vhost}">>].')
+
+
 def a_work_queue_that_does_not_confirm_holds_up_no_other():
     with Site() as site:
         for name in "stuck", "good":
             site.home.declare(name)
         site.start(_names("stuck", "good"), {"backend": "rabbitmq", "proxy.listen": "", "amqp.confirm_timeout": "1h"})
-        process = (f'amqqueue:get_pid(element(2, rabbit_amqqueue:lookup(rabbit_misc:r(<<"{site.home.name}">>, queue, '
-                   '<<"harbinger.work.stuck">>))))')
-        harness.evaluate(f"sys:suspend({process}).")
-        try:
+        with harness.suspended_queue("harbinger.work.stuck", site.home.name):
             publish(site.home, "stuck", range(1500))
-            wait_until(lambda: site.status("stuck")["work"]["unconfirmed"] >= 1400, what="a blocked connection")
+            wait_until(lambda: _has_connection_in_flow_control(site.home.name), what="a blocked connection")
             publish(site.home, "good", range(5))
             site.home.wait_depth("harbinger.work.good", 5)
-        finally:
-            harness.evaluate(f"sys:resume({process}).")
         site.home.wait_depth("harbinger.work.stuck", 1500)
         site.reload(_names("good"))
         wait_until(lambda: len(site.queues()) == 1, what="the end of the removed queue")
