@@ -229,7 +229,10 @@ int gain_compute(const struct waits_record *record, const struct gain_options *o
     struct timeline t;
     int r = timeline_init(&t, record, o->measured);
     size_t n_ended = t.n_finished + t.n_lost;
-    *out = (struct gain){.measured = o->measured, .finding = GAIN_TOO_FEW, .n_jobs = t.n_finished};
+    *out = (struct gain){.measured = o->measured,
+                         .finding = GAIN_TOO_FEW,
+                         .republishes = o->republishes,
+                         .n_jobs = t.n_finished};
     if (o->is_bypassed)
         out->finding = GAIN_BYPASSED;
     else if (n_ended >= GAIN_LEAST_JOBS && t.n_timed < n_ended / 4)

@@ -17,7 +17,7 @@
 
 #include <harbinger/broker.h>
 
-enum { GAIN_LEAST_JOBS = 20, GAIN_MOST_KINDS = 100, GAIN_VERDICT_BYTES = 400 };
+enum { GAIN_LEAST_JOBS = 20, GAIN_MOST_KINDS = 100, GAIN_VERDICT_BYTES = 512 };
 
 /* One of the first two was measured. The last two are Harbinger's order without and with a reserve. Both of them are
  * replayed, so that the replay's error does not pass for an effect of the reserve. */
@@ -32,6 +32,7 @@ struct gain_options {
     bool chain;                      /* the option key.chain */
     int reserve;      /* slots or SCHEDULER_RESERVE_AUTO; only the order by keys has one */
     bool is_bypassed; /* some workers do not come through Harbinger */
+    bool republishes; /* the backend is rabbitmq */
 };
 
 /* The first three are latencies. Quantiles are by nearest rank. */
@@ -75,8 +76,9 @@ enum gain_finding {
 struct gain {
     enum gain_order measured;
     enum gain_finding finding;
-    size_t n_jobs; /* those that are compared; without figures, those that have finished */
-    size_t n_open; /* those of them that have not finished */
+    bool republishes; /* both orders then include a cost that a plain queue does not have */
+    size_t n_jobs;    /* those that are compared; without figures, those that have finished */
+    size_t n_open;    /* those of them that have not finished */
     unsigned workers;
     mono_t span; /* from the first arrival to the last end */
     double

@@ -145,4 +145,10 @@ void gain_verdict(const struct gain *g, char out[GAIN_VERDICT_BYTES])
     case GAIN_WORSE: tell_worse(g, out); break;
     case GAIN_BETTER: tell_better(g, out); break;
     }
+    size_t n = strlen(out);
+    if (g->republishes && g->finding == GAIN_BETTER)
+        snprintf(out + n, GAIN_VERDICT_BYTES - n,
+                 " Both orders include the cost of republishing and of reports, so the gain "
+                 "against a plain queue is "
+                 "smaller, most of all if RabbitMQ shares its CPU with the workers.");
 }

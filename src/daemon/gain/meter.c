@@ -45,7 +45,7 @@ enum gain_order meter_measured(const struct meter *m)
     return m->mode == CONF_MODE_SHADOW ? GAIN_FIFO : GAIN_HARBINGER;
 }
 
-/* A priority queue at RabbitMQ serves strict levels, without aging or a budget. */
+/* A priority queue at RabbitMQ serves strict levels, without aging. */
 static int describe(void *ctx, struct waits_record *record, struct gain_options *o)
 {
     const struct meter *m = ctx;
@@ -54,6 +54,7 @@ static int describe(void *ctx, struct waits_record *record, struct gain_options 
         .reserve = m->conf->sept.reserve == CONF_RESERVE_AUTO ? SCHEDULER_RESERVE_AUTO
                                                               : m->conf->sept.reserve,
         .is_bypassed = m->is_bypassed,
+        .republishes = m->conf->backend == CONF_BACKEND_RABBITMQ,
         .predictor = *hb_predictor_options(pipeline_predictor(m->pipeline)),
         .chain = m->conf->key.chain && m->conf->policy == CONF_POLICY_SEPT,
     };

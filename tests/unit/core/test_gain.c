@@ -546,6 +546,20 @@ START_TEST(the_verdict_names_the_gain_and_who_pays)
 }
 END_TEST
 
+START_TEST(the_verdict_names_the_cost_of_republishing)
+{
+    char verdict[GAIN_VERDICT_BYTES];
+    plan_mix(9, 1.2, 10, 300);
+    struct gain g = play(GAIN_HARBINGER);
+    gain_verdict(&g, verdict);
+    ck_assert_ptr_null(strstr(verdict, "plain queue"));
+    g.republishes = true;
+    gain_verdict(&g, verdict);
+    ck_assert_ptr_nonnull(strstr(verdict, "the gain against a plain queue is smaller"));
+    gain_fini(&g);
+}
+END_TEST
+
 START_TEST(the_verdict_says_why_there_is_no_gain)
 {
     plan_mix(10, 0.1, 10, 300);
@@ -625,6 +639,7 @@ Suite *suite(void)
                                   kinds_with_one_job_each_get_no_hindsight,
                                   priorities_hold_in_both_orders,
                                   the_verdict_names_the_gain_and_who_pays,
+                                  the_verdict_names_the_cost_of_republishing,
                                   the_verdict_says_why_there_is_no_gain,
                                   any_record_gives_sound_figures,
                                   NULL};
