@@ -15,13 +15,13 @@ meson.add_install_script('link-docs', doc_dir)
 
 install_data('../config/experiments/cost.yaml', '../config/experiments/prodflow.yaml', '../config/experiments/replay.yaml', '../config/experiments/serverless.yaml', '../config/experiments/sept.yaml',
   '../config/experiments/sweep.yaml', '../config/experiments/table14.yaml', '../config/experiments/table15.yaml', '../config/experiments/traces.yaml', install_dir: doc_dir / 'examples' / 'experiments')
-install_data('../scripts/lab/lab_arms.py', '../scripts/lab/lab_gain.py', '../scripts/lab/lab_runs.py', '../scripts/lab/lab_servers.py', install_dir: prefix / 'libexec' / 'harbinger')
+install_data('../scripts/lab/lab_arms.py', '../scripts/lab/lab_gain.py', '../scripts/lab/lab_normal.py', '../scripts/lab/lab_runs.py', '../scripts/lab/lab_servers.py', install_dir: prefix / 'libexec' / 'harbinger')
 install_data('../scripts/lab/lab-cost', '../scripts/lab/lab-hol', '../scripts/lab/lab-prodflow', '../scripts/lab/lab-replay', '../scripts/lab/lab-report', '../scripts/lab/plot', '../scripts/lab/rabbit-node', '../scripts/lab/with-rabbit',
   install_dir: prefix / 'libexec' / 'harbinger', install_mode: 'rwxr-xr-x')
 foreach name : ['cells', 'command', 'handlers', 'jobs', 'learners', 'replay', 'signal']
   install_data('../scripts/lab/study_@0@.py'.format(name), install_dir: prefix / 'libexec' / 'harbinger')
 endforeach
-install_data('../scripts/lab/lab-learners', '../scripts/lab/lab-signal', '../scripts/lab/lab-simcheck',
+install_data('../scripts/lab/lab-learners', '../scripts/lab/lab-paper', '../scripts/lab/lab-signal', '../scripts/lab/lab-simcheck',
   install_dir: prefix / 'libexec' / 'harbinger', install_mode: 'rwxr-xr-x')
 install_data('../config/harbinger.yaml', '../config/harbinger-minimal.yaml', install_dir: doc_dir / 'examples')
 foreach folder : ['container', 'grafana', 'kubernetes', 'prometheus', 'rabbitmq']

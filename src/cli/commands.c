@@ -124,6 +124,10 @@ const struct command commands[] = {
      "global_mean, job_mean, job_ewma, linear_raw, linear_log, tree_raw, tree_log and\n"
      "adaptive_tree_raw. The last five need River. Harbinger's own predictor runs beside them.\n",
      cli_lab_learners_options, cli_lab_learners},
+    {"lab paper", "DIR...", "print the paper's figures beside the measured ones",
+     "Each DIR is a folder of 'lab prodflow'. Prints the rows of the paper's Tables 14 and 15, as\n"
+     "measured and at equal CPU speed. If several folders have a row, the first counts.\n",
+     cli_lab_paper_options, cli_lab_paper},
     {"lab prodflow", "[OPTION]...", "run the production flow on real servers, in several orders",
      "Five producers and four workers do the same real CPU work in each arm: on plain RabbitMQ, "
      "on\n"

@@ -9,6 +9,7 @@ int cli_lab_cost(struct args *w);
 int cli_lab_hol(struct args *w);
 int cli_lab_judge(struct args *w);
 int cli_lab_learners(struct args *w);
+int cli_lab_paper(struct args *w);
 int cli_lab_prodflow(struct args *w);
 int cli_lab_replay(struct args *w);
 int cli_lab_report(struct args *w);
@@ -27,6 +28,7 @@ extern const struct command_option cli_lab_cost_options[];
 extern const struct command_option cli_lab_hol_options[];
 extern const struct command_option cli_lab_judge_options[];
 extern const struct command_option cli_lab_learners_options[];
+extern const struct command_option cli_lab_paper_options[];
 extern const struct command_option cli_lab_prodflow_options[];
 extern const struct command_option cli_lab_replay_options[];
 extern const struct command_option cli_lab_report_options[];
@@ -40,7 +42,9 @@ extern const struct command_option cli_trace_export_options[];
 extern const struct command_option cli_trace_generate_options[];
 extern const struct command_option cli_trace_info_options[];
 
-/* Replaces this process with a script of scripts/lab, which gets the options and at most one operand.
+enum { LAB_MOST_OPERANDS = 8 };
+
+/* Replaces this process with a script of scripts/lab, which gets the options and up to n_operands operands.
  * Returns an exit code only if that fails. */
 int cli_lab_run_program(const struct args *w, const char *name, int n_operands);
 

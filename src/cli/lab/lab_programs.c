@@ -52,7 +52,7 @@ static int run(const char *const argv[])
 static int run_options(const struct args *w, const char *name, int n_operands)
 {
     char words[ARGS_OPTIONS_MAX][32];
-    const char *argv[2 * ARGS_OPTIONS_MAX + 4] = {name};
+    const char *argv[2 * ARGS_OPTIONS_MAX + LAB_MOST_OPERANDS + 3] = {name};
     int n = 1;
     if (w->n_operands > n_operands)
         return args_usage(w, "unexpected argument '%s'", w->operands[n_operands]);
@@ -64,10 +64,10 @@ static int run_options(const struct args *w, const char *name, int n_operands)
         if (w->command->options[i].arg != NULL)
             argv[n++] = w->values[i];
     }
-    if (w->n_operands > 0) {
+    if (w->n_operands > 0)
         argv[n++] = "--";
-        argv[n++] = w->operands[0];
-    }
+    for (int i = 0; i < w->n_operands; i++)
+        argv[n++] = w->operands[i];
     return run(argv);
 }
 

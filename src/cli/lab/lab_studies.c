@@ -22,6 +22,13 @@ int cli_lab_learners(struct args *w)
     return cli_lab_run_program(w, "lab-learners", 1);
 }
 
+const struct command_option cli_lab_paper_options[] = {{0}};
+
+int cli_lab_paper(struct args *w)
+{
+    return cli_lab_run_program(w, "lab-paper", LAB_MOST_OPERANDS);
+}
+
 const struct command_option cli_lab_signal_options[] = {
     {"size", "FIELD[,FIELD]...", "a job's size is the first of these fields that it has [size]"},
     {"jobs", "N", "use the latest N jobs of JOBS [200000], or run N handlers [6000]"},

@@ -23,11 +23,12 @@ static void write_row(const struct live *l, size_t i, FILE *f)
 {
     const struct live_job *job = &l->jobs.v[i];
     const struct ledger_entry *x = &l->ledger->entries[i];
-    fprintf(f, "%zu\t%s\t%s\t%u\t%.4f\t%lld\t%lld\t%lld\t%lld\t%u\t%.4f\t%d\n", i, job->service,
-            job->type, job->part, job->planned_ms,
+    fprintf(f, "%zu\t%s\t%s\t%u\t%.4f\t%lld\t%lld\t%lld\t%lld\t%u\t%.4f\t%d\t%.4f\t%.4f\n", i,
+            job->service, job->type, job->part, job->planned_ms,
             (long long)(l->o.when_due ? due_at(l, i) : x->submitted_at),
             (long long)x->first_start_at, (long long)x->start_at, (long long)x->ended_at,
-            atomic_load(&x->attempts), mono_to_ms(x->ended_at - x->start_at), x->ended_at != 0);
+            atomic_load(&x->attempts), mono_to_ms(x->ended_at - x->start_at), x->ended_at != 0,
+            job->sleep_ms, mono_to_ms(x->busy_for));
 }
 
 int live_write_table(const struct live *l, const char *path, struct err *e)
@@ -35,9 +36,8 @@ int live_write_table(const struct live *l, const char *path, struct err *e)
     FILE *f = fopen(path, "we");
     if (f == NULL)
         return err_set(e, ERR_SYSTEM, "%s: %s", path, strerror(errno));
-    fputs("seq\tservice\tjob_type\tphase\tplanned_ms\tsubmit_ns\tfirst_start_ns\tstart_ns\tend_"
-          "ns\tattempts\t"
-          "handler_ms\tdone\n",
+    fputs("seq\tservice\tjob_type\tphase\tplanned_ms\tsubmit_ns\tfirst_start_ns\tstart_ns\t"
+          "end_ns\tattempts\thandler_ms\tdone\tsleep_ms\tbusy_ms\n",
           f);
     size_t step = l->o.every > 0 ? l->o.every : 1;
     for (size_t i = 0; i < l->jobs.n; i += step)
