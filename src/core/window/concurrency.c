@@ -186,6 +186,14 @@ mono_t concurrency_duration(const struct concurrency *c, const struct flight *jo
     return c->confirmed && job->started_at >= 0 ? now - job->started_at : DURATION_UNKNOWN;
 }
 
+mono_t concurrency_longest_estimate(const struct concurrency *c)
+{
+    mono_t longest = 0;
+    for (struct list *node = c->jobs.next; node != c->first_queued; node = node->next)
+        longest = mono_max(longest, flight_at(node)->estimate);
+    return longest;
+}
+
 mono_t concurrency_longest_running(const struct concurrency *c)
 {
     mono_t longest = 0, usual = 0;

@@ -144,6 +144,8 @@ mono_t concurrency_duration(const struct concurrency *c, const struct flight *jo
 /* The job is settled in any way, and its slot is free. */
 void concurrency_removed(struct concurrency *c, struct flight *job, mono_t now);
 
+/* The longest estimate of a running job, or 0. */
+mono_t concurrency_longest_estimate(const struct concurrency *c);
 /* The longest time until the next ack that the running jobs explain. */
 mono_t concurrency_longest_running(const struct concurrency *c);
 

@@ -45,7 +45,11 @@ static mono_t patience(const struct stall *s, const struct concurrency *c)
     if (c->n_unacked >= s->floor)
         explained = mono_max(explained, s->silence);
     /* A batch that waited through a lull looks like a very long job, so the wait has a limit. */
-    return STEP + mono_min(2 * explained, MOST_PATIENCE);
+    mono_t most = MOST_PATIENCE;
+    /* But a new worker's window grows so fast that it would get the whole backlog in the middle of a long first job. */
+    if (c->n_settled == 0)
+        most = mono_max(most, 2 * concurrency_longest_estimate(c));
+    return STEP + mono_min(2 * explained, most);
 }
 
 bool stall_is_due(struct stall *s, const struct concurrency *c, uint32_t share, mono_t now)

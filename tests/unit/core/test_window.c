@@ -457,7 +457,7 @@ START_TEST(a_shrinking_probe_leaves_the_start_of_a_burst_to_the_scheduler)
 }
 END_TEST
 
-/* Delivers jobs of ten seconds to a silent worker during this time. Returns how many it has then. */
+/* Delivers jobs of two minutes to a silent worker during this time. Returns how many it has then. */
 static uint32_t fill(struct window *w, uint32_t share, mono_t from, mono_t until)
 {
     static struct flight jobs[250];
@@ -465,7 +465,7 @@ static uint32_t fill(struct window *w, uint32_t share, mono_t from, mono_t until
     for (mono_t now = from; now < until; now += WINDOW_TICK) {
         window_tick(w, bounds, now);
         while (window_has_room(w, bounds)) {
-            jobs[w->worker.n_unacked].estimate = 10 * MONO_S;
+            jobs[w->worker.n_unacked].estimate = 120 * MONO_S;
             window_delivered(w, &jobs[w->worker.n_unacked], now);
         }
     }
@@ -478,8 +478,8 @@ START_TEST(a_new_worker_gets_only_its_share_while_estimates_explain_its_silence)
     window_init(&w, 1, MONO_MS);
     ck_assert_uint_eq(fill(&w, 1, MONO_S, 5 * MONO_S), 1);
     ck_assert_uint_eq(fill(&w, 7, 5 * MONO_S, 6 * MONO_S), 7); /* a backlog has come */
-    ck_assert_uint_eq(fill(&w, 7, 6 * MONO_S, 20 * MONO_S), 7);
-    ck_assert_uint_eq(fill(&w, 7, 20 * MONO_S, 70 * MONO_S), 250);
+    ck_assert_uint_eq(fill(&w, 7, 6 * MONO_S, 240 * MONO_S), 7);
+    ck_assert_uint_eq(fill(&w, 7, 240 * MONO_S, 250 * MONO_S), 250);
 }
 END_TEST
 
