@@ -91,13 +91,13 @@ static void stats(const struct backend *backend, struct backend_stats *out)
     work->differences = b->rules.gap_names;
 }
 
-/* While nothing can be published, the jobs belong in the intake, where workers can reach them. But an intake that ends with
+/* While nothing can be published, the jobs belong in the intake, where workers can reach them. But an intake that may end with
  * its last consumer would take them with it. */
 static bool steps_back(const struct republish *b)
 {
     const struct queue_facts *intake = b->context.facts;
     bool cannot_publish = link_is_blocked(b->context.publish) || b->down_ticks >= DOWN_TICKS;
-    return cannot_publish && !intake->auto_delete && !intake->expires;
+    return cannot_publish && intake->arguments_known && !intake->auto_delete && !intake->expires;
 }
 
 static void size_intake(struct backend *backend, struct intake *intake)

@@ -27,8 +27,8 @@ struct work_room {
     bool drained;
     uint32_t learned_limit; /* 0 for none */
     mono_t learned_at;
-    uint32_t ration; /* 0 for none */
-    bool was_answered;
+    uint32_t ration;       /* 0 for none */
+    bool depth_is_refused; /* at the latest answer; a lost link is no refusal */
 };
 
 static uint64_t limit_of(const struct work_room *r)
@@ -92,7 +92,7 @@ static void on_answer(void *ctx)
     struct work_room *r = ctx;
     struct queue_depth_value depth;
     r->n_covered = r->n_answered_at_request;
-    r->was_answered = true;
+    r->depth_is_refused = !queue_depth_value(r->depth, &depth);
     if (r->refused && queue_depth_value(r->depth, &depth))
         watch_refusal(r, depth.waiting);
     r->options.on_answer(r->options.ctx);
@@ -118,9 +118,7 @@ void work_room_ration(struct work_room *r, uint32_t n_jobs)
 
 bool work_room_is_rationed(const struct work_room *r)
 {
-    struct queue_depth_value depth;
-    return r != NULL && r->ration > 0 &&
-           (!r->was_answered || work_room_is_absent(r) || work_room_depth(r, &depth));
+    return r != NULL && r->ration > 0 && (!r->depth_is_refused || work_room_is_absent(r));
 }
 
 void work_room_published(struct work_room *r, size_t body_bytes)

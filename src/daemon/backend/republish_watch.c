@@ -24,7 +24,7 @@ struct worker_watch {
     void *ctx;
     struct handover handover;
     struct queue_depth *consumers; /* of the intake */
-    const struct intake *intake;
+    struct intake *intake;
     int own_at_request;
     uint32_t work_depth;
     bool intake_was_gone, warned;
@@ -38,10 +38,7 @@ static int own_consumers(const struct worker_watch *w)
     if (w->intake == NULL)
         return 0;
     struct subscriptions_count own = intake_view(w->intake).subscriptions;
-    bool may_count = w->context->facts->type != TOPOLOGY_CLASSIC;
-    return own.least != own.most || (may_count && intake_stats(w->intake)->unacked > 0)
-               ? -1
-               : (int)own.most;
+    return own.least != own.most ? -1 : (int)intake_counted_consumers(w->intake);
 }
 
 /* Logs what has changed since the reason was `before`. */
@@ -108,7 +105,7 @@ static bool has_reports(const struct worker_watch *w)
     return n > stats->unaddressed_reports;
 }
 
-void worker_watch_look(struct worker_watch *w, const struct intake *intake, bool hurry)
+void worker_watch_look(struct worker_watch *w, struct intake *intake, bool hurry)
 {
     if (w == NULL || w->handover.state == HANDOVER_DONE)
         return;

@@ -59,14 +59,15 @@ def ten_jobs_wait_for_the_first_worker_and_the_rest_follows_it():
 
 
 def workers_that_return_to_the_intake_get_all_but_ten_jobs():
-    with Vhost() as v:
-        v.declare(INTAKE)
-        bodies = _publish(v, 200)
-        with Daemon(DEFAULT_LIMIT, uri=v.uri()) as daemon:
-            daemon.wait_log("event=work.no_workers")
-            with _worker(v, INTAKE) as received:
-                wait_until(lambda: len(received()) == 190, what=daemon.status)
-                equal(sorted(received()), bodies[10:])
+    for kind in KINDS:
+        with Vhost() as v:
+            v.declare(INTAKE, kind)
+            bodies = _publish(v, 200)
+            with Daemon(DEFAULT_LIMIT, uri=v.uri()) as daemon:
+                daemon.wait_log("event=work.no_workers")
+                with _worker(v, INTAKE) as received:
+                    wait_until(lambda: len(received()) == 190, what=daemon.status)
+                    equal(sorted(received()), bodies[10:])
 
 
 def jobs_that_fall_due_during_an_alarm_reach_the_intakes_workers_once():
