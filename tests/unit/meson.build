@@ -27,6 +27,7 @@ unit_tests = {
     'shares': policy_dep,
     'broker': broker_dep,
     'broker_owner': broker_dep,
+    'fairness': [broker_dep, spill_dep],
     'reserve': broker_dep,
     'slots': slots_dep,
     'broker_model': [broker_dep, broker_model_dep],

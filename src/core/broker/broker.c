@@ -60,6 +60,7 @@ struct hb_broker *hb_broker_new(const struct hb_broker_options *o,
     b->options = *o;
     if (events != NULL)
         b->events = *events;
+    b->tenants.seed = (struct hash_seed){o->seed[0], o->seed[1]};
     list_init(&b->dead);
     list_init(&b->inflight.by_deadline);
     list_init(&b->inflight.unleased);
@@ -89,6 +90,7 @@ void hb_broker_free(struct hb_broker *b)
     }
     dead_free(b);
     policy_free(b->policy);
+    tenants_fini(&b->tenants);
     inflight_fini(&b->inflight);
     ttl_fini(&b->ttl);
     history_fini(&b->history);
@@ -97,6 +99,8 @@ void hb_broker_free(struct hb_broker *b)
 
 void broker_leave(struct hb_broker *b)
 {
+    if (b->has_limits && policy_limits_take_news(b->policy))
+        b->came_to_wait = true;
     if (b->came_to_wait && b->events.available != NULL)
         b->events.available(b->events.ctx);
     b->came_to_wait = false;
@@ -129,8 +133,10 @@ static void unclaim(struct hb_broker *b, uint64_t bytes, bool has_deadline)
         ttl_release(&b->ttl);
 }
 
-void broker_unclaim(struct hb_broker *b, const struct hb_message *m)
+void broker_unclaim(struct hb_broker *b, struct hb_message *m)
 {
+    if (m->policy.tenant != 0)
+        fairness_leave(b, m);
     unclaim(b, record_bytes(m), record_expires_at(m) != MONO_NEVER);
 }
 
@@ -198,10 +204,12 @@ static int refuse(struct hb_broker *b, int outcome)
     return outcome;
 }
 
-/* A broker that never sees a rank above 0 does not pay for ranks. */
-static bool make_ranks(struct hb_broker *b)
+/* A broker that never sees a rank above 0, a tenant or a limit does not pay for them. */
+bool broker_make_ranks(struct hb_broker *b)
 {
-    struct policy_ranks_options o = {.make = policy_for, .ctx = b, .longest_run = b->longest_run};
+    if (b->has_ranks)
+        return true;
+    struct policy_ranks_options o = {.maker = {policy_for, b}, .longest_run = &b->longest_run};
     struct policy *ranks = policy_ranks_new(b->policy, &o);
     if (ranks != NULL)
         b->policy = ranks;
@@ -248,7 +256,7 @@ int broker_submit_with(struct hb_broker *b, const struct hb_submission *s,
                        struct broker_extras extras, int64_t now, uint64_t *id,
                        struct hb_message **message)
 {
-    if (extras.rank > 0 && !b->has_ranks && !make_ranks(b))
+    if ((extras.rank > 0 || extras.tenant.n > 0) && !broker_make_ranks(b))
         return HB_BROKER_NOMEM;
     assert(s->level < b->options.levels);
     broker_see(b, now);
@@ -265,7 +273,10 @@ int broker_submit_with(struct hb_broker *b, const struct hb_submission *s,
         m->policy.is_guess = extras.is_guess;
         m->policy.is_learned = s->predicted && !extras.is_guess;
     }
-    if (m == NULL || !broker_admit(b, m)) {
+    if (m == NULL || (extras.tenant.n > 0 && !fairness_join(b, m, extras.tenant)) ||
+        !broker_admit(b, m)) {
+        if (m != NULL)
+            fairness_leave(b, m);
         record_free(m);
         unclaim(b, bytes, expires_at != MONO_NEVER);
         return HB_BROKER_NOMEM;
@@ -294,6 +305,7 @@ int hb_broker_withdraw(struct hb_broker *b, struct hb_message *m)
     ttl_remove(&b->ttl, m);
     broker_unclaim(b, m);
     record_free(m);
+    broker_leave(b);
     return HB_BROKER_OK;
 }
 
@@ -371,6 +383,8 @@ static void deliver(struct hb_broker *b, struct hb_message *m, const struct pull
         &b->inflight, m, to->lease_ns > 0 ? mono_add(b->now, to->lease_ns) : MONO_NEVER);
     m->state = RECORD_IN_FLIGHT;
     m->deliveries++;
+    if (m->policy.tenant != 0)
+        fairness_count_running(b, m, true);
     a->consumer = to->consumer;
     a->token = ++b->last_token;
     a->pulled_at = b->now;

@@ -7,6 +7,7 @@
  *   lease.c     attempts that end by themselves, and those extended, returned or abandoned
  *   settle.c    ack, nack and reject
  *   dead.c      death, and the letters that are kept
+ *   fairness.c  tenants, and limits for kinds
  *   reserving.c the slots that are kept for short jobs
  */
 #ifndef HARBINGER_CORE_BROKER_BROKER_INTERNAL_H
@@ -30,7 +31,9 @@ struct hb_broker {
     struct hb_broker_options options;
     struct hb_broker_events events;
     struct policy *policy;
-    bool has_ranks; /* `policy` is from policy_ranks_new */
+    bool has_ranks;  /* `policy`, or the one below its limits, is from policy_ranks_new */
+    bool has_limits; /* `policy` is from policy_limits_new */
+    struct tenants tenants;
     unsigned longest_run;
     broker_judge *judge;
     broker_pulled *pulled;
@@ -88,6 +91,9 @@ static inline void broker_tell_fate(const struct hb_broker *b, const struct hb_m
 /* Ends a call: tells that messages came to wait. */
 void broker_leave(struct hb_broker *b);
 
+/* Makes sure of has_ranks. False when memory is short. */
+bool broker_make_ranks(struct hb_broker *b) MUST_CHECK;
+
 /* The order of service learns of a message before it is placed. False when memory is short. */
 bool broker_admit(struct hb_broker *b, struct hb_message *m) MUST_CHECK;
 
@@ -100,8 +106,8 @@ void broker_requeue(struct hb_broker *b, struct hb_message *m);
 /* Asks the judge about a message that has come back, or else applies max_attempts. Sets its failures. */
 struct broker_retry broker_decide_retry(struct hb_broker *b, struct hb_message *m, bool failed);
 
-/* Gives up what a living message has claimed: bytes, and room among the deadlines. */
-void broker_unclaim(struct hb_broker *b, const struct hb_message *m);
+/* Gives up what a living message has claimed: bytes, room among the deadlines, and its tenant. */
+void broker_unclaim(struct hb_broker *b, struct hb_message *m);
 /* FULL, NOMEM (nothing is claimed then) or OK. */
 int broker_claim(struct hb_broker *b, uint64_t bytes, bool has_deadline);
 
@@ -136,6 +142,13 @@ void reserving_count_idle_time(struct hb_broker *b);
 void reserving_look_again(struct hb_broker *b);
 /* Returns when it must be called next. */
 mono_t reserving_tick(struct hb_broker *b);
+
+/* ---- fairness.c ---- */
+
+/* Gives a new message its tenant. False when memory is short. The other two do nothing for a message without one. */
+bool fairness_join(struct hb_broker *b, struct hb_message *m, struct text name) MUST_CHECK;
+void fairness_count_running(struct hb_broker *b, const struct hb_message *m, bool starts);
+void fairness_leave(struct hb_broker *b, struct hb_message *m);
 
 /* ---- dead.c ---- */
 

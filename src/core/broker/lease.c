@@ -13,6 +13,8 @@ struct hb_message *broker_end_attempt(struct hb_broker *b, struct attempt *a,
                                  .ending = ending,
                              });
     inflight_remove(&b->inflight, a);
+    if (m->policy.tenant != 0)
+        fairness_count_running(b, m, false);
     reserving_look_again(b);
     return m;
 }
@@ -90,6 +92,7 @@ static void undo_pull(struct hb_broker *b, struct attempt *a)
 {
     struct hb_message *m = a->m;
     inflight_remove(&b->inflight, a);
+    fairness_count_running(b, m, false);
     m->deliveries--;
     b->count.returned++;
     broker_put_back(b, m);

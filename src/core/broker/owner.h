@@ -3,6 +3,9 @@
 #ifndef HARBINGER_CORE_BROKER_OWNER_H
 #define HARBINGER_CORE_BROKER_OWNER_H
 
+#include "core/policy/limits.h"
+#include "core/policy/tenants.h"
+
 #include <harbinger/broker.h>
 
 /* As hb_broker_submit. A message of a higher rank is served before all of lower ranks. */
@@ -15,7 +18,8 @@ struct broker_extras {
      * counts from then. Its time to live counts from now. */
     int64_t waited_for;
     uint8_t rank;
-    bool is_guess; /* its estimate does not come from durations of its own key */
+    struct text tenant; /* within a rank, tenants share the workers equally; it may be empty */
+    bool is_guess;      /* its estimate does not come from durations of its own key */
 };
 
 int broker_submit_with(struct hb_broker *b, const struct hb_submission *s,
@@ -28,11 +32,21 @@ uint64_t broker_skip_id(struct hb_broker *b);
 /* Tells the order of service about jobs that wait outside the broker: how many have no estimate, and the sum of the
  * others' estimates. The values hold until the next call. */
 void broker_set_backlog_elsewhere(struct hb_broker *b, uint64_t n_unknown, double known_work_ms);
-/* See policy_ranks_options.longest_run. Call it before the first rank above 0 is submitted. */
+/* See policy_ranks_options.longest_run. */
 void broker_limit_rank_runs(struct hb_broker *b, unsigned longest_run);
 
 /* While it is paused, a pull finds no message. Everything else goes on. */
 void broker_pause(struct hb_broker *b, bool is_paused);
+
+const struct tenants *broker_tenants(const struct hb_broker *b);
+
+/* Replaces the limits on how many messages of a kind are in flight. The messages that wait for a limit count as held back.
+ * `kind_of` must be the same in every call. Returns HB_BROKER_OK, or NOMEM if nothing has changed. */
+int broker_set_limits(struct hb_broker *b, const struct kind_limit *limits, size_t n,
+                      struct text (*kind_of)(struct hb_key key)) MUST_CHECK;
+/* As policy_limits_at and policy_limits_find. */
+bool broker_limit_at(const struct hb_broker *b, size_t index, struct kind_usage *out);
+bool broker_limit_of(const struct hb_broker *b, struct text kind, struct kind_usage *out);
 
 enum { BROKER_RESERVE_AUTO = -1 };
 

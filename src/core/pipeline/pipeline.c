@@ -254,6 +254,20 @@ void pipeline_decide(struct pipeline *pl, const struct job *job, mono_t now, str
     }
 }
 
+bool pipeline_has_tenants(const struct pipeline *pl)
+{
+    return pl->rules.n_tenant > 0 && pl->rules.mode != PIPELINE_SHADOW;
+}
+
+struct text pipeline_tenant(const struct pipeline *pl, const struct job *job,
+                            char scratch[JOB_SCRATCH_BYTES])
+{
+    if (!pipeline_has_tenants(pl))
+        return (struct text){NULL, 0};
+    struct text name = key_source_first(pl->rules.tenant, pl->rules.n_tenant, job, scratch).text;
+    return name.n > 0 ? name : text_of("-");
+}
+
 void pipeline_note_arrival(struct pipeline *pl, const struct decision *decision)
 {
     hb_predictor_arrived(pl->predictor, &decision->prediction);

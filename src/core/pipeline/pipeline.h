@@ -45,6 +45,8 @@ struct pipeline_rules {
     enum pipeline_mode mode;
     enum pipeline_respect respect_priority;
     struct key_rules key;
+    struct key_source tenant[KEY_MAX_SOURCES]; /* none turns fair share off */
+    size_t n_tenant;
     double max_duration_ms; /* a longer duration is refused as a clock error */
 
     /* Returns the level of a label in static mode, or a negative number if the label has none. The
@@ -178,6 +180,12 @@ void pipeline_note_arrival(struct pipeline *pl, const struct decision *decision)
 
 /* Decides about a job. The job is not counted yet, because a full backend may refuse it. */
 void pipeline_decide(struct pipeline *pl, const struct job *job, mono_t now, struct decision *out);
+
+/* Whether jobs have tenants. In shadow mode they have none. */
+bool pipeline_has_tenants(const struct pipeline *pl);
+/* Returns the job's tenant, "-" if it names none, or an empty text if jobs have no tenants. */
+struct text pipeline_tenant(const struct pipeline *pl, const struct job *job,
+                            char scratch[JOB_SCRATCH_BYTES]);
 
 /* Writes the id under which a worker reports the job, and returns its length. Call it before the commit. */
 size_t pipeline_print_id(const struct pipeline *pl, const struct decision *decision,

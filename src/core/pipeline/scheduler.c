@@ -21,6 +21,7 @@ static unsigned level_of(const struct scheduler *s, const struct decision *decis
 int scheduler_submit(struct scheduler *s, struct scheduler_message *m, mono_t now)
 {
     struct decision decision;
+    char scratch[JOB_SCRATCH_BYTES];
     pipeline_decide(s->options.pipeline, m->job, now, &decision);
     decision.has_arrived_before = m->waited_for > 0;
     m->level = level_of(s, &decision);
@@ -42,6 +43,7 @@ int scheduler_submit(struct scheduler *s, struct scheduler_message *m, mono_t no
     struct broker_extras extras = {
         .waited_for = m->waited_for,
         .rank = m->rank,
+        .tenant = pipeline_tenant(s->options.pipeline, m->job, scratch),
         .is_guess = decision.estimate_ms >= 0 &&
                     (decision.prediction.is_guess || decision.prediction.from_parent),
     };
@@ -92,6 +94,25 @@ void scheduler_set_reserve(struct scheduler *s, int wanted, uint32_t slots)
 {
     broker_set_reserve(s->broker, wanted == SCHEDULER_RESERVE_AUTO ? BROKER_RESERVE_AUTO : wanted,
                        slots);
+}
+
+struct text scheduler_kind_of(struct hb_key key)
+{
+    struct text rest = {key.p, key.n};
+    (void)key_cut_part(&rest);
+    return key_cut_part(&rest);
+}
+
+int scheduler_set_limits(struct scheduler *s, const struct kind_limit *limits, size_t n)
+{
+    return broker_set_limits(s->broker, limits, n, scheduler_kind_of) == HB_BROKER_OK ? 0
+                                                                                      : ERR_NOMEM;
+}
+
+bool scheduler_has_limits(const struct scheduler *s)
+{
+    struct kind_usage first;
+    return broker_limit_at(s->broker, 0, &first);
 }
 
 void scheduler_pause(struct scheduler *s, bool is_paused)
@@ -198,8 +219,9 @@ struct pipeline *scheduler_pipeline(struct scheduler *s)
 
 bool scheduler_reorders(const struct scheduler *s)
 {
-    return s->options.broker.order != HB_ORDER_FIFO &&
-           pipeline_tells_kinds_apart(s->options.pipeline);
+    const struct pipeline *pipeline = s->options.pipeline;
+    return (s->options.broker.order != HB_ORDER_FIFO && pipeline_tells_kinds_apart(pipeline)) ||
+           pipeline_has_tenants(pipeline) || scheduler_has_limits(s);
 }
 
 struct notifier *scheduler_available(struct scheduler *s)

@@ -12,6 +12,7 @@
 #include "base/mono.h"
 #include "base/notifier.h"
 #include "core/pipeline/pipeline.h"
+#include "core/policy/limits.h"
 
 #include <harbinger/broker.h>
 
@@ -36,7 +37,7 @@ void scheduler_free(struct scheduler *s);
 struct hb_broker *scheduler_broker(struct scheduler *s);
 struct pipeline *scheduler_pipeline(struct scheduler *s);
 
-/* Whether a job can overtake others because of its kind, or soon will. */
+/* Whether a job can overtake others because of its kind or its tenant, or soon will. */
 bool scheduler_reorders(const struct scheduler *s);
 
 /* Notifies when a job becomes available to pull. A subscriber must not call the broker from its callback. */
@@ -86,6 +87,13 @@ enum { SCHEDULER_RESERVE_AUTO = -1 };
  * no job although some wait. Pull again after a job has arrived or ended, and after calling hb_broker_tick at the time that it
  * has asked for. scheduler_available notifies of all three. */
 void scheduler_set_reserve(struct scheduler *s, int wanted, uint32_t slots);
+/* A job's kind is the label in its key. */
+struct text scheduler_kind_of(struct hb_key key);
+/* Replaces the limits on running jobs, which name each kind once. A pull can then find no job although some wait, until a job
+ * ends. Returns 0, or ERR_NOMEM if nothing has changed. */
+int scheduler_set_limits(struct scheduler *s, const struct kind_limit *limits, size_t n) MUST_CHECK;
+bool scheduler_has_limits(const struct scheduler *s);
+
 /* While it is paused, no worker gets a job. */
 void scheduler_pause(struct scheduler *s, bool is_paused);
 

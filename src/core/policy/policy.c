@@ -157,6 +157,18 @@ void policy_level_stats(const struct policy *p, unsigned level, struct policy_le
         p->ops->level_stats(p, level, out);
 }
 
+void policy_add_level_stats(const struct policy *p, unsigned level, struct policy_level_stats *sum)
+{
+    struct policy_level_stats s;
+    policy_level_stats(p, level, &s);
+    sum->waiting += s.waiting;
+    sum->promoted += s.promoted;
+    sum->promotions += s.promotions;
+    sum->charged_ms += s.charged_ms;
+    if (s.front != NULL && (sum->front == NULL || s.front->arrived_at < sum->front->arrived_at))
+        sum->front = s.front;
+}
+
 bool policy_budget(const struct policy *p, mono_t now, struct policy_budget *out)
 {
     *out = (struct policy_budget){0};

@@ -47,13 +47,15 @@ struct policy_msg {
     mono_t arrived_at;      /* at the broker; never changes */
     uint64_t place;         /* order of placements, written by the policy */
     double estimate_ms;     /* expected duration; negative: none */
+    uint32_t tenant;        /* for policy_fair_new, or 0; never changes */
     uint8_t level;          /* now, 0 is served first; written by the policy */
     uint8_t original_level; /* as decided at ingress; never changes */
     uint8_t rank;           /* for policy_ranks_new; never changes */
-    bool is_guess;          /* the estimate does not come from durations of its own key */
-    bool is_learned;        /* it is known to come from them */
-    bool held;              /* while it waits: it is not to be served; written by the policy */
-    bool waits;             /* written by the policy */
+    bool is_guess : 1;      /* the estimate does not come from durations of its own key */
+    bool is_learned : 1;    /* it is known to come from them */
+    bool held : 1;          /* while it waits: it is not to be served; written by the policy */
+    bool waits : 1;         /* written by the policy */
+    bool is_gated : 1, has_pass : 1; /* limits.c's own */
 };
 
 /* What the overtake budget keeps of a message. It lies right before the struct policy_msg where
@@ -169,6 +171,8 @@ struct policy_level_stats {
 };
 
 void policy_level_stats(const struct policy *p, unsigned level, struct policy_level_stats *out);
+/* Adds them to `sum`, except for the clock and the average. */
+void policy_add_level_stats(const struct policy *p, unsigned level, struct policy_level_stats *sum);
 
 /* How far the message that came first has been overtaken, and how far it may be. */
 struct policy_budget {
@@ -187,16 +191,25 @@ const char *policy_check(const struct policy *p);
 /* First come, first served, whatever the levels say. NULL when memory is short. */
 struct policy *policy_fifo_new(void);
 
-struct policy_ranks_options {
-    struct policy *(*make)(
-        void *ctx); /* another policy of the same kind; NULL when memory is short */
+/* Makes another policy of the same kind, or returns NULL when memory is short. */
+struct policy_maker {
+    struct policy *(*make)(void *ctx);
     void *ctx;
-    /* After so many messages of higher ranks in a row, one of rank 0 is served. 0: ranks are strict. */
-    unsigned longest_run;
 };
 
-/* Serves higher ranks first, and orders each rank by a policy of its own. It takes over `lowest` as that of rank 0,
- * with its messages. NULL when memory is short; `lowest` is then still the caller's. */
+/* Shares the workers between tenants, and orders each tenant's messages by a policy of its own. It takes over `first` as that
+ * of tenant 0, with its messages. NULL when memory is short; `first` is then still the caller's. */
+struct policy *policy_fair_new(struct policy *first, struct policy_maker maker);
+bool policy_is_fair(const struct policy *p);
+
+struct policy_ranks_options {
+    struct policy_maker maker;
+    /* After so many messages of higher ranks in a row, one of rank 0 is served. 0: ranks are strict. */
+    const unsigned *longest_run; /* borrowed */
+};
+
+/* Serves higher ranks first, and orders each rank by a policy of its own, which becomes fair with its first tenant. It takes over
+ * `lowest` as that of rank 0, with its messages. NULL when memory is short; `lowest` is then still the caller's. */
 struct policy *policy_ranks_new(struct policy *lowest, const struct policy_ranks_options *o);
 
 struct policy_paper_options {

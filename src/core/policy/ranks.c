@@ -52,10 +52,16 @@ static void ranks_free(struct policy *p)
 static bool ranks_admit(struct policy *p, struct policy_msg *m, struct hb_key key, size_t n_parent)
 {
     struct ranks *r = ranks_of(p);
-    if (r->of[m->rank] == NULL && (r->of[m->rank] = r->o.make(r->o.ctx)) == NULL)
+    if (r->of[m->rank] == NULL && (r->of[m->rank] = r->o.maker.make(r->o.maker.ctx)) == NULL)
         return false;
     if (m->rank >= r->n_ranks)
         r->n_ranks = m->rank + 1u;
+    if (m->tenant != 0 && !policy_is_fair(inner(p, m))) {
+        struct policy *fair = policy_fair_new(inner(p, m), r->o.maker);
+        if (fair == NULL)
+            return false;
+        r->of[m->rank] = fair;
+    }
     return policy_admit(inner(p, m), m, key, n_parent);
 }
 
@@ -74,8 +80,8 @@ static struct policy_msg *ranks_next(struct policy *p, mono_t now)
 {
     struct ranks *r = ranks_of(p);
     struct policy *from = highest_to_serve(r);
-    bool overtakes = r->o.longest_run > 0 && from != r->of[0] && can_serve(r->of[0]);
-    if (overtakes && r->run == r->o.longest_run)
+    bool overtakes = *r->o.longest_run > 0 && from != r->of[0] && can_serve(r->of[0]);
+    if (overtakes && r->run == *r->o.longest_run)
         from = r->of[0];
     r->run = from == r->of[0] ? 0 : r->run + overtakes;
     return policy_next(from, now);
@@ -171,18 +177,9 @@ static void ranks_level_stats(const struct policy *p, unsigned level,
 {
     const struct ranks *r = const_ranks_of(p);
     policy_level_stats(r->of[0], level, out);
-    for (unsigned rank = 1; rank < r->n_ranks; rank++) {
-        struct policy_level_stats s;
-        if (r->of[rank] == NULL)
-            continue;
-        policy_level_stats(r->of[rank], level, &s);
-        out->waiting += s.waiting;
-        out->promoted += s.promoted;
-        out->promotions += s.promotions;
-        out->charged_ms += s.charged_ms;
-        if (s.front != NULL && (out->front == NULL || s.front->arrived_at < out->front->arrived_at))
-            out->front = s.front;
-    }
+    for (unsigned rank = 1; rank < r->n_ranks; rank++)
+        if (r->of[rank] != NULL)
+            policy_add_level_stats(r->of[rank], level, out);
 }
 
 static void ranks_estimate_anew(struct policy *p)

@@ -26,7 +26,10 @@ enum {
     SPILL_UNKNOWN = SPILL_SIZED_LANES,
     SPILL_LATE,
     SPILL_LANES,
-    SPILL_NOWHERE = SPILL_LANES, /* in place of a lane: the intake, or the window */
+    SPILL_FIRST_TENANT = SPILL_LANES, /* the lanes of crowds.h follow */
+    SPILL_FIRST_LIMITED = SPILL_FIRST_TENANT + 4,
+    SPILL_QUEUES = SPILL_FIRST_LIMITED + 4,
+    SPILL_NOWHERE = SPILL_QUEUES, /* in place of a lane: the intake, or the window */
 };
 
 /* A crowded window still takes this many jobs of each size, so that rare short jobs cross RabbitMQ only once. */

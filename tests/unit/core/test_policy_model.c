@@ -257,7 +257,8 @@ static struct policy *another_policy(void *ctx)
 static struct policy *add_ranks(struct policy *p, struct model *w)
 {
     struct policy_msg urgent = {.rank = 3};
-    p = policy_ranks_new(p, &(struct policy_ranks_options){.make = another_policy, .ctx = w});
+    static const unsigned strict = 0;
+    p = policy_ranks_new(p, &(struct policy_ranks_options){{another_policy, w}, &strict});
     ck_assert(p != NULL && policy_admit(p, &urgent, (struct hb_key){0}, 0));
     return p;
 }

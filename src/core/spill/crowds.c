@@ -1,0 +1,46 @@
+#include "core/spill/crowds.h"
+
+/* Returns the owner's lane among those from `first` up to `end`, or else the shortest. */
+static unsigned lane_for(const struct crowds_view *view, uint64_t owner, unsigned first,
+                         unsigned end)
+{
+    unsigned shortest = first;
+    for (unsigned k = first; k < end; k++) {
+        if (view->lanes[k].owner == owner)
+            return k;
+        if (view->lanes[k].n_jobs < view->lanes[shortest].n_jobs)
+            shortest = k;
+    }
+    return shortest;
+}
+
+static bool must_make_room(const struct crowds_view *view, uint64_t owner, unsigned lane,
+                           bool is_crowd)
+{
+    const struct crowd_lane *l = &view->lanes[lane];
+    return (l->owner == owner && l->has_backlog) ||
+           (is_crowd && (view->is_filling || view->is_full_of_bytes));
+}
+
+unsigned crowds_choose(const struct crowds_view *view, const struct crowd_job *job)
+{
+    bool from_intake = job->from == SPILL_NOWHERE;
+    uint64_t least = view->is_full_of_bytes ? 2 : SPILL_QUOTA;
+    if (!from_intake && job->from >= SPILL_FIRST_LIMITED)
+        return SPILL_NOWHERE;
+    if (job->kind != 0) {
+        unsigned lane = lane_for(view, job->kind, SPILL_FIRST_LIMITED, SPILL_QUEUES);
+        bool is_crowd = job->n_gated >= least;
+        if (from_intake ? must_make_room(view, job->kind, lane, is_crowd)
+                        : job->blocks_lane && job->n_gated > 0)
+            return lane;
+    }
+    if (!from_intake)
+        return job->from < SPILL_LANES ? SPILL_BY_SIZE : SPILL_NOWHERE;
+    if (job->tenant == 0)
+        return SPILL_BY_SIZE;
+    unsigned lane = lane_for(view, job->tenant, SPILL_BY_SIZE, SPILL_FIRST_LIMITED);
+    bool is_crowd = job->n_of_tenant >= least &&
+                    2 * job->n_of_tenant * view->n_tenants >= view->n_waiting;
+    return must_make_room(view, job->tenant, lane, is_crowd) ? lane : SPILL_NOWHERE;
+}
