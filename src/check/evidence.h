@@ -32,7 +32,7 @@ enum trial {
     TRIAL_CREATE_SPILL,
     TRIAL_READ_SPILL,
     TRIAL_COUNT_SPILL, /* one for each lane */
-    N_TRIALS = TRIAL_COUNT_SPILL + SPILL_LANES
+    N_TRIALS = TRIAL_COUNT_SPILL + SPILL_QUEUES
 };
 
 enum { EVIDENCE_MAX_BEHIND = 100 }; /* queues behind work.exchange */

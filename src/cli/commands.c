@@ -4,6 +4,11 @@
 #include "cli/ops/commands.h"
 
 const struct command commands[] = {
+    {"resume", "KIND [-c FILE] [--queue NAME] [OPTION]...", "hand out a paused kind of job again",
+     "This ends 'harbinger pause' on every replica. It also overrides a 0 in max_running, until a\n"
+     "restart. Exit status: 0 done, 1 a replica has not done it, 3 RabbitMQ could not be "
+     "reached.\n",
+     cli_pause_options, cli_resume, true},
     {"status", "[--json] [--watch[=SECONDS]] [--http HOST:PORT]",
      "show the waiting jobs on each level, and the totals",
      "waiting     jobs on the level\n"
@@ -183,6 +188,13 @@ const struct command commands[] = {
      "has confirmed its copy, so none is lost. Each job goes back to the queue that it came "
      "from.\n",
      cli_parked_redrive_options, cli_parked_redrive, true},
+    {"pause", "KIND [-c FILE] [--queue NAME] [OPTION]...", "stop handing out one kind of job",
+     "Every replica keeps the kind's jobs waiting, and goes on with the others. Running jobs "
+     "finish.\n"
+     "The pause lasts until 'harbinger resume' or a restart; max_running makes it permanent.\n"
+     "It is no lock: workers that get their jobs from RabbitMQ get this kind too.\n"
+     "Exit status: 0 done, 1 it does not apply everywhere, 3 RabbitMQ could not be reached.\n",
+     cli_pause_options, cli_pause, true},
     {"purge", "--yes [-c FILE] [--set KEY=VALUE]... [--connect ADDRESS] [--json]",
      "drop all waiting jobs, in RabbitMQ and in Harbinger",
      "Purges the intake and its spill queues at RabbitMQ.\n"

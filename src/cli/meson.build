@@ -12,5 +12,5 @@ harbinger_cli = executable('harbinger',
   'ops/parked_rotate.c', 'ops/parked_show.c', 'ops/screen.c', 'ops/sender.c', 'ops/status.c', 'ops/top.c',
   'ops/spill.c', 'ops/spill_reader.c', 'ops/spill_restore.c', 'ops/spill_writer.c',
   'ops/bypass.c', 'ops/caller.c', 'ops/check_hold.c', 'ops/marker.c', 'ops/gain.c', 'ops/purge.c', 'ops/unforward.c',
-  'ops/why.c',
+  'ops/pause.c', 'ops/why.c',
   dependencies: [advise_dep, checks_dep, client_dep, config_dep, experiment_dep, http_dep, replica_dep], install: true)

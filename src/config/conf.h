@@ -265,6 +265,11 @@ struct conf {
     struct conf_labels static_levels; /* section `static` */
 
     struct {
+        struct conf_sources tenant;
+    } fair;
+    struct conf_labels max_running; /* each `level` is a number of jobs */
+
+    struct {
         enum conf_summary summary;
         uint64_t min_samples;
         uint64_t boundary_refresh_every;

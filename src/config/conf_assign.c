@@ -64,7 +64,7 @@ int conf_value_set_text(const struct conf_option *o, struct conf *c, const char 
     return conf_value_set(o, c, &v, why);
 }
 
-/* Everything between "static." and '=' is the label, dots included. */
+/* Everything between the table's name and '=' is the label, dots included. */
 static int set_label(const struct conf_option *o, struct conf *c, const char *label, size_t n,
                      const char *text, char why[CONF_WHY])
 {
@@ -102,7 +102,6 @@ static int fail_unknown(struct conf *c, const char *key, struct conf_errors *err
 
 int conf_set(struct conf *c, const char *assignment, struct conf_errors *errors)
 {
-    static const char labels[] = "static.";
     size_t n_rows, n = strcspn(assignment, "=");
     const struct conf_option *rows = conf_table(&n_rows);
     if (assignment[n] == '\0')
@@ -110,16 +109,18 @@ int conf_set(struct conf *c, const char *assignment, struct conf_errors *errors)
                                (int)strcspn(assignment, " :"), assignment);
     const char *value = assignment + n + 1;
     char why[CONF_WHY];
-    bool is_label = n >= sizeof labels - 1 && memcmp(assignment, labels, sizeof labels - 1) == 0;
-    int row = conf_table_find(assignment, is_label ? sizeof labels - 2 : n);
+    size_t n_table = strcspn(assignment, ".=");
+    int row = conf_table_find(assignment, n_table);
+    bool is_label = n_table < n && row >= 0 && rows[row].type == CONF_T_LABELS;
+    row = is_label ? row : conf_table_find(assignment, n);
     if (row < 0) {
         char key[128];
         snprintf(key, sizeof key, "%.*s", (int)(n < sizeof key ? n : sizeof key), assignment);
         return fail_unknown(c, key, errors);
     }
-    int r = is_label ? set_label(&rows[row], c, assignment + sizeof labels - 1,
-                                 n - sizeof labels + 1, value, why)
-                     : conf_value_set_text(&rows[row], c, value, why);
+    int r = is_label
+                ? set_label(&rows[row], c, assignment + n_table + 1, n - n_table - 1, value, why)
+                : conf_value_set_text(&rows[row], c, value, why);
     if (r == ERR_NOMEM)
         return conf_fail_memory(errors);
     if (r < 0)

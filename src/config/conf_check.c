@@ -227,6 +227,21 @@ static bool check_chain(const struct conf *c, struct conf_errors *errors)
     return false;
 }
 
+static bool check_needs_broker(const struct conf *c, struct conf_errors *errors, const char *key,
+                               bool is_set)
+{
+    char text[200];
+    if (!is_set || (c->is_listed && !conf_place_of(c, key)->in_entry) ||
+        conf_uses_backend(c, CONF_BACKEND_HARBINGER))
+        return true;
+    snprintf(text, sizeof text,
+             "%s: needs backend: harbinger; with backend: rabbitmq, RabbitMQ chooses each worker's "
+             "next job",
+             key);
+    disagree(c, errors, key, "backend", text);
+    return false;
+}
+
 /* Only the order by keys can leave a slot idle. A listed queue may inherit a value that is meant for the other queues. */
 static bool check_reserve(const struct conf *c, struct conf_errors *errors)
 {
@@ -375,7 +390,10 @@ bool conf_queue_options_agree(const struct conf *c, const struct conf *presets,
     bool sept = check_sept(c, presets, errors);
     bool chain = check_chain(c, errors);
     bool reserve = check_reserve(c, errors);
-    return levels && durations && window && broker && predictor && chain && sept && reserve;
+    bool fair = check_needs_broker(c, errors, "fair.tenant", c->fair.tenant.n > 0);
+    bool limits = check_needs_broker(c, errors, "max_running", c->max_running.n > 0);
+    return levels && durations && window && broker && predictor && chain && sept && reserve &&
+           fair && limits;
 }
 
 int conf_check(const struct conf *c, struct conf_errors *errors)

@@ -324,6 +324,14 @@ static const struct conf_option rows[] = {
     {ROW("static", LABELS, static_levels, ""), RANGE("0", "9"), R, .example = "reserve_inventory: 0", SCOPE(QUEUE),
      HELP("Fixed levels for mode: static, as LABEL: LEVEL. Other labels get default_level.")},
 
+    {ROW("fair.tenant", SOURCES, fair.tenant, "[]"), .sources = PRODUCERS | BIT(CONF_SOURCE_TYPE), R, .example = "[header:tenant]",
+     HELP("Sources of a job's tenant, as for key.producer. A free worker gets a job of the tenant with the fewest running jobs. "
+          "An empty list turns that off.")},
+
+    {ROW("max_running", LABELS, max_running, ""), RANGE("0", "1000000"), R, .example = "export_report: 2", SCOPE(QUEUE),
+     HELP("Most jobs of a kind that run at once, as LABEL: COUNT. 0 pauses the kind. It needs the harbinger backend, and is not "
+          "a lock (docs/fairness.md).")},
+
     {ROW("predictor.summary", ENUM, predictor.summary, "median"), .names = summary_names,
      HELP("Statistic of a key's durations that serves as its estimate.")},
     {ROW("predictor.min_samples", U64, predictor.min_samples, "20"), RANGE("1", "1073741824"),
@@ -452,6 +460,7 @@ static const struct {
     {"celery", CONF_SCOPE_VHOST, "How Harbinger gets durations from Celery's task events (docs/celery.md)."},
     {"key", CONF_SCOPE_QUEUE, "How jobs are grouped into kinds. The sources user_id, app_id and type are AMQP properties. "
         "routing_key has its ids replaced by *. json:FIELD is a member of a JSON body, or a path such as json:job.name."},
+    {"fair", CONF_SCOPE_QUEUE, "How the harbinger backend shares the workers between tenants (docs/fairness.md)."},
     {"predictor", CONF_SCOPE_QUEUE, "How durations are learned and turned into levels. Policy sept uses only decay, "
         "idle_eviction, cold_eviction_grace and max_keys. The other options apply to policy paper."},
     {"snapshot", CONF_SCOPE_QUEUE, "How the learned durations survive a restart."},

@@ -64,6 +64,7 @@ void rules_of(const struct conf *c, struct pipeline_rules *out)
     };
     out->key.n_producer = sources_of(&c->key.producer, out->key.producer);
     out->key.n_label = sources_of(&c->key.label, out->key.label);
+    out->n_tenant = sources_of(&c->fair.tenant, out->tenant);
     out->key.size = rules_source(&c->key.size);
     out->key.families = c->policy == CONF_POLICY_SEPT;
     out->key.chain = c->key.chain && out->key.families;

@@ -281,7 +281,7 @@ static bool on_call(void *ctx, const struct roll_call *call, struct roll_answer 
         b->expects_marker = expects_marker;
         ask_soon(all);
     }
-    b->describe(b->ctx, answer);
+    b->describe(b->ctx, call, answer);
     answer->is_bypassed = b->is_on;
     answer->is_blind = b->is_blind || all->is_blind;
     return true;

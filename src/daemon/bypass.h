@@ -22,8 +22,8 @@ struct bypass {
     const char *queue;
     const struct log_sink *log;
     void (*on_change)(void *ctx); /* of is_known or is_on; called from the loop */
-    /* Fills in how the queue is served. */
-    void (*describe)(void *ctx, struct roll_answer *answer);
+    /* Carries out the call's order, and fills in how the queue is served. */
+    void (*describe)(void *ctx, const struct roll_call *call, struct roll_answer *answer);
     void *ctx;
 
     bool is_known; /* the marker was read on this connection; until then, hold and create nothing */

@@ -1,11 +1,11 @@
 daemon_uses = [checks_dep, config_dep, gain_dep, hold_dep, http_dep, proxy_dep, replica_dep, rpc_dep]
 subdir('admin/web')
 daemon_lib = static_library('daemon',
-  'advice.c', 'daemon.c', 'logfile.c', 'queue.c', 'queue_check.c', 'memory_shares.c', 'named_log.c', 'reload.c',
+  'advice.c', 'daemon.c', 'fairness.c', 'logfile.c', 'queue.c', 'queue_check.c', 'memory_shares.c', 'named_log.c', 'reload.c',
   'queue_own.c', 'queue_state.c', 'queue_intake.c', 'losses.c', 'steering.c', 'steering_facts.c', 'steering_report.c',
   'open_files.c', 'roster.c', 'roster_list.c', 'roster_member.c', 'survey.c', 'takeover.c', 'vhost.c',
   'admin/keys.c', 'admin/routes.c', 'admin/stats_collect.c', 'admin/stats_parts.c', 'admin/stats_table.c',
-  'admin/stats_write.c',
+  'admin/stats_fairness.c', 'admin/stats_write.c',
   'admin/overview.c', 'bypass.c', 'queue_bypass.c', 'parked_depth.c', web_files_c,
   'backend/backends.c', 'backend/embedded.c', 'backend/embedded_end.c',
   'backend/embedded_source.c', 'backend/parking.c',
@@ -23,7 +23,7 @@ daemon_lib = static_library('daemon',
   'replicas/mailbox.c', 'replicas/replica_queue.c', 'replicas/replicas.c',
   'intake/message_job.c',
   'serve/amqp.c', 'serve/grpc.c', 'serve/grpc_durable.c', 'serve/listeners.c', 'serve/sample.c',
-  'spill/divert.c', 'spill/spill.c', 'spill/store.c',
+  'spill/crowding.c', 'spill/divert.c', 'spill/spill.c', 'spill/store.c',
   dependencies: daemon_uses)
 daemon_dep = declare_dependency(link_with: daemon_lib, dependencies: daemon_uses)
 

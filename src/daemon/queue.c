@@ -81,6 +81,7 @@ static int start_spill(struct queue *q, const struct intake_options *intake)
                               .log = q->options.log,
                               .consume = q->options.consume,
                               .pipeline = q->pipeline,
+                              .scheduler = queue_can_hold(q) ? q->backend->source->scheduler : NULL,
                               .facts = facts_of(q),
                               .backlog = &q->backlog,
                               .has_no_queues = queue_check_shows_no_spill(q->check),
@@ -279,6 +280,7 @@ void queue_tick(struct queue *q, mono_t now)
         queue_check_tick(q->check, queue_has_had_jobs(q), now);
         celery_events_tick(q->celery_events, now);
     }
+    fairness_tick(q);
     parked_depth_tick(&q->parked_depth, now);
     if (q->backend->ops->tick != NULL)
         q->backend->ops->tick(q->backend, now);
@@ -314,6 +316,7 @@ void queue_reload(struct queue *q)
     struct pipeline_rules rules;
     rules_of(q->options.conf, &rules);
     pipeline_set_rules(q->pipeline, &rules);
+    fairness_apply(q);
     recorded_queue_set(&q->recorded, q->options.recorder, q->options.conf, q->pipeline);
     queue_check_again(q->check);
     meter_reload(&q->meter);
@@ -503,6 +506,7 @@ int queue_new(const struct queue_options *o, struct queue **out, struct err *err
         queue_free(q);
         return r;
     }
+    fairness_apply(q);
     queue_join_bypasses(q);
     *out = q;
     return 0;
@@ -521,6 +525,7 @@ void queue_free(struct queue *q)
     spill_free(q->spill);
     intake_free(q->intake);
     steering_fini(q);
+    fairness_fini(&q->fairness);
     parked_depth_fini(&q->parked_depth);
     celery_events_free(q->celery_events);
     meter_fini(&q->meter);

@@ -23,6 +23,7 @@
 #include "daemon/backend.h"
 #include "daemon/backend/stats.h"
 #include "daemon/bypass.h"
+#include "daemon/fairness.h"
 #include "daemon/gain/meter.h"
 #include "daemon/intake/intake.h"
 #include "daemon/learn/celery_events.h"
@@ -98,6 +99,7 @@ struct queue {
     struct own_queues own;
     struct celery_events *celery_events; /* NULL unless events are read from RabbitMQ */
     struct advice advice;
+    struct fairness fairness;
     struct parked_depth parked_depth;
     char limited[720];     /* why the intake takes less than it could, or "" */
     bool intake_stopped;   /* by queue_stop_intake */

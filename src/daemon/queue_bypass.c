@@ -52,11 +52,12 @@ static uint32_t clamped(uint64_t n)
 }
 
 /* Jobs that came over gRPC are only in memory, and can wait here in any state. */
-static void describe(void *ctx, struct roll_answer *a)
+static void describe(void *ctx, const struct roll_call *call, struct roll_answer *a)
 {
-    const struct queue *q = ctx;
+    struct queue *q = ctx;
     const struct hold_decision *d = &q->steering.hold.decision;
     struct backend_stats backend;
+    fairness_obey(q, call, a);
     queue_backend_stats(q, &backend);
     a->n_waiting = clamped(backend.broker.totals.waiting +
                            (q->intake != NULL ? intake_stats(q->intake)->waiting : 0));

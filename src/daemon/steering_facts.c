@@ -14,13 +14,22 @@ static uint64_t without(uint64_t all, uint64_t some)
     return all > some ? all - some : 0;
 }
 
-static struct hold_options options_of(const struct conf *conf)
+/* Behind a flood or a limited kind, the jobs that can start may lie anywhere in the window. */
+static uint32_t per_worker_of(const struct queue *q)
 {
+    bool needs_all =
+        pipeline_has_tenants(q->pipeline) || scheduler_has_limits(q->backend->source->scheduler);
+    return needs_all ? conf_intake_window(q->options.conf) : q->options.conf->intake.per_worker;
+}
+
+static struct hold_options options_of(const struct queue *q)
+{
+    const struct conf *conf = q->options.conf;
     return (struct hold_options){
         .window = conf_intake_window(conf),
         .deep_window = conf_deep_window(conf),
         .channel_window = conf_channel_window(conf),
-        .per_worker = conf->intake.per_worker,
+        .per_worker = per_worker_of(q),
         .idle_after = conf->intake.idle_after,
         .spills = conf->spill.enabled,
         .is_shadow = conf->mode == CONF_MODE_SHADOW,
@@ -53,7 +62,7 @@ static struct hold_queue gather_queue(struct queue *q, const struct spill_stats 
         .single_active = f->single_active,
         .auto_delete = f->auto_delete,
         .expires = f->expires,
-        .spilled = spill->left,
+        .spilled = queue_holds(q) ? without(spill->left, spill->limited) : spill->left,
         .cannot_restore = spill->cannot_restore || is_out_of_time(q),
     };
 }
@@ -142,7 +151,7 @@ void steering_gather(struct queue *q, struct steering_input *out)
     struct backend_stats backend;
     struct spill_stats spill = spill_stats(q->spill);
     queue_backend_stats(q, &backend);
-    out->options = options_of(q->options.conf);
+    out->options = options_of(q);
     out->facts = (struct hold_facts){
         .is_stopping = q->sm.state == QUEUE_STOPPING && !q->is_leaving,
         .is_removed = q->is_leaving,

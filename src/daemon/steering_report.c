@@ -1,5 +1,6 @@
 /* Puts the decisions of core/hold into words, for the log and for /status. */
 #include "daemon/queue_internal.h"
+#include "daemon/serve/listeners.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -110,7 +111,8 @@ static void advise_spilling(struct queue *q, mono_t now)
     struct steering *s = &q->steering;
     bool would_help = queue_holds(q) && !s->hold.decision.is_exact && q->backlog.in_intake > 0 &&
                       !conf->spill.enabled && conf->mode == CONF_MODE_PREDICTIVE &&
-                      pipeline_tells_kinds_apart(q->pipeline);
+                      (pipeline_tells_kinds_apart(q->pipeline) ||
+                       scheduler_reorders(q->backend->source->scheduler));
     if (!would_help || s->out_of_reach_since == 0)
         s->out_of_reach_since = would_help ? now : 0;
     bool had_advice = q->advice.deep_backlog != NULL;

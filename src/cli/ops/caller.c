@@ -107,8 +107,11 @@ static void start_listening(struct caller *c)
 static int send_call(struct caller *c, enum roll_expectation expects)
 {
     static const char no_properties[2] = {0};
-    struct roll_call call = {.caller = c->id, .round = c->roll.round, .expects = expects};
+    struct roll_call call = c->call;
     struct buf bytes = {0};
+    call.caller = c->id;
+    call.round = c->roll.round;
+    call.expects = expects;
     (void)snprintf(call.queue, sizeof call.queue, "%s", c->rabbit->conf->intake.queue);
     int r = roll_call_put(&bytes, &call);
     struct codec_content content = {{no_properties, sizeof no_properties}, {bytes.p, bytes.n}};

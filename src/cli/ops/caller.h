@@ -11,7 +11,8 @@
 
 struct caller {
     struct rabbit *rabbit;
-    struct roll roll; /* the latest round */
+    struct roll_call call; /* the owner may set its order and kind */
+    struct roll roll;      /* the latest round */
     /* Why no replica can be called, with the fix, or "". A round then only counts the daemons. */
     char problem[640];
 

@@ -87,7 +87,7 @@ static bool purge_queue(struct purge *p, const char *queue, const char *member)
 /* The first lane exists if any does. A user who may not even see it has never spilled, unless spilling is on. */
 static bool purge_spilled(struct purge *p)
 {
-    for (unsigned lane = 0; lane < SPILL_LANES; lane++) {
+    for (unsigned lane = 0; lane < SPILL_QUEUES; lane++) {
         char name[CONF_QUEUE_NAME_BYTES];
         struct queue_count count;
         uint64_t n = 0;
@@ -95,7 +95,7 @@ static bool purge_spilled(struct purge *p)
         if (!spill_count_one(&p->rabbit, name, &count))
             return lane == 0 && p->rabbit.refused_with == AMQP_ACCESS_REFUSED &&
                    !p->conf.spill.enabled;
-        if (lane == 0 && !count.exists)
+        if ((lane == 0 || lane == SPILL_FIRST_TENANT) && !count.exists)
             break;
         p->has_spill_queues = true;
         amqp_queue_purge_t purge = {.queue = lib_bytes(text_of(name))};

@@ -35,8 +35,10 @@ bool spill_count_one(struct rabbit *r, const char *queue, struct queue_count *ou
 bool spill_count(struct rabbit *r, struct spill_queues *out)
 {
     *out = (struct spill_queues){0};
-    for (unsigned lane = 0; lane < SPILL_LANES; lane++) {
+    for (unsigned lane = 0; lane < SPILL_QUEUES; lane++) {
         conf_spill_queue_name(r->conf, lane, out->names[lane]);
+        if (lane > SPILL_FIRST_TENANT && !out->lanes[SPILL_FIRST_TENANT].exists)
+            continue;
         if (!spill_count_one(r, out->names[lane], &out->lanes[lane]))
             return false;
         out->ready += out->lanes[lane].ready;
@@ -108,7 +110,7 @@ int spill_delete(struct rabbit *r)
     struct spill_queues s;
     unsigned n_deleted = 0;
     bool ok = spill_count(r, &s);
-    for (unsigned left = SPILL_LANES; ok && left > 0; left--) {
+    for (unsigned left = SPILL_QUEUES; ok && left > 0; left--) {
         unsigned lane = left - 1;
         ok = !s.lanes[lane].exists || delete_if_empty(r, s.names[lane]);
         n_deleted += ok && s.lanes[lane].exists;
@@ -126,7 +128,7 @@ static void print_status(const struct chosen_queue *q, const struct conf *c,
     bool has_header = false;
     queue_print(&named);
     printf(": %" PRIu64 " spilled jobs are ready\n", s->ready);
-    for (unsigned lane = 0; lane < SPILL_LANES; lane++) {
+    for (unsigned lane = 0; lane < SPILL_QUEUES; lane++) {
         if (!s->lanes[lane].exists)
             continue;
         if (!has_header)
@@ -145,7 +147,7 @@ static void print_status(const struct chosen_queue *q, const struct conf *c,
 static json_t *status_json(const struct conf *c, const struct spill_queues *s)
 {
     json_t *lanes = json_array();
-    for (unsigned lane = 0; lane < SPILL_LANES; lane++)
+    for (unsigned lane = 0; lane < SPILL_QUEUES; lane++)
         if (s->lanes[lane].exists)
             json_array_append_new(lanes,
                                   json_pack("{s:s, s:o, s:I, s:I}", "lane", spill_lane_name(lane),

@@ -12,8 +12,8 @@ struct queue_count {
 };
 
 struct spill_queues {
-    char names[SPILL_LANES][CONF_QUEUE_NAME_BYTES];
-    struct queue_count lanes[SPILL_LANES];
+    char names[SPILL_QUEUES][CONF_QUEUE_NAME_BYTES];
+    struct queue_count lanes[SPILL_QUEUES];
     uint64_t ready, consumers; /* of all lanes */
     bool is_work_queue;        /* it stands in as the only lane */
 };

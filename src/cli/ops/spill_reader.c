@@ -23,12 +23,12 @@ struct spill_reader {
     const char *login;
     uint16_t batch;
     bool is_work_queue;
-    struct lane lanes[SPILL_LANES];
+    struct lane lanes[SPILL_QUEUES];
     bool has_news;
     struct err why; /* its code is 0 until something has failed */
 };
 
-#define FOR_EACH_LANE(l, s) for (struct lane *l = (s)->lanes; l < (s)->lanes + SPILL_LANES; l++)
+#define FOR_EACH_LANE(l, s) for (struct lane *l = (s)->lanes; l < (s)->lanes + SPILL_QUEUES; l++)
 
 /* ---- what RabbitMQ says ---- */
 
@@ -243,7 +243,7 @@ struct spill_reader *spill_reader_new(struct rabbit *r, const struct spill_queue
         return NULL;
     *s = (struct spill_reader){
         .rabbit = r, .login = login, .batch = batch, .is_work_queue = queues->is_work_queue};
-    for (unsigned i = 0; i < SPILL_LANES; i++) {
+    for (unsigned i = 0; i < SPILL_QUEUES; i++) {
         struct lane *l = &s->lanes[i];
         *l = (struct lane){
             .reader = s, .name = queues->names[i], .n_to_come = queues->lanes[i].ready};

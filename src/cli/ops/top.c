@@ -12,6 +12,7 @@
 
 #define CLIENTS_MAX   8  /* AMQP workers that are listed */
 #define QUEUES_MAX    12 /* the longest ones are listed */
+#define FAIRNESS_ROWS 5  /* of tenants, and of limited kinds */
 #define CONSUMERS_MAX 4  /* of each one */
 
 /* No line is wider than WIDTH. Most lines begin with a label. */
@@ -276,6 +277,44 @@ static bool draw_advice(struct top *t)
     return room;
 }
 
+static bool draw_limits(struct top *t)
+{
+    size_t i;
+    const json_t *one;
+    bool room = true;
+    json_array_foreach(at(t->now.status, "fairness.limits"), i, one)
+    {
+        if (i == FAIRNESS_ROWS || !room)
+            break;
+        printf("%-*s", LABEL_WIDTH, value(one, "limit") > 0 ? "limited" : "paused");
+        print_column(one, "kind", KEY_WIDTH);
+        printf("%.0f of %.0f running, %.0f held", value(one, "running"), value(one, "limit"),
+               value(one, "waiting"));
+        room = screen_line(&t->screen);
+    }
+    return room;
+}
+
+static bool draw_tenants(struct top *t)
+{
+    size_t i;
+    const json_t *one;
+    bool room = true;
+    json_array_foreach(at(t->now.status, "fairness.top_tenants"), i, one)
+    {
+        char work[32];
+        if (i == FAIRNESS_ROWS || !room)
+            break;
+        cli_format_ms(value(one, "waiting_work_ms"), work);
+        printf("%-*s", LABEL_WIDTH, "tenant");
+        print_column(one, "name", KEY_WIDTH);
+        printf("%.0f running, %.0f held, %s of work", value(one, "running"), value(one, "waiting"),
+               work);
+        room = screen_line(&t->screen);
+    }
+    return room;
+}
+
 /* With the harbinger backend what waits, else what went where: RabbitMQ knows the rest. */
 static void draw_level(struct top *t, size_t level)
 {
@@ -452,8 +491,8 @@ static bool draw(struct top *t)
     if (t->now.status == NULL) {
         for (const char *rest = t->trouble.msg; *rest != '\0'; screen_line(&t->screen))
             rest = cli_print_words(rest, WIDTH);
-    } else if (draw_queues(t) && draw_head(t) && draw_advice(t) && draw_levels(t) &&
-               draw_workers(t)) {
+    } else if (draw_queues(t) && draw_head(t) && draw_advice(t) && draw_limits(t) &&
+               draw_tenants(t) && draw_levels(t) && draw_workers(t)) {
         draw_keys(t);
     }
     return screen_end(&t->screen);

@@ -6,7 +6,7 @@
 #define ANSWER_MAGIC "HBRA"
 
 enum { MAGIC_BYTES = 4, VERSION = 1 };
-enum { BYPASSED = 1, PASSING = 2, UNORDERED = 4, BLIND = 8 };
+enum { BYPASSED = 1, PASSING = 2, UNORDERED = 4, BLIND = 8, OBEYED = 16 };
 
 /* ---- writing ---- */
 
@@ -31,6 +31,10 @@ int roll_call_put(struct buf *out, const struct roll_call *c)
     put_head(&w, CALL_MAGIC, c->caller, c->round);
     put_uint(&w, c->expects, 1);
     put_string(&w, c->queue, 1);
+    if (c->order != ROLL_ONLY_ASKS) {
+        put_uint(&w, c->order, 1);
+        put_string(&w, c->kind, 1);
+    }
     return w.failed;
 }
 
@@ -40,7 +44,8 @@ int roll_answer_put(struct buf *out, const struct roll_answer *a)
     put_head(&w, ANSWER_MAGIC, a->sender, a->round);
     put_uint(&w,
              (a->is_bypassed ? BYPASSED : 0U) | (a->is_passing ? PASSING : 0U) |
-                 (a->is_unordered ? UNORDERED : 0U) | (a->is_blind ? BLIND : 0U),
+                 (a->is_unordered ? UNORDERED : 0U) | (a->is_blind ? BLIND : 0U) |
+                 (a->has_obeyed ? OBEYED : 0U),
              1);
     put_uint(&w, a->n_peers, 4);
     put_uint(&w, a->n_waiting, 4);
@@ -50,6 +55,8 @@ int roll_answer_put(struct buf *out, const struct roll_answer *a)
     put_string(&w, a->state, 1);
     put_string(&w, a->obstacle, 1);
     put_string(&w, a->reason, 2);
+    if (a->has_obeyed)
+        put_uint(&w, a->n_of_kind, 4);
     return w.failed;
 }
 
@@ -86,7 +93,13 @@ bool roll_call_read(struct text bytes, struct roll_call *out)
     uint64_t expects = get_uint(&r, 1);
     if (expects <= ROLL_EXPECTS_NO_BYPASS)
         out->expects = (enum roll_expectation)expects;
-    return get_string(&r, 1, out->queue, sizeof out->queue);
+    if (!get_string(&r, 1, out->queue, sizeof out->queue))
+        return false;
+    uint64_t order = get_uint(&r, 1);
+    if ((order == ROLL_PAUSES || order == ROLL_RESUMES) &&
+        get_string(&r, 1, out->kind, sizeof out->kind) && out->kind[0] != '\0')
+        out->order = (enum roll_order)order;
+    return true;
 }
 
 bool roll_answer_read(struct text bytes, struct roll_answer *out)
@@ -100,14 +113,17 @@ bool roll_answer_read(struct text bytes, struct roll_answer *out)
     out->is_passing = flags & PASSING;
     out->is_unordered = flags & UNORDERED;
     out->is_blind = flags & BLIND;
+    out->has_obeyed = flags & OBEYED;
     out->n_peers = (uint32_t)get_uint(&r, 4);
     out->n_waiting = (uint32_t)get_uint(&r, 4);
     out->n_running = (uint32_t)get_uint(&r, 4);
-    return get_string(&r, 1, out->instance, sizeof out->instance) &&
-           get_string(&r, 1, out->reports_queue, sizeof out->reports_queue) &&
-           get_string(&r, 1, out->state, sizeof out->state) &&
-           get_string(&r, 1, out->obstacle, sizeof out->obstacle) &&
-           get_string(&r, 2, out->reason, sizeof out->reason);
+    bool is_whole = get_string(&r, 1, out->instance, sizeof out->instance) &&
+                    get_string(&r, 1, out->reports_queue, sizeof out->reports_queue) &&
+                    get_string(&r, 1, out->state, sizeof out->state) &&
+                    get_string(&r, 1, out->obstacle, sizeof out->obstacle) &&
+                    get_string(&r, 2, out->reason, sizeof out->reason);
+    out->n_of_kind = out->has_obeyed ? (uint32_t)get_uint(&r, 4) : 0;
+    return is_whole;
 }
 
 /* ---- counting ---- */

@@ -3,9 +3,9 @@
  * a routing key of its own, so a release that does not know it never gets it, and no replica takes the caller for a peer.
  * Numbers and texts are written as in bulletin.h.
  *
- *   call     "HBRC"  u8 version  u64 caller  u32 round  u8 expectation  text8 queue
- *   answer   "HBRA"  u8 version  u64 sender  u32 round  u8 flags (1 bypassed, 2 passing, 4 unordered, 8 blind)
- *            u32 peers, waiting, running  text8 instance, reports queue, state, obstacle  text16 reason
+ *   call     "HBRC"  u8 version  u64 caller  u32 round  u8 expectation  text8 queue  [u8 order  text8 kind]
+ *   answer   "HBRA"  u8 version  u64 sender  u32 round  u8 flags (1 bypassed, 2 passing, 4 unordered, 8 blind, 16 obeyed)
+ *            u32 peers, waiting, running  text8 instance, reports queue, state, obstacle  text16 reason  [u32 jobs of the kind]
  *
  * A reader skips unknown flags, and bytes after the fields that it knows.
  *
@@ -24,16 +24,21 @@
 
 #define ROLL_CALL_KEY "roll-call" /* an answer's routing key is the caller's id */
 
-enum { ROLL_CALL_MAX_BYTES = 4096, ROLL_NAME_BYTES = 256 };
+enum { ROLL_CALL_MAX_BYTES = 4096, ROLL_NAME_BYTES = 256, ROLL_KIND_BYTES = 129 };
 
 /* A replica that believes otherwise reads the marker again. It never takes the caller's word for it. */
 enum roll_expectation { ROLL_EXPECTS_NOTHING, ROLL_EXPECTS_BYPASS, ROLL_EXPECTS_NO_BYPASS };
+
+/* What a replica is to do with a kind of job. */
+enum roll_order { ROLL_ONLY_ASKS, ROLL_PAUSES, ROLL_RESUMES };
 
 struct roll_call {
     uint64_t caller; /* random; never 0 */
     uint32_t round;
     enum roll_expectation expects;
     char queue[ROLL_NAME_BYTES];
+    enum roll_order order;
+    char kind[ROLL_KIND_BYTES];
 };
 
 /* A reader cuts the texts that are too long. */
@@ -46,6 +51,8 @@ struct roll_answer {
     bool is_blind;     /* RabbitMQ does not let it read the marker */
     uint32_t n_peers;  /* the other replicas that serve the queue, as far as it knows */
     uint32_t n_waiting, n_running;
+    bool has_obeyed;    /* the call's order */
+    uint32_t n_of_kind; /* the running jobs of the call's kind, if that is limited */
     char instance[64];
     char reports_queue[ROLL_NAME_BYTES]; /* "" while it does not consume one */
     char state[16], obstacle[16], reason[768];

@@ -176,11 +176,11 @@ static json_t *detail_json(const struct member *m, const struct stats *s)
     bool is_embedded = s->backend.broker.present;
     if (is_embedded)
         listeners_proxy_clients(s->proxy_clients, MAX_CLIENTS, add_worker, &workers);
-    return json_pack("{s:s, s:o?, s:I, s:o, s:o}", "policy", s->policy.name, "in_flight",
-                     is_embedded ? json_integer((json_int_t)s->backend.broker.totals.in_flight)
-                                 : NULL,
-                     "grpc_connections", (json_int_t)s->listeners.grpc.connections, "workers",
-                     workers.list, "parked", parked_json(m, s));
+    return json_pack(
+        "{s:s, s:o?, s:I, s:o, s:o, s:o, s:o}", "policy", s->policy.name, "in_flight",
+        is_embedded ? json_integer((json_int_t)s->backend.broker.totals.in_flight) : NULL,
+        "grpc_connections", (json_int_t)s->listeners.grpc.connections, "workers", workers.list,
+        "parked", parked_json(m, s), "tenants", stats_tenants(s), "limits", stats_limits(s));
 }
 
 /* ---- all queues ---- */

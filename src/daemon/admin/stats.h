@@ -93,6 +93,11 @@ struct stats {
         bool has_ended;
         size_t n_findings, n_unseen;
     } check;
+    struct {
+        bool is_suspended;
+        uint32_t n_tenants, n_paused;
+        uint64_t n_gated;
+    } fairness;
     struct spill_stats spill;
     uint64_t backlog; /* waiting jobs: held, in the intake and spilled */
     struct backend_stats backend;

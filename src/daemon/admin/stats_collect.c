@@ -124,12 +124,26 @@ static const char *stranded(const struct stats *s)
                                      : NULL;
 }
 
+static void collect_fairness(const struct queue *q, struct stats *s)
+{
+    const struct hb_broker *broker = s->backend.broker.broker;
+    struct kind_usage usage;
+    if (broker == NULL)
+        return;
+    s->fairness.is_suspended = q->fairness.is_suspended;
+    s->fairness.n_tenants = broker_tenants(broker)->n;
+    for (size_t i = 0; broker_limit_at(broker, i, &usage); i++) {
+        s->fairness.n_paused += usage.limit.most == 0;
+        s->fairness.n_gated += usage.n_gated;
+    }
+}
+
 static void collect_advice(const struct queue *q, struct stats *s)
 {
     const struct advice *a = &q->advice;
     const char *const texts[STATS_MAX_ADVICE] = {
-        a->no_reports,     q->survey.problem,   q->limited,      a->one_key,
-        a->large_prefetch, s->sharing.conflict, a->deep_backlog, stranded(s)};
+        q->fairness.advice, a->no_reports,       q->survey.problem, q->limited, a->one_key,
+        a->large_prefetch,  s->sharing.conflict, a->deep_backlog,   stranded(s)};
     for (size_t i = 0; i < ARRAY_SIZE(texts); i++)
         if (texts[i] != NULL && texts[i][0] != '\0')
             s->advice[s->n_advice++] = texts[i];
@@ -163,6 +177,7 @@ static void collect_member(const struct member *m, struct stats *s)
     s->replicas = replicas_stats(v->replicas);
     s->sharing = replica_queue_stats(q->replicas);
     collect_queue(q, s);
+    collect_fairness(q, s);
     collect_advice(q, s);
     s->has_queue = true;
     s->conf = m->conf;

@@ -18,6 +18,8 @@ json_t *stats_proxy_clients(const struct stats *s);
 json_t *stats_verdict(const struct stats *s);
 json_t *stats_warnings(const struct stats *s);
 json_t *stats_queues(const struct stats *s);
+json_t *stats_tenants(const struct stats *s);
+json_t *stats_limits(const struct stats *s);
 json_t *stats_budget(const struct stats *s);
 
 /* A queue's state and obstacle, for the lists of queues. */

@@ -284,6 +284,7 @@ static void stats(const struct backend *backend, struct backend_stats *out)
     out->order = order_name(hb_broker_options(broker)->order);
     parking_stats(b->parking, &out->parking);
     out->broker.present = true;
+    out->broker.broker = broker;
     out->broker.expired = b->n_expired;
     out->broker.deliveries = b->n_deliveries;
     out->broker.has_budget = hb_broker_budget(broker, now, &out->broker.budget);

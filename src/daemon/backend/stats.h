@@ -41,8 +41,9 @@ struct broker_stats {
     bool has_budget;
     struct hb_budget budget;
     struct broker_reserve reserve;
-    uint64_t expired;  /* discarded because their own expiration passed */
-    size_t deliveries; /* its jobs that came from RabbitMQ */
+    const struct hb_broker *broker; /* for its tenants and limits */
+    uint64_t expired;               /* discarded because their own expiration passed */
+    size_t deliveries;              /* its jobs that came from RabbitMQ */
 };
 
 struct backend_stats {

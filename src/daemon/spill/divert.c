@@ -14,15 +14,22 @@ static const struct store_lane *stored(const struct lane *lane)
     return &lane->spill->store.lanes[lane->index];
 }
 
+uint64_t lane_length(const struct lane *lane)
+{
+    int64_t all = stored(lane)->ready;
+    if (lane->reader != NULL)
+        all += (int64_t)(intake_stats(lane->reader)->unacked - intake_stats(lane->reader)->in_hand);
+    if (lane->writer != NULL)
+        all += (int64_t)copier_pending(lane->writer);
+    return all > 0 ? (uint64_t)all : 0;
+}
+
 bool lane_has_backlog(const struct lane *lane)
 {
     int64_t ready = stored(lane)->ready;
     if (lane->reader == NULL)
         return ready > 0;
-    const struct intake_stats *held = intake_stats(lane->reader);
-    int64_t all = ready + (int64_t)(held->unacked - held->in_hand) +
-                  (lane->writer != NULL ? (int64_t)copier_pending(lane->writer) : 0);
-    return all > (int64_t)lane->spill->o.conf->spill.window ||
+    return lane_length(lane) > lane->spill->o.conf->spill.window ||
            (ready > 0 && intake_is_full(lane->reader));
 }
 
@@ -91,6 +98,8 @@ static bool look(const struct spill *s, struct spill_view *view)
 {
     bool by_bytes = intake_is_crowded_by_bytes(s->intake);
     bool any = view->is_crowded = by_bytes || intake_is_crowded(s->intake);
+    for (unsigned k = SPILL_LANES; k < SPILL_QUEUES; k++)
+        any = any || lane_has_backlog(&s->lanes[k]);
     for (unsigned k = 0; k < SPILL_LANES; k++) {
         view->lanes[k] =
             (struct spill_lane){.has_backlog = lane_has_backlog(&s->lanes[k]),
@@ -125,7 +134,7 @@ static enum intake_turn send_to(struct lane *lane, struct delivery *d, const str
         return INTAKE_SUBMIT;
     if (s->n_unconfirmed >= s->o.conf->spill.unconfirmed) {
         bool any_stuck = false;
-        for (unsigned k = 0; k < SPILL_LANES; k++)
+        for (unsigned k = 0; k < SPILL_QUEUES; k++)
             any_stuck = any_stuck || is_stuck(&s->lanes[k]);
         s->must_pump = true;
         return any_stuck ? INTAKE_SUBMIT : INTAKE_WAIT;
@@ -145,7 +154,7 @@ static mono_t oldest_spilled(const struct spill *s, mono_t now)
     mono_t oldest = 0;
     if (!s->store.has_counted && s->o.conf->spill.enabled && is_patient)
         return MONO_NEVER;
-    for (unsigned k = 0; s->o.backlog->spilled > 0 && k < SPILL_LANES; k++) {
+    for (unsigned k = 0; s->o.backlog->spilled > 0 && k < SPILL_QUEUES; k++) {
         const struct lane *lane = &s->lanes[k];
         if (lane->oldest_at == 0 && stored(lane)->ready > 0 && is_patient)
             return MONO_NEVER;
@@ -188,10 +197,16 @@ enum intake_turn spill_divert(struct spill *s, struct delivery *d, const struct 
         return INTAKE_SUBMIT;
     struct decision decision;
     struct spill_job judged = judge(s, d, job, SPILL_NOWHERE, now, &decision);
-    unsigned to = spill_choose(&view, &judged);
+    struct crowd_job crowd = crowding_judge(s, job, &decision, SPILL_NOWHERE);
+    unsigned to = crowding_choose(s, &crowd);
     if (to == SPILL_NOWHERE)
+        return INTAKE_SUBMIT;
+    /* A flood leaves the last quarter of the window to the other tenants. */
+    view.is_crowded = view.is_crowded || (is_filling && crowd.tenant != 0);
+    if (to == SPILL_BY_SIZE && (to = spill_choose(&view, &judged)) == SPILL_NOWHERE)
         return keep(d, is_filling, spill_lane_of(judged.estimate_ms));
     bool is_new = d->queued_at == 0;
+    crowding_claim(s, to, &crowd);
     enum intake_turn turn = send_to(&s->lanes[to], d, &judged);
     if (turn == INTAKE_DIVERTED && is_new)
         pipeline_note_arrival(s->o.pipeline, &decision);
@@ -210,7 +225,7 @@ void spill_clear_overflow(struct spill *s)
     if (intake_is_crowded(s->intake))
         intake_allow_transit(s->intake, transit(s));
     bool any_accepts = false;
-    for (unsigned k = 0; k < SPILL_LANES; k++)
+    for (unsigned k = 0; k < SPILL_QUEUES; k++)
         any_accepts = any_accepts || accepts(&s->lanes[k]);
     if (any_accepts && intake_tally(s->intake, OVERFLOW) > 0)
         intake_divert_again(s->intake, has_overflowed);
@@ -220,14 +235,18 @@ void spill_clear_overflow(struct spill *s)
 static unsigned next_lane(struct lane *lane, const struct delivery *d, const struct job *job,
                           mono_t now, struct spill_job *judged)
 {
-    const struct spill *s = lane->spill;
+    struct spill *s = lane->spill;
     struct spill_view view;
     if (!is_open(s) || !lane_has_backlog(lane) || !can_leave(s, d, job))
         return SPILL_NOWHERE;
     (void)look(s, &view);
     struct decision decision;
     *judged = judge(s, d, job, lane->index, now, &decision);
-    unsigned to = spill_choose(&view, judged);
+    struct crowd_job crowd = crowding_judge(s, job, &decision, lane->index);
+    unsigned to = crowding_choose(s, &crowd);
+    if (to == SPILL_BY_SIZE)
+        to = spill_choose(&view, judged);
+    crowding_claim(s, to != SPILL_NOWHERE ? to : lane->index, &crowd);
     if (to == SPILL_NOWHERE)
         note_estimate(lane, judged->estimate_ms);
     return to != SPILL_NOWHERE && accepts(&s->lanes[to]) ? to : SPILL_NOWHERE;

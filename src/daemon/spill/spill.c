@@ -16,9 +16,9 @@
 
 enum { LANE_BYTES_DIVISOR = 8, LEAST_LANE_BYTES = 4096 };
 
-#define FOR_EACH_READER(lane, s)                                                            \
-    for (__typeof__ (&(s)->lanes[0])(lane) = (s)->lanes; (lane) < (s)->lanes + SPILL_LANES; \
-         (lane)++)                                                                          \
+#define FOR_EACH_READER(lane, s)                                                             \
+    for (__typeof__ (&(s)->lanes[0])(lane) = (s)->lanes; (lane) < (s)->lanes + SPILL_QUEUES; \
+         (lane)++)                                                                           \
         if ((lane)->reader != NULL)
 
 static uint64_t ready_in(const struct spill *s, unsigned lane)
@@ -35,7 +35,7 @@ void spill_count(struct spill *s)
         s->store.lanes[lane->index].ready -= (int64_t)(taken - lane->received);
         lane->received = taken;
     }
-    for (unsigned k = 0; k < SPILL_LANES; k++)
+    for (unsigned k = 0; k < SPILL_QUEUES; k++)
         ready += ready_in(s, k);
     s->o.backlog->spilled = s->purged_at == 0 ? ready : 0;
 }
@@ -75,7 +75,7 @@ static void end_purge(struct spill *s, mono_t now)
     if (s->purged_at == 0 || s->n_unconfirmed > 0 || store_is_purging(&s->store) ||
         s->counted_at <= s->purged_at)
         return;
-    for (unsigned k = 0; k < SPILL_LANES; k++)
+    for (unsigned k = 0; k < SPILL_QUEUES; k++)
         if (ready_in(s, k) > 0 && s->lanes[k].oldest_at <= s->purged_at)
             return;
     if (now - s->purged_at > MONO_S / 10)
@@ -233,11 +233,11 @@ static void on_counted(void *ctx)
 {
     struct spill *s = ctx;
     s->counted_at = clock_now();
-    for (struct lane *lane = s->lanes; lane < s->lanes + SPILL_LANES; lane++) {
+    for (struct lane *lane = s->lanes; lane < s->lanes + SPILL_QUEUES; lane++) {
         lane->has_other_reader = s->store.lanes[lane->index].consumers > lane->own_readers;
         lane->own_readers = 0;
     }
-    for (unsigned k = 0; k < SPILL_LANES && !s->draining; k++)
+    for (unsigned k = 0; k < SPILL_QUEUES && !s->draining; k++)
         if (ready_in(s, k) > 0)
             (void)open_reader(&s->lanes[k]); /* the next count tries again */
     spill_count(s);
@@ -255,7 +255,7 @@ static const char *find_obstacle(const struct spill *s)
         return "";
     if (forbidden != NULL)
         return forbidden;
-    for (unsigned k = 0; k < SPILL_LANES; k++)
+    for (unsigned k = 0; k < SPILL_QUEUES; k++)
         if (s->lanes[k].writer != NULL && copier_obstacle(s->lanes[k].writer)[0] != '\0')
             return copier_obstacle(s->lanes[k].writer);
     return s->store.problem;
@@ -285,14 +285,18 @@ void spill_tick(struct spill *s, uint64_t window_bytes, mono_t now)
     FOR_EACH_READER (lane, s) {
         intake_set_window_bytes(lane->reader, lane_bytes(s));
         intake_look(lane->reader);
-        if (lane->index != SPILL_LATE && lane_has_backlog(lane))
+        if ((lane->index < SPILL_LATE ||
+             (lane->index < SPILL_FIRST_LIMITED && spill_has_crowds(s))) &&
+            lane_has_backlog(lane))
             intake_divert_again(lane->reader, lane_would_move);
         if (lane->writer != NULL && !intake_is_crowded(s->intake))
             copier_forget_refusal(lane->writer);
     }
     bool is_busy =
         s->o.backlog->spilled + spill_unacked(s) > 0 || s->purged_at != 0 || !s->store.has_counted;
-    if (is_busy || now - s->counted_at >= IDLE_COUNT_EVERY)
+    bool needs_lanes = !s->store.has_crowds && spill_has_crowds(s);
+    s->store.has_crowds = spill_has_crowds(s);
+    if (is_busy || needs_lanes || now - s->counted_at >= IDLE_COUNT_EVERY)
         store_look(&s->store);
     spill_clear_overflow(s);
     update_obstacle(s);
@@ -312,7 +316,7 @@ size_t spill_unacked(const struct spill *s)
 
 void spill_add_work(const struct spill *s, struct backlog *backlog)
 {
-    for (unsigned k = 0; s != NULL && k < SPILL_LANES; k++) {
+    for (unsigned k = 0; s != NULL && k < SPILL_FIRST_LIMITED; k++) {
         double each_ms = s->lanes[k].mean_ms > 0 ? s->lanes[k].mean_ms : spill_lane_typical_ms(k);
         if (each_ms < 0 || k == SPILL_UNKNOWN)
             backlog->n_unsized += ready_in(s, k);
@@ -326,6 +330,7 @@ struct spill_stats spill_stats(const struct spill *s)
     struct spill_stats out = {.obstacle = ""};
     if (s == NULL || (!s->o.conf->spill.enabled && (s->store.is_absent || !s->store.has_counted)))
         return out;
+    bool has_limits = s->o.scheduler != NULL && scheduler_has_limits(s->o.scheduler);
     out.present = true;
     out.ready = s->o.backlog->spilled;
     out.jobs = out.ready + spill_unacked(s);
@@ -344,6 +349,8 @@ struct spill_stats spill_stats(const struct spill *s)
         if (s->store.lanes[lane->index].exists && !view.is_lost && !is_anothers &&
             s->purged_at == 0)
             out.left += ready_in(s, lane->index);
+        if (lane->index >= SPILL_FIRST_LIMITED && has_limits)
+            out.limited += ready_in(s, lane->index) + stats->waiting + view.copying;
         out.cannot_restore = out.cannot_restore || view.obstacle[0] != '\0';
     }
     out.left += out.moving + out.unconfirmed + (awaits_count(s) ? 1 : 0);
@@ -385,7 +392,7 @@ int spill_new(const struct spill_options *o, struct intake *intake, struct spill
     s->o = *o;
     s->intake = intake;
     s->window_bytes = o->intake.window_bytes;
-    for (unsigned k = 0; k < SPILL_LANES; k++)
+    for (unsigned k = 0; k < SPILL_QUEUES; k++)
         s->lanes[k] = (struct lane){.spill = s, .index = k};
     s->store = (struct store){.conf = o->conf,
                               .facts = o->facts,
@@ -400,6 +407,7 @@ int spill_new(const struct spill_options *o, struct intake *intake, struct spill
         spill_free(s);
         return ERR_NOMEM;
     }
+    s->store.has_crowds = spill_has_crowds(s);
     store_look(&s->store);
     *out = s;
     return 0;
@@ -409,7 +417,7 @@ void spill_free(struct spill *s)
 {
     if (s == NULL)
         return;
-    for (unsigned k = 0; k < SPILL_LANES; k++)
+    for (unsigned k = 0; k < SPILL_QUEUES; k++)
         copier_free(s->lanes[k].writer, delivery_forget);
     FOR_EACH_READER (lane, s)
         intake_free(lane->reader);

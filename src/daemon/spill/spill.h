@@ -4,7 +4,7 @@
  *   intake ──► backend ◄── an intake for each lane ◄── spill queues
  *      └──────────── a copier for each lane ──────────────▲
  *
- * core/spill/lanes.h decides which job goes where. A job is acked only after RabbitMQ has confirmed its copy. Whenever
+ * core/spill decides which job goes where. A job is acked only after RabbitMQ has confirmed its copy. Whenever
  * a copy cannot be published, the job stays in the window, as it would without spilling. Spill queues that exist are
  * drained whether or not spilling is on. Workers at RabbitMQ cannot see them, so when no daemon holds the queue, their jobs
  * are *restored*: copied back into the intake.
@@ -14,7 +14,7 @@
 
 #include "base/log.h"
 #include "config/conf.h"
-#include "core/pipeline/pipeline.h"
+#include "core/pipeline/scheduler.h"
 #include "daemon/intake/intake.h"
 
 struct spill;
@@ -25,6 +25,7 @@ struct spill_options {
     const struct log_sink *log;
     struct link *consume;
     struct pipeline *pipeline;
+    struct scheduler *scheduler;     /* NULL with the rabbitmq backend */
     const struct queue_facts *facts; /* of the intake; always current */
     struct backlog *backlog;         /* its field `spilled` is kept current */
     bool has_no_queues; /* none are left from an earlier run, so RabbitMQ need not be asked */
@@ -46,6 +47,7 @@ struct spill_stats {
     /* Its jobs within reach that the backend does not have. While they are restored, that is at least 1 until RabbitMQ has
      * been asked. */
     uint64_t left;
+    uint64_t limited;    /* those of them that wait for their kind's limit */
     bool cannot_restore; /* the intake does not take their copies */
 };
 
@@ -78,7 +80,7 @@ void spill_drain(struct spill *s);
 bool spill_is_idle(const struct spill *s);
 size_t spill_unacked(const struct spill *s);
 
-/* Adds the spilled jobs to the backlog's n_unsized and sized_work_ms. */
+/* Adds the spilled jobs to the backlog's n_unsized and sized_work_ms, except those of limited kinds. */
 void spill_add_work(const struct spill *s, struct backlog *backlog);
 struct spill_stats spill_stats(const struct spill *s);
 

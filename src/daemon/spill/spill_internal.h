@@ -2,6 +2,7 @@
 #ifndef HARBINGER_DAEMON_SPILL_SPILL_INTERNAL_H
 #define HARBINGER_DAEMON_SPILL_SPILL_INTERNAL_H
 
+#include "core/spill/crowds.h"
 #include "daemon/intake/spilling.h"
 #include "daemon/spill/spill.h"
 #include "daemon/spill/store.h"
@@ -15,6 +16,7 @@ struct lane {
     mono_t oldest_at;      /* the arrival of the first job that came back in this mode; else 0 */
     uint32_t own_readers;  /* the most consumers that `reader` has had since the previous count */
     bool has_other_reader;
+    uint64_t owner;    /* as in struct crowd_lane */
     double mean_ms;    /* of the estimates of its recent jobs; 0 if none has passed */
     uint64_t received; /* the reader's count, as far as it is subtracted from `ready` */
 };
@@ -23,7 +25,7 @@ struct spill {
     struct spill_options o;
     struct intake *intake;
     struct store store;
-    struct lane lanes[SPILL_LANES];
+    struct lane lanes[SPILL_QUEUES];
     struct event *pump; /* offers the jobs that had to wait */
     bool must_pump, draining;
     uint64_t window_bytes;
@@ -54,6 +56,16 @@ bool spill_open_lane(struct lane *lane);
 void spill_count(struct spill *s);
 void spill_pump_soon(struct spill *s);
 
+/* crowding.c */
+
+/* Whether there is fair share or a limit, so that the lanes of core/spill/crowds.h are needed. */
+bool spill_has_crowds(const struct spill *s);
+struct crowd_job crowding_judge(const struct spill *s, const struct job *job,
+                                const struct decision *decision, unsigned from);
+unsigned crowding_choose(const struct spill *s, const struct crowd_job *job);
+/* Call it before the job goes to the lane, and for a job that comes from it. */
+void crowding_claim(struct spill *s, unsigned lane, const struct crowd_job *job);
+
 /* divert.c */
 
 /* The callbacks of a lane's reader, whose context is the lane. */
@@ -61,6 +73,8 @@ enum intake_turn lane_divert(void *ctx, struct delivery *d, const struct job *jo
 bool lane_would_move(void *ctx, struct delivery *d, const struct job *job, mono_t now);
 /* Spills the jobs that have filled the window while spilling was paused. */
 void spill_clear_overflow(struct spill *s);
+/* The lane's jobs that have not started. */
+uint64_t lane_length(const struct lane *lane);
 bool lane_has_backlog(const struct lane *lane);
 /* Why the queue's mode or rules forbid spilling, or NULL. */
 const char *spill_forbidden(const struct spill *s);

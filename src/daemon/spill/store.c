@@ -39,9 +39,14 @@ static void on_purged(void *ctx, const amqp_method_t *reply)
     go_on(s, s->asking + 1);
 }
 
+static bool is_needed(const struct store *s, unsigned lane)
+{
+    return s->conf->spill.enabled && (lane < SPILL_FIRST_TENANT || s->has_crowds);
+}
+
 static bool may_declare(const struct store *s)
 {
-    return s->conf->spill.enabled && s->conf->amqp.topology == CONF_TOPOLOGY_DECLARE;
+    return is_needed(s, s->asking) && s->conf->amqp.topology == CONF_TOPOLOGY_DECLARE;
 }
 
 static void note_missing(struct store *s, struct store_lane *lane, const struct loss *why)
@@ -51,10 +56,12 @@ static void note_missing(struct store *s, struct store_lane *lane, const struct 
     lane->exists = lane->differs = false;
     lane->ready = is_away ? lane->ready : 0;
     lane->not_before = was_deleted ? 0 : clock_now() + (is_away ? AWAY_FOR : REFUSED_FOR);
-    if (!s->conf->spill.enabled && !is_away)
+    if (!is_needed(s, s->asking) && !is_away) {
         s->is_absent = s->asking == 0;
-    else if (s->problem[0] == '\0' || is_away)
+        s->lacks_crowd_lanes = s->asking == SPILL_FIRST_TENANT;
+    } else if (s->problem[0] == '\0' || is_away) {
         (void)snprintf(s->problem, sizeof s->problem, "RabbitMQ answers: %.300s", why->text);
+    }
 }
 
 static void on_closed(void *ctx, const struct loss *why)
@@ -63,10 +70,10 @@ static void on_closed(void *ctx, const struct loss *why)
     channel_free(s->channel);
     s->channel = NULL;
     if (why->kind != LOSS_CHANNEL || !s->is_waiting) {
-        for (unsigned k = 0; k < SPILL_LANES; k++)
+        for (unsigned k = 0; k < SPILL_QUEUES; k++)
             s->lanes[k].must_purge = false;
         s->is_waiting = false;
-        s->asking = SPILL_LANES;
+        s->asking = SPILL_QUEUES;
         event_del(s->next);
         return;
     }
@@ -120,11 +127,12 @@ static int ask(struct store *s, const struct store_lane *lane)
 static void end_round(struct store *s)
 {
     bool all_exist = true;
-    for (unsigned k = 0; k < SPILL_LANES; k++)
-        all_exist = all_exist && s->lanes[k].exists;
+    for (unsigned k = 0; k < SPILL_QUEUES; k++)
+        all_exist =
+            all_exist && (s->lanes[k].exists || (k >= SPILL_FIRST_TENANT && !is_needed(s, k)));
     if (all_exist || s->is_absent)
         s->problem[0] = '\0';
-    s->asking = SPILL_LANES;
+    s->asking = SPILL_QUEUES;
     s->has_counted = true;
     s->on_counted(s->ctx);
     if (store_is_purging(s))
@@ -135,18 +143,18 @@ static void on_next(evutil_socket_t fd, short what, void *ctx)
 {
     struct store *s = ctx;
     mono_t now = clock_now();
-    while (s->asking < SPILL_LANES && now < s->lanes[s->asking].not_before)
+    while (s->asking < SPILL_QUEUES && now < s->lanes[s->asking].not_before)
         s->asking++;
-    if (s->asking >= SPILL_LANES || s->is_absent) {
+    if (s->asking >= (s->lacks_crowd_lanes ? SPILL_FIRST_TENANT : SPILL_QUEUES) || s->is_absent) {
         end_round(s);
         return;
     }
     s->is_waiting = ask(s, &s->lanes[s->asking]) == 0;
     if (s->is_waiting)
         return;
-    for (unsigned k = 0; k < SPILL_LANES; k++)
+    for (unsigned k = 0; k < SPILL_QUEUES; k++)
         s->lanes[k].must_purge = false;
-    s->asking = SPILL_LANES;
+    s->asking = SPILL_QUEUES;
 }
 
 void store_look(struct store *s)
@@ -155,13 +163,17 @@ void store_look(struct store *s)
         s->is_absent = false;
         s->lanes[0].not_before = 0;
     }
-    if (s->asking == SPILL_LANES && !s->is_absent && !event_pending(s->next, EV_TIMEOUT, NULL))
+    if (s->lacks_crowd_lanes && is_needed(s, SPILL_FIRST_TENANT)) {
+        s->lacks_crowd_lanes = false;
+        s->lanes[SPILL_FIRST_TENANT].not_before = 0;
+    }
+    if (s->asking == SPILL_QUEUES && !s->is_absent && !event_pending(s->next, EV_TIMEOUT, NULL))
         go_on(s, 0);
 }
 
 void store_purge(struct store *s)
 {
-    for (unsigned k = 0; k < SPILL_LANES; k++)
+    for (unsigned k = 0; k < SPILL_QUEUES; k++)
         s->lanes[k].must_purge = s->lanes[k].exists;
     store_look(s);
 }
@@ -169,16 +181,16 @@ void store_purge(struct store *s)
 bool store_is_purging(const struct store *s)
 {
     bool any = false;
-    for (unsigned k = 0; k < SPILL_LANES; k++)
+    for (unsigned k = 0; k < SPILL_QUEUES; k++)
         any = any || s->lanes[k].must_purge;
     return any;
 }
 
 int store_init(struct store *s)
 {
-    for (unsigned k = 0; k < SPILL_LANES; k++)
+    for (unsigned k = 0; k < SPILL_QUEUES; k++)
         conf_spill_queue_name(s->conf, k, s->lanes[k].name);
-    s->asking = SPILL_LANES;
+    s->asking = SPILL_QUEUES;
     s->next = event_new(link_base(s->link), -1, 0, on_next, s);
     return s->next != NULL ? 0 : ERR_NOMEM;
 }

@@ -31,14 +31,17 @@ struct store {
     void (*on_counted)(void *ctx);   /* a round of requests has ended */
     void *ctx;
 
-    struct store_lane lanes[SPILL_LANES];
+    struct store_lane lanes[SPILL_QUEUES];
     bool has_counted;
-    bool is_absent;    /* spilling is off, and no earlier run has left spill queues */
-    char problem[400]; /* why a spill queue is missing, or "" */
+    bool
+        has_crowds; /* the lanes from SPILL_FIRST_TENANT on are needed; the owner keeps it current */
+    bool lacks_crowd_lanes; /* they are not needed, and the first of them is missing */
+    bool is_absent;         /* spilling is off, and no earlier run has left spill queues */
+    char problem[400];      /* why a spill queue is missing, or "" */
 
     struct channel *channel;
     struct event *next;
-    unsigned asking; /* the lane of the request in flight, or SPILL_LANES */
+    unsigned asking; /* the lane of the request in flight, or SPILL_QUEUES */
     enum { STORE_DECLARES, STORE_COUNTS, STORE_PURGES } request;
     bool is_waiting;
 };

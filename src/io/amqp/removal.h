@@ -20,7 +20,7 @@ struct removal_item {
     bool is_disposable; /* its messages are no reason to keep it */
 };
 
-enum { REMOVAL_MAX = 16 };
+enum { REMOVAL_MAX = 24 };
 
 struct removal_job {
     struct removal_item items[REMOVAL_MAX];

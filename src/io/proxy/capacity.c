@@ -39,8 +39,10 @@ static struct proxy_slots slots_of(const struct proxy_consumer *c)
 {
     struct proxy_consumer_row row = pacing_describe(c);
     const struct slots *s = c->pacing != NULL ? &c->pacing->slots : &(struct slots){0};
+    bool acks_early = c->chan->session->acks_early || strcmp(row.acks, "early") == 0 ||
+                      strcmp(row.acks, "automatic") == 0;
     if (!shows_its_work(c, &row))
-        return (struct proxy_slots){.is_partial = true};
+        return (struct proxy_slots){.is_partial = true, .acks_early = acks_early};
     if (!c->queue->context->options.infer)
         return row.window <= UINT16_MAX ? (struct proxy_slots){.known = row.window}
                                         : (struct proxy_slots){.is_partial = true};
@@ -62,6 +64,7 @@ struct proxy_slots proxy_queue_slots(const struct proxy_queue *q)
         all.known += own.known;
         all.trial += own.trial;
         all.idle += own.known > c->unsettled ? own.known - c->unsettled : 0;
+        all.acks_early = all.acks_early || own.acks_early;
         all.is_partial = all.is_partial || own.is_partial;
         has_waiting = has_waiting || (own.known > 0 && c->pacing != NULL &&
                                       c->unsettled > c->pacing->sharing.window.worker.slots &&

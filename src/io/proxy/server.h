@@ -192,6 +192,7 @@ struct proxy_slots {
     uint32_t trial; /* slots that they may have beyond the known ones */
     bool
         is_partial; /* a consumer is left out, because its unacked jobs do not show whether it is busy */
+    bool acks_early; /* a consumer acks its jobs before the work, or not at all */
 };
 
 /* It looks at each consumer of the queue too. */

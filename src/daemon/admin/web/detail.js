@@ -1,6 +1,7 @@
 // The lower part of the page: the chosen queue.
 import { showCharts } from "./charts.js";
 import { byId, element, fill, name, prose, visible } from "./dom.js";
+import { showFairness } from "./fairness.js";
 import { change, changeOf, count, counted, duration, NONE, rate } from "./format.js";
 import { numbers, Table } from "./table.js";
 
@@ -158,6 +159,7 @@ export function showDetail(queue, detail, { keys, waits }) {
   showGain(queue.gain);
   showCharts(waits);
   showKinds(keys, queue.gain);
+  showFairness(detail);
   showWorkers(queue, detail);
   showParked(detail);
 }

@@ -39,8 +39,13 @@ interface Detail {
   in_flight: number | null;
   grpc_connections: number;
   workers: Consumer[];
+  tenants: Tenant[];
+  limits: KindLimit[];
   parked: { queue: string; depth: number | null; jobs: number; reasons: ParkedReason[] };
 }
+
+interface Tenant { name: string; waiting: number; running: number; waiting_work_ms: number }
+interface KindLimit { kind: string; limit: number; running: number; waiting: number }
 
 interface ParkedReason { reason: string; jobs: number }
 

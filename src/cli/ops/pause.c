@@ -1,0 +1,123 @@
+/* harbinger pause and harbinger resume: they tell every replica to stop or go on handing out one kind of job. */
+#include "cli/common/cli.h"
+#include "cli/ops/caller.h"
+#include "cli/ops/commands.h"
+#include "cli/ops/spill.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+const struct command_option cli_pause_options[] = {
+    RABBIT_OPTIONS,
+    {0},
+};
+
+/* The texts come from other processes. */
+static void complain(const struct roll_answer *a, const char *what, const char *reason)
+{
+    char line[1200];
+    (void)snprintf(line, sizeof line, "harbinger: '%s' %s%s", a->instance, what, reason);
+    for (char *c = line; *c != '\0'; c++)
+        if ((unsigned char)*c < ' ' || *c == 0x7f)
+            *c = '?';
+    fprintf(stderr, "%s\n", line);
+}
+
+static bool has_effect(const struct caller *c, const struct roll_answer *a)
+{
+    if (!a->has_obeyed)
+        complain(a, "has refused; at most 64 kinds can be paused or resumed by command, so use max_running", "");
+    else if (c->call.order == ROLL_PAUSES && strcmp(a->state, "holding") != 0)
+        complain(a, "passes its workers to RabbitMQ, so the kind is paused there only once it holds the queue: ", a->reason);
+    else
+        return true;
+    return false;
+}
+
+static int report(const struct caller *c)
+{
+    const struct conf *conf = c->rabbit->conf;
+    const struct roll *roll = &c->roll;
+    bool pauses = c->call.order == ROLL_PAUSES, ok = c->problem[0] == '\0';
+    uint64_t n_running = 0;
+    if (!ok)
+        fprintf(stderr, "harbinger: %s. max_running and SIGHUP work without that\n", c->problem);
+    else if (roll_n_silent(roll) > 0)
+        fprintf(stderr, "harbinger: %" PRIu32 " of the queue's daemons did not answer; see their logs, and run the command again\n",
+                roll_n_silent(roll));
+    else if (roll->n_answers == 0)
+        fputs("harbinger: no daemon serves this queue, so nothing was changed; set max_running to pause a kind from the start\n", stderr);
+    ok = ok && roll->n_answers > 0 && roll_n_silent(roll) == 0;
+    for (size_t i = 0; i < roll->n_answers; i++) {
+        ok = has_effect(c, &roll->answers[i]) && ok;
+        n_running += roll->answers[i].n_of_kind;
+    }
+    if (!ok)
+        return CLI_FAILED;
+    queue_print(&(struct chosen_queue){.vhost = conf->vhost, .name = conf->intake.queue});
+    fputs(": '", stdout);
+    cli_print_text(c->call.kind, strlen(c->call.kind), SIZE_MAX);
+    printf("' is %s on %zu %s\n", pauses ? "paused" : "not paused", roll->n_answers,
+           roll->n_answers == 1 ? "replica" : "replicas");
+    if (pauses && n_running > 0)
+        printf("workers still have %" PRIu64 " of its jobs\n", n_running);
+    return CLI_OK;
+}
+
+static int tell_replicas(const struct conf *all, const struct conf *own, enum roll_order order,
+                         const char *kind)
+{
+    struct rabbit r;
+    struct caller *c = NULL;
+    int code;
+    if (own->backend == CONF_BACKEND_RABBITMQ) {
+        fprintf(stderr,
+                "harbinger: '%s' has backend: rabbitmq, where RabbitMQ chooses each worker's next job. Pausing a kind needs backend: harbinger\n",
+                own->intake.queue);
+        return CLI_FAILED;
+    }
+    if (rabbit_open(&r, own) < 0) {
+        code = spill_failed(&r);
+    } else if ((c = caller_new(&r, all)) == NULL) {
+        code = cli_no_memory();
+    } else {
+        c->call.order = order;
+        (void)snprintf(c->call.kind, sizeof c->call.kind, "%s", kind);
+        code = caller_count(c) && caller_call(c, ROLL_EXPECTS_NOTHING) ? report(c) : spill_failed(&r);
+    }
+    caller_free(c);
+    rabbit_close(&r);
+    return code;
+}
+
+static int command(struct args *w, enum roll_order order)
+{
+    struct conf all, own = {0};
+    struct conf_errors errors = {0};
+    struct queue_choice choice;
+    if (w->n_operands > 1)
+        return args_usage(w, "unexpected argument '%s'", w->operands[1]);
+    if (w->n_operands == 0 || w->operands[0][0] == '\0' || strlen(w->operands[0]) >= ROLL_KIND_BYTES)
+        return args_usage(w, "name a kind of 1 to 128 bytes: the part of a key after the producer, as 'harbinger keys' shows it");
+    if (rabbit_conf(w, true, &all, &errors) < 0)
+        return rabbit_conf_failed(&errors);
+    int code = queue_choose(w, &all, &choice);
+    if (code == CLI_OK && choice.n != 1)
+        code = args_usage(w, "choose one of the configuration's queues with --queue NAME");
+    if (code == CLI_OK && (code = queue_conf(&all, &choice.v[0], &own)) == CLI_OK)
+        code = tell_replicas(&all, &own, order, w->operands[0]);
+    conf_fini(&own);
+    queue_choice_fini(&choice);
+    conf_fini(&all);
+    return code;
+}
+
+int cli_pause(struct args *w)
+{
+    return command(w, ROLL_PAUSES);
+}
+
+int cli_resume(struct args *w)
+{
+    return command(w, ROLL_RESUMES);
+}

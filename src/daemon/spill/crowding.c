@@ -1,0 +1,80 @@
+/* Gathers the facts for core/spill/crowds.h, and remembers whose each lane is. */
+#include "core/broker/owner.h"
+#include "daemon/spill/spill_internal.h"
+
+static const struct hb_broker *broker_of(const struct spill *s)
+{
+    return scheduler_broker(s->o.scheduler);
+}
+
+static uint64_t owner_of(const struct spill *s, struct text name)
+{
+    return hash_bytes(&broker_tenants(broker_of(s))->seed, name.p, name.n) | 1;
+}
+
+static unsigned group_of(unsigned lane)
+{
+    return lane < SPILL_LANES ? SPILL_BY_SIZE : lane;
+}
+
+bool spill_has_crowds(const struct spill *s)
+{
+    return s->o.scheduler != NULL &&
+           (pipeline_has_tenants(s->o.pipeline) || scheduler_has_limits(s->o.scheduler));
+}
+
+struct crowd_job crowding_judge(const struct spill *s, const struct job *job,
+                                const struct decision *decision, unsigned from)
+{
+    struct crowd_job out = {.from = from};
+    char scratch[JOB_SCRATCH_BYTES];
+    struct kind_usage usage;
+    if (!spill_has_crowds(s))
+        return out;
+    out.blocks_lane = from != SPILL_NOWHERE && lane_has_backlog(&s->lanes[from]);
+    struct text kind = scheduler_kind_of((struct hb_key){decision->key.raw, decision->key.n});
+    if (broker_limit_of(broker_of(s), kind, &usage)) {
+        out.kind = owner_of(s, kind);
+        out.n_gated = usage.n_gated;
+    }
+    struct text name = pipeline_tenant(s->o.pipeline, job, scratch);
+    if (name.n > 0) {
+        const struct tenant *t = tenants_find(broker_tenants(broker_of(s)), name);
+        out.tenant = owner_of(s, name);
+        out.n_of_tenant = t != NULL ? t->n_jobs - t->n_running : 0;
+    }
+    return out;
+}
+
+unsigned crowding_choose(const struct spill *s, const struct crowd_job *job)
+{
+    struct crowds_view view = {0};
+    struct hb_broker_stats jobs;
+    if (job->kind == 0 && job->tenant == 0)
+        return crowds_choose(&view, job);
+    hb_broker_stats(broker_of(s), &jobs);
+    view.is_filling = intake_is_filling(s->intake);
+    view.is_full_of_bytes = intake_is_crowded_by_bytes(s->intake);
+    view.n_waiting = jobs.waiting;
+    view.n_tenants = broker_tenants(broker_of(s))->n;
+    for (unsigned k = 0; k < SPILL_QUEUES; k++) {
+        struct crowd_lane *lane = &view.lanes[group_of(k)];
+        lane->owner = s->lanes[group_of(k)].owner;
+        lane->n_jobs += lane_length(&s->lanes[k]);
+        lane->has_backlog = lane->has_backlog || lane_has_backlog(&s->lanes[k]);
+    }
+    return crowds_choose(&view, job);
+}
+
+/* A crowd that joins another one's lane does not take it over. */
+void crowding_claim(struct spill *s, unsigned lane, const struct crowd_job *job)
+{
+    uint64_t length = 0, *owner = &s->lanes[group_of(lane)].owner;
+    uint64_t claimant = lane >= SPILL_FIRST_LIMITED ? job->kind : job->tenant;
+    if (claimant == 0 || claimant == *owner)
+        return;
+    for (unsigned k = 0; k < SPILL_QUEUES; k++)
+        length += group_of(k) == group_of(lane) ? lane_length(&s->lanes[k]) : 0;
+    if (*owner == 0 || length == 0)
+        *owner = claimant;
+}
