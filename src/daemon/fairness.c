@@ -4,17 +4,18 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define SUSPENDED                                                                                \
+#define SUSPENDED                                                                                 \
     "fair.tenant, max_running and paused kinds do not apply, because the workers get their jobs " \
     "from RabbitMQ: remove the obstacle that `harbinger top` shows"
 #define OUT_OF_REACH                                                                              \
     "the backlog is deeper than the window, so other tenants and kinds wait behind it, and idle " \
     "workers would be passed to RabbitMQ: set spill.enabled"
-#define UNCOUNTED                                                                                 \
+#define UNCOUNTED                                                                             \
     "max_running counts a job only until its ack, and some workers ack before the work: let " \
     "them ack after it (task_acks_late in Celery)"
-#define SHARED \
-    "each replica applies max_running alone, so more jobs can run at once: divide the limits by the replicas"
+#define SHARED                                                                                    \
+    "each replica applies max_running alone, so more jobs can run at once: divide the limits by " \
+    "the replicas"
 
 static struct scheduler *scheduler_of(const struct queue *q)
 {
@@ -139,13 +140,14 @@ void fairness_tick(struct queue *q)
         return;
     if (f->is_stale)
         fairness_apply(q);
-    bool is_wanted = conf->fair.tenant.n > 0 || conf->max_running.n > 0 ||
-                     scheduler_has_limits(scheduler_of(q));
+    bool is_wanted =
+        conf->fair.tenant.n > 0 || conf->max_running.n > 0 || scheduler_has_limits(scheduler_of(q));
     f->is_suspended = is_wanted && (h->count.foreign > 0 || conf->mode == CONF_MODE_SHADOW ||
                                     (h->decision.passes && q->steering.workers.passed > 0));
     const char *advice = is_wanted ? find_advice(q) : NULL;
     if (advice != NULL && advice != f->advice)
-        log_event(q->options.log, LOG_WARN, f->is_suspended ? "fairness.suspended" : "fairness.weak",
+        log_event(q->options.log, LOG_WARN,
+                  f->is_suspended ? "fairness.suspended" : "fairness.weak",
                   "queue=" LOG_Q " fix=" LOG_Q, name_of(q), advice);
     f->advice = advice;
 }

@@ -253,6 +253,11 @@ def spill_queues(intake):
             for lane in ("8ms", "32ms", "128ms", "512ms", "2s", "8s", "33s", "131s", "524s", "longer", "unknown", "late")]
 
 
+def crowd_queues(intake):
+    """The further spill queues of an intake with fair share or limits."""
+    return [f"harbinger.spill.{intake}.{name}{number}" for name in ("tenant", "limited") for number in range(1, 5)]
+
+
 def delete_queues(*queues, exchanges=()):
     with connect() as connection:
         channel = connection.channel()

@@ -26,9 +26,15 @@ static void complain(const struct roll_answer *a, const char *what, const char *
 static bool has_effect(const struct caller *c, const struct roll_answer *a)
 {
     if (!a->has_obeyed)
-        complain(a, "has refused; at most 64 kinds can be paused or resumed by command, so use max_running", "");
+        complain(
+            a,
+            "has refused; at most 64 kinds can be paused or resumed by command, so use max_running",
+            "");
     else if (c->call.order == ROLL_PAUSES && strcmp(a->state, "holding") != 0)
-        complain(a, "passes its workers to RabbitMQ, so the kind is paused there only once it holds the queue: ", a->reason);
+        complain(a,
+                 "passes its workers to RabbitMQ, so the kind is paused there only once it holds "
+                 "the queue: ",
+                 a->reason);
     else
         return true;
     return false;
@@ -43,10 +49,15 @@ static int report(const struct caller *c)
     if (!ok)
         fprintf(stderr, "harbinger: %s. max_running and SIGHUP work without that\n", c->problem);
     else if (roll_n_silent(roll) > 0)
-        fprintf(stderr, "harbinger: %" PRIu32 " of the queue's daemons did not answer; see their logs, and run the command again\n",
-                roll_n_silent(roll));
+        fprintf(
+            stderr,
+            "harbinger: %" PRIu32
+            " of the queue's daemons did not answer; see their logs, and run the command again\n",
+            roll_n_silent(roll));
     else if (roll->n_answers == 0)
-        fputs("harbinger: no daemon serves this queue, so nothing was changed; set max_running to pause a kind from the start\n", stderr);
+        fputs("harbinger: no daemon serves this queue, so nothing was changed; set max_running to "
+              "pause a kind from the start\n",
+              stderr);
     ok = ok && roll->n_answers > 0 && roll_n_silent(roll) == 0;
     for (size_t i = 0; i < roll->n_answers; i++) {
         ok = has_effect(c, &roll->answers[i]) && ok;
@@ -72,7 +83,8 @@ static int tell_replicas(const struct conf *all, const struct conf *own, enum ro
     int code;
     if (own->backend == CONF_BACKEND_RABBITMQ) {
         fprintf(stderr,
-                "harbinger: '%s' has backend: rabbitmq, where RabbitMQ chooses each worker's next job. Pausing a kind needs backend: harbinger\n",
+                "harbinger: '%s' has backend: rabbitmq, where RabbitMQ chooses each worker's next "
+                "job. Pausing a kind needs backend: harbinger\n",
                 own->intake.queue);
         return CLI_FAILED;
     }
@@ -83,7 +95,8 @@ static int tell_replicas(const struct conf *all, const struct conf *own, enum ro
     } else {
         c->call.order = order;
         (void)snprintf(c->call.kind, sizeof c->call.kind, "%s", kind);
-        code = caller_count(c) && caller_call(c, ROLL_EXPECTS_NOTHING) ? report(c) : spill_failed(&r);
+        code =
+            caller_count(c) && caller_call(c, ROLL_EXPECTS_NOTHING) ? report(c) : spill_failed(&r);
     }
     caller_free(c);
     rabbit_close(&r);
@@ -97,8 +110,10 @@ static int command(struct args *w, enum roll_order order)
     struct queue_choice choice;
     if (w->n_operands > 1)
         return args_usage(w, "unexpected argument '%s'", w->operands[1]);
-    if (w->n_operands == 0 || w->operands[0][0] == '\0' || strlen(w->operands[0]) >= ROLL_KIND_BYTES)
-        return args_usage(w, "name a kind of 1 to 128 bytes: the part of a key after the producer, as 'harbinger keys' shows it");
+    if (w->n_operands == 0 || w->operands[0][0] == '\0' ||
+        strlen(w->operands[0]) >= ROLL_KIND_BYTES)
+        return args_usage(w, "name a kind of 1 to 128 bytes: the part of a key after the producer, "
+                             "as 'harbinger keys' shows it");
     if (rabbit_conf(w, true, &all, &errors) < 0)
         return rabbit_conf_failed(&errors);
     int code = queue_choose(w, &all, &choice);

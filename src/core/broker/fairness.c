@@ -15,7 +15,8 @@ bool fairness_join(struct hb_broker *b, struct hb_message *m, struct text name)
 }
 
 /* The sum is cleared when no job waits, so that rounding errors do not add up. */
-static void count_work(struct tenant *t, const struct hb_message *m, double sign, uint32_t n_waiting)
+static void count_work(struct tenant *t, const struct hb_message *m, double sign,
+                       uint32_t n_waiting)
 {
     t->work_ms = n_waiting > 0 ? fmax(t->work_ms + sign * fmax(m->policy.estimate_ms, 0), 0) : 0;
 }

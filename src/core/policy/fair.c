@@ -56,8 +56,8 @@ static struct share *first_share(const struct fair *f)
     return (struct share *)f->ready.top;
 }
 
-#define FOR_EACH_SHARE(s, f)                                                          \
-    for (struct share *(s) = LIST_ENTRY((f)->all.next, struct share, link);           \
+#define FOR_EACH_SHARE(s, f)                                                 \
+    for (struct share * (s) = LIST_ENTRY((f)->all.next, struct share, link); \
          &(s)->link != &(f)->all; (s) = LIST_ENTRY((s)->link.next, struct share, link))
 
 /* ---- the line of tenants ---- */
@@ -283,30 +283,30 @@ static void fair_set_backlog_elsewhere(struct policy *p, struct policy_backlog b
 
 static struct policy_msg *fair_any(const struct policy *p)
 {
-    FOR_EACH_SHARE (s, const_fair_of(p))
-        if (policy_waiting(s->policy) > 0)
-            return policy_any(s->policy);
+    FOR_EACH_SHARE(s, const_fair_of(p))
+    if (policy_waiting(s->policy) > 0)
+        return policy_any(s->policy);
     return NULL;
 }
 
 static mono_t fair_tick(struct policy *p, mono_t now)
 {
     mono_t next = MONO_NEVER;
-    FOR_EACH_SHARE (s, fair_of(p))
-        next = mono_min(next, policy_tick(s->policy, now));
+    FOR_EACH_SHARE(s, fair_of(p))
+    next = mono_min(next, policy_tick(s->policy, now));
     return next;
 }
 
 static void fair_estimate_anew(struct policy *p)
 {
-    FOR_EACH_SHARE (s, fair_of(p))
-        policy_estimate_anew(s->policy);
+    FOR_EACH_SHARE(s, fair_of(p))
+    policy_estimate_anew(s->policy);
 }
 
 static void fair_level_stats(const struct policy *p, unsigned level, struct policy_level_stats *out)
 {
-    FOR_EACH_SHARE (s, const_fair_of(p))
-        policy_add_level_stats(s->policy, level, out);
+    FOR_EACH_SHARE(s, const_fair_of(p))
+    policy_add_level_stats(s->policy, level, out);
 }
 
 /* The budget is that of the tenant that is next, but the waiting work is that of all. */
@@ -322,7 +322,8 @@ static bool fair_budget(const struct policy *p, mono_t now, struct policy_budget
 static const char *fair_check(const struct policy *p)
 {
     size_t n_waiting = 0, n_held = 0;
-    FOR_EACH_SHARE (s, const_fair_of(p)) {
+    FOR_EACH_SHARE(s, const_fair_of(p))
+    {
         const char *broken = policy_check(s->policy);
         if (broken != NULL)
             return broken;

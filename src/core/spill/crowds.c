@@ -40,7 +40,7 @@ unsigned crowds_choose(const struct crowds_view *view, const struct crowd_job *j
     if (job->tenant == 0)
         return SPILL_BY_SIZE;
     unsigned lane = lane_for(view, job->tenant, SPILL_BY_SIZE, SPILL_FIRST_LIMITED);
-    bool is_crowd = job->n_of_tenant >= least &&
-                    2 * job->n_of_tenant * view->n_tenants >= view->n_waiting;
+    bool is_crowd =
+        job->n_of_tenant >= least && 2 * job->n_of_tenant * view->n_tenants >= view->n_waiting;
     return must_make_room(view, job->tenant, lane, is_crowd) ? lane : SPILL_NOWHERE;
 }

@@ -28,12 +28,12 @@ struct crowds_view {
 };
 
 struct crowd_job {
-    unsigned from;     /* a lane, or SPILL_NOWHERE for the intake */
-    bool blocks_lane;  /* that lane has a backlog */
-    uint64_t tenant;   /* a hash; 0 without fair share */
+    unsigned from;        /* a lane, or SPILL_NOWHERE for the intake */
+    bool blocks_lane;     /* that lane has a backlog */
+    uint64_t tenant;      /* a hash; 0 without fair share */
     uint64_t n_of_tenant; /* its tenant's jobs in the scheduler */
-    uint64_t kind;     /* a hash; 0 unless it is limited */
-    uint64_t n_gated;  /* its kind's jobs that wait for the limit */
+    uint64_t kind;        /* a hash; 0 unless it is limited */
+    uint64_t n_gated;     /* its kind's jobs that wait for the limit */
 };
 
 enum { SPILL_BY_SIZE = SPILL_FIRST_TENANT - 1 };

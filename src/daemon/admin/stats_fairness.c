@@ -37,10 +37,10 @@ json_t *stats_limits(const struct stats *s)
     struct kind_usage u;
     json_t *all = json_array();
     for (size_t i = 0; broker != NULL && i < MOST_KINDS && broker_limit_at(broker, i, &u); i++)
-        json_array_append_new(all, json_pack("{s:o, s:I, s:I, s:I}", "kind",
-                                             name_json(u.limit.kind.p, u.limit.kind.n), "limit",
-                                             (json_int_t)u.limit.most, "running",
-                                             (json_int_t)u.n_running, "waiting",
-                                             (json_int_t)u.n_gated));
+        json_array_append_new(all,
+                              json_pack("{s:o, s:I, s:I, s:I}", "kind",
+                                        name_json(u.limit.kind.p, u.limit.kind.n), "limit",
+                                        (json_int_t)u.limit.most, "running",
+                                        (json_int_t)u.n_running, "waiting", (json_int_t)u.n_gated));
     return all;
 }

@@ -19,7 +19,7 @@ def lanes(stage):
     return harness.spill_queues(stage.intake)
 
 
-def _exists(queue):
+def exists(queue):
     """RabbitMQ lists a quorum queue before the queue has started, so that kind must also have a leader."""
     return "true" in harness.evaluate(f"""
         case rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{queue}">>)) of
@@ -35,7 +35,7 @@ def start(stage, settings=None, taught=True):
     stage.callback(harness.delete_queues, *lanes(stage))
     stage.start({**SETTINGS, **(settings or {})})
     if stage.daemon:
-        wait_until(lambda: _exists(lanes(stage)[-1]), what="the spill queues")
+        wait_until(lambda: exists(lanes(stage)[-1]), what="the spill queues")
     if taught:
         teach(stage)
 

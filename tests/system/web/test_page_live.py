@@ -36,6 +36,19 @@ def it_draws_the_waits_and_the_gain_of_jobs_that_ran():
             page.check_looks("shadow")
 
 
+def it_shows_tenants_and_limited_kinds():
+    with Group() as group:
+        daemon = group.daemon({"fair.tenant": "[type]", "max_running.<b>export": 0})
+        group.worker(daemon)
+        wait_until(lambda: daemon.status()["hold"]["state"] == "holding", what="holding")
+        group.publish(3, "<b>export")
+        with Page(daemon) as page:
+            page.wait_text("#limits", "paused")
+            wait_until(lambda: page.column("#tenants", 2) == ["3"], what=lambda: page.text("#tenants"))
+            equal((page.column("#tenants"), page.column("#limits")), (["<b>export"], ["<b>export"]))
+            page.check_looks("fairness")
+
+
 def a_hidden_tab_does_not_poll():
     with Group() as group, Page(group.daemon()) as page:
         page.wait_text("#queues", JOBS)

@@ -67,7 +67,8 @@ static void submit(struct world *w, const char *tenant, char kind, unsigned n)
 static const char *pull(struct world *w)
 {
     struct hb_delivery d;
-    if (w->n_running == MOST_RUNNING || hb_broker_pull_unleased(w->b, 1, w->now, &d) != HB_BROKER_OK)
+    if (w->n_running == MOST_RUNNING ||
+        hb_broker_pull_unleased(w->b, 1, w->now, &d) != HB_BROKER_OK)
         return "";
     w->running[w->n_running] = settlement_of(&d, 1);
     memcpy(w->names[w->n_running], d.payload.p, 2);
@@ -80,7 +81,8 @@ static const char *pull_some(struct world *w, unsigned n)
     size_t length = 0;
     all[0] = '\0';
     for (const char *name; n-- > 0 && (name = pull(w))[0] != '\0';)
-        length += (size_t)snprintf(all + length, sizeof all - length, "%s%s", length > 0 ? " " : "", name);
+        length += (size_t)snprintf(all + length, sizeof all - length, "%s%s", length > 0 ? " " : "",
+                                   name);
     return all;
 }
 
@@ -209,7 +211,8 @@ START_TEST(a_new_limit_counts_the_running_jobs_and_interrupts_none)
     ck_assert_str_eq(pull_some(&w, 3), "-l -l -l");
     limit(&w, 0);
     ck_assert_str_eq(pull_some(&w, 9), "");
-    ck_assert(broker_limit_of(w.b, text_of("l"), &usage) && usage.n_running == 3 && usage.n_gated == 6);
+    ck_assert(broker_limit_of(w.b, text_of("l"), &usage) && usage.n_running == 3 &&
+              usage.n_gated == 6);
     limit(&w, 4);
     ck_assert_str_eq(pull_some(&w, 9), "-l");
     w.n_notified = 0;
@@ -285,7 +288,8 @@ static void check_pull(struct world *w, int most)
 
 START_TEST(no_job_is_lost_or_left_waiting_whatever_happens)
 {
-    static const enum hb_order orders[] = {HB_ORDER_SEPT, HB_ORDER_SEPT_LEVELS, HB_ORDER_PAPER, HB_ORDER_FIFO};
+    static const enum hb_order orders[] = {HB_ORDER_SEPT, HB_ORDER_SEPT_LEVELS, HB_ORDER_PAPER,
+                                           HB_ORDER_FIFO};
     static const char *const tenants[] = {"", "a", "b", "c"};
     static int (*const ways[])(struct hb_broker *, const struct hb_settlement *, int64_t) = {
         hb_broker_ack, hb_broker_ack, hb_broker_nack, hb_broker_return, hb_broker_reject};
@@ -297,7 +301,8 @@ START_TEST(no_job_is_lost_or_left_waiting_whatever_happens)
         uint64_t dice = rng_next(&rng) % 100, x = rng_next(&rng);
         w.now += 5 * MONO_MS;
         if (dice < 30)
-            submit_one(&w, tenants[x % 4], "lls"[x / 4 % 3], x / 12 % 8 == 0, x / 96 % 4 == 0 ? MONO_S : 0, NULL);
+            submit_one(&w, tenants[x % 4], "lls"[x / 4 % 3], x / 12 % 8 == 0,
+                       x / 96 % 4 == 0 ? MONO_S : 0, NULL);
         else if (dice < 65 && w.n_running < 8)
             check_pull(&w, most);
         else if (dice < 97 && w.n_running > 0)
@@ -319,7 +324,8 @@ END_TEST
 
 static unsigned lane_of(const struct crowds_view *view, uint64_t tenant, uint64_t n_waiting)
 {
-    return crowds_choose(view, &(struct crowd_job){SPILL_NOWHERE, .tenant = tenant, .n_of_tenant = n_waiting});
+    return crowds_choose(
+        view, &(struct crowd_job){SPILL_NOWHERE, .tenant = tenant, .n_of_tenant = n_waiting});
 }
 
 START_TEST(each_flood_gets_a_lane_and_quiet_tenants_stay)
@@ -357,17 +363,18 @@ END_TEST
 
 Suite *suite(void)
 {
-    const TTest *const tests[] = {a_free_slot_goes_to_the_tenant_with_the_fewest_running_jobs,
-                                  one_worker_serves_the_tenants_in_turn,
-                                  short_jobs_go_first_within_a_tenant_and_priorities_before_tenants,
-                                  the_top_tenants_have_the_most_waiting_work,
-                                  a_kind_at_its_limit_lets_the_others_pass,
-                                  a_new_limit_counts_the_running_jobs_and_interrupts_none,
-                                  priorities_and_tenants_hold_at_a_limit,
-                                  a_paused_job_expires_and_a_held_one_keeps_nobody_waiting,
-                                  each_flood_gets_a_lane_and_quiet_tenants_stay,
-                                  a_limited_kind_leaves_the_window_and_other_lanes_but_never_its_own,
-                                  NULL};
+    const TTest *const tests[] = {
+        a_free_slot_goes_to_the_tenant_with_the_fewest_running_jobs,
+        one_worker_serves_the_tenants_in_turn,
+        short_jobs_go_first_within_a_tenant_and_priorities_before_tenants,
+        the_top_tenants_have_the_most_waiting_work,
+        a_kind_at_its_limit_lets_the_others_pass,
+        a_new_limit_counts_the_running_jobs_and_interrupts_none,
+        priorities_and_tenants_hold_at_a_limit,
+        a_paused_job_expires_and_a_held_one_keeps_nobody_waiting,
+        each_flood_gets_a_lane_and_quiet_tenants_stay,
+        a_limited_kind_leaves_the_window_and_other_lanes_but_never_its_own,
+        NULL};
     Suite *s = suite_of("fairness", tests);
     TCase *many = tcase_create("many");
     tcase_set_timeout(many, 120);

@@ -1,0 +1,118 @@
+"""Quiet tenants beside one that has 100,000 jobs waiting, on plain RabbitMQ and with `fair.tenant`.
+
+Called by scripts/bench, beside a private RabbitMQ. Eight workers with a prefetch of 1 sleep for each job. Five quiet tenants each
+send two jobs of 50 ms a second, and the flood's jobs take 20 ms. The measurement begins when the flood has been published, and
+spilled where spilling is on. In the last arm, each job of the flood has a tenant of its own.
+"""
+import argparse
+import dataclasses
+import json
+import math
+import pathlib
+import random
+import statistics
+import sys
+import time
+from typing import Any
+
+from measure import say  # first: it finds what the tests share
+import harness
+import pika
+from bench_split import Run, Worker
+from workers import free_address
+
+QUEUE = "fair-bench"
+WORKERS, QUIET_TENANTS, QUIET_PER_S = 8, 5, 2
+SECONDS = {"webhook": 0.02, "invoice": 0.05}
+MIN_THROUGHPUT_RATIO = 0.95
+FAIR = {"fair.tenant": "[header:tenant]", "spill.enabled": "true"}
+
+
+@dataclasses.dataclass(frozen=True)
+class Arm:
+    name: str
+    settings: dict[str, str] | None  # None for plain RabbitMQ
+    flood_tenants: int = 1  # 0 for no flood
+
+
+def publish(channel: Any, kind: str, tenant: str) -> None:
+    channel.basic_publish("", QUEUE, json.dumps([kind, SECONDS[kind], time.monotonic()]).encode(),
+                          pika.BasicProperties(type=kind, headers={"tenant": tenant}))
+
+
+def play(arm: Arm, uri: str, daemon: Any, n_flood: int, seconds: float) -> dict[str, float]:
+    runs: list[Run] = []
+    workers = [Worker(uri, QUEUE, 1, 0, runs) for _ in range(WORKERS)]
+    dice, n_quiet = random.Random(1), round(seconds * QUIET_TENANTS * QUIET_PER_S)
+    try:
+        with harness.connect() as connection:
+            channel = connection.channel()
+            for number in range(n_flood if arm.flood_tenants else 0):
+                publish(channel, "webhook", f"noisy-{number % arm.flood_tenants}")
+            harness.ready_count(channel, QUEUE)  # RabbitMQ has then read the flood
+            if arm.settings == FAIR and arm.flood_tenants == 1:
+                harness.wait_until(lambda: harness.ready_count(channel, QUEUE) == 0, 300, "the flood to be spilled")
+            start = time.monotonic()
+            for number, at in enumerate(sorted(dice.uniform(0, seconds) for _ in range(n_quiet))):
+                time.sleep(max(start + at - time.monotonic(), 0))
+                publish(channel, "invoice", f"quiet-{number % QUIET_TENANTS}")
+            time.sleep(max(start + seconds - time.monotonic(), 0))
+        status = pathlib.Path(f"/proc/{daemon.process.pid}/status").read_text(encoding="ascii") if daemon else "VmHWM: 0"
+    finally:
+        for worker in workers:
+            worker.stopping.set()
+        for worker in workers:
+            worker.join()
+    waits = [run.began - run.sent for run in runs if run.kind == "invoice"]
+    work = sum(SECONDS[run.kind] for run in runs if start <= run.ended < start + seconds)
+    return {"median_wait_ms": round(1000 * statistics.median(waits + [math.inf] * (n_quiet - len(waits))), 2),
+            "busy_workers": round(work / seconds, 3), "peak_mib": round(int(status.split("VmHWM:")[1].split()[0]) / 1024, 1)}
+
+
+def measure(arm: Arm, n_flood: int, seconds: float) -> dict[str, float]:
+    address = free_address()
+    with harness.connect() as connection:
+        connection.channel().queue_declare(QUEUE, durable=True)
+    try:
+        if arm.settings is None:
+            return play(arm, harness.AMQP, None, n_flood, seconds)
+        with harness.Daemon({"backend": "harbinger", "proxy.listen": address, "rpc.listen": "", "intake.queue": QUEUE,
+                             **arm.settings}) as daemon:
+            try:
+                return play(arm, f"amqp://guest:guest@{address}/%2f", daemon, n_flood, seconds)
+            finally:
+                with harness.connect(f"amqp://guest:guest@{address}/%2f") as connection:
+                    connection.channel().queue_purge(QUEUE)  # or the stop would copy the flood back
+    finally:
+        harness.delete_queues(QUEUE, *harness.spill_queues(QUEUE), *harness.crowd_queues(QUEUE))
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog="scripts/bench fair", description=__doc__,
+                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--quick", action="store_true", help="a small flood for a few seconds, to see that it works")
+    parser.add_argument("--json", action="store_true", help="print one object with the numbers; the table goes to stderr")
+    options = parser.parse_args()
+    n_flood, seconds = (8000, 3) if options.quick else (110_000, 15)
+    arms = [Arm("plain, no flood", None, 0), Arm("plain", None), Arm("fair, no flood", FAIR, 0), Arm("fair", FAIR),
+            Arm("fair, a tenant for each job", FAIR, n_flood)]
+    out, results = sys.stderr if options.json else sys.stdout, {}
+    for number, arm in enumerate(arms, 1):
+        say(f"{number} of {len(arms)}: {arm.name}")
+        results[arm.name] = measure(arm, n_flood, seconds)
+    print(f"{'arm':<30}{'quiet median wait, ms':>24}{'busy workers':>14}{'daemon, MiB':>13}", file=out)
+    for name, row in results.items():
+        wait = f"{row['median_wait_ms']:.1f}" if math.isfinite(row["median_wait_ms"]) else "did not start"
+        print(f"{name:<30}{wait:>24}{row['busy_workers']:>14.2f}{row['peak_mib'] or '-':>13}", file=out)
+    wait_ms, most = results["fair"]["median_wait_ms"], 2 * results["fair, no flood"]["median_wait_ms"] + 1000 * SECONDS["webhook"]
+    ratio = results["fair"]["busy_workers"] / results["plain"]["busy_workers"]
+    print(f"\nquiet tenants' median wait: {wait_ms:.1f} ms, at most {most:.1f}: {'met' if wait_ms <= most else 'NOT MET'}",
+          f"throughput, to plain: {ratio:.3f}, at least {MIN_THROUGHPUT_RATIO}: "
+          f"{'met' if ratio >= MIN_THROUGHPUT_RATIO else 'NOT MET'}", sep="\n", file=out)
+    if options.json:
+        print(json.dumps({name: {key: value if math.isfinite(value) else None for key, value in row.items()}
+                          for name, row in results.items()}))
+
+
+if __name__ == "__main__":
+    main()

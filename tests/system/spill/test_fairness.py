@@ -1,0 +1,171 @@
+"""Fair share and limits for kinds hold behind any backlog, lose no job, and say when they do not apply."""
+import contextlib
+import re
+import subprocess
+
+import deep
+from deep import CLASSIC, QUORUM, WINDOW, equal, flood, harness, numbers, proxied, wait_until
+
+FAIR = {"fair.tenant": "[header:tenant]"}
+DEPTH = 400
+
+
+def _start(stage, settings):
+    lanes = harness.crowd_queues(stage.intake)
+    stage.declare()
+    stage.callback(harness.delete_queues, *lanes)
+    deep.start(stage, settings)
+    if "fair.tenant" in settings or "max_running.long" in settings:
+        wait_until(lambda: deep.exists(lanes[-1]), what="the lanes for crowds")
+
+
+def _fairness(stage):
+    return stage.daemon.status()["fairness"]
+
+
+def _cli(stage, *words, code=0):
+    options = [word for name, value in stage.daemon.settings.items() for word in ("--set", f"{name}={value}")]
+    done = subprocess.run([str(harness.BUILD / "src/cli/harbinger"), *words, *options], text=True, check=False,
+                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    equal(done.returncode, code, f"exit code of {words} ({done.stdout})")
+    return done.stdout
+
+
+def _submit(stage, bodies, **properties):
+    """Returns when the scheduler has the jobs."""
+    before = stage.daemon.status()["broker"]["submitted"]
+    stage.publish(bodies, **properties)
+    wait_until(lambda: stage.daemon.status()["broker"]["submitted"] >= before + len(bodies), what=stage.daemon.status)
+
+
+@proxied()
+def a_quiet_tenant_and_a_second_flood_get_their_turns_behind_a_spilled_flood(stage):
+    _start(stage, FAIR)
+    worker, job = stage.busy_worker()
+    for count, tenant in enumerate("ab", 1):
+        flood(stage, [tenant] * DEPTH, type="short", headers={"tenant": tenant})
+        deep.wait_spilled(stage, count * DEPTH - 3 * WINDOW)
+    stage.publish(["quiet"], type="long", headers={"tenant": "quiet"})
+    wait_until(lambda: "quiet" in [tenant["name"] for tenant in _fairness(stage)["top_tenants"]], what=lambda: _fairness(stage))
+    equal([_fairness(stage)["top_tenants"][0][member] for member in ("name", "waiting", "running")], ["quiet", 1, 0])
+    job.ack()
+    order = worker.work(2 * DEPTH + 1)
+    equal(sorted(order[:3]), ["a", "b", "quiet"], "the first turns")
+    assert order[:DEPTH].count("b") > 0.4 * DEPTH, f"the second flood had {order[:DEPTH].count('b')} of {DEPTH} turns"
+    equal((order.count("a"), order.count("b")), (DEPTH, DEPTH))
+    deep.expect_empty(stage)
+    equal(_fairness(stage)["tenants"], 0)
+
+
+@proxied()
+def other_jobs_pass_a_deep_backlog_of_a_limited_kind(stage):
+    _start(stage, {"max_running.long": 2})
+    workers = [stage.worker() for _ in range(3)]
+    wait_until(lambda: stage.daemon.status()["hold"]["state"] == "holding", what="holding")
+    flood(stage, range(DEPTH), type="long")
+    deep.wait_spilled(stage, DEPTH - 2 * WINDOW)
+    wait_until(lambda: sum(bool(worker.poll()) for worker in workers) == 2, what="two running jobs")
+    free = next(worker for worker in workers if not worker.poll())
+    flood(stage, ["mail"] * DEPTH, type="short")
+    equal(set(free.work(DEPTH)), {"mail"})
+    equal([(row["kind"], row["limit"], row["running"]) for row in _fairness(stage)["limits"]], [("long", 2, 2)])
+    done = []
+    wait_until(lambda: done.extend(job.ack() for worker in workers for job in _drain(worker)) or len(done) == DEPTH)
+    equal(sorted(done, key=int), numbers(DEPTH))
+
+
+def _drain(worker):
+    while worker.poll():
+        yield worker.take()
+
+
+@proxied(CLASSIC)
+def a_pause_moves_spilled_jobs_out_of_the_way_and_a_restart_ends_it(stage):
+    _start(stage, {})
+    worker, job = deep.backlog(stage, DEPTH)
+    assert "'long' is paused on 1 replica" in _cli(stage, "pause", "long")
+    job.ack()
+    wait_until(lambda: not any(map(stage.ready, deep.lanes(stage))), what=lambda: f"empty lanes by size: {deep.spill(stage)}")
+    stage.publish(["other"], type="unheard-of")
+    equal(worker.work(1), ["other"])
+    equal(_fairness(stage)["paused_kinds"], 1)
+    stage.daemon.process.kill()
+    stage.daemon.process.wait()
+    stage.daemon.start()
+    worker, seen = stage.worker(), set()
+    while len(seen) < DEPTH:
+        seen.add(worker.take().ack())
+    equal(sorted(seen, key=int), numbers(DEPTH))
+
+
+@proxied(QUORUM)
+def a_pause_outlasts_the_consumer_timeout_and_uses_up_no_delivery(stage):
+    stage.enter_context(harness.delivery_timeout(3))
+    stage.declare({"x-delivery-limit": 3})
+    stage.start({"intake.delivery_timeout": "3s", "max_running.export": 0})
+    worker, job = stage.busy_worker()
+    job.ack()
+    _submit(stage, numbers(20), type="export")
+
+    def has_renewed_often():
+        equal(worker.poll(), [], "jobs during the pause")
+        intake = stage.daemon.status()["intake"]
+        return intake["received"] > 20 * 6
+    wait_until(has_renewed_often, 120, stage.daemon.status)
+    _cli(stage, "resume", "export")
+    equal(sorted(worker.work(20), key=int), numbers(20))
+    equal(stage.ready(stage.dead), 0, "dead letters")
+    stage.expect_empty()
+
+
+@proxied(CLASSIC)
+def the_operator_is_told_while_a_worker_bypasses_the_limits(stage):
+    stage.declare()
+    stage.start({"max_running.export": 1})
+    worker, job = stage.busy_worker()
+    equal(_fairness(stage)["suspended"], False)
+    with contextlib.closing(stage.worker(uri=harness.AMQP)):
+        stage.daemon.wait_log("event=fairness.suspended")
+        assert "\nharbinger_fairness_suspended 1" in stage.daemon.http("/metrics")[1]
+        assert "passes its workers to RabbitMQ" in _cli(stage, "pause", "export", code=1)
+    wait_until(lambda: stage.daemon.status()["hold"]["state"] == "holding" and not _fairness(stage)["suspended"])
+    _submit(stage, ["export"], type="export")
+    _submit(stage, ["mail"], type="mail")
+    job.ack()
+    equal(worker.work(1), ["mail"])
+    _cli(stage, "resume", "export")
+    equal(worker.work(1), ["export"])
+    equal(_fairness(stage)["limits"][0]["limit"], 1)
+
+
+@proxied(CLASSIC)
+def top_shows_tenants_and_limits_as_text(stage):
+    stage.declare()
+    stage.start({**FAIR, "max_running.export": 0})
+    stage.busy_worker()
+    _submit(stage, [1, 2], type="export", headers={"tenant": "ac\u009bme"})
+    address = re.findall(r"event=http.up address=(\S+)", stage.daemon.log())[-1]
+    shown = subprocess.run([str(harness.BUILD / "src/cli/harbinger"), "status", "--http", address],
+                           text=True, check=True, stdout=subprocess.PIPE).stdout
+    rows = [" ".join(line.split()) for line in shown.splitlines() if line.startswith(("paused", "tenant"))]
+    equal(rows[0], "paused export 0 of 0 running, 2 held")
+    assert "0 running, 2 held" in rows[1] and "\u009b" not in shown, rows
+
+
+@proxied()
+def the_first_worker_gets_no_job_of_a_paused_kind(stage):
+    stage.declare()
+    stage.publish(numbers(20), type="export")
+    stage.publish(["mail"], type="mail")
+    stage.start({"max_running.export": 0})
+    equal(stage.worker(prefetch=5).work(1), ["mail"])
+
+
+def the_rabbitmq_backend_refuses_both():
+    for option in "fair.tenant=[app_id]", "max_running.export=2":
+        done = subprocess.run([str(harness.BUILD / "src/daemon/harbingerd"), "--set", "backend=rabbitmq", "--set", option,
+                               "--set", f"amqp.uri={harness.AMQP}"], text=True, check=False, stderr=subprocess.PIPE, timeout=30)
+        assert done.returncode != 0 and "needs backend: harbinger" in done.stderr, done.stderr
+
+
+harness.main(globals())
