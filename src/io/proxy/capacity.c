@@ -41,9 +41,10 @@ static struct proxy_slots slots_of(const struct proxy_consumer *c)
     const struct slots *s = c->pacing != NULL ? &c->pacing->slots : &(struct slots){0};
     if (!shows_its_work(c, &row))
         return (struct proxy_slots){.is_partial = true};
+    if (!c->queue->context->options.infer && row.window > UINT16_MAX)
+        return (struct proxy_slots){.is_partial = true};
     if (!c->queue->context->options.infer)
-        return row.window <= UINT16_MAX ? (struct proxy_slots){.known = row.window}
-                                        : (struct proxy_slots){.is_partial = true};
+        return (struct proxy_slots){.known = row.window};
     uint32_t known = slots_known(s);
     return (struct proxy_slots){.known =
                                     row.prefetch > 0 && row.prefetch < known ? row.prefetch : known,
