@@ -43,9 +43,10 @@ static struct proxy_slots slots_of(const struct proxy_consumer *c)
                       strcmp(row.acks, "automatic") == 0;
     if (!shows_its_work(c, &row))
         return (struct proxy_slots){.is_partial = true, .acks_early = acks_early};
+    if (!c->queue->context->options.infer && row.window > UINT16_MAX)
+        return (struct proxy_slots){.is_partial = true};
     if (!c->queue->context->options.infer)
-        return row.window <= UINT16_MAX ? (struct proxy_slots){.known = row.window}
-                                        : (struct proxy_slots){.is_partial = true};
+        return (struct proxy_slots){.known = row.window};
     uint32_t known = slots_known(s);
     return (struct proxy_slots){.known =
                                     row.prefetch > 0 && row.prefetch < known ? row.prefetch : known,
