@@ -89,7 +89,7 @@ def compare(arm: Run, base: Run) -> dict[str, Figures]:
     model, scaled = figures(fifo(base)), figures(fifo(base, arm.cpu_s / base.cpu_s))
 
     def over(baseline: Figures) -> Figures:
-        return {name: value / baseline[name] for name, value in ours.items() if baseline[name] > 0}
+        return {name: value / baseline[name] for name, value in ours.items() if baseline.get(name, 0) > 0}
 
     return {"measured": over(theirs), "order": over(own),
             "normalised": over({name: theirs[name] * scaled[name] / model[name] for name in theirs if model[name] > 0})}

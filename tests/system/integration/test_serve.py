@@ -164,7 +164,9 @@ def sidecars_share_an_intake_as_their_workers_do():
         with _client(two) as other:
             theirs = [other.pull() for _ in range(3)]
             wait_until(lambda: _intake(two)["held"] == 150, what=lambda: f"the window of three: {_intake(two)}")
-            equal((_intake(one)["held"], queue_ready(INTAKE)), (50, 100), "what is left to others")
+            # A job that one replica gives to the other is in both places until its copy is confirmed.
+            wait_until(lambda: (_intake(one)["held"], _intake(two)["held"], queue_ready(INTAKE)) == (50, 150, 100),
+                       what=lambda: f"100 jobs left to others: {_intake(one)}, {_intake(two)}")
             for message in theirs:
                 other.ack(message)
         worker.ack(first)
