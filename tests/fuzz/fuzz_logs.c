@@ -8,6 +8,7 @@
 #include "lab/trace/convert.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 static void must(bool yes)
 {
@@ -23,6 +24,7 @@ static void check(const struct trace_set *set, const struct rows *rows)
         must(j->arrival_us >= (i > 0 ? j[-1].arrival_us : 0) && j->arrival_us <= 2 * TRACE_MAX_US);
         must(j->duration_us >= 0 && j->duration_us <= TRACE_MAX_US);
         must(j->key < set->keys.n && names_valid(set->keys.texts[j->key]));
+        must(j->tenant <= set->tenants.n);
     }
 }
 
@@ -34,6 +36,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct input *in;
     struct err e = {0};
     must(convert_options_for("auto", &o));
+    if (size > 0 && memmem(data, size, "tenant", strlen("tenant")) != NULL)
+        o.tenant = "tenant";
     if (input_open_bytes(&in, "input", data, size, &e) < 0)
         return 0;
     trace_set_init(&set);

@@ -38,8 +38,12 @@ static int read_all(struct trace_reader *r, uint64_t *sum)
     while ((f = trace_next(r, &j, &e)) == 1) {
         check_job(&j, last_us, trace_n_keys(r), trace_n_producers(r));
         must(j.arrival_us <= TRACE_MAX_US && names_valid(trace_key(r, j.key)));
+        must(j.tenant <= trace_n_tenants(r));
+        must(j.tenant == TRACE_NO_TENANT ||
+             (trace_allows_tenants(r) && names_valid(trace_tenant(r, j.tenant))));
         last_us = j.arrival_us;
-        *sum = (*sum ^ (uint64_t)j.arrival_us ^ j.key) * 31 + (uint64_t)j.duration_us + j.size;
+        *sum = (*sum ^ (uint64_t)j.arrival_us ^ j.key) * 31 + (uint64_t)j.duration_us + j.size +
+               j.tenant;
     }
     must(trace_next(r, &j, &e) == f);
     return f;
@@ -67,6 +71,8 @@ static void convert(const char *format, const uint8_t *data, size_t size)
     struct info info;
     struct err e;
     must(convert_options_for(format, &o));
+    if (o.syntax == CONVERT_SWF)
+        o.tenant = "group";
     if (input_open_bytes(&in, "input", data, size, &e) < 0)
         return;
     trace_set_init(&set);

@@ -117,9 +117,18 @@ static int take_flags(const struct args *w, const struct job_table *t, struct jo
     if (code == CLI_OK)
         code = take_part(w, t, "--producer", JOB_PART_MAX_COLUMNS, &choice->producer);
     if (code == CLI_OK)
+        code = take_part(w, t, "--tenant", JOB_PART_MAX_COLUMNS, &choice->tenant);
+    if (code == CLI_OK)
         code = take_part(w, t, "--size", 1, &size);
     choice->size = size.n > 0 ? size.columns[0] : JOB_TABLE_NONE;
     return code;
+}
+
+/* The tenant is known only if every source of fair.tenant was recorded. */
+static struct job_part tenant_part(const struct job_table *t, const struct conf *conf)
+{
+    struct job_part part = sources_part(t, &conf->fair.tenant, JOB_TABLE_NONE);
+    return part.n > 0 && part.columns[part.n - 1] != JOB_TABLE_NONE ? part : (struct job_part){0};
 }
 
 static int choose(const struct args *w, const struct job_table *t, const struct conf *conf,
@@ -132,6 +141,7 @@ static int choose(const struct args *w, const struct job_table *t, const struct 
     if (conf != NULL) {
         out->key = sources_part(t, &conf->key.label, JOB_TABLE_KIND);
         out->producer = sources_part(t, &conf->key.producer, JOB_TABLE_PRODUCER);
+        out->tenant = tenant_part(t, conf);
         if (conf->key.size.kind != CONF_SOURCE_NONE && option_of(w, "size") == NULL)
             code = cli_recording_size_column(t, conf, &out->size);
     }
@@ -150,7 +160,8 @@ static int load(const struct args *w, const struct conf *conf, struct trace_set 
         code = choose(w, &table, conf, &choice);
     int r = code == CLI_OK ? job_table_to_set(&table, table.n, &choice, out) : 0;
     if (r == ERR_INVALID)
-        code = args_usage(w, "the fields make more than %d keys or producers", TRACE_MAX_NAMES);
+        code = args_usage(w, "the fields make more than %d keys, producers or tenants",
+                          TRACE_MAX_NAMES);
     else if (r < 0)
         code = cli_no_memory();
     *body_bytes = code == CLI_OK && choice.size != JOB_TABLE_SIZE ? job_table_mean_body(&table) : 0;

@@ -89,7 +89,7 @@ static int check_options(const struct args *w, const char *format)
     static const char *const tables[] = {"arrival",  "start",     "end",           "cost",
                                          "duration", "unit",      "duration-unit", "separator",
                                          "decimal",  "date-order"};
-    static const char *const names[] = {"key", "producer", "size"};
+    static const char *const names[] = {"key", "producer", "tenant", "size"};
     static const char *const all[] = {"encoding", "strict"};
     bool native = strcmp(format, "trace") == 0, swf = strcmp(format, "swf") == 0;
     bool celery = strcmp(format, "celery-log") == 0;
@@ -161,6 +161,7 @@ static int take_options(const struct args *w, struct convert_options *o)
 {
     o->key = args_text(w, "key", o->key);
     o->producer = args_text(w, "producer", o->producer);
+    o->tenant = args_text(w, "tenant", NULL);
     o->size = args_text(w, "size", o->size);
     o->serial = args_given(w, "serial");
     if (args_given(w, "arrival"))

@@ -18,13 +18,24 @@ const struct command_option cli_trace_convert_options[] = {
     {0},
 };
 
+static int report_json(const struct trace_set *set, const struct rows *rows)
+{
+    json_t *all = json_pack("{s:I, s:I, s:I, s:o}", "jobs", (json_int_t)set->n, "keys",
+                            (json_int_t)set->keys.n, "producers", (json_int_t)set->producers.n,
+                            "rows", cli_trace_rows_json(rows));
+    if (set->tenants.n > 0)
+        json_object_set_new(all, "tenants", json_integer(set->tenants.n));
+    return cli_trace_print_json(all);
+}
+
 static int report(const struct args *w, const struct trace_set *set, const struct rows *rows)
 {
     if (args_given(w, "json"))
-        return cli_trace_print_json(json_pack(
-            "{s:I, s:I, s:I, s:o}", "jobs", (json_int_t)set->n, "keys", (json_int_t)set->keys.n,
-            "producers", (json_int_t)set->producers.n, "rows", cli_trace_rows_json(rows)));
-    fprintf(stderr, "%zu jobs, %" PRIu32 " keys\n", set->n, set->keys.n);
+        return report_json(set, rows);
+    fprintf(stderr, "%zu jobs, %" PRIu32 " keys", set->n, set->keys.n);
+    if (args_given(w, "tenant") || set->tenants.n > 0)
+        fprintf(stderr, ", %" PRIu32 " tenants", set->tenants.n);
+    fputc('\n', stderr);
     cli_trace_print_rows(stderr, rows);
     return CLI_OK;
 }

@@ -36,6 +36,10 @@ static void print_job(const struct trace_reader *r, const struct trace_job *job)
     putchar(',');
     if (job->size != TRACE_NO_SIZE)
         printf("%" PRIu64, job->size);
+    if (trace_allows_tenants(r))
+        putchar(',');
+    if (job->tenant != TRACE_NO_TENANT)
+        print_name(trace_tenant(r, job->tenant));
     putchar('\n');
 }
 
@@ -48,7 +52,7 @@ int cli_trace_export(struct args *w)
         return args_usage(w, "name one trace, or - for standard input");
     if (trace_open(&reader, w->operands[0], &e) < 0)
         return cli_failed(&e);
-    puts("key,arrival,duration,producer,size");
+    printf("key,arrival,duration,producer,size%s\n", trace_allows_tenants(reader) ? ",tenant" : "");
     int code = trace_next(reader, &job, &e);
     for (; code > 0; code = trace_next(reader, &job, &e))
         print_job(reader, &job);

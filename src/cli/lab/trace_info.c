@@ -56,6 +56,8 @@ static int print_json(const struct info *i, const struct rows *rows)
         "work_s", i->work_s, "mean_concurrency", i->concurrency, "work_share_top_1_percent",
         i->top_share, "duration_ms", durations_json(i), "key_spread", "by_key",
         spread_json(&i->spread_of_keys), "by_jobs", spread_json(&i->spread_of_jobs));
+    if (i->tenants > 0)
+        json_object_set_new(all, "tenants", json_integer(i->tenants));
     if (i->taught > 0) {
         json_object_set_new(all, "predictability", predictability_json(i));
         json_object_set_new(all, "near_pairs",
@@ -100,7 +102,10 @@ static void print_spread(const char *name, const struct info_spread *s)
 static int print_text(const struct info *i, const struct rows *rows)
 {
     cli_trace_print_rows(stdout, rows);
-    printf("%zu jobs, %" PRIu32 " keys, over %.6g s\n", i->jobs, i->keys, i->span_s);
+    printf("%zu jobs, %" PRIu32 " keys, ", i->jobs, i->keys);
+    if (i->tenants > 0)
+        printf("%" PRIu32 " tenants, ", i->tenants);
+    printf("over %.6g s\n", i->span_s);
     printf("work %.6g s, on average %.3g workers busy; the longest 1 %% of the jobs have %.1f %%\n",
            i->work_s, i->concurrency, 100 * i->top_share);
     printf("\nduration in ms\n  mean %.6g, min %.6g, p25 %.6g, p50 %.6g, p75 %.6g,\n"

@@ -216,6 +216,11 @@ int job_table_to_set(const struct job_table *t, size_t n_rows, const struct job_
         name = text_of_part(t, row, &choice->producer, scratch);
         if (r == 0 && name.n > 0)
             r = names_add(&out->producers, name, &job.producer, NULL);
+        name = text_of_part(t, row, &choice->tenant, scratch);
+        if (r == 0 && name.n > 0) {
+            r = names_add(&out->tenants, name, &job.tenant, NULL);
+            job.tenant++;
+        }
         if (r == 0)
             r = trace_set_add(out, &job);
     }

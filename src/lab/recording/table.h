@@ -63,6 +63,7 @@ struct job_part {
 
 struct job_choice {
     struct job_part key, producer; /* an absent key is "-" */
+    struct job_part tenant;        /* may have no column */
     int size;                      /* may be JOB_TABLE_NONE */
 };
 

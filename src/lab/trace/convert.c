@@ -176,7 +176,7 @@ static int name_of(struct conversion *c, const struct columns *columns, struct n
             return conversion_skip(c, ROW_FIELDS, NO_COLUMN);
         n_bytes += c->csv.fields[columns->index[i]].n;
     }
-    if (n_bytes == 0 && columns == &c->producer)
+    if (n_bytes == 0 && columns != &c->key)
         return 1;
     if (n_bytes > LINES_MAX_BYTES) /* one column, named again and again */
         return conversion_skip(c, ROW_RANGE, columns->index[0]);
@@ -189,8 +189,9 @@ static int name_of(struct conversion *c, const struct columns *columns, struct n
     if (r == ERR_NOMEM)
         return err_set(c->e, r, "out of memory");
     if (r < 0 && names_valid((struct text){text, n}))
-        return err_set(c->e, r, "%s:%" PRIu64 ": more than %d different keys or producers",
-                       input_name(c->lines.in), c->line, TRACE_MAX_NAMES);
+        return err_set(c->e, r, "%s:%" PRIu64 ": more than %d different %s",
+                       input_name(c->lines.in), c->line, TRACE_MAX_NAMES,
+                       columns == &c->tenant ? "tenants" : "keys or producers");
     return r < 0 ? conversion_skip(c, ROW_CONTROL, NO_COLUMN) : 1;
 }
 
@@ -200,6 +201,10 @@ int conversion_names(struct conversion *c, struct trace_job *out)
     int r = name_of(c, &c->key, &c->set->keys, &out->key, &shortened);
     if (r == 1 && c->producer.n > 0)
         r = name_of(c, &c->producer, &c->set->producers, &out->producer, &shortened);
+    uint32_t tenant = UINT32_MAX; /* an empty cell leaves it so */
+    if (r == 1 && c->tenant.n > 0)
+        r = name_of(c, &c->tenant, &c->set->tenants, &tenant, &shortened);
+    out->tenant = tenant == UINT32_MAX ? TRACE_NO_TENANT : tenant + 1;
     if (r == 1 && shortened)
         c->rows->shortened++;
     return r;

@@ -4,7 +4,7 @@
  *
  * The result is in order of arrival and begins at 0 (trace_set_arrange). A key is made of one
  * field, or of several joined by "/"; a "/" or "%" inside one of several is written %2F and %25. A
- * key or producer of more than 128 bytes becomes a label, "~" and 16 hexadecimal digits of its
+ * key, producer or tenant of more than 128 bytes becomes a label, "~" and 16 hexadecimal digits of its
  * hash, the same in every file.
  */
 #ifndef HARBINGER_LAB_TRACE_CONVERT_H
@@ -51,6 +51,7 @@ struct convert_options {
 
     const char *key;      /* columns, at least one */
     const char *producer; /* columns; NULL: none */
+    const char *tenant;   /* columns; NULL: none */
     const char *size;     /* column; NULL: none */
 
     /* SWF only: leave out what is not known to run on one processor. */

@@ -27,7 +27,7 @@ struct conversion {
     struct csv csv;
     struct overlap running;
     struct err *e;
-    struct columns key, producer, arrival, start, end, cost, duration, size, done;
+    struct columns key, producer, tenant, arrival, start, end, cost, duration, size, done;
     struct columns state, eta; /* only ever guessed */
     const struct text *names;  /* of the columns, for messages */
 };
@@ -38,7 +38,7 @@ int conversion_skip(struct conversion *c, enum row_reason reason, int column);
 /* Each of these takes a value from the row at hand. 1; 0 when that skipped the row; negative when
  * that is an error. */
 int conversion_decimal(struct conversion *c, int column, double *out);
-/* Key and producer. */
+/* Key, producer and tenant. */
 int conversion_names(struct conversion *c, struct trace_job *out);
 
 /* Sets the error, with the file and the line of the row at hand. Returns ERR_INVALID. */

@@ -122,6 +122,8 @@ int convert_swf(struct conversion *c)
     if (r == 0)
         r = find(c, c->options->producer, &c->producer);
     if (r == 0)
+        r = find(c, c->options->tenant, &c->tenant);
+    if (r == 0)
         r = find(c, c->options->size, &c->size);
     if (r == 0 && (c->key.n == 0 || c->size.n > 1))
         return err_set(c->e, ERR_INVALID, "a key needs a field, and a size has one at most");

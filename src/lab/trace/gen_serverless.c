@@ -165,6 +165,7 @@ static void fill_half(struct generator *g, int half, struct trace_job *out, size
         out[i].duration_us = (int64_t)fmin(us, MAX_US);
         out[i].size = TRACE_NO_SIZE;
         out[i].producer = TRACE_NO_PRODUCER;
+        out[i].tenant = TRACE_NO_TENANT;
     }
 }
 

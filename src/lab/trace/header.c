@@ -197,6 +197,7 @@ int header_find(struct conversion *c, const struct text *names, size_t n)
     } wanted[] = {
         {o->key, &c->key},
         {o->producer, &c->producer},
+        {o->tenant, &c->tenant},
         {o->arrival, &c->arrival},
         {o->start, &c->start},
         {o->end, &c->end},

@@ -89,6 +89,7 @@ static void describe(struct work *w, struct info *out)
     out->jobs = n;
     out->keys = s->keys.n;
     out->producers = s->producers.n;
+    out->tenants = s->tenants.n;
     out->span_s = (double)(s->jobs[n - 1].arrival_us - s->jobs[0].arrival_us) / 1e6;
     out->work_s = sum / 1e3;
     out->concurrency = out->span_s > 0 ? out->work_s / out->span_s : 0;

@@ -37,7 +37,7 @@ struct info_spread {
 
 struct info {
     size_t jobs;
-    uint32_t keys, producers;
+    uint32_t keys, producers, tenants;
     double span_s;      /* from the first arrival to the last */
     double work_s;      /* all durations together */
     double concurrency; /* busy workers on average: work over span; 0 when the span is 0 */

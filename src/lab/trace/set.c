@@ -8,6 +8,7 @@ void trace_set_init(struct trace_set *s)
     *s = (struct trace_set){0};
     names_init(&s->keys);
     names_init(&s->producers);
+    names_init(&s->tenants);
 }
 
 void trace_set_fini(struct trace_set *s)
@@ -15,6 +16,7 @@ void trace_set_fini(struct trace_set *s)
     free(s->jobs);
     names_fini(&s->keys);
     names_fini(&s->producers);
+    names_fini(&s->tenants);
     *s = (struct trace_set){0};
 }
 
@@ -95,6 +97,15 @@ static int copy_names(struct names *t, struct trace_reader *r, bool producers, s
     return 0;
 }
 
+static int copy_tenants(struct names *t, const struct trace_reader *r, struct err *e)
+{
+    uint32_t at;
+    for (uint32_t tenant = 1; tenant <= trace_n_tenants(r); tenant++)
+        if (names_add(t, trace_tenant(r, tenant), &at, NULL) < 0)
+            return err_set(e, ERR_NOMEM, "out of memory");
+    return 0;
+}
+
 int trace_set_read(struct trace_set *s, struct trace_reader *r, struct err *e)
 {
     struct trace_job j;
@@ -104,6 +115,8 @@ int trace_set_read(struct trace_set *s, struct trace_reader *r, struct err *e)
             return err_set(e, ERR_NOMEM, "out of memory");
     if (f == 0)
         f = copy_names(&s->keys, r, false, e);
+    if (f == 0)
+        f = copy_tenants(&s->tenants, r, e);
     return f < 0 ? f : copy_names(&s->producers, r, true, e);
 }
 
@@ -133,7 +146,7 @@ static int map_init(struct map *m, uint32_t n)
     return 0;
 }
 
-static int write_one(const struct trace_set *s, struct trace_writer *w, struct map maps[2],
+static int write_one(const struct trace_set *s, struct trace_writer *w, struct map maps[3],
                      struct trace_job j, struct err *e)
 {
     int f = 0;
@@ -145,18 +158,29 @@ static int write_one(const struct trace_set *s, struct trace_writer *w, struct m
             f = trace_add_producer(w, s->producers.texts[j.producer], &maps[1].to[j.producer], e);
         j.producer = maps[1].to[j.producer];
     }
+    if (f == 0 && j.tenant != TRACE_NO_TENANT) {
+        uint32_t *to = &maps[2].to[j.tenant - 1];
+        if (*to == UINT32_MAX)
+            f = trace_add_tenant(w, s->tenants.texts[j.tenant - 1], to, e);
+        j.tenant = *to;
+    }
     return f < 0 ? f : trace_write(w, &j, e);
 }
 
 int trace_set_write(const struct trace_set *s, struct trace_writer *w, struct err *e)
 {
-    struct map maps[2] = {0};
+    struct map maps[3] = {0};
     int f = 0;
-    if (map_init(&maps[0], s->keys.n) < 0 || map_init(&maps[1], s->producers.n) < 0)
-        f = err_set(e, ERR_NOMEM, "out of memory");
+    if (s->tenants.n > 0)
+        trace_allow_tenants(w);
+    if (map_init(&maps[0], s->keys.n) < 0 || map_init(&maps[1], s->producers.n) < 0 ||
+        map_init(&maps[2], s->tenants.n) < 0) {
+        err_set(e, ERR_NOMEM, "out of memory");
+        f = ERR_NOMEM;
+    }
     for (size_t i = 0; f == 0 && i < s->n; i++)
         f = write_one(s, w, maps, s->jobs[i], e);
-    free(maps[0].to);
-    free(maps[1].to);
+    for (size_t i = 0; i < ARRAY_SIZE(maps); i++)
+        free(maps[i].to);
     return f;
 }

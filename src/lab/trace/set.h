@@ -1,6 +1,6 @@
 /*
  * Jobs in memory, in any order, with their texts: what converters fill, what is sorted and counted.
- * 32 bytes a job. The fields are open to read; `jobs` may be changed in place.
+ * 40 bytes a job. The fields are open to read; `jobs` may be changed in place.
  */
 #ifndef HARBINGER_LAB_TRACE_SET_H
 #define HARBINGER_LAB_TRACE_SET_H
@@ -13,7 +13,7 @@
 struct trace_set {
     struct trace_job *jobs; /* arrivals may be negative until trace_set_arrange */
     size_t n, cap;
-    struct names keys, producers;
+    struct names keys, producers, tenants;
 };
 
 void trace_set_init(struct trace_set *s);
@@ -31,7 +31,7 @@ int trace_set_read(struct trace_set *s, struct trace_reader *r, struct err *e) M
 /* The same for the trace at `path`, which trace_open takes. */
 int trace_set_load(struct trace_set *s, const char *path, struct err *e) MUST_CHECK;
 
-/* Writes all jobs, which must be in order. 0, or negative as trace_write. */
+/* Writes all jobs, which must be in order, as the writer's first ones. 0, or negative as trace_write. */
 int trace_set_write(const struct trace_set *s, struct trace_writer *w, struct err *e) MUST_CHECK;
 
 #endif

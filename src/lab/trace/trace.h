@@ -5,7 +5,7 @@
  *
  * Times are whole microseconds. Arrivals count from the trace's start (the first arrival need not
  * be 0) and never decrease. Keys and producers are texts, named by index: index i is the i-th one
- * to occur, so a stream can be read without knowing what comes.
+ * to occur, so a stream can be read without knowing what comes. Tenants are numbered in the same way, but from 1.
  *
  * A file is read and written as a stream in a fixed amount of memory; only the table of texts
  * grows, up to TRACE_MAX_NAMES of each kind. Gzip is recognised by its first bytes when read, and
@@ -18,12 +18,14 @@
 #include "base/err.h"
 #include "base/text.h"
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
 #define TRACE_MAX_US      INT64_C(3153600000000000) /* 100 years: in ns it still fits an int64_t */
 #define TRACE_NO_SIZE     UINT64_MAX
 #define TRACE_NO_PRODUCER UINT32_MAX
+#define TRACE_NO_TENANT   0
 
 /* A text has 1..TRACE_NAME_BYTES bytes and no control character, as labels on the wire have. */
 enum { TRACE_NAME_BYTES = 128, TRACE_MAX_NAMES = 1 << 24 };
@@ -34,6 +36,7 @@ struct trace_job {
     uint64_t size;       /* TRACE_NO_SIZE: not known */
     uint32_t key;
     uint32_t producer; /* TRACE_NO_PRODUCER: not known */
+    uint32_t tenant;   /* 1 + the index of its name, or TRACE_NO_TENANT */
 };
 
 struct input;
@@ -68,6 +71,12 @@ uint32_t trace_n_keys(const struct trace_reader *r);
 struct text trace_key(const struct trace_reader *r, uint32_t i);
 uint32_t trace_n_producers(const struct trace_reader *r);
 struct text trace_producer(const struct trace_reader *r, uint32_t i);
+uint32_t trace_n_tenants(const struct trace_reader *r);
+/* `tenant` is 1..trace_n_tenants, as in a job. */
+struct text trace_tenant(const struct trace_reader *r, uint32_t tenant);
+
+/* Whether the file's format version has tenants. This is known before the first job is read. */
+bool trace_allows_tenants(const struct trace_reader *r);
 
 struct trace_writer;
 
@@ -80,6 +89,12 @@ int trace_create(struct trace_writer **out, const char *path, struct err *e) MUS
 int trace_add_key(struct trace_writer *w, struct text key, uint32_t *out, struct err *e) MUST_CHECK;
 int trace_add_producer(struct trace_writer *w, struct text producer, uint32_t *out,
                        struct err *e) MUST_CHECK;
+
+/* Selects the format version with tenants, which releases up to 0.2.0 cannot read. Call it before the first job. */
+void trace_allow_tenants(struct trace_writer *w);
+/* As trace_add_key, but *out is the number for a job's `tenant`. It needs trace_allow_tenants. */
+int trace_add_tenant(struct trace_writer *w, struct text tenant, uint32_t *out,
+                     struct err *e) MUST_CHECK;
 
 /* Writes one job. 0; or negative: ERR_INVALID (earlier than the one before, a time out of range, an
  * unknown index), with nothing written; ERR_SYSTEM, ERR_NOMEM, after which only trace_abandon

@@ -14,8 +14,9 @@ enum { CHUNK = 64 * 1024 };
 
 struct trace_reader {
     struct input *in;
-    struct names keys, producers;
-    uint32_t n_keys, n_producers; /* defined in this pass */
+    struct names keys, producers, tenants;
+    uint32_t n_keys, n_producers, n_tenants; /* defined in this pass */
+    bool allows_tenants;
 
     const uint8_t *chunk; /* what input_ahead has shown, from input_offset on */
     size_t at, n;
@@ -133,12 +134,20 @@ static int get_name(struct trace_reader *r, struct names *t, uint32_t *n_defined
     return 0;
 }
 
+static bool is_job_tag(const struct trace_reader *r, unsigned tag)
+{
+    const unsigned producer = TRACE_HAS_PRODUCER | TRACE_NEW_PRODUCER;
+    const unsigned tenant = TRACE_HAS_TENANT | TRACE_NEW_TENANT;
+    unsigned known = TRACE_JOB | TRACE_NEW_KEY | producer | TRACE_HAS_SIZE;
+    if (r->allows_tenants)
+        known |= tenant;
+    return (tag & TRACE_JOB) != 0 && (tag & ~known) == 0 &&
+           (tag & producer) != TRACE_NEW_PRODUCER && (tag & tenant) != TRACE_NEW_TENANT;
+}
+
 static int get_job(struct trace_reader *r, uint8_t tag, struct trace_job *j)
 {
-    const uint8_t known =
-        TRACE_JOB | TRACE_NEW_KEY | TRACE_HAS_PRODUCER | TRACE_NEW_PRODUCER | TRACE_HAS_SIZE;
-    if ((tag & TRACE_JOB) == 0 || (tag & ~known) != 0 ||
-        (tag & (TRACE_HAS_PRODUCER | TRACE_NEW_PRODUCER)) == TRACE_NEW_PRODUCER)
+    if (!is_job_tag(r, tag))
         return broken(r, ERR_CORRUPT, "a record of unknown kind");
     *j = (struct trace_job){.size = TRACE_NO_SIZE, .producer = TRACE_NO_PRODUCER};
     int f = get_time(r, r->last_us, &j->arrival_us);
@@ -151,6 +160,10 @@ static int get_job(struct trace_reader *r, uint8_t tag, struct trace_job *j)
                      &j->producer);
     if (f == 0 && (tag & TRACE_HAS_SIZE) != 0)
         f = get(r, &j->size);
+    if (f == 0 && (tag & TRACE_HAS_TENANT) != 0) {
+        f = get_name(r, &r->tenants, &r->n_tenants, (tag & TRACE_NEW_TENANT) != 0, &j->tenant);
+        j->tenant++;
+    }
     if (f < 0)
         return f;
     r->last_us = j->arrival_us;
@@ -208,10 +221,12 @@ static int read_magic(struct trace_reader *r, struct err *e)
         return err_set(e, ERR_CORRUPT,
                        "%s: this is not a trace; `harbinger trace convert` makes one",
                        input_name(r->in));
-    if (p[TRACE_MAGIC_BYTES - 1] != (uint8_t)TRACE_MAGIC[TRACE_MAGIC_BYTES - 1])
-        return err_set(e, ERR_CORRUPT, "%s: a trace of version %d, this Harbinger reads version %d",
-                       input_name(r->in), p[TRACE_MAGIC_BYTES - 1],
-                       TRACE_MAGIC[TRACE_MAGIC_BYTES - 1]);
+    int version = p[TRACE_MAGIC_BYTES - 1];
+    if (version != TRACE_VERSION_PLAIN && version != TRACE_VERSION_TENANTS)
+        return err_set(e, ERR_CORRUPT,
+                       "%s: a trace of version %d, this Harbinger reads versions %d and %d",
+                       input_name(r->in), version, TRACE_VERSION_PLAIN, TRACE_VERSION_TENANTS);
+    r->allows_tenants = version == TRACE_VERSION_TENANTS;
     r->crc = (uint32_t)crc32(0, p, TRACE_MAGIC_BYTES);
     input_skip(r->in, TRACE_MAGIC_BYTES);
     return 0;
@@ -237,6 +252,7 @@ int trace_open_input(struct trace_reader **out, struct input *in, struct err *e)
     r->in = in;
     names_init(&r->keys);
     names_init(&r->producers);
+    names_init(&r->tenants);
     int f = read_magic(r, e);
     if (f < 0)
         trace_close(r);
@@ -267,6 +283,7 @@ void trace_close(struct trace_reader *r)
     input_close(r->in);
     names_fini(&r->keys);
     names_fini(&r->producers);
+    names_fini(&r->tenants);
     free(r);
 }
 
@@ -275,7 +292,7 @@ int trace_rewind(struct trace_reader *r, struct err *e)
     int f = input_rewind(r->in, e);
     if (f < 0)
         return f;
-    r->n_keys = r->n_producers = 0;
+    r->n_keys = r->n_producers = r->n_tenants = 0;
     r->chunk = NULL;
     r->at = r->n = 0;
     r->last_us = 0;
@@ -303,4 +320,19 @@ uint32_t trace_n_producers(const struct trace_reader *r)
 struct text trace_producer(const struct trace_reader *r, uint32_t i)
 {
     return r->producers.texts[i];
+}
+
+uint32_t trace_n_tenants(const struct trace_reader *r)
+{
+    return r->tenants.n;
+}
+
+struct text trace_tenant(const struct trace_reader *r, uint32_t tenant)
+{
+    return r->tenants.texts[tenant - 1];
+}
+
+bool trace_allows_tenants(const struct trace_reader *r)
+{
+    return r->allows_tenants;
 }

@@ -3,6 +3,7 @@
 #include "lab/trace/output.h"
 #include "lab/trace/trace.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 #include <zlib.h>
@@ -11,8 +12,9 @@ enum { CHUNK = 64 * 1024 };
 
 struct trace_writer {
     struct output *out;
-    struct names keys, producers;
-    uint32_t n_keys_written, n_producers_written;
+    struct names keys, producers, tenants;
+    uint32_t n_keys_written, n_producers_written, n_tenants_written;
+    bool allows_tenants;
     int64_t last_us;
     uint64_t n_jobs;
     uint32_t crc; /* of what has left the chunk */
@@ -32,6 +34,7 @@ int trace_create(struct trace_writer **out, const char *path, struct err *e)
     }
     names_init(&w->keys);
     names_init(&w->producers);
+    names_init(&w->tenants);
     w->crc = (uint32_t)crc32(0, NULL, 0);
     memcpy(w->chunk, TRACE_MAGIC, TRACE_MAGIC_BYTES);
     w->n = TRACE_MAGIC_BYTES;
@@ -58,6 +61,22 @@ int trace_add_key(struct trace_writer *w, struct text key, uint32_t *out, struct
 int trace_add_producer(struct trace_writer *w, struct text producer, uint32_t *out, struct err *e)
 {
     return add(&w->producers, "producer", producer, out, e);
+}
+
+void trace_allow_tenants(struct trace_writer *w)
+{
+    assert(w->n_jobs == 0); /* so the magic is still in the chunk */
+    w->chunk[TRACE_MAGIC_BYTES - 1] = TRACE_VERSION_TENANTS;
+    w->allows_tenants = true;
+}
+
+int trace_add_tenant(struct trace_writer *w, struct text tenant, uint32_t *out, struct err *e)
+{
+    assert(w->allows_tenants);
+    int r = add(&w->tenants, "tenant", tenant, out, e);
+    if (r == 0)
+        ++*out;
+    return r;
 }
 
 static int flush(struct trace_writer *w, struct err *e)
@@ -100,6 +119,8 @@ static int check(const struct trace_writer *w, const struct trace_job *j, struct
         (j->producer > w->n_producers_written || j->producer >= w->producers.n))
         return err_set(e, ERR_INVALID, "producer %u is not known, or not the next one",
                        j->producer);
+    if (j->tenant > w->n_tenants_written + 1 || j->tenant > w->tenants.n)
+        return err_set(e, ERR_INVALID, "tenant %u is not known, or not the next one", j->tenant);
     return 0;
 }
 
@@ -112,10 +133,13 @@ int trace_write(struct trace_writer *w, const struct trace_job *j, struct err *e
         return r;
     bool new_key = j->key == w->n_keys_written, has_producer = j->producer != TRACE_NO_PRODUCER;
     bool new_producer = has_producer && j->producer == w->n_producers_written;
-    w->chunk[w->n++] = (uint8_t)(TRACE_JOB | (new_key ? TRACE_NEW_KEY : 0) |
-                                 (has_producer ? TRACE_HAS_PRODUCER : 0) |
-                                 (new_producer ? TRACE_NEW_PRODUCER : 0) |
-                                 (j->size != TRACE_NO_SIZE ? TRACE_HAS_SIZE : 0));
+    bool has_tenant = j->tenant != TRACE_NO_TENANT, new_tenant = j->tenant > w->n_tenants_written;
+    w->chunk[w->n++] =
+        (uint8_t)(TRACE_JOB | (new_key ? TRACE_NEW_KEY : 0) |
+                  (has_producer ? TRACE_HAS_PRODUCER : 0) |
+                  (new_producer ? TRACE_NEW_PRODUCER : 0) |
+                  (j->size != TRACE_NO_SIZE ? TRACE_HAS_SIZE : 0) |
+                  (has_tenant ? TRACE_HAS_TENANT : 0) | (new_tenant ? TRACE_NEW_TENANT : 0));
     put(w, (uint64_t)(j->arrival_us - w->last_us));
     put(w, (uint64_t)j->duration_us);
     if (new_key)
@@ -128,6 +152,10 @@ int trace_write(struct trace_writer *w, const struct trace_job *j, struct err *e
         put(w, j->producer);
     if (j->size != TRACE_NO_SIZE)
         put(w, j->size);
+    if (new_tenant)
+        put_text(w, w->tenants.texts[w->n_tenants_written++]);
+    else if (has_tenant)
+        put(w, j->tenant - 1);
     w->last_us = j->arrival_us;
     w->n_jobs++;
     return 0;
@@ -137,6 +165,7 @@ static void writer_free(struct trace_writer *w)
 {
     names_fini(&w->keys);
     names_fini(&w->producers);
+    names_fini(&w->tenants);
     free(w);
 }
 

@@ -19,7 +19,8 @@ static void fill(struct trace_set *s)
     for (int i = 0; i < JOBS; i++) {
         static const int64_t us[KEYS] = {1000, 10000, 100000};
         uint32_t key = (uint32_t)(i * 7 % KEYS);
-        struct trace_job job = {i * INT64_C(1000000), us[key] + i, 5, key, 10 + key};
+        struct trace_job job = {i * INT64_C(1000000), us[key] + i, 5, key, 10 + key,
+                                TRACE_NO_TENANT};
         ck_assert_int_eq(trace_set_add(s, &job), 0);
     }
 }

@@ -265,6 +265,16 @@ START_TEST(serverless_hours_are_as_published)
 }
 END_TEST
 
+static bool same_jobs(const struct trace_job *a, const struct trace_job *b, size_t n)
+{
+    for (size_t i = 0; i < n; i++)
+        if (a[i].arrival_us != b[i].arrival_us || a[i].duration_us != b[i].duration_us ||
+            a[i].size != b[i].size || a[i].key != b[i].key || a[i].producer != b[i].producer ||
+            a[i].tenant != b[i].tenant)
+            return false;
+    return true;
+}
+
 START_TEST(serverless_follows_from_its_seed)
 {
     struct serverless_options o;
@@ -273,10 +283,10 @@ START_TEST(serverless_follows_from_its_seed)
     struct trace_job *a = jobs_new(o.jobs), *b = jobs_new(o.jobs);
     ck_assert_int_eq(serverless_generate(&o, a), 0);
     ck_assert_int_eq(serverless_generate(&o, b), 0);
-    ck_assert_int_eq(memcmp(a, b, o.jobs * sizeof *a), 0);
+    ck_assert(same_jobs(a, b, o.jobs));
     o.seed++;
     ck_assert_int_eq(serverless_generate(&o, b), 0);
-    ck_assert_int_ne(memcmp(a, b, o.jobs * sizeof *a), 0);
+    ck_assert(!same_jobs(a, b, o.jobs));
     char x[32], y[32];
     serverless_key_name(0, x);
     serverless_key_name(101, y);

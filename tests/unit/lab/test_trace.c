@@ -179,14 +179,17 @@ END_TEST
 /* The message has the file and the byte where reading ended. */
 START_TEST(messages_name_the_place)
 {
-    static const char version2[] = "HBTRACE\x02";
+    static const char version3[] = "HBTRACE\x03";
     static const struct {
         const char *bytes;
         size_t n;
         const char *message;
     } cases[] = {
         {"hello, world", 12, "input: this is not a trace; `harbinger trace convert` makes one"},
-        {version2, 8, "input: a trace of version 2, this Harbinger reads version 1"},
+        {version3, 8, "input: a trace of version 3, this Harbinger reads versions 1 and 2"},
+        {"HBTRACE\x01\x63", 9, "input: byte 9: a record of unknown kind"},
+        {"HBTRACE\x02\x43", 9, "input: byte 9: a record of unknown kind"},
+        {"HBTRACE\x02\x23\x00\x00\x01k\x00", 14, "input: byte 14: a text that is not defined"},
         {"HBTRACE\x01\x03\x00\x00\x01", 12, "input: byte 12: the trace is cut off"},
         {"HBTRACE\x01\x41", 9, "input: byte 9: a record of unknown kind"},
         {"HBTRACE\x01\x01\x00\x00\x05", 12, "input: byte 12: a text that is not defined"},
@@ -225,13 +228,13 @@ START_TEST(the_writer_refuses_what_is_no_job)
                      ERR_INVALID);
     ck_assert_str_eq(e.msg, "a key has 1 to 128 bytes and no control character");
     ck_assert_int_eq(trace_add_key(w, (struct text){long_text, TRACE_NAME_BYTES}, &key, &e), 0);
-    struct trace_job good = {10, 5, TRACE_NO_SIZE, key, TRACE_NO_PRODUCER};
+    struct trace_job good = {10, 5, TRACE_NO_SIZE, key, TRACE_NO_PRODUCER, TRACE_NO_TENANT};
     struct trace_job bad[] = {
-        {-1, 5, TRACE_NO_SIZE, 0, TRACE_NO_PRODUCER},
-        {10, -5, TRACE_NO_SIZE, 0, TRACE_NO_PRODUCER},
-        {10, TRACE_MAX_US + 1, TRACE_NO_SIZE, 0, TRACE_NO_PRODUCER},
-        {10, 5, TRACE_NO_SIZE, 1, TRACE_NO_PRODUCER},
-        {10, 5, TRACE_NO_SIZE, 0, 0},
+        {-1, 5, TRACE_NO_SIZE, 0, TRACE_NO_PRODUCER, TRACE_NO_TENANT},
+        {10, -5, TRACE_NO_SIZE, 0, TRACE_NO_PRODUCER, TRACE_NO_TENANT},
+        {10, TRACE_MAX_US + 1, TRACE_NO_SIZE, 0, TRACE_NO_PRODUCER, TRACE_NO_TENANT},
+        {10, 5, TRACE_NO_SIZE, 1, TRACE_NO_PRODUCER, TRACE_NO_TENANT},
+        {10, 5, TRACE_NO_SIZE, 0, 0, TRACE_NO_TENANT},
     };
     for (size_t i = 0; i < ARRAY_SIZE(bad); i++)
         ck_assert_int_eq(trace_write(w, &bad[i], &e), ERR_INVALID);
