@@ -221,7 +221,9 @@ const struct command commands[] = {
      "trace\n"
      "generate'. FILE is a trace, or a job log that 'harbinger trace convert' can read.\n\n"
      "The arm daemon predicts harbingerd: it has the backend, window, byte limit and spilling of\n"
-     "--config, or the daemon's defaults. --set overrides them: --set backend=harbinger.\n",
+     "--config, or the daemon's defaults. --set overrides them: --set backend=harbinger.\n\n"
+     "If the jobs have tenants (--tenant), the waits are also shown by tenant. The arm sept-fair,\n"
+     "and the arm daemon with fair.tenant, share the workers fairly between them.\n",
      cli_simulate_options, cli_simulate},
     {"spill status", "[-c FILE] [--set KEY=VALUE]... [--queue NAME] [--json]",
      "count the jobs in a queue's spill queues",
@@ -273,7 +275,8 @@ const struct command commands[] = {
      "their costs differ if one takes more than twice as long as the other.\n",
      cli_trace_info_options, cli_trace_info},
     {"trace export", "FILE", "print the jobs of a trace as CSV",
-     "Prints the columns key, arrival, duration, producer and size. Times are in seconds.\n",
+     "Prints the columns key, arrival, duration, producer and size, and tenant if the trace has\n"
+     "tenants. Times are in seconds.\n",
      cli_trace_export_options, cli_trace_export},
     {"trace generate", "prodflow | prodflow-attempts | mg1 | toy | serverless [OPTION]...",
      "generate a synthetic trace from a seed",

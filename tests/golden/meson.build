@@ -4,6 +4,7 @@ test('golden logs', find_program('logs.sh'), args: harbinger_cli, suite: 'golden
 test('golden simulate', find_program('simulate.sh'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 120)
 test('golden simulate daemon', find_program('simulate_daemon.sh'), args: harbinger_cli, suite: 'golden', protocol: 'tap',
   timeout: 120)
+test('golden tenants', find_program('tenants.sh'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 120)
 test('golden lab', find_program('lab.sh'), args: [harbinger_cli, meson.project_source_root() / 'config/experiments'],
   suite: 'golden', protocol: 'tap', timeout: 120)
 test('real logs', find_program('real_logs.sh'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 120)

@@ -18,8 +18,8 @@ const struct command_option cli_simulate_options[] = {
     {"config", "FILE", "harbingerd's configuration, for the arm daemon [its defaults]", 'c'},
     QUEUE_OPTIONS,
     {"arms", "ARM[,ARM]...",
-     "the arms to compare; 'help' lists them [fifo,daemon, and daemon with a reserve if it can "
-     "have one]"},
+     "the arms to compare; 'help' lists them [fifo,daemon, and daemon with a reserve or "
+     "fair share if it can have them]"},
     {"load", "X[,X]...", "scale the arrivals to this worker utilization [unchanged]"},
     {"workers", "N",
      "number of jobs that run at once [as in the log; else for a load of 0.8; 64 with --load]"},
@@ -268,6 +268,22 @@ static void offer_reserve(struct simulate *s, const struct sim_options *base)
     daemon_arm_free(c);
 }
 
+/* Without --arms, a trace with tenants shows the daemon with and without fair share. The runs are made again, because
+ * the trace is opened only after the arms have been checked. */
+static int offer_fair_share(struct simulate *s, struct sim_options *base)
+{
+    const struct simulate_run *fifo = &s->runs[0], *daemon = &s->runs[1];
+    struct err e;
+    bool has_tenants = s->input.file_has_tenants || s->input.set.tenants.n > 0;
+    if (!has_tenants || daemon->conf->backend != CONF_BACKEND_HARBINGER ||
+        daemon->o.router != SIM_FLOW)
+        return CLI_OK;
+    s->arms[s->n_arms++] = daemon->o.fair ? DAEMON_ARM ":fair=false" : DAEMON_ARM ":fair=true";
+    base->intake.body_bytes = fifo->o.intake.body_bytes; /* a recording may have set it */
+    simulate_fini(s);
+    return simulate_make_runs(s, base, &e) < 0 ? cli_failed(&e) : CLI_OK;
+}
+
 struct lists {
     char *arms, *loads; /* copies, to be cut */
 };
@@ -303,6 +319,8 @@ static int read_options(const struct args *w, struct simulate *s, const struct l
     if (code == CLI_OK)
         code =
             cli_is_recording(w) ? cli_recording_to_input(w, s) : simulate_input_open(w, &s->input);
+    if (code == CLI_OK && !args_given(w, "arms"))
+        code = offer_fair_share(s, &base);
     return code == CLI_OK ? take_split(w, s) : code;
 }
 
@@ -315,8 +333,10 @@ static int simulate(const struct args *w, struct simulate *s, const struct lists
         code = cli_failed(&e);
     if (code == CLI_OK && !args_given(w, "workers"))
         simulate_guess_workers(s);
-    if (code == CLI_OK)
+    if (code == CLI_OK) {
+        simulate_warn(s);
         code = open_log(w, s);
+    }
     if (code == CLI_OK)
         code = simulate_run_shown(s);
     int closed = close_log(w, s);
@@ -327,7 +347,8 @@ static int simulate(const struct args *w, struct simulate *s, const struct lists
 
 static int simulate_with(const struct args *w, const struct conf *conf)
 {
-    struct simulate s = {.conf = conf, .settings = args_text(w, "set", NULL)};
+    struct simulate s = {
+        .conf = conf, .settings = args_text(w, "set", NULL), .applies_limits = true};
     struct simulate_keys keys = {0};
     const char *loads = args_text(w, "load", NULL);
     struct lists lists = {

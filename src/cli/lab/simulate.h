@@ -32,6 +32,14 @@ const char *simulate_in_words(double ms, char out[32]);
 void simulate_print_notes(const struct simulate *s);
 json_t *simulate_daemon_json(const struct simulate_run *r);
 
+/* Says on standard error which options of fair share and max_running the figures do not include. */
+void simulate_warn(const struct simulate *s);
+
+/* The waits by tenant, for the runs of one load from `first` on, or for one run. Both do nothing without tenants. */
+void simulate_print_tenants(const struct simulate *s, const struct simulate_run *first,
+                            int arm_width);
+void simulate_add_tenants_json(json_t *run, const struct simulate *s, const struct simulate_run *r);
+
 int simulate_print_table(const struct simulate *s);
 int simulate_print_json(const struct simulate *s);
 json_t *simulate_json(const struct simulate *s); /* NULL: no memory */

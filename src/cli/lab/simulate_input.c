@@ -29,7 +29,7 @@ int simulate_input_generate(const struct args *w, struct simulate_input *in, con
 }
 
 /* Each run reads a stored trace for itself, so that it need not fit into memory. */
-static bool is_stored_trace(const char *path)
+static bool is_stored_trace(const char *path, bool *has_tenants)
 {
     struct stat st;
     struct trace_reader *r;
@@ -37,6 +37,7 @@ static bool is_stored_trace(const char *path)
     if (strcmp(path, "-") == 0 || stat(path, &st) < 0 || !S_ISREG(st.st_mode) ||
         trace_open(&r, path, &e) < 0)
         return false;
+    *has_tenants = trace_allows_tenants(r);
     trace_close(r);
     return true;
 }
@@ -66,7 +67,7 @@ int simulate_input_open(const struct args *w, struct simulate_input *in)
         return simulate_input_generate(w, in, what);
     in->name = w->operands[0];
     in->has_history = true;
-    if (load_option != NULL || !is_stored_trace(in->name))
+    if (load_option != NULL || !is_stored_trace(in->name, &in->file_has_tenants))
         return load(w, in);
     in->path = in->name;
     return CLI_OK;

@@ -51,6 +51,10 @@ static void print_daemon(const struct simulate *s, unsigned arm)
         print_window(s, arm);
     else
         printf(", %u priorities.\n", r->conf->levels);
+    if (r->result.is_fair)
+        puts("  The workers are shared fairly between the trace's tenants, as with fair.tenant.");
+    if (r->conf->backend == CONF_BACKEND_RABBITMQ && s->info.n_tenants > 0)
+        puts("  Fair share between tenants needs the other backend. Try --set backend=harbinger.");
     if (r->conf->mode == CONF_MODE_SHADOW)
         puts("  Shadow mode keeps the order. Try --set mode=predictive.");
     if (r->conf->backend == CONF_BACKEND_RABBITMQ && r->conf->work.type == CONF_WORK_QUORUM)
@@ -66,6 +70,45 @@ static void print_split(const struct simulate *s, unsigned arm)
     for (unsigned i = arm; i < s->n_runs; i += s->n_arms)
         printf("%s %lu", i > arm ? "," : "", (unsigned long)s->runs[i].result.split_workers);
     puts(".");
+}
+
+static void warn_of_limits(const struct simulate_run *r)
+{
+    const struct conf_labels *limits = &r->conf->max_running;
+    if (limits->n > 0 && r->o.router != SIM_FLOW) {
+        fprintf(stderr,
+                "harbinger: note: arm %s: max_running is simulated only in predictive mode\n",
+                r->arm);
+        return;
+    }
+    for (size_t i = 0; i < limits->n; i++)
+        if (limits->v[i].level == 0)
+            fprintf(
+                stderr,
+                "harbinger: note: arm %s: a pause is not simulated, so %s runs without a limit\n",
+                r->arm, limits->v[i].label);
+}
+
+void simulate_warn(const struct simulate *s)
+{
+    for (unsigned i = 0; i < s->n_arms; i++) {
+        const struct simulate_run *r = &s->runs[i];
+        if (r->o.router == SIM_SHADOW) /* the daemon applies neither */
+            continue;
+        if (r->o.fair && s->info.n_tenants == 0)
+            fprintf(
+                stderr,
+                "harbinger: note: arm %s: fair share has no effect, because the trace has no "
+                "tenants; "
+                "name their column with --tenant, here or in 'harbinger trace convert --tenant'\n",
+                r->arm);
+        else if (r->o.fair && r->o.router != SIM_FLOW)
+            fprintf(stderr,
+                    "harbinger: note: arm %s: fair share is simulated only in predictive mode\n",
+                    r->arm);
+        if (r->conf != NULL)
+            warn_of_limits(r);
+    }
 }
 
 void simulate_print_notes(const struct simulate *s)

@@ -121,6 +121,7 @@ int simulate_print_table(const struct simulate *s)
         print_columns(s, width);
         for (unsigned k = 0; k < s->n_arms; k++)
             print_run(s, first + k, width);
+        simulate_print_tenants(s, first, (int)width);
     }
     puts("\nvs fifo: change of the mean over all jobs; windows: mean of the changes by window.");
     puts("backlog: the most jobs that waited at once.");
@@ -204,6 +205,7 @@ static json_t *run_json(const struct simulate *s, const struct simulate_run *r)
         json_object_set_new(run, "split",
                             json_pack("{s:I, s:f}", "workers", (json_int_t)x->split_workers,
                                       "below_ms", mono_to_ms(x->split_below)));
+    simulate_add_tenants_json(run, s, r);
     if (x->learns)
         json_object_set_new(run, "predictor", predictor_json(&x->predictor));
     return run;

@@ -52,6 +52,7 @@ static void take_conf(struct sim_options *o, const struct conf *c)
     o->router = router_of(c->mode);
     o->size_bins = c->key.size.kind != CONF_SOURCE_NONE;
     o->chain = c->key.chain && c->policy == CONF_POLICY_SEPT;
+    o->fair = c->fair.tenant.n > 0 && c->backend == CONF_BACKEND_HARBINGER;
     o->reserve = c->sept.reserve == CONF_RESERVE_AUTO ? SIM_RESERVE_AUTO : c->sept.reserve;
     conf_predictor_options(c, &o->predictor);
     take_order(&o->broker, c);
@@ -143,6 +144,8 @@ static int apply(struct sim_options *o, struct conf *c, const char *settings, co
     for (size_t i = 0; i < s.n_later; i++)
         if (sim_option_assign(o, s.later[i], e) < 0)
             return e->code;
+    if (o->fair && c->backend != CONF_BACKEND_HARBINGER)
+        return err_set(e, ERR_INVALID, "fair share needs backend: harbinger");
     take_limits(o, c);
     return 0;
 }

@@ -5,6 +5,7 @@
 
 #include <math.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -39,17 +40,26 @@ int simulate_make_runs(struct simulate *s, const struct sim_options *base, struc
     return 0;
 }
 
+static void take_info(struct simulate *s, const struct simulate_source *source)
+{
+    sim_plan_info(s->plan, &s->info);
+    for (unsigned i = 0; i < s->info.n_top_tenants; i++) {
+        struct text name = simulate_source_tenant(source, s->info.top_tenants[i]);
+        snprintf(s->top_tenant_names[i], sizeof s->top_tenant_names[i], "%.*s", (int)name.n,
+                 name.p);
+    }
+}
+
 int simulate_make_plan(struct simulate *s, struct err *e)
 {
     struct simulate_source source;
     if (simulate_source_open(&source, &s->input, e) < 0)
         return e->code;
     s->plan = sim_plan_new(&source.source, &s->split, e);
+    if (s->plan != NULL)
+        take_info(s, &source);
     simulate_source_close(&source);
-    if (s->plan == NULL)
-        return err_prefix(e, "%s", s->input.name);
-    sim_plan_info(s->plan, &s->info);
-    return 0;
+    return s->plan != NULL ? 0 : err_prefix(e, "%s", s->input.name);
 }
 
 void simulate_guess_workers(struct simulate *s)
@@ -107,6 +117,19 @@ static int map(void *ctx, struct text key)
     return i != UINT32_MAX ? k->levels[i] : -1;
 }
 
+static bool has_limits(const struct simulate_run *r)
+{
+    return r->all->applies_limits && r->conf != NULL && r->conf->backend == CONF_BACKEND_HARBINGER;
+}
+
+static uint32_t limit(void *ctx, size_t i, struct text *kind)
+{
+    const struct member *m = ctx;
+    const struct conf_label *row = &m->run->conf->max_running.v[i];
+    *kind = text_of(row->label);
+    return row->level;
+}
+
 static unsigned group(void *ctx, struct text key)
 {
     const struct member *m = ctx;
@@ -135,6 +158,8 @@ static void make_run(struct member *m)
     r->o.ctx = m;
     r->o.progress = progress;
     r->o.map = r->conf != NULL || r->all->keys->mapped.n > 0 ? map : NULL;
+    r->o.limit = limit;
+    r->o.n_limits = has_limits(r) ? r->conf->max_running.n : 0;
     r->o.group = r->all->keys->n_groups > 0 ? group : NULL;
     r->o.decided = r->all->decided != NULL ? decided : NULL;
     r->code = simulate_source_open(&source, &r->all->input, &r->err);

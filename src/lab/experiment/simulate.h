@@ -17,6 +17,7 @@ struct simulate_input {
     const char *name; /* for people */
     struct trace_set set;
     bool has_history;      /* whether, unless the user says, a part of it only teaches */
+    bool file_has_tenants; /* the trace at `path` */
     uint32_t most_running; /* the most jobs that ran at once in a log; 0: unknown */
 };
 
@@ -34,6 +35,8 @@ struct simulate_source {
 int simulate_source_open(struct simulate_source *s, const struct simulate_input *in,
                          struct err *e) MUST_CHECK;
 void simulate_source_close(struct simulate_source *s);
+/* The name of a tenant whose job the source has returned. */
+struct text simulate_source_tenant(const struct simulate_source *s, uint32_t tenant);
 
 /* ---- keys with a meaning ---- */
 
@@ -90,11 +93,13 @@ enum simulate_workers {
 struct simulate {
     const struct conf *conf; /* for the arm `daemon`; NULL: the daemon's defaults */
     const char *settings;    /* ... as daemon_arm_apply takes them */
+    bool applies_limits;     /* the trace's keys are the kinds that max_running names */
     enum simulate_workers workers_from;
     struct simulate_input input;
     const struct simulate_keys *keys;
     struct sim_plan *plan;
     struct sim_plan_info info;
+    char top_tenant_names[SIM_TOP_TENANTS][TRACE_NAME_BYTES + 1];
     struct sim_split split;
     const char *arms[SIMULATE_LIST_MAX]; /* as they were written */
     double loads[SIMULATE_LIST_MAX];     /* 0: as it is */

@@ -25,6 +25,7 @@ static int next(void *ctx, struct sim_job *out, struct err *e)
         .size = job.size == TRACE_NO_SIZE ? SIM_NO_SIZE : job.size,
         .key = job.key,
         .producer = job.producer == TRACE_NO_PRODUCER ? SIM_NO_PRODUCER : job.producer,
+        .tenant = job.tenant == TRACE_NO_TENANT ? SIM_NO_TENANT : job.tenant,
     };
     return 1;
 }
@@ -46,6 +47,12 @@ static struct text producer(void *ctx, uint32_t i)
 {
     const struct simulate_source *s = ctx;
     return s->reader != NULL ? trace_producer(s->reader, i) : s->in->set.producers.texts[i];
+}
+
+struct text simulate_source_tenant(const struct simulate_source *s, uint32_t tenant)
+{
+    return s->reader != NULL ? trace_tenant(s->reader, tenant)
+                             : s->in->set.tenants.texts[tenant - 1];
 }
 
 int simulate_source_open(struct simulate_source *s, const struct simulate_input *in, struct err *e)

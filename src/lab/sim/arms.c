@@ -43,6 +43,8 @@ const struct sim_arm sim_arms[] = {
      "policy=sept sept.work_ratio=3 sept.patience=0.5"},
     {"sept-reserve", "the same as sept, with slots kept for short jobs", SIM_FLOW,
      "policy=sept sept.reserve=auto"},
+    {"sept-fair", "the same as sept, with the workers shared fairly between tenants", SIM_FLOW,
+     "policy=sept fair=true"},
     {"sept-early", "the same, a message weighed when it comes", SIM_FLOW,
      "policy=sept levels=64 broker.order=levels"},
     {"sept-levels", "the same with strict levels", SIM_FLOW,
@@ -149,6 +151,7 @@ static const struct setting settings[] = {
     {"sept.reserve", T_RESERVE, offsetof(struct sim_options, reserve), NULL},
     {"split.workers", T_U32, offsetof(struct sim_options, split_workers), NULL},
     {"split.below", T_DURATION, offsetof(struct sim_options, split_below), NULL},
+    {"fair", T_BOOL, offsetof(struct sim_options, fair), NULL},
 };
 
 const char *sim_option_name(size_t i)

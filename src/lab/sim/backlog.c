@@ -1,5 +1,7 @@
 #include "lab/sim/backlog.h"
 
+#include "lab/sim/crowding.h"
+
 #define JUDGE_EVERY MONO_S
 
 /* routed_job.held_from of a job that a worker has got. */
@@ -9,7 +11,7 @@ void backlog_init(struct backlog *b, struct router *router)
 {
     *b = (struct backlog){.limits = &router->options->intake, .router = router};
     list_init(&b->window.jobs);
-    for (unsigned i = 0; i < SPILL_LANES; i++)
+    for (unsigned i = 0; i < SPILL_QUEUES; i++)
         list_init(&b->lanes[i].head.jobs);
 }
 
@@ -72,34 +74,44 @@ void backlog_release(struct backlog *b, struct routed_job *job)
 /* The job at hand counts as waiting. A window that is crowded by bytes has no room for the quota. */
 static void look(struct backlog *b)
 {
-    bool by_bytes = b->window.n > 0 && b->window.bytes >= b->limits->bytes / 2;
+    bool by_bytes = backlog_is_crowded_by_bytes(b);
     b->view.is_crowded = by_bytes || b->window.n + 1 >= b->limits->window;
-    for (unsigned i = 0; i < SPILL_LANES; i++)
+    for (unsigned i = 0; i < SPILL_LANES; i++) {
         b->view.lanes[i].n_kept = by_bytes ? SPILL_QUOTA : b->lanes[i].n_kept;
+        b->view.lanes[i].has_backlog = b->lanes[i].queue.n > 0;
+    }
 }
 
 /* Returns the lane that the job moves to. One that stays in a filling window counts against the quota of its size. */
 static unsigned choose(struct backlog *b, struct routed_job *job, unsigned from, mono_t now)
 {
     look(b);
-    bool is_filling = spill_is_filling(b->window.n + 1, b->limits->window);
+    bool is_filling = backlog_is_filling(b);
     if (!b->view.is_crowded && !is_filling && b->n_in_lanes == 0)
         return SPILL_NOWHERE;
-    struct spill_job judged = {router_own_estimate(b->router, job, now), job->received_at, from};
-    unsigned to = spill_choose(&b->view, &judged);
-    if (to == SPILL_NOWHERE && from == SPILL_NOWHERE && is_filling)
-        job->kept_as = (uint8_t)spill_lane_of(judged.estimate_ms);
+    struct crowd_job crowd = sim_crowd_job(b, &job->job, from);
+    unsigned to = sim_crowd_choose(b, &crowd);
+    /* A flood leaves the last quarter of the window to the other tenants. */
+    b->view.is_crowded =
+        b->view.is_crowded || (is_filling && crowd.tenant != 0 && from == SPILL_NOWHERE);
+    if (to == SPILL_BY_SIZE) {
+        struct spill_job judged = {router_own_estimate(b->router, job, now), job->received_at,
+                                   from};
+        to = spill_choose(&b->view, &judged);
+        if (to == SPILL_NOWHERE && from == SPILL_NOWHERE && is_filling)
+            job->kept_as = (uint8_t)spill_lane_of(judged.estimate_ms);
+    }
+    if (to != SPILL_NOWHERE || crowd.blocks_lane)
+        sim_crowd_claim(b, to != SPILL_NOWHERE ? to : from, &crowd);
     return to;
 }
 
 static void spill(struct backlog *b, struct routed_job *job, unsigned to)
 {
-    struct spill_lane *seen = &b->view.lanes[to];
     line_push(&b->lanes[to].queue, job);
     b->n_in_lanes++;
-    seen->has_backlog = true;
-    if (job->received_at > seen->newest_at)
-        seen->newest_at = job->received_at;
+    if (to < SPILL_LANES && job->received_at > b->view.lanes[to].newest_at)
+        b->view.lanes[to].newest_at = job->received_at;
 }
 
 /* A job has come from the intake or from a lane. It goes to the scheduler or to another lane. */
@@ -124,7 +136,7 @@ static bool head_has_room(const struct backlog *b, const struct backlog_lane *la
 /* A job that is judged on its way to one head can land in a lane that has been visited, so the search starts over. */
 static int fill_heads(struct backlog *b, mono_t now)
 {
-    for (unsigned i = 0; b->n_in_lanes > 0 && i < SPILL_LANES;) {
+    for (unsigned i = 0; b->n_in_lanes > 0 && i < SPILL_QUEUES;) {
         struct backlog_lane *lane = &b->lanes[i];
         if (!head_has_room(b, lane)) {
             i++;
@@ -132,7 +144,6 @@ static int fill_heads(struct backlog *b, mono_t now)
         }
         struct routed_job *job = line_pop(&lane->queue);
         b->n_in_lanes--;
-        b->view.lanes[i].has_backlog = lane->queue.n > 0;
         int outcome = place(b, job, i, now);
         if (outcome != HB_BROKER_OK)
             return outcome;
@@ -162,8 +173,8 @@ static void judge_heads(struct backlog *b, mono_t now)
     if (b->n_in_lanes == 0 || now < b->judges_at)
         return;
     b->judges_at = mono_add(now, JUDGE_EVERY);
-    for (unsigned i = 0; i < SPILL_LANES; i++)
-        if (b->view.lanes[i].has_backlog)
+    for (unsigned i = 0; i < SPILL_QUEUES; i++)
+        if (b->lanes[i].queue.n > 0)
             judge_head(b, i, now);
 }
 
@@ -173,6 +184,10 @@ static bool window_has_room(const struct backlog *b)
 {
     if (b->intake.n == 0)
         return false;
+    if (b->limits->spills &&
+        sim_has_crowds(b)) /* the jobs of small tenants stay, so the window can fill up */
+        return has_room(&b->window, b->limits->window + spill_quotas(b->limits->window),
+                        b->limits->bytes);
     if (b->limits->spills)
         return true; /* in a full window the job only passes through, or takes a place of its quota */
     return has_room(&b->window, b->limits->window, b->limits->bytes / 4 * 3);
@@ -185,7 +200,7 @@ static void tell_scheduler(struct backlog *b)
         return;
     uint64_t n_unknown = b->intake.n;
     double work_ms = 0;
-    for (unsigned i = 0; b->n_in_lanes > 0 && i < SPILL_LANES; i++) {
+    for (unsigned i = 0; b->n_in_lanes > 0 && i < SPILL_FIRST_LIMITED; i++) {
         if (i < SPILL_SIZED_LANES)
             work_ms += (double)b->lanes[i].queue.n * spill_lane_typical_ms(i);
         else

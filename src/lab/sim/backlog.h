@@ -1,6 +1,6 @@
 /*
  * The jobs that wait in RabbitMQ in front of the scheduler, as with `backend: harbinger`: the intake, and the spill
- * queues (core/spill/lanes.h). Moving a job between them takes no simulated time.
+ * queues (core/spill/lanes.h and crowds.h). Moving a job between them takes no simulated time.
  *
  *   arrival ─► intake ─► window ─────────────────────► scheduler
  *                          └─► lane ─► the lane's head ─┘
@@ -22,6 +22,7 @@ struct backlog_lane {
     struct line queue; /* its jobs that are not in the scheduler */
     struct backlog_held head;
     uint32_t n_kept; /* jobs of its size that a crowded window has kept */
+    uint64_t owner;  /* see struct crowd_lane */
 };
 
 struct backlog {
@@ -29,7 +30,7 @@ struct backlog {
     struct router *router;
     struct line intake;
     struct backlog_held window;
-    struct backlog_lane lanes[SPILL_LANES];
+    struct backlog_lane lanes[SPILL_QUEUES];
     struct spill_view view;
     uint64_t n_in_lanes;     /* in all of their queues */
     mono_t judges_at;        /* the heads of the lanes, next */
@@ -49,6 +50,17 @@ int backlog_advance(struct backlog *b, mono_t now) MUST_CHECK;
 
 /* A worker has got the job, so it no longer counts against a limit. */
 void backlog_release(struct backlog *b, struct routed_job *job);
+
+/* The job at hand counts as waiting. */
+static inline bool backlog_is_filling(const struct backlog *b)
+{
+    return spill_is_filling(b->window.n + 1, b->limits->window);
+}
+
+static inline bool backlog_is_crowded_by_bytes(const struct backlog *b)
+{
+    return b->window.n > 0 && b->window.bytes >= b->limits->bytes / 2;
+}
 
 /* The jobs that are not in the scheduler. */
 static inline uint64_t backlog_size(const struct backlog *b)

@@ -7,7 +7,7 @@
 
 /* A reference duration with its key, in one word that sorts by key and then duration. Durations of
  * 12 days and more are all the same here. */
-enum { DURATION_BITS = 40, KEYS_MAX = 1 << 24 };
+enum { DURATION_BITS = 40, KEYS_MAX = 1 << 24, TENANTS_MAX = 1 << 24 };
 #define DURATION_MASK ((UINT64_C(1) << DURATION_BITS) - 1)
 
 /* ---- reading ---- */
@@ -26,6 +26,8 @@ int plan_read(struct plan_reader *r, struct sim_job *out, struct err *e)
     if (out->key >= KEYS_MAX)
         return err_set(e, ERR_INVALID, "job %llu has the key %lu: at most %d keys", row,
                        (unsigned long)out->key, KEYS_MAX);
+    if (out->tenant > TENANTS_MAX)
+        return err_set(e, ERR_INVALID, "job %llu: at most %d tenants", row, TENANTS_MAX);
     r->before = out->arrival_us;
     return 1;
 }
@@ -33,7 +35,7 @@ int plan_read(struct plan_reader *r, struct sim_job *out, struct err *e)
 struct extent {
     uint64_t n;
     int64_t first_us, last_us;
-    uint32_t n_keys;
+    uint32_t n_keys, n_tenants;
 };
 
 static int measure_extent(const struct sim_source *s, struct extent *x, struct err *e)
@@ -48,6 +50,8 @@ static int measure_extent(const struct sim_source *s, struct extent *x, struct e
         x->last_us = job.arrival_us;
         if (job.key >= x->n_keys)
             x->n_keys = job.key + 1;
+        if (job.tenant > x->n_tenants)
+            x->n_tenants = job.tenant;
     }
     return r;
 }
@@ -74,6 +78,7 @@ struct survey {
     struct sim_plan *plan;
     uint64_t *references;
     uint64_t n_references, room;
+    double *tenant_weights; /* by tenant: its work in the evaluation in us, plus 1 for each job */
 };
 
 static void take_history(struct survey *s, const struct sim_job *job)
@@ -91,6 +96,7 @@ static void take_evaluation(struct survey *s, const struct sim_job *job)
         p->first_us = job->arrival_us;
     p->last_us = job->arrival_us;
     p->info.work_us += (double)job->duration_us;
+    s->tenant_weights[job->tenant] += (double)job->duration_us + 1;
 }
 
 static int survey_parts(struct survey *s, const struct sim_source *source,
@@ -101,7 +107,8 @@ static int survey_parts(struct survey *s, const struct sim_source *source,
     bool all = s->plan->split.history == 0; /* without a history all are references */
     int r;
     for (uint64_t row = 0; (r = plan_read(&reader, &job, e)) > 0; row++) {
-        if (row == s->room || job.key >= s->plan->info.n_keys)
+        if (row == s->room || job.key >= s->plan->info.n_keys ||
+            job.tenant > s->plan->info.n_tenants)
             return err_set(e, ERR_INVALID, "the trace has changed while it was read");
         bool history = !all && row < border->rows && job.arrival_us < border->before_us;
         if (history || all)
@@ -112,6 +119,22 @@ static int survey_parts(struct survey *s, const struct sim_source *source,
     if (all)
         s->plan->info.n_history = 0;
     return r;
+}
+
+/* Of tenants with equal work, the one that appears first wins. */
+static void find_top_tenants(struct sim_plan_info *info, double *weights)
+{
+    weights[SIM_NO_TENANT] = 0;
+    while (info->n_top_tenants < SIM_TOP_TENANTS) {
+        uint32_t best = SIM_NO_TENANT;
+        for (uint32_t tenant = 1; tenant <= info->n_tenants; tenant++)
+            if (weights[tenant] > weights[best])
+                best = tenant;
+        if (best == SIM_NO_TENANT)
+            return;
+        info->top_tenants[info->n_top_tenants++] = best;
+        weights[best] = 0;
+    }
 }
 
 /* ---- quantiles ---- */
@@ -201,13 +224,15 @@ static int fill(struct sim_plan *p, struct survey *s, const struct sim_source *s
     if (x.n == 0)
         return err_set(e, ERR_INVALID, "the trace has no jobs");
     p->info.n_keys = x.n_keys;
+    p->info.n_tenants = x.n_tenants;
     s->room = x.n;
+    s->tenant_weights = calloc((size_t)x.n_tenants + 1, sizeof s->tenant_weights[0]);
     s->references = malloc(x.n * sizeof s->references[0]);
     p->median_us = malloc(x.n_keys * sizeof p->median_us[0]);
     p->key_work_us = calloc(x.n_keys, sizeof p->key_work_us[0]);
     p->quantile_us = malloc(triangle(HB_LEVELS_MAX + 1) * sizeof p->quantile_us[0]);
     if (s->references == NULL || p->median_us == NULL || p->key_work_us == NULL ||
-        p->quantile_us == NULL)
+        p->quantile_us == NULL || s->tenant_weights == NULL)
         return err_set(e, ERR_NOMEM, "no memory for the durations of %llu jobs",
                        (unsigned long long)x.n);
     struct border border = border_of(&p->split, &x);
@@ -217,6 +242,7 @@ static int fill(struct sim_plan *p, struct survey *s, const struct sim_source *s
         return err_set(e, ERR_INVALID, "a trace of %llu jobs is too short to be split",
                        (unsigned long long)x.n);
     find_quantiles(s);
+    find_top_tenants(&p->info, s->tenant_weights);
     p->info.span_us = p->last_us - p->first_us;
     return 0;
 }
@@ -235,6 +261,7 @@ struct sim_plan *sim_plan_new(const struct sim_source *source, const struct sim_
     struct survey s = {.plan = p};
     int r = fill(p, &s, source, e);
     free(s.references);
+    free(s.tenant_weights);
     if (r == 0)
         return p;
     sim_plan_free(p);

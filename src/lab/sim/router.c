@@ -5,7 +5,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define SIZE_HEADER "size"
+#define SIZE_HEADER   "size"
+#define TENANT_HEADER "tenant"
 
 enum { ROUTER_NEW = 0xffff, GROUP_SHIFT = 8, KEY_LEVEL_MASK = 0xff };
 
@@ -48,6 +49,9 @@ int router_adjust(const struct sim_plan *plan, struct sim_options *o, struct err
         o->broker.order = HB_ORDER_FIFO;
     if (o->router == SIM_MAP && o->map == NULL)
         return err_set(e, ERR_INVALID, "there is no map from keys to levels");
+    o->fair = o->fair && o->router == SIM_FLOW && plan->info.n_tenants > 0;
+    if (o->router != SIM_FLOW)
+        o->n_limits = 0;
     o->broker.levels = o->predictor.levels;
     if (!hb_predictor_options_valid(&o->predictor, why, sizeof why))
         return err_set(e, ERR_INVALID, "predictor: %s", why);
@@ -58,10 +62,17 @@ int router_adjust(const struct sim_plan *plan, struct sim_options *o, struct err
 
 /* ---- the pipeline's view of a job ---- */
 
-static struct text size_header(const void *message, const char *name,
-                               char scratch[JOB_SCRATCH_BYTES])
+struct text router_tenant(const struct sim_job *job, char scratch[JOB_SCRATCH_BYTES])
+{
+    int n = snprintf(scratch, JOB_SCRATCH_BYTES, "%lu", (unsigned long)job->tenant);
+    return (struct text){scratch, (size_t)n};
+}
+
+static struct text header_of(const void *message, const char *name, char scratch[JOB_SCRATCH_BYTES])
 {
     const struct sim_job *job = message;
+    if (strcmp(name, TENANT_HEADER) == 0)
+        return router_tenant(job, scratch);
     if (job->size == SIM_NO_SIZE || strcmp(name, SIZE_HEADER) != 0)
         return (struct text){NULL, 0};
     int n = snprintf(scratch, JOB_SCRATCH_BYTES, "%llu", (unsigned long long)job->size);
@@ -75,7 +86,7 @@ static struct job job_of(const struct router *r, const struct sim_job *job)
     struct job out = {
         .type = s->key(s->ctx, job->key),
         .message = job,
-        .header = size_header,
+        .header = header_of,
     };
     if (job->producer != SIM_NO_PRODUCER && s->producer != NULL)
         out.app_id = s->producer(s->ctx, job->producer);
@@ -96,7 +107,26 @@ static struct pipeline_rules rules_of(const struct sim_options *o)
     rules.key.chain = o->chain;
     if (o->size_bins)
         rules.key.size = (struct key_source){KEY_HEADER, SIZE_HEADER};
+    if (o->fair)
+        rules.tenant[rules.n_tenant++] = (struct key_source){KEY_HEADER, TENANT_HEADER};
     return rules;
+}
+
+static int set_limits(struct scheduler *scheduler, const struct sim_options *o)
+{
+    if (o->n_limits == 0)
+        return 0;
+    struct kind_limit *limits = calloc(o->n_limits, sizeof *limits);
+    if (limits == NULL)
+        return ERR_NOMEM;
+    size_t n = 0;
+    for (size_t i = 0; i < o->n_limits; i++) {
+        limits[n].most = o->limit(o->ctx, i, &limits[n].kind);
+        n += limits[n].most > 0;
+    }
+    int done = scheduler_set_limits(scheduler, limits, n);
+    free(limits);
+    return done;
 }
 
 static void ended(void *ctx, void *owner, const struct hb_end *end, int64_t now)
@@ -131,6 +161,10 @@ int router_init(struct router *r, const struct sim_plan *plan, const struct sim_
     }
     for (uint32_t i = 0; i < plan->info.n_keys; i++)
         r->by_key[i] = ROUTER_NEW;
+    if (set_limits(r->scheduler, o) < 0) {
+        router_fini(r);
+        return err_set(e, ERR_NOMEM, "no memory for the limits of max_running");
+    }
     return 0;
 }
 

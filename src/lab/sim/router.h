@@ -60,6 +60,9 @@ void router_teach(struct router *r, const struct sim_job *job, mono_t at);
 int router_submit(struct router *r, struct routed_job *to, mono_t waited_for,
                   mono_t now) MUST_CHECK;
 
+/* The name by which the scheduler knows the job's tenant. Jobs without one share a name. */
+struct text router_tenant(const struct sim_job *job, char scratch[JOB_SCRATCH_BYTES]);
+
 /* Takes a waiting job out of the core again. */
 void router_withdraw(struct router *r, struct routed_job *job);
 

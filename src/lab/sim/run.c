@@ -7,6 +7,7 @@
 #include "lab/sim/pool.h"
 #include "lab/sim/router.h"
 #include "lab/sim/split.h"
+#include "lab/sim/tenant_waits.h"
 
 #include <assert.h>
 #include <math.h>
@@ -56,6 +57,7 @@ struct run {
 
     struct pool jobs; /* that are here */
     struct measure measure;
+    struct tenant_waits tenant_waits;
 };
 
 /* ---- arrivals ---- */
@@ -235,7 +237,7 @@ static int hand_out(struct run *r, const struct hb_delivery *d, struct err *e)
     return 0;
 }
 
-/* Hands out until no worker is idle, nothing waits, or only the reserve is left. */
+/* Hands out until no worker is idle, nothing waits, or the reserve and the limits hold back the rest. */
 static int dispatch(struct run *r, struct err *e)
 {
     struct hb_delivery d;
@@ -267,6 +269,7 @@ static void leaves(struct run *r, struct routed_job *job, mono_t took)
                                  .latency = job->started_at - job->arrived_at + took,
                                  .duration = took,
                              });
+    tenant_waits_add(&r->tenant_waits, job->job.tenant, job->started_at - job->arrived_at);
     if (is_split(r))
         split_ended(&r->split, job);
     pool_put(&r->jobs, job);
@@ -363,7 +366,8 @@ static void age_until(struct run *r, mono_t t)
     }
 }
 
-/* When to pull again for a job that waits although a worker is idle. Only the reserve causes that. */
+/* When to pull again for a job that waits although a worker is idle. Only the reserve needs that: a limited kind waits for a
+ * completion. */
 static mono_t next_look(struct run *r)
 {
     if (r->o.reserve == 0 || r->idle.n == 0 || r->n_waiting == 0)
@@ -484,6 +488,7 @@ static bool get_memory(struct run *r)
     r->workers = calloc(n, sizeof r->workers[0]);
     return r->workers != NULL && idle_init(&r->idle, n, r->n_workers) &&
            completions_init(&r->running, n) &&
+           tenant_waits_init(&r->tenant_waits, &r->plan->info) &&
            measure_init(&r->measure, r->plan->info.n_evaluation, r->plan->split.windows);
 }
 
@@ -514,6 +519,7 @@ static void tear_down(struct run *r)
     router_fini(&r->router);
     completions_fini(&r->running);
     measure_fini(&r->measure);
+    tenant_waits_fini(&r->tenant_waits);
     idle_fini(&r->idle);
     pool_fini(&r->jobs);
     free(r->workers);
@@ -539,6 +545,8 @@ static int report(struct run *r, struct sim_result *out, struct err *e)
     if (out->windows == NULL)
         return err_set(e, ERR_NOMEM, "no memory for the windows");
     measure_finish(&r->measure, out);
+    tenant_waits_finish(&r->tenant_waits, out->by_tenant);
+    out->is_fair = r->o.fair;
     out->compress = r->compress;
     out->ended_at = r->now;
     if (r->now > 0)

@@ -38,12 +38,14 @@
 
 #define SIM_NO_SIZE     UINT64_MAX
 #define SIM_NO_PRODUCER UINT32_MAX
+#define SIM_NO_TENANT   0
 #define SIM_MAX_US      INT64_C(3153600000000000) /* 100 years */
 
 struct sim_job {
     int64_t arrival_us, duration_us; /* 0..SIM_MAX_US; arrivals never decrease */
     uint64_t size;                   /* SIM_NO_SIZE: not known */
     uint32_t key, producer;          /* producer: SIM_NO_PRODUCER for none */
+    uint32_t tenant;                 /* numbered from 1 without large gaps, or SIM_NO_TENANT */
 };
 
 /* A trace that can be read again. Keys and producers are numbered from 0 without large gaps. */
@@ -62,7 +64,7 @@ struct sim_source {
 
 enum sim_by { SIM_BY_ROWS, SIM_BY_TIME };
 
-enum { SIM_CLASSES = 3, SIM_WINDOWS_MAX = 1000 };
+enum { SIM_CLASSES = 3, SIM_WINDOWS_MAX = 1000, SIM_TOP_TENANTS = 5 };
 
 struct sim_split {
     double history;         /* 0..0.9: share of the trace that only teaches */
@@ -87,9 +89,12 @@ void sim_plan_free(struct sim_plan *p);
 struct sim_plan_info {
     uint64_t n_history, n_evaluation;
     uint32_t n_keys;
-    int64_t span_us;                   /* of the evaluation: last - first arrival */
-    double work_us;                    /* ... sum of durations */
-    int64_t class_us[SIM_CLASSES - 1]; /* terciles of the reference durations (nearest rank) */
+    int64_t span_us;                       /* of the evaluation: last - first arrival */
+    double work_us;                        /* ... sum of durations */
+    int64_t class_us[SIM_CLASSES - 1];     /* terciles of the reference durations (nearest rank) */
+    uint32_t n_tenants;                    /* of the whole trace */
+    uint32_t top_tenants[SIM_TOP_TENANTS]; /* by their work in the evaluation, the most first */
+    unsigned n_top_tenants;
 };
 
 void sim_plan_info(const struct sim_plan *p, struct sim_plan_info *out);
@@ -171,6 +176,7 @@ struct sim_options {
     bool warm;                /* the history teaches the predictor */
     bool size_bins;           /* keys of the pipeline carry the size's bin */
     bool chain;               /* the option key.chain */
+    bool fair;                /* share the workers between tenants; only with SIM_FLOW */
     uint64_t seed;            /* of SIM_RANDOM */
     int reserve;              /* slots or SIM_RESERVE_AUTO; only the order by keys has one */
     uint32_t split_workers;   /* SIM_SPLIT: the workers of the short keys; 0 = by their load */
@@ -182,6 +188,10 @@ struct sim_options {
 
     /* Level for SIM_MAP; negative: none. */
     int (*map)(void *ctx, struct text key);
+    /* The option max_running, only with SIM_FLOW: returns limit i of n_limits, and sets its kind. A limit of 0 is ignored,
+     * because the run would never end. */
+    uint32_t (*limit)(void *ctx, size_t i, struct text *kind);
+    size_t n_limits;
     /* A group, below SIM_GROUPS, that the key's jobs are also summed up in. NULL: all are in group 0. */
     unsigned (*group)(void *ctx, struct text key);
     /* Called in the order of starts. NULL: nobody asks. */
@@ -210,6 +220,12 @@ struct sim_figures {
     double mean_slowdown;
 };
 
+/* Of a set of jobs, from arrival to start. */
+struct sim_waits {
+    uint64_t n;
+    double mean_ms, p99_ms;
+};
+
 struct sim_window {
     struct sim_figures all, by_class[SIM_CLASSES];
 };
@@ -219,7 +235,9 @@ struct sim_result {
     struct sim_figures by_class[SIM_CLASSES]; /* short, medium, long: the true duration against the
                                                  terciles of the reference durations */
     struct sim_figures by_group[SIM_GROUPS];
-    struct sim_window *windows; /* plan's number of them; a job is in that of its arrival */
+    struct sim_waits
+        by_tenant[SIM_TOP_TENANTS + 1]; /* the plan's top tenants; the last is all other jobs */
+    struct sim_window *windows;         /* plan's number of them; a job is in that of its arrival */
     unsigned n_windows;
 
     double compress;            /* C; 1 = times as they are */
@@ -233,6 +251,7 @@ struct sim_result {
     mono_t split_below;
     uint64_t promotions;
     uint64_t died; /* of the jobs: their last attempt was cut off by its lease, too */
+    bool is_fair;  /* fair share applied */
     bool learns;   /* the predictor had a part in it */
     struct hb_predictor_stats predictor;
 };
