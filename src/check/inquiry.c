@@ -13,7 +13,7 @@ struct inquiry {
     struct topology *topology;
     struct topology_object objects[TOPOLOGY_OF_MAX];
 
-    unsigned untried;
+    uint64_t untried;
     struct probe_call *probe;
 
     struct management_path question;
@@ -85,9 +85,10 @@ static void send_next_probe(struct inquiry *i)
     const char *readable = e->is_quiet ? e->conf->intake.queue : NULL;
     for (enum trial trial = 0; trial < N_TRIALS && i->probe == NULL; trial++) {
         struct probe next, *slot = &i->job.evidence->probes[trial];
-        if ((i->untried & 1U << trial) == 0 || (i->call != NULL && depends_on_policies(trial)))
+        if ((i->untried & UINT64_C(1) << trial) == 0 ||
+            (i->call != NULL && depends_on_policies(trial)))
             continue;
-        i->untried &= ~(1U << trial);
+        i->untried &= ~(UINT64_C(1) << trial);
         bool needed = evidence_probe_for(i->job.evidence, trial, &next);
         if (!needed || strcmp(slot->name, next.name) != 0 || slot->kind != next.kind)
             *slot = next;

@@ -472,6 +472,8 @@ unsigned conf_priority(const struct conf *c, unsigned level);
 /* Of all levels: the x-max-priority that the work queue needs. */
 unsigned conf_highest_priority(const struct conf *c);
 
+/* The number that a table gives to a label of n bytes, or -1. */
+int conf_label_value(const struct conf_labels *table, const char *label, size_t n);
 /* The level that `static` gives to a label of n bytes, or -1. */
 int conf_static_level(const struct conf *c, const char *label, size_t n);
 

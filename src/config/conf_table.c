@@ -329,7 +329,7 @@ static const struct conf_option rows[] = {
           "An empty list turns that off.")},
 
     {ROW("max_running", LABELS, max_running, ""), RANGE("0", "1000000"), R, .example = "export_report: 2", SCOPE(QUEUE),
-     HELP("Most jobs of a kind that run at once, as LABEL: COUNT. 0 pauses the kind. It needs the harbinger backend, and is not "
+     HELP("The maximum number of running jobs of a kind, as LABEL: COUNT. 0 pauses the kind. It needs the harbinger backend, and is not "
           "a lock (docs/fairness.md).")},
 
     {ROW("predictor.summary", ENUM, predictor.summary, "median"), .names = summary_names,

@@ -426,11 +426,16 @@ static size_t labels_find(const struct conf_labels *l, const char *label, size_t
     return from;
 }
 
-int conf_static_level(const struct conf *c, const char *label, size_t n)
+int conf_label_value(const struct conf_labels *table, const char *label, size_t n)
 {
     bool found;
-    size_t at = labels_find(&c->static_levels, label, n, &found);
-    return found ? (int)c->static_levels.v[at].level : -1;
+    size_t at = labels_find(table, label, n, &found);
+    return found ? (int)table->v[at].level : -1;
+}
+
+int conf_static_level(const struct conf *c, const char *label, size_t n)
+{
+    return conf_label_value(&c->static_levels, label, n);
 }
 
 static int labels_insert(struct conf_labels *l, size_t at, const char *label, size_t n,

@@ -183,11 +183,11 @@ static void read_labels(struct reader *r, struct conf *to, const struct conf_opt
     for (struct pairs p = pairs_of(r, n, o->key); next_pair(r, &p);) {
         const struct conf_scalar *label = &p.key->scalar;
         char why[CONF_WHY];
-        if (conf_static_level(to, label->p, label->n) >= 0) {
+        if (conf_label_value(conf_field(o, to), label->p, label->n) >= 0) {
             if (!p.merged)
                 fail_at(r, p.key, "duplicate key '%s.%s'", o->key, label->p);
         } else if (p.value->kind != NODE_SCALAR) {
-            fail_at(r, p.value, "%s: a label takes a single level", o->key);
+            fail_at(r, p.value, "%s: a label takes a single number", o->key);
         } else {
             struct conf_value level = {&p.value->scalar, 1, false};
             note(r, p.key, conf_value_set_label(o, to, label, &level, why), why);

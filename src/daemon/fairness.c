@@ -9,13 +9,13 @@
     "from RabbitMQ: remove the obstacle that `harbinger top` shows"
 #define OUT_OF_REACH                                                                              \
     "the backlog is deeper than the window, so other tenants and kinds wait behind it, and idle " \
-    "workers would be passed to RabbitMQ: set spill.enabled"
+    "workers would be passed to RabbitMQ: set spill.enabled, or see why jobs are not spilled"
 #define UNCOUNTED                                                                             \
     "max_running counts a job only until its ack, and some workers ack before the work: let " \
     "them ack after it (task_acks_late in Celery)"
-#define SHARED                                                                                    \
-    "each replica applies max_running alone, so more jobs can run at once: divide the limits by " \
-    "the replicas"
+#define SHARED                                                                                \
+    "each replica applies fair.tenant and max_running to its own workers alone: divide each " \
+    "limit by the number of replicas"
 
 static struct scheduler *scheduler_of(const struct queue *q)
 {
@@ -54,7 +54,9 @@ void fairness_apply(struct queue *q)
         return;
     struct kind_limit *limits =
         calloc(conf->max_running.n + q->fairness.n_overrides + 1, sizeof *limits);
-    size_t n = limits != NULL && conf->mode != CONF_MODE_SHADOW ? list_limits(q, limits) : 0;
+    size_t n = limits != NULL && conf->mode != CONF_MODE_SHADOW && !q->fairness.is_lifted
+                   ? list_limits(q, limits)
+                   : 0;
     q->fairness.is_stale = limits == NULL || scheduler_set_limits(scheduler_of(q), limits, n) < 0;
     free(limits);
 }
@@ -63,10 +65,7 @@ void fairness_apply(struct queue *q)
 
 static bool is_paused_by_table(const struct conf *conf, const char *kind)
 {
-    for (size_t i = 0; i < conf->max_running.n; i++)
-        if (conf->max_running.v[i].level == 0 && strcmp(conf->max_running.v[i].label, kind) == 0)
-            return true;
-    return false;
+    return conf_label_value(&conf->max_running, kind, strlen(kind)) == 0;
 }
 
 static bool is_paused(const struct queue *q, const char *kind)
@@ -116,21 +115,45 @@ void fairness_obey(struct queue *q, const struct roll_call *call, struct roll_an
         answer->n_of_kind = usage.n_running;
 }
 
-/* ---- advice ---- */
+/* ---- when they do not apply ---- */
+
+/* A queue that is idle, starting or stopping has no worker that a limit would keep from its jobs. */
+static bool must_be_a_wire(const struct hold_decision *d)
+{
+    return d->obstacle != HOLD_NO_OBSTACLE && d->obstacle != HOLD_IDLE &&
+           d->obstacle != HOLD_UNCHECKED && d->obstacle != HOLD_STOPPING &&
+           d->obstacle != HOLD_DRAIN;
+}
+
+void fairness_follow_hold(struct queue *q)
+{
+    bool is_lifted = must_be_a_wire(&q->steering.hold.decision);
+    if (is_lifted == q->fairness.is_lifted)
+        return;
+    q->fairness.is_lifted = is_lifted;
+    fairness_apply(q);
+}
+
+static bool limits_fill_the_window(const struct queue *q)
+{
+    struct hb_broker_stats jobs;
+    hb_broker_stats(scheduler_broker(scheduler_of(q)), &jobs);
+    return queue_holds(q) && q->backlog.in_intake > 0 && jobs.held > 0 &&
+           jobs.held == jobs.waiting && intake_view(q->intake).is_full;
+}
 
 static const char *find_advice(const struct queue *q)
 {
     bool has_limits = scheduler_has_limits(scheduler_of(q));
     if (q->fairness.is_suspended)
         return SUSPENDED;
-    if (q->advice.deep_backlog != NULL)
+    if (q->advice.deep_backlog != NULL || (has_limits && limits_fill_the_window(q)))
         return OUT_OF_REACH;
     if (has_limits && job_source_slots(q->backend->source).acks_early)
         return UNCOUNTED;
-    return has_limits && q->steering.hold.decision.is_shared ? SHARED : NULL;
+    return replica_queue_stats(q->replicas).peers > 0 ? SHARED : NULL;
 }
 
-/* A queue without workers passes too, but no job runs there. */
 void fairness_tick(struct queue *q)
 {
     struct fairness *f = &q->fairness;
@@ -140,10 +163,10 @@ void fairness_tick(struct queue *q)
         return;
     if (f->is_stale)
         fairness_apply(q);
-    bool is_wanted =
-        conf->fair.tenant.n > 0 || conf->max_running.n > 0 || scheduler_has_limits(scheduler_of(q));
-    f->is_suspended = is_wanted && (h->count.foreign > 0 || conf->mode == CONF_MODE_SHADOW ||
-                                    (h->decision.passes && q->steering.workers.passed > 0));
+    bool is_wanted = conf->fair.tenant.n > 0 || conf->max_running.n > 0 || f->n_overrides > 0;
+    f->is_suspended =
+        is_wanted && (f->is_lifted || h->count.foreign > 0 || conf->mode == CONF_MODE_SHADOW ||
+                      (h->decision.passes && q->steering.workers.passed > 0));
     const char *advice = is_wanted ? find_advice(q) : NULL;
     if (advice != NULL && advice != f->advice)
         log_event(q->options.log, LOG_WARN,

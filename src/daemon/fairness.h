@@ -19,13 +19,17 @@ struct kind_override {
 struct fairness {
     struct kind_override *overrides;
     size_t n_overrides;
-    bool is_stale;      /* memory was too short to give the scheduler its limits */
+    bool is_stale; /* memory was too short to give the scheduler its limits */
+    bool
+        is_lifted; /* the scheduler has no limits, because limited jobs would clog a queue that passes */
     bool is_suspended;  /* workers get their jobs from RabbitMQ, so neither applies */
     const char *advice; /* static text, or NULL */
 };
 
 /* Call it at the start and after a reload. */
 void fairness_apply(struct queue *q);
+/* Call it after each step of the hold. */
+void fairness_follow_hold(struct queue *q);
 /* Call it once a second. */
 void fairness_tick(struct queue *q);
 /* Carries out the order of a roll call, and fills in the answer's part about the kind. */

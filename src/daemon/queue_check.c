@@ -31,8 +31,8 @@
 /* A node that collects no statistics never shows policies, so the short pauses must end. */
 enum { MAX_SHORT_PAUSES = 3 };
 
-#define READ_INTAKE (1U << TRIAL_READ_INTAKE)
-#define COUNT_WORK  (1U << TRIAL_COUNT_WORK)
+#define READ_INTAKE (UINT64_C(1) << TRIAL_READ_INTAKE)
+#define COUNT_WORK  (UINT64_C(1) << TRIAL_COUNT_WORK)
 
 struct queue_check {
     struct queue_check_options options;
@@ -93,7 +93,7 @@ static bool holds_jobs(const struct queue_check *c)
 
 static void on_polled(void *ctx, bool lost);
 
-static bool start(struct queue_check *c, unsigned trials, void (*done)(void *ctx, bool lost))
+static bool start(struct queue_check *c, uint64_t trials, void (*done)(void *ctx, bool lost))
 {
     struct inquiry_job job = {.link = c->options.link,
                               .management = c->options.management,
@@ -310,7 +310,7 @@ static void on_prepare_answered(void *ctx, bool lost)
         finish_preparing(c);
 }
 
-static bool ask_before_topology(struct queue_check *c, unsigned trials)
+static bool ask_before_topology(struct queue_check *c, uint64_t trials)
 {
     mono_t limit = may_create_heir(c->options.conf) ? PREPARE_HEIR_FOR : PREPARE_FOR;
     return set_timer(c, limit) && start(c, trials, on_prepare_answered);
@@ -524,7 +524,7 @@ void queue_check_tick(struct queue_check *c, bool has_jobs, mono_t now)
     tell_changes(c); /* a reload may have changed intake.ignore_rules */
 }
 
-static void repeat(struct queue_check *c, unsigned trials)
+static void repeat(struct queue_check *c, uint64_t trials)
 {
     c->due_again = true;
     c->due_trials = trials;
@@ -568,7 +568,7 @@ void queue_check_take_topology(struct queue_check *c, const struct topology_repo
     if (c->situation == before)
         return;
     bool is_answered = c->evidence.probes[TRIAL_READ_INTAKE].result != PROBE_UNANSWERED;
-    unsigned done = before == 0 ? COUNT_WORK | (is_answered ? READ_INTAKE : 0) : 0;
+    uint64_t done = before == 0 ? COUNT_WORK | (is_answered ? READ_INTAKE : 0) : 0;
     stop(c);
     repeat(c, INQUIRY_ALL_TRIALS & ~done);
     start_due(c, clock_now());

@@ -149,6 +149,7 @@ static void step(struct queue *q)
         update_backlog(q);
     }
     update_reserve(q, &in, now);
+    fairness_follow_hold(q);
     if (d->pauses != before.pauses)
         scheduler_pause(q->backend->source->scheduler, d->pauses);
     if (d->passes != before.passes)

@@ -93,6 +93,7 @@ static struct hold_intake gather_intake(struct queue *q, const struct backend_st
     out.unacked = clamped(queue_holds(q) ? s->unacked : queue_unacked(q));
     out.waiting = clamped(in_backend + s->waiting);
     out.startable = clamped(jobs->waiting - jobs->held);
+    out.limited = scheduler_has_limits(q->backend->source->scheduler) ? clamped(jobs->held) : 0;
     out.returning = clamped(view.copying);
     out.stuck = clamped(view.stuck_copies + backend->parking.n_waiting + backend->parking.n_stuck);
     out.awaits_redeliveries = s->awaiting_redelivery > 0;

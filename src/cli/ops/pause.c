@@ -30,7 +30,8 @@ static bool has_effect(const struct caller *c, const struct roll_answer *a)
             a,
             "has refused; at most 64 kinds can be paused or resumed by command, so use max_running",
             "");
-    else if (c->call.order == ROLL_PAUSES && strcmp(a->state, "holding") != 0)
+    else if (c->call.order == ROLL_PAUSES && a->obstacle[0] != '\0' &&
+             strcmp(a->obstacle, "idle") != 0)
         complain(a,
                  "passes its workers to RabbitMQ, so the kind is paused there only once it holds "
                  "the queue: ",

@@ -82,6 +82,11 @@ int broker_set_limits(struct hb_broker *b, const struct kind_limit *limits, size
     return HB_BROKER_OK;
 }
 
+bool broker_is_gated(const struct hb_message *m)
+{
+    return m->policy.is_gated;
+}
+
 bool broker_limit_at(const struct hb_broker *b, size_t index, struct kind_usage *out)
 {
     return b->has_limits && policy_limits_at(b->policy, index, out);

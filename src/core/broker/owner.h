@@ -44,6 +44,8 @@ const struct tenants *broker_tenants(const struct hb_broker *b);
  * `kind_of` must be the same in every call. Returns HB_BROKER_OK, or NOMEM if nothing has changed. */
 int broker_set_limits(struct hb_broker *b, const struct kind_limit *limits, size_t n,
                       struct text (*kind_of)(struct hb_key key)) MUST_CHECK;
+/* Whether a waiting message waits for its kind's limit. */
+bool broker_is_gated(const struct hb_message *m);
 /* As policy_limits_at and policy_limits_find. */
 bool broker_limit_at(const struct hb_broker *b, size_t index, struct kind_usage *out);
 bool broker_limit_of(const struct hb_broker *b, struct text kind, struct kind_usage *out);

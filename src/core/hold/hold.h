@@ -106,6 +106,8 @@ struct hold_intake {
     uint32_t unacked;   /* all of its deliveries */
     uint32_t waiting;   /* deliveries that no worker has and that are not on their way back */
     uint32_t startable; /* jobs that a worker would get now */
+    uint32_t
+        limited; /* jobs that wait for their kind's limit, so they are no work to share with replicas */
     uint32_t returning; /* deliveries on their way back */
     uint32_t stuck;     /* deliveries that can neither run nor go back */
     bool awaits_redeliveries;

@@ -44,7 +44,7 @@ static struct replica_load load_of(const struct step *s, uint32_t limit)
     const struct hold *h = s->h;
     const struct hold_intake *i = &s->f->intake;
     const struct hold_workers *w = &s->f->workers;
-    uint32_t held = i->unacked - i->returning;
+    uint32_t all = i->unacked - i->returning, held = all - smaller(i->limited, all);
     /* A worker that polls has no slot between two requests, and counts as a free one. Consumers that are full of jobs from
      * RabbitMQ have none either, and count as a taken one. */
     bool is_taken = w->slots == 0 && w->local + w->passed > 0;
@@ -53,7 +53,7 @@ static struct replica_load load_of(const struct step *s, uint32_t limit)
         .slots = smaller(slots, h->own_limit),
         .held = held + is_taken,
         .waiting = held - smaller(w->in_flight, held),
-        .room = held < limit && !i->is_full ? limit - held : 0,
+        .room = all < limit && !i->is_full ? limit - all : 0,
         .capped = h->share.cap > 0,
         .done = h->share.done,
         .busy_s = h->share.busy_s,
@@ -95,7 +95,8 @@ void sizing_backlog(const struct step *s, struct hold_decision *d)
     h->own_limit = limit_for_workers(s, d->window);
     uint32_t excess = share_with_replicas(s);
     d->give_back = was_deep ? i->waiting - d->window : excess;
-    d->limit = h->share.cap > 0 ? smaller(h->share.cap, h->own_limit) : h->own_limit;
+    d->limit = h->share.cap > 0 ? smaller((uint64_t)h->share.cap + i->limited, h->own_limit)
+                                : h->own_limit;
 
     /* To lower the prefetch is to cancel a subscription. If the node of a cancelled subscription fails, a quorum queue keeps
      * its unacked jobs from everyone until it elects a leader. So there a lower limit only stops the prefetch from growing. */

@@ -20,7 +20,7 @@ struct share {
     struct list link;      /* in `all` */
     struct policy *policy;
     uint64_t turn;
-    uint32_t n_running, n_members; /* the members are those that wait or run */
+    uint32_t n_running, n_kept, n_members; /* the members wait, run or are kept for later */
     bool is_ready;
 };
 
@@ -95,6 +95,18 @@ static void count_running(struct fair *f, struct share *s, bool starts)
     else
         s->n_running -= s->n_running > 0;
     s->turn = ++f->n_turns;
+    line_up(f, s);
+}
+
+static void take_from_worker(struct fair *f, struct policy_msg *m)
+{
+    struct share *s = f->by_tenant[m->tenant];
+    if (!m->is_kept) {
+        count_running(f, s, false);
+        return;
+    }
+    m->is_kept = false;
+    s->n_kept--;
     line_up(f, s);
 }
 
@@ -215,7 +227,7 @@ static void fair_idled(struct policy *p, double ms)
 
 static void come_back(struct policy *p, struct policy_msg *m)
 {
-    count_running(fair_of(p), share_of(p, m), false);
+    take_from_worker(fair_of(p), m);
     count_work(fair_of(p), m, 1);
 }
 
@@ -231,9 +243,13 @@ static void fair_requeue(struct policy *p, struct policy_msg *m, mono_t now)
     come_back(p, m);
 }
 
+/* It does not run yet, so it must not cost its tenant a slot. */
 static void fair_keep(struct policy *p, struct policy_msg *m)
 {
     policy_keep(share_of(p, m)->policy, m);
+    take_from_worker(fair_of(p), m);
+    m->is_kept = true;
+    share_of(p, m)->n_kept++;
 }
 
 static void fair_remove(struct policy *p, struct policy_msg *m)
@@ -259,14 +275,14 @@ static void fair_release(struct policy *p, struct policy_msg *m)
 static void fair_done(struct policy *p, struct policy_msg *m, double duration_ms, mono_t now)
 {
     policy_done(share_of(p, m)->policy, m, duration_ms, now);
-    count_running(fair_of(p), share_of(p, m), false);
+    take_from_worker(fair_of(p), m);
     leave(fair_of(p), m);
 }
 
 static void fair_drop(struct policy *p, struct policy_msg *m, mono_t now)
 {
     policy_drop(share_of(p, m)->policy, m, now);
-    count_running(fair_of(p), share_of(p, m), false);
+    take_from_worker(fair_of(p), m);
     leave(fair_of(p), m);
 }
 
@@ -330,7 +346,7 @@ static const char *fair_check(const struct policy *p)
         if (s->is_ready != (policy_waiting(s->policy) > policy_held(s->policy)))
             return "a tenant is not in line, or has nothing to serve";
         if (s != const_fair_of(p)->by_tenant[0] &&
-            s->n_members != policy_waiting(s->policy) + s->n_running)
+            s->n_members != policy_waiting(s->policy) + s->n_running + s->n_kept)
             return "a tenant miscounts its messages";
         n_waiting += policy_waiting(s->policy);
         n_held += policy_held(s->policy);

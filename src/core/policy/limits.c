@@ -10,10 +10,13 @@ enum { TURN_CELLS = 61 };
 
 struct gate {
     struct kind_usage usage;
-    uint32_t n_inside;   /* messages that wait in the inner policy, and have `has_pass` */
+    uint32_t
+        n_inside[UINT8_MAX +
+                 1]; /* by rank: the messages that wait in the inner policy, and have `has_pass` */
     struct list waiting; /* by rank, and then by the turn in their `place` */
     uint64_t turn;       /* of the latest message that has left */
     uint64_t last_turn[TURN_CELLS];
+    uint8_t top_rank; /* that has had a pass */
     char name[];
 };
 
@@ -89,23 +92,29 @@ static struct gate *gate_of(const struct limits *l, const struct policy_msg *m)
 
 /* ---- in and out of a gate ---- */
 
-static bool has_room(const struct gate *g)
+/* A message of a lower rank may wait for long although it has a pass, so it does not count. */
+static bool has_room(const struct gate *g, const struct policy_msg *m)
 {
-    return (uint64_t)g->usage.n_running + g->n_inside < g->usage.limit.most;
+    uint64_t n = g->usage.n_running;
+    for (unsigned rank = m->rank; rank <= g->top_rank; rank++)
+        n += g->n_inside[rank];
+    return n < g->usage.limit.most;
 }
 
 static void give_pass(struct gate *g, struct policy_msg *m)
 {
     m->has_pass = g != NULL;
-    if (g != NULL)
-        g->n_inside++;
+    if (g == NULL)
+        return;
+    g->n_inside[m->rank]++;
+    g->top_rank = m->rank > g->top_rank ? m->rank : g->top_rank;
 }
 
 /* The pass may be older than the gate. */
 static void take_pass(struct gate *g, struct policy_msg *m)
 {
     if (g != NULL && m->has_pass)
-        g->n_inside -= g->n_inside > 0;
+        g->n_inside[m->rank] -= g->n_inside[m->rank] > 0;
     m->has_pass = false;
 }
 
@@ -139,7 +148,8 @@ static void open_gate(struct limits *l, struct gate *g)
 {
     if (g == NULL)
         return;
-    for (struct list *node = g->waiting.next; node != &g->waiting && has_room(g);) {
+    for (struct list *node = g->waiting.next;
+         node != &g->waiting && has_room(g, message_at(node));) {
         struct policy_msg *m = message_at(node);
         size_t n_parent;
         node = node->next;
@@ -162,7 +172,7 @@ static bool limits_admit(struct policy *p, struct policy_msg *m, struct hb_key k
 {
     const struct gate *g = find(limits_of(p), limits_of(p)->o.kind_of(key));
     m->has_pass = false;
-    m->is_gated = g != NULL && !has_room(g);
+    m->is_gated = g != NULL && !has_room(g, m);
     return m->is_gated || policy_admit(inner_of(p), m, key, n_parent);
 }
 
@@ -379,7 +389,8 @@ static void hand_over(struct limits *l, struct gate *from)
 {
     struct gate *to = find(l, from->usage.limit.kind);
     if (to != NULL) {
-        to->n_inside = from->n_inside;
+        memcpy(to->n_inside, from->n_inside, sizeof to->n_inside);
+        to->top_rank = from->top_rank;
         to->turn = from->turn;
         memcpy(to->last_turn, from->last_turn, sizeof to->last_turn);
     } else {

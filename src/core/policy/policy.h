@@ -56,6 +56,7 @@ struct policy_msg {
     bool held : 1;          /* while it waits: it is not to be served; written by the policy */
     bool waits : 1;         /* written by the policy */
     bool is_gated : 1, has_pass : 1; /* limits.c's own */
+    bool is_kept : 1;                /* fair.c's own */
 };
 
 /* What the overtake budget keeps of a message. It lies right before the struct policy_msg where

@@ -19,13 +19,14 @@ static bool must_make_room(const struct crowds_view *view, uint64_t owner, unsig
 {
     const struct crowd_lane *l = &view->lanes[lane];
     return (l->owner == owner && l->has_backlog) ||
-           (is_crowd && (view->is_filling || view->is_full_of_bytes));
+           (is_crowd && (view->is_filling || view->is_full));
 }
 
 unsigned crowds_choose(const struct crowds_view *view, const struct crowd_job *job)
 {
     bool from_intake = job->from == SPILL_NOWHERE;
-    uint64_t least = view->is_full_of_bytes ? 2 : SPILL_QUOTA;
+    /* Many tenants of middling size can fill the window together. */
+    uint64_t least = view->is_full ? 2 : SPILL_QUOTA;
     if (!from_intake && job->from >= SPILL_FIRST_LIMITED)
         return SPILL_NOWHERE;
     if (job->kind != 0) {

@@ -21,8 +21,8 @@ struct crowd_lane {
 };
 
 struct crowds_view {
-    bool is_filling, is_full_of_bytes; /* the intake's window */
-    uint64_t n_waiting, n_tenants;     /* in the scheduler */
+    bool is_filling, is_full;      /* the intake's window */
+    uint64_t n_waiting, n_tenants; /* in the scheduler */
     /* The lanes of lanes.h count as one, at the index SPILL_BY_SIZE. */
     struct crowd_lane lanes[SPILL_QUEUES];
 };

@@ -14,7 +14,7 @@
 
 #include <jansson.h>
 
-enum { STATS_N_LINKS = 2, STATS_N_MODES = 3, STATS_MAX_ADVICE = 8 };
+enum { STATS_N_LINKS = 2, STATS_N_MODES = 3, STATS_MAX_ADVICE = 9 };
 
 /* Texts and pointers are valid until the next event. */
 struct stats {
@@ -94,7 +94,7 @@ struct stats {
         size_t n_findings, n_unseen;
     } check;
     struct {
-        bool is_suspended;
+        bool is_suspended, is_weak;
         uint32_t n_tenants, n_paused;
         uint64_t n_gated;
     } fairness;

@@ -131,6 +131,7 @@ static void collect_fairness(const struct queue *q, struct stats *s)
     if (broker == NULL)
         return;
     s->fairness.is_suspended = q->fairness.is_suspended;
+    s->fairness.is_weak = q->fairness.advice != NULL && !q->fairness.is_suspended;
     s->fairness.n_tenants = broker_tenants(broker)->n;
     for (size_t i = 0; broker_limit_at(broker, i, &usage); i++) {
         s->fairness.n_paused += usage.limit.most == 0;

@@ -134,6 +134,8 @@ const struct stat_row stats_table[] = {
         "Consumers of the intake that do not come through Harbinger."),
     GAUGE("fairness.suspended", fairness.is_suspended, "harbinger_fairness_suspended",
         "1 while fair.tenant, max_running or a pause is set but does not apply, because workers get their jobs from RabbitMQ."),
+    GAUGE("fairness.weak", fairness.is_weak, "harbinger_fairness_weak",
+        "1 while they apply only in part, because of replicas, early acks or a backlog beyond the window."),
     GAUGE("fairness.tenants", fairness.n_tenants, "harbinger_tenants", "Tenants that have jobs in Harbinger."),
     GAUGE("fairness.paused_kinds", fairness.n_paused, "harbinger_paused_kinds", "Kinds of jobs whose limit is 0."),
     GAUGE("fairness.limited_jobs", fairness.n_gated, "harbinger_limited_jobs",

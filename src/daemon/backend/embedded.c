@@ -212,7 +212,7 @@ size_t embedded_end_waiting(struct embedded *b, void (*end)(struct delivery *d))
 static bool can_move(struct embedded *b, const struct delivery *d)
 {
     return is_waiting(&b->backend, d) && !d->awaits_redelivery && !d->deferred &&
-           !has_failed_here(d);
+           !has_failed_here(d) && !broker_is_gated(d->cookie);
 }
 
 /* An even spread leaves both replicas the same mix of kinds and ages, so both order as one daemon would. */

@@ -54,7 +54,7 @@ unsigned crowding_choose(const struct spill *s, const struct crowd_job *job)
         return crowds_choose(&view, job);
     hb_broker_stats(broker_of(s), &jobs);
     view.is_filling = intake_is_filling(s->intake);
-    view.is_full_of_bytes = intake_is_crowded_by_bytes(s->intake);
+    view.is_full = intake_is_crowded(s->intake) || intake_is_crowded_by_bytes(s->intake);
     view.n_waiting = jobs.waiting;
     view.n_tenants = broker_tenants(broker_of(s))->n;
     for (unsigned k = 0; k < SPILL_QUEUES; k++) {

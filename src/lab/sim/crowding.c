@@ -58,7 +58,7 @@ unsigned sim_crowd_choose(const struct backlog *b, const struct crowd_job *job)
     hb_broker_stats(broker_of(b), &jobs);
     struct crowds_view view = {
         .is_filling = backlog_is_filling(b),
-        .is_full_of_bytes = backlog_is_crowded_by_bytes(b),
+        .is_full = b->view.is_crowded,
         .n_waiting = jobs.waiting,
         .n_tenants = broker_tenants(broker_of(b))->n,
     };

@@ -2,6 +2,7 @@
 import contextlib
 import re
 import subprocess
+import tempfile
 
 import deep
 from deep import CLASSIC, QUORUM, WINDOW, equal, flood, harness, numbers, proxied, wait_until
@@ -159,6 +160,39 @@ def the_first_worker_gets_no_job_of_a_paused_kind(stage):
     stage.publish(["mail"], type="mail")
     stage.start({"max_running.export": 0})
     equal(stage.worker(prefetch=5).work(1), ["mail"])
+
+
+@proxied(CLASSIC)
+def a_pause_reaches_all_replicas_which_go_on_with_other_jobs(stage):
+    stage.declare()
+    daemons, workers = [], []
+    for name in "ab":
+        stage.start({"instance": name})
+        daemons.append(stage.daemon)
+        workers.append(stage.worker())
+    wait_until(lambda: all(d.status()["hold"]["state"] == "holding" and d.status()["replicas"]["peers"] for d in daemons))
+    assert "is paused on 2 replicas" in _cli(stage, "pause", "export")
+    flood(stage, ["export"] * 50, type="export")
+    flood(stage, ["mail"] * 50, type="mail")
+    done = []
+
+    def have_run(count):
+        done.extend(job.ack() for worker in workers for job in _drain(worker))
+        return len(done) >= count
+    wait_until(lambda: have_run(50) and _fairness(stage)["weak"])
+    equal(done, ["mail"] * 50)
+    _cli(stage, "resume", "export")
+    wait_until(lambda: have_run(100))
+    equal(done[50:], ["export"] * 50)
+
+
+def a_label_may_be_in_both_tables_but_only_once_in_each():
+    for limits, is_valid in ("{export: 2}", True), ("{mail: 1, mail: 2}", False):
+        with tempfile.NamedTemporaryFile("w", suffix=".yaml", encoding="utf-8") as file:
+            print(f"backend: harbinger\nstatic: {{export: 0}}\nmax_running: {limits}", file=file, flush=True)
+            done = subprocess.run([str(harness.BUILD / "src/daemon/harbingerd"), "-c", file.name, "--check"], text=True,
+                                  check=False, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=30)
+        equal((done.returncode == 0, "duplicate key" in done.stdout), (is_valid, not is_valid), done.stdout)
 
 
 def the_rabbitmq_backend_refuses_both():

@@ -240,6 +240,40 @@ START_TEST(priorities_and_tenants_hold_at_a_limit)
 }
 END_TEST
 
+START_TEST(a_waiting_job_of_a_low_priority_does_not_use_up_the_limit)
+{
+    struct world w;
+    start_world(&w, HB_ORDER_SEPT);
+    limit(&w, 1);
+    submit(&w, "low", 'l', 1);
+    submit_one(&w, "middle", 's', 5, 0, NULL);
+    submit_one(&w, "high", 'l', 9, 0, NULL);
+    submit_one(&w, "high", 'l', 9, 0, NULL);
+    for (const char *next = "hhml"; *next != '\0'; next++) {
+        ck_assert_int_eq(pull(&w)[0], *next);
+        settle(&w, 0, hb_broker_ack);
+    }
+    end_world(&w);
+}
+END_TEST
+
+START_TEST(a_job_that_is_kept_for_later_costs_its_tenant_no_turn)
+{
+    struct world w;
+    start_world(&w, HB_ORDER_SEPT);
+    submit(&w, "a", 's', 2);
+    submit(&w, "noisy", 's', 9);
+    ck_assert_str_eq(pull(&w), "as");
+    hb_broker_keep(w.b, &(struct hb_delivery){.id = w.running[0].id, .token = w.running[0].token});
+    ck_assert_str_eq(pull(&w), "ns");
+    settle(&w, 1, hb_broker_ack);
+    ck_assert_str_eq(pull(&w), "as");
+    ck_assert_pstr_eq(hb_broker_check(w.b), NULL);
+    settle(&w, 0, hb_broker_return);
+    end_world(&w);
+}
+END_TEST
+
 START_TEST(a_paused_job_expires_and_a_held_one_keeps_nobody_waiting)
 {
     struct world w;
@@ -341,7 +375,12 @@ START_TEST(each_flood_gets_a_lane_and_quiet_tenants_stay)
     for (unsigned k = SPILL_FIRST_TENANT; k < SPILL_FIRST_LIMITED; k++)
         view.lanes[k] = (struct crowd_lane){k, 1000 - k, true};
     ck_assert_uint_eq(lane_of(&view, 2, 300), SPILL_FIRST_LIMITED - 1);
-    view.is_filling = false;
+    view.n_tenants = 200;
+    ck_assert_uint_eq(lane_of(&view, 3, 15), SPILL_NOWHERE);
+    view.is_full = true;
+    ck_assert_uint_eq(lane_of(&view, 3, 15), SPILL_FIRST_LIMITED - 1);
+    ck_assert_uint_eq(lane_of(&view, 4, 1), SPILL_NOWHERE);
+    view.is_filling = view.is_full = false;
     ck_assert_uint_eq(lane_of(&view, 1, 0), SPILL_BY_SIZE); /* behind its earlier jobs */
 }
 END_TEST
@@ -371,6 +410,8 @@ Suite *suite(void)
         a_kind_at_its_limit_lets_the_others_pass,
         a_new_limit_counts_the_running_jobs_and_interrupts_none,
         priorities_and_tenants_hold_at_a_limit,
+        a_waiting_job_of_a_low_priority_does_not_use_up_the_limit,
+        a_job_that_is_kept_for_later_costs_its_tenant_no_turn,
         a_paused_job_expires_and_a_held_one_keeps_nobody_waiting,
         each_flood_gets_a_lane_and_quiet_tenants_stay,
         a_limited_kind_leaves_the_window_and_other_lanes_but_never_its_own,
