@@ -55,13 +55,23 @@ static uint32_t steady_size(const struct window *w)
     return w->worker.slots + (w->worker.slots + 1) / 4;
 }
 
-static uint32_t inferred_size(const struct window *w)
+/* A wide probe must not take more of a backlog than other consumers get, or they would run out of jobs first. It may still double
+ * the belief, so that a large pool beside small ones is found. */
+static uint32_t probe_size(const struct window *w, struct window_bounds bounds)
+{
+    uint32_t size = larger(w->probe, w->worker.slots + 1);
+    return bounds.equal_share > 0
+               ? smaller(size, larger(bounds.equal_share, times(w->worker.slots + 1, 2)))
+               : size;
+}
+
+static uint32_t inferred_size(const struct window *w, struct window_bounds bounds)
 {
     switch (w->phase) {
     case WINDOW_BASELINE: return w->worker.slots;
     case WINDOW_PROBING:
         if (w->probe_held_until == 0)
-            return larger(w->probe, w->worker.slots + 1);
+            return probe_size(w, bounds);
         break;
     case WINDOW_STEADY: break;
     }
@@ -80,7 +90,7 @@ static uint32_t least_size(const struct window *w, struct window_bounds bounds)
 
 uint32_t window_size(const struct window *w, struct window_bounds bounds)
 {
-    uint32_t size = larger(larger(inferred_size(w), w->stall.size), least_size(w, bounds));
+    uint32_t size = larger(larger(inferred_size(w, bounds), w->stall.size), least_size(w, bounds));
     return bounds.prefetch > 0 && bounds.prefetch < size ? bounds.prefetch : size;
 }
 
@@ -211,9 +221,10 @@ static bool retest_is_due(const struct window *w, mono_t now)
 
 static void start_retest(struct window *w, mono_t now)
 {
-    uint32_t slots = w->worker.slots, size = concurrency_is_hidden(&w->worker)
-                                                 ? HIDDEN_PROBE
-                                                 : larger(inferred_size(w), slots + slots / 2);
+    uint32_t slots = w->worker.slots,
+             size = concurrency_is_hidden(&w->worker)
+                        ? HIDDEN_PROBE
+                        : larger(inferred_size(w, bounds), slots + slots / 2);
     w->retesting = true;
     w->retest_slots = slots;
     w->retest_acks = w->worker.n_settled;

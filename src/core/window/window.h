@@ -33,6 +33,8 @@ struct window_bounds {
     uint32_t least;    /* the window is not narrower than this, unless the prefetch is */
     uint32_t
         share; /* the most that it gets before its first ack, while estimates explain its silence; 0 for no limit */
+    uint32_t
+        equal_share; /* the queue's unfinished jobs for each of its consumers; 0 if it has only this one */
 };
 
 enum window_phase {

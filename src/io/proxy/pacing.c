@@ -36,6 +36,14 @@ static bool is_beside_rabbitmq(const struct proxy_consumer *c)
     return !c->ours || c->chan->theirs > c->n_watched;
 }
 
+static uint32_t equal_share_of(const struct proxy_queue *q)
+{
+    if (q->stats.consumers <= 1)
+        return 0;
+    uint64_t share = (proxy_queue_waiting(q) + q->stats.in_flight) / q->stats.consumers;
+    return share < UINT32_MAX ? (uint32_t)share + (share == 0) : 0;
+}
+
 static struct window_bounds bounds_of(const struct proxy_consumer *c)
 {
     if (c == NULL)
@@ -45,6 +53,8 @@ static struct window_bounds bounds_of(const struct proxy_consumer *c)
     if (is_beside_rabbitmq(c) || !gains_from_narrow_window(c) ||
         sharing_is_crowded(&c->pacing->sharing))
         bounds.least = bounds.prefetch > 0 ? bounds.prefetch : context->options.unlimited_window;
+    else if (c->pacing->sharing.window.phase == WINDOW_PROBING)
+        bounds.equal_share = equal_share_of(c->queue);
     return bounds;
 }
 
@@ -283,13 +293,9 @@ void pacing_watch(struct proxy_consumer *c)
  * shown their concurrency, it has its jobs already. Otherwise it may take its share of the backlog, but no more. */
 static uint32_t share_of(const struct proxy_consumer *c)
 {
-    const struct proxy_queue *q = c->queue;
     if (c->pacing->is_familiar)
         return 1;
-    if (q->stats.consumers <= 1 || c->pacing->sharing.window.worker.n_settled > 0)
-        return 0;
-    uint64_t share = (proxy_queue_waiting(q) + q->stats.in_flight) / q->stats.consumers;
-    return share < UINT32_MAX ? (uint32_t)share + (share == 0) : 0;
+    return c->pacing->sharing.window.worker.n_settled == 0 ? equal_share_of(c->queue) : 0;
 }
 
 /* Returns whether the consumer still waits for a window that can widen. */

@@ -483,9 +483,20 @@ START_TEST(a_new_worker_gets_only_its_share_while_estimates_explain_its_silence)
 }
 END_TEST
 
+START_TEST(a_wide_probe_takes_only_an_equal_share_of_the_backlog)
+{
+    struct window w;
+    window_init(&w, 13, MONO_MS);
+    ck_assert_uint_eq(window_size(&w, (struct window_bounds){0}), 13);
+    ck_assert_uint_eq(window_size(&w, (struct window_bounds){.equal_share = 9}), 9);
+    ck_assert_uint_eq(window_size(&w, (struct window_bounds){.equal_share = 1}), 4);
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {
+        a_wide_probe_takes_only_an_equal_share_of_the_backlog,
         ordinary_workers_keep_their_throughput,
         awkward_workers_keep_their_throughput,
         workers_that_need_a_batch_keep_their_throughput,
