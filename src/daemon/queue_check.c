@@ -57,7 +57,7 @@ struct queue_check {
     struct inquiry *inquiry; /* under way, or NULL */
     mono_t asked_at;         /* when the latest one began */
     mono_t read_as_of;       /* the same, for the latest one that has ended */
-    unsigned due_trials;     /* for the next inquiry, in addition to the usual ones */
+    uint64_t due_trials;     /* for the next inquiry, in addition to the usual ones */
     mono_t due_at;
     bool due_again; /* the inquiry under way began too early to count */
     unsigned n_short_pauses;
