@@ -224,7 +224,7 @@ static void start_retest(struct window *w, mono_t now)
     uint32_t slots = w->worker.slots,
              size = concurrency_is_hidden(&w->worker)
                         ? HIDDEN_PROBE
-                        : larger(inferred_size(w, bounds), slots + slots / 2);
+                        : larger(inferred_size(w, (struct window_bounds){0}), slots + slots / 2);
     w->retesting = true;
     w->retest_slots = slots;
     w->retest_acks = w->worker.n_settled;
