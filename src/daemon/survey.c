@@ -254,6 +254,12 @@ void survey_connected(struct survey *s)
         survey_look(s);
 }
 
+/* A single queue that the daemon creates would come back, although its owner has just deleted it. */
+static bool may_look_again(const struct survey *s)
+{
+    return s->options.conf->is_listed || !s->options.conf->intake.create;
+}
+
 void survey_tick(struct survey *s, bool failing, mono_t now)
 {
     if (!is_free(s))
@@ -264,7 +270,7 @@ void survey_tick(struct survey *s, bool failing, mono_t now)
         (s->has_checked && topology_demand_parked(s->options.topology)))
         survey_check(s);
     else if (queue_check_wants_look(s->options.check, now) ||
-             (s->owes_look && !s->in_doubt && s->options.conf->is_listed &&
+             (s->owes_look && !s->in_doubt && may_look_again(s) &&
               now - s->doubted_at >= DELETION_TAKES))
         look(s);
     else if (s->in_doubt && now - mono_max(s->looked_at, s->sought_at) >= look_pause)
