@@ -93,18 +93,28 @@ static bool accepts(const struct lane *lane)
            (lane->writer == NULL || (copier_accepts(lane->writer) && !is_stuck(lane)));
 }
 
+/* A small window has no room for the quotas of all lanes, and they must not take that of the jobs in transit. */
+static bool are_quotas_used(const struct spill *s)
+{
+    uint32_t n = 0;
+    for (unsigned k = 0; k < SPILL_LANES; k++)
+        n += intake_tally(s->intake, k) < SPILL_QUOTA ? intake_tally(s->intake, k) : SPILL_QUOTA;
+    return n >= spill_quotas(conf_intake_window(s->o.conf));
+}
+
 /* Returns whether any job could leave. */
 static bool look(const struct spill *s, struct spill_view *view)
 {
     bool by_bytes = intake_is_crowded_by_bytes(s->intake);
     bool any = view->is_crowded = by_bytes || intake_is_crowded(s->intake);
+    bool has_no_quota = by_bytes || (view->is_crowded && are_quotas_used(s));
     for (unsigned k = SPILL_LANES; k < SPILL_QUEUES; k++)
         any = any || lane_has_backlog(&s->lanes[k]);
     for (unsigned k = 0; k < SPILL_LANES; k++) {
         view->lanes[k] =
             (struct spill_lane){.has_backlog = lane_has_backlog(&s->lanes[k]),
                                 .newest_at = s->lanes[k].newest_at,
-                                .n_kept = by_bytes ? SPILL_QUOTA : intake_tally(s->intake, k)};
+                                .n_kept = has_no_quota ? SPILL_QUOTA : intake_tally(s->intake, k)};
         any = any || view->lanes[k].has_backlog;
     }
     return any;

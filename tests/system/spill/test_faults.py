@@ -46,7 +46,8 @@ def _expect_spilling(stage, jobs, kind):
     # The intake can keep a window, the lanes' quotas (at most another window) and the jobs at the worker.
     goal = spill(stage)["published"] + len(jobs) - 3 * WINDOW
     flood(stage, jobs, type=kind)
-    wait_until(lambda: spill(stage)["published"] >= goal, what=lambda: f"{goal} published: {spill(stage)}")
+    wait_until(lambda: spill(stage)["published"] >= goal,
+               what=lambda: f"{goal} published: {spill(stage)}, {stage.daemon.status()['intake']}")
 
 
 def _finish(stage, sent, runs):
