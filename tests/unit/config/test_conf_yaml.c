@@ -67,7 +67,7 @@ static const struct bad bad[] = {
     {"amqp:\n  uri: []\n",
      "t:2:8: amqp.uri: the list is empty; expected an amqp:// or amqps:// URI, or a list of them"},
     {"static: 5\n", "t:1:9: static: is a section; expected one KEY: VALUE per indented line"},
-    {"static:\n  a: [1]\n", "t:2:6: static: a label takes a single level"},
+    {"static:\n  a: [1]\n", "t:2:6: static: a label takes a single number"},
     /* the wrong type */
     {"levels: many\n",
      "t:1:9: levels: 'many' is not an integer; expected an integer, 1 to 10; example: levels: 3"},
