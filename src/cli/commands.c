@@ -87,6 +87,14 @@ const struct command commands[] = {
      "RabbitMQ, and no file is replaced without --force. A password in the URI goes into a second\n"
      "file, FILE.password without the .yaml, which only you can read.\n",
      cli_init_options, cli_init, true},
+    {"jobs", "[--queue NAME] [--limit N] [--json]", "show what waits and what runs",
+     "oldest    how long the kind's oldest waiting job has waited\n"
+     "work      the expected durations of its waiting jobs, added up\n"
+     "done in   when they will be done if no other jobs arrive\n"
+     "overdue   the job has run for three times its estimate, and beyond its kind's p99\n"
+     "A job that a worker has prefetched is waiting. The kinds of the rows in parentheses are not\n"
+     "known. The wanted slots would start every waiting job within a minute.\n",
+     cli_jobs_options, cli_jobs, true},
     {"keys", "[--sort FIELD] [--limit N] [--json | --export static]",
      "list the keys with their durations, waits and levels",
      "samples   durations learned\n"

@@ -25,6 +25,7 @@ struct conf;
 struct delivery;
 struct hold_decision;
 struct intake;
+struct inventory;
 struct job_source;
 struct link;
 struct listeners;
@@ -93,6 +94,8 @@ struct backend_ops {
      * not under way. */
     void (*drain)(struct backend *b);
     void (*stats)(const struct backend *b, struct backend_stats *out); /* `out` is zeroed */
+    /* Adds the jobs that wait for a worker. */
+    void (*take_stock)(const struct backend *b, struct inventory *inv);
     /* Requeues the deliveries that are left. The intake must still exist. */
     void (*free)(struct backend *b);
 

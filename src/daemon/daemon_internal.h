@@ -38,7 +38,7 @@ struct daemon {
     struct event *signals[N_SIGNALS];
     struct event *tick, *deadline;
 
-    struct replays *replays; /* NULL until /gain is first asked */
+    struct replays *replays; /* NULL until the gain is first asked for */
     struct takeover takeover;
     struct listeners listeners;
     struct recorder *recorder; /* NULL without recorder.path */

@@ -1,4 +1,4 @@
-daemon_uses = [checks_dep, config_dep, gain_dep, hold_dep, http_dep, proxy_dep, replica_dep, rpc_dep]
+daemon_uses = [checks_dep, config_dep, gain_dep, hold_dep, http_dep, inventory_dep, proxy_dep, replica_dep, rpc_dep]
 subdir('admin/web')
 daemon_lib = static_library('daemon',
   'advice.c', 'daemon.c', 'fairness.c', 'logfile.c', 'queue.c', 'queue_check.c', 'memory_shares.c', 'named_log.c', 'reload.c',
@@ -13,6 +13,7 @@ daemon_lib = static_library('daemon',
   'backend/republish_prefetch.c', 'backend/retries.c', 'backend/rewrite.c',
   'backend/handover.c', 'backend/republish_room.c', 'backend/republish_route.c',
   'backend/republish_rules.c', 'backend/republish_send.c', 'backend/republish_watch.c',
+  'stock.c', 'serve/stock.c', 'admin/jobs.c', 'admin/json_parts.c', 'admin/stats_jobs.c', 'admin/warnings.c',
   'admin/gain.c', 'gain/meter.c', 'gain/replays.c',
   'intake/copier.c', 'intake/delivery.c', 'intake/delivery_count.c', 'intake/flow_control.c',
   'intake/intake.c', 'intake/prefetch.c', 'intake/redelivery.c', 'intake/redelivery_index.c',

@@ -3,6 +3,7 @@
 #include "config/to_pipeline.h"
 #include "daemon/backend/backends.h"
 #include "daemon/serve/listeners.h"
+#include "daemon/stock.h"
 #include "io/amqp/lib.h"
 #include "io/amqp/uri.h"
 #include "io/os/clock.h"
@@ -281,6 +282,7 @@ void queue_tick(struct queue *q, mono_t now)
         celery_events_tick(q->celery_events, now);
     }
     fairness_tick(q);
+    stock_tell_replicas(q, now);
     parked_depth_tick(&q->parked_depth, now);
     if (q->backend->ops->tick != NULL)
         q->backend->ops->tick(q->backend, now);

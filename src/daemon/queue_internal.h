@@ -41,6 +41,9 @@ void queue_own_fini(struct queue *q);
 
 /* queue_state.c */
 
+/* The waiting jobs that are neither in a queue of RabbitMQ nor in the backend. */
+uint64_t queue_in_transit(const struct queue *q);
+
 /* Whether workers that name work.queue at the proxy have been turned away, and that queue is still not there. */
 bool queue_lacks_stand_in(const struct queue *q);
 

@@ -21,15 +21,20 @@ void queue_backend_stats(const struct queue *q, struct backend_stats *out)
     q->backend->ops->stats(q->backend, out);
 }
 
+uint64_t queue_in_transit(const struct queue *q)
+{
+    struct spill_stats spill = spill_stats(q->spill);
+    uint64_t at_intake =
+        q->intake != NULL ? intake_stats(q->intake)->waiting + intake_view(q->intake).copying : 0;
+    return at_intake + spill.unconfirmed + spill.moving;
+}
+
 uint64_t queue_backlog(const struct queue *q)
 {
     struct backend_stats backend;
-    struct spill_stats spill = spill_stats(q->spill);
     queue_backend_stats(q, &backend);
-    uint64_t in_transit =
-        q->intake != NULL ? intake_stats(q->intake)->waiting + intake_view(q->intake).copying : 0;
-    return backend.broker.totals.waiting + in_transit + q->backlog.in_intake + spill.ready +
-           spill.unconfirmed + spill.moving +
+    return backend.broker.totals.waiting + queue_in_transit(q) + q->backlog.in_intake +
+           spill_stats(q->spill).ready +
            (backend.work.depth_known ? backend.work.depth.waiting : 0);
 }
 

@@ -62,6 +62,13 @@ static void on_summary(void *ctx, const struct bulletin_summary *s)
                          &loaded, &err) <= 0);
 }
 
+static void on_demand(void *ctx, const struct demand *d)
+{
+    struct world *w = ctx;
+    must(bulletin_put_demand(&w->copy, d) == 0);
+    must(demand_wanted_slots(*d) >= d->running);
+}
+
 static int take(struct text bytes, struct buf *copy)
 {
     struct pipeline_options o = {.rules = {.max_duration_ms = 1e9}, .remembered_ids = 16};
@@ -69,8 +76,8 @@ static int take(struct text bytes, struct buf *copy)
     o.predictor.max_keys = 4;
     struct world w = {.pipeline = pipeline_new(&o, NULL)};
     must(w.pipeline != NULL);
-    int r = bulletin_read(bytes,
-                          &(struct bulletin_visitor){on_head, on_queue, on_sample, on_summary, &w});
+    int r = bulletin_read(
+        bytes, &(struct bulletin_visitor){on_head, on_queue, on_sample, on_summary, &w, on_demand});
     must(hb_predictor_check(pipeline_predictor(w.pipeline)) == NULL);
     pipeline_free(w.pipeline);
     *copy = w.copy;

@@ -51,6 +51,7 @@ unit_tests = {
     'spill_lanes': spill_dep,
     'window': worker_model_dep,
     'waits': waits_dep,
+    'inventory': inventory_dep,
     'gain': gain_dep,
   },
   'io': {

@@ -7,6 +7,7 @@
 int cli_bypass(struct args *w);
 int cli_check(struct args *w);
 int cli_gain(struct args *w);
+int cli_jobs(struct args *w);
 int cli_init(struct args *w);
 int cli_keys(struct args *w);
 int cli_parked_list(struct args *w);
@@ -24,6 +25,7 @@ int cli_why(struct args *w);
 extern const struct command_option cli_bypass_options[];
 extern const struct command_option cli_check_options[];
 extern const struct command_option cli_gain_options[];
+extern const struct command_option cli_jobs_options[];
 extern const struct command_option cli_init_options[];
 extern const struct command_option cli_keys_options[];
 extern const struct command_option cli_parked_list_options[];

@@ -1,6 +1,7 @@
 /* harbinger gain: what ordering would do to a queue's latest jobs, or has done. */
 #include "cli/common/cli.h"
 #include "cli/common/http_get.h"
+#include "cli/ops/answer.h"
 #include "cli/ops/commands.h"
 #include "io/os/clock.h"
 
@@ -20,28 +21,17 @@ const struct command_option cli_gain_options[] = {
     {0},
 };
 
-static double value(const json_t *o, const char *member)
-{
-    return json_number_value(json_object_get(o, member));
-}
-
-static const char *word(const json_t *o, const char *member)
-{
-    const char *text = json_string_value(json_object_get(o, member));
-    return text != NULL ? text : "";
-}
-
 static void print_time(const json_t *o, const char *order, const char *figure, int width)
 {
     char text[32];
-    cli_format_ms(value(json_object_get(o, order), figure), text);
+    cli_format_ms(answer_number(json_object_get(o, order), figure), text);
     printf(" %*s", width, text);
 }
 
 static void print_change(const json_t *o, const char *from, const char *to, const char *figure)
 {
-    double before = value(json_object_get(o, from), figure);
-    double percent = round(100 * (value(json_object_get(o, to), figure) - before) / before);
+    double before = answer_number(json_object_get(o, from), figure);
+    double percent = round(100 * (answer_number(json_object_get(o, to), figure) - before) / before);
     if (!isfinite(percent))
         printf(" %7s", "-");
     else
@@ -54,7 +44,7 @@ static void print_figures(const json_t *q)
                                           {"median latency", "median_ms"},
                                           {"p99 latency", "p99_ms"},
                                           {"longest wait", "longest_wait_ms"}};
-    bool is_forecast = strcmp(word(q, "measured"), "fifo") == 0;
+    bool is_forecast = strcmp(answer_text(q, "measured"), "fifo") == 0;
     printf("\n%-16s %16s %21s %7s\n", "", is_forecast ? "FIFO (measured)" : "FIFO (replayed)",
            is_forecast ? "Harbinger (replayed)" : "Harbinger (measured)", "change");
     for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
@@ -74,8 +64,8 @@ static void print_kinds(const json_t *kinds, size_t limit)
            "Harbinger", "change", "FIFO", "Harbinger");
     for (size_t i = 0; i < json_array_size(kinds) && i < limit; i++) {
         const json_t *k = json_array_get(kinds, i);
-        cli_print_column(word(k, "name"), NAME_WIDTH);
-        printf(" %6.0f", value(k, "jobs"));
+        cli_print_column(answer_text(k, "name"), NAME_WIDTH);
+        printf(" %6.0f", answer_number(k, "jobs"));
         print_time(k, "fifo", "mean_ms", 8);
         print_time(k, "harbinger", "mean_ms", 9);
         print_change(k, "fifo", "harbinger", "mean_ms");
@@ -94,7 +84,7 @@ static void print_reserve(const json_t *r)
                                           {"long jobs' mean latency", "long", "mean_ms"},
                                           {"long jobs' longest wait", "long", "longest_wait_ms"}};
     char title[48], below[32];
-    snprintf(title, sizeof title, "sept.reserve: %.8s", word(r, "setting"));
+    snprintf(title, sizeof title, "sept.reserve: %.8s", answer_text(r, "setting"));
     if (!json_is_true(json_object_get(r, "has_effect"))) {
         printf("\n%s makes no difference to these jobs.\n", title);
         return;
@@ -103,7 +93,7 @@ static void print_reserve(const json_t *r)
            "change");
     for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
         const json_t *side = json_object_get(r, rows[i][1]);
-        if (value(side, "jobs") < 1)
+        if (answer_number(side, "jobs") < 1)
             continue;
         printf("%-*s", NAME_WIDTH, rows[i][0]);
         print_time(side, "without", rows[i][2], 18);
@@ -111,7 +101,7 @@ static void print_reserve(const json_t *r)
         print_change(side, "without", "with", rows[i][2]);
         puts("");
     }
-    cli_format_ms(value(r, "short_below_ms"), below);
+    cli_format_ms(answer_number(r, "short_below_ms"), below);
     printf("Short jobs take less than %s. %s\n", below,
            json_is_true(json_object_get(r, "configured"))
                ? "The option is set."
@@ -121,25 +111,22 @@ static void print_reserve(const json_t *r)
 static void print_sample(const json_t *q)
 {
     char span[32];
-    cli_format_ms(value(q, "span_ms"), span);
-    printf("The latest %.0f jobs, over %s, with %.0f worker%s.\n", value(q, "jobs"), span,
-           value(q, "workers"), value(q, "workers") > 1 ? "s" : "");
-    if (value(q, "unfinished") > 0)
+    cli_format_ms(answer_number(q, "span_ms"), span);
+    printf("The latest %.0f jobs, over %s, with %.0f worker%s.\n", answer_number(q, "jobs"), span,
+           answer_number(q, "workers"), answer_number(q, "workers") > 1 ? "s" : "");
+    if (answer_number(q, "unfinished") > 0)
         printf("%.0f of them have not finished, so both orders count only the time until now.\n",
-               value(q, "unfinished"));
-    if (value(q, "idle_share") >= 0.01)
+               answer_number(q, "unfinished"));
+    if (answer_number(q, "idle_share") >= 0.01)
         printf("Workers sat idle for %.0f %% of their time while jobs waited.\n",
-               100 * value(q, "idle_share"));
+               100 * answer_number(q, "idle_share"));
 }
 
 static void print_queue(const json_t *q, size_t limit)
 {
-    fputs("queue '", stdout);
-    cli_print_text(word(q, "queue"), strlen(word(q, "queue")), SIZE_MAX);
-    fputs("' in vhost '", stdout);
-    cli_print_text(word(q, "vhost"), strlen(word(q, "vhost")), SIZE_MAX);
-    fputs("', mode ", stdout);
-    cli_print_text(word(q, "mode"), strlen(word(q, "mode")), SIZE_MAX);
+    answer_print_name(q);
+    fputs(", mode ", stdout);
+    cli_print_text(answer_text(q, "mode"), strlen(answer_text(q, "mode")), SIZE_MAX);
     puts("");
     if (json_is_object(json_object_get(q, "fifo"))) {
         print_sample(q);
@@ -149,7 +136,7 @@ static void print_queue(const json_t *q, size_t limit)
             print_reserve(json_object_get(q, "reserve"));
         puts("");
     }
-    for (const char *rest = word(q, "verdict"); *rest != '\0'; puts(""))
+    for (const char *rest = answer_text(q, "verdict"); *rest != '\0'; puts(""))
         rest = cli_print_words(rest, WIDTH);
 }
 
@@ -196,17 +183,7 @@ int cli_gain(struct args *w)
     json_t *answer = ask(w, &code);
     if (answer == NULL)
         return code;
-    const json_t *queues = json_object_get(answer, "queues");
-    if (args_given(w, "json")) {
-        json_dumpf(answer, stdout, JSON_INDENT(2) | JSON_REAL_PRECISION(9));
-        puts("");
-    } else if (json_array_size(queues) == 0) {
-        puts("The daemon has not taken on any queue yet.");
-    }
-    for (size_t i = 0; !args_given(w, "json") && i < json_array_size(queues); i++) {
-        fputs(i > 0 ? "\n" : "", stdout);
-        print_queue(json_array_get(queues, i), limit);
-    }
+    answer_print(w, answer, print_queue, limit);
     json_decref(answer);
     return CLI_OK;
 }

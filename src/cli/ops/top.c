@@ -395,7 +395,8 @@ static void print_client(const json_t *client)
              value(client, "in_flight"), value(client, "delivered"));
     size_t left = WIDTH - strlen(counts) - 6;
     fputs("  ", stdout);
-    left -= cli_print_within(word(client, "peer"), left - 4);
+    const char *name = word(client, "name");
+    left -= cli_print_within(name[0] != '\0' ? name : word(client, "peer"), left - 4);
     fputs("  ", stdout);
     print_word(client, "product", left);
     printf("  %s", counts);

@@ -76,6 +76,22 @@ struct broker_reserve broker_reserve(const struct hb_broker *b, int64_t now);
 /* Reorders the waiting messages after the predictor has learned from jobs that ran elsewhere. */
 void broker_estimate_anew(struct hb_broker *b);
 
+/* A message as an inventory sees it. Its key is valid until the broker is changed. */
+struct broker_job {
+    uint64_t id;
+    struct hb_key key;
+    int64_t arrived_at;
+    int64_t pulled_at; /* this and `consumer` are set only while it is in flight */
+    uint64_t consumer;
+};
+
+struct broker_job broker_job_of(const struct hb_message *m);
+/* Returns false unless the message is in flight. */
+bool broker_find_job(const struct hb_broker *b, uint64_t id, struct broker_job *out);
+/* `each` must not call the broker. */
+void broker_each_in_flight(const struct hb_broker *b,
+                           void (*each)(void *ctx, const struct broker_job *job), void *ctx);
+
 /* The owner of a delivery that is in flight, or NULL. */
 void *broker_owner_of(struct hb_broker *b, const struct hb_settlement *s);
 

@@ -46,3 +46,39 @@ const struct hb_broker_options *hb_broker_options(const struct hb_broker *b)
 {
     return &b->options;
 }
+
+/* ---- single messages ---- */
+
+struct broker_job broker_job_of(const struct hb_message *m)
+{
+    return (struct broker_job){
+        .id = m->id, .key = record_key(m), .arrived_at = m->policy.arrived_at};
+}
+
+static struct broker_job job_of_attempt(const struct attempt *a)
+{
+    struct broker_job job = broker_job_of(a->m);
+    job.pulled_at = a->pulled_at;
+    job.consumer = a->consumer;
+    return job;
+}
+
+bool broker_find_job(const struct hb_broker *b, uint64_t id, struct broker_job *out)
+{
+    const struct attempt *a = inflight_find(&b->inflight, id);
+    if (a != NULL)
+        *out = job_of_attempt(a);
+    return a != NULL;
+}
+
+void broker_each_in_flight(const struct hb_broker *b,
+                           void (*each)(void *ctx, const struct broker_job *job), void *ctx)
+{
+    const struct list *const lists[] = {&b->inflight.by_deadline, &b->inflight.unleased};
+    for (size_t i = 0; i < ARRAY_SIZE(lists); i++) {
+        for (struct list *node = lists[i]->next; node != lists[i]; node = node->next) {
+            struct broker_job job = job_of_attempt(LIST_ENTRY(node, struct attempt, link));
+            each(ctx, &job);
+        }
+    }
+}

@@ -417,8 +417,14 @@ void pipeline_share_with(struct pipeline *pl,
     pl->share_ctx = ctx;
 }
 
+/* Any replica can get the report of a job that this one has forwarded. */
 bool pipeline_learn_shared(struct pipeline *pl, const struct shared_sample *s, mono_t now)
 {
+    struct id id;
+    if (pl->meter.ended != NULL && s->id.n > 0 && id_parse(s->id, &id) == 0 &&
+        id.instance == pl->instance)
+        pl->meter.ended(pl->meter.ctx, (struct witness_id){id.instance, id.sequence}, WITNESS_OK,
+                        s->lesson.duration_ms, now);
     pl->period.reports++;
     return s->lesson.duration_ms <= pl->rules.max_duration_ms && !is_duplicate(pl, s->id) &&
            take_sample(pl, s, now);

@@ -1,4 +1,5 @@
 /* The predictor seen from outside: counters, one key, all keys, invariants. Changes nothing. */
+#include "core/predict/mean_job.h"
 #include "core/predict/predictor_internal.h"
 
 #include <math.h>
@@ -26,6 +27,19 @@ const double *hb_predictor_boundaries(const struct hb_predictor *p, size_t *n)
 {
     *n = p->boundaries.n;
     return p->boundaries.at;
+}
+
+/* The exact mean serves unless a bin lies beyond the cut. */
+double predictor_mean_job_ms(const struct hb_predictor *p, double most_ms)
+{
+    const struct histogram_layout *l = p->layout;
+    double cut_sum = 0, beyond = 0, mean_ms = histogram_mean(p->pooled);
+    for (unsigned i = 0; i < l->bins; i++) {
+        double weight = histogram_weight(l, p->pooled, i), ms = (l->edge[i] + l->edge[i + 1]) / 2;
+        cut_sum += weight * fmin(ms, most_ms);
+        beyond += ms > most_ms ? weight : 0;
+    }
+    return p->pooled->total <= 0 ? -1 : beyond > 0 ? cut_sum / p->pooled->total : mean_ms;
 }
 
 static void describe_history(const struct hb_predictor *p, const struct histogram *h,

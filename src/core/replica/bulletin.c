@@ -4,7 +4,7 @@
 
 static const char MAGIC[4] = {'H', 'B', 'R', 'P'};
 
-enum record { RECORD_QUEUE = 1, RECORD_SAMPLE, RECORD_SUMMARY };
+enum record { RECORD_QUEUE = 1, RECORD_SAMPLE, RECORD_SUMMARY, RECORD_DEMAND };
 enum { RECORD_HEAD_BYTES = 5 };
 enum { LEAVING = 1 };
 enum { ASKS = 1, GONE = 2, HAS_REPORTS = 4, CAPPED = 8 };
@@ -141,6 +141,25 @@ int bulletin_put_summary(struct buf *out, const struct bulletin_summary *s)
     return end_record(&w, start);
 }
 
+static bool demand_is_valid(const struct demand *d)
+{
+    return is_amount(d->running) && is_amount(d->waiting) && is_amount(d->work_ms) &&
+           is_amount(d->slots);
+}
+
+int bulletin_put_demand(struct buf *out, const struct demand *d)
+{
+    if (!demand_is_valid(d))
+        return ERR_INVALID;
+    struct writer w = {.out = out};
+    size_t start = begin_record(&w, RECORD_DEMAND);
+    put_double(&w, d->running);
+    put_double(&w, d->waiting);
+    put_double(&w, d->work_ms);
+    put_double(&w, d->slots);
+    return end_record(&w, start);
+}
+
 /* ---- reading ---- */
 
 static struct text get_text(struct reader *r, size_t length_bytes)
@@ -245,6 +264,20 @@ static bool read_summary(struct reader *r, const struct bulletin_visitor *v)
     return !r->short_;
 }
 
+static bool read_demand(struct reader *r, const struct bulletin_visitor *v)
+{
+    struct demand d;
+    d.running = get_double(r);
+    d.waiting = get_double(r);
+    d.work_ms = get_double(r);
+    d.slots = get_double(r);
+    if (r->short_ || !demand_is_valid(&d))
+        return false;
+    if (v != NULL && v->demand != NULL)
+        v->demand(v->ctx, &d);
+    return true;
+}
+
 /* Without a visitor, the records are only checked. */
 static bool read_records(struct reader r, const struct bulletin_visitor *v)
 {
@@ -259,6 +292,7 @@ static bool read_records(struct reader r, const struct bulletin_visitor *v)
         case RECORD_QUEUE: ok = has_queue = read_queue(&record, v); break;
         case RECORD_SAMPLE: ok = has_queue && read_sample(&record, v); break;
         case RECORD_SUMMARY: ok = has_queue && read_summary(&record, v); break;
+        case RECORD_DEMAND: ok = has_queue && read_demand(&record, v); break;
         default: break;
         }
     }

@@ -13,8 +13,9 @@
  *   2 sample    u8 flags (1 timed out, 2 reported, 4 predicted)  u8 level  f64 duration_ms, estimate_ms
  *               text16 key  u16 length of the parent  text8 id
  *   3 summary   u8 count, and for each u64 sender and u64 sequence  text32 snapshot
+ *   4 demand    from 0.3.0 on: f64 running, waiting, work_ms, slots
  *
- * Samples and summaries belong to the queue record before them. A reader skips records of unknown types,
+ * The other records belong to the queue record before them. A reader skips records of unknown types,
  * unknown flags, and bytes after the fields that it knows. So a release can add to the format, and the
  * version changes only if older replicas must ignore the whole bulletin.
  *
@@ -26,6 +27,7 @@
 #include "base/buf.h"
 #include "base/text.h"
 #include "core/pipeline/pipeline.h"
+#include "core/replica/demand.h"
 #include "core/replica/share.h"
 #include "core/replica/stance.h"
 
@@ -71,6 +73,7 @@ int bulletin_put_head(struct buf *out, const struct bulletin_head *h) MUST_CHECK
 int bulletin_put_queue(struct buf *out, const struct bulletin_queue *q) MUST_CHECK;
 int bulletin_put_sample(struct buf *out, const struct shared_sample *s) MUST_CHECK;
 int bulletin_put_summary(struct buf *out, const struct bulletin_summary *s) MUST_CHECK;
+int bulletin_put_demand(struct buf *out, const struct demand *d) MUST_CHECK;
 
 /* The texts point into the bulletin. */
 struct bulletin_visitor {
@@ -79,6 +82,7 @@ struct bulletin_visitor {
     void (*sample)(void *ctx, const struct shared_sample *s);
     void (*summary)(void *ctx, const struct bulletin_summary *s);
     void *ctx;
+    void (*demand)(void *ctx, const struct demand *d); /* may be NULL */
 };
 
 /* Checks the whole bulletin, which may be any bytes, and only then visits its parts. Returns 0,

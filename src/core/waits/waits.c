@@ -51,6 +51,7 @@ struct waits {
     struct checkpoint older, newer;
     uint64_t version;
     bool has_backlog;
+    mono_t emptied_at;
 
     /* The counts of RabbitMQ. The marks in `upstream` count the jobs that have left it in other ways too. */
     mono_t counted_until, last_seen_at;
@@ -308,6 +309,8 @@ void waits_dropped(struct waits *w, uint64_t job)
 
 void waits_tick(struct waits *w, uint64_t backlog, uint64_t n_upstream, mono_t now)
 {
+    if (backlog == 0 || w->emptied_at == 0)
+        w->emptied_at = now;
     if (w->tables == NULL && (backlog == 0 || !make_tables(w, now)))
         return;
     w->version += w->has_backlog || backlog > 0; /* the waiting jobs have got older */
@@ -366,6 +369,38 @@ const struct kind *waits_of_kind(const struct waits *w, struct hb_key key)
     return w->tables != NULL ? kind_at(w, kinds_find(&w->tables->kinds, key)) : NULL;
 }
 
+size_t waits_commonest(const struct waits *w, const struct kind **out, size_t most)
+{
+    size_t n = 0;
+    for (size_t i = 0; w->tables != NULL && i < w->tables->kinds.n; i++) {
+        const struct kind *kind = w->tables->kinds.v[i];
+        if (kind->waits.n == 0 || kind->n_recorded == 0)
+            continue;
+        size_t at = n;
+        n += n < most;
+        for (; at > 0 && kind->n_recorded > out[at - 1]->n_recorded; at--)
+            if (at < most)
+                out[at] = out[at - 1];
+        if (at < most)
+            out[at] = kind;
+    }
+    return n;
+}
+
+/* If no job has come since the queue was empty, its oldest one is as old as the backlog. */
+mono_t waits_oldest_upstream(const struct waits *w)
+{
+    mono_t at = w->has_backlog && w->last_seen_at <= w->emptied_at ? w->emptied_at : MONO_NEVER;
+    if (w->tables != NULL)
+        (void)marks_find(&w->tables->upstream, w->last + 1 + w->n_gone, &at);
+    return at;
+}
+
+mono_t waits_emptied_at(const struct waits *w)
+{
+    return w->emptied_at;
+}
+
 const struct series *waits_series(const struct waits *w)
 {
     return w->tables != NULL ? &w->tables->series : NULL;
@@ -377,6 +412,22 @@ double waits_short_below_ms(const struct waits *w)
 }
 
 /* ---- the record ---- */
+
+uint64_t waits_last(const struct waits *w)
+{
+    return w->last;
+}
+
+const struct recorded_job *waits_job(const struct waits *w, uint64_t job)
+{
+    return job_at(w, job);
+}
+
+struct hb_key waits_key(const struct waits *w, const struct recorded_job *j)
+{
+    const struct kind *kind = kind_at(w, j->kind);
+    return (struct hb_key){kind->key, kind->n_key};
+}
 
 struct waits_fill waits_fill(const struct waits *w)
 {

@@ -85,6 +85,14 @@ const struct waits_totals *waits_totals(const struct waits *w);
 const struct kind *waits_of_kind(const struct waits *w, struct hb_key key);
 const struct series *waits_series(const struct waits *w);
 
+/* Lists at most `most` kinds with known waits, those with the most recorded jobs first. Returns their number. */
+size_t waits_commonest(const struct waits *w, const struct kind **out, size_t most);
+
+/* When the oldest job that is still in RabbitMQ got there, or MONO_NEVER if that is not known. */
+mono_t waits_oldest_upstream(const struct waits *w);
+/* The latest tick without a backlog, or the first tick. */
+mono_t waits_emptied_at(const struct waits *w);
+
 /* In the series, a job is short if it takes less than this: the mean of the recent durations. */
 double waits_short_below_ms(const struct waits *w);
 
@@ -105,6 +113,13 @@ struct recorded_job {
     bool is_scheduled, is_passed;
     bool is_counted; /* it is in the histograms */
 };
+
+/* The number of the latest job. */
+uint64_t waits_last(const struct waits *w);
+/* Returns NULL if the record does not have the job. Both results are valid until the next event. */
+const struct recorded_job *waits_job(const struct waits *w, uint64_t job);
+/* The job must have a kind. */
+struct hb_key waits_key(const struct waits *w, const struct recorded_job *j);
 
 struct recorded_key {
     uint16_t n;

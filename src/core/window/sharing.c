@@ -100,6 +100,14 @@ const struct sharing *sharing_pool(const struct sharing *s)
     return pool;
 }
 
+const struct flight *sharing_flight_in_pool(const struct sharing *s, const struct sharing_job *job)
+{
+    const struct flight *flight = job->flights;
+    for (const struct sharing *pool = sharing_pool(s); s != pool; s = s->parent)
+        flight++;
+    return flight;
+}
+
 bool sharing_acks_early(const struct sharing *s)
 {
     return s->window.acks_early && sharing_pool(s)->window.acks_early;

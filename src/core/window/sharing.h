@@ -93,6 +93,8 @@ void sharing_tick(struct sharing *s, mono_t now);
 uint32_t sharing_window_size(const struct sharing *s, struct window_bounds bounds);
 /* The highest group whose handlers it shares, or else the consumer itself. */
 const struct sharing *sharing_pool(const struct sharing *s);
+/* The job's place in that pool. */
+const struct flight *sharing_flight_in_pool(const struct sharing *s, const struct sharing_job *job);
 /* Whether it shares handlers that no common window protects. It needs its whole prefetch then, or the others would crowd
  * it out. */
 bool sharing_is_crowded(const struct sharing *s);

@@ -1,19 +1,12 @@
 #include "daemon/admin/gain.h"
 
-#include "core/pipeline/key_name.h"
+#include "daemon/admin/json_parts.h"
 #include "daemon/admin/stats.h"
 #include "io/http/json.h"
 #include "io/os/clock.h"
 
 #include <math.h>
 #include <stdio.h>
-#include <string.h>
-
-/* A negative time is not known. */
-static json_t *ms_json(double ms)
-{
-    return ms >= 0 ? json_real(round(ms * 1000) / 1000) : json_null();
-}
 
 /* ---- /gain ---- */
 
@@ -26,14 +19,11 @@ static json_t *figures_json(const struct gain_figures *f)
 
 static json_t *kind_json(const struct gain_kind *kind)
 {
-    struct key key = {.n = kind->key.n};
-    char printed[KEY_PRINT_BYTES], name[KEY_PRINT_BYTES];
-    memcpy(key.raw, kind->key.raw, key.n);
-    key_print(&key, printed);
-    key_name_print(&key, name);
-    return json_pack("{s:s, s:o, s:I, s:o, s:o}", "key", printed, "name", text_json(name), "jobs",
-                     (json_int_t)kind->n_jobs, "fifo", figures_json(&kind->by[GAIN_FIFO]),
-                     "harbinger", figures_json(&kind->by[GAIN_HARBINGER]));
+    struct hb_key key = {kind->key.raw, kind->key.n};
+    return json_pack("{s:o, s:o, s:I, s:o, s:o}", "key", key_json(key, key_print), "name",
+                     key_json(key, key_name_print), "jobs", (json_int_t)kind->n_jobs, "fifo",
+                     figures_json(&kind->by[GAIN_FIFO]), "harbinger",
+                     figures_json(&kind->by[GAIN_HARBINGER]));
 }
 
 static json_t *kinds_json(const struct gain *g)
@@ -83,7 +73,7 @@ static json_t *queue_json(struct member *m, struct replays *replays, mono_t max_
     bool is_pending = meter_refresh(meter, replays, max_age, clock_now());
     const struct replay_order *o = &meter->order;
     const struct gain *g = &o->gain;
-    bool has_figures = o->has_ended && o->result == 0 && gain_has_figures(g);
+    bool has_figures = meter_gain(meter) != NULL;
     return json_pack(
         "{s:o, s:o, s:s, s:b, s:o, s:I, s:I, s:o, s:I, s:s, s:o, s:o, s:o, s:o, s:f, s:o}", "vhost",
         text_json(m->conf.vhost), "queue", text_json(m->conf.intake.queue), "mode",
@@ -98,9 +88,16 @@ static json_t *queue_json(struct member *m, struct replays *replays, mono_t max_
         has_figures ? reserve_json(&g->reserve) : json_null());
 }
 
+struct replays *gain_replays(struct daemon *d)
+{
+    if (d->replays == NULL)
+        d->replays = replays_new(d->base);
+    return d->replays;
+}
+
 json_t *gain_page(struct daemon *d, struct member *only, mono_t max_age)
 {
-    if (d->replays == NULL && (d->replays = replays_new(d->base)) == NULL)
+    if (gain_replays(d) == NULL)
         return NULL;
     json_t *queues = json_array();
     FOR_EACH_MEMBER (m, &d->roster) {

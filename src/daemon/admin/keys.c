@@ -1,9 +1,9 @@
 #include "daemon/admin/keys.h"
 
 #include "base/utf8.h"
-#include "core/pipeline/key_name.h"
 #include "core/predict/chain.h"
 #include "daemon/admin/gain.h"
+#include "daemon/admin/json_parts.h"
 #include "daemon/admin/stats.h"
 #include "io/os/clock.h"
 
@@ -25,17 +25,6 @@ static struct hb_predictor *predictor_of(const struct member *m)
 static const struct census *census_of(const struct member *m)
 {
     return pipeline_census(m->queue->pipeline);
-}
-
-static json_t *key_json(struct hb_key key,
-                        size_t (*print)(const struct key *, char[KEY_PRINT_BYTES]))
-{
-    struct key k = {.n = key.n <= KEY_MAX_BYTES ? key.n : 0};
-    char text[KEY_PRINT_BYTES];
-    if (k.n > 0)
-        memcpy(k.raw, key.p, k.n);
-    print(&k, text);
-    return json_string(text);
 }
 
 /* The census may have cut the text inside a character. */

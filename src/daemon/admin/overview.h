@@ -1,5 +1,5 @@
-/* The JSON of /overview, which the web page polls: one short row for each queue, the warnings, and the workers and
- * parked jobs of one queue. web/types.d.ts describes it. It changes with the page and is not a public interface. */
+/* The JSON of /overview, which the web page polls: one short row for each queue, the warnings, and the jobs and
+ * workers of one queue. web/types.d.ts describes it. It changes with the page and is not a public interface. */
 #ifndef HARBINGER_DAEMON_ADMIN_OVERVIEW_H
 #define HARBINGER_DAEMON_ADMIN_OVERVIEW_H
 

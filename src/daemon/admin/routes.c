@@ -2,10 +2,12 @@
 
 #include "base/num.h"
 #include "daemon/admin/gain.h"
+#include "daemon/admin/jobs.h"
 #include "daemon/admin/keys.h"
 #include "daemon/admin/overview.h"
 #include "daemon/admin/stats.h"
 #include "daemon/admin/web.h"
+#include "io/http/json.h"
 #include "io/http/metrics.h"
 
 #include <stdlib.h>
@@ -81,17 +83,22 @@ static int fill_readyz(void *ctx, struct text query, struct buf *body)
 
 static int fill_metrics(void *ctx, struct text query, struct buf *body)
 {
-    const struct daemon *d = ctx;
+    struct daemon *d = ctx;
     struct stats *all = calloc(d->roster.n_members + 1, sizeof *all);
     size_t n = 0;
     if (all == NULL)
         return ERR_NOMEM;
-    FOR_EACH_MEMBER (m, &d->roster)
-        stats_collect(d, m, &all[n++]);
+    int r = 0;
+    FOR_EACH_MEMBER (m, &d->roster) {
+        stats_collect(d, m, &all[n]);
+        r = r == 0 ? stats_collect_jobs(d, m, &all[n]) : r;
+        n++;
+    }
     if (n == 0)
         stats_collect(d, NULL, &all[n++]);
     stats_collect_process(d, &all[0]);
-    int r = stats_metrics(all, n, body);
+    if (r == 0)
+        r = stats_metrics(all, n, body);
     free(all);
     return r < 0 ? r : 200;
 }
@@ -155,6 +162,35 @@ static int fill_waits(void *ctx, struct text query, struct buf *body)
     return r < 0 ? r : 200;
 }
 
+static int fill_jobs(void *ctx, struct text query, struct buf *body)
+{
+    struct choice c;
+    int refused = choose(ctx, query, &c, body);
+    if (refused != 0)
+        return refused;
+    int r = append_json(body, jobs_page(ctx, c.is_named ? c.member : NULL));
+    return r < 0 ? r : 200;
+}
+
+/* An autoscaler keeps its workers after an error, but would remove them for a figure that is too low. */
+static int fill_scale(void *ctx, struct text query, struct buf *body)
+{
+    struct choice c;
+    const struct member *unknown;
+    int refused = choose(ctx, query, &c, body);
+    if (refused != 0)
+        return refused;
+    json_t *page = scale_page(ctx, c.is_named ? c.member : NULL, &unknown);
+    if (unknown != NULL) {
+        json_decref(page);
+        page = json_pack(
+            "{s:s, s:o, s:o}", "error", "RabbitMQ has not counted the jobs of this queue", "vhost",
+            text_json(unknown->conf.vhost), "queue", text_json(unknown->conf.intake.queue));
+    }
+    int r = append_json(body, page);
+    return r < 0 ? r : unknown != NULL ? 503 : 200;
+}
+
 static int fill_why(void *ctx, struct text query, struct buf *body)
 {
     struct choice c;
@@ -188,6 +224,8 @@ static int fill_overview(void *ctx, struct text query, struct buf *body)
 static const struct http_route routes[] = {
     {"/metrics", METRICS_CONTENT_TYPE, fill_metrics},
     {"/status", "application/json", fill_status, true},
+    {"/jobs", "application/json", fill_jobs, true},
+    {"/scale", "application/json", fill_scale, true},
     {"/gain", "application/json", fill_gain, true},
     {"/waits", "application/json", fill_waits, true},
     {"/keys", "application/json", fill_keys, true},

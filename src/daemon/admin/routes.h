@@ -1,4 +1,4 @@
-/* The HTTP pages for operators: /metrics, /status, /gain, /waits, /keys, /why, /livez and /readyz. */
+/* The HTTP pages for operators: /metrics, /status, /jobs, /scale, /gain, /waits, /keys, /why, /livez and /readyz. */
 #ifndef HARBINGER_DAEMON_ADMIN_ROUTES_H
 #define HARBINGER_DAEMON_ADMIN_ROUTES_H
 

@@ -14,7 +14,12 @@
 
 #include <jansson.h>
 
-enum { STATS_N_LINKS = 2, STATS_N_MODES = 3, STATS_MAX_ADVICE = 9 };
+enum { STATS_N_LINKS = 2, STATS_N_MODES = 3, STATS_MAX_ADVICE = 9, STATS_MOST_KINDS = 20 };
+
+struct stats_kind {
+    struct hb_key key;
+    double waiting, oldest_s;
+};
 
 /* Texts and pointers are valid until the next event. */
 struct stats {
@@ -121,6 +126,20 @@ struct stats {
     bool no_reports, one_key, large_prefetch, deep_backlog;
     const char *advice[STATS_MAX_ADVICE];
     size_t n_advice;
+    const char *stranded; /* one of them, or NULL */
+
+    /* only after stats_collect_jobs */
+    struct {
+        bool is_known;
+        double wanted_slots, running, work_ms;
+        struct stats_kind kinds[STATS_MOST_KINDS];
+        size_t n_kinds, most_kinds;
+        const struct waits *waits;
+    } jobs;
+    struct {
+        bool is_known, is_forecast;
+        struct gain_figures by[GAIN_ORDERS];
+    } gain;
 };
 
 /* `m` may be NULL. */
@@ -129,6 +148,8 @@ void stats_collect(const struct daemon *d, const struct member *m, struct stats 
 void stats_collect_queue(const struct member *m, struct stats *out);
 /* Adds the figures that only /metrics has. It reads files under /proc. */
 void stats_collect_process(const struct daemon *d, struct stats *out);
+/* The same for a queue. It also renews the queue's gain in the background. Returns 0 or ERR_NOMEM. */
+int stats_collect_jobs(struct daemon *d, struct member *m, struct stats *s) MUST_CHECK;
 
 /* The value of the option `mode` with this index in in_mode. */
 const char *stats_mode_name(size_t index);

@@ -142,9 +142,10 @@ static void collect_fairness(const struct queue *q, struct stats *s)
 static void collect_advice(const struct queue *q, struct stats *s)
 {
     const struct advice *a = &q->advice;
+    s->stranded = stranded(s);
     const char *const texts[STATS_MAX_ADVICE] = {
         q->fairness.advice, a->no_reports,       q->survey.problem, q->limited, a->one_key,
-        a->large_prefetch,  s->sharing.conflict, a->deep_backlog,   stranded(s)};
+        a->large_prefetch,  s->sharing.conflict, a->deep_backlog,   s->stranded};
     for (size_t i = 0; i < ARRAY_SIZE(texts); i++)
         if (texts[i] != NULL && texts[i][0] != '\0')
             s->advice[s->n_advice++] = texts[i];

@@ -214,14 +214,14 @@ static json_t *subscriptions(const struct proxy_client_row *client)
 
 static void add_client(void *ctx, const struct proxy_client_row *r)
 {
-    json_t *row =
-        json_pack("{s:o, s:o, s:o, s:s, s:I, s:I, s:o, s:I, s:I, s:I, s:b, s:b, s:o}", "peer",
-                  text_json(r->peer), "user", text_json(r->user), "product", text_json(r->product),
-                  "state", r->state, "channels", (json_int_t)r->channels, "consumers",
-                  (json_int_t)r->consumers, "window", count_or_null(r->window, UINT32_MAX),
-                  "in_flight", (json_int_t)r->in_flight, "delivered", (json_int_t)r->delivered,
-                  "held_bytes", (json_int_t)r->held_bytes, "paused_client", (int)r->paused_client,
-                  "paused_upstream", (int)r->paused_upstream, "subscriptions", subscriptions(r));
+    json_t *row = json_pack(
+        "{s:o, s:o, s:o, s:o, s:s, s:I, s:I, s:o, s:I, s:I, s:I, s:b, s:b, s:o}", "peer",
+        text_json(r->peer), "name", text_json(r->name), "user", text_json(r->user), "product",
+        text_json(r->product), "state", r->state, "channels", (json_int_t)r->channels, "consumers",
+        (json_int_t)r->consumers, "window", count_or_null(r->window, UINT32_MAX), "in_flight",
+        (json_int_t)r->in_flight, "delivered", (json_int_t)r->delivered, "held_bytes",
+        (json_int_t)r->held_bytes, "paused_client", (int)r->paused_client, "paused_upstream",
+        (int)r->paused_upstream, "subscriptions", subscriptions(r));
     (void)json_array_append_new(ctx, row);
 }
 

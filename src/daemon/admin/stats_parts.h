@@ -25,4 +25,12 @@ json_t *stats_budget(const struct stats *s);
 /* A queue's state and obstacle, for the lists of queues. */
 json_t *stats_hold(const struct stats *s);
 
+/* stats_jobs.c */
+
+extern const struct stat_axis stats_orders;
+void stats_kind_waiting(const struct stats *s, struct metrics *m);
+void stats_kind_oldest(const struct stats *s, struct metrics *m);
+void stats_kind_wait_median(const struct stats *s, struct metrics *m);
+void stats_kind_wait_p99(const struct stats *s, struct metrics *m);
+
 #endif

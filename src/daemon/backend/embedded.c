@@ -1,5 +1,7 @@
+#include "core/inventory/inventory.h"
 #include "daemon/backend/embedded_internal.h"
 #include "daemon/backend/stats.h"
+#include "daemon/serve/amqp.h"
 #include "io/amqp/link.h"
 #include "io/os/clock.h"
 #include "io/os/random.h"
@@ -17,6 +19,9 @@
 
 /* RabbitMQ rounds a deadline to milliseconds. A job must have expired there too when it is requeued. */
 #define EXPIRY_MARGIN (2 * MONO_MS)
+
+/* An inventory looks at no more jobs than this, so that it holds up the event loop for only a few milliseconds. */
+enum { MOST_LISTED = 50000 };
 
 /* A gRPC connection may have this much unsent when the next message is added, including frame headers. */
 #define UNSENT_BYTES ((1 << 20) + (32 << 10))
@@ -258,6 +263,33 @@ static void queue_gone(struct backend *backend)
     embedded_end_waiting(b, delivery_abandon);
 }
 
+/* Jobs that were submitted over gRPC have no delivery, so they are only counted. */
+static void take_stock(const struct backend *backend, struct inventory *inv)
+{
+    const struct embedded *b = (const struct embedded *)backend;
+    const struct list *const lists[] = {&b->retries.streak, &b->all};
+    struct hb_broker_stats s;
+    size_t n = 0;
+    for (size_t i = 0; i < ARRAY_SIZE(lists); i++) {
+        for (struct list *node = lists[i]->next; node != lists[i] && n < MOST_LISTED;
+             node = node->next) {
+            const struct delivery *d = LIST_ENTRY(node, struct delivery, link);
+            if (d->cookie == NULL || !hb_broker_waits(d->cookie))
+                continue;
+            struct broker_job job = broker_job_of(d->cookie);
+            n++;
+            if (serve_amqp_is_scheduled(&d->message))
+                inv->n_scheduled++;
+            else
+                inventory_add_waiting(inv,
+                                      &(struct inventory_job){job.id, job.key, job.arrived_at});
+        }
+    }
+    hb_broker_stats(broker_of(b), &s);
+    inventory_add_pile(inv, INVENTORY_HERE,
+                       demand_of_waiting((double)(s.waiting - n), inv->mean_job));
+}
+
 /* ---- life cycle ---- */
 
 static void drain(struct backend *backend)
@@ -340,6 +372,7 @@ static const struct backend_ops ops = {
         "Harbinger takes only jobs that workers can start at once and does not reorder them",
     .drain = drain,
     .stats = stats,
+    .take_stock = take_stock,
     .free = embedded_free,
     .queue_gone = queue_gone,
     .estimates_changed = estimates_changed,

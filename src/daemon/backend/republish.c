@@ -1,5 +1,6 @@
 #include "daemon/backend/republish.h"
 
+#include "core/inventory/inventory.h"
 #include "daemon/backend/republish_internal.h"
 #include "daemon/backend/republish_prefetch.h"
 #include "daemon/intake/intake.h"
@@ -89,6 +90,11 @@ static void stats(const struct backend *backend, struct backend_stats *out)
     work->held_back = worker_watch_reason(b->watch);
     work->holds_back = work->held_back[0] != '\0';
     work->differences = b->rules.gap_names;
+}
+
+static void take_stock(const struct backend *backend, struct inventory *inv)
+{
+    inventory_add_unreported(inv);
 }
 
 /* While nothing can be published, the jobs belong in the intake, where workers can reach them. But an intake that may end with
@@ -217,6 +223,7 @@ static const struct backend_ops ops = {
     .limited_effect = "Harbinger takes only jobs that it can forward at once",
     .drain = drain,
     .stats = stats,
+    .take_stock = take_stock,
     .free = republish_free,
     .tick = tick,
     .not_ready = not_ready,

@@ -73,6 +73,7 @@ int meter_init(struct meter *m, const struct conf *conf, struct pipeline *pipeli
     *m = (struct meter){.conf = conf,
                         .pipeline = pipeline,
                         .waits = waits_new(pipeline_predictor(pipeline), seed),
+                        .seed = seed,
                         .mode = conf->mode,
                         .order = {.describe = describe, .ctx = m}};
     if (m->waits == NULL)
@@ -116,6 +117,12 @@ void meter_reload(struct meter *m)
         return;
     m->mode = m->conf->mode;
     start_over(m);
+}
+
+const struct gain *meter_gain(const struct meter *m)
+{
+    const struct replay_order *o = &m->order;
+    return o->has_ended && o->result == 0 && gain_has_figures(&o->gain) ? &o->gain : NULL;
 }
 
 bool meter_refresh(struct meter *m, struct replays *replays, mono_t max_age, mono_t now)

@@ -15,6 +15,7 @@ struct meter {
     const struct conf *conf; /* borrowed; always current */
     struct pipeline *pipeline;
     struct waits *waits;
+    struct hash_seed seed;
     enum conf_mode mode; /* in which the recorded jobs were served */
     struct queue_priorities priorities;
     struct replay_order order;
@@ -44,6 +45,9 @@ void meter_reload(struct meter *m);
 
 /* The order that is in force. */
 enum gain_order meter_measured(const struct meter *m);
+
+/* The latest comparison, or NULL unless it has figures. */
+const struct gain *meter_gain(const struct meter *m);
 
 /* Asks for a new comparison unless the latest one is current, or younger than `max_age`. Returns whether one is under
  * way. */

@@ -43,14 +43,13 @@ struct celery_events {
 
 /* ---- events ---- */
 
-static bool report_runtime(void *ctx, void *owner, struct text report_id, double duration_ms)
+static void report_runtime(void *ctx, void *owner, struct text report_id, double duration_ms)
 {
     const struct celery_events *e = ctx;
     struct report report = {.id = report_id, .duration_ms = duration_ms, .has_duration = true};
     report.key = id_cut_key(&report.id);
     report.is_local = true;
     pipeline_report(e->pipeline, &report, clock_now());
-    return true;
 }
 
 static void on_delivery(void *ctx, uint64_t tag, bool redelivered, struct message *m)
@@ -58,7 +57,8 @@ static void on_delivery(void *ctx, uint64_t tag, bool redelivered, struct messag
     struct celery_events *e = ctx;
     amqp_basic_ack_t ack = {.delivery_tag = tag};
     e->n_messages++;
-    e->n_runtimes += runtimes_match(&e->runtimes, message_body(m), report_runtime, e);
+    e->n_runtimes += runtimes_match(&e->runtimes, message_body(m),
+                                    &(struct runtimes_sender){.ctx = e, .learn = report_runtime});
     message_free(m);
     if (channel_send(e->channel, AMQP_BASIC_ACK_METHOD, &ack) == ERR_NOMEM)
         channel_abort(e->channel, &(struct loss){.kind = LOSS_NOMEM});

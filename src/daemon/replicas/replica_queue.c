@@ -100,7 +100,8 @@ void replica_queue_put_news(struct replica_queue *q, struct buf *out, mono_t now
     if (!q->has_news && !q->asks && !q->must_want && q->n_samples == 0)
         return;
     struct bulletin_queue record = describe(q);
-    bool described = bulletin_put_queue(out, &record) == 0;
+    bool described =
+        bulletin_put_queue(out, &record) == 0 && bulletin_put_demand(out, &q->demand) == 0;
     if (described && q->n_samples > 0 && buf_append(out, q->samples.p, q->samples.n) == 0)
         q->stats.samples_sent += q->n_samples;
     else
@@ -193,6 +194,25 @@ void replica_queue_tell(struct replica_queue *q, const struct replica_load *load
         replicas_hurry(q->replicas);
     q->load = *load;
     q->stance = *stance;
+}
+
+void replica_queue_tell_demand(struct replica_queue *q, struct demand demand)
+{
+    q->has_news = q->has_news || demand.running != q->demand.running ||
+                  demand.waiting != q->demand.waiting || demand.slots != q->demand.slots;
+    q->demand = demand;
+}
+
+struct demand replica_queue_demand_of_peers(const struct replica_queue *q,
+                                            struct demand_cost mean_job)
+{
+    struct demand sum = {0};
+    for (const struct peer_view *v = q->views; v != NULL && v < q->views + q->n_views; v++) {
+        struct demand counted = demand_of_waiting(v->load.waiting, mean_job);
+        counted.running = v->load.held > v->load.waiting ? v->load.held - v->load.waiting : 0;
+        demand_add(&sum, v->tells_demand ? v->demand : counted);
+    }
+    return sum;
 }
 
 static void tell_news(const struct replica_queue *q)
@@ -344,6 +364,7 @@ void replica_queue_hear(struct replica_queue *q, const struct peer *from,
                                   .is_in_summary = from->sequence <= summary_mark(q, from->id),
                                   .same_reports = same_reports,
                                   .has_reports = record->has_reports};
+    source->view = view;
 }
 
 void replica_queue_learn(const struct queue_source *source, const struct shared_sample *s)

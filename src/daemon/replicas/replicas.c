@@ -145,6 +145,15 @@ static void on_summary(void *ctx, const struct bulletin_summary *s)
         replica_queue_adopt(&in->source, s);
 }
 
+static void on_demand(void *ctx, const struct demand *d)
+{
+    const struct reading *in = ctx;
+    if (in->source.view != NULL) {
+        in->source.view->demand = *d;
+        in->source.view->tells_demand = true;
+    }
+}
+
 static void on_open(void *ctx)
 {
     struct replicas *r = ctx;
@@ -175,7 +184,7 @@ static bool on_bulletin(void *ctx, struct text bytes)
     if (answer_call(r, bytes))
         return false;
     struct reading in = {.replicas = r};
-    struct bulletin_visitor visitor = {on_head, on_queue, on_sample, on_summary, &in};
+    struct bulletin_visitor visitor = {on_head, on_queue, on_sample, on_summary, &in, on_demand};
     int result = bulletin_read(bytes, &visitor);
     if (in.is_own)
         return true;

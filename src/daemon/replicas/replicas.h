@@ -19,6 +19,7 @@
 #include "base/compiler.h"
 #include "config/conf.h"
 #include "core/hold/hold.h"
+#include "core/replica/demand.h"
 #include "core/pipeline/pipeline.h"
 #include "core/replica/roll_call.h"
 #include "daemon/backend.h"
@@ -91,6 +92,10 @@ struct hold_replicas replica_queue_others(const struct replica_queue *q,
 /* Describes this replica to them. A new stance is sent at once, and a new load with the next bulletin. */
 void replica_queue_tell(struct replica_queue *q, const struct replica_load *load,
                         const struct replica_stance *stance);
+void replica_queue_tell_demand(struct replica_queue *q, struct demand demand);
+/* The sum of the other replicas' demands. `mean_job` stands for the waiting jobs of one that tells only their number. */
+struct demand replica_queue_demand_of_peers(const struct replica_queue *q,
+                                            struct demand_cost mean_job);
 struct replica_queue_stats replica_queue_stats(const struct replica_queue *q);
 
 #endif

@@ -44,6 +44,8 @@ struct peer_view {
     uint64_t id;
     uint64_t n_known; /* samples; 0 if its summary must not be used here */
     bool wants_summary, keys_differ;
+    bool tells_demand; /* a replica of version 0.2.0 does not */
+    struct demand demand;
     struct replica_load load;
     struct replica_stance stance;
 };
@@ -65,6 +67,7 @@ struct replica_queue {
     bool has_news, asks;
     struct replica_load load;
     struct replica_stance stance;
+    struct demand demand;
     struct buf samples; /* as records */
     size_t n_samples;
     mono_t described_at;
@@ -85,7 +88,8 @@ struct replica_queue {
 
 /* How the records after one queue record are to be taken. */
 struct queue_source {
-    struct replica_queue *queue; /* NULL if they are to be skipped */
+    struct replica_queue *queue; /* NULL if samples and summaries are to be skipped */
+    struct peer_view *view;      /* NULL if the record is about no queue here */
     uint64_t sender;
     bool is_in_summary; /* its samples have been learned already */
     bool same_reports, has_reports;

@@ -102,6 +102,14 @@ static void note_celery(const struct props *props, struct proxy_delivery *out)
         out->due_at = due_at(props_header_text(props, text_of("eta")));
 }
 
+bool serve_amqp_is_scheduled(const struct message *m)
+{
+    struct props props = message_props(m);
+    struct proxy_delivery d = {0};
+    note_celery(&props, &d);
+    return d.due_at > 0;
+}
+
 static void note_lesson(struct serve_amqp *w, const struct hb_lesson *lesson, uint64_t id,
                         struct proxy_delivery *out)
 {

@@ -45,4 +45,7 @@ mono_t serve_amqp_eta_delay(struct text eta, int64_t now_us);
  * header whose name is longer than 255 bytes is left out. Returns 0 or ERR_NOMEM. */
 int serve_amqp_props(struct text headers, struct buf *out) MUST_CHECK;
 
+/* Whether the job is a Celery task whose ETA lies in the future. */
+bool serve_amqp_is_scheduled(const struct message *m);
+
 #endif

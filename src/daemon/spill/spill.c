@@ -1,5 +1,6 @@
 #include "daemon/spill/spill_internal.h"
 
+#include "core/inventory/inventory.h"
 #include "io/os/clock.h"
 
 #include <event2/event.h>
@@ -304,6 +305,11 @@ void spill_tick(struct spill *s, uint64_t window_bytes, mono_t now)
 
 /* ---- state ---- */
 
+static bool has_limits(const struct spill *s)
+{
+    return s->o.scheduler != NULL && scheduler_has_limits(s->o.scheduler);
+}
+
 size_t spill_unacked(const struct spill *s)
 {
     size_t n = 0;
@@ -314,14 +320,34 @@ size_t spill_unacked(const struct spill *s)
     return n;
 }
 
+/* The result is negative if the lane's jobs have no estimate. */
+static double each_ms_of(const struct spill *s, unsigned k)
+{
+    if (k == SPILL_UNKNOWN)
+        return -1;
+    return s->lanes[k].mean_ms > 0 ? s->lanes[k].mean_ms : spill_lane_typical_ms(k);
+}
+
 void spill_add_work(const struct spill *s, struct backlog *backlog)
 {
     for (unsigned k = 0; s != NULL && k < SPILL_FIRST_LIMITED; k++) {
-        double each_ms = s->lanes[k].mean_ms > 0 ? s->lanes[k].mean_ms : spill_lane_typical_ms(k);
-        if (each_ms < 0 || k == SPILL_UNKNOWN)
+        double each_ms = each_ms_of(s, k);
+        if (each_ms < 0)
             backlog->n_unsized += ready_in(s, k);
         else
             backlog->sized_work_ms += each_ms * (double)ready_in(s, k);
+    }
+}
+
+/* A limited kind's first jobs are held, and they call for its slots. */
+void spill_take_stock(const struct spill *s, struct inventory *inv)
+{
+    for (unsigned k = 0; s != NULL && s->purged_at == 0 && k < SPILL_QUEUES; k++) {
+        double each_ms = each_ms_of(s, k);
+        struct demand_cost each = each_ms >= 0 ? demand_cost_of(each_ms) : inv->mean_job;
+        if (k >= SPILL_FIRST_LIMITED && has_limits(s))
+            each = (struct demand_cost){0};
+        inventory_add_pile(inv, INVENTORY_SPILLED, demand_of_waiting((double)ready_in(s, k), each));
     }
 }
 
@@ -330,7 +356,6 @@ struct spill_stats spill_stats(const struct spill *s)
     struct spill_stats out = {.obstacle = ""};
     if (s == NULL || (!s->o.conf->spill.enabled && (s->store.is_absent || !s->store.has_counted)))
         return out;
-    bool has_limits = s->o.scheduler != NULL && scheduler_has_limits(s->o.scheduler);
     out.present = true;
     out.ready = s->o.backlog->spilled;
     out.jobs = out.ready + spill_unacked(s);
@@ -349,7 +374,7 @@ struct spill_stats spill_stats(const struct spill *s)
         if (s->store.lanes[lane->index].exists && !view.is_lost && !is_anothers &&
             s->purged_at == 0)
             out.left += ready_in(s, lane->index);
-        if (lane->index >= SPILL_FIRST_LIMITED && has_limits)
+        if (lane->index >= SPILL_FIRST_LIMITED && has_limits(s))
             out.limited += ready_in(s, lane->index) + stats->waiting + view.copying;
         out.cannot_restore = out.cannot_restore || view.obstacle[0] != '\0';
     }

@@ -11,6 +11,7 @@
  *   queue_methods.c   declare, purge and delete
  *   declarations.c    what a declaration says      workers.c    what RabbitMQ counts as consumers
  *   passed.c          RabbitMQ's own deliveries from a served intake
+ *   jobs.c            which jobs run, and which wait inside a worker
  *   permission.c      how long its verdict lasts     arrival.c    the first worker of an idle service
  */
 #ifndef HARBINGER_IO_PROXY_CHAN_H
@@ -361,5 +362,7 @@ extern const struct handlers client_handlers, upstream_handlers;
 
 /* login.c: what start-ok says. Refuses guest from elsewhere. */
 int login_start_ok(struct call *c);
+/* The client consumes this queue, whose name may tell its own. */
+void login_note_queue(struct session *s, struct text queue);
 
 #endif

@@ -249,6 +249,7 @@ static int on_consume(struct call *c)
     if (c->a.cut)
         return FORWARD;
     struct frames_consume request = {queue, tag, (uint8_t)*bits, args_long(&c->a)};
+    login_note_queue(c->s, queue);
     struct named_queue named;
     if (chan_find_queue(c->ch, queue, true, &named) < 0)
         return ERR_NOMEM;

@@ -222,7 +222,7 @@ struct receiver {
     uint64_t number;
     bool no_ack;
     uint32_t left; /* basic.get: messages that still wait */
-    bool evented;  /* an event may tell how long it takes */
+    uint64_t task; /* as in struct tag */
 };
 
 static int put_frames(const struct receiver *to, const struct proxy_delivery *d, uint64_t tag)
@@ -254,7 +254,7 @@ static int remember(const struct receiver *to, const struct proxy_delivery *d, u
                       .token = d->token,
                       .at = ch->session->context->now,
                       .due_at = to->consumer != NULL ? d->due_at : 0,
-                      .evented = to->evented,
+                      .task = to->task,
                       .behind = may_wait_for_other_queues(to) || ch->theirs > ch->n_watched,
                       .not_celery = d->not_celery,
                       .is_judged = d->is_judged,
@@ -283,8 +283,8 @@ static int remember(const struct receiver *to, const struct proxy_delivery *d, u
 static int deliver(struct receiver *to, const struct proxy_delivery *d)
 {
     struct session *s = to->chan->session;
-    to->evented =
-        to->queue->service.learn != NULL && runtimes_remember(&s->context->runtimes, d, to->queue);
+    if (to->queue->service.learn != NULL)
+        to->task = runtimes_remember(&s->context->runtimes, d, to->queue);
     struct outbox *out = &s->out[SIDE_CLIENT];
     size_t before = out->bytes.n;
     int r = put_frames(to, d, to->chan->last_tag + 1);

@@ -79,6 +79,7 @@ int login_start_ok(struct call *c)
     keep(s->user, sizeof s->user, user);
     struct text product = find(properties, "product");
     keep(s->product, sizeof s->product, product);
+    keep(s->name, sizeof s->name, find(properties, "connection_name"));
     s->hears_cancel = has_capability(properties, "consumer_cancel_notify");
     s->acks_early = text_equal(product, text_of(CELERY)) && !s->context->options.celery_acks_late;
     if (s->local || s->context->options.guest_anyone || !text_equal(user, text_of("guest")))
@@ -88,4 +89,14 @@ int login_start_ok(struct call *c)
                            "ACCESS_REFUSED - user guest may connect only from this machine",
                            AMQP_CONNECTION_START_OK_METHOD);
     return r < 0 ? r : SWALLOW;
+}
+
+/* Celery gives its connections no name, but a worker takes its commands from the queue NAME@HOST.celery.pidbox. The
+ * queues for replies have the same suffix, and no '@'. */
+void login_note_queue(struct session *s, struct text queue)
+{
+    struct text suffix = text_of(".celery.pidbox");
+    if (s->name[0] == '\0' && queue.n > suffix.n && memchr(queue.p, '@', queue.n) != NULL &&
+        text_equal((struct text){queue.p + queue.n - suffix.n, suffix.n}, suffix))
+        keep(s->name, sizeof s->name, (struct text){queue.p, queue.n - suffix.n});
 }

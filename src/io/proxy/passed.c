@@ -252,13 +252,13 @@ static void show(struct chan *ch)
         q->next_flow_touch = w->now + TOUCH_EVERY;
         proxy_queue_touch(q);
     }
-    bool evented = q->service.learn != NULL && runtimes_remember(&w->runtimes, &d, q);
+    uint64_t task = q->service.learn != NULL ? runtimes_remember(&w->runtimes, &d, q) : 0;
     struct tag *tag = current_tag(ch);
     if (tag == NULL || !follow(ch, tag, &d)) {
         q->service.watched(q->service.ctx, d.lesson, p->no_ack ? PROXY_ACK : PROXY_PUT_BACK, -1);
         return;
     }
-    tag->evented = evented;
+    tag->task = task;
     if (p->may_park) {
         w->misrouted_bytes += message_bytes(p->message);
         tag->watch->misrouted = p->message;
@@ -277,14 +277,22 @@ void passed_complete(struct chan *ch)
     end(p);
 }
 
+struct text passed_lesson(const struct tag *tag)
+{
+    const struct watch *watch = tag->watch;
+    return watch != NULL && watch->service == tag->queue->n_services
+               ? (struct text){watch->lesson, watch->n}
+               : (struct text){NULL, 0};
+}
+
 void passed_settled(struct chan *ch, struct tag *tag, enum proxy_outcome outcome,
                     double duration_ms)
 {
     struct watch *watch = tag->watch;
     const struct proxy_queue *q = tag->queue;
-    if (q->is_served && watch->service == q->n_services)
-        q->service.watched(q->service.ctx, (struct text){watch->lesson, watch->n}, outcome,
-                           duration_ms);
+    struct text lesson = passed_lesson(tag);
+    if (q->is_served && lesson.p != NULL)
+        q->service.watched(q->service.ctx, lesson, outcome, duration_ms);
     if (watch->misrouted != NULL) {
         if (outcome == PROXY_DISCARD && q->service.park != NULL)
             q->service.park(q->service.ctx, watch->misrouted);

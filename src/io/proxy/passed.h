@@ -29,6 +29,9 @@ void passed_complete(struct chan *ch);
 int passed_interrupt(struct chan *ch) MUST_CHECK;
 void passed_fini(struct chan *ch);
 
+/* What the service has asked to get back for a delivery. It is absent unless the present service watches that one. */
+struct text passed_lesson(const struct tag *tag);
+
 /* Tells the service how a watched delivery has ended. `duration_ms` is negative if it is not known. */
 void passed_settled(struct chan *ch, struct tag *tag, enum proxy_outcome outcome,
                     double duration_ms);

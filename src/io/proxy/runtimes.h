@@ -6,13 +6,16 @@
  *
  * With `backend: rabbitmq`, daemon/learn/celery_events.c reads the same events from RabbitMQ.
  *
- * Tasks are remembered in a table of fixed size. A newer task replaces the one in its slot, whose
- * duration is then not learned.
+ * The events also tell which tasks run. Nothing else does, because Celery acks a task when it starts it.
+ *
+ * Tasks are remembered in a table of fixed size. A newer task replaces the one in its slot unless that
+ * one runs, and the duration of the loser is not learned.
  */
 #ifndef HARBINGER_IO_PROXY_RUNTIMES_H
 #define HARBINGER_IO_PROXY_RUNTIMES_H
 
 #include "base/hash.h"
+#include "base/list.h"
 #include "base/mono.h"
 #include "base/text.h"
 #include "io/proxy/service.h"
@@ -36,26 +39,42 @@ struct runtimes_entry;
 struct runtimes {
     struct hash_seed seed;
     struct runtimes_entry *v; /* NULL until a task is remembered */
+    struct list running;      /* set with `v` */
 };
 
 void runtimes_fini(struct runtimes *r);
 
-/* True when the delivery has a task's id and a lesson, and is remembered. `owner` is given back with the lesson. */
-bool runtimes_remember(struct runtimes *r, const struct proxy_delivery *d, void *owner);
+/* Returns the task's number, or 0 if the delivery lacks a task's id or a lesson. `owner` is given back with the lesson. */
+uint64_t runtimes_remember(struct runtimes *r, const struct proxy_delivery *d, void *owner);
 void runtimes_forget(struct runtimes *r, const void *owner);
 
 /* The same for a task id and a lesson of at most PROXY_LESSON_MAX bytes, which is copied. */
 bool runtimes_put(struct runtimes *r, struct text task_id, struct text lesson);
 
-/* Whether a message that is published there may hold events of finished tasks. The exchange may have any name,
+/* Whether a message that is published there may hold events of tasks. The exchange may have any name,
  * because Celery's setting event_exchange renames it. An event counts only if it names a remembered task. */
 bool runtimes_are_events(struct text exchange, struct text routing_key);
 
-/* Returns false if the event must not count, and the task is then still remembered. */
-typedef bool runtimes_learn_fn(void *ctx, void *owner, struct text lesson, double duration_ms);
+/* Who has published an event. */
+struct runtimes_sender {
+    void *ctx;
+    void (*learn)(void *ctx, void *owner, struct text lesson, double duration_ms);
+    /* Whether the sender may speak of this owner's tasks. If it is NULL, it may, but its tasks are not listed as running. Otherwise
+     * call runtimes_forget_sender in the end. */
+    bool (*may_tell)(void *ctx, void *owner);
+    mono_t now;
+};
 
 /* Parses one event or a list of events. Calls `learn` for each remembered task that has succeeded, forgets that
- * task, and returns the number of events that have counted. */
-unsigned runtimes_match(struct runtimes *r, struct text json, runtimes_learn_fn *learn, void *ctx);
+ * task, and returns the number of such tasks. */
+unsigned runtimes_match(struct runtimes *r, struct text json, const struct runtimes_sender *from);
+
+/* The sender is gone or an event of it was missed, so its tasks no longer count as running. */
+void runtimes_forget_sender(struct runtimes *r, const void *ctx);
+
+/* `task` is a result of runtimes_remember. */
+bool runtimes_is_running(const struct runtimes *r, uint64_t task);
+void runtimes_each_running(const struct runtimes *r, const void *owner, proxy_job_fn *each,
+                           void *ctx);
 
 #endif

@@ -373,6 +373,7 @@ static struct proxy_client_row row_of(const struct proxy_conn *c)
     const struct session *s = &c->session;
     struct proxy_client_row row = {
         .peer = c->peer,
+        .name = s->name,
         .user = s->user,
         .product = s->product,
         .state = sm_name(&s->sm),
@@ -387,6 +388,17 @@ static struct proxy_client_row row_of(const struct proxy_conn *c)
     };
     row.n_consumer_rows = session_consumers(s, row.consumer_rows);
     return row;
+}
+
+void proxy_server_jobs(const struct proxy_server *s, const struct proxy_queue *q,
+                       proxy_job_fn *each, void *ctx)
+{
+    bool has_jobs = q->stats.in_flight + q->n_passed_jobs > 0;
+    for (struct list *node = s->conns.next; has_jobs && node != &s->conns; node = node->next) {
+        const struct proxy_conn *c = LIST_ENTRY(node, struct proxy_conn, node);
+        session_jobs(&c->session, c->peer, q, each, ctx);
+    }
+    runtimes_each_running(&s->context.runtimes, q, each, ctx);
 }
 
 size_t proxy_server_clients(const struct proxy_server *s, size_t offset, size_t limit,

@@ -217,6 +217,7 @@ enum { PROXY_CONSUMER_ROWS = 16 };
 /* One client as it is now. Texts may hold any byte that the client sent, and are cut. */
 struct proxy_client_row {
     const char *peer;             /* "10.0.0.7:51234" */
+    const char *name;             /* that it has given itself, or "" */
     const char *user;             /* "" until it said so, and under EXTERNAL */
     const char *product;          /* of its client properties: "pika"; "" */
     const char *state;            /* connecting, handshake, open, tunnel, closing */
@@ -229,6 +230,10 @@ struct proxy_client_row {
     struct proxy_consumer_row consumer_rows[PROXY_CONSUMER_ROWS]; /* of its first consumers */
     unsigned n_consumer_rows;
 };
+
+/* Calls `each` for the queue's jobs that workers have, as far as the proxy can see them. */
+void proxy_server_jobs(const struct proxy_server *s, const struct proxy_queue *q,
+                       proxy_job_fn *each, void *ctx);
 
 /* Calls `each` for up to `limit` clients from `offset` on, the oldest first; returns how many. */
 size_t proxy_server_clients(const struct proxy_server *s, size_t offset, size_t limit,

@@ -52,6 +52,26 @@ struct proxy_passed {
 
 enum { PROXY_WATCHED_BODY_BYTES = 64 << 10 };
 
+enum { PROXY_NAME_BYTES = 96 };
+
+/* A job that a worker has. Its texts are valid until the next event. */
+struct proxy_job {
+    enum { PROXY_JOB_RUNS, PROXY_JOB_WAITS, PROXY_JOB_SCHEDULED } state;
+    const char *worker; /* the name that the client has given itself, or else its address */
+    uint64_t id;        /* of the delivery; 0 if the job is known by its lesson instead */
+    struct text lesson;
+    mono_t since;  /* its start if it runs, or else its delivery */
+    bool is_exact; /* the job is known to run since then */
+};
+
+typedef void proxy_job_fn(void *ctx, const struct proxy_job *job);
+
+/* Whether the proxy has chosen this number for a consumer. */
+static inline bool proxy_is_consumer_number(uint64_t consumer)
+{
+    return consumer >> 63 != 0;
+}
+
 /* How a delivery ended. */
 enum proxy_outcome {
     PROXY_ACK,      /* the worker has handled it */

@@ -51,6 +51,7 @@ void session_fini(struct session *s)
             chan_free(s->channels[i]);
     free(s->channels);
     pacing_free_group(s->group);
+    runtimes_forget_sender(&s->context->runtimes, s);
     buf_fini(&s->event);
     buf_fini(&s->deferral.frames);
     for (int side = 0; side < 2; side++) {
@@ -210,20 +211,26 @@ static bool begins_content(enum side from, uint32_t method)
 static void keep_event(struct session *s, const struct frame *f)
 {
     if (s->event_channel == f->channel &&
-        (s->event.n + f->n > RUNTIMES_EVENT_BYTES || buf_append(&s->event, f->payload, f->n) < 0))
+        (s->event.n + f->n > RUNTIMES_EVENT_BYTES || buf_append(&s->event, f->payload, f->n) < 0)) {
         s->event_channel = 0;
+        runtimes_forget_sender(&s->context->runtimes, s);
+    }
 }
 
-static bool learn_runtime(void *ctx, void *owner, struct text lesson, double duration_ms)
+static bool may_tell(void *ctx, void *owner)
+{
+    const struct session *s = ctx;
+    const struct proxy_queue *q = owner;
+    return strcmp(q->vhost, s->vhost) == 0;
+}
+
+static void learn_runtime(void *ctx, void *owner, struct text lesson, double duration_ms)
 {
     const struct session *s = ctx;
     struct proxy_queue *q = owner;
-    if (strcmp(q->vhost, s->vhost) != 0)
-        return false;
     q->evented_until = mono_add(s->context->now, RUNTIMES_BELIEVED_FOR);
     QUEUE_COUNT(q, event_runtimes, 1);
     q->service.learn(q->service.ctx, lesson, duration_ms);
-    return true;
 }
 
 static void read_event(struct session *s, uint16_t channel)
@@ -232,7 +239,8 @@ static void read_event(struct session *s, uint16_t channel)
     if (s->event_channel != channel)
         return;
     s->event_channel = 0;
-    runtimes_match(&w->runtimes, (struct text){s->event.p, s->event.n}, learn_runtime, s);
+    runtimes_match(&w->runtimes, (struct text){s->event.p, s->event.n},
+                   &(struct runtimes_sender){s, learn_runtime, may_tell, w->now});
     buf_fini(&s->event);
 }
 

@@ -81,6 +81,7 @@ struct session {
     struct deferral deferral;
     size_t declaration_bytes; /* declarations.c */
     char vhost[256], user[64], product[64];
+    char name[PROXY_NAME_BYTES]; /* that the client has given itself, or "" */
     bool
         acks_early; /* its client library is Celery's, which acks tasks before the work by default */
     mono_t round_trip; /* the client's fastest reply to a method of RabbitMQ */
@@ -137,6 +138,10 @@ void session_break(struct session *s, enum side from, int error);
  * waits for a publish to arrive, which RabbitMQ's answer to a connection.close in the client's place tells. Else
  * session_end is next. */
 bool session_outlives_client(struct session *s) MUST_CHECK;
+
+/* jobs.c: calls `each` for the queue's jobs that the client has. `peer` stands for a client without a name. */
+void session_jobs(const struct session *s, const char *peer, const struct proxy_queue *q,
+                  proxy_job_fn *each, void *ctx);
 
 /* The client has taken bytes from its outbox: who waited for room gets in line. True when somebody
  * did. */

@@ -20,7 +20,7 @@
 /* The worker's events tell better how long it takes. */
 static bool is_evented(const struct chan *ch, const struct tag *tag)
 {
-    return tag->evented && ch->session->context->now < tag->queue->evented_until;
+    return tag->task != 0 && ch->session->context->now < tag->queue->evented_until;
 }
 
 /* Celery acks a task when it starts it, unless it is known to do otherwise. */

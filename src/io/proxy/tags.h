@@ -37,7 +37,7 @@ struct tag {
     mono_t at;          /* delivered; returned */
     double failed_ms;   /* returned: after so long; negative: not known */
     mono_t due_at;      /* its worker keeps it until then; 0: no */
-    bool evented;       /* runtimes.h remembers it */
+    uint64_t task;      /* under which runtimes.h remembers it, or 0 */
     bool behind;        /* it may have waited for jobs that no window has seen */
     bool not_celery;    /* as in struct proxy_delivery */
     bool is_judged;     /* the same */

@@ -261,6 +261,26 @@ def retries_are_published_again():
         case.expect_left(0)
 
 
+def its_events_tell_which_tasks_run_although_they_are_acked():
+    with _Case() as case:
+        def listed():
+            jobs = json.loads(case.daemon.http("/jobs")[1])["queues"][0]
+            return jobs["waiting_jobs"], [(job["name"], job["worker"]) for job in jobs["running"]]
+        process = case.worker("-E")
+        results = [case.send(case.jobs.held, number) for number in range(5)]
+        wait_until(lambda: listed() == (3, [("-/held", "w0@here")] * 2), LIMIT, listed)
+        clients = case.daemon.status()["broker"]["proxy"]["clients"]
+        equal([client["name"] for client in clients if client["subscriptions"]], ["w0@here"])
+        case.let_end()
+        equal([one.get(timeout=LIMIT) for one in results], [None] * 5, "results")
+        wait_until(lambda: listed() == (0, []), LIMIT, listed)
+        case.stop(process)
+
+
+if os.environ.get("HARBINGER_TEST_ARM") == "direct":
+    del its_events_tell_which_tasks_run_although_they_are_acked  # RabbitMQ lists no jobs
+
+
 def _again_when_celery_hangs(test):
     """Told to stop in the middle of a frame, py-amqp waits for the rest of it for ever, with RabbitMQ alone as well: what
     hangs each time is somebody else's fault."""

@@ -19,8 +19,8 @@ from vhost import Vhost  # noqa: E402
 class Worker:
     """One channel that consumes several queues. It acks nothing by itself."""
 
-    def __init__(self, uri, queues, prefetch=1, shared=False):
-        self.connection = harness.connect(uri)
+    def __init__(self, uri, queues, prefetch=1, shared=False, **options):
+        self.connection = harness.connect(uri, **options)
         self.channel = self.connection.channel()
         self.channel.basic_qos(prefetch_count=prefetch, global_qos=shared)
         self.inbox, self.cancelled = [], 0

@@ -1,4 +1,6 @@
 """The web page in headless Chromium, on daemons with real queues and workers."""
+import subprocess
+
 from browser import Page
 from secured import get, harness
 
@@ -59,8 +61,48 @@ def it_shows_the_backlog_the_workers_sortable_kinds_and_a_bypass():
             page.wait_text("#hold", "passing")
             page.wait_text("#hold", "Obstacle: bypass")
             page.wait_text("#warnings", "harbinger bypass QUEUE --off")
+            equal(page.text("#warnings .command"), f"harbinger bypass --off -c /dev/null --vhost {group.vhost.name} {JOBS}")
             for column, wanted in (2, "bypassed"), (3, "6"), (6, "1"):  # a passed worker gets its prefetch anew
                 page.wait_column("#queues", [wanted], column)
+
+
+def it_shows_what_waits_what_is_overdue_and_how_many_slots_are_wanted():
+    with Group() as group:
+        daemon = group.daemon()
+        _teach(group, daemon, {"thumbnail": 40, "invoice": 6000, "export": 90000})
+        for number, kind in enumerate(("export", "thumbnail")):
+            worker = group.worker(daemon, client_properties={"connection_name": f"<b>worker-{number}"})
+            wait_for(daemon, "hold.state", "holding")
+            group.publish(1, kind)
+            worker.take()
+        for kind, count in ("export", 6), ("invoice", 20), ("thumbnail", 300):
+            group.publish(count, kind)
+        with Page(daemon) as page:
+            page.wait_column("#waiting", ["6", "20", "300"], 1)
+            equal((page.column("#waiting"), page.column("#waiting", 3)),
+                  (["p/export", "p/invoice", "p/thumbnail"], ["9 min", "2 min", "12 s"]))
+            page.wait_text("#running-count", "2, 1 overdue")
+            equal((page.column("#running", 1), page.column("#workers")),
+                  (["<b>worker-1", "<b>worker-0"], ["<b>worker-0", "<b>worker-1"]))
+            assert "11 (2 known to be there)" in page.text("#tiles") and "5.6 min" in page.text("#tiles"), page.text("#tiles")
+            assert "Ordering:" in page.text("#hold")
+            page.check_looks("jobs")
+
+
+def the_command_beside_a_warning_works_in_a_shell_whatever_the_queue_is_called():
+    name = "-it's $(a) \"queue\""
+    with Site() as site:
+        daemon = site.start([{"name": site.home.declare(name)}])
+        environment = {"PATH": str(harness.BUILD / "src/cli"), "HARBINGER_AMQP_URI": site.home.uri(),
+                       "HARBINGER_BACKEND": "harbinger"}
+        subprocess.run(["harbinger", "bypass", "-c", site.folder / "harbinger.yaml", "--", name], env=environment, check=True,
+                       stdout=subprocess.DEVNULL)
+        with Page(daemon) as page:
+            page.wait_text("#warnings", "bypassed the queue")
+            page.check_looks("command")
+            subprocess.run(["/bin/sh", "-c", page.text("#warnings .command")], env=environment, check=True,
+                           stdout=subprocess.DEVNULL)
+            harness.wait_until(lambda: page.text("#warnings") == "", what=lambda: page.text("#warnings"))
 
 
 def names_stay_text():

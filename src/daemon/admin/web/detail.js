@@ -1,8 +1,9 @@
 // The lower part of the page: the chosen queue.
 import { showCharts } from "./charts.js";
-import { byId, element, fill, name, prose, visible } from "./dom.js";
+import { byId, element, fill, kindName, name, prose, visible } from "./dom.js";
 import { showFairness } from "./fairness.js";
 import { change, changeOf, count, counted, duration, NONE, rate } from "./format.js";
+import { jobTiles, showJobs } from "./jobs.js";
 import { numbers, Table } from "./table.js";
 
 /** @typedef {import("./summary.js").QueueRow} QueueRow */
@@ -23,7 +24,7 @@ const gainColumns = [
 
 /** @type {import("./table.js").Column<KindRow>[]} */
 const kindColumns = [
-  { title: "Kind", sortBy: row => row.name, show: row => row.key === "-" ? element("i", "muted", "unnamed jobs") : name(row.name) },
+  { title: "Kind", sortBy: row => row.name, show: row => kindName(row.key, row.name) },
   numbers("Jobs", row => row.jobs, count, { minor: true, help: "Arrivals since the daemon started" }),
   numbers("Work", row => row.share, share => share === null ? NONE : `${rate(100 * share)} %`,
     { help: "Share of the workers' time" }),
@@ -34,9 +35,16 @@ const kindColumns = [
   numbers("vs FIFO", row => row.change, change, { help: "How Harbinger changes the mean latency; negative is faster" }),
 ];
 
+/** @param {Consumer} worker */
+function workerName(worker) {
+  const shown = name(worker.name || worker.peer);
+  if (worker.name) shown.title += ` at ${worker.peer}`;
+  return shown;
+}
+
 /** @type {import("./table.js").Column<Consumer>[]} */
 const workerColumns = [
-  { title: "Address", sortBy: row => row.peer, show: row => name(row.peer) },
+  { title: "Worker", sortBy: row => row.name || row.peer, show: workerName },
   { title: "Client", sortBy: row => row.product, show: row => name(`${row.product} (${row.user})`), style: "minor" },
   { title: "Acks", sortBy: row => row.acks, show: row => row.acks, style: "minor" },
   numbers("Prefetch", row => row.prefetch || Infinity, count, { minor: true }),
@@ -56,7 +64,7 @@ const kinds = new Table(byId("kinds"), kindColumns, {
   sortedBy: "Work",
   filter: { input: byId("kinds-filter"), text: row => row.name },
 });
-const workers = new Table(byId("workers"), workerColumns, { sortedBy: "Address" });
+const workers = new Table(byId("workers"), workerColumns, { sortedBy: "Worker" });
 const reasons = new Table(byId("parked"), parkedColumns, { sortedBy: "Jobs" });
 
 /**
@@ -68,26 +76,32 @@ function showTiles(queue, detail) {
   /** @type {[string, Node | string][]} */
   const tiles = [
     [isForecast ? "Mean latency, if on" : "Mean latency vs FIFO", change(changeOf(queue.gain))],
-    ["Backlog", count(queue.backlog)],
     ["Arrivals per second", rate(queue.rate)],
-    detail.in_flight === null ? ["Workers", count(queue.workers)] : ["Jobs at workers", count(detail.in_flight)],
+    ...jobTiles(detail.jobs),
   ];
   fill(byId("tiles"), ...tiles.map(([title, value]) => element("div", "", element("dt", "", title), element("dd", "", value))));
 }
 
 /** @type {Record<string, string>} */
 const HOLD_STATES = {
-  passing: "Waiting jobs are in RabbitMQ, in their order.",
-  joining: "Harbinger is about to take the waiting jobs.",
-  holding: "Harbinger holds the waiting jobs, and picks the next one.",
-  leaving: "Harbinger gives the waiting jobs up.",
+  passing: "Not ordering: waiting jobs are in RabbitMQ, in their order.",
+  joining: "Not ordering yet: Harbinger is about to take the waiting jobs.",
+  holding: "Ordering: Harbinger holds the waiting jobs, and picks the next one.",
+  leaving: "Not ordering: Harbinger gives the waiting jobs up.",
 };
+
+/** @param {Queue} queue */
+function showForwarding({ ready, mode }) {
+  const [text, tone, sentence] = !ready ? ["not ready", "bad", "Not ordering: see the warnings above."] :
+    mode === "shadow" ? ["shadow", "muted", "Not ordering: in shadow mode all jobs get one priority. Set mode: predictive."] :
+      ["forwarding", "good", "Ordering: Harbinger gives each job a priority, and RabbitMQ sorts the work queue."];
+  fill(byId("hold"), element("span", `pill ${tone}`, text), ` ${sentence}`);
+}
 
 /** @param {Hold} hold */
 function showHold({ state, obstacle, reason, unordered }) {
   const tone = unordered ? "warn" : state === "holding" ? "good" : "muted";
   const why = obstacle === "" ? [] : [" Obstacle: ", element("code", "", obstacle), reason === "" ? "." : " – ", ...prose(reason)];
-  byId("hold").hidden = state === "";
   fill(byId("hold"), element("span", `pill ${tone}`, state), ` ${HOLD_STATES[state] || ""}`, ...why);
 }
 
@@ -154,8 +168,10 @@ function showParked({ parked }) {
 export function showDetail(queue, detail, { keys, waits }) {
   fill(byId("queue-name"), visible(queue.queue));
   fill(byId("queue-facts"), `vhost ${visible(queue.vhost)} · backend ${queue.backend} · mode ${queue.mode} · policy ${detail.policy}`);
-  showHold(queue.hold);
+  if (queue.hold.state === "") showForwarding(queue);
+  else showHold(queue.hold);
   showTiles(queue, detail);
+  showJobs(detail.jobs);
   showGain(queue.gain);
   showCharts(waits);
   showKinds(keys, queue.gain);

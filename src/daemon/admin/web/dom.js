@@ -52,6 +52,14 @@ export function name(text, href) {
 }
 
 /**
+ * @param {string} key
+ * @param {string} text its name
+ */
+export function kindName(key, text) {
+  return key === "-" ? element("i", "muted", "unnamed jobs") : name(text);
+}
+
+/**
  * One of the daemon's sentences, in which `backticks` enclose commands. Other backticks may belong to a name, and stay.
  * @param {string} text
  */

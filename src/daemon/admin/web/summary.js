@@ -47,11 +47,12 @@ const queues = new Table(byId("queues"), columns, {
 });
 
 /** @param {Warning} warning */
-function warningItem({ what, fix, vhost, queue, queues: n }) {
+function warningItem({ what, fix, command, vhost, queue, queues: n }) {
   const where = vhost === null || queue === null ? [] :
     [name(queue, `#${queryOf({ vhost, queue })}`), n > 1 ? ` and ${counted(n - 1, "other queue")}: ` : ": "];
   return element("li", "", element("p", "", ...where, ...prose(what)),
-    fix === "" ? "" : element("p", "muted", element("b", "", "Fix: "), ...prose(fix)));
+    fix === "" ? "" : element("p", "muted", element("b", "", "Fix: "), ...prose(fix)),
+    element("p", "muted", element("b", "", "Command: "), element("code", "command", visible(command))));
 }
 
 /** @param {Overview} overview */

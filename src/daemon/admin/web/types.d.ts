@@ -32,17 +32,36 @@ interface Queue extends QueueName {
 interface Hold { state: string; obstacle: string; reason: string; unordered: boolean }
 
 /** `vhost` and `queue` name the first of the `queues` that have the warning. They are null for the daemon's own. */
-interface Warning { what: string; fix: string; vhost: string | null; queue: string | null; queues: number }
+interface Warning { what: string; fix: string; command: string; vhost: string | null; queue: string | null; queues: number }
 
 interface Detail {
   policy: string;
-  in_flight: number | null;
+  jobs: Jobs;
   grpc_connections: number;
   workers: Consumer[];
   tenants: Tenant[];
   limits: KindLimit[];
   parked: { queue: string; depth: number | null; jobs: number; reasons: ParkedReason[] };
 }
+
+/** An element of `queues` in GET /jobs. `running` is null if the workers consume from a work queue. */
+interface Jobs {
+  wanted_slots: number | null;
+  slots: number;
+  running_jobs: number;
+  waiting_jobs: number;
+  scheduled_jobs: number;
+  waiting_work_ms: number | null;
+  done_in_ms: number | null;
+  kinds: WaitingKind[];
+  omitted_kinds: number;
+  elsewhere: (Waiting & { place: string })[];
+  running: RunningJob[] | null;
+}
+
+interface Waiting { waiting: number; oldest_ms: number | null; work_ms: number | null }
+interface WaitingKind extends Waiting { key: string; name: string; running: number | null; done_in_ms: number | null; limit: number | null }
+interface RunningJob { key: string; name: string; worker: string; elapsed_ms: number; estimate_ms: number | null; overdue: boolean }
 
 interface Tenant { name: string; waiting: number; running: number; waiting_work_ms: number }
 interface KindLimit { kind: string; limit: number; running: number; waiting: number }
@@ -51,6 +70,7 @@ interface ParkedReason { reason: string; jobs: number }
 
 /** `prefetch` is 0 if it is unlimited, and `concurrency` is 0 if it is unknown. */
 interface Consumer {
+  name: string;
   peer: string;
   user: string;
   product: string;

@@ -1,0 +1,43 @@
+#include "cli/ops/answer.h"
+
+#include "cli/common/cli.h"
+
+#include <string.h>
+
+double answer_number(const json_t *o, const char *member)
+{
+    return json_number_value(json_object_get(o, member));
+}
+
+const char *answer_text(const json_t *o, const char *member)
+{
+    const char *text = json_string_value(json_object_get(o, member));
+    return text != NULL ? text : "";
+}
+
+void answer_print_name(const json_t *queue)
+{
+    const char *name = answer_text(queue, "queue"), *vhost = answer_text(queue, "vhost");
+    fputs("queue '", stdout);
+    cli_print_text(name, strlen(name), SIZE_MAX);
+    fputs("' in vhost '", stdout);
+    cli_print_text(vhost, strlen(vhost), SIZE_MAX);
+    fputs("'", stdout);
+}
+
+void answer_print(const struct args *w, const json_t *answer,
+                  void (*print)(const json_t *queue, size_t limit), size_t limit)
+{
+    const json_t *queues = json_object_get(answer, "queues");
+    if (args_given(w, "json")) {
+        json_dumpf(answer, stdout, JSON_INDENT(2) | JSON_REAL_PRECISION(9));
+        puts("");
+        return;
+    }
+    if (json_array_size(queues) == 0)
+        puts("The daemon has not taken on any queue yet.");
+    for (size_t i = 0; i < json_array_size(queues); i++) {
+        fputs(i > 0 ? "\n" : "", stdout);
+        print(json_array_get(queues, i), limit);
+    }
+}

@@ -1,0 +1,20 @@
+/* Reads and prints the daemon's answers that have an element for each queue, such as /gain and /jobs. */
+#ifndef HARBINGER_CLI_OPS_ANSWER_H
+#define HARBINGER_CLI_OPS_ANSWER_H
+
+#include "cli/common/args.h"
+
+#include <jansson.h>
+
+/* These return 0 and "" if the object has no such member. */
+double answer_number(const json_t *o, const char *member);
+const char *answer_text(const json_t *o, const char *member);
+
+/* Prints "queue 'NAME' in vhost 'VHOST'" for an element. */
+void answer_print_name(const json_t *queue);
+
+/* Prints the whole answer if the command has --json, and otherwise calls `print` for each queue. */
+void answer_print(const struct args *w, const json_t *answer,
+                  void (*print)(const json_t *queue, size_t limit), size_t limit);
+
+#endif

@@ -1,0 +1,152 @@
+/* harbinger jobs: what waits and what runs. */
+#include "cli/common/cli.h"
+#include "cli/common/http_get.h"
+#include "cli/ops/answer.h"
+#include "cli/ops/commands.h"
+
+#include <math.h>
+#include <string.h>
+
+enum { KIND_WIDTH = 32, JOB_WIDTH = 26, WORKER_WIDTH = 24, USUAL_ROWS = 15, MOST_ROWS = 100 };
+
+const struct command_option cli_jobs_options[] = {
+    HTTP_GET_OPTIONS,
+    {"limit", "N", "the number of kinds, and of running jobs, to list for each queue [15]"},
+    {"json", NULL, "the answer of /jobs, with up to 100 of each"},
+    {0},
+};
+
+static bool has(const json_t *o, const char *member)
+{
+    return json_is_number(json_object_get(o, member));
+}
+
+static const char *time_of(const json_t *o, const char *member, char out[32])
+{
+    if (!has(o, member))
+        return "-";
+    cli_format_ms(answer_number(o, member), out);
+    return out;
+}
+
+static void print_waiting(const json_t *row)
+{
+    char oldest[32], work[32], done[32];
+    double n = answer_number(row, "waiting");
+    bool is_paused = has(row, "limit") && answer_number(row, "limit") == 0;
+    printf(" %8.0f %9s %9s %9s", n, time_of(row, "oldest_ms", oldest),
+           n > 0 ? time_of(row, "work_ms", work) : "-",
+           is_paused ? "paused" : time_of(row, "done_in_ms", done));
+    if (has(row, "running"))
+        printf(" %8.0f", answer_number(row, "running"));
+    puts("");
+}
+
+static const char *words_for_place(const char *place)
+{
+    static const char *const words[][2] = {{"daemon", "(other jobs in Harbinger)"},
+                                           {"intake", "(still in RabbitMQ)"},
+                                           {"spilled", "(in spill queues)"},
+                                           {"work_queue", "(other jobs in the work queue)"},
+                                           {"replicas", "(at other replicas)"}};
+    for (size_t i = 0; i < ARRAY_SIZE(words); i++)
+        if (strcmp(place, words[i][0]) == 0)
+            return words[i][1];
+    return place;
+}
+
+static void print_rest(double n_all, size_t limit)
+{
+    if (n_all > (double)limit)
+        printf("and %.0f more%s\n", n_all - (double)limit,
+               limit < MOST_ROWS ? "; --limit N lists up to 100" : "");
+}
+
+static void print_kinds(const json_t *q, size_t limit)
+{
+    const json_t *kinds = json_object_get(q, "kinds"), *piles = json_object_get(q, "elsewhere");
+    if (json_array_size(kinds) + json_array_size(piles) == 0)
+        return;
+    printf("\n%-*s %8s %9s %9s %9s %8s\n", KIND_WIDTH, "kind, by waiting work", "waiting", "oldest",
+           "work", "done in", "running");
+    for (size_t i = 0; i < json_array_size(kinds) && i < limit; i++) {
+        cli_print_column(answer_text(json_array_get(kinds, i), "name"), KIND_WIDTH);
+        print_waiting(json_array_get(kinds, i));
+    }
+    print_rest((double)json_array_size(kinds) + answer_number(q, "omitted_kinds"), limit);
+    for (size_t i = 0; i < json_array_size(piles); i++) {
+        const json_t *pile = json_array_get(piles, i);
+        cli_print_column(words_for_place(answer_text(pile, "place")), KIND_WIDTH);
+        print_waiting(pile);
+    }
+}
+
+static void print_running(const json_t *q, size_t limit)
+{
+    const json_t *jobs = json_object_get(q, "running");
+    size_t n = json_array_size(jobs) < limit ? json_array_size(jobs) : limit;
+    if (n == 0)
+        return;
+    printf("\n%-*s %-*s %9s %9s\n", JOB_WIDTH, "running job", WORKER_WIDTH, "worker", "elapsed",
+           "estimate");
+    for (size_t i = 0; i < n; i++) {
+        const json_t *job = json_array_get(jobs, i);
+        char elapsed[32], estimate[32];
+        cli_print_column(answer_text(job, "name"), JOB_WIDTH);
+        fputs(" ", stdout);
+        cli_print_column(answer_text(job, "worker"), WORKER_WIDTH);
+        printf(" %9s %9s%s\n", time_of(job, "elapsed_ms", elapsed),
+               time_of(job, "estimate_ms", estimate),
+               json_is_true(json_object_get(job, "overdue")) ? "  overdue" : "");
+    }
+    if (json_array_size(jobs) > n || n == MOST_ROWS)
+        print_rest(answer_number(q, "running_jobs"), n);
+}
+
+static void print_totals(const json_t *q)
+{
+    char text[32];
+    printf("%.0f waiting, %.0f running", answer_number(q, "waiting_jobs"),
+           answer_number(q, "running_jobs"));
+    if (answer_number(q, "scheduled_jobs") > 0)
+        printf(", %.0f with an ETA", answer_number(q, "scheduled_jobs"));
+    if (answer_number(q, "waiting_work_ms") > 0)
+        printf("; %s of work", time_of(q, "waiting_work_ms", text));
+    if (answer_number(q, "done_in_ms") > 0)
+        printf(", done in about %s", time_of(q, "done_in_ms", text));
+    if (has(q, "wanted_slots"))
+        printf("\nWorker slots: %.0f wanted, %.0f known to be there.\n",
+               ceil(answer_number(q, "wanted_slots")), answer_number(q, "slots"));
+    else
+        puts("\nRabbitMQ has not counted its jobs, so these figures may be too low.");
+    if (answer_number(q, "replicas") > 1)
+        printf("These totals cover %.0f replicas. The tables list this one's jobs.\n",
+               answer_number(q, "replicas"));
+    if (json_is_null(json_object_get(q, "running")))
+        puts("Workers consume from RabbitMQ, so the kinds and the running jobs are estimates.");
+}
+
+static void print_queue(const json_t *q, size_t limit)
+{
+    answer_print_name(q);
+    puts(json_is_true(json_object_get(q, "ordered")) ? ", ordered" : ", not ordered now");
+    print_totals(q);
+    print_kinds(q, limit);
+    print_running(q, limit);
+}
+
+int cli_jobs(struct args *w)
+{
+    uint64_t limit = USUAL_ROWS;
+    int code;
+    if (w->n_operands > 0)
+        return args_usage(w, "unexpected argument '%s'", w->operands[0]);
+    if (!args_number(w, "limit", 1, MOST_ROWS, &limit))
+        return CLI_USAGE;
+    json_t *answer = http_get(w, "/jobs", &code);
+    if (answer == NULL)
+        return code;
+    answer_print(w, answer, print_queue, limit);
+    json_decref(answer);
+    return CLI_OK;
+}

@@ -1,0 +1,154 @@
+#include "core/inventory/inventory.h"
+
+#include "base/text.h"
+#include "core/predict/mean_job.h"
+
+#include <math.h>
+
+#define GUESSED_JOB_MS 1000.0
+
+/* A job is overdue when it has run this many times its kind's mean, and longer than nearly all of its kind. */
+#define OVERDUE_FACTOR   3
+#define OVERDUE_LEAST_MS 1000.0
+#define OVERDUE_SAMPLES  3
+
+/* A job without a report is given up this long after the queue was empty, plus ten times its estimate. */
+#define REPORT_WITHIN_MS 60000.0
+
+/* By then most reports of the jobs that ran at a moment have come. */
+#define REPORTS_LAG (2 * MONO_S)
+
+void inventory_init(struct inventory *inv, const struct hb_predictor *predictor,
+                    const struct waits *waits, struct hash_seed seed, mono_t now)
+{
+    *inv = (struct inventory){.predictor = predictor, .waits = waits, .seed = seed, .now = now};
+    double mean_ms = predictor_mean_job_ms(predictor, INFINITY);
+    inv->knows_durations = mean_ms >= 0;
+    inv->mean_job = demand_cost_of(inv->knows_durations ? mean_ms : GUESSED_JOB_MS);
+    if (inv->knows_durations)
+        inv->mean_job.slots =
+            demand_cost_of(predictor_mean_job_ms(predictor, DEMAND_HORIZON_MS)).slots;
+    for (size_t i = 0; i < INVENTORY_PLACES; i++)
+        inv->piles[i].oldest_at = MONO_NEVER;
+}
+
+/* ---- kinds ---- */
+
+static struct inventory_kind new_kind(const struct inventory *inv, const struct inventory_job *job)
+{
+    struct inventory_kind kind = {.key = job->key,
+                                  .oldest_at = MONO_NEVER,
+                                  .estimate_ms = -1,
+                                  .overdue_ms = INFINITY,
+                                  .limit = INVENTORY_NO_LIMIT};
+    struct hb_key_info info;
+    if (hb_predictor_explain(inv->predictor, job->key, inv->now, &info) && info.n > 0) {
+        kind.estimate_ms = info.mean_ms;
+        if (info.n >= OVERDUE_SAMPLES)
+            kind.overdue_ms =
+                fmax(fmax(OVERDUE_FACTOR * info.mean_ms, info.tail_ms), OVERDUE_LEAST_MS);
+    }
+    return kind;
+}
+
+/* Returns NULL if the table is full. */
+static struct inventory_kind *kind_of(struct inventory *inv, const struct inventory_job *job)
+{
+    struct text key = {job->key.p, job->key.n};
+    size_t at = hash_bytes(&inv->seed, key.p, key.n) % ARRAY_SIZE(inv->places);
+    for (; inv->places[at] != 0; at = (at + 1) % ARRAY_SIZE(inv->places)) {
+        struct inventory_kind *kind = &inv->kinds[inv->places[at] - 1];
+        if (text_equal(key, (struct text){kind->key.p, kind->key.n}))
+            return kind;
+    }
+    if (inv->n_kinds == INVENTORY_KINDS)
+        return NULL;
+    inv->kinds[inv->n_kinds] = new_kind(inv, job);
+    inv->places[at] = (uint16_t)++inv->n_kinds;
+    return &inv->kinds[inv->n_kinds - 1];
+}
+
+/* ---- waiting jobs ---- */
+
+static void count_waiting(struct inventory *inv, struct inventory_kind *kind, mono_t since)
+{
+    mono_t *oldest_at = kind != NULL ? &kind->oldest_at : &inv->piles[INVENTORY_HERE].oldest_at;
+    *oldest_at = mono_min(*oldest_at, since);
+    if (kind != NULL)
+        kind->waiting++;
+    else
+        inventory_add_pile(inv, INVENTORY_HERE, demand_of_waiting(1, inv->mean_job));
+}
+
+/* The record also knows how long the job has waited in RabbitMQ. */
+void inventory_add_waiting(struct inventory *inv, const struct inventory_job *job)
+{
+    const struct recorded_job *recorded = waits_job(inv->waits, job->number);
+    count_waiting(inv, kind_of(inv, job),
+                  recorded != NULL ? mono_min(recorded->arrived_at, job->since) : job->since);
+}
+
+void inventory_add_pile(struct inventory *inv, enum inventory_place place, struct demand demand)
+{
+    demand_add(&inv->piles[place].demand, demand);
+}
+
+/* ---- running jobs ---- */
+
+static bool goes_before(const struct inventory_running *a, const struct inventory_running *b)
+{
+    return a->is_overdue != b->is_overdue ? a->is_overdue : a->started_at < b->started_at;
+}
+
+void inventory_add_running(struct inventory *inv, const struct inventory_job *job,
+                           const char *worker, bool is_exact)
+{
+    struct inventory_kind *kind = kind_of(inv, job);
+    struct inventory_running row = {.kind = kind,
+                                    .key = job->key,
+                                    .worker = worker,
+                                    .started_at = job->since,
+                                    .is_overdue =
+                                        is_exact && kind != NULL &&
+                                        mono_to_ms(inv->now - job->since) > kind->overdue_ms};
+    inv->n_running++;
+    if (kind != NULL)
+        kind->running++;
+    size_t at = inv->n_listed;
+    inv->n_listed += inv->n_listed < INVENTORY_RUNNING;
+    for (; at > 0 && goes_before(&row, &inv->running[at - 1]); at--)
+        if (at < INVENTORY_RUNNING)
+            inv->running[at] = inv->running[at - 1];
+    if (at < INVENTORY_RUNNING)
+        inv->running[at] = row;
+}
+
+/* ---- jobs in a work queue ---- */
+
+static bool ran_at(const struct recorded_job *j, mono_t at)
+{
+    return j->state != RECORDED_OPEN && j->duration_ms >= 0 && j->ended_at > at &&
+           mono_to_ms(j->ended_at - at) <= (double)j->duration_ms;
+}
+
+static void add_open(struct inventory *inv, const struct recorded_job *j, mono_t emptied_at)
+{
+    struct inventory_kind *kind =
+        kind_of(inv, &(struct inventory_job){.key = waits_key(inv->waits, j)});
+    double estimate_ms = kind != NULL ? fmax(kind->estimate_ms, 0) : 0;
+    bool is_lost = j->arrived_at < emptied_at &&
+                   mono_to_ms(emptied_at - j->arrived_at) > REPORT_WITHIN_MS + 10 * estimate_ms;
+    if (!is_lost)
+        count_waiting(inv, kind, j->arrived_at);
+}
+
+void inventory_add_unreported(struct inventory *inv)
+{
+    mono_t emptied_at = waits_emptied_at(inv->waits);
+    const struct recorded_job *j;
+    for (uint64_t n = waits_last(inv->waits); (j = waits_job(inv->waits, n)) != NULL; n--) {
+        inv->n_running += ran_at(j, inv->now - REPORTS_LAG);
+        if (j->state == RECORDED_OPEN && j->kind != KINDS_NONE)
+            add_open(inv, j, emptied_at);
+    }
+}

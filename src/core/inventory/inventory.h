@@ -1,0 +1,95 @@
+/*
+ * An inventory of one queue's jobs at one moment: what waits, by kind, and what runs. It is taken when someone asks, so jobs
+ * cost nothing meanwhile. Everyone who has jobs adds them, and forecast.h then sums them up.
+ *
+ * Keys and names are borrowed, so an inventory is valid only until the next event. Its size is fixed. The module is pure.
+ */
+#ifndef HARBINGER_CORE_INVENTORY_INVENTORY_H
+#define HARBINGER_CORE_INVENTORY_INVENTORY_H
+
+#include "core/replica/demand.h"
+#include "core/waits/waits.h"
+
+enum { INVENTORY_KINDS = 512, INVENTORY_RUNNING = 100 };
+
+#define INVENTORY_NO_LIMIT UINT32_MAX
+
+struct inventory_kind {
+    struct hb_key key;
+    double waiting; /* a fraction if it is an estimate */
+    uint32_t running;
+    mono_t oldest_at;   /* of the waiting jobs, or MONO_NEVER */
+    double estimate_ms; /* the mean duration; negative if it is not known */
+    double overdue_ms;  /* a job is far over its estimate after this; infinite without evidence */
+
+    /* The caller may set these before the forecast. Kinds with the same group share one limit. */
+    uint32_t limit;
+    const void *limit_group;
+
+    /* forecast.h sets these. Each is negative if it is not known. */
+    double work_ms, done_in_ms;
+};
+
+/* Where jobs wait whose kinds are not known. */
+enum inventory_place {
+    INVENTORY_HERE, /* in the daemon, but on their way or beyond the limits of the inventory */
+    INVENTORY_INTAKE,
+    INVENTORY_SPILLED,
+    INVENTORY_WORK_QUEUE,
+    INVENTORY_REPLICAS,
+    INVENTORY_PLACES
+};
+
+struct inventory_pile {
+    struct demand demand;
+    mono_t oldest_at; /* MONO_NEVER if it is not known */
+};
+
+struct inventory_running {
+    const struct inventory_kind *kind; /* NULL if there was no room for it */
+    struct hb_key key;
+    const char *worker;
+    mono_t started_at;
+    bool is_overdue;
+};
+
+struct inventory {
+    const struct hb_predictor *predictor;
+    const struct waits *waits;
+    struct hash_seed seed;
+    mono_t now;
+    bool knows_durations;        /* otherwise `mean_job` is a guess */
+    struct demand_cost mean_job; /* it stands for each job without an estimate */
+
+    struct inventory_kind kinds[INVENTORY_KINDS];
+    size_t n_kinds;
+    uint16_t places[2 * INVENTORY_KINDS]; /* by the key's hash: an index into `kinds` + 1, or 0 */
+    struct inventory_pile piles[INVENTORY_PLACES];
+    uint64_t n_scheduled; /* jobs that are meant to run later; they count nowhere else */
+
+    /* The overdue jobs first, and then those that have run longest. */
+    struct inventory_running running[INVENTORY_RUNNING];
+    size_t n_listed;
+    uint64_t n_running;
+};
+
+struct inventory_job {
+    uint64_t number; /* as in core/waits/waits.h */
+    struct hb_key key;
+    mono_t since; /* its arrival, or its start if it runs */
+};
+
+void inventory_init(struct inventory *inv, const struct hb_predictor *predictor,
+                    const struct waits *waits, struct hash_seed seed, mono_t now);
+
+void inventory_add_waiting(struct inventory *inv, const struct inventory_job *job);
+/* Without `is_exact`, the job may have started later or ended already, so it is never called overdue. */
+void inventory_add_running(struct inventory *inv, const struct inventory_job *job,
+                           const char *worker, bool is_exact);
+void inventory_add_pile(struct inventory *inv, enum inventory_place place, struct demand demand);
+
+/* For jobs that were forwarded to a work queue: adds those without a report as waiting, and counts as running what the reports
+ * prove. See demand_of_work_queue. */
+void inventory_add_unreported(struct inventory *inv);
+
+#endif

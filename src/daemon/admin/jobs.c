@@ -1,0 +1,158 @@
+#include "daemon/admin/jobs.h"
+
+#include "core/inventory/forecast.h"
+#include "daemon/admin/json_parts.h"
+#include "daemon/stock.h"
+#include "io/http/json.h"
+#include "io/os/clock.h"
+
+#include <math.h>
+#include <stdlib.h>
+
+enum { MOST_KINDS = 100 };
+
+static json_t *count_json(double n)
+{
+    return json_integer(llround(n));
+}
+
+/* The result is rounded up, so that a small demand stays above 0. */
+static json_t *slots_json(double slots)
+{
+    return json_real(ceil(slots * 100) / 100);
+}
+
+static json_t *age_json(const struct inventory *inv, mono_t since)
+{
+    return ms_json(since != MONO_NEVER ? mono_to_ms(mono_max(inv->now - since, 0)) : -1);
+}
+
+static json_t *work_json(const struct inventory *inv, double work_ms)
+{
+    return ms_json(inv->knows_durations || work_ms <= 0 ? work_ms : -1);
+}
+
+/* Takes the reference to `row`. After a failure, *all is NULL. */
+static void append(json_t **all, json_t *row)
+{
+    if (json_array_append_new(*all, row) < 0) {
+        json_decref(*all);
+        *all = NULL;
+    }
+}
+
+/* ---- /jobs ---- */
+
+static json_t *kind_json(const struct stock *s, const struct inventory_kind *k)
+{
+    return json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "key",
+                     key_json(k->key, key_print), "name", key_json(k->key, key_name_print),
+                     "waiting", count_json(k->waiting), "running",
+                     s->sees_workers ? json_integer(k->running) : json_null(), "oldest_ms",
+                     age_json(&s->inventory, k->waiting > 0 ? k->oldest_at : MONO_NEVER),
+                     "estimate_ms", ms_json(k->estimate_ms), "work_ms", ms_json(k->work_ms),
+                     "done_in_ms", ms_json(k->done_in_ms), "limit",
+                     k->limit != INVENTORY_NO_LIMIT ? json_integer(k->limit) : json_null());
+}
+
+static json_t *kinds_json(const struct stock *s, size_t *n_omitted)
+{
+    const struct inventory_kind *kinds[INVENTORY_KINDS];
+    size_t n = forecast_rank_kinds(&s->inventory, kinds);
+    json_t *all = json_array();
+    for (size_t i = 0; i < n && i < MOST_KINDS; i++)
+        append(&all, kind_json(s, kinds[i]));
+    *n_omitted = n > MOST_KINDS ? n - MOST_KINDS : 0;
+    return all;
+}
+
+static json_t *piles_json(const struct inventory *inv)
+{
+    static const char *const names[INVENTORY_PLACES] = {[INVENTORY_HERE] = "daemon",
+                                                        [INVENTORY_INTAKE] = "intake",
+                                                        [INVENTORY_SPILLED] = "spilled",
+                                                        [INVENTORY_WORK_QUEUE] = "work_queue",
+                                                        [INVENTORY_REPLICAS] = "replicas"};
+    json_t *all = json_array();
+    for (size_t i = 0; i < INVENTORY_PLACES; i++) {
+        const struct inventory_pile *p = &inv->piles[i];
+        if (p->demand.waiting >= 0.5)
+            append(&all, json_pack("{s:s, s:o, s:o, s:o}", "place", names[i], "waiting",
+                                   count_json(p->demand.waiting), "oldest_ms",
+                                   age_json(inv, p->oldest_at), "work_ms",
+                                   work_json(inv, p->demand.work_ms)));
+    }
+    return all;
+}
+
+static json_t *running_json(const struct inventory *inv)
+{
+    json_t *all = json_array();
+    for (const struct inventory_running *r = inv->running; r < inv->running + inv->n_listed; r++)
+        append(&all, json_pack("{s:o, s:o, s:o, s:o, s:o, s:b}", "key", key_json(r->key, key_print),
+                               "name", key_json(r->key, key_name_print), "worker",
+                               text_json(r->worker), "elapsed_ms", age_json(inv, r->started_at),
+                               "estimate_ms", ms_json(r->kind != NULL ? r->kind->estimate_ms : -1),
+                               "overdue", (int)r->is_overdue));
+    return all;
+}
+
+static json_t *stock_json(const struct member *m, const struct stock *s)
+{
+    const struct inventory *inv = &s->inventory;
+    size_t n_omitted;
+    json_t *kinds = kinds_json(s, &n_omitted);
+    return json_pack(
+        "{s:o, s:o, s:b, s:I, s:o, s:o, s:o, s:o, s:I, s:o, s:o, s:o, s:I, s:o, s:o}", "vhost",
+        text_json(m->conf.vhost), "queue", text_json(m->conf.intake.queue), "ordered",
+        (int)s->is_ordered, "replicas", (json_int_t)s->n_peers + 1, "wanted_slots",
+        s->is_known ? slots_json(demand_wanted_slots(s->total)) : json_null(), "slots",
+        count_json(s->slots), "running_jobs", count_json(s->total.running), "waiting_jobs",
+        count_json(s->total.waiting), "scheduled_jobs", (json_int_t)inv->n_scheduled,
+        "waiting_work_ms", work_json(inv, s->total.work_ms), "done_in_ms", ms_json(s->done_in_ms),
+        "kinds", kinds, "omitted_kinds", (json_int_t)n_omitted, "elsewhere", piles_json(inv),
+        "running", s->sees_workers ? running_json(inv) : json_null());
+}
+
+json_t *jobs_of_queue(const struct member *m)
+{
+    struct stock *s = malloc(sizeof *s);
+    if (s == NULL)
+        return NULL;
+    stock_take(s, m->queue, clock_now());
+    json_t *json = stock_json(m, s);
+    free(s);
+    return json;
+}
+
+json_t *jobs_page(const struct daemon *d, const struct member *only)
+{
+    json_t *queues = json_array();
+    FOR_EACH_MEMBER (m, &d->roster)
+        if (only == NULL || m == only)
+            append(&queues, jobs_of_queue(m));
+    return json_pack("{s:o}", "queues", queues);
+}
+
+/* ---- /scale ---- */
+
+json_t *scale_page(const struct daemon *d, const struct member *only, const struct member **unknown)
+{
+    struct stock *s = malloc(sizeof *s);
+    struct demand sum = {0};
+    *unknown = NULL;
+    if (s == NULL)
+        return NULL;
+    FOR_EACH_MEMBER (m, &d->roster) {
+        if (only != NULL && m != only)
+            continue;
+        stock_take(s, m->queue, clock_now());
+        demand_add(&sum, s->total);
+        if (!s->is_known)
+            *unknown = m;
+    }
+    free(s);
+    return json_pack("{s:o, s:o, s:o}", "wanted_slots", slots_json(demand_wanted_slots(sum)),
+                     "running_jobs", count_json(sum.running), "waiting_jobs",
+                     count_json(sum.waiting));
+}

@@ -1,0 +1,20 @@
+/* Values that several routes have in their JSON. Each function returns NULL if memory is short. */
+#ifndef HARBINGER_DAEMON_ADMIN_JSON_PARTS_H
+#define HARBINGER_DAEMON_ADMIN_JSON_PARTS_H
+
+#include "core/pipeline/key_name.h"
+
+#include <harbinger/predictor.h>
+
+#include <jansson.h>
+
+/* A negative time is not known, and becomes null. */
+json_t *ms_json(double ms);
+
+/* key_print or key_name_print. */
+typedef size_t key_printer(const struct key *k, char out[KEY_PRINT_BYTES]);
+
+const char *key_text(struct hb_key key, key_printer *print, char out[KEY_PRINT_BYTES]);
+json_t *key_json(struct hb_key key, key_printer *print);
+
+#endif

@@ -1,0 +1,111 @@
+/* The figures that only /metrics has, because they take a walk over the jobs: the demand, the kinds and the gain. */
+#include "core/inventory/forecast.h"
+#include "daemon/admin/gain.h"
+#include "daemon/admin/json_parts.h"
+#include "daemon/admin/stats_parts.h"
+#include "daemon/stock.h"
+#include "io/os/clock.h"
+
+#include <stdlib.h>
+
+/* The queues share this many kinds in each family, although each of them gets at least LEAST_KINDS. */
+enum { ALL_KINDS = 200, LEAST_KINDS = 2 };
+
+#define GAIN_MAX_AGE (60 * MONO_S)
+
+static void collect_stock(const struct stock *stock, struct stats *s)
+{
+    const struct inventory_kind *kinds[INVENTORY_KINDS];
+    size_t n = forecast_rank_kinds(&stock->inventory, kinds);
+    s->jobs.is_known = stock->is_known;
+    s->jobs.wanted_slots = demand_wanted_slots(stock->total);
+    s->jobs.running = stock->total.running;
+    s->jobs.work_ms = stock->total.work_ms;
+    s->jobs.n_kinds = n < s->jobs.most_kinds ? n : s->jobs.most_kinds;
+    for (size_t i = 0; i < s->jobs.n_kinds; i++) {
+        const struct inventory_kind *k = kinds[i];
+        mono_t age = k->waiting > 0 ? stock->inventory.now - k->oldest_at : 0;
+        s->jobs.kinds[i] = (struct stats_kind){k->key, k->waiting, mono_to_ms(age) / 1000};
+    }
+}
+
+static void collect_gain(struct meter *meter, struct replays *replays, struct stats *s)
+{
+    if (replays != NULL && waits_fill(meter->waits).n_jobs >= GAIN_LEAST_JOBS)
+        (void)meter_refresh(meter, replays, GAIN_MAX_AGE, clock_now());
+    const struct gain *g = meter_gain(meter);
+    s->gain.is_known = g != NULL;
+    s->gain.is_forecast = meter_measured(meter) == GAIN_FIFO;
+    for (size_t i = 0; g != NULL && i < GAIN_ORDERS; i++)
+        s->gain.by[i] = g->by[i];
+}
+
+int stats_collect_jobs(struct daemon *d, struct member *m, struct stats *s)
+{
+    struct stock *stock = malloc(sizeof *stock);
+    if (stock == NULL)
+        return ERR_NOMEM;
+    size_t share = ALL_KINDS / d->roster.n_members;
+    s->jobs.most_kinds = share < LEAST_KINDS        ? LEAST_KINDS
+                         : share > STATS_MOST_KINDS ? STATS_MOST_KINDS
+                                                    : share;
+    s->jobs.waits = m->queue->meter.waits;
+    stock_take(stock, m->queue, clock_now());
+    collect_stock(stock, s);
+    free(stock);
+    collect_gain(&m->queue->meter, gain_replays(d), s);
+    return 0;
+}
+
+/* ---- samples ---- */
+
+static void write_kind(struct metrics *m, struct hb_key key, double value)
+{
+    char name[KEY_PRINT_BYTES];
+    metrics_sample(m, &(struct metrics_label){"kind", key_text(key, key_name_print, name)}, 1,
+                   value);
+}
+
+void stats_kind_waiting(const struct stats *s, struct metrics *m)
+{
+    for (size_t i = 0; i < s->jobs.n_kinds; i++)
+        write_kind(m, s->jobs.kinds[i].key, s->jobs.kinds[i].waiting);
+}
+
+void stats_kind_oldest(const struct stats *s, struct metrics *m)
+{
+    for (size_t i = 0; i < s->jobs.n_kinds; i++)
+        write_kind(m, s->jobs.kinds[i].key, s->jobs.kinds[i].oldest_s);
+}
+
+static void write_waits(const struct stats *s, struct metrics *m, double quantile)
+{
+    const struct kind *kinds[STATS_MOST_KINDS];
+    size_t n =
+        s->jobs.waits != NULL ? waits_commonest(s->jobs.waits, kinds, s->jobs.most_kinds) : 0;
+    for (size_t i = 0; i < n; i++)
+        write_kind(m, (struct hb_key){kinds[i]->key, kinds[i]->n_key},
+                   spread_quantile_ms(&kinds[i]->waits, quantile) / 1000);
+}
+
+void stats_kind_wait_median(const struct stats *s, struct metrics *m)
+{
+    write_waits(s, m, 0.5);
+}
+
+void stats_kind_wait_p99(const struct stats *s, struct metrics *m)
+{
+    write_waits(s, m, 0.99);
+}
+
+static size_t count_orders(const struct stats *s)
+{
+    return GAIN_ORDERS;
+}
+
+static const char *name_orders(const struct stats *s, size_t index, char scratch[STAT_NAME_BYTES])
+{
+    return index == GAIN_FIFO ? "fifo" : "harbinger";
+}
+
+const struct stat_axis stats_orders = {"order", count_orders, name_orders};

@@ -1,0 +1,96 @@
+// The chosen queue's waiting and running jobs.
+import { byId, element, fill, kindName, name } from "./dom.js";
+import { count, counted, duration, NONE } from "./format.js";
+import { numbers, Table } from "./table.js";
+
+/** @typedef {Partial<WaitingKind> & Waiting & {place?: string}} WaitingRow */
+
+/** @type {Record<string, string>} */
+const PLACES = {
+  daemon: "other jobs in Harbinger",
+  intake: "still in RabbitMQ",
+  spilled: "in spill queues",
+  work_queue: "other jobs in the work queue",
+  replicas: "at other replicas",
+};
+
+/** @param {WaitingRow} row */
+function title(row) {
+  return row.place === undefined ? kindName(row.key || "", row.name || "") : element("i", "muted", PLACES[row.place] || row.place);
+}
+
+/**
+ * @param {number | null | undefined} ms
+ * @param {Waiting} row
+ */
+function ifWaiting(ms, row) {
+  return row.waiting > 0 && typeof ms === "number" ? ms : null;
+}
+
+/** @type {import("./table.js").Column<WaitingRow>[]} */
+const waitingColumns = [
+  { title: "Kind", sortBy: row => row.name || null, show: title },
+  numbers("Waiting", row => row.waiting, count),
+  numbers("Oldest", row => row.oldest_ms, duration, { minor: true, help: "How long the oldest waiting job has waited" }),
+  numbers("Work", row => ifWaiting(row.work_ms, row), duration, { help: "Expected duration of the waiting jobs, added up" }),
+  { title: "Done in", sortBy: row => ifWaiting(row.done_in_ms, row), style: "number minor", help: "If no other jobs arrive",
+    show: row => row.limit === 0 ? element("span", "warn", "paused") : duration(ifWaiting(row.done_in_ms, row)) },
+  numbers("Running", row => typeof row.running === "number" ? row.running : null, count, { minor: true }),
+];
+
+/** @param {RunningJob} job */
+function elapsed({ elapsed_ms: ms, overdue }) {
+  return overdue ? element("span", "bad", element("span", "pill", "overdue"), ` ${duration(ms)}`) : duration(ms);
+}
+
+/** @type {import("./table.js").Column<RunningJob>[]} */
+const runningColumns = [
+  { title: "Kind", sortBy: row => row.name, show: row => kindName(row.key, row.name) },
+  { title: "Worker", sortBy: row => row.worker, show: row => name(row.worker), style: "minor" },
+  { title: "Elapsed", sortBy: row => row.elapsed_ms, show: elapsed, style: "number",
+    help: "A job is overdue after three times its estimate, if that is also beyond its kind's p99" },
+  numbers("Estimate", row => row.estimate_ms, duration, { minor: true, help: "The mean duration of its kind" }),
+];
+
+const waiting = new Table(byId("waiting"), waitingColumns, { sortedBy: "Work" });
+const running = new Table(byId("running"), runningColumns);
+
+/** @param {Jobs} jobs */
+function waitingNote(jobs) {
+  return [
+    jobs.elsewhere.length > 0 ? "Harbinger cannot see the kinds in the grey rows, so their work is a rough estimate." : "",
+    jobs.running === null && jobs.kinds.length > 0 ? "The kinds' counts are estimated from the jobs without a report." : "",
+    jobs.omitted_kinds > 0 ? `${counted(jobs.omitted_kinds, "kind")} with less work are not listed.` : "",
+    jobs.scheduled_jobs > 0 ? `Not counted: ${counted(jobs.scheduled_jobs, "task")} with an ETA in the future.` : "",
+  ].filter(Boolean).join(" ");
+}
+
+/**
+ * The tiles about the backlog and the workers.
+ * @param {Jobs} jobs
+ * @returns {[string, Node | string][]}
+ */
+export function jobTiles(jobs) {
+  const wanted = jobs.wanted_slots === null ? null : Math.ceil(jobs.wanted_slots);
+  const slots = element("span", wanted !== null && wanted > jobs.slots ? "warn" : "", count(wanted),
+    element("small", "muted", ` (${count(jobs.slots)} known to be there)`));
+  return [
+    ["Waiting jobs", count(jobs.waiting_jobs)],
+    ["Backlog done in", jobs.waiting_jobs > 0 && jobs.done_in_ms ? duration(jobs.done_in_ms) : NONE],
+    ["Worker slots wanted", slots],
+  ];
+}
+
+/** @param {Jobs} jobs */
+export function showJobs(jobs) {
+  const listed = jobs.running || [];
+  const nOverdue = listed.filter(job => job.overdue).length;
+  waiting.show([...jobs.kinds, ...jobs.elsewhere], "No job waits.");
+  fill(byId("waiting-count"), jobs.waiting_work_ms ? `${duration(jobs.waiting_work_ms)} of work` : "");
+  fill(byId("waiting-note"), waitingNote(jobs));
+  running.show(listed, jobs.running === null ? "These workers consume from RabbitMQ, so Harbinger cannot list their jobs." :
+    "No job runs at this daemon's workers.");
+  fill(byId("running-count"), count(jobs.running_jobs),
+    listed.length > 0 && listed.length < jobs.running_jobs ? `, of which ${count(listed.length)} are listed` : "",
+    nOverdue > 0 ? element("span", "bad", `, ${count(nOverdue)} overdue`) : "");
+}

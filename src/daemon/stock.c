@@ -1,0 +1,120 @@
+#include "daemon/stock.h"
+
+#include "core/inventory/forecast.h"
+#include "daemon/queue_internal.h"
+#include "daemon/serve/stock.h"
+
+#include <math.h>
+#include <stdlib.h>
+
+/* ---- this daemon's jobs ---- */
+
+static void add_limits(struct inventory *inv, const struct hb_broker *broker)
+{
+    struct kind_usage usage;
+    for (struct inventory_kind *k = inv->kinds; k < inv->kinds + inv->n_kinds; k++) {
+        if (broker_limit_of(broker, scheduler_kind_of(k->key), &usage)) {
+            k->limit = usage.limit.most;
+            k->limit_group = usage.limit.kind.p;
+        }
+    }
+}
+
+static struct demand take_own(struct inventory *inv, const struct queue *q, mono_t now)
+{
+    inventory_init(inv, pipeline_predictor(q->pipeline), q->meter.waits, q->meter.seed, now);
+    q->backend->ops->take_stock(q->backend, inv);
+    if (queue_can_hold(q)) {
+        job_source_take_stock(q->backend->source, inv);
+        add_limits(inv, scheduler_broker(q->backend->source->scheduler));
+        inventory_add_pile(inv, INVENTORY_HERE,
+                           demand_of_waiting((double)queue_in_transit(q), inv->mean_job));
+    }
+    return forecast_own_demand(inv);
+}
+
+void stock_tell_replicas(struct queue *q, mono_t now)
+{
+    struct inventory *inv = replica_queue_stats(q->replicas).peers > 0 ? malloc(sizeof *inv) : NULL;
+    if (inv != NULL)
+        replica_queue_tell_demand(q->replicas, take_own(inv, q, now));
+    free(inv);
+}
+
+/* ---- the whole queue ---- */
+
+/* Every replica sees the same jobs in RabbitMQ, so they are no part of a replica's own demand. */
+static void add_rabbitmq(struct stock *s, const struct queue *q)
+{
+    struct inventory *inv = &s->inventory;
+    inventory_add_pile(inv, INVENTORY_INTAKE,
+                       demand_of_waiting((double)q->backlog.in_intake, inv->mean_job));
+    if (queue_can_hold(q))
+        inv->piles[INVENTORY_INTAKE].oldest_at = waits_oldest_upstream(q->meter.waits);
+    spill_take_stock(q->spill, inv);
+    demand_add(&s->total, inv->piles[INVENTORY_INTAKE].demand);
+    demand_add(&s->total, inv->piles[INVENTORY_SPILLED].demand);
+}
+
+/* A consumer that does not come through Harbinger is busy if RabbitMQ has jobs for it. */
+static void sum_up_held(struct stock *s, const struct queue *q, struct demand of_peers)
+{
+    const struct hold *h = &q->steering.hold;
+    inventory_add_pile(&s->inventory, INVENTORY_REPLICAS, of_peers);
+    if (q->backlog.in_intake > 0)
+        s->total.running += h->count.foreign;
+    s->is_known = s->is_known && !h->decision.is_out_of_reach &&
+                  (h->count.as_of != 0 || facts_of(q)->missing || facts_of(q)->expires);
+    s->is_ordered = s->is_ordered && queue_holds(q);
+    s->sees_workers = true;
+    s->slots = fmax(job_source_slots(q->backend->source).known,
+                    q->steering.workers.local + q->steering.workers.passed);
+}
+
+/* Without a count, as behind work.exchange, every job without a report is taken for a waiting one. */
+static void sum_up_forwarded(struct stock *s, const struct queue *q)
+{
+    struct inventory *inv = &s->inventory;
+    struct backend_stats b;
+    queue_backend_stats(q, &b);
+    if (b.work.depth_known) {
+        struct demand_work_queue counted = {b.work.depth.waiting, b.work.depth.consumers};
+        double share = demand_share_waiting(s->total, counted);
+        s->total = demand_of_work_queue(s->total, counted, inv->mean_job);
+        for (size_t i = 0; i < inv->n_kinds; i++)
+            inv->kinds[i].waiting *= share;
+        inv->piles[INVENTORY_HERE].demand = (struct demand){0};
+        struct demand named = forecast_own_demand(inv);
+        inventory_add_pile(inv, INVENTORY_WORK_QUEUE,
+                           (struct demand){.waiting = fmax(s->total.waiting - named.waiting, 0),
+                                           .work_ms = fmax(s->total.work_ms - named.work_ms, 0)});
+        s->slots = counted.consumers;
+    }
+    struct demand in_transit = demand_of_waiting((double)queue_in_transit(q), inv->mean_job);
+    inventory_add_pile(inv, INVENTORY_HERE, in_transit);
+    demand_add(&s->total, in_transit);
+    s->is_known = s->is_known && (b.work.depth_known || q->options.conf->work.exchange[0] != '\0');
+}
+
+void stock_take(struct stock *out, const struct queue *q, mono_t now)
+{
+    struct inventory *inv = &out->inventory;
+    out->own = out->total = take_own(inv, q, now);
+    struct demand of_peers = replica_queue_demand_of_peers(q->replicas, inv->mean_job);
+    demand_add(&out->total, of_peers);
+    out->n_peers = replica_queue_stats(q->replicas).peers;
+    out->is_known = link_is_up(q->options.consume) && q->has_tried;
+    out->is_ordered = q->options.conf->mode != CONF_MODE_SHADOW;
+    out->sees_workers = false;
+    out->slots = 0;
+    if (queue_can_hold(q))
+        sum_up_held(out, q, of_peers);
+    else
+        sum_up_forwarded(out, q);
+    add_rabbitmq(out, q);
+    double here = out->sees_workers ? out->own.running : out->total.running;
+    struct forecast_workers workers = {.own_slots = fmax(out->slots, here),
+                                       .shortest_first = out->is_ordered};
+    out->slots = workers.all_slots = workers.own_slots + out->total.running - here;
+    out->done_in_ms = forecast_finish(inv, out->total, workers);
+}

@@ -1,0 +1,26 @@
+/* Takes stock of a queue: its jobs here, in RabbitMQ and at other replicas, and the slots that they call for. */
+#ifndef HARBINGER_DAEMON_STOCK_H
+#define HARBINGER_DAEMON_STOCK_H
+
+#include "core/inventory/inventory.h"
+
+struct queue;
+
+/* It is valid until the next event. */
+struct stock {
+    struct inventory inventory; /* the kinds and running jobs are those of this daemon */
+    struct demand own, total;
+    bool is_known;     /* RabbitMQ has counted its jobs, so `total` is whole */
+    bool is_ordered;   /* short jobs go first */
+    bool sees_workers; /* otherwise no running job is listed, and the kinds' counts are estimates */
+    double slots;      /* the workers have at least this many */
+    double done_in_ms; /* see forecast_finish */
+    size_t n_peers;
+};
+
+void stock_take(struct stock *out, const struct queue *q, mono_t now);
+
+/* Call it once a second. It tells the other replicas of this one's demand. */
+void stock_tell_replicas(struct queue *q, mono_t now);
+
+#endif

@@ -1,0 +1,180 @@
+#include "core/inventory/forecast.h"
+
+#include "lib/testmain.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define AT(s) ((1000 + (s)) * MONO_S)
+
+static struct hb_predictor *predictor;
+static struct waits *w;
+static struct inventory inv;
+
+static struct hb_key key_for(const char *name)
+{
+    return (struct hb_key){name, strlen(name)};
+}
+
+static void teach(const char *name, double ms, unsigned n)
+{
+    for (unsigned i = 0; i < n; i++)
+        ck_assert(hb_predictor_observe(predictor, key_for(name), (struct hb_key){0}, ms, AT(0)));
+}
+
+static void begin(void)
+{
+    struct hb_predictor_options o;
+    hb_predictor_options_init(&o);
+    predictor = hb_predictor_new(&o);
+    w = waits_new(predictor, (struct hash_seed){1, 2});
+    ck_assert_ptr_nonnull(w);
+}
+
+static void take(mono_t now)
+{
+    inventory_init(&inv, predictor, w, (struct hash_seed){3, 4}, now);
+}
+
+static void end(void)
+{
+    waits_free(w);
+    hb_predictor_free(predictor);
+}
+
+static void add_waiting(const char *name, unsigned n)
+{
+    for (unsigned i = 0; i < n; i++)
+        inventory_add_waiting(&inv, &(struct inventory_job){0, key_for(name), AT(i)});
+}
+
+static void add_running(const char *name, mono_t since, bool is_exact)
+{
+    inventory_add_running(&inv, &(struct inventory_job){0, key_for(name), since}, "w", is_exact);
+}
+
+static void expect_slots(double wanted, double tolerance)
+{
+    ck_assert_double_eq_tol(demand_wanted_slots(forecast_own_demand(&inv)), wanted, tolerance);
+}
+
+START_TEST(an_unknown_job_is_a_mean_job_and_each_duration_is_cut_before_the_mean)
+{
+    begin();
+    teach("short", 600, 90);
+    teach("huge", 590000, 10);
+    take(AT(100));
+    ck_assert_double_eq_tol(inv.mean_job.work_ms, 59540, 500);
+    add_waiting("new", 100);
+    expect_slots(90 * 0.01 + 10, 0.3);
+    end();
+}
+END_TEST
+
+START_TEST(kinds_share_their_limit)
+{
+    begin();
+    teach("a/x", 30000, 5);
+    teach("b/x", 30000, 5);
+    take(AT(100));
+    add_waiting("a/x", 30);
+    add_waiting("b/x", 10);
+    add_running("b/x", AT(99), true);
+    for (size_t i = 0; i < 2; i++) {
+        inv.kinds[i].limit = 4;
+        inv.kinds[i].limit_group = "x";
+    }
+    expect_slots(4, 1e-9);
+    struct forecast_workers workers = {100, 100, true};
+    ck_assert_double_eq_tol(forecast_finish(&inv, forecast_own_demand(&inv), workers),
+                            40 * 30000.0 / 4, 1e-3);
+    end();
+}
+END_TEST
+
+START_TEST(a_short_kind_is_done_first_only_if_it_goes_first)
+{
+    begin();
+    teach("short", 1000, 5);
+    teach("long", 10000, 5);
+    take(AT(100));
+    add_waiting("long", 10);
+    add_waiting("short", 20);
+    struct demand all = forecast_own_demand(&inv);
+    ck_assert_double_eq_tol(forecast_finish(&inv, all, (struct forecast_workers){2, 2, true}),
+                            60000, 1e-3);
+    ck_assert_double_eq_tol(inv.kinds[1].done_in_ms, 10000, 1e-3);
+    (void)forecast_finish(&inv, all, (struct forecast_workers){2, 2, false});
+    ck_assert_double_eq_tol(inv.kinds[1].done_in_ms, 60000, 1e-3);
+    ck_assert(forecast_finish(&inv, all, (struct forecast_workers){0}) < 0);
+    end();
+}
+END_TEST
+
+START_TEST(jobs_beyond_the_tables_are_still_counted_and_overdue_ones_stay_listed)
+{
+    static char names[2 * INVENTORY_KINDS][16];
+    begin();
+    teach("quick", 100, 5);
+    take(AT(100));
+    add_running("quick", AT(90), false);
+    for (int i = 0; i < 2 * INVENTORY_RUNNING; i++)
+        add_running("unknown", AT(-i), true);
+    add_running("quick", AT(98), true);
+    for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
+        (void)snprintf(names[i], sizeof names[i], "k%zu", i);
+        add_waiting(names[i], 2);
+    }
+    struct demand all = forecast_own_demand(&inv);
+    ck_assert_double_eq(all.waiting, 4 * INVENTORY_KINDS);
+    ck_assert_double_eq(all.running, 2 * INVENTORY_RUNNING + 2);
+    ck_assert(inv.running[0].is_overdue && inv.running[0].started_at == AT(98));
+    for (int i = 1; i < INVENTORY_RUNNING; i++)
+        ck_assert_int_eq(inv.running[i].started_at, AT(i - 2 * INVENTORY_RUNNING));
+    end();
+}
+END_TEST
+
+static void forward(const char *name, unsigned n, mono_t now)
+{
+    for (unsigned i = 0; i < n; i++)
+        waits_arrived(w, &(struct waits_arrival){.key = key_for(name), .at = now}, now);
+}
+
+static struct demand behind_work_queue(uint32_t waiting, uint32_t consumers, mono_t now)
+{
+    take(now);
+    inventory_add_unreported(&inv);
+    return demand_of_work_queue(forecast_own_demand(&inv),
+                                (struct demand_work_queue){waiting, consumers}, inv.mean_job);
+}
+
+START_TEST(a_work_queue_is_counted_by_rabbitmq_and_lost_reports_do_not_keep_workers)
+{
+    begin();
+    teach("job", 6000, 5);
+    forward("job", 50, AT(0));
+    ck_assert_double_eq_tol(demand_wanted_slots(behind_work_queue(20, 3, AT(1))), 3 + 2, 1e-9);
+    ck_assert_double_eq_tol(demand_wanted_slots(behind_work_queue(80, 3, AT(1))), 3 + 8, 1e-9);
+    for (uint64_t job = 1; job <= 8; job++)
+        waits_finished(w, job, 6000, AT(9));
+    ck_assert_double_eq(behind_work_queue(0, 1, AT(10)).running, 8);
+    waits_tick(w, 0, 0, AT(100));
+    ck_assert_double_eq(demand_wanted_slots(behind_work_queue(0, 3, AT(100))), 3);
+    waits_tick(w, 0, 0, AT(121));
+    ck_assert_double_eq(demand_wanted_slots(behind_work_queue(0, 3, AT(121))), 0);
+    end();
+}
+END_TEST
+
+Suite *suite(void)
+{
+    const TTest *const tests[] = {
+        an_unknown_job_is_a_mean_job_and_each_duration_is_cut_before_the_mean,
+        kinds_share_their_limit,
+        a_short_kind_is_done_first_only_if_it_goes_first,
+        jobs_beyond_the_tables_are_still_counted_and_overdue_ones_stay_listed,
+        a_work_queue_is_counted_by_rabbitmq_and_lost_reports_do_not_keep_workers,
+        NULL};
+    return suite_of("inventory", tests);
+}
