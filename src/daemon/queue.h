@@ -95,6 +95,7 @@ struct queue {
     struct recorded_queue recorded;
     struct snapshots *snapshots;
     struct replica_queue *replicas;
+    mono_t tells_demand_at;  /* see stock_tell_replicas */
     struct reports *reports; /* NULL until it is needed */
     struct own_queues own;
     struct celery_events *celery_events; /* NULL unless events are read from RabbitMQ */

@@ -7,6 +7,10 @@
 #include <math.h>
 #include <stdlib.h>
 
+/* A deep backlog takes longer to walk, and its figure changes more slowly. */
+#define REST_PER_JOB (200 * MONO_US)
+#define LONGEST_REST (10 * MONO_S)
+
 /* ---- this daemon's jobs ---- */
 
 static void add_limits(struct inventory *inv, const struct hb_broker *broker)
@@ -35,10 +39,14 @@ static struct demand take_own(struct inventory *inv, const struct queue *q, mono
 
 void stock_tell_replicas(struct queue *q, mono_t now)
 {
-    struct inventory *inv = replica_queue_stats(q->replicas).peers > 0 ? malloc(sizeof *inv) : NULL;
-    if (inv != NULL)
-        replica_queue_tell_demand(q->replicas, take_own(inv, q, now));
+    bool is_due = now >= q->tells_demand_at && replica_queue_stats(q->replicas).peers > 0;
+    struct inventory *inv = is_due ? malloc(sizeof *inv) : NULL;
+    if (inv == NULL)
+        return;
+    struct demand own = take_own(inv, q, now);
     free(inv);
+    replica_queue_tell_demand(q->replicas, own);
+    q->tells_demand_at = now + mono_min((mono_t)own.waiting * REST_PER_JOB, LONGEST_REST);
 }
 
 /* ---- the whole queue ---- */
@@ -56,6 +64,18 @@ static void add_rabbitmq(struct stock *s, const struct queue *q)
     demand_add(&s->total, inv->piles[INVENTORY_SPILLED].demand);
 }
 
+/* A question would keep an expiring queue alive, so without workers only the management API counts one. */
+static bool is_intake_counted(const struct queue *q)
+{
+    const struct hold *h = &q->steering.hold;
+    uint64_t ready;
+    if (facts_of(q)->missing)
+        return true;
+    if (facts_of(q)->expires && h->worked_at != h->stepped_at)
+        return queue_check_ready_count(q->check, &ready);
+    return h->count.as_of != 0 && !h->decision.is_out_of_reach;
+}
+
 /* A consumer that does not come through Harbinger is busy if RabbitMQ has jobs for it. */
 static void sum_up_held(struct stock *s, const struct queue *q, struct demand of_peers)
 {
@@ -63,8 +83,7 @@ static void sum_up_held(struct stock *s, const struct queue *q, struct demand of
     inventory_add_pile(&s->inventory, INVENTORY_REPLICAS, of_peers);
     if (q->backlog.in_intake > 0)
         s->total.running += h->count.foreign;
-    s->is_known = s->is_known && !h->decision.is_out_of_reach &&
-                  (h->count.as_of != 0 || facts_of(q)->missing || facts_of(q)->expires);
+    s->is_known = s->is_known && is_intake_counted(q);
     s->is_ordered = s->is_ordered && queue_holds(q);
     s->sees_workers = true;
     s->slots = fmax(job_source_slots(q->backend->source).known,
@@ -93,7 +112,7 @@ static void sum_up_forwarded(struct stock *s, const struct queue *q)
     struct demand in_transit = demand_of_waiting((double)queue_in_transit(q), inv->mean_job);
     inventory_add_pile(inv, INVENTORY_HERE, in_transit);
     demand_add(&s->total, in_transit);
-    s->is_known = s->is_known && (b.work.depth_known || q->options.conf->work.exchange[0] != '\0');
+    s->is_known = s->is_known && b.work.depth_known;
 }
 
 void stock_take(struct stock *out, const struct queue *q, mono_t now)
@@ -112,6 +131,9 @@ void stock_take(struct stock *out, const struct queue *q, mono_t now)
     else
         sum_up_forwarded(out, q);
     add_rabbitmq(out, q);
+    if (link_is_up(q->options.consume) && (facts_of(q)->missing || q->is_unfit) &&
+        q->intake == NULL)
+        out->is_known = true; /* there is nothing to count */
     double here = out->sees_workers ? out->own.running : out->total.running;
     struct forecast_workers workers = {.own_slots = fmax(out->slots, here),
                                        .shortest_first = out->is_ordered};

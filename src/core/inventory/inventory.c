@@ -12,8 +12,9 @@
 #define OVERDUE_LEAST_MS 1000.0
 #define OVERDUE_SAMPLES  3
 
-/* A job without a report is given up this long after the queue was empty, plus ten times its estimate. */
-#define REPORT_WITHIN_MS 60000.0
+/* A job without a report is given up this long after its start, plus ten times its estimate. A new kind gets an hour. */
+#define REPORT_WITHIN_MS       60000.0
+#define FIRST_REPORT_WITHIN_MS 3600000.0
 
 /* By then most reports of the jobs that ran at a moment have come. */
 #define REPORTS_LAG (2 * MONO_S)
@@ -131,24 +132,25 @@ static bool ran_at(const struct recorded_job *j, mono_t at)
            mono_to_ms(j->ended_at - at) <= (double)j->duration_ms;
 }
 
-static void add_open(struct inventory *inv, const struct recorded_job *j, mono_t emptied_at)
+/* The job has started by the end of the latest backlog, or at its arrival if that came later. */
+static void add_open(struct inventory *inv, const struct recorded_job *j)
 {
     struct inventory_kind *kind =
         kind_of(inv, &(struct inventory_job){.key = waits_key(inv->waits, j)});
-    double estimate_ms = kind != NULL ? fmax(kind->estimate_ms, 0) : 0;
-    bool is_lost = j->arrived_at < emptied_at &&
-                   mono_to_ms(emptied_at - j->arrived_at) > REPORT_WITHIN_MS + 10 * estimate_ms;
-    if (!is_lost)
+    double patience_ms = kind != NULL && kind->estimate_ms >= 0
+                             ? REPORT_WITHIN_MS + 10 * kind->estimate_ms
+                             : FIRST_REPORT_WITHIN_MS;
+    mono_t started_by = mono_max(j->arrived_at, waits_backlog_at(inv->waits));
+    if (mono_to_ms(inv->now - started_by) <= patience_ms)
         count_waiting(inv, kind, j->arrived_at);
 }
 
 void inventory_add_unreported(struct inventory *inv)
 {
-    mono_t emptied_at = waits_emptied_at(inv->waits);
     const struct recorded_job *j;
     for (uint64_t n = waits_last(inv->waits); (j = waits_job(inv->waits, n)) != NULL; n--) {
         inv->n_running += ran_at(j, inv->now - REPORTS_LAG);
-        if (j->state == RECORDED_OPEN && j->kind != KINDS_NONE)
-            add_open(inv, j, emptied_at);
+        if (j->state == RECORDED_OPEN && j->kind != KINDS_NONE && !j->is_scheduled)
+            add_open(inv, j);
     }
 }

@@ -51,7 +51,7 @@ struct waits {
     struct checkpoint older, newer;
     uint64_t version;
     bool has_backlog;
-    mono_t emptied_at;
+    mono_t emptied_at, backlog_at; /* the latest ticks without and with a backlog */
 
     /* The counts of RabbitMQ. The marks in `upstream` count the jobs that have left it in other ways too. */
     mono_t counted_until, last_seen_at;
@@ -311,6 +311,8 @@ void waits_tick(struct waits *w, uint64_t backlog, uint64_t n_upstream, mono_t n
 {
     if (backlog == 0 || w->emptied_at == 0)
         w->emptied_at = now;
+    if (backlog > 0)
+        w->backlog_at = now;
     if (w->tables == NULL && (backlog == 0 || !make_tables(w, now)))
         return;
     w->version += w->has_backlog || backlog > 0; /* the waiting jobs have got older */
@@ -396,9 +398,9 @@ mono_t waits_oldest_upstream(const struct waits *w)
     return at;
 }
 
-mono_t waits_emptied_at(const struct waits *w)
+mono_t waits_backlog_at(const struct waits *w)
 {
-    return w->emptied_at;
+    return w->backlog_at;
 }
 
 const struct series *waits_series(const struct waits *w)

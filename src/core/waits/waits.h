@@ -90,8 +90,8 @@ size_t waits_commonest(const struct waits *w, const struct kind **out, size_t mo
 
 /* When the oldest job that is still in RabbitMQ got there, or MONO_NEVER if that is not known. */
 mono_t waits_oldest_upstream(const struct waits *w);
-/* The latest tick without a backlog, or the first tick. */
-mono_t waits_emptied_at(const struct waits *w);
+/* The latest tick with a backlog, or 0. */
+mono_t waits_backlog_at(const struct waits *w);
 
 /* In the series, a job is short if it takes less than this: the mean of the recent durations. */
 double waits_short_below_ms(const struct waits *w);

@@ -180,6 +180,9 @@ static int fill_scale(void *ctx, struct text query, struct buf *body)
     int refused = choose(ctx, query, &c, body);
     if (refused != 0)
         return refused;
+    if (c.member == NULL)
+        return refuse(body, 503,
+                      "the daemon serves no queue yet; to scale from zero, list the queue by name");
     json_t *page = scale_page(ctx, c.is_named ? c.member : NULL, &unknown);
     if (unknown != NULL) {
         json_decref(page);

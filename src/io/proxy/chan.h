@@ -362,7 +362,7 @@ extern const struct handlers client_handlers, upstream_handlers;
 
 /* login.c: what start-ok says. Refuses guest from elsewhere. */
 int login_start_ok(struct call *c);
-/* The client consumes this queue, whose name may tell its own. */
+/* Takes a Celery worker's name from the name of a queue that it consumes. */
 void login_note_queue(struct session *s, struct text queue);
 
 #endif

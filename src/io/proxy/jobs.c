@@ -25,7 +25,7 @@ static void place(const struct chan *ch, const struct tag *tag, struct proxy_job
     }
 }
 
-/* A Celery task whose start was told is listed by its events. */
+/* A Celery task that has sent task-started is listed by runtimes.c instead. */
 static bool is_listed(const struct chan *ch, const struct tag *tag, const struct proxy_queue *q)
 {
     return tag->queue == q && !tag->timed_out &&

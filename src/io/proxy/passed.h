@@ -29,7 +29,7 @@ void passed_complete(struct chan *ch);
 int passed_interrupt(struct chan *ch) MUST_CHECK;
 void passed_fini(struct chan *ch);
 
-/* What the service has asked to get back for a delivery. It is absent unless the present service watches that one. */
+/* The lesson of a watched delivery. It is absent for other deliveries, and if the queue's service has changed since. */
 struct text passed_lesson(const struct tag *tag);
 
 /* Tells the service how a watched delivery has ended. `duration_ms` is negative if it is not known. */

@@ -106,6 +106,8 @@ uint64_t runtimes_remember(struct runtimes *r, const struct proxy_delivery *d, v
 
 /* ---- events ---- */
 
+#define KEY_HEARTBEAT "worker.heartbeat"
+
 enum event { EVENT_OTHER, EVENT_STARTED, EVENT_SUCCEEDED, EVENT_ENDED };
 
 /* An event's type is "task-NAME", and its routing key "task.NAME". */
@@ -128,6 +130,7 @@ static enum event event_of(struct text name, char separator)
 bool runtimes_are_events(struct text exchange, struct text routing_key)
 {
     return exchange.n > 0 && (text_equal(routing_key, text_of(RUNTIMES_KEY_BATCH)) ||
+                              text_equal(routing_key, text_of(KEY_HEARTBEAT)) ||
                               event_of(routing_key, '.') != EVENT_OTHER);
 }
 
@@ -147,11 +150,39 @@ static void start(struct runtimes *r, struct runtimes_entry *e, struct text work
     list_push_back(&r->running, &e->node);
 }
 
+/*
+ * Celery tells of no end for a task that raises Ignore or Reject, but each heartbeat counts the worker's tasks. Task events are
+ * sent in batches, so only an excess that two heartbeats show is real. It is then a task that had begun by the first of them,
+ * and most likely the latest such task, because earlier heartbeats have cleared the older ones.
+ */
+static void take_pulse(struct runtimes *r, const json_t *active, const struct runtimes_sender *from)
+{
+    size_t n = 0, counted = (size_t)json_integer_value(active);
+    if (from->pulse == NULL || !json_is_integer(active))
+        return;
+    for (struct list *node = r->running.next; node != &r->running; node = node->next)
+        n += LIST_ENTRY(node, struct runtimes_entry, node)->sender == from->ctx;
+    size_t excess = n > counted ? n - counted : 0, most = from->pulse->excess;
+    for (struct list *node = r->running.prev, *prev; node != &r->running && excess > 0 && most > 0;
+         node = prev) {
+        struct runtimes_entry *e = LIST_ENTRY(node, struct runtimes_entry, node);
+        prev = node->prev;
+        if (e->sender == from->ctx && e->started_at <= from->pulse->at) {
+            stop(e);
+            excess--;
+            most--;
+        }
+    }
+    *from->pulse = (struct runtimes_pulse){from->now, excess};
+}
+
 /* Returns whether the event has taught a duration. A retry can start elsewhere before the end of the first attempt is told. */
 static bool read_event(struct runtimes *r, const json_t *json, const struct runtimes_sender *from)
 {
     enum event event = event_of(member(json, "type"), '-');
     struct text id = member(json, "uuid");
+    if (text_equal(member(json, "type"), text_of("worker-heartbeat")))
+        take_pulse(r, json_object_get(json, "active"), from);
     if (event == EVENT_OTHER || id.n == 0)
         return false;
     uint64_t task = number_of(r, id);

@@ -55,6 +55,12 @@ bool runtimes_put(struct runtimes *r, struct text task_id, struct text lesson);
  * because Celery's setting event_exchange renames it. An event counts only if it names a remembered task. */
 bool runtimes_are_events(struct text exchange, struct text routing_key);
 
+/* What a worker's latest heartbeat has shown. Zero it at first. */
+struct runtimes_pulse {
+    mono_t at;
+    size_t excess; /* tasks that counted as running beyond the worker's own count */
+};
+
 /* Who has published an event. */
 struct runtimes_sender {
     void *ctx;
@@ -63,6 +69,7 @@ struct runtimes_sender {
      * call runtimes_forget_sender in the end. */
     bool (*may_tell)(void *ctx, void *owner);
     mono_t now;
+    struct runtimes_pulse *pulse; /* may be NULL */
 };
 
 /* Parses one event or a list of events. Calls `learn` for each remembered task that has succeeded, forgets that

@@ -240,7 +240,7 @@ static void read_event(struct session *s, uint16_t channel)
         return;
     s->event_channel = 0;
     runtimes_match(&w->runtimes, (struct text){s->event.p, s->event.n},
-                   &(struct runtimes_sender){s, learn_runtime, may_tell, w->now});
+                   &(struct runtimes_sender){s, learn_runtime, may_tell, w->now, &s->pulse});
     buf_fini(&s->event);
 }
 

@@ -106,6 +106,7 @@ struct session {
 
     uint16_t event_channel; /* the client sends Celery's events there: kept to be read; 0 = none */
     struct buf event;
+    struct runtimes_pulse pulse;
     struct list stalled; /* proxy_consumer.stalled: they wait for room in out[SIDE_CLIENT] */
     struct list dirty;   /* the context's */
     const char *why;     /* after an error: a fixed text, what that side does wrong */

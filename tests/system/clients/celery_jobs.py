@@ -38,6 +38,12 @@ def held(number):
     _note("done", number)
 
 
+@app.task(name="ignored")
+def ignored(number):
+    double(number, 0.2)
+    raise celery.exceptions.Ignore()
+
+
 @app.task(name="slow")
 def slow(number):
     return double(number, 0.15)

@@ -273,6 +273,8 @@ def its_events_tell_which_tasks_run_although_they_are_acked():
         equal([client["name"] for client in clients if client["subscriptions"]], ["w0@here"])
         case.let_end()
         equal([one.get(timeout=LIMIT) for one in results], [None] * 5, "results")
+        case.send(case.jobs.ignored, 5)
+        wait_until(lambda: case.notes("done")[5] == 1, LIMIT, "a task that ends without an event")
         wait_until(lambda: listed() == (0, []), LIMIT, listed)
         case.stop(process)
 

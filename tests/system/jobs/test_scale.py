@@ -137,6 +137,17 @@ def it_sums_up_the_queues_or_answers_for_one():
         equal(daemon.http("/scale?queue=c")[0], 404)
 
 
+def a_missing_queue_counts_as_empty_and_one_that_cannot_be_counted_gives_no_figure():
+    with Site() as site:
+        daemon = site.start([{"name": site.home.declare("a")}, {"name": "missing"}, {"name": "gone", "backend": "rabbitmq"}])
+        wait_until(lambda: daemon.http("/scale")[0] == 200, what=lambda: daemon.http("/scale"))
+        site.reload([{"name": site.home.declare("expiring", {"x-expires": 600000})}])
+        wait_until(lambda: daemon.http("/readyz?queue=expiring")[0] == 200, what="the expiring queue")
+        equal(daemon.http("/scale?queue=expiring")[0], 503)
+    with Site() as site:
+        equal(site.start([{"match": "*"}]).http("/scale")[0], 503)
+
+
 def without_rabbitmq_there_is_no_figure():
     with harness.Daemon() as daemon:
         wait_slots(daemon, 0)

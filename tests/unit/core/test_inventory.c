@@ -159,10 +159,11 @@ START_TEST(a_work_queue_is_counted_by_rabbitmq_and_lost_reports_do_not_keep_work
     for (uint64_t job = 1; job <= 8; job++)
         waits_finished(w, job, 6000, AT(9));
     ck_assert_double_eq(behind_work_queue(0, 1, AT(10)).running, 8);
-    waits_tick(w, 0, 0, AT(100));
-    ck_assert_double_eq(demand_wanted_slots(behind_work_queue(0, 3, AT(100))), 3);
-    waits_tick(w, 0, 0, AT(121));
-    ck_assert_double_eq(demand_wanted_slots(behind_work_queue(0, 3, AT(121))), 0);
+    waits_tick(w, 1, 0, AT(1200));
+    ck_assert_double_eq(demand_wanted_slots(behind_work_queue(0, 3, AT(1319))), 3);
+    ck_assert_double_eq(demand_wanted_slots(behind_work_queue(0, 3, AT(1321))), 0);
+    forward("new", 1, AT(1400));
+    ck_assert_double_eq(demand_wanted_slots(behind_work_queue(0, 3, AT(4000))), 1);
     end();
 }
 END_TEST

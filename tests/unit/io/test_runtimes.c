@@ -100,9 +100,30 @@ START_TEST(a_task_runs_until_its_own_worker_ends_it_or_is_gone)
 }
 END_TEST
 
+START_TEST(two_heartbeats_end_a_task_that_has_no_last_event)
+{
+    char sender[] = "w";
+    struct runtimes r = {.seed = {1, 2}};
+    struct runtimes_pulse pulse = {0};
+    struct runtimes_sender from = {sender, NULL, may_tell, 1, &pulse};
+    struct text idle = text_of("{\"type\":\"worker-heartbeat\",\"active\":0}");
+    struct text busy = text_of("{\"type\":\"worker-heartbeat\",\"active\":1}");
+    const struct text beats[] = {busy, idle, busy, idle, idle};
+    remember(&r, 1);
+    tell(&r, sender, "task-started");
+    for (size_t i = 0; i < 5; i++, from.now++) {
+        ck_assert_str_eq(running_at(&r), "w");
+        ck_assert_uint_eq(runtimes_match(&r, beats[i], &from), 0);
+    }
+    ck_assert_str_eq(running_at(&r), "nobody");
+    runtimes_fini(&r);
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {a_task_is_learned_once,
+                                  two_heartbeats_end_a_task_that_has_no_last_event,
                                   a_task_runs_until_its_own_worker_ends_it_or_is_gone,
                                   the_oldest_tasks_of_a_deep_backlog_are_still_sampled, NULL};
     return suite_of("runtimes", tests);
