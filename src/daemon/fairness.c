@@ -106,7 +106,7 @@ void fairness_obey(struct queue *q, const struct roll_call *call, struct roll_an
 {
     struct kind_usage usage = {0};
     bool pauses = call->order == ROLL_PAUSES;
-    if (call->order == ROLL_ONLY_ASKS)
+    if (!pauses && call->order != ROLL_RESUMES)
         return;
     if (is_paused(q, call->kind) != pauses)
         set_paused(q, call->kind, pauses);

@@ -1,6 +1,8 @@
 /* What a bypass (bypass.h) means for one queue, and what the queue answers to a roll call. */
 #include "daemon/queue_internal.h"
 
+#include "daemon/serve/listeners.h"
+
 #include <stdio.h>
 
 static bool is_known(const struct queue *q)
@@ -51,6 +53,20 @@ static uint32_t clamped(uint64_t n)
     return n < UINT32_MAX ? (uint32_t)n : UINT32_MAX;
 }
 
+/* Where admin.token_file guards purging and draining, a roll call must not be a way around it. */
+static void obey(struct queue *q, const struct roll_call *call, struct roll_answer *a)
+{
+    struct listeners *l = q->options.listeners;
+    a->is_guarded = l->conf->rpc.listen[0] != '\0' && l->conf->admin.token_file[0] != '\0';
+    if (a->is_guarded || !roll_call_binds(call, a->sender, (mono_t)a->clock))
+        return;
+    if (call->order == ROLL_PURGES)
+        a->n_of_kind = clamped(job_source_purge(q->backend->source));
+    else
+        listeners_request_drain(l);
+    a->has_obeyed = true;
+}
+
 /* Jobs that came over gRPC are only in memory, and can wait here in any state. */
 static void describe(void *ctx, const struct roll_call *call, struct roll_answer *a)
 {
@@ -58,6 +74,7 @@ static void describe(void *ctx, const struct roll_call *call, struct roll_answer
     const struct hold_decision *d = &q->steering.hold.decision;
     struct backend_stats backend;
     fairness_obey(q, call, a);
+    obey(q, call, a);
     queue_backend_stats(q, &backend);
     a->n_waiting = clamped(backend.broker.totals.waiting +
                            (q->intake != NULL ? intake_stats(q->intake)->waiting : 0));

@@ -6,7 +6,15 @@
 #define ANSWER_MAGIC "HBRA"
 
 enum { MAGIC_BYTES = 4, VERSION = 1 };
-enum { BYPASSED = 1, PASSING = 2, UNORDERED = 4, BLIND = 8, OBEYED = 16 };
+enum { BYPASSED = 1, PASSING = 2, UNORDERED = 4, BLIND = 8, OBEYED = 16, CLOCK = 32, GUARDED = 64 };
+
+_Static_assert(REPLICA_MAX_PEERS < UINT8_MAX && 16 * REPLICA_MAX_PEERS + 1024 < ROLL_CALL_MAX_BYTES,
+               "a call can address all replicas");
+
+static bool has_addressees(uint64_t order)
+{
+    return order == ROLL_PURGES || order == ROLL_DRAINS;
+}
 
 /* ---- writing ---- */
 
@@ -25,6 +33,15 @@ static void put_string(struct writer *w, const char *s, size_t length_bytes)
     put_bytes(w, s, strlen(s));
 }
 
+static void put_addressees(struct writer *w, const struct roll_call *c)
+{
+    put_uint(w, c->n_to, 1);
+    for (size_t i = 0; i < c->n_to; i++) {
+        put_uint(w, c->to[i].id, 8);
+        put_uint(w, c->to[i].deadline, 8);
+    }
+}
+
 int roll_call_put(struct buf *out, const struct roll_call *c)
 {
     struct writer w = {.out = out};
@@ -35,6 +52,8 @@ int roll_call_put(struct buf *out, const struct roll_call *c)
         put_uint(&w, c->order, 1);
         put_string(&w, c->kind, 1);
     }
+    if (has_addressees(c->order))
+        put_addressees(&w, c);
     return w.failed;
 }
 
@@ -45,7 +64,8 @@ int roll_answer_put(struct buf *out, const struct roll_answer *a)
     put_uint(&w,
              (a->is_bypassed ? BYPASSED : 0U) | (a->is_passing ? PASSING : 0U) |
                  (a->is_unordered ? UNORDERED : 0U) | (a->is_blind ? BLIND : 0U) |
-                 (a->has_obeyed ? OBEYED : 0U),
+                 (a->has_obeyed ? OBEYED : 0U) | (a->clock != 0 ? CLOCK : 0U) |
+                 (a->is_guarded ? GUARDED : 0U),
              1);
     put_uint(&w, a->n_peers, 4);
     put_uint(&w, a->n_waiting, 4);
@@ -57,6 +77,8 @@ int roll_answer_put(struct buf *out, const struct roll_answer *a)
     put_string(&w, a->reason, 2);
     if (a->has_obeyed)
         put_uint(&w, a->n_of_kind, 4);
+    if (a->clock != 0)
+        put_uint(&w, a->clock, 8);
     return w.failed;
 }
 
@@ -84,6 +106,19 @@ static bool get_string(struct reader *r, size_t length_bytes, char *out, size_t 
     return true;
 }
 
+static bool get_addressees(struct reader *r, struct roll_call *out)
+{
+    size_t n = get_uint(r, 1);
+    if (n > ARRAY_SIZE(out->to))
+        return false;
+    for (size_t i = 0; i < n; i++) {
+        out->to[i].id = get_uint(r, 8);
+        out->to[i].deadline = get_uint(r, 8);
+    }
+    out->n_to = r->short_ ? 0 : n;
+    return !r->short_;
+}
+
 bool roll_call_read(struct text bytes, struct roll_call *out)
 {
     struct reader r = {.p = (const unsigned char *)bytes.p, .left = bytes.n};
@@ -96,8 +131,11 @@ bool roll_call_read(struct text bytes, struct roll_call *out)
     if (!get_string(&r, 1, out->queue, sizeof out->queue))
         return false;
     uint64_t order = get_uint(&r, 1);
-    if ((order == ROLL_PAUSES || order == ROLL_RESUMES) &&
-        get_string(&r, 1, out->kind, sizeof out->kind) && out->kind[0] != '\0')
+    if (!get_string(&r, 1, out->kind, sizeof out->kind))
+        return true;
+    if (has_addressees(order)
+            ? get_addressees(&r, out)
+            : (order == ROLL_PAUSES || order == ROLL_RESUMES) && out->kind[0] != '\0')
         out->order = (enum roll_order)order;
     return true;
 }
@@ -114,6 +152,7 @@ bool roll_answer_read(struct text bytes, struct roll_answer *out)
     out->is_unordered = flags & UNORDERED;
     out->is_blind = flags & BLIND;
     out->has_obeyed = flags & OBEYED;
+    out->is_guarded = flags & GUARDED;
     out->n_peers = (uint32_t)get_uint(&r, 4);
     out->n_waiting = (uint32_t)get_uint(&r, 4);
     out->n_running = (uint32_t)get_uint(&r, 4);
@@ -123,7 +162,25 @@ bool roll_answer_read(struct text bytes, struct roll_answer *out)
                     get_string(&r, 1, out->obstacle, sizeof out->obstacle) &&
                     get_string(&r, 2, out->reason, sizeof out->reason);
     out->n_of_kind = out->has_obeyed ? (uint32_t)get_uint(&r, 4) : 0;
-    return is_whole;
+    out->clock = flags & CLOCK ? get_uint(&r, 8) : 0;
+    return is_whole && !r.short_;
+}
+
+/* ---- addressees ---- */
+
+void roll_call_address(struct roll_call *c, const struct roll_answer *a, mono_t now)
+{
+    if (a->clock != 0 && c->n_to < ARRAY_SIZE(c->to))
+        c->to[c->n_to++] = (struct roll_addressee){
+            a->sender, a->clock + (uint64_t)(now - a->heard_at + ROLL_OBEY_WITHIN)};
+}
+
+bool roll_call_binds(const struct roll_call *c, uint64_t id, mono_t now)
+{
+    for (size_t i = 0; i < c->n_to; i++)
+        if (c->to[i].id == id)
+            return (uint64_t)now <= c->to[i].deadline;
+    return false;
 }
 
 /* ---- counting ---- */
@@ -137,6 +194,14 @@ void roll_add(struct roll *r, const struct roll_answer *a)
         return;
     r->answers[i] = *a;
     r->n_answers += i == r->n_answers;
+}
+
+const struct roll_answer *roll_find(const struct roll *r, uint64_t sender)
+{
+    for (size_t i = 0; i < r->n_answers; i++)
+        if (r->answers[i].sender == sender)
+            return &r->answers[i];
+    return NULL;
 }
 
 uint32_t roll_n_silent(const struct roll *r)

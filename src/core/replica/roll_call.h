@@ -4,8 +4,11 @@
  * Numbers and texts are written as in bulletin.h.
  *
  *   call     "HBRC"  u8 version  u64 caller  u32 round  u8 expectation  text8 queue  [u8 order  text8 kind]
- *   answer   "HBRA"  u8 version  u64 sender  u32 round  u8 flags (1 bypassed, 2 passing, 4 unordered, 8 blind, 16 obeyed)
+ *            [u8 count, and for each addressee  u64 id  u64 deadline]
+ *   answer   "HBRA"  u8 version  u64 sender  u32 round  u8 flags (1 bypassed, 2 passing, 4 unordered, 8 blind, 16 obeyed,
+ *            32 has a clock, 64 guarded)
  *            u32 peers, waiting, running  text8 instance, reports queue, state, obstacle  text16 reason  [u32 jobs of the kind]
+ *            [u64 clock]
  *
  * A reader skips unknown flags, and bytes after the fields that it knows.
  *
@@ -13,12 +16,17 @@
  * witnesses. A daemon consumes the queue's reports queue before it holds a job, and RabbitMQ counts those consumers. And each
  * replica that answers says how many peers it knows, which covers those with a reports queue of their own.
  *
+ * An order to purge or drain must not be carried out late: a replica that wakes up after the command has ended would drop
+ * newer jobs. So the caller asks first, and then addresses each replica that has answered, with a deadline on that
+ * replica's own clock. It waits longer than that deadline before it gives up.
+ *
  * The module is pure.
  */
 #ifndef HARBINGER_CORE_REPLICA_ROLL_CALL_H
 #define HARBINGER_CORE_REPLICA_ROLL_CALL_H
 
 #include "base/buf.h"
+#include "base/mono.h"
 #include "base/text.h"
 #include "core/replica/share.h"
 
@@ -29,8 +37,15 @@ enum { ROLL_CALL_MAX_BYTES = 4096, ROLL_NAME_BYTES = 256, ROLL_KIND_BYTES = 129 
 /* A replica that believes otherwise reads the marker again. It never takes the caller's word for it. */
 enum roll_expectation { ROLL_EXPECTS_NOTHING, ROLL_EXPECTS_BYPASS, ROLL_EXPECTS_NO_BYPASS };
 
-/* What a replica is to do with a kind of job. */
-enum roll_order { ROLL_ONLY_ASKS, ROLL_PAUSES, ROLL_RESUMES };
+/* What a replica is to do. Pausing and resuming concern a kind of job. Purging and draining have addressees. */
+enum roll_order { ROLL_ONLY_ASKS, ROLL_PAUSES, ROLL_RESUMES, ROLL_PURGES, ROLL_DRAINS };
+
+#define ROLL_OBEY_WITHIN (2 * MONO_S)
+
+struct roll_addressee {
+    uint64_t id;
+    uint64_t deadline; /* on its own clock */
+};
 
 struct roll_call {
     uint64_t caller; /* random; never 0 */
@@ -39,6 +54,8 @@ struct roll_call {
     char queue[ROLL_NAME_BYTES];
     enum roll_order order;
     char kind[ROLL_KIND_BYTES];
+    struct roll_addressee to[REPLICA_MAX_PEERS + 1];
+    size_t n_to;
 };
 
 /* A reader cuts the texts that are too long. */
@@ -51,8 +68,12 @@ struct roll_answer {
     bool is_blind;     /* RabbitMQ does not let it read the marker */
     uint32_t n_peers;  /* the other replicas that serve the queue, as far as it knows */
     uint32_t n_waiting, n_running;
-    bool has_obeyed;    /* the call's order */
-    uint32_t n_of_kind; /* the running jobs of the call's kind, if that is limited */
+    bool has_obeyed; /* the call's order */
+    uint32_t
+        n_of_kind; /* the running jobs of the call's kind, if that is limited; or the purged jobs */
+    bool is_guarded; /* it purges and drains only for admin.token_file */
+    uint64_t clock;  /* the sender's, when it answered; 0 if it cannot be an addressee */
+    mono_t heard_at; /* on the caller's clock; it is not sent */
     char instance[64];
     char reports_queue[ROLL_NAME_BYTES]; /* "" while it does not consume one */
     char state[16], obstacle[16], reason[768];
@@ -66,6 +87,11 @@ int roll_answer_put(struct buf *out, const struct roll_answer *a) MUST_CHECK;
 bool roll_call_read(struct text bytes, struct roll_call *out) MUST_CHECK;
 bool roll_answer_read(struct text bytes, struct roll_answer *out) MUST_CHECK;
 
+/* Makes the sender of `a` an addressee of a call that is sent `now`. Does nothing if it has no clock, or the call is full. */
+void roll_call_address(struct roll_call *c, const struct roll_answer *a, mono_t now);
+/* Whether the call addresses this replica, and has reached it in time. */
+bool roll_call_binds(const struct roll_call *c, uint64_t id, mono_t now);
+
 /* One round. Count the consumers before the call is sent: a replica that stops later then cannot stand in for a silent one. */
 struct roll {
     uint32_t round;
@@ -77,6 +103,8 @@ struct roll {
 
 /* Ignores an answer to another round. A second answer of the same sender replaces the first. */
 void roll_add(struct roll *r, const struct roll_answer *a);
+/* The answer of this sender, or NULL. */
+const struct roll_answer *roll_find(const struct roll *r, uint64_t sender);
 /* How many daemons are known to serve the queue and have not answered. */
 uint32_t roll_n_silent(const struct roll *r);
 /* Whether the replica has done what the caller expects. With a bypass, that includes holding no waiting job, and being able

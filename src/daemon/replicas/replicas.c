@@ -159,7 +159,8 @@ static bool answer_call(struct replicas *r, struct text bytes)
     struct roll_call call;
     if (!roll_call_read(bytes, &call))
         return false;
-    struct roll_answer answer = {.sender = r->mailbox.id, .round = call.round};
+    struct roll_answer answer = {
+        .sender = r->mailbox.id, .round = call.round, .clock = (uint64_t)clock_now()};
     struct buf out = {0};
     (void)snprintf(answer.instance, sizeof answer.instance, "%s", r->instance);
     if (r->listener.on_call != NULL && r->listener.on_call(r->listener.ctx, &call, &answer) &&

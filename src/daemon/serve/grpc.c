@@ -127,13 +127,7 @@ static void touched(void *ctx)
 
 static void drain(void *ctx)
 {
-    struct listeners *l = ctx;
-    if (l->drain_requested)
-        return;
-    l->drain_requested = true;
-    log_event(l->log, LOG_INFO, "rpc.drain", "effect=" LOG_Q,
-              "no new jobs are accepted until the next start");
-    l->on_drain_request(l->ctx);
+    listeners_request_drain(ctx);
 }
 
 static bool draining(void *ctx)
@@ -153,8 +147,7 @@ static bool purge(void *ctx, const char *queue, uint64_t *n)
     const struct serve_grpc *w = ctx;
     if (strcmp(queue, w->source->conf->intake.queue) != 0)
         return false;
-    *n = w->source->purge(w->source->ctx);
-    log_event(w->source->log, LOG_INFO, "rpc.purge", "queue=" LOG_Q " jobs=%" PRIu64, queue, *n);
+    *n = job_source_purge(w->source);
     return true;
 }
 

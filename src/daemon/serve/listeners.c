@@ -3,6 +3,8 @@
 #include "daemon/serve/amqp.h"
 #include "daemon/serve/grpc.h"
 
+#include <inttypes.h>
+
 int listeners_open(struct listeners *l, struct err *err)
 {
     int r = 0;
@@ -56,6 +58,26 @@ void listeners_set_default(struct listeners *l, const struct job_source *source)
 {
     if (l->grpc != NULL)
         rpc_server_set_default(l->grpc, source != NULL ? serve_grpc_queue(source->grpc) : NULL);
+}
+
+uint64_t job_source_purge(const struct job_source *source)
+{
+    uint64_t n = source->purge(source->ctx);
+    log_event(source->log, LOG_INFO, "rpc.purge", "queue=" LOG_Q " jobs=%" PRIu64,
+              source->conf->intake.queue, n);
+    return n;
+}
+
+void listeners_request_drain(struct listeners *l)
+{
+    if (l->drain_requested)
+        return;
+    l->drain_requested = true;
+    log_event(l->log, LOG_INFO, "rpc.drain", "effect=" LOG_Q,
+              "no new jobs are accepted until the next start");
+    l->on_drain_request(l->ctx);
+    if (l->grpc != NULL)
+        rpc_server_draining(l->grpc);
 }
 
 void listeners_drain(struct listeners *l)

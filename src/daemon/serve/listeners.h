@@ -72,7 +72,7 @@ struct listeners {
     const struct log_sink *log;
     const struct conf *conf;
     struct ports *ports;                 /* may be NULL */
-    void (*on_drain_request)(void *ctx); /* an operator has called Drain over gRPC */
+    void (*on_drain_request)(void *ctx); /* by listeners_request_drain */
     /* As in struct proxy_host. May be NULL. */
     void (*on_consumed)(void *ctx, const char *vhost, const char *queue);
     void *ctx;
@@ -102,6 +102,13 @@ int listeners_serve(struct listeners *l, struct job_source *source, struct err *
 void listeners_withdraw(struct job_source *source);
 /* gRPC calls that name no queue go to this source. It may be NULL. */
 void listeners_set_default(struct listeners *l, const struct job_source *source);
+
+/* These carry out an operator's command, which has come over gRPC or in a roll call, and log it. */
+
+/* Drops the source's waiting jobs, and returns their number. */
+uint64_t job_source_purge(const struct job_source *source);
+/* The daemon takes no new jobs until its next start. A second call does nothing. */
+void listeners_request_drain(struct listeners *l);
 
 /* Stops handing out jobs, and sends idle workers away. The others can still settle the jobs that they have. */
 void listeners_drain(struct listeners *l);

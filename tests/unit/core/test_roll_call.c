@@ -128,6 +128,29 @@ START_TEST(answers_beyond_the_table_count_as_silent)
 }
 END_TEST
 
+START_TEST(an_order_binds_only_its_addressees_and_only_in_time)
+{
+    struct roll_answer heard = {.sender = 3, .clock = 500 * MONO_S, .is_guarded = true}, answer;
+    struct roll_call call = {.caller = 5, .queue = "jobs", .order = ROLL_PURGES}, got;
+    struct buf out = {0};
+    ck_assert_int_eq(roll_answer_put(&out, &heard), 0);
+    ck_assert(!roll_answer_read((struct text){out.p, out.n - 1}, &answer));
+    ck_assert(roll_answer_read((struct text){out.p, out.n}, &answer) && answer.is_guarded);
+    answer.heard_at = 7 * MONO_S;
+    roll_call_address(&call, &answer, 10 * MONO_S);
+    roll_call_address(&call, &(struct roll_answer){.sender = 4}, 10 * MONO_S);
+    buf_reset(&out);
+    ck_assert_int_eq(roll_call_put(&out, &call), 0);
+    ck_assert(roll_call_read((struct text){out.p, out.n}, &got) && got.order == ROLL_PURGES);
+    ck_assert(roll_call_binds(&got, 3, 503 * MONO_S + ROLL_OBEY_WITHIN));
+    ck_assert(!roll_call_binds(&got, 3, 503 * MONO_S + ROLL_OBEY_WITHIN + 1));
+    ck_assert(!roll_call_binds(&got, 4, 0));
+    ck_assert(roll_call_read((struct text){out.p, out.n - 1}, &got));
+    ck_assert(got.order == ROLL_ONLY_ASKS && !roll_call_binds(&got, 3, 0));
+    buf_fini(&out);
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {a_call_has_fixed_bytes_and_may_grow,
@@ -136,6 +159,7 @@ Suite *suite(void)
                                   each_peer_that_a_replica_knows_must_answer,
                                   a_bypass_is_done_only_where_it_is_known_lasts_and_nothing_is_held,
                                   answers_beyond_the_table_count_as_silent,
+                                  an_order_binds_only_its_addressees_and_only_in_time,
                                   NULL};
     return suite_of("roll_call", tests);
 }
