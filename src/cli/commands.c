@@ -4,22 +4,18 @@
 #include "cli/ops/commands.h"
 
 const struct command commands[] = {
-    {"resume", "KIND [-c FILE] [--queue NAME] [OPTION]...", "hand out a paused kind of job again",
-     "This ends 'harbinger pause' on every replica. It also overrides a 0 in max_running, until a\n"
-     "restart. Exit status: 0 done, 1 a replica has not done it, 3 RabbitMQ could not be "
-     "reached.\n",
-     cli_pause_options, cli_resume, true},
-    {"status", "[--json] [--watch[=SECONDS]] [--http HOST:PORT]",
-     "show the waiting jobs on each level, and the totals",
+    {"status", "[-c FILE] [--queue NAME] [--json] [--watch[=SECONDS]]",
+     "show each queue's state and waiting jobs",
+     "Over HTTP, the command prints one screen of 'harbinger top', or /status with --json. It "
+     "uses\n"
+     "gRPC with --connect, or if the daemon has that port at its default address. Then it shows\n"
+     "one queue, with these columns:\n"
      "waiting     jobs on the level\n"
      "promoted    those of them that aging has moved up\n"
      "oldest      how long the level's next job has waited since its arrival\n"
      "clock       the level's virtual clock, if levels share worker time by weights\n"
      "learned     durations learned from acks; only 'harbinger keys' includes Celery's events\n"
-     "Only the jobs that Harbinger holds are counted, so a queue that it passes shows none.\n"
-     "With --http, the command prints one screen of 'harbinger top', or /status with --json. It "
-     "also\n"
-     "falls back to HTTP if no address is given and gRPC does not answer.\n",
+     "Only the jobs that Harbinger holds are counted, so a queue that it passes shows none.\n",
      cli_status_options, .over_grpc = cli_status},
     {"dlq list", "[--limit N] [--offset N] [--json]", "list the dead letters, oldest first",
      "Dead letters are jobs that were submitted over gRPC. For jobs from the intake, use\n"
@@ -33,10 +29,11 @@ const struct command commands[] = {
      cli_dlq_redrive_options, .over_grpc = cli_dlq_redrive},
     {"dlq purge", "ID | --all, and --yes", "delete dead letters permanently",
      "Without --yes nothing is dropped.\n", cli_dlq_purge_options, .over_grpc = cli_dlq_purge},
-    {"drain", "[--wait] [--json]", "stop accepting new jobs, and finish the ones that are there",
-     "The daemon takes no new jobs until it is restarted. The proxy's workers then get the "
-     "intake's\n"
-     "jobs from RabbitMQ. To switch one queue on all replicas and back, use 'harbinger bypass'.\n",
+    {"drain", "[-c FILE] [--wait] [--json]",
+     "stop accepting new jobs, and finish the ones that are there",
+     "One daemon takes no new jobs, for any of its queues, until it is restarted. The proxy's\n"
+     "workers then get their jobs from RabbitMQ. Without gRPC, the order goes through RabbitMQ.\n"
+     "To switch one queue on all replicas and back, use 'harbinger bypass'.\n",
      cli_drain_options, .over_grpc = cli_drain},
     {"advise", "RECORDING [-c FILE] [--queue NAME] [OPTION]...",
      "suggest better keys from a recording",
@@ -70,7 +67,7 @@ const struct command commands[] = {
      cli_check_options, cli_check, true},
     {"completion", "bash | zsh", "print a shell completion script",
      "Installing Harbinger also installs both scripts.\n", cli_completion_options, cli_completion},
-    {"gain", "[--queue NAME] [--limit N] [--json]",
+    {"gain", "[-c FILE] [--queue NAME] [--limit N] [--json]",
      "compare FIFO with Harbinger's order on your latest jobs",
      "The daemon replays each queue's latest jobs in the other order, with the workers that\n"
      "it has observed. In shadow mode that predicts what mode: predictive would do. In the\n"
@@ -87,8 +84,9 @@ const struct command commands[] = {
      "RabbitMQ, and no file is replaced without --force. A password in the URI goes into a second\n"
      "file, FILE.password without the .yaml, which only you can read.\n",
      cli_init_options, cli_init, true},
-    {"keys", "[--sort FIELD] [--limit N] [--json | --export static]",
+    {"keys", "[-c FILE] [--queue NAME] [--sort FIELD] [--limit N] [--json | --export static]",
      "list the keys with their durations, waits and levels",
+     "Without --queue, the table covers all queues, and --json and --export the first one.\n"
      "samples   durations learned\n"
      "wait      the median and the p99 of its recent jobs' waits\n"
      "jobs      jobs that have arrived since the daemon started\n"
@@ -187,7 +185,7 @@ const struct command commands[] = {
      "RabbitMQ\n"
      "has confirmed its copy, so none is lost. Each job goes back to the queue that it came "
      "from.\n",
-     cli_parked_redrive_options, cli_parked_redrive, true},
+     cli_parked_redrive_options, cli_parked_redrive, true, .moves_jobs = true},
     {"pause", "KIND [-c FILE] [--queue NAME] [OPTION]...", "stop handing out one kind of job",
      "Every replica keeps the kind's jobs waiting, and goes on with the others. Running jobs "
      "finish.\n"
@@ -195,17 +193,21 @@ const struct command commands[] = {
      "It is no lock: workers that get their jobs from RabbitMQ get this kind too.\n"
      "Exit status: 0 done, 1 it does not apply everywhere, 3 RabbitMQ could not be reached.\n",
      cli_pause_options, cli_pause, true},
-    {"purge", "--yes [-c FILE] [--set KEY=VALUE]... [--connect ADDRESS] [--json]",
+    {"resume", "KIND [-c FILE] [--queue NAME] [OPTION]...", "hand out a paused kind of job again",
+     "This ends 'harbinger pause' on every replica. It also overrides a 0 in max_running, until a\n"
+     "restart. Exit status: 0 done, 1 a replica has not done it, 3 RabbitMQ could not be "
+     "reached.\n",
+     cli_pause_options, cli_resume, true},
+    {"purge", "--yes [-c FILE] [--queue NAME] [OPTION]...",
      "drop all waiting jobs, in RabbitMQ and in Harbinger",
      "Purges the intake and its spill queues at RabbitMQ.\n"
      "With backend: rabbitmq it then purges the work queue, and with\n"
-     "backend: harbinger the jobs that one harbingerd holds; repeat it with --connect for each "
-     "other\n"
-     "replica. Jobs that workers already have, parked jobs and jobs submitted over gRPC\n"
+     "backend: harbinger the jobs that each replica holds; --connect limits that to one daemon.\n"
+     "Jobs that workers already have, parked jobs and jobs submitted over gRPC\n"
      "without rpc.durable stay.\n"
      "Without --yes nothing is dropped. Exit status: 0 done, 1 a step was refused, 3 RabbitMQ or\n"
      "harbingerd could not be reached. The output says what was not covered.\n",
-     cli_purge_options, cli_purge, true},
+     cli_purge_options, cli_purge, true, .moves_jobs = true},
     {"replay", "JOURNAL [OPTION]...", "repeat the decisions in a daemon's journal",
      "JOURNAL is the file in the daemon's journal.path. With the daemon's configuration, every "
      "decision\n"
@@ -238,8 +240,9 @@ const struct command commands[] = {
      "duplicate one batch. The command stops at the queue's length limit; run it again later.\n"
      "It sees a limit or a TTL that a policy sets only with management.uri.\n"
      "Exit status: 0 done, 1 jobs are left, 3 RabbitMQ could not be reached.\n",
-     cli_spill_restore_options, cli_spill_restore, true},
-    {"top", "[--interval SECONDS]", "show a live view of a running harbingerd",
+     cli_spill_restore_options, cli_spill_restore, true, .moves_jobs = true},
+    {"top", "[-c FILE] [--queue NAME] [--interval SECONDS]",
+     "show a live view of a running harbingerd",
      "Shows rates, waiting jobs, workers, and the keys with the most work, once a second. Press q "
      "or\n"
      "Ctrl-C to quit. If standard output is not a terminal, the screens are printed one after "
@@ -289,8 +292,10 @@ const struct command commands[] = {
      "classes\n"
      "serverless  a stand-in for Azure Functions 2021, with its published statistics\n",
      cli_trace_generate_options, cli_trace_generate},
-    {"why", "KEY [--json]", "explain how the next job of a key would be scheduled",
-     "KEY is PRODUCER/LABEL as harbinger keys shows it, or percent-encoded as in x-harbinger-id.\n",
+    {"why", "KEY [-c FILE] [--queue NAME] [--json]",
+     "explain how the next job of a key would be scheduled",
+     "KEY is PRODUCER/LABEL as harbinger keys shows it, or percent-encoded as in x-harbinger-id.\n"
+     "Without --queue, the command answers for each queue that has seen the key.\n",
      cli_why_options, cli_why, true},
     {"work restore", "[-c FILE] [--set KEY=VALUE]... [--queue NAME] [OPTION]...",
      "move the work queue's jobs back into their queue",
@@ -299,6 +304,6 @@ const struct command commands[] = {
      "loses nothing, and a kill can duplicate one batch. The command stops at the queue's length\n"
      "limit; run it again later.\n"
      "Exit status: 0 done, 1 jobs are left, 3 RabbitMQ could not be reached.\n",
-     cli_work_restore_options, cli_work_restore, true},
+     cli_work_restore_options, cli_work_restore, true, .moves_jobs = true},
     {0},
 };

@@ -11,24 +11,43 @@
 
 /* ---- help ---- */
 
-static int section_of(const struct command *c)
+/* The help begins with these, in this order. */
+static const char *const everyday[] = {"init", "check", "status", "top",    "jobs",
+                                       "keys", "why",   "gain",   "bypass", "purge"};
+
+static bool is_everyday(const struct command *c)
 {
-    return c->over_grpc != NULL ? 1 : c->asks ? 0 : 2;
+    for (size_t i = 0; i < ARRAY_SIZE(everyday); i++)
+        if (strcmp(c->name, everyday[i]) == 0)
+            return true;
+    return false;
+}
+
+static void print_command(FILE *f, const struct command *c)
+{
+    fprintf(f, "  %-15s %s\n", c->name, c->help);
+}
+
+static void print_section(FILE *f, const char *head, bool for_operators)
+{
+    fprintf(f, "\n%s\n\n", head);
+    for (const struct command *c = commands; c->name != NULL; c++)
+        if (!is_everyday(c) && (c->asks || c->over_grpc != NULL) == for_operators)
+            print_command(f, c);
 }
 
 static void print_commands(FILE *f)
 {
-    static const char *const heads[] = {
-        "usage: harbinger [OPTION]... COMMAND",
-        "\nCommands for backend: harbinger (status works with both backends):",
-        "\nCommands that work on files, without a running Harbinger:",
-    };
-    for (int i = 0; i < (int)ARRAY_SIZE(heads); i++) {
-        fprintf(f, "%s\n\n", heads[i]);
+    fputs("usage: harbinger [OPTION]... COMMAND\n\n", f);
+    for (size_t i = 0; i < ARRAY_SIZE(everyday); i++)
         for (const struct command *c = commands; c->name != NULL; c++)
-            if (section_of(c) == i)
-                fprintf(f, "  %-15s %s\n", c->name, c->help);
-    }
+            if (strcmp(c->name, everyday[i]) == 0)
+                print_command(f, c);
+    fputs("\nCommands find the daemon and its RabbitMQ in the configuration: that of -c FILE, or "
+          "else\n" CONF_USUAL_PATH ", or else " CONFIG_LOCAL_PATH ".\n",
+          f);
+    print_section(f, "More commands for operators:", true);
+    print_section(f, "Commands that work on files, without a running Harbinger:", false);
 }
 
 static int say_commands(struct args *w)
@@ -61,8 +80,7 @@ static int print_help(const struct command *c)
 {
     if (c == &no_command) {
         print_commands(stdout);
-        puts("\nOptions of the commands for backend: harbinger (for others, see harbinger COMMAND "
-             "--help):\n");
+        puts("\nOptions of status, drain and dlq (for others, see harbinger COMMAND --help):\n");
     } else {
         printf("usage: harbinger %s %s\n\n%s.\n%s%s\n", c->name, c->args, c->help,
                c->more[0] != '\0' ? "\n" : "", c->more);
@@ -142,7 +160,7 @@ static int print_family(char **words, int n)
             words[0]);
     const struct command *c = find_family(commands, words[0]);
     for (; c != NULL; c = find_family(c + 1, words[0]))
-        fprintf(f, "  %-15s %s\n", c->name, c->help);
+        print_command(f, c);
     return asked ? CLI_OK : CLI_USAGE;
 }
 
@@ -165,7 +183,8 @@ static int call(struct args *w)
 
 static int run(const struct command *command, int argc, char **argv)
 {
-    struct args w = {.command = command};
+    struct daemon_ports daemon = {0};
+    struct args w = {.command = command, .daemon = &daemon};
     int code = args_parse(&w, argc, argv);
     if (code == ARGS_HELP) {
         code = print_help(command);
@@ -175,6 +194,7 @@ static int run(const struct command *command, int argc, char **argv)
     } else if (code == CLI_OK) {
         code = call(&w);
     }
+    daemon_ports_fini(&daemon);
     if (fflush(stdout) != 0 || ferror(stdout)) {
         perror("harbinger: standard output");
         return CLI_FAILED;

@@ -20,6 +20,7 @@ struct command_option {
 };
 
 struct args;
+struct daemon_ports;
 struct server;
 
 struct command {
@@ -31,6 +32,7 @@ struct command {
     int (*run)(struct args *w);           /* an exit code of cli.h */
     bool asks;                            /* a running harbingerd over HTTP, or its RabbitMQ */
     int (*over_grpc)(struct server *s);   /* instead of `run`: asks a Harbinger so */
+    bool moves_jobs; /* or drops them, so a guessed configuration alone must not choose the queue */
 };
 
 /* A parsed command line. */
@@ -41,6 +43,7 @@ struct args {
     size_t n_repeated;
     char **operands;
     int n_operands;
+    struct daemon_ports *daemon; /* borrowed; daemon_find fills it in when it is first needed */
 };
 
 /* Results of args_parse for --help and --version. */

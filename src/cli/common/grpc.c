@@ -2,17 +2,18 @@
 
 #include "base/num.h"
 #include "cli/common/cli.h"
+#include "client/admin.h"
 
 #include <string.h>
 #include <unistd.h>
 
 #define DEFAULT_ADDRESS "127.0.0.1:50051"
 
-const struct command_option server_options[] = {SERVER_OPTIONS, {0}};
+const struct command_option server_options[] = {CONFIG_OPTION, SERVER_OPTIONS, {0}};
 
 static const char *usual_address(void)
 {
-    return access(SERVER_USUAL_SOCKET, W_OK) == 0 ? "unix:" SERVER_USUAL_SOCKET : DEFAULT_ADDRESS;
+    return access(DAEMON_USUAL_SOCKET, W_OK) == 0 ? "unix:" DAEMON_USUAL_SOCKET : DEFAULT_ADDRESS;
 }
 
 /* False when it is none, which has been said. */
@@ -35,17 +36,30 @@ static const char *said_or(const struct args *w, const char *option, const char 
     return said != NULL ? said : otherwise;
 }
 
-int server_open(struct server *s, const struct args *w, const struct hb_client_options *defaults)
+bool server_is_named(const struct args *w)
 {
-    const char *address = said_or(w, "connect", "HARBINGER_CONNECT", defaults->address);
-    *s = (struct server){
-        .words = w,
-        .client.address = address != NULL ? address : usual_address(),
-        .client.ca_file = said_or(w, "ca-file", "HARBINGER_CA_FILE", defaults->ca_file),
-        .client.server_name = args_text(w, "server-name", NULL),
-        .client.token_file = said_or(w, "token-file", "HARBINGER_TOKEN_FILE", defaults->token_file),
-        .usual = address == NULL,
+    return args_said(w, "connect", "HARBINGER_CONNECT") != NULL;
+}
+
+bool server_is_default(const struct daemon_port *port)
+{
+    return strcmp(port->address, usual_address()) == 0;
+}
+
+int server_open(struct server *s, const struct daemon_port *port)
+{
+    const struct args *w = s->words;
+    bool has_port = port != NULL && !server_is_named(w);
+    const char *name = has_port && port->server_name[0] != '\0' ? port->server_name : NULL;
+    s->client = (struct hb_client_options){
+        .address =
+            said_or(w, "connect", "HARBINGER_CONNECT", has_port ? port->address : usual_address()),
+        .ca_file = said_or(w, "ca-file", "HARBINGER_CA_FILE", has_port ? port->certificate : NULL),
+        .server_name = args_text(w, "server-name", name),
+        .token_file =
+            said_or(w, "token-file", "HARBINGER_TOKEN_FILE", has_port ? port->token_file : NULL),
     };
+    s->usual = !has_port && !server_is_named(w);
     if (!take_timeout(w, &s->client.timeout_ms))
         return CLI_USAGE;
     s->peer = peer_new(&s->client);
@@ -74,14 +88,72 @@ int server_set_queue(struct server *s, const char *vhost, const char *queue)
     return CLI_OK;
 }
 
+/* A call that names no queue goes to the first named one with backend: harbinger. */
+static void name_other_queues(const struct conf *c)
+{
+    const struct conf_entry *first = NULL;
+    size_t n = 0;
+    for (size_t i = 0; i < c->queues.n; i++) {
+        const struct conf_entry *e = &c->queues.v[i];
+        if (conf_entry_backend(c, e) == CONF_BACKEND_HARBINGER && e->name != NULL && first == NULL)
+            first = e;
+        else
+            n++;
+    }
+    if (first == NULL || n == 0)
+        return;
+    fprintf(stderr,
+            "harbinger: the answer is only about the queue '%s'; add --queue NAME for another\n",
+            first->name);
+    queue_print_entries(c);
+}
+
+int server_open_for_queue(struct server *s, const struct daemon_port *port)
+{
+    const struct args *w = s->words;
+    int code = server_open(s, port);
+    if (code == CLI_OK && port != NULL && !args_given(w, "queue") && !args_given(w, "vhost"))
+        name_other_queues(&w->daemon->conf);
+    return code != CLI_OK
+               ? code
+               : server_set_queue(s, args_text(w, "vhost", NULL), args_text(w, "queue", NULL));
+}
+
+static bool answers(struct server *s)
+{
+    HarbingerRpc__StatsResponse *stats;
+    struct hb_rpc_error e = {0};
+    if (admin_stats(s->peer, &stats, &e) != HB_RPC_OK)
+        return e.status != HB_RPC_UNAVAILABLE;
+    harbinger_rpc__stats_response__free_unpacked(stats, NULL);
+    return true;
+}
+
+int server_find(struct server *s)
+{
+    struct err e = {0};
+    if (server_is_named(s->words))
+        return server_open_for_queue(s, NULL);
+    const struct daemon_ports *d = daemon_find(s->words, &e);
+    if (d == NULL)
+        return cli_failed(&e);
+    if (!args_given(s->words, "config") && !server_is_default(&d->grpc)) {
+        int code = server_open_for_queue(s, NULL);
+        if (code != CLI_OK || answers(s))
+            return code;
+        server_close(s);
+    }
+    if (d->problem.code != 0) {
+        (void)cli_failed(&d->problem);
+        return CLI_UNREACHABLE;
+    }
+    return d->grpc.address[0] != '\0' ? server_open_for_queue(s, &d->grpc) : CLI_OK;
+}
+
 int server_ask(const struct args *w)
 {
-    struct server s;
-    int code = server_open(&s, w, &(struct hb_client_options){0});
-    if (code == CLI_OK)
-        code = queue_options_check(w);
-    if (code == CLI_OK)
-        code = server_set_queue(&s, args_text(w, "vhost", NULL), args_text(w, "queue", NULL));
+    struct server s = {.words = w};
+    int code = take_timeout(w, &s.client.timeout_ms) ? queue_options_check(w) : CLI_USAGE;
     if (code == CLI_OK)
         code = w->command->over_grpc(&s);
     server_close(&s);

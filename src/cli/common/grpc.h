@@ -1,13 +1,10 @@
-/* Commands that ask a Harbinger over gRPC: where the command line and the environment say that it is, and the connection. */
+/* Commands that ask a Harbinger over gRPC: where it is, and the connection. */
 #ifndef HARBINGER_CLI_COMMON_GRPC_H
 #define HARBINGER_CLI_COMMON_GRPC_H
 
-#include "cli/common/args.h"
+#include "cli/common/daemon_ports.h"
 #include "cli/common/queue_choice.h"
 #include "client/peer.h"
-
-/* Where the systemd unit has admin.socket: who may open it needs no token. */
-#define SERVER_USUAL_SOCKET "/run/harbinger/admin.sock"
 
 /* The rows of such a command. */
 #define SERVER_OPTIONS                                                                        \
@@ -21,27 +18,39 @@
         "version", NULL, "print the version"                                                  \
     }
 
-extern const struct command_option server_options[]; /* these alone */
+extern const struct command_option server_options[]; /* these and -c */
 
 struct server {
     const struct args *words; /* of the command line */
     struct hb_client_options client;
-    struct peer *peer; /* connects with the first call */
-    bool usual;        /* nobody said where it is */
+    struct peer *peer; /* NULL until server_open; connects with the first call */
+    bool usual;        /* it is the default address, and nobody has named it */
 };
 
-/* Prepares the connection. The address, ca_file and token_file of `defaults` apply where neither the
- * command line nor the environment gives one; they may be NULL, and must outlive `s`. Returns CLI_OK,
- * or an exit code after printing the reason. Call server_close in either case. */
-int server_open(struct server *s, const struct args *w,
-                const struct hb_client_options *defaults) MUST_CHECK;
+/* The functions that open a server return CLI_OK, or an exit code after printing the reason. `s` begins as zero, with its
+ * `words` set. Call server_close in either case. */
+
+/* Prepares the connection. `port` applies where neither the command line nor the environment says otherwise, and must
+ * outlive `s`. With NULL, the default address applies. */
+int server_open(struct server *s, const struct daemon_port *port) MUST_CHECK;
+/* The same, for the queue of --queue and --vhost. Without --queue it names the queues that are left out. */
+int server_open_for_queue(struct server *s, const struct daemon_port *port) MUST_CHECK;
+/* Finds the daemon, and does server_open_for_queue. s->peer stays NULL if the configuration has no gRPC port.
+ *
+ * Without -c, a daemon that answers at the default address comes before that of the default file. These commands drop
+ * and move jobs, and scripts rely on their reaching that daemon. */
+int server_find(struct server *s) MUST_CHECK;
 void server_close(struct server *s);
 
 /* Names the queue in all further calls. Either text may be NULL, and both must outlive `s`. Returns CLI_OK,
  * or an exit code after printing the reason. */
 int server_set_queue(struct server *s, const char *vhost, const char *queue) MUST_CHECK;
 
-/* Runs the command, w->command->over_grpc. An exit code. */
+/* Whether --connect or HARBINGER_CONNECT gives the address. */
+bool server_is_named(const struct args *w);
+bool server_is_default(const struct daemon_port *port);
+
+/* Runs the command, w->command->over_grpc, with a server that is not open yet. An exit code. */
 int server_ask(const struct args *w);
 
 /* Says why a call failed, on standard error. The exit code for it. */

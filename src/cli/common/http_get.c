@@ -43,7 +43,9 @@ static bool ask(const struct http_target *target, const char *path, struct http_
 const char *http_address_of(const struct args *w)
 {
     const char *said = args_said(w, "http", "HARBINGER_HTTP");
-    return said != NULL ? said : DEFAULT_ADDRESS;
+    if (said != NULL)
+        return said;
+    return w->daemon->uses_default_http ? DEFAULT_ADDRESS : w->daemon->http.address;
 }
 
 /* harbingerd gives the reason for a bad request and for a queue that it does not serve. */
@@ -80,6 +82,10 @@ static json_t *fetch(const struct http_target *target, const char *path, int *co
     } else if (a.status == 0) {
         *code = CLI_UNREACHABLE;
         explain_silence(target, &a, e);
+    } else if (a.status == 401 && target->token_problem.code != 0) {
+        err_set(e, ERR_REFUSED,
+                "%s needs a token, but http.token_file: %.200s; give --token-file a copy of it",
+                address, target->token_problem.msg);
     } else if (a.status == 401) {
         err_set(e, ERR_REFUSED, "%s %s; give --token-file a copy of its http.token_file", address,
                 target->authorization.n > 0 ? "refused the token" : "needs a token");
@@ -98,14 +104,57 @@ static json_t *fetch(const struct http_target *target, const char *path, int *co
     return NULL;
 }
 
-json_t *http_try(const struct args *w, const char *path, int *code, struct err *e)
+static json_t *try_at(const struct args *w, const char *address, const struct daemon_port *port,
+                      const char *path, int *code, struct err *e)
 {
     struct http_target target;
     *code = CLI_FAILED;
-    json_t *answer = http_target_init(&target, w, http_address_of(w), e) == 0
-                         ? fetch(&target, path, code, e)
-                         : NULL;
+    json_t *answer =
+        http_target_init(&target, w, address, port, e) == 0 ? fetch(&target, path, code, e) : NULL;
     http_target_fini(&target);
+    return answer;
+}
+
+static json_t *try_configured(const struct args *w, const struct daemon_ports *d, const char *path,
+                              int *code, struct err *e)
+{
+    if (d->http.address[0] != '\0')
+        return try_at(w, d->http.address, &d->http, path, code, e);
+    *code = CLI_UNREACHABLE;
+    if (d->problem.code != 0)
+        err_set(e, ERR_CONFIG, "%.300s; correct that, or give the daemon's address with --http",
+                d->problem.msg);
+    else
+        err_set(
+            e, ERR_CONFIG,
+            "%s: http.listen is off or has no fixed port; set it and restart harbingerd, or give "
+            "the daemon's address with --http",
+            daemon_conf_name(w));
+    return NULL;
+}
+
+/* The default file need not be the running daemon's. If nobody answers at the default address either, the first reason
+ * stands. Once a daemon has answered, the command stays with it. */
+json_t *http_try(const struct args *w, const char *path, int *code, struct err *e)
+{
+    struct err second = {0};
+    int second_code;
+    if (args_said(w, "http", "HARBINGER_HTTP") != NULL || w->daemon->uses_default_http)
+        return try_at(w, http_address_of(w), NULL, path, code, e);
+    struct daemon_ports *d = daemon_find(w, e);
+    *code = CLI_FAILED;
+    json_t *answer = d != NULL ? try_configured(w, d, path, code, e) : NULL;
+    if (d == NULL || args_given(w, "config") || d->has_answered_http)
+        return answer;
+    d->has_answered_http = *code != CLI_UNREACHABLE;
+    if (d->has_answered_http || strcmp(d->http.address, DEFAULT_ADDRESS) == 0)
+        return answer;
+    answer = try_at(w, DEFAULT_ADDRESS, NULL, path, &second_code, &second);
+    if (second_code != CLI_UNREACHABLE) {
+        d->uses_default_http = true;
+        *code = second_code;
+        *e = second;
+    }
     return answer;
 }
 

@@ -1,21 +1,27 @@
-/* Questions to a running harbingerd over HTTP. */
+/*
+ * Questions to a running harbingerd over HTTP. Its address is that of --http or HARBINGER_HTTP, or else that of the
+ * configuration (daemon_ports.h). Without -c, the default address is tried when the configuration's does not answer.
+ */
 #ifndef HARBINGER_CLI_COMMON_HTTP_GET_H
 #define HARBINGER_CLI_COMMON_HTTP_GET_H
 
 #include "base/err.h"
+#include "cli/common/config_file.h"
 #include "cli/common/queue_choice.h"
 
 #include <jansson.h>
 
 /* The rows of a command that asks a harbingerd. */
 #define HTTP_GET_OPTIONS                                                                       \
-    {"http", "HOST:PORT", "harbingerd's http.listen [HARBINGER_HTTP, or 127.0.0.1:9690]"},     \
+    CONFIG_OPTION,                                                                             \
+        {"http", "HOST:PORT",                                                                  \
+         "harbingerd's http.listen [HARBINGER_HTTP, or the configuration's]"},                 \
         {"token-file", "FILE", "a copy of http.token_file [HARBINGER_HTTP_TOKEN_FILE]"},       \
         {"ca-file", "FILE", "use TLS, and trust this authority; or --http https://HOST:PORT"}, \
         {"server-name", "NAME", "the name to expect in the server's certificate [the host]"},  \
         QUEUE_OPTIONS
 
-/* The address of harbingerd as it was given: HOST:PORT, with or without http:// or https://. */
+/* The address of harbingerd, once it has answered: HOST:PORT, with or without http:// or https://. */
 const char *http_address_of(const struct args *w);
 
 /* The JSON object at `path` of the command's harbingerd, which belongs to the caller; NULL, the exit code in *code, and

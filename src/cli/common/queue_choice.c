@@ -6,7 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define MAX_SHOWN 40
+#define MAX_SHOWN      40
+#define BUILT_IN_QUEUE "harbinger.intake"
 
 int queue_options_check(const struct args *w)
 {
@@ -20,8 +21,7 @@ int queue_options_check(const struct args *w)
     return CLI_OK;
 }
 
-/* Follows a message about the choice with what there is to choose from. */
-static int show_entries(const struct conf *c)
+void queue_print_entries(const struct conf *c)
 {
     const struct conf_entries *list = &c->queues;
     fprintf(stderr, "%s lists%s\n", c->name, list->n > 0 ? ":" : " no queue");
@@ -32,6 +32,12 @@ static int show_entries(const struct conf *c)
     }
     if (list->n > MAX_SHOWN)
         fprintf(stderr, "  and %zu more\n", list->n - MAX_SHOWN);
+}
+
+/* Follows a message about the choice with what there is to choose from. */
+static int show_entries(const struct conf *c)
+{
+    queue_print_entries(c);
     return CLI_USAGE;
 }
 
@@ -111,22 +117,42 @@ int queue_conf(const struct conf *c, const struct chosen_queue *q, struct conf *
     return CLI_OK;
 }
 
+/* In any other directory, the same command line would mean the queue of the built-in defaults. */
+static bool is_ambiguous(const struct args *w)
+{
+    return w->command->moves_jobs && config_file_is_guessed(w) &&
+           strcmp(args_text(w, "queue", BUILT_IN_QUEUE), BUILT_IN_QUEUE) == 0;
+}
+
+int queue_choose_one(const struct args *w, const struct conf *c, struct conf *out)
+{
+    struct queue_choice choice;
+    *out = (struct conf){0};
+    int code = queue_choose(w, c, &choice);
+    if (code == CLI_OK && (choice.n != 1 || choice.omits_globs)) {
+        fputs("harbinger: which queue? Add --queue NAME\n", stderr);
+        code = show_entries(c);
+    } else if (code == CLI_OK && is_ambiguous(w)) {
+        fprintf(stderr,
+                "harbinger: nothing was changed. To act on '%s', add -c " CONFIG_LOCAL_PATH
+                "; for the built-in defaults, add -c /dev/null\n",
+                choice.v[0].name);
+        code = CLI_USAGE;
+    } else if (code == CLI_OK) {
+        code = queue_conf(c, &choice.v[0], out);
+    }
+    queue_choice_fini(&choice);
+    return code;
+}
+
 int queue_load_one(const struct args *w, bool files, struct conf *out)
 {
     struct conf all;
     struct conf_errors errors = {0};
-    struct queue_choice choice;
     *out = (struct conf){0};
     if (rabbit_conf(w, files, &all, &errors) < 0)
         return rabbit_conf_failed(&errors);
-    int code = queue_choose(w, &all, &choice);
-    if (code == CLI_OK && choice.n == 1 && !choice.omits_globs) {
-        code = queue_conf(&all, &choice.v[0], out);
-    } else if (code == CLI_OK) {
-        fputs("harbinger: which queue? Add --queue NAME\n", stderr);
-        code = show_entries(&all);
-    }
-    queue_choice_fini(&choice);
+    int code = queue_choose_one(w, &all, out);
     conf_fini(&all);
     return code;
 }

@@ -38,9 +38,14 @@ void queue_choice_fini(struct queue_choice *choice);
 /* Writes a chosen queue's configuration into raw memory. On failure *out is all zero. */
 int queue_conf(const struct conf *c, const struct chosen_queue *q, struct conf *out) MUST_CHECK;
 
-/* For a command that needs exactly one queue: loads the configuration as rabbit_conf does, and writes that
- * queue's into raw memory. On failure *out is all zero. */
+/* For a command that needs exactly one queue: writes its configuration into raw memory. On failure *out is all zero. */
+int queue_choose_one(const struct args *w, const struct conf *c, struct conf *out) MUST_CHECK;
+
+/* The same, but it first loads the configuration as rabbit_conf does. */
 int queue_load_one(const struct args *w, bool files, struct conf *out) MUST_CHECK;
+
+/* Lists the entries of `queues:` on standard error. */
+void queue_print_entries(const struct conf *c);
 
 /* Prints "queue 'NAME' in vhost 'VHOST'" on standard output. */
 void queue_print(const struct chosen_queue *q);

@@ -9,23 +9,14 @@
 #include "io/os/secret.h"
 
 #include <stdio.h>
-#include <unistd.h>
+#include <string.h>
 
 #define ANSWER_FOR (10 * MONO_S)
 
 int rabbit_conf(const struct args *w, bool files, struct conf *out, struct conf_errors *errors)
 {
-    const char *given = args_text(w, "config", NULL);
-    struct conf_from from = {.path = conf_find(given, CONF_USUAL_PATH),
-                             .environment = environ,
-                             .sets = (const char *const *)w->repeated,
-                             .n_sets = w->n_repeated,
-                             .check = files ? checks_connection : checks_addresses};
-    if (given == NULL && from.path != NULL)
-        fprintf(stderr, "harbinger: the configuration is %s\n", from.path);
-    else if (given == NULL)
-        fputs("harbinger: there is no " CONF_USUAL_PATH "; using the built-in defaults\n", stderr);
-    int r = conf_load(&from, out, errors);
+    config_file_announce(w);
+    int r = config_file_load(w, files ? checks_connection : checks_addresses, out, errors);
     for (size_t i = 0; i < w->n_repeated; i++)
         conf_hide_passwords(w->repeated[i]); /* everybody can read a process's arguments */
     return r;
@@ -33,8 +24,13 @@ int rabbit_conf(const struct args *w, bool files, struct conf *out, struct conf_
 
 int rabbit_conf_failed(const struct conf_errors *errors)
 {
-    for (size_t i = 0; i < errors->n && i < CONF_MAX_ERRORS; i++)
+    for (size_t i = 0; i < errors->n && i < CONF_MAX_ERRORS; i++) {
         fprintf(stderr, "%s\n", errors->line[i]);
+        if (strstr(errors->line[i], "amqp.password_file: '") != NULL)
+            fputs("harbinger: this command logs in to RabbitMQ; run it as a user who can read that "
+                  "file, or add --set amqp.password_file=FILE\n",
+                  stderr);
+    }
     return CLI_FAILED;
 }
 

@@ -6,6 +6,7 @@
 #define HARBINGER_CLI_COMMON_RABBIT_H
 
 #include "base/compiler.h"
+#include "cli/common/config_file.h"
 #include "cli/common/queue_choice.h"
 #include "config/conf.h"
 #include "io/amqp/lib.h"
@@ -18,7 +19,7 @@
 
 /* The rows of a command that reads the configuration. */
 #define RABBIT_OPTIONS                                                                             \
-    {"config", "FILE", "harbingerd's configuration, YAML [" CONF_USUAL_PATH "]", 'c'},             \
+    CONFIG_OPTION,                                                                                 \
         {"set", "KEY=VALUE", "override one option, e.g. --set parked.queue=mine; may be repeated", \
          0, true},                                                                                 \
         QUEUE_OPTIONS

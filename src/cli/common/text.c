@@ -15,23 +15,28 @@ static size_t printable(const unsigned char *p, size_t n)
     return p[0] == 0xc2 && length == 2 && p[1] < 0xa0 ? 0 : length;
 }
 
-size_t cli_print_text(const char *text, size_t n, size_t max)
+size_t cli_write_text(FILE *f, const char *text, size_t n, size_t max)
 {
     const unsigned char *p = (const unsigned char *)text;
     size_t i = 0, columns = 0;
     while (i < n && i < max) {
         size_t length = printable(p + i, n - i);
         if (length > 0)
-            fwrite(p + i, 1, length, stdout);
+            fwrite(p + i, 1, length, f);
         else
-            printf("\\x%02x", p[i]);
+            fprintf(f, "\\x%02x", p[i]);
         i += length > 0 ? length : 1;
         columns += length > 0 ? 1 : 4;
     }
     if (i == n)
         return columns;
-    fputs("...", stdout);
+    fputs("...", f);
     return columns + 3;
+}
+
+size_t cli_print_text(const char *text, size_t n, size_t max)
+{
+    return cli_write_text(stdout, text, n, max);
 }
 
 void cli_format_age(int64_t ms, char out[32])

@@ -2,6 +2,7 @@
 
 #include "cli/ops/spill.h"
 #include "io/amqp/channel.h"
+#include "io/os/clock.h"
 #include "io/os/random.h"
 
 #include <inttypes.h>
@@ -12,14 +13,26 @@
 /* When no daemon is known, one with a reports queue of its own may still answer. */
 #define UNKNOWN_WITHIN (1 * MONO_S)
 
+_Static_assert(ANSWER_WITHIN > ROLL_OBEY_WITHIN, "an order expires before the caller gives up");
+
+static bool have_all_answered(const struct caller *c)
+{
+    for (size_t i = 0; i < c->call.n_to; i++)
+        if (roll_find(&c->roll, c->call.to[i].id) == NULL)
+            return false;
+    return c->call.n_to > 0 || (c->roll.n_answers > 0 && roll_n_silent(&c->roll) == 0);
+}
+
 static void on_delivery(void *ctx, uint64_t tag, bool redelivered, struct message *m)
 {
     struct caller *c = ctx;
     struct roll_answer answer;
-    if (roll_answer_read(message_body(m), &answer))
+    if (roll_answer_read(message_body(m), &answer)) {
+        answer.heard_at = clock_now();
         roll_add(&c->roll, &answer);
+    }
     message_free(m);
-    c->is_done = c->roll.n_answers > 0 && roll_n_silent(&c->roll) == 0;
+    c->is_done = have_all_answered(c);
 }
 
 static void give_up(struct caller *c, const char *reason)
@@ -141,12 +154,22 @@ bool caller_call(struct caller *c, enum roll_expectation expects)
         give_up(c, err_name(r));
     c->is_done = c->problem[0] != '\0';
     if (!rabbit_run(c->rabbit, &c->is_done,
-                    c->roll.n_consumers > 0 ? ANSWER_WITHIN : UNKNOWN_WITHIN))
+                    c->roll.n_consumers > 0 || c->call.n_to > 0 ? ANSWER_WITHIN : UNKNOWN_WITHIN))
         c->is_done = true; /* the roll shows who is silent */
     if (link_is_blocked(c->rabbit->link))
         (void)snprintf(c->problem, sizeof c->problem,
                        "RabbitMQ has a resource alarm and takes no message; end the alarm first");
     return !c->rabbit->lost;
+}
+
+bool caller_order(struct caller *c, enum roll_order order, uint64_t only)
+{
+    c->call.order = order;
+    c->call.n_to = 0;
+    for (size_t i = 0; i < c->roll.n_answers; i++)
+        if (only == 0 || c->roll.answers[i].sender == only)
+            roll_call_address(&c->call, &c->roll.answers[i], clock_now());
+    return caller_count(c) && caller_call(c, ROLL_EXPECTS_NOTHING);
 }
 
 struct caller *caller_new(struct rabbit *r, const struct conf *daemon_conf)

@@ -31,5 +31,8 @@ void caller_free(struct caller *c);
 bool caller_count(struct caller *c) MUST_CHECK;
 /* Calls, and waits until all who are known have answered, or for a short while. Returns false if the connection is lost. */
 bool caller_call(struct caller *c, enum roll_expectation expects) MUST_CHECK;
+/* Tells the replicas that have answered the latest round to purge or drain, in a new round; with `only` other than 0, just
+ * that one. The addressees are in c->call. One that has not obeyed by the return never will. Returns as caller_count. */
+bool caller_order(struct caller *c, enum roll_order order, uint64_t only) MUST_CHECK;
 
 #endif

@@ -215,7 +215,7 @@ static int check_queues(const struct args *w, const struct conf *c, struct verdi
 static int conclude(const struct args *w, const struct verdict *all, const struct hold_report *hold,
                     json_t *warnings)
 {
-    const char *configuration = conf_find(args_text(w, "config", NULL), CONF_USUAL_PATH);
+    const char *configuration = config_file(w);
     if (configuration == NULL)
         configuration = "built-in defaults";
     if (json_array_extend(warnings, hold->warnings) < 0)

@@ -27,6 +27,20 @@ static const char *choice(const struct args *w, int n_options)
     return one && (n_options == 1 || id[0] != '\0') ? id : NULL;
 }
 
+static int find_daemon(struct server *s)
+{
+    int code = server_find(s);
+    if (code != CLI_OK || s->peer != NULL)
+        return code;
+    fprintf(
+        stderr,
+        "harbinger: dead letters are jobs that were submitted over gRPC, and %s has no gRPC port. "
+        "For jobs from RabbitMQ, use 'harbinger parked list'. For another daemon, use -c or "
+        "--connect\n",
+        daemon_conf_name(s->words));
+    return CLI_UNREACHABLE;
+}
+
 static const char *reason_of(HarbingerRpc__DlqReason reason)
 {
     switch (reason) {
@@ -82,6 +96,7 @@ static json_t *describe(const HarbingerRpc__DlqEntry *d)
 /* ---- list ---- */
 
 const struct command_option cli_dlq_list_options[] = {
+    CONFIG_OPTION,
     SERVER_OPTIONS,
     QUEUE_OPTIONS,
     {"json", NULL, "print one JSON object instead of text"},
@@ -128,9 +143,12 @@ int cli_dlq_list(struct server *s)
     if (!args_number(words, "limit", 1, INT32_MAX, &limit) ||
         !args_number(words, "offset", 0, INT32_MAX, &offset))
         return CLI_USAGE;
+    int code = find_daemon(s);
+    if (code != CLI_OK)
+        return code;
     if (l.json)
         fputs("{\"entries\": [", stdout);
-    int code = walk(s, offset, limit, &total, print_line, &l);
+    code = walk(s, offset, limit, &total, print_line, &l);
     if (code != CLI_OK)
         return code;
     if (l.json)
@@ -143,9 +161,8 @@ int cli_dlq_list(struct server *s)
 /* ---- show: there is no call for one, so the list is walked ---- */
 
 const struct command_option cli_dlq_show_options[] = {
-    SERVER_OPTIONS,
-    QUEUE_OPTIONS,
-    {"json", NULL, "print one JSON object instead of text"},
+    CONFIG_OPTION, SERVER_OPTIONS,
+    QUEUE_OPTIONS, {"json", NULL, "print one JSON object instead of text"},
     {0},
 };
 
@@ -197,7 +214,9 @@ int cli_dlq_show(struct server *s)
     if (it.id == NULL)
         return args_usage(s->words,
                           "name a dead letter by its id; 'harbinger dlq list' shows the ids");
-    int code = walk(s, 0, UINT64_MAX, &total, print_if_it, &it);
+    int code = find_daemon(s);
+    if (code == CLI_OK)
+        code = walk(s, 0, UINT64_MAX, &total, print_if_it, &it);
     if (code != CLI_OK)
         return code;
     if (it.found)
@@ -209,6 +228,7 @@ int cli_dlq_show(struct server *s)
 /* ---- redrive and purge ---- */
 
 const struct command_option cli_dlq_redrive_options[] = {
+    CONFIG_OPTION,
     SERVER_OPTIONS,
     QUEUE_OPTIONS,
     {"limit", "N", "redrive the oldest N dead letters"},
@@ -226,6 +246,9 @@ int cli_dlq_redrive(struct server *s)
         return args_usage(w, "give exactly one of an id, --all and --limit");
     if (!args_number(w, "limit", 1, INT32_MAX, &limit))
         return CLI_USAGE;
+    int code = find_daemon(s);
+    if (code != CLI_OK)
+        return code;
     if (admin_redrive(s->peer, id, (uint32_t)limit, &n, &e) != HB_RPC_OK)
         return server_failed(s, &e);
     printf("redriven: %" PRIu64 "\n", n);
@@ -233,6 +256,7 @@ int cli_dlq_redrive(struct server *s)
 }
 
 const struct command_option cli_dlq_purge_options[] = {
+    CONFIG_OPTION,
     SERVER_OPTIONS,
     QUEUE_OPTIONS,
     {"all", NULL, "select all dead letters"},
@@ -249,6 +273,9 @@ int cli_dlq_purge(struct server *s)
         return args_usage(s->words, "give either an id or --all");
     if (!args_given(s->words, "yes"))
         return args_usage(s->words, "this cannot be undone: add --yes to confirm");
+    int code = find_daemon(s);
+    if (code != CLI_OK)
+        return code;
     if (admin_purge(s->peer, id, &n, &e) != HB_RPC_OK)
         return server_failed(s, &e);
     printf("purged: %" PRIu64 "\n", n);

@@ -1,17 +1,23 @@
 /* harbinger drain: nothing new comes in; --wait stays until what is there is done. */
 #include "cli/common/cli.h"
 #include "cli/common/grpc.h"
+#include "cli/common/http_get.h"
+#include "cli/common/rabbit.h"
 #include "cli/ops/commands.h"
+#include "cli/ops/drain_call.h"
 #include "client/admin.h"
+#include "io/os/clock.h"
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #define LOOK_EVERY (500 * MONO_MS)
 
 const struct command_option cli_drain_options[] = {
+    RABBIT_OPTIONS,
     SERVER_OPTIONS,
-    QUEUE_OPTIONS,
+    {"http", "HOST:PORT", "drain the daemon that has this http.listen, without gRPC"},
     {"json", NULL, "print one JSON object instead of text"},
     {"wait", NULL, "wait until no job is waiting or in flight"},
     {0},
@@ -22,7 +28,7 @@ struct left {
 };
 
 /* Asking again changes nothing, and says what is left. */
-static int ask(struct server *s, struct left *out)
+static int ask_over_grpc(struct server *s, struct left *out)
 {
     HarbingerRpc__DrainResponse *r;
     struct hb_rpc_error e = {0};
@@ -31,6 +37,60 @@ static int ask(struct server *s, struct left *out)
     *out = (struct left){r->waiting, r->in_flight};
     harbinger_rpc__drain_response__free_unpacked(r, NULL);
     return CLI_OK;
+}
+
+static bool is_chosen(const struct args *w, const json_t *queue, const char *option,
+                      const char *member)
+{
+    const char *name = json_string_value(json_object_get(queue, member));
+    return name != NULL && strcmp(name, args_text(w, option, name)) == 0;
+}
+
+/* With backend: rabbitmq the waiting jobs are in RabbitMQ, and do not need the daemon. */
+static int ask_over_http(const struct args *w, struct left *out)
+{
+    int code;
+    size_t i;
+    const json_t *q;
+    json_t *status = http_get(w, "/status", &code);
+    *out = (struct left){0};
+    json_array_foreach(json_object_get(status, "queues"), i, q)
+    {
+        const char *backend = json_string_value(json_object_get(q, "backend"));
+        if (backend == NULL || strcmp(backend, "harbinger") != 0 ||
+            !is_chosen(w, q, "queue", "name") || !is_chosen(w, q, "vhost", "vhost"))
+            continue;
+        out->waiting += (uint64_t)json_integer_value(json_object_get(q, "waiting"));
+        out->in_flight += (uint64_t)json_integer_value(json_object_get(q, "in_flight"));
+    }
+    json_decref(status);
+    return code;
+}
+
+static int ask(struct server *s, struct left *out)
+{
+    return s->peer != NULL ? ask_over_grpc(s, out) : ask_over_http(s->words, out);
+}
+
+/* Over gRPC, the first question is the order. */
+static int begin(struct server *s)
+{
+    const struct args *w = s->words;
+    int code = args_given(w, "http") ? CLI_OK : server_find(s);
+    if (code != CLI_OK || s->peer != NULL)
+        return code;
+    if (!args_given(w, "http") && !conf_uses_backend(&w->daemon->conf, CONF_BACKEND_HARBINGER)) {
+        fprintf(stderr,
+                "harbinger: %s has backend: rabbitmq, whose waiting jobs are in RabbitMQ; stop "
+                "harbingerd with SIGTERM instead. For another daemon, use -c or --connect\n",
+                daemon_conf_name(w));
+        return CLI_UNREACHABLE;
+    }
+    json_t *status = http_get(w, "/status", &code);
+    if (status != NULL)
+        code = drain_by_call(w, status);
+    json_decref(status);
+    return code;
 }
 
 /* Progress is for people, so it goes where errors go. */
@@ -43,7 +103,7 @@ static int wait_for_it(struct server *s, struct left *l)
             fprintf(stderr, "%" PRIu64 " waiting, %" PRIu64 " in flight\n", l->waiting,
                     l->in_flight);
         told = *l;
-        peer_sleep(s->peer, LOOK_EVERY);
+        clock_sleep_until(clock_now() + LOOK_EVERY);
         code = ask(s, l);
     }
     return code;
@@ -55,7 +115,9 @@ int cli_drain(struct server *s)
     struct left l = {0};
     if (words->n_operands > 0)
         return args_usage(words, "unexpected argument '%s'", words->operands[0]);
-    int code = ask(s, &l);
+    int code = begin(s);
+    if (code == CLI_OK)
+        code = ask(s, &l);
     if (code == CLI_OK && args_given(words, "wait"))
         code = wait_for_it(s, &l);
     if (code != CLI_OK)

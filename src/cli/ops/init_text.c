@@ -144,11 +144,11 @@ static void put_listeners(struct writer *w, const struct conf *c)
            "For workers on\n# other machines use 0.0.0.0, and proxy.certificate for TLS.\n"
            "proxy:\n  listen: ");
     put_quoted(w, c->proxy.listen, false);
-    put(w,
-        "\n\n# Metrics and health checks, and the commands top, keys and why.\nhttp:\n  listen: ");
+    put(w, "\n\n# Metrics and health checks, and commands such as top, keys and why.\nhttp:\n  "
+           "listen: ");
     put_quoted(w, c->http.listen, false);
     put(w, "\n\n"
-           "# gRPC is off. The commands purge and drain need it; 127.0.0.1:50051 is the usual "
+           "# gRPC is off. Only gRPC producers and workers need it; 127.0.0.1:50051 is the usual "
            "address.\n"
            "# If you turn it on, also set rpc.token_file: see docs/security.md.\n"
            "rpc:\n"
@@ -240,8 +240,7 @@ int init_next_steps(const struct init_plan *plan, const char *prefix, struct buf
     put(&w,
         "\n%s  3. Point your workers at %.100s instead of RabbitMQ. Producers stay as they are.\n",
         prefix, plan->request->conf->proxy.listen);
-    put(&w, "%s  4. See what Harbinger learns: harbinger top, and harbinger keys --queue NAME\n",
-        prefix);
+    put(&w, "%s  4. See what Harbinger learns: harbinger top, and harbinger keys\n", prefix);
     put(&w, "%s  5. Set mode: predictive and send SIGHUP, so that short jobs go first.\n", prefix);
     return w.result;
 }

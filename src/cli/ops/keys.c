@@ -1,6 +1,6 @@
 /* harbinger keys: what is known of each key. */
 #include "cli/common/cli.h"
-#include "cli/common/http_get.h"
+#include "cli/common/served_queues.h"
 #include "cli/ops/commands.h"
 #include "cli/ops/keys_export.h"
 
@@ -141,6 +141,35 @@ static int print(const struct args *w, const json_t *all, const json_t *keys)
     return CLI_OK;
 }
 
+static int print_queue(const struct args *w, const json_t *queue, const char *path)
+{
+    int code;
+    json_t *all = served_queue_get(w, queue, path, &code);
+    if (all == NULL)
+        return code;
+    json_t *keys = sort(json_object_get(all, "keys"));
+    code = keys != NULL ? print(w, all, keys) : CLI_FAILED;
+    json_decref(keys);
+    json_decref(all);
+    return code;
+}
+
+/* The JSON and the export have room for one queue. */
+static int print_queues(const struct args *w, const json_t *queues, const char *path)
+{
+    int code = CLI_OK;
+    if (args_given(w, "json") || args_given(w, "export")) {
+        served_queues_name_others(queues);
+        return print_queue(w, json_array_get(queues, 0), path);
+    }
+    for (size_t i = 0; i < json_array_size(queues) && code == CLI_OK; i++) {
+        fputs(i > 0 ? "\n" : "", stdout);
+        served_queue_print(json_array_get(queues, i));
+        code = print_queue(w, json_array_get(queues, i), path);
+    }
+    return code;
+}
+
 int cli_keys(struct args *w)
 {
     uint64_t limit = USUAL;
@@ -158,12 +187,9 @@ int cli_keys(struct args *w)
     if (args_given(w, "export") || limit > MOST)
         limit = MOST;
     snprintf(path, sizeof path, "/keys?limit=%" PRIu64, limit);
-    json_t *all = http_get(w, path, &code);
-    if (all == NULL)
-        return code;
-    json_t *keys = sort(json_object_get(all, "keys"));
-    code = keys != NULL ? print(w, all, keys) : CLI_FAILED;
-    json_decref(keys);
-    json_decref(all);
+    json_t *queues = served_queues(w, &code);
+    if (queues != NULL)
+        code = print_queues(w, queues, path);
+    json_decref(queues);
     return code;
 }

@@ -108,7 +108,6 @@ static int command(struct args *w, enum roll_order order)
 {
     struct conf all, own = {0};
     struct conf_errors errors = {0};
-    struct queue_choice choice;
     if (w->n_operands > 1)
         return args_usage(w, "unexpected argument '%s'", w->operands[1]);
     if (w->n_operands == 0 || w->operands[0][0] == '\0' ||
@@ -117,13 +116,10 @@ static int command(struct args *w, enum roll_order order)
                              "as 'harbinger keys' shows it");
     if (rabbit_conf(w, true, &all, &errors) < 0)
         return rabbit_conf_failed(&errors);
-    int code = queue_choose(w, &all, &choice);
-    if (code == CLI_OK && choice.n != 1)
-        code = args_usage(w, "choose one of the configuration's queues with --queue NAME");
-    if (code == CLI_OK && (code = queue_conf(&all, &choice.v[0], &own)) == CLI_OK)
+    int code = queue_choose_one(w, &all, &own);
+    if (code == CLI_OK)
         code = tell_replicas(&all, &own, order, w->operands[0]);
     conf_fini(&own);
-    queue_choice_fini(&choice);
     conf_fini(&all);
     return code;
 }

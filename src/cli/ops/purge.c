@@ -3,21 +3,27 @@
  *
  * RabbitMQ's own purge covers only ready messages, so it misses the jobs that Harbinger holds, has spilled or has
  * forwarded. The intake is purged first, because it would refill the later stage.
+ *
+ * A roll call reaches the jobs that the replicas hold. gRPC reaches one daemon, and serves where no replica obeys the call.
  */
 #include "cli/common/cli.h"
 #include "cli/common/grpc.h"
 #include "cli/common/rabbit.h"
 #include "cli/ops/commands.h"
+#include "cli/ops/purge_call.h"
 #include "cli/ops/spill.h"
 #include "client/admin.h"
 #include "io/http/json.h"
+#include "io/os/clock.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #define HELD_JOBS "the jobs that harbingerd holds"
+
+/* The time for jobs to arrive that were on their way between RabbitMQ and a replica. */
+#define GRACE (50 * MONO_MS)
 
 const struct command_option cli_purge_options[] = {
     RABBIT_OPTIONS,
@@ -29,14 +35,14 @@ const struct command_option cli_purge_options[] = {
 
 struct purge {
     const struct args *words;
-    struct conf conf;
+    struct conf all, conf; /* the daemon's configuration, and the queue's */
     struct rabbit rabbit;
     struct server server;
-    char address[256]; /* of the daemon, as the configuration gives it */
+    struct daemon_port grpc;
     json_t *result;
     bool prints_json;
     bool has_spill_queues;
-    uint64_t n_spilled; /* purged from them */
+    uint64_t n_intake, n_spilled; /* purged from the intake, and from the spill queues */
 };
 
 /* ---- the result ---- */
@@ -71,17 +77,14 @@ static int rabbit_failed(struct purge *p, const char *what)
 static void on_purged(void *ctx, const void *decoded)
 {
     uint64_t *n = ctx;
-    *n = ((const amqp_queue_purge_ok_t *)decoded)->message_count;
+    *n += ((const amqp_queue_purge_ok_t *)decoded)->message_count;
 }
 
-static bool purge_queue(struct purge *p, const char *queue, const char *member)
+/* Adds the number of dropped jobs to *total. */
+static bool purge_queue(struct purge *p, const char *queue, uint64_t *total)
 {
     amqp_queue_purge_t purge = {.queue = lib_bytes(text_of(queue))};
-    uint64_t n = 0;
-    if (!rabbit_call(&p->rabbit, AMQP_QUEUE_PURGE_METHOD, &purge, on_purged, &n))
-        return false;
-    purged(p, member, n, "from the queue", queue);
-    return true;
+    return rabbit_call(&p->rabbit, AMQP_QUEUE_PURGE_METHOD, &purge, on_purged, total);
 }
 
 /* The first lane exists if any does. A user who may not even see it has never spilled, unless spilling is on. */
@@ -90,7 +93,6 @@ static bool purge_spilled(struct purge *p)
     for (unsigned lane = 0; lane < SPILL_QUEUES; lane++) {
         char name[CONF_QUEUE_NAME_BYTES];
         struct queue_count count;
-        uint64_t n = 0;
         conf_spill_queue_name(&p->conf, lane, name);
         if (!spill_count_one(&p->rabbit, name, &count))
             return lane == 0 && p->rabbit.refused_with == AMQP_ACCESS_REFUSED &&
@@ -98,24 +100,23 @@ static bool purge_spilled(struct purge *p)
         if ((lane == 0 || lane == SPILL_FIRST_TENANT) && !count.exists)
             break;
         p->has_spill_queues = true;
-        amqp_queue_purge_t purge = {.queue = lib_bytes(text_of(name))};
-        if (count.exists &&
-            !rabbit_call(&p->rabbit, AMQP_QUEUE_PURGE_METHOD, &purge, on_purged, &n))
+        if (count.exists && !purge_queue(p, name, &p->n_spilled))
             return false;
-        p->n_spilled += n;
     }
     return true;
 }
 
 static int purge_work(struct purge *p)
 {
+    uint64_t n = 0;
     if (p->conf.work.exchange[0] != '\0') {
         not_covered(p, "the queues behind work.exchange",
                     "Harbinger does not know their names; purge them at RabbitMQ");
         return CLI_FAILED;
     }
-    if (!purge_queue(p, p->conf.work.queue, "work"))
+    if (!purge_queue(p, p->conf.work.queue, &n))
         return rabbit_failed(p, "the work queue");
+    purged(p, "work", n, "from the queue", p->conf.work.queue);
     not_covered(p, "jobs that harbingerd was about to forward",
                 "if the work queue was full, run this command again");
     return CLI_OK;
@@ -123,59 +124,22 @@ static int purge_work(struct purge *p)
 
 /* ---- the daemon ---- */
 
-/* The Unix socket comes first, because it needs no token. */
-static void find_daemon(struct purge *p)
-{
-    const struct conf *c = &p->conf;
-    const char *socket =
-        strcmp(c->admin.socket, CONF_PATH_AUTO) == 0 ? SERVER_USUAL_SOCKET : c->admin.socket;
-    const char *port = strrchr(c->rpc.listen, ':');
-    if (port == NULL)
-        return;
-    if (access(socket, W_OK) == 0)
-        snprintf(p->address, sizeof p->address, "unix:%s", socket);
-    else if (strncmp(c->rpc.listen, "0.0.0.0:", 8) == 0)
-        snprintf(p->address, sizeof p->address, "127.0.0.1%s", port);
-    else if (strncmp(c->rpc.listen, "[::]:", 5) == 0)
-        snprintf(p->address, sizeof p->address, "[::1]%s", port);
-    else
-        snprintf(p->address, sizeof p->address, "%s", c->rpc.listen);
-}
-
-static const char *if_set(const char *option)
-{
-    return option[0] != '\0' ? option : NULL;
-}
-
 /* Connects only with the first call, so a wrong command line is found before anything is purged. */
-static int prepare_daemon(struct purge *p)
+static int prepare_grpc(struct purge *p)
 {
-    struct hb_client_options configured = {0};
-    if (args_said(p->words, "connect", "HARBINGER_CONNECT") == NULL) {
-        find_daemon(p);
-        if (p->address[0] == '\0')
-            return CLI_OK;
-        configured.address = p->address;
-        if (strncmp(p->address, "unix:", 5) != 0) {
-            configured.token_file = if_set(p->conf.admin.token_file);
-            configured.ca_file = if_set(p->conf.rpc.certificate);
-        }
-    }
-    int code = server_open(&p->server, p->words, &configured);
+    daemon_grpc_port(&p->conf, &p->grpc);
+    if (!server_is_named(p->words) && p->grpc.address[0] == '\0')
+        return CLI_OK;
+    int code = server_open(&p->server, &p->grpc);
     if (code != CLI_OK || !p->conf.is_listed)
         return code;
     return server_set_queue(&p->server, p->conf.vhost, p->conf.intake.queue);
 }
 
-static int purge_held(struct purge *p)
+static int purge_over_grpc(struct purge *p)
 {
     struct hb_rpc_error e = {0};
     uint64_t n = 0;
-    if (p->server.peer == NULL) {
-        not_covered(p, HELD_JOBS,
-                    "rpc.listen is off; send queue.purge for the intake to proxy.listen instead");
-        return CLI_UNREACHABLE;
-    }
     if (admin_purge_intake(p->server.peer, p->conf.intake.queue, &n, &e) != HB_RPC_OK) {
         not_covered(p, HELD_JOBS, e.text);
         return server_exit_code(&e);
@@ -186,13 +150,59 @@ static int purge_held(struct purge *p)
     return CLI_OK;
 }
 
+/* A job that was being delivered, or given back to the intake, escapes the first pass. */
+static int purge_again(struct purge *p, struct purge_call *call)
+{
+    clock_sleep_until(clock_now() + GRACE);
+    uint64_t n = 0;
+    if (!purge_queue(p, p->conf.intake.queue, &n))
+        return rabbit_failed(p, "the jobs that were on their way back to the intake");
+    if (n > 0)
+        purged(p, "intake", p->n_intake + n, "in all, after a second pass, from the queue",
+               p->conf.intake.queue);
+    purge_call_order(call);
+    return CLI_OK;
+}
+
+static int report_call(struct purge *p, const struct purge_call *call)
+{
+    char stage[64];
+    snprintf(stage, sizeof stage, "held by %zu %s of", call->n_obeyed,
+             call->n_obeyed == 1 ? "replica" : "replicas");
+    if (call->n_obeyed > 0 || call->code == CLI_OK)
+        purged(p, "held", call->n_dropped, stage, p->conf.intake.queue);
+    if (call->code != CLI_OK)
+        not_covered(p, HELD_JOBS, call->why);
+    if (call->code != CLI_OK && p->server.peer == NULL)
+        not_covered(
+            p, "the same jobs over gRPC",
+            "rpc.listen is off; you can send queue.purge for the intake to proxy.listen instead");
+    return call->code;
+}
+
+static int purge_held(struct purge *p)
+{
+    struct purge_call call = {0};
+    if (server_is_named(p->words))
+        return purge_over_grpc(p);
+    purge_call_init(&call, &p->all, &p->conf);
+    purge_call_order(&call);
+    int again = call.n_obeyed > 0 ? purge_again(p, &call) : CLI_OK;
+    int code =
+        call.n_obeyed == 0 && p->server.peer != NULL ? purge_over_grpc(p) : report_call(p, &call);
+    purge_call_fini(&call);
+    return code != CLI_OK ? code : again;
+}
+
 /* ---- the command ---- */
 
 /* The spill queues refill the daemon, and the daemon may spill what it holds. So they are purged before and after it. */
 static int purge_stages(struct purge *p)
 {
-    if (rabbit_open(&p->rabbit, &p->conf) < 0 || !purge_queue(p, p->conf.intake.queue, "intake"))
+    if (rabbit_open(&p->rabbit, &p->conf) < 0 ||
+        !purge_queue(p, p->conf.intake.queue, &p->n_intake))
         return rabbit_failed(p, "any job, because the intake could not be purged");
+    purged(p, "intake", p->n_intake, "from the queue", p->conf.intake.queue);
     int spilled = purge_spilled(p) ? CLI_OK : rabbit_failed(p, "the spill queues");
     int code = p->conf.backend == CONF_BACKEND_HARBINGER ? purge_held(p) : purge_work(p);
     if (spilled == CLI_OK && p->has_spill_queues && !purge_spilled(p))
@@ -225,7 +235,7 @@ static int run(struct purge *p)
         return args_usage(p->words,
                           "this drops all waiting jobs of '%s' and cannot be undone: add --yes",
                           p->conf.intake.queue);
-    int code = p->conf.backend == CONF_BACKEND_HARBINGER ? prepare_daemon(p) : CLI_OK;
+    int code = p->conf.backend == CONF_BACKEND_HARBINGER ? prepare_grpc(p) : CLI_OK;
     if (code == CLI_OK)
         code = purge_and_report(p);
     server_close(&p->server);
@@ -234,14 +244,18 @@ static int run(struct purge *p)
 
 int cli_purge(struct args *w)
 {
-    struct purge p = {.words = w, .prints_json = args_given(w, "json")};
+    struct purge p = {.words = w, .server.words = w, .prints_json = args_given(w, "json")};
+    struct conf_errors errors = {0};
     if (w->n_operands > 0)
         return args_usage(w,
                           "unexpected argument '%s': the configuration or --queue names the queue",
                           w->operands[0]);
-    int code = queue_load_one(w, true, &p.conf);
+    if (rabbit_conf(w, true, &p.all, &errors) < 0)
+        return rabbit_conf_failed(&errors);
+    int code = queue_choose_one(w, &p.all, &p.conf);
     if (code == CLI_OK)
         code = run(&p);
     conf_fini(&p.conf);
+    conf_fini(&p.all);
     return code;
 }

@@ -6,6 +6,7 @@
 #include "cli/ops/commands.h"
 #include "cli/ops/top.h"
 #include "client/admin.h"
+#include "io/os/clock.h"
 
 #include <inttypes.h>
 #include <jansson.h>
@@ -14,11 +15,12 @@
 #include <unistd.h>
 
 const struct command_option cli_status_options[] = {
+    CONFIG_OPTION,
     SERVER_OPTIONS,
     QUEUE_OPTIONS,
     {"json", NULL, "print one JSON object instead of text"},
     {"watch", "[=SECONDS]", "refresh every 2 seconds, or every SECONDS"},
-    {"http", "HOST:PORT", "ask the daemon's http.listen; the rabbitmq backend has no gRPC"},
+    {"http", "HOST:PORT", "ask this http.listen, and not the gRPC port"},
     {0},
 };
 
@@ -145,7 +147,6 @@ static int print_table(const struct server *server, const HarbingerRpc__StatsRes
     return CLI_OK;
 }
 
-/* With the rabbitmq backend there is no gRPC, but /status. */
 static int over_http(const struct args *w)
 {
     int code;
@@ -171,10 +172,10 @@ static int print_once(struct server *server)
     bool json = args_given(w, "json");
     HarbingerRpc__StatsResponse *s;
     struct hb_rpc_error e;
-    if (args_given(w, "http"))
+    if (server->peer == NULL)
         return over_http(w);
     if (admin_stats(server->peer, &s, &e) != HB_RPC_OK) {
-        bool elsewhere = server->usual && e.status == HB_RPC_UNAVAILABLE;
+        bool elsewhere = !server_is_named(w) && e.status == HB_RPC_UNAVAILABLE;
         return elsewhere ? over_http(w) : server_failed(server, &e);
     }
     if (args_given(w, "watch") && !json && isatty(STDOUT_FILENO))
@@ -197,6 +198,28 @@ static bool take_watch(const struct args *w, mono_t *out)
     return false;
 }
 
+/* The two forms have different JSON, so scripts depend on the choice: gRPC at its default address, and HTTP otherwise.
+ * Another gRPC port is asked only if the daemon has no HTTP port. Leaves s->peer NULL for HTTP. */
+static int choose_port(struct server *s)
+{
+    const struct args *w = s->words;
+    struct err e = {0};
+    bool has_http = args_said(w, "http", "HARBINGER_HTTP") != NULL;
+    if (args_given(w, "http"))
+        return CLI_OK;
+    if (server_is_named(w))
+        return server_open_for_queue(s, NULL);
+    if (has_http && args_given(w, "config"))
+        return CLI_OK;
+    const struct daemon_ports *d = daemon_find(w, &e);
+    if (d == NULL)
+        return cli_failed(&e);
+    if (server_is_default(&d->grpc) ||
+        (d->grpc.address[0] != '\0' && d->http.address[0] == '\0' && !has_http))
+        return server_open_for_queue(s, &d->grpc);
+    return config_file(w) == NULL || d->problem.code != 0 ? server_open_for_queue(s, NULL) : CLI_OK;
+}
+
 int cli_status(struct server *s)
 {
     const struct args *w = s->words;
@@ -205,9 +228,11 @@ int cli_status(struct server *s)
         return args_usage(w, "unexpected argument '%s'", w->operands[0]);
     if (!take_watch(w, &every))
         return CLI_USAGE;
-    int code = print_once(s);
+    int code = choose_port(s);
+    if (code == CLI_OK)
+        code = print_once(s);
     while (every > 0 && code == CLI_OK && fflush(stdout) == 0) {
-        peer_sleep(s->peer, every);
+        clock_sleep_until(clock_now() + every);
         code = print_once(s);
     }
     return code;

@@ -32,7 +32,6 @@ struct look {
 
 struct top {
     const struct args *words;
-    const char *address;
     struct screen screen;
     struct look now, before;
     struct err trouble;
@@ -237,7 +236,7 @@ static bool draw_head(struct top *t)
     bool ours = json_is_object(at(s, "broker"));
     char up[32];
     cli_format_age((int64_t)(value(s, "uptime_s") * 1000), up);
-    cli_print_within(t->address, 36);
+    cli_print_within(http_address_of(t->words), 36);
     printf(": harbingerd %s, up %s: %s", word(s, "version"), up,
            json_is_true(at(s, "ready")) ? "ready" : "not ready");
     screen_line(&t->screen);
@@ -522,7 +521,7 @@ static int look(struct top *t)
 
 int top_once(const struct args *w, struct err *e)
 {
-    struct top t = {.words = w, .address = http_address_of(w)};
+    struct top t = {.words = w};
     int code = look(&t);
     if (code == CLI_OK && screen_wait(&t.screen, 1000)) /* rates are between two looks */
         code = look(&t);
@@ -536,7 +535,7 @@ int top_once(const struct args *w, struct err *e)
 
 int cli_top(struct args *w)
 {
-    struct top t = {.words = w, .address = http_address_of(w)};
+    struct top t = {.words = w};
     uint64_t interval = 1;
     if (w->n_operands > 0)
         return args_usage(w, "unexpected argument '%s'", w->operands[0]);

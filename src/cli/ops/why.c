@@ -1,6 +1,6 @@
 /* harbinger why KEY: what would happen to its next message, in sentences. */
 #include "cli/common/cli.h"
-#include "cli/common/http_get.h"
+#include "cli/common/served_queues.h"
 #include "cli/ops/commands.h"
 #include "harbinger/workload.h"
 
@@ -222,6 +222,82 @@ static void print(const json_t *o)
     print_policy(o);
 }
 
+/* ---- which queues ---- */
+
+static bool has_seen_key(const json_t *answer)
+{
+    return json_is_true(json_object_get(answer, "known")) || value(answer, "jobs") > 0;
+}
+
+/* Adds each queue's answer to it as the member `why`, and appends those that have seen the key to `seen`. */
+static int ask_all(const struct args *w, const json_t *queues, const char *path, json_t *seen)
+{
+    int code = CLI_OK;
+    for (size_t i = 0; i < json_array_size(queues); i++) {
+        json_t *queue = json_array_get(queues, i);
+        json_t *answer = served_queue_get(w, queue, path, &code);
+        if (answer == NULL)
+            break;
+        if (json_object_set_new(queue, "why", answer) < 0 ||
+            (has_seen_key(answer) && json_array_append(seen, queue) < 0))
+            return cli_no_memory();
+    }
+    return code;
+}
+
+static void print_answer(const struct args *w, const json_t *answer)
+{
+    if (args_given(w, "json")) {
+        json_dumpf(answer, stdout, JSON_INDENT(2));
+        puts("");
+    } else {
+        print(answer);
+    }
+}
+
+/* The JSON has room for one queue. A key that no queue has seen gets only the first queue's answer, too. */
+static void print_queues(const struct args *w, const json_t *all, const json_t *seen)
+{
+    bool is_json = args_given(w, "json"), is_seen = json_array_size(seen) > 0;
+    const json_t *queues = is_seen ? seen : all;
+    size_t n = is_seen && !is_json ? json_array_size(seen) : 1;
+    if (!is_seen)
+        fprintf(stderr, "harbinger: none of the %zu queues has seen this key\n",
+                json_array_size(all));
+    if (n == 1)
+        served_queues_name_others(queues);
+    for (size_t i = 0; i < n; i++) {
+        const json_t *queue = json_array_get(queues, i);
+        json_t *answer = json_object_get(queue, "why");
+        (void)json_object_set(answer, "queue", json_object_get(queue, "name"));
+        (void)json_object_set(answer, "vhost", json_object_get(queue, "vhost"));
+        fputs(i > 0 ? "\n" : "", stdout);
+        if (!is_json)
+            served_queue_print(queue);
+        print_answer(w, answer);
+    }
+}
+
+static int explain_in_all(const struct args *w, const json_t *queues, const char *path)
+{
+    json_t *seen = json_array();
+    int code = seen != NULL ? ask_all(w, queues, path, seen) : cli_no_memory();
+    if (code == CLI_OK)
+        print_queues(w, queues, seen);
+    json_decref(seen);
+    return code;
+}
+
+static int explain_in_one(const struct args *w, const char *path)
+{
+    int code;
+    json_t *answer = http_get(w, path, &code);
+    if (answer != NULL)
+        print_answer(w, answer);
+    json_decref(answer);
+    return code;
+}
+
 int cli_why(struct args *w)
 {
     char path[4096];
@@ -233,15 +309,10 @@ int cli_why(struct args *w)
     free(key);
     if (n >= (int)sizeof path || w->operands[0][0] == '\0')
         return args_usage(w, "a key has 1 to 1000 characters");
-    json_t *o = http_get(w, path, &code);
-    if (o == NULL)
-        return code;
-    if (args_given(w, "json")) {
-        json_dumpf(o, stdout, JSON_INDENT(2));
-        puts("");
-    } else {
-        print(o);
-    }
-    json_decref(o);
-    return CLI_OK;
+    json_t *queues = served_queues(w, &code);
+    if (queues != NULL)
+        code =
+            json_array_size(queues) > 1 ? explain_in_all(w, queues, path) : explain_in_one(w, path);
+    json_decref(queues);
+    return code;
 }

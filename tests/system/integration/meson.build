@@ -112,6 +112,8 @@ test('init', with_rabbit, args: ['--plugins', 'rabbitmq_management', python.full
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
 test('cli queues', with_rabbit, args: [python.full_path(), files('test_cli_queues.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
+test('default ports', python, args: files('test_default_ports.py'),
+  suite: 'integration', protocol: 'tap', env: live_env, timeout: 120, depends: [harbinger_cli, harbingerd])
 test('purge', with_rabbit, args: [python.full_path(), files('test_purge.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 120, depends: [harbinger_cli, harbingerd])
 test('rpc large', python, args: files('test_rpc_large.py'),

@@ -58,7 +58,7 @@ def what_is_out_of_reach_is_named():
     _queues(3, 2)
     said = _purge({"work.exchange": "amq.topic"}, "--yes", code=1)
     assert f"purged: 3 from the queue '{INTAKE}'\nnot covered: the queues behind work.exchange" in said, said
-    assert "rpc.listen is off" in _purge({"backend": "harbinger", "rpc.listen": ""}, "--yes", code=3)
+    assert "rpc.listen is off" in _purge({"backend": "harbinger", "rpc.listen": "", "reports.share": "false"}, "--yes", code=3)
     with tempfile.TemporaryDirectory() as folder:
         said = _purge({"backend": "harbinger"}, "--yes", "--json", "--connect", f"unix:{folder}/none", code=3)
     equal((said["intake"], said["held"], said["complete"]), (0, None, False), "without a daemon")

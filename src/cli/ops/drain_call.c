@@ -1,0 +1,105 @@
+#include "cli/ops/drain_call.h"
+
+#include "cli/common/cli.h"
+#include "cli/ops/caller.h"
+#include "cli/ops/spill.h"
+
+#include <string.h>
+
+static const char *word(const json_t *o, const char *member)
+{
+    const char *text = json_string_value(json_object_get(o, member));
+    return text != NULL ? text : "";
+}
+
+static int refuse(int code, const char *instance, const char *why)
+{
+    fputs("harbinger: the daemon '", stderr);
+    cli_write_text(stderr, instance, strlen(instance), SIZE_MAX);
+    fprintf(stderr, "' was not drained: %s\n", why);
+    return code;
+}
+
+/* Returns how many answers have this name, and stores the last of them. An answer has only the start of a long name. */
+static size_t find_instance(const struct roll *roll, const char *instance, uint64_t *id)
+{
+    size_t n = 0;
+    for (const struct roll_answer *a = roll->answers; a < roll->answers + roll->n_answers; a++) {
+        if (strncmp(a->instance, instance, sizeof a->instance - 1) == 0) {
+            *id = a->sender;
+            n++;
+        }
+    }
+    return n;
+}
+
+static int order(struct caller *c, const char *instance)
+{
+    uint64_t id = 0;
+    if (!caller_count(c) || !caller_call(c, ROLL_EXPECTS_NOTHING))
+        return spill_failed(c->rabbit);
+    size_t n = find_instance(&c->roll, instance, &id);
+    if (n > 1)
+        return refuse(CLI_FAILED, instance,
+                      "several replicas have that name; give each its own with the option instance");
+    if (n == 1 && !caller_order(c, ROLL_DRAINS, id))
+        return spill_failed(c->rabbit);
+    const struct roll_answer *a = roll_find(&c->roll, id);
+    if (a != NULL && a->has_obeyed)
+        return CLI_OK;
+    if (a != NULL && a->is_guarded)
+        return refuse(CLI_FAILED, instance, "it has admin.token_file; use --connect and --token-file");
+    return refuse(CLI_UNREACHABLE, instance,
+                  c->problem[0] != '\0' ? c->problem
+                                        : "it did not answer through RabbitMQ in time; see its log, "
+                                          "and check that this is its configuration");
+}
+
+static int call_about(const struct conf *all, const struct chosen_queue *queue, const char *instance)
+{
+    struct conf own;
+    struct rabbit r;
+    struct caller *c = NULL;
+    int code = queue_conf(all, queue, &own);
+    if (code != CLI_OK)
+        return code;
+    if (rabbit_open(&r, &own) < 0)
+        code = spill_failed(&r);
+    else
+        code = (c = caller_new(&r, all)) != NULL ? order(c, instance) : cli_no_memory();
+    caller_free(c);
+    rabbit_close(&r);
+    conf_fini(&own);
+    return code;
+}
+
+/* A roll call is about a queue. Any that the daemon can hold will do, since the order applies to all. */
+static bool choose_queue(const struct conf *all, const json_t *queues, struct chosen_queue *out)
+{
+    for (size_t i = 0; i < json_array_size(queues); i++) {
+        const json_t *q = json_array_get(queues, i);
+        *out = (struct chosen_queue){.vhost = word(q, "vhost"), .name = word(q, "name")};
+        if (conf_has_queues(all))
+            out->entry = conf_entry_for(all, out->vhost, out->name);
+        if (strcmp(word(q, "backend"), "harbinger") == 0 &&
+            (conf_has_queues(all) ? out->entry != NULL : strcmp(out->name, all->intake.queue) == 0))
+            return true;
+    }
+    return false;
+}
+
+int drain_by_call(const struct args *w, const json_t *status)
+{
+    struct conf all;
+    struct conf_errors errors = {0};
+    struct chosen_queue queue;
+    const char *instance = word(status, "instance");
+    if (rabbit_conf(w, true, &all, &errors) < 0)
+        return rabbit_conf_failed(&errors);
+    int code = choose_queue(&all, json_object_get(status, "queues"), &queue)
+                   ? call_about(&all, &queue, instance)
+                   : refuse(CLI_FAILED, instance,
+                            "it holds none of the configuration's queues now, so you can stop it with SIGTERM");
+    conf_fini(&all);
+    return code;
+}
