@@ -2,6 +2,7 @@
 #include "daemon/queue_internal.h"
 
 #include "daemon/serve/listeners.h"
+#include "io/amqp/uri.h"
 
 #include <stdio.h>
 
@@ -53,11 +54,17 @@ static uint32_t clamped(uint64_t n)
     return n < UINT32_MAX ? (uint32_t)n : UINT32_MAX;
 }
 
-/* Where admin.token_file guards purging and draining, a roll call must not be a way around it. */
+/* Only the daemon's own RabbitMQ user may purge or drain, because others may have no right to the queue. A login without a name
+ * cannot be compared. Where admin.token_file guards both, a roll call must not be a way around it. */
 static void obey(struct queue *q, const struct roll_call *call, struct roll_answer *a)
 {
     struct listeners *l = q->options.listeners;
-    a->is_guarded = l->conf->rpc.listen[0] != '\0' && l->conf->admin.token_file[0] != '\0';
+    char login[256];
+    uri_login(q->options.conf->amqp.uri.v[0], login);
+    bool is_stranger =
+        call->n_to > 0 && login[0] != '\0' && !text_equal(call->user, text_of(login));
+    a->is_guarded =
+        is_stranger || (l->conf->rpc.listen[0] != '\0' && l->conf->admin.token_file[0] != '\0');
     if (a->is_guarded || !roll_call_binds(call, a->sender, (mono_t)a->clock))
         return;
     if (call->order == ROLL_PURGES)

@@ -14,8 +14,11 @@
 #define CONFIG_LOCAL_PATH "./harbinger.yaml"
 
 /* The row of a command that reads the configuration. */
-#define CONFIG_OPTION \
-    {"config", "FILE", "harbingerd's configuration [" CONF_USUAL_PATH ", or " CONFIG_LOCAL_PATH "]", 'c'}
+#define CONFIG_OPTION                                                                         \
+    {                                                                                         \
+        "config", "FILE",                                                                     \
+            "harbingerd's configuration [" CONF_USUAL_PATH ", or " CONFIG_LOCAL_PATH "]", 'c' \
+    }
 
 /* The file's path, or NULL for the built-in defaults. */
 const char *config_file(const struct args *w);

@@ -14,7 +14,7 @@
 
 /* The paths borrow from the configuration. */
 struct daemon_port {
-    char address[256];       /* HOST:PORT or unix:PATH; "" if the port is off or has no fixed number */
+    char address[256]; /* HOST:PORT or unix:PATH; "" if the port is off or has no fixed number */
     const char *token_file;  /* NULL without a token */
     const char *certificate; /* the server's own; NULL without TLS */
     char server_name[256];   /* a name that this certificate has, or "" */

@@ -63,7 +63,8 @@ json_t *served_queue_get(const struct args *w, const json_t *queue, const char *
 static void print_name(FILE *f, const char *before, const json_t *queue, const char *after)
 {
     char line[640];
-    snprintf(line, sizeof line, "queue '%s' in vhost '%s'", word(queue, "name"), word(queue, "vhost"));
+    snprintf(line, sizeof line, "queue '%s' in vhost '%s'", word(queue, "name"),
+             word(queue, "vhost"));
     fputs(before, f);
     cli_write_text(f, line, strlen(line), SIZE_MAX);
     fputs(after, f);

@@ -4,6 +4,7 @@
 #include "io/amqp/channel.h"
 #include "io/os/clock.h"
 #include "io/os/random.h"
+#include "io/amqp/uri.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -117,9 +118,20 @@ static void start_listening(struct caller *c)
         give_up(c, c->rabbit->why.msg);
 }
 
+/* An order with addressees has the property user_id, so that the replicas know who gives it. */
+static struct text properties_of(const struct caller *c, char out[3 + 256])
+{
+    uri_login(c->rabbit->conf->amqp.uri.v[0], out + 3);
+    size_t n = c->call.n_to > 0 ? strlen(out + 3) : 0;
+    out[0] = 0;
+    out[1] = n > 0 ? AMQP_BASIC_USER_ID_FLAG : 0;
+    out[2] = (char)n;
+    return (struct text){out, n > 0 ? 3 + n : 2};
+}
+
 static int send_call(struct caller *c, enum roll_expectation expects)
 {
-    static const char no_properties[2] = {0};
+    char properties[3 + 256];
     struct roll_call call = c->call;
     struct buf bytes = {0};
     call.caller = c->id;
@@ -127,7 +139,7 @@ static int send_call(struct caller *c, enum roll_expectation expects)
     call.expects = expects;
     (void)snprintf(call.queue, sizeof call.queue, "%s", c->rabbit->conf->intake.queue);
     int r = roll_call_put(&bytes, &call);
-    struct codec_content content = {{no_properties, sizeof no_properties}, {bytes.p, bytes.n}};
+    struct codec_content content = {properties_of(c, properties), {bytes.p, bytes.n}};
     if (r == 0)
         r = channel_publish(c->channel, text_of(c->exchange), text_of(ROLL_CALL_KEY), &content);
     buf_fini(&bytes);

@@ -40,22 +40,27 @@ static int order(struct caller *c, const char *instance)
         return spill_failed(c->rabbit);
     size_t n = find_instance(&c->roll, instance, &id);
     if (n > 1)
-        return refuse(CLI_FAILED, instance,
-                      "several replicas have that name; give each its own with the option instance");
+        return refuse(
+            CLI_FAILED, instance,
+            "several replicas have that name; give each its own with the option instance");
     if (n == 1 && !caller_order(c, ROLL_DRAINS, id))
         return spill_failed(c->rabbit);
     const struct roll_answer *a = roll_find(&c->roll, id);
     if (a != NULL && a->has_obeyed)
         return CLI_OK;
     if (a != NULL && a->is_guarded)
-        return refuse(CLI_FAILED, instance, "it has admin.token_file; use --connect and --token-file");
+        return refuse(CLI_FAILED, instance,
+                      "it has admin.token_file or another RabbitMQ user; use that user, or "
+                      "--connect and --token-file");
     return refuse(CLI_UNREACHABLE, instance,
-                  c->problem[0] != '\0' ? c->problem
-                                        : "it did not answer through RabbitMQ in time; see its log, "
-                                          "and check that this is its configuration");
+                  c->problem[0] != '\0'
+                      ? c->problem
+                      : "it did not answer through RabbitMQ in time; see its log, "
+                        "and check that this is its configuration");
 }
 
-static int call_about(const struct conf *all, const struct chosen_queue *queue, const char *instance)
+static int call_about(const struct conf *all, const struct chosen_queue *queue,
+                      const char *instance)
 {
     struct conf own;
     struct rabbit r;
@@ -99,7 +104,8 @@ int drain_by_call(const struct args *w, const json_t *status)
     int code = choose_queue(&all, json_object_get(status, "queues"), &queue)
                    ? call_about(&all, &queue, instance)
                    : refuse(CLI_FAILED, instance,
-                            "it holds none of the configuration's queues now, so you can stop it with SIGTERM");
+                            "it holds none of the configuration's queues now, so you can stop it "
+                            "with SIGTERM");
     conf_fini(&all);
     return code;
 }

@@ -20,7 +20,8 @@ static void fail(struct purge_call *p, int code, const char *fmt, ...)
 
 static void fail_at_rabbitmq(struct purge_call *p)
 {
-    fail(p, p->rabbit.why.code == ERR_REFUSED ? CLI_FAILED : CLI_UNREACHABLE, "%s", p->rabbit.why.msg);
+    fail(p, p->rabbit.why.code == ERR_REFUSED ? CLI_FAILED : CLI_UNREACHABLE, "%s",
+         p->rabbit.why.msg);
 }
 
 void purge_call_init(struct purge_call *p, const struct conf *all, const struct conf *own)
@@ -35,8 +36,10 @@ void purge_call_init(struct purge_call *p, const struct conf *all, const struct 
         fail(p, CLI_UNREACHABLE, "%s", c->problem);
     else if (roll_n_silent(&c->roll) > 0)
         fail(p, CLI_UNREACHABLE,
-             "%" PRIu32 " of the queue's daemons did not answer; they are frozen or older than this "
-             "command. See their logs, and run the command again", roll_n_silent(&c->roll));
+             "%" PRIu32
+             " of the queue's daemons did not answer; they are frozen or older than this "
+             "command. See their logs, and run the command again",
+             roll_n_silent(&c->roll));
 }
 
 void purge_call_fini(struct purge_call *p)
@@ -50,7 +53,10 @@ static bool has_obeyed(struct purge_call *p, const struct roll_answer *a)
 {
     if (a == NULL || !a->has_obeyed) {
         if (a != NULL && a->is_guarded)
-            fail(p, CLI_FAILED, "'%s' has admin.token_file; use --connect and --token-file", a->instance);
+            fail(p, CLI_FAILED,
+                 "'%s' has admin.token_file or another RabbitMQ user; use that user, or --connect "
+                 "and --token-file",
+                 a->instance);
         return false;
     }
     p->n_dropped += a->n_of_kind;

@@ -6,7 +6,8 @@
 
 /* It begins as zero. */
 struct purge_call {
-    struct rabbit rabbit; /* a connection of its own, because a resource alarm blocks one that publishes */
+    struct rabbit
+        rabbit; /* a connection of its own, because a resource alarm blocks one that publishes */
     struct caller *caller;
     uint64_t n_dropped;
     size_t n_obeyed; /* the most replicas that have obeyed one order */

@@ -56,6 +56,7 @@ struct roll_call {
     char kind[ROLL_KIND_BYTES];
     struct roll_addressee to[REPLICA_MAX_PEERS + 1];
     size_t n_to;
+    struct text user; /* the message's user_id, which RabbitMQ has checked; the receiver sets it */
 };
 
 /* A reader cuts the texts that are too long. */
@@ -71,7 +72,7 @@ struct roll_answer {
     bool has_obeyed; /* the call's order */
     uint32_t
         n_of_kind; /* the running jobs of the call's kind, if that is limited; or the purged jobs */
-    bool is_guarded; /* it purges and drains only for admin.token_file */
+    bool is_guarded; /* it does not purge or drain for this caller */
     uint64_t clock;  /* the sender's, when it answered; 0 if it cannot be an addressee */
     mono_t heard_at; /* on the caller's clock; it is not sent */
     char instance[64];

@@ -38,7 +38,7 @@ static void on_delivery(void *ctx, uint64_t tag, bool redelivered, struct messag
     struct mailbox *m = ctx;
     amqp_basic_ack_t ack = {.delivery_tag = tag};
     /* Only the echo of an own bulletin shows that publishing is permitted too. */
-    if (m->on_bulletin(m->ctx, message_body(message)))
+    if (m->on_bulletin(m->ctx, message))
         m->problem[0] = '\0';
     message_free(message);
     if (channel_send(m->in, AMQP_BASIC_ACK_METHOD, &ack) == ERR_NOMEM)

@@ -17,11 +17,13 @@
 #define MAILBOX_ALL 0
 
 /* Set the first group of fields, and call mailbox_init. */
+struct message;
+
 struct mailbox {
     struct link *consume, *publish; /* borrowed */
     uint64_t id;
     void (*on_open)(void *ctx); /* bulletins may have been missed until now */
-    bool (*on_bulletin)(void *ctx, struct text bytes); /* returns whether it is an own one */
+    bool (*on_bulletin)(void *ctx, const struct message *m); /* returns whether it is an own one */
     void *ctx;
 
     char exchange[CONF_REPLICAS_EXCHANGE_BYTES], queue[256];

@@ -1,5 +1,6 @@
 #include "base/utf8.h"
 #include "daemon/replicas/replicas_internal.h"
+#include "io/amqp/message.h"
 #include "io/os/clock.h"
 #include "io/os/random.h"
 
@@ -163,11 +164,13 @@ static void on_open(void *ctx)
 }
 
 /* Returns false if the bytes are no roll call. */
-static bool answer_call(struct replicas *r, struct text bytes)
+static bool answer_call(struct replicas *r, const struct message *m)
 {
     struct roll_call call;
-    if (!roll_call_read(bytes, &call))
+    if (!roll_call_read(message_body(m), &call))
         return false;
+    struct props props = message_props(m);
+    call.user = props_text(&props, PROP_USER_ID);
     struct roll_answer answer = {
         .sender = r->mailbox.id, .round = call.round, .clock = (uint64_t)clock_now()};
     struct buf out = {0};
@@ -179,14 +182,14 @@ static bool answer_call(struct replicas *r, struct text bytes)
     return true;
 }
 
-static bool on_bulletin(void *ctx, struct text bytes)
+static bool on_bulletin(void *ctx, const struct message *m)
 {
     struct replicas *r = ctx;
-    if (answer_call(r, bytes))
+    if (answer_call(r, m))
         return false;
     struct reading in = {.replicas = r};
     struct bulletin_visitor visitor = {on_head, on_queue, on_sample, on_summary, &in, on_demand};
-    int result = bulletin_read(bytes, &visitor);
+    int result = bulletin_read(message_body(m), &visitor);
     if (in.is_own)
         return true;
     r->n_received++;

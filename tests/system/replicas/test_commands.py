@@ -297,6 +297,17 @@ def a_roll_call_is_no_way_around_the_administrators_token():
         assert "event=rpc.purge" not in daemon.log() and "event=rpc.drain" not in daemon.log()
 
 
+def another_user_can_neither_purge_nor_drain_the_daemon():
+    with Setup() as s:
+        daemon = s.start()
+        other = ["--set", f"amqp.uri={s.vhost.uri()}", "--set", "amqp.password_file="]
+        assert "another RabbitMQ user" in s.run("purge", "--yes", "--queue=media", *FILE, *other, code=1)
+        s.edit(re.search(r"uri: .*", s.file.read_text())[0], f"uri: {s.vhost.uri()}")
+        s.edit(re.search(r"password_file: .*", s.file.read_text())[0], "")
+        assert "another RabbitMQ user" in s.run("drain", *FILE, code=1)
+        assert "event=rpc.purge" not in daemon.log() and "event=rpc.drain" not in daemon.log()
+
+
 # ---- finding the daemon ----
 
 def the_file_gives_address_token_and_certificate():
