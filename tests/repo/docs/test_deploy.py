@@ -195,6 +195,13 @@ def systemd_takes_the_unit_and_finds_it_closed():
         _run("systemd-analyze", "security", "--offline=true", "--threshold=15", folder / "harbingerd.service")  # 1.5 of 10
 
 
+def the_unit_replaces_a_frozen_daemon_within_15_s():
+    """Two seconds are left for the new daemon's start. tests/packages/test_systemd.py freezes one under a real systemd."""
+    with tempfile.TemporaryDirectory() as name:
+        options = dict(_unit(pathlib.Path(name), "harbingerd.service"))
+    assert sum(int(options[name]) for name in ("WatchdogSec", "TimeoutAbortSec", "RestartSec")) + 2 <= 15, options
+
+
 def the_unit_starts_reloads_and_stops():
     """As systemd would: with its folders, a credential, and a socket that is told the state."""
     with tempfile.TemporaryDirectory() as name, socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notify:

@@ -1,0 +1,153 @@
+"""The unit's watchdog under a real systemd, which runs as a private user instance. Needs root.
+
+A user instance cannot set up the unit's sandbox, so the test leaves that out.
+"""
+import contextlib
+import os
+import pathlib
+import re
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+
+HERE = pathlib.Path(__file__).resolve().parent
+sys.path.insert(0, str(HERE.parent / "system/replicas"))
+from group import JOBS, Group, harness, workers  # noqa: E402
+
+import frozen  # noqa: E402
+
+equal, wait_until = harness.equal, harness.wait_until
+UNIT = (harness.ROOT / "deploy/systemd/harbingerd.service").read_text(encoding="utf-8")
+OPTIONS = dict(re.findall(r"^((?:Type|Notify|Restart|Timeout|Watchdog|Kill|Send|Final)\w*)=(.*)", UNIT, re.M))
+
+
+@contextlib.contextmanager
+def _empty_cgroup():
+    """A child of this process's cgroup."""
+    top = re.search(r"^\S+ (\S+) cgroup2 ", pathlib.Path("/proc/mounts").read_text(encoding="utf-8"), re.M)[1]
+    own = re.search(r"^0::(.*)", pathlib.Path("/proc/self/cgroup").read_text(encoding="utf-8"), re.M)[1]
+    cgroup = pathlib.Path(tempfile.mkdtemp(prefix="harbinger-test.", dir=top + own))
+    try:
+        yield cgroup
+    finally:
+        (cgroup / "cgroup.kill").write_text("1", encoding="ascii")
+        wait_until(lambda: "populated 0" in (cgroup / "cgroup.events").read_text(encoding="ascii"), what="an empty cgroup")
+        for folder, _, _ in os.walk(cgroup, topdown=False):
+            os.rmdir(folder)
+
+
+class Service:
+    """harbingerd.service with the shipped values, in a systemd that ends with `group`. `prefix` wraps the daemon."""
+
+    def __init__(self, group, prefix=""):
+        self.folder, self.address = group.folder, workers.free_address()
+        self._write_units(group, prefix)
+        cgroup = group.enter_context(_empty_cgroup())
+        manager = subprocess.Popen([HERE / "private-systemd", cgroup, self.folder], stdin=subprocess.DEVNULL, stdout=sys.stderr)
+        group.callback(manager.wait)
+        group.callback(manager.kill)
+        wait_until(lambda: manager.poll() is not None or (self.folder / "systemd/private").exists(), what="systemd")
+        equal(manager.poll(), None, "systemd's exit code")
+
+    def _write_units(self, group, prefix):
+        (self.folder / "harbingerd").symlink_to(harness.DAEMON)  # the build's path may have a space
+        (self.folder / "harbinger.yaml").write_text(
+            f"backend: harbinger\namqp: {{uri: '{group.vhost.uri()}', reconnect_max: 1s}}\nintake: {{queue: {JOBS}}}\n"
+            f"proxy: {{listen: '{self.address}'}}\nrpc: {{listen: ''}}\nhttp: {{listen: ''}}\n", encoding="utf-8")
+        options = {**OPTIONS, "ExecStart": f"{prefix} {self.folder}/harbingerd -c {self.folder}/harbinger.yaml",
+                   "StandardOutput": f"append:{self.folder}/log", "LimitCORE": "0"}
+        units = self.folder / "units"
+        units.mkdir()
+        (units / "default.target").write_text("[Unit]\n", encoding="ascii")
+        (units / "harbingerd.service").write_text("[Unit]\nDefaultDependencies=no\n[Service]\n" + "".join(
+            f"{name}={value}\n" for name, value in options.items()), encoding="utf-8")
+
+    def systemctl(self, *words):
+        return subprocess.check_output(["systemctl", "--user", *words, "harbingerd"], text=True, timeout=120,
+                                       env={"PATH": "/usr/bin:/bin", "XDG_RUNTIME_DIR": str(self.folder)}).strip()
+
+    def show(self, name):
+        return self.systemctl("show", "--value", f"--property={name}")
+
+    def wait_log(self, text):
+        log = self.folder / "log"
+        wait_until(lambda: log.exists() and text in log.read_text(encoding="utf-8"), what=text)
+
+    def outlives_the_watchdog(self, state):
+        """Waits until systemd has heard from the same process for longer than the watchdog allows between two reports."""
+        pid, since = self.show("MainPID"), time.monotonic()
+
+        def is_long_enough():
+            equal([self.show(name) for name in ("ActiveState", "MainPID", "NRestarts")], [state, pid, "0"], "the service")
+            return int(self.show("WatchdogTimestampMonotonic")) / 1e6 > since + int(OPTIONS["WatchdogSec"]) + 1
+        wait_until(is_long_enough, what="reports to the watchdog")
+
+
+def a_frozen_daemon_is_replaced_and_its_jobs_run():
+    with Group() as group:
+        service = Service(group)
+        service.systemctl("start")
+        frozen.jobs_flow_again(group, service.address, int(service.show("MainPID")))
+        equal(service.show("NRestarts"), "1", "restarts")
+
+
+def so_is_one_that_survives_sigabrt():
+    """systemd follows SIGABRT with SIGCONT, so the test stops the daemon again and again."""
+    with Group() as group:
+        service = Service(group, "/usr/bin/env --block-signal=ABRT")
+        service.systemctl("start")
+        pid = int(service.show("MainPID"))
+
+        def keep_frozen():
+            def is_gone():
+                with contextlib.suppress(ProcessLookupError):
+                    return os.kill(pid, signal.SIGSTOP)
+                return True
+            wait_until(is_gone, what="the end of the frozen process")
+        frozen.jobs_flow_again(group, service.address, pid, keep_frozen)
+        equal(service.show("NRestarts"), "1", "restarts")
+
+
+def the_successor_of_a_takeover_is_spared_until_it_freezes():
+    with Group() as group:
+        service = Service(group)
+        service.systemctl("start")
+        old = int(service.show("MainPID"))
+        os.kill(old, signal.SIGUSR2)
+        wait_until(lambda: int(service.show("MainPID")) != old, what="a new main process")
+        service.outlives_the_watchdog("active")
+        frozen.jobs_flow_again(group, service.address, int(service.show("MainPID")))
+
+
+def a_slow_stop_is_spared():
+    with Group() as group:
+        service = Service(group)
+        service.systemctl("start")
+        worker = frozen.connect_worker(group, service.address)
+        group.publish(1)
+        _, tag, _ = worker.take()
+        service.systemctl("stop", "--no-block")
+        service.wait_log("event=stopping")
+        service.outlives_the_watchdog("deactivating")
+        worker.channel.basic_ack(tag)
+        wait_until(lambda: service.show("ActiveState") != "deactivating", what="the end of the stop")
+        equal(service.show("ActiveState"), "inactive", "the service")
+        service.wait_log("event=stopped")
+
+
+def an_outage_of_rabbitmq_kills_neither_a_running_nor_a_starting_daemon():
+    with Group() as group:
+        service = Service(group)
+        service.systemctl("start")
+        with frozen.outage(group):
+            service.outlives_the_watchdog("active")
+            service.systemctl("stop")
+            service.systemctl("start", "--no-block")
+            wait_until(lambda: service.show("MainPID") != "0", what="a process")
+            service.outlives_the_watchdog("activating")
+        wait_until(lambda: service.show("ActiveState") == "active", what="the end of the start")
+
+
+harness.main(globals())
