@@ -27,6 +27,9 @@ install_data('../config/harbinger.yaml', '../config/harbinger-minimal.yaml', ins
 foreach folder : ['container', 'grafana', 'kubernetes', 'prometheus', 'rabbitmq']
   install_subdir(folder, install_dir: doc_dir / 'examples')
 endforeach
+# In the source tree, the chart's alerts are a symbolic link.
+install_subdir('helm', exclude_files: 'harbinger/alerts.yaml', install_dir: doc_dir / 'examples')
+install_data('prometheus/alerts.yaml', install_dir: doc_dir / 'examples' / 'helm' / 'harbinger')
 
 # The shells' completion comes from the tables of the program itself.
 completions = []

@@ -13,6 +13,7 @@ subdir('sim')
 subdir('compat')
 subdir('repo/lint')
 subdir('repo/docs')
+subdir('kubernetes')
 subdir('bench')
 
 # Everything that is installed, and the few programs that the suite `release` needs besides.

@@ -1,70 +1,153 @@
-# Two Harbinger replicas between AMQP workers and the RabbitMQ service "rabbitmq". Workers connect to harbinger:5673 and
-# consume the queue `jobs`. Producers do not change.
+# Two Harbinger replicas between AMQP workers and the RabbitMQ service "rabbitmq". Workers connect to harbinger:5673.
+# scripts/lib/manifest renders this file from the Helm chart; see kubernetes.md. In your copy, set the image and amqp.uri. Then run:
 #   kubectl create secret generic harbinger --from-literal=password=...
-#   kubectl apply -f deploy/kubernetes/harbinger.yaml
-# A changed ConfigMap or Secret reaches the pods after about a minute. A new password is read at the next login. To apply a new
-# configuration, run `kubectl exec POD -- sh -c 'kill -HUP 1'` for each pod, or `kubectl rollout restart deployment/harbinger`.
-# The pods share the backlog and what they learn, and a rollout does not idle the workers. See clusters.md.
-# To inspect a pod, run `kubectl exec POD -- harbinger top` or `harbinger check`. Prometheus scrapes each pod on port 9690.
-# gRPC is off. The other two ports are open to the cluster without TLS, and port 9690 has no token, so the daemon logs
-# port.exposed. Restrict them with a NetworkPolicy, or add a token and certificates as security.md shows.
+#   kubectl apply -f harbinger.yaml
+# After a change to the ConfigMap, run `kubectl rollout restart deployment/harbinger`.
+---
 apiVersion: v1
 kind: ConfigMap
-metadata: {name: harbinger}
+metadata:
+  name: harbinger
+  labels:
+    app.kubernetes.io/name: harbinger
+    app.kubernetes.io/instance: "harbinger"
 data:
   harbinger.yaml: |
-    mode: shadow
-    backend: harbinger
     amqp:
-      uri: amqp://harbinger@rabbitmq/
       password_file: /run/secrets/harbinger/password
-    intake:
-      queue: jobs
-      create: false # declare the queue at RabbitMQ; the pods are not ready until it exists
-    proxy:
-      listen: 0.0.0.0:5673
-    rpc:
-      listen: ""
+      uri: amqp://harbinger@rabbitmq/
+    backend: harbinger
     http:
       listen: 0.0.0.0:9690
     log:
       format: json
+    mode: shadow
+    proxy:
+      listen: 0.0.0.0:5673
+    queues:
+    - match: '*'
+    rpc:
+      listen: ""
+    shutdown:
+      timeout: 30s
 ---
 apiVersion: v1
 kind: Service
-metadata: {name: harbinger}
+metadata:
+  name: harbinger
+  labels:
+    app.kubernetes.io/name: harbinger
+    app.kubernetes.io/instance: "harbinger"
 spec:
-  selector: {app: harbinger}
-  sessionAffinity: ClientIP # a Celery worker sends its events on a second connection, which must reach the same pod
-  ports: [{name: amqp, port: 5673}]
+  selector:
+    app.kubernetes.io/name: harbinger
+    app.kubernetes.io/instance: "harbinger"
+  ports:
+    - {name: http, port: 9690, targetPort: harbinger-http}
+    - {name: amqp, port: 5673, targetPort: amqp}
+  # A Celery worker sends its events on a second connection, which must reach the same pod.
+  sessionAffinity: ClientIP
 ---
 apiVersion: apps/v1
 kind: Deployment
-metadata: {name: harbinger}
+metadata:
+  name: harbinger
+  labels:
+    app.kubernetes.io/name: harbinger
+    app.kubernetes.io/instance: "harbinger"
 spec:
   replicas: 2
-  strategy: {rollingUpdate: {maxUnavailable: 0, maxSurge: 1}} # a new pod is ready before an old one stops
-  selector: {matchLabels: {app: harbinger}}
+  # A new pod is ready, and has learned from the others, before an old one stops.
+  strategy: {rollingUpdate: {maxUnavailable: 0, maxSurge: 1}}
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: harbinger
+      app.kubernetes.io/instance: "harbinger"
   template:
-    metadata: {labels: {app: harbinger}}
+    metadata:
+      labels:
+        app.kubernetes.io/name: harbinger
+        app.kubernetes.io/instance: "harbinger"
+      annotations:
+        checksum/config: "a8a5c6868c43e4eca34c9df13433a4e05f21d2bf0538a43a881bdf845a8c0c6c"
     spec:
-      terminationGracePeriodSeconds: 45 # longer than the preStop pause and shutdown.timeout together
+      # This covers the preStop pause, shutdown.timeout and the last snapshot.
+      terminationGracePeriodSeconds: 45
       automountServiceAccountToken: false
-      securityContext: {runAsNonRoot: true, fsGroup: 65534, seccompProfile: {type: RuntimeDefault}}
+      enableServiceLinks: false
+      topologySpreadConstraints:
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/instance: harbinger
+            app.kubernetes.io/name: harbinger
+        maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
       containers:
         - name: harbinger
-          image: registry.example/harbinger # yours, from deploy/container/Containerfile
-          ports: [{name: amqp, containerPort: 5673}, {name: http, containerPort: 9690}]
-          livenessProbe: {httpGet: {path: /livez, port: http}, timeoutSeconds: 5}
-          readinessProbe: {httpGet: {path: /readyz, port: http}, timeoutSeconds: 5} # not while RabbitMQ is away
+          image: "registry.example/harbinger:0.2.0"
+          imagePullPolicy: IfNotPresent
+          ports:
+            - {name: harbinger-http, containerPort: 9690}
+            - {name: amqp, containerPort: 5673}
           # The Service needs a moment to stop sending workers here. The pod serves as usual meanwhile.
-          lifecycle: {preStop: {exec: {command: [sleep, "5"]}}}
-          securityContext: {readOnlyRootFilesystem: true, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+          lifecycle: {preStop: {sleep: {seconds: 5}}}
+          # Loading the snapshots may take a while. /livez does not depend on RabbitMQ, so an outage restarts no pod.
+          startupProbe:
+            httpGet: {path: /livez, port: harbinger-http, scheme: HTTP}
+            periodSeconds: 1
+            timeoutSeconds: 2
+            failureThreshold: 120
+            terminationGracePeriodSeconds: 1
+          # A frozen daemon holds its jobs and its workers, so it is killed within 11 s: 2 s until the next probe, three timeouts,
+          # 1 s of preStop, and the 2 s that the kubelet always allows after SIGTERM.
+          livenessProbe:
+            httpGet: {path: /livez, port: harbinger-http, scheme: HTTP}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 3
+            terminationGracePeriodSeconds: 1
+          readinessProbe:
+            httpGet: {path: /readyz, port: harbinger-http, scheme: HTTP}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 2
+          resources:
+            requests:
+              cpu: 100m
+              memory: 128Mi
+          securityContext:
+            runAsNonRoot: true
+            readOnlyRootFilesystem: true
+            allowPrivilegeEscalation: false
+            capabilities: {drop: [ALL]}
+            seccompProfile: {type: RuntimeDefault}
           volumeMounts:
-            - {name: configuration, mountPath: /etc/harbinger}
-            - {name: password, mountPath: /run/secrets/harbinger}
-            - {name: learned, mountPath: /var/lib/harbinger}
+            - {name: harbinger-config, mountPath: /etc/harbinger, readOnly: true}
+            - {name: harbinger-secrets, mountPath: /run/secrets/harbinger, readOnly: true}
+            - {name: harbinger-state, mountPath: /var/lib/harbinger}
       volumes:
-        - {name: configuration, configMap: {name: harbinger}}
-        - {name: password, secret: {secretName: harbinger}}
-        - {name: learned, emptyDir: {}} # a new pod learns from the others
+        - name: harbinger-config
+          configMap: {name: harbinger}
+        - name: harbinger-secrets
+          projected:
+            sources:
+              - secret: {name: "harbinger", items: [{key: "password", path: password}]}
+        - name: harbinger-state
+          emptyDir: {}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: harbinger
+  labels:
+    app.kubernetes.io/name: harbinger
+    app.kubernetes.io/instance: "harbinger"
+spec:
+  maxUnavailable: 1
+  # No pod is ready while RabbitMQ is down, and that must not block the drain of a node.
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: harbinger
+      app.kubernetes.io/instance: "harbinger"

@@ -1,6 +1,6 @@
 """What lies in deploy/ for others to run: each file is read, checked or started by the program that it is made for.
 
-The packages, options and targets that the Containerfile names are looked up; scripts/lib/container does what it says.
+tests/kubernetes has the tests of the image and the Helm chart.
 """
 import functools
 import json
@@ -237,36 +237,6 @@ def the_unit_starts_reloads_and_stops():
         assert (folder / "predictor.snapshot").exists(), "nothing was kept in the state folder"
 
 
-def _steps():
-    """The commands of the Containerfile, by their first word."""
-    text = (DEPLOY / "container/Containerfile").read_text(encoding="utf-8").replace("\\\n", " ")
-    return [line.split(" ", 1) for line in text.splitlines() if line and line[0] != "#"]
-
-
-def the_containers_packages_and_build_steps_are_right():
-    run = [rest for word, rest in _steps() if word == "RUN"]
-    for_build, at_run = [set(re.findall(r"[\w.+-]+", step.split("recommends")[1].split("&&")[0]))
-                         for step in run if "apt-get install" in step]
-    _run("apt-cache", "show", *sorted(for_build | at_run))
-    libraries = set()
-    for program in (harness.DAEMON, harness.BUILD / "src/cli/harbinger"):
-        found = dict(re.findall(r"(\S+) => (\S+)", _run("ldd", program)))
-        needed = re.findall(r"\(NEEDED\).*\[(.*)\]", _run("readelf", "-d", program))  # apt installs what these need in turn
-        paths = [os.path.realpath(found[name]) for name in needed if name in found]
-        libraries |= {"*/" + "/".join(path.split("/")[-2:]) for path in paths}  # /lib or /usr/lib
-    owners = {line.split(":")[0] for line in _run("dpkg", "-S", *sorted(libraries)).splitlines()}
-    missing = owners - at_run - {"libc6", "libgcc-s1"}
-    assert not missing, f"not in the image: {missing}"
-    setup, build = [[word.replace("/build", str(harness.BUILD)) for word in shlex.split(step)]
-                    for step in run if step.startswith("meson")]
-    options = {option["name"] for option in json.loads(_run("meson", "introspect", "--buildoptions", harness.BUILD))}
-    named = {re.match(r"(?:--|-D)(\w+)=", word)[1] for word in setup[2:-1]}
-    assert named <= options, f"no options of the build: {named - options}"
-    _run(*build, "--ninja-args=-n")
-    for path in next(rest for word, rest in _steps() if word == "COPY" and "--from" in rest).split()[1:-1]:
-        assert pathlib.Path(path.replace("/build", str(harness.BUILD))).exists(), f"not built: {path}"
-
-
 def the_composed_daemon_accepts_its_arguments():
     text = (DEPLOY / "container/compose.yaml").read_text(encoding="utf-8").replace("${HARBINGER_PASSWORD}", "sesame")
     # podman-compose knows no secrets from the environment, and Docker puts none into a read-only container.
@@ -280,30 +250,6 @@ def the_composed_daemon_accepts_its_arguments():
     for job in scraped:
         host = job["static_configs"][0]["targets"][0].split(":")[0]
         assert host in services, f"Prometheus asks {host}, which is no service"
-
-
-def kubernetes_has_a_configuration_and_pods_that_fit():
-    """The daemon takes it, finds its files, listens where it is asked, and has the time to end."""
-    text = (DEPLOY / "kubernetes/harbinger.yaml").read_text(encoding="utf-8")
-    parts = {part["kind"]: part for part in yaml.safe_load_all(text)}
-    configuration, pod = parts["ConfigMap"]["data"]["harbinger.yaml"], parts["Deployment"]["spec"]["template"]["spec"]
-    settings, (container,) = yaml.safe_load(configuration), pod["containers"]
-    secrets = os.path.dirname(settings["amqp"]["password_file"])
-    with tempfile.TemporaryDirectory() as name:
-        file = pathlib.Path(name, "harbinger.yaml")
-        file.write_text(configuration.replace(secrets, name), encoding="utf-8")
-        pathlib.Path(name, "password").write_text("sesame\n", encoding="ascii")
-        equal(_run(harness.DAEMON, "--check", "--config", file), f"{file}: ok\n", "what --check says")
-    equal({mount["mountPath"] for mount in container["volumeMounts"]},
-          {"/etc/harbinger", secrets, "/var/lib/harbinger"}, "mounts")
-    equal({port["name"]: f"0.0.0.0:{port['containerPort']}" for port in container["ports"]},
-          {"amqp": settings["proxy"]["listen"], "http": settings["http"]["listen"]}, "ports")
-    equal(parts["Service"]["spec"]["ports"], [{"name": "amqp", "port": container["ports"][0]["containerPort"]}], "Service")
-    equal(parts["Service"]["spec"]["sessionAffinity"], "ClientIP", "who gets the events of Celery's workers")
-    pause_s = int(container["lifecycle"]["preStop"]["exec"]["command"][1])
-    assert pod["terminationGracePeriodSeconds"] > pause_s + 30, "killed before shutdown.timeout"
-    equal(parts["Deployment"]["spec"]["strategy"]["rollingUpdate"]["maxUnavailable"], 0, "pods that a rollout takes away")
-    assert dict(_steps())["USER"].isdigit(), "runAsNonRoot refuses an image whose user is a name"
 
 
 def _false_clock(folder):

@@ -1,0 +1,29 @@
+# Celery workers with Harbinger in their pods. An HPA scales them, with the rule in prometheus-adapter.yaml.
+layout: sidecar
+image:
+  repository: registry.example/harbinger
+config:
+  amqp:
+    uri: amqp://harbinger@rabbitmq/
+  queues:
+    - name: celery
+worker:
+  image: registry.example/shop:1.0
+  command: [celery, --app=shop, worker, --concurrency=4]
+  env:
+    - name: PASSWORD
+      valueFrom: {secretKeyRef: {name: shop, key: rabbitmq-password}}
+    - name: CELERY_BROKER_URL
+      value: amqp://shop:$(PASSWORD)@127.0.0.1:5673/
+  securityContext:
+    runAsNonRoot: true
+    allowPrivilegeEscalation: false
+    capabilities: {drop: [ALL]}
+    seccompProfile: {type: RuntimeDefault}
+serviceMonitor:
+  enabled: true
+autoscaling:
+  kind: hpa
+  queue: celery
+  slotsPerPod: 4
+  maxReplicas: 20

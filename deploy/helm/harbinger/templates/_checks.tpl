@@ -1,0 +1,63 @@
+{{/* Refuses values that cannot work together. values.schema.json checks each value by itself. */}}
+{{- define "harbinger.checks" -}}
+{{- $config := .Values.config -}}
+{{- if not .Values.image.repository -}}
+  {{- fail "Set image.repository to the place to which you have pushed the image that scripts/package builds." -}}
+{{- end -}}
+{{- if not $config.amqp.uri -}}
+  {{- fail "Set config.amqp.uri to RabbitMQ's address, such as amqp://harbinger@rabbitmq/." -}}
+{{- end -}}
+{{- if regexMatch "://[^/@]*:[^/@]+@" (toString $config.amqp.uri) -}}
+  {{- fail "config.amqp.uri has a password, which would be stored in a ConfigMap. Put it into the Secret that passwordSecret names." -}}
+{{- end -}}
+{{- range $option, $advice := dict
+  "proxy.listen" "The chart sets it."
+  "http.listen" "The chart sets it."
+  "http.token_file" "Set tokenSecret.name instead."
+  "amqp.password_file" "Set passwordSecret.name instead."
+  "shutdown.timeout" "Set shutdownSeconds instead."
+  "intake.queue" "List the queue in config.queues instead." -}}
+  {{- $path := splitList "." $option -}}
+  {{- if hasKey (get $config (first $path) | default dict) (last $path) -}}
+    {{- fail (printf "Remove config.%s. %s" $option $advice) -}}
+  {{- end -}}
+{{- end -}}
+{{- if eq .Values.layout "sidecar" -}}
+  {{- if not .Values.worker.image }}{{ fail "The sidecar layout needs your worker's container. Set worker.image." }}{{ end -}}
+{{- else if .Values.worker -}}
+  {{- fail "Only the sidecar layout runs a worker. Set layout to sidecar, or remove worker." -}}
+{{- end -}}
+{{- if ne .Values.autoscaling.kind "none" }}{{ include "harbinger.autoscalingChecks" . }}{{ end -}}
+{{- end -}}
+
+{{- define "harbinger.autoscalingChecks" -}}
+{{- $scaling := .Values.autoscaling -}}
+{{- $named := include "harbinger.namedQueues" . | fromJsonArray -}}
+{{- if gt (int $scaling.minReplicas) (int $scaling.maxReplicas) -}}
+  {{- fail "autoscaling.minReplicas must not exceed autoscaling.maxReplicas." -}}
+{{- end -}}
+{{- if and $scaling.vhost (not $scaling.queue) }}{{ fail "autoscaling.vhost needs autoscaling.queue." }}{{ end -}}
+{{- if eq .Values.layout "sidecar" -}}
+  {{- if $scaling.target }}{{ fail "The sidecar layout scales its own pods. Remove autoscaling.target." }}{{ end -}}
+  {{- if eq (int $scaling.minReplicas) 0 -}}
+    {{- fail "A sidecar cannot scale from zero, because no daemon would see the jobs. Set autoscaling.minReplicas to 1." -}}
+  {{- end -}}
+  {{- if gt (int $scaling.maxReplicas) 64 -}}
+    {{- fail "At most 64 daemons can share a vhost. Lower autoscaling.maxReplicas, or use the deployment layout." -}}
+  {{- end -}}
+{{- else if not $scaling.target -}}
+  {{- fail "Set autoscaling.target to the name of your workers' Deployment." -}}
+{{- end -}}
+{{- if eq $scaling.kind "hpa" -}}
+  {{- if eq (int $scaling.minReplicas) 0 }}{{ fail "An HPA cannot scale to zero. Set autoscaling.kind to keda." }}{{ end -}}
+  {{- if not .Values.serviceMonitor.enabled }}{{ fail "An HPA gets its metric from Prometheus. Set serviceMonitor.enabled." }}{{ end -}}
+  {{- range $key := list "queue" "vhost" -}}
+    {{- if not (regexMatch "^([A-Za-z0-9]([\\w.-]{0,61}[A-Za-z0-9])?)?$" (get $scaling $key)) -}}
+      {{- fail (printf "An HPA cannot select the %s %q, which is no valid label value. Remove autoscaling.%s, or use keda." $key (get $scaling $key) $key) -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+{{- if and (eq (int $scaling.minReplicas) 0) (not (has ($scaling.queue | default (first $named)) $named)) -}}
+  {{- fail "To scale from zero, list the queue by name in config.queues. Harbinger finds a matching queue only when a worker consumes it." -}}
+{{- end -}}
+{{- end -}}

@@ -1,0 +1,65 @@
+{{- $sidecar := eq .Values.layout "sidecar" -}}
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  {{- include "harbinger.metadata" . | nindent 2 }}
+spec:
+  {{- if not (and $sidecar (ne .Values.autoscaling.kind "none")) }}
+  replicas: {{ .Values.replicas }}
+  {{- end }}
+  # A new pod is ready, and has learned from the others, before an old one stops.
+  strategy: {rollingUpdate: {maxUnavailable: 0, maxSurge: 1}}
+  selector:
+    matchLabels:
+      {{- include "harbinger.selector" . | nindent 6 }}
+  template:
+    metadata:
+      labels:
+        {{- include "harbinger.selector" . | nindent 8 }}
+      annotations:
+        checksum/config: {{ include "harbinger.config" . | sha256sum | quote }}
+        {{- with .Values.podAnnotations }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+    spec:
+      # This covers the preStop pause, shutdown.timeout and the last snapshot.
+      terminationGracePeriodSeconds: {{ add .Values.shutdownSeconds 15 }}
+      {{- /* The variables of a Service named harbinger would look like options to the daemon. */}}
+      {{- $defaults := dict "enableServiceLinks" false }}
+      {{- if not $sidecar }}
+      {{- $selector := dict "matchLabels" (include "harbinger.selector" . | fromYaml) }}
+      {{- $_ := set $defaults "automountServiceAccountToken" false }}
+      {{- $_ := set $defaults "topologySpreadConstraints" (list (dict
+        "maxSkew" 1 "topologyKey" "kubernetes.io/hostname" "whenUnsatisfiable" "ScheduleAnyway" "labelSelector" $selector)) }}
+      {{- end }}
+      {{- mergeOverwrite $defaults (omit .Values.podSpec "volumes" "initContainers") | toYaml | nindent 6 }}
+      {{- if or $sidecar .Values.podSpec.initContainers }}
+      initContainers:
+        {{- if $sidecar }}
+        - {{ include "harbinger.container" . | indent 10 | trim }}
+        {{- end }}
+        {{- with .Values.podSpec.initContainers }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+      {{- end }}
+      containers:
+        {{- if $sidecar }}
+        {{- mergeOverwrite (dict "name" "worker") .Values.worker | list | toYaml | nindent 8 }}
+        {{- else }}
+        - {{ include "harbinger.container" . | indent 10 | trim }}
+        {{- end }}
+      volumes:
+        - name: harbinger-config
+          configMap: {name: {{ include "harbinger.name" . }}}
+        - name: harbinger-secrets
+          projected:
+            sources:
+              - secret: {name: {{ quote .Values.passwordSecret.name }}, items: [{key: {{ quote .Values.passwordSecret.key }}, path: password}]}
+              {{- if .Values.tokenSecret.name }}
+              - secret: {name: {{ quote .Values.tokenSecret.name }}, items: [{key: {{ quote .Values.tokenSecret.key }}, path: token}]}
+              {{- end }}
+        - name: harbinger-state
+          emptyDir: {}
+        {{- with .Values.podSpec.volumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}

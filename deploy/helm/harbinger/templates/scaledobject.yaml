@@ -1,0 +1,38 @@
+{{- $scaling := .Values.autoscaling -}}
+{{- if eq $scaling.kind "keda" -}}
+{{- /* Every replica answers for the whole queue, so it does not matter which one the Service picks. */ -}}
+{{- $url := printf "%s://%s.%s.svc:9690/scale" (include "harbinger.scheme" .) (include "harbinger.name" .) .Release.Namespace -}}
+{{- with $scaling.queue }}{{ $url = print $url "?queue=" (urlquery . | replace "+" "%20") }}{{ end -}}
+{{- with $scaling.vhost }}{{ $url = print $url "&vhost=" (urlquery . | replace "+" "%20") }}{{ end -}}
+apiVersion: keda.sh/v1alpha1
+kind: ScaledObject
+metadata:
+  {{- include "harbinger.metadata" . | nindent 2 }}
+spec:
+  scaleTargetRef:
+    name: {{ include "harbinger.workers" . | quote }}
+  minReplicaCount: {{ int $scaling.minReplicas }}
+  maxReplicaCount: {{ int $scaling.maxReplicas }}
+  # While there are no workers, the first job waits for the next poll.
+  pollingInterval: 5
+  triggers:
+    - type: metrics-api
+      metricType: AverageValue
+      metadata:
+        url: {{ quote $url }}
+        valueLocation: wanted_slots
+        targetValue: {{ quote $scaling.slotsPerPod }}
+      {{- if .Values.tokenSecret.name }}
+        authMode: bearer
+      authenticationRef:
+        name: {{ include "harbinger.name" . }}
+---
+apiVersion: keda.sh/v1alpha1
+kind: TriggerAuthentication
+metadata:
+  {{- include "harbinger.metadata" . | nindent 2 }}
+spec:
+  secretTargetRef:
+    - {parameter: token, name: {{ quote .Values.tokenSecret.name }}, key: {{ quote .Values.tokenSecret.key }}}
+      {{- end }}
+{{- end }}

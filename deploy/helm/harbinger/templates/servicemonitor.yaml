@@ -1,0 +1,21 @@
+{{- if .Values.serviceMonitor.enabled -}}
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  {{- include "harbinger.metadata" . | nindent 2 }}
+    {{- with .Values.serviceMonitor.labels }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+spec:
+  # The alerts and the dashboard expect job="harbinger".
+  jobLabel: app.kubernetes.io/name
+  selector:
+    matchLabels:
+      {{- include "harbinger.selector" . | nindent 6 }}
+  endpoints:
+    {{- $endpoint := dict "port" "http" "path" "/metrics" "scheme" (include "harbinger.scheme" .) }}
+    {{- if .Values.tokenSecret.name }}
+    {{- $_ := set $endpoint "authorization" (dict "credentials" .Values.tokenSecret) }}
+    {{- end }}
+    {{- mergeOverwrite $endpoint .Values.serviceMonitor.endpoint | list | toYaml | nindent 4 }}
+{{- end }}

@@ -1,0 +1,85 @@
+# deployment: Harbinger has its own pods, and your workers connect to its Service on port 5673.
+# sidecar:    Harbinger runs in each pod of `worker`, which connects to 127.0.0.1:5673.
+layout: deployment
+
+# The number of pods. With the sidecar layout these are the workers' pods, and `autoscaling` overrides it.
+replicas: 2
+
+image:
+  # Required. There is no public image: push the one that scripts/package builds to your registry.
+  repository: ""
+  # The default is the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+
+# The daemon's configuration; see harbinger.yaml(5). A change replaces the pods.
+# The chart sets backend, proxy.listen, http.listen, http.token_file, amqp.password_file and shutdown.timeout.
+config:
+  # Harbinger learns, but does not reorder jobs until you set `predictive`.
+  mode: shadow
+  amqp:
+    # Required, without the password. For example: amqp://harbinger@rabbitmq/
+    uri: ""
+  queues:
+    - match: "*"
+  rpc:
+    listen: ""
+  log:
+    format: json
+
+# An existing Secret with the password for config.amqp.uri. A new password is read at the next login.
+passwordSecret:
+  name: harbinger
+  key: password
+
+# An existing Secret with a token for the HTTP port. Without one, any pod can read the names of queues, jobs and users.
+tokenSecret:
+  name: ""
+  key: token
+
+# How long running jobs may take when a pod stops. Set it to more than your longest job.
+shutdownSeconds: 30
+
+# Only for the sidecar layout: the worker's container, as in a pod's spec. See examples/sidecar.yaml.
+worker: {}
+
+# For Harbinger's container. Do not limit its CPU: a throttled daemon delays every worker and can fail its liveness probe.
+resources:
+  requests: {cpu: 100m, memory: 128Mi}
+# Further mounts for Harbinger's container, such as certificates. Add their volumes to podSpec.volumes.
+volumeMounts: []
+
+# Further fields of the pod's spec, such as imagePullSecrets, nodeSelector, tolerations and volumes.
+podSpec: {}
+podAnnotations: {}
+
+podDisruptionBudget:
+  enabled: true
+  maxUnavailable: 1
+
+# These two need the Prometheus Operator. `labels` are those by which your Prometheus selects them.
+serviceMonitor:
+  enabled: false
+  labels: {}
+  # Further fields of the endpoint, such as tlsConfig.
+  endpoint:
+    interval: 15s
+# The alerts cover every Harbinger that a Prometheus scrapes, so enable them in one release only.
+alerts:
+  enabled: false
+  labels: {}
+
+# Scales the workers to harbinger_wanted_slots / slotsPerPod.
+autoscaling:
+  # none, keda, or hpa. An HPA needs the ServiceMonitor, and the rule in examples/prometheus-adapter.yaml.
+  kind: none
+  # Only for the deployment layout: the name of your workers' Deployment, in this namespace.
+  target: ""
+  # The number of jobs that one worker pod runs at once.
+  slotsPerPod: 1
+  # 0 needs keda, the deployment layout, and a queue that config.queues lists by name.
+  minReplicas: 1
+  maxReplicas: 10
+  # The queue that these workers consume. The default is the sum over all queues.
+  queue: ""
+  vhost: ""

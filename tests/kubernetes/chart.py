@@ -1,0 +1,96 @@
+"""Renders the Helm chart, and runs the daemon of a rendered pod."""
+import functools
+import os
+import pathlib
+import shutil
+import subprocess
+import sys
+
+import yaml
+
+TESTS = pathlib.Path(__file__).resolve().parents[1]
+sys.path += [str(TESTS / folder) for folder in ("lib", "system/replicas", "packages")]
+import harness  # noqa: E402
+import workers  # noqa: E402
+
+CHART = harness.ROOT / "deploy/helm/harbinger"
+LAYOUTS = ("deployment", "sidecar")
+TOKEN = "0123456789abcdef0123456789abcdef"
+SECRETS = {("harbinger", "password"): "guest", ("http", "token"): TOKEN}
+WITH_TOKEN = {"tokenSecret": {"name": "http"}}
+
+
+@functools.cache
+def program(name):
+    """The path of helm, or of a program of the cluster."""
+    found = subprocess.run([harness.ROOT / "scripts/lib/conda-kubernetes", "helm" if name == "helm" else "cluster"],
+                           stdout=subprocess.PIPE, text=True, check=False).stdout.strip()
+    if not found and not shutil.which("micromamba"):
+        raise harness.Skip(f"{name} is not installed, and micromamba is not on the PATH")
+    assert found, f"{name} is not installed; run scripts/deps kubernetes"
+    return f"{found}/{name}"
+
+
+def run(*command, succeeds=True, **options):
+    """Returns the standard output, or all the output of a command that must fail."""
+    done = subprocess.run(list(map(str, command)), capture_output=True, text=True, check=False, timeout=300, **options)
+    assert (done.returncode == 0) == succeeds, f"{command}: exit code {done.returncode}: {done.stderr}{done.stdout}"
+    return done.stdout if succeeds else done.stderr + done.stdout
+
+
+def helm(*words, example=None, values=None, kubeconfig=os.devnull, succeeds=True):
+    """`values` override those of the example, which is one of LAYOUTS."""
+    files = ["--values", CHART / f"examples/{example}.yaml"] if example else []
+    return run(program("helm"), *words, *files, "--values=-", f"--kubeconfig={kubeconfig}", input=yaml.safe_dump(values or {}),
+               succeeds=succeeds)
+
+
+def render(example="deployment", values=None):
+    """Returns {kind: object} of the release "harbinger" in the namespace "shop"."""
+    text = helm("template", "harbinger", CHART, "--namespace=shop", example=example, values=values)
+    return {part["kind"]: part for part in yaml.safe_load_all(text) if part}
+
+
+def pod_of(parts):
+    return parts["Deployment"]["spec"]["template"]["spec"]
+
+
+def container_of(parts):
+    pod = pod_of(parts)
+    return next(one for one in pod.get("initContainers", []) + pod["containers"] if one["name"] == "harbinger")
+
+
+def config_of(parts):
+    return yaml.safe_load(parts["ConfigMap"]["data"]["harbinger.yaml"])
+
+
+def mount_volumes(parts, root):
+    """Fills the mount points of Harbinger's container below `root`, as the kubelet would."""
+    volumes = {volume["name"]: volume for volume in pod_of(parts)["volumes"]}
+    for mount in container_of(parts)["volumeMounts"]:
+        volume, files = volumes[mount["name"]], {}
+        if "configMap" in volume:
+            harness.equal(volume["configMap"]["name"], parts["ConfigMap"]["metadata"]["name"], "the ConfigMap")
+            files = parts["ConfigMap"]["data"]
+        elif "projected" in volume:
+            files = {item["path"]: SECRETS[source["secret"]["name"], item["key"]]
+                     for source in volume["projected"]["sources"] for item in source["secret"]["items"]}
+        folder = root / mount["mountPath"].lstrip("/")
+        folder.mkdir(parents=True, exist_ok=True)
+        for name, text in files.items():
+            (folder / name).write_text(text, encoding="utf-8")
+
+
+def config_file(parts, root):
+    """Mounts the volumes for a daemon that runs outside `root`, and returns its configuration file."""
+    mount_volumes(parts, root)
+    file = root / "etc/harbinger/harbinger.yaml"
+    file.write_text(file.read_text(encoding="utf-8").replace("/run/secrets/", f"{root}/run/secrets/"), encoding="utf-8")
+    return file
+
+
+def start_daemon(group, parts, uri=None, **options):
+    """The pod's daemon, in the vhost of `group`. Only its addresses and its log format differ from the chart's."""
+    settings = {"proxy.listen": workers.free_address(), "http.listen": workers.free_address(), "log.format": "text"}
+    uri = (uri or group.vhost.uri()).replace(":guest@", "@")
+    return group.enter_context(harness.Daemon(settings, uri=uri, config=config_file(parts, group.folder), **options))

@@ -1,0 +1,142 @@
+"""What the Helm chart renders, and which values it refuses. Needs neither RabbitMQ nor a cluster."""
+import pathlib
+import re
+import tempfile
+
+import yaml
+
+import chart
+from chart import CHART, LAYOUTS, WITH_TOKEN, config_of, container_of, harness, helm, pod_of, render, run
+
+import frozen
+import kubelet
+
+equal = harness.equal
+
+
+def helm_lint_accepts_both_layouts():
+    for layout in LAYOUTS:
+        said = helm("lint", "--strict", CHART, example=layout, values=WITH_TOKEN)
+        assert "1 chart(s) linted, 0 chart(s) failed" in said, said
+
+
+def the_chart_has_the_daemons_version():
+    version = run(harness.DAEMON, "--version").split()[1]
+    equal(yaml.safe_load((CHART / "Chart.yaml").read_text(encoding="utf-8"))["version"], version, "the chart's version")
+    equal(container_of(render())["image"], f"registry.example/harbinger:{version}", "the image")
+
+
+def the_daemon_accepts_the_configuration_and_finds_its_secrets():
+    values = {**WITH_TOKEN, "shutdownSeconds": 600, "config": {"broker": {"max_messages": 2000000}}}
+    for layout in LAYOUTS:
+        with tempfile.TemporaryDirectory() as root:
+            file = chart.config_file(render(layout, values), pathlib.Path(root))
+            assert run(harness.DAEMON, "--check", "--config", file).startswith(f"{file}: ok\n")
+            read = yaml.safe_load(run(harness.DAEMON, "--print-config", "--config", file))
+        equal((read["broker"]["max_messages"], read["shutdown"]["timeout"], read["rpc"]["listen"]), (2000000, "10min", ""))
+        assert read["http"]["token_file"] and read["amqp"]["password_file"], read
+
+
+def the_service_and_the_probes_lead_to_the_daemons_ports():
+    for layout, open_sections in ("deployment", {"amqp": "proxy", "http": "http"}), ("sidecar", {"http": "http"}):
+        parts = render(layout)
+        container, service, config = container_of(parts), parts["Service"]["spec"], config_of(parts)
+        addresses = {port["name"]: f"0.0.0.0:{port['containerPort']}" for port in container["ports"]}
+        equal({port["name"]: addresses[port["targetPort"]] for port in service["ports"]},
+              {name: config[section]["listen"] for name, section in open_sections.items()}, "the Service's ports")
+        equal({addresses[container[f"{kind}Probe"]["httpGet"]["port"]] for kind in ("startup", "liveness", "readiness")},
+              {config["http"]["listen"]}, "the probes' port")
+        labels = parts["Deployment"]["spec"]["template"]["metadata"]["labels"]
+        equal([service["selector"], parts["PodDisruptionBudget"]["spec"]["selector"]["matchLabels"]], [labels] * 2, "selectors")
+
+
+def a_rollout_waits_for_the_running_jobs():
+    parts = render(values={"shutdownSeconds": 600})
+    pause_s = container_of(parts)["lifecycle"]["preStop"]["sleep"]["seconds"]
+    assert pod_of(parts)["terminationGracePeriodSeconds"] > pause_s + 600 + 5, "a stalled disk adds five seconds"
+    equal(parts["Deployment"]["spec"]["strategy"]["rollingUpdate"]["maxUnavailable"], 0, "pods that a rollout takes away")
+    equal(parts["Service"]["spec"]["sessionAffinity"], "ClientIP", "who gets the events of Celery's workers")
+
+
+def the_sidecar_starts_before_all_other_containers_and_listens_on_loopback():
+    own = {"initContainers": [{"name": "migrate", "image": "shop"}], "volumes": [{"name": "tmp", "emptyDir": {}}]}
+    parts = render("sidecar", {"podSpec": own})
+    pod = pod_of(parts)
+    equal([(one["name"], one.get("restartPolicy")) for one in pod["initContainers"] + pod["containers"]],
+          [("harbinger", "Always"), ("migrate", None), ("worker", None)], "containers")
+    equal(pod["volumes"][-1], own["volumes"][0], "the worker's volume")
+    equal(config_of(parts)["proxy"]["listen"], "127.0.0.1:5673")
+    assert "replicas" not in parts["Deployment"]["spec"], "an upgrade would undo the autoscaler's work"
+
+
+def the_probes_replace_a_frozen_daemon_in_time():
+    for layout in LAYOUTS:
+        container = container_of(render(layout))
+        assert kubelet.longest_freeze_s(container) + frozen.RESTART_S <= frozen.LIMIT_S, container
+
+
+def the_probes_follow_a_certificate():
+    parts = render(values={"config": {"http": {"certificate": "/tls/tls.crt", "key": "/tls/tls.key"}}})
+    equal({probe["httpGet"]["scheme"] for name, probe in container_of(parts).items() if name.endswith("Probe")}, {"HTTPS"})
+    equal(parts["ServiceMonitor"]["spec"]["endpoints"][0]["scheme"], "https")
+
+
+def prometheus_gets_the_job_label_and_the_token():
+    parts = render(values={**WITH_TOKEN, "serviceMonitor": {"labels": {"release": "monitoring"}}})
+    monitor, labels = parts["ServiceMonitor"]["spec"], parts["Service"]["metadata"]["labels"]
+    assert monitor["selector"]["matchLabels"].items() <= labels.items(), monitor
+    equal(labels[monitor["jobLabel"]], "harbinger", "the job")
+    equal(monitor["endpoints"][0]["authorization"], {"credentials": {"name": "http", "key": "token"}})
+    equal(parts["ServiceMonitor"]["metadata"]["labels"], {**labels, "release": "monitoring"})
+
+
+def the_alerts_are_those_for_prometheus_with_the_names_of_the_queues():
+    source = yaml.safe_load((harness.ROOT / "deploy/prometheus/alerts.yaml").read_text(encoding="utf-8"))
+    equal(render()["PrometheusRule"]["spec"], source, "the rules for the queue 'jobs'")
+    queues = [{"name": "a.b"}, {"match": "c*"}, {"name": "d"}]
+    rules = render(values={"config": {"queues": queues}, "autoscaling": {"kind": "none"}})["PrometheusRule"]["spec"]
+    expressions = "".join(rule["expr"] for group in rules["groups"] for rule in group["rules"])
+    equal(set(re.findall(r'queue=~"(.*?)\|harbinger', expressions)), {r"a\\.b|d"}, "the queues in the rules")
+    with tempfile.NamedTemporaryFile("w", encoding="utf-8") as file:
+        yaml.safe_dump(rules, file)
+        file.flush()
+        run("promtool", "check", "rules", file.name)
+
+
+def wrong_values_are_refused_with_the_fix():
+    hpa = {"kind": "hpa", "minReplicas": 1}
+    for example, values, words in [
+            (None, {}, "Set image.repository"),
+            (None, {"image": {"repository": "r"}}, "Set config.amqp.uri"),
+            ("deployment", {"config": {"amqp": {"uri": "amqp://user:secret@rabbitmq/"}}}, "has a password"),
+            ("deployment", {"config": {"shutdown": {"timeout": "1h"}}}, "Set shutdownSeconds"),
+            ("deployment", {"config": {"intake": {"queue": "jobs"}}}, "List the queue in config.queues"),
+            ("deployment", {"config": {"backend": "rabbitmq"}}, "backend"),
+            ("deployment", {"layout": "daemonset"}, "layout"),
+            ("deployment", {"replicaCount": 3}, "replicaCount"),
+            ("deployment", {"layout": "sidecar"}, "Set worker.image"),
+            ("deployment", {"worker": {"image": "shop"}}, "Set layout to sidecar"),
+            ("deployment", {"autoscaling": {"target": ""}}, "Set autoscaling.target"),
+            ("deployment", {"autoscaling": {"slotsPerPod": 0}}, "slotsPerPod"),
+            ("deployment", {"autoscaling": {"minReplicas": 51}}, "must not exceed"),
+            ("deployment", {"autoscaling": {"queue": "", "vhost": "shop"}}, "needs autoscaling.queue"),
+            ("deployment", {"autoscaling": {"kind": "hpa"}}, "An HPA cannot scale to zero"),
+            ("deployment", {"autoscaling": {**hpa, "vhost": "/"}}, "Remove autoscaling.vhost"),
+            ("deployment", {"autoscaling": hpa, "serviceMonitor": {"enabled": False}}, "Set serviceMonitor.enabled"),
+            ("deployment", {"config": {"queues": [{"match": "*"}]}}, "list the queue by name"),
+            ("deployment", {"config": {"queues": [{"match": "*"}]}, "autoscaling": {"queue": ""}}, "list the queue by name"),
+            ("sidecar", {"autoscaling": {"kind": "keda", "minReplicas": 0}}, "cannot scale from zero"),
+            ("sidecar", {"autoscaling": {"target": "worker"}}, "Remove autoscaling.target"),
+            ("sidecar", {"autoscaling": {"maxReplicas": 65}}, "At most 64")]:
+        said = helm("template", "harbinger", CHART, example=example, values=values, succeeds=False)
+        assert words in said and "secret@" not in said, f"{values}: {said}"
+
+
+def the_plain_manifest_is_what_the_chart_renders():
+    chart.program("helm")
+    kept = (harness.ROOT / "deploy/kubernetes/harbinger.yaml").read_text(encoding="utf-8")
+    equal(list(yaml.safe_load_all(kept)), list(yaml.safe_load_all(run(harness.ROOT / "scripts/lib/manifest"))),
+          "run scripts/lib/manifest > deploy/kubernetes/harbinger.yaml")
+
+
+harness.main(globals())
