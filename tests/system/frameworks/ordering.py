@@ -1,0 +1,75 @@
+"""Checks that the daemon of a frameworks.Deployment learns durations and lets short jobs go first.
+
+They count positions in the order of completion, so a slow machine makes them take longer but not fail.
+"""
+import harness
+
+MILLISECONDS = {"short": 1, "long": 50}
+WARM_UP_ROUNDS = 40  # on a busy machine the acks come in clumps, and few of them give a duration
+# A worker that is starved of CPU can look like a pool that holds its acks back. The proxy then serves it in FIFO order, and
+# tests that belief again only after a minute or more. A new worker gets a new judgement.
+ATTEMPTS = 3
+MIN_SAMPLES = 10  # durations of each kind, so that one slow job cannot decide an estimate
+SHORT_JOBS = 5
+LONG_JOBS = 24  # for each job that the worker runs at once
+
+
+def learned(deployment, queue):
+    """The daemon's estimates by kind, for the kinds that it has learned."""
+    estimates, keys = {}, deployment.keys(queue)
+    for kind in MILLISECONDS:
+        rows = [row for row in keys if kind in row["key"].lower()]
+        assert len(rows) <= 1, f"several keys for {kind} jobs: {rows}"
+        if rows and rows[0]["known"] and rows[0]["samples"] >= MIN_SAMPLES:
+            estimates[kind] = rows[0]["estimate_ms"]
+    return estimates
+
+
+def warm_up(deployment):
+    """Runs both kinds until the daemon has learned them. It skips durations that it cannot be sure of, so the count varies."""
+    for _ in range(WARM_UP_ROUNDS):
+        deployment.send(["long", "short", "short"] * (12 + 4 * deployment.framework.concurrency), MILLISECONDS)
+        deployment.wait_done()
+        if all(len(learned(deployment, queue)) == len(MILLISECONDS) for queue in deployment.framework.queues):
+            return
+    raise harness.Uncounted(f"the two kinds were not learned from {len(deployment.kinds)} jobs: {deployment.keys()}")
+
+
+def _overtake(deployment, backlog):
+    """Publishes short jobs behind `backlog` long ones.
+
+    Returns how many long jobs were unfinished once the daemon had the short ones, and how many finished after them all.
+    """
+    before = deployment.received()  # it may lack the first job, which can go to the worker's trial
+    long = deployment.send(["long"] * backlog, MILLISECONDS)
+    short = deployment.send(["short"] * SHORT_JOBS, MILLISECONDS)
+    deployment.wait(lambda: deployment.received() >= before + backlog + SHORT_JOBS, "the backlog's arrival")
+    arrival = len(deployment.done)
+    deployment.wait_done()
+    order = [number for number, _ in deployment.done]
+    last_short = max(map(order.index, short))
+    return sum(number in long for number in order[arrival:]), sum(number in long for number in order[last_short:])
+
+
+def check_order(deployment):
+    wanted = LONG_JOBS * deployment.framework.concurrency
+    for backlog in (wanted, 2 * wanted, 4 * wanted, 8 * wanted):
+        waiting, overtaken = _overtake(deployment, backlog)
+        if overtaken > backlog / 2:
+            return
+        # If the producer was held up, the worker has finished much of the backlog, and the round shows nothing.
+        if waiting >= 0.75 * backlog:
+            assert overtaken > waiting / 2, \
+                f"the short jobs overtook only {overtaken} of {waiting} long ones: {deployment.state()}"
+            return
+    raise AssertionError("the producer is too slow to build a backlog")
+
+
+def try_until_counted(name, attempt):
+    """Calls `attempt`, and again if it raises harness.Uncounted."""
+    for _ in range(ATTEMPTS - 1):
+        try:
+            return attempt()
+        except harness.Uncounted as reason:
+            print(f"# {name}: trying again, because {reason}", flush=True)
+    return attempt()
