@@ -4,12 +4,15 @@ import sys
 import time
 
 import celery
+import kombu
 
 QUEUES = os.environ.get("JOBS_QUEUES", "celery").split(",")  # they get the jobs in turn
 
 app = celery.Celery("jobs", broker=os.environ["JOBS_BROKER"])
 if os.environ.get("JOBS_ACKS_LATE"):
     app.conf.task_acks_late = True
+if os.environ.get("JOBS_QUORUM"):  # needs Celery 5.5
+    app.conf.task_queues = [kombu.Queue(name, queue_arguments={"x-queue-type": "quorum"}) for name in QUEUES]
 
 
 def note(event, number):

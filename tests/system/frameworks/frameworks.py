@@ -124,6 +124,8 @@ PAUSING = (
                 limited_share=0.025) for acks in ("events", "late-acks")),
 )
 
+PIKA = Framework("pika", lambda: _with_roles(PYTHON, "pika_app.py"))
+
 ON_TWO_QUEUES = tuple(
     Framework(f"celery-two-queues-{acks}", functools.partial(_celery_on_two_queues, acks == "late-acks"), 4, "orders", ("media",))
     for acks in ("events", "late-acks"))
@@ -138,6 +140,8 @@ class Deployment:
     the name of the queue and where to listen.
     """
 
+    queue_arguments: dict[str, str] = {}
+
     def __init__(self, framework, proxied):
         self.framework, self.proxied, self.daemon = framework, proxied, None
         self.kinds = []  # by job number
@@ -151,11 +155,11 @@ class Deployment:
             stack.callback(harness.delete_queues, *queues, exchanges=queues)
             with harness.connect() as connection:
                 for queue in queues:
-                    connection.channel().queue_declare(queue, durable=True)
+                    connection.channel().queue_declare(queue, durable=True, arguments=self.queue_arguments)
             if self.proxied:
                 address = free_address()
-                uri = f"amqp://guest:guest@{address}/%2f"
                 self.daemon = stack.enter_context(self._daemon(stack, address))
+                uri = self._worker_uri(stack, address)
             self._programs = stack.enter_context(contextlib.ExitStack())
             self._start(programs.worker, {**programs.env, "JOBS_BROKER": uri})
             self._producer = self._start(programs.producer, {**programs.env, "JOBS_BROKER": harness.AMQP})
@@ -164,6 +168,9 @@ class Deployment:
 
     def __exit__(self, *details):
         self._stack.__exit__(*details)
+
+    def _worker_uri(self, _stack, address):
+        return f"amqp://guest:guest@{address}/%2f"
 
     def _daemon(self, stack, address):
         settings = {"backend": "harbinger", "proxy.listen": address, "rpc.listen": ""}
@@ -227,6 +234,10 @@ class Deployment:
         """Waits until RabbitMQ has no message left that could run again, then stops the programs and reads their last lines."""
         self.wait(lambda: not any(map(harness.message_count, self.framework.queues)), "empty queues")
         self._programs.close()
+
+    def output(self):
+        """The last lines that the programs have printed, apart from those of the protocol."""
+        return "".join(self._output.copy())
 
     def lost(self):
         return sorted(set(range(len(self.kinds))) - {number for number, _ in self.done})
