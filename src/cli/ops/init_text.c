@@ -240,6 +240,12 @@ int init_next_steps(const struct init_plan *plan, const char *prefix, struct buf
     put(&w,
         "\n%s  3. Point your workers at %.100s instead of RabbitMQ. Producers stay as they are.\n",
         prefix, plan->request->conf->proxy.listen);
+    put(&w,
+        "%s     So that they fall back to RabbitMQ and return (see docs/frameworks.md):\n"
+        "%s       Celery: add RabbitMQ as a second address, and -I harbinger_celery "
+        "(examples/celery)\n"
+        "%s       others: connect through HAProxy (examples/haproxy)\n",
+        prefix, prefix, prefix);
     put(&w, "%s  4. See what Harbinger learns: harbinger top, and harbinger keys --queue NAME\n",
         prefix);
     put(&w, "%s  5. Set mode: predictive and send SIGHUP, so that short jobs go first.\n", prefix);

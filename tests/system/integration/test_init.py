@@ -52,6 +52,7 @@ def the_file_lists_what_can_be_reordered():
         for words in "\nmode: shadow\n", 'rpc:\n  listen: ""', "\nmanagement:", "is a stream", "single active", "exclusive":
             assert words in text, (words, text)
         assert f"with {len(names)} queues" in said and "Next steps" in said, said
+        assert "-I harbinger_celery" in said and "HAProxy" in said, said
         equal((v.queues(), os.listdir(folder)), (before, ["harbinger.yaml"]))
 
 
