@@ -111,7 +111,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: Workers bypass Harbinger, so their jobs are not reordered. Restart them.
+          summary: Workers bypass Harbinger, so their jobs are not reordered. Connect them to the proxy.
       # Shadow mode and a queue without workers are not worth an alert, and other alerts cover a daemon that stops.
       - alert: HarbingerNotOrdering
         expr: harbinger_hold_obstacle{obstacle!~"|idle|shadow|stopping|bypass"} == 1

@@ -80,7 +80,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning}
             exp_annotations:
-              summary: Workers bypass Harbinger, so their jobs are not reordered. Restart them.
+              summary: Workers bypass Harbinger, so their jobs are not reordered. Connect them to the proxy.
   - name: workers that take from the queue while Harbinger is down, as those of backend rabbitmq may
     interval: 1m
     input_series:
@@ -178,4 +178,4 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, vhost: shop, queue: orders}
             exp_annotations:
-              summary: Workers bypass Harbinger, so their jobs are not reordered. Restart them.
+              summary: Workers bypass Harbinger, so their jobs are not reordered. Connect them to the proxy.
