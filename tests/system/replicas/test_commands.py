@@ -302,9 +302,10 @@ def another_user_can_neither_purge_nor_drain_the_daemon():
         daemon = s.start()
         other = ["--set", f"amqp.uri={s.vhost.uri()}", "--set", "amqp.password_file="]
         assert "another RabbitMQ user" in s.run("purge", "--yes", "--queue=media", *FILE, *other, code=1)
-        s.edit(re.search(r"uri: .*", s.file.read_text())[0], f"uri: {s.vhost.uri()}")
-        s.edit(re.search(r"password_file: .*", s.file.read_text())[0], "")
-        assert "another RabbitMQ user" in s.run("drain", *FILE, code=1)
+        s.edit(re.search(r"amqp://t-[^\s\"]*", s.file.read_text())[0], s.vhost.uri())
+        s.edit(re.search(r"password_file: .*harbinger.password.*", s.file.read_text())[0], "")
+        said = s.run("drain", *FILE, code=1)
+        assert "another RabbitMQ user" in said, said
         assert "event=rpc.purge" not in daemon.log() and "event=rpc.drain" not in daemon.log()
 
 
