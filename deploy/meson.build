@@ -6,8 +6,14 @@ install_man('man/harbinger.1', 'man/harbingerd.8', 'man/harbinger.yaml.5')
 install_data('../src/io/grpc/harbinger.proto', install_dir: get_option('datadir') / 'harbinger')
 
 # The manual's pages lie beside the README, so the manual's own README gets another name. link-docs adjusts the links.
-install_subdir('../docs', strip_directory: true, exclude_directories: 'results', exclude_files: 'README.md', install_dir: doc_dir)
+install_subdir('../docs', strip_directory: true, exclude_directories: 'measurements/results', exclude_files: 'README.md', install_dir: doc_dir)
 install_data('../docs/README.md', rename: 'index.md', install_dir: doc_dir)
+# Release 0.1.0 installed these pages at the top.
+foreach old, page : {'amqp': 'reference/amqp', 'backends': 'reference/backends', 'broker': 'reference/grpc', 'celery': 'reference/celery',
+    'drop-in': 'getting-started', 'experiments': 'measurements/experiments', 'faults': 'contributing/faults', 'sept': 'reference/sept',
+    'simulate': 'reference/simulate', 'trace': 'reference/trace'}
+  install_symlink(old + '.md', pointing_to: page + '.md', install_dir: doc_dir)
+endforeach
 install_data('../README.md', '../CHANGELOG.md', '../CONTRIBUTING.md', '../DESIGN.md', '../LICENSE', install_dir: doc_dir)
 install_data('../src/daemon/admin/web/vendor/uplot/LICENSE', rename: 'LICENSE.uplot', install_dir: doc_dir)
 install_subdir('examples', exclude_directories: 'node/node_modules', exclude_files: 'c/meson.build', install_dir: doc_dir)

@@ -10,7 +10,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Harbinger is down. Workers without a fallback to RabbitMQ get no jobs.
-          action: "Start Harbinger, or point the workers at RabbitMQ. See runbook.md, \"When Harbinger is down\"."
+          action: "Start Harbinger, or point the workers at RabbitMQ. See production.md, \"When Harbinger is down\"."
       - alert: HarbingerWorkersStarve
         expr: |
           rabbitmq_queue_messages_ready{queue=~"jobs|harbinger.intake|harbinger.work.*"} > 0
@@ -19,7 +19,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Jobs wait in {{ $labels.queue }}, which has no consumer.
-          action: "If the queue is harbinger.work, start the workers. Otherwise Harbinger is down. See runbook.md, \"When Harbinger is down\"."
+          action: "If the queue is harbinger.work, start the workers. Otherwise Harbinger is down. See production.md, \"When Harbinger is down\"."
       - alert: HarbingerNotReady
         expr: harbinger_ready == 0
         for: 2m
@@ -48,7 +48,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ with $labels.queue }}{{ . }}: {{ end }}Harbinger holds no backlog and does not reorder jobs, because they could reach the queue's delivery limit."
-          action: "intake.limited in /status has the cause and the fix; see quorum-queues.md."
+          action: "intake.limited in /status has the cause and the fix; see reference/quorum-queues.md."
       - alert: HarbingerParked
         expr: increase(harbinger_parked_total[10m]) > 0
         labels: {severity: warning}

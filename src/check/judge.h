@@ -1,4 +1,4 @@
-/* Compares the evidence about one queue with what is known to go wrong (docs/check.md). Pure. */
+/* Compares the evidence about one queue with what is known to go wrong (docs/reference/check.md). Pure. */
 #ifndef HARBINGER_CHECK_JUDGE_H
 #define HARBINGER_CHECK_JUDGE_H
 

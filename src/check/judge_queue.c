@@ -1,4 +1,4 @@
-/* What loses jobs or their order in one queue (docs/amqp.md, "What RabbitMQ does"). */
+/* What loses jobs or their order in one queue (docs/reference/amqp.md, "What RabbitMQ does"). */
 #include "check/judge_internal.h"
 #include "config/route.h"
 #include "config/step_aside.h"

@@ -46,7 +46,7 @@ static const struct conf_option rows[] = {
           "estimates, but gives every job the same level. static uses the levels in the section static.")},
     {ROW("policy", ENUM, policy, "sept"), .names = policy_names, SCOPE(QUEUE),
      HELP("The scheduling policy. sept serves the shortest expected job first, and limits how long each job can be overtaken "
-          "(docs/sept.md). paper derives levels from quantiles of the durations. With the harbinger backend, aging, weights "
+          "(docs/reference/sept.md). paper derives levels from quantiles of the durations. With the harbinger backend, aging, weights "
           "and static levels need paper.")},
     {ROW("levels", UNSIGNED, levels, "3"), RANGE("1", "10"), SCOPE(QUEUE),
      HELP("Number of levels that jobs are sorted into by duration. Each level costs RabbitMQ some throughput. 1 turns "
@@ -124,7 +124,7 @@ static const struct conf_option rows[] = {
     {ROW("intake.ignore_rules", TEXTS, intake.ignore_rules, "[]"), .syntax = CONF_S_NAME, R, .example = "[x-team]",
      HELP("Queue arguments and policy keys that do not affect how jobs are delivered. The harbinger backend passes the workers "
           "to RabbitMQ while the intake has one that is neither known nor listed here. List x-consistent-hash or "
-          "x-modulus-hash to reorder a queue behind such an exchange (docs/check.md).")},
+          "x-modulus-hash to reorder a queue behind such an exchange (docs/reference/check.md).")},
 
     {ROW("work.queue", TEXT, work.queue, "harbinger.work"), .syntax = CONF_S_NAME, MINIMAL,
      HELP("Priority queue that workers consume from.")},
@@ -171,7 +171,7 @@ static const struct conf_option rows[] = {
     {ROW("sept.reserve", LEVEL, sept.reserve, "0"), RANGE("0", "65535"), R,
      HELP("Number of worker slots that long jobs may not use, so that a short job need not wait for one to end. auto chooses "
           "the number, and lends the slots to long jobs in overload and while no short jobs come. Long jobs wait longer in "
-          "return. It needs the harbinger backend (docs/sept.md).")},
+          "return. It needs the harbinger backend (docs/reference/sept.md).")},
 
     {ROW("broker.order", ENUM, broker.order, "auto"), .names = order_names,
      HELP("How the next waiting job is chosen. auto follows the policy, so sept orders by key. levels uses strict levels even "
@@ -330,7 +330,7 @@ static const struct conf_option rows[] = {
 
     {ROW("max_running", LABELS, max_running, ""), RANGE("0", "1000000"), R, .example = "export_report: 2", SCOPE(QUEUE),
      HELP("The maximum number of running jobs of a kind, as LABEL: COUNT. 0 pauses the kind. It needs the harbinger backend, and is not "
-          "a lock (docs/fairness.md).")},
+          "a lock (docs/reference/fairness.md).")},
 
     {ROW("predictor.summary", ENUM, predictor.summary, "median"), .names = summary_names,
      HELP("Statistic of a key's durations that serves as its estimate.")},
@@ -448,26 +448,26 @@ static const struct {
     {"amqp", CONF_SCOPE_VHOST, "The connection to RabbitMQ."},
     {"intake", CONF_SCOPE_QUEUE, "The queue that Harbinger takes jobs from."},
     {"work", CONF_SCOPE_QUEUE, "Where Harbinger sends the jobs, and with which priorities."},
-    {"spill", CONF_SCOPE_QUEUE, "How the harbinger backend orders a backlog that is deeper than its window (docs/backlog.md)."},
+    {"spill", CONF_SCOPE_QUEUE, "How the harbinger backend orders a backlog that is deeper than its window (docs/reference/backlog.md)."},
     {"sept", CONF_SCOPE_QUEUE, "How long a job may be overtaken under policy sept."},
     {"broker", CONF_SCOPE_QUEUE, "Order, retries and limits of the harbinger backend. Aging and weights apply only to policy "
         "paper."},
-    {"rpc", CONF_SCOPE_DAEMON, "The harbinger backend's gRPC server for workers and producers (docs/security.md)."},
+    {"rpc", CONF_SCOPE_DAEMON, "The harbinger backend's gRPC server for workers and producers (docs/reference/security.md)."},
     {"proxy", CONF_SCOPE_DAEMON, "The harbinger backend's AMQP proxy. Consumers of the intake or the work queue get their "
         "jobs from Harbinger, and all other traffic is relayed to RabbitMQ."},
     {"parked", CONF_SCOPE_QUEUE, "Where jobs go that cannot be delivered."},
     {"reports", CONF_SCOPE_QUEUE, "The durations that workers report for finished jobs."},
-    {"celery", CONF_SCOPE_VHOST, "How Harbinger gets durations from Celery's task events (docs/celery.md)."},
+    {"celery", CONF_SCOPE_VHOST, "How Harbinger gets durations from Celery's task events (docs/reference/celery.md)."},
     {"key", CONF_SCOPE_QUEUE, "How jobs are grouped into kinds. The sources user_id, app_id and type are AMQP properties. "
         "routing_key has its ids replaced by *. json:FIELD is a member of a JSON body, or a path such as json:job.name."},
-    {"fair", CONF_SCOPE_QUEUE, "How the harbinger backend shares the workers between tenants (docs/fairness.md)."},
+    {"fair", CONF_SCOPE_QUEUE, "How the harbinger backend shares the workers between tenants (docs/reference/fairness.md)."},
     {"predictor", CONF_SCOPE_QUEUE, "How durations are learned and turned into levels. Policy sept uses only decay, "
         "idle_eviction, cold_eviction_grace and max_keys. The other options apply to policy paper."},
     {"snapshot", CONF_SCOPE_QUEUE, "How the learned durations survive a restart."},
     {"journal", CONF_SCOPE_QUEUE, "A log of the scheduling decisions and their inputs."},
-    {"recorder", CONF_SCOPE_DAEMON, "A bounded record of the jobs, without their bodies (docs/recorder.md)."},
+    {"recorder", CONF_SCOPE_DAEMON, "A bounded record of the jobs, without their bodies (docs/reference/recorder.md)."},
     {"memory", CONF_SCOPE_DAEMON, "The memory that the queues of a list share."},
-    {"http", CONF_SCOPE_DAEMON, "The web page, metrics, health checks and status (docs/security.md)."},
+    {"http", CONF_SCOPE_DAEMON, "The web page, metrics, health checks and status (docs/reference/security.md)."},
     {"admin", CONF_SCOPE_DAEMON, "Access to the harbinger backend's administrative calls."},
     {"management", CONF_SCOPE_DAEMON, "Access to RabbitMQ's management API."},
     {"log", CONF_SCOPE_DAEMON, "The log, which is written to standard error."},

@@ -65,7 +65,8 @@ struct conf_option {
 
 /* The list has no row, because only the file can give it. */
 #define CONF_QUEUES_HELP                                                                          \
-    "Several queues, instead of intake.queue (docs/queues.md). Each entry has a name, or a glob " \
+    "Several queues, instead of intake.queue (docs/reference/queues.md). Each entry has a name, " \
+    "or a glob "                                                                                  \
     "in match, "                                                                                  \
     "and optionally a vhost. It can override the options of a queue. The values of work.queue, "  \
     "parked.queue "                                                                               \

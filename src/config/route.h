@@ -37,7 +37,8 @@ enum { ROUTE_NAME_BYTES = 256 };
     "not with its own"
 #define ROUTE_FIX                                                                                \
     "grant the permissions in harbingerd(8); unless amqp.topology is declare, also declare the " \
-    "exchange as docs/backends.md shows; or set work.routing_key: queue if the key does not "    \
+    "exchange as docs/reference/backends.md shows; or set work.routing_key: queue if the key "   \
+    "does not "                                                                                  \
     "matter"
 
 struct route {

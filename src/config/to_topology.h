@@ -1,4 +1,4 @@
-/* What must exist at RabbitMQ for a configuration (docs/amqp.md, "Queues"). */
+/* What must exist at RabbitMQ for a configuration (docs/reference/amqp.md, "Queues"). */
 #ifndef HARBINGER_CONFIG_TO_TOPOLOGY_H
 #define HARBINGER_CONFIG_TO_TOPOLOGY_H
 

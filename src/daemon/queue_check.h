@@ -1,5 +1,5 @@
 /*
- * Runs the checks of `harbinger check` for one queue of the daemon (docs/check.md), and adds what policies set
+ * Runs the checks of `harbinger check` for one queue of the daemon (docs/reference/check.md), and adds what policies set
  * to the facts of its intake and its work queue.
  *
  * Before a topology check, the policies are read, so that a new work queue inherits them. After it, the

@@ -53,7 +53,7 @@ static struct words words_for(const struct queue *q, enum hold_obstacle obstacle
             q->steering.hold.count.foreign > 0
                 ? "the queue has consumers that do not come through Harbinger"
                 : "the queue has lately had consumers that did not come through Harbinger",
-            "; connect them to the proxy (see docs/frameworks.md if they fell back to RabbitMQ), "
+            "; connect them to the proxy (see docs/workers.md if they fell back to RabbitMQ), "
             "or set `intake.hold: always` if they are replicas that cannot exchange messages"};
     case HOLD_STALL:
         return (struct words){q->steering.hold.decision.is_out_of_reach

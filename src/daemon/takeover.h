@@ -1,5 +1,5 @@
 /*
- * Hands the listening sockets to a new process while the old one finishes its jobs (docs/clusters.md).
+ * Hands the listening sockets to a new process while the old one finishes its jobs (docs/reference/clusters.md).
  *
  * The two talk over a Unix socket. On SIGUSR2 the old process starts the new one and gives it one end of a
  * pair. A process that is started with --takeover connects to shutdown.takeover_socket instead.

@@ -1,4 +1,4 @@
-/* harbinger check: asks RabbitMQ as the configuration has it, and prints the verdict (docs/check.md). */
+/* harbinger check: asks RabbitMQ as the configuration has it, and prints the verdict (docs/reference/check.md). */
 #include "check/judge.h"
 #include "check/inquiry.h"
 #include "check/warnings.h"

@@ -1,4 +1,4 @@
-/* harbinger init: looks at a RabbitMQ and writes a first configuration (docs/queues.md). */
+/* harbinger init: looks at a RabbitMQ and writes a first configuration (docs/reference/queues.md). */
 #include "cli/ops/init.h"
 
 #include "cli/common/cli.h"

@@ -109,7 +109,7 @@ static void put_amqp(struct writer *w, const struct init_plan *plan)
     }
     if (plan->password_file != NULL)
         put(w, "  # Its first line is the password. Under systemd, pass it as a credential: see "
-               "docs/queues.md.\n");
+               "docs/reference/queues.md.\n");
     put_file_option(w, "password_file", plan->password_file);
     if (plan->needs_password)
         put(w, "  # The password was not written. Put it into a file, and name that file here:\n"
@@ -150,7 +150,7 @@ static void put_listeners(struct writer *w, const struct conf *c)
     put(w, "\n\n"
            "# gRPC is off. Only gRPC producers and workers need it; 127.0.0.1:50051 is the usual "
            "address.\n"
-           "# If you turn it on, also set rpc.token_file: see docs/security.md.\n"
+           "# If you turn it on, also set rpc.token_file: see docs/reference/security.md.\n"
            "rpc:\n"
            "  listen: \"\"\n");
 }
@@ -241,7 +241,7 @@ int init_next_steps(const struct init_plan *plan, const char *prefix, struct buf
         "\n%s  3. Point your workers at %.100s instead of RabbitMQ. Producers stay as they are.\n",
         prefix, plan->request->conf->proxy.listen);
     put(&w,
-        "%s     So that they fall back to RabbitMQ and return (see docs/frameworks.md):\n"
+        "%s     So that they fall back to RabbitMQ and return (see docs/workers.md):\n"
         "%s       Celery: add RabbitMQ as a second address, and -I harbinger_celery "
         "(examples/celery)\n"
         "%s       others: connect through HAProxy (examples/haproxy)\n",

@@ -1,6 +1,6 @@
 /*
  * Compares the order in which the recorded jobs were served with the other one: FIFO with Harbinger's, or Harbinger's
- * with FIFO. docs/gain.md describes the method.
+ * with FIFO. docs/reference/gain.md describes the method.
  *
  *   timeline.c   decides which recorded jobs count, and fills in missing durations
  *   pool.c       infers the workers from the times at which the jobs ran

@@ -1,4 +1,4 @@
-/* The places in a message that a part of its key can come from (docs/amqp.md, "Key"). */
+/* The places in a message that a part of its key can come from (docs/reference/amqp.md, "Key"). */
 #ifndef HARBINGER_CORE_PIPELINE_KEY_SOURCE_H
 #define HARBINGER_CORE_PIPELINE_KEY_SOURCE_H
 

@@ -5,7 +5,7 @@
  * Only publishes and reports are known. The last level is served in order, so the report of one of its jobs shows that all
  * earlier ones have started. The next one counts as the oldest that waits, although it may be running. Its delay is its age
  * times the share of the work reported since its arrival that came from higher levels. That needs neither the number of workers
- * nor right estimates. docs/sept.md has the allowances.
+ * nor right estimates. docs/reference/sept.md has the allowances.
  *
  * If reports are lost, the delay seems to grow. The jobs that then join the last level end that with their own reports.
  *

@@ -1,5 +1,5 @@
 /*
- * Decides how many of the workers' slots are kept for short jobs (docs/sept.md). The module is pure and allocates nothing.
+ * Decides how many of the workers' slots are kept for short jobs (docs/reference/sept.md). The module is pure and allocates nothing.
  *
  * An order cannot preempt, so a short job waits for a long one to end whenever long jobs hold every slot. The *reserve* is
  * the number of slots that long jobs may not use. Short jobs may use any slot.

@@ -1,5 +1,5 @@
 /*
- * The chain is an optional way to estimate under the rule SEPT (docs/keys.md). A key has up to three links,
+ * The chain is an optional way to estimate under the rule SEPT (docs/reference/keys.md). A key has up to three links,
  * and each link learns the durations of all keys that start with it:
  *
  *   producer 0x1F   >   producer 0x1F kind   >   producer 0x1F kind 0x1F size

@@ -1,5 +1,5 @@
 /*
- * Divides a queue's backlog among the replicas that hold it (docs/clusters.md).
+ * Divides a queue's backlog among the replicas that hold it (docs/reference/clusters.md).
  *
  * A replica's fair share is one job for each of its workers' slots, plus a part of the remaining jobs in
  * proportion to its capacity. The capacity is the slots times the jobs that a busy slot finishes per

@@ -1,4 +1,4 @@
-/* The pages /gain and /waits (docs/gain.md). The functions return NULL if memory is short. */
+/* The pages /gain and /waits (docs/reference/gain.md). The functions return NULL if memory is short. */
 #ifndef HARBINGER_DAEMON_ADMIN_GAIN_H
 #define HARBINGER_DAEMON_ADMIN_GAIN_H
 

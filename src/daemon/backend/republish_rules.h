@@ -1,5 +1,5 @@
 /*
- * Applies the intake's rules to each job on its way into the work queue (docs/work-queue.md): the
+ * Applies the intake's rules to each job on its way into the work queue (docs/reference/work-queue.md): the
  * producer's priority, the TTL, the dead-letter history and the delivery count. It also reports the rules
  * that the work queue cannot keep.
  */

@@ -1,5 +1,5 @@
 /*
- * The recorder (recorder.path) writes the arrival and the outcomes of every job to a folder (docs/recorder.md). The
+ * The recorder (recorder.path) writes the arrival and the outcomes of every job to a folder (docs/reference/recorder.md). The
  * daemon has one, and each queue feeds it through a struct recorded_queue. Delivery never depends on it.
  */
 #ifndef HARBINGER_DAEMON_LEARN_RECORDER_H

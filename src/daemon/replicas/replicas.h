@@ -1,5 +1,5 @@
 /*
- * Lets the daemons on one vhost work together (docs/clusters.md). They exchange bulletins
+ * Lets the daemons on one vhost work together (docs/reference/clusters.md). They exchange bulletins
  * (core/replica/bulletin.h) through RabbitMQ (mailbox.h), and need no settings that differ.
  *
  * A bulletin describes only the queues that have news, so an idle queue causes no traffic. What a peer has

@@ -1,5 +1,5 @@
 /* The AMQP headers that the daemon adds to forwarded and parked messages, and that the CLI reads.
- * docs/amqp.md describes their values. */
+ * docs/reference/amqp.md describes their values. */
 #ifndef HARBINGER_IO_AMQP_HEADER_NAMES_H
 #define HARBINGER_IO_AMQP_HEADER_NAMES_H
 

@@ -1,4 +1,4 @@
-/* The bytes of a trace file, for its reader and its writer; docs/trace.md says what they mean. */
+/* The bytes of a trace file, for its reader and its writer; docs/reference/trace.md says what they mean. */
 #ifndef HARBINGER_LAB_TRACE_FORMAT_H
 #define HARBINGER_LAB_TRACE_FORMAT_H
 

@@ -19,14 +19,14 @@ tests:
           - exp_labels: {severity: critical, job: harbinger, instance: h}
             exp_annotations:
               summary: Harbinger is down. Workers without a fallback to RabbitMQ get no jobs.
-              action: "Start Harbinger, or point the workers at RabbitMQ. See runbook.md, \"When Harbinger is down\"."
+              action: "Start Harbinger, or point the workers at RabbitMQ. See production.md, \"When Harbinger is down\"."
       - eval_time: 4m
         alertname: HarbingerWorkersStarve
         exp_alerts:
           - exp_labels: {severity: critical, vhost: /, queue: jobs}
             exp_annotations:
               summary: Jobs wait in jobs, which has no consumer.
-              action: &starve "If the queue is harbinger.work, start the workers. Otherwise Harbinger is down. See runbook.md, \"When Harbinger is down\"."
+              action: &starve "If the queue is harbinger.work, start the workers. Otherwise Harbinger is down. See production.md, \"When Harbinger is down\"."
   - name: Harbinger moves jobs to workers that are gone
     interval: 1m
     input_series:
@@ -148,7 +148,7 @@ tests:
           - exp_labels: {severity: warning, job: harbinger, instance: h}
             exp_annotations:
               summary: Harbinger holds no backlog and does not reorder jobs, because they could reach the queue's delivery limit.
-              action: "intake.limited in /status has the cause and the fix; see quorum-queues.md."
+              action: "intake.limited in /status has the cause and the fix; see reference/quorum-queues.md."
   - name: the alerts about one queue of a list name it
     interval: 1m
     input_series:

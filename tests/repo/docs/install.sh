@@ -21,7 +21,7 @@ uninstall() {
     fi
 }
 
-missing=$(for file in harbinger harbinger.1 harbingerd harbingerd.8 harbinger.yaml.5 harbingerd.service amqp.md backends.md broker.md harbinger.proto harbinger-minimal.yaml harbinger.bash _harbinger lab-report plot \
+missing=$(for file in harbinger harbinger.1 harbingerd harbingerd.8 harbinger.yaml.5 harbingerd.service amqp.md backends.md grpc.md harbinger.proto harbinger-minimal.yaml harbinger.bash _harbinger lab-report plot \
     README.md LICENSE sept-short.svg worker.py worker.mjs worker.c; do
     [ "$(find "$work" -type f -name "$file" | wc -l)" -eq 1 ] || echo "$file"
 done)
@@ -40,9 +40,9 @@ else
     failed=1
 fi
 
-docs=$(dirname "$(find "$work" -name amqp.md)")
-links=$(grep -hoP '\]\((?![a-z]+:)\K[^\s)#]+' "$docs"/*.md | sort -u)
-broken=$(echo "$links" | while read -r link; do [ -e "$docs/$link" ] || echo "$link"; done)
+docs=$(dirname "$(find "$work" -name index.md)")
+links=$(cd "$docs" && find . -type f -name '*.md' -exec grep -HoP '\]\((?![a-z]+:)\K[^\s)#]+' {} + | sed -E 's|[^/]*:||; s|^\./||' | sort -u)
+broken=$(echo "$links" | while read -r link; do [ -e "$docs/$link" ] || echo "$link"; done; find "$docs" -xtype l)
 if echo "$links" | grep -q '^img/' && grep -qE '\]\([a-z-]+\.md' "$docs/README.md" && [ -z "$broken" ]; then
     echo "ok 3 - the links of the installed pages lead to installed files"
 else

@@ -14,8 +14,8 @@ test('links', python, args: files('test_links.py'), suite: 'docs', protocol: 'ta
 # These pages are scripts, which run on a private node. Each page of the manual continues where the previous one ends.
 test('README with Celery', with_rabbit, args: files('run-page', '../../../README.md'),
   suite: ['docs', 'broker', 'rabbitmq3'], protocol: 'tap', env: live_env, timeout: 600, depends: [harbingerd, harbinger_cli])
-test('runbook', with_rabbit, args: ['--plugins', 'rabbitmq_shovel', files('run-page', '../../../docs/getting-started.md',
-    '../../../docs/monitoring.md', '../../../docs/troubleshooting.md', '../../../docs/runbook.md')],
+test('manual', with_rabbit, args: ['--plugins', 'rabbitmq_shovel', files('run-page', '../../../docs/getting-started.md',
+    '../../../docs/monitoring.md', '../../../docs/troubleshooting.md', '../../../docs/production.md', '../../../docs/sidecar.md')],
   suite: ['docs', 'broker'], protocol: 'tap', env: live_env, timeout: 600, depends: [harbingerd, harbinger_cli])
 test('deploy', with_rabbit, args: ['--plugins', 'rabbitmq_prometheus', python.full_path(), files('test_deploy.py')],
   suite: ['docs', 'broker', 'release'], protocol: 'tap', env: live_env, timeout: 180, depends: [harbingerd, harbinger_cli])

@@ -1,11 +1,11 @@
 #!/bin/sh
-# results.sh ROOT: each folder of docs/results that has runs also has all that its HTML report needs.
+# results.sh ROOT: each folder of docs/measurements/results that has runs also has all that its HTML report needs.
 set -eu
 cd "$1"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 n=0 failed=0
-for folder in $(find docs/results -name 'runs*.json' -exec dirname {} + | sort -u); do
+for folder in $(find docs/measurements/results -name 'runs*.json' -exec dirname {} + | sort -u); do
     n=$((n + 1))
     if scripts/lab/lab-report "$folder" "$work/$n.html" && grep -q '<svg' "$work/$n.html"; then
         echo "ok $n - $folder"

@@ -48,8 +48,23 @@ def relative_links_and_anchors_resolve() -> None:
 def the_index_lists_every_page() -> None:
     docs = harness.ROOT / "docs"
     listed = {link.partition("#")[0] for link in _links(docs / "README.md")}
-    unlisted = {page.name for page in docs.glob("*.md")} - listed
-    equal(unlisted, {"README.md", "drop-in.md"}, "pages that docs/README.md lacks")  # drop-in.md points to the runbook
+    unlisted = {page.relative_to(docs).as_posix() for page in docs.rglob("*.md")} - listed
+    equal(unlisted, {"README.md"}, "pages that docs/README.md lacks")
+
+
+def the_manual_stays_short() -> None:
+    pages = [harness.ROOT / "README.md", *(page for page in (harness.ROOT / "docs").glob("*.md") if page.name != "README.md")]
+    words = sum(len(re.findall(r"\S*\w\S*", page.read_text(encoding="utf-8"))) for page in pages)
+    assert len(pages) <= 9 and words <= 9000, f"the manual has {len(pages)} pages and {words} words; move details to reference/"
+
+
+def the_pages_that_programs_and_examples_name_exist() -> None:
+    files = [path for name in ("config", "deploy", "include", "scripts", "src") for path in (harness.ROOT / name).rglob("*")
+             if path.is_file() and not {"node_modules", "__pycache__"} & set(path.parts)]
+    missing = {f"{path.relative_to(harness.ROOT)}: {page}" for path in files
+               for page in re.findall(r"\bdocs/[\w/-]+\.md", path.read_text(encoding="utf-8", errors="replace"))
+               if not (harness.ROOT / page).exists()}
+    equal(missing, set(), "missing pages")
 
 
 def a_missing_file_and_a_missing_heading_are_found() -> None:

@@ -1,4 +1,4 @@
-"""A Celery application and its worker, with the code of docs/celery.md."""
+"""A Celery application and its worker, with the code of docs/reference/celery.md."""
 import json
 import os
 import pathlib
@@ -13,7 +13,7 @@ import harness
 from harness import equal, wait_until
 
 LIMIT = 60
-SETTINGS, HANDLER = re.findall(r"^```python\n(.*?)^```$", (harness.ROOT / "docs/celery.md").read_text(encoding="utf-8"),
+SETTINGS, HANDLER = re.findall(r"^```python\n(.*?)^```$", (harness.ROOT / "docs/reference/celery.md").read_text(encoding="utf-8"),
                                re.M | re.S)
 APPLICATION = '''
 import os, time, celery, kombu

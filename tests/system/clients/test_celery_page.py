@@ -1,4 +1,4 @@
-"""What docs/celery.md says, with the code that stands there."""
+"""What docs/reference/celery.md says, with the code that stands there."""
 import json
 import pathlib
 import sys

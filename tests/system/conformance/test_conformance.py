@@ -1,4 +1,4 @@
-"""What each backend does and does not, shown on both alike; docs/backends.md has the same table.
+"""What each backend does and does not, shown on both alike; docs/reference/backends.md has the same table.
 
 A behaviour is a function that tries it and returns whether it is there; one that is listed as missing is tried as
 well. What must never be missing is asserted inside.
@@ -12,7 +12,7 @@ from backends import BACKENDS, LIMIT, harness  # noqa: E402
 from harness import equal, wait_until  # noqa: E402
 from oracle import INTAKE, PARKED, unsettled  # noqa: E402
 
-TABLE = harness.ROOT / "docs/backends.md"
+TABLE = harness.ROOT / "docs/reference/backends.md"
 BRIEFLY = 2  # seconds in which nothing may come
 
 

@@ -1,4 +1,4 @@
-"""With backend rabbitmq, the work queue keeps the rules of the intake (docs/work-queue.md)."""
+"""With backend rabbitmq, the work queue keeps the rules of the intake (docs/reference/work-queue.md)."""
 import contextlib
 import signal
 

@@ -1,4 +1,4 @@
-"""With backend rabbitmq, no job is kept where no worker can reach it (docs/work-queue.md)."""
+"""With backend rabbitmq, no job is kept where no worker can reach it (docs/reference/work-queue.md)."""
 import contextlib
 
 import pika
