@@ -1,4 +1,4 @@
-# Policy sept against first come, first served: by keys, by levels, and as priorities in RabbitMQ (docs/reference/sept.md).
+# Policy sept against first come, first served: by keys, by levels, and as priorities in RabbitMQ (docs/measurements/order.md).
 # The production flow; for a log of one's own: harbinger lab run sept.yaml FILE with unit: window and loads, as in traces.yaml.
 name: sept on the production flow
 trace: prodflow

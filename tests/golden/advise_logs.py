@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""advise_logs.py HARBINGER [--table]: what `harbinger advise` says about real job logs (docs/reference/recorder.md).
+"""advise_logs.py HARBINGER [--table]: what `harbinger advise` says about real job logs (docs/measurements/order.md).
 
 Each log becomes a recording whose fields are what was known when a job was submitted, and one random field. The logs
 are in the folder that HARBINGER_TRACES names, or in ../shared/traces. The test is skipped without them. It takes the

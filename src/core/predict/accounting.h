@@ -3,7 +3,7 @@
  * estimate, and what they turn out to cost. From both follows the cap, the class from which on the
  * messages hold 1/R of all work, and boundaries between levels that leave that work in the last one.
  *
- * Constants are those of the simulations that the policy was found by (docs/reference/sept.md).
+ * Constants are those of the simulations that the policy was found by (docs/contributing/sept.md).
  */
 #ifndef HARBINGER_CORE_PREDICT_ACCOUNTING_H
 #define HARBINGER_CORE_PREDICT_ACCOUNTING_H

@@ -5,7 +5,7 @@
 #include <math.h>
 #include <stddef.h>
 
-/* From the simulations (docs/reference/sept.md): a skill of 0.3 is as good as any for ordering; the means
+/* From the simulations (docs/contributing/sept.md): a skill of 0.3 is as good as any for ordering; the means
  * remember about 10,000 pairs. */
 #define SKILL_ENOUGH 0.3
 #define GAIN         1e-4

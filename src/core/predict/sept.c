@@ -1,7 +1,7 @@
 /*
  * The rule SEPT: always an estimate, from the nearest that is known. What summary it is hardly
  * matters (only the order of magnitude decides who goes first); that no key is refused matters most
- * (docs/reference/sept.md).
+ * (docs/contributing/sept.md).
  */
 #include "core/predict/predictor_internal.h"
 
