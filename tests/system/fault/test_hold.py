@@ -143,6 +143,8 @@ def a_second_sigterm_exits_at_once_and_loses_nothing():
             wait_until(lambda: len(stuck.lines()) == 1, what="a worker at work")
             daemon.signal(signal.SIGTERM)
             daemon.wait_log("event=stopping")
+            # A job whose copy is not confirmed yet would run twice, as after any crash.
+            wait_until(lambda: daemon.status()["intake"]["held"] == 1, what="the waiting jobs back in RabbitMQ")
             time.sleep(0.3)
             equal(daemon.process.poll(), None, "exit code while a worker has something")
             daemon.signal(signal.SIGTERM)
