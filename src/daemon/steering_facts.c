@@ -17,8 +17,7 @@ static uint64_t without(uint64_t all, uint64_t some)
 /* Behind a flood or a limited kind, the jobs that can start may lie anywhere in the window. */
 static uint32_t per_worker_of(const struct queue *q)
 {
-    bool needs_all =
-        pipeline_has_tenants(q->pipeline) || scheduler_has_limits(q->backend->source->scheduler);
+    bool needs_all = scheduler_has_tenants_or_limits(q->backend->source->scheduler);
     return needs_all ? conf_intake_window(q->options.conf) : q->options.conf->intake.per_worker;
 }
 

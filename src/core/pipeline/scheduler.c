@@ -115,6 +115,11 @@ bool scheduler_has_limits(const struct scheduler *s)
     return broker_limit_at(s->broker, 0, &first);
 }
 
+bool scheduler_has_tenants_or_limits(const struct scheduler *s)
+{
+    return pipeline_has_tenants(s->options.pipeline) || scheduler_has_limits(s);
+}
+
 void scheduler_pause(struct scheduler *s, bool is_paused)
 {
     broker_pause(s->broker, is_paused);
@@ -219,9 +224,9 @@ struct pipeline *scheduler_pipeline(struct scheduler *s)
 
 bool scheduler_reorders(const struct scheduler *s)
 {
-    const struct pipeline *pipeline = s->options.pipeline;
-    return (s->options.broker.order != HB_ORDER_FIFO && pipeline_tells_kinds_apart(pipeline)) ||
-           pipeline_has_tenants(pipeline) || scheduler_has_limits(s);
+    return (s->options.broker.order != HB_ORDER_FIFO &&
+            pipeline_tells_kinds_apart(s->options.pipeline)) ||
+           scheduler_has_tenants_or_limits(s);
 }
 
 struct notifier *scheduler_available(struct scheduler *s)

@@ -93,6 +93,8 @@ struct text scheduler_kind_of(struct hb_key key);
  * ends. Returns 0, or ERR_NOMEM if nothing has changed. */
 int scheduler_set_limits(struct scheduler *s, const struct kind_limit *limits, size_t n) MUST_CHECK;
 bool scheduler_has_limits(const struct scheduler *s);
+/* Whether fair share or a limit can make it pass over any number of waiting jobs. */
+bool scheduler_has_tenants_or_limits(const struct scheduler *s);
 
 /* While it is paused, no worker gets a job. */
 void scheduler_pause(struct scheduler *s, bool is_paused);

@@ -1,5 +1,14 @@
 #include "core/spill/crowds.h"
 
+void crowds_add_lane(struct crowds_view *view, unsigned index, struct crowd_lane lane)
+{
+    struct crowd_lane *group = &view->lanes[crowds_group_of(index)];
+    if (index == crowds_group_of(index))
+        group->owner = lane.owner;
+    group->n_jobs += lane.n_jobs;
+    group->has_backlog = group->has_backlog || lane.has_backlog;
+}
+
 /* Returns the owner's lane among those from `first` up to `end`, or else the shortest. */
 static unsigned lane_for(const struct crowds_view *view, uint64_t owner, unsigned first,
                          unsigned end)
@@ -22,6 +31,11 @@ static bool must_make_room(const struct crowds_view *view, uint64_t owner, unsig
            (is_crowd && (view->is_filling || view->is_full));
 }
 
+unsigned crowds_choose_plain(unsigned from)
+{
+    return from == SPILL_NOWHERE || from < SPILL_LANES ? SPILL_BY_SIZE : SPILL_NOWHERE;
+}
+
 unsigned crowds_choose(const struct crowds_view *view, const struct crowd_job *job)
 {
     bool from_intake = job->from == SPILL_NOWHERE;
@@ -36,12 +50,20 @@ unsigned crowds_choose(const struct crowds_view *view, const struct crowd_job *j
                         : job->blocks_lane && job->n_gated > 0)
             return lane;
     }
-    if (!from_intake)
-        return job->from < SPILL_LANES ? SPILL_BY_SIZE : SPILL_NOWHERE;
-    if (job->tenant == 0)
-        return SPILL_BY_SIZE;
-    unsigned lane = lane_for(view, job->tenant, SPILL_BY_SIZE, SPILL_FIRST_LIMITED);
+    if (!from_intake || job->tenant == 0)
+        return crowds_choose_plain(job->from);
+    unsigned lane = lane_for(view, job->tenant, crowds_group_of(0), SPILL_FIRST_LIMITED);
     bool is_crowd =
         job->n_of_tenant >= least && 2 * job->n_of_tenant * view->n_tenants >= view->n_waiting;
-    return must_make_room(view, job->tenant, lane, is_crowd) ? lane : SPILL_NOWHERE;
+    if (!must_make_room(view, job->tenant, lane, is_crowd))
+        return SPILL_NOWHERE;
+    return lane < SPILL_LANES ? SPILL_BY_SIZE : lane;
+}
+
+uint64_t crowds_next_owner(const struct crowds_view *view, unsigned lane,
+                           const struct crowd_job *job)
+{
+    const struct crowd_lane *group = &view->lanes[crowds_group_of(lane)];
+    uint64_t claimant = lane >= SPILL_FIRST_LIMITED ? job->kind : job->tenant;
+    return claimant != 0 && (group->owner == 0 || group->n_jobs == 0) ? claimant : group->owner;
 }

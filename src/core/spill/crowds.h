@@ -21,10 +21,9 @@ struct crowd_lane {
 };
 
 struct crowds_view {
-    bool is_filling, is_full;      /* the intake's window */
-    uint64_t n_waiting, n_tenants; /* in the scheduler */
-    /* The lanes of lanes.h count as one, at the index SPILL_BY_SIZE. */
-    struct crowd_lane lanes[SPILL_QUEUES];
+    bool is_filling, is_full;              /* the intake's window */
+    uint64_t n_waiting, n_tenants;         /* in the scheduler */
+    struct crowd_lane lanes[SPILL_QUEUES]; /* indexed by crowds_group_of */
 };
 
 struct crowd_job {
@@ -36,9 +35,25 @@ struct crowd_job {
     uint64_t n_gated;     /* its kind's jobs that wait for the limit */
 };
 
-enum { SPILL_BY_SIZE = SPILL_FIRST_TENANT - 1 };
+enum { SPILL_BY_SIZE = SPILL_NOWHERE + 1 };
+
+/* The lanes of lanes.h have one owner together, so the last of them stands for all. Any other lane stands for itself. */
+static inline unsigned crowds_group_of(unsigned lane)
+{
+    return lane < SPILL_LANES ? SPILL_LANES - 1 : lane;
+}
+
+/* Adds a lane to its group. Only the owner of the lane that stands for the group counts. */
+void crowds_add_lane(struct crowds_view *view, unsigned index, struct crowd_lane lane);
 
 /* Returns the job's lane, SPILL_NOWHERE if it stays in the scheduler, or SPILL_BY_SIZE if spill_choose decides. */
 unsigned crowds_choose(const struct crowds_view *view, const struct crowd_job *job);
+/* The same for a job without a tenant or a limit, which needs no view. */
+unsigned crowds_choose_plain(unsigned from);
+
+/* Returns the owner of the lane's group once the job has entered the lane. A crowd that joins another one's lane does not take
+ * it over. */
+uint64_t crowds_next_owner(const struct crowds_view *view, unsigned lane,
+                           const struct crowd_job *job);
 
 #endif

@@ -12,15 +12,18 @@ static uint64_t owner_of(const struct spill *s, struct text name)
     return hash_bytes(&broker_tenants(broker_of(s))->seed, name.p, name.n) | 1;
 }
 
-static unsigned group_of(unsigned lane)
+static void view_lanes(const struct spill *s, struct crowds_view *view)
 {
-    return lane < SPILL_LANES ? SPILL_BY_SIZE : lane;
+    for (unsigned k = 0; k < SPILL_QUEUES; k++) {
+        const struct lane *l = &s->lanes[k];
+        crowds_add_lane(view, k,
+                        (struct crowd_lane){l->owner, lane_length(l), lane_has_backlog(l)});
+    }
 }
 
 bool spill_has_crowds(const struct spill *s)
 {
-    return s->o.scheduler != NULL &&
-           (pipeline_has_tenants(s->o.pipeline) || scheduler_has_limits(s->o.scheduler));
+    return s->o.scheduler != NULL && scheduler_has_tenants_or_limits(s->o.scheduler);
 }
 
 struct crowd_job crowding_judge(const struct spill *s, const struct job *job,
@@ -48,33 +51,25 @@ struct crowd_job crowding_judge(const struct spill *s, const struct job *job,
 
 unsigned crowding_choose(const struct spill *s, const struct crowd_job *job)
 {
-    struct crowds_view view = {0};
-    struct hb_broker_stats jobs;
     if (job->kind == 0 && job->tenant == 0)
-        return crowds_choose(&view, job);
+        return crowds_choose_plain(job->from);
+    struct hb_broker_stats jobs;
     hb_broker_stats(broker_of(s), &jobs);
-    view.is_filling = intake_is_filling(s->intake);
-    view.is_full = intake_is_crowded(s->intake) || intake_is_crowded_by_bytes(s->intake);
-    view.n_waiting = jobs.waiting;
-    view.n_tenants = broker_tenants(broker_of(s))->n;
-    for (unsigned k = 0; k < SPILL_QUEUES; k++) {
-        struct crowd_lane *lane = &view.lanes[group_of(k)];
-        lane->owner = s->lanes[group_of(k)].owner;
-        lane->n_jobs += lane_length(&s->lanes[k]);
-        lane->has_backlog = lane->has_backlog || lane_has_backlog(&s->lanes[k]);
-    }
+    struct crowds_view view = {
+        .is_filling = intake_is_filling(s->intake),
+        .is_full = intake_is_crowded(s->intake) || intake_is_crowded_by_bytes(s->intake),
+        .n_waiting = jobs.waiting,
+        .n_tenants = broker_tenants(broker_of(s))->n,
+    };
+    view_lanes(s, &view);
     return crowds_choose(&view, job);
 }
 
-/* A crowd that joins another one's lane does not take it over. */
 void crowding_claim(struct spill *s, unsigned lane, const struct crowd_job *job)
 {
-    uint64_t length = 0, *owner = &s->lanes[group_of(lane)].owner;
-    uint64_t claimant = lane >= SPILL_FIRST_LIMITED ? job->kind : job->tenant;
-    if (claimant == 0 || claimant == *owner)
+    if (job->kind == 0 && job->tenant == 0)
         return;
-    for (unsigned k = 0; k < SPILL_QUEUES; k++)
-        length += group_of(k) == group_of(lane) ? lane_length(&s->lanes[k]) : 0;
-    if (*owner == 0 || length == 0)
-        *owner = claimant;
+    struct crowds_view view = {0};
+    view_lanes(s, &view);
+    s->lanes[crowds_group_of(lane)].owner = crowds_next_owner(&view, lane, job);
 }

@@ -7,19 +7,13 @@ static const struct hb_broker *broker_of(const struct backlog *b)
     return scheduler_broker(b->router->scheduler);
 }
 
-/* The lanes by size have one owner together. */
-static unsigned group_of(unsigned lane)
-{
-    return lane < SPILL_LANES ? SPILL_BY_SIZE : lane;
-}
-
-static void view_lanes(const struct backlog *b, struct crowd_lane out[SPILL_QUEUES])
+static void view_lanes(const struct backlog *b, struct crowds_view *view)
 {
     for (unsigned i = 0; i < SPILL_QUEUES; i++) {
-        struct crowd_lane *lane = &out[group_of(i)];
-        lane->owner = b->lanes[group_of(i)].owner;
-        lane->n_jobs += b->lanes[i].queue.n + b->lanes[i].head.n;
-        lane->has_backlog = lane->has_backlog || b->lanes[i].queue.n > 0;
+        uint64_t n_queued = b->lanes[i].queue.n;
+        crowds_add_lane(
+            view, i,
+            (struct crowd_lane){b->lanes[i].owner, n_queued + b->lanes[i].head.n, n_queued > 0});
     }
 }
 
@@ -62,18 +56,15 @@ unsigned sim_crowd_choose(const struct backlog *b, const struct crowd_job *job)
         .n_waiting = jobs.waiting,
         .n_tenants = broker_tenants(broker_of(b))->n,
     };
-    view_lanes(b, view.lanes);
+    view_lanes(b, &view);
     return crowds_choose(&view, job);
 }
 
 void sim_crowd_claim(struct backlog *b, unsigned lane, const struct crowd_job *job)
 {
-    uint64_t claimant = lane >= SPILL_FIRST_LIMITED ? job->kind : job->tenant;
-    uint64_t *owner = &b->lanes[group_of(lane)].owner;
-    if (claimant == 0 || claimant == *owner)
+    if (job->kind == 0 && job->tenant == 0)
         return;
-    struct crowd_lane lanes[SPILL_QUEUES] = {0};
-    view_lanes(b, lanes);
-    if (*owner == 0 || lanes[group_of(lane)].n_jobs == 0)
-        *owner = claimant;
+    struct crowds_view view = {0};
+    view_lanes(b, &view);
+    b->lanes[crowds_group_of(lane)].owner = crowds_next_owner(&view, lane, job);
 }

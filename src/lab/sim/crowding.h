@@ -14,7 +14,7 @@ struct crowd_job sim_crowd_job(const struct backlog *b, const struct sim_job *jo
 /* Returns what crowds_choose does. */
 unsigned sim_crowd_choose(const struct backlog *b, const struct crowd_job *job);
 
-/* Call it before the job enters the lane. A crowd that joins another one's lane does not take it over. */
+/* Call it before the job enters the lane. */
 void sim_crowd_claim(struct backlog *b, unsigned lane, const struct crowd_job *job);
 
 #endif

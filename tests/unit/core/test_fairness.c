@@ -369,7 +369,7 @@ START_TEST(each_flood_gets_a_lane_and_quiet_tenants_stay)
     view.is_filling = true;
     ck_assert_uint_eq(lane_of(&view, 1, 2000), SPILL_BY_SIZE);
     ck_assert_uint_eq(lane_of(&view, 0, 0), SPILL_BY_SIZE);
-    view.lanes[SPILL_BY_SIZE] = (struct crowd_lane){1, 9000, true};
+    view.lanes[crowds_group_of(0)] = (struct crowd_lane){1, 9000, true};
     ck_assert_uint_eq(lane_of(&view, 2, 299), SPILL_NOWHERE);
     ck_assert_uint_eq(lane_of(&view, 2, 300), SPILL_FIRST_TENANT);
     for (unsigned k = SPILL_FIRST_TENANT; k < SPILL_FIRST_LIMITED; k++)
@@ -382,6 +382,20 @@ START_TEST(each_flood_gets_a_lane_and_quiet_tenants_stay)
     ck_assert_uint_eq(lane_of(&view, 4, 1), SPILL_NOWHERE);
     view.is_filling = view.is_full = false;
     ck_assert_uint_eq(lane_of(&view, 1, 0), SPILL_BY_SIZE); /* behind its earlier jobs */
+}
+END_TEST
+
+START_TEST(a_crowd_takes_over_only_a_lane_that_is_empty_or_has_no_owner)
+{
+    struct crowds_view view = {0};
+    struct crowd_job job = {SPILL_NOWHERE, .tenant = 2, .kind = 7};
+    crowds_add_lane(&view, SPILL_LATE, (struct crowd_lane){.owner = 1});
+    ck_assert_uint_eq(crowds_next_owner(&view, 3, &job), 2);
+    ck_assert_uint_eq(crowds_next_owner(&view, 3, &(struct crowd_job){.kind = 7}), 1);
+    crowds_add_lane(&view, 0, (struct crowd_lane){.n_jobs = 5});
+    ck_assert_uint_eq(crowds_next_owner(&view, 3, &job), 1);
+    crowds_add_lane(&view, SPILL_FIRST_LIMITED, (struct crowd_lane){.n_jobs = 5});
+    ck_assert_uint_eq(crowds_next_owner(&view, SPILL_FIRST_LIMITED, &job), 7);
 }
 END_TEST
 
@@ -414,6 +428,7 @@ Suite *suite(void)
         a_job_that_is_kept_for_later_costs_its_tenant_no_turn,
         a_paused_job_expires_and_a_held_one_keeps_nobody_waiting,
         each_flood_gets_a_lane_and_quiet_tenants_stay,
+        a_crowd_takes_over_only_a_lane_that_is_empty_or_has_no_owner,
         a_limited_kind_leaves_the_window_and_other_lanes_but_never_its_own,
         NULL};
     Suite *s = suite_of("fairness", tests);
