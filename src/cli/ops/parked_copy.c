@@ -1,5 +1,6 @@
 #include "cli/ops/parked_copy.h"
 
+#include "io/amqp/deaths.h"
 #include "io/amqp/header_names.h"
 
 #define TEXT(literal) (literal), sizeof(literal) - 1
@@ -9,16 +10,6 @@ const struct text parked_copy_stripped[PARKED_COPY_N_STRIPPED] = {
     {TEXT("BCC")},
     {TEXT("x-delivery-count")},
     {TEXT("x-acquired-count")},
-};
-
-static const struct text deaths[] = {
-    {TEXT("x-death")},
-    {TEXT("x-first-death-exchange")},
-    {TEXT("x-first-death-queue")},
-    {TEXT("x-first-death-reason")},
-    {TEXT("x-last-death-exchange")},
-    {TEXT("x-last-death-queue")},
-    {TEXT("x-last-death-reason")},
 };
 
 enum { MAX_KEPT = 4 };
@@ -50,9 +41,9 @@ int parked_copy_props(const struct message *m, enum parked_copy_form form, struc
     if (props.opaque)
         return buf_append(out, props.raw, props.n_raw);
     struct header kept[MAX_KEPT];
-    struct text strip[PARKED_COPY_N_STRIPPED + ARRAY_SIZE(deaths)];
+    struct text strip[PARKED_COPY_N_STRIPPED + ARRAY_SIZE(deaths_headers)];
     memcpy(strip, parked_copy_stripped, sizeof parked_copy_stripped);
-    memcpy(strip + PARKED_COPY_N_STRIPPED, deaths, sizeof deaths);
+    memcpy(strip + PARKED_COPY_N_STRIPPED, deaths_headers, sizeof deaths_headers);
     struct props_edit edit = {
         .priority = -1,
         /* RabbitMQ refuses both of these from any other publisher. */

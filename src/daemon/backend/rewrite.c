@@ -7,19 +7,6 @@
 
 #include <string.h>
 
-#define TEXT(literal) (literal), sizeof(literal) - 1
-
-/* Dead-lettering has added these to headers that may have filled a frame. */
-static const struct text death_headers[] = {
-    {TEXT(X_DEATH)},
-    {TEXT("x-first-death-exchange")},
-    {TEXT("x-first-death-queue")},
-    {TEXT("x-first-death-reason")},
-    {TEXT("x-last-death-exchange")},
-    {TEXT("x-last-death-queue")},
-    {TEXT("x-last-death-reason")},
-};
-
 /* Of a reason, beside short properties alone: with them all it fits the smallest frame. */
 #define SHORT_REASON_BYTES 255
 
@@ -107,7 +94,7 @@ static void add_all(struct additions *a, const struct rewrite *o, const struct p
         add(a, X_HARBINGER_ORIGIN, o->origin);
 }
 
-enum { MAX_REMOVED = 4 + ARRAY_SIZE(death_headers) };
+enum { MAX_REMOVED = 4 + ARRAY_SIZE(deaths_headers) };
 
 /* Lists the headers that are removed besides our own, and returns their number. */
 static size_t list_removed(const struct rewrite *o, enum rewrite_form form,
@@ -121,8 +108,8 @@ static size_t list_removed(const struct rewrite *o, enum rewrite_form form,
         out[n++] = text_of("x-acquired-count");
     }
     if (o->parked_reason != NULL && form == REWRITE_LEAST) {
-        memcpy(out + n, death_headers, sizeof death_headers);
-        n += ARRAY_SIZE(death_headers);
+        memcpy(out + n, deaths_headers, sizeof deaths_headers);
+        n += ARRAY_SIZE(deaths_headers);
     } else if (o->deaths.n > 0 && form == REWRITE_WHOLE) {
         out[n++] = text_of(X_DEATH);
     }

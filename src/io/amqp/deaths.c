@@ -9,6 +9,18 @@
 /* Far above any real count. It is exact as a double. */
 #define MAX_COUNT UINT64_C(1000000000000000)
 
+#define TEXT(literal) (literal), sizeof(literal) - 1
+
+const struct text deaths_headers[] = {
+    {TEXT(X_DEATH)},
+    {TEXT("x-first-death-exchange")},
+    {TEXT("x-first-death-queue")},
+    {TEXT("x-first-death-reason")},
+    {TEXT("x-last-death-exchange")},
+    {TEXT("x-last-death-queue")},
+    {TEXT("x-last-death-reason")},
+};
+
 /* One entry of x-death. RabbitMQ keeps one for each pair of queue and reason. */
 struct death {
     struct text table, queue, reason;

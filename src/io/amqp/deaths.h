@@ -22,6 +22,9 @@
 
 enum { DEATHS_MAX = 32 }; /* entries of a history */
 
+/* The headers that dead-lettering adds, even to headers that fill a frame. */
+extern const struct text deaths_headers[7];
+
 /* Replaces the content of `out` by the job's whole history, as the content of an AMQP array. `out` is left
  * empty if the job has no x-death, or one that is malformed or too long. Returns 0 or ERR_NOMEM. */
 int deaths_of(const struct props *props, struct buf *out) MUST_CHECK;
