@@ -1,4 +1,4 @@
-/* Reads and prints the daemon's answers that have an element for each queue, such as /gain and /jobs. */
+/* Reads the members of JSON answers, and prints those that have an element for each queue, such as /gain and /jobs. */
 #ifndef HARBINGER_CLI_OPS_ANSWER_H
 #define HARBINGER_CLI_OPS_ANSWER_H
 

@@ -1,16 +1,11 @@
 #include "cli/ops/drain_call.h"
 
 #include "cli/common/cli.h"
+#include "cli/ops/answer.h"
 #include "cli/ops/caller.h"
 #include "cli/ops/spill.h"
 
 #include <string.h>
-
-static const char *word(const json_t *o, const char *member)
-{
-    const char *text = json_string_value(json_object_get(o, member));
-    return text != NULL ? text : "";
-}
 
 static int refuse(int code, const char *instance, const char *why)
 {
@@ -83,10 +78,11 @@ static bool choose_queue(const struct conf *all, const json_t *queues, struct ch
 {
     for (size_t i = 0; i < json_array_size(queues); i++) {
         const json_t *q = json_array_get(queues, i);
-        *out = (struct chosen_queue){.vhost = word(q, "vhost"), .name = word(q, "name")};
+        *out =
+            (struct chosen_queue){.vhost = answer_text(q, "vhost"), .name = answer_text(q, "name")};
         if (conf_has_queues(all))
             out->entry = conf_entry_for(all, out->vhost, out->name);
-        if (strcmp(word(q, "backend"), "harbinger") == 0 &&
+        if (strcmp(answer_text(q, "backend"), "harbinger") == 0 &&
             (conf_has_queues(all) ? out->entry != NULL : strcmp(out->name, all->intake.queue) == 0))
             return true;
     }
@@ -98,7 +94,7 @@ int drain_by_call(const struct args *w, const json_t *status)
     struct conf all;
     struct conf_errors errors = {0};
     struct chosen_queue queue;
-    const char *instance = word(status, "instance");
+    const char *instance = answer_text(status, "instance");
     if (rabbit_conf(w, true, &all, &errors) < 0)
         return rabbit_conf_failed(&errors);
     int code = choose_queue(&all, json_object_get(status, "queues"), &queue)

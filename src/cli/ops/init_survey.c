@@ -4,6 +4,7 @@
 #include "check/management.h"
 #include "check/settings.h"
 #include "cli/common/rabbit.h"
+#include "cli/ops/answer.h"
 #include "config/step_aside.h"
 
 #include <inttypes.h>
@@ -93,12 +94,6 @@ static json_t *ask_for_queues(struct rabbit *r, struct err *e)
     return NULL;
 }
 
-static const char *text_in(const json_t *object, const char *member)
-{
-    const char *text = json_string_value(json_object_get(object, member));
-    return text != NULL ? text : "";
-}
-
 static void note_counts(struct found_queue *q, const char *type, int64_t consumers,
                         int64_t messages)
 {
@@ -128,7 +123,7 @@ static int take_all(const struct init_request *request, const json_t *answers,
 {
     for (size_t i = 0; i < json_array_size(answers); i++) {
         const json_t *answer = json_array_get(answers, i);
-        const char *vhost = text_in(answer, "vhost"), *name = text_in(answer, "name");
+        const char *vhost = answer_text(answer, "vhost"), *name = answer_text(answer, "name");
         if (request->vhost != NULL && strcmp(vhost, request->vhost) != 0)
             continue;
         if (conf_is_reserved_queue(name)) {
@@ -162,8 +157,8 @@ static void look_up(struct rabbit *r, const json_t *answers, struct found_queue 
     }
     for (size_t i = 0; i < json_array_size(answers); i++) {
         const json_t *answer = json_array_get(answers, i);
-        if (strcmp(text_in(answer, "name"), q->name) == 0 &&
-            strcmp(text_in(answer, "vhost"), q->vhost) == 0)
+        if (strcmp(answer_text(answer, "name"), q->name) == 0 &&
+            strcmp(answer_text(answer, "vhost"), q->vhost) == 0)
             describe(q, answer, link_server_version(r->link));
     }
 }

@@ -1,6 +1,7 @@
 /* harbinger keys: what is known of each key. */
 #include "cli/common/cli.h"
 #include "cli/common/served_queues.h"
+#include "cli/ops/answer.h"
 #include "cli/ops/commands.h"
 #include "cli/ops/keys_export.h"
 
@@ -33,11 +34,6 @@ static const struct field {
 
 static const struct field *sorted_by;
 
-static double value(const json_t *key, const char *member)
-{
-    return json_number_value(json_object_get(key, member));
-}
-
 static int compare_texts(const json_t *x, const json_t *y, const char *member)
 {
     const char *text_x = json_string_value(json_object_get(x, member));
@@ -48,7 +44,7 @@ static int compare_texts(const json_t *x, const json_t *y, const char *member)
 static int compare(const void *a, const void *b)
 {
     const json_t *x = *(json_t *const *)a, *y = *(json_t *const *)b;
-    double vx = value(x, sorted_by->member), vy = value(y, sorted_by->member);
+    double vx = answer_number(x, sorted_by->member), vy = answer_number(y, sorted_by->member);
     if (vx != vy)
         return (vx < vy) != sorted_by->falls ? -1 : 1;
     int texts = compare_texts(x, y, sorted_by->member);
@@ -81,7 +77,7 @@ static json_t *sort(const json_t *keys)
 static void print_wait(const json_t *k, const char *member)
 {
     if (json_is_number(json_object_get(k, member)))
-        printf(" %12.1f", value(k, member));
+        printf(" %12.1f", answer_number(k, member));
     else
         printf(" %12s", "-");
 }
@@ -93,17 +89,18 @@ static void print_key(const json_t *k, const char *rank)
     const char *source = json_string_value(json_object_get(k, "source"));
     const char *reason = json_string_value(json_object_get(k, "reason"));
     char age[32];
-    cli_format_age((int64_t)(value(k, "age_s") * 1000), age);
+    cli_format_age((int64_t)(answer_number(k, "age_s") * 1000), age);
     size_t columns = cli_print_text(key, strlen(key), 60);
-    printf("%*s %9.0f ", (int)(columns < 32 ? 32 - columns : 0), "", value(k, "samples"));
-    if (value(k, "samples") > 0)
-        printf("%12.1f %12.1f", value(k, "median_ms"), value(k, "tail_ms"));
+    printf("%*s %9.0f ", (int)(columns < 32 ? 32 - columns : 0), "", answer_number(k, "samples"));
+    if (answer_number(k, "samples") > 0)
+        printf("%12.1f %12.1f", answer_number(k, "median_ms"), answer_number(k, "tail_ms"));
     else
         printf("%12s %12s", "-", "-");
-    printf(" %12.1f %5.0f  %-12s %8s", value(k, "estimate_ms"), value(k, rank), reason, age);
+    printf(" %12.1f %5.0f  %-12s %8s", answer_number(k, "estimate_ms"), answer_number(k, rank),
+           reason, age);
     print_wait(k, "wait_median_ms");
     print_wait(k, "wait_p99_ms");
-    printf(" %9.0f  ", value(k, "jobs"));
+    printf(" %9.0f  ", answer_number(k, "jobs"));
     source = source != NULL ? source : "-";
     cli_print_text(source, strlen(source), 80);
     puts("");
@@ -114,7 +111,7 @@ static void print_ignored_labels(const json_t *ignored)
     const char *source = json_string_value(json_object_get(ignored, "source"));
     if (source == NULL)
         return;
-    printf("The labels of %.0f jobs were ignored because ", value(ignored, "jobs"));
+    printf("The labels of %.0f jobs were ignored because ", answer_number(ignored, "jobs"));
     cli_print_text(source, strlen(source), 80);
     puts(" keeps producing new values. Set key.label to a source without ids.");
 }

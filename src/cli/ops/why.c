@@ -1,6 +1,7 @@
 /* harbinger why KEY: what would happen to its next message, in sentences. */
 #include "cli/common/cli.h"
 #include "cli/common/served_queues.h"
+#include "cli/ops/answer.h"
 #include "cli/ops/commands.h"
 #include "harbinger/workload.h"
 
@@ -13,17 +14,6 @@ const struct command_option cli_why_options[] = {
     {"json", NULL, "print the daemon's JSON answer"},
     {0},
 };
-
-static double value(const json_t *o, const char *member)
-{
-    return json_number_value(json_object_get(o, member));
-}
-
-static const char *word(const json_t *o, const char *member)
-{
-    const char *s = json_string_value(json_object_get(o, member));
-    return s != NULL ? s : "";
-}
 
 /* What stands behind the words of HB_REASON_MAP. */
 static const char *explain(const char *reason)
@@ -49,7 +39,7 @@ static const char *explain(const char *reason)
 
 static const char *explain_estimate(const json_t *o)
 {
-    const char *reason = word(o, "reason");
+    const char *reason = answer_text(o, "reason");
     bool chained = json_is_object(json_object_get(o, "chain"));
     if (chained && strcmp(reason, "predicted") == 0)
         return "from its own durations and the chain before it";
@@ -63,15 +53,16 @@ static void print_chain(const json_t *chain)
     const json_t *links = json_object_get(chain, "links");
     if (links == NULL)
         return;
-    printf("chain       %.4g ms for any job\n", value(chain, "typical_ms"));
+    printf("chain       %.4g ms for any job\n", answer_number(chain, "typical_ms"));
     for (size_t i = 0; i < json_array_size(links); i++) {
         const json_t *link = json_array_get(links, i);
         const char *name = http_key_name(link);
-        double n = value(link, "samples");
-        printf("            %.4g ms for ", value(link, "estimate_ms"));
+        double n = answer_number(link, "samples");
+        printf("            %.4g ms for ", answer_number(link, "estimate_ms"));
         cli_print_text(name, strlen(name), 1000);
         if (n > 0)
-            printf(" (%.4g ms from %.0f duration%s)\n", value(link, "own_ms"), n, n > 1 ? "s" : "");
+            printf(" (%.4g ms from %.0f duration%s)\n", answer_number(link, "own_ms"), n,
+                   n > 1 ? "s" : "");
         else
             puts(" (no durations)");
     }
@@ -79,7 +70,7 @@ static void print_chain(const json_t *chain)
 
 static void print_class(const json_t *o)
 {
-    unsigned class = (unsigned)value(o, "class");
+    unsigned class = (unsigned)answer_number(o, "class");
     printf("class       %u: %.4g to %.4g ms\n", class, hb_size_class_from(class),
            hb_size_class_from(class + 1));
 }
@@ -132,11 +123,12 @@ static const char *why_not_kept(const char *state)
 
 static void print_reserve(const json_t *r)
 {
-    const char *state = word(r, "state");
+    const char *state = answer_text(r, "state");
     if (strcmp(state, "kept") == 0)
         printf("reserve     %.0f of %.0f slots, for jobs that are expected to take less than %.4g "
                "ms\n",
-               value(r, "slots"), value(r, "worker_slots"), value(r, "short_below_ms"));
+               answer_number(r, "slots"), answer_number(r, "worker_slots"),
+               answer_number(r, "short_below_ms"));
     else if (state[0] != '\0' && strcmp(state, "off") != 0)
         printf("reserve     no slots: %s (%s)\n", why_not_kept(state), state);
 }
@@ -144,24 +136,25 @@ static void print_reserve(const json_t *r)
 static void print_policy(const json_t *o)
 {
     const json_t *p = json_object_get(o, "policy"), *b = json_object_get(p, "budget");
-    if (strcmp(word(p, "name"), "sept") != 0)
+    if (strcmp(answer_text(p, "name"), "sept") != 0)
         return;
-    double dial = value(p, "dial"), cap = value(p, "cap_ms");
+    double dial = answer_number(p, "dial"), cap = answer_number(p, "cap_ms");
     print_class(o);
     printf("dial        %.2f: estimates order the work %s\n", dial,
-           order_words(dial, value(p, "min_dial")));
+           order_words(dial, answer_number(p, "min_dial")));
     if (!json_is_number(json_object_get(p, "cap_ms")))
         puts("cap         none yet: too few messages have come");
     else
         printf("cap         %.4g ms: %s\n", cap,
-               value(o, "estimate_ms") >= cap
+               answer_number(o, "estimate_ms") >= cap
                    ? "this job is among the longest, which keep their order"
                    : "this job may overtake jobs that are expected to take longer");
     if (json_is_object(b))
         printf("budget      the oldest has waited %.4g ms, and was delayed by later ones for %.4g "
                "of %.4g "
                "ms\n",
-               value(b, "oldest_waited_ms"), value(b, "overtaken_ms"), value(b, "limit_ms"));
+               answer_number(b, "oldest_waited_ms"), answer_number(b, "overtaken_ms"),
+               answer_number(b, "limit_ms"));
     print_reserve(json_object_get(p, "reserve"));
 }
 
@@ -170,15 +163,15 @@ static void print_head(const json_t *o)
 {
     const char *key = http_key_name(o);
     const json_t *served = json_object_get(o, "served");
-    bool by_hand = strcmp(word(served, "reason"), "static") == 0;
+    bool by_hand = strcmp(answer_text(served, "reason"), "static") == 0;
     cli_print_text(key, strlen(key), 1000);
     if (http_says_by_keys(o))
-        printf(": class %.0f\n", value(o, "class"));
+        printf(": class %.0f\n", answer_number(o, "class"));
     else
-        printf(": level %.0f\n", value(by_hand ? served : o, "level"));
+        printf(": level %.0f\n", answer_number(by_hand ? served : o, "level"));
     if (by_hand)
         puts("mode        static: the level comes from the configuration, not from durations");
-    else if (strcmp(word(served, "reason"), "shadow") == 0)
+    else if (strcmp(answer_text(served, "reason"), "shadow") == 0)
         puts("mode        shadow: it waits in order of arrival; predictive would do this");
 }
 
@@ -187,33 +180,34 @@ static void print_waits(const json_t *o)
     char median[32], p99[32], latency[32];
     if (!json_is_number(json_object_get(o, "wait_median_ms")))
         return;
-    cli_format_ms(value(o, "wait_median_ms"), median);
-    cli_format_ms(value(o, "wait_p99_ms"), p99);
-    cli_format_ms(value(o, "latency_median_ms"), latency);
+    cli_format_ms(answer_number(o, "wait_median_ms"), median);
+    cli_format_ms(answer_number(o, "wait_p99_ms"), p99);
+    cli_format_ms(answer_number(o, "latency_median_ms"), latency);
     printf("waits       median %s, p99 %s; the median latency is %s\n", median, p99, latency);
 }
 
 static void print(const json_t *o)
 {
     print_head(o);
-    const char *source = word(o, "source");
+    const char *source = answer_text(o, "source");
     if (source[0] != '\0') {
         printf("source      ");
         cli_print_text(source, strlen(source), 80);
         puts("");
     }
     printf("estimate    ");
-    if (value(o, "estimate_ms") > 0)
-        printf("%.4g ms, ", value(o, "estimate_ms"));
-    printf("%s (%s)\n", explain_estimate(o), word(o, "reason"));
+    if (answer_number(o, "estimate_ms") > 0)
+        printf("%.4g ms, ", answer_number(o, "estimate_ms"));
+    printf("%s (%s)\n", explain_estimate(o), answer_text(o, "reason"));
     print_chain(json_object_get(o, "chain"));
     if (json_is_true(json_object_get(o, "known")))
         printf("durations   %.0f, median %.4g ms, mean %.4g ms, p99 %.4g ms (%.3g medians)\n"
                "censored    %.1f %%\n",
-               value(o, "samples"), value(o, "median_ms"), value(o, "mean_ms"), value(o, "tail_ms"),
-               value(o, "spread_ratio"), 100 * value(o, "censored_share"));
-    else if (value(o, "jobs") > 0)
-        printf("durations   none yet, although %.0f jobs have arrived\n", value(o, "jobs"));
+               answer_number(o, "samples"), answer_number(o, "median_ms"),
+               answer_number(o, "mean_ms"), answer_number(o, "tail_ms"),
+               answer_number(o, "spread_ratio"), 100 * answer_number(o, "censored_share"));
+    else if (answer_number(o, "jobs") > 0)
+        printf("durations   none yet, although %.0f jobs have arrived\n", answer_number(o, "jobs"));
     else
         puts("durations   none: no such key was seen; harbinger keys lists those that were");
     print_waits(o);
@@ -226,7 +220,7 @@ static void print(const json_t *o)
 
 static bool has_seen_key(const json_t *answer)
 {
-    return json_is_true(json_object_get(answer, "known")) || value(answer, "jobs") > 0;
+    return json_is_true(json_object_get(answer, "known")) || answer_number(answer, "jobs") > 0;
 }
 
 /* Adds each queue's answer to it as the member `why`, and appends those that have seen the key to `seen`. */
