@@ -132,7 +132,7 @@ struct conf_entries {
     struct conf_entry *v;
     size_t n;
     bool present; /* the file has `queues:`, although the list may be empty */
-    unsigned line, column;
+    unsigned line;
     char *default_vhost; /* that of amqp.uri, for the entries to point to */
 };
 

@@ -371,7 +371,6 @@ static void read_queues(struct reader *r, const struct pairs *p)
     struct conf_entries *list = &r->c->queues;
     size_t n = 0;
     list->present = true;
-    list->column = p->key->column;
     if (p->value->kind != NODE_LIST && !is_nothing(p->value)) {
         fail_at(r, p->value, "queues: is a list; expected one indented '- name: QUEUE' per queue");
         return;

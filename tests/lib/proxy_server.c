@@ -159,7 +159,7 @@ static void print_stats(struct program *p)
 #define NUMBER(name) printf(",\"" #name "\":%llu", (unsigned long long)s.name)
     NUMBER(accepted), NUMBER(connections), NUMBER(consumers), NUMBER(in_flight), NUMBER(refused);
     NUMBER(refused_guest), NUMBER(timed_out), NUMBER(upstream_failed), NUMBER(broken_clients);
-    NUMBER(broken_upstreams), NUMBER(paused), NUMBER(delivered), NUMBER(stale), NUMBER(timed);
+    NUMBER(paused), NUMBER(delivered), NUMBER(stale), NUMBER(timed);
     NUMBER(early_acks), NUMBER(no_acks), NUMBER(wide_acks), NUMBER(unknown_tags);
     NUMBER(refused_tx), NUMBER(barriers), NUMBER(heartbeats), NUMBER(bytes_in), NUMBER(bytes_out);
 #undef NUMBER

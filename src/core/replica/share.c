@@ -84,12 +84,6 @@ static uint32_t fair_share(const struct share_view *v, const struct totals *t)
     return (uint32_t)fmin(fair, UINT32_MAX);
 }
 
-uint32_t share_fair(const struct share_view *v)
-{
-    struct totals t = totals_of(v);
-    return fair_share(v, &t);
-}
-
 /* Returns the waiting jobs above the share, or 0 if they are too few to act on. */
 static uint32_t excess_of(const struct replica_load *own, uint32_t fair, const struct totals *t)
 {

@@ -57,9 +57,6 @@ struct share_view {
     size_t n_others;
 };
 
-/* The number of jobs that this replica should hold. */
-uint32_t share_fair(const struct share_view *v);
-
 /* Updates the cap. Returns the number of waiting jobs to give back after the cap has been applied. */
 uint32_t share_decide(struct share *s, const struct share_view *v, mono_t now);
 

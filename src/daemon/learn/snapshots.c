@@ -79,7 +79,6 @@ static void load(struct snapshots *s)
     struct take t = {.s = s};
     struct store_loaded result;
     store_load(s->path, take, &t, &result);
-    s->stats.keys_loaded = t.loaded.keys;
     bool clean = result.source == STORE_CURRENT || result.source == STORE_ABSENT;
     log_event(s->log, clean ? LOG_INFO : LOG_WARN, "snapshot.load",
               "path=" LOG_Q " keys=%" PRIu32 " dropped=%" PRIu32 " note=" LOG_Q, s->path,

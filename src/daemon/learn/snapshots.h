@@ -19,7 +19,6 @@ struct snapshots;
 
 struct snapshots_stats {
     uint64_t saves, failures;
-    uint32_t keys_loaded;
 };
 
 /* Loads. 0 or ERR_NOMEM; a snapshot that cannot be used is no error. `conf` and `pipeline` are

@@ -361,7 +361,6 @@ struct replicas_stats replicas_stats(const struct replicas *r)
     return (struct replicas_stats){
         .connected = mailbox_is_open(&r->mailbox) && r->mailbox.problem[0] == '\0',
         .problem = r->off != NULL ? r->off : r->mailbox.problem,
-        .peers = r->n_peers,
         .sent = r->n_sent,
         .received = r->n_received,
         .refused = r->n_refused,

@@ -30,8 +30,7 @@ struct replica_queue; /* one per queue */
 
 struct replicas_stats {
     bool connected;
-    const char *problem; /* why replicas cannot work together, or "" */
-    size_t peers;
+    const char *problem;              /* why replicas cannot work together, or "" */
     uint64_t sent, received, refused; /* bulletins */
 };
 

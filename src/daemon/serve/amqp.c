@@ -23,11 +23,9 @@
 #include <time.h>
 
 struct serve_amqp {
-    const struct listeners *listeners;
     const struct job_source *source;
     struct proxy_queue *queue;
     struct buf props; /* of the latest job, if they had to be made or changed */
-    bool asked;       /* a worker has pulled since serve_amqp_free_slots */
     struct hash_seed seed;
     char lesson[SAMPLE_BYTES]; /* of the latest delivery */
 };
@@ -172,7 +170,6 @@ static int pull(void *ctx, uint64_t consumer, struct proxy_delivery *out)
 {
     struct serve_amqp *w = ctx;
     struct hb_delivery d;
-    w->asked = true;
     if (w->source->awaits_return(w->source->ctx))
         return HB_BROKER_EMPTY;
     int r = hb_broker_pull_unleased(broker_of(w), consumer, clock_now(), &d);
@@ -461,7 +458,6 @@ int serve_amqp_new(struct listeners *l, const struct job_source *source, struct 
     struct serve_amqp *w = calloc(1, sizeof *w);
     if (w == NULL)
         return ERR_NOMEM;
-    w->listeners = l;
     w->source = source;
     w->seed = (struct hash_seed){random_seed(), random_seed()};
     struct proxy_service service = {
@@ -508,12 +504,4 @@ void serve_amqp_free(struct serve_amqp *w)
 struct proxy_queue *serve_amqp_queue(struct serve_amqp *w)
 {
     return w->queue;
-}
-
-uint64_t serve_amqp_free_slots(struct serve_amqp *w, bool *asked)
-{
-    if (w->asked)
-        *asked = true;
-    w->asked = false;
-    return proxy_queue_free_slots(w->queue);
 }

@@ -34,8 +34,6 @@ int serve_amqp_new(struct listeners *l, const struct job_source *source,
 void serve_amqp_free(struct serve_amqp *w);
 
 struct proxy_queue *serve_amqp_queue(struct serve_amqp *w);
-/* See job_source_free_slots. */
-uint64_t serve_amqp_free_slots(struct serve_amqp *w, bool *asked);
 
 /* How long a Celery worker keeps a task with this ETA before it starts it; 0 if the ETA has passed or is
  * not a date. `now_us` is Unix time. */

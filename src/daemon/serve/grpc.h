@@ -28,7 +28,7 @@ int serve_grpc_new(struct listeners *l, const struct job_source *source,
 void serve_grpc_free(struct serve_grpc *w);
 
 struct rpc_queue *serve_grpc_queue(struct serve_grpc *w);
-/* See job_source_free_slots. */
+/* How many more jobs its workers would take now. Sets `*asked` if one has pulled since the previous call. */
 uint64_t serve_grpc_free_slots(struct serve_grpc *w, bool *asked);
 /* See job_source_unanswered. */
 size_t serve_grpc_unanswered(const struct serve_grpc *w);

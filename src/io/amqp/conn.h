@@ -72,7 +72,7 @@ void conn_free(struct conn *c);
 
 /* Starts; what fails at once is reported from the loop too. */
 void conn_start(struct conn *c);
-/* Polite close; on_closed with LOSS_CLOSED follows within close_limit. */
+/* Polite close; on_closed with LOSS_CLOSED follows within close_limit_for. */
 void conn_close(struct conn *c);
 /* Ends it with that reason; on_closed follows from the loop. */
 void conn_abort(struct conn *c, const struct loss *why);

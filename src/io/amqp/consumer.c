@@ -301,7 +301,7 @@ int consumer_new(struct link *l, const struct consumer_options *options, struct 
     if (c->o.max_message_bytes <= 0)
         c->o.max_message_bytes = INT64_C(512) << 20;
     backoff_init(&c->backoff, options->backoff_min_for > 0 ? options->backoff_min_for : MONO_S,
-                 options->backoff_max_for > 0 ? options->backoff_max_for : 30 * MONO_S);
+                 30 * MONO_S);
     snprintf(c->queue, sizeof c->queue, "%s", options->queue);
     c->timer = evtimer_new(link_base(l), on_timer, c);
     c->step = evtimer_new(link_base(l), on_step, c);

@@ -50,7 +50,6 @@ struct consumer_options {
     const char *queue;
     uint16_t prefetch; /* at least 1: unlimited would be unbounded memory; the most that
                                   consumer_set_prefetch may ask for */
-    bool no_ack;       /* deliveries need no settling, ids are {0, 0} */
     bool anchored;     /* a change of prefetch never leaves the queue without a subscription */
     bool in_order;     /* they are settled nearly in the order they came */
     int64_t max_message_bytes; /* 0 means 512 MiB, the most RabbitMQ allows; a larger one breaks the
@@ -58,7 +57,6 @@ struct consumer_options {
     bool cut_larger;           /* or, with this, comes without its body (message->body_cut) */
     size_t room;               /* before each message, for who takes it (message_new) */
     mono_t backoff_min_for;    /* 0 means 1 s */
-    mono_t backoff_max_for;    /* 0 means 30 s */
 
     /* Takes `m` (message_free). `redelivered` as the broker says it. */
     void (*on_delivery)(void *ctx, struct delivery_id id, bool redelivered, struct message *m);

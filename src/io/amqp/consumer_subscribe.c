@@ -107,7 +107,6 @@ static int subscribe(struct consumer *c, const struct subscription *sub)
     amqp_basic_consume_t consume = {
         .queue = lib_bytes(text_of(c->queue)),
         .consumer_tag = tag_of(sub, tag),
-        .no_ack = c->o.no_ack,
     };
     int r = channel_call(c->ch, AMQP_BASIC_QOS_METHOD, &qos, NULL);
     return r < 0 ? r : call(c, AMQP_BASIC_CONSUME_METHOD, &consume, on_subscribed);
@@ -188,7 +187,7 @@ void consumer_on_delivery(void *ctx, uint64_t tag, bool redelivered, struct mess
     struct consumer *c = ctx;
     struct subscription *sub = subscription_of(c, channel_consumer_tag(c->ch));
     struct delivery_id id = {0};
-    int r = c->o.no_ack ? 0 : settle_add(&c->settle, tag, &id);
+    int r = settle_add(&c->settle, tag, &id);
     if (r != 0) {
         message_free(m);
         if (r == ERR_NOMEM)
@@ -197,8 +196,7 @@ void consumer_on_delivery(void *ctx, uint64_t tag, bool redelivered, struct mess
             consumer_end_here(c, LOSS_PROTOCOL, "more deliveries than the prefetch allows");
         return;
     }
-    if (!c->o.no_ack)
-        settle_set_source(&c->settle, id, sub != NULL ? sub->serial : 0);
+    settle_set_source(&c->settle, id, sub != NULL ? sub->serial : 0);
     if (sub != NULL)
         subscriptions_note_delivery(&c->subs, sub);
     c->minimal = sub == &c->subs.v[0] && sub->prefetch == 1;

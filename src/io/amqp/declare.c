@@ -95,7 +95,7 @@ static int bind_queue(struct channel *ch, const struct topology_object *o,
     amqp_queue_bind_t bind = {
         .queue = lib_bytes(text_of(o->name)),
         .exchange = lib_bytes(text_of(o->type)),
-        .routing_key = lib_bytes(text_of(o->routing_key != NULL ? o->routing_key : "")),
+        .routing_key = lib_bytes(text_of("")),
     };
     return channel_call(ch, AMQP_QUEUE_BIND_METHOD, &bind, answered);
 }

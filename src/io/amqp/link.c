@@ -152,7 +152,6 @@ static mono_t next_delay(struct link *l, const struct loss *why, bool was_up)
 {
     double unit = rng_unit(&l->rng);
     if (loss_is_refusal(why)) {
-        l->stats.n_refused++;
         l->at_uri = (l->at_uri + 1) % l->n_uris;
         return (mono_t)((double)l->o.refused_backoff_for * (0.75 + unit / 2));
     }
@@ -219,7 +218,6 @@ static void on_conn_up(void *ctx)
     l->version = conn_server_version(l->conn);
     l->hurried = false;
     l->down_reason[0] = '\0';
-    l->stats.n_ups++;
     l->n_tried = 0;
     backoff_up(&l->backoff, clock_now());
     log_event(l->log, LOG_INFO, "link.up", "link=%s peer=%s", l->name, l->peer);
@@ -460,7 +458,6 @@ const char *link_name(const struct link *l)
 void link_stats(const struct link *l, struct link_stats *out)
 {
     *out = l->stats;
-    out->blocked = l->blocked;
     if (l->conn != NULL) {
         out->bytes_in += conn_bytes_in(l->conn);
         out->bytes_out += conn_bytes_out(l->conn);

@@ -11,7 +11,7 @@
  *   - No function here runs a callback before it returns; callbacks come from the event loop only.
  *     Anything may be freed from inside any callback, the link included: memory is released when
  *     the callback stack has unwound.
- *   - A refusal (login 403, virtual host 530) waits refused_backoff instead of the short delay, and
+ *   - A refusal (login 403, virtual host 530) waits refused_backoff_for instead of the short delay, and
  *     is logged with the broker's words. A forced close (320) is an ordinary loss.
  *   - Consumers, publishers and topologies on a link must be freed before it.
  */
@@ -71,9 +71,8 @@ struct link_options {
 };
 
 struct link_stats {
-    uint64_t n_ups, n_losses, n_refused;
+    uint64_t n_losses;
     uint64_t bytes_in, bytes_out;
-    bool blocked;
 };
 
 /* Checks the URIs and makes a stopped link. `log` is borrowed. Returns 0; ERR_CONFIG (the message
@@ -88,7 +87,7 @@ void link_start(struct link *l);
  * under way and fails, the next one follows at once. */
 void link_hurry(struct link *l);
 
-/* Closes politely, at most close_limit long, and does not come back. on_stopped follows, also when
+/* Closes politely, at most close_limit_for long, and does not come back. on_stopped follows, also when
  * it was not up. */
 void link_stop(struct link *l);
 

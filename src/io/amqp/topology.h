@@ -68,15 +68,14 @@ struct topology_arg {
 /* Texts and arguments are borrowed until the result. */
 struct topology_object {
     enum topology_kind kind;
-    const char *name; /* queue or exchange; of a binding: the queue */
-    const char *type; /* exchange: "fanout", ..., or NULL: one of the user's own, whose kind is
+    const char *name;    /* queue or exchange; of a binding: the queue */
+    const char *type;    /* exchange: "fanout", ..., or NULL: one of the user's own, whose kind is
                          found out; of a binding: the exchange it binds to */
-    const char *routing_key; /* binding only; NULL means "" */
-    bool transient;          /* not durable */
-    bool any_arguments;      /* a queue of the user's own: only that it exists matters, whatever its
+    bool transient;      /* not durable */
+    bool any_arguments;  /* a queue of the user's own: only that it exists matters, whatever its
                                 arguments */
-    bool must_exist;         /* never created: missing is a problem under declare too */
-    bool may_be_missing;     /* if it is missing and not created, only its facts say so */
+    bool must_exist;     /* never created: missing is a problem under declare too */
+    bool may_be_missing; /* if it is missing and not created, only its facts say so */
     bool
         on_demand; /* it is created by a job with expects_missing; a binding waits for the object before it */
     bool auto_delete;       /* of an exchange */

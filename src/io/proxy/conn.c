@@ -58,13 +58,10 @@ static void end(struct proxy_conn *c, enum proxy_outcome outcome)
 
 static void broken(struct proxy_conn *c, enum side side, int r)
 {
-    struct proxy_stats *stats = &c->server->context.stats;
     if (r == ERR_PROTOCOL && side == SIDE_CLIENT)
-        stats->broken_clients++;
-    if (r == ERR_PROTOCOL && side == SIDE_UPSTREAM) {
-        stats->broken_upstreams++;
+        c->server->context.stats.broken_clients++;
+    if (r == ERR_PROTOCOL && side == SIDE_UPSTREAM)
         hosts_pass_over(c->server, c->host);
-    }
     PROXY_LOG(c, LOG_WARN, "proxy.broken", "peer=%s user=" LOG_Q " side=%s reason=" LOG_Q, c->peer,
               c->session.user, side == SIDE_CLIENT ? "client" : "rabbitmq", c->session.why);
     session_break(&c->session, side, r);

@@ -216,11 +216,6 @@ static char *put_method(struct buf *out, uint16_t channel, uint32_t method, size
     return w;
 }
 
-int frames_put_close_ok(struct buf *out)
-{
-    return put_method(out, 0, AMQP_CONNECTION_CLOSE_OK_METHOD, 0) != NULL ? 0 : ERR_NOMEM;
-}
-
 int frames_put_purge_ok(struct buf *out, uint16_t channel, uint32_t count)
 {
     char *w = put_method(out, channel, AMQP_QUEUE_PURGE_OK_METHOD, 4);

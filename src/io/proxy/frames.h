@@ -47,7 +47,6 @@ int frames_put_close(struct buf *out, uint16_t code, const char *text, uint32_t 
 /* channel.close, in the same way. */
 int frames_put_channel_close(struct buf *out, uint16_t channel, uint16_t code, const char *text,
                              uint32_t method) MUST_CHECK;
-int frames_put_close_ok(struct buf *out) MUST_CHECK;
 
 int frames_put_purge_ok(struct buf *out, uint16_t channel, uint32_t count) MUST_CHECK;
 

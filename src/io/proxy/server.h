@@ -85,13 +85,12 @@ struct proxy_stats {
     unsigned consumers;   /* of the work queue, now */
     size_t in_flight;     /* injected and not settled, now */
 
-    uint64_t refused;          /* clients over max_connections */
-    uint64_t refused_guest;    /* guest from another machine */
-    uint64_t timed_out;        /* in the handshake, or RabbitMQ with its goodbye */
-    uint64_t upstream_failed;  /* clients for whom no RabbitMQ answered */
-    uint64_t broken_clients;   /* sent what is not AMQP */
-    uint64_t broken_upstreams; /* RabbitMQ did */
-    uint64_t paused;           /* times that one side was not read because the other did not read */
+    uint64_t refused;         /* clients over max_connections */
+    uint64_t refused_guest;   /* guest from another machine */
+    uint64_t timed_out;       /* in the handshake, or RabbitMQ with its goodbye */
+    uint64_t upstream_failed; /* clients for whom no RabbitMQ answered */
+    uint64_t broken_clients;  /* sent what is not AMQP */
+    uint64_t paused;          /* times that one side was not read because the other did not read */
 
     uint64_t delivered;                  /* injected; no_ack included */
     uint64_t settled[PROXY_N_OUTCOMES];  /* no_ack included as PROXY_ACK */

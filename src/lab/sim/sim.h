@@ -117,7 +117,6 @@ enum sim_router {
 #define SIM_ROUTER_ENUM(name, word) name,
     SIM_ROUTER_MAP(SIM_ROUTER_ENUM)
 #undef SIM_ROUTER_ENUM
-        SIM_N_ROUTERS
 };
 
 const char *sim_router_name(enum sim_router r);

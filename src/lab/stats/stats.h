@@ -63,7 +63,6 @@ enum stats_status {
 #define STATS_STATUS_ENUM(name, word) name,
     STATS_STATUS_MAP(STATS_STATUS_ENUM)
 #undef STATS_STATUS_ENUM
-        STATS_N_STATUSES
 };
 
 const char *stats_status_name(enum stats_status s);

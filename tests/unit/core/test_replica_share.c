@@ -189,7 +189,6 @@ START_TEST(nothing_is_given_to_a_replica_without_room)
     struct share s = {0};
     for (mono_t now = 0; now < 5 * MONO_S; now += STEP)
         ck_assert_uint_eq(share_decide(&s, &view, now), 0);
-    ck_assert_uint_eq(s.cap, share_fair(&view));
     ck_assert_uint_eq(s.cap, 110);
 }
 END_TEST
