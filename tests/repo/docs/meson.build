@@ -10,6 +10,7 @@ test('README', find_program('commands.sh'), args: meson.project_source_root(), s
 test('kept results', find_program('results.sh'), args: meson.project_source_root(), suite: 'docs', protocol: 'tap', env: plain_env, timeout: 300)
 
 test('links', python, args: files('test_links.py'), suite: 'docs', protocol: 'tap')
+test('design', python, args: files('test_design.py'), suite: 'docs', protocol: 'tap')
 
 # These pages are scripts, which run on a private node. Each page of the manual continues where the previous one ends.
 test('README with Celery', with_rabbit, args: files('run-page', '../../../README.md'),
