@@ -371,7 +371,7 @@ START_TEST(events_tell_durations)
     ck_assert(talk.message[2].event_ms == 3000);
     event("celeryev", "task.succeeded", SUCCEEDED("t1", "9"));
     ck_assert(talk.message[1].event_ms == 250);
-    event("celeryev", "worker.heartbeat", SUCCEEDED("t3", "1"));
+    event("celeryev", "worker.online", SUCCEEDED("t3", "1"));
     event("", "task.succeeded", SUCCEEDED("t3", "1"));
     event("celeryev", "task.succeeded", SUCCEEDED("t3", "-1"));
     event("celeryev", "task.succeeded", SUCCEEDED("t3", "\"1\""));
