@@ -27,7 +27,7 @@ printf 'task,received,runtime\na,46357.25,1\nb,46357.5,2\n' > serial.csv
 printf '[{"name":"a","received":1,"runtime":2}]' > jobs.json
 printf '[2026-12-01 11:39:30,000: INFO/ForkPoolWorker-1] Task a[1] succeeded in 3s: None\n' > worker.log
 
-echo "1..21"
+echo "1..25"
 says "a table needs no options" "60 jobs, 2 keys, over 190 s" trace info jobs.csv
 says "the chosen columns are named" "key from 'Task', arrival from 'Queued At'" trace info jobs.csv
 says "columns can be named" "work 120 s" trace info "${named[@]}" --date-order mdy
@@ -38,6 +38,14 @@ says "--format celery-log" "work 3 s" trace info --format celery-log worker.log
 refuses "a Celery log has no columns" 2 "--format celery-log does not take --key" \
     "$harbinger" trace info --format celery-log --key a worker.log
 refuses "an unknown mark" 2 "--decimal: 'dot' is neither point nor comma" "$harbinger" trace info --decimal dot jobs.csv
+
+printf 'key=a start=0 end=0.125 duration=125\nkey=b start=1 end=3.5 duration=2500\n' > ms.log
+doubt="ms.log: read in s, most durations are longer than the jobs' timestamps allow; add --duration-unit ms if that is their unit,"
+doubt+=" or --duration-unit s if they are right"
+refuses "trace info doubts a unit" 1 "$doubt" "$harbinger" trace info ms.log
+refuses "and so does simulate" 1 "$doubt" "$harbinger" simulate ms.log
+says "the advice works" "work 2.625 s" trace info --format logfmt --duration-unit ms ms.log
+says "--force" "work 2625 s" trace info --force ms.log
 
 says "simulate counts the workers of a log" '"workers":3,' simulate jobs.csv --json
 says "and says where the number is from" '"workers_from":"observed"' simulate - --json < jobs.csv

@@ -90,12 +90,13 @@ static int check_options(const struct args *w, const char *format)
                                          "duration", "unit",      "duration-unit", "separator",
                                          "decimal",  "date-order"};
     static const char *const names[] = {"key", "producer", "tenant", "size"};
-    static const char *const all[] = {"encoding", "strict"};
+    static const char *const all[] = {"encoding", "strict", "force"};
     bool native = strcmp(format, "trace") == 0, swf = strcmp(format, "swf") == 0;
     bool celery = strcmp(format, "celery-log") == 0;
     if (!swf && args_given(w, "serial"))
         return args_usage(w, "--serial needs --format swf");
-    int code = check_given(w, strcmp(format, "json") == 0, "separator", format);
+    int code = check_given(w, strcmp(format, "json") == 0 || strcmp(format, "logfmt") == 0,
+                           "separator", format);
     for (size_t i = 0; code == CLI_OK && i < ARRAY_SIZE(tables); i++)
         code = check_given(w, native || swf || celery, tables[i], format);
     for (size_t i = 0; code == CLI_OK && i < ARRAY_SIZE(names); i++)
@@ -163,6 +164,7 @@ static int take_options(const struct args *w, struct convert_options *o)
     o->producer = args_text(w, "producer", o->producer);
     o->tenant = args_text(w, "tenant", NULL);
     o->size = args_text(w, "size", o->size);
+    o->force = args_given(w, "force");
     o->serial = args_given(w, "serial");
     if (args_given(w, "arrival"))
         o->end = NULL;
@@ -214,11 +216,12 @@ int cli_trace_load(const struct args *w, struct trace_set *out, struct rows *row
     if (cli_is_recording(w))
         return cli_recording_to_set(w, out, rows);
     if (strcmp(format, "trace") != 0 && !convert_options_for(format, &o))
-        return args_usage(w,
-                          "--format: there is no format '%s'; use trace, csv, json, celery-log, "
-                          "recording, swf, azure, "
-                          "huawei or results",
-                          format);
+        return args_usage(
+            w,
+            "--format: there is no format '%s'; use trace, csv, json, logfmt, celery-log, "
+            "recording, swf, azure, "
+            "huawei or results",
+            format);
     if (w->n_operands > 1)
         return args_usage(w, "unexpected argument '%s'", w->operands[1]);
     int code = check_options(w, format);

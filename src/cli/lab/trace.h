@@ -12,7 +12,7 @@
 /* The rows of the options that cli_trace_load reads. */
 /* clang-format off */
 #define TRACE_LOAD_OPTIONS \
-    {"format", "NAME", "trace, csv, json, celery-log or recording [detected]; swf, azure, huawei or results"}, \
+    {"format", "NAME", "trace, csv, json, logfmt, celery-log or recording [detected]; swf, azure, huawei or results"}, \
     {"key", "FIELD[,FIELD]", "the fields that form the key [by format]"}, \
     {"producer", "FIELD[,FIELD]", "the fields that name the producer [by format]"}, \
     {"tenant", "FIELD[,FIELD]", "the fields that name the tenant, for fair share [none]"}, \
@@ -23,12 +23,13 @@
     {"end", "COLUMN", "when it ended [its usual names]"}, \
     {"duration", "COLUMN", "how long it took [its usual names, or end - start]"}, \
     {"cost", "COLUMN", "with --end alone, a job arrived at end - cost [the duration]"}, \
-    {"unit", "UNIT", "unit of all times: ns, us, ms, s, min, h; days for spreadsheet dates [detected]"}, \
+    {"unit", "UNIT", "unit of all times: ns, us, ms, s, min, h; days for spreadsheet or Julian dates [detected]"}, \
     {"duration-unit", "UNIT", "unit of duration and cost, if it differs from --unit"}, \
     {"separator", "CHARACTER", "the field separator; write a tab as 'tab' [detected]"}, \
     {"decimal", "MARK", "the decimal mark: 'point' or 'comma' [detected]"}, \
     {"date-order", "ORDER", "how to read dates such as 1/12/2026: 'dmy' or 'mdy' [detected]"}, \
     {"encoding", "NAME", "the text encoding, as iconv names it [UTF-8, UTF-16, UTF-32 or Windows-1252]"}, \
+    {"force", NULL, "accept a result that is not plausible"}, \
     {"strict", NULL, "stop at the first bad row"}
 /* clang-format on */
 

@@ -2,6 +2,7 @@
 
 #include "base/date.h"
 #include "base/num.h"
+#include "lab/trace/wrapper.h"
 
 enum { DATE_BYTES = sizeof "2026-12-01 11:39:30" - 1 };
 
@@ -60,6 +61,17 @@ static bool take_time(struct text *t, int64_t *out)
     return true;
 }
 
+/* The container or host that the prefix of a line names. */
+static struct text source_of(struct text prefix)
+{
+    struct wrapped inner;
+    if (wrapper_open(WRAPPER_KUBECTL, prefix, &inner) ||
+        wrapper_open(WRAPPER_JOURNAL, prefix, &inner))
+        return inner.source;
+    const char *bar = memchr(prefix.p, '|', prefix.n);
+    return (struct text){prefix.p, bar != NULL ? (size_t)(bar - prefix.p) : 0};
+}
+
 /* Takes all up to the message in the default format, "[TIME: LEVEL/PROCESS] ", behind any prefix of Docker or syslog. */
 static bool take_default_head(struct text *t, struct celery_line *out)
 {
@@ -70,8 +82,7 @@ static bool take_default_head(struct text *t, struct celery_line *out)
         if (!take(&rest, ": ") || !take_until(&rest, "] ", &out->process))
             return false;
         (void)take_until(&out->process, "/", &skipped);
-        const char *bar = memchr(t->p, '|', (size_t)(out->process.p - t->p));
-        out->source = (struct text){t->p, bar != NULL ? (size_t)(bar - t->p) : 0};
+        out->source = source_of((struct text){t->p, (size_t)(out->process.p - t->p)});
         *t = rest;
         return true;
     }

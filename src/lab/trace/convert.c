@@ -4,13 +4,15 @@
 #include "base/num.h"
 #include "lab/trace/convert_internal.h"
 #include "lab/trace/decode.h"
+#include "lab/trace/detect.h"
+#include "lab/trace/unwrap.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { DETECT_BYTES = 64 * 1024 };
+enum { DETECT_BYTES = 64 * 1024, WRAPPERS_MAX = 3 };
 
 static const struct {
     const char *name;
@@ -46,6 +48,7 @@ static const struct {
       .duration_unit = CONVERT_MS}},
     {"csv", {.guess = true}},
     {"json", {.syntax = CONVERT_JSON, .guess = true}},
+    {"logfmt", {.syntax = CONVERT_LOGFMT, .guess = true}},
     {"celery-log", {.syntax = CONVERT_CELERY}},
     {"auto", {.syntax = CONVERT_ANY, .guess = true}},
 };
@@ -220,60 +223,89 @@ int conversion_take(struct conversion *c, const struct trace_job *job)
     return 0;
 }
 
-static bool holds(struct text t, const char *part)
-{
-    return t.p != NULL && memmem(t.p, t.n, part, strlen(part)) != NULL;
-}
-
-/* Skips blank lines, and the comments and code fences that come with pasted text. */
-static struct text from_content(struct text t)
-{
-    while (t.n > 0) {
-        const char *next = t.p + 1;
-        if (*t.p == '`' || *t.p == '/' || *t.p == '#')
-            next = memchr(t.p, '\n', t.n);
-        else if (strchr(" \t\r\n", *t.p) == NULL)
-            break;
-        if (next == NULL)
-            break;
-        t = (struct text){next, t.n - (size_t)(next - t.p)};
-    }
-    return t;
-}
-
-/* The syntax that the first bytes show, or a negative code. */
-static int detect_syntax(struct conversion *c)
+static int read_sample(struct conversion *c, struct text *out)
 {
     const uint8_t *p;
     int64_t n = input_ahead(c->lines.in, DETECT_BYTES, &p, c->e);
-    if (n < 0)
-        return (int)n;
-    struct text t =
-        from_content((struct text){(const char *)p, n < DETECT_BYTES ? (size_t)n : DETECT_BYTES});
-    if (t.n < 2)
-        return CONVERT_TABLE;
-    if (*t.p == '{' || (*t.p == '[' && strchr("{] \t\r\n", t.p[1]) != NULL))
-        return CONVERT_JSON;
-    if (holds(t, "/MainProcess]") || holds(t, "] succeeded in "))
-        return CONVERT_CELERY;
-    if (t.p[0] == ';' && t.p[1] == ' ')
+    if (n >= 0)
+        *out = (struct text){(const char *)p, n < DETECT_BYTES ? (size_t)n : DETECT_BYTES};
+    return n < 0 ? (int)n : 0;
+}
+
+/* The wrapper to take off next, or a negative code. Celery's reader needs the prefixes, which tell the workers apart. */
+static int wrapper_of(struct conversion *c, struct text sample)
+{
+    const struct convert_options *o = c->options;
+    enum wrapper w = wrapper_detect(sample);
+    if (w == WRAPPER_NONE)
+        return WRAPPER_NONE;
+    bool is_celery = o->syntax == CONVERT_CELERY ||
+                     (o->syntax == CONVERT_ANY && detect_syntax(sample) == CONVERT_CELERY);
+    if (w != WRAPPER_STRING)
+        return is_celery || o->separator == '|' || o->separator == ' ' ? WRAPPER_NONE : (int)w;
+    int r = is_celery ? 0 : convert_json_has_jobs(o, sample);
+    return r < 0 ? conversion_no_memory(c) : r == 1 ? WRAPPER_NONE : (int)w;
+}
+
+static int unwrap(struct conversion *c)
+{
+    for (int i = 0; i < WRAPPERS_MAX; i++) {
+        struct text sample;
+        int w = read_sample(c, &sample);
+        if (w == 0)
+            w = wrapper_of(c, sample);
+        if (w < 0 || w == WRAPPER_NONE)
+            return w < 0 ? w : 0;
+        if (unwrap_open(&c->lines.in, (enum wrapper)w, CONVERT_ROW_BYTES, c->e) < 0)
+            return ERR_NOMEM;
+        conversion_note(c, "reading each line without %s", wrapper_name((enum wrapper)w));
+    }
+    return 0;
+}
+
+/* The syntax that was named or that the first bytes show, or a negative code. */
+static int syntax_of(struct conversion *c)
+{
+    struct text sample;
+    if (c->options->syntax != CONVERT_ANY)
+        return (int)c->options->syntax;
+    int r = read_sample(c, &sample);
+    if (r < 0)
+        return r;
+    enum convert_syntax syntax = detect_syntax(sample);
+    if (syntax == CONVERT_SWF)
         return err_set(
             c->e, ERR_INVALID,
             "%s: this is not a trace; for the Standard Workload Format, add --format swf",
             input_name(c->lines.in));
-    return CONVERT_TABLE;
+    return (int)syntax;
 }
 
 static int read_rows(struct conversion *c)
 {
-    int syntax = c->options->syntax == CONVERT_ANY ? detect_syntax(c) : (int)c->options->syntax;
+    int syntax = syntax_of(c);
     switch (syntax) {
     case CONVERT_TABLE: return convert_table(c);
     case CONVERT_SWF: return convert_swf(c);
     case CONVERT_JSON: return convert_json(c);
+    case CONVERT_LOGFMT: return convert_logfmt(c);
     case CONVERT_CELERY: return convert_celery(c);
     default: return syntax;
     }
+}
+
+static int check_plausible(struct conversion *c)
+{
+    const struct names *keys = &c->set->keys;
+    c->evidence.n_jobs = c->set->n;
+    c->evidence.lacks_keys = c->options->key == NULL && c->set->n > 1 && keys->n == 1 &&
+                             text_equal(keys->texts[0], text_of(CONVERT_NO_KEY));
+    struct plausible_verdict v = plausible_judge(&c->evidence);
+    if (v.level == PLAUSIBLE_NO && !c->options->force)
+        return err_set(c->e, ERR_INVALID, "%s: %s", input_name(c->lines.in), v.text);
+    if (v.level != PLAUSIBLE_YES)
+        conversion_note(c, "%s", v.text);
+    return 0;
 }
 
 int convert_read(struct trace_set *out, struct input *in, const struct convert_options *o,
@@ -285,8 +317,12 @@ int convert_read(struct trace_set *out, struct input *in, const struct convert_o
     *c = (struct conversion){
         .set = out, .options = o, .rows = rows, .lines = {.max_bytes = CONVERT_ROW_BYTES}, .e = e};
     int r = decode_open(&c->lines.in, in, o->encoding, e);
+    if (r == 0 && (o->guess || o->syntax == CONVERT_CELERY))
+        r = unwrap(c);
     if (r == 0)
         r = read_rows(c);
+    if (r == 0 && o->guess) /* the published formats have known columns and units */
+        r = check_plausible(c);
     if (r == 0)
         rows->most_running = overlap_most(&c->running);
     input_close(c->lines.in);

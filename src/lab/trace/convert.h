@@ -1,6 +1,6 @@
 /*
  * Foreign logs into jobs: the Standard Workload Format, tables with a header row (Azure Functions
- * 2021, Huawei Cloud requests, Harbinger's own messages.tsv, any CSV), JSON, and Celery's worker log.
+ * 2021, Huawei Cloud requests, Harbinger's own messages.tsv, any CSV), JSON, key=value lines, and Celery's worker log.
  *
  * The result is in order of arrival and begins at 0 (trace_set_arrange). A key is made of one
  * field, or of several joined by "/"; a "/" or "%" inside one of several is written %2F and %25. A
@@ -26,7 +26,14 @@ enum {
 /* The key of a job whose row has none. */
 #define CONVERT_NO_KEY "(none)"
 
-enum convert_syntax { CONVERT_TABLE, CONVERT_SWF, CONVERT_JSON, CONVERT_CELERY, CONVERT_ANY };
+enum convert_syntax {
+    CONVERT_TABLE,
+    CONVERT_SWF,
+    CONVERT_JSON,
+    CONVERT_LOGFMT,
+    CONVERT_CELERY,
+    CONVERT_ANY
+};
 
 enum convert_unit {
     CONVERT_DETECT,
@@ -36,7 +43,7 @@ enum convert_unit {
     CONVERT_S,
     CONVERT_MIN,
     CONVERT_H,
-    CONVERT_DAYS, /* as spreadsheets count: a date is the days since 1899-12-30 */
+    CONVERT_DAYS, /* as spreadsheets count: a date is the days since 1899-12-30, or a Julian day */
 };
 
 /*
@@ -48,6 +55,7 @@ struct convert_options {
     enum convert_syntax syntax;
     const char *encoding; /* a name of iconv; NULL: detect it */
     bool guess;           /* look for the columns that are NULL under their usual names */
+    bool force;           /* accept a result that is not plausible */
 
     const char *key;      /* columns, at least one */
     const char *producer; /* columns; NULL: none */
@@ -70,7 +78,8 @@ struct convert_options {
     enum convert_unit duration_unit; /* of `duration` and `cost` */
 };
 
-/* "swf", "azure", "huawei", "results", "csv", "json", "celery-log", or "auto" for any of the last three. False when there is no such format. */
+/* "swf", "azure", "huawei", "results", "csv", "json", "logfmt", "celery-log", or "auto" for any of the last four.
+ * False when there is no such format. */
 bool convert_options_for(const char *format, struct convert_options *out);
 
 /* "ns", "us", "ms", "s", "min", "h", "days". */
@@ -78,8 +87,8 @@ bool convert_unit_of(const char *text, enum convert_unit *out);
 
 /*
  * Reads all of the input into the empty set. 0; or negative, *e naming file and line: the input's
- * errors, ERR_INVALID (no text, no such column, an ambiguous value, a strict row), ERR_NOMEM. `rows` says what became
- * of them, and calls its `progress` now and then.
+ * errors, ERR_INVALID (no text, no such column, an ambiguous value, a strict row, an implausible result), ERR_NOMEM.
+ * `rows` says what became of them, and calls its `progress` now and then.
  */
 int convert_read(struct trace_set *out, struct input *in, const struct convert_options *o,
                  struct rows *rows, struct err *e) MUST_CHECK;

@@ -5,6 +5,7 @@
 #include "lab/trace/convert.h"
 #include "lab/trace/csv.h"
 #include "lab/trace/overlap.h"
+#include "lab/trace/plausible.h"
 
 #include <limits.h>
 
@@ -26,6 +27,9 @@ struct conversion {
     uint64_t line; /* where the row at hand begins */
     struct csv csv;
     struct overlap running;
+    struct plausible evidence;
+    bool
+        is_sparse; /* a row need not have every column, and may be about something other than a job */
     struct err *e;
     struct columns key, producer, tenant, arrival, start, end, cost, duration, size, done;
     struct columns state, eta; /* only ever guessed */
@@ -53,6 +57,10 @@ int conversion_take(struct conversion *c, const struct trace_job *job);
 int convert_swf(struct conversion *c);
 int convert_table(struct conversion *c);
 int convert_json(struct conversion *c);
+int convert_logfmt(struct conversion *c);
 int convert_celery(struct conversion *c);
+
+/* 1 if the JSON objects in the sample have the columns that the options need, 0 if not, or ERR_NOMEM. */
+int convert_json_has_jobs(const struct convert_options *o, struct text sample);
 
 #endif

@@ -1,8 +1,11 @@
-/* JSON objects as the rows of a table. Its columns are the members of the first objects; "job.size" is a nested one. */
+/* JSON objects, or lines of key=value pairs, as the rows of a table. Its columns are the members of the first objects;
+ * "job.size" is a nested one. */
 #include "lab/trace/header.h"
 #include "lab/trace/json_rows.h"
+#include "lab/trace/logfmt.h"
 #include "lab/trace/records.h"
 
+#include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -10,6 +13,7 @@ enum { FIRST_ROWS = 10000, FIRST_BYTES = 8 * 1024 * 1024, PATH_DEPTH = 4, NUMBER
 
 struct reader {
     struct conversion *c;
+    bool is_logfmt;
     struct json_rows rows;
     struct {
         json_t *object; /* NULL: a bad row */
@@ -21,6 +25,31 @@ struct reader {
     char numbers[CSV_FIELDS_MAX][NUMBER_BYTES]; /* the cells that are not strings */
 };
 
+/* The microseconds in the unit that a member of a time is named after; 0 if it is none. */
+static double part_unit_us(const char *name)
+{
+    struct text t = text_of(strncmp(name, "tv_", 3) == 0 ? name + 3 : name);
+    const char *suffix = strstr(t.p, "_since_epoch");
+    t.n = suffix != NULL ? (size_t)(suffix - t.p) : t.n;
+    return t.n > 2 && !value_is_one_of(t, "min,day,hour") ? value_unit_us(t) : 0;
+}
+
+/* Adds up a time that comes in parts, such as {"secs": 12, "nanos": 500000000}. False for any other value. */
+static bool seconds_of(json_t *object, double *out)
+{
+    *out = 0;
+    for (void *i = json_object_iter(object); i != NULL; i = json_object_iter_next(object, i)) {
+        json_t *part = json_object_iter_value(i);
+        double unit_us = part_unit_us(json_object_iter_key(i)), v = json_number_value(part);
+        const char *digits = json_string_value(part); /* as 64-bit integers are often written */
+        if (unit_us == 0 || (digits != NULL ? value_number(text_of(digits), VALUE_POINT, &v) != 0
+                                            : !json_is_number(part)))
+            return false;
+        *out += v * unit_us / 1e6;
+    }
+    return json_object_size(object) > 0;
+}
+
 /* Adds the names of the members that lie `depth` objects below this one. `path` holds its own name and a dot. */
 static int add_columns(struct reader *r, json_t *object, char *path, size_t n,
                        int depth) /* NOLINT(misc-no-recursion): at most PATH_DEPTH deep */
@@ -31,13 +60,14 @@ static int add_columns(struct reader *r, json_t *object, char *path, size_t n,
         json_t *value = json_object_iter_value(i);
         size_t end = n + strlen(json_object_iter_key(i));
         uint32_t index;
+        double seconds;
         if (end >= TRACE_NAME_BYTES || r->columns.n == CSV_FIELDS_MAX)
             continue;
         memcpy(path + n, json_object_iter_key(i), end - n);
         path[end] = '.';
         if (depth > 0)
             code = add_columns(r, value, path, end + 1, depth - 1);
-        else if (!json_is_object(value) && !json_is_array(value))
+        else if (json_is_object(value) ? seconds_of(value, &seconds) : !json_is_array(value))
             code = names_add(&r->columns, (struct text){path, end}, &index, NULL);
     }
     return code == ERR_NOMEM ? code : 0;
@@ -63,8 +93,9 @@ static json_t *member(json_t *object, struct text path)
     return value;
 }
 
-static struct text cell_of(json_t *value, char *number)
+static struct text cell_of(json_t *value, bool is_duration, char *number)
 {
+    double seconds;
     if (json_is_string(value))
         return value_trim((struct text){json_string_value(value), json_string_length(value)});
     if (json_is_boolean(value))
@@ -73,6 +104,9 @@ static struct text cell_of(json_t *value, char *number)
         snprintf(number, NUMBER_BYTES, "%" JSON_INTEGER_FORMAT, json_integer_value(value));
     else if (json_is_real(value)) /* the exponent keeps 1.234 from being read as thousands */
         snprintf(number, NUMBER_BYTES, "%.16e", json_real_value(value));
+    else if (seconds_of(value, &seconds))
+        snprintf(number, NUMBER_BYTES, fabs(seconds) < 1e15 ? "%.6f%s" : "%e%s", seconds,
+                 is_duration ? "s" : "");
     else
         number[0] = '\0';
     return text_of(number);
@@ -83,13 +117,34 @@ static int take_row(struct reader *r, json_t *object, uint64_t line)
     struct conversion *c = r->c;
     c->line = line;
     if (object == NULL)
-        return records_add_bad(&r->records, ROW_JSON);
+        return records_add_bad(&r->records, r->is_logfmt ? ROW_QUOTE : ROW_JSON);
     c->csv.n = r->columns.n;
     for (size_t i = 0; i < r->records.n_used; i++) {
         int column = r->records.used[i];
-        c->csv.fields[column] = cell_of(member(object, r->columns.texts[column]), r->numbers[i]);
+        bool is_duration = (c->duration.n > 0 && column == c->duration.index[0]) ||
+                           (c->cost.n > 0 && column == c->cost.index[0]);
+        c->csv.fields[column] =
+            cell_of(member(object, r->columns.texts[column]), is_duration, r->numbers[i]);
     }
     return records_add(&r->records);
+}
+
+/* As json_rows_next. */
+static int next_row(struct reader *r, json_t **out, uint64_t *line)
+{
+    struct conversion *c = r->c;
+    struct text text;
+    int code;
+    if (!r->is_logfmt) {
+        code = json_rows_next(&r->rows, out, c->e);
+        *line = r->rows.line;
+        return code;
+    }
+    do
+        code = lines_next(&c->lines, &text, c->e);
+    while (code == 1 && value_trim(text).n == 0);
+    *line = c->lines.number;
+    return code == 1 && logfmt_parse(text, out) < 0 ? conversion_no_memory(c) : code;
 }
 
 static int read_first(struct reader *r)
@@ -97,9 +152,8 @@ static int read_first(struct reader *r)
     int code = 1;
     while (code == 1 && r->n_first < FIRST_ROWS &&
            (r->n_first == 0 || input_offset(r->rows.in) < FIRST_BYTES)) {
-        code = json_rows_next(&r->rows, &r->first[r->n_first].object, r->c->e);
-        if (code == 1)
-            r->first[r->n_first++].line = r->rows.line;
+        code = next_row(r, &r->first[r->n_first].object, &r->first[r->n_first].line);
+        r->n_first += code == 1;
     }
     return code < 0 ? code : 0;
 }
@@ -114,13 +168,15 @@ static int find_columns(struct reader *r)
                 return conversion_no_memory(c);
     c->line = r->n_first > 0 ? r->first[0].line : 1;
     if (r->columns.n == 0)
-        return conversion_refuse(c, "there is no valid JSON object with a job's fields");
+        return conversion_refuse(c, "there is no %s with a job's fields",
+                                 r->is_logfmt ? "line of key=value pairs" : "valid JSON object");
     return header_find(c, r->columns.texts, r->columns.n);
 }
 
 static int read_all(struct reader *r)
 {
-    json_t *object;
+    json_t *object = NULL;
+    uint64_t line;
     int code = read_first(r);
     if (code == 0)
         code = find_columns(r);
@@ -129,22 +185,29 @@ static int read_all(struct reader *r)
     records_init(&r->records, r->c);
     for (size_t i = 0; code == 0 && i < r->n_first; i++)
         code = take_row(r, r->first[i].object, r->first[i].line);
-    while (code == 0 && (code = json_rows_next(&r->rows, &object, r->c->e)) == 1) {
-        code = take_row(r, object, r->rows.line);
+    while (code == 0 && (code = next_row(r, &object, &line)) == 1) {
+        code = take_row(r, object, line);
         json_decref(object);
     }
     return code == 0 ? records_finish(&r->records) : code;
 }
 
-int convert_json(struct conversion *c)
+static int find_jobs(struct reader *r)
+{
+    return read_first(r) == ERR_NOMEM ? ERR_NOMEM : find_columns(r);
+}
+
+static int with_reader(struct conversion *c, bool is_logfmt, int (*work)(struct reader *))
 {
     struct reader *r = calloc(1, sizeof *r);
     if (r == NULL)
         return conversion_no_memory(c);
     r->c = c;
+    r->is_logfmt = is_logfmt;
+    c->is_sparse = true;
     r->rows = (struct json_rows){.in = c->lines.in, .max_bytes = CONVERT_ROW_BYTES};
     names_init(&r->columns);
-    int code = read_all(r);
+    int code = work(r);
     for (size_t i = 0; i < r->n_first; i++)
         json_decref(r->first[i].object);
     records_fini(&r->records);
@@ -152,4 +215,25 @@ int convert_json(struct conversion *c)
     json_rows_fini(&r->rows);
     free(r);
     return code;
+}
+
+int convert_json(struct conversion *c)
+{
+    return with_reader(c, false, read_all);
+}
+
+int convert_logfmt(struct conversion *c)
+{
+    return with_reader(c, true, read_all);
+}
+
+int convert_json_has_jobs(const struct convert_options *o, struct text sample)
+{
+    struct err e;
+    struct conversion trial = {.options = o, .e = &e};
+    int code = input_open_bytes(&trial.lines.in, "sample", sample.p, sample.n, &e);
+    if (code == 0)
+        code = with_reader(&trial, false, find_jobs);
+    input_close(trial.lines.in);
+    return code == ERR_NOMEM ? code : code == 0;
 }

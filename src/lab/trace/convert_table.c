@@ -1,7 +1,9 @@
 /* Tables with a header row that names the columns. */
+#include "lab/trace/aligned.h"
 #include "lab/trace/header.h"
 #include "lab/trace/records.h"
 
+#include <ctype.h>
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -11,7 +13,8 @@ enum {
 
 struct table {
     struct conversion *c;
-    char separator;
+    char separator; /* 0: the table is only aligned */
+    struct aligned aligned;
     struct buf line; /* the header, which `header` points into */
     struct csv header;
     struct records records;
@@ -26,13 +29,24 @@ static bool consists_of(struct text t, const char *set)
     return true;
 }
 
+/* "6 rows in set (0.00 sec)" */
+static bool is_mysql_count(struct text line)
+{
+    return line.p[line.n - 1] == ')' &&
+           consists_of(line, "0123456789 rows in set, warning (. sec)") &&
+           memmem(line.p, line.n, " in set", strlen(" in set")) != NULL;
+}
+
 /* Empty rows, the rules and the "(6 rows)" of a database's shell, and the fence of a code block. */
 static bool is_decoration(struct text line)
 {
     line = value_trim(line);
+    if (line.n > 0 && isalpha((unsigned char)*line.p))
+        return false;
     return consists_of(line, " \t,;|\"-+=:\x1a") ||
            (line.n >= 3 && memcmp(line.p, "```", 3) == 0) ||
-           (*line.p == '(' && consists_of(line, "(0123456789 rows)"));
+           (*line.p == '(' && consists_of(line, "(0123456789 rows affected)")) ||
+           is_mysql_count(line) || aligned_is_box_rule(line);
 }
 
 /* ---- the header ---- */
@@ -43,23 +57,47 @@ struct best_try {
     struct err e;
 };
 
+/* Whether the fields of the header have the columns. */
+static bool has_columns(struct table *t, struct best_try *best)
+{
+    if (header_find(t->c, t->header.fields, t->header.n) == 0)
+        return true;
+    if (t->header.n + 1 > best->n_fields && best->n_fields <= 3)
+        *best = (struct best_try){t->header.n + 1, *t->c->e};
+    return false;
+}
+
 /* 1 if the line, split at this separator, has the columns; 0 if not; or ERR_NOMEM. */
 static int try_header(struct table *t, char separator, struct best_try *best)
 {
     struct conversion *c = t->c;
-    int r = csv_split(&t->header, (struct text){t->line.p, t->line.n}, separator);
+    struct text line = {t->line.p, t->line.n};
+    int r = csv_split(&t->header, line, separator);
     if (r == ERR_NOMEM)
         return conversion_no_memory(c);
-    size_t n_fields = r == 0 ? t->header.n + 1 : 1;
-    if (r < 0) {
+    if (r < 0 && best->n_fields == 0) {
         conversion_refuse(c, "%s", row_reason_text(ROW_QUOTE));
-    } else if (header_find(c, t->header.fields, t->header.n) == 0) {
-        t->separator = separator;
-        return 1;
+        *best = (struct best_try){1, *c->e};
     }
-    if (n_fields > best->n_fields && best->n_fields <= 3)
-        *best = (struct best_try){n_fields, *c->e};
-    return 0;
+    if (r < 0 || !has_columns(t, best))
+        return 0;
+    t->separator = separator;
+    if (separator != '|' || !aligned_from_header(&t->aligned, line))
+        t->aligned.n_gaps = 0;
+    return 1;
+}
+
+static bool try_aligned(struct table *t, struct best_try *best)
+{
+    return aligned_cut(&t->aligned, (struct text){t->line.p, t->line.n}, &t->header) &&
+           has_columns(t, best);
+}
+
+/* A rule shows the columns of the line above it, even if there is only one blank between them. */
+static bool try_rule(struct table *t, struct text line, struct best_try *best)
+{
+    return t->separator == '\0' && t->line.n > 0 && aligned_from_rule(&t->aligned, line) &&
+           try_aligned(t, best);
 }
 
 static int try_line(struct table *t, struct text line, struct best_try *best)
@@ -78,7 +116,7 @@ static int try_line(struct table *t, struct text line, struct best_try *best)
     for (const char *p = ",;\t|"; r == 0 && *p != '\0'; p++)
         if (*p == ',' || memchr(line.p, *p, line.n) != NULL)
             r = try_header(t, *p, best);
-    return r;
+    return r != 0 ? r : aligned_from_header(&t->aligned, line) && try_aligned(t, best);
 }
 
 static int read_header(struct table *t)
@@ -89,7 +127,7 @@ static int read_header(struct table *t)
     int r = 0;
     while (c->lines.number < HEADER_LINES && (r = lines_next(&c->lines, &line, c->e)) == 1) {
         c->line = c->lines.number;
-        r = is_decoration(line) ? 0 : try_line(t, line, &best);
+        r = is_decoration(line) ? try_rule(t, line, &best) : try_line(t, line, &best);
         if (r != 0)
             break;
     }
@@ -151,19 +189,35 @@ static int complete_row(struct table *t, struct text *row)
                              c->lines.number);
 }
 
+/* As csv_split. An aligned table with bars has no quotes, so a bar in a cell makes a field too many. */
+static int split_row(struct table *t, struct text row)
+{
+    struct csv *csv = &t->c->csv;
+    if (t->separator == '\0')
+        return aligned_split(&t->aligned, row, csv) ? 0 : ERR_INVALID;
+    int r = csv_split(csv, row, t->separator);
+    if (r != 0 || t->aligned.n_gaps == 0 || csv->n <= t->header.n)
+        return r;
+    return aligned_cut(&t->aligned, row, csv) ? 0 : csv_split(csv, row, t->separator);
+}
+
 static int take_line(struct table *t, struct text row, bool first)
 {
     struct conversion *c = t->c;
     c->line = c->lines.number;
-    int r = complete_row(t, &row);
+    int r = t->separator != '\0' ? complete_row(t, &row) : 1;
     if (r <= 0)
         return r < 0 ? r : records_add_bad(&t->records, ROW_QUOTE);
     if (is_decoration(row) ||
         text_equal(row, (struct text){t->line.p, t->line.n})) /* of joined files */
         return 0;
-    r = csv_split(&c->csv, row, t->separator);
-    if (r < 0)
-        return r == ERR_NOMEM ? conversion_no_memory(c) : records_add_bad(&t->records, ROW_QUOTE);
+    r = split_row(t, row);
+    if (r == ERR_NOMEM)
+        return conversion_no_memory(c);
+    if (r < 0) {
+        c->evidence.n_unreadable++;
+        return records_add_bad(&t->records, t->separator != '\0' ? ROW_QUOTE : ROW_UNALIGNED);
+    }
     if (first && spelling_take_units(&t->records.spelling))
         return 0;
     if (!has_harmful_surplus(t))

@@ -177,7 +177,8 @@ static int check(const struct header *h)
     if (c->key.n == 0)
         return no_such_column(h, "column", text_of("key"), "name the kind of job with --key; ");
     if (!has_beginning && (c->end.n == 0 || c->duration.n == 0))
-        return no_such_column(h, "column", text_of("arrival"), "name it with --arrival; ");
+        return no_such_column(h, "column", text_of("arrival"),
+                              "name it with --arrival, or the end with --end; ");
     if (c->duration.n == 0 && c->end.n == 0)
         return no_such_column(h, "column", text_of("duration"),
                               "name it with --duration, or the end with --end; ");

@@ -163,22 +163,57 @@ static bool is_alone(struct look *l, size_t n)
     return l->j->depth == 0 && l->j->n_rows == 0 && at(l, i) == END;
 }
 
-/* An object holds rows if it maps ids to objects, or if it is the whole file and a member holds rows. */
-static bool is_envelope(struct look *l, json_t *v, size_t n)
+/* Whether an array of objects lies in the value, at most `depth` objects down. */
+static bool leads_to_rows(json_t *v, int depth) /* NOLINT(misc-no-recursion): `depth` falls */
 {
-    bool alone = is_alone(l, n);
-    if (holds_rows(v))
-        return alone || strpbrk(json_object_iter_key(json_object_iter(v)), "0123456789") != NULL;
-    for (void *i = json_object_iter(v); alone && i != NULL; i = json_object_iter_next(v, i))
-        if (holds_rows(json_object_iter_value(i)))
+    for (void *i = json_object_iter(v); depth > 0 && i != NULL; i = json_object_iter_next(v, i))
+        if (leads_to_rows(json_object_iter_value(i), depth - 1))
             return true;
-    return false;
+    return json_is_object(json_array_get(v, 0));
 }
 
-static int enter(struct look *l)
+/* Whether only one member leads to an array of objects. In a map, that is true of many rows or of none. */
+static bool is_uneven(json_t *v)
+{
+    size_t n = 0;
+    for (void *i = json_object_iter(v); i != NULL; i = json_object_iter_next(v, i))
+        n += leads_to_rows(json_object_iter_value(i), JSON_ROWS_ENVELOPES - 2);
+    return n == 1;
+}
+
+enum role {
+    ROLE_ROW,
+    ROLE_MAP,      /* from ids to rows */
+    ROLE_ENVELOPE, /* some of its members hold rows, and the others are details */
+    ROLE_DETAIL,   /* of an envelope, such as its paging */
+};
+
+/* A job can hold arrays of objects too. So an envelope must be the whole file, be part of another envelope, or be one of
+ * several pages from Elasticsearch. */
+static enum role role_of(struct look *l, json_t *v, size_t n)
+{
+    const struct json_rows *j = l->j;
+    bool is_part = j->depth > 0 && j->has_details[j->depth - 1];
+    bool is_page = json_is_array(json_object_get(json_object_get(v, "hits"), "hits"));
+    bool is_outer = is_alone(l, n) || is_part || is_page;
+    if (holds_rows(v) && strpbrk(json_object_iter_key(json_object_iter(v)), "0123456789") != NULL)
+        return ROLE_MAP;
+    if (!is_outer)
+        return ROLE_ROW;
+    bool has_array = is_page || leads_to_rows(v, JSON_ROWS_ENVELOPES - 1);
+    if (holds_rows(v) && !is_page && !is_uneven(v))
+        return ROLE_MAP;
+    for (void *i = json_object_iter(v); i != NULL; i = json_object_iter_next(v, i))
+        if (holds_rows(json_object_iter_value(i)))
+            return ROLE_ENVELOPE;
+    return has_array ? ROLE_ENVELOPE : is_part ? ROLE_DETAIL : ROLE_ROW;
+}
+
+static int enter(struct look *l, bool has_details)
 {
     if (l->j->depth == JSON_ROWS_ENVELOPES)
         return refuse(l, "the jobs are nested", JSON_ROWS_ENVELOPES, "levels deep");
+    l->j->has_details[l->j->depth] = has_details;
     l->j->open[l->j->depth++] = (char)*l->p;
     consume(l, 1);
     return NO_ROW;
@@ -198,22 +233,24 @@ static int take_object(struct look *l, json_t **out)
         return l->code < 0 ? l->code : extent;
     bool may_be_envelope = !is_inside(j, '[');
     if (extent == TOO_LONG)
-        return may_be_envelope && !j->by_lines ? enter(l)
+        return may_be_envelope && !j->by_lines ? enter(l, false)
                                                : refuse(l, "an object of", j->max_bytes, "bytes");
     if (extent == CUT_OFF && !j->by_lines)
         return refuse(l, "the JSON is cut off: the object that begins here does not end", 0, NULL);
     if (extent == WHOLE && parse(l, n, out) < 0)
         return ERR_NOMEM;
-    if (*out != NULL && may_be_envelope && is_envelope(l, *out, n)) {
+    enum role role = *out != NULL && may_be_envelope ? role_of(l, *out, n) : ROLE_ROW;
+    if (role != ROLE_ROW) {
         json_decref(*out);
         *out = NULL;
-        return enter(l);
     }
     if (l->code < 0)
         return l->code;
+    if (role == ROLE_MAP || role == ROLE_ENVELOPE)
+        return enter(l, role == ROLE_ENVELOPE);
     j->by_lines |= *out != NULL && j->depth == 0 && memchr(l->p, '\n', n) == NULL;
     consume(l, n);
-    return 1;
+    return role == ROLE_ROW ? 1 : NO_ROW;
 }
 
 /* Text that is no object: the names and plain members of an envelope, comments, or a bad row. */
@@ -253,7 +290,7 @@ static int step(struct look *l, json_t **out)
     if (c == '{')
         return take_object(l, out);
     if (c == '[' && begins_array(l))
-        return l->code < 0 ? l->code : enter(l);
+        return l->code < 0 ? l->code : enter(l, false);
     if ((c == ']' && is_inside(j, '[')) || (c == '}' && is_inside(j, '{')))
         j->depth--;
     else if (!is_blank(c) && c != ',' && c != ':' && c != '\x1e')

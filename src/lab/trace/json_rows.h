@@ -1,7 +1,8 @@
 /*
  * The objects that stand for jobs in a JSON file, one at a time: JSON Lines, an array, an object of objects by id as
- * Flower exports it, or either of those inside an envelope such as {"tasks": ..., "total": 6}. This module finds where
- * each object ends, and jansson parses it, so that a file of any length needs the memory of one object.
+ * Flower exports it, or either of those inside an envelope such as {"tasks": ..., "total": 6} or the answer of
+ * Elasticsearch. This module finds where each object ends, and jansson parses it, so that a file of any length
+ * needs the memory of one object.
  */
 #ifndef HARBINGER_LAB_TRACE_JSON_ROWS_H
 #define HARBINGER_LAB_TRACE_JSON_ROWS_H
@@ -21,7 +22,8 @@ struct json_rows {
     uint64_t line;    /* where the row last returned begins */
 
     uint64_t n_newlines, n_rows;
-    char open[JSON_ROWS_ENVELOPES]; /* the brackets around the rows */
+    char open[JSON_ROWS_ENVELOPES];        /* the brackets around the rows */
+    bool has_details[JSON_ROWS_ENVELOPES]; /* its objects are not rows, though they may hold some */
     size_t depth;
     bool by_lines; /* a whole row has stood on a line of its own */
     struct buf copy;

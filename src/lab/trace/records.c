@@ -4,7 +4,7 @@
 
 enum { HELD_BYTES = 32 * 1024 * 1024, SECOND_US = 1000000, CLOCK_ERROR_US = 2000 };
 
-#define UNKNOWN INT64_MIN
+#define UNKNOWN PLAUSIBLE_UNKNOWN
 
 /* The states in which a job has not run to its end. Such a row can have an end all the same: django-celery-results
  * updates date_done with every change. */
@@ -12,6 +12,8 @@ enum { HELD_BYTES = 32 * 1024 * 1024, SECOND_US = 1000000, CLOCK_ERROR_US = 2000
 
 struct times {
     int64_t arrival, start, end, duration;
+    double
+        plain_us; /* the duration, if the row has it as a number without a unit; otherwise negative */
 };
 
 /* ---- one row ---- */
@@ -23,6 +25,7 @@ static int checked(struct conversion *c, int result, int column)
         return result < 0 ? result : 1;
     if ((size_t)column >= c->csv.n)
         return conversion_skip(c, ROW_FIELDS, NO_COLUMN);
+    c->evidence.n_unreadable += result != ROW_NEGATIVE && !value_is_missing(c->csv.fields[column]);
     return conversion_skip(c, (enum row_reason)result, column);
 }
 
@@ -67,9 +70,12 @@ static int take_duration(struct spelling *s, struct times *t)
     bool has_value = filled(s, &c->duration) != NO_COLUMN;
     if (!has_value && is_unfinished(s))
         return conversion_skip(c, ROW_NOT_DONE, NO_COLUMN);
+    if (!has_value && c->is_sparse && filled(s, &c->key) == NO_COLUMN &&
+        (filled(s, &c->start) == NO_COLUMN || filled(s, &c->end) == NO_COLUMN) && c->duration.n > 0)
+        return conversion_skip(c, ROW_NO_DURATION, NO_COLUMN);
     if (has_value || (c->duration.n > 0 &&
                       (filled(s, &c->start) == NO_COLUMN || filled(s, &c->end) == NO_COLUMN)))
-        return checked(c, spelling_duration(s, c->duration.index[0], &t->duration),
+        return checked(c, spelling_duration(s, c->duration.index[0], &t->duration, &t->plain_us),
                        c->duration.index[0]);
     int r = need(s, c->start.n > 0 ? &c->start : &c->arrival, &t->start);
     if (r == 1)
@@ -91,7 +97,7 @@ static int take_arrival(struct spelling *s, struct times *t)
     int64_t cost = t->duration;
     int r = need(s, &c->end, &t->end);
     if (r == 1 && c->cost.n > 0)
-        r = checked(c, spelling_duration(s, c->cost.index[0], &cost), c->cost.index[0]);
+        r = checked(c, spelling_duration(s, c->cost.index[0], &cost, NULL), c->cost.index[0]);
     if (r == 1)
         t->arrival = t->end - cost;
     return r;
@@ -99,13 +105,11 @@ static int take_arrival(struct spelling *s, struct times *t)
 
 /* A run that is placed by one timestamp and a duration is shortened by that timestamp's resolution, so that two runs
  * of one worker do not seem to overlap. */
-static int add_run(struct spelling *s, struct times *t)
+static int add_run(struct conversion *c, const struct times *t)
 {
-    struct conversion *c = s->c;
-    if (!c->options->guess || (c->start.n == 0 && c->duration.n == 0))
+    int64_t start = t->start, end = t->end;
+    if (c->start.n == 0 && c->duration.n == 0)
         return 0;
-    int64_t start = t->start != UNKNOWN ? t->start : optional(s, &c->start);
-    int64_t end = t->end != UNKNOWN ? t->end : optional(s, &c->end);
     if (start == UNKNOWN && end == UNKNOWN)
         return 0;
     if (start == UNKNOWN)
@@ -115,15 +119,37 @@ static int add_run(struct spelling *s, struct times *t)
     return overlap_add(&c->running, start, end) < 0 ? conversion_no_memory(c) : 0;
 }
 
+static void add_evidence(struct conversion *c, const struct times *t)
+{
+    bool has_arrival =
+        c->arrival.n + c->start.n > 0; /* as opposed to one computed from the duration */
+    const struct plausible_row row = {t->plain_us, has_arrival ? t->arrival : UNKNOWN, t->start,
+                                      t->end};
+    if (t->plain_us >= 0)
+        plausible_add(&c->evidence, &row);
+}
+
+/* What a log of unknown origin shows beside its jobs: when they ran, and whether its times agree with each other. */
+static int study(struct spelling *s, struct times *t)
+{
+    struct conversion *c = s->c;
+    t->start = t->start != UNKNOWN ? t->start : optional(s, &c->start);
+    t->end = t->end != UNKNOWN ? t->end : optional(s, &c->end);
+    add_evidence(c, t);
+    return add_run(c, t);
+}
+
 static int take_row(struct spelling *s)
 {
     struct conversion *c = s->c;
     struct trace_job job = {.size = TRACE_NO_SIZE, .producer = TRACE_NO_PRODUCER};
-    struct times t = {UNKNOWN, UNKNOWN, UNKNOWN, 0};
+    struct times t = {UNKNOWN, UNKNOWN, UNKNOWN, 0, -1};
     if (c->done.n > 0 && !text_equal(spelling_cell(s, c->done.index[0]), text_of("1")))
         return conversion_skip(c, (size_t)c->done.index[0] < c->csv.n ? ROW_NOT_DONE : ROW_FIELDS,
                                NO_COLUMN);
     int r = take_duration(s, &t);
+    if (r == 0)
+        add_evidence(c, &t);
     if (r == 1)
         r = take_arrival(s, &t);
     if (r == 1 && c->size.n > 0)
@@ -135,7 +161,7 @@ static int take_row(struct spelling *s)
     int64_t eta = optional(s, &c->eta); /* a task does not compete for a worker before it is due */
     job.arrival_us = eta > t.arrival ? eta : t.arrival;
     job.duration_us = t.duration;
-    r = add_run(s, &t);
+    r = c->options->guess ? study(s, &t) : 0;
     return r == 0 ? conversion_take(c, &job) : r;
 }
 
@@ -182,6 +208,17 @@ static int take_held(struct records *r, size_t *at)
     return take_row(&r->spelling);
 }
 
+static void note_unit(const struct spelling *s)
+{
+    struct conversion *c = s->c;
+    if (c->duration.n == 0)
+        return;
+    const struct column_spelling *column = &s->columns[c->duration.index[0]];
+    c->evidence.unit_us = column->unit_us;
+    c->evidence.unit_is_named = column->has_stated_unit;
+    c->evidence.unit_is_given = c->options->duration_unit != CONVERT_DETECT;
+}
+
 int records_finish(struct records *r)
 {
     if (r->settled || r->held.n == 0)
@@ -189,6 +226,7 @@ int records_finish(struct records *r)
     r->settled = true;
     memcpy(&r->spelling.c->line, r->held.p, sizeof(uint64_t)); /* messages name the first row */
     int code = spelling_settle(&r->spelling);
+    note_unit(&r->spelling);
     for (size_t at = 0; code == 0 && at < r->held.n;)
         code = take_held(r, &at);
     buf_fini(&r->held);

@@ -25,6 +25,7 @@
     X(NEGATIVE, true, "negative")                      \
     X(RANGE, true, "out of range")                     \
     X(SURPLUS, true, "more fields than the header")    \
+    X(UNALIGNED, true, "not aligned with the header")  \
     X(JSON, true, "not a JSON object")                 \
     X(CUT, false, "cut off at the end of a file")      \
     X(NO_DURATION, false, "without a duration")        \

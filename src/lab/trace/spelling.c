@@ -5,7 +5,8 @@
 
 #include <math.h>
 
-#define DAY_US 86400e6
+#define DAY_US      86400e6
+#define JULIAN_1970 2440587.5 /* as SQLite's julianday() counts */
 
 enum {
     SERIAL_1970 = 25569, /* a spreadsheet's number for the first day of that year */
@@ -110,10 +111,12 @@ static double epoch_unit_us(const struct column_spelling *column)
     return 0;
 }
 
-static bool may_be_serial(const struct column_spelling *column)
+/* Whether the numbers are days between 2010 and 2040, if `day_1970` is the number of the first day of that year. */
+static bool may_be_days(const struct column_spelling *column, double day_1970)
 {
-    return column->has_fraction && column->least >= SERIAL_2010 && column->most < SERIAL_2040 &&
-           column->most - column->least < SERIAL_SPAN;
+    double shift = SERIAL_1970 - day_1970;
+    return column->has_fraction && column->least + shift >= SERIAL_2010 &&
+           column->most + shift < SERIAL_2040 && column->most - column->least < SERIAL_SPAN;
 }
 
 static double stated_unit_us(const struct spelling *s, int column, enum convert_unit option)
@@ -133,11 +136,13 @@ static int settle_moments(struct spelling *s, const struct columns *columns, boo
         column->unit_us = stated_unit_us(s, columns->index[i], s->c->options->arrival_unit);
         if (column->unit_us > 0)
             continue;
-        if (may_be_serial(column))
+        bool is_serial = may_be_days(column, SERIAL_1970);
+        if (is_serial || may_be_days(column, JULIAN_1970))
             return conversion_refuse(s->c,
-                                     "%.*s: numbers such as %.5f may be a spreadsheet's dates or "
+                                     "%.*s: numbers such as %.5f may be %s or "
                                      "seconds; add --unit days or --unit s",
-                                     shown(name), name.p, column->least);
+                                     shown(name), name.p, column->least,
+                                     is_serial ? "a spreadsheet's dates" : "Julian days");
         column->unit_us = epoch_unit_us(column);
         *fine |= column->unit_us > 0;
         if (column->unit_us == 0)
@@ -153,7 +158,8 @@ static int settle_duration(struct spelling *s, const struct columns *columns, bo
     struct column_spelling *column = &s->columns[columns->index[0]];
     struct text name = s->c->names[columns->index[0]];
     column->unit_us = stated_unit_us(s, columns->index[0], s->c->options->duration_unit);
-    if (column->unit_us > 0)
+    column->has_stated_unit = column->unit_us > 0;
+    if (column->has_stated_unit)
         return 0;
     column->unit_us = us_per[CONVERT_S];
     if (!fine_moments || column->most == 0)
@@ -250,17 +256,22 @@ int spelling_moment(struct spelling *s, int column, int64_t *out_us)
         return refuse_comma(s, column);
     if (r < 0)
         return take_date(s, column, out_us);
+    if (unit_us == DAY_US &&
+        s->columns[column].least >= JULIAN_1970) /* precise to the millisecond */
+        return to_microseconds(round((v - JULIAN_1970) * DAY_US / 1e3) * 1e3, out_us);
     if (unit_us == DAY_US && s->columns[column].least >= SERIAL_1970)
         v -= SERIAL_1970;
     return to_microseconds(v * unit_us, out_us);
 }
 
-int spelling_duration(struct spelling *s, int column, int64_t *out_us)
+int spelling_duration(struct spelling *s, int column, int64_t *out_us, double *plain_us)
 {
     struct text t = spelling_cell(s, column);
     double v = 0;
     int r = value_number(t, mark_for(s, column), &v);
     v *= s->columns[column].unit_us;
+    if (r == 0 && plain_us != NULL)
+        *plain_us = v;
     if (r < 0)
         r = value_interval(t, mark_for(s, column), &v);
     if (r == VALUE_AMBIGUOUS)

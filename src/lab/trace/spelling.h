@@ -11,7 +11,7 @@
 struct column_spelling {
     unsigned marks;     /* of enum value_mark, as its cells prove them */
     double least, most; /* of its plain numbers above 0; 0: it has none */
-    bool has_fraction;
+    bool has_fraction, has_stated_unit;
     double unit_us; /* 0: not known yet */
 };
 
@@ -40,7 +40,8 @@ enum { SPELLING_OK = ROW_N_REASONS };
 /* Each reads a cell of the row at hand, and returns SPELLING_OK, the enum row_reason why it cannot be read, or
  * ERR_INVALID with the error set if it is ambiguous. */
 int spelling_moment(struct spelling *s, int column, int64_t *out_us) MUST_CHECK;
-int spelling_duration(struct spelling *s, int column, int64_t *out_us) MUST_CHECK;
+/* If the cell is a number without a unit, this also sets *plain_us, even when it is out of range. It may be NULL. */
+int spelling_duration(struct spelling *s, int column, int64_t *out_us, double *plain_us) MUST_CHECK;
 int spelling_size(struct spelling *s, int column, uint64_t *out) MUST_CHECK;
 
 #endif

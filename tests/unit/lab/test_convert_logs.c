@@ -17,6 +17,13 @@ static struct rows rows;
 static struct err error;
 static char jobs[1000]; /* "arrival duration key", in microseconds */
 
+static char notes[2000];
+
+static void keep_note(void *ctx, const char *text)
+{
+    snprintf(notes + strlen(notes), sizeof notes - strlen(notes), "%s\n", text);
+}
+
 static void reset(void)
 {
     ck_assert(convert_options_for("auto", &options));
@@ -25,7 +32,8 @@ static void reset(void)
 static int read_input(struct input *in)
 {
     struct trace_set set;
-    rows = (struct rows){0};
+    rows = (struct rows){.note = keep_note};
+    notes[0] = '\0';
     trace_set_init(&set);
     int r = convert_read(&set, in, &options, &rows, &error);
     jobs[0] = '\0';
@@ -265,6 +273,221 @@ START_TEST(the_most_jobs_at_once_are_counted)
 }
 END_TEST
 
+/* Each line of `log` between `before` and `behind`. In a JSON string, its quotes are escaped. */
+static const char *wrapped(const char *before, const char *log, const char *behind)
+{
+    static char out[4000];
+    char *p = out;
+    for (bool begins = true; *log != '\0'; begins = *log++ == '\n') {
+        p = stpcpy(p, begins ? before : "");
+        p = stpcpy(p, *log == '\n' ? behind : *log == '"' && *behind != '\0' ? "\\" : "");
+        *p++ = *log;
+    }
+    *p = '\0';
+    return out;
+}
+
+START_TEST(any_format_may_have_any_wrapper)
+{
+    static const char *const wrappers[][2] = {
+        {"worker-1  | ", ""},
+        {"\033[36mworker-12 |\033[0m ", ""},
+        {"worker-1  | 2026-12-01T11:39:30.123456789Z ", ""},
+        {"[pod/worker-5d8f/app] ", ""},
+        {"[pod/worker-5d8f/app] 2026-12-01T11:39:30.123456789+01:00 ", ""},
+        {"2026-12-01T11:39:30.123456789Z stderr F ", ""},
+        {"Dec  1 11:39:30 host node[42]: ", ""},
+        {"2026-12-01T11:39:30+0000 host.example worker: ", ""},
+        {"{\"log\":\"", "\\n\",\"stream\":\"stderr\",\"time\":\"2026-12-01T11:39:30Z\"}"},
+        {"{\"__CURSOR\":\"s=1\",\"MESSAGE\":\"", "\"}"},
+    };
+    /* clang-format off */
+    static const char *const logs[] = {
+        MAIL "\n\n" REPORT "\n",
+        HEAD "mail,0,0.125\nreport,10,12.5\n",
+        "task=mail received=0 runtime=125ms\ntask=\"report\" received=10 runtime=12.5s\n",
+        LINE("39:30,125", "ForkPoolWorker-1", "Task mail[a] succeeded in 0.125s: None")
+        LINE("39:52,500", "ForkPoolWorker-2", "Task report[b] succeeded in 12.5s: None"),
+    };
+    /* clang-format on */
+    reset();
+    for (size_t w = 0; w < ARRAY_SIZE(wrappers); w++)
+        for (size_t i = 0; i < ARRAY_SIZE(logs); i++)
+            expect(wrapped(wrappers[w][0], logs[i], wrappers[w][1]), TWO_JOBS, 0);
+    expect(wrapped("{\"message\":\"", logs[0], "\"}"), TWO_JOBS, 0);
+    expect(wrapped("\"", logs[2], "\""), TWO_JOBS, 0);
+    expect(wrapped("worker | ", "> node worker.js\n" MAIL "\n" REPORT "\n", ""), TWO_JOBS, 1);
+}
+END_TEST
+
+START_TEST(split_lines_are_joined_and_keep_their_numbers)
+{
+    static const char log[] = "2026-12-01T11:39:30Z stdout P task,rece\n"
+                              "2026-12-01T11:39:30Z stdout F ived,runtime\n"
+                              "2026-12-01T11:39:30Z stdout F a,0,\"1,250\"\n";
+    reset();
+    expect_refusal(log, "log:3: runtime '1,250'");
+    options.mark = VALUE_COMMA;
+    expect(log, "0 1250000 a\n", 0);
+}
+END_TEST
+
+START_TEST(what_only_looks_wrapped_stays_whole)
+{
+    expect_each((const char *const[]){
+        "host | task | received | runtime\nweb-1 | mail | 0 | 0.125\nweb-2 | report | 10 | 12.5\n",
+        "task | received | runtime | args\nmail | 0 | 0.125 | {\"a\":1}\nreport | 10 | 12.5 | "
+        "{\"a\":2}\n",
+        "received              task    runtime\n2026-12-01T11:39:30Z  mail    0.125\n"
+        "2026-12-01T11:39:40Z  report  12.5\n",
+        "{\"task\":\"mail\",\"received\":0,\"runtime\":0.125,\"message\":\"a=1 b=2 c=3\"}\n"
+        "{\"task\":\"report\",\"received\":10,\"runtime\":12.5,\"message\":\"a=1 b=2 c=3\"}\n",
+        "day=1 by=me rows=2\n" HEAD "mail,0,0.125\nreport,10,12.5\n", NULL});
+}
+END_TEST
+
+START_TEST(pods_do_not_share_their_pool_processes)
+{
+    reset();
+    /* clang-format off */
+    expect("[pod/a/app] " LINE("39:30,000", "MainProcess", "Task mail[a] received")
+           "[pod/b/app] " LINE("39:33,000", "ForkPoolWorker-1", "Task mail[b] succeeded in 1s: None")
+           "[pod/a/app] " LINE("39:34,000", "ForkPoolWorker-1", "Task mail[a] raised unexpected: KeyError()"),
+           "0 4000000 mail\n2000000 1000000 mail\n", 0);
+    /* clang-format on */
+}
+END_TEST
+
+START_TEST(the_details_of_an_envelope_are_not_rows)
+{
+#define PAGE(hits)                                                                            \
+    "{\"took\":4,\"_shards\":{\"total\":1},\"hits\":{\"total\":{\"value\":2},\"hits\":[" hits \
+    "]}}\n"
+#define HIT(job) "{\"_id\":\"j\",\"_source\":" job "}"
+    expect_each((const char *const[]){
+        PAGE(HIT(MAIL) "," HIT(REPORT)), PAGE(HIT(MAIL)) PAGE(HIT(REPORT)) PAGE(""),
+        "{\"meta\":{\"page\":1},\"data\":{\"jobs\":[" MAIL "," REPORT
+        "],\"more\":false},\"ok\":true}",
+        "{\"meta\":{\"page\":1},\"data\":{\"jobs\":[" MAIL "," REPORT "]}}",
+        "{\"data\":{\"jobs\":[" MAIL "," REPORT "]}}",
+        "{\"done\":[" MAIL "],\"failed\":[" REPORT "]}",
+        "{\"first\":" MAIL ",\"second\":" REPORT "}",
+        "{\"total\":2,\"tasks\":{\"first\":" MAIL ",\"second\":" REPORT "}}", NULL});
+}
+END_TEST
+
+START_TEST(a_time_may_come_in_parts)
+{
+    static const char serde[] =
+        "{\"task\":\"mail\",\"received\":{\"secs_since_epoch\":5,\"nanos_since_epoch\":900000000},"
+        "\"duration\":{\"secs\":0,\"nanos\":125000000}}\n"
+        "{\"task\":\"report\",\"received\":{\"secs_since_epoch\":15,\"nanos_since_epoch\":"
+        "900000000},"
+        "\"duration\":{\"seconds\":\"12\",\"milliseconds\":500}}\n";
+    reset();
+    expect(serde, TWO_JOBS, 0);
+    options.duration = "duration.nanos";
+    expect(serde, "0 125000 mail\n", 1);
+}
+END_TEST
+
+START_TEST(aligned_tables_are_cut_at_their_gaps)
+{
+    expect_each((const char *const[]){
+        "task    note   received             runtime\n------  -----  -------------------  -------\n"
+        "mail    \"\xc3\xa4  b  2026-12-01 11:39:30  0.125  \nreport         2026-12-01 11:39:40  "
+        "12.5\n",
+        "task   received runtime\n------ -------- -------\nmail          0   0.125\n"
+        "report       10    12.5\n\n(2 rows affected)\n",
+        "TASK NAME   QUEUED AT   TOOK   NOTE\nmail        0           125ms\nreport      10        "
+        "  12.5s  a  b\n",
+        "  task  received  took\n  mail  0.000000  0.125\nreport  10.0000000  12.5\n",
+        "+--------+-----+----------+---------+\n| task   | cmd | received | runtime |\n"
+        "+--------+-----+----------+---------+\n| mail   | a|7 |        0 |   0.125 |\n"
+        "| report | b   |       10 |    12.5 |\n+--------+-----+----------+---------+\n"
+        "2 rows in set (0.00 sec)\n",
+        "┌────────┬──────────┬─────────┐\n│  task  │ received │ runtime │\n"
+        "├────────┼──────────┼─────────┤\n│ mail   │ 0        │ 0.125   │\n"
+        "│ report │ 10       │ 12.5    │\n└────────┴──────────┴─────────┘\n",
+        NULL});
+    expect("task  received  runtime\na     0         1\na long name 1 1\n", "0 1000000 a\n", 1);
+    ck_assert_uint_eq(rows.skipped[ROW_UNALIGNED], 1);
+}
+END_TEST
+
+START_TEST(pairs_are_columns)
+{
+    static const char log[] = "starting up\n"
+                              "time=0.125 msg=\"done \\\"x\\\" task=no\" task=mail duration=125ms\n"
+                              "time=1 level=INFO msg=\"still here\"\n"
+                              "time=2 task=cut msg=\"off\n"
+                              "time=22.5 task=\"r\\u0065port\" retried duration=12.5s\n"
+                              "time=23 level=INFO msg=bye\n";
+    reset();
+    expect_refusal(log, "or the end with --end");
+    options.end = "time";
+    expect(log, TWO_JOBS, 1);
+    ck_assert_uint_eq(rows.skipped[ROW_NO_DURATION], 3);
+}
+END_TEST
+
+START_TEST(julian_days_need_their_unit)
+{
+    static const char log[] = HEAD "mail,2461375.985765312,0.125\nreport,2461375.985881053,12.5\n";
+    reset();
+    expect_refusal(log, "may be Julian days or seconds; add --unit days");
+    options.arrival_unit = CONVERT_DAYS;
+    expect(log, TWO_JOBS, 0);
+}
+END_TEST
+
+START_TEST(an_implausible_unit_is_refused_with_the_right_one)
+{
+    static const struct {
+        const char *log, *advice;
+        enum convert_unit unit;
+    } cases[] = {
+        {"task,start,end,duration\nmail,0,0.125,125\nreport,10,22.5,12500\n", "ms if", CONVERT_MS},
+        {"task,start,end,duration_ms\nmail,0,0.125,125000\nreport,10,22.5,12500000\n", "us if",
+         CONVERT_US},
+        {"task,received,end,duration\nmail,0,3,125\nreport,10,30,12500\n", "ms if", CONVERT_MS},
+        {HEAD "mail,0,125000000\nreport,10,12500000000\n", "ns if", CONVERT_NS},
+    };
+    for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+        reset();
+        expect_refusal(cases[i].log, cases[i].advice);
+        options.duration_unit = cases[i].unit;
+        expect(cases[i].log, TWO_JOBS, 0);
+        ck_assert_ptr_null(strstr(notes, "--duration-unit"));
+    }
+}
+END_TEST
+
+START_TEST(a_user_can_insist)
+{
+    static const char log[] = "task,start,end,duration\na,0,1,100\n";
+    reset();
+    expect_refusal(log, "or --duration-unit s if they are right");
+    options.duration_unit = CONVERT_S;
+    expect(log, "0 100000000 a\n", 0);
+    ck_assert_ptr_nonnull(strstr(notes, "longer than the jobs' timestamps allow"));
+    reset();
+    options.force = true;
+    expect(log, "0 100000000 a\n", 0);
+}
+END_TEST
+
+START_TEST(a_log_that_is_mostly_lost_is_refused)
+{
+#define FIVE(row) row row row row row
+    reset();
+    expect_refusal(HEAD "a,0,1\n" FIVE("a,1,soon\nb,later,1\n"),
+                   "10 rows have a value that cannot be read");
+    expect(HEAD "a,0,1\n" FIVE("a,1,\nb,1,-1\n"), "0 1000000 a\n", 10);
+    expect_refusal("key,what,received,runtime\n,a,0,1\n,b,1,1\n", "name its column with --key");
+}
+END_TEST
+
 /* An input that begins with `first` and then repeats `byte` for ever. */
 struct endless {
     const char *first;
@@ -316,6 +539,18 @@ Suite *suite(void)
                                   celery_logs_pair_their_lines,
                                   the_most_jobs_at_once_are_counted,
                                   endless_input_is_refused,
+                                  any_format_may_have_any_wrapper,
+                                  split_lines_are_joined_and_keep_their_numbers,
+                                  what_only_looks_wrapped_stays_whole,
+                                  pods_do_not_share_their_pool_processes,
+                                  the_details_of_an_envelope_are_not_rows,
+                                  a_time_may_come_in_parts,
+                                  aligned_tables_are_cut_at_their_gaps,
+                                  pairs_are_columns,
+                                  julian_days_need_their_unit,
+                                  an_implausible_unit_is_refused_with_the_right_one,
+                                  a_user_can_insist,
+                                  a_log_that_is_mostly_lost_is_refused,
                                   NULL};
     return suite_of("convert_logs", tests);
 }

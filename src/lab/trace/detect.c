@@ -1,0 +1,86 @@
+#include "lab/trace/detect.h"
+
+#include "lab/trace/logfmt.h"
+
+bool detect_next_line(struct text *sample, struct text *out)
+{
+    while (sample->n > 0) {
+        const char *end = memchr(sample->p, '\n', sample->n);
+        *out = (struct text){sample->p, end != NULL ? (size_t)(end - sample->p) : sample->n};
+        size_t n = out->n + (end != NULL);
+        *sample = (struct text){sample->p + n, sample->n - n};
+        out->n -= out->n > 0 && out->p[out->n - 1] == '\r';
+        if (value_trim(*out).n > 0)
+            return true;
+    }
+    return false;
+}
+
+static bool holds(struct text t, const char *part)
+{
+    return t.p != NULL && memmem(t.p, t.n, part, strlen(part)) != NULL;
+}
+
+static bool is_celery(struct text t)
+{
+    return holds(t, "/MainProcess]") || holds(t, "] succeeded in ");
+}
+
+/* An object in a quoted cell of a table does not count: its quotes are doubled. */
+static bool is_object(struct text line)
+{
+    line = value_trim(line);
+    return line.n > 4 && memcmp(line.p, "{\"", 2) == 0 && line.p[2] != '"' &&
+           line.p[line.n - 1] == '}';
+}
+
+bool detect_is_record(struct text line)
+{
+    return is_object(line) || logfmt_is_line(line) || is_celery(line);
+}
+
+/* Skips blank lines, and the comments and code fences that come with pasted text. */
+static struct text from_content(struct text t)
+{
+    while (t.n > 0) {
+        const char *next = t.p + 1;
+        if (*t.p == '`' || *t.p == '/' || *t.p == '#')
+            next = memchr(t.p, '\n', t.n);
+        else if (strchr(" \t\r\n", *t.p) == NULL)
+            break;
+        if (next == NULL)
+            break;
+        t = (struct text){next, t.n - (size_t)(next - t.p)};
+    }
+    return t;
+}
+
+/* A program may print other text before its first record. The title of a table or a line of a quoted cell can look like
+ * pairs too, so pairs must make up most of the lines from the first of them on. */
+static enum convert_syntax syntax_of_lines(struct text sample)
+{
+    size_t n_objects = 0, n_pairs = 0, n_others = 0;
+    for (struct text line; detect_next_line(&sample, &line);) {
+        if (is_object(line))
+            n_objects++;
+        else if (logfmt_is_line(line))
+            n_pairs++;
+        else
+            n_others += n_pairs > 0;
+    }
+    if (n_objects > n_pairs)
+        return CONVERT_JSON;
+    return n_pairs > n_others ? CONVERT_LOGFMT : CONVERT_TABLE;
+}
+
+enum convert_syntax detect_syntax(struct text sample)
+{
+    struct text t = from_content(sample);
+    if (t.n < 2)
+        return CONVERT_TABLE;
+    if (*t.p == '{' || (*t.p == '[' && strchr("{] \t\r\n", t.p[1]) != NULL))
+        return CONVERT_JSON;
+    if (is_celery(t))
+        return CONVERT_CELERY;
+    return t.p[0] == ';' && t.p[1] == ' ' ? CONVERT_SWF : syntax_of_lines(t);
+}

@@ -1,0 +1,12 @@
+/* An input whose lines are those of another input, without their wrapper. Line numbers stay the same, unless a JSON
+ * string holds several lines. A line that lacks the wrapper passes as it is. */
+#ifndef HARBINGER_LAB_TRACE_UNWRAP_H
+#define HARBINGER_LAB_TRACE_UNWRAP_H
+
+#include "lab/trace/input.h"
+#include "lab/trace/wrapper.h"
+
+/* Replaces *inout by an input that owns it. `max_bytes` limits a wrapped line. 0, or ERR_NOMEM with nothing changed. */
+int unwrap_open(struct input **inout, enum wrapper w, size_t max_bytes, struct err *e) MUST_CHECK;
+
+#endif
