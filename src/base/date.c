@@ -48,11 +48,10 @@ static int days_in(int year, int month)
 /* Whole days since 1970-01-01. */
 static int64_t day_number(int year, int month, int day)
 {
+    static const int month_starts[] = {0, 31, 59, 90, 120, 151, 181, 212, 243, 273, 304, 334};
     int before = year - 1;
     int64_t days = 365 * (int64_t)(year - 1970) + (before / 4 - before / 100 + before / 400) - 477;
-    for (int m = 1; m < month; m++)
-        days += days_in(year, m);
-    return days + day - 1;
+    return days + month_starts[month - 1] + (month > 2 && is_leap(year) ? 1 : 0) + day - 1;
 }
 
 static bool take_day(struct text *t, int64_t *us)
@@ -69,14 +68,14 @@ static bool take_day(struct text *t, int64_t *us)
 
 static bool take_fraction(struct text *t, int64_t *us)
 {
-    int64_t unit = US_PER_S / 10;
+    static const int units_us[] = {100000, 10000, 1000, 100, 10, 1};
     if (!take_one_of(t, '.', ','))
         return true;
-    if (t->n == 0 || !is_digit(t->p[0]))
-        return false;
-    for (int digit; t->n > 0 && is_digit(t->p[0]) && take_number(t, 1, &digit); unit /= 10)
-        *us += digit * unit;
-    return true;
+    size_t n = 0;
+    for (; n < t->n && is_digit(t->p[n]); n++)
+        *us += n < ARRAY_SIZE(units_us) ? (t->p[n] - '0') * units_us[n] : 0;
+    *t = (struct text){t->p + n, t->n - n};
+    return n > 0;
 }
 
 /* Second 60 is a leap second. */

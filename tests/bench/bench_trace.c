@@ -1,9 +1,11 @@
 /*
  * bench-trace [--json] [--runs N]: how fast traces are read and written, in million jobs per second
- * of CPU time, plain and packed. The trace is the generated serverless one, of 1,980,951 jobs; each
+ * of CPU time, plain and packed, and how fast CSV and SWF are converted. The trace is the generated serverless one, of 1,980,951 jobs; each
  * number is the median of N runs.
  */
 #include "base/num.h"
+#include "base/buf.h"
+#include "lab/trace/convert.h"
 #include "lab/trace/gen_serverless.h"
 #include "lab/trace/set.h"
 
@@ -15,7 +17,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { RUNS = 9, RUNS_MAX = 1000 };
+enum { RUNS = 9, RUNS_MAX = 1000, LOG_JOBS = 200000 };
 
 static double now_s(void)
 {
@@ -93,6 +95,60 @@ static double measure(double (*pass)(const struct trace_set *, const char *),
     return (double)set->n / took[runs / 2] / 1e6;
 }
 
+/* The first jobs as a log in this format, "csv" or "swf". */
+static struct buf log_of(const struct trace_set *set, const char *format)
+{
+    struct buf log = {0};
+    bool csv = strcmp(format, "csv") == 0;
+    int r = csv ? buf_printf(&log, "id,task,received,runtime\n") : 0;
+    for (int i = 0; r == 0 && i < LOG_JOBS; i++) {
+        const struct trace_job *j = &set->jobs[i];
+        double arrival = (double)j->arrival_us / 1e6, duration = (double)j->duration_us / 1e6;
+        if (csv)
+            r = buf_printf(&log, "%d,task%u,%.3f,%.3f\n", i, j->key, 1.8e9 + arrival, duration);
+        else
+            r = buf_printf(&log, "%d %.0f 0 %.0f 1 -1 -1 1 -1 -1 1 %u 1 -1 1 -1 -1 -1\n", i,
+                           arrival, duration + 1, j->key);
+    }
+    need(r == 0, NULL);
+    return log;
+}
+
+static double convert_once(const struct buf *log, const char *format)
+{
+    struct convert_options o;
+    struct trace_set set;
+    struct rows rows = {0};
+    struct input *in;
+    struct err e;
+    if (!convert_options_for(format, &o))
+        abort();
+    trace_set_init(&set);
+    double start = now_s();
+    need(input_open_bytes(&in, format, log->p, log->n, &e) == 0, &e);
+    need(convert_read(&set, in, &o, &rows, &e) == 0, &e);
+    double took = now_s() - start;
+    if (set.n != LOG_JOBS)
+        abort();
+    input_close(in);
+    trace_set_fini(&set);
+    return took;
+}
+
+static void report_conversion(const struct trace_set *set, const char *format, int runs,
+                              json_t *all)
+{
+    double took[RUNS_MAX];
+    struct buf log = log_of(set, format);
+    for (int i = 0; i < runs; i++)
+        took[i] = convert_once(&log, format);
+    buf_fini(&log);
+    qsort(took, (size_t)runs, sizeof *took, num_compare_doubles);
+    double rate = LOG_JOBS / took[runs / 2] / 1e6;
+    printf("%-10s %12s %12.1f\n", format, "", rate);
+    json_object_set_new(all, format, json_pack("{s:f}", "read_million_jobs_per_s", rate));
+}
+
 static int usage(void)
 {
     fputs("usage: bench-trace [--json] [--runs N]\n", stderr);
@@ -129,6 +185,8 @@ int main(int argc, char **argv)
             all, names[k],
             json_pack("{s:f, s:f}", "write_million_jobs_per_s", w, "read_million_jobs_per_s", r));
     }
+    report_conversion(&set, "csv", runs, all);
+    report_conversion(&set, "swf", runs, all);
     if (json) {
         json_dumpf(all, stdout, JSON_COMPACT | JSON_REAL_PRECISION(6));
         puts("");

@@ -1,7 +1,6 @@
 #include "lab/trace/convert.h"
 
 #include "base/hash.h"
-#include "base/num.h"
 #include "lab/trace/convert_internal.h"
 #include "lab/trace/decode.h"
 #include "lab/trace/detect.h"
@@ -125,7 +124,7 @@ int conversion_decimal(struct conversion *c, int column, double *out)
     if ((size_t)column >= c->csv.n)
         return conversion_skip(c, ROW_FIELDS, NO_COLUMN);
     struct text t = c->csv.fields[column];
-    if (num_parse_double(t.p, t.n, out) < 0)
+    if (value_plain(t, out) < 0)
         return conversion_skip(c, ROW_NUMBER, column);
     return 1;
 }
@@ -147,11 +146,14 @@ static size_t join(const struct conversion *c, const struct columns *columns, ch
         struct text t = c->csv.fields[columns->index[i]];
         if (columns->is_pool[i])
             t = pool_of(t);
+        if (columns->n == 1) {
+            memcpy(out, t.p, t.n);
+            return t.n;
+        }
         if (i > 0)
             out[n++] = '/';
         for (size_t k = 0; k < t.n; k++) {
-            bool written = columns->n > 1 && (t.p[k] == '/' || t.p[k] == '%');
-            if (written)
+            if (t.p[k] == '/' || t.p[k] == '%')
                 n += (size_t)sprintf(out + n, "%%%02X", (unsigned)t.p[k]);
             else
                 out[n++] = t.p[k];

@@ -65,13 +65,25 @@ static void pass_legacy_byte(struct decoder *d, struct flow *f)
     pass(f, 1, latin, sizeof latin);
 }
 
+/* The number of ASCII bytes at the front. */
+static size_t n_ascii(const char *p, size_t most)
+{
+    size_t n = 0;
+    for (uint64_t word; n + sizeof word <= most; n += sizeof word) {
+        memcpy(&word, p + n, sizeof word);
+        if ((word & UINT64_C(0x8080808080808080)) != 0)
+            break;
+    }
+    while (n < most && (unsigned char)p[n] < 0x80)
+        n++;
+    return n;
+}
+
 /* Unless these are the last bytes, it stops before a character that may be incomplete. */
 static void pass_utf8(struct decoder *d, struct flow *f, bool last)
 {
     while (f->left > (last ? 0 : CHARACTER_BYTES) && f->room > CHARACTER_BYTES) {
-        size_t n = 0, most = f->left < f->room ? f->left : f->room;
-        while (n < most && (unsigned char)f->from[n] < 0x80)
-            n++;
+        size_t n = n_ascii(f->from, f->left < f->room ? f->left : f->room);
         if (n == 0 && f->left >= 3 && memcmp(f->from, "\xef\xbb\xbf", 3) == 0)
             pass(f, 3, "", 0);
         else if (n > 0 || (n = utf8_bytes(f->from, f->left)) > 0)

@@ -22,15 +22,20 @@
 enum {
     MANY_UNREADABLE = 10,
     SOME_JOBS = 5,
-    BUSY = 100,       /* jobs at once, on average, that are worth a note */
-    CROWDED = 1000,   /* and that a single busy worker seems to run if ms are read as s */
+    BUSY = 100,     /* jobs at once, on average, that are worth a note */
+    CROWDED = 1000, /* and that a single busy worker seems to run if ms are read as s */
 };
 
 static const struct {
     const char *name;
     double us;
-} units[PLAUSIBLE_UNITS] = {{"days", 24 * HOUR_US}, {"h", HOUR_US}, {"min", 60e6}, {"s", 1e6},
-                            {"ms", 1e3},            {"us", 1},      {"ns", 1e-3}};
+} units[PLAUSIBLE_UNITS] = {{"days", 24 * HOUR_US},
+                            {"h", HOUR_US},
+                            {"min", 60e6},
+                            {"s", 1e6},
+                            {"ms", 1e3},
+                            {"us", 1},
+                            {"ns", 1e-3}};
 
 /* ---- evidence ---- */
 

@@ -178,14 +178,18 @@ static int hold(struct records *r, int reason)
 {
     struct conversion *c = r->spelling.c;
     struct held_row row = {c->line, reason == SPELLING_OK ? (uint32_t)c->csv.n : 0, reason};
-    bool failed = buf_append(&r->held, &row, sizeof row) < 0;
-    for (size_t i = 0; !failed && i < r->n_used && (uint32_t)r->used[i] < row.n_fields; i++) {
+    size_t n_cells = 0, size = sizeof row;
+    for (; n_cells < r->n_used && (uint32_t)r->used[n_cells] < row.n_fields; n_cells++)
+        size += sizeof(uint32_t) + c->csv.fields[r->used[n_cells]].n;
+    char *p = buf_extend(&r->held, size);
+    if (p == NULL)
+        return conversion_no_memory(c);
+    p = mempcpy(p, &row, sizeof row);
+    for (size_t i = 0; i < n_cells; i++) {
         struct text t = c->csv.fields[r->used[i]];
         uint32_t n = (uint32_t)t.n;
-        failed = buf_append(&r->held, &n, sizeof n) < 0 || buf_append(&r->held, t.p, n) < 0;
+        p = mempcpy(mempcpy(p, &n, sizeof n), t.p, n);
     }
-    if (failed)
-        return conversion_no_memory(c);
     return r->held.n > HELD_BYTES ? records_finish(r) : 0;
 }
 

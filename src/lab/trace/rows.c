@@ -45,11 +45,10 @@ uint64_t rows_left_out(const struct rows *r)
     return sum(r, false);
 }
 
-static void go_on(const struct rows *r)
+static void go_on(struct rows *r)
 {
-    uint64_t n = r->taken + rows_bad(r) + rows_left_out(r);
-    if (r->progress != NULL && n % 65536 == 0)
-        r->progress(r->ctx, n);
+    if (++r->n_seen % 65536 == 0 && r->progress != NULL)
+        r->progress(r->ctx, r->n_seen);
 }
 
 void rows_take(struct rows *r)

@@ -75,18 +75,22 @@ static void observe(struct spelling *s, const struct columns *columns)
         struct text t = spelling_cell(s, columns->index[i]);
         int64_t us[3];
         double v;
-        bool is_number = value_number(t, VALUE_POINT, &v) == 0;
+        if (value_begins_with_year(t))
+            continue;
+        bool is_plain = value_plain(t, &v) == 0;
+        bool is_number = is_plain || value_number(t, VALUE_POINT, &v) == 0;
         unsigned orders = is_number ? 0 : orders_of(t, us);
         if (s->orders == 0 && is_one(orders))
             s->orders = orders;
-        if (orders == 0 && memchr(t.p, ':', t.n) == NULL)
+        bool shows_nothing = is_plain && (column->marks & VALUE_POINT) != 0;
+        if (!shows_nothing && orders == 0 && memchr(t.p, ':', t.n) == NULL)
             column->marks |= value_mark_of(t);
         s->marks |= column->marks;
         if (!is_number || v <= 0)
             continue;
-        column->least = column->least > 0 ? fmin(column->least, v) : v;
-        column->most = fmax(column->most, v);
-        column->has_fraction |= v > floor(v);
+        column->least = column->least > 0 && column->least < v ? column->least : v;
+        column->most = column->most > v ? column->most : v;
+        column->has_fraction = column->has_fraction || v > floor(v);
     }
 }
 

@@ -8,7 +8,7 @@ struct unwrapper {
     struct lines lines;
     enum wrapper wrapper;
     struct wrapped inner; /* inner.line is what remains to be passed on */
-    size_t n_ends;        /* the line ends that are owed; those of a split line follow its last part */
+    size_t n_ends; /* the line ends that are owed; those of a split line follow its last part */
 };
 
 static int next_line(struct unwrapper *u, struct err *e)

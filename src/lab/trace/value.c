@@ -5,7 +5,7 @@
 
 #include <strings.h>
 
-enum { NUMBER_BYTES = 64 };
+enum { NUMBER_BYTES = 64, EXACT_DIGITS = 15 };
 
 static bool is_digit(char c)
 {
@@ -37,6 +37,8 @@ static size_t blank_bytes(struct text t)
 
 struct text value_trim(struct text t)
 {
+    if (t.n > 0 && (signed char)t.p[0] > ' ' && (signed char)t.p[t.n - 1] > ' ')
+        return t;
     for (size_t n; (n = blank_bytes(t)) > 0;)
         t = after(t, n);
     for (size_t n = 1; n <= 3 && n <= t.n; n++) {
@@ -153,10 +155,36 @@ enum value_mark value_mark_of(struct text t)
     return mark;
 }
 
+/* A double holds 15 digits and their power of ten exactly, so one division rounds as strtod() does. */
+int value_plain(struct text t, double *out)
+{
+    static const double tens[EXACT_DIGITS + 1] = {1e0, 1e1, 1e2,  1e3,  1e4,  1e5,  1e6,  1e7,
+                                                  1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14, 1e15};
+    size_t first = t.n > 0 && *t.p == '-', i = first, n_decimals = 0;
+    uint64_t digits = 0;
+    for (; i < t.n && is_digit(t.p[i]); i++)
+        digits = digits * 10 + (uint64_t)(t.p[i] - '0');
+    size_t n_whole = i - first;
+    if (i < t.n && t.p[i] == '.')
+        for (i++; i < t.n && is_digit(t.p[i]); i++, n_decimals++)
+            digits = digits * 10 + (uint64_t)(t.p[i] - '0');
+    if (i < t.n || n_whole == 0 || n_whole + n_decimals > EXACT_DIGITS)
+        return num_parse_double(t.p, t.n, out);
+    *out = (first > 0 ? -(double)digits : (double)digits) / tens[n_decimals];
+    return 0;
+}
+
+bool value_begins_with_year(struct text t)
+{
+    return t.n > 4 && t.p[4] == '-' && n_digits(t) == 4;
+}
+
 int value_number(struct text t, enum value_mark mark, double *out)
 {
     char plain[NUMBER_BYTES];
-    if (mark != VALUE_COMMA && num_parse_double(t.p, t.n, out) == 0)
+    if (value_begins_with_year(t))
+        return ERR_INVALID;
+    if (mark != VALUE_COMMA && value_plain(t, out) == 0)
         return 0;
     if (t.n == 0 || t.n > sizeof plain)
         return ERR_INVALID;

@@ -22,6 +22,12 @@ bool value_is_missing(struct text t);
 /* The mark that the number at the front proves: 12,5 and 1.234,5 prove the comma; 12 and 1,234 prove nothing. */
 enum value_mark value_mark_of(struct text t);
 
+/* As num_parse_double, and faster for short decimals. */
+int value_plain(struct text t, double *out) MUST_CHECK;
+
+/* Whether the text begins like 2026-12-01, so that it is no number and does not show an order of day and month. */
+bool value_begins_with_year(struct text t);
+
 /* A number with either mark and with groups of thousands. `mark` decides only 1.234 and 1,234. Without one, the first
  * has a decimal point and the second is VALUE_AMBIGUOUS. Otherwise 0, or ERR_INVALID. */
 int value_number(struct text t, enum value_mark mark, double *out) MUST_CHECK;

@@ -3,7 +3,9 @@
 
 #include "lib/testmain.h"
 
+#include <math.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define TWO_JOBS                  "0 125000 mail\n10000000 12500000 report\n"
@@ -488,6 +490,23 @@ START_TEST(a_log_that_is_mostly_lost_is_refused)
 }
 END_TEST
 
+START_TEST(short_decimals_are_rounded_as_strtod_does)
+{
+    static const char *const others[] = {"", "-", ".", "1.2.3", "1-", "--1", "0x1", "2026-12-01"};
+    char text[40];
+    double v;
+    uint64_t x = 1;
+    for (int i = 0; i < 4000; i++) {
+        x = x * 6364136223846793005U + 1442695040888963407U;
+        snprintf(text, sizeof text, "%.*f", i % 12, (double)(int64_t)x / pow(10, 6 + i % 17));
+        ck_assert(value_plain(text_of(text), &v) == 0);
+        ck_assert_double_eq(v, strtod(text, NULL));
+    }
+    for (size_t i = 0; i < ARRAY_SIZE(others); i++)
+        ck_assert_int_eq(value_plain(text_of(others[i]), &v), ERR_INVALID);
+}
+END_TEST
+
 /* An input that begins with `first` and then repeats `byte` for ever. */
 struct endless {
     const char *first;
@@ -538,6 +557,7 @@ Suite *suite(void)
                                   flower_failures_are_jobs,
                                   celery_logs_pair_their_lines,
                                   the_most_jobs_at_once_are_counted,
+                                  short_decimals_are_rounded_as_strtod_does,
                                   endless_input_is_refused,
                                   any_format_may_have_any_wrapper,
                                   split_lines_are_joined_and_keep_their_numbers,

@@ -54,11 +54,12 @@ START_TEST(correct_logs_are_not_refused)
         {6, START | END, 1, 3600, 3600, PLAUSIBLE_YES, ""},
         {6, END, 10, 3600, 3600, PLAUSIBLE_DOUBTFUL, "workers"},
         {1000, ARRIVAL, 0, 300, 300, PLAUSIBLE_YES, ""},
-        {5000, ARRIVAL | ROUNDED, 1, 7200, 7200, PLAUSIBLE_DOUBTFUL, "workers"}, /* a large cluster */
+        {5000, ARRIVAL | ROUNDED, 1, 7200, 7200, PLAUSIBLE_DOUBTFUL,
+         "workers"}, /* a large cluster */
         {100, START | END | ROUNDED, 10, 0.7, 0.7, PLAUSIBLE_YES, ""},
-        {100, START | END, 10, 5, 0.4, PLAUSIBLE_YES, ""},     /* CPU time */
-        {100, ARRIVAL | END, 10, 60, 1, PLAUSIBLE_YES, ""},    /* a long wait */
-        {20, ARRIVAL, 86400, 2e6, 2e6, PLAUSIBLE_YES, ""},     /* jobs of weeks */
+        {100, START | END, 10, 5, 0.4, PLAUSIBLE_YES, ""},  /* CPU time */
+        {100, ARRIVAL | END, 10, 60, 1, PLAUSIBLE_YES, ""}, /* a long wait */
+        {20, ARRIVAL, 86400, 2e6, 2e6, PLAUSIBLE_YES, ""},  /* jobs of weeks */
     };
     expect(all, ARRAY_SIZE(all));
 }
@@ -84,7 +85,8 @@ END_TEST
 START_TEST(a_few_damaged_rows_do_not_decide)
 {
     struct plausible p = {.unit_us = 1e6};
-    add(&p, &(struct workload){.n = 20, .columns = START | END, .gap_s = 9, .run_s = 2, .number = 2});
+    add(&p,
+        &(struct workload){.n = 20, .columns = START | END, .gap_s = 9, .run_s = 2, .number = 2});
     add(&p, &(struct workload){.n = 3, .columns = START | END, .run_s = 2, .number = 4294967295});
     ck_assert_int_eq(plausible_judge(&p).level, PLAUSIBLE_YES);
 }
