@@ -192,6 +192,14 @@ static bool contradicts_span(const struct plausible *p, struct plausible_verdict
     return doubt_unit(p, v, is_lasting ? PLAUSIBLE_NO : PLAUSIBLE_DOUBTFUL, cause, unit);
 }
 
+/* The log may have no finer column, so this is never more than a doubt. */
+static bool is_coarse(const struct plausible *p, struct plausible_verdict *v)
+{
+    return p->n_rows >= SOME_JOBS && 2 * p->octaves[0] > p->n_rows &&
+           say(v, PLAUSIBLE_DOUBTFUL,
+               "most durations are 0; if the log has a finer column, name it with --duration");
+}
+
 static bool lacks_rows(const struct plausible *p, struct plausible_verdict *v)
 {
     if (p->n_jobs > 0 && p->n_unreadable >= MANY_UNREADABLE && p->n_unreadable > p->n_jobs)
@@ -208,7 +216,7 @@ static bool lacks_rows(const struct plausible *p, struct plausible_verdict *v)
 struct plausible_verdict plausible_judge(const struct plausible *p)
 {
     static bool (*const tests[])(const struct plausible *, struct plausible_verdict *) = {
-        contradicts_timestamps, contradicts_span, lacks_rows};
+        contradicts_timestamps, contradicts_span, is_coarse, lacks_rows};
     struct plausible_verdict worst = {PLAUSIBLE_YES, ""}, v;
     for (size_t i = 0; i < ARRAY_SIZE(tests); i++)
         if (tests[i](p, &v) && v.level > worst.level)

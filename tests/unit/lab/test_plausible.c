@@ -53,6 +53,7 @@ START_TEST(correct_logs_are_not_refused)
         {6, ARRIVAL, 1, 3600, 3600, PLAUSIBLE_DOUBTFUL, "4320 workers"}, /* a burst of long jobs */
         {6, START | END, 1, 3600, 3600, PLAUSIBLE_YES, ""},
         {6, END, 10, 3600, 3600, PLAUSIBLE_DOUBTFUL, "workers"},
+        {6, ARRIVAL, 10, 0.125, 0, PLAUSIBLE_DOUBTFUL, "most durations are 0"},
         {1000, ARRIVAL, 0, 300, 300, PLAUSIBLE_YES, ""},
         {5000, ARRIVAL | ROUNDED, 1, 7200, 7200, PLAUSIBLE_DOUBTFUL,
          "workers"}, /* a large cluster */
