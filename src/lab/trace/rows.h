@@ -25,6 +25,7 @@
     X(NEGATIVE, true, "negative")                      \
     X(RANGE, true, "out of range")                     \
     X(SURPLUS, true, "more fields than the header")    \
+    X(UNALIGNED, true, "not aligned with the header")  \
     X(JSON, true, "not a JSON object")                 \
     X(CUT, false, "cut off at the end of a file")      \
     X(NO_DURATION, false, "without a duration")        \
@@ -48,6 +49,7 @@ struct rows {
     void *ctx;
 
     uint64_t taken, skipped[ROW_N_REASONS];
+    uint64_t n_seen;       /* for `progress` */
     uint64_t shortened;    /* taken, with a label in place of a key or producer of over 128 bytes */
     uint32_t most_running; /* the most jobs that ran at once; 0: the log does not show it */
 };
