@@ -8,9 +8,11 @@
 #include "cli/ops/parked.h"
 #include "cli/ops/unforward.h"
 #include "config/route.h"
+#include "io/amqp/copy.h"
 #include "io/amqp/header_names.h"
 #include "io/amqp/publisher.h"
 #include "io/amqp/uri.h"
+#include "io/os/clock.h"
 #include "io/os/random.h"
 
 #include <inttypes.h>
@@ -44,6 +46,7 @@ struct redrive {
     char detour_name[64];
     bool detour;        /* the exchange has been declared */
     bool detour_usable; /* and it is bound, and this user may publish to it */
+    char copies[256];   /* the intake's exchange for copies; empty if it is not used */
     char user[256];     /* of this connection */
     uint64_t n_done, n_incomplete;
     uint64_t n_elsewhere; /* of n_done: went to another intake than the configured one */
@@ -137,14 +140,47 @@ static void choose_intake(const struct redrive *r, const struct props *props, st
     snprintf(job->intake, sizeof job->intake, "%.*s", (int)origin.n, origin.p);
 }
 
+/* The daemon restores the job's exchange from a copy. The detour would not do here: the proxy would show its name to the
+ * worker, and a retry that is published to it would fail once the command has ended. */
+static int publish_copy(struct redrive *r, const struct message *parked, struct job *job)
+{
+    struct message *m =
+        unforward_message(parked, job->intake, r->p.conf.work.impersonate ? NULL : r->user);
+    if (m == NULL)
+        return ERR_NOMEM;
+    int64_t now_ms = clock_unix_ms();
+    struct copy_request request = {
+        .history = {.received_ms = now_ms, .generation = 1, .is_fresh = true}, .now_ms = now_ms};
+    buf_reset(&r->props);
+    int code = copy_props(m, &request, &r->props);
+    struct publish what = {
+        .exchange = text_of(r->copies),
+        .routing_key = message_routing_key(m),
+        .props = {r->props.p, r->props.n},
+        .body = message_body(m),
+        .cookie = job,
+    };
+    if (code == 0)
+        code = publisher_publish(r->publisher, &what);
+    if (code == PUBLISHER_TOO_BIG || code == ERR_INVALID) { /* no header can be added */
+        struct props props = message_props(m);
+        what.props = (struct text){props.raw, props.n_raw};
+        code = publisher_publish(r->publisher, &what);
+    }
+    message_free(m);
+    return code;
+}
+
 static int publish(struct redrive *r, const struct message *m, struct job *job)
 {
     struct props props = message_props(m);
     struct text key = props_header_text(&props, text_of(X_HARBINGER_ROUTING_KEY));
+    bool has_own_key = key.p != NULL && !text_equal(key, text_of(job->intake));
+    if (has_own_key && r->copies[0] != '\0' && !goes_elsewhere(r, job))
+        return publish_copy(r, m, job);
     int code = original(r, &props);
     if (code < 0)
         return code;
-    bool has_own_key = key.p != NULL && !text_equal(key, text_of(job->intake));
     bool detour = r->detour_usable && !goes_elsewhere(r, job) &&
                   (has_own_key || r->p.conf.work.exchange[0] != '\0');
     struct publish what = {
@@ -231,12 +267,31 @@ static bool make_detour(struct redrive *r)
 }
 
 /* Removing a binding that does not exist needs the read and write permissions, and changes nothing. */
-static bool may_use_detour(struct redrive *r)
+static bool may_use(struct redrive *r, const char *exchange)
 {
-    amqp_exchange_unbind_t probe = {.destination = lib_bytes(text_of(r->detour_name)),
-                                    .source = lib_bytes(text_of(r->detour_name))};
+    amqp_exchange_unbind_t probe = {.destination = lib_bytes(text_of(exchange)),
+                                    .source = lib_bytes(text_of(exchange))};
     return rabbit_call(&r->p.rabbit, AMQP_EXCHANGE_UNBIND_METHOD, &probe, NULL, NULL) ||
            r->p.rabbit.refused_with == AMQP_NOT_FOUND;
+}
+
+/* Declares the exchange as the daemon's copier does. It stays, because the copies name it, and goes with the intake. */
+static bool make_copies_exchange(struct redrive *r)
+{
+    const char *intake = r->p.conf.intake.queue;
+    if (snprintf(r->copies, sizeof r->copies, COPIES_EXCHANGE_PREFIX "%s", intake) >=
+        (int)sizeof r->copies)
+        return false;
+    amqp_exchange_declare_t declare = {.exchange = lib_bytes(text_of(r->copies)),
+                                       .type = lib_bytes(text_of("fanout")),
+                                       .passive = r->p.conf.amqp.topology != CONF_TOPOLOGY_DECLARE,
+                                       .durable = true,
+                                       .auto_delete = true};
+    amqp_queue_bind_t bind = {.queue = lib_bytes(text_of(intake)), .exchange = declare.exchange};
+    return may_use(r, r->copies) &&
+           rabbit_call(&r->p.rabbit, AMQP_EXCHANGE_DECLARE_METHOD, &declare, NULL, NULL) &&
+           (declare.passive ||
+            rabbit_call(&r->p.rabbit, AMQP_QUEUE_BIND_METHOD, &bind, NULL, NULL));
 }
 
 static void remove_detour(struct redrive *r)
@@ -273,7 +328,9 @@ static bool open_publisher(struct redrive *r)
         if (!r->detour_usable)
             return false;
     } else if (route_is_wanted(&r->p.conf)) {
-        r->detour_usable = may_use_detour(r) && make_detour(r);
+        r->detour_usable = may_use(r, r->detour_name) && make_detour(r);
+    } else if (r->p.conf.backend == CONF_BACKEND_HARBINGER && !make_copies_exchange(r)) {
+        r->copies[0] = '\0';
     }
     int code = publisher_new(r->p.rabbit.link, &o, &r->publisher);
     if (code < 0)

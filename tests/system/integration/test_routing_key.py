@@ -1,5 +1,6 @@
-"""With backend rabbitmq, a job that a worker rejects is dead-lettered with its own routing key."""
+"""A job keeps its routing key when a worker of backend rabbitmq rejects it, and when it is redriven."""
 import json
+import re
 
 import pika
 from vhost import INTAKE, PARKED, RELEASED_PERMISSIONS, WORK, Daemon, Vhost, harness
@@ -69,6 +70,38 @@ def the_readmes_policy_parks_and_a_redrive_keeps_the_key():
             equal(v.cli("parked", "redrive", "all"), "redriven: 1\n")
             equal(v.get(WORK)[0].routing_key, "order.paid")
             equal(v.depth(WORK), 0)
+
+
+def _redriven_through_the_proxy(v, user="guest"):
+    """Parks a job and redrives it as `user`. Returns the route and the properties with which a worker then gets it."""
+    backend = {"backend": "harbinger"}
+    v.channel.queue_bind(v.declare(INTAKE), "amq.topic", "order.*")
+    with Daemon({**backend, "proxy.listen": "127.0.0.1:0", "broker.max_attempts": 1}, uri=v.uri()) as daemon:
+        port = int(re.search(r"event=proxy.up address=\S*:(\d+)", daemon.log())[1])
+        with harness.connect(v.uri(port=port)) as connection:
+            worker = connection.channel()
+            deliveries = worker.consume(INTAKE, inactivity_timeout=60)
+            v.channel.basic_publish("", INTAKE, b"the worker's trial, whose failure the daemon would not count")
+            worker.basic_ack(next(deliveries)[0].delivery_tag)
+            harness.wait_until(lambda: daemon.status()["hold"]["state"] == "holding", what="the daemon to hold")
+            sent = pika.BasicProperties(expiration="86400000", headers={"n": 1})
+            v.channel.basic_publish("amq.topic", "order.paid", b"job", sent)
+            worker.basic_nack(next(deliveries)[0].delivery_tag)
+            v.wait_depth(PARKED, 1)
+            equal(v.cli("parked", "redrive", "all", settings=backend, uri=v.uri(user)), "redriven: 1\n")
+            method, properties, _ = next(deliveries)
+    return method.exchange, method.routing_key, method.redelivered, properties.expiration, properties.headers
+
+
+def a_redriven_job_reaches_a_worker_at_the_proxy_with_its_route():
+    with Vhost() as v:
+        equal(_redriven_through_the_proxy(v), ("amq.topic", "order.paid", False, "86400000", {"n": 1}))
+
+
+def without_permission_for_copies_it_is_redriven_under_the_queues_name():
+    with Vhost() as v:
+        user = v.user(*3 * [r"^(?!harbinger\.copies\.)"])
+        equal(_redriven_through_the_proxy(v, user), ("", INTAKE, False, "86400000", {"n": 1}))
 
 
 def _retry(v, back_to, rounds=4):
