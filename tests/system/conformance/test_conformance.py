@@ -236,7 +236,7 @@ BEHAVIOURS = [item for name, item in list(globals().items())
 def _documented():
     """{words of a behaviour: {backend: whether it has it}} from the table."""
     rows = [[cell.strip() for cell in line.strip().strip("|").split("|")]
-            for line in TABLE.read_text(encoding="utf-8").splitlines() if line.startswith("|")]
+            for line in TABLE.read_text(encoding="utf-8").split("\n## ")[1].splitlines() if line.startswith("|")]
     header = rows[0][1:]
     return {row[0]: {name: cell == "yes" for name, cell in zip(header, row[1:])} for row in rows[2:]}
 

@@ -1,5 +1,6 @@
 """The daemon's memory is bounded: it stays flat once its tables are full, and it falls after a backlog."""
 import itertools
+import json
 import pathlib
 import sys
 import time
@@ -38,7 +39,8 @@ def _fill_tables(daemon):
 
 
 def _acked(daemon):
-    return daemon.metrics()['harbinger_intake_settled_total{how="ack"}']
+    """/metrics would start a replay for the gain, whose memory comes and goes. _replay checks that."""
+    return daemon.status()["intake"]["acked"]
 
 
 def _pass_through(daemon, count, each=lambda: None):
@@ -55,6 +57,12 @@ def _pass_through(daemon, count, each=lambda: None):
             each()
         equal(producer.result(limit)["published"], count, "published")
         equal(worker.result(limit)["received"], count, "received by the worker")
+
+
+def _replay(daemon):
+    _pass_through(daemon, 100)
+    wait_until(lambda: json.loads(daemon.http("/gain?max_age_ms=0")[1])["queues"][0]["pending"], what="a new replay")
+    wait_until(lambda: not json.loads(daemon.http("/gain?max_age_ms=600000")[1])["queues"][0]["pending"], what="its end")
 
 
 def memory_is_flat_when_the_tables_are_full():
@@ -74,6 +82,12 @@ def memory_is_flat_when_the_tables_are_full():
               f"then it grew by at most {growth} KiB in {len(samples)} samples", flush=True)
         equal(daemon.status()["predictor"]["keys"], MAX_KEYS, "keys")
         assert growth <= ALLOWED_KIB, f"not flat: {samples}"
+        _replay(daemon)
+        after_first = daemon.memory_kib()
+        for _ in range(3):
+            _replay(daemon)
+        wait_until(lambda: daemon.memory_kib() <= after_first + ALLOWED_KIB,
+                   what=lambda: f"replays that leave nothing behind: {after_first} KiB, then {daemon.memory_kib()}")
 
 
 def the_memory_of_a_backlog_is_returned_to_the_system():
