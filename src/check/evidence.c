@@ -139,7 +139,7 @@ bool evidence_probe_for(const struct evidence *e, enum trial trial, struct probe
     bool inherits_dead_letters =
         republishes && intake.has_dead_letters && evidence_awaits(e, TOPOLOGY_QUEUE, c->work.queue);
     char copies[300];
-    snprintf(copies, sizeof copies, COPIES_EXCHANGE_PREFIX "%s", c->intake.queue);
+    (void)copies_exchange_name(c->intake.queue, copies, sizeof copies);
     switch (trial) {
     case TRIAL_READ_INTAKE: return probe_if(true, PROBE_READ_QUEUE, c->intake.queue, out);
     case TRIAL_READ_REPORTS:

@@ -1,16 +1,11 @@
 #include "cli/common/served_queues.h"
 
+#include "cli/common/answer.h"
 #include "cli/common/cli.h"
 
 #include <string.h>
 
 #define MAX_NAMED 40
-
-static const char *word(const json_t *o, const char *member)
-{
-    const char *text = json_string_value(json_object_get(o, member));
-    return text != NULL ? text : "";
-}
 
 /* Returns NULL if memory is short. */
 static json_t *in_vhost(const json_t *queues, const char *vhost)
@@ -19,7 +14,7 @@ static json_t *in_vhost(const json_t *queues, const char *vhost)
     size_t i;
     json_array_foreach(queues, i, one)
     {
-        if ((vhost == NULL || strcmp(word(one, "vhost"), vhost) == 0) &&
+        if ((vhost == NULL || strcmp(answer_text(one, "vhost"), vhost) == 0) &&
             json_array_append(chosen, one) < 0) {
             json_decref(chosen);
             return NULL;
@@ -53,20 +48,16 @@ json_t *served_queue_get(const struct args *w, const json_t *queue, const char *
 {
     struct args about = *w;
     if (json_is_object(queue)) {
-        args_set(&about, "queue", word(queue, "name"));
-        args_set(&about, "vhost", word(queue, "vhost"));
+        args_set(&about, "queue", answer_text(queue, "name"));
+        args_set(&about, "vhost", answer_text(queue, "vhost"));
     }
     return http_get(&about, path, code);
 }
 
-/* Whoever declares a queue chooses its name. */
 static void print_name(FILE *f, const char *before, const json_t *queue, const char *after)
 {
-    char line[640];
-    snprintf(line, sizeof line, "queue '%s' in vhost '%s'", word(queue, "name"),
-             word(queue, "vhost"));
     fputs(before, f);
-    cli_write_text(f, line, strlen(line), SIZE_MAX);
+    answer_write_name(f, answer_text(queue, "name"), answer_text(queue, "vhost"));
     fputs(after, f);
 }
 

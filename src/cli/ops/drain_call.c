@@ -1,7 +1,7 @@
 #include "cli/ops/drain_call.h"
 
+#include "cli/common/answer.h"
 #include "cli/common/cli.h"
-#include "cli/ops/answer.h"
 #include "cli/ops/caller.h"
 #include "cli/ops/spill.h"
 

@@ -1,7 +1,7 @@
 /* harbinger gain: what ordering would do to a queue's latest jobs, or has done. */
+#include "cli/common/answer.h"
 #include "cli/common/cli.h"
 #include "cli/common/http_get.h"
-#include "cli/ops/answer.h"
 #include "cli/ops/commands.h"
 #include "io/os/clock.h"
 

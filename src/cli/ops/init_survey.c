@@ -3,8 +3,8 @@
 
 #include "check/management.h"
 #include "check/settings.h"
+#include "cli/common/answer.h"
 #include "cli/common/rabbit.h"
-#include "cli/ops/answer.h"
 #include "config/step_aside.h"
 
 #include <inttypes.h>

@@ -1,7 +1,7 @@
 /* harbinger jobs: what waits and what runs. */
+#include "cli/common/answer.h"
 #include "cli/common/cli.h"
 #include "cli/common/http_get.h"
-#include "cli/ops/answer.h"
 #include "cli/ops/commands.h"
 
 #include <math.h>

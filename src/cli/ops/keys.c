@@ -1,7 +1,7 @@
 /* harbinger keys: what is known of each key. */
+#include "cli/common/answer.h"
 #include "cli/common/cli.h"
 #include "cli/common/served_queues.h"
-#include "cli/ops/answer.h"
 #include "cli/ops/commands.h"
 #include "cli/ops/keys_export.h"
 

@@ -279,8 +279,7 @@ static bool may_use(struct redrive *r, const char *exchange)
 static bool make_copies_exchange(struct redrive *r)
 {
     const char *intake = r->p.conf.intake.queue;
-    if (snprintf(r->copies, sizeof r->copies, COPIES_EXCHANGE_PREFIX "%s", intake) >=
-        (int)sizeof r->copies)
+    if (!copies_exchange_name(intake, r->copies, sizeof r->copies))
         return false;
     amqp_exchange_declare_t declare = {.exchange = lib_bytes(text_of(r->copies)),
                                        .type = lib_bytes(text_of("fanout")),

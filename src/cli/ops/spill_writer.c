@@ -170,9 +170,7 @@ bool spill_writer_open(struct spill_writer *w)
         err_set(&w->sender.why, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
         return false;
     }
-    if (snprintf(w->exchange, sizeof w->exchange, COPIES_EXCHANGE_PREFIX "%s", intake_of(w).p) >=
-        (int)sizeof w->exchange)
-        w->exchange[0] = '\0';
+    (void)copies_exchange_name(intake_of(w).p, w->exchange, sizeof w->exchange);
     return sender_open(&w->sender, w->rabbit, w->batch) && probe(w);
 }
 

@@ -1,7 +1,7 @@
 /* harbinger why KEY: what would happen to its next message, in sentences. */
+#include "cli/common/answer.h"
 #include "cli/common/cli.h"
 #include "cli/common/served_queues.h"
-#include "cli/ops/answer.h"
 #include "cli/ops/commands.h"
 #include "harbinger/workload.h"
 

@@ -85,9 +85,7 @@ int copier_new(const struct copier_options *o, const struct link *source,
     list_init(&r->deferred);
     list_init(&r->unsent);
     list_init(&r->sent);
-    if (o->spill_window > 0 ||
-        snprintf(r->exchange, sizeof r->exchange, COPIES_EXCHANGE_PREFIX "%s", o->queue) >=
-            (int)sizeof r->exchange)
+    if (o->spill_window > 0 || !copies_exchange_name(o->queue, r->exchange, sizeof r->exchange))
         r->exchange[0] = '\0';
     *out = r;
     return 0;

@@ -3,6 +3,9 @@
 #ifndef HARBINGER_IO_AMQP_HEADER_NAMES_H
 #define HARBINGER_IO_AMQP_HEADER_NAMES_H
 
+#include <stdbool.h>
+#include <stdio.h>
+
 #define X_HARBINGER_PREFIX        "x-harbinger-"
 #define X_HARBINGER_ID            "x-harbinger-id"
 #define X_HARBINGER_KEY           "x-harbinger-key"
@@ -22,6 +25,15 @@
 
 /* With the intake's name, this is the exchange through which a job's copy keeps its routing key. */
 #define COPIES_EXCHANGE_PREFIX "harbinger.copies."
+
+/* Returns false, and leaves `out` empty, if the name does not fit. */
+static inline bool copies_exchange_name(const char *intake, char *out, size_t size)
+{
+    bool fits = (size_t)snprintf(out, size, COPIES_EXCHANGE_PREFIX "%s", intake) < size;
+    if (!fits)
+        out[0] = '\0';
+    return fits;
+}
 
 /* RabbitMQ replaces this reply_to by a real address when an AMQP 0-9-1 client publishes it. An AMQP 1.0
  * client can store it unchanged, and RabbitMQ refuses it when another channel publishes it again. */

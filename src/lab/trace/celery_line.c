@@ -2,18 +2,10 @@
 
 #include "base/date.h"
 #include "base/num.h"
+#include "lab/trace/value.h"
 #include "lab/trace/wrapper.h"
 
 enum { DATE_BYTES = sizeof "2026-12-01 11:39:30" - 1 };
-
-static bool take(struct text *t, const char *word)
-{
-    size_t n = strlen(word);
-    if (t->n < n || memcmp(t->p, word, n) != 0)
-        return false;
-    *t = (struct text){t->p + n, t->n - n};
-    return true;
-}
 
 /* Takes the text up to `end`, and that too. */
 static bool take_until(struct text *t, const char *end, struct text *out)
@@ -23,7 +15,7 @@ static bool take_until(struct text *t, const char *end, struct text *out)
         return false;
     *out = (struct text){t->p, (size_t)(p - t->p)};
     *t = (struct text){p, t->n - out->n};
-    return take(t, end);
+    return value_take(t, end);
 }
 
 /* Drops colour codes, and the NUL bytes that log rotation leaves. A no-break space becomes a plain one. */
@@ -79,7 +71,7 @@ static bool take_default_head(struct text *t, struct celery_line *out)
     while (take_until(&rest, "[", &skipped)) {
         if (!take_time(&rest, &out->at_us))
             continue;
-        if (!take(&rest, ": ") || !take_until(&rest, "] ", &out->process))
+        if (!value_take(&rest, ": ") || !take_until(&rest, "] ", &out->process))
             return false;
         (void)take_until(&out->process, "/", &skipped);
         out->source = source_of((struct text){t->p, (size_t)(out->process.p - t->p)});
@@ -106,18 +98,18 @@ static bool take_seconds(struct text *t, double *out)
 static bool take_outcome(struct text t, struct celery_line *out)
 {
     out->event = CELERY_FAILED;
-    if (take(&t, "received")) {
+    if (value_take(&t, "received")) {
         out->event = CELERY_RECEIVED;
-    } else if (take(&t, "succeeded in ")) {
+    } else if (value_take(&t, "succeeded in ")) {
         out->event = CELERY_SUCCEEDED;
         return take_seconds(&t, &out->seconds);
-    } else if (take(&t, "retry: ")) {
+    } else if (value_take(&t, "retry: ")) {
         out->event = CELERY_RETRIED;
-        if (!take(&t, "Retry in ") || !take_seconds(&t, &out->seconds))
+        if (!value_take(&t, "Retry in ") || !take_seconds(&t, &out->seconds))
             out->seconds = 0;
     } else {
-        return take(&t, "raised ") || take(&t, "INTERNAL ERROR") || take(&t, "ignored") ||
-               take(&t, "reject");
+        return value_take(&t, "raised ") || value_take(&t, "INTERNAL ERROR") ||
+               value_take(&t, "ignored") || value_take(&t, "reject");
     }
     return true;
 }
@@ -125,18 +117,19 @@ static bool take_outcome(struct text t, struct celery_line *out)
 static bool take_message(struct text t, struct celery_line *out)
 {
     out->seconds = 0;
-    if (take(&t, "Task "))
-        return take_task(&t, out) && take(&t, " ") && take_outcome(t, out);
-    if (take(&t, "Hard time limit (")) {
+    if (value_take(&t, "Task "))
+        return take_task(&t, out) && value_take(&t, " ") && take_outcome(t, out);
+    if (value_take(&t, "Hard time limit (")) {
         out->event = CELERY_KILLED;
-        return take_seconds(&t, &out->seconds) && take(&t, ") exceeded for ") && take_task(&t, out);
+        return take_seconds(&t, &out->seconds) && value_take(&t, ") exceeded for ") &&
+               take_task(&t, out);
     }
-    if (take(&t, "Discarding revoked task: ")) {
+    if (value_take(&t, "Discarding revoked task: ")) {
         out->event = CELERY_DISCARDED;
         return take_task(&t, out);
     }
     out->event = CELERY_RECEIVED;
-    return take(&t, "Received task: ") && take_task(&t, out); /* Celery 4 */
+    return value_take(&t, "Received task: ") && take_task(&t, out); /* Celery 4 */
 }
 
 bool celery_line_parse(struct text line, struct celery_line *out)

@@ -205,6 +205,15 @@ int value_number(struct text t, enum value_mark mark, double *out)
 
 /* ---- intervals ---- */
 
+bool value_take(struct text *t, const char *word)
+{
+    size_t n = strlen(word);
+    if (t->n < n || memcmp(t->p, word, n) != 0)
+        return false;
+    *t = (struct text){t->p + n, t->n - n};
+    return true;
+}
+
 double value_unit_us(struct text name)
 {
     static const struct {

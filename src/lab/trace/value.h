@@ -12,6 +12,8 @@ enum { VALUE_AMBIGUOUS = 1 };
 
 /* Without blanks and no-break spaces at either end. */
 struct text value_trim(struct text t);
+/* Takes `word` off the front of *t, if it is there. */
+bool value_take(struct text *t, const char *word);
 
 /* Whether the text is one of the words between the commas of `list`, in any case. */
 bool value_is_one_of(struct text t, const char *list);

@@ -1,19 +1,11 @@
 #include "lab/trace/wrapper.h"
 
 #include "lab/trace/detect.h"
+#include "lab/trace/value.h"
 
 #include <ctype.h>
 
 enum { DOCKER_SPLIT_BYTES = 16 * 1024, WORD_BYTES = 512 };
-
-static bool take(struct text *t, const char *word)
-{
-    size_t n = strlen(word);
-    if (t->n < n || memcmp(t->p, word, n) != 0)
-        return false;
-    *t = (struct text){t->p + n, t->n - n};
-    return true;
-}
 
 /* Takes the letters, digits and `others` at the front. */
 static struct text take_name(struct text *t, const char *others)
@@ -29,15 +21,15 @@ static struct text take_name(struct text *t, const char *others)
 /* Takes the blank that ends a prefix. An editor may have trimmed it from an empty line. */
 static bool take_end(struct text *t)
 {
-    return t->n == 0 || take(t, " ");
+    return t->n == 0 || value_take(t, " ");
 }
 
 static void skip_colour(struct text *t)
 {
-    while (take(t, "\033[")) {
+    while (value_take(t, "\033[")) {
         while (t->n > 0 && *t->p < '@')
             *t = (struct text){t->p + 1, t->n - 1};
-        (void)take(t, "m");
+        (void)value_take(t, "m");
     }
 }
 
@@ -51,13 +43,13 @@ static bool take_timestamp(struct text *t)
 /* "Dec 01 11:39:30 ", in the language of any locale that abbreviates in ASCII. */
 static bool take_syslog_time(struct text *t)
 {
-    if (take_name(t, "").n != 3 || !take(t, " "))
+    if (take_name(t, "").n != 3 || !value_take(t, " "))
         return false;
-    (void)take(t, " ");
-    if (take_name(t, "").n > 2 || !take(t, " "))
+    (void)value_take(t, " ");
+    if (take_name(t, "").n > 2 || !value_take(t, " "))
         return false;
     struct text clock = take_name(t, ":.");
-    return clock.n >= 8 && clock.p[2] == ':' && clock.p[5] == ':' && take(t, " ");
+    return clock.n >= 8 && clock.p[2] == ':' && clock.p[5] == ':' && value_take(t, " ");
 }
 
 /* Each of these takes its wrapper off out->line. */
@@ -65,10 +57,10 @@ static bool take_syslog_time(struct text *t)
 static bool open_cri(struct wrapped *out)
 {
     struct text *t = &out->line;
-    if (!take_timestamp(t) || !(take(t, "stdout ") || take(t, "stderr ")))
+    if (!take_timestamp(t) || !(value_take(t, "stdout ") || value_take(t, "stderr ")))
         return false;
-    out->continues = take(t, "P");
-    return (out->continues || take(t, "F")) && take_end(t);
+    out->continues = value_take(t, "P");
+    return (out->continues || value_take(t, "F")) && take_end(t);
 }
 
 static bool open_journal(struct wrapped *out)
@@ -79,17 +71,17 @@ static bool open_journal(struct wrapped *out)
     else if (!take_syslog_time(t))
         return false;
     out->source = take_name(t, "-._");
-    if (out->source.n == 0 || !take(t, " ") || take_name(t, "-._/@()[]").n == 0)
+    if (out->source.n == 0 || !value_take(t, " ") || take_name(t, "-._/@()[]").n == 0)
         return false;
-    return take(t, ":") && take_end(t);
+    return value_take(t, ":") && take_end(t);
 }
 
 static bool open_kubectl(struct wrapped *out)
 {
-    if (!take(&out->line, "[pod/"))
+    if (!value_take(&out->line, "[pod/"))
         return false;
     out->source = take_name(&out->line, "-./");
-    return take(&out->line, "]") && take_end(&out->line);
+    return value_take(&out->line, "]") && take_end(&out->line);
 }
 
 /* The first column of a table with bars looks the same, but its title does not end in the number of a replica. */
@@ -102,11 +94,11 @@ static bool open_compose(struct wrapped *out)
     while (n > 0 && isdigit((unsigned char)name.p[n - 1]))
         n--;
     out->is_certain = n > 1 && n < name.n && name.p[n - 1] == '-';
-    if (name.n == 0 || !take(t, " "))
+    if (name.n == 0 || !value_take(t, " "))
         return false;
-    while (take(t, " "))
+    while (value_take(t, " "))
         continue;
-    if (!take(t, "|"))
+    if (!value_take(t, "|"))
         return false;
     skip_colour(t);
     bool ends = take_end(t);
@@ -180,7 +172,8 @@ static bool is_wrapped(enum wrapper w, struct text sample)
     bool is_proven = false;
     struct wrapped inner;
     for (struct text line; detect_next_line(&sample, &line);) {
-        if (take(&line, "-- ") || take(&line, "Attaching to ")) /* the tools' own remarks */
+        if (value_take(&line, "-- ") ||
+            value_take(&line, "Attaching to ")) /* the tools' own remarks */
             continue;
         n_lines++;
         if (!wrapper_open(w, line, &inner))

@@ -1,16 +1,19 @@
 /* Reads the members of JSON answers, and prints those that have an element for each queue, such as /gain and /jobs. */
-#ifndef HARBINGER_CLI_OPS_ANSWER_H
-#define HARBINGER_CLI_OPS_ANSWER_H
+#ifndef HARBINGER_CLI_COMMON_ANSWER_H
+#define HARBINGER_CLI_COMMON_ANSWER_H
 
 #include "cli/common/args.h"
 
 #include <jansson.h>
+#include <stdio.h>
 
 /* These return 0 and "" if the object has no such member. */
 double answer_number(const json_t *o, const char *member);
 const char *answer_text(const json_t *o, const char *member);
 
-/* Prints "queue 'NAME' in vhost 'VHOST'" for an element. */
+/* Writes "queue 'NAME' in vhost 'VHOST'". The names are escaped, because whoever declares a queue chooses them. */
+void answer_write_name(FILE *f, const char *name, const char *vhost);
+/* The same for an element, on standard output. */
 void answer_print_name(const json_t *queue);
 
 /* Prints the whole answer if the command has --json, and otherwise calls `print` for each queue. */

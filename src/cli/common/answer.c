@@ -1,4 +1,4 @@
-#include "cli/ops/answer.h"
+#include "cli/common/answer.h"
 
 #include "cli/common/cli.h"
 
@@ -15,14 +15,18 @@ const char *answer_text(const json_t *o, const char *member)
     return text != NULL ? text : "";
 }
 
+void answer_write_name(FILE *f, const char *name, const char *vhost)
+{
+    fputs("queue '", f);
+    cli_write_text(f, name, strlen(name), SIZE_MAX);
+    fputs("' in vhost '", f);
+    cli_write_text(f, vhost, strlen(vhost), SIZE_MAX);
+    fputs("'", f);
+}
+
 void answer_print_name(const json_t *queue)
 {
-    const char *name = answer_text(queue, "queue"), *vhost = answer_text(queue, "vhost");
-    fputs("queue '", stdout);
-    cli_print_text(name, strlen(name), SIZE_MAX);
-    fputs("' in vhost '", stdout);
-    cli_print_text(vhost, strlen(vhost), SIZE_MAX);
-    fputs("'", stdout);
+    answer_write_name(stdout, answer_text(queue, "queue"), answer_text(queue, "vhost"));
 }
 
 void answer_print(const struct args *w, const json_t *answer,
