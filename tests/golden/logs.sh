@@ -27,7 +27,7 @@ printf 'task,received,runtime\na,46357.25,1\nb,46357.5,2\n' > serial.csv
 printf '[{"name":"a","received":1,"runtime":2}]' > jobs.json
 printf '[2026-12-01 11:39:30,000: INFO/ForkPoolWorker-1] Task a[1] succeeded in 3s: None\n' > worker.log
 
-echo "1..25"
+echo "1..28"
 says "a table needs no options" "60 jobs, 2 keys, over 190 s" trace info jobs.csv
 says "the chosen columns are named" "key from 'Task', arrival from 'Queued At'" trace info jobs.csv
 says "columns can be named" "work 120 s" trace info "${named[@]}" --date-order mdy
@@ -38,6 +38,13 @@ says "--format celery-log" "work 3 s" trace info --format celery-log worker.log
 refuses "a Celery log has no columns" 2 "--format celery-log does not take --key" \
     "$harbinger" trace info --format celery-log --key a worker.log
 refuses "an unknown mark" 2 "--decimal: 'dot' is neither point nor comma" "$harbinger" trace info --decimal dot jobs.csv
+
+printf '{"task":"a","start":%s,"duration":{"seconds":%s,"millis":%s}}\n' 0 1.5 1500 10 2 2000 20 0.25 250 30 1 500 > twice.json
+says "a time in two units counts once" "work 5.25 s" trace info twice.json
+printf 'key,start,end\nop=get region=eu tier=1,0,2\nop=put region=eu tier=1,1,4\n' > pairs.csv
+says "pairs in the first cell leave a table a table" "work 5 s" trace info pairs.csv
+printf 'Starting, please wait\nkey=a start=0 end=2 note="a, b"\nkey=b start=1 end=4 note="c, d"\n' > banner.log
+says "a banner with a comma is no header" "work 5 s" trace info banner.log
 
 printf 'key=a start=0 end=0.125 duration=125\nkey=b start=1 end=3.5 duration=2500\n' > ms.log
 doubt="ms.log: read in s, most durations are longer than the jobs' timestamps allow; add --duration-unit ms if that is their unit,"

@@ -34,19 +34,43 @@ static double part_unit_us(const char *name)
     return t.n > 2 && !value_is_one_of(t, "min,day,hour") ? value_unit_us(t) : 0;
 }
 
+struct part {
+    double count, unit_us;
+};
+
+static bool read_part(void *iterator, struct part *out)
+{
+    json_t *value = json_object_iter_value(iterator);
+    const char *digits = json_string_value(value); /* as 64-bit integers are often written */
+    *out = (struct part){json_number_value(value), part_unit_us(json_object_iter_key(iterator))};
+    return out->unit_us > 0 &&
+           (digits != NULL ? value_number(text_of(digits), VALUE_POINT, &out->count) == 0
+                           : json_is_number(value));
+}
+
+/* Whether `p` is the same time again, perhaps rounded, as in {"seconds": 1.5, "millis": 1500}. In a sum, the larger unit
+ * has no fraction, and the smaller part stays below it. */
+static bool repeats(struct part p, struct part finest)
+{
+    double in_unit = finest.count * finest.unit_us / p.unit_us, gap = fabs(in_unit - p.count);
+    if (p.unit_us <= finest.unit_us)
+        return false;
+    return p.count > floor(p.count) ? gap < 0.1 : in_unit >= 1 && gap < 1;
+}
+
 /* Adds up a time that comes in parts, such as {"secs": 12, "nanos": 500000000}. False for any other value. */
 static bool seconds_of(json_t *object, double *out)
 {
+    struct part p, finest = {0, INFINITY};
     *out = 0;
     for (void *i = json_object_iter(object); i != NULL; i = json_object_iter_next(object, i)) {
-        json_t *part = json_object_iter_value(i);
-        double unit_us = part_unit_us(json_object_iter_key(i)), v = json_number_value(part);
-        const char *digits = json_string_value(part); /* as 64-bit integers are often written */
-        if (unit_us == 0 || (digits != NULL ? value_number(text_of(digits), VALUE_POINT, &v) != 0
-                                            : !json_is_number(part)))
+        if (!read_part(i, &p))
             return false;
-        *out += v * unit_us / 1e6;
+        finest = p.unit_us < finest.unit_us ? p : finest;
     }
+    for (void *i = json_object_iter(object); i != NULL; i = json_object_iter_next(object, i))
+        if (read_part(i, &p) && !repeats(p, finest))
+            *out += p.count * p.unit_us / 1e6;
     return json_object_size(object) > 0;
 }
 

@@ -55,18 +55,43 @@ static struct text from_content(struct text t)
     return t;
 }
 
+static size_t count_unquoted(struct text line, char c)
+{
+    size_t n = 0;
+    bool is_quoted = false;
+    for (size_t i = 0; i < line.n; i++) {
+        is_quoted = is_quoted != (line.p[i] == '"');
+        n += !is_quoted && line.p[i] == c;
+    }
+    return n;
+}
+
+/* A row whose first cell holds pairs reads as pairs to its end, but it has as many cells as the header. */
+static bool is_row_of(struct text header, struct text line)
+{
+    for (const char *separator = ",;|"; *separator != '\0'; separator++) {
+        size_t n = count_unquoted(header, *separator);
+        if (n > 0 && n == count_unquoted(line, *separator))
+            return true;
+    }
+    return false;
+}
+
 /* A program may print other text before its first record. The title of a table or a line of a quoted cell can look like
  * pairs too, so pairs must make up most of the lines from the first of them on. */
 static enum convert_syntax syntax_of_lines(struct text sample)
 {
     size_t n_objects = 0, n_pairs = 0, n_others = 0;
+    struct text header = {0};
     for (struct text line; detect_next_line(&sample, &line);) {
         if (is_object(line))
             n_objects++;
-        else if (logfmt_is_line(line))
+        else if (logfmt_is_line(line) && !is_row_of(header, line))
             n_pairs++;
+        else if (n_pairs > 0)
+            n_others++;
         else
-            n_others += n_pairs > 0;
+            header = line; /* or a row like it */
     }
     if (n_objects > n_pairs)
         return CONVERT_JSON;
