@@ -39,6 +39,19 @@ const char *config_file(const struct args *w)
     return config_file_is_guessed(w) ? CONFIG_LOCAL_PATH : named_or_usual(w);
 }
 
+bool config_file_is_chosen(const struct args *w)
+{
+    return args_given(w, "config") || w->n_repeated > 0;
+}
+
+bool config_file_is_usual(const struct args *w)
+{
+    const char *path = config_file(w);
+    struct stat file, usual;
+    return path == NULL || (stat(path, &file) == 0 && stat(CONF_USUAL_PATH, &usual) == 0 &&
+                            file.st_dev == usual.st_dev && file.st_ino == usual.st_ino);
+}
+
 void config_file_announce(const struct args *w)
 {
     const char *path = config_file(w), *obstacle = local_obstacle(w);

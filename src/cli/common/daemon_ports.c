@@ -70,11 +70,26 @@ static void describe_port(const char *listen, const char *token_file, const char
         read_server_name(out);
 }
 
-/* The Unix socket comes first, because it needs no token. The administrator's token is good for every call. */
-void daemon_grpc_port(const struct conf *c, struct daemon_port *out)
+static bool sets_grpc_address(const struct args *w)
 {
-    const char *socket =
-        strcmp(c->admin.socket, CONF_PATH_AUTO) == 0 ? DAEMON_USUAL_SOCKET : c->admin.socket;
+    for (size_t i = 0; i < w->n_repeated; i++)
+        if (strncmp(w->repeated[i], "rpc.listen=", strlen("rpc.listen=")) == 0)
+            return true;
+    return false;
+}
+
+/* `auto` depends on the daemon's environment, which is known only for the service. Returns "" for another daemon. */
+static const char *socket_of(const struct args *w, const struct conf *c)
+{
+    if (strcmp(c->admin.socket, CONF_PATH_AUTO) != 0)
+        return c->admin.socket;
+    return config_file_is_usual(w) && !sets_grpc_address(w) ? DAEMON_USUAL_SOCKET : "";
+}
+
+/* The Unix socket comes first, because it needs no token. The administrator's token is good for every call. */
+void daemon_grpc_port(const struct args *w, const struct conf *c, struct daemon_port *out)
+{
+    const char *socket = socket_of(w, c);
     const char *token = access(c->admin.token_file, R_OK) == 0 ? c->admin.token_file
                         : access(c->rpc.token_file, R_OK) == 0 ? c->rpc.token_file
                                                                : "";
@@ -98,7 +113,7 @@ static void load(const struct args *w, struct daemon_ports *d)
         return;
     }
     describe_port(c->http.listen, c->http.token_file, c->http.certificate, &d->http);
-    daemon_grpc_port(c, &d->grpc);
+    daemon_grpc_port(w, c, &d->grpc);
 }
 
 struct daemon_ports *daemon_find(const struct args *w, struct err *e)
@@ -106,7 +121,7 @@ struct daemon_ports *daemon_find(const struct args *w, struct err *e)
     struct daemon_ports *d = w->daemon;
     if (!d->is_known)
         load(w, d);
-    if (d->problem.code == 0 || !args_given(w, "config"))
+    if (d->problem.code == 0 || !config_file_is_chosen(w))
         return d;
     *e = d->problem;
     return NULL;

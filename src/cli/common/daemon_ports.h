@@ -26,12 +26,12 @@ struct daemon_ports {
     struct err problem; /* why the configuration could not be loaded; its code is 0 if it was */
     struct conf conf;   /* all zero in that case */
     struct daemon_port http, grpc;
-    bool has_answered_http; /* at the address in `http` */
+    bool keeps_to_http;     /* the default address is not tried in place of `http` */
     bool uses_default_http; /* the default address has answered in place of `http` */
 };
 
-/* Loads the configuration on the first call, and returns w->daemon. Returns NULL, with *e set, if the file of -c cannot be
- * loaded. A default file that cannot be loaded has no ports. */
+/* Loads the configuration on the first call, and returns w->daemon. Returns NULL, with *e set, if that fails with -c or
+ * --set. Otherwise a default file that cannot be loaded has no ports. */
 struct daemon_ports *daemon_find(const struct args *w, struct err *e);
 void daemon_ports_fini(struct daemon_ports *d);
 
@@ -39,6 +39,6 @@ void daemon_ports_fini(struct daemon_ports *d);
 const char *daemon_conf_name(const struct args *w);
 
 /* The gRPC port of a configuration that the caller has loaded. */
-void daemon_grpc_port(const struct conf *c, struct daemon_port *out);
+void daemon_grpc_port(const struct args *w, const struct conf *c, struct daemon_port *out);
 
 #endif

@@ -129,6 +129,16 @@ static bool answers(struct server *s)
     return true;
 }
 
+int server_try_default(struct server *s, const struct daemon_ports *d)
+{
+    if (config_file_is_chosen(s->words) || server_is_default(&d->grpc))
+        return CLI_OK;
+    int code = server_open_for_queue(s, NULL);
+    if (code == CLI_OK && !answers(s))
+        server_close(s);
+    return code;
+}
+
 int server_find(struct server *s)
 {
     struct err e = {0};
@@ -137,12 +147,9 @@ int server_find(struct server *s)
     const struct daemon_ports *d = daemon_find(s->words, &e);
     if (d == NULL)
         return cli_failed(&e);
-    if (!args_given(s->words, "config") && !server_is_default(&d->grpc)) {
-        int code = server_open_for_queue(s, NULL);
-        if (code != CLI_OK || answers(s))
-            return code;
-        server_close(s);
-    }
+    int code = server_try_default(s, d);
+    if (code != CLI_OK || s->peer != NULL)
+        return code;
     if (d->problem.code != 0) {
         (void)cli_failed(&d->problem);
         return CLI_UNREACHABLE;

@@ -35,10 +35,11 @@ struct server {
 int server_open(struct server *s, const struct daemon_port *port) MUST_CHECK;
 /* The same, for the queue of --queue and --vhost. Without --queue it names the queues that are left out. */
 int server_open_for_queue(struct server *s, const struct daemon_port *port) MUST_CHECK;
-/* Finds the daemon, and does server_open_for_queue. s->peer stays NULL if the configuration has no gRPC port.
- *
- * Without -c, a daemon that answers at the default address comes before that of the default file. These commands drop
- * and move jobs, and scripts rely on their reaching that daemon. */
+/* Without -c and --set, a daemon that answers at the default address comes before that of the default file, because
+ * scripts rely on reaching it. Opens that daemon, or leaves s->peer NULL if the configuration decides. */
+int server_try_default(struct server *s, const struct daemon_ports *d) MUST_CHECK;
+/* Finds the daemon, beginning with server_try_default, and does server_open_for_queue. s->peer stays NULL if the
+ * configuration has no gRPC port. */
 int server_find(struct server *s) MUST_CHECK;
 void server_close(struct server *s);
 

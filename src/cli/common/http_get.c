@@ -144,10 +144,10 @@ json_t *http_try(const struct args *w, const char *path, int *code, struct err *
     struct daemon_ports *d = daemon_find(w, e);
     *code = CLI_FAILED;
     json_t *answer = d != NULL ? try_configured(w, d, path, code, e) : NULL;
-    if (d == NULL || args_given(w, "config") || d->has_answered_http)
+    if (d == NULL || config_file_is_chosen(w) || d->keeps_to_http)
         return answer;
-    d->has_answered_http = *code != CLI_UNREACHABLE;
-    if (d->has_answered_http || strcmp(d->http.address, DEFAULT_ADDRESS) == 0)
+    d->keeps_to_http = *code != CLI_UNREACHABLE;
+    if (d->keeps_to_http || strcmp(d->http.address, DEFAULT_ADDRESS) == 0)
         return answer;
     answer = try_at(w, DEFAULT_ADDRESS, NULL, path, &second_code, &second);
     if (second_code != CLI_UNREACHABLE) {

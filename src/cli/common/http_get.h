@@ -1,6 +1,7 @@
 /*
  * Questions to a running harbingerd over HTTP. Its address is that of --http or HARBINGER_HTTP, or else that of the
- * configuration (daemon_ports.h). Without -c, the default address is tried when the configuration's does not answer.
+ * configuration (daemon_ports.h). Without -c and --set, the default address is tried when the configuration's does not
+ * answer, unless the command has set keeps_to_http.
  */
 #ifndef HARBINGER_CLI_COMMON_HTTP_GET_H
 #define HARBINGER_CLI_COMMON_HTTP_GET_H

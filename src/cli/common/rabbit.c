@@ -28,7 +28,8 @@ int rabbit_conf_failed(const struct conf_errors *errors)
         fprintf(stderr, "%s\n", errors->line[i]);
         if (strstr(errors->line[i], "amqp.password_file: '") != NULL)
             fputs("harbinger: this command logs in to RabbitMQ; run it as a user who can read that "
-                  "file, or add --set amqp.password_file=FILE\n",
+                  "file, or name the configuration and a copy of the password: "
+                  "-c FILE --set amqp.password_file=COPY\n",
                   stderr);
     }
     return CLI_FAILED;

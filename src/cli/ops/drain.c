@@ -86,6 +86,7 @@ static int begin(struct server *s)
                 daemon_conf_name(w));
         return CLI_UNREACHABLE;
     }
+    w->daemon->keeps_to_http = true; /* another daemon may have the default address */
     json_t *status = http_get(w, "/status", &code);
     if (status != NULL)
         code = drain_by_call(w, status);

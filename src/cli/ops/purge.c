@@ -127,7 +127,7 @@ static int purge_work(struct purge *p)
 /* Connects only with the first call, so a wrong command line is found before anything is purged. */
 static int prepare_grpc(struct purge *p)
 {
-    daemon_grpc_port(&p->conf, &p->grpc);
+    daemon_grpc_port(p->words, &p->conf, &p->grpc);
     if (!server_is_named(p->words) && p->grpc.address[0] == '\0')
         return CLI_OK;
     int code = server_open(&p->server, &p->grpc);

@@ -166,7 +166,14 @@ static int over_http(const struct args *w)
     return code;
 }
 
-static int print_once(struct server *server)
+/* --token-file is for the gRPC port if the daemon is known to have one, and must not reach the HTTP port then. */
+static bool may_turn_to_http(const struct args *w, bool has_answered)
+{
+    bool has_grpc = has_answered || w->daemon->grpc.address[0] != '\0';
+    return !server_is_named(w) && !(has_grpc && args_given(w, "token-file"));
+}
+
+static int print_once(struct server *server, bool has_answered)
 {
     const struct args *w = server->words;
     bool json = args_given(w, "json");
@@ -175,7 +182,7 @@ static int print_once(struct server *server)
     if (server->peer == NULL)
         return over_http(w);
     if (admin_stats(server->peer, &s, &e) != HB_RPC_OK) {
-        bool elsewhere = !server_is_named(w) && e.status == HB_RPC_UNAVAILABLE;
+        bool elsewhere = e.status == HB_RPC_UNAVAILABLE && may_turn_to_http(w, has_answered);
         return elsewhere ? over_http(w) : server_failed(server, &e);
     }
     if (args_given(w, "watch") && !json && isatty(STDOUT_FILENO))
@@ -199,25 +206,28 @@ static bool take_watch(const struct args *w, mono_t *out)
 }
 
 /* The two forms have different JSON, so scripts depend on the choice: gRPC at its default address, and HTTP otherwise.
- * Another gRPC port is asked only if the daemon has no HTTP port. Leaves s->peer NULL for HTTP. */
+ * Another gRPC port is asked only with --token-file, or if the daemon has no HTTP port. Leaves s->peer NULL for HTTP. */
 static int choose_port(struct server *s)
 {
     const struct args *w = s->words;
     struct err e = {0};
     bool has_http = args_said(w, "http", "HARBINGER_HTTP") != NULL;
+    bool has_token = args_given(w, "token-file");
     if (args_given(w, "http"))
         return CLI_OK;
     if (server_is_named(w))
         return server_open_for_queue(s, NULL);
-    if (has_http && args_given(w, "config"))
+    if (has_http && args_given(w, "config") && !has_token)
         return CLI_OK;
     const struct daemon_ports *d = daemon_find(w, &e);
     if (d == NULL)
         return cli_failed(&e);
-    if (server_is_default(&d->grpc) ||
-        (d->grpc.address[0] != '\0' && d->http.address[0] == '\0' && !has_http))
+    int code = server_try_default(s, d);
+    if (code != CLI_OK || s->peer != NULL || d->grpc.address[0] == '\0')
+        return code;
+    if (server_is_default(&d->grpc) || has_token || (d->http.address[0] == '\0' && !has_http))
         return server_open_for_queue(s, &d->grpc);
-    return config_file(w) == NULL || d->problem.code != 0 ? server_open_for_queue(s, NULL) : CLI_OK;
+    return CLI_OK;
 }
 
 int cli_status(struct server *s)
@@ -230,10 +240,10 @@ int cli_status(struct server *s)
         return CLI_USAGE;
     int code = choose_port(s);
     if (code == CLI_OK)
-        code = print_once(s);
+        code = print_once(s, false);
     while (every > 0 && code == CLI_OK && fflush(stdout) == 0) {
         clock_sleep_until(clock_now() + every);
-        code = print_once(s);
+        code = print_once(s, true);
     }
     return code;
 }

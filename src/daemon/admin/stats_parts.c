@@ -3,6 +3,7 @@
 #include "check/warnings.h"
 #include "io/http/json.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 
 enum { MAX_CLIENTS = 1000 };
@@ -255,8 +256,10 @@ static json_t *queue_summary(const struct stats *s)
     const struct backend_stats *b = &s->backend;
     uint64_t waiting = b->broker.present ? b->broker.totals.waiting : b->work.depth.waiting;
     uint64_t workers = b->broker.present ? s->served.consumers : b->work.depth.consumers;
+    char id[17];
+    (void)snprintf(id, sizeof id, "%016" PRIx64, s->replicas.id);
     return json_pack("{s:o, s:o, s:s, s:s, s:s, s:b, s:o, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:I, "
-                     "s:I, s:I, s:o}",
+                     "s:I, s:I, s:o, s:s}",
                      "vhost", text_json(s->vhost), "name", text_json(s->conf.intake.queue),
                      "backend", s->backend_name, "mode", s->mode, "state", s->queue_state, "ready",
                      (int)s->queue_ready, "obstacle", text_json(s->queue_not_ready), "matched",
@@ -266,7 +269,7 @@ static json_t *queue_summary(const struct stats *s)
                      (json_int_t)workers, "held_bytes", (json_int_t)s->intake.totals.unacked_bytes,
                      "keys", (json_int_t)s->predictor.keys, "warnings",
                      (json_int_t)s->n_advice + (json_int_t)s->check.n_findings, "backlog",
-                     (json_int_t)s->backlog, "hold", stats_hold(s));
+                     (json_int_t)s->backlog, "hold", stats_hold(s), "replica_id", id);
 }
 
 json_t *stats_queues(const struct stats *s)

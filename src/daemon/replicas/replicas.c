@@ -359,6 +359,7 @@ void replicas_retry_now(struct replicas *r)
 struct replicas_stats replicas_stats(const struct replicas *r)
 {
     return (struct replicas_stats){
+        .id = r->mailbox.id,
         .connected = mailbox_is_open(&r->mailbox) && r->mailbox.problem[0] == '\0',
         .problem = r->off != NULL ? r->off : r->mailbox.problem,
         .sent = r->n_sent,

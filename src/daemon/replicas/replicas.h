@@ -29,6 +29,7 @@ struct replicas;      /* one per vhost */
 struct replica_queue; /* one per queue */
 
 struct replicas_stats {
+    uint64_t id; /* the sender of its bulletins and of its answers to roll calls */
     bool connected;
     const char *problem;              /* why replicas cannot work together, or "" */
     uint64_t sent, received, refused; /* bulletins */

@@ -1,5 +1,7 @@
 """Commands without -c and without an address. The tests have a private network, where the default ports are theirs."""
+import contextlib
 import fcntl
+import json
 import os
 import pathlib
 import socket
@@ -12,7 +14,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
 
 CLI = str(harness.BUILD / "src/cli/harbinger")
-UNSHARE = ["unshare", "--map-root-user", "--net"]
+UNSHARE = ["unshare", "--map-root-user", "--net", "--mount"]
 ELSEWHERE = "backend: harbinger\nhttp: {listen: '127.0.0.1:9691'}\nrpc: {listen: '127.0.0.1:50052'}\nadmin: {token_file: token}\n"
 
 
@@ -33,10 +35,22 @@ def _folder():
     return tempfile.TemporaryDirectory()
 
 
-def _daemon(folder, http, grpc):
+@contextlib.contextmanager
+def _private_run_folder():
+    """The tests have their own mounts too, so nobody else sees this /run."""
+    if subprocess.run(["mount", "-n", "-t", "tmpfs", "tmpfs", "/run"], capture_output=True, check=False).returncode != 0:
+        raise harness.Skip("this user cannot mount a tmpfs")
+    try:
+        os.mkdir("/run/harbinger")
+        yield
+    finally:
+        subprocess.run(["umount", "-n", "/run"], check=True)
+
+
+def _daemon(folder, http, grpc, **settings):
     pathlib.Path(folder, "token").write_text("sesame\n", encoding="ascii")
     daemon = harness.Daemon({"backend": "harbinger", "http.listen": f"127.0.0.1:{http}", "rpc.listen": f"127.0.0.1:{grpc}",
-                             "admin.token_file": f"{folder}/token"}, uri="amqp://127.0.0.1:1/", wait=False)
+                             "admin.token_file": f"{folder}/token", **settings}, uri="amqp://127.0.0.1:1/", wait=False)
     daemon.wait_log("event=rpc.up")
     daemon.wait_log("event=http.up")
     return daemon
@@ -70,6 +84,46 @@ def a_default_file_does_not_turn_a_drain_away_from_the_default_address():
             assert "event=rpc.drain" not in configured.log()
         _run(folder, ELSEWHERE, "drain")
         configured.wait_log("event=rpc.drain")
+
+
+def _drained(*daemons):
+    return ["event=rpc.drain" in daemon.log() for daemon in daemons]
+
+
+def the_services_socket_is_not_that_of_another_file():
+    with _folder() as folder, _private_run_folder(), _daemon(folder, 9691, 50052) as staging:
+        with _daemon(folder, 9690, 50051, **{"admin.socket": "/run/harbinger/admin.sock"}) as service:
+            _run(folder, ELSEWHERE, "drain", "-c", "harbinger.yaml")
+            _run(folder, "", "drain", "--set=backend=harbinger", "--set=rpc.listen=127.0.0.1:50052", "--token-file=token")
+            harness.equal(_drained(staging, service), [True, False])
+            _run(folder, "", "drain", "--set=backend=harbinger")
+            service.wait_log("event=rpc.drain")
+
+
+def set_names_a_daemon_as_a_file_does():
+    with _folder() as folder, _daemon(folder, 9691, 50052) as named, _daemon(folder, 9690, 50051) as default:
+        _run(folder, "", "drain", "--set=backend=harbinger", "--set=rpc.listen=127.0.0.1:50052", "--token-file=token")
+        harness.equal(_drained(named, default), [True, False])
+
+
+def drain_does_not_turn_to_the_default_http_port():
+    with _folder() as folder, _daemon(folder, 9690, 50053):
+        assert "127.0.0.1:9691: no answer" in _run(folder, ELSEWHERE.replace("127.0.0.1:50052", ""), "drain", code=3)
+
+
+def the_grpc_token_never_goes_to_the_http_port():
+    status = "status", "-c", "harbinger.yaml", "--token-file=token"
+    with _folder() as folder, _daemon(folder, 9691, 50052):
+        assert _run(folder, ELSEWHERE, *status).startswith("127.0.0.1:50052: ")
+        assert _run(folder, ELSEWHERE, *status, "--http=127.0.0.1:9691").startswith("127.0.0.1:9691: ")
+        for closed in "50051", "50053":
+            assert "UNAVAILABLE" in _run(folder, ELSEWHERE.replace("50052", closed), *status, code=3)
+
+
+def status_keeps_its_json_at_the_default_address_whatever_the_file_says():
+    with _folder() as folder, _daemon(folder, 9690, 50051, **{"admin.socket": f"{folder}/own.sock"}):
+        for text in f"backend: harbinger\nadmin: {{socket: {folder}/own.sock}}\n", ELSEWHERE:
+            assert "totals" in json.loads(_run(folder, text, "status", "--json")), text
 
 
 _enter_private_network()

@@ -282,9 +282,16 @@ def drain_stops_only_the_replica_that_the_file_leads_to():
             assert any("1 in flight" in line for line in iter(drain.stderr.readline, ""))
             consumers[0].close()
             equal(drain.communicate(timeout=90)[0], "draining: 0 waiting, 0 in flight\n")
-        twin = s.replica("a")
-        meet(first, second, twin)
-        assert "several replicas have that name" in s.run("drain", *FILE, code=1)
+
+
+def drain_tells_daemons_of_the_same_name_apart():
+    with Setup() as s, Setup() as staging:
+        first, twin, other = s.start({"instance": "a"}), s.replica("a"), staging.start({"instance": "a"})
+        meet(first, twin)
+        assert "check that this is its configuration" in s.run("drain", *FILE, "--http", staging.http, code=3)
+        assert all("event=rpc.drain" not in daemon.log() for daemon in (first, twin, other))
+        s.run("drain", *FILE)
+        first.wait_log("event=rpc.drain")
         assert "event=rpc.drain" not in twin.log()
 
 
@@ -327,7 +334,7 @@ def the_file_gives_address_token_and_certificate():
         (s.folder / "harbinger.password").unlink()
         assert f"\n{s.http}: harbingerd" in s.run("status", *FILE)
         s.run("keys", "--ca-file=ca.pem", *FILE)
-        assert "--set amqp.password_file" in s.run("purge", "--yes", "--queue=media", *FILE, code=1)
+        assert "-c FILE --set amqp.password_file" in s.run("purge", "--yes", "--queue=media", *FILE, code=1)
         (s.folder / "token").rename(s.folder / "copy")
         assert "needs a token, but http.token_file" in s.run("keys", *FILE, code=1)
         s.run("keys", "--token-file=copy", *FILE)
