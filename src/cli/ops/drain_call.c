@@ -89,8 +89,8 @@ int drain_by_call(const struct args *w, const json_t *status)
     int code = choose_queue(&all, json_object_get(status, "queues"), &queue, &id)
                    ? call_about(&all, &queue, instance, id)
                    : refuse(CLI_FAILED, instance,
-                            "it holds none of the configuration's queues now, so you can stop it "
-                            "with SIGTERM");
+                            "it holds none of the configuration's queues now; check that this is "
+                            "its configuration, and if so, stop it with SIGTERM");
     conf_fini(&all);
     return code;
 }

@@ -288,8 +288,11 @@ def drain_tells_daemons_of_the_same_name_apart():
     with Setup() as s, Setup() as staging:
         first, twin, other = s.start({"instance": "a"}), s.replica("a"), staging.start({"instance": "a"})
         meet(first, twin)
-        assert "check that this is its configuration" in s.run("drain", *FILE, "--http", staging.http, code=3)
-        assert all("event=rpc.drain" not in daemon.log() for daemon in (first, twin, other))
+        address = workers.free_address()
+        unreachable = s.replica("a", **{"http.listen": address, "reports.share": "false"})
+        assert "check that this is its configuration" in s.run("drain", *FILE, "--http", staging.http, code=1)
+        assert "did not answer through RabbitMQ" in s.run("drain", *FILE, "--http", address, code=3)
+        assert all("event=rpc.drain" not in daemon.log() for daemon in (first, twin, other, unreachable))
         s.run("drain", *FILE)
         first.wait_log("event=rpc.drain")
         assert "event=rpc.drain" not in twin.log()
