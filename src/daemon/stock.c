@@ -86,8 +86,11 @@ static void sum_up_held(struct stock *s, const struct queue *q, struct demand of
     s->is_known = s->is_known && is_intake_counted(q);
     s->is_ordered = s->is_ordered && queue_holds(q);
     s->sees_workers = true;
-    s->slots = fmax(job_source_slots(q->backend->source).known,
-                    q->steering.workers.local + q->steering.workers.passed);
+    struct proxy_slots slots = job_source_slots(q->backend->source);
+    uint32_t consumers = q->steering.workers.local + q->steering.workers.passed;
+    s->slots = fmax(slots.known, consumers);
+    if (slots.is_partial || q->steering.workers.passed > 0)
+        s->slots = fmax(s->slots, inventory_recent_concurrency(&s->inventory));
 }
 
 /* Without a count, as behind work.exchange, every job without a report is taken for a waiting one. */

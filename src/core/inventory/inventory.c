@@ -19,6 +19,10 @@
 /* By then most reports of the jobs that ran at a moment have come. */
 #define REPORTS_LAG (2 * MONO_S)
 
+/* The concurrency is sampled in the middle of every few of the latest jobs that have ended. */
+enum { CONCURRENCY_JOBS = 512, CONCURRENCY_STEP = 8 };
+#define CONCURRENCY_WITHIN (300 * MONO_S)
+
 void inventory_init(struct inventory *inv, const struct hb_predictor *predictor,
                     const struct waits *waits, struct hash_seed seed, mono_t now)
 {
@@ -153,4 +157,26 @@ void inventory_add_unreported(struct inventory *inv)
         if (j->state == RECORDED_OPEN && j->kind != KINDS_NONE && !j->is_scheduled)
             add_open(inv, j);
     }
+}
+
+/* ---- slots ---- */
+
+uint32_t inventory_recent_concurrency(const struct inventory *inv)
+{
+    const struct recorded_job *ended[CONCURRENCY_JOBS], *j;
+    size_t n = 0;
+    uint32_t most = 0;
+    for (uint64_t number = waits_last(inv->waits);
+         n < CONCURRENCY_JOBS && (j = waits_job(inv->waits, number)) != NULL; number--)
+        if (j->duration_ms > 0 && j->ended_at > inv->now - CONCURRENCY_WITHIN)
+            ended[n++] = j;
+    for (size_t i = 0; i < n; i += CONCURRENCY_STEP) {
+        mono_t middle =
+            ended[i]->ended_at - (mono_t)((double)ended[i]->duration_ms * (double)MONO_MS / 2);
+        uint32_t at_once = 0;
+        for (size_t k = 0; k < n; k++)
+            at_once += ran_at(ended[k], middle);
+        most = at_once > most ? at_once : most;
+    }
+    return most;
 }

@@ -92,4 +92,7 @@ void inventory_add_pile(struct inventory *inv, enum inventory_place place, struc
  * prove. See demand_of_work_queue. */
 void inventory_add_unreported(struct inventory *inv);
 
+/* The most jobs that are seen to have run at once in the last minutes. It shows the slots of workers whose acks do not. */
+uint32_t inventory_recent_concurrency(const struct inventory *inv);
+
 #endif

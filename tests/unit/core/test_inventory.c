@@ -168,11 +168,26 @@ START_TEST(a_work_queue_is_counted_by_rabbitmq_and_lost_reports_do_not_keep_work
 }
 END_TEST
 
+START_TEST(jobs_that_have_run_side_by_side_show_the_slots_for_a_while)
+{
+    begin();
+    forward("job", 100, AT(0));
+    for (int job = 0; job < 40; job++)
+        waits_finished(w, (uint64_t)job + 1, 1000, AT(1 + job / 4));
+    take(AT(20));
+    ck_assert_uint_eq(inventory_recent_concurrency(&inv), 4);
+    take(AT(400));
+    ck_assert_uint_eq(inventory_recent_concurrency(&inv), 0);
+    end();
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {
         an_unknown_job_is_a_mean_job_and_each_duration_is_cut_before_the_mean,
         kinds_share_their_limit,
+        jobs_that_have_run_side_by_side_show_the_slots_for_a_while,
         a_short_kind_is_done_first_only_if_it_goes_first,
         jobs_beyond_the_tables_are_still_counted_and_overdue_ones_stay_listed,
         a_work_queue_is_counted_by_rabbitmq_and_lost_reports_do_not_keep_workers,
