@@ -27,7 +27,7 @@ void inventory_init(struct inventory *inv, const struct hb_predictor *predictor,
                     const struct waits *waits, struct hash_seed seed, mono_t now)
 {
     *inv = (struct inventory){.predictor = predictor, .waits = waits, .seed = seed, .now = now};
-    double mean_ms = predictor_mean_job_ms(predictor, INFINITY);
+    double mean_ms = predictor_mean_job_ms(predictor, HUGE_VAL);
     inv->knows_durations = mean_ms >= 0;
     inv->mean_job = demand_cost_of(inv->knows_durations ? mean_ms : GUESSED_JOB_MS);
     if (inv->knows_durations)
@@ -44,7 +44,7 @@ static struct inventory_kind new_kind(const struct inventory *inv, const struct 
     struct inventory_kind kind = {.key = job->key,
                                   .oldest_at = MONO_NEVER,
                                   .estimate_ms = -1,
-                                  .overdue_ms = INFINITY,
+                                  .overdue_ms = HUGE_VAL,
                                   .limit = INVENTORY_NO_LIMIT};
     struct hb_key_info info;
     if (hb_predictor_explain(inv->predictor, job->key, inv->now, &info) && info.n > 0) {

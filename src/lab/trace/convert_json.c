@@ -61,7 +61,7 @@ static bool repeats(struct part p, struct part finest)
 /* Adds up a time that comes in parts, such as {"secs": 12, "nanos": 500000000}. False for any other value. */
 static bool seconds_of(json_t *object, double *out)
 {
-    struct part p, finest = {0, INFINITY};
+    struct part p, finest = {0, HUGE_VAL};
     *out = 0;
     for (void *i = json_object_iter(object); i != NULL; i = json_object_iter_next(object, i)) {
         if (!read_part(i, &p))
