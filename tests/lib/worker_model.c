@@ -39,6 +39,7 @@ struct run {
         next_limited; /* the jobs that await a token; none is older than the second */
     mono_t token_at, wakes_at, arrival_at;
     struct lesson lessons[LIMITED_KIND + 1];
+    struct rng luck;
     struct model_result result;
 };
 
@@ -213,8 +214,10 @@ static void start_jobs(struct run *r)
         if (m->acks == ACKS_AT_START)
             send_ack(r, job);
     }
-    if (r->running == 0)
-        r->wakes_at = r->now + from_ms(m->nap_ms);
+    if (r->running > 0)
+        return;
+    bool is_lucky = r->now == r->finished_at && uniform(&r->luck) < m->lucky;
+    r->wakes_at = r->now + (is_lucky ? r->trip : from_ms(m->nap_ms));
 }
 
 static mono_t if_ahead(const struct run *r, mono_t at)
@@ -260,6 +263,7 @@ struct model_result model_run(const struct model_worker *m, bool windowed, bool 
     struct run r = {.m = m,
                     .windowed = windowed,
                     .n = n,
+                    .luck = {~seed},
                     .trip = from_ms(m->trip_ms > 0 ? m->trip_ms : 0.3),
                     .tick_at = windowed ? WINDOW_TICK : MONO_NEVER,
                     .flush_at = MONO_NEVER,

@@ -31,7 +31,8 @@ struct model_worker {
     double contention; /* each other running job adds this share to a duration */
     double hold_share; /* these jobs stay unacked for 50 long jobs' time without using a handler */
     double nap_ms;     /* it sleeps for this long whenever it finds no job */
-    double token_ms;   /* a rate limit: jobs of a third kind start at least this far apart */
+    double lucky; /* after this share of its jobs, it looks for the next one a round trip later */
+    double token_ms; /* a rate limit: jobs of a third kind start at least this far apart */
     unsigned limited,
         limited_every; /* that many jobs in a row are of this kind, in every so many */
     double trip_ms;    /* the round trip; 0 means 0.3 */

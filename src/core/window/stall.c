@@ -142,18 +142,27 @@ static bool found_it_idle(const struct stall *s, const struct concurrency *c,
            (job->ahead == 0 || s->progress_at - job->sent_at < c->round_trip + LEAST_DELAY);
 }
 
+/* By how much the silence before this ack has exceeded what the job explains. */
+static mono_t delay_of(const struct stall *s, const struct concurrency *c, const struct flight *job,
+                       mono_t now)
+{
+    return now - s->progress_at - concurrency_longest_gap(c, job);
+}
+
 /* Returns the number of jobs that were too few, or 0. Any job can be slow by chance, so a late ack needs a second sign:
- * the worker has never been on time with so few jobs, or it has needed a floor before.
+ * the worker has never been on time with so few jobs, or has needed a floor before, or has never been nearly this late
+ * while it had jobs. The last sign finds a polling worker whose next job usually arrives just in time.
  *
  * A worker that had run out of jobs lacked only the next one, however far the window has grown during its pause. */
 static uint32_t too_few(const struct stall *s, const struct concurrency *c,
-                        const struct flight *job)
+                        const struct flight *job, mono_t now)
 {
     uint32_t enough = s->enough > 0 ? s->enough : MOST_WINDOW, had = job->ahead + 1;
     bool has_grown = s->size > 0 && c->n_unacked > s->began_with;
     bool needed_floor = s->floor > 0 && s->rank_needed == 0;
     if (found_it_idle(s, c, job) && (!has_grown || s->began_with <= had) &&
-        (had < enough || needed_floor || s->n_late > 1))
+        (had < enough || needed_floor || s->n_late > 1 ||
+         delay_of(s, c, job, now) / 2 > s->own_delay))
         return had;
     if (has_grown)
         return s->began_with < enough ? c->n_unacked : 0;
@@ -165,7 +174,7 @@ static uint32_t too_few(const struct stall *s, const struct concurrency *c,
 static bool blame(struct stall *s, const struct concurrency *c, const struct flight *job,
                   mono_t now)
 {
-    uint32_t narrow = too_few(s, c, job), run = LATE_RUN + s->n_failed;
+    uint32_t narrow = too_few(s, c, job, now), run = LATE_RUN + s->n_failed;
     if (narrow > 0)
         s->rank_needed = 0;
     else if (s->n_late < run)
@@ -203,6 +212,8 @@ bool stall_acked(struct stall *s, const struct concurrency *c, struct stall_ack 
 {
     bool late = is_late(s, c, ack, now), is_stalled = s->size > 0;
     s->last_silence = now - s->progress_at;
+    if (late && !found_it_idle(s, c, ack.job))
+        s->own_delay = mono_max(s->own_delay, delay_of(s, c, ack.job, now));
     if (ack.is_early)
         s->busy_until = mono_max(s->busy_until, now + 2 * ack.job->estimate);
     s->n_late = late && (ack.was_full || is_stalled) && c->n_settled > 0 ? s->n_late + 1 : 0;

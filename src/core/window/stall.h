@@ -23,6 +23,7 @@ struct stall {
     uint32_t began_with;  /* the unacked jobs at the start of that stall */
 
     mono_t last_silence; /* before the latest ack */
+    mono_t own_delay;    /* the most that an ack has been late although its job was already there */
     mono_t busy_until;   /* jobs that were acked at their start may run until then */
     uint32_t n_late;     /* the late acks in a row, while the window was full */
     uint32_t n_failed;   /* the floors in a row that such a run has set in vain */
