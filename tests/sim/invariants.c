@@ -339,7 +339,7 @@ void check_step(struct world *w, struct replica *r, const struct hold *before)
         r->hindered_at = w->now;
     FOR_EACH_REPLICA (other, w)
         if (other != r &&
-            (other->is_running ? other->intake.n[HELD_WAITING] > 0 || is_unheard(other)
+            (other->is_running ? other->intake.n[HELD_WAITING] > 0 || is_cut_off(w, other)
                                : is_recent(w, other->troubled_at, MONO_S)))
             r->hindered_at = w->now;
     if (before->setback != HOLD_STALL && r->hold.setback == HOLD_STALL &&

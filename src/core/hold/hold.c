@@ -49,7 +49,9 @@ static struct peers add_up(const struct hold_replicas *r)
         p.one_insists = p.one_insists || one->insists;
         p.one_holds =
             p.one_holds || is_active || one->state == HOLD_JOINING || one->state == HOLD_HOLDING;
-        p.one_has_spare = p.one_has_spare || (r->loads[i].capped && r->loads[i].waiting > 0);
+        /* A replica without workers keeps its jobs for a while, and one of version 0.2.0 would not heed a stall. */
+        bool shares = one->is_told ? r->loads[i].slots > 0 : r->loads[i].capped;
+        p.one_has_spare = p.one_has_spare || (shares && r->loads[i].waiting > 0);
         p.one_is_idle = p.one_is_idle || r->loads[i].held < r->loads[i].slots;
         p.one_stays = p.one_stays || (one->is_told && !one->is_going);
     }
@@ -134,6 +136,9 @@ static void take(const struct step *s, struct hold_decision *d)
         sizing_lean(s, d);
     } else if (s->f->intake.has_only_returns && d->heeds_returns) {
         sizing_lean(s, d);
+        /* A lower limit would leave jobs on a cancelled subscription, where the failure of a node can strand them. */
+        if (h->decision.is_exact && h->decision.limit > d->limit)
+            d->limit = h->decision.limit;
         d->next = h->returns_since + PROBATION;
     } else {
         sizing_backlog(s, d);
@@ -253,12 +258,14 @@ static uint32_t surplus_of(const struct step *s, const struct hold_decision *d)
 }
 
 /* A job that went back before the subscriptions are cancelled would come again at once. The slots of bound workers come and
- * go, so their surplus has to last. */
+ * go, so their surplus has to last. The backlog that a setback finds here need not. */
 static bool may_give_back(const struct step *s, const struct hold_decision *d)
 {
     const struct hold *h = s->h;
     if (has_lasted(s, h->surplus_since, AWAIT_FOR))
         return true;
+    if (d->limit > 0 && h->surplus_since == h->interrupted_at)
+        return has_lasted(s, h->surplus_since, ASK_OFTEN) && s->f->intake.prefetch <= d->limit;
     return d->limit == 0 && h->decision.limit == 0 && s->f->intake.most_subscribed == 0;
 }
 

@@ -16,7 +16,7 @@ struct peers {
     bool is_uncounted; /* one of them may have consumers that it has not told */
     bool one_insists, one_holds, one_stays;
     bool one_is_idle;   /* it has a free slot */
-    bool one_has_spare; /* jobs wait there beyond its share */
+    bool one_has_spare; /* jobs wait there that it would give to a free worker here */
 };
 
 /* One call of hold_step. h->decision is still the previous one. */

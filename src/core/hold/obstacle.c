@@ -48,7 +48,7 @@ static bool has_stalled(const struct step *s)
     struct hold *h = s->h;
     const struct hold_facts *f = s->f;
     /* The jobs that another replica gives back may return to it before a count sees them. */
-    bool waits_elsewhere = s->peers.one_has_spare && f->intake.waiting == 0;
+    bool waits_elsewhere = s->peers.one_has_spare && s->o->idle_after > 0 && f->intake.waiting == 0;
     bool job_waits = f->intake.startable > 0 || f->queue.spilled > 0 || h->count.ready > 0 ||
                      h->count.unanswered_since != 0 || waits_elsewhere;
     /* A worker that polls shows its room only now and then. */

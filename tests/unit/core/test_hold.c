@@ -259,6 +259,33 @@ START_TEST(each_foreign_consumer_doubles_the_pause_before_holding)
 }
 END_TEST
 
+START_TEST(a_free_worker_stalls_while_jobs_wait_at_a_replica_that_has_workers)
+{
+    for (uint32_t slots = 0; slots < 2; slots++) {
+        begin();
+        add_peer((struct replica_load){.slots = slots, .held = slots + 1, .waiting = 1});
+        limit_for(1);
+        facts.workers.has_room = true;
+        ck_assert_int_eq(after_ms(5200)->obstacle, slots > 0 ? HOLD_STALL : HOLD_NO_OBSTACLE);
+    }
+}
+END_TEST
+
+START_TEST(a_setback_gives_the_backlog_back_at_once_although_bound_workers_stay)
+{
+    begin();
+    facts.workers.has_bound = true;
+    limit_for(1);
+    facts.intake.unacked = facts.intake.waiting = 50;
+    n_foreign = 1;
+    for (int i = 0; i < 30 && hold.decision.obstacle != HOLD_FOREIGN; i++)
+        after_ms(100);
+    facts.intake.prefetch = hold.decision.limit;
+    now += 100 * MONO_MS;
+    ck_assert_uint_eq(hold_step(&hold, &options, &facts, now)->give_back, 49);
+}
+END_TEST
+
 START_TEST(always_holds_despite_shadow_mode_and_foreign_consumers)
 {
     begin();
@@ -393,6 +420,16 @@ START_TEST(a_queue_that_begins_with_returns_is_held_after_a_second_or_a_first_de
 }
 END_TEST
 
+START_TEST(the_limit_does_not_fall_while_the_queue_has_only_returns)
+{
+    begin();
+    facts.queue.is_classic = false;
+    facts.intake.has_only_returns = true;
+    ck_assert_uint_eq(limit_for(4), 4);
+    ck_assert_uint_eq(limit_for(1), 4);
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {
@@ -409,6 +446,8 @@ Suite *suite(void)
         workers_pass_while_a_rule_a_bypass_or_a_refusal_lasts,
         workers_pass_after_five_seconds_without_a_link_or_at_a_refused_login,
         each_foreign_consumer_doubles_the_pause_before_holding,
+        a_free_worker_stalls_while_jobs_wait_at_a_replica_that_has_workers,
+        a_setback_gives_the_backlog_back_at_once_although_bound_workers_stay,
         always_holds_despite_shadow_mode_and_foreign_consumers,
         no_job_starts_while_an_answer_is_late,
         a_pause_counts_towards_the_five_seconds_without_a_link,
@@ -418,6 +457,7 @@ Suite *suite(void)
         bound_workers_that_are_alone_on_a_classic_queue_go_on,
         zeros_pause_at_once_and_drop_the_channels_after_two_seconds,
         a_queue_that_begins_with_returns_is_held_after_a_second_or_a_first_delivery,
+        the_limit_does_not_fall_while_the_queue_has_only_returns,
         NULL};
     return suite_of("hold", tests);
 }
