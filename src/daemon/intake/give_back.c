@@ -2,8 +2,9 @@
  * Returns jobs to RabbitMQ when Harbinger stops holding them.
  *
  * A nack marks a job as redelivered, and some frameworks discard such a job without running it. So a job that no worker has
- * had is replaced by a copy, which joins the tail of the queue. So is one whose returns by workers the queue has counted,
- * because a nack would add to them. Whatever cannot be copied is nacked after all.
+ * had is replaced by a copy, which joins the tail of the queue. So is one whose returns the queue has counted, because a
+ * nack would bring it near the delivery limit just when no daemon is left to reset the count. Whatever cannot be copied is
+ * nacked after all.
  *
  * These copies have a copier of their own, which lasts only as long as they do. A refusal therefore costs nothing but the
  * marks, whereas a refusal to the copier of delivery_count.c keeps the intake from holding a backlog.
@@ -34,7 +35,8 @@ static bool is_worth_a_copy(const struct intake *i, const struct delivery *d)
 {
     if (d->awaits_redelivery || delivery_is_stale(d))
         return false;
-    return (i->order.copies_unseen && (delivery_is_unseen(d) || d->charged > 0)) ||
+    bool is_counted = d->charged > 0 || (d->delivery_count > 0 && !i->queue.ignores_nacks);
+    return (i->order.copies_unseen && (delivery_is_unseen(d) || is_counted)) ||
            (i->order.copies_failed && d->failed_here);
 }
 

@@ -49,6 +49,18 @@ def a_kill_costs_one_delivery_whatever_the_number_of_channels():
         equal(counts, [1] * 90, "delivery counts")
 
 
+def a_stop_adds_no_delivery_to_jobs_that_a_crash_has_returned():
+    with Scene() as scene:
+        scene.publish(30)
+        scene.wear(1)
+        daemon = scene.daemon(settings=HOLD_ALL)
+        _holds_all(scene, daemon)
+        daemon.stop()
+        wait_until(lambda: scene.ready() == 30, what="all jobs returned")
+        counts = [properties.headers.get("x-delivery-count", 0) for _, properties, _ in harness.get_all(scene.channel, INTAKE)]
+        equal(counts, [0] * 30, "delivery counts")
+
+
 def restarts_before_a_full_work_queue_lose_nothing():
     with Scene() as scene:
         scene.set_policy(WORK, FULL_WORK_QUEUE)
