@@ -13,7 +13,8 @@ def a_clean_stop_runs_no_job_twice():
         for _ in range(8):
             workers = [scene.worker(daemon) for _ in range(4)]
             jobs = [worker.take() for worker in workers]
-            wait_for(daemon, "all jobs held", lambda s: s["held"] == scene.outstanding() and s["republishing"] == 0)
+            # A worker's trial of its permissions may take one job straight from RabbitMQ, which the daemon then does not hold.
+            wait_for(daemon, "an empty intake", lambda s: s["republishing"] == 0 and scene.ready() == 0)
             daemon.signal(signal.SIGTERM)
             daemon.wait_log("event=stopping")
             for worker, job in zip(reversed(workers), reversed(jobs)):
@@ -25,9 +26,10 @@ def a_clean_stop_runs_no_job_twice():
 
 def _starts_nothing_while_cut_off(scene, other_consumers_seen):
     with Proxy(harness.amqp_port()) as proxy:
-        scene.publish(50)
         daemon = scene.daemon(settings={"proxy.upstream": f"127.0.0.1:{harness.amqp_port()}"}, uri=proxy.uri())
         worker = scene.worker(daemon)
+        wait_until(lambda: daemon.status()["hold"]["state"] == "holding", what="a held queue")
+        scene.publish(50)
         job = worker.take()
         wait_for(daemon, "all jobs held", lambda s: s["held"] == 50)
         other = scene.daemon(settings={"instance": "second", "intake.idle_after": "0"})
