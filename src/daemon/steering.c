@@ -140,8 +140,8 @@ static void step(struct queue *q)
             (void)queue_depth_look(s->depth, now); /* core/hold notices that no answer comes */
         if (in.facts.answer.is_new && d->passes)
             meter_counted(&q->meter, ready_for_own_workers(&s->hold.count, &in.facts), now);
-        if (d->drops_channels)
-            intake_drop_channels(q->intake);
+        if (d->renews)
+            intake_renew_waiting(q->intake);
         order_intakes(q, &in.facts, d);
         if (d->give_back > 0)
             n_given_back =

@@ -50,6 +50,8 @@ static void send_back(struct world *w, struct replica *r, struct delivery *d, ha
     }
     TRACE(w, "replica %d %s job %d", NUMBER(w, replicas, r),
           copy == rabbit_on_copy ? "copies" : "spills", NUMBER(w, jobs, d->message.job));
+    if (r->on[FAULT_PARTITION] && !d->tag->is_unacked && !check_is_reckless(w, r))
+        d->message.job->n_excuses++;
     set_state(&r->intake, d, HELD_RETURNING);
     connection_up(w, &r->intake.connection, copy, d);
     if (w->plant->acks_before_confirm)
@@ -85,6 +87,26 @@ void intake_give_back(struct world *w, struct replica *r, uint32_t n)
             n--;
         }
         at += i->n_held == n_before;
+    }
+}
+
+void intake_renew_waiting(struct world *w, struct replica *r)
+{
+    struct intake *i = &r->intake;
+    for (unsigned at = 0; at < i->n_held; at++) {
+        struct delivery *d = i->held[at];
+        if (d->state != HELD_WAITING || d->tag == NULL)
+            continue;
+        TRACE(w, "replica %d renews job %d", NUMBER(w, replicas, r),
+              NUMBER(w, jobs, d->message.job));
+        connection_up(w, &i->connection, rabbit_on_nack, d->tag);
+        d->tag->subscription->n_unsettled--;
+        connection_tidy(d->tag->subscription);
+        count(i, d, -1);
+        d->tag = NULL;
+        count(i, d, 1);
+        i->suspends_lost = true;
+        i->awaits_until = w->now + AWAITS_FOR;
     }
 }
 

@@ -253,8 +253,8 @@ void check_exit(struct world *w, const struct replica *r)
  *
  * - So does a start before the daemon has noticed that its link is lost, or after that if the latest answer had shown no
  *   other consumer.
- * - While the queue does not hear the intake, starts earn one only for a question's pause and patience after the first of
- *   them. That does not bind a daemon whose jobs nobody else can get, or one that does not ask because the queue may be gone.
+ * - While the queue does not hear the intake, starts and copies earn one only for a question's pause and patience after the
+ *   first of them. That does not bind a daemon whose jobs nobody else can get, or one that does not ask because the queue may be gone.
  * - A daemon misses a partition if it cannot ask, or has no subscription whose absence it could notice.
  * - The loss of the link between a copy and the ack of its original earns one too.
  */

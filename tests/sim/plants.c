@@ -62,9 +62,9 @@ static void never_pause(struct hold_decision *d)
     d->pauses = false;
 }
 
-static void keep_stale_channels(struct hold_decision *d)
+static void keep_stale_jobs(struct hold_decision *d)
 {
-    d->drops_channels = false;
+    d->renews = false;
 }
 
 static void ignore_returns(struct hold_decision *d)
@@ -92,7 +92,7 @@ const struct plant plants[] = {
     {"keep-jobs-asleep", INVARIANT_UNSTRANDED, .in_decision = keep_jobs_asleep},
     {"always-insist", INVARIANT_RECOVERS, .in_decision = always_insist},
     {"never-pause", INVARIANT_ONCE, .in_decision = never_pause},
-    {"keep-stale-channels", INVARIANT_ONCE, .in_decision = keep_stale_channels},
+    {"keep-stale-jobs", INVARIANT_ONCE, .in_decision = keep_stale_jobs},
     {"hold-returns-at-once", INVARIANT_SPARED, .in_facts = overlook_returns,
      .in_decision = ignore_returns},
 };

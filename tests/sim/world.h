@@ -352,6 +352,7 @@ void intake_connect(struct world *w, struct replica *r);
 void intake_lose_link(struct world *w, struct replica *r, mono_t noticed_after);
 /* The channel ends, and the link stays. */
 void intake_lose_channel(struct world *w, struct replica *r);
+void intake_renew_waiting(struct world *w, struct replica *r);
 void intake_adjust(struct world *w, struct replica *r);
 void intake_give_back(struct world *w, struct replica *r, uint32_t n);
 void intake_look(struct world *w, struct replica *r);

@@ -11,7 +11,9 @@
  * After PATIENCE, only an answer or a delivery of this queue will do.
  *
  * A node that cannot reach a quorum queue answers at once, with zeros. So does one whose queue is busy or elects a leader,
- * which is why zeros have to last before anything is given up.
+ * and a client cannot tell the two apart. So when zeros last, the intake does only what is harmless in both cases: it
+ * requeues the waiting jobs, which a queue that has taken them back ignores. Closing the channel would lose acks, and would
+ * cost the jobs that are under way a delivery.
  */
 #include "core/hold/hold_internal.h"
 
@@ -20,6 +22,12 @@
 
 /* A question costs RabbitMQ about as much as a job does, so a slow queue is not asked more often than usual. */
 enum { STARTS_PER_QUESTION = 8 };
+
+/* The node answers, but it cannot reach the queue. */
+static bool is_parted(const struct contact *c)
+{
+    return c->is_lost && c->has_zeros;
+}
 
 /* Once zeros have begun, the intake may have lost its subscription. The workers' consumers then stand in for it. */
 static bool expects_consumers(const struct step *s)
@@ -56,7 +64,7 @@ void contact_note(const struct step *s, bool starts_over)
 {
     struct contact *c = &s->h->contact;
     const struct hold_facts *f = s->f;
-    c->was_parted = contact_is_parted(c);
+    c->was_parted = is_parted(c);
     if (c->is_asking && !f->answer.is_due)
         note_answer(s);
     if (starts_over || f->intake.n_received != c->n_received || f->queue.is_unchecked ||
@@ -100,7 +108,7 @@ void contact_decide(const struct step *s, struct hold_decision *d)
     const struct contact *c = &s->h->contact;
     bool is_in_doubt = c->is_late || c->has_zeros || c->is_lost;
     d->is_out_of_reach = c->is_lost;
-    d->drops_channels = contact_is_parted(c) && !c->was_parted;
+    d->renews = is_parted(c) && !c->was_parted;
     d->pauses = is_in_doubt && has_jobs_at_stake(s);
     /* A copy might be confirmed while the ack of its original is lost. */
     if (is_in_doubt)

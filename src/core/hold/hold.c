@@ -407,6 +407,11 @@ const struct hold_decision *hold_step(struct hold *h, const struct hold_options 
     } else {
         leave(&s, &d);
     }
+    /* A queue that elects a leader delivers again before it reads a cancel, and each crossing delivery counts as failed. */
+    if (h->contact.has_zeros && d.limit < h->decision.limit && can_subscribe(&s)) {
+        d.limit = h->decision.limit;
+        d.is_exact = h->decision.is_exact;
+    }
     if (d.is_exact)
         h->own_limit = h->share.cap = 0;
     /* A copy joins the tail of the queue, and a rule may depend on the order or refuse the copy. */

@@ -177,8 +177,8 @@ struct hold_decision {
     bool pauses;
     /* The queue has not been heard for seconds, although the link is up. */
     bool is_out_of_reach;
-    /* The queue has probably taken the deliveries back without saying so. The intake closes its channels now. */
-    bool drops_channels;
+    /* The queue has probably taken the deliveries back without saying so. The intake renews its waiting jobs now. */
+    bool renews;
     /* While the intake has only returns, its prefetch grows only to an exact limit. */
     bool heeds_returns;
 

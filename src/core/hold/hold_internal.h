@@ -73,12 +73,6 @@ bool contact_needs_proof(const struct step *s);
 /* Call it last in each step. */
 void contact_decide(const struct step *s, struct hold_decision *d);
 
-/* The node answers, but it cannot reach the queue. */
-static inline bool contact_is_parted(const struct contact *c)
-{
-    return c->is_lost && c->has_zeros;
-}
-
 /* obstacle.c */
 
 /* Also keeps the times that the obstacles depend on. */

@@ -192,8 +192,8 @@ void intake_suspend_awaited(struct intake *i);
 /* Whether a job that a worker has just returned is on its way back from RabbitMQ. */
 bool intake_expects_return(const struct intake *i);
 
-/* Closes its channels, because the queue cannot be reached through them. That is a loss like any other. */
-void intake_drop_channels(struct intake *i);
+/* Requeues the jobs that wait here. Each keeps its place, but starts only if RabbitMQ delivers it again. */
+void intake_renew_waiting(struct intake *i);
 
 /* Acks the deliveries that the backend has not taken yet, and returns their number. */
 size_t intake_purge(struct intake *i);

@@ -334,6 +334,21 @@ static void rescue_the_oldest(struct intake *i, mono_t now)
             consumer_each(i->channels[k].consumer, rescue_if_due, &r);
 }
 
+static bool renew_if_waiting(void *ctx, void *owner, mono_t since)
+{
+    const mono_t *now = ctx;
+    if (is_unstarted(owner) && delivery_can_go_back(owner))
+        renew(owner, *now);
+    return true;
+}
+
+void intake_renew_waiting(struct intake *i)
+{
+    mono_t now = clock_now();
+    for (unsigned k = 0; k < i->n_channels; k++)
+        consumer_each(i->channels[k].consumer, renew_if_waiting, &now);
+}
+
 static void arm(struct intake *i)
 {
     mono_t period = i->queue.renew_after > 0 ? i->queue.renew_after : i->queue.consumer_timeout / 3;

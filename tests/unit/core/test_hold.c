@@ -391,18 +391,29 @@ START_TEST(bound_workers_that_are_alone_on_a_classic_queue_go_on)
 }
 END_TEST
 
-START_TEST(zeros_pause_at_once_and_drop_the_channels_after_two_seconds)
+START_TEST(zeros_pause_at_once_and_renew_the_waiting_jobs_after_two_seconds)
 {
     serve_a_backlog(false);
-    for (int ms = 100; ms < 2000; ms += 100) {
-        ck_assert(step_after_ms(100, zeros)->pauses);
-        ck_assert(hold.decision.state == HOLD_HOLDING && !hold.decision.drops_channels);
-    }
-    ck_assert(step_after_ms(100, zeros)->drops_channels);
-    ck_assert(hold.decision.is_out_of_reach && hold.decision.obstacle == HOLD_STALL);
-    ck_assert(!step_after_ms(900, zeros)->drops_channels);
+    for (int ms = 100; ms < 2000; ms += 100)
+        ck_assert(step_after_ms(100, zeros)->pauses && !hold.decision.renews);
+    ck_assert(step_after_ms(100, zeros)->renews);
+    ck_assert(hold.decision.is_out_of_reach && hold.decision.state == HOLD_HOLDING);
+    ck_assert(!step_after_ms(900, zeros)->renews);
     ck_assert(hold.decision.is_out_of_reach && hold.decision.asks);
     ck_assert(!step_after_ms(1, proof)->is_out_of_reach);
+}
+END_TEST
+
+START_TEST(lasting_zeros_pass_the_workers_but_cancel_no_subscription_until_a_stop)
+{
+    serve_a_backlog(false);
+    uint32_t limit = hold.decision.limit;
+    facts.workers.has_room = true;
+    for (int ms = 100; ms <= 8000; ms += 100)
+        ck_assert_uint_eq(step_after_ms(100, zeros)->limit, limit);
+    ck_assert(hold.decision.obstacle == HOLD_STALL && hold.decision.passes);
+    facts.is_stopping = true;
+    ck_assert_uint_eq(step_after_ms(100, zeros)->limit, 0);
 }
 END_TEST
 
@@ -455,7 +466,8 @@ Suite *suite(void)
         the_patience_is_twice_the_round_trip,
         an_answer_may_wait_behind_deliveries,
         bound_workers_that_are_alone_on_a_classic_queue_go_on,
-        zeros_pause_at_once_and_drop_the_channels_after_two_seconds,
+        zeros_pause_at_once_and_renew_the_waiting_jobs_after_two_seconds,
+        lasting_zeros_pass_the_workers_but_cancel_no_subscription_until_a_stop,
         a_queue_that_begins_with_returns_is_held_after_a_second_or_a_first_delivery,
         the_limit_does_not_fall_while_the_queue_has_only_returns,
         NULL};
