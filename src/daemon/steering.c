@@ -56,6 +56,7 @@ static void order_intakes(struct queue *q, const struct hold_facts *f,
         .is_exact = d->is_exact,
         .worker_slots = f->workers.slots,
         .heeds_returns = d->heeds_returns,
+        .has_backlog = q->steering.hold.count.ready > 0,
         .copies_unseen = d->copies,
         /* Workers that keep crashing leave the queue idle in between. */
         .copies_failed = d->copies && d->obstacle == HOLD_IDLE,

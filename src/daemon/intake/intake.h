@@ -113,6 +113,7 @@ struct intake_order {
     bool is_frozen; /* the prefetch does not grow, and a lost channel does not resume consuming */
     bool
         heeds_returns; /* while the view `has_only_returns`, only an exact limit raises the prefetch */
+    bool has_backlog;                  /* the latest count found ready jobs */
     bool proves_publishing;            /* starts the probes behind the view's `can_publish` */
     bool copies_unseen, copies_failed; /* see delivery_give_back */
 };

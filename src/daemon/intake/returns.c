@@ -99,7 +99,8 @@ static bool drop_assumption(void *ctx, void *owner, mono_t since)
 
 /* Nothing shows who has returned this job. A few such jobs come from the workers of another replica, and their counts must
  * stand, or a poison job would never end. More than the workers here can have at once are a *flood*: the backlog of a lost
- * replica. A loss of our own begins one too. It ends with a first delivery, because returned jobs come first. */
+ * replica. A loss of our own begins one too, and so does a start that finds returned jobs waiting, because it takes too few
+ * to count them. A flood ends with a first delivery, because returned jobs come first. */
 static void assume(struct intake *i, struct delivery *d)
 {
     if (!i->is_flooded && (i->n_assumed == 0 || i->n_assumed < i->order.worker_slots)) {
@@ -128,7 +129,8 @@ static void restore(struct intake *i, struct delivery *d, struct awaited *a)
 void intake_attribute(struct delivery *arrival)
 {
     struct intake *i = intake_of(arrival);
-    i->is_flooded = i->is_flooded && arrival->is_redelivery;
+    bool follows_crash = i->has_only_returns && i->order.has_backlog;
+    i->is_flooded = (i->is_flooded || follows_crash) && arrival->is_redelivery;
     if (!arrival->is_redelivery || !i->queue.judges)
         return;
     struct awaited *a = redelivery_find(&i->returned, arrival, NULL);

@@ -178,6 +178,19 @@ def a_worker_that_connects_during_the_start_gets_no_worn_job():
         scene.finish_all(daemon)
 
 
+def a_daemon_that_finds_worn_jobs_at_its_start_copies_the_first_one_too():
+    """That job goes straight to the worker, and would be dropped by the next crash."""
+    with Scene() as scene:
+        scene.publish(10)
+        scene.wear(3)
+        daemon = scene.daemon()
+        scene.worker(daemon).take()
+        wait_for(daemon, "the copies", lambda s: s["held"] == 10 and s["republishing"] == 0)
+        daemon.kill()
+        daemon.start()
+        scene.finish_all(daemon)
+
+
 def a_count_from_another_queue_makes_no_copy():
     with Scene() as scene:
         scene.publish(1, headers={"x-delivery-count": 7})
