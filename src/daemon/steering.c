@@ -143,6 +143,8 @@ static void step(struct queue *q)
             meter_counted(&q->meter, ready_for_own_workers(&s->hold.count, &in.facts), now);
         if (d->renews)
             intake_renew_waiting(q->intake);
+        if (d->drops_channels)
+            intake_drop_channels(q->intake);
         order_intakes(q, &in.facts, d);
         if (d->give_back > 0)
             n_given_back =

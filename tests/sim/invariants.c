@@ -56,7 +56,7 @@ void check_ack(struct world *w, const struct job *j)
  * - Within its limit, the intake takes jobs for bound workers, and around a pinned job. It also takes one if it must stay
  *   subscribed to an auto-delete queue without consumers, or tries whether it is still refused.
  * - Held jobs may be drained first. Pinned jobs stay, and so do copies during an alarm. Nothing can go back over a link
- *   that is cut, or from a node that is parted from the queue.
+ *   that is cut, or from a node that cannot reach the queue.
  * - Spilled jobs stay while copies are impossible or a replica is frozen, and until workers have had time to connect.
  */
 static uint32_t allowance(struct world *w, const struct replica *r)
@@ -68,7 +68,8 @@ static uint32_t allowance(struct world *w, const struct replica *r)
 
 static void check_held(struct world *w, struct replica *r)
 {
-    bool has_too_many = is_awake(w, r) && !is_unheard(r) && r->intake.n[HELD_WAITING] > 0 &&
+    bool has_too_many = is_awake(w, r) && !is_unheard(r) && !w->on[FAULT_UNREACHABLE] &&
+                        r->intake.n[HELD_WAITING] > 0 &&
                         r->intake.n[HELD_WAITING] > allowance(w, r) &&
                         !is_recent(w, r->pinned_at, 2 * MONO_S);
     if (lasts(w, &r->overfull_since, has_too_many && r->decision.state == HOLD_PASSING) >
@@ -229,7 +230,7 @@ static void check_served(struct world *w, struct worker *k)
  *
  * - During an alarm a copy would not be confirmed.
  * - A copy could break a rule, so none is made while the queue has one, is not checked, or may be gone.
- * - A link that is cut or parted from the queue counts as lost when the daemon stops.
+ * - A link that is cut or cannot reach the queue counts as lost when the daemon stops.
  */
 void check_nack(struct world *w, const struct replica *r, const struct delivery *d)
 {
@@ -244,7 +245,8 @@ void check_exit(struct world *w, const struct replica *r)
 {
     for (unsigned at = 0; at < r->intake.n_held; at++)
         if (r->intake.held[at]->state == HELD_WAITING && r->intake.held[at]->tag != NULL &&
-            !is_recent(w, r->frozen_until, 2 * MONO_S) && !is_unheard(r))
+            !is_recent(w, r->frozen_until, 2 * MONO_S) && !is_unheard(r) &&
+            !w->on[FAULT_UNREACHABLE])
             check_nack(w, r, r->intake.held[at]);
 }
 
@@ -375,13 +377,14 @@ void check_return(struct world *w, const struct replica *r, struct job *j)
  *
  * - Jobs stay on cancelled subscriptions while they are drained, pinned or kept for bound workers, and while the daemon is frozen.
  * - They also stay if the obstacle ends before they have gone back, and if a return could drop them because copies are refused.
+ * - No job can go back while the queue cannot be reached.
  */
 void check_stranding(struct world *w, const struct delivery *d)
 {
     const struct replica *r = d->subscription->connection->replica;
     if (d->tag == d && d->state == HELD_WAITING && !d->was_started &&
         !is_recent(w, d->subscription->cancelled_at, 4 * MONO_S) && !d->is_pinned &&
-        !d->subscription->lacked_copies &&
+        !d->subscription->lacked_copies && !w->on[FAULT_UNREACHABLE] &&
         !(r->on[FAULT_COPIES] && r->pinned_at >= d->subscription->cancelled_at) &&
         !is_recent(w, r->allowed_at, 4 * MONO_S) &&
         d->subscription->cancelled_at > r->hold.joining_since + 50 * MONO_MS &&

@@ -64,7 +64,7 @@ static void never_pause(struct hold_decision *d)
 
 static void keep_stale_jobs(struct hold_decision *d)
 {
-    d->renews = false;
+    d->renews = d->drops_channels = false;
 }
 
 static void ignore_returns(struct hold_decision *d)

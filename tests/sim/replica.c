@@ -169,11 +169,15 @@ static void decide(struct world *w, struct replica *r)
           "local=%u passed=%u slots=%u counted=%u+%u | ready=%u consumers=%u%s",
           NUMBER(w, replicas, r), hold_state_name(d->state), hold_obstacle_name(d->obstacle),
           d->passes ? " passes" : "", d->limit, d->is_exact ? " exact" : "", d->give_back,
-          d->pauses ? " pauses" : "", d->renews ? " renews" : "", d->restores ? " restores" : "",
-          d->asks ? " asks" : "", d->stance.insists ? " insists" : "", f.intake.least_subscribed,
-          f.intake.most_subscribed, f.intake.unacked, f.intake.waiting, f.intake.returning,
-          r->n_spilled, f.workers.local, f.workers.passed, f.workers.slots, f.intake.counted,
-          f.workers.counted, f.answer.ready, f.answer.consumers, f.answer.is_new ? " new" : "");
+          d->pauses ? " pauses" : "",
+          d->renews           ? " renews"
+          : d->drops_channels ? " drops"
+                              : "",
+          d->restores ? " restores" : "", d->asks ? " asks" : "",
+          d->stance.insists ? " insists" : "", f.intake.least_subscribed, f.intake.most_subscribed,
+          f.intake.unacked, f.intake.waiting, f.intake.returning, r->n_spilled, f.workers.local,
+          f.workers.passed, f.workers.slots, f.intake.counted, f.workers.counted, f.answer.ready,
+          f.answer.consumers, f.answer.is_new ? " new" : "");
 }
 
 /* A replica that holds the queue fetches spilled jobs when it runs short. The model takes them through the queue. */
@@ -194,6 +198,8 @@ static void carry_out(struct world *w, struct replica *r)
     const struct hold_decision *d = &r->decision;
     if (d->renews)
         intake_renew_waiting(w, r);
+    if (d->drops_channels)
+        intake_lose_channel(w, r);
     r->intake.suspends_lost = r->intake.n_lost > 0 && (r->intake.suspends_lost || d->is_shared);
     intake_adjust(w, r);
     workers_move(w, r);

@@ -11,9 +11,12 @@
  * After PATIENCE, only an answer or a delivery of this queue will do.
  *
  * A node that cannot reach a quorum queue answers at once, with zeros. So does one whose queue is busy or elects a leader,
- * and a client cannot tell the two apart. So when zeros last, the intake does only what is harmless in both cases: it
- * requeues the waiting jobs, which a queue that has taken them back ignores. Closing the channel would lose acks, and would
- * cost the jobs that are under way a delivery.
+ * and a client cannot tell the two apart. Closing the channel in an election would lose acks, and would cost the jobs that
+ * are under way a delivery. So the intake waits until the queue is heard again and then requeues its waiting jobs, which a
+ * queue that has taken them back ignores.
+ *
+ * RabbitMQ's channel never resends the acks that a partition has swallowed, and once 32 are pending it sends no further
+ * ones. So the intake gives its channel up after all if too many jobs have ended without proof.
  */
 #include "core/hold/hold_internal.h"
 
@@ -22,6 +25,9 @@
 
 /* A question costs RabbitMQ about as much as a job does, so a slow queue is not asked more often than usual. */
 enum { STARTS_PER_QUESTION = 8 };
+
+/* Half of RabbitMQ's limit, because copies are acked too. */
+enum { MOST_UNPROVEN_ACKS = 16 };
 
 /* The node answers, but it cannot reach the queue. */
 static bool is_parted(const struct contact *c)
@@ -60,11 +66,29 @@ static mono_t late_at(const struct step *s)
            mono_max(LATE_AFTER, 2 * mono_min(took[0], took[1]));
 }
 
+/* Acks that a partition may have swallowed count for as long as the channel lives. */
+static void note_acks(const struct step *s)
+{
+    struct contact *c = &s->h->contact;
+    c->n_unproven += s->f->workers.n_finished - c->n_finished;
+    c->n_finished = s->f->workers.n_finished;
+    if (s->h->decision.drops_channels || !s->f->intake.link_is_up)
+        c->n_unproven = c->n_swallowed = 0;
+    else if (c->was_parted)
+        c->n_swallowed = c->n_unproven;
+    else if (c->is_heard)
+        c->n_unproven = c->n_swallowed;
+    c->had_given_up = c->gives_up;
+    c->gives_up = is_parted(c) && (c->gives_up || c->n_unproven > MOST_UNPROVEN_ACKS);
+}
+
 void contact_note(const struct step *s, bool starts_over)
 {
     struct contact *c = &s->h->contact;
     const struct hold_facts *f = s->f;
     c->was_parted = is_parted(c);
+    c->is_heard =
+        f->intake.n_received != c->n_received || (f->answer.is_new && f->answer.consumers > 0);
     if (c->is_asking && !f->answer.is_due)
         note_answer(s);
     if (starts_over || f->intake.n_received != c->n_received || f->queue.is_unchecked ||
@@ -75,6 +99,7 @@ void contact_note(const struct step *s, bool starts_over)
     c->n_received = f->intake.n_received;
     c->is_late = c->is_asking && (c->is_late || s->now >= late_at(s));
     c->is_lost = has_lasted(s, c->silent_since, c->has_zeros ? UNREACHABLE_AFTER : PATIENCE);
+    note_acks(s);
 }
 
 void contact_ask(const struct step *s)
@@ -108,7 +133,9 @@ void contact_decide(const struct step *s, struct hold_decision *d)
     const struct contact *c = &s->h->contact;
     bool is_in_doubt = c->is_late || c->has_zeros || c->is_lost;
     d->is_out_of_reach = c->is_lost;
-    d->renews = is_parted(c) && !c->was_parted;
+    bool comes_back = c->was_parted && !is_parted(c) && !c->had_given_up;
+    d->renews = comes_back && c->is_heard;
+    d->drops_channels = (c->gives_up && !c->had_given_up) || (comes_back && !c->is_heard);
     d->pauses = is_in_doubt && has_jobs_at_stake(s);
     /* A copy might be confirmed while the ack of its original is lost. */
     if (is_in_doubt)

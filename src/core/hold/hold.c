@@ -408,7 +408,8 @@ const struct hold_decision *hold_step(struct hold *h, const struct hold_options 
         leave(&s, &d);
     }
     /* A queue that elects a leader delivers again before it reads a cancel, and each crossing delivery counts as failed. */
-    if (h->contact.has_zeros && d.limit < h->decision.limit && can_subscribe(&s)) {
+    if (h->contact.has_zeros && !h->contact.gives_up && d.limit < h->decision.limit &&
+        can_subscribe(&s)) {
         d.limit = h->decision.limit;
         d.is_exact = h->decision.is_exact;
     }

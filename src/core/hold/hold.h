@@ -177,8 +177,9 @@ struct hold_decision {
     bool pauses;
     /* The queue has not been heard for seconds, although the link is up. */
     bool is_out_of_reach;
-    /* The queue has probably taken the deliveries back without saying so. The intake renews its waiting jobs now. */
-    bool renews;
+    /* The queue may have taken the deliveries back without saying so. The intake now renews its waiting jobs, or closes its
+     * channels. */
+    bool renews, drops_channels;
     /* While the intake has only returns, its prefetch grows only to an exact limit. */
     bool heeds_returns;
 
@@ -194,11 +195,15 @@ struct contact {
     bool is_asking, is_late;
     bool has_zeros; /* the latest answer lacked consumers that the queue must have */
     bool is_lost;
+    bool is_heard;         /* the queue has just answered or delivered */
+    bool gives_up;         /* the channel is closed, and the node is still parted from the queue */
+    uint64_t n_unproven;   /* acks that may not have arrived */
+    uint64_t n_swallowed;  /* those of them that earlier partitions have left */
     mono_t silent_since;   /* the first question that the queue itself has not answered */
     mono_t round_trips[2]; /* the latest first */
     /* at the previous step */
-    bool was_parted;
-    uint64_t n_received;
+    bool was_parted, had_given_up;
+    uint64_t n_received, n_finished;
     /* at the latest question */
     bool was_subscribed;
     uint64_t n_started;

@@ -79,7 +79,7 @@ static enum hold_obstacle find_setback(const struct step *s)
     struct hold *h = s->h;
     if (has_lasted(s, h->interrupted_at, CALM_RESETS))
         h->pause = 0;
-    bool stalled = has_stalled(s);
+    bool stalled = has_stalled(s) || (was_taking(s) && h->contact.gives_up);
     if (h->count.foreign > 0 && obstacle_heeds_count(s))
         note_setback(s, HOLD_FOREIGN);
     else if (stalled)

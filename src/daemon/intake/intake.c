@@ -119,6 +119,12 @@ void intake_set_queue(struct intake *i, const struct intake_queue *queue)
     intake_flow_fit(i);
 }
 
+void intake_drop_channels(struct intake *i)
+{
+    for (unsigned k = 0; k < i->n_channels; k++)
+        consumer_drop_channel(i->channels[k].consumer, "RabbitMQ's node cannot reach the queue");
+}
+
 size_t intake_purge(struct intake *i)
 {
     size_t n = i->stats.waiting;

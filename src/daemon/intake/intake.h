@@ -195,6 +195,8 @@ bool intake_expects_return(const struct intake *i);
 
 /* Requeues the jobs that wait here. Each keeps its place, but starts only if RabbitMQ delivers it again. */
 void intake_renew_waiting(struct intake *i);
+/* Closes its channels. That is a loss like any other. */
+void intake_drop_channels(struct intake *i);
 
 /* Acks the deliveries that the backend has not taken yet, and returns their number. */
 size_t intake_purge(struct intake *i);

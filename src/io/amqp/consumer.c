@@ -380,6 +380,11 @@ void consumer_resume(struct consumer *c)
     consumer_adjust(c, false);
 }
 
+void consumer_drop_channel(struct consumer *c, const char *why)
+{
+    consumer_end_here(c, LOSS_TIMEOUT, why);
+}
+
 void consumer_set_prefetch(struct consumer *c, uint16_t n)
 {
     assert(n >= 1 && n <= c->o.prefetch);

@@ -97,6 +97,9 @@ void consumer_each(struct consumer *c, bool (*each)(void *ctx, void *owner, mono
 void consumer_pause(struct consumer *c);
 void consumer_resume(struct consumer *c);
 
+/* Closes its channel, if it has one. on_down follows from the loop, with `why` as the text of a timeout. */
+void consumer_drop_channel(struct consumer *c, const char *why);
+
 /* Changes the prefetch: 1 to that of the options. A higher one takes effect as far as the unsettled
  * deliveries leave room. */
 void consumer_set_prefetch(struct consumer *c, uint16_t n);

@@ -391,16 +391,35 @@ START_TEST(bound_workers_that_are_alone_on_a_classic_queue_go_on)
 }
 END_TEST
 
-START_TEST(zeros_pause_at_once_and_renew_the_waiting_jobs_after_two_seconds)
+START_TEST(zeros_pause_at_once_and_renew_the_waiting_jobs_if_they_have_lasted_two_seconds)
+{
+    for (int lasts = 1900; lasts <= 2000; lasts += 100) {
+        serve_a_backlog(false);
+        facts.workers.n_finished += 16;
+        for (int ms = 100; ms <= lasts; ms += 100) {
+            ck_assert(step_after_ms(100, zeros)->pauses && hold.decision.state == HOLD_HOLDING);
+            ck_assert(!hold.decision.renews && !hold.decision.drops_channels);
+        }
+        ck_assert_int_eq(hold.decision.is_out_of_reach, lasts == 2000);
+        facts.intake.n_received++;
+        ck_assert_int_eq(step_after_ms(1, due)->renews, lasts == 2000);
+        ck_assert(!hold.decision.pauses && !hold.decision.is_out_of_reach);
+        ck_assert(!step_after_ms(1, proof)->renews);
+    }
+}
+END_TEST
+
+START_TEST(lasting_zeros_close_the_channel_once_too_many_acks_may_be_lost)
 {
     serve_a_backlog(false);
-    for (int ms = 100; ms < 2000; ms += 100)
-        ck_assert(step_after_ms(100, zeros)->pauses && !hold.decision.renews);
-    ck_assert(step_after_ms(100, zeros)->renews);
-    ck_assert(hold.decision.is_out_of_reach && hold.decision.state == HOLD_HOLDING);
-    ck_assert(!step_after_ms(900, zeros)->renews);
-    ck_assert(hold.decision.is_out_of_reach && hold.decision.asks);
-    ck_assert(!step_after_ms(1, proof)->is_out_of_reach);
+    facts.workers.n_finished += 16;
+    for (int ms = 100; ms <= 3000; ms += 100)
+        ck_assert(!step_after_ms(100, zeros)->drops_channels);
+    facts.workers.n_finished++;
+    ck_assert(step_after_ms(100, zeros)->drops_channels);
+    ck_assert(hold.decision.is_out_of_reach && hold.decision.obstacle == HOLD_STALL);
+    for (int ms = 100; ms <= 3000; ms += 100)
+        ck_assert(!step_after_ms(100, zeros)->drops_channels && hold.decision.is_out_of_reach);
 }
 END_TEST
 
@@ -466,7 +485,8 @@ Suite *suite(void)
         the_patience_is_twice_the_round_trip,
         an_answer_may_wait_behind_deliveries,
         bound_workers_that_are_alone_on_a_classic_queue_go_on,
-        zeros_pause_at_once_and_renew_the_waiting_jobs_after_two_seconds,
+        zeros_pause_at_once_and_renew_the_waiting_jobs_if_they_have_lasted_two_seconds,
+        lasting_zeros_close_the_channel_once_too_many_acks_may_be_lost,
         lasting_zeros_pass_the_workers_but_cancel_no_subscription_until_a_stop,
         a_queue_that_begins_with_returns_is_held_after_a_second_or_a_first_delivery,
         the_limit_does_not_fall_while_the_queue_has_only_returns,
