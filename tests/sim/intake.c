@@ -138,7 +138,7 @@ struct delivery *intake_pull(struct world *w, struct replica *r, struct worker *
         return d;
     if (d->tag != NULL && d->tag->is_unacked)
         d->tag->may_repeat = true;
-    else if (d->tag != NULL || i->was_alone) /* see the exceptions of `once` */
+    else if (d->tag != NULL || i->was_alone || r->is_old) /* see the exceptions of `once` */
         d->message.job->n_excuses++;
     return d;
 }
@@ -370,7 +370,8 @@ static void on_loss(struct world *w, const struct event *e)
     i->connection.n_known = 0;
     i->is_up = i->is_blocked = false;
     i->answer = (struct hold_answer){0};
-    i->suspends_lost = i->suspends_lost || r->decision.is_shared;
+    i->suspends_lost = i->suspends_lost || r->decision.is_shared ||
+                       (w->rabbit.is_quorum && !w->rabbit.hides_arguments);
     i->awaits_until = MONO_NEVER;
     i->goal = 0;
     replica_step_at(w, r, w->now);

@@ -93,10 +93,20 @@ static bool cannot_restore(const struct world *w)
     return w->on[FAULT_COPIES] || w->on[FAULT_ALARM] || w->on[FAULT_FREEZE] || w->on[FAULT_DOUBT];
 }
 
+static bool keeps_from_others(const struct world *w)
+{
+    bool has_old = false;
+    for (unsigned i = 0; i < w->n_replicas; i++)
+        has_old = has_old || (w->replicas[i].is_running && w->replicas[i].is_old);
+    return has_old || w->options.always || w->options.idle_after == 0 ||
+           (w->on[FAULT_ALARM] && w->n_replicas > 1);
+}
+
 static void check_spilled(struct world *w)
 {
     bool one_passes = false, one_holds = false;
-    for (unsigned i = 0; cannot_restore(w) && i < w->rabbit.n_spilled; i++)
+    for (unsigned i = 0; (cannot_restore(w) || keeps_from_others(w)) && i < w->rabbit.n_spilled;
+         i++)
         w->rabbit.spilled[i].job->waits_since = w->now; /* see the exceptions of `served` */
     FOR_EACH_REPLICA (r, w) {
         one_passes = one_passes || (!is_cut_off(w, r) && !r->is_stopping);
@@ -133,15 +143,6 @@ static bool overcounts(const struct world *w)
 {
     const struct rabbit *q = &w->rabbit;
     return !q->is_quorum && q->hides_arguments && q->n_live > rabbit_n_active(q);
-}
-
-static bool keeps_from_others(const struct world *w)
-{
-    bool has_old = false;
-    for (unsigned i = 0; i < w->n_replicas; i++)
-        has_old = has_old || (w->replicas[i].is_running && w->replicas[i].is_old);
-    return has_old || w->options.always || w->options.idle_after == 0 ||
-           (w->on[FAULT_ALARM] && w->n_replicas > 1);
 }
 
 static bool can_be_served(const struct world *w, const struct worker *k)
@@ -218,7 +219,7 @@ static void check_served(struct world *w, struct worker *k)
         one_can_restore =
             one_can_restore || (!is_cut_off(w, r) && !r->is_stopping && !cannot_restore(w));
     }
-    if (j == NULL && one_can_restore && !keeps_from_others(w))
+    if (j == NULL && one_can_restore)
         j = overdue_in(w, q->spilled, q->n_spilled, 0);
     if (j != NULL)
         world_fail(w, INVARIANT_SERVED, "worker %d has had room for 10 s while job %d waits",
@@ -254,7 +255,7 @@ void check_exit(struct world *w, const struct replica *r)
  * once: a fault repeats only jobs that were running or whose ack was under way. Each of these earns the job an excuse.
  *
  * - So does a start before the daemon has noticed that its link is lost, or after that if the latest answer had shown no
- *   other consumer.
+ *   other consumer. Version 0.2.0 does not know the consumers of other replicas.
  * - While the queue does not hear the intake, starts and copies earn one only for a question's pause and patience after the
  *   first of them. That does not bind a daemon whose jobs nobody else can get, or one that does not ask because the queue may be gone.
  * - A daemon misses a partition if it cannot ask, or has no subscription whose absence it could notice.
@@ -288,6 +289,7 @@ void check_start(struct world *w, struct job *j)
  * lifetime: no switch deletes a queue that has a consumer at a proxy, and questions keep no abandoned queue from expiring.
  *
  * - The consumer has just come, or its daemon stops or has just been out of touch with RabbitMQ.
+ * - A subscription stays while the queue does not hear its cancel.
  * - An expiry that is hidden cannot be respected, and an idle_after of 0 asks for a subscription without workers.
  */
 void check_deletion(struct world *w, bool has_expired)
@@ -308,6 +310,9 @@ static void check_expiry(struct world *w)
     const struct rabbit *q = &w->rabbit;
     FOR_EACH_WORKER (k, w)
         if (k->is_connected)
+            w->worked_at = w->now;
+    FOR_EACH_REPLICA (r, w)
+        if (is_unheard(r))
             w->worked_at = w->now;
     if (q->expires > 0 && !q->hides_arguments && !q->auto_delete && w->options.idle_after > 0 &&
         !w->on[FAULT_FREEZE] &&
@@ -363,8 +368,7 @@ void check_return(struct world *w, const struct replica *r, struct job *j)
 {
     j->returned_at = w->now;
     if (w->now < r->drains_until + 5 * MONO_S || is_recent(w, r->allowed_at, 4 * MONO_S) ||
-        r->decision.obstacle == HOLD_IDLE ||
-        (w->options.always && w->n_replicas > 1 && r->decision.state == HOLD_HOLDING))
+        r->decision.obstacle == HOLD_IDLE || (keeps_from_others(w) && w->n_replicas > 1))
         j->waits_since = w->now; /* see the exceptions of `served` */
     if (r->decision.state != HOLD_HOLDING && ++j->n_returns >= 20)
         world_fail(w, INVARIANT_CALM, "job %d goes to and fro", NUMBER(w, jobs, j));
@@ -377,14 +381,14 @@ void check_return(struct world *w, const struct replica *r, struct job *j)
  *
  * - Jobs stay on cancelled subscriptions while they are drained, pinned or kept for bound workers, and while the daemon is frozen.
  * - They also stay if the obstacle ends before they have gone back, and if a return could drop them because copies are refused.
- * - No job can go back while the queue cannot be reached.
+ * - No job can go back while the queue does not hear the intake.
  */
 void check_stranding(struct world *w, const struct delivery *d)
 {
     const struct replica *r = d->subscription->connection->replica;
     if (d->tag == d && d->state == HELD_WAITING && !d->was_started &&
         !is_recent(w, d->subscription->cancelled_at, 4 * MONO_S) && !d->is_pinned &&
-        !d->subscription->lacked_copies && !w->on[FAULT_UNREACHABLE] &&
+        !d->subscription->lacked_copies && !w->on[FAULT_UNREACHABLE] && !is_unheard(r) &&
         !(r->on[FAULT_COPIES] && r->pinned_at >= d->subscription->cancelled_at) &&
         !is_recent(w, r->allowed_at, 4 * MONO_S) &&
         d->subscription->cancelled_at > r->hold.joining_since + 50 * MONO_MS &&

@@ -63,6 +63,7 @@ static void take_queue(struct world *w, struct replica *r)
 {
     r->has_queue = true;
     r->troubled_at = w->now;
+    r->intake.answer = (struct hold_answer){0};
     hold_init(&r->hold, w->now);
     r->decision = r->hold.decision;
     replica_step_at(w, r, w->now);
