@@ -105,6 +105,8 @@ def _mix(backend):
         copies = 0
         for number, event in enumerate(events):
             wait_until(lambda: intake(run.daemon)["channels_up"] > 0, what="a consumer")
+            if run.holds:  # a daemon that starts among returned jobs takes the backlog, and copies it, a second later
+                wait_for(run.daemon, "a backlog", lambda s: min(s["limit"], s["held"]) > run.worker.prefetch)
             wait_calm(run.daemon)
             copies = max(copies, intake(run.daemon)["republished"])
             equal(scene.ready(DEAD), 0, f"seed {SEED}, dead-lettered after {events[:number]}")
