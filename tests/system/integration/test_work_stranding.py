@@ -125,9 +125,13 @@ def work_restore_returns_the_jobs_as_they_were_published():
             jobs = {body: (method, properties) for method, properties, body in harness.get_all(v.channel, INTAKE)}
             equal(sorted(jobs), [*bodies, b"routed"])
             assert not any(method.redelivered for method, _ in jobs.values())
+            v.channel.basic_publish("", INTAKE, b"control")
+            v.wait_depth(INTAKE, 1)
+            added = v.channel.basic_get(INTAKE, auto_ack=True)[1].headers or {}  # RabbitMQ 3.10 adds x-delivery-count: 0
             method, properties = jobs[b"routed"]
-            equal((method.routing_key, {name: getattr(properties, name) for name in sent}), ("mail.send", sent))
-            equal((jobs[b"000"][0].routing_key, jobs[b"000"][1].headers or {}), (INTAKE, {}))
+            equal((method.routing_key, {name: getattr(properties, name) for name in sent}),
+                  ("mail.send", {**sent, "headers": {**sent["headers"], **added}}))
+            equal((jobs[b"000"][0].routing_key, jobs[b"000"][1].headers or {}), (INTAKE, added))
             assert "restored: 0\n" in v.cli("work", "restore")
 
 
