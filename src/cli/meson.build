@@ -15,3 +15,8 @@ harbinger_cli = executable('harbinger',
   'ops/bypass.c', 'ops/caller.c', 'ops/check_hold.c', 'ops/marker.c', 'ops/gain.c', 'ops/jobs.c', 'ops/purge.c', 'ops/unforward.c',
   'ops/drain_call.c', 'ops/pause.c', 'ops/purge_call.c', 'ops/why.c',
   dependencies: [advise_dep, checks_dep, client_dep, config_dep, experiment_dep, http_dep, replica_dep], install: true)
+
+# The uninstalled program finds the lab's scripts as the installed one does, wherever the build folder is.
+build_libexec = meson.current_build_dir() / '..' / 'libexec'
+run_command('mkdir', '-p', build_libexec, check: true)
+run_command('ln', '-sfn', meson.project_source_root() / 'scripts' / 'lab', build_libexec / 'harbinger', check: true)

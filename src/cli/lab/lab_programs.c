@@ -12,9 +12,7 @@
 
 /* ---- running them ---- */
 
-/* As installed, beside this program's folder; in a build folder of the source tree, its scripts. */
-static const char *const places[] = {"../libexec/harbinger", "../../../scripts/lab"};
-
+/* The scripts are in libexec/harbinger, beside this program's folder. In a build folder that is a link to scripts/lab. */
 static bool find(const char *name, char *out, size_t size)
 {
     char self[4096];
@@ -24,13 +22,8 @@ static bool find(const char *name, char *out, size_t size)
     self[n] = '\0';
     if (setenv("HARBINGER_CLI", self, 1) < 0)
         return false;
-    const char *folder = dirname(self);
-    for (size_t i = 0; i < ARRAY_SIZE(places); i++) {
-        int length = snprintf(out, size, "%s/%s/%s", folder, places[i], name);
-        if (length > 0 && (size_t)length < size && access(out, X_OK) == 0)
-            return true;
-    }
-    return false;
+    int length = snprintf(out, size, "%s/../libexec/harbinger/%s", dirname(self), name);
+    return length > 0 && (size_t)length < size && access(out, X_OK) == 0;
 }
 
 /* Becomes the program, argv[0] being its name; argv ends with NULL. Returns only when it cannot: the exit code, with the
