@@ -206,13 +206,6 @@ static void on_done(void *ctx, struct delivery *d, bool copied)
     intake_copied(d, copied);
 }
 
-static void on_changed(void *ctx)
-{
-    const struct intake *i = ctx;
-    if (i->options.on_change != NULL)
-        i->options.on_change(i->options.ctx);
-}
-
 static bool count_and_copy(void *ctx, void *owner, mono_t since)
 {
     size_t *n_worn = ctx;
@@ -221,18 +214,34 @@ static bool count_and_copy(void *ctx, void *owner, mono_t since)
     return true;
 }
 
-void intake_delivery_count_look(struct intake *i, bool silent)
+/* Returns whether the intake has worn jobs, including those that it cannot copy now. */
+static bool copy_worn(struct intake *i)
 {
     size_t n_worn = 0;
-    if (i->copier == NULL || !i->queue.may_count)
-        return;
     for (unsigned k = 0; k < i->n_channels; k++)
         consumer_each(i->channels[k].consumer, count_and_copy, &n_worn);
-    i->has_worn = n_worn > 0;
+    return n_worn > 0;
+}
+
+/* The jobs that an obstacle has left worn are copied as soon as it ends, before they start or the link fails again. */
+static void on_changed(void *ctx)
+{
+    struct intake *i = ctx;
+    if (i->queue.may_count && intake_can_copy(i) && intake_n_copying(i) == 0)
+        copy_worn(i);
+    if (i->options.on_change != NULL)
+        i->options.on_change(i->options.ctx);
+}
+
+void intake_delivery_count_look(struct intake *i, bool silent)
+{
+    if (i->copier == NULL || !i->queue.may_count)
+        return;
+    i->has_worn = copy_worn(i);
     /* A queue delivers returned messages first. After a first delivery, or when it is empty, no worn job
      * is left in it. */
     bool is_empty = silent && intake_channels_up(i) > 0 && i->stats.unacked < i->stats.prefetch;
-    if (n_worn == 0 && (i->saw_first_delivery || is_empty))
+    if (!i->has_worn && (i->saw_first_delivery || is_empty))
         copier_forget_refusal(i->copier);
     i->saw_first_delivery = false;
 }

@@ -1,6 +1,7 @@
 """Jobs have one return to spare and Harbinger cannot publish: it takes no backlog, says why, and still serves workers."""
-from scene import (DEAD, FULL_WORK_QUEUE, INTAKE, OWN_COUNT, QUORUM, TO_DEAD, WORK, Scene, alarm, equal, harness, intake,
+from scene import (DEAD, FULL_WORK_QUEUE, INTAKE, OWN_COUNT, QUORUM, TO_DEAD, WORK, Scene, alarm, cut, equal, harness, intake,
                    wait_calm, wait_for, wait_until)
+from proxy import Proxy
 
 NO_WRITE = (".*", "^harbinger[.]reports$", ".*")
 
@@ -72,6 +73,23 @@ def an_alarm():
             _serves_without_a_backlog(scene, daemon, "alarm")
             wait_for(daemon, "a start", lambda s: s["state"] == "sleeping")
         _recovers(scene, daemon)
+
+
+def worn_jobs_are_copied_as_soon_as_an_alarm_ends():
+    """Another lost connection may follow at once."""
+    with Scene() as scene, Proxy(harness.amqp_port()) as proxy:
+        scene.publish(30)
+        scene.wear(1)
+        daemon = scene.daemon(settings={"proxy.upstream": f"127.0.0.1:{harness.amqp_port()}"}, uri=proxy.uri())
+        worker = scene.worker(daemon)
+        wait_for(daemon, "the backlog", lambda s: s["held"] >= 29)  # the worker's trial job may have passed by
+        with alarm():
+            cut(daemon, proxy)
+            wait_for(daemon, "jobs that cannot be copied", lambda s: "alarm" in s["limited"] and s["republishing"] == 0)
+        state = wait_until(lambda: (s := intake(daemon))["limited"] == "" and s, what="the end of the limit")
+        assert state["republishing"] + state["republished"] > 0, state
+        worker.close()
+        scene.finish_all(daemon)
 
 
 def a_full_intake():
