@@ -27,7 +27,11 @@ class Worker:
         self.connection = harness.connect(uri)
         self.channel = self.connection.channel()
         self.channel.basic_qos(prefetch_count=prefetch)
-        self.channel.basic_consume(queue, lambda _, *delivery: self.in_hand.append(delivery))
+        self.channel.basic_consume(queue, self._receive)
+
+    def _receive(self, _, *delivery):
+        self.scene.deliveries[int(delivery[2][:8])] += 1
+        self.in_hand.append(delivery)
 
     def poll(self):
         self.connection.process_data_events(0.005)
@@ -52,6 +56,8 @@ class Worker:
             self.finish(self.in_hand.pop(0))
 
     def close(self):
+        with contextlib.suppress(pika.exceptions.AMQPError, ValueError):  # pika raises ValueError on a closed connection
+            self.poll()
         with contextlib.suppress(pika.exceptions.AMQPError):
             self.connection.close()
 
@@ -61,7 +67,7 @@ class Scene(contextlib.ExitStack):
 
     def __init__(self, arguments=None, limit=3, **flags):
         super().__init__()
-        self.published, self.runs = 0, collections.Counter()
+        self.published, self.runs, self.deliveries = 0, collections.Counter(), collections.Counter()
         harness.delete_topology()
         harness.delete_queues(INTAKE, DEAD)
         self.channel = self.enter_context(harness.connect()).channel()
