@@ -165,9 +165,17 @@ class Stage(contextlib.ExitStack):
         wait_until(enough, what=lambda: f"{count} dead letters: {found}")
         return found
 
+    def unsettled(self, queue=None):
+        """The ready and unacked jobs. A quorum queue's own statistics lag by seconds, so its state machine is asked."""
+        if self.kind == CLASSIC:
+            return harness.message_count(queue or self.intake)
+        return int(harness.evaluate(f"""
+            {{ok, Q}} = rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{queue or self.intake}">>)),
+            {{ok, {{_, N}}, _}} = ra:local_query(amqqueue:get_pid(Q), fun rabbit_fifo:query_messages_total/1), N."""))
+
     def expect_empty(self):
         """No job is left in the intake, ready or unacked, and none was parked."""
-        wait_until(lambda: _unsettled(self) == 0, what=lambda: f"an empty intake, not {_unsettled(self)} jobs")
+        wait_until(lambda: self.unsettled() == 0, what=lambda: f"an empty intake, not {self.unsettled()} jobs")
         if self.daemon:
             equal(self.ready(self.parked), 0, "parked jobs")
 
@@ -181,15 +189,6 @@ class Stage(contextlib.ExitStack):
 def _close(connection):
     with contextlib.suppress(pika.exceptions.AMQPError):
         connection.close()
-
-
-def _unsettled(stage):
-    """A quorum queue's own statistics lag by seconds, so its state machine is asked."""
-    if stage.kind == CLASSIC:
-        return harness.message_count(stage.intake)
-    return int(harness.evaluate(f"""
-        {{ok, Q}} = rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{stage.intake}">>)),
-        {{ok, {{_, N}}, _}} = ra:local_query(amqqueue:get_pid(Q), fun rabbit_fifo:query_messages_total/1), N."""))
 
 
 def refusal(action):

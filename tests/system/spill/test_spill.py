@@ -104,7 +104,7 @@ def spill_queues_are_drained_after_a_crash_with_spilling_off(stage):
     stage.declare()
     deep.start(stage)
     deep.backlog(stage, DEPTH)
-    stage.daemon.kill()
+    deep.crash(stage, DEPTH + 1)
     stage.daemon.settings["spill.enabled"] = "false"
     stage.daemon.start()
     equal(sorted(stage.worker().work(DEPTH + 1)), sorted([*numbers(DEPTH), "first"]), "the jobs")
@@ -116,7 +116,7 @@ def the_jobs_that_were_held_stay_ahead_of_the_spilled_ones_after_a_crash(stage):
     stage.declare()
     deep.start(stage)
     deep.backlog(stage, DEPTH)
-    stage.daemon.kill()
+    deep.crash(stage, DEPTH + 1)
     stage.daemon.start()
     deep.teach(stage)
     worker = stage.worker()
