@@ -131,7 +131,7 @@ def promtool_takes_rules_and_expressions_and_the_alerts_fire():
 
 
 def no_metric_grows_with_what_producers_send():
-    """Two hundred keys add no series but the levels' boundaries."""
+    """Two hundred keys add no series but the levels' boundaries and those of at most 20 kinds."""
     harness.delete_topology()
     with Daemon() as daemon:
         # Absent until RabbitMQ has said it, which is asked once a second.
@@ -142,7 +142,10 @@ def no_metric_grows_with_what_producers_send():
         equal(daemon.status()["predictor"]["keys"], 400, "keys, with those of their producers")
         metrics = daemon.metrics()
         new = set(metrics) - before  # how many jobs had an estimate decides whether there are boundaries yet
-        assert new <= {f'harbinger_boundary_seconds{{level="{level}"}}' for level in (1, 2)}, new
+        per_kind = {series for series in new if series.startswith("harbinger_kind_")}  # these follow within a second
+        names = [series.partition("{")[0] for series in per_kind]
+        assert all(names.count(name) <= 20 for name in names), per_kind
+        assert new - per_kind <= {f'harbinger_boundary_seconds{{level="{level}"}}' for level in (1, 2)}, new
         equal(metrics["harbinger_job_duration_seconds_count"], 200, "durations counted")
         equal(round(metrics["harbinger_job_duration_seconds_sum"], 6), sum(range(200)) / 1000, "their sum")
         equal(metrics['harbinger_job_duration_seconds_bucket{le="0.01"}'], 11, "up to 10 ms")
