@@ -30,7 +30,7 @@ class Worker:
         self.channel.basic_consume(queue, self._receive)
 
     def _receive(self, _, *delivery):
-        self.scene.deliveries[int(delivery[2][:8])] += 1
+        self.scene.deliveries[delivery[2][:8]] += 1
         self.in_hand.append(delivery)
 
     def poll(self):

@@ -101,7 +101,7 @@ def _revive_dead(scene, what):
     """A worker has lost the job at least twice, or has run it and the event has swallowed the ack."""
     for _, _, body in harness.get_all(scene.channel, DEAD):
         job = int(body[:8])
-        assert scene.deliveries[job] >= 2 or job in scene.runs, f"job {job} was dead-lettered while it waited: {what}"
+        assert scene.deliveries[body[:8]] >= 2 or job in scene.runs, f"job {job} was dead-lettered while it waited: {what}"
         if job not in scene.runs:
             scene.channel.basic_publish("", INTAKE, body, pika.BasicProperties(delivery_mode=2))
 

@@ -84,12 +84,12 @@ def backlog(stage, count, **properties):
 
 
 def crash(stage, count):
-    """Kills the daemon when RabbitMQ has `count` jobs and delivers none. A copy whose original is not yet acked would run twice."""
+    """Kills the daemon when RabbitMQ has `count` jobs and delivers none. A spilled job that is not yet acked would run twice."""
     def is_settled():
         in_intake = stage.unsettled()
         return (in_intake == stage.daemon.status()["intake"]["held"] and spill(stage)["unconfirmed"] == 0
                 and in_intake + sum(map(stage.unsettled, lanes(stage))) == count)
-    wait_until(is_settled, what=lambda: f"the acks of the spilled jobs: {stage.unsettled()} in the intake, {stage.daemon.status()}")
+    wait_until(is_settled, what=lambda: f"the spilled jobs' acks: {stage.unsettled()} in the intake, {stage.daemon.status()}")
     stage.daemon.kill()
 
 
