@@ -79,7 +79,7 @@ def a_restarted_daemon_without_workers_restores_spilled_jobs(stage):
     stage.declare()
     deep.start(stage, QUICKLY_IDLE)
     deep.backlog(stage, 300)
-    stage.daemon.kill()
+    deep.crash(stage, 301)
     stage.daemon.settings["spill.enabled"] = "false"
     stage.daemon.start()
     equal(sorted(_at_rabbitmq(stage, 301)), sorted([*deep.numbers(300), "first"]), "the jobs")
