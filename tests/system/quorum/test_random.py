@@ -1,15 +1,15 @@
 """A seeded mix of everything that makes Harbinger return jobs, on a quorum queue with a delivery limit of 3.
 
 Every job must run, and none may be parked. Between two events the daemon gets its chance to publish. A job may be dead-lettered
-only if it has spent its deliveries at the workers, which the events close and cut off too.
+only if it has run or workers have received it twice, because the events also close workers and swallow their acks.
 HARBINGER_FAULT_SEED and HARBINGER_FAULT_COUNT choose the seed and the number of events.
 """
 import os
 import random
 import signal
 
-from scene import DEAD, FULL_WORK_QUEUE, INTAKE, WORK, Scene, alarm, cut, equal, harness, intake, pika
-from scene import wait_calm, wait_for, wait_until
+from scene import (DEAD, FULL_WORK_QUEUE, INTAKE, WORK, Scene, alarm, cut, equal, harness, intake, pika, wait_calm, wait_for,
+                   wait_until)
 from proxy import Proxy
 
 SEED = int(os.environ.get("HARBINGER_FAULT_SEED", "1"))
