@@ -62,6 +62,7 @@ struct intake {
     /* spilled.c */
     struct list homebound; /* struct delivery: ended here, and not yet taken by the copier */
     size_t n_homebound;
+    bool origin_is_cancelling; /* the intake queue's subscriptions are about to end */
     uint32_t tallies[INTAKE_TALLIES];
 
     /* delivery_count.c */

@@ -92,7 +92,8 @@ void intake_divert_again(struct intake *i, bool (*moves)(void *ctx, struct deliv
 
 /* ---- home from a spill queue ---- */
 
-/* If the delivery is lost or the daemon stops first, the job stays in its spill queue and comes again. */
+/* If the delivery is lost or the daemon stops first, the job stays in its spill queue and comes again. A copy that crossed the
+ * cancel of the intake would be marked as redelivered, so the job waits until the cancel is confirmed. */
 void delivery_send_home(struct delivery *d)
 {
     struct intake *i = intake_of(d);
@@ -103,7 +104,7 @@ void delivery_send_home(struct delivery *d)
     }
     delivery_set_in_hand(d, false);
     d->copying = true;
-    if (!intake_can_copy(i)) {
+    if (!intake_can_copy(i) || (i->origin_is_cancelling && !i->draining)) {
         list_push_back(&i->homebound, &d->link);
         i->n_homebound++;
         return;
@@ -142,5 +143,11 @@ void intake_follow(struct intake *i, const struct intake *origin, bool exists)
         .consumer_timeout = origin->queue.consumer_timeout,
         .renew_after = origin->queue.renew_after,
     };
+    bool was_cancelling = i->origin_is_cancelling;
+    i->origin_is_cancelling = intake_sleeps(origin) && intake_view(origin).subscriptions.most > 0;
     intake_set_queue(i, &queue);
+    if (was_cancelling && !i->origin_is_cancelling) {
+        intake_retry_homebound(i);
+        intake_pump(i);
+    }
 }
