@@ -127,6 +127,7 @@ static uint32_t prefetch_with(const struct intake *i, uint32_t most_more)
         .unacked_bytes = intake_counted_bytes(i),
         .typical_bytes = i->typical_bytes,
         .awaited = (uint32_t)i->stats.awaiting_redelivery,
+        .expects_refused = i->expects_refused,
     };
     for (unsigned k = 0; k < i->n_channels; k++)
         load.unsettled[k] = consumer_unsettled(i->channels[k].consumer);
@@ -199,6 +200,8 @@ void intake_flow_note_use(struct intake *i)
 void intake_flow_note_count(struct intake *i, unsigned delivery_count)
 {
     bool had_only_returns = i->has_only_returns;
+    if (delivery_count == 0 && !i->paused_for_bytes) /* returned jobs come first */
+        i->expects_refused = false;
     i->has_only_returns = delivery_count > 0 && (had_only_returns || i->stats.received == 1) &&
                           i->options.origin == NULL;
     if (i->has_only_returns != had_only_returns && i->options.on_change != NULL)
@@ -220,15 +223,18 @@ void intake_flow_arrived(struct intake *i)
 bool intake_flow_admit(struct intake_channel *c, size_t bytes, bool must_take)
 {
     struct intake *i = c->intake;
-    i->typical_bytes = prefetch_typical(i->typical_bytes, bytes);
+    if (!i->expects_refused || bytes > i->typical_bytes)
+        i->typical_bytes = prefetch_typical(i->typical_bytes, bytes);
     if (!prefetch_must_pause(intake_counted_bytes(i) + bytes, i->options.window_bytes))
         return true;
     intake_keep_free_bytes(i, bytes);
     uint64_t after = intake_counted_bytes(i) + bytes;
     if (prefetch_must_pause(after, i->options.window_bytes))
         pause_for_bytes(i);
-    return must_take || after <= i->options.window_bytes || half_is_free(i) ||
-           consumer_delivery_is_minimal(c->consumer);
+    bool is_taken = must_take || after <= i->options.window_bytes || half_is_free(i) ||
+                    consumer_delivery_is_minimal(c->consumer);
+    i->expects_refused = i->expects_refused || (!is_taken && i->queue.may_count);
+    return is_taken;
 }
 
 void intake_unpause(struct intake *i)

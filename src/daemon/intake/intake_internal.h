@@ -45,6 +45,7 @@ struct intake {
     uint64_t typical_bytes;
     mono_t saturated_at; /* the latest time that the prefetch was full; 0: never */
     bool paused_for_bytes;
+    bool expects_refused;  /* a quorum queue may still have jobs that did not fit */
     bool has_only_returns; /* see the view */
 
     /* redelivery.c */

@@ -111,6 +111,28 @@ def bursts_of_large_jobs_after_small_ones_lose_nothing():
         assert daemon.metrics()["harbinger_intake_overflow_total"] > 0
 
 
+def lost_connections_after_a_burst_of_large_jobs_leave_each_job_a_delivery():
+    """The daemon assumes a limit of 3, so the limit of 2 dead-letters a job that it would leave without a delivery to spare."""
+    with Scene(limit=2) as scene, Proxy(harness.amqp_port()) as proxy:
+        daemon = scene.daemon(settings={"intake.window_bytes": "256KiB", "proxy.upstream": f"127.0.0.1:{harness.amqp_port()}",
+                                        **HOLD_ALL}, uri=proxy.uri())
+        scene.publish(120)
+        wait_for(daemon, "all jobs held", lambda s: s["held"] == 120)
+        daemon.signal(harness.signal.SIGSTOP)  # so that the whole burst is in flight at once
+        for _ in range(12):
+            scene.publish(10, size=30_000)
+            scene.publish(30)
+        daemon.signal(harness.signal.SIGCONT)
+        wait_for(daemon, "a pause", lambda s: s["state"] == "paused")
+        wait_calm(daemon)
+        for _ in range(2):
+            cut(daemon, proxy)
+            wait_for(daemon, "redeliveries", lambda s: s["unbacked"] < s["held"])
+            wait_calm(daemon)
+        assert daemon.metrics()["harbinger_intake_overflow_total"] > 0
+        scene.finish_all(daemon)
+
+
 def a_replica_that_is_full_after_a_lost_connection_returns_nothing_in_a_loop():
     settings = {"intake.window_bytes": "256KiB", **HOLD_ALL}
     with Scene() as scene, Proxy(harness.amqp_port()) as proxy:
