@@ -362,9 +362,12 @@ static void add_evidence(struct concurrency *c, const struct flight *job, uint32
     e->observed += (double)ran;
 }
 
+/* A clump can arrive in parts, and the first ack has the time of them all. So the time that the jobs so far do not explain is
+ * left to the next ones, which would otherwise seem to take none. */
 static enum concurrency_verdict confirm(struct concurrency *c)
 {
-    c->evidence = (struct evidence){0};
+    double rest = concurrency_clumps(c) ? c->evidence.observed - c->evidence.expected : 0;
+    c->evidence = (struct evidence){.observed = fmax(rest, 0)};
     c->confirmed = true;
     return VERDICT_CONFIRMED;
 }
@@ -409,7 +412,9 @@ static enum concurrency_verdict judge(struct concurrency *c)
     /* Acks that are merely written late shift time from job to job, and leave the sum as it is. */
     if (concurrency_clumps(c))
         is_significant = ratio > least_ratio(e) && e->unexplained < e->observed / 8;
-    is_significant = is_significant && (c->overtakes || ratio > 1 + LEAST_GAIN);
+    /* Clumps can go unnoticed on a busy machine, so the second handler must always show in the sum. */
+    is_significant = is_significant &&
+                     (c->overtakes || ratio > (c->slots == 1 ? least_ratio(e) : 1 + LEAST_GAIN));
     if (is_significant && rests_on_few_jobs(c))
         return is_last ? confirm(c) : VERDICT_NONE;
     if (is_significant) {

@@ -302,6 +302,59 @@ START_TEST(an_event_loop_that_wakes_slowly_is_sequential)
 }
 END_TEST
 
+/* Acks jobs `from` to `to` at the same time. */
+static void ack_together(struct concurrency *c, struct flight *jobs, int from, int to, mono_t now)
+{
+    for (int i = from; i < to; i++) {
+        (void)concurrency_acked(c, &jobs[i], 1, now);
+        concurrency_removed(c, &jobs[i], now);
+    }
+}
+
+/* Jobs take 50 ms. The first runs alone, the next 30 in one read, and the last in another. */
+START_TEST(a_clump_that_arrives_in_two_parts_shows_no_second_handler)
+{
+    for (int split = 3; split < 31; split++) {
+        struct concurrency c;
+        struct flight jobs[32] = {0};
+        concurrency_init(&c, 1, 0);
+        concurrency_delivered(&c, &jobs[0], 0);
+        ack_together(&c, jobs, 0, 1, 50 * MONO_MS);
+        for (int i = 1; i < 32; i++)
+            concurrency_delivered(&c, &jobs[i], 50 * MONO_MS);
+        ack_together(&c, jobs, 1, split, 1550 * MONO_MS);
+        ack_together(&c, jobs, split, 31, 1553 * MONO_MS);
+        ack_together(&c, jobs, 31, 32, 1603 * MONO_MS);
+        ck_assert_msg(c.slots == 1, "%u slots after a split before job %d", c.slots, split);
+    }
+}
+END_TEST
+
+/* An event loop runs a short and a long job alone, and then jobs of 50, 50 and 300 ms in turn. It acks the short ones together,
+ * but the machine is so busy that the first two acks arrive 2 ms apart. */
+START_TEST(unnoticed_clumps_show_no_second_handler)
+{
+    static const struct {
+        int sent_ms, acked_ms, is_long;
+    } script[] = {{0, 70, 0},    {70, 375, 1},  {300, 480, 0}, {300, 482, 0},
+                  {375, 785, 1}, {480, 890, 0}, {482, 890, 0}, {785, 1190, 1}};
+    struct concurrency c;
+    struct flight jobs[ARRAY_SIZE(script)];
+    concurrency_init(&c, 1, 0);
+    for (size_t sent = 0, acked = 0; acked < ARRAY_SIZE(script);) {
+        if (sent < ARRAY_SIZE(script) && script[sent].sent_ms < script[acked].acked_ms) {
+            jobs[sent] = (struct flight){.kind = (uint64_t)script[sent].is_long};
+            concurrency_delivered(&c, &jobs[sent], script[sent].sent_ms * MONO_MS);
+            sent++;
+        } else {
+            ack_together(&c, &jobs[acked], 0, 1, script[acked].acked_ms * MONO_MS);
+            acked++;
+        }
+    }
+    ck_assert_uint_eq(c.slots, 1);
+}
+END_TEST
+
 START_TEST(a_wide_window_still_gives_durations)
 {
     const struct model_worker m = {"shadow", 8, 100, MIXED, .sigma = 0.1, .least = 100};
@@ -512,6 +565,8 @@ Suite *suite(void)
         few_jobs_wait_inside_a_worker,
         an_event_loop_with_blocking_handlers_is_sequential,
         an_event_loop_that_wakes_slowly_is_sequential,
+        a_clump_that_arrives_in_two_parts_shows_no_second_handler,
+        unnoticed_clumps_show_no_second_handler,
         a_wide_window_still_gives_durations,
         equal_jobs_show_the_concurrency_by_their_timing,
         the_belief_follows_a_pool_that_changes,
