@@ -142,8 +142,9 @@ class Deployment:
 
     queue_arguments: dict[str, str] = {}
 
-    def __init__(self, framework, proxied):
+    def __init__(self, framework, proxied, settings=None):
         self.framework, self.proxied, self.daemon = framework, proxied, None
+        self.settings = settings or {}  # more settings for the daemon
         self.kinds = []  # by job number
         self.sent, self.begun = {}, {}  # job number: time
         self.done = []  # (job number, time), in order of completion
@@ -173,7 +174,7 @@ class Deployment:
         return f"amqp://guest:guest@{address}/%2f"
 
     def _daemon(self, stack, address):
-        settings = {"backend": "harbinger", "proxy.listen": address, "rpc.listen": ""}
+        settings = {"backend": "harbinger", "proxy.listen": address, "rpc.listen": "", **self.settings}
         if not self.framework.more_queues:
             return harness.Daemon({**settings, "intake.queue": self.framework.queue})
         config = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory())) / "harbinger.yaml"

@@ -2,16 +2,23 @@
 
 They count positions in the order of completion, so a slow machine makes them take longer but not fail.
 """
-import harness
-
 MILLISECONDS = {"short": 1, "long": 50}
+# A busy machine adds to each duration, and the scheduler does not reorder kinds that take nearly the same time.
+MIN_RATIO = 3
+LONGEST_MS = 800
 WARM_UP_ROUNDS = 40  # on a busy machine the acks come in clumps, and few of them give a duration
-# A worker that is starved of CPU can look like a pool that holds its acks back. The proxy then serves it in FIFO order, and
-# tests that belief again only after a minute or more. A new worker gets a new judgement.
-ATTEMPTS = 3
 MIN_SAMPLES = 10  # durations of each kind, so that one slow job cannot decide an estimate
 SHORT_JOBS = 5
 LONG_JOBS = 24  # for each job that the worker runs at once
+
+
+def settings_for(framework):
+    """The daemon's settings under which the order does not depend on timing.
+
+    The acks of an event loop that is starved of CPU look like those of a pool, and the inferred window then takes the backlog.
+    test_window.c checks that inference under a virtual clock, and `scripts/bench workers` on an idle machine.
+    """
+    return {"proxy.max_window": 1} if framework.name == "nestjs" else {}
 
 
 def learned(deployment, queue):
@@ -26,23 +33,31 @@ def learned(deployment, queue):
 
 
 def warm_up(deployment):
-    """Runs both kinds until the daemon has learned them. It skips durations that it cannot be sure of, so the count varies."""
+    """Runs both kinds until the daemon can tell them apart, and returns the durations that this took.
+
+    The daemon skips durations that it cannot be sure of, so the number of jobs varies.
+    """
+    milliseconds = dict(MILLISECONDS)
     for _ in range(WARM_UP_ROUNDS):
-        deployment.send(["long", "short", "short"] * (12 + 4 * deployment.framework.concurrency), MILLISECONDS)
+        deployment.send(["long", "short", "short"] * (12 + 4 * deployment.framework.concurrency), milliseconds)
         deployment.wait_done()
-        if all(len(learned(deployment, queue)) == len(MILLISECONDS) for queue in deployment.framework.queues):
-            return
-    raise harness.Uncounted(f"the two kinds were not learned from {len(deployment.kinds)} jobs: {deployment.keys()}")
+        estimates = [learned(deployment, queue) for queue in deployment.framework.queues]
+        if any(len(one) < len(milliseconds) for one in estimates):
+            continue
+        if all(one["long"] >= MIN_RATIO * one["short"] for one in estimates):
+            return milliseconds
+        milliseconds["long"] = min(2 * milliseconds["long"], LONGEST_MS)
+    raise AssertionError(f"the two kinds were not learned from {len(deployment.kinds)} jobs: {deployment.keys()}")
 
 
-def _overtake(deployment, backlog):
+def _overtake(deployment, backlog, milliseconds):
     """Publishes short jobs behind `backlog` long ones.
 
     Returns how many long jobs were unfinished once the daemon had the short ones, and how many finished after them all.
     """
     before = deployment.received()  # it may lack the first job, which can go to the worker's trial
-    long = deployment.send(["long"] * backlog, MILLISECONDS)
-    short = deployment.send(["short"] * SHORT_JOBS, MILLISECONDS)
+    long = deployment.send(["long"] * backlog, milliseconds)
+    short = deployment.send(["short"] * SHORT_JOBS, milliseconds)
     deployment.wait(lambda: deployment.received() >= before + backlog + SHORT_JOBS, "the backlog's arrival")
     arrival = len(deployment.done)
     deployment.wait_done()
@@ -51,10 +66,10 @@ def _overtake(deployment, backlog):
     return sum(number in long for number in order[arrival:]), sum(number in long for number in order[last_short:])
 
 
-def check_order(deployment):
+def check_order(deployment, milliseconds):
     wanted = LONG_JOBS * deployment.framework.concurrency
     for backlog in (wanted, 2 * wanted, 4 * wanted, 8 * wanted):
-        waiting, overtaken = _overtake(deployment, backlog)
+        waiting, overtaken = _overtake(deployment, backlog, milliseconds)
         if overtaken > backlog / 2:
             return
         # If the producer was held up, the worker has finished much of the backlog, and the round shows nothing.
@@ -63,13 +78,3 @@ def check_order(deployment):
                 f"the short jobs overtook only {overtaken} of {waiting} long ones: {deployment.state()}"
             return
     raise AssertionError("the producer is too slow to build a backlog")
-
-
-def try_until_counted(name, attempt):
-    """Calls `attempt`, and again if it raises harness.Uncounted."""
-    for _ in range(ATTEMPTS - 1):
-        try:
-            return attempt()
-        except harness.Uncounted as reason:
-            print(f"# {name}: trying again, because {reason}", flush=True)
-    return attempt()

@@ -5,22 +5,31 @@ import subprocess
 import frameworks
 import harness
 from harness import equal
-from ordering import MILLISECONDS, check_order, learned, try_until_counted, warm_up
+from ordering import MILLISECONDS, check_order, learned, settings_for, warm_up
 from workers import free_address
 
 
 def _test_of(framework):
-    def attempt():
-        with frameworks.Deployment(framework, proxied=True) as deployment:
-            warm_up(deployment)
-            check_order(deployment)
+    def test():
+        with frameworks.Deployment(framework, proxied=True, settings=settings_for(framework)) as deployment:
+            milliseconds = warm_up(deployment)
+            check_order(deployment, milliseconds)
             deployment.finish()
             equal((deployment.lost(), deployment.duplicated()), ([], []), "lost and duplicated jobs")
             for queue in framework.queues:
                 estimates = learned(deployment, queue)
-                print(f"# {framework.name}, queue {queue}: learned {estimates} ms for {MILLISECONDS}", flush=True)
+                print(f"# {framework.name}, queue {queue}: learned {estimates} ms for {milliseconds}", flush=True)
                 assert estimates["short"] < estimates["long"], estimates
-    return lambda: try_until_counted(framework.name, attempt)
+    return test
+
+
+def _nestjs_runs_each_job_once():
+    nestjs, = (framework for framework in frameworks.FRAMEWORKS if framework.name == "nestjs")
+    with frameworks.Deployment(nestjs, proxied=True) as deployment:
+        deployment.send(["long", "short", "short"] * 32, MILLISECONDS)
+        deployment.wait_done()
+        deployment.finish()
+        equal((deployment.lost(), deployment.duplicated()), ([], []), "lost and duplicated jobs")
 
 
 def _go_closes_cleanly():
@@ -37,5 +46,6 @@ def _go_closes_cleanly():
 
 
 harness.main({"a_clean_close_gives_no_error_with_go": _go_closes_cleanly,
+              "each_job_runs_once_with_nestjs_and_an_inferred_window": _nestjs_runs_each_job_once,
               **{f"short_jobs_go_first_with_{framework.name}": _test_of(framework)
                  for framework in frameworks.FRAMEWORKS + frameworks.ON_TWO_QUEUES}})

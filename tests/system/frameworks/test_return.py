@@ -16,7 +16,7 @@ import time
 import frameworks
 import harness
 from harness import equal
-from ordering import MILLISECONDS, check_order, try_until_counted, warm_up
+from ordering import MILLISECONDS, check_order, settings_for, warm_up
 from workers import free_address
 
 EXAMPLES = harness.ROOT / "deploy/examples"
@@ -50,12 +50,12 @@ class TwoAddressesOnQuorumQueue(TwoAddresses):
 
 class BehindHaproxy(frameworks.Deployment):
     def __init__(self, framework):
-        super().__init__(framework, proxied=True)
+        super().__init__(framework, proxied=True, settings=settings_for(framework))
         self._http = free_address()
 
     def _daemon(self, stack, address):
         return harness.Daemon({"backend": "harbinger", "proxy.listen": address, "rpc.listen": "", "http.listen": self._http,
-                               "intake.queue": self.framework.queue})
+                               "intake.queue": self.framework.queue, **self.settings})
 
     def _worker_uri(self, stack, address):
         front, text = free_address(), (EXAMPLES / "haproxy/haproxy.cfg").read_text(encoding="ascii")
@@ -104,9 +104,9 @@ def _start_and_check_order(deployment, what):
     began = time.monotonic()
     _wait_holding(deployment)
     print(f"# {deployment.framework.name}: holding again {time.monotonic() - began:.1f} s after {what}", flush=True)
-    warm_up(deployment)
+    milliseconds = warm_up(deployment)
     if deployment.framework.name != "laravel-loop":  # a worker that sleeps can get a window as large as the check's backlog
-        check_order(deployment)
+        check_order(deployment, milliseconds)
 
 
 def _begin_backlog(deployment):
@@ -139,7 +139,7 @@ def _crash(deployment):
 
 
 def _survives(kind, framework, *faults):
-    def attempt():
+    def test():
         with kind(framework) as deployment:
             _wait_holding(deployment)
             may_repeat = kind is BehindHaproxy
@@ -151,7 +151,7 @@ def _survives(kind, framework, *faults):
             deployment.finish()
             equal(deployment.lost(), [], "lost jobs")
             print(f"# {framework.name}: {len(deployment.duplicated())} of {len(deployment.kinds)} jobs ran twice", flush=True)
-    return lambda: try_until_counted(framework.name, attempt)
+    return test
 
 
 def _fall_back(deployment):
