@@ -126,6 +126,8 @@ PAUSING = (
 
 PIKA = Framework("pika", lambda: _with_roles(PYTHON, "pika_app.py"))
 
+BY_NAME = {framework.name: framework for framework in (*FRAMEWORKS, *PAUSING, PIKA)}
+
 ON_TWO_QUEUES = tuple(
     Framework(f"celery-two-queues-{acks}", functools.partial(_celery_on_two_queues, acks == "late-acks"), 4, "orders", ("media",))
     for acks in ("events", "late-acks"))

@@ -24,8 +24,7 @@ def _test_of(framework):
 
 
 def _nestjs_runs_each_job_once():
-    nestjs, = (framework for framework in frameworks.FRAMEWORKS if framework.name == "nestjs")
-    with frameworks.Deployment(nestjs, proxied=True) as deployment:
+    with frameworks.Deployment(frameworks.BY_NAME["nestjs"], proxied=True) as deployment:
         deployment.send(["long", "short", "short"] * 32, MILLISECONDS)
         deployment.wait_done()
         deployment.finish()

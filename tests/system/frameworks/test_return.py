@@ -15,12 +15,12 @@ import time
 
 import frameworks
 import harness
+from frameworks import BY_NAME
 from harness import equal
 from ordering import MILLISECONDS, check_order, settings_for, warm_up
 from workers import free_address
 
 EXAMPLES = harness.ROOT / "deploy/examples"
-BY_NAME = {framework.name: framework for framework in (*frameworks.FRAMEWORKS, *frameworks.PAUSING, frameworks.PIKA)}
 SUPERVISOR = ["/bin/sh", "-c", 'while :; do "$@"; sleep 1; done', "supervisor"]
 
 
