@@ -248,7 +248,7 @@ bool concurrency_is_hidden(const struct concurrency *c)
     return !c->overtakes && c->slots >= (many_clumped(c) ? 2 : HIDDEN_SLOTS);
 }
 
-static void note_spacing(struct concurrency *c, bool coincides, bool clumped)
+static void note_spacing(struct concurrency *c, bool clumped)
 {
     c->n_gaps += c->n_gaps < GAP_MEMORY;
     c->clumped += (clumped - c->clumped) / larger(c->n_gaps, MIN_EVIDENCE);
@@ -256,8 +256,6 @@ static void note_spacing(struct concurrency *c, bool coincides, bool clumped)
         c->spacing = SPACING_MANY_CLUMPED;
     else if (clumped || many_clumped(c))
         c->spacing = SPACING_SOME_CLUMPED;
-    else if (coincides && c->spacing == SPACING_APART)
-        c->spacing = SPACING_COINCIDED;
 }
 
 /* A job that ends in no time after the one before it, although its kind is never that fast, has had its ack
@@ -266,9 +264,12 @@ static bool note_gap(struct concurrency *c, const struct flight *job, mono_t now
 {
     struct kind_times *k = kind_of(c, job->kind);
     k->fastest = mono_min(mono_add(k->fastest, k->fastest / 64), now - job->sent_at);
-    bool clumped = now - c->acked_at < CLUMP_GAP && k->fastest > CLUMP_LATENCY + 2 * c->round_trip;
-    if (job->ahead > 0)
-        note_spacing(c, now - c->acked_at < CLUMP_GAP, clumped);
+    bool coincides = now - c->acked_at < CLUMP_GAP;
+    bool clumped = coincides && k->fastest > CLUMP_LATENCY + 2 * c->round_trip;
+    if (job->ahead > 0) {
+        note_spacing(c, clumped);
+        c->ends_together = c->ends_together || (coincides && k->baseline.n > 0);
+    }
     c->round_trip = mono_min(c->round_trip, now - job->sent_at);
     c->acked_at = now;
     return clumped;
@@ -377,7 +378,7 @@ static enum concurrency_verdict confirm(struct concurrency *c)
 static bool rests_on_few_jobs(const struct concurrency *c)
 {
     return c->evidence.baseline_error > 0.3 * c->evidence.weight && !c->overtakes &&
-           c->spacing == SPACING_APART;
+           !c->ends_together;
 }
 
 /* Every job of a baseline has had to wake the worker, but only the first job of a clump has. So short jobs appear

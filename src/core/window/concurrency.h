@@ -80,7 +80,6 @@ struct evidence {
  * follows the previous one in no time, although its kind of job is never that fast. */
 enum ack_spacing {
     SPACING_APART,
-    SPACING_COINCIDED, /* two acks have come at almost the same time, as those of parallel jobs can */
     SPACING_SOME_CLUMPED, /* an ack has been clumped, so the worker can hold acks back */
     SPACING_MANY_CLUMPED, /* many recent acks were; only this value is ever taken back */
 };
@@ -106,6 +105,8 @@ struct concurrency {
     mono_t mean_cost, longest; /* as in struct kind_times, over all kinds */
 
     bool overtakes; /* an ack has had a rank above 1 */
+    /* A job has been acked in no time after another. A kind without a baseline does not count, because it may be that short. */
+    bool ends_together;
     enum ack_spacing spacing;
     mono_t acked_at;
     double clumped;  /* the share of recent acks that were clumped */

@@ -330,19 +330,19 @@ START_TEST(a_clump_that_arrives_in_two_parts_shows_no_second_handler)
 }
 END_TEST
 
-/* An event loop runs a short and a long job alone, and then jobs of 50, 50 and 300 ms in turn. It acks the short ones together,
- * but the machine is so busy that the first two acks arrive 2 ms apart. */
-START_TEST(unnoticed_clumps_show_no_second_handler)
+struct scripted_job {
+    int sent_ms, acked_ms, is_long;
+};
+
+/* The slots that are inferred from these jobs, which are acked in order. */
+static uint32_t slots_after(const struct scripted_job *script, size_t n)
 {
-    static const struct {
-        int sent_ms, acked_ms, is_long;
-    } script[] = {{0, 70, 0},    {70, 375, 1},  {300, 480, 0}, {300, 482, 0},
-                  {375, 785, 1}, {480, 890, 0}, {482, 890, 0}, {785, 1190, 1}};
     struct concurrency c;
-    struct flight jobs[ARRAY_SIZE(script)];
+    struct flight jobs[8];
+    ck_assert_uint_le(n, ARRAY_SIZE(jobs));
     concurrency_init(&c, 1, 0);
-    for (size_t sent = 0, acked = 0; acked < ARRAY_SIZE(script);) {
-        if (sent < ARRAY_SIZE(script) && script[sent].sent_ms < script[acked].acked_ms) {
+    for (size_t sent = 0, acked = 0; acked < n;) {
+        if (sent < n && script[sent].sent_ms < script[acked].acked_ms) {
             jobs[sent] = (struct flight){.kind = (uint64_t)script[sent].is_long};
             concurrency_delivered(&c, &jobs[sent], script[sent].sent_ms * MONO_MS);
             sent++;
@@ -351,7 +351,28 @@ START_TEST(unnoticed_clumps_show_no_second_handler)
             acked++;
         }
     }
-    ck_assert_uint_eq(c.slots, 1);
+    return c.slots;
+}
+
+/* An event loop runs a short and a long job alone, and then jobs of 50, 50 and 300 ms in turn. It acks the short ones together,
+ * but the machine is so busy that the first two acks arrive 2 ms apart. */
+START_TEST(unnoticed_clumps_show_no_second_handler)
+{
+    static const struct scripted_job script[] = {{0, 70, 0},    {70, 375, 1},  {300, 480, 0},
+                                                 {300, 482, 0}, {375, 785, 1}, {480, 890, 0},
+                                                 {482, 890, 0}, {785, 1190, 1}};
+    ck_assert_uint_eq(slots_after(script, ARRAY_SIZE(script)), 1);
+}
+END_TEST
+
+/* A JVM with one handler needs 170 ms for its first long job, and 55 ms for later ones. Two short jobs between them are acked in
+ * one read, which does not show that they ran in parallel. */
+START_TEST(a_slow_first_job_shows_no_second_handler)
+{
+    static const struct scripted_job script[] = {{0, 170, 1},   {88, 183, 0},  {88, 183, 0},
+                                                 {170, 239, 1}, {183, 240, 0}, {183, 248, 0},
+                                                 {239, 299, 1}};
+    ck_assert_uint_eq(slots_after(script, ARRAY_SIZE(script)), 1);
 }
 END_TEST
 
@@ -567,6 +588,7 @@ Suite *suite(void)
         an_event_loop_that_wakes_slowly_is_sequential,
         a_clump_that_arrives_in_two_parts_shows_no_second_handler,
         unnoticed_clumps_show_no_second_handler,
+        a_slow_first_job_shows_no_second_handler,
         a_wide_window_still_gives_durations,
         equal_jobs_show_the_concurrency_by_their_timing,
         the_belief_follows_a_pool_that_changes,
