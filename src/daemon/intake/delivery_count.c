@@ -12,6 +12,7 @@
  * A worn job is requeued only by a stop that cannot copy it, or when memory would be at risk.
  */
 #include "daemon/intake/intake_internal.h"
+#include "daemon/intake/prefetch.h"
 #include "io/os/clock.h"
 
 enum { ASSUMED_LIMIT = 3 };
@@ -31,9 +32,17 @@ static bool is_worn(const struct intake *i, const struct delivery *d)
     return i->copier != NULL && i->queue.may_count && returns_left(i, d) < 2;
 }
 
+/* After a crash, worn jobs can wait behind other returned ones. If those filled the window, the worn jobs would stay in
+ * RabbitMQ, and could be on their way here at the next crash. */
+static bool hides_worn_jobs(const struct intake *i)
+{
+    return i->copier != NULL && i->queue.may_count && !i->saw_all_returns &&
+           !prefetch_half_is_free(intake_counted_bytes(i), i->options.window_bytes);
+}
+
 bool intake_needs_copy(const struct intake *i, const struct delivery *d)
 {
-    return d->delivery_count > d->charged && is_worn(i, d);
+    return d->delivery_count > d->charged && (is_worn(i, d) || hides_worn_jobs(i));
 }
 
 bool delivery_goes_first(const struct delivery *d)
@@ -73,6 +82,8 @@ struct delivery *intake_unwrap(struct intake *i, struct message *m, bool redeliv
     uint8_t count = count_of(i, m, redelivered);
     struct copy_restored restored = {0};
     i->saw_first_delivery = i->saw_first_delivery || !redelivered;
+    /* Returned jobs come first, but a pause may have sent some back. */
+    i->saw_all_returns = i->saw_all_returns || (!redelivered && !i->paused_for_bytes);
     if (i->copier != NULL) {
         struct copy_route route = copier_route(i->copier);
         if (i->options.origin != NULL)
@@ -144,6 +155,7 @@ void delivery_give_away(struct delivery *d)
 void intake_delivery_count_lost(struct intake *i)
 {
     i->copy_from = 0;
+    i->saw_all_returns = false;
     if (intake_n_copying(i) > 0)
         copier_stop_deferring(i->copier);
 }

@@ -71,6 +71,7 @@ struct intake {
     mono_t worn_at;          /* the latest time that a worn job was handed to the copier */
     mono_t copy_from;        /* copies that can wait are deferred until then */
     bool saw_first_delivery; /* since the latest intake_look */
+    bool saw_all_returns;    /* of those that were in the queue at the start or the latest loss */
     bool has_worn;           /* at the latest intake_look */
 
     /* give_back.c */

@@ -133,6 +133,28 @@ def lost_connections_after_a_burst_of_large_jobs_leave_each_job_a_delivery():
         scene.finish_all(daemon)
 
 
+def worn_jobs_behind_a_window_of_returned_ones_are_copied():
+    with Scene() as scene:
+        scene.publish(20, size=30_000)
+        scene.wear(1)
+        scene.publish(20, size=30_000)
+        with harness.connect() as connection:  # returns all jobs, and the older ones last
+            channel = connection.channel()
+            tags = [wait_until(lambda: channel.basic_get(INTAKE)[0], what="a job").delivery_tag for _ in range(40)]
+            for number, tag in enumerate(reversed(tags), 1):
+                channel.basic_reject(tag)
+                wait_until(lambda: scene.ready() == number, what="the job's return")
+        daemon = scene.daemon(settings={"intake.window_bytes": "256KiB", **HOLD_ALL})
+        wait_for(daemon, "a copy of each worn job", lambda s: s["republished"] >= 20 and s["received"] >= 40)
+        wait_calm(daemon)
+        daemon.kill()
+        wait_until(lambda: scene.ready() == 40, what="all jobs returned")
+        jobs = harness.get_all(scene.channel, INTAKE)
+        equal(sorted(int(body[:8]) for _, _, body in jobs), list(range(40)), "the jobs")
+        counts = [properties.headers.get("x-delivery-count", 0) for _, properties, body in jobs if int(body[:8]) < 20]
+        assert max(counts) <= 1, f"the worn jobs have the counts {counts}"
+
+
 def a_replica_that_is_full_after_a_lost_connection_returns_nothing_in_a_loop():
     settings = {"intake.window_bytes": "256KiB", **HOLD_ALL}
     with Scene() as scene, Proxy(harness.amqp_port()) as proxy:
