@@ -70,12 +70,14 @@ def _finish(arm, producers, workers, **bounds):
 
 # --- what dies ----------------------------------------------------------------------------------
 
+def _acked(arm, producer):
+    """The jobs whose acks RabbitMQ has applied."""
+    confirmed = len(producer.confirmed)  # read first, so that jobs which arrive meanwhile can only lower the result
+    return confirmed - oracle.unsettled(arm.intake)
+
+
 def _wait_acked(arm, producer, count):
-    """Waits until RabbitMQ has applied the acks of `count` jobs."""
-    def acked():
-        confirmed = len(producer.confirmed)  # read first, so that jobs which arrive meanwhile can only lower the result
-        return confirmed - oracle.unsettled(arm.intake)
-    wait_until(lambda: acked() >= count, 60, lambda: f"{count} acks at RabbitMQ, not {acked()}")
+    wait_until(lambda: _acked(arm, producer) >= count, 60, lambda: f"{count} acks at RabbitMQ, not {_acked(arm, producer)}")
 
 
 def _kill_sidecar(arm, link, gate, workers, lost_acks):
@@ -130,16 +132,18 @@ def killed_workers_and_sidecars_lose_nothing():
 
 
 def a_broker_restart_under_load_loses_nothing():
+    """The daemon goes on with the jobs that it holds until it notices the stop, so their acks can be lost too."""
     with arms.Arm() as arm, _workers(arm, count=3, prefetch=4, handle_ms=1) as workers:
         producer = _producer(arm, 100000)
         wait_until(lambda: len(workers.seen()) > 200, 30, "a flow")
+        acked = max(_acked(arm, producer), 0)
         harness.rabbit_node("kill" if harness.LONG else "stop")
         harness.rabbit_node("start")
         before = len(workers.seen())
         wait_until(lambda: len(workers.seen()) > before + 200, 60, "a flow again")
         producer.stop().done(90)
-        held = arm.daemon.status()["intake"]["held"] if arm.daemon else 0
-        _finish(arm, [producer], workers, at_most_duplicated=3 * 4 * 2 + held + FORGOTTEN)
+        unacked = before - acked if arm.daemon else 0
+        _finish(arm, [producer], workers, at_most_duplicated=3 * 4 * 2 + unacked + FORGOTTEN)
 
 
 def a_connection_that_breaks_gives_back_what_it_had():
