@@ -32,4 +32,15 @@ void num_format_double(double v, char *out, size_t size);
 /* For qsort, of doubles: the least first. */
 int num_compare_doubles(const void *a, const void *b);
 
+/* For counts and sizes, which are never negative. Times have mono_min() and mono_max(). */
+static inline uint64_t minimum(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static inline uint64_t maximum(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
 #endif

@@ -4,6 +4,7 @@ unit_tests = {
     'err': base_dep,
     'hash': base_dep,
     'num': base_dep,
+    'array': base_dep,
     'buf': base_dep,
     'date': base_dep,
     'log': base_dep,

@@ -1,0 +1,26 @@
+#include "base/array.h"
+
+#include "base/err.h"
+#include "base/num.h"
+
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+
+int array_reserve(void *array, size_t *cap, size_t n, size_t size)
+{
+    if (n <= *cap)
+        return 0;
+    if (n > SIZE_MAX / 2 / size)
+        return ERR_NOMEM;
+    size_t new_cap = maximum(n, 2 * *cap);
+    /* The pointer has the caller's type, so it cannot be read or written as a void pointer. */
+    void *elements;
+    memcpy(&elements, array, sizeof elements);
+    elements = realloc(elements, new_cap * size);
+    if (elements == NULL)
+        return ERR_NOMEM;
+    memcpy(array, &elements, sizeof elements);
+    *cap = new_cap;
+    return 0;
+}
