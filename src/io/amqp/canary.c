@@ -16,6 +16,7 @@ struct canary {
     struct channel *ch; /* NULL while closed */
     bool is_asking;
     mono_t clear_until;
+    struct loss refusal; /* its kind is LOSS_CHANNEL until canary_take_refusal */
     void (*on_clear)(void *ctx);
     void *ctx;
 };
@@ -72,6 +73,7 @@ static void on_closed(void *ctx, const struct loss *why)
     struct canary *c = ctx;
     bool is_refused = why->kind == LOSS_CHANNEL || loss_blames_message(why);
     close_channel(c, is_refused);
+    c->refusal = *why;
     if (why->kind == LOSS_CHANNEL)
         c->on_clear(c->ctx);
 }
@@ -108,4 +110,14 @@ bool canary_is_clear(struct canary *c, struct text exchange, struct text routing
     if (r < 0)
         close_channel(c, true);
     return r < 0;
+}
+
+bool canary_take_refusal(struct canary *c, struct loss *why)
+{
+    if (c->refusal.kind != LOSS_CHANNEL)
+        return false;
+    *why = c->refusal;
+    c->refusal.kind = LOSS_CLOSED;
+    c->clear_until = 0;
+    return true;
 }

@@ -25,6 +25,9 @@ void canary_free(struct canary *c);
 /* Whether RabbitMQ has just been seen to read a publish. If not, a canary goes to this address, for which the link's user
  * should have the permission. */
 bool canary_is_clear(struct canary *c, struct text exchange, struct text routing_key);
+/* A refused canary also counts as clear for a while, so that the jobs meet the refusal themselves. This returns whether that is
+ * the case, and ends it: the next question sends another canary. */
+bool canary_take_refusal(struct canary *c, struct loss *why);
 /* RabbitMQ has confirmed another publish on the link, which saves a canary. */
 void canary_note_confirm(struct canary *c);
 

@@ -1,0 +1,552 @@
+#include "io/amqp/copier.h"
+
+#include "io/amqp/canary.h"
+#include "io/amqp/channel.h"
+#include "io/amqp/header_names.h"
+#include "io/amqp/lib.h"
+#include "io/amqp/publisher.h"
+#include "io/os/clock.h"
+#include "io/os/random.h"
+#include "io/os/timer.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define WATCH_EVERY  (100 * MONO_MS)
+#define RETRY_AFTER  (2 * MONO_S)  /* a refusal */
+#define PATIENCE     (5 * MONO_S)  /* for any answer; then the jobs go back to the caller */
+#define FALLBACK_FOR (60 * MONO_S) /* then the exchange is tried again */
+
+/* With keeps_route, so many confirms widen the window by one. A full queue then refuses one copy, and one more for so many
+ * that it has taken. */
+enum { CONFIRMS_TO_WIDEN = 8 };
+
+/* The fanout exchange. A refused publish closes the channel and leaves the fate of all unconfirmed copies
+ * open, so the first copy travels alone. */
+enum exchange_state { EXCHANGE_UNKNOWN, EXCHANGE_DECLARING, EXCHANGE_UNTRIED, EXCHANGE_WORKS };
+
+/* What is in the way. A canary shows the end of a problem of the link or a permission; only a copy can show that of the others. */
+enum problem {
+    PROBLEM_NONE,
+    PROBLEM_LINK,
+    PROBLEM_PERMISSION,
+    PROBLEM_SILENCE, /* the queue does not confirm */
+    PROBLEM_REFUSAL,
+};
+
+struct entry {
+    struct list link;
+    struct copier_item item;
+    uint64_t number; /* in the order of copier_put */
+    bool via_exchange;
+};
+
+struct copier {
+    struct copier_options o;
+    struct copier_events events;
+    struct publisher *publisher;
+    struct canary *canary;
+    struct event *timer;
+    struct list unsent, sent; /* struct entry */
+    size_t n_pending;
+    uint64_t n_put;
+    uint64_t n_confirmed; /* since the latest pause or problem */
+    struct buf props;
+
+    char exchange[256];    /* "": the queue's name is too long to derive one */
+    struct channel *setup; /* declares the exchange */
+    enum exchange_state exchange_state;
+    mono_t fallback_until; /* the exchange is not used before */
+    enum copy_user user;
+    bool user_works;     /* RabbitMQ has taken a user_id in that way */
+    struct entry *trial; /* the copy that travels alone, or NULL */
+
+    mono_t waiting_since; /* the latest answer, or the start of the work */
+    mono_t retry_at;
+    enum problem problem;
+    char problem_text[480];
+};
+
+/* ---- the jobs ---- */
+
+static struct entry *first_of(struct list *list)
+{
+    struct list *node = list_first(list);
+    return node != NULL ? LIST_ENTRY(node, struct entry, link) : NULL;
+}
+
+static void *release(struct entry *e)
+{
+    void *cookie = e->item.cookie;
+    list_remove(&e->link);
+    free(e);
+    return cookie;
+}
+
+static void hand_back(struct copier *c, struct entry *e, enum copier_result result)
+{
+    c->n_pending--;
+    c->events.done(c->events.ctx, release(e), result);
+}
+
+/* The job gets its old place among those that wait. */
+static void send_again(struct copier *c, struct entry *e)
+{
+    struct list *next = c->unsent.next;
+    while (next != &c->unsent && LIST_ENTRY(next, struct entry, link)->number < e->number)
+        next = next->next;
+    list_remove(&e->link);
+    list_insert_before(next, &e->link);
+}
+
+/* ---- problems ---- */
+
+static bool is_of_queue(enum problem problem)
+{
+    return problem >= PROBLEM_SILENCE;
+}
+
+static void set_problem(struct copier *c, enum problem problem, const char *text)
+{
+    bool is_new = strcmp(c->problem_text, text) != 0;
+    snprintf(c->problem_text, sizeof c->problem_text, "%s", text);
+    c->problem = problem;
+    if (is_new && c->events.changed != NULL)
+        c->events.changed(c->events.ctx);
+}
+
+/* All jobs that were not sent go back to the caller. */
+static void meet_problem(struct copier *c, enum problem problem, const char *text)
+{
+    c->retry_at = problem == PROBLEM_LINK ? 0 : clock_now() + RETRY_AFTER;
+    c->n_confirmed = 0;
+    set_problem(c, problem, text);
+    for (struct entry *e; (e = first_of(&c->unsent)) != NULL;)
+        hand_back(c, e, COPIER_FAILED);
+}
+
+static void meet_refusal(struct copier *c, const struct loss *why)
+{
+    char words[320], text[sizeof c->problem_text];
+    bool is_forbidden = why->code == AMQP_ACCESS_REFUSED;
+    loss_format(why, words, sizeof words);
+    snprintf(text, sizeof text, "%s%s", words,
+             is_forbidden ? "; grant Harbinger's user write permission on amq.default" : "");
+    meet_problem(c, is_forbidden ? PROBLEM_PERMISSION : PROBLEM_REFUSAL, text);
+}
+
+static bool needs_canary(const struct copier *c)
+{
+    return c->problem != PROBLEM_NONE && !is_of_queue(c->problem);
+}
+
+/* A copy that was under way may still be confirmed, and a job may still be put. Neither starts the copying again. */
+static bool has_stopped(const struct copier *c)
+{
+    return c->o.keeps_route && c->problem == PROBLEM_REFUSAL && clock_now() < c->retry_at;
+}
+
+/* ---- the fanout exchange, through which a copy keeps its routing key, and which proves the route that it names ---- */
+
+/* Whatever the answer was, an administrator may have made the exchange. The first copy will show. */
+static void end_setup(struct copier *c)
+{
+    channel_free(c->setup);
+    c->setup = NULL;
+    c->exchange_state = EXCHANGE_UNTRIED;
+    timer_in(c->timer, 0);
+}
+
+static void on_bound(void *ctx, const amqp_method_t *reply)
+{
+    end_setup(ctx);
+}
+
+static void on_setup_closed(void *ctx, const struct loss *why)
+{
+    struct copier *c = ctx;
+    end_setup(c);
+    if (why->kind != LOSS_CHANNEL)
+        c->exchange_state = EXCHANGE_UNKNOWN;
+}
+
+/* The exchange is auto-delete, so it disappears with the queue. */
+static void declare_exchange(struct copier *c)
+{
+    struct channel_options options = {.on_closed = on_setup_closed, .ctx = c};
+    amqp_exchange_declare_t declare = {
+        .exchange = lib_bytes(text_of(c->exchange)),
+        .type = lib_bytes(text_of("fanout")),
+        .durable = true,
+        .auto_delete = true,
+    };
+    amqp_queue_bind_t bind = {.queue = lib_bytes(text_of(c->o.queue)),
+                              .exchange = declare.exchange};
+    c->exchange_state = EXCHANGE_DECLARING;
+    if (!c->o.may_declare || channel_new(link_conn(c->o.link), &options, &c->setup) < 0 ||
+        channel_call(c->setup, AMQP_EXCHANGE_DECLARE_METHOD, &declare, NULL) < 0 ||
+        channel_call(c->setup, AMQP_QUEUE_BIND_METHOD, &bind, on_bound) < 0)
+        end_setup(c);
+}
+
+static void fall_back(struct copier *c, const char *why)
+{
+    c->fallback_until = clock_now() + FALLBACK_FOR;
+    log_event(
+        link_log(c->o.link), LOG_WARN, "intake.copies_misrouted",
+        "queue=" LOG_Q " exchange=" LOG_Q " reason=" LOG_Q " effect=" LOG_Q " fix=" LOG_Q,
+        c->o.queue, c->exchange, why,
+        c->o.keeps_route ? "jobs that go back to the queue are marked as redelivered"
+                         : "copies have the queue's name as their routing key; one that a worker "
+                           "rejects is also parked",
+        "bind this fanout exchange to the queue and let Harbinger write to it; see harbingerd(8)");
+}
+
+/* RabbitMQ has refused or returned a copy that went through the exchange. One that has worked may have been deleted,
+ * and is declared again at once. */
+static void exchange_failed(struct copier *c, const char *why)
+{
+    if (c->exchange_state == EXCHANGE_UNTRIED)
+        fall_back(c, why);
+    if (c->exchange_state != EXCHANGE_DECLARING)
+        c->exchange_state = EXCHANGE_UNKNOWN;
+}
+
+/* ---- publishing ---- */
+
+static bool has_own_route(const struct copier *c, const struct entry *e)
+{
+    return c->o.spill_window == 0 && copy_changes_route(e->item.message, text_of(c->o.queue));
+}
+
+/* Nothing else would prove the route that its copy names. */
+static bool needs_signature(const struct copier *c, const struct entry *e)
+{
+    return !e->via_exchange && has_own_route(c, e);
+}
+
+static struct text user_id_of(const struct entry *e)
+{
+    struct props props = message_props(e->item.message);
+    return props_text(&props, PROP_USER_ID);
+}
+
+/* A bare copy has no header for its user_id, and needs none for our own. */
+static enum copy_user user_way(const struct copier *c, const struct entry *e)
+{
+    return e->item.is_bare && text_equal(user_id_of(e), text_of(c->o.login)) ? COPY_USER_KEEP
+                                                                             : c->user;
+}
+
+/* Whether RabbitMQ's answer to the copy tells if it accepts c->user. */
+static bool tests_user(const struct copier *c, const struct entry *e)
+{
+    return c->user != COPY_USER_DROP && user_way(c, e) == c->user &&
+           (user_id_of(e).p != NULL || needs_signature(c, e));
+}
+
+static bool would_differ(const struct copier *c, const struct entry *e)
+{
+    if (e->item.is_bare)
+        return has_own_route(c, e) || (user_id_of(e).p != NULL && user_way(c, e) != COPY_USER_KEEP);
+    return needs_signature(c, e) &&
+           (c->user == COPY_USER_DROP ||
+            !text_equal(message_routing_key(e->item.message), text_of(c->o.queue)));
+}
+
+static int publish_copy(struct copier *c, struct entry *e)
+{
+    const struct message *m = e->item.message;
+    struct copy_request request = {
+        .history = e->item.history,
+        .is_stored = c->o.spill_window > 0,
+        .is_signed = needs_signature(c, e),
+        .now_ms = clock_unix_ms(),
+        .queue_ttl_ms = e->item.queue_ttl_ms,
+        .user = user_way(c, e),
+        .login = text_of(c->o.login),
+        .bare = e->item.is_bare,
+        .carries_deaths = server_version_at_least(link_server_version(c->o.link), 4, 0),
+    };
+    buf_reset(&c->props);
+    int r = copy_props(m, &request, &c->props);
+    struct publish what = {
+        .exchange = text_of(e->via_exchange ? c->exchange : ""),
+        .routing_key = e->via_exchange ? message_routing_key(m) : text_of(c->o.queue),
+        .props = {c->props.p, c->props.n},
+        .body = message_body(m),
+        .cookie = e,
+    };
+    if (r == 0)
+        r = publisher_publish(c->publisher, &what);
+    return r == ERR_INVALID ? PUBLISHER_TOO_BIG : r;
+}
+
+static bool has_room(const struct copier *c, bool alone)
+{
+    uint32_t n_sent = publisher_pending(c->publisher);
+    if (c->trial != NULL || (alone && n_sent > 0))
+        return false;
+    return !c->o.keeps_route || n_sent <= c->n_confirmed / CONFIRMS_TO_WIDEN;
+}
+
+static bool is_wanted(const struct copier *c, const struct entry *e)
+{
+    return (c->events.is_wanted == NULL || c->events.is_wanted(c->events.ctx, e->item.cookie)) &&
+           !(c->o.keeps_route && would_differ(c, e));
+}
+
+/* False: nothing more can be sent now. */
+static bool send_next(struct copier *c, struct entry *e, mono_t now)
+{
+    e->via_exchange = c->exchange[0] != '\0' && now >= c->fallback_until && has_own_route(c, e);
+    if (has_stopped(c) || !is_wanted(c, e)) {
+        hand_back(c, e, COPIER_FAILED);
+        return true;
+    }
+    if (e->via_exchange && c->exchange_state == EXCHANGE_UNKNOWN)
+        declare_exchange(c);
+    if (e->via_exchange && c->exchange_state == EXCHANGE_DECLARING)
+        return false;
+    bool alone = (e->via_exchange && c->exchange_state != EXCHANGE_WORKS) ||
+                 (tests_user(c, e) && !c->user_works);
+    if (!has_room(c, alone))
+        return false;
+    int r = publish_copy(c, e);
+    if (r == 0) {
+        list_remove(&e->link);
+        list_push_back(&c->sent, &e->link);
+        c->trial = alone ? e : NULL;
+    } else if (r != PUBLISHER_TOO_BIG) {
+        return false;
+    } else if (c->o.spill_window > 0 || c->o.keeps_route) {
+        hand_back(c, e, COPIER_TOO_BIG);
+    } else if (!e->item.is_bare) {
+        e->item.is_bare = true;
+    } else {
+        meet_problem(c, PROBLEM_REFUSAL,
+                     "a job's headers do not fit into a frame; raise amqp.frame_max");
+    }
+    return true;
+}
+
+/* Sends the canary or the copies that are due. */
+static void send_due(void *ctx)
+{
+    struct copier *c = ctx;
+    mono_t now = clock_now();
+    struct loss refusal;
+    if (list_empty(&c->unsent) && !(needs_canary(c) && now >= c->retry_at))
+        return;
+    if (!canary_is_clear(c->canary, text_of(""), text_of(c->o.queue)) ||
+        !publisher_is_up(c->publisher))
+        return;
+    if (canary_take_refusal(c->canary, &refusal)) {
+        meet_refusal(c, &refusal);
+        return;
+    }
+    if (needs_canary(c))
+        set_problem(c, PROBLEM_NONE, "");
+    for (struct entry *e; (e = first_of(&c->unsent)) != NULL && send_next(c, e, now);)
+        continue;
+}
+
+/* ---- RabbitMQ's answers ---- */
+
+static void answered(struct copier *c)
+{
+    c->waiting_since = clock_now();
+    c->trial = NULL;
+    timer_in(c->timer, 0);
+}
+
+static void on_confirmed(void *ctx, void *cookie)
+{
+    struct copier *c = ctx;
+    struct entry *e = cookie;
+    answered(c);
+    canary_note_confirm(c->canary);
+    /* A signature says nothing about the right to keep another user's id. */
+    bool shows_way = c->user != COPY_USER_KEEP || !needs_signature(c, e);
+    c->user_works = c->user_works || (tests_user(c, e) && shows_way);
+    if (e->via_exchange)
+        c->exchange_state = EXCHANGE_WORKS;
+    if (!has_stopped(c)) {
+        c->n_confirmed++;
+        set_problem(c, PROBLEM_NONE, "");
+    }
+    hand_back(c, e, COPIER_COPIED);
+}
+
+static void on_returned(void *ctx, void *cookie, uint16_t code, struct text why)
+{
+    struct copier *c = ctx;
+    struct entry *e = cookie;
+    answered(c);
+    send_again(c, e);
+    if (e->via_exchange)
+        exchange_failed(c, "the exchange is not bound to the queue");
+    else
+        meet_problem(c, PROBLEM_REFUSAL, "the queue does not exist");
+}
+
+static void on_nacked(void *ctx, void *cookie)
+{
+    struct copier *c = ctx;
+    answered(c);
+    send_again(c, cookie);
+    meet_problem(c, PROBLEM_REFUSAL,
+                 "the queue is full and rejects publishes; add workers or raise its length limit");
+}
+
+/* The copy may have arrived. Sending it again risks a duplicate, and giving up would risk the same. */
+static void on_lost(void *ctx, void *cookie, const struct loss *why)
+{
+    struct copier *c = ctx;
+    struct entry *e = cookie;
+    bool was_alone = e == c->trial;
+    answered(c);
+    if (c->o.spill_window > 0 && c->problem != PROBLEM_NONE) {
+        hand_back(c, e, COPIER_FAILED); /* it can run from the window instead */
+        return;
+    }
+    send_again(c, e);
+    if (why->kind != LOSS_CHANNEL && !loss_blames_message(why))
+        return;
+    if (e->via_exchange && (why->code == AMQP_ACCESS_REFUSED || why->code == AMQP_NOT_FOUND))
+        exchange_failed(c, why->text);
+    else if (was_alone && tests_user(c, e) && why->code == AMQP_PRECONDITION_FAILED)
+        c->user = c->user == COPY_USER_KEEP ? COPY_USER_VOUCH : COPY_USER_DROP;
+    else
+        meet_refusal(c, why);
+}
+
+static int open_publisher(struct copier *c)
+{
+    struct publisher_options options = {
+        .name = c->o.spill_window > 0 ? "spill" : "copies",
+        .window_messages = c->o.spill_window > 0 ? c->o.spill_window : COPIER_WINDOW,
+        .window_bytes = c->o.window_bytes,
+        .confirm_timeout_for = c->o.confirm_timeout_for,
+        .backoff_max_for = RETRY_AFTER,
+        .seed = random_seed(),
+        .on_confirmed = on_confirmed,
+        .on_returned = on_returned,
+        .on_nacked = on_nacked,
+        .on_lost = on_lost,
+        .on_up = send_due,
+        .ctx = c,
+    };
+    return publisher_new(c->o.link, &options, &c->publisher);
+}
+
+/* ---- the loop ---- */
+
+static void watch(struct copier *c)
+{
+    bool is_late = clock_now() - c->waiting_since >= PATIENCE;
+    if (link_is_blocked(c->o.link))
+        meet_problem(c, PROBLEM_LINK,
+                     "RabbitMQ has blocked publishing; clear its memory or disk alarm");
+    else if (!is_late || (c->problem != PROBLEM_NONE && list_empty(&c->unsent)))
+        return;
+    else if (!link_is_up(c->o.link))
+        meet_problem(c, PROBLEM_LINK, "the publishing connection is down");
+    else
+        meet_problem(c, list_empty(&c->sent) ? PROBLEM_LINK : PROBLEM_SILENCE,
+                     "RabbitMQ does not confirm publishes");
+}
+
+static void on_timer(evutil_socket_t fd, short what, void *ctx)
+{
+    struct copier *c = ctx;
+    if (c->n_pending > 0)
+        watch(c);
+    send_due(c);
+    if ((c->n_pending > 0 || needs_canary(c)) && !evtimer_pending(c->timer, NULL))
+        timer_in(c->timer, WATCH_EVERY);
+}
+
+/* ---- for the owner ---- */
+
+int copier_new(const struct copier_options *o, const struct copier_events *events,
+               struct copier **out)
+{
+    struct copier *c = calloc(1, sizeof *c);
+    if (c == NULL)
+        return ERR_NOMEM;
+    c->o = *o;
+    c->events = *events;
+    c->user = o->impersonate ? COPY_USER_KEEP : COPY_USER_VOUCH;
+    list_init(&c->unsent);
+    list_init(&c->sent);
+    if (!copies_exchange_name(o->queue, c->exchange, sizeof c->exchange))
+        c->exchange[0] = '\0';
+    c->timer = timer_new(link_base(o->link), on_timer, c);
+    if (c->timer == NULL || canary_new(o->link, send_due, c, &c->canary) < 0) {
+        copier_free(c, NULL);
+        return ERR_NOMEM;
+    }
+    *out = c;
+    return 0;
+}
+
+void copier_free(struct copier *c, void (*drop)(void *cookie))
+{
+    if (c == NULL)
+        return;
+    publisher_free(c->publisher);
+    canary_free(c->canary);
+    channel_free(c->setup);
+    timer_free(c->timer);
+    for (struct entry *e; (e = first_of(&c->sent)) != NULL || (e = first_of(&c->unsent)) != NULL;)
+        drop(release(e));
+    buf_fini(&c->props);
+    free(c);
+}
+
+int copier_put(struct copier *c, const struct copier_item *item)
+{
+    if (c->publisher == NULL && open_publisher(c) < 0)
+        return ERR_NOMEM;
+    struct entry *e = malloc(sizeof *e);
+    if (e == NULL)
+        return ERR_NOMEM;
+    *e = (struct entry){.item = *item, .number = c->n_put++};
+    list_init(&e->link);
+    list_push_back(&c->unsent, &e->link);
+    if (c->n_pending++ == 0) {
+        c->waiting_since = clock_now();
+        c->n_confirmed = 0;
+    }
+    timer_in(c->timer, 0);
+    return 0;
+}
+
+bool copier_accepts(const struct copier *c)
+{
+    return c->problem == PROBLEM_NONE ||
+           (is_of_queue(c->problem) && c->n_pending == 0 && clock_now() >= c->retry_at);
+}
+
+size_t copier_pending(const struct copier *c)
+{
+    return c->n_pending;
+}
+
+size_t copier_stuck(const struct copier *c)
+{
+    return clock_now() - c->waiting_since >= MONO_S ? c->n_pending : 0;
+}
+
+const char *copier_problem(const struct copier *c)
+{
+    return c->problem_text;
+}
+
+void copier_forget_refusal(struct copier *c)
+{
+    if (is_of_queue(c->problem) && c->n_pending == 0)
+        set_problem(c, PROBLEM_NONE, "");
+}
