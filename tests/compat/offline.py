@@ -10,7 +10,7 @@ import harness
 import parse
 import product
 import released_client
-from release import V0_1, V0_2
+from release import V0_1, V0_2, V0_3
 
 
 def commands(known=()):
@@ -58,10 +58,31 @@ def log_events():
     return found
 
 
+def _programs():
+    return harness.DAEMON.read_bytes() + product.installed()["bindir/harbinger"].read_bytes()
+
+
 def header_names():
     """The AMQP headers among the programs' string constants, including those that only malformed messages get."""
-    code = harness.DAEMON.read_bytes() + product.installed()["bindir/harbinger"].read_bytes()
-    return {name.decode() for name in re.findall(rb"(x-harbinger-[a-z-]+)\0", code)}
+    return {name.decode() for name in re.findall(rb"(x-harbinger-[a-z-]+)\0", _programs())}
+
+
+def string_constants(words):
+    """Those of `words` that end a string constant of the programs. The linker merges a constant with the end of a longer one."""
+    code = _programs()
+    return {word for word in words if word.encode() + b"\0" in code}
+
+
+def _chart_file(name):
+    return product.installed()[f"datadir/doc/harbinger/examples/helm/harbinger/{name}"].read_text(encoding="utf-8")
+
+
+def alerts():
+    return set(re.findall(r"alert: (\w+)", _chart_file("alerts.yaml")))
+
+
+def helm_values():
+    return parse.schema_values(json.loads(_chart_file("values.schema.json")))
 
 
 def _file_commands(release, experiment, to_convert, more=None):
@@ -91,6 +112,11 @@ def json_of_file_commands_0_2():
         exported.write_text(product.harbinger("trace", "export", V0_2.folder / "trace.hbt"), encoding="utf-8")
         outputs = _file_commands(V0_2, "lab.yaml", [exported], {"advise": [recording, "--threads", "1"]})
     return parse.members_by_source({command.replace(" ", "-"): value for command, value in outputs.items()}, " ")
+
+
+def json_of_file_commands_0_3():
+    return parse.members_by_source({"simulate": product.harbinger_json(
+        "simulate", V0_3.folder / "tenants.hbt", "--workers", "4", "--threads", "1", "-c", V0_3.folder / "fair.yaml")}, " ")
 
 
 def json_of_daemon_commands():

@@ -1,5 +1,6 @@
 """The public names that a build shows with RabbitMQ, and the messages that it parks."""
 import collections
+import contextlib
 import functools
 import json
 import os
@@ -33,6 +34,24 @@ def connect_worker(daemon):
     if daemon.settings["backend"] == "rabbitmq":
         return harness.connect()
     return harness.connect(port=product.proxy_port(daemon))
+
+
+@contextlib.contextmanager
+def subscribed_worker(daemon, queue):
+    """A worker with one slot. It gives its channel, and a function that waits for the next job: (method, properties, body)."""
+    with connect_worker(daemon) as connection:
+        channel, jobs = connection.channel(), []
+        channel.basic_qos(prefetch_count=1)
+        channel.basic_consume(queue, lambda _, *delivery: jobs.append(delivery))
+
+        def take():
+            harness.wait_until(lambda: jobs or connection.process_data_events(1) or jobs, what="a delivery")
+            return jobs.pop(0)
+        yield channel, take
+
+
+def wait_until_holding(daemon, query=""):
+    harness.wait_until(lambda: product.http_json(daemon, f"/status?{query}")["hold"]["state"] == "holding", what="holding")
 
 
 def receive(channel, queue):

@@ -65,6 +65,19 @@ def option_choices(text):
             yield section + key, word
 
 
+def schema_values(whole, schema=None, path=""):
+    """Each value that a JSON schema knows, as "autoscaling.kind", and each word that one accepts, as "autoscaling.kind=hpa"."""
+    schema = schema or whole
+    schema = schema.get("allOf", [schema])[0]
+    if "$ref" in schema:
+        schema = whole["definitions"][schema["$ref"].split("/")[-1]]
+    found = {path, *(f"{path}={word}" for word in schema.get("enum", ()))}
+    for name, part in schema.get("properties", {}).items():
+        if part:
+            found |= schema_values(whole, part, f"{path}.{name}".lstrip("."))
+    return found - {""}
+
+
 def proto(text):
     """The package, calls, fields and enum values of a .proto file, each with the message that contains it."""
     found, scope = set(), []

@@ -11,6 +11,9 @@ import pathlib
 MAY_CHANGE = {"age_s", "estimate_ms", "level", "class", "cap_ms", "boundaries_ms", "other_level", "other_estimate",
               "first_other_line"}
 
+# Released log events whose cause can no longer occur. The daemon need not have them, and their names are never used again.
+RETIRED_LOG_EVENTS = {"intake.copies_wait"}
+
 
 class Release:
     def __init__(self, version):
@@ -39,11 +42,17 @@ class Release:
 
 
 V0_1, V0_2 = RELEASES = Release("0.1.0"), Release("0.2.0")
+V0_3 = Release("0.3.0")  # its folder has only what the release added, so it has no headers, symbols or sample configuration
 
 
 def of_all_releases(name):
-    """The lines of a list that has the same form in each release."""
-    return {line for release in RELEASES for line in release.lines(name)}
+    """The lines of a list that has the same form in each release that has it."""
+    return {line for release in (*RELEASES, V0_3) if (release.folder / name).exists() for line in release.lines(name)}
+
+
+def shown_by(name, setup):
+    """The names that one set-up of tour.py shows, in release 0.2.0 or a later one."""
+    return V0_2.shown_by(name, setup) | V0_3.shown_by(name, setup)
 
 
 def assert_kept(released, present):

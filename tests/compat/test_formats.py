@@ -8,7 +8,7 @@ import tempfile
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import harness  # noqa: E402
 import product  # noqa: E402
-from release import V0_1, V0_2, assert_same  # noqa: E402
+from release import V0_1, V0_2, V0_3, assert_same  # noqa: E402
 
 
 def _complaints(daemon):
@@ -50,6 +50,10 @@ def a_snapshot_of_policy_paper_is_loaded():
 
 def a_snapshot_of_chained_keys_is_loaded():
     _assert_snapshot_0_2("chain")
+
+
+def a_snapshot_of_a_daemon_with_tenants_is_loaded():
+    assert_same(V0_3.expected("snapshot"), _read_snapshot(V0_3.folder / "state/fair.snapshot", V0_3.folder / "fair.yaml"))
 
 
 def a_list_of_queues_finds_its_snapshot_in_the_state_directory():
@@ -107,11 +111,19 @@ def a_journal_of_chained_keys_is_replayed():
     assert_same(V0_2.expected("journal chain"), _replay(V0_2, "state/chain.journal"))
 
 
+def a_journal_of_a_daemon_with_tenants_is_replayed():
+    assert_same(V0_3.expected("journal"), _replay(V0_3, "state/fair.journal"))
+
+
+def _read_trace(path):
+    return {"info": product.harbinger_json("trace", "info", path),
+            "first rows": product.harbinger("trace", "export", path).splitlines()[:6]}
+
+
 def _assert_trace(name):
     assert_same(V0_1.document("trace.info.json"), product.harbinger_json("trace", "info", V0_1.folder / name))
     assert product.harbinger_json("simulate", V0_1.folder / name, "--workers", "2", "--threads", "1")["runs"]
-    assert_same(V0_2.expected(name), {"info": product.harbinger_json("trace", "info", V0_2.folder / name),
-                                      "first rows": product.harbinger("trace", "export", V0_2.folder / name).splitlines()[:6]})
+    assert_same(V0_2.expected(name), _read_trace(V0_2.folder / name))
 
 
 def a_trace_is_read():
@@ -120,6 +132,12 @@ def a_trace_is_read():
 
 def a_compressed_trace_is_read():
     _assert_trace("trace.hbt.gz")
+
+
+def a_trace_with_tenants_is_read():
+    trace = V0_3.folder / "tenants.hbt"
+    simulated = product.harbinger("simulate", trace, "--workers", "4", "--threads", "1", "--json")
+    assert_same(V0_3.expected("trace with tenants"), {**_read_trace(trace), "tenants are simulated": "acme" in simulated})
 
 
 def a_recording_is_read():

@@ -18,7 +18,7 @@ import product  # noqa: E402
 import released_client  # noqa: E402
 import tour  # noqa: E402
 from harness import equal  # noqa: E402
-from release import RELEASES, V0_1, V0_2, assert_kept, of_all_releases  # noqa: E402
+from release import RELEASES, RETIRED_LOG_EVENTS, V0_1, V0_2, V0_3, assert_kept, of_all_releases  # noqa: E402
 
 # Another default for one of these would send an unchanged configuration to another backend, queue, port or file.
 FIXED_DEFAULTS = ("backend", "*.queue", "*.exchange", "*_exchange", "amqp.uri", "http.listen", "proxy.listen", "snapshot.path")
@@ -57,7 +57,8 @@ def constants_keep_their_values():
 
 
 def files_are_installed_at_the_same_paths():
-    released = V0_1.lines("installed.txt") | {offline.by_meson_option(line) for line in V0_2.lines("installed.txt")}
+    patterns = V0_2.lines("installed.txt") | V0_3.lines("installed.txt")
+    released = V0_1.lines("installed.txt") | {offline.by_meson_option(line) for line in patterns}
     assert_kept(released, offline.installed_paths())
 
 
@@ -90,12 +91,20 @@ def the_file_of_harbinger_init_is_read_as_before():
                 _options(config=V0_2.folder / "init.yaml"))
 
 
+def the_configurations_of_0_3_are_read_as_before():
+    """The recorded values include defaults, which may change, so only the options that the file sets are compared."""
+    set_by = {"init.yaml": ("backend", "mode", "proxy.listen", "rpc.listen"),
+              "fair.yaml": ("intake.hold", "intake.ignore_rules", "sept.reserve", "fair.tenant", "memory.gain_jobs")}
+    for name, options in set_by.items():
+        assert_kept({f"{option} = {V0_3.expected(name)[option]}" for option in options}, _options(config=V0_3.folder / name))
+
+
 def options_accept_the_same_words():
     """The last setting of each choice is the word. Those before it are what the word needs."""
     offered = list(parse.option_choices(V0_1.text("defaults.yaml")))
     assert ("work.respect_priority", "nonzero") in offered, offered
     choices = {f"policy={'sept' if option == 'broker.order' else 'paper'} {option}={word}" for option, word in offered}
-    for settings in map(str.split, sorted(choices | V0_2.lines("choices.txt"))):
+    for settings in map(str.split, sorted(choices | of_all_releases("choices.txt"))):
         assert_kept({settings[-1].replace("=", " = ")}, _options(*(word for one in settings for word in ("--set", one))))
 
 
@@ -126,17 +135,18 @@ def metrics_and_status_members_exist_with_backend_harbinger():
     _assert_metrics_and_status("harbinger")
 
 
-def an_offline_daemon_with_backend_rabbitmq_shows_the_names_of_0_2():
+def an_offline_daemon_with_backend_rabbitmq_shows_the_released_names():
     tour.assert_offline_daemon_keeps_its_names("rabbitmq")
 
 
-def an_offline_daemon_with_backend_harbinger_shows_the_names_of_0_2():
+def an_offline_daemon_with_backend_harbinger_shows_the_released_names():
     tour.assert_offline_daemon_keeps_its_names("harbinger")
 
 
 def commands_on_files_print_the_same_json_members():
     assert_kept(V0_1.lines("json-files.txt"), offline.json_of_file_commands_0_1())
     assert_kept(V0_2.lines("json.txt", "files "), offline.json_of_file_commands_0_2())
+    assert_kept(V0_3.lines("json.txt", "files "), offline.json_of_file_commands_0_3())
 
 
 def commands_on_a_daemon_print_the_same_json_members():
@@ -144,7 +154,7 @@ def commands_on_a_daemon_print_the_same_json_members():
 
 
 def log_events_are_still_in_the_source():
-    assert_kept(of_all_releases("log-events.txt"), offline.log_events())
+    assert_kept(of_all_releases("log-events.txt") - RETIRED_LOG_EVENTS, offline.log_events())
 
 
 def the_json_log_has_the_same_members():
@@ -157,8 +167,20 @@ def amqp_headers_are_still_in_the_programs():
     assert_kept(of_all_releases("header-names.txt"), offline.header_names())
 
 
+def the_states_and_obstacles_of_holding_are_still_in_the_programs():
+    assert_kept(V0_3.lines("words.txt"), offline.string_constants(V0_3.lines("words.txt")))
+
+
+def alerts_keep_their_names():
+    assert_kept(V0_3.lines("alerts.txt"), offline.alerts())
+
+
+def the_helm_chart_knows_the_same_values():
+    assert_kept(V0_3.lines("helm-values.txt"), offline.helm_values())
+
+
 def the_proto_file_keeps_its_calls_and_fields():
-    assert_kept({line for release in RELEASES for line in parse.proto(release.text("harbinger.proto"))},
+    assert_kept({line for release in RELEASES for line in parse.proto(release.text("harbinger.proto"))} | V0_3.lines("proto.txt"),
                 parse.proto(product.installed()["datadir/harbinger/harbinger.proto"].read_text(encoding="utf-8")))
 
 

@@ -1,4 +1,4 @@
-"""Jobs that release 0.2.0 left in RabbitMQ reach a worker whole: spilled, copied, parked and forwarded ones."""
+"""Jobs that the releases left in RabbitMQ reach a worker whole: spilled, copied, parked and forwarded ones."""
 import json
 import pathlib
 import sys
@@ -9,7 +9,7 @@ import online  # noqa: E402
 import product  # noqa: E402
 import topology  # noqa: E402
 from oracle import INTAKE, PARKED, WORK  # noqa: E402
-from release import V0_2, assert_same  # noqa: E402
+from release import V0_2, V0_3, assert_same  # noqa: E402
 
 
 def _as_worker_sees_it(delivery):
@@ -65,6 +65,28 @@ def a_copy_in_the_default_exchange_keeps_its_route_only_if_it_is_signed():
                     method, properties, _ = online.receive(worker, INTAKE)
                     worker.basic_ack(method.delivery_tag)
                 harness.equal((method.exchange, method.routing_key, properties.user_id, properties.headers), (*route, None, {}))
+
+
+def the_copied_and_spilled_jobs_of_0_3_are_delivered():
+    """The daemon has none of the options that put the jobs there. A copy's signature is not the job's user_id."""
+    names = "copy", "copy without an exchange", "signed copy", "tenant's lane", "limited lane"
+    with topology.left_by_release("classic", *names, release=V0_3):
+        with product.running_daemon(product.listeners("harbinger")) as daemon, online.connect_worker(daemon) as connection:
+            worker = connection.channel()
+            jobs = [_as_worker_sees_it(online.receive(worker, INTAKE)) for _ in names]
+            worker.basic_ack(multiple=True)
+
+    def in_order(some):
+        return sorted(some, key=lambda job: (job["properties"]["headers"]["tenant"], job["exchange"]))
+    assert_same(in_order(V0_3.expected(f"job, {name}") for name in names),
+                in_order({**job, "has a user_id": "user_id" in job["properties"]} for job in jobs))
+
+
+def the_jobs_in_the_spill_queues_of_tenants_and_limits_are_counted_and_restored():
+    with topology.left_by_release("classic", "tenant's lane", "limited lane", release=V0_3) as channel:
+        counted = json.loads(online.harbinger("spill", "status", "--json", "--set", "backend=harbinger"))["ready"]
+        online.harbinger("spill", "restore", "--set", "backend=harbinger")
+        assert_same(V0_3.expected("spill restore"), {"counted": counted, "restored": harness.ready_count(channel, INTAKE)})
 
 
 def _assert_parked_job(name):

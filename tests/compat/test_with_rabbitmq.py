@@ -27,16 +27,28 @@ def metrics_and_status_members_exist_with_backend_harbinger():
     _assert_metrics_and_status("harbinger")
 
 
-def a_daemon_with_backend_rabbitmq_shows_the_names_of_0_2():
+def a_daemon_with_backend_rabbitmq_shows_the_released_names():
     tour.assert_connected_daemon_keeps_its_names("rabbitmq")
 
 
-def a_daemon_with_backend_harbinger_shows_the_names_of_0_2():
+def a_daemon_with_backend_harbinger_shows_the_released_names():
     tour.assert_connected_daemon_keeps_its_names("harbinger")
 
 
-def a_daemon_with_a_list_of_queues_shows_the_names_of_0_2():
+def a_daemon_with_a_list_of_queues_shows_the_released_names():
     tour.assert_connected_daemon_keeps_its_names("list")
+
+
+def a_busy_daemon_with_backend_rabbitmq_shows_the_released_names():
+    tour.assert_busy_daemon_keeps_its_names("busy-rabbitmq")
+
+
+def a_busy_daemon_with_backend_harbinger_shows_the_released_names():
+    tour.assert_busy_daemon_keeps_its_names("busy-harbinger")
+
+
+def a_busy_daemon_with_a_list_of_queues_shows_the_released_names():
+    tour.assert_busy_daemon_keeps_its_names("busy-list")
 
 
 def metric_labels_keep_their_values():

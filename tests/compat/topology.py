@@ -1,4 +1,4 @@
-"""Puts RabbitMQ into the state in which release 0.2.0 left it: its queues, its exchanges and its messages."""
+"""Puts RabbitMQ into the state in which a release left it: its queues, its exchanges and its messages."""
 import contextlib
 import time
 
@@ -6,17 +6,21 @@ import pika
 
 import harness
 from oracle import INTAKE, PARKED, WORK
-from release import V0_2
+from release import V0_2, V0_3
 
 REPORTS = "harbinger.reports"
 JOBS = "harbinger.jobs"  # the producers' exchange
 OTHER = "harbinger.other"  # a second intake
+RECORDED_INTAKE = "compat.0000000.peers"  # the queue that the messages in 0.3.0/replicas.json are about
+LONG_INTAKE = "compat." + "long." * 48  # the name of its bypass marker ends in a hash
+BYPASS = V0_3.document("rabbitmq.json")["bypass"]
 
 
 def _delete():
     of_a_list = [f"{name}.{intake}" for name in (WORK, PARKED, REPORTS) for intake in (INTAKE, OTHER)]
-    harness.delete_queues(INTAKE, WORK, PARKED, REPORTS, OTHER, *of_a_list, *harness.spill_queues(INTAKE),
-                          exchanges=[REPORTS, JOBS, f"harbinger.to.{WORK}", f"harbinger.copies.{INTAKE}"])
+    harness.delete_queues(INTAKE, WORK, PARKED, REPORTS, OTHER, *of_a_list, RECORDED_INTAKE, LONG_INTAKE,
+                          *harness.spill_queues(INTAKE), *harness.crowd_queues(INTAKE),
+                          exchanges=[REPORTS, JOBS, f"harbinger.to.{WORK}", f"harbinger.copies.{INTAKE}", *BYPASS["exchanges"]])
 
 
 @contextlib.contextmanager
@@ -55,10 +59,30 @@ def publish(channel, message):
 
 
 @contextlib.contextmanager
-def left_by_release(setup, message_name):
-    """Like empty(), but with what the release declared in a set-up of rabbitmq.json, and with one of its messages."""
-    stored = V0_2.document("rabbitmq.json")
+def left_by_release(setup, *message_names, release=V0_2):
+    """Like empty(), but with what the release declared in a set-up of rabbitmq.json, and with some of its messages."""
+    stored = release.document("rabbitmq.json")
     with empty() as channel:
         _declare(channel, stored["declared"][setup])
-        publish(channel, stored["messages"][message_name])
+        for name in message_names:
+            publish(channel, stored["messages"][name])
         yield channel
+
+
+def mark_as_bypassed(channel):
+    """Declares the markers with which release 0.3.0 has bypassed INTAKE and LONG_INTAKE."""
+    for name, flags in BYPASS["exchanges"].items():
+        channel.exchange_declare(name, **flags)
+    for source, destination in BYPASS["bindings"]:
+        channel.exchange_bind(destination, source)
+
+
+def is_marked_as_bypassed(queue):
+    """Asks as release 0.3.0 does: RabbitMQ refuses to delete the marker while it has a binding."""
+    marker = next(name for name in BYPASS["exchanges"] if name.startswith(f"harbinger.bypass.{queue}"[:100]))
+    with harness.connect() as connection:
+        try:
+            connection.channel().exchange_delete(marker, if_unused=True)
+        except pika.exceptions.ChannelClosedByBroker:
+            return True
+    return False

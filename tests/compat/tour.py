@@ -1,13 +1,15 @@
-"""Asks a running daemon everything, and compares the names in its answers with those of release 0.2.0.
+"""Asks a running daemon everything, and compares the names in its answers with those of releases 0.2.0 and 0.3.0.
 
-Each line of the release's lists begins with the set-ups that show it. "rabbitmq" and "harbinger" are connected daemons with
-these backends, and "list" has a list of queues. With "-alone", the daemon has no RabbitMQ.
+Each line of the releases' lists begins with the set-ups that show it. "rabbitmq" and "harbinger" are connected daemons with
+these backends, and "list" has a list of queues. With "-alone", the daemon has no RabbitMQ. With "busy-", one job
+runs and others wait, and a daemon with a proxy has tenants, a limit and a reserve.
 """
 import contextlib
 import http.client
 import json
 import pathlib
 import tempfile
+import time
 
 import pika
 
@@ -17,7 +19,7 @@ import parse
 import product
 import topology
 from oracle import INTAKE, WORK
-from release import V0_2, assert_kept
+from release import V0_2, V0_3, assert_kept, shown_by
 
 N_JOBS = 40  # enough for an estimate of both kinds
 ROUTES_WITH_MEMBERS = ("/status", "/keys", "/why?key=shop/mail", "/waits")
@@ -38,18 +40,23 @@ def _get(daemon, route, query):
         return reply.status, reply.headers.get_content_type(), reply.read().decode()
 
 
-def _assert_routes_metrics_and_members(daemon, setup, outputs, query=""):
-    """`outputs` has the JSON that commands have printed about the daemon."""
-    released = V0_2.shown_by("routes.txt", setup)
+def _assert_routes(daemon, setup, query=""):
+    released = shown_by("routes.txt", setup)
     replies = {route: _get(daemon, route, query) for route in sorted(line.split()[0] for line in released)}
     assert_kept(released, {f"{route} {status} {media_type}" for route, (status, media_type, _) in replies.items()})
 
-    metrics = daemon.http("/metrics")[1]
-    assert_kept(V0_2.shown_by("metrics.txt", setup),
-                parse.metrics(metrics) | {line.replace('"', "") for line in parse.label_values(metrics)})
 
-    answers = {route.split("?")[0]: json.loads(replies[route][2]) for route in ROUTES_WITH_MEMBERS}
-    assert_kept(V0_2.shown_by("json.txt", setup), parse.members_by_source({**outputs, **answers}, " "))
+def _metrics(daemon):
+    text = daemon.http("/metrics")[1]
+    return parse.metrics(text) | {line.replace('"', "") for line in parse.label_values(text)}
+
+
+def _assert_routes_metrics_and_members(daemon, setup, outputs, query=""):
+    """`outputs` has the JSON that commands have printed about the daemon."""
+    _assert_routes(daemon, setup, query)
+    assert_kept(shown_by("metrics.txt", setup), _metrics(daemon))
+    answers = {route.split("?")[0]: json.loads(_get(daemon, route, query)[2]) for route in ROUTES_WITH_MEMBERS}
+    assert_kept(shown_by("json.txt", setup), parse.members_by_source({**outputs, **answers}, " "))
 
 
 def _assert_log_fields(daemon, setup):
@@ -58,7 +65,7 @@ def _assert_log_fields(daemon, setup):
     present = parse.log_fields(daemon.log())
     logged = {line.split()[0] for line in present}
     assert_kept({"starting", "stopped"}, logged)
-    assert_kept({line for line in V0_2.shown_by("log-fields.txt", setup) if line.split()[0] in logged}, present)
+    assert_kept({line for line in shown_by("log-fields.txt", setup) if line.split()[0] in logged}, present)
 
 
 def assert_offline_daemon_keeps_its_names(backend):
@@ -137,4 +144,69 @@ def assert_connected_daemon_keeps_its_names(setup):
             assert_kept(V0_2.shown_by("worker-headers.txt", setup), headers)
             harness.wait_until(lambda: status()["work"]["waiting"] is not None, what="the work queue's depth")
         _assert_routes_metrics_and_members(daemon, setup, _ask_with_commands(daemon, setup, selected), query)
+        _assert_log_fields(daemon, setup)
+
+
+@contextlib.contextmanager
+def _busy_daemon(setup):
+    with tempfile.TemporaryDirectory() as folder, topology.empty() as channel:
+        channel.queue_declare(INTAKE, durable=True)
+        config = pathlib.Path(folder, "harbinger.yaml")
+        config.write_text({"busy-rabbitmq": "", "busy-harbinger": V0_3.text("fair.yaml"),
+                           "busy-list": V0_3.text("fair.yaml") + f"queues:\n  - name: {INTAKE}\n"}[setup], encoding="utf-8")
+        with harness.Daemon(product.listeners("rabbitmq" if setup == "busy-rabbitmq" else "harbinger"), config=config) as daemon:
+            yield daemon, channel
+
+
+@contextlib.contextmanager
+def _busy_worker(channel, daemon, query):
+    """Runs jobs of two kinds and tenants until both kinds have an estimate. Then it keeps one job, while others wait."""
+    def publish(kind, tenant, count):
+        for _ in range(count):
+            channel.basic_publish("", INTAKE, b"job", pika.BasicProperties(app_id="shop", type=kind, headers={"tenant": tenant}))
+
+    is_forwarded = daemon.settings["backend"] == "rabbitmq"
+    with online.subscribed_worker(daemon, WORK if is_forwarded else INTAKE) as (worker, take):
+        if not is_forwarded:
+            online.wait_until_holding(daemon, query)
+        publish("mail", "a", N_JOBS)
+        publish("report", "b", N_JOBS)
+        for _ in range(N_JOBS * 3 // 2):
+            method, properties, _ = take()
+            duration_ms = 2 if properties.type == "mail" else 12
+            if is_forwarded:
+                online.report(channel, id=properties.headers["x-harbinger-id"], duration_ms=duration_ms)
+            else:
+                time.sleep(duration_ms / 1000)  # the gain is computed from the durations that the proxy has measured
+            worker.basic_ack(method.delivery_tag)
+        take()
+        publish("mail", "a", 10)
+        yield
+
+
+def assert_busy_daemon_keeps_its_names(setup):
+    selected, query = (["--queue", INTAKE], f"queue={INTAKE}") if setup == "busy-list" else ([], "")
+    has_proxy = setup != "busy-rabbitmq"
+    with _busy_daemon(setup) as (daemon, channel):
+        def wants_slots():
+            status, _, body = _get(daemon, "/scale", query)
+            return status == 200 and json.loads(body)["wanted_slots"]
+
+        configured, by_http = daemon.arguments()[1:], ["--http", product.address(daemon, "http"), *selected]
+        with _busy_worker(channel, daemon, query):
+            if has_proxy:
+                product.harbinger("pause", "mail", *configured, *selected)
+            harness.wait_until(wants_slots, what="an answer of /scale")
+            harness.wait_until(lambda: "harbinger_gain_mean_latency_seconds{" in daemon.http("/metrics")[1], what="the gain")
+            outputs = {command: product.harbinger_json(command, *by_http) for command in ("jobs", "gain")}
+            answers = {route: json.loads(_get(daemon, route, query)[2]) for route in ("/jobs", "/scale", "/status")}
+            assert_kept(V0_3.shown_by("json.txt", setup), parse.members_by_source({**outputs, **answers}, " "))
+            _assert_routes(daemon, setup)
+            metrics = _metrics(daemon)
+            if has_proxy:
+                product.harbinger("resume", "mail", *configured, *selected)
+                product.harbinger("bypass", INTAKE, *configured)
+                metrics |= _metrics(daemon)
+                product.harbinger("bypass", INTAKE, "--off", *configured)
+            assert_kept(shown_by("metrics.txt", setup), metrics)
         _assert_log_fields(daemon, setup)

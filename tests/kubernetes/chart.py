@@ -9,7 +9,7 @@ import sys
 import yaml
 
 TESTS = pathlib.Path(__file__).resolve().parents[1]
-sys.path += [str(TESTS / folder) for folder in ("lib", "system/replicas", "packages")]
+sys.path += [str(TESTS / folder) for folder in ("lib", "system/replicas", "packages", "compat")]
 import harness  # noqa: E402
 import workers  # noqa: E402
 

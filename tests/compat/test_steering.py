@@ -1,0 +1,102 @@
+"""A daemon obeys the bypass markers, roll calls and replicas of release 0.3.0. The commands write what that release reads."""
+import contextlib
+import pathlib
+import struct
+import sys
+
+import pika
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+import harness  # noqa: E402
+import online  # noqa: E402
+import product  # noqa: E402
+import topology  # noqa: E402
+from oracle import INTAKE  # noqa: E402
+from release import V0_3, assert_same  # noqa: E402
+from released_replica import EXCHANGE, routing_key  # noqa: E402
+
+RECORDED = {name: [bytes.fromhex(body) for body in bodies] for name, bodies in V0_3.document("replicas.json").items()}
+CALLER_AND_ROUND = slice(5, 17)  # the bytes that differ from one roll call to the next
+
+
+@contextlib.contextmanager
+def _daemon_with_a_worker(channel, queue):
+    channel.queue_declare(queue, durable=True)
+    with product.running_daemon({**product.listeners("harbinger"), "intake.queue": queue, "instance": "compat"}) as daemon:
+        with online.subscribed_worker(daemon, queue):
+            yield daemon
+
+
+def _obstacle(daemon):
+    return daemon.status()["hold"]["obstacle"]
+
+
+def _assert_bypass(name, queue):
+    with topology.empty() as channel:
+        topology.mark_as_bypassed(channel)
+        with _daemon_with_a_worker(channel, queue) as daemon:
+            found = {"obstacle": harness.wait_until(lambda: _obstacle(daemon) == "bypass" and "bypass", what="the bypass")}
+            for result, flags in ("marked after --off", ["--off"]), ("marked again", []):
+                product.harbinger("bypass", queue, *flags, *daemon.arguments()[1:])
+                found[result] = topology.is_marked_as_bypassed(queue)
+    assert_same(V0_3.expected(name), found)
+
+
+def a_bypass_marker_is_obeyed_removed_and_written_alike():
+    _assert_bypass("bypass", INTAKE)
+
+
+def the_bypass_marker_of_a_long_name_ends_in_the_same_hash():
+    _assert_bypass("bypass, long name", topology.LONG_INTAKE)
+
+
+def _listen(channel, key):
+    """Returns a function that waits for the next message of the replicas' exchange with this routing key."""
+    queue = channel.queue_declare("", exclusive=True).method.queue
+    channel.queue_bind(queue, EXCHANGE, key)
+    return lambda: harness.wait_until(lambda: channel.basic_get(queue, auto_ack=True)[2], what=f"a message for {key}")
+
+
+def _read_answer(message):
+    """An answer to a roll call, as the release reads it. It skips unknown flags, and bytes after the fields that it knows."""
+    head = struct.Struct("<4sBQIBIII")
+    magic, version, _, _, flags, _, waiting, _ = head.unpack_from(message)
+    texts, at = [], head.size
+    for _ in "instance", "reports queue", "state", "obstacle":
+        texts.append(message[at + 1:at + 1 + message[at]].decode())
+        at += 1 + message[at]
+    return {"head": f"{magic.decode()} {version}", "flags": flags & 127, "waiting": waiting, "texts": texts}
+
+
+def _without_caller(call):
+    return call[:CALLER_AND_ROUND.start] + call[CALLER_AND_ROUND.stop:]
+
+
+def a_roll_call_is_obeyed_answered_and_made_alike():
+    found = {}
+    with topology.empty() as channel, _daemon_with_a_worker(channel, topology.RECORDED_INTAKE) as daemon:
+        online.wait_until_holding(daemon)
+        for order in "pause", "resume":
+            call, = RECORDED[order]
+            next_answer = _listen(channel, routing_key(struct.unpack("<QI", call[CALLER_AND_ROUND])[0]))
+            channel.basic_publish(EXCHANGE, "roll-call", call, pika.BasicProperties(user_id="guest"))
+            found[order] = {"answer": _read_answer(next_answer()),
+                            "paused kinds": f"{daemon.metrics()['harbinger_paused_kinds']:g}"}
+            next_call = _listen(channel, "roll-call")
+            product.harbinger(order, "mail", *daemon.arguments()[1:])
+            found[order]["the same call"] = _without_caller(next_call()).startswith(_without_caller(call))
+    assert_same(V0_3.expected("roll calls"), found)
+
+
+def the_daemon_passes_its_worker_beside_a_replica_that_does():
+    """The replica's worker has a job, which counts for the slots that the queue wants."""
+    with topology.empty() as channel, _daemon_with_a_worker(channel, topology.RECORDED_INTAKE) as daemon:
+        online.wait_until_holding(daemon)
+        for message in RECORDED["bulletins"]:
+            channel.basic_publish(EXCHANGE, "all", message)
+        assert_same(V0_3.expected("bulletins"), {
+            "obstacle": harness.wait_until(lambda: _obstacle(daemon), what="an obstacle"),
+            "wanted slots": harness.wait_until(lambda: product.http_json(daemon, "/scale")["wanted_slots"], what="the demand")})
+
+
+harness.main(globals())
