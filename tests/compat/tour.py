@@ -154,7 +154,8 @@ def _busy_daemon(setup):
         config = pathlib.Path(folder, "harbinger.yaml")
         config.write_text({"busy-rabbitmq": "", "busy-harbinger": V0_3.text("fair.yaml"),
                            "busy-list": V0_3.text("fair.yaml") + f"queues:\n  - name: {INTAKE}\n"}[setup], encoding="utf-8")
-        with harness.Daemon(product.listeners("rabbitmq" if setup == "busy-rabbitmq" else "harbinger"), config=config) as daemon:
+        backend = "rabbitmq" if setup == "busy-rabbitmq" else "harbinger"
+        with harness.Daemon(_settings(backend, folder), config=config) as daemon:
             yield daemon, channel
 
 
