@@ -4,9 +4,6 @@
 #include "cli/ops/sender.h"
 #include "io/amqp/channel.h"
 #include "io/amqp/topology.h"
-#include "io/os/random.h"
-
-#include <inttypes.h>
 
 static void on_topology(void *ctx, const struct topology_report *report)
 {
@@ -31,23 +28,6 @@ static bool ask_type(struct parked *p, struct queue_facts *facts)
                  rabbit_run(&p->rabbit, &done, p->conf.amqp.confirm_timeout);
     topology_free(t);
     return asked;
-}
-
-/* Publishes to a queue that does not exist. RabbitMQ returns the message only if this user may write to the
- * default exchange and no alarm blocks publishers. False: `why` says what is in the way. */
-static bool can_publish(struct parked *p, struct err *why)
-{
-    char nowhere[48];
-    snprintf(nowhere, sizeof nowhere, "harbinger.probe.%016" PRIx64, random_seed());
-    enum sent result = SENT_FAILED;
-    struct publish probe = {
-        .routing_key = text_of(nowhere), .props = {"\0\0", 2}, .body = text_of("probe")};
-    struct sender s;
-    if (sender_open(&s, &p->rabbit, 1) && sender_send(&s, &probe, &result) == 0)
-        sender_wait(&s);
-    *why = s.why;
-    sender_close(&s);
-    return result == SENT_RETURNED;
 }
 
 struct trial {
@@ -124,7 +104,7 @@ int parked_choose_way(struct parked *p, const struct args *w)
         return parked_failed(p);
     if (facts.type == TOPOLOGY_CLASSIC || facts.type == TOPOLOGY_STREAM)
         return CLI_OK;
-    p->rotates = can_publish(p, &why);
+    p->rotates = sender_can_publish(&p->rabbit, p->conf.parked.queue, &why);
     if (p->rotates)
         return CLI_OK;
     if (facts.type == TOPOLOGY_QUORUM || !args_given(w, "yes"))

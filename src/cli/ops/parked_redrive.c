@@ -8,12 +8,9 @@
 #include "cli/ops/parked.h"
 #include "cli/ops/unforward.h"
 #include "config/route.h"
-#include "io/amqp/copy.h"
+#include "io/amqp/copier.h"
 #include "io/amqp/header_names.h"
-#include "io/amqp/publisher.h"
 #include "io/amqp/uri.h"
-#include "io/os/clock.h"
-#include "io/os/random.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -33,27 +30,27 @@ const struct command_option cli_parked_redrive_options[] = {
 
 /* A message that is on its way; RabbitMQ still has the old one. */
 struct job {
-    struct redrive *redrive; /* NULL: the place is free */
+    struct message *message; /* as it came to its intake; NULL: the place is free */
     struct delivery_id id;
+    uint64_t number;
     char intake[256]; /* where it goes */
+    char key[256];    /* its routing key on the detour */
 };
 
 struct redrive {
     struct parked p;
     const char *operand; /* NULL: all */
-    struct publisher *publisher;
-    bool up, found, ignores_origin;
+    struct copier *copier;
+    bool found, ignores_origin;
     char detour_name[64];
     bool detour;        /* the exchange has been declared */
     bool detour_usable; /* and it is bound, and this user may publish to it */
-    char copies[256];   /* the intake's exchange for copies; empty if it is not used */
     char user[256];     /* of this connection */
     uint64_t n_done, n_incomplete;
-    uint64_t n_elsewhere; /* of n_done: went to another intake than the configured one */
-    uint64_t n_foreign;   /* stay parked, because they need the detour of another intake */
-    char foreign[256];    /* the intake of one of them */
-    struct err why;       /* some could not be */
-    struct buf props;
+    uint64_t n_elsewhere;     /* of n_done: went to another intake than the configured one */
+    uint64_t n_foreign;       /* stay parked, because they need the detour of another intake */
+    char foreign[256];        /* the intake of one of them */
+    struct err why;           /* some could not be */
     struct job jobs[AT_ONCE]; /* as many as are delivered at a time, or one */
 };
 
@@ -69,49 +66,46 @@ static bool goes_elsewhere(const struct redrive *r, const struct job *job)
     return strcmp(job->intake, r->p.conf.intake.queue) != 0;
 }
 
-static void settled(struct job *job, const char *failure)
+static void cannot_publish(struct redrive *r, const struct job *job)
 {
-    struct redrive *r = job->redrive;
-    if (failure != NULL) {
-        err_set(&r->why, ERR_REFUSED, "%s", failure);
+    err_set(&r->why, ERR_REFUSED, "message %" PRIu64 " cannot be published", job->number);
+}
+
+static void explain_failure(struct redrive *r, const struct job *job)
+{
+    switch (copier_stats(r->copier).cause) {
+    case COPIER_NO_QUEUE:
+        err_set(&r->why, ERR_REFUSED, "the intake is not there: no queue '%s' (%s)", job->intake,
+                goes_elsewhere(r, job) ? "the job's origin; see --ignore-origin" : "intake.queue");
+        break;
+    case COPIER_FULL: err_set(&r->why, ERR_REFUSED, "the intake is full, or has failed"); break;
+    case COPIER_FRAME: cannot_publish(r, job); break;
+    default: err_set(&r->why, ERR_REFUSED, "%s", copier_problem(r->copier));
+    }
+}
+
+static void release(void *cookie)
+{
+    struct job *job = cookie;
+    message_free(job->message);
+    job->message = NULL;
+}
+
+/* The job that RabbitMQ has refused fails first. Those that had not been sent follow. */
+static void on_copied(void *ctx, void *cookie, enum copier_result result)
+{
+    struct redrive *r = ctx;
+    struct job *job = cookie;
+    if (result != COPIER_COPIED) {
+        if (r->why.code == 0)
+            explain_failure(r, job);
         stop(r);
     } else if (parked_remove(&r->p, job->id)) {
         r->n_done++;
         r->n_elsewhere += goes_elsewhere(r, job);
     }
-    job->redrive = NULL;
+    release(job);
     parked_settled(&r->p);
-}
-
-static void on_confirmed(void *ctx, void *cookie)
-{
-    settled(cookie, NULL);
-}
-
-static void on_returned(void *ctx, void *cookie, uint16_t code, struct text why)
-{
-    const struct job *job = cookie;
-    char text[400];
-    snprintf(text, sizeof text, "the intake is not there: no queue '%s' (%s)", job->intake,
-             goes_elsewhere(job->redrive, job) ? "the job's origin; see --ignore-origin"
-                                               : "intake.queue");
-    settled(cookie, text);
-}
-
-static void on_nacked(void *ctx, void *cookie)
-{
-    settled(cookie, "the intake is full, or has failed");
-}
-
-static void on_lost(void *ctx, void *cookie, const struct loss *why)
-{
-    settled(cookie, why->text[0] != '\0' ? why->text : loss_name(why->kind));
-}
-
-static void on_up(void *ctx)
-{
-    struct redrive *r = ctx;
-    r->up = true;
 }
 
 /* Some of it was left out when it was parked: nobody could tell from what would come back. */
@@ -119,14 +113,6 @@ static bool is_incomplete(const struct props *props)
 {
     struct header left_out;
     return props_header(props, text_of(X_HARBINGER_LEFT_OUT), &left_out);
-}
-
-static int original(struct redrive *r, const struct props *props)
-{
-    struct text user = props_header_text(props, text_of(X_HARBINGER_USER_ID));
-    buf_reset(&r->props);
-    return unforward_props(props, r->p.conf.work.impersonate || text_equal(user, text_of(r->user)),
-                           &r->props);
 }
 
 /* Jobs that release 0.1.0 has parked, and those that RabbitMQ has dead-lettered here, name no origin. */
@@ -140,63 +126,41 @@ static void choose_intake(const struct redrive *r, const struct props *props, st
     snprintf(job->intake, sizeof job->intake, "%.*s", (int)origin.n, origin.p);
 }
 
-/* The daemon restores the job's exchange from a copy. The detour would not do here: the proxy would show its name to the
- * worker, and a retry that is published to it would fail once the command has ended. */
-static int publish_copy(struct redrive *r, const struct message *parked, struct job *job)
+/* Behind the proxy a job with a routing key of its own goes back as a copy, from which the daemon restores its exchange. The
+ * detour would not do there: the proxy would show its name to the worker, and a retry that is published to it would fail
+ * once the command has ended. */
+static bool makes_copies(const struct conf *conf)
 {
-    struct message *m =
-        unforward_message(parked, job->intake, r->p.conf.work.impersonate ? NULL : r->user);
-    if (m == NULL)
-        return ERR_NOMEM;
-    int64_t now_ms = clock_unix_ms();
-    struct copy_request request = {
-        .history = {.received_ms = now_ms, .generation = 1, .is_fresh = true}, .now_ms = now_ms};
-    buf_reset(&r->props);
-    int code = copy_props(m, &request, &r->props);
-    struct publish what = {
-        .exchange = text_of(r->copies),
-        .routing_key = message_routing_key(m),
-        .props = {r->props.p, r->props.n},
-        .body = message_body(m),
-        .cookie = job,
-    };
-    if (code == 0)
-        code = publisher_publish(r->publisher, &what);
-    if (code == PUBLISHER_TOO_BIG || code == ERR_INVALID) { /* no header can be added */
-        struct props props = message_props(m);
-        what.props = (struct text){props.raw, props.n_raw};
-        code = publisher_publish(r->publisher, &what);
-    }
-    message_free(m);
-    return code;
+    return conf->backend == CONF_BACKEND_HARBINGER && conf->work.exchange[0] == '\0' &&
+           !route_is_wanted(conf);
 }
 
-static int publish(struct redrive *r, const struct message *m, struct job *job)
+static bool publish(struct redrive *r, const struct message *parked, struct job *job)
 {
-    struct props props = message_props(m);
+    const struct conf *conf = &r->p.conf;
+    struct props props = message_props(parked);
     struct text key = props_header_text(&props, text_of(X_HARBINGER_ROUTING_KEY));
     bool has_own_key = key.p != NULL && !text_equal(key, text_of(job->intake));
-    if (has_own_key && r->copies[0] != '\0' && !goes_elsewhere(r, job))
-        return publish_copy(r, m, job);
-    int code = original(r, &props);
-    if (code < 0)
-        return code;
-    bool detour = r->detour_usable && !goes_elsewhere(r, job) &&
-                  (has_own_key || r->p.conf.work.exchange[0] != '\0');
-    struct publish what = {
-        .exchange = text_of(detour ? r->detour_name : ""),
-        .routing_key = detour ? key : text_of(job->intake),
-        .props = {r->props.p, r->props.n},
-        .body = message_body(m),
-        .cookie = job,
-    };
-    return publisher_publish(r->publisher, &what);
+    bool needs_key = !goes_elsewhere(r, job) && (has_own_key || conf->work.exchange[0] != '\0');
+    struct copier_item item = {.history = {.generation = 1, .is_fresh = true}, .cookie = job};
+    if (needs_key && r->detour_usable) {
+        if (key.n >= sizeof job->key)
+            return false;
+        if (key.n > 0)
+            memcpy(job->key, key.p, key.n);
+        item.to = (struct message_address){text_of(r->detour_name), {job->key, key.n}};
+    } else if (!needs_key || !makes_copies(conf)) {
+        item.to = (struct message_address){text_of(""), text_of(job->intake)};
+    }
+    item.message = job->message =
+        unforward_message(parked, job->intake, conf->work.impersonate ? NULL : r->user);
+    return item.message != NULL && copier_put(r->copier, &item) == 0;
 }
 
 static struct job *free_job(struct redrive *r)
 {
     struct job *job = r->jobs;
-    while (job->redrive != NULL)
+    while (job->message != NULL)
         job++;
     return job;
 }
@@ -214,6 +178,8 @@ static void redrive_one(void *ctx, uint64_t number, struct delivery_id id, const
     if (r->operand == NULL || parked_is(r->operand, number, m)) {
         struct job *job = free_job(r);
         r->found = true;
+        job->id = id;
+        job->number = number;
         choose_intake(r, &props, job);
         if (is_incomplete(&props)) {
             r->n_incomplete++;
@@ -221,12 +187,11 @@ static void redrive_one(void *ctx, uint64_t number, struct delivery_id id, const
             /* Without its routing key the job would reach the wrong workers. */
             r->n_foreign++;
             memcpy(r->foreign, job->intake, sizeof r->foreign);
-        } else if (publish(r, m, job) == 0) {
-            job->redrive = r;
-            job->id = id;
+        } else if (publish(r, m, job)) {
             r->p.n_pending++;
         } else {
-            err_set(&r->why, ERR_REFUSED, "message %" PRIu64 " cannot be published", number);
+            cannot_publish(r, job);
+            release(job);
             stop(r);
         }
         if (r->operand != NULL || is_clogged(r))
@@ -275,24 +240,6 @@ static bool may_use(struct redrive *r, const char *exchange)
            r->p.rabbit.refused_with == AMQP_NOT_FOUND;
 }
 
-/* Declares the exchange as the daemon's copier does. It stays, because the copies name it, and goes with the intake. */
-static bool make_copies_exchange(struct redrive *r)
-{
-    const char *intake = r->p.conf.intake.queue;
-    if (!copies_exchange_name(intake, r->copies, sizeof r->copies))
-        return false;
-    amqp_exchange_declare_t declare = {.exchange = lib_bytes(text_of(r->copies)),
-                                       .type = lib_bytes(text_of("fanout")),
-                                       .passive = r->p.conf.amqp.topology != CONF_TOPOLOGY_DECLARE,
-                                       .durable = true,
-                                       .auto_delete = true};
-    amqp_queue_bind_t bind = {.queue = lib_bytes(text_of(intake)), .exchange = declare.exchange};
-    return may_use(r, r->copies) &&
-           rabbit_call(&r->p.rabbit, AMQP_EXCHANGE_DECLARE_METHOD, &declare, NULL, NULL) &&
-           (declare.passive ||
-            rabbit_call(&r->p.rabbit, AMQP_QUEUE_BIND_METHOD, &bind, NULL, NULL));
-}
-
 static void remove_detour(struct redrive *r)
 {
     if (r->detour && link_is_up(r->p.rabbit.link) && !delete_detour(r))
@@ -300,41 +247,32 @@ static void remove_detour(struct redrive *r)
                 r->p.rabbit.why.msg);
 }
 
-static bool open_publisher(struct redrive *r)
+static bool open_copier(struct redrive *r)
 {
-    struct uri uri;
-    struct err *why = &r->p.rabbit.why;
-    struct publisher_options o = {
-        .name = "redrive",
-        .window_messages = AT_ONCE,
+    struct copier_options o = {
+        .link = r->p.rabbit.link,
+        .queue = r->p.conf.intake.queue,
+        .login = r->user,
+        .impersonate = r->p.conf.work.impersonate,
+        .may_declare = r->p.conf.amqp.topology == CONF_TOPOLOGY_DECLARE,
+        .command_window = AT_ONCE,
         .window_bytes = UINT64_MAX,
-        /* The walk gives up first: the publisher would end the connection, which returns all messages. */
+        /* The walk gives up first: the copier would end the connection, which returns all messages. */
         .confirm_timeout_for = 3 * r->p.conf.amqp.confirm_timeout,
-        .seed = random_seed(),
-        .on_confirmed = on_confirmed,
-        .on_returned = on_returned,
-        .on_nacked = on_nacked,
-        .on_lost = on_lost,
-        .on_up = on_up,
-        .ctx = r,
     };
-    if (uri_parse(r->p.conf.amqp.uri.v[0], &uri, why) < 0)
-        return false;
-    snprintf(r->user, sizeof r->user, "%s", uri.user);
-    explicit_bzero(&uri, sizeof uri);
+    struct copier_events events = {.done = on_copied, .ctx = r};
+    uri_login(r->p.conf.amqp.uri.v[0], r->user);
     if (r->p.conf.work.exchange[0] != '\0') {
         r->detour_usable = make_detour(r);
         if (!r->detour_usable)
             return false;
     } else if (route_is_wanted(&r->p.conf)) {
         r->detour_usable = may_use(r, r->detour_name) && make_detour(r);
-    } else if (r->p.conf.backend == CONF_BACKEND_HARBINGER && !make_copies_exchange(r)) {
-        r->copies[0] = '\0';
     }
-    int code = publisher_new(r->p.rabbit.link, &o, &r->publisher);
+    int code = copier_new(&o, &events, &r->copier);
     if (code < 0)
-        err_set(why, code, "%s", err_name(code));
-    return code == 0 && rabbit_run(&r->p.rabbit, &r->up, r->p.conf.amqp.confirm_timeout);
+        err_set(&r->p.rabbit.why, code, "%s", err_name(code));
+    return code == 0;
 }
 
 static int run(struct redrive *r)
@@ -344,7 +282,7 @@ static int run(struct redrive *r)
         walk = parked_walk_to(r->operand);
     walk.removes = true;
     name_detour(r);
-    if (!open_publisher(r))
+    if (!open_copier(r))
         return cli_failed(&r->p.rabbit.why);
     int code = parked_walk(&r->p, &walk);
     if (code == CLI_OK && r->operand != NULL && !r->found)
@@ -386,10 +324,9 @@ int cli_parked_redrive(struct args *w)
     if (code == CLI_OK)
         code = run(&r);
     stop(&r); /* what else is delivered until the end goes back */
-    publisher_free(r.publisher);
+    copier_free(r.copier, release);
     if (r.p.rabbit.link != NULL)
         remove_detour(&r);
     parked_close(&r.p);
-    buf_fini(&r.props);
     return code;
 }

@@ -1,5 +1,6 @@
 #include "cli/ops/sender.h"
 
+#include "io/amqp/canary.h"
 #include "io/os/random.h"
 
 static void answered(struct sender *s, enum sent *result, enum sent how)
@@ -31,7 +32,6 @@ static void on_lost(void *ctx, void *cookie, const struct loss *why)
 {
     struct sender *s = ctx;
     err_set(&s->why, ERR_REFUSED, "%s", why->text[0] != '\0' ? why->text : loss_name(why->kind));
-    s->refused_with = why->kind == LOSS_CHANNEL ? why->code : 0;
     answered(s, cookie, SENT_FAILED);
 }
 
@@ -41,11 +41,40 @@ static void on_up(void *ctx)
     s->up = true;
 }
 
-static void note_silence(struct sender *s)
+bool sender_await(struct rabbit *r, const bool *done, struct err *why)
 {
-    s->why = s->rabbit->why;
-    if (link_is_blocked(s->rabbit->link))
-        err_set(&s->why, ERR_TIMEOUT, "RabbitMQ blocks publishers (memory or disk alarm)");
+    if (rabbit_run(r, done, r->conf->amqp.confirm_timeout))
+        return true;
+    *why = r->why;
+    if (link_is_blocked(r->link))
+        err_set(why, ERR_TIMEOUT, "RabbitMQ blocks publishers (memory or disk alarm)");
+    return false;
+}
+
+static void on_canary(void *ctx)
+{
+    bool *has_news = ctx;
+    *has_news = true;
+}
+
+bool sender_can_publish(struct rabbit *r, const char *queue, struct err *why)
+{
+    struct canary *canary = NULL;
+    struct loss refusal;
+    bool has_news = false;
+    bool can = canary_new(r->link, on_canary, &has_news, &canary) == 0;
+    if (!can)
+        err_set(why, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+    while (can && !canary_is_clear(canary, text_of(""), text_of(queue))) {
+        has_news = false;
+        can = sender_await(r, &has_news, why);
+    }
+    if (can && canary_take_refusal(canary, &refusal)) {
+        err_set(why, ERR_REFUSED, "%s", refusal.text);
+        can = false;
+    }
+    canary_free(canary);
+    return can;
 }
 
 bool sender_open(struct sender *s, struct rabbit *r, uint32_t window)
@@ -68,8 +97,8 @@ bool sender_open(struct sender *s, struct rabbit *r, uint32_t window)
     int code = publisher_new(r->link, &o, &s->publisher);
     if (code < 0)
         err_set(&s->why, code, "%s", err_name(code));
-    else if (!rabbit_run(r, &s->up, r->conf->amqp.confirm_timeout))
-        note_silence(s);
+    else
+        sender_await(r, &s->up, &s->why);
     return s->up;
 }
 
@@ -98,6 +127,5 @@ int sender_send(struct sender *s, const struct publish *what, enum sent *result)
 
 void sender_wait(struct sender *s)
 {
-    if (!rabbit_run(s->rabbit, &s->idle, s->rabbit->conf->amqp.confirm_timeout))
-        note_silence(s);
+    sender_await(s->rabbit, &s->idle, &s->why);
 }

@@ -17,9 +17,15 @@ struct sender {
     struct publisher *publisher;
     uint32_t n_pending;
     bool up, idle;
-    struct err why;        /* the last failure */
-    uint16_t refused_with; /* the reply code with which RabbitMQ has closed the channel, or 0 */
+    struct err why; /* the last failure */
 };
+
+/* Whether this user may publish to `queue` through the default exchange, and no alarm blocks publishers. Nothing reaches
+ * the queue. False: `why` says what is in the way. */
+bool sender_can_publish(struct rabbit *r, const char *queue, struct err *why) MUST_CHECK;
+
+/* Runs the loop until *done, for at most amqp.confirm_timeout. False: `why` says what is in the way. */
+bool sender_await(struct rabbit *r, const bool *done, struct err *why);
 
 /* Opens a channel for up to `window` unconfirmed messages. False: s->why says why. Call sender_close in any
  * case; `s` must not move until then. */

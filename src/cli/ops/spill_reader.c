@@ -49,47 +49,61 @@ static void on_cancel(void *ctx)
     fail(ctx, ERR_REFUSED, "the queue was deleted, or its node is down");
 }
 
-static int restore(const struct lane *l, const struct message *m, struct copy_restored *out)
+/* What a daemon has not spilled has the lane's name as its routing key. It gets the intake's instead. */
+static struct message *readdressed(const struct message *m, const char *intake)
+{
+    struct message_address address = {text_of(""), text_of(intake)};
+    struct props props = message_props(m);
+    struct text body = message_body(m);
+    struct message *out = message_new(0, &address, (struct text){props.raw, props.n_raw}, body.n);
+    if (out != NULL && body.n > 0)
+        memcpy(message_body_at(out, 0), body.p, body.n);
+    return out;
+}
+
+/* Takes `m`. The result has no message if memory is short. */
+static struct spilled restore(const struct lane *l, struct message *m)
 {
     const struct spill_reader *s = l->reader;
     const struct conf *conf = s->rabbit->conf;
     struct copy_route route = {text_of(l->name), text_of(""), text_of(s->login),
                                .is_spill_queue = true};
-    if (!s->is_work_queue)
-        return copy_restore(m, &route, out);
-    *out = (struct copy_restored){
-        .message =
-            unforward_message(m, conf->intake.queue, conf->work.impersonate ? NULL : s->login)};
-    return out->message != NULL ? 0 : ERR_NOMEM;
+    struct copy_restored restored = {0};
+    if (s->is_work_queue)
+        restored.message =
+            unforward_message(m, conf->intake.queue, conf->work.impersonate ? NULL : s->login);
+    else if (copy_restore(m, &route, &restored) == 0 && restored.message == NULL)
+        restored.message = m;
+    struct spilled job = {restored.message, restored.history, .is_plain = s->is_work_queue};
+    if (job.message != m)
+        message_free(m);
+    m = job.message;
+    if (m != NULL && text_equal(message_routing_key(m), route.queue)) {
+        job.message = readdressed(m, conf->intake.queue);
+        job.is_plain = true;
+        message_free(m);
+    }
+    return job;
 }
 
 static void on_delivery(void *ctx, uint64_t tag, bool redelivered, struct message *m)
 {
     struct lane *l = ctx;
-    struct copy_restored restored;
     l->reader->has_news = true;
     if (l->n_to_come == 0 || l->n_jobs == l->reader->batch) {
         l->n_to_come = 0; /* an acknowledgement of several must never cover this one */
         message_free(m);
         return;
     }
-    if (restore(l, m, &restored) < 0) {
+    struct spilled job = restore(l, m);
+    if (job.message == NULL) {
         l->n_to_come = 0;
         fail(l, ERR_NOMEM, err_name(ERR_NOMEM));
-        message_free(m);
         return;
     }
-    if (restored.message != NULL) {
-        message_free(m);
-        m = restored.message;
-    }
+    job.tag = tag;
     l->n_to_come--;
-    l->jobs[l->n_jobs++] =
-        (struct spilled){.message = m,
-                         .history = restored.history,
-                         .has_address = !text_equal(message_routing_key(m), text_of(l->name)),
-                         .is_plain = l->reader->is_work_queue,
-                         .tag = tag};
+    l->jobs[l->n_jobs++] = job;
 }
 
 static void on_reply(void *ctx, const amqp_method_t *reply)

@@ -15,9 +15,8 @@
 struct spilled {
     struct message *message; /* as its producer sent it */
     struct copy_history history;
-    bool has_address; /* false if it was not spilled by a daemon, and has lost its routing key */
-    bool is_plain;    /* it goes back without the headers of a copy */
-    bool is_moved;    /* the caller sets it when the intake has the job */
+    bool is_plain; /* it goes back without the headers of a copy */
+    bool is_moved; /* the caller sets it when the intake has the job */
     uint64_t tag;
 };
 

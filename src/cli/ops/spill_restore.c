@@ -3,13 +3,18 @@
  *
  * A job leaves its queue only after RabbitMQ has confirmed it in the intake. A kill can therefore duplicate one
  * batch, and loses nothing. SIGINT and SIGTERM let the batch finish.
+ *
+ * A worker that consumes the intake directly gets the job's routing key, properties, headers and remaining TTL, and
+ * the copy's headers besides. A daemon uses those to restore the exchange, the arrival time and the failed attempts.
  */
 #include "base/num.h"
 #include "check/inquiry.h"
 #include "cli/common/cli.h"
 #include "cli/ops/commands.h"
-#include "cli/ops/spill_writer.h"
+#include "cli/ops/sender.h"
+#include "cli/ops/spill_reader.h"
 #include "io/amqp/codec.h"
+#include "io/amqp/copier.h"
 #include "io/amqp/header_names.h"
 #include "io/amqp/uri.h"
 #include "io/os/clock.h"
@@ -41,8 +46,12 @@ struct restore {
     struct conf conf;
     struct rabbit rabbit;
     struct spill_queues queues;
-    struct spill_writer writer;
     struct spill_reader *reader;
+    struct copier *copier;
+    struct copier_stats stats; /* as of the latest batch */
+    uint16_t batch;
+    uint64_t n_moved;
+    bool is_idle; /* the copier has no job */
     char login[256];
     bool from_work_queue, ignores_limit, is_interrupted;
     mono_t shown_at;
@@ -71,7 +80,6 @@ static void take_rules(struct restore *r, const struct evidence *e)
             queue_rejects_when_full(r->facts.type, settings_text(&s, "overflow"));
     }
     settings_fini(&s);
-    r->writer.queue_ttl_ms = r->facts.message_ttl_ms;
     if (!r->facts.policies_known)
         fprintf(
             stderr,
@@ -116,6 +124,12 @@ static bool stop(struct restore *r, const struct err *why)
     return false;
 }
 
+static bool stop_without_memory(struct restore *r)
+{
+    err_set(&r->why, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+    return false;
+}
+
 static bool stop_when_full(struct restore *r, const char *limit)
 {
     err_set(&r->why, ERR_REFUSED, "the queue has reached its %s. Run this command again when %s",
@@ -133,7 +147,7 @@ static bool measure_room(struct restore *r)
         err_set(&r->why, ERR_REFUSED, "the queue does not exist; declare it first");
         return false;
     }
-    r->room_jobs = r->writer.batch;
+    r->room_jobs = r->batch;
     if (jobs.is_set && !r->ignores_limit && jobs.value - r->count.ready < (int64_t)r->room_jobs)
         r->room_jobs = jobs.value > r->count.ready ? (uint64_t)(jobs.value - r->count.ready) : 0;
     if (!bytes.is_set || r->rejects_when_full || r->ignores_limit)
@@ -176,6 +190,46 @@ static bool has_expiration(const struct spilled *job)
     return props_text(&props, PROP_EXPIRATION).p != NULL;
 }
 
+static void on_copied(void *ctx, void *cookie, enum copier_result result)
+{
+    struct restore *r = ctx;
+    struct spilled *job = cookie;
+    r->stats = copier_stats(r->copier);
+    r->is_idle = copier_pending(r->copier) == 0;
+    job->is_moved = result == COPIER_COPIED;
+    r->n_moved += job->is_moved;
+    if (r->stats.cause == COPIER_FULL)
+        stop_when_full(r, "length limit, or has failed");
+    else if (!job->is_moved && r->why.code == 0)
+        err_set(&r->why, ERR_REFUSED, "%s",
+                r->stats.cause == COPIER_FRAME
+                    ? "the headers do not fit into a frame of amqp.frame_max"
+                    : copier_problem(r->copier));
+}
+
+static bool put(struct restore *r, struct spilled *job)
+{
+    struct copier_item item = {.message = job->message,
+                               .history = job->history,
+                               .queue_ttl_ms = r->facts.message_ttl_ms,
+                               .is_bare = job->is_plain,
+                               .cookie = job};
+    item.history.generation = copy_next_generation(job->history.generation);
+    return copier_put(r->copier, &item) == 0 || stop_without_memory(r);
+}
+
+/* A copier that still has jobs is freed, because the reader is about to free them. */
+static void await_copies(struct restore *r)
+{
+    struct err why;
+    r->is_idle = copier_pending(r->copier) == 0;
+    if (sender_await(&r->rabbit, &r->is_idle, &why))
+        return;
+    stop(r, &why);
+    copier_free(r->copier, NULL);
+    r->copier = NULL;
+}
+
 /* Returns the number of published jobs that cannot expire. */
 static uint64_t publish_batch(struct restore *r)
 {
@@ -190,15 +244,10 @@ static uint64_t publish_batch(struct restore *r)
         r->room_bytes -= job->message->n_body;
         n_lasting += !has_expiration(job);
         spill_reader_take(r->reader);
-        if (!spill_writer_put(&r->writer, job)) {
-            stop(r, &r->writer.sender.why);
+        if (!put(r, job))
             break;
-        }
     }
-    if (!spill_writer_flush(&r->writer))
-        stop(r, &r->writer.sender.why);
-    if (r->writer.was_nacked)
-        stop_when_full(r, "length limit, or has failed");
+    await_copies(r);
     return n_lasting;
 }
 
@@ -208,7 +257,7 @@ static void show_progress(struct restore *r)
     if (clock_now() - r->shown_at < (is_terminal ? MONO_S / 4 : 5 * MONO_S))
         return;
     r->shown_at = clock_now();
-    fprintf(stderr, "%" PRIu64 " of %" PRIu64 "%c", r->writer.n_moved, r->queues.ready,
+    fprintf(stderr, "%" PRIu64 " of %" PRIu64 "%c", r->n_moved, r->queues.ready,
             is_terminal ? '\r' : '\n');
 }
 
@@ -230,7 +279,7 @@ static bool move_batch(struct restore *r)
         return false;
     }
     bool goes_on = has_grown(r, n_lasting);
-    if (r->writer.n_moved == r->queues.ready && r->room_jobs == 0)
+    if (r->n_moved == r->queues.ready && r->room_jobs == 0)
         r->why = (struct err){0}; /* the last job has just fitted */
     return goes_on;
 }
@@ -249,9 +298,9 @@ static void move_all(struct restore *r)
         if (signals[i] != NULL)
             event_add(signals[i], NULL);
     r->shown_at = clock_now();
-    r->reader = spill_reader_new(&r->rabbit, &r->queues, r->login, r->writer.batch);
+    r->reader = spill_reader_new(&r->rabbit, &r->queues, r->login, r->batch);
     if (r->reader == NULL)
-        err_set(&r->why, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+        stop_without_memory(r);
     while (r->reader != NULL && move_batch(r))
         continue;
     spill_reader_free(r->reader);
@@ -263,15 +312,27 @@ static void move_all(struct restore *r)
 /* Nothing is consumed until publishing is known to work, because a quorum queue counts each return. */
 static void restore(struct restore *r)
 {
+    struct copier_options options = {
+        .link = r->rabbit.link,
+        .queue = r->conf.intake.queue,
+        .login = r->login,
+        .impersonate = true, /* the first job of another user shows whether that is so */
+        .may_declare = r->conf.amqp.topology == CONF_TOPOLOGY_DECLARE,
+        .command_window = r->batch,
+        .window_bytes = UINT64_MAX,
+        /* Longer than await_copies, for this timeout ends the connection. */
+        .confirm_timeout_for = 2 * r->conf.amqp.confirm_timeout,
+    };
+    struct copier_events events = {.done = on_copied, .ctx = r};
     if (!learn_rules(r) || !measure_room(r))
         return;
     if (r->room_bytes == 0 && r->count.ready > 0)
         stop_at_bytes(r);
-    else if (!spill_writer_open(&r->writer))
-        stop(r, &r->writer.sender.why);
-    else
+    else if (copier_new(&options, &events, &r->copier) < 0)
+        stop_without_memory(r);
+    else if (sender_can_publish(&r->rabbit, options.queue, &r->why))
         move_all(r);
-    spill_writer_close(&r->writer);
+    copier_free(r->copier, NULL);
 }
 
 /* ---- the command ---- */
@@ -284,19 +345,18 @@ static bool count_source(struct restore *r, struct spill_queues *out)
 
 static int report(struct restore *r)
 {
-    const struct spill_writer *w = &r->writer;
     struct spill_queues now;
-    uint64_t left = r->queues.ready - w->n_moved;
-    printf("restored: %" PRIu64 "\n", w->n_moved);
-    if (w->n_misrouted > 0)
+    uint64_t left = r->queues.ready - r->n_moved;
+    printf("restored: %" PRIu64 "\n", r->n_moved);
+    if (r->stats.n_misrouted > 0)
         printf("%" PRIu64 " of them have the queue's name as their routing key, because this user "
                "cannot publish through the exchange " COPIES_EXCHANGE_PREFIX "QUEUE\n",
-               w->n_misrouted);
-    if (w->n_other_user > 0)
+               r->stats.n_misrouted);
+    if (r->stats.n_other_user > 0)
         printf("%" PRIu64 " of them have their user_id in the header " COPY_PREFIX
                "-user-id, because this user is no impersonator\n",
-               w->n_other_user);
-    if (r->why.code == 0 && w->n_moved + left > 0) {
+               r->stats.n_other_user);
+    if (r->why.code == 0 && r->n_moved + left > 0) {
         if (!count_source(r, &now))
             return spill_failed(&r->rabbit);
         left = now.ready;
@@ -374,8 +434,7 @@ static int command(struct args *w, bool from_work_queue)
     if (given != NULL &&
         (num_parse_u64(given, strlen(given), &batch) < 0 || batch == 0 || batch > LARGEST_BATCH))
         return args_usage(w, "--batch: expected a number from 1 to %d", LARGEST_BATCH);
-    r.writer =
-        (struct spill_writer){.rabbit = &r.rabbit, .login = r.login, .batch = (uint16_t)batch};
+    r.batch = (uint16_t)batch;
     int code = queue_load_one(w, true, &r.conf);
     if (code == CLI_OK)
         code = run(&r, !from_work_queue && args_given(w, "delete"));

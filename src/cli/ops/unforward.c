@@ -14,7 +14,8 @@ static bool is_opaque(struct text raw)
     return props.opaque;
 }
 
-int unforward_props(const struct props *props, bool with_user, struct buf *out)
+/* Appends the properties with which the job came to the intake. Returns as props_edit. */
+static int unforward_props(const struct props *props, bool with_user, struct buf *out)
 {
     struct text user = props_header_text(props, text_of(X_HARBINGER_USER_ID));
     struct props_edit edit = {

@@ -26,20 +26,12 @@ enum { CONFIRMS_TO_WIDEN = 8 };
  * open, so the first copy travels alone. */
 enum exchange_state { EXCHANGE_UNKNOWN, EXCHANGE_DECLARING, EXCHANGE_UNTRIED, EXCHANGE_WORKS };
 
-/* What is in the way. A canary shows the end of a problem of the link or a permission; only a copy can show that of the others. */
-enum problem {
-    PROBLEM_NONE,
-    PROBLEM_LINK,
-    PROBLEM_PERMISSION,
-    PROBLEM_SILENCE, /* the queue does not confirm */
-    PROBLEM_REFUSAL,
-};
-
 struct entry {
     struct list link;
     struct copier_item item;
     uint64_t number; /* in the order of copier_put */
     bool via_exchange;
+    bool is_doubted; /* its confirm proves nothing; see on_returned */
 };
 
 struct copier {
@@ -64,9 +56,14 @@ struct copier {
 
     mono_t waiting_since; /* the latest answer, or the start of the work */
     mono_t retry_at;
-    enum problem problem;
+    struct copier_stats stats;
     char problem_text[480];
 };
+
+static bool serves_command(const struct copier *c)
+{
+    return c->o.command_window > 0;
+}
 
 /* ---- the jobs ---- */
 
@@ -102,26 +99,26 @@ static void send_again(struct copier *c, struct entry *e)
 
 /* ---- problems ---- */
 
-static bool is_of_queue(enum problem problem)
+static bool is_of_queue(enum copier_cause cause)
 {
-    return problem >= PROBLEM_SILENCE;
+    return cause >= COPIER_SILENCE;
 }
 
-static void set_problem(struct copier *c, enum problem problem, const char *text)
+static void set_problem(struct copier *c, enum copier_cause cause, const char *text)
 {
     bool is_new = strcmp(c->problem_text, text) != 0;
     snprintf(c->problem_text, sizeof c->problem_text, "%s", text);
-    c->problem = problem;
+    c->stats.cause = cause;
     if (is_new && c->events.changed != NULL)
         c->events.changed(c->events.ctx);
 }
 
 /* All jobs that were not sent go back to the caller. */
-static void meet_problem(struct copier *c, enum problem problem, const char *text)
+static void meet_problem(struct copier *c, enum copier_cause cause, const char *text)
 {
-    c->retry_at = problem == PROBLEM_LINK ? 0 : clock_now() + RETRY_AFTER;
+    c->retry_at = cause == COPIER_LINK ? 0 : clock_now() + RETRY_AFTER;
     c->n_confirmed = 0;
-    set_problem(c, problem, text);
+    set_problem(c, cause, text);
     for (struct entry *e; (e = first_of(&c->unsent)) != NULL;)
         hand_back(c, e, COPIER_FAILED);
 }
@@ -133,18 +130,19 @@ static void meet_refusal(struct copier *c, const struct loss *why)
     loss_format(why, words, sizeof words);
     snprintf(text, sizeof text, "%s%s", words,
              is_forbidden ? "; grant Harbinger's user write permission on amq.default" : "");
-    meet_problem(c, is_forbidden ? PROBLEM_PERMISSION : PROBLEM_REFUSAL, text);
+    meet_problem(c, is_forbidden ? COPIER_PERMISSION : COPIER_REFUSAL,
+                 serves_command(c) && why->text[0] != '\0' ? why->text : text);
 }
 
 static bool needs_canary(const struct copier *c)
 {
-    return c->problem != PROBLEM_NONE && !is_of_queue(c->problem);
+    return c->stats.cause != COPIER_NO_PROBLEM && !is_of_queue(c->stats.cause);
 }
 
 /* A copy that was under way may still be confirmed, and a job may still be put. Neither starts the copying again. */
 static bool has_stopped(const struct copier *c)
 {
-    return c->o.keeps_route && c->problem == PROBLEM_REFUSAL && clock_now() < c->retry_at;
+    return c->o.keeps_route && c->stats.cause >= COPIER_REFUSAL && clock_now() < c->retry_at;
 }
 
 /* ---- the fanout exchange, through which a copy keeps its routing key, and which proves the route that it names ---- */
@@ -215,15 +213,21 @@ static void exchange_failed(struct copier *c, const char *why)
 
 /* ---- publishing ---- */
 
+static bool is_verbatim(const struct entry *e)
+{
+    return e->item.to.exchange.p != NULL;
+}
+
 static bool has_own_route(const struct copier *c, const struct entry *e)
 {
-    return c->o.spill_window == 0 && copy_changes_route(e->item.message, text_of(c->o.queue));
+    return c->o.spill_window == 0 && !is_verbatim(e) &&
+           copy_changes_route(e->item.message, text_of(c->o.queue));
 }
 
 /* Nothing else would prove the route that its copy names. */
 static bool needs_signature(const struct copier *c, const struct entry *e)
 {
-    return !e->via_exchange && has_own_route(c, e);
+    return !e->via_exchange && has_own_route(c, e) && !serves_command(c);
 }
 
 static struct text user_id_of(const struct entry *e)
@@ -232,50 +236,82 @@ static struct text user_id_of(const struct entry *e)
     return props_text(&props, PROP_USER_ID);
 }
 
-/* A bare copy has no header for its user_id, and needs none for our own. */
-static enum copy_user user_way(const struct copier *c, const struct entry *e)
+/* Our own user_id needs no header. A bare copy has none for it, and a command's copy may reach a worker directly. */
+static bool keeps_own_user(const struct copier *c, const struct entry *e)
 {
-    return e->item.is_bare && text_equal(user_id_of(e), text_of(c->o.login)) ? COPY_USER_KEEP
-                                                                             : c->user;
+    return (e->item.is_bare || serves_command(c)) && text_equal(user_id_of(e), text_of(c->o.login));
 }
 
-/* Whether RabbitMQ's answer to the copy tells if it accepts c->user. */
+static bool loses_user(const struct copier *c, const struct entry *e)
+{
+    return user_id_of(e).p != NULL && c->user != COPY_USER_KEEP && !keeps_own_user(c, e);
+}
+
+static bool loses_key(const struct copier *c, const struct entry *e)
+{
+    return !e->via_exchange &&
+           !text_equal(message_routing_key(e->item.message), text_of(c->o.queue));
+}
+
+/* Whether RabbitMQ may refuse the copy for the way in which it treats the user_id, and there is another way. */
 static bool tests_user(const struct copier *c, const struct entry *e)
 {
-    return c->user != COPY_USER_DROP && user_way(c, e) == c->user &&
+    return c->user != COPY_USER_DROP && !keeps_own_user(c, e) && !is_verbatim(e) &&
            (user_id_of(e).p != NULL || needs_signature(c, e));
 }
 
 static bool would_differ(const struct copier *c, const struct entry *e)
 {
     if (e->item.is_bare)
-        return has_own_route(c, e) || (user_id_of(e).p != NULL && user_way(c, e) != COPY_USER_KEEP);
-    return needs_signature(c, e) &&
-           (c->user == COPY_USER_DROP ||
-            !text_equal(message_routing_key(e->item.message), text_of(c->o.queue)));
+        return has_own_route(c, e) || loses_user(c, e);
+    return needs_signature(c, e) && (c->user == COPY_USER_DROP || loses_key(c, e));
 }
 
-static int publish_copy(struct copier *c, struct entry *e)
+static struct message_address address_of(const struct copier *c, const struct entry *e)
 {
-    const struct message *m = e->item.message;
+    if (is_verbatim(e))
+        return e->item.to;
+    if (e->via_exchange)
+        return (struct message_address){text_of(c->exchange), message_routing_key(e->item.message)};
+    return (struct message_address){text_of(""), text_of(c->o.queue)};
+}
+
+/* Leaves the properties in c->props. Returns as copy_props. */
+static int make_props(struct copier *c, const struct entry *e)
+{
+    struct props props = message_props(e->item.message);
     struct copy_request request = {
         .history = e->item.history,
         .is_stored = c->o.spill_window > 0,
         .is_signed = needs_signature(c, e),
         .now_ms = clock_unix_ms(),
         .queue_ttl_ms = e->item.queue_ttl_ms,
-        .user = user_way(c, e),
+        .user = keeps_own_user(c, e) ? COPY_USER_KEEP : c->user,
         .login = text_of(c->o.login),
         .bare = e->item.is_bare,
-        .carries_deaths = server_version_at_least(link_server_version(c->o.link), 4, 0),
+        .carries_deaths =
+            !serves_command(c) && server_version_at_least(link_server_version(c->o.link), 4, 0),
     };
+    if (serves_command(c) && request.history.received_ms == 0) {
+        request.history.received_ms = request.now_ms;
+        /* The job has no past. If nothing proves its route either, headers would restore nothing. */
+        request.bare = request.bare || !e->via_exchange;
+    }
     buf_reset(&c->props);
-    int r = copy_props(m, &request, &c->props);
+    if (is_verbatim(e) || (props.opaque && serves_command(c)))
+        return buf_append(&c->props, props.raw, props.n_raw);
+    return copy_props(e->item.message, &request, &c->props);
+}
+
+static int publish_copy(struct copier *c, struct entry *e)
+{
+    int r = make_props(c, e);
+    struct message_address to = address_of(c, e);
     struct publish what = {
-        .exchange = text_of(e->via_exchange ? c->exchange : ""),
-        .routing_key = e->via_exchange ? message_routing_key(m) : text_of(c->o.queue),
+        .exchange = to.exchange,
+        .routing_key = to.routing_key,
         .props = {c->props.p, c->props.n},
-        .body = message_body(m),
+        .body = message_body(e->item.message),
         .cookie = e,
     };
     if (r == 0)
@@ -318,6 +354,7 @@ static bool send_next(struct copier *c, struct entry *e, mono_t now)
         list_remove(&e->link);
         list_push_back(&c->sent, &e->link);
         c->trial = alone ? e : NULL;
+        e->is_doubted = false;
     } else if (r != PUBLISHER_TOO_BIG) {
         return false;
     } else if (c->o.spill_window > 0 || c->o.keeps_route) {
@@ -325,7 +362,7 @@ static bool send_next(struct copier *c, struct entry *e, mono_t now)
     } else if (!e->item.is_bare) {
         e->item.is_bare = true;
     } else {
-        meet_problem(c, PROBLEM_REFUSAL,
+        meet_problem(c, COPIER_FRAME,
                      "a job's headers do not fit into a frame; raise amqp.frame_max");
     }
     return true;
@@ -339,15 +376,16 @@ static void send_due(void *ctx)
     struct loss refusal;
     if (list_empty(&c->unsent) && !(needs_canary(c) && now >= c->retry_at))
         return;
-    if (!canary_is_clear(c->canary, text_of(""), text_of(c->o.queue)) ||
-        !publisher_is_up(c->publisher))
+    bool is_clear =
+        serves_command(c) || canary_is_clear(c->canary, text_of(""), text_of(c->o.queue));
+    if (!is_clear || !publisher_is_up(c->publisher))
         return;
     if (canary_take_refusal(c->canary, &refusal)) {
         meet_refusal(c, &refusal);
         return;
     }
     if (needs_canary(c))
-        set_problem(c, PROBLEM_NONE, "");
+        set_problem(c, COPIER_NO_PROBLEM, "");
     for (struct entry *e; (e = first_of(&c->unsent)) != NULL && send_next(c, e, now);)
         continue;
 }
@@ -361,34 +399,52 @@ static void answered(struct copier *c)
     timer_in(c->timer, 0);
 }
 
-static void on_confirmed(void *ctx, void *cookie)
+static bool look_alike(const struct copier *c, const struct entry *a, const struct entry *b)
 {
-    struct copier *c = ctx;
-    struct entry *e = cookie;
-    answered(c);
-    canary_note_confirm(c->canary);
-    /* A signature says nothing about the right to keep another user's id. */
-    bool shows_way = c->user != COPY_USER_KEEP || !needs_signature(c, e);
-    c->user_works = c->user_works || (tests_user(c, e) && shows_way);
-    if (e->via_exchange)
-        c->exchange_state = EXCHANGE_WORKS;
-    if (!has_stopped(c)) {
-        c->n_confirmed++;
-        set_problem(c, PROBLEM_NONE, "");
-    }
-    hand_back(c, e, COPIER_COPIED);
+    return text_equal(address_of(c, a).routing_key, address_of(c, b).routing_key) &&
+           text_equal(message_body(a->item.message), message_body(b->item.message));
 }
 
+/* The publisher knows a returned message by its address and body. So the one that was really returned may be a later
+ * job that looks alike, whose confirm is still to come. */
 static void on_returned(void *ctx, void *cookie, uint16_t code, struct text why)
 {
     struct copier *c = ctx;
     struct entry *e = cookie;
     answered(c);
     send_again(c, e);
+    for (struct list *node = c->sent.next; node != &c->sent; node = node->next) {
+        struct entry *other = LIST_ENTRY(node, struct entry, link);
+        other->is_doubted = other->is_doubted || look_alike(c, e, other);
+    }
     if (e->via_exchange)
         exchange_failed(c, "the exchange is not bound to the queue");
     else
-        meet_problem(c, PROBLEM_REFUSAL, "the queue does not exist");
+        meet_problem(c, COPIER_NO_QUEUE, "the queue does not exist");
+}
+
+static void on_confirmed(void *ctx, void *cookie)
+{
+    struct copier *c = ctx;
+    struct entry *e = cookie;
+    if (e->is_doubted) {
+        on_returned(c, e, AMQP_NO_ROUTE, text_of(""));
+        return;
+    }
+    answered(c);
+    canary_note_confirm(c->canary);
+    /* A signature says nothing about the right to keep another user's id. */
+    bool shows_way = c->user != COPY_USER_KEEP || !needs_signature(c, e);
+    c->user_works = c->user_works || (tests_user(c, e) && shows_way);
+    c->stats.n_misrouted += has_own_route(c, e) && loses_key(c, e);
+    c->stats.n_other_user += loses_user(c, e);
+    if (e->via_exchange)
+        c->exchange_state = EXCHANGE_WORKS;
+    if (!has_stopped(c)) {
+        c->n_confirmed++;
+        set_problem(c, COPIER_NO_PROBLEM, "");
+    }
+    hand_back(c, e, COPIER_COPIED);
 }
 
 static void on_nacked(void *ctx, void *cookie)
@@ -396,7 +452,7 @@ static void on_nacked(void *ctx, void *cookie)
     struct copier *c = ctx;
     answered(c);
     send_again(c, cookie);
-    meet_problem(c, PROBLEM_REFUSAL,
+    meet_problem(c, COPIER_FULL,
                  "the queue is full and rejects publishes; add workers or raise its length limit");
 }
 
@@ -407,12 +463,12 @@ static void on_lost(void *ctx, void *cookie, const struct loss *why)
     struct entry *e = cookie;
     bool was_alone = e == c->trial;
     answered(c);
-    if (c->o.spill_window > 0 && c->problem != PROBLEM_NONE) {
+    if (c->o.spill_window > 0 && c->stats.cause != COPIER_NO_PROBLEM) {
         hand_back(c, e, COPIER_FAILED); /* it can run from the window instead */
         return;
     }
     send_again(c, e);
-    if (why->kind != LOSS_CHANNEL && !loss_blames_message(why))
+    if (why->kind != LOSS_CHANNEL && !loss_blames_message(why) && !serves_command(c))
         return;
     if (e->via_exchange && (why->code == AMQP_ACCESS_REFUSED || why->code == AMQP_NOT_FOUND))
         exchange_failed(c, why->text);
@@ -424,9 +480,10 @@ static void on_lost(void *ctx, void *cookie, const struct loss *why)
 
 static int open_publisher(struct copier *c)
 {
+    uint32_t window = serves_command(c) ? c->o.command_window : c->o.spill_window;
     struct publisher_options options = {
         .name = c->o.spill_window > 0 ? "spill" : "copies",
-        .window_messages = c->o.spill_window > 0 ? c->o.spill_window : COPIER_WINDOW,
+        .window_messages = window > 0 ? window : COPIER_WINDOW,
         .window_bytes = c->o.window_bytes,
         .confirm_timeout_for = c->o.confirm_timeout_for,
         .backoff_max_for = RETRY_AFTER,
@@ -447,21 +504,21 @@ static void watch(struct copier *c)
 {
     bool is_late = clock_now() - c->waiting_since >= PATIENCE;
     if (link_is_blocked(c->o.link))
-        meet_problem(c, PROBLEM_LINK,
+        meet_problem(c, COPIER_LINK,
                      "RabbitMQ has blocked publishing; clear its memory or disk alarm");
-    else if (!is_late || (c->problem != PROBLEM_NONE && list_empty(&c->unsent)))
+    else if (!is_late || (c->stats.cause != COPIER_NO_PROBLEM && list_empty(&c->unsent)))
         return;
     else if (!link_is_up(c->o.link))
-        meet_problem(c, PROBLEM_LINK, "the publishing connection is down");
+        meet_problem(c, COPIER_LINK, "the publishing connection is down");
     else
-        meet_problem(c, list_empty(&c->sent) ? PROBLEM_LINK : PROBLEM_SILENCE,
+        meet_problem(c, list_empty(&c->sent) ? COPIER_LINK : COPIER_SILENCE,
                      "RabbitMQ does not confirm publishes");
 }
 
 static void on_timer(evutil_socket_t fd, short what, void *ctx)
 {
     struct copier *c = ctx;
-    if (c->n_pending > 0)
+    if (c->n_pending > 0 && !serves_command(c))
         watch(c);
     send_due(c);
     if ((c->n_pending > 0 || needs_canary(c)) && !evtimer_pending(c->timer, NULL))
@@ -500,8 +557,11 @@ void copier_free(struct copier *c, void (*drop)(void *cookie))
     canary_free(c->canary);
     channel_free(c->setup);
     timer_free(c->timer);
-    for (struct entry *e; (e = first_of(&c->sent)) != NULL || (e = first_of(&c->unsent)) != NULL;)
-        drop(release(e));
+    for (struct entry *e; (e = first_of(&c->sent)) != NULL || (e = first_of(&c->unsent)) != NULL;) {
+        void *cookie = release(e);
+        if (drop != NULL)
+            drop(cookie);
+    }
     buf_fini(&c->props);
     free(c);
 }
@@ -526,8 +586,8 @@ int copier_put(struct copier *c, const struct copier_item *item)
 
 bool copier_accepts(const struct copier *c)
 {
-    return c->problem == PROBLEM_NONE ||
-           (is_of_queue(c->problem) && c->n_pending == 0 && clock_now() >= c->retry_at);
+    return c->stats.cause == COPIER_NO_PROBLEM ||
+           (is_of_queue(c->stats.cause) && c->n_pending == 0 && clock_now() >= c->retry_at);
 }
 
 size_t copier_pending(const struct copier *c)
@@ -547,6 +607,11 @@ const char *copier_problem(const struct copier *c)
 
 void copier_forget_refusal(struct copier *c)
 {
-    if (is_of_queue(c->problem) && c->n_pending == 0)
-        set_problem(c, PROBLEM_NONE, "");
+    if (is_of_queue(c->stats.cause) && c->n_pending == 0)
+        set_problem(c, COPIER_NO_PROBLEM, "");
+}
+
+struct copier_stats copier_stats(const struct copier *c)
+{
+    return c->stats;
 }

@@ -41,16 +41,22 @@ struct copier_options {
     bool keeps_route;
     /* If not 0, `queue` is a spill queue, and so many copies may be unconfirmed. They go through the default exchange. */
     uint32_t spill_window;
+    /* If not 0, the copier serves a command, and so many copies may be unconfirmed. A command's copies are unsigned and keep
+     * x-death in place, because a worker may get them without a daemon. The command has its own canary and time limit,
+     * and a lost connection fails its jobs. */
+    uint32_t command_window;
     uint64_t window_bytes;
     mono_t confirm_timeout_for;
 };
 
 struct copier_item {
     const struct message *message; /* borrowed until `done` */
-    struct copy_history history;   /* of the copy */
+    struct copy_history history;   /* of the copy; for a command, a received_ms of 0 means now */
     /* The copy expires when its original would have by this TTL of the queue. */
     struct queue_number queue_ttl_ms;
     bool is_bare; /* no header is added, so nothing restores the job's exchange */
+    /* If it has an exchange, even "", the message is published there as it is, instead of a copy. Borrowed until `done`. */
+    struct message_address to;
     void *cookie;
 };
 
@@ -59,6 +65,25 @@ enum copier_result {
     COPIER_FAILED,
     /* The copy's headers do not fit into a frame. Only with keeps_route or a spill queue; other copies go bare then. */
     COPIER_TOO_BIG,
+};
+
+/* What is in the way. A canary shows the end of a problem of the link or of a permission. Only a copy can show the end
+ * of the others. */
+enum copier_cause {
+    COPIER_NO_PROBLEM,
+    COPIER_LINK,
+    COPIER_PERMISSION,
+    COPIER_SILENCE, /* the queue does not confirm */
+    COPIER_REFUSAL, /* any other than those below */
+    COPIER_FULL,
+    COPIER_NO_QUEUE,
+    COPIER_FRAME, /* a job's own headers do not fit */
+};
+
+struct copier_stats {
+    enum copier_cause cause; /* of copier_problem */
+    uint64_t n_misrouted;    /* confirmed copies that have lost their job's routing key */
+    uint64_t n_other_user;   /* and those that have lost its user_id */
 };
 
 struct copier_events {
@@ -74,7 +99,7 @@ struct copier_events {
 /* 0 or ERR_NOMEM. It opens no channel until it is used. */
 int copier_new(const struct copier_options *o, const struct copier_events *events,
                struct copier **out) MUST_CHECK;
-/* Calls `drop` for each job that it still has. NULL does nothing. */
+/* Calls `drop`, if there is one, for each job that it still has. A NULL copier does nothing. */
 void copier_free(struct copier *c, void (*drop)(void *cookie));
 
 /* Takes a job until `done`, and copies the item. Returns 0 or ERR_NOMEM. */
@@ -91,5 +116,6 @@ size_t copier_stuck(const struct copier *c);
  * confirmed copy, or with copier_forget_refusal. */
 const char *copier_problem(const struct copier *c);
 void copier_forget_refusal(struct copier *c);
+struct copier_stats copier_stats(const struct copier *c);
 
 #endif
