@@ -9,6 +9,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+enum { QUEUE_MAX_BYTES = 64 << 20 };
+
 #define OPEN_WITHIN   (10 * MONO_S)
 #define ANSWER_WITHIN (3 * MONO_S)
 /* When no daemon is known, one with a reports queue of its own may still answer. */
@@ -24,7 +26,7 @@ static bool have_all_answered(const struct caller *c)
     return c->call.n_to > 0 || (c->roll.n_answers > 0 && roll_n_silent(&c->roll) == 0);
 }
 
-static void on_delivery(void *ctx, uint64_t tag, bool redelivered, struct message *m)
+static void on_message(void *ctx, const struct message *m)
 {
     struct caller *c = ctx;
     struct roll_answer answer;
@@ -32,7 +34,6 @@ static void on_delivery(void *ctx, uint64_t tag, bool redelivered, struct messag
         answer.heard_at = clock_now();
         roll_add(&c->roll, &answer);
     }
-    message_free(m);
     c->is_done = have_all_answered(c);
 }
 
@@ -48,73 +49,43 @@ static void give_up(struct caller *c, const char *reason)
 
 static void on_closed(void *ctx, const struct loss *why)
 {
-    give_up(ctx, why->text);
+    give_up(ctx, why->text[0] != '\0' ? why->text : loss_name(why->kind));
 }
 
-static void on_cancel(void *ctx)
+static void on_returned(void *ctx)
 {
-    give_up(ctx, "its queue was deleted");
-}
-
-static void on_returned(void *ctx, uint16_t code, struct text why, struct message *m)
-{
-    message_free(m);
     give_up(ctx, "it was deleted");
 }
 
-static void on_bound(void *ctx, const amqp_method_t *reply)
+static void on_open(void *ctx)
 {
     struct caller *c = ctx;
     c->is_done = true;
 }
 
 /* The queue also gets the calls. So none is unroutable when no daemon runs, which RabbitMQ would count. */
-static int bind_queue(struct caller *c, amqp_bytes_t queue, const char *own_key)
-{
-    amqp_exchange_declare_t declare = {.exchange = lib_bytes(text_of(c->exchange)),
-                                       .type = lib_bytes(text_of("direct")),
-                                       .durable = true,
-                                       .auto_delete = true};
-    amqp_queue_bind_t bind = {
-        .queue = queue, .exchange = declare.exchange, .routing_key = lib_bytes(text_of(own_key))};
-    int r = channel_call(c->channel, AMQP_EXCHANGE_DECLARE_METHOD, &declare, NULL);
-    if (r == 0)
-        r = channel_call(c->channel, AMQP_QUEUE_BIND_METHOD, &bind, NULL);
-    bind.routing_key = lib_bytes(text_of(ROLL_CALL_KEY));
-    return r < 0 ? r : channel_call(c->channel, AMQP_QUEUE_BIND_METHOD, &bind, on_bound);
-}
-
-static int open_queue(struct caller *c)
-{
-    char key[17], name[ROLL_NAME_BYTES];
-    (void)snprintf(key, sizeof key, "%016" PRIx64, c->id);
-    (void)snprintf(name, sizeof name, "%s.%s", c->exchange, key);
-    struct channel_options options = {.max_message_bytes = ROLL_CALL_MAX_BYTES,
-                                      .cut_larger = true,
-                                      .on_closed = on_closed,
-                                      .on_delivery = on_delivery,
-                                      .on_returned = on_returned,
-                                      .on_cancel = on_cancel,
-                                      .ctx = c};
-    amqp_queue_declare_t declare = {
-        .queue = lib_bytes(text_of(name)), .exclusive = true, .auto_delete = true};
-    amqp_basic_consume_t consume = {.queue = declare.queue, .no_ack = true};
-    struct conn *conn = link_conn(c->rabbit->link);
-    int r = conn != NULL ? channel_new(conn, &options, &c->channel) : ERR_LOST;
-    if (r == 0)
-        r = channel_call(c->channel, AMQP_QUEUE_DECLARE_METHOD, &declare, NULL);
-    if (r == 0)
-        r = channel_call(c->channel, AMQP_BASIC_CONSUME_METHOD, &consume, NULL);
-    return r < 0 ? r : bind_queue(c, declare.queue, key);
-}
-
 static void start_listening(struct caller *c)
 {
+    struct inbox_options o = {
+        .link = c->rabbit->link,
+        .prefix = c->exchange,
+        .exchange = c->exchange,
+        .keys = {c->key, ROLL_CALL_KEY},
+        .declares_exchange = true,
+        .max_message_bytes = ROLL_CALL_MAX_BYTES,
+        .max_queue_bytes = QUEUE_MAX_BYTES,
+        .on_message = on_message,
+        .on_open = on_open,
+        .on_closed = on_closed,
+        .on_returned = on_returned,
+        .ctx = c,
+    };
+    (void)snprintf(c->key, sizeof c->key, "%016" PRIx64, c->id);
     c->is_done = false;
-    int r = open_queue(c);
-    if (r < 0)
-        give_up(c, err_name(r));
-    else if (!rabbit_run(c->rabbit, &c->is_done, OPEN_WITHIN))
+    inbox_init(&c->inbox, &o);
+    if (link_is_up(o.link))
+        inbox_bind(&c->inbox);
+    if (!rabbit_run(c->rabbit, &c->is_done, OPEN_WITHIN))
         give_up(c, c->rabbit->why.msg);
 }
 
@@ -141,7 +112,8 @@ static int send_call(struct caller *c, enum roll_expectation expects)
     int r = roll_call_put(&bytes, &call);
     struct codec_content content = {properties_of(c, properties), {bytes.p, bytes.n}};
     if (r == 0)
-        r = channel_publish(c->channel, text_of(c->exchange), text_of(ROLL_CALL_KEY), &content);
+        r = channel_publish(c->inbox.channel, text_of(c->exchange), text_of(ROLL_CALL_KEY),
+                            &content);
     buf_fini(&bytes);
     return r;
 }
@@ -159,7 +131,7 @@ bool caller_count(struct caller *c)
 
 bool caller_call(struct caller *c, enum roll_expectation expects)
 {
-    if (c->problem[0] == '\0' && c->channel == NULL)
+    if (c->problem[0] == '\0' && c->inbox.channel == NULL)
         start_listening(c);
     int r = c->problem[0] == '\0' ? send_call(c, expects) : 0;
     if (r < 0)
@@ -206,6 +178,6 @@ void caller_free(struct caller *c)
 {
     if (c == NULL)
         return;
-    channel_free(c->channel);
+    inbox_fini(&c->inbox);
     free(c);
 }

@@ -8,6 +8,7 @@
 #include "cli/common/rabbit.h"
 #include "config/replicas.h"
 #include "core/replica/roll_call.h"
+#include "io/amqp/inbox.h"
 
 struct caller {
     struct rabbit *rabbit;
@@ -17,8 +18,8 @@ struct caller {
     char problem[640];
 
     uint64_t id;
-    char exchange[CONF_REPLICAS_EXCHANGE_BYTES];
-    struct channel *channel;
+    char exchange[CONF_REPLICAS_EXCHANGE_BYTES], key[17];
+    struct inbox inbox;
     bool is_done; /* with what the loop is running for */
 };
 

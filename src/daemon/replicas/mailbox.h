@@ -11,14 +11,13 @@
 
 #include "base/text.h"
 #include "config/replicas.h"
-#include "io/amqp/backoff.h"
-#include "io/amqp/link.h"
+#include "io/amqp/inbox.h"
 
 #define MAILBOX_ALL 0
 
-/* Set the first group of fields, and call mailbox_init. */
-struct message;
+enum { MAILBOX_KEY_BYTES = 17 };
 
+/* Set the first group of fields, and call mailbox_init. */
 struct mailbox {
     struct link *consume, *publish; /* borrowed */
     uint64_t id;
@@ -26,12 +25,10 @@ struct mailbox {
     bool (*on_bulletin)(void *ctx, const struct message *m); /* returns whether it is an own one */
     void *ctx;
 
-    char exchange[CONF_REPLICAS_EXCHANGE_BYTES], queue[256];
-    struct channel *in, *out; /* NULL between attempts */
-    bool binding, bound;
-    mono_t next_attempt_at;
-    struct backoff backoff;
-    char problem[320]; /* why RabbitMQ has refused the latest attempt, or "" */
+    char exchange[CONF_REPLICAS_EXCHANGE_BYTES], key[MAILBOX_KEY_BYTES];
+    struct inbox in;
+    struct channel *out; /* NULL between attempts */
+    char problem[320];   /* why RabbitMQ has refused the latest attempt, or "" */
 };
 
 void mailbox_init(struct mailbox *m, const struct conf *daemon_conf);

@@ -1,0 +1,173 @@
+#include "io/amqp/inbox.h"
+
+#include "io/amqp/channel.h"
+#include "io/os/clock.h"
+#include "io/os/random.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+enum {
+    QUEUE_MAX_MESSAGES = 10000,
+    QUEUE_EXPIRES_MS = 60000, /* removes a queue that its user may declare but not consume */
+};
+
+#define RETRY_MAX    (600 * MONO_S) /* RabbitMQ logs each refusal as an error */
+#define REBIND_AFTER (60 * MONO_S)
+
+/* ---- what RabbitMQ says ---- */
+
+static void on_delivery(void *ctx, uint64_t tag, bool redelivered, struct message *m)
+{
+    struct inbox *in = ctx;
+    amqp_basic_ack_t ack = {.delivery_tag = tag};
+    in->o.on_message(in->o.ctx, m);
+    message_free(m);
+    if (channel_send(in->channel, AMQP_BASIC_ACK_METHOD, &ack) == ERR_NOMEM)
+        channel_abort(in->channel, &(struct loss){.kind = LOSS_NOMEM});
+}
+
+static void on_returned(void *ctx, uint16_t code, struct text why, struct message *m)
+{
+    struct inbox *in = ctx;
+    message_free(m);
+    in->o.on_returned(in->o.ctx);
+}
+
+static void back_off(struct inbox *in, const struct loss *why)
+{
+    mono_t now = clock_now();
+    in->o.on_closed(in->o.ctx, why);
+    inbox_fini(in);
+    in->next_attempt_at = now + backoff_down(&in->backoff, now, link_jitter(in->o.link));
+}
+
+void inbox_fail(struct inbox *in, const struct loss *why)
+{
+    if (why->kind != LOSS_CHANNEL) /* nothing was refused, and the link has its own backoff */
+        backoff_init(&in->backoff, in->o.retry_min_for, RETRY_MAX);
+    back_off(in, why);
+}
+
+static void on_closed(void *ctx, const struct loss *why)
+{
+    inbox_fail(ctx, why);
+}
+
+static void on_cancel(void *ctx)
+{
+    inbox_fail(ctx, &(struct loss){.kind = LOSS_CANCEL, .text = "its queue was deleted"});
+}
+
+static void on_bound(void *ctx, const amqp_method_t *reply)
+{
+    struct inbox *in = ctx;
+    in->is_binding = false;
+    in->next_attempt_at = clock_now() + REBIND_AFTER;
+    if (in->is_open)
+        return;
+    in->is_open = true;
+    backoff_up(&in->backoff, clock_now());
+    in->o.on_open(in->o.ctx);
+}
+
+/* ---- an attempt ---- */
+
+static amqp_table_entry_t number_argument(const char *name, int32_t value)
+{
+    return (amqp_table_entry_t){.key = lib_bytes(text_of(name)),
+                                .value = {.kind = AMQP_FIELD_KIND_I32, .value.i32 = value}};
+}
+
+/* Each attempt uses a new name, because the queue of a lost connection may still be locked. */
+static int declare_queue(struct inbox *in)
+{
+    amqp_table_entry_t arguments[] = {
+        number_argument("x-max-length", QUEUE_MAX_MESSAGES),
+        number_argument("x-max-length-bytes", in->o.max_queue_bytes),
+        number_argument("x-expires", QUEUE_EXPIRES_MS),
+    };
+    (void)snprintf(in->queue, sizeof in->queue, "%s.%016" PRIx64, in->o.prefix, random_seed());
+    amqp_queue_declare_t declare = {
+        .queue = lib_bytes(text_of(in->queue)),
+        .exclusive = true,
+        .auto_delete = true,
+        .arguments = {.num_entries = ARRAY_SIZE(arguments), .entries = arguments},
+    };
+    return channel_call(in->channel, AMQP_QUEUE_DECLARE_METHOD, &declare, NULL);
+}
+
+/* The consumer comes before the bindings, so that RabbitMQ deletes the queue if it refuses them. */
+static int open_queue(struct inbox *in, struct conn *conn)
+{
+    struct channel_options options = {
+        .max_message_bytes = in->o.max_message_bytes,
+        .cut_larger = true,
+        .on_closed = on_closed,
+        .on_delivery = on_delivery,
+        .on_returned = in->o.on_returned != NULL ? on_returned : NULL,
+        .on_cancel = on_cancel,
+        .ctx = in,
+    };
+    amqp_basic_qos_t qos = {.prefetch_count = in->o.prefetch};
+    int r = channel_new(conn, &options, &in->channel);
+    if (r == 0)
+        r = declare_queue(in);
+    if (r == 0)
+        r = channel_call(in->channel, AMQP_BASIC_QOS_METHOD, &qos, NULL);
+    amqp_basic_consume_t consume = {.queue = lib_bytes(text_of(in->queue))};
+    return r < 0 ? r : channel_call(in->channel, AMQP_BASIC_CONSUME_METHOD, &consume, NULL);
+}
+
+static int bind_queue(struct inbox *in)
+{
+    amqp_exchange_declare_t declare = {
+        .exchange = lib_bytes(text_of(in->o.exchange)),
+        .type = lib_bytes(text_of("direct")),
+        .durable = true,
+        .auto_delete = true,
+    };
+    amqp_queue_bind_t bind = {.queue = lib_bytes(text_of(in->queue)), .exchange = declare.exchange};
+    int r = 0;
+    if (in->o.declares_exchange)
+        r = channel_call(in->channel, AMQP_EXCHANGE_DECLARE_METHOD, &declare, NULL);
+    for (const char *const *key = in->o.keys; r == 0 && *key != NULL; key++) {
+        bind.routing_key = lib_bytes(text_of(*key));
+        r = channel_call(in->channel, AMQP_QUEUE_BIND_METHOD, &bind,
+                         key[1] == NULL ? on_bound : NULL);
+    }
+    return r;
+}
+
+bool inbox_is_due(const struct inbox *in, mono_t now)
+{
+    return !in->is_binding && now >= in->next_attempt_at && link_is_up(in->o.link);
+}
+
+void inbox_bind(struct inbox *in)
+{
+    struct conn *conn = link_conn(in->o.link);
+    int r = in->channel == NULL ? open_queue(in, conn) : 0;
+    if (r == 0)
+        r = bind_queue(in);
+    in->is_binding = true;
+    if (r < 0) {
+        struct loss why = channel_refusal(conn, r);
+        back_off(in, &why);
+    }
+}
+
+/* ---- life cycle ---- */
+
+void inbox_init(struct inbox *in, const struct inbox_options *o)
+{
+    *in = (struct inbox){.o = *o};
+    backoff_init(&in->backoff, o->retry_min_for, RETRY_MAX);
+}
+
+void inbox_fini(struct inbox *in)
+{
+    channel_free(in->channel);
+    in->channel = NULL;
+    in->is_binding = in->is_open = false;
+}
