@@ -110,6 +110,7 @@ void publish(struct rig *r, const char *queue, uintptr_t cookie);
 /* The tests, a file each. */
 TCase *link_case(void);
 TCase *publisher_case(void);
+TCase *copier_case(void);
 TCase *consumer_case(void);
 TCase *topology_case(void);
 

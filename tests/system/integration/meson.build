@@ -39,7 +39,7 @@ test('grpc_js', python, args: files('test_grpc_js.py'),
 
 # Tests in C, with Check.
 test('amqp', with_rabbit,
-  args: executable('test_amqp', 'amqp_rig.c', 'test_amqp.c', 'test_amqp_consumer.c', 'test_amqp_link.c',
+  args: executable('test_amqp', 'amqp_rig.c', 'test_amqp.c', 'test_amqp_consumer.c', 'test_amqp_copier.c', 'test_amqp_link.c',
     'test_amqp_publisher.c', 'test_amqp_topology.c', dependencies: [amqp_dep, testmain_dep],
     link_args: '-Wl,--wrap=evutil_getaddrinfo',
     c_args: '-DLIVE_LIB="@0@"'.format(meson.project_source_root() / 'tests' / 'lib')),
