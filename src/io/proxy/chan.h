@@ -110,7 +110,7 @@ struct awaited {
     bool unasked;  /* of a consume: the client does not want to hear the answer */
 };
 
-enum { AWAITED_MAX = 1024 };
+enum { AWAITED_MAX = 65536 };
 
 /* ---- channels ---- */
 

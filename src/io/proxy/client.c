@@ -255,7 +255,8 @@ static int on_consume(struct call *c)
         return ERR_NOMEM;
     bool is_movable = named.kind == QUEUE_INTAKE && !c->a.cut &&
                       local_accepts(named.use->queue, request.arguments);
-    if (c->s->n_consumers >= c->s->context->options.max_consumers)
+    if (c->s->n_consumers >=
+        (c->s->was_let_in ? c->s->context->options.max_consumers : MOST_BEFORE_LOGIN))
         return ERR_INVALID;
     bool is_local = is_movable && is_served(c, named);
     int r = is_local && !permission_covers_consume(c->ch, named.use)

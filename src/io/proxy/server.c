@@ -206,9 +206,9 @@ static struct proxy_options with_defaults(const struct proxy_options *given)
     if (o.max_connections == 0)
         o.max_connections = 1024;
     if (o.max_channels == 0)
-        o.max_channels = 2047;
+        o.max_channels = UINT16_MAX;
     if (o.max_consumers == 0)
-        o.max_consumers = 1024;
+        o.max_consumers = 65536;
     if (o.max_connection_bytes == 0)
         o.max_connection_bytes = 1 << 20;
     if (o.unlimited_window == 0)

@@ -48,8 +48,8 @@ struct proxy_options {
     struct tls_trust trust;
 
     unsigned max_connections;    /* 0 means 1024 */
-    unsigned max_channels;       /* of one client; 0 means 2047, RabbitMQ's own limit */
-    unsigned max_consumers;      /* of one client, whatever their queues; 0 means 1024 */
+    unsigned max_channels;       /* of one client; 0 means as many as RabbitMQ allows */
+    unsigned max_consumers;      /* of one client, whatever their queues; 0 means 65536 */
     size_t max_connection_bytes; /* held for one client, each way; 0 means 1 MiB. One injected
                                     message may pass it */
     uint32_t max_window; /* the most that a consumer or channel has unacked, whatever prefetch it

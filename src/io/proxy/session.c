@@ -1,6 +1,7 @@
 #include "io/proxy/session.h"
 
 #include "base/err.h"
+#include "base/num.h"
 #include "io/amqp/codec.h"
 #include "io/proxy/chan.h"
 #include "io/proxy/defer.h"
@@ -38,8 +39,7 @@ void session_init(struct session *s, struct proxy_context *w, bool local)
     list_init(&s->sharers);
     list_init(&s->dirty);
     s->frame_max = s->frame_offer = CODEC_FRAME_MAX;
-    s->channel_max =
-        w->options.max_channels < UINT16_MAX ? (uint16_t)w->options.max_channels : UINT16_MAX;
+    s->channel_max = (uint16_t)minimum(w->options.max_channels, MOST_BEFORE_LOGIN);
     split_init(&s->in[SIDE_CLIENT], true, CODEC_FRAME_MAX);
     split_init(&s->in[SIDE_UPSTREAM], false, CODEC_FRAME_MAX);
 }

@@ -30,6 +30,9 @@ struct chan;
 
 enum side { SIDE_CLIENT, SIDE_UPSTREAM };
 
+/* Until RabbitMQ has accepted its login, a client may have this many channels, and this many consumers. */
+enum { MOST_BEFORE_LOGIN = 1024 };
+
 enum session_state {
     SESSION_GREETING,
     SESSION_HANDSHAKE,

@@ -26,8 +26,7 @@ static int on_tune(struct call *c)
         wire_put16(channels, (uint16_t)most);
     if (wire_get32(frames) == 0 || wire_get32(frames) > CODEC_FRAME_MOST)
         wire_put32(frames, CODEC_FRAME_MOST);
-    if (wire_get16(channels) > 0)
-        c->s->channel_max = wire_get16(channels);
+    c->s->channel_max = wire_get16(channels) > 0 ? wire_get16(channels) : UINT16_MAX;
     c->s->frame_offer = wire_get32(frames);
     return FORWARD;
 }

@@ -1,6 +1,7 @@
 #include "base/err.h"
 #include "io/amqp/codec.h"
 #include "io/amqp/wire.h"
+#include "io/proxy/chan.h"
 #include "lib/proxy_talk.h"
 #include "lib/testmain.h"
 
@@ -530,7 +531,7 @@ START_TEST(tables_are_bounded)
     talk_feed(SIDE_UPSTREAM);
     CLIENT_GETS("tune 5 16777216");
     talk_open_channel();
-    for (int i = 0; i < 1025; i++) {
+    for (int i = 0; i <= AWAITED_MAX; i++) {
         put_method(&talk_bytes, 1, AMQP_BASIC_GET_METHOD, "wsb", 0U, "other", 1U);
         talk_feed(SIDE_CLIENT);
     }
