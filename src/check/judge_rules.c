@@ -2,6 +2,7 @@
 #include "check/judge_internal.h"
 #include "check/partition.h"
 #include "check/sightings.h"
+#include "config/known_rules.h"
 #include "config/work_queue.h"
 
 #include <stdio.h>
@@ -137,6 +138,22 @@ static void judge_gaps(struct rules *r, const struct judged_queue *work)
         report_gap(r, work, gap);
 }
 
+/* This backend cannot step aside. */
+static void judge_federation(const struct rules *r)
+{
+    const char *key;
+    json_t *value;
+    json_object_foreach(r->intake->settings.policy, key, value)
+    {
+        if (policy_key_federates(key) && !known_by_option(r->judge->conf, text_of(key)))
+            verdict_found(r->judge->verdict, r->intake->where,
+                          "if the upstream has no workers, add that key to intake.ignore_rules",
+                          "is federated by the policy key '%.100s', so Harbinger draws the whole "
+                          "backlog away from the upstream's workers",
+                          key);
+    }
+}
+
 /* ---- the list of rules ---- */
 
 /* `gaps` are those that break the rule. `limit` is NULL if the rule is kept in full. */
@@ -206,8 +223,7 @@ static void list_rules(const struct rules *r)
     list_setting(r, "consumer-timeout", 0, NULL);
     if (queue_delays_retries(facts, r->judge->evidence->version))
         list_setting(r, "delayed-retry-type", GAP(RETRY_DELAY),
-                     r->republishes ? NULL
-                                    : "it also delays the jobs that Harbinger returns unseen");
+                     r->republishes ? NULL : "it can also delay jobs that no worker has had");
     if (facts->single_active)
         list(r, "x-single-active-consumer", GAP(SINGLE_ACTIVE), NULL);
     if (facts->auto_delete)
@@ -235,6 +251,7 @@ void judge_rules(const struct judge *j, const struct judged_queue *intake,
     judge_stepping_aside(&r);
     if (r.republishes) {
         judge_gaps(&r, work);
+        judge_federation(&r);
     } else {
         judge_bindings(&r);
         judge_stand_in(&r, work);

@@ -24,7 +24,6 @@ static const char *const known[] = {
 
     /* These say where and how RabbitMQ stores or replicates the queue. */
     "consumer-disconnected-timeout",
-    "federation-*",
     "ha-*",
     "max-in-memory-bytes",
     "max-in-memory-length",

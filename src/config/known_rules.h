@@ -13,6 +13,13 @@
 bool known_argument(struct text name);
 bool known_policy_key(struct text name);
 
+/* A federated queue fetches jobs from its upstream for as long as one of its consumers has room. These keys do not count
+ * as known, so that intake.ignore_rules applies to them. */
+static inline bool policy_key_federates(const char *key)
+{
+    return strstr(key, "federation-upstream") == key;
+}
+
 /* Whether intake.ignore_rules has this name. The prefix "x-" is optional on both sides, so one entry covers an
  * argument and the policy key with the same meaning. */
 bool known_by_option(const struct conf *conf, struct text name);

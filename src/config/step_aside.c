@@ -43,10 +43,22 @@ static bool may_be_partition(const struct conf *conf, const struct queue_facts *
              known_by_option(conf, text_of(MODULUS_HASH)));
 }
 
+/* The type "failed" delays a reject but not a nack, and Harbinger returns its own jobs with a nack. */
+static const char *retry_delay_conflict(const struct conf *conf, const struct queue_facts *facts)
+{
+    if (!queue_asks_for_retry_delay(facts))
+        return NULL;
+    if (strcmp(facts->retry_delay.type, "failed") != 0)
+        return "would also delay the jobs that Harbinger returns unseen";
+    return conf->broker.max_attempts == 0 ? NULL
+                                          : "would miss the retries that Harbinger makes itself";
+}
+
 bool queue_steps_aside(const struct conf *conf, const struct queue_facts *facts,
                        struct server_version v, struct step_aside *out)
 {
     const char *reason = queue_unkept_rule(facts, v), *hash = hash_type(facts->partition);
+    const char *retry = retry_delay_conflict(conf, facts);
     out->fix = NULL;
     if (reason != NULL) {
         snprintf(out->reason, sizeof out->reason, "%s", reason);
@@ -55,18 +67,27 @@ bool queue_steps_aside(const struct conf *conf, const struct queue_facts *facts,
                  "it is a partition behind an %s exchange, which keeps the jobs of a key in order",
                  hash);
         out->fix = "if their order does not matter, add the exchange's type to intake.ignore_rules";
-    } else if (queue_asks_for_retry_delay(facts) &&
-               !known_by_option(conf, text_of(RETRY_DELAY_TYPE))) {
-        snprintf(
-            out->reason, sizeof out->reason,
-            "it has delayed retry, which would also delay the jobs that Harbinger returns unseen");
+    } else if (retry != NULL && !known_by_option(conf, text_of(RETRY_DELAY_TYPE))) {
+        snprintf(out->reason, sizeof out->reason, "it has delayed retry, which %s", retry);
         out->fix = "if that is acceptable, add delayed-retry-type to intake.ignore_rules";
+    } else if (facts->unknown_is_policy && policy_key_federates(facts->unknown_rule)) {
+        snprintf(out->reason, sizeof out->reason,
+                 "it is federated by the policy key '%s', so Harbinger's prefetch would draw jobs "
+                 "away from the upstream's workers",
+                 facts->unknown_rule);
+        out->fix = "if the upstream has no workers, add that key to intake.ignore_rules";
     } else if (facts->has_unknown_rule) {
         snprintf(out->reason, sizeof out->reason,
                  "it has the %s '%s', which Harbinger does not know",
                  facts->unknown_is_policy ? "policy key" : "argument", facts->unknown_rule);
         out->fix = "if that rule does not affect waiting or returned jobs, add it to "
                    "intake.ignore_rules";
+    } else if (facts->consumer_quota > 0) {
+        snprintf(out->reason, sizeof out->reason,
+                 "RabbitMQ's consumer_max_per_channel is %llu, and Harbinger adds consumers to "
+                 "raise its prefetch",
+                 (unsigned long long)facts->consumer_quota);
+        out->fix = "raise that limit to 24 or more, and restart harbingerd";
     } else if (facts->unreadable) {
         snprintf(out->reason, sizeof out->reason,
                  "RabbitMQ's answer about its arguments is cut or cannot be read");

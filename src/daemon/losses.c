@@ -1,9 +1,5 @@
 #include "daemon/losses.h"
 
-#include "base/num.h"
-
-#include <string.h>
-
 #define USUAL_TIMEOUT      (1800 * MONO_S) /* the default of intake.delivery_timeout */
 #define LONGEST_TIMEOUT_MS (INT64_C(365) * 24 * 3600 * 1000)
 /* The proxy looks for overdue jobs once a second. */
@@ -39,21 +35,6 @@ mono_t losses_certain_timeout(const struct losses *h, const struct queue_facts *
     return configured != USUAL_TIMEOUT ? configured : 0;
 }
 
-/* "... timed out. Timeout value used: 1800000 ms. ..." */
-static mono_t timeout_in(const char *text)
-{
-    static const char before[] = "Timeout value used: ";
-    const char *at = strstr(text, before);
-    uint64_t ms;
-    if (at == NULL)
-        return 0;
-    at += sizeof before - 1;
-    size_t n = strspn(at, "0123456789");
-    if (strncmp(at + n, " ms", 3) != 0 || num_parse_u64(at, n, &ms) < 0 || ms > LONGEST_TIMEOUT_MS)
-        return 0;
-    return (mono_t)ms * MONO_MS;
-}
-
 enum intake_loss losses_note(struct losses *h, const struct loss *why,
                              enum topology_queue_type type, struct server_version version)
 {
@@ -65,8 +46,9 @@ enum intake_loss losses_note(struct losses *h, const struct loss *why,
         h->seen_timeout = 0; /* the next connection may reach a node with other settings */
         return INTAKE_LOSS_OTHER;
     }
-    if (why->code == 406 && timeout_in(why->text) > 0)
-        h->seen_timeout = timeout_in(why->text);
+    uint64_t timeout_ms = loss_timeout_ms(why);
+    if (timeout_ms > 0 && timeout_ms <= LONGEST_TIMEOUT_MS)
+        h->seen_timeout = (mono_t)timeout_ms * MONO_MS;
     h->forbidden = h->forbidden || why->code == 403;
     return why->code == 404 || why->code == 405 ? INTAKE_LOSS_MAYBE_GONE : INTAKE_LOSS_OTHER;
 }

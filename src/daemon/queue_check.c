@@ -146,6 +146,7 @@ static bool apply_sightings(struct queue_check *c)
     if (!holds_jobs(c))
         return false;
     sightings_apply(&c->sightings, c->options.conf, &c->known[0], facts);
+    facts->consumer_quota = link_consumer_quota(c->options.link);
     return !queue_facts_equal(&before, facts);
 }
 

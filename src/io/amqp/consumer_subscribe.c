@@ -176,6 +176,7 @@ void consumer_adjust(struct consumer *c, bool any_room)
 {
     if (c->ch == NULL || subscriptions_match(&c->subs, wanted_prefetch(c)))
         return;
+    c->subs.quota = link_consumer_quota(c->link);
     struct subscriptions_goal goal = {wanted_prefetch(c), count_orphans(c), any_room};
     const struct subscription *added = subscriptions_plan(&c->subs, &goal);
     if ((added != NULL && subscribe(c, added) < 0) || cancel_surplus(c) < 0)

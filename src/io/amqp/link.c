@@ -54,6 +54,7 @@ struct link {
     char down_reason[512];
     bool was_refused; /* by the loss that down_reason is about */
     struct server_version version;
+    uint64_t consumer_quota;
     struct link_stats stats;
     uint64_t n_answers;
 };
@@ -184,6 +185,17 @@ static void retry_later(struct link *l, const struct loss *why, bool was_up, con
     wait_for(l, delay);
 }
 
+static void note_consumer_quota(struct link *l, uint64_t quota)
+{
+    if (quota == 0)
+        return;
+    l->consumer_quota = quota;
+    log_event(l->log, LOG_WARN, "link.consumer_quota",
+              "link=%s consumer_max_per_channel=%llu effect=" LOG_Q, l->name,
+              (unsigned long long)quota,
+              "until the daemon restarts, each of its channels keeps a single subscription");
+}
+
 static void on_conn_closed(void *ctx, const struct loss *why)
 {
     struct link *l = ctx;
@@ -204,6 +216,7 @@ static void on_conn_closed(void *ctx, const struct loss *why)
         retry_later(l, why, was_up, words);
     }
     note_down(l, why);
+    note_consumer_quota(l, loss_consumer_quota(why));
     tell_users(l, why);
     if (!l->life.dead && l->o.on_down != NULL)
         l->o.on_down(l->o.ctx, why);
@@ -443,6 +456,11 @@ const char *link_state_name(const struct link *l)
 const char *link_peer(const struct link *l)
 {
     return l->peer;
+}
+
+uint64_t link_consumer_quota(const struct link *l)
+{
+    return l->consumer_quota;
 }
 
 struct server_version link_server_version(const struct link *l)

@@ -1,6 +1,7 @@
 #include "io/amqp/loss.h"
 
 #include "base/compiler.h"
+#include "base/num.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -46,4 +47,26 @@ bool loss_says_away(const struct loss *why)
         if (why->code == 404 && strstr(why->text, words[i]) != NULL)
             return true;
     return false;
+}
+
+static uint64_t number_between(const char *text, const char *before, const char *after)
+{
+    const char *at = strstr(text, before);
+    uint64_t number;
+    if (at == NULL)
+        return 0;
+    at += strlen(before);
+    size_t n = strspn(at, "0123456789");
+    bool is_whole = strncmp(at + n, after, strlen(after)) == 0;
+    return is_whole && num_parse_u64(at, n, &number) == 0 ? number : 0;
+}
+
+uint64_t loss_timeout_ms(const struct loss *why)
+{
+    return why->code == 406 ? number_between(why->text, "Timeout value used: ", " ms") : 0;
+}
+
+uint64_t loss_consumer_quota(const struct loss *why)
+{
+    return number_between(why->text, "reached maximum (", ") of consumers per channel");
 }

@@ -66,4 +66,9 @@ static inline enum log_level loss_level(const struct loss *why)
 /* Whether a 404 is about a queue that exists, and whose node or process is down. */
 bool loss_says_away(const struct loss *why);
 
+/* The numbers that RabbitMQ's words name, or 0 if the loss has another cause: the consumer timeout in milliseconds that a
+ * delivery has exceeded, and the consumer_max_per_channel that a subscription has. */
+uint64_t loss_timeout_ms(const struct loss *why);
+uint64_t loss_consumer_quota(const struct loss *why);
+
 #endif

@@ -109,7 +109,7 @@ bool queue_facts_equal(const struct queue_facts *a, const struct queue_facts *b)
            a->retry_delay.min_ms == b->retry_delay.min_ms &&
            a->retry_delay.max_ms == b->retry_delay.max_ms && a->max_priority == b->max_priority &&
            a->unreadable == b->unreadable && a->partition == b->partition &&
-           a->has_unknown_rule == b->has_unknown_rule &&
+           a->consumer_quota == b->consumer_quota && a->has_unknown_rule == b->has_unknown_rule &&
            a->unknown_is_policy == b->unknown_is_policy &&
            strcmp(a->unknown_rule, b->unknown_rule) == 0;
 }

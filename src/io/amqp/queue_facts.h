@@ -79,7 +79,8 @@ struct queue_facts {
     char dead_letter_key[256];
 
     bool unreadable; /* an answer about its arguments was cut or could not be read */
-    /* Only check/sightings.h sets the rest, and only for the intake. */
+    /* Only the daemon's check and check/sightings.h set the rest, and only for the intake. */
+    uint64_t consumer_quota; /* see link_consumer_quota */
     enum queue_partition partition;
     bool has_unknown_rule; /* intake.ignore_rules does not list it either */
     bool unknown_is_policy;

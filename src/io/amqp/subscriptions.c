@@ -7,12 +7,19 @@
  * takes effect; this many deliveries beyond that show that the others are not served at all. */
 enum { UNSHARED_PROOF = 3 };
 
+static bool replaces(const struct subscriptions *s)
+{
+    return s->single_active || s->quota > 0;
+}
+
 static bool is_kept(const struct subscriptions *s, const struct subscription *sub, uint32_t kept,
                     uint16_t wanted)
 {
     if (sub->surplus)
         return false;
-    if (s->single_active)
+    if (s->anchored && s->quota == 1) /* no other could take its place */
+        return wanted > 0;
+    if (replaces(s))
         return kept == 0 && sub->prefetch == wanted;
     /* A full table is merged: the first subscription stays and a new one replaces the others. */
     return kept + sub->prefetch <= wanted && (s->n < SUBSCRIPTIONS_MAX || kept == 0);
@@ -25,7 +32,7 @@ static uint32_t prefetch_to_add(const struct subscriptions *s,
                                 uint32_t committed)
 {
     uint32_t room = goal->prefetch > committed ? goal->prefetch - committed : 0;
-    if (s->single_active)
+    if (replaces(s))
         return kept == 0 ? goal->prefetch : 0;
     if (room == 0)
         return s->anchored && kept == 0 && goal->prefetch > 0;
@@ -43,7 +50,7 @@ struct subscription *subscriptions_plan(struct subscriptions *s,
         committed += sub->prefetch;
     }
     uint32_t prefetch = prefetch_to_add(s, goal, kept, committed);
-    if (prefetch == 0 || s->n == SUBSCRIPTIONS_MAX ||
+    if (prefetch == 0 || s->n == SUBSCRIPTIONS_MAX || (s->quota > 0 && s->n >= s->quota) ||
         committed + prefetch > subscriptions_capacity(s->most))
         return NULL;
     s->v[s->n] = (struct subscription){.serial = ++s->last_serial, .prefetch = (uint16_t)prefetch};
@@ -58,7 +65,7 @@ bool subscriptions_match(const struct subscriptions *s, uint16_t prefetch)
             return false;
         sum += s->v[i].prefetch;
     }
-    return sum == prefetch && (!s->single_active || s->n <= 1);
+    return sum == prefetch && (!replaces(s) || s->n <= 1);
 }
 
 bool subscriptions_may_cancel(const struct subscriptions *s, const struct subscription *sub,
@@ -120,6 +127,7 @@ void subscriptions_clear(struct subscriptions *s)
 {
     s->n = 0;
     s->n_unshared = 0;
+    s->single_active = false;
 }
 
 bool subscriptions_are_up(const struct subscriptions *s)

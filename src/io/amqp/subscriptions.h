@@ -9,7 +9,8 @@
  * cancelled subscriptions ("orphans") count against the prefetch until they are settled.
  *
  * A queue with a single active consumer serves only the oldest subscription. That is detected from
- * the deliveries, and from then on the subscription is replaced instead.
+ * the deliveries, and from then on the subscription is replaced instead. It is also replaced where
+ * RabbitMQ limits the consumers of a channel, because it closes the connection at one too many.
  *
  * Pure: the consumer sends the frames.
  */
@@ -38,6 +39,7 @@ struct subscriptions {
     /* While any prefetch is wanted, one subscription stays open, even if orphans fill the prefetch. */
     bool anchored;
     bool single_active;
+    uint64_t quota; /* the most that RabbitMQ allows at once; 0 if no limit is known */
     uint32_t last_serial;
     uint32_t n_unshared; /* deliveries in a row to the oldest while a newer one has had none */
 };
@@ -76,7 +78,7 @@ void subscriptions_note_delivery(struct subscriptions *s, struct subscription *s
  * becomes surplus. */
 void subscriptions_note_silence(struct subscriptions *s, uint32_t unacked_of_oldest);
 void subscriptions_remove(struct subscriptions *s, struct subscription *sub);
-/* The channel is gone. What was learned about the queue stays. */
+/* The channel is gone. The next one may find another queue, so single_active is forgotten. */
 void subscriptions_clear(struct subscriptions *s);
 
 /* Whether a confirmed subscription exists that is not surplus. */

@@ -99,7 +99,7 @@ def each_return_reaches_rabbitmq_as_one_that_it_counts_alike(stage):
 
 @proxied(QUORUM)
 def delayed_retry_passes_the_workers(stage):
-    arguments = {"x-delayed-retry-type": "failed", "x-delayed-retry-min": 1000}
+    arguments = {"x-delayed-retry-type": "all", "x-delayed-retry-min": 1000}
     stage.declare(arguments)
     _start(stage, {"amqp.topology": "off"})  # the older node does not compare these arguments, so probes would deny them
     stage.declare(arguments, stage.channel())

@@ -130,13 +130,14 @@ static const struct {
     const char *type, *arguments, *policy;
     bool passes;
 } retry_delays[] = {
-    {{4, 3, 0}, "quorum", DELAY_ARGUMENTS, "{}", true},
+    {{4, 3, 0}, "quorum", DELAY_ARGUMENTS, "{}", false},
+    {{4, 3, 0}, "quorum", DELAY_ARGUMENTS, "{'delayed-retry-type': 'returned'}", true},
     {{4, 3, 1}, "quorum", "{}", DELAY_POLICY, true},
     {{4, 3, 1}, "quorum", "{'x-delayed-retry-type': 'disabled'}", DELAY_POLICY, true},
     {{4, 3, 1}, "quorum", DELAY_ARGUMENTS, "{'delayed-retry-type': 'disabled'}", false},
     {{4, 3, 0}, "quorum", "{'x-delayed-retry-type': 'all'}", "{}", false},
     {{4, 3, 1}, "classic", "{}", DELAY_POLICY, false},
-    {{4, 2, 5}, "quorum", DELAY_ARGUMENTS, "{}", true},
+    {{4, 2, 5}, "quorum", "{}", DELAY_POLICY, true},
 };
 
 static bool passes_for_retry_delay(const char *yaml, size_t i)
@@ -157,6 +158,24 @@ START_TEST(delayed_retry_passes_the_workers_where_it_may_act)
         ck_assert(!passes_for_retry_delay(
             MANAGED HARBINGER "intake: {ignore_rules: [delayed-retry-type]}\n", i));
     }
+    ck_assert(passes_for_retry_delay(MANAGED HARBINGER "broker: {max_attempts: 3}\n", 0));
+}
+END_TEST
+
+START_TEST(a_federated_intake_is_a_finding_with_either_backend)
+{
+    const char *policy = "{'federation-upstream-set': 'all'}";
+    given(MANAGED HARBINGER, v4_2);
+    intake("classic", "{}", policy);
+    says("findings", "steps aside and does not reorder it, because it is federated");
+
+    given(MANAGED, v4_2);
+    intake("classic", "{}", policy);
+    says("findings", "is federated by the policy key 'federation-upstream-set'");
+
+    given(MANAGED HARBINGER "intake: {ignore_rules: [federation-upstream-set]}\n", v4_2);
+    intake("classic", "{}", policy);
+    ck_assert_str_eq(judged("findings"), "[]");
 }
 END_TEST
 
@@ -409,6 +428,7 @@ Suite *suite(void)
 {
     const TTest *const tests[] = {each_obstacle_is_a_finding_with_its_fix,
                                   delayed_retry_passes_the_workers_where_it_may_act,
+                                  a_federated_intake_is_a_finding_with_either_backend,
                                   the_smaller_number_and_the_arguments_text_apply,
                                   a_limit_wins_over_unlimited_from_4_0_on,
                                   the_policys_overflow_wins_only_on_a_quorum_queue,

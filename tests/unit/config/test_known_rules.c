@@ -37,7 +37,7 @@ START_TEST(ordinary_arguments_are_known)
 }
 END_TEST
 
-/* Every key that RabbitMQ 3.10 to 4.2 and its bundled plugins accept in a policy. */
+/* Every key that RabbitMQ 3.10 to 4.2 and its bundled plugins accept in a policy, apart from those of federation. */
 START_TEST(ordinary_policy_keys_are_known)
 {
     static const char *const names[] = {"alternate-exchange",
@@ -47,9 +47,6 @@ START_TEST(ordinary_policy_keys_are_known)
                                         "dead-letter-strategy",
                                         "delivery-limit",
                                         "expires",
-                                        "federation-upstream",
-                                        "federation-upstream-pattern",
-                                        "federation-upstream-set",
                                         "ha-mode",
                                         "ha-params",
                                         "ha-promote-on-failure",

@@ -76,6 +76,28 @@ START_TEST(a_single_active_consumer_is_noticed_and_replaced)
     cancel_surplus(&s, 9);
     ck_assert_uint_eq(s.n, 1);
     ck_assert(subscriptions_match(&s, 9));
+    subscriptions_clear(&s);
+    ck_assert(!s.single_active);
+}
+END_TEST
+
+START_TEST(a_quota_is_never_exceeded)
+{
+    struct subscriptions s = {.most = 500, .quota = 1};
+    ck_assert_uint_eq(plan(&s, 1, 0), 1);
+    ck_assert_uint_eq(plan(&s, 9, 0), 0);
+    cancel_surplus(&s, 9);
+    ck_assert_uint_eq(plan(&s, 9, 1), 9);
+
+    s.anchored = true;
+    ck_assert_uint_eq(plan(&s, 81, 0), 0);
+    ck_assert(subscriptions_are_up(&s));
+
+    s.quota = 2;
+    ck_assert_uint_eq(plan(&s, 81, 0), 81);
+    ck_assert_uint_eq(plan(&s, 200, 0), 0);
+    cancel_surplus(&s, 200);
+    ck_assert_uint_eq(plan(&s, 200, 9), 200);
 }
 END_TEST
 
@@ -124,6 +146,7 @@ Suite *suite(void)
         orphans_count_against_the_prefetch,
         an_anchored_queue_gets_a_new_subscription_before_the_last_one_goes,
         a_single_active_consumer_is_noticed_and_replaced,
+        a_quota_is_never_exceeded,
         any_sequence_of_goals_stays_bounded_and_converges,
         the_count_is_uncertain_until_rabbitmq_has_answered,
         NULL};
