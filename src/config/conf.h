@@ -19,6 +19,7 @@
 #include "base/compiler.h"
 #include "base/log.h"
 #include "base/mono.h"
+#include "core/intake/exit.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -169,6 +170,7 @@ struct conf {
         mono_t idle_after;       /* without workers; 0 = never */
         mono_t delivery_timeout; /* RabbitMQ's; 0 = none */
         enum conf_hold hold;
+        enum way_back give_back;
         struct conf_texts ignore_rules; /* arguments and policy keys; may be empty */
     } intake;
 

@@ -9,6 +9,7 @@ static const char *const policy_names[] = {"paper", "sept", NULL};
 static const char *const order_names[] = {"auto", "levels", "fifo", NULL};
 static const char *const pause_names[] = {"auto", "always", "never", NULL};
 static const char *const hold_names[] = {"safe", "always", NULL};
+static const char *const way_back_names[] = {"auto", "requeue", "copy", NULL};
 static const char *const dead_names[] = {"drop_oldest", "refuse_submits", NULL};
 static const char *const topology_names[] = {"declare", "check", "off", NULL};
 static const char *const work_type_names[] = {"classic", "quorum", NULL};
@@ -121,6 +122,10 @@ static const struct conf_option rows[] = {
     {ROW("intake.hold", ENUM, intake.hold, "safe"), .names = hold_names, R,
      HELP("When the harbinger backend holds jobs. With always, it also holds them in shadow mode, and while the intake has "
           "consumers that do not come through Harbinger.")},
+    {ROW("intake.give_back", ENUM, intake.give_back, "auto"), .names = way_back_names, R,
+     HELP("How jobs that no worker has had go back to the intake. A requeue marks them as redelivered, and a copy joins the tail "
+          "of the queue. With auto, Harbinger copies only where that changes nothing else, and for Symfony Messenger. Set copy "
+          "for other workers that discard marked jobs.")},
     {ROW("intake.ignore_rules", TEXTS, intake.ignore_rules, "[]"), .syntax = CONF_S_NAME, R, .example = "[x-team]",
      HELP("Queue arguments and policy keys that do not affect how jobs are delivered. The harbinger backend passes the workers "
           "to RabbitMQ while the intake has one that is neither known nor listed here. List x-consistent-hash or "

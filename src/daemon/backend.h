@@ -82,13 +82,10 @@ enum { BACKEND_FULL = 1 };
 struct backend_ops {
     const char *name; /* the value of the option `backend` */
 
-    /* Returns 0 if the backend has taken the delivery. It must then call delivery_settle exactly once.
+    /* Returns 0 if the backend has taken the delivery. It must then call delivery_end exactly once.
      * After BACKEND_FULL or an error, the intake offers the delivery again when `room` notifies. The
      * delivery may belong to any intake. */
     int (*submit)(struct backend *b, struct delivery *d, const struct job *job, mono_t now);
-
-    /* What happens while the intake cannot publish copies, as the first half of a sentence. */
-    const char *limited_effect;
 
     /* The daemon stops. The backend takes nothing more. One that has deliveries only briefly returns those that are
      * not under way. */

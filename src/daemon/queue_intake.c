@@ -10,17 +10,17 @@
 static void update_limited(struct queue *q, const struct intake_queue *queue)
 {
     char limited[sizeof q->limited] = "";
-    const char *obstacle = intake_view(q->intake).obstacle;
-    if (obstacle[0] != '\0')
+    const char *cause =
+        intake_view(q->intake).is_frozen ? q->backend->ops->not_ready(q->backend) : "";
+    if (cause[0] != '\0')
         snprintf(limited, sizeof limited,
-                 "%s, because it cannot publish to the intake to reset delivery counts: %s",
-                 q->backend->ops->limited_effect, obstacle);
+                 "Harbinger takes no job, because it could not forward it: %s", cause);
     else if (queue_can_hold(q) && queue->may_count && queue->has_limit &&
              queue->limit < LEAST_DELIVERY_LIMIT)
-        snprintf(limited, sizeof limited,
-                 "%s, because the intake's delivery limit is too small for a backlog; set it to 3 "
-                 "or more",
-                 q->backend->ops->limited_effect);
+        snprintf(
+            limited, sizeof limited,
+            "Harbinger takes only jobs that workers can start at once and does not reorder them, "
+            "because the intake's delivery limit is too small for a backlog; set it to 3 or more");
     if (strcmp(limited, q->limited) == 0)
         return;
     memcpy(q->limited, limited, sizeof limited);

@@ -25,7 +25,7 @@ uint64_t queue_in_transit(const struct queue *q)
 {
     struct spill_stats spill = spill_stats(q->spill);
     uint64_t at_intake =
-        q->intake != NULL ? intake_stats(q->intake)->waiting + intake_view(q->intake).copying : 0;
+        q->intake != NULL ? intake_stats(q->intake)->waiting + intake_stats(q->intake)->copying : 0;
     return at_intake + spill.unconfirmed + spill.moving;
 }
 
@@ -101,8 +101,7 @@ const char *queue_not_ready(const struct queue *q)
         return reason;
     struct intake_view intake = intake_view(q->intake);
     if (!intake.is_up && q->aside[0] == '\0')
-        return intake.is_frozen && q->limited[0] != '\0' ? q->limited
-                                                         : "the intake queue is not consumed";
+        return "the intake queue is not consumed";
     if (queue_lacks_stand_in(q))
         return "workers name work.queue, which RabbitMQ cannot serve now";
     queue_backend_stats(q, &s);

@@ -55,11 +55,10 @@ static void order_intakes(struct queue *q, const struct hold_facts *f,
         .depth = d->window,
         .is_exact = d->is_exact,
         .worker_slots = f->workers.slots,
-        .heeds_returns = d->heeds_returns,
-        .has_backlog = q->steering.hold.count.ready > 0,
-        .copies_unseen = d->copies,
-        /* Workers that keep crashing leave the queue idle in between. */
-        .copies_failed = d->copies && d->obstacle == HOLD_IDLE,
+        .lean = d->lean,
+        .may_copy = d->may_copy,
+        .has_all = q->steering.hold.count.ready == 0,
+        .way_back = q->options.conf->intake.give_back,
     };
     queue_describe_to_intake(q);
     intake_steer(q->intake, &order);
@@ -141,20 +140,24 @@ static void step(struct queue *q)
             (void)queue_depth_look(s->depth, now); /* core/hold notices that no answer comes */
         if (in.facts.answer.is_new && d->passes)
             meter_counted(&q->meter, ready_for_own_workers(&s->hold.count, &in.facts), now);
-        if (d->renews)
-            intake_renew_waiting(q->intake);
+        if (d->renews_before != 0)
+            intake_renew_waiting(q->intake, d->renews_before);
         if (d->drops_channels)
             intake_drop_channels(q->intake);
         order_intakes(q, &in.facts, d);
         if (d->give_back > 0)
             n_given_back =
                 q->backend->ops->give_back(q->backend, d->give_back, d->state == HOLD_HOLDING);
+        if (d->lets_go && d->give_back > 0 && n_given_back == 0)
+            intake_let_go(q->intake);
         update_backlog(q);
     }
     update_reserve(q, &in, now);
     fairness_follow_hold(q);
     if (d->pauses != before.pauses)
         scheduler_pause(q->backend->source->scheduler, d->pauses);
+    if (before.proves_each && (!d->proves_each || d->n_proven != before.n_proven))
+        notifier_notify(scheduler_available(q->backend->source->scheduler));
     if (d->passes != before.passes)
         job_source_review(q->backend->source);
     if (d->is_shared && !before.is_shared && q->intake != NULL)
@@ -174,7 +177,8 @@ static void size_for_forwarding(struct queue *q)
     queue_describe_to_intake(q);
     q->backend->ops->size_intake(q->backend, q->intake);
     struct intake_view view = intake_view(q->intake);
-    struct intake_order lanes = {.limit = view.limit, .is_frozen = view.is_frozen};
+    struct intake_order lanes = {
+        .limit = view.limit, .lean = COPIER_WINDOW, .is_frozen = view.is_frozen};
     spill_steer(q->spill, SPILL_FEEDS, &lanes);
     bool leaves_jobs = !q->survey.in_doubt && (view.channels_up == 0 || is_nearly_full(q));
     q->backlog.in_intake =
@@ -205,7 +209,7 @@ void steering_used(void *ctx)
 {
     const struct queue *q = ctx;
     const struct hold_decision *d = &q->steering.hold.decision;
-    bool is_settled = d->state == HOLD_HOLDING ? link_is_up(q->options.consume)
+    bool is_settled = d->state == HOLD_HOLDING ? link_is_up(q->options.consume) && !d->proves_each
                                                : d->state == HOLD_PASSING && d->limit > 1;
     if (!is_settled || clock_now() - q->steering.hold.stepped_at >= HOLD_STEP_WHILE_SERVING)
         steering_review_soon(ctx);

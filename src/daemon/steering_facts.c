@@ -1,6 +1,9 @@
+#include "core/predict/mean_job.h"
 #include "daemon/queue_internal.h"
 #include "daemon/serve/listeners.h"
 #include "io/os/clock.h"
+
+#include <math.h>
 
 #define LAST_COPIES_TAKE (3 * MONO_S)
 
@@ -30,6 +33,7 @@ static struct hold_options options_of(const struct queue *q)
         .channel_window = conf_channel_window(conf),
         .per_worker = per_worker_of(q),
         .idle_after = conf->intake.idle_after,
+        .timeout = q->consumer_timeout > 0 ? q->consumer_timeout : conf->intake.delivery_timeout,
         .spills = conf->spill.enabled,
         .is_shadow = conf->mode == CONF_MODE_SHADOW,
         .always = conf->intake.hold == CONF_HOLD_ALWAYS,
@@ -86,19 +90,17 @@ static struct hold_intake gather_intake(struct queue *q, const struct backend_st
     out.counted = intake_counted_consumers(q->intake);
     out.heard_at = link_heard_at(q->options.consume);
     out.n_received = s->received;
-    out.has_only_returns = view.has_only_returns;
     out.prefetch = s->prefetch;
     out.is_full = view.is_full;
-    out.unacked = clamped(queue_holds(q) ? s->unacked : queue_unacked(q));
+    out.unacked = clamped(view.requeuing + (queue_holds(q) ? s->unacked : queue_unacked(q)));
     out.waiting = clamped(in_backend + s->waiting);
     out.startable = clamped(jobs->waiting - jobs->held);
-    out.limited = scheduler_has_limits(q->backend->source->scheduler) ? clamped(jobs->held) : 0;
-    out.returning = clamped(view.copying);
+    out.blocked = clamped(without(jobs->held, s->awaiting_redelivery));
+    out.limited = scheduler_has_limits(q->backend->source->scheduler) ? out.blocked : 0;
+    out.returning = clamped(view.requeuing + s->copying);
     out.stuck = clamped(view.stuck_copies + backend->parking.n_waiting + backend->parking.n_stuck);
-    out.awaits_redeliveries = s->awaiting_redelivery > 0;
-    out.cannot_copy = view.obstacle[0] != '\0';
-    out.has_pinned =
-        jobs->waiting > in_backend || (out.cannot_copy && view.has_worn && out.waiting > 0);
+    out.awaited = clamped(s->awaiting_redelivery);
+    out.has_pinned = jobs->waiting > in_backend;
     return out;
 }
 
@@ -115,6 +117,7 @@ static struct hold_workers gather_workers(struct queue *q, const struct broker_s
     struct job_demand now = job_source_take_demand(q->backend->source);
     struct proxy_workers before = q->steering.workers;
     q->steering.workers = now.proxy;
+    double mean_ms = predictor_mean_job_ms(pipeline_predictor(q->pipeline), HUGE_VAL);
     bool has_grpc = now.grpc_wants || jobs->in_flight > now.at_proxy;
     *has_uncounted = has_grpc || now.proxy.n_gets != before.n_gets ||
                      now.proxy.n_bound_gets != before.n_bound_gets;
@@ -130,6 +133,7 @@ static struct hold_workers gather_workers(struct queue *q, const struct broker_s
         .are_watched = now.proxy.n_passed_deliveries != before.n_passed_deliveries,
         .slots = clamped(jobs->in_flight + now.free_slots),
         .in_flight = clamped(jobs->in_flight),
+        .mean_job = mean_ms > 0 ? (mono_t)(mean_ms * (double)MONO_MS) : 0,
         .n_started = jobs->pulled,
         .n_finished = jobs->acked + jobs->rejected,
     };

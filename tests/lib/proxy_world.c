@@ -348,7 +348,8 @@ void put_copy_props(struct buf *out, struct copy_history history)
 {
     struct message_address address = {text_of("shop"), text_of("orders")};
     struct message *m = message_new(0, &address, (struct text){"\0", 2}, 0);
-    MUST(m != NULL && copy_props(m, &(struct copy_request){.history = history}, out) == 0);
+    MUST(m != NULL &&
+         copy_props(m, &(struct copy_request){.history = history, .is_stored = true}, out) == 0);
     message_free(m);
 }
 

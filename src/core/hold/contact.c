@@ -3,37 +3,39 @@
  *
  * RabbitMQ does not answer an ack. When the link is cut or the node is parted from the queue, the workers could run every
  * held job while RabbitMQ gives the same jobs to others. On plain RabbitMQ they would pause, because no delivery comes. So
- * the question about the queue's consumers serves as a proof: it is asked often while jobs start, and no held job starts
- * while its answer is late.
+ * an ack needs a *proof*: a delivery, or the answer to a question about the queue's consumers. The question is asked as soon
+ * as an ack lacks one. Where a round trip is nothing beside a job, the next job waits for the proof, so that a cut link repeats
+ * no more jobs than on plain RabbitMQ. Shorter jobs go on until the answer is late.
+ *
+ * Matching redeliveries against such acks would not do. Other consumers may get those jobs, and an ack that did arrive would
+ * let an identical message pass for its job.
  *
  * An answer can be late on a healthy link, because the link is long or because deliveries are ahead of it. So the patience
  * follows the round trip, and counts from the latest byte that has arrived. But those bytes may belong to other queues.
  * After PATIENCE, only an answer or a delivery of this queue will do.
  *
- * A node that cannot reach a quorum queue answers at once, with zeros. So does one whose queue is busy or elects a leader,
- * and a client cannot tell the two apart. Closing the channel in an election would lose acks, and would cost the jobs that
- * are under way a delivery. So the intake waits until the queue is heard again and then requeues its waiting jobs, which a
- * queue that has taken them back ignores.
+ * A node that cannot reach a quorum queue answers with zeros. So does one whose queue is busy or elects a leader, and a
+ * client cannot always tell these apart. Closing the channel in an election would lose acks. So the intake waits until the
+ * queue is heard again and then requeues its waiting jobs, which a queue that has taken them back ignores.
  *
- * RabbitMQ's channel never resends the acks that a partition has swallowed, and once 32 are pending it sends no further
- * ones. So the intake gives its channel up after all if too many jobs have ended without proof.
+ * The channel of RabbitMQ 4.2 never resends the acks that a partition has swallowed, and once 32 are pending it sends no
+ * further ones. So if too many jobs have ended without proof, the intake closes its channel instead, after a pause in which a
+ * queue that was only slow applies them.
  */
 #include "core/hold/hold_internal.h"
 
-#define LATE_AFTER        (200 * MONO_MS)
+#define LATE_AFTER        (10 * MONO_MS)
 #define UNREACHABLE_AFTER (2 * MONO_S)
+#define CATCHES_UP_IN     (1 * MONO_S)
 
-/* A question costs RabbitMQ about as much as a job does, so a slow queue is not asked more often than usual. */
-enum { STARTS_PER_QUESTION = 8 };
+/* RabbitMQ waits for 250 ms before it answers for a busy queue with zeros. */
+#define PROMPT (200 * MONO_MS)
+
+/* A job takes at least this many round trips if it waits for the proof. */
+enum { TRIPS_PER_JOB = 20 };
 
 /* Half of RabbitMQ's limit, because copies are acked too. */
 enum { MOST_UNPROVEN_ACKS = 16 };
-
-/* The node answers, but it cannot reach the queue. */
-static bool is_parted(const struct contact *c)
-{
-    return c->is_lost && c->has_zeros;
-}
 
 /* Once zeros have begun, the intake may have lost its subscription. The workers' consumers then stand in for it. */
 static bool expects_consumers(const struct step *s)
@@ -45,61 +47,77 @@ static bool expects_consumers(const struct step *s)
     return c->was_subscribed && is_subscribed(s) && !f->queue.is_classic;
 }
 
+/* An intake that is alone gets the jobs again after a short partition, and recognises them. Beside other consumers it may
+ * never see them, so prompt zeros that repeat are enough. */
+static bool may_be_parted(const struct step *s, bool had_zeros)
+{
+    const struct contact *c = &s->h->contact;
+    return has_lasted(s, c->silent_since, UNREACHABLE_AFTER) ||
+           (had_zeros && c->round_trips[0] < PROMPT && s->h->decision.is_shared);
+}
+
 static void note_answer(const struct step *s)
 {
     struct contact *c = &s->h->contact;
     const struct hold_answer *a = &s->f->answer;
+    bool had_zeros = c->has_zeros;
     c->round_trips[1] = c->round_trips[0];
     c->round_trips[0] = s->now - s->h->count.asked_at;
     /* A refusal has no numbers, but it proves the link. */
     c->has_zeros = a->is_new && a->ready == 0 && a->consumers == 0 && expects_consumers(s);
     c->is_asking = c->is_late = false;
-    if (!c->has_zeros)
+    if (!c->has_zeros) {
         c->silent_since = 0;
+        c->n_proven = c->n_asked_about;
+    } else if (may_be_parted(s, had_zeros)) {
+        c->parted_at = s->now;
+        c->heard_again_at = 0;
+    }
 }
 
 /* A single slow answer may have been a cut, so it does not count. */
-static mono_t late_at(const struct step *s)
+static mono_t round_trip(const struct contact *c)
 {
-    const mono_t *took = s->h->contact.round_trips;
-    return mono_max(s->h->count.asked_at, s->f->intake.heard_at) +
-           mono_max(LATE_AFTER, 2 * mono_min(took[0], took[1]));
+    return mono_min(c->round_trips[0], c->round_trips[1]);
 }
 
-/* Acks that a partition may have swallowed count for as long as the channel lives. */
-static void note_acks(const struct step *s)
+/* A worker that polls would take even a short pause for an empty queue. */
+static bool has_only_consumers(const struct step *s)
 {
-    struct contact *c = &s->h->contact;
-    c->n_unproven += s->f->workers.n_finished - c->n_finished;
-    c->n_finished = s->f->workers.n_finished;
-    if (s->h->decision.drops_channels || !s->f->intake.link_is_up)
-        c->n_unproven = c->n_swallowed = 0;
-    else if (c->was_parted)
-        c->n_swallowed = c->n_unproven;
-    else if (c->is_heard)
-        c->n_unproven = c->n_swallowed;
-    c->had_given_up = c->gives_up;
-    c->gives_up = is_parted(c) && (c->gives_up || c->n_unproven > MOST_UNPROVEN_ACKS);
+    return !was_within(s, s->h->polled_at, PATIENCE) && !was_within(s, s->h->bound_at, PATIENCE);
+}
+
+static mono_t late_at(const struct step *s)
+{
+    return mono_max(s->h->count.asked_at, s->f->intake.heard_at) +
+           mono_max(has_only_consumers(s) ? LATE_AFTER : PROMPT, 2 * round_trip(&s->h->contact));
 }
 
 void contact_note(const struct step *s, bool starts_over)
 {
     struct contact *c = &s->h->contact;
     const struct hold_facts *f = s->f;
-    c->was_parted = is_parted(c);
-    c->is_heard =
-        f->intake.n_received != c->n_received || (f->answer.is_new && f->answer.consumers > 0);
+    bool has_delivered = f->intake.n_received != c->n_received;
+    if (c->has_zeros) /* a partition may swallow these acks, which count for as long as the channel lives */
+        c->n_swallowed += f->workers.n_finished - c->n_proven;
+    if (c->has_zeros || (has_delivered && !s->h->decision.proves_each) || !f->intake.link_is_up)
+        c->n_proven = c->n_asked_about = f->workers.n_finished;
     if (c->is_asking && !f->answer.is_due)
         note_answer(s);
-    if (starts_over || f->intake.n_received != c->n_received || f->queue.is_unchecked ||
-        f->queue.is_in_doubt || (c->has_zeros && !expects_consumers(s))) {
+    if (starts_over || has_delivered || f->queue.is_unchecked || f->queue.is_in_doubt ||
+        (c->has_zeros && !expects_consumers(s))) {
+        if (c->has_zeros && c->parted_at != 0 && !has_delivered) /* the queue is not heard yet */
+            c->n_swallowed += MOST_UNPROVEN_ACKS + 1;
         c->has_zeros = c->is_late = false;
         c->silent_since = c->is_asking ? s->now : 0;
     }
+    if (!f->intake.link_is_up)
+        c->parted_at = c->n_swallowed = 0;
+    if (c->parted_at != 0 && c->heard_again_at == 0 && !c->has_zeros)
+        c->heard_again_at = s->now;
     c->n_received = f->intake.n_received;
     c->is_late = c->is_asking && (c->is_late || s->now >= late_at(s));
     c->is_lost = has_lasted(s, c->silent_since, c->has_zeros ? UNREACHABLE_AFTER : PATIENCE);
-    note_acks(s);
 }
 
 void contact_ask(const struct step *s)
@@ -107,7 +125,7 @@ void contact_ask(const struct step *s)
     struct contact *c = &s->h->contact;
     c->is_asking = true;
     c->was_subscribed = is_subscribed(s);
-    c->n_started = s->f->workers.n_started;
+    c->n_asked_about = s->f->workers.n_finished;
     if (c->silent_since == 0)
         c->silent_since = s->now;
 }
@@ -120,28 +138,61 @@ static bool has_jobs_at_stake(const struct step *s)
            (!s->f->queue.is_classic || has_passable_workers(s) || s->h->decision.is_shared);
 }
 
+/* All workers wait for each proof, so there must also be time for two between one job's end and the next. */
+static bool proves_each(const struct step *s)
+{
+    const struct hold_workers *w = &s->f->workers;
+    mono_t trips = mono_max(TRIPS_PER_JOB, 2 * (mono_t)w->slots);
+    return s->h->decision.state == HOLD_HOLDING && s->f->intake.link_is_up &&
+           !s->f->queue.is_in_doubt && s->f->intake.waiting > 0 && has_jobs_at_stake(s) &&
+           has_only_consumers(s) && w->mean_job > trips * round_trip(&s->h->contact);
+}
+
 bool contact_needs_proof(const struct step *s)
 {
     const struct contact *c = &s->h->contact;
-    return (c->has_zeros && !c->is_lost) ||
-           (s->f->intake.waiting > 0 && has_jobs_at_stake(s) &&
-            s->f->workers.n_started - c->n_started >= STARTS_PER_QUESTION);
+    return !c->has_zeros && s->f->workers.n_finished != c->n_proven && s->f->intake.waiting > 0 &&
+           has_jobs_at_stake(s) &&
+           (proves_each(s) || has_lasted(s, s->h->count.asked_at, HOLD_STEP_WHILE_SERVING));
+}
+
+/* Replicas would not notice a short partition in which no job ends. They also need a fresh count to give jobs away. */
+bool contact_is_watched(const struct step *s)
+{
+    const struct contact *c = &s->h->contact;
+    return c->has_zeros ? !c->is_lost : s->f->intake.waiting > 0 && s->peers.consumers > 0;
+}
+
+/* The queue is heard again after a possible partition. */
+static void recover(const struct step *s, struct hold_decision *d)
+{
+    struct contact *c = &s->h->contact;
+    if (c->n_swallowed <= MOST_UNPROVEN_ACKS) {
+        d->renews_before = c->parted_at;
+    } else if (has_lasted(s, c->heard_again_at, CATCHES_UP_IN)) {
+        d->drops_channels = true;
+        c->n_swallowed = 0;
+    } else {
+        return;
+    }
+    c->parted_at = 0;
 }
 
 void contact_decide(const struct step *s, struct hold_decision *d)
 {
     const struct contact *c = &s->h->contact;
-    bool is_in_doubt = c->is_late || c->has_zeros || c->is_lost;
+    if (c->parted_at != 0 && c->heard_again_at != 0)
+        recover(s, d);
+    bool is_in_doubt = c->is_late || c->has_zeros || c->is_lost || c->parted_at != 0;
     d->is_out_of_reach = c->is_lost;
-    bool comes_back = c->was_parted && !is_parted(c) && !c->had_given_up;
-    d->renews = comes_back && c->is_heard;
-    d->drops_channels = (c->gives_up && !c->had_given_up) || (comes_back && !c->is_heard);
-    d->pauses = is_in_doubt && has_jobs_at_stake(s);
+    d->proves_each = proves_each(s);
+    d->n_proven = c->n_proven;
+    d->pauses = (is_in_doubt || d->drops_channels) && has_jobs_at_stake(s);
     /* A copy might be confirmed while the ack of its original is lost. */
-    if (is_in_doubt)
+    if (is_in_doubt || d->drops_channels)
         d->give_back = 0;
     if (d->pauses)
-        d->next = mono_min(d->next, s->now + HOLD_STEP_WHILE_SERVING);
+        d->next = mono_min(d->next, s->now + ASK_OFTEN);
     else if (c->is_asking && has_jobs_at_stake(s))
         d->next = mono_min(d->next, late_at(s));
 }

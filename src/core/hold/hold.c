@@ -11,14 +11,6 @@
 /* Jobs that cannot go to RabbitMQ tend to come one after another. */
 #define PINNED_FOR (10 * MONO_S)
 
-/* A daemon that has held returned jobs for this long is not one that crashes at every start. */
-#define PROBATION (1 * MONO_S)
-
-/* The pauses between questions. The usual one ends just before the next tick. */
-#define ASK_OFTEN   (100 * MONO_MS)
-#define ASK_USUALLY (900 * MONO_MS)
-#define ASK_RARELY  (15 * MONO_S)
-
 /* After a longer gap between two steps, the daemon was frozen and has not read what RabbitMQ sent meanwhile. */
 #define LONGEST_GAP (3 * MONO_S)
 
@@ -103,15 +95,6 @@ static void note_workers(const struct step *s)
 
 /* ---- without an obstacle ---- */
 
-/* A quorum queue delivers returned jobs first, so one that begins with them has probably seen a crash. Each further crash
- * would cost every held job a delivery, and a job cannot be replaced by a copy before it has been received. So the daemon
- * first takes only what its workers can start. The intake must know that beforehand, because its prefetch grows with the
- * first delivery. */
-static bool heeds_returns(const struct step *s)
-{
-    return !s->f->queue.single_active && !has_lasted(s, s->h->returns_since, PROBATION);
-}
-
 /* The intake subscribes only when every consumer is known, or it could take the backlog from foreign ones. Passed workers
  * stay at RabbitMQ until it has. */
 static void take(const struct step *s, struct hold_decision *d)
@@ -131,15 +114,6 @@ static void take(const struct step *s, struct hold_decision *d)
     if (!may_subscribe || d->passes) {
         d->is_exact = true;
         d->limit = may_subscribe || s->f->intake.most_subscribed > 0;
-    } else if (s->f->intake.cannot_copy) {
-        /* RabbitMQ could drop the jobs of a backlog, and only acks empty a full queue. */
-        sizing_lean(s, d);
-    } else if (s->f->intake.has_only_returns && d->heeds_returns) {
-        sizing_lean(s, d);
-        /* A lower limit would leave jobs on a cancelled subscription, where the failure of a node can strand them. */
-        if (h->decision.is_exact && h->decision.limit > d->limit)
-            d->limit = h->decision.limit;
-        d->next = h->returns_since + PROBATION;
     } else {
         sizing_backlog(s, d);
     }
@@ -258,12 +232,15 @@ static uint32_t surplus_of(const struct step *s, const struct hold_decision *d)
 }
 
 /* A job that went back before the subscriptions are cancelled would come again at once. The slots of bound workers come and
- * go, so their surplus has to last. The backlog that a setback finds here need not. */
+ * go, so their surplus has to last. The backlog that a setback finds here need not. A recent count must also show whether
+ * jobs are ready behind them, because that decides how they go back. */
 static bool may_give_back(const struct step *s, const struct hold_decision *d)
 {
     const struct hold *h = s->h;
     if (has_lasted(s, h->surplus_since, AWAIT_FOR))
         return true;
+    if (h->count.as_of < h->leaving_since && s->f->answer.is_due)
+        return false;
     if (d->limit > 0 && h->surplus_since == h->interrupted_at)
         return has_lasted(s, h->surplus_since, ASK_OFTEN) && s->f->intake.prefetch <= d->limit;
     return d->limit == 0 && h->decision.limit == 0 && s->f->intake.most_subscribed == 0;
@@ -273,6 +250,8 @@ static void leave(const struct step *s, struct hold_decision *d)
 {
     struct hold *h = s->h;
     const struct hold_facts *f = s->f;
+    if (h->decision.state == HOLD_HOLDING)
+        h->leaving_since = s->now;
     mono_t deadline = s->now + (h->setback == HOLD_NO_OBSTACLE ? drain_time(d->obstacle) : 0);
     h->drains_until =
         h->decision.state == HOLD_HOLDING ? deadline : mono_min(h->drains_until, deadline);
@@ -295,7 +274,7 @@ static void leave(const struct step *s, struct hold_decision *d)
         d->limit = retries || is_anchored;
 
     uint32_t surplus = surplus_of(s, d);
-    track(s, &h->surplus_since, surplus > 0 && !drains && !(is_pinned && f->intake.cannot_copy));
+    track(s, &h->surplus_since, surplus > 0 && !drains);
     d->give_back = h->surplus_since != 0 && may_give_back(s, d) ? surplus : 0;
     if (d->give_back > 0 && d->limit > 0)
         h->surplus_since = s->now;
@@ -316,11 +295,12 @@ static mono_t pause_between_questions(const struct step *s, const struct hold_de
     const struct headcount *c = &h->count;
     mono_t needed_since = d->state == HOLD_JOINING ? h->joining_since : h->workers_since;
     bool is_anchored = d->passes && d->limit > 0 && was_within(s, h->passing_since, AWAIT_FOR);
-    if (c->asked_at == 0 || c->asked_at < needed_since)
+    if (c->asked_at == 0 || c->asked_at < mono_max(needed_since, h->leaving_since) ||
+        contact_needs_proof(s))
         return 0;
     if (is_anchored)
         return LOOK_AGAIN;
-    if (contact_needs_proof(s) || (c->excess_since != 0 && c->foreign == 0) ||
+    if (contact_is_watched(s) || (c->excess_since != 0 && c->foreign == 0) ||
         (d->state == HOLD_JOINING && c->as_of < needed_since) ||
         (h->was_watched && s->o->is_shadow))
         return ASK_OFTEN;
@@ -384,7 +364,6 @@ void hold_init(struct hold *h, mono_t now)
         .decision = {.state = HOLD_PASSING,
                      .obstacle = HOLD_UNCHECKED,
                      .passes = true,
-                     .heeds_returns = true,
                      .next = MONO_NEVER},
         .started_at = now,
     };
@@ -396,10 +375,9 @@ const struct hold_decision *hold_step(struct hold *h, const struct hold_options 
     const struct step s = {h, o, f, add_up(&f->replicas), now};
     note_answer(&s);
     note_workers(&s);
-    track(&s, &h->returns_since, f->intake.has_only_returns);
     struct hold_decision d = {.obstacle = obstacle_find(&s),
                               .window = o->window,
-                              .heeds_returns = heeds_returns(&s),
+                              .lean = sizing_slots(&s),
                               .next = MONO_NEVER};
     if (d.obstacle == HOLD_NO_OBSTACLE) {
         h->surplus_since = h->passing_since = 0;
@@ -408,15 +386,14 @@ const struct hold_decision *hold_step(struct hold *h, const struct hold_options 
         leave(&s, &d);
     }
     /* A queue that elects a leader delivers again before it reads a cancel, and each crossing delivery counts as failed. */
-    if (h->contact.has_zeros && !h->contact.gives_up && d.limit < h->decision.limit &&
-        can_subscribe(&s)) {
+    if (h->contact.has_zeros && d.limit < h->decision.limit && can_subscribe(&s)) {
         d.limit = h->decision.limit;
         d.is_exact = h->decision.is_exact;
     }
     if (d.is_exact)
         h->own_limit = h->share.cap = 0;
     /* A copy joins the tail of the queue, and a rule may depend on the order or refuse the copy. */
-    d.copies = !f->queue.has_rule && !f->queue.is_unchecked && !f->queue.is_in_doubt;
+    d.may_copy = !f->queue.has_rule && !f->queue.is_unchecked && !f->queue.is_in_doubt;
     d.is_shared = is_shared(&s, &d);
     d.stance = stance_of(&s, &d);
     if (d.limit != h->decision.limit || d.state != h->decision.state)

@@ -33,7 +33,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define HOLD_STEP_WHILE_SERVING (100 * MONO_MS)
+#define HOLD_STEP_WHILE_SERVING (5 * MONO_MS)
 
 /* Replicas exchange these numbers, and the names are public. */
 enum hold_state { HOLD_PASSING, HOLD_JOINING, HOLD_HOLDING, HOLD_LEAVING, HOLD_N_STATES };
@@ -72,6 +72,7 @@ struct hold_options {
     uint32_t channel_window; /* a limit is rounded up to a multiple of this */
     uint32_t per_worker;     /* the most waiting jobs for each slot of the workers */
     mono_t idle_after;       /* 0 means that the whole window is held even without workers */
+    mono_t timeout;          /* RabbitMQ's consumer timeout, known or assumed; 0 for none */
     bool spills;
     bool is_shadow;
     bool always; /* shadow mode, foreign consumers and other replicas are no obstacles */
@@ -95,9 +96,7 @@ struct hold_intake {
     bool link_is_up, login_is_refused;
     mono_t heard_at;     /* the latest byte on the link, for whichever queue */
     uint64_t n_received; /* it counts up */
-    /* RabbitMQ has counted a return for each delivery that the daemon has had so far, and there was at least one. */
-    bool has_only_returns;
-    bool is_refused; /* RabbitMQ has refused a subscription, and has accepted none since */
+    bool is_refused;     /* RabbitMQ has refused a subscription, and has accepted none since */
     /* RabbitMQ has at least and at most so many subscriptions. The two differ while one is added or cancelled. */
     uint32_t least_subscribed, most_subscribed;
     uint32_t counted; /* the most consumers that RabbitMQ counts for it */
@@ -108,12 +107,11 @@ struct hold_intake {
     uint32_t startable; /* jobs that a worker would get now */
     uint32_t
         limited; /* jobs that wait for their kind's limit, so they are no work to share with replicas */
+    uint32_t blocked;   /* those, and jobs that have failed and wait until others are tried */
     uint32_t returning; /* deliveries on their way back */
     uint32_t stuck;     /* deliveries that can neither run nor go back */
-    bool awaits_redeliveries;
-    bool cannot_copy; /* jobs that are close to their delivery limit cannot be replaced */
-    /* A waiting job cannot go to RabbitMQ: it is only in memory, or RabbitMQ could drop it. */
-    bool has_pinned;
+    uint32_t awaited;   /* redeliveries of jobs that it has or has finished */
+    bool has_pinned;    /* a waiting job is only in memory, so it cannot go to RabbitMQ */
 };
 
 struct hold_workers {
@@ -127,6 +125,7 @@ struct hold_workers {
     bool are_watched; /* passed workers have had jobs since the last step */
     uint32_t slots; /* jobs at workers that Harbinger serves, plus those that they would take now */
     uint32_t in_flight;
+    mono_t mean_job;                /* 0 if no duration is known */
     uint64_t n_started, n_finished; /* they count up */
 };
 
@@ -165,23 +164,27 @@ struct hold_decision {
     uint32_t limit;  /* of the intake; 0 cancels all subscriptions */
     uint32_t window; /* the largest that the limit can be */
     bool is_exact;   /* the limit includes the jobs at workers, and nothing raises it */
+    uint32_t lean;   /* the jobs that it takes while the queue delivers returned ones */
     bool is_shared;  /* another consumer may get a job whose delivery is lost */
 
     /* So many waiting jobs go back now: the oldest, or an even spread in the state HOLDING. */
     uint32_t give_back;
-    /* A job that no worker has had goes back as a copy, so that it is not marked as redelivered. */
-    bool copies;
+    /* If none of them can go to the replica that idles, the intake lets go of all. */
+    bool lets_go;
+    bool may_copy; /* a job may go back as a copy, where core/intake/exit.h wants that */
     bool restores; /* spilled jobs go back to the intake */
 
     /* RabbitMQ may not get the acks, so no held job starts. */
     bool pauses;
+    /* No held job starts either once workers have finished more than n_proven, and each ack calls for a step. */
+    bool proves_each;
+    uint64_t n_proven;
     /* The queue has not been heard for seconds, although the link is up. */
     bool is_out_of_reach;
-    /* The queue may have taken the deliveries back without saying so. The intake now renews its waiting jobs, or closes its
-     * channels. */
-    bool renews, drops_channels;
-    /* While the intake has only returns, its prefetch grows only to an exact limit. */
-    bool heeds_returns;
+    /* The queue may have taken the deliveries back without saying so. The intake now renews the waiting jobs that arrived
+     * before this time, unless it is 0, or it closes its channels. */
+    mono_t renews_before;
+    bool drops_channels;
 
     bool asks;   /* ask RabbitMQ now for the queue's messages and consumers */
     mono_t next; /* the deadline for the next step, or MONO_NEVER */
@@ -195,18 +198,15 @@ struct contact {
     bool is_asking, is_late;
     bool has_zeros; /* the latest answer lacked consumers that the queue must have */
     bool is_lost;
-    bool is_heard;         /* the queue has just answered or delivered */
-    bool gives_up;         /* the channel is closed, and the node is still parted from the queue */
-    uint64_t n_unproven;   /* acks that may not have arrived */
-    uint64_t n_swallowed;  /* those of them that earlier partitions have left */
+    bool was_subscribed;   /* at the latest question */
     mono_t silent_since;   /* the first question that the queue itself has not answered */
+    mono_t parted_at;      /* the latest sign that the queue may have taken the deliveries back */
+    mono_t heard_again_at; /* after that sign; else 0 */
     mono_t round_trips[2]; /* the latest first */
-    /* at the previous step */
-    bool was_parted, had_given_up;
-    uint64_t n_received, n_finished;
-    /* at the latest question */
-    bool was_subscribed;
-    uint64_t n_started;
+    uint64_t n_received;   /* at the previous step */
+    /* Of the finished jobs, those whose acks need no proof any more, and those that the latest answer is to prove. */
+    uint64_t n_proven, n_asked_about;
+    uint64_t n_swallowed; /* acks that partitions may have swallowed */
 };
 
 /* Only the files in core/hold change the fields. A time of 0 means never, or not now. */
@@ -223,7 +223,7 @@ struct hold {
 
     /* since when each has lasted */
     mono_t workers_since, joining_since, passing_since, changed_at;
-    mono_t link_down_since, unsubscribed_since, stalled_since, surplus_since, returns_since;
+    mono_t link_down_since, unsubscribed_since, stalled_since, surplus_since, leaving_since;
     uint64_t n_started;
 
     /* A foreign consumer or a stall is a *setback*. Joining waits until `calm_at`. */

@@ -10,6 +10,11 @@
 /* How long workers may have to wait for Harbinger before they get their jobs from RabbitMQ. */
 #define PATIENCE (5 * MONO_S)
 
+/* The pauses between questions. The usual one ends just before the next tick. */
+#define ASK_OFTEN   (100 * MONO_MS)
+#define ASK_USUALLY (900 * MONO_MS)
+#define ASK_RARELY  (15 * MONO_S)
+
 /* The other replicas, added up. */
 struct peers {
     uint32_t consumers;
@@ -68,8 +73,9 @@ static inline bool has_passable_workers(const struct step *s)
 void contact_note(const struct step *s, bool starts_over);
 /* A question is being asked. */
 void contact_ask(const struct step *s);
-/* Whether the next question should come soon. */
+/* Whether the next question should come at once, and whether it should come soon. */
 bool contact_needs_proof(const struct step *s);
+bool contact_is_watched(const struct step *s);
 /* Call it last in each step. */
 void contact_decide(const struct step *s, struct hold_decision *d);
 
@@ -85,5 +91,7 @@ bool obstacle_heeds_count(const struct step *s);
 /* Each sets the decision's limit and what belongs to it. The first may also give jobs back to other replicas. */
 void sizing_backlog(const struct step *s, struct hold_decision *d);
 void sizing_lean(const struct step *s, struct hold_decision *d);
+/* The jobs that the workers can have at once, and those that no worker may start. It is at least 1. */
+uint32_t sizing_slots(const struct step *s);
 
 #endif

@@ -1,6 +1,6 @@
 #include "core/hold/hold_internal.h"
 
-/* Each interruption sends the oldest jobs to the tail of the queue, so joining waits longer after each one. */
+/* An interruption marks the waiting jobs as redelivered, so joining waits longer after each one that found some. */
 #define FIRST_PAUSE   (5 * MONO_S)
 #define LONGEST_PAUSE (300 * MONO_S)
 #define CALM_RESETS   (600 * MONO_S)
@@ -27,7 +27,7 @@ static bool lacks_connection(const struct step *s)
     const struct hold_intake *i = &s->f->intake;
     track(s, &s->h->link_down_since, !i->link_is_up);
     if (s->h->decision.state == HOLD_HOLDING && !has_passable_workers(s) &&
-        (i->unacked > 0 || i->awaits_redeliveries))
+        (i->unacked > 0 || i->awaited > 0))
         return false;
     return !i->link_is_up &&
            (i->login_is_refused || has_lasted(s, s->h->link_down_since, PATIENCE));
@@ -65,7 +65,8 @@ static void note_setback(const struct step *s, enum hold_obstacle setback)
 {
     struct hold *h = s->h;
     if (h->decision.state == HOLD_HOLDING || setback == HOLD_STALL) {
-        h->pause = h->pause > 0 ? mono_min(2 * h->pause, LONGEST_PAUSE) : FIRST_PAUSE;
+        bool has_cost = setback == HOLD_STALL || s->f->intake.waiting + s->f->queue.spilled > 0;
+        h->pause = h->pause > 0 && has_cost ? mono_min(2 * h->pause, LONGEST_PAUSE) : FIRST_PAUSE;
         h->interrupted_at = s->now;
     }
     h->setback = setback;
@@ -79,7 +80,7 @@ static enum hold_obstacle find_setback(const struct step *s)
     struct hold *h = s->h;
     if (has_lasted(s, h->interrupted_at, CALM_RESETS))
         h->pause = 0;
-    bool stalled = has_stalled(s) || (was_taking(s) && h->contact.gives_up);
+    bool stalled = has_stalled(s);
     if (h->count.foreign > 0 && obstacle_heeds_count(s))
         note_setback(s, HOLD_FOREIGN);
     else if (stalled)
@@ -96,7 +97,7 @@ static bool is_idle(const struct step *s)
     if (s->o->idle_after == 0 || s->h->worked_at == s->now)
         return false;
     return !was_taking(s) ||
-           !(was_within(s, s->h->worked_at, s->o->idle_after) || s->f->intake.awaits_redeliveries);
+           !(was_within(s, s->h->worked_at, s->o->idle_after) || s->f->intake.awaited > 0);
 }
 
 /* RabbitMQ closes the channel of a consumer that is passed to a deleted queue, whereas a deletion only cancels consumers.

@@ -1,3 +1,4 @@
+#include "base/num.h"
 #include "core/hold/hold_internal.h"
 
 /* Another replica that restarts or reconnects is away for a moment only. */
@@ -44,7 +45,9 @@ static struct replica_load load_of(const struct step *s, uint32_t limit)
     const struct hold *h = s->h;
     const struct hold_intake *i = &s->f->intake;
     const struct hold_workers *w = &s->f->workers;
-    uint32_t all = i->unacked - i->returning, held = all - smaller(i->limited, all);
+    /* A job that awaits redelivery may be at another replica. */
+    uint32_t all = i->unacked - smaller((uint64_t)i->returning + i->awaited, i->unacked);
+    uint32_t held = all - smaller(i->limited, all);
     /* A worker that polls has no slot between two requests, and counts as a free one. Consumers that are full of jobs from
      * RabbitMQ have none either, and count as a taken one. */
     bool is_taken = w->slots == 0 && w->local + w->passed > 0;
@@ -85,6 +88,16 @@ static uint32_t share_with_replicas(const struct step *s)
     return s->f->intake.returning == 0 ? excess : 0;
 }
 
+/* A job that waits here beyond the consumer timeout loses a delivery. Half of the timeout is left for jobs that are overtaken. */
+static uint32_t finished_in_time(const struct step *s)
+{
+    const struct hold_workers *w = &s->f->workers;
+    if (s->f->queue.is_classic || s->o->spills || s->o->timeout == 0 || w->mean_job == 0)
+        return UINT32_MAX;
+    return smaller(maximum(w->slots, 1) * (uint64_t)(2 + s->o->timeout / 2 / w->mean_job),
+                   UINT32_MAX);
+}
+
 void sizing_backlog(const struct step *s, struct hold_decision *d)
 {
     struct hold *h = s->h;
@@ -97,6 +110,8 @@ void sizing_backlog(const struct step *s, struct hold_decision *d)
     d->give_back = was_deep ? i->waiting - d->window : excess;
     d->limit = h->share.cap > 0 ? smaller((uint64_t)h->share.cap + i->limited, h->own_limit)
                                 : h->own_limit;
+    d->limit = smaller((uint64_t)finished_in_time(s) + i->limited, d->limit);
+    d->lets_go = excess > 0 && s->peers.one_is_idle && !s->f->queue.is_classic;
 
     /* To lower the prefetch is to cancel a subscription. If the node of a cancelled subscription fails, a quorum queue keeps
      * its unacked jobs from everyone until it elects a leader. So there a lower limit only stops the prefetch from growing. */
@@ -107,12 +122,23 @@ void sizing_backlog(const struct step *s, struct hold_decision *d)
         d->load = load_of(s, d->limit);
 }
 
-/* Jobs that can neither run nor go back get extra slots, so that they do not keep other jobs out. Without slots the limit
- * is 1, because a worker may be between two jobs. */
-void sizing_lean(const struct step *s, struct hold_decision *d)
+/* Jobs that cannot start get extra slots, so that they do not keep other jobs out. Without slots the result is 1, because a
+ * worker may be between two jobs. */
+static uint32_t slots_with(const struct step *s, uint64_t blocked)
 {
     const struct hold_workers *w = &s->f->workers;
-    uint64_t slots = (uint64_t)w->slots + s->f->intake.stuck + (w->has_polled && w->has_room);
+    uint64_t slots = blocked + w->slots + (w->has_polled && w->has_room);
+    return slots == 0 || s->f->queue.single_active ? 1 : smaller(slots, s->o->window);
+}
+
+uint32_t sizing_slots(const struct step *s)
+{
+    const struct hold_intake *i = &s->f->intake;
+    return slots_with(s, (uint64_t)i->stuck + i->blocked);
+}
+
+void sizing_lean(const struct step *s, struct hold_decision *d)
+{
     d->is_exact = true;
-    d->limit = slots == 0 || s->f->queue.single_active ? 1 : smaller(slots, s->o->window);
+    d->limit = slots_with(s, s->f->intake.stuck);
 }

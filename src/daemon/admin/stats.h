@@ -78,7 +78,6 @@ struct stats {
         bool is_limited, shared, passes;
         uint32_t limit, window;
         unsigned channels, channels_up, consumers;
-        size_t copying;
     } intake;
     struct {
         bool present; /* the backend holds jobs */

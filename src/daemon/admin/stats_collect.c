@@ -37,7 +37,6 @@ static void collect_intake(const struct queue *q, struct stats *s)
     s->intake.limit = view.limit;
     s->intake.channels_up = view.channels_up;
     s->intake.consumers = view.subscriptions.least;
-    s->intake.copying = view.copying;
 }
 
 static void collect_hold(const struct queue *q, struct stats *s)

@@ -43,8 +43,8 @@ static void on_tick(evutil_socket_t fd, short what, void *ctx)
     mono_t now = clock_now();
     mono_t next = hb_broker_tick(broker_of(b), now);
     embedded_review_retries(b);
-    if (b->awaits_return) {
-        b->awaits_return = false;
+    if (b->owes_notice) {
+        b->owes_notice = false;
         notifier_notify(scheduler_available(b->scheduler));
     }
     hb_broker_stats(broker_of(b), &s);
@@ -81,7 +81,7 @@ static int park_too_large(struct embedded *b, struct delivery *d)
     char why[120];
     snprintf(why, sizeof why, "its %zu bytes are too many for rpc.max_connection_bytes",
              message_bytes(&d->message));
-    return embedded_park(b, d, why, DELIVERY_ACK) ? 0 : ERR_NOMEM;
+    return embedded_park(b, d, why, END_DONE) ? 0 : ERR_NOMEM;
 }
 
 /* broker.ttl does not start over when a job comes back from a worker. */
@@ -92,7 +92,7 @@ static int64_t time_to_live(const struct embedded *b, const struct delivery *d, 
         broker_ttl = mono_max(broker_ttl - (now - d->received_at), 1);
     if (left == MONO_NEVER)
         return broker_ttl;
-    left = mono_add(left - delivery_waited_before(d, now, clock_unix_ms()), EXPIRY_MARGIN);
+    left = mono_add(left, EXPIRY_MARGIN);
     return broker_ttl > 0 && !delivery_has_expiration(d) ? mono_min(left, broker_ttl) : left;
 }
 
@@ -108,7 +108,7 @@ static uint8_t priority_rank_of(const struct embedded *b, const struct job *job)
     return queue_priority_rank(p, job->has_priority ? job->priority : -1);
 }
 
-/* In shadow mode, a returned job is first by its old place. */
+/* A job with a delivery count goes before the others. In shadow mode it is first by its old place. */
 static uint8_t rank_of(const struct embedded *b, const struct delivery *d, const struct job *job)
 {
     uint8_t rank = priority_rank_of(b, job);
@@ -148,7 +148,7 @@ static int submit(struct backend *backend, struct delivery *d, const struct job 
 
 static void on_pulled(void *ctx, void *owner)
 {
-    delivery_set_in_hand(owner, true);
+    delivery_move(owner, PLACE_WORKER);
 }
 
 static bool is_waiting(struct backend *backend, const struct delivery *d)
@@ -187,9 +187,7 @@ static bool has_failed_here(const struct delivery *d)
     return d->failed_here || hb_broker_failures(d->cookie) > hb_broker_failed_attempts(d->cookie);
 }
 
-/* `may_end` may be NULL for all. */
-static size_t end_oldest(struct embedded *b, size_t most, bool (*may_end)(const struct delivery *d),
-                         void (*end)(struct delivery *d))
+static size_t end_oldest(struct embedded *b, size_t most, enum delivery_reason why)
 {
     struct list *const lists[] = {&b->retries.streak, &b->all};
     size_t n = 0;
@@ -197,8 +195,8 @@ static size_t end_oldest(struct embedded *b, size_t most, bool (*may_end)(const 
         for (struct list *node = lists[i]->next, *next; node != lists[i] && n < most; node = next) {
             struct delivery *d = LIST_ENTRY(node, struct delivery, link);
             next = node->next;
-            if ((may_end == NULL || may_end(d)) && embedded_withdraw(&b->backend, d)) {
-                end(d);
+            if (embedded_withdraw(&b->backend, d)) {
+                delivery_end(d, why);
                 n++;
             }
         }
@@ -208,16 +206,16 @@ static size_t end_oldest(struct embedded *b, size_t most, bool (*may_end)(const 
     return n;
 }
 
-size_t embedded_end_waiting(struct embedded *b, void (*end)(struct delivery *d))
+size_t embedded_end_waiting(struct embedded *b, enum delivery_reason why)
 {
-    return end_oldest(b, SIZE_MAX, NULL, end);
+    return end_oldest(b, SIZE_MAX, why);
 }
 
 /* A job that has failed here stays, or its attempts would be forgotten. */
 static bool can_move(struct embedded *b, const struct delivery *d)
 {
-    return is_waiting(&b->backend, d) && !d->awaits_redelivery && !d->deferred &&
-           !has_failed_here(d) && !broker_is_gated(d->cookie);
+    return is_waiting(&b->backend, d) && !d->deferred && !has_failed_here(d) &&
+           !broker_is_gated(d->cookie) && delivery_exit_for(d, END_GIVEN_AWAY) != EXIT_KEEP;
 }
 
 /* An even spread leaves both replicas the same mix of kinds and ages, so both order as one daemon would. */
@@ -235,7 +233,7 @@ static size_t give_away(struct embedded *b, size_t n)
         if (credit < n_movable || !embedded_withdraw(&b->backend, d))
             continue;
         credit -= n_movable;
-        delivery_give_away(d);
+        delivery_end(d, END_GIVEN_AWAY);
         n_requeued++;
     }
     if (n_requeued > 0 && b->refused)
@@ -246,8 +244,7 @@ static size_t give_away(struct embedded *b, size_t n)
 static size_t give_back(struct backend *backend, size_t n, bool for_replicas)
 {
     struct embedded *b = embedded_of(backend);
-    return for_replicas ? give_away(b, n)
-                        : end_oldest(b, n, delivery_can_go_back, delivery_give_back);
+    return for_replicas ? give_away(b, n) : end_oldest(b, n, END_GIVEN_BACK);
 }
 
 static void estimates_changed(struct backend *backend)
@@ -260,7 +257,7 @@ static void queue_gone(struct backend *backend)
 {
     struct embedded *b = embedded_of(backend);
     job_source_cancel_consumers(&b->source);
-    embedded_end_waiting(b, delivery_abandon);
+    embedded_end_waiting(b, END_ABANDONED);
 }
 
 /* Jobs that were submitted over gRPC have no delivery, so they are only counted. */
@@ -356,7 +353,7 @@ static void embedded_free(struct backend *backend)
     while (!list_empty(&b->all)) {
         struct delivery *d = LIST_ENTRY(list_first(&b->all), struct delivery, link);
         list_remove(&d->link);
-        delivery_settle(d, DELIVERY_REQUEUE);
+        delivery_end(d, END_ABANDONED);
     }
     if (b->tick != NULL)
         event_free(b->tick);
@@ -368,8 +365,6 @@ static void embedded_free(struct backend *backend)
 static const struct backend_ops ops = {
     .name = "harbinger",
     .submit = submit,
-    .limited_effect =
-        "Harbinger takes only jobs that workers can start at once and does not reorder them",
     .drain = drain,
     .stats = stats,
     .take_stock = take_stock,

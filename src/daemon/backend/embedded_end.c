@@ -16,7 +16,7 @@ struct dead_letter {
     struct list all;
     struct delivery *delivery;
     struct parking_job job;
-    enum delivery_outcome once_parked;
+    enum delivery_reason once_parked;
     char key[];
 };
 
@@ -38,12 +38,12 @@ static void dead_letter_free(struct dead_letter *letter)
     free(letter);
 }
 
-static void dead_letter_settle(struct dead_letter *letter, enum delivery_outcome how)
+static void dead_letter_settle(struct dead_letter *letter, enum delivery_reason why)
 {
     struct delivery *d = letter->delivery;
     dead_letter_free(letter);
     if (d->channel != NULL)
-        delivery_settle(d, how);
+        delivery_end(d, why);
     else
         message_free(&d->message); /* of embedded_park_passed */
 }
@@ -59,12 +59,12 @@ static bool is_useless(void *ctx, struct parking_job *job)
     const struct embedded *b = ctx;
     bool can_go_back = b->draining && job->delivery->channel != NULL;
     if (can_go_back)
-        dead_letter_settle(LIST_ENTRY(job, struct dead_letter, job), DELIVERY_REQUEUE);
+        dead_letter_settle(LIST_ENTRY(job, struct dead_letter, job), END_GIVEN_BACK);
     return can_go_back;
 }
 
 bool embedded_park(struct embedded *b, struct delivery *d, const char *why,
-                   enum delivery_outcome once_parked)
+                   enum delivery_reason once_parked)
 {
     char key[KEY_PRINT_BYTES];
     size_t n_key = print_key(b, d, key);
@@ -85,8 +85,8 @@ static void park_dead(struct embedded *b, struct delivery *d, const struct hb_en
 {
     char why[1400];
     snprintf(why, sizeof why, "%s: %s", hb_dead_reason_name(end->reason), end->details);
-    if (!embedded_park(b, d, why, DELIVERY_ACK))
-        delivery_settle(d, DELIVERY_REQUEUE);
+    if (!embedded_park(b, d, why, END_DONE))
+        delivery_end(d, END_ABANDONED);
 }
 
 /* RabbitMQ would dead-letter or drop the job. Unless it is certain to arrive somewhere, a copy is parked first. */
@@ -95,9 +95,9 @@ static void end_at_delivery_limit(struct embedded *b, struct delivery *d)
     char why[120];
     snprintf(why, sizeof why, "delivery_limit: workers have returned it %u times", d->returns);
     if (b->context.facts->has_dead_letters && !d->misrouted)
-        delivery_settle(d, DELIVERY_DISCARD);
-    else if (!embedded_park(b, d, why, DELIVERY_DISCARD))
-        delivery_settle(d, DELIVERY_REQUEUE);
+        delivery_end(d, END_REJECTED);
+    else if (!embedded_park(b, d, why, END_REJECTED))
+        delivery_end(d, END_ABANDONED);
 }
 
 /* A dead-letter exchange may find no route for a copy that has lost its routing key, and would drop it. */
@@ -108,9 +108,9 @@ static const char rejected_misrouted[] =
 void embedded_reject(struct embedded *b, struct delivery *d)
 {
     if (!d->misrouted)
-        delivery_settle(d, DELIVERY_DISCARD);
-    else if (!embedded_park(b, d, rejected_misrouted, DELIVERY_DISCARD))
-        delivery_settle(d, DELIVERY_REQUEUE);
+        delivery_end(d, END_REJECTED);
+    else if (!embedded_park(b, d, rejected_misrouted, END_REJECTED))
+        delivery_end(d, END_ABANDONED);
 }
 
 /* RabbitMQ has the worker's reject already, so there is no delivery to settle, and no prefetch that would bound these jobs. */
@@ -133,7 +133,7 @@ void embedded_park_passed(void *ctx, const struct message *m)
         return;
     if (body.n > 0)
         memcpy(message_body_at(own, 0), body.p, body.n);
-    if (!embedded_park(b, delivery_of(own), rejected_misrouted, DELIVERY_DISCARD))
+    if (!embedded_park(b, delivery_of(own), rejected_misrouted, END_REJECTED))
         message_free(own);
 }
 
@@ -151,7 +151,7 @@ void embedded_stop_parking(struct embedded *b)
     b->parking = NULL;
     while (!list_empty(&b->dead_letters))
         dead_letter_settle(LIST_ENTRY(list_first(&b->dead_letters), struct dead_letter, all),
-                           DELIVERY_REQUEUE);
+                           END_ABANDONED);
 }
 
 /* ---- the end of a job ---- */
@@ -172,7 +172,7 @@ static void take_out(struct embedded *b, struct delivery *d)
     retries_forget(d);
     d->cookie = NULL;
     b->n_deliveries--;
-    delivery_set_in_hand(d, false);
+    delivery_move(d, PLACE_BACKEND);
     if (b->refused)
         event_active(b->room, EV_TIMEOUT, 0);
 }
@@ -184,12 +184,12 @@ void embedded_on_ended(void *ctx, void *owner, const struct hb_end *end, int64_t
     take_out(b, d);
     if (end->how == HB_ENDED_ACKED) {
         b->succeeded = true;
-        delivery_settle(d, DELIVERY_ACK);
+        delivery_end(d, END_DONE);
     } else if (end->how == HB_ENDED_REJECTED) {
         embedded_reject(b, d);
     } else if (end->reason == HB_DEAD_TTL_EXPIRED && !has_outlived_broker_ttl(b, d, now)) {
         b->n_expired++;
-        delivery_expire(d);
+        delivery_end(d, END_EXPIRED);
     } else if (end->reason == HB_DEAD_MAX_RETRIES && embedded_retry_rules(b).is_delivery_limit) {
         end_at_delivery_limit(b, d);
     } else {
@@ -224,7 +224,7 @@ void embedded_pass_on(void *ctx, struct delivery *d, bool by_nack)
     struct embedded *b = ctx;
     take_out(b, d);
     warn_if_it_keeps_coming_back(b, d);
-    delivery_return(d, by_nack);
+    delivery_end(d, by_nack ? END_NACKED : END_RETURNED);
 }
 
 /* At its delivery limit, RabbitMQ would dead-letter a misrouted copy with the wrong routing key. */
@@ -251,7 +251,7 @@ struct broker_retry embedded_judge(void *ctx, void *owner, bool failed)
     if (b->succeeded)
         retries_note_success(&b->retries, &b->all);
     b->succeeded = false;
-    delivery_set_in_hand(owner, false);
+    delivery_move(owner, PLACE_BACKEND);
     return retries_judge(&b->retries, &rules, owner, failed);
 }
 

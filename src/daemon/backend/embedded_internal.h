@@ -27,7 +27,7 @@ struct embedded {
     bool draining;
     bool refused;       /* the scheduler has refused a job, so the intakes wait for room */
     bool succeeded;     /* a job has, since the retries were last reviewed */
-    bool awaits_return; /* workers were refused a job, so that a returned one can go first */
+    bool owes_notice;   /* workers had to wait for a job that was there, so they are told again */
     mono_t may_warn_at; /* about a job that keeps coming back */
     uint64_t n_expired;
     size_t n_deliveries; /* in the scheduler */
@@ -48,8 +48,8 @@ static inline struct hb_broker *broker_of(const struct embedded *b)
 void embedded_start_ticking(struct embedded *b);
 /* Takes a waiting job out of the scheduler. Returns false if a worker has started it. */
 bool embedded_withdraw(struct backend *backend, struct delivery *d);
-/* Withdraws the waiting jobs and hands each to `end`. Returns their number. */
-size_t embedded_end_waiting(struct embedded *b, void (*end)(struct delivery *d));
+/* Withdraws the waiting jobs and ends them. Returns their number. */
+size_t embedded_end_waiting(struct embedded *b, enum delivery_reason why);
 
 /* embedded_end.c */
 
@@ -69,7 +69,7 @@ int embedded_start_parking(struct embedded *b) MUST_CHECK;
 void embedded_stop_parking(struct embedded *b);
 /* Returns false if memory is short. */
 bool embedded_park(struct embedded *b, struct delivery *d, const char *why,
-                   enum delivery_outcome once_parked) MUST_CHECK;
+                   enum delivery_reason once_parked) MUST_CHECK;
 
 /* embedded_source.c */
 

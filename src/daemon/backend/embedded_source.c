@@ -43,10 +43,10 @@ static uint64_t purge(void *ctx)
     struct embedded *b = ctx;
     if (intake_of(b) == NULL)
         return 0;
-    size_t n = intake_purge(intake_of(b));
+    size_t n = intake_end_queued(intake_of(b), END_PURGED);
     if (b->context.on_purge != NULL)
         n += b->context.on_purge(b->context.ctx);
-    n += embedded_end_waiting(b, delivery_purge);
+    n += embedded_end_waiting(b, END_PURGED);
     return n;
 }
 
@@ -64,18 +64,27 @@ static void on_declared(void *ctx, struct text arguments)
         b->context.on_declared(b->context.ctx, arguments);
 }
 
+static bool has_startable(const struct embedded *b)
+{
+    struct hb_broker_stats s;
+    hb_broker_stats(broker_of(b), &s);
+    return s.waiting > s.held;
+}
+
 static void describe(void *ctx, struct proxy_intake *out)
 {
     const struct embedded *b = ctx;
-    struct subscriptions_count own = {0};
+    struct intake_view view = {0};
     if (intake_of(b) != NULL)
-        own = intake_view(intake_of(b)).subscriptions;
+        view = intake_view(intake_of(b));
     *out = (struct proxy_intake){
         .passes = b->context.hold->passes,
+        .leaves_next =
+            view.leaves_returns && !scheduler_has_limits(b->scheduler) && !has_startable(b),
         .is_quorum = b->context.facts->type == TOPOLOGY_QUORUM,
         .may_be_quorum = b->context.facts->type == TOPOLOGY_UNKNOWN,
         .single_active = b->context.facts->single_active,
-        .own_consumers = own,
+        .own_consumers = view.subscriptions,
         .ack_timeout = *b->context.consumer_timeout,
         .times_consumers = server_version_at_least(link_server_version(b->context.consume), 4, 3),
     };
@@ -94,13 +103,23 @@ static void hold(void *ctx, struct rpc_hold *out)
                              c->hold_reason != NULL ? c->hold_reason : ""};
 }
 
+/* The steering sees an ack only at the end of the turn, which is too late for that worker's next job. */
+static bool lacks_proof(const struct embedded *b)
+{
+    struct hb_broker_stats s;
+    if (!b->context.hold->proves_each)
+        return false;
+    hb_broker_stats(broker_of(b), &s);
+    return s.acked + s.rejected != b->context.hold->n_proven;
+}
+
 /* Where the queue's order counts, no job may overtake one that a worker has just returned. */
-static bool awaits_return(void *ctx)
+static bool must_wait(void *ctx)
 {
     struct embedded *b = ctx;
-    bool awaits = intake_of(b) != NULL && intake_expects_return(intake_of(b)) &&
-                  embedded_retry_rules(b).in_order;
-    b->awaits_return = b->awaits_return || awaits;
+    bool awaits = lacks_proof(b) || (intake_of(b) != NULL && intake_expects_return(intake_of(b)) &&
+                                     embedded_retry_rules(b).in_order);
+    b->owes_notice = b->owes_notice || awaits;
     return awaits;
 }
 
@@ -124,7 +143,7 @@ void embedded_make_source(struct embedded *b)
                                     .confirms_timeout = confirms_timeout,
                                     .retries_here = embedded_retries_here,
                                     .pass_on = embedded_pass_on,
-                                    .awaits_return = awaits_return,
+                                    .must_wait = must_wait,
                                     .ctx = b};
     b->backend.source = &b->source;
 }

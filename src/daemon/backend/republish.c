@@ -1,15 +1,19 @@
 #include "daemon/backend/republish.h"
 
+#include "base/num.h"
 #include "core/inventory/inventory.h"
 #include "daemon/backend/republish_internal.h"
-#include "daemon/backend/republish_prefetch.h"
 #include "daemon/intake/intake.h"
 
 #include <event2/event.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 /* A reconnect is quicker than this, and should not cost the waiting jobs a delivery. */
 enum { DOWN_TICKS = 5 };
+
+/* Returned jobs are forwarded so many at a time, and a crash costs each of them another delivery. */
+enum { RETURNS_AT_ONCE = 16 };
 
 static struct republish *republish_of(struct backend *backend)
 {
@@ -64,7 +68,7 @@ static const char *not_ready(const struct backend *backend)
         return "the publishing connection is not up yet";
     if (link_is_blocked(link))
         return "RabbitMQ has blocked publishing (memory or disk alarm)";
-    return "";
+    return b->refusal;
 }
 
 static void stats(const struct backend *backend, struct backend_stats *out)
@@ -106,27 +110,77 @@ static bool steps_back(const struct republish *b)
     return cannot_publish && intake->arguments_known && !intake->auto_delete && !intake->expires;
 }
 
+/* Behind work.exchange, a job that waits for its own queue must not keep the others out. */
+static uint32_t forwardable_at_once(const struct republish *b, const struct backend_stats *s)
+{
+    bool flows = s->work.confirmed > 0 && !s->work.failing && !s->work.full;
+    size_t waiting =
+        b->context.conf->work.exchange[0] != '\0' ? s->work.n_resend + s->work.n_suspects : 0;
+    return (uint32_t)((flows ? minimum(s->work.limit, RETURNS_AT_ONCE) : 1) + waiting +
+                      s->parking.n_stuck);
+}
+
+/* Trying a full work queue takes a job, and each lost channel then costs that job a delivery. So the next try waits until the
+ * work queue has become shorter. */
+static void note_full_depth(struct republish *b, const struct work_stats *work, bool has_jobs)
+{
+    if (work->depth_known && has_jobs)
+        b->full_depth = work->failing || work->full ? work->depth.waiting : 0;
+    else if (work->depth_known && work->depth.waiting < b->full_depth)
+        b->full_depth = 0;
+}
+
+/* This backend gets rid of a job only by publishing it. So from a queue that counts deliveries it takes nothing while that is
+ * known to fail. With work.exchange, only the canary's routing key may be forbidden. */
+static bool may_subscribe(struct republish *b)
+{
+    const struct conf *conf = b->context.conf;
+    struct route route = route_of(conf, b->route.fanout, text_of(conf->work.queue));
+    struct loss why;
+    if (!canary_is_clear(b->canary, route.exchange, route.routing_key))
+        return false;
+    if (conf->work.exchange[0] == '\0' && canary_take_refusal(b->canary, &why))
+        loss_format(&why, b->refusal, sizeof b->refusal);
+    else
+        snprintf(b->refusal, sizeof b->refusal, "%s",
+                 b->full_depth > 0 ? "the work queue is full" : "");
+    return b->refusal[0] == '\0';
+}
+
+/* While the work queue is rationed (republish_room.h), jobs are taken one by one. */
 static void size_intake(struct backend *backend, struct intake *intake)
 {
     struct republish *b = republish_of(backend);
     struct backend_stats s = {0};
+    struct intake_order order = {.may_copy = true, .way_back = b->context.conf->intake.give_back};
     b->intake = intake;
-    if (!worker_watch_takes(b->watch) || steps_back(b)) {
-        intake_steer(intake, &(struct intake_order){.limit = 0});
-        return;
+    if (worker_watch_takes(b->watch) && !steps_back(b)) {
+        stats(backend, &s);
+        note_full_depth(b, &s.work, intake_stats(intake)->unacked > 0);
+        order.is_exact = work_room_is_rationed(b->room);
+        order.limit = order.is_exact ? 1 + (uint32_t)s.parking.n_stuck : UINT32_MAX;
+        order.lean = forwardable_at_once(b, &s);
+        order.is_frozen = b->context.facts->type != TOPOLOGY_CLASSIC &&
+                          intake_view(intake).subscriptions.most == 0 && !may_subscribe(b);
     }
-    stats(backend, &s);
-    republish_size_intake(&b->context, &s, work_room_is_rationed(b->room), &b->stalled_depth,
-                          intake);
+    if (!order.is_frozen)
+        b->refusal[0] = '\0';
+    intake_steer(intake, &order);
+}
+
+static void go_on(void *ctx)
+{
+    struct republish *b = ctx;
+    if (b->intake != NULL && !b->draining)
+        size_intake(&b->backend, b->intake);
+    republish_pump(b);
 }
 
 static void on_watch_changed(void *ctx)
 {
     struct republish *b = ctx;
     work_room_ration(b->room, worker_watch_ration(b->watch));
-    if (b->intake != NULL && !b->draining)
-        size_intake(&b->backend, b->intake);
-    republish_pump(b);
+    go_on(b);
 }
 
 static uint32_t n_unconfirmed(void *ctx)
@@ -208,7 +262,7 @@ static void republish_free(struct backend *backend)
     worker_watch_free(b->watch);
     b->draining = true;
     while (!list_empty(&b->all))
-        pending_settle(LIST_ENTRY(list_first(&b->all), struct pending, all), DELIVERY_REQUEUE);
+        pending_settle(LIST_ENTRY(list_first(&b->all), struct pending, all), END_ABANDONED);
     if (b->retry != NULL)
         event_free(b->retry);
     job_rules_fini(&b->rules);
@@ -220,7 +274,6 @@ static const struct backend_ops ops = {
     .name = "rabbitmq",
     .submit = submit,
     .size_intake = size_intake,
-    .limited_effect = "Harbinger takes only jobs that it can forward at once",
     .drain = drain,
     .stats = stats,
     .take_stock = take_stock,
@@ -247,6 +300,8 @@ int republish_new(const struct backend_context *context, struct backend **out, s
     list_init(&b->nacked);
     list_init(&b->suspects);
     int r = pipeline_bound_waits(context->pipeline);
+    if (r == 0)
+        r = canary_new(context->publish, go_on, b, &b->canary);
     if (r == 0)
         r = republish_open(b);
     if (r == 0 && conf->work.exchange[0] == '\0')

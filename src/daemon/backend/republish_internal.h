@@ -27,7 +27,8 @@ struct republish {
     struct intake *intake;      /* NULL until it has started */
     struct job_rules rules;
     struct route_choice route;
-    uint32_t stalled_depth; /* for republish_size_intake */
+    uint32_t full_depth; /* at which the work queue has refused jobs; else 0 */
+    char refusal[320];   /* why the intake does not subscribe, or "" */
     struct breaker breaker;
     struct event *retry; /* the breaker's timer */
     bool checked;        /* the topology has been checked */

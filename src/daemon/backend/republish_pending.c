@@ -43,18 +43,11 @@ void pending_free(struct pending *job)
     free(job);
 }
 
-void pending_settle(struct pending *job, enum delivery_outcome how)
+void pending_settle(struct pending *job, enum delivery_reason why)
 {
     struct delivery *d = job->delivery;
     pending_free(job);
-    delivery_settle(d, how);
-}
-
-void pending_expire(struct pending *job)
-{
-    struct delivery *d = job->delivery;
-    pending_free(job);
-    delivery_expire(d);
+    delivery_end(d, why);
 }
 
 void lane_put(struct list *lane, struct pending *job)

@@ -44,10 +44,7 @@ struct pending *pending_new(struct list *all, struct delivery *d, const struct d
 void pending_free(struct pending *job);
 
 /* Frees the job and settles its delivery. */
-void pending_settle(struct pending *job, enum delivery_outcome how);
-
-/* Frees the job and has RabbitMQ expire its delivery. */
-void pending_expire(struct pending *job);
+void pending_settle(struct pending *job, enum delivery_reason why);
 
 static inline struct text pending_id(const struct pending *job)
 {

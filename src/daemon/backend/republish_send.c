@@ -21,13 +21,13 @@
  * freed. */
 static bool drop_if_useless(struct republish *b, struct pending *job, mono_t now)
 {
-    if (delivery_is_stale(job->delivery) || b->draining) {
-        pending_settle(job, DELIVERY_REQUEUE);
+    if (!delivery_has_tag(job->delivery) || b->draining) {
+        pending_settle(job, END_GIVEN_BACK);
         return true;
     }
     if (delivery_is_expired(job->delivery, now)) {
         b->stats.expired++;
-        pending_expire(job);
+        pending_settle(job, END_EXPIRED);
         return true;
     }
     return false;
@@ -140,7 +140,7 @@ static void on_confirmed(void *ctx, void *cookie)
         work_room_accepted(b->room);
     for (unsigned i = 0; job->has_waited && i < TRIES_PER_CONFIRM; i++)
         lane_move_like(&b->nacked, &b->resend, job);
-    pending_settle(job, DELIVERY_ACK);
+    pending_settle(job, END_DONE);
 }
 
 /* Without work.exchange, a return means that the queue is missing. With work.exchange, it may
@@ -298,7 +298,7 @@ static void on_retry(evutil_socket_t fd, short what, void *ctx)
 
 static void on_parked(void *ctx, struct parking_job *job)
 {
-    pending_settle(LIST_ENTRY(job, struct pending, parking), DELIVERY_ACK);
+    pending_settle(LIST_ENTRY(job, struct pending, parking), END_DONE);
 }
 
 static bool parking_is_useless(void *ctx, struct parking_job *job)
@@ -330,7 +330,7 @@ int republish_forward(struct republish *b, struct pending *job, mono_t now)
     if (is_echo(b, job->delivery)) {
         log_event(b->context.log, LOG_DEBUG, "work.echo", "queue=" LOG_Q " effect=" LOG_Q,
                   b->context.conf->work.queue, "a retried job is in that queue already");
-        pending_settle(job, DELIVERY_ACK);
+        pending_settle(job, END_DONE);
         return REPUBLISH_ENDED;
     }
     if (b->context.on_forward != NULL)
@@ -386,8 +386,6 @@ static int open_publishers(struct republish *b, struct link *l)
     o.on_lost = on_single_lost;
     o.on_down = NULL;
     r = publisher_new(l, &o, &b->single);
-    if (r == 0)
-        r = canary_new(l, on_up_or_room, b, &b->canary);
     if (r < 0)
         return r;
     struct parking_options parking = {.conf = conf,

@@ -1,11 +1,20 @@
+/* Where a delivery is, and how it leaves. */
 #include "daemon/intake/delivery.h"
 
 #include "base/num.h"
+#include "base/sm.h"
+#include "core/pipeline/symfony.h"
 #include "daemon/intake/intake_internal.h"
-#include "io/amqp/copy.h"
 #include "io/os/clock.h"
 
 #include <string.h>
+
+/* A delivery limit may come from a policy, which AMQP does not show. Harbinger does not hold a queue with a smaller one. */
+enum { ASSUMED_LIMIT = 3 };
+
+/* An `expiration` of 0 means that the message expires unless a worker is ready for it. Finding such
+ * a worker takes a moment, so the message gets this much time. */
+#define AT_ONCE (50 * MONO_MS)
 
 struct delivery *delivery_of(struct message *m)
 {
@@ -15,29 +24,29 @@ struct delivery *delivery_of(struct message *m)
     return d;
 }
 
-bool delivery_is_stale(const struct delivery *d)
+bool delivery_has_tag(const struct delivery *d)
 {
-    return !consumer_holds(d->channel->consumer, d->id);
+    return !d->awaits_redelivery && consumer_holds(d->channel->consumer, d->id);
 }
 
-/* An `expiration` of 0 means that the message expires unless a worker is ready for it. Finding such
- * a worker takes a moment, so the message gets this much time. */
-#define AT_ONCE (50 * MONO_MS)
-
-static uint64_t ttl_ms_of(const struct delivery *d)
+bool delivery_goes_first(const struct delivery *d)
 {
-    struct props props = message_props(&d->message);
-    struct text expiration = props_text(&props, PROP_EXPIRATION);
-    struct queue_number of_queue = intake_of(d)->queue.ttl_ms;
-    uint64_t ms;
-    if (expiration.n == 0 || num_parse_u64(expiration.p, expiration.n, &ms) < 0)
-        ms = UINT64_MAX;
-    return of_queue.is_set && (uint64_t)of_queue.value < ms ? (uint64_t)of_queue.value : ms;
+    return d->delivery_count > 0 && !intake_of(d)->queue.returns_last;
 }
+
+bool delivery_is_spent(const struct delivery *d)
+{
+    const struct intake_queue *q = &intake_of(d)->queue;
+    return d->delivery_count >= (q->has_limit ? minimum(q->limit, ASSUMED_LIMIT) : ASSUMED_LIMIT);
+}
+
+/* ---- expiry ---- */
 
 mono_t delivery_lives_for(const struct delivery *d, mono_t now)
 {
-    uint64_t ms = ttl_ms_of(d);
+    struct queue_number of_queue = intake_of(d)->queue.ttl_ms;
+    uint64_t ms = minimum(copy_expiration_ms(&d->message),
+                          of_queue.is_set ? (uint64_t)of_queue.value : UINT64_MAX);
     if (ms > (uint64_t)(MONO_NEVER / MONO_MS))
         return MONO_NEVER;
     return (ms > 0 ? (mono_t)ms * MONO_MS : AT_ONCE) - (now - d->received_at);
@@ -45,63 +54,252 @@ mono_t delivery_lives_for(const struct delivery *d, mono_t now)
 
 bool delivery_has_expiration(const struct delivery *d)
 {
-    struct props props = message_props(&d->message);
-    return props_text(&props, PROP_EXPIRATION).n > 0;
+    return copy_expiration_ms(&d->message) != UINT64_MAX;
 }
 
-bool delivery_is_expired(const struct delivery *d, mono_t now)
-{
-    return delivery_lives_for(d, now) <= 0;
-}
+/* ---- places ---- */
 
-/* RabbitMQ can be set up to add timestamp_in_ms. The property has whole seconds, so the end of that second counts. */
-static double published_ms(const struct delivery *d)
-{
-    struct props props = message_props(&d->message);
-    struct header h;
-    double ms;
-    if (props_header(&props, text_of("timestamp_in_ms"), &h) && header_number(&h, &ms))
-        return ms;
-    return 1000 * ((double)props_number(&props, PROP_TIMESTAMP) + 1);
-}
+static const struct sm_state places[] = {
+    [PLACE_BACKEND] = {"backend", ~0u},
+    [PLACE_QUEUED] = {"queued", SM_TO(PLACE_BACKEND)},
+    [PLACE_WORKER] = {"worker", SM_TO(PLACE_BACKEND)},
+    [PLACE_COPIER] = {"copier", SM_TO(PLACE_BACKEND)},
+    [PLACE_SPILLING] = {"spilling", SM_TO(PLACE_BACKEND)},
+    [PLACE_HOMEBOUND] = {"homebound", SM_TO(PLACE_BACKEND) | SM_TO(PLACE_QUEUED)},
+};
 
-mono_t delivery_waited_before(const struct delivery *d, mono_t now, int64_t unix_ms)
+/* Adds the delivery to the counters of its place, or with a `sign` of -1 subtracts it. */
+static void count(const struct delivery *d, int sign)
 {
-    double waited_ms = (double)unix_ms - mono_to_ms(now - d->received_at) - published_ms(d);
-    /* RabbitMQ has delivered the job, so a timestamp by which it had expired is wrong. */
-    bool is_plausible = waited_ms > 0 && waited_ms < mono_to_ms(delivery_lives_for(d, now));
-    return is_plausible && !d->redelivered && d->generation == 0
-               ? (mono_t)(waited_ms * (double)MONO_MS)
-               : 0;
-}
-
-/* A copy remembers when its original arrived. If RabbitMQ does not agree that it has expired, it would be
- * requeued for ever. */
-void delivery_expire(struct delivery *d)
-{
-    if (intake_of(d)->options.origin != NULL) {
-        delivery_send_home(d);
-        return;
+    struct intake_stats *s = &intake_of(d)->stats;
+    size_t one = (size_t)sign;
+    switch ((enum delivery_place)d->place) {
+    case PLACE_BACKEND: break;
+    case PLACE_QUEUED: s->waiting += one; break;
+    case PLACE_WORKER:
+        s->in_hand += one;
+        s->in_hand_bytes += one * message_bytes(&d->message);
+        break;
+    case PLACE_SPILLING:
+        s->spilling += one;
+        s->spilling_bytes += one * message_bytes(&d->message);
+        break;
+    case PLACE_COPIER:
+    case PLACE_HOMEBOUND: s->copying += one; break;
     }
-    bool was_requeued =
-        d->delivery_count > d->failures || copy_acquired_count(&d->message) > d->failures;
-    bool came_back = d->generation > 0 && was_requeued && !d->came_again && !d->awaits_redelivery &&
-                     delivery_is_expired(d, clock_now());
-    intake_settle(d, came_back ? DELIVERY_DISCARD : DELIVERY_REQUEUE);
 }
 
-void delivery_forget(struct delivery *d)
+static void untally(struct delivery *d)
 {
-    intake_forget(d);
+    if (d->tally > 0)
+        intake_of(d)->tallies[d->tally - 1]--;
+    d->tally = 0;
 }
 
-void delivery_abandon(struct delivery *d)
+void delivery_tally(struct delivery *d, unsigned tally)
 {
-    intake_settle(d, DELIVERY_REQUEUE);
+    untally(d);
+    intake_of(d)->tallies[tally]++;
+    d->tally = (tally + 1) & 0xfU;
 }
 
-/* A job that awaits redelivery was ready in RabbitMQ, so the purge has dropped it there. */
-void delivery_purge(struct delivery *d)
+void delivery_move(struct delivery *d, enum delivery_place to)
 {
-    intake_settle(d, d->awaits_redelivery ? DELIVERY_REQUEUE : DELIVERY_ACK);
+    struct intake *i = intake_of(d);
+    struct sm sm = {places, d->place};
+    if (to == d->place)
+        return;
+    sm_move(&sm, to);
+    if (d->place == PLACE_QUEUED || d->place == PLACE_HOMEBOUND)
+        list_remove(&d->link);
+    count(d, -1);
+    d->place = to & 7U;
+    count(d, 1);
+    if (to != PLACE_BACKEND)
+        untally(d);
+    if (to == PLACE_QUEUED || to == PLACE_HOMEBOUND)
+        list_push_back(to == PLACE_QUEUED ? &i->waiting : &i->homebound, &d->link);
+    if (to == PLACE_WORKER) {
+        d->was_started = true;
+        intake_flow_taken(i);
+    }
+}
+
+bool delivery_is_unstarted(const struct delivery *d)
+{
+    struct backend *b = intake_of(d)->options.backend;
+    return d->place == PLACE_QUEUED ||
+           (d->place == PLACE_BACKEND && backend_keeps_deliveries(b) && b->ops->is_waiting(b, d));
+}
+
+bool delivery_take_back(struct delivery *d)
+{
+    struct backend *b = intake_of(d)->options.backend;
+    if (!delivery_is_unstarted(d) || (d->place == PLACE_BACKEND && !b->ops->withdraw(b, d)))
+        return false;
+    delivery_move(d, PLACE_BACKEND);
+    return true;
+}
+
+void delivery_set_aside(struct delivery *d)
+{
+    struct intake *i = intake_of(d);
+    if (d->aside || i->stats.aside_bytes >= i->options.window_bytes)
+        return;
+    delivery_move(d, PLACE_BACKEND);
+    d->aside = true;
+    i->stats.unacked_bytes -= message_bytes(&d->message);
+    i->stats.aside_bytes += message_bytes(&d->message);
+    intake_flow_freed(i);
+}
+
+/* ---- settling ---- */
+
+void delivery_forget(void *delivery)
+{
+    struct delivery *d = delivery;
+    struct intake *i = intake_of(d);
+    delivery_move(d, PLACE_BACKEND);
+    untally(d);
+    if (d->awaits_redelivery && d->awaited != NULL)
+        redelivery_remove(&i->redeliveries, d->awaited);
+    i->stats.awaiting_redelivery = i->redeliveries.n;
+    i->stats.unacked--;
+    *(d->aside ? &i->stats.aside_bytes : &i->stats.unacked_bytes) -= message_bytes(&d->message);
+    message_free(&d->message);
+}
+
+/* If memory is too short for the frame, RabbitMQ keeps the delivery unacked until the channel closes and then redelivers it.
+ * The worst outcome is a duplicate. */
+void intake_settle_id(struct intake_channel *c, struct delivery_id id, enum delivery_exit how)
+{
+    struct intake_stats *s = &c->intake->stats;
+    int r = how == EXIT_ACK      ? consumer_ack(c->consumer, id)
+            : how == EXIT_REJECT ? consumer_reject(c->consumer, id)
+                                 : consumer_nack(c->consumer, id, how == EXIT_NACK);
+    ++*(r != 0                ? &s->stale
+        : how == EXIT_ACK     ? &s->acked
+        : how == EXIT_DISCARD ? &s->discarded
+                              : &s->requeued);
+}
+
+static void settle(struct delivery *d, enum delivery_exit how)
+{
+    struct intake *i = intake_of(d);
+    intake_flow_note_use(i);
+    if (!d->awaits_redelivery)
+        intake_settle_id(d->channel, d->id, how);
+    else if (d->awaited == NULL)
+        i->stats.stale++;
+    else if (how == EXIT_ACK || how == EXIT_DISCARD)
+        redelivery_settle(&i->redeliveries, d->awaited, how, clock_now());
+    delivery_forget(d);
+    intake_flow_freed(i);
+    intake_tell_if_idle(i);
+}
+
+/* ---- copying ---- */
+
+static bool is_unseen(const struct delivery *d)
+{
+    return !d->redelivered && !d->was_started;
+}
+
+bool delivery_is_wanted(void *ctx, void *delivery)
+{
+    return delivery_has_tag(delivery);
+}
+
+struct copier_item delivery_item(struct delivery *d)
+{
+    return (struct copier_item){
+        .message = &d->message,
+        .history = {.received_ms = clock_unix_ms() - (clock_now() - d->received_at) / MONO_MS,
+                    .failures = delivery_attempts(d),
+                    .generation = copy_next_generation(d->generation),
+                    .is_fresh = is_unseen(d),
+                    .is_rejected = d->rejected},
+        .queue_ttl_ms = intake_of(d)->queue.ttl_ms,
+        .cookie = d};
+}
+
+static void on_copied(void *ctx, void *delivery, enum copier_result result)
+{
+    struct intake *i = ctx;
+    i->stats.republished += result == COPIER_COPIED;
+    delivery_end(delivery, result == COPIER_COPIED     ? END_DONE
+                           : i->options.origin != NULL ? END_UNCOPIED
+                                                       : END_ABANDONED);
+}
+
+/* Returns false if memory is short. */
+static bool copy(struct delivery *d, bool is_bare)
+{
+    struct intake *i = intake_of(d);
+    struct copier_events events = {.is_wanted = delivery_is_wanted, .done = on_copied, .ctx = i};
+    struct copier_item item = delivery_item(d);
+    item.is_bare = is_bare;
+    if ((i->copier == NULL && copier_new(&i->options.copies, &events, &i->copier) < 0) ||
+        copier_put(i->copier, &item) < 0)
+        return false;
+    delivery_move(d, PLACE_COPIER);
+    return true;
+}
+
+/* A spilled job has no other way home, so it waits for the link. But its copy must not cross the cancel of the intake, which
+ * would mark it as redelivered. */
+static bool can_copy(const struct intake *i)
+{
+    const struct link *l = i->options.copies.link;
+    if (l == NULL || (i->copier != NULL && !copier_accepts(i->copier)))
+        return false;
+    if (i->options.origin != NULL)
+        return !i->origin_is_cancelling || i->draining;
+    return i->order.may_copy && link_is_up(l) && !link_is_blocked(l);
+}
+
+/* ---- the exit ---- */
+
+/* These facts cost a walk through the headers, so they are gathered only when they matter. */
+static void describe_way_back(const struct delivery *d, struct exit_facts *f)
+{
+    const struct intake *i = intake_of(d);
+    struct job job = intake_job_of(d);
+    f->is_unseen = is_unseen(d);
+    f->is_last = i->order.has_all;
+    f->is_faithful = copy_is_faithful(&d->message, job.queue);
+    f->shuns_marks = symfony_is_sender(&job);
+    f->expires = delivery_lives_for(d, d->received_at) != MONO_NEVER;
+    f->is_bounded = i->queue.max_length.is_set || i->queue.max_length_bytes.is_set;
+    f->is_counted = intake_counts_requeues(i);
+    f->is_spent = delivery_is_spent(d);
+    f->way = i->order.way_back;
+}
+
+enum delivery_exit delivery_exit_for(const struct delivery *d, enum delivery_reason why)
+{
+    const struct intake *i = intake_of(d);
+    struct exit_facts f = {.has_tag = delivery_has_tag(d),
+                           .is_spilled = i->options.origin != NULL,
+                           .drains = i->draining,
+                           .can_copy = can_copy(i)};
+    if (why == END_GIVEN_BACK || why == END_GIVEN_AWAY)
+        describe_way_back(d, &f);
+    return exit_choose(why, &f);
+}
+
+void delivery_end(struct delivery *d, enum delivery_reason why)
+{
+    delivery_move(d, PLACE_BACKEND);
+    enum delivery_exit exit = delivery_exit_for(d, why);
+    d->rejected = d->rejected || why == END_REJECTED;
+    intake_note_return(d, why, exit);
+    if (exit == EXIT_KEEP)
+        delivery_move(d, PLACE_QUEUED);
+    else if (exit == EXIT_COPY_LATER)
+        delivery_move(d, PLACE_HOMEBOUND);
+    else if (exit != EXIT_COPY && exit != EXIT_BARE_COPY)
+        settle(d, exit);
+    else if (!copy(d, exit == EXIT_BARE_COPY))
+        settle(d, EXIT_NACK);
 }

@@ -1,4 +1,5 @@
 /* How much the intake takes: its prefetch, within the owner's limit and the bytes (prefetch.h). */
+#include "base/num.h"
 #include "daemon/intake/intake_internal.h"
 #include "daemon/intake/prefetch.h"
 #include "io/os/clock.h"
@@ -114,6 +115,22 @@ static bool is_saturated(const struct intake *i)
     return n_unsettled(i) >= i->stats.prefetch;
 }
 
+/* An exact limit is lean already. */
+static bool takes_returns(const struct intake *i)
+{
+    return i->expects_returns && i->queue.may_count && !i->order.is_exact;
+}
+
+static bool is_refilling(const struct intake *i)
+{
+    return i->saturated_at != 0 && clock_now() - i->saturated_at < MORE_ARRIVES_WITHIN;
+}
+
+bool intake_leaves_returns(const struct intake *i)
+{
+    return takes_returns(i) && i->stats.prefetch > 0 && (is_saturated(i) || is_refilling(i));
+}
+
 static bool half_is_free(const struct intake *i)
 {
     return prefetch_half_is_free(intake_counted_bytes(i), i->options.window_bytes);
@@ -127,12 +144,11 @@ static uint32_t prefetch_with(const struct intake *i, uint32_t most_more)
         .unacked_bytes = intake_counted_bytes(i),
         .typical_bytes = i->typical_bytes,
         .awaited = (uint32_t)i->stats.awaiting_redelivery,
-        .expects_refused = i->expects_refused,
     };
     for (unsigned k = 0; k < i->n_channels; k++)
         load.unsettled[k] = consumer_unsettled(i->channels[k].consumer);
-    uint32_t fits = prefetch_that_fits(&load, most_more);
-    return fits < intake_ceiling(i) ? fits : intake_ceiling(i);
+    uint64_t next = minimum(prefetch_that_fits(&load, most_more), intake_ceiling(i));
+    return (uint32_t)(takes_returns(i) ? minimum(next, i->lean) : next);
 }
 
 /* RabbitMQ deals messages to all subscribed channels in turn, and each channel acks by itself. A queue without a
@@ -148,38 +164,18 @@ static uint32_t useful_prefetch(const struct intake *i)
                : UINT32_MAX;
 }
 
-/* Each step costs a subscription, so a small one is taken only with `any_step`. */
-static void grow(struct intake *i, uint32_t most_more, bool any_step)
+/* Each step costs a subscription, so a small one is taken only with `any_step`, or if a worker would idle without it. */
+static void grow(struct intake *i, bool any_step)
 {
     uint32_t now = i->stats.prefetch;
     uint32_t useful = useful_prefetch(i);
     if (now >= useful || now >= intake_ceiling(i) || i->paused_for_bytes || i->draining ||
-        i->order.is_frozen)
+        i->order.is_frozen || (i->n_arrived < now && !is_saturated(i)))
         return;
-    if (i->has_only_returns && i->order.heeds_returns && !i->order.is_exact)
-        return;
-    if (i->n_arrived < now && !is_saturated(i))
-        return;
-    uint32_t next = prefetch_with(i, most_more);
-    next = next < useful ? next : useful;
-    if (next > now &&
-        (any_step || next >= now + now / 2 || next == intake_ceiling(i) || next == useful))
+    uint32_t next = (uint32_t)minimum(prefetch_with(i, GROWTH * now), useful);
+    if (next > now && (any_step || takes_returns(i) || next >= now + now / 2 ||
+                       next == intake_ceiling(i) || next == useful))
         set_prefetch(i, next);
-}
-
-/* Jobs that are being copied are one crash away from their last delivery. While there are some, more of
- * them are likely to follow, so the prefetch stays as it is (but see intake_flow_copied). */
-static void grow_unless_copying(struct intake *i, bool any_step)
-{
-    if (intake_n_copying(i) == 0 || i->order.is_exact)
-        grow(i, GROWTH * i->stats.prefetch, any_step);
-}
-
-void intake_flow_copied(struct intake *i)
-{
-    size_t copying = intake_n_copying(i);
-    if (copying < COPIER_WINDOW && i->stats.prefetch < COPIER_WINDOW)
-        grow(i, (uint32_t)(COPIER_WINDOW - copying), false);
 }
 
 static void pause_for_bytes(struct intake *i)
@@ -197,15 +193,13 @@ void intake_flow_note_use(struct intake *i)
         i->saturated_at = clock_now();
 }
 
-void intake_flow_note_count(struct intake *i, unsigned delivery_count)
+/* A first delivery proves nothing while the intake's own requeues have not reached the queue. */
+void intake_flow_note_count(struct intake_channel *c, unsigned delivery_count)
 {
-    bool had_only_returns = i->has_only_returns;
-    if (delivery_count == 0 && !i->paused_for_bytes) /* returned jobs come first */
-        i->expects_refused = false;
-    i->has_only_returns = delivery_count > 0 && (had_only_returns || i->stats.received == 1) &&
-                          i->options.origin == NULL;
-    if (i->has_only_returns != had_only_returns && i->options.on_change != NULL)
-        i->options.on_change(i->options.ctx);
+    struct intake *i = c->intake;
+    i->expects_returns =
+        delivery_count > 0 ||
+        (i->expects_returns && (i->paused_for_bytes || consumer_requeuing(c->consumer) > 0));
 }
 
 void intake_flow_arrived(struct intake *i)
@@ -214,7 +208,7 @@ void intake_flow_arrived(struct intake *i)
     intake_flow_note_use(i);
     if (i->queue.max_length_bytes.is_set && i->stats.prefetch / 2 > intake_ceiling(i))
         set_prefetch(i, intake_ceiling(i)); /* the messages have become much larger */
-    grow_unless_copying(i, false);
+    grow(i, false);
 }
 
 /* While half is free, which is where a pause ends, the next message is taken however large it is. Else it
@@ -223,8 +217,7 @@ void intake_flow_arrived(struct intake *i)
 bool intake_flow_admit(struct intake_channel *c, size_t bytes, bool must_take)
 {
     struct intake *i = c->intake;
-    if (!i->expects_refused || bytes > i->typical_bytes)
-        i->typical_bytes = prefetch_typical(i->typical_bytes, bytes);
+    i->typical_bytes = prefetch_typical(i->typical_bytes, bytes);
     if (!prefetch_must_pause(intake_counted_bytes(i) + bytes, i->options.window_bytes))
         return true;
     intake_keep_free_bytes(i, bytes);
@@ -233,7 +226,7 @@ bool intake_flow_admit(struct intake_channel *c, size_t bytes, bool must_take)
         pause_for_bytes(i);
     bool is_taken = must_take || after <= i->options.window_bytes || half_is_free(i) ||
                     consumer_delivery_is_minimal(c->consumer);
-    i->expects_refused = i->expects_refused || (!is_taken && i->queue.may_count);
+    i->expects_returns = i->expects_returns || !is_taken;
     return is_taken;
 }
 
@@ -265,7 +258,7 @@ void intake_flow_taken(struct intake *i)
         i->for_workers = in_hand + in_hand / 4;
     intake_flow_freed(i);
     if (i->stats.unacked >= i->stats.prefetch)
-        grow_unless_copying(i, i->stats.unacked == in_hand);
+        grow(i, i->stats.unacked == in_hand);
 }
 
 /* A quorum queue keeps the jobs of a cancelled subscription from everyone if its node fails, so its limit stays. */
@@ -288,12 +281,14 @@ bool intake_starts_gradually(const struct intake *i)
 
 void intake_flow_start_over(struct intake *i)
 {
+    i->expects_returns = true;
+    i->lean = i->order.lean;
     set_prefetch(i, intake_starts_gradually(i) || i->paused_for_bytes ? intake_ceiling(i) > 0
                                                                       : intake_ceiling(i));
 }
 
 /* What the channel had delivered comes again, so the prefetch may exceed the limit until it has. On a
- * queue that counts deliveries these jobs have one delivery less, and a few of them go first. */
+ * queue that counts deliveries these jobs have one delivery less, so the prefetch starts over. */
 void intake_flow_lost(struct intake *i)
 {
     if (i->stats.awaiting_redelivery > 0) {
@@ -315,7 +310,7 @@ void intake_flow_look(struct intake *i, bool silent)
         return;
     /* The prefetch may be full of deliveries that cannot finish until later ones are forwarded. RabbitMQ
      * would send no more, so use whatever room there is. */
-    grow_unless_copying(i, true);
+    grow(i, true);
     for (unsigned k = 0; k < i->n_channels; k++)
         consumer_unstall(i->channels[k].consumer);
 }
@@ -338,7 +333,7 @@ void intake_flow_fit(struct intake *i)
     else if (i->stats.prefetch == 0 && intake_ceiling(i) > 0)
         intake_flow_start_over(i);
     if (intake_sleeps(i))
-        intake_give_back_waiting(i);
+        intake_end_queued(i, END_GIVEN_BACK);
 }
 
 void intake_allow_transit(struct intake *i, uint32_t messages)
@@ -346,7 +341,7 @@ void intake_allow_transit(struct intake *i, uint32_t messages)
     bool raised = messages > i->transit;
     i->transit = messages;
     if (raised)
-        grow_unless_copying(i, true);
+        grow(i, true);
 }
 
 void intake_set_window_bytes(struct intake *i, uint64_t bytes)
@@ -362,12 +357,12 @@ void intake_steer(struct intake *i, const struct intake_order *order)
     bool had_prefetch = i->stats.prefetch > 0, was_frozen = i->order.is_frozen;
     /* The bound of a length limit rises by single slots, and workers would idle without them. */
     bool any_step = order->worker_slots > i->order.worker_slots && order->limit == i->order.limit;
+    bool needs_slots = order->lean > i->lean;
     uint32_t before = intake_ceiling(i);
     i->order = *order;
+    i->lean = needs_slots ? order->lean : i->lean;
     if (order->limit > whole_window(i))
         i->order.limit = whole_window(i);
-    if (order->proves_publishing && i->copier != NULL)
-        copier_keep_proven(i->copier);
     if (i->stats.awaiting_redelivery == 0)
         i->recovering = 0;
     intake_flow_fit(i);
@@ -375,8 +370,8 @@ void intake_steer(struct intake *i, const struct intake_order *order)
         apply(i);
     if (!intake_keeps(i) && !intake_starts_gradually(i) && intake_ceiling(i) > before)
         intake_flow_start_over(i);
-    else if (had_prefetch && (intake_ceiling(i) > before || was_frozen))
-        grow_unless_copying(i, any_step && intake_ceiling(i) > before);
+    else if (had_prefetch && (intake_ceiling(i) > before || was_frozen || needs_slots))
+        grow(i, any_step && intake_ceiling(i) > before);
 }
 
 bool intake_is_full(const struct intake *i)
@@ -414,6 +409,5 @@ bool intake_expects_more(const struct intake *i)
 {
     if (i->draining || i->queue.off_limits)
         return false;
-    return intake_channels_up(i) == 0 || intake_n_copying(i) > 0 || intake_expects_return(i) ||
-           (i->saturated_at != 0 && clock_now() - i->saturated_at < MORE_ARRIVES_WITHIN);
+    return intake_channels_up(i) == 0 || intake_expects_return(i) || is_refilling(i);
 }

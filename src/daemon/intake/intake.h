@@ -20,12 +20,14 @@
  * Within these bounds the intake takes only as much as its owner orders (intake_steer). It decides nothing about
  * that itself. With a limit of 0 the intake sleeps.
  *
- * A quorum queue counts every return against a message's delivery limit. The intake replaces a job
- * by a fresh copy before its own returns can use that limit up (delivery_count.c). The workers' returns do count (returns.c).
+ * A quorum queue counts every return against a message's delivery limit, Harbinger's too. So a job that comes with a count is
+ * not held back. The prefetch starts at 1, and while the queue delivers such jobs, it grows only to the workers' slots. The
+ * other returned jobs stay in RabbitMQ, where no crash or stop of Harbinger can cost them another delivery. If they reach a
+ * prefetch that is wide already, they start first, and before they come near the limit the intake *lets go* (intake_let_go).
  *
- * A backend that keeps deliveries for long also keeps them when their channel is lost. RabbitMQ
- * redelivers the messages, and the intake matches each one to the delivery that the backend still
- * has (redelivery_index.h), so that no job has to start again. A delivery that does not come back
+ * A backend that keeps deliveries for long also keeps them when their channel is lost, or when the queue takes them back
+ * in a partition. RabbitMQ redelivers the messages, and the intake matches each one to the delivery that the backend still
+ * has (redelivery.c), so that no job has to start again. A delivery that does not come back
  * is withdrawn from the backend. At most twice the window awaits redelivery.
  *
  * For such a backend the intake also renews deliveries before RabbitMQ's delivery timeout would
@@ -40,8 +42,8 @@
 
 #include "base/compiler.h"
 #include "daemon/backend.h"
-#include "daemon/intake/copier.h"
 #include "daemon/intake/delivery.h"
+#include "io/amqp/copier.h"
 #include "io/amqp/link.h"
 #include "io/amqp/queue_facts.h"
 
@@ -69,8 +71,7 @@ struct intake_options {
     uint64_t window_bytes, worker_bytes;
     struct backend *backend;      /* borrowed */
     struct copier_options copies; /* without a link, no job is ever copied */
-    /* A channel has subscribed, or `obstacle`, `can_publish` or `has_only_returns` of the view has changed; may be NULL. */
-    void (*on_change)(void *ctx);
+    void (*on_change)(void *ctx); /* a channel has subscribed; may be NULL */
     /* A channel's consumer is lost, and its deliveries have been dealt with; may be NULL. */
     void (*on_lost)(void *ctx, const struct loss *why);
     /* Is asked before each job is offered to the backend; may be NULL. */
@@ -107,15 +108,17 @@ struct intake_order {
     uint32_t depth;
     /* Jobs at workers count against the limit, and a lost channel does not raise it. */
     bool is_exact;
-    /* RabbitMQ's length limits count only ready messages. So from a queue with such a limit, the intake takes at most that
-     * limit plus these many jobs, which are at workers or about to be. */
+    /* The jobs that are at workers or about to be. RabbitMQ's length limits count only ready messages, so from a queue with
+     * such a limit the intake takes at most that limit plus these. */
     uint32_t worker_slots;
+    /* The most that the prefetch grows to while the queue delivers returned jobs: the workers' slots, and one more for each job
+     * that no worker may start. */
+    uint32_t lean;
     bool is_frozen; /* the prefetch does not grow, and a lost channel does not resume consuming */
-    bool
-        heeds_returns; /* while the view `has_only_returns`, only an exact limit raises the prefetch */
-    bool has_backlog;                  /* the latest count found ready jobs */
-    bool proves_publishing;            /* starts the probes behind the view's `can_publish` */
-    bool copies_unseen, copies_failed; /* see delivery_give_back */
+
+    bool may_copy; /* no rule of the queue, and no doubt about it, forbids copies */
+    bool has_all;  /* the latest count found no ready job */
+    enum way_back way_back;
 };
 
 /* The intake's state. Texts are valid until the next event. */
@@ -126,23 +129,18 @@ struct intake_view {
     bool is_up; /* every channel that should consume does so, or was paused by the intake itself */
     bool is_full; /* nothing arrives until a delivery is settled */
     bool is_frozen;
-    /* RabbitMQ has counted a return for each delivery so far, and there was at least one. */
-    bool has_only_returns;
-    bool is_lost; /* its first channel has lost its consumer, or was refused one */
-    bool is_idle; /* it is drained, so that on_idle has been or would be called */
-    /* Deliveries may be about to arrive: it is waking, copying, or has just had a full prefetch. */
+    bool leaves_returns; /* returned jobs may be ready, which it takes only for free slots */
+    bool is_lost;        /* its first channel has lost its consumer, or was refused one */
+    bool is_idle;        /* it is drained, so that on_idle has been or would be called */
+    /* Deliveries may be about to arrive: it is waking, or has just had a full prefetch. */
     bool expects_more;
     unsigned channels_up;
+    uint32_t requeuing; /* settled deliveries whose requeue is still to be sent */
     struct subscriptions_count subscriptions;
     uint64_t counted_bytes; /* that count against window_bytes */
 
-    /* Why jobs that are close to their delivery limit cannot be replaced by copies, and how to fix that, or "". The owner
-     * should then take as little as possible. */
-    const char *obstacle;
-    bool can_publish; /* RabbitMQ is known to take publishes on the link for copies */
-    bool has_worn;    /* it had such jobs at the latest intake_look */
-    size_t copying;   /* jobs whose copies are not confirmed yet */
-    /* Those that RabbitMQ neither confirms nor refuses; they can neither run nor be requeued. */
+    bool cannot_copy; /* RabbitMQ has refused a copy, or takes no publishes */
+    /* Jobs whose copies RabbitMQ neither confirms nor refuses; they can neither run nor be requeued. */
     size_t stuck_copies;
 };
 
@@ -164,6 +162,7 @@ struct intake_stats {
     /* Of the unacked messages, those at workers and those on their way to a spill queue. */
     size_t in_hand, spilling;
     uint64_t in_hand_bytes, spilling_bytes;
+    size_t copying;             /* on their way to the intake queue as copies */
     size_t waiting;             /* unacked, and not yet taken by the backend */
     size_t awaiting_redelivery; /* includes deliveries that were settled in the meantime */
 };
@@ -193,13 +192,17 @@ void intake_suspend_awaited(struct intake *i);
 /* Whether a job that a worker has just returned is on its way back from RabbitMQ. */
 bool intake_expects_return(const struct intake *i);
 
-/* Requeues the jobs that wait here. Each keeps its place, but starts only if RabbitMQ delivers it again. */
-void intake_renew_waiting(struct intake *i);
+/* Requeues the waiting jobs that arrived before that time, because the queue may have taken them back. Each keeps its place,
+ * but starts only if RabbitMQ delivers it again. */
+void intake_renew_waiting(struct intake *i, mono_t before);
+/* Narrows the prefetch to 1, and then gives back all jobs that no worker has started. A queue that counts deliveries then
+ * hands them out one for each free slot, to whichever replica has one. */
+void intake_let_go(struct intake *i);
 /* Closes its channels. That is a loss like any other. */
 void intake_drop_channels(struct intake *i);
 
-/* Acks the deliveries that the backend has not taken yet, and returns their number. */
-size_t intake_purge(struct intake *i);
+/* Ends the deliveries that the backend has not taken yet, and returns their number. */
+size_t intake_end_queued(struct intake *i, enum delivery_reason why);
 
 /* Stops consuming for good and gives the waiting deliveries back. on_idle is called when the backend has
  * settled all of its deliveries. From now on, a job that is due for renewal or whose channel is

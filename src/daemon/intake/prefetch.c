@@ -27,11 +27,7 @@ static uint64_t messages_that_fit(const struct prefetch_load *load)
         n = (planned - load->unacked_bytes) / load->typical_bytes;
     if (n == 0 && prefetch_half_is_free(load->unacked_bytes, load->window_bytes))
         n = 1;
-    if (!load->expects_refused || load->typical_bytes == 0)
-        return n + load->awaited;
-    /* What can arrive stays within twice the bytes, up to which a job near its delivery limit is taken. */
-    uint64_t most = planned > load->typical_bytes ? planned / load->typical_bytes : 1;
-    return n + (load->awaited < most ? load->awaited : most);
+    return n + load->awaited;
 }
 
 uint32_t prefetch_that_fits(const struct prefetch_load *load, uint32_t most_more)

@@ -4,8 +4,7 @@
  * RabbitMQ limits messages, not bytes, and a delivery that does not fit has to be requeued, which a
  * quorum queue counts against its delivery limit. So the prefetch starts at 1 and grows in steps, each
  * time by no more than messages of the sizes just seen would fill three quarters of the bytes. The last
- * quarter absorbs a wrong guess. The jobs that a quorum queue has got back after a wrong guess come again, and must not be
- * refused each time. So their size stays the typical one until that queue has no returned job left.
+ * quarter absorbs a wrong guess.
  *
  * The prefetch fills the channels in order: the first ones get a whole window each. The wide channels come last. They
  * carry what exceeds the configured window: a deep backlog, jobs at workers, and jobs that are being spilled.
@@ -32,7 +31,6 @@ struct prefetch_load {
     uint64_t window_bytes, unacked_bytes;
     uint64_t typical_bytes; /* prefetch_typical; 0: no message was seen yet */
     uint32_t awaited;       /* redeliveries to come, whose bytes are held already */
-    bool expects_refused;   /* jobs of typical_bytes that did not fit may come in their place */
 };
 
 /* The prefetch under which as many further deliveries can arrive as fit, but at most `most_more`. While

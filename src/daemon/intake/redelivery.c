@@ -1,35 +1,24 @@
-/* Deliveries that outlive their delivery tags. They are kept when their channel is lost, and are
- * renewed before RabbitMQ's delivery timeout.
+/*
+ * Deliveries that outlive their delivery tags. A redelivery of a job that the intake still has is that job: it takes over the
+ * new tag, keeps its place in the order, and a worker that has started it finishes it.
  *
- * In both cases RabbitMQ has the message again, so forgetting the delivery here never loses a job.
- * Keeping it preserves the job's place in the order, and lets a worker that has started the job
- * finish it. When the redelivery arrives, the job takes over the new tag. */
+ * Usually the intake knows that a tag is gone, because its channel was lost or it has requeued the job itself. The job then
+ * *awaits* its redelivery in an index. RabbitMQ has the message again, so forgetting such a delivery never loses a job.
+ *
+ * But a quorum queue also takes back the jobs of a consumer whose node is parted from it, and does not say so. The redelivery
+ * is then the only sign, and it could also be an identical message that somebody has requeued. So the old tag is requeued,
+ * never acked. If it was dead, nothing happens. If it was alive, its message comes again and runs as a job of its own.
+ */
+#include "base/num.h"
 #include "daemon/intake/intake_internal.h"
-#include "daemon/intake/prefetch.h"
 #include "io/os/clock.h"
-#include "io/os/random.h"
 
 /* RabbitMQ redelivers at once. A message that has not arrived this long after all channels have
  * resumed consuming has gone to another consumer. */
 #define REDELIVERED_WITHIN (10 * MONO_S)
 
-/* The most renewals that are in flight at a time. Each costs RabbitMQ a redelivery and the intake a
- * lookup. */
-enum { RENEWALS = 256 };
-
-enum { BUCKETS = 4096 };
-
-#define RESCUE_MARGIN (60 * MONO_S)
-
-#define LOOK_EVERY     (1 * MONO_S)
-#define LOOK_AT_LEAST  (50 * MONO_MS)
-#define LOOKS_PER_TIME 20 /* timer runs per renew_after, if that is short */
-
-static bool is_unstarted(const struct delivery *d)
-{
-    struct backend *b = intake_of(d)->options.backend;
-    return d->waiting || (!d->copying && b->ops->is_waiting(b, d));
-}
+/* A queue redelivers in the order of delivery, so the search for an unannounced redelivery can end after the oldest jobs. */
+enum { MOST_SEARCHED = 8192 };
 
 /* ---- deliveries that await redelivery ---- */
 
@@ -38,18 +27,36 @@ static void count(struct intake *i)
     i->stats.awaiting_redelivery = i->redeliveries.n;
 }
 
+/* One event shows in several channels and in many redeliveries, and is logged once. */
+static void tell_taken_back(struct intake *i, const char *cause)
+{
+    mono_t now = clock_now();
+    if (i->taken_back_at == 0 || now - i->taken_back_at >= REDELIVERED_WITHIN)
+        log_event(i->log, LOG_WARN, "intake.taken_back",
+                  "queue=" LOG_Q " jobs=%zu reason=" LOG_Q " effect=" LOG_Q, i->options.queue,
+                  i->stats.unacked, cause, "a job that comes here again does not run twice");
+    i->taken_back_at = now;
+}
+
+/* Returns false if a worker has started the job. */
+static bool withdraw(struct intake *i, struct delivery *d)
+{
+    if (!delivery_take_back(d))
+        return false;
+    i->stats.withdrawn++;
+    delivery_forget(d);
+    return true;
+}
+
 /* Stops waiting for a redelivery. If a worker has started the job, the entry stays until the job
  * ends. */
 static void give_up(struct intake *i, struct awaited *a, mono_t now)
 {
-    if (a->delivery == NULL) {
+    if (a->delivery == NULL)
         redelivery_remove(&i->redeliveries, a);
-    } else if (intake_take_back(a->delivery)) {
-        i->stats.withdrawn++;
-        intake_forget(a->delivery);
-    } else {
+    else if (!withdraw(i, a->delivery))
         redelivery_touch(&i->redeliveries, a, now);
-    }
+    count(i);
 }
 
 /* Keeps workers from starting the job until it is redelivered. A job that is already at a worker
@@ -57,10 +64,10 @@ static void give_up(struct intake *i, struct awaited *a, mono_t now)
 static void suspend(struct intake *i, struct awaited *a)
 {
     struct backend *b = i->options.backend;
-    if (a->delivery == NULL || a->suspended || !is_unstarted(a->delivery))
+    if (a->delivery == NULL || a->suspended || !delivery_is_unstarted(a->delivery))
         return;
     a->suspended = true;
-    if (!a->delivery->waiting)
+    if (a->delivery->place == PLACE_BACKEND)
         b->ops->suspend(b, a->delivery);
 }
 
@@ -80,6 +87,11 @@ void intake_suspend_awaited(struct intake *i)
         suspend(i, LIST_ENTRY(node, struct awaited, order));
 }
 
+bool delivery_is_suspended(const struct delivery *d)
+{
+    return d->awaits_redelivery && d->awaited != NULL && d->awaited->suspended;
+}
+
 void intake_keep_free_bytes(struct intake *i, size_t bytes)
 {
     struct list *node = i->redeliveries.order.prev;
@@ -88,10 +100,8 @@ void intake_keep_free_bytes(struct intake *i, size_t bytes)
         node = node->prev;
         if (!prefetch_must_pause(intake_counted_bytes(i) + bytes, i->options.window_bytes))
             return;
-        if (d != NULL && intake_take_back(d)) {
-            i->stats.withdrawn++;
-            intake_forget(d);
-        }
+        if (d != NULL)
+            withdraw(i, d);
     }
 }
 
@@ -104,44 +114,80 @@ static void await(struct delivery *d, bool suspends, mono_t now)
     struct awaited *a = redelivery_add(&i->redeliveries, d, now);
     if (a != NULL && suspends)
         suspend(i, a);
-    else if (a == NULL && intake_take_back(d))
-        intake_forget(d);
+    else if (a == NULL)
+        withdraw(i, d);
     if (i->redeliveries.n > 2 * (size_t)intake_largest_limit(i))
         give_up(i, redelivery_oldest(&i->redeliveries), now);
     count(i);
 }
 
-void intake_keep_settlement(struct delivery *d, enum delivery_outcome how)
+void intake_renew(struct delivery *d, mono_t now)
 {
-    struct intake *i = intake_of(d);
-    struct awaited *a = d->awaited;
-    if (a == NULL)
-        i->stats.stale++;
-    else if (how == DELIVERY_ACK || how == DELIVERY_DISCARD)
-        redelivery_settle(&i->redeliveries, a, how, clock_now());
-    intake_forget(d);
+    if (consumer_nack(d->channel->consumer, d->id, true) == 0)
+        intake_of(d)->stats.renewed++;
+    await(d, true, now);
 }
 
-bool delivery_is_suspended(const struct delivery *d)
+/* A spent job stays, because RabbitMQ could drop it if its tag is alive. */
+static bool renew_if_older(void *ctx, void *owner, mono_t since)
 {
-    return d->awaits_redelivery && d->awaited != NULL && d->awaited->suspended;
+    const mono_t *before = ctx;
+    if (since < *before && delivery_is_unstarted(owner) && !delivery_is_spent(owner))
+        intake_renew(owner, clock_now());
+    return since < *before;
 }
 
-/* The job takes over the new delivery. */
-static void adopt_redelivery(struct intake *i, struct delivery *d, const struct delivery *arrival,
-                             bool suspended)
+void intake_renew_waiting(struct intake *i, mono_t before)
+{
+    if (i->stats.unacked > 0)
+        tell_taken_back(i, "the queue was out of reach, and may have taken them back");
+    intake_each(i, renew_if_older, &before);
+}
+
+/* Returns the time since which all awaited deliveries could have arrived, or MONO_NEVER while a
+ * channel is down or the intake leaves them in RabbitMQ. */
+static mono_t complete_since(const struct intake *i)
+{
+    mono_t since = intake_leaves_returns(i) && i->order.worker_slots > 0 ? MONO_NEVER : 0;
+    for (unsigned k = 0; k < i->n_channels; k++) {
+        const struct intake_channel *c = &i->channels[k];
+        since = mono_max(since, intake_share(i, c) > 0 && c->lost ? MONO_NEVER : c->up_at);
+    }
+    return since;
+}
+
+void intake_give_up_overdue(struct intake *i, mono_t now)
+{
+    mono_t since = complete_since(i);
+    for (size_t left = i->redeliveries.n; left > 0; left--) {
+        struct awaited *a = redelivery_oldest(&i->redeliveries);
+        if (!intake_takes_nothing(i) && now - mono_max(a->since, since) < REDELIVERED_WITHIN)
+            return;
+        give_up(i, a, now);
+    }
+}
+
+/* ---- redeliveries ---- */
+
+/* The job takes over the new delivery. With its first count it must go first, so the backend gets it anew. */
+static void adopt(struct intake *i, struct delivery *d, const struct delivery *arrival,
+                  bool suspended)
 {
     struct backend *b = i->options.backend;
+    bool went_first = delivery_goes_first(d);
+    i->counts_deliveries = i->counts_deliveries || arrival->acquired > d->acquired;
     d->channel = arrival->channel;
     d->id = arrival->id;
     d->delivery_count = arrival->delivery_count;
-    d->generation = arrival->generation;
+    d->acquired = arrival->acquired;
+    d->charged = (uint8_t)minimum(d->charged, d->delivery_count);
     d->misrouted = arrival->misrouted;
-    d->came_again = d->is_redelivery = true;
+    d->is_redelivery = true;
     consumer_own(d->channel->consumer, d->id, d, clock_now());
-    if (suspended && !d->waiting)
+    if (!went_first && delivery_goes_first(d) && delivery_take_back(d))
+        delivery_offer_again(d);
+    else if (suspended && d->place == PLACE_BACKEND)
         b->ops->resume(b, d);
-    intake_copy_if_worn(d);
 }
 
 /* The entry's job takes over the arrival's delivery, or its recorded settlement is applied to it. */
@@ -152,74 +198,75 @@ static void resolve(struct intake *i, struct awaited *found, const struct delive
     count(i);
     i->stats.recognised++;
     if (was.delivery != NULL)
-        adopt_redelivery(i, was.delivery, arrival, was.suspended);
+        adopt(i, was.delivery, arrival, was.suspended);
     else
         intake_settle_id(arrival->channel, arrival->id, was.settled);
+}
+
+struct search {
+    struct delivery *arrival, *found;
+    unsigned n_searched, n_found;
+};
+
+static bool compare(void *ctx, void *owner, mono_t since)
+{
+    struct search *s = ctx;
+    const struct redelivery_index *ix = &intake_of(owner)->redeliveries;
+    if (redelivery_print(ix, owner) == redelivery_print(ix, s->arrival)) {
+        s->found = owner;
+        s->n_found++;
+    }
+    return s->n_found < 2 && ++s->n_searched < MOST_SEARCHED;
+}
+
+/* Returns the job with a tag of which `arrival` is the redelivery, or NULL. Among identical jobs, one requeue would lead to
+ * the next and cost each a delivery, so none of them matches. For the same reason the count must have risen. */
+static struct delivery *find_taken_back(struct intake *i, struct delivery *arrival)
+{
+    struct search s = {.arrival = arrival};
+    if (arrival->acquired > 0)
+        intake_each(i, compare, &s);
+    return s.n_found == 1 && arrival->acquired > s.found->acquired &&
+                   redelivery_is_same(&i->redeliveries, s.found, arrival)
+               ? s.found
+               : NULL;
 }
 
 bool intake_recognise(struct delivery *arrival)
 {
     struct intake *i = intake_of(arrival);
-    struct awaited *found = redelivery_find(&i->redeliveries, arrival, is_unstarted);
-    if (found == NULL)
+    struct awaited *found = redelivery_find(&i->redeliveries, arrival, delivery_is_unstarted);
+    if (found != NULL) {
+        resolve(i, found, arrival);
+        return true;
+    }
+    struct delivery *d = find_taken_back(i, arrival);
+    if (d == NULL)
         return false;
-    if (found->delivery != NULL && arrival->delivery_count > found->delivery->delivery_count)
-        i->counts_deliveries = true;
-    resolve(i, found, arrival);
-    message_free(&arrival->message);
+    tell_taken_back(i, "the queue delivers them again, as it does after a partition");
+    (void)consumer_nack(d->channel->consumer, d->id, true); /* it cannot be stale */
+    i->stats.recognised++;
+    adopt(i, d, arrival, false);
     return true;
 }
 
-/* When RabbitMQ closes a channel or, from 4.3 on, times a consumer out, it requeues the deliveries before it says so. Their redeliveries can therefore be on the
- * other channels already, where they were taken for new jobs. */
+/* ---- a lost channel ---- */
+
+/* When RabbitMQ closes a channel or, from 4.3 on, times a consumer out, it requeues the deliveries before it says so. Their
+ * redeliveries can therefore be on the other channels already, where they were taken for new jobs. */
 static bool recognise_late(void *ctx, void *owner, mono_t since)
 {
     const mono_t *now = ctx;
     struct delivery *early = owner;
     struct intake *i = intake_of(early);
-    if (!early->is_redelivery || *now - since > REDELIVERED_WITHIN || !is_unstarted(early))
+    if (!early->is_redelivery || *now - since > REDELIVERED_WITHIN || !delivery_is_unstarted(early))
         return true;
-    struct awaited *found = redelivery_find(&i->redeliveries, early, is_unstarted);
-    if (found != NULL && intake_take_back(early)) {
+    struct awaited *found = redelivery_find(&i->redeliveries, early, delivery_is_unstarted);
+    if (found != NULL && delivery_take_back(early)) {
         resolve(i, found, early);
-        intake_forget(early);
+        delivery_forget(early);
     }
     return i->redeliveries.n > 0;
-}
-
-/* ---- timeouts and renewal ---- */
-
-/* Returns the time since which all awaited deliveries could have arrived, or MONO_NEVER while a
- * channel is down. */
-static mono_t complete_since(const struct intake *i)
-{
-    mono_t since = 0;
-    for (unsigned k = 0; k < i->n_channels; k++) {
-        const struct intake_channel *c = &i->channels[k];
-        if (intake_share(i, c) > 0 && c->lost)
-            return MONO_NEVER;
-        since = c->up_at > since ? c->up_at : since;
-    }
-    return since;
-}
-
-/* Whether the intake has stopped consuming, so that no redelivery can arrive. */
-static bool takes_nothing(const struct intake *i)
-{
-    return i->draining || intake_sleeps(i);
-}
-
-static void give_up_the_overdue(struct intake *i, mono_t now)
-{
-    mono_t since = takes_nothing(i) ? 0 : complete_since(i);
-    mono_t patience = takes_nothing(i) ? 0 : REDELIVERED_WITHIN;
-    for (size_t left = i->redeliveries.n; left > 0; left--) {
-        struct awaited *a = redelivery_oldest(&i->redeliveries);
-        mono_t from = a->since > since ? a->since : since;
-        if (mono_add(from, patience) > now)
-            return;
-        give_up(i, a, now);
-    }
 }
 
 static bool keep(void *ctx, void *owner, mono_t since)
@@ -233,174 +280,14 @@ void intake_keep_all(struct intake_channel *c, const struct loss *why)
 {
     struct intake *i = c->intake;
     mono_t now = clock_now();
+    size_t n_before = i->redeliveries.n;
     consumer_each(c->consumer, keep, &now);
+    if (i->redeliveries.n > n_before)
+        tell_taken_back(i, loss_name(why->kind));
     bool may_be_timeout = why->kind == LOSS_CHANNEL || why->kind == LOSS_CANCEL;
     for (unsigned k = 0; k < i->n_channels && may_be_timeout; k++)
         if (&i->channels[k] != c)
             consumer_each(i->channels[k].consumer, recognise_late, &now);
-    if (takes_nothing(i))
-        give_up_the_overdue(i, now);
-    count(i);
-}
-
-/* Returns a job without awaiting it, because the intake would not consume it again. */
-static void give_back(struct delivery *d)
-{
-    if (intake_take_back(d))
-        delivery_give_back(d);
-}
-
-static void renew(struct delivery *d, mono_t now)
-{
-    struct intake *i = intake_of(d);
-    if (consumer_nack(d->channel->consumer, d->id, true) == 0)
-        i->stats.renewed++;
-    await(d, true, now);
-}
-
-struct renewal {
-    struct intake *intake;
-    mono_t now;
-    bool any; /* at least one delivery is due for renewal */
-};
-
-static bool renew_if_due(void *ctx, void *owner, mono_t since)
-{
-    const struct renewal *r = ctx;
-    struct intake *i = r->intake;
-    if (mono_add(since, i->queue.renew_after) > r->now || i->redeliveries.n >= RENEWALS)
-        return false;
-    if (is_unstarted(owner)) {
-        if (takes_nothing(i))
-            give_back(owner);
-        else
-            renew(owner, r->now);
-    }
-    return true;
-}
-
-static bool look_if_due(void *ctx, void *owner, mono_t since)
-{
-    struct renewal *r = ctx;
-    r->any = r->any || mono_add(since, r->intake->queue.renew_after) <= r->now;
-    return false; /* the channel's other deliveries are younger */
-}
-
-/* Whether this channel's deliveries may be requeued for renewal. The channel must be able to send a
- * nack. If it is paused, the pause must be intended: then the redelivery arrives on another
- * channel, or is not wanted at all. */
-static bool may_give_back(const struct intake *i, const struct intake_channel *c)
-{
-    bool unused = takes_nothing(i) || intake_share(i, c) == 0;
-    return consumer_is_up(c->consumer) || (unused && consumer_is_paused(c->consumer));
-}
-
-static void renew_the_due(struct intake *i, mono_t now)
-{
-    struct renewal r = {i, now, false};
-    if (i->queue.renew_after == 0 || i->counts_deliveries)
-        return;
-    for (unsigned k = 0; k < i->n_channels; k++)
-        consumer_each(i->channels[k].consumer, look_if_due, &r);
-    if (!r.any)
-        return;
-    intake_unpause(i);
-    for (unsigned k = 0; k < i->n_channels; k++)
-        if (may_give_back(i, &i->channels[k]))
-            consumer_each(i->channels[k].consumer, renew_if_due, &r);
-}
-
-static bool rescue_if_due(void *ctx, void *owner, mono_t since)
-{
-    const struct renewal *r = ctx;
-    const struct delivery *d = owner;
-    mono_t timeout = r->intake->queue.consumer_timeout;
-    if (since + timeout - mono_min(timeout / 10, RESCUE_MARGIN) > r->now ||
-        r->intake->redeliveries.n >= RENEWALS)
-        return false;
-    if (!d->copying)
-        renew(owner, r->now);
-    return true;
-}
-
-/* Renews whatever would make RabbitMQ close its channel in a moment. */
-static void rescue_the_oldest(struct intake *i, mono_t now)
-{
-    struct renewal r = {i, now, false};
-    if (i->queue.consumer_timeout == 0 || takes_nothing(i))
-        return;
-    for (unsigned k = 0; k < i->n_channels; k++)
-        if (may_give_back(i, &i->channels[k]))
-            consumer_each(i->channels[k].consumer, rescue_if_due, &r);
-}
-
-static bool renew_if_waiting(void *ctx, void *owner, mono_t since)
-{
-    const mono_t *now = ctx;
-    if (is_unstarted(owner) && delivery_can_go_back(owner))
-        renew(owner, *now);
-    return true;
-}
-
-void intake_renew_waiting(struct intake *i)
-{
-    mono_t now = clock_now();
-    for (unsigned k = 0; k < i->n_channels; k++)
-        consumer_each(i->channels[k].consumer, renew_if_waiting, &now);
-}
-
-static void arm(struct intake *i)
-{
-    mono_t period = i->queue.renew_after > 0 ? i->queue.renew_after : i->queue.consumer_timeout / 3;
-    mono_t for_ns = period / LOOKS_PER_TIME;
-    if (for_ns == 0 || for_ns > LOOK_EVERY)
-        for_ns = LOOK_EVERY;
-    struct timeval tv = mono_timeval(for_ns > LOOK_AT_LEAST ? for_ns : LOOK_AT_LEAST);
-    evtimer_add(i->timer, &tv);
-}
-
-static void on_timer(evutil_socket_t fd, short what, void *ctx)
-{
-    struct intake *i = ctx;
-    mono_t now = clock_now();
-    give_up_the_overdue(i, now);
-    intake_returns_look(i, now);
-    intake_suspend_awaited(i);
-    renew_the_due(i, now);
-    rescue_the_oldest(i, now);
-    count(i);
-    arm(i);
-    intake_tell_if_idle(i);
-}
-
-void intake_keep_rearm(struct intake *i)
-{
-    if (i->timer != NULL)
-        arm(i);
-}
-
-int intake_keep_init(struct intake *i, struct link *l)
-{
-    struct hash_seed seed = {random_seed(), random_seed()};
-    i->timer = evtimer_new(link_base(l), on_timer, i);
-    if (i->timer == NULL || redelivery_init(&i->redeliveries, &seed, BUCKETS) < 0 ||
-        intake_returns_init(i, &seed) < 0)
-        return ERR_NOMEM;
-    arm(i);
-    return 0;
-}
-
-void intake_keep_fini(struct intake *i)
-{
-    while (i->redeliveries.n > 0) {
-        struct awaited *a = redelivery_oldest(&i->redeliveries);
-        if (a->delivery != NULL)
-            intake_forget(a->delivery);
-        else
-            redelivery_remove(&i->redeliveries, a);
-    }
-    redelivery_fini(&i->redeliveries);
-    intake_returns_fini(i);
-    if (i->timer != NULL)
-        event_free(i->timer);
+    if (intake_takes_nothing(i))
+        intake_give_up_overdue(i, now);
 }

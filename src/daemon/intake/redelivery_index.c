@@ -74,6 +74,25 @@ static void digest_of(const struct redelivery_index *ix, const struct message *m
     out[1] = d.seed[1].k0;
 }
 
+uint32_t redelivery_print(const struct redelivery_index *ix, struct delivery *d)
+{
+    uint64_t digest[2];
+    if (d->print == 0) {
+        digest_of(ix, &d->message, digest);
+        d->print = (uint32_t)digest[0] | 1;
+    }
+    return d->print;
+}
+
+bool redelivery_is_same(const struct redelivery_index *ix, const struct delivery *a,
+                        const struct delivery *b)
+{
+    uint64_t of_a[2], of_b[2];
+    digest_of(ix, &a->message, of_a);
+    digest_of(ix, &b->message, of_b);
+    return of_a[0] == of_b[0] && of_a[1] == of_b[1] && a->generation == b->generation;
+}
+
 /* ---- the table ---- */
 
 int redelivery_init(struct redelivery_index *ix, const struct hash_seed *seed, size_t n_buckets)
@@ -141,7 +160,7 @@ void redelivery_remove(struct redelivery_index *ix, struct awaited *a)
     ix->n--;
 }
 
-void redelivery_settle(struct redelivery_index *ix, struct awaited *a, enum delivery_outcome how,
+void redelivery_settle(struct redelivery_index *ix, struct awaited *a, enum delivery_exit how,
                        mono_t now)
 {
     a->delivery->awaited = NULL;

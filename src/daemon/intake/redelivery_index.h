@@ -26,15 +26,15 @@ struct awaited {
     struct list order, bucket, unsettled; /* `unsettled` is linked only while `delivery` is set */
     uint64_t digest[2];
     mono_t since;
-    struct delivery *delivery;     /* NULL if the delivery was settled in the meantime */
-    enum delivery_outcome settled; /* the outcome, if `delivery` is NULL */
+    struct delivery *delivery;  /* NULL if the delivery was settled in the meantime */
+    enum delivery_exit settled; /* the outcome, if `delivery` is NULL */
     /* Another consumer may have the job, so no worker here may start it. */
     bool suspended;
     uint8_t generation; /* keeps a copy and its original from matching each other */
 
-    /* What returns.c remembers of a job that a worker has given back. */
+    /* What returns.c remembers of a job that has gone back. */
     uint8_t own_count;
-    uint16_t returns;
+    uint16_t returns, failures;
     mono_t received_at, queued_at;
 };
 
@@ -60,7 +60,7 @@ struct awaited *redelivery_note(struct redelivery_index *ix, const struct delive
 /* Frees the entry. If the entry has a delivery, the caller must give that a new id or free it. */
 void redelivery_remove(struct redelivery_index *ix, struct awaited *a);
 /* Records the outcome, detaches the delivery for the caller to free, and touches the entry. */
-void redelivery_settle(struct redelivery_index *ix, struct awaited *a, enum delivery_outcome how,
+void redelivery_settle(struct redelivery_index *ix, struct awaited *a, enum delivery_exit how,
                        mono_t now);
 /* Makes the entry the newest one, as if it had just been added. */
 void redelivery_touch(struct redelivery_index *ix, struct awaited *a, mono_t now);
@@ -77,6 +77,12 @@ void redelivery_touch(struct redelivery_index *ix, struct awaited *a, mono_t now
  * `is_untouched` may be NULL if no entry has a delivery. */
 struct awaited *redelivery_find(struct redelivery_index *ix, const struct delivery *arrival,
                                 bool (*is_untouched)(const struct delivery *d));
+
+/* A part of the delivery's digest, which is never 0. It is computed once, and kept in the delivery. */
+uint32_t redelivery_print(const struct redelivery_index *ix, struct delivery *d);
+/* Whether the two have the same digest and generation. */
+bool redelivery_is_same(const struct redelivery_index *ix, const struct delivery *a,
+                        const struct delivery *b);
 
 /* Returns NULL if the index is empty. */
 struct awaited *redelivery_oldest(struct redelivery_index *ix);

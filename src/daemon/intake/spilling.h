@@ -11,6 +11,11 @@ void intake_pump(struct intake *i);
 /* Asks `divert` again about the jobs that wait in the backend. `moves` selects those worth asking about. */
 void intake_divert_again(struct intake *i, bool (*moves)(void *ctx, struct delivery *d,
                                                          const struct job *job, mono_t now));
+/* For the copier of a spill queue: what to put, its `is_wanted`, and its `drop`. The last frees the delivery without a word
+ * to RabbitMQ, which requeues it when the channel closes. */
+struct copier_item delivery_item(struct delivery *d);
+bool delivery_is_wanted(void *ctx, void *delivery);
+void delivery_forget(void *delivery);
 /* Adds so many messages to the limit, for jobs that pass through to a spill queue. */
 void intake_allow_transit(struct intake *i, uint32_t messages);
 /* Gives a spill queue's intake the rules of the queue that its jobs belong to. */

@@ -170,7 +170,7 @@ static int pull(void *ctx, uint64_t consumer, struct proxy_delivery *out)
 {
     struct serve_amqp *w = ctx;
     struct hb_delivery d;
-    if (w->source->awaits_return(w->source->ctx))
+    if (w->source->must_wait(w->source->ctx))
         return HB_BROKER_EMPTY;
     int r = hb_broker_pull_unleased(broker_of(w), consumer, clock_now(), &d);
     if (r != HB_BROKER_OK)

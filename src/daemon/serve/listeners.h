@@ -53,7 +53,7 @@ struct job_source {
     /* Gives any other job back to RabbitMQ, after broker_hand_back. */
     void (*pass_on)(void *ctx, struct delivery *d, bool by_nack);
     /* Whether AMQP workers must get no job for a moment. The scheduler notifies them afterwards. */
-    bool (*awaits_return)(void *ctx);
+    bool (*must_wait)(void *ctx);
     void *ctx;
     bool is_draining;   /* it takes no new jobs */
     bool get_was_empty; /* since job_source_take_demand; the owner sets it */

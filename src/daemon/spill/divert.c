@@ -149,11 +149,13 @@ static enum intake_turn send_to(struct lane *lane, struct delivery *d, const str
         s->must_pump = true;
         return any_stuck ? INTAKE_SUBMIT : INTAKE_WAIT;
     }
+    struct copier_item item = delivery_item(d);
+    if (copier_put(lane->writer, &item) < 0)
+        return INTAKE_SUBMIT;
     s->n_unconfirmed++;
     lane->newest_at = job->arrived_at > lane->newest_at ? job->arrived_at : lane->newest_at;
     note_estimate(lane, job->estimate_ms);
-    delivery_begin_spilling(d);
-    copier_put(lane->writer, d, 0);
+    delivery_move(d, PLACE_SPILLING);
     return INTAKE_DIVERTED;
 }
 
@@ -275,11 +277,11 @@ enum intake_turn lane_divert(void *ctx, struct delivery *d, const struct job *jo
     struct spill_job judged;
     spill_count(s);
     if (s->purged_at != 0 && d->received_at <= s->purged_at + ROUNDING) {
-        delivery_purge(d);
+        delivery_end(d, END_PURGED);
         return INTAKE_DIVERTED;
     }
     if (spill_restores(s)) {
-        delivery_send_home(d);
+        delivery_end(d, END_RESTORED);
         return INTAKE_DIVERTED;
     }
     if (lane->oldest_at == 0) {

@@ -92,7 +92,7 @@ uint64_t spill_purge(struct spill *s)
     s->purged_at = clock_now();
     s->purge_is_sent = false;
     FOR_EACH_READER (lane, s) {
-        n += intake_purge(lane->reader);
+        n += intake_end_queued(lane->reader, END_PURGED);
         lane->oldest_at = 0;
     }
     continue_purge(s, s->purged_at);
@@ -102,15 +102,19 @@ uint64_t spill_purge(struct spill *s)
 
 /* ---- lanes ---- */
 
-static void on_copied(void *ctx, struct delivery *d, bool copied)
+static void on_copied(void *ctx, void *delivery, enum copier_result result)
 {
     struct lane *lane = ctx;
     struct spill *s = lane->spill;
+    struct delivery *d = delivery;
+    bool copied = result == COPIER_COPIED;
+    d->unspillable = result == COPIER_TOO_BIG;
     s->n_unconfirmed--;
     s->n_published += copied;
     s->store.lanes[lane->index].ready += copied;
     s->o.backlog->spilled += copied && s->purged_at == 0;
-    delivery_end_spilling(d, copied);
+    delivery_end(d, copied ? END_DONE : END_UNCOPIED);
+    s->must_pump = s->must_pump || !copied;
     spill_pump_soon(s);
     if (s->purged_at != 0)
         continue_purge(s, clock_now());
@@ -189,10 +193,13 @@ bool spill_open_lane(struct lane *lane)
     if (lane->writer != NULL)
         return true;
     struct copier_options o = s->o.intake.copies;
-    struct copier_events events = {.done = on_copied, .changed = on_writer_changed, .ctx = lane};
+    struct copier_events events = {.is_wanted = delivery_is_wanted,
+                                   .done = on_copied,
+                                   .changed = on_writer_changed,
+                                   .ctx = lane};
     o.queue = s->store.lanes[lane->index].name;
     o.spill_window = s->o.conf->spill.unconfirmed;
-    return open_reader(lane) && copier_new(&o, s->o.consume, &events, &lane->writer) == 0;
+    return open_reader(lane) && copier_new(&o, &events, &lane->writer) == 0;
 }
 
 static void steer_readers(struct spill *s)
@@ -215,8 +222,10 @@ void spill_steer(struct spill *s, enum spill_mode mode, const struct intake_orde
     s->order = mode == SPILL_FEEDS
                    ? (struct intake_order){.limit = order->limit,
                                            .is_exact = order->is_exact,
+                                           .lean = order->lean,
                                            .is_frozen = order->is_frozen}
-                   : (struct intake_order){.limit = spill_restores(s) ? UINT32_MAX : 0};
+                   : (struct intake_order){.limit = spill_restores(s) ? UINT32_MAX : 0,
+                                           .lean = COPIER_WINDOW};
     steer_readers(s);
     if (awaits_count(s))
         store_look(&s->store);
@@ -257,8 +266,8 @@ static const char *find_obstacle(const struct spill *s)
     if (forbidden != NULL)
         return forbidden;
     for (unsigned k = 0; k < SPILL_QUEUES; k++)
-        if (s->lanes[k].writer != NULL && copier_obstacle(s->lanes[k].writer)[0] != '\0')
-            return copier_obstacle(s->lanes[k].writer);
+        if (s->lanes[k].writer != NULL && copier_problem(s->lanes[k].writer)[0] != '\0')
+            return copier_problem(s->lanes[k].writer);
     return s->store.problem;
 }
 
@@ -369,14 +378,14 @@ struct spill_stats spill_stats(const struct spill *s)
         out.held_bytes += view.counted_bytes;
         out.received += stats->received;
         out.in_hand += stats->in_hand;
-        out.moving += stats->waiting + view.copying;
+        out.moving += stats->waiting + stats->copying;
         bool is_anothers = s->mode == SPILL_RESTORES_UNREAD && lane->has_other_reader;
         if (s->store.lanes[lane->index].exists && !view.is_lost && !is_anothers &&
             s->purged_at == 0)
             out.left += ready_in(s, lane->index);
         if (lane->index >= SPILL_FIRST_LIMITED && has_limits(s))
-            out.limited += ready_in(s, lane->index) + stats->waiting + view.copying;
-        out.cannot_restore = out.cannot_restore || view.obstacle[0] != '\0';
+            out.limited += ready_in(s, lane->index) + stats->waiting + stats->copying;
+        out.cannot_restore = out.cannot_restore || view.cannot_copy;
     }
     out.left += out.moving + out.unconfirmed + (awaits_count(s) ? 1 : 0);
     return out;

@@ -18,8 +18,8 @@ enum { ACK_PART = 8 };
  * each priority by itself, some milliseconds apart. */
 #define OLDER_LIMIT (20 * MONO_MS)
 
-/* With quorum care: this many single requeues are sent in each STEP. */
-enum { REQUEUES_PER_STEP = 8 };
+/* With quorum care, each STEP sends this many single requeues, or one nack for as many and a part of the others. */
+enum { REQUEUES_PER_STEP = 8, REQUEUE_PART = 16 };
 
 /* Off the link and the loop, at once: the owner may free the link next, while the memory here waits
  * for the stack. */
@@ -152,14 +152,15 @@ static void send_gathered(struct consumer *c, bool all)
     }
 }
 
-/* Sends the deferred requeues: all that one nack covers, and at most `singles` others. */
-static void send_requeues(struct consumer *c, uint32_t singles)
+/* Sends deferred requeues: one nack for at most `batch` of the oldest deliveries, or else at most `singles` others. */
+static void send_requeues(struct consumer *c, uint32_t batch, uint32_t singles)
 {
-    struct settle_frame f;
+    struct settle_frame f = {0};
     if (c->settle.n_deferred == 0 || c->ch == NULL || !channel_is_open(c->ch))
         return;
     send_gathered(c, true);
-    while (c->settle.n_done == 0 && settle_next_requeue(&c->settle, singles > 0, &f) == 1) {
+    while (c->settle.n_done == 0 && !f.multiple &&
+           settle_next_requeue(&c->settle, batch, singles > 0, &f) == 1) {
         singles -= !f.multiple;
         if (send_settlement(c, &f) < 0) {
             consumer_end_here(c, LOSS_NOMEM, "a requeue found no memory");
@@ -198,12 +199,17 @@ static void send_due(struct consumer *c)
     send_gathered(c, true);
 }
 
-static void send_and_adjust(struct consumer *c, uint32_t single_requeues)
+/* Between the steps only a few requeues leave, such as a worker's. */
+static void send_and_adjust(struct consumer *c, bool is_step)
 {
+    uint32_t n = c->settle.n_deferred;
     if (!consumer_is_cancelling(c)) {
         if (c->settle.n_done > 0 && (is_urgent(c) || !channel_put_off(c->ch, false)))
             send_due(c);
-        send_requeues(c, single_requeues);
+        if (is_step)
+            send_requeues(c, REQUEUES_PER_STEP + n / REQUEUE_PART, REQUEUES_PER_STEP);
+        else
+            send_requeues(c, n <= REQUEUES_PER_STEP ? n : 0, 0);
     }
     consumer_adjust(c, false);
 }
@@ -214,14 +220,14 @@ static void on_flush(void *ctx)
     if (conn_is_closing(channel_conn(c->ch)))
         consumer_flush(c);
     else
-        send_and_adjust(c, 0);
+        send_and_adjust(c, false);
 }
 
 static void on_step(evutil_socket_t fd, short what, void *ctx)
 {
     struct consumer *c = ctx;
     if (c->ch != NULL && channel_is_open(c->ch))
-        send_and_adjust(c, REQUEUES_PER_STEP);
+        send_and_adjust(c, true);
     else if (c->ch != NULL && c->surplus_since != 0)
         consumer_step_soon(c);
 }
@@ -362,7 +368,8 @@ void consumer_flush(struct consumer *c)
 {
     c->older_until = 0;
     send_gathered(c, true);
-    send_requeues(c, 0); /* the others go back when the channel closes, or with the next steps */
+    send_requeues(c, UINT32_MAX,
+                  0); /* the others go back when the channel closes, or with the next steps */
 }
 
 void consumer_pause(struct consumer *c)
@@ -422,6 +429,11 @@ uint32_t consumer_unsettled(const struct consumer *c)
 struct subscriptions_count consumer_subscription_bounds(const struct consumer *c)
 {
     return subscriptions_count(&c->subs);
+}
+
+uint32_t consumer_requeuing(const struct consumer *c)
+{
+    return c->ch != NULL ? c->settle.n_deferred : 0;
 }
 
 bool consumer_is_at_rest(const struct consumer *c)

@@ -112,7 +112,8 @@ void consumer_expect_single_active(struct consumer *c);
 /* Takes the care that a quorum queue needs, from now on:
  *   - A subscription is cancelled only when its prefetch is full or it has gone quiet. RabbitMQ returns
  *     deliveries that cross the cancel without showing them to us, and counts that against the limit.
- *   - Requeues leave as one nack with `multiple` where possible, and else a few at a time. A channel
+ *   - Requeues leave in steps, as nacks with `multiple` where possible. RabbitMQ returns the jobs of one nack
+ *     subscription by subscription, so a single nack would shuffle the whole window. A channel
  *     with over 32 commands pending at the queue buffers the next ones, and drops them if it closes.
  *   - Unless `in_order`, acks leave at the end of the turn. An ack that still waits here when its node is
  *     drained makes another replica run the job again. */
@@ -128,6 +129,8 @@ struct subscriptions_count consumer_subscription_bounds(const struct consumer *c
 /* The most consumers that RabbitMQ counts for this one. With quorum care that includes the cancelled subscriptions that may
  * still have unacked deliveries. */
 uint32_t consumer_counted(struct consumer *c);
+/* With quorum care, the requeues that are still to be sent. */
+uint32_t consumer_requeuing(const struct consumer *c);
 /* Whether its channel can close without losing a settlement or returning a delivery unseen: nothing is
  * subscribed, and RabbitMQ has had time to apply all settlements. */
 bool consumer_is_at_rest(const struct consumer *c);

@@ -28,7 +28,7 @@ enum { SIGNED_VERSION = 2 };
 
 #define TEXT(literal) (literal), sizeof(literal) - 1
 
-/* A copy that kept the counts would look worn on its first redelivery. The last one is removed only if
+/* A copy that kept the counts would seem to have been returned, on its first redelivery. The last one is removed only if
  * DEATHS takes its place. */
 static const struct text removed[] = {{TEXT("CC")},
                                       {TEXT("BCC")},
@@ -51,6 +51,15 @@ static int64_t number_of(const struct props *props, const char *name, double mos
 {
     struct header h;
     return props_header(props, text_of(name), &h) ? number_within(&h, most) : 0;
+}
+
+uint64_t copy_expiration_ms(const struct message *m)
+{
+    struct props props = message_props(m);
+    struct text expiration = props_text(&props, PROP_EXPIRATION);
+    uint64_t ms;
+    return expiration.n > 0 && num_parse_u64(expiration.p, expiration.n, &ms) == 0 ? ms
+                                                                                   : UINT64_MAX;
 }
 
 uint8_t copy_delivery_count(const struct message *m)
@@ -122,12 +131,8 @@ static void add_renamed(struct additions *a, const struct props *props, const ch
 }
 
 /* What is left of the job's expiration or of the queue's TTL; absent when there is neither. */
-static struct text time_left(struct text expiration, const struct copy_request *request,
-                             char out[24])
+static struct text time_left(uint64_t ms, const struct copy_request *request, char out[24])
 {
-    uint64_t ms;
-    if (expiration.n == 0 || num_parse_u64(expiration.p, expiration.n, &ms) < 0)
-        ms = UINT64_MAX;
     if (request->queue_ttl_ms.is_set && !request->bare &&
         (uint64_t)request->queue_ttl_ms.value < ms)
         ms = (uint64_t)request->queue_ttl_ms.value;
@@ -142,6 +147,15 @@ static struct text time_left(struct text expiration, const struct copy_request *
 bool copy_changes_route(const struct message *m, struct text queue)
 {
     return message_exchange(m).n > 0 || !text_equal(message_routing_key(m), queue);
+}
+
+/* RabbitMQ 4 does not go on counting in the x-death of a published message. */
+bool copy_is_faithful(const struct message *m, struct text queue)
+{
+    struct props props = message_props(m);
+    struct header h;
+    return !copy_changes_route(m, queue) && props_text(&props, PROP_USER_ID).p == NULL &&
+           !props_header(&props, text_of("CC"), &h) && !props_header(&props, text_of(X_DEATH), &h);
 }
 
 int copy_props(const struct message *m, const struct copy_request *request, struct buf *out)
@@ -159,8 +173,8 @@ int copy_props(const struct message *m, const struct copy_request *request, stru
         .drop_reply_to = text_equal(props_text(&props, PROP_REPLY_TO), text_of(DIRECT_REPLY_TO)),
         .drop_user_id = moves_user,
         .drop_expiration = request->is_stored,
-        .expiration =
-            request->is_stored ? (struct text){NULL, 0} : time_left(expiration, request, left),
+        .expiration = request->is_stored ? (struct text){NULL, 0}
+                                         : time_left(copy_expiration_ms(m), request, left),
         .strip_prefix = text_of(COPY_PREFIX),
         .strip = removed,
         .n_strip = ARRAY_SIZE(removed) - !moves_deaths,
@@ -169,7 +183,7 @@ int copy_props(const struct message *m, const struct copy_request *request, stru
     if (request->bare)
         return props_edit(&props, &edit, out);
     add_number(&a, GENERATION, request->history.generation);
-    add_number(&a, RECEIVED, request->history.received_ms);
+    add_number(&a, RECEIVED, request->is_stored ? request->history.received_ms : 0);
     add_number(&a, FAILURES, request->history.failures);
     add_number(&a, FRESH, request->history.is_fresh);
     if (request->history.is_rejected)
@@ -266,7 +280,8 @@ int copy_restore(const struct message *m, const struct copy_route *route, struct
 {
     struct props props = message_props(m);
     *out = (struct copy_restored){.history.generation =
-                                      (uint8_t)number_of(&props, GENERATION, UINT8_MAX)};
+                                      (uint8_t)number_of(&props, GENERATION, UINT8_MAX),
+                                  .left_ms = UINT64_MAX};
     if (out->history.generation == 0)
         return 0;
     struct message_address address = {message_exchange(m), message_routing_key(m)};
@@ -282,6 +297,8 @@ int copy_restore(const struct message *m, const struct copy_route *route, struct
         out->history.received_ms = number_of(&props, RECEIVED, LARGEST_EXACT);
         out->history.failures = (uint16_t)number_of(&props, FAILURES, UINT16_MAX);
         out->history.is_fresh = number_of(&props, FRESH, 1) > 0;
+        out->was_seen = !out->history.is_fresh;
+        out->left_ms = copy_expiration_ms(m);
         out->history.is_rejected =
             number_of(&props, REJECTED, LARGEST_EXACT) == rejection_mark(&props);
     }

@@ -29,10 +29,12 @@
 
 /* What a copy remembers besides the message. */
 struct copy_history {
-    int64_t received_ms; /* when Harbinger first received the job, in Unix time; 0: not known */
-    uint16_t failures;   /* attempts that failed at workers */
-    uint8_t generation;  /* 0 for an original; each copy has the next one (copy_next_generation) */
-    bool is_fresh;       /* its worker is to see a first delivery */
+    /* When Harbinger first received the job, in Unix time; 0: not known. Only a stored copy carries it, because a worker may
+     * publish the headers of any other again, in a retry that must not look old. */
+    int64_t received_ms;
+    uint16_t failures;  /* attempts that failed at workers */
+    uint8_t generation; /* 0 for an original; each copy has the next one (copy_next_generation) */
+    bool is_fresh;      /* its worker is to see a first delivery */
     /* A worker has rejected the job. It is back in its queue only so that the queue dead-letters it. */
     bool is_rejected;
     bool
@@ -53,7 +55,7 @@ struct copy_request {
     int64_t now_ms;              /* Unix time */
     enum copy_user user;
     struct text login;
-    bool bare; /* adds no header, for a message whose headers nearly fill a frame */
+    bool bare; /* adds no header */
     struct queue_number queue_ttl_ms;
     /* RabbitMQ 4 overwrites the x-death of a published message at its next dead-lettering, so a retry loop would
      * never reach its count. The history then moves to a header of the copy, and restoring joins the two. */
@@ -66,6 +68,9 @@ struct copy_request {
 
 /* Whether a copy that reaches `queue` through the default exchange would have another route than the job. */
 bool copy_changes_route(const struct message *m, struct text queue);
+
+/* Whether a bare copy in `queue` would have the job's route and properties. */
+bool copy_is_faithful(const struct message *m, struct text queue);
 
 /* Appends the raw properties of the copy to `out`. 0, ERR_NOMEM or ERR_INVALID as props_edit. */
 int copy_props(const struct message *m, const struct copy_request *request,
@@ -80,7 +85,9 @@ struct copy_route {
 struct copy_restored {
     struct message *message; /* NULL: the delivery is no copy; else the caller frees it */
     struct copy_history history;
-    bool misrouted; /* RabbitMQ's copy has another routing key than the job */
+    uint64_t left_ms; /* the copy's own expiration, as by copy_expiration_ms */
+    bool was_seen;    /* its worker is to see a redelivery */
+    bool misrouted;   /* RabbitMQ's copy has another routing key than the job */
 };
 
 /* Restores the job from a delivery. A copy that was dead-lettered or moved since it was published keeps
@@ -89,6 +96,8 @@ struct copy_restored {
 int copy_restore(const struct message *m, const struct copy_route *route,
                  struct copy_restored *out) MUST_CHECK;
 
+/* The property `expiration`, or UINT64_MAX if there is none. */
+uint64_t copy_expiration_ms(const struct message *m);
 /* The x-delivery-count of a delivery, at most 255; 0 without that header. */
 uint8_t copy_delivery_count(const struct message *m);
 /* The same for x-acquired-count. RabbitMQ 4.3 counts every return there, and only failed deliveries in the other header. */

@@ -242,16 +242,17 @@ int settle_next(struct settle *s, bool all, struct settle_frame *out)
     return 1;
 }
 
-int settle_next_requeue(struct settle *s, bool singles, struct settle_frame *out)
+int settle_next_requeue(struct settle *s, uint32_t batch, bool singles, struct settle_frame *out)
 {
     assert(s->n_done == 0);
     *out = (struct settle_frame){.multiple = true, .verdict = SETTLE_REQUEUE};
-    for (uint32_t at = s->heads[SLOTS_HELD].next, next; s->n_deferred > 0; at = next) {
+    for (uint32_t at = s->heads[SLOTS_HELD].next, next; s->n_deferred > 0 && batch > 0; at = next) {
         const struct settle_slot *slot = slot_at(s, at);
         next = slot->next;
         if (!slot->held) {
             out->tag = tag_of(s, slot);
             s->n_deferred--;
+            batch--;
             move(s, at, SLOTS_FREE);
             if (!out->multiple)
                 break;

@@ -100,7 +100,8 @@ struct settle_frame {
 int settle_next(struct settle *s, bool all, struct settle_frame *out) MUST_CHECK;
 
 /* Takes the next frame of deferred requeues. Returns 1 with *out, or 0. Without `singles` it takes only
- * a nack with `multiple`. Call it only after settle_next has sent everything. */
-int settle_next_requeue(struct settle *s, bool singles, struct settle_frame *out) MUST_CHECK;
+ * a nack with `multiple`, which covers at most `batch`. Call it only after settle_next has sent everything. */
+int settle_next_requeue(struct settle *s, uint32_t batch, bool singles,
+                        struct settle_frame *out) MUST_CHECK;
 
 #endif

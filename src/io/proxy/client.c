@@ -315,8 +315,10 @@ static int on_get(struct call *c)
         return ERR_NOMEM;
     struct proxy_queue *q = named.use != NULL ? named.use->queue : NULL;
     bool is_ours = is_served(c, named);
-    bool is_covered = is_ours && permission_covers_get(c->ch, named.use);
-    int r = is_ours && !is_covered ? arrival_wait(c, q) : FORWARD;
+    /* A get that is not covered goes to RabbitMQ first, and the service answers it only if RabbitMQ has no job. */
+    bool has_next = is_ours && !proxy_queue_describe(q).leaves_next;
+    bool is_covered = has_next && permission_covers_get(c->ch, named.use);
+    int r = has_next && !is_covered ? arrival_wait(c, q) : FORWARD;
     if (r != FORWARD)
         return r;
     workers_count_get(named);

@@ -144,8 +144,7 @@ static int hand_on_restored(struct chan *ch, const struct copy_restored *restore
     }
     struct props props = message_props(p->message);
     struct proxy_delivery d = {
-        .redelivered =
-            p->method.p[p->flag_at] != 0 || (history->received_ms > 0 && !history->is_fresh),
+        .redelivered = p->method.p[p->flag_at] != 0 || restored->was_seen,
         .exchange = message_exchange(p->message),
         .routing_key = message_routing_key(p->message),
         .props = props_raw(&props),

@@ -97,6 +97,7 @@ struct proxy_settlement {
 /* What the service knows about the intake now. */
 struct proxy_intake {
     bool passes;        /* its consumers go straight to RabbitMQ */
+    bool leaves_next;   /* it has no job to hand out, and leaves the next one in RabbitMQ */
     bool is_quorum;     /* such a queue has no exclusive consumers */
     bool may_be_quorum; /* its type is not known */
     bool single_active; /* it delivers to one consumer at a time */

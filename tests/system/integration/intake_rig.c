@@ -63,7 +63,7 @@ void settle(struct end *e, int number)
     struct delivery *h = e->got[number];
     ck_assert_ptr_nonnull(h);
     e->got[number] = NULL;
-    delivery_settle(h, DELIVERY_ACK);
+    delivery_end(h, END_DONE);
 }
 
 void settle_all(struct end *e)
@@ -115,7 +115,7 @@ static void stop(struct end *e)
 {
     for (int i = 0; e->intake != NULL && i < e->n_got; i++)
         if (e->got[i] != NULL)
-            delivery_settle(e->got[i], DELIVERY_REQUEUE);
+            delivery_end(e->got[i], END_ABANDONED);
     intake_free(e->intake);
     link_free(e->link);
     *e = (struct end){.n_got = 0};

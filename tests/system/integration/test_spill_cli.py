@@ -125,8 +125,9 @@ def a_worker_sees_the_job_nearly_as_it_was_published() -> None:
         assert 0 < int(properties.expiration) <= 500000, properties.expiration
         equal({name: value for name, value in properties.headers.items() if not name.startswith(COPY)},
               {"job_type": "mail", "x-death": deaths}, "headers")
-        equal([properties.headers[f"{COPY}-{name}"] for name in ("exchange", "user-id", "failures", "received")],
-              ["shop", "alice", 2, now - 100000], "what a daemon restores")
+        equal([properties.headers[f"{COPY}-{name}"] for name in ("exchange", "user-id", "failures")],
+              ["shop", "alice", 2], "what a daemon restores")
+        assert f"{COPY}-received" not in properties.headers, "a retry with these headers would look old"
         method, properties, body = v.get(INTAKE)
         equal((method.exchange, method.routing_key, body), ("", INTAKE, b"plain"), "the delivery")
         assert 500000 < int(properties.expiration) <= 850000, properties.expiration

@@ -143,10 +143,10 @@ START_TEST(it_does_not_sleep_while_a_redelivery_is_awaited)
 {
     begin();
     limit_for(1);
-    facts.intake.awaits_redeliveries = true;
+    facts.intake.awaited = 1;
     limit_for(0);
     ck_assert_uint_eq(after_ms(60000)->limit, 1000);
-    facts.intake.awaits_redeliveries = false;
+    facts.intake.awaited = 0;
     ck_assert_uint_eq(settle()->limit, 0);
 }
 END_TEST
@@ -242,19 +242,23 @@ START_TEST(workers_pass_after_five_seconds_without_a_link_or_at_a_refused_login)
 }
 END_TEST
 
-START_TEST(each_foreign_consumer_doubles_the_pause_before_holding)
+START_TEST(a_foreign_consumer_doubles_the_pause_before_holding_only_if_jobs_had_to_go_back)
 {
-    begin();
-    limit_for(1);
-    for (mono_t pause_ms = 5000; pause_ms <= 20000; pause_ms *= 2) {
-        n_foreign = 1;
-        after_ms(2000);
-        expect_passing(HOLD_FOREIGN);
-        n_foreign = 0;
-        after_ms(pause_ms - 200);
-        expect_passing(HOLD_FOREIGN);
-        after_ms(1000);
-        expect_holding();
+    for (uint32_t waiting = 0; waiting < 2; waiting++) {
+        begin();
+        limit_for(1);
+        for (int visit = 0; visit < 3; visit++) {
+            facts.intake.unacked = facts.intake.waiting = waiting;
+            n_foreign = 1;
+            after_ms(2000);
+            facts.intake.unacked = facts.intake.waiting = 0;
+            expect_passing(HOLD_FOREIGN);
+            n_foreign = 0;
+            after_ms((waiting > 0 ? 5000 << visit : 5000) - 200);
+            expect_passing(HOLD_FOREIGN);
+            after_ms(1000);
+            expect_holding();
+        }
     }
 }
 END_TEST
@@ -316,21 +320,48 @@ static void serve_a_backlog(bool is_classic)
     facts.queue.is_classic = is_classic;
     limit_for(1);
     facts.intake.unacked = facts.intake.waiting = facts.intake.startable = 100;
-    facts.workers.n_started += 7;
-    ck_assert(!step_after_ms(100, (struct hold_answer){0})->asks);
     facts.workers.n_started++;
+    ck_assert(!step_after_ms(100, (struct hold_answer){0})->asks);
+    facts.workers.n_finished++;
     ck_assert(step_after_ms(0, (struct hold_answer){0})->asks);
-    ck_assert_int_eq(hold.decision.next, now + 200 * MONO_MS);
+    ck_assert_int_eq(hold.decision.next, now + 10 * MONO_MS);
 }
 
 START_TEST(no_job_starts_while_an_answer_is_late)
 {
     serve_a_backlog(true);
-    ck_assert(!step_after_ms(199, due)->pauses);
+    ck_assert(!step_after_ms(9, due)->pauses);
     ck_assert(step_after_ms(1, due)->pauses);
     facts.intake.heard_at = now; /* a heartbeat proves no ack */
     ck_assert(step_after_ms(1, due)->pauses);
     ck_assert(!step_after_ms(1, proof)->pauses);
+}
+END_TEST
+
+START_TEST(a_worker_that_polls_gets_more_patience)
+{
+    serve_a_backlog(true);
+    facts.workers.has_polled = true;
+    step_after_ms(0, due);
+    ck_assert(!step_after_ms(199, due)->pauses);
+    ck_assert(step_after_ms(1, due)->pauses);
+}
+END_TEST
+
+START_TEST(a_job_of_twenty_round_trips_waits_for_the_proof_of_the_previous_ack)
+{
+    serve_a_backlog(true);
+    facts.workers.n_finished++;
+    step_after_ms(5, proof);
+    step_after_ms(5, proof);
+    facts.workers.mean_job = 100 * MONO_MS;
+    ck_assert(!step_after_ms(0, (struct hold_answer){0})->proves_each);
+    facts.workers.mean_job++;
+    facts.workers.n_finished++;
+    ck_assert(step_after_ms(0, (struct hold_answer){0})->proves_each && hold.decision.asks);
+    facts.intake.n_received++; /* this delivery may be older than the ack */
+    ck_assert_uint_eq(step_after_ms(1, due)->n_proven, 2);
+    ck_assert_uint_eq(step_after_ms(1, proof)->n_proven, 3);
 }
 END_TEST
 
@@ -357,11 +388,11 @@ END_TEST
 START_TEST(the_patience_is_twice_the_round_trip)
 {
     serve_a_backlog(true);
-    facts.workers.n_started += 8;
+    facts.workers.n_finished++;
     ck_assert(step_after_ms(700, proof)->asks);
     ck_assert_int_eq(hold.decision.next,
-                     now + 200 * MONO_MS); /* one slow answer may have been a cut */
-    facts.workers.n_started += 8;
+                     now + 10 * MONO_MS); /* one slow answer may have been a cut */
+    facts.workers.n_finished++;
     ck_assert(step_after_ms(500, proof)->asks);
     ck_assert(!step_after_ms(999, due)->pauses);
     ck_assert(step_after_ms(1, due)->pauses);
@@ -391,35 +422,52 @@ START_TEST(bound_workers_that_are_alone_on_a_classic_queue_go_on)
 }
 END_TEST
 
+static void zeros_until_ms(int last, mono_t each_takes)
+{
+    for (mono_t ms = each_takes; ms <= last; ms += each_takes) {
+        ck_assert(step_after_ms(each_takes, zeros)->pauses && hold.decision.state == HOLD_HOLDING);
+        ck_assert(hold.decision.renews_before == 0 && !hold.decision.drops_channels);
+    }
+}
+
 START_TEST(zeros_pause_at_once_and_renew_the_waiting_jobs_if_they_have_lasted_two_seconds)
 {
     for (int lasts = 1900; lasts <= 2000; lasts += 100) {
         serve_a_backlog(false);
-        facts.workers.n_finished += 16;
-        for (int ms = 100; ms <= lasts; ms += 100) {
-            ck_assert(step_after_ms(100, zeros)->pauses && hold.decision.state == HOLD_HOLDING);
-            ck_assert(!hold.decision.renews && !hold.decision.drops_channels);
-        }
+        facts.workers.n_finished += 15;
+        zeros_until_ms(lasts, 100);
         ck_assert_int_eq(hold.decision.is_out_of_reach, lasts == 2000);
+        mono_t latest = now;
         facts.intake.n_received++;
-        ck_assert_int_eq(step_after_ms(1, due)->renews, lasts == 2000);
+        ck_assert_int_eq(step_after_ms(1, due)->renews_before, lasts == 2000 ? latest : 0);
         ck_assert(!hold.decision.pauses && !hold.decision.is_out_of_reach);
-        ck_assert(!step_after_ms(1, proof)->renews);
+        ck_assert_int_eq(step_after_ms(1, proof)->renews_before, 0);
     }
 }
 END_TEST
 
-START_TEST(lasting_zeros_close_the_channel_once_too_many_acks_may_be_lost)
+/* A busy queue answers with zeros only after 250 ms. */
+START_TEST(beside_another_replica_a_short_partition_renews_the_waiting_jobs_too)
+{
+    for (mono_t each_takes = 100; each_takes <= 250; each_takes += 150) {
+        serve_a_backlog(false);
+        add_peer((struct replica_load){0});
+        zeros_until_ms(500, each_takes);
+        ck_assert_int_eq(step_after_ms(1, proof)->renews_before != 0, each_takes == 100);
+    }
+}
+END_TEST
+
+START_TEST(if_too_many_acks_may_be_lost_the_channel_closes_a_second_after_the_queue_is_back)
 {
     serve_a_backlog(false);
     facts.workers.n_finished += 16;
-    for (int ms = 100; ms <= 3000; ms += 100)
-        ck_assert(!step_after_ms(100, zeros)->drops_channels);
-    facts.workers.n_finished++;
-    ck_assert(step_after_ms(100, zeros)->drops_channels);
-    ck_assert(hold.decision.is_out_of_reach && hold.decision.obstacle == HOLD_STALL);
-    for (int ms = 100; ms <= 3000; ms += 100)
-        ck_assert(!step_after_ms(100, zeros)->drops_channels && hold.decision.is_out_of_reach);
+    zeros_until_ms(4000, 100);
+    facts.intake.n_received++;
+    ck_assert(step_after_ms(1, proof)->pauses);
+    ck_assert(step_after_ms(999, proof)->pauses && !hold.decision.drops_channels);
+    ck_assert(step_after_ms(1, proof)->drops_channels && hold.decision.renews_before == 0);
+    ck_assert(!step_after_ms(1, proof)->drops_channels);
 }
 END_TEST
 
@@ -436,27 +484,29 @@ START_TEST(lasting_zeros_pass_the_workers_but_cancel_no_subscription_until_a_sto
 }
 END_TEST
 
-START_TEST(a_queue_that_begins_with_returns_is_held_after_a_second_or_a_first_delivery)
+/* ---- the delivery limit ---- */
+
+START_TEST(returned_jobs_get_the_workers_slots_and_one_for_each_job_that_cannot_start)
 {
-    for (int lasts = 0; lasts < 2; lasts++) {
-        begin();
-        facts.queue.is_classic = false;
-        facts.intake.has_only_returns = true;
-        ck_assert_uint_eq(limit_for(2), 2);
-        ck_assert(after_ms(999)->is_exact && hold.decision.heeds_returns);
-        facts.intake.has_only_returns = lasts;
-        ck_assert_uint_eq(after_ms(lasts)->limit, 2000);
-    }
+    begin();
+    ck_assert_uint_eq(settle()->lean, 1);
+    facts.intake.blocked = 20;
+    facts.intake.stuck = 100;
+    limit_for(3);
+    ck_assert_uint_eq(hold.decision.lean, 123);
 }
 END_TEST
 
-START_TEST(the_limit_does_not_fall_while_the_queue_has_only_returns)
+START_TEST(a_quorum_queue_is_held_only_as_far_as_the_workers_get_in_half_the_consumer_timeout)
 {
-    begin();
-    facts.queue.is_classic = false;
-    facts.intake.has_only_returns = true;
-    ck_assert_uint_eq(limit_for(4), 4);
-    ck_assert_uint_eq(limit_for(1), 4);
+    for (int is_classic = 0; is_classic < 2; is_classic++) {
+        begin();
+        facts.queue.is_classic = is_classic;
+        options.timeout = 1800 * MONO_S;
+        ck_assert_uint_eq(limit_for(2), 2000);
+        facts.workers.mean_job = 10 * MONO_S;
+        ck_assert_uint_eq(limit_for(2), is_classic ? 2000 : 2 * (90 + 2));
+    }
 }
 END_TEST
 
@@ -475,21 +525,24 @@ Suite *suite(void)
         bound_workers_get_one_job_for_each_slot_during_an_obstacle,
         workers_pass_while_a_rule_a_bypass_or_a_refusal_lasts,
         workers_pass_after_five_seconds_without_a_link_or_at_a_refused_login,
-        each_foreign_consumer_doubles_the_pause_before_holding,
+        a_foreign_consumer_doubles_the_pause_before_holding_only_if_jobs_had_to_go_back,
         a_free_worker_stalls_while_jobs_wait_at_a_replica_that_has_workers,
         a_setback_gives_the_backlog_back_at_once_although_bound_workers_stay,
         always_holds_despite_shadow_mode_and_foreign_consumers,
         no_job_starts_while_an_answer_is_late,
+        a_worker_that_polls_gets_more_patience,
+        a_job_of_twenty_round_trips_waits_for_the_proof_of_the_previous_ack,
         a_pause_counts_towards_the_five_seconds_without_a_link,
         a_refused_question_proves_the_link,
         the_patience_is_twice_the_round_trip,
         an_answer_may_wait_behind_deliveries,
         bound_workers_that_are_alone_on_a_classic_queue_go_on,
         zeros_pause_at_once_and_renew_the_waiting_jobs_if_they_have_lasted_two_seconds,
-        lasting_zeros_close_the_channel_once_too_many_acks_may_be_lost,
+        beside_another_replica_a_short_partition_renews_the_waiting_jobs_too,
+        if_too_many_acks_may_be_lost_the_channel_closes_a_second_after_the_queue_is_back,
         lasting_zeros_pass_the_workers_but_cancel_no_subscription_until_a_stop,
-        a_queue_that_begins_with_returns_is_held_after_a_second_or_a_first_delivery,
-        the_limit_does_not_fall_while_the_queue_has_only_returns,
+        returned_jobs_get_the_workers_slots_and_one_for_each_job_that_cannot_start,
+        a_quorum_queue_is_held_only_as_far_as_the_workers_get_in_half_the_consumer_timeout,
         NULL};
     return suite_of("hold", tests);
 }

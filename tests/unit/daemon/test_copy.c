@@ -97,7 +97,7 @@ START_TEST(restoring_gives_the_job_and_its_history_back)
     ck_assert(text_equal(message_exchange(r.message), text_of("events")) && !r.misrouted);
     ck_assert(has(r.message, PROP_USER_ID, "shop") && has(r.message, PROP_EXPIRATION, "5000"));
     ck_assert(has_header(r.message, "CC", "other"));
-    ck_assert(r.history.received_ms == 1000 && r.history.failures == 2 &&
+    ck_assert(r.history.received_ms == 0 && r.left_ms == 3500 && r.history.failures == 2 &&
               r.history.generation == 1);
     ck_assert_ptr_null(restored_from(r.message).message);
 

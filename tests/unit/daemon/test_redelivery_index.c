@@ -165,13 +165,13 @@ START_TEST(a_settled_one_keeps_its_turn)
         h[i]->cookie = h[i];
         ck_assert_ptr_nonnull(redelivery_add(&u, h[i], i));
     }
-    redelivery_settle(&u, h[1]->awaited, DELIVERY_DISCARD, 5);
+    redelivery_settle(&u, h[1]->awaited, EXIT_DISCARD, 5);
     ck_assert_ptr_null(h[1]->awaited);
     ck_assert_ptr_null(find(&u, h[1], false));
     ck_assert_ptr_eq(take(&u, message("same", "n", 1), true), h[0]);
     struct awaited *a = find(&u, h[1], true);
     ck_assert_ptr_nonnull(a);
-    ck_assert(a->delivery == NULL && a->settled == DELIVERY_DISCARD && a->since == 5);
+    ck_assert(a->delivery == NULL && a->settled == EXIT_DISCARD && a->since == 5);
     redelivery_remove(&u, a);
     ck_assert_ptr_eq(take(&u, message("same", "n", 1), true), h[2]);
     for (int i = 0; i < 3; i++)
@@ -191,7 +191,7 @@ START_TEST(equal_ones_that_were_settled_cost_no_search)
     for (int i = 0; i < AWAITED_MOST; i++) {
         struct awaited *a = redelivery_add(&u, h, i);
         ck_assert_ptr_nonnull(a);
-        redelivery_settle(&u, a, DELIVERY_ACK, i);
+        redelivery_settle(&u, a, EXIT_ACK, i);
     }
     ck_assert_ptr_null(find(&u, h, false));
     for (int i = 0; i < AWAITED_MOST; i++) {

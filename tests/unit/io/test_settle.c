@@ -251,12 +251,15 @@ START_TEST(deferred_requeues_become_one_nack_where_nothing_older_is_held)
     ck_assert_int_eq(settle_decide(&s, id[5], SETTLE_ACK), 0);
     ck_assert_uint_eq(settle_unacked(&s), 6);
     ck_assert(settle_next(&s, true, &f) == 1 && f.tag == 5 && !f.multiple);
-    ck_assert(settle_next_requeue(&s, false, &f) == 1 && f.tag == 2 && f.multiple);
-    ck_assert_int_eq(settle_next_requeue(&s, false, &f), 0);
-    ck_assert(settle_next_requeue(&s, true, &f) == 1 && f.tag == 4 && !f.multiple);
+    ck_assert_int_eq(settle_next_requeue(&s, 0, false, &f), 0);
+    ck_assert(settle_next_requeue(&s, 1, false, &f) == 1 && f.tag == 1 && f.multiple);
+    ck_assert(settle_next_requeue(&s, 6, false, &f) == 1 && f.tag == 2 && f.multiple);
+    ck_assert_int_eq(settle_next_requeue(&s, 6, false, &f), 0);
+    ck_assert(settle_next_requeue(&s, 6, true, &f) == 1 && f.tag == 4 && !f.multiple);
     ck_assert_int_eq(settle_decide(&s, id[3], SETTLE_ACK), 0);
     ck_assert(settle_next(&s, true, &f) == 1 && f.tag == 3 && f.verdict == SETTLE_ACK);
-    ck_assert(settle_next_requeue(&s, false, &f) == 1 && f.tag == 6 && f.verdict == SETTLE_REQUEUE);
+    ck_assert(settle_next_requeue(&s, 6, false, &f) == 1 && f.tag == 6 &&
+              f.verdict == SETTLE_REQUEUE);
     ck_assert_uint_eq(settle_unacked(&s), 0);
     settle_fini(&s);
 }

@@ -1,0 +1,59 @@
+#include "core/intake/exit.h"
+
+/* If the delivery is lost or the daemon stops first, the job stays in its spill queue and comes again. */
+static enum delivery_exit send_home(const struct exit_facts *f)
+{
+    if (f->has_tag && f->can_copy)
+        return EXIT_COPY;
+    return f->has_tag && !f->drains ? EXIT_COPY_LATER : EXIT_NACK;
+}
+
+static bool spares_mark(const struct exit_facts *f)
+{
+    if (!f->is_unseen || f->way != WAY_BACK_AUTO)
+        return f->is_unseen && f->way == WAY_BACK_COPY;
+    return !f->expires && !f->is_bounded && (f->shuns_marks || (f->is_last && f->is_faithful));
+}
+
+/* The copy of a spent job expires when the job would have, but it could push another job out of a full queue. */
+static bool spares_life(const struct exit_facts *f)
+{
+    return f->is_counted && f->is_spent && !f->is_bounded && f->way != WAY_BACK_REQUEUE;
+}
+
+static enum delivery_exit give_back(const struct exit_facts *f)
+{
+    if (!f->has_tag || !f->can_copy || !(f->is_spilled || spares_mark(f) || spares_life(f)))
+        return EXIT_NACK;
+    bool needs_history = f->is_spilled || !f->is_unseen || !f->is_faithful || f->expires;
+    return needs_history ? EXIT_COPY : EXIT_BARE_COPY;
+}
+
+/* The intake keeps its prefetch, so a requeued job may come straight back, and would lose a delivery each time. */
+static enum delivery_exit give_away(const struct exit_facts *f)
+{
+    enum delivery_exit exit = give_back(f);
+    return !f->has_tag || (exit == EXIT_NACK && f->is_counted) ? EXIT_KEEP : exit;
+}
+
+enum delivery_exit exit_choose(enum delivery_reason why, const struct exit_facts *f)
+{
+    switch (why) {
+    case END_DONE: return EXIT_ACK;
+    case END_REJECTED: return f->is_spilled ? send_home(f) : EXIT_DISCARD;
+    case END_RETURNED: return f->is_spilled ? send_home(f) : EXIT_REJECT;
+    /* RabbitMQ still knows the deadline of a requeued job, and dead-letters it with the reason `expired`. */
+    case END_EXPIRED:
+    case END_NACKED:
+    case END_RESTORED: return f->is_spilled ? send_home(f) : EXIT_NACK;
+    case END_GIVEN_BACK: return give_back(f);
+    case END_GIVEN_AWAY: return give_away(f);
+    case END_UNCOPIED: return f->has_tag && !f->drains ? EXIT_KEEP : EXIT_NACK;
+    /* A job without a tag was ready in RabbitMQ, so the purge has dropped it there. An ack would wait for its redelivery,
+     * and could hit an identical message. */
+    case END_PURGED: return f->has_tag ? EXIT_ACK : EXIT_NACK;
+    case END_ABANDONED:
+    case END_N_REASONS: break;
+    }
+    return EXIT_NACK;
+}

@@ -1,0 +1,71 @@
+/*
+ * Chooses how a delivery leaves the intake. Its owner says only why it ends.
+ *
+ * A job goes back to RabbitMQ by a requeue, which keeps its place, route, headers and age. A copy is a new message: it joins
+ * the tail, restarts the TTL and meets the length limit again. So a job is copied only in three cases:
+ *
+ *   - The copy differs in nothing that matters, and spares the job the mark `redelivered`.
+ *   - The job's framework would discard it if it were marked.
+ *   - The requeue could exceed the queue's delivery limit, so that RabbitMQ would drop the job.
+ *
+ * A job from a spill queue is another matter. That queue has no dead-letter exchange and no TTL, because the intake's may
+ * come from policies that Harbinger cannot see. So unless such a job is done, it is *sent home*: its copy goes into the
+ * intake queue, which then applies its own rules.
+ *
+ * The module is pure.
+ */
+#ifndef HARBINGER_CORE_INTAKE_EXIT_H
+#define HARBINGER_CORE_INTAKE_EXIT_H
+
+#include <stdbool.h>
+
+enum delivery_reason {
+    END_DONE,       /* it has run, or RabbitMQ has confirmed it in another queue */
+    END_REJECTED,   /* it is for the queue's dead-letter exchange */
+    END_RETURNED,   /* its worker has requeued it with basic.reject, or was lost */
+    END_NACKED,     /* its worker has requeued it with basic.nack */
+    END_EXPIRED,    /* its own expiration or the queue's TTL has passed */
+    END_GIVEN_BACK, /* Harbinger stops holding it */
+    END_GIVEN_AWAY, /* another replica should have it, while this one goes on consuming */
+    END_RESTORED,   /* it is a spilled job, and workers consume at RabbitMQ */
+    END_UNCOPIED,   /* its copy into or out of a spill queue has failed */
+    END_ABANDONED,  /* its queue may be gone, or Harbinger can do nothing else with it */
+    END_PURGED,
+    END_N_REASONS
+};
+
+enum delivery_exit {
+    EXIT_ACK,
+    EXIT_DISCARD,    /* basic.nack without requeue */
+    EXIT_NACK,       /* basic.nack with requeue */
+    EXIT_REJECT,     /* basic.reject with requeue, which RabbitMQ 4.3 counts unlike a nack */
+    EXIT_COPY,       /* a copy with the headers of io/amqp/copy.h, and an ack after its confirm */
+    EXIT_BARE_COPY,  /* the same without any header of Harbinger's */
+    EXIT_COPY_LATER, /* it waits until it can be sent home */
+    EXIT_KEEP,       /* it stays, and is offered to the backend again */
+};
+
+/* The option intake.give_back. */
+enum way_back { WAY_BACK_AUTO, WAY_BACK_REQUEUE, WAY_BACK_COPY };
+
+struct exit_facts {
+    bool has_tag;    /* its channel is open, and it does not await redelivery */
+    bool is_spilled; /* it came from a spill queue */
+    bool drains;     /* the intake has stopped for good, so nothing can wait */
+    bool can_copy;   /* nothing is known to be in the way of a copy */
+
+    /* The rest matters only for END_GIVEN_BACK and END_GIVEN_AWAY. */
+    bool is_unseen;   /* no consumer can have had the job */
+    bool is_last;     /* no job is ready behind it */
+    bool is_faithful; /* a bare copy would have the same route and properties */
+    bool shuns_marks; /* its framework discards a job that is marked as redelivered */
+    bool expires;     /* it has an expiration, or its queue is seen to have a TTL */
+    bool is_bounded;  /* its queue is seen to have a length limit */
+    bool is_counted;  /* a requeue costs it a delivery */
+    bool is_spent;    /* it may have no delivery left */
+    enum way_back way;
+};
+
+enum delivery_exit exit_choose(enum delivery_reason why, const struct exit_facts *f);
+
+#endif

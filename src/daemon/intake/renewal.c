@@ -1,0 +1,174 @@
+/*
+ * Deliveries that must not wait here any longer: RabbitMQ's consumer timeout is about to close their channel, or they have
+ * come near the delivery limit. A timer looks for them, for a backend that keeps its deliveries.
+ */
+#include "base/num.h"
+#include "daemon/intake/intake_internal.h"
+#include "io/os/clock.h"
+#include "io/os/random.h"
+
+/* The most renewals that are in flight at a time. Each costs RabbitMQ a redelivery and the intake a
+ * lookup. */
+enum { RENEWALS = 256 };
+
+enum { BUCKETS = 4096 };
+
+#define RESCUE_MARGIN (60 * MONO_S)
+
+#define LOOK_EVERY     (1 * MONO_S)
+#define LOOK_AT_LEAST  (50 * MONO_MS)
+#define LOOKS_PER_TIME 20 /* timer runs per renew_after, if that is short */
+
+struct renewal {
+    struct intake *intake;
+    mono_t now;
+    mono_t due_before; /* deliveries that arrived until then are due */
+    size_t n_found;
+};
+
+/* Visits the channels whose deliveries may be requeued. Such a channel must be able to send a nack. If it is paused, the
+ * pause must be intended: then the redelivery arrives on another channel, or is not wanted at all. */
+static void each_requeueable(struct renewal *r, bool (*each)(void *ctx, void *owner, mono_t since))
+{
+    const struct intake *i = r->intake;
+    for (const struct intake_channel *c = i->channels; c < i->channels + i->n_channels; c++) {
+        bool unused = intake_takes_nothing(i) || intake_share(i, c) == 0;
+        if (consumer_is_up(c->consumer) || (unused && consumer_is_paused(c->consumer)))
+            consumer_each(c->consumer, each, r);
+    }
+}
+
+/* ---- renewal on a classic queue ---- */
+
+/* A job is not awaited if the intake would not consume it again. */
+static bool renew_if_due(void *ctx, void *owner, mono_t since)
+{
+    const struct renewal *r = ctx;
+    if (since > r->due_before || r->intake->redeliveries.n >= RENEWALS)
+        return false;
+    if (!intake_takes_nothing(r->intake) && delivery_is_unstarted(owner))
+        intake_renew(owner, r->now);
+    else if (delivery_take_back(owner))
+        delivery_end(owner, END_GIVEN_BACK);
+    return true;
+}
+
+static bool look_if_due(void *ctx, void *owner, mono_t since)
+{
+    struct renewal *r = ctx;
+    r->n_found += since <= r->due_before;
+    return false; /* the channel's other deliveries are younger */
+}
+
+static void renew_the_due(struct intake *i, mono_t now)
+{
+    struct renewal r = {i, now, now - i->queue.renew_after};
+    if (i->queue.renew_after == 0 || i->counts_deliveries)
+        return;
+    intake_each(i, look_if_due, &r);
+    if (r.n_found == 0)
+        return;
+    intake_unpause(i);
+    each_requeueable(&r, renew_if_due);
+}
+
+/* ---- the last moment ---- */
+
+static bool give_back(void *ctx, void *owner, mono_t since)
+{
+    if (delivery_take_back(owner))
+        delivery_end(owner, END_GIVEN_BACK);
+    return true;
+}
+
+/* The consumer sends the requeues only after RabbitMQ has confirmed the cancels. */
+void intake_let_go(struct intake *i)
+{
+    log_event(i->log, LOG_INFO, "intake.lets_go", "queue=" LOG_Q " jobs=%zu", i->options.queue,
+              i->stats.unacked - i->stats.in_hand);
+    intake_flow_start_over(i);
+    intake_each(i, give_back, NULL);
+}
+
+static bool count_at_risk(void *ctx, void *owner, mono_t since)
+{
+    struct renewal *r = ctx;
+    const struct delivery *d = owner;
+    r->n_found += (since <= r->due_before || d->delivery_count > 1) && delivery_is_unstarted(d);
+    return true;
+}
+
+static bool rescue_if_due(void *ctx, void *owner, mono_t since)
+{
+    const struct renewal *r = ctx;
+    const struct delivery *d = owner;
+    if (since > r->due_before || r->intake->redeliveries.n >= RENEWALS)
+        return false;
+    if (d->place == PLACE_BACKEND || d->place == PLACE_QUEUED || d->place == PLACE_WORKER)
+        intake_renew(owner, r->now);
+    return true;
+}
+
+/* Renews whatever would make RabbitMQ close its channel in a moment. A renewed job comes back with a count and starts first,
+ * which helps only as many as the workers can start. The others would lose a delivery at every timeout, and so would jobs that
+ * keep reaching a wide prefetch after partitions or the crashes of other replicas. Those are safe only in RabbitMQ. */
+static void rescue(struct intake *i, mono_t now)
+{
+    mono_t timeout = i->queue.consumer_timeout;
+    struct renewal r = {i, now,
+                        timeout > 0 ? now - timeout + mono_min(timeout / 10, RESCUE_MARGIN) : 0};
+    if (intake_takes_nothing(i))
+        return;
+    if (intake_counts_requeues(i) && i->stats.prefetch > maximum(i->lean, 1))
+        intake_each(i, count_at_risk, &r);
+    if (r.n_found > maximum(i->lean, 1))
+        intake_let_go(i);
+    each_requeueable(&r, rescue_if_due);
+}
+
+/* ---- the timer ---- */
+
+void intake_keep_rearm(struct intake *i)
+{
+    mono_t period = i->queue.renew_after > 0 ? i->queue.renew_after : i->queue.consumer_timeout / 3;
+    mono_t for_ns = period > 0 ? mono_min(period / LOOKS_PER_TIME, LOOK_EVERY) : LOOK_EVERY;
+    if (intake_keeps(i))
+        timer_in(i->timer, mono_max(for_ns, LOOK_AT_LEAST));
+}
+
+static void on_timer(evutil_socket_t fd, short what, void *ctx)
+{
+    struct intake *i = ctx;
+    mono_t now = clock_now();
+    intake_give_up_overdue(i, now);
+    intake_suspend_awaited(i);
+    renew_the_due(i, now);
+    rescue(i, now);
+    intake_keep_rearm(i);
+    intake_tell_if_idle(i);
+}
+
+int intake_keep_init(struct intake *i, struct link *l)
+{
+    struct hash_seed seed = {random_seed(), random_seed()};
+    i->timer = timer_new(link_base(l), on_timer, i);
+    if (i->timer == NULL || redelivery_init(&i->redeliveries, &seed, BUCKETS) < 0 ||
+        intake_returns_init(i, &seed) < 0)
+        return ERR_NOMEM;
+    intake_keep_rearm(i);
+    return 0;
+}
+
+void intake_keep_fini(struct intake *i)
+{
+    while (i->redeliveries.n > 0) {
+        struct awaited *a = redelivery_oldest(&i->redeliveries);
+        if (a->delivery != NULL)
+            delivery_forget(a->delivery);
+        else
+            redelivery_remove(&i->redeliveries, a);
+    }
+    redelivery_fini(&i->redeliveries);
+    intake_returns_fini(i);
+    timer_free(i->timer);
+}

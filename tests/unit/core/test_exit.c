@@ -1,0 +1,125 @@
+/* Every reason with every combination of facts. Each test states one rule about what may or must be chosen. */
+#include "core/intake/exit.h"
+
+#include "lib/testmain.h"
+
+enum { N_BOOLEANS = 12, N_COMBINATIONS = 3 << N_BOOLEANS };
+
+static struct exit_facts facts_of(unsigned n)
+{
+    struct exit_facts f = {.way = n >> N_BOOLEANS};
+    bool *const booleans[N_BOOLEANS] = {&f.has_tag,   &f.is_spilled, &f.drains,      &f.can_copy,
+                                        &f.is_unseen, &f.is_last,    &f.is_faithful, &f.shuns_marks,
+                                        &f.expires,   &f.is_bounded, &f.is_counted,  &f.is_spent};
+    for (unsigned k = 0; k < N_BOOLEANS; k++)
+        *booleans[k] = (n >> k) & 1;
+    return f;
+}
+
+static void for_all(bool (*holds)(enum delivery_reason why, const struct exit_facts *f,
+                                  enum delivery_exit exit))
+{
+    for (enum delivery_reason why = 0; why < END_N_REASONS; why++) {
+        for (unsigned n = 0; n < N_COMBINATIONS; n++) {
+            struct exit_facts f = facts_of(n);
+            if (!holds(why, &f, exit_choose(why, &f)))
+                ck_abort_msg("reason %d with the facts %#x takes exit %d", why, n,
+                             exit_choose(why, &f));
+        }
+    }
+}
+
+#define RULE(name)                                                                 \
+    static bool name##_holds(enum delivery_reason why, const struct exit_facts *f, \
+                             enum delivery_exit exit);                             \
+    START_TEST(name)                                                               \
+    {                                                                              \
+        for_all(name##_holds);                                                     \
+    }                                                                              \
+    END_TEST                                                                       \
+    static bool name##_holds(enum delivery_reason why, const struct exit_facts *f, \
+                             enum delivery_exit exit)
+
+static bool is_copy(enum delivery_exit exit)
+{
+    return exit == EXIT_COPY || exit == EXIT_BARE_COPY;
+}
+
+static bool is_given(enum delivery_reason why)
+{
+    return why == END_GIVEN_BACK || why == END_GIVEN_AWAY;
+}
+
+RULE(only_a_job_that_is_done_or_purged_is_acked)
+{
+    return (exit == EXIT_ACK) == (why == END_DONE || (why == END_PURGED && f->has_tag));
+}
+
+RULE(only_the_intake_queue_discards_and_only_a_rejected_job)
+{
+    return (exit == EXIT_DISCARD) == (why == END_REJECTED && !f->is_spilled);
+}
+
+RULE(only_a_workers_reject_is_passed_on_as_one)
+{
+    return (exit == EXIT_REJECT) == (why == END_RETURNED && !f->is_spilled);
+}
+
+RULE(a_copy_needs_a_tag_and_a_way)
+{
+    return !is_copy(exit) || (f->has_tag && f->can_copy);
+}
+
+RULE(a_job_of_the_intake_queue_is_copied_in_three_cases_unless_the_option_decides)
+{
+    if (f->is_spilled || !is_given(why) || !f->has_tag || !f->can_copy)
+        return f->is_spilled || !is_copy(exit);
+    bool is_free = f->is_unseen && !f->expires && !f->is_bounded;
+    bool differs_in_nothing = is_free && f->is_last && f->is_faithful;
+    bool would_be_discarded = is_free && f->shuns_marks;
+    bool could_be_dropped = f->is_counted && f->is_spent && !f->is_bounded;
+    switch (f->way) {
+    case WAY_BACK_REQUEUE: return !is_copy(exit);
+    case WAY_BACK_COPY: return is_copy(exit) == (f->is_unseen || could_be_dropped);
+    default: return is_copy(exit) == (differs_in_nothing || would_be_discarded || could_be_dropped);
+    }
+}
+
+RULE(a_copy_has_headers_only_if_it_has_something_to_carry)
+{
+    bool carries = f->is_spilled || !f->is_unseen || !f->is_faithful || f->expires;
+    return !is_copy(exit) || (exit == EXIT_COPY) == carries;
+}
+
+RULE(a_spilled_job_goes_home_unless_it_is_done_and_waits_only_if_it_has_ended_there)
+{
+    bool ends_at_home = why == END_REJECTED || why == END_RETURNED || why == END_NACKED ||
+                        why == END_EXPIRED || why == END_RESTORED;
+    bool can_go = f->is_spilled && f->has_tag;
+    return (!f->is_spilled ||
+            is_copy(exit) == (can_go && f->can_copy && (ends_at_home || is_given(why)))) &&
+           (exit == EXIT_COPY_LATER) == (can_go && ends_at_home && !f->can_copy && !f->drains);
+}
+
+RULE(a_job_stays_after_a_failed_spill_or_if_another_replica_cannot_have_it_for_free)
+{
+    if (why != END_GIVEN_AWAY)
+        return (exit == EXIT_KEEP) == (why == END_UNCOPIED && f->has_tag && !f->drains);
+    return (exit == EXIT_KEEP) ==
+           (!f->has_tag || (f->is_counted && !is_copy(exit_choose(END_GIVEN_BACK, f))));
+}
+
+Suite *suite(void)
+{
+    const TTest *const tests[] = {
+        only_a_job_that_is_done_or_purged_is_acked,
+        only_the_intake_queue_discards_and_only_a_rejected_job,
+        only_a_workers_reject_is_passed_on_as_one,
+        a_copy_needs_a_tag_and_a_way,
+        a_job_of_the_intake_queue_is_copied_in_three_cases_unless_the_option_decides,
+        a_copy_has_headers_only_if_it_has_something_to_carry,
+        a_spilled_job_goes_home_unless_it_is_done_and_waits_only_if_it_has_ended_there,
+        a_job_stays_after_a_failed_spill_or_if_another_replica_cannot_have_it_for_free,
+        NULL};
+    return suite_of("exit", tests);
+}
