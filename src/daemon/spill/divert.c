@@ -5,9 +5,11 @@
 /* A copy stores its arrival in whole milliseconds. */
 #define ROUNDING (2 * MONO_MS)
 
-/* The intake has a tally for each lane's quota. This one is for jobs that stayed only because spilling was paused. */
-enum { OVERFLOW = SPILL_LANES };
-_Static_assert((int)OVERFLOW < (int)INTAKE_TALLIES, "the intake has room for each tally");
+/* A job that stays in the intake's scheduler needs a place: in the window, or in the quota of a lane. The intake has a
+ * tally for each. A job without a place takes the room of the jobs in transit, and spilling stops when none is left. So
+ * spill_clear_overflow asks again about every job that has no place, whatever kept it from leaving. */
+enum { IN_WINDOW = SPILL_LANES };
+_Static_assert((int)IN_WINDOW < (int)INTAKE_TALLIES, "the intake has room for each tally");
 
 static const struct store_lane *stored(const struct lane *lane)
 {
@@ -77,9 +79,8 @@ static bool is_open(const struct spill *s)
 static bool can_leave(const struct spill *s, const struct delivery *d, const struct job *job)
 {
     struct queue_priorities p = queue_priorities_of(s->o.facts, link_server_version(s->o.consume));
-    return !d->unspillable && !d->awaits_redelivery &&
-           queue_priority_rank(p, job->has_priority ? job->priority : -1) ==
-               queue_priority_rank(p, -1);
+    return !d->unspillable && queue_priority_rank(p, job->has_priority ? job->priority : -1) ==
+                                  queue_priority_rank(p, -1);
 }
 
 static bool is_stuck(const struct lane *lane)
@@ -176,19 +177,31 @@ static mono_t oldest_spilled(const struct spill *s, mono_t now)
     return oldest;
 }
 
-static enum intake_turn keep(struct delivery *d, bool counts, unsigned tally)
+static enum intake_turn keep(struct delivery *d, unsigned place)
 {
-    if (counts)
-        delivery_tally(d, tally);
+    delivery_tally(d, place);
     return INTAKE_SUBMIT;
+}
+
+static bool is_crowded(const struct spill *s)
+{
+    return intake_is_crowded(s->intake) || intake_is_crowded_by_bytes(s->intake);
+}
+
+/* For a job that cannot be spilled at the moment. It gets a place only if the window has one. */
+static enum intake_turn postpone(const struct spill *s, struct delivery *d)
+{
+    return is_crowded(s) ? INTAKE_SUBMIT : keep(d, IN_WINDOW);
 }
 
 enum intake_turn spill_divert(struct spill *s, struct delivery *d, const struct job *job,
                               mono_t now)
 {
     struct spill_view view;
-    if (s == NULL || s->store.is_absent || s->mode != SPILL_FEEDS)
+    if (s == NULL)
         return INTAKE_SUBMIT;
+    if (s->store.is_absent || s->mode != SPILL_FEEDS)
+        return postpone(s, d);
     /* Such a job was in a window before, probably ahead of the spilled ones. It has no record of its arrival. */
     if (d->redelivered && d->queued_at == 0) {
         mono_t oldest = oldest_spilled(s, now);
@@ -200,47 +213,56 @@ enum intake_turn spill_divert(struct spill *s, struct delivery *d, const struct 
     s->mean_bytes += ((double)job->body_bytes - s->mean_bytes) / (s->mean_bytes > 0 ? 256 : 1);
     bool is_filling = intake_is_filling(s->intake);
     if (!(look(s, &view) || is_filling) || !can_leave(s, d, job))
-        return INTAKE_SUBMIT;
-    if (!is_open(s))
-        return keep(d, view.is_crowded, OVERFLOW);
+        return keep(d, IN_WINDOW);
+    if (!is_open(s) || d->awaits_redelivery)
+        return postpone(s, d);
     if (view.is_crowded)
         intake_allow_transit(s->intake, transit(s));
     if (d->redelivered && !view.is_crowded) /* it keeps its place ahead of the spilled jobs */
-        return INTAKE_SUBMIT;
+        return keep(d, IN_WINDOW);
     struct decision decision;
     struct spill_job judged = judge(s, d, job, SPILL_NOWHERE, now, &decision);
     struct crowd_job crowd = crowding_judge(s, job, &decision, SPILL_NOWHERE);
     unsigned to = crowding_choose(s, &crowd);
     if (to == SPILL_NOWHERE)
-        return INTAKE_SUBMIT;
+        return keep(d, IN_WINDOW);
     /* A flood leaves the last quarter of the window to the other tenants. */
     view.is_crowded = view.is_crowded || (is_filling && crowd.tenant != 0);
     if (to == SPILL_BY_SIZE && (to = spill_choose(&view, &judged)) == SPILL_NOWHERE)
-        return keep(d, is_filling, spill_lane_of(judged.estimate_ms));
+        return keep(d, is_filling ? spill_lane_of(judged.estimate_ms) : IN_WINDOW);
     bool is_new = d->queued_at == 0;
     crowding_claim(s, to, &crowd);
     enum intake_turn turn = send_to(&s->lanes[to], d, &judged);
     if (turn == INTAKE_DIVERTED && is_new)
         pipeline_note_arrival(s->o.pipeline, &decision);
-    return turn == INTAKE_SUBMIT ? keep(d, view.is_crowded, OVERFLOW) : turn;
+    return turn == INTAKE_SUBMIT ? postpone(s, d) : turn;
 }
 
-static bool has_overflowed(void *ctx, struct delivery *d, const struct job *job, mono_t now)
+static bool lacks_place(void *ctx, struct delivery *d, const struct job *job, mono_t now)
 {
-    return delivery_is_tallied(d, OVERFLOW);
+    return d->tally == 0 && !d->awaits_redelivery;
+}
+
+/* Whether more jobs are kept than have a place. */
+static bool has_overflowed(const struct spill *s)
+{
+    const struct intake_stats *stats = intake_stats(s->intake);
+    size_t accounted = stats->in_hand + stats->spilling + stats->waiting;
+    for (unsigned place = 0; place <= IN_WINDOW; place++)
+        accounted += intake_tally(s->intake, place);
+    return stats->unacked > accounted;
 }
 
 void spill_clear_overflow(struct spill *s)
 {
-    if (!is_open(s))
+    if (!is_open(s) || !is_crowded(s))
         return;
-    if (intake_is_crowded(s->intake))
-        intake_allow_transit(s->intake, transit(s));
+    intake_allow_transit(s->intake, transit(s));
     bool any_accepts = false;
     for (unsigned k = 0; k < SPILL_QUEUES; k++)
         any_accepts = any_accepts || accepts(&s->lanes[k]);
-    if (any_accepts && intake_tally(s->intake, OVERFLOW) > 0)
-        intake_divert_again(s->intake, has_overflowed);
+    if (any_accepts && has_overflowed(s))
+        intake_divert_again(s->intake, lacks_place);
 }
 
 /* Returns the lane that a job from this lane moves to, or SPILL_NOWHERE. */
@@ -249,7 +271,7 @@ static unsigned next_lane(struct lane *lane, const struct delivery *d, const str
 {
     struct spill *s = lane->spill;
     struct spill_view view;
-    if (!is_open(s) || !lane_has_backlog(lane) || !can_leave(s, d, job))
+    if (!is_open(s) || !lane_has_backlog(lane) || d->awaits_redelivery || !can_leave(s, d, job))
         return SPILL_NOWHERE;
     (void)look(s, &view);
     struct decision decision;

@@ -10,6 +10,7 @@ import time
 
 import deep
 from deep import UNCONFIRMED, WINDOW, equal, flood, harness, pika, proxied, spill, wait_until
+from proxy import Proxy
 
 SEED = int(os.environ.get("HARBINGER_FAULT_SEED", "1"))
 FAULTS = int(os.environ.get("HARBINGER_FAULT_COUNT", "40" if harness.LONG else "6"))
@@ -58,6 +59,28 @@ def _finish(stage, sent, runs):
             runs[worker.in_hand.pop(0).ack()] += 1
         return len(runs) == sent and spill(stage)["jobs"] == 0 and stage.daemon.status()["intake"]["held"] == 0
     wait_until(all_ran, 240, lambda: f"all jobs; missing: {sorted(set(deep.numbers(sent)) - set(runs), key=int)[:20]}")
+
+
+@proxied()
+def spilling_goes_on_after_a_connection_is_lost_while_jobs_wait_to_be_spilled(stage):
+    """Those jobs cannot be spilled until they are redelivered. If they stayed for good, they and the quota of a new kind
+    would fill the prefetch."""
+    def intake():
+        return stage.daemon.status()["intake"]
+
+    stage.declare()
+    network = stage.enter_context(Proxy(harness.amqp_port()))
+    deep.start(stage, {"amqp.uri": network.uri()})
+    links = network.links(stage.daemon)
+    stage.busy_worker()
+    network(f"hold {links['publish']} both")
+    flood(stage, range(4 * WINDOW), type="long")
+    wait_until(lambda: intake()["held"] == 2 * WINDOW + UNCONFIRMED, what=intake)
+    network(f"close {links['consume']} rst")
+    wait_until(lambda: intake()["recognised"] > 0 and intake()["unbacked"] == 0, what=intake)
+    network(f"resume {links['publish']} both")
+    flood(stage, range(4 * WINDOW, 8 * WINDOW), type="new")
+    deep.wait_spilled(stage, 6 * WINDOW)
 
 
 @proxied()
