@@ -1,10 +1,14 @@
 /*
- * What must hold after every event. The checks look at the model, and not at the facts that the state machine was given.
- * Each invariant stands above its check, with its exceptions.
+ * What must hold. The checks look at the models, and not at the facts that the product was given. Each invariant stands above
+ * its check, with its exceptions. The first five compare the run with that on the plain queue.
  */
 #include "sim/rabbit.h"
 
-#define STARVES_AFTER (10 * MONO_S)
+#include "base/num.h"
+
+#define FAULT_COSTS   (3 * MONO_S) /* at its beginning, and again at its end */
+#define NOTICED_AFTER (5 * MONO_S)
+#define FIRST_PAUSE   (5 * MONO_S)
 
 const char *invariant_name(enum invariant i)
 {
@@ -14,292 +18,367 @@ const char *invariant_name(enum invariant i)
     return names[i];
 }
 
+static double seconds(mono_t t)
+{
+    return (double)t / (double)MONO_S;
+}
+
 static bool is_recent(const struct world *w, mono_t at, mono_t span)
 {
     return at != 0 && w->now - at <= span;
 }
 
-/* Returns for how long `holds` has been true without a fault beginning or ending. */
-static mono_t lasts(const struct world *w, mono_t *since, bool holds)
+static bool is_unheard(const struct world *w, const struct replica *r)
 {
-    if (!holds || *since == 0)
-        *since = holds ? w->now : 0;
-    return holds ? w->now - mono_max(*since, w->disturbed_at) : 0;
-}
-
-static bool is_awake(const struct world *w, const struct replica *r)
-{
-    return r->is_running && r->has_queue && r->frozen_until <= w->now;
-}
-
-static bool is_unheard(const struct replica *r)
-{
-    return r->on[FAULT_CUT] || r->on[FAULT_PARTITION];
+    return r->on[FAULT_CUT] || r->on[FAULT_PARTITION] || w->on[FAULT_UNRESPONSIVE];
 }
 
 static bool is_cut_off(const struct world *w, const struct replica *r)
 {
-    return !is_awake(w, r) || !r->intake.connection.is_open || is_unheard(r);
+    return !r->has_queue || r->frozen_until > w->now || !r->consume.connection.is_open ||
+           is_unheard(w, r);
 }
 
-/* kept: every confirmed job is in RabbitMQ until a worker has settled it. */
-void check_ack(struct world *w, const struct job *j)
+static bool has_worker(struct world *w, const struct replica *r, enum worker_kind kind)
 {
-    if (j->n_messages == 0 && !j->is_settled)
-        world_fail(w, INVARIANT_KEPT, "job %d is lost", NUMBER(w, jobs, j));
+    FOR_EACH_WORKER (k, w)
+        if (k->replica == r && k->kind == kind && k->presence != WORKER_AWAY)
+            return true;
+    return false;
+}
+
+static unsigned all_slots(struct world *w)
+{
+    unsigned n = 0;
+    FOR_EACH_WORKER (k, w)
+        n += k->prefetch;
+    return n;
+}
+
+static bool drops_jobs(const struct rabbit *q)
+{
+    return q->ttl > 0 || q->max_length > 0;
 }
 
 /*
- * empty: a passing queue has no waiting job in Harbinger or in a spill queue, and an obstacle leads to passing.
+ * prompt: a job starts, and the last job ends, at most 3 s later than on the plain queue. The beginning and the end of each
+ * fault add 3 s. Waits are compared only when all jobs are of one kind, and only until the plain queue drops one.
  *
- * - A job that arrives in the state PASSING may wait until the next step.
- * - Within its limit, the intake takes jobs for bound workers, and around a pinned job. It also takes one if it must stay
- *   subscribed to an auto-delete queue without consumers, or tries whether it is still refused.
- * - Held jobs may be drained first. Pinned jobs stay, and so do copies during an alarm. Nothing can go back over a link
- *   that is cut, or from a node that cannot reach the queue.
- * - Spilled jobs stay while copies are impossible or a replica is frozen, and until workers have had time to connect.
+ * A job that is a moment late can miss a worker that leaves. So time is counted in the slot-seconds that the workers offer.
+ *
+ * - A daemon that is frozen or unheard keeps its jobs, and so does one that drains them. That time is excused.
+ * - A daemon needs 5 s to find that it is stalled, refused or without its link. Workers that it cannot pass wait until the end.
+ * - `intake.hold: always`, an idle_after of 0 and version 0.2.0 keep jobs from the workers of others, and so does a daemon that
+ *   cannot see those: a foreign one that polls, or any during an alarm.
+ * - Each replica works through its own window, so with several of them a job can be late by the work of one window.
+ * - A copy joins the tail, so the waits of Symfony's jobs and of a job that was returned three times are not compared.
  */
-static uint32_t allowance(struct world *w, const struct replica *r)
-{
-    if (is_recent(w, r->bound_at, 7 * MONO_S) || is_recent(w, r->pinned_at, 12 * MONO_S))
-        return r->decision.limit;
-    return w->rabbit.auto_delete || r->intake.is_refused;
-}
-
-static void check_held(struct world *w, struct replica *r)
-{
-    bool has_too_many = is_awake(w, r) && !is_unheard(r) && !w->on[FAULT_UNREACHABLE] &&
-                        r->intake.n[HELD_WAITING] > 0 &&
-                        r->intake.n[HELD_WAITING] > allowance(w, r) &&
-                        !is_recent(w, r->pinned_at, 2 * MONO_S);
-    if (lasts(w, &r->overfull_since, has_too_many && r->decision.state == HOLD_PASSING) >
-        2 * MONO_S)
-        world_fail(w, INVARIANT_EMPTY, "replica %d passes with %u waiting jobs",
-                   NUMBER(w, replicas, r), r->intake.n[HELD_WAITING]);
-    if (r->decision.is_exact && r->decision.limit > 0 &&
-        r->intake.n[HELD_WAITING] <= allowance(w, r))
-        r->allowed_at = w->now;
-    bool has_deadline = r->on[FAULT_DRAIN] || r->on[FAULT_RULE] ||
-                        (r->on[FAULT_SHADOW] && !w->options.always && !r->is_old);
-    bool must_be_empty =
-        r->on[FAULT_BYPASS] || r->on[FAULT_REMOVED] || (has_deadline && w->now > r->drains_until);
-    if (lasts(w, &r->obstructed_since, has_too_many && must_be_empty) > 5 * MONO_S)
-        world_fail(w, INVARIANT_EMPTY, "replica %d holds %u jobs despite an obstacle",
-                   NUMBER(w, replicas, r), r->intake.n[HELD_WAITING]);
-}
-
-static bool cannot_restore(const struct world *w)
-{
-    return w->on[FAULT_COPIES] || w->on[FAULT_ALARM] || w->on[FAULT_FREEZE] || w->on[FAULT_DOUBT];
-}
-
-static bool keeps_from_others(const struct world *w)
+static bool keeps_from_others(struct world *w)
 {
     bool has_old = false;
-    for (unsigned i = 0; i < w->n_replicas; i++)
-        has_old = has_old || (w->replicas[i].is_running && w->replicas[i].is_old);
-    return has_old || w->options.always || w->options.idle_after == 0 ||
-           (w->on[FAULT_ALARM] && w->n_replicas > 1);
+    FOR_EACH_REPLICA (r, w)
+        has_old = has_old || (r->is_running && r->is_old);
+    bool has_others = w->n_replicas > 1 || w->on[FAULT_FOREIGN];
+    return has_worker(w, NULL, WORKER_POLLER) ||
+           (has_others &&
+            (has_old || w->options.always || w->options.idle_after == 0 || w->on[FAULT_ALARM]));
 }
 
-static void check_spilled(struct world *w)
+static bool is_hindered(struct world *w, const struct replica *r)
 {
-    bool one_passes = false, one_holds = false;
-    for (unsigned i = 0; (cannot_restore(w) || keeps_from_others(w)) && i < w->rabbit.n_spilled;
-         i++)
-        w->rabbit.spilled[i].job->waits_since = w->now; /* see the exceptions of `served` */
-    FOR_EACH_REPLICA (r, w) {
-        one_passes = one_passes || (!is_cut_off(w, r) && !r->is_stopping);
-        one_holds = one_holds || (r->has_queue && r->decision.obstacle == HOLD_NO_OBSTACLE);
+    bool cannot_serve = r->on[FAULT_STALL] || r->on[FAULT_WEDGE] || r->on[FAULT_PERMISSION] ||
+                        w->now < r->retries_until || !r->consume.connection.is_open;
+    bool cannot_pass = has_worker(w, r, WORKER_BOUND) || r->on[FAULT_PIN];
+    bool drains = r->n_waiting > 0 && (r->is_drained || r->on[FAULT_RULE] || r->on[FAULT_SHADOW]);
+    if (!r->is_running)
+        return false;
+    return r->frozen_until > w->now || is_unheard(w, r) || drains ||
+           (cannot_serve && (cannot_pass || is_recent(w, w->disturbed_at, NOTICED_AFTER))) ||
+           (cannot_pass && (r->is_drained || r->is_leaving));
+}
+
+static unsigned offered_slots(struct world *w)
+{
+    unsigned n = 0;
+    FOR_EACH_WORKER (k, w) {
+        const struct replica *r = k->replica;
+        if (k->presence == WORKER_PRESENT && !w->on[FAULT_UNRESPONSIVE] &&
+            (r == NULL || !(r->on[FAULT_FREEZE] || is_unheard(w, r))))
+            n += k->prefetch;
     }
-    if (lasts(w, &w->spilled_since,
-              w->rabbit.n_spilled > 0 && one_passes && !one_holds && !cannot_restore(w)) >
-        8 * MONO_S)
-        world_fail(w, INVARIANT_EMPTY, "%u jobs stay in the spill queue", w->rabbit.n_spilled);
+    return n;
+}
+
+void check_time(struct world *w, mono_t now)
+{
+    struct ledger *l = &w->ledger;
+    double offered = seconds(now - l->at) * offered_slots(w);
+    l->offered += offered;
+    l->excused += l->at < l->excused_until ? offered : 0;
+    l->at = now;
+}
+
+void check_disturbance(struct world *w, bool is_new_fault)
+{
+    w->disturbed_at = w->now;
+    w->ledger.excused_until = mono_max(w->ledger.excused_until, w->now + FAULT_COSTS);
+    w->ledger.n_faults += is_new_fault;
+}
+
+/* Nothing shows a timeout of a policy until it has struck, so its first strike at each daemon is a fault. */
+void check_timeout(struct world *w, struct replica *r)
+{
+    if (!r->has_timed_out && !shows_limits(&w->rabbit))
+        check_disturbance(w, true);
+    r->has_timed_out = true;
+}
+
+static void note_hindrances(struct world *w)
+{
+    bool is_excused = keeps_from_others(w);
+    FOR_EACH_REPLICA (r, w)
+        is_excused = is_excused || is_hindered(w, r);
+    if (is_excused)
+        w->ledger.excused_until = w->now + FAULT_COSTS;
+}
+
+static void end_wait(const struct world *w, struct task *t)
+{
+    t->waited_until = w->ledger.offered;
+    t->excused_then = w->ledger.excused;
+    t->follows_drop = w->ledger.has_dropped;
+}
+
+void check_drop(struct world *w, struct task *t)
+{
+    w->ledger.has_dropped = w->ledger.has_dropped || drops_jobs(&w->rabbit);
+    if (!t->was_started)
+        end_wait(w, t);
+}
+
+static double tolerance(struct world *w)
+{
+    return (seconds(FAULT_COSTS) + seconds(w->longest_job)) * all_slots(w);
+}
+
+static void compare_waits(struct world *w, const struct world *plain)
+{
+    double window = w->n_replicas > 1 ? w->options.window * seconds(w->usual_job) : 0;
+    double late = w->ledger.ended_at - plain->ledger.ended_at;
+    for (unsigned i = 0; i < w->n_tasks && w->is_one_kind && !w->is_symfony; i++) {
+        const struct task *t = &w->tasks[i], *same = &plain->tasks[i];
+        double most = t->excused_then + tolerance(w) + window * all_slots(w);
+        if (same->was_started && !same->follows_drop && !t->first->was_worn &&
+            t->waited_until - same->waited_until > most)
+            world_fail(w, INVARIANT_PROMPT, "job %u waits %.1f slot-seconds longer, and may %.1f",
+                       i, t->waited_until - same->waited_until, most);
+    }
+    if (!plain->ledger.has_dropped && late > w->ledger.excused + tolerance(w))
+        world_fail(w, INVARIANT_PROMPT, "the last job ends %.1f slot-seconds late, and %.1f may be",
+                   late, w->ledger.excused + tolerance(w));
 }
 
 /*
- * served: no worker, foreign or not, has room for 10 s while one and the same job waits anywhere. A fault that begins or ends
- * restarts the 10 s.
+ * run: no more jobs never start than on the plain queue.
  *
- * - A frozen or stopping daemon serves nobody, and a frozen one keeps its jobs. So does one that the queue cannot hear.
- * - A bound worker gets nothing while its daemon cannot or must not consume. If the daemon hands out no job, those that
- *   it has taken for bound workers, or beside a pinned job, stay there.
- * - An exclusive consumer cannot be passed while the queue does not hear the intake's cancel.
- * - A stall needs jobs that wait for 5 s on end. While other replicas take them, it may be seen 10 s later.
- * - While a replica drains its jobs, they are only for its own workers. A pinned job is only for them too, and so is a
- *   backlog that RabbitMQ could drop because worn jobs cannot be copied.
- * - A replica whose workers have left keeps its jobs for idle_after.
- * - A worker that polls is invisible to the other replicas if it is foreign, or if its daemon cannot reach them. Otherwise it
- *   has three polls more.
- * - On a classic queue of unknown type, a cancelled subscription with jobs is counted in vain and can hide a foreign worker.
- * - A daemon with many queues asks about an idle one only every 15 s, so it sees that much later that jobs are ready.
- * - `intake.hold: always`, an idle_after of 0 and version 0.2.0 keep jobs from the workers of others. Beside version 0.2.0,
- *   and during an alarm, the other replicas do that too, because they cannot count.
- * - Spilled jobs wait for as long as `empty` allows it.
- * - The few jobs that `empty` allows during an obstacle wait for the workers that they were taken for.
+ * - A TTL or a length limit also takes the jobs that the workers could have run in the time that `prompt` allows. With several
+ *   kinds the order decides which jobs those are, so they are not compared.
+ * - A job may be on its way to a free slot at each fault, and so reach the delivery limit without a start.
  */
-static bool overcounts(const struct world *w)
+static unsigned n_never_started(const struct world *w)
 {
-    const struct rabbit *q = &w->rabbit;
-    return !q->is_quorum && q->hides_arguments && q->n_live > rabbit_n_active(q);
+    unsigned n = 0;
+    for (unsigned i = 0; i < w->n_tasks; i++)
+        n += !w->tasks[i].was_started;
+    return n;
 }
 
-static bool can_be_served(const struct world *w, const struct worker *k)
+static void compare_losses(struct world *w, const struct world *plain)
 {
-    const struct replica *r = k->replica;
-    bool is_invisible = k->kind == WORKER_POLLER && (r == NULL || is_cut_off(w, r));
-    if (!k->is_connected || k->n_jobs >= k->prefetch || is_invisible)
-        return false;
-    if (r == NULL || (!r->has_queue && overcounts(w)))
-        return !overcounts(w);
-    if (r->is_stopping || r->frozen_until > w->now || (k->is_exclusive && is_unheard(r)) ||
-        (r->on[FAULT_STALL] && w->n_replicas > 1 && keeps_from_others(w)))
-        return false;
-    bool is_local = k->kind == WORKER_BOUND || is_recent(w, r->pinned_at, 12 * MONO_S);
-    return !is_local || !(is_cut_off(w, r) || r->on[FAULT_PERMISSION] || r->on[FAULT_STALL] ||
-                          r->on[FAULT_WEDGE] || r->on[FAULT_DRAIN] || r->on[FAULT_REMOVED]);
-}
-
-static bool has_waited(const struct world *w, const struct job *j)
-{
-    return !j->is_settled && w->now - j->waits_since > STARVES_AFTER;
-}
-
-static const struct job *overdue_in(const struct world *w, const struct message *list, unsigned n,
-                                    mono_t grace)
-{
-    for (unsigned i = 0; i < n; i++)
-        if (has_waited(w, list[i].job) && !is_recent(w, list[i].job->returned_at, 100 * MONO_MS) &&
-            w->now - mono_max(list[i].job->waits_since, w->disturbed_at) > STARVES_AFTER + grace)
-            return list[i].job;
-    return NULL;
-}
-
-static const struct job *overdue_at(struct world *w, const struct replica *r,
-                                    const struct worker *k)
-{
-    mono_t until_stall_is_seen = r->on[FAULT_WEDGE] ? 5 * MONO_S : 0;
-    if (!is_awake(w, r) || is_unheard(r) ||
-        is_recent(w, r->allowed_at, 4 * MONO_S + until_stall_is_seen))
-        return NULL;
-    bool cannot_copy = r->on[FAULT_PIN] && r->on[FAULT_COPIES];
-    if (k->replica != r &&
-        (keeps_from_others(w) || cannot_copy || w->now < r->drains_until + 5 * MONO_S))
-        return NULL;
-
-    for (unsigned at = 0; at < r->intake.n_held; at++) {
-        const struct delivery *d = r->intake.held[at];
-        if (d->state == HELD_WAITING && d->tag != NULL && !d->is_pinned &&
-            has_waited(w, d->message.job))
-            return d->message.job;
-    }
-    return NULL;
-}
-
-static void check_served(struct world *w, struct worker *k)
-{
-    const struct rabbit *q = &w->rabbit;
-    mono_t grace = k->kind == WORKER_POLLER ? 3 * k->polls_every : 0;
-    if (k->replica != NULL && k->replica->on[FAULT_STALL] && w->n_replicas > 1)
-        grace += 10 * MONO_S;
-    if (!can_be_served(w, k))
-        k->room_since = w->now;
-    if (w->now - mono_max(k->room_since, w->disturbed_at) <= STARVES_AFTER + grace ||
-        w->on[FAULT_UNREACHABLE])
+    unsigned n = n_never_started(w), n_plain = n_never_started(plain), more = 0;
+    if (drops_jobs(&w->rabbit) && !w->is_one_kind)
         return;
-    const struct job *j = overdue_in(
-        w, q->ready, q->n_ready, k->replica != NULL && w->options.asks_rarely ? 15 * MONO_S : 0);
-    bool one_can_restore = false;
-    FOR_EACH_REPLICA (r, w) {
-        if (r->on[FAULT_WEDGE] &&
-            (is_recent(w, r->bound_at, 7 * MONO_S) || is_recent(w, r->pinned_at, 12 * MONO_S)))
-            return;
-        j = j != NULL ? j : overdue_at(w, r, k);
-        one_can_restore =
-            one_can_restore || (!is_cut_off(w, r) && !r->is_stopping && !cannot_restore(w));
+    if (drops_jobs(&w->rabbit))
+        more = all_slots(w) + (unsigned)(w->ledger.excused / seconds(w->usual_job));
+    else if (w->rabbit.delivery_limit > 0)
+        more = all_slots(w) * (w->ledger.n_faults / (w->rabbit.delivery_limit + 1));
+    if (n > n_plain + more)
+        world_fail(w, INVARIANT_RUN, "%u jobs never start, %u on the plain queue, and %u more may",
+                   n, n_plain, more);
+}
+
+/* once: each fault adds at most the workers' slots to the plain queue's repeats. A dead letter of a job that ran is one too. */
+static unsigned n_repeats(const struct world *w)
+{
+    unsigned n = 0;
+    for (const struct task *t = w->tasks; t < w->tasks + w->n_tasks; t++) {
+        unsigned n_retries = t->n_fails == POISON ? w->rabbit.delivery_limit : t->n_fails;
+        unsigned n_ends = t->n_done + t->n_dead_letters;
+        n +=
+            t->n_starts > t->n_published + n_retries ? t->n_starts - t->n_published - n_retries : 0;
+        n += t->n_dead_letters > 0 && n_ends > t->n_published ? 1 : 0;
     }
-    if (j == NULL && one_can_restore)
-        j = overdue_in(w, q->spilled, q->n_spilled, 0);
-    if (j != NULL)
-        world_fail(w, INVARIANT_SERVED, "worker %d has had room for 10 s while job %d waits",
-                   NUMBER(w, workers, k), NUMBER(w, jobs, j));
+    return n;
+}
+
+static void compare_repeats(struct world *w, const struct world *plain)
+{
+    unsigned n = n_repeats(w), n_plain = n_repeats(plain), more = all_slots(w) * w->ledger.n_faults;
+    if (n > n_plain + more)
+        world_fail(w, INVARIANT_ONCE, "%u repeats, %u on the plain queue, and %u more may be", n,
+                   n_plain, more);
 }
 
 /*
- * unmarked: without a crash, a lost link, a refused copy or a crossed cancel, no job that no worker has had is marked.
+ * intact: a worker sees the exchange, the routing key and the properties that it would see on the plain queue, apart from the
+ * delivery count.
  *
- * - During an alarm a copy would not be confirmed.
- * - A copy could break a rule, so none is made while the queue has one, is not checked, or may be gone.
- * - A link that is cut or cannot reach the queue counts as lost when the daemon stops.
+ * - A consumer at RabbitMQ sees that a job of Symfony, or one that was returned three times, is a copy.
  */
-void check_nack(struct world *w, const struct replica *r, const struct delivery *d)
+void check_start(struct world *w, struct task *t, const struct content *seen, bool is_local)
 {
-    bool cannot_copy = r->intake.is_blocked || r->on[FAULT_RULE] || r->on[FAULT_DOUBT] ||
-                       !r->is_checked || is_recent(w, w->disturbed_at, MONO_S);
-    if (!d->was_started && !d->tag->message.is_marked && !cannot_copy)
-        world_fail(w, INVARIANT_UNMARKED, "replica %d marks job %d", NUMBER(w, replicas, r),
-                   NUMBER(w, jobs, d->message.job));
-}
-
-void check_exit(struct world *w, const struct replica *r)
-{
-    for (unsigned at = 0; at < r->intake.n_held; at++)
-        if (r->intake.held[at]->state == HELD_WAITING && r->intake.held[at]->tag != NULL &&
-            !is_recent(w, r->frozen_until, 2 * MONO_S) && !is_unheard(r) &&
-            !w->on[FAULT_UNREACHABLE])
-            check_nack(w, r, r->intake.held[at]);
+    if (!content_equals(seen, &t->content) && (is_local || !(w->is_symfony || t->was_worn)))
+        world_fail(w, INVARIANT_INTACT, "job %d has changed, and comes through the exchange '%.*s'",
+                   NUMBER(w, tasks, t), (int)seen->exchange.n, seen->exchange.p);
+    if (t->n_first_starts < t->n_published) {
+        struct task *twin = &t[t->n_first_starts++];
+        twin->was_started = true;
+        end_wait(w, twin);
+    }
+    t->n_starts++;
 }
 
 /*
- * once: a fault repeats only jobs that were running or whose ack was under way. Each of these earns the job an excuse.
+ * ordered: a replica with workers holds for 0.9 of the time without a fault. It has 3 s to return after each.
  *
- * - So does a start before the daemon has noticed that its link is lost, or after that if the latest answer had shown no
- *   other consumer. Version 0.2.0 does not know the consumers of other replicas.
- * - While the queue does not hear the intake, starts and copies earn one only for a question's pause and patience after the
- *   first of them. That does not bind a daemon whose jobs nobody else can get, or one that does not ask because the queue may be gone.
- * - A daemon misses a partition if it cannot ask, or has no subscription whose absence it could notice.
- * - The loss of the link between a copy and the ack of its original earns one too.
+ * - After a foreign consumer or a stall it waits for 5 s, and twice as long for each earlier one that has made it give jobs back.
+ *   After a refusal it waits for its consumer's backoff.
  */
-bool check_is_reckless(struct world *w, struct replica *r)
+static void note_setback(struct world *w, struct replica *r, const struct hold *before)
 {
-    if (!is_unheard(r))
-        return false;
-    bool has_rivals =
-        may_be_quorum(&w->rabbit) || r->decision.is_shared || r->hold.workers_since != 0;
-    if (r->unheard_start_at == 0 || !has_rivals || r->on[FAULT_DOUBT] || r->misses_partition)
-        r->unheard_start_at = w->now;
-    return w->now - mono_max(r->unheard_start_at, r->frozen_until) > 1300 * MONO_MS;
+    enum hold_obstacle obstacle = r->decision.obstacle;
+    if (r->hold.setback != HOLD_NO_OBSTACLE && before->setback == HOLD_NO_OBSTACLE) {
+        r->pause = FIRST_PAUSE << minimum(r->n_setbacks, 6);
+        r->n_setbacks += r->n_waiting > 0 || obstacle == HOLD_STALL;
+    }
+    if (r->hold.count.foreign > 0 || r->hold.setback != before->setback)
+        w->ledger.paused_until = mono_max(
+            w->ledger.paused_until, w->now + (r->hold.setback != HOLD_NO_OBSTACLE ? r->pause : 0));
 }
 
-static void note_partition(const struct world *w, struct replica *r)
+static void note_order(struct world *w, mono_t span)
 {
-    bool can_notice = is_awake(w, r) && !r->on[FAULT_CUT] && !r->on[FAULT_DOUBT] &&
-                      (r->hold.contact.has_zeros || intake_facts(w, r).least_subscribed > 0);
-    r->misses_partition = r->misses_partition || !can_notice;
+    if (w->now < w->ledger.paused_until + FAULT_COSTS)
+        return;
+    for (int kind = 0; kind < N_FAULT_KINDS; kind++)
+        if (w->on[kind] > 0 && kind != FAULT_WORKER_AWAY && kind != FAULT_COPIES)
+            return;
+    FOR_EACH_REPLICA (r, w)
+        if (w->now < r->retries_until + FAULT_COSTS)
+            return;
+    FOR_EACH_REPLICA (r, w) {
+        if (is_recent(w, w->disturbed_at, FAULT_COSTS) || !has_worker(w, r, WORKER_CONSUMER) ||
+            w->workers[0].is_exclusive)
+            continue;
+        w->ledger.unobstructed += span;
+        w->ledger.unordered += r->decision.state != HOLD_HOLDING ? span : 0;
+    }
 }
 
-void check_start(struct world *w, struct job *j)
+static void check_order(struct world *w)
 {
-    if (++j->n_starts > 1 + j->n_excuses)
-        world_fail(w, INVARIANT_ONCE, "job %d runs again", NUMBER(w, jobs, j));
+    const struct ledger *l = &w->ledger;
+    if (l->unordered > l->unobstructed / 10)
+        world_fail(w, INVARIANT_ORDERED, "the replicas do not hold for %.1f of %.1f s",
+                   seconds(l->unordered), seconds(l->unobstructed));
+}
+
+void check_against_plain(struct world *w, const struct world *plain)
+{
+    compare_losses(w, plain);
+    compare_repeats(w, plain);
+    compare_waits(w, plain);
+    check_order(w);
+}
+
+/* kept: every confirmed job is in RabbitMQ until a worker has finished it, or a rule of the queue has dropped it. */
+void check_ack(struct world *w, const struct task *t)
+{
+    if (t->n_messages + t->n_done + t->n_dropped < t->n_published)
+        world_fail(w, INVARIANT_KEPT, "job %d is lost", NUMBER(w, tasks, t));
+}
+
+/* newest: a full queue that shows its limit drops no new job in favour of the copy of an older one. */
+void check_overflow(struct world *w)
+{
+    const struct rabbit *q = &w->rabbit;
+    const struct entry *last = &q->ready[q->n_ready - 1];
+    if (shows_limits(q) && last->task < q->ready[0].task && !last->task->was_worn &&
+        last->content != &last->task->content)
+        world_fail(w, INVARIANT_NEWEST, "job %d is dropped for job %d",
+                   NUMBER(w, tasks, q->ready[0].task), NUMBER(w, tasks, last->task));
+}
+
+/*
+ * unmarked: an intake does not requeue a job of Symfony that no worker has had.
+ *
+ * - It does where a copy could meet a limit, a rule or a refusal, and to renew a delivery or to stay within its bytes.
+ */
+static bool must_copy(const struct world *w)
+{
+    const struct rabbit *q = &w->rabbit;
+    bool is_free = !drops_jobs(q) && q->consumer_timeout == 0 && w->window_bytes > SMALL_WINDOW;
+    for (const struct fault *f = w->faults; f < w->faults + w->n_faults; f++)
+        is_free = is_free && (f->kind <= FAULT_WORKERS_AWAY || f->kind == FAULT_BYPASS ||
+                              f->kind == FAULT_DRAIN || f->kind == FAULT_STOP);
+    return is_free && w->is_symfony;
+}
+
+/* calm: the intakes requeue a waiting job of a quorum queue at most once for each fault, and twice to share it. */
+void check_requeue(struct world *w, const struct checkout *d)
+{
+    struct task *t = d->entry.task;
+    if (d->taker->session->channel == NULL || t->n_starts > 0 || t->n_published > 1)
+        return;
+    if (d->entry.n_returns == 0 && must_copy(w))
+        world_fail(w, INVARIANT_UNMARKED, "job %d is marked", NUMBER(w, tasks, t));
+    if (w->rabbit.is_quorum && ++t->n_returns > w->ledger.n_faults + 2)
+        world_fail(w, INVARIANT_CALM, "job %d is requeued %u times", NUMBER(w, tasks, t),
+                   t->n_returns);
+}
+
+/*
+ * empty: 5 s after a bypass or the queue's removal, no job waits in a daemon.
+ *
+ * - It keeps a job for each slot of workers that it cannot pass, and one if it must stay subscribed. Nothing goes back while
+ *   it is frozen or unheard.
+ */
+static void check_empty(struct world *w, struct replica *r)
+{
+    bool has_too_many = (r->on[FAULT_BYPASS] || r->is_leaving) && !is_cut_off(w, r) &&
+                        r->n_waiting > (r->decision.is_exact ? r->decision.limit : 0);
+    if (!has_too_many || r->obstructed_since == 0)
+        r->obstructed_since = has_too_many ? w->now : 0;
+    if (has_too_many && w->now - mono_max(r->obstructed_since, w->disturbed_at) > 5 * MONO_S)
+        world_fail(w, INVARIANT_EMPTY, "replica %d holds %u jobs despite an obstacle",
+                   NUMBER(w, replicas, r), r->n_waiting);
 }
 
 /*
  * lifetime: no switch deletes a queue that has a consumer at a proxy, and questions keep no abandoned queue from expiring.
  *
  * - The consumer has just come, or its daemon stops or has just been out of touch with RabbitMQ.
- * - A subscription stays while the queue does not hear its cancel.
- * - An expiry that is hidden cannot be respected, and an idle_after of 0 asks for a subscription without workers.
+ * - An expiry that is hidden cannot be respected, and an idle_after of 0 asks for a subscription without workers. A
+ *   subscription also stays while the queue does not hear its cancel.
  */
 void check_deletion(struct world *w, bool has_expired)
 {
     FOR_EACH_WORKER (k, w) {
         const struct replica *r = k->replica;
-        if (r == NULL || !k->is_connected || k->kind != WORKER_CONSUMER ||
-            is_recent(w, k->connected_at, 200 * MONO_MS))
+        if (r == NULL || k->presence != WORKER_PRESENT || k->kind != WORKER_CONSUMER ||
+            is_recent(w, k->connected_at, 500 * MONO_MS) || is_plain(w))
             continue;
-        if (!r->is_stopping && !is_cut_off(w, r) && !is_recent(w, r->troubled_at, 2 * MONO_S))
+        if (!is_cut_off(w, r) && !is_recent(w, r->troubled_at, 2 * MONO_S))
             world_fail(w, INVARIANT_LIFETIME, "the queue %s although worker %d consumes it",
                        has_expired ? "expires" : "is auto-deleted", NUMBER(w, workers, k));
     }
@@ -309,28 +388,28 @@ static void check_expiry(struct world *w)
 {
     const struct rabbit *q = &w->rabbit;
     FOR_EACH_WORKER (k, w)
-        if (k->is_connected)
-            w->worked_at = w->now;
+        if (k->presence != WORKER_AWAY)
+            w->ledger.worked_at = w->now;
     FOR_EACH_REPLICA (r, w)
-        if (is_unheard(r))
-            w->worked_at = w->now;
-    if (q->expires > 0 && !q->hides_arguments && !q->auto_delete && w->options.idle_after > 0 &&
-        !w->on[FAULT_FREEZE] &&
-        w->now - mono_max(w->worked_at, w->disturbed_at) > q->expires + 12 * MONO_S)
+        if (is_unheard(w, r) || r->on[FAULT_FREEZE])
+            w->ledger.worked_at = w->now;
+    if (q->expires > 0 && !q->hides_arguments && w->options.idle_after > 0 &&
+        w->now - mono_max(w->ledger.worked_at, w->disturbed_at) > q->expires + 12 * MONO_S)
         world_fail(w, INVARIANT_LIFETIME, "the queue does not expire");
 }
 
 /*
- * recognised: no replica takes its own workers or another replica for foreign, and none sees a stall without a cause.
+ * recognised: no replica takes its own workers or another replica for foreign, and none sees a stall without a cause. None
+ * begins to hold beside a foreign consumer that has been there for 2 s.
  *
  * - The other replica is of version 0.2.0 or has given the queue up, or one of the two has just been out of touch.
  * - A job that waits at another replica for 5 s while a worker here has room is a cause. So is the last message of one
  *   that has ended, is cut off, or is parted from the queue.
- * - An answer that a freeze or a cut link has delayed tells of the consumers that were there before.
+ * - A count is out of date if a freeze or a cut link has delayed it, or if a known consumer has just gone.
  */
-bool is_stranger(const struct world *w, const struct subscription *s, const struct replica *asker)
+bool is_stranger(const struct world *w, const struct taker *s, const struct replica *asker)
 {
-    const struct replica *r = s->connection->replica;
+    const struct replica *r = s->session->connection->replica;
     if (r == asker)
         return false;
     return r == NULL || r->is_old || is_cut_off(w, r) || w->on[FAULT_ALARM] ||
@@ -338,84 +417,44 @@ bool is_stranger(const struct world *w, const struct subscription *s, const stru
            is_recent(w, asker->troubled_at, 1500 * MONO_MS);
 }
 
+static void check_joining(struct world *w, const struct replica *r)
+{
+    const struct rabbit *q = &w->rabbit;
+    bool is_blurred =
+        is_recent(w, w->ledger.counted_at, 2 * MONO_S + (w->n_replicas > 1 ? FORGETS_AFTER : 0));
+    for (unsigned i = 0; i < q->n_live && !is_blurred && !keeps_from_others(w); i++)
+        if (q->live[i]->session->connection->replica == NULL && q->live[i]->is_active &&
+            !is_recent(w, q->live[i]->since, 2 * MONO_S))
+            world_fail(w, INVARIANT_RECOGNISED, "replica %d holds beside a foreign consumer",
+                       NUMBER(w, replicas, r));
+}
+
 void check_step(struct world *w, struct replica *r, const struct hold *before)
 {
-    if (r->on[FAULT_STALL] || w->on[FAULT_WEDGE] || r->on[FAULT_PERMISSION] ||
-        w->on[FAULT_UNREACHABLE] || w->on[FAULT_ALARM] || w->on[FAULT_COPIES] ||
+    bool is_delayed = is_recent(w, mono_max(r->frozen_until, r->cut_until), MONO_S);
+    if (r->on[FAULT_STALL] || w->on[FAULT_WEDGE] || r->on[FAULT_PERMISSION] || w->on[FAULT_ALARM] ||
         w->on[FAULT_FREEZE] || is_cut_off(w, r))
         r->hindered_at = w->now;
     FOR_EACH_REPLICA (other, w)
-        if (other != r &&
-            (other->is_running ? other->intake.n[HELD_WAITING] > 0 || is_cut_off(w, other)
-                               : is_recent(w, other->troubled_at, MONO_S)))
+        if (other != r && (other->is_running ? other->n_waiting > 0 || is_cut_off(w, other)
+                                             : is_recent(w, other->troubled_at, MONO_S)))
             r->hindered_at = w->now;
     if (before->setback != HOLD_STALL && r->hold.setback == HOLD_STALL &&
         !is_recent(w, r->hindered_at, 6 * MONO_S))
         world_fail(w, INVARIANT_RECOGNISED, "replica %d sees a stall", NUMBER(w, replicas, r));
     if (before->count.foreign == 0 && r->hold.count.foreign > 0 && !r->is_old &&
-        !is_recent(w, r->stranger_at, 2 * MONO_S) &&
-        !is_recent(w, mono_max(r->frozen_until, r->cut_until), MONO_S))
+        !is_recent(w, r->stranger_at, 2 * MONO_S) && !is_delayed)
         world_fail(w, INVARIANT_RECOGNISED, "replica %d sees a foreign consumer",
                    NUMBER(w, replicas, r));
-}
-
-/*
- * calm: no job is given back 20 times during obstacles, which is a quorum queue's default delivery limit.
- *
- * - Replicas that share a quorum queue cannot lower their prefetch, so they give jobs back until those reach another one.
- */
-void check_return(struct world *w, const struct replica *r, struct job *j)
-{
-    j->returned_at = w->now;
-    if (w->now < r->drains_until + 5 * MONO_S || is_recent(w, r->allowed_at, 4 * MONO_S) ||
-        r->decision.obstacle == HOLD_IDLE || (keeps_from_others(w) && w->n_replicas > 1))
-        j->waits_since = w->now; /* see the exceptions of `served` */
-    if (r->decision.state != HOLD_HOLDING && ++j->n_returns >= 20)
-        world_fail(w, INVARIANT_CALM, "job %d goes to and fro", NUMBER(w, jobs, j));
+    note_setback(w, r, before);
+    if (before->decision.state != HOLD_HOLDING && r->decision.state == HOLD_HOLDING && !is_delayed)
+        check_joining(w, r);
 }
 
 /* connected: RabbitMQ refuses no worker because of the intake. workers.c checks that. */
 
 /*
- * unstranded: a node that dies strands no waiting job, unless its subscription was cancelled in the last 4 s.
- *
- * - Jobs stay on cancelled subscriptions while they are drained, pinned or kept for bound workers, and while the daemon is frozen.
- * - They also stay if the obstacle ends before they have gone back, and if a return could drop them because copies are refused.
- * - No job can go back while the queue does not hear the intake.
- */
-void check_stranding(struct world *w, const struct delivery *d)
-{
-    const struct replica *r = d->subscription->connection->replica;
-    if (d->tag == d && d->state == HELD_WAITING && !d->was_started &&
-        !is_recent(w, d->subscription->cancelled_at, 4 * MONO_S) && !d->is_pinned &&
-        !d->subscription->lacked_copies && !w->on[FAULT_UNREACHABLE] && !is_unheard(r) &&
-        !(r->on[FAULT_COPIES] && r->pinned_at >= d->subscription->cancelled_at) &&
-        !is_recent(w, r->allowed_at, 4 * MONO_S) &&
-        d->subscription->cancelled_at > r->hold.joining_since + 50 * MONO_MS &&
-        !is_recent(w, r->drains_until, 4 * MONO_S) && !is_recent(w, r->frozen_until, 4 * MONO_S))
-        world_fail(w, INVARIANT_UNSTRANDED, "job %d is stranded", NUMBER(w, jobs, d->message.job));
-}
-
-/*
- * spared: a crash loop does not use up a delivery limit of 3 for jobs that wait behind those that the workers can start.
- */
-void check_crash(struct world *w, const struct replica *r)
-{
-    enum { DELIVERY_LIMIT = 3 };
-    uint32_t slots = 1;
-    FOR_EACH_WORKER (k, w)
-        slots += k->replica == r ? k->prefetch : 0;
-    for (unsigned at = slots; at < r->intake.n_held; at++) {
-        struct delivery *d = r->intake.held[at];
-        if (d->state == HELD_WAITING && d->tag != NULL &&
-            ++d->tag->message.n_spent > DELIVERY_LIMIT)
-            world_fail(w, INVARIANT_SPARED, "job %d is dropped", NUMBER(w, jobs, d->message.job));
-    }
-}
-
-/*
- * recovers: after the last fault every job runs, and each replica that has a worker holds again. Five setbacks make it wait
- * for 80 s.
+ * recovers: after the last fault the queue becomes empty, and each replica that has a worker holds again.
  *
  * - An exclusive consumer that has been passed stays at RabbitMQ.
  */
@@ -432,31 +471,35 @@ static bool has_recovered(struct world *w, const struct replica *r)
 
 static void check_recovery(struct world *w)
 {
-    bool is_done = w->n_settled == w->n_jobs;
+    const struct task *left = NULL;
+    bool is_done = w->n_published == w->n_tasks;
+    for (const struct task *t = w->tasks; t < w->tasks + w->n_tasks && left == NULL; t++)
+        left = t->n_messages > 0 ? t : NULL;
+    FOR_EACH_WORKER (k, w)
+        is_done = is_done && k->n_jobs == 0;
     FOR_EACH_REPLICA (r, w)
-        is_done = is_done && has_recovered(w, r);
-    if (is_done)
+        is_done = is_done && (is_plain(w) || (has_recovered(w, r) && r->n_waiting == 0));
+    if (is_done && left == NULL)
         w->is_over = true;
-    else if (w->now > w->calm_at + 120 * MONO_S)
+    else if (w->now > mono_max(w->calm_at, w->ledger.busy_at) + 320 * MONO_S)
         world_fail(w, INVARIANT_RECOVERS,
-                   w->n_settled < w->n_jobs ? "a job never runs" : "holding does not come back");
+                   left != NULL ? "job %d stays in RabbitMQ" : "holding does not come back",
+                   NUMBER(w, tasks, left));
 }
 
 /* The invariants about single events are checked where those happen. */
-void check_event(struct world *w)
+void check_now_and_then(struct world *w)
 {
-    FOR_EACH_REPLICA (r, w)
-        if (r->intake.n[HELD_WAITING] > 0 || r->overfull_since != 0 || r->obstructed_since != 0)
-            check_held(w, r);
-    FOR_EACH_REPLICA (r, w)
-        if (r->on[FAULT_PARTITION])
-            note_partition(w, r);
-    rabbit_expire(w);
-
+    if (!is_plain(w)) {
+        note_hindrances(w);
+        note_order(w, CHECK_EVERY);
+        FOR_EACH_REPLICA (r, w)
+            check_empty(w, r);
+        check_expiry(w);
+    }
     FOR_EACH_WORKER (k, w)
-        check_served(w, k);
-    check_spilled(w);
-    check_expiry(w);
+        if (k->n_jobs > 0)
+            w->ledger.busy_at = w->now;
     if (w->now > w->calm_at)
         check_recovery(w);
 }

@@ -12,7 +12,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { MOST_REPORTS = 20, SEEDS_FOR_A_PLANT = 5000, SEEDS_THAT_REACH_ALL = 1000 };
+enum { MOST_REPORTS = 200, SEEDS_FOR_A_PLANT = 5000, SEEDS_THAT_REACH_ALL = 1000 };
+
+static struct world world, plain;
 
 static void report(const struct world *w, const char *program, uint64_t seed)
 {
@@ -44,7 +46,7 @@ static bool run_seeds(struct world *w, const char *program, uint64_t first, uint
     uint32_t reached[HOLD_N_STATES] = {0};
     printf("1..%d\n", n >= SEEDS_THAT_REACH_ALL ? 2 : 1);
     for (uint64_t seed = first; seed - first < n; seed++) {
-        if (world_run(w, seed, NULL, false) != INVARIANT_NONE && n_failed++ < MOST_REPORTS)
+        if (world_run(w, &plain, seed, NULL, false) != INVARIANT_NONE && n_failed++ < MOST_REPORTS)
             report(w, program, seed);
         n_events += w->n_events;
         n_deleted += w->rabbit.is_deleted;
@@ -61,14 +63,17 @@ static bool run_seeds(struct world *w, const char *program, uint64_t first, uint
 /* The seed must pass without the plant, and fail in the same way when it is run again. */
 static bool is_caught(struct world *w, const char *program, const struct plant *p)
 {
-    for (uint64_t seed = 1; seed <= SEEDS_FOR_A_PLANT; seed++) {
-        if (world_run(w, seed, p, false) != p->breaks)
+    for (uint64_t seed = p->first_seed; seed < p->first_seed + SEEDS_FOR_A_PLANT; seed++) {
+        if (world_run(w, &plain, seed, p, false) != p->breaks)
             continue;
-        report(w, program, seed);
         uint32_t n_events = w->n_events;
         mono_t at = w->now;
-        return world_run(w, seed, NULL, false) == INVARIANT_NONE &&
-               world_run(w, seed, p, false) == p->breaks && w->n_events == n_events && w->now == at;
+        if (world_run(w, &plain, seed, NULL, false) != INVARIANT_NONE)
+            continue;
+        bool repeats = world_run(w, &plain, seed, p, false) == p->breaks &&
+                       w->n_events == n_events && w->now == at;
+        report(w, program, seed);
+        return repeats;
     }
     return false;
 }
@@ -86,7 +91,7 @@ static bool run_plants(struct world *w, const char *program)
 static bool replay(struct world *w, const char *program, uint64_t seed, const struct plant *p)
 {
     printf("1..1\n");
-    if (world_run(w, seed, p, true) != INVARIANT_NONE)
+    if (world_run(w, &plain, seed, p, true) != INVARIANT_NONE)
         report(w, program, seed);
     return tell(w->broken == INVARIANT_NONE, "every invariant holds", "");
 }
@@ -108,7 +113,6 @@ static bool find_plant(const char *name, const struct plant **out)
 
 int main(int argc, char **argv)
 {
-    static struct world world;
     setvbuf(stdout, NULL, _IOLBF, 0);
     const struct plant *plant = NULL;
     uint64_t number = 0, first = 1;

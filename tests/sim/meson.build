@@ -1,6 +1,8 @@
-# The state machine of core/hold in a simulated world. `scripts/test --long simulation` runs a million seeds.
-hold_sim = executable('hold_sim', 'intake.c', 'invariants.c', 'main.c', 'plants.c', 'rabbit.c', 'replica.c', 'scenario.c',
-  'workers.c', 'world.c', include_directories: tests_inc, dependencies: hold_dep)
+# core/hold and the intake in a simulated world. `scripts/test --long simulation` runs more seeds.
+# client.c and loop.c define functions of io/amqp and of libevent, so the linker leaves the real ones out.
+hold_sim = executable('hold_sim', 'backend.c', 'client.c', 'content.c', 'faults.c', 'invariants.c', 'loop.c', 'main.c',
+  'plants.c', 'rabbit.c', 'replica.c', 'scenario.c', 'steering.c', 'workers.c', 'world.c',
+  include_directories: tests_inc, dependencies: daemon_dep, link_args: ['-Wl,--wrap=clock_gettime', '-Wl,--wrap=getrandom'])
 
 test('sim-seeds', hold_sim, args: ['seeds', '3000'], suite: 'sim', protocol: 'tap', timeout: 120, priority: -1)
 test('sim-plants', hold_sim, args: 'plants', suite: 'sim', protocol: 'tap', timeout: 120, priority: -1)

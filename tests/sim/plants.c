@@ -1,9 +1,41 @@
-/* Bugs that the simulation must find. They corrupt what goes into hold_step or what comes out, so the product needs no switch. */
+/*
+ * Bugs that the simulation must find. They corrupt what goes into hold_step and the intake, or what comes out, so the product
+ * needs no switch.
+ */
 #include "sim/world.h"
 
-static void forget_to_restore(struct hold_decision *d)
+/* ---- the way back ---- */
+
+static void copy_all(struct intake_order *o)
 {
-    d->restores = false;
+    o->way_back = WAY_BACK_COPY;
+}
+
+static void never_copy(struct intake_order *o)
+{
+    o->may_copy = false;
+}
+
+static void take_all_for_worn(struct intake_queue *q)
+{
+    q->has_limit = true;
+    q->limit = 1;
+}
+
+static void hold_returned_jobs(struct intake_order *o)
+{
+    o->lean = UINT16_MAX;
+}
+
+static void give_back_before_the_cancel(const struct hold_facts *f, struct hold_decision *d)
+{
+    if (d->state == HOLD_LEAVING && d->passes)
+        d->give_back = f->intake.waiting;
+}
+
+static void keep_jobs_asleep(const struct hold_facts *f, struct hold_decision *d)
+{
+    d->give_back = d->obstacle == HOLD_IDLE ? 0 : d->give_back;
 }
 
 static void overlook_waiting_jobs(struct hold_facts *f)
@@ -11,25 +43,46 @@ static void overlook_waiting_jobs(struct hold_facts *f)
     f->intake.waiting = 0;
 }
 
-static void overlook_foreign_consumers(struct hold_facts *f)
+/* ---- contact with the queue ---- */
+
+static void overlook_counts(unsigned *delivery_count)
 {
-    uint32_t own = f->intake.counted + f->workers.counted;
-    f->answer.consumers = f->answer.consumers < own ? f->answer.consumers : own;
+    *delivery_count = 0;
 }
 
-static void never_copy(struct hold_decision *d)
+static void keep_stale_jobs(const struct hold_facts *f, struct hold_decision *d)
 {
-    d->copies = false;
+    d->renews_before = 0;
+    d->drops_channels = false;
 }
 
-static void never_share(struct hold_decision *d)
+static void close_on_silence(const struct hold_facts *f, struct hold_decision *d)
+{
+    d->drops_channels = d->is_out_of_reach;
+}
+
+static void start_without_proof(const struct hold_facts *f, struct hold_decision *d)
+{
+    d->proves_each = false;
+    d->pauses = d->pauses && (d->is_out_of_reach || f->answer.is_new || !f->answer.is_due);
+}
+
+static void never_share(const struct hold_facts *f, struct hold_decision *d)
 {
     d->is_shared = false;
 }
 
-static void cancel_before_workers_subscribe(struct hold_decision *d)
+/* ---- other consumers ---- */
+
+static void subscribe_without_a_count(const struct hold_facts *f, struct hold_decision *d)
 {
-    d->limit = d->passes && d->state != HOLD_JOINING ? 0 : d->limit;
+    d->limit = d->state == HOLD_JOINING ? 1 : d->limit;
+}
+
+static void overlook_foreign_consumers(struct hold_facts *f)
+{
+    uint32_t own = f->intake.counted + f->workers.counted;
+    f->answer.consumers = f->answer.consumers < own ? f->answer.consumers : own;
 }
 
 static void overlook_passed_workers(struct hold_facts *f)
@@ -42,58 +95,48 @@ static void overlook_exclusive_consumers(struct hold_facts *f)
     f->workers.has_exclusive = false;
 }
 
-static void keep_jobs_asleep(struct hold_decision *d)
+static void cancel_before_workers_subscribe(const struct hold_facts *f, struct hold_decision *d)
 {
-    d->give_back = d->obstacle == HOLD_IDLE ? 0 : d->give_back;
+    d->limit = d->passes && d->state != HOLD_JOINING ? 0 : d->limit;
 }
 
-static void always_insist(struct hold_decision *d)
+static void always_insist(const struct hold_facts *f, struct hold_decision *d)
 {
     d->stance.insists = d->stance.insists || d->obstacle == HOLD_REPLICA;
 }
 
-static void return_whatever_waits(struct hold_decision *d)
+static void take_each_setback_for_costly(struct hold_facts *f)
 {
-    d->give_back = d->is_exact ? UINT32_MAX : d->give_back;
-}
-
-static void never_pause(struct hold_decision *d)
-{
-    d->pauses = false;
-}
-
-static void keep_stale_jobs(struct hold_decision *d)
-{
-    d->renews = d->drops_channels = false;
-}
-
-static void ignore_returns(struct hold_decision *d)
-{
-    d->heeds_returns = false;
-}
-
-static void overlook_returns(struct hold_facts *f)
-{
-    f->intake.has_only_returns = false;
+    f->queue.spilled = f->answer.consumers > f->intake.counted + f->workers.counted;
 }
 
 const struct plant plants[] = {
-    {"ack-before-confirm", INVARIANT_KEPT, .acks_before_confirm = true},
-    {"overlook-waiting-jobs", INVARIANT_EMPTY, .in_facts = overlook_waiting_jobs},
-    {"forget-to-restore", INVARIANT_EMPTY, .in_decision = forget_to_restore},
-    {"overlook-foreign-consumers", INVARIANT_SERVED, .in_facts = overlook_foreign_consumers},
-    {"never-copy", INVARIANT_UNMARKED, .in_decision = never_copy},
-    {"never-share", INVARIANT_ONCE, .in_decision = never_share},
-    {"cancel-before-workers-subscribe", INVARIANT_LIFETIME,
+    {"copies-change-the-route", INVARIANT_INTACT, 1, .in_order = copy_all},
+    {"copies-push-new-jobs-out", INVARIANT_NEWEST, 147, .in_order = copy_all},
+    {"copies-are-dead-lettered", INVARIANT_ONCE, 1738, .in_order = copy_all},
+    {"copies-join-the-tail", INVARIANT_PROMPT, 8, .in_order = copy_all},
+    {"worn-copies-join-the-tail", INVARIANT_PROMPT, 370, .in_queue = take_all_for_worn},
+    {"ack-without-confirm", INVARIANT_KEPT, 89, .in_order = copy_all, .ignores_refusals = true},
+    {"never-copy", INVARIANT_UNMARKED, 197, .in_order = never_copy},
+    {"hold-returned-jobs", INVARIANT_RUN, 206, .in_order = hold_returned_jobs},
+    {"give-back-before-the-cancel", INVARIANT_CALM, 3167,
+     .in_decision = give_back_before_the_cancel},
+    {"keep-jobs-asleep", INVARIANT_PROMPT, 679, .in_decision = keep_jobs_asleep},
+    {"overlook-waiting-jobs", INVARIANT_EMPTY, 8, .in_facts = overlook_waiting_jobs},
+    {"overlook-counts", INVARIANT_ONCE, 319, .in_count = overlook_counts},
+    {"keep-stale-jobs", INVARIANT_ONCE, 1058, .in_decision = keep_stale_jobs},
+    {"close-on-silence", INVARIANT_ONCE, 143, .in_decision = close_on_silence},
+    {"start-without-proof", INVARIANT_ONCE, 88, .in_decision = start_without_proof},
+    {"never-share", INVARIANT_ONCE, 272, .in_decision = never_share},
+    {"subscribe-without-a-count", INVARIANT_RECOGNISED, 63,
+     .in_decision = subscribe_without_a_count},
+    {"overlook-foreign-consumers", INVARIANT_PROMPT, 2809, .in_facts = overlook_foreign_consumers},
+    {"overlook-passed-workers", INVARIANT_RECOGNISED, 1, .in_facts = overlook_passed_workers},
+    {"overlook-exclusive-consumers", INVARIANT_CONNECTED, 989,
+     .in_facts = overlook_exclusive_consumers},
+    {"cancel-before-workers-subscribe", INVARIANT_LIFETIME, 242,
      .in_decision = cancel_before_workers_subscribe},
-    {"overlook-passed-workers", INVARIANT_RECOGNISED, .in_facts = overlook_passed_workers},
-    {"return-whatever-waits", INVARIANT_CALM, .in_decision = return_whatever_waits},
-    {"overlook-exclusive-consumers", INVARIANT_CONNECTED, .in_facts = overlook_exclusive_consumers},
-    {"keep-jobs-asleep", INVARIANT_UNSTRANDED, .in_decision = keep_jobs_asleep},
-    {"always-insist", INVARIANT_RECOVERS, .in_decision = always_insist},
-    {"never-pause", INVARIANT_ONCE, .in_decision = never_pause},
-    {"keep-stale-jobs", INVARIANT_ONCE, .in_decision = keep_stale_jobs},
-    {"hold-returns-at-once", INVARIANT_SPARED, .in_facts = overlook_returns,
-     .in_decision = ignore_returns},
+    {"always-insist", INVARIANT_RECOVERS, 12, .in_decision = always_insist},
+    {"always-back-off", INVARIANT_ORDERED, 63, .in_facts = take_each_setback_for_costly},
 };
 const size_t n_plants = ARRAY_SIZE(plants);

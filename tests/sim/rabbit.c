@@ -2,24 +2,82 @@
 
 #include <string.h>
 
-static void insert(struct world *w, struct message *list, unsigned *n, unsigned at,
-                   struct message m)
+/* A delivery of a quorum queue needs this long to reach its channel. */
+#define HOP (500 * MONO_US)
+/* Then a node answers with zeros for a queue that has not answered. */
+#define ASKS_FOR (250 * MONO_MS)
+
+/* A channel with so many unanswered commands buffers further settlements, and drops them if it closes. */
+enum { MOST_PENDING = 32 };
+
+static bool is_parted(const struct world *w, const struct connection *c)
 {
-    if (*n + w->rabbit.n_unacked >= MAX_MESSAGES - 1) {
+    return c->replica != NULL && c->replica->parted_until > w->now;
+}
+
+static void trace_session(struct world *w, const struct session *s, const char *what, int number)
+{
+    const struct connection *c = s->connection;
+    TRACE(w, "RabbitMQ: %s %d: %s %d", c->worker != NULL ? "worker" : "intake",
+          c->worker != NULL ? NUMBER(w, workers, c->worker) : NUMBER(w, replicas, c->replica), what,
+          number);
+}
+
+/* ---- ready messages ---- */
+
+static void insert(struct world *w, unsigned at, struct entry e)
+{
+    struct rabbit *q = &w->rabbit;
+    if (q->n_ready == MAX_READY) {
         world_fail(w, INVARIANT_ONCE, "the jobs multiply");
         return;
     }
-    memmove(list + at + 1, list + at, (*n - at) * sizeof *list);
-    list[at] = m;
-    ++*n;
+    memmove(q->ready + at + 1, q->ready + at, (q->n_ready++ - at) * sizeof e);
+    q->ready[at] = e;
 }
 
-static struct message take_first(struct message *list, unsigned *n)
+static struct entry take_first(struct rabbit *q)
 {
-    struct message first = list[0];
-    memmove(list, list + 1, --*n * sizeof *list);
+    struct entry first = q->ready[0];
+    memmove(q->ready, q->ready + 1, --q->n_ready * sizeof first);
     return first;
 }
+
+static void dead_letter(struct world *w, struct entry e, const char *reason)
+{
+    TRACE(w, "RabbitMQ: job %d is dead: %s", NUMBER(w, tasks, e.task), reason);
+    check_drop(w, e.task);
+    e.task->n_messages--;
+    e.task->n_dropped++;
+    e.task->n_dead_letters++;
+}
+
+static void expire_head(struct world *w)
+{
+    struct rabbit *q = &w->rabbit;
+    while (q->n_ready > 0 && q->ready[0].expires_at <= w->now)
+        dead_letter(w, take_first(q), "expired");
+}
+
+/* A classic queue puts a message back in its old place. A quorum queue puts it behind the other returned ones. */
+static void put_back(struct world *w, struct entry e)
+{
+    struct rabbit *q = &w->rabbit;
+    unsigned at = 0;
+    e.n_returns++;
+    if (q->is_quorum && e.n_returns >= 3)
+        e.task->was_worn = true;
+    if (q->delivery_limit > 0 && e.n_returns > q->delivery_limit) {
+        dead_letter(w, e, "delivery limit");
+        return;
+    }
+    while (at < q->n_ready &&
+           (q->is_quorum ? q->ready[at].n_returns > 0 : q->ready[at].serial < e.serial))
+        at++;
+    insert(w, at, e);
+}
+
+/* ---- subscriptions ---- */
 
 unsigned rabbit_n_active(const struct rabbit *q)
 {
@@ -29,7 +87,7 @@ unsigned rabbit_n_active(const struct rabbit *q)
     return n;
 }
 
-static void add_live(struct world *w, struct subscription *s)
+static void add_live(struct world *w, struct taker *s)
 {
     struct rabbit *q = &w->rabbit;
     if (q->n_live == MAX_LIVE)
@@ -38,171 +96,136 @@ static void add_live(struct world *w, struct subscription *s)
         q->live[q->n_live++] = s;
 }
 
-static void forget_ended(struct rabbit *q)
+static void forget_ended(struct world *w)
 {
+    struct rabbit *q = &w->rabbit;
     unsigned n = 0;
     for (unsigned i = 0; i < q->n_live; i++)
         if (q->live[i]->is_active || q->live[i]->n_unacked > 0)
             q->live[n++] = q->live[i];
+        else if (q->live[i]->session->connection->replica != NULL)
+            w->ledger.counted_at = w->now;
     q->n_live = n;
 }
 
 /* ---- deliveries ---- */
 
-static void deliver(struct world *w, struct subscription *s)
+static void arrive(struct world *w, const struct action *e)
 {
-    struct rabbit *q = &w->rabbit;
-    if (w->n_deliveries == MAX_DELIVERIES) {
-        world_fail(w, INVARIANT_RECOVERS, "jobs go to and fro without end");
+    struct checkout *d = e->object;
+    struct session *s = d->taker->session;
+    if (d->is_crossed)
         return;
-    }
-    struct delivery *d = &w->deliveries[w->n_deliveries++];
-    *d = (struct delivery){.message = take_first(q->ready, &q->n_ready),
-                           .subscription = s,
-                           .sent_at = w->now,
-                           .is_unacked = true};
-    q->unacked[q->n_unacked++] = d;
-    s->n_unacked++;
-    handler *arrive = s->connection->worker != NULL ? worker_on_delivery : intake_on_delivery;
-    connection_down(w, s->connection, (struct event){.run = arrive, .object = d});
+    d->tag = ++s->n_tags;
+    (s->channel != NULL ? client_on_delivery : worker_on_delivery)(w, e);
 }
 
-static bool has_room(const struct subscription *s)
+static void deliver(struct world *w, struct taker *s)
 {
-    const struct connection *c = s->connection;
-    return s->is_active && s->n_unacked < s->prefetch &&
-           (c->worker != NULL || !(c->replica->on[FAULT_STALL] || c->replica->on[FAULT_PARTITION]));
+    struct checkout *d = world_alloc(w, sizeof *d);
+    *d = (struct checkout){
+        .entry = take_first(&w->rabbit), .taker = s, .sent_at = w->now, .is_live = true};
+    list_push_back(&s->session->checkouts, &d->node);
+    s->n_unacked++;
+    session_down(w, s->session, (struct action){.run = arrive, .object = d});
+    expire_head(w);
+}
+
+static bool has_room(const struct world *w, const struct taker *s)
+{
+    const struct connection *c = s->session->connection;
+    return s->is_active && s->n_unacked < s->prefetch && !is_parted(w, c) &&
+           (c->worker != NULL || !c->replica->on[FAULT_STALL]);
 }
 
 void rabbit_dispatch(struct world *w)
 {
     struct rabbit *q = &w->rabbit;
-    if (w->on[FAULT_UNREACHABLE])
+    if (q->silent_until > w->now)
         return;
-    for (unsigned n_skipped = 0; q->n_ready > 0 && n_skipped < q->n_live && !w->is_over;
-         n_skipped++) {
+    expire_head(w);
+    for (unsigned n_skipped = 0; q->n_ready > 0 && n_skipped < q->n_live; n_skipped++) {
         q->turn = q->turn + 1 < q->n_live ? q->turn + 1 : 0;
-        if (has_room(q->live[q->turn])) {
+        if (has_room(w, q->live[q->turn])) {
             deliver(w, q->live[q->turn]);
             n_skipped = (unsigned)-1;
         }
     }
-}
-
-static void settle(struct rabbit *q, struct delivery *d)
-{
-    unsigned i = 0;
-    while (q->unacked[i] != d)
-        i++;
-    q->unacked[i] = q->unacked[--q->n_unacked];
-    d->is_unacked = false;
-    if (--d->subscription->n_unacked == 0 && !d->subscription->is_active)
-        forget_ended(q);
-}
-
-static void requeue(struct world *w, struct delivery *d)
-{
-    struct rabbit *q = &w->rabbit;
-    settle(q, d);
-    insert(w, q->ready, &q->n_ready, 0, (struct message){d->message.job, true, d->message.n_spent});
-}
-
-void rabbit_on_ack(struct world *w, const struct event *e)
-{
-    struct delivery *d = e->object;
-    if (!d->is_unacked)
-        return;
-    settle(&w->rabbit, d);
-    d->message.job->n_messages--;
-    check_ack(w, d->message.job);
-    rabbit_dispatch(w);
-}
-
-void rabbit_on_nack(struct world *w, const struct event *e)
-{
-    struct delivery *d = e->object;
-    if (d->is_unacked)
-        requeue(w, d);
-    rabbit_dispatch(w);
-}
-
-/* ---- publishing ---- */
-
-void rabbit_publish(struct world *w, struct job *j)
-{
-    struct rabbit *q = &w->rabbit;
-    j->n_messages++;
-    insert(w, q->ready, &q->n_ready, q->n_ready, (struct message){.job = j});
-    rabbit_dispatch(w);
-}
-
-/* Copies have a connection of their own, so an alarm does not keep acks or questions from RabbitMQ. */
-static void take_copy(struct world *w, const struct event *e, bool spills)
-{
-    struct rabbit *q = &w->rabbit;
-    struct delivery *d = e->object;
-    struct connection *c = d->subscription->connection;
-    if (w->on[FAULT_ALARM]) {
-        connection_down(w, c, (struct event){.run = intake_on_blocked, .object = c->replica});
-        world_at(w, w->now + 500 * MONO_MS, *e);
-        return;
+    while (q->max_length > 0 && q->overflow == DROP_HEAD && q->n_ready > q->max_length) {
+        check_overflow(w);
+        dead_letter(w, take_first(q), "the queue is full");
     }
-    bool accepts = !c->replica->on[FAULT_COPIES];
-    d->may_repeat = accepts;
-    if (accepts && spills) {
-        d->message.job->n_messages++;
-        insert(w, q->spilled, &q->n_spilled, q->n_spilled, (struct message){.job = d->message.job});
-    } else if (accepts) {
-        rabbit_publish(w, d->message.job);
+}
+
+/* Returns the message, which the subscription has no longer. */
+static struct entry release(struct world *w, struct checkout *d)
+{
+    d->is_live = false;
+    if (--d->taker->n_unacked == 0 && !d->taker->is_active)
+        forget_ended(w);
+    return d->entry;
+}
+
+static void settle(struct world *w, struct checkout *d, enum settlement how)
+{
+    static const char *const words[] = {"acks job", "discards job", "requeues job"};
+    struct task *t = d->entry.task;
+    trace_session(w, d->taker->session, words[how], NUMBER(w, tasks, t));
+    struct entry e = release(w, d);
+    if (how == SETTLES_REQUEUE) {
+        check_requeue(w, d);
+        put_back(w, e);
+    } else if (how == SETTLES_DISCARD) {
+        dead_letter(w, e, "rejected");
+    } else {
+        t->n_messages--;
+        check_ack(w, t);
     }
-    connection_down(w, c, (struct event){.run = intake_on_confirm, .object = d, .a = accepts});
 }
 
-void rabbit_on_copy(struct world *w, const struct event *e)
+static void on_settle(struct world *w, const struct action *e)
 {
-    take_copy(w, e, false);
-}
-
-void rabbit_on_spill(struct world *w, const struct event *e)
-{
-    take_copy(w, e, true);
-}
-
-void rabbit_restore(struct world *w, unsigned n)
-{
-    struct rabbit *q = &w->rabbit;
-    for (; n > 0 && q->n_spilled > 0; n--)
-        insert(w, q->ready, &q->n_ready, q->n_ready, take_first(q->spilled, &q->n_spilled));
+    struct session *s = e->session;
+    bool is_swallowed = is_parted(w, s->connection) || s->n_swallowed >= MOST_PENDING ||
+                        ((e->b & SETTLES_BUFFERED) && s->drops_buffered);
+    bool is_known = !s->is_open;
+    s->n_swallowed += is_swallowed;
+    s->n_pending = 0;
+    if (is_swallowed)
+        trace_session(w, s, "loses the settlement of tag", (int)e->a);
+    for (struct list *node = s->checkouts.next, *next; node != &s->checkouts && !is_known;
+         node = next) {
+        struct checkout *d = LIST_ENTRY(node, struct checkout, node);
+        next = node->next;
+        is_known = d->tag == e->a;
+        if (d->is_settled || !(is_known || (e->b & SETTLES_MULTIPLE))) {
+            is_known = false;
+            continue;
+        }
+        d->is_settled = true;
+        if (d->is_live && !is_swallowed)
+            settle(w, d, e->b & ~(SETTLES_MULTIPLE | SETTLES_BUFFERED));
+        if (!d->is_live)
+            list_remove(node);
+    }
+    if (!is_known)
+        world_fail(w, INVARIANT_KEPT, "the unknown delivery tag %u is settled", e->a);
     rabbit_dispatch(w);
 }
 
-/* ---- consumers ---- */
-
-static bool refuses(const struct rabbit *q, const struct subscription *s)
+/* A worker's settlement waits for the end of a partition, so that the plain queue leaves no job unacked for ever. */
+void rabbit_send_settlement(struct world *w, struct session *s, uint32_t tag, uint32_t how)
 {
-    for (unsigned i = 0; i < q->n_live; i++)
-        if (q->live[i]->is_active && (s->is_exclusive || q->live[i]->is_exclusive))
-            return true;
-    return s->connection->worker == NULL && s->connection->replica->on[FAULT_PERMISSION];
+    if (w->rabbit.silent_until > w->now && ++s->n_pending > MOST_PENDING)
+        how |= SETTLES_BUFFERED;
+    session_up(w, s,
+               (struct action){.run = on_settle,
+                               .need = s->channel != NULL ? NEEDS_LEADER : NEEDS_QUEUE,
+                               .a = tag,
+                               .b = how});
 }
 
-void rabbit_on_consume(struct world *w, const struct event *e)
-{
-    struct subscription *s = e->object;
-    struct connection *c = s->connection;
-    if (refuses(&w->rabbit, s)) {
-        connection_down(
-            w, c,
-            (struct event){.run = c->worker != NULL ? worker_on_refusal : intake_on_refusal,
-                           .object = s});
-        return;
-    }
-    s->is_active = true;
-    add_live(w, s);
-    if (c->worker == NULL)
-        connection_down(w, c, (struct event){.run = intake_on_consume_ok, .object = s});
-    rabbit_dispatch(w);
-}
+/* ---- the end of a channel ---- */
 
 /* The jobs go with the queue, as they would without Harbinger, so the run ends. */
 static void delete_queue(struct world *w)
@@ -211,25 +234,207 @@ static void delete_queue(struct world *w)
     w->rabbit.is_deleted = w->is_over = true;
 }
 
-/* Only the daemon cancels: a worker that leaves closes its connection. */
-void rabbit_on_cancel(struct world *w, const struct event *e)
+static void end_session(struct world *w, struct session *s, bool node_died)
 {
     struct rabbit *q = &w->rabbit;
-    struct subscription *s = e->object;
-    struct connection *c = s->connection;
+    bool had_consumer = false;
+    int n = 0;
+    s->is_open = false;
+    list_remove(&s->node);
+    for (struct list *node; (node = list_first(&s->checkouts)) != NULL; list_remove(node)) {
+        struct checkout *d = LIST_ENTRY(node, struct checkout, node);
+        n += d->is_live;
+        if (d->is_live && node_died && q->is_quorum && !d->taker->is_active)
+            q->stranded[q->n_stranded++] = release(w, d);
+        else if (d->is_live)
+            put_back(w, release(w, d));
+    }
+    if (n > 0)
+        trace_session(w, s, "a channel ends, unacked:", n);
+    for (unsigned i = 0; i < q->n_live; i++) {
+        if (q->live[i]->session == s && q->live[i]->is_active) {
+            q->live[i]->is_active = false;
+            q->used_at = w->now;
+            had_consumer = true;
+        }
+    }
+    forget_ended(w);
+    if (had_consumer && q->auto_delete && rabbit_n_active(q) == 0)
+        delete_queue(w);
+}
+
+static void on_close(struct world *w, const struct action *e)
+{
+    if (e->session->is_open)
+        end_session(w, e->session, false);
+    rabbit_dispatch(w);
+}
+
+void rabbit_send_close(struct world *w, struct session *s)
+{
+    s->drops_buffered = w->rabbit.silent_until > w->now;
+    session_up(w, s, (struct action){.run = on_close, .need = NEEDS_QUEUE});
+}
+
+static void close_with(struct world *w, struct session *s, uint16_t code)
+{
+    trace_session(w, s, "is closed with", code);
+    session_down(w, s, (struct action){.run = client_on_closed, .object = s, .a = code});
+    on_close(w, &(struct action){.session = s});
+}
+
+void rabbit_drop(struct world *w, struct connection *c)
+{
+    while (!list_empty(&c->sessions))
+        end_session(w, LIST_ENTRY(list_first(&c->sessions), struct session, node),
+                    c->worker == NULL && c->replica->on[FAULT_NODE]);
+    rabbit_dispatch(w);
+}
+
+void rabbit_release_stranded(struct world *w)
+{
+    struct rabbit *q = &w->rabbit;
+    for (unsigned i = 0; i < q->n_stranded; i++)
+        put_back(w, q->stranded[i]);
+    q->n_stranded = 0;
+}
+
+void rabbit_suspect(struct world *w, const struct replica *r)
+{
+    struct rabbit *q = &w->rabbit;
+    for (unsigned i = 0; i < q->n_live; i++) {
+        struct taker *s = q->live[i];
+        struct list *all = &s->session->checkouts;
+        if (s->session->connection->replica != r || !s->is_active)
+            continue;
+        for (struct list *node = all->next; node != all; node = node->next) {
+            struct checkout *d = LIST_ENTRY(node, struct checkout, node);
+            if (d->taker == s && d->is_live)
+                put_back(w, release(w, d));
+        }
+    }
+}
+
+/* ---- publishing ---- */
+
+bool rabbit_publish(struct world *w, struct task *t, const struct content *c)
+{
+    struct rabbit *q = &w->rabbit;
+    expire_head(w);
+    if (q->max_length > 0 && q->overflow != DROP_HEAD && q->n_ready >= q->max_length) {
+        TRACE(w, "RabbitMQ: job %d is refused", NUMBER(w, tasks, t));
+        check_drop(w, t);
+        t->n_dead_letters += q->overflow == REJECT_PUBLISH_DLX;
+        return false;
+    }
+    mono_t lives_for = mono_min(q->ttl > 0 ? q->ttl : MONO_NEVER, content_expiration(c));
+    t->n_messages++;
+    insert(w, q->n_ready,
+           (struct entry){.task = t,
+                          .content = c,
+                          .serial = q->serial++,
+                          .expires_at = mono_add(w->now, lives_for)});
+    rabbit_dispatch(w);
+    return true;
+}
+
+/* Every exchange is bound to the queue, and every transaction is rolled back. */
+void rabbit_on_publish(struct world *w, const struct action *e)
+{
+    struct session *s = e->session;
+    const struct content *c = e->content;
+    if (!s->is_open)
+        return;
+    if (s->connection->replica->on[FAULT_COPIES]) {
+        close_with(w, s, AMQP_ACCESS_REFUSED);
+        return;
+    }
+    if (s->is_transactional)
+        return;
+    struct task *t = content_task(w, c->body);
+    trace_session(w, s, "copies job", NUMBER(w, tasks, t));
+    bool is_taken = rabbit_publish(w, t, c);
+    session_down(w, s,
+                 (struct action){
+                     .run = client_on_confirm, .object = s, .a = ++s->n_publishes, .b = is_taken});
+}
+
+/* ---- methods with an answer ---- */
+
+static void reply(struct world *w, struct session *s, uint32_t a, uint32_t b)
+{
+    session_down(w, s, (struct action){.run = client_on_reply, .object = s, .a = a, .b = b});
+}
+
+void rabbit_on_call(struct world *w, const struct action *e)
+{
+    if (e->session->is_open)
+        reply(w, e->session, 0, 0);
+}
+
+static bool refuses(const struct rabbit *q, const struct taker *s)
+{
+    const struct connection *c = s->session->connection;
+    for (unsigned i = 0; i < q->n_live; i++)
+        if (q->live[i]->is_active && (s->is_exclusive || q->live[i]->is_exclusive))
+            return true;
+    return c->worker == NULL && c->replica->on[FAULT_PERMISSION];
+}
+
+void rabbit_on_consume(struct world *w, const struct action *e)
+{
+    struct taker *s = e->object;
+    bool is_intake = s->session->channel != NULL;
+    if (!s->session->is_open)
+        return;
+    if (refuses(&w->rabbit, s)) {
+        if (is_intake)
+            close_with(w, s->session, AMQP_ACCESS_REFUSED);
+        else
+            session_down(w, s->session, (struct action){.run = worker_on_refusal, .object = s});
+        return;
+    }
+    trace_session(w, s->session, "subscribes with the prefetch", (int)s->prefetch);
+    s->is_active = true;
+    s->since = w->now;
+    add_live(w, s);
+    if (is_intake)
+        reply(w, s->session, 0, 0);
+    rabbit_dispatch(w);
+}
+
+static void return_crossing(struct world *w, struct taker *s)
+{
+    struct list *all = &s->session->checkouts;
+    for (struct list *node = all->next, *next; node != all; node = next) {
+        struct checkout *d = LIST_ENTRY(node, struct checkout, node);
+        next = node->next;
+        if (d->taker != s || d->tag != 0 || !d->is_live || w->now - d->sent_at > HOP)
+            continue;
+        trace_session(w, s->session, "the cancel crosses job", NUMBER(w, tasks, d->entry.task));
+        d->is_crossed = true;
+        list_remove(node);
+        put_back(w, release(w, d));
+    }
+}
+
+void rabbit_on_cancel(struct world *w, const struct action *e)
+{
+    struct rabbit *q = &w->rabbit;
+    struct taker *s = e->object;
     bool was_active = s->is_active;
+    if (!s->session->is_open)
+        return;
+    trace_session(w, s->session, "cancels the prefetch", (int)s->prefetch);
     s->is_active = false;
-    s->cancelled_at = q->used_at = w->now;
-    s->lacked_copies =
-        c->replica != NULL && c->replica->on[FAULT_PIN] && c->replica->on[FAULT_COPIES];
-    for (unsigned i = q->n_unacked; q->is_quorum && i-- > 0;)
-        if (q->unacked[i]->subscription == s && !q->unacked[i]->has_arrived && world_chance(w, 50))
-            requeue(w, q->unacked[i]);
-    forget_ended(q);
-    connection_down(
-        w, c,
-        (struct event){.run = c->worker != NULL ? worker_on_cancel_ok : intake_on_cancel_ok,
-                       .object = s});
+    q->used_at = w->now;
+    if (q->is_quorum)
+        return_crossing(w, s);
+    forget_ended(w);
+    if (s->session->channel != NULL)
+        reply(w, s->session, 0, 0);
+    else
+        session_down(w, s->session, (struct action){.run = worker_on_cancel_ok, .object = s});
     if (was_active && q->auto_delete && rabbit_n_active(q) == 0) {
         check_deletion(w, false);
         delete_queue(w);
@@ -237,107 +442,77 @@ void rabbit_on_cancel(struct world *w, const struct event *e)
     rabbit_dispatch(w);
 }
 
-void rabbit_on_get(struct world *w, const struct event *e)
+void rabbit_on_get(struct world *w, const struct action *e)
 {
-    struct connection *c = e->object;
     w->rabbit.used_at = w->now;
-    if (w->rabbit.n_ready == 0 || w->on[FAULT_UNREACHABLE]) {
-        connection_down(w, c, (struct event){.run = worker_on_empty, .object = c->worker});
+    expire_head(w);
+    if (w->rabbit.n_ready == 0) {
+        session_down(w, e->session, (struct action){.run = worker_on_empty, .object = e->session});
         return;
     }
-    struct subscription *s = world_subscription(w, c, 1);
-    s->has_ended = true;
+    struct taker *s = world_alloc(w, sizeof *s);
+    *s = (struct taker){.session = e->session, .prefetch = 1, .has_ended = true};
     add_live(w, s);
     deliver(w, s);
 }
 
-void rabbit_on_ask(struct world *w, const struct event *e)
+static void answer(struct world *w, const struct action *e)
 {
     struct rabbit *q = &w->rabbit;
-    struct connection *c = e->object;
-    struct event answer = {.run = intake_on_answer, .object = c->replica};
-    bool reaches = !w->on[FAULT_UNREACHABLE] && !c->replica->on[FAULT_PARTITION];
+    struct session *s = e->object;
+    struct replica *r = s->connection->replica;
+    bool reaches = q->silent_until <= w->now && !is_parted(w, s->connection);
+    uint32_t n_consumers = 0;
     if (!q->is_quorum)
         q->used_at = w->now;
     for (unsigned i = 0; i < q->n_live && reaches; i++) {
         if (!q->live[i]->is_active && !q->is_quorum)
             continue;
-        answer.b++;
-        if (is_stranger(w, q->live[i], c->replica))
-            c->replica->stranger_at = w->now;
+        n_consumers++;
+        if (is_stranger(w, q->live[i], r))
+            r->stranger_at = w->now;
     }
-    answer.a = reaches ? q->n_ready : 0;
-    connection_down(w, c, answer);
+    if (s->is_open)
+        reply(w, s, reaches ? q->n_ready : 0, n_consumers);
 }
 
-void rabbit_on_close(struct world *w, const struct event *e)
+void rabbit_on_ask(struct world *w, const struct action *e)
 {
-    connection_break(w, e->object);
+    struct action later = {.run = answer, .object = e->session};
+    if (w->rabbit.silent_until > w->now && !is_parted(w, e->session->connection))
+        world_at(w, mono_min(w->rabbit.silent_until, w->now + ASKS_FOR), later);
+    else
+        answer(w, &later);
 }
 
-static void excuse(const struct world *w, const struct delivery *d)
+/* ---- time ---- */
+
+/* The workers' jobs are shorter than the timeout, so only an intake can overrun it. */
+static void check_timeouts(struct world *w, struct connection *c)
 {
-    d->message.job->n_excuses += d->may_repeat;
-    if (d->may_repeat)
-        d->message.job->waits_since = w->now;
+    for (struct list *node = c->sessions.next, *next; node != &c->sessions; node = next) {
+        struct session *s = LIST_ENTRY(node, struct session, node);
+        next = node->next;
+        for (struct list *at = s->checkouts.next; at != &s->checkouts; at = at->next) {
+            const struct checkout *d = LIST_ENTRY(at, struct checkout, node);
+            if (d->is_settled)
+                continue;
+            if (w->now - d->sent_at > w->rabbit.consumer_timeout && s->busy_until <= w->now) {
+                check_timeout(w, c->replica);
+                close_with(w, s, AMQP_PRECONDITION_FAILED);
+            }
+            break;
+        }
+    }
 }
 
-void rabbit_suspect(struct world *w, const struct connection *c)
+void rabbit_tick(struct world *w)
 {
     struct rabbit *q = &w->rabbit;
-    for (unsigned i = q->n_unacked; i-- > 0;) {
-        struct delivery *d = q->unacked[i];
-        if (d->subscription->connection == c && d->subscription->is_active) {
-            /* A copy that is under way will still arrive. */
-            d->may_repeat = d->may_repeat || d->state == HELD_RETURNING;
-            excuse(w, d);
-            requeue(w, d);
-        }
-    }
-}
-
-void rabbit_drop(struct world *w, const struct connection *c)
-{
-    struct rabbit *q = &w->rabbit;
-    bool strands = q->is_quorum && c->worker == NULL && c->replica->on[FAULT_NODE],
-         had_consumer = false;
-    for (unsigned i = q->n_unacked; i-- > 0;) {
-        struct delivery *d = q->unacked[i];
-        if (d->subscription->connection != c)
-            continue;
-        excuse(w, d);
-        if (strands && !d->subscription->is_active) {
-            check_stranding(w, d);
-            settle(q, d);
-            insert(w, q->stranded, &q->n_stranded, 0,
-                   (struct message){d->message.job, true, d->message.n_spent});
-        } else {
-            requeue(w, d);
-        }
-    }
-    for (unsigned i = 0; i < q->n_live; i++) {
-        if (q->live[i]->connection == c && q->live[i]->is_active) {
-            q->live[i]->is_active = false;
-            q->used_at = w->now;
-            had_consumer = true;
-        }
-    }
-    forget_ended(q);
-    if (had_consumer && q->auto_delete && rabbit_n_active(q) == 0)
-        delete_queue(w);
     rabbit_dispatch(w);
-}
-
-void rabbit_release_stranded(struct world *w)
-{
-    struct rabbit *q = &w->rabbit;
-    while (q->n_stranded > 0)
-        insert(w, q->ready, &q->n_ready, 0, take_first(q->stranded, &q->n_stranded));
-}
-
-void rabbit_expire(struct world *w)
-{
-    struct rabbit *q = &w->rabbit;
+    FOR_EACH_REPLICA (r, w)
+        if (q->consumer_timeout > 0 && r->consume.connection.is_open)
+            check_timeouts(w, &r->consume.connection);
     if (q->expires == 0 || w->now - q->used_at < q->expires || rabbit_n_active(q) > 0)
         return;
     check_deletion(w, true);

@@ -33,11 +33,18 @@
 
 #include "sim/world.h"
 
-/* Frames, for connection_up. */
-handler rabbit_on_consume, rabbit_on_cancel;           /* of a subscription */
-handler rabbit_on_ack, rabbit_on_nack;                 /* of a delivery */
-handler rabbit_on_copy, rabbit_on_spill;               /* of a delivery that an intake holds */
-handler rabbit_on_get, rabbit_on_ask, rabbit_on_close; /* of a connection */
+enum settlement { SETTLES_ACK, SETTLES_DISCARD, SETTLES_REQUEUE };
+enum { SETTLES_MULTIPLE = 4, SETTLES_BUFFERED = 8 };
+
+/* Frames, for session_up. */
+handler rabbit_on_call;    /* a method that changes nothing in the model */
+handler rabbit_on_consume; /* of a taker */
+handler rabbit_on_cancel;  /* of a taker */
+handler rabbit_on_publish; /* of a content */
+handler rabbit_on_get, rabbit_on_ask;
+/* `how` is a settlement, perhaps with SETTLES_MULTIPLE. */
+void rabbit_send_settlement(struct world *w, struct session *s, uint32_t tag, uint32_t how);
+void rabbit_send_close(struct world *w, struct session *s);
 
 /* As far as a daemon can tell. */
 static inline bool may_be_quorum(const struct rabbit *q)
@@ -45,17 +52,21 @@ static inline bool may_be_quorum(const struct rabbit *q)
     return q->is_quorum || q->hides_arguments;
 }
 
-void rabbit_publish(struct world *w, struct job *j);
+static inline bool shows_limits(const struct rabbit *q)
+{
+    return !q->hides_arguments && !q->has_policy;
+}
+
+/* Returns whether the queue has taken the message. */
+bool rabbit_publish(struct world *w, struct task *t, const struct content *c);
 void rabbit_dispatch(struct world *w);
 /* The connection has ended. */
-void rabbit_drop(struct world *w, const struct connection *c);
-/* The queue takes back what the connection's subscriptions have, and does not tell it. */
-void rabbit_suspect(struct world *w, const struct connection *c);
-/* Moves up to `n` jobs from the spill queue to the tail of the queue. */
-void rabbit_restore(struct world *w, unsigned n);
+void rabbit_drop(struct world *w, struct connection *c);
+/* The queue takes back what the active subscriptions from this replica's node have, and does not tell them. */
+void rabbit_suspect(struct world *w, const struct replica *r);
 void rabbit_release_stranded(struct world *w);
 unsigned rabbit_n_active(const struct rabbit *q);
-/* Deletes the queue if it has been unused for long enough. */
-void rabbit_expire(struct world *w);
+/* Applies the TTL, the consumer timeout and x-expires. */
+void rabbit_tick(struct world *w);
 
 #endif

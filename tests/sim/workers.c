@@ -1,148 +1,182 @@
 /* Workers, and a model of what the proxy does for them (io/proxy/move.h). A worker runs all of its jobs side by side. */
 #include "sim/rabbit.h"
 
-static void later(struct world *w, struct worker *k, mono_t after, struct event e)
+static void later(struct world *w, struct worker *k, mono_t after, struct action e)
 {
     e.host = k->replica;
     e.epoch = &k->epoch;
     world_at(w, w->now + after, e);
 }
 
-static bool is_passed(const struct worker *k)
+/* Returns NULL for a foreign worker, and on the plain queue. */
+static struct replica *daemon_of(const struct world *w, const struct worker *k)
 {
-    return k->kind != WORKER_BOUND && (k->replica == NULL || k->replica->decision.passes);
+    return is_plain(w) ? NULL : k->replica;
+}
+
+static bool is_passed(const struct world *w, const struct worker *k)
+{
+    const struct replica *r = daemon_of(w, k);
+    return r == NULL ? k->presence == WORKER_PRESENT
+                     : k->kind != WORKER_BOUND && r->decision.passes;
 }
 
 static bool has_local_room(const struct worker *k)
 {
-    return k->is_connected && k->kind != WORKER_POLLER && k->form == FORM_LOCAL &&
+    return k->presence != WORKER_AWAY && k->kind != WORKER_POLLER && k->form == FORM_LOCAL &&
            k->n_jobs < k->prefetch;
+}
+
+/* Returns NULL if the worker has left that channel. */
+static struct worker *worker_of(const struct session *s)
+{
+    return s->connection->worker->session == s ? s->connection->worker : NULL;
 }
 
 /* ---- jobs ---- */
 
 static handler poll;
 
-static void on_finished(struct world *w, const struct event *e)
+/* Returns whether the job has failed. */
+static bool finish(struct world *w, struct worker *k, struct task *t)
 {
-    struct delivery *d = e->object;
-    struct worker *k = d->worker;
-    struct job *j = d->message.job;
-    TRACE(w, "worker %d finishes job %d", NUMBER(w, workers, k), NUMBER(w, jobs, j));
-    w->n_settled += !j->is_settled;
-    j->is_settled = true;
-    if (k->n_jobs-- == k->prefetch)
-        k->room_since = w->now;
-    if (d->subscription->connection == &k->connection) {
-        connection_up(w, &k->connection, rabbit_on_ack, d);
-        d->subscription->n_unsettled--;
-        connection_tidy(d->subscription);
-    } else {
-        intake_finish(w, k->replica, d);
-        replica_touch(w, k->replica);
-    }
+    bool fails = t->n_failed < t->n_fails;
+    TRACE(w, "worker %d %s job %d", NUMBER(w, workers, k), fails ? "fails" : "finishes",
+          NUMBER(w, tasks, t));
+    *(fails ? &t->n_failed : &t->n_done) += 1;
+    w->ledger.ended_at = w->ledger.offered;
+    k->n_jobs--;
     if (k->kind == WORKER_POLLER)
-        later(w, k, MONO_MS, (struct event){.run = poll, .object = k});
-    else if (k->replica != NULL)
-        workers_serve(w, k->replica);
+        later(w, k, 0, (struct action){.run = poll, .object = k});
+    else if (daemon_of(w, k) != NULL)
+        workers_serve_soon(w, k->replica);
+    return fails;
 }
 
-/* Once the faults are over, short jobs bring the run to its end. */
-static void start(struct world *w, struct worker *k, struct delivery *d)
+static void finish_held(struct world *w, const struct action *e)
 {
-    struct job *j = d->message.job;
-    TRACE(w, "worker %d starts job %d%s", NUMBER(w, workers, k), NUMBER(w, jobs, j),
-          d->subscription->connection == &k->connection ? " from RabbitMQ" : "");
-    d->worker = k;
+    struct held *h = e->object;
+    held_finish(e->host, h, finish(w, h->worker, h->task));
+    replica_touch(w, e->host);
+}
+
+static void finish_delivered(struct world *w, const struct action *e)
+{
+    struct checkout *d = e->object;
+    struct worker *k = worker_of(d->taker->session);
+    rabbit_send_settlement(w, k->session, d->tag,
+                           finish(w, k, d->entry.task) ? SETTLES_REQUEUE : SETTLES_ACK);
+    k->n_takers -= --d->taker->n_unsettled == 0 && d->taker->has_ended;
+}
+
+static void start(struct world *w, struct worker *k, struct task *t, const struct content *seen,
+                  struct action end)
+{
+    TRACE(w, "worker %d starts job %d%s", NUMBER(w, workers, k), NUMBER(w, tasks, t),
+          end.run == finish_held ? "" : " from RabbitMQ");
     k->n_jobs++;
-    k->room_since = w->now;
-    check_start(w, j);
-    later(w, k, w->now < w->calm_at ? j->takes : 20 * MONO_MS,
-          (struct event){.run = on_finished, .object = d});
+    check_start(w, t, seen, end.run == finish_held);
+    later(w, k, t->takes, end);
 }
 
-void workers_serve(struct world *w, struct replica *r)
+static bool pull(struct world *w, struct worker *k)
 {
-    for (unsigned n_skipped = 0;
-         n_skipped < w->n_workers && r->intake.n[HELD_WAITING] + r->intake.n_lost > 0;
-         n_skipped++) {
+    struct held *h = held_pull(w, k->replica, k);
+    if (h == NULL)
+        return false;
+    struct content seen = content_of(&h->delivery->message);
+    start(w, k, h->task, &seen, (struct action){.run = finish_held, .object = h});
+    replica_touch(w, k->replica);
+    return true;
+}
+
+static void serve(struct world *w, const struct action *e)
+{
+    struct replica *r = e->host;
+    r->will_serve = false;
+    for (unsigned n_skipped = 0; n_skipped < w->n_workers && r->n_waiting > 0; n_skipped++) {
         r->turn = r->turn + 1 < w->n_workers ? r->turn + 1 : 0;
         struct worker *k = &w->workers[r->turn];
         if (k->replica != r || !has_local_room(k))
             continue;
-        struct delivery *d = intake_pull(w, r, k);
-        if (d == NULL)
+        if (!pull(w, k))
             return;
-        start(w, k, d);
-        replica_touch(w, r);
         n_skipped = (unsigned)-1;
     }
 }
 
-void worker_on_delivery(struct world *w, const struct event *e)
+void workers_serve_soon(struct world *w, struct replica *r)
 {
-    struct delivery *d = e->object;
-    struct worker *k = d->subscription->connection->worker;
-    if (!d->is_unacked || !k->is_connected)
+    if (r->will_serve || r->n_waiting == 0)
         return;
-    d->has_arrived = d->may_repeat = true;
-    d->subscription->n_unsettled++;
-    if (k->is_getting)
-        connection_know(w, d->subscription);
+    r->will_serve = true;
+    world_at(w, w->now, (struct action){.run = serve, .host = r, .epoch = &r->epoch});
+}
+
+void worker_on_delivery(struct world *w, const struct action *e)
+{
+    struct checkout *d = e->object;
+    struct worker *k = worker_of(d->taker->session);
+    if (k == NULL)
+        return;
+    d->taker->n_unsettled++;
+    k->n_takers += k->is_getting;
     k->is_getting = false;
     if (k->replica != NULL)
         k->replica->seen.are_watched = true;
-    start(w, k, d);
+    start(w, k, d->entry.task, d->entry.content,
+          (struct action){.run = finish_delivered, .object = d});
 }
 
 /* ---- polling ---- */
 
-static void poll(struct world *w, const struct event *e)
+static void poll(struct world *w, const struct action *e)
 {
     struct worker *k = e->object;
-    struct replica *r = k->replica;
+    struct replica *r = daemon_of(w, k);
     if (r != NULL) {
         r->seen.has_polled = true;
         replica_touch(w, r);
     }
-    if (r == NULL || r->decision.passes) {
+    bool is_next_in_rabbitmq = r != NULL && r->intake != NULL && r->n_waiting == r->n_suspended &&
+                               intake_view(r->intake).leaves_returns;
+    if (is_passed(w, k) || is_next_in_rabbitmq) {
         k->is_getting = true;
-        connection_up(w, &k->connection, rabbit_on_get, &k->connection);
-        return;
-    }
-    struct delivery *d = intake_pull(w, r, k);
-    if (d != NULL) {
-        start(w, k, d);
-        intake_adjust(w, r);
-    } else {
+        session_up(w, k->session, (struct action){.run = rabbit_on_get, .need = NEEDS_QUEUE});
+    } else if (r != NULL && !pull(w, k)) {
+        /* The proxy lets a basic.get wait for a delivery that is under way. */
+        bool waits = r->intake != NULL && intake_view(r->intake).expects_more;
         r->seen.has_room = true;
-        later(w, k, k->polls_every, *e);
+        later(w, k, waits ? 10 * MONO_MS : k->polls_every, *e);
     }
 }
 
-void worker_on_empty(struct world *w, const struct event *e)
+void worker_on_empty(struct world *w, const struct action *e)
 {
-    struct worker *k = e->object;
+    struct worker *k = worker_of(e->object);
+    if (k == NULL)
+        return;
     k->is_getting = false;
-    if (k->is_connected)
-        later(w, k, k->polls_every, (struct event){.run = poll, .object = k});
+    later(w, k, k->polls_every, (struct action){.run = poll, .object = k});
 }
 
 /* ---- the two forms of a consumer ---- */
 
 static void move(struct world *w, struct worker *k)
 {
-    if (!k->is_connected || k->kind != WORKER_CONSUMER)
+    if (k->presence == WORKER_AWAY || k->kind == WORKER_POLLER)
         return;
-    if (k->form == FORM_LOCAL && is_passed(k)) {
+    if (k->form == FORM_LOCAL && is_passed(w, k)) {
         k->form = FORM_REAL;
-        k->subscription = world_subscription(w, &k->connection, k->prefetch);
-        k->subscription->is_exclusive = k->is_exclusive;
-        connection_know(w, k->subscription);
-        connection_up(w, &k->connection, rabbit_on_consume, k->subscription);
-    } else if (k->form == FORM_REAL && !is_passed(k)) {
+        k->taker = world_alloc(w, sizeof *k->taker);
+        *k->taker = (struct taker){
+            .session = k->session, .prefetch = k->prefetch, .is_exclusive = k->is_exclusive};
+        k->n_takers++;
+        session_up(w, k->session,
+                   (struct action){rabbit_on_consume, k->taker, .need = NEEDS_QUEUE});
+    } else if (k->form == FORM_REAL && !is_passed(w, k)) {
         k->form = FORM_JOINING;
-        connection_up(w, &k->connection, rabbit_on_cancel, k->subscription);
+        session_up(w, k->session, (struct action){rabbit_on_cancel, k->taker, .need = NEEDS_QUEUE});
     }
 }
 
@@ -153,25 +187,28 @@ void workers_move(struct world *w, struct replica *r)
             move(w, k);
 }
 
-void worker_on_cancel_ok(struct world *w, const struct event *e)
+void worker_on_cancel_ok(struct world *w, const struct action *e)
 {
-    struct subscription *s = e->object;
-    struct worker *k = s->connection->worker;
-    if (!k->is_connected)
+    struct taker *s = e->object;
+    struct worker *k = worker_of(s->session);
+    if (k == NULL)
         return;
     s->has_ended = true;
-    connection_tidy(s);
+    k->n_takers -= s->n_unsettled == 0;
     k->form = FORM_LOCAL;
     move(w, k);
-    workers_serve(w, k->replica);
+    if (daemon_of(w, k) != NULL) {
+        workers_serve_soon(w, k->replica);
+        replica_touch(w, k->replica);
+    }
 }
 
-void worker_on_refusal(struct world *w, const struct event *e)
+void worker_on_refusal(struct world *w, const struct action *e)
 {
-    const struct subscription *s = e->object;
-    if (s->connection->worker->is_connected)
-        world_fail(w, INVARIANT_CONNECTED, "RabbitMQ refuses worker %d",
-                   NUMBER(w, workers, s->connection->worker));
+    const struct taker *s = e->object;
+    const struct worker *k = worker_of(s->session);
+    if (k != NULL)
+        world_fail(w, INVARIANT_CONNECTED, "RabbitMQ refuses worker %d", NUMBER(w, workers, k));
 }
 
 /* ---- coming and going ---- */
@@ -181,36 +218,56 @@ static void arrive(struct world *w, struct worker *k)
     k->connection.replica = k->replica;
     k->connection.worker = k;
     connection_open(w, &k->connection);
+    k->session = session_new(w, &k->connection);
     k->form = FORM_LOCAL;
-    k->connected_at = k->room_since = w->now;
-    move(w, k);
+    k->connected_at = w->now;
     if (k->kind == WORKER_POLLER)
-        later(w, k, 0, (struct event){.run = poll, .object = k});
+        later(w, k, 0, (struct action){.run = poll, .object = k});
 }
 
 static void depart(struct world *w, struct worker *k)
 {
     k->epoch++;
-    k->n_jobs = 0;
+    k->n_jobs = k->n_takers = 0;
     k->is_getting = false;
-    k->connection.n_known = 0;
-    connection_up(w, &k->connection, rabbit_on_close, &k->connection);
-    if (k->replica != NULL && k->replica->is_running)
-        intake_take_back(w, k->replica, k);
+    rabbit_send_close(w, k->session);
+    k->session = NULL;
+    if (daemon_of(w, k) != NULL && k->replica->intake != NULL)
+        held_take_back(k->replica, k);
+}
+
+static void set_presence(struct world *w, struct worker *k, enum presence presence)
+{
+    static const char *const words[] = {"goes", "gets no more jobs", "comes"};
+    TRACE(w, "worker %d %s", NUMBER(w, workers, k), words[presence]);
+    k->presence = presence;
+    if (presence != WORKER_QUIET)
+        (presence == WORKER_PRESENT ? arrive : depart)(w, k);
+    move(w, k);
+}
+
+void worker_on_move(struct world *w, const struct action *e)
+{
+    const struct move *m = &w->rival->moves[e->a];
+    set_presence(w, &w->workers[m->worker], m->presence);
 }
 
 void worker_review(struct world *w, struct worker *k)
 {
     struct replica *r = k->replica;
-    bool is_wanted = k->n_absences == 0 &&
-                     (r == NULL || (r->is_running && (k->is_connected || !r->is_stopping)));
-    if (is_wanted == k->is_connected)
+    enum presence presence = k->n_absences > 0 || (r != NULL && !r->is_running) ? WORKER_AWAY
+                             : r != NULL && r->is_stopping                      ? WORKER_QUIET
+                                                                                : WORKER_PRESENT;
+    if (is_plain(w) || presence == k->presence ||
+        (presence == WORKER_QUIET && k->presence == WORKER_AWAY))
         return;
-    TRACE(w, "worker %d %s", NUMBER(w, workers, k), is_wanted ? "comes" : "goes");
-    k->is_connected = is_wanted;
-    (is_wanted ? arrive : depart)(w, k);
+    if (w->n_moves == MAX_MOVES)
+        world_fail(w, INVARIANT_RECOVERS, "workers come and go without end");
+    else
+        w->moves[w->n_moves++] = (struct move){w->now, (unsigned)(k - w->workers), presence};
+    set_presence(w, k, presence);
     if (r != NULL && r->is_running) {
-        workers_serve(w, r);
+        workers_serve_soon(w, r);
         replica_touch(w, r);
     }
 }
@@ -218,15 +275,14 @@ void worker_review(struct world *w, struct worker *k)
 struct hold_workers workers_facts(struct world *w, const struct replica *r)
 {
     struct hold_workers f = r->seen;
-    f.in_flight = r->intake.n[HELD_RUNNING];
-    for (unsigned at = 0; r->intake.n_lost > 0 && at < r->intake.n_held; at++)
-        f.in_flight += r->intake.held[at]->tag == NULL && r->intake.held[at]->state == HELD_RUNNING;
-    f.slots = f.in_flight;
+    f.slots = f.in_flight = r->n_running;
+    /* A daemon has its estimates from a snapshot, or from its first job. */
+    f.mean_job = w->ledger.ended_at > 0 ? w->usual_job : 0;
     FOR_EACH_WORKER (k, w) {
-        if (k->replica != r || !k->is_connected)
+        if (k->replica != r || k->presence == WORKER_AWAY)
             continue;
-        f.counted += may_be_quorum(&w->rabbit) ? k->connection.n_known + k->is_getting
-                                               : k->form != FORM_LOCAL;
+        f.counted +=
+            may_be_quorum(&w->rabbit) ? k->n_takers + k->is_getting : k->form != FORM_LOCAL;
         f.slots += has_local_room(k) ? k->prefetch - k->n_jobs : 0;
         f.has_bound = f.has_bound || k->kind == WORKER_BOUND;
         if (k->kind != WORKER_CONSUMER)

@@ -4,13 +4,16 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+
+struct world *the_world;
 
 void world_trace(const struct world *w, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
-    printf("# %8.4f ", (double)w->now / (double)MONO_S);
+    printf("# %s%8.4f ", is_plain(w) ? "plain " : "", (double)w->now / (double)MONO_S);
     vprintf(format, arguments);
     putchar('\n');
     va_end(arguments);
@@ -18,7 +21,7 @@ void world_trace(const struct world *w, const char *format, ...)
 
 void world_fail(struct world *w, enum invariant broken, const char *format, ...)
 {
-    if (w->is_over)
+    if (w->broken != INVARIANT_NONE || w->rabbit.is_deleted)
         return;
     va_list arguments;
     va_start(arguments, format);
@@ -26,6 +29,18 @@ void world_fail(struct world *w, enum invariant broken, const char *format, ...)
     va_end(arguments);
     w->broken = broken;
     w->is_over = true;
+}
+
+/* The run ends when half is used, so that the action under way finds enough. */
+void *world_alloc(struct world *w, size_t n)
+{
+    void *p = w->arena + w->n_used;
+    w->n_used += (n + sizeof(max_align_t) - 1) / sizeof(max_align_t) * sizeof(max_align_t);
+    if (w->n_used > ARENA_BYTES)
+        abort();
+    if (w->n_used > ARENA_BYTES / 2)
+        world_fail(w, INVARIANT_RECOVERS, "jobs or subscriptions come and go without end");
+    return memset(p, 0, n);
 }
 
 /* ---- chance ---- */
@@ -53,151 +68,180 @@ static bool is_before(const struct appointment *a, const struct appointment *b)
     return a->at != b->at ? a->at < b->at : a->serial < b->serial;
 }
 
-static void push(struct world *w, struct appointment a)
+static void put(struct world *w, unsigned i, struct appointment a)
 {
-    unsigned i = w->n_pending++;
-    for (; i > 0 && is_before(&a, &w->agenda[(i - 1) / 2]); i = (i - 1) / 2)
-        w->agenda[i] = w->agenda[(i - 1) / 2];
     w->agenda[i] = a;
+    w->places[a.slot] = i;
 }
 
-static struct appointment pop(struct world *w)
+/* Fills the gap at `i`. */
+static void sift(struct world *w, unsigned i, struct appointment a)
 {
-    struct appointment first = w->agenda[0], last = w->agenda[--w->n_pending];
-    unsigned i = 0;
+    for (; i > 0 && is_before(&a, &w->agenda[(i - 1) / 2]); i = (i - 1) / 2)
+        put(w, i, w->agenda[(i - 1) / 2]);
     for (unsigned child; (child = 2 * i + 1) < w->n_pending; i = child) {
         child += child + 1 < w->n_pending && is_before(&w->agenda[child + 1], &w->agenda[child]);
-        if (!is_before(&w->agenda[child], &last))
+        if (!is_before(&w->agenda[child], &a))
             break;
-        w->agenda[i] = w->agenda[child];
+        put(w, i, w->agenda[child]);
     }
-    w->agenda[i] = last;
-    return first;
+    put(w, i, a);
 }
 
-void world_at(struct world *w, mono_t at, struct event e)
+uint32_t world_at(struct world *w, mono_t at, struct action e)
 {
-    if (w->n_pending == MAX_PENDING) {
-        world_fail(w, INVARIANT_RECOVERS, "too many events are pending");
-        return;
-    }
+    if (w->n_pending == MAX_PENDING)
+        abort();
+    if (w->n_pending > MAX_PENDING / 2)
+        world_fail(w, INVARIANT_RECOVERS, "too many actions are pending");
     uint32_t slot = w->n_free > 0 ? w->free_slots[--w->n_free] : w->n_slots++;
     e.epoch_was = e.epoch != NULL ? *e.epoch : 0;
     w->slots[slot] = e;
-    push(w, (struct appointment){mono_max(at, w->now), w->serial++, slot});
+    sift(w, w->n_pending++, (struct appointment){mono_max(at, w->now), w->serial++, slot});
+    return slot;
 }
 
-/* A node that is parted from the queue still answers questions. Workers have nodes and links of their own. */
-static mono_t held_up_until(const struct event *e)
+void world_cancel(struct world *w, uint32_t slot)
 {
-    if (e->over == NULL || e->over->worker != NULL || !e->over->is_open)
-        return 0;
-    const struct replica *r = e->over->replica;
-    bool needs_queue =
-        e->run != rabbit_on_ask && e->run != intake_on_answer && e->run != intake_on_checked;
-    return mono_max(r->cut_until, needs_queue ? r->parted_until : 0);
+    w->free_slots[w->n_free++] = slot;
+    if (w->places[slot] != --w->n_pending)
+        sift(w, w->places[slot], w->agenda[w->n_pending]);
+}
+
+static mono_t held_up_until(const struct world *w, const struct action *e)
+{
+    const struct replica *r = e->over != NULL ? e->over->replica : NULL;
+    mono_t until =
+        mono_max(e->host != NULL ? e->host->frozen_until : 0, r != NULL ? r->cut_until : 0);
+    if (e->session == NULL)
+        return until;
+    until = mono_max(until, e->session->busy_until);
+    if (e->need >= NEEDS_LEADER)
+        until = mono_max(until, w->rabbit.silent_until);
+    if (e->need == NEEDS_QUEUE && r != NULL)
+        until = mono_max(until, r->parted_until);
+    if (e->over->is_blocked)
+        until = mono_max(until, w->rabbit.alarm_until);
+    return e->session->busy_until = until;
 }
 
 static void run_next(struct world *w)
 {
-    struct appointment a = pop(w);
-    struct event e = w->slots[a.slot];
-    mono_t until = mono_max(e.host != NULL ? e.host->frozen_until : 0, held_up_until(&e));
+    struct appointment a = w->agenda[0];
+    struct action e = w->slots[a.slot];
+    bool is_dropped = e.epoch != NULL && *e.epoch != e.epoch_was;
+    mono_t until = is_dropped ? 0 : held_up_until(w, &e);
     if (until > a.at) {
         a.at = until;
-        push(w, a);
+        sift(w, 0, a);
         return;
     }
-    w->free_slots[w->n_free++] = a.slot;
-    if (e.epoch != NULL && *e.epoch != e.epoch_was)
+    world_cancel(w, a.slot);
+    if (is_dropped)
         return;
+    if (a.at > w->now)
+        check_time(w, a.at);
     w->now = a.at;
     e.run(w, &e);
-    check_event(w);
 }
 
-enum invariant world_run(struct world *w, uint64_t seed, const struct plant *plant, bool traces)
+/* ---- a run ---- */
+
+static void look_around(struct world *w, const struct action *e)
+{
+    rabbit_tick(w);
+    check_now_and_then(w);
+    world_at(w, w->now + CHECK_EVERY, *e);
+}
+
+static void play(struct world *w, uint64_t seed, const struct plant *plant,
+                 const struct world *rival, bool traces)
 {
     static const struct plant none = {.name = "none"};
     memset(w, 0, offsetof(struct world, agenda));
     w->rng.state = seed;
     w->rng.state = rng_next(&w->rng);
     w->plant = plant != NULL ? plant : &none;
+    w->rival = rival;
     w->traces = traces;
-    w->now = START;
+    w->now = w->ledger.at = START;
+    the_world = w;
     scenario_make(w);
+    world_at(w, START, (struct action){.run = look_around});
     while (!w->is_over) {
-        if (w->n_pending == 0 || ++w->n_events > MAX_EVENTS)
+        if (++w->n_events > MAX_EVENTS)
             world_fail(w, INVARIANT_RECOVERS, "the run has no end");
         else
             run_next(w);
     }
+    w->traces = false;
+    FOR_EACH_REPLICA (r, w) {
+        r->consume.connection.is_open = r->publish.connection.is_open = false;
+        steering_close(r);
+    }
+    w->traces = traces;
+}
+
+/* The jobs of a deleted queue are gone in either run, so nothing is left to compare. */
+enum invariant world_run(struct world *w, struct world *plain, uint64_t seed,
+                         const struct plant *plant, bool traces)
+{
+    play(w, seed, plant, NULL, traces);
+    if (w->broken != INVARIANT_NONE || w->rabbit.is_deleted)
+        return w->broken;
+    play(plain, seed, NULL, w, traces);
+    if (plain->broken != INVARIANT_NONE)
+        world_fail(w, plain->broken, "on the plain queue, %s", plain->complaint);
+    else if (!plain->rabbit.is_deleted)
+        check_against_plain(w, plain);
     return w->broken;
 }
 
 /* ---- connections ---- */
 
-struct subscription *world_subscription(struct world *w, struct connection *c, uint32_t prefetch)
-{
-    if (w->n_subscriptions == MAX_SUBSCRIPTIONS) {
-        world_fail(w, INVARIANT_RECOVERS, "subscriptions come and go without end");
-        w->n_subscriptions--;
-    }
-    struct subscription *s = &w->subscriptions[w->n_subscriptions++];
-    *s = (struct subscription){.connection = c, .prefetch = prefetch};
-    return s;
-}
-
 void connection_open(struct world *w, struct connection *c)
 {
     connection_break(w, c);
     c->is_open = true;
-    c->n_known = 0;
-    c->latency = world_chance(w, 80) ? world_ms(w, 0, 2) : world_ms(w, 2, 20);
-    c->latency += 50 * MONO_US;
+    list_init(&c->sessions);
+    /* The connections of a replica share their way, which is the same in both runs. */
+    c->latency = c->replica != NULL ? c->replica->latency : MONO_MS;
+    c->latency += world_below(w, 100) * MONO_US;
 }
 
 void connection_break(struct world *w, struct connection *c)
 {
     if (!c->is_open)
         return;
-    c->is_open = false;
+    c->is_open = c->is_blocked = false;
     c->epoch++;
     rabbit_drop(w, c);
 }
 
-void connection_up(struct world *w, struct connection *c, handler *run, void *object)
+struct session *session_new(struct world *w, struct connection *c)
 {
+    struct session *s = world_alloc(w, sizeof *s);
+    s->connection = c;
+    s->is_open = c->is_open;
+    list_init(&s->checkouts);
     if (c->is_open)
-        world_at(w, w->now + c->latency,
-                 (struct event){.run = run, .object = object, .over = c, .epoch = &c->epoch});
+        list_push_back(&c->sessions, &s->node);
+    return s;
 }
 
-void connection_down(struct world *w, struct connection *c, struct event e)
+void session_up(struct world *w, struct session *s, struct action e)
 {
-    e.host = c->replica;
-    e.epoch = &c->epoch;
-    e.over = c;
-    world_at(w, w->now + c->latency, e);
+    e.session = s;
+    e.over = s->connection;
+    e.epoch = &s->connection->epoch;
+    if (s->is_open && s->connection->is_open)
+        world_at(w, w->now + s->connection->latency, e);
 }
 
-void connection_know(struct world *w, struct subscription *s)
+void session_down(struct world *w, struct session *s, struct action e)
 {
-    struct connection *c = s->connection;
-    if (c->n_known == MAX_LIVE)
-        world_fail(w, INVARIANT_RECOVERS, "a client has too many subscriptions");
-    else
-        c->known[c->n_known++] = s;
-}
-
-void connection_tidy(struct subscription *s)
-{
-    struct connection *c = s->connection;
-    if (!s->has_ended || s->n_unsettled > 0)
-        return;
-    unsigned n = 0;
-    for (unsigned i = 0; i < c->n_known; i++)
-        if (c->known[i] != s)
-            c->known[n++] = c->known[i];
-    c->n_known = n;
+    e.host = s->connection->replica;
+    e.over = s->connection;
+    e.epoch = &s->connection->epoch;
+    world_at(w, w->now + s->connection->latency, e);
 }

@@ -1,11 +1,17 @@
 /*
- * A deterministic simulation of one queue: a model of RabbitMQ, up to three replicas that run the real hold_step, workers,
- * a producer and faults. The seed decides everything, so a run can be repeated exactly.
+ * A deterministic simulation of one queue. Up to three replicas run the product's core/hold, its intake with the consumer and
+ * the copier, and its questions about the queue. RabbitMQ, the backend, the proxy and the workers are models. The seed decides
+ * everything, so a run can be repeated exactly.
  *
- *   world.c    the clock, events and connections     scenario.c     what the seed decides, and the faults
- *   rabbit.c   RabbitMQ                              replica.c      a daemon: it gathers facts and carries out decisions
- *   workers.c  workers, and the proxy's part         intake.c       a daemon's subscriptions and held jobs
- *   plants.c   bugs that are put in on purpose       invariants.c   what must hold, and the exceptions
+ * Each seed is played twice: with the replicas, and then on a *plain* queue with the same jobs, workers and faults of RabbitMQ.
+ *
+ *   world.c      the clock, the agenda and connections    scenario.c     what the seed decides
+ *   rabbit.c     RabbitMQ                                 faults.c       what each fault does
+ *   content.c    the bytes of messages                    workers.c      workers, and the proxy's part
+ *   client.c     link.h and channel.h on the model        replica.c      a daemon's life, and the other replicas
+ *   loop.c       libevent and the clock on the agenda     steering.c     it calls hold_step and steers the intake
+ *   plants.c     bugs that are put in on purpose          backend.c      the jobs that a daemon holds
+ *   invariants.c what must hold, and the exceptions
  */
 #ifndef HARBINGER_TESTS_SIM_WORLD_H
 #define HARBINGER_TESTS_SIM_WORLD_H
@@ -13,38 +19,51 @@
 #include "base/compiler.h"
 #include "base/rng.h"
 #include "core/hold/hold.h"
+#include "daemon/intake/intake.h"
+#include "daemon/losses.h"
+#include "io/amqp/channel.h"
 
 enum {
     MAX_REPLICAS = 3,
-    MAX_WORKERS = 10,
-    MAX_JOBS = 160,
-    MAX_MESSAGES = 512, /* faults duplicate jobs */
-    MAX_FAULTS = 6,
-    MAX_LIVE = 256, /* subscriptions at a time */
+    MAX_WORKERS = 12,
+    MAX_JOBS = 400,
+    MAX_FAULTS = 8,
+    SMALL_WINDOW = 16 << 10, /* in bytes; the jobs can overfill it */
     /* A run that needs more than one of these goes round in circles. */
-    MAX_SUBSCRIPTIONS = 4096,
-    MAX_DELIVERIES = 8192,
-    MAX_PENDING = 2048,
-    MAX_EVENTS = 500000,
+    MAX_READY = 4 * MAX_JOBS,
+    MAX_LIVE = 256, /* subscriptions at a time */
+    MAX_MOVES = 1024,
+    MAX_PENDING = 8192,
+    MAX_EVENTS = 2000000,
+    ARENA_BYTES = 16 << 20,
 };
 
 #define START         (1 * MONO_S)
 #define FORGETS_AFTER (5 * MONO_S) /* a silent replica */
+#define CHECK_EVERY   (250 * MONO_MS)
+#define QUEUE_NAME    "jobs"
+#define LOGIN         "harbinger"
 
 struct world;
 
-/* ---- events ---- */
+/* ---- the agenda ---- */
 
-struct event;
-typedef void handler(struct world *w, const struct event *e);
+struct action;
+typedef void handler(struct world *w, const struct action *e);
 
-struct event {
+/* What a frame on its way to RabbitMQ has to wait for. */
+enum need { NEEDS_NODE, NEEDS_LEADER, NEEDS_QUEUE };
+
+struct action {
     handler *run;
     void *object;
+    const struct content *content;
     uint32_t a, b;
-    struct replica *host;          /* the event waits while this daemon is frozen */
+    struct replica *host;          /* the action waits while this daemon is frozen */
     const struct connection *over; /* a frame waits while its link is cut */
-    const uint32_t *epoch;         /* the event is dropped if this number changes */
+    struct session *session;       /* of a frame to RabbitMQ */
+    enum need need;
+    const uint32_t *epoch; /* the action is dropped if this number changes */
     uint32_t epoch_was;
 };
 
@@ -55,98 +74,134 @@ struct appointment {
 
 /* Frames arrive in order. Those that are under way when the connection breaks are lost. */
 struct connection {
-    struct replica *replica; /* NULL for a foreign worker */
-    struct worker *worker;   /* NULL for an intake */
+    struct replica *replica; /* where it comes from; NULL for a foreign worker */
+    struct worker *worker;   /* NULL for a daemon's own */
     mono_t latency;
-    bool is_open;
+    bool is_open, is_blocked;
     uint32_t epoch;
-    /* The subscriptions that the client knows of: open ones, and ended ones with unsettled deliveries. */
-    struct subscription *known[MAX_LIVE];
-    unsigned n_known;
+    struct list sessions;
 };
 
 /* ---- jobs ---- */
 
-struct job {
-    mono_t takes;
-    mono_t returned_at;  /* a replica has given it back */
-    mono_t waits_since;  /* its publication, or the end of its latest start */
-    unsigned n_messages; /* in RabbitMQ */
-    unsigned n_starts, n_excuses, n_returns;
-    bool is_settled;
+struct content {
+    struct text exchange, routing_key, props, body;
 };
 
-struct message {
-    struct job *job;
-    bool is_marked;   /* as redelivered */
-    unsigned n_spent; /* the deliveries that a crash loop has cost it in a backlog */
+/* Identical jobs are neighbours in the array. Nobody can tell them apart, so the first of them has the counts of all. */
+struct task {
+    struct task *first;
+    struct content content;
+    mono_t due_at, takes;
+    unsigned n_fails; /* so often a worker requeues it */
+    unsigned n_published, n_messages, n_dropped, n_dead_letters;
+    unsigned n_starts, n_first_starts, n_failed, n_done, n_returns;
+    bool was_started, was_worn;
+    double waited_until, excused_then; /* on the clocks of struct ledger, at its start or drop */
+    bool follows_drop;                 /* the queue had dropped a job by then */
 };
 
-/* A basic.get that has found a job counts as a cancelled subscription. */
-struct subscription {
+enum { POISON = 1000 }; /* as n_fails */
+
+/* ---- RabbitMQ ---- */
+
+/* A message in the queue. */
+struct entry {
+    struct task *task;
+    const struct content *content;
+    uint32_t serial;
+    mono_t expires_at;
+    unsigned n_returns; /* it is marked as redelivered unless this is 0 */
+};
+
+/* RabbitMQ's side of a channel. */
+struct session {
+    struct list node;
     struct connection *connection;
-    uint32_t prefetch;
-    bool is_exclusive;
-    /* at RabbitMQ */
-    bool is_active;
-    uint32_t n_unacked;
-    mono_t cancelled_at;
-    bool lacked_copies; /* when it was cancelled, worn jobs could not be copied */
-    /* at the client */
-    bool is_confirmed, is_cancelling, has_ended;
+    struct channel *channel; /* NULL for a worker */
+    bool is_open, is_transactional;
+    mono_t busy_until; /* a frame waits for the queue, and the later ones wait behind it */
+    uint32_t n_tags, n_publishes;
+    uint32_t n_pending,
+        n_swallowed; /* settlements during a silence of the queue, and in partitions */
+    bool drops_buffered;
+    struct list checkouts; /* the unsettled ones, in the order of delivery */
+};
+
+/* A subscription. A basic.get that has found a job counts as a cancelled one. */
+struct taker {
+    struct session *session;
+    char tag[32];
+    uint32_t prefetch, n_unacked;
+    bool is_exclusive, is_active;
+    mono_t since;
+    /* at a worker */
+    bool has_ended;
     uint32_t n_unsettled;
 };
 
-enum held_state { HELD_WAITING, HELD_RUNNING, HELD_RETURNING, HELD_FINISHED };
-
-struct delivery {
-    struct message message;
-    struct subscription *subscription;
-    /* at RabbitMQ */
+/* A delivery. */
+struct checkout {
+    struct list node;
+    struct entry entry;
+    struct taker *taker;
+    uint32_t tag; /* 0 until it has arrived */
     mono_t sent_at;
-    bool is_unacked;
-    bool has_arrived;
-    bool may_repeat; /* a worker runs it or has finished it, or its copy is published */
-    /* at the intake */
-    enum held_state state;
-    struct delivery *tag; /* itself, or its redelivery; NULL while that is awaited */
-    struct worker *worker;
-    bool was_started, is_pinned;
+    bool is_live;    /* otherwise the queue has taken the message back, and ignores the tag */
+    bool is_settled; /* by the client */
+    bool is_crossed; /* by a cancel, so that it never arrives */
 };
 
+enum overflow { DROP_HEAD, REJECT_PUBLISH, REJECT_PUBLISH_DLX };
+
 struct rabbit {
-    bool is_quorum, auto_delete, hides_arguments;
-    mono_t expires, used_at;
+    bool is_quorum, auto_delete;
+    bool hides_arguments; /* a daemon knows nothing about the queue, not even its type */
+    bool has_policy;      /* a daemon sees neither the limits nor the TTL nor the timeout */
+    unsigned delivery_limit, max_length; /* 0 for none, as with the times */
+    enum overflow overflow;
+    mono_t expires, ttl, consumer_timeout;
+
+    mono_t used_at, silent_until, alarm_until;
     bool is_deleted;
-    struct message ready[MAX_MESSAGES], spilled[MAX_MESSAGES], stranded[MAX_MESSAGES];
-    unsigned n_ready, n_spilled, n_stranded;
-    struct subscription
-        *live[MAX_LIVE]; /* active ones, and cancelled ones with unacked deliveries */
+    uint32_t serial;
+    struct entry ready[MAX_READY], stranded[MAX_READY];
+    unsigned n_ready, n_stranded;
+    struct taker *live[MAX_LIVE]; /* active ones, and cancelled ones with unacked deliveries */
     unsigned n_live, turn;
-    struct delivery *unacked[MAX_MESSAGES];
-    unsigned n_unacked;
 };
 
 /* ---- workers ---- */
 
 enum worker_kind { WORKER_CONSUMER, WORKER_POLLER, WORKER_BOUND };
 enum worker_form { FORM_LOCAL, FORM_REAL, FORM_JOINING };
+/* A quiet worker finishes its jobs and gets no others, because its daemon stops. */
+enum presence { WORKER_AWAY, WORKER_QUIET, WORKER_PRESENT };
 
 struct worker {
     enum worker_kind kind;
     struct replica *replica; /* NULL: it is foreign */
     struct connection connection;
+    struct session *session;
     uint32_t prefetch;
     bool is_exclusive;
     mono_t polls_every;
     int n_absences; /* the reasons for which it is away */
-    bool is_connected;
+    enum presence presence;
     uint32_t epoch;
-    mono_t connected_at, room_since;
+    mono_t connected_at;
     enum worker_form form;
-    struct subscription *subscription;
+    struct taker *taker;
     bool is_getting;
     uint32_t n_jobs;
+    uint32_t n_takers; /* open subscriptions, and ended ones with unsettled deliveries */
+};
+
+/* A change of a worker's presence. The plain queue gets the same ones. */
+struct move {
+    mono_t at;
+    unsigned worker;
+    enum presence presence;
 };
 
 /* ---- faults ---- */
@@ -173,12 +228,11 @@ enum fault_kind {
     FAULT_NODE,
     FAULT_FREEZE,
     FAULT_ALARM,
-    FAULT_UNREACHABLE,
+    FAULT_UNRESPONSIVE,
     FAULT_DOUBT,
     FAULT_CUT,
     FAULT_PARTITION,
     FAULT_CRASH_LOOP,
-    FAULT_TIMEOUT,
     N_FAULT_KINDS
 };
 
@@ -187,26 +241,37 @@ struct fault {
     struct replica *replica; /* NULL: it strikes all of them, or RabbitMQ */
     struct worker *worker;
     mono_t from, until;
+    mono_t breaks_at;    /* a node dies, or the heartbeats of a cut link run out; or MONO_NEVER */
+    bool spares_workers; /* their heartbeats outlast the cut */
 };
 
 /* ---- replicas ---- */
 
-struct intake {
+struct event_base {
+    struct replica *replica;
+};
+
+struct conn {
+    struct link *link;
+};
+
+struct link {
     struct connection connection;
-    bool is_up, login_is_refused, is_refused, is_blocked;
-    mono_t retries_at, awaits_until;
+    struct conn conn;
+    bool is_up, is_refused;
     mono_t heard_at;
-    uint64_t n_received;
-    bool has_only_returns;
-    uint32_t for_workers;
-    uint32_t goal; /* the prefetch that it has grown to */
-    struct delivery *held[MAX_MESSAGES];
-    unsigned n_held;
-    unsigned n[HELD_FINISHED + 1]; /* of the held ones that have a tag */
-    unsigned n_lost;
-    bool suspends_lost; /* no worker gets those until they are redelivered */
-    struct hold_answer answer;
-    bool was_alone; /* by the latest answer */
+    uint64_t n_answers;
+    struct list users, channels;
+};
+
+/* A job in the backend. */
+struct held {
+    struct list node;
+    struct delivery *delivery;
+    struct task *task;
+    struct worker *worker; /* NULL while it waits */
+    mono_t queued_at;
+    bool goes_first, is_suspended;
 };
 
 struct bulletin {
@@ -217,44 +282,61 @@ struct bulletin {
 
 struct replica {
     int on[N_FAULT_KINDS]; /* how many faults of each kind it has */
-    bool is_running, is_stopping, has_queue, is_checked, is_old;
+    bool is_running, is_stopping, is_leaving, is_drained, has_queue, is_old;
     uint32_t epoch, timer_epoch;
-    /* Until then the link is cut, or the node is parted from the queue. Frames wait meanwhile. */
-    mono_t cut_until, parted_until;
-    mono_t frozen_until, steps_at, tells_at, stops_by;
+    /* These also strike the connections of its workers, and do so on the plain queue too. */
+    mono_t cut_until, parted_until, frozen_until;
+    mono_t latency;
+    mono_t steps_at, tells_at;
+    struct event_base base;
+    struct log_sink log;
+    struct link consume, publish;
+    struct bulletin told, heard[MAX_REPLICAS];
+
+    /* steering.c */
     struct hold hold;
     struct hold_decision decision;
-    struct intake intake;
+    struct intake *intake; /* NULL until the queue is checked */
+    struct queue_depth *depth;
+    struct losses losses;
+    bool has_new_answer, has_drained_intake;
     struct hold_workers seen; /* what has happened since the last step, and the counters */
-    unsigned n_spilled;       /* as of the last look */
+    char traced[400];
+
+    /* backend.c */
+    struct backend backend;
+    struct list waiting, running;
+    uint32_t n_waiting, n_suspended, n_running;
     unsigned turn;
-    struct bulletin told, heard[MAX_REPLICAS];
+    bool will_serve;
 
     /* for the invariants */
     /* The latest time that it could not talk to RabbitMQ or the other replicas. */
     mono_t troubled_at;
-    mono_t stranger_at, hindered_at, allowed_at, bound_at, pinned_at;
-    mono_t
-        unheard_start_at; /* the first start of a held job since the queue has ceased to hear the intake */
-    bool misses_partition;
-    mono_t drains_until, overfull_since, obstructed_since;
+    mono_t retries_until; /* its consumer backs off after a refusal */
+    mono_t stranger_at, hindered_at, obstructed_since;
+    mono_t pause; /* that it may take after its latest setback */
+    unsigned n_setbacks;
+    bool has_timed_out;
 };
 
-/* ---- the world ---- */
+/* ---- the invariants ---- */
 
 #define INVARIANT_MAP(X)                  \
     X(INVARIANT_NONE, "none")             \
     X(INVARIANT_KEPT, "kept")             \
-    X(INVARIANT_EMPTY, "empty")           \
-    X(INVARIANT_SERVED, "served")         \
-    X(INVARIANT_UNMARKED, "unmarked")     \
+    X(INVARIANT_RUN, "run")               \
     X(INVARIANT_ONCE, "once")             \
+    X(INVARIANT_PROMPT, "prompt")         \
+    X(INVARIANT_INTACT, "intact")         \
+    X(INVARIANT_ORDERED, "ordered")       \
+    X(INVARIANT_NEWEST, "newest")         \
+    X(INVARIANT_UNMARKED, "unmarked")     \
+    X(INVARIANT_CALM, "calm")             \
+    X(INVARIANT_EMPTY, "empty")           \
     X(INVARIANT_LIFETIME, "lifetime")     \
     X(INVARIANT_RECOGNISED, "recognised") \
-    X(INVARIANT_CALM, "calm")             \
     X(INVARIANT_CONNECTED, "connected")   \
-    X(INVARIANT_UNSTRANDED, "unstranded") \
-    X(INVARIANT_SPARED, "spared")         \
     X(INVARIANT_RECOVERS, "recovers")
 
 enum invariant {
@@ -263,18 +345,39 @@ enum invariant {
 #undef INVARIANT_ENUM
 };
 
-/* A bug between the state machine and the model. */
+/* What the invariants add up during a run. */
+struct ledger {
+    mono_t at;
+    /* Two clocks that count slot-seconds: all that the workers have offered, and the part that faults excuse. */
+    double offered, excused;
+    double ended_at; /* on the first of them, when the latest job ended */
+    mono_t excused_until, paused_until;
+    mono_t unobstructed, unordered; /* summed over the replicas that have workers */
+    bool has_dropped;
+    unsigned n_faults;         /* each crash of a loop counts */
+    mono_t counted_at;         /* a consumer that is not foreign has ended */
+    mono_t worked_at, busy_at; /* a worker was last there, and last had a job */
+};
+
+/* A bug between the product's parts, or between the product and the models. */
 struct plant {
     const char *name;
     enum invariant breaks;
+    uint64_t first_seed; /* where the search begins; it only saves time */
     void (*in_facts)(struct hold_facts *f);
-    void (*in_decision)(struct hold_decision *d);
-    bool acks_before_confirm;
+    void (*in_decision)(const struct hold_facts *f, struct hold_decision *d);
+    void (*in_queue)(struct intake_queue *q);
+    void (*in_order)(struct intake_order *o);
+    void (*in_count)(unsigned *delivery_count);
+    bool ignores_refusals; /* a copy that RabbitMQ has refused counts as confirmed */
 };
+
+/* ---- the world ---- */
 
 struct world {
     struct rng rng;
     const struct plant *plant;
+    const struct world *rival; /* on the plain queue, the finished run with the replicas */
     bool traces;
     mono_t now;
     uint32_t n_events;
@@ -283,26 +386,30 @@ struct world {
     char complaint[200];
 
     struct hold_options options;
+    uint64_t window_bytes;
+    bool is_one_kind, is_symfony;
+    mono_t usual_job, longest_job;
     struct rabbit rabbit;
     struct replica replicas[MAX_REPLICAS];
     struct worker workers[MAX_WORKERS];
-    struct job jobs[MAX_JOBS];
+    struct task tasks[MAX_JOBS];
     struct fault faults[MAX_FAULTS];
-    unsigned n_replicas, n_workers, n_jobs, n_published, n_settled, n_faults;
+    unsigned n_replicas, n_workers, n_tasks, n_published, n_faults, n_moves;
     int on[N_FAULT_KINDS]; /* anywhere */
     mono_t disturbed_at;   /* a fault has begun or ended */
     mono_t calm_at;        /* the last one ends */
-    mono_t worked_at, spilled_since;
+    struct ledger ledger;
     uint32_t reached[HOLD_N_STATES]; /* a bit for each obstacle that has come with the state */
 
-    unsigned n_pending, n_slots, n_free, n_subscriptions, n_deliveries;
+    unsigned n_pending, n_slots, n_free;
     uint32_t serial;
+    size_t n_used;
     /* The rest is not zeroed between two runs. */
     struct appointment agenda[MAX_PENDING];
-    struct event slots[MAX_PENDING];
-    uint32_t free_slots[MAX_PENDING];
-    struct subscription subscriptions[MAX_SUBSCRIPTIONS];
-    struct delivery deliveries[MAX_DELIVERIES];
+    struct action slots[MAX_PENDING];
+    uint32_t free_slots[MAX_PENDING], places[MAX_PENDING];
+    struct move moves[MAX_MOVES];
+    _Alignas(max_align_t) char arena[ARENA_BYTES];
 };
 
 #define FOR_EACH_REPLICA(r, w) \
@@ -310,30 +417,60 @@ struct world {
 #define FOR_EACH_WORKER(k, w) \
     for (struct worker *k = (w)->workers; k < (w)->workers + (w)->n_workers; k++)
 #define TRACE(w, ...)       ((w)->traces ? world_trace(w, __VA_ARGS__) : (void)0)
-#define NUMBER(w, array, p) ((int)((p) - (w)->array))
+#define NUMBER(w, array, p) ((p) != NULL ? (int)((p) - (w)->array) : -1)
+
+static inline bool is_plain(const struct world *w)
+{
+    return w->rival != NULL;
+}
 
 /* world.c */
 
-/* Returns the first invariant that breaks. `plant` may be NULL. */
-enum invariant world_run(struct world *w, uint64_t seed, const struct plant *plant, bool traces);
+/* The world that is running. The product's calls of the clock and of libevent name no other. */
+extern struct world *the_world;
+
+/* Plays the seed in `w` and then in `plain`. Returns the first invariant that breaks. `plant` may be NULL. */
+enum invariant world_run(struct world *w, struct world *plain, uint64_t seed,
+                         const struct plant *plant, bool traces);
 void world_trace(const struct world *w, const char *format, ...) PRINTF_LIKE(2, 3);
 void world_fail(struct world *w, enum invariant broken, const char *format, ...) PRINTF_LIKE(3, 4);
-void world_at(struct world *w, mono_t at, struct event e);
+/* Returns a slot for world_cancel, which is valid until the action runs. */
+uint32_t world_at(struct world *w, mono_t at, struct action e);
+void world_cancel(struct world *w, uint32_t slot);
+/* Zeroed memory that lasts until the next run. */
+void *world_alloc(struct world *w, size_t n);
 uint32_t world_below(struct world *w, uint32_t n);
 bool world_chance(struct world *w, uint32_t percent);
 mono_t world_ms(struct world *w, uint32_t least, uint32_t most);
-struct subscription *world_subscription(struct world *w, struct connection *c, uint32_t prefetch);
 
 void connection_open(struct world *w, struct connection *c);
 void connection_break(struct world *w, struct connection *c);
-void connection_up(struct world *w, struct connection *c, handler *run, void *object);
-void connection_down(struct world *w, struct connection *c, struct event e);
-void connection_know(struct world *w, struct subscription *s);
-/* Forgets the subscription if it has ended and has no unsettled delivery. */
-void connection_tidy(struct subscription *s);
+struct session *session_new(struct world *w, struct connection *c);
+/* These send a frame to RabbitMQ and from it. */
+void session_up(struct world *w, struct session *s, struct action e);
+void session_down(struct world *w, struct session *s, struct action e);
 
-/* scenario.c */
+/* scenario.c and faults.c */
 void scenario_make(struct world *w);
+void fault_plan(struct world *w, struct fault *f);
+const char *fault_name(enum fault_kind kind);
+
+/* content.c */
+void content_make(struct world *w, struct task *t, bool is_routed, size_t n_padding);
+struct content content_of(const struct message *m);
+const struct content *content_keep(struct world *w, const struct content *c);
+struct task *content_task(struct world *w, struct text body);
+/* Returns MONO_NEVER if the message has no expiration of its own. */
+mono_t content_expiration(const struct content *c);
+/* The message as a client gets it. `count` is the value of x-delivery-count, or 0. */
+struct message *content_message(const struct content *c, size_t room, unsigned count);
+/* Whether the two differ in nothing but that header. */
+bool content_equals(const struct content *a, const struct content *b);
+
+/* client.c */
+handler client_on_reply, client_on_delivery, client_on_confirm, client_on_closed;
+void links_start(struct world *w, struct replica *r);
+void links_lose(struct world *w, struct replica *r, mono_t noticed_after);
 
 /* replica.c */
 void replica_start(struct world *w, struct replica *r);
@@ -341,50 +478,56 @@ void replica_stop(struct world *w, struct replica *r);
 void replica_crash(struct world *w, struct replica *r);
 /* It starts again soon, and then crashes again if the fault lasts. */
 void replica_crash_in_loop(struct world *w, struct replica *r);
+void replica_on_connected(struct world *w, struct replica *r);
 void replica_step_at(struct world *w, struct replica *r, mono_t at);
 /* A worker has come, pulled or settled. */
 void replica_touch(struct world *w, struct replica *r);
+struct hold_replicas replica_others(const struct world *w, const struct replica *r,
+                                    struct replica_load *loads, struct replica_stance *stances);
 
-/* intake.c */
-handler intake_on_consume_ok, intake_on_refusal, intake_on_cancel_ok, intake_on_delivery,
-    intake_on_answer, intake_on_confirm, intake_on_blocked, intake_on_checked;
-void intake_connect(struct world *w, struct replica *r);
-void intake_lose_link(struct world *w, struct replica *r, mono_t noticed_after);
-/* The channel ends, and the link stays. */
-void intake_lose_channel(struct world *w, struct replica *r);
-void intake_renew_waiting(struct world *w, struct replica *r);
-void intake_adjust(struct world *w, struct replica *r);
-void intake_give_back(struct world *w, struct replica *r, uint32_t n);
-void intake_look(struct world *w, struct replica *r);
-struct hold_intake intake_facts(const struct world *w, const struct replica *r);
+/* steering.c */
+void steering_open(struct world *w, struct replica *r);
+void steering_start_intake(struct world *w, struct replica *r);
+void steering_step(struct world *w, struct replica *r);
+void steering_tick(struct replica *r);
+/* Whether a daemon that gives the queue up is done with it. */
+bool steering_is_done(const struct replica *r);
+void steering_close(struct replica *r);
+
+/* backend.c */
+void held_init(struct replica *r);
 /* Returns the job that the worker starts, or NULL. */
-struct delivery *intake_pull(struct world *w, struct replica *r, struct worker *k);
-void intake_finish(struct world *w, struct replica *r, struct delivery *d);
-void intake_take_back(struct world *w, struct replica *r, const struct worker *k);
+struct held *held_pull(struct world *w, struct replica *r, struct worker *k);
+void held_finish(struct replica *r, struct held *h, bool has_failed);
+/* The worker has gone. */
+void held_take_back(struct replica *r, const struct worker *k);
+void held_forget_all(struct replica *r);
 
 /* workers.c */
-handler worker_on_refusal, worker_on_cancel_ok, worker_on_delivery, worker_on_empty;
+handler worker_on_refusal, worker_on_cancel_ok, worker_on_delivery, worker_on_empty, worker_on_move;
 /* Connects or disconnects the worker, as its absences and its replica demand. */
 void worker_review(struct world *w, struct worker *k);
 void workers_move(struct world *w, struct replica *r);
-void workers_serve(struct world *w, struct replica *r);
+void workers_serve_soon(struct world *w, struct replica *r);
 struct hold_workers workers_facts(struct world *w, const struct replica *r);
 
 /* invariants.c */
 const char *invariant_name(enum invariant i);
-void check_event(struct world *w);
+/* Call it before the clock moves on. */
+void check_time(struct world *w, mono_t now);
+void check_now_and_then(struct world *w);
+/* A fault begins or ends, or a daemon ends. */
+void check_disturbance(struct world *w, bool is_new_fault);
 void check_step(struct world *w, struct replica *r, const struct hold *before);
-void check_ack(struct world *w, const struct job *j);
-void check_nack(struct world *w, const struct replica *r, const struct delivery *d);
-void check_return(struct world *w, const struct replica *r, struct job *j);
-void check_exit(struct world *w, const struct replica *r);
-void check_start(struct world *w, struct job *j);
-/* A worker starts a held job. Returns whether the daemon should know that its ack may be lost. */
-bool check_is_reckless(struct world *w, struct replica *r);
-void check_crash(struct world *w, const struct replica *r);
+void check_timeout(struct world *w, struct replica *r);
+void check_ack(struct world *w, const struct task *t);
+void check_requeue(struct world *w, const struct checkout *d);
+void check_drop(struct world *w, struct task *t);
+void check_overflow(struct world *w);
+void check_start(struct world *w, struct task *t, const struct content *seen, bool is_local);
 void check_deletion(struct world *w, bool has_expired);
-void check_stranding(struct world *w, const struct delivery *d);
-bool is_stranger(const struct world *w, const struct subscription *s, const struct replica *asker);
+void check_against_plain(struct world *w, const struct world *plain);
+bool is_stranger(const struct world *w, const struct taker *s, const struct replica *asker);
 
 /* plants.c */
 extern const struct plant plants[];

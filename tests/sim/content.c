@@ -1,0 +1,122 @@
+/* The bytes of the messages. A job's body ends with its number. */
+#include "sim/world.h"
+
+#include "base/num.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define DELIVERY_COUNT "x-delivery-count"
+
+enum { DIGITS = 4 };
+
+static const char envelope[] =
+    "O:36:\\\"Symfony\\\\Component\\\\Messenger\\\\Envelope\\\":2:{s:45:\\\"\\0Symfony\\\\Component"
+    "\\\\Messenger\\\\Envelope\\0message\\\";O:8:\\\"App\\\\Ping\\\":0:{}}";
+
+static struct text keep(struct world *w, struct text t)
+{
+    char *p = world_alloc(w, t.n + 1);
+    return (struct text){t.n > 0 ? memcpy(p, t.p, t.n) : p, t.n};
+}
+
+/* Appends the properties with one more header. */
+static void add_header(struct text raw, struct header h, struct buf *out)
+{
+    struct props props;
+    props_parse(&props, raw);
+    if (props_edit(&props, &(struct props_edit){.priority = -1, .add = &h, .n_add = 1}, out) < 0)
+        abort();
+}
+
+void content_make(struct world *w, struct task *t, bool is_routed, size_t n_padding)
+{
+    static const char none[2];
+    size_t n = (w->is_symfony ? sizeof envelope - 1 : 0) + n_padding;
+    char *body = memset(world_alloc(w, n + DIGITS + 1), ' ', n);
+    if (w->is_symfony)
+        memcpy(body, envelope, sizeof envelope - 1);
+    snprintf(body + n, DIGITS + 1, "%04u", (unsigned)NUMBER(w, tasks, t) % MAX_JOBS);
+    struct buf props = {0};
+    add_header((struct text){none, sizeof none}, header_text("task", text_of("work")), &props);
+    t->content = (struct content){.exchange = text_of(is_routed ? "orders" : ""),
+                                  .routing_key = text_of(is_routed ? "order.new" : QUEUE_NAME),
+                                  .props = keep(w, (struct text){props.p, props.n}),
+                                  .body = {body, n + DIGITS}};
+    buf_fini(&props);
+}
+
+struct content content_of(const struct message *m)
+{
+    struct props props = message_props(m);
+    return (struct content){message_exchange(m), message_routing_key(m), props_raw(&props),
+                            message_body(m)};
+}
+
+const struct content *content_keep(struct world *w, const struct content *c)
+{
+    struct content *kept = world_alloc(w, sizeof *kept);
+    kept->exchange = keep(w, c->exchange);
+    kept->routing_key = keep(w, c->routing_key);
+    kept->props = keep(w, c->props);
+    kept->body = keep(w, c->body);
+    return kept;
+}
+
+struct task *content_task(struct world *w, struct text body)
+{
+    uint64_t number;
+    if (body.n < DIGITS || num_parse_u64(body.p + body.n - DIGITS, DIGITS, &number) < 0 ||
+        number >= w->n_tasks)
+        abort();
+    return &w->tasks[number];
+}
+
+mono_t content_expiration(const struct content *c)
+{
+    struct props props;
+    props_parse(&props, c->props);
+    struct text t = props_text(&props, PROP_EXPIRATION);
+    uint64_t ms;
+    return t.n > 0 && num_parse_u64(t.p, t.n, &ms) == 0 ? (mono_t)ms * MONO_MS : MONO_NEVER;
+}
+
+struct message *content_message(const struct content *c, size_t room, unsigned count)
+{
+    const char big_endian[8] = {[6] = (char)(count >> 8), [7] = (char)count};
+    struct buf props = {0};
+    if (count > 0)
+        add_header(c->props, (struct header){text_of(DELIVERY_COUNT), 'l', {big_endian, 8}},
+                   &props);
+    struct message *m =
+        message_new(room, &(struct message_address){c->exchange, c->routing_key},
+                    count > 0 ? (struct text){props.p, props.n} : c->props, c->body.n);
+    if (m == NULL)
+        abort();
+    memcpy(message_body_at(m, 0), c->body.p, c->body.n);
+    buf_fini(&props);
+    return m;
+}
+
+static bool has_props_of(struct text raw, struct text original)
+{
+    const struct text count = text_of(DELIVERY_COUNT);
+    struct props props;
+    struct buf rest = {0};
+    props_parse(&props, raw);
+    bool is_equal =
+        props_edit(&props, &(struct props_edit){.priority = -1, .strip = &count, .n_strip = 1},
+                   &rest) == 0 &&
+        text_equal((struct text){rest.p, rest.n}, original);
+    buf_fini(&rest);
+    return is_equal;
+}
+
+bool content_equals(const struct content *seen, const struct content *original)
+{
+    return text_equal(seen->exchange, original->exchange) &&
+           text_equal(seen->routing_key, original->routing_key) &&
+           text_equal(seen->body, original->body) &&
+           (text_equal(seen->props, original->props) || has_props_of(seen->props, original->props));
+}
