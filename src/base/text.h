@@ -26,4 +26,10 @@ static inline bool text_equal(struct text a, struct text b)
  * without two hexadecimal digits. */
 int text_unescape(struct text t, size_t *at);
 
+enum { TEXT_NAME_MAX_BYTES = 48 };
+
+/* Levenshtein's distance from a text to a name, for suggesting the name that was meant. It is SIZE_MAX if the name is longer
+ * than TEXT_NAME_MAX_BYTES. */
+size_t text_distance(struct text t, const char *name);
+
 #endif

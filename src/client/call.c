@@ -150,7 +150,7 @@ static int submit_stream(struct call *c, mono_t until, const char *bearer)
     p->introduced = true;
     if (until != MONO_NEVER) {
         mono_t left = until - clock_now();
-        grpc_timeout_format(left > MONO_MS ? left : MONO_MS, timeout);
+        grpc_timeout_format(mono_max(left, MONO_MS), timeout);
         fields[n++] = field("grpc-timeout", timeout);
     }
     if (bearer[0] != '\0')

@@ -2,6 +2,7 @@
  * The loop of a consumer: register, then deliveries one after the other, each handled, timed and
  * settled. Two ways to get them: one Pull at a time, or a Work stream with credit.
  */
+#include "base/array.h"
 #include "client/consumer_internal.h"
 #include "client/unary.h"
 #include "io/os/clock.h"
@@ -121,13 +122,8 @@ int consumer_enroll(struct hb_consumer *c, struct hb_rpc_error *e)
 
 static bool take_headers(struct hb_consumer *c, const HarbingerRpc__PulledMessage *m)
 {
-    if (m->n_headers > c->n_headers) {
-        struct hb_header *more = realloc(c->headers, m->n_headers * sizeof *more);
-        if (more == NULL)
-            return false;
-        c->headers = more;
-        c->n_headers = m->n_headers;
-    }
+    if (array_reserve(&c->headers, &c->n_headers, m->n_headers, sizeof *c->headers) < 0)
+        return false;
     for (size_t i = 0; i < m->n_headers; i++)
         c->headers[i] = (struct hb_header){m->headers[i]->key, m->headers[i]->value};
     return true;

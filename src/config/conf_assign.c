@@ -2,6 +2,7 @@
 #include "config/conf_internal.h"
 
 #include "base/err.h"
+#include "base/num.h"
 
 #include <ctype.h>
 #include <stdio.h>
@@ -115,7 +116,7 @@ int conf_set(struct conf *c, const char *assignment, struct conf_errors *errors)
     row = is_label ? row : conf_table_find(assignment, n);
     if (row < 0) {
         char key[128];
-        snprintf(key, sizeof key, "%.*s", (int)(n < sizeof key ? n : sizeof key), assignment);
+        snprintf(key, sizeof key, "%.*s", (int)minimum(n, sizeof key), assignment);
         return fail_unknown(c, key, errors);
     }
     int r = is_label

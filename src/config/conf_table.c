@@ -1,5 +1,7 @@
 #include "config/conf_table.h"
 
+#include "base/text.h"
+
 #include <stdio.h>
 #include <string.h>
 
@@ -527,32 +529,6 @@ const struct conf_option *conf_table_first_of(int section)
     return NULL;
 }
 
-#define MAX_KEY 48
-
-/* Levenshtein's distance; texts longer than a key can be are far from everything. */
-static size_t distance(const char *a, const char *b)
-{
-    size_t n = strlen(a), m = strlen(b), row[MAX_KEY + 1];
-    if (n > MAX_KEY || m > MAX_KEY)
-        return SIZE_MAX;
-    for (size_t j = 0; j <= m; j++)
-        row[j] = j;
-    for (size_t i = 1; i <= n; i++) {
-        size_t diagonal = row[0];
-        row[0] = i;
-        for (size_t j = 1; j <= m; j++) {
-            size_t best = diagonal + (a[i - 1] != b[j - 1]);
-            diagonal = row[j];
-            if (row[j] + 1 < best)
-                best = row[j] + 1;
-            if (row[j - 1] + 1 < best)
-                best = row[j - 1] + 1;
-            row[j] = best;
-        }
-    }
-    return row[m];
-}
-
 static const char *last_part(const char *key)
 {
     const char *dot = strrchr(key, '.');
@@ -565,21 +541,23 @@ const char *conf_table_nearest(const char *key)
     size_t best = strlen(key) / 3 + 1; /* farther is a guess, not help */
     for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
         /* The right name in the wrong section is as good as one letter off. */
-        size_t d =
-            strcmp(last_part(rows[i].key), last_part(key)) == 0 ? 1 : distance(key, rows[i].key);
+        size_t d = strcmp(last_part(rows[i].key), last_part(key)) == 0
+                       ? 1
+                       : text_distance(text_of(key), rows[i].key);
         if (d <= best && (nearest == NULL || d < best)) {
             best = d;
             nearest = rows[i].key;
         }
     }
     for (size_t i = 0; i < ARRAY_SIZE(sections); i++) {
-        size_t d = distance(key, sections[i].name);
+        size_t d = text_distance(text_of(key), sections[i].name);
         if (d <= best && (nearest == NULL || d < best)) {
             best = d;
             nearest = sections[i].name;
         }
     }
-    return distance(key, "queues") <= 1 ? "queues" : nearest; /* the list has no row */
+    /* The list of queues has no row. */
+    return text_distance(text_of(key), "queues") <= 1 ? "queues" : nearest;
 }
 
 static void append(char *out, size_t size, const char *text)

@@ -1,6 +1,7 @@
 #include "config/conf_internal.h"
 
 #include "base/err.h"
+#include "base/num.h"
 #include "base/utf8.h"
 
 #include <string.h>
@@ -59,7 +60,7 @@ void conf_hide_passwords(char *text)
         char *colon = at != NULL ? memchr(uri, ':', (size_t)(at - uri)) : NULL;
         if (colon == NULL)
             continue;
-        size_t n = (size_t)(at - colon) - 1, shown = n < STARS ? n : STARS;
+        size_t n = (size_t)(at - colon) - 1, shown = minimum(n, STARS);
         memset(colon + 1, '*', shown);
         size_t left = strlen(at);
         memmove(colon + 1 + shown, at, left + 1);

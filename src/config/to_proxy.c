@@ -1,5 +1,7 @@
 #include "config/to_proxy.h"
 
+#include "base/num.h"
+
 #include <stdio.h>
 #include <string.h>
 
@@ -23,7 +25,7 @@ int conf_proxy_upstreams(const struct conf *c, struct uri out[PROXY_UPSTREAMS_MA
         out[0].tls = c->proxy.upstream_tls;
         return parsed;
     }
-    *n = c->amqp.uri.n < PROXY_UPSTREAMS_MAX ? c->amqp.uri.n : PROXY_UPSTREAMS_MAX;
+    *n = minimum(c->amqp.uri.n, PROXY_UPSTREAMS_MAX);
     int r = 0;
     for (size_t i = 0; i < *n && r == 0; i++)
         r = uri_parse(c->amqp.uri.v[i], &out[i], err);

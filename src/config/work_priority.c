@@ -55,10 +55,10 @@ unsigned work_slots(const struct work_view *v)
 unsigned work_new_max_priority(const struct work_view *v)
 {
     unsigned n_ranks = work_intake_priorities(v).highest + 1U;
-    unsigned most = n_ranks > MOST_NEW_SLOTS ? n_ranks : MOST_NEW_SLOTS;
+    unsigned most = maximum(n_ranks, MOST_NEW_SLOTS);
     unsigned wanted = n_ranks * (v->conf->work.priorities.n > 0 ? 1 : work_level_slots(v->conf));
-    unsigned highest = (wanted < most ? wanted : most) - 1;
-    return highest > conf_highest_priority(v->conf) ? highest : conf_highest_priority(v->conf);
+    unsigned highest = minimum(wanted, most) - 1;
+    return maximum(highest, conf_highest_priority(v->conf));
 }
 
 /* The slot at `height` within band number `band` of `n_bands`. Spare slots go to the low bands, which

@@ -4,6 +4,7 @@
 #include "io/amqp/channel.h"
 #include "io/amqp/lib.h"
 #include "io/os/clock.h"
+#include "io/os/timer.h"
 
 #include <event2/event.h>
 #include <stdlib.h>
@@ -47,16 +48,10 @@ static struct bypass *after(const struct bypasses *all, const struct bypass *b)
     return node != &all->queues ? LIST_ENTRY(node, struct bypass, node) : NULL;
 }
 
-static void arm(struct bypasses *all, mono_t wait)
-{
-    struct timeval tv = mono_timeval(wait);
-    evtimer_add(all->timer, &tv);
-}
-
 static void ask_soon(struct bypasses *all)
 {
     if (!all->question.is_open)
-        arm(all, 0);
+        timer_in(all->timer, 0);
 }
 
 /* ---- answers ---- */
@@ -117,7 +112,7 @@ static void repeat_question(struct bypasses *all, mono_t wait)
         all->question.about->must_read = true;
     all->question = (struct question){0};
     close_channel(all);
-    arm(all, wait);
+    timer_in(all->timer, wait);
 }
 
 static void on_reply(void *ctx, const amqp_method_t *reply)
@@ -193,7 +188,7 @@ static void ask(struct bypasses *all, struct bypass *b)
     if (send_question(all, marker) < 0)
         repeat_question(all, RETRY_AFTER);
     else
-        arm(all, ANSWER_WITHIN);
+        timer_in(all->timer, ANSWER_WITHIN);
 }
 
 /* Queues that wait for their first answer, or whose caller waits, go before those that are only read again. */
@@ -213,7 +208,7 @@ static void rest(struct bypasses *all)
 {
     for (struct bypass *b = after(all, NULL); b != NULL; b = after(all, b)) {
         if (b->is_on) {
-            arm(all, CONFIRM_EVERY / 4);
+            timer_in(all->timer, CONFIRM_EVERY / 4);
             return;
         }
     }
@@ -316,7 +311,7 @@ int bypasses_new(struct link *consume, struct replicas *replicas, const struct c
     *all = (struct bypasses){.link = consume,
                              .user = {.on_up = on_link_up, .on_down = on_link_down},
                              .replicas = replicas,
-                             .timer = evtimer_new(link_base(consume), on_timer, all),
+                             .timer = timer_new(link_base(consume), on_timer, all),
                              .must_read = true,
                              .may_delete = conf->amqp.topology == CONF_TOPOLOGY_DECLARE};
     if (all->timer == NULL) {

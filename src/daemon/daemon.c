@@ -8,6 +8,7 @@
 #include "io/os/heap.h"
 #include "io/os/systemd.h"
 #include "config/queues.h"
+#include "io/os/timer.h"
 
 #include <harbinger/version.h>
 
@@ -61,11 +62,10 @@ static void on_closed(void *ctx)
 
 static void start_draining(struct daemon *d, const char *why, bool has_successor)
 {
-    struct timeval limit = mono_timeval(d->conf.shutdown.timeout);
     sd_notify_state("STOPPING=1");
     log_event(log_of(d), LOG_INFO, "stopping", "reason=%s held=%zu", why,
               roster_unacked(&d->roster));
-    event_add(d->deadline, &limit);
+    timer_in(d->deadline, d->conf.shutdown.timeout);
     sm_move(&d->sm, DAEMON_DRAINING);
     listeners_drain(&d->listeners);
     roster_drain(&d->roster, has_successor);
@@ -278,10 +278,10 @@ static int make_events(struct daemon *d)
             return ERR_NOMEM;
     }
     mono_t watchdog = sd_watchdog_for();
-    struct timeval second = mono_timeval(watchdog > 0 && watchdog < TICK ? watchdog : TICK);
     d->tick = event_new(d->base, -1, EV_PERSIST, on_tick, d);
-    d->deadline = evtimer_new(d->base, on_deadline, d);
-    if (d->tick == NULL || d->deadline == NULL || event_add(d->tick, &second) < 0)
+    d->deadline = timer_new(d->base, on_deadline, d);
+    if (d->tick == NULL || d->deadline == NULL ||
+        !timer_in(d->tick, watchdog > 0 && watchdog < TICK ? watchdog : TICK))
         return ERR_NOMEM;
     signal(SIGPIPE, SIG_IGN);
     return 0;

@@ -1,19 +1,16 @@
 #include "daemon/memory_shares.h"
 
+#include "base/num.h"
+
 #include <stdbool.h>
 
 /* What an idle queue wants, so that its first jobs need not wait for the next round. */
 #define LEAST_WISH (UINT64_C(256) << 10)
 
-static uint64_t smaller(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 static uint64_t wish_of(const struct memory_claim *c, bool everything)
 {
     uint64_t twice = 2 * c->held > LEAST_WISH ? 2 * c->held : LEAST_WISH;
-    return everything ? c->most : smaller(twice, c->most);
+    return everything ? c->most : minimum(twice, c->most);
 }
 
 /* Hands out `left` in equal parts to the claims that wish for more, and returns the rest. */
@@ -27,7 +24,7 @@ static uint64_t fill(struct memory_claim *claims, size_t n, uint64_t left, bool 
             return left;
         uint64_t part = left / n_wishing;
         for (size_t i = 0; i < n; i++) {
-            uint64_t more = smaller(part, wish_of(&claims[i], everything) - claims[i].share);
+            uint64_t more = minimum(part, wish_of(&claims[i], everything) - claims[i].share);
             claims[i].share += more;
             left -= more;
         }

@@ -1,6 +1,7 @@
 /* SIGHUP reloads the configuration file. A file with an error changes nothing. Options that need a restart
  * keep their values and are logged. A connection that RabbitMQ has refused is retried at once, with the
  * current contents of amqp.password_file. */
+#include "base/num.h"
 #include "daemon/daemon_internal.h"
 #include "io/http/http.h"
 #include "io/os/clock.h"
@@ -19,7 +20,7 @@ void daemon_set_log(struct daemon *d)
 
 static void log_errors(struct daemon *d, const struct conf_errors *errors)
 {
-    size_t n = errors->n < CONF_MAX_ERRORS ? errors->n : CONF_MAX_ERRORS;
+    size_t n = minimum(errors->n, CONF_MAX_ERRORS);
     for (size_t i = 0; i < n; i++)
         log_event(&d->log.sink, LOG_ERROR, "reload.error", "text=" LOG_Q, errors->line[i]);
     log_event(&d->log.sink, LOG_ERROR, "reload.refused", "errors=%zu effect=" LOG_Q, errors->n,

@@ -3,6 +3,7 @@
 #include "daemon/roster_internal.h"
 #include "daemon/serve/listeners.h"
 #include "io/os/clock.h"
+#include "io/os/timer.h"
 
 #include <event2/event.h>
 #include <stdlib.h>
@@ -118,7 +119,7 @@ static void on_review(evutil_socket_t fd, short what, void *ctx)
 
 void roster_review_soon(struct roster *r)
 {
-    event_active(r->review, EV_TIMEOUT, 0);
+    timer_soon(r->review);
 }
 
 /* ---- running ---- */
@@ -245,7 +246,7 @@ int roster_init(struct roster *r, const struct roster_options *o, struct err *er
     *r = (struct roster){.options = *o};
     list_init(&r->members);
     list_init(&r->vhosts);
-    r->review = event_new(o->base, -1, 0, on_review, r);
+    r->review = timer_new(o->base, on_review, r);
     if (r->review == NULL)
         return err_set(err, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
     if (conf_has_queues(o->conf)) {

@@ -4,6 +4,7 @@
 #include "io/os/clock.h"
 #include "io/os/spawn.h"
 #include "io/os/systemd.h"
+#include "io/os/timer.h"
 
 #include <errno.h>
 #include <event2/event.h>
@@ -127,9 +128,8 @@ static bool send_ports(const struct ports *p, int fd)
 static void on_poll(evutil_socket_t fd, short what, void *ctx)
 {
     struct takeover *t = ctx;
-    struct timeval again = mono_timeval(POLL_EVERY);
     if (t->options.is_saving(t->options.ctx) && clock_now() < t->saves_until) {
-        evtimer_add(t->poll, &again);
+        timer_in(t->poll, POLL_EVERY);
     } else if (send_ports(&t->ports, event_get_fd(t->successor))) {
         t->ports.is_shared = true;
     } else {
@@ -154,7 +154,7 @@ static void begin(struct takeover *t, int fd, bool is_spawned)
     t->is_spawned = is_spawned;
     t->saves_until = clock_now() + SAVE_WITHIN;
     t->options.save(t->options.ctx);
-    event_active(t->poll, EV_TIMEOUT, 0);
+    timer_soon(t->poll);
 }
 
 static void on_accept(struct evconnlistener *l, evutil_socket_t fd, struct sockaddr *from, int n,
@@ -333,7 +333,7 @@ int takeover_init(struct takeover *t, const struct takeover_options *o, struct e
 {
     int r = 0;
     *t = (struct takeover){.options = *o};
-    t->poll = evtimer_new(o->base, on_poll, t);
+    t->poll = timer_new(o->base, on_poll, t);
     if (t->poll == NULL)
         return err_set(err, ERR_NOMEM, "takeover: %s", err_name(ERR_NOMEM));
     if (o->plan->fd > 0)
@@ -349,6 +349,5 @@ void takeover_fini(struct takeover *t)
     ports_drop_unused(&t->ports);
     hang_up(&t->predecessor);
     hang_up(&t->successor);
-    if (t->poll != NULL)
-        event_free(t->poll);
+    timer_free(t->poll);
 }

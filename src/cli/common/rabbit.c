@@ -7,6 +7,7 @@
 #include "io/amqp/channel.h"
 #include "io/os/random.h"
 #include "io/os/secret.h"
+#include "io/os/timer.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -71,14 +72,12 @@ static void on_limit(evutil_socket_t fd, short what, void *ctx)
 bool rabbit_run(struct rabbit *r, const bool *done, mono_t limit_for)
 {
     bool over = false;
-    struct timeval limit = mono_timeval(limit_for);
-    struct event *timer = evtimer_new(r->base, on_limit, &over);
-    if (timer == NULL || evtimer_add(timer, &limit) < 0)
+    struct event *timer = timer_new(r->base, on_limit, &over);
+    if (timer == NULL || !timer_in(timer, limit_for))
         over = true;
     while (!*done && !r->lost && !over && event_base_loop(r->base, EVLOOP_ONCE) == 0)
         continue;
-    if (timer != NULL)
-        event_free(timer);
+    timer_free(timer);
     if (!*done && !r->lost)
         err_set(&r->why, ERR_TIMEOUT, "%.180s: no answer in time", link_peer(r->link));
     return *done;

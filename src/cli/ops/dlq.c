@@ -2,6 +2,7 @@
  * harbinger dlq: the dead letters of the harbinger backend. list has a line for each, show one of them, redrive has them live
  * again, purge drops them for good, when --yes says so.
  */
+#include "base/num.h"
 #include "cli/common/cli.h"
 #include "cli/common/grpc.h"
 #include "cli/ops/commands.h"
@@ -69,7 +70,7 @@ static int walk(struct server *s, uint64_t offset, uint64_t limit, uint64_t *tot
         /* An answer may be cut short by its size: only one without entries is the end. */
         more = more && page->n_entries > 0;
         offset += page->n_entries;
-        limit -= page->n_entries < limit ? page->n_entries : limit;
+        limit -= minimum(page->n_entries, limit);
         harbinger_rpc__inspect_dlq_response__free_unpacked(page, NULL);
     }
     return CLI_OK;

@@ -1,4 +1,5 @@
 /* harbinger jobs: what waits and what runs. */
+#include "base/num.h"
 #include "cli/common/answer.h"
 #include "cli/common/cli.h"
 #include "cli/common/http_get.h"
@@ -84,7 +85,7 @@ static void print_kinds(const json_t *q, size_t limit)
 static void print_running(const json_t *q, size_t limit)
 {
     const json_t *jobs = json_object_get(q, "running");
-    size_t n = json_array_size(jobs) < limit ? json_array_size(jobs) : limit;
+    size_t n = minimum(json_array_size(jobs), limit);
     if (n == 0)
         return;
     printf("\n%-*s %-*s %9s %9s\n", JOB_WIDTH, "running job", WORKER_WIDTH, "worker", "elapsed",

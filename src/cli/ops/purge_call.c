@@ -1,5 +1,6 @@
 #include "cli/ops/purge_call.h"
 
+#include "base/num.h"
 #include "cli/common/cli.h"
 
 #include <inttypes.h>
@@ -77,5 +78,5 @@ void purge_call_order(struct purge_call *p)
         fail(p, CLI_UNREACHABLE,
              "%zu of the queue's daemons did not confirm the purge in time; run the command again",
              n_known - n_obeyed);
-    p->n_obeyed = n_obeyed > p->n_obeyed ? n_obeyed : p->n_obeyed;
+    p->n_obeyed = maximum(n_obeyed, p->n_obeyed);
 }

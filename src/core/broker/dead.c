@@ -149,7 +149,7 @@ size_t hb_broker_dead(const struct hb_broker *b, size_t offset, size_t limit, in
                       void (*each)(void *ctx, const struct hb_dead *dead), void *ctx)
 {
     size_t n = 0;
-    now = now > b->now ? now : b->now;
+    now = mono_max(now, b->now);
     for (struct list *link = b->dead.next; link != &b->dead && n < limit; link = link->next) {
         if (offset > 0) {
             offset--;

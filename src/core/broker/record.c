@@ -1,5 +1,7 @@
 #include "core/broker/record.h"
 
+#include "base/num.h"
+
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
@@ -56,7 +58,7 @@ struct hb_message *record_new(const struct hb_submission *s, bool has_account, m
         return NULL;
     size_t size = offsetof(struct hb_message, bytes) + front_size(&head) + head.n_key +
                   s->headers.n + s->payload.n;
-    char *block = malloc(record_room_before(&head) + (size > sizeof head ? size : sizeof head));
+    char *block = malloc(record_room_before(&head) + maximum(size, sizeof head));
     if (block == NULL)
         return NULL;
     struct hb_message *m = (void *)(block + record_room_before(&head));

@@ -15,7 +15,7 @@ void hb_broker_level_stats(const struct hb_broker *b, unsigned level, int64_t no
 {
     struct policy_level_stats p;
     policy_level_stats(b->policy, level, &p);
-    now = now > b->now ? now : b->now;
+    now = mono_max(now, b->now);
     *out = (struct hb_level_stats){
         .waiting = p.waiting,
         .promoted = p.promoted,
@@ -32,7 +32,7 @@ void hb_broker_level_stats(const struct hb_broker *b, unsigned level, int64_t no
 bool hb_broker_budget(const struct hb_broker *b, int64_t now, struct hb_budget *out)
 {
     struct policy_budget p;
-    bool known = policy_budget(b->policy, now > b->now ? now : b->now, &p);
+    bool known = policy_budget(b->policy, mono_max(now, b->now), &p);
     *out = (struct hb_budget){
         .waited_ms = p.waited_ms,
         .delay_ms = p.delay_ms,

@@ -1,9 +1,11 @@
 #include "core/broker/ttl.h"
 
+#include "base/array.h"
+
 #include <assert.h>
 #include <stdlib.h>
 
-enum { ARITY = 4, FIRST_CAPACITY = 64 };
+enum { ARITY = 4 };
 
 void ttl_fini(struct ttl *t)
 {
@@ -13,16 +15,9 @@ void ttl_fini(struct ttl *t)
 
 bool ttl_reserve(struct ttl *t)
 {
-    if (t->reserved == t->capacity) {
-        size_t capacity = t->capacity > 0 ? 2 * t->capacity : FIRST_CAPACITY;
-        if (capacity > UINT32_MAX)
-            return false;
-        struct ttl_entry *heap = realloc(t->heap, capacity * sizeof *heap);
-        if (heap == NULL)
-            return false;
-        t->heap = heap;
-        t->capacity = capacity;
-    }
+    if (t->reserved > UINT32_MAX / 2 ||
+        array_reserve(&t->heap, &t->capacity, t->reserved + 1, sizeof *t->heap) < 0)
+        return false;
     t->reserved++;
     return true;
 }

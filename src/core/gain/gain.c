@@ -1,6 +1,7 @@
 #include "core/gain/gain.h"
 
 #include "base/err.h"
+#include "base/num.h"
 #include "core/gain/replay.h"
 
 #include <math.h>
@@ -97,7 +98,7 @@ static int by_work(const void *a, const void *b)
 
 static int list_kinds(struct summary *s, const struct waits_record *record, struct gain *out)
 {
-    size_t most = record->n_keys < GAIN_MOST_KINDS ? record->n_keys : GAIN_MOST_KINDS;
+    size_t most = minimum(record->n_keys, GAIN_MOST_KINDS);
     out->kinds = calloc(most + 1, sizeof *out->kinds);
     if (out->kinds == NULL)
         return ERR_NOMEM;

@@ -119,8 +119,7 @@ static void count_admitted(struct census *c, const struct census_visit *visit,
         e->key = *key;
         e->jobs = 0;
         if (visit->rationed && has_ration(c, now))
-            c->ration_full_at =
-                mono_add(c->ration_full_at > now ? c->ration_full_at : now, CENSUS_REFILL);
+            c->ration_full_at = mono_add(mono_max(c->ration_full_at, now), CENSUS_REFILL);
     }
     describe(&visit->source, e->source);
     e->jobs++;

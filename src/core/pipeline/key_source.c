@@ -37,7 +37,7 @@ static struct key_part part_of(struct text t, enum key_source_kind kind, const c
 
 static struct json_scan scan_body(const struct job *job, size_t limit)
 {
-    return json_scan_start((struct text){job->body.p, job->body.n < limit ? job->body.n : limit});
+    return json_scan_start((struct text){job->body.p, minimum(job->body.n, limit)});
 }
 
 /* ---- KEY_AUTO: headers ---- */

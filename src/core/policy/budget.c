@@ -1,5 +1,7 @@
 #include "core/policy/budget.h"
 
+#include "base/num.h"
+
 #include <assert.h>
 #include <math.h>
 
@@ -272,7 +274,7 @@ double budget_workers(const struct budget *b)
 {
     if (b->workers > 0)
         return b->workers;
-    size_t peak = b->peak > b->peak_before ? b->peak : b->peak_before;
+    size_t peak = maximum(b->peak, b->peak_before);
     return peak > 0 ? (double)peak : 1;
 }
 

@@ -1,5 +1,6 @@
 #include "core/policy/limits.h"
 
+#include "base/num.h"
 #include "core/policy/policy_impl.h"
 
 #include <stdlib.h>
@@ -56,7 +57,7 @@ static struct policy_msg *message_at(struct list *node)
 
 static int compare_kinds(struct text a, struct text b)
 {
-    size_t n = a.n < b.n ? a.n : b.n;
+    size_t n = minimum(a.n, b.n);
     int order = n > 0 ? memcmp(a.p, b.p, n) : 0;
     return order != 0 ? order : (a.n > b.n) - (a.n < b.n);
 }
@@ -107,7 +108,7 @@ static void give_pass(struct gate *g, struct policy_msg *m)
     if (g == NULL)
         return;
     g->n_inside[m->rank]++;
-    g->top_rank = m->rank > g->top_rank ? m->rank : g->top_rank;
+    g->top_rank = maximum(m->rank, g->top_rank);
 }
 
 /* The pass may be older than the gate. */
@@ -158,7 +159,7 @@ static void open_gate(struct limits *l, struct gate *g)
         struct hb_key key = l->o.key_of(m, &n_parent);
         if (!policy_admit(l->inner, m, key, n_parent))
             return;
-        g->turn = m->place > g->turn ? m->place : g->turn;
+        g->turn = maximum(m->place, g->turn);
         leave_gate(l, g, m);
         give_pass(g != l->spare ? g : NULL, m);
         policy_place(l->inner, m, m->arrived_at);
@@ -185,7 +186,7 @@ static void limits_place(struct policy *p, struct policy_msg *m, mono_t at)
         return;
     }
     uint64_t *last = &g->last_turn[m->tenant % TURN_CELLS];
-    *last = (*last > g->turn ? *last : g->turn) + 1;
+    *last = maximum(*last, g->turn) + 1;
     enter_gate(limits_of(p), g, m, *last);
 }
 

@@ -1,5 +1,6 @@
 #include "core/predict/dial.h"
 
+#include "base/num.h"
 #include "harbinger/workload.h"
 
 #include <math.h>
@@ -41,7 +42,7 @@ static void compare(struct dial *d, const struct dial_entry *a, const struct dia
 void dial_learned(struct dial *d, double estimate_ms, double duration_ms)
 {
     struct dial_entry new = {estimate_ms, duration_ms};
-    uint64_t n = d->n < DIAL_RING ? d->n : DIAL_RING;
+    uint64_t n = minimum(d->n, DIAL_RING);
     for (int i = 0; n > 0 && i < PAIRS_PER_MESSAGE; i++)
         compare(d, &new, &d->ring[rng_next(&d->rng) % n]);
     d->ring[d->n++ % DIAL_RING] = new;

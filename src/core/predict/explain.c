@@ -1,4 +1,5 @@
 /* The predictor seen from outside: counters, one key, all keys, invariants. Changes nothing. */
+#include "base/num.h"
 #include "core/predict/mean_job.h"
 #include "core/predict/predictor_internal.h"
 
@@ -171,8 +172,7 @@ static size_t look_at_work(const struct hb_predictor *p, struct busy *out, size_
 bool hb_predictor_busiest_keys(const struct hb_predictor *p, int64_t now, size_t limit,
                                bool (*visit)(void *ctx, const struct hb_key_info *info), void *ctx)
 {
-    size_t n =
-        keytable_count(p->table) < HB_BUSY_LOOKED ? keytable_count(p->table) : HB_BUSY_LOOKED;
+    size_t n = minimum(keytable_count(p->table), HB_BUSY_LOOKED);
     struct busy *all = calloc(n + 1, sizeof *all);
     if (all == NULL)
         return false;

@@ -1,3 +1,4 @@
+#include "base/num.h"
 #include "core/predict/predictor_internal.h"
 
 #include <math.h>
@@ -66,7 +67,7 @@ mono_t predictor_time(const struct hb_predictor *p, mono_t now)
 {
     if (now <= p->now)
         return p->now;
-    return now < PREDICTOR_TIME_MAX ? now : PREDICTOR_TIME_MAX;
+    return mono_min(now, PREDICTOR_TIME_MAX);
 }
 
 static mono_t advance(struct hb_predictor *p, mono_t now)
@@ -296,7 +297,7 @@ static bool drop_rarely_used(struct hb_predictor *p, struct hb_key newcomer)
     for (int i = 0; most > 0 && i < CANDIDATES; i++) {
         uint32_t slot = p->next_candidate;
         p->next_candidate = (slot + 1) % p->options.max_keys;
-        if (keytable_history(p->table, slot)->n > (most < RARELY_USED ? most : RARELY_USED))
+        if (keytable_history(p->table, slot)->n > minimum(most, RARELY_USED))
             continue;
         keytable_remove(p->table, slot);
         waitlist_remove(&p->waitlist, newcomer);

@@ -1,4 +1,5 @@
 /* The part of a snapshot that the rule SEPT adds; snapshot.h describes its bytes. */
+#include "base/num.h"
 #include "core/predict/snapshot_internal.h"
 
 #include <math.h>
@@ -27,7 +28,7 @@ static void put_accounting(struct writer *w, const struct accounting *a)
 
 static void put_dial(struct writer *w, const struct dial *d)
 {
-    uint64_t n = d->n < DIAL_RING ? d->n : DIAL_RING;
+    uint64_t n = minimum(d->n, DIAL_RING);
     put_uint(w, d->n, 8);
     put_uint(w, d->pairs, 8);
     put_double(w, d->right);
@@ -103,7 +104,7 @@ static int get_dial(struct decoder *d, struct dial *dial)
     dial->right = get_double(&d->in);
     dial->weight = get_double(&d->in);
     uint64_t n = get_uint(&d->in, 2);
-    if (n != (dial->n < DIAL_RING ? dial->n : DIAL_RING))
+    if (n != minimum(dial->n, DIAL_RING))
         return corrupt(d, "the dial's messages are miscounted");
     for (uint64_t i = 0; i < n; i++) {
         struct dial_entry *e = &dial->ring[(dial->n - n + i) % DIAL_RING];

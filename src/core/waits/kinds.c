@@ -1,5 +1,7 @@
 #include "core/waits/kinds.h"
 
+#include "base/array.h"
+
 #include <stdlib.h>
 #include <string.h>
 
@@ -48,14 +50,8 @@ static uint16_t find_unused(struct kinds *k)
 
 static uint16_t find_new_place(struct kinds *k)
 {
-    if (k->n == k->room) {
-        uint16_t room = k->room > 0 ? (uint16_t)(2 * k->room) : 8;
-        struct kind **v = realloc(k->v, room * sizeof(struct kind *));
-        if (v == NULL)
-            return KINDS_NONE;
-        k->v = v;
-        k->room = room;
-    }
+    if (array_reserve(&k->v, &k->room, k->n + 1U, sizeof(struct kind *)) < 0)
+        return KINDS_NONE;
     return k->n;
 }
 

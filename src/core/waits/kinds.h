@@ -24,7 +24,8 @@ struct kind {
 struct kinds {
     struct hash_seed seed;
     struct kind **v;
-    uint16_t n, room;
+    size_t room;
+    uint16_t n;
     uint16_t next_victim;
     uint16_t buckets[KINDS_BUCKETS];
 };

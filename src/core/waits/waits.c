@@ -1,6 +1,7 @@
 #include "core/waits/waits.h"
 
 #include "base/err.h"
+#include "base/num.h"
 #include "core/predict/snapshot.h"
 #include "core/waits/marks.h"
 
@@ -353,7 +354,7 @@ void waits_counted(struct waits *w, uint64_t n_upstream, mono_t now)
         marks_add(marks, arrived, w->last_seen_at);
     uint64_t missing =
         latest.count > arrived + n_upstream ? latest.count - arrived - n_upstream : 0;
-    uint64_t gone = missing < w->n_missing ? missing : w->n_missing;
+    uint64_t gone = minimum(missing, w->n_missing);
     w->n_gone += gone;
     w->n_missing = missing - gone;
     marks_add(marks, arrived + gone + n_upstream, now);
@@ -462,7 +463,7 @@ int waits_copy_record(const struct waits *w, mono_t now, struct waits_record *ou
     if (from->job == 0)
         return 0;
     out->staffing = w->tables->staffing;
-    uint64_t first = from->job > w->first ? from->job : w->first;
+    uint64_t first = maximum(from->job, w->first);
     out->jobs = malloc((w->last + 1 - first) * sizeof *out->jobs);
     if (out->jobs == NULL || copy_keys(&w->tables->kinds, out) < 0)
         return ERR_NOMEM;

@@ -1,5 +1,6 @@
 #include "core/window/concurrency.h"
 
+#include "base/num.h"
 #include "core/window/sizes.h"
 
 #include <math.h>
@@ -251,7 +252,7 @@ bool concurrency_is_hidden(const struct concurrency *c)
 static void note_spacing(struct concurrency *c, bool clumped)
 {
     c->n_gaps += c->n_gaps < GAP_MEMORY;
-    c->clumped += (clumped - c->clumped) / larger(c->n_gaps, MIN_EVIDENCE);
+    c->clumped += (clumped - c->clumped) / maximum(c->n_gaps, MIN_EVIDENCE);
     if (c->clumped > (many_clumped(c) ? MANY_UNTIL : MANY_FROM))
         c->spacing = SPACING_MANY_CLUMPED;
     else if (clumped || many_clumped(c))
@@ -286,7 +287,7 @@ uint32_t concurrency_rank(const struct concurrency *c, const struct flight *job)
 
 uint32_t concurrency_proved(const struct concurrency *c)
 {
-    return larger(larger(c->top_rank[0], c->top_rank[1]), 1);
+    return maximum(maximum(c->top_rank[0], c->top_rank[1]), 1);
 }
 
 bool concurrency_jobs_vary(const struct concurrency *c)
@@ -302,19 +303,19 @@ bool concurrency_ranks_suffice(const struct concurrency *c)
 /* A scheduler hands out runs of equal jobs, whose ranks are low, so a period also lasts some seconds. */
 static void note_rank(struct concurrency *c, uint32_t rank, mono_t now)
 {
-    if (++c->n_ranks > larger(4 * c->slots, MIN_RANK_PERIOD) && now >= c->ranks_until) {
+    if (++c->n_ranks > maximum(4 * c->slots, MIN_RANK_PERIOD) && now >= c->ranks_until) {
         c->ranks_until = now + RANK_PERIOD;
         c->top_rank[1] = c->top_rank[0];
         c->top_rank[0] = c->n_ranks = 0;
     }
-    c->top_rank[0] = larger(c->top_rank[0], rank);
+    c->top_rank[0] = maximum(c->top_rank[0], rank);
 }
 
 /* ---- timing ---- */
 
 static double log_of(mono_t duration)
 {
-    return log((double)(duration > MONO_US ? duration : MONO_US));
+    return log((double)mono_max(duration, MONO_US));
 }
 
 /* The mean remembers about one round of the slots. A worker's first job is often slow, because it loads
@@ -326,7 +327,7 @@ static void add_sample(struct baseline *b, double *deviation, double log_ns, uin
         *b = (struct baseline){log_ns, 1};
         return;
     }
-    uint32_t memory = larger(slots, MIN_EVIDENCE);
+    uint32_t memory = maximum(slots, MIN_EVIDENCE);
     b->n = b->n < memory ? b->n + 1 : memory;
     b->log_ns += error / b->n;
     double seen =
@@ -393,7 +394,7 @@ static double least_ratio(const struct evidence *e)
 static enum concurrency_verdict judge(struct concurrency *c)
 {
     const struct evidence *e = &c->evidence;
-    uint32_t round = larger(c->slots, MIN_EVIDENCE);
+    uint32_t round = maximum(c->slots, MIN_EVIDENCE);
     if (e->n < round)
         return VERDICT_NONE;
     double gain = e->sum / e->weight, share = 1.0 / e->n + e->baseline_error / e->weight;
@@ -420,10 +421,10 @@ static enum concurrency_verdict judge(struct concurrency *c)
         return is_last ? confirm(c) : VERDICT_NONE;
     if (is_significant) {
         uint32_t slots = (uint32_t)lround(c->slots * fmin(fmin(ratio, exp(gain)), 2));
-        concurrency_set_slots(c, larger(slots, c->slots + 1));
+        concurrency_set_slots(c, maximum(slots, c->slots + 1));
         return VERDICT_MORE;
     }
-    uint32_t fewer = larger((uint32_t)lround(c->slots * fmax(ratio, 0.5)), concurrency_proved(c));
+    uint32_t fewer = maximum((uint32_t)lround(c->slots * fmax(ratio, 0.5)), concurrency_proved(c));
     if (gain < -LEAST_GAIN - 2 * known_noise * sqrt(share) && fewer < c->slots &&
         !concurrency_clumps(c)) {
         concurrency_set_slots(c, fewer);

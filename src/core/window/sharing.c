@@ -1,5 +1,6 @@
 #include "core/window/sharing.h"
 
+#include "base/num.h"
 #include "core/window/sizes.h"
 
 #include <assert.h>
@@ -160,7 +161,7 @@ uint32_t sharing_window_size(const struct sharing *s, struct window_bounds bound
     uint32_t size = window_size(&s->window, bounds);
     for (const struct sharing *group = s->parent; group != NULL; group = group->parent)
         if (limits(group))
-            size = smaller(size, window_size(&group->window, bounds_of(group)));
+            size = minimum(size, window_size(&group->window, bounds_of(group)));
     return size;
 }
 
@@ -201,7 +202,7 @@ static bool can_afford_trial(const struct sharing *group)
 static void look_separate(struct sharing *group)
 {
     if (group->verdict == SHARING_SHARED)
-        group->rounds_needed = smaller(ROUNDS_GROWTH * group->rounds_needed, MOST_ROUNDS);
+        group->rounds_needed = minimum(ROUNDS_GROWTH * group->rounds_needed, MOST_ROUNDS);
     group->verdict = SHARING_SEPARATE;
     group->n_rounds = 0;
 }
@@ -251,7 +252,7 @@ static void compare(struct sharing *member, const struct sharing_job *job, unsig
         return;
     uint32_t rank = concurrency_rank(&group->window.worker, &job->flights[level]);
     if (r->n++ == 0)
-        r->length = larger(times(running, ROUND_FACTOR), LEAST_ROUND);
+        r->length = maximum(times(running, ROUND_FACTOR), LEAST_ROUND);
     r->running += running;
     r->unacked += n_unacked(group);
     r->passed = r->passed || (rank > running && job->flights[0].running);
@@ -282,7 +283,7 @@ static mono_t choose(const struct sharing *group, const struct sharing_job *job,
                                                                                : DURATION_UNKNOWN;
     if (!job->is_behind[level])
         return by_member;
-    uint32_t ahead = smaller(job->flights[level].ahead, CONCURRENCY_RANK_SCAN);
+    uint32_t ahead = minimum(job->flights[level].ahead, CONCURRENCY_RANK_SCAN);
     /* On separate handlers, the ranks come close to the number of unacked jobs. */
     if (group->verdict == SHARING_SEPARATE)
         return ahead < c->slots + c->slots / 4 ? by_member : DURATION_UNKNOWN;

@@ -6,16 +6,6 @@
 
 enum { MOST_WINDOW = 1 << 20 };
 
-static inline uint32_t larger(uint32_t a, uint32_t b)
-{
-    return a > b ? a : b;
-}
-
-static inline uint32_t smaller(uint32_t a, uint32_t b)
-{
-    return a < b ? a : b;
-}
-
 /* The product, but no more than MOST_WINDOW. */
 static inline uint32_t times(uint32_t n, uint32_t factor)
 {

@@ -1,5 +1,6 @@
 #include "core/window/stall.h"
 
+#include "base/num.h"
 #include "core/window/sizes.h"
 
 #include <stdlib.h>
@@ -69,9 +70,9 @@ void stall_widen(struct stall *s, const struct concurrency *c, uint32_t share, m
     if (s->size == 0)
         s->began_with = c->n_unacked;
     s->size = times(c->n_unacked, is_new && s->size > 0 ? FAST_GROWTH : SLOW_GROWTH);
-    s->size = larger(s->size, s->floor);
+    s->size = maximum(s->size, s->floor);
     if (share > 0 && may_have_idle_handlers(c, share) && concurrency_longest_running(c) > 0)
-        s->size = smaller(s->size, share);
+        s->size = minimum(s->size, share);
     s->widen_at = now + (is_new ? STEP : patience(s, c) / 2);
 }
 
@@ -82,7 +83,7 @@ static void raise_floor(struct stall *s, uint32_t narrow, mono_t silence, mono_t
 {
     bool is_doubtful =
         s->floor == 0 && s->size > 0 && narrow > s->began_with && s->rank_needed == 0;
-    s->floor = larger(s->floor, times(narrow, 2));
+    s->floor = maximum(s->floor, times(narrow, 2));
     silence = mono_min(silence, MOST_PATIENCE);
     s->silence = mono_max(s->silence, silence);
     s->lost = (s->has_floor ? s->lost : 0) + (is_doubtful ? silence / DOUBT : silence);
@@ -120,7 +121,7 @@ mono_t stall_lead(const struct stall *s)
 static bool follows_timer(const struct stall *s, const struct concurrency *c,
                           const struct flight *job, mono_t silence)
 {
-    mono_t per_job = (silence - LEAST_DELAY) * smaller(c->n_running, TIMER_MARGIN);
+    mono_t per_job = (silence - LEAST_DELAY) * (mono_t)minimum(c->n_running, TIMER_MARGIN);
     return llabs(silence - s->last_silence) < silence / TIMER_TOLERANCE &&
            per_job / TIMER_MARGIN > concurrency_fastest(c, job);
 }
@@ -166,7 +167,7 @@ static uint32_t too_few(const struct stall *s, const struct concurrency *c,
         return had;
     if (has_grown)
         return s->began_with < enough ? c->n_unacked : 0;
-    return needed_floor && c->n_unacked < smaller(enough, 2 * c->slots + 1) ? c->n_unacked : 0;
+    return needed_floor && c->n_unacked < minimum(enough, 2 * c->slots + 1) ? c->n_unacked : 0;
 }
 
 /* Without such a sign, a run of late acks means that the jobs are slow, or that the worker keeps them back. Only in the
@@ -181,7 +182,7 @@ static bool blame(struct stall *s, const struct concurrency *c, const struct fli
         return false;
     else if (s->n_late == run)
         s->rank_needed = c->n_unacked + 1;
-    raise_floor(s, narrow > 0 ? narrow : smaller(c->n_unacked, MOST_BLAMED), now - s->progress_at,
+    raise_floor(s, narrow > 0 ? narrow : minimum(c->n_unacked, MOST_BLAMED), now - s->progress_at,
                 now);
     return true;
 }
@@ -199,10 +200,10 @@ static void note_on_time(struct stall *s, const struct concurrency *c, const str
     if (s->has_floor && s->lost > 0 && now - s->progress_at < s->silence / 2 &&
         concurrency_rank(c, job) >= s->rank_needed)
         keep_floor(s, now);
-    s->peak = larger(s->peak, c->n_unacked);
+    s->peak = maximum(s->peak, c->n_unacked);
     if (job->sent_at < s->peak_since)
         return;
-    s->enough = s->enough > 0 ? smaller(s->enough, s->peak) : s->peak;
+    s->enough = s->enough > 0 ? minimum(s->enough, s->peak) : s->peak;
     if (!s->has_floor && s->peak <= s->floor / 2)
         forget_floor(s);
     restart_peak(s, now);

@@ -1,5 +1,6 @@
 #include "core/window/window.h"
 
+#include "base/num.h"
 #include "core/window/sizes.h"
 
 /* A job counts as short if waiting for the network after it would cost more than about 2 % of its time. */
@@ -37,7 +38,7 @@ void window_init(struct window *w, uint32_t start, mono_t round_trip)
 {
     *w = (struct window){.phase = start > 1 ? WINDOW_PROBING : WINDOW_BASELINE,
                          .baseline_left = FIRST_BASELINE,
-                         .probe = larger(start, FIRST_PROBE),
+                         .probe = maximum(start, FIRST_PROBE),
                          .slow_start = true,
                          .retest_after = FIRST_RETEST};
     concurrency_init(&w->worker, 1, round_trip);
@@ -59,9 +60,9 @@ static uint32_t steady_size(const struct window *w)
  * the belief, so that a large pool beside small ones is found. */
 static uint32_t probe_size(const struct window *w, struct window_bounds bounds)
 {
-    uint32_t size = larger(w->probe, w->worker.slots + 1);
+    uint32_t size = maximum(w->probe, w->worker.slots + 1);
     return bounds.equal_share > 0
-               ? smaller(size, larger(bounds.equal_share, times(w->worker.slots + 1, 2)))
+               ? minimum(size, maximum(bounds.equal_share, times(w->worker.slots + 1, 2)))
                : size;
 }
 
@@ -80,17 +81,18 @@ static uint32_t inferred_size(const struct window *w, struct window_bounds bound
 
 static uint32_t least_size(const struct window *w, struct window_bounds bounds)
 {
-    uint32_t least = larger(bounds.least, stall_floor(&w->stall));
+    uint32_t least = maximum(bounds.least, stall_floor(&w->stall));
     if (w->worker.n_settled < w->batches_until ||
         (concurrency_is_hidden(&w->worker) && !w->retesting))
-        return larger(least, bounds.prefetch > 0 ? bounds.prefetch
-                                                 : larger(WINDOW_WIDE, times(w->batch, 2)));
+        return maximum(least, bounds.prefetch > 0 ? bounds.prefetch
+                                                  : maximum(WINDOW_WIDE, times(w->batch, 2)));
     return least;
 }
 
 uint32_t window_size(const struct window *w, struct window_bounds bounds)
 {
-    uint32_t size = larger(larger(inferred_size(w, bounds), w->stall.size), least_size(w, bounds));
+    uint32_t size =
+        maximum(maximum(inferred_size(w, bounds), w->stall.size), least_size(w, bounds));
     return bounds.prefetch > 0 && bounds.prefetch < size ? bounds.prefetch : size;
 }
 
@@ -133,7 +135,7 @@ bool window_has_room(const struct window *w, struct window_bounds bounds)
 
 static void start_probing(struct window *w, uint32_t size)
 {
-    w->probe = w->phase == WINDOW_STEADY ? size : larger(w->probe, size);
+    w->probe = w->phase == WINDOW_STEADY ? size : maximum(w->probe, size);
     w->phase = WINDOW_PROBING;
 }
 
@@ -177,7 +179,7 @@ static void probe_failed(struct window *w, mono_t now)
     if (w->worker.slots <= w->retest_slots / 2 && concurrency_ranks_suffice(&w->worker))
         w->retest_at = now;
     w->retest_slots = 0;
-    uint32_t size = smaller(w->probe, w->worker.n_unacked);
+    uint32_t size = minimum(w->probe, w->worker.n_unacked);
     w->probe = concurrency_clumps(&w->worker) ? size / 2 : size * 3 / 4;
     if (w->phase == WINDOW_PROBING && w->probe <= steady_size(w) + 1)
         pause_probes(w, now);
@@ -214,7 +216,7 @@ static bool retest_is_due(const struct window *w, mono_t now)
 {
     const struct concurrency *c = &w->worker;
     uint32_t round =
-        concurrency_is_hidden(c) ? HIDDEN_ROUND * larger(c->n_unacked, HIDDEN_PROBE) : c->slots;
+        concurrency_is_hidden(c) ? HIDDEN_ROUND * maximum(c->n_unacked, HIDDEN_PROBE) : c->slots;
     return (c->slots > concurrency_proved(c) || concurrency_is_hidden(c)) && now >= w->retest_at &&
            w->worker.n_settled - w->retest_acks >= (uint64_t)w->retest_after * round;
 }
@@ -224,13 +226,13 @@ static void start_retest(struct window *w, mono_t now)
     uint32_t slots = w->worker.slots,
              size = concurrency_is_hidden(&w->worker)
                         ? HIDDEN_PROBE
-                        : larger(inferred_size(w, (struct window_bounds){0}), slots + slots / 2);
+                        : maximum(inferred_size(w, (struct window_bounds){0}), slots + slots / 2);
     w->retesting = true;
     w->retest_slots = slots;
     w->retest_acks = w->worker.n_settled;
-    w->retest_after = smaller(RETEST_GROWTH * w->retest_after, LAST_RETEST);
+    w->retest_after = minimum(RETEST_GROWTH * w->retest_after, LAST_RETEST);
     concurrency_start_over(
-        &w->worker, w->worker.overtakes ? larger(concurrency_proved(&w->worker), slots / 2) : 1);
+        &w->worker, w->worker.overtakes ? maximum(concurrency_proved(&w->worker), slots / 2) : 1);
     start_baseline(w, size, now);
 }
 
@@ -242,7 +244,7 @@ void window_start_over(struct window *w, uint32_t slots, mono_t now)
     w->retest_acks = w->worker.n_settled;
     w->probe_pause = w->probe_held_until = 0;
     concurrency_start_over(&w->worker, slots);
-    start_baseline(w, larger(times(slots, PROBE_GROWTH), FIRST_PROBE), now);
+    start_baseline(w, maximum(times(slots, PROBE_GROWTH), FIRST_PROBE), now);
 }
 
 static void advance(struct window *w, struct window_bounds bounds, mono_t now)
@@ -253,11 +255,12 @@ static void advance(struct window *w, struct window_bounds bounds, mono_t now)
             end_baseline(w, now);
     } else if (w->stall.size == 0 && retest_is_due(w, now) &&
                (c->n_unacked == 0 ||
-                (bounds.least <= larger(c->slots / 2, 1) && stall_floor(&w->stall) == 0))) {
+                (bounds.least <= maximum(c->slots / 2, 1) && stall_floor(&w->stall) == 0))) {
         start_retest(w, now);
     } else if (w->phase == WINDOW_STEADY && now >= w->probe_at) {
         start_baseline(
-            w, c->slots + larger(c->slots / 2, concurrency_clumps(c) ? CLUMP_PROBE_EXTRA : 1), now);
+            w, c->slots + maximum(c->slots / 2, concurrency_clumps(c) ? CLUMP_PROBE_EXTRA : 1),
+            now);
     }
 }
 
@@ -347,7 +350,7 @@ mono_t window_acked(struct window *w, struct flight *job, struct window_bounds b
     case VERDICT_CONFIRMED: probe_failed(w, now); break;
     case VERDICT_NO_BASELINE:
         if (w->phase == WINDOW_PROBING)
-            start_baseline(w, smaller(w->probe, w->worker.n_unacked), now);
+            start_baseline(w, minimum(w->probe, w->worker.n_unacked), now);
         break;
     case VERDICT_NONE: break;
     }
@@ -366,6 +369,6 @@ bool window_hides_durations(const struct window *w)
 
 void window_acked_batch(struct window *w, uint32_t n)
 {
-    w->batch = w->worker.n_settled < w->batches_until ? larger(w->batch, n) : n;
+    w->batch = w->worker.n_settled < w->batches_until ? maximum(w->batch, n) : n;
     w->batches_until = w->worker.n_settled + BATCH_MEMORY * (uint64_t)n;
 }

@@ -1,5 +1,6 @@
 #include "daemon/admin/keys.h"
 
+#include "base/num.h"
 #include "base/utf8.h"
 #include "core/predict/chain.h"
 #include "daemon/admin/gain.h"
@@ -141,7 +142,7 @@ json_t *keys_list(const struct member *m, size_t limit)
     hb_predictor_stats(predictor_of(m), &s);
     size_t total = s.keys;
     if (!hb_predictor_busiest_keys(predictor_of(m), clock_now(), limit, add, &l) ||
-        !add_unlearned(&l, limit < HB_BUSY_LOOKED ? limit : HB_BUSY_LOOKED, &total)) {
+        !add_unlearned(&l, minimum(limit, HB_BUSY_LOOKED), &total)) {
         json_decref(l.keys);
         return NULL;
     }

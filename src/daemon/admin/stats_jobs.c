@@ -1,4 +1,5 @@
 /* The figures that only /metrics has, because they take a walk over the jobs: the demand, the kinds and the gain. */
+#include "base/num.h"
 #include "core/inventory/forecast.h"
 #include "daemon/admin/gain.h"
 #include "daemon/admin/json_parts.h"
@@ -21,7 +22,7 @@ static void collect_stock(const struct stock *stock, struct stats *s)
     s->jobs.wanted_slots = demand_wanted_slots(stock->total);
     s->jobs.running = stock->total.running;
     s->jobs.work_ms = stock->total.work_ms;
-    s->jobs.n_kinds = n < s->jobs.most_kinds ? n : s->jobs.most_kinds;
+    s->jobs.n_kinds = minimum(n, s->jobs.most_kinds);
     for (size_t i = 0; i < s->jobs.n_kinds; i++) {
         const struct inventory_kind *k = kinds[i];
         mono_t age = k->waiting > 0 ? stock->inventory.now - k->oldest_at : 0;

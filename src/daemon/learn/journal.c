@@ -1,6 +1,7 @@
 #include "daemon/learn/journal.h"
 
 #include "core/pipeline/journal.h"
+#include "io/os/timer.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -153,7 +154,6 @@ struct pipeline_observer journal_observer(struct journal *j)
 int journal_new(struct event_base *base, const char *path, const struct log_sink *log,
                 struct journal **out, struct err *err)
 {
-    static const struct timeval second = {.tv_sec = 1};
     struct journal *j = calloc(1, sizeof *j);
     if (j == NULL)
         return err_set(err, ERR_NOMEM, "journal: %s", err_name(ERR_NOMEM));
@@ -166,7 +166,7 @@ int journal_new(struct event_base *base, const char *path, const struct log_sink
     }
     j->path = strdup(path);
     j->each_second = event_new(base, -1, EV_PERSIST, on_second, j);
-    if (j->path == NULL || j->each_second == NULL || event_add(j->each_second, &second) < 0) {
+    if (j->path == NULL || j->each_second == NULL || !timer_in(j->each_second, MONO_S)) {
         journal_free(j);
         return err_set(err, ERR_NOMEM, "journal: %s", err_name(ERR_NOMEM));
     }
@@ -190,8 +190,7 @@ void journal_free(struct journal *j)
         flush(j);
         close(j->fd);
     }
-    if (j->each_second != NULL)
-        event_free(j->each_second);
+    timer_free(j->each_second);
     buf_fini(&j->lines);
     free(j->path);
     free(j);

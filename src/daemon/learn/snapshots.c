@@ -8,6 +8,7 @@
 #include "io/os/random.h"
 #include "io/os/saver.h"
 #include "io/os/store.h"
+#include "io/os/timer.h"
 
 #include <event2/event.h>
 #include <inttypes.h>
@@ -154,9 +155,8 @@ static mono_t first_interval(const struct conf *c)
 static void on_timer(evutil_socket_t fd, short what, void *ctx)
 {
     struct snapshots *s = ctx;
-    struct timeval interval = mono_timeval(s->conf->snapshot.interval);
     if (s->conf->is_listed)
-        event_add(s->timer, &interval);
+        timer_in(s->timer, s->conf->snapshot.interval);
     if (!saver_runs(s->saver))
         snapshots_save(s);
 }
@@ -176,11 +176,10 @@ static int start(struct snapshots *s, struct event_base *base)
     s->saver = saver_new();
     if (s->saver == NULL)
         return ERR_NOMEM;
-    struct timeval interval = mono_timeval(first_interval(s->conf));
     s->timer = event_new(base, -1, EV_PERSIST, on_timer, s);
     s->saved = event_new(base, saver_fd(s->saver), EV_READ | EV_PERSIST, on_saved, s);
-    bool added = s->timer != NULL && s->saved != NULL && event_add(s->timer, &interval) == 0 &&
-                 event_add(s->saved, NULL) == 0;
+    bool added = s->timer != NULL && s->saved != NULL &&
+                 timer_in(s->timer, first_interval(s->conf)) && event_add(s->saved, NULL) == 0;
     return added ? 0 : ERR_NOMEM;
 }
 
@@ -217,8 +216,7 @@ void snapshots_free(struct snapshots *s)
     if (s == NULL)
         return;
     bool finished = finish(s);
-    if (s->timer != NULL)
-        event_free(s->timer);
+    timer_free(s->timer);
     if (s->saved != NULL)
         event_free(s->saved);
     if (finished) { /* else its thread has these until the process ends */

@@ -1,3 +1,4 @@
+#include "base/num.h"
 #include "config/to_pipeline.h"
 #include "core/predict/snapshot.h"
 #include "daemon/replicas/replicas_internal.h"
@@ -122,8 +123,7 @@ static void mark_peers(const struct replica_queue *q, struct bulletin_summary *s
     for (size_t i = 0; i < r->n_peers; i++) {
         const struct peer *p = &r->peers[i];
         uint64_t learned = summary_mark(q, p->id);
-        s->marks[s->n_marks++] =
-            (struct bulletin_mark){p->id, p->sequence > learned ? p->sequence : learned};
+        s->marks[s->n_marks++] = (struct bulletin_mark){p->id, maximum(p->sequence, learned)};
     }
 }
 
@@ -278,8 +278,8 @@ static void check_work_queue(struct replica_queue *q, const struct peer *from,
     (void)snprintf(q->conflict, sizeof q->conflict,
                    "the daemon '%s' forwards the jobs of '%.*s' into the same work queue '%.100s', "
                    "so workers get the jobs of both intakes: give each intake its own work.queue",
-                   from->instance, (int)(record->name.n < 100 ? record->name.n : 100),
-                   record->name.p, q->conf->work.queue);
+                   from->instance, (int)minimum(record->name.n, 100), record->name.p,
+                   q->conf->work.queue);
     log_event(q->log, LOG_WARN, "work.shared", "queue=" LOG_Q " fix=" LOG_Q, name_of(q),
               q->conflict);
 }

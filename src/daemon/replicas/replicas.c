@@ -3,6 +3,7 @@
 #include "io/amqp/message.h"
 #include "io/os/clock.h"
 #include "io/os/random.h"
+#include "io/os/timer.h"
 
 #include <event2/event.h>
 #include <stdio.h>
@@ -29,18 +30,12 @@ static const struct log_sink *log_of(const struct replicas *r)
     return link_log(r->mailbox.consume);
 }
 
-static void arm(struct replicas *r, mono_t wait)
-{
-    struct timeval tv = mono_timeval(wait);
-    evtimer_add(r->timer, &tv);
-}
-
 void replicas_hurry(struct replicas *r)
 {
     if (r->off != NULL || r->closed || r->hurries)
         return;
     r->hurries = true;
-    arm(r, MOMENT);
+    timer_in(r->timer, MOMENT);
 }
 
 /* ---- peers ---- */
@@ -269,7 +264,7 @@ static void on_timer(evutil_socket_t fd, short what, void *ctx)
         send_summaries(r, now);
     }
     r->hurries = false;
-    arm(r, r->n_peers > 0 ? TICK : TICK_ALONE);
+    timer_in(r->timer, r->n_peers > 0 ? TICK : TICK_ALONE);
 }
 
 /* ---- life cycle ---- */
@@ -295,7 +290,7 @@ int replicas_new(struct link *consume, struct link *publish, const struct conf *
     struct replicas *r = calloc(1, sizeof *r);
     if (r == NULL)
         return ERR_NOMEM;
-    r->timer = evtimer_new(link_base(consume), on_timer, r);
+    r->timer = timer_new(link_base(consume), on_timer, r);
     if (r->timer == NULL) {
         free(r);
         return ERR_NOMEM;

@@ -6,6 +6,7 @@
 #include "io/grpc/pb.h"
 #include "io/os/clock.h"
 #include "io/os/random.h"
+#include "io/os/timer.h"
 
 #include <event2/event.h>
 
@@ -218,9 +219,8 @@ static void answer_overdue(struct durable *d, mono_t now)
 
 static void review_soon(struct durable *d)
 {
-    struct timeval wait = mono_timeval(REVIEW_EVERY);
     if (d->n_unanswered > 0 && !evtimer_pending(d->review, NULL))
-        evtimer_add(d->review, &wait);
+        timer_in(d->review, REVIEW_EVERY);
 }
 
 static void on_review(evutil_socket_t fd, short what, void *ctx)
@@ -350,7 +350,7 @@ int durable_new(const struct job_source *source, uint64_t instance, struct durab
         .on_room = publish_waiting,
         .ctx = d,
     };
-    d->review = evtimer_new(link_base(source->publish), on_review, d);
+    d->review = timer_new(link_base(source->publish), on_review, d);
     int r = d->review != NULL ? publisher_new(source->publish, &options, &d->publisher) : ERR_NOMEM;
     if (r < 0) {
         durable_free(d);
@@ -369,7 +369,6 @@ void durable_free(struct durable *d)
         next = node->next;
         pending_free(d, pending_at(node));
     }
-    if (d->review != NULL)
-        event_free(d->review);
+    timer_free(d->review);
     free(d);
 }

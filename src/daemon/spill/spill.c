@@ -2,6 +2,7 @@
 
 #include "core/inventory/inventory.h"
 #include "io/os/clock.h"
+#include "io/os/timer.h"
 
 #include <event2/event.h>
 
@@ -55,7 +56,7 @@ static void on_pump(evutil_socket_t fd, short what, void *ctx)
 void spill_pump_soon(struct spill *s)
 {
     if (s->must_pump)
-        event_active(s->pump, EV_TIMEOUT, 0);
+        timer_soon(s->pump);
 }
 
 /* ---- purging ---- */
@@ -436,7 +437,7 @@ int spill_new(const struct spill_options *o, struct intake *intake, struct spill
                               .before_count = before_count,
                               .on_counted = on_counted,
                               .ctx = s};
-    s->pump = event_new(link_base(o->consume), -1, 0, on_pump, s);
+    s->pump = timer_new(link_base(o->consume), on_pump, s);
     if (s->pump == NULL || store_init(&s->store) < 0) {
         spill_free(s);
         return ERR_NOMEM;
@@ -456,7 +457,6 @@ void spill_free(struct spill *s)
     FOR_EACH_READER (lane, s)
         intake_free(lane->reader);
     store_fini(&s->store);
-    if (s->pump != NULL)
-        event_free(s->pump);
+    timer_free(s->pump);
     free(s);
 }

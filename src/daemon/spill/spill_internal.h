@@ -71,7 +71,7 @@ void crowding_claim(struct spill *s, unsigned lane, const struct crowd_job *job)
 /* The callbacks of a lane's reader, whose context is the lane. */
 enum intake_turn lane_divert(void *ctx, struct delivery *d, const struct job *job, mono_t now);
 bool lane_would_move(void *ctx, struct delivery *d, const struct job *job, mono_t now);
-/* Spills the jobs that have filled the window while spilling was paused. */
+/* Spills the jobs that have no place in the window or in a quota. */
 void spill_clear_overflow(struct spill *s);
 /* The lane's jobs that have not started. */
 uint64_t lane_length(const struct lane *lane);

@@ -3,6 +3,7 @@
 #include "io/amqp/declare.h"
 #include "io/amqp/lib.h"
 #include "io/os/clock.h"
+#include "io/os/timer.h"
 
 #include <event2/event.h>
 
@@ -16,7 +17,7 @@ static void go_on(struct store *s, unsigned lane)
 {
     s->is_waiting = false;
     s->asking = lane;
-    event_active(s->next, EV_TIMEOUT, 0);
+    timer_soon(s->next);
 }
 
 static void on_declared(void *ctx, const amqp_method_t *reply)
@@ -191,13 +192,12 @@ int store_init(struct store *s)
     for (unsigned k = 0; k < SPILL_QUEUES; k++)
         conf_spill_queue_name(s->conf, k, s->lanes[k].name);
     s->asking = SPILL_QUEUES;
-    s->next = event_new(link_base(s->link), -1, 0, on_next, s);
+    s->next = timer_new(link_base(s->link), on_next, s);
     return s->next != NULL ? 0 : ERR_NOMEM;
 }
 
 void store_fini(struct store *s)
 {
     channel_free(s->channel);
-    if (s->next != NULL)
-        event_free(s->next);
+    timer_free(s->next);
 }

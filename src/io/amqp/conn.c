@@ -6,6 +6,7 @@
 #include "io/amqp/codec.h"
 #include "io/amqp/conn_internal.h"
 #include "io/os/clock.h"
+#include "io/os/timer.h"
 
 #include <event2/buffer.h>
 #include <event2/bufferevent.h>
@@ -47,8 +48,7 @@ static void drop_socket(struct conn *c)
     if (c->readable != NULL)
         event_free(c->readable);
     c->readable = NULL;
-    if (c->poll != NULL)
-        event_free(c->poll);
+    timer_free(c->poll);
     c->poll = NULL;
     if (c->bev != NULL)
         bufferevent_free(c->bev);
@@ -100,12 +100,6 @@ void conn_free(struct conn *c)
         release(c);
 }
 
-static void arm(struct event *e, mono_t for_ns)
-{
-    struct timeval tv = mono_timeval(for_ns);
-    evtimer_add(e, &tv);
-}
-
 /* The end. */
 
 void conn_finish(struct conn *c, const struct loss *why)
@@ -147,7 +141,7 @@ void conn_abort(struct conn *c, const struct loss *why)
         return;
     c->abort_pending = true;
     c->abort_why = *why;
-    event_active(c->turn, EV_TIMEOUT, 0);
+    timer_soon(c->turn);
 }
 
 /* Out. */
@@ -161,7 +155,7 @@ void conn_wake(struct conn *c)
 {
     if (!c->turn_pending && c->sm.state != CONN_CLOSED) {
         c->turn_pending = true;
-        event_active(c->turn, EV_TIMEOUT, 0);
+        timer_soon(c->turn);
     }
 }
 
@@ -215,7 +209,7 @@ static void begin_close(struct conn *c)
         return;
     }
     sm_move(&c->sm, CONN_CLOSING);
-    arm(c->deadline, c->o.close_limit_for);
+    timer_in(c->deadline, c->o.close_limit_for);
 }
 
 /* The channels' last words in this turn. */
@@ -232,7 +226,7 @@ static void flush_channels(struct conn *c)
     if (!c->holding && c->tx.n > 0)
         c->hold_until = now + HOLD_FOR;
     if (c->put_off)
-        arm(c->late, HOLD_MOST);
+        timer_in(c->late, HOLD_MOST);
 }
 
 /* The end of a turn's work: the channels' last words, then all of it to the socket at once. */
@@ -262,7 +256,7 @@ static void on_deadline(evutil_socket_t fd, short what, void *arg)
     (void)what;
     life_enter(&c->life);
     if (c->sm.state == CONN_IDLE) {
-        arm(c->deadline, c->timeout_for);
+        timer_in(c->deadline, c->timeout_for);
         conn_connect(c);
     } else if (c->sm.state == CONN_CLOSING) {
         conn_fail(c, LOSS_CLOSED, "the broker did not answer the close in time");
@@ -301,9 +295,8 @@ static void on_beat(evutil_socket_t fd, short what, void *arg)
 
 void conn_start_beat(struct conn *c)
 {
-    struct timeval half = mono_timeval((mono_t)c->heartbeat_s * MONO_S / 2);
     if (c->heartbeat_s > 0)
-        event_add(c->beat, &half);
+        timer_in(c->beat, (mono_t)c->heartbeat_s * MONO_S / 2);
 }
 
 /* For the owner. */
@@ -329,10 +322,10 @@ int conn_new(struct event_base *base, const struct conn_options *options, struct
     c->o.uri = NULL;
     c->o.password = c->o.name = NULL;
     init_amqp_pool(&c->pool, 4096);
-    c->deadline = evtimer_new(base, on_deadline, c);
+    c->deadline = timer_new(base, on_deadline, c);
     c->beat = event_new(base, -1, EV_PERSIST, on_beat, c);
-    c->turn = event_new(base, -1, 0, on_turn, c);
-    c->late = evtimer_new(base, on_turn, c);
+    c->turn = timer_new(base, on_turn, c);
+    c->late = timer_new(base, on_turn, c);
     c->rx = malloc(CONN_RX_BYTES);
     c->rx_bytes = CONN_RX_BYTES;
     if (r < 0 || c->deadline == NULL || c->beat == NULL || c->turn == NULL || c->late == NULL ||
@@ -347,7 +340,7 @@ int conn_new(struct event_base *base, const struct conn_options *options, struct
 void conn_start(struct conn *c)
 {
     assert(c->sm.state == CONN_IDLE);
-    arm(c->deadline, 0);
+    timer_in(c->deadline, 0);
 }
 
 void conn_close(struct conn *c)

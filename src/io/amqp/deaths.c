@@ -1,6 +1,7 @@
 #include "io/amqp/deaths.h"
 
 #include "base/err.h"
+#include "base/num.h"
 #include "io/amqp/header_names.h"
 #include "io/amqp/wire.h"
 
@@ -92,7 +93,7 @@ static int write_fields(const struct death *d, bool mark, struct buf *out)
     static_assert(sizeof DEATHS_MARK - 1 == 0x13, "the length in front of the name");
     char count_field[7 + 8] = "\5countl";
     struct header h;
-    wire_put64(count_field + 7, d->count < MAX_COUNT ? d->count : MAX_COUNT);
+    wire_put64(count_field + 7, minimum(d->count, MAX_COUNT));
     int r = buf_append(out, count_field, sizeof count_field);
     for (size_t at = 0, from = 0; r == 0 && header_next(d->table, true, &at, &h) == 0; from = at)
         if (!text_equal(h.name, text_of("count")) && !text_equal(h.name, text_of(DEATHS_MARK)))

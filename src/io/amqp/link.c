@@ -7,6 +7,7 @@
 #include "io/amqp/life.h"
 #include "io/amqp/uri.h"
 #include "io/os/clock.h"
+#include "io/os/timer.h"
 
 #include <event2/event.h>
 
@@ -81,10 +82,8 @@ bool link_is_refused(const struct link *l)
 static void release(struct link *l)
 {
     conn_free(l->conn);
-    if (l->timer != NULL)
-        event_free(l->timer);
-    if (l->kick != NULL)
-        event_free(l->kick);
+    timer_free(l->timer);
+    timer_free(l->kick);
     if (l->uris != NULL)
         explicit_bzero(l->uris, l->n_uris * sizeof *l->uris);
     free(l->uris);
@@ -105,9 +104,8 @@ void link_free(struct link *l)
 
 static void wait_for(struct link *l, mono_t delay)
 {
-    struct timeval tv = mono_timeval(delay);
     sm_move(&l->sm, WAITING);
-    evtimer_add(l->timer, &tv);
+    timer_in(l->timer, delay);
 }
 
 /* Users. */
@@ -139,7 +137,7 @@ void link_join(struct link *l, struct link_user *u)
 {
     u->told_up = false;
     list_push_back(&l->users, &u->node);
-    event_active(l->kick, EV_TIMEOUT, 0);
+    timer_soon(l->kick);
 }
 
 void link_leave(struct link_user *u)
@@ -211,7 +209,7 @@ static void on_conn_closed(void *ctx, const struct loss *why)
     if (l->sm.state == CLOSING) {
         sm_move(&l->sm, STOPPED);
         log_event(l->log, LOG_INFO, "link.stopped", "link=%s reason=" LOG_Q, l->name, words);
-        event_active(l->kick, EV_TIMEOUT, 0);
+        timer_soon(l->kick);
     } else {
         retry_later(l, why, was_up, words);
     }
@@ -375,8 +373,8 @@ int link_new(struct event_base *base, const struct log_sink *log,
     snprintf(l->name, sizeof l->name, "%s", options->name);
     snprintf(l->connection_name, sizeof l->connection_name, "harbinger:%s:%s",
              options->instance != NULL ? options->instance : "-", options->name);
-    l->timer = evtimer_new(base, on_timer, l);
-    l->kick = event_new(base, -1, 0, on_kick, l);
+    l->timer = timer_new(base, on_timer, l);
+    l->kick = timer_new(base, on_kick, l);
     int r = l->timer == NULL || l->kick == NULL ? err_set(e, ERR_NOMEM, "out of memory for a link")
                                                 : parse_uris(l, e);
     if (r < 0) {
@@ -418,7 +416,7 @@ void link_stop(struct link *l)
     l->conn = NULL;
     if (l->sm.state != STOPPED)
         sm_move(&l->sm, STOPPED);
-    event_active(l->kick, EV_TIMEOUT, 0);
+    timer_soon(l->kick);
 }
 
 void link_abort(struct link *l, const struct loss *why)

@@ -3,6 +3,7 @@
 #include "base/err.h"
 #include "io/amqp/channel.h"
 #include "io/amqp/link.h"
+#include "io/os/timer.h"
 
 #include <event2/event.h>
 #include <stdlib.h>
@@ -43,8 +44,7 @@ void probe_call_free(struct probe_call *c)
     if (c == NULL)
         return;
     channel_free(c->ch);
-    if (c->deadline != NULL)
-        event_free(c->deadline);
+    timer_free(c->deadline);
     free(c);
 }
 
@@ -161,9 +161,8 @@ int probe_send(struct link *l, struct probe *p, const char *readable, void (*don
     if (c == NULL)
         return ERR_NOMEM;
     *c = (struct probe_call){.probe = p, .link = l, .done = done, .ctx = ctx};
-    struct timeval limit = mono_timeval(ANSWER_FOR);
-    c->deadline = evtimer_new(link_base(l), on_deadline, c);
-    int r = c->deadline != NULL && evtimer_add(c->deadline, &limit) == 0 ? 0 : ERR_NOMEM;
+    c->deadline = timer_new(link_base(l), on_deadline, c);
+    int r = c->deadline != NULL && timer_in(c->deadline, ANSWER_FOR) ? 0 : ERR_NOMEM;
     if (r == 0)
         r = ask(c, readable);
     if (r < 0)

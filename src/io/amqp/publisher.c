@@ -2,6 +2,7 @@
 
 #include "base/err.h"
 #include "base/hash.h"
+#include "base/num.h"
 #include "base/sm.h"
 #include "io/amqp/backoff.h"
 #include "io/amqp/channel.h"
@@ -9,6 +10,7 @@
 #include "io/amqp/conn.h"
 #include "io/amqp/life.h"
 #include "io/os/clock.h"
+#include "io/os/timer.h"
 
 #include <event2/event.h>
 
@@ -63,10 +65,8 @@ static void shut(struct publisher *p)
     link_leave(&p->user);
     channel_free(p->ch);
     p->ch = NULL;
-    if (p->timer != NULL)
-        event_free(p->timer);
-    if (p->watch != NULL)
-        event_free(p->watch);
+    timer_free(p->timer);
+    timer_free(p->watch);
     p->timer = p->watch = NULL;
 }
 
@@ -191,12 +191,6 @@ static void on_flush(void *ctx)
     leave(p);
 }
 
-static void arm(struct event *timer, mono_t for_ns)
-{
-    struct timeval tv = mono_timeval(for_ns);
-    evtimer_add(timer, &tv);
-}
-
 /* The end of a channel. */
 
 static void lose_window(struct publisher *p, const struct loss *why)
@@ -228,7 +222,7 @@ static void go_down(struct publisher *p, const struct loss *why)
               "publisher=%s unconfirmed=%u retry_ms=%.0f reason=" LOG_Q, p->name, p->window.n_open,
               mono_to_ms(delay), words);
     /* With the link gone its next up opens it; the timer does no harm then. */
-    arm(p->timer, delay);
+    timer_in(p->timer, delay);
     lose_window(p, why);
     if (!p->life.dead && p->o.on_down != NULL)
         p->o.on_down(p->o.ctx, why);
@@ -255,7 +249,7 @@ static void selected(void *ctx, const amqp_method_t *reply)
     p->watched_tag = 0;
     p->watched_bytes = 0;
     p->n_late = p->n_stuck = 0;
-    arm(p->watch, p->o.confirm_timeout_for / TICKS);
+    timer_in(p->watch, p->o.confirm_timeout_for / TICKS);
     log_event(link_log(p->link), LOG_INFO, "publisher.up", "publisher=%s", p->name);
     if (p->o.on_up != NULL)
         p->o.on_up(p->o.ctx);
@@ -267,7 +261,7 @@ static void open_channel(struct publisher *p)
     struct conn *conn = link_conn(p->link);
     if (conn == NULL || p->sm.state != DOWN)
         return;
-    arm(p->timer, p->o.confirm_timeout_for);
+    timer_in(p->timer, p->o.confirm_timeout_for);
     struct channel_options options = {
         .max_message_bytes = UINT64_MAX / 2, /* what comes back is what we sent */
         .on_closed = on_closed,
@@ -296,7 +290,7 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
     if (p->sm.state == DOWN) {
         open_channel(p);
     } else if (link_is_blocked(p->link)) { /* RabbitMQ does not read what has published */
-        arm(p->timer, p->o.confirm_timeout_for);
+        timer_in(p->timer, p->o.confirm_timeout_for);
     } else {
         struct loss why = {.kind = LOSS_TIMEOUT, .text = "opening the publisher"};
         channel_abort(p->ch, &why);
@@ -353,7 +347,7 @@ static void on_watch(evutil_socket_t fd, short what, void *arg)
     p->n_late = waits ? p->n_late + 1 : 0;
     p->n_stuck = waits && !link_moves ? p->n_stuck + 1 : 0;
     /* A path that is merely slower than the limit must get through some time. */
-    unsigned doublings = p->n_timeouts < DOUBLINGS ? p->n_timeouts : DOUBLINGS;
+    unsigned doublings = minimum(p->n_timeouts, DOUBLINGS);
     if (p->n_stuck >= (unsigned)TICKS << doublings) {
         cut_link(p);
         return;
@@ -406,7 +400,7 @@ int publisher_new(struct link *l, const struct publisher_options *options, struc
     backoff_init(&p->backoff,
                  options->backoff_min_for > 0 ? options->backoff_min_for : 250 * MONO_MS,
                  options->backoff_max_for > 0 ? options->backoff_max_for : 30 * MONO_S);
-    p->timer = evtimer_new(link_base(l), on_timer, p);
+    p->timer = timer_new(link_base(l), on_timer, p);
     p->watch = event_new(link_base(l), -1, EV_PERSIST, on_watch, p);
     if (p->timer == NULL || p->watch == NULL) {
         publisher_free(p);

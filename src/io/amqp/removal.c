@@ -4,6 +4,7 @@
 #include "io/amqp/channel.h"
 #include "io/amqp/lib.h"
 #include "io/amqp/topology.h"
+#include "io/os/timer.h"
 
 #include <event2/event.h>
 #include <stdlib.h>
@@ -49,7 +50,7 @@ static void next_queue(struct removal *r)
     stop_asking(r);
     r->at++;
     r->n_counts = 0;
-    event_active(r->step, EV_TIMEOUT, 0);
+    timer_soon(r->step);
 }
 
 static void call(struct removal *r, amqp_method_number_t id, void *method,
@@ -87,10 +88,9 @@ static void on_counted(void *ctx, const amqp_method_t *reply)
 {
     struct removal *r = ctx;
     const amqp_queue_declare_ok_t *ok = reply->decoded;
-    struct timeval pause = mono_timeval(RECOUNT_AFTER);
     amqp_basic_get_t get = {.queue = queue_of(r)};
     if (ok->consumer_count > 0 && r->n_counts < MAX_COUNTS)
-        evtimer_add(r->step, &pause);
+        timer_in(r->step, RECOUNT_AFTER);
     else if (ok->consumer_count > 0 || (ok->message_count > 0 && !current(r)->is_disposable))
         next_queue(r);
     else if (r->facts.type == TOPOLOGY_CLASSIC)
@@ -167,18 +167,17 @@ static void on_deadline(evutil_socket_t fd, short what, void *ctx)
 int removal_run(struct link *l, const struct removal_job *job, struct removal **out)
 {
     struct removal *r = calloc(1, sizeof *r);
-    struct timeval limit = mono_timeval(GIVE_UP_AFTER);
     if (r == NULL)
         return ERR_NOMEM;
     r->link = l;
     r->job = *job;
-    r->step = evtimer_new(link_base(l), on_step, r);
-    r->deadline = evtimer_new(link_base(l), on_deadline, r);
-    if (r->step == NULL || r->deadline == NULL || evtimer_add(r->deadline, &limit) < 0) {
+    r->step = timer_new(link_base(l), on_step, r);
+    r->deadline = timer_new(link_base(l), on_deadline, r);
+    if (r->step == NULL || r->deadline == NULL || !timer_in(r->deadline, GIVE_UP_AFTER)) {
         removal_free(r);
         return ERR_NOMEM;
     }
-    event_active(r->step, EV_TIMEOUT, 0);
+    timer_soon(r->step);
     *out = r;
     return 0;
 }
@@ -188,9 +187,7 @@ void removal_free(struct removal *r)
     if (r == NULL)
         return;
     stop_asking(r);
-    if (r->step != NULL)
-        event_free(r->step);
-    if (r->deadline != NULL)
-        event_free(r->deadline);
+    timer_free(r->step);
+    timer_free(r->deadline);
     free(r);
 }

@@ -1,6 +1,7 @@
 #include "io/amqp/settle.h"
 
 #include "base/err.h"
+#include "base/num.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -206,7 +207,7 @@ static bool take_covered(struct settle *s, struct settle_frame *out)
         next = slot_at(s, at)->next;
         if (tag >= limit)
             continue;
-        highest = tag > highest ? tag : highest;
+        highest = maximum(tag, highest);
         release(s, at);
     }
     s->covered = true;

@@ -1,5 +1,6 @@
 /* What the socket of a connection tells: that it is connected, what came in, that it ended. */
 #include "base/err.h"
+#include "base/num.h"
 #include "io/amqp/channel.h"
 #include "io/amqp/codec.h"
 #include "io/amqp/conn_internal.h"
@@ -41,7 +42,7 @@ static int handle_frame(struct conn *c, const struct codec_frame *f)
 static bool fit_frame(struct conn *c)
 {
     size_t need = codec_frame_bytes((struct text){c->rx, c->n_rx});
-    size_t want = need > CONN_RX_BYTES ? need : CONN_RX_BYTES;
+    size_t want = maximum(need, CONN_RX_BYTES);
     if (want == c->rx_bytes || c->n_rx > want)
         return true;
     char *rx = realloc(c->rx, want);

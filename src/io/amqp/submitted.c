@@ -1,6 +1,7 @@
 #include "io/amqp/submitted.h"
 
 #include "base/err.h"
+#include "base/num.h"
 #include "io/amqp/header_names.h"
 #include "io/amqp/wire.h"
 
@@ -38,7 +39,7 @@ static bool is_reserved(struct text name)
 static int by_name(const void *left, const void *right)
 {
     const struct submitted_header *a = left, *b = right;
-    size_t n = a->name.n < b->name.n ? a->name.n : b->name.n;
+    size_t n = minimum(a->name.n, b->name.n);
     int order = n > 0 ? memcmp(a->name.p, b->name.p, n) : 0;
     if (order == 0 && a->name.n != b->name.n)
         order = a->name.n < b->name.n ? -1 : 1;

@@ -7,6 +7,7 @@
 #include "io/amqp/declare.h"
 #include "io/amqp/life.h"
 #include "io/amqp/shape.h"
+#include "io/os/timer.h"
 
 #include <event2/event.h>
 
@@ -61,10 +62,8 @@ static void shut(struct topology *t)
 {
     channel_free(t->ch);
     t->ch = NULL;
-    if (t->deadline != NULL)
-        event_free(t->deadline);
-    if (t->kick != NULL)
-        event_free(t->kick);
+    timer_free(t->deadline);
+    timer_free(t->kick);
     t->deadline = t->kick = NULL;
 }
 
@@ -569,11 +568,10 @@ static int open_channel(struct topology *t)
 static int ask_current(struct topology *t)
 {
     const struct topology_object *o = current(t);
-    struct timeval limit = mono_timeval(ANSWER_FOR);
     int r = open_channel(t);
     if (r < 0)
         return r;
-    evtimer_add(t->deadline, &limit);
+    timer_in(t->deadline, ANSWER_FOR);
     if (o->kind == TOPOLOGY_BINDING)
         t->step = BIND;
     if (o->kind == TOPOLOGY_EXCHANGE_ACCESS || o->kind == TOPOLOGY_QUEUE_ACCESS)
@@ -672,13 +670,13 @@ int topology_run(struct link *l, const struct topology_job *job, struct topology
     shape_init(&t->shape);
     for (size_t i = 0; job->found != NULL && i < job->n_objects; i++)
         job->found[i] = (struct topology_found){0};
-    t->deadline = evtimer_new(link_base(l), on_deadline, t);
-    t->kick = event_new(link_base(l), -1, 0, on_kick, t);
+    t->deadline = timer_new(link_base(l), on_deadline, t);
+    t->kick = timer_new(link_base(l), on_kick, t);
     if (t->deadline == NULL || t->kick == NULL) {
         topology_free(t);
         return ERR_NOMEM;
     }
-    event_active(t->kick, EV_TIMEOUT, 0);
+    timer_soon(t->kick);
     *out = t;
     return 0;
 }

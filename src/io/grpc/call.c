@@ -8,6 +8,7 @@
  */
 #include "io/grpc/arena.h"
 #include "io/grpc/rpc_internal.h"
+#include "io/os/timer.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -38,8 +39,7 @@ struct rpc_call *rpc_call_new(struct rpc_conn *conn, int32_t stream_id)
 
 void rpc_call_clear_timer(struct rpc_call *c)
 {
-    if (c->timer != NULL)
-        event_free(c->timer);
+    timer_free(c->timer);
     c->timer = NULL;
 }
 
@@ -48,10 +48,9 @@ void rpc_call_set_timer(struct rpc_call *c, mono_t at, event_callback_fn on_time
     mono_t left = at - rpc_now(c->conn->server);
     if (left < 0)
         left = 0;
-    struct timeval wait = mono_timeval(mono_add(left, MONO_US)); /* never too early */
     rpc_call_clear_timer(c);
-    c->timer = evtimer_new(c->conn->server->base, on_timer, c);
-    if (c->timer == NULL || evtimer_add(c->timer, &wait) < 0)
+    c->timer = timer_new(c->conn->server->base, on_timer, c);
+    if (c->timer == NULL || !timer_in(c->timer, mono_add(left, MONO_US))) /* never too early */
         rpc_call_finish(c, GRPC_RESOURCE_EXHAUSTED, "the server is out of memory");
 }
 

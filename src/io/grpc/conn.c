@@ -4,6 +4,7 @@
  */
 #include "io/grpc/rpc_internal.h"
 #include "io/net/tls.h"
+#include "io/os/timer.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -167,7 +168,7 @@ void rpc_conn_touch(struct rpc_conn *c)
     if (!list_empty(&c->dirty))
         return;
     list_push_back(&c->server->dirty, &c->dirty);
-    event_active(c->server->end_of_turn, EV_TIMEOUT, 0);
+    timer_soon(c->server->end_of_turn);
 }
 
 static size_t unwritten(const struct rpc_conn *c)
@@ -285,12 +286,6 @@ void rpc_conn_flush(struct rpc_conn *c)
 
 /* ---- in ---- */
 
-static bool wait_for(struct rpc_conn *c, mono_t time)
-{
-    struct timeval wait = mono_timeval(time);
-    return evtimer_add(c->patience, &wait) == 0;
-}
-
 /* Seen now and then instead of at each call: calls cost nothing so. */
 static void on_patience(evutil_socket_t fd, short what, void *ctx)
 {
@@ -298,7 +293,7 @@ static void on_patience(evutil_socket_t fd, short what, void *ctx)
     if (c->heard && !c->was_used && c->n_calls == 0)
         rpc_conn_shut(c);
     c->was_used = false;
-    if (!c->heard || !wait_for(c, c->server->options.idle_timeout))
+    if (!c->heard || !timer_in(c->patience, c->server->options.idle_timeout))
         rpc_conn_free(c);
 }
 
@@ -360,10 +355,10 @@ static int make_events(struct rpc_conn *c)
 {
     c->read = event_new(c->server->base, c->wire.fd, EV_READ | EV_PERSIST, on_readable, c);
     c->write = event_new(c->server->base, c->wire.fd, EV_WRITE, on_writable, c);
-    c->patience = evtimer_new(c->server->base, on_patience, c);
+    c->patience = timer_new(c->server->base, on_patience, c);
     if (c->read == NULL || c->write == NULL || c->patience == NULL ||
         event_add(c->read, NULL) < 0 ||
-        !wait_for(c, mono_min(FIRST_WITHIN, c->server->options.idle_timeout)))
+        !timer_in(c->patience, mono_min(FIRST_WITHIN, c->server->options.idle_timeout)))
         return ERR_NOMEM;
     return 0;
 }

@@ -1,5 +1,6 @@
 /* The queues of the gRPC server, and how a call selects one. */
 #include "io/grpc/rpc_internal.h"
+#include "io/os/timer.h"
 
 #include <stdlib.h>
 
@@ -8,7 +9,7 @@ void rpc_queue_pump(struct rpc_queue *q)
     if (!list_empty(&q->pending))
         return;
     list_push_back(&q->server->pending, &q->pending);
-    event_active(q->server->end_of_turn, EV_TIMEOUT, 0);
+    timer_soon(q->server->end_of_turn);
 }
 
 void rpc_server_pump(struct rpc_server *s)

@@ -6,6 +6,7 @@
  * client back.
  */
 #include "io/grpc/methods.h"
+#include "io/os/timer.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -61,7 +62,7 @@ void rpc_receipt_settle(struct rpc_receipt *r, int status, const char *text)
     r->text = strdup(text);
     if (list_empty(&c->wait))
         list_push_back(&c->conn->server->answerable, &c->wait);
-    event_active(c->conn->server->end_of_turn, EV_TIMEOUT, 0);
+    timer_soon(c->conn->server->end_of_turn);
 }
 
 static bool is_full(const struct rpc_call *c)

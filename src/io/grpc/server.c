@@ -2,6 +2,7 @@
 #include "io/grpc/arena.h"
 #include "io/grpc/rpc_internal.h"
 #include "io/net/tls.h"
+#include "io/os/timer.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -110,9 +111,8 @@ static bool has_room(struct rpc_server *s)
 /* Without descriptors the listener would spin; at the limit, strangers soon had their time. */
 static void pause_accepting(struct rpc_server *s, struct evconnlistener *l)
 {
-    struct timeval pause = {.tv_sec = ACCEPT_PAUSE_SEC};
     evconnlistener_disable(l);
-    (void)evtimer_add(s->resume, &pause);
+    timer_in(s->resume, ACCEPT_PAUSE_SEC * MONO_S);
 }
 
 static void on_accept(struct evconnlistener *l, evutil_socket_t fd, struct sockaddr *address, int n,
@@ -276,8 +276,8 @@ int rpc_server_new(struct event_base *base, const struct rpc_options *o,
     list_init(&s->watchers);
     list_init(&s->answerable);
     s->arena = arena_new();
-    s->end_of_turn = event_new(base, -1, 0, on_end_of_turn, s);
-    s->resume = evtimer_new(base, on_resume, s);
+    s->end_of_turn = timer_new(base, on_end_of_turn, s);
+    s->resume = timer_new(base, on_resume, s);
     int r = s->arena != NULL && s->end_of_turn != NULL && s->resume != NULL ? 0 : ERR_NOMEM;
     if (r < 0)
         err_set(e, r, "%s", err_name(r));
@@ -306,10 +306,8 @@ void rpc_server_free(struct rpc_server *s)
         next = node->next;
         rpc_queue_leave(LIST_ENTRY(node, struct rpc_queue, node));
     }
-    if (s->end_of_turn != NULL)
-        event_free(s->end_of_turn);
-    if (s->resume != NULL)
-        event_free(s->resume);
+    timer_free(s->end_of_turn);
+    timer_free(s->resume);
     SSL_CTX_free(s->tls);
     arena_free(s->arena);
     buf_fini(&s->headers);
@@ -328,7 +326,7 @@ void rpc_server_send_away(struct rpc_server *s)
     s->sends_away = true;
     for (struct list *node = s->conns.next; node != &s->conns; node = node->next)
         LIST_ENTRY(node, struct rpc_conn, node)->must_leave = true;
-    event_active(s->end_of_turn, EV_TIMEOUT, 0);
+    timer_soon(s->end_of_turn);
 }
 
 void rpc_server_shut(struct rpc_server *s)

@@ -3,6 +3,7 @@
  * turn. What a stream has and has not settled is remembered here, to go back when it ends: as it
  * was when the consumer ended its side in order; when the stream broke, the oldest has failed.
  */
+#include "base/array.h"
 #include "io/grpc/harbinger.pb-c.h"
 #include "io/grpc/methods.h"
 #include "io/grpc/pb.h"
@@ -36,15 +37,7 @@ static void join_ring(struct rpc_call *c)
 
 static bool has_room(struct rpc_call *c)
 {
-    if (c->n_held < c->room_held)
-        return true;
-    size_t room = c->room_held > 0 ? 2 * c->room_held : 4;
-    struct rpc_held *more = realloc(c->held, room * sizeof *more);
-    if (more == NULL)
-        return false;
-    c->held = more;
-    c->room_held = room;
-    return true;
+    return array_reserve(&c->held, &c->room_held, c->n_held + 1, sizeof *c->held) == 0;
 }
 
 /* Mostly the oldest one is settled first. */

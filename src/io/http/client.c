@@ -4,6 +4,7 @@
 #include "base/num.h"
 #include "io/net/hostport.h"
 #include "io/net/resolver.h"
+#include "io/os/timer.h"
 
 #include <event2/buffer.h>
 #include <event2/bufferevent_ssl.h>
@@ -69,8 +70,7 @@ void http_request_free(struct http_request *r)
     stop_lookup(r);
     if (r->addresses != NULL)
         evutil_freeaddrinfo(r->addresses);
-    if (r->step != NULL)
-        event_free(r->step);
+    timer_free(r->step);
     json_decref(r->answer.body);
     free(r);
 }
@@ -78,7 +78,7 @@ void http_request_free(struct http_request *r)
 static void on_response(struct evhttp_request *response, void *ctx)
 {
     struct http_request *r = ctx;
-    event_active(r->step, EV_TIMEOUT, 0);
+    timer_soon(r->step);
     r->answer.status = response != NULL ? evhttp_request_get_response_code(response) : 0;
     if (r->answer.status == 0) {
         unsigned long code = r->secure != NULL ? bufferevent_get_openssl_error(r->secure) : 0;
@@ -127,9 +127,8 @@ static bool send_request(struct http_request *r)
 
 static void limit_step(struct http_request *r)
 {
-    struct timeval limit = mono_timeval(r->question.timeout);
-    if (evtimer_add(r->step, &limit) < 0)
-        event_active(r->step, EV_TIMEOUT, 0);
+    if (!timer_in(r->step, r->question.timeout))
+        timer_soon(r->step);
 }
 
 static void try_next_address(struct http_request *r)
@@ -140,7 +139,7 @@ static void try_next_address(struct http_request *r)
     limit_step(r);
     if (getnameinfo(a->ai_addr, a->ai_addrlen, ip, sizeof ip, NULL, 0, NI_NUMERICHOST) != 0 ||
         !open_connection(r, ip) || !send_request(r))
-        event_active(r->step, EV_TIMEOUT, 0);
+        timer_soon(r->step);
 }
 
 static void on_step(evutil_socket_t fd, short what, void *ctx)
@@ -172,7 +171,7 @@ static void on_resolved(int code, struct evutil_addrinfo *addresses, void *ctx)
     r->addresses = r->untried = addresses;
     if (code != 0)
         snprintf(r->answer.why, sizeof r->answer.why, "%s", evutil_gai_strerror(code));
-    event_active(r->step, EV_TIMEOUT, 0);
+    timer_soon(r->step);
 }
 
 static int resolve(struct http_request *r)
@@ -180,7 +179,7 @@ static int resolve(struct http_request *r)
     struct evutil_addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = EVUTIL_AI_NUMERICHOST};
     if (evutil_getaddrinfo(r->host, NULL, &hints, &r->addresses) == 0) {
         r->untried = r->addresses;
-        event_active(r->step, EV_TIMEOUT, 0);
+        timer_soon(r->step);
         return 0;
     }
     hints.ai_flags = 0;
@@ -216,7 +215,7 @@ int http_request_new(struct event_base *base, const struct http_question *q,
     if (r == NULL)
         return ERR_NOMEM;
     *r = (struct http_request){.base = base, .question = *q, .done = done, .ctx = ctx};
-    r->step = evtimer_new(base, on_step, r);
+    r->step = timer_new(base, on_step, r);
     int code = r->step != NULL ? take_address(r) : ERR_NOMEM;
     if (code == 0)
         code = resolve(r);

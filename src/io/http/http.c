@@ -8,6 +8,7 @@
 #include "io/http/credentials.h"
 #include "io/net/address.h"
 #include "io/os/clock.h"
+#include "io/os/timer.h"
 
 #include <errno.h>
 #include <event2/event.h>
@@ -76,8 +77,7 @@ struct connection {
 
 static void run_soon(struct http *h)
 {
-    static const struct timeval now = {0};
-    (void)evtimer_add(h->again, &now);
+    timer_in(h->again, 0);
 }
 
 static void stop_waiting(struct connection *c)
@@ -94,8 +94,7 @@ static void connection_free(struct connection *c)
     struct http *h = c->http;
     list_remove(&c->node);
     stop_waiting(c);
-    if (c->deadline != NULL)
-        event_free(c->deadline);
+    timer_free(c->deadline);
     if (c->linger != NULL)
         event_free(c->linger);
     (void)shutdown(c->fd, SHUT_RDWR);
@@ -135,17 +134,15 @@ static size_t unread_bytes(struct http *h)
 /* One now, or none before the next look. */
 static bool may_be_heavy(struct http *h)
 {
-    struct timeval pause = mono_timeval(LOOK_AGAIN);
-    return !evtimer_pending(h->heavy, NULL) && evtimer_add(h->heavy, &pause) == 0 &&
+    return !evtimer_pending(h->heavy, NULL) && timer_in(h->heavy, LOOK_AGAIN) &&
            unread_bytes(h) <= h->options.max_unread_bytes;
 }
 
 /* After a heavy answer the loop is for others, as long as that took. */
 static void rest(struct http *h, mono_t duration)
 {
-    struct timeval pause = mono_timeval(duration);
     (void)event_base_update_cache_time(h->base); /* else the pause would be over already */
-    (void)evtimer_add(h->heavy, &pause);
+    timer_in(h->heavy, duration);
 }
 
 /* Gives the turn to the connection that has waited longest. */
@@ -360,10 +357,9 @@ static void on_deadline(evutil_socket_t fd, short what, void *ctx)
 
 static void pause_accepting(struct http *h, mono_t duration)
 {
-    struct timeval limit = mono_timeval(duration);
     h->stats.paused++;
     evconnlistener_disable(h->listener);
-    (void)evtimer_add(h->resume, &limit);
+    timer_in(h->resume, duration);
 }
 
 static void on_resume(evutil_socket_t fd, short what, void *ctx)
@@ -415,7 +411,6 @@ static void on_accept(struct evconnlistener *listener, evutil_socket_t fd, struc
 {
     struct http *h = ctx;
     struct connection *c = malloc(sizeof *c);
-    struct timeval limit = mono_timeval(h->options.timeout);
     h->stats.accepted++;
     if (c == NULL) {
         close(fd);
@@ -427,9 +422,9 @@ static void on_accept(struct evconnlistener *listener, evutil_socket_t fd, struc
     list_push_back(&h->connections, &c->node);
     if (++h->stats.connections >= h->options.max_connections && find_displaced(h) == NULL)
         pause_accepting(h, CROWDED_FOR);
-    c->deadline = evtimer_new(h->base, on_deadline, c);
+    c->deadline = timer_new(h->base, on_deadline, c);
     c->linger = event_new(h->base, fd, EV_READ | EV_PERSIST, on_linger, c);
-    if (c->deadline == NULL || c->linger == NULL || evtimer_add(c->deadline, &limit) < 0 ||
+    if (c->deadline == NULL || c->linger == NULL || !timer_in(c->deadline, h->options.timeout) ||
         !hand_to_engine(c, peer, n))
         connection_free(c);
 }
@@ -510,9 +505,9 @@ int http_new(struct event_base *base, const struct http_options *options, struct
     h->base = base;
     list_init(&h->connections);
     set_options(h, options);
-    h->again = evtimer_new(base, on_ready, h);
-    h->resume = evtimer_new(base, on_resume, h);
-    h->heavy = evtimer_new(base, on_heavy, h);
+    h->again = timer_new(base, on_ready, h);
+    h->resume = timer_new(base, on_resume, h);
+    h->heavy = timer_new(base, on_heavy, h);
     int r = h->again != NULL && h->resume != NULL && h->heavy != NULL
                 ? http_reload(h, e)
                 : err_set(e, ERR_NOMEM, "http.listen: %s", err_name(ERR_NOMEM));
@@ -534,8 +529,7 @@ void http_free(struct http *h)
     port_close(h->options.ports, h->listener);
     struct event *timers[] = {h->again, h->resume, h->heavy};
     for (size_t i = 0; i < ARRAY_SIZE(timers); i++)
-        if (timers[i] != NULL)
-            event_free(timers[i]);
+        timer_free(timers[i]);
     http_credentials_fini(&h->credentials);
     free(h);
 }

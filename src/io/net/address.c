@@ -46,7 +46,7 @@ int address_parse(const char *text, union address *out, struct err *e)
 union address address_of(const struct sockaddr *from, size_t n)
 {
     union address a = {.six = {0}};
-    memcpy(&a, from, n < sizeof a ? n : sizeof a);
+    memcpy(&a, from, minimum(n, sizeof a));
     return a;
 }
 

@@ -1,5 +1,7 @@
 #include "io/net/connector.h"
 
+#include "io/os/timer.h"
+
 #include <errno.h>
 #include <event2/dns.h>
 #include <event2/event.h>
@@ -63,8 +65,7 @@ void connector_free(struct connector *c)
         return;
     if (c->question != NULL)
         c->question->connector = NULL;
-    if (c->resume != NULL)
-        event_free(c->resume);
+    timer_free(c->resume);
     drop_event(c);
     drop_addresses(c);
     if (c->fd >= 0)
@@ -192,7 +193,7 @@ static void on_resolved(int r, struct evutil_addrinfo *addresses, void *ctx)
     if (r != 0)
         note_failure(c, CONNECTOR_UNRESOLVED, evutil_gai_strerror(r));
     c->addresses = r == 0 ? addresses : NULL;
-    event_active(c->resume, EV_TIMEOUT, 0);
+    timer_soon(c->resume);
 }
 
 static void try_host(struct connector *c)
@@ -244,11 +245,11 @@ struct connector *connector_new(const struct connector_options *o)
     c->host = o->first;
     c->fd = -1;
     note_failure(c, CONNECTOR_UNRESOLVED, "no address");
-    c->resume = event_new(o->base, -1, EV_TIMEOUT, on_resume, c);
+    c->resume = timer_new(o->base, on_resume, c);
     if (c->resume == NULL) {
         connector_free(c);
         return NULL;
     }
-    event_active(c->resume, EV_TIMEOUT, 0);
+    timer_soon(c->resume);
     return c;
 }

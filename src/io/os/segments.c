@@ -25,7 +25,7 @@ static uint64_t segment_bytes(const struct segments *s)
     uint64_t fewest = s->options.max_bytes / (SEGMENTS_MAX_FILES / 2);
     if (part <= LARGEST_SEGMENT)
         return part;
-    return fewest > LARGEST_SEGMENT ? fewest : LARGEST_SEGMENT;
+    return maximum(fewest, LARGEST_SEGMENT);
 }
 
 /* ---- pruning ---- */
@@ -75,7 +75,7 @@ static uint64_t reserve_open(struct segments *s, int folder, struct dirent **lis
         bool is_own = s->fd >= 0 && strcmp(name, s->name) == 0;
         if (!size_of(folder, name, &bytes) || !(is_own || is_locked(folder, name)))
             continue;
-        reserved += bytes > segment_bytes(s) ? bytes : segment_bytes(s);
+        reserved += maximum(bytes, segment_bytes(s));
         s->folder_bytes += bytes;
         free(list[i]);
         list[i] = NULL;

@@ -1,5 +1,6 @@
 /* A run of harbinger lab prodflow or replay, whose messages.tsv has a line for each message, as figures of the
  * simulator's kind: what judges and shows them is the same then. */
+#include "base/array.h"
 #include "base/num.h"
 #include "lab/experiment/lab.h"
 #include "lab/sim/measure.h"
@@ -100,14 +101,8 @@ static int take_row(struct table *t, char *line, struct err *e)
 {
     char *fields[FIELDS_MAX];
     unsigned n = split(line, fields);
-    if (t->n == t->room) {
-        size_t room = t->room > 0 ? 2 * t->room : 4096;
-        struct row *more = reallocarray(t->rows, room, sizeof *more);
-        if (more == NULL)
-            return err_set(e, ERR_NOMEM, "%s: no memory", t->path);
-        t->rows = more;
-        t->room = room;
-    }
+    if (array_reserve(&t->rows, &t->room, t->n + 1, sizeof *t->rows) < 0)
+        return err_set(e, ERR_NOMEM, "%s: no memory", t->path);
     struct row *r = &t->rows[t->n];
     for (int c = 0; c < N_COLUMNS; c++)
         if (t->places[c] >= n)
@@ -170,7 +165,7 @@ static void measure_use(const struct table *t, double work_us, struct sim_result
 {
     for (size_t i = 0; i < t->n; i++) {
         mono_t ended_at = t->rows[i].ended_at - t->rows->submitted_at;
-        out->ended_at = ended_at > out->ended_at ? ended_at : out->ended_at;
+        out->ended_at = mono_max(ended_at, out->ended_at);
     }
     if (out->ended_at > 0)
         out->utilisation = work_us * (double)MONO_US / ((double)out->ended_at * t->workers);

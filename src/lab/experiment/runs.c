@@ -1,4 +1,5 @@
 /* Many runs at once, and how far they are. */
+#include "base/num.h"
 #include "io/os/clock.h"
 #include "lab/experiment/simulate.h"
 #include "lab/sim/arms.h"
@@ -244,7 +245,7 @@ int simulate_run_all(struct simulate *s, struct err *e)
 {
     struct crew c = {
         .s = s, .lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER};
-    unsigned n = s->n_threads < s->n_runs ? s->n_threads : s->n_runs, n_begun = 0;
+    unsigned n = minimum(s->n_threads, s->n_runs), n_begun = 0;
     struct member *members = calloc(n, sizeof *members);
     pthread_t *threads = calloc(n, sizeof *threads);
     if (members != NULL && threads != NULL)

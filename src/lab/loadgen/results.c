@@ -88,7 +88,7 @@ static double throughput(const struct live *l)
     for (size_t i = 0; i < l->jobs.n; i++) {
         const struct ledger_entry *x = &l->ledger->entries[i];
         from = mono_min(from, x->submitted_at);
-        to = x->ended_at > to ? x->ended_at : to;
+        to = mono_max(x->ended_at, to);
     }
     return (double)l->jobs.n / (mono_to_ms(to - from) / 1000);
 }

@@ -1,5 +1,6 @@
 #include "lab/loadgen/run.h"
 
+#include "base/num.h"
 #include "io/os/clock.h"
 #include "lab/loadgen/worker.h"
 
@@ -75,7 +76,7 @@ static int start_all(struct crew *c, struct err *e)
     struct live_options *o = &c->live->o;
     unsigned most = o->only_sleep && face_of(o->from.uri) == &face_amqp ? FACE_CHANNELS_MAX : 1;
     for (unsigned left = o->workers; code == 0 && left > 0; left -= o->from.channels) {
-        o->from.channels = left < most ? left : most;
+        o->from.channels = minimum(left, most);
         code = start(c, NULL, e);
     }
     return code;

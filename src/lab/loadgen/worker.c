@@ -23,7 +23,7 @@ static int find(const struct worker *w, const char *body, size_t n, uint64_t *se
     if (comma == NULL || num_parse_u64(body + from, (size_t)(comma - body) - from, seq) < 0 ||
         *seq >= w->ledger->n)
         return err_set(e, ERR_PROTOCOL, "a message that is none of the flow's: '%.*s'",
-                       (int)(n < 64 ? n : 64), body);
+                       (int)minimum(n, 64), body);
     return 0;
 }
 

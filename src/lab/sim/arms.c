@@ -1,6 +1,7 @@
 #include "lab/sim/arms.h"
 
 #include "base/num.h"
+#include "base/text.h"
 
 #include <stdlib.h>
 
@@ -278,40 +279,15 @@ static bool take_value(const struct setting *s, struct text value, struct sim_op
 
 enum { NAME_MAX_BYTES = 48 };
 
-static unsigned least(unsigned a, unsigned b, unsigned c)
-{
-    unsigned m = a < b ? a : b;
-    return m < c ? m : c;
-}
-
-/* Levenshtein's distance to a name of at most NAME_MAX_BYTES. */
-static unsigned distance(struct text a, const char *name)
-{
-    unsigned row[NAME_MAX_BYTES + 1];
-    size_t n = strlen(name);
-    for (size_t k = 0; k <= n; k++)
-        row[k] = (unsigned)k;
-    for (size_t i = 0; i < a.n; i++) {
-        unsigned corner = row[0];
-        row[0] = (unsigned)i + 1;
-        for (size_t k = 0; k < n; k++) {
-            unsigned above = row[k + 1];
-            row[k + 1] = least(above + 1, row[k] + 1, corner + (a.p[i] != name[k]));
-            corner = above;
-        }
-    }
-    return row[n];
-}
-
 struct nearest {
     struct text wanted;
     const char *name;
-    unsigned distance;
+    size_t distance;
 };
 
 static void consider(struct nearest *x, const char *name, const char *compared)
 {
-    unsigned d = distance(x->wanted, compared);
+    size_t d = text_distance(x->wanted, compared);
     if (x->name == NULL || d < x->distance) {
         x->name = name;
         x->distance = d;
@@ -321,8 +297,7 @@ static void consider(struct nearest *x, const char *name, const char *compared)
 static int no_such(const char *what, struct nearest *x, struct err *e)
 {
     return err_set(e, ERR_INVALID, "there is no %s '%.*s'; the nearest one is '%s'", what,
-                   (int)(x->wanted.n < NAME_MAX_BYTES ? x->wanted.n : NAME_MAX_BYTES), x->wanted.p,
-                   x->name);
+                   (int)minimum(x->wanted.n, NAME_MAX_BYTES), x->wanted.p, x->name);
 }
 
 /* ---- setting ---- */
@@ -347,7 +322,7 @@ int sim_option_set(struct sim_options *o, struct text name, struct text value, s
         struct sim_options changed = *o;
         if (!take_value(s, value, &changed))
             return err_set(e, ERR_INVALID, "%s: '%.*s' is not a value of it", s->name,
-                           (int)(value.n < NAME_MAX_BYTES ? value.n : NAME_MAX_BYTES), value.p);
+                           (int)minimum(value.n, NAME_MAX_BYTES), value.p);
         *o = changed;
         return 0;
     }
@@ -359,7 +334,7 @@ int sim_option_assign(struct sim_options *o, struct text setting, struct err *e)
     const char *equals = memchr(setting.p, '=', setting.n);
     if (equals == NULL)
         return err_set(e, ERR_INVALID, "'%.*s' is not of the form NAME=VALUE",
-                       (int)(setting.n < NAME_MAX_BYTES ? setting.n : NAME_MAX_BYTES), setting.p);
+                       (int)minimum(setting.n, NAME_MAX_BYTES), setting.p);
     struct text name = {setting.p, (size_t)(equals - setting.p)};
     return sim_option_set(o, name, (struct text){equals + 1, setting.n - name.n - 1}, e);
 }

@@ -1,5 +1,6 @@
 #include "lab/sim/backlog.h"
 
+#include "base/num.h"
 #include "lab/sim/crowding.h"
 
 #define JUDGE_EVERY MONO_S
@@ -27,7 +28,7 @@ static uint64_t bytes_of(const struct backlog *b, const struct routed_job *job)
     uint64_t bytes = b->limits->body_bytes;
     if (bytes == 0 && job->job.size != SIM_NO_SIZE)
         bytes = job->job.size;
-    return bytes < UINT32_MAX ? bytes : UINT32_MAX;
+    return minimum(bytes, UINT32_MAX);
 }
 
 static struct backlog_held *held_from(struct backlog *b, unsigned from)

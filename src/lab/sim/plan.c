@@ -1,5 +1,6 @@
 #include "lab/sim/plan.h"
 
+#include "base/num.h"
 #include "lab/stats/quantile.h"
 
 #include <stdlib.h>
@@ -86,7 +87,7 @@ static void take_history(struct survey *s, const struct sim_job *job)
     uint64_t duration = (uint64_t)job->duration_us;
     s->plan->info.n_history++;
     s->references[s->n_references++] =
-        (uint64_t)job->key << DURATION_BITS | (duration < DURATION_MASK ? duration : DURATION_MASK);
+        (uint64_t)job->key << DURATION_BITS | minimum(duration, DURATION_MASK);
 }
 
 static void take_evaluation(struct survey *s, const struct sim_job *job)

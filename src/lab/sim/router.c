@@ -1,5 +1,7 @@
 #include "lab/sim/router.h"
 
+#include "base/num.h"
+
 #include <assert.h>
 #include <math.h>
 #include <stdio.h>
@@ -31,7 +33,7 @@ const char *sim_router_name(enum sim_router r)
  * keys than levels, several keys share a level. */
 static void adjust_queues(const struct sim_plan *plan, struct sim_options *o)
 {
-    uint32_t n = plan->info.n_keys < HB_LEVELS_MAX ? plan->info.n_keys : HB_LEVELS_MAX;
+    uint32_t n = minimum(plan->info.n_keys, HB_LEVELS_MAX);
     o->predictor.levels = n;
     o->predictor.default_level = 0;
     o->broker.aging_threshold_ns = 0;

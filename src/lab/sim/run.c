@@ -1,4 +1,5 @@
 /* One run: the virtual clock, the workers, and the order of events. */
+#include "base/num.h"
 #include "core/predict/snapshot.h"
 #include "lab/sim/backlog.h"
 #include "lab/sim/completions.h"
@@ -483,7 +484,7 @@ static int check_options(struct run *r, struct err *e)
 
 static bool get_memory(struct run *r)
 {
-    uint32_t n = r->o.workers > r->o.workers_later ? r->o.workers : r->o.workers_later;
+    uint32_t n = maximum(r->o.workers, r->o.workers_later);
     r->n_workers = r->o.workers;
     r->workers = calloc(n, sizeof r->workers[0]);
     return r->workers != NULL && idle_init(&r->idle, n, r->n_workers) &&

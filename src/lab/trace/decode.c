@@ -1,5 +1,6 @@
 #include "lab/trace/decode.h"
 
+#include "base/num.h"
 #include "base/utf8.h"
 
 #include <iconv.h>
@@ -83,7 +84,7 @@ static size_t n_ascii(const char *p, size_t most)
 static void pass_utf8(struct decoder *d, struct flow *f, bool last)
 {
     while (f->left > (last ? 0 : CHARACTER_BYTES) && f->room > CHARACTER_BYTES) {
-        size_t n = n_ascii(f->from, f->left < f->room ? f->left : f->room);
+        size_t n = n_ascii(f->from, minimum(f->left, f->room));
         if (n == 0 && f->left >= 3 && memcmp(f->from, "\xef\xbb\xbf", 3) == 0)
             pass(f, 3, "", 0);
         else if (n > 0 || (n = utf8_bytes(f->from, f->left)) > 0)

@@ -1,5 +1,6 @@
 #include "lab/trace/gen_prodflow.h"
 
+#include "base/array.h"
 #include "base/err.h"
 #include "base/num.h"
 #include "lab/trace/mt64.h"
@@ -113,14 +114,8 @@ static void draw_cost(struct mt64 *rng, uint64_t hash, struct prodflow_job *j)
 
 static int append(struct generator *g, enum prodflow_type type, double at)
 {
-    if (g->n == g->cap) {
-        size_t cap = g->cap > 0 ? 2 * g->cap : 4096;
-        struct prodflow_job *jobs = reallocarray(g->jobs, cap, sizeof *jobs);
-        if (jobs == NULL)
-            return ERR_NOMEM;
-        g->jobs = jobs;
-        g->cap = cap;
-    }
+    if (array_reserve(&g->jobs, &g->cap, g->n + 1, sizeof *g->jobs) < 0)
+        return ERR_NOMEM;
     struct prodflow_job j = {
         .arrival_us = (int64_t)(at * 1e6), .type = type, .phase = phase_at(at / g->o->seconds)};
     draw_cost(&g->rng, mt64_mix(g->o->seed + g->n), &j);

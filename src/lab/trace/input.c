@@ -1,5 +1,7 @@
 #include "lab/trace/input.h"
 
+#include "base/num.h"
+
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -49,7 +51,7 @@ static int64_t read_raw(struct input *in, uint8_t *out, size_t room, struct err 
         return in->source.read(in->source.ctx, out, room, e);
     if (in->fd < 0) {
         size_t n = in->n_memory - in->memory_read;
-        n = n < room ? n : room;
+        n = minimum(n, room);
         if (n > 0)
             memcpy(out, in->memory + in->memory_read, n);
         in->memory_read += n;

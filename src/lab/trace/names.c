@@ -1,5 +1,6 @@
 #include "lab/trace/names.h"
 
+#include "base/array.h"
 #include "base/err.h"
 #include "lab/trace/trace.h"
 
@@ -67,14 +68,8 @@ uint32_t names_find(const struct names *t, struct text name)
 /* Room for one text more in both arrays. */
 static int grow(struct names *t)
 {
-    if (t->n == t->cap) {
-        uint32_t cap = t->cap > 0 ? 2 * t->cap : 64;
-        struct text *texts = realloc(t->texts, cap * sizeof *texts);
-        if (texts == NULL)
-            return ERR_NOMEM;
-        t->texts = texts;
-        t->cap = cap;
-    }
+    if (array_reserve(&t->texts, &t->cap, t->n + 1, sizeof *t->texts) < 0)
+        return ERR_NOMEM;
     if (2 * (t->n + 1) <= t->n_slots)
         return 0;
     uint32_t n_slots = t->n_slots > 0 ? 2 * t->n_slots : 256;

@@ -16,7 +16,8 @@ struct names_block;
 struct names {
     struct hash_seed seed;
     struct text *texts; /* n of them, in the blocks */
-    uint32_t n, cap;
+    uint32_t n;
+    size_t cap;
     uint32_t *slots; /* 1 + index; 0 = free; a power of two, at most half full */
     uint32_t n_slots;
     struct names_block *blocks;

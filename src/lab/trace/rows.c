@@ -1,5 +1,7 @@
 #include "lab/trace/rows.h"
 
+#include "base/num.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -60,7 +62,7 @@ void rows_take(struct rows *r)
 /* The beginning of a field, as something that can be shown on a terminal. */
 static void show(struct text value, char out[44])
 {
-    size_t n = value.n < 40 ? value.n : 40;
+    size_t n = minimum(value.n, 40);
     for (size_t i = 0; i < n; i++)
         out[i] = value.p[i] >= 0x20 && value.p[i] < 0x7f ? value.p[i] : '?';
     snprintf(out + n, 4, "%s", n < value.n ? "..." : "");

@@ -1,5 +1,7 @@
 #include "lab/trace/set.h"
 
+#include "base/array.h"
+
 #include <stdlib.h>
 #include <string.h>
 
@@ -22,14 +24,8 @@ void trace_set_fini(struct trace_set *s)
 
 int trace_set_add(struct trace_set *s, const struct trace_job *job)
 {
-    if (s->n == s->cap) {
-        size_t cap = s->cap > 0 ? 2 * s->cap : 1024;
-        struct trace_job *jobs = reallocarray(s->jobs, cap, sizeof *jobs);
-        if (jobs == NULL)
-            return ERR_NOMEM;
-        s->jobs = jobs;
-        s->cap = cap;
-    }
+    if (array_reserve(&s->jobs, &s->cap, s->n + 1, sizeof *s->jobs) < 0)
+        return ERR_NOMEM;
     s->jobs[s->n++] = *job;
     return 0;
 }

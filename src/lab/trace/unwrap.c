@@ -1,5 +1,6 @@
 #include "lab/trace/unwrap.h"
 
+#include "base/num.h"
 #include "lab/trace/lines.h"
 
 #include <stdlib.h>
@@ -32,7 +33,7 @@ static int64_t unwrap_read(void *ctx, uint8_t *out, size_t room, struct err *e)
         if (r <= 0)
             return r;
     }
-    size_t n = rest->n < room ? rest->n : room;
+    size_t n = minimum(rest->n, room);
     if (n > 0) {
         memcpy(out, rest->p, n);
         *rest = (struct text){rest->p + n, rest->n - n};
