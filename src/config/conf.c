@@ -56,7 +56,8 @@ void conf_fini(struct conf *c)
     *c = (struct conf){0};
 }
 
-int conf_init_named(struct conf *c, const char *name)
+/* conf_init_defaults with a name for messages. */
+static int conf_init_named(struct conf *c, const char *name)
 {
     *c = (struct conf){0};
     size_t n;

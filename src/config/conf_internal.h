@@ -115,7 +115,4 @@ int conf_yaml_read(struct conf *c, const char *text, size_t n,
 int conf_read_environment(struct conf *c, char *const *environment,
                           struct conf_errors *errors) MUST_CHECK;
 
-/* conf_init_defaults with a name for messages. */
-int conf_init_named(struct conf *c, const char *name) MUST_CHECK;
-
 #endif

@@ -135,7 +135,7 @@ static json_t *try_configured(const struct args *w, const struct daemon_ports *d
 
 /* The default file need not be the running daemon's. If nobody answers at the default address either, the first reason
  * stands. Once a daemon has answered, the command stays with it. */
-json_t *http_try(const struct args *w, const char *path, int *code, struct err *e)
+static json_t *http_try(const struct args *w, const char *path, int *code, struct err *e)
 {
     struct err second = {0};
     int second_code;

@@ -25,11 +25,8 @@
 /* The address of harbingerd, once it has answered: HOST:PORT, with or without http:// or https://. */
 const char *http_address_of(const struct args *w);
 
-/* The JSON object at `path` of the command's harbingerd, which belongs to the caller; NULL, the exit code in *code, and
- * the reason in *e. */
-json_t *http_try(const struct args *w, const char *path, int *code, struct err *e);
-
-/* The same, with the command's --queue and --vhost added to the query. */
+/* Returns the JSON object at `path` of the command's harbingerd, with the command's --queue and --vhost added to the query.
+ * The caller owns it. On failure, returns NULL with the exit code in *code and the reason in *e. */
 json_t *http_try_queue(const struct args *w, const char *path, int *code, struct err *e);
 
 /* As http_try_queue, but it prints the reason. */

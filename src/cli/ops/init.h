@@ -47,7 +47,4 @@ struct init_plan {
 int init_configuration(const struct init_plan *plan, struct buf *out) MUST_CHECK;
 int init_next_steps(const struct init_plan *plan, const char *prefix, struct buf *out) MUST_CHECK;
 
-/* Appends `path`, preceded by the working directory if it is relative. Returns 0, ERR_NOMEM or ERR_SYSTEM. */
-int init_absolute_path(const char *path, struct buf *out) MUST_CHECK;
-
 #endif

@@ -76,7 +76,8 @@ static void put_uri(struct writer *w, const char *uri, bool with_user)
     put(w, "\"");
 }
 
-int init_absolute_path(const char *path, struct buf *out)
+/* Appends `path`, preceded by the working directory if it is relative. Returns 0, ERR_NOMEM or ERR_SYSTEM. */
+static int init_absolute_path(const char *path, struct buf *out)
 {
     if (path[0] == '/')
         return buf_printf(out, "%s", path);

@@ -173,7 +173,8 @@ void broker_requeue(struct hb_broker *b, struct hb_message *m)
     now_waits(b, m);
 }
 
-bool broker_sweep_ttl(struct hb_broker *b, enum checkpoint where)
+/* Sweeps at most one batch of waiting messages. True when more are due. */
+static bool broker_sweep_ttl(struct hb_broker *b, enum checkpoint where)
 {
     struct hb_message *m;
     for (uint32_t left = b->options.batch; (m = ttl_due(&b->ttl, b->now)) != NULL; left--) {

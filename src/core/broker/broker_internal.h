@@ -111,9 +111,6 @@ void broker_unclaim(struct hb_broker *b, struct hb_message *m);
 /* FULL, NOMEM (nothing is claimed then) or OK. */
 int broker_claim(struct hb_broker *b, uint64_t bytes, bool has_deadline);
 
-/* Sweeps at most one batch of waiting messages. True when more are due. */
-bool broker_sweep_ttl(struct hb_broker *b, enum checkpoint where);
-
 /* ---- lease.c ---- */
 
 /* Ends at most one batch of attempts whose lease has run out. True when more have. */

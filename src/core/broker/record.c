@@ -108,7 +108,7 @@ void *record_owner(const struct hb_message *m)
     return owner;
 }
 
-double record_predicted_ms(const struct hb_message *m)
+static double record_predicted_ms(const struct hb_message *m)
 {
     double ms = m->policy.estimate_ms;
     if (m->has_predicted_ms)

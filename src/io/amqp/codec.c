@@ -115,7 +115,9 @@ static bool tables_are_safe(amqp_method_number_t id, struct text args)
     return true;
 }
 
-amqp_method_number_t codec_method_id(const struct codec_frame *frame)
+/* The class and method number of a method frame without decoding it; 0 when the payload is too
+ * short. */
+static amqp_method_number_t codec_method_id(const struct codec_frame *frame)
 {
     return frame->payload.n >= 4 ? wire_get32(frame->payload.p) : 0;
 }

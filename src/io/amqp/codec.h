@@ -54,10 +54,6 @@ int codec_split(struct text data, uint32_t frame_max, struct codec_frame *out,
  * ERR_PROTOCOL (short, unknown method, tables too deep); ERR_NOMEM. */
 int codec_method(const struct codec_frame *frame, amqp_pool_t *pool, amqp_method_t *out) MUST_CHECK;
 
-/* The class and method number of a method frame without decoding it; 0 when the payload is too
- * short. */
-amqp_method_number_t codec_method_id(const struct codec_frame *frame);
-
 /* Appends one method frame. `decoded` is the amqp_*_t struct of `id`. Returns 0; ERR_NOMEM;
  * ERR_INVALID when it is longer than CODEC_FRAME_MIN, which every peer takes. On failure `out` is
  * unchanged. */

@@ -23,7 +23,8 @@ struct probe_call {
     void *ctx;
 };
 
-enum probe_result probe_result_of(enum probe_kind kind, const struct loss *why)
+/* What it means that the probe's channel has ended for this reason. Pure. */
+static enum probe_result probe_result_of(enum probe_kind kind, const struct loss *why)
 {
     if (why->kind != LOSS_CHANNEL)
         return PROBE_UNANSWERED;

@@ -54,7 +54,4 @@ int probe_send(struct link *l, struct probe *p, const char *readable, void (*don
 /* NULL does nothing. */
 void probe_call_free(struct probe_call *c);
 
-/* What it means that the probe's channel has ended for this reason. Pure. */
-enum probe_result probe_result_of(enum probe_kind kind, const struct loss *why);
-
 #endif

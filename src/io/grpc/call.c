@@ -37,7 +37,7 @@ struct rpc_call *rpc_call_new(struct rpc_conn *conn, int32_t stream_id)
     return c;
 }
 
-void rpc_call_clear_timer(struct rpc_call *c)
+static void rpc_call_clear_timer(struct rpc_call *c)
 {
     timer_free(c->timer);
     c->timer = NULL;
@@ -189,7 +189,7 @@ static bool can_grow(const struct rpc_call *c, size_t n)
            !c->finished;
 }
 
-uint8_t *rpc_call_extend_more(struct rpc_call *c, size_t n)
+static uint8_t *rpc_call_extend_more(struct rpc_call *c, size_t n)
 {
     if (!can_grow(c, n))
         return rpc_call_extend(c, n);

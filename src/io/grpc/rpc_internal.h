@@ -100,7 +100,6 @@ void rpc_call_send(struct rpc_call *c, const ProtobufCMessage *m);
  * only have repeated fields, one after the other is the same as both in one, and costs the client
  * one message less. */
 void rpc_call_send_more(struct rpc_call *c, const ProtobufCMessage *m);
-uint8_t *rpc_call_extend_more(struct rpc_call *c, size_t n);
 
 /* Room for the n bytes that carry a delivery, whose place is recorded in `h`; NULL as below. A stream
  * may add them to its latest message. */
@@ -123,7 +122,6 @@ void rpc_call_answer(struct rpc_call *c, const ProtobufCMessage *m);
 
 /* Runs `on_timer` of the call's method at `at`. */
 void rpc_call_set_timer(struct rpc_call *c, mono_t at, event_callback_fn on_timer);
-void rpc_call_clear_timer(struct rpc_call *c);
 
 /* Hands over the messages of a paused stream, until it pauses again. */
 void rpc_call_resume(struct rpc_call *c);

@@ -270,7 +270,9 @@ int simulate_run_all(struct simulate *s, struct err *e)
 
 /* ---- against fifo ---- */
 
-const struct simulate_run *simulate_base(const struct simulate *s, const struct simulate_run *r)
+/* The run of the first arm named fifo at the same load; NULL: there is none. */
+static const struct simulate_run *simulate_base(const struct simulate *s,
+                                                const struct simulate_run *r)
 {
     for (unsigned i = 0; i < s->n_runs; i++)
         if (s->runs[i].o.load == r->o.load && strcmp(s->runs[i].arm, "fifo") == 0)

@@ -129,10 +129,8 @@ void simulate_fini(struct simulate *s);
  * its arm if there are others. */
 int simulate_run_all(struct simulate *s, struct err *e) MUST_CHECK;
 
-/* The run of the first arm named fifo at the same load; NULL: there is none. */
-const struct simulate_run *simulate_base(const struct simulate *s, const struct simulate_run *r);
-
-/* Means over the jobs, or over the windows of their relative changes; NaN where there is no base. */
+/* Means over the jobs, or over the windows of their relative changes, against the first arm named fifo at the same
+ * load; NaN if there is no such arm. */
 double simulate_change(const struct simulate *s, const struct simulate_run *r);
 double simulate_window_change(const struct simulate *s, const struct simulate_run *r);
 

@@ -167,6 +167,13 @@ static void find_boundaries(struct sim_plan *p, const uint64_t *sorted, uint64_t
                 (int64_t)sorted[quantile_index(n, (double)i / levels)];
 }
 
+/* The boundary i, 1..levels - 1, between so many levels: the i / levels quantile of the reference
+ * durations. */
+static int64_t plan_boundary(const struct sim_plan *p, unsigned levels, unsigned i)
+{
+    return p->quantile_us[triangle(levels) + i - 1];
+}
+
 static void find_quantiles(struct survey *s)
 {
     struct sim_plan *p = s->plan;
@@ -178,11 +185,6 @@ static void find_quantiles(struct survey *s)
     find_boundaries(p, s->references, s->n_references);
     for (unsigned i = 1; i < SIM_CLASSES; i++)
         p->info.class_us[i - 1] = plan_boundary(p, SIM_CLASSES, i);
-}
-
-int64_t plan_boundary(const struct sim_plan *p, unsigned levels, unsigned i)
-{
-    return p->quantile_us[triangle(levels) + i - 1];
 }
 
 unsigned plan_level(const struct sim_plan *p, unsigned levels, int64_t duration_us)

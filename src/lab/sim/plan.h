@@ -12,14 +12,10 @@ struct sim_plan {
 
     int64_t *median_us;   /* by key, of its reference durations; negative: it has none */
     double *key_work_us;  /* by key, the sum of its reference durations */
-    int64_t *quantile_us; /* plan_boundary */
+    int64_t *quantile_us; /* the boundaries for each number of levels */
 };
 
-/* The boundary i, 1..levels - 1, between so many levels: the i / levels quantile of the reference
- * durations. */
-int64_t plan_boundary(const struct sim_plan *p, unsigned levels, unsigned i);
-
-/* The number of boundaries that the duration has reached. */
+/* The number of boundaries that the duration has reached. Boundary i is the i / levels quantile of the reference durations. */
 unsigned plan_level(const struct sim_plan *p, unsigned levels, int64_t duration_us);
 
 /* The window of the evaluation's `row`, which arrives at `arrival_us`. */

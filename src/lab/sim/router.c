@@ -17,7 +17,7 @@ static bool uses_flow(enum sim_router r)
     return r == SIM_FLOW || r == SIM_SHADOW;
 }
 
-const char *sim_router_name(enum sim_router r)
+static const char *sim_router_name(enum sim_router r)
 {
     static const char *const names[] = {
 #define SIM_ROUTER_WORD(name, word) word,

@@ -119,8 +119,6 @@ enum sim_router {
 #undef SIM_ROUTER_ENUM
 };
 
-const char *sim_router_name(enum sim_router r);
-
 /* What became of one job, told when it starts. */
 struct sim_decision {
     mono_t decided_at;  /* its arrival, ns of simulated time */

@@ -85,8 +85,10 @@ static void split(uint64_t *a, size_t n, size_t *from, size_t *to)
     *to = greater;
 }
 
-/* Each round usually leaves less than half; after too many of them sorting decides. */
-void quantile_select(uint64_t *a, size_t n, size_t k)
+/* Reorders a[0..n) so that a[k], k < n, is what it were in rising order, nothing before it is larger
+ * and nothing behind it smaller. Linear time, but for rare bad cases, n log n.
+ * Each round usually leaves less than half; after too many of them sorting decides. */
+static void quantile_select(uint64_t *a, size_t n, size_t k)
 {
     assert(k < n);
     for (int round = 0; n > SMALL && round < ROUNDS_MAX; round++) {

@@ -13,10 +13,6 @@
 /* The index of the p-quantile among n > 0 values in rising order; p in 0..1. */
 size_t quantile_index(size_t n, double p);
 
-/* Reorders a[0..n) so that a[k], k < n, is what it were in rising order, nothing before it is larger
- * and nothing behind it smaller. Linear time, but for rare bad cases, n log n. */
-void quantile_select(uint64_t *a, size_t n, size_t k);
-
 /* Brings a[0..n) into rising order, in its own memory: the C library's sort takes as much again. */
 void quantile_sort(uint64_t *a, size_t n);
 

@@ -49,7 +49,9 @@ double mt64_exponential(struct mt64 *r, double rate)
     return -log(1 - mt64_unit(r)) / rate;
 }
 
-double mt64_normal(struct mt64 *r)
+/* Standard normal by Marsaglia's polar method; the second of each pair of values is used, the first
+ * thrown away. */
+static double mt64_normal(struct mt64 *r)
 {
     double x, y, r2;
     do {

@@ -20,9 +20,6 @@ uint64_t mt64_next(struct mt64 *r);
 double mt64_unit(struct mt64 *r);
 /* Exponential with this rate. */
 double mt64_exponential(struct mt64 *r, double rate);
-/* Standard normal by Marsaglia's polar method; the second of each pair of values is used, the first
- * thrown away. */
-double mt64_normal(struct mt64 *r);
 /* Lognormal with this median, and this standard deviation of its logarithm. */
 double mt64_lognormal(struct mt64 *r, double median, double sigma);
 
