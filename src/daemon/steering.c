@@ -57,7 +57,7 @@ static void order_intakes(struct queue *q, const struct hold_facts *f,
         .worker_slots = f->workers.slots,
         .lean = d->lean,
         .may_copy = d->may_copy,
-        .has_all = q->steering.hold.count.ready == 0,
+        .has_all = d->has_all,
         .way_back = q->options.conf->intake.give_back,
     };
     queue_describe_to_intake(q);

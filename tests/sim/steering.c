@@ -191,7 +191,7 @@ static void order_intake(struct world *w, struct replica *r, const struct hold_f
         .worker_slots = f->workers.slots,
         .lean = d->lean,
         .may_copy = d->may_copy,
-        .has_all = r->hold.count.ready == 0,
+        .has_all = d->has_all,
     };
     if (w->plant->in_order != NULL)
         w->plant->in_order(&order);

@@ -251,7 +251,7 @@ static void leave(const struct step *s, struct hold_decision *d)
     struct hold *h = s->h;
     const struct hold_facts *f = s->f;
     if (h->decision.state == HOLD_HOLDING)
-        h->leaving_since = s->now;
+        h->leaving_since = s->now - ASK_OFTEN; /* a count of this age is recent enough */
     mono_t deadline = s->now + (h->setback == HOLD_NO_OBSTACLE ? drain_time(d->obstacle) : 0);
     h->drains_until =
         h->decision.state == HOLD_HOLDING ? deadline : mono_min(h->drains_until, deadline);
@@ -358,6 +358,16 @@ static bool is_shared(const struct step *s, const struct hold_decision *d)
            s->h->count.excess_since != 0 || (!s->f->intake.link_is_up && has_passable_workers(s));
 }
 
+/* While the jobs go back, later counts also show their copies, and those of other replicas that leave. */
+static bool has_all(const struct step *s)
+{
+    struct hold *h = s->h;
+    if (h->count.ready == 0)
+        h->emptied_at = h->count.as_of;
+    return h->count.ready == 0 || (h->leaving_since != 0 && h->emptied_at >= h->leaving_since &&
+                                   was_within(s, h->leaving_since, HEADCOUNT_LASTS));
+}
+
 void hold_init(struct hold *h, mono_t now)
 {
     *h = (struct hold){
@@ -394,6 +404,7 @@ const struct hold_decision *hold_step(struct hold *h, const struct hold_options 
         h->own_limit = h->share.cap = 0;
     /* A copy joins the tail of the queue, and a rule may depend on the order or refuse the copy. */
     d.may_copy = !f->queue.has_rule && !f->queue.is_unchecked && !f->queue.is_in_doubt;
+    d.has_all = has_all(&s);
     d.is_shared = is_shared(&s, &d);
     d.stance = stance_of(&s, &d);
     if (d.limit != h->decision.limit || d.state != h->decision.state)

@@ -172,6 +172,7 @@ struct hold_decision {
     /* If none of them can go to the replica that idles, the intake lets go of all. */
     bool lets_go;
     bool may_copy; /* a job may go back as a copy, where core/intake/exit.h wants that */
+    bool has_all;  /* no job is ready behind the held ones */
     bool restores; /* spilled jobs go back to the intake */
 
     /* RabbitMQ may not get the acks, so no held job starts. */
@@ -218,7 +219,7 @@ struct hold {
     mono_t started_at, stepped_at;
 
     /* when each was last seen */
-    mono_t worked_at, polled_at, bound_at, pinned_at, job_started_at;
+    mono_t emptied_at, worked_at, polled_at, bound_at, pinned_at, job_started_at;
     mono_t shared_until;
 
     /* since when each has lasted */

@@ -134,7 +134,8 @@ static uint32_t slots_with(const struct step *s, uint64_t blocked)
 uint32_t sizing_slots(const struct step *s)
 {
     const struct hold_intake *i = &s->f->intake;
-    return slots_with(s, (uint64_t)i->stuck + i->blocked);
+    bool has_workers = has_passable_workers(s) || was_within(s, s->h->bound_at, PATIENCE);
+    return has_workers ? slots_with(s, (uint64_t)i->stuck + i->blocked) : 0;
 }
 
 void sizing_lean(const struct step *s, struct hold_decision *d)

@@ -5,7 +5,7 @@ static enum delivery_exit send_home(const struct exit_facts *f)
 {
     if (f->has_tag && f->can_copy)
         return EXIT_COPY;
-    return f->has_tag && !f->drains ? EXIT_COPY_LATER : EXIT_NACK;
+    return f->has_tag && !f->drains ? EXIT_LATER : EXIT_NACK;
 }
 
 static bool spares_mark(const struct exit_facts *f)
@@ -36,16 +36,23 @@ static enum delivery_exit give_away(const struct exit_facts *f)
     return !f->has_tag || (exit == EXIT_NACK && f->is_counted) ? EXIT_KEEP : exit;
 }
 
+/* If that was the last worker, the job would come straight back, and lose a second delivery when the intake goes to sleep. So
+ * the reject waits until the intake knows that a worker is left, or has cancelled its subscriptions. */
+static enum delivery_exit pass_reject_on(const struct exit_facts *f)
+{
+    return f->is_counted && f->has_tag && !f->drains ? EXIT_LATER : EXIT_REJECT;
+}
+
 enum delivery_exit exit_choose(enum delivery_reason why, const struct exit_facts *f)
 {
     switch (why) {
     case END_DONE: return EXIT_ACK;
     case END_REJECTED: return f->is_spilled ? send_home(f) : EXIT_DISCARD;
-    case END_RETURNED: return f->is_spilled ? send_home(f) : EXIT_REJECT;
+    case END_RETURNED: return f->is_spilled ? send_home(f) : pass_reject_on(f);
+    case END_RESTORED: return f->is_spilled ? send_home(f) : EXIT_REJECT;
     /* RabbitMQ still knows the deadline of a requeued job, and dead-letters it with the reason `expired`. */
     case END_EXPIRED:
-    case END_NACKED:
-    case END_RESTORED: return f->is_spilled ? send_home(f) : EXIT_NACK;
+    case END_NACKED: return f->is_spilled ? send_home(f) : EXIT_NACK;
     case END_GIVEN_BACK: return give_back(f);
     case END_GIVEN_AWAY: return give_away(f);
     case END_UNCOPIED: return f->has_tag && !f->drains ? EXIT_KEEP : EXIT_NACK;

@@ -27,22 +27,22 @@ enum delivery_reason {
     END_EXPIRED,    /* its own expiration or the queue's TTL has passed */
     END_GIVEN_BACK, /* Harbinger stops holding it */
     END_GIVEN_AWAY, /* another replica should have it, while this one goes on consuming */
-    END_RESTORED,   /* it is a spilled job, and workers consume at RabbitMQ */
-    END_UNCOPIED,   /* its copy into or out of a spill queue has failed */
-    END_ABANDONED,  /* its queue may be gone, or Harbinger can do nothing else with it */
+    END_RESTORED,  /* it has waited (EXIT_LATER), or is spilled while workers consume at RabbitMQ */
+    END_UNCOPIED,  /* its copy into or out of a spill queue has failed */
+    END_ABANDONED, /* its queue may be gone, or Harbinger can do nothing else with it */
     END_PURGED,
     END_N_REASONS
 };
 
 enum delivery_exit {
     EXIT_ACK,
-    EXIT_DISCARD,    /* basic.nack without requeue */
-    EXIT_NACK,       /* basic.nack with requeue */
-    EXIT_REJECT,     /* basic.reject with requeue, which RabbitMQ 4.3 counts unlike a nack */
-    EXIT_COPY,       /* a copy with the headers of io/amqp/copy.h, and an ack after its confirm */
-    EXIT_BARE_COPY,  /* the same without any header of Harbinger's */
-    EXIT_COPY_LATER, /* it waits until it can be sent home */
-    EXIT_KEEP,       /* it stays, and is offered to the backend again */
+    EXIT_DISCARD,   /* basic.nack without requeue */
+    EXIT_NACK,      /* basic.nack with requeue */
+    EXIT_REJECT,    /* basic.reject with requeue, which RabbitMQ 4.3 counts unlike a nack */
+    EXIT_COPY,      /* a copy with the headers of io/amqp/copy.h, and an ack after its confirm */
+    EXIT_BARE_COPY, /* the same without any header of Harbinger's */
+    EXIT_LATER,     /* it waits until it can be sent home, or until a worker could take it again */
+    EXIT_KEEP,      /* it stays, and is offered to the backend again */
 };
 
 /* The option intake.give_back. */
@@ -53,6 +53,7 @@ struct exit_facts {
     bool is_spilled; /* it came from a spill queue */
     bool drains;     /* the intake has stopped for good, so nothing can wait */
     bool can_copy;   /* nothing is known to be in the way of a copy */
+    bool is_counted; /* the intake's own requeue costs it a delivery */
 
     /* The rest matters only for END_GIVEN_BACK and END_GIVEN_AWAY. */
     bool is_unseen;   /* no consumer can have had the job */
@@ -61,8 +62,8 @@ struct exit_facts {
     bool shuns_marks; /* its framework discards a job that is marked as redelivered */
     bool expires;     /* it has an expiration, or its queue is seen to have a TTL */
     bool is_bounded;  /* its queue is seen to have a length limit */
-    bool is_counted;  /* a requeue costs it a delivery */
-    bool is_spent;    /* it may have no delivery left */
+    bool
+        is_spent; /* it may have no delivery left, although workers have not used up its attempts */
     enum way_back way;
 };
 

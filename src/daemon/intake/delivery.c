@@ -10,7 +10,7 @@
 #include <string.h>
 
 /* A delivery limit may come from a policy, which AMQP does not show. Harbinger does not hold a queue with a smaller one. */
-enum { ASSUMED_LIMIT = 3 };
+enum { ASSUMED_LIMIT = 3, USUAL_LIMIT = 20 };
 
 /* An `expiration` of 0 means that the message expires unless a worker is ready for it. Finding such
  * a worker takes a moment, so the message gets this much time. */
@@ -271,8 +271,9 @@ static void describe_way_back(const struct delivery *d, struct exit_facts *f)
     f->shuns_marks = symfony_is_sender(&job);
     f->expires = delivery_lives_for(d, d->received_at) != MONO_NEVER;
     f->is_bounded = i->queue.max_length.is_set || i->queue.max_length_bytes.is_set;
-    f->is_counted = intake_counts_requeues(i);
-    f->is_spent = delivery_is_spent(d);
+    /* A copy starts with a count of 0, so a poison job that was always copied would never end. */
+    f->is_spent = delivery_is_spent(d) &&
+                  delivery_attempts(d) <= (i->queue.has_limit ? i->queue.limit : USUAL_LIMIT);
     f->way = i->order.way_back;
 }
 
@@ -282,10 +283,20 @@ enum delivery_exit delivery_exit_for(const struct delivery *d, enum delivery_rea
     struct exit_facts f = {.has_tag = delivery_has_tag(d),
                            .is_spilled = i->options.origin != NULL,
                            .drains = i->draining,
-                           .can_copy = can_copy(i)};
+                           .can_copy = can_copy(i),
+                           .is_counted = intake_counts_requeues(i)};
     if (why == END_GIVEN_BACK || why == END_GIVEN_AWAY)
         describe_way_back(d, &f);
     return exit_choose(why, &f);
+}
+
+/* The owner answers on_change with a fresh order, which says whether a worker is left. */
+static void wait_to_leave(struct delivery *d)
+{
+    const struct intake_options *o = &intake_of(d)->options;
+    delivery_move(d, PLACE_HOMEBOUND);
+    if (o->on_change != NULL)
+        o->on_change(o->ctx);
 }
 
 void delivery_end(struct delivery *d, enum delivery_reason why)
@@ -296,8 +307,8 @@ void delivery_end(struct delivery *d, enum delivery_reason why)
     intake_note_return(d, why, exit);
     if (exit == EXIT_KEEP)
         delivery_move(d, PLACE_QUEUED);
-    else if (exit == EXIT_COPY_LATER)
-        delivery_move(d, PLACE_HOMEBOUND);
+    else if (exit == EXIT_LATER)
+        wait_to_leave(d);
     else if (exit != EXIT_COPY && exit != EXIT_BARE_COPY)
         settle(d, exit);
     else if (!copy(d, exit == EXIT_BARE_COPY))

@@ -27,7 +27,7 @@ enum delivery_place {
     PLACE_WORKER,    /* such jobs do not count against the window, up to worker_bytes */
     PLACE_COPIER,    /* its copy is on the way to the intake queue */
     PLACE_SPILLING,  /* its copy is on the way to a spill queue */
-    PLACE_HOMEBOUND, /* see EXIT_COPY_LATER */
+    PLACE_HOMEBOUND, /* see EXIT_LATER */
 };
 
 struct delivery {
@@ -100,10 +100,6 @@ void delivery_set_aside(struct delivery *d);
 
 /* Counts the job in one of its intake's tallies (intake_tally), until a worker starts it or it is settled. */
 void delivery_tally(struct delivery *d, unsigned tally);
-static inline bool delivery_is_tallied(const struct delivery *d, unsigned tally)
-{
-    return d->tally == tally + 1;
-}
 
 /* Whether the delivery can still be settled. If not, RabbitMQ delivers the message again, so one that was not forwarded yet
  * should be dropped. */

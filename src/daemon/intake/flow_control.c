@@ -366,6 +366,8 @@ void intake_steer(struct intake *i, const struct intake_order *order)
     if (i->stats.awaiting_redelivery == 0)
         i->recovering = 0;
     intake_flow_fit(i);
+    if (i->options.origin == NULL)
+        intake_retry_homebound(i);
     if (was_frozen != order->is_frozen)
         apply(i);
     if (!intake_keeps(i) && !intake_starts_gradually(i) && intake_ceiling(i) > before)

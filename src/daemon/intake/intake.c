@@ -159,6 +159,8 @@ size_t intake_end_queued(struct intake *i, enum delivery_reason why)
     size_t n = i->stats.waiting;
     for (size_t left = n; left > 0; left--)
         delivery_end(delivery_first(&i->waiting), why);
+    for (; why == END_PURGED && !list_empty(&i->homebound); n++)
+        delivery_end(delivery_first(&i->homebound), why);
     return n;
 }
 

@@ -71,7 +71,7 @@ struct intake_options {
     uint64_t window_bytes, worker_bytes;
     struct backend *backend;      /* borrowed */
     struct copier_options copies; /* without a link, no job is ever copied */
-    void (*on_change)(void *ctx); /* a channel has subscribed; may be NULL */
+    void (*on_change)(void *ctx); /* it has subscribed, or needs a fresh order; may be NULL */
     /* A channel's consumer is lost, and its deliveries have been dealt with; may be NULL. */
     void (*on_lost)(void *ctx, const struct loss *why);
     /* Is asked before each job is offered to the backend; may be NULL. */
@@ -112,7 +112,7 @@ struct intake_order {
      * such a limit the intake takes at most that limit plus these. */
     uint32_t worker_slots;
     /* The most that the prefetch grows to while the queue delivers returned jobs: the workers' slots, and one more for each job
-     * that no worker may start. */
+     * that no worker may start. It is 0 if there is no worker. */
     uint32_t lean;
     bool is_frozen; /* the prefetch does not grow, and a lost channel does not resume consuming */
 

@@ -48,17 +48,19 @@ void intake_divert_again(struct intake *i, bool (*moves)(void *ctx, struct deliv
     intake_pump(i);
 }
 
-/* ---- home from a spill queue ---- */
+/* ---- jobs that wait to leave ---- */
 
 /* A job may come to wait again, so the loop ends with the one that was last. Unless the job has ended, `divert` decides
  * again, because workers may want it by now. */
 void intake_retry_homebound(struct intake *i)
 {
     const struct list *last = i->homebound.prev;
+    if (i->options.origin == NULL && i->order.lean == 0 && !intake_takes_nothing(i))
+        return;
     for (bool more = !list_empty(&i->homebound); more;) {
         struct delivery *d = delivery_first(&i->homebound);
         more = &d->link != last;
-        if (d->rejected || i->draining || d->awaits_redelivery)
+        if (i->options.origin == NULL || d->rejected || i->draining || d->awaits_redelivery)
             delivery_end(d, END_RESTORED);
         else
             delivery_move(d, PLACE_QUEUED);

@@ -5,7 +5,6 @@ import held
 from held import ALL, CLASSIC, JOBS, QUORUM, equal, harness, proxied, wait_until
 from proxy import Proxy
 
-PROBATION_S = 1
 
 
 def _cut(stage):
@@ -43,23 +42,21 @@ def a_long_cut_makes_the_daemon_unready_and_copies_no_job(stage):
 
 
 @proxied(QUORUM)
-def after_a_crash_the_daemon_first_takes_only_what_its_workers_can_start(stage):
+def after_a_crash_the_daemon_takes_only_what_its_workers_can_start(stage):
     stage.declare({"x-delivery-limit": 3})
     stage.start()
     held.backlog(stage)
     stage.daemon.kill()
     wait_until(lambda: stage.ready() == JOBS + 1, what="the returned jobs")
     stage.daemon.start()
-    began = time.monotonic()
     worker = stage.worker()
-    job = worker.take()
-
-    def holds_all():
-        received = stage.daemon.status()["intake"]["received"]
-        assert received <= 1 or time.monotonic() - began >= PROBATION_S, f"it has taken {received} jobs at once"
-        return stage.held() == JOBS
-    wait_until(holds_all, what="the backlog in the daemon")
-    equal(sorted([job.ack(), *worker.work(JOBS)]), sorted(["first", *ALL]), "the jobs")
+    ran = []
+    for _ in range(JOBS + 1):
+        job = worker.take()
+        assert stage.daemon.status()["intake"]["held"] <= 1, stage.daemon.status()["intake"]
+        ran.append(job.ack())
+    equal(sorted(ran), sorted(["first", *ALL]), "the jobs")
+    held.expect_ordering(stage, worker)
     stage.expect_empty()
 
 

@@ -52,12 +52,16 @@ def jobs_are_requeued_if_the_daemon_may_not_publish_copies(stage):
     stage.start(QUICKLY_IDLE, uri=harness.AMQP.replace("guest:guest", "mute:secret"))
     worker, job = held.backlog(stage)
     worker.channel.basic_cancel(*worker.channel.consumer_tags)
-    job.ack()  # a job that the worker and the daemon have both returned would need a copy
+    job.ack()
     worker.close()
     wait_state(stage, "passing", "idle")
     wait_until(lambda: stage.ready() == JOBS, what="all jobs in RabbitMQ")
-    assert stage.worker().take().redelivered
-    stage.wait_held(JOBS - 1)
+    worker = stage.worker()
+    for _ in range(JOBS):
+        job = worker.take()
+        assert job.redelivered
+        job.ack()
+    held.expect_ordering(stage, worker)
     equal(stage.daemon.status()["intake"]["limited"], "", "the reason for a limit")
 
 

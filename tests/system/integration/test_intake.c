@@ -73,7 +73,8 @@ START_TEST(what_a_quorum_queue_delivers_again_is_recognised)
         LIVE_UNTIL(&r->live, stats(e)->downs == 2 * round);
         LIVE_UNTIL(&r->live, stats(e)->recognised == 60 * round);
     }
-    ck_assert_int_eq(e->n_got, 60);
+    /* With its first count, each job is withdrawn and offered anew, so that it can go first. */
+    ck_assert(e->n_got == 120 && e->n_withdrawn == 60);
     settle_all(e);
     LIVE_UNTIL(&r->live, stats(e)->acked == 60);
     expect_empty(r, "i.again");

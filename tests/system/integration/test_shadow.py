@@ -57,10 +57,10 @@ def rabbitmq_keeps_its_counts_and_kinds_are_learned() -> None:
 
 
 def a_copy_reaches_its_worker_as_the_job() -> None:
-    """The jobs that the daemon holds at its stop go back as copies."""
     properties = pika.BasicProperties(headers={"tenant": "a"}, message_id="m")
+    copying = {**SHADOW, "mode": "predictive", "intake.give_back": "copy"}
     with Vhost() as v:
-        with Daemon({**SHADOW, "mode": "predictive"}, uri=v.uri()) as daemon, _worker(v, daemon, 1) as (channel, jobs):
+        with Daemon(copying, uri=v.uri()) as daemon, _worker(v, daemon, 1) as (channel, jobs):
             v.channel.exchange_declare("shop")
             v.channel.queue_bind(INTAKE, "shop", "orders")
             for body in ("running", "held"):

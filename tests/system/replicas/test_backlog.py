@@ -40,34 +40,20 @@ def a_replica_gives_back_what_exceeds_its_share():
         _finish(group, workers)
 
 
-def giving_back_uses_up_no_delivery_limit():
-    """Each job has been returned twice before the first replica gets it."""
+def returned_jobs_stay_in_rabbitmq_for_whichever_replica_has_a_free_worker():
+    """Each job has been returned twice, so it could not afford to move between the replicas."""
     with Group({"x-queue-type": "quorum", "x-delivery-limit": 3}) as group:
         first, second = group.daemon(), group.daemon()
         meet(first, second)
         group.publish(100)
         _return_all(group)
         _return_all(group)
-        workers = [group.worker(first)]
-        wait_for(first, "broker.waiting", 99)
-        workers += [group.worker(second) for _ in range(9)]
-        wait_for(first, "intake.held", lambda held: held <= 20)
+        workers = [group.worker(first)] + [group.worker(second) for _ in range(9)]
+        harness.wait_until(lambda: all(worker.connection.process_data_events(0) or worker.inbox for worker in workers),
+                           what="a job at each worker")
+        assert group.ready() >= 80, group.ready()  # a worker's first job can come straight from RabbitMQ
         _finish(group, workers)
-
-
-def giving_back_leaves_each_job_two_returns():
-    """Each job has been returned once. The second replica would copy any job that reached it with a count of 2."""
-    with Group({"x-queue-type": "quorum", "x-delivery-limit": 3}) as group:
-        first, second = group.daemon(), group.daemon()
-        meet(first, second)
-        group.publish(100)
-        _return_all(group)
-        workers = [group.worker(first)]
-        wait_for(first, "broker.waiting", 99)
-        workers += [group.worker(second) for _ in range(9)]
-        wait_for(first, "intake.held", lambda held: held <= 20)
-        _finish(group, workers)
-        equal(value(second, "intake.republished"), 0, "jobs that reached the second replica worn")
+        equal([value(daemon, "replicas.given_back") for daemon in (first, second)], [0, 0], "jobs that were given back")
 
 
 def a_replica_takes_its_whole_window_when_the_other_is_gone():

@@ -117,7 +117,7 @@ def a_job_that_fails_among_healthy_ones_runs_until_it_succeeds(stage):
 
 @everywhere(QUORUM)
 def a_job_that_ends_its_workers_gets_the_deliveries_that_the_limit_allows(stage):
-    """Between two workers, Harbinger gives the job back as a copy, whose count starts at 0."""
+    """Between two workers, the intake goes to sleep, which must not cost the job a second delivery."""
     stage.declare({"x-delivery-limit": 4})
     stage.start({"intake.idle_after": "100ms"})
     stage.publish(["poison"])

@@ -60,9 +60,13 @@ RULE(only_the_intake_queue_discards_and_only_a_rejected_job)
     return (exit == EXIT_DISCARD) == (why == END_REJECTED && !f->is_spilled);
 }
 
-RULE(only_a_workers_reject_is_passed_on_as_one)
+RULE(a_workers_reject_is_passed_on_as_one_and_waits_first_where_requeues_count)
 {
-    return (exit == EXIT_REJECT) == (why == END_RETURNED && !f->is_spilled);
+    bool waits = why == END_RETURNED && f->is_counted && f->has_tag && !f->drains;
+    return f->is_spilled ? exit != EXIT_REJECT
+                         : (exit == EXIT_LATER) == waits &&
+                               (exit == EXIT_REJECT) ==
+                                   (why == END_RESTORED || (why == END_RETURNED && !waits));
 }
 
 RULE(a_copy_needs_a_tag_and_a_way)
@@ -95,10 +99,9 @@ RULE(a_spilled_job_goes_home_unless_it_is_done_and_waits_only_if_it_has_ended_th
 {
     bool ends_at_home = why == END_REJECTED || why == END_RETURNED || why == END_NACKED ||
                         why == END_EXPIRED || why == END_RESTORED;
-    bool can_go = f->is_spilled && f->has_tag;
-    return (!f->is_spilled ||
-            is_copy(exit) == (can_go && f->can_copy && (ends_at_home || is_given(why)))) &&
-           (exit == EXIT_COPY_LATER) == (can_go && ends_at_home && !f->can_copy && !f->drains);
+    return !f->is_spilled ||
+           (is_copy(exit) == (f->has_tag && f->can_copy && (ends_at_home || is_given(why))) &&
+            (exit == EXIT_LATER) == (f->has_tag && ends_at_home && !f->can_copy && !f->drains));
 }
 
 RULE(a_job_stays_after_a_failed_spill_or_if_another_replica_cannot_have_it_for_free)
@@ -114,7 +117,7 @@ Suite *suite(void)
     const TTest *const tests[] = {
         only_a_job_that_is_done_or_purged_is_acked,
         only_the_intake_queue_discards_and_only_a_rejected_job,
-        only_a_workers_reject_is_passed_on_as_one,
+        a_workers_reject_is_passed_on_as_one_and_waits_first_where_requeues_count,
         a_copy_needs_a_tag_and_a_way,
         a_job_of_the_intake_queue_is_copied_in_three_cases_unless_the_option_decides,
         a_copy_has_headers_only_if_it_has_something_to_carry,

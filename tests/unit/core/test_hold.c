@@ -484,12 +484,27 @@ START_TEST(lasting_zeros_pass_the_workers_but_cancel_no_subscription_until_a_sto
 }
 END_TEST
 
+START_TEST(jobs_that_go_back_are_not_taken_for_a_backlog_behind_the_others)
+{
+    for (uint32_t behind = 0; behind < 2; behind++) {
+        serve_a_backlog(true);
+        step_after_ms(1, (struct hold_answer){.is_new = true, .ready = behind, .consumers = 1});
+        facts.bypassed = true;
+        step_after_ms(1, (struct hold_answer){0});
+        ck_assert(step_after_ms(20, (struct hold_answer){0})->asks);
+        struct hold_answer with_copies = {.is_new = true, .ready = behind + 50, .consumers = 1};
+        ck_assert_int_eq(step_after_ms(1, with_copies)->has_all, behind == 0);
+        ck_assert(!step_after_ms(1000, due)->has_all);
+    }
+}
+END_TEST
+
 /* ---- the delivery limit ---- */
 
 START_TEST(returned_jobs_get_the_workers_slots_and_one_for_each_job_that_cannot_start)
 {
     begin();
-    ck_assert_uint_eq(settle()->lean, 1);
+    ck_assert_uint_eq(settle()->lean, 0);
     facts.intake.blocked = 20;
     facts.intake.stuck = 100;
     limit_for(3);
@@ -541,6 +556,7 @@ Suite *suite(void)
         beside_another_replica_a_short_partition_renews_the_waiting_jobs_too,
         if_too_many_acks_may_be_lost_the_channel_closes_a_second_after_the_queue_is_back,
         lasting_zeros_pass_the_workers_but_cancel_no_subscription_until_a_stop,
+        jobs_that_go_back_are_not_taken_for_a_backlog_behind_the_others,
         returned_jobs_get_the_workers_slots_and_one_for_each_job_that_cannot_start,
         a_quorum_queue_is_held_only_as_far_as_the_workers_get_in_half_the_consumer_timeout,
         NULL};
