@@ -74,20 +74,38 @@ static void renew_the_due(struct intake *i, mono_t now)
 
 /* ---- the last moment ---- */
 
+/* A spent job starts first here, and in RabbitMQ it would be dropped or join the tail. */
 static bool give_back(void *ctx, void *owner, mono_t since)
 {
-    if (delivery_take_back(owner))
+    if (!delivery_is_spent(owner) && delivery_take_back(owner))
         delivery_end(owner, END_GIVEN_BACK);
     return true;
 }
 
 /* The consumer sends the requeues only after RabbitMQ has confirmed the cancels. */
-void intake_let_go(struct intake *i)
+static void let_go(struct intake *i)
 {
     log_event(i->log, LOG_INFO, "intake.lets_go", "queue=" LOG_Q " jobs=%zu", i->options.queue,
               i->stats.unacked - i->stats.in_hand);
     intake_flow_start_over(i);
     intake_each(i, give_back, NULL);
+}
+
+static bool count_returned(void *ctx, void *owner, mono_t since)
+{
+    struct renewal *r = ctx;
+    const struct delivery *d = owner;
+    r->n_found += d->delivery_count > 0 && delivery_is_unstarted(d);
+    return r->n_found == 0;
+}
+
+/* A replica with a wide prefetch gets all of the jobs, and could then hand them back until they reach the delivery limit. */
+void intake_let_go(struct intake *i)
+{
+    struct renewal r = {i};
+    intake_each(i, count_returned, &r);
+    if (r.n_found == 0)
+        let_go(i);
 }
 
 static bool count_at_risk(void *ctx, void *owner, mono_t since)
@@ -122,7 +140,7 @@ static void rescue(struct intake *i, mono_t now)
     if (intake_counts_requeues(i) && i->stats.prefetch > maximum(i->lean, 1))
         intake_each(i, count_at_risk, &r);
     if (r.n_found > maximum(i->lean, 1))
-        intake_let_go(i);
+        let_go(i);
     each_requeueable(&r, rescue_if_due);
 }
 
