@@ -29,11 +29,12 @@ static enum delivery_exit give_back(const struct exit_facts *f)
     return needs_history ? EXIT_COPY : EXIT_BARE_COPY;
 }
 
-/* The intake keeps its prefetch, so a requeued job may come straight back, and would lose a delivery each time. */
+/* The intake keeps its prefetch, so a requeued job may come straight back, and would lose a delivery each time. A
+ * spent job starts first where it is, and a copy would restart its count. */
 static enum delivery_exit give_away(const struct exit_facts *f)
 {
     enum delivery_exit exit = give_back(f);
-    return !f->has_tag || (exit == EXIT_NACK && f->is_counted) ? EXIT_KEEP : exit;
+    return !f->has_tag || (f->is_counted && (exit == EXIT_NACK || f->is_spent)) ? EXIT_KEEP : exit;
 }
 
 /* If that was the last worker, the job would come straight back, and lose a second delivery when the intake goes to sleep. So

@@ -34,10 +34,11 @@ bool delivery_goes_first(const struct delivery *d)
     return d->delivery_count > 0 && !intake_of(d)->queue.returns_last;
 }
 
+/* A higher count shows that the limit is not the assumed one. A copy would then only restart the count of a poison job. */
 bool delivery_is_spent(const struct delivery *d)
 {
     const struct intake_queue *q = &intake_of(d)->queue;
-    return d->delivery_count >= (q->has_limit ? minimum(q->limit, ASSUMED_LIMIT) : ASSUMED_LIMIT);
+    return d->delivery_count == (q->has_limit ? minimum(q->limit, ASSUMED_LIMIT) : ASSUMED_LIMIT);
 }
 
 /* ---- expiry ---- */

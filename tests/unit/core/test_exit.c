@@ -50,6 +50,12 @@ static bool is_given(enum delivery_reason why)
     return why == END_GIVEN_BACK || why == END_GIVEN_AWAY;
 }
 
+/* A spent job starts first where it is, so it does not move to another replica. */
+static bool stays_first(enum delivery_reason why, const struct exit_facts *f)
+{
+    return why == END_GIVEN_AWAY && f->is_counted && f->is_spent;
+}
+
 RULE(only_a_job_that_is_done_or_purged_is_acked)
 {
     return (exit == EXIT_ACK) == (why == END_DONE || (why == END_PURGED && f->has_tag));
@@ -76,7 +82,7 @@ RULE(a_copy_needs_a_tag_and_a_way)
 
 RULE(a_job_of_the_intake_queue_is_copied_in_three_cases_unless_the_option_decides)
 {
-    if (f->is_spilled || !is_given(why) || !f->has_tag || !f->can_copy)
+    if (f->is_spilled || !is_given(why) || !f->has_tag || !f->can_copy || stays_first(why, f))
         return f->is_spilled || !is_copy(exit);
     bool is_free = f->is_unseen && !f->expires && !f->is_bounded;
     bool differs_in_nothing = is_free && f->is_last && f->is_faithful;
@@ -100,7 +106,8 @@ RULE(a_spilled_job_goes_home_unless_it_is_done_and_waits_only_if_it_has_ended_th
     bool ends_at_home = why == END_REJECTED || why == END_RETURNED || why == END_NACKED ||
                         why == END_EXPIRED || why == END_RESTORED;
     return !f->is_spilled ||
-           (is_copy(exit) == (f->has_tag && f->can_copy && (ends_at_home || is_given(why))) &&
+           (is_copy(exit) == (f->has_tag && f->can_copy && (ends_at_home || is_given(why)) &&
+                              !stays_first(why, f)) &&
             (exit == EXIT_LATER) == (f->has_tag && ends_at_home && !f->can_copy && !f->drains));
 }
 
@@ -108,8 +115,8 @@ RULE(a_job_stays_after_a_failed_spill_or_if_another_replica_cannot_have_it_for_f
 {
     if (why != END_GIVEN_AWAY)
         return (exit == EXIT_KEEP) == (why == END_UNCOPIED && f->has_tag && !f->drains);
-    return (exit == EXIT_KEEP) ==
-           (!f->has_tag || (f->is_counted && !is_copy(exit_choose(END_GIVEN_BACK, f))));
+    return (exit == EXIT_KEEP) == (!f->has_tag || stays_first(why, f) ||
+                                   (f->is_counted && !is_copy(exit_choose(END_GIVEN_BACK, f))));
 }
 
 Suite *suite(void)
