@@ -66,6 +66,7 @@ static void note_answer(const struct step *s)
     /* A refusal has no numbers, but it proves the link. */
     c->has_zeros = a->is_new && a->ready == 0 && a->consumers == 0 && expects_consumers(s);
     c->is_asking = c->is_late = false;
+    c->n_swallowed += c->has_zeros && !had_zeros; /* a requeue, or an ack before the question */
     if (!c->has_zeros) {
         c->silent_since = 0;
         c->n_proven = c->n_asked_about;
@@ -93,6 +94,19 @@ static mono_t late_at(const struct step *s)
            mono_max(has_only_consumers(s) ? LATE_AFTER : PROMPT, 2 * round_trip(&s->h->contact));
 }
 
+/* A swallowed settlement leaves its job on a cancelled subscription, which looks like a foreign consumer. A channel that
+ * sends no settlements looks like a stall. Both last until the channel closes. */
+static void note_leftovers(const struct step *s)
+{
+    struct contact *c = &s->h->contact;
+    if (c->n_swallowed == 0 || c->has_zeros ||
+        (s->h->count.foreign == 0 && s->h->setback != HOLD_STALL))
+        return;
+    c->n_swallowed = MOST_UNPROVEN_ACKS + 1;
+    if (c->parted_at == 0)
+        c->parted_at = c->heard_again_at = s->now;
+}
+
 void contact_note(const struct step *s, bool starts_over)
 {
     struct contact *c = &s->h->contact;
@@ -113,6 +127,7 @@ void contact_note(const struct step *s, bool starts_over)
     }
     if (!f->intake.link_is_up)
         c->parted_at = c->n_swallowed = 0;
+    note_leftovers(s);
     if (c->parted_at != 0 && c->heard_again_at == 0 && !c->has_zeros)
         c->heard_again_at = s->now;
     c->n_received = f->intake.n_received;

@@ -69,8 +69,10 @@ static void note_answer(const struct step *s)
         h->stalled_since = h->unsubscribed_since = 0;
     }
     headcount_know(&h->count, sum(own_consumers(s), s->peers.consumers));
-    /* A quorum queue that cannot be reached answers with zeros. */
-    if (f->answer.is_new && (f->answer.consumers > 0 || !is_subscribed(s)))
+    /* A quorum queue that cannot be reached answers with zeros, also while a cancel or a passed worker waits for it. */
+    bool may_be_empty = !is_subscribed(s) && (f->queue.is_classic || f->answer.ready > 0 ||
+                                              f->intake.most_subscribed + f->workers.passed == 0);
+    if (f->answer.is_new && (f->answer.consumers > 0 || may_be_empty))
         headcount_answer(&h->count, f->answer.ready, f->answer.consumers, s->now);
 }
 

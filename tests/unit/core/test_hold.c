@@ -434,7 +434,7 @@ START_TEST(zeros_pause_at_once_and_renew_the_waiting_jobs_if_they_have_lasted_tw
 {
     for (int lasts = 1900; lasts <= 2000; lasts += 100) {
         serve_a_backlog(false);
-        facts.workers.n_finished += 15;
+        facts.workers.n_finished += 14;
         zeros_until_ms(lasts, 100);
         ck_assert_int_eq(hold.decision.is_out_of_reach, lasts == 2000);
         mono_t latest = now;
@@ -468,6 +468,34 @@ START_TEST(if_too_many_acks_may_be_lost_the_channel_closes_a_second_after_the_qu
     ck_assert(step_after_ms(999, proof)->pauses && !hold.decision.drops_channels);
     ck_assert(step_after_ms(1, proof)->drops_channels && hold.decision.renews_before == 0);
     ck_assert(!step_after_ms(1, proof)->drops_channels);
+}
+END_TEST
+
+START_TEST(after_zeros_an_unknown_consumer_may_be_a_lost_settlement_so_the_channel_closes)
+{
+    for (int has_had_zeros = 0; has_had_zeros <= 1; has_had_zeros++) {
+        unsigned n_closes = 0;
+        serve_a_backlog(false);
+        step_after_ms(1, has_had_zeros ? zeros : proof);
+        for (int ms = 0; ms < 5000; ms += 100) {
+            struct hold_answer excess = {.is_new = true, .consumers = 3};
+            n_closes += step_after_ms(100, excess)->drops_channels;
+        }
+        ck_assert_int_eq(hold.decision.obstacle, HOLD_FOREIGN);
+        ck_assert_uint_eq(n_closes, has_had_zeros);
+    }
+}
+END_TEST
+
+START_TEST(zeros_during_a_cancel_do_not_show_an_empty_queue)
+{
+    serve_a_backlog(false);
+    step_after_ms(1, (struct hold_answer){.is_new = true, .ready = 50, .consumers = 1});
+    facts.is_stopping = true;
+    facts.intake.least_subscribed = 0;
+    step_after_ms(1, due);
+    step_after_ms(250, zeros);
+    ck_assert_uint_eq(hold.count.ready, 50);
 }
 END_TEST
 
@@ -555,6 +583,8 @@ Suite *suite(void)
         zeros_pause_at_once_and_renew_the_waiting_jobs_if_they_have_lasted_two_seconds,
         beside_another_replica_a_short_partition_renews_the_waiting_jobs_too,
         if_too_many_acks_may_be_lost_the_channel_closes_a_second_after_the_queue_is_back,
+        after_zeros_an_unknown_consumer_may_be_a_lost_settlement_so_the_channel_closes,
+        zeros_during_a_cancel_do_not_show_an_empty_queue,
         lasting_zeros_pass_the_workers_but_cancel_no_subscription_until_a_stop,
         jobs_that_go_back_are_not_taken_for_a_backlog_behind_the_others,
         returned_jobs_get_the_workers_slots_and_one_for_each_job_that_cannot_start,
