@@ -82,7 +82,7 @@ static void end_at_daemon(struct world *w, const struct fault *f, struct replica
     if (f->kind == FAULT_ALARM && !w->on[FAULT_ALARM])
         r->publish.connection.is_blocked = false;
     if (f->kind == FAULT_PERMISSION)
-        r->retries_until = w->now + mono_min(2 * (f->until - f->from) + MONO_S, LONGEST_BACKOFF);
+        r->retries_until = w->now + LONGEST_BACKOFF;
     if (f->kind == FAULT_WEDGE && r->is_running)
         workers_serve_soon(w, r);
 }

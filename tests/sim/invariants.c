@@ -47,12 +47,23 @@ static bool has_worker(struct world *w, const struct replica *r, enum worker_kin
     return false;
 }
 
+static bool has_any_worker(struct world *w, const struct replica *r)
+{
+    return has_worker(w, r, WORKER_CONSUMER) || has_worker(w, r, WORKER_POLLER) ||
+           has_worker(w, r, WORKER_BOUND);
+}
+
 static unsigned all_slots(struct world *w)
 {
     unsigned n = 0;
     FOR_EACH_WORKER (k, w)
         n += k->prefetch;
     return n;
+}
+
+static unsigned largest_window(const struct world *w)
+{
+    return may_be_quorum(&w->rabbit) ? w->options.window : w->options.deep_window;
 }
 
 static bool drops_jobs(const struct rabbit *q)
@@ -66,12 +77,15 @@ static bool drops_jobs(const struct rabbit *q)
  *
  * A job that is a moment late can miss a worker that leaves. So time is counted in the slot-seconds that the workers offer.
  *
- * - A daemon that is frozen or unheard keeps its jobs, and so does one that drains them. That time is excused.
- * - A daemon needs 5 s to find that it is stalled, refused or without its link. Workers that it cannot pass wait until the end.
+ * - A daemon that is frozen or unheard keeps its jobs, and so does one that drains them or whose workers have just left.
+ *   That time is excused.
+ * - A daemon needs 5 s to find that it is stalled, refused or without its link, each time that it tries, and 15 s more if it asks rarely. Workers that it cannot pass wait until the end.
  * - `intake.hold: always`, an idle_after of 0 and version 0.2.0 keep jobs from the workers of others, and so does a daemon that
  *   cannot see those: a foreign one that polls, or any during an alarm.
- * - Each replica works through its own window, so with several of them a job can be late by the work of one window.
- * - A copy joins the tail, so the waits of Symfony's jobs and of a job that was returned three times are not compared.
+ * - A job can be late by the work of one window if several replicas work through their own, or if it has gone back and
+ *   comes again behind others. On a quorum queue that takes two returns.
+ * - A copy joins the tail. Its wait is not compared if it is Symfony's, if the job was returned three times, or if the jobs
+ *   ahead of it have come in the last second, which is after the latest count.
  */
 static bool keeps_from_others(struct world *w)
 {
@@ -90,10 +104,14 @@ static bool is_hindered(struct world *w, const struct replica *r)
                         w->now < r->retries_until || !r->consume.connection.is_open;
     bool cannot_pass = has_worker(w, r, WORKER_BOUND) || r->on[FAULT_PIN];
     bool drains = r->n_waiting > 0 && (r->is_drained || r->on[FAULT_RULE] || r->on[FAULT_SHADOW]);
+    bool is_deserted = r->n_waiting > 0 && r->n_running == 0 && !has_any_worker(w, r) &&
+                       is_recent(w, w->disturbed_at, w->options.idle_after);
+    mono_t noticed_after = NOTICED_AFTER + (w->options.asks_rarely ? 15 * MONO_S : 0);
     if (!r->is_running)
         return false;
-    return r->frozen_until > w->now || is_unheard(w, r) || drains ||
-           (cannot_serve && (cannot_pass || is_recent(w, w->disturbed_at, NOTICED_AFTER))) ||
+    return r->frozen_until > w->now || is_unheard(w, r) || drains || is_deserted ||
+           (cannot_serve && (cannot_pass || is_recent(w, mono_max(w->disturbed_at, r->joined_at),
+                                                      noticed_after))) ||
            (cannot_pass && (r->is_drained || r->is_leaving));
 }
 
@@ -133,13 +151,20 @@ void check_timeout(struct world *w, struct replica *r)
     r->has_timed_out = true;
 }
 
+/* RabbitMQ's channel sends no further settlements, which stalls the intake. */
+void check_jam(struct world *w)
+{
+    w->ledger.excused_until =
+        mono_max(w->ledger.excused_until, w->now + NOTICED_AFTER + FAULT_COSTS);
+}
+
 static void note_hindrances(struct world *w)
 {
     bool is_excused = keeps_from_others(w);
     FOR_EACH_REPLICA (r, w)
         is_excused = is_excused || is_hindered(w, r);
     if (is_excused)
-        w->ledger.excused_until = w->now + FAULT_COSTS;
+        w->ledger.excused_until = mono_max(w->ledger.excused_until, w->now + FAULT_COSTS);
 }
 
 static void end_wait(const struct world *w, struct task *t)
@@ -156,26 +181,39 @@ void check_drop(struct world *w, struct task *t)
         end_wait(w, t);
 }
 
-static double tolerance(struct world *w)
+static double tolerance(struct world *w, mono_t job)
 {
-    return (seconds(FAULT_COSTS) + seconds(w->longest_job)) * all_slots(w);
+    return (seconds(FAULT_COSTS) + seconds(job)) * all_slots(w);
+}
+
+void check_copy(struct world *w, struct task *t)
+{
+    t->n_worn_copies += t->is_worn;
+    t->is_displaced = t->is_displaced || t->is_worn || w->is_symfony ||
+                      (w->rabbit.n_ready > 0 && is_recent(w, w->rabbit.empty_at, MONO_S));
 }
 
 static void compare_waits(struct world *w, const struct world *plain)
 {
-    double window = w->n_replicas > 1 ? w->options.window * seconds(w->usual_job) : 0;
-    double late = w->ledger.ended_at - plain->ledger.ended_at;
-    for (unsigned i = 0; i < w->n_tasks && w->is_one_kind && !w->is_symfony; i++) {
+    double window = largest_window(w) * seconds(w->usual_job) * all_slots(w);
+    for (unsigned i = 0; i < w->n_tasks && w->is_one_kind; i++) {
         const struct task *t = &w->tasks[i], *same = &plain->tasks[i];
-        double most = t->excused_then + tolerance(w) + window * all_slots(w);
-        if (same->was_started && !same->follows_drop && !t->first->was_worn &&
-            t->waited_until - same->waited_until > most)
+        bool is_reordered = w->n_replicas > 1 || t->first->most_returns > w->rabbit.is_quorum;
+        double late = t->waited_until - same->waited_until;
+        double most = t->excused_then + tolerance(w, w->longest_job) + (is_reordered ? window : 0);
+        if (same->was_started && !same->follows_drop && !t->first->is_displaced && late > most)
             world_fail(w, INVARIANT_PROMPT, "job %u waits %.1f slot-seconds longer, and may %.1f",
-                       i, t->waited_until - same->waited_until, most);
+                       i, late, most);
     }
-    if (!plain->ledger.has_dropped && late > w->ledger.excused + tolerance(w))
-        world_fail(w, INVARIANT_PROMPT, "the last job ends %.1f slot-seconds late, and %.1f may be",
-                   late, w->ledger.excused + tolerance(w));
+}
+
+static void compare_ends(struct world *w, const struct world *plain)
+{
+    double late = w->ledger.ended_at - plain->ledger.ended_at;
+    double most = w->ledger.excused + tolerance(w, w->longest_chain);
+    if (!plain->ledger.has_dropped && late > most)
+        world_fail(w, INVARIANT_PROMPT, "the last job ends %.1f slot-seconds later, and may %.1f",
+                   late, most);
 }
 
 /*
@@ -207,23 +245,59 @@ static void compare_losses(struct world *w, const struct world *plain)
                    n, n_plain, more);
 }
 
-/* once: each fault adds at most the workers' slots to the plain queue's repeats. A dead letter of a job that ran is one too. */
+/*
+ * once: each fault adds at most the workers' slots to the plain queue's repeats. A dead letter of a job that ran is one too.
+ *
+ * - Short jobs do not wait for the proof of each ack. So when a daemon is not heard, those run again that it starts in the next
+ *   15 ms and three round trips. With workers that poll or that it cannot pass, that time is 200 ms longer.
+ * - Up to a window runs again if a partition takes back identical jobs, or jobs that the queue then drops. So it does when a
+ *   daemon goes on from memory, as it does on a classic queue with no workers that it could pass.
+ * - The copy of a job that was returned three times has a new count, so a poison job gets four more runs.
+ */
 static unsigned n_repeats(const struct world *w)
 {
     unsigned n = 0;
     for (const struct task *t = w->tasks; t < w->tasks + w->n_tasks; t++) {
-        unsigned n_retries = t->n_fails == POISON ? w->rabbit.delivery_limit : t->n_fails;
-        unsigned n_ends = t->n_done + t->n_dead_letters;
-        n +=
-            t->n_starts > t->n_published + n_retries ? t->n_starts - t->n_published - n_retries : 0;
-        n += t->n_dead_letters > 0 && n_ends > t->n_published ? 1 : 0;
+        unsigned n_runs =
+            t->n_published +
+            (t->n_fails == POISON ? w->rabbit.delivery_limit + 4 * t->n_worn_copies : t->n_fails);
+        n += t->n_starts > n_runs ? t->n_starts - n_runs : 0;
+        n += t->n_dead_letters > 0 && t->n_done + t->n_dead_letters > t->n_published;
     }
+    return n;
+}
+
+static unsigned n_unproved(struct world *w, const struct fault *f)
+{
+    unsigned n = 0;
+    mono_t short_job = w->usual_job / (w->is_one_kind ? 1 : 4);
+    bool is_in_doubt = f->kind == FAULT_PARTITION && (w->has_twins || drops_jobs(&w->rabbit));
+    if (f->kind != FAULT_CUT && f->kind != FAULT_PARTITION && f->kind != FAULT_LINK &&
+        f->kind != FAULT_LOGIN && f->kind != FAULT_PERMISSION && f->kind != FAULT_CRASH)
+        return 0;
+    FOR_EACH_WORKER (k, w) {
+        if (k->replica == NULL || (f->replica != NULL && f->replica != k->replica))
+            continue;
+        mono_t span = 15 * MONO_MS + 6 * k->replica->latency;
+        bool waits = w->usual_job > 50 * k->replica->latency * (1 + all_slots(w) / 10);
+        FOR_EACH_WORKER (other, w)
+            if (other->replica == k->replica && other->kind != WORKER_CONSUMER) {
+                span += 200 * MONO_MS;
+                waits = false;
+                break;
+            }
+        n += waits ? 0 : k->prefetch * (unsigned)(2 + span / short_job);
+        is_in_doubt = is_in_doubt || (k->kind == WORKER_BOUND && !may_be_quorum(&w->rabbit));
+    }
+    n += is_in_doubt ? largest_window(w) : 0;
     return n;
 }
 
 static void compare_repeats(struct world *w, const struct world *plain)
 {
     unsigned n = n_repeats(w), n_plain = n_repeats(plain), more = all_slots(w) * w->ledger.n_faults;
+    for (const struct fault *f = w->faults; f < w->faults + w->n_faults; f++)
+        more += n_unproved(w, f);
     if (n > n_plain + more)
         world_fail(w, INVARIANT_ONCE, "%u repeats, %u on the plain queue, and %u more may be", n,
                    n_plain, more);
@@ -237,7 +311,8 @@ static void compare_repeats(struct world *w, const struct world *plain)
  */
 void check_start(struct world *w, struct task *t, const struct content *seen, bool is_local)
 {
-    if (!content_equals(seen, &t->content) && (is_local || !(w->is_symfony || t->was_worn)))
+    if (!content_equals(seen, &t->content) &&
+        (is_local || !(w->is_symfony || t->n_worn_copies > 0)))
         world_fail(w, INVARIANT_INTACT, "job %d has changed, and comes through the exchange '%.*s'",
                    NUMBER(w, tasks, t), (int)seen->exchange.n, seen->exchange.p);
     if (t->n_first_starts < t->n_published) {
@@ -245,25 +320,26 @@ void check_start(struct world *w, struct task *t, const struct content *seen, bo
         twin->was_started = true;
         end_wait(w, twin);
     }
-    t->n_starts++;
+    if (t->n_starts++ >= t->n_published + t->n_failed)
+        w->ledger.excused += seconds(t->takes); /* `once` bounds these */
 }
 
 /*
  * ordered: a replica with workers holds for 0.9 of the time without a fault. It has 3 s to return after each.
  *
- * - After a foreign consumer or a stall it waits for 5 s, and twice as long for each earlier one that has made it give jobs back.
+ * - After a foreign consumer or a stall it waits for 5 s, or twice as long as before if jobs had to go back.
  *   After a refusal it waits for its consumer's backoff.
  */
 static void note_setback(struct world *w, struct replica *r, const struct hold *before)
 {
-    enum hold_obstacle obstacle = r->decision.obstacle;
-    if (r->hold.setback != HOLD_NO_OBSTACLE && before->setback == HOLD_NO_OBSTACLE) {
-        r->pause = FIRST_PAUSE << minimum(r->n_setbacks, 6);
-        r->n_setbacks += r->n_waiting > 0 || obstacle == HOLD_STALL;
-    }
-    if (r->hold.count.foreign > 0 || r->hold.setback != before->setback)
-        w->ledger.paused_until = mono_max(
-            w->ledger.paused_until, w->now + (r->hold.setback != HOLD_NO_OBSTACLE ? r->pause : 0));
+    bool has_setback = r->hold.setback != HOLD_NO_OBSTACLE;
+    bool has_cost = r->n_waiting > 0 || r->hold.setback == HOLD_STALL;
+    if (has_setback && before->setback == HOLD_NO_OBSTACLE)
+        r->pause =
+            mono_max(has_cost ? 2 * r->pause : r->pause * (before->decision.state != HOLD_HOLDING),
+                     FIRST_PAUSE);
+    if (has_setback && (r->hold.count.foreign > 0 || r->hold.setback != before->setback))
+        w->ledger.paused_until = mono_max(w->ledger.paused_until, w->now + r->pause);
 }
 
 static void note_order(struct world *w, mono_t span)
@@ -298,6 +374,7 @@ void check_against_plain(struct world *w, const struct world *plain)
     compare_losses(w, plain);
     compare_repeats(w, plain);
     compare_waits(w, plain);
+    compare_ends(w, plain);
     check_order(w);
 }
 
@@ -313,7 +390,7 @@ void check_overflow(struct world *w)
 {
     const struct rabbit *q = &w->rabbit;
     const struct entry *last = &q->ready[q->n_ready - 1];
-    if (shows_limits(q) && last->task < q->ready[0].task && !last->task->was_worn &&
+    if (shows_limits(q) && last->task < q->ready[0].task && last->task->n_worn_copies == 0 &&
         last->content != &last->task->content)
         world_fail(w, INVARIANT_NEWEST, "job %d is dropped for job %d",
                    NUMBER(w, tasks, q->ready[0].task), NUMBER(w, tasks, last->task));
@@ -348,14 +425,20 @@ void check_requeue(struct world *w, const struct checkout *d)
 }
 
 /*
- * empty: 5 s after a bypass or the queue's removal, no job waits in a daemon.
+ * empty: no job waits in a daemon 5 s after a bypass, the queue's removal or the arrival of a foreign consumer, or 5 s after it
+ * has given up waiting for workers.
  *
  * - It keeps a job for each slot of workers that it cannot pass, and one if it must stay subscribed. Nothing goes back while
- *   it is frozen or unheard.
+ *   it is frozen or unheard. A foreign consumer does not count where `prompt` lets a daemon keep its jobs.
  */
 static void check_empty(struct world *w, struct replica *r)
 {
-    bool has_too_many = (r->on[FAULT_BYPASS] || r->is_leaving) && !is_cut_off(w, r) &&
+    bool is_idle = w->options.idle_after > 0 && !has_any_worker(w, r) &&
+                   !is_recent(w, w->disturbed_at, w->options.idle_after);
+    bool has_foreign = has_worker(w, NULL, WORKER_CONSUMER) && !w->options.always && !r->is_old &&
+                       !keeps_from_others(w);
+    bool has_too_many = (r->on[FAULT_BYPASS] || r->is_leaving || is_idle || has_foreign) &&
+                        !is_cut_off(w, r) &&
                         r->n_waiting > (r->decision.is_exact ? r->decision.limit : 0);
     if (!has_too_many || r->obstructed_since == 0)
         r->obstructed_since = has_too_many ? w->now : 0;
@@ -403,15 +486,16 @@ static void check_expiry(struct world *w)
  * begins to hold beside a foreign consumer that has been there for 2 s.
  *
  * - The other replica is of version 0.2.0 or has given the queue up, or one of the two has just been out of touch.
+ *   A channel that has lost settlements in a partition can look foreign or stalled.
  * - A job that waits at another replica for 5 s while a worker here has room is a cause. So is the last message of one
  *   that has ended, is cut off, or is parted from the queue.
- * - A count is out of date if a freeze or a cut link has delayed it, or if a known consumer has just gone.
+ * - A count is out of date if a freeze or a cut link has delayed it, or if a known consumer has just come or gone.
  */
 bool is_stranger(const struct world *w, const struct taker *s, const struct replica *asker)
 {
     const struct replica *r = s->session->connection->replica;
-    if (r == asker)
-        return false;
+    if (r == asker || s->session->n_swallowed > 0)
+        return s->session->n_swallowed > 0;
     return r == NULL || r->is_old || is_cut_off(w, r) || w->on[FAULT_ALARM] ||
            is_recent(w, r->troubled_at, 1500 * MONO_MS) ||
            is_recent(w, asker->troubled_at, 1500 * MONO_MS);
@@ -422,6 +506,8 @@ static void check_joining(struct world *w, const struct replica *r)
     const struct rabbit *q = &w->rabbit;
     bool is_blurred =
         is_recent(w, w->ledger.counted_at, 2 * MONO_S + (w->n_replicas > 1 ? FORGETS_AFTER : 0));
+    FOR_EACH_WORKER (k, w)
+        is_blurred = is_blurred || k->kind != WORKER_CONSUMER;
     for (unsigned i = 0; i < q->n_live && !is_blurred && !keeps_from_others(w); i++)
         if (q->live[i]->session->connection->replica == NULL && q->live[i]->is_active &&
             !is_recent(w, q->live[i]->since, 2 * MONO_S))
@@ -431,7 +517,8 @@ static void check_joining(struct world *w, const struct replica *r)
 
 void check_step(struct world *w, struct replica *r, const struct hold *before)
 {
-    bool is_delayed = is_recent(w, mono_max(r->frozen_until, r->cut_until), MONO_S);
+    bool is_delayed =
+        is_recent(w, mono_max(mono_max(r->frozen_until, r->cut_until), r->parted_until), MONO_S);
     if (r->on[FAULT_STALL] || w->on[FAULT_WEDGE] || r->on[FAULT_PERMISSION] || w->on[FAULT_ALARM] ||
         w->on[FAULT_FREEZE] || is_cut_off(w, r))
         r->hindered_at = w->now;
@@ -447,6 +534,8 @@ void check_step(struct world *w, struct replica *r, const struct hold *before)
         world_fail(w, INVARIANT_RECOGNISED, "replica %d sees a foreign consumer",
                    NUMBER(w, replicas, r));
     note_setback(w, r, before);
+    if (before->decision.obstacle != HOLD_NO_OBSTACLE && r->decision.obstacle == HOLD_NO_OBSTACLE)
+        r->joined_at = w->now;
     if (before->decision.state != HOLD_HOLDING && r->decision.state == HOLD_HOLDING && !is_delayed)
         check_joining(w, r);
 }
@@ -472,6 +561,9 @@ static bool has_recovered(struct world *w, const struct replica *r)
 static void check_recovery(struct world *w)
 {
     const struct task *left = NULL;
+    mono_t calm_at = mono_max(w->calm_at, w->ledger.paused_until);
+    FOR_EACH_REPLICA (r, w)
+        calm_at = mono_max(calm_at, r->retries_until);
     bool is_done = w->n_published == w->n_tasks;
     for (const struct task *t = w->tasks; t < w->tasks + w->n_tasks && left == NULL; t++)
         left = t->n_messages > 0 ? t : NULL;
@@ -479,9 +571,9 @@ static void check_recovery(struct world *w)
         is_done = is_done && k->n_jobs == 0;
     FOR_EACH_REPLICA (r, w)
         is_done = is_done && (is_plain(w) || (has_recovered(w, r) && r->n_waiting == 0));
-    if (is_done && left == NULL)
+    if (is_done && left == NULL && w->now > calm_at + 10 * MONO_S)
         w->is_over = true;
-    else if (w->now > mono_max(w->calm_at, w->ledger.busy_at) + 320 * MONO_S)
+    else if (w->now > mono_max(calm_at, w->ledger.busy_at) + 60 * MONO_S)
         world_fail(w, INVARIANT_RECOVERS,
                    left != NULL ? "job %d stays in RabbitMQ" : "holding does not come back",
                    NUMBER(w, tasks, left));

@@ -1,5 +1,7 @@
 #include "sim/rabbit.h"
 
+#include "base/num.h"
+
 #include <string.h>
 
 /* A delivery of a quorum queue needs this long to reach its channel. */
@@ -65,8 +67,9 @@ static void put_back(struct world *w, struct entry e)
     struct rabbit *q = &w->rabbit;
     unsigned at = 0;
     e.n_returns++;
-    if (q->is_quorum && e.n_returns >= 3)
-        e.task->was_worn = true;
+    e.task->most_returns = (unsigned)maximum(e.task->most_returns, e.n_returns);
+    e.task->is_worn =
+        q->is_quorum && (e.n_returns >= 3 || (e.task->is_worn && e.task->n_published > 1));
     if (q->delivery_limit > 0 && e.n_returns > q->delivery_limit) {
         dead_letter(w, e, "delivery limit");
         return;
@@ -94,6 +97,8 @@ static void add_live(struct world *w, struct taker *s)
         world_fail(w, INVARIANT_RECOVERS, "the queue has too many consumers");
     else
         q->live[q->n_live++] = s;
+    if (s->session->channel == NULL && s->session->connection->replica != NULL)
+        w->ledger.counted_at = w->now;
 }
 
 static void forget_ended(struct world *w)
@@ -190,6 +195,8 @@ static void on_settle(struct world *w, const struct action *e)
                         ((e->b & SETTLES_BUFFERED) && s->drops_buffered);
     bool is_known = !s->is_open;
     s->n_swallowed += is_swallowed;
+    if (is_swallowed && s->n_swallowed >= MOST_PENDING)
+        check_jam(w);
     s->n_pending = 0;
     if (is_swallowed)
         trace_session(w, s, "loses the settlement of tag", (int)e->a);
@@ -327,6 +334,8 @@ bool rabbit_publish(struct world *w, struct task *t, const struct content *c)
         t->n_dead_letters += q->overflow == REJECT_PUBLISH_DLX;
         return false;
     }
+    if (q->n_ready == 0)
+        q->empty_at = w->now;
     mono_t lives_for = mono_min(q->ttl > 0 ? q->ttl : MONO_NEVER, content_expiration(c));
     t->n_messages++;
     insert(w, q->n_ready,
@@ -353,6 +362,7 @@ void rabbit_on_publish(struct world *w, const struct action *e)
         return;
     struct task *t = content_task(w, c->body);
     trace_session(w, s, "copies job", NUMBER(w, tasks, t));
+    check_copy(w, t);
     bool is_taken = rabbit_publish(w, t, c);
     session_down(w, s,
                  (struct action){

@@ -270,7 +270,8 @@ static mono_t draw_duration(struct world *w)
 
 static void make_jobs(struct world *w)
 {
-    bool is_routed = world_chance(w, 40), has_twins = world_chance(w, 15);
+    bool is_routed = world_chance(w, 40);
+    w->has_twins = world_chance(w, 15);
     bool has_retries = world_chance(w, 20);
     /* Fast jobs show how soon a daemon finds that it is not heard. */
     enum fault_kind first = w->faults[0].kind;
@@ -283,7 +284,7 @@ static void make_jobs(struct world *w)
                                          : world_ms(w, 50, 700);
     make_arrivals(w, is_rush);
     for (struct task *t = w->tasks; t < w->tasks + w->n_tasks; t++) {
-        t->first = has_twins && t > w->tasks && t[-1].first->n_fails == 0 && world_chance(w, 80)
+        t->first = w->has_twins && t > w->tasks && t[-1].first->n_fails == 0 && world_chance(w, 80)
                        ? t[-1].first
                        : t;
         t->takes = draw_duration(w);
@@ -291,10 +292,12 @@ static void make_jobs(struct world *w)
         if (has_retries && t->first == t && world_chance(w, 10))
             t->n_fails =
                 w->rabbit.is_quorum && world_chance(w, 10) ? POISON : 1 + world_below(w, 2);
+        unsigned n_runs = 1 + (t->n_fails == POISON ? w->rabbit.delivery_limit : t->n_fails);
+        w->longest_chain = mono_max(w->longest_chain, n_runs * t->takes);
         content_make(w, t, is_routed, world_chance(w, 5) ? 1000 : 0);
     }
     TRACE(w, "JOBS n=%u usual=%dms one_kind=%d routed=%d twins=%d retries=%d symfony=%d",
-          w->n_tasks, (int)(w->usual_job / MONO_MS), w->is_one_kind, is_routed, has_twins,
+          w->n_tasks, (int)(w->usual_job / MONO_MS), w->is_one_kind, is_routed, w->has_twins,
           has_retries, w->is_symfony);
     world_at(w, w->tasks[0].due_at, (struct action){.run = produce});
 }

@@ -115,7 +115,7 @@ static struct hold_intake intake_facts(struct replica *r)
     struct intake_view view = intake_view(r->intake);
     if (view.subscriptions.least > 0)
         r->losses.forbidden = false;
-    out.is_refused = r->losses.forbidden;
+    out.is_refused = r->losses.forbidden || r->on[FAULT_PERMISSION]; /* by daemon/queue_check.c */
     out.least_subscribed = view.subscriptions.least;
     out.most_subscribed = view.subscriptions.most;
     out.counted = intake_counted_consumers(r->intake);

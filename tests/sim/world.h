@@ -96,7 +96,10 @@ struct task {
     unsigned n_fails; /* so often a worker requeues it */
     unsigned n_published, n_messages, n_dropped, n_dead_letters;
     unsigned n_starts, n_first_starts, n_failed, n_done, n_returns;
-    bool was_started, was_worn;
+    unsigned n_worn_copies; /* made when it had been returned three times */
+    bool was_started, is_worn;
+    bool is_displaced; /* a copy has put it behind other jobs for a reason that `prompt` accepts */
+    unsigned most_returns;
     double waited_until, excused_then; /* on the clocks of struct ledger, at its start or drop */
     bool follows_drop;                 /* the queue had dropped a job by then */
 };
@@ -162,7 +165,7 @@ struct rabbit {
     enum overflow overflow;
     mono_t expires, ttl, consumer_timeout;
 
-    mono_t used_at, silent_until, alarm_until;
+    mono_t used_at, empty_at, silent_until, alarm_until;
     bool is_deleted;
     uint32_t serial;
     struct entry ready[MAX_READY], stranded[MAX_READY];
@@ -316,7 +319,7 @@ struct replica {
     mono_t retries_until; /* its consumer backs off after a refusal */
     mono_t stranger_at, hindered_at, obstructed_since;
     mono_t pause; /* that it may take after its latest setback */
-    unsigned n_setbacks;
+    mono_t joined_at;
     bool has_timed_out;
 };
 
@@ -354,8 +357,8 @@ struct ledger {
     mono_t excused_until, paused_until;
     mono_t unobstructed, unordered; /* summed over the replicas that have workers */
     bool has_dropped;
-    unsigned n_faults;         /* each crash of a loop counts */
-    mono_t counted_at;         /* a consumer that is not foreign has ended */
+    unsigned n_faults; /* each crash of a loop counts */
+    mono_t counted_at; /* a consumer that is not foreign has ended, or a worker's has begun */
     mono_t worked_at, busy_at; /* a worker was last there, and last had a job */
 };
 
@@ -387,8 +390,8 @@ struct world {
 
     struct hold_options options;
     uint64_t window_bytes;
-    bool is_one_kind, is_symfony;
-    mono_t usual_job, longest_job;
+    bool is_one_kind, is_symfony, has_twins;
+    mono_t usual_job, longest_job, longest_chain; /* a chain is a job with its retries */
     struct rabbit rabbit;
     struct replica replicas[MAX_REPLICAS];
     struct worker workers[MAX_WORKERS];
@@ -523,6 +526,8 @@ void check_timeout(struct world *w, struct replica *r);
 void check_ack(struct world *w, const struct task *t);
 void check_requeue(struct world *w, const struct checkout *d);
 void check_drop(struct world *w, struct task *t);
+void check_copy(struct world *w, struct task *t);
+void check_jam(struct world *w);
 void check_overflow(struct world *w);
 void check_start(struct world *w, struct task *t, const struct content *seen, bool is_local);
 void check_deletion(struct world *w, bool has_expired);
