@@ -360,14 +360,16 @@ static bool is_shared(const struct step *s, const struct hold_decision *d)
            s->h->count.excess_since != 0 || (!s->f->intake.link_is_up && has_passable_workers(s));
 }
 
-/* While the jobs go back, later counts also show their copies, and those of other replicas that leave. */
+/* A count from before a freeze or a silence of the queue is too old. While the jobs go back, later counts also show their
+ * copies, and those of other replicas that leave. */
 static bool has_all(const struct step *s)
 {
     struct hold *h = s->h;
     if (h->count.ready == 0)
         h->emptied_at = h->count.as_of;
-    return h->count.ready == 0 || (h->leaving_since != 0 && h->emptied_at >= h->leaving_since &&
-                                   was_within(s, h->leaving_since, HEADCOUNT_LASTS));
+    return (h->count.ready == 0 && was_within(s, h->count.as_of, AWAIT_FOR)) ||
+           (h->leaving_since != 0 && h->emptied_at >= h->leaving_since &&
+            was_within(s, h->leaving_since, HEADCOUNT_LASTS));
 }
 
 void hold_init(struct hold *h, mono_t now)

@@ -487,6 +487,14 @@ START_TEST(after_zeros_an_unknown_consumer_may_be_a_lost_settlement_so_the_chann
 }
 END_TEST
 
+START_TEST(an_old_count_does_not_show_that_no_job_is_ready)
+{
+    serve_a_backlog(true);
+    ck_assert(step_after_ms(1000, due)->has_all);
+    ck_assert(!step_after_ms(2000, proof)->has_all);
+}
+END_TEST
+
 START_TEST(zeros_during_a_cancel_do_not_show_an_empty_queue)
 {
     serve_a_backlog(false);
@@ -584,6 +592,7 @@ Suite *suite(void)
         beside_another_replica_a_short_partition_renews_the_waiting_jobs_too,
         if_too_many_acks_may_be_lost_the_channel_closes_a_second_after_the_queue_is_back,
         after_zeros_an_unknown_consumer_may_be_a_lost_settlement_so_the_channel_closes,
+        an_old_count_does_not_show_that_no_job_is_ready,
         zeros_during_a_cancel_do_not_show_an_empty_queue,
         lasting_zeros_pass_the_workers_but_cancel_no_subscription_until_a_stop,
         jobs_that_go_back_are_not_taken_for_a_backlog_behind_the_others,
