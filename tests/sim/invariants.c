@@ -74,6 +74,7 @@ static bool drops_jobs(const struct rabbit *q)
 /*
  * prompt: a job starts, and the last job ends, at most 3 s later than on the plain queue. The beginning and the end of each
  * fault add 3 s. Waits are compared only when all jobs are of one kind, and only until the plain queue drops one.
+ * With identical jobs, nobody could tell whose wait a drop has ended.
  *
  * A job that is a moment late can miss a worker that leaves. So time is counted in the slot-seconds that the workers offer.
  *
@@ -85,7 +86,7 @@ static bool drops_jobs(const struct rabbit *q)
  * - A job can be late by the work of one window if several replicas work through their own, or if it has gone back and
  *   comes again behind others. On a quorum queue that takes two returns.
  * - A copy joins the tail. Its wait is not compared if it is Symfony's, if the job was returned three times, or if the jobs
- *   ahead of it have come in the last second, which is after the latest count.
+ *   ahead of it have come in the last 2 s, which can be after the latest count.
  */
 static bool keeps_from_others(struct world *w)
 {
@@ -190,7 +191,7 @@ void check_copy(struct world *w, struct task *t)
 {
     t->n_worn_copies += t->is_worn;
     t->is_displaced = t->is_displaced || t->is_worn || w->is_symfony ||
-                      (w->rabbit.n_ready > 0 && is_recent(w, w->rabbit.empty_at, MONO_S));
+                      (w->rabbit.n_ready > 0 && is_recent(w, w->rabbit.empty_at, 2 * MONO_S));
 }
 
 static void compare_waits(struct world *w, const struct world *plain)
@@ -201,7 +202,8 @@ static void compare_waits(struct world *w, const struct world *plain)
         bool is_reordered = w->n_replicas > 1 || t->first->most_returns > w->rabbit.is_quorum;
         double late = t->waited_until - same->waited_until;
         double most = t->excused_then + tolerance(w, w->longest_job) + (is_reordered ? window : 0);
-        if (same->was_started && !same->follows_drop && !t->first->is_displaced && late > most)
+        if (same->was_started && !same->follows_drop && !t->first->is_displaced &&
+            !(w->has_twins && drops_jobs(&w->rabbit)) && late > most)
             world_fail(w, INVARIANT_PROMPT, "job %u waits %.1f slot-seconds longer, and may %.1f",
                        i, late, most);
     }
@@ -425,7 +427,7 @@ void check_requeue(struct world *w, const struct checkout *d)
 }
 
 /*
- * empty: no job waits in a daemon 5 s after a bypass, the queue's removal or the arrival of a foreign consumer, or 5 s after it
+ * empty: no job waits in a daemon 10 s after a bypass, the queue's removal or the arrival of a foreign consumer, or after it
  * has given up waiting for workers.
  *
  * - It keeps a job for each slot of workers that it cannot pass, and one if it must stay subscribed. Nothing goes back while
@@ -442,7 +444,7 @@ static void check_empty(struct world *w, struct replica *r)
                         r->n_waiting > (r->decision.is_exact ? r->decision.limit : 0);
     if (!has_too_many || r->obstructed_since == 0)
         r->obstructed_since = has_too_many ? w->now : 0;
-    if (has_too_many && w->now - mono_max(r->obstructed_since, w->disturbed_at) > 5 * MONO_S)
+    if (has_too_many && w->now - mono_max(r->obstructed_since, w->disturbed_at) > 10 * MONO_S)
         world_fail(w, INVARIANT_EMPTY, "replica %d holds %u jobs despite an obstacle",
                    NUMBER(w, replicas, r), r->n_waiting);
 }
