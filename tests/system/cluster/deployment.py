@@ -1,4 +1,4 @@
-"""A quorum intake with its producer, two replicas of Harbinger and their workers."""
+"""A quorum intake with its producer, one or two replicas of Harbinger and their workers."""
 import collections
 import concurrent.futures
 import contextlib
@@ -29,6 +29,7 @@ class Setup:
     backend: str | None
     delivery_limit: int | None = None
     full_work_queue: bool = False
+    replicas: tuple = (0, 1)  # the numbers of the nodes that they prefer
 
 
 Result = collections.namedtuple("Result", "confirmed lost dead_lettered parked repeated at_workers")
@@ -51,7 +52,7 @@ class Deployment:
         stack.callback(self._delete_queues)
         self._declare_queues()
         self.producer = Producer(HOME.uri, self.intake)
-        for number in range(2):
+        for number in setup.replicas:
             uris = [node.uri for node in NODES[number:] + NODES[:number]]
             if setup.backend:
                 self.replicas.append(stack.enter_context(self._start_replica(number, uris)))
@@ -95,11 +96,9 @@ class Deployment:
                 channel.queue_delete(queue)
 
     def held(self):
-        """How many of the intake's jobs each replica holds."""
-        return [replica.status()["intake"].get("held", 0) for replica in self.replicas]
-
-    def is_copying(self):
-        return any(replica.status()["intake"].get("republishing") for replica in self.replicas)
+        """How many of the intake's jobs each replica holds, without those that RabbitMQ has taken back."""
+        states = [replica.status()["intake"] for replica in self.replicas]
+        return [max(state.get("held", 0) - state.get("unbacked", 0), 0) for state in states]
 
     def describe(self):
         states = [replica.status()["intake"] for replica in self.replicas if replica.process.poll() is None]
@@ -114,12 +113,13 @@ class Deployment:
             self.producer.publish(BACKLOG // 3)
 
     def is_loaded(self):
-        """Every worker holds a job, and the replicas hold jobs that no worker has."""
+        """Every worker holds a job, and more jobs wait: in each replica, or in RabbitMQ if they were returned."""
         if not all(worker.holds_a_job() for worker in self.workers):
             return False
         if self.setup.backend == "harbinger":
-            return min(self.held()) > WORKERS_PER_REPLICA
-        return not self.setup.full_work_queue or sum(self.held()) > 0
+            states = [replica.status()["intake"] for replica in self.replicas]
+            return all(s["held"] > WORKERS_PER_REPLICA or s["prefetch"] <= WORKERS_PER_REPLICA for s in states)
+        return not self.setup.full_work_queue or cluster.message_count(self.intake) > 0
 
     def allow(self, count):
         """Lets each worker finish `count` jobs."""
@@ -170,11 +170,7 @@ def intake_states(group):
 
 
 def settle(group):
-    """Publishes until every deployment is loaded, and then waits until no job moves.
-
-    Harbinger promises to survive any number of faults if it can publish between them. This gives it the opportunity.
-    A copy that is deferred does not move yet, so the replicas are asked for those.
-    """
+    """Publishes until every deployment is loaded, and then waits until no job moves."""
     def activity():
         return intake_states(group), [(d.held(), [len(worker.started) for worker in d.workers]) for d in group]
 
@@ -184,5 +180,5 @@ def settle(group):
             deployment.producer.publish(8)
         before = None if unloaded else activity()
         time.sleep(0.2)
-        return before is not None and before == activity() and not any(d.is_copying() for d in group)
+        return before is not None and before == activity()
     wait_until(is_settled, lambda: "loaded and quiet deployments:\n" + "\n".join(deployment.describe() for deployment in group))

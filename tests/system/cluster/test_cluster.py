@@ -7,6 +7,7 @@ import contextlib
 import functools
 import pathlib
 import sys
+import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import cluster  # noqa: E402
@@ -14,7 +15,7 @@ import harness  # noqa: E402
 import workers  # noqa: E402
 from clients import Producer, Worker  # noqa: E402
 from cluster import FOLLOWER, HOME, LEADER, NODES, wait_until  # noqa: E402
-from deployment import WORKERS_PER_REPLICA, Setup, deployments, intake_states, settle  # noqa: E402
+from deployment import Setup, deployments, intake_states, settle  # noqa: E402
 from harness import equal  # noqa: E402
 
 SETUPS = [
@@ -25,6 +26,7 @@ SETUPS = [
     Setup("rabbitmq-limit3", "rabbitmq", delivery_limit=3),
 ]
 PLAIN = Setup("plain", None)
+ALONE = Setup("harbinger-alone", "harbinger", delivery_limit=3, replicas=(1,))
 
 KILLS = 24 if harness.LONG else 8  # more than the default delivery limit, or than the limit of 3
 
@@ -119,14 +121,30 @@ def _node_cut_off():
             _wait_for_confirms(group)
             for deployment in holding:
                 _wait_for_readyz(deployment.replicas[1], 503)
-                # Its workers may have got through the five jobs of the traffic before it paused.
-                deployment.at_workers += WORKERS_PER_REPLICA * (1 + 5)
+                deployment.at_workers += len(deployment.workers)
             _work_and_wait(group, 5)
         for deployment in holding:
             _wait_for_readyz(deployment.replicas[1], 200)
         _work(group, 5)
         settle(group)
         return _finish(group)
+
+
+@_scenario
+def _node_cut_off_for_a_second():
+    """The queue takes back the jobs of the replica on that node, whose connections stay open. Its workers try to work on.
+
+    Returns the results, and how often each of those replicas has logged the event.
+    """
+    with deployments("blip", [ALONE, SETUPS[1]]) as group:
+        _work_and_wait(group, 1)  # until a job has ended, the daemon does not know that jobs are long enough to wait for proofs
+        settle(group)
+        with cluster.cut_off(FOLLOWER):
+            _work(group, 5)
+            time.sleep(1)
+        for deployment in group:
+            deployment.at_workers += len(deployment.workers)
+        return _finish(group), [deployment.replicas[-1].log().count("event=intake.taken_back") for deployment in group]
 
 
 @_scenario
@@ -219,6 +237,18 @@ def cutting_off_a_node_repeats_no_more_jobs_than_were_at_workers_with_backend_ha
 
 def cutting_off_a_node_loses_nothing_with_backend_rabbitmq():
     _assert_nothing_lost(_node_cut_off(), "rabbitmq")
+
+
+def a_partition_of_a_second_loses_nothing():
+    _assert_nothing_lost(_node_cut_off_for_a_second()[0], "harbinger")
+
+
+def a_partition_of_a_second_repeats_no_more_jobs_than_were_at_workers():
+    _assert_few_repeated(_node_cut_off_for_a_second()[0], "harbinger")
+
+
+def a_partition_of_a_second_is_logged_once():
+    equal(_node_cut_off_for_a_second()[1], [1, 1], "log events of the only replica, and of the second of two")
 
 
 def killing_the_leader_loses_nothing_with_backend_harbinger():

@@ -1,6 +1,6 @@
 """Two replicas with a list of ten queues lose no job in rolling restarts of the nodes and the replicas. Runs under with-cluster.
 
-Before each restart every worker holds a job, and the replicas hold more. The test decides when jobs end.
+Before each restart every worker holds a job, and more jobs wait. The test decides when jobs end.
 """
 import collections
 import contextlib
@@ -104,7 +104,7 @@ class System:
             if not all(worker.holds_a_job() for worker in queue.workers) or not all(one["ready"] for one in summaries):
                 return False
             return queue.spec.backend == "rabbitmq" or (
-                not any(one["passed_through"] for one in summaries) and sum(one["waiting"] for one in summaries) > 0)
+                not any(one["passed_through"] for one in summaries) and any(one["waiting"] + one["backlog"] for one in summaries))
         summaries = self.summaries()
         return [queue for queue in self.queues if not is_loaded(queue, summaries[queue.name])]
 
