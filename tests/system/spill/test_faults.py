@@ -9,7 +9,7 @@ import random
 import time
 
 import deep
-from deep import UNCONFIRMED, WINDOW, equal, flood, harness, pika, proxied, spill, wait_until
+from deep import CLASSIC, QUORUM, UNCONFIRMED, WINDOW, equal, flood, harness, pika, proxied, spill, wait_until
 from proxy import Proxy
 
 SEED = int(os.environ.get("HARBINGER_FAULT_SEED", "1"))
@@ -42,6 +42,12 @@ def _reconnect(stage):
     stage.wait_readyz(200)
 
 
+def _run_returned_jobs(stage, worker, runs):
+    """Jobs that a quorum queue has got back are not spilled, and the prefetch stays small until workers have had them."""
+    while stage.kind == QUORUM and stage.daemon.status()["intake"]["prefetch"] < WINDOW:
+        runs.update(worker.work(5))
+
+
 def _expect_spilling(stage, jobs, kind):
     """Spilling goes on beside a worker. That takes new jobs to show, because all earlier ones may be spilled already."""
     # The intake can keep a window, the lanes' quotas (at most another window) and the jobs at the worker.
@@ -61,7 +67,7 @@ def _finish(stage, sent, runs):
     wait_until(all_ran, 240, lambda: f"all jobs; missing: {sorted(set(deep.numbers(sent)) - set(runs), key=int)[:20]}")
 
 
-@proxied()
+@proxied(CLASSIC)
 def spilling_goes_on_after_a_connection_is_lost_while_jobs_wait_to_be_spilled(stage):
     """Those jobs cannot be spilled until they are redelivered. If they stayed for good, they and the quota of a new kind
     would fill the prefetch."""
@@ -96,6 +102,7 @@ def killing_the_daemon_and_rabbitmq_loses_no_job(stage):
         flood(stage, range(sent, sent + BATCH // 2), type=kind)
         worker = stage.worker(prefetch=5)
         runs.update(worker.work(rng.randint(1, 150)))
+        _run_returned_jobs(stage, worker, runs)
         _expect_spilling(stage, range(sent + BATCH // 2, sent + BATCH), kind)
         sent += BATCH
         flood(stage, range(sent, sent + BATCH), type="long")
