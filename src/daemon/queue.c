@@ -4,7 +4,6 @@
 #include "daemon/backend/backends.h"
 #include "daemon/serve/listeners.h"
 #include "daemon/stock.h"
-#include "io/amqp/lib.h"
 #include "io/amqp/uri.h"
 #include "io/os/clock.h"
 
@@ -43,17 +42,12 @@ static void doubt(struct queue *q, bool is_gone)
 static void on_lost(void *ctx, const struct loss *why)
 {
     struct queue *q = ctx;
-    enum intake_loss loss =
-        losses_note(&q->losses, why, facts_of(q)->type, link_server_version(q->options.consume));
-    /* A doubt would pass the workers, and RabbitMQ would give them the running jobs again. */
-    if (loss == INTAKE_LOSS_MAYBE_GONE && q->sm.state == QUEUE_RUNNING &&
-        losses_note_overrun(&q->losses, why, clock_now())) {
-        survey_look(&q->survey);
-        loss = INTAKE_LOSS_OTHER;
-    }
-    if (why->code == AMQP_PRECONDITION_FAILED)
-        q->timed_out_at = clock_now();
-    if (loss != INTAKE_LOSS_OTHER)
+    struct losses_view view = queue_losses_view(q);
+    enum intake_loss loss = losses_note(&q->losses, why, &view);
+    /* A doubt would pass the workers: to the running jobs again, or to a queue that is being deleted. */
+    if (loss == INTAKE_LOSS_MAYBE_TIMEOUT && q->sm.state == QUEUE_RUNNING)
+        survey_look_later(&q->survey);
+    if (loss == INTAKE_LOSS_MAYBE_GONE || loss == INTAKE_LOSS_GONE)
         doubt(q, loss == INTAKE_LOSS_GONE);
     else
         steering_review_soon(q);

@@ -112,12 +112,10 @@ struct queue {
     uint64_t window_bytes; /* its share of the memory */
 
     /* Only for a backend that keeps its deliveries. */
-    mono_t renew_after;      /* the age at which deliveries are renewed; 0 for never */
-    mono_t consumer_timeout; /* RabbitMQ's; 0 unless it is known for certain */
-    mono_t timed_out_at;     /* when RabbitMQ last closed the intake's channel with 406 */
-    struct queue_number own_timeout_ms; /* the queue's own, as the facts last showed it */
-    uint64_t n_received;                /* by the intake, at the latest tick */
-    uint64_t stand_in_losses;           /* proxy_stats.work_queue_losses at the latest tick */
+    mono_t renew_after;       /* the age at which deliveries are renewed; 0 for never */
+    mono_t consumer_timeout;  /* RabbitMQ's; 0 unless it is known for certain */
+    uint64_t n_received;      /* by the intake, at the latest tick */
+    uint64_t stand_in_losses; /* proxy_stats.work_queue_losses at the latest tick */
     mono_t stand_in_lost_at;
 };
 

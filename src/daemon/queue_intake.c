@@ -49,24 +49,25 @@ static void update_renewal(struct queue *q)
               name_of(q), (double)age / (double)MONO_S);
 }
 
-/* RabbitMQ's words about a timeout may have been about a setting that has changed since. */
-static void review_seen_timeout(struct queue *q)
+struct losses_view queue_losses_view(const struct queue *q)
 {
-    struct queue_number now = facts_of(q)->consumer_timeout_ms;
-    if (now.is_set != q->own_timeout_ms.is_set || now.value != q->own_timeout_ms.value)
-        q->losses.seen_timeout = 0;
-    q->own_timeout_ms = now;
+    const struct hold_decision *d = &q->steering.hold.decision;
+    return (struct losses_view){.facts = facts_of(q),
+                                .version = link_server_version(q->options.consume),
+                                .is_consumed = d->state == HOLD_HOLDING || d->limit > 0,
+                                .n_recognised = intake_stats(q->intake)->recognised,
+                                .now = clock_now()};
 }
 
-/* Nothing but another overrun can confirm a timeout that only RabbitMQ's words have shown. That costs the intake its channel,
- * so the words are trusted for a while. */
-#define TRUST_WORDS_FOR (600 * MONO_S)
+/* Nothing but another overrun can confirm a timeout that only a loss has shown. That costs the intake its channel, so
+ * the timeout is trusted for a while. */
+#define TRUST_SEEN_FOR (600 * MONO_S)
 
 bool queue_confirms_timeout(void *ctx, mono_t overdue_at)
 {
     struct queue *q = ctx;
     mono_t seen = q->losses.seen_timeout;
-    if (seen == 0 || overdue_at - q->timed_out_at < TRUST_WORDS_FOR + seen)
+    if (seen == 0 || overdue_at - q->losses.seen_at < TRUST_SEEN_FOR + seen)
         return queue_check_confirms(q->check, overdue_at);
     q->losses.seen_timeout = 0;
     steering_review_soon(q);
@@ -86,10 +87,10 @@ void queue_describe_to_intake(struct queue *q)
     const struct queue_facts *facts = facts_of(q);
     struct server_version version = link_server_version(q->options.consume);
     bool unlimited = facts->delivery_limit < 0 && version.major >= 4;
-    review_seen_timeout(q);
+    struct losses_view view = queue_losses_view(q);
     if (queue_can_hold(q))
-        q->consumer_timeout = losses_certain_timeout(&q->losses, facts, version,
-                                                     q->options.conf->intake.delivery_timeout);
+        q->consumer_timeout =
+            losses_review_timeout(&q->losses, &view, q->options.conf->intake.delivery_timeout);
     update_renewal(q);
     struct intake_queue queue = {
         .may_count = facts->type != TOPOLOGY_CLASSIC,
@@ -112,9 +113,6 @@ void queue_describe_to_intake(struct queue *q)
         .consumer_timeout = q->consumer_timeout,
         .renew_after = q->renew_after,
     };
-    mono_t overrun = losses_overrun(&q->losses, clock_now());
-    if (overrun > 0 && queue_can_hold(q))
-        q->consumer_timeout = overrun; /* for the proxy alone */
     update_limited(q, &queue);
     intake_set_queue(q->intake, &queue);
 }

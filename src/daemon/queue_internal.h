@@ -22,6 +22,7 @@ void queue_tell_if_idle(struct queue *q);
 
 /* queue_intake.c */
 
+struct losses_view queue_losses_view(const struct queue *q);
 void queue_describe_to_intake(struct queue *q);
 /* For confirms_timeout in struct backend_context. */
 bool queue_confirms_timeout(void *ctx, mono_t overdue_at);

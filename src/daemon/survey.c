@@ -226,6 +226,12 @@ void survey_look(struct survey *s)
     look(s);
 }
 
+void survey_look_later(struct survey *s)
+{
+    s->owes_look = true;
+    s->doubted_at = clock_now();
+}
+
 void survey_doubt(struct survey *s)
 {
     if (s->in_doubt)

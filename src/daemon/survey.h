@@ -57,6 +57,8 @@ void survey_check(struct survey *s);
 void survey_prepared(struct survey *s);
 /* Does nothing while a check or another look is under way. */
 void survey_look(struct survey *s);
+/* Looks when a deletion that may have begun just now would be complete. */
+void survey_look_later(struct survey *s);
 /* Call it from the on_sighted of `check`. */
 void survey_sighted(struct survey *s);
 /* RabbitMQ has cancelled or refused the intake's consumer, so the queue may be gone or be another one. */

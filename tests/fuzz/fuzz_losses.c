@@ -18,7 +18,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     char printed[32];
     if (size > 0)
         memcpy(why.text, data, size < sizeof why.text ? size : sizeof why.text - 1);
-    (void)losses_note(&h, &why, TOPOLOGY_QUORUM, (struct server_version){4, 2, 0});
+    (void)losses_note(&h, &why, &(struct losses_view){.facts = &(struct queue_facts){0}});
     mono_t t = h.seen_timeout;
     snprintf(printed, sizeof printed, "%" PRId64 " ms", t / MONO_MS);
     if (t < 0 || t > MONO_S * 3600 * 24 * 365 || t % MONO_MS != 0 ||

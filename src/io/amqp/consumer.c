@@ -59,22 +59,24 @@ void consumer_free(struct consumer *c)
 
 /* Ends. */
 
-/* Everything that came on this channel is over; tells the owner once and tries again later. */
-static void go_down(struct consumer *c, const struct loss *why)
+static void close_channel(struct consumer *c)
 {
     channel_free(c->ch);
     c->ch = NULL;
     subscriptions_clear(&c->subs);
     c->n_calls = c->n_cancelled = 0;
     c->surplus_since = 0;
-    c->up_said = false;
-    mono_t delay = backoff_down(&c->backoff, clock_now(), link_jitter(c->link));
+    c->vacating = false;
+}
+
+/* Everything that came on this channel is over; tells the owner once. */
+static void tell_down(struct consumer *c, const struct loss *why, mono_t retry_in)
+{
     char words[320];
+    c->up_said = false;
     loss_format(why, words, sizeof words);
     log_event(link_log(c->link), loss_level(why), "consumer.down",
-              "queue=%s retry_ms=%.0f reason=" LOG_Q, c->queue, mono_to_ms(delay), words);
-    /* With the link gone its next up starts it; the timer does no harm then. */
-    consumer_arm(c->timer, delay);
+              "queue=%s retry_ms=%.0f reason=" LOG_Q, c->queue, mono_to_ms(retry_in), words);
     if (!c->down_told && c->o.on_down != NULL) {
         c->down_told = true;
         c->o.on_down(c->o.ctx, why);
@@ -83,32 +85,65 @@ static void go_down(struct consumer *c, const struct loss *why)
     c->older_until = 0;
 }
 
+/* A consumer timeout needs no pause. Jobs would wait for it, and the queue could be replaced unnoticed meanwhile. */
+static void go_down(struct consumer *c, const struct loss *why)
+{
+    close_channel(c);
+    mono_t delay =
+        loss_is_timeout(why) ? 0 : backoff_down(&c->backoff, clock_now(), link_jitter(c->link));
+    /* With the link gone its next up starts it; the timer does no harm then. */
+    consumer_arm(c->timer, delay);
+    tell_down(c, why, delay);
+}
+
 static void on_closed(void *ctx, const struct loss *why)
 {
     struct consumer *c = ctx;
+    struct loss aged = *why;
+    aged.unacked_for = settle_longest_unacked(&c->settle, clock_now());
     life_enter(&c->life);
-    go_down(c, why);
+    go_down(c, &aged);
     consumer_leave(c);
 }
 
-static bool note_age(void *ctx, void *owner, mono_t since)
-{
-    struct loss *why = ctx;
-    why->unacked_for = clock_now() - since;
-    return false; /* the others are younger */
-}
-
+/*
+ * RabbitMQ 4.3 cancels a consumer that has timed out. Closing the channel would then count a delivery against all of its
+ * jobs, but a nack does not. So the channel is *vacated* first, and whatever still arrives on it is ignored:
+ *
+ *   1. Everything is requeued. A delivery that timed out after its subscription was cancelled would close the channel.
+ *   2. The subscriptions are cancelled, once they are quiet.
+ *   3. What they have received meanwhile is requeued, and after a quiet moment a new channel takes over.
+ */
 static void on_cancel(void *ctx)
 {
     struct consumer *c = ctx;
-    struct loss why = {.kind = LOSS_CANCEL};
+    struct loss why = {.kind = LOSS_CANCEL,
+                       .unacked_for = settle_longest_unacked(&c->settle, clock_now())};
     bool may_be_timeout = server_version_at_least(link_server_version(c->link), 4, 3);
+    if (c->vacating)
+        return;
     snprintf(why.text, sizeof why.text, "queue '%.180s' was deleted or moved%s", c->queue,
              may_be_timeout ? ", or its consumer timeout has passed" : "");
-    settle_each(&c->settle, note_age, &why);
     life_enter(&c->life);
-    go_down(c, &why);
+    if (may_be_timeout && c->quorum_care) {
+        consumer_flush(c);
+        consumer_requeue_all(c);
+        c->vacating = true;
+        c->surplus_since = 0;
+        consumer_adjust(c, false);
+        tell_down(c, &why, 2 * QUIET_FOR);
+    } else {
+        go_down(c, &why);
+    }
     consumer_leave(c);
+}
+
+void consumer_requeue_all(struct consumer *c)
+{
+    amqp_basic_nack_t all = {.multiple = true, .requeue = true};
+    consumer_note_activity(c);
+    if (channel_send(c->ch, AMQP_BASIC_NACK_METHOD, &all) < 0)
+        consumer_end_here(c, LOSS_NOMEM, "a requeue found no memory");
 }
 
 void consumer_end_here(struct consumer *c, enum loss_kind kind, const char *text)
@@ -262,6 +297,10 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
     (void)fd;
     (void)what;
     life_enter(&c->life);
+    if (c->vacating && c->subs.n == 0) {
+        close_channel(c);
+        c->down_told = false; /* a refusal would show that it was no timeout */
+    }
     if (c->ch == NULL)
         open_channel(c);
     else if (link_is_blocked(c->link)) /* RabbitMQ does not read what has published */
@@ -323,7 +362,7 @@ int consumer_new(struct link *l, const struct consumer_options *options, struct 
 
 bool consumer_holds(const struct consumer *c, struct delivery_id id)
 {
-    return c->ch != NULL && settle_holds(&c->settle, id);
+    return c->ch != NULL && !c->vacating && settle_holds(&c->settle, id);
 }
 
 void consumer_own(struct consumer *c, struct delivery_id id, void *owner, mono_t since)
@@ -408,7 +447,7 @@ void consumer_unstall(struct consumer *c)
 
 void consumer_expect_single_active(struct consumer *c)
 {
-    c->subs.single_active = true;
+    c->subs.single_active = c->subs.n > 0;
 }
 
 void consumer_use_quorum_care(struct consumer *c, bool on)

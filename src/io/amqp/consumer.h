@@ -65,7 +65,8 @@ struct consumer_options {
     /* Not consuming any more, not by consumer_pause: LOSS_CANCEL (queue gone), LOSS_CHANNEL (404,
      * 406 delivery timeout, ...), or the link's loss. All ids are stale from here on;
      * consumer_each tells of them for the last time. Comes once
-     * until the next on_up, also when the first attempt fails. It tries again by itself. */
+     * until the next on_up, also when the first attempt fails, and once more if it fails after a cancel
+     * that may have been a timeout. It tries again by itself. */
     void (*on_down)(void *ctx, const struct loss *why);
     void *ctx;
 };
@@ -106,7 +107,7 @@ void consumer_set_prefetch(struct consumer *c, uint16_t n);
 /* Call when no delivery has arrived for a while. It uses any room, however small, and cancels a full
  * subscription that may be shutting out the newer ones as a single active consumer. */
 void consumer_unstall(struct consumer *c);
-/* The queue is known to have a single active consumer (subscriptions.h). */
+/* The queue is known to have a single active consumer (subscriptions.h). That counts until the last subscription ends. */
 void consumer_expect_single_active(struct consumer *c);
 
 /* Takes the care that a quorum queue needs, from now on:

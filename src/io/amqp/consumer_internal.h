@@ -44,6 +44,8 @@ struct consumer {
     bool want_paused, down_told;
     bool up_said; /* since it was down: a full window pauses and resumes it many times a second */
     bool quorum_care;
+    bool
+        vacating; /* the owner has been told on_down, but the channel is still open; see on_cancel */
     bool minimal; /* see consumer_delivery_is_minimal */
 };
 
@@ -59,6 +61,8 @@ static inline void consumer_arm(struct event *timer, mono_t for_ns)
 void consumer_leave(struct consumer *c);
 /* Gives the channel up. on_down follows from the loop. */
 void consumer_end_here(struct consumer *c, enum loss_kind kind, const char *text);
+/* Requeues all that RabbitMQ has delivered on the channel, whether it has arrived or not. */
+void consumer_requeue_all(struct consumer *c);
 
 /* consumer_subscribe.c */
 

@@ -7,7 +7,7 @@
 
 static uint16_t wanted_prefetch(const struct consumer *c)
 {
-    return c->want_paused ? 0 : c->prefetch;
+    return c->want_paused || c->vacating ? 0 : c->prefetch;
 }
 
 void consumer_note_activity(struct consumer *c)
@@ -80,7 +80,7 @@ static void on_subscribed(void *ctx, const amqp_method_t *reply)
     sub->confirmed = true;
     consumer_note_activity(c);
     answered(c);
-    if (!was_up)
+    if (!was_up && !c->vacating)
         tell_up(c);
     consumer_leave(c);
 }
@@ -97,6 +97,10 @@ static void on_cancelled(void *ctx, const amqp_method_t *reply)
     subscriptions_remove(&c->subs, sub);
     c->n_cancelled++;
     answered(c);
+    if (c->vacating && c->subs.n == 0) {
+        consumer_requeue_all(c);
+        consumer_arm(c->timer, QUIET_FOR);
+    }
 }
 
 /* The broker holds a subscription to the prefetch that its channel had at basic.consume. */
@@ -115,7 +119,7 @@ static int subscribe(struct consumer *c, const struct subscription *sub)
 /* Whether no delivery can be in flight to the subscription, as far as a client can tell. */
 static bool has_gone_quiet(const struct consumer *c, const struct subscription *sub, mono_t now)
 {
-    if (settle_unacked_of(&c->settle, sub->serial) >= sub->prefetch)
+    if (!c->vacating && settle_unacked_of(&c->settle, sub->serial) >= sub->prefetch)
         return true;
     return sub->confirmed &&
            (now - c->active_at >= QUIET_FOR || now - c->surplus_since >= QUIET_LIMIT);
@@ -168,7 +172,8 @@ static uint32_t count_orphans(const struct consumer *c)
 uint32_t consumer_counted(struct consumer *c)
 {
     uint32_t orphans = c->n_cancelled > 0 && c->quorum_care ? count_orphans(c) : 0;
-    c->n_cancelled = orphans < c->n_cancelled ? orphans : c->n_cancelled;
+    if (orphans < c->n_cancelled && !c->vacating)
+        c->n_cancelled = orphans;
     return subscriptions_count(&c->subs).most + c->n_cancelled;
 }
 
@@ -188,6 +193,10 @@ void consumer_on_delivery(void *ctx, uint64_t tag, bool redelivered, struct mess
     struct consumer *c = ctx;
     struct subscription *sub = subscription_of(c, channel_consumer_tag(c->ch));
     struct delivery_id id = {0};
+    if (c->vacating) {
+        message_free(m);
+        return;
+    }
     int r = settle_add(&c->settle, tag, &id);
     if (r != 0) {
         message_free(m);

@@ -61,9 +61,21 @@ static uint64_t number_between(const char *text, const char *before, const char 
     return is_whole && num_parse_u64(at, n, &number) == 0 ? number : 0;
 }
 
+#define TIMEOUT_WORDS "Timeout value used: "
+
+bool loss_is_timeout(const struct loss *why)
+{
+    return why->code == 406 && strstr(why->text, TIMEOUT_WORDS) != NULL;
+}
+
+/* RabbitMQ 4.3 says -1, but it is punctual. */
 uint64_t loss_timeout_ms(const struct loss *why)
 {
-    return why->code == 406 ? number_between(why->text, "Timeout value used: ", " ms") : 0;
+    if (!loss_is_timeout(why))
+        return 0;
+    return strstr(why->text, TIMEOUT_WORDS "-1 ms") != NULL
+               ? (uint64_t)(why->unacked_for / MONO_MS)
+               : number_between(why->text, TIMEOUT_WORDS, " ms");
 }
 
 uint64_t loss_consumer_quota(const struct loss *why)

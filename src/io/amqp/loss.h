@@ -38,7 +38,7 @@ struct loss {
     enum loss_kind kind;
     uint16_t code;      /* AMQP reply code (404, 406, 320, ...); 0 where the broker said nothing */
     char text[256];     /* terminated; the broker's words or ours; never holds a password */
-    mono_t unacked_for; /* with LOSS_CANCEL: the age of the oldest unacked delivery, or 0 */
+    mono_t unacked_for; /* of a consumer: the age of its oldest unacked delivery, or 0 */
 };
 
 /* "access refused", ... Never NULL. */
@@ -65,6 +65,9 @@ static inline enum log_level loss_level(const struct loss *why)
 
 /* Whether a 404 is about a queue that exists, and whose node or process is down. */
 bool loss_says_away(const struct loss *why);
+
+/* Whether RabbitMQ has closed the channel for its consumer timeout. */
+bool loss_is_timeout(const struct loss *why);
 
 /* The numbers that RabbitMQ's words name, or 0 if the loss has another cause: the consumer timeout in milliseconds that a
  * delivery has exceeded, and the consumer_max_per_channel that a subscription has. */

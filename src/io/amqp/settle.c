@@ -110,6 +110,7 @@ int settle_add(struct settle *s, uint64_t tag, struct delivery_id *out)
     struct settle_slot *taken = slot_at(s, index);
     taken->number = s->last_number = s->base + tag;
     taken->owner = NULL;
+    taken->since = MONO_NEVER;
     taken->held = true;
     move(s, index, SLOTS_HELD);
     s->n_held++;
@@ -184,6 +185,15 @@ uint32_t settle_unacked_of(const struct settle *s, uint32_t source)
         for (uint32_t at = s->heads[list].next; at != list; at = slot_at(s, at)->next)
             n += slot_at(s, at)->source == (source & SOURCE_MASK);
     return n;
+}
+
+mono_t settle_longest_unacked(const struct settle *s, mono_t now)
+{
+    mono_t since = now;
+    for (uint32_t list = SLOTS_HELD; list < SLOTS_FIRST; list++)
+        for (uint32_t at = s->heads[list].next; at != list; at = slot_at(s, at)->next)
+            since = mono_min(since, slot_at(s, at)->since);
+    return now - since;
 }
 
 /* ---- frames ---- */

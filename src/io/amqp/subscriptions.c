@@ -121,6 +121,7 @@ void subscriptions_remove(struct subscriptions *s, struct subscription *sub)
     size_t behind = (size_t)(&s->v[--s->n] - sub);
     memmove(sub, sub + 1, behind * sizeof *sub);
     s->n_unshared = 0;
+    s->single_active = s->single_active && s->n > 0;
 }
 
 void subscriptions_clear(struct subscriptions *s)

@@ -77,8 +77,9 @@ void subscriptions_note_delivery(struct subscriptions *s, struct subscription *s
  * the queue is empty or has a single active consumer. Cancelling the oldest is right in both cases, so it
  * becomes surplus. */
 void subscriptions_note_silence(struct subscriptions *s, uint32_t unacked_of_oldest);
+/* Without a subscription the queue may be replaced unnoticed, so single_active ends with the last one. */
 void subscriptions_remove(struct subscriptions *s, struct subscription *sub);
-/* The channel is gone. The next one may find another queue, so single_active is forgotten. */
+/* The channel is gone. */
 void subscriptions_clear(struct subscriptions *s);
 
 /* Whether a confirmed subscription exists that is not surplus. */

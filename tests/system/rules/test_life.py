@@ -75,6 +75,30 @@ def without_intake_create_the_application_declares_the_queue(stage):
     stage.expect_empty()
 
 
+@proxied(CLASSIC)
+def a_learned_consumer_timeout_ends_with_a_queue_that_is_replaced_while_the_intake_sleeps(stage):
+    if harness.rabbitmq_version() >= (4, 3):
+        raise harness.Skip("a classic queue has no consumer timeout")
+    stage.declare()
+    with harness.delivery_timeout(1):
+        stage.start({"intake.create": "false", "intake.idle_after": "1s"})
+        stuck = stage.worker()
+        stage.daemon.wait_log("event=queue.holds")
+        stage.publish(["slow"])
+        wait_until(lambda: (stuck.poll(), stuck.channel.is_closed)[1], what="the end of the stuck consumer")
+    wait_until(lambda: stage.daemon.status()["hold"]["state"] == "passing", what="the intake's sleep")
+    stage.direct.queue_delete(stage.intake)
+    stage.declare()
+    worker = stage.worker()
+    wait_until(lambda: stage.daemon.status()["hold"]["state"] == "holding", what="holding")
+    stage.publish(["slow"])
+    job = worker.take()
+    worker.channel.connection.sleep(2.5)
+    assert worker.channel.is_open, "the old queue's timeout has closed the channel"
+    job.ack()
+    stage.expect_empty()
+
+
 def _expect_aside(stage, reason):
     if stage.plain:
         return

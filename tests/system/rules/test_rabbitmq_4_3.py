@@ -9,7 +9,7 @@ import urllib.parse
 from stage import QUORUM, Job, equal, harness, proxied, wait_until
 from later_rabbit import LaterRabbit
 
-LEAST_OVERRUN_S = 3  # the daemon takes no younger delivery for the cause of a cancel
+LEAST_OVERRUN_S = 2  # the daemon takes no younger delivery for the cause of a cancel
 
 
 def _start(stage, settings=None):
@@ -66,7 +66,25 @@ def a_timeout_that_nobody_has_announced_frees_the_job(stage):
     healthy = stage.worker()
     relay.time_out()
     stuck.wait_cancelled()
+    assert relay.returns[:1] == ["nack"], "RabbitMQ 4.3 counts the jobs of a closed channel, so a nack must come first"
     _expect_handover(stage, stuck.channel, stuck.take(), healthy)
+    assert "event=queue.passes" not in stage.daemon.log().partition("event=consumer.down")[2]
+
+
+@proxied(QUORUM)
+def a_cancel_that_no_job_explains_passes_no_worker(stage):
+    """RabbitMQ closes the connection of a worker that subscribes while the queue is being deleted."""
+    stage.declare()
+    relay = _start(stage)
+    worker = stage.worker()
+    _wait_state(stage, "holding")
+    stage.publish(["first"])
+    worker.work(1)
+    stage.expect_empty()
+    relay.time_out()
+    stage.daemon.wait_log("event=consumer.down")
+    stage.publish(["second"])
+    equal(worker.work(1), ["second"])
     assert "event=queue.passes" not in stage.daemon.log().partition("event=consumer.down")[2]
 
 

@@ -155,6 +155,8 @@ def a_parked_job_names_its_kind(stage):
 @proxied()
 def only_the_job_that_overruns_the_consumer_timeout_runs_again(stage):
     """The other worker runs one job after the other until it gets the overrun one."""
+    if stage.kind != QUORUM and harness.rabbitmq_version() >= (4, 3):
+        return  # only quorum queues have a consumer timeout
     timeout_s = 5
     stage.enter_context(harness.delivery_timeout(timeout_s))
     stage.declare()

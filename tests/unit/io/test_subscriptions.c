@@ -76,7 +76,8 @@ START_TEST(a_single_active_consumer_is_noticed_and_replaced)
     cancel_surplus(&s, 9);
     ck_assert_uint_eq(s.n, 1);
     ck_assert(subscriptions_match(&s, 9));
-    subscriptions_clear(&s);
+    (void)plan(&s, 0, 0);
+    cancel_surplus(&s, 0);
     ck_assert(!s.single_active);
 }
 END_TEST
