@@ -10,15 +10,18 @@ static enum delivery_exit send_home(const struct exit_facts *f)
 
 static bool spares_mark(const struct exit_facts *f)
 {
-    if (!f->is_unseen || f->way != WAY_BACK_AUTO)
-        return f->is_unseen && f->way == WAY_BACK_COPY;
+    if (!f->is_unseen || f->has_rule)
+        return false;
+    if (f->way != WAY_BACK_AUTO)
+        return f->way == WAY_BACK_COPY;
     return !f->expires && !f->is_bounded && (f->shuns_marks || (f->is_last && f->is_faithful));
 }
 
-/* The copy of a spent job expires when the job would have, but it could push another job out of a full queue. */
+/* The copy of a spent job expires when the job would have, but it could push a ready job out of a full queue. */
 static bool spares_life(const struct exit_facts *f)
 {
-    return f->is_counted && f->is_spent && !f->is_bounded && f->way != WAY_BACK_REQUEUE;
+    return f->is_counted && f->is_spent && (!f->is_bounded || f->is_last) &&
+           f->way != WAY_BACK_REQUEUE;
 }
 
 static enum delivery_exit give_back(const struct exit_facts *f)
@@ -56,6 +59,7 @@ enum delivery_exit exit_choose(enum delivery_reason why, const struct exit_facts
     case END_NACKED: return f->is_spilled ? send_home(f) : EXIT_NACK;
     case END_GIVEN_BACK: return give_back(f);
     case END_GIVEN_AWAY: return give_away(f);
+    case END_STUCK: return f->has_tag && f->can_copy && spares_life(f) ? EXIT_COPY : EXIT_KEEP;
     case END_UNCOPIED: return f->has_tag && !f->drains ? EXIT_KEEP : EXIT_NACK;
     /* A job without a tag was ready in RabbitMQ, so the purge has dropped it there. An ack would wait for its redelivery,
      * and could hit an identical message. */

@@ -6,7 +6,7 @@
  *
  *   - The copy differs in nothing that matters, and spares the job the mark `redelivered`.
  *   - The job's framework would discard it if it were marked.
- *   - The requeue could exceed the queue's delivery limit, so that RabbitMQ would drop the job.
+ *   - One more return could exceed the queue's delivery limit, so that RabbitMQ would drop the job.
  *
  * A job from a spill queue is another matter. That queue has no dead-letter exchange and no TTL, because the intake's may
  * come from policies that Harbinger cannot see. So unless such a job is done, it is *sent home*: its copy goes into the
@@ -27,8 +27,9 @@ enum delivery_reason {
     END_EXPIRED,    /* its own expiration or the queue's TTL has passed */
     END_GIVEN_BACK, /* Harbinger stops holding it */
     END_GIVEN_AWAY, /* another replica should have it, while this one goes on consuming */
+    END_STUCK,      /* it has to go on waiting here, where a crash would cost it a delivery */
     END_RESTORED,  /* it has waited (EXIT_LATER), or is spilled while workers consume at RabbitMQ */
-    END_UNCOPIED,  /* its copy into or out of a spill queue has failed */
+    END_UNCOPIED,  /* its copy has failed, and a requeue will not do instead */
     END_ABANDONED, /* its queue may be gone, or Harbinger can do nothing else with it */
     END_PURGED,
     END_N_REASONS
@@ -55,7 +56,8 @@ struct exit_facts {
     bool can_copy;   /* nothing is known to be in the way of a copy */
     bool is_counted; /* the intake's own requeue costs it a delivery */
 
-    /* The rest matters only for END_GIVEN_BACK and END_GIVEN_AWAY. */
+    /* The rest matters only for END_GIVEN_BACK, END_GIVEN_AWAY and END_STUCK. */
+    bool has_rule;    /* its queue has a rule that a copy could break, or may be gone */
     bool is_unseen;   /* no consumer can have had the job */
     bool is_last;     /* no job is ready behind it */
     bool is_faithful; /* a bare copy would have the same route and properties */

@@ -103,9 +103,11 @@ static uint8_t priority_rank_of(const struct embedded *b, const struct job *job)
     if (c->conf->work.respect_priority != CONF_RESPECT_AUTO && c->conf->mode != CONF_MODE_SHADOW)
         return 0;
     struct queue_priorities p = queue_priorities_of(c->facts, link_server_version(c->consume));
-    if (p.kind == PRIORITIES_TWO)
+    uint8_t rank = queue_priority_rank(p, job->has_priority ? job->priority : -1);
+    /* Until a job has a priority, the higher rank has only returned jobs, and they all go first. */
+    if (p.kind == PRIORITIES_TWO && rank > 0)
         broker_limit_rank_runs(broker_of(b), QUEUE_HIGH_PER_NORMAL);
-    return queue_priority_rank(p, job->has_priority ? job->priority : -1);
+    return rank;
 }
 
 /* A job with a delivery count goes before the others. In shadow mode it is first by its old place. */

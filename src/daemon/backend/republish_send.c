@@ -38,7 +38,8 @@ static bool drop_if_useless(struct republish *b, struct pending *job, mono_t now
 static void wait_in(struct republish *b, struct list *lane, struct pending *job)
 {
     lane_put(lane, job);
-    drop_if_useless(b, job, clock_now());
+    if (!drop_if_useless(b, job, clock_now()) && delivery_must_not_wait(job->delivery))
+        pending_settle(job, END_STUCK);
 }
 
 static void lane_drop_useless(struct republish *b, struct list *lane, mono_t now)

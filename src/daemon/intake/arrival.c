@@ -143,6 +143,8 @@ void intake_on_delivery(void *ctx, struct delivery_id id, bool redelivered, stru
     bool is_recalled = intake_recall(d);
     if (!is_recalled || d->delivery_count > d->charged)
         intake_flow_note_count(c, d->delivery_count);
+    if (d->delivery_count > 0 && delivery_is_spent(d))
+        intake_keep_hurry(i);
     if (!is_recalled && intake_recognise(d))
         message_free(&d->message);
     else

@@ -34,11 +34,23 @@ bool delivery_goes_first(const struct delivery *d)
     return d->delivery_count > 0 && !intake_of(d)->queue.returns_last;
 }
 
-/* A higher count shows that the limit is not the assumed one. A copy would then only restart the count of a poison job. */
+static uint64_t limit_of(const struct intake_queue *q)
+{
+    return q->has_limit ? q->limit : USUAL_LIMIT;
+}
+
+/* A count above the assumed limit shows that the queue has a higher one. */
 bool delivery_is_spent(const struct delivery *d)
 {
     const struct intake_queue *q = &intake_of(d)->queue;
-    return d->delivery_count == (q->has_limit ? minimum(q->limit, ASSUMED_LIMIT) : ASSUMED_LIMIT);
+    return d->delivery_count == minimum(limit_of(q), ASSUMED_LIMIT) ||
+           d->delivery_count == limit_of(q);
+}
+
+bool delivery_must_not_wait(const struct delivery *d)
+{
+    return d->delivery_count > 0 && delivery_is_spent(d) &&
+           delivery_exit_for(d, END_STUCK) != EXIT_KEEP;
 }
 
 /* ---- expiry ---- */
@@ -228,9 +240,11 @@ static void on_copied(void *ctx, void *delivery, enum copier_result result)
 {
     struct intake *i = ctx;
     i->stats.republished += result == COPIER_COPIED;
-    delivery_end(delivery, result == COPIER_COPIED     ? END_DONE
-                           : i->options.origin != NULL ? END_UNCOPIED
-                                                       : END_ABANDONED);
+    struct delivery *d = delivery;
+    d->uncopyable = result == COPIER_TOO_BIG;
+    delivery_end(d, result == COPIER_COPIED                             ? END_DONE
+                    : i->options.origin != NULL || delivery_is_spent(d) ? END_UNCOPIED
+                                                                        : END_ABANDONED);
 }
 
 /* Returns false if memory is short. */
@@ -240,6 +254,7 @@ static bool copy(struct delivery *d, bool is_bare)
     struct copier_events events = {.is_wanted = delivery_is_wanted, .done = on_copied, .ctx = i};
     struct copier_item item = delivery_item(d);
     item.is_bare = is_bare;
+    item.is_last_resort = delivery_is_spent(d);
     if ((i->copier == NULL && copier_new(&i->options.copies, &events, &i->copier) < 0) ||
         copier_put(i->copier, &item) < 0)
         return false;
@@ -256,7 +271,7 @@ static bool can_copy(const struct intake *i)
         return false;
     if (i->options.origin != NULL)
         return !i->origin_is_cancelling || i->draining;
-    return i->order.may_copy && link_is_up(l) && !link_is_blocked(l);
+    return !i->queue.off_limits && link_is_up(l) && !link_is_blocked(l);
 }
 
 /* ---- the exit ---- */
@@ -266,6 +281,7 @@ static void describe_way_back(const struct delivery *d, struct exit_facts *f)
 {
     const struct intake *i = intake_of(d);
     struct job job = intake_job_of(d);
+    f->has_rule = !i->order.may_copy;
     f->is_unseen = is_unseen(d);
     f->is_last = i->order.has_all;
     f->is_faithful = copy_is_faithful(&d->message, job.queue);
@@ -273,8 +289,7 @@ static void describe_way_back(const struct delivery *d, struct exit_facts *f)
     f->expires = delivery_lives_for(d, d->received_at) != MONO_NEVER;
     f->is_bounded = i->queue.max_length.is_set || i->queue.max_length_bytes.is_set;
     /* A copy starts with a count of 0, so a poison job that was always copied would never end. */
-    f->is_spent = delivery_is_spent(d) &&
-                  delivery_attempts(d) <= (i->queue.has_limit ? i->queue.limit : USUAL_LIMIT);
+    f->is_spent = delivery_is_spent(d) && delivery_attempts(d) <= limit_of(&i->queue);
     f->way = i->order.way_back;
 }
 
@@ -284,9 +299,9 @@ enum delivery_exit delivery_exit_for(const struct delivery *d, enum delivery_rea
     struct exit_facts f = {.has_tag = delivery_has_tag(d),
                            .is_spilled = i->options.origin != NULL,
                            .drains = i->draining,
-                           .can_copy = can_copy(i),
+                           .can_copy = can_copy(i) && (i->options.origin != NULL || !d->uncopyable),
                            .is_counted = intake_counts_requeues(i)};
-    if (why == END_GIVEN_BACK || why == END_GIVEN_AWAY)
+    if (why == END_GIVEN_BACK || why == END_GIVEN_AWAY || why == END_STUCK)
         describe_way_back(d, &f);
     return exit_choose(why, &f);
 }

@@ -57,7 +57,7 @@ struct delivery {
     /* Its delivery tag is gone, and RabbitMQ will redeliver it (redelivery_index.h). */
     bool awaits_redelivery : 1;
     bool was_started : 1; /* a worker has had it at some time */
-    bool unspillable : 1; /* its copy would not fit a frame */
+    bool uncopyable : 1;  /* its copy would not fit a frame */
     bool rejected : 1;    /* by a worker; only the intake queue can dead-letter it */
     bool aside : 1;       /* see delivery_set_aside */
     bool misrouted : 1;   /* RabbitMQ has a copy whose routing key differs from the job's */
@@ -86,6 +86,9 @@ enum delivery_exit delivery_exit_for(const struct delivery *d, enum delivery_rea
 
 /* Whether the job came with a delivery count, so that it must not be held back. */
 bool delivery_goes_first(const struct delivery *d);
+
+/* Whether a job that cannot start now should be ended with END_STUCK, because one more return could drop it. */
+bool delivery_must_not_wait(const struct delivery *d);
 
 /* What workers have used of the job's attempts. */
 static inline uint16_t delivery_attempts(const struct delivery *d)

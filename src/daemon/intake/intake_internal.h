@@ -49,7 +49,7 @@ struct intake {
 
     /* redelivery.c and renewal.c */
     struct redelivery_index redeliveries;
-    struct event *timer;    /* runs only if the backend keeps its deliveries */
+    struct event *timer;
     bool counts_deliveries; /* a redelivery has shown that it is a quorum queue */
     mono_t taken_back_at;   /* the latest sign that RabbitMQ has taken deliveries back */
 
@@ -224,5 +224,7 @@ int intake_keep_init(struct intake *i, struct link *l) MUST_CHECK;
 void intake_keep_fini(struct intake *i);
 /* Call it when the age for renewals has changed. */
 void intake_keep_rearm(struct intake *i);
+/* Call it when a spent job has arrived, which the timer replaces unless it starts at once. */
+void intake_keep_hurry(struct intake *i);
 
 #endif

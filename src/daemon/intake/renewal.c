@@ -1,6 +1,6 @@
 /*
  * Deliveries that must not wait here any longer: RabbitMQ's consumer timeout is about to close their channel, or they have
- * come near the delivery limit. A timer looks for them, for a backend that keeps its deliveries.
+ * come near the delivery limit. A timer looks for them.
  */
 #include "base/num.h"
 #include "daemon/intake/intake_internal.h"
@@ -144,14 +144,26 @@ static void rescue(struct intake *i, mono_t now)
     each_requeueable(&r, rescue_if_due);
 }
 
+/* Such a job waits for a paused or limited kind, for a worker, or for room in the backend. */
+static bool replace_if_spent(void *ctx, void *owner, mono_t since)
+{
+    if (delivery_must_not_wait(owner) && delivery_take_back(owner))
+        delivery_end(owner, END_STUCK);
+    return true;
+}
+
 /* ---- the timer ---- */
+
+void intake_keep_hurry(struct intake *i)
+{
+    timer_in(i->timer, LOOK_AT_LEAST);
+}
 
 void intake_keep_rearm(struct intake *i)
 {
     mono_t period = i->queue.renew_after > 0 ? i->queue.renew_after : i->queue.consumer_timeout / 3;
     mono_t for_ns = period > 0 ? mono_min(period / LOOKS_PER_TIME, LOOK_EVERY) : LOOK_EVERY;
-    if (intake_keeps(i))
-        timer_in(i->timer, mono_max(for_ns, LOOK_AT_LEAST));
+    timer_in(i->timer, mono_max(for_ns, LOOK_AT_LEAST));
 }
 
 static void on_timer(evutil_socket_t fd, short what, void *ctx)
@@ -161,6 +173,8 @@ static void on_timer(evutil_socket_t fd, short what, void *ctx)
     intake_give_up_overdue(i, now);
     intake_suspend_awaited(i);
     renew_the_due(i, now);
+    if (i->queue.may_count)
+        intake_each(i, replace_if_spent, NULL);
     rescue(i, now);
     intake_keep_rearm(i);
     intake_tell_if_idle(i);

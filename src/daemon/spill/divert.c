@@ -79,8 +79,8 @@ static bool is_open(const struct spill *s)
 static bool can_leave(const struct spill *s, const struct delivery *d, const struct job *job)
 {
     struct queue_priorities p = queue_priorities_of(s->o.facts, link_server_version(s->o.consume));
-    return !d->unspillable && queue_priority_rank(p, job->has_priority ? job->priority : -1) ==
-                                  queue_priority_rank(p, -1);
+    return !d->uncopyable && queue_priority_rank(p, job->has_priority ? job->priority : -1) ==
+                                 queue_priority_rank(p, -1);
 }
 
 static bool is_stuck(const struct lane *lane)

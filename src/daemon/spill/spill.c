@@ -109,7 +109,7 @@ static void on_copied(void *ctx, void *delivery, enum copier_result result)
     struct spill *s = lane->spill;
     struct delivery *d = delivery;
     bool copied = result == COPIER_COPIED;
-    d->unspillable = result == COPIER_TOO_BIG;
+    d->uncopyable = result == COPIER_TOO_BIG;
     s->n_unconfirmed--;
     s->n_published += copied;
     s->store.lanes[lane->index].ready += copied;

@@ -264,7 +264,8 @@ static bool would_differ(const struct copier *c, const struct entry *e)
 {
     if (e->item.is_bare)
         return has_own_route(c, e) || loses_user(c, e);
-    return needs_signature(c, e) && (c->user == COPY_USER_DROP || loses_key(c, e));
+    return !e->item.is_last_resort && needs_signature(c, e) &&
+           (c->user == COPY_USER_DROP || loses_key(c, e));
 }
 
 static struct message_address address_of(const struct copier *c, const struct entry *e)

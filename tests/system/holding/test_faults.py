@@ -1,10 +1,7 @@
 """Faults that holding could make worse than they are on plain RabbitMQ."""
-import time
-
 import held
 from held import ALL, CLASSIC, JOBS, QUORUM, equal, harness, proxied, wait_until
 from proxy import Proxy
-
 
 
 def _cut(stage):

@@ -3,14 +3,15 @@
 
 #include "lib/testmain.h"
 
-enum { N_BOOLEANS = 12, N_COMBINATIONS = 3 << N_BOOLEANS };
+enum { N_BOOLEANS = 13, N_COMBINATIONS = 3 << N_BOOLEANS };
 
 static struct exit_facts facts_of(unsigned n)
 {
     struct exit_facts f = {.way = n >> N_BOOLEANS};
     bool *const booleans[N_BOOLEANS] = {&f.has_tag,   &f.is_spilled, &f.drains,      &f.can_copy,
                                         &f.is_unseen, &f.is_last,    &f.is_faithful, &f.shuns_marks,
-                                        &f.expires,   &f.is_bounded, &f.is_counted,  &f.is_spent};
+                                        &f.expires,   &f.is_bounded, &f.is_counted,  &f.is_spent,
+                                        &f.has_rule};
     for (unsigned k = 0; k < N_BOOLEANS; k++)
         *booleans[k] = (n >> k) & 1;
     return f;
@@ -83,21 +84,30 @@ RULE(a_copy_needs_a_tag_and_a_way)
 RULE(a_job_of_the_intake_queue_is_copied_in_three_cases_unless_the_option_decides)
 {
     if (f->is_spilled || !is_given(why) || !f->has_tag || !f->can_copy || stays_first(why, f))
-        return f->is_spilled || !is_copy(exit);
-    bool is_free = f->is_unseen && !f->expires && !f->is_bounded;
+        return f->is_spilled || why == END_STUCK || !is_copy(exit);
+    bool is_free = f->is_unseen && !f->has_rule && !f->expires && !f->is_bounded;
     bool differs_in_nothing = is_free && f->is_last && f->is_faithful;
     bool would_be_discarded = is_free && f->shuns_marks;
-    bool could_be_dropped = f->is_counted && f->is_spent && !f->is_bounded;
+    bool could_be_dropped = f->is_counted && f->is_spent && (!f->is_bounded || f->is_last);
     switch (f->way) {
     case WAY_BACK_REQUEUE: return !is_copy(exit);
-    case WAY_BACK_COPY: return is_copy(exit) == (f->is_unseen || could_be_dropped);
+    case WAY_BACK_COPY:
+        return is_copy(exit) == ((f->is_unseen && !f->has_rule) || could_be_dropped);
     default: return is_copy(exit) == (differs_in_nothing || would_be_discarded || could_be_dropped);
     }
 }
 
+RULE(a_stuck_job_is_copied_if_a_crash_could_drop_it_and_stays_otherwise)
+{
+    bool is_copied = f->has_tag && f->can_copy && f->is_counted && f->is_spent &&
+                     (!f->is_bounded || f->is_last) && f->way != WAY_BACK_REQUEUE;
+    return why != END_STUCK || exit == (is_copied ? EXIT_COPY : EXIT_KEEP);
+}
+
 RULE(a_copy_has_headers_only_if_it_has_something_to_carry)
 {
-    bool carries = f->is_spilled || !f->is_unseen || !f->is_faithful || f->expires;
+    bool carries =
+        why == END_STUCK || f->is_spilled || !f->is_unseen || !f->is_faithful || f->expires;
     return !is_copy(exit) || (exit == EXIT_COPY) == carries;
 }
 
@@ -105,7 +115,7 @@ RULE(a_spilled_job_goes_home_unless_it_is_done_and_waits_only_if_it_has_ended_th
 {
     bool ends_at_home = why == END_REJECTED || why == END_RETURNED || why == END_NACKED ||
                         why == END_EXPIRED || why == END_RESTORED;
-    return !f->is_spilled ||
+    return !f->is_spilled || why == END_STUCK ||
            (is_copy(exit) == (f->has_tag && f->can_copy && (ends_at_home || is_given(why)) &&
                               !stays_first(why, f)) &&
             (exit == EXIT_LATER) == (f->has_tag && ends_at_home && !f->can_copy && !f->drains));
@@ -114,7 +124,8 @@ RULE(a_spilled_job_goes_home_unless_it_is_done_and_waits_only_if_it_has_ended_th
 RULE(a_job_stays_after_a_failed_spill_or_if_another_replica_cannot_have_it_for_free)
 {
     if (why != END_GIVEN_AWAY)
-        return (exit == EXIT_KEEP) == (why == END_UNCOPIED && f->has_tag && !f->drains);
+        return why == END_STUCK ||
+               (exit == EXIT_KEEP) == (why == END_UNCOPIED && f->has_tag && !f->drains);
     return (exit == EXIT_KEEP) == (!f->has_tag || stays_first(why, f) ||
                                    (f->is_counted && !is_copy(exit_choose(END_GIVEN_BACK, f))));
 }
@@ -127,6 +138,7 @@ Suite *suite(void)
         a_workers_reject_is_passed_on_as_one_and_waits_first_where_requeues_count,
         a_copy_needs_a_tag_and_a_way,
         a_job_of_the_intake_queue_is_copied_in_three_cases_unless_the_option_decides,
+        a_stuck_job_is_copied_if_a_crash_could_drop_it_and_stays_otherwise,
         a_copy_has_headers_only_if_it_has_something_to_carry,
         a_spilled_job_goes_home_unless_it_is_done_and_waits_only_if_it_has_ended_there,
         a_job_stays_after_a_failed_spill_or_if_another_replica_cannot_have_it_for_free,
