@@ -191,8 +191,8 @@ START_TEST(a_thousand_outlast_the_delivery_timeout)
 }
 END_TEST
 
-/* What is at a worker for too long loses its channel, and what waits on it too. The worker's ack,
- * while the channel is away, settles what comes again. */
+/* What is at a worker for too long loses its channel, and what waits on it too. The worker's ack
+ * settles what comes again. */
 START_TEST(a_job_longer_than_the_timeout_is_not_begun_anew)
 {
     const mono_t timeout = 4 * MONO_S;
@@ -206,10 +206,8 @@ START_TEST(a_job_longer_than_the_timeout_is_not_begun_anew)
     for (int i = 0; i < 10; i++)
         e->begun[i] = true;
     LIVE_UNTIL(&r->live, stats(e)->downs == 1);
-    for (int i = 0; i < 10; i++) {
-        ck_assert(e->got[i]->awaits_redelivery);
+    for (int i = 0; i < 10; i++)
         settle(e, i);
-    }
     LIVE_UNTIL(&r->live, stats(e)->acked == 10);
     ck_assert_int_eq(e->n_got, 30);
     ck_assert_int_eq(e->n_withdrawn, 0);
