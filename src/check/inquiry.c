@@ -1,6 +1,6 @@
 #include "check/inquiry.h"
+#include "io/os/timer.h"
 
-#include <event2/event.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -22,7 +22,7 @@ struct inquiry {
 
 static void schedule(struct inquiry *i)
 {
-    event_active(i->step, EV_TIMEOUT, 0);
+    timer_soon(i->step);
 }
 
 /* ---- the topology ---- */
@@ -162,7 +162,6 @@ void inquiry_free(struct inquiry *i)
     topology_free(i->topology);
     probe_call_free(i->probe);
     management_call_free(i->call);
-    if (i->step != NULL)
-        event_free(i->step);
+    timer_free(i->step);
     free(i);
 }

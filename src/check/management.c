@@ -7,8 +7,8 @@
 #include "io/http/client.h"
 #include "io/os/clock.h"
 #include "io/os/secret.h"
+#include "io/os/timer.h"
 
-#include <event2/event.h>
 #include <event2/http.h>
 #include <openssl/evp.h>
 #include <stdio.h>
@@ -165,7 +165,7 @@ static void on_pump(evutil_socket_t fd, short what, void *ctx)
     struct management_call *call = LIST_ENTRY(m->waiting.next, struct management_call, node);
     struct management_answer failure = {0};
     list_remove(&call->node);
-    event_active(m->pump, EV_TIMEOUT, 0);
+    timer_soon(m->pump);
     if (start(call, &failure.why) == 0) {
         m->n_running++;
         return;
@@ -199,7 +199,7 @@ int management_ask(struct management *m, const struct management_path *path,
         management_call_free(call);
         return ERR_NOMEM;
     }
-    event_active(m->pump, EV_TIMEOUT, 0);
+    timer_soon(m->pump);
     *out = call;
     return 0;
 }
@@ -210,7 +210,7 @@ void management_call_free(struct management_call *call)
         return;
     if (call->request != NULL) {
         call->management->n_running--;
-        event_active(call->management->pump, EV_TIMEOUT, 0);
+        timer_soon(call->management->pump);
     }
     http_request_free(call->request);
     list_remove(&call->node);

@@ -5,8 +5,8 @@
 #include "check/judge.h"
 #include "check/sightings.h"
 #include "io/os/clock.h"
+#include "io/os/timer.h"
 
-#include <event2/event.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -690,7 +690,7 @@ int queue_check_new(const struct queue_check_options *o, struct queue_check **ou
     c->evidence.is_quiet = true;
     c->evidence.intake_in_force = &o->topology->facts[0];
     await_bindings(c);
-    c->prepare_timer = evtimer_new(link_base(o->link), on_prepare_timer, c);
+    c->prepare_timer = timer_new(link_base(o->link), on_prepare_timer, c);
     if (c->prepare_timer == NULL) {
         queue_check_free(c);
         return ERR_NOMEM;
@@ -705,8 +705,7 @@ void queue_check_free(struct queue_check *c)
         return;
     stop(c);
     management_call_free(c->search);
-    if (c->prepare_timer != NULL)
-        event_free(c->prepare_timer);
+    timer_free(c->prepare_timer);
     for (size_t i = 0; i < ARRAY_SIZE(c->known); i++)
         settings_fini(&c->known[i]);
     sightings_fini(&c->sightings);

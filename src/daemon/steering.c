@@ -1,8 +1,7 @@
 #include "daemon/queue_internal.h"
 #include "daemon/serve/listeners.h"
 #include "io/os/clock.h"
-
-#include <event2/event.h>
+#include "io/os/timer.h"
 
 static bool is_nearly_full(const struct queue *q)
 {
@@ -113,8 +112,7 @@ static void set_timer(struct steering *s, mono_t now)
 {
     if (s->hold.decision.next == MONO_NEVER)
         return;
-    struct timeval tv = mono_timeval(s->hold.decision.next - now);
-    evtimer_add(s->timer, &tv);
+    timer_in(s->timer, s->hold.decision.next - now);
 }
 
 static void step(struct queue *q)
@@ -201,7 +199,7 @@ void steering_review(struct queue *q)
 void steering_review_soon(void *ctx)
 {
     const struct queue *q = ctx;
-    event_active(q->steering.timer, EV_TIMEOUT, 0);
+    timer_soon(q->steering.timer);
 }
 
 /* A step now and then is enough while the workers are served, whether from a backlog or one job at a time. */
@@ -236,7 +234,7 @@ int steering_init(struct queue *q)
 {
     struct steering *s = &q->steering;
     hold_init(&s->hold, clock_now());
-    s->timer = evtimer_new(link_base(q->options.consume), on_timer, q);
+    s->timer = timer_new(link_base(q->options.consume), on_timer, q);
     if (s->timer == NULL || queue_depth_new(q->options.consume, name_of(q), &s->depth) < 0)
         return ERR_NOMEM;
     queue_depth_notify(s->depth, on_answer, q);
@@ -246,6 +244,5 @@ int steering_init(struct queue *q)
 void steering_fini(struct queue *q)
 {
     queue_depth_free(q->steering.depth);
-    if (q->steering.timer != NULL)
-        event_free(q->steering.timer);
+    timer_free(q->steering.timer);
 }

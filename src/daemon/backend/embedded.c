@@ -5,8 +5,7 @@
 #include "io/amqp/link.h"
 #include "io/os/clock.h"
 #include "io/os/random.h"
-
-#include <event2/event.h>
+#include "io/os/timer.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -30,10 +29,7 @@ enum { MOST_LISTED = 50000 };
 
 static void arm(struct embedded *b, mono_t for_ns)
 {
-    struct timeval tv = mono_timeval(for_ns < TICK_LEAST  ? TICK_LEAST
-                                     : for_ns > TICK_MOST ? TICK_MOST
-                                                          : for_ns);
-    evtimer_add(b->tick, &tv);
+    timer_in(b->tick, mono_max(TICK_LEAST, mono_min(for_ns, TICK_MOST)));
 }
 
 static void on_tick(evutil_socket_t fd, short what, void *ctx)
@@ -204,7 +200,7 @@ static size_t end_oldest(struct embedded *b, size_t most, enum delivery_reason w
         }
     }
     if (n > 0 && b->refused)
-        event_active(b->room, EV_TIMEOUT, 0);
+        timer_soon(b->room);
     return n;
 }
 
@@ -239,7 +235,7 @@ static size_t give_away(struct embedded *b, size_t n)
         n_requeued++;
     }
     if (n_requeued > 0 && b->refused)
-        event_active(b->room, EV_TIMEOUT, 0);
+        timer_soon(b->room);
     return n_requeued;
 }
 
@@ -357,10 +353,8 @@ static void embedded_free(struct backend *backend)
         list_remove(&d->link);
         delivery_end(d, END_ABANDONED);
     }
-    if (b->tick != NULL)
-        event_free(b->tick);
-    if (b->room != NULL)
-        event_free(b->room);
+    timer_free(b->tick);
+    timer_free(b->room);
     free(b);
 }
 
@@ -391,7 +385,7 @@ static int make_parts(struct embedded *b, struct err *err)
     b->scheduler = scheduler_new(&scheduler, err);
     if (b->scheduler == NULL)
         return err->code;
-    b->tick = evtimer_new(link_base(c->publish), on_tick, b);
+    b->tick = timer_new(link_base(c->publish), on_tick, b);
     b->room = event_new(link_base(c->publish), -1, 0, on_room, b);
     int r = b->tick != NULL && b->room != NULL ? embedded_start_parking(b) : ERR_NOMEM;
     if (r < 0)

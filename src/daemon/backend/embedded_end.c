@@ -2,8 +2,7 @@
 #include "daemon/intake/message_job.h"
 #include "io/amqp/link.h"
 #include "io/os/clock.h"
-
-#include <event2/event.h>
+#include "io/os/timer.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -174,7 +173,7 @@ static void take_out(struct embedded *b, struct delivery *d)
     b->n_deliveries--;
     delivery_move(d, PLACE_BACKEND);
     if (b->refused)
-        event_active(b->room, EV_TIMEOUT, 0);
+        timer_soon(b->room);
 }
 
 void embedded_on_ended(void *ctx, void *owner, const struct hb_end *end, int64_t now)

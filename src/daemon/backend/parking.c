@@ -4,8 +4,7 @@
 #include "daemon/backend/rewrite.h"
 #include "io/amqp/publisher.h"
 #include "io/os/random.h"
-
-#include <event2/event.h>
+#include "io/os/timer.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -57,9 +56,8 @@ static void put(struct list *lane, struct parking_job *job)
 
 static void arm(struct parking *p, mono_t for_ns)
 {
-    struct timeval tv = mono_timeval(for_ns);
     if (!evtimer_pending(p->retry, NULL))
-        evtimer_add(p->retry, &tv);
+        timer_in(p->retry, for_ns);
 }
 
 static void failed(struct parking *p, struct parking_job *job, const char *why)
@@ -256,7 +254,7 @@ int parking_new(struct link *l, const struct log_sink *log, const struct parking
     p->options = *o;
     list_init(&p->waiting);
     list_init(&p->stuck);
-    p->retry = evtimer_new(link_base(l), on_retry, p);
+    p->retry = timer_new(link_base(l), on_retry, p);
     struct publisher_options options = {
         .name = "parking",
         .window_messages = AT_ONCE,
@@ -287,8 +285,7 @@ void parking_free(struct parking *p)
         return;
     topology_free(p->creation);
     publisher_free(p->publisher);
-    if (p->retry != NULL)
-        event_free(p->retry);
+    timer_free(p->retry);
     while (!list_empty(&p->waiting))
         list_remove(p->waiting.next);
     while (!list_empty(&p->stuck))

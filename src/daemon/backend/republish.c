@@ -4,8 +4,8 @@
 #include "core/inventory/inventory.h"
 #include "daemon/backend/republish_internal.h"
 #include "daemon/intake/intake.h"
+#include "io/os/timer.h"
 
-#include <event2/event.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -263,8 +263,7 @@ static void republish_free(struct backend *backend)
     b->draining = true;
     while (!list_empty(&b->all))
         pending_settle(LIST_ENTRY(list_first(&b->all), struct pending, all), END_ABANDONED);
-    if (b->retry != NULL)
-        event_free(b->retry);
+    timer_free(b->retry);
     job_rules_fini(&b->rules);
     buf_fini(&b->props);
     free(b);

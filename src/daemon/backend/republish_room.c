@@ -3,8 +3,8 @@
 #include "base/err.h"
 #include "io/amqp/link.h"
 #include "io/os/clock.h"
+#include "io/os/timer.h"
 
-#include <event2/event.h>
 #include <stdlib.h>
 
 #define FIRST_PAUSE   MONO_MS
@@ -66,8 +66,7 @@ static void look_soon(struct work_room *r)
 {
     if (evtimer_pending(r->timer, NULL))
         return;
-    struct timeval tv = mono_timeval(r->pause);
-    evtimer_add(r->timer, &tv);
+    timer_in(r->timer, r->pause);
     r->pause = r->pause < LONGEST_PAUSE / 2 ? 2 * r->pause : LONGEST_PAUSE;
 }
 
@@ -183,7 +182,7 @@ int work_room_new(const struct work_room_options *o, struct work_room **out)
         return ERR_NOMEM;
     r->options = *o;
     r->pause = FIRST_PAUSE;
-    r->timer = evtimer_new(link_base(o->link), on_timer, r);
+    r->timer = timer_new(link_base(o->link), on_timer, r);
     if (r->timer == NULL || queue_depth_new(o->link, o->queue, &r->depth) < 0) {
         work_room_free(r);
         return ERR_NOMEM;
@@ -198,7 +197,6 @@ void work_room_free(struct work_room *r)
     if (r == NULL)
         return;
     queue_depth_free(r->depth);
-    if (r->timer != NULL)
-        event_free(r->timer);
+    timer_free(r->timer);
     free(r);
 }

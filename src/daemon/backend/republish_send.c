@@ -2,8 +2,8 @@
 #include "daemon/backend/republish_internal.h"
 #include "io/os/clock.h"
 #include "io/os/random.h"
+#include "io/os/timer.h"
 
-#include <event2/event.h>
 #include <stdio.h>
 
 /* An error that closes the whole connection may be caused by any message, or by RabbitMQ itself. So
@@ -399,7 +399,7 @@ static int open_publishers(struct republish *b, struct link *l)
 
 int republish_open(struct republish *b)
 {
-    b->retry = evtimer_new(link_base(b->context.publish), on_retry, b);
+    b->retry = timer_new(link_base(b->context.publish), on_retry, b);
     breaker_init(&b->breaker, b->context.conf, b->context.log, b->retry);
     return b->retry == NULL ? ERR_NOMEM : open_publishers(b, b->context.publish);
 }

@@ -28,10 +28,8 @@ static void shut(struct consumer *c)
     link_leave(&c->user);
     channel_free(c->ch);
     c->ch = NULL;
-    if (c->timer != NULL)
-        event_free(c->timer);
-    if (c->step != NULL)
-        event_free(c->step);
+    timer_free(c->timer);
+    timer_free(c->step);
     c->timer = c->step = NULL;
 }
 
@@ -92,7 +90,7 @@ static void go_down(struct consumer *c, const struct loss *why)
     mono_t delay =
         loss_is_timeout(why) ? 0 : backoff_down(&c->backoff, clock_now(), link_jitter(c->link));
     /* With the link gone its next up starts it; the timer does no harm then. */
-    consumer_arm(c->timer, delay);
+    timer_in(c->timer, delay);
     tell_down(c, why, delay);
 }
 
@@ -304,7 +302,7 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
     if (c->ch == NULL)
         open_channel(c);
     else if (link_is_blocked(c->link)) /* RabbitMQ does not read what has published */
-        consumer_arm(c->timer, ANSWER_LIMIT);
+        timer_in(c->timer, ANSWER_LIMIT);
     else
         consumer_end_here(c, LOSS_TIMEOUT, "opening or pausing the consumer");
     consumer_leave(c);
@@ -348,8 +346,8 @@ int consumer_new(struct link *l, const struct consumer_options *options, struct 
     backoff_init(&c->backoff, options->backoff_min_for > 0 ? options->backoff_min_for : MONO_S,
                  30 * MONO_S);
     snprintf(c->queue, sizeof c->queue, "%s", options->queue);
-    c->timer = evtimer_new(link_base(l), on_timer, c);
-    c->step = evtimer_new(link_base(l), on_step, c);
+    c->timer = timer_new(link_base(l), on_timer, c);
+    c->step = timer_new(link_base(l), on_step, c);
     settle_init(&c->settle, subscriptions_capacity(options->prefetch));
     if (c->timer == NULL || c->step == NULL) {
         consumer_free(c);
@@ -422,7 +420,7 @@ void consumer_resume(struct consumer *c)
     c->want_paused = false;
     /* An attempt that was due meanwhile has been let pass. */
     if (c->ch == NULL && !evtimer_pending(c->timer, NULL))
-        consumer_arm(c->timer, 0);
+        timer_in(c->timer, 0);
     consumer_adjust(c, false);
 }
 

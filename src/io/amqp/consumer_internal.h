@@ -8,8 +8,7 @@
 #include "io/amqp/consumer.h"
 #include "io/amqp/life.h"
 #include "io/amqp/subscriptions.h"
-
-#include <event2/event.h>
+#include "io/os/timer.h"
 
 /* For the answers to channel.open, basic.qos and basic.consume, or to basic.cancel. */
 #define ANSWER_LIMIT (30 * MONO_S)
@@ -48,12 +47,6 @@ struct consumer {
         vacating; /* the owner has been told on_down, but the channel is still open; see on_cancel */
     bool minimal; /* see consumer_delivery_is_minimal */
 };
-
-static inline void consumer_arm(struct event *timer, mono_t for_ns)
-{
-    struct timeval tv = mono_timeval(for_ns);
-    evtimer_add(timer, &tv);
-}
 
 /* consumer.c */
 

@@ -19,7 +19,7 @@ void consumer_note_activity(struct consumer *c)
 void consumer_step_soon(struct consumer *c)
 {
     if (!evtimer_pending(c->step, NULL))
-        consumer_arm(c->step, STEP);
+        timer_in(c->step, STEP);
 }
 
 static amqp_bytes_t tag_of(const struct subscription *sub, char out[32])
@@ -42,14 +42,14 @@ static int call(struct consumer *c, amqp_method_number_t id, void *decoded,
                 void (*done)(void *ctx, const amqp_method_t *reply))
 {
     if (c->n_calls++ == 0)
-        consumer_arm(c->timer, ANSWER_LIMIT);
+        timer_in(c->timer, ANSWER_LIMIT);
     return channel_call(c->ch, id, decoded, done);
 }
 
 static void answered(struct consumer *c)
 {
     if (--c->n_calls > 0)
-        consumer_arm(c->timer, ANSWER_LIMIT);
+        timer_in(c->timer, ANSWER_LIMIT);
     else
         evtimer_del(c->timer);
     channel_want_flush(c->ch); /* settlements may have waited for this answer */
@@ -99,7 +99,7 @@ static void on_cancelled(void *ctx, const amqp_method_t *reply)
     answered(c);
     if (c->vacating && c->subs.n == 0) {
         consumer_requeue_all(c);
-        consumer_arm(c->timer, QUIET_FOR);
+        timer_in(c->timer, QUIET_FOR);
     }
 }
 

@@ -2,6 +2,7 @@
 
 #include "base/err.h"
 #include "io/amqp/codec.h"
+#include "io/os/timer.h"
 #include "io/proxy/hosts.h"
 #include "io/proxy/move.h"
 #include "io/proxy/workers.h"
@@ -470,7 +471,7 @@ static int start(struct proxy_conn *c, int fd)
         return ERR_NOMEM;
     }
     int r = stream_open(&c->stream[SIDE_CLIENT], fd, ssl, &events);
-    c->deadline = evtimer_new(s->base, on_deadline, c);
+    c->deadline = timer_new(s->base, on_deadline, c);
     c->beat = event_new(s->base, -1, EV_PERSIST, on_beat, c);
     if (r < 0 || c->deadline == NULL || c->beat == NULL)
         return ERR_NOMEM;
@@ -511,10 +512,8 @@ void proxy_conn_free(struct proxy_conn *c)
     connector_free(c->connector);
     stream_close(&c->stream[SIDE_CLIENT]);
     stream_close(&c->stream[SIDE_UPSTREAM]);
-    if (c->deadline != NULL)
-        event_free(c->deadline);
-    if (c->beat != NULL)
-        event_free(c->beat);
+    timer_free(c->deadline);
+    timer_free(c->beat);
     list_remove(&c->node);
     if (c->excess)
         c->server->n_excess--;

@@ -2,6 +2,7 @@
 
 #include "io/amqp/uri.h"
 #include "io/net/resolver.h"
+#include "io/os/timer.h"
 #include "io/proxy/conn.h"
 #include "io/proxy/workers.h"
 
@@ -22,7 +23,7 @@
 
 void proxy_server_wake(struct proxy_server *s)
 {
-    event_active(s->end_of_turn, EV_TIMEOUT, 0);
+    timer_soon(s->end_of_turn);
 }
 
 void proxy_server_look_at_clock(struct proxy_server *s)
@@ -301,8 +302,8 @@ int proxy_server_new(struct event_base *base, const struct proxy_options *o,
     list_init(&s->conns);
     list_init(&s->excess);
     s->end_of_turn = event_new(base, -1, 0, on_end_of_turn, s);
-    s->due = evtimer_new(base, on_due, s);
-    s->resume = evtimer_new(base, on_resume, s);
+    s->due = timer_new(base, on_due, s);
+    s->resume = timer_new(base, on_resume, s);
     int r = s->end_of_turn && s->due && s->resume ? 0 : ERR_NOMEM;
     if (r < 0)
         err_set(e, r, "%s", err_name(r));
@@ -329,12 +330,9 @@ void proxy_server_free(struct proxy_server *s)
     port_close(s->context.options.ports, s->listener);
     while ((node = list_first(&s->conns)) != NULL || (node = list_first(&s->excess)) != NULL)
         proxy_conn_free(LIST_ENTRY(node, struct proxy_conn, node));
-    if (s->end_of_turn != NULL)
-        event_free(s->end_of_turn);
-    if (s->due != NULL)
-        event_free(s->due);
-    if (s->resume != NULL)
-        event_free(s->resume);
+    timer_free(s->end_of_turn);
+    timer_free(s->due);
+    timer_free(s->resume);
     if (s->old_dns != NULL)
         evdns_base_free(s->old_dns, 1);
     if (s->dns != NULL)

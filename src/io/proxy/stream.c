@@ -1,8 +1,8 @@
 #include "io/proxy/stream.h"
 
 #include "base/err.h"
+#include "io/os/timer.h"
 
-#include <event2/event.h>
 #include <openssl/err.h>
 #include <sys/socket.h>
 
@@ -24,10 +24,8 @@ void stream_close(struct stream *s)
 {
     if (s->state == STREAM_NONE || s->state == STREAM_CLOSED)
         return;
-    if (s->read != NULL)
-        event_free(s->read);
-    if (s->write != NULL)
-        event_free(s->write);
+    timer_free(s->read);
+    timer_free(s->write);
     wire_close(&s->wire);
     *s = (struct stream){.state = STREAM_CLOSED, .wire = {.fd = -1}};
 }
