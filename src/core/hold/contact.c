@@ -206,6 +206,9 @@ void contact_decide(const struct step *s, struct hold_decision *d)
     /* A copy might be confirmed while the ack of its original is lost. */
     if (is_in_doubt || d->drops_channels)
         d->give_back = 0;
+    /* The copy of a job that the queue has taken back would run too. */
+    if (c->parted_at != 0 || d->drops_channels)
+        d->may_copy = false;
     if (d->pauses)
         d->next = mono_min(d->next, s->now + ASK_OFTEN);
     else if (c->is_asking && has_jobs_at_stake(s))

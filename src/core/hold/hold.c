@@ -104,8 +104,7 @@ static void take(const struct step *s, struct hold_decision *d)
     struct hold *h = s->h;
     if (!was_taking(s))
         h->joining_since = s->now;
-    bool knows_all = !obstacle_heeds_count(s) || (was_taking(s) && h->decision.limit > 0) ||
-                     headcount_is_clear(&h->count, h->joining_since);
+    bool knows_all = !obstacle_heeds_count(s) || headcount_is_clear(&h->count, h->joining_since);
     bool may_subscribe = h->decision.state == HOLD_HOLDING || (knows_all && !s->f->is_uncountable);
     bool holds = h->decision.state == HOLD_HOLDING || (may_subscribe && is_subscribed(s));
     d->state = holds ? HOLD_HOLDING : HOLD_JOINING;
@@ -353,11 +352,11 @@ static struct replica_stance stance_of(const struct step *s, const struct hold_d
     };
 }
 
-/* While the connection is down, the workers may be about to get the held jobs from RabbitMQ. */
+/* While the intake has no subscription, the workers may be about to get the held jobs from RabbitMQ. */
 static bool is_shared(const struct step *s, const struct hold_decision *d)
 {
     return d->state != HOLD_HOLDING || s->now < s->h->shared_until ||
-           s->h->count.excess_since != 0 || (!s->f->intake.link_is_up && has_passable_workers(s));
+           s->h->count.excess_since != 0 || (!is_subscribed(s) && has_passable_workers(s));
 }
 
 /* A count from before a freeze or a silence of the queue is too old. While the jobs go back, later counts also show their

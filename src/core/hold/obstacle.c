@@ -91,13 +91,15 @@ static enum hold_obstacle find_setback(const struct step *s)
     return h->setback;
 }
 
-/* A redelivery may be that of a finished job, whose ack would be forgotten without a subscription. */
+/* A redelivery may be that of a finished job, whose ack would be forgotten without a subscription. That of a waiting job
+ * is no reason to stay, and renewals would supply such reasons for ever. */
 static bool is_idle(const struct step *s)
 {
+    const struct hold_intake *i = &s->f->intake;
     if (s->o->idle_after == 0 || s->h->worked_at == s->now)
         return false;
-    return !was_taking(s) ||
-           !(was_within(s, s->h->worked_at, s->o->idle_after) || s->f->intake.awaited > 0);
+    return !was_taking(s) || !(was_within(s, s->h->worked_at, s->o->idle_after) ||
+                               i->awaited > i->waiting + i->returning);
 }
 
 /* RabbitMQ closes the channel of a consumer that is passed to a deleted queue, whereas a deletion only cancels consumers.

@@ -151,6 +151,16 @@ START_TEST(it_does_not_sleep_while_a_redelivery_is_awaited)
 }
 END_TEST
 
+START_TEST(it_sleeps_although_waiting_jobs_await_their_renewal)
+{
+    begin();
+    limit_for(1);
+    facts.intake.unacked = facts.intake.waiting = facts.intake.awaited = 10;
+    limit_for(0);
+    ck_assert_int_eq(after_ms(5100)->obstacle, HOLD_IDLE);
+}
+END_TEST
+
 START_TEST(without_idle_after_it_holds_the_whole_window)
 {
     begin();
@@ -464,7 +474,7 @@ START_TEST(if_too_many_acks_may_be_lost_the_channel_closes_a_second_after_the_qu
     facts.workers.n_finished += 16;
     zeros_until_ms(4000, 100);
     facts.intake.n_received++;
-    ck_assert(step_after_ms(1, proof)->pauses);
+    ck_assert(step_after_ms(1, proof)->pauses && !hold.decision.may_copy);
     ck_assert(step_after_ms(999, proof)->pauses && !hold.decision.drops_channels);
     ck_assert(step_after_ms(1, proof)->drops_channels && hold.decision.renews_before == 0);
     ck_assert(!step_after_ms(1, proof)->drops_channels);
@@ -484,6 +494,27 @@ START_TEST(after_zeros_an_unknown_consumer_may_be_a_lost_settlement_so_the_chann
         ck_assert_int_eq(hold.decision.obstacle, HOLD_FOREIGN);
         ck_assert_uint_eq(n_closes, has_had_zeros);
     }
+}
+END_TEST
+
+START_TEST(without_a_subscription_the_workers_may_get_the_held_jobs_from_rabbitmq)
+{
+    serve_a_backlog(true);
+    ck_assert(!step_after_ms(1, proof)->is_shared);
+    facts.intake.least_subscribed = facts.intake.most_subscribed = facts.intake.counted = 0;
+    ck_assert(step_after_ms(1, (struct hold_answer){0})->is_shared);
+}
+END_TEST
+
+START_TEST(an_intake_that_is_subscribed_already_also_needs_a_count_to_hold)
+{
+    begin();
+    facts.workers.has_bound = facts.bypassed = true;
+    ck_assert_uint_eq(settle()->limit, 1);
+    facts.bypassed = false;
+    ck_assert(step_after_ms(1, (struct hold_answer){0})->asks);
+    ck_assert_int_eq(step_after_ms(1, due)->state, HOLD_JOINING);
+    ck_assert_int_eq(step_after_ms(1, proof)->state, HOLD_HOLDING);
 }
 END_TEST
 
@@ -571,6 +602,7 @@ Suite *suite(void)
         the_limit_of_a_quorum_queue_stays_above_its_prefetch,
         it_sleeps_after_idle_after_without_workers,
         it_does_not_sleep_while_a_redelivery_is_awaited,
+        it_sleeps_although_waiting_jobs_await_their_renewal,
         without_idle_after_it_holds_the_whole_window,
         a_deep_window_lasts_until_another_replica_consumes,
         bound_workers_get_one_job_for_each_slot_during_an_obstacle,
@@ -592,6 +624,8 @@ Suite *suite(void)
         beside_another_replica_a_short_partition_renews_the_waiting_jobs_too,
         if_too_many_acks_may_be_lost_the_channel_closes_a_second_after_the_queue_is_back,
         after_zeros_an_unknown_consumer_may_be_a_lost_settlement_so_the_channel_closes,
+        without_a_subscription_the_workers_may_get_the_held_jobs_from_rabbitmq,
+        an_intake_that_is_subscribed_already_also_needs_a_count_to_hold,
         an_old_count_does_not_show_that_no_job_is_ready,
         zeros_during_a_cancel_do_not_show_an_empty_queue,
         lasting_zeros_pass_the_workers_but_cancel_no_subscription_until_a_stop,
