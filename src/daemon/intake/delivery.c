@@ -47,9 +47,10 @@ bool delivery_is_spent(const struct delivery *d)
            d->delivery_count == limit_of(q);
 }
 
+/* A worker's own retry must keep its place and its count, although it waits for the next free slot. */
 bool delivery_must_not_wait(const struct delivery *d)
 {
-    return d->delivery_count > 0 && delivery_is_spent(d) &&
+    return d->delivery_count > 0 && !d->was_started && delivery_is_spent(d) &&
            delivery_exit_for(d, END_STUCK) != EXIT_KEEP;
 }
 
@@ -288,8 +289,10 @@ static void describe_way_back(const struct delivery *d, struct exit_facts *f)
     f->shuns_marks = symfony_is_sender(&job);
     f->expires = delivery_lives_for(d, d->received_at) != MONO_NEVER;
     f->is_bounded = i->queue.max_length.is_set || i->queue.max_length_bytes.is_set;
-    /* A copy starts with a count of 0, so a poison job that was always copied would never end. */
-    f->is_spent = delivery_is_spent(d) && delivery_attempts(d) <= limit_of(&i->queue);
+    /* A copy starts with a count of 0, so a poison job that was always copied would never end. One whose many
+     * returns are the workers' ends at the limit. */
+    f->is_spent = delivery_is_spent(d) && d->charged <= ASSUMED_LIMIT &&
+                  delivery_attempts(d) <= limit_of(&i->queue);
     f->way = i->order.way_back;
 }
 

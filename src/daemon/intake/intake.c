@@ -33,12 +33,44 @@ static void review_copier(struct intake *i)
     i->copier = NULL;
 }
 
+static int open_channel(struct intake *i, unsigned k, struct consumer **out)
+{
+    struct prefetch_layout layout = intake_all_channels(i);
+    struct consumer_options consumer = {
+        .queue = i->options.queue,
+        .prefetch = k == 0 ? intake_widest_channel(i) : prefetch_window(&layout, k),
+        .anchored = k == 0,
+        .in_order = !intake_keeps(i),
+        .room = offsetof(struct delivery, message),
+        .on_delivery = intake_on_delivery,
+        .on_up = intake_on_up,
+        .on_down = intake_on_down,
+        .ctx = &i->channels[k],
+    };
+    return consumer_new(i->link, &consumer, out);
+}
+
+/* A partition swallows requeues without a sign, and a quorum queue then keeps their jobs from everyone until the channel
+ * closes. So an intake that sleeps and has no job keeps no channel. */
+static void close_idle_channel(struct intake *i)
+{
+    struct consumer *old = i->channels[0].consumer;
+    if (!i->queue.may_count || i->stats.prefetch > 0 || i->stats.unacked > 0 ||
+        !consumer_is_paused(old) || !consumer_is_at_rest(old) ||
+        open_channel(i, 0, &i->channels[0].consumer) < 0)
+        return;
+    consumer_free(old);
+    consumer_pause(i->channels[0].consumer);
+    intake_set_queue(i, &i->queue);
+}
+
 void intake_look(struct intake *i)
 {
     bool silent = i->stats.received == i->received_before;
     i->received_before = i->stats.received;
     intake_flow_look(i, silent);
     review_copier(i);
+    close_idle_channel(i);
     intake_returns_look(i, clock_now());
     intake_retry_homebound(i);
     intake_pump(i);
@@ -59,27 +91,12 @@ static void set_route(struct intake *i)
                                    text_of(o->copies.login), o->origin != NULL};
 }
 
-static int open_channels(struct intake *i, struct link *l)
+static int open_channels(struct intake *i)
 {
-    struct prefetch_layout layout = intake_all_channels(i);
-    for (unsigned k = 0; k < i->n_channels; k++) {
-        struct intake_channel *c = &i->channels[k];
-        struct consumer_options consumer = {
-            .queue = i->options.queue,
-            .prefetch = k == 0 ? intake_widest_channel(i) : prefetch_window(&layout, k),
-            .anchored = k == 0,
-            .in_order = !intake_keeps(i),
-            .room = offsetof(struct delivery, message),
-            .on_delivery = intake_on_delivery,
-            .on_up = intake_on_up,
-            .on_down = intake_on_down,
-            .ctx = c,
-        };
-        int r = consumer_new(l, &consumer, &c->consumer);
-        if (r < 0)
-            return r;
-    }
-    return 0;
+    int r = 0;
+    for (unsigned k = 0; r == 0 && k < i->n_channels; k++)
+        r = open_channel(i, k, &i->channels[k].consumer);
+    return r;
 }
 
 int intake_new(struct link *l, const struct intake_options *o, struct intake **out)
@@ -89,7 +106,7 @@ int intake_new(struct link *l, const struct intake_options *o, struct intake **o
         return ERR_NOMEM;
     i->options = *o;
     i->options.copies.keeps_route = o->origin == NULL;
-    i->log = link_log(l);
+    i->link = l;
     set_route(i);
     list_init(&i->waiting);
     list_init(&i->homebound);
@@ -100,7 +117,7 @@ int intake_new(struct link *l, const struct intake_options *o, struct intake **o
     for (unsigned k = 0; i->channels != NULL && k < i->n_channels; k++)
         i->channels[k].intake = i;
     i->rest = timer_new(link_base(l), on_rest, i);
-    int r = i->channels != NULL && i->rest != NULL ? open_channels(i, l) : ERR_NOMEM;
+    int r = i->channels != NULL && i->rest != NULL ? open_channels(i) : ERR_NOMEM;
     if (r == 0)
         r = intake_keep_init(i, l);
     if (r < 0) {

@@ -196,7 +196,7 @@ bool intake_expects_return(const struct intake *i);
  * but starts only if RabbitMQ delivers it again. */
 void intake_renew_waiting(struct intake *i, mono_t before);
 /* Narrows the prefetch to 1, and then gives back all jobs that no worker has started. A queue that counts deliveries then
- * hands them out one for each free slot, to whichever replica has one. It does nothing while one of the jobs has a count. */
+ * hands them out one for each free slot, to whichever replica has one. It does nothing while one of the jobs has a count above 1. */
 void intake_let_go(struct intake *i);
 /* Closes its channels. That is a loss like any other. */
 void intake_drop_channels(struct intake *i);

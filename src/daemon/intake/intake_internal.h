@@ -14,6 +14,10 @@
 #include "daemon/intake/prefetch.h"
 #include "io/os/timer.h"
 
+/* RabbitMQ redelivers at once. A message that has not arrived this long after all channels have
+ * resumed consuming has gone to another consumer. */
+#define REDELIVERED_WITHIN (10 * MONO_S)
+
 struct intake_channel {
     struct intake *intake;
     struct consumer *consumer;
@@ -23,7 +27,7 @@ struct intake_channel {
 
 struct intake {
     struct intake_options options;
-    const struct log_sink *log;
+    struct link *link;
     struct intake_channel *channels; /* the configured ones, then the wide ones */
     unsigned n_channels;
     struct list waiting; /* struct delivery: not yet taken by the backend, oldest first */

@@ -13,10 +13,6 @@
 #include "daemon/intake/intake_internal.h"
 #include "io/os/clock.h"
 
-/* RabbitMQ redelivers at once. A message that has not arrived this long after all channels have
- * resumed consuming has gone to another consumer. */
-#define REDELIVERED_WITHIN (10 * MONO_S)
-
 /* A queue redelivers in the order of delivery, so the search for an unannounced redelivery can end after the oldest jobs. */
 enum { MOST_SEARCHED = 8192 };
 
@@ -32,7 +28,7 @@ static void tell_taken_back(struct intake *i, const char *cause)
 {
     mono_t now = clock_now();
     if (i->taken_back_at == 0 || now - i->taken_back_at >= REDELIVERED_WITHIN)
-        log_event(i->log, LOG_WARN, "intake.taken_back",
+        log_event(link_log(i->link), LOG_WARN, "intake.taken_back",
                   "queue=" LOG_Q " jobs=%zu reason=" LOG_Q " effect=" LOG_Q, i->options.queue,
                   i->stats.unacked, cause, "a job that comes here again does not run twice");
     i->taken_back_at = now;

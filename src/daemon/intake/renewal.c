@@ -85,8 +85,8 @@ static bool give_back(void *ctx, void *owner, mono_t since)
 /* The consumer sends the requeues only after RabbitMQ has confirmed the cancels. */
 static void let_go(struct intake *i)
 {
-    log_event(i->log, LOG_INFO, "intake.lets_go", "queue=" LOG_Q " jobs=%zu", i->options.queue,
-              i->stats.unacked - i->stats.in_hand);
+    log_event(link_log(i->link), LOG_INFO, "intake.lets_go", "queue=" LOG_Q " jobs=%zu",
+              i->options.queue, i->stats.unacked - i->stats.in_hand);
     intake_flow_start_over(i);
     intake_each(i, give_back, NULL);
 }
@@ -95,11 +95,12 @@ static bool count_returned(void *ctx, void *owner, mono_t since)
 {
     struct renewal *r = ctx;
     const struct delivery *d = owner;
-    r->n_found += d->delivery_count > 0 && delivery_is_unstarted(d);
+    r->n_found += d->delivery_count > 1 && delivery_is_unstarted(d);
     return r->n_found == 0;
 }
 
-/* A replica with a wide prefetch gets all of the jobs, and could then hand them back until they reach the delivery limit. */
+/* A replica with a wide prefetch gets all of the jobs, and could then hand them back until they reach the delivery limit. The
+ * jobs of a replica that has crashed must still be able to return to it. */
 void intake_let_go(struct intake *i)
 {
     struct renewal r = {i};
@@ -112,29 +113,39 @@ static bool count_at_risk(void *ctx, void *owner, mono_t since)
 {
     struct renewal *r = ctx;
     const struct delivery *d = owner;
-    r->n_found += (since <= r->due_before || d->delivery_count > 1) && delivery_is_unstarted(d);
+    mono_t taken_back_at = r->intake->taken_back_at;
+    bool keeps_coming =
+        d->delivery_count > 1 && taken_back_at != 0 && since < taken_back_at + REDELIVERED_WITHIN;
+    r->n_found += (since <= r->due_before || keeps_coming) && delivery_is_unstarted(d);
     return true;
 }
 
+static mono_t margin_of(const struct intake *i)
+{
+    return mono_min(i->queue.consumer_timeout / 10, RESCUE_MARGIN);
+}
+
+/* Waiting jobs are due one margin before the others. A job that starts just before then has that long to end with its tag. */
 static bool rescue_if_due(void *ctx, void *owner, mono_t since)
 {
     const struct renewal *r = ctx;
     const struct delivery *d = owner;
     if (since > r->due_before || r->intake->redeliveries.n >= RENEWALS)
         return false;
-    if (d->place == PLACE_BACKEND || d->place == PLACE_QUEUED || d->place == PLACE_WORKER)
+    bool is_last_moment = since <= r->due_before - margin_of(r->intake);
+    if (delivery_is_unstarted(d) ||
+        (is_last_moment && (d->place == PLACE_BACKEND || d->place == PLACE_WORKER)))
         intake_renew(owner, r->now);
     return true;
 }
 
 /* Renews whatever would make RabbitMQ close its channel in a moment. A renewed job comes back with a count and starts first,
  * which helps only as many as the workers can start. The others would lose a delivery at every timeout, and so would jobs that
- * keep reaching a wide prefetch after partitions or the crashes of other replicas. Those are safe only in RabbitMQ. */
+ * keep coming back to a wide prefetch after partitions. Those are safe only in RabbitMQ. */
 static void rescue(struct intake *i, mono_t now)
 {
     mono_t timeout = i->queue.consumer_timeout;
-    struct renewal r = {i, now,
-                        timeout > 0 ? now - timeout + mono_min(timeout / 10, RESCUE_MARGIN) : 0};
+    struct renewal r = {i, now, timeout > 0 ? now - timeout + 2 * margin_of(i) : 0};
     if (intake_takes_nothing(i))
         return;
     if (intake_counts_requeues(i) && i->stats.prefetch > maximum(i->lean, 1))

@@ -82,6 +82,7 @@ bool intake_recall(struct delivery *arrival)
     arrival->returns = (uint16_t)maximum(a != NULL ? a->returns : 0, delivery_attempts(arrival));
     if (a == NULL)
         return false;
+    arrival->was_started = own == 0; /* then a worker has returned it */
     arrival->failed_here = a->failures > arrival->failures;
     arrival->failures = a->failures;
     arrival->received_at = a->received_at;
