@@ -145,6 +145,21 @@ void held_forget_all(struct replica *r)
 
 /* ---- for the workers ---- */
 
+/* A pause is for every fourth job. */
+static bool is_paused(const struct replica *r, const struct held *h)
+{
+    return r->on[FAULT_PAUSE] && (h->task - the_world->tasks) % 4 == 0;
+}
+
+uint32_t held_n_paused(struct replica *r)
+{
+    uint32_t n = 0;
+    for (struct list *node = r->waiting.next; r->on[FAULT_PAUSE] && node != &r->waiting;
+         node = node->next)
+        n += !held_of(node)->is_suspended && is_paused(r, held_of(node));
+    return n;
+}
+
 static bool is_ahead(const struct world *w, const struct held *a, const struct held *b)
 {
     if (a->goes_first != b->goes_first)
@@ -159,7 +174,8 @@ struct held *held_pull(struct world *w, struct replica *r, struct worker *k)
     if (r->decision.pauses || lacks_proof || r->on[FAULT_WEDGE] || r->is_stopping)
         return NULL;
     for (struct list *node = r->waiting.next; node != &r->waiting; node = node->next)
-        if (!held_of(node)->is_suspended && (best == NULL || is_ahead(w, held_of(node), best)))
+        if (!held_of(node)->is_suspended && !is_paused(r, held_of(node)) &&
+            (best == NULL || is_ahead(w, held_of(node), best)))
             best = held_of(node);
     if (best == NULL)
         return NULL;

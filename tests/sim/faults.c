@@ -60,6 +60,7 @@ static void begin_at_daemon(struct world *w, const struct fault *f, struct repli
     case FAULT_PERMISSION:
         links_lose(w, r, world_chance(w, 80) ? world_ms(w, 0, 20) : world_ms(w, 0, 2000));
         break;
+    case FAULT_DOUBT: links_lose(w, r, 0); break; /* a doubt follows the loss of a consumer */
     case FAULT_CRASH_LOOP: replica_crash_in_loop(w, r); break;
     case FAULT_STOP:
     case FAULT_OLD_VERSION: replica_stop(w, r); break;
@@ -83,7 +84,7 @@ static void end_at_daemon(struct world *w, const struct fault *f, struct replica
         r->publish.connection.is_blocked = false;
     if (f->kind == FAULT_PERMISSION)
         r->retries_until = w->now + LONGEST_BACKOFF;
-    if (f->kind == FAULT_WEDGE && r->is_running)
+    if ((f->kind == FAULT_WEDGE || f->kind == FAULT_PAUSE) && r->is_running)
         workers_serve_soon(w, r);
 }
 
@@ -101,8 +102,6 @@ static void switch_fault(struct world *w, const struct action *e)
         q->silent_until = mono_max(q->silent_until, f->until);
     if (begins && f->kind == FAULT_ALARM)
         q->alarm_until = mono_max(q->alarm_until, f->until);
-    if (!begins && f->kind == FAULT_NODE)
-        rabbit_release_stranded(w);
     if (f->worker != NULL)
         send_away(w, f->worker, f->kind == FAULT_FOREIGN ? -n : n);
     bool moves_workers = f->kind == FAULT_WORKERS_AWAY || f->kind == FAULT_NODE ||

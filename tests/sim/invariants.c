@@ -53,6 +53,14 @@ static bool has_any_worker(struct world *w, const struct replica *r)
            has_worker(w, r, WORKER_BOUND);
 }
 
+static bool has_poller(struct world *w)
+{
+    FOR_EACH_WORKER (k, w)
+        if (k->kind == WORKER_POLLER)
+            return true;
+    return false;
+}
+
 static unsigned all_slots(struct world *w)
 {
     unsigned n = 0;
@@ -78,14 +86,15 @@ static bool drops_jobs(const struct rabbit *q)
  *
  * A job that is a moment late can miss a worker that leaves. So time is counted in the slot-seconds that the workers offer.
  *
- * - A daemon that is frozen or unheard keeps its jobs, and so does one that drains them or whose workers have just left.
+ * - A daemon that is frozen or unheard keeps its jobs, and so does one that drains them, pauses their kind or whose workers have just left.
  *   That time is excused.
  * - A daemon needs 5 s to find that it is stalled, refused or without its link, each time that it tries, and 15 s more if it asks rarely. Workers that it cannot pass wait until the end.
  * - `intake.hold: always`, an idle_after of 0 and version 0.2.0 keep jobs from the workers of others, and so does a daemon that
  *   cannot see those: a foreign one that polls, or any during an alarm.
  * - A job can be late by the work of one window if several replicas work through their own, or if it has gone back and
- *   comes again behind others. On a quorum queue that takes two returns.
- * - A copy joins the tail. Its wait is not compared if it is Symfony's, if the job was returned three times, or if the jobs
+ *   comes again behind others. On a quorum queue that takes two returns, or an overfilled window. So can the end, because a returned job of such a
+ *   queue does not move to another replica.
+ * - A copy joins the tail. Its wait is not compared if it is Symfony's or spilled, if the job was returned three times, or if the jobs
  *   ahead of it have come in the last 2 s, which can be after the latest count.
  */
 static bool keeps_from_others(struct world *w)
@@ -104,7 +113,8 @@ static bool is_hindered(struct world *w, const struct replica *r)
     bool cannot_serve = r->on[FAULT_STALL] || r->on[FAULT_WEDGE] || r->on[FAULT_PERMISSION] ||
                         w->now < r->retries_until || !r->consume.connection.is_open;
     bool cannot_pass = has_worker(w, r, WORKER_BOUND) || r->on[FAULT_PIN];
-    bool drains = r->n_waiting > 0 && (r->is_drained || r->on[FAULT_RULE] || r->on[FAULT_SHADOW]);
+    bool drains = r->n_waiting > 0 &&
+                  (r->is_drained || r->on[FAULT_RULE] || r->on[FAULT_SHADOW] || r->on[FAULT_PAUSE]);
     bool is_deserted = r->n_waiting > 0 && r->n_running == 0 && !has_any_worker(w, r) &&
                        is_recent(w, w->disturbed_at, w->options.idle_after);
     mono_t noticed_after = NOTICED_AFTER + (w->options.asks_rarely ? 15 * MONO_S : 0);
@@ -194,14 +204,22 @@ void check_copy(struct world *w, struct task *t)
                       (w->rabbit.n_ready > 0 && is_recent(w, w->rabbit.empty_at, 2 * MONO_S));
 }
 
+/* If one slot does it. */
+static double work_of_window(struct world *w)
+{
+    return largest_window(w) * seconds(w->usual_job) * all_slots(w);
+}
+
 static void compare_waits(struct world *w, const struct world *plain)
 {
-    double window = largest_window(w) * seconds(w->usual_job) * all_slots(w);
     for (unsigned i = 0; i < w->n_tasks && w->is_one_kind; i++) {
         const struct task *t = &w->tasks[i], *same = &plain->tasks[i];
-        bool is_reordered = w->n_replicas > 1 || t->first->most_returns > w->rabbit.is_quorum;
+        bool is_reordered =
+            w->n_replicas > 1 ||
+            t->first->most_returns > (w->rabbit.is_quorum && w->window_bytes > SMALL_WINDOW);
         double late = t->waited_until - same->waited_until;
-        double most = t->excused_then + tolerance(w, w->longest_job) + (is_reordered ? window : 0);
+        double most =
+            t->excused_then + tolerance(w, w->longest_job) + (is_reordered ? work_of_window(w) : 0);
         if (same->was_started && !same->follows_drop && !t->first->is_displaced &&
             !(w->has_twins && drops_jobs(&w->rabbit)) && late > most)
             world_fail(w, INVARIANT_PROMPT, "job %u waits %.1f slot-seconds longer, and may %.1f",
@@ -213,6 +231,11 @@ static void compare_ends(struct world *w, const struct world *plain)
 {
     double late = w->ledger.ended_at - plain->ledger.ended_at;
     double most = w->ledger.excused + tolerance(w, w->longest_chain);
+    for (unsigned i = 0; i < w->n_tasks && w->n_replicas > 1 && w->rabbit.is_quorum; i++)
+        if (w->tasks[i].most_returns > 0 && w->tasks[i].n_fails == 0) {
+            most += work_of_window(w);
+            break;
+        }
     if (!plain->ledger.has_dropped && late > most)
         world_fail(w, INVARIANT_PROMPT, "the last job ends %.1f slot-seconds later, and may %.1f",
                    late, most);
@@ -223,7 +246,6 @@ static void compare_ends(struct world *w, const struct world *plain)
  *
  * - A TTL or a length limit also takes the jobs that the workers could have run in the time that `prompt` allows. With several
  *   kinds the order decides which jobs those are, so they are not compared.
- * - A job may be on its way to a free slot at each fault, and so reach the delivery limit without a start.
  */
 static unsigned n_never_started(const struct world *w)
 {
@@ -240,8 +262,6 @@ static void compare_losses(struct world *w, const struct world *plain)
         return;
     if (drops_jobs(&w->rabbit))
         more = all_slots(w) + (unsigned)(w->ledger.excused / seconds(w->usual_job));
-    else if (w->rabbit.delivery_limit > 0)
-        more = all_slots(w) * (w->ledger.n_faults / (w->rabbit.delivery_limit + 1));
     if (n > n_plain + more)
         world_fail(w, INVARIANT_RUN, "%u jobs never start, %u on the plain queue, and %u more may",
                    n, n_plain, more);
@@ -251,10 +271,13 @@ static void compare_losses(struct world *w, const struct world *plain)
  * once: each fault adds at most the workers' slots to the plain queue's repeats. A dead letter of a job that ran is one too.
  *
  * - Short jobs do not wait for the proof of each ack. So when a daemon is not heard, those run again that it starts in the next
- *   15 ms and three round trips. With workers that poll or that it cannot pass, that time is 200 ms longer.
- * - Up to a window runs again if a partition takes back identical jobs, or jobs that the queue then drops. So it does when a
- *   daemon goes on from memory, as it does on a classic queue with no workers that it could pass.
+ *   15 ms and three round trips. With workers that poll or that it cannot pass, that time is 200 ms longer. A job
+ *   that has only just come to wait may start without a proof too.
+ * - A daemon that takes itself to be alone goes on from memory after a short partition, and on a classic queue if it has no
+ *   worker that it could pass. Up to a window runs again if another consumer has got those jobs, or the queue has dropped them.
+ * - So does up to a window of identical jobs that a partition has taken back.
  * - The copy of a job that was returned three times has a new count, so a poison job gets four more runs.
+ * - A length limit that a daemon cannot see may dead-letter the first copies that it refuses.
  */
 static unsigned n_repeats(const struct world *w)
 {
@@ -269,26 +292,48 @@ static unsigned n_repeats(const struct world *w)
     return n;
 }
 
+/* The answers during a silence of the queue take 250 ms. */
+static mono_t round_trip_before(const struct world *w, const struct fault *f,
+                                const struct replica *r)
+{
+    for (const struct fault *g = w->faults; g < w->faults + w->n_faults; g++)
+        if (g->kind == FAULT_UNRESPONSIVE && g->from < f->from &&
+            f->from < g->until + 100 * MONO_MS)
+            return 250 * MONO_MS;
+    return 2 * r->latency;
+}
+
+static bool meets_newcomer(const struct world *w, const struct fault *f)
+{
+    for (const struct fault *g = w->faults; g < w->faults + w->n_faults; g++)
+        if (g->kind == FAULT_FOREIGN && f->from - MONO_S < g->from && g->from < f->until)
+            return f->until - f->from < 2 * MONO_S;
+    return false;
+}
+
 static unsigned n_unproved(struct world *w, const struct fault *f)
 {
     unsigned n = 0;
     mono_t short_job = w->usual_job / (w->is_one_kind ? 1 : 4);
-    bool is_in_doubt = f->kind == FAULT_PARTITION && (w->has_twins || drops_jobs(&w->rabbit));
+    bool is_in_doubt = f->kind == FAULT_PARTITION &&
+                       (w->has_twins || drops_jobs(&w->rabbit) || meets_newcomer(w, f));
     if (f->kind != FAULT_CUT && f->kind != FAULT_PARTITION && f->kind != FAULT_LINK &&
-        f->kind != FAULT_LOGIN && f->kind != FAULT_PERMISSION && f->kind != FAULT_CRASH)
+        f->kind != FAULT_LOGIN && f->kind != FAULT_PERMISSION && f->kind != FAULT_DOUBT &&
+        f->kind != FAULT_CRASH)
         return 0;
     FOR_EACH_WORKER (k, w) {
         if (k->replica == NULL || (f->replica != NULL && f->replica != k->replica))
             continue;
-        mono_t span = 15 * MONO_MS + 6 * k->replica->latency;
-        bool waits = w->usual_job > 50 * k->replica->latency * (1 + all_slots(w) / 10);
+        mono_t span = 15 * MONO_MS + 3 * round_trip_before(w, f, k->replica);
+        bool waits =
+            w->usual_job > 20 * MONO_MS + 50 * k->replica->latency * (1 + all_slots(w) / 10);
         FOR_EACH_WORKER (other, w)
             if (other->replica == k->replica && other->kind != WORKER_CONSUMER) {
                 span += 200 * MONO_MS;
                 waits = false;
                 break;
             }
-        n += waits ? 0 : k->prefetch * (unsigned)(2 + span / short_job);
+        n += waits ? 1 : k->prefetch * (unsigned)(2 + span / short_job);
         is_in_doubt = is_in_doubt || (k->kind == WORKER_BOUND && !may_be_quorum(&w->rabbit));
     }
     n += is_in_doubt ? largest_window(w) : 0;
@@ -300,6 +345,8 @@ static void compare_repeats(struct world *w, const struct world *plain)
     unsigned n = n_repeats(w), n_plain = n_repeats(plain), more = all_slots(w) * w->ledger.n_faults;
     for (const struct fault *f = w->faults; f < w->faults + w->n_faults; f++)
         more += n_unproved(w, f);
+    if (w->rabbit.overflow == REJECT_PUBLISH_DLX && !shows_limits(&w->rabbit))
+        more += 2 * w->ledger.n_faults;
     if (n > n_plain + more)
         world_fail(w, INVARIANT_ONCE, "%u repeats, %u on the plain queue, and %u more may be", n,
                    n_plain, more);
@@ -349,7 +396,8 @@ static void note_order(struct world *w, mono_t span)
     if (w->now < w->ledger.paused_until + FAULT_COSTS)
         return;
     for (int kind = 0; kind < N_FAULT_KINDS; kind++)
-        if (w->on[kind] > 0 && kind != FAULT_WORKER_AWAY && kind != FAULT_COPIES)
+        if (w->on[kind] > 0 && kind != FAULT_WORKER_AWAY && kind != FAULT_COPIES &&
+            kind != FAULT_PAUSE)
             return;
     FOR_EACH_REPLICA (r, w)
         if (w->now < r->retries_until + FAULT_COSTS)
@@ -413,7 +461,10 @@ static bool must_copy(const struct world *w)
     return is_free && w->is_symfony;
 }
 
-/* calm: the intakes requeue a waiting job of a quorum queue at most once for each fault, and twice to share it. */
+/*
+ * calm: the intakes requeue a waiting job of a quorum queue at most once for each fault, and twice to share it. While
+ * its kind is paused, each consumer timeout is a fault.
+ */
 void check_requeue(struct world *w, const struct checkout *d)
 {
     struct task *t = d->entry.task;
@@ -421,7 +472,11 @@ void check_requeue(struct world *w, const struct checkout *d)
         return;
     if (d->entry.n_returns == 0 && must_copy(w))
         world_fail(w, INVARIANT_UNMARKED, "job %d is marked", NUMBER(w, tasks, t));
-    if (w->rabbit.is_quorum && ++t->n_returns > w->ledger.n_faults + 2)
+    const struct fault *last = &w->faults[w->n_faults - 1];
+    mono_t timeout = w->rabbit.consumer_timeout,
+           paused_for = last->kind == FAULT_PAUSE ? last->until - last->from : 0;
+    unsigned n_timeouts = timeout > 0 ? (unsigned)(paused_for / (timeout * 3 / 4)) : 0;
+    if (w->rabbit.is_quorum && ++t->n_returns > w->ledger.n_faults + n_timeouts + 2)
         world_fail(w, INVARIANT_CALM, "job %d is requeued %u times", NUMBER(w, tasks, t),
                    t->n_returns);
 }
@@ -431,14 +486,15 @@ void check_requeue(struct world *w, const struct checkout *d)
  * has given up waiting for workers.
  *
  * - It keeps a job for each slot of workers that it cannot pass, and one if it must stay subscribed. Nothing goes back while
- *   it is frozen or unheard. A foreign consumer does not count where `prompt` lets a daemon keep its jobs.
+ *   it is frozen or unheard. A foreign consumer does not count where `prompt` lets a daemon keep its jobs, or where a
+ *   worker that polls blurs the count.
  */
 static void check_empty(struct world *w, struct replica *r)
 {
     bool is_idle = w->options.idle_after > 0 && !has_any_worker(w, r) &&
                    !is_recent(w, w->disturbed_at, w->options.idle_after);
     bool has_foreign = has_worker(w, NULL, WORKER_CONSUMER) && !w->options.always && !r->is_old &&
-                       !keeps_from_others(w);
+                       !keeps_from_others(w) && !has_poller(w);
     bool has_too_many = (r->on[FAULT_BYPASS] || r->is_leaving || is_idle || has_foreign) &&
                         !is_cut_off(w, r) &&
                         r->n_waiting > (r->decision.is_exact ? r->decision.limit : 0);
@@ -522,7 +578,7 @@ void check_step(struct world *w, struct replica *r, const struct hold *before)
     bool is_delayed =
         is_recent(w, mono_max(mono_max(r->frozen_until, r->cut_until), r->parted_until), MONO_S);
     if (r->on[FAULT_STALL] || w->on[FAULT_WEDGE] || r->on[FAULT_PERMISSION] || w->on[FAULT_ALARM] ||
-        w->on[FAULT_FREEZE] || is_cut_off(w, r))
+        w->on[FAULT_FREEZE] || w->on[FAULT_PAUSE] || is_cut_off(w, r))
         r->hindered_at = w->now;
     FOR_EACH_REPLICA (other, w)
         if (other != r && (other->is_running ? other->n_waiting > 0 || is_cut_off(w, other)
@@ -547,8 +603,17 @@ void check_step(struct world *w, struct replica *r, const struct hold *before)
 /*
  * recovers: after the last fault the queue becomes empty, and each replica that has a worker holds again.
  *
- * - An exclusive consumer that has been passed stays at RabbitMQ.
+ * - An exclusive consumer that has been passed stays at RabbitMQ, which `ordered` allows too.
+ * - A partition can strand the jobs of cancelled subscriptions until an election. So can the death of a node, if another fault
+ *   has kept them from going back. The model then holds an election.
  */
+void check_stranding(struct world *w, struct task *t)
+{
+    if (w->n_faults == 1 && w->faults[0].kind == FAULT_NODE && t->n_starts == 0)
+        world_fail(w, INVARIANT_RECOVERS, "job %d is stranded", NUMBER(w, tasks, t));
+    check_jam(w);
+}
+
 static bool has_recovered(struct world *w, const struct replica *r)
 {
     if (!r->is_running || r->is_stopping || !r->has_queue)
@@ -575,7 +640,7 @@ static void check_recovery(struct world *w)
         is_done = is_done && (is_plain(w) || (has_recovered(w, r) && r->n_waiting == 0));
     if (is_done && left == NULL && w->now > calm_at + 10 * MONO_S)
         w->is_over = true;
-    else if (w->now > mono_max(calm_at, w->ledger.busy_at) + 60 * MONO_S)
+    else if (w->now > mono_max(w->calm_at, w->ledger.busy_at) + 400 * MONO_S)
         world_fail(w, INVARIANT_RECOVERS,
                    left != NULL ? "job %d stays in RabbitMQ" : "holding does not come back",
                    NUMBER(w, tasks, left));

@@ -1,7 +1,7 @@
 # core/hold and the intake in a simulated world. `scripts/test --long simulation` runs more seeds.
 # client.c and loop.c define functions of io/amqp and of libevent, so the linker leaves the real ones out.
 hold_sim = executable('hold_sim', 'backend.c', 'client.c', 'content.c', 'faults.c', 'invariants.c', 'loop.c', 'main.c',
-  'plants.c', 'rabbit.c', 'replica.c', 'scenario.c', 'steering.c', 'workers.c', 'world.c',
+  'plants.c', 'rabbit.c', 'replica.c', 'scenario.c', 'spill.c', 'steering.c', 'workers.c', 'world.c',
   include_directories: tests_inc, dependencies: daemon_dep, link_args: ['-Wl,--wrap=clock_gettime', '-Wl,--wrap=getrandom'])
 
 test('sim-seeds', hold_sim, args: ['seeds', '3000'], suite: 'sim', protocol: 'tap', timeout: 120, priority: -1)

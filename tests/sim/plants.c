@@ -38,6 +38,11 @@ static void keep_jobs_asleep(const struct hold_facts *f, struct hold_decision *d
     d->give_back = d->obstacle == HOLD_IDLE ? 0 : d->give_back;
 }
 
+static void forget_to_restore(const struct hold_facts *f, struct hold_decision *d)
+{
+    d->restores = false;
+}
+
 static void overlook_waiting_jobs(struct hold_facts *f)
 {
     f->intake.waiting = 0;
@@ -113,26 +118,27 @@ static void take_each_setback_for_costly(struct hold_facts *f)
 const struct plant plants[] = {
     {"copies-change-the-route", INVARIANT_INTACT, 1, .in_order = copy_all},
     {"copies-push-new-jobs-out", INVARIANT_NEWEST, 147, .in_order = copy_all},
-    {"copies-are-dead-lettered", INVARIANT_ONCE, 1738, .in_order = copy_all},
+    {"copies-are-dead-lettered", INVARIANT_ONCE, 5058, .in_order = copy_all},
     {"copies-join-the-tail", INVARIANT_PROMPT, 8, .in_order = copy_all},
     {"worn-copies-join-the-tail", INVARIANT_PROMPT, 370, .in_queue = take_all_for_worn},
     {"ack-without-confirm", INVARIANT_KEPT, 89, .in_order = copy_all, .ignores_refusals = true},
     {"never-copy", INVARIANT_UNMARKED, 197, .in_order = never_copy},
     {"hold-returned-jobs", INVARIANT_RUN, 206, .in_order = hold_returned_jobs},
-    {"give-back-before-the-cancel", INVARIANT_CALM, 3167,
+    {"give-back-before-the-cancel", INVARIANT_CALM, 4548,
      .in_decision = give_back_before_the_cancel},
     {"keep-jobs-asleep", INVARIANT_PROMPT, 679, .in_decision = keep_jobs_asleep},
+    {"forget-to-restore", INVARIANT_PROMPT, 1141, .in_decision = forget_to_restore},
     {"overlook-waiting-jobs", INVARIANT_EMPTY, 8, .in_facts = overlook_waiting_jobs},
-    {"overlook-counts", INVARIANT_ONCE, 319, .in_count = overlook_counts},
-    {"keep-stale-jobs", INVARIANT_ONCE, 1058, .in_decision = keep_stale_jobs},
+    {"overlook-counts", INVARIANT_ONCE, 1033, .in_count = overlook_counts},
+    {"keep-stale-jobs", INVARIANT_ONCE, 2688, .in_decision = keep_stale_jobs},
     {"close-on-silence", INVARIANT_ONCE, 143, .in_decision = close_on_silence},
-    {"start-without-proof", INVARIANT_ONCE, 88, .in_decision = start_without_proof},
-    {"never-share", INVARIANT_ONCE, 272, .in_decision = never_share},
-    {"subscribe-without-a-count", INVARIANT_RECOGNISED, 63,
+    {"start-without-proof", INVARIANT_ONCE, 195, .in_decision = start_without_proof},
+    {"never-share", INVARIANT_ONCE, 290, .in_decision = never_share},
+    {"subscribe-without-a-count", INVARIANT_RECOGNISED, 564,
      .in_decision = subscribe_without_a_count},
     {"overlook-foreign-consumers", INVARIANT_PROMPT, 2809, .in_facts = overlook_foreign_consumers},
     {"overlook-passed-workers", INVARIANT_RECOGNISED, 1, .in_facts = overlook_passed_workers},
-    {"overlook-exclusive-consumers", INVARIANT_CONNECTED, 989,
+    {"overlook-exclusive-consumers", INVARIANT_CONNECTED, 2940,
      .in_facts = overlook_exclusive_consumers},
     {"cancel-before-workers-subscribe", INVARIANT_LIFETIME, 242,
      .in_decision = cancel_before_workers_subscribe},

@@ -45,11 +45,12 @@ class Queue:
 class Consumer:
     def __init__(self, queue, prefetch, channel=None, exclusive=False):
         self.channel = channel or queue.open_channel()
-        self.got = []
+        self.got, self.headers = [], []
         self.channel.basic_qos(prefetch_count=prefetch)
         self.tag = self.channel.basic_consume(queue.name, self._on_delivery, exclusive=exclusive)
 
-    def _on_delivery(self, _channel, method, _properties, body):
+    def _on_delivery(self, _channel, method, properties, body):
+        self.headers.append(properties.headers or {})
         self.got.append((method, body))
 
     def bodies(self):

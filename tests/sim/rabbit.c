@@ -8,6 +8,8 @@
 #define HOP (500 * MONO_US)
 /* Then a node answers with zeros for a queue that has not answered. */
 #define ASKS_FOR (250 * MONO_MS)
+/* A real queue keeps stranded jobs until an election, which may never come. */
+#define ELECTS_AFTER (3 * MONO_S)
 
 /* A channel with so many unanswered commands buffers further settlements, and drops them if it closes. */
 enum { MOST_PENDING = 32 };
@@ -97,6 +99,7 @@ static void add_live(struct world *w, struct taker *s)
         world_fail(w, INVARIANT_RECOVERS, "the queue has too many consumers");
     else
         q->live[q->n_live++] = s;
+    s->session->is_unwatched = false;
     if (s->session->channel == NULL && s->session->connection->replica != NULL)
         w->ledger.counted_at = w->now;
 }
@@ -241,6 +244,24 @@ static void delete_queue(struct world *w)
     w->rabbit.is_deleted = w->is_over = true;
 }
 
+static void elect(struct world *w, const struct action *e)
+{
+    struct rabbit *q = &w->rabbit;
+    for (unsigned i = 0; i < q->n_stranded; i++)
+        put_back(w, q->stranded[i]);
+    q->n_stranded = 0;
+    rabbit_dispatch(w);
+}
+
+static void strand(struct world *w, struct entry e)
+{
+    TRACE(w, "RabbitMQ: job %d is stranded", NUMBER(w, tasks, e.task));
+    check_stranding(w, e.task);
+    if (w->rabbit.n_stranded == 0)
+        world_at(w, w->now + ELECTS_AFTER, (struct action){.run = elect});
+    w->rabbit.stranded[w->rabbit.n_stranded++] = e;
+}
+
 static void end_session(struct world *w, struct session *s, bool node_died)
 {
     struct rabbit *q = &w->rabbit;
@@ -251,8 +272,8 @@ static void end_session(struct world *w, struct session *s, bool node_died)
     for (struct list *node; (node = list_first(&s->checkouts)) != NULL; list_remove(node)) {
         struct checkout *d = LIST_ENTRY(node, struct checkout, node);
         n += d->is_live;
-        if (d->is_live && node_died && q->is_quorum && !d->taker->is_active)
-            q->stranded[q->n_stranded++] = release(w, d);
+        if (d->is_live && (node_died || s->is_unwatched) && q->is_quorum && !d->taker->is_active)
+            strand(w, release(w, d));
         else if (d->is_live)
             put_back(w, release(w, d));
     }
@@ -298,22 +319,18 @@ void rabbit_drop(struct world *w, struct connection *c)
     rabbit_dispatch(w);
 }
 
-void rabbit_release_stranded(struct world *w)
-{
-    struct rabbit *q = &w->rabbit;
-    for (unsigned i = 0; i < q->n_stranded; i++)
-        put_back(w, q->stranded[i]);
-    q->n_stranded = 0;
-}
-
 void rabbit_suspect(struct world *w, const struct replica *r)
 {
     struct rabbit *q = &w->rabbit;
+    for (unsigned i = 0; i < q->n_live; i++)
+        if (q->live[i]->session->connection->replica == r)
+            q->live[i]->session->is_unwatched = true;
     for (unsigned i = 0; i < q->n_live; i++) {
         struct taker *s = q->live[i];
         struct list *all = &s->session->checkouts;
         if (s->session->connection->replica != r || !s->is_active)
             continue;
+        s->session->is_unwatched = false;
         for (struct list *node = all->next; node != all; node = node->next) {
             struct checkout *d = LIST_ENTRY(node, struct checkout, node);
             if (d->taker == s && d->is_live)

@@ -17,6 +17,11 @@
  *   an exclusive consumer tolerates no other                   an_exclusive_consumer_tolerates_no_other
  *   an alarm blocks only connections that publish              an_alarm_blocks_only_publishers
  *   a full queue may refuse a copy                             a_full_queue_refuses_a_copy
+ *   returned jobs come first, and a quorum queue has them in   returned_jobs_come_first_and_only_a_classic_queue_sorts_them
+ *     the order of their returns
+ *   a quorum queue drops a job beyond its delivery limit       a_quorum_queue_counts_returns_and_drops_a_job_beyond_its_limit
+ *   a length limit counts ready jobs, also requeued ones       a_length_limit_counts_only_ready_jobs_and_drops_a_requeued_one_first
+ *   a requeue does not restart the TTL                         a_requeued_job_keeps_its_deadline
  *
  *   quirk                                                      test in test_cluster_quirks.py
  *   a quorum queue keeps the jobs of a cancelled               a_dead_node_strands_the_jobs_of_a_cancelled_consumer
@@ -24,9 +29,12 @@
  *   a quorum queue that cannot be reached answers with zeros   an_unreachable_quorum_queue_answers_with_zeros
  *   a quorum queue takes back the jobs of a consumer whose     a_partition_returns_jobs_without_telling_their_consumer
  *     node is parted from it, and does not tell the consumer
+ *   settlements from a parted node are lost, and a channel     a_partition_swallows_the_requeue_of_a_cancelled_consumer
+ *     without an active subscription then strands its jobs
  *
- * The model releases stranded jobs when the fault ends; RabbitMQ does so at the next election.
- * It leaves out priorities and single active consumers. It counts only the deliveries that a crash loop costs.
+ * The model follows RabbitMQ 4.2. It releases stranded jobs after 3 s; RabbitMQ does so at the next election. It leaves
+ * out priorities and single active consumers. The consumer timeout and a queue that does not respond have no test here, because
+ * the suites with a daemon meet them.
  */
 #ifndef HARBINGER_TESTS_SIM_RABBIT_H
 #define HARBINGER_TESTS_SIM_RABBIT_H
@@ -64,7 +72,6 @@ void rabbit_dispatch(struct world *w);
 void rabbit_drop(struct world *w, struct connection *c);
 /* The queue takes back what the active subscriptions from this replica's node have, and does not tell them. */
 void rabbit_suspect(struct world *w, const struct replica *r);
-void rabbit_release_stranded(struct world *w);
 unsigned rabbit_n_active(const struct rabbit *q);
 /* Applies the TTL, the consumer timeout and x-expires. */
 void rabbit_tick(struct world *w);

@@ -23,6 +23,11 @@ static bool is_linked(const struct replica *r)
     return r->consume.connection.is_open && !r->on[FAULT_CUT] && !r->on[FAULT_PARTITION];
 }
 
+bool replica_is_linked(const struct world *w, const struct replica *r)
+{
+    return is_linked(r) && !w->on[FAULT_UNRESPONSIVE];
+}
+
 static void broadcast(struct world *w, struct replica *r)
 {
     if (!is_linked(r) || w->n_replicas == 1)
@@ -260,7 +265,7 @@ void replica_start(struct world *w, struct replica *r)
     r->is_running = true;
     r->is_stopping = r->is_drained = r->will_serve = r->has_timed_out = false;
     r->steps_at = MONO_NEVER;
-    r->tells_at = r->obstructed_since = 0;
+    r->tells_at = r->obstructed_since = r->n_spilled = 0;
     r->seen = (struct hold_workers){0};
     r->told = (struct bulletin){0};
     for (unsigned i = 0; i < MAX_REPLICAS; i++)

@@ -39,6 +39,7 @@ static const struct {
     [FAULT_CUT] = {"the link is cut", ONE_OR_ALL, 4, 20000},
     [FAULT_PARTITION] = {"the node is parted from the queue", ONE_REPLICA, 5, 20000},
     [FAULT_CRASH_LOOP] = {"a crash loop", ONE_OR_ALL, 4, 15000},
+    [FAULT_PAUSE] = {"a kind is paused", EVERYWHERE, 0, 40000},
 };
 
 const char *fault_name(enum fault_kind kind)
@@ -147,7 +148,7 @@ static bool fits(const struct world *w, enum fault_kind kind)
     case FAULT_UNRESPONSIVE:
     case FAULT_PARTITION:
     case FAULT_CRASH_LOOP: return w->rabbit.is_quorum;
-    case FAULT_DOUBT: return !w->rabbit.auto_delete; /* a doubt follows the loss of a consumer */
+    case FAULT_DOUBT: return !w->rabbit.auto_delete;
     default: return true;
     }
 }
@@ -155,17 +156,17 @@ static bool fits(const struct world *w, enum fault_kind kind)
 static enum fault_kind draw_kind(struct world *w)
 {
     for (;;) {
-        enum fault_kind kind = world_below(w, N_FAULT_KINDS);
+        enum fault_kind kind = world_below(w, FAULT_PAUSE);
         if (world_below(w, 5) < kinds[kind].weight && fits(w, kind))
             return kind;
     }
 }
 
 /* Some faults follow the previous one closely, so that they strike in the middle of a switch. */
-static void add_fault(struct world *w, unsigned n_own_workers)
+static void add_fault(struct world *w, enum fault_kind kind, unsigned n_own_workers)
 {
     struct fault *f = &w->faults[w->n_faults++];
-    f->kind = draw_kind(w);
+    f->kind = kind;
     if (f > w->faults && world_chance(w, 30))
         f->from = world_chance(w, 50) ? f[-1].from : f[-1].until;
     f->from += f->from != 0 ? world_ms(w, 0, world_chance(w, 50) ? 40 : 2500)
@@ -208,11 +209,11 @@ static void make_faults(struct world *w)
 {
     unsigned n_own_workers = w->n_workers;
     uint32_t dice = world_below(w, 100);
-    add_fault(w, n_own_workers);
+    add_fault(w, draw_kind(w), n_own_workers);
     if (dice < 10)
         repeat_fault(w);
     for (uint32_t n = dice < 50 ? 0 : 1 + world_below(w, 4); n > 0; n--)
-        add_fault(w, n_own_workers);
+        add_fault(w, draw_kind(w), n_own_workers);
     for (unsigned i = 0; i < w->n_faults; i++)
         fault_plan(w, &w->faults[i]);
 }
@@ -283,6 +284,9 @@ static void make_jobs(struct world *w)
                    : world_chance(w, 20) ? world_ms(w, 2, 50)
                                          : world_ms(w, 50, 700);
     make_arrivals(w, is_rush);
+    mono_t longest_poll = 0;
+    FOR_EACH_WORKER (k, w)
+        longest_poll = mono_max(longest_poll, k->kind == WORKER_POLLER ? k->polls_every : 0);
     for (struct task *t = w->tasks; t < w->tasks + w->n_tasks; t++) {
         t->first = w->has_twins && t > w->tasks && t[-1].first->n_fails == 0 && world_chance(w, 80)
                        ? t[-1].first
@@ -293,7 +297,7 @@ static void make_jobs(struct world *w)
             t->n_fails =
                 w->rabbit.is_quorum && world_chance(w, 10) ? POISON : 1 + world_below(w, 2);
         unsigned n_runs = 1 + (t->n_fails == POISON ? w->rabbit.delivery_limit : t->n_fails);
-        w->longest_chain = mono_max(w->longest_chain, n_runs * t->takes);
+        w->longest_chain = mono_max(w->longest_chain, n_runs * (t->takes + longest_poll));
         content_make(w, t, is_routed, world_chance(w, 5) ? 1000 : 0);
     }
     TRACE(w, "JOBS n=%u usual=%dms one_kind=%d routed=%d twins=%d retries=%d symfony=%d",
@@ -313,6 +317,12 @@ void scenario_make(struct world *w)
     make_workers(w);
     make_faults(w);
     make_jobs(w);
+    w->options.spills = world_chance(w, 15) && w->rabbit.ttl == 0 && w->rabbit.max_length == 0;
+    /* A pause matters only beside another fault. */
+    if (world_chance(w, 15)) {
+        add_fault(w, FAULT_PAUSE, 0);
+        fault_plan(w, &w->faults[w->n_faults - 1]);
+    }
     for (uint32_t i = 0; is_plain(w) && i < w->rival->n_moves; i++)
         world_at(w, w->rival->moves[i].at, (struct action){.run = worker_on_move, .a = i});
     FOR_EACH_REPLICA (r, w)

@@ -12,6 +12,27 @@
 
 /* ---- the intake's life ---- */
 
+static struct queue_number shown(const struct rabbit *q, int64_t value)
+{
+    bool is_set = shows_limits(q) && value > 0;
+    return (struct queue_number){.is_set = is_set, .value = is_set ? value : 0};
+}
+
+static struct losses_view losses_view_of(const struct world *w, struct replica *r)
+{
+    const struct rabbit *q = &w->rabbit;
+    r->facts = (struct queue_facts){.type = q->hides_arguments ? TOPOLOGY_UNKNOWN
+                                            : q->is_quorum     ? TOPOLOGY_QUORUM
+                                                               : TOPOLOGY_CLASSIC,
+                                    .consumer_timeout_ms = shown(q, q->consumer_timeout / MONO_MS)};
+    return (struct losses_view){.facts = &r->facts,
+                                .version = link_server_version(&r->consume),
+                                .is_consumed =
+                                    r->decision.state == HOLD_HOLDING || r->decision.limit > 0,
+                                .n_recognised = intake_stats(r->intake)->recognised,
+                                .now = w->now};
+}
+
 static void on_change(void *ctx)
 {
     replica_step_at(the_world, ctx, the_world->now);
@@ -20,7 +41,8 @@ static void on_change(void *ctx)
 static void on_lost(void *ctx, const struct loss *why)
 {
     struct replica *r = ctx;
-    (void)losses_note(&r->losses, why, TOPOLOGY_UNKNOWN, link_server_version(&r->consume));
+    struct losses_view view = losses_view_of(the_world, r);
+    (void)losses_note(&r->losses, why, &view);
     on_change(r);
 }
 
@@ -36,6 +58,7 @@ void steering_open(struct world *w, struct replica *r)
     hold_init(&r->hold, w->now);
     r->decision = r->hold.decision;
     r->losses = (struct losses){0};
+    r->timeout = 0;
     r->has_new_answer = r->has_drained_intake = false;
     held_init(r);
     if (queue_depth_new(&r->consume, QUEUE_NAME, &r->depth) < 0)
@@ -60,6 +83,7 @@ void steering_start_intake(struct world *w, struct replica *r)
                    .window_bytes = w->window_bytes},
         .on_change = on_change,
         .on_lost = on_lost,
+        .divert = spill_divert,
         .on_idle = on_change,
         .ctx = r,
     };
@@ -102,6 +126,7 @@ static struct hold_queue queue_facts(const struct world *w, const struct replica
         .is_classic = !may_be_quorum(q),
         .auto_delete = q->auto_delete && !q->hides_arguments,
         .expires = q->expires > 0 && !q->hides_arguments,
+        .spilled = r->n_spilled,
     };
 }
 
@@ -125,7 +150,8 @@ static struct hold_intake intake_facts(struct replica *r)
     out.is_full = view.is_full;
     out.unacked = view.requeuing + (uint32_t)s->unacked;
     out.waiting = r->n_waiting + (uint32_t)s->waiting;
-    out.startable = r->n_waiting - r->n_suspended;
+    out.limited = out.blocked = held_n_paused(r);
+    out.startable = r->n_waiting - r->n_suspended - out.blocked;
     out.returning = view.requeuing + (uint32_t)s->copying;
     out.stuck = (uint32_t)view.stuck_copies;
     out.awaited = (uint32_t)s->awaiting_redelivery;
@@ -146,22 +172,11 @@ static struct hold_answer answer_facts(struct replica *r)
 
 /* ---- orders ---- */
 
-static struct queue_number shown(const struct rabbit *q, int64_t value)
-{
-    bool is_set = shows_limits(q) && value > 0;
-    return (struct queue_number){.is_set = is_set, .value = is_set ? value : 0};
-}
-
-static mono_t certain_timeout(const struct world *w, const struct replica *r)
-{
-    return r->losses.seen_timeout > 0 ? r->losses.seen_timeout
-                                      : shown(&w->rabbit, w->rabbit.consumer_timeout).value;
-}
-
 static void describe_queue(struct world *w, struct replica *r)
 {
     const struct rabbit *q = &w->rabbit;
-    mono_t timeout = certain_timeout(w, r);
+    struct losses_view view = losses_view_of(w, r);
+    mono_t timeout = r->timeout = losses_review_timeout(&r->losses, &view, DELIVERY_TIMEOUT);
     struct intake_queue queue = {
         .may_count = may_be_quorum(q),
         .quorum = q->is_quorum && !q->hides_arguments,
@@ -219,6 +234,8 @@ static void carry_out(struct world *w, struct replica *r, const struct hold_fact
         r->backend.ops->give_back(&r->backend, d->give_back, d->state == HOLD_HOLDING) == 0 &&
         d->lets_go)
         intake_let_go(r->intake);
+    if (w->options.spills)
+        spill_feed(w, r);
     if (d->is_shared && !before->is_shared)
         intake_suspend_awaited(r->intake);
 }
@@ -263,7 +280,8 @@ void steering_step(struct world *w, struct replica *r)
     };
     /* Version 0.2.0 holds whatever the other consumers do, and tells only its load. */
     struct hold_options o = w->options;
-    o.timeout = certain_timeout(w, r) > 0 ? certain_timeout(w, r) : DELIVERY_TIMEOUT;
+    o.timeout = r->timeout > 0 ? r->timeout : DELIVERY_TIMEOUT;
+    o.per_worker = r->on[FAULT_PAUSE] ? o.window : o.per_worker;
     o.is_shadow = r->on[FAULT_SHADOW] > 0;
     o.always = o.always || r->is_old;
     r->seen =

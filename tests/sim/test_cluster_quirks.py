@@ -1,6 +1,7 @@
 """A real cluster has the quirks of the model in rabbit.c that one node cannot show. Runs under with-cluster."""
 import pathlib
 import sys
+import time
 
 from quirks import QUORUM, Consumer, harness, queue
 
@@ -60,6 +61,33 @@ def a_partition_returns_jobs_without_telling_their_consumer():
             answer = asking.queue_declare(q.name, passive=True).method
             harness.equal((answer.message_count, answer.consumer_count), (0, 0), "the answer of the parted node")
         consumer.wait_for(2)
+
+
+def a_partition_swallows_the_requeue_of_a_cancelled_consumer():
+    """The job comes back when the channel closes, but only if the channel has subscribed since. A later requeue shows that the
+    queue hears the channels again."""
+    _needs_rabbitmq_4()
+    with queue("swallowed", HOME.uri, arguments=QUORUM) as q:
+        consumers = []
+        for bodies in ([b"stranded"], [b"during", b"after"]):
+            q.publish(*bodies)
+            consumers.append(Consumer(q, len(bodies), q.open_channel(FOLLOWER.uri)))
+            consumers[-1].wait_for(len(bodies))
+            consumers[-1].cancel()
+        with cluster.cut_off(FOLLOWER):
+            for consumer in consumers:
+                consumer.channel.basic_nack(consumer.got[0][0].delivery_tag)
+                consumer.channel.basic_qos(prefetch_count=1)
+            time.sleep(1)
+        asleep, awake = consumers
+        asleep.channel.close()
+        awake.channel.basic_nack(awake.got[1][0].delivery_tag)
+        cluster.wait_until(lambda: q.counts()[0] > 0, "the second requeue")
+        harness.equal(q.take_all(), [(b"after", True)])
+        Consumer(q, 1, awake.channel).cancel()
+        awake.channel.close()
+        cluster.wait_until(lambda: q.counts()[0] > 0, "the end of the channel")
+        harness.equal(q.take_all(), [(b"during", True)])
 
 
 if __name__ == "__main__":

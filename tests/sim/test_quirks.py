@@ -51,7 +51,6 @@ def a_return_marks_a_job_and_a_copy_joins_the_tail():
         holder.channel.connection.close()
         q.wait_for_counts(4, 0)
         jobs = q.take_all()
-        # Where a marked job goes depends on the queue's type and on the version, and no invariant depends on it.
         equal(sorted(body for body, is_marked in jobs if is_marked), [b"dropped", b"nacked"], q.name)
         equal([body for body, is_marked in jobs if not is_marked], [b"untouched", b"copied"], q.name)
 
@@ -175,6 +174,57 @@ def a_full_queue_refuses_a_copy():
         except pika.exceptions.NackError:
             return
         raise AssertionError("the publish was confirmed")
+
+
+def _requeue(q, *order):
+    """Takes as many jobs as `order` has numbers, and requeues them in that order."""
+    holder = Consumer(q, len(order))
+    holder.wait_for(len(order))
+    holder.cancel()
+    for number in order:
+        n_ready = q.counts()[0]
+        holder.channel.basic_nack(holder.got[number][0].delivery_tag)
+        harness.wait_until(lambda n=n_ready: q.counts()[0] > n, what="the requeue")
+
+
+def returned_jobs_come_first_and_only_a_classic_queue_sorts_them():
+    for arguments, order in (({}, b"123"), ({"x-delivery-limit": 3, **QUORUM}, b"213")):
+        with queue(f"sorted.{len(arguments)}", arguments=arguments) as q:
+            q.publish(b"1", b"2", b"3")
+            _requeue(q, 1, 0)
+            equal(b"".join(body for body, _ in q.take_all()), order, q.name)
+
+
+def a_quorum_queue_counts_returns_and_drops_a_job_beyond_its_limit():
+    with queue("limit", arguments={"x-delivery-limit": 3, **QUORUM}) as q:
+        q.publish(b"poison", b"next")
+        consumer, counts = Consumer(q, 1), []
+        while consumer.wait_for(len(counts) + 1)[-1] == b"poison":
+            counts.append(consumer.headers[-1].get("x-delivery-count", 0))
+            consumer.channel.basic_reject(consumer.got[-1][0].delivery_tag)
+        equal(counts, [0, 1, 2, 3])
+
+
+def a_length_limit_counts_only_ready_jobs_and_drops_a_requeued_one_first():
+    with queue("head", arguments={"x-max-length": 1}) as q:
+        q.publish(b"old")
+        holder = Consumer(q, 1)
+        holder.wait_for(1)
+        holder.cancel()
+        q.publish(b"new")
+        holder.channel.connection.close()
+        equal(q.take_all(), [(b"new", False)])
+
+
+def a_requeued_job_keeps_its_deadline():
+    with queue("deadline", arguments={"x-message-ttl": 1000}) as q:
+        holder = Consumer(q, 1)
+        q.publish(b"1")
+        holder.wait_for(1)
+        holder.cancel()
+        time.sleep(1.1)
+        holder.channel.connection.close()
+        equal(q.take_all(), [])
 
 
 if __name__ == "__main__":

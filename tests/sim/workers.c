@@ -139,7 +139,7 @@ static void poll(struct world *w, const struct action *e)
         replica_touch(w, r);
     }
     bool is_next_in_rabbitmq = r != NULL && r->intake != NULL && r->n_waiting == r->n_suspended &&
-                               intake_view(r->intake).leaves_returns;
+                               !r->on[FAULT_PAUSE] && intake_view(r->intake).leaves_returns;
     if (is_passed(w, k) || is_next_in_rabbitmq) {
         k->is_getting = true;
         session_up(w, k->session, (struct action){.run = rabbit_on_get, .need = NEEDS_QUEUE});

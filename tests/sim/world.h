@@ -11,7 +11,7 @@
  *   client.c     link.h and channel.h on the model        replica.c      a daemon's life, and the other replicas
  *   loop.c       libevent and the clock on the agenda     steering.c     it calls hold_step and steers the intake
  *   plants.c     bugs that are put in on purpose          backend.c      the jobs that a daemon holds
- *   invariants.c what must hold, and the exceptions
+ *   invariants.c what must hold, and the exceptions       spill.c        the jobs that it has spilled
  */
 #ifndef HARBINGER_TESTS_SIM_WORLD_H
 #define HARBINGER_TESTS_SIM_WORLD_H
@@ -128,6 +128,7 @@ struct session {
     uint32_t n_pending,
         n_swallowed; /* settlements during a silence of the queue, and in partitions */
     bool drops_buffered;
+    bool is_unwatched;     /* the queue would not notice its end */
     struct list checkouts; /* the unsettled ones, in the order of delivery */
 };
 
@@ -169,7 +170,8 @@ struct rabbit {
     bool is_deleted;
     uint32_t serial;
     struct entry ready[MAX_READY], stranded[MAX_READY];
-    unsigned n_ready, n_stranded;
+    struct task *spilled[MAX_READY];
+    unsigned n_ready, n_stranded, n_spilled;
     struct taker *live[MAX_LIVE]; /* active ones, and cancelled ones with unacked deliveries */
     unsigned n_live, turn;
 };
@@ -236,6 +238,7 @@ enum fault_kind {
     FAULT_CUT,
     FAULT_PARTITION,
     FAULT_CRASH_LOOP,
+    FAULT_PAUSE,
     N_FAULT_KINDS
 };
 
@@ -301,7 +304,9 @@ struct replica {
     struct hold_decision decision;
     struct intake *intake; /* NULL until the queue is checked */
     struct queue_depth *depth;
+    struct queue_facts facts;
     struct losses losses;
+    mono_t timeout; /* RabbitMQ's consumer timeout, if it is known */
     bool has_new_answer, has_drained_intake;
     struct hold_workers seen; /* what has happened since the last step, and the counters */
     char traced[400];
@@ -312,6 +317,10 @@ struct replica {
     uint32_t n_waiting, n_suspended, n_running;
     unsigned turn;
     bool will_serve;
+
+    /* spill.c */
+    unsigned n_spilled; /* at the latest look */
+    mono_t feeds_at;
 
     /* for the invariants */
     /* The latest time that it could not talk to RabbitMQ or the other replicas. */
@@ -481,6 +490,8 @@ void replica_stop(struct world *w, struct replica *r);
 void replica_crash(struct world *w, struct replica *r);
 /* It starts again soon, and then crashes again if the fault lasts. */
 void replica_crash_in_loop(struct world *w, struct replica *r);
+/* Whether it can reach the queue and the other replicas. */
+bool replica_is_linked(const struct world *w, const struct replica *r);
 void replica_on_connected(struct world *w, struct replica *r);
 void replica_step_at(struct world *w, struct replica *r, mono_t at);
 /* A worker has come, pulled or settled. */
@@ -504,7 +515,14 @@ struct held *held_pull(struct world *w, struct replica *r, struct worker *k);
 void held_finish(struct replica *r, struct held *h, bool has_failed);
 /* The worker has gone. */
 void held_take_back(struct replica *r, const struct worker *k);
+/* The waiting jobs that only the pause of their kind keeps from starting. */
+uint32_t held_n_paused(struct replica *r);
 void held_forget_all(struct replica *r);
+
+/* spill.c */
+enum intake_turn spill_divert(void *ctx, struct delivery *d, const struct job *job, mono_t now);
+/* Fetches or restores spilled jobs, as the latest decision demands. */
+void spill_feed(struct world *w, struct replica *r);
 
 /* workers.c */
 handler worker_on_refusal, worker_on_cancel_ok, worker_on_delivery, worker_on_empty, worker_on_move;
@@ -527,6 +545,7 @@ void check_ack(struct world *w, const struct task *t);
 void check_requeue(struct world *w, const struct checkout *d);
 void check_drop(struct world *w, struct task *t);
 void check_copy(struct world *w, struct task *t);
+void check_stranding(struct world *w, struct task *t);
 void check_jam(struct world *w);
 void check_overflow(struct world *w);
 void check_start(struct world *w, struct task *t, const struct content *seen, bool is_local);

@@ -1,0 +1,40 @@
+/*
+ * A model of daemon/spill, which is enough to test when core/hold restores spilled jobs. A job reaches the one spill queue at
+ * once, and comes back through the tail of the intake queue.
+ */
+#include "sim/rabbit.h"
+
+#include "daemon/intake/spilling.h"
+
+enum intake_turn spill_divert(void *ctx, struct delivery *d, const struct job *job, mono_t now)
+{
+    struct world *w = the_world;
+    struct replica *r = ctx;
+    struct rabbit *q = &w->rabbit;
+    if (!w->options.spills || !replica_is_linked(w, r) || !delivery_has_tag(d) ||
+        !intake_is_crowded(r->intake) || q->n_spilled == MAX_READY)
+        return INTAKE_SUBMIT;
+    struct task *t = q->spilled[q->n_spilled++] = content_task(w, job->body);
+    TRACE(w, "replica %d spills job %d", NUMBER(w, replicas, r), NUMBER(w, tasks, t));
+    t->n_messages++;
+    t->is_displaced = true;
+    delivery_end(d, END_DONE);
+    return INTAKE_DIVERTED;
+}
+
+void spill_feed(struct world *w, struct replica *r)
+{
+    struct rabbit *q = &w->rabbit;
+    bool runs_short = r->decision.state == HOLD_HOLDING && q->n_ready == 0 &&
+                      r->n_waiting - r->n_suspended < w->options.window / 2 &&
+                      w->now >= r->feeds_at;
+    unsigned n = r->decision.restores ? q->n_spilled : runs_short ? w->options.window / 2 : 0;
+    if (!replica_is_linked(w, r))
+        return;
+    for (; n > 0 && q->n_spilled > 0; n--) {
+        struct task *t = q->spilled[--q->n_spilled];
+        t->n_messages -= rabbit_publish(w, t, &t->content);
+        r->feeds_at = w->now + 4 * r->latency;
+    }
+    r->n_spilled = q->n_spilled;
+}
