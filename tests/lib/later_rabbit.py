@@ -6,8 +6,8 @@ import struct
 import threading
 
 METHOD = 1
-START, EXCHANGE_DECLARE, QUEUE_DECLARE, CANCEL, DELIVER = (
-    struct.pack(">HH", *ids) for ids in ((10, 10), (40, 10), (50, 10), (60, 30), (60, 60)))
+START, EXCHANGE_DECLARE, QUEUE_DECLARE, CANCEL, DELIVER, ACK = (
+    struct.pack(">HH", *ids) for ids in ((10, 10), (40, 10), (50, 10), (60, 30), (60, 60), (60, 80)))
 RETURNS = {struct.pack(">HH", 60, 120): "nack", struct.pack(">HH", 60, 90): "reject"}
 
 
@@ -21,6 +21,7 @@ class LaterRabbit:
         self.upstream_port, self.version, self.passive = upstream_port, version.encode(), passive
         self.latest_delivery, self.between_frames = None, threading.Lock()
         self.returns = []  # 'nack' or 'reject', for each such frame of a client
+        self.crosses_ack = False  # the next ack comes too late: it is ignored, and time_out() follows
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.port = self.listener.getsockname()[1]
         threading.Thread(target=self._serve, daemon=True).start()
@@ -52,6 +53,10 @@ class LaterRabbit:
             sink.sendall(stream.read(greeting_bytes))
             while len(head := stream.read(7)) == 7:
                 rest = bytearray(stream.read(struct.unpack(">I", head[3:])[0] + 1))
+                if head[0] == METHOD and self.crosses_ack and rest.startswith(ACK):
+                    self.crosses_ack = False
+                    self.time_out()
+                    continue
                 if head[0] == METHOD:
                     self._edit(rest)
                     if rest.startswith(DELIVER):

@@ -201,6 +201,8 @@ static void settle(struct delivery *d, enum delivery_exit how)
 {
     struct intake *i = intake_of(d);
     intake_flow_note_use(i);
+    if (how == EXIT_ACK && !d->awaits_redelivery)
+        intake_note_ack(d);
     if (!d->awaits_redelivery)
         intake_settle_id(d->channel, d->id, how);
     else if (d->awaited == NULL)

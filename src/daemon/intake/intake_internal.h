@@ -53,6 +53,8 @@ struct intake {
 
     /* redelivery.c and renewal.c */
     struct redelivery_index redeliveries;
+    struct redelivery_index acked; /* see intake_note_ack */
+    mono_t doubts_acks_until;
     struct event *timer;
     bool counts_deliveries; /* a redelivery has shown that it is a quorum queue */
     mono_t taken_back_at;   /* the latest sign that RabbitMQ has taken deliveries back */
@@ -213,6 +215,9 @@ void delivery_offer_again(struct delivery *d);
 void intake_keep_all(struct intake_channel *c, const struct loss *why);
 /* Requeues a job, and keeps it until it comes again. */
 void intake_renew(struct delivery *d, mono_t now);
+/* Call it before a job is acked, which may cross a consumer timeout. */
+void intake_note_ack(struct delivery *d);
+void intake_forget_acks(struct intake *i, mono_t before);
 /* Returns true if `arrival` is a job that the intake still has. The caller then frees the arrival. */
 bool intake_recognise(struct delivery *arrival);
 /* Drops awaited jobs that no worker has started, until a delivery of this size fits. They are not

@@ -163,6 +163,42 @@ void intake_give_up_overdue(struct intake *i, mono_t now)
     }
 }
 
+/* ---- acks that cross a consumer timeout ---- */
+
+/* RabbitMQ 4.3 ignores the ack of a job that has just timed out, and its cancel follows within CROSSES_WITHIN. So the latest
+ * acks of old jobs are remembered. They count only just after a cancel, and only for a redelivery that matches no other job. */
+#define CROSSES_WITHIN (250 * MONO_MS)
+#define OLD_AFTER      (2 * MONO_S)
+
+void intake_forget_acks(struct intake *i, mono_t before)
+{
+    while (i->acked.n > 0 && redelivery_oldest(&i->acked)->since < before)
+        redelivery_remove(&i->acked, redelivery_oldest(&i->acked));
+}
+
+void intake_note_ack(struct delivery *d)
+{
+    struct intake *i = intake_of(d);
+    if (!i->queue.quorum || !i->queue.ignores_nacks || !intake_keeps(i))
+        return;
+    mono_t now = clock_now();
+    if (now - d->received_at < OLD_AFTER || now < i->doubts_acks_until)
+        return;
+    intake_forget_acks(i, now - CROSSES_WITHIN);
+    (void)redelivery_note(&i->acked, d, now); /* without memory, the job may run twice */
+}
+
+/* Returns how many of the latest acks were for this message, and forgets them. If there are several, or the intake has an
+ * identical job, nothing tells whether this one has run. */
+static size_t take_acks(struct intake *i, const struct delivery *arrival)
+{
+    size_t n_before = i->acked.n;
+    for (struct awaited *a; clock_now() < i->doubts_acks_until &&
+                            (a = redelivery_find(&i->acked, arrival, NULL)) != NULL;)
+        redelivery_remove(&i->acked, a);
+    return n_before - i->acked.n;
+}
+
 /* ---- redeliveries ---- */
 
 /* The job takes over the new delivery. With its first count it must go first, so the backend gets it anew. */
@@ -231,18 +267,23 @@ static struct delivery *find_taken_back(struct intake *i, struct delivery *arriv
 bool intake_recognise(struct delivery *arrival)
 {
     struct intake *i = intake_of(arrival);
+    size_t n_acks = arrival->is_redelivery ? take_acks(i, arrival) : 0;
     struct awaited *found = redelivery_find(&i->redeliveries, arrival, delivery_is_unstarted);
     if (found != NULL) {
         resolve(i, found, arrival);
         return true;
     }
     struct delivery *d = find_taken_back(i, arrival);
-    if (d == NULL)
+    if (d != NULL) {
+        tell_taken_back(i, "the queue delivers them again, as it does after a partition");
+        (void)consumer_nack(d->channel->consumer, d->id, true); /* it cannot be stale */
+        adopt(i, d, arrival, false);
+    } else if (n_acks == 1) {
+        intake_settle_id(arrival->channel, arrival->id, EXIT_ACK);
+    } else {
         return false;
-    tell_taken_back(i, "the queue delivers them again, as it does after a partition");
-    (void)consumer_nack(d->channel->consumer, d->id, true); /* it cannot be stale */
+    }
     i->stats.recognised++;
-    adopt(i, d, arrival, false);
     return true;
 }
 
@@ -280,6 +321,10 @@ void intake_keep_all(struct intake_channel *c, const struct loss *why)
     consumer_each(c->consumer, keep, &now);
     if (i->redeliveries.n > n_before)
         tell_taken_back(i, loss_name(why->kind));
+    if (why->kind == LOSS_CANCEL) {
+        intake_forget_acks(i, now - CROSSES_WITHIN);
+        i->doubts_acks_until = now + OLD_AFTER;
+    }
     bool may_be_timeout = why->kind == LOSS_CHANNEL || why->kind == LOSS_CANCEL;
     for (unsigned k = 0; k < i->n_channels && may_be_timeout; k++)
         if (&i->channels[k] != c)

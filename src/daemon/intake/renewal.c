@@ -196,7 +196,7 @@ int intake_keep_init(struct intake *i, struct link *l)
     struct hash_seed seed = {random_seed(), random_seed()};
     i->timer = timer_new(link_base(l), on_timer, i);
     if (i->timer == NULL || redelivery_init(&i->redeliveries, &seed, BUCKETS) < 0 ||
-        intake_returns_init(i, &seed) < 0)
+        redelivery_init(&i->acked, &seed, BUCKETS / 16) < 0 || intake_returns_init(i, &seed) < 0)
         return ERR_NOMEM;
     intake_keep_rearm(i);
     return 0;
@@ -212,6 +212,8 @@ void intake_keep_fini(struct intake *i)
             redelivery_remove(&i->redeliveries, a);
     }
     redelivery_fini(&i->redeliveries);
+    intake_forget_acks(i, MONO_NEVER);
+    redelivery_fini(&i->acked);
     intake_returns_fini(i);
     timer_free(i->timer);
 }

@@ -72,6 +72,17 @@ def a_timeout_that_nobody_has_announced_frees_the_job(stage):
 
 
 @proxied(QUORUM)
+def a_job_whose_ack_crosses_the_timeout_runs_once(stage):
+    stage.declare()
+    relay = _start(stage)
+    worker = _busy_worker(stage)
+    relay.crosses_ack = True
+    worker.work(1)
+    stage.expect_empty()
+    equal(worker.poll(), [], "further deliveries")
+
+
+@proxied(QUORUM)
 def a_cancel_that_no_job_explains_passes_no_worker(stage):
     """RabbitMQ closes the connection of a worker that subscribes while the queue is being deleted."""
     stage.declare()
