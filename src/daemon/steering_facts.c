@@ -95,12 +95,12 @@ static struct hold_intake gather_intake(struct queue *q, const struct backend_st
     out.unacked = clamped(view.requeuing + (queue_holds(q) ? s->unacked : queue_unacked(q)));
     out.waiting = clamped(in_backend + s->waiting);
     out.startable = clamped(jobs->waiting - jobs->held);
-    out.blocked = clamped(without(jobs->held, s->awaiting_redelivery));
+    out.blocked = clamped(without(jobs->held, view.suspended));
     out.limited = scheduler_has_limits(q->backend->source->scheduler) ? out.blocked : 0;
     out.returning = clamped(view.requeuing + s->copying);
     out.stuck = clamped(view.stuck_copies + backend->parking.n_waiting + backend->parking.n_stuck);
     out.awaited = clamped(s->awaiting_redelivery);
-    out.has_pinned = jobs->waiting > in_backend;
+    out.has_pinned = jobs->waiting > in_backend || view.keeps_spent;
     return out;
 }
 

@@ -259,7 +259,8 @@ static void leave(const struct step *s, struct hold_decision *d)
     bool is_deserted = s->o->idle_after > 0 && !was_within(s, h->worked_at, s->o->idle_after);
     /* A queue that expires needs a subscription for as long as consumers are served here. */
     bool is_unanchored = f->workers.local > 0 && !f->workers.has_exclusive && !is_subscribed(s);
-    if (f->intake.waiting == 0 || is_deserted || is_unanchored)
+    /* A job that awaits redelivery may never come again. */
+    if (f->intake.waiting <= f->intake.awaited || is_deserted || is_unanchored)
         h->drains_until = 0;
     bool drains = s->now < h->drains_until, is_pinned = keeps_workers_for_pinned(s, d->obstacle);
 

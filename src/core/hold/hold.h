@@ -111,7 +111,7 @@ struct hold_intake {
     uint32_t returning; /* deliveries on their way back */
     uint32_t stuck;     /* deliveries that can neither run nor go back */
     uint32_t awaited;   /* redeliveries of jobs that it has or has finished */
-    bool has_pinned;    /* a waiting job is only in memory, so it cannot go to RabbitMQ */
+    bool has_pinned;    /* a waiting job is only in memory, or RabbitMQ could drop it */
 };
 
 struct hold_workers {

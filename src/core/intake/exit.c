@@ -3,7 +3,7 @@
 /* If the delivery is lost or the daemon stops first, the job stays in its spill queue and comes again. */
 static enum delivery_exit send_home(const struct exit_facts *f)
 {
-    if (f->has_tag && f->can_copy)
+    if (f->has_tag && f->can_copy && (f->drains || !f->is_cancelling))
         return EXIT_COPY;
     return f->has_tag && !f->drains ? EXIT_LATER : EXIT_NACK;
 }
@@ -24,12 +24,16 @@ static bool spares_life(const struct exit_facts *f)
            f->way != WAY_BACK_REQUEUE;
 }
 
+/* A spent job that cannot be copied stays for a worker here, because being done is its other way out. */
 static enum delivery_exit give_back(const struct exit_facts *f)
 {
-    if (!f->has_tag || !f->can_copy || !(f->is_spilled || spares_mark(f) || spares_life(f)))
+    if (f->is_spilled)
+        return f->can_copy ? send_home(f) : EXIT_NACK;
+    if (!f->has_tag || !(spares_mark(f) || spares_life(f)))
         return EXIT_NACK;
-    bool needs_history = f->is_spilled || !f->is_unseen || !f->is_faithful || f->expires;
-    return needs_history ? EXIT_COPY : EXIT_BARE_COPY;
+    if (!f->can_copy)
+        return spares_life(f) && !f->drains ? EXIT_KEEP : EXIT_NACK;
+    return f->is_unseen && f->is_faithful && !f->expires ? EXIT_BARE_COPY : EXIT_COPY;
 }
 
 /* The intake keeps its prefetch, so a requeued job may come straight back, and would lose a delivery each time. A

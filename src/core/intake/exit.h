@@ -50,11 +50,12 @@ enum delivery_exit {
 enum way_back { WAY_BACK_AUTO, WAY_BACK_REQUEUE, WAY_BACK_COPY };
 
 struct exit_facts {
-    bool has_tag;    /* its channel is open, and it does not await redelivery */
-    bool is_spilled; /* it came from a spill queue */
-    bool drains;     /* the intake has stopped for good, so nothing can wait */
-    bool can_copy;   /* nothing is known to be in the way of a copy */
-    bool is_counted; /* the intake's own requeue costs it a delivery */
+    bool has_tag;       /* its channel is open, and it does not await redelivery */
+    bool is_spilled;    /* it came from a spill queue */
+    bool drains;        /* the intake has stopped for good, so nothing can wait */
+    bool can_copy;      /* nothing is known to be in the way of a copy */
+    bool is_cancelling; /* a spilled job's copy could cross the intake's cancel, and be marked */
+    bool is_counted;    /* the return that is at stake costs it a delivery */
 
     /* The rest matters only for END_GIVEN_BACK, END_GIVEN_AWAY and END_STUCK. */
     bool has_rule;    /* its queue has a rule that a copy could break, or may be gone */

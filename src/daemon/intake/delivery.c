@@ -50,7 +50,7 @@ bool delivery_is_spent(const struct delivery *d)
 /* A worker's own retry must keep its place and its count, although it waits for the next free slot. */
 bool delivery_must_not_wait(const struct delivery *d)
 {
-    return d->delivery_count > 0 && !d->was_started && delivery_is_spent(d) &&
+    return d->delivery_count > (d->was_started ? d->charged : 0) && delivery_is_spent(d) &&
            delivery_exit_for(d, END_STUCK) != EXIT_KEEP;
 }
 
@@ -221,6 +221,12 @@ static bool is_unseen(const struct delivery *d)
     return !d->redelivered && !d->was_started;
 }
 
+/* Unless a worker here has had the job, its count may be the doing of an earlier process. */
+static uint16_t known_attempts(const struct delivery *d)
+{
+    return d->was_started ? delivery_attempts(d) : d->failures;
+}
+
 bool delivery_is_wanted(void *ctx, void *delivery)
 {
     return delivery_has_tag(delivery);
@@ -231,7 +237,7 @@ struct copier_item delivery_item(struct delivery *d)
     return (struct copier_item){
         .message = &d->message,
         .history = {.received_ms = clock_unix_ms() - (clock_now() - d->received_at) / MONO_MS,
-                    .failures = delivery_attempts(d),
+                    .failures = known_attempts(d),
                     .generation = copy_next_generation(d->generation),
                     .is_fresh = is_unseen(d),
                     .is_rejected = d->rejected},
@@ -265,16 +271,14 @@ static bool copy(struct delivery *d, bool is_bare)
     return true;
 }
 
-/* A spilled job has no other way home, so it waits for the link. But its copy must not cross the cancel of the intake, which
- * would mark it as redelivered. */
+/* A spilled job has no other way home, so its copy waits for the link. */
 static bool can_copy(const struct intake *i)
 {
     const struct link *l = i->options.copies.link;
     if (l == NULL || (i->copier != NULL && !copier_accepts(i->copier)))
         return false;
-    if (i->options.origin != NULL)
-        return !i->origin_is_cancelling || i->draining;
-    return !i->queue.off_limits && link_is_up(l) && !link_is_blocked(l);
+    return i->options.origin != NULL ||
+           (!i->queue.off_limits && link_is_up(l) && !link_is_blocked(l));
 }
 
 /* ---- the exit ---- */
@@ -293,8 +297,8 @@ static void describe_way_back(const struct delivery *d, struct exit_facts *f)
     f->is_bounded = i->queue.max_length.is_set || i->queue.max_length_bytes.is_set;
     /* A copy starts with a count of 0, so a poison job that was always copied would never end. One whose many
      * returns are the workers' ends at the limit. */
-    f->is_spent = delivery_is_spent(d) && d->charged <= ASSUMED_LIMIT &&
-                  delivery_attempts(d) <= limit_of(&i->queue);
+    f->is_spent = delivery_is_spent(d) && known_attempts(d) - d->failures <= ASSUMED_LIMIT &&
+                  known_attempts(d) <= limit_of(&i->queue);
     f->way = i->order.way_back;
 }
 
@@ -304,8 +308,11 @@ enum delivery_exit delivery_exit_for(const struct delivery *d, enum delivery_rea
     struct exit_facts f = {.has_tag = delivery_has_tag(d),
                            .is_spilled = i->options.origin != NULL,
                            .drains = i->draining,
+                           .is_cancelling = i->origin_is_cancelling,
                            .can_copy = can_copy(i) && (i->options.origin != NULL || !d->uncopyable),
-                           .is_counted = intake_counts_requeues(i)};
+                           /* A crash counts on RabbitMQ 4.3 too. */
+                           .is_counted =
+                               why == END_STUCK ? i->queue.may_count : intake_counts_requeues(i)};
     if (why == END_GIVEN_BACK || why == END_GIVEN_AWAY || why == END_STUCK)
         describe_way_back(d, &f);
     return exit_choose(why, &f);
@@ -326,6 +333,8 @@ void delivery_end(struct delivery *d, enum delivery_reason why)
     enum delivery_exit exit = delivery_exit_for(d, why);
     d->rejected = d->rejected || why == END_REJECTED;
     intake_note_return(d, why, exit);
+    if (exit == EXIT_KEEP && why == END_GIVEN_BACK)
+        intake_of(d)->kept_at = clock_now();
     if (exit == EXIT_KEEP)
         delivery_move(d, PLACE_QUEUED);
     else if (exit == EXIT_LATER)

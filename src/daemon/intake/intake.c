@@ -79,7 +79,8 @@ void intake_look(struct intake *i)
 void intake_each(struct intake *i, bool (*each)(void *ctx, void *delivery, mono_t since), void *ctx)
 {
     for (unsigned k = 0; k < i->n_channels; k++)
-        consumer_each(i->channels[k].consumer, each, ctx);
+        if (!i->channels[k].lost) /* during on_down, its deliveries may be freed already */
+            consumer_each(i->channels[k].consumer, each, ctx);
 }
 
 static void set_route(struct intake *i)
@@ -260,6 +261,8 @@ struct intake_view intake_view(const struct intake *i)
         .is_full = intake_is_full(i),
         .is_frozen = i->order.is_frozen,
         .leaves_returns = intake_leaves_returns(i),
+        .keeps_spent = i->kept_at != 0 && clock_now() - i->kept_at < MONO_S,
+        .suspended = i->redeliveries.n_suspended,
         .is_lost = i->channels[0].lost,
         .is_idle = is_idle(i),
         .expects_more = intake_expects_more(i),

@@ -134,6 +134,9 @@ struct intake_view {
     bool is_idle;        /* it is drained, so that on_idle has been or would be called */
     /* Deliveries may be about to arrive: it is waking, or has just had a full prefetch. */
     bool expects_more;
+    /* It has just kept a job that it should give back, because RabbitMQ could drop it and it cannot be copied. */
+    bool keeps_spent;
+    size_t suspended; /* jobs that no worker may start until they are redelivered */
     unsigned channels_up;
     uint32_t requeuing; /* settled deliveries whose requeue is still to be sent */
     struct subscriptions_count subscriptions;
@@ -162,7 +165,7 @@ struct intake_stats {
     /* Of the unacked messages, those at workers and those on their way to a spill queue. */
     size_t in_hand, spilling;
     uint64_t in_hand_bytes, spilling_bytes;
-    size_t copying;             /* on their way to the intake queue as copies */
+    size_t copying;             /* on their way back as copies, or waiting to leave */
     size_t waiting;             /* unacked, and not yet taken by the backend */
     size_t awaiting_redelivery; /* includes deliveries that were settled in the meantime */
 };
@@ -201,7 +204,8 @@ void intake_let_go(struct intake *i);
 /* Closes its channels. That is a loss like any other. */
 void intake_drop_channels(struct intake *i);
 
-/* Ends the deliveries that the backend has not taken yet, and returns their number. */
+/* Ends the deliveries that the backend has not taken yet, and returns their number. A purge also ends those
+ * that wait to leave. */
 size_t intake_end_queued(struct intake *i, enum delivery_reason why);
 
 /* Stops consuming for good and gives the waiting deliveries back. on_idle is called when the backend has

@@ -56,6 +56,7 @@ struct intake {
     struct redelivery_index acked; /* see intake_note_ack */
     mono_t doubts_acks_until;
     struct event *timer;
+    bool is_hurried;        /* see intake_keep_hurry */
     bool counts_deliveries; /* a redelivery has shown that it is a quorum queue */
     mono_t taken_back_at;   /* the latest sign that RabbitMQ has taken deliveries back */
 
@@ -66,6 +67,7 @@ struct intake {
 
     /* delivery.c and spilled.c */
     struct copier *copier; /* publishes into the intake queue; NULL until it is needed */
+    mono_t kept_at;        /* see keeps_spent in the view */
     struct copy_route route;
     char exchange[256];        /* of that route */
     struct list homebound;     /* struct delivery, in PLACE_HOMEBOUND */

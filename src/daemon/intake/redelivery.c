@@ -63,6 +63,7 @@ static void suspend(struct intake *i, struct awaited *a)
     if (a->delivery == NULL || a->suspended || !delivery_is_unstarted(a->delivery))
         return;
     a->suspended = true;
+    i->redeliveries.n_suspended++;
     if (a->delivery->place == PLACE_BACKEND)
         b->ops->suspend(b, a->delivery);
 }

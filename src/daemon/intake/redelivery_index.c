@@ -156,6 +156,7 @@ void redelivery_remove(struct redelivery_index *ix, struct awaited *a)
     list_remove(&a->order);
     if (a->delivery != NULL)
         a->delivery->awaits_redelivery = false;
+    ix->n_suspended -= a->suspended;
     free(a);
     ix->n--;
 }

@@ -33,6 +33,7 @@ struct awaited {
     uint8_t generation; /* keeps a copy and its original from matching each other */
 
     /* What returns.c remembers of a job that has gone back. */
+    bool was_started;
     uint8_t own_count;
     uint16_t returns, failures;
     mono_t received_at, queued_at;
@@ -43,7 +44,7 @@ struct redelivery_index {
     struct redelivery_bucket *buckets;
     bool has_buckets;  /* they are initialised at their first use */
     struct list order; /* by `since`, the oldest first */
-    size_t n, n_buckets;
+    size_t n, n_suspended, n_buckets;
 };
 
 /* The seed must be random. Returns 0 or ERR_NOMEM. */

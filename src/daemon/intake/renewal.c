@@ -148,7 +148,7 @@ static void rescue(struct intake *i, mono_t now)
     struct renewal r = {i, now, timeout > 0 ? now - timeout + 2 * margin_of(i) : 0};
     if (intake_takes_nothing(i))
         return;
-    if (intake_counts_requeues(i) && i->stats.prefetch > maximum(i->lean, 1))
+    if (i->queue.may_count && intake_starts_gradually(i) && i->stats.prefetch > maximum(i->lean, 1))
         intake_each(i, count_at_risk, &r);
     if (r.n_found > maximum(i->lean, 1))
         let_go(i);
@@ -167,13 +167,16 @@ static bool replace_if_spent(void *ctx, void *owner, mono_t since)
 
 void intake_keep_hurry(struct intake *i)
 {
-    timer_in(i->timer, LOOK_AT_LEAST);
+    if (!i->is_hurried)
+        timer_in(i->timer, LOOK_AT_LEAST);
+    i->is_hurried = true;
 }
 
 void intake_keep_rearm(struct intake *i)
 {
     mono_t period = i->queue.renew_after > 0 ? i->queue.renew_after : i->queue.consumer_timeout / 3;
     mono_t for_ns = period > 0 ? mono_min(period / LOOKS_PER_TIME, LOOK_EVERY) : LOOK_EVERY;
+    i->is_hurried = false;
     timer_in(i->timer, mono_max(for_ns, LOOK_AT_LEAST));
 }
 

@@ -30,6 +30,7 @@ static void remember(struct intake *i, const struct delivery *d, bool adds_own_c
     if (a == NULL)
         return;
     a->own_count = (uint8_t)minimum(d->delivery_count - d->charged + adds_own_count, UINT8_MAX);
+    a->was_started = d->was_started;
     a->returns = d->returns;
     a->failures = d->failures;
     a->received_at = d->received_at;
@@ -59,7 +60,7 @@ void intake_note_return(struct delivery *d, enum delivery_reason why, enum deliv
     struct intake *i = intake_of(d);
     if (why == END_RETURNED || why == END_NACKED)
         note_workers_return(i, d, why == END_RETURNED || !i->queue.ignores_nacks);
-    else if (why == END_GIVEN_BACK && exit == EXIT_NACK &&
+    else if ((why == END_GIVEN_BACK || why == END_ABANDONED) && exit == EXIT_NACK &&
              (d->failed_here || intake_counts_requeues(i)))
         remember(i, d, intake_counts_requeues(i));
 }
@@ -82,7 +83,7 @@ bool intake_recall(struct delivery *arrival)
     arrival->returns = (uint16_t)maximum(a != NULL ? a->returns : 0, delivery_attempts(arrival));
     if (a == NULL)
         return false;
-    arrival->was_started = own == 0; /* then a worker has returned it */
+    arrival->was_started = a->was_started;
     arrival->failed_here = a->failures > arrival->failures;
     arrival->failures = a->failures;
     arrival->received_at = a->received_at;

@@ -55,7 +55,9 @@ void intake_divert_again(struct intake *i, bool (*moves)(void *ctx, struct deliv
 void intake_retry_homebound(struct intake *i)
 {
     const struct list *last = i->homebound.prev;
-    if (i->options.origin == NULL && i->order.lean == 0 && !intake_takes_nothing(i))
+    /* A worker's reject waits for another worker. All of them are on one channel, so they lose their tags together. */
+    if (i->options.origin == NULL && i->order.lean == 0 && !intake_takes_nothing(i) &&
+        !list_empty(&i->homebound) && delivery_has_tag(delivery_first(&i->homebound)))
         return;
     for (bool more = !list_empty(&i->homebound); more;) {
         struct delivery *d = delivery_first(&i->homebound);

@@ -7,7 +7,8 @@
 
 /* A job that stays in the intake's scheduler needs a place: in the window, or in the quota of a lane. The intake has a
  * tally for each. A job without a place takes the room of the jobs in transit, and spilling stops when none is left. So
- * spill_clear_overflow asks again about every job that has no place, whatever kept it from leaving. */
+ * spill_clear_overflow asks again about every job that has no place, whatever kept it from leaving. Only a job with a delivery
+ * count always stays, and starts first. */
 enum { IN_WINDOW = SPILL_LANES };
 _Static_assert((int)IN_WINDOW < (int)INTAKE_TALLIES, "the intake has room for each tally");
 

@@ -3,15 +3,15 @@
 
 #include "lib/testmain.h"
 
-enum { N_BOOLEANS = 13, N_COMBINATIONS = 3 << N_BOOLEANS };
+enum { N_BOOLEANS = 14, N_COMBINATIONS = 3 << N_BOOLEANS };
 
 static struct exit_facts facts_of(unsigned n)
 {
     struct exit_facts f = {.way = n >> N_BOOLEANS};
-    bool *const booleans[N_BOOLEANS] = {&f.has_tag,   &f.is_spilled, &f.drains,      &f.can_copy,
-                                        &f.is_unseen, &f.is_last,    &f.is_faithful, &f.shuns_marks,
-                                        &f.expires,   &f.is_bounded, &f.is_counted,  &f.is_spent,
-                                        &f.has_rule};
+    bool *const booleans[N_BOOLEANS] = {
+        &f.has_tag,    &f.is_spilled,  &f.drains,      &f.can_copy,     &f.is_unseen,
+        &f.is_last,    &f.is_faithful, &f.shuns_marks, &f.expires,      &f.is_bounded,
+        &f.is_counted, &f.is_spent,    &f.has_rule,    &f.is_cancelling};
     for (unsigned k = 0; k < N_BOOLEANS; k++)
         *booleans[k] = (n >> k) & 1;
     return f;
@@ -57,6 +57,12 @@ static bool stays_first(enum delivery_reason why, const struct exit_facts *f)
     return why == END_GIVEN_AWAY && f->is_counted && f->is_spent;
 }
 
+static bool could_be_dropped(const struct exit_facts *f)
+{
+    return f->is_counted && f->is_spent && (!f->is_bounded || f->is_last) &&
+           f->way != WAY_BACK_REQUEUE;
+}
+
 RULE(only_a_job_that_is_done_or_purged_is_acked)
 {
     return (exit == EXIT_ACK) == (why == END_DONE || (why == END_PURGED && f->has_tag));
@@ -88,19 +94,18 @@ RULE(a_job_of_the_intake_queue_is_copied_in_three_cases_unless_the_option_decide
     bool is_free = f->is_unseen && !f->has_rule && !f->expires && !f->is_bounded;
     bool differs_in_nothing = is_free && f->is_last && f->is_faithful;
     bool would_be_discarded = is_free && f->shuns_marks;
-    bool could_be_dropped = f->is_counted && f->is_spent && (!f->is_bounded || f->is_last);
     switch (f->way) {
     case WAY_BACK_REQUEUE: return !is_copy(exit);
     case WAY_BACK_COPY:
-        return is_copy(exit) == ((f->is_unseen && !f->has_rule) || could_be_dropped);
-    default: return is_copy(exit) == (differs_in_nothing || would_be_discarded || could_be_dropped);
+        return is_copy(exit) == ((f->is_unseen && !f->has_rule) || could_be_dropped(f));
+    default:
+        return is_copy(exit) == (differs_in_nothing || would_be_discarded || could_be_dropped(f));
     }
 }
 
 RULE(a_stuck_job_is_copied_if_a_crash_could_drop_it_and_stays_otherwise)
 {
-    bool is_copied = f->has_tag && f->can_copy && f->is_counted && f->is_spent &&
-                     (!f->is_bounded || f->is_last) && f->way != WAY_BACK_REQUEUE;
+    bool is_copied = f->has_tag && f->can_copy && could_be_dropped(f);
     return why != END_STUCK || exit == (is_copied ? EXIT_COPY : EXIT_KEEP);
 }
 
@@ -111,23 +116,26 @@ RULE(a_copy_has_headers_only_if_it_has_something_to_carry)
     return !is_copy(exit) || (exit == EXIT_COPY) == carries;
 }
 
-RULE(a_spilled_job_goes_home_unless_it_is_done_and_waits_only_if_it_has_ended_there)
+RULE(a_spilled_job_goes_home_unless_it_is_done_and_waits_while_it_cannot)
 {
     bool ends_at_home = why == END_REJECTED || why == END_RETURNED || why == END_NACKED ||
                         why == END_EXPIRED || why == END_RESTORED;
+    bool goes =
+        f->has_tag && (ends_at_home || (is_given(why) && f->can_copy && !stays_first(why, f)));
+    bool goes_now = f->can_copy && (f->drains || !f->is_cancelling);
     return !f->is_spilled || why == END_STUCK ||
-           (is_copy(exit) == (f->has_tag && f->can_copy && (ends_at_home || is_given(why)) &&
-                              !stays_first(why, f)) &&
-            (exit == EXIT_LATER) == (f->has_tag && ends_at_home && !f->can_copy && !f->drains));
+           (is_copy(exit) == (goes && goes_now) &&
+            (exit == EXIT_LATER) == (goes && !goes_now && !f->drains));
 }
 
-RULE(a_job_stays_after_a_failed_spill_or_if_another_replica_cannot_have_it_for_free)
+RULE(a_job_stays_if_its_copy_is_needed_and_fails_or_if_another_replica_cannot_have_it_for_free)
 {
+    bool needs_copy = why == END_UNCOPIED || (why == END_GIVEN_BACK && !f->is_spilled &&
+                                              !f->can_copy && could_be_dropped(f));
     if (why != END_GIVEN_AWAY)
-        return why == END_STUCK ||
-               (exit == EXIT_KEEP) == (why == END_UNCOPIED && f->has_tag && !f->drains);
+        return why == END_STUCK || (exit == EXIT_KEEP) == (needs_copy && f->has_tag && !f->drains);
     return (exit == EXIT_KEEP) == (!f->has_tag || stays_first(why, f) ||
-                                   (f->is_counted && !is_copy(exit_choose(END_GIVEN_BACK, f))));
+                                   (f->is_counted && exit_choose(END_GIVEN_BACK, f) == EXIT_NACK));
 }
 
 Suite *suite(void)
@@ -140,8 +148,8 @@ Suite *suite(void)
         a_job_of_the_intake_queue_is_copied_in_three_cases_unless_the_option_decides,
         a_stuck_job_is_copied_if_a_crash_could_drop_it_and_stays_otherwise,
         a_copy_has_headers_only_if_it_has_something_to_carry,
-        a_spilled_job_goes_home_unless_it_is_done_and_waits_only_if_it_has_ended_there,
-        a_job_stays_after_a_failed_spill_or_if_another_replica_cannot_have_it_for_free,
+        a_spilled_job_goes_home_unless_it_is_done_and_waits_while_it_cannot,
+        a_job_stays_if_its_copy_is_needed_and_fails_or_if_another_replica_cannot_have_it_for_free,
         NULL};
     return suite_of("exit", tests);
 }

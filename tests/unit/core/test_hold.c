@@ -300,6 +300,19 @@ START_TEST(a_setback_gives_the_backlog_back_at_once_although_bound_workers_stay)
 }
 END_TEST
 
+START_TEST(a_drain_does_not_wait_for_jobs_that_may_be_with_another_consumer)
+{
+    for (uint32_t awaited = 1; awaited <= 2; awaited++) {
+        begin();
+        limit_for(1);
+        facts.intake.unacked = facts.intake.waiting = 2;
+        facts.intake.awaited = awaited;
+        facts.queue.has_rule = true;
+        ck_assert_int_eq(hold_step(&hold, &options, &facts, now)->passes, awaited == 2);
+    }
+}
+END_TEST
+
 START_TEST(always_holds_despite_shadow_mode_and_foreign_consumers)
 {
     begin();
@@ -611,6 +624,7 @@ Suite *suite(void)
         a_foreign_consumer_doubles_the_pause_before_holding_only_if_jobs_had_to_go_back,
         a_free_worker_stalls_while_jobs_wait_at_a_replica_that_has_workers,
         a_setback_gives_the_backlog_back_at_once_although_bound_workers_stay,
+        a_drain_does_not_wait_for_jobs_that_may_be_with_another_consumer,
         always_holds_despite_shadow_mode_and_foreign_consumers,
         no_job_starts_while_an_answer_is_late,
         a_worker_that_polls_gets_more_patience,
