@@ -131,11 +131,12 @@ static uint32_t slots_with(const struct step *s, uint64_t blocked)
     return slots == 0 || s->f->queue.single_active ? 1 : smaller(slots, s->o->window);
 }
 
+/* Blocked jobs may be the first of many, so their room doubles with every step. */
 uint32_t sizing_slots(const struct step *s)
 {
     const struct hold_intake *i = &s->f->intake;
     bool has_workers = has_passable_workers(s) || was_within(s, s->h->bound_at, PATIENCE);
-    return has_workers ? slots_with(s, (uint64_t)i->stuck + i->blocked) : 0;
+    return has_workers ? slots_with(s, i->stuck + 2 * (uint64_t)i->blocked) : 0;
 }
 
 void sizing_lean(const struct step *s, struct hold_decision *d)

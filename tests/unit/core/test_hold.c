@@ -581,14 +581,14 @@ END_TEST
 
 /* ---- the delivery limit ---- */
 
-START_TEST(returned_jobs_get_the_workers_slots_and_one_for_each_job_that_cannot_start)
+START_TEST(returned_jobs_get_the_workers_slots_and_room_for_jobs_that_cannot_start)
 {
     begin();
     ck_assert_uint_eq(settle()->lean, 0);
     facts.intake.blocked = 20;
     facts.intake.stuck = 100;
     limit_for(3);
-    ck_assert_uint_eq(hold.decision.lean, 123);
+    ck_assert_uint_eq(hold.decision.lean, 143);
 }
 END_TEST
 
@@ -644,7 +644,7 @@ Suite *suite(void)
         zeros_during_a_cancel_do_not_show_an_empty_queue,
         lasting_zeros_pass_the_workers_but_cancel_no_subscription_until_a_stop,
         jobs_that_go_back_are_not_taken_for_a_backlog_behind_the_others,
-        returned_jobs_get_the_workers_slots_and_one_for_each_job_that_cannot_start,
+        returned_jobs_get_the_workers_slots_and_room_for_jobs_that_cannot_start,
         a_quorum_queue_is_held_only_as_far_as_the_workers_get_in_half_the_consumer_timeout,
         NULL};
     return suite_of("hold", tests);
