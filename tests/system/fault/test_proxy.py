@@ -146,6 +146,18 @@ def a_broker_restart_under_load_loses_nothing():
         _finish(arm, [producer], workers, at_most_duplicated=3 * 4 * 2 + unacked + FORGOTTEN)
 
 
+def a_broker_restart_repeats_no_more_jobs_than_the_workers_can_have():
+    """The jobs are long enough for the daemon to notice the stop before a worker has finished another one."""
+    with arms.Arm() as arm, _workers(arm, count=3, prefetch=4, handle_ms=20) as workers:
+        producers = [_producer(arm, 200)]
+        wait_until(lambda: len(workers.seen()) > 30, 30, "a flow")
+        harness.rabbit_node("kill" if harness.LONG else "stop")
+        harness.rabbit_node("start")
+        producers.append(_publish(arm, 30, first=200))
+        producers[0].done(90)
+        _finish(arm, producers, workers, at_most_duplicated=3 * 4 + FORGOTTEN)
+
+
 def a_connection_that_breaks_gives_back_what_it_had():
     with arms.Arm() as arm, Proxy(pika.URLParameters(arm.workers).port) as link:
         producer = _publish(arm, 20)
