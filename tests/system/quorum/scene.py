@@ -16,6 +16,7 @@ INTAKE, DEAD, WORK, PARKED = "jobs", "jobs.dead", "harbinger.work", "harbinger.p
 QUORUM = {"x-queue-type": "quorum"}
 TO_DEAD = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": DEAD}
 OWN_COUNT = {"broker.max_attempts": 9}  # no worker's return reaches RabbitMQ, so even a single job's count is Harbinger's doing
+HOLD_ALL = {"intake.idle_after": "0"}  # even without workers
 FULL_WORK_QUEUE = {"max-length": 1, "overflow": "reject-publish"}
 
 
@@ -33,13 +34,13 @@ class Worker:
         self.scene.deliveries[delivery[2][:8]] += 1
         self.in_hand.append(delivery)
 
-    def poll(self):
-        self.connection.process_data_events(0.005)
+    def poll(self, seconds=0.005):
+        self.connection.process_data_events(seconds)
         return self.in_hand
 
     def take(self):
         """The next delivery, as (method, properties, body)."""
-        wait_until(self.poll, what="a delivery")
+        wait_until(lambda: self.in_hand or self.poll(0.1), what="a delivery")
         return self.in_hand.pop(0)
 
     def finish(self, delivery):
@@ -47,8 +48,29 @@ class Worker:
         self.channel.basic_ack(delivery[0].delivery_tag)
 
     def work(self, count):
+        """Finishes so many jobs, and returns their numbers."""
+        numbers = []
         for _ in range(count):
-            self.finish(self.take())
+            delivery = self.take()
+            self.finish(delivery)
+            numbers.append(int(delivery[2][:8]))
+        return numbers
+
+    def fill(self):
+        """Waits until it has as many jobs as its prefetch allows."""
+        wait_until(lambda: len(self.poll()) == self.prefetch, what=lambda: f"{self.prefetch} jobs, not {len(self.in_hand)}")
+
+    def fill_with_unseen(self):
+        """Fills its prefetch with jobs that no worker has had before, and finishes the others.
+
+        A job that is at a worker during one fault after another uses up its deliveries on plain RabbitMQ too.
+        """
+        self.fill()
+        while seen := [job for job in self.in_hand if self.scene.deliveries[job[2][:8]] > 1]:
+            for job in seen:
+                self.in_hand.remove(job)
+                self.finish(job)
+            self.fill()
 
     def work_off(self):
         """Finishes jobs until none comes for a moment."""
@@ -106,7 +128,7 @@ class Scene(contextlib.ExitStack):
         for _ in range(times):
             count = wait_until(lambda: self.ready() == self.outstanding() and self.ready(), what="all jobs in the intake")
             worker = Worker(self, harness.AMQP, INTAKE, count)
-            wait_until(lambda: len(worker.poll()) == count, what="all jobs delivered")
+            worker.fill()
             worker.close()
 
     def daemon(self, backend="harbinger", settings=None, **options):
@@ -134,6 +156,11 @@ class Scene(contextlib.ExitStack):
     def outstanding(self):
         return self.published - len(self.runs)
 
+    def take_all(self, count):
+        """Takes `count` jobs out of the intake, as a consumer at RabbitMQ sees them."""
+        wait_until(lambda: self.ready() == count, what=lambda: f"{count} jobs in the intake, not {self.ready()}")
+        return harness.get_all(self.channel, INTAKE)
+
     def finish_all(self, daemon, at_most_twice=0, queue=None):
         """Runs all that is left, and checks that every job has run and none was dead-lettered or parked."""
         worker = self.worker(daemon, 50, queue)
@@ -141,7 +168,8 @@ class Scene(contextlib.ExitStack):
         def all_ran():
             worker.work_off()
             equal((self.ready(DEAD), self.ready(PARKED)), (0, 0), "dead-lettered and parked jobs")
-            return self.outstanding() == 0 and intake(daemon)["held"] == 0 and self.ready() == 0
+            # The daemon waits in vain for a redelivery that went to the worker's trial.
+            return self.outstanding() == 0 and (s := intake(daemon))["held"] <= s["unbacked"] and self.ready() == 0
         wait_until(all_ran, 120, lambda: f"{self.outstanding()} of {self.published} jobs have not run: {intake(daemon)}")
         worker.close()
         twice = sum(self.runs.values()) - self.published
@@ -157,8 +185,20 @@ def wait_for(daemon, what, condition):
     wait_until(lambda: condition(intake(daemon)), what=lambda: f"{what}: {intake(daemon)}")
 
 
+def count_of(delivery):
+    return (delivery[1].headers or {}).get("x-delivery-count", 0)
+
+
+def hold_and_stop(scene, count, settings=None, **options):
+    """Starts a daemon, and stops it when it holds `count` jobs. Returns the daemon."""
+    daemon = scene.daemon(settings={**HOLD_ALL, **(settings or {})}, **options)
+    wait_for(daemon, f"{count} jobs held", lambda s: s["held"] == count)
+    equal(daemon.stop(), 0, "exit code")
+    return daemon
+
+
 def wait_calm(daemon):
-    """Waits until the daemon has had its chance to publish: nothing arrives and no copy is under way."""
+    """Waits until nothing arrives and no copy is under way."""
     def calm():
         before = intake(daemon)
         time.sleep(0.1)

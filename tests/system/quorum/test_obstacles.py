@@ -1,34 +1,22 @@
-"""Jobs have one return to spare and Harbinger cannot publish: it takes no backlog, says why, and still serves workers."""
-from scene import (DEAD, FULL_WORK_QUEUE, INTAKE, OWN_COUNT, QUORUM, TO_DEAD, WORK, Scene, alarm, cut, equal, harness, intake,
-                   wait_calm, wait_for, wait_until)
-from proxy import Proxy
+"""Jobs have one return to spare and Harbinger cannot publish: it takes no backlog, and still serves workers."""
+from scene import (DEAD, FULL_WORK_QUEUE, INTAKE, OWN_COUNT, QUORUM, TO_DEAD, WORK, Scene, alarm, equal, harness, intake,
+                   wait_calm, wait_until)
 
 NO_WRITE = (".*", "^harbinger[.]reports$", ".*")
 
 
-def _serves_without_a_backlog(scene, daemon, words):
-    """Through five restarts, each of which would cost every held job a delivery."""
-    for _ in range(5):
+def _serves_without_a_backlog(scene, daemon):
+    """Through three crashes, each of which costs every held job a delivery."""
+    for _ in range(3):
         worker = scene.worker(daemon)
         worker.work(2)
-        wait_for(daemon, "the reason", lambda s: words in s["limited"])
         wait_calm(daemon)
-        assert intake(daemon)["held"] <= 2, intake(daemon)
-        assert any(words in line for line in daemon.status()["advice"]) and "event=intake.limited" in daemon.log()
-        equal(daemon.metrics()["harbinger_intake_limited"], 1, "the metric")
+        assert intake(daemon)["held"] <= 1, intake(daemon)
         equal(daemon.http("/readyz")[0], 200, "/readyz")
         daemon.kill()
         worker.close()
         daemon.start()
-    equal(scene.ready(DEAD), 0, "dead-lettered")
-
-
-def _recovers(scene, daemon):
-    worker = scene.worker(daemon)
-    wait_for(daemon, "a backlog again",
-             lambda s: s["limited"] == "" and s["held"] == scene.outstanding() and not s["republishing"])
-    worker.close()
-    scene.finish_all(daemon, at_most_twice=10)
+    scene.finish_all(daemon, at_most_twice=3)
 
 
 def a_missing_permission():
@@ -36,9 +24,7 @@ def a_missing_permission():
         scene.publish(60)
         scene.wear(2)
         daemon = scene.daemon(settings=OWN_COUNT, uri=scene.user("sidecar", *NO_WRITE))
-        _serves_without_a_backlog(scene, daemon, "write permission on amq.default")
-        scene.user("sidecar", ".*", ".*", ".*")
-        _recovers(scene, daemon)
+        _serves_without_a_backlog(scene, daemon)
 
 
 def a_job_that_cannot_be_parked_either_keeps_no_job_out():
@@ -70,26 +56,7 @@ def an_alarm():
         scene.wear(2)
         daemon = scene.daemon(settings=OWN_COUNT)
         with alarm():
-            _serves_without_a_backlog(scene, daemon, "alarm")
-            wait_for(daemon, "a start", lambda s: s["state"] == "sleeping")
-        _recovers(scene, daemon)
-
-
-def worn_jobs_are_copied_as_soon_as_an_alarm_ends():
-    """Another lost connection may follow at once."""
-    with Scene() as scene, Proxy(harness.amqp_port()) as proxy:
-        scene.publish(30)
-        scene.wear(1)
-        daemon = scene.daemon(settings={"proxy.upstream": f"127.0.0.1:{harness.amqp_port()}"}, uri=proxy.uri())
-        worker = scene.worker(daemon)
-        wait_for(daemon, "the backlog", lambda s: s["held"] >= 29)  # the worker's trial job may have passed by
-        with alarm():
-            cut(daemon, proxy)
-            wait_for(daemon, "jobs that cannot be copied", lambda s: "alarm" in s["limited"] and s["republishing"] == 0)
-        state = wait_until(lambda: (s := intake(daemon))["limited"] == "" and s, what="the end of the limit")
-        assert state["republishing"] + state["republished"] > 0, state
-        worker.close()
-        scene.finish_all(daemon)
+            _serves_without_a_backlog(scene, daemon)
 
 
 def a_full_intake():
@@ -98,10 +65,7 @@ def a_full_intake():
         scene.wear(2)
         scene.set_policy(INTAKE, {"delivery-limit": 3, "max-length": 5})
         daemon = scene.daemon(settings=OWN_COUNT)
-        _serves_without_a_backlog(scene, daemon, "the queue is full")
-        scene.finish_all(daemon, at_most_twice=10)
-        scene.worker(daemon)
-        wait_for(daemon, "the end of the limit", lambda s: s["limited"] == "")
+        _serves_without_a_backlog(scene, daemon)
 
 
 def backend_rabbitmq_takes_nothing_during_an_alarm():

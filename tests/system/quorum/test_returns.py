@@ -1,10 +1,9 @@
 """Each way in which Harbinger returns jobs, repeated more often than the delivery limit allows: no job is lost."""
-from scene import (DEAD, FULL_WORK_QUEUE, INTAKE, QUORUM, TO_DEAD, WORK, Scene, cut, equal, harness, intake, wait_asleep,
-                   wait_calm, wait_for, wait_until)
+from scene import (DEAD, FULL_WORK_QUEUE, HOLD_ALL, INTAKE, QUORUM, TO_DEAD, WORK, Scene, count_of, cut, equal, harness,
+                   intake, wait_asleep, wait_calm, wait_for, wait_until)
 from proxy import Proxy
 
 ROUNDS = 6
-HOLD_ALL = {"intake.idle_after": "0"}
 
 
 def _holds_all(scene, daemon):
@@ -12,30 +11,65 @@ def _holds_all(scene, daemon):
     wait_calm(daemon)
 
 
+def _holds_some(daemon):
+    wait_for(daemon, "a job held", lambda s: s["held"] > s["unbacked"])
+    wait_calm(daemon)
+
+
 def a_worker_that_comes_and_goes_loses_nothing():
+    """The jobs have a user_id, so they are requeued."""
     with Scene() as scene:
-        scene.publish(150)
+        scene.publish(150, user_id="guest")
         daemon = scene.daemon()
-        for _ in range(ROUNDS):
+        for visit in range(ROUNDS):
             worker = scene.worker(daemon)
             worker.work(1)
-            _holds_all(scene, daemon)
+            if visit == 0:
+                _holds_all(scene, daemon)
+            _holds_some(daemon)
             worker.close()
             wait_asleep(daemon)
             wait_until(lambda: scene.ready() == scene.outstanding(), what="the backlog visible in RabbitMQ")
-        assert daemon.metrics()["harbinger_intake_republished_total"] >= 200
+        equal(intake(daemon)["republished"], 0, "copies")
+        scene.finish_all(daemon)
+
+
+def _restarts_and_kills_lose_nothing(count):
+    with Scene() as scene:
+        scene.publish(count, user_id="guest")
+        daemon = scene.daemon(settings=HOLD_ALL)
+        _holds_all(scene, daemon)
+        for end in [daemon.stop] * 4 + [daemon.kill] * 4:
+            end()
+            daemon.start()
+            _holds_some(daemon)
         scene.finish_all(daemon)
 
 
 def restarts_and_kills_lose_nothing():
+    _restarts_and_kills_lose_nothing(150)
+
+
+def restarts_and_kills_do_not_wear_out_a_single_job():
+    """Among many returned jobs, each return strikes another one, because RabbitMQ puts it behind the others."""
+    _restarts_and_kills_lose_nothing(1)
+
+
+def kills_do_not_wear_out_the_jobs_of_a_paused_kind():
     with Scene() as scene:
-        scene.publish(150)
-        daemon = scene.daemon(settings=HOLD_ALL)
-        for end in [daemon.stop] * 4 + [daemon.kill] * 4:
-            _holds_all(scene, daemon)
-            end()
+        daemon = scene.daemon(settings={"key.label": "[type]", "max_running.export": 0})
+        worker = scene.worker(daemon, queue=WORK)  # it has no trial at RabbitMQ, which could bring it an export
+        scene.publish(3, type="export")
+        for _ in range(4):
+            scene.publish(1, type="mail")
+            worker.work(1)
+            wait_calm(daemon)
+            daemon.kill()
             daemon.start()
-        scene.finish_all(daemon)
+            worker = scene.worker(daemon, queue=WORK)
+        worker.close()
+        equal(daemon.stop(), 0, "exit code")
+        scene.finish_all(scene.daemon())
 
 
 def a_kill_costs_one_delivery_whatever_the_number_of_channels():
@@ -45,44 +79,53 @@ def a_kill_costs_one_delivery_whatever_the_number_of_channels():
         _holds_all(scene, daemon)
         daemon.kill()
         wait_until(lambda: scene.ready() + scene.ready(DEAD) == 90, what="all jobs returned")
-        counts = [properties.headers["x-delivery-count"] for _, properties, _ in harness.get_all(scene.channel, INTAKE)]
-        equal(counts, [1] * 90, "delivery counts")
+        equal([count_of(job) for job in harness.get_all(scene.channel, INTAKE)], [1] * 90, "delivery counts")
 
 
-def a_stop_adds_no_delivery_to_jobs_that_a_crash_has_returned():
+def a_stop_or_a_kill_costs_only_one_of_the_returned_jobs_a_delivery():
     with Scene() as scene:
         scene.publish(30)
         scene.wear(1)
         daemon = scene.daemon(settings=HOLD_ALL)
-        _holds_all(scene, daemon)
+        _holds_some(daemon)
         daemon.stop()
-        wait_until(lambda: scene.ready() == 30, what="all jobs returned")
-        counts = [properties.headers.get("x-delivery-count", 0) for _, properties, _ in harness.get_all(scene.channel, INTAKE)]
-        equal(counts, [0] * 30, "delivery counts")
+        daemon.start()
+        _holds_some(daemon)
+        daemon.kill()
+        counts = [count_of(job) for job in scene.take_all(30)]
+        assert min(counts) == 1 and sum(counts) <= 30 + 2, counts
+
+
+def _restarts_before_a_full_work_queue_lose_nothing(count):
+    with Scene() as scene:
+        scene.set_policy(WORK, FULL_WORK_QUEUE)
+        scene.publish(count)
+        daemon = scene.daemon("rabbitmq")
+        _holds_some(daemon)
+        for end in [daemon.stop, daemon.kill] * 3:
+            end()
+            daemon.start()
+            _holds_some(daemon)
+        scene.clear_policy(WORK)
+        scene.finish_all(daemon, at_most_twice=3)
 
 
 def restarts_before_a_full_work_queue_lose_nothing():
-    with Scene() as scene:
-        scene.set_policy(WORK, FULL_WORK_QUEUE)
-        scene.publish(100)
-        daemon = scene.daemon("rabbitmq")
-        for end in [daemon.stop, daemon.kill] * 3:
-            wait_for(daemon, "a backlog held", lambda s: s["held"] >= 90)
-            wait_calm(daemon)
-            end()
-            daemon.start()
-        scene.clear_policy(WORK)
-        scene.finish_all(daemon, at_most_twice=3)
+    _restarts_before_a_full_work_queue_lose_nothing(100)
+
+
+def restarts_before_a_full_work_queue_do_not_wear_out_a_single_job():
+    _restarts_before_a_full_work_queue_lose_nothing(2)
 
 
 def consumer_timeouts_lose_nothing():
     with harness.delivery_timeout(1), Scene() as scene:
         scene.publish(40)
         daemon = scene.daemon(settings={**HOLD_ALL, "intake.channels": 1})
-        # After the first timeout the daemon knows the node's setting, and returns the jobs just before the next one.
-        wait_until(lambda: intake(daemon)["redelivered"] >= 4 * 40 and intake(daemon)["republished"] >= 40, 120,
-                   lambda: f"four returns of all jobs: {intake(daemon)}")
-        assert "event=consumer.down" in daemon.log()
+        daemon.wait_log("event=consumer.down")
+        # Now the daemon knows the node's setting, and returns what it holds just before the next timeout.
+        wait_for(daemon, "three renewals", lambda s: s["renewed"] >= 3)
+        equal(intake(daemon)["prefetch"], 1, "the prefetch")
         scene.finish_all(daemon, at_most_twice=40)  # a timeout may strike while the worker has them
 
 
@@ -133,28 +176,6 @@ def lost_connections_after_a_burst_of_large_jobs_leave_each_job_a_delivery():
         scene.finish_all(daemon)
 
 
-def worn_jobs_behind_a_window_of_returned_ones_are_copied():
-    with Scene() as scene:
-        scene.publish(20, size=30_000)
-        scene.wear(1)
-        scene.publish(20, size=30_000)
-        with harness.connect() as connection:  # returns all jobs, and the older ones last
-            channel = connection.channel()
-            tags = [wait_until(lambda: channel.basic_get(INTAKE)[0], what="a job").delivery_tag for _ in range(40)]
-            for number, tag in enumerate(reversed(tags), 1):
-                channel.basic_reject(tag)
-                wait_until(lambda: scene.ready() == number, what="the job's return")
-        daemon = scene.daemon(settings={"intake.window_bytes": "256KiB", **HOLD_ALL})
-        wait_for(daemon, "a copy of each worn job", lambda s: s["republished"] >= 20 and s["received"] >= 40)
-        wait_calm(daemon)
-        daemon.kill()
-        wait_until(lambda: scene.ready() == 40, what="all jobs returned")
-        jobs = harness.get_all(scene.channel, INTAKE)
-        equal(sorted(int(body[:8]) for _, _, body in jobs), list(range(40)), "the jobs")
-        counts = [properties.headers.get("x-delivery-count", 0) for _, properties, body in jobs if int(body[:8]) < 20]
-        assert max(counts) <= 1, f"the worn jobs have the counts {counts}"
-
-
 def a_replica_that_is_full_after_a_lost_connection_returns_nothing_in_a_loop():
     settings = {"intake.window_bytes": "256KiB", **HOLD_ALL}
     with Scene() as scene, Proxy(harness.amqp_port()) as proxy:
@@ -168,12 +189,15 @@ def a_replica_that_is_full_after_a_lost_connection_returns_nothing_in_a_loop():
             proxy(f"close {number} rst")
         wait_until(lambda: scene.ready() == 100, what="all jobs back in the intake")
         second = scene.daemon(settings={**settings, "instance": "second"})
-        wait_for(second, "the first replica's jobs held", lambda s: s["held_bytes"] > 128 << 10)
+        other = scene.worker(second, 15)
+        other.fill()
         proxy("refuse off")
-        wait_for(first, "the jobs that did not come back given up", lambda s: s["unbacked"] == 1 and s["channels_up"] > 0)
+        wait_for(first, "a subscription", lambda s: s["channels_up"] > 0)
+        wait_calm(first)
         assert intake(first)["redelivered"] <= 100, intake(first)
         busy.finish(long_job)
         busy.close()
+        other.close()
         second.stop()
         scene.finish_all(first, at_most_twice=1)
 
@@ -184,10 +208,10 @@ def a_running_job_outlasts_as_many_lost_connections_as_the_limit_allows_and_runs
         daemon = scene.daemon(settings={"proxy.upstream": f"127.0.0.1:{harness.amqp_port()}"}, uri=proxy.uri())
         busy = scene.worker(daemon)
         long_job = busy.take()
-        for _ in range(3):
-            _holds_all(scene, daemon)
-            cut(daemon, proxy)
         _holds_all(scene, daemon)
+        for _ in range(3):
+            cut(daemon, proxy)
+            _holds_some(daemon)
         busy.finish(long_job)
         busy.close()
         scene.finish_all(daemon)
