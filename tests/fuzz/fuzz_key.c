@@ -8,6 +8,7 @@
 #include "base/utf8.h"
 #include "core/pipeline/json_scan.h"
 #include "core/pipeline/key_name.h"
+#include "core/pipeline/symfony.h"
 #include "fuzz/target.h"
 
 #include <jansson.h>
@@ -93,6 +94,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     check_source((struct key_source){KEY_ROUTING_KEY, NULL}, &job);
     check_source((struct key_source){KEY_JSON, path}, &job);
     compare_with_jansson(text, path);
+    (void)symfony_is_sender(&job);
 
     struct key typed;
     if (key_name_parse(text, true, &typed) == 0)

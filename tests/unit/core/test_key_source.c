@@ -256,6 +256,23 @@ START_TEST(headers_are_walked_once)
 }
 END_TEST
 
+START_TEST(symfony_is_recognised_with_each_of_its_serializers)
+{
+    static const struct example examples[] = {
+        {"yes", .body = ENVELOPE},
+        {"yes", .body = "TzozNjpcIlN5bWZvbnlcXENvbXBvbmVudFxcTWVzc2VuZ2Vy"},
+        {"yes", .body = "{}", .headers = {"type", "Ping", "X-Message-Stamp-BusNameStamp", "[]"}},
+        {"no", .body = "{}", .headers = {"type", "Ping"}},
+        {"no", .body = "O:36:"},
+        {"no", .body = ""},
+    };
+    for (size_t i = 0; i < ARRAY_SIZE(examples); i++) {
+        struct job job = job_of(&examples[i]);
+        ck_assert_str_eq(symfony_is_sender(&job) ? "yes" : "no", examples[i].found);
+    }
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {headers_come_first_and_in_order_of_preference,
@@ -266,6 +283,7 @@ Suite *suite(void)
                                   reading_a_body_is_bounded,
                                   auto_reads_only_the_first_members,
                                   headers_are_walked_once,
+                                  symfony_is_recognised_with_each_of_its_serializers,
                                   NULL};
     return suite_of("key_source", tests);
 }

@@ -210,6 +210,35 @@ START_TEST(the_counts_of_x_death_go_on_across_a_copy)
 }
 END_TEST
 
+static struct message *job_at(const char *exchange, const char *key, struct props_edit edit)
+{
+    struct props none = {0};
+    struct buf raw = {0};
+    edit.priority = -1;
+    ck_assert_int_eq(props_edit(&none, &edit, &raw), 0);
+    return message_at(exchange, key, &raw);
+}
+
+START_TEST(a_copy_is_faithful_only_if_a_publish_keeps_everything)
+{
+    const struct header task = header_text("task", text_of("mail")),
+                        cc = header_text("CC", text_of("other")),
+                        death = {text_of("x-death"), 'A', {DEATH("\1"), 45}};
+    struct message *jobs[] = {
+        job_at("", "jobs", (struct props_edit){.add = &task, .n_add = 1}),
+        job_at("events", "jobs", (struct props_edit){0}),
+        job_at("", "other", (struct props_edit){0}),
+        job_at("", "jobs", (struct props_edit){.user_id = text_of("shop")}),
+        job_at("", "jobs", (struct props_edit){.add = &cc, .n_add = 1}),
+        job_at("", "jobs", (struct props_edit){.add = &death, .n_add = 1}),
+    };
+    for (size_t i = 0; i < ARRAY_SIZE(jobs); i++) {
+        ck_assert_msg(copy_is_faithful(jobs[i], text_of("jobs")) == (i == 0), "job %zu", i);
+        message_free(jobs[i]);
+    }
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {a_copy_has_no_count_no_cc_our_user_and_the_time_that_is_left,
@@ -218,6 +247,7 @@ Suite *suite(void)
                                   a_route_is_restored_only_with_a_proof,
                                   a_copy_that_has_left_the_queue_has_no_history,
                                   the_counts_of_x_death_go_on_across_a_copy,
+                                  a_copy_is_faithful_only_if_a_publish_keeps_everything,
                                   NULL};
     return suite_of("copy", tests);
 }
