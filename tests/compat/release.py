@@ -11,9 +11,6 @@ import pathlib
 MAY_CHANGE = {"age_s", "estimate_ms", "level", "class", "cap_ms", "boundaries_ms", "other_level", "other_estimate",
               "first_other_line"}
 
-# Released log events whose cause can no longer occur. The daemon need not have them, and their names are never used again.
-RETIRED_LOG_EVENTS = {"intake.copies_wait"}
-
 
 class Release:
     def __init__(self, version):

@@ -18,7 +18,7 @@ import product  # noqa: E402
 import released_client  # noqa: E402
 import tour  # noqa: E402
 from harness import equal  # noqa: E402
-from release import RELEASES, RETIRED_LOG_EVENTS, V0_1, V0_2, V0_3, assert_kept, of_all_releases  # noqa: E402
+from release import RELEASES, V0_1, V0_2, V0_3, assert_kept, of_all_releases  # noqa: E402
 
 # Another default for one of these would send an unchanged configuration to another backend, queue, port or file.
 FIXED_DEFAULTS = ("backend", "*.queue", "*.exchange", "*_exchange", "amqp.uri", "http.listen", "proxy.listen", "snapshot.path")
@@ -154,7 +154,7 @@ def commands_on_a_daemon_print_the_same_json_members():
 
 
 def log_events_are_still_in_the_source():
-    assert_kept(of_all_releases("log-events.txt") - RETIRED_LOG_EVENTS, offline.log_events())
+    assert_kept(of_all_releases("log-events.txt"), offline.log_events())
 
 
 def the_json_log_has_the_same_members():

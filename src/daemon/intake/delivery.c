@@ -327,6 +327,16 @@ static void wait_to_leave(struct delivery *d)
         o->on_change(o->ctx);
 }
 
+static void note_kept(struct intake *i)
+{
+    mono_t now = clock_now();
+    if (i->kept_at == 0 || now - i->kept_at > MONO_S)
+        log_event(link_log(i->link), LOG_INFO, "intake.copies_wait",
+                  "queue=" LOG_Q " reason=" LOG_Q, i->options.queue,
+                  "a requeue could drop a job, and RabbitMQ takes no copy of it now");
+    i->kept_at = now;
+}
+
 void delivery_end(struct delivery *d, enum delivery_reason why)
 {
     delivery_move(d, PLACE_BACKEND);
@@ -334,7 +344,7 @@ void delivery_end(struct delivery *d, enum delivery_reason why)
     d->rejected = d->rejected || why == END_REJECTED;
     intake_note_return(d, why, exit);
     if (exit == EXIT_KEEP && why == END_GIVEN_BACK)
-        intake_of(d)->kept_at = clock_now();
+        note_kept(intake_of(d));
     if (exit == EXIT_KEEP)
         delivery_move(d, PLACE_QUEUED);
     else if (exit == EXIT_LATER)

@@ -59,6 +59,22 @@ def an_alarm():
             _serves_without_a_backlog(scene, daemon)
 
 
+def a_spent_job_stays_until_it_can_be_copied():
+    with Scene() as scene:
+        scene.publish(1, type="export")
+        scene.wear(3)
+        with alarm():
+            daemon = scene.daemon(settings={"key.label": "[type]", "max_running.export": 0})
+            worker = scene.worker(daemon, queue=WORK)
+            wait_until(lambda: intake(daemon)["held"] == 1, what="the job in Harbinger")
+            worker.close()
+            daemon.wait_log("event=intake.copies_wait")
+        wait_until(lambda: intake(daemon)["held"] == 0, what="the job's return")
+        equal(daemon.log().count("event=intake.copies_wait"), 1, "log lines")
+        equal(daemon.stop(), 0, "exit code")
+        scene.finish_all(scene.daemon())
+
+
 def a_full_intake():
     with Scene({**QUORUM, **TO_DEAD, "x-overflow": "reject-publish"}) as scene:
         scene.publish(60)
