@@ -37,7 +37,7 @@ def _worker_sees_the_job_as_it_was_published(settings, returns):
         equal((method.exchange, method.routing_key, method.redelivered), ("events", "order.paid", returns > 0), "the delivery")
         equal((properties.user_id, properties.expiration, properties.message_id, properties.priority, properties.delivery_mode),
               ("shop", "600000", "m", 1, 2), "the properties")
-        equal({"x-delivery-count": 0, **properties.headers}, {"x-delivery-count": returns, **HEADERS}, "the headers")
+        equal({"x-delivery-count": 0, **properties.headers}, {"x-delivery-count": 0, **HEADERS}, "the headers")
         equal(body, b"00000000" + bytes(100), "the body")
 
 

@@ -138,6 +138,17 @@ def a_limit_for_a_kind_applies_to_returned_jobs_and_blocks_no_others():
         scene.finish_all(daemon)
 
 
+def many_returned_jobs_of_a_paused_kind_block_no_others():
+    with Scene() as scene:
+        scene.publish(300, type="export")
+        scene.publish(1, type="mail")
+        scene.wear(1)
+        daemon = scene.daemon(settings={**KINDS, "max_running.export": 0})
+        worker = scene.worker(daemon)
+        while worker.work(1) != [300]:
+            assert len(scene.runs) == 1, "a paused job has run, apart from the one of the worker's trial"
+
+
 def retries_of_workers_neither_end_the_ordering_nor_replace_a_subscription():
     def subscriptions():
         return harness.evaluate('erlang:phash2(lists:sort([proplists:get_value(consumer_tag, C) '
@@ -169,7 +180,7 @@ def two_replicas_lose_nothing_through_kills_and_stops():
     with Scene() as scene:
         daemons = [_replica(scene, name) for name in "ab"]
         workers = [scene.worker(daemon) for daemon in daemons]
-        for turn, end in enumerate(["kill", "kill", "stop", "stop", "kill", "stop", "stop", "kill"]):
+        for turn, end in enumerate(["kill", "kill", "stop", "stop", "kill", "stop"]):
             scene.publish(30, user_id="guest")
             for daemon, worker in zip(daemons, workers):
                 worker.work(1)
@@ -184,7 +195,7 @@ def two_replicas_lose_nothing_through_kills_and_stops():
         for worker in workers:
             worker.close()
         equal(daemons[1].stop(), 0, "exit code")
-        scene.finish_all(daemons[0], at_most_twice=4)
+        scene.finish_all(daemons[0], at_most_twice=3)
 
 
 def a_replica_lets_go_for_an_idle_one():

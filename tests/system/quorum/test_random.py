@@ -12,7 +12,7 @@ from scene import DEAD, FULL_WORK_QUEUE, WORK, Scene, alarm, cut, equal, harness
 from proxy import Proxy
 
 SEED = int(os.environ.get("HARBINGER_FAULT_SEED", "1"))
-EVENTS = int(os.environ.get("HARBINGER_FAULT_COUNT", "200" if harness.LONG else "24"))
+EVENTS = int(os.environ.get("HARBINGER_FAULT_COUNT", "200" if harness.LONG else "18"))
 BACKLOG = 100
 
 

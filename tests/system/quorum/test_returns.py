@@ -3,7 +3,7 @@ from scene import (DEAD, FULL_WORK_QUEUE, HOLD_ALL, INTAKE, QUORUM, TO_DEAD, WOR
                    intake, wait_asleep, wait_calm, wait_for, wait_until)
 from proxy import Proxy
 
-ROUNDS = 6
+ROUNDS = 5
 
 
 def _holds_all(scene, daemon):

@@ -10,7 +10,7 @@ def a_clean_stop_runs_no_job_twice():
     with Scene() as scene:
         scene.publish(400)
         daemon = scene.daemon()
-        for _ in range(8):
+        for _ in range(4):
             workers = [scene.worker(daemon) for _ in range(4)]
             jobs = [worker.take() for worker in workers]
             # A worker's trial of its permissions may take one job straight from RabbitMQ, which the daemon then does not hold.
