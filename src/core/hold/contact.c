@@ -48,12 +48,13 @@ static bool expects_consumers(const struct step *s)
 }
 
 /* An intake that is alone gets the jobs again after a short partition, and recognises them. Beside other consumers it may
- * never see them, so prompt zeros that repeat are enough. */
+ * never see them, so prompt zeros that repeat are enough. So they are if its channel may have ceased to send settlements. */
 static bool may_be_parted(const struct step *s, bool had_zeros)
 {
     const struct contact *c = &s->h->contact;
     return has_lasted(s, c->silent_since, UNREACHABLE_AFTER) ||
-           (had_zeros && c->round_trips[0] < PROMPT && s->h->decision.is_shared);
+           (had_zeros && c->round_trips[0] < PROMPT &&
+            (s->h->decision.is_shared || c->n_swallowed > MOST_UNPROVEN_ACKS));
 }
 
 static void note_answer(const struct step *s)

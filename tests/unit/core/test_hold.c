@@ -485,7 +485,7 @@ START_TEST(if_too_many_acks_may_be_lost_the_channel_closes_a_second_after_the_qu
 {
     serve_a_backlog(false);
     facts.workers.n_finished += 16;
-    zeros_until_ms(4000, 100);
+    zeros_until_ms(300, 100);
     facts.intake.n_received++;
     ck_assert(step_after_ms(1, proof)->pauses && !hold.decision.may_copy);
     ck_assert(step_after_ms(999, proof)->pauses && !hold.decision.drops_channels);
