@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { MOST_REPORTS = 100, SEEDS_FOR_A_PLANT = 5000, SEEDS_THAT_REACH_ALL = 1000 };
+enum { MOST_REPORTS = 50, SEEDS_FOR_A_PLANT = 5000, SEEDS_THAT_REACH_ALL = 1000 };
 
 static struct world world, plain;
 
