@@ -116,6 +116,7 @@ static size_t give_back(struct backend *b, size_t n, bool for_replicas)
     size_t n_gone = 0;
     if (for_replicas)
         return give_away(r, n);
+    check_give_back(the_world, r);
     for (; n_gone < n && !list_empty(&r->waiting); n_gone++)
         delivery_end(take_out(r, held_of(list_first(&r->waiting))), END_GIVEN_BACK);
     return n_gone;

@@ -1,6 +1,6 @@
 /*
  * What must hold. The checks look at the models, and not at the facts that the product was given. Each invariant stands above
- * its check, with its exceptions. The first five compare the run with that on the plain queue.
+ * its check, with its exceptions. The first four compare the run with that on the plain queue.
  */
 #include "sim/rabbit.h"
 
@@ -199,7 +199,9 @@ static double tolerance(struct world *w, mono_t job)
 
 void check_copy(struct world *w, struct task *t)
 {
+    bool is_at_limit = t->is_worn && t->most_returns == w->rabbit.delivery_limit;
     t->n_worn_copies += t->is_worn;
+    t->n_forgotten += t->is_worn ? 1 + (is_at_limit ? t->most_returns : 3) : 0;
     t->is_displaced = t->is_displaced || t->is_worn || w->is_symfony ||
                       (w->rabbit.n_ready > 0 && is_recent(w, w->rabbit.empty_at, 2 * MONO_S));
 }
@@ -246,7 +248,16 @@ static void compare_ends(struct world *w, const struct world *plain)
  *
  * - A TTL or a length limit also takes the jobs that the workers could have run in the time that `prompt` allows. With several
  *   kinds the order decides which jobs those are, so they are not compared.
+ * - A job of a paused kind waits in a daemon. If it has no delivery left, it is lost when its channel ends before a copy can
+ *   replace it.
  */
+void check_lost_delivery(struct world *w, const struct checkout *d)
+{
+    bool is_too_soon = is_recent(w, d->sent_at, 300 * MONO_MS) || w->on[FAULT_COPIES];
+    w->ledger.n_unsaved +=
+        w->on[FAULT_PAUSE] && d->entry.n_returns == w->rabbit.delivery_limit && is_too_soon;
+}
+
 static unsigned n_never_started(const struct world *w)
 {
     unsigned n = 0;
@@ -257,11 +268,11 @@ static unsigned n_never_started(const struct world *w)
 
 static void compare_losses(struct world *w, const struct world *plain)
 {
-    unsigned n = n_never_started(w), n_plain = n_never_started(plain), more = 0;
+    unsigned n = n_never_started(w), n_plain = n_never_started(plain), more = w->ledger.n_unsaved;
     if (drops_jobs(&w->rabbit) && !w->is_one_kind)
         return;
     if (drops_jobs(&w->rabbit))
-        more = all_slots(w) + (unsigned)(w->ledger.excused / seconds(w->usual_job));
+        more += all_slots(w) + (unsigned)(w->ledger.excused / seconds(w->usual_job));
     if (n > n_plain + more)
         world_fail(w, INVARIANT_RUN, "%u jobs never start, %u on the plain queue, and %u more may",
                    n, n_plain, more);
@@ -276,7 +287,7 @@ static void compare_losses(struct world *w, const struct world *plain)
  * - A daemon that takes itself to be alone goes on from memory after a short partition, and on a classic queue if it has no
  *   worker that it could pass. Up to a window runs again if another consumer has got those jobs, or the queue has dropped them.
  * - So does up to a window of identical jobs that a partition has taken back.
- * - The copy of a job that was returned three times has a new count, so a poison job gets four more runs.
+ * - The copy of a job that may have no delivery left has a new count, so a poison job gets its earlier runs again.
  * - A length limit that a daemon cannot see may dead-letter the first copies that it refuses.
  */
 static unsigned n_repeats(const struct world *w)
@@ -285,7 +296,7 @@ static unsigned n_repeats(const struct world *w)
     for (const struct task *t = w->tasks; t < w->tasks + w->n_tasks; t++) {
         unsigned n_runs =
             t->n_published +
-            (t->n_fails == POISON ? w->rabbit.delivery_limit + 4 * t->n_worn_copies : t->n_fails);
+            (t->n_fails == POISON ? w->rabbit.delivery_limit + t->n_forgotten : t->n_fails);
         n += t->n_starts > n_runs ? t->n_starts - n_runs : 0;
         n += t->n_dead_letters > 0 && t->n_done + t->n_dead_letters > t->n_published;
     }
@@ -447,31 +458,25 @@ void check_overflow(struct world *w)
 }
 
 /*
- * unmarked: an intake does not requeue a job of Symfony that no worker has had.
- *
- * - It does where a copy could meet a limit, a rule or a refusal, and to renew a delivery or to stay within its bytes.
+ * calm: the intakes requeue a waiting job of a quorum queue at most once for each fault, and twice to share it. While
+ * its kind is paused, each consumer timeout is a fault. An intake that goes to sleep gives its jobs back only when they cannot
+ * come straight back: once its subscriptions have ended, or RabbitMQ has left the cancel unanswered for 2 s.
  */
-static bool must_copy(const struct world *w)
+void check_give_back(struct world *w, const struct replica *r)
 {
     const struct rabbit *q = &w->rabbit;
-    bool is_free = !drops_jobs(q) && q->consumer_timeout == 0 && w->window_bytes > SMALL_WINDOW;
-    for (const struct fault *f = w->faults; f < w->faults + w->n_faults; f++)
-        is_free = is_free && (f->kind <= FAULT_WORKERS_AWAY || f->kind == FAULT_BYPASS ||
-                              f->kind == FAULT_DRAIN || f->kind == FAULT_STOP);
-    return is_free && w->is_symfony;
+    for (unsigned i = 0; i < q->n_live && r->decision.limit == 0; i++)
+        if (q->live[i]->is_active && q->live[i]->session->connection == &r->consume.connection &&
+            is_recent(w, r->left_at, 2 * MONO_S - 1))
+            world_fail(w, INVARIANT_CALM, "replica %d gives jobs back while it is subscribed",
+                       NUMBER(w, replicas, r));
 }
 
-/*
- * calm: the intakes requeue a waiting job of a quorum queue at most once for each fault, and twice to share it. While
- * its kind is paused, each consumer timeout is a fault.
- */
 void check_requeue(struct world *w, const struct checkout *d)
 {
     struct task *t = d->entry.task;
     if (d->taker->session->channel == NULL || t->n_starts > 0 || t->n_published > 1)
         return;
-    if (d->entry.n_returns == 0 && must_copy(w))
-        world_fail(w, INVARIANT_UNMARKED, "job %d is marked", NUMBER(w, tasks, t));
     const struct fault *last = &w->faults[w->n_faults - 1];
     mono_t timeout = w->rabbit.consumer_timeout,
            paused_for = last->kind == FAULT_PAUSE ? last->until - last->from : 0;
@@ -592,6 +597,8 @@ void check_step(struct world *w, struct replica *r, const struct hold *before)
         world_fail(w, INVARIANT_RECOGNISED, "replica %d sees a foreign consumer",
                    NUMBER(w, replicas, r));
     note_setback(w, r, before);
+    if (before->decision.state == HOLD_HOLDING)
+        r->left_at = w->now;
     if (before->decision.obstacle != HOLD_NO_OBSTACLE && r->decision.obstacle == HOLD_NO_OBSTACLE)
         r->joined_at = w->now;
     if (before->decision.state != HOLD_HOLDING && r->decision.state == HOLD_HOLDING && !is_delayed)

@@ -11,11 +11,6 @@ static void copy_all(struct intake_order *o)
     o->way_back = WAY_BACK_COPY;
 }
 
-static void never_copy(struct intake_order *o)
-{
-    o->may_copy = false;
-}
-
 static void take_all_for_worn(struct intake_queue *q)
 {
     q->has_limit = true;
@@ -29,7 +24,7 @@ static void hold_returned_jobs(struct intake_order *o)
 
 static void give_back_before_the_cancel(const struct hold_facts *f, struct hold_decision *d)
 {
-    if (d->state == HOLD_LEAVING && d->passes)
+    if (d->state == HOLD_LEAVING && d->limit == 0)
         d->give_back = f->intake.waiting;
 }
 
@@ -122,10 +117,8 @@ const struct plant plants[] = {
     {"copies-join-the-tail", INVARIANT_PROMPT, 8, .in_order = copy_all},
     {"worn-copies-join-the-tail", INVARIANT_PROMPT, 370, .in_queue = take_all_for_worn},
     {"ack-without-confirm", INVARIANT_KEPT, 89, .in_order = copy_all, .ignores_refusals = true},
-    {"never-copy", INVARIANT_UNMARKED, 197, .in_order = never_copy},
     {"hold-returned-jobs", INVARIANT_RUN, 206, .in_order = hold_returned_jobs},
-    {"give-back-before-the-cancel", INVARIANT_CALM, 4548,
-     .in_decision = give_back_before_the_cancel},
+    {"give-back-before-the-cancel", INVARIANT_CALM, 1, .in_decision = give_back_before_the_cancel},
     {"keep-jobs-asleep", INVARIANT_EMPTY, 29, .in_decision = keep_jobs_asleep},
     {"forget-to-restore", INVARIANT_PROMPT, 1141, .in_decision = forget_to_restore},
     {"overlook-waiting-jobs", INVARIANT_EMPTY, 8, .in_facts = overlook_waiting_jobs},

@@ -272,6 +272,8 @@ static void end_session(struct world *w, struct session *s, bool node_died)
     for (struct list *node; (node = list_first(&s->checkouts)) != NULL; list_remove(node)) {
         struct checkout *d = LIST_ENTRY(node, struct checkout, node);
         n += d->is_live;
+        if (d->is_live && q->is_quorum)
+            check_lost_delivery(w, d);
         if (d->is_live && (node_died || s->is_unwatched) && q->is_quorum && !d->taker->is_active)
             strand(w, release(w, d));
         else if (d->is_live)

@@ -97,6 +97,7 @@ struct task {
     unsigned n_published, n_messages, n_dropped, n_dead_letters;
     unsigned n_starts, n_first_starts, n_failed, n_done, n_returns;
     unsigned n_worn_copies; /* made when it had been returned three times */
+    unsigned n_forgotten;   /* deliveries that such copies have wiped out */
     bool was_started, is_worn;
     bool is_displaced; /* a copy has put it behind other jobs for a reason that `prompt` accepts */
     unsigned most_returns;
@@ -328,7 +329,7 @@ struct replica {
     mono_t retries_until; /* its consumer backs off after a refusal */
     mono_t stranger_at, hindered_at, obstructed_since;
     mono_t pause; /* that it may take after its latest setback */
-    mono_t joined_at;
+    mono_t joined_at, left_at;
     bool has_timed_out;
 };
 
@@ -343,7 +344,6 @@ struct replica {
     X(INVARIANT_INTACT, "intact")         \
     X(INVARIANT_ORDERED, "ordered")       \
     X(INVARIANT_NEWEST, "newest")         \
-    X(INVARIANT_UNMARKED, "unmarked")     \
     X(INVARIANT_CALM, "calm")             \
     X(INVARIANT_EMPTY, "empty")           \
     X(INVARIANT_LIFETIME, "lifetime")     \
@@ -365,6 +365,7 @@ struct ledger {
     double ended_at; /* on the first of them, when the latest job ended */
     mono_t excused_until, paused_until;
     mono_t unobstructed, unordered; /* summed over the replicas that have workers */
+    unsigned n_unsaved;             /* see the exceptions of `run` */
     bool has_dropped;
     unsigned n_faults; /* each crash of a loop counts */
     mono_t counted_at; /* a consumer that is not foreign has ended, or a worker's has begun */
@@ -546,6 +547,8 @@ void check_requeue(struct world *w, const struct checkout *d);
 void check_drop(struct world *w, struct task *t);
 void check_copy(struct world *w, struct task *t);
 void check_stranding(struct world *w, struct task *t);
+void check_give_back(struct world *w, const struct replica *r);
+void check_lost_delivery(struct world *w, const struct checkout *d);
 void check_jam(struct world *w);
 void check_overflow(struct world *w);
 void check_start(struct world *w, struct task *t, const struct content *seen, bool is_local);
