@@ -117,8 +117,11 @@ static size_t give_back(struct backend *b, size_t n, bool for_replicas)
     if (for_replicas)
         return give_away(r, n);
     check_give_back(the_world, r);
-    for (; n_gone < n && !list_empty(&r->waiting); n_gone++)
-        delivery_end(take_out(r, held_of(list_first(&r->waiting))), END_GIVEN_BACK);
+    for (struct list *node = r->waiting.next, *next; node != &r->waiting && n_gone < n;
+         node = next, n_gone++) {
+        next = node->next;
+        delivery_end(take_out(r, held_of(node)), END_GIVEN_BACK);
+    }
     return n_gone;
 }
 
@@ -136,12 +139,18 @@ void held_init(struct replica *r)
     list_init(&r->running);
 }
 
+static void forget(struct replica *r, struct list *all)
+{
+    for (struct list *node = all->next, *next; node != all; node = next) {
+        next = node->next;
+        delivery_forget(take_out(r, held_of(node)));
+    }
+}
+
 void held_forget_all(struct replica *r)
 {
-    while (!list_empty(&r->waiting))
-        delivery_forget(take_out(r, held_of(list_first(&r->waiting))));
-    while (!list_empty(&r->running))
-        delivery_forget(take_out(r, held_of(list_first(&r->running))));
+    forget(r, &r->waiting);
+    forget(r, &r->running);
 }
 
 /* ---- for the workers ---- */

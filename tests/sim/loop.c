@@ -53,23 +53,23 @@ void event_free(struct event *ev)
     free(ev);
 }
 
-int event_add(struct event *ev, const struct timeval *after)
+int event_add(struct event *ev, const struct timeval *timeout)
 {
     event_del(ev);
     ev->is_pending = true;
-    ev->period = *after;
+    ev->period = *timeout;
     ev->slot =
-        world_at(the_world, the_world->now + after->tv_sec * MONO_S + after->tv_usec * MONO_US,
+        world_at(the_world, the_world->now + timeout->tv_sec * MONO_S + timeout->tv_usec * MONO_US,
                  (struct action){.run = fire, .object = ev, .host = ev->replica});
     return 0;
 }
 
-void event_active(struct event *ev, int what, short n_calls)
+void event_active(struct event *ev, int res, short ncalls)
 {
     event_add(ev, &(struct timeval){0});
 }
 
-int event_pending(const struct event *ev, short what, struct timeval *at)
+int event_pending(const struct event *ev, short events, struct timeval *tv)
 {
     return ev->is_pending ? EV_TIMEOUT : 0;
 }

@@ -120,7 +120,7 @@ static mono_t held_up_until(const struct world *w, const struct action *e)
         until = mono_max(until, w->rabbit.silent_until);
     if (e->need == NEEDS_QUEUE && r != NULL)
         until = mono_max(until, r->parted_until);
-    if (e->over->is_blocked)
+    if (e->session->connection->is_blocked)
         until = mono_max(until, w->rabbit.alarm_until);
     return e->session->busy_until = until;
 }
