@@ -77,13 +77,13 @@ def _leaders(group):
 
 
 @contextlib.contextmanager
-def _traffic(group):
-    """Jobs are published and finished while a fault strikes."""
+def _traffic(group, count=5):
+    """Jobs are published, and each worker finishes `count`, while a fault strikes."""
     equal(_leaders(group), {LEADER.name}, "the intakes' leaders")
     with contextlib.ExitStack() as stack:
         for deployment in group:
             stack.enter_context(deployment.producer.publishing())
-        _work(group, 5)
+        _work(group, count)
         yield
 
 
@@ -117,7 +117,8 @@ def _node_cut_off():
     """
     with deployments("cut", SETUPS) as group:
         holding = [deployment for deployment in group if deployment.setup.backend == "harbinger"]
-        with _traffic(group), cluster.cut_off(FOLLOWER):
+        # Further jobs would end at once, and jobs that short do not wait for the proof of an ack.
+        with _traffic(group, 1), cluster.cut_off(FOLLOWER):
             _wait_for_confirms(group)
             for deployment in holding:
                 _wait_for_readyz(deployment.replicas[1], 503)
