@@ -171,7 +171,9 @@ def rolling_restarts_of_nodes_and_replicas_lose_nothing():
         system.finish()
         for queue in system.queues:
             print(f"# {queue.name}, {queue.spec}: {len(queue.producer.confirmed)} jobs, {queue.repeated()} repeated", flush=True)
-            equal(sorted(queue.producer.confirmed - set(queue.finished())), [], f"lost jobs of {queue.name}")
+            lost = queue.producer.confirmed - set(queue.finished())
+            starts = {number: sum(worker.started.count(number) for worker in queue.workers) for number in sorted(lost)}
+            assert not lost, f"lost jobs of {queue.name} and their starts: {starts}; {cluster.message_count(DEAD)} dead letters"
             equal(cluster.message_count(f"harbinger.parked.{queue.name}"), 0, f"parked jobs of {queue.name}")
         equal(cluster.message_count(DEAD), 0, "dead-lettered jobs")
         equal([replica.stop() for replica in system.replicas], [0, 0], "the replicas' exit statuses")
