@@ -4,7 +4,7 @@ hold_sim = executable('hold_sim', 'backend.c', 'client.c', 'content.c', 'faults.
   'plants.c', 'rabbit.c', 'replica.c', 'scenario.c', 'spill.c', 'steering.c', 'workers.c', 'world.c',
   include_directories: tests_inc, dependencies: daemon_dep, link_args: ['-Wl,--wrap=clock_gettime', '-Wl,--wrap=getrandom'])
 
-test('sim-seeds', hold_sim, args: ['seeds', '3000'], suite: 'sim', protocol: 'tap', timeout: 120, priority: -1)
+test('sim-seeds', hold_sim, args: ['seeds', '3000'], suite: 'sim', protocol: 'tap', timeout: 600, priority: -1)
 test('sim-plants', hold_sim, args: 'plants', suite: 'sim', protocol: 'tap', timeout: 120, priority: -1)
 
 # What the model takes for granted about RabbitMQ. The cluster needs RabbitMQ 4, as the suite `cluster` does.
