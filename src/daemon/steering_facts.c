@@ -91,7 +91,7 @@ static struct hold_intake gather_intake(struct queue *q, const struct backend_st
     out.heard_at = link_heard_at(q->options.consume);
     out.n_received = s->received;
     out.prefetch = s->prefetch;
-    out.is_full = view.is_full;
+    out.is_full = view.is_full || view.leaves_returns;
     out.unacked = clamped(view.requeuing + (queue_holds(q) ? s->unacked : queue_unacked(q)));
     out.waiting = clamped(in_backend + s->waiting);
     out.startable = clamped(jobs->waiting - jobs->held);

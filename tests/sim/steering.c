@@ -147,7 +147,7 @@ static struct hold_intake intake_facts(struct replica *r)
     out.heard_at = link_heard_at(&r->consume);
     out.n_received = s->received;
     out.prefetch = s->prefetch;
-    out.is_full = view.is_full;
+    out.is_full = view.is_full || view.leaves_returns;
     out.unacked = view.requeuing + (uint32_t)s->unacked;
     out.waiting = r->n_waiting + (uint32_t)s->waiting;
     out.limited = out.blocked = held_n_paused(r);

@@ -101,7 +101,7 @@ struct hold_intake {
     uint32_t least_subscribed, most_subscribed;
     uint32_t counted; /* the most consumers that RabbitMQ counts for it */
     uint32_t prefetch;
-    bool is_full;
+    bool is_full;       /* it takes no further job now, whatever its limit */
     uint32_t unacked;   /* all of its deliveries */
     uint32_t waiting;   /* deliveries that no worker has and that are not on their way back */
     uint32_t startable; /* jobs that a worker would get now */

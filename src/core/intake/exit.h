@@ -27,7 +27,7 @@ enum delivery_reason {
     END_EXPIRED,    /* its own expiration or the queue's TTL has passed */
     END_GIVEN_BACK, /* Harbinger stops holding it */
     END_GIVEN_AWAY, /* another replica should have it, while this one goes on consuming */
-    END_STUCK,      /* it has to go on waiting here, where a crash would cost it a delivery */
+    END_STUCK,      /* it would stay here, where a crash would cost it a delivery */
     END_RESTORED,  /* it has waited (EXIT_LATER), or is spilled while workers consume at RabbitMQ */
     END_UNCOPIED,  /* its copy has failed, and a requeue will not do instead */
     END_ABANDONED, /* its queue may be gone, or Harbinger can do nothing else with it */

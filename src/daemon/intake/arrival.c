@@ -110,6 +110,13 @@ static bool must_take(const struct intake *i, const struct delivery *d)
     return i->queue.may_count && (delivery_is_spent(d) || (d->delivery_count > 0 && has_memory));
 }
 
+/* A spent job would not survive the loss of its worker. A copy starts all the same, or a job that kills Harbinger too would
+ * never end. */
+static bool is_too_worn_to_start(const struct delivery *d)
+{
+    return d->generation == 0 && intake_starts_gradually(intake_of(d)) && delivery_must_not_wait(d);
+}
+
 static void take(struct intake *i, struct delivery *d)
 {
     struct intake_channel *c = d->channel;
@@ -125,6 +132,8 @@ static void take(struct intake *i, struct delivery *d)
     consumer_own(c->consumer, d->id, d, clock_now());
     if (i->draining || intake_share(i, &i->channels[0]) == 0)
         delivery_end(d, END_GIVEN_BACK);
+    else if (is_too_worn_to_start(d))
+        delivery_end(d, END_STUCK);
     else
         delivery_move(d, PLACE_QUEUED);
 }

@@ -19,7 +19,7 @@ def _busy_worker(group, daemon, kind="long", **options):
 def it_follows_the_work_and_not_the_length():
     for arguments in None, {"x-queue-type": "quorum"}:
         with Group(arguments) as group:
-            daemon = group.daemon()
+            daemon = group.daemon({"intake.delivery_timeout": "6h"})  # a quorum queue is held only as far as that allows
             teach(group, daemon, {"short": 6000, "long": 30000, "huge": 600000})
             wait_slots(daemon, 0)
             _busy_worker(group, daemon)

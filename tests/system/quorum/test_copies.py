@@ -49,6 +49,17 @@ def a_job_without_a_delivery_to_spare_outlives_a_stop_as_a_copy():
     _worker_sees_the_job_as_it_was_published({}, returns=3)
 
 
+def a_job_that_crashes_have_spent_survives_the_loss_of_its_worker():
+    with Scene() as scene:
+        scene.publish(1)
+        scene.wear(3)
+        daemon = scene.daemon()
+        worker = scene.worker(daemon, queue=WORK)  # it has no trial at RabbitMQ, which could bring it the job
+        worker.take()
+        worker.close()
+        scene.finish_all(daemon)
+
+
 def a_producer_cannot_forge_a_user_id():
     with Scene() as scene, harness.connect(scene.user("shop", ".*", ".*", ".*")) as shop:
         scene.publish(1, channel=shop.channel(), user_id="shop",
