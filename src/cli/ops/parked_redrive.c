@@ -146,7 +146,7 @@ static bool publish(struct redrive *r, const struct message *parked, struct job 
     if (needs_key && r->detour_usable) {
         if (key.n >= sizeof job->key)
             return false;
-        if (key.n > 0)
+        if (key.p != NULL)
             memcpy(job->key, key.p, key.n);
         item.to = (struct message_address){text_of(r->detour_name), {job->key, key.n}};
     } else if (!needs_key || !makes_copies(conf)) {

@@ -303,7 +303,7 @@ bool concurrency_ranks_suffice(const struct concurrency *c)
 /* A scheduler hands out runs of equal jobs, whose ranks are low, so a period also lasts some seconds. */
 static void note_rank(struct concurrency *c, uint32_t rank, mono_t now)
 {
-    if (++c->n_ranks > maximum(4 * c->slots, MIN_RANK_PERIOD) && now >= c->ranks_until) {
+    if (++c->n_ranks > maximum(4 * (uint64_t)c->slots, MIN_RANK_PERIOD) && now >= c->ranks_until) {
         c->ranks_until = now + RANK_PERIOD;
         c->top_rank[1] = c->top_rank[0];
         c->top_rank[0] = c->n_ranks = 0;

@@ -202,7 +202,7 @@ static bool can_afford_trial(const struct sharing *group)
 static void look_separate(struct sharing *group)
 {
     if (group->verdict == SHARING_SHARED)
-        group->rounds_needed = minimum(ROUNDS_GROWTH * group->rounds_needed, MOST_ROUNDS);
+        group->rounds_needed = minimum(ROUNDS_GROWTH * (uint64_t)group->rounds_needed, MOST_ROUNDS);
     group->verdict = SHARING_SEPARATE;
     group->n_rounds = 0;
 }

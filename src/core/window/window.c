@@ -230,7 +230,7 @@ static void start_retest(struct window *w, mono_t now)
     w->retesting = true;
     w->retest_slots = slots;
     w->retest_acks = w->worker.n_settled;
-    w->retest_after = minimum(RETEST_GROWTH * w->retest_after, LAST_RETEST);
+    w->retest_after = minimum(RETEST_GROWTH * (uint64_t)w->retest_after, LAST_RETEST);
     concurrency_start_over(
         &w->worker, w->worker.overtakes ? maximum(concurrency_proved(&w->worker), slots / 2) : 1);
     start_baseline(w, size, now);
