@@ -138,7 +138,10 @@ def _node_cut_off_for_a_second():
     Returns the results, and how often each of those replicas has logged the event.
     """
     with deployments("blip", [ALONE, SETUPS[1]]) as group:
-        _work_and_wait(group, 1)  # until a job has ended, the daemon does not know that jobs are long enough to wait for proofs
+        # Only jobs of 20 round trips wait for the proof of an ack. From 250 ms on, RabbitMQ answers with zeros, which pause too.
+        settle(group)
+        time.sleep(20 * 0.25)
+        _work_and_wait(group, 1)
         settle(group)
         with cluster.cut_off(FOLLOWER):
             _work(group, 5)
