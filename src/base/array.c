@@ -17,10 +17,10 @@ int array_reserve(void *array, size_t *cap, size_t n, size_t size)
     /* The pointer has the caller's type, so it cannot be read or written as a void pointer. */
     void *elements;
     memcpy(&elements, array, sizeof elements);
-    elements = realloc(elements, new_cap * size);
-    if (elements == NULL)
+    void *grown = realloc(elements, new_cap * size);
+    if (grown == NULL)
         return ERR_NOMEM;
-    memcpy(array, &elements, sizeof elements);
+    memcpy(array, &grown, sizeof grown);
     *cap = new_cap;
     return 0;
 }
