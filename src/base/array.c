@@ -22,5 +22,6 @@ int array_reserve(void *array, size_t *cap, size_t n, size_t size)
         return ERR_NOMEM;
     memcpy(array, &grown, sizeof grown);
     *cap = new_cap;
+    /* cppcheck-suppress memleak ; the caller has the pointer now */
     return 0;
 }
