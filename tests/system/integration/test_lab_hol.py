@@ -11,7 +11,7 @@ import harness  # noqa: E402
 from harness import equal  # noqa: E402
 
 CLI = harness.BUILD / "src/cli/harbinger"
-BACKLOG, LEARNED_BACKLOG, OTPS = 2000, 800, 50  # those of --quick
+BACKLOG, LEARNED_BACKLOG, OTPS = 2000, 400, 50  # those of --quick
 
 
 def _hol(*words, code=0, limit=200):
@@ -40,7 +40,7 @@ def otps_overtake_what_they_should():
             equal(before[arm], [BACKLOG] * OTPS, f"bulk before each OTP in {arm}")
         assert max(before["D-learned"]) < LEARNED_BACKLOG, before["D-learned"]
         row, = _rows(folder / "run_metadata.csv")
-        equal((row["backlog_A"], row["prefetch_B"], row["bulk_ms_D-learned"], row["x_max_priority"]), ("2000", "5000", "5.0", "10"))
+        equal((row["backlog_A"], row["prefetch_B"], row["bulk_ms_D-learned"], row["x_max_priority"]), ("2000", "5000", "25.0", "10"))
         equal((folder / "summary.txt").read_text(encoding="utf-8"), said, "summary")
         assert "D-learned" in said and "backlog / drain" in said and "limit of learning" in said, said
         with harness.connect() as connection:
