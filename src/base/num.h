@@ -43,4 +43,9 @@ static inline uint64_t maximum(uint64_t a, uint64_t b)
     return a > b ? a : b;
 }
 
+static inline uint32_t clamped(uint64_t n)
+{
+    return (uint32_t)minimum(n, UINT32_MAX);
+}
+
 #endif

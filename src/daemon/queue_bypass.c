@@ -1,4 +1,5 @@
 /* What a bypass (bypass.h) means for one queue, and what the queue answers to a roll call. */
+#include "base/num.h"
 #include "daemon/queue_internal.h"
 
 #include "daemon/serve/listeners.h"
@@ -47,11 +48,6 @@ static void on_change(void *ctx)
         (q->owes_survey || (q->was_missing && queue_may_create_intake(q))))
         queue_survey_when_known(q);
     steering_review_soon(q);
-}
-
-static uint32_t clamped(uint64_t n)
-{
-    return n < UINT32_MAX ? (uint32_t)n : UINT32_MAX;
 }
 
 /* Only the daemon's own RabbitMQ user may purge or drain, because others may have no right to the queue. A login without a name

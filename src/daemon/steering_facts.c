@@ -1,3 +1,4 @@
+#include "base/num.h"
 #include "core/predict/mean_job.h"
 #include "daemon/queue_internal.h"
 #include "daemon/serve/listeners.h"
@@ -6,11 +7,6 @@
 #include <math.h>
 
 #define LAST_COPIES_TAKE (3 * MONO_S)
-
-static uint32_t clamped(uint64_t n)
-{
-    return n < UINT32_MAX ? (uint32_t)n : UINT32_MAX;
-}
 
 static uint64_t without(uint64_t all, uint64_t some)
 {

@@ -1,14 +1,11 @@
 #include "core/hold/headcount.h"
 
-static uint32_t larger(uint32_t a, uint32_t b)
-{
-    return a > b ? a : b;
-}
+#include "base/num.h"
 
 void headcount_know(struct headcount *c, uint32_t known)
 {
-    c->most_known = larger(c->most_known, known);
-    c->most_known_in_excess = larger(c->most_known_in_excess, known);
+    c->most_known = (uint32_t)maximum(c->most_known, known);
+    c->most_known_in_excess = (uint32_t)maximum(c->most_known_in_excess, known);
 }
 
 void headcount_ask(struct headcount *c, uint32_t known, mono_t now)

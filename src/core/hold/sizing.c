@@ -8,7 +8,7 @@
 
 static uint32_t smaller(uint64_t a, uint32_t b)
 {
-    return a < b ? (uint32_t)a : b;
+    return (uint32_t)minimum(a, b);
 }
 
 /* A deep window would keep the backlog from other consumers, and giving it back costs a quorum job a delivery. */
@@ -94,8 +94,7 @@ static uint32_t finished_in_time(const struct step *s)
     const struct hold_workers *w = &s->f->workers;
     if (s->f->queue.is_classic || s->o->spills || s->o->timeout == 0 || w->mean_job == 0)
         return UINT32_MAX;
-    return smaller(maximum(w->slots, 1) * (uint64_t)(2 + s->o->timeout / 2 / w->mean_job),
-                   UINT32_MAX);
+    return clamped(maximum(w->slots, 1) * (uint64_t)(2 + s->o->timeout / 2 / w->mean_job));
 }
 
 void sizing_backlog(const struct step *s, struct hold_decision *d)

@@ -1,3 +1,4 @@
+#include "base/num.h"
 #include "io/proxy/queue_methods.h"
 
 #include "base/err.h"
@@ -8,11 +9,6 @@
 /* Jobs that RabbitMQ had delivered just before a purge may still be on their way to Harbinger. The client gets its
  * answer when they have had this time to arrive. */
 #define PURGE_GRACE (50 * MONO_MS)
-
-static uint32_t clamped(uint64_t n)
-{
-    return n < UINT32_MAX ? (uint32_t)n : UINT32_MAX;
-}
 
 /* The service may have ended since the request. */
 static uint64_t purge(const struct proxy_queue *q)
