@@ -20,7 +20,7 @@ static bool strikes(const struct fault *f, const struct replica *r)
     return r != NULL && (f->replica == NULL || f->replica == r);
 }
 
-/* A node dies. Or RabbitMQ's heartbeats run out, and the daemon's a little later. */
+/* A node dies or enters maintenance. Or RabbitMQ's heartbeats run out, and the daemon's a little later. */
 static void break_connections(struct world *w, const struct action *e)
 {
     const struct fault *f = e->object;
@@ -28,12 +28,16 @@ static void break_connections(struct world *w, const struct action *e)
     check_disturbance(w, false);
     FOR_EACH_REPLICA (r, w)
         if (strikes(f, r))
-            links_lose(w, r, world_ms(w, 0, f->kind == FAULT_CUT ? 2000 : 300));
+            links_lose(w, r,
+                       world_ms(w, 0,
+                                f->kind == FAULT_CUT    ? 2000
+                                : f->kind == FAULT_NODE ? 300
+                                                        : 5));
     FOR_EACH_WORKER (k, w) {
         if (!strikes(f, k->replica) || f->spares_workers)
             continue;
         connection_break(w, &k->connection);
-        if (f->kind == FAULT_CUT) {
+        if (f->kind != FAULT_NODE) {
             k->n_absences++;
             worker_review(w, k);
         }
@@ -100,6 +104,8 @@ static void switch_fault(struct world *w, const struct action *e)
     check_disturbance(w, begins);
     if (begins && f->kind == FAULT_UNRESPONSIVE)
         q->silent_until = mono_max(q->silent_until, f->until);
+    if (begins && f->is_handover)
+        q->leaderless_until = f->until;
     if (begins && f->kind == FAULT_ALARM)
         q->alarm_until = mono_max(q->alarm_until, f->until);
     if (f->worker != NULL)

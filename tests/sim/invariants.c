@@ -244,7 +244,8 @@ static void compare_ends(struct world *w, const struct world *plain)
 }
 
 /*
- * run: no more jobs never start than on the plain queue.
+ * run: no more jobs never run than on the plain queue. A job has not run either if a replica started it with no delivery
+ * left, and that only attempt was cut short.
  *
  * - A TTL or a length limit also takes the jobs that the workers could have run in the time that `prompt` allows. With several
  *   kinds the order decides which jobs those are, so they are not compared.
@@ -258,24 +259,24 @@ void check_lost_delivery(struct world *w, const struct checkout *d)
         w->on[FAULT_PAUSE] && d->entry.n_returns == w->rabbit.delivery_limit && is_too_soon;
 }
 
-static unsigned n_never_started(const struct world *w)
+static unsigned n_never_run(const struct world *w)
 {
     unsigned n = 0;
-    for (unsigned i = 0; i < w->n_tasks; i++)
-        n += !w->tasks[i].was_started;
+    for (const struct task *t = w->tasks; t < w->tasks + w->n_tasks; t++)
+        n += !t->was_started || (t->began_spent && t->n_starts == 1 && t->n_done == 0);
     return n;
 }
 
 static void compare_losses(struct world *w, const struct world *plain)
 {
-    unsigned n = n_never_started(w), n_plain = n_never_started(plain), more = w->ledger.n_unsaved;
+    unsigned n = n_never_run(w), n_plain = n_never_run(plain), more = w->ledger.n_unsaved;
     if (drops_jobs(&w->rabbit) && !w->is_one_kind)
         return;
     if (drops_jobs(&w->rabbit))
         more += all_slots(w) + (unsigned)(w->ledger.excused / seconds(w->usual_job));
     if (n > n_plain + more)
-        world_fail(w, INVARIANT_RUN, "%u jobs never start, %u on the plain queue, and %u more may",
-                   n, n_plain, more);
+        world_fail(w, INVARIANT_RUN, "%u jobs never run, %u on the plain queue, and %u more may", n,
+                   n_plain, more);
 }
 
 /*
@@ -330,7 +331,7 @@ static unsigned n_unproved(struct world *w, const struct fault *f)
                        (w->has_twins || drops_jobs(&w->rabbit) || meets_newcomer(w, f));
     if (f->kind != FAULT_CUT && f->kind != FAULT_PARTITION && f->kind != FAULT_LINK &&
         f->kind != FAULT_LOGIN && f->kind != FAULT_PERMISSION && f->kind != FAULT_DOUBT &&
-        f->kind != FAULT_CRASH)
+        f->kind != FAULT_CRASH && f->kind != FAULT_MAINTENANCE)
         return 0;
     FOR_EACH_WORKER (k, w) {
         if (k->replica == NULL || (f->replica != NULL && f->replica != k->replica))
@@ -375,6 +376,8 @@ void check_start(struct world *w, struct task *t, const struct content *seen, bo
         (is_local || !(w->is_symfony || t->n_worn_copies > 0)))
         world_fail(w, INVARIANT_INTACT, "job %d has changed, and comes through the exchange '%.*s'",
                    NUMBER(w, tasks, t), (int)seen->exchange.n, seen->exchange.p);
+    if (t->n_starts == 0 && is_local && t->is_worn && t->most_returns == w->rabbit.delivery_limit)
+        t->began_spent = true;
     if (t->n_first_starts < t->n_published) {
         struct task *twin = &t[t->n_first_starts++];
         twin->was_started = true;

@@ -508,7 +508,8 @@ static void answer(struct world *w, const struct action *e)
 void rabbit_on_ask(struct world *w, const struct action *e)
 {
     struct action later = {.run = answer, .object = e->session};
-    if (w->rabbit.silent_until > w->now && !is_parted(w, e->session->connection))
+    if (w->rabbit.silent_until > w->now && w->rabbit.leaderless_until <= w->now &&
+        !is_parted(w, e->session->connection))
         world_at(w, mono_min(w->rabbit.silent_until, w->now + ASKS_FOR), later);
     else
         answer(w, &later);

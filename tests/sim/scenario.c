@@ -40,6 +40,7 @@ static const struct {
     [FAULT_PARTITION] = {"the node is parted from the queue", ONE_REPLICA, 5, 20000},
     [FAULT_CRASH_LOOP] = {"a crash loop", ONE_OR_ALL, 4, 15000},
     [FAULT_PAUSE] = {"a kind is paused", EVERYWHERE, 0, 40000},
+    [FAULT_MAINTENANCE] = {"the node closes its connections for maintenance", ONE_REPLICA, 0, 0},
 };
 
 const char *fault_name(enum fault_kind kind)
@@ -204,12 +205,40 @@ static void repeat_fault(struct world *w)
     }
 }
 
+static struct fault *add_brief_fault(struct world *w, enum fault_kind kind, mono_t from)
+{
+    struct fault *f = &w->faults[w->n_faults++];
+    *f = (struct fault){.kind = kind, .from = from, .breaks_at = MONO_NEVER};
+    f->until = from + world_ms(w, 100, 600);
+    return f;
+}
+
+/* Three nodes are drained in turn. The first leads the queue. Its replica moves to the node of the second replica, and from then
+ * on a node closes the connections of both, one after the other. */
+static void drain_nodes(struct world *w)
+{
+    mono_t at = START + world_ms(w, 3000, 10000);
+    add_brief_fault(w, FAULT_UNRESPONSIVE, at + world_ms(w, 10, 50))->is_handover = true;
+    for (unsigned node = 0; node < 3; node++, at += world_ms(w, 2000, 5000)) {
+        for (unsigned k = node > 0 && w->n_replicas > 1 ? 2 : 1; k-- > 0;) {
+            struct fault *f = add_brief_fault(w, FAULT_MAINTENANCE, at);
+            f->replica = &w->replicas[k];
+            f->breaks_at = at;
+            at += world_ms(w, 0, 200);
+        }
+    }
+}
+
 /* The bounds grow with the number of faults, so many seeds have only one. */
 static void make_faults(struct world *w)
 {
     unsigned n_own_workers = w->n_workers;
     uint32_t dice = world_below(w, 100);
-    add_fault(w, draw_kind(w), n_own_workers);
+    bool is_drained = dice >= 45 && dice < 50 && w->rabbit.is_quorum;
+    if (is_drained)
+        drain_nodes(w);
+    else
+        add_fault(w, draw_kind(w), n_own_workers);
     if (dice < 10)
         repeat_fault(w);
     for (uint32_t n = dice < 50 ? 0 : 1 + world_below(w, 4); n > 0; n--)
@@ -280,7 +309,9 @@ static void make_jobs(struct world *w)
                    (first == FAULT_CUT || first == FAULT_PARTITION || first == FAULT_UNRESPONSIVE);
     w->is_symfony = world_chance(w, 6);
     w->is_one_kind = world_chance(w, 80);
-    w->usual_job = is_rush               ? world_ms(w, 2, 10)
+    bool is_drained = w->faults[0].is_handover;
+    w->usual_job = is_drained            ? world_ms(w, 100, 1500)
+                   : is_rush             ? world_ms(w, 2, 10)
                    : world_chance(w, 20) ? world_ms(w, 2, 50)
                                          : world_ms(w, 50, 700);
     make_arrivals(w, is_rush);

@@ -205,6 +205,7 @@ static void order_intake(struct world *w, struct replica *r, const struct hold_f
         .is_exact = d->is_exact,
         .worker_slots = f->workers.slots,
         .lean = d->lean,
+        .is_out_of_reach = d->is_out_of_reach,
         .may_copy = d->may_copy,
         .has_all = d->has_all,
     };

@@ -99,6 +99,7 @@ struct task {
     unsigned n_worn_copies; /* made when it had been returned three times */
     unsigned n_forgotten;   /* deliveries that such copies have wiped out */
     bool was_started, is_worn;
+    bool began_spent;  /* a replica gave it its first start when it had no delivery left */
     bool is_displaced; /* a copy has put it behind other jobs for a reason that `prompt` accepts */
     unsigned most_returns;
     double waited_until, excused_then; /* on the clocks of struct ledger, at its start or drop */
@@ -167,7 +168,7 @@ struct rabbit {
     enum overflow overflow;
     mono_t expires, ttl, consumer_timeout;
 
-    mono_t used_at, empty_at, silent_until, alarm_until;
+    mono_t used_at, empty_at, silent_until, leaderless_until, alarm_until;
     bool is_deleted;
     uint32_t serial;
     struct entry ready[MAX_READY], stranded[MAX_READY];
@@ -240,6 +241,7 @@ enum fault_kind {
     FAULT_PARTITION,
     FAULT_CRASH_LOOP,
     FAULT_PAUSE,
+    FAULT_MAINTENANCE,
     N_FAULT_KINDS
 };
 
@@ -250,6 +252,7 @@ struct fault {
     mono_t from, until;
     mono_t breaks_at;    /* a node dies, or the heartbeats of a cut link run out; or MONO_NEVER */
     bool spares_workers; /* their heartbeats outlast the cut */
+    bool is_handover;    /* the queue has no leader, so its nodes answer with zeros at once */
 };
 
 /* ---- replicas ---- */

@@ -1,3 +1,4 @@
+#include "base/num.h"
 #include "core/hold/hold_internal.h"
 
 /* Held jobs leave no trace if the workers finish them, so they get this long unless other consumers are waiting. */
@@ -27,7 +28,7 @@ const char *hold_state_name(enum hold_state state)
 
 static uint32_t sum(uint32_t a, uint32_t b)
 {
-    return a <= UINT32_MAX - b ? a + b : UINT32_MAX;
+    return clamped((uint64_t)a + b);
 }
 
 static struct peers add_up(const struct hold_replicas *r)
@@ -152,11 +153,13 @@ static bool has_bound_workers(const struct step *s)
                       s->o->idle_after > 0 ? mono_min(s->o->idle_after, PATIENCE) : PATIENCE);
 }
 
-/* Only a worker that Harbinger serves can get a pinned job. */
+/* Only a worker that Harbinger serves can get a pinned job. But a queue that expires needs some consumer at RabbitMQ. */
 static bool keeps_workers_for_pinned(const struct step *s, enum hold_obstacle obstacle)
 {
     bool lingers = can_consume(s) && obstacle != HOLD_REFUSED && obstacle != HOLD_STALL;
-    return !is_going(s) && has_passable_workers(s) &&
+    bool would_expire =
+        s->f->queue.expires && !is_subscribed(s) && (!lingers || s->f->intake.is_refused);
+    return !is_going(s) && !would_expire && has_passable_workers(s) &&
            was_within(s, s->h->pinned_at, lingers ? PINNED_FOR : 1);
 }
 

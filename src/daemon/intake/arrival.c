@@ -33,6 +33,13 @@ static bool offer(struct intake *i, struct delivery *d, mono_t now)
     return true;
 }
 
+/* A spent job would not survive the loss of its worker. A copy starts all the same, or a job that kills Harbinger too would
+ * never end. */
+static bool is_too_worn_to_start(const struct delivery *d)
+{
+    return d->generation == 0 && intake_starts_gradually(intake_of(d)) && delivery_must_not_wait(d);
+}
+
 void intake_pump(struct intake *i)
 {
     for (struct delivery *d; (d = delivery_first(&i->waiting)) != NULL;) {
@@ -43,6 +50,8 @@ void intake_pump(struct intake *i)
         } else if (delivery_is_expired(d, now)) {
             i->stats.expired++;
             delivery_end(d, END_EXPIRED);
+        } else if (is_too_worn_to_start(d)) {
+            delivery_end(d, END_STUCK);
         } else if (!offer(i, d, now)) {
             delivery_move(d, PLACE_QUEUED);
             list_remove(&d->link);
@@ -110,13 +119,6 @@ static bool must_take(const struct intake *i, const struct delivery *d)
     return i->queue.may_count && (delivery_is_spent(d) || (d->delivery_count > 0 && has_memory));
 }
 
-/* A spent job would not survive the loss of its worker. A copy starts all the same, or a job that kills Harbinger too would
- * never end. */
-static bool is_too_worn_to_start(const struct delivery *d)
-{
-    return d->generation == 0 && intake_starts_gradually(intake_of(d)) && delivery_must_not_wait(d);
-}
-
 static void take(struct intake *i, struct delivery *d)
 {
     struct intake_channel *c = d->channel;
@@ -132,8 +134,6 @@ static void take(struct intake *i, struct delivery *d)
     consumer_own(c->consumer, d->id, d, clock_now());
     if (i->draining || intake_share(i, &i->channels[0]) == 0)
         delivery_end(d, END_GIVEN_BACK);
-    else if (is_too_worn_to_start(d))
-        delivery_end(d, END_STUCK);
     else
         delivery_move(d, PLACE_QUEUED);
 }

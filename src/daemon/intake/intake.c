@@ -69,6 +69,7 @@ void intake_look(struct intake *i)
     bool silent = i->stats.received == i->received_before;
     i->received_before = i->stats.received;
     intake_flow_look(i, silent);
+    intake_pump(i); /* a spent job whose copy was refused must start before that is forgotten */
     review_copier(i);
     close_idle_channel(i);
     intake_returns_look(i, clock_now());

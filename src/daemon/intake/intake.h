@@ -115,6 +115,7 @@ struct intake_order {
      * that no worker may start. It is 0 if there is no worker. */
     uint32_t lean;
     bool is_frozen; /* the prefetch does not grow, and a lost channel does not resume consuming */
+    bool is_out_of_reach; /* the queue has not been heard for seconds */
 
     bool may_copy; /* no rule of the queue, and no doubt about it, forbids copies */
     bool has_all;  /* the latest count found no ready job */
@@ -196,7 +197,7 @@ void intake_suspend_awaited(struct intake *i);
 bool intake_expects_return(const struct intake *i);
 
 /* Requeues the waiting jobs that arrived before that time, because the queue may have taken them back. Each keeps its place,
- * but starts only if RabbitMQ delivers it again. */
+ * but starts only if RabbitMQ delivers it again. The prefetch starts over. */
 void intake_renew_waiting(struct intake *i, mono_t before);
 /* Narrows the prefetch to 1, and then gives back all jobs that no worker has started. A queue that counts deliveries then
  * hands them out one for each free slot, to whichever replica has one. It does nothing while one of the jobs has a count above 1. */

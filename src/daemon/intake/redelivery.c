@@ -125,20 +125,29 @@ void intake_renew(struct delivery *d, mono_t now)
     await(d, true, now);
 }
 
-/* A spent job stays, because RabbitMQ could drop it if its tag is alive. */
+struct doubt {
+    mono_t before;
+    size_t n_renewed;
+};
+
+/* A spent job stays, because RabbitMQ could drop it if its tag is alive. The others will come with a count, so the prefetch
+ * narrows first. A wide one would take them all again, and the next fault would cost each of them a further delivery. */
 static bool renew_if_older(void *ctx, void *owner, mono_t since)
 {
-    const mono_t *before = ctx;
-    if (since < *before && delivery_is_unstarted(owner) && !delivery_is_spent(owner))
+    struct doubt *doubt = ctx;
+    if (since < doubt->before && delivery_is_unstarted(owner) && !delivery_is_spent(owner)) {
+        if (doubt->n_renewed++ == 0)
+            intake_flow_start_over(intake_of(owner));
         intake_renew(owner, clock_now());
-    return since < *before;
+    }
+    return since < doubt->before;
 }
 
 void intake_renew_waiting(struct intake *i, mono_t before)
 {
     if (i->stats.unacked > 0)
         tell_taken_back(i, "the queue was out of reach, and may have taken them back");
-    intake_each(i, renew_if_older, &before);
+    intake_each(i, renew_if_older, &(struct doubt){.before = before});
 }
 
 /* Returns the time since which all awaited deliveries could have arrived, or MONO_NEVER while a
@@ -202,7 +211,8 @@ static size_t take_acks(struct intake *i, const struct delivery *arrival)
 
 /* ---- redeliveries ---- */
 
-/* The job takes over the new delivery. With its first count it must go first, so the backend gets it anew. */
+/* The job takes over the new delivery. With its first count it must go first, and with its last it may need a copy, so it
+ * is offered anew. */
 static void adopt(struct intake *i, struct delivery *d, const struct delivery *arrival,
                   bool suspended)
 {
@@ -217,7 +227,8 @@ static void adopt(struct intake *i, struct delivery *d, const struct delivery *a
     d->misrouted = arrival->misrouted;
     d->is_redelivery = true;
     consumer_own(d->channel->consumer, d->id, d, clock_now());
-    if (!went_first && delivery_goes_first(d) && delivery_take_back(d))
+    if (((!went_first && delivery_goes_first(d)) || delivery_must_not_wait(d)) &&
+        delivery_take_back(d))
         delivery_offer_again(d);
     else if (suspended && d->place == PLACE_BACKEND)
         b->ops->resume(b, d);
