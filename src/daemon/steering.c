@@ -81,7 +81,7 @@ static uint64_t ready_for_own_workers(const struct headcount *c, const struct ho
     return own > 0 && own < c->consumers ? (uint64_t)c->ready * own / c->consumers : c->ready;
 }
 
-/* A worker that polls shows itself only now and then. */
+/* The slots of a worker that polls or uses gRPC are not known, and it shows itself only now and then. */
 #define UNCOUNTED_FOR (60 * MONO_S)
 
 /* `auto` lends its slots before a count that is too low costs throughput. A fixed number does not, so it waits until no
@@ -100,10 +100,8 @@ static void update_reserve(struct queue *q, const struct steering_input *in, mon
     struct steering *s = &q->steering;
     const struct job_source *source = q->backend->source;
     int wanted = q->options.conf->sept.reserve;
-    if (in->has_uncounted_worker)
-        s->uncounted_until = now + UNCOUNTED_FOR;
     bool counts = wanted != 0 && !in->options.is_shadow && !s->hold.decision.is_shared &&
-                  now >= s->uncounted_until;
+                  (s->hold.pulled_at == 0 || now - s->hold.pulled_at >= UNCOUNTED_FOR);
     scheduler_set_reserve(source->scheduler,
                           wanted == CONF_RESERVE_AUTO ? SCHEDULER_RESERVE_AUTO : wanted,
                           counts ? slots_for_reserve(source, wanted) : 0);

@@ -21,7 +21,6 @@ struct steering {
     struct queue_depth *depth; /* asks for the intake's messages and consumers */
     bool has_new_answer;
     struct proxy_workers workers; /* at the latest step */
-    mono_t uncounted_until;       /* a worker with unknown slots may still be there until then */
     bool has_drained_intake;
 
     /* steering_report.c */
@@ -53,7 +52,6 @@ bool steering_is_unordered(const struct steering *s);
 struct steering_input {
     struct hold_options options;
     struct hold_facts facts;
-    bool has_uncounted_worker; /* one that polls or uses gRPC, so its slots are not known */
     struct replica_load loads[REPLICA_MAX_PEERS];
     struct replica_stance stances[REPLICA_MAX_PEERS];
 };

@@ -106,8 +106,7 @@ static bool is_room_reserved(const struct broker_stats *b)
     return b->reserve.kept > 0 && b->totals.in_flight > 0 && b->totals.waiting > b->totals.held;
 }
 
-static struct hold_workers gather_workers(struct queue *q, const struct broker_stats *broker,
-                                          bool *has_uncounted)
+static struct hold_workers gather_workers(struct queue *q, const struct broker_stats *broker)
 {
     const struct hb_broker_stats *jobs = &broker->totals;
     struct job_demand now = job_source_take_demand(q->backend->source);
@@ -115,8 +114,6 @@ static struct hold_workers gather_workers(struct queue *q, const struct broker_s
     q->steering.workers = now.proxy;
     double mean_ms = predictor_mean_job_ms(pipeline_predictor(q->pipeline), HUGE_VAL);
     bool has_grpc = now.grpc_wants || jobs->in_flight > now.at_proxy;
-    *has_uncounted = has_grpc || now.proxy.n_gets != before.n_gets ||
-                     now.proxy.n_bound_gets != before.n_bound_gets;
     return (struct hold_workers){
         .local = now.proxy.local,
         .passed = now.proxy.passed,
@@ -126,6 +123,8 @@ static struct hold_workers gather_workers(struct queue *q, const struct broker_s
         .has_polled = now.proxy.n_gets != before.n_gets,
         .has_bound =
             has_grpc || now.proxy.bound > 0 || now.proxy.n_bound_gets != before.n_bound_gets,
+        .has_pulled = has_grpc || now.proxy.n_gets != before.n_gets ||
+                      now.proxy.n_bound_gets != before.n_bound_gets,
         .are_watched = now.proxy.n_passed_deliveries != before.n_passed_deliveries,
         .slots = clamped(jobs->in_flight + now.free_slots),
         .in_flight = clamped(jobs->in_flight),
@@ -161,7 +160,7 @@ void steering_gather(struct queue *q, struct steering_input *out)
         .has_successor = q->has_successor,
         .queue = gather_queue(q, &spill),
         .intake = gather_intake(q, &backend, &spill),
-        .workers = gather_workers(q, &backend.broker, &out->has_uncounted_worker),
+        .workers = gather_workers(q, &backend.broker),
         .replicas = replica_queue_others(q->replicas, out->loads, out->stances),
         .answer = gather_answer(&q->steering),
     };

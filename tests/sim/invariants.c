@@ -283,10 +283,11 @@ static void compare_losses(struct world *w, const struct world *plain)
  * once: each fault adds at most the workers' slots to the plain queue's repeats. A dead letter of a job that ran is one too.
  *
  * - Short jobs do not wait for the proof of each ack. So when a daemon is not heard, those run again that it starts in the next
- *   15 ms and three round trips. With workers that poll or that it cannot pass, that time is 200 ms longer. A job
+ *   15 ms and three round trips. With workers that poll, that time is 200 ms longer. A job
  *   that has only just come to wait may start without a proof too.
- * - A daemon that takes itself to be alone goes on from memory after a short partition, and on a classic queue if it has no
- *   worker that it could pass. Up to a window runs again if another consumer has got those jobs, or the queue has dropped them.
+ * - A daemon that takes itself to be alone goes on from memory after a short partition, and for workers that it cannot pass
+ *   when it has lost its connection to a classic queue. Up to a window runs again if another consumer has got those jobs, or
+ *   the queue has dropped them.
  * - So does up to a window of identical jobs that a partition has taken back.
  * - The copy of a job that may have no delivery left has a new count, so a poison job gets its earlier runs again.
  * - A length limit that a daemon cannot see may dead-letter the first copies that it refuses.
@@ -340,13 +341,14 @@ static unsigned n_unproved(struct world *w, const struct fault *f)
         bool waits =
             w->usual_job > 20 * MONO_MS + 50 * k->replica->latency * (1 + all_slots(w) / 10);
         FOR_EACH_WORKER (other, w)
-            if (other->replica == k->replica && other->kind != WORKER_CONSUMER) {
+            if (other->replica == k->replica && other->kind == WORKER_POLLER) {
                 span += 200 * MONO_MS;
                 waits = false;
                 break;
             }
         n += waits ? 1 : k->prefetch * (unsigned)(2 + span / short_job);
-        is_in_doubt = is_in_doubt || (k->kind == WORKER_BOUND && !may_be_quorum(&w->rabbit));
+        is_in_doubt = is_in_doubt || (k->kind == WORKER_BOUND && !may_be_quorum(&w->rabbit) &&
+                                      (f->kind != FAULT_CUT || f->breaks_at != MONO_NEVER));
     }
     n += is_in_doubt ? largest_window(w) : 0;
     return n;

@@ -275,6 +275,7 @@ void worker_review(struct world *w, struct worker *k)
 struct hold_workers workers_facts(struct world *w, const struct replica *r)
 {
     struct hold_workers f = r->seen;
+    f.has_pulled = f.has_polled;
     f.slots = f.in_flight = r->n_running;
     /* A daemon has its estimates from a snapshot, or from its first job. */
     f.mean_job = w->ledger.ended_at > 0 ? w->usual_job : 0;

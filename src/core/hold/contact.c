@@ -86,7 +86,7 @@ static mono_t round_trip(const struct contact *c)
 /* A worker that polls would take even a short pause for an empty queue. */
 static bool has_only_consumers(const struct step *s)
 {
-    return !was_within(s, s->h->polled_at, PATIENCE) && !was_within(s, s->h->bound_at, PATIENCE);
+    return !was_within(s, s->h->pulled_at, PATIENCE);
 }
 
 static mono_t late_at(const struct step *s)
@@ -146,12 +146,10 @@ void contact_ask(const struct step *s)
         c->silent_since = s->now;
 }
 
-/* A running job may come to wait again. If nobody else can get a held job, the intake recognises its redelivery and acks it
- * then. */
+/* A running job may come to wait again. */
 static bool has_jobs_at_stake(const struct step *s)
 {
-    return (s->f->intake.waiting > 0 || s->f->intake.unacked > 0) &&
-           (!s->f->queue.is_classic || has_passable_workers(s) || s->h->decision.is_shared);
+    return s->f->intake.waiting > 0 || s->f->intake.unacked > 0;
 }
 
 /* All workers wait for each proof, so there must also be time for two between one job's end and the next. */
@@ -160,15 +158,14 @@ static bool proves_each(const struct step *s)
     const struct hold_workers *w = &s->f->workers;
     mono_t trips = mono_max(TRIPS_PER_JOB, 2 * (mono_t)w->slots);
     return s->h->decision.state == HOLD_HOLDING && s->f->intake.link_is_up &&
-           !s->f->queue.is_in_doubt && s->f->intake.waiting > 0 && has_jobs_at_stake(s) &&
-           has_only_consumers(s) && w->mean_job > trips * round_trip(&s->h->contact);
+           !s->f->queue.is_in_doubt && s->f->intake.waiting > 0 && has_only_consumers(s) &&
+           w->mean_job > trips * round_trip(&s->h->contact);
 }
 
 bool contact_needs_proof(const struct step *s)
 {
     const struct contact *c = &s->h->contact;
     return !c->has_zeros && s->f->workers.n_finished != c->n_proven && s->f->intake.waiting > 0 &&
-           has_jobs_at_stake(s) &&
            (proves_each(s) || has_lasted(s, s->h->count.asked_at, HOLD_STEP_WHILE_SERVING));
 }
 

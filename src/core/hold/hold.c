@@ -83,6 +83,8 @@ static void note_workers(const struct step *s)
     const struct hold_workers *w = &s->f->workers;
     if (w->has_polled)
         h->polled_at = s->now;
+    if (w->has_pulled)
+        h->pulled_at = s->now;
     if (w->has_bound)
         h->bound_at = s->now;
     if (w->has_polled || w->has_bound || w->local + w->passed > 0)

@@ -122,6 +122,7 @@ struct hold_workers {
     bool has_room;
     bool has_polled;  /* with basic.get, since the last step */
     bool has_bound;   /* a bound worker has a job or wants one, or has asked since the last step */
+    bool has_pulled;  /* the same for any worker that asks for each job, with basic.get or gRPC */
     bool are_watched; /* passed workers have had jobs since the last step */
     uint32_t slots; /* jobs at workers that Harbinger serves, plus those that they would take now */
     uint32_t in_flight;
@@ -219,7 +220,7 @@ struct hold {
     mono_t started_at, stepped_at;
 
     /* when each was last seen */
-    mono_t emptied_at, worked_at, polled_at, bound_at, pinned_at, job_started_at;
+    mono_t emptied_at, worked_at, polled_at, pulled_at, bound_at, pinned_at, job_started_at;
     mono_t shared_until;
 
     /* since when each has lasted */

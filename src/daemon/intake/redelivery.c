@@ -68,11 +68,11 @@ static void suspend(struct intake *i, struct awaited *a)
         b->ops->suspend(b, a->delivery);
 }
 
-/* RabbitMQ gives the jobs of a lost channel to other consumers at once. A quorum queue is assumed to have
- * some, because workers fail over to a replica that slept until then. */
+/* RabbitMQ gives the jobs of a lost channel to other consumers at once. What may be a quorum queue is assumed
+ * to have some, because workers fail over to a replica that slept until then. */
 static bool others_may_get_them(const struct intake *i)
 {
-    return i->queue.shared || i->queue.quorum || i->counts_deliveries;
+    return i->queue.shared || i->queue.may_count || i->counts_deliveries;
 }
 
 void intake_suspend_awaited(struct intake *i)

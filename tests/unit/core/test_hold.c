@@ -364,7 +364,7 @@ END_TEST
 START_TEST(a_worker_that_polls_gets_more_patience)
 {
     serve_a_backlog(true);
-    facts.workers.has_polled = true;
+    facts.workers.has_polled = facts.workers.has_pulled = true;
     step_after_ms(0, due);
     ck_assert(!step_after_ms(199, due)->pauses);
     ck_assert(step_after_ms(1, due)->pauses);
@@ -436,12 +436,12 @@ START_TEST(an_answer_may_wait_behind_deliveries)
 }
 END_TEST
 
-START_TEST(bound_workers_that_are_alone_on_a_classic_queue_go_on)
+START_TEST(bound_workers_pause_too)
 {
     serve_a_backlog(true);
     facts.workers.local = 0;
     facts.workers.has_bound = true;
-    ck_assert(!step_after_ms(1000, due)->pauses);
+    ck_assert(step_after_ms(1000, due)->pauses);
 }
 END_TEST
 
@@ -633,7 +633,7 @@ Suite *suite(void)
         a_refused_question_proves_the_link,
         the_patience_is_twice_the_round_trip,
         an_answer_may_wait_behind_deliveries,
-        bound_workers_that_are_alone_on_a_classic_queue_go_on,
+        bound_workers_pause_too,
         zeros_pause_at_once_and_renew_the_waiting_jobs_if_they_have_lasted_two_seconds,
         beside_another_replica_a_short_partition_renews_the_waiting_jobs_too,
         if_too_many_acks_may_be_lost_the_channel_closes_a_second_after_the_queue_is_back,
