@@ -1,4 +1,4 @@
-example_worker = executable('worker', 'worker.c', dependencies: dep_rabbitmq)
+example_worker = executable('worker', 'worker.c', dependencies: [dep_rabbitmq, dep_threads])
 # Over gRPC, with the client library.
 example_grpc = [
   executable('grpc_worker', 'grpc_worker.c', dependencies: client_dep),

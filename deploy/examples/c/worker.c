@@ -59,6 +59,8 @@ int main(int argc, char **argv)
     const char *uri = argc > 1 ? argv[1] : "amqp://guest:guest@127.0.0.1:5672/%2f";
     const char *queue = argc > 2 ? argv[2] : "harbinger.work";
     amqp_connection_state_t work = open_link(uri), reports = open_link(uri);
+    static struct harbinger_reporter reporter;
+    MUST(!harbinger_reporter_start(&reporter, reports));
     signal(SIGTERM, on_term);
     MUST(amqp_basic_qos(work, 1, 0, 1, 0)); /* what a worker holds can no longer be overtaken */
     if (!amqp_basic_consume(work, 1, amqp_cstring_bytes(queue), amqp_empty_bytes, 0, 0, 0,
@@ -73,15 +75,13 @@ int main(int argc, char **argv)
         MUST(r.reply_type == AMQP_RESPONSE_NORMAL);
         double started = harbinger_now_ms();
         const char *end = handle(job.message.body);
-        MUST(!harbinger_report(reports, &job.message.properties.headers,
-                               harbinger_now_ms() - started, end));
+        MUST(!harbinger_reporter_add(&reporter, &job.message.properties.headers,
+                                     harbinger_now_ms() - started, end));
         MUST(!(*end == 'o' ? amqp_basic_ack(work, 1, job.delivery_tag, 0) /* else dead-lettered */
                            : amqp_basic_reject(work, 1, job.delivery_tag, 0)));
         amqp_destroy_envelope(&job);
     }
     amqp_connection_close(work, AMQP_REPLY_SUCCESS);
-    /* Without a clean close RabbitMQ may drop the last report. During an alarm it does not answer. */
-    MUST(!amqp_set_rpc_timeout(reports, &(struct timeval){10, 0}));
-    amqp_connection_close(reports, AMQP_REPLY_SUCCESS);
+    harbinger_reporter_stop(&reporter);
     MUST(!amqp_destroy_connection(work) && !amqp_destroy_connection(reports));
 }

@@ -111,6 +111,7 @@ class _Case:
         self.channel.queue_bind(REPORTS, REPORTS)
         self.command = command
         self.process = None
+        self.n_batches = 0
 
     def publish(self, body, number=None):
         headers = {"job_type": "t"}
@@ -125,8 +126,19 @@ class _Case:
         return harness.ready_count(self.channel, queue)
 
     def reports(self, count):
-        wait_until(lambda: self.ready(REPORTS) >= count, what=f"{count} reports")
-        return harness.get_all(self.channel, REPORTS)
+        """Waits for so many reports, in batches of any size, and returns them."""
+        found = []
+
+        def arrived():
+            for method, properties, body in harness.get_all(self.channel, REPORTS):
+                assert properties.delivery_mode != 2, "reports are transient"
+                equal((method.exchange, method.routing_key), (REPORTS, ""), "published to")
+                self.n_batches += 1
+                batch = json.loads(body)
+                found.extend(batch if isinstance(batch, list) else [batch])
+            return len(found) >= count
+        wait_until(arrived, what=lambda: f"{count} reports: {found}")
+        return found
 
     def __enter__(self):
         return self
@@ -137,11 +149,6 @@ class _Case:
         if self.process:
             self.process.wait()
         self.connection.close()
-
-
-def _fields(properties, body):
-    """A report's fields, from either form: a JSON body, or headers with an empty body."""
-    return json.loads(body) if body else properties.headers
 
 
 def _reports_each_job_once_and_only_those_that_passed_the_sidecar(command):
@@ -156,18 +163,14 @@ def _reports_each_job_once_and_only_those_that_passed_the_sidecar(command):
         reports = case.reports(4)
         took_ms = 1000 * (time.monotonic() - started)
         equal(len(reports), 4, "reports")
-        durations = [_fields(*report[1:])["duration_ms"] for report in reports]
+        durations = [report["duration_ms"] for report in reports]
         assert sum(durations) <= took_ms, f"one after the other, in {took_ms} ms: {durations}"
-        for number, (method, properties, body) in enumerate(reports[:3]):
-            fields = _fields(properties, body)
+        for number, fields in enumerate(reports[:3]):
             equal(set(fields), {"id", "duration_ms", "outcome"}, "fields")
             equal(fields["id"], f"t-{number:x}/-/t", "id")
             equal(fields["outcome"], "ok", "outcome")
-            # Node's timers drop the fraction and count from a clock that is up to a millisecond old;
-            # pika reads a double header as an integer.
+            # Node's timers drop the fraction and count from a clock that is up to a millisecond old.
             assert times[number] - 2 <= fields["duration_ms"], fields
-            assert properties.delivery_mode != 2, "reports are transient"
-            equal((method.exchange, method.routing_key), (REPORTS, ""), "published to")
         wait_until(lambda: case.ready(QUEUE) == 0, what="an empty queue")
         case.process.send_signal(signal.SIGTERM)
         equal(case.process.wait(60), 0, "exit code")
@@ -179,7 +182,7 @@ def _dead_letters_what_fails_and_reports_an_error(command):
         case.publish(b"no job", 1)
         case.publish(b'{"ms": 1}', 2)
         case.start()
-        outcomes = [_fields(p, b)["outcome"] for _, p, b in case.reports(2)]
+        outcomes = [report["outcome"] for report in case.reports(2)]
         equal(outcomes, ["error", "ok"], "outcomes")
         wait_until(lambda: case.ready(DEAD) == 1, what="the bad job among the dead letters")
 
@@ -221,7 +224,7 @@ def _holds_one_job_on_two_connections_and_finishes_it_at_sigterm(gated):
             equal(log.read_text(encoding="ascii").split(), ["begun", "finished"], "one whole job, and none after SIGTERM")
             wait_until(lambda: (case.ready(REPORTS), case.ready(QUEUE)) == (1, 2),
                        what=lambda: f"one job done and two in the queue: {case.ready(REPORTS)}, {case.ready(QUEUE)}")
-            equal([_fields(*report[1:])["id"] for report in case.reports(1)], ["t-0/-/t"], "the finished job")
+            equal([report["id"] for report in case.reports(1)], ["t-0/-/t"], "the finished job")
             equal(case.ready(DEAD), 0, "dead letters")
 
 
