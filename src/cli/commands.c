@@ -75,14 +75,15 @@ const struct command commands[] = {
      "latency   from a job's arrival to its end\n"
      "wait      the latency without the job's own duration\n",
      cli_gain_options, cli_gain, true},
-    {"init", "[--uri URI] [--management URI] [--queue NAME]... [--out FILE] [OPTION]...",
+    {"init", "[--backend NAME] [--uri URI] [--management URI] [--queue NAME]... [OPTION]...",
      "write a first configuration for your RabbitMQ, in shadow mode",
      "With --management the file lists the queues that exist, and with --queue those that you "
      "name.\n"
-     "Otherwise it covers every queue that a worker consumes through the proxy. Nothing changes "
-     "at\n"
-     "RabbitMQ, and no file is replaced without --force. A password in the URI goes into a second\n"
-     "file, FILE.password without the .yaml, which only you can read.\n",
+     "The sidecar, --backend rabbitmq, needs one of the two. Without them, the proxy covers every\n"
+     "queue that a worker consumes through it. Nothing changes at RabbitMQ, and no file is "
+     "replaced\n"
+     "without --force. A password in the URI goes into a second file, FILE.password without the\n"
+     ".yaml, which only you can read.\n",
      cli_init_options, cli_init, true},
     {"jobs", "[-c FILE] [--queue NAME] [--limit N] [--json]", "show what waits and what runs",
      "oldest    how long the kind's oldest waiting job has waited\n"

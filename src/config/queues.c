@@ -174,6 +174,13 @@ int conf_queue_path(const char *path, const char *vhost, const char *name, struc
     return r < 0 ? r : buf_printf(out, "%s", extension);
 }
 
+int conf_derived_name(const char *base, const char *name, struct buf *out)
+{
+    size_t start = out->n;
+    int r = buf_printf(out, "%s.%s", base, name);
+    return r < 0 ? r : shorten(out, start, MAX_NAME);
+}
+
 /* An entry with `match` covers many queues, so what it sets is a base for theirs, like a top-level value. */
 int own_value(const struct conf *c, const struct conf_entry *e, enum own which, const char *vhost,
               const char *name, struct buf *out)
@@ -184,9 +191,7 @@ int own_value(const struct conf *c, const struct conf_entry *e, enum own which, 
         return buf_printf(out, "%s", base);
     if (which == OWN_SNAPSHOT || which == OWN_JOURNAL)
         return conf_queue_path(base, vhost, name, out);
-    size_t start = out->n;
-    int r = buf_printf(out, "%s.%s", base, name);
-    return r < 0 ? r : shorten(out, start, MAX_NAME);
+    return conf_derived_name(base, name, out);
 }
 
 /* ---- which entry covers a queue ---- */

@@ -41,6 +41,10 @@ int conf_set_vhost(struct conf *c, const char *vhost) MUST_CHECK;
 /* Whether the name marks a queue as server-named, as a well-known reply or control queue, or as Harbinger's own. */
 bool conf_is_reserved_queue(const char *name);
 
+/* Appends the name of a listed queue's work, parked or reports queue: `base`, a dot and `name`, shortened if it is
+ * too long for AMQP. Returns 0 or ERR_NOMEM. */
+int conf_derived_name(const char *base, const char *name, struct buf *out) MUST_CHECK;
+
 /* Appends `path` with the vhost and the queue in its file name: "a/b.tsv" becomes "a/b.%2F.orders.tsv".
  * conf_for_queue does this for every path except `snapshot.path: auto`. Returns 0 or ERR_NOMEM. */
 int conf_queue_path(const char *path, const char *vhost, const char *name,

@@ -18,13 +18,14 @@
 #define USUAL_LISTEN "127.0.0.1:5673"
 
 const struct command_option cli_init_options[] = {
+    {"backend", "NAME", "rabbitmq for the sidecar, or harbinger for the proxy [harbinger]"},
     {"uri", "URI", "RabbitMQ's address [HARBINGER_AMQP_URI, or guest at 127.0.0.1:5672]"},
     {"password-file", "FILE", "read the password from the first line of FILE"},
     {"ca-file", "FILE", "the certificate authorities to trust for RabbitMQ's certificate"},
     {"management", "URI", "the management API, which can list the queues"},
     {"queue", "NAME", "list this queue; may be repeated [all]", 0, true},
     {"vhost", "NAME", "look only at this vhost"},
-    {"listen", "ADDRESS:PORT", "where workers will connect [" USUAL_LISTEN "]"},
+    {"listen", "ADDRESS:PORT", "where workers will connect to the proxy [" USUAL_LISTEN "]"},
     {"out", "FILE", "the file to write, or - for standard output [" USUAL_OUT "]", 'o'},
     {"force", NULL, "replace the file, and its password file, if they exist"},
     {0},
@@ -47,7 +48,7 @@ static const struct {
 } flags[] = {
     {"uri", "amqp.uri"},         {"password-file", "amqp.password_file"},
     {"ca-file", "amqp.ca_file"}, {"management", "management.uri"},
-    {"listen", "proxy.listen"},
+    {"listen", "proxy.listen"},  {"backend", "backend"},
 };
 
 /* Only the variables that say how to reach RabbitMQ count; the rest belongs to some other configuration. */
@@ -86,6 +87,8 @@ static int load_options(const struct args *w, struct conf *out)
     struct conf_from from = {
         .environment = variables, .sets = sets, .n_sets = 3, .check = checks_connection};
     int r = 0;
+    if (strcmp(args_text(w, "backend", ""), "rabbitmq") == 0)
+        from.n_sets--; /* the sidecar has no proxy.listen, so conf_load refuses --listen */
     filter_environment(variables, ARRAY_SIZE(variables));
     for (size_t i = 0; r == 0 && i < ARRAY_SIZE(flags); i++) {
         const char *value = args_text(w, flags[i].flag, NULL);
@@ -239,10 +242,20 @@ static int publish(struct init *in, const struct init_request *request)
     return code == CLI_OK ? print_summary(in, &plan) : code;
 }
 
-/* Without this, a file without entries would fall back to every queue, which is not what was asked for. */
-static int refuse_all_named(const struct found_queues *found)
+/* A file without entries falls back to a glob for every queue. That is wrong if queues were named, and impossible
+ * for the sidecar, because only the proxy sees which queues the workers consume. */
+static int check_found(const struct init_request *request, const struct found_queues *found)
 {
-    for (size_t i = 0; i < found->n; i++)
+    size_t n = found_queues_listed(found);
+    if ((n > 0 && n <= CONF_MAX_QUEUES) ||
+        (request->n_names == 0 && request->conf->backend == CONF_BACKEND_HARBINGER))
+        return CLI_OK;
+    if (request->n_names == 0)
+        fprintf(stderr,
+                "harbinger: the management API shows %zu suitable queues with a consumer, "
+                "and the sidecar needs 1 to %d; name yours with --queue\n",
+                n, CONF_MAX_QUEUES);
+    for (size_t i = 0; request->n_names > 0 && i < found->n; i++)
         fprintf(stderr, "harbinger: Harbinger cannot reorder the queue '%s': %s\n",
                 found->v[i].name, found->v[i].left_out);
     return CLI_FAILED;
@@ -262,8 +275,13 @@ static int survey_and_write(struct init *in)
         cli_failed(&e);
         return e.code == ERR_LOST || e.code == ERR_TIMEOUT ? CLI_UNREACHABLE : CLI_FAILED;
     }
-    if (request.n_names > 0 && found_queues_listed(&in->found) == 0)
-        return refuse_all_named(&in->found);
+    if (check_found(&request, &in->found) != CLI_OK)
+        return CLI_FAILED;
+    /* Only an entry has a vhost of its own, so amqp.uri must name that of intake.queue. */
+    const struct found_queue *sole = init_sole_intake(&in->conf, &in->found);
+    if (sole != NULL && strcmp(sole->vhost, in->conf.vhost) != 0 &&
+        conf_set_vhost(&in->conf, sole->vhost) < 0)
+        return cli_no_memory();
     return publish(in, &request);
 }
 
@@ -290,6 +308,10 @@ int cli_init(struct args *w)
     int code = check_words(w);
     if (code == CLI_OK)
         code = load_options(w, &in.conf);
+    if (code == CLI_OK && in.conf.backend == CONF_BACKEND_RABBITMQ && w->n_repeated == 0 &&
+        in.conf.management.uri[0] == '\0')
+        code = args_usage(
+            w, "--backend rabbitmq: name your queues with --queue, or let --management find them");
     if (code == CLI_OK)
         code = uri_parse(in.conf.amqp.uri.v[0], &in.login, &e) == 0 ? name_password_file(&in)
                                                                     : cli_failed(&e);

@@ -20,8 +20,9 @@ struct found_queues {
 };
 
 struct init_request {
-    struct conf *conf; /* the connection's options; the survey changes the vhost and puts it back */
-    const char *vhost; /* NULL: every vhost, or that of amqp.uri if there are `names` */
+    struct conf
+        *conf; /* the backend and the connection; the survey changes the vhost and puts it back */
+    const char *vhost;  /* NULL: every vhost, or that of amqp.uri if there are `names` */
     char *const *names; /* of the queues to list; none: all that the management API shows */
     size_t n_names;
 };
@@ -34,6 +35,10 @@ void found_queues_fini(struct found_queues *found);
 
 /* How many of them get an entry. */
 size_t found_queues_listed(const struct found_queues *found);
+
+/* The sidecar's queue if it has exactly one, or else NULL. That queue becomes intake.queue instead of an entry,
+ * so its work queue has the plain name of work.queue. */
+const struct found_queue *init_sole_intake(const struct conf *c, const struct found_queues *found);
 
 struct init_plan {
     const struct init_request *request;

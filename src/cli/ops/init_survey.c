@@ -36,6 +36,16 @@ size_t found_queues_listed(const struct found_queues *found)
     return n;
 }
 
+const struct found_queue *init_sole_intake(const struct conf *c, const struct found_queues *found)
+{
+    if (c->backend != CONF_BACKEND_RABBITMQ || found_queues_listed(found) != 1)
+        return NULL;
+    const struct found_queue *q = found->v;
+    while (q->left_out != NULL)
+        q++;
+    return q;
+}
+
 static int compare_queues(const void *x, const void *y)
 {
     const struct found_queue *a = x, *b = y;
@@ -134,6 +144,12 @@ static int take_all(const struct init_request *request, const json_t *answers,
         if (q == NULL)
             return ERR_NOMEM;
         describe(q, answer, version);
+        /* The proxy waits for a worker, but the sidecar would move the first messages of an unconsumed queue. */
+        if (request->conf->backend == CONF_BACKEND_RABBITMQ && q->left_out == NULL &&
+            json_integer_value(json_object_get(answer, "consumers")) == 0)
+            q->left_out =
+                "the management API shows no consumer, so it may be a dead-letter or delay queue; "
+                "if it holds jobs, name it with --queue";
     }
     return 0;
 }

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #define MAX_LEFT_OUT 200 /* that get a comment each */
+#define MAX_CALLS    5   /* queues whose worker's line the next steps spell out */
 
 /* Remembers the first failure, so that the text can be written without a check after each line. */
 struct writer {
@@ -139,16 +140,23 @@ static void put_management(struct writer *w, const struct conf *c)
     put(w, "\n");
 }
 
-static void put_listeners(struct writer *w, const struct conf *c)
+static void put_http(struct writer *w, const struct conf *c)
+{
+    put(w, "\n# Metrics and health checks, and commands such as top, keys and why.\nhttp:\n  "
+           "listen: ");
+    put_quoted(w, c->http.listen, false);
+    put(w, "\n");
+}
+
+static void put_proxy_listeners(struct writer *w, const struct conf *c)
 {
     put(w, "\n# Workers connect here instead of to RabbitMQ, with their own user and password. "
            "For workers on\n# other machines use 0.0.0.0, and proxy.certificate for TLS.\n"
            "proxy:\n  listen: ");
     put_quoted(w, c->proxy.listen, false);
-    put(w, "\n\n# Metrics and health checks, and commands such as top, keys and why.\nhttp:\n  "
-           "listen: ");
-    put_quoted(w, c->http.listen, false);
-    put(w, "\n\n"
+    put(w, "\n");
+    put_http(w, c);
+    put(w, "\n"
            "# gRPC is off. Only gRPC producers and workers need it; 127.0.0.1:50051 is the usual "
            "address.\n"
            "# If you turn it on, also set rpc.token_file: see docs/reference/security.md.\n"
@@ -156,11 +164,23 @@ static void put_listeners(struct writer *w, const struct conf *c)
            "  listen: \"\"\n");
 }
 
+static void put_name_and_note(struct writer *w, const struct found_queue *q)
+{
+    put_name(w, q->name);
+    put(w, "%s%s\n", q->note[0] != '\0' ? " # " : "", q->note);
+}
+
+static void put_intake(struct writer *w, const struct found_queue *q)
+{
+    put(w, "\n# Your queue. For several queues, see docs/reference/queues.md.\nintake:\n  queue: ");
+    put_name_and_note(w, q);
+    put(w, "  # Your application declares the queue, with its own arguments.\n  create: false\n");
+}
+
 static void put_entry(struct writer *w, const struct found_queue *q, const char *home)
 {
     put(w, "  - name: ");
-    put_name(w, q->name);
-    put(w, "%s%s\n", q->note[0] != '\0' ? " # " : "", q->note);
+    put_name_and_note(w, q);
     if (strcmp(q->vhost, home) == 0)
         return;
     put(w, "    vhost: ");
@@ -212,7 +232,6 @@ static void put_queues(struct writer *w, const struct init_plan *plan)
     for (size_t i = 0; i < found->n && n <= CONF_MAX_QUEUES; i++)
         if (found->v[i].left_out == NULL)
             put_entry(w, &found->v[i], plan->request->conf->vhost);
-    put_left_out(w, found);
 }
 
 static void put_shell_word(struct writer *w, const char *word)
@@ -229,43 +248,135 @@ static void put_shell_word(struct writer *w, const char *word)
     put(w, "%s", quote);
 }
 
-int init_next_steps(const struct init_plan *plan, const char *prefix, struct buf *out)
+/* Writes `text`, which ends with a command, and the option that makes the command read the new file. */
+static void put_command(struct writer *w, const struct init_plan *plan, const char *prefix,
+                        const char *text)
 {
-    struct writer w = {.out = out};
-    put(&w,
-        "%sNext steps:\n%s  1. Review the list of queues, and check the setup: harbinger check -c ",
-        prefix, prefix);
-    put_shell_word(&w, plan->path);
-    put(&w, "\n%s  2. Start the daemon: harbingerd -c ", prefix);
-    put_shell_word(&w, plan->path);
-    put(&w,
-        "\n%s  3. Point your workers at %.100s instead of RabbitMQ. Producers stay as they are.\n",
+    put(w, "%s  %s -c ", prefix, text);
+    put_shell_word(w, plan->path);
+    put(w, "\n");
+}
+
+static void put_proxy_steps(struct writer *w, const struct init_plan *plan, const char *prefix)
+{
+    put(w, "%s  3. Point your workers at %.100s instead of RabbitMQ. Producers stay as they are.\n",
         prefix, plan->request->conf->proxy.listen);
-    put(&w,
+    put(w,
         "%s     So that they fall back to RabbitMQ and return (see docs/workers.md):\n"
         "%s       Celery: add RabbitMQ as a second address, and -I harbinger_celery "
         "(examples/celery)\n"
         "%s       others: connect through HAProxy (examples/haproxy)\n",
         prefix, prefix, prefix);
-    put(&w, "%s  4. See what Harbinger learns: harbinger top, and harbinger keys\n", prefix);
+    put(w, "%s  4. See what Harbinger learns: harbinger top, and harbinger keys\n", prefix);
+}
+
+/* A worker's line is `start`, the queue, `middle`, the work queue, and `end`. Python and JavaScript read the
+ * escapes of put_name as YAML does. */
+static const struct worker_call {
+    const char *module, *start, *middle, *end;
+} worker_calls[] = {
+    {"Celery, with celery/harbinger_celery.py",
+     "harbinger_celery.use_work_queue(app, queue=", ", work=", ")"},
+    {"pika, with python/harbinger_pika.py", "harbinger_pika.consume(url, ", ", handle, work=", ")"},
+    {"amqplib, with node/harbinger.mjs", "consume(url, ", ", handle, {work: ", "})"},
+};
+
+static void put_work_queue(struct writer *w, const struct init_plan *plan,
+                           const struct found_queue *q)
+{
+    const struct conf *c = plan->request->conf;
+    struct buf derived = {0};
+    if (q == init_sole_intake(c, plan->found))
+        put_name(w, c->work.queue);
+    else if (conf_derived_name(c->work.queue, q->name, &derived) == 0)
+        put_name(w, derived.p);
+    else
+        w->result = ERR_NOMEM;
+    buf_fini(&derived);
+}
+
+static void put_calls(struct writer *w, const struct init_plan *plan, const char *prefix,
+                      const struct worker_call *call)
+{
+    const struct found_queues *found = plan->found;
+    size_t n = 0;
+    put(w, "%s       %s:\n", prefix, call->module);
+    for (const struct found_queue *q = found->v; q < found->v + found->n; q++) {
+        if (q->left_out != NULL || ++n > MAX_CALLS)
+            continue;
+        put(w, "%s         %s", prefix, call->start);
+        put_name(w, q->name);
+        put(w, "%s", call->middle);
+        put_work_queue(w, plan, q);
+        put(w, "%s\n", call->end);
+    }
+    if (n > MAX_CALLS)
+        put(w, "%s         and likewise for the other queues\n", prefix);
+}
+
+static void put_sidecar_steps(struct writer *w, const struct init_plan *plan, const char *prefix)
+{
+    put(w,
+        "%s  3. Copy a module from /usr/share/doc/harbinger/examples next to your workers, import "
+        "it,\n"
+        "%s     add the line for their queue, and restart them. Producers stay as they are.\n",
+        prefix, prefix);
+    for (size_t i = 0; i < ARRAY_SIZE(worker_calls); i++)
+        put_calls(w, plan, prefix, &worker_calls[i]);
+    put(w,
+        "%s     The workers' user must be able to read the work queue and write to "
+        "harbinger.reports.\n",
+        prefix);
+    put_command(w, plan, prefix, "4. After a busy period, see the durations: harbinger keys");
+    put_command(w, plan, prefix, "   and the forecast: harbinger gain");
+}
+
+int init_next_steps(const struct init_plan *plan, const char *prefix, struct buf *out)
+{
+    struct writer w = {.out = out};
+    put(&w, "%sNext steps:\n", prefix);
+    put_command(&w, plan, prefix,
+                "1. Review the list of queues, and check the setup: harbinger check");
+    put_command(&w, plan, prefix, "2. Start the daemon: harbingerd");
+    if (plan->request->conf->backend == CONF_BACKEND_RABBITMQ)
+        put_sidecar_steps(&w, plan, prefix);
+    else
+        put_proxy_steps(&w, plan, prefix);
     put(&w, "%s  5. Set mode: predictive and send SIGHUP, so that short jobs go first.\n", prefix);
     return w.result;
 }
 
 int init_configuration(const struct init_plan *plan, struct buf *out)
 {
+    static const char sidecar[] = "\n# In shadow mode Harbinger learns how long jobs take, but "
+                                  "forwards them in their order.\n"
+                                  "mode: shadow\n\n"
+                                  "# The sidecar: Harbinger moves each job into a priority queue, "
+                                  "the work queue, which it creates.\n"
+                                  "backend: rabbitmq\n\n";
+    static const char proxy[] =
+        "\n# In shadow mode Harbinger learns how long jobs take, but leaves them in RabbitMQ, in "
+        "their order.\n"
+        "mode: shadow\n\n"
+        "# Harbinger delivers the jobs to the workers through its AMQP proxy.\n"
+        "backend: harbinger\n\n";
+    const struct conf *c = plan->request->conf;
+    const struct found_queue *sole = init_sole_intake(c, plan->found);
     struct writer w = {.out = out};
     put(&w, "# Written by harbinger init. harbinger.yaml(5) describes all options.\n#\n");
     if (w.result == 0)
         w.result = init_next_steps(plan, "# ", out);
-    put(&w, "\n# In shadow mode Harbinger learns how long jobs take, but leaves them in RabbitMQ, "
-            "in their order.\n"
-            "mode: shadow\n\n"
-            "# Harbinger delivers the jobs to the workers through its AMQP proxy.\n"
-            "backend: harbinger\n\n");
+    put(&w, "%s", c->backend == CONF_BACKEND_RABBITMQ ? sidecar : proxy);
     put_amqp(&w, plan);
-    put_management(&w, plan->request->conf);
-    put_listeners(&w, plan->request->conf);
-    put_queues(&w, plan);
+    put_management(&w, c);
+    if (c->backend == CONF_BACKEND_RABBITMQ)
+        put_http(&w, c);
+    else
+        put_proxy_listeners(&w, c);
+    if (sole != NULL)
+        put_intake(&w, sole);
+    else
+        put_queues(&w, plan);
+    put_left_out(&w, plan->found);
     return w.result;
 }

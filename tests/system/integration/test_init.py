@@ -1,8 +1,10 @@
 """harbinger init, on a node with the management plugin."""
+import ast
 import contextlib
 import os
 import pathlib
 import re
+import shlex
 import socket
 import subprocess
 import tempfile
@@ -11,6 +13,7 @@ import urllib.parse
 from vhost import QUORUM, Daemon, Vhost, harness
 
 equal, wait_until = harness.equal, harness.wait_until
+CLI = harness.BUILD / "src/cli/harbinger"
 
 
 def _management(login=""):
@@ -24,7 +27,7 @@ def _folder():
 
 
 def _init(folder, *words, code=0, env=None):
-    done = subprocess.run([str(harness.BUILD / "src/cli/harbinger"), "init", *words], cwd=folder, text=True,
+    done = subprocess.run([str(CLI), "init", *words], cwd=folder, text=True,
                           capture_output=True, timeout=120, check=False, env={**os.environ, **(env or {})})
     equal(done.returncode, code, f"exit code ({done.stdout}{done.stderr})")
     return done.stdout if "--out=-" in words else done.stdout + done.stderr
@@ -102,6 +105,80 @@ def the_password_gets_a_file_of_its_own_and_the_daemon_runs():
                 equal(next(worker.channel().consume("jobs", auto_ack=True, inactivity_timeout=60))[2], b"job")
         _init(folder, f"--uri={written}", "--password-file=harbinger.password", "--out=again.yaml")
         assert f'password_file: "{folder.resolve()}/harbinger.password"' in (folder / "again.yaml").read_text()
+
+
+def _follow_steps(v, folder, said, work_queues):
+    """Runs the daemon on the new file, consumes as the printed lines say, and runs the printed commands."""
+    pairs = {call: {tuple(map(ast.literal_eval, found)) for found in re.findall(pattern, said)} for call, pattern in {
+        "Celery": r'harbinger_celery\.use_work_queue\(app, queue=(".*"), work=(".*")\)',
+        "pika": r'harbinger_pika\.consume\(url, (".*"), handle, work=(".*")\)',
+        "amqplib": r' consume\(url, (".*"), handle, {work: (".*")}\)'}.items()}
+    equal(pairs["pika"], pairs["Celery"], said)
+    equal(pairs["amqplib"], pairs["Celery"], said)
+    equal(len({work for _, work in pairs["Celery"]}), work_queues, said)
+    assert not re.search("systemctl|sudo|definitions|proxy", said), said
+    path = folder / "my file.yaml"
+    with Daemon(uri=re.search(r'- "(amqp://.*)"', path.read_text())[1], config=path) as daemon:
+        for queue, work in pairs["Celery"]:
+            wait_until(lambda name=work: name in v.queues(), what=daemon.log)
+            v.channel.basic_publish("", queue, queue.encode())
+            with harness.connect(v.uri()) as worker:
+                equal(next(worker.channel().consume(work, auto_ack=True, inactivity_timeout=60))[2], queue.encode())
+        port = re.search(r"event=http\.\w+ address=\S*:(\d+)", daemon.log())[1]
+        path.write_text(path.read_text().replace("127.0.0.1:9690", f"127.0.0.1:{port}"))
+        commands = [shlex.split(words) for words in re.findall(r": harbinger (.*)", said)]
+        equal([words[0] for words in commands], ["check", "keys", "gain"])
+        for words in commands:
+            done = subprocess.run([str(CLI), *words], cwd=folder, text=True, capture_output=True, timeout=120, check=False)
+            # Without the management API, check cannot see policies.
+            assert done.returncode in ((0, 3) if words[0] == "check" else (0,)), (words, done)
+    return dict(pairs["Celery"])
+
+
+def the_steps_for_the_sidecar_work_with_one_queue():
+    with Vhost() as v, _folder() as folder:
+        said = _init(folder, "--backend=rabbitmq", f"--uri={v.uri()}", f"--queue={v.declare('jobs')}", "--out=my file.yaml")
+        text = (folder / "my file.yaml").read_text()
+        assert "\nmode: shadow\n" in text and "  create: false\n" in text and "proxy" not in text, text
+        equal(_follow_steps(v, folder, said, 1), {"jobs": "harbinger.work"})
+
+
+def the_steps_for_the_sidecar_name_each_work_queue():
+    names = "jobs", 'say "\\n" é', "x" * 250
+    with Vhost() as v, _folder() as folder:
+        queues = [f"--queue={v.declare(name)}" for name in names]
+        said = _init(folder, "--backend=rabbitmq", f"--uri={v.uri()}", *queues, "--out=my file.yaml")
+        equal(_follow_steps(v, folder, said, len(names))["jobs"], "harbinger.work.jobs")
+        said = _init(folder, "--backend=rabbitmq", f"--uri={v.uri()}", *(f"--queue=q{i}" for i in range(6)))
+        equal((said.count("use_work_queue"), said.count("likewise")), (5, 3), said)
+
+
+def the_sidecar_gets_only_the_queues_that_have_a_consumer():
+    with Vhost() as v, Vhost() as w, _folder() as folder:
+        user = v.user(".*", ".*", ".*")
+        w.permit(user, ".*", ".*", ".*")
+        words = "--backend=rabbitmq", f"--uri={v.uri(user)}", _management("guest:guest@")
+        w.declare("dead")
+        assert "--queue" in _init(folder, *words, code=1)
+        equal(os.listdir(folder), [])
+        w.channel.basic_consume(w.declare("jobs"), print)
+        wait_until(lambda: subprocess.run([str(CLI), "init", *words], cwd=folder, capture_output=True, check=False).returncode == 0,
+                   what=lambda: "the management API to count the consumer")
+        text = (folder / "harbinger.yaml").read_text()
+        assert f'/{w.name}"\n' in text and '  queue: "jobs" # 1 consumer' in text, text
+        assert f'"dead" in vhost "{w.name}": the management API shows no consumer' in text, text
+
+
+def words_that_do_not_fit_the_backend_are_refused():
+    with Vhost() as v, _folder() as folder:
+        for words, expected in ((["--backend=sidecar", "--queue=jobs"], "--backend: .*rabbitmq or harbinger"),
+                                (["--backend=", "--queue=jobs"], "--backend"),
+                                (["--backend=rabbitmq", "--queue=jobs", "--listen=127.0.0.1:0"], "--listen: needs backend: harbinger"),
+                                (["--backend=rabbitmq"], "--queue.*--management")):
+            said = _init(folder, f"--uri={v.uri()}", *words, code=2)
+            assert re.search(expected, said), said
+        equal(os.listdir(folder), [])
+        equal(_init(folder, f"--uri={v.uri()}", "--out=-", "--backend=harbinger"), _init(folder, f"--uri={v.uri()}", "--out=-"))
 
 
 def no_file_is_replaced_unasked():
