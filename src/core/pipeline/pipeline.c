@@ -343,6 +343,15 @@ void pipeline_witness_outcome(const struct pipeline *pl, uint64_t number,
                  duration_ms <= pl->rules.max_duration_ms ? duration_ms : -1, now);
 }
 
+/* The witnesses infer the waits and the number of workers from the times at which jobs end. Without `ended_ago_ms`, all jobs
+ * of a batch would seem to have run at once. An absurd value is taken for a clock error. */
+static mono_t ended_at(const struct pipeline *pl, const struct report *r, mono_t now)
+{
+    bool known =
+        r->ended_ago_ms > 0 && r->ended_ago_ms <= fmin(pl->rules.max_duration_ms, mono_to_ms(now));
+    return known ? now - (mono_t)(r->ended_ago_ms * (double)MONO_MS) : now;
+}
+
 static void witness_report(const struct pipeline *pl, const struct report *r, mono_t now)
 {
     static const enum witness_outcome outcomes[] = {[REPORT_OK] = WITNESS_OK,
@@ -353,7 +362,7 @@ static void witness_report(const struct pipeline *pl, const struct report *r, mo
         return;
     bool known = r->has_duration && r->duration_ms <= pl->rules.max_duration_ms;
     tell_outcome(pl, (struct witness_id){id.instance, id.sequence}, outcomes[r->outcome],
-                 known ? r->duration_ms : -1, now);
+                 known ? r->duration_ms : -1, ended_at(pl, r, now));
 }
 
 /* ---- report -> learning ---- */

@@ -60,6 +60,7 @@ static bool report_of(const json_t *object, struct report *r)
                   (outcome.p == NULL || outcome_of(outcome, &r->outcome));
     (void)text_member(object, "queue",
                       &r->queue); /* a worker's own member of another type is ignored */
+    r->ended_ago_ms = json_number_value(json_object_get(object, "ended_ago_ms"));
     split_id(r);
     return usable;
 }

@@ -6,6 +6,7 @@
  *
  * `id` is the message's header x-harbinger-id, which has its key, too: ID/KEY. A member `key` goes
  * over that, and may stand without an id. A member `queue` says which queue such a report is for.
+ * A report that has waited for its batch says in `ended_ago_ms` how long before the sending its job ended.
  */
 #ifndef HARBINGER_CORE_PIPELINE_REPORT_H
 #define HARBINGER_CORE_PIPELINE_REPORT_H
@@ -25,6 +26,7 @@ enum report_outcome { REPORT_OK, REPORT_ERROR, REPORT_TIMEOUT };
 struct report {
     struct text id, key; /* absent = {NULL, 0} */
     double duration_ms;  /* finite when has_duration; may be negative */
+    double ended_ago_ms; /* finite; 0 if the report does not say; may be negative */
     bool has_duration;
     enum report_outcome outcome;
     struct text queue; /* may be absent */

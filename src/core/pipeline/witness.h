@@ -29,7 +29,8 @@ struct witness {
     /* `at` is the job's first arrival, which is in the past if the job has waited in a spill queue. */
     void (*arrived)(void *ctx, struct witness_id id, const struct job *job,
                     const struct decision *decision, mono_t at);
-    /* `duration_ms` is negative if it is not known. It may then follow with a second WITNESS_OK. */
+    /* `duration_ms` is negative if it is not known. It may then follow with a second WITNESS_OK. `now` is in
+     * the past if the report has waited for a batch. */
     void (*ended)(void *ctx, struct witness_id id, enum witness_outcome outcome, double duration_ms,
                   mono_t now);
     void *ctx;

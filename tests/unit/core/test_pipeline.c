@@ -457,6 +457,43 @@ START_TEST(borrowed_estimates_are_not_scored_during_a_cold_start)
 END_TEST
 
 /* A wrong option is named. */
+static void note_end(void *ctx, struct witness_id id, enum witness_outcome outcome,
+                     double duration_ms, mono_t at)
+{
+    *(mono_t *)ctx = at;
+}
+
+START_TEST(a_batched_report_says_when_its_job_ended)
+{
+    static const struct {
+        const char *ago;
+        mono_t expected;
+    } rows[] = {{"150.5", 150500 * MONO_US},
+                {"0", 0},
+                {"-5", 0},
+                {"1001", 0},
+                {"1e300", 0},
+                {"null", 0},
+                {"\"5\"", 0}};
+    struct pipeline_options o = options(PIPELINE_SHADOW);
+    struct pipeline *f = pipeline_new(&o, NULL);
+    struct fake b = {0};
+    mono_t now = 10 * MONO_S, ended_at = 0;
+    pipeline_set_meter(f, &(struct witness){.ended = note_end, .ctx = &ended_at});
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        char body[200];
+        submit(f, &b, "fast", MONO_S);
+        int n = snprintf(body, sizeof body,
+                         "[{\"id\":\"%s/p/fast\",\"duration_ms\":3,\"ended_ago_ms\":%s}]", b.id,
+                         rows[i].ago);
+        pipeline_report_body(f, body, (size_t)n, now);
+        ck_assert_int_eq(now - ended_at, rows[i].expected);
+    }
+    ck_assert_uint_eq(pipeline_stats(f)->reports[PIPELINE_LEARNED], ARRAY_SIZE(rows));
+    pipeline_free(f);
+}
+END_TEST
+
 START_TEST(bad_options_are_refused_with_words)
 {
     struct pipeline_options o = options(PIPELINE_PREDICTIVE);
@@ -484,6 +521,7 @@ Suite *suite(void)
                                   producer_priority_is_respected_by_rule,
                                   advice_names_missing_reports_and_a_single_key,
                                   borrowed_estimates_are_not_scored_during_a_cold_start,
+                                  a_batched_report_says_when_its_job_ended,
                                   bad_options_are_refused_with_words,
                                   NULL};
     return suite_of("flow", tests);
