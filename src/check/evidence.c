@@ -358,7 +358,9 @@ bool evidence_next_question(const struct evidence *e, bool own_queues, struct ma
         next_about_queue(e, e->spill_queue, out))
         return true;
     if (e->conf->backend != CONF_BACKEND_HARBINGER)
-        return false;
+        return !own_queues &&
+               evidence_answer(e, QUESTION_QUEUE(e->conf->work.queue), NULL) != NULL &&
+               evidence_is_open(e, QUESTION_QUEUE_SOURCES(e->conf->work.queue), out);
     struct partition_search search = partition_search(e);
     *out = search.question;
     return search.has_question;

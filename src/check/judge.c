@@ -317,6 +317,7 @@ void judge(const struct evidence *e, struct verdict *out)
             judge_object(&j, i, queues);
     judge_rules(&j, &queues[JUDGED_INTAKE], &queues[JUDGED_WORK]);
     judge_workers(&j, &queues[JUDGED_INTAKE], &queues[JUDGED_WORK]);
+    judge_work_bindings(&j, &queues[JUDGED_WORK]);
     judge_spill(&j, &queues[JUDGED_INTAKE]);
     if (route_is_wanted(c) && route_obstacle(&j)[0] != '\0')
         judge_lost_keys(&j, &queues[JUDGED_WORK], route_obstacle(&j));

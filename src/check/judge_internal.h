@@ -26,6 +26,8 @@ struct judged_queue {
 
 /* judge_queue.c: what loses jobs or their order in one queue. */
 void judge_queue(const struct judge *j, const struct judged_queue *q);
+/* Bindings that let jobs into the work queue without Harbinger. */
+void judge_work_bindings(const struct judge *j, const struct judged_queue *work);
 /* Jobs cannot keep their routing keys in the work queue, for this reason. */
 void judge_lost_keys(const struct judge *j, const struct judged_queue *work, const char *reason);
 

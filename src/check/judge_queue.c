@@ -196,6 +196,38 @@ void judge_queue(const struct judge *j, const struct judged_queue *q)
         judge_consumers(j, q);
 }
 
+/* Harbinger publishes through the default exchange, which is bound to every queue, or through its own. */
+static bool is_own_source(const struct conf *c, const char *exchange)
+{
+    size_t n = strlen(ROUTE_PREFIX);
+    return exchange[0] == '\0' ||
+           (strncmp(exchange, ROUTE_PREFIX, n) == 0 && strcmp(exchange + n, c->work.queue) == 0);
+}
+
+void judge_work_bindings(const struct judge *j, const struct judged_queue *work)
+{
+    const char *name = j->conf->work.queue, *why;
+    if (j->conf->backend != CONF_BACKEND_RABBITMQ || j->conf->work.exchange[0] != '\0' ||
+        evidence_answer(j->evidence, QUESTION_QUEUE(name), NULL) == NULL)
+        return;
+    const json_t *all = evidence_answer(j->evidence, QUESTION_QUEUE_SOURCES(name), &why);
+    if (all == NULL)
+        verdict_unseen(j->verdict, "the work queue's bindings", why);
+    for (size_t i = 0; i < json_array_size(all) && i < EVIDENCE_MAX_BEHIND; i++) {
+        const json_t *binding = json_array_get(all, i);
+        const char *source = json_string_value(json_object_get(binding, "source")),
+                   *key = json_string_value(json_object_get(binding, "routing_key"));
+        if (source != NULL && key != NULL && !is_own_source(j->conf, source))
+            verdict_found(j->verdict, work->where,
+                          "stop the application from binding it (Celery: remove it from "
+                          "task_queues, and call harbinger_celery.use_work_queue), then unbind it "
+                          "on the queue's page of RabbitMQ's management UI",
+                          "is bound to exchange '%s' with the key '%s': such jobs bypass "
+                          "Harbinger, and run twice if they reach the intake too",
+                          source, key);
+    }
+}
+
 void judge_lost_keys(const struct judge *j, const struct judged_queue *work, const char *reason)
 {
     const struct queue_facts *facts = &work->facts;

@@ -85,6 +85,9 @@ static void given(const char *yaml, struct server_version version)
     answer(QUESTION_QUEUE_SOURCES(conf.intake.queue), parse("[{'source': ''}]"));
     queue(conf.parked.queue, "classic", "{}", "[]");
     queue(conf.work.queue, "classic", "{'x-max-priority': 2}", "{}");
+    answer(QUESTION_QUEUE_SOURCES(conf.work.queue),
+           parse("[{'source': '', 'routing_key': 'harbinger.work'},"
+                 " {'source': 'harbinger.to.harbinger.work', 'routing_key': ''}]"));
     queue(conf.reports.queue, "classic",
           "{'x-max-length': 100000, 'x-message-ttl': 600000, 'x-overflow': 'drop-head'}", "{}");
     answer(QUESTION_BINDINGS(conf.reports.exchange),
@@ -159,6 +162,27 @@ START_TEST(delayed_retry_passes_the_workers_where_it_may_act)
             MANAGED HARBINGER "intake: {ignore_rules: [delayed-retry-type]}\n", i));
     }
     ck_assert(passes_for_retry_delay(MANAGED HARBINGER "broker: {max_attempts: 3}\n", 0));
+}
+END_TEST
+
+START_TEST(a_foreign_binding_to_the_work_queue_is_a_finding)
+{
+    const char *bindings = "[{}, {'source': 'celery', 'routing_key': '#.celery'},"
+                           " {'source': 'harbinger.to.other', 'routing_key': ''}]";
+    given(MANAGED, v4_2);
+    ck_assert_ptr_null(strstr(judged("findings"), "is bound"));
+    answer(QUESTION_QUEUE_SOURCES(conf.work.queue), parse(bindings));
+    says("findings", "is bound to exchange 'celery' with the key '#.celery'");
+    says("findings", "is bound to exchange 'harbinger.to.other'");
+    says("findings", "use_work_queue");
+
+    evidence_take_answer(&evidence, &QUESTION_QUEUE_SOURCES(conf.work.queue),
+                         &(struct management_answer){.not_found = true});
+    says("not_checked", "the work queue's bindings");
+
+    given(MANAGED HARBINGER, v4_2);
+    answer(QUESTION_QUEUE_SOURCES(conf.work.queue), parse(bindings));
+    ck_assert_ptr_null(strstr(judged("findings"), "is bound"));
 }
 END_TEST
 
@@ -428,6 +452,7 @@ Suite *suite(void)
 {
     const TTest *const tests[] = {each_obstacle_is_a_finding_with_its_fix,
                                   delayed_retry_passes_the_workers_where_it_may_act,
+                                  a_foreign_binding_to_the_work_queue_is_a_finding,
                                   a_federated_intake_is_a_finding_with_either_backend,
                                   the_smaller_number_and_the_arguments_text_apply,
                                   a_limit_wins_over_unlimited_from_4_0_on,
