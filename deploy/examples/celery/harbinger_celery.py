@@ -1,9 +1,15 @@
-"""Brings a Celery worker back to Harbinger after it has fallen back to RabbitMQ. The application needs no change.
+"""Sets a Celery worker up for Harbinger, with either backend. Copy this file beside your application.
+
+With `backend: rabbitmq`, add one line to the application:
+
+    import harbinger_celery; harbinger_celery.use_work_queue(app, queue="celery")
+
+With the proxy, the application needs no change. The module brings a worker back after it has fallen back to RabbitMQ:
 
     celery -A APP -b 'amqp://HARBINGER:5673;amqp://RABBITMQ:5672' worker -E -I harbinger_celery
 
 Celery tries its addresses from the first one whenever it loses its connection, but never leaves a connection that works.
-This module adds two things:
+For the proxy, this module adds two things:
 
 - A worker that has just lost the first address waits five seconds for it before it takes tasks from another one. That covers
   a quick restart.
@@ -14,11 +20,14 @@ A long task must not keep the worker's other processes idle. If one still runs H
 worker has started its last task, the worker stays where it is, and tries again five minutes later.
 """
 # mypy: allow-untyped-decorators, allow-subclassing-any
+import functools
 import os
 import socket
 import time
-from typing import Any, Callable
+from typing import Any, Callable, Iterable, Optional, Union
 
+import amqp.exceptions
+import kombu
 from celery import bootsteps, signals
 from celery.utils.log import get_logger
 from celery.worker import state
@@ -29,8 +38,189 @@ MIN_PAUSE_S, MAX_PAUSE_S = 2.0, 300.0  # before a move; doubles with each, so th
 CALM_S = 60.0  # on the first address, after which the pause is short again
 LOGIN_TIMEOUT_S = 1.0
 POLL_S = 0.1
+DEFAULT_PREFETCH_MULTIPLIER = 4  # Celery's
 
 logger = get_logger(__name__)
+
+
+def use_work_queue(app: Any, queue: Union[str, Iterable[str]] = "celery", work: str = "harbinger.work") -> None:
+    """Makes each worker that consumes `queue` consume Harbinger's work queue too. Producers are not affected.
+
+    Call it once for each queue, or with a list of queues. The work queues of a list are named `work`.QUEUE, as the daemon names
+    those of its own list.
+    """
+    names = [queue] if isinstance(queue, str) else list(queue)
+    if not names or not all(isinstance(name, str) and name for name in (*names, work)):
+        raise ValueError(f"use_work_queue: queue and work must be names of queues, not {queue!r} and {work!r}")
+    pairs = dict(_work_queues(app))
+    for name in names:
+        target = work if isinstance(queue, str) else f"{work}.{name}"
+        if pairs.setdefault(name, target) != target:
+            raise ValueError(f"use_work_queue: queue '{name}' already has the work queue '{pairs[name]}'. Remove one call.")
+        if target in pairs or name in pairs.values() or list(pairs.values()).count(target) > 1:
+            raise ValueError(f"use_work_queue: '{target}' cannot be the work queue of '{name}', because each queue needs its "
+                             "own. Name the application's queue in `queue`, and the daemon's work.queue for it in `work`.")
+    app.harbinger_work_queues = pairs
+
+
+def _work_queues(app: Any) -> dict[str, str]:
+    """Maps each of the application's queues, an intake, to its work queue."""
+    return getattr(app, "harbinger_work_queues", {})
+
+
+class ConsumeWorkQueues(bootsteps.StartStopStep):
+    """Consumes a work queue whenever it exists and the worker consumes its intake. `c` is the worker's Consumer.
+
+    The work queues stay out of `task_queues`. Celery would bind each queue in there to an exchange, for delayed delivery even
+    with `no_declare`, and a task would then reach both queues. It would also fail to start while the work queue is missing.
+    """
+
+    requires = ("celery.worker.consumer.tasks:Tasks",)
+
+    def __init__(self, c: Any, **options: Any) -> None:
+        super().__init__(c, **options)
+        self.pairs = _work_queues(c.app)
+        self.timer: Any = None
+        self.per_consumer = False  # whether the prefetch applies to each consumer, and not to the channel
+        self.forbidden: set[str] = set()
+        self.misses: dict[str, int] = {}  # for each work queue, the seconds for which it has been missing
+        self.prefetch: dict[str, int] = {}  # for each work queue, the worker's prefetch when its consumer was started
+
+    def start(self, c: Any) -> None:
+        consumer = c.task_consumer
+        self.per_consumer = self.per_consumer or not _has_global_prefetch(c)
+        if self.per_consumer:
+            # Celery adds the tasks that wait for their ETA to the count. A new consumer must not get that many.
+            c.qos.callback = lambda prefetch_count: consumer.qos(prefetch_count=c.initial_prefetch_count, apply_global=False)
+            c.qos.update()
+        for queue in consumer.queues:
+            self.yield_to_harbinger(queue)
+        consumer.add_queue = functools.partial(self.add_queue, c, consumer.add_queue)
+        consumer.cancel_by_queue = functools.partial(self.cancel_by_queue, consumer.cancel_by_queue)
+        # With gevent or eventlet, timers run in other greenlets. call_soon() leads back to the one that owns the connection.
+        self.timer = c.timer.call_repeatedly(1.0, c.call_soon, (self.follow_intakes, c))
+        c.call_soon(self.follow_intakes, c)
+
+    def stop(self, c: Any) -> None:
+        if self.timer is not None:
+            self.timer.cancel()
+        self.timer = None
+
+    shutdown = stop
+
+    def yield_to_harbinger(self, queue: Any) -> None:
+        """With a lower priority than Harbinger's consumer, the worker gets only those tasks that Harbinger does not take."""
+        if queue.name in self.pairs:
+            arguments = queue.consumer_arguments or {}
+            queue.consumer_arguments = {**arguments, "x-priority": min(arguments.get("x-priority", -1), -1)}
+
+    def add_queue(self, c: Any, add: Callable[[Any], Any], queue: Any) -> Any:
+        """The command add_consumer leads here."""
+        added = add(queue)
+        if added.name in self.pairs:
+            self.yield_to_harbinger(added)
+            c.call_soon(self.follow_intakes, c)
+        return added
+
+    def cancel_by_queue(self, cancel: Callable[[str], None], queue: Any) -> None:
+        """The command cancel_consumer leads here."""
+        name = getattr(queue, "name", queue)
+        cancel(name)
+        if name in self.pairs:
+            cancel(self.pairs[name])
+
+    def follow_intakes(self, c: Any) -> None:
+        consumer = c.task_consumer
+        for intake, work in self.pairs.items():
+            if self.timer is None or not consumer.consuming_from(intake) or work in self.forbidden:
+                continue
+            if not consumer.consuming_from(work):
+                if self.exists(c, work):
+                    self.subscribe(c, intake, work)
+            elif self.is_starved(c, work):
+                consumer.cancel_by_queue(work)
+                self.subscribe(c, intake, work)
+
+    def exists(self, c: Any, work: str) -> bool:
+        """After a minute it asks only every 10 s, because each miss leaves a line in RabbitMQ's log."""
+        misses = self.misses.pop(work, 0)
+        if (misses < 60 or misses % 10 == 0) and _length(c, work) is not None:
+            return True
+        if misses == 0:
+            logger.warning("The work queue '%s' is missing or forbidden. Tasks are not ordered until it is there.", work)
+        self.misses[work] = misses + 1
+        return False
+
+    def is_starved(self, c: Any, work: str) -> bool:
+        """RabbitMQ fixes a consumer's own prefetch when it starts. Tasks that wait for their ETA can fill it, and a pool can
+        outgrow it. Processes then idle beside waiting tasks, until a new consumer makes room."""
+        is_outdated = c.qos.value > c.initial_prefetch_count or self.prefetch.get(work, 0) < c.initial_prefetch_count
+        has_room = len(state.reserved_requests) < c.pool.num_processes
+        return self.per_consumer and is_outdated and has_room and bool(_length(c, work))
+
+    def subscribe(self, c: Any, intake: str, work: str) -> None:
+        queue = c.task_consumer.add_queue(kombu.Queue(work, no_declare=True))
+        queue.consume = functools.partial(_consume, c, intake, work)
+        self.prefetch[work] = c.initial_prefetch_count
+        try:
+            c.task_consumer.consume()
+        except amqp.exceptions.AMQPNotImplementedError:
+            self.per_consumer = True  # the work queue is a quorum queue, which refuses a global prefetch
+            raise  # RabbitMQ has closed the connection, and Celery reconnects
+        except (amqp.exceptions.AccessRefused, amqp.exceptions.NotFound) as error:
+            if isinstance(error, amqp.exceptions.AccessRefused):
+                logger.error("Give the worker's user read permission on '%s', and restart the worker: %s", work, error)
+                self.forbidden.add(work)
+            _end_socket(c)  # RabbitMQ has closed the channel, and with it the other consumers
+
+
+def _has_global_prefetch(c: Any) -> bool:
+    """Quorum queues refuse a prefetch for the whole channel, and RabbitMQ 4.3 applies it to each consumer."""
+    version = str(c.connection.connection.server_properties.get("version", "")).split(".")[:2]
+    if [int(part) for part in version if part.isdigit()] >= [4, 3]:
+        return False
+    return not any((queue.queue_arguments or {}).get("x-queue-type") == "quorum" for queue in c.app.amqp.queues.values())
+
+
+def _length(c: Any, queue: str) -> Optional[int]:
+    """Returns the number of waiting tasks, or None for a missing queue. RabbitMQ then closes the channel, so this has its own."""
+    with c.connection.channel() as channel:
+        try:
+            return channel.queue_declare(queue, passive=True).message_count
+        except amqp.exceptions.ChannelError:
+            return None
+
+
+def _consume(c: Any, intake: str, work: str, tag: str, callback: Callable[[Any], None], **options: Any) -> None:
+    """Replaces kombu's Queue.consume() for a work queue."""
+    consumer = c.task_consumer
+
+    def deliver(message: Any) -> None:
+        # Celery sends a retry to the address that the task came from. With the original address, it passes Harbinger again.
+        headers = message.headers or {}
+        message.delivery_info.update(exchange=headers.get("x-harbinger-exchange", ""),
+                                     routing_key=headers.get("x-harbinger-routing-key", intake))
+        callback(message)
+
+    def forget() -> None:
+        if c.task_consumer is consumer and consumer.channel.is_open:
+            consumer.cancel_by_queue(work)
+
+    # Without on_cancel, Celery reconnects when the work queue is deleted or its node fails, and repeats unacknowledged tasks.
+    consumer.channel.basic_consume(work, tag, callback=deliver, on_cancel=lambda _: c.call_soon(forget), **options)
+
+
+def _prepare_for_work_queues(worker: Any) -> None:
+    """Changes the worker and not app.conf, so it does not matter how and when the application loads its settings."""
+    queues = worker.app.amqp.queues
+    for intake, work in _work_queues(worker.app).items():
+        if intake in queues.consume_from:
+            queues.consume_from.pop(work, None)  # if task_queues or -Q name it too
+            queues.pop(work, None)
+            worker.task_events = True  # Harbinger learns the durations from them
+            if worker.prefetch_multiplier == DEFAULT_PREFETCH_MULTIPLIER:
+                worker.prefetch_multiplier = 1  # a task that waits in a worker cannot be overtaken
+    worker.app.steps["consumer"].add(ConsumeWorkQueues)
 
 
 class ReturnToFirstAddress(bootsteps.StartStopStep):
@@ -150,4 +340,7 @@ def _end_socket(c: Any) -> None:
 
 @signals.worker_init.connect
 def _install(sender: Any, **_: Any) -> None:
-    sender.app.steps["consumer"].add(ReturnToFirstAddress)
+    if _work_queues(sender.app):
+        _prepare_for_work_queues(sender)
+    else:
+        sender.app.steps["consumer"].add(ReturnToFirstAddress)

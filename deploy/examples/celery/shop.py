@@ -2,6 +2,10 @@
 
     celery -A shop -b URL worker -Q orders,media -c 4 -E     runs the tasks
     python3 shop.py URL                                      sends a burst of tasks, and waits for their results
+
+With `backend: rabbitmq`, add this line at the end:
+
+    import harbinger_celery; harbinger_celery.use_work_queue(app, queue=["orders", "media"])
 """
 # mypy: allow-untyped-decorators
 import random

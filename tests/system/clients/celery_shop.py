@@ -24,6 +24,13 @@ def sleep(seconds, *_):
     time.sleep(seconds)
     return seconds
 
+@app.task(name="note", bind=True)
+def note(self, name, retry_in=None):
+    with open("notes", "a") as file:
+        print(name, "ordered" if self.request.get("x-harbinger-id") else "plain", file=file)
+    if retry_in is not None and self.request.retries == 0:
+        raise self.retry(countdown=retry_in)
+
 @app.task(name="again", bind=True, max_retries=1)
 def again(self, queue=None):
     if self.request.retries == 0:
@@ -35,18 +42,20 @@ def again(self, queue=None):
 class Shop:
     """The application in a folder of its own, and its worker. `changes`: the lines that the page adds to it."""
 
-    def __init__(self, changes=""):
+    def __init__(self, changes="", python="/usr/bin/python3"):
         harness.delete_topology()
         harness.delete_queues("celery")
         self.dir = pathlib.Path(tempfile.mkdtemp(prefix="harbinger-shop."))
         (self.dir / "shop.py").write_text(APPLICATION + changes, encoding="ascii")
         (self.dir / "reports.py").write_text(HANDLER, encoding="ascii")
+        shutil.copy(harness.ROOT / "deploy/examples/celery/harbinger_celery.py", self.dir)
+        self.python = python
         self.process = None
 
     def run(self, code):
         """What a producer prints as JSON, that does this with the tasks."""
         done = subprocess.run(
-            ["/usr/bin/python3", "-c", f"import celery, json; from shop import *; print(json.dumps({code}))"],
+            [self.python, "-c", f"import celery, json; from shop import *; print(json.dumps({code}))"],
             cwd=self.dir, env={**os.environ, "SHOP_BROKER": harness.AMQP}, stdout=subprocess.PIPE, text=True, check=True,
             timeout=LIMIT)
         return json.loads(done.stdout)
@@ -55,10 +64,15 @@ class Shop:
         log = self.dir / "log"
         with open(log, "wb") as out:
             self.process = subprocess.Popen(
-                ["/usr/bin/python3", "-m", "celery", "-A", "shop", "-b", uri, "worker", "-c", "1", "-l", "INFO", *arguments],
+                [self.python, "-m", "celery", "-A", "shop", "-b", uri, "worker", "-c", "1", "-l", "INFO", *arguments],
                 stdin=subprocess.DEVNULL, stdout=out, stderr=out, cwd=self.dir, env={**os.environ, "SHOP_BROKER": uri})
         wait_until(lambda: b"ready." in log.read_bytes() or self.process.poll() is not None, LIMIT, "a worker that is ready")
         equal(self.process.poll(), None, "the worker's exit code")
+
+    def notes(self):
+        """A line for each run of the task `note`: its name, and whether it has passed Harbinger."""
+        path = self.dir / "notes"
+        return path.read_text(encoding="ascii").splitlines() if path.exists() else []
 
     def longest_s(self):
         """What the longest task took, as Celery says."""

@@ -20,3 +20,5 @@ test('clients-celery-page', with_rabbit, args: [python.full_path(), files('test_
   suite: 'clients', protocol: 'tap', env: live_env, timeout: 180, depends: harbingerd)
 test('clients-celery-events', with_rabbit, args: [python.full_path(), files('test_celery_events.py')],
   suite: 'clients', protocol: 'tap', env: live_env, timeout: 300, depends: harbingerd)
+test('clients-celery-work-queue', with_rabbit, args: [python.full_path(), files('test_celery_work_queue.py')],
+  suite: 'clients', protocol: 'tap', env: live_env, timeout: 300, depends: harbingerd)

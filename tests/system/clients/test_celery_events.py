@@ -15,6 +15,7 @@ from celery_shop import SETTINGS, Shop  # noqa: E402
 from harness import Daemon, equal, wait_until  # noqa: E402
 
 RENAMED = "app.conf.update(event_exchange='shop.events', control_exchange='shop')\n"
+WITHOUT_MODULE = "app.conf.task_queues = [kombu.Queue('harbinger.work', no_declare=True)]\n"  # which would turn events on
 TASK = "sleep.delay(0.05).get(timeout=50)"
 
 
@@ -62,7 +63,7 @@ def _event_queues():
 
 def durations_come_from_events_with_nothing_configured():
     with Shop(SETTINGS) as shop, Daemon({"intake.queue": "celery"}) as daemon:
-        shop.work(harness.AMQP, "-E")
+        shop.work(harness.AMQP)
         _run_tasks_until_one_is_learned(shop, daemon)
         equal(daemon.status()["reports"]["messages"], 0, "reports")
         equal(len(_event_queues()), 1, "event queues")
@@ -152,9 +153,9 @@ def events_are_turned_on_for_a_later_worker_on_renamed_exchanges():
     settings = {"intake.queue": "celery", "celery.enable_events": "true", "celery.event_exchange": "shop.events",
                 "celery.control_exchange": "shop"}
     harness.delete_queues(exchanges=["shop.events", "shop.pidbox"])
-    with Shop(SETTINGS + RENAMED) as shop, Daemon(settings) as daemon:
+    with Shop(WITHOUT_MODULE + RENAMED) as shop, Daemon(settings) as daemon:
         daemon.wait_log("start a Celery worker")
-        shop.work(harness.AMQP)
+        shop.work(harness.AMQP, "-Q", "harbinger.work")
         _run_tasks_until_one_is_learned(shop, daemon)
         wait_until(lambda: daemon.status()["celery"]["control"]["problem"] == "")
 

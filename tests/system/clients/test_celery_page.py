@@ -46,6 +46,7 @@ def the_pages_code_reports_and_chain_retry_and_countdown_do_what_it_says():
         def came():
             return daemon.status()["intake"]["received"]
         shop.work(harness.AMQP)
+        shop.run("app.control.disable_events(reply=True, limit=1, timeout=50)")
         equal(shop.run("[one.get(timeout=50) for one in [sleep.delay(0.05) for _ in range(5)]]"), [0.05] * 5, "results")
         wait_until(lambda: daemon.status()["predictor"]["learned"] == 5, what="five reports")
         assert _keys(daemon)["-/sleep"]["median_ms"] > 45, _keys(daemon)
@@ -54,13 +55,13 @@ def the_pages_code_reports_and_chain_retry_and_countdown_do_what_it_says():
                  " celery.group(sleep.s(0), sleep.s(0)).delay().get(timeout=50)]")
         equal(came(), 10, "with a chain of three and a group of two")
         equal(shop.run("again.delay().get(timeout=50)"), [1, 1], "retries, with the priority of the middle level")
-        equal(came(), 11, "with a task that was tried twice")
+        equal(came(), 12, "with a task that was tried twice")
         equal(shop.run("again.delay('celery').get(timeout=50)"), [1, 1], "retries")
-        equal(came(), 13, "with one that was tried again through the intake")
+        equal(came(), 14, "with one whose retry names the intake")
         shop.run("sleep.apply_async([0], countdown=2).get(timeout=50)")
-        wait_until(lambda: daemon.status()["reports"]["messages"] == 14, what="a report for each task from Harbinger")
+        wait_until(lambda: daemon.status()["reports"]["messages"] == 15, what="a report for each task from Harbinger")
         reports = daemon.status()["reports"]
-        equal((reports["learned"], reports["error"]), (12, 2), "learned, but for the attempts that failed")
+        equal((reports["learned"], reports["error"]), (13, 2), "learned, but for the attempts that failed")
         _expect_no_countdown(daemon, shop.longest_s())
 
 

@@ -1,0 +1,113 @@
+"""harbinger_celery.use_work_queue, with Celery 5.2 and 5.6, and with classic and quorum queues."""
+import pathlib
+import subprocess
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
+import harness  # noqa: E402
+from celery_shop import SETTINGS, Shop  # noqa: E402
+from harness import Daemon, equal, wait_until  # noqa: E402
+
+WORK = "harbinger.work"
+INTAKE = {"intake.queue": "celery", "intake.create": "false"}
+QUORUM = {"x-queue-type": "quorum"}
+ALONE = ("--without-mingle", "--without-gossip")
+
+
+def _celery_5_6():
+    found = subprocess.run([harness.ROOT / "scripts/lib/conda-celery"], stdout=subprocess.PIPE, text=True, check=False)
+    if found.returncode != 0:
+        raise harness.Skip("Celery 5.6 comes from conda-forge, and is not installed")
+    return found.stdout.strip()
+
+
+def _declare(queue, arguments=None):
+    with harness.connect() as connection:
+        connection.channel().queue_declare(queue, durable=True, arguments=arguments)
+
+
+def _wait_for_consumers(counts):
+    with harness.connect() as connection:
+        channel = connection.channel()
+
+        def found():
+            return {queue: channel.queue_declare(queue, passive=True).method.consumer_count for queue in counts}
+        wait_until(lambda: found() == counts, what=lambda: f"the consumers {counts}, not {found()}")
+
+
+def _wait_for_notes(shop, notes):
+    wait_until(lambda: len(shop.notes()) >= len(notes), what=lambda: f"{notes}, not {shop.notes()}")
+    wait_until(lambda: harness.message_count("celery") + harness.message_count(WORK) == 0, what="empty queues")
+    equal(shop.notes(), notes, "runs")
+
+
+def a_worker_follows_the_daemon_and_the_commands_for_its_queue():
+    with Shop(SETTINGS) as shop:
+        shop.work(harness.AMQP, "-Q", "celery", *ALONE)
+        with Daemon(INTAKE) as daemon:
+            _wait_for_consumers({"celery": 2, WORK: 1})
+            shop.run("note.delay('first').id")
+            _wait_for_notes(shop, ["first ordered"])
+        equal(daemon.process.returncode, -9, "the daemon's end")
+        _wait_for_consumers({"celery": 1, WORK: 1})
+        stats = shop.run("[note.delay('second').get(timeout=50), app.control.inspect(limit=1, timeout=50).stats(),"
+                         " app.control.cancel_consumer('celery', reply=True, limit=1, timeout=50)][1]")
+        equal([worker["prefetch_count"] for worker in stats.values()], [1], "prefetch")
+        _wait_for_notes(shop, ["first ordered", "second plain"])
+        _wait_for_consumers({"celery": 0, WORK: 0})
+        shop.run("app.control.add_consumer('celery', reply=True, limit=1, timeout=50)")
+        _wait_for_consumers({"celery": 1, WORK: 1})
+        harness.delete_queues(WORK)
+        _declare(WORK)
+        _wait_for_consumers({"celery": 1, WORK: 1})
+        assert "Connection to broker lost" not in (shop.dir / "log").read_text(errors="replace")
+
+
+def delayed_and_retried_tasks_run_once_on_a_quorum_queue():
+    settings = "app.conf.update(task_default_queue_type='quorum', task_default_exchange='shop',"
+    # Celery declares 28 queues for the delays, which takes seconds if they are quorum queues.
+    settings += " task_default_exchange_type='topic', broker_native_delayed_delivery_queue_type='classic')\n"
+    with Shop(SETTINGS + settings, _celery_5_6()) as shop:
+        _declare("celery", QUORUM)
+        with Daemon(INTAKE):
+            shop.work(harness.AMQP, *ALONE)
+            _wait_for_consumers({"celery": 2, WORK: 1})
+            shop.run("[note.delay('now').id, note.apply_async(['later'], countdown=1).id, note.delay('retried', 1).id]")
+            wait_until(lambda: len(shop.notes()) >= 4, what=shop.notes)
+            # While the daemon's consumer is busy, the worker may get a task from the intake.
+            equal(sorted(note.split()[0] for note in shop.notes()), ["later", "now", "retried", "retried"], "runs")
+            equal(harness.evaluate(f"""length([S || {{binding, {{resource, _, _, <<"shop">> = S}}, _, _, _}}
+                <- rabbit_binding:list_for_destination(rabbit_misc:r(<<"/">>, queue, <<"{WORK}">>))])."""), "0", "bindings")
+
+
+def a_task_with_an_eta_does_not_block_a_quorum_work_queue():
+    """Celery 5.2 knows no quorum queues, and asks for a global prefetch."""
+    with Shop(SETTINGS) as shop:
+        _declare(WORK, QUORUM)
+        shop.run("[note.apply_async([name], exchange='', routing_key='harbinger.work', declare=[], countdown=countdown,"
+                 " queue=kombu.Queue('harbinger.work', no_declare=True)).id"
+                 " for name, countdown in [('never', 3600), ('now', None)]]")
+        shop.work(harness.AMQP, *ALONE)
+        wait_until(lambda: shop.notes() == ["now plain"], what="the task behind the one that waits")
+
+
+def each_queue_needs_a_work_queue_of_its_own():
+    sys.path.insert(0, str(harness.ROOT / "deploy/examples/celery"))
+    import celery
+    from harbinger_celery import use_work_queue
+    app = celery.Celery()
+    use_work_queue(app)
+    use_work_queue(app)
+    use_work_queue(app, ["orders", "media"])
+    wanted = {"celery": WORK, "orders": f"{WORK}.orders", "media": f"{WORK}.media"}
+    for queue, work in [("mail", WORK), ("celery", "other"), ("mail", "mail"), ("mail", "orders"), (WORK, "other"), ([], WORK),
+                        ("", WORK)]:
+        try:
+            use_work_queue(app, queue, work)
+        except ValueError:
+            continue
+        raise AssertionError(f"{queue!r} and {work!r} were accepted")
+    equal(app.harbinger_work_queues, wanted, "work queues")
+
+
+harness.main(globals())
