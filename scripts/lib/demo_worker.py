@@ -23,7 +23,7 @@ def main(fd, uri, queue):
 
     worker.handle = noted
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # a terminal's Ctrl-C is the demo's, which ends us by SIGTERM
-    worker.main(uri, queue)
+    worker.main(uri, queue, work=queue)
 
 
 main(*sys.argv[1:])

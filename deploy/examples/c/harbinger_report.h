@@ -84,6 +84,13 @@ static inline int harbinger_report(amqp_connection_state_t reports, const amqp_t
                               0, 0, &p, amqp_empty_bytes);
 }
 
+/* A report's `ended_ago_ms` is known only when its batch leaves, so the batch has a blank for it. */
+enum { HARBINGER_AGE_WIDTH = 12, HARBINGER_MIN_REPORT_BYTES = 64 };
+struct harbinger_age {
+    size_t offset; /* of the blank */
+    double ended_at_ms;
+};
+
 /* The members are private. `lock` guards those that follow it. */
 struct harbinger_reporter {
     amqp_connection_state_t connection;
@@ -96,6 +103,8 @@ struct harbinger_reporter {
     int status;
     size_t n_batch;
     char batch[HARBINGER_BATCH_BYTES]; /* a JSON array that still lacks its closing bracket */
+    size_t n_ages;
+    struct harbinger_age ages[HARBINGER_BATCH_BYTES / HARBINGER_MIN_REPORT_BYTES];
 };
 
 static inline struct timespec harbinger_deadline(long in_ms)
@@ -129,10 +138,25 @@ static inline int harbinger_revive_channel(amqp_connection_state_t c)
     return status == AMQP_STATUS_TIMEOUT ? AMQP_STATUS_OK : status;
 }
 
+static inline void harbinger_fill_in_ages(struct harbinger_reporter *r)
+{
+    double now_ms = harbinger_now_ms();
+    for (size_t i = 0; i < r->n_ages; i++) {
+        char text[48];
+        long long us = (long long)((now_ms - r->ages[i].ended_at_ms) * 1e3);
+        /* The blank has room for a day. */
+        snprintf(text, sizeof text, "%8lld.%03lld", us < 86400000000 ? us / 1000 : 86400000,
+                 us % 1000);
+        memcpy(r->batch + r->ages[i].offset, text, HARBINGER_AGE_WIDTH);
+    }
+    r->n_ages = 0;
+}
+
 /* Called with the lock held. It releases the lock while it publishes, which an alarm can prolong. */
 static inline void harbinger_send_batch(struct harbinger_reporter *r)
 {
     amqp_bytes_t body = {r->n_batch + 1, r->sending};
+    harbinger_fill_in_ages(r);
     memcpy(r->sending, r->batch, r->n_batch);
     r->sending[r->n_batch] = ']';
     r->n_batch = 0;
@@ -182,7 +206,7 @@ static inline int harbinger_reporter_start(struct harbinger_reporter *r,
         return errno;
     r->state = HARBINGER_RUNNING;
     r->status = AMQP_STATUS_OK;
-    r->n_batch = 0;
+    r->n_batch = r->n_ages = 0;
     pthread_condattr_t monotonic;
     pthread_condattr_init(&monotonic);
     pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
@@ -227,11 +251,15 @@ static inline int harbinger_reporter_add(struct harbinger_reporter *r, const amq
     pthread_mutex_lock(&r->lock);
     size_t before = r->n_batch, room = sizeof r->batch - before;
     int n = snprintf(r->batch + before, room,
-                     "%c{\"id\":\"%.*s\",\"duration_ms\":%lld.%03lld,\"outcome\":\"%s\"}",
+                     "%c{\"id\":\"%.*s\",\"duration_ms\":%lld.%03lld,\"outcome\":\"%s\","
+                     "\"ended_ago_ms\":%*s}",
                      before == 0 ? '[' : ',', (int)text.len, (const char *)text.bytes, us / 1000,
-                     us % 1000, outcome);
-    if (n > 0 && (size_t)n < room) /* the NUL's place is kept for the closing bracket */
+                     us % 1000, outcome, HARBINGER_AGE_WIDTH, "");
+    if (n > 0 && (size_t)n < room) { /* the NUL's place is kept for the closing bracket */
         r->n_batch += (size_t)n;
+        r->ages[r->n_ages++] =
+            (struct harbinger_age){r->n_batch - 1 - HARBINGER_AGE_WIDTH, harbinger_now_ms()};
+    }
     if (before == 0 || r->n_batch >= sizeof r->batch / 2)
         pthread_cond_broadcast(&r->changed);
     int status = r->status;

@@ -1,5 +1,9 @@
-/* A RabbitMQ worker that tells Harbinger how long each job took: worker [AMQP-URI [WORK-QUEUE]]
- * With librabbitmq's blocking calls. A lost connection ends it: its supervisor starts it again. */
+/* A RabbitMQ worker that tells Harbinger how long each job took, with librabbitmq's blocking calls:
+ *
+ *     worker [AMQP-URI [QUEUE [WORK-QUEUE]]]
+ *
+ * Given both queues, it takes jobs from QUEUE only while Harbinger does not. A lost connection or a
+ * missing queue ends it, and its supervisor starts it again. */
 #include "harbinger_report.h"
 
 #if __has_include(<rabbitmq-c/tcp_socket.h>)
@@ -54,6 +58,15 @@ static amqp_connection_state_t open_link(const char *uri)
     return c;
 }
 
+static void subscribe(amqp_connection_state_t c, const char *queue, int priority)
+{
+    amqp_table_entry_t argument = {amqp_cstring_bytes("x-priority"),
+                                   {AMQP_FIELD_KIND_I32, {.i32 = priority}}};
+    if (!amqp_basic_consume(c, 1, amqp_cstring_bytes(queue), amqp_empty_bytes, 0, 0, 0,
+                            (amqp_table_t){1, &argument}))
+        errx(1, "queue '%s' cannot be consumed: has harbingerd made it?", queue);
+}
+
 int main(int argc, char **argv)
 {
     const char *uri = argc > 1 ? argv[1] : "amqp://guest:guest@127.0.0.1:5672/%2f";
@@ -63,9 +76,9 @@ int main(int argc, char **argv)
     MUST(!harbinger_reporter_start(&reporter, reports));
     signal(SIGTERM, on_term);
     MUST(amqp_basic_qos(work, 1, 0, 1, 0)); /* what a worker holds can no longer be overtaken */
-    if (!amqp_basic_consume(work, 1, amqp_cstring_bytes(queue), amqp_empty_bytes, 0, 0, 0,
-                            amqp_empty_table))
-        errx(1, "queue '%s' cannot be consumed: has harbingerd made it?", queue);
+    if (argc > 3)
+        subscribe(work, argv[3], 0);
+    subscribe(work, queue, argc > 3 ? -1 : 0); /* below Harbinger's consumer */
     while (!stop) {
         amqp_envelope_t job;
         amqp_maybe_release_buffers(work);

@@ -1,4 +1,5 @@
-"""The example workers beside a plain queue: without the sidecar they are ordinary workers."""
+"""The example workers and their modules, beside plain queues that stand in for the daemon's."""
+import contextlib
 import json
 import os
 import pathlib
@@ -15,7 +16,7 @@ from harness import equal, wait_until  # noqa: E402
 import pika  # noqa: E402
 
 EXAMPLES = harness.ROOT / "deploy/examples"
-QUEUE, REPORTS, DEAD = "jobs", "harbinger.reports", "dead"
+QUEUE, WORK, REPORTS, DEAD = "jobs", "harbinger.work", "harbinger.reports", "dead"
 
 
 def _python():
@@ -36,8 +37,10 @@ def _c():
 def _gated_python(_folder):
     python, script = _python()
     return [python, "-c", """
-import runpy, signal, sys, time
-def gate(_seconds):
+import os, runpy, signal, sys, time
+def gate(seconds, sleep=time.sleep):
+    if seconds < 1:
+        return sleep(seconds)
     signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
     print("begun", flush=True)
     signal.sigwait([signal.SIGTERM])
@@ -45,6 +48,7 @@ def gate(_seconds):
     signal.raise_signal(signal.SIGTERM)
     print("finished", flush=True)
 time.sleep = gate
+sys.path.insert(0, os.path.dirname(sys.argv[1]))
 runpy.run_path(sys.argv.pop(1), run_name="__main__")
 """, script], {}
 
@@ -52,7 +56,8 @@ runpy.run_path(sys.argv.pop(1), run_name="__main__")
 def _gated_node(folder):
     (folder / "gate.cjs").write_text("""
 const timers = require('node:timers/promises');
-timers.setTimeout = async () => {
+timers.setTimeout = async (ms) => {
+  if (ms < 1000) return;
   if (process.listenerCount('SIGTERM') === 0) console.log('unhandled'); // the gate's listener would hide this
   const signalled = require('node:events').once(process, 'SIGTERM');
   console.log('begun');
@@ -71,10 +76,13 @@ def _gated_c(folder):
     source = r"""
 #include <signal.h>
 #include <stdio.h>
+#include <time.h>
 int nanosleep(const struct timespec *wanted, struct timespec *left)
 {
     static int interrupted;
     sigset_t term, before;
+    if (wanted->tv_sec == 0)
+        return 0;
     if (interrupted) {
         interrupted = 0;
         dprintf(1, "finished\n");
@@ -101,26 +109,39 @@ class _Case:
         self.connection = harness.connect()
         self.channel = self.connection.channel()
         self.channel.confirm_delivery()  # what is published is in its queue
-        for queue in (QUEUE, REPORTS, DEAD):
+        for queue in (QUEUE, WORK, REPORTS, DEAD):
             self.channel.queue_delete(queue)
         self.channel.queue_declare(DEAD, durable=True)
         self.channel.queue_declare(QUEUE, durable=True, arguments={
             "x-dead-letter-exchange": "", "x-dead-letter-routing-key": DEAD})
+        self.declare_daemons_objects()
+        self.command = command
+        self.process = None
+        self.batch_bytes = []
+
+    def declare_daemons_objects(self):
         self.channel.exchange_declare(REPORTS, "fanout", durable=True)
         self.channel.queue_declare(REPORTS, durable=True)
         self.channel.queue_bind(REPORTS, REPORTS)
-        self.command = command
-        self.process = None
-        self.n_batches = 0
+        self.channel.queue_declare(WORK, durable=True)
 
-    def publish(self, body, number=None):
+    def wait_for_consumer(self, queue):
+        wait_until(lambda: self.channel.queue_declare(queue, passive=True).method.consumer_count == 1, what=f"a consumer of {queue}")
+
+    def run_job(self, queue, number):
+        """Publishes a job, and waits for its report."""
+        self.publish(b'{"ms": 0}', number, queue)
+        equal([report["id"] for report in self.reports(1)], [f"t-{number:x}/-/t"], "reports")
+        wait_until(lambda: harness.message_count(queue) == 0, what="the ack")
+
+    def publish(self, body, number=None, queue=QUEUE):
         headers = {"job_type": "t"}
         if number is not None:
             headers["x-harbinger-id"] = f"t-{number:x}/-/t"
-        self.channel.basic_publish("", QUEUE, body, pika.BasicProperties(headers=headers, delivery_mode=2))
+        self.channel.basic_publish("", queue, body, pika.BasicProperties(headers=headers, delivery_mode=2))
 
     def start(self, **options):
-        self.process = subprocess.Popen([*self.command, harness.AMQP, QUEUE], stdin=subprocess.DEVNULL, **options)
+        self.process = subprocess.Popen([*self.command, harness.AMQP, QUEUE, WORK], stdin=subprocess.DEVNULL, **options)
 
     def ready(self, queue):
         return harness.ready_count(self.channel, queue)
@@ -133,9 +154,8 @@ class _Case:
             for method, properties, body in harness.get_all(self.channel, REPORTS):
                 assert properties.delivery_mode != 2, "reports are transient"
                 equal((method.exchange, method.routing_key), (REPORTS, ""), "published to")
-                self.n_batches += 1
-                batch = json.loads(body)
-                found.extend(batch if isinstance(batch, list) else [batch])
+                self.batch_bytes.append(len(body))
+                found.extend(json.loads(body))
             return len(found) >= count
         wait_until(arrived, what=lambda: f"{count} reports: {found}")
         return found
@@ -166,7 +186,8 @@ def _reports_each_job_once_and_only_those_that_passed_the_sidecar(command):
         durations = [report["duration_ms"] for report in reports]
         assert sum(durations) <= took_ms, f"one after the other, in {took_ms} ms: {durations}"
         for number, fields in enumerate(reports[:3]):
-            equal(set(fields), {"id", "duration_ms", "outcome"}, "fields")
+            equal(set(fields), {"id", "duration_ms", "outcome", "ended_ago_ms"}, "fields")
+            assert 0 <= fields["ended_ago_ms"] <= took_ms, fields
             equal(fields["id"], f"t-{number:x}/-/t", "id")
             equal(fields["outcome"], "ok", "outcome")
             # Node's timers drop the fraction and count from a clock that is up to a millisecond old.
@@ -187,11 +208,6 @@ def _dead_letters_what_fails_and_reports_an_error(command):
         wait_until(lambda: case.ready(DEAD) == 1, what="the bad job among the dead letters")
 
 
-def _links():
-    """The number of connections that have exactly one channel."""
-    return int(harness.evaluate("length([one || [{channels, 1}] <- rabbit_networking:connection_info_all([channels])])."))
-
-
 def _stall_reports():
     """Suspends the worker's channel for reports until the worker closes it or disconnects, as a busy RabbitMQ may."""
     harness.evaluate("""
@@ -207,16 +223,21 @@ def _stall_reports():
         receive suspended -> ok end.""")
 
 
+def _n_connections():
+    return int(harness.evaluate("length(rabbit_networking:connections())."))
+
+
 def _holds_one_job_on_two_connections_and_finishes_it_at_sigterm(gated):
     with tempfile.TemporaryDirectory(prefix="harbinger-gate.") as folder:
         command, env = gated(pathlib.Path(folder))
         log = pathlib.Path(folder, "log")
         with _Case(command) as case, log.open("wb") as output:
+            case.start(stdout=output, env={**os.environ, **env})
+            case.run_job(WORK, 9)  # the modules connect for their first report
             for number in range(3):
                 case.publish(b'{"ms": 1500}', number)
-            case.start(stdout=output, env={**os.environ, **env})
             wait_until(log.read_bytes, what="a job that has begun")
-            wait_until(lambda: _links() == 3, 60, "the worker's two connections and ours")
+            wait_until(lambda: _n_connections() == 3, 60, "the worker's two connections and ours")
             equal(case.ready(QUEUE), 2, "jobs that a prefetch of 1 leaves in the queue")
             _stall_reports()
             case.process.send_signal(signal.SIGTERM)
@@ -232,9 +253,98 @@ def _fails_when_its_queue_is_gone(command):
     """As when the node that has it goes down. Who waits on, or ends as if all were done, is not started again."""
     with _Case(command) as case:
         case.start()
-        wait_until(lambda: case.channel.queue_declare(QUEUE, passive=True).method.consumer_count == 1, what="a consumer")
+        case.wait_for_consumer(QUEUE)
         case.channel.queue_delete(QUEUE)
         assert case.process.wait(60) > 0, "the worker's exit code"
+
+
+def _sends_batches_that_the_daemon_accepts(command, may_drop=False):
+    """The ids are as long as the daemon's can be, so one batch for all reports would be too large."""
+    with _Case(command) as case:
+        ids = [f"t-{number:x}/" + "%20" * 256 for number in range(330)]
+        for job_id in ["bad\"id\\", 7, *ids]:
+            case.channel.basic_publish("", WORK, b'{"ms": 0}', pika.BasicProperties(headers={"x-harbinger-id": job_id}))
+        case.start()
+        wait_until(lambda: harness.message_count(WORK) == 0, what="all acks")
+        case.process.send_signal(signal.SIGTERM)
+        equal(case.process.wait(60), 0, "exit code")
+        reports = case.reports(1 if may_drop else len(ids))
+        assert max(case.batch_bytes) <= 256 << 10, case.batch_bytes
+        assert len(case.batch_bytes) < len(reports), "no batch has several reports"
+        assert ids[0] in {report["id"] for report in reports} <= {*ids, "bad\"id\\"}, reports
+
+
+def _outlives_missing_objects_and_lost_connections(command):
+    with _Case(command) as case:
+        case.channel.queue_delete(WORK)
+        case.channel.exchange_delete(REPORTS)
+        case.start()
+        case.publish(b'{"ms": 0}')
+        wait_until(lambda: harness.message_count(QUEUE) == 0, what="a job from the intake alone")
+        case.declare_daemons_objects()
+        case.run_job(WORK, 1)
+        case.channel.queue_delete(WORK)  # RabbitMQ cancels the consumer
+        case.channel.queue_declare(WORK, durable=True)
+        case.run_job(WORK, 2)
+        harness.evaluate("""Workers = [P || [{connection, P}, {confirm, false}] <- rabbit_channel:info_all([connection, confirm])],
+                            [rabbit_networking:close_connection(P, "test") || P <- lists:usort(Workers)], ok.""")
+        wait_until(lambda: case.publish(b'{"ms": 0}', 3, WORK) or case.ready(REPORTS), what="a report on a new connection")
+        case.wait_for_consumer(QUEUE)
+
+        # Harbinger's consumer has the default priority, and gets every job for which it has room.
+        taken = []
+        case.channel.basic_consume(QUEUE, lambda *delivery: taken.append(delivery), auto_ack=True)
+        for _ in range(4):
+            case.publish(b'{"ms": 0}')
+        wait_until(lambda: case.connection.process_data_events(0) or len(taken) == 4, what="all jobs at the higher priority")
+
+
+def python_worker_sends_batches():
+    _sends_batches_that_the_daemon_accepts(_python())
+
+
+def node_worker_sends_batches():
+    _sends_batches_that_the_daemon_accepts(_node())
+
+
+def c_worker_sends_batches():
+    _sends_batches_that_the_daemon_accepts(_c(), may_drop=True)  # its buffer holds fewer
+
+
+def python_worker_outlives_missing_objects_and_lost_connections():
+    _outlives_missing_objects_and_lost_connections(_python())
+
+
+def node_worker_outlives_missing_objects_and_lost_connections():
+    _outlives_missing_objects_and_lost_connections(_node())
+
+
+def workers_go_on_and_stop_during_an_alarm():
+    """All three at once, because each waits five seconds for its last reports. Each has its own queue."""
+    commands = {"jobs.python": _python(), "jobs.node": _node(), "jobs.c": _c()}
+    with _Case(None) as case, contextlib.ExitStack() as stack:
+        for queue in commands:
+            case.channel.queue_declare(queue, durable=True)
+            stack.callback(harness.delete_queues, queue)
+            for number in range(40):
+                case.publish(b'{"ms": 10}', number, queue)
+        harness.evaluate("rabbit_alarm:set_alarm({{resource_limit, memory, node()}, []}).")
+        stack.callback(harness.evaluate, "rabbit_alarm:clear_alarm({resource_limit, memory, node()}).")
+        workers = []
+        for queue, command in commands.items():
+            workers.append(stack.enter_context(subprocess.Popen([*command, harness.AMQP, queue], stdin=subprocess.DEVNULL)))
+            stack.callback(workers[-1].kill)
+        wait_until(lambda: not any(map(harness.message_count, commands)), what="all acks")
+        for worker in workers:
+            worker.terminate()
+        equal([worker.wait(60) for worker in workers], [0, 0, 0], "exit codes")
+
+
+def modules_fail_when_the_first_login_is_refused():
+    for command in _python(), _node():
+        done = subprocess.run([*command, harness.AMQP.replace(":guest@", ":wrong@")], stderr=subprocess.PIPE, text=True, timeout=60,
+                              check=False)
+        assert done.returncode > 0 and "ACCESS_REFUSED" in done.stderr, done.stderr
 
 
 def python_worker_reports_each_job_once():
@@ -271,14 +381,6 @@ def node_worker_finishes_its_job_at_sigterm():
 
 def c_worker_finishes_its_job_at_sigterm():
     _holds_one_job_on_two_connections_and_finishes_it_at_sigterm(_gated_c)
-
-
-def python_worker_fails_when_its_queue_is_gone():
-    _fails_when_its_queue_is_gone(_python())
-
-
-def node_worker_fails_when_its_queue_is_gone():
-    _fails_when_its_queue_is_gone(_node())
 
 
 def c_worker_fails_when_its_queue_is_gone():

@@ -1,0 +1,310 @@
+// Runs an amqplib worker for Harbinger's `backend: rabbitmq`. Copy this file beside your worker, and call:
+//
+//     await consume('amqp://guest:guest@127.0.0.1:5672/', 'jobs', handle);
+//
+// The worker takes its jobs from the work queue, and from your own queue while Harbinger is down. It tells Harbinger how long
+// each job took. It declares nothing, so the worker and the daemon can start in either order.
+import { performance } from 'node:perf_hooks';
+import amqp from 'amqplib';
+
+const BATCH_DELAY_MS = 200; // how long a report waits for others to join it
+const BATCH_SIZE = 100; // with MAX_ID_LENGTH, this keeps a batch below the daemon's limit of 256 KiB
+const MAX_ID_LENGTH = 2048;
+const MAX_WAITING_REPORTS = 10000;
+const FLUSH_TIMEOUT_MS = 5000;
+const SOCKET_OPTIONS = { noDelay: true, keepAlive: true, keepAliveDelay: 60000, timeout: 10000 };
+
+/**
+ * Calls `handle(body, message)` for each job, and for at most `concurrency` jobs at a time.
+ *
+ * A job is acknowledged when the handler returns, and rejected without requeue when it throws. The call reconnects after a lost
+ * connection, and waits for a queue that is missing. It fails if RabbitMQ refuses the first login. It finishes the running jobs
+ * and resolves when `signal` is aborted, or without `signal` on SIGTERM.
+ *
+ * @param {string} url
+ * @param {string} queue The application's queue.
+ * @param {(body: Buffer, message: import('amqplib').ConsumeMessage) => unknown} handle
+ * @param {{work?: string, reports?: string, concurrency?: number, signal?: AbortSignal}} [options]
+ * @returns {Promise<void>}
+ */
+export async function consume(url, queue, handle, options = {}) {
+  const { work = 'harbinger.work', reports = 'harbinger.reports', concurrency = 1 } = options;
+  if (!/^amqps?:\/\//.test(url)) throw new TypeError('url must start with amqp:// or amqps://');
+  if (!queue || !work) throw new TypeError("queue and work must name the application's queue and Harbinger's work queue");
+  if (typeof handle !== 'function') throw new TypeError("handle must be a function that takes a job's body");
+  if (!Number.isInteger(concurrency) || concurrency < 1 || concurrency > 65535) {
+    throw new RangeError(`concurrency must be a whole number from 1 to 65535, not ${concurrency}`);
+  }
+  const terminated = new AbortController();
+  const terminate = () => terminated.abort();
+  const stop = options.signal ?? terminated.signal;
+  if (!options.signal) process.on('SIGTERM', terminate);
+  const reporter = new Reporter(url, reports);
+  const jobs = new Jobs(handle, concurrency, reporter, stop);
+  // With a lower priority than Harbinger's consumer, the worker gets only those jobs of `queue` that Harbinger does not take.
+  const priorities = new Map([[queue, -1], [work, 0]]);
+  try {
+    for await (const link of links(url, stop)) {
+      await Promise.all([...priorities].map(([name, priority]) => subscribe(link, name, priority, jobs, stop)));
+      await link.close();
+    }
+  } finally {
+    await jobs.finished();
+    await reporter.close();
+    process.off('SIGTERM', terminate);
+  }
+}
+
+/**
+ * Resolves after `ms`, or as soon as one of the signals is aborted.
+ * @param {number} ms
+ * @param {AbortSignal[]} signals
+ * @returns {Promise<void>}
+ */
+function pause(ms, ...signals) {
+  return new Promise((resolve) => {
+    const timer = ms < Infinity ? setTimeout(end, ms) : undefined;
+    function end() {
+      clearTimeout(timer);
+      for (const signal of signals) signal.removeEventListener('abort', end);
+      resolve();
+    }
+    for (const signal of signals) signal.addEventListener('abort', end);
+    if (signals.some((signal) => signal.aborted)) end();
+  });
+}
+
+/** Spaces attempts by a second, and by ten after a minute of failures, because each one leaves a line in RabbitMQ's log. */
+class Retry {
+  failures = 0;
+
+  /** @param {string} what @param {Error} error @returns {number} The milliseconds until the next attempt. */
+  fail(what, error) {
+    if (this.failures++ === 0) console.warn(`harbinger: ${what}, and will keep trying: ${error.message || error}`);
+    return this.failures < 60 ? 1000 : 10000;
+  }
+}
+
+/** A connection or a channel. amqplib throws an 'error' event that has no listener, and emits 'close' after it. */
+class Link {
+  /** @param {import('amqplib').ChannelModel | import('amqplib').Channel} part */
+  constructor(part) {
+    const closed = new AbortController();
+    this.part = part;
+    this.closed = closed.signal;
+    part.on('error', (error) => { this.error = error; });
+    part.on('close', () => closed.abort());
+  }
+
+  /** @param {string} url */
+  static async connect(url) {
+    return new Link(await amqp.connect(url, SOCKET_OPTIONS));
+  }
+
+  async channel() {
+    return new Link(await this.part.createChannel());
+  }
+
+  /** amqplib's promise never settles if the connection is lost meanwhile. */
+  async close() {
+    await Promise.race([this.part.close().catch(() => {}), pause(Infinity, this.closed)]);
+  }
+}
+
+/**
+ * Yields a new connection whenever the caller has lost the last one.
+ * @param {string} url
+ * @param {AbortSignal} stop
+ */
+async function* links(url, stop) {
+  const retry = new Retry();
+  let hasLoggedIn = false;
+  while (!stop.aborted) {
+    let link;
+    try {
+      link = await Link.connect(url);
+    } catch (error) {
+      if (!hasLoggedIn && /ACCESS.REFUSED|ConnectionClose|Invalid URL/.test(error.message)) throw error;
+      await pause(retry.fail('cannot connect to RabbitMQ', error), stop);
+      continue;
+    }
+    hasLoggedIn = true;
+    retry.failures = 0;
+    yield link;
+    if (!stop.aborted) console.warn(`harbinger: lost the connection to RabbitMQ, reconnecting: ${link.error?.message ?? 'closed'}`);
+    await pause(1000, stop);
+  }
+}
+
+/**
+ * Consumes one queue until the connection is lost or the worker stops. The consumer has its own channel, because RabbitMQ closes
+ * the channel if the queue is missing.
+ * @param {Link} link
+ * @param {string} queue
+ * @param {number} priority
+ * @param {Jobs} jobs
+ * @param {AbortSignal} stop
+ */
+async function subscribe(link, queue, priority, jobs, stop) {
+  const retry = new Retry();
+  let channel;
+  while (!stop.aborted && !link.closed.aborted) {
+    try {
+      if (!channel || channel.closed.aborted) channel = await link.channel();
+      const [current, cancelled] = [channel, new AbortController()];
+      await current.part.prefetch(jobs.concurrency); // a job that waits in a worker cannot be overtaken
+      await current.part.consume(queue, (message) => (message ? jobs.add(current, message) : cancelled.abort()), { priority });
+      retry.failures = 0;
+      await pause(Infinity, stop, current.closed, cancelled.signal);
+    } catch (error) {
+      if (!link.closed.aborted) await pause(retry.fail(`cannot consume queue '${queue}'`, error), stop, link.closed);
+    }
+  }
+  if (link.closed.aborted) return;
+  await jobs.finished();
+  await channel?.close(); // this sends the last acks, and returns the jobs that have not been started
+}
+
+/** Runs the deliveries of both queues, at most `concurrency` at a time. */
+class Jobs {
+  /** @type {[Link, import('amqplib').ConsumeMessage][]} */
+  waiting = [];
+  /** @type {Set<Promise<void>>} */
+  running = new Set();
+
+  /** @param {Function} handle @param {number} concurrency @param {Reporter} reporter @param {AbortSignal} stop */
+  constructor(handle, concurrency, reporter, stop) {
+    Object.assign(this, { handle, concurrency, reporter, stop });
+  }
+
+  /** @param {Link} channel @param {import('amqplib').ConsumeMessage} message */
+  add(channel, message) {
+    this.waiting.push([channel, message]);
+    this.startWaiting();
+  }
+
+  startWaiting() {
+    while (!this.stop.aborted && this.waiting.length > 0 && this.running.size < this.concurrency) {
+      const [channel, message] = this.waiting.shift();
+      if (channel.closed.aborted) continue; // RabbitMQ has requeued the job
+      const job = this.run(channel, message).then(() => {
+        this.running.delete(job);
+        this.startWaiting();
+      });
+      this.running.add(job);
+    }
+  }
+
+  /** @param {Link} channel @param {import('amqplib').ConsumeMessage} message */
+  async run(channel, message) {
+    const id = message.properties.headers?.['x-harbinger-id']; // a job that did not pass Harbinger has none
+    const { handle } = this;
+    const started = performance.now();
+    let outcome = 'ok';
+    try {
+      await handle(message.content, message);
+    } catch (error) {
+      console.error('harbinger: a job has failed, and is rejected:', error);
+      outcome = 'error';
+    }
+    if (typeof id === 'string' && id.length <= MAX_ID_LENGTH) {
+      this.reporter.add({ id, started, ended: performance.now(), outcome });
+    }
+    try {
+      if (outcome === 'ok') channel.part.ack(message);
+      else channel.part.reject(message, false);
+    } catch (error) {
+      console.warn(`harbinger: the job's channel is closed, so the job will run again: ${error.message}`);
+    }
+  }
+
+  async finished() {
+    await Promise.all(this.running);
+  }
+}
+
+/** @typedef {{id: string, started: number, ended: number, outcome: string}} Report */
+
+/** @param {Report[]} reports */
+function encode(reports) {
+  const now = performance.now();
+  const round = (ms) => Math.round(1000 * ms) / 1000;
+  return Buffer.from(JSON.stringify(reports.map(({ id, started, ended, outcome }) => (
+    { id, duration_ms: round(ended - started), outcome, ended_ago_ms: round(now - ended) }))));
+}
+
+/**
+ * Publishes reports in batches, on its own connection.
+ *
+ * During a memory or disk alarm, RabbitMQ stops reading a connection that publishes. Only the reports then wait, and the acks get
+ * through. Reports that cannot be sent are dropped: Harbinger learns from them, but no job depends on one.
+ */
+class Reporter {
+  /** @type {Report[]} */
+  waiting = [];
+  closing = new AbortController();
+  retry = new Retry();
+
+  /** @param {string} url @param {string} exchange */
+  constructor(url, exchange) {
+    Object.assign(this, { url, exchange });
+    this.ended = this.run();
+  }
+
+  /** @param {Report} report */
+  add(report) {
+    if (this.waiting.length < MAX_WAITING_REPORTS) this.waiting.push(report);
+  }
+
+  async close() {
+    const ended = new AbortController();
+    this.closing.abort();
+    this.ended.then(() => ended.abort());
+    await pause(FLUSH_TIMEOUT_MS, ended.signal);
+    this.waiting = [];
+    // A blocked socket would keep the process alive. The error makes amqplib stop its heartbeat timers too.
+    if (!ended.signal.aborted) this.link?.part.connection.stream.destroy(new Error('RabbitMQ does not take the last reports'));
+  }
+
+  async run() {
+    let delayMs = BATCH_DELAY_MS;
+    while (!this.closing.signal.aborted) {
+      await pause(delayMs, this.closing.signal);
+      delayMs = await this.flush();
+    }
+    await this.flush();
+    await this.channel?.close(); // without a clean close, RabbitMQ may drop the last batch
+    await this.link?.close();
+  }
+
+  /** @returns {Promise<number>} The milliseconds until the next batch. */
+  async flush() {
+    try {
+      while (this.waiting.length > 0) {
+        await this.openChannel();
+        const body = encode(this.waiting.splice(0, BATCH_SIZE));
+        if (!this.channel.part.publish(this.exchange, '', body)) await this.drained();
+      }
+      return BATCH_DELAY_MS;
+    } catch (error) {
+      return this.retry.fail(`cannot send reports to exchange '${this.exchange}'`, error);
+    }
+  }
+
+  async openChannel() {
+    const refusal = this.channel?.error;
+    if (refusal) {
+      this.channel = undefined;
+      throw refusal;
+    }
+    if (!this.link || this.link.closed.aborted) this.link = await Link.connect(this.url);
+    if (!this.channel || this.channel.closed.aborted) this.channel = await this.link.channel();
+    else this.retry.failures = 0;
+  }
+
+  async drained() {
+    const drained = new AbortController();
+    this.channel.part.once('drain', () => drained.abort());
+    await pause(Infinity, drained.signal, this.channel.closed);
+  }
+}
