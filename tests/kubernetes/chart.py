@@ -5,6 +5,7 @@ import pathlib
 import shutil
 import subprocess
 import sys
+import tempfile
 
 import yaml
 
@@ -15,6 +16,7 @@ import workers  # noqa: E402
 
 CHART = harness.ROOT / "deploy/helm/harbinger"
 LAYOUTS = ("deployment", "sidecar")
+SIDECAR = "backend-rabbitmq"  # the example with backend: rabbitmq; the example "sidecar" is the in-pod layout
 TOKEN = "0123456789abcdef0123456789abcdef"
 SECRETS = {("harbinger", "password"): "guest", ("http", "token"): TOKEN}
 WITH_TOKEN = {"tokenSecret": {"name": "http"}}
@@ -39,7 +41,7 @@ def run(*command, succeeds=True, **options):
 
 
 def helm(*words, example=None, values=None, kubeconfig=os.devnull, succeeds=True):
-    """`values` override those of the example, which is one of LAYOUTS."""
+    """`values` override those of the example, which is SIDECAR or one of LAYOUTS."""
     files = ["--values", CHART / f"examples/{example}.yaml"] if example else []
     return run(program("helm"), *words, *files, "--values=-", f"--kubeconfig={kubeconfig}", input=yaml.safe_dump(values or {}),
                succeeds=succeeds)
@@ -49,6 +51,15 @@ def render(example="deployment", values=None):
     """Returns {kind: object} of the release "harbinger" in the namespace "shop"."""
     text = helm("template", "harbinger", CHART, "--namespace=shop", example=example, values=values)
     return {part["kind"]: part for part in yaml.safe_load_all(text) if part}
+
+
+def notes(example: str, values: "dict | None" = None) -> str:
+    """What `helm install` prints. `helm template` leaves that out, so a copy of the chart renders it as an object."""
+    with tempfile.TemporaryDirectory() as folder:
+        copy = shutil.copytree(CHART, pathlib.Path(folder) / "harbinger")
+        (copy / "templates/notes.yaml").write_text('text: {{ include "harbinger/templates/NOTES.txt" . | toJson }}', encoding="utf-8")
+        return yaml.safe_load(helm("template", "harbinger", copy, "--namespace=shop", "--show-only=templates/notes.yaml",
+                                   example=example, values=values))["text"]
 
 
 def pod_of(parts):
@@ -91,6 +102,8 @@ def config_file(parts, root):
 
 def start_daemon(group, parts, uri=None, **options):
     """The pod's daemon, in the vhost of `group`. Only its addresses and its log format differ from the chart's."""
-    settings = {"proxy.listen": workers.free_address(), "http.listen": workers.free_address(), "log.format": "text"}
+    settings = {f"{section}.listen": workers.free_address() for section in ("proxy", "http") if section in config_of(parts)}
+    settings["log.format"] = "text"
     uri = (uri or group.vhost.uri()).replace(":guest@", "@")
-    return group.enter_context(harness.Daemon(settings, uri=uri, config=config_file(parts, group.folder), **options))
+    return group.enter_context(harness.Daemon(settings, uri=uri, config=config_file(parts, group.folder),
+                                              env={"HARBINGER_WORK_LIMIT_WITHOUT_WORKERS": "10"}, **options))

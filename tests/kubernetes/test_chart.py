@@ -6,7 +6,7 @@ import tempfile
 import yaml
 
 import chart
-from chart import CHART, LAYOUTS, WITH_TOKEN, config_of, container_of, harness, helm, pod_of, render, run
+from chart import CHART, LAYOUTS, SIDECAR, WITH_TOKEN, config_of, container_of, harness, helm, pod_of, render, run
 
 import frozen
 import kubelet
@@ -15,9 +15,9 @@ from release import V0_3, assert_same
 equal = harness.equal
 
 
-def helm_lint_accepts_both_layouts():
-    for layout in LAYOUTS:
-        said = helm("lint", "--strict", CHART, example=layout, values=WITH_TOKEN)
+def helm_lint_accepts_the_examples():
+    for example in *LAYOUTS, SIDECAR:
+        said = helm("lint", "--strict", CHART, example=example, values=WITH_TOKEN)
         assert "1 chart(s) linted, 0 chart(s) failed" in said, said
 
 
@@ -44,9 +44,9 @@ def the_values_of_release_0_3_give_the_same_names():
 
 def the_daemon_accepts_the_configuration_and_finds_its_secrets():
     values = {**WITH_TOKEN, "shutdownSeconds": 600, "config": {"broker": {"max_messages": 2000000}}}
-    for layout in LAYOUTS:
+    for example in *LAYOUTS, SIDECAR:
         with tempfile.TemporaryDirectory() as root:
-            file = chart.config_file(render(layout, values), pathlib.Path(root))
+            file = chart.config_file(render(example, values), pathlib.Path(root))
             assert run(harness.DAEMON, "--check", "--config", file).startswith(f"{file}: ok\n")
             read = yaml.safe_load(run(harness.DAEMON, "--print-config", "--config", file))
         equal((read["broker"]["max_messages"], read["shutdown"]["timeout"], read["rpc"]["listen"]), (2000000, "10min", ""))
@@ -54,8 +54,9 @@ def the_daemon_accepts_the_configuration_and_finds_its_secrets():
 
 
 def the_service_and_the_probes_lead_to_the_daemons_ports():
-    for layout, open_sections in ("deployment", {"amqp": "proxy", "http": "http"}), ("sidecar", {"http": "http"}):
-        parts = render(layout)
+    only_http = {"http": "http"}
+    for example, open_sections in ("deployment", {"amqp": "proxy", **only_http}), ("sidecar", only_http), (SIDECAR, only_http):
+        parts = render(example)
         container, service, config = container_of(parts), parts["Service"]["spec"], config_of(parts)
         addresses = {port["name"]: f"0.0.0.0:{port['containerPort']}" for port in container["ports"]}
         equal({port["name"]: addresses[port["targetPort"]] for port in service["ports"]},
@@ -74,7 +75,7 @@ def a_rollout_waits_for_the_running_jobs():
     equal(parts["Service"]["spec"]["sessionAffinity"], "ClientIP", "who gets the events of Celery's workers")
 
 
-def the_sidecar_starts_before_all_other_containers_and_listens_on_loopback():
+def in_a_workers_pod_harbinger_starts_first_and_listens_on_loopback():
     own = {"initContainers": [{"name": "migrate", "image": "shop"}], "volumes": [{"name": "tmp", "emptyDir": {}}]}
     parts = render("sidecar", {"podSpec": own})
     pod = pod_of(parts)
@@ -85,9 +86,40 @@ def the_sidecar_starts_before_all_other_containers_and_listens_on_loopback():
     assert "replicas" not in parts["Deployment"]["spec"], "an upgrade would undo the autoscaler's work"
 
 
+def the_sidecar_has_no_proxy_in_either_layout():
+    for parts in render(SIDECAR), render("sidecar", {"config": {"backend": "rabbitmq"}}):
+        container, service, config = container_of(parts), parts["Service"]["spec"], config_of(parts)
+        equal((config["backend"], config["mode"]), ("rabbitmq", "shadow"))
+        said = yaml.safe_dump([container, service, config])
+        assert not re.search("5673|proxy|preStop|sessionAffinity", said), said
+        assert service["publishNotReadyAddresses"], "the autoscaler would be blind while the sidecar cannot forward"
+
+
+def one_entry_with_the_proxy_brings_its_port_back():
+    values = {"config": {"queues": [{"name": "jobs"}, {"match": "mail.*", "backend": "harbinger"}]}}
+    parts, notes = render(SIDECAR, values), chart.notes(SIDECAR, values)
+    equal([port["port"] for port in parts["Service"]["spec"]["ports"]], [9690, 5673])
+    assert "harbinger.shop.svc:5673" in notes and notes.count("use_work_queue") == 1, notes
+    with tempfile.TemporaryDirectory() as root:
+        run(harness.DAEMON, "--check", "--config", chart.config_file(parts, pathlib.Path(root)))
+
+
+def the_notes_tell_the_workers_what_to_do():
+    notes = chart.notes("deployment", {"config": {"backend": None}})
+    assert notes.startswith("Give your workers the broker address harbinger.shop.svc:5673,") and "work queue" not in notes, notes
+    notes = chart.notes(SIDECAR, {"config": {"work": {"queue": "sorted"}, "queues": [
+        {"name": "jobs"}, {"name": "mail", "work": {"queue": "post"}, "reports": {"exchange": "times"}},
+        {"name": "routed", "work": {"exchange": "out"}}, {"name": "x" * 250}]}})
+    for words in ('use_work_queue(app, queue="jobs", work="sorted.jobs")', 'exchange "out"', "Set work.queue in its entry",
+                  'harbinger_pika.consume(url, "mail", handle, work="post", reports="times")',
+                  'consume(url, "jobs", handle, {work: "sorted.jobs", reports: "harbinger.reports"})'):
+        assert words in notes, (words, notes)
+    assert "5673" not in notes and notes.count("use_work_queue") == 2, notes
+
+
 def the_probes_replace_a_frozen_daemon_in_time():
-    for layout in LAYOUTS:
-        container = container_of(render(layout))
+    for example in *LAYOUTS, SIDECAR:
+        container = container_of(render(example))
         assert kubelet.longest_freeze_s(container) + frozen.RESTART_S <= frozen.LIMIT_S, container
 
 
@@ -127,7 +159,9 @@ def wrong_values_are_refused_with_the_fix():
             ("deployment", {"config": {"amqp": {"uri": "amqp://user:secret@rabbitmq/"}}}, "has a password"),
             ("deployment", {"config": {"shutdown": {"timeout": "1h"}}}, "Set shutdownSeconds"),
             ("deployment", {"config": {"intake": {"queue": "jobs"}}}, "List the queue in config.queues"),
-            ("deployment", {"config": {"backend": "rabbitmq"}}, "backend"),
+            ("deployment", {"config": {"backend": "sidecar"}}, "backend"),
+            (SIDECAR, {"config": {"queues": [{"name": "jobs"}, {"match": "*"}]}}, "list each queue by name"),
+            (SIDECAR, {"config": {"work": {"exchange": "out"}}}, "behind work.exchange"),
             ("deployment", {"layout": "daemonset"}, "layout"),
             ("deployment", {"replicaCount": 3}, "replicaCount"),
             ("deployment", {"layout": "sidecar"}, "Set worker.image"),

@@ -3,7 +3,7 @@ import yaml
 
 import crds
 from apiserver import Apiserver
-from chart import CHART, LAYOUTS, WITH_TOKEN, container_of, harness, helm, program, render, run
+from chart import CHART, LAYOUTS, SIDECAR, WITH_TOKEN, container_of, harness, helm, program, render, run
 
 equal = harness.equal
 KINDS = "configmaps,services,deployments,pdb,hpa,servicemonitors,prometheusrules,scaledobjects,triggerauthentications"
@@ -53,7 +53,7 @@ def the_server_refuses_a_misspelled_field_and_a_privileged_pod():
 
 
 def helm_installs_upgrades_and_uninstalls():
-    for layout, address in zip(LAYOUTS, ("shop-harbinger.helm-deployment.svc:5673", "127.0.0.1:5673")):
+    for layout, address in zip((*LAYOUTS, SIDECAR), ("shop-harbinger.helm-deployment.svc:5673", "127.0.0.1:5673", "harbinger.work.jobs")):
         namespace = _namespace(f"helm-{layout}")
 
         def deploy(values):

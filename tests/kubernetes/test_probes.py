@@ -1,7 +1,8 @@
 """The chart's probes against a real daemon with the chart's configuration. kubelet.py stands in for the kubelet."""
+import re
 import signal
 
-from chart import LAYOUTS, WITH_TOKEN, container_of, harness, render, start_daemon, workers
+from chart import LAYOUTS, SIDECAR, WITH_TOKEN, container_of, harness, notes, render, start_daemon, workers
 
 import frozen
 import kubelet
@@ -55,6 +56,18 @@ def a_pod_is_ready_before_a_worker_has_declared_the_queue():
         with Group() as group:
             parts = render(values={"config": {"queues": [entry]}, "autoscaling": {"kind": "none"}})
             _wait_for_probes(parts, start_daemon(group, parts, wait=False), ready=True)
+
+
+def the_sidecar_waits_for_its_queue_and_fills_the_work_queue_of_the_notes():
+    values = {"config": {"queues": [{"name": "new"}]}, "autoscaling": {"kind": "none"}}
+    parts, work = render(SIDECAR, values), re.search(r'use_work_queue\(app, queue="new", work="(.*)"\)', notes(SIDECAR, values))[1]
+    with Group() as group:
+        daemon = start_daemon(group, parts, wait=False)
+        _wait_for_probes(parts, daemon, ready=False)
+        group.publish(1, queue=group.vhost.declare("new"))
+        _wait_for_probes(parts, daemon, ready=True)
+        _, properties, _ = next(group.channel.consume(work, auto_ack=True, inactivity_timeout=60))
+        assert "x-harbinger-id" in properties.headers, properties
 
 
 def a_daemon_stays_live_through_an_outage_of_rabbitmq():

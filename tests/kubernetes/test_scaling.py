@@ -6,7 +6,7 @@ import urllib.request
 
 import yaml
 
-from chart import CHART, SECRETS, WITH_TOKEN, harness, render, start_daemon
+from chart import CHART, SECRETS, SIDECAR, WITH_TOKEN, harness, render, start_daemon
 from prometheus import Prometheus, job
 
 from group import JOBS, Group
@@ -53,6 +53,23 @@ def keda_sees_work_without_any_worker_at_each_replica():
         wait_until(lambda: answers() == [0, 0], what=answers)
         group.publish(1, queue=queue)
         wait_until(lambda: all(answers()), what=answers)
+
+
+def keda_scales_the_workers_of_the_sidecar_from_zero_and_back():
+    with Group() as group:
+        parts = render(SIDECAR, WITH_TOKEN)
+        daemons = [start_daemon(group, parts) for _ in range(2)]
+
+        def answers():
+            return [_ask_as_keda(parts, daemon) for daemon in daemons]
+        wait_until(lambda: answers() == [0, 0], what=answers)
+        group.publish(1)
+        wait_until(lambda: all(answers()), what=answers)
+        method, properties, _ = next(group.channel.consume(f"harbinger.work.{JOBS}", inactivity_timeout=60))
+        report = {"id": properties.headers["x-harbinger-id"], "duration_ms": 10, "outcome": "ok"}
+        group.channel.basic_publish("harbinger.reports", "", json.dumps(report))
+        group.channel.basic_ack(method.delivery_tag)
+        wait_until(lambda: answers() == [0, 0], what=answers)  # although the idle worker is still there
 
 
 def an_hpa_counts_a_queue_once_whatever_the_replicas():

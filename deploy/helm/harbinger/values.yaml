@@ -1,8 +1,9 @@
-# deployment: Harbinger has its own pods, and your workers connect to its Service on port 5673.
-# sidecar:    Harbinger runs in each pod of `worker`, which connects to 127.0.0.1:5673.
+# Where Harbinger runs. Both layouts work with both values of config.backend.
+# deployment: Harbinger has its own pods. The proxy is port 5673 of its Service.
+# sidecar:    the in-pod layout. Harbinger runs in each pod of `worker`. The proxy is 127.0.0.1:5673.
 layout: deployment
 
-# The number of pods. With the sidecar layout these are the workers' pods, and `autoscaling` overrides it.
+# The number of pods. With the in-pod layout these are the workers' pods, and `autoscaling` overrides it.
 replicas: 2
 
 image:
@@ -13,8 +14,12 @@ image:
   pullPolicy: IfNotPresent
 
 # The daemon's configuration; see harbinger.yaml(5). A change replaces the pods.
-# The chart sets backend, proxy.listen, http.listen, http.token_file, amqp.password_file and shutdown.timeout.
+# The chart sets proxy.listen, http.listen, http.token_file, amqp.password_file and shutdown.timeout.
 config:
+  # harbinger: the proxy. Workers connect to Harbinger instead of to RabbitMQ.
+  # rabbitmq:  the sidecar. Workers stay connected to RabbitMQ, and also consume a work queue. List the queues by name;
+  #            see examples/backend-rabbitmq.yaml.
+  backend: harbinger
   # Harbinger learns, but does not reorder jobs until you set `predictive`.
   mode: shadow
   amqp:
@@ -38,9 +43,10 @@ tokenSecret:
   key: token
 
 # How long running jobs may take when a pod stops. Set it to more than your longest job.
+# The sidecar waits for no running job, so with it this matters only in the in-pod layout.
 shutdownSeconds: 30
 
-# Only for the sidecar layout: the worker's container, as in a pod's spec. See examples/sidecar.yaml.
+# Only for the in-pod layout: the worker's container, as in a pod's spec. See examples/sidecar.yaml.
 worker: {}
 
 # For Harbinger's container. Do not limit its CPU: a throttled daemon delays every worker and can fail its liveness probe.

@@ -1,4 +1,4 @@
-# Two replicas behind a Service. KEDA scales the Deployment "worker", whose pods run four jobs each, down to zero.
+# Two replicas of the proxy behind a Service. KEDA scales the Deployment "worker", whose pods run four jobs each, down to zero.
 image:
   repository: registry.example/harbinger
 config:

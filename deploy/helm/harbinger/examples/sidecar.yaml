@@ -1,4 +1,4 @@
-# Celery workers with Harbinger in their pods. An HPA scales them, with the rule in prometheus-adapter.yaml.
+# The in-pod layout: Celery workers with the proxy in their pods. An HPA scales them, with the rule in prometheus-adapter.yaml.
 layout: sidecar
 image:
   repository: registry.example/harbinger

@@ -22,10 +22,15 @@
     {{- fail (printf "Remove config.%s. %s" $option $advice) -}}
   {{- end -}}
 {{- end -}}
+{{- range include "harbinger.sidecarQueues" . | fromJsonArray -}}
+  {{- if not .name -}}
+    {{- fail "With backend: rabbitmq, list each queue by name in config.queues, as in [{name: jobs}]. Only the proxy can find the queues for a match." -}}
+  {{- end -}}
+{{- end -}}
 {{- if eq .Values.layout "sidecar" -}}
-  {{- if not .Values.worker.image }}{{ fail "The sidecar layout needs your worker's container. Set worker.image." }}{{ end -}}
+  {{- if not .Values.worker.image }}{{ fail "With layout: sidecar, Harbinger runs in your worker's pod. Set worker.image." }}{{ end -}}
 {{- else if .Values.worker -}}
-  {{- fail "Only the sidecar layout runs a worker. Set layout to sidecar, or remove worker." -}}
+  {{- fail "Only the in-pod layout runs a worker. Set layout to sidecar, or remove worker." -}}
 {{- end -}}
 {{- if ne .Values.autoscaling.kind "none" }}{{ include "harbinger.autoscalingChecks" . }}{{ end -}}
 {{- end -}}
@@ -36,11 +41,16 @@
 {{- if gt (int $scaling.minReplicas) (int $scaling.maxReplicas) -}}
   {{- fail "autoscaling.minReplicas must not exceed autoscaling.maxReplicas." -}}
 {{- end -}}
+{{- range include "harbinger.sidecarQueues" . | fromJsonArray -}}
+  {{- if and .exchange (or (eq .name $scaling.queue) (and (not $scaling.queue) (not (include "harbinger.hasProxy" $)))) -}}
+    {{- fail (printf "Harbinger cannot count the jobs of %q behind work.exchange. Remove that option, or set autoscaling.kind to none." .name) -}}
+  {{- end -}}
+{{- end -}}
 {{- if and $scaling.vhost (not $scaling.queue) }}{{ fail "autoscaling.vhost needs autoscaling.queue." }}{{ end -}}
 {{- if eq .Values.layout "sidecar" -}}
-  {{- if $scaling.target }}{{ fail "The sidecar layout scales its own pods. Remove autoscaling.target." }}{{ end -}}
+  {{- if $scaling.target }}{{ fail "The in-pod layout scales its own pods. Remove autoscaling.target." }}{{ end -}}
   {{- if eq (int $scaling.minReplicas) 0 -}}
-    {{- fail "A sidecar cannot scale from zero, because no daemon would see the jobs. Set autoscaling.minReplicas to 1." -}}
+    {{- fail "The in-pod layout cannot scale from zero, because no daemon would see the jobs. Set autoscaling.minReplicas to 1." -}}
   {{- end -}}
   {{- if gt (int $scaling.maxReplicas) 64 -}}
     {{- fail "At most 64 daemons can share a vhost. Lower autoscaling.maxReplicas, or use the deployment layout." -}}

@@ -1,11 +1,13 @@
 {{/* The daemon's configuration file. */}}
 {{- define "harbinger.config" -}}
 {{- $own := dict
-  "backend" "harbinger"
+  "backend" (include "harbinger.backend" .)
   "amqp" (dict "password_file" "/run/secrets/harbinger/password")
-  "proxy" (dict "listen" (eq .Values.layout "sidecar" | ternary "127.0.0.1:5673" "0.0.0.0:5673"))
   "http" (dict "listen" "0.0.0.0:9690")
   "shutdown" (dict "timeout" (printf "%ds" (int .Values.shutdownSeconds))) -}}
+{{- if include "harbinger.hasProxy" . -}}
+  {{- $_ := set $own "proxy" (dict "listen" (eq .Values.layout "sidecar" | ternary "127.0.0.1:5673" "0.0.0.0:5673")) -}}
+{{- end -}}
 {{- if .Values.tokenSecret.name }}{{ $_ := set $own.http "token_file" "/run/secrets/harbinger/token" }}{{ end -}}
 {{- mergeOverwrite (deepCopy .Values.config) $own | toYaml -}}
 {{- end -}}

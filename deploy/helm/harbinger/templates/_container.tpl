@@ -9,9 +9,9 @@ imagePullPolicy: {{ .Values.image.pullPolicy }}
 ports:
   - {name: harbinger-http, containerPort: 9690}
 {{- if eq .Values.layout "sidecar" }}
-# This makes it a native sidecar, which starts before the worker and stops after it.
+# This makes it a native sidecar container, which starts before the worker and stops after it.
 restartPolicy: Always
-{{- else }}
+{{- else if include "harbinger.hasProxy" . }}
   - {name: amqp, containerPort: 5673}
 # The Service needs a moment to stop sending workers here. The pod serves as usual meanwhile.
 lifecycle: {preStop: {sleep: {seconds: 5}}}

@@ -1,10 +1,10 @@
-{{- $sidecar := eq .Values.layout "sidecar" -}}
+{{- $inPod := eq .Values.layout "sidecar" -}}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   {{- include "harbinger.metadata" . | nindent 2 }}
 spec:
-  {{- if not (and $sidecar (ne .Values.autoscaling.kind "none")) }}
+  {{- if not (and $inPod (ne .Values.autoscaling.kind "none")) }}
   replicas: {{ .Values.replicas }}
   {{- end }}
   # A new pod is ready, and has learned from the others, before an old one stops.
@@ -26,16 +26,16 @@ spec:
       terminationGracePeriodSeconds: {{ add .Values.shutdownSeconds 15 }}
       {{- /* The variables of a Service named harbinger would look like options to the daemon. */}}
       {{- $defaults := dict "enableServiceLinks" false }}
-      {{- if not $sidecar }}
+      {{- if not $inPod }}
       {{- $selector := dict "matchLabels" (include "harbinger.selector" . | fromYaml) }}
       {{- $_ := set $defaults "automountServiceAccountToken" false }}
       {{- $_ := set $defaults "topologySpreadConstraints" (list (dict
         "maxSkew" 1 "topologyKey" "kubernetes.io/hostname" "whenUnsatisfiable" "ScheduleAnyway" "labelSelector" $selector)) }}
       {{- end }}
       {{- mergeOverwrite $defaults (omit .Values.podSpec "volumes" "initContainers") | toYaml | nindent 6 }}
-      {{- if or $sidecar .Values.podSpec.initContainers }}
+      {{- if or $inPod .Values.podSpec.initContainers }}
       initContainers:
-        {{- if $sidecar }}
+        {{- if $inPod }}
         - {{ include "harbinger.container" . | indent 10 | trim }}
         {{- end }}
         {{- with .Values.podSpec.initContainers }}
@@ -43,7 +43,7 @@ spec:
         {{- end }}
       {{- end }}
       containers:
-        {{- if $sidecar }}
+        {{- if $inPod }}
         {{- mergeOverwrite (dict "name" "worker") .Values.worker | list | toYaml | nindent 8 }}
         {{- else }}
         - {{ include "harbinger.container" . | indent 10 | trim }}
