@@ -118,7 +118,8 @@ def _follow_steps(v, folder, said, work_queues):
     equal(len({work for _, work in pairs["Celery"]}), work_queues, said)
     assert not re.search("systemctl|sudo|definitions|proxy", said), said
     path = folder / "my file.yaml"
-    with Daemon(uri=re.search(r'- "(amqp://.*)"', path.read_text())[1], config=path) as daemon:
+    with Daemon(uri=re.search(r'- "(amqp://.*)"', path.read_text())[1], config=path,
+                env={"HARBINGER_WORK_LIMIT_WITHOUT_WORKERS": "10"}) as daemon:
         for queue, work in pairs["Celery"]:
             wait_until(lambda name=work: name in v.queues(), what=daemon.log)
             v.channel.basic_publish("", queue, queue.encode())
