@@ -11,10 +11,10 @@ lowest and the highest, and a ratio is the median of each round's.
   memory   resident bytes for each message of 256 bytes that the daemon holds
 
 `prefetch_250` is `live` with workers that ask for 250 messages at a time. It compares RabbitMQ alone with the proxy at its
-default settings, where it learns durations and chooses each worker's window. The column `sidecar` is the daemon's CPU time.
+default settings, where it learns durations and chooses each worker's window. The column `proxy` is the daemon's CPU time.
 
 Both also run with the workers behind HAProxy as a bare TCP relay, and behind the proxy in shadow mode, where it passes them to
-RabbitMQ and only watches. For HAProxy, `sidecar` is its CPU time. With --passing only these two run, beside RabbitMQ alone.
+RabbitMQ and only watches. For HAProxy, `proxy` is its CPU time. With --passing only these two run, beside RabbitMQ alone.
 """
 import json
 import shutil
@@ -306,7 +306,7 @@ def report(rounds, held):
     results = {"rounds": ROUNDS}
     for subject, arms_of in rounds.items():
         title = SUBJECTS[subject][1]
-        print(f"\n{title:<28}{'messages/s':<26}{'broker':>9}{'sidecar':>9}{'workers':>9}{'publisher':>10} us/message",
+        print(f"\n{title:<28}{'messages/s':<26}{'broker':>9}{'proxy':>9}{'workers':>9}{'publisher':>10} us/message",
               " p50 us" + 22 * " " + "p99 us" if subject != "drain" else "", file=out)
         results[subject] = {}
         for arm, runs in arms_of.items():

@@ -201,7 +201,7 @@ class Sidecar:
             if learned >= jobs:
                 return
             if time.monotonic() > end:
-                raise RuntimeError(f"the sidecar learned from {learned} of {jobs} jobs; see {self.log}")
+                raise RuntimeError(f"Harbinger learned from {learned} of {jobs} jobs; see {self.log}")
             time.sleep(0.05)
 
 
@@ -259,7 +259,7 @@ ROWS = [("mean latency", "mean_ms"), ("short jobs, median", "short_p50_ms"), ("p
 
 
 def table(results):
-    """The lines of the comparison; the last column is the sidecar's share of FIFO's."""
+    """The lines of the comparison; the last column is Harbinger's share of FIFO's."""
     yield f"{'':<20}{'plain FIFO':>14}{'Harbinger':>14}{'ratio':>9}"
     for title, name in ROWS:
         before, after = results["fifo"][name], results["sidecar"][name]

@@ -340,7 +340,7 @@ static bool check_tls(const struct conf *c, struct conf_errors *errors)
     return fine;
 }
 
-/* A queue with two roles would feed the sidecar its own output. */
+/* A queue with two roles would feed Harbinger its own output. */
 static bool check_queues(const struct conf *c, struct conf_errors *errors)
 {
     const struct {

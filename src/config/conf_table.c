@@ -38,7 +38,7 @@ static const char *const format_names[] = {"text", "json", NULL};
 #define HELP(text)             .help = (text)
 
 static const struct conf_option rows[] = {
-    {ROW("instance", TEXT, instance, ""), .syntax = CONF_S_INSTANCE, .example = "sidecar-1",
+    {ROW("instance", TEXT, instance, ""), .syntax = CONF_S_INSTANCE, .example = "replica-1",
      HELP("Name of this replica in message ids, connection names and the log. Empty means the host name.")},
     {ROW("backend", ENUM, backend, "rabbitmq"), .names = backend_names, SCOPE(QUEUE),
      HELP("How jobs reach the workers. With rabbitmq, Harbinger republishes each job to a priority queue, and its level "

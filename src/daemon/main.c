@@ -38,8 +38,8 @@ static const char usage[] =
     "       harbingerd --print-defaults | --help | --help-config | --version\n";
 
 static const char help[] =
-    "\nA sidecar for RabbitMQ that learns how long each kind of job takes, and lets short jobs go "
-    "first.\n"
+    "\nA scheduler for RabbitMQ that learns how long each kind of job takes, and lets short jobs "
+    "go first.\n"
     "With backend: rabbitmq, it republishes the jobs of an intake queue to a priority queue.\n"
     "With backend: harbinger, it holds them and delivers them over AMQP or gRPC, and acks each job "
     "to\n"

@@ -44,7 +44,7 @@ struct proxy_options {
                                     does not answer is passed over for 30 s; copied */
     size_t n_upstreams;          /* 1..PROXY_UPSTREAMS_MAX */
     /* For those with TLS; texts are borrowed. Never with a certificate of ours: RabbitMQ could take
-     * any worker for the sidecar. */
+     * any worker for Harbinger. */
     struct tls_trust trust;
 
     unsigned max_connections;    /* 0 means 1024 */

@@ -16,7 +16,7 @@ struct sim_arm {
 extern const struct sim_arm sim_arms[]; /* the last one has no name */
 
 /*
- * Sets an option by the name that it has in the sidecar's configuration ("levels",
+ * Sets an option by the name that it has in the daemon's configuration ("levels",
  * "predictor.min_samples"; the part in front of the dot may be left out), or "warm" or "size_bins".
  * Durations need a unit; weights are written 8/3/1, those not named are 1. 0, or ERR_INVALID with
  * nothing changed: no such option (the error names the nearest one), or not a value of it. Ranges

@@ -132,7 +132,7 @@ static const struct bad bad[] = {
                                       "harbinger.intake"},
     {"instance: a/b\n", "t:1:11: instance: 'a/b' has an invalid character; expected at most 64 "
                         "letters, digits, '.', '_' or '-'; example: "
-                        "instance: sidecar-1"},
+                        "instance: replica-1"},
     {"amqp:\n  uri: http://a\n", "t:2:8: amqp.uri: 'http://a' is not an AMQP URI; expected an "
                                  "amqp:// or amqps:// URI, or a list of them; "
                                  "example: uri: amqp://guest:guest@127.0.0.1:5672/%2f"},
