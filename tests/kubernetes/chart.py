@@ -57,7 +57,8 @@ def notes(example: str, values: "dict | None" = None) -> str:
     """What `helm install` prints. `helm template` leaves that out, so a copy of the chart renders it as an object."""
     with tempfile.TemporaryDirectory() as folder:
         copy = shutil.copytree(CHART, pathlib.Path(folder) / "harbinger")
-        (copy / "templates/notes.yaml").write_text('text: {{ include "harbinger/templates/NOTES.txt" . | toJson }}', encoding="utf-8")
+        template = 'text: {{ include "harbinger/templates/NOTES.txt" . | toJson }}'
+        (copy / "templates/notes.yaml").write_text(template, encoding="utf-8")
         return yaml.safe_load(helm("template", "harbinger", copy, "--namespace=shop", "--show-only=templates/notes.yaml",
                                    example=example, values=values))["text"]
 

@@ -53,7 +53,8 @@ def the_server_refuses_a_misspelled_field_and_a_privileged_pod():
 
 
 def helm_installs_upgrades_and_uninstalls():
-    for layout, address in zip((*LAYOUTS, SIDECAR), ("shop-harbinger.helm-deployment.svc:5673", "127.0.0.1:5673", "harbinger.work.jobs")):
+    addresses = "shop-harbinger.helm-deployment.svc:5673", "127.0.0.1:5673", "harbinger.work.jobs"
+    for layout, address in zip((*LAYOUTS, SIDECAR), addresses):
         namespace = _namespace(f"helm-{layout}")
 
         def deploy(values):

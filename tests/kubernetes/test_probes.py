@@ -60,7 +60,8 @@ def a_pod_is_ready_before_a_worker_has_declared_the_queue():
 
 def the_sidecar_waits_for_its_queue_and_fills_the_work_queue_of_the_notes():
     values = {"config": {"queues": [{"name": "new"}]}, "autoscaling": {"kind": "none"}}
-    parts, work = render(SIDECAR, values), re.search(r'use_work_queue\(app, queue="new", work="(.*)"\)', notes(SIDECAR, values))[1]
+    parts = render(SIDECAR, values)
+    work = re.search(r'use_work_queue\(app, queue="new", work="(.*)"\)', notes(SIDECAR, values))[1]
     with Group() as group:
         daemon = start_daemon(group, parts, wait=False)
         _wait_for_probes(parts, daemon, ready=False)

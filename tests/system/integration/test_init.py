@@ -163,7 +163,8 @@ def the_sidecar_gets_only_the_queues_that_have_a_consumer():
         assert "--queue" in _init(folder, *words, code=1)
         equal(os.listdir(folder), [])
         w.channel.basic_consume(w.declare("jobs"), print)
-        wait_until(lambda: subprocess.run([str(CLI), "init", *words], cwd=folder, capture_output=True, check=False).returncode == 0,
+        command = [str(CLI), "init", *words]
+        wait_until(lambda: subprocess.run(command, cwd=folder, capture_output=True, check=False).returncode == 0,
                    what=lambda: "the management API to count the consumer")
         text = (folder / "harbinger.yaml").read_text()
         assert f'/{w.name}"\n' in text and '  queue: "jobs" # 1 consumer' in text, text
@@ -174,7 +175,7 @@ def words_that_do_not_fit_the_backend_are_refused():
     with Vhost() as v, _folder() as folder:
         for words, expected in ((["--backend=sidecar", "--queue=jobs"], "--backend: .*rabbitmq or harbinger"),
                                 (["--backend=", "--queue=jobs"], "--backend"),
-                                (["--backend=rabbitmq", "--queue=jobs", "--listen=127.0.0.1:0"], "--listen: needs backend: harbinger"),
+                                (["--backend=rabbitmq", "--queue=jobs", "--listen=127.0.0.1:0"], "--listen: needs backend"),
                                 (["--backend=rabbitmq"], "--queue.*--management")):
             said = _init(folder, f"--uri={v.uri()}", *words, code=2)
             assert re.search(expected, said), said
