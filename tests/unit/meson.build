@@ -117,6 +117,7 @@ unit_tests = {
     'handover': daemon_dep,
     'memory_shares': daemon_dep,
     'named_log': daemon_dep,
+    'message_job': daemon_dep,
     'republish_rules': daemon_dep,
     'republish_breaker': daemon_dep,
     'logfile': daemon_dep,
