@@ -11,7 +11,8 @@
 #define GAP(name) (1U << WORK_GAP_##name)
 
 /* A policy on the work queue can close these gaps. */
-#define POLICY_GAPS (GAP(DEAD_LETTERS) | GAP(BOUND) | GAP(DELIVERY_LIMIT) | GAP(RETRY_DELAY))
+#define POLICY_GAPS \
+    (GAP(DEAD_LETTERS) | GAP(BOUND) | GAP(DELIVERY_LIMIT) | GAP(TIMEOUT) | GAP(RETRY_DELAY))
 
 #define TWICE_AS_LONG \
     "the TTL can restart when Harbinger receives a job, so a job can live up to twice as long"
@@ -22,6 +23,7 @@ struct rules {
     bool republishes;
     bool work_is_unseen; /* the rules depend on a queue whose settings are unknown */
     unsigned gaps, possible_gaps;
+    unsigned gaps_of_ranks; /* the gaps if producers use all of the intake's priorities */
 };
 
 /* ---- backend: harbinger ---- */
@@ -100,9 +102,8 @@ static struct queue_facts facts_of_new(const struct work_view *v)
 {
     struct shape shape;
     shape_init(&shape);
-    work_queue_shape(v, &shape);
-    struct queue_facts facts = queue_facts_of(
-        v->conf->work.type == CONF_WORK_QUORUM ? TOPOLOGY_QUORUM : TOPOLOGY_CLASSIC, &shape);
+    work_queue_shape(v, 0, &shape);
+    struct queue_facts facts = queue_facts_of(work_queue_type(v), &shape);
     facts.arguments_known = true;
     return facts;
 }
@@ -131,8 +132,11 @@ static void judge_gaps(struct rules *r, const struct judged_queue *work)
     r->work_is_unseen = !facts.arguments_known;
     if (r->work_is_unseen)
         return;
-    unsigned gaps = work_queue_gaps(&view, 0);
+    unsigned gaps = work_queue_gaps(&view, false);
+    r->gaps_of_ranks = work_queue_gaps(&view, true);
     r->possible_gaps = facts.policies_known ? 0 : gaps & POLICY_GAPS;
+    if (!view.intake->has_dead_letters) /* only a hidden policy would give it one */
+        r->possible_gaps |= gaps & GAP(PARKS);
     r->gaps = gaps & ~r->possible_gaps;
     for (enum work_gap gap = 0; gap < WORK_N_GAPS; gap++)
         report_gap(r, work, gap);
@@ -189,6 +193,9 @@ static void list_delivery_limit(const struct rules *r)
                             : NULL;
     if (facts->type != TOPOLOGY_QUORUM)
         return;
+    if (r->republishes && facts->policies_known && !facts->has_dead_letters &&
+        facts->delivery_limit >= 0)
+        limit = "the intake has no dead-letter exchange, so a job that reaches it can be dropped";
     if (facts->has_delivery_limit)
         list_setting(r, "delivery-limit", gaps, limit);
     else if (server_version_at_least(r->judge->evidence->version, 4, 0))
@@ -204,6 +211,10 @@ static void list_priorities(const struct rules *r)
         return;
     if (c->work.respect_priority == CONF_RESPECT_NEVER && r->judge->aside == NULL)
         verdict_rule(r->judge->verdict, rule, RULE_NOT_KEPT, "work.respect_priority is never");
+    else if ((r->gaps_of_ranks & GAP(RANKS)) != 0)
+        list(r, rule, GAP(RANKS),
+             "short jobs go first only among those with priority 0 or none, and the highest "
+             "priorities can be served alike");
     else
         list(r, rule, GAP(RANKS),
              c->work.respect_priority != CONF_RESPECT_AUTO ? "as work.respect_priority says"
@@ -217,10 +228,10 @@ static void list_rules(const struct rules *r)
     list_setting(r, "message-ttl", GAP(TTL), TWICE_AS_LONG);
     list_setting(r, "max-length", GAP(BOUND), bound);
     list_setting(r, "max-length-bytes", GAP(BOUND), bound);
-    list_setting(r, "dead-letter-exchange", GAP(DEAD_LETTERS), NULL);
+    list_setting(r, "dead-letter-exchange", GAP(DEAD_LETTERS) | GAP(PARKS), NULL);
     list_priorities(r);
     list_delivery_limit(r);
-    list_setting(r, "consumer-timeout", 0, NULL);
+    list_setting(r, "consumer-timeout", GAP(NO_TIMEOUT) | GAP(TIMEOUT), NULL);
     if (queue_delays_retries(facts, r->judge->evidence->version))
         list_setting(r, "delayed-retry-type", GAP(RETRY_DELAY),
                      r->republishes ? NULL : "it can also delay jobs that no worker has had");

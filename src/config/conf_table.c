@@ -14,7 +14,7 @@ static const char *const hold_names[] = {"safe", "always", NULL};
 static const char *const way_back_names[] = {"auto", "requeue", "copy", NULL};
 static const char *const dead_names[] = {"drop_oldest", "refuse_submits", NULL};
 static const char *const topology_names[] = {"declare", "check", "off", NULL};
-static const char *const work_type_names[] = {"classic", "quorum", NULL};
+static const char *const work_type_names[] = {"classic", "quorum", "auto", NULL};
 static const char *const routing_key_names[] = {"both", "original", "queue", NULL};
 static const char *const respect_names[] = {"never", "nonzero", "always", "auto", NULL};
 static const char *const summary_names[] = {"median", "p75", "mean", NULL};
@@ -135,10 +135,10 @@ static const struct conf_option rows[] = {
 
     {ROW("work.queue", TEXT, work.queue, "harbinger.work"), .syntax = CONF_S_NAME, MINIMAL,
      HELP("Priority queue that workers consume from.")},
-    {ROW("work.type", ENUM, work.type, "classic"), .names = work_type_names,
-     HELP("Type of work.queue when the rabbitmq backend creates it. A quorum queue is replicated and inherits the intake's "
-          "delivery limit. It has no priorities before RabbitMQ 4.0, and before 4.3 it helps short jobs only if they are "
-          "fewer than two in three.")},
+    {ROW("work.type", ENUM, work.type, "auto"), .names = work_type_names,
+     HELP("Type of work.queue when the rabbitmq backend creates it. auto means quorum for a quorum intake from RabbitMQ 4.3 "
+          "on, and classic otherwise. A quorum queue is replicated and inherits the intake's delivery limit. It has no "
+          "priorities before RabbitMQ 4.0, and before 4.3 it helps short jobs only if they are fewer than two in three.")},
     {ROW("work.exchange", TEXT, work.exchange, ""), .syntax = CONF_S_NAME_OR_EMPTY, .example = "tasks",
      HELP("Exchange to republish jobs to, with their original routing key. If it is empty, jobs go directly to work.queue.")},
     {ROW("work.routing_key", ENUM, work.routing_key, "both"), .names = routing_key_names,

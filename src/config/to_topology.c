@@ -28,11 +28,12 @@ static void add_stand_in(const struct conf *c, struct topology_of *t)
                                     .option = "work.queue"});
 }
 
-static void inherit(const void *ctx, struct server_version version, struct shape *shape)
+static void inherit(const void *ctx, struct server_version version, unsigned n_refused,
+                    struct shape *shape)
 {
     const struct topology_of *t = ctx;
     struct work_view view = {.conf = t->conf, .intake = t->intake_facts, .version = version};
-    work_queue_shape(&view, shape);
+    work_queue_shape(&view, n_refused, shape);
 }
 
 static void add_work_queue(const struct conf *c, struct topology_of *t)
@@ -114,17 +115,11 @@ struct topology_object topology_parked_queue(const struct conf *c)
                                     .creation = TOPOLOGY_AS_FIRST};
 }
 
-static bool dead_letters_to(const struct queue_facts *f, const char *queue)
-{
-    return f->has_dead_letters && f->dead_letter_exchange[0] == '\0' && f->has_dead_letter_key &&
-           strcmp(f->dead_letter_key, queue) == 0;
-}
-
 bool topology_demand_parked(struct topology_of *t)
 {
     struct topology_object *parked = &t->objects[TOPOLOGY_PARKED];
-    if (!parked->on_demand || (!dead_letters_to(t->intake_facts, parked->name) &&
-                               !dead_letters_to(t->work_facts, parked->name)))
+    if (!parked->on_demand || (!queue_dead_letters_to(t->intake_facts, parked->name) &&
+                               !queue_dead_letters_to(t->work_facts, parked->name)))
         return false;
     parked->on_demand = false;
     return true;

@@ -3,9 +3,11 @@
 #include "io/amqp/header_names.h"
 #include <string.h>
 
-/* Each priority of a classic queue costs RabbitMQ time. This many hold three levels for an intake with
- * x-max-priority 10, the highest value that RabbitMQ recommends. */
-enum { MOST_NEW_SLOTS = 33 };
+/* RabbitMQ recommends priorities up to 10, so these ranks are kept apart before any levels are. */
+enum { COMMON_RANKS = 11 };
+
+/* Each priority of a classic queue costs RabbitMQ time. A new one gets more only to keep ranks apart. */
+enum { MOST_NEW_SLOTS = 3 * COMMON_RANKS };
 
 struct queue_priorities work_intake_priorities(const struct work_view *v)
 {
@@ -37,13 +39,6 @@ bool work_orders_levels(const struct work_view *v)
     return v->conf->mode != CONF_MODE_SHADOW && !v->intake->single_active;
 }
 
-/* A classic intake has priorities because producers use them. A quorum queue has them in any case. */
-bool work_has_ranks(const struct work_view *v, unsigned n_ranks_seen)
-{
-    return work_intake_priorities(v).highest > 0 &&
-           (v->intake->max_priority > 0 || n_ranks_seen > 1);
-}
-
 unsigned work_slots(const struct work_view *v)
 {
     bool known =
@@ -52,61 +47,97 @@ unsigned work_slots(const struct work_view *v)
                        : conf_highest_priority(v->conf));
 }
 
+/* ---- bands ---- */
+
+struct bands {
+    unsigned n_slots, n_ranks, n_levels;
+    unsigned standard; /* the rank of a job without a priority */
+    unsigned n_usual;  /* 1 if that is rank 0, and otherwise 2 */
+};
+
+static struct bands bands_of(const struct work_view *v, unsigned n_slots, unsigned n_levels)
+{
+    struct queue_priorities intake = work_intake_priorities(v);
+    unsigned standard = queue_priority_rank(intake, -1);
+    return (struct bands){n_slots, intake.highest + 1U, n_levels, standard, standard > 0 ? 2 : 1};
+}
+
+static struct bands existing_bands(const struct work_view *v)
+{
+    return bands_of(v, work_slots(v), v->intake->single_active ? 1 : work_level_slots(v->conf));
+}
+
+static bool is_scarce(struct bands b)
+{
+    return b.n_ranks > 1 && b.n_ranks * b.n_levels > b.n_slots;
+}
+
+static unsigned slots_beyond(struct bands b, unsigned n)
+{
+    return b.n_slots > n ? b.n_slots - n : 0;
+}
+
+/* The slots of a usual rank while slots are scarce. A classic intake has priorities because producers use them.
+ * A quorum queue has them in any case, so it keeps two levels even if ranks must then share a slot. */
+static unsigned usual_width(const struct work_view *v, struct bands b)
+{
+    unsigned width = 1 + slots_beyond(b, minimum(b.n_ranks, COMMON_RANKS)) / b.n_usual;
+    return minimum(maximum(width, v->intake->max_priority > 0 ? 1 : 2), b.n_levels);
+}
+
+bool work_is_usual(const struct work_view *v, int64_t producer)
+{
+    struct queue_priorities intake = work_intake_priorities(v);
+    uint8_t rank = queue_priority_rank(intake, producer);
+    return rank == 0 || rank == queue_priority_rank(intake, -1);
+}
+
+bool work_lacks_bands(const struct work_view *v, bool all_ranks)
+{
+    struct bands b = existing_bands(v);
+    return is_scarce(b) && (all_ranks || usual_width(v, b) < minimum(b.n_levels, b.n_slots) ||
+                            v->intake->max_priority >= b.n_slots);
+}
+
 unsigned work_new_max_priority(const struct work_view *v)
 {
-    unsigned n_ranks = work_intake_priorities(v).highest + 1U;
-    unsigned most = maximum(n_ranks, MOST_NEW_SLOTS);
-    unsigned wanted = n_ranks * (v->conf->work.priorities.n > 0 ? 1 : work_level_slots(v->conf));
-    unsigned highest = minimum(wanted, most) - 1;
-    return maximum(highest, conf_highest_priority(v->conf));
+    const struct conf *c = v->conf;
+    struct bands b = bands_of(v, UINT8_MAX + 1, c->work.priorities.n > 0 ? 1 : work_level_slots(c));
+    unsigned most = maximum(b.n_ranks + b.n_usual * (b.n_levels - 1), MOST_NEW_SLOTS);
+    unsigned n_slots = minimum(minimum(b.n_ranks * b.n_levels, most), b.n_slots);
+    return maximum(n_slots - 1, conf_highest_priority(c));
 }
 
-/* The slot at `height` within band number `band` of `n_bands`. Spare slots go to the low bands, which
- * usually have most of the jobs. */
-static unsigned slot_in_band(unsigned n_slots, unsigned band, unsigned n_bands, unsigned height)
+/* From the bottom: the band of rank 0, a slot for each rank below the standard one, that rank's band, and
+ * a slot for each higher rank. The ranks between the bands give way so that a slot is left above both.
+ * The result can exceed the highest slot. */
+static unsigned scarce_slot(struct bands b, unsigned width, unsigned rank, unsigned height)
 {
-    if (n_bands > n_slots)
-        return band * n_slots / n_bands;
-    unsigned first = (band * n_slots + n_bands - 1) / n_bands;
-    unsigned last = ((band + 1) * n_slots + n_bands - 1) / n_bands - 1;
-    return first + height < last ? first + height : last;
+    unsigned top = width - 1, step = minimum(height, top);
+    unsigned distance =
+        minimum(b.standard, slots_beyond(b, 2 * width)); /* from `top` to the second band */
+    if (rank == 0)
+        return step;
+    if (rank < b.standard)
+        return top + (distance > 0 ? minimum(rank, distance - 1) : 0);
+    unsigned first = b.standard > 0 ? top + distance : 0;
+    return first + (rank == b.standard ? step : top + rank - b.standard);
 }
 
-static uint8_t priority_of_slot(const struct work_view *v, unsigned slot)
-{
-    struct queue_priorities p = queue_priorities_of(v->work, v->version);
-    return (uint8_t)(p.kind == PRIORITIES_TWO && slot > 0 ? p.standard + 1U : slot);
-}
-
-static unsigned n_seen_below(const struct work_ranks *ranks, unsigned rank)
-{
-    unsigned n = 0;
-    for (unsigned r = 0; r < rank; r++)
-        n += ranks->seen[r];
-    return n;
-}
-
-uint8_t work_priority(const struct work_view *v, struct work_ranks *ranks, unsigned level,
-                      int64_t producer)
+uint8_t work_priority(const struct work_view *v, unsigned level, int64_t producer)
 {
     const struct conf *c = v->conf;
-    struct queue_priorities intake = work_intake_priorities(v);
-    unsigned rank = queue_priority_rank(intake, producer), n_ranks = intake.highest + 1U;
-    unsigned n_slots = work_slots(v);
-    ranks->n += !ranks->seen[rank];
-    ranks->seen[rank] = true;
-
-    bool one_level = !work_orders_levels(v);
+    struct bands b = existing_bands(v);
     unsigned configured = conf_priority(c, v->intake->single_active ? c->levels - 1 : level);
-    if (c->work.priorities.n > 0 && !(one_level && work_has_ranks(v, ranks->n)))
+    if (c->work.priorities.n > 0 && (work_orders_levels(v) || b.n_ranks == 1))
         return (uint8_t)configured;
-    unsigned height = n_priorities_below(c, configured);
-    if (n_ranks > 1 && n_ranks * (one_level ? 1 : work_level_slots(c)) <= n_slots)
-        return priority_of_slot(v, slot_in_band(n_slots, rank, n_ranks, height));
-    if (n_ranks > 1 && ranks->n > 1)
-        return priority_of_slot(v,
-                                slot_in_band(n_slots, n_seen_below(ranks, rank), ranks->n, height));
-    return priority_of_slot(v, height);
+    unsigned height = v->intake->single_active ? 0 : n_priorities_below(c, configured);
+    unsigned rank = queue_priority_rank(work_intake_priorities(v), producer);
+    unsigned slot = is_scarce(b)
+                        ? minimum(scarce_slot(b, usual_width(v, b), rank, height), b.n_slots - 1)
+                        : (rank * b.n_slots + b.n_ranks - 1) / b.n_ranks + height;
+    struct queue_priorities work = queue_priorities_of(v->work, v->version);
+    return (uint8_t)(work.kind == PRIORITIES_TWO && slot > 0 ? work.standard + 1U : slot);
 }
 
 int64_t work_producer_priority(const struct props *props)

@@ -27,14 +27,57 @@ static bool is_bounded(const struct queue_facts *q)
 
 /* ---- a new queue ---- */
 
+/* Before 4.3, a quorum queue has at most two priorities, which cost most of the gain. */
+enum topology_queue_type work_queue_type(const struct work_view *v)
+{
+    bool suits = v->intake->type == TOPOLOGY_QUORUM && server_version_at_least(v->version, 4, 3);
+    bool quorum =
+        v->conf->work.type == CONF_WORK_AUTO ? suits : v->conf->work.type == CONF_WORK_QUORUM;
+    return quorum ? TOPOLOGY_QUORUM : TOPOLOGY_CLASSIC;
+}
+
+/* Where the jobs of a new work queue end. */
+enum ending {
+    END_AS_IN_INTAKE, /* at its dead-letter exchange, or nowhere if it is known to have none */
+    END_PARKED,
+    END_NEVER, /* the queue has no dead-letter exchange and no delivery limit */
+};
+
+/* A queue drops a job at its delivery limit unless it has a dead-letter exchange. So if the intake's may be
+ * hidden in a policy, or has been refused, the parked queue stands in for it. If that is refused too, the
+ * limit must go. Without a limit nothing stands in, because an argument would override the operator's policy. */
+static enum ending ending_of(const struct work_view *v, unsigned n_refused)
+{
+    bool has_limit = work_queue_type(v) == TOPOLOGY_QUORUM &&
+                     delivery_limit_of(v->intake, v->version) != NO_LIMIT;
+    if (n_refused == 0 && (has_dead_letters(v->intake) || v->intake->policies_known))
+        return END_AS_IN_INTAKE;
+    return has_limit && n_refused < 2 ? END_PARKED : END_NEVER;
+}
+
 /* The default limit is left to RabbitMQ, so that a policy can raise it. Before 4.0, -1 would drop a
  * message at its first return. */
-static void add_delivery_limit(const struct work_view *v, struct shape *shape)
+static void add_delivery_limit(const struct work_view *v, enum ending ending, struct shape *shape)
 {
-    int64_t limit = delivery_limit_of(v->intake, v->version);
+    int64_t limit = ending == END_NEVER ? NO_LIMIT : delivery_limit_of(v->intake, v->version);
     if (limit == NO_LIMIT ? server_version_at_least(v->version, 4, 0)
                           : v->intake->has_delivery_limit)
         shape_add(shape, "x-delivery-limit", NULL, limit);
+}
+
+/* With at-least-once, the work queue keeps a dead letter while the parked queue is missing or away. */
+static void add_dead_letters(const struct work_view *v, enum ending ending, struct shape *shape)
+{
+    const struct queue_facts *intake = v->intake;
+    if (ending == END_PARKED) {
+        shape_add(shape, SHAPE_DEAD_LETTER_EXCHANGE, "", 0);
+        shape_add(shape, SHAPE_DEAD_LETTER_KEY, v->conf->parked.queue, 0);
+        shape_add(shape, "x-dead-letter-strategy", "at-least-once", 0);
+    } else if (ending == END_AS_IN_INTAKE && intake->has_dead_letters) {
+        shape_add(shape, SHAPE_DEAD_LETTER_EXCHANGE, intake->dead_letter_exchange, 0);
+        if (intake->has_dead_letter_key)
+            shape_add(shape, SHAPE_DEAD_LETTER_KEY, intake->dead_letter_key, 0);
+    }
 }
 
 /* With reject-publish, a bound of 0 would let no job through. */
@@ -51,23 +94,22 @@ static void add_retry_delay(struct shape *shape, struct queue_retry_delay delay)
     shape_add(shape, RETRY_DELAY_MAX, NULL, delay.max_ms);
 }
 
-void work_queue_shape(const struct work_view *v, struct shape *shape)
+void work_queue_shape(const struct work_view *v, unsigned n_refused, struct shape *shape)
 {
     const struct queue_facts *intake = v->intake;
-    bool quorum = v->conf->work.type == CONF_WORK_QUORUM;
+    bool quorum = work_queue_type(v) == TOPOLOGY_QUORUM;
+    enum ending ending = ending_of(v, n_refused);
     shape_add(shape, "x-queue-type", quorum ? "quorum" : "classic", 0);
     if (quorum)
-        add_delivery_limit(v, shape);
+        add_delivery_limit(v, ending, shape);
     else if (work_new_max_priority(v) > 0)
         shape_add(shape, "x-max-priority", NULL, work_new_max_priority(v));
-    if (has_dead_letters(intake))
-        shape_add(shape, SHAPE_DEAD_LETTER_EXCHANGE, intake->dead_letter_exchange, 0);
-    if (has_dead_letters(intake) && intake->has_dead_letter_key)
-        shape_add(shape, SHAPE_DEAD_LETTER_KEY, intake->dead_letter_key, 0);
+    add_dead_letters(v, ending, shape);
     add_bound(shape, "x-max-length", intake->max_length);
     add_bound(shape, "x-max-length-bytes", intake->max_length_bytes);
-    /* drop-head would throw the highest priorities away, which are the short jobs. */
-    if (is_bounded(intake))
+    /* drop-head would throw the highest priorities away, which are the short jobs. It also turns
+     * at-least-once off. */
+    if (is_bounded(intake) || ending == END_PARKED)
         shape_add(shape, "x-overflow", "reject-publish", 0);
     if (intake->message_ttl_ms.is_set)
         shape_add(shape, "x-message-ttl", NULL, intake->message_ttl_ms.value);
@@ -96,6 +138,27 @@ static bool has_another_limit(const struct work_view *v)
            delivery_limit_of(v->work, v->version) != intake;
 }
 
+/* The parked queue stands in for a dead-letter exchange that the intake has, or may have. */
+static bool parks_instead(const struct work_view *v)
+{
+    const char *parked = v->conf->parked.queue;
+    return v->work->type == TOPOLOGY_QUORUM && queue_dead_letters_to(v->work, parked) &&
+           !queue_dead_letters_to(v->intake, parked) &&
+           (v->intake->has_dead_letters || !v->intake->policies_known);
+}
+
+/* From 4.3 on, only quorum queues have a consumer timeout. */
+static bool can_time_out(const struct queue_facts *q, struct server_version v)
+{
+    return q->type != TOPOLOGY_CLASSIC || !server_version_at_least(v, 4, 3);
+}
+
+static bool lacks_timeout(const struct work_view *v)
+{
+    return v->intake->consumer_timeout_ms.is_set && !v->work->consumer_timeout_ms.is_set &&
+           can_time_out(v->intake, v->version) && can_time_out(v->work, v->version);
+}
+
 /* Whether RabbitMQ would serve two levels alike that the configuration keeps apart. */
 static bool merges_levels(const struct work_view *v)
 {
@@ -110,18 +173,7 @@ static bool merges_levels(const struct work_view *v)
     return work_slots(v) < work_level_slots(c);
 }
 
-static bool lacks_bands(const struct work_view *v, unsigned n_ranks_seen)
-{
-    unsigned n_ranks = work_intake_priorities(v).highest + 1U;
-    unsigned n_levels = work_orders_levels(v) ? work_level_slots(v->conf) : 1;
-    if (!work_has_ranks(v, n_ranks_seen))
-        return false;
-    if (v->intake->type == TOPOLOGY_CLASSIC && n_ranks > work_slots(v))
-        return true;
-    return n_ranks_seen > 1 && n_ranks_seen * n_levels > work_slots(v);
-}
-
-unsigned work_queue_gaps(const struct work_view *v, unsigned n_ranks_seen)
+unsigned work_queue_gaps(const struct work_view *v, bool all_ranks)
 {
     const struct queue_facts *intake = v->intake, *work = v->work;
     bool seen = work->arguments_known || work->policies_known;
@@ -130,16 +182,20 @@ unsigned work_queue_gaps(const struct work_view *v, unsigned n_ranks_seen)
     const bool has[WORK_N_GAPS] = {
         [WORK_GAP_TYPE] = classic && v->conf->work.type == CONF_WORK_QUORUM,
         [WORK_GAP_DEAD_LETTERS] = seen && intake->has_dead_letters && !work->has_dead_letters,
+        [WORK_GAP_PARKS] = parks_instead(v),
         [WORK_GAP_BOUND] = seen && is_bounded(intake) && !is_bounded(work),
         [WORK_GAP_TTL] = expires_earlier(v),
         [WORK_GAP_SINGLE_ACTIVE] = seen && intake->single_active && !work->single_active,
         [WORK_GAP_DELIVERY_COUNT] = classic && intake->type == TOPOLOGY_QUORUM,
         [WORK_GAP_DELIVERY_LIMIT] = seen && has_another_limit(v),
+        [WORK_GAP_NO_TIMEOUT] = intake->type == TOPOLOGY_QUORUM && !can_time_out(work, v->version),
+        [WORK_GAP_TIMEOUT] = seen && lacks_timeout(v),
         [WORK_GAP_RETRY_DELAY] = seen && queue_delays_retries(intake, v->version) &&
                                  !queue_delays_retries(work, v->version),
         [WORK_GAP_LEVELS] = seen && !intake->single_active && merges_levels(v),
-        [WORK_GAP_RANKS] = !listed && !work->missing && lacks_bands(v, n_ranks_seen),
-        [WORK_GAP_LISTED] = listed && work_has_ranks(v, n_ranks_seen),
+        [WORK_GAP_RANKS] = !listed && !work->missing && work_lacks_bands(v, all_ranks),
+        [WORK_GAP_LISTED] = listed && work_intake_priorities(v).highest > 0 &&
+                            (all_ranks || intake->max_priority > 0),
     };
     unsigned gaps = 0;
     for (unsigned gap = 0; gap < WORK_N_GAPS; gap++)
@@ -161,6 +217,13 @@ const struct work_gap_words *work_gap_words(enum work_gap gap)
              "the intake has a dead-letter exchange, but rejected and expired "
              "jobs are dropped unless a policy gives the work queue one",
              "set such a policy, or " REPLACE},
+        [WORK_GAP_PARKS] = {"dead-letter-target",
+                            "rejected and expired jobs and those at the delivery limit go to the "
+                            "parked queue, and not "
+                            "to a dead-letter exchange that the intake may have",
+                            "set management.uri, grant write permission on the intake's "
+                            "dead-letter exchange if it "
+                            "has one, and " REPLACE},
         [WORK_GAP_BOUND] = {"max-length",
                             "the intake has a length limit, but the backlog grows without one "
                             "unless a policy limits the work queue",
@@ -176,25 +239,37 @@ const struct work_gap_words *work_gap_words(enum work_gap gap)
              "the intake is a quorum queue and the work queue is classic, so "
              "jobs are not replicated, workers see no x-delivery-count, and "
              "a job that always fails is delivered for ever",
-             "on RabbitMQ 4, set work.type: quorum and " REPLACE},
+             "set work.type: quorum, which auto means from RabbitMQ 4.3 on, and " REPLACE},
         [WORK_GAP_DELIVERY_LIMIT] = {"delivery-limit",
                                      "the work queue's delivery limit differs from the intake's, "
                                      "unless a policy makes them equal",
                                      "set such a policy, or " REPLACE},
+        [WORK_GAP_NO_TIMEOUT] =
+            {"consumer-timeout",
+             "from RabbitMQ 4.3 on a classic work queue has no consumer timeout, "
+             "so a worker that hangs keeps its jobs",
+             "set work.type to auto or quorum, and " REPLACE},
+        [WORK_GAP_TIMEOUT] =
+            {"consumer-timeout",
+             "the intake has a consumer timeout of its own, but the work queue has "
+             "the node's unless a policy gives it one",
+             "set such a policy, or " REPLACE},
         [WORK_GAP_RETRY_DELAY] =
             {"delayed-retry",
              "the intake delays retries, but the work queue delivers a returned job again at once, "
              "unless it is a quorum queue and a policy gives it a delay",
-             "set work.type: quorum and " REPLACE},
+             "set work.type to auto or quorum, and " REPLACE},
         [WORK_GAP_LEVELS] =
             {"levels", "the work queue has too few priorities, so some levels are served alike",
              "lower `levels`, or " REPLACE "; a quorum queue has no priorities "
              "before RabbitMQ 4.0, and only two priorities before 4.3"},
         [WORK_GAP_RANKS] =
             {"max-priority",
-             "the work queue has too few priorities for those of the producers and "
-             "the levels, so levels are merged first, and then producers' priorities",
-             "set work.respect_priority: never, or " REPLACE},
+             "the work queue has too few priorities for those of the producers and the levels, so "
+             "some levels or some of the producers' priorities are served alike",
+             "set work.respect_priority: never if the producers' priorities do not matter; or, if "
+             "the "
+             "work queue is classic and has an x-max-priority below 32, " REPLACE},
         [WORK_GAP_LISTED] =
             {"priorities",
              "work.priorities sets each job's priority, so the producers' priorities "

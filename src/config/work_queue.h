@@ -8,18 +8,26 @@
 #include "config/work_priority.h"
 #include "io/amqp/shape.h"
 
-/* Adds the arguments of a new work queue to `shape`. `v->work` is not used. */
-void work_queue_shape(const struct work_view *v, struct shape *shape);
+/* The type of a new work queue. `v->work` is not used. */
+enum topology_queue_type work_queue_type(const struct work_view *v);
+
+/* Adds the arguments of a new work queue to `shape`. `n_refused` counts the earlier shapes that RabbitMQ
+ * has refused for lack of a permission; from 2 on, the shape has no dead-letter exchange. `v->work` is not
+ * used. */
+void work_queue_shape(const struct work_view *v, unsigned n_refused, struct shape *shape);
 
 /* A gap is a way in which workers of the work queue fare differently from workers of the intake. */
 enum work_gap {
     WORK_GAP_TYPE,
     WORK_GAP_DEAD_LETTERS,
+    WORK_GAP_PARKS,
     WORK_GAP_BOUND,
     WORK_GAP_TTL,
     WORK_GAP_SINGLE_ACTIVE,
     WORK_GAP_DELIVERY_COUNT,
     WORK_GAP_DELIVERY_LIMIT,
+    WORK_GAP_NO_TIMEOUT,
+    WORK_GAP_TIMEOUT,
     WORK_GAP_RETRY_DELAY,
     WORK_GAP_LEVELS,
     WORK_GAP_RANKS,
@@ -32,8 +40,8 @@ struct work_gap_words {
     const char *effect, *fix;
 };
 
-/* Returns the bit 1 << gap for each gap. `n_ranks_seen` is work_ranks.n, or 0 if no job has been seen. */
-unsigned work_queue_gaps(const struct work_view *v, unsigned n_ranks_seen);
+/* Returns the bit 1 << gap for each gap. `all_ranks` says that producers use more than the usual ranks. */
+unsigned work_queue_gaps(const struct work_view *v, bool all_ranks);
 
 const struct work_gap_words *work_gap_words(enum work_gap gap);
 

@@ -114,6 +114,12 @@ bool queue_facts_equal(const struct queue_facts *a, const struct queue_facts *b)
            strcmp(a->unknown_rule, b->unknown_rule) == 0;
 }
 
+bool queue_dead_letters_to(const struct queue_facts *facts, const char *queue)
+{
+    return facts->has_dead_letters && facts->dead_letter_exchange[0] == '\0' &&
+           facts->has_dead_letter_key && strcmp(facts->dead_letter_key, queue) == 0;
+}
+
 bool queue_asks_for_retry_delay(const struct queue_facts *facts)
 {
     return facts->retry_delay.type != NULL && facts->type != TOPOLOGY_CLASSIC;

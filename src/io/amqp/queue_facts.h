@@ -108,6 +108,9 @@ struct queue_facts queue_facts_of(enum topology_queue_type type, const struct sh
 bool queue_arguments_agree(const struct queue_facts *a, const struct queue_facts *b);
 bool queue_facts_equal(const struct queue_facts *a, const struct queue_facts *b);
 
+/* Whether its dead letters go straight to `queue`, through the default exchange. */
+bool queue_dead_letters_to(const struct queue_facts *facts, const char *queue);
+
 /* Classic queues accept these settings, at least in a policy, and ignore them. */
 bool queue_asks_for_retry_delay(const struct queue_facts *facts);
 /* So do older versions, until the cluster is upgraded. */

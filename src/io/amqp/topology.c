@@ -52,8 +52,7 @@ struct topology {
     bool first_is_absent; /* the first object is missing or away */
     bool previous_is_missing;
     bool postponed;
-    bool
-        lacks_dead_letters; /* the current queue is being created without the ones that it should inherit */
+    unsigned n_refused; /* attempts to create the current queue with a dead-letter exchange */
     bool no_memory, done;
 };
 
@@ -295,7 +294,8 @@ static void next_object(struct topology *t)
         t->first_is_absent = t->missing || t->away;
     }
     t->previous_is_missing = t->missing;
-    t->missing = t->away = t->exclusive = t->whole = t->unreadable = t->lacks_dead_letters = false;
+    t->missing = t->away = t->exclusive = t->whole = t->unreadable = false;
+    t->n_refused = 0;
     t->at++;
     shape_init(&t->shape);
     t->probe = QUEUE_PROBE_NONE;
@@ -419,11 +419,11 @@ static void answered(void *ctx, const amqp_method_t *reply)
     t->is_unasked = false;
     if (t->step == CREATE)
         line(t, &t->notes, "was created");
-    if (t->step == CREATE && t->lacks_dead_letters)
+    if (t->step == CREATE && t->n_refused > 0)
         line(
             t, &t->warnings,
             "was created without the intake's dead-letter exchange, which needs read permission on "
-            "this queue and write permission on that exchange; set it by a policy");
+            "this queue and write permission on that exchange; see the event work.differs");
     if (t->step == EXISTS || (t->step == CREATE && queue && !t->job.expects_missing)) {
         on_exists(t);
     } else {
@@ -440,7 +440,7 @@ static void prepare_creation(struct topology *t)
     const struct topology_object *o = current(t);
     t->step = CREATE;
     if (o->inherit != NULL)
-        o->inherit(o->inherit_ctx, link_server_version(t->link), &t->shape);
+        o->inherit(o->inherit_ctx, link_server_version(t->link), t->n_refused, &t->shape);
     else if (o->creation == TOPOLOGY_AS_FIRST)
         queue_shape_like(&t->shape, t->first_type, link_server_version(t->link));
     else if (o->creation == TOPOLOGY_AS_CLASSIC || has_arg(o, text_of("x-max-priority")))
@@ -466,13 +466,14 @@ static void on_missing(struct topology *t)
 }
 
 /* A dead-letter exchange needs permissions that release 0.1.0 did not ask for. Returns true if the queue
- * can be tried without one. */
+ * can be tried with other arguments. */
 static bool give_up_dead_letters(struct topology *t)
 {
-    if (!shape_remove(&t->shape, SHAPE_DEAD_LETTER_EXCHANGE))
+    if (shape_find(&t->shape, SHAPE_DEAD_LETTER_EXCHANGE) == NULL)
         return false;
-    shape_remove(&t->shape, SHAPE_DEAD_LETTER_KEY);
-    t->lacks_dead_letters = true;
+    t->n_refused++;
+    shape_init(&t->shape);
+    prepare_creation(t);
     return true;
 }
 
@@ -511,7 +512,8 @@ static void on_refused(struct topology *t, const struct loss *why)
     } else if (t->step == CREATE && why->code == 406 && t->job.expects_missing) {
         line(t, &t->notes, "exists already");
     } else if (t->is_unasked && (why->code == 403 || t->step == CREATE)) {
-        t->is_unasked = t->lacks_dead_letters = false;
+        t->is_unasked = false;
+        t->n_refused = 0;
         t->step = EXISTS;
         shape_init(&t->shape);
         ask(t);

@@ -84,8 +84,10 @@ struct topology_object {
     enum topology_creation creation;
     /* Only for an heir: a queue that takes over rules of the job's first object. The function adds the
      * arguments that it is created with. An heir is not created while the first object is missing or away,
-     * and one that exists may have any arguments. */
-    void (*inherit)(const void *ctx, struct server_version v, struct shape *shape);
+     * and one that exists may have any arguments. While RabbitMQ refuses arguments with a dead-letter exchange
+     * for lack of a permission, the function is asked again with a higher `n_refused`. */
+    void (*inherit)(const void *ctx, struct server_version v, unsigned n_refused,
+                    struct shape *shape);
     const void *inherit_ctx;
     const struct topology_arg *args; /* with any_arguments: only for one that is created */
     size_t n_args;

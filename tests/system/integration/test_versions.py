@@ -37,7 +37,8 @@ def queues_of_the_first_release_are_accepted():
             with Daemon(uri=v.uri()) as daemon:
                 _forwards(v)
                 warnings = [line for line in daemon.log().splitlines() if "level=warn" in line]
-            assert all("rule=delivery-count" in line or "after 20 deliveries" in line for line in warnings), warnings
+            of_quorum = ("rule=delivery-count", "rule=max-priority", "rule=consumer-timeout", "after 20 deliveries")
+            assert all(any(words in line for words in of_quorum) for line in warnings), warnings
             equal(v.findings(REPORTS) + v.findings(INTAKE), "")
             equal("the work queue is classic" in v.findings(WORK), bool(warnings))
 

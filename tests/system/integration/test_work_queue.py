@@ -4,6 +4,7 @@ import signal
 
 import pika
 from vhost import INTAKE, PARKED, QUORUM, RELEASED_PERMISSIONS, WORK, Daemon, Vhost, harness
+from later_rabbit import LaterRabbit
 
 equal, wait_until = harness.equal, harness.wait_until
 TO_DEAD = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"}
@@ -37,8 +38,8 @@ def a_new_work_queue_inherits_and_is_accepted_at_the_next_start():
         with Vhost() as v:
             v.declare(INTAKE, {**kind, **rules})
             for _ in range(2):
-                with Daemon(uri=v.uri()) as daemon:
-                    equal(_work(daemon)["differences"], "delivery-count" if kind else "")
+                with Daemon({"work.type": "classic"}, uri=v.uri()) as daemon:
+                    equal(_work(daemon)["differences"].removesuffix(", consumer-timeout"), "delivery-count" if kind else "")
             arguments = v.queues()[WORK][1]
             del arguments["x-max-priority"]
             equal(arguments, {**rules, "x-overflow": "reject-publish", "x-queue-type": "classic"})
@@ -155,7 +156,9 @@ def the_producers_priority_goes_first_and_then_the_shortest():
     for kind in ({"x-max-priority": 10}, QUORUM)[:2 if harness.rabbitmq_major() >= 4 else 1]:
         with Vhost() as v:
             v.declare(INTAKE, kind)
-            equal(_mixed_priorities(v, BY_KIND), ["short.9", "long.9", "short.1", "long.1"])
+            has_few_bands = kind == QUORUM and harness.rabbitmq_version() >= (4, 3)
+            equal(_mixed_priorities(v, BY_KIND),
+                  ["long.9", "short.9", "long.1", "short.1"] if has_few_bands else ["short.9", "long.9", "short.1", "long.1"])
             equal(_mixed_priorities(v, {"mode": "shadow"}), ["long.9", "short.9", "long.1", "short.1"])
             equal(_mixed_priorities(v, {**BY_KIND, "work.respect_priority": "never"}), ["short.1", "short.9", "long.1", "long.9"])
 
@@ -177,7 +180,7 @@ def a_single_active_consumer_gets_jobs_in_the_order_of_arrival():
     for kind in KINDS:
         with Vhost() as v:
             v.declare(INTAKE, {**kind, "x-single-active-consumer": True})
-            with Daemon(BY_KIND, uri=v.uri()):
+            with Daemon({**BY_KIND, "work.type": "classic"}, uri=v.uri()):  # such a quorum queue refuses basic.get
                 bodies = [f"{('long', 'short')[number % 2]}.{number}" for number in range(40)]
                 _publish(v, *bodies)
                 equal(_order(v, 40), bodies)
@@ -230,6 +233,48 @@ def a_quorum_work_queue_counts_deliveries_and_orders_levels():
             v.wait_depth("dead", 1)
             _publish(v, "long", "short")
             equal(_order(v, 2), ["short", "long"])
+
+
+def a_job_at_the_delivery_limit_is_parked_if_its_dead_letter_exchange_is_out_of_reach():
+    """First a policy hides the exchange, and then the user may not write to it."""
+    for is_hidden in (True, False):
+        with Vhost() as v:
+            v.channel.exchange_declare("dlx", "fanout", durable=True)
+            v.declare(INTAKE, {**QUORUM, "x-delivery-limit": 3, **({} if is_hidden else {"x-dead-letter-exchange": "dlx"})})
+            if is_hidden:
+                v.policy(INTAKE, {"dead-letter-exchange": "dlx"})
+            user = "guest" if is_hidden else v.user(".*", r"^(harbinger\.|amq\.default$)", ".*")
+            with Daemon({"work.type": "quorum"}, uri=v.uri(user)) as daemon:
+                _publish(v, "poison")
+                for _ in range(4):
+                    v.channel.basic_reject(v.get(WORK)[0].delivery_tag, requeue=True)
+                v.wait_depth(PARKED, 1)
+                assert "dead-letter-target" in _work(daemon)["differences"], _work(daemon)
+            v.cli("parked", "redrive", "all")
+            equal(v.get(INTAKE)[2], b"poison")
+
+
+def a_quorum_work_queue_that_may_not_dead_letter_has_no_delivery_limit():
+    with Vhost() as v:
+        v.declare(INTAKE, {**QUORUM, **TO_DEAD, "x-delivery-limit": 3})
+        with Daemon({"work.type": "quorum"}, uri=v.uri(v.user(*RELEASED_PERMISSIONS))) as daemon:
+            assert "dead-letter-exchange, delivery-limit" in _work(daemon)["differences"], _work(daemon)
+            _publish(v, "poison")
+            for _ in range(6):
+                v.channel.basic_reject(v.get(WORK)[0].delivery_tag, requeue=True)
+
+
+def a_quorum_intake_gets_a_quorum_work_queue_from_4_3_on():
+    with Vhost() as v:
+        v.declare(INTAKE, {**QUORUM, **TO_DEAD})
+        with LaterRabbit(harness.amqp_port(), "4.3.5") as relay, Daemon(BY_KIND, uri=v.uri(port=relay.port)) as daemon:
+            equal((v.queues()[WORK][0], _work(daemon)["differences"]), ("quorum", ""))
+            for body, priority in (("long.none", None), ("long.low", 1), ("short.none", None), ("short.zero", 0)):
+                _publish(v, body, priority=priority)
+            v.wait_depth(WORK, 4)
+            equal({body: properties.priority for _, properties, body in harness.get_all(v.channel, WORK)},
+                  {b"short.none": 8, b"long.none": 6, b"long.low": 3, b"short.zero": 2})
+            wait_until(lambda: _work(daemon)["differences"] == "max-priority")
 
 
 @contextlib.contextmanager

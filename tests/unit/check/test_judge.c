@@ -9,7 +9,7 @@
 #define MANAGED   "management:\n  uri: http://rabbit.example\n"
 #define HARBINGER "backend: harbinger\n"
 
-static const struct server_version v3_13 = {3, 13, 0}, v4_2 = {4, 2, 0};
+static const struct server_version v3_13 = {3, 13, 0}, v4_2 = {4, 2, 0}, v4_3 = {4, 3, 0};
 
 static struct conf conf;
 static struct evidence evidence;
@@ -349,6 +349,37 @@ START_TEST(a_gap_that_a_policy_may_close_is_not_checked)
 }
 END_TEST
 
+START_TEST(only_a_quorum_work_queue_keeps_the_timeout_from_4_3_on)
+{
+    given(MANAGED, v4_3);
+    intake("quorum", "{'x-consumer-timeout': 2000}", "{}");
+    says("rules", "x-consumer-timeout 2000\", \"state\": \"not kept\"");
+    says("findings", "a worker that hangs keeps its jobs");
+    evidence.found[evidence_index(&evidence, TOPOLOGY_QUEUE, conf.work.queue)].exists = false;
+    says("rules", "x-consumer-timeout 2000\", \"state\": \"kept\"");
+    says("rules", "a job that reaches it can be dropped");
+    says("rules", "only among those with priority 0 or none");
+    ck_assert_str_eq(judged("findings"), "[]");
+}
+END_TEST
+
+START_TEST(parking_is_a_finding_only_beside_a_visible_dead_letter_exchange)
+{
+    given("", v4_3);
+    evidence.found[0].type = TOPOLOGY_QUORUM;
+    evidence.found[evidence_index(&evidence, TOPOLOGY_QUEUE, conf.work.queue)].exists = false;
+    ck_assert_str_eq(judged("findings"), "[]");
+    says("not_checked", "go to the parked queue");
+
+    given(MANAGED, v4_3);
+    intake("quorum", "{}", "{'dead-letter-exchange': 'x'}");
+    queue(conf.work.queue, "quorum",
+          "{'x-dead-letter-exchange': '', 'x-dead-letter-routing-key': 'harbinger.parked'}", "{}");
+    says("findings", "go to the parked queue");
+    says("rules", "dead-letter-exchange x by a policy\", \"state\": \"not kept\"");
+}
+END_TEST
+
 START_TEST(a_silent_api_is_asked_once)
 {
     struct management_path question;
@@ -463,6 +494,8 @@ Suite *suite(void)
                                   jobs_without_workers_are_findings,
                                   each_rule_is_kept_limited_or_left_to_rabbitmq,
                                   a_gap_that_a_policy_may_close_is_not_checked,
+                                  only_a_quorum_work_queue_keeps_the_timeout_from_4_3_on,
+                                  parking_is_a_finding_only_beside_a_visible_dead_letter_exchange,
                                   a_silent_api_is_asked_once,
                                   statistics_are_asked_for_only_if_the_policies_need_them,
                                   the_policy_in_the_statistics_yields_to_the_current_one,

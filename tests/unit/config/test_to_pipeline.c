@@ -136,7 +136,7 @@ START_TEST(work_queue_has_one_priority_less_than_levels)
         const struct topology_object *work = object(&t, "harbinger.work", TOPOLOGY_QUEUE);
         struct shape shape;
         shape_init(&shape);
-        work->inherit(work->inherit_ctx, (struct server_version){4, 2, 0}, &shape);
+        work->inherit(work->inherit_ctx, (struct server_version){4, 2, 0}, 0, &shape);
         ck_assert_int_eq(queue_facts_of(TOPOLOGY_CLASSIC, &shape).max_priority, rows[i].max);
         conf_fini(&c);
     }

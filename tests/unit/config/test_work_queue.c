@@ -10,7 +10,6 @@ static const struct server_version v3_13 = {3, 13, 0}, v4_2 = {4, 2, 0}, v4_3 = 
 
 static struct conf conf;
 static struct queue_facts intake, work;
-static struct work_ranks ranks;
 static struct work_view view;
 
 static struct queue_facts classic(uint8_t max_priority)
@@ -21,7 +20,8 @@ static struct queue_facts classic(uint8_t max_priority)
 
 static struct queue_facts quorum(void)
 {
-    return (struct queue_facts){.type = TOPOLOGY_QUORUM, .arguments_known = true};
+    return (struct queue_facts){
+        .type = TOPOLOGY_QUORUM, .arguments_known = true, .policies_known = true};
 }
 
 static void given(const char *yaml, struct server_version version, struct queue_facts of_intake,
@@ -34,7 +34,6 @@ static void given(const char *yaml, struct server_version version, struct queue_
     ck_assert_msg(r == 0, "%s", errors.n > 0 ? errors.line[0] : "");
     intake = of_intake;
     work = of_work;
-    ranks = (struct work_ranks){0};
     view = (struct work_view){&conf, &intake, &work, version};
 }
 
@@ -44,19 +43,19 @@ static const char *levels_at(int64_t producer)
     static char out[32];
     unsigned p[3];
     for (unsigned level = 0; level < 3; level++)
-        p[level] = work_priority(&view, &ranks, level, producer);
+        p[level] = work_priority(&view, level, producer);
     snprintf(out, sizeof out, "%u %u %u", p[0], p[1], p[2]);
     return out;
 }
 
 /* Returns the arguments of a new work queue, and makes that queue the one of the view. */
-static const char *created(void)
+static const char *created_after(unsigned n_refused)
 {
     static char out[1024];
     struct shape shape;
     size_t n = 0;
     shape_init(&shape);
-    work_queue_shape(&view, &shape);
+    work_queue_shape(&view, n_refused, &shape);
     for (const struct shape_extra *x = shape.extra; x < shape.extra + shape.n_extra; x++) {
         char number[24];
         snprintf(number, sizeof number, "%" PRId64, x->number);
@@ -68,24 +67,113 @@ static const char *created(void)
     return out;
 }
 
+static const char *created(void)
+{
+    return created_after(0);
+}
+
 static unsigned gaps(void)
 {
-    return work_queue_gaps(&view, ranks.n);
+    return work_queue_gaps(&view, false);
 }
+
+#define GAP(name) (1U << WORK_GAP_##name)
+#define CLASSIC   "work: {type: classic}"
+#define QUORUM    "work: {type: quorum}"
+#define TO_PARKED                                                     \
+    "dead-letter-exchange=;dead-letter-routing-key=harbinger.parked;" \
+    "dead-letter-strategy=at-least-once;overflow=reject-publish;"
+
+START_TEST(a_quorum_intake_gets_a_quorum_queue_from_4_3_on)
+{
+    given("", v4_3, quorum(), classic(32));
+    ck_assert_uint_eq(gaps(), GAP(DELIVERY_COUNT) | GAP(NO_TIMEOUT));
+    ck_assert_str_eq(created(), "queue-type=quorum;");
+    ck_assert_uint_eq(gaps(), 0);
+    given(CLASSIC, v4_3, quorum(), classic(0));
+    ck_assert_str_eq(created(), "queue-type=classic;max-priority=35;");
+    given("", v4_2, quorum(), classic(0));
+    ck_assert_int_eq(work_queue_type(&view), TOPOLOGY_CLASSIC);
+    given("", v4_3, classic(0), classic(0));
+    ck_assert_int_eq(work_queue_type(&view), TOPOLOGY_CLASSIC);
+    given("", v4_3, (struct queue_facts){0}, classic(0));
+    ck_assert_int_eq(work_queue_type(&view), TOPOLOGY_CLASSIC);
+}
+END_TEST
+
+START_TEST(a_delivery_limit_never_comes_without_a_known_end)
+{
+    const struct server_version versions[] = {v4_2, v4_3};
+    for (size_t i = 0; i < ARRAY_SIZE(versions); i++) {
+        given(QUORUM, versions[i], quorum(), classic(0));
+        intake.policies_known = false;
+        ck_assert_str_eq(created(), "queue-type=quorum;" TO_PARKED);
+        ck_assert_uint_eq(gaps() & ~GAP(LEVELS), GAP(PARKS));
+
+        intake.has_dead_letters = intake.has_delivery_limit = true;
+        intake.delivery_limit = 5;
+        snprintf(intake.dead_letter_exchange, sizeof intake.dead_letter_exchange, "dlx");
+        ck_assert_str_eq(created(), "queue-type=quorum;delivery-limit=5;dead-letter-exchange=dlx;");
+        ck_assert_uint_eq(gaps() & ~GAP(LEVELS), 0);
+        intake.policies_known = true;
+        ck_assert_str_eq(created_after(1), "queue-type=quorum;delivery-limit=5;" TO_PARKED);
+        ck_assert_uint_eq(gaps() & ~GAP(LEVELS), GAP(PARKS));
+        ck_assert_str_eq(created_after(2), "queue-type=quorum;delivery-limit=-1;");
+        ck_assert_uint_eq(gaps() & ~GAP(LEVELS), GAP(DEAD_LETTERS) | GAP(DELIVERY_LIMIT));
+    }
+    view.version = v3_13;
+    ck_assert_str_eq(created_after(1), "queue-type=quorum;delivery-limit=5;" TO_PARKED);
+    ck_assert_str_eq(created_after(2), "queue-type=quorum;");
+}
+END_TEST
+
+START_TEST(a_queue_without_a_limit_leaves_dead_letters_to_policies)
+{
+    struct queue_facts unlimited = quorum();
+    unlimited.policies_known = false;
+    unlimited.has_delivery_limit = true;
+    unlimited.delivery_limit = -1;
+    given("", v4_3, unlimited, classic(0));
+    ck_assert_str_eq(created(), "queue-type=quorum;delivery-limit=-1;");
+    given("", v4_2, quorum(), classic(0));
+    intake.policies_known = false;
+    ck_assert_str_eq(created(), "queue-type=classic;max-priority=5;");
+}
+END_TEST
+
+START_TEST(a_lost_consumer_timeout_is_a_gap)
+{
+    struct queue_facts timed = quorum();
+    timed.consumer_timeout_ms = (struct queue_number){true, 2000};
+    given("", v4_3, timed, quorum());
+    ck_assert_uint_eq(gaps(), GAP(TIMEOUT));
+    ck_assert_str_eq(created(), "queue-type=quorum;consumer-timeout=2000;");
+    ck_assert_uint_eq(gaps(), 0);
+    given(CLASSIC, v4_3, timed, classic(0));
+    ck_assert_ptr_null(strstr(created(), "consumer-timeout"));
+    ck_assert_uint_eq(gaps(), GAP(DELIVERY_COUNT) | GAP(NO_TIMEOUT));
+    given("", v4_2, timed, classic(0));
+    ck_assert_ptr_nonnull(strstr(created(), "consumer-timeout=2000"));
+    ck_assert_uint_eq(gaps(), GAP(DELIVERY_COUNT));
+    timed.type = TOPOLOGY_CLASSIC; /* which ignores such a policy from 4.3 on */
+    given("", v4_3, timed, classic(2));
+    ck_assert_uint_eq(gaps(), 0);
+}
+END_TEST
 
 START_TEST(only_a_quorum_work_queue_can_delay_retries)
 {
     struct queue_facts delaying = quorum();
     delaying.retry_delay = (struct queue_retry_delay){"failed", 500, 9000};
     given("work: {type: quorum}", v4_3, delaying, quorum());
-    ck_assert_uint_eq(gaps(), 1 << WORK_GAP_RETRY_DELAY);
+    ck_assert_uint_eq(gaps(), GAP(RETRY_DELAY));
     ck_assert_ptr_nonnull(strstr(
         created(), "delayed-retry-type=failed;delayed-retry-min=500;delayed-retry-max=9000;"));
     ck_assert_uint_eq(gaps(), 0);
 
-    given("", v4_3, delaying, classic(2));
+    given(CLASSIC, v4_3, delaying, classic(2));
     ck_assert_ptr_null(strstr(created(), "delayed-retry"));
-    ck_assert_uint_eq(gaps(), 1 << WORK_GAP_DELIVERY_COUNT | 1 << WORK_GAP_RETRY_DELAY);
+    ck_assert_uint_eq(gaps(), GAP(DELIVERY_COUNT) | GAP(NO_TIMEOUT) | GAP(RETRY_DELAY));
 
     given("work: {type: quorum}", v4_2, delaying, quorum());
     ck_assert_ptr_null(strstr(created(), "delayed-retry"));
@@ -100,15 +188,14 @@ START_TEST(a_new_queue_inherits_and_has_no_gap)
     rich.max_length = (struct queue_number){true, 0};
     rich.max_length_bytes = rich.message_ttl_ms = (struct queue_number){true, 500};
     given("", v4_2, rich, classic(2));
-    ck_assert_uint_eq(gaps(), 1 << WORK_GAP_DEAD_LETTERS | 1 << WORK_GAP_BOUND |
-                                  1 << WORK_GAP_SINGLE_ACTIVE | 1 << WORK_GAP_RANKS);
+    ck_assert_uint_eq(gaps(), GAP(DEAD_LETTERS) | GAP(BOUND) | GAP(SINGLE_ACTIVE) | GAP(RANKS));
     ck_assert_str_eq(created(),
                      "queue-type=classic;max-priority=32;dead-letter-exchange=;"
                      "dead-letter-routing-key=dead;max-length=1;max-length-bytes=500;"
                      "overflow=reject-publish;message-ttl=500;single-active-consumer=1;");
     ck_assert_uint_eq(gaps(), 0);
     intake.message_ttl_ms.value++;
-    ck_assert_uint_eq(gaps(), 1 << WORK_GAP_TTL);
+    ck_assert_uint_eq(gaps(), GAP(TTL));
 }
 END_TEST
 
@@ -123,21 +210,21 @@ START_TEST(a_quorum_queue_takes_over_the_delivery_limit)
 {
     static const char yaml[] = "work:\n  type: quorum\n";
     given(yaml, v4_3, classic(0), classic(2));
-    ck_assert_uint_eq(gaps(), 1 << WORK_GAP_TYPE);
+    ck_assert_uint_eq(gaps(), GAP(TYPE));
     ck_assert_str_eq(created(), "queue-type=quorum;delivery-limit=-1;");
     given(yaml, v3_13, classic(0), classic(0));
     ck_assert_str_eq(created(), "queue-type=quorum;");
-    ck_assert_uint_eq(gaps(), 1 << WORK_GAP_LEVELS);
+    ck_assert_uint_eq(gaps(), GAP(LEVELS));
     given(yaml, v4_3, quorum(), classic(0));
     ck_assert_str_eq(created(), "queue-type=quorum;");
     intake.has_delivery_limit = true;
     intake.delivery_limit = 5;
-    ck_assert_uint_eq(gaps(), 1 << WORK_GAP_DELIVERY_LIMIT);
+    ck_assert_uint_eq(gaps(), GAP(DELIVERY_LIMIT));
     ck_assert_str_eq(created(), "queue-type=quorum;delivery-limit=5;");
     ck_assert_uint_eq(gaps(), 0);
     given("", v4_2, quorum(), classic(0));
     ck_assert_str_eq(created(), "queue-type=classic;max-priority=5;");
-    ck_assert_uint_eq(gaps(), 1 << WORK_GAP_DELIVERY_COUNT);
+    ck_assert_uint_eq(gaps(), GAP(DELIVERY_COUNT));
 }
 END_TEST
 
@@ -147,11 +234,11 @@ START_TEST(levels_map_to_the_priorities_of_the_version)
     ck_assert_str_eq(levels_at(9), "2 1 0");
     given("", v4_2, quorum(), quorum());
     ck_assert_str_eq(levels_at(-1), "5 5 0");
-    given("", v4_3, quorum(), quorum());
+    given("", v4_3, classic(0), quorum());
     ck_assert_str_eq(levels_at(-1), "2 1 0");
     given("work:\n  priorities: [9, 4, 1]\n", v4_2, classic(0), quorum());
     ck_assert_str_eq(levels_at(-1), "9 4 1");
-    ck_assert_uint_eq(gaps(), 1 << WORK_GAP_LEVELS | 1 << WORK_GAP_DELIVERY_LIMIT);
+    ck_assert_uint_eq(gaps(), GAP(LEVELS) | GAP(DELIVERY_LIMIT));
 }
 END_TEST
 
@@ -168,14 +255,56 @@ START_TEST(the_producers_priority_goes_first)
 }
 END_TEST
 
-START_TEST(scarce_priorities_go_to_the_ranks_in_use)
+START_TEST(scarce_priorities_go_to_the_usual_ranks)
+{
+    given("", v4_3, quorum(), quorum());
+    ck_assert_str_eq(levels_at(0), "2 1 0");
+    ck_assert_str_eq(levels_at(1), "3 3 3");
+    ck_assert_str_eq(levels_at(3), "5 5 5");
+    ck_assert_str_eq(levels_at(-1), "8 7 6");
+    ck_assert_str_eq(levels_at(4), "8 7 6");
+    ck_assert_str_eq(levels_at(5), "9 9 9");
+    ck_assert_str_eq(levels_at(26), "30 30 30");
+    ck_assert_str_eq(levels_at(27), "31 31 31");
+    ck_assert_str_eq(levels_at(255), "31 31 31");
+    ck_assert(work_is_usual(&view, -1) && work_is_usual(&view, 0) && !work_is_usual(&view, 5));
+    ck_assert_uint_eq(work_queue_gaps(&view, false), 0);
+    ck_assert_uint_eq(work_queue_gaps(&view, true), GAP(RANKS));
+
+    given("", v4_2, classic(255), classic(0));
+    ck_assert_str_eq(created(), "queue-type=classic;max-priority=255;");
+    ck_assert_str_eq(levels_at(-1), "2 1 0");
+    ck_assert_str_eq(levels_at(100), "102 102 102");
+}
+END_TEST
+
+START_TEST(a_small_existing_queue_keeps_two_levels_for_a_quorum_intake)
 {
     given("", v4_2, quorum(), classic(2));
-    ck_assert_str_eq(levels_at(-1), "2 1 0");
-    ck_assert_uint_eq(gaps() & 1 << WORK_GAP_RANKS, 0);
-    ck_assert_str_eq(levels_at(9), "2 2 2");
     ck_assert_str_eq(levels_at(-1), "1 1 0");
-    ck_assert_uint_ne(gaps() & 1 << WORK_GAP_RANKS, 0);
+    ck_assert_str_eq(levels_at(9), "2 2 2");
+    ck_assert_uint_eq(gaps(), GAP(DELIVERY_COUNT) | GAP(RANKS));
+    given("", v4_3, quorum(), classic(5)); /* as it was created under 4.2 */
+    ck_assert_str_eq(levels_at(0), "1 1 0");
+    ck_assert_str_eq(levels_at(1), "2 2 2");
+    ck_assert_str_eq(levels_at(-1), "4 4 3");
+    ck_assert_str_eq(levels_at(9), "5 5 5");
+    ck_assert_uint_ne(gaps() & GAP(RANKS), 0);
+}
+END_TEST
+
+START_TEST(leaving_shadow_mode_moves_no_band)
+{
+    const struct queue_facts queues[] = {classic(2), classic(15), classic(35), quorum()};
+    for (size_t i = 0; i < 2 * ARRAY_SIZE(queues); i++) {
+        given("", v4_3, i % 2 ? quorum() : classic(10), queues[i / 2]);
+        for (int producer = -1; producer < 33; producer++) {
+            conf.mode = CONF_MODE_SHADOW;
+            uint8_t in_shadow = work_priority(&view, 2, producer);
+            conf.mode = CONF_MODE_PREDICTIVE;
+            ck_assert_uint_eq(work_priority(&view, 2, producer), in_shadow);
+        }
+    }
 }
 END_TEST
 
@@ -184,33 +313,42 @@ START_TEST(listed_priorities_are_sent_as_they_are)
     static const char yaml[] = "work:\n  priorities: [9, 5, 1]\n";
     given(yaml, v4_2, quorum(), classic(9));
     ck_assert_str_eq(levels_at(-1), "9 5 1");
-    ck_assert_uint_eq(gaps(), 1 << WORK_GAP_DELIVERY_COUNT);
+    ck_assert_uint_eq(gaps(), GAP(DELIVERY_COUNT));
     given(yaml, v4_2, classic(2), classic(0));
     ck_assert_str_eq(created(), "queue-type=classic;max-priority=9;");
     ck_assert_str_eq(levels_at(0), "9 5 1");
     ck_assert_str_eq(levels_at(2), "9 5 1");
-    ck_assert_uint_eq(gaps(), 1 << WORK_GAP_LISTED);
+    ck_assert_uint_eq(gaps(), GAP(LISTED));
     conf.mode = CONF_MODE_SHADOW;
-    ck_assert_uint_gt(work_priority(&view, &ranks, 2, 2), work_priority(&view, &ranks, 2, 0));
+    ck_assert_uint_gt(work_priority(&view, 2, 2), work_priority(&view, 2, 0));
     ck_assert_uint_eq(gaps(), 0);
 }
 END_TEST
 
-/* Whatever the sizes, a higher rank never gets a lower priority, and gets a higher one if there are enough. */
+/* A higher rank never gets a lower priority. Returns how many ranks, from 0 on, each get higher ones. */
+static unsigned n_ranks_apart(void)
+{
+    unsigned n = 1;
+    for (unsigned rank = 1; rank <= work_intake_priorities(&view).highest; rank++) {
+        uint8_t best_below = work_priority(&view, 0, rank - 1),
+                worst = work_priority(&view, 2, rank);
+        ck_assert_uint_ge(worst, best_below);
+        ck_assert_uint_le(work_priority(&view, 0, rank), work.max_priority);
+        n += n == rank && worst > best_below;
+    }
+    return n;
+}
+
 START_TEST(ranks_keep_their_order)
 {
-    for (unsigned highest = 1; highest <= 255; highest += 1 + highest / 4) {
-        for (unsigned slots = 1; slots <= 256; slots += 1 + slots / 4) {
+    for (unsigned slots = 1; slots <= 256; slots += 1 + slots / 8) {
+        for (unsigned highest = 1; highest <= 255; highest += 1 + highest / 4) {
+            unsigned n_common = highest < 10 ? highest + 1 : 11;
             given("", v4_2, classic((uint8_t)highest), classic((uint8_t)(slots - 1)));
-            for (unsigned rank = 0; rank <= highest; rank++)
-                levels_at(rank);
-            for (unsigned rank = 1; rank <= highest; rank++) {
-                int best_below = work_priority(&view, &ranks, 0, rank - 1);
-                int worst = work_priority(&view, &ranks, 2, rank);
-                ck_assert_int_ge(worst, best_below + (highest < slots));
-                ck_assert_uint_lt(work_priority(&view, &ranks, 0, rank), slots);
-            }
+            ck_assert_uint_ge(n_ranks_apart(), slots < n_common ? slots : n_common);
         }
+        given("", v4_3, quorum(), classic((uint8_t)(slots - 1)));
+        ck_assert_uint_ge(n_ranks_apart(), slots >= 36 ? 32 : slots >= 13 ? 11 : 1);
     }
 }
 END_TEST
@@ -223,7 +361,13 @@ Suite *suite(void)
                                   a_quorum_queue_takes_over_the_delivery_limit,
                                   levels_map_to_the_priorities_of_the_version,
                                   the_producers_priority_goes_first,
-                                  scarce_priorities_go_to_the_ranks_in_use,
+                                  scarce_priorities_go_to_the_usual_ranks,
+                                  a_small_existing_queue_keeps_two_levels_for_a_quorum_intake,
+                                  leaving_shadow_mode_moves_no_band,
+                                  a_quorum_intake_gets_a_quorum_queue_from_4_3_on,
+                                  a_delivery_limit_never_comes_without_a_known_end,
+                                  a_queue_without_a_limit_leaves_dead_letters_to_policies,
+                                  a_lost_consumer_timeout_is_a_gap,
                                   listed_priorities_are_sent_as_they_are,
                                   ranks_keep_their_order,
                                   NULL};
