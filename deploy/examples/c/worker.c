@@ -63,7 +63,7 @@ static void subscribe(amqp_connection_state_t c, const char *queue, int priority
     amqp_table_entry_t argument = {amqp_cstring_bytes("x-priority"),
                                    {AMQP_FIELD_KIND_I32, {.i32 = priority}}};
     if (!amqp_basic_consume(c, 1, amqp_cstring_bytes(queue), amqp_empty_bytes, 0, 0, 0,
-                            (amqp_table_t){1, &argument}))
+                            (amqp_table_t){priority != 0, &argument}))
         errx(1, "queue '%s' cannot be consumed: has harbingerd made it?", queue);
 }
 

@@ -42,7 +42,7 @@ export async function consume(url, queue, handle, options = {}) {
   const reporter = new Reporter(url, reports);
   const jobs = new Jobs(handle, concurrency, reporter, stop);
   // With a lower priority than Harbinger's consumer, the worker gets only those jobs of `queue` that Harbinger does not take.
-  const priorities = new Map([[queue, -1], [work, 0]]);
+  const priorities = new Map([[queue, -1], [work, undefined]]);
   try {
     for await (const link of links(url, stop)) {
       await Promise.all([...priorities].map(([name, priority]) => subscribe(link, name, priority, jobs, stop)));
@@ -141,7 +141,7 @@ async function* links(url, stop) {
  * the channel if the queue is missing.
  * @param {Link} link
  * @param {string} queue
- * @param {number} priority
+ * @param {number | undefined} priority
  * @param {Jobs} jobs
  * @param {AbortSignal} stop
  */

@@ -115,8 +115,8 @@ def _connections(parameters: Any, is_stopping: Callable[[], bool]) -> Iterator[A
 class _Subscription:
     """The consumer of one queue. It has its own channel, because RabbitMQ closes the channel if the queue is missing."""
 
-    def __init__(self, queue: str, priority: int, on_delivery: Callable[..., None]) -> None:
-        self.queue, self.priority, self.on_delivery = queue, priority, on_delivery
+    def __init__(self, queue: str, arguments: dict[str, int], on_delivery: Callable[..., None]) -> None:
+        self.queue, self.arguments, self.on_delivery = queue, arguments, on_delivery
         self.channel: Any = None
         self.retry = _Retry()
 
@@ -129,7 +129,7 @@ class _Subscription:
             if not is_open:
                 self.channel = connection.channel()
                 self.channel.basic_qos(prefetch_count=1)  # a job that waits in a worker cannot be overtaken
-            self.channel.basic_consume(self.queue, self.on_delivery, arguments={"x-priority": self.priority})
+            self.channel.basic_consume(self.queue, self.on_delivery, arguments=self.arguments)
             self.retry = _Retry()
         except pika.exceptions.ChannelClosedByBroker as error:
             self.retry.fail(f"Cannot consume queue '{self.queue}'", error)
@@ -138,8 +138,9 @@ class _Subscription:
 def _serve(connection: Any, queue: str, work: str, run: Callable[[Any, bytes], bool], is_stopping: Callable[[], bool]) -> None:
     deliveries: collections.deque[Any] = collections.deque()
     # With a lower priority than Harbinger's consumer, the worker gets only those jobs of `queue` that Harbinger does not take.
-    subscriptions = [_Subscription(name, priority, lambda *delivery: deliveries.append(delivery))
-                     for name, priority in {queue: -1, work: 0}.items()]
+    queues: dict[str, dict[str, int]] = {queue: {"x-priority": -1}, work: {}}
+    subscriptions = [_Subscription(name, arguments, lambda *delivery: deliveries.append(delivery))
+                     for name, arguments in queues.items()]
     while not is_stopping():
         for subscription in subscriptions:
             subscription.renew(connection)
