@@ -104,7 +104,8 @@ unsigned work_new_max_priority(const struct work_view *v)
     const struct conf *c = v->conf;
     struct bands b = bands_of(v, UINT8_MAX + 1, c->work.priorities.n > 0 ? 1 : work_level_slots(c));
     unsigned most = maximum(b.n_ranks + b.n_usual * (b.n_levels - 1), MOST_NEW_SLOTS);
-    unsigned n_slots = minimum(minimum(b.n_ranks * b.n_levels, most), b.n_slots);
+    unsigned wanted = b.n_ranks * b.n_levels;
+    unsigned n_slots = minimum(minimum(wanted, most), b.n_slots);
     return maximum(n_slots - 1, conf_highest_priority(c));
 }
 

@@ -30,33 +30,20 @@ static bool job_next_header(const void *message, size_t *at, struct text *name, 
  * encoded. It says nothing about the job. */
 #define ENCODED_BODY "amqp-1.0"
 
-/* Skips the head of an AMQP 1.0 value that is a string or a binary, so that a JSON text in it can name the kind.
- * The head is the section's descriptor, a format code, and a length of one or four bytes. */
-static struct text content_of_value(struct text body)
-{
-    if (body.n < 8 || memcmp(body.p, "\x00\x53\x77", 3) != 0)
-        return body;
-    unsigned code =
-        (unsigned char)body.p[3] & ~1U; /* the lowest bit tells a string from a binary */
-    size_t head = code == 0xa0 ? 5 : code == 0xb0 ? 8 : 0;
-    return (struct text){body.p + head, body.n - head};
-}
-
 struct job message_job(const struct message *m, const char *queue, const char *work_queue)
 {
     struct props props = message_props(m);
     int64_t priority = props_number(&props, PROP_PRIORITY);
     struct text type = props_text(&props, PROP_TYPE);
-    bool is_encoded = text_equal(type, text_of(ENCODED_BODY));
     return (struct job){
         .user_id = props_text(&props, PROP_USER_ID),
         .app_id = props_text(&props, PROP_APP_ID),
-        .type = is_encoded ? (struct text){NULL, 0} : type,
+        .type = text_equal(type, text_of(ENCODED_BODY)) ? (struct text){NULL, 0} : type,
         .exchange = message_exchange(m),
         .routing_key = submitted_is(&props) ? (struct text){NULL, 0} : message_routing_key(m),
         .queue = text_of(queue),
         .work_queue = text_of(work_queue),
-        .body = is_encoded ? content_of_value(message_body(m)) : message_body(m),
+        .body = message_body(m),
         .has_priority = priority >= 0,
         .priority = priority >= 0 ? (uint8_t)priority : 0,
         .body_bytes = message_body(m).n,

@@ -4,7 +4,6 @@
 #include "lib/testmain.h"
 
 #include <stdio.h>
-#include <string.h>
 
 #define BYTES(literal) ((struct text){literal, sizeof(literal) - 1})
 
@@ -17,15 +16,12 @@
     BYTES("\x20\x20\x00\x00\x00\x13\x0a__TypeId__S\x00\x00\x00\x03Ocr\x08" \
           "amqp-1.0")
 
-#define JSON "{\"type\":\"pdf\"}"
-
-static const char *kind_of(enum key_source_kind source, struct text props, struct text body)
+static const char *kind_of(enum key_source_kind source, struct text props)
 {
     static char out[64];
     char scratch[JOB_SCRATCH_BYTES];
     struct message_address address = {text_of("orders"), text_of("paid")};
-    struct message *m = message_new(0, &address, props, body.n);
-    memcpy(message_body_at(m, 0), body.p, body.n);
+    struct message *m = message_new(0, &address, props, 0);
     struct job job = message_job(m, "jobs", "work");
     struct text kind = key_source_first(&(struct key_source){source, NULL}, 1, &job, scratch).text;
     snprintf(out, sizeof out, "%.*s", (int)kind.n, kind.n > 0 ? kind.p : "");
@@ -35,27 +31,15 @@ static const char *kind_of(enum key_source_kind source, struct text props, struc
 
 START_TEST(rabbitmqs_marker_is_no_kind)
 {
-    ck_assert_str_eq(kind_of(KEY_AUTO, TYPED, BYTES("")), "mail");
-    ck_assert_str_eq(kind_of(KEY_AUTO, MARKED_CLASS, BYTES("")), "Ocr");
-    ck_assert_str_eq(kind_of(KEY_AUTO, MARKED, BYTES("")), "paid");
-    ck_assert_str_eq(kind_of(KEY_TYPE, MARKED, BYTES("")), "");
-}
-END_TEST
-
-START_TEST(json_is_read_inside_a_string_or_a_binary)
-{
-    ck_assert_str_eq(kind_of(KEY_AUTO, MARKED, BYTES("\x00\x53\x77\xa1\x0e" JSON)), "pdf");
-    ck_assert_str_eq(kind_of(KEY_AUTO, MARKED, BYTES("\x00\x53\x77\xa0\x0e" JSON)), "pdf");
-    ck_assert_str_eq(kind_of(KEY_AUTO, MARKED, BYTES("\x00\x53\x77\xb1\x00\x00\x00\x0e" JSON)),
-                     "pdf");
-    ck_assert_str_eq(kind_of(KEY_AUTO, MARKED, BYTES("\x00\x53\x77\xc1\x0e" JSON)), "paid");
-    ck_assert_str_eq(kind_of(KEY_AUTO, MARKED, BYTES("\x00\x53\x77\xb1\x00")), "paid");
+    ck_assert_str_eq(kind_of(KEY_AUTO, TYPED), "mail");
+    ck_assert_str_eq(kind_of(KEY_AUTO, MARKED_CLASS), "Ocr");
+    ck_assert_str_eq(kind_of(KEY_AUTO, MARKED), "paid");
+    ck_assert_str_eq(kind_of(KEY_TYPE, MARKED), "");
 }
 END_TEST
 
 Suite *suite(void)
 {
-    const TTest *const tests[] = {rabbitmqs_marker_is_no_kind,
-                                  json_is_read_inside_a_string_or_a_binary, NULL};
+    const TTest *const tests[] = {rabbitmqs_marker_is_no_kind, NULL};
     return suite_of("message_job", tests);
 }
