@@ -55,6 +55,7 @@ unit_tests = {
     'waits': waits_dep,
     'inventory': inventory_dep,
     'gain': gain_dep,
+    'priority_order': gain_dep,
   },
   'io': {
     'store': os_dep,

@@ -3,10 +3,14 @@
 #include "base/err.h"
 #include "base/num.h"
 #include "core/gain/replay.h"
+#include "core/predict/snapshot.h"
 
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
+
+/* The event loop writes the snapshot, so it has only the most recently active keys. */
+enum { SNAPSHOT_BYTES = 256 << 10 };
 
 /* The compared jobs of one kind are adjacent in a summary's `jobs`. */
 struct group {
@@ -223,6 +227,16 @@ static int compare_orders(struct timeline *t, const struct waits_record *record,
     out->span = t->ends_at - pool.begins_at;
     out->finding = gain_judge(out);
     return 0;
+}
+
+int gain_update_snapshot(struct waits_record *record, const struct gain_options *o,
+                         const struct hb_predictor *predictor)
+{
+    if (!o->republishes || o->measured != GAIN_FIFO || record->n_jobs < GAIN_LEAST_JOBS)
+        return 0;
+    buf_reset(&record->snapshot);
+    return snapshot_encode_within(predictor, "", SNAPSHOT_BYTES, record->taken_at,
+                                  &record->snapshot);
 }
 
 int gain_compute(const struct waits_record *record, const struct gain_options *o, struct gain *out)

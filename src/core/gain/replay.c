@@ -4,6 +4,7 @@
 #include "base/num.h"
 #include "core/broker/owner.h"
 #include "core/pipeline/scheduler.h"
+#include "core/predict/hindsight.h"
 #include "core/predict/snapshot.h"
 
 #include <math.h>
@@ -167,6 +168,8 @@ static int make_parts(struct replay *r, const struct gain_options *o)
     if (snapshot->n > 0 && snapshot_decode(pipeline_predictor(r->pipeline), "", next_arrival(r),
                                            snapshot->p, snapshot->n, &loaded, &err) == ERR_NOMEM)
         return ERR_NOMEM;
+    if (o->republishes)
+        hindsight_forget_singles(pipeline_predictor(r->pipeline));
     struct scheduler_options scheduler = {.pipeline = r->pipeline,
                                           .broker = broker_options_of(r, o)};
     r->scheduler = scheduler_new(&scheduler, &err);

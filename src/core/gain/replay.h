@@ -1,5 +1,6 @@
 /* Serves a timeline's jobs in an order that was not measured. The predictor starts from the record's snapshot and a few
- * durations of each frequent kind. It learns the others only when their jobs end in the replay. */
+ * durations of each frequent kind. It learns the others only when their jobs end in the replay. gain_update_snapshot
+ * may have made that snapshot a current one. */
 #ifndef HARBINGER_CORE_GAIN_REPLAY_H
 #define HARBINGER_CORE_GAIN_REPLAY_H
 

@@ -3,6 +3,7 @@
 #include "core/pipeline/overdue.h"
 #include "core/pipeline/seen.h"
 #include "core/predict/chain.h"
+#include "core/predict/hindsight.h"
 
 #include <math.h>
 #include <stdlib.h>
@@ -198,7 +199,7 @@ size_t pipeline_print_id(const struct pipeline *pl, const struct decision *decis
                     .sequence = pl->sequence + 1,
                     .level = p->level,
                     .estimate_us =
-                        p->has_estimate ? llround(p->estimate_ms * 1000) : ID_NO_ESTIMATE};
+                        decision->is_scored ? llround(p->estimate_ms * 1000) : ID_NO_ESTIMATE};
     return id_print(&id, out);
 }
 
@@ -268,9 +269,11 @@ struct text pipeline_tenant(const struct pipeline *pl, const struct job *job,
     return name.n > 0 ? name : text_of("-");
 }
 
+/* A job that is not scored ends without its estimate, so hindsight could not take its count back. */
 void pipeline_note_arrival(struct pipeline *pl, const struct decision *decision)
 {
-    hb_predictor_arrived(pl->predictor, &decision->prediction);
+    if (decision->is_scored || !hindsight_is_used(pl->predictor))
+        hb_predictor_arrived(pl->predictor, &decision->prediction);
 }
 
 void pipeline_commit(struct pipeline *pl, const struct decision *decision, mono_t now)
@@ -380,9 +383,7 @@ static void count_duration(struct pipeline_stats *s, double ms)
  * Returns false if the predictor refuses the sample. */
 static bool observe(struct pipeline *pl, const struct hb_lesson *l, mono_t now)
 {
-    if (l->predicted)
-        hb_predictor_score(pl->predictor, l->level, l->estimate_ms, l->duration_ms);
-    bool learned = hb_predictor_observe(pl->predictor, l->key, l->parent, l->duration_ms, now);
+    bool learned = hindsight_learn(pl->predictor, l, now);
     pl->n_learned += learned;
     if (learned && pl->observer.learned != NULL)
         pl->observer.learned(pl->observer.ctx, l, now);

@@ -115,9 +115,8 @@ static bool cap_is_due(const struct accounting *a, unsigned class)
     return a->n_arrivals % (a->n_arrivals <= CAP_EVERY ? CAP_EVERY_AT_FIRST : CAP_EVERY) == 0;
 }
 
-bool accounting_arrived(struct accounting *a, double estimate_ms)
+static bool count(struct accounting *a, unsigned class)
 {
-    unsigned class = hb_size_class(estimate_ms);
     a->arrivals[class]++;
     a->n_arrivals++;
     if (a->n_arrivals % FADE_EVERY == 0)
@@ -127,6 +126,30 @@ bool accounting_arrived(struct accounting *a, double estimate_ms)
         return false;
     accounting_find_cap(a);
     return true;
+}
+
+bool accounting_arrived(struct accounting *a, double estimate_ms)
+{
+    unsigned class = hb_size_class(estimate_ms);
+    a->n_open[class]++;
+    return count(a, class);
+}
+
+/* No arrival may follow before the next burst, so the cap cannot wait for its turn. */
+bool accounting_ended(struct accounting *a, double arrived_ms, double estimate_ms)
+{
+    unsigned from = hb_size_class(arrived_ms), to = hb_size_class(estimate_ms), cap = a->cap;
+    if (arrived_ms >= 0 && a->n_open[from] > 0) {
+        a->n_open[from]--;
+        if (from == to)
+            return false;
+        a->arrivals[from] = fmax(a->arrivals[from] - 1, 0);
+        a->arrivals[to]++;
+    } else if (count(a, to)) {
+        return true;
+    }
+    accounting_find_cap(a);
+    return a->cap != cap;
 }
 
 void accounting_learned(struct accounting *a, double estimate_ms, double duration_ms)

@@ -19,6 +19,7 @@ struct accounting {
     double cost_ms[HB_SIZE_CLASSES];
     uint32_t n_costs[HB_SIZE_CLASSES]; /* durations learned per class, as far as they matter */
     double arrivals[HB_SIZE_CLASSES];  /* fading */
+    uint64_t n_open[HB_SIZE_CLASSES];  /* arrivals that accounting_ended has not seen; not saved */
     uint64_t n_arrivals;
     unsigned cap;
 };
@@ -27,6 +28,10 @@ void accounting_init(struct accounting *a, double work_ratio);
 
 /* A message with this estimate came. True when the cap was looked at anew, and levels should be. */
 bool accounting_arrived(struct accounting *a, double estimate_ms);
+
+/* Moves an ended message from the class of the estimate that it arrived with (negative: none) to that of `estimate_ms`. If
+ * no such arrival was counted here, the message counts as a new one. Returns true if the levels should be looked at. */
+bool accounting_ended(struct accounting *a, double arrived_ms, double estimate_ms);
 
 /* The cap as the accounts have it. */
 void accounting_find_cap(struct accounting *a);

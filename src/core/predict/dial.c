@@ -21,7 +21,7 @@ enum { PAIRS_PER_MESSAGE = 4 };
 
 void dial_init(struct dial *d, double doubt)
 {
-    *d = (struct dial){.doubt = doubt};
+    *d = (struct dial){.doubt = doubt, .draws = PAIRS_PER_MESSAGE};
 }
 
 static void compare(struct dial *d, const struct dial_entry *a, const struct dial_entry *b)
@@ -43,7 +43,9 @@ void dial_learned(struct dial *d, double estimate_ms, double duration_ms)
 {
     struct dial_entry new = {estimate_ms, duration_ms};
     uint64_t n = minimum(d->n, DIAL_RING);
-    for (int i = 0; n > 0 && i < PAIRS_PER_MESSAGE; i++)
+    /* Further draws from a small ring would only repeat the same pairs. */
+    uint64_t draws = maximum(PAIRS_PER_MESSAGE, minimum(d->draws, n / 4));
+    for (uint64_t i = 0; n > 0 && i < draws; i++)
         compare(d, &new, &d->ring[rng_next(&d->rng) % n]);
     d->ring[d->n++ % DIAL_RING] = new;
 }

@@ -32,6 +32,7 @@ struct dial {
     uint64_t n;                        /* learned; the next goes to ring[n % DIAL_RING] */
     uint64_t pairs;
     double doubt;
+    unsigned draws;       /* each message is compared with up to so many others */
     double right, weight; /* running means: of weights with their sign, and of weights */
     struct rng rng;
 };

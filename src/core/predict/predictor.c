@@ -33,7 +33,7 @@ struct hb_predictor *hb_predictor_new(const struct hb_predictor_options *o)
     p->pooled_growth = 1 / o->pooled_decay;
     p->now = -PREDICTOR_TIME_MAX;
     boundaries_init(&p->boundaries, o->levels, o->hysteresis);
-    predictor_workload_init(&p->workload, o->work_ratio);
+    predictor_workload_init(&p->workload, o);
     p->layout = histogram_layout_new(o->bins, o->min_ms, o->max_ms);
     if (p->layout == NULL)
         goto err;
@@ -445,19 +445,26 @@ static bool is_duration(double ms)
     return isfinite(ms) && ms >= 0;
 }
 
-void hb_predictor_score(struct hb_predictor *p, unsigned predicted_level, double estimate_ms,
-                        double duration_ms)
+bool predictor_judge(struct hb_predictor *p, unsigned predicted_level, double estimate_ms,
+                     double duration_ms)
 {
     if (!is_duration(estimate_ms) || !is_duration(duration_ms))
-        return;
+        return false;
     /* Under SEPT the level may be the dial's doing, and boundaries move often. */
     if (p->options.rule == HB_RULE_SEPT)
         predicted_level = predictor_level_by_size(p, estimate_ms);
     bool match = predictor_level_by_size(p, duration_ms) == predicted_level;
     drift_score(&p->drift, match, estimate_ms, duration_ms);
     if (p->options.rule != HB_RULE_SEPT)
-        return;
-    duration_ms = fmin(duration_ms, p->options.max_ms);
-    accounting_learned(&p->workload.accounting, estimate_ms, duration_ms);
-    dial_learned(&p->workload.ingress, estimate_ms, duration_ms);
+        return false;
+    dial_learned(&p->workload.ingress, estimate_ms, fmin(duration_ms, p->options.max_ms));
+    return true;
+}
+
+void hb_predictor_score(struct hb_predictor *p, unsigned predicted_level, double estimate_ms,
+                        double duration_ms)
+{
+    if (predictor_judge(p, predicted_level, estimate_ms, duration_ms))
+        accounting_learned(&p->workload.accounting, estimate_ms,
+                           fmin(duration_ms, p->options.max_ms));
 }

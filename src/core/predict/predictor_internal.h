@@ -1,5 +1,5 @@
 /*
- * What predictor.c, sept.c, explain.c and snapshot.c share. Nobody else includes it.
+ * What the predictor's files in this folder share. Nobody else includes it.
  */
 #ifndef HARBINGER_CORE_PREDICT_PREDICTOR_INTERNAL_H
 #define HARBINGER_CORE_PREDICT_PREDICTOR_INTERNAL_H
@@ -85,7 +85,14 @@ unsigned predictor_sept_level(const struct hb_predictor *p, double estimate_ms);
 void predictor_sept_learn(struct hb_predictor *p, struct hb_key key, struct hb_key parent,
                           double duration_ms);
 
-void predictor_workload_init(struct hb_workload *w, double work_ratio);
+/* Publishes the boundaries that follow from the accounts. */
+void predictor_sept_publish(struct hb_predictor *p);
+
+/* hb_predictor_score without the accounts. Returns true if the dial has taken the pair. */
+bool predictor_judge(struct hb_predictor *p, unsigned predicted_level, double estimate_ms,
+                     double duration_ms);
+
+void predictor_workload_init(struct hb_workload *w, const struct hb_predictor_options *o);
 
 /* An empty pooled histogram; NULL when memory is short. Free with free(). */
 struct histogram *predictor_pooled_new(const struct histogram_layout *l);

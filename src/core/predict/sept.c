@@ -46,11 +46,17 @@ unsigned predictor_sept_level(const struct hb_predictor *p, double estimate_ms)
 #define DOUBT       200
 #define DOUBT_EARLY 50
 
-void predictor_workload_init(struct hb_workload *w, double work_ratio)
+/* Below min_dial a priority queue gains nothing at all. In a burst with only a few long jobs, most draws find two short ones,
+ * which say nothing, so its early dial draws more often. */
+enum { EARLY_DRAWS_WITH_MIN_DIAL = 16 };
+
+void predictor_workload_init(struct hb_workload *w, const struct hb_predictor_options *o)
 {
-    accounting_init(&w->accounting, work_ratio);
+    accounting_init(&w->accounting, o->work_ratio);
     dial_init(&w->ingress, DOUBT);
     dial_init(&w->early, DOUBT_EARLY);
+    if (o->min_dial > 0)
+        w->early.draws = EARLY_DRAWS_WITH_MIN_DIAL;
 }
 
 /* Once the dial by ingress is as sure as this, the early one is not worth its time. */
@@ -67,15 +73,19 @@ void predictor_sept_learn(struct hb_predictor *p, struct hb_key key, struct hb_k
     t->n++;
 }
 
-void hb_predictor_arrived(struct hb_predictor *p, const struct hb_prediction *prediction)
+void predictor_sept_publish(struct hb_predictor *p)
 {
     double at[HB_LEVELS_MAX - 1];
-    if (p->options.rule != HB_RULE_SEPT || !prediction->has_estimate ||
-        !accounting_arrived(&p->workload.accounting, prediction->estimate_ms))
-        return;
     accounting_boundaries(&p->workload.accounting, p->options.levels, at);
     boundaries_publish(&p->boundaries, at);
     p->counters.publications++;
+}
+
+void hb_predictor_arrived(struct hb_predictor *p, const struct hb_prediction *prediction)
+{
+    if (p->options.rule == HB_RULE_SEPT && prediction->has_estimate &&
+        accounting_arrived(&p->workload.accounting, prediction->estimate_ms))
+        predictor_sept_publish(p);
 }
 
 /* ---- the workload, for those who order by it ---- */

@@ -83,7 +83,7 @@ static int get_recents(struct decoder *d)
 static int get_accounting(struct decoder *d)
 {
     struct accounting *a = &d->to.workload.accounting;
-    predictor_workload_init(&d->to.workload, d->p->options.work_ratio);
+    predictor_workload_init(&d->to.workload, &d->p->options);
     a->n_arrivals = get_uint(&d->in, 8);
     for (unsigned i = 0; i < HB_SIZE_CLASSES; i++) {
         a->arrivals[i] = get_double(&d->in);

@@ -64,7 +64,8 @@ static int describe(void *ctx, struct waits_record *record, struct gain_options 
         hb_broker_options_init(&o->broker);
     o->broker.seed[0] = random_seed();
     o->broker.seed[1] = random_seed();
-    return waits_copy_record(m->waits, clock_now(), record);
+    int r = waits_copy_record(m->waits, clock_now(), record);
+    return r < 0 ? r : gain_update_snapshot(record, o, pipeline_predictor(m->pipeline));
 }
 
 int meter_init(struct meter *m, const struct conf *conf, struct pipeline *pipeline)

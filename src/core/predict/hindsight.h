@@ -1,0 +1,25 @@
+/*
+ * What the predictor knows about a job once it has ended.
+ *
+ * A priority queue fixes a job's level on arrival, so the boundaries must be right before a burst begins. They follow from
+ * the mix of arriving estimates (accounting.h). But a cold burst has no estimates, a new kind arrives with a borrowed one, and
+ * a standby replica sees no arrivals at all. So for a priority queue, such a job is counted when it ends, by the estimate
+ * that its key has then. The others still count on arrival, because in a backlog the short jobs end first.
+ */
+#ifndef HARBINGER_CORE_PREDICT_HINDSIGHT_H
+#define HARBINGER_CORE_PREDICT_HINDSIGHT_H
+
+#include <harbinger/broker.h>
+#include <harbinger/predictor.h>
+
+/* Whether ended jobs are counted again. Only the predictor of a priority queue has the option min_dial. */
+bool hindsight_is_used(const struct hb_predictor *p);
+
+/* Does what hb_predictor_score and hb_predictor_observe do, and counts the job again if hindsight is used. Returns false
+ * if the duration is refused. */
+bool hindsight_learn(struct hb_predictor *p, const struct hb_lesson *l, int64_t now);
+
+/* Forgets the keys that have a single duration. A replay of their jobs would otherwise know these in advance. */
+void hindsight_forget_singles(struct hb_predictor *p);
+
+#endif

@@ -1,0 +1,353 @@
+/* The order of `backend: rabbitmq`, and its forecast. A real pipeline decides and gets reports. The priority queue and the
+ * workers are a model that shares no code with the replay of `harbinger gain`. */
+#include "base/rng.h"
+#include "core/gain/gain.h"
+#include "core/pipeline/pipeline.h"
+#include "core/predict/snapshot.h"
+#include "lib/testmain.h"
+
+#include <math.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { LEVELS = 3, MOST_WORKERS = 4 };
+
+struct planned {
+    mono_t at; /* since the run's start */
+    double ms;
+    char kind[24];
+    unsigned level;
+    char id[ID_PRINT_BYTES];
+    struct planned *next; /* in its level */
+};
+
+struct flow {
+    struct planned *jobs;
+    size_t n;
+    unsigned workers;
+};
+
+struct sidecar {
+    struct pipeline_options options;
+    struct pipeline *pipeline;
+    struct waits *waits;
+    mono_t now;
+    struct planned *first[LEVELS], *last[LEVELS];
+};
+
+/* ---- flows ---- */
+
+static void plan(struct flow *f, mono_t at, const char *kind, double ms)
+{
+    if ((f->n & (f->n - 1)) == 0)
+        f->jobs = realloc(f->jobs, (2 * f->n + 1) * sizeof *f->jobs);
+    ck_assert_ptr_nonnull(f->jobs);
+    struct planned *j = &f->jobs[f->n++];
+    *j = (struct planned){.at = at, .ms = ms};
+    snprintf(j->kind, sizeof j->kind, "%s", kind);
+}
+
+/* Mails of 10 ms and reports of 500 ms in a random order, for two workers. */
+static struct flow burst(uint64_t seed, unsigned n_mails, unsigned n_reports, mono_t every)
+{
+    struct flow f = {.workers = 2};
+    struct rng rng = {seed};
+    while (n_mails + n_reports > 0) {
+        bool is_mail = rng_next(&rng) % (n_mails + n_reports) < n_mails;
+        *(is_mail ? &n_mails : &n_reports) -= 1;
+        plan(&f, (mono_t)f.n * every, is_mail ? "mail" : "report", is_mail ? 10 : 500);
+    }
+    return f;
+}
+
+/* ---- the sidecar ---- */
+
+static void on_arrived(void *ctx, struct witness_id id, const struct job *job,
+                       const struct decision *d, mono_t at)
+{
+    const struct sidecar *s = ctx;
+    struct waits_arrival a = {.key = {d->key.raw, d->key.n}, .at = at, .level = d->level};
+    waits_arrived(s->waits, &a, at);
+}
+
+static void on_ended(void *ctx, struct witness_id id, enum witness_outcome outcome,
+                     double duration_ms, mono_t at)
+{
+    const struct sidecar *s = ctx;
+    waits_finished(s->waits, id.number, duration_ms, at);
+}
+
+static void start(struct sidecar *s, uint64_t instance)
+{
+    *s = (struct sidecar){.options = {.rules = {.key = {.producer = {{KEY_APP_ID, NULL}},
+                                                        .n_producer = 1,
+                                                        .label = {{KEY_TYPE, NULL}},
+                                                        .n_label = 1,
+                                                        .families = true},
+                                                .max_duration_ms = 1e9},
+                                      .instance = instance},
+                          .now = 1000 * MONO_S};
+    hb_predictor_options_init(&s->options.predictor);
+    hb_predictor_options_sept(&s->options.predictor);
+    s->options.predictor.levels = LEVELS;
+    s->options.predictor.work_ratio = 1.5;
+    s->options.predictor.min_dial = 0.5;
+    s->pipeline = pipeline_new(&s->options, NULL);
+    ck_assert(s->pipeline != NULL && pipeline_bound_waits(s->pipeline) == 0);
+    s->waits = waits_new(pipeline_predictor(s->pipeline), (struct hash_seed){1, 2});
+    pipeline_set_meter(s->pipeline, &(struct witness){on_arrived, on_ended, s});
+}
+
+static void stop(struct sidecar *s)
+{
+    waits_free(s->waits);
+    pipeline_free(s->pipeline);
+}
+
+static void publish(struct sidecar *s, struct planned *j)
+{
+    struct job job = {.app_id = text_of("p"), .type = text_of(j->kind)};
+    struct decision d;
+    pipeline_decide(s->pipeline, &job, s->now, &d);
+    (void)pipeline_print_id(s->pipeline, &d, j->id);
+    pipeline_commit(s->pipeline, &d, s->now);
+    pipeline_witness_arrival(s->pipeline, 0, &job, &d, s->now);
+    j->level = d.level;
+    j->next = NULL;
+    *(s->first[d.level] != NULL ? &s->last[d.level]->next : &s->first[d.level]) = j;
+    s->last[d.level] = j;
+}
+
+static struct planned *deliver(struct sidecar *s)
+{
+    for (unsigned level = 0; level < LEVELS; level++) {
+        struct planned *j = s->first[level];
+        if (j != NULL) {
+            s->first[level] = j->next;
+            return j;
+        }
+    }
+    return NULL;
+}
+
+static void report(struct sidecar *s, const struct planned *j)
+{
+    char key[32];
+    snprintf(key, sizeof key, "p/%s", j->kind);
+    struct report r = {
+        .id = text_of(j->id), .key = text_of(key), .duration_ms = j->ms, .has_duration = true};
+    pipeline_report(s->pipeline, &r, s->now);
+}
+
+/* Serves the flow to its end in this mode, and returns the mean latency in ms. */
+static double serve(struct sidecar *s, const struct flow *f, enum pipeline_mode mode)
+{
+    struct {
+        struct planned *job;
+        mono_t ends_at;
+    } workers[MOST_WORKERS] = {0}, *w;
+    s->options.rules.mode = mode;
+    pipeline_set_rules(s->pipeline, &s->options.rules);
+    waits_start_over(s->waits);
+    mono_t begin = s->now + 2 * MONO_S;
+    double mean_ms = 0;
+    struct planned *j = f->jobs, *end = j + f->n;
+    for (mono_t next = begin; next != MONO_NEVER;) {
+        s->now = next;
+        for (; j < end && begin + j->at <= s->now; j++)
+            publish(s, j);
+        next = j < end ? begin + j->at : MONO_NEVER;
+        for (w = workers; w < workers + f->workers; w++) {
+            if (w->job != NULL && w->ends_at <= s->now) {
+                report(s, w->job);
+                mean_ms += mono_to_ms(s->now - begin - w->job->at) / (double)f->n;
+                w->job = NULL;
+            }
+            if (w->job == NULL && (w->job = deliver(s)) != NULL)
+                w->ends_at = s->now + (mono_t)(w->job->ms * (double)MONO_MS);
+            if (w->job != NULL)
+                next = mono_min(next, w->ends_at);
+        }
+    }
+    return mean_ms;
+}
+
+/* What `harbinger gain` says after a run in shadow mode: the ratio of the mean latencies. */
+static double forecast(const struct sidecar *s)
+{
+    struct gain_options o = {
+        .measured = GAIN_FIFO, .predictor = s->options.predictor, .republishes = true};
+    struct waits_record record;
+    struct gain g;
+    hb_broker_options_init(&o.broker);
+    ck_assert_int_eq(waits_copy_record(s->waits, s->now, &record), 0);
+    ck_assert_int_eq(gain_update_snapshot(&record, &o, pipeline_predictor(s->pipeline)), 0);
+    ck_assert_int_eq(gain_compute(&record, &o, &g), 0);
+    double ratio = g.by[GAIN_HARBINGER].mean_ms / g.by[GAIN_FIFO].mean_ms;
+    gain_fini(&g);
+    waits_record_fini(&record);
+    return ratio;
+}
+
+/* Serves a burst in predictive mode. No mail may have the priority of a report that arrived before it. */
+static void expect_full_order(struct sidecar *s, uint64_t seed)
+{
+    struct flow f = burst(seed, 100, 20, MONO_US);
+    bool has_report = false;
+    serve(s, &f, PIPELINE_PREDICTIVE);
+    for (const struct planned *j = f.jobs; j < f.jobs + f.n; j++) {
+        bool is_report = j->ms > 10;
+        has_report |= is_report;
+        ck_assert_msg(!has_report || (j->level == LEVELS - 1) == is_report,
+                      "seed %d: job %d, a %s, has level %u", (int)seed, (int)(j - f.jobs), j->kind,
+                      j->level);
+    }
+    free(f.jobs);
+}
+
+static void watch(struct sidecar *s, struct flow f)
+{
+    serve(s, &f, PIPELINE_SHADOW);
+    free(f.jobs);
+}
+
+/* ---- tests ---- */
+
+enum { SEEDS = 20 };
+
+/* In the slower bursts, a kind borrows the estimate of the other one until its first job has ended. */
+START_TEST(the_second_burst_is_fully_ordered)
+{
+    for (uint64_t seed = 1; seed <= SEEDS; seed++)
+        for (mono_t every = MONO_US; every <= 10 * MONO_MS; every *= 10) {
+            struct sidecar s;
+            start(&s, 1);
+            watch(&s, burst(seed, 100, 20, every));
+            expect_full_order(&s, seed);
+            stop(&s);
+        }
+}
+END_TEST
+
+START_TEST(a_snapshot_keeps_the_order_of_the_second_burst)
+{
+    struct sidecar before, after;
+    struct buf snapshot = {0};
+    struct snapshot_loaded loaded;
+    struct err err = {0};
+    start(&before, 1);
+    start(&after, 2);
+    watch(&before, burst(1, 100, 20, MONO_US));
+    ck_assert_int_eq(
+        snapshot_encode(pipeline_predictor(before.pipeline), "", before.now, &snapshot), 0);
+    ck_assert_int_eq(snapshot_decode(pipeline_predictor(after.pipeline), "", after.now, snapshot.p,
+                                     snapshot.n, &loaded, &err),
+                     0);
+    expect_full_order(&after, 2);
+    buf_fini(&snapshot);
+    stop(&before);
+    stop(&after);
+}
+END_TEST
+
+static void tell_replica(void *ctx, const struct shared_sample *sample)
+{
+    struct sidecar *replica = ctx;
+    ck_assert(pipeline_learn_shared(replica->pipeline, sample, replica->now));
+}
+
+/* The slow arrivals have estimates, which only the active replica has counted. */
+START_TEST(a_replica_that_has_seen_no_arrival_orders_its_first_burst)
+{
+    for (mono_t every = MONO_US; every <= MONO_S; every *= 1000) {
+        struct sidecar active, standby;
+        start(&active, 1);
+        start(&standby, 2);
+        pipeline_share_with(active.pipeline, tell_replica, &standby);
+        watch(&active, burst(1, 100, 20, every));
+        expect_full_order(&standby, 2);
+        stop(&active);
+        stop(&standby);
+    }
+}
+END_TEST
+
+/* The first reports all arrive with the estimate of a mail. */
+START_TEST(a_new_kind_is_ordered_in_its_second_burst)
+{
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        struct sidecar s;
+        start(&s, 1);
+        watch(&s, burst(seed, 300, 0, 20 * MONO_MS));
+        watch(&s, burst(seed, 100, 20, MONO_US));
+        expect_full_order(&s, seed);
+        stop(&s);
+    }
+}
+END_TEST
+
+/* Returns the true ratio of the mean latencies, after checking the forecast against it. Frees the flow. */
+static double check_forecast(struct flow f, double points)
+{
+    struct sidecar s;
+    start(&s, 1);
+    double fifo_ms = serve(&s, &f, PIPELINE_SHADOW), foretold = forecast(&s);
+    double real = serve(&s, &f, PIPELINE_PREDICTIVE) / fifo_ms;
+    ck_assert_double_eq_tol(foretold, real, points / 100);
+    stop(&s);
+    free(f.jobs);
+    return real;
+}
+
+START_TEST(the_second_burst_is_foretold_after_the_first)
+{
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        ck_assert_double_lt(check_forecast(burst(seed, 100, 20, MONO_US), 3), 0.6);
+        ck_assert_double_lt(check_forecast(burst(seed, 100, 4, MONO_MS), 3), 0.8);
+    }
+}
+END_TEST
+
+/* Six kinds are more than the levels, so an order by keys would gain more. */
+START_TEST(a_lasting_overload_is_foretold)
+{
+    static const char *const kinds[] = {"a", "b", "c", "d", "e", "f"};
+    for (uint64_t seed = 1; seed <= 3; seed++) {
+        struct flow f = {.workers = 4};
+        struct rng rng = {seed};
+        for (mono_t at = 0; f.n < 4000; at += (mono_t)(40 * (double)MONO_MS * rng_unit(&rng))) {
+            size_t kind = (size_t)(6 * pow(rng_unit(&rng), 2));
+            plan(&f, at, kinds[kind], 3 * pow(3, (double)kind) * (0.5 + rng_unit(&rng)));
+        }
+        ck_assert_double_lt(check_forecast(f, 1), 0.7);
+    }
+}
+END_TEST
+
+/* The next burst will have other such kinds, so what is known of these says nothing about it. */
+START_TEST(kinds_with_one_job_each_are_not_known_in_advance)
+{
+    struct sidecar s;
+    struct flow f = burst(1, 200, 200, MONO_US);
+    for (size_t i = 0; i < f.n; i++)
+        snprintf(f.jobs[i].kind, sizeof f.jobs[i].kind, "once%zu", i);
+    start(&s, 1);
+    watch(&s, burst(1, 200, 40, 100 * MONO_MS)); /* turns the dial up */
+    watch(&s, f);
+    ck_assert_double_eq_tol(forecast(&s), 1, 0.01);
+    stop(&s);
+}
+END_TEST
+
+Suite *suite(void)
+{
+    const TTest *const tests[] = {the_second_burst_is_fully_ordered,
+                                  a_snapshot_keeps_the_order_of_the_second_burst,
+                                  a_replica_that_has_seen_no_arrival_orders_its_first_burst,
+                                  a_new_kind_is_ordered_in_its_second_burst,
+                                  the_second_burst_is_foretold_after_the_first,
+                                  a_lasting_overload_is_foretold,
+                                  kinds_with_one_job_each_are_not_known_in_advance,
+                                  NULL};
+    return suite_of("priority_order", tests);
+}
