@@ -147,6 +147,8 @@ void roster_divide_memory(struct roster *r)
 void roster_tick(struct roster *r, mono_t now)
 {
     roster_divide_memory(r);
+    for (struct list *node = r->vhosts.next; node != &r->vhosts; node = node->next)
+        vhost_renew_logins(vhost_at(node));
     FOR_EACH_MEMBER (m, r) {
         queue_tick(m->queue, now);
         queue_tick_meter(m->queue, r->n_members, now);

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 /* Besides those of its intake, a queue has channels for reports, its depth, Celery's events and checks. */
 enum { OTHER_CHANNELS = 4, WORK_QUEUE_CHANNELS = 3 };
@@ -228,6 +229,25 @@ void vhost_retry_now(struct vhost *v)
     replicas_retry_now(v->replicas);
     bypasses_read_again(v->bypasses);
     celery_control_retry_now(v->celery_control);
+}
+
+/* A file that cannot be read may be in the middle of its replacement, and the next login reports it. Opening a pipe could block. */
+void vhost_renew_logins(struct vhost *v)
+{
+    const char *path = v->conf.amqp.password_file;
+    struct buf password = {0};
+    struct err ignored = {0};
+    struct stat file;
+    if (path[0] == '\0' || stat(path, &file) < 0 || !S_ISREG(file.st_mode) ||
+        secret_read(path, &password, &ignored) < 0)
+        return;
+    struct text text = {password.p, password.n};
+    link_renew_login(v->consume, text);
+    link_renew_login(v->publish, text);
+    for (struct list *node = v->own_links.next; node != &v->own_links; node = node->next)
+        link_renew_login(own_link_at(node)->link, text);
+    explicit_bzero(password.p, password.cap);
+    buf_fini(&password);
 }
 
 void vhost_reload(struct vhost *v)

@@ -82,6 +82,8 @@ bool vhost_is_closed(const struct vhost *v);
 
 /* Call it once a second while one of its queues runs. */
 void vhost_tick(struct vhost *v, mono_t now);
+/* Call it once a second. It gives RabbitMQ what amqp.password_file has now (link_renew_login). */
+void vhost_renew_logins(struct vhost *v);
 /* Reads the TLS files again. */
 void vhost_reload(struct vhost *v);
 /* Ends the wait before the next attempt to connect. */

@@ -419,6 +419,8 @@ static int handle_close(struct channel *ch, const amqp_channel_close_t *close)
     amqp_channel_close_ok_t ok = {0};
     snprintf(why.text, sizeof why.text, "%.*s", (int)close->reply_text.len,
              (char *)close->reply_text.bytes);
+    if (loss_is_refusal(&why))
+        conn_note_refusal(ch->conn);
     int r = answer(ch, AMQP_CHANNEL_CLOSE_OK_METHOD, &ok);
     /* Ours crossed it: RabbitMQ answers that one as well, and until then the number is taken. */
     if (ch->sm.state == CLOSING)

@@ -235,6 +235,22 @@ int codec_content_header(const struct codec_frame *frame, struct text *props, ui
     return 0;
 }
 
+/* The arguments are the secret and a reason, which stays empty. */
+int codec_put_update_secret(struct buf *out, struct text secret)
+{
+    size_t n = 4 + 4 + secret.n + 1;
+    char *frame = buf_extend(out, n + CODEC_FRAME_OVERHEAD);
+    if (frame == NULL)
+        return ERR_NOMEM;
+    put_head(frame, AMQP_FRAME_METHOD, 0, n);
+    wire_put32(frame + HEAD, UPDATE_SECRET_METHOD);
+    wire_put32(frame + HEAD + 4, (uint32_t)secret.n);
+    memcpy(frame + HEAD + 8, secret.p, secret.n);
+    frame[HEAD + n - 1] = 0;
+    frame[HEAD + n] = (char)AMQP_FRAME_END;
+    return 0;
+}
+
 int codec_put_heartbeat(struct buf *out)
 {
     static const char frame[] = {AMQP_FRAME_HEARTBEAT, 0, 0, 0, 0, 0, 0, (char)AMQP_FRAME_END};

@@ -87,6 +87,13 @@ static inline size_t codec_max_props(uint32_t frame_max)
     return frame_max - CODEC_CONTENT_HEADER;
 }
 
+/* RabbitMQ's extension connection.update-secret and its answer, which librabbitmq 0.11 does not know. */
+#define UPDATE_SECRET_METHOD    UINT32_C(0x000A0046)
+#define UPDATE_SECRET_OK_METHOD UINT32_C(0x000A0047)
+
+/* Returns 0 or ERR_NOMEM. */
+int codec_put_update_secret(struct buf *out, struct text secret) MUST_CHECK;
+
 int codec_put_heartbeat(struct buf *out) MUST_CHECK;
 
 #endif

@@ -164,6 +164,16 @@ mono_t conn_heard_at(const struct conn *c)
     return c->heard_at;
 }
 
+void conn_note_refusal(struct conn *c)
+{
+    c->refused_at = clock_now();
+}
+
+mono_t conn_refused_at(const struct conn *c)
+{
+    return c->refused_at;
+}
+
 bool conn_is_closing(const struct conn *c)
 {
     return c->close_pending;

@@ -23,6 +23,7 @@
 #include "base/buf.h"
 #include "base/compiler.h"
 #include "base/mono.h"
+#include "base/text.h"
 #include "io/amqp/loss.h"
 #include "io/amqp/server_version.h"
 
@@ -77,6 +78,12 @@ void conn_close(struct conn *c);
 /* Ends it with that reason; on_closed follows from the loop. */
 void conn_abort(struct conn *c, const struct loss *why);
 
+/* Gives RabbitMQ a new token for a connection that is up. It ignores one for a user with a password, and closes the connection
+ * if it refuses it. Returns 0 or ERR_NOMEM. */
+int conn_update_secret(struct conn *c, struct text secret) MUST_CHECK;
+/* When RabbitMQ last closed one of its channels with ACCESS_REFUSED, or 0. */
+mono_t conn_refused_at(const struct conn *c);
+
 bool conn_is_up(const struct conn *c);
 /* All zero until connection.start has arrived, and for a server that is not RabbitMQ. */
 struct server_version conn_server_version(const struct conn *c);
@@ -99,6 +106,7 @@ void conn_wake(struct conn *c);
  * itself, within 10 ms. False: now is the time. With `after_pause` it waits also when nothing was
  * written lately, unless the connection closes. */
 bool conn_put_off(struct conn *c, bool after_pause) MUST_CHECK;
+void conn_note_refusal(struct conn *c);
 /* When its latest bytes were read. */
 mono_t conn_heard_at(const struct conn *c);
 /* Its close is about to be sent: this turn is the last chance to write. */

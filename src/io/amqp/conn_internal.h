@@ -71,7 +71,7 @@ struct conn {
     bool frames_are_largest; /* RabbitMQ allows nobody more */
     uint16_t channel_max;
     int heartbeat_s;
-    mono_t heard_at;
+    mono_t heard_at, refused_at;
     bool heard, wrote; /* since the last tick of `beat` */
     int n_silent;
     bool blocked;

@@ -1,7 +1,8 @@
-/* What is said on channel 0: the handshake, alarms, and close. */
+/* What is said on channel 0: the handshake, alarms, a new secret, and close. */
 #include "io/amqp/conn_internal.h"
 
 #include "base/err.h"
+#include "io/amqp/wire.h"
 
 #include <event2/event.h>
 
@@ -235,8 +236,16 @@ static int handle_in_state(struct conn *c, const amqp_method_t *m)
 int conn_handle(struct conn *c, const struct codec_frame *frame)
 {
     amqp_method_t m;
+    if (frame->payload.n == 4 && wire_get32(frame->payload.p) == UPDATE_SECRET_OK_METHOD)
+        return 0;
     int r = codec_method(frame, &c->pool, &m);
     return r < 0 ? r : handle_in_state(c, &m);
+}
+
+int conn_update_secret(struct conn *c, struct text secret)
+{
+    conn_wake(c);
+    return codec_put_update_secret(&c->tx, secret);
 }
 
 int conn_say_close(struct conn *c)

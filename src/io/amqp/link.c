@@ -1,5 +1,6 @@
 #include "io/amqp/link.h"
 
+#include "base/hash.h"
 #include "base/rng.h"
 #include "base/sm.h"
 #include "io/amqp/backoff.h"
@@ -53,7 +54,9 @@ struct link {
     bool hurried;   /* while it was connecting */
     char said[320]; /* why it was lost last */
     char down_reason[512];
-    bool was_refused; /* by the loss that down_reason is about */
+    bool was_refused;       /* by the loss that down_reason is about */
+    uint64_t password_hash; /* of what RabbitMQ was given last */
+    mono_t password_given_at;
     struct server_version version;
     uint64_t consumer_quota;
     struct link_stats stats;
@@ -259,8 +262,20 @@ static void fail_attempt(struct link *l, enum loss_kind kind, const char *text)
         l->o.on_down(l->o.ctx, &why);
 }
 
+static uint64_t hash_of(const struct link *l, struct text password)
+{
+    return hash_bytes(&(struct hash_seed){.k0 = l->o.seed}, password.p, password.n);
+}
+
+static void note_password(struct link *l, struct text password)
+{
+    l->password_hash = hash_of(l, password);
+    l->password_given_at = clock_now();
+}
+
 static int make_conn(struct link *l, const char *password)
 {
+    note_password(l, text_of(password != NULL ? password : ""));
     struct conn_options options = {
         .uri = &l->uris[l->at_uri],
         .name = l->connection_name,
@@ -285,6 +300,7 @@ static void attempt(struct link *l)
     int r = 0;
     uri_print(&l->uris[l->at_uri], l->peer, sizeof l->peer);
     if (l->o.password != NULL && l->o.password(l->o.ctx, &password) < 0) {
+        l->password_hash = 0;
         fail_attempt(l, LOSS_ACCESS, "the password cannot be read");
     } else if ((r = make_conn(l, password.p)) == ERR_INVALID) {
         static_assert(CONN_PASSWORD_MAX == 65536, "the number below");
@@ -399,6 +415,22 @@ void link_hurry(struct link *l)
     l->hurried = l->sm.state == CONNECTING;
     if (l->sm.state == WAITING)
         wait_for(l, 0);
+}
+
+void link_renew_login(struct link *l, struct text password)
+{
+    struct conn *c = link_conn(l);
+    bool is_new = hash_of(l, password) != l->password_hash;
+    if (c == NULL) {
+        if (is_new && link_is_refused(l))
+            link_hurry(l);
+        return;
+    }
+    bool is_doubted = conn_refused_at(c) > l->password_given_at + l->o.refused_backoff_for;
+    if (!(is_new || is_doubted) || conn_update_secret(c, password) < 0)
+        return;
+    note_password(l, password);
+    log_event(l->log, is_new ? LOG_INFO : LOG_DEBUG, "link.secret_updated", "link=%s", l->name);
 }
 
 void link_stop(struct link *l)

@@ -24,6 +24,7 @@
 #include "base/list.h"
 #include "base/log.h"
 #include "base/mono.h"
+#include "base/text.h"
 #include "io/amqp/loss.h"
 #include "io/amqp/server_version.h"
 
@@ -86,6 +87,11 @@ void link_start(struct link *l);
 /* If it waits for its next attempt, that is now: what refused it may have been put right. If one is
  * under way and fails, the next one follows at once. */
 void link_hurry(struct link *l);
+
+/* Call it about once a second with what `password` would give now. If that has changed, a connection is told of it, and a
+ * refused login is tried again at once. A connection is also told if RabbitMQ refuses it something long after the login. RabbitMQ
+ * then evaluates the secret anew, and closes the connection if it refuses it, so that the link logs in again. */
+void link_renew_login(struct link *l, struct text password);
 
 /* Closes politely, at most close_limit_for long, and does not come back. on_stopped follows, also when
  * it was not up. */

@@ -9,6 +9,7 @@
 #ifndef HARBINGER_IO_PROXY_PERMISSION_H
 #define HARBINGER_IO_PROXY_PERMISSION_H
 
+#include "io/amqp/codec.h"
 #include "io/proxy/chan.h"
 
 /* RabbitMQ has accepted a request for this queue. */
@@ -20,9 +21,6 @@ void permission_owe_get(struct chan *ch, const struct proxy_queue *q);
 /* Whether the proxy may answer this request without asking RabbitMQ. */
 bool permission_covers_consume(const struct chan *ch, const struct queue_use *use);
 bool permission_covers_get(const struct chan *ch, struct queue_use *use);
-
-/* connection.update-secret, which older versions of rabbitmq-c do not name. */
-#define UPDATE_SECRET_METHOD UINT32_C(0x000A0046)
 
 /* The handlers of connection.start and connection.update-secret. */
 int permission_on_start(struct call *c);

@@ -97,6 +97,49 @@ START_TEST(a_password_is_never_cut)
 }
 END_TEST
 
+static uint64_t bytes_after_renewal(struct rig *r, const char *password)
+{
+    size_t before = link_pending_bytes(r->link);
+    link_renew_login(r->link, text_of(password));
+    return link_pending_bytes(r->link) - before;
+}
+
+static int guests_password(void *ctx, struct buf *out)
+{
+    return buf_append(out, "guest", strlen("guest"));
+}
+
+/* RabbitMQ refuses to create a queue whose name is reserved. It ignores the secret of a user with a password. */
+START_TEST(a_secret_is_sent_once_for_a_change_or_a_refusal)
+{
+    struct rig *r = rig_new();
+    const char *uri = broker();
+    struct link_options options = {.name = "test",
+                                   .uris = &uri,
+                                   .n_uris = 1,
+                                   .refused_backoff_for = 1,
+                                   .password = guests_password,
+                                   .on_up = on_link_up,
+                                   .on_down = on_link_down,
+                                   .on_stopped = on_stopped,
+                                   .ctx = r};
+    struct topology_object reserved = {.kind = TOPOLOGY_QUEUE, .name = "amq.reserved"};
+    struct err e;
+    ck_assert_int_eq(link_new(r->base, &rig_sink, &options, &r->link, &e), 0);
+    link_start(r->link);
+    WAIT_UNTIL(r, r->n_link_up == 1);
+    ck_assert_uint_eq(bytes_after_renewal(r, "guest"), 0);
+    ck_assert_uint_gt(bytes_after_renewal(r, "other"), 0);
+    ck_assert_uint_eq(bytes_after_renewal(r, "other"), 0);
+    run_topology(r, TOPOLOGY_DECLARE, &reserved, 1);
+    ck_assert_uint_gt(bytes_after_renewal(r, "other"), 0);
+    ck_assert_uint_eq(bytes_after_renewal(r, "other"), 0);
+    make_queue(r, "renewed");
+    ck_assert_int_eq(r->n_link_down, 0);
+    rig_free(r);
+}
+END_TEST
+
 /* Nobody listens, the name does not exist, or the other side is mute: each is told, and the
  * failover list moves on. */
 START_TEST(the_failover_list_is_walked)
@@ -304,6 +347,7 @@ TCase *link_case(void)
     const TTest *const tests[] = {a_link_comes_up_stays_up_and_stops,
                                   refusals_say_why_and_wait,
                                   a_password_is_never_cut,
+                                  a_secret_is_sent_once_for_a_change_or_a_refusal,
                                   the_failover_list_is_walked,
                                   a_silent_address_hides_no_other,
                                   a_mute_peer_is_given_up,
