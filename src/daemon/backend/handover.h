@@ -4,7 +4,7 @@
  *   counting   The consumers of the intake have not been counted yet. Nothing is taken.
  *   waiting    The intake has other consumers, and the work queue shows no worker. Nothing is taken.
  *   alone      The intake has no other consumer, so a few jobs are taken, which a polling worker or an autoscaler can find.
- *   done       A worker of the work queue has been seen. Jobs are taken until the daemon stops, and other
+ *   done       A worker of the work queue has been seen. Jobs are taken for as long as that queue exists, and other
  *              consumers of the intake count as the workers' fallback.
  *
  * AMQP gives only the number of consumers, so another replica looks like a worker that has not moved.

@@ -48,11 +48,12 @@ static void drop_stale(struct backend *backend)
 
 /* ---- state ---- */
 
-/* Returns why the destination fails, or "". After a pause, a failure counts only while there is a
- * job to retry, because without one the backend cannot tell whether the cause has been fixed. */
+/* Returns why the destination fails, or "". After a pause, a failure that no probe can show counts only
+ * while there is a job to retry, because without one the backend cannot tell whether the cause has been fixed. */
 static const char *failure(const struct republish *b)
 {
-    bool untried = b->breaker.sm.state != BREAKER_PAUSED && list_empty(&b->all);
+    bool untried =
+        b->breaker.sm.state != BREAKER_PAUSED && !b->breaker.is_refused && list_empty(&b->all);
     if (!untried && b->breaker.why[0] != '\0')
         return b->breaker.why;
     return work_room_is_absent(b->room) ? "the work queue is missing, or its node is down" : "";
@@ -68,7 +69,9 @@ static const char *not_ready(const struct backend *backend)
         return "the publishing connection is not up yet";
     if (link_is_blocked(link))
         return "RabbitMQ has blocked publishing (memory or disk alarm)";
-    return b->refusal;
+    if (republish_gives_back(b))
+        return failure(b);
+    return b->full_depth > 0 && intake_view(b->intake).is_frozen ? "the work queue is full" : "";
 }
 
 static void stats(const struct backend *backend, struct backend_stats *out)
@@ -101,14 +104,62 @@ static void take_stock(const struct backend *backend, struct inventory *inv)
     inventory_add_unreported(inv);
 }
 
-/* While nothing can be published, the jobs belong in the intake, where workers can reach them. But an intake that may end with
- * its last consumer would take them with it. */
-static bool steps_back(const struct republish *b)
+/* ---- stepping back ---- */
+
+/* An intake that may end with its last consumer would take the jobs with it. */
+static bool may_cancel(const struct republish *b)
 {
     const struct queue_facts *intake = b->context.facts;
-    bool cannot_publish = link_is_blocked(b->context.publish) || b->down_ticks >= DOWN_TICKS;
-    return cannot_publish && intake->arguments_known && !intake->auto_delete && !intake->expires;
+    return intake->arguments_known && !intake->auto_delete && !intake->expires;
 }
+
+/* Jobs that were unconfirmed at an alarm or a lost connection may be in the work queue, so only a refusal returns any that
+ * the backend has taken. */
+bool republish_gives_back(const struct republish *b)
+{
+    return (b->breaker.is_refused || work_room_is_absent(b->room)) && may_cancel(b);
+}
+
+static bool steps_back(const struct republish *b)
+{
+    bool cannot_publish = link_is_blocked(b->context.publish) || b->down_ticks >= DOWN_TICKS;
+    return republish_gives_back(b) || (cannot_publish && may_cancel(b));
+}
+
+static bool is_canary_clear(struct republish *b)
+{
+    const struct conf *conf = b->context.conf;
+    struct route route = route_of(conf, b->route.fanout, text_of(conf->work.queue));
+    return canary_is_clear(b->canary, route.exchange, route.routing_key);
+}
+
+static void note_refusal(struct republish *b, const char *why)
+{
+    b->breaker.is_refused = true;
+    breaker_failed(&b->breaker, why);
+}
+
+/* The canary meets a refusal before a job does, and the breaker paces its retries. work.exchange may forbid only the canary's
+ * routing key, so there it takes a job to begin a refusal. */
+static void probe(struct republish *b)
+{
+    struct breaker *breaker = &b->breaker;
+    struct loss why;
+    char text[320];
+    if (breaker->sm.state == BREAKER_PAUSED ||
+        (breaker_is_exchange(breaker) && !breaker->is_refused))
+        return;
+    if (!canary_take_refusal(b->canary, &why)) {
+        breaker->is_refused = breaker->is_refused && !is_canary_clear(b);
+        return;
+    }
+    loss_format(&why, text, sizeof text);
+    breaker->is_refused = false;
+    if (!breaker_is_exchange(breaker) || breaker_culprit(&why) == CULPRIT_DESTINATION)
+        note_refusal(b, text);
+}
+
+/* ---- how much the intake takes ---- */
 
 /* Behind work.exchange, a job that waits for its own queue must not keep the others out. */
 static uint32_t forwardable_at_once(const struct republish *b, const struct backend_stats *s)
@@ -130,21 +181,10 @@ static void note_full_depth(struct republish *b, const struct work_stats *work, 
         b->full_depth = 0;
 }
 
-/* This backend gets rid of a job only by publishing it. So from a queue that counts deliveries it takes nothing while that is
- * known to fail. With work.exchange, only the canary's routing key may be forbidden. */
+/* This backend gets rid of a job only by publishing it, so it subscribes only when that can work. */
 static bool may_subscribe(struct republish *b)
 {
-    const struct conf *conf = b->context.conf;
-    struct route route = route_of(conf, b->route.fanout, text_of(conf->work.queue));
-    struct loss why;
-    if (!canary_is_clear(b->canary, route.exchange, route.routing_key))
-        return false;
-    if (conf->work.exchange[0] == '\0' && canary_take_refusal(b->canary, &why))
-        loss_format(&why, b->refusal, sizeof b->refusal);
-    else
-        snprintf(b->refusal, sizeof b->refusal, "%s",
-                 b->full_depth > 0 ? "the work queue is full" : "");
-    return b->refusal[0] == '\0';
+    return is_canary_clear(b) && (b->full_depth == 0 || b->context.facts->type == TOPOLOGY_CLASSIC);
 }
 
 /* While the work queue is rationed (republish_room.h), jobs are taken one by one. */
@@ -154,26 +194,39 @@ static void size_intake(struct backend *backend, struct intake *intake)
     struct backend_stats s = {0};
     struct intake_order order = {.may_copy = true, .way_back = b->context.conf->intake.give_back};
     b->intake = intake;
-    if (worker_watch_takes(b->watch) && !steps_back(b)) {
+    probe(b);
+    order.is_frozen = steps_back(b);
+    if (worker_watch_takes(b->watch) && !order.is_frozen) {
         stats(backend, &s);
         note_full_depth(b, &s.work, intake_stats(intake)->unacked > 0);
         order.is_exact = work_room_is_rationed(b->room);
         order.limit = order.is_exact ? 1 + (uint32_t)s.parking.n_stuck : UINT32_MAX;
         order.lean = forwardable_at_once(b, &s);
-        order.is_frozen = b->context.facts->type != TOPOLOGY_CLASSIC &&
-                          intake_view(intake).subscriptions.most == 0 && !may_subscribe(b);
+        order.is_frozen = intake_view(intake).subscriptions.most == 0 && !may_subscribe(b);
     }
-    if (!order.is_frozen)
-        b->refusal[0] = '\0';
     intake_steer(intake, &order);
+    if (republish_gives_back(b))
+        republish_drop_useless(b);
+}
+
+static void resize(struct republish *b)
+{
+    if (b->intake != NULL && !b->draining)
+        size_intake(&b->backend, b->intake);
+}
+
+/* The cancel must leave before the requeues, or the jobs would come straight back. */
+void republish_refused(struct republish *b, const char *why)
+{
+    canary_start_over(b->canary);
+    note_refusal(b, why);
+    resize(b);
 }
 
 static void go_on(void *ctx)
 {
-    struct republish *b = ctx;
-    if (b->intake != NULL && !b->draining)
-        size_intake(&b->backend, b->intake);
-    republish_pump(b);
+    resize(ctx);
+    republish_pump(ctx);
 }
 
 static void on_watch_changed(void *ctx)
@@ -195,6 +248,10 @@ static void on_depth(void *ctx)
     struct queue_depth_value depth;
     if (work_room_depth(b->room, &depth))
         worker_watch_depth(b->watch, depth);
+    if (work_room_is_absent(b->room)) {
+        worker_watch_forget(b->watch);
+        resize(b);
+    }
     if (work_room_has_drained(b->room))
         breaker_try(&b->breaker);
     republish_pump(b);

@@ -8,10 +8,11 @@
  * A delivery is acked at the intake only after RabbitMQ has confirmed the publish and has not returned it.
  * Failures are handled as follows.
  *
- *   The destination fails (a missing or full queue, a missing exchange, no permission).
- *       All jobs wait. After 1 to 30 s one job is tried, and then the rest (republish_breaker.h).
- *   RabbitMQ has an alarm (canary.h), or the connection stays down.
- *       The jobs that were not published go back to the intake, and no more are taken.
+ *   No job can be forwarded: the queue or exchange is missing or forbidden, RabbitMQ has an alarm, or the connection stays down.
+ *       The backend *steps back*. The jobs that it has not published return to the intake, where workers can get them, and
+ *       it takes no more. Each return costs a quorum job a delivery, so it resumes only after a probe (canary.h).
+ *   The work queue is full, or the intake could be deleted with its last consumer.
+ *       All jobs wait here. After 1 to 30 s one job is tried, and then the rest (republish_breaker.h).
  *   The connection is lost.
  *       Unconfirmed jobs are published again from memory when it is back.
  *   RabbitMQ refuses one message, for example for its user id or size.

@@ -5,6 +5,7 @@
 
 #include <event2/event.h>
 #include <stdio.h>
+#include <string.h>
 
 /* With jitter, the first delay is 1 to 2 s, and the longest is 15 to 30 s. */
 #define RETRY_MIN (2 * MONO_S)
@@ -102,6 +103,7 @@ void breaker_works(struct breaker *b, bool again)
     if (b->sm.state == BREAKER_PAUSED)
         return;
     b->why[0] = '\0';
+    b->is_refused = false;
     /* Behind an exchange, the success of other jobs says nothing about the queue that refuses. */
     if (resumed || again)
         start_over(b);
@@ -111,10 +113,12 @@ void breaker_works(struct breaker *b, bool again)
     log_event(b->log, LOG_INFO, "work.resumed", "queue=" LOG_Q, b->conf->work.queue);
 }
 
-enum culprit breaker_culprit(const struct breaker *b, const struct loss *why)
+/* A topic permission forbids only some routing keys. */
+enum culprit breaker_culprit(const struct loss *why)
 {
     if (why->kind == LOSS_CHANNEL) {
-        bool gone = why->code == 404 || (why->code == 403 && !breaker_is_exchange(b));
+        bool gone =
+            why->code == 404 || (why->code == 403 && strstr(why->text, "access to topic") == NULL);
         return gone ? CULPRIT_DESTINATION : CULPRIT_MESSAGE;
     }
     return loss_blames_message(why) ? CULPRIT_MESSAGE : CULPRIT_NONE;

@@ -31,6 +31,8 @@ struct breaker {
     mono_t next_try; /* when the timer fires, or when it last fired */
     char why[448];   /* what fails and how, for display; "" if nothing fails */
     bool told;       /* a refusal was logged since the last try; further ones are not */
+    bool
+        is_refused; /* the destination is missing or forbidden, and no probe or job has got through since */
     uint64_t n_pauses;
 };
 
@@ -66,11 +68,11 @@ void breaker_try(struct breaker *b);
 
 enum culprit {
     CULPRIT_NONE,
-    CULPRIT_DESTINATION, /* the exchange does not exist, or permission is missing */
+    CULPRIT_DESTINATION, /* the exchange does not exist, or may not be written to */
     CULPRIT_MESSAGE,     /* any other refusal: something in one message caused it */
 };
 
 /* Returns what is to blame for the loss of a publishing channel or of the connection. */
-enum culprit breaker_culprit(const struct breaker *b, const struct loss *why);
+enum culprit breaker_culprit(const struct loss *why);
 
 #endif

@@ -28,7 +28,6 @@ struct republish {
     struct job_rules rules;
     struct route_choice route;
     uint32_t full_depth; /* at which the work queue has refused jobs; else 0 */
-    char refusal[320];   /* why the intake does not subscribe, or "" */
     struct breaker breaker;
     struct event *retry; /* the breaker's timer */
     bool checked;        /* the topology has been checked */
@@ -50,6 +49,11 @@ struct republish {
 /* Creates the breaker, the publishers and the parking. Returns 0 or a negative code. */
 int republish_open(struct republish *b) MUST_CHECK;
 
+/* Whether the jobs that the destination has not taken go back to the intake. */
+bool republish_gives_back(const struct republish *b);
+/* Reports that the destination is missing or forbidden. */
+void republish_refused(struct republish *b, const char *why);
+
 /* Whether this new delivery can be forwarded now. */
 bool republish_has_room(const struct republish *b, const struct delivery *d);
 enum { REPUBLISH_ENDED = BACKEND_FULL + 1 };
@@ -59,7 +63,7 @@ int republish_forward(struct republish *b, struct pending *job, mono_t now) MUST
 
 /* Publishes the jobs that wait for a retry, and notifies the intake if there is room for more. */
 void republish_pump(struct republish *b);
-/* Settles the waiting jobs that are stale or expired, and all of them while draining. */
+/* Settles the waiting jobs that are stale or expired, and all of them while it drains or gives back. */
 void republish_drop_useless(struct republish *b);
 
 #endif

@@ -17,11 +17,11 @@
 #define TRIES_PER_CONFIRM 2
 
 /* Settles a job that is not in flight if publishing it is pointless: its intake channel is gone,
- * the backend is draining, or the job has expired. Returns true if the job was settled and
+ * the backend drains or gives back, or the job has expired. Returns true if the job was settled and
  * freed. */
 static bool drop_if_useless(struct republish *b, struct pending *job, mono_t now)
 {
-    if (!delivery_has_tag(job->delivery) || b->draining) {
+    if (!delivery_has_tag(job->delivery) || b->draining || republish_gives_back(b)) {
         pending_settle(job, END_GIVEN_BACK);
         return true;
     }
@@ -100,7 +100,7 @@ static void park(struct republish *b, struct pending *job, const char *reason)
 
 static void wait_for_destination(struct republish *b, struct pending *job, const char *why)
 {
-    breaker_failed(&b->breaker, why);
+    republish_refused(b, why);
     wait_in(b, &b->resend, job);
 }
 
@@ -154,10 +154,12 @@ static void on_returned(void *ctx, void *cookie, uint16_t code, struct text why)
     b->stats.returned++;
     b->route.returned = b->route.fanout[0] != '\0';
     snprintf(text, sizeof text, "returned (%u): %.*s", code, (int)why.n, why.p);
-    if (has_exchange(b))
+    if (has_exchange(b)) {
         blame_or_wait(b, job, text);
-    else
-        wait_for_destination(b, job, text);
+        return;
+    }
+    worker_watch_forget(b->watch);
+    wait_for_destination(b, job, text);
 }
 
 /* Even the empty work queue would refuse such a job, and all others would wait behind it. A quorum queue
@@ -182,7 +184,8 @@ static void on_nacked(void *ctx, void *cookie)
         park(b, job, "its body is larger than the work queue's max-length-bytes");
     } else {
         work_room_refused(b->room);
-        wait_for_destination(b, job, why);
+        breaker_failed(&b->breaker, why);
+        wait_in(b, &b->resend, job);
     }
 }
 
@@ -190,7 +193,7 @@ static void on_main_lost(void *ctx, void *cookie, const struct loss *why)
 {
     struct republish *b = ctx;
     b->stats.lost++;
-    bool of_message = breaker_culprit(&b->breaker, why) == CULPRIT_MESSAGE;
+    bool of_message = breaker_culprit(why) == CULPRIT_MESSAGE;
     wait_in(b, of_message ? &b->suspects : &b->resend, cookie);
 }
 
@@ -201,7 +204,7 @@ static void on_single_lost(void *ctx, void *cookie, const struct loss *why)
     char text[320];
     loss_format(why, text, sizeof text);
     b->stats.lost++;
-    enum culprit culprit = breaker_culprit(&b->breaker, why);
+    enum culprit culprit = breaker_culprit(why);
     if (why->kind == LOSS_BESIDE) {
         /* RabbitMQ took the job but had not confirmed it, so it is no suspect. */
         wait_in(b, &b->resend, job);
@@ -222,8 +225,8 @@ static void on_main_down(void *ctx, const struct loss *why)
     struct republish *b = ctx;
     char text[320];
     loss_format(why, text, sizeof text);
-    if (breaker_culprit(&b->breaker, why) == CULPRIT_DESTINATION)
-        breaker_failed(&b->breaker, text);
+    if (breaker_culprit(why) == CULPRIT_DESTINATION)
+        republish_refused(b, text);
 }
 
 static void on_up_or_room(void *ctx)

@@ -27,6 +27,7 @@ struct worker_watch {
     struct intake *intake;
     int own_at_request;
     uint32_t work_depth;
+    unsigned n_forgotten;
     bool intake_was_gone, warned;
     bool ration_is_used; /* the work queue has as many jobs as it may without a worker */
 };
@@ -96,13 +97,14 @@ static void on_answer(void *ctx)
         counted(w, depth.consumers > (uint32_t)own);
 }
 
+/* After the work queue was gone, a report may be about a job from before. */
 static bool has_reports(const struct worker_watch *w)
 {
     const struct pipeline_stats *stats = pipeline_stats(w->context->pipeline);
     uint64_t n = 0;
     for (size_t i = 0; i < PIPELINE_N_RESULTS; i++)
         n += stats->reports[i];
-    return n > stats->unaddressed_reports;
+    return w->n_forgotten == 0 && n > stats->unaddressed_reports;
 }
 
 void worker_watch_look(struct worker_watch *w, struct intake *intake, bool hurry)
@@ -144,6 +146,15 @@ void worker_watch_depth(struct worker_watch *w, struct queue_depth_value depth)
     const char *before = worker_watch_reason(w);
     w->ration_is_used = worker_watch_ration(w) > 0 && depth.waiting >= worker_watch_ration(w);
     tell(w, before);
+}
+
+void worker_watch_forget(struct worker_watch *w)
+{
+    if (w == NULL || w->handover.state != HANDOVER_DONE)
+        return;
+    w->n_forgotten++;
+    w->work_depth = 0;
+    change(w, (struct handover){.rng = w->handover.rng});
 }
 
 uint32_t worker_watch_ration(const struct worker_watch *w)

@@ -22,6 +22,9 @@ void worker_watch_look(struct worker_watch *w, struct intake *intake, bool hurry
 /* Reports RabbitMQ's answer about the work queue. */
 void worker_watch_depth(struct worker_watch *w, struct queue_depth_value depth);
 
+/* The work queue was gone, and RabbitMQ has cancelled its consumers. Jobs are held back until a worker is seen again. */
+void worker_watch_forget(struct worker_watch *w);
+
 bool worker_watch_takes(const struct worker_watch *w);
 /* The most jobs that the work queue may have for now, or 0 for any number. */
 uint32_t worker_watch_ration(const struct worker_watch *w);

@@ -68,6 +68,11 @@ static void close_channel(struct canary *c, bool is_refused)
     c->clear_until = is_refused ? clock_now() + REFUSED_FOR : 0;
 }
 
+void canary_start_over(struct canary *c)
+{
+    close_channel(c, false);
+}
+
 static void on_closed(void *ctx, const struct loss *why)
 {
     struct canary *c = ctx;

@@ -28,6 +28,8 @@ bool canary_is_clear(struct canary *c, struct text exchange, struct text routing
 /* A refused canary also counts as clear for a while, so that the jobs meet the refusal themselves. This returns whether that is
  * the case, and ends it: the next question sends another canary. */
 bool canary_take_refusal(struct canary *c, struct loss *why);
+/* The next canary gets a new channel, because the old one may remember a permission that has been revoked. */
+void canary_start_over(struct canary *c);
 /* RabbitMQ has confirmed another publish on the link, which saves a canary. */
 void canary_note_confirm(struct canary *c);
 

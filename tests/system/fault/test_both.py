@@ -313,7 +313,8 @@ def a_revoked_permission_is_waited_for():
             producers.append(oracle.publish(300, 300))
 
             def refused(side=side, before=before):
-                return sum(".down " in line and "(403)" in line for line in side.daemon.log()[before:].splitlines())
+                return sum((".down " in line or "work.paused" in line) and "(403)" in line
+                           for line in side.daemon.log()[before:].splitlines())
             wait_until(refused, what=lambda: f"a refusal: {side.daemon.status()}")
             time.sleep(1.5)
             refusals = refused()
