@@ -217,8 +217,9 @@ struct hand {
 struct consumer {
     const struct face_options *o;
     struct worker *worker;
-    amqp_connection_state_t work, reports; /* reports: NULL where nobody asks for them */
-    struct hand *hands;                    /* of channel 1 and those after it */
+    amqp_connection_state_t work;
+    struct harbinger_reporter *reporter; /* NULL where nobody asks for reports */
+    struct hand *hands;                  /* of channel 1 and those after it */
 };
 
 /* A failed job goes behind all others of its priority; publish and ack are taken in their order. */
@@ -261,9 +262,9 @@ static int end_job(const struct consumer *c, struct hand *h, struct err *e)
     double ms = 0;
     bool done = worker_end(c->worker, &h->attempt, &ms);
     int status = AMQP_STATUS_OK;
-    if (c->reports != NULL)
-        status = harbinger_report(c->reports, &h->job.message.properties.headers, floor(ms),
-                                  done ? "ok" : "error");
+    if (c->reporter != NULL)
+        status = harbinger_reporter_add(c->reporter, &h->job.message.properties.headers, floor(ms),
+                                        done ? "ok" : "error");
     int code = status == AMQP_STATUS_OK ? settle(c, &h->job, done, e) : failed(e, "report", status);
     amqp_destroy_envelope(&h->job);
     h->busy = false;
@@ -312,11 +313,23 @@ static int subscribe(const struct consumer *c, amqp_channel_t channel, struct er
     return answered(c->work, c->o->queue, e);
 }
 
+/* A worker is a process of its own that ends by a signal, so its reporter is never stopped. */
+static int start_reporter(struct consumer *c, struct err *e)
+{
+    static struct harbinger_reporter reporter;
+    amqp_connection_state_t reports = connect_to(c->o->uri, e);
+    if (reports == NULL)
+        return e->code;
+    int error = harbinger_reporter_start(&reporter, reports);
+    c->reporter = &reporter;
+    return error == 0 ? 0 : err_set(e, ERR_SYSTEM, "the reporter's thread: %s", strerror(error));
+}
+
 static int serve(const struct face_options *o, struct worker *w, struct err *e)
 {
     struct hand hands[FACE_CHANNELS_MAX] = {0};
     struct consumer c = {.o = o, .worker = w, .work = connect_to(o->uri, e), .hands = hands};
-    if (c.work == NULL || (o->reports && (c.reports = connect_to(o->uri, e)) == NULL))
+    if (c.work == NULL || (o->reports && start_reporter(&c, e) < 0))
         return e->code;
     int code = 0;
     for (unsigned channel = 1; code == 0 && channel <= o->channels; channel++)
