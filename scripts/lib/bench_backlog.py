@@ -136,4 +136,5 @@ def main() -> None:
         print(json.dumps(results))
 
 
-main()
+with harness.without_workers():
+    main()

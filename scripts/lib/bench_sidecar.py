@@ -134,4 +134,5 @@ def main():
         print(json.dumps(results))
 
 
-main()
+with harness.without_workers():
+    main()

@@ -60,7 +60,8 @@ static const struct conf_option rows[] = {
     {ROW("amqp.uri", TEXTS, amqp.uri, "amqp://guest:guest@127.0.0.1:5672/%2f"), .syntax = CONF_S_URI, MINIMAL,
      HELP("RabbitMQ's URI, or a list of URIs that are tried in order. RabbitMQ's query parameters are supported.")},
     {ROW("amqp.password_file", TEXT, amqp.password_file, ""), .example = "/etc/harbinger/password",
-     HELP("File whose first line overrides the password in the URI. It is read once a second, and a new token is sent to RabbitMQ.")},
+     HELP("File whose first line overrides the password in the URI. "
+          "It is read once a second, and a new token is sent to RabbitMQ.")},
     {ROW("amqp.ca_file", TEXT, amqp.ca_file, ""), .example = "/etc/harbinger/ca.pem",
      HELP("PEM file with the certificate authorities to trust for amqps. Empty means the system's. SIGHUP reloads this file, "
           "amqp.certificate and amqp.key.")},

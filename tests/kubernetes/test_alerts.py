@@ -254,4 +254,5 @@ def every_alert_has_a_test_here():
     equal(tested, {rule["alert"] for group in _groups() for rule in group["rules"]}, "alerts")
 
 
-harness.main(globals())
+with harness.without_workers():
+    harness.main(globals())

@@ -17,6 +17,7 @@ import sys
 import tempfile
 import time
 import traceback
+import unittest.mock
 import urllib.error
 import urllib.request
 
@@ -326,6 +327,16 @@ def fake_wall_clock(folder):
 
 # --- the daemon ---------------------------------------------------------------------------------
 
+@contextlib.contextmanager
+def without_workers():
+    """For a test that looks at a long work queue instead of consuming it. Its daemons forward as if they had seen a worker.
+
+    Call it to decorate a test, or put it around main().
+    """
+    with unittest.mock.patch.dict(os.environ, HARBINGER_WORK_LIMIT_WITHOUT_WORKERS="0"):
+        yield
+
+
 class Daemon:
     """harbingerd with its own log; `settings` are dotted keys. Leaves no process behind (use `with`)."""
 
@@ -340,8 +351,7 @@ class Daemon:
         if self.settings.get("backend") == "harbinger":  # tests that run side by side would collide on the default port
             self.settings.setdefault("rpc.listen", "127.0.0.1:0")
         self.config = config
-        # Most tests look at the work queue instead of consuming it.
-        self.env = {**os.environ, "HARBINGER_WORK_LIMIT_WITHOUT_WORKERS": "0", **(env or {})}
+        self.env = {**os.environ, **(env or {})}
         self.process = None
         self.start(wait)
 

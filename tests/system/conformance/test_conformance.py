@@ -271,4 +271,5 @@ def _all():
 
 
 if __name__ == "__main__":
-    harness.main(_all())
+    with harness.without_workers():
+        harness.main(_all())

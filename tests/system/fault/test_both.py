@@ -418,4 +418,5 @@ def without_descriptors_a_lost_link_comes_back_when_there_are_some():
             side.judge([producer.done()], at_most_duplicated=WINDOW)
 
 
-harness.main(globals())
+with harness.without_workers():
+    harness.main(globals())

@@ -329,4 +329,5 @@ def _cpu_s(daemon):
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
-harness.main(globals())
+with harness.without_workers():
+    harness.main(globals())

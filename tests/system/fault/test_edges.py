@@ -18,6 +18,9 @@ from oracle import INTAKE, PARKED, WORK, is_forwarded, queue_ready, unsettled  #
 REPORTS = "harbinger.reports"
 WINDOW = 500
 
+# The daemon does not cancel an intake that could expire, so it keeps its jobs while the work queue is missing.
+STAYS_CONSUMED = {"x-expires": 3600_000}
+
 
 def _publish(channel, count, body=b"", routing_key=INTAKE, exchange="", **properties):
     for number in range(count):
@@ -66,7 +69,7 @@ def messages_that_expire_while_held_go_to_the_dead_letter_exchange():
     with harness.connect() as connection:
         channel = connection.channel()
         channel.queue_declare("dead", durable=True)
-        channel.queue_declare(INTAKE, durable=True, arguments={"x-dead-letter-exchange": "",
+        channel.queue_declare(INTAKE, durable=True, arguments={**STAYS_CONSUMED, "x-dead-letter-exchange": "",
                                                                "x-dead-letter-routing-key": "dead"})
         with Daemon():
             pass  # it has made the queues; the next would make them again after 5 s
@@ -83,7 +86,10 @@ def messages_that_expire_while_held_go_to_the_dead_letter_exchange():
 
 def a_missing_work_queue_is_tried_with_one_message_also_when_no_old_one_is_left():
     count = 100
-    with _fresh():
+    harness.delete_topology()
+    with harness.connect() as connection:
+        connection.channel().queue_declare(INTAKE, durable=True, arguments=STAYS_CONSUMED)
+    with Daemon():
         pass
     with Daemon({"amqp.topology": "off"}) as daemon, harness.connect() as connection:
         channel = connection.channel()
@@ -109,6 +115,7 @@ def several_channels_hold_a_window_each():
     harness.delete_topology()
     with harness.connect() as connection:
         channel = connection.channel()
+        channel.queue_declare(INTAKE, durable=True, arguments=STAYS_CONSUMED)
         with Daemon({"intake.channels": channels, "intake.window": window}) as daemon:
             channel.queue_delete(WORK)
             _publish(channel, count)
@@ -481,4 +488,5 @@ def _fresh(settings=None):
     return Daemon(settings)
 
 
-harness.main(globals())
+with harness.without_workers():
+    harness.main(globals())

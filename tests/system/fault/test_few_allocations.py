@@ -122,4 +122,5 @@ def failed_allocations_lose_nothing_on_the_way_to_the_work_queue():
     equal(queue_ready(PARKED), 0, "parked")
 
 
-harness.main(globals())
+with harness.without_workers():
+    harness.main(globals())

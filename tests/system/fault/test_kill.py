@@ -158,4 +158,5 @@ def a_second_sigterm_exits_at_once_and_loses_nothing():
             oracle.settle(daemon, [producer], at_most_duplicated=WINDOW)
 
 
-harness.main(globals())
+with harness.without_workers():
+    harness.main(globals())

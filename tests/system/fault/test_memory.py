@@ -110,4 +110,5 @@ def the_memory_of_a_backlog_is_returned_to_the_system():
                    lambda: f"memory returned: {daemon.memory_kib() - at_start} of {taken} KiB are left")
 
 
-harness.main(globals())
+with harness.without_workers():
+    harness.main(globals())

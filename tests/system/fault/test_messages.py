@@ -286,4 +286,5 @@ def missing_configure_permission_is_reported():
         assert "event=ready" not in daemon.log(), "it says it is ready"
 
 
-harness.main(globals())
+with harness.without_workers():
+    harness.main(globals())

@@ -167,4 +167,5 @@ def a_full_reports_queue_costs_reports_only():
             ctl("clear_policy", "full")
 
 
-harness.main(globals())
+with harness.without_workers():
+    harness.main(globals())

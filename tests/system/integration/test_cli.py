@@ -577,6 +577,7 @@ def what_rabbitmq_does_not_confirm_is_not_redriven():
     harness.delete_topology()
 
 
+@harness.without_workers()
 def top_draws_and_leaves_the_terminal_as_it_was():
     harness.delete_topology()
     with harness.Daemon() as daemon, harness.connect() as connection:

@@ -126,6 +126,7 @@ def _finish_one_job(v, daemon):
         channel.basic_ack(method.delivery_tag)
 
 
+@harness.without_workers()
 def a_source_full_of_ids_is_reported():
     with Vhost() as v:
         v.channel.queue_bind(v.declare(INTAKE), "amq.topic", "#")

@@ -36,6 +36,7 @@ def _priorities(channel, count):
     return harness.get_all(channel, WORK)
 
 
+@harness.without_workers()
 def rabbitmq_gets_priorities_once_estimates_order_the_work():
     harness.delete_topology()
     with Daemon({"policy": "sept"}) as daemon, harness.connect() as connection:

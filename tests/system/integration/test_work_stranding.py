@@ -6,7 +6,6 @@ from vhost import INTAKE, QUORUM, WORK, Daemon, Vhost, harness
 
 equal, wait_until = harness.equal, harness.wait_until
 KINDS: tuple[dict, ...] = ({}, QUORUM)
-DEFAULT_LIMIT = {"work.limit_without_workers": "10"}
 
 
 def _publish(v, count, queue=INTAKE):
@@ -45,7 +44,7 @@ def ten_jobs_wait_for_the_first_worker_and_the_rest_follows_it():
         with Vhost() as v:
             v.declare(INTAKE, kind)
             bodies = _publish(v, 200)
-            with Daemon(DEFAULT_LIMIT, uri=v.uri()) as daemon:
+            with Daemon(uri=v.uri()) as daemon:
                 daemon.wait_log(f'event=work.no_workers queue="{WORK}"')
                 v.wait_depth(INTAKE, 189)  # the daemon has the next one
                 equal(v.depth(WORK), 10)
@@ -63,7 +62,7 @@ def workers_that_return_to_the_intake_get_all_but_ten_jobs():
         with Vhost() as v:
             v.declare(INTAKE, kind)
             bodies = _publish(v, 200)
-            with Daemon(DEFAULT_LIMIT, uri=v.uri()) as daemon:
+            with Daemon(uri=v.uri()) as daemon:
                 daemon.wait_log("event=work.no_workers")
                 with _worker(v, INTAKE) as received:
                     wait_until(lambda: len(received()) == 190, what=daemon.status)
@@ -103,6 +102,7 @@ def looking_for_an_alarm_leaves_no_message_and_no_count():
         equal(_unroutable(), before)
 
 
+@harness.without_workers()
 def work_restore_returns_the_jobs_as_they_were_published():
     for kind, priority in ({"x-max-priority": 5}, {"priority": 3}), (QUORUM, {}):
         sent = {"type": "mail", "user_id": "guest", "delivery_mode": 2, "headers": {"attempt": 7}, **priority}

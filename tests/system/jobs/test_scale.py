@@ -104,6 +104,7 @@ def paused_limited_and_scheduled_jobs_call_for_no_more_than_they_can_use():
         wait_slots(daemon, 3)
 
 
+@harness.without_workers()
 def the_work_queue_is_counted_by_rabbitmq():
     with Group() as group:
         daemon = group.daemon(backend="rabbitmq")
@@ -118,7 +119,7 @@ def the_work_queue_is_counted_by_rabbitmq():
 
 def jobs_that_stay_in_the_intake_for_lack_of_workers_count_too():
     with Group() as group:
-        daemon = group.daemon({"work.limit_without_workers": 10}, backend="rabbitmq")
+        daemon = group.daemon(backend="rabbitmq")
         wait_for(daemon, "reports.consuming", True)
         group.publish(600)
         wait_slots(daemon, 600 / 60)

@@ -92,6 +92,7 @@ def a_worker_is_not_closed_over_a_timeout_that_has_been_raised():
         equal((worker.take()[2], worker.cancelled), ("1", 0))
 
 
+@harness.without_workers()
 def a_policys_ttl_is_read_again_while_jobs_flow():
     """The rabbitmq backend reads all else only once a minute."""
     with Site() as site:

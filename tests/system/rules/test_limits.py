@@ -35,6 +35,7 @@ def a_quota_of_consumers_costs_one_connection_and_passes_the_workers(stage):
 
 
 @proxied(QUORUM)
+@harness.without_workers()
 def forwarding_goes_on_within_a_quota_of_consumers(stage):
     _configure(stage, "consumer_max_per_channel", 1)
     stage.declare()
