@@ -28,6 +28,9 @@ def _teaches_the_daemon_two_kinds_of_jobs(command):
                                   pika.BasicProperties(headers={"job_type": kind}, delivery_mode=2))
         worker = subprocess.Popen([*command, harness.AMQP], stdin=subprocess.DEVNULL)
         try:
+            # Until the daemon has seen the worker, that takes jobs from the intake and does not report them.
+            wait_until(lambda: (intake := daemon.status()["intake"])["prefetch"] > 1 and intake["channels_up"] > 0,
+                       what=daemon.status)
             # How much work comes is counted once its durations are known, so it takes at least two rounds. On a busy
             # machine the durations are noisy, and it takes more.
             for count in range(2 * EACH, 22 * EACH, 2 * EACH):

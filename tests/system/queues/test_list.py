@@ -85,33 +85,22 @@ def a_missing_or_refused_queue_delays_no_other():
         site.wait_for("late", ready=True)
 
 
-def _shares_of_a_worker_on_several_queues(prefix):
-    """How many of its first 100 jobs come from each of two backlogs of 100."""
+def a_worker_on_several_queues_gets_a_share_of_each():
+    """A queue skips its turns while RabbitMQ is late with an answer, as a slow queue does on plain RabbitMQ. The exact turns are
+    a matter for test_proxy_queues.c."""
     with Site() as site:
         for name in "a", "empty", "b":
             site.home.declare(name)
-        site.start(_names("a", "empty", "b"), {"proxy.serve_work_queue": True})
-        worker = site.worker(*(prefix + name for name in ("empty", "a", "b")), shared=True)
+        site.start(_names("a", "empty", "b"))
+        worker = site.worker("empty", "a", "b", shared=True)
         for name in "a", "b":
             publish(site.home, name, range(100))
         wait_until(lambda: sum(site.summary(name)["waiting"] for name in "ab") == 199, what="both backlogs")
         shares = collections.Counter(queue for queue, _ in worker.run(100))
         worker.run(100)
         publish(site.home, "empty", ["late"])
-        equal(worker.run(1), [(prefix + "empty", "late")])
-        return shares[prefix + "a"], shares[prefix + "b"]
-
-
-def a_worker_on_several_queues_gets_a_share_of_each():
-    """A queue skips its turns while RabbitMQ is late with an answer, as a slow queue does on plain RabbitMQ."""
-    shares = _shares_of_a_worker_on_several_queues("")
-    assert min(shares) > 0, shares
-
-
-def queues_that_never_pause_take_turns():
-    """Classic queues do not pause for a worker that names their work queues."""
-    a, b = _shares_of_a_worker_on_several_queues("harbinger.work.")
-    assert abs(a - b) <= 2, (a, b)
+        equal(worker.run(1), [("empty", "late")])
+        assert shares["a"] > 0 and shares["b"] > 0, shares
 
 
 def a_flood_stays_within_the_memory_budget():
@@ -192,6 +181,7 @@ def _has_connection_in_flow_control(vhost):
         f'V =:= <<"{vhost}">>].')
 
 
+@harness.without_workers()
 def a_work_queue_that_does_not_confirm_holds_up_no_other():
     with Site() as site:
         for name in "stuck", "good":
