@@ -217,13 +217,12 @@ const struct work_gap_words *work_gap_words(enum work_gap gap)
              "the intake has a dead-letter exchange, but rejected and expired "
              "jobs are dropped unless a policy gives the work queue one",
              "set such a policy, or " REPLACE},
-        [WORK_GAP_PARKS] = {"dead-letter-target",
-                            "rejected and expired jobs and those at the delivery limit go to the "
-                            "parked queue, and not "
-                            "to a dead-letter exchange that the intake may have",
-                            "set management.uri, grant write permission on the intake's "
-                            "dead-letter exchange if it "
-                            "has one, and " REPLACE},
+        [WORK_GAP_PARKS] =
+            {"dead-letter-target",
+             "rejected and expired jobs and those at the delivery limit go to the parked queue, "
+             "and not to a dead-letter exchange that the intake may have",
+             "set management.uri, grant write permission on the intake's dead-letter exchange if "
+             "it has one, and " REPLACE},
         [WORK_GAP_BOUND] = {"max-length",
                             "the intake has a length limit, but the backlog grows without one "
                             "unless a policy limits the work queue",
@@ -268,8 +267,7 @@ const struct work_gap_words *work_gap_words(enum work_gap gap)
              "the work queue has too few priorities for those of the producers and the levels, so "
              "some levels or some of the producers' priorities are served alike",
              "set work.respect_priority: never if the producers' priorities do not matter; or, if "
-             "the "
-             "work queue is classic and has an x-max-priority below 32, " REPLACE},
+             "the work queue is classic and has an x-max-priority below 32, " REPLACE},
         [WORK_GAP_LISTED] =
             {"priorities",
              "work.priorities sets each job's priority, so the producers' priorities "
