@@ -294,6 +294,7 @@ def workers_that_hold_too_much_are_told():
                 daemon.wait_log("raise intake.worker_bytes")
 
 
+@harness.without_workers()
 def jobs_that_are_all_alike_and_workers_that_report_nothing_are_told():
     """After a whole minute, too."""
     harness.delete_topology()
@@ -312,6 +313,7 @@ def jobs_that_are_all_alike_and_workers_that_report_nothing_are_told():
             equal([daemon.metrics()[f"harbinger_useless_{what}"] for what in ("no_reports", "one_key")], [1, 1], "metrics")
 
 
+@harness.without_workers()
 def levels_by_hand_need_no_reports():
     """Nobody is told for a minute without any."""
     harness.delete_topology()

@@ -104,19 +104,25 @@ def _consume_link(proxy):
 
 
 @harness.kills
-def sigkill_between_the_workers_ack_and_the_intakes_duplicates_at_most_a_window():
+def sigkill_between_the_workers_ack_and_the_intakes_duplicates_only_the_jobs_before_the_pause():
     with Proxy(harness.amqp_port()) as proxy, _daemon(uri=proxy.uri()) as daemon:
         producer = _start_and_fill(daemon, 1500)
         wait_until(lambda: daemon.status()["intake"]["held"] == WINDOW, what="a full window")
-        proxy(f"drop {_consume_link(proxy)} up")  # acks vanish on the way
-        with Workers(_address(daemon), handle_ms=1) as workers:
-            wait_until(lambda: daemon.status()["intake"]["acked"] >= WINDOW, what="a window of acks")
+        link = _consume_link(proxy)
+        with Workers(_address(daemon), handle_ms=1000) as workers:
+            wait_until(lambda: len(workers.lines()) >= 2, what="a job at each worker")
+            proxy(f"drop {link} up")  # acks vanish on the way
+            wait_until(lambda: daemon.status()["hold"]["paused"], what="a pause")
+            workers.stop()
+            begun = len(workers.lines())
             harness.must_count(*_kill(daemon))
             daemon.settings["amqp.uri"] = harness.AMQP
             daemon.start()
+            workers.command = Workers.command_for(_address(daemon), handle_ms=1)
+            workers.revive()
             wait_handled(daemon)
             workers.stop()
-            judge([producer], workers, at_least_duplicated=100, at_most_duplicated=WINDOW + 2)
+            judge([producer], workers, at_least_duplicated=1, at_most_duplicated=begun)
 
 
 def sigterm_settles_what_is_at_workers_and_gives_back_the_rest():
@@ -258,7 +264,8 @@ def a_path_of_one_byte_a_second_loses_nothing():
         wait_until(lambda: daemon.status()["intake"]["held"] == WINDOW, what="a full window")
         proxy("rate all up 1")
         with Workers(_address(daemon), handle_ms=1) as workers:
-            wait_until(lambda: len(workers.lines()) >= WINDOW, what="work whose acks do not get through")
+            wait_until(lambda: daemon.status()["hold"]["paused"] or len(workers.lines()) >= WINDOW,
+                       what="a pause, or work whose acks do not get through")
             time.sleep(5)  # more than two heartbeats
             equal(daemon.http("/livez")[0], 200, "/livez")
             proxy("rate all up 0")

@@ -136,10 +136,10 @@ def a_deleted_queue_or_exchange_is_made_again():
     with Vhost() as v:
         v.channel.queue_bind(v.declare(INTAKE), "amq.topic", "order.*")
         with Daemon(uri=v.uri()) as daemon:
-            for round_, delete in enumerate((lambda: v.channel.queue_delete(WORK), lambda: v.channel.exchange_delete(FANOUT)), 1):
+            for count, delete in enumerate((lambda: v.channel.queue_delete(WORK), lambda: v.channel.exchange_delete(FANOUT)), 1):
                 delete()
                 v.channel.basic_publish("amq.topic", "order.paid", b"job")
-                harness.wait_until(lambda n=round_: daemon.log().count("event=work.resumed") == n, what=daemon.log)
+                harness.wait_until(lambda n=count: daemon.status()["work"]["confirmed"] == n, what=daemon.log)
                 equal([method.routing_key for method, _, _ in harness.get_all(v.channel, WORK)], ["order.paid"])
 
 

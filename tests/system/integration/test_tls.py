@@ -116,6 +116,7 @@ def _daemon(wait=True, host="127.0.0.1", uri=None, env=None, more=None, **settin
 
 # --- the tests ------------------------------------------------------------------------------------
 
+@harness.without_workers()
 def verified_both_ways_it_works_and_systemd_hears_of_it():
     path = str(FOLDER / "notify")
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notify:

@@ -28,7 +28,8 @@ def _token(permissions=("configure", "write", "read")):
 
 
 def _accept_tokens():
-    key = ", ".join(f"{erlang(name)} => {erlang(value)}" for name, value in (("alg", "HS256"), ("kty", "oct"), ("k", _encoded(KEY))))
+    members = {"alg": "HS256", "kty": "oct", "k": _encoded(KEY)}
+    key = ", ".join(f"{erlang(name)} => {erlang(value)}" for name, value in members.items())
     harness.evaluate(f"""App = rabbitmq_auth_backend_oauth2, application:load(App),
         application:set_env(App, resource_server_id, <<"rabbitmq">>),
         application:set_env(App, key_config, [{{signing_keys, #{{<<"test">> => {{map, #{{{key}}}}}}}}}]),

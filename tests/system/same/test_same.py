@@ -152,4 +152,5 @@ def a_journal_is_opened_again():
         _replay(folder, {}, code=1)
 
 
-harness.main(globals())
+with harness.without_workers():
+    harness.main(globals())
