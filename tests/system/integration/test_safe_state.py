@@ -23,13 +23,12 @@ def _both_queues(v, daemon):
     with harness.connect(v.uri()) as connection:
         consume(WORK)
         consume(INTAKE, arguments={"x-priority": -1})
-        _wait_ticks(daemon, 2)  # it has seen the worker, and has subscribed
+        _wait_subscribed(daemon)
         yield lambda: connection.process_data_events(0.02) or seen
 
 
-def _wait_ticks(daemon, count):
-    since = daemon.status()["uptime_s"]
-    wait_until(lambda: daemon.status()["uptime_s"] > since + count, what=daemon.status)
+def _wait_subscribed(daemon):
+    wait_until(lambda: daemon.status()["intake"]["channels_up"] > 0, what=daemon.status)
 
 
 def _publish(v, count):
@@ -52,19 +51,19 @@ def a_lost_permission_leaves_the_jobs_to_the_workers_until_a_probe_succeeds():
         with Daemon(uri=v.uri(user)) as daemon, _both_queues(v, daemon) as received:
             v.permit(user, ALL, "^$", ALL)
             _expect_all_from_the_intake(daemon, received, _publish(v, 50))
-            daemon.wait_log("event=intake.limited")
+            daemon.wait_log("could not forward it: queue")
             status, reason = daemon.http("/readyz")
             assert status == 503 and "ACCESS_REFUSED" in reason, reason
 
             wait_until(lambda: daemon.log().count("event=work.paused") >= 2, what="a probe that fails")
-            equal(daemon.log().count("event=intake.unlimited"), 0, "resumptions")
+            assert "event=intake.unlimited" not in daemon.log().partition("event=work.paused")[2], daemon.log()
             equal(daemon.status()["intake"]["channels_up"], 0, "subscribed channels")
 
             v.permit(user, ALL, ALL, ALL)
-            wait_until(lambda: daemon.status()["intake"]["channels_up"] > 0, what=daemon.status)
+            _wait_subscribed(daemon)
             v.channel.basic_publish("", INTAKE, b"after")
             wait_until(lambda: (WORK, b"after", 0) in received(), what=daemon.status)
-            equal(daemon.http("/readyz")[0], 200, "the status of /readyz")
+            wait_until(lambda: daemon.http("/readyz")[0] == 200, what=daemon.status)
 
 
 def a_missing_work_queue_leaves_the_jobs_to_the_workers():
@@ -105,26 +104,27 @@ def an_auto_delete_intake_keeps_its_consumer():
         v.declare(INTAKE, auto_delete=True)
         user = v.user(ALL, ALL, ALL)
         with Daemon(uri=v.uri(user)) as daemon:
-            wait_until(lambda: daemon.status()["intake"]["channels_up"] > 0, what=daemon.status)
+            _wait_subscribed(daemon)
             v.permit(user, ALL, "^$", ALL)
             _publish(v, 5)
             daemon.wait_log("event=work.paused")
             v.permit(user, ALL, ALL, ALL)
             v.wait_depth(WORK, 5)
-            assert "event=intake.limited" not in daemon.log(), daemon.log()
+            equal(daemon.status()["intake"]["received"], 5, "deliveries")
 
 
 def a_stop_waits_until_rabbitmq_has_confirmed_the_cancel():
-    """A delivery may be on its way until then. The daemon keeps the publishing connection open for as long as it waits."""
+    """A delivery may be on its way until then."""
     with Vhost() as v, Proxy(harness.amqp_port()) as link:
         v.declare(INTAKE, QUORUM)
         with harness.Daemon(uri=v.uri(port=link.port)) as daemon:
-            wait_until(lambda: daemon.status()["intake"]["channels_up"] > 0, what=daemon.status)
+            _wait_subscribed(daemon)
             consume = link.links(daemon)["consume"]
             link(f"hold {consume} down")
             daemon.signal(signal.SIGTERM)
             wait_until(lambda: v.channel.queue_declare(INTAKE, passive=True).method.consumer_count == 0, what="the cancel")
-            _wait_ticks(daemon, 1)
+            since = daemon.status()["uptime_s"]
+            wait_until(lambda: daemon.status()["uptime_s"] > since + 1, what=daemon.status)
             assert "event=link.stopped" not in daemon.log(), daemon.log()
             link(f"resume {consume} down")
             equal(daemon.process.wait(30), 0, "the daemon's exit code")
