@@ -31,8 +31,8 @@ struct breaker {
     mono_t next_try; /* when the timer fires, or when it last fired */
     char why[448];   /* what fails and how, for display; "" if nothing fails */
     bool told;       /* a refusal was logged since the last try; further ones are not */
-    bool
-        is_refused; /* the destination is missing or forbidden, and no probe or job has got through since */
+    /* The destination is missing or forbidden, and no probe or job has got through since. */
+    bool is_refused;
     uint64_t n_pauses;
 };
 

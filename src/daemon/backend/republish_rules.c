@@ -21,7 +21,7 @@ static void set_priority(struct job_rules *rules, const struct props *props, str
     struct queue_priorities intake = work_intake_priorities(&rules->view);
     int64_t producer = intake.kind != PRIORITIES_NONE ? work_producer_priority(props) : -1;
     uint8_t given = work_priority(&rules->view, o->level, producer);
-    rules->n_unusual += !work_is_usual(&rules->view, producer);
+    rules->saw_unusual = rules->saw_unusual || !work_is_usual(&rules->view, producer);
     o->priority = given;
     if (queue_priority_rank(intake, given) == queue_priority_rank(intake, producer))
         return;
@@ -76,7 +76,7 @@ int job_rules_apply(struct job_rules *rules, bool keep_priority, mono_t lives_fo
 
 void job_rules_report(struct job_rules *rules, const struct log_sink *log)
 {
-    unsigned gaps = work_queue_gaps(&rules->view, rules->n_unusual > 0);
+    unsigned gaps = work_queue_gaps(&rules->view, rules->saw_unusual);
     rules->gap_names[0] = '\0';
     for (unsigned gap = 0; gap < WORK_N_GAPS; gap++) {
         const struct work_gap_words *words = work_gap_words((enum work_gap)gap);

@@ -14,7 +14,7 @@
 /* Set `view`, and zero the rest. */
 struct job_rules {
     struct work_view view;
-    uint64_t n_unusual;  /* jobs for which work_is_usual was false; it affects only the report */
+    bool saw_unusual;    /* a priority that is not work_is_usual; it affects only the report */
     unsigned gaps;       /* as of the latest job_rules_report */
     char gap_names[160]; /* their names, separated by commas */
 

@@ -27,8 +27,7 @@ struct worker_watch {
     struct intake *intake;
     int own_at_request;
     uint32_t work_depth;
-    unsigned n_forgotten;
-    bool intake_was_gone, warned;
+    bool intake_was_gone, work_was_gone, warned;
     bool ration_is_used; /* the work queue has as many jobs as it may without a worker */
 };
 
@@ -104,7 +103,7 @@ static bool has_reports(const struct worker_watch *w)
     uint64_t n = 0;
     for (size_t i = 0; i < PIPELINE_N_RESULTS; i++)
         n += stats->reports[i];
-    return w->n_forgotten == 0 && n > stats->unaddressed_reports;
+    return !w->work_was_gone && n > stats->unaddressed_reports;
 }
 
 void worker_watch_look(struct worker_watch *w, struct intake *intake, bool hurry)
@@ -152,7 +151,7 @@ void worker_watch_forget(struct worker_watch *w)
 {
     if (w == NULL || w->handover.state != HANDOVER_DONE)
         return;
-    w->n_forgotten++;
+    w->work_was_gone = true;
     w->work_depth = 0;
     change(w, (struct handover){.rng = w->handover.rng});
 }

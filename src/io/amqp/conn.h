@@ -106,6 +106,7 @@ void conn_wake(struct conn *c);
  * itself, within 10 ms. False: now is the time. With `after_pause` it waits also when nothing was
  * written lately, unless the connection closes. */
 bool conn_put_off(struct conn *c, bool after_pause) MUST_CHECK;
+/* A channel calls it when RabbitMQ has closed it with ACCESS_REFUSED. */
 void conn_note_refusal(struct conn *c);
 /* When its latest bytes were read. */
 mono_t conn_heard_at(const struct conn *c);

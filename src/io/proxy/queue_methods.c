@@ -1,7 +1,7 @@
-#include "base/num.h"
 #include "io/proxy/queue_methods.h"
 
 #include "base/err.h"
+#include "base/num.h"
 #include "io/proxy/declarations.h"
 #include "io/proxy/defer.h"
 #include "io/proxy/frames.h"
