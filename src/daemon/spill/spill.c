@@ -71,17 +71,25 @@ static void continue_purge(struct spill *s, mono_t now)
     store_purge(&s->store);
 }
 
-/* If the spill queues could not be purged, their jobs are dropped as they come back. */
-static void end_purge(struct spill *s, mono_t now)
+/* RabbitMQ cannot count a job that a reader has yet to requeue or to copy. */
+static bool has_jobs_under_way(const struct spill *s)
 {
-    if (s->purged_at == 0 || s->n_unconfirmed > 0 || store_is_purging(&s->store) ||
-        s->counted_at <= s->purged_at)
+    bool any = s->n_unconfirmed > 0;
+    FOR_EACH_READER (lane, s)
+        any = any || intake_view(lane->reader).requeuing + intake_stats(lane->reader)->copying > 0;
+    return any;
+}
+
+/* Jobs that the purge of the spill queues has missed are dropped as they come back. A count may cross the last requeue, so
+ * it takes a second one to show that none is left. */
+static void end_purge(struct spill *s)
+{
+    if (s->n_settled_counts < 2 || store_is_purging(&s->store))
         return;
     for (unsigned k = 0; k < SPILL_QUEUES; k++)
         if (ready_in(s, k) > 0 && s->lanes[k].oldest_at <= s->purged_at)
             return;
-    if (now - s->purged_at > MONO_S / 10)
-        s->purged_at = 0;
+    s->purged_at = 0;
 }
 
 uint64_t spill_purge(struct spill *s)
@@ -92,6 +100,7 @@ uint64_t spill_purge(struct spill *s)
     uint64_t n = s->purged_at == 0 ? s->o.backlog->spilled + s->n_unconfirmed : 0;
     s->purged_at = clock_now();
     s->purge_is_sent = false;
+    s->n_settled_counts = 0;
     FOR_EACH_READER (lane, s) {
         n += intake_end_queued(lane->reader, END_PURGED);
         lane->oldest_at = 0;
@@ -244,6 +253,7 @@ static void on_counted(void *ctx)
 {
     struct spill *s = ctx;
     s->counted_at = clock_now();
+    s->n_settled_counts = s->purged_at == 0 || has_jobs_under_way(s) ? 0 : s->n_settled_counts + 1;
     for (struct lane *lane = s->lanes; lane < s->lanes + SPILL_QUEUES; lane++) {
         lane->has_other_reader = s->store.lanes[lane->index].consumers > lane->own_readers;
         lane->own_readers = 0;
@@ -291,7 +301,7 @@ void spill_tick(struct spill *s, uint64_t window_bytes, mono_t now)
     if (s == NULL || s->draining)
         return;
     s->window_bytes = window_bytes;
-    end_purge(s, now);
+    end_purge(s);
     spill_count(s);
     FOR_EACH_READER (lane, s) {
         intake_set_window_bytes(lane->reader, lane_bytes(s));

@@ -100,4 +100,5 @@ def numbers(count):
 def expect_empty(stage):
     stage.expect_empty()
     if stage.daemon:
-        wait_until(lambda: spill(stage)["jobs"] == 0 and not any(map(stage.ready, lanes(stage))), what="empty spill queues")
+        wait_until(lambda: spill(stage)["jobs"] == 0 and not any(map(stage.ready, lanes(stage))),
+                   what=lambda: f"empty spill queues: {spill(stage)}")
