@@ -257,7 +257,8 @@ def deleted_queues_are_made_again_under_declare():
     with _fresh() as daemon:
         for queue in (WORK, PARKED, INTAKE):
             ctl("delete_queue", queue)
-        daemon.wait_log("event=consumer.down queue=harbinger.intake")
+        # Without its work queue the daemon stops consuming, so the intake may go without a cancel.
+        wait_until(lambda: INTAKE in ctl("list_queues", "name"), what="a new intake")
         wait_until(lambda: daemon.status()["intake"]["state"] == "consuming", 40,
                    lambda: f"consuming: {daemon.status()['intake']}")
         producer = oracle.publish(300)
