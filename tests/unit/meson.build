@@ -49,6 +49,7 @@ unit_tests = {
     'roll_call': replica_dep,
     'headcount': hold_dep,
     'hold': hold_dep,
+    'batch': intake_dep,
     'exit': intake_dep,
     'spill_lanes': spill_dep,
     'window': worker_model_dep,

@@ -1,6 +1,7 @@
 #include "daemon/backend/republish.h"
 
 #include "base/num.h"
+#include "core/intake/batch.h"
 #include "core/inventory/inventory.h"
 #include "daemon/backend/republish_internal.h"
 #include "daemon/intake/intake.h"
@@ -20,15 +21,38 @@ static struct republish *republish_of(struct backend *backend)
     return CONTAINER_OF(backend, struct republish, backend);
 }
 
+/* A job waits for others only if they can come, and if it has lost no delivery yet. */
+static bool waits_for_batch(struct republish *b, const struct delivery *d, mono_t now)
+{
+    struct queue_depth_value depth;
+    if (b->intake == NULL || d->redelivered || !work_room_depth(b->room, &depth) ||
+        depth.consumers == 0)
+        return false;
+    struct batch_facts f = {.published_at = b->published_at,
+                            .backlog = depth.waiting,
+                            .n_waiting = 1 + intake_stats(b->intake)->waiting};
+    mono_t due_at = batch_due_at(&f, now);
+    if (due_at == now || intake_view(b->intake).is_full)
+        return false;
+    timer_in(b->batch, due_at - now);
+    return true;
+}
+
+static void on_batch_due(evutil_socket_t fd, short what, void *ctx)
+{
+    republish_pump(ctx);
+}
+
 /* In a backlog a quarter of the deliveries wait for room, so room is checked before the prediction. */
 static int submit(struct backend *backend, struct delivery *d, const struct job *job, mono_t now)
 {
     struct republish *b = republish_of(backend);
     struct decision decision;
     char id[ID_PRINT_BYTES];
-    if (!republish_has_room(b, d))
+    if (!republish_has_room(b, d) || waits_for_batch(b, d, now))
         return BACKEND_FULL;
     mono_t arrived_at = d->queued_at != 0 ? d->queued_at : now;
+    b->published_at = now;
     pipeline_decide(b->context.pipeline, job, now, &decision);
     size_t n_id = pipeline_print_id(b->context.pipeline, &decision, id);
     struct pending *pending = pending_new(&b->all, d, &decision, (struct text){id, n_id});
@@ -321,6 +345,7 @@ static void republish_free(struct backend *backend)
     while (!list_empty(&b->all))
         pending_settle(LIST_ENTRY(list_first(&b->all), struct pending, all), END_ABANDONED);
     timer_free(b->retry);
+    timer_free(b->batch);
     job_rules_fini(&b->rules);
     buf_fini(&b->props);
     free(b);
@@ -355,7 +380,8 @@ int republish_new(const struct backend_context *context, struct backend **out, s
     list_init(&b->later);
     list_init(&b->nacked);
     list_init(&b->suspects);
-    int r = pipeline_bound_waits(context->pipeline);
+    b->batch = timer_new(link_base(context->publish), on_batch_due, b);
+    int r = b->batch != NULL ? pipeline_bound_waits(context->pipeline) : ERR_NOMEM;
     if (r == 0)
         r = canary_new(context->publish, go_on, b, &b->canary);
     if (r == 0)

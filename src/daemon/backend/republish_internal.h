@@ -30,7 +30,9 @@ struct republish {
     uint32_t full_depth; /* at which the work queue has refused jobs; else 0 */
     struct breaker breaker;
     struct event *retry; /* the breaker's timer */
-    bool checked;        /* the topology has been checked */
+    struct event *batch; /* ends the wait of core/intake/batch.h */
+    mono_t published_at;
+    bool checked; /* the topology has been checked */
     bool draining;
     unsigned down_ticks; /* in a row at which the publishing link was down */
 

@@ -1,0 +1,12 @@
+#include "core/intake/batch.h"
+
+/* A job that follows another this closely belongs to its batch. */
+#define SAME_BATCH MONO_MS
+
+mono_t batch_due_at(const struct batch_facts *f, mono_t now)
+{
+    if (f->backlog < BATCH_BACKLOG || f->n_waiting >= BATCH_JOBS ||
+        now - f->published_at < SAME_BATCH)
+        return now;
+    return mono_max(now, f->published_at + BATCH_EVERY);
+}

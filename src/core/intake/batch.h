@@ -1,0 +1,34 @@
+/*
+ * Decides when the sidecar lets a job wait for others, so that it can publish them together.
+ *
+ * RabbitMQ wakes several processes and syncs the disk for each lone publish and its ack. In a backlog, that CPU time is taken
+ * from workers on the same machine. A job would not start at once there anyway, so it may wait for a moment.
+ *
+ * Pure.
+ */
+#ifndef HARBINGER_CORE_INTAKE_BATCH_H
+#define HARBINGER_CORE_INTAKE_BATCH_H
+
+#include "base/mono.h"
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#define BATCH_EVERY (25 * MONO_MS)
+
+enum {
+    BATCH_BACKLOG = 64, /* so many jobs in the work queue keep its workers busy meanwhile */
+    BATCH_JOBS = 16,    /* a larger batch would save little more */
+};
+
+struct batch_facts {
+    mono_t published_at; /* of the latest job */
+    uint32_t backlog;    /* the ready jobs of the work queue; 0 if that is not known */
+    size_t n_waiting;    /* this job and those behind it */
+};
+
+/* Returns the time at which the job is published. That is `now`, or at most BATCH_EVERY later. */
+mono_t batch_due_at(const struct batch_facts *f, mono_t now);
+
+#endif
