@@ -26,6 +26,16 @@ static inline bool text_equal(struct text a, struct text b)
  * without two hexadecimal digits. */
 int text_unescape(struct text t, size_t *at);
 
+/* Cuts the next part off a list, with the separator that ends it. Returns {NULL, 0} when nothing is left. */
+static inline struct text text_cut(struct text *list, char separator)
+{
+    const char *end = list->n > 0 ? memchr(list->p, separator, list->n) : NULL;
+    struct text part = {list->n > 0 ? list->p : NULL,
+                        end != NULL ? (size_t)(end - list->p) : list->n};
+    *list = end != NULL ? (struct text){end + 1, list->n - part.n - 1} : (struct text){NULL, 0};
+    return part;
+}
+
 enum { TEXT_NAME_MAX_BYTES = 48 };
 
 /* Levenshtein's distance from a text to a name, for suggesting the name that was meant. It is SIZE_MAX if the name is longer

@@ -50,6 +50,7 @@ enum conf_pause { CONF_PAUSE_AUTO, CONF_PAUSE_ALWAYS, CONF_PAUSE_NEVER };
 enum conf_hold { CONF_HOLD_SAFE, CONF_HOLD_ALWAYS };
 enum conf_dead { CONF_DEAD_DROP_OLDEST, CONF_DEAD_REFUSE };
 enum conf_topology { CONF_TOPOLOGY_DECLARE, CONF_TOPOLOGY_CHECK, CONF_TOPOLOGY_OFF };
+enum conf_fields { CONF_FIELDS_AUTO, CONF_FIELDS_OFF };
 enum conf_routing_key { CONF_KEY_BOTH, CONF_KEY_ORIGINAL, CONF_KEY_QUEUE };
 enum conf_work_type { CONF_WORK_CLASSIC, CONF_WORK_QUORUM, CONF_WORK_AUTO };
 enum conf_respect {
@@ -260,6 +261,7 @@ struct conf {
     struct {
         struct conf_sources producer;
         struct conf_sources label;
+        enum conf_fields fields;
         struct conf_source size;
         bool chain;
     } key;

@@ -14,6 +14,7 @@ static const char *const hold_names[] = {"safe", "always", NULL};
 static const char *const way_back_names[] = {"auto", "requeue", "copy", NULL};
 static const char *const dead_names[] = {"drop_oldest", "refuse_submits", NULL};
 static const char *const topology_names[] = {"declare", "check", "off", NULL};
+static const char *const fields_names[] = {"auto", "off", NULL};
 static const char *const work_type_names[] = {"classic", "quorum", "auto", NULL};
 static const char *const routing_key_names[] = {"both", "original", "queue", NULL};
 static const char *const respect_names[] = {"never", "nonzero", "always", "auto", NULL};
@@ -322,6 +323,9 @@ static const struct conf_option rows[] = {
     {ROW("key.label", SOURCES, key.label, "[auto]"), .sources = LABELS, R,
      HELP("Where a key's second part, the kind of job, comes from. The first source that is present wins. auto tries the "
           "headers and body fields of well-known frameworks, and then the routing key.")},
+    {ROW("key.fields", ENUM, key.fields, "auto"), .names = fields_names, R,
+     HELP("auto reads the headers and the start of a JSON body, and splits a kind by the field that tells its durations. "
+          "No value is kept. off reads no field, and neither does auto with key.size, policy: paper or mode: static.")},
     {ROW("key.size", SOURCE, key.size, "none"), .sources = SIZES, R, .example = "body",
      HELP("Source of a size class (a power of two) that is added to the key: body for the body's length, or another source "
           "that holds a number.")},
@@ -407,7 +411,7 @@ static const struct conf_option rows[] = {
     {ROW("memory.limit", SIZE, memory.limit, "256MiB"), RANGE("1MiB", "1024GiB"), R,
      HELP("Limit on the bytes of jobs that all queues listed under queues hold together. It has no effect without that list.")},
     {ROW("memory.gain_jobs", U64, memory.gain_jobs, "262144"), RANGE("512", "16777216"), R,
-     HELP("Number of finished and waiting jobs that all queues together remember for harbinger gain, at 32 bytes each. A queue's "
+     HELP("Number of finished and waiting jobs that all queues together remember for harbinger gain, at 40 bytes each. A queue's "
           "share is rounded down to a power of two from 512 to 65536.")},
 
     {ROW("http.listen", TEXT, http.listen, "127.0.0.1:9690"), .syntax = CONF_S_LISTEN,

@@ -1,5 +1,6 @@
 #include "config/to_pipeline.h"
 
+#include "io/os/clock.h"
 #include "io/os/random.h"
 
 struct key_source rules_source(const struct conf_source *s)
@@ -67,6 +68,8 @@ void rules_of(const struct conf *c, struct pipeline_rules *out)
     out->n_tenant = sources_of(&c->fair.tenant, out->tenant);
     out->key.size = rules_source(&c->key.size);
     out->key.families = c->policy == CONF_POLICY_SEPT;
+    out->key.fields = c->key.fields == CONF_FIELDS_AUTO && c->policy == CONF_POLICY_SEPT &&
+                      c->key.size.kind == CONF_SOURCE_NONE && c->mode != CONF_MODE_STATIC;
     out->key.chain = c->key.chain && out->key.families;
 }
 
@@ -84,6 +87,8 @@ void rules_pipeline_options(const struct conf *c, struct pipeline_options *out)
         .queue = c->is_listed ? c->intake.queue : NULL,
         .instance = random_seed(),
         .seed = {random_seed(), random_seed()},
+        .fields = {.seed = {random_seed(), random_seed()},
+                   .secret = {{random_seed(), random_seed()}, (uint64_t)clock_unix_ms()}},
         .keeps_census = true,
     };
     rules_of(c, &out->rules);

@@ -1,6 +1,7 @@
 #include "daemon/queue_internal.h"
 
 #include "config/to_pipeline.h"
+#include "core/pipeline/key_name.h"
 #include "daemon/backend/backends.h"
 #include "daemon/serve/listeners.h"
 #include "daemon/stock.h"
@@ -305,6 +306,7 @@ void queue_tick_meter(struct queue *q, size_t n_queues, mono_t now)
         facts.priorities =
             queue_priorities_of(facts_of(q), link_server_version(q->options.consume));
     meter_tick(&q->meter, &facts, now);
+    fields_share_memory(pipeline_fields(q->pipeline), n_queues);
 }
 
 void queue_reload(struct queue *q)
@@ -394,6 +396,20 @@ static bool reads_celery_events(const struct conf *conf)
            conf->amqp.topology == CONF_TOPOLOGY_DECLARE;
 }
 
+static void on_field_changed(void *ctx, const struct field_info *choice)
+{
+    const struct queue *q = ctx;
+    char kind[KEY_PRINT_BYTES];
+    key_name_print(&choice->kind, kind);
+    if (choice->name[0] != '\0')
+        log_event(q->options.log, LOG_INFO, "key.field_chosen",
+                  "queue=" LOG_Q " kind=" LOG_Q " field=" LOG_Q " explains=%.2f", name_of(q), kind,
+                  choice->name, choice->explains);
+    else
+        log_event(q->options.log, LOG_INFO, "key.field_dropped", "queue=" LOG_Q " kind=" LOG_Q,
+                  name_of(q), kind);
+}
+
 static int make_parts(struct queue *q, struct err *err)
 {
     const struct queue_options *o = &q->options;
@@ -404,6 +420,8 @@ static int make_parts(struct queue *q, struct err *err)
         journal_new(base, o->conf->journal.path, o->log, &q->journal, err) < 0)
         return err->code;
     pipeline.observer = journal_observer(q->journal);
+    pipeline.fields.changed = on_field_changed;
+    pipeline.fields.ctx = q;
     q->pipeline = pipeline_new(&pipeline, err);
     if (q->pipeline == NULL)
         return err->code;

@@ -56,6 +56,13 @@ def a_snapshot_of_a_daemon_with_tenants_is_loaded():
     assert_same(V0_3.expected("snapshot"), _read_snapshot(V0_3.folder / "state/fair.snapshot", V0_3.folder / "fair.yaml"))
 
 
+def a_snapshot_of_version_2_is_loaded_with_its_field():
+    frozen = harness.ROOT / "tests/compat/snapshot-2"
+    for found in _read_snapshot(frozen / "fields.snapshot", None).values():
+        kind = next(key for key in found["keys"] if key["key"] == "-/export")
+        harness.equal((kind["samples"], kind["field"]["name"], found["complaints"]), (200, "json:1.customer", []))
+
+
 def a_list_of_queues_finds_its_snapshot_in_the_state_directory():
     """Under systemd, the daemon derives the name of each queue's snapshot."""
     with tempfile.TemporaryDirectory() as folder:

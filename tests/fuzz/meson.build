@@ -19,6 +19,7 @@ fuzz_targets = {
   'copy': amqp_dep, # not the whole daemon
   'deaths': amqp_dep,
   'declared': checks_dep,
+  'fields': pipeline_dep,
   'h2': rpc_world_dep,
   'hostport': wire_dep,
   'http': http_dep,
@@ -27,7 +28,7 @@ fuzz_targets = {
   'key': pipeline_dep,
   'proto': rpc_world_dep,
   'proxy_chan': proxy_world_dep,
-  'recording': advise_dep,
+  'recording': recording_dep,
   'report': pipeline_dep,
   'roll_call': replica_dep,
   'server_version': amqp_dep,

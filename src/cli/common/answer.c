@@ -29,6 +29,20 @@ void answer_print_name(const json_t *queue)
     answer_write_name(stdout, answer_text(queue, "queue"), answer_text(queue, "vhost"));
 }
 
+void answer_print_field(const char *before, const json_t *field)
+{
+    char shortest[32], longest[32];
+    const char *name = answer_text(field, "name");
+    if (!json_is_object(field))
+        return;
+    cli_format_ms(answer_number(field, "shortest_ms"), shortest);
+    cli_format_ms(answer_number(field, "longest_ms"), longest);
+    fputs(before, stdout);
+    cli_print_text(name, strlen(name), SIZE_MAX);
+    printf(": %s to %s, explains %.0f %%", shortest, longest,
+           100 * answer_number(field, "explains"));
+}
+
 void answer_print(const struct args *w, const json_t *answer,
                   void (*print)(const json_t *queue, size_t limit), size_t limit)
 {

@@ -16,6 +16,9 @@ void answer_write_name(FILE *f, const char *name, const char *vhost);
 /* The same for an element, on standard output. */
 void answer_print_name(const json_t *queue);
 
+/* Prints `before`, and then a field as "json:pages: 40 ms to 95 s, explains 81 %". It prints nothing for null. */
+void answer_print_field(const char *before, const json_t *field);
+
 /* Prints the whole answer if the command has --json, and otherwise calls `print` for each queue. */
 void answer_print(const struct args *w, const json_t *answer,
                   void (*print)(const json_t *queue, size_t limit), size_t limit);

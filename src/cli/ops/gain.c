@@ -71,6 +71,7 @@ static void print_kinds(const json_t *kinds, size_t limit)
         print_change(k, "fifo", "harbinger", "mean_ms");
         print_time(k, "fifo", "longest_wait_ms", 8);
         print_time(k, "harbinger", "longest_wait_ms", 9);
+        answer_print_field("\n  split by ", json_object_get(k, "field"));
         puts("");
     }
     if (json_array_size(kinds) > limit)

@@ -103,6 +103,7 @@ static void print_key(const json_t *k, const char *rank)
     printf(" %9.0f  ", answer_number(k, "jobs"));
     source = source != NULL ? source : "-";
     cli_print_text(source, strlen(source), 80);
+    answer_print_field("; split by ", json_object_get(k, "field"));
     puts("");
 }
 

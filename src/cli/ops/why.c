@@ -186,6 +186,19 @@ static void print_waits(const json_t *o)
     printf("waits       median %s, p99 %s; the median latency is %s\n", median, p99, latency);
 }
 
+static void print_fields(const json_t *o)
+{
+    const json_t *chosen = json_object_get(o, "field"), *best = json_object_get(o, "candidates");
+    if (!json_is_array(best))
+        return;
+    if (!json_is_object(chosen))
+        fputs("field       none tells its durations so far", stdout);
+    answer_print_field("field       ", chosen);
+    for (size_t i = 0; i < json_array_size(best); i++)
+        answer_print_field(i == 0 ? "\ncandidates  " : "\n            ", json_array_get(best, i));
+    puts("");
+}
+
 static void print(const json_t *o)
 {
     print_head(o);
@@ -210,6 +223,7 @@ static void print(const json_t *o)
         printf("durations   none yet, although %.0f jobs have arrived\n", answer_number(o, "jobs"));
     else
         puts("durations   none: no such key was seen; harbinger keys lists those that were");
+    print_fields(o);
     print_waits(o);
     if (!http_says_by_keys(o))
         print_levels(o);

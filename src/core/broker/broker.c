@@ -297,6 +297,37 @@ int broker_submit_with(struct hb_broker *b, const struct hb_submission *s,
     return HB_BROKER_OK;
 }
 
+/* The key is part of the record, so the message gets a new one. */
+struct hb_message *broker_change_key(struct hb_broker *b, struct hb_message *old,
+                                     struct hb_submission s, bool is_guess)
+{
+    if (old->was_pulled || old->policy.held)
+        return old;
+    s.owner = record_owner(old);
+    s.payload = record_payload(old);
+    s.headers = record_headers(old);
+    struct hb_message *m = record_new(&s, old->has_account, record_expires_at(old));
+    if (m == NULL)
+        return old;
+    m->id = old->id;
+    m->failures = old->failures;
+    m->policy.arrived_at = old->policy.arrived_at;
+    m->policy.rank = old->policy.rank;
+    m->policy.tenant = old->policy.tenant;
+    m->policy.is_guess = is_guess;
+    m->policy.is_learned = s.predicted && !is_guess;
+    if (!broker_admit(b, m)) {
+        record_free(m);
+        return old;
+    }
+    policy_remove(b->policy, &old->policy);
+    ttl_remove(&b->ttl, old);
+    record_free(old);
+    broker_place(b, m);
+    broker_leave(b);
+    return m;
+}
+
 int hb_broker_withdraw(struct hb_broker *b, struct hb_message *m)
 {
     if (m->state != RECORD_WAITING)

@@ -221,6 +221,8 @@ static int compare_orders(struct timeline *t, const struct waits_record *record,
         r = sum_up(t, record, out);
     if (r < 0)
         return r;
+    for (size_t i = 0; i < record->n_jobs; i++)
+        out->n_split += record->jobs[i].value_hash != 0;
     out->workers = pool.usual;
     out->idle_share = pool.idle_share;
     out->n_open = t->n_open;

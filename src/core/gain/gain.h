@@ -79,6 +79,7 @@ struct gain {
     bool republishes; /* both orders then include a cost that a plain queue does not have */
     size_t n_jobs;    /* those that are compared; without figures, those that have finished */
     size_t n_open;    /* those of them that have not finished */
+    size_t n_split;   /* recorded jobs whose kinds were split by a field */
     unsigned workers;
     mono_t span; /* from the first arrival to the last end */
     double

@@ -47,7 +47,8 @@ static struct job job_of(struct replay *r, const struct timeline_job *j)
     struct text key = {0};
     if (j->kind != KINDS_NONE)
         key = (struct text){r->record->keys[j->kind].raw, r->record->keys[j->kind].n};
-    struct job job = {.app_id = key_cut_part(&key)};
+    struct job job = {.app_id = key_cut_part(&key),
+                      .value_hash = r->record->jobs[j->number].value_hash};
     job.type = key_cut_part(&key);
     struct text bin = key_cut_part(&key);
     uint64_t power = 0;

@@ -29,7 +29,7 @@ enum gain_finding gain_judge(const struct gain *g)
         return GAIN_NO_WAITS;
     if (fabs(change) >= LEAST_CHANGE)
         return change < 0 ? GAIN_BETTER : GAIN_WORSE;
-    return g->kind_spread < LEAST_SPREAD ? GAIN_ALIKE : GAIN_SMALL;
+    return g->kind_spread < LEAST_SPREAD && g->n_split == 0 ? GAIN_ALIKE : GAIN_SMALL;
 }
 
 static const char *time_text(double ms, char out[TIME_BYTES])
@@ -132,8 +132,8 @@ void gain_verdict(const struct gain *g, char out[GAIN_VERDICT_BYTES])
         break;
     case GAIN_ALIKE:
         snprintf(out, GAIN_VERDICT_BYTES,
-                 "These kinds do not differ in duration, so ordering gains nothing unless "
-                 "key.label or key.size can tell short jobs from long ones.");
+                 "These kinds do not differ in duration, and key.fields has found no field that "
+                 "tells short jobs from long ones, so ordering gains nothing.");
         break;
     case GAIN_SMALL:
         snprintf(

@@ -2,6 +2,7 @@
 
 #include "base/text.h"
 #include "core/predict/mean_job.h"
+#include "core/predict/value_key.h"
 
 #include <math.h>
 
@@ -39,15 +40,15 @@ void inventory_init(struct inventory *inv, const struct hb_predictor *predictor,
 
 /* ---- kinds ---- */
 
-static struct inventory_kind new_kind(const struct inventory *inv, const struct inventory_job *job)
+static struct inventory_kind new_kind(const struct inventory *inv, struct hb_key key)
 {
-    struct inventory_kind kind = {.key = job->key,
+    struct inventory_kind kind = {.key = key,
                                   .oldest_at = MONO_NEVER,
                                   .estimate_ms = -1,
                                   .overdue_ms = HUGE_VAL,
                                   .limit = INVENTORY_NO_LIMIT};
     struct hb_key_info info;
-    if (hb_predictor_explain(inv->predictor, job->key, inv->now, &info) && info.n > 0) {
+    if (hb_predictor_explain(inv->predictor, key, inv->now, &info) && info.n > 0) {
         kind.estimate_ms = info.mean_ms;
         if (info.n >= OVERDUE_SAMPLES)
             kind.overdue_ms =
@@ -57,9 +58,9 @@ static struct inventory_kind new_kind(const struct inventory *inv, const struct 
 }
 
 /* Returns NULL if the table is full. */
-static struct inventory_kind *kind_of(struct inventory *inv, const struct inventory_job *job)
+static struct inventory_kind *kind_of(struct inventory *inv, struct hb_key of_job)
 {
-    struct text key = {job->key.p, job->key.n};
+    struct text key = {of_job.p, value_key_kind(of_job).n};
     size_t at = hash_bytes(&inv->seed, key.p, key.n) % ARRAY_SIZE(inv->places);
     for (; inv->places[at] != 0; at = (at + 1) % ARRAY_SIZE(inv->places)) {
         struct inventory_kind *kind = &inv->kinds[inv->places[at] - 1];
@@ -68,15 +69,28 @@ static struct inventory_kind *kind_of(struct inventory *inv, const struct invent
     }
     if (inv->n_kinds == INVENTORY_KINDS)
         return NULL;
-    inv->kinds[inv->n_kinds] = new_kind(inv, job);
+    inv->kinds[inv->n_kinds] = new_kind(inv, value_key_kind(of_job));
     inv->places[at] = (uint16_t)++inv->n_kinds;
     return &inv->kinds[inv->n_kinds - 1];
 }
 
 /* ---- waiting jobs ---- */
 
-static void count_waiting(struct inventory *inv, struct inventory_kind *kind, mono_t since)
+/* In a backlog the long values of a split kind are left, so the kind's mean would understate their work. */
+static void weigh_value(struct inventory *inv, struct inventory_kind *kind, struct hb_key key)
 {
+    enum { MOST_LOOKUPS = 4096 };
+    if (kind == NULL || value_key_hash(key) == 0 || inv->n_value_lookups++ >= MOST_LOOKUPS)
+        return;
+    double own_ms = new_kind(inv, key).estimate_ms;
+    if (own_ms >= 0)
+        kind->estimate_ms += (own_ms - kind->estimate_ms) / ++kind->n_split;
+}
+
+static void count_waiting(struct inventory *inv, struct hb_key key, mono_t since)
+{
+    struct inventory_kind *kind = kind_of(inv, key);
+    weigh_value(inv, kind, key);
     mono_t *oldest_at = kind != NULL ? &kind->oldest_at : &inv->piles[INVENTORY_HERE].oldest_at;
     *oldest_at = mono_min(*oldest_at, since);
     if (kind != NULL)
@@ -89,7 +103,7 @@ static void count_waiting(struct inventory *inv, struct inventory_kind *kind, mo
 void inventory_add_waiting(struct inventory *inv, const struct inventory_job *job)
 {
     const struct recorded_job *recorded = waits_job(inv->waits, job->number);
-    count_waiting(inv, kind_of(inv, job),
+    count_waiting(inv, job->key,
                   recorded != NULL ? mono_min(recorded->arrived_at, job->since) : job->since);
 }
 
@@ -108,14 +122,16 @@ static bool goes_before(const struct inventory_running *a, const struct inventor
 void inventory_add_running(struct inventory *inv, const struct inventory_job *job,
                            const char *worker, bool is_exact)
 {
-    struct inventory_kind *kind = kind_of(inv, job);
+    struct inventory_kind *kind = kind_of(inv, job->key), own = new_kind(inv, job->key);
+    if (own.estimate_ms < 0 && kind != NULL)
+        own = *kind;
     struct inventory_running row = {.kind = kind,
-                                    .key = job->key,
+                                    .key = value_key_kind(job->key),
                                     .worker = worker,
                                     .started_at = job->since,
-                                    .is_overdue =
-                                        is_exact && kind != NULL &&
-                                        mono_to_ms(inv->now - job->since) > kind->overdue_ms};
+                                    .estimate_ms = own.estimate_ms,
+                                    .is_overdue = is_exact && mono_to_ms(inv->now - job->since) >
+                                                                  own.overdue_ms};
     inv->n_running++;
     if (kind != NULL)
         kind->running++;
@@ -139,14 +155,18 @@ static bool ran_at(const struct recorded_job *j, mono_t at)
 /* The job has started by the end of the latest backlog, or at its arrival if that came later. */
 static void add_open(struct inventory *inv, const struct recorded_job *j)
 {
-    struct inventory_kind *kind =
-        kind_of(inv, &(struct inventory_job){.key = waits_key(inv->waits, j)});
+    struct inventory_kind *kind = kind_of(inv, waits_key(inv->waits, j));
     double patience_ms = kind != NULL && kind->estimate_ms >= 0
                              ? REPORT_WITHIN_MS + 10 * kind->estimate_ms
                              : FIRST_REPORT_WITHIN_MS;
     mono_t started_by = mono_max(j->arrived_at, waits_backlog_at(inv->waits));
-    if (mono_to_ms(inv->now - started_by) <= patience_ms)
-        count_waiting(inv, kind, j->arrived_at);
+    if (mono_to_ms(inv->now - started_by) > patience_ms)
+        return;
+    char raw[HB_KEY_MAX];
+    struct hb_key key = waits_key(inv->waits, j);
+    count_waiting(inv, key, j->arrived_at);
+    memcpy(raw, key.p, key.n);
+    weigh_value(inv, kind, (struct hb_key){raw, value_key_append(raw, key.n, j->value_hash)});
 }
 
 void inventory_add_unreported(struct inventory *inv)

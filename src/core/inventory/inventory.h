@@ -20,7 +20,9 @@ struct inventory_kind {
     uint32_t running;
     mono_t oldest_at;   /* of the waiting jobs, or MONO_NEVER */
     double estimate_ms; /* the mean duration; negative if it is not known */
-    double overdue_ms;  /* a job is far over its estimate after this; infinite without evidence */
+    uint32_t
+        n_split; /* waiting jobs with value keys, whose own estimates make up that mean instead */
+    double overdue_ms; /* a job is far over its estimate after this; infinite without evidence */
 
     /* The caller may set these before the forecast. Kinds with the same group share one limit. */
     uint32_t limit;
@@ -50,6 +52,7 @@ struct inventory_running {
     struct hb_key key;
     const char *worker;
     mono_t started_at;
+    double estimate_ms; /* negative if it is not known */
     bool is_overdue;
 };
 
@@ -63,6 +66,7 @@ struct inventory {
 
     struct inventory_kind kinds[INVENTORY_KINDS];
     size_t n_kinds;
+    size_t n_value_lookups;
     uint16_t places[2 * INVENTORY_KINDS]; /* by the key's hash: an index into `kinds` + 1, or 0 */
     struct inventory_pile piles[INVENTORY_PLACES];
     uint64_t n_scheduled; /* jobs that are meant to run later; they count nowhere else */

@@ -1,5 +1,7 @@
 #include "core/pipeline/census.h"
 
+#include "core/predict/value_key.h"
+
 #include <stdlib.h>
 
 enum { WAYS = 4, NOWHERE = CENSUS_KEYS, WEIGHT_MAX = 255 };
@@ -109,6 +111,12 @@ static size_t add_weight(struct census *c, uint64_t hash)
     return at;
 }
 
+/* A job with a value key counts for its kind. */
+static size_t kind_bytes(const struct key *key)
+{
+    return value_key_kind((struct hb_key){key->raw, key->n}).n;
+}
+
 static void count_admitted(struct census *c, const struct census_visit *visit,
                            const struct key *key, mono_t now)
 {
@@ -117,6 +125,8 @@ static void count_admitted(struct census *c, const struct census_visit *visit,
     if (!c->slots[at].admitted) {
         c->slots[at].admitted = true;
         e->key = *key;
+        e->key.n = kind_bytes(key);
+        e->key.n_parent = e->key.n < key->n ? 0 : key->n_parent;
         e->jobs = 0;
         if (visit->rationed && has_ration(c, now))
             c->ration_full_at = mono_add(mono_max(c->ration_full_at, now), CENSUS_REFILL);
@@ -134,7 +144,7 @@ void census_count(struct census *c, const struct census_visit *visit, const stru
         (void)add_weight(c, visit->hash);
         c->refusals.jobs++;
         describe(&visit->source, c->refusals.source);
-        counted = (struct census_visit){.hash = hash_bytes(&c->seed, key->raw, key->n)};
+        counted = (struct census_visit){.hash = hash_bytes(&c->seed, key->raw, kind_bytes(key))};
     }
     if (key->n > 0)
         count_admitted(c, &counted, key, now);

@@ -21,6 +21,8 @@ struct job {
     bool has_priority;
     uint8_t priority;
     uint64_t body_bytes;
+    uint32_t
+        value_hash; /* in a replay: the hash that its key had (core/predict/value_key.h); else 0 */
     const void *message; /* cookie of `header` and `next_header` */
 
     /* The header's value as text: a text value as it is, a number in decimal (written into

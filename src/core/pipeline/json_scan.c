@@ -116,6 +116,22 @@ bool json_scan_next_member(struct json_scan *s, struct text *name)
     return skip_value(s) && take(s, ',') && read_string(s, name) && take(s, ':');
 }
 
+bool json_scan_first_element(struct json_scan *s)
+{
+    return take(s, '[') && json_scan_peek(s) != ']';
+}
+
+bool json_scan_next_element(struct json_scan *s)
+{
+    return skip_value(s) && take(s, ',');
+}
+
+struct text json_scan_whole(struct json_scan s)
+{
+    const char *start = s.p;
+    return skip_value(&s) ? (struct text){start, (size_t)(s.p - start)} : absent;
+}
+
 /* ---- escapes ---- */
 
 /* Reads the four digits of a \u escape at *at. Returns -1 if they are missing. */
@@ -166,10 +182,10 @@ static size_t encode_utf8(uint32_t code, char out[4])
     return n;
 }
 
-static struct text unescape(struct text raw, char out[JSON_SCAN_TEXT_BYTES])
+struct text json_scan_unescape(struct text raw, char *out, size_t size)
 {
     if (memchr(raw.p, '\\', raw.n) == NULL)
-        return raw.n <= JSON_SCAN_TEXT_BYTES ? raw : absent;
+        return raw.n <= size ? raw : absent;
     size_t n = 0;
     for (size_t at = 0; at < raw.n;) {
         char bytes[4] = {raw.p[at++]};
@@ -180,7 +196,7 @@ static struct text unescape(struct text raw, char out[JSON_SCAN_TEXT_BYTES])
                 return absent;
             length = encode_utf8((uint32_t)code, bytes);
         }
-        if (length > JSON_SCAN_TEXT_BYTES - n)
+        if (length > size - n)
             return absent;
         memcpy(out + n, bytes, length);
         n += length;
@@ -196,7 +212,8 @@ static bool enter_member(struct json_scan *s, struct text wanted)
     struct text name;
     for (bool more = json_scan_first_member(s, &name); more;
          more = json_scan_next_member(s, &name)) {
-        struct text plain = name.n > wanted.n ? unescape(name, scratch) : name;
+        struct text plain =
+            name.n > wanted.n ? json_scan_unescape(name, scratch, sizeof scratch) : name;
         if (plain.p != NULL && text_equal(plain, wanted))
             return true;
     }
@@ -209,7 +226,7 @@ static bool enter_element(struct json_scan *s, struct text number)
     if (num_parse_u64(number.p, number.n, &index) < 0 || !take(s, '['))
         return false;
     for (; index > 0; index--)
-        if (!skip_value(s) || !take(s, ','))
+        if (!json_scan_next_element(s))
             return false;
     return true;
 }
@@ -233,10 +250,7 @@ struct text json_scan_text(struct json_scan s, char scratch[JSON_SCAN_TEXT_BYTES
     struct text t;
     (void)take(&s, '[');
     if (json_scan_peek(&s) == '"')
-        return read_string(&s, &t) ? unescape(t, scratch) : absent;
-    t.p = s.p;
-    if (!skip_value(&s))
-        return absent;
-    t.n = (size_t)(s.p - t.p);
+        return read_string(&s, &t) ? json_scan_unescape(t, scratch, JSON_SCAN_TEXT_BYTES) : absent;
+    t = json_scan_whole(s);
     return t.n <= JSON_SCAN_TEXT_BYTES && !text_equal(t, text_of("null")) ? t : absent;
 }

@@ -36,6 +36,17 @@ bool json_scan_first_member(struct json_scan *s, struct text *name);
 /* Moves from the value of a member to the value of the next one. */
 bool json_scan_next_member(struct json_scan *s, struct text *name);
 
+/* The same for the elements of an array. */
+bool json_scan_first_element(struct json_scan *s);
+bool json_scan_next_element(struct json_scan *s);
+
+/* Returns the value at the position as it is written, or {NULL, 0} if it is cut off or nested too deeply. */
+struct text json_scan_whole(struct json_scan s);
+
+/* Removes the escapes from what stands between the quotes of a whole string. The result points into `raw` or into `out`. It is
+ * {NULL, 0} if an escape is malformed, or if the text has more than `size` bytes. */
+struct text json_scan_unescape(struct text raw, char *out, size_t size);
+
 /* Moves down a path such as "data.items.0.kind". A number selects an element if the value is an array. */
 bool json_scan_follow(struct json_scan *s, struct text path);
 

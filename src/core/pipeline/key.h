@@ -35,7 +35,8 @@ struct key_rules {
     size_t n_producer, n_label;
     struct key_source size; /* KEY_NONE: keys have no size bin */
     bool families;          /* a key without a bin has a parent too */
-    bool chain; /* each part's estimate leans on the part before it (core/predict/chain.h) */
+    bool fields; /* the pipeline may split a kind by a field (fields.h); not with `size` */
+    bool chain;  /* each part's estimate leans on the part before it (core/predict/chain.h) */
 };
 
 struct key {

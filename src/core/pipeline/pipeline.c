@@ -4,6 +4,7 @@
 #include "core/pipeline/seen.h"
 #include "core/predict/chain.h"
 #include "core/predict/hindsight.h"
+#include "core/predict/value_key.h"
 
 #include <math.h>
 #include <stdlib.h>
@@ -30,8 +31,10 @@ struct pipeline {
     struct hash_seed seed;
     const char *queue;
     uint64_t instance, sequence;
-    uint64_t n_learned; /* durations since the start, including a history */
+    uint64_t n_learned;  /* durations since the start, including a history */
+    mono_t committed_at; /* of the latest job */
     struct seen *seen;
+    struct fields *fields;
     struct census *census;   /* may be NULL */
     struct overdue *overdue; /* may be NULL */
     struct pipeline_stats stats;
@@ -70,8 +73,10 @@ struct pipeline *pipeline_new(const struct pipeline_options *o, struct err *err)
     pl->observer = o->observer;
     pl->predictor = hb_predictor_new(&o->predictor);
     pl->seen = seen_new(o->remembered_ids);
+    pl->fields = fields_new(&o->fields);
     pl->census = o->keeps_census ? census_new(&o->seed) : NULL;
-    if (pl->predictor != NULL && pl->seen != NULL && (pl->census != NULL || !o->keeps_census)) {
+    if (pl->predictor != NULL && pl->seen != NULL && pl->fields != NULL &&
+        (pl->census != NULL || !o->keeps_census)) {
         pipeline_set_rules(pl, &o->rules);
         return pl;
     }
@@ -88,6 +93,7 @@ void pipeline_free(struct pipeline *pl)
         return;
     hb_predictor_free(pl->predictor);
     seen_free(pl->seen);
+    fields_free(pl->fields);
     census_free(pl->census);
     free(pl->overdue);
     free(pl);
@@ -111,6 +117,21 @@ struct hb_predictor *pipeline_predictor(struct pipeline *pl)
     return pl->predictor;
 }
 
+struct fields *pipeline_fields(struct pipeline *pl)
+{
+    return pl->fields;
+}
+
+bool pipeline_reads_fields(const struct pipeline *pl)
+{
+    return pl->rules.key.fields;
+}
+
+uint64_t pipeline_keys_version(const struct pipeline *pl)
+{
+    return pl->rules.key.fields ? fields_stats(pl->fields).version : 0;
+}
+
 const struct census *pipeline_census(const struct pipeline *pl)
 {
     return pl->census;
@@ -132,6 +153,25 @@ static struct hb_key whole(const struct key *k)
 static struct hb_key parent(const struct key *k)
 {
     return (struct hb_key){k->n_parent > 0 ? k->raw : NULL, k->n_parent};
+}
+
+static struct text kind_of(const struct key *k)
+{
+    return (struct text){k->raw, value_key_kind(whole(k)).n};
+}
+
+static void add_hash(struct key *k, uint32_t hash)
+{
+    size_t n = value_key_append(k->raw, k->n, hash);
+    k->n_parent = n > k->n ? k->n : k->n_parent;
+    k->n = n;
+}
+
+/* Adds the job's value to the key of its kind, if that kind has a field. */
+static void add_value(const struct pipeline *pl, const struct job *job, struct key *k)
+{
+    add_hash(k, pl->rules.key.fields ? fields_hash_value(pl->fields, kind_of(k), job)
+                                     : job->value_hash);
 }
 
 static bool keeps_priority(const struct pipeline *pl, const struct job *job)
@@ -181,6 +221,7 @@ static void count_job(struct pipeline *pl, const struct decision *decision)
 
     bool is_first = pl->period.jobs++ == 0;
     pl->period.mixed_keys |= decision->has_arrived_before; /* spilling sorts jobs by their kind */
+    pl->period.mixed_keys |= value_key_hash(whole(key)) != 0;
     if (pl->period.mixed_keys)
         return;
     bool hashed = pl->census != NULL && !decision->visit.refused;
@@ -232,6 +273,7 @@ void pipeline_decide(struct pipeline *pl, const struct job *job, mono_t now, str
     key_of(&pl->rules.key, job, &out->key, &label, scratch);
     if (pl->census != NULL)
         check_label(pl, job, &label, now, out);
+    add_value(pl, job, &out->key);
 
     *p = (struct hb_prediction){.level = pl->default_level};
     if (pl->rules.mode != PIPELINE_STATIC)
@@ -279,6 +321,7 @@ void pipeline_note_arrival(struct pipeline *pl, const struct decision *decision)
 void pipeline_commit(struct pipeline *pl, const struct decision *decision, mono_t now)
 {
     pl->sequence++;
+    pl->committed_at = now;
     if (!decision->has_arrived_before)
         pipeline_note_arrival(pl, decision);
     count_job(pl, decision);
@@ -322,21 +365,35 @@ void pipeline_witness_arrival(const struct pipeline *pl, uint64_t number, const 
                               const struct decision *decision, mono_t at)
 {
     struct witness_id id = {pl->instance, number != 0 ? number : pl->sequence};
+    if (pl->rules.key.fields)
+        fields_arrived(pl->fields, id.number, kind_of(&decision->key), job, pl->committed_at);
     if (pl->witness.arrived != NULL)
         pl->witness.arrived(pl->witness.ctx, id, job, decision, at);
     if (pl->meter.arrived != NULL)
         pl->meter.arrived(pl->meter.ctx, id, job, decision, at);
 }
 
-static void tell_outcome(const struct pipeline *pl, struct witness_id id,
-                         enum witness_outcome outcome, double duration_ms, mono_t now)
+/* The meter and the fields know only the jobs that have arrived in this process. The result is that of fields_ended. */
+static uint32_t tell_own_outcome(const struct pipeline *pl, struct witness_id id,
+                                 enum witness_outcome outcome, double duration_ms, mono_t now)
+{
+    if (id.instance != pl->instance)
+        return 0;
+    if (pl->meter.ended != NULL)
+        pl->meter.ended(pl->meter.ctx, id, outcome, duration_ms, now);
+    if (!pl->rules.key.fields)
+        return 0;
+    return fields_ended(pl->fields, id.number, outcome == WITNESS_OK ? duration_ms : -1);
+}
+
+static uint32_t tell_outcome(const struct pipeline *pl, struct witness_id id,
+                             enum witness_outcome outcome, double duration_ms, mono_t now)
 {
     if (pl->witness.ended != NULL)
         pl->witness.ended(pl->witness.ctx, id, outcome, duration_ms, now);
     if (pl->overdue != NULL && id.instance == pl->instance)
         overdue_reported(pl->overdue, id.number, duration_ms);
-    if (pl->meter.ended != NULL && id.instance == pl->instance)
-        pl->meter.ended(pl->meter.ctx, id, outcome, duration_ms, now);
+    return tell_own_outcome(pl, id, outcome, duration_ms, now);
 }
 
 void pipeline_witness_outcome(const struct pipeline *pl, uint64_t number,
@@ -355,17 +412,17 @@ static mono_t ended_at(const struct pipeline *pl, const struct report *r, mono_t
     return known ? now - (mono_t)(r->ended_ago_ms * (double)MONO_MS) : now;
 }
 
-static void witness_report(const struct pipeline *pl, const struct report *r, mono_t now)
+static uint32_t witness_report(const struct pipeline *pl, const struct report *r, mono_t now)
 {
     static const enum witness_outcome outcomes[] = {[REPORT_OK] = WITNESS_OK,
                                                     [REPORT_ERROR] = WITNESS_ERROR,
                                                     [REPORT_TIMEOUT] = WITNESS_TIMEOUT};
     struct id id;
     if (r == NULL || id_parse(r->id, &id) < 0)
-        return;
+        return 0;
     bool known = r->has_duration && r->duration_ms <= pl->rules.max_duration_ms;
-    tell_outcome(pl, (struct witness_id){id.instance, id.sequence}, outcomes[r->outcome],
-                 known ? r->duration_ms : -1, ended_at(pl, r, now));
+    return tell_outcome(pl, (struct witness_id){id.instance, id.sequence}, outcomes[r->outcome],
+                        known ? r->duration_ms : -1, ended_at(pl, r, now));
 }
 
 /* ---- report -> learning ---- */
@@ -431,10 +488,9 @@ void pipeline_share_with(struct pipeline *pl,
 bool pipeline_learn_shared(struct pipeline *pl, const struct shared_sample *s, mono_t now)
 {
     struct id id;
-    if (pl->meter.ended != NULL && s->id.n > 0 && id_parse(s->id, &id) == 0 &&
-        id.instance == pl->instance)
-        pl->meter.ended(pl->meter.ctx, (struct witness_id){id.instance, id.sequence}, WITNESS_OK,
-                        s->lesson.duration_ms, now);
+    if (s->id.n > 0 && id_parse(s->id, &id) == 0)
+        tell_own_outcome(pl, (struct witness_id){id.instance, id.sequence}, WITNESS_OK,
+                         s->lesson.duration_ms, now);
     pl->period.reports++;
     return s->lesson.duration_ms <= pl->rules.max_duration_ms && !is_duplicate(pl, s->id) &&
            take_sample(pl, s, now);
@@ -505,8 +561,10 @@ static double given_up_after_ms(const struct pipeline *pl, const struct report *
     return known ? r->duration_ms : 0;
 }
 
+/* A job that was forwarded before its kind had a field still teaches the key of its value, which `value_hash` gives. So a
+ * first burst prepares the order of the second. */
 static enum pipeline_report_result take_report(struct pipeline *pl, const struct report *r,
-                                               mono_t now)
+                                               uint32_t value_hash, mono_t now)
 {
     struct key key;
     if (r == NULL)
@@ -529,6 +587,8 @@ static enum pipeline_report_result take_report(struct pipeline *pl, const struct
         return PIPELINE_NEGATIVE;
     if (r->duration_ms > pl->rules.max_duration_ms)
         return PIPELINE_TOO_LONG;
+    if (value_key_hash(whole(&key)) == 0)
+        add_hash(&key, value_hash);
     return learn(pl, r, &key, now);
 }
 
@@ -555,8 +615,8 @@ void pipeline_report(struct pipeline *pl, const struct report *report, mono_t no
         return;
     }
     pl->period.reports++;
-    witness_report(pl, report, now);
-    pl->stats.reports[take_report(pl, report, now)]++;
+    uint32_t value_hash = witness_report(pl, report, now);
+    pl->stats.reports[take_report(pl, report, value_hash, now)]++;
 }
 
 void pipeline_learn(struct pipeline *pl, const struct hb_lesson *l, mono_t now)
@@ -589,6 +649,9 @@ void pipeline_learn_history(struct pipeline *pl, const struct job *job, double d
     struct key_part label;
     char scratch[JOB_SCRATCH_BYTES];
     key_of(&pl->rules.key, job, &key, &label, scratch);
+    add_value(pl, job, &key);
+    if (pl->rules.key.fields)
+        fields_teach(pl->fields, kind_of(&key), job, duration_ms);
     if (pl->is_sept)
         learn_workload(pl, &key, duration_ms, at);
     pl->n_learned +=

@@ -20,6 +20,7 @@
 #include "base/hash.h"
 #include "base/mono.h"
 #include "core/pipeline/census.h"
+#include "core/pipeline/fields.h"
 #include "core/pipeline/id.h"
 #include "core/pipeline/job.h"
 #include "core/pipeline/key.h"
@@ -98,6 +99,7 @@ struct pipeline_options {
     uint64_t instance;     /* random; differs between replicas and restarts */
     struct hash_seed seed; /* random */
     struct pipeline_observer observer;
+    struct fields_options fields;
     bool keeps_census; /* see census.h; without a census, every label becomes a key */
 };
 
@@ -171,6 +173,11 @@ int pipeline_bound_waits(struct pipeline *pl) MUST_CHECK;
  * predictor. */
 struct hb_predictor *pipeline_predictor(struct pipeline *pl);
 const struct pipeline_stats *pipeline_stats(struct pipeline *pl);
+/* What is known about the kinds' fields. It is kept while the rule key.fields is off, but neither used nor added to. */
+struct fields *pipeline_fields(struct pipeline *pl);
+bool pipeline_reads_fields(const struct pipeline *pl);
+/* A number that changes whenever the fields might give a waiting job another key. */
+uint64_t pipeline_keys_version(const struct pipeline *pl);
 /* Returns NULL unless the option keeps_census is set. */
 const struct census *pipeline_census(const struct pipeline *pl);
 

@@ -18,6 +18,24 @@ static unsigned level_of(const struct scheduler *s, const struct decision *decis
     return decision->priority < lowest ? lowest - decision->priority : 0;
 }
 
+static struct hb_submission submission_of(const struct scheduler *s, const struct decision *d)
+{
+    return (struct hb_submission){
+        .key = {d->key.raw, d->key.n},
+        .n_parent = d->key.n_parent,
+        .level = level_of(s, d),
+        .estimate_ms = d->estimate_ms,
+        .predicted = d->is_scored,
+        .predicted_level = d->prediction.level,
+        .predicted_ms = d->prediction.estimate_ms,
+    };
+}
+
+static bool is_guess(const struct decision *d)
+{
+    return d->estimate_ms >= 0 && (d->prediction.is_guess || d->prediction.from_parent);
+}
+
 int scheduler_submit(struct scheduler *s, struct scheduler_message *m, mono_t now)
 {
     struct decision decision;
@@ -27,25 +45,16 @@ int scheduler_submit(struct scheduler *s, struct scheduler_message *m, mono_t no
     m->level = level_of(s, &decision);
     m->reason = decision.reason;
     m->estimate_ms = decision.estimate_ms;
-    struct hb_submission submission = {
-        .payload = m->payload,
-        .headers = m->headers,
-        .owner = m->owner,
-        .key = {decision.key.raw, decision.key.n},
-        .n_parent = decision.key.n_parent,
-        .level = m->level,
-        .estimate_ms = decision.estimate_ms,
-        .predicted = decision.is_scored,
-        .predicted_level = decision.prediction.level,
-        .predicted_ms = decision.prediction.estimate_ms,
-        .ttl_ns = m->ttl_ns,
-    };
+    struct hb_submission submission = submission_of(s, &decision);
+    submission.payload = m->payload;
+    submission.headers = m->headers;
+    submission.owner = m->owner;
+    submission.ttl_ns = m->ttl_ns;
     struct broker_extras extras = {
         .waited_for = m->waited_for,
         .rank = m->rank,
         .tenant = pipeline_tenant(s->options.pipeline, m->job, scratch),
-        .is_guess = decision.estimate_ms >= 0 &&
-                    (decision.prediction.is_guess || decision.prediction.from_parent),
+        .is_guess = is_guess(&decision),
     };
     int r = broker_submit_with(s->broker, &submission, extras, now, &m->id, &m->message);
     if (r != HB_BROKER_OK)
@@ -53,6 +62,17 @@ int scheduler_submit(struct scheduler *s, struct scheduler_message *m, mono_t no
     pipeline_commit(s->options.pipeline, &decision, now);
     pipeline_witness_arrival(s->options.pipeline, m->id, m->job, &decision, now - m->waited_for);
     return r;
+}
+
+struct hb_message *scheduler_change_key(struct scheduler *s, struct hb_message *m,
+                                        const struct job *job, mono_t now)
+{
+    struct decision d;
+    struct hb_key old = broker_job_of(m).key;
+    pipeline_decide(s->options.pipeline, job, now, &d);
+    if (text_equal((struct text){old.p, old.n}, (struct text){d.key.raw, d.key.n}))
+        return m;
+    return broker_change_key(s->broker, m, submission_of(s, &d), is_guess(&d));
 }
 
 void scheduler_pass(struct scheduler *s, const struct job *job, mono_t waited_for, mono_t now,

@@ -63,6 +63,10 @@ struct scheduler_message {
  * levels - 1 - p, or 0 if that is negative. */
 int scheduler_submit(struct scheduler *s, struct scheduler_message *m, mono_t now) MUST_CHECK;
 
+/* Gives a waiting job with an owner the key that it would get now. Returns its handle, which may be a new one. */
+struct hb_message *scheduler_change_key(struct scheduler *s, struct hb_message *m,
+                                        const struct job *job, mono_t now) MUST_CHECK;
+
 /* A *passed* job goes from RabbitMQ to a worker without waiting here. The pipeline counts it and learns from it as from
  * a submitted one, and its id is from the same sequence. */
 struct scheduler_passed {

@@ -24,6 +24,11 @@ void hb_predictor_stats(const struct hb_predictor *p, struct hb_predictor_stats 
         sizeof *p + keytable_bytes(p->table) + p->layout->bytes + histogram_layout_bytes(p->layout);
 }
 
+uint32_t value_key_count(const struct hb_predictor *p)
+{
+    return keytable_count_values(p->table);
+}
+
 const double *hb_predictor_boundaries(const struct hb_predictor *p, size_t *n)
 {
     *n = p->boundaries.n;
@@ -162,9 +167,12 @@ static size_t look_at_work(const struct hb_predictor *p, struct busy *out, size_
 {
     uint32_t s = keytable_newest(p->table);
     size_t at = 0;
-    for (; at < n && s != KEYTABLE_NONE; s = keytable_next_older(p->table, s), at++) {
+    for (; at < n && s != KEYTABLE_NONE; s = keytable_next_older(p->table, s)) {
+        if (value_key_hash(keytable_key(keytable_entry(p->table, s))) != 0)
+            continue;
         const struct histogram *h = keytable_history(p->table, s);
         out[at] = (struct busy){(double)h->n * histogram_mean(h), s, (uint32_t)at};
+        at++;
     }
     return at;
 }

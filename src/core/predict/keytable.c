@@ -30,7 +30,8 @@ struct keytable {
     cell_t *index;
     uint32_t index_mask;
     uint32_t max, count;
-    uint32_t n_used; /* slots ever used: those beyond have never been touched */
+    uint32_t n_values; /* value keys among them */
+    uint32_t n_used;   /* slots ever used: those beyond have never been touched */
     uint32_t n_chunks;
     uint32_t free; /* chained through link.older */
     uint32_t newest, oldest;
@@ -265,12 +266,14 @@ uint32_t keytable_insert(struct keytable *t, struct hb_key key, mono_t now)
     index_add(t, hash, slot);
     list_add_front(t, slot);
     t->count++;
+    t->n_values += value_key_hash(key) != 0;
     return slot;
 }
 
 void keytable_remove(struct keytable *t, uint32_t slot)
 {
     struct keytable_entry *e = keytable_entry(t, slot);
+    t->n_values -= value_key_hash(keytable_key(e)) != 0;
     index_remove(t, slot);
     list_unlink(t, slot);
     key_fini(t, e);
@@ -291,6 +294,11 @@ uint32_t keytable_oldest(const struct keytable *t)
 uint32_t keytable_next_older(const struct keytable *t, uint32_t slot)
 {
     return t->links[slot].older;
+}
+
+uint32_t keytable_count_values(const struct keytable *t)
+{
+    return t->n_values;
 }
 
 uint32_t keytable_count(const struct keytable *t)

@@ -14,7 +14,7 @@
 
 #include "base/hash.h"
 #include "core/predict/histogram.h"
-#include "harbinger/predictor.h"
+#include "core/predict/value_key.h"
 
 #define KEYTABLE_NONE   UINT32_MAX
 #define KEYTABLE_INLINE 40 /* bytes of a key that lie in its entry */
@@ -68,6 +68,7 @@ uint32_t keytable_oldest(const struct keytable *t);
 uint32_t keytable_next_older(const struct keytable *t, uint32_t slot);
 
 uint32_t keytable_count(const struct keytable *t);
+uint32_t keytable_count_values(const struct keytable *t); /* see value_key.h */
 bool keytable_full(const struct keytable *t);
 uint64_t keytable_bytes(const struct keytable *t);
 

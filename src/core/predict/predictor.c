@@ -307,6 +307,29 @@ static bool drop_rarely_used(struct hb_predictor *p, struct hb_key newcomer)
     return false;
 }
 
+/* Drops the least recently active one of a few value keys. The table is full. A value key costs little to learn again, because
+ * its jobs get their kind's estimate meanwhile. */
+static bool drop_value_key(struct hb_predictor *p)
+{
+    enum { CANDIDATES = 16, MOST_LOOKS = 1024 };
+    uint32_t oldest = KEYTABLE_NONE,
+             left = (uint32_t)minimum(keytable_count_values(p->table), CANDIDATES);
+    for (int i = 0; i < MOST_LOOKS && left > 0; i++) {
+        uint32_t slot = p->next_candidate;
+        const struct keytable_entry *e = keytable_entry(p->table, slot);
+        p->next_candidate = (slot + 1) % p->options.max_keys;
+        if (value_key_hash(keytable_key(e)) == 0)
+            continue;
+        left--;
+        if (oldest == KEYTABLE_NONE ||
+            e->last_active_at < keytable_entry(p->table, oldest)->last_active_at)
+            oldest = slot;
+    }
+    if (oldest != KEYTABLE_NONE)
+        keytable_remove(p->table, oldest);
+    return oldest != KEYTABLE_NONE;
+}
+
 static uint32_t add_newcomer(struct hb_predictor *p, struct hb_key key, mono_t now)
 {
     for (int i = 0; i < STALE_PER_NEWCOMER && keytable_count(p->table) > 0; i++) {
@@ -314,7 +337,9 @@ static uint32_t add_newcomer(struct hb_predictor *p, struct hb_key key, mono_t n
             break;
         drop_oldest(p, now);
     }
-    if (keytable_full(p->table)) {
+    if (keytable_full(p->table) && !drop_value_key(p)) {
+        if (value_key_hash(key) != 0)
+            return KEYTABLE_NONE;
         if (oldest_may_go(p, now)) {
             drop_oldest(p, now);
         } else if (!drop_rarely_used(p, key)) {

@@ -4,7 +4,7 @@
 
 static const char MAGIC[4] = {'H', 'B', 'R', 'P'};
 
-enum record { RECORD_QUEUE = 1, RECORD_SAMPLE, RECORD_SUMMARY, RECORD_DEMAND };
+enum record { RECORD_QUEUE = 1, RECORD_SAMPLE, RECORD_SUMMARY, RECORD_DEMAND, RECORD_FIELDS };
 enum { RECORD_HEAD_BYTES = 5 };
 enum { LEAVING = 1 };
 enum { ASKS = 1, GONE = 2, HAS_REPORTS = 4, CAPPED = 8 };
@@ -160,6 +160,15 @@ int bulletin_put_demand(struct buf *out, const struct demand *d)
     return end_record(&w, start);
 }
 
+int bulletin_put_fields(struct buf *out, const struct fields *f, bool with_choices)
+{
+    struct writer w = {.out = out};
+    size_t start = begin_record(&w, RECORD_FIELDS);
+    if (w.failed == 0)
+        w.failed = fields_encode(f, with_choices, out);
+    return end_record(&w, start);
+}
+
 /* ---- reading ---- */
 
 static struct text get_text(struct reader *r, size_t length_bytes)
@@ -293,6 +302,10 @@ static bool read_records(struct reader r, const struct bulletin_visitor *v)
         case RECORD_SAMPLE: ok = has_queue && read_sample(&record, v); break;
         case RECORD_SUMMARY: ok = has_queue && read_summary(&record, v); break;
         case RECORD_DEMAND: ok = has_queue && read_demand(&record, v); break;
+        case RECORD_FIELDS:
+            if (has_queue && v != NULL && v->fields != NULL)
+                v->fields(v->ctx, bytes);
+            break;
         default: break;
         }
     }

@@ -14,6 +14,7 @@
  *               text16 key  u16 length of the parent  text8 id
  *   3 summary   u8 count, and for each u64 sender and u64 sequence  text32 snapshot
  *   4 demand    from 0.3.0 on: f64 running, waiting, work_ms, slots
+ *   5 fields    from 0.4.0 on: the bytes of fields_encode, with the choices only beside a summary
  *
  * The other records belong to the queue record before them. A reader skips records of unknown types,
  * unknown flags, and bytes after the fields that it knows. So a release can add to the format, and the
@@ -74,6 +75,7 @@ int bulletin_put_queue(struct buf *out, const struct bulletin_queue *q) MUST_CHE
 int bulletin_put_sample(struct buf *out, const struct shared_sample *s) MUST_CHECK;
 int bulletin_put_summary(struct buf *out, const struct bulletin_summary *s) MUST_CHECK;
 int bulletin_put_demand(struct buf *out, const struct demand *d) MUST_CHECK;
+int bulletin_put_fields(struct buf *out, const struct fields *f, bool with_choices) MUST_CHECK;
 
 /* The texts point into the bulletin. */
 struct bulletin_visitor {
@@ -83,6 +85,7 @@ struct bulletin_visitor {
     void (*summary)(void *ctx, const struct bulletin_summary *s);
     void *ctx;
     void (*demand)(void *ctx, const struct demand *d); /* may be NULL */
+    void (*fields)(void *ctx, struct text bytes);      /* may be NULL */
 };
 
 /* Checks the whole bulletin, which may be any bytes, and only then visits its parts. Returns 0,

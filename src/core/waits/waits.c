@@ -3,6 +3,7 @@
 #include "base/err.h"
 #include "base/num.h"
 #include "core/predict/snapshot.h"
+#include "core/predict/value_key.h"
 #include "core/waits/marks.h"
 
 #include <stdlib.h>
@@ -179,7 +180,8 @@ void waits_arrived(struct waits *w, const struct waits_arrival *a, mono_t now)
     if (w->newer.job == 0 || w->last + 1 - w->newer.job >= w->limit / 2)
         take_checkpoint(w, now);
     keep_at_most(w, w->room - 1);
-    uint16_t kind = kinds_add(&w->tables->kinds, a->key, (uint16_t)(w->limit / JOBS_PER_KIND));
+    uint16_t kind =
+        kinds_add(&w->tables->kinds, value_key_kind(a->key), (uint16_t)(w->limit / JOBS_PER_KIND));
     if (kind != KINDS_NONE)
         kind_at(w, kind)->n_recorded++;
     w->version++;
@@ -188,6 +190,7 @@ void waits_arrived(struct waits *w, const struct waits_arrival *a, mono_t now)
         .arrived_at = first_arrival(w, w->last, a->at),
         .ended_at = RECORDED_NEVER,
         .duration_ms = -1,
+        .value_hash = value_key_hash(a->key),
         .kind = kind,
         .level = (uint8_t)a->level,
         .rank = a->rank,

@@ -105,9 +105,10 @@ enum recorded_state { RECORDED_OPEN, RECORDED_FINISHED, RECORDED_FAILED, RECORDE
 
 struct recorded_job {
     mono_t arrived_at, ended_at;
-    float duration_ms; /* negative if it is not known */
-    float failed_ms;   /* the durations of the attempts before the latest one */
-    uint16_t kind;     /* or KINDS_NONE */
+    float duration_ms;   /* negative if it is not known */
+    float failed_ms;     /* the durations of the attempts before the latest one */
+    uint32_t value_hash; /* of a value key, whose kind is `kind`; else 0 */
+    uint16_t kind;       /* or KINDS_NONE */
     uint8_t level, rank;
     uint8_t state; /* enum recorded_state */
     bool is_scheduled, is_passed;

@@ -17,20 +17,20 @@ static json_t *figures_json(const struct gain_figures *f)
                      ms_json(f->longest_wait_ms));
 }
 
-static json_t *kind_json(const struct gain_kind *kind)
+static json_t *kind_json(struct pipeline *pl, const struct gain_kind *kind)
 {
     struct hb_key key = {kind->key.raw, kind->key.n};
-    return json_pack("{s:o, s:o, s:I, s:o, s:o}", "key", key_json(key, key_print), "name",
+    return json_pack("{s:o, s:o, s:I, s:o, s:o, s:o}", "key", key_json(key, key_print), "name",
                      key_json(key, key_name_print), "jobs", (json_int_t)kind->n_jobs, "fifo",
                      figures_json(&kind->by[GAIN_FIFO]), "harbinger",
-                     figures_json(&kind->by[GAIN_HARBINGER]));
+                     figures_json(&kind->by[GAIN_HARBINGER]), "field", chosen_field_json(pl, key));
 }
 
-static json_t *kinds_json(const struct gain *g)
+static json_t *kinds_json(struct pipeline *pl, const struct gain *g)
 {
     json_t *kinds = json_array();
     for (size_t i = 0; i < g->n_kinds; i++) {
-        if (json_array_append_new(kinds, kind_json(&g->kinds[i])) < 0) {
+        if (json_array_append_new(kinds, kind_json(pl, &g->kinds[i])) < 0) {
             json_decref(kinds);
             return NULL;
         }
@@ -83,8 +83,9 @@ static json_t *queue_json(struct member *m, struct replays *replays, mono_t max_
         ms_json(mono_to_ms(g->span)), "workers", (json_int_t)g->workers, "measured",
         meter_measured(meter) == GAIN_FIFO ? "fifo" : "harbinger", "fifo",
         has_figures ? figures_json(&g->by[GAIN_FIFO]) : json_null(), "harbinger",
-        has_figures ? figures_json(&g->by[GAIN_HARBINGER]) : json_null(), "kinds", kinds_json(g),
-        "verdict", sentence_json(o), "idle_share", round(g->idle_share * 1000) / 1000, "reserve",
+        has_figures ? figures_json(&g->by[GAIN_HARBINGER]) : json_null(), "kinds",
+        kinds_json(meter->pipeline, g), "verdict", sentence_json(o), "idle_share",
+        round(g->idle_share * 1000) / 1000, "reserve",
         has_figures ? reserve_json(&g->reserve) : json_null());
 }
 

@@ -89,11 +89,11 @@ static json_t *running_json(const struct inventory *inv)
 {
     json_t *all = json_array();
     for (const struct inventory_running *r = inv->running; r < inv->running + inv->n_listed; r++)
-        append(&all, json_pack("{s:o, s:o, s:o, s:o, s:o, s:b}", "key", key_json(r->key, key_print),
-                               "name", key_json(r->key, key_name_print), "worker",
-                               text_json(r->worker), "elapsed_ms", age_json(inv, r->started_at),
-                               "estimate_ms", ms_json(r->kind != NULL ? r->kind->estimate_ms : -1),
-                               "overdue", (int)r->is_overdue));
+        append(&all,
+               json_pack("{s:o, s:o, s:o, s:o, s:o, s:b}", "key", key_json(r->key, key_print),
+                         "name", key_json(r->key, key_name_print), "worker", text_json(r->worker),
+                         "elapsed_ms", age_json(inv, r->started_at), "estimate_ms",
+                         ms_json(r->estimate_ms), "overdue", (int)r->is_overdue));
     return all;
 }
 

@@ -1,5 +1,7 @@
 #include "daemon/admin/json_parts.h"
 
+#include "io/http/json.h"
+
 #include <math.h>
 #include <string.h>
 
@@ -15,6 +17,21 @@ const char *key_text(struct hb_key key, key_printer *print, char out[KEY_PRINT_B
         memcpy(k.raw, key.p, k.n);
     print(&k, out);
     return out;
+}
+
+json_t *field_json(const struct field_info *field)
+{
+    return json_pack("{s:o, s:f, s:o, s:o}", "name", text_json(field->name), "explains",
+                     round(100 * field->explains) / 100, "shortest_ms", ms_json(field->shortest_ms),
+                     "longest_ms", ms_json(field->longest_ms));
+}
+
+json_t *chosen_field_json(struct pipeline *pl, struct hb_key kind)
+{
+    struct field_info field;
+    bool is_split = pipeline_reads_fields(pl) &&
+                    fields_choice(pipeline_fields(pl), (struct text){kind.p, kind.n}, &field);
+    return is_split ? field_json(&field) : json_null();
 }
 
 json_t *key_json(struct hb_key key, key_printer *print)

@@ -3,6 +3,7 @@
 #define HARBINGER_DAEMON_ADMIN_JSON_PARTS_H
 
 #include "core/pipeline/key_name.h"
+#include "core/pipeline/pipeline.h"
 
 #include <harbinger/predictor.h>
 
@@ -16,5 +17,9 @@ typedef size_t key_printer(const struct key *k, char out[KEY_PRINT_BYTES]);
 
 const char *key_text(struct hb_key key, key_printer *print, char out[KEY_PRINT_BYTES]);
 json_t *key_json(struct hb_key key, key_printer *print);
+
+json_t *field_json(const struct field_info *field);
+/* The field by which the kind is split, or null. */
+json_t *chosen_field_json(struct pipeline *pl, struct hb_key kind);
 
 #endif

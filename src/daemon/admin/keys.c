@@ -3,6 +3,7 @@
 #include "base/num.h"
 #include "base/utf8.h"
 #include "core/predict/chain.h"
+#include "core/predict/value_key.h"
 #include "daemon/admin/gain.h"
 #include "daemon/admin/json_parts.h"
 #include "daemon/admin/stats.h"
@@ -41,7 +42,8 @@ static json_t *describe(const struct member *m, const struct hb_key_info *i)
 {
     const struct census_entry *seen = census_find(census_of(m), (struct text){i->key.p, i->key.n});
     json_t *row = json_pack(
-        "{s:o, s:o, s:o, s:I, s:b, s:s, s:I, s:I, s:I, s:o, s:o, s:o, s:o, s:o, s:o, s:f, s:f}",
+        "{s:o, s:o, s:o, s:I, s:b, s:s, s:I, s:I, s:I, s:o, s:o, s:o, s:o, s:o, s:o, s:f, s:f, "
+        "s:o}",
         "key", key_json(i->key, key_print), "name", key_json(i->key, key_name_print), "source",
         seen != NULL ? source_json(seen->source) : json_null(), "jobs",
         (json_int_t)(seen != NULL ? seen->jobs : 0), "known", i->known, "reason",
@@ -50,7 +52,7 @@ static json_t *describe(const struct member *m, const struct hb_key_info *i)
         number(i->estimate_ms), "median_ms", number(i->median_ms), "p75_ms", number(i->p75_ms),
         "mean_ms", number(i->mean_ms), "tail_ms", number(i->tail_ms), "spread_ratio",
         number(i->spread_ratio), "censored_share", i->censored_share, "age_s",
-        (double)i->age_ns / (double)MONO_S);
+        (double)i->age_ns / (double)MONO_S, "field", chosen_field_json(m->queue->pipeline, i->key));
     if (waits_add_to_key(row, m, i->key))
         return row;
     json_decref(row);
@@ -140,7 +142,7 @@ json_t *keys_list(const struct member *m, size_t limit)
     struct hb_predictor_stats s;
     struct listing l = {m, json_array()};
     hb_predictor_stats(predictor_of(m), &s);
-    size_t total = s.keys;
+    size_t total = s.keys - value_key_count(predictor_of(m));
     if (!hb_predictor_busiest_keys(predictor_of(m), clock_now(), limit, add, &l) ||
         !add_unlearned(&l, minimum(limit, HB_BUSY_LOOKED), &total)) {
         json_decref(l.keys);
@@ -180,6 +182,20 @@ static json_t *chain_json(const struct hb_predictor *p, struct hb_key key)
     return json_pack("{s:o, s:o}", "typical_ms", number(chain.typical_ms), "links", links);
 }
 
+/* The fields that tell most about a kind's durations, or null if no field is read. */
+static json_t *candidates_json(struct pipeline *pl, const struct key *kind)
+{
+    struct field_info best[3];
+    if (!pipeline_reads_fields(pl))
+        return json_null();
+    json_t *all = json_array();
+    size_t n =
+        fields_best(pipeline_fields(pl), (struct text){kind->raw, kind->n}, best, ARRAY_SIZE(best));
+    for (size_t i = 0; i < n; i++)
+        json_array_append_new(all, field_json(&best[i]));
+    return all;
+}
+
 /* A report may name a key whose third part is no size bin. Only the encoded form can express such a key, so
  * that form is tried first. */
 static int read_key(const struct member *m, struct text typed, struct key *out)
@@ -210,8 +226,9 @@ json_t *keys_explain(const struct member *m, struct text typed)
         json_array_append_new(boundaries, json_real(at[i]));
     json_t *o = describe(m, &info);
     json_t *more =
-        json_pack("{s:o, s:o, s:o, s:o}", "policy", policy_json(m), "boundaries_ms", boundaries,
-                  "served", served(m, &key, &info), "chain", chain_json(p, info.key));
+        json_pack("{s:o, s:o, s:o, s:o, s:o}", "policy", policy_json(m), "boundaries_ms",
+                  boundaries, "served", served(m, &key, &info), "chain", chain_json(p, info.key),
+                  "candidates", candidates_json(m->queue->pipeline, &key));
     if (json_object_update(o, more) < 0) {
         json_decref(o);
         o = NULL;

@@ -111,6 +111,7 @@ struct stats {
     const struct waits_totals *waits;
     struct waits_fill gain_record;
     struct hb_predictor_stats predictor;
+    uint32_t split_kinds;
     double boundaries_ms[HB_LEVELS_MAX];
     size_t n_boundaries;
     struct {

@@ -109,6 +109,8 @@ static void collect_queue(const struct queue *q, struct stats *s)
         s->oldest_wait_s[i] = (double)s->backend.broker.levels[i].oldest_wait_ns / (double)MONO_S;
     s->pipeline = *pipeline_stats(q->pipeline);
     collect_predictor(pipeline_predictor(q->pipeline), s);
+    if (pipeline_reads_fields(q->pipeline))
+        s->split_kinds = fields_stats(pipeline_fields(q->pipeline)).n_split;
     snapshots_stats(q->snapshots, &s->snapshots);
     s->snapshot_path = snapshots_path(q->snapshots);
     s->journal_lost = journal_lost(q->journal);

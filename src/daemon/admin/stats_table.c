@@ -380,6 +380,7 @@ const struct stat_row stats_table[] = {
 
     GAUGE("predictor.keys", predictor.keys, "harbinger_keys", "Keys in the predictor's table."),
     GAUGE("predictor.max_keys", predictor.max_keys, "harbinger_max_keys", "Limit on harbinger_keys."),
+    GAUGE("predictor.split_kinds", split_kinds, "harbinger_split_kinds", "Kinds of job that are split by a field."),
     COUNTER("predictor.learned", predictor.observations, "harbinger_learned_total", "Durations learned."),
     COUNTER("predictor.outcomes.*", predictor.outcomes[0], "harbinger_predictions_total",
         "Requests for an estimate, by outcome.", EACH(prediction_reasons, predictor.outcomes)),

@@ -1,6 +1,7 @@
 #include "core/inventory/inventory.h"
 #include "daemon/backend/embedded_internal.h"
 #include "daemon/backend/stats.h"
+#include "daemon/intake/message_job.h"
 #include "daemon/serve/amqp.h"
 #include "io/amqp/link.h"
 #include "io/os/clock.h"
@@ -25,6 +26,33 @@ enum { MOST_LISTED = 50000 };
 /* A gRPC connection may have this much unsent when the next message is added, including frame headers. */
 #define UNSENT_BYTES ((1 << 20) + (32 << 10))
 
+/* ---- new keys ---- */
+
+/* When a kind chooses a field, the jobs that already wait get their new keys, or a first burst would gain nothing. A pass
+ * takes a few milliseconds of each tick, and is finished before the next one begins. */
+static void renew_keys(struct embedded *b, mono_t now)
+{
+    enum { JOBS_PER_TICK = 2000 };
+    const struct conf *c = b->context.conf;
+    uint64_t from = b->next_to_renew, version = pipeline_keys_version(b->context.pipeline);
+    if (from == 0 && version == b->keys_version)
+        return;
+    b->keys_version = from == 0 ? version : b->keys_version;
+    b->next_to_renew = 0;
+    size_t n = 0;
+    for (struct list *node = b->all.next; node != &b->all; node = node->next) {
+        struct delivery *d = LIST_ENTRY(node, struct delivery, link);
+        if (d->cookie == NULL || !hb_broker_waits(d->cookie) || broker_job_of(d->cookie).id < from)
+            continue;
+        if (n++ == JOBS_PER_TICK) {
+            b->next_to_renew = broker_job_of(d->cookie).id;
+            return;
+        }
+        struct job job = message_job(&d->message, c->intake.queue, c->work.queue);
+        d->cookie = scheduler_change_key(b->scheduler, d->cookie, &job, now);
+    }
+}
+
 /* ---- deadlines ---- */
 
 static void arm(struct embedded *b, mono_t for_ns)
@@ -37,6 +65,7 @@ static void on_tick(evutil_socket_t fd, short what, void *ctx)
     struct embedded *b = ctx;
     struct hb_broker_stats s;
     mono_t now = clock_now();
+    renew_keys(b, now);
     mono_t next = hb_broker_tick(broker_of(b), now);
     embedded_review_retries(b);
     if (b->owes_notice) {

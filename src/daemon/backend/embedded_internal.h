@@ -31,6 +31,8 @@ struct embedded {
     mono_t may_warn_at; /* about a job that keeps coming back */
     uint64_t n_expired;
     size_t n_deliveries; /* in the scheduler */
+    /* The pass that renews the waiting jobs' keys: its pipeline_keys_version, and its next job's id, or 0 after its end. */
+    uint64_t keys_version, next_to_renew;
 };
 
 static inline struct embedded *embedded_of(struct backend *backend)

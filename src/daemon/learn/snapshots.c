@@ -3,7 +3,7 @@
 #include "base/buf.h"
 #include "config/queues.h"
 #include "config/to_pipeline.h"
-#include "core/predict/snapshot.h"
+#include "core/pipeline/saved.h"
 #include "io/os/clock.h"
 #include "io/os/random.h"
 #include "io/os/saver.h"
@@ -61,15 +61,16 @@ struct take {
 static int take(void *ctx, const void *bytes, size_t n, struct err *err)
 {
     struct take *t = ctx;
-    struct hb_predictor *p = pipeline_predictor(t->s->pipeline);
-    int r = snapshot_decode(p, t->s->context.p, clock_now(), bytes, n, &t->loaded, err);
+    struct pipeline *pl = t->s->pipeline;
+    struct text saved = {bytes, n};
+    int r = saved_decode(pl, t->s->context.p, clock_now(), saved, &t->loaded, err);
     if (r != ERR_MISMATCH)
         return r;
     /* If the other context fails too, the operator is told about the configured one. */
     struct buf other = {0};
     struct err ignored = {0};
     if (rules_other_snapshot_context(t->s->conf, &other) == 0 &&
-        snapshot_decode(p, other.p, clock_now(), bytes, n, &t->loaded, &ignored) == 0)
+        saved_decode(pl, other.p, clock_now(), saved, &t->loaded, &ignored) == 0)
         r = 0;
     buf_fini(&other);
     return r;
@@ -105,7 +106,7 @@ void snapshots_save(struct snapshots *s)
     buf_reset(&s->context); /* a reload may have changed it */
     int r = rules_snapshot_context(s->conf, &s->context);
     if (r == 0)
-        r = snapshot_encode(pipeline_predictor(s->pipeline), s->context.p, clock_now(), &s->bytes);
+        r = saved_encode(s->pipeline, s->context.p, clock_now(), &s->bytes);
     if (r < 0)
         err_set(&err, r, "%s: %s", s->path, err_name(r));
     else

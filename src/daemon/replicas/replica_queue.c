@@ -101,8 +101,9 @@ void replica_queue_put_news(struct replica_queue *q, struct buf *out, mono_t now
     if (!q->has_news && !q->asks && !q->must_want && q->n_samples == 0)
         return;
     struct bulletin_queue record = describe(q);
-    bool described =
-        bulletin_put_queue(out, &record) == 0 && bulletin_put_demand(out, &q->demand) == 0;
+    bool described = bulletin_put_queue(out, &record) == 0 &&
+                     bulletin_put_demand(out, &q->demand) == 0 &&
+                     bulletin_put_fields(out, pipeline_fields(q->pipeline), false) == 0;
     if (described && q->n_samples > 0 && buf_append(out, q->samples.p, q->samples.n) == 0)
         q->stats.samples_sent += q->n_samples;
     else
@@ -134,10 +135,12 @@ static int put_summary(const struct replica_queue *q, struct buf *out, mono_t no
     struct bulletin_summary summary = {0};
     int r = rules_snapshot_context(q->conf, &context);
     if (r == 0)
-        r = snapshot_encode_within(pipeline_predictor(q->pipeline), context.p,
-                                   BULLETIN_SUMMARY_BYTES, now, &snapshot);
-    if (r == 0)
         r = bulletin_put_queue(out, &record);
+    if (r == 0)
+        r = bulletin_put_fields(out, pipeline_fields(q->pipeline), true);
+    if (r == 0)
+        r = snapshot_encode_within(pipeline_predictor(q->pipeline), context.p,
+                                   BULLETIN_SUMMARY_BYTES - out->n, now, &snapshot);
     summary.snapshot = (struct text){snapshot.p, snapshot.n};
     mark_peers(q, &summary);
     if (r == 0)

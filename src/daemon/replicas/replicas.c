@@ -150,6 +150,13 @@ static void on_demand(void *ctx, const struct demand *d)
     }
 }
 
+static void on_fields(void *ctx, struct text bytes)
+{
+    const struct reading *in = ctx;
+    if (in->source.queue != NULL)
+        (void)fields_merge(pipeline_fields(in->source.queue->pipeline), bytes);
+}
+
 static void on_open(void *ctx)
 {
     struct replicas *r = ctx;
@@ -183,7 +190,8 @@ static bool on_bulletin(void *ctx, const struct message *m)
     if (answer_call(r, m))
         return false;
     struct reading in = {.replicas = r};
-    struct bulletin_visitor visitor = {on_head, on_queue, on_sample, on_summary, &in, on_demand};
+    struct bulletin_visitor visitor = {on_head, on_queue,  on_sample, on_summary,
+                                       &in,     on_demand, on_fields};
     int result = bulletin_read(message_body(m), &visitor);
     if (in.is_own)
         return true;

@@ -86,6 +86,9 @@ test('proxy edges', with_rabbit, args: [python.full_path(), files('test_proxy_ed
 test('keys', with_rabbit, args: [python.full_path(), files('test_keys.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
 
+test('fields', with_rabbit, args: [python.full_path(), files('test_fields.py')],
+  suite: 'integration', protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
+
 test('recorder', with_rabbit, args: [python.full_path(), files('test_recorder.py')],
   suite: 'integration', protocol: 'tap', env: live_env, timeout: 300, depends: [fulldisk, harbinger_cli, harbingerd])
 

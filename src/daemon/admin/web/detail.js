@@ -22,9 +22,16 @@ const gainColumns = [
   { title: "Change", show: ({ of, figure }) => change(changeOf(of, figure)), style: "number" },
 ];
 
+/** @param {KindRow} row */
+function kindCell({ key, name: text, field }) {
+  if (field === null) return kindName(key, text);
+  const range = `${duration(field.shortest_ms)} to ${duration(field.longest_ms)}, explains ${count(100 * field.explains)} %`;
+  return element("div", "", kindName(key, text), element("small", "muted", name(`split by ${field.name}`), name(range)));
+}
+
 /** @type {import("./table.js").Column<KindRow>[]} */
 const kindColumns = [
-  { title: "Kind", sortBy: row => row.name, show: row => kindName(row.key, row.name) },
+  { title: "Kind", sortBy: row => row.name, show: kindCell },
   numbers("Jobs", row => row.jobs, count, { minor: true, help: "Arrivals since the daemon started" }),
   numbers("Work", row => row.share, share => share === null ? NONE : `${rate(100 * share)} %`,
     { help: "Share of the workers' time" }),

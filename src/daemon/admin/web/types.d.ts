@@ -108,7 +108,10 @@ interface Kind {
   tail_ms: number | null;
   wait_median_ms: number | null;
   wait_p99_ms: number | null;
+  field: Field | null;
 }
+
+interface Field { name: string; explains: number; shortest_ms: number; longest_ms: number }
 
 /** GET /waits */
 interface Waits { short_up_to_ms: number | null; points: WaitPoint[] }
