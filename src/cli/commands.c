@@ -36,13 +36,11 @@ const struct command commands[] = {
      "To switch one queue on all replicas and back, use 'harbinger bypass'.\n",
      cli_drain_options, .over_grpc = cli_drain},
     {"advise", "RECORDING [-c FILE] [--queue NAME] [OPTION]...",
-     "suggest better keys from a recording",
-     "RECORDING is the folder of harbingerd's recorder.path, or one of its files. Each field is\n"
-     "tried as the producer, the kind and the size. The first third of the jobs is used for "
-     "training,\n"
-     "and the second ranks the candidates by simulated mean latency. A change is advised only if "
-     "it\n"
-     "also gains 5 % on the last third. The command prints the lines for the configuration.\n",
+     "show which recorded fields tell the jobs' durations",
+     "RECORDING is the folder of harbingerd's recorder.path, or one of its files. The command\n"
+     "simulates the daemon without and with key.fields, and names the field that each kind gets.\n"
+     "The first third of the jobs is used for training. If the option is not in effect, and it\n"
+     "gains 5 % on both other thirds, the command prints the lines for the configuration.\n",
      cli_advise_options, cli_advise},
     {"bypass", "[QUEUE [--off]] [-c FILE] [OPTION]...",
      "make a queue plain RabbitMQ for a while, as for a migration",

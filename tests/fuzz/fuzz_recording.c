@@ -1,10 +1,9 @@
 /*
- * Exercises the reader of recordings (src/lab/recording) and the screen of their fields.
+ * Exercises the reader of recordings (src/lab/recording).
  *
  * What is accepted is in order and in range, its names are printable, and it becomes a trace of as many jobs.
  */
 #include "fuzz/target.h"
-#include "lab/advise/screen.h"
 #include "lab/recording/read.h"
 
 #include <jansson.h>
@@ -18,11 +17,10 @@ static void must(bool yes)
 
 static void check_column(const struct job_table *t, int column)
 {
-    static const int given[2] = {JOB_TABLE_PRODUCER, JOB_TABLE_NONE};
     struct job_choice choice = {.key = {.columns = {column, JOB_TABLE_KIND}, .n = 2},
                                 .producer = {.columns = {column}, .n = 1},
+                                .fields = job_table_all_fields(t),
                                 .size = column};
-    struct field_shape shape;
     struct trace_set set;
     json_t *name = json_string(t->columns[column].name);
     must(name != NULL);
@@ -30,8 +28,6 @@ static void check_column(const struct job_table *t, int column)
     trace_set_init(&set);
     must(job_table_to_set(t, t->n, &choice, &set) == 0 && set.n == t->n);
     trace_set_fini(&set);
-    must(screen_shape(t, t->n, column, 100, &shape) == 0 && shape.n_values <= shape.n_present);
-    must(screen_tells_durations(t, t->n, given, column, shape.is_number) >= 0);
 }
 
 static void check_table(const struct job_table *t)

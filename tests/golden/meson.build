@@ -14,7 +14,8 @@ test('sept on real logs', find_program('sept_logs.py'), args: harbinger_cli,
   suite: ['golden', 'studies', 'release'], protocol: 'tap', timeout: 600)
 test('sept with misleading estimates', find_program('sept_misled.py'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 240)
 test('recording', find_program('recording.py'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 240)
-test('advise on real logs', find_program('advise_logs.py'), args: harbinger_cli,
+test('golden fields', find_program('fields.sh'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 120)
+test('fields on real logs', find_program('field_logs.py'), args: harbinger_cli,
   suite: ['golden', 'studies', 'release'], protocol: 'tap', timeout: 600)
 test('golden report', find_program('report.sh'), args: harbinger_cli, suite: 'golden', protocol: 'tap', timeout: 120)
 test('golden judge', find_program('judge.sh'), args: harbinger_cli, suite: 'golden', protocol: 'tap')

@@ -19,6 +19,7 @@ FROZEN = harness.ROOT / "tests/compat/recording-1"
 EDGES = FROZEN / "edges"
 _TEMPORARY = tempfile.TemporaryDirectory()
 WORK = pathlib.Path(_TEMPORARY.name)
+OFF = "key: {fields: off}\n"
 
 
 def _run(*words):
@@ -55,10 +56,19 @@ def _mean_ms(recording, config):
                  "--load", "0.8")["runs"][0]["all"]["mean_ms"]
 
 
-def _follow(recording, advice):
-    """The advised lines are a valid configuration, under which simulate shows a gain too."""
-    equal(advice["result"], "change", advice["verdict"])
-    assert _mean_ms(recording, advice["config"]) < 0.9 * _mean_ms(recording, "")
+def _advice_while_off(recording):
+    (WORK / "off.yaml").write_text(OFF, encoding="ascii")
+    return _json("advise", recording, "-c", WORK / "off.yaml")
+
+
+def _assert_split(recording, fields):
+    """The daemon needs no advice. With key.fields off, the advised lines are valid, and simulate shows their gain too."""
+    advice = _json("advise", recording)
+    equal((advice["result"], advice["config"], [split["field"] for split in advice["splits"]]), ("no_gain", "", fields))
+    advice = _advice_while_off(recording)
+    equal((advice["result"], advice["config"]), ("change", "key:\n  fields: auto\n"), advice["verdict"])
+    assert _mean_ms(recording, advice["config"]) < 0.9 * _mean_ms(recording, OFF)
+    return advice
 
 
 # --- reading ---
@@ -114,36 +124,28 @@ def what_cannot_be_read_is_refused_with_the_reason():
 
 # --- advice ---
 
-def a_field_that_tells_the_kind_is_advised():
+def a_field_that_tells_is_named():
     def make(rng, _):
-        op = rng.choices(["ping", "report"], [9, 1])[0]
-        return {"ping": 10, "report": 900}[op], {"fields": {"header:it's, op": op}}
+        op = rng.choices(["ping", "dump"], [9, 1])[0]
+        return {"ping": 10, "dump": 900}[op], {"fields": {"header:it's, op": op}}
     recording = _made(make)
-    advice = _json("advise", recording)
-    equal(advice["config"], "key:\n  label: ['header:it''s, op', auto]\n")
+    advice = _assert_split(recording, ["header:it's, op"])
     equal([field["name"] for field in advice["fields"] if field["not_simulated"] is None], ["header:it's, op"])
-    _follow(recording, advice)
-    assert _run("advise", recording).stdout.endswith(advice["config"])
+    assert _run("advise", recording, "-c", WORK / "off.yaml").stdout.endswith(advice["config"])
 
 
-def a_field_that_tells_the_producer_is_advised():
+def each_kind_gets_its_own_estimates():
     def make(rng, _):
         kind, tenant = rng.choice("ab"), rng.choice("uvwxyz")
         return 900 if kind + tenant in ("au", "bv") else 10, {"kind": kind, "fields": {"header:tenant": tenant}}
-    recording = _made(make)
-    advice = _json("advise", recording)
-    equal(advice["config"], "key:\n  producer: [header:tenant, user_id, app_id]\n")
-    _follow(recording, advice)
+    _assert_split(_made(make), ["header:tenant"] * 2)
 
 
-def a_number_that_tells_the_size_is_advised():
+def a_number_tells_by_its_size():
     def make(rng, _):
         pages = int(1000 * 2 ** rng.uniform(0, 10))
         return pages / 1500, {"fields": {"json:pages": pages}}
-    recording = _made(make)
-    advice = _json("advise", recording)
-    equal(advice["config"], "key:\n  size: json:pages\n  chain: true\n")
-    _follow(recording, advice)
+    _assert_split(_made(make), ["size of json:pages"])
 
 
 def noise_and_ids_are_not_advised():
@@ -158,7 +160,7 @@ def a_field_that_fails_on_the_held_out_jobs_is_not_advised():
     def make(rng, number):
         is_long = rng.random() < 0.1
         return 900 if is_long else 10, {"fields": {"header:op": "report" if is_long and number < 2000 else "ping"}}
-    advice = _json("advise", _made(make))
+    advice = _advice_while_off(_made(make))
     equal((advice["result"], advice["config"]), ("not_confirmed", ""))
 
 

@@ -1,4 +1,4 @@
-/* harbinger advise: which recorded fields would make better keys? */
+/* harbinger advise: which recorded fields would split the kinds, and what would that gain? */
 #include "cli/lab/advise.h"
 
 #include "base/num.h"
@@ -7,6 +7,7 @@
 #include "cli/lab/recorded.h"
 #include "cli/lab/trace.h"
 
+#include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -18,7 +19,7 @@ const struct command_option cli_advise_options[] = {
     {"workers", "N", "number of jobs that run at once [enough for a load of 0.8]"},
     {"load", "X[,X]...", "compress arrivals to these loads [0.7,0.8,0.9; none with --workers]"},
     {"jobs", "N", "use only the latest N jobs [200000]"},
-    {"limit", "N", "show the best N candidates [8]"},
+    {"limit", "N", "list at most N kinds with their fields [8]"},
     {"threads", "N", "number of parallel simulations [one per core]"},
     {"json", NULL, "print one JSON object instead of text"},
     {0},
@@ -40,18 +41,17 @@ static int take_loads(const struct args *w, struct advise *a)
     return CLI_OK;
 }
 
-static int take_options(const struct args *w, struct advise *a, uint64_t *n_jobs)
+static int take_options(const struct args *w, struct advise *a, uint64_t *n_jobs, uint64_t *shown)
 {
-    uint64_t workers = 0, shown = USUAL_SHOWN, threads = (uint64_t)sysconf(_SC_NPROCESSORS_ONLN);
+    uint64_t workers = 0, threads = (uint64_t)sysconf(_SC_NPROCESSORS_ONLN);
     if (w->n_operands == 0)
         return args_usage(w, "name the recording: the folder of harbingerd's recorder.path");
     if (!args_number(w, "workers", 1, 1000000, &workers) ||
         !args_number(w, "jobs", ADVISE_LEAST_JOBS, UINT32_MAX, n_jobs) ||
-        !args_number(w, "limit", 1, ADVISE_MAX_TRIALS, &shown) ||
+        !args_number(w, "limit", 1, UINT32_MAX, shown) ||
         !args_number(w, "threads", 1, 1024, &threads))
         return CLI_USAGE;
     a->workers = (uint32_t)workers;
-    a->n_shown = (unsigned)shown;
     a->n_threads = (unsigned)threads;
     return take_loads(w, a);
 }
@@ -80,26 +80,11 @@ static int read_jobs(const struct args *w, uint64_t most, struct job_table *tabl
     return CLI_FAILED;
 }
 
-static void show_progress(size_t n_simulated)
-{
-    fprintf(stderr, "\rharbinger: %zu simulations\033[K", n_simulated);
-}
-
-static int search(struct advise *a)
+static int simulate(struct advise *a)
 {
     struct err e;
-    a->current =
-        (struct advise_keys){.producer = JOB_TABLE_PRODUCER,
-                             .kind = JOB_TABLE_KIND,
-                             .chain = a->conf->key.chain && a->conf->policy == CONF_POLICY_SEPT};
-    int code = cli_recording_size_column(a->table, a->conf, &a->current.size);
-    if (code != CLI_OK)
-        return code;
-    a->progress = isatty(STDERR_FILENO) == 1 ? show_progress : NULL;
-    int r = advise_run(a, &e);
-    if (a->progress != NULL)
-        fputs("\r\033[K", stderr);
-    return r < 0 ? cli_failed(&e) : CLI_OK;
+    int code = cli_recording_size_column(a->table, a->conf, &a->size);
+    return code == CLI_OK && advise_run(a, &e) < 0 ? cli_failed(&e) : code;
 }
 
 static int advise_with(const struct args *w, const struct conf *conf)
@@ -108,15 +93,16 @@ static int advise_with(const struct args *w, const struct conf *conf)
     struct advise a = {.table = &table, .conf = conf};
     struct recorded_name queue;
     struct rows rows;
-    uint64_t n_jobs = USUAL_JOBS;
-    int code = take_options(w, &a, &n_jobs);
+    uint64_t n_jobs = USUAL_JOBS, shown = USUAL_SHOWN;
+    int code = take_options(w, &a, &n_jobs, &shown);
     if (code == CLI_OK)
         code = read_jobs(w, n_jobs, &table, &rows, &queue);
     if (code == CLI_OK)
-        code = search(&a);
+        code = simulate(&a);
     if (code == CLI_OK)
         code = args_given(w, "json") ? advise_print_json(&a, &queue, &rows)
-                                     : advise_print_text(&a, &queue);
+                                     : advise_print_text(&a, &queue, shown);
+    free(a.choices.v);
     job_table_fini(&table);
     return code;
 }

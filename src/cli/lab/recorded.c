@@ -119,6 +119,8 @@ static int take_flags(const struct args *w, const struct job_table *t, struct jo
     if (code == CLI_OK)
         code = take_part(w, t, "--tenant", JOB_PART_MAX_COLUMNS, &choice->tenant);
     if (code == CLI_OK)
+        code = take_part(w, t, "--fields", JOB_PART_MAX_COLUMNS, &choice->fields);
+    if (code == CLI_OK)
         code = take_part(w, t, "--size", 1, &size);
     choice->size = size.n > 0 ? size.columns[0] : JOB_TABLE_NONE;
     return code;
@@ -131,13 +133,17 @@ static struct job_part tenant_part(const struct job_table *t, const struct conf 
     return part.n > 0 && part.columns[part.n - 1] != JOB_TABLE_NONE ? part : (struct job_part){0};
 }
 
-static int choose(const struct args *w, const struct job_table *t, const struct conf *conf,
+/* A simulation gets all recorded fields. A trace gets only those that --fields names. */
+static int choose(const struct args *w, const struct job_table *t, const struct simulate *s,
                   struct job_choice *out)
 {
+    const struct conf *conf = s != NULL ? s->conf : NULL;
     int code = CLI_OK;
     *out = (struct job_choice){.key = {.columns = {JOB_TABLE_KIND}, .n = 1},
                                .producer = {.columns = {JOB_TABLE_PRODUCER}, .n = 1},
                                .size = JOB_TABLE_SIZE};
+    if (s != NULL)
+        out->fields = job_table_all_fields(t);
     if (conf != NULL) {
         out->key = sources_part(t, &conf->key.label, JOB_TABLE_KIND);
         out->producer = sources_part(t, &conf->key.producer, JOB_TABLE_PRODUCER);
@@ -149,7 +155,7 @@ static int choose(const struct args *w, const struct job_table *t, const struct 
 }
 
 /* Sets *body_bytes to the mean length of a body if the set's sizes are something else, and otherwise to 0. */
-static int load(const struct args *w, const struct conf *conf, struct trace_set *out,
+static int load(const struct args *w, const struct simulate *s, struct trace_set *out,
                 struct rows *rows, uint64_t *body_bytes)
 {
     struct job_table table;
@@ -157,7 +163,7 @@ static int load(const struct args *w, const struct conf *conf, struct trace_set 
     struct recorded_name queue;
     int code = cli_recording_read(w, &table, rows, &queue);
     if (code == CLI_OK)
-        code = choose(w, &table, conf, &choice);
+        code = choose(w, &table, s, &choice);
     int r = code == CLI_OK ? job_table_to_set(&table, table.n, &choice, out) : 0;
     if (r == ERR_INVALID)
         code = args_usage(w, "the fields make more than %d keys, producers or tenants",
@@ -182,7 +188,7 @@ int cli_recording_to_input(const struct args *w, struct simulate *s)
     s->input = (struct simulate_input){.name = w->n_operands > 0 ? w->operands[0] : "-",
                                        .has_history = true};
     trace_set_init(&s->input.set);
-    int code = load(w, s->conf, &s->input.set, &rows, &body_bytes);
+    int code = load(w, s, &s->input.set, &rows, &body_bytes);
     if (code != CLI_OK)
         return code;
     cli_trace_print_rows(stderr, &rows);

@@ -29,6 +29,9 @@ int simulate_run_shown(struct simulate *s) MUST_CHECK;
 const char *simulate_in_words(double ms, char out[32]);
 
 /* What the arm `daemon` stood for and what was assumed: as lines below the table, and as a member of its run. */
+json_t *simulate_choices_json(const struct sim_choices *choices);
+/* Prints a line for each of the first `limit` kinds. `arm` may be "". */
+void simulate_print_choices(const char *arm, const struct sim_choices *choices, size_t limit);
 void simulate_print_notes(const struct simulate *s);
 json_t *simulate_daemon_json(const struct simulate_run *r);
 

@@ -2,6 +2,7 @@
 #include "base/num.h"
 #include "cli/common/cli.h"
 #include "cli/lab/simulate.h"
+#include "io/http/json.h"
 
 #include <inttypes.h>
 
@@ -111,12 +112,33 @@ void simulate_warn(const struct simulate *s)
     }
 }
 
+json_t *simulate_choices_json(const struct sim_choices *choices)
+{
+    json_t *all = json_array();
+    for (const struct sim_choice *c = choices->v; c < choices->v + choices->n; c++)
+        json_array_append_new(all, json_pack("{s:s, s:o, s:f}", "kind", c->kind, "field",
+                                             text_json(c->name), "explains", c->explains));
+    return all;
+}
+
+void simulate_print_choices(const char *arm, const struct sim_choices *choices, size_t limit)
+{
+    for (size_t i = 0; i < choices->n && i < limit; i++) {
+        printf("%s%s%s is split by ", arm, arm[0] != '\0' ? ": " : "", choices->v[i].kind);
+        cli_print_text(choices->v[i].name, strlen(choices->v[i].name), SIZE_MAX);
+        printf(", which explains %.0f %%.\n", 100 * choices->v[i].explains);
+    }
+    if (choices->n > limit)
+        printf("  So are %zu more kinds, each by a field of its own.\n", choices->n - limit);
+}
+
 void simulate_print_notes(const struct simulate *s)
 {
     for (unsigned i = 0; i < s->n_arms; i++) {
         const struct simulate_run *r = &s->runs[i];
         if (r->conf != NULL)
             print_daemon(s, i);
+        simulate_print_choices(r->arm, &r->result.choices, 3);
         if (r->o.router == SIM_SPLIT)
             print_split(s, i);
         if (r->o.router == SIM_QUEUES && s->info.n_keys > HB_LEVELS_MAX)

@@ -206,6 +206,8 @@ static json_t *run_json(const struct simulate *s, const struct simulate_run *r)
                             json_pack("{s:I, s:f}", "workers", (json_int_t)x->split_workers,
                                       "below_ms", mono_to_ms(x->split_below)));
     simulate_add_tenants_json(run, s, r);
+    if (x->choices.n > 0)
+        json_object_set_new(run, "splits", simulate_choices_json(&x->choices));
     if (x->learns)
         json_object_set_new(run, "predictor", predictor_json(&x->predictor));
     return run;

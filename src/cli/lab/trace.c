@@ -89,7 +89,7 @@ static int check_options(const struct args *w, const char *format)
     static const char *const tables[] = {"arrival",  "start",     "end",           "cost",
                                          "duration", "unit",      "duration-unit", "separator",
                                          "decimal",  "date-order"};
-    static const char *const names[] = {"key", "producer", "tenant", "size"};
+    static const char *const names[] = {"key", "producer", "tenant", "fields", "size"};
     static const char *const all[] = {"encoding", "strict", "force"};
     bool native = strcmp(format, "trace") == 0, swf = strcmp(format, "swf") == 0;
     bool celery = strcmp(format, "celery-log") == 0;
@@ -163,6 +163,7 @@ static int take_options(const struct args *w, struct convert_options *o)
     o->key = args_text(w, "key", o->key);
     o->producer = args_text(w, "producer", o->producer);
     o->tenant = args_text(w, "tenant", NULL);
+    o->fields = args_text(w, "fields", NULL);
     o->size = args_text(w, "size", o->size);
     o->force = args_given(w, "force");
     o->serial = args_given(w, "serial");

@@ -16,6 +16,7 @@
     {"key", "FIELD[,FIELD]", "the fields that form the key [by format]"}, \
     {"producer", "FIELD[,FIELD]", "the fields that name the producer [by format]"}, \
     {"tenant", "FIELD[,FIELD]", "the fields that name the tenant, for fair share [none]"}, \
+    {"fields", "FIELD[,FIELD]", "up to 16 fields, known on arrival, among which the simulated daemon looks for the one that tells a duration [none]"}, \
     {"size", "FIELD", "a numeric field that is known on arrival, such as the input's size [by format]"}, \
     {"serial", NULL, "SWF: keep only jobs that ran on one processor"}, \
     {"arrival", "COLUMN", "when a job arrived [its usual names, or the start]"}, \

@@ -25,6 +25,18 @@ static void print_seconds(int64_t us)
     printf(",%" PRId64 ".%06" PRId64, us / 1000000, us % 1000000);
 }
 
+/* Prints the names of the job's fields, or their values. */
+static void print_fields(const struct trace_reader *r, const struct trace_job *job, bool names)
+{
+    for (struct text row = field_rows_get(trace_field_rows(r), job->fields); row.n > 0;) {
+        struct text name = text_cut(&row, '\t'), value = text_cut(&row, '\t');
+        putchar(',');
+        if (names || value.n > 0)
+            print_name(names ? name : value);
+    }
+    putchar('\n');
+}
+
 static void print_job(const struct trace_reader *r, const struct trace_job *job)
 {
     print_name(trace_key(r, job->key));
@@ -40,20 +52,21 @@ static void print_job(const struct trace_reader *r, const struct trace_job *job)
         putchar(',');
     if (job->tenant != TRACE_NO_TENANT)
         print_name(trace_tenant(r, job->tenant));
-    putchar('\n');
+    print_fields(r, job, false);
 }
 
 int cli_trace_export(struct args *w)
 {
     struct trace_reader *reader;
-    struct trace_job job;
+    struct trace_job job = {0};
     struct err e;
     if (w->n_operands != 1)
         return args_usage(w, "name one trace, or - for standard input");
     if (trace_open(&reader, w->operands[0], &e) < 0)
         return cli_failed(&e);
-    printf("key,arrival,duration,producer,size%s\n", trace_allows_tenants(reader) ? ",tenant" : "");
+    printf("key,arrival,duration,producer,size%s", trace_allows_tenants(reader) ? ",tenant" : "");
     int code = trace_next(reader, &job, &e);
+    print_fields(reader, &job, true);
     for (; code > 0; code = trace_next(reader, &job, &e))
         print_job(reader, &job);
     trace_close(reader);

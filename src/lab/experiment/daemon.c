@@ -51,6 +51,7 @@ static void take_conf(struct sim_options *o, const struct conf *c)
 {
     o->router = router_of(c->mode);
     o->size_bins = c->key.size.kind != CONF_SOURCE_NONE;
+    o->fields = c->key.fields == CONF_FIELDS_AUTO ? SIM_FIELDS_AUTO : SIM_FIELDS_OFF;
     o->chain = c->key.chain && c->policy == CONF_POLICY_SEPT;
     o->fair = c->fair.tenant.n > 0 && c->backend == CONF_BACKEND_HARBINGER;
     o->reserve = c->sept.reserve == CONF_RESERVE_AUTO ? SIM_RESERVE_AUTO : c->sept.reserve;

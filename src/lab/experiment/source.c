@@ -26,6 +26,7 @@ static int next(void *ctx, struct sim_job *out, struct err *e)
         .key = job.key,
         .producer = job.producer == TRACE_NO_PRODUCER ? SIM_NO_PRODUCER : job.producer,
         .tenant = job.tenant == TRACE_NO_TENANT ? SIM_NO_TENANT : job.tenant,
+        .fields = job.fields,
     };
     return 1;
 }
@@ -49,6 +50,13 @@ static struct text producer(void *ctx, uint32_t i)
     return s->reader != NULL ? trace_producer(s->reader, i) : s->in->set.producers.texts[i];
 }
 
+static struct text fields(void *ctx, uint32_t row)
+{
+    const struct simulate_source *s = ctx;
+    return field_rows_get(s->reader != NULL ? trace_field_rows(s->reader) : &s->in->set.field_rows,
+                          row);
+}
+
 struct text simulate_source_tenant(const struct simulate_source *s, uint32_t tenant)
 {
     return s->reader != NULL ? trace_tenant(s->reader, tenant)
@@ -57,7 +65,7 @@ struct text simulate_source_tenant(const struct simulate_source *s, uint32_t ten
 
 int simulate_source_open(struct simulate_source *s, const struct simulate_input *in, struct err *e)
 {
-    *s = (struct simulate_source){.in = in, .source = {s, next, to_first, key, producer}};
+    *s = (struct simulate_source){.in = in, .source = {s, next, to_first, key, producer, fields}};
     return in->path != NULL ? trace_open(&s->reader, in->path, e) : 0;
 }
 

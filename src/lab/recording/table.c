@@ -201,6 +201,25 @@ static struct text text_of_part(const struct job_table *t, size_t row, const str
     return cell;
 }
 
+struct job_part job_table_all_fields(const struct job_table *t)
+{
+    struct job_part part = {0};
+    for (int i = JOB_TABLE_SIZE; i < t->n_columns && part.n < JOB_PART_MAX_COLUMNS; i++)
+        part.columns[part.n++] = i;
+    return part;
+}
+
+static int store_fields(const struct job_table *t, size_t row, const struct job_part *part,
+                        struct buf *rows, uint32_t *out)
+{
+    struct field_row fields;
+    fields.n = 0;
+    for (const int *at = part->columns; at < part->columns + part->n; at++)
+        field_row_add(&fields, text_of(*at == JOB_TABLE_SIZE ? "body" : t->columns[*at].name),
+                      cell_of(t, row, *at));
+    return field_rows_store(rows, (struct text){fields.text, fields.n}, out);
+}
+
 int job_table_to_set(const struct job_table *t, size_t n_rows, const struct job_choice *choice,
                      struct trace_set *out)
 {
@@ -221,6 +240,8 @@ int job_table_to_set(const struct job_table *t, size_t n_rows, const struct job_
             r = names_add(&out->tenants, name, &job.tenant, NULL);
             job.tenant++;
         }
+        if (r == 0 && choice->fields.n > 0)
+            r = store_fields(t, row, &choice->fields, &out->field_rows, &job.fields);
         if (r == 0)
             r = trace_set_add(out, &job);
     }

@@ -8,7 +8,7 @@
 
 /* The columns that every table has. The others are called fields. */
 enum { JOB_TABLE_NONE = -1, JOB_TABLE_PRODUCER, JOB_TABLE_KIND, JOB_TABLE_SIZE, JOB_TABLE_FIELDS };
-enum { JOB_TABLE_MAX_COLUMNS = 64, JOB_PART_MAX_COLUMNS = 16 };
+enum { JOB_TABLE_MAX_COLUMNS = 64, JOB_PART_MAX_COLUMNS = FIELD_ROW_COLUMNS };
 
 struct job_times {
     int64_t arrival_us, duration_us;
@@ -64,10 +64,14 @@ struct job_part {
 struct job_choice {
     struct job_part key, producer; /* an absent key is "-" */
     struct job_part tenant;        /* may have no column */
+    struct job_part fields;        /* the same */
     int size;                      /* may be JOB_TABLE_NONE */
 };
 
-/* Adds the first `n_rows` rows to the empty set. ERR_INVALID means too many different keys. */
+/* The body's length and the first fields, as many as a part has room for. */
+struct job_part job_table_all_fields(const struct job_table *t);
+
+/* Adds the first `n_rows` rows to the empty set. ERR_INVALID means too many different keys, or too many fields. */
 int job_table_to_set(const struct job_table *t, size_t n_rows, const struct job_choice *choice,
                      struct trace_set *out) MUST_CHECK;
 

@@ -101,6 +101,7 @@ static const char *const restart_words[] = {
 #undef RESTART_WORD
         NULL};
 static const char *const queue_words[] = {"classic", "quorum", NULL};
+static const char *const fields_words[] = {"auto", "off", NULL};
 static const char *const order_words[] = {"auto", "levels", "fifo", "priorities", NULL};
 
 #define PREDICTOR(field) offsetof(struct sim_options, predictor.field)
@@ -148,6 +149,7 @@ static const struct setting settings[] = {
     {"predictor.max", T_DURATION_MS, PREDICTOR(max_ms), NULL},
     {"predictor.max_keys", T_U32, PREDICTOR(max_keys), NULL},
     {"predictor.hysteresis", T_DOUBLE, PREDICTOR(hysteresis), NULL},
+    {"key.fields", T_WORD, offsetof(struct sim_options, fields), fields_words},
     {"key.chain", T_BOOL, offsetof(struct sim_options, chain), NULL},
     {"sept.reserve", T_RESERVE, offsetof(struct sim_options, reserve), NULL},
     {"split.workers", T_U32, offsetof(struct sim_options, split_workers), NULL},

@@ -37,6 +37,7 @@ struct extent {
     uint64_t n;
     int64_t first_us, last_us;
     uint32_t n_keys, n_tenants;
+    uint64_t n_with_fields;
 };
 
 static int measure_extent(const struct sim_source *s, struct extent *x, struct err *e)
@@ -53,6 +54,7 @@ static int measure_extent(const struct sim_source *s, struct extent *x, struct e
             x->n_keys = job.key + 1;
         if (job.tenant > x->n_tenants)
             x->n_tenants = job.tenant;
+        x->n_with_fields += job.fields != 0;
     }
     return r;
 }
@@ -228,6 +230,7 @@ static int fill(struct sim_plan *p, struct survey *s, const struct sim_source *s
         return err_set(e, ERR_INVALID, "the trace has no jobs");
     p->info.n_keys = x.n_keys;
     p->info.n_tenants = x.n_tenants;
+    p->info.n_with_fields = x.n_with_fields;
     s->room = x.n;
     s->tenant_weights = calloc((size_t)x.n_tenants + 1, sizeof s->tenant_weights[0]);
     s->references = malloc(x.n * sizeof s->references[0]);

@@ -3,6 +3,7 @@
 #include "base/num.h"
 #include "core/pipeline/journal.h"
 #include "core/pipeline/pipeline.h"
+#include "core/predict/value_key.h"
 
 #include <math.h>
 #include <stdlib.h>
@@ -55,7 +56,8 @@ static bool size_of(struct text bin, uint64_t *out)
 static void decide_again(struct sim_replay *r, const struct journal_entry *e, struct decision *out)
 {
     struct text left = {e->key.raw, e->key.n};
-    struct job job = {.app_id = key_cut_part(&left)};
+    struct job job = {.value_hash = value_key_hash((struct hb_key){left.p, left.n})};
+    job.app_id = key_cut_part(&left);
     job.type = key_cut_part(&left);
     struct pipeline_rules rules = rules_for(r, size_of(key_cut_part(&left), &job.body_bytes));
     pipeline_set_rules(r->pipeline, &rules);

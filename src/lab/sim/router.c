@@ -1,6 +1,7 @@
 #include "lab/sim/router.h"
 
 #include "base/num.h"
+#include "core/pipeline/key_name.h"
 
 #include <assert.h>
 #include <math.h>
@@ -72,7 +73,7 @@ struct text router_tenant(const struct sim_job *job, char scratch[JOB_SCRATCH_BY
 
 static struct text header_of(const void *message, const char *name, char scratch[JOB_SCRATCH_BYTES])
 {
-    const struct sim_job *job = message;
+    const struct sim_job *job = ((const struct router *)message)->shown;
     if (strcmp(name, TENANT_HEADER) == 0)
         return router_tenant(job, scratch);
     if (job->size == SIM_NO_SIZE || strcmp(name, SIZE_HEADER) != 0)
@@ -81,21 +82,37 @@ static struct text header_of(const void *message, const char *name, char scratch
     return (struct text){scratch, (size_t)n};
 }
 
-/* The producer is the application, the key its label. */
-static struct job job_of(const struct router *r, const struct sim_job *job)
+/* The pipeline sees a job's fields as its headers. */
+static bool next_header(const void *message, size_t *at, struct text *name, struct text *value)
+{
+    const struct router *r = message;
+    struct text row = r->source->fields(r->source->ctx, r->shown->fields);
+    struct text rest = {row.p + *at, row.n - *at};
+    do {
+        *name = text_cut(&rest, '\t');
+        *value = text_cut(&rest, '\t');
+    } while (value->n == 0 && rest.n > 0);
+    *at = row.n - rest.n;
+    return value->n > 0;
+}
+
+/* The producer is the application, the key its label. The view is valid until the next one. */
+static struct job job_of(struct router *r, const struct sim_job *job)
 {
     const struct sim_source *s = r->source;
     struct job out = {
         .type = s->key(s->ctx, job->key),
-        .message = job,
+        .message = r,
         .header = header_of,
+        .next_header = job->fields != 0 ? next_header : NULL,
     };
+    r->shown = job;
     if (job->producer != SIM_NO_PRODUCER && s->producer != NULL)
         out.app_id = s->producer(s->ctx, job->producer);
     return out;
 }
 
-static struct pipeline_rules rules_of(const struct sim_options *o)
+static struct pipeline_rules rules_of(const struct sim_plan *plan, const struct sim_options *o)
 {
     struct pipeline_rules rules = {
         .mode = o->router == SIM_SHADOW ? PIPELINE_SHADOW : PIPELINE_PREDICTIVE,
@@ -106,6 +123,8 @@ static struct pipeline_rules rules_of(const struct sim_options *o)
         .max_duration_ms = (double)INFINITY,
     };
     rules.key.families = o->predictor.rule == HB_RULE_SEPT;
+    rules.key.fields = o->fields == SIM_FIELDS_AUTO && rules.key.families && !o->size_bins &&
+                       plan->info.n_with_fields > 0;
     rules.key.chain = o->chain;
     if (o->size_bins)
         rules.key.size = (struct key_source){KEY_HEADER, SIZE_HEADER};
@@ -144,7 +163,7 @@ int router_init(struct router *r, const struct sim_plan *plan, const struct sim_
     r->plan = plan;
     r->source = source;
     r->options = o;
-    struct pipeline_options pipeline = {.rules = rules_of(o), .predictor = o->predictor};
+    struct pipeline_options pipeline = {.rules = rules_of(plan, o), .predictor = o->predictor};
     r->pipeline = pipeline_new(&pipeline, e);
     if (r->pipeline == NULL)
         return e->code;
@@ -176,6 +195,32 @@ void router_fini(struct router *r)
     pipeline_free(r->pipeline);
     free(r->by_key);
     *r = (struct router){0};
+}
+
+static int by_explained(const void *a, const void *b)
+{
+    return num_compare_doubles(&((const struct sim_choice *)b)->explains,
+                               &((const struct sim_choice *)a)->explains);
+}
+
+/* The body's length is constant, so each choice is a header. */
+int router_list_choices(struct router *r, struct sim_choices *out)
+{
+    const struct fields *fields = pipeline_fields(r->pipeline);
+    struct field_info info;
+    out->v = calloc(fields_stats(fields).n_split + 1, sizeof *out->v);
+    if (out->v == NULL)
+        return ERR_NOMEM;
+    for (size_t at = 0; fields_next_choice(fields, &at, &info); out->n++) {
+        struct sim_choice *c = &out->v[out->n];
+        const char *path = strstr(info.name, FIELD_HEADER);
+        key_name_print(&info.kind, c->kind);
+        snprintf(c->column, sizeof c->column, "%s", path + strlen(FIELD_HEADER));
+        snprintf(c->name, sizeof c->name, "%.*s%s", (int)(path - info.name), info.name, c->column);
+        c->explains = info.explains;
+    }
+    qsort(out->v, out->n, sizeof *out->v, by_explained);
+    return 0;
 }
 
 void router_teach(struct router *r, const struct sim_job *job, mono_t at)

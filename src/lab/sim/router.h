@@ -18,7 +18,8 @@ struct router {
     void (*died)(void *ctx,
                  struct routed_job *job); /* after its last attempt; set before router_init */
     void *ctx;
-    uint16_t *by_key; /* what is known of it; ROUTER_NEW at first */
+    const struct sim_job *shown; /* the job of the latest view for the pipeline */
+    uint16_t *by_key;            /* what is known of it; ROUTER_NEW at first */
 };
 
 /* A job from its arrival to its completion; the router writes the decision. */
@@ -51,6 +52,9 @@ int router_adjust(const struct sim_plan *plan, struct sim_options *o, struct err
 int router_init(struct router *r, const struct sim_plan *plan, const struct sim_source *source,
                 const struct sim_options *o, struct err *e) MUST_CHECK;
 void router_fini(struct router *r);
+
+/* Returns 0 or ERR_NOMEM. */
+int router_list_choices(struct router *r, struct sim_choices *out) MUST_CHECK;
 
 /* The duration of a job of the history. */
 void router_teach(struct router *r, const struct sim_job *job, mono_t at);

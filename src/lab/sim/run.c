@@ -543,8 +543,10 @@ static int report(struct run *r, struct sim_result *out, struct err *e)
         return err_set(e, ERR_INVALID, "the trace has changed since it was planned");
     out->n_windows = r->plan->split.windows;
     out->windows = calloc(out->n_windows, sizeof out->windows[0]);
-    if (out->windows == NULL)
-        return err_set(e, ERR_NOMEM, "no memory for the windows");
+    if (out->windows == NULL || router_list_choices(&r->router, &out->choices) < 0) {
+        sim_result_fini(out);
+        return err_set(e, ERR_NOMEM, "no memory for the results");
+    }
     measure_finish(&r->measure, out);
     tenant_waits_finish(&r->tenant_waits, out->by_tenant);
     out->is_fair = r->o.fair;
@@ -587,5 +589,6 @@ int sim_run(const struct sim_plan *plan, const struct sim_source *s, const struc
 void sim_result_fini(struct sim_result *r)
 {
     free(r->windows);
+    free(r->choices.v);
     *r = (struct sim_result){0};
 }

@@ -46,6 +46,7 @@ struct sim_job {
     uint64_t size;                   /* SIM_NO_SIZE: not known */
     uint32_t key, producer;          /* producer: SIM_NO_PRODUCER for none */
     uint32_t tenant;                 /* numbered from 1 without large gaps, or SIM_NO_TENANT */
+    uint32_t fields;                 /* what the source knows its fields by; 0 for none */
 };
 
 /* A trace that can be read again. Keys and producers are numbered from 0 without large gaps. */
@@ -58,6 +59,9 @@ struct sim_source {
      * NULL when no job has one. */
     struct text (*key)(void *ctx, uint32_t i);
     struct text (*producer)(void *ctx, uint32_t i);
+    /* A job's fields: each name and each value is followed by a tab, and an empty value is missing. The text is valid until the
+     * next job is read. May be NULL when no job has any. */
+    struct text (*fields)(void *ctx, uint32_t fields);
 };
 
 /* ---- what is known of it before a run ---- */
@@ -89,6 +93,7 @@ void sim_plan_free(struct sim_plan *p);
 struct sim_plan_info {
     uint64_t n_history, n_evaluation;
     uint32_t n_keys;
+    uint64_t n_with_fields;
     int64_t span_us;                       /* of the evaluation: last - first arrival */
     double work_us;                        /* ... sum of durations */
     int64_t class_us[SIM_CLASSES - 1];     /* terciles of the reference durations (nearest rank) */
@@ -143,6 +148,8 @@ enum sim_restart {
 #undef SIM_RESTART_ENUM
 };
 
+enum sim_fields { SIM_FIELDS_AUTO, SIM_FIELDS_OFF };
+
 enum sim_queue_type { SIM_CLASSIC, SIM_QUORUM };
 
 /* What `backend: harbinger` holds of a backlog (backlog.h). Jobs at workers do not count. */
@@ -172,6 +179,7 @@ struct sim_options {
     uint32_t prefetch;        /* jobs that a worker takes at a time; it runs them one by one */
     bool warm;                /* the history teaches the predictor */
     bool size_bins;           /* keys of the pipeline carry the size's bin */
+    enum sim_fields fields;   /* the option key.fields */
     bool chain;               /* the option key.chain */
     bool fair;                /* share the workers between tenants; only with SIM_FLOW */
     uint64_t seed;            /* of SIM_RANDOM */
@@ -227,6 +235,17 @@ struct sim_window {
     struct sim_figures all, by_class[SIM_CLASSES];
 };
 
+/* The kinds that are split by a field at the end of a run, those that it explains best first. */
+struct sim_choices {
+    struct sim_choice {
+        char kind[3 * HB_KEY_MAX + 1]; /* as people read it */
+        char column[128 + 1];
+        char name[128 + 16]; /* of the column and the view, such as "size of width" */
+        double explains;
+    } * v;
+    size_t n;
+};
+
 struct sim_result {
     struct sim_figures all;
     struct sim_figures by_class[SIM_CLASSES]; /* short, medium, long: the true duration against the
@@ -251,6 +270,7 @@ struct sim_result {
     bool is_fair;  /* fair share applied */
     bool learns;   /* the predictor had a part in it */
     struct hb_predictor_stats predictor;
+    struct sim_choices choices;
 };
 
 /* 0 with *out, to be freed with sim_result_fini; SIM_STOPPED; or negative with `e` set: a bad option

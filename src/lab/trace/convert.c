@@ -200,6 +200,24 @@ static int name_of(struct conversion *c, const struct columns *columns, struct n
     return r < 0 ? conversion_skip(c, ROW_CONTROL, NO_COLUMN) : 1;
 }
 
+/* In the Standard Workload Format, -1 is an empty cell. Results as conversion_decimal. */
+static int fields_of(struct conversion *c, uint32_t *out)
+{
+    struct field_row row;
+    row.n = 0;
+    for (const int *at = c->fields.index; at < c->fields.index + c->fields.n; at++) {
+        struct text cell = (size_t)*at < c->csv.n ? c->csv.fields[*at] : (struct text){0};
+        if (c->options->syntax == CONVERT_SWF && text_equal(cell, text_of("-1")))
+            cell.n = 0;
+        field_row_add(&row, c->names[*at], cell);
+    }
+    int r = field_rows_store(&c->set->field_rows, (struct text){row.text, row.n}, out);
+    if (r == ERR_INVALID)
+        return conversion_refuse(c,
+                                 "the fields take more than 4 GiB; name fewer, or split the file");
+    return r < 0 ? conversion_no_memory(c) : 1;
+}
+
 int conversion_names(struct conversion *c, struct trace_job *out)
 {
     bool shortened = false;
@@ -212,7 +230,7 @@ int conversion_names(struct conversion *c, struct trace_job *out)
     out->tenant = tenant == UINT32_MAX ? TRACE_NO_TENANT : tenant + 1;
     if (r == 1 && shortened)
         c->rows->shortened++;
-    return r;
+    return r == 1 && c->fields.n > 0 ? fields_of(c, &out->fields) : r;
 }
 
 int conversion_take(struct conversion *c, const struct trace_job *job)

@@ -60,6 +60,7 @@ struct convert_options {
     const char *key;      /* columns, at least one */
     const char *producer; /* columns; NULL: none */
     const char *tenant;   /* columns; NULL: none */
+    const char *fields;   /* columns; NULL: none */
     const char *size;     /* column; NULL: none */
 
     /* SWF only: leave out what is not known to run on one processor. */

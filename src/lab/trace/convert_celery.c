@@ -189,7 +189,8 @@ int convert_celery(struct conversion *c)
     int code = 0;
     const struct convert_options *o = c->options;
     if (o->key != NULL || o->producer != NULL || o->tenant != NULL || o->size != NULL ||
-        o->arrival != NULL || o->start != NULL || o->end != NULL || o->duration != NULL)
+        o->fields != NULL || o->arrival != NULL || o->start != NULL || o->end != NULL ||
+        o->duration != NULL)
         return err_set(c->e, ERR_INVALID,
                        "%s: this is a Celery log, which has no columns to name; "
                        "for a table, add --format csv",

@@ -9,7 +9,7 @@
 
 #include <limits.h>
 
-enum { COLUMNS_MAX = 16, NO_COLUMN = INT_MAX };
+enum { COLUMNS_MAX = FIELD_ROW_COLUMNS, NO_COLUMN = INT_MAX };
 
 /* Which fields of a row make a text. */
 struct columns {
@@ -31,7 +31,7 @@ struct conversion {
     bool
         is_sparse; /* a row need not have every column, and may be about something other than a job */
     struct err *e;
-    struct columns key, producer, tenant, arrival, start, end, cost, duration, size, done;
+    struct columns key, producer, tenant, fields, arrival, start, end, cost, duration, size, done;
     struct columns state, eta; /* only ever guessed */
     const struct text *names;  /* of the columns, for messages */
 };
@@ -42,7 +42,7 @@ int conversion_skip(struct conversion *c, enum row_reason reason, int column);
 /* Each of these takes a value from the row at hand. 1; 0 when that skipped the row; negative when
  * that is an error. */
 int conversion_decimal(struct conversion *c, int column, double *out);
-/* Key, producer and tenant. */
+/* Key, producer, tenant and fields. */
 int conversion_names(struct conversion *c, struct trace_job *out);
 
 /* Sets the error, with the file and the line of the row at hand. Returns ERR_INVALID. */

@@ -34,7 +34,7 @@ static int find(struct conversion *c, const char *list, struct columns *out)
                            "queue, partition and others",
                            (int)name.n, name.p);
         if (out->n == COLUMNS_MAX)
-            return err_set(c->e, ERR_INVALID, "more than %d fields in one key", COLUMNS_MAX);
+            return err_set(c->e, ERR_INVALID, "more than %d fields in one list", COLUMNS_MAX);
         out->index[out->n++] = i;
         list += name.n + (list[name.n] == ',');
     }
@@ -123,6 +123,8 @@ int convert_swf(struct conversion *c)
         r = find(c, c->options->producer, &c->producer);
     if (r == 0)
         r = find(c, c->options->tenant, &c->tenant);
+    if (r == 0)
+        r = find(c, c->options->fields, &c->fields);
     if (r == 0)
         r = find(c, c->options->size, &c->size);
     if (r == 0 && (c->key.n == 0 || c->size.n > 1))

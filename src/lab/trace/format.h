@@ -2,12 +2,16 @@
 #ifndef HARBINGER_LAB_TRACE_FORMAT_H
 #define HARBINGER_LAB_TRACE_FORMAT_H
 
+#include "lab/trace/field_rows.h"
+
 #define TRACE_MAGIC "HBTRACE\x01"
 
 enum {
     TRACE_MAGIC_BYTES = 8, /* the last one is the version */
     TRACE_VERSION_PLAIN = 1,
     TRACE_VERSION_TENANTS = 2,
+    TRACE_VERSION_FIELDS =
+        3, /* a byte follows: the version that the trace would have without fields */
 
     TRACE_END = 0x00, /* the count of jobs, CRC-32 of everything before the CRC itself */
     TRACE_JOB = 0x01, /* with these bits: */
@@ -15,12 +19,13 @@ enum {
     TRACE_HAS_PRODUCER = 0x04,
     TRACE_NEW_PRODUCER = 0x08,
     TRACE_HAS_SIZE = 0x10,
-    TRACE_HAS_TENANT = 0x20, /* only in TRACE_VERSION_TENANTS */
+    TRACE_HAS_TENANT = 0x20, /* not in TRACE_VERSION_PLAIN */
     TRACE_NEW_TENANT = 0x40,
+    TRACE_HAS_FIELDS = 0x80, /* only in TRACE_VERSION_FIELDS */
 
     TRACE_VARINT_BYTES = 10,
-    /* tag, two times, three texts, a size */
-    TRACE_RECORD_BYTES = 1 + 3 * TRACE_VARINT_BYTES + 3 * (1 + 128),
+    /* tag, two times, three texts, a size, a row of fields with its length */
+    TRACE_RECORD_BYTES = 1 + 4 * TRACE_VARINT_BYTES + 3 * (1 + 128) + FIELD_ROW_BYTES,
 };
 
 #endif

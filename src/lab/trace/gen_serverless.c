@@ -166,6 +166,7 @@ static void fill_half(struct generator *g, int half, struct trace_job *out, size
         out[i].size = TRACE_NO_SIZE;
         out[i].producer = TRACE_NO_PRODUCER;
         out[i].tenant = TRACE_NO_TENANT;
+        out[i].fields = TRACE_NO_FIELDS;
     }
 }
 

@@ -126,7 +126,7 @@ static int find(const struct header *h, const char *list, struct columns *out)
         if (column == NO_COLUMN)
             return no_such_column(h, "column", wanted, "");
         if (out->n == COLUMNS_MAX)
-            return err_set(h->c->e, ERR_INVALID, "more than %d columns in one key", COLUMNS_MAX);
+            return err_set(h->c->e, ERR_INVALID, "more than %d columns in one list", COLUMNS_MAX);
         out->is_pool[out->n] = is_pool;
         out->index[out->n++] = column;
         list += name.n + (list[name.n] == ',');
@@ -199,6 +199,7 @@ int header_find(struct conversion *c, const struct text *names, size_t n)
         {o->key, &c->key},
         {o->producer, &c->producer},
         {o->tenant, &c->tenant},
+        {o->fields, &c->fields},
         {o->arrival, &c->arrival},
         {o->start, &c->start},
         {o->end, &c->end},

@@ -1,5 +1,5 @@
 trace_lib = static_library('trace',
-  'adverse.c',
+  'adverse.c', 'field_rows.c',
   'convert.c', 'convert_swf.c', 'convert_table.c', 'csv.c', 'gen_mg1.c', 'gen_prodflow.c', 'gen_serverless.c', 'gen_toy.c', 'info.c', 'input.c', 'lines.c', 'mt64.c', 'names.c', 'output.c', 'rows.c', 'set.c',
   'celery_line.c', 'convert_celery.c', 'convert_json.c', 'decode.c', 'header.c', 'json_rows.c', 'overlap.c', 'records.c', 'spelling.c', 'value.c',
   'aligned.c', 'detect.c', 'logfmt.c', 'plausible.c', 'unwrap.c', 'wrapper.c',

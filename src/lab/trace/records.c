@@ -252,9 +252,9 @@ int records_add_bad(struct records *r, enum row_reason reason)
 
 void records_init(struct records *r, struct conversion *c)
 {
-    const struct columns *all[] = {&c->key,  &c->producer, &c->arrival,  &c->start,
-                                   &c->end,  &c->cost,     &c->duration, &c->size,
-                                   &c->done, &c->state,    &c->eta,      &c->tenant};
+    const struct columns *all[] = {&c->key,  &c->producer, &c->arrival, &c->start, &c->end,
+                                   &c->cost, &c->duration, &c->size,    &c->done,  &c->state,
+                                   &c->eta,  &c->tenant,   &c->fields};
     bool is_used[CSV_FIELDS_MAX] = {false};
     r->spelling.c = c;
     for (size_t i = 0; i < ARRAY_SIZE(all); i++)

@@ -19,6 +19,7 @@ void trace_set_fini(struct trace_set *s)
     names_fini(&s->keys);
     names_fini(&s->producers);
     names_fini(&s->tenants);
+    buf_fini(&s->field_rows);
     *s = (struct trace_set){0};
 }
 
@@ -109,6 +110,9 @@ int trace_set_read(struct trace_set *s, struct trace_reader *r, struct err *e)
     while ((f = trace_next(r, &j, e)) == 1)
         if (trace_set_add(s, &j) < 0)
             return err_set(e, ERR_NOMEM, "out of memory");
+    const struct buf *rows = trace_field_rows(r);
+    if (f == 0 && rows->n > 0 && buf_append(&s->field_rows, rows->p, rows->n) < 0)
+        f = err_set(e, ERR_NOMEM, "out of memory");
     if (f == 0)
         f = copy_names(&s->keys, r, false, e);
     if (f == 0)
@@ -169,6 +173,8 @@ int trace_set_write(const struct trace_set *s, struct trace_writer *w, struct er
     int f = 0;
     if (s->tenants.n > 0)
         trace_allow_tenants(w);
+    if (s->field_rows.n > 0)
+        trace_allow_fields(w, &s->field_rows);
     if (map_init(&maps[0], s->keys.n) < 0 || map_init(&maps[1], s->producers.n) < 0 ||
         map_init(&maps[2], s->tenants.n) < 0) {
         err_set(e, ERR_NOMEM, "out of memory");

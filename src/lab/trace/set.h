@@ -5,8 +5,8 @@
 #ifndef HARBINGER_LAB_TRACE_SET_H
 #define HARBINGER_LAB_TRACE_SET_H
 
+#include "lab/trace/field_rows.h"
 #include "lab/trace/names.h"
-#include "lab/trace/trace.h"
 
 #include <stddef.h>
 
@@ -14,6 +14,7 @@ struct trace_set {
     struct trace_job *jobs; /* arrivals may be negative until trace_set_arrange */
     size_t n, cap;
     struct names keys, producers, tenants;
+    struct buf field_rows;
 };
 
 void trace_set_init(struct trace_set *s);

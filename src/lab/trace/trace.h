@@ -7,8 +7,8 @@
  * be 0) and never decrease. Keys and producers are texts, named by index: index i is the i-th one
  * to occur, so a stream can be read without knowing what comes. Tenants are numbered in the same way, but from 1.
  *
- * A file is read and written as a stream in a fixed amount of memory; only the table of texts
- * grows, up to TRACE_MAX_NAMES of each kind. Gzip is recognised by its first bytes when read, and
+ * A file is read and written as a stream in a fixed amount of memory; only the tables of texts
+ * grow, up to TRACE_MAX_NAMES of each kind, and the rows of fields that were read. Gzip is recognised by its first bytes when read, and
  * written where the name ends in ".gz".
  */
 #ifndef HARBINGER_LAB_TRACE_TRACE_H
@@ -26,6 +26,7 @@
 #define TRACE_NO_SIZE     UINT64_MAX
 #define TRACE_NO_PRODUCER UINT32_MAX
 #define TRACE_NO_TENANT   0
+#define TRACE_NO_FIELDS   0
 
 /* A text has 1..TRACE_NAME_BYTES bytes and no control character, as labels on the wire have. */
 enum { TRACE_NAME_BYTES = 128, TRACE_MAX_NAMES = 1 << 24 };
@@ -37,8 +38,10 @@ struct trace_job {
     uint32_t key;
     uint32_t producer; /* TRACE_NO_PRODUCER: not known */
     uint32_t tenant;   /* 1 + the index of its name, or TRACE_NO_TENANT */
+    uint32_t fields;   /* the number of its row (field_rows.h), or TRACE_NO_FIELDS */
 };
 
+struct buf;
 struct input;
 struct trace_reader;
 
@@ -78,6 +81,9 @@ struct text trace_tenant(const struct trace_reader *r, uint32_t tenant);
 /* Whether the file's format version has tenants. This is known before the first job is read. */
 bool trace_allows_tenants(const struct trace_reader *r);
 
+/* The rows of the jobs that this pass has read. */
+const struct buf *trace_field_rows(const struct trace_reader *r);
+
 struct trace_writer;
 
 /* Creates (or empties) the file; "-" is standard output; gzip when the name ends in ".gz". 0 with
@@ -95,6 +101,10 @@ void trace_allow_tenants(struct trace_writer *w);
 /* As trace_add_key, but *out is the number for a job's `tenant`. It needs trace_allow_tenants. */
 int trace_add_tenant(struct trace_writer *w, struct text tenant, uint32_t *out,
                      struct err *e) MUST_CHECK;
+
+/* Selects the format version with fields, which releases up to 0.3.0 cannot read. Call it before the first job, and after
+ * trace_allow_tenants. The jobs' rows are borrowed. */
+void trace_allow_fields(struct trace_writer *w, const struct buf *rows);
 
 /* Writes one job. 0; or negative: ERR_INVALID (earlier than the one before, a time out of range, an
  * unknown index), with nothing written; ERR_SYSTEM, ERR_NOMEM, after which only trace_abandon

@@ -16,7 +16,9 @@ struct trace_reader {
     struct input *in;
     struct names keys, producers, tenants;
     uint32_t n_keys, n_producers, n_tenants; /* defined in this pass */
-    bool allows_tenants;
+    struct buf field_rows;
+    unsigned
+        allowed; /* TRACE_HAS_TENANT, TRACE_NEW_TENANT and TRACE_HAS_FIELDS, as far as the version has them */
 
     const uint8_t *chunk; /* what input_ahead has shown, from input_offset on */
     size_t at, n;
@@ -134,13 +136,31 @@ static int get_name(struct trace_reader *r, struct names *t, uint32_t *n_defined
     return 0;
 }
 
+static int get_fields(struct trace_reader *r, uint32_t *out)
+{
+    uint64_t n = 0;
+    int f = get(r, &n);
+    if (f < 0)
+        return f;
+    struct text row = {(const char *)r->chunk + r->at, n};
+    if (n > FIELD_ROW_BYTES)
+        return broken(r, ERR_CORRUPT, "a row of fields that is too long");
+    if (r->n - r->at < n)
+        return cut_off(r);
+    for (size_t i = 0; i < n; i++)
+        if (row.p[i] != '\t' && !names_valid((struct text){row.p + i, 1}))
+            return broken(r, ERR_CORRUPT, "a control character in a field");
+    r->at += n;
+    return field_rows_store(&r->field_rows, row, out) < 0
+               ? broken(r, ERR_NOMEM, "no memory for the fields")
+               : 0;
+}
+
 static bool is_job_tag(const struct trace_reader *r, unsigned tag)
 {
     const unsigned producer = TRACE_HAS_PRODUCER | TRACE_NEW_PRODUCER;
     const unsigned tenant = TRACE_HAS_TENANT | TRACE_NEW_TENANT;
-    unsigned known = TRACE_JOB | TRACE_NEW_KEY | producer | TRACE_HAS_SIZE;
-    if (r->allows_tenants)
-        known |= tenant;
+    unsigned known = TRACE_JOB | TRACE_NEW_KEY | producer | TRACE_HAS_SIZE | r->allowed;
     return (tag & TRACE_JOB) != 0 && (tag & ~known) == 0 &&
            (tag & producer) != TRACE_NEW_PRODUCER && (tag & tenant) != TRACE_NEW_TENANT;
 }
@@ -164,6 +184,8 @@ static int get_job(struct trace_reader *r, uint8_t tag, struct trace_job *j)
         f = get_name(r, &r->tenants, &r->n_tenants, (tag & TRACE_NEW_TENANT) != 0, &j->tenant);
         j->tenant++;
     }
+    if (f == 0 && (tag & TRACE_HAS_FIELDS) != 0)
+        f = get_fields(r, &j->fields);
     if (f < 0)
         return f;
     r->last_us = j->arrival_us;
@@ -214,7 +236,7 @@ int trace_next(struct trace_reader *r, struct trace_job *out, struct err *e)
 static int read_magic(struct trace_reader *r, struct err *e)
 {
     const uint8_t *p;
-    int64_t n = input_ahead(r->in, TRACE_MAGIC_BYTES, &p, e);
+    int64_t n = input_ahead(r->in, TRACE_MAGIC_BYTES + 1, &p, e);
     if (n < 0)
         return (int)n;
     if (n < TRACE_MAGIC_BYTES || memcmp(p, TRACE_MAGIC, TRACE_MAGIC_BYTES - 1) != 0)
@@ -222,13 +244,19 @@ static int read_magic(struct trace_reader *r, struct err *e)
                        "%s: this is not a trace; `harbinger trace convert` makes one",
                        input_name(r->in));
     int version = p[TRACE_MAGIC_BYTES - 1];
-    if (version != TRACE_VERSION_PLAIN && version != TRACE_VERSION_TENANTS)
+    bool has_fields = version == TRACE_VERSION_FIELDS && n > TRACE_MAGIC_BYTES;
+    int base = has_fields ? p[TRACE_MAGIC_BYTES] : version;
+    bool is_known = base == TRACE_VERSION_PLAIN || base == TRACE_VERSION_TENANTS;
+    if (!is_known && version == TRACE_VERSION_FIELDS)
+        return err_set(e, ERR_CORRUPT, "%s: the start of the trace is damaged", input_name(r->in));
+    if (!is_known)
         return err_set(e, ERR_CORRUPT,
-                       "%s: a trace of version %d, this Harbinger reads versions %d and %d",
-                       input_name(r->in), version, TRACE_VERSION_PLAIN, TRACE_VERSION_TENANTS);
-    r->allows_tenants = version == TRACE_VERSION_TENANTS;
-    r->crc = (uint32_t)crc32(0, p, TRACE_MAGIC_BYTES);
-    input_skip(r->in, TRACE_MAGIC_BYTES);
+                       "%s: a trace of version %d, this Harbinger reads versions %d to %d",
+                       input_name(r->in), version, TRACE_VERSION_PLAIN, TRACE_VERSION_FIELDS);
+    r->allowed = (base == TRACE_VERSION_TENANTS ? TRACE_HAS_TENANT | TRACE_NEW_TENANT : 0) |
+                 (has_fields ? TRACE_HAS_FIELDS : 0);
+    r->crc = (uint32_t)crc32(0, p, (uInt)TRACE_MAGIC_BYTES + has_fields);
+    input_skip(r->in, (size_t)TRACE_MAGIC_BYTES + has_fields);
     return 0;
 }
 
@@ -284,6 +312,7 @@ void trace_close(struct trace_reader *r)
     names_fini(&r->keys);
     names_fini(&r->producers);
     names_fini(&r->tenants);
+    buf_fini(&r->field_rows);
     free(r);
 }
 
@@ -293,6 +322,7 @@ int trace_rewind(struct trace_reader *r, struct err *e)
     if (f < 0)
         return f;
     r->n_keys = r->n_producers = r->n_tenants = 0;
+    buf_reset(&r->field_rows);
     r->chunk = NULL;
     r->at = r->n = 0;
     r->last_us = 0;
@@ -334,5 +364,10 @@ struct text trace_tenant(const struct trace_reader *r, uint32_t tenant)
 
 bool trace_allows_tenants(const struct trace_reader *r)
 {
-    return r->allows_tenants;
+    return (r->allowed & TRACE_HAS_TENANT) != 0;
+}
+
+const struct buf *trace_field_rows(const struct trace_reader *r)
+{
+    return &r->field_rows;
 }

@@ -15,6 +15,7 @@ struct trace_writer {
     struct names keys, producers, tenants;
     uint32_t n_keys_written, n_producers_written, n_tenants_written;
     bool allows_tenants;
+    const struct buf *field_rows; /* NULL unless fields are allowed */
     int64_t last_us;
     uint64_t n_jobs;
     uint32_t crc; /* of what has left the chunk */
@@ -68,6 +69,14 @@ void trace_allow_tenants(struct trace_writer *w)
     assert(w->n_jobs == 0); /* so the magic is still in the chunk */
     w->chunk[TRACE_MAGIC_BYTES - 1] = TRACE_VERSION_TENANTS;
     w->allows_tenants = true;
+}
+
+void trace_allow_fields(struct trace_writer *w, const struct buf *rows)
+{
+    assert(w->n == TRACE_MAGIC_BYTES);
+    w->chunk[w->n++] = w->chunk[TRACE_MAGIC_BYTES - 1];
+    w->chunk[TRACE_MAGIC_BYTES - 1] = TRACE_VERSION_FIELDS;
+    w->field_rows = rows;
 }
 
 int trace_add_tenant(struct trace_writer *w, struct text tenant, uint32_t *out, struct err *e)
@@ -134,8 +143,10 @@ int trace_write(struct trace_writer *w, const struct trace_job *j, struct err *e
     bool new_key = j->key == w->n_keys_written, has_producer = j->producer != TRACE_NO_PRODUCER;
     bool new_producer = has_producer && j->producer == w->n_producers_written;
     bool has_tenant = j->tenant != TRACE_NO_TENANT, new_tenant = j->tenant > w->n_tenants_written;
+    struct text row =
+        w->field_rows != NULL ? field_rows_get(w->field_rows, j->fields) : (struct text){0};
     w->chunk[w->n++] =
-        (uint8_t)(TRACE_JOB | (new_key ? TRACE_NEW_KEY : 0) |
+        (uint8_t)(TRACE_JOB | (row.n > 0 ? TRACE_HAS_FIELDS : 0) | (new_key ? TRACE_NEW_KEY : 0) |
                   (has_producer ? TRACE_HAS_PRODUCER : 0) |
                   (new_producer ? TRACE_NEW_PRODUCER : 0) |
                   (j->size != TRACE_NO_SIZE ? TRACE_HAS_SIZE : 0) |
@@ -156,6 +167,11 @@ int trace_write(struct trace_writer *w, const struct trace_job *j, struct err *e
         put_text(w, w->tenants.texts[w->n_tenants_written++]);
     else if (has_tenant)
         put(w, j->tenant - 1);
+    if (row.n > 0) {
+        put(w, row.n);
+        memcpy(w->chunk + w->n, row.p, row.n);
+        w->n += row.n;
+    }
     w->last_us = j->arrival_us;
     w->n_jobs++;
     return 0;

@@ -179,14 +179,15 @@ END_TEST
 /* The message has the file and the byte where reading ended. */
 START_TEST(messages_name_the_place)
 {
-    static const char version3[] = "HBTRACE\x03";
+    static const char version4[] = "HBTRACE\x04";
     static const struct {
         const char *bytes;
         size_t n;
         const char *message;
     } cases[] = {
         {"hello, world", 12, "input: this is not a trace; `harbinger trace convert` makes one"},
-        {version3, 8, "input: a trace of version 3, this Harbinger reads versions 1 and 2"},
+        {version4, 8, "input: a trace of version 4, this Harbinger reads versions 1 to 3"},
+        {"HBTRACE\x03\x03", 9, "input: the start of the trace is damaged"},
         {"HBTRACE\x01\x63", 9, "input: byte 9: a record of unknown kind"},
         {"HBTRACE\x02\x43", 9, "input: byte 9: a record of unknown kind"},
         {"HBTRACE\x02\x23\x00\x00\x01k\x00", 14, "input: byte 14: a text that is not defined"},
