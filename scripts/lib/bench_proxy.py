@@ -15,8 +15,12 @@ default settings, where it learns durations and chooses each worker's window. Th
 
 Both also run with the workers behind HAProxy as a bare TCP relay, and behind the proxy in shadow mode, where it passes them to
 RabbitMQ and only watches. For HAProxy, `proxy` is its CPU time. With --passing only these two run, beside RabbitMQ alone.
+
+With --fields, Celery's messages go through the default proxy with key.fields off, with `auto` while no field tells, and with a
+kind that a snapshot has split. Its field is the last member of the body's keyword arguments.
 """
 import json
+import pathlib
 import shutil
 import socket
 import subprocess
@@ -29,10 +33,10 @@ import harness
 import workers as fleet
 from flood import Flood, flood
 
-AS_JSON, QUICK, PASSING_ONLY = (flag in sys.argv[1:] for flag in ("--json", "--quick", "--passing"))
-ROUNDS = 1 if QUICK else 25 if PASSING_ONLY else 5
+AS_JSON, QUICK, PASSING_ONLY, FIELDS_ONLY = (flag in sys.argv[1:] for flag in ("--json", "--quick", "--passing", "--fields"))
+ROUNDS = 1 if QUICK else 25 if PASSING_ONLY or FIELDS_ONLY else 5
 LIVE, DRAIN, RATE, STEADY_S, HELD = (10000, 10000, 500, 3, 20000) if QUICK else (60000, 30000, 500, 8, 100000)
-if PASSING_ONLY and not QUICK:
+if (PASSING_ONLY or FIELDS_ONLY) and not QUICK:
     LIVE = 20000  # one round's ratio varies by more than the target's margin, so there are many short rounds
 STATIC = {"mode": "static", "policy": "paper", "rpc.listen": "", **{f"static.k{level}": level for level in range(3)}}
 INTAKE, WORK, ALONE = "harbinger.intake", "harbinger.work", "bench.alone"
@@ -171,12 +175,34 @@ class Shadow(DefaultProxy):
             super().__exit__(kind, *details)
 
 
+class Celery(DefaultProxy):
+    def __init__(self, fields: str, is_split: bool = False) -> None:
+        super().__init__()
+        self.is_split, self.folder = is_split, tempfile.TemporaryDirectory()
+        self.settings["key.fields"] = fields
+        if is_split:
+            frozen = pathlib.Path(harness.ROOT, "tests/compat/snapshot-2/fields.snapshot")
+            self.settings["snapshot.path"] = shutil.copy(frozen, self.folder.name)
+
+    def options(self) -> dict[str, int]:
+        return {"celery": 1}
+
+    def __exit__(self, kind, *details):
+        try:
+            if kind is None:
+                harness.equal(self.daemon.status()["predictor"]["split_kinds"], int(self.is_split), "split kinds at the end")
+        finally:
+            super().__exit__(kind, *details)
+            self.folder.cleanup()
+
+
 ARMS = {"alone": Alone, "alone_3": lambda: Alone(levels=3), "hop": Hop, "proxy": Proxy, "proxy_default": DefaultProxy,
         "relay": Relay, "proxy_shadow": Shadow}
 PASSING = ("relay", "proxy_shadow")
 TITLES = {"alone": "RabbitMQ alone", "alone_3": "RabbitMQ alone, 3 levels", "hop": "republishing, 3 levels",
           "proxy": "proxy, 3 levels", "proxy_default": "proxy, default settings",
-          "relay": "HAProxy", "proxy_shadow": "proxy, shadow mode"}
+          "relay": "HAProxy", "proxy_shadow": "proxy, shadow mode",
+          "proxy_off": "key.fields: off", "proxy_auto": "no field tells", "proxy_split": "split by a field"}
 
 
 def measured(arm, count, **options):
@@ -229,6 +255,9 @@ SUBJECTS = {"live": (live, f"live, {LIVE:,}", (*WITH_LEVELS, "proxy_default", *P
 if PASSING_ONLY:
     ARMS = {name: ARMS[name] for name in ("alone", *PASSING)}
     SUBJECTS = {name: SUBJECTS[name] for name in ("live", "prefetch_250")}
+if FIELDS_ONLY:
+    ARMS = {"proxy_off": lambda: Celery("off"), "proxy_auto": lambda: Celery("auto"), "proxy_split": lambda: Celery("auto", True)}
+    SUBJECTS = {"live": (live, f"Celery's messages, {LIVE:,}", tuple(ARMS))}
 
 
 def memory():
@@ -281,7 +310,11 @@ def targets(rounds, bytes_per_message):
         for subject, prefetch in (("live", 1), ("prefetch_250", 250)):
             ratio = median_ratio(column(subject, "proxy_shadow", "per_s"), column(subject, "relay", "per_s"))
             out.append((f"prefetch {prefetch}, shadow mode to HAProxy", round(ratio, 2), ">= 0.95", ratio >= 0.95))
-    if PASSING_ONLY:
+    for arm in ("proxy_auto", "proxy_split") if FIELDS_ONLY else ():
+        rate, cpu = (median_ratio(column("live", arm, name), column("live", "proxy_off", name)) for name in ("per_s", "sidecar_us"))
+        out.append((f"{TITLES[arm]}, throughput to off", round(rate, 2), ">= 0.97", rate >= 0.97))
+        out.append((f"{TITLES[arm]}, daemon's CPU time to off", round(cpu, 2), "<= 1.15", cpu <= 1.15))
+    if PASSING_ONLY or FIELDS_ONLY:
         return out
     if "proxy" in rounds["live"]:
         for arm, wanted in (("alone_3", 1.5), ("hop", 2.5)):
@@ -338,7 +371,7 @@ def main():
                 for subject, (measure, _, runs_on) in SUBJECTS.items():
                     if name in runs_on:
                         rounds[subject][name].append(measure(arm))
-        if not PASSING_ONLY:
+        if not PASSING_ONLY and not FIELDS_ONLY:
             held.append(memory())
     report(rounds, held)
 

@@ -24,9 +24,11 @@ BUILD = pathlib.Path(os.environ.get("HARBINGER_BUILD", ROOT / "build"))
 sys.path.insert(0, str(ROOT / "scripts/lib"))
 import demo_plot  # noqa: E402
 import demo_traffic  # noqa: E402
+from demo_traffic import MS_PER_PAGE  # noqa: E402
 
 AS_JSON = "--json" in sys.argv[2:]
 STAYS = "--stay" in sys.argv[2:]
+ONE_NAME = "--one-name" in sys.argv[2:]
 BY_ITSELF = "harbinger" in sys.argv[2:]  # its backend: no priority queue, the workers connect to it
 POLICY = "paper" if "paper" in sys.argv[2:] else "sept"
 URI = os.environ["HARBINGER_TEST_AMQP"]
@@ -119,9 +121,9 @@ class Arm:
         self.tail = b""
 
     def publish(self, job):
-        body = json.dumps({"ms": job.ms, "job": job.number}).encode()
-        properties = pika.BasicProperties(headers={"job_type": job.type}, delivery_mode=2, app_id="shop",
-                                          content_type="application/json")
+        body = json.dumps({"pages": job.ms / MS_PER_PAGE, "job": job.number}).encode()
+        properties = pika.BasicProperties(headers={"job_type": "render" if ONE_NAME else job.type}, delivery_mode=2,
+                                          app_id="shop", content_type="application/json")
         sent = time.monotonic()
         self.channel.basic_publish("", self.intake, body, properties)
         return sent
@@ -313,6 +315,8 @@ def main():
         f"'{SHORT[0]}' jobs of {SHORT[1]:g} ms; {WORKERS} workers.\n"
         f"demo: no message has a priority. Uncounted prelude: {2 * PRELUDE_EACH} jobs in each run.\n"
         "demo: \"waiting\" counts the jobs that were sent so far and are not done.")
+    if ONE_NAME:
+        say("demo: both are sent as 'render'. Only the member \"pages\" of the body tells them apart.")
     try:
         results["fifo"], points["fifo"] = fifo(children)
         daemon = Sidecar(children)

@@ -9,6 +9,8 @@ import signal
 import sys
 import time
 
+from demo_traffic import MS_PER_PAGE
+
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "deploy/examples/python"))
 import worker  # noqa: E402
 
@@ -17,9 +19,9 @@ def main(fd, uri, queue):
     plain = worker.handle
 
     def noted(body):
-        began = time.monotonic()
-        plain(body)
-        os.write(int(fd), f"{json.loads(body)['job']} {began:.6f} {time.monotonic():.6f}\n".encode())
+        job, began = json.loads(body), time.monotonic()
+        plain(json.dumps({"ms": job["pages"] * MS_PER_PAGE}))
+        os.write(int(fd), f"{job['job']} {began:.6f} {time.monotonic():.6f}\n".encode())
 
     worker.handle = noted
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # a terminal's Ctrl-C is the demo's, which ends us by SIGTERM

@@ -12,6 +12,7 @@
  *   limit=1000   messages at a time that no worker has acked
  *   bytes=256    of a body
  *   types=1      different headers job_type
+ *   celery=0     1: Celery's JSON body and headers, in place of `bytes` and `types`
  *   priorities=0 different priorities; 0: none is set
  *   cpu=PID      also measures that process (up to 4)
  *
@@ -50,6 +51,7 @@ enum { MAX_CPU = 4, MAX_WORKERS = 256, IDLE_S = 60 };
 struct options {
     const char *publish_uri, *intake, *consume_uri, *work;
     uint64_t count, workers, prefetch, publish, only, rate, window, limit, bytes, types, priorities;
+    uint64_t celery;
     uint64_t cpu[MAX_CPU];
     unsigned n_cpu;
 };
@@ -59,6 +61,9 @@ struct stamp {
     uint64_t number;
     int64_t sent_at;
 };
+
+/* Celery's body has the stamp as its first arguments. */
+#define CELERY_STAMP "[[%" PRIu64 ", %" PRId64 "], "
 
 /* Between the processes. */
 struct shared {
@@ -139,6 +144,11 @@ static void note(struct shared *s, const struct options *o, const amqp_bytes_t *
     int64_t now = now_ns(), none = 0;
     MUST(body->len >= sizeof stamp);
     memcpy(&stamp, body->bytes, sizeof stamp);
+    if (o->celery) {
+        char *comma;
+        stamp.number = strtoull((const char *)body->bytes + 2, &comma, 10);
+        stamp.sent_at = strtoll(comma + 1, NULL, 10);
+    }
     MUST(stamp.number < o->count);
     atomic_compare_exchange_strong(&s->first_at, &none, now);
     atomic_store(&s->last_at, now);
@@ -236,6 +246,47 @@ static void wait_for_news(amqp_connection_state_t c, struct shared *s)
         MUST(read(s->wake, &ignored, sizeof ignored) == sizeof ignored);
 }
 
+static amqp_table_entry_t text_header(const char *name, const char *value)
+{
+    return (amqp_table_entry_t){
+        amqp_cstring_bytes(name),
+        {.kind = value != NULL ? AMQP_FIELD_KIND_UTF8 : AMQP_FIELD_KIND_VOID,
+         .value.bytes = amqp_cstring_bytes(value != NULL ? value : "")}};
+}
+
+/* Version 2 of Celery's protocol, for export(N, TIME, format="csv", language="en", customer=C). */
+static void publish_celery(amqp_connection_state_t c, const struct options *o, uint64_t n)
+{
+    char id[40], arguments[64], named[96], body[320];
+    snprintf(id, sizeof id, "%08" PRIx64 "-7a1c-4c0e-9d55-3b1f0c2a8e64", n);
+    snprintf(arguments, sizeof arguments, "(%" PRIu64 ", %" PRId64 ")", n, now_ns());
+    snprintf(named, sizeof named,
+             "{\"format\": \"csv\", \"language\": \"en\", \"customer\": %" PRIu64 "}", n * 7 % 300);
+    snprintf(body, sizeof body,
+             CELERY_STAMP
+             "%s, {\"callbacks\": null, \"errbacks\": null, \"chain\": null, \"chord\": null}]",
+             n, now_ns(), named);
+    amqp_table_entry_t headers[] = {text_header("lang", "py"),
+                                    text_header("task", "export"),
+                                    text_header("id", id),
+                                    text_header("shadow", NULL),
+                                    text_header("eta", NULL),
+                                    text_header("expires", NULL),
+                                    text_header("group", NULL),
+                                    text_header("group_index", NULL),
+                                    text_header("root_id", id),
+                                    text_header("parent_id", NULL),
+                                    text_header("argsrepr", arguments),
+                                    text_header("kwargsrepr", named),
+                                    text_header("origin", "gen1@shop"),
+                                    {amqp_cstring_bytes("retries"), {.kind = AMQP_FIELD_KIND_I32}}};
+    amqp_basic_properties_t p = {._flags = AMQP_BASIC_HEADERS_FLAG | AMQP_BASIC_DELIVERY_MODE_FLAG,
+                                 .delivery_mode = 2,
+                                 .headers = {sizeof headers / sizeof *headers, headers}};
+    MUST(amqp_basic_publish(c, 1, amqp_empty_bytes, amqp_cstring_bytes(o->intake), 0, 0, &p,
+                            amqp_cstring_bytes(body)) == AMQP_STATUS_OK);
+}
+
 static void publish_one(amqp_connection_state_t c, const struct options *o, uint64_t n, char *body)
 {
     char type[24];
@@ -298,7 +349,10 @@ static void publish_all(amqp_connection_state_t c, struct shared *s, const struc
         if (o->rate != 0 || n % 64 == 0)
             read_confirms(c, &t);
         wait_for_room(c, s, o, &t, n);
-        publish_one(c, o, n, body);
+        if (o->celery)
+            publish_celery(c, o, n);
+        else
+            publish_one(c, o, n, body);
     }
     for (read_confirms(c, &t); t.n_done < o->count; read_confirms(c, &t))
         wait_for_news(c, s);
@@ -402,12 +456,12 @@ static bool option(struct options *o, const char *arg)
     const struct {
         const char *name;
         uint64_t *value;
-    } known[] = {{"workers=", &o->workers},  {"prefetch=", &o->prefetch},
-                 {"publish=", &o->publish},  {"only=", &o->only},
-                 {"rate=", &o->rate},        {"window=", &o->window},
-                 {"limit=", &o->limit},      {"bytes=", &o->bytes},
-                 {"types=", &o->types},      {"priorities=", &o->priorities},
-                 {"cpu=", &o->cpu[o->n_cpu]}};
+    } known[] = {{"workers=", &o->workers}, {"prefetch=", &o->prefetch},
+                 {"publish=", &o->publish}, {"only=", &o->only},
+                 {"rate=", &o->rate},       {"window=", &o->window},
+                 {"limit=", &o->limit},     {"bytes=", &o->bytes},
+                 {"types=", &o->types},     {"priorities=", &o->priorities},
+                 {"celery=", &o->celery},   {"cpu=", &o->cpu[o->n_cpu]}};
     for (size_t i = 0; i < sizeof known / sizeof *known; i++) {
         size_t n = strlen(known[i].name);
         char *end;
