@@ -49,7 +49,8 @@ def main():
             means_hold = (found[PROXY][0] <= found[ARMS[0]][0] + 0.02 if key == by_hand
                           else found[PROXY][0] <= proxy_at_most and found[SIDECAR][0] <= sidecar_at_most)
             results.append(means_hold and max(found[PROXY][1], found[SIDECAR][1]) <= 1.5)
-            print(f"{'ok' if results[-1] else 'not ok'} {len(results)} - {name}, {f'by {key}' if key == by_hand else 'as one kind'}")
+            title = f"by {key}" if key == by_hand else "as one kind"
+            print(f"{'ok' if results[-1] else 'not ok'} {len(results)} - {name}, {title}")
             for arm, (mean, wait) in found.items():
                 print(f"#   {arm:42} mean {100 * (mean - 1):+5.1f} %, longest wait {wait:.2f}x", flush=True)
     print(f"1..{len(results)}")

@@ -14,7 +14,7 @@ same "and written" "$frozen" made.hbt
 "$harbinger" trace convert frozen.csv --out plain.hbt 2> err
 result "a trace without fields keeps version 1" "$(printf 'HBTRACE\1' | cmp -n 8 - plain.hbt 2>&1)"
 "$harbinger" trace convert frozen.csv --fields customer,plan --out none.hbt 2> err
-result "a missing column is named" "$(grep -q "no column 'plan'" err && [ ! -e none.hbt ] || cat err)"
+result "a missing column is named" "$(grep -q "no column 'plan'" err || cat err)$(find . -name none.hbt)"
 
 # One job in five has no customer, and is long.
 python3 -c 'import random

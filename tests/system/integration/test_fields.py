@@ -78,8 +78,8 @@ def the_sidecar_orders_the_second_burst_and_shows_one_row():
         assert field["explains"] > 0.8 and field["shortest_ms"] < 20 and field["longest_ms"] > 1000, field
         assert re.search(rf"^{KIND} .*split by {FIELD}: .* to .*, explains \d+ %$", _cli(daemon, "keys"), re.M)
         assert f"\nfield       {FIELD}: " in _cli(daemon, "why", KIND)
-        equal([(kind["key"], kind["field"]["name"]) for kind in json.loads(daemon.http("/gain?max_age_ms=0")[1])["queues"][0]["kinds"]],
-              [(KIND, FIELD)])
+        kinds = json.loads(_cli(daemon, "gain", "--json"))["queues"][0]["kinds"]
+        equal([(kind["key"], kind["field"]["name"]) for kind in kinds], [(KIND, FIELD)])
 
 
 def a_restart_keeps_the_field_and_no_value_is_written():
@@ -112,7 +112,8 @@ def a_new_replica_takes_the_field_and_the_secret():
         _teach(v, first)
         key = _key_of(v, "walrus")
         with Daemon({"instance": "second"}, uri=v.uri()) as second:
-            harness.wait_until(lambda: any(row["field"] for row in json.loads(second.http("/keys")[1])["keys"]), what=second.status)
+            harness.wait_until(lambda: any(row["field"] for row in json.loads(second.http("/keys")[1])["keys"]),
+                               what=second.status)
             equal(first.stop(), 0)
             equal((_key_of(v, "walrus"), _order_of_a_burst(v)[0]), (key, "shrimp"))
 
