@@ -37,6 +37,8 @@ static const char *lines_of(const struct advise *a)
 {
     if (a->verdict != ADVISE_CHANGE)
         return "";
+    if (a->conf->mode == CONF_MODE_STATIC)
+        return "mode: predictive\nkey:\n  fields: auto\n  size: none\n";
     return a->size != JOB_TABLE_NONE ? "key:\n  fields: auto\n  size: none\n"
                                      : "key:\n  fields: auto\n";
 }
@@ -102,7 +104,7 @@ static json_t *field_json(const struct advise *a, int column)
     for (size_t i = 0; i < a->choices.n; i++)
         is_used = is_used || strcmp(a->choices.v[i].column, name_of(a, column)) == 0;
     return json_pack("{s:s, s:s?}", "name", name_of(a, column), "not_simulated",
-                     is_used ? NULL : "it tells nothing more about durations");
+                     is_used ? NULL : "no kind has chosen it");
 }
 
 int advise_print_json(const struct advise *a, const struct recorded_name *queue,

@@ -301,7 +301,7 @@ int broker_submit_with(struct hb_broker *b, const struct hb_submission *s,
 struct hb_message *broker_change_key(struct hb_broker *b, struct hb_message *old,
                                      struct hb_submission s, bool is_guess)
 {
-    if (old->was_pulled || old->policy.held)
+    if (old->was_pulled || old->policy.held || old->policy.is_gated || old->policy.has_pass)
         return old;
     s.owner = record_owner(old);
     s.payload = record_payload(old);
@@ -320,6 +320,7 @@ struct hb_message *broker_change_key(struct hb_broker *b, struct hb_message *old
         record_free(m);
         return old;
     }
+    fairness_replace(b, old, m);
     policy_remove(b->policy, &old->policy);
     ttl_remove(&b->ttl, old);
     record_free(old);

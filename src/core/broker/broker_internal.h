@@ -145,6 +145,9 @@ mono_t reserving_tick(struct hb_broker *b);
 /* Gives a new message its tenant. False when memory is short. The other two do nothing for a message without one. */
 bool fairness_join(struct hb_broker *b, struct hb_message *m, struct text name) MUST_CHECK;
 void fairness_count_running(struct hb_broker *b, const struct hb_message *m, bool starts);
+/* A waiting message takes the place of `old`, with another estimate. */
+void fairness_replace(struct hb_broker *b, const struct hb_message *old,
+                      const struct hb_message *m);
 void fairness_leave(struct hb_broker *b, struct hb_message *m);
 
 /* ---- dead.c ---- */

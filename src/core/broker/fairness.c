@@ -30,6 +30,15 @@ void fairness_count_running(struct hb_broker *b, const struct hb_message *m, boo
     count_work(t, m, starts ? -1 : 1, t->n_jobs - t->n_running);
 }
 
+void fairness_replace(struct hb_broker *b, const struct hb_message *old, const struct hb_message *m)
+{
+    struct tenant *t = tenants_at(&b->tenants, m->policy.tenant);
+    if (t == NULL)
+        return;
+    count_work(t, m, 1, 1);
+    count_work(t, old, -1, 1);
+}
+
 void fairness_leave(struct hb_broker *b, struct hb_message *m)
 {
     struct tenant *t = tenants_at(&b->tenants, m->policy.tenant);

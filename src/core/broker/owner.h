@@ -27,7 +27,7 @@ int broker_submit_with(struct hb_broker *b, const struct hb_submission *s,
                        struct hb_message **message);
 
 /* Gives a waiting message with an owner the key, the level and the estimates of `s`. It keeps its id, its arrival and its
- * deadline. Returns its new handle, or the old one if it is held back, has been pulled, or memory is short. */
+ * deadline. Returns its new handle, or the old one if it is held back, has a limit, has been pulled, or memory is short. */
 struct hb_message *broker_change_key(struct hb_broker *b, struct hb_message *old,
                                      struct hb_submission s, bool is_guess) MUST_CHECK;
 

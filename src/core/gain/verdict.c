@@ -132,8 +132,8 @@ void gain_verdict(const struct gain *g, char out[GAIN_VERDICT_BYTES])
         break;
     case GAIN_ALIKE:
         snprintf(out, GAIN_VERDICT_BYTES,
-                 "These kinds do not differ in duration, and key.fields has found no field that "
-                 "tells short jobs from long ones, so ordering gains nothing.");
+                 "These kinds do not differ in duration, and no field is known to tell short jobs "
+                 "from long ones (see key.fields), so ordering gains nothing.");
         break;
     case GAIN_SMALL:
         snprintf(

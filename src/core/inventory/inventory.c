@@ -45,11 +45,12 @@ static struct inventory_kind new_kind(const struct inventory *inv, struct hb_key
     struct inventory_kind kind = {.key = key,
                                   .oldest_at = MONO_NEVER,
                                   .estimate_ms = -1,
+                                  .own_ms = -1,
                                   .overdue_ms = HUGE_VAL,
                                   .limit = INVENTORY_NO_LIMIT};
     struct hb_key_info info;
     if (hb_predictor_explain(inv->predictor, key, inv->now, &info) && info.n > 0) {
-        kind.estimate_ms = info.mean_ms;
+        kind.estimate_ms = kind.own_ms = info.mean_ms;
         if (info.n >= OVERDUE_SAMPLES)
             kind.overdue_ms =
                 fmax(fmax(OVERDUE_FACTOR * info.mean_ms, info.tail_ms), OVERDUE_LEAST_MS);
@@ -76,21 +77,21 @@ static struct inventory_kind *kind_of(struct inventory *inv, struct hb_key of_jo
 
 /* ---- waiting jobs ---- */
 
-/* In a backlog the long values of a split kind are left, so the kind's mean would understate their work. */
-static void weigh_value(struct inventory *inv, struct inventory_kind *kind, struct hb_key key)
+/* Returns the mean duration of a value key, or a negative number. */
+static double value_ms(struct inventory *inv, struct hb_key key)
 {
     enum { MOST_LOOKUPS = 4096 };
-    if (kind == NULL || value_key_hash(key) == 0 || inv->n_value_lookups++ >= MOST_LOOKUPS)
-        return;
-    double own_ms = new_kind(inv, key).estimate_ms;
-    if (own_ms >= 0)
-        kind->estimate_ms += (own_ms - kind->estimate_ms) / ++kind->n_split;
+    return value_key_hash(key) != 0 && inv->n_value_lookups++ < MOST_LOOKUPS
+               ? new_kind(inv, key).own_ms
+               : -1;
 }
 
-static void count_waiting(struct inventory *inv, struct hb_key key, mono_t since)
+/* In a backlog the long values of a split kind are left, so the kind's mean would understate their work. */
+static void count_waiting(struct inventory *inv, struct inventory_kind *kind, double its_value_ms,
+                          mono_t since)
 {
-    struct inventory_kind *kind = kind_of(inv, key);
-    weigh_value(inv, kind, key);
+    if (kind != NULL && its_value_ms >= 0)
+        kind->estimate_ms += (its_value_ms - kind->estimate_ms) / ++kind->n_split;
     mono_t *oldest_at = kind != NULL ? &kind->oldest_at : &inv->piles[INVENTORY_HERE].oldest_at;
     *oldest_at = mono_min(*oldest_at, since);
     if (kind != NULL)
@@ -103,7 +104,7 @@ static void count_waiting(struct inventory *inv, struct hb_key key, mono_t since
 void inventory_add_waiting(struct inventory *inv, const struct inventory_job *job)
 {
     const struct recorded_job *recorded = waits_job(inv->waits, job->number);
-    count_waiting(inv, job->key,
+    count_waiting(inv, kind_of(inv, job->key), value_ms(inv, job->key),
                   recorded != NULL ? mono_min(recorded->arrived_at, job->since) : job->since);
 }
 
@@ -155,18 +156,17 @@ static bool ran_at(const struct recorded_job *j, mono_t at)
 /* The job has started by the end of the latest backlog, or at its arrival if that came later. */
 static void add_open(struct inventory *inv, const struct recorded_job *j)
 {
-    struct inventory_kind *kind = kind_of(inv, waits_key(inv->waits, j));
-    double patience_ms = kind != NULL && kind->estimate_ms >= 0
-                             ? REPORT_WITHIN_MS + 10 * kind->estimate_ms
-                             : FIRST_REPORT_WITHIN_MS;
-    mono_t started_by = mono_max(j->arrived_at, waits_backlog_at(inv->waits));
-    if (mono_to_ms(inv->now - started_by) > patience_ms)
-        return;
     char raw[HB_KEY_MAX];
     struct hb_key key = waits_key(inv->waits, j);
-    count_waiting(inv, key, j->arrived_at);
+    struct inventory_kind *kind = kind_of(inv, key);
     memcpy(raw, key.p, key.n);
-    weigh_value(inv, kind, (struct hb_key){raw, value_key_append(raw, key.n, j->value_hash)});
+    double its_value_ms =
+        value_ms(inv, (struct hb_key){raw, value_key_append(raw, key.n, j->value_hash)});
+    double ms = kind != NULL ? fmax(kind->own_ms, its_value_ms) : -1;
+    double patience_ms = ms >= 0 ? REPORT_WITHIN_MS + 10 * ms : FIRST_REPORT_WITHIN_MS;
+    mono_t started_by = mono_max(j->arrived_at, waits_backlog_at(inv->waits));
+    if (mono_to_ms(inv->now - started_by) <= patience_ms)
+        count_waiting(inv, kind, its_value_ms, j->arrived_at);
 }
 
 void inventory_add_unreported(struct inventory *inv)

@@ -18,10 +18,11 @@ struct inventory_kind {
     struct hb_key key;
     double waiting; /* a fraction if it is an estimate */
     uint32_t running;
-    mono_t oldest_at;   /* of the waiting jobs, or MONO_NEVER */
-    double estimate_ms; /* the mean duration; negative if it is not known */
-    uint32_t
-        n_split; /* waiting jobs with value keys, whose own estimates make up that mean instead */
+    mono_t oldest_at; /* of the waiting jobs, or MONO_NEVER */
+    double own_ms;    /* the mean duration; negative if it is not known */
+    /* The same, or the mean over the n_split waiting jobs whose value keys are known. */
+    double estimate_ms;
+    uint32_t n_split;
     double overdue_ms; /* a job is far over its estimate after this; infinite without evidence */
 
     /* The caller may set these before the forecast. Kinds with the same group share one limit. */

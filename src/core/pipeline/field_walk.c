@@ -149,13 +149,13 @@ static void walk_headers(struct walk *w)
     const struct job *job = w->job;
     size_t n_root = job->next_header != NULL ? step_to(w, 0, text_of(FIELD_HEADER)) : 0;
     struct text name, value;
-    for (size_t at = 0;
-         n_root > 0 && w->visits_left > 0 && job->next_header(job->message, &at, &name, &value);) {
+    for (size_t at = 0, n = 0;
+         n_root > 0 && n < FIELD_HEADERS && job->next_header(job->message, &at, &name, &value);
+         n++) {
         char scratch[JOB_SCRATCH_BYTES];
         if (step_to(w, n_root, name) == 0 || !is_wanted(w) ||
             strncmp(w->path + n_root, "x-harbinger-", strlen("x-harbinger-")) == 0)
             continue;
-        w->visits_left--; /* a lookup passes all headers, and may find nothing to show */
         if (value.p == NULL)
             value = job->header(job->message, w->path + n_root, scratch);
         if (value.p != NULL)

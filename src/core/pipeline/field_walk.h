@@ -15,8 +15,9 @@ enum {
     FIELD_BODY_BYTES = 16 << 10, /* of a body, and of a header's value */
     FIELD_DEPTH = 5,             /* levels of lists and objects */
     FIELD_ELEMENTS = 8,          /* of a list */
-    FIELD_MOST_VISITS = 1024,    /* of one message */
-    FIELD_PATH_BYTES = 96,       /* with the NUL; a field with a longer path is left out */
+    FIELD_HEADERS = 128,      /* the first ones; a number's lookup passes all headers before it */
+    FIELD_MOST_VISITS = 1024, /* of one message */
+    FIELD_PATH_BYTES = 96,    /* with the NUL; a field with a longer path is left out */
 };
 
 #define FIELD_HEADER "header:" /* begins the path of a header */

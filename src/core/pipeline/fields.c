@@ -19,7 +19,8 @@ struct fields {
     uint32_t n_kinds, n_samples;
     uint32_t next_victim; /* an index into `kinds` */
     mono_t burst_free_at; /* each sample moves it SAMPLE_EVERY further into the future */
-    uint64_t newest_ended;
+    /* Jobs' numbers. A *stay* is the number of jobs that arrive between a job's arrival and its end. */
+    uint64_t newest_arrived, newest_ended, longest_stay;
     struct field_cells cells;
     struct field_kind *kinds[FIELDS_KINDS];       /* in buckets of WAYS, by their hash */
     struct field_sample *samples[FIELDS_SAMPLES]; /* by the job's number */
@@ -249,16 +250,22 @@ static uint32_t learn(struct fields *f, struct field_sample *sample, double dura
     return hash;
 }
 
-/* A backlog may be deeper than the table, so a sample keeps its place until a later job has ended. Its own end may have been
- * lost by then. */
+/* A job's end may never be told. But a backlog may be deeper than the table, and its long jobs end last. Without their samples,
+ * the field would seem to explain nothing. */
+static bool is_lost(const struct fields *f, const struct field_sample *sample)
+{
+    return sample->number <= f->newest_ended &&
+           f->newest_arrived - sample->number > 2 * f->longest_stay;
+}
+
 void fields_arrived(struct fields *f, uint64_t number, struct text kind, const struct job *job,
                     mono_t now)
 {
+    f->newest_arrived = maximum(f->newest_arrived, number);
     if (f->burst_free_at > mono_add(now, SAMPLE_BURST * SAMPLE_EVERY))
         return;
     struct field_sample **place = &f->samples[number % FIELDS_SAMPLES];
-    if (*place != NULL ? (*place)->number > f->newest_ended
-                       : f->n_samples >= FIELDS_SAMPLES / f->n_shares)
+    if (*place != NULL ? !is_lost(f, *place) : f->n_samples >= FIELDS_SAMPLES / f->n_shares)
         return;
     f->burst_free_at = mono_add(mono_max(f->burst_free_at, now), SAMPLE_EVERY);
     struct field_sample *sample = take_sample(f, kind, job);
@@ -276,6 +283,7 @@ uint32_t fields_ended(struct fields *f, uint64_t number, double duration_ms)
     f->newest_ended = maximum(f->newest_ended, number);
     if (*place == NULL || (*place)->number != number || !(duration_ms >= 0))
         return 0;
+    f->longest_stay = maximum(f->longest_stay, f->newest_arrived - number);
     uint32_t hash = learn(f, *place, duration_ms);
     *place = NULL;
     f->n_samples--;

@@ -383,7 +383,10 @@ static uint32_t tell_own_outcome(const struct pipeline *pl, struct witness_id id
         pl->meter.ended(pl->meter.ctx, id, outcome, duration_ms, now);
     if (!pl->rules.key.fields)
         return 0;
-    return fields_ended(pl->fields, id.number, outcome == WITNESS_OK ? duration_ms : -1);
+    uint32_t hash = fields_ended(pl->fields, id.number, outcome == WITNESS_OK ? duration_ms : -1);
+    if (hash != 0 && pl->meter.valued != NULL)
+        pl->meter.valued(pl->meter.ctx, id, hash);
+    return hash;
 }
 
 static uint32_t tell_outcome(const struct pipeline *pl, struct witness_id id,

@@ -8,7 +8,7 @@ static const char HEAD[12] = {'H', 'B', 'P', 'R', 'E', 'D', 'I', 'C', 2, 0, 0, 0
 int saved_encode(struct pipeline *pl, const char *context, mono_t now, struct buf *out)
 {
     struct writer w = {.out = out};
-    if (fields_stats(pipeline_fields(pl)).n_split > 0) {
+    if (pipeline_reads_fields(pl) && fields_stats(pipeline_fields(pl)).n_split > 0) {
         struct buf fields = {0};
         w.failed = fields_encode(pipeline_fields(pl), true, &fields);
         put_bytes(&w, HEAD, sizeof HEAD);

@@ -1,7 +1,7 @@
 /*
  * What a pipeline has learned, as the bytes of a snapshot file.
  *
- * While no kind has a field, that is version 1: the predictor's snapshot (core/predict/snapshot.h), which every release reads.
+ * While no kind has a field, or fields are off, that is version 1: the predictor's snapshot (core/predict/snapshot.h), which every release reads.
  * Version 2 puts the fields (fields.h) in front of it. Numbers are little-endian:
  *
  *   "HBPREDIC"  u32 version  u32 CRC-32C of the fields  u32 length and bytes of the fields  a whole snapshot of version 1

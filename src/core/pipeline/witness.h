@@ -34,6 +34,8 @@ struct witness {
     void (*ended)(void *ctx, struct witness_id id, enum witness_outcome outcome, double duration_ms,
                   mono_t now);
     void *ctx;
+    /* The job has ended, and its key would now have this hash (core/predict/value_key.h). May be NULL. */
+    void (*valued)(void *ctx, struct witness_id id, uint32_t value_hash);
 };
 
 #endif

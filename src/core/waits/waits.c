@@ -311,6 +311,13 @@ void waits_dropped(struct waits *w, uint64_t job)
     w->version++;
 }
 
+void waits_set_value(struct waits *w, uint64_t job, uint32_t value_hash)
+{
+    struct recorded_job *j = job_at(w, job);
+    if (j != NULL)
+        j->value_hash = value_hash;
+}
+
 void waits_tick(struct waits *w, uint64_t backlog, uint64_t n_upstream, mono_t now)
 {
     if (backlog == 0 || w->emptied_at == 0)

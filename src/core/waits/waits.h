@@ -52,6 +52,8 @@ void waits_finished(struct waits *w, uint64_t job, double duration_ms, mono_t no
 void waits_failed(struct waits *w, uint64_t job, double duration_ms, mono_t now);
 /* The job has left without success. The call does nothing if a worker has run it. */
 void waits_dropped(struct waits *w, uint64_t job);
+/* A job may arrive before its kind has a field. A forecast replays it with the key that it would get now. */
+void waits_set_value(struct waits *w, uint64_t job, uint32_t value_hash);
 
 /* Call it once a second. `backlog` is the number of all waiting jobs. `n_upstream` of them are still in RabbitMQ and
  * will arrive in their order; their waits then count from the time at which the queue grew to include them. */

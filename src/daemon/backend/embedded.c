@@ -32,10 +32,9 @@ enum { MOST_LISTED = 50000 };
  * takes a few milliseconds of each tick, and is finished before the next one begins. */
 static void renew_keys(struct embedded *b, mono_t now)
 {
-    enum { JOBS_PER_TICK = 2000 };
     const struct conf *c = b->context.conf;
     uint64_t from = b->next_to_renew, version = pipeline_keys_version(b->context.pipeline);
-    if (from == 0 && version == b->keys_version)
+    if (c->mode == CONF_MODE_SHADOW || (from == 0 && version == b->keys_version))
         return;
     b->keys_version = from == 0 ? version : b->keys_version;
     b->next_to_renew = 0;
@@ -44,7 +43,7 @@ static void renew_keys(struct embedded *b, mono_t now)
         struct delivery *d = LIST_ENTRY(node, struct delivery, link);
         if (d->cookie == NULL || !hb_broker_waits(d->cookie) || broker_job_of(d->cookie).id < from)
             continue;
-        if (n++ == JOBS_PER_TICK) {
+        if (n++ > 0 && clock_now() - now > 5 * MONO_MS) {
             b->next_to_renew = broker_job_of(d->cookie).id;
             return;
         }

@@ -40,6 +40,12 @@ static void on_ended(void *ctx, struct witness_id id, enum witness_outcome outco
     }
 }
 
+static void on_valued(void *ctx, struct witness_id id, uint32_t value_hash)
+{
+    const struct meter *m = ctx;
+    waits_set_value(m->waits, id.number, value_hash);
+}
+
 enum gain_order meter_measured(const struct meter *m)
 {
     return m->mode == CONF_MODE_SHADOW ? GAIN_FIFO : GAIN_HARBINGER;
@@ -79,7 +85,7 @@ int meter_init(struct meter *m, const struct conf *conf, struct pipeline *pipeli
                         .order = {.describe = describe, .ctx = m}};
     if (m->waits == NULL)
         return ERR_NOMEM;
-    pipeline_set_meter(pipeline, &(struct witness){on_arrived, on_ended, m});
+    pipeline_set_meter(pipeline, &(struct witness){on_arrived, on_ended, m, on_valued});
     return 0;
 }
 

@@ -53,7 +53,7 @@ void recorded_queue_set(struct recorded_queue *q, struct recorder *r, const stru
         return;
     size_t n = rules_recorded_fields(conf, fields);
     if (recording_layout_set(&q->layout, conf->vhost, conf->intake.queue, fields, n) == 0)
-        pipeline_set_witness(pipeline, &(struct witness){arrived, ended, q});
+        pipeline_set_witness(pipeline, &(struct witness){arrived, ended, q, NULL});
     else
         log_event(r->log, LOG_ERROR, "recorder.off", "queue=" LOG_Q " reason=" LOG_Q,
                   conf->intake.queue, err_name(ERR_NOMEM));

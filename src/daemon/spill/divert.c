@@ -1,5 +1,7 @@
 #include "daemon/spill/spill_internal.h"
 
+#include "core/predict/value_key.h"
+
 /* How long redelivered jobs wait for the oldest spilled jobs to show. */
 #define CATCH_UP_FOR (2 * MONO_S)
 /* A copy stores its arrival in whole milliseconds. */
@@ -127,7 +129,10 @@ static struct spill_job judge(const struct spill *s, const struct delivery *d,
                               struct decision *decision)
 {
     pipeline_decide(s->o.pipeline, job, now, decision);
-    bool is_known = decision->prediction.has_estimate && decision->prediction.reason != HB_FAMILY;
+    /* A new value's parent is its kind, whose estimate is good enough to choose a lane. */
+    bool has_value = value_key_hash((struct hb_key){decision->key.raw, decision->key.n}) != 0;
+    bool is_known = decision->prediction.has_estimate &&
+                    (has_value || decision->prediction.reason != HB_FAMILY);
     return (struct spill_job){.estimate_ms = is_known ? decision->estimate_ms : -1,
                               .arrived_at = d->queued_at != 0 ? d->queued_at : d->received_at,
                               .from = from};

@@ -133,7 +133,8 @@ int advise_run(struct advise *a, struct err *e)
     if (simulate_part(a, RANKING, &wait_share, e) < 0 ||
         simulate_part(a, HELD_OUT, &wait_share, e) < 0)
         return e->code;
-    bool is_on = a->conf->key.fields == CONF_FIELDS_AUTO && a->size == JOB_TABLE_NONE;
+    bool is_on = a->conf->key.fields == CONF_FIELDS_AUTO && a->size == JOB_TABLE_NONE &&
+                 a->conf->policy == CONF_POLICY_SEPT && a->conf->mode != CONF_MODE_STATIC;
     a->now = is_on ? ADVISE_WITH : ADVISE_WITHOUT;
     a->verdict = judge(a, wait_share);
     a->advised = a->verdict == ADVISE_CHANGE ? ADVISE_WITH : a->now;

@@ -192,6 +192,43 @@ START_TEST(a_backlog_deeper_than_the_samples_teaches)
 }
 END_TEST
 
+/* Short jobs end at once. The long ones fall further and further behind, as in an overload. */
+START_TEST(long_jobs_that_wait_keep_their_samples)
+{
+    enum { JOBS = 60000 };
+    static unsigned waiting[JOBS];
+    unsigned n_long = 0, n_ended = 0, n_sampled = 0;
+    struct fields *f = fields_with(1, 1);
+    for (unsigned i = 1; i <= JOBS; i++) {
+        unsigned customer = below(10);
+        fields_arrived(f, i, KIND, export_of(customer), i * MONO_S);
+        if (customer < 2)
+            waiting[n_long++] = i;
+        else
+            fields_ended(f, i, 10);
+        if (n_ended < n_long && waiting[n_ended] <= i / 4 * 3)
+            n_sampled += fields_ended(f, waiting[n_ended++], 1000) != 0 && i > JOBS / 2;
+    }
+    ck_assert_uint_gt(n_sampled, 2000);
+    ck_assert_str_eq(chosen(f), "json:customer");
+    fields_free(f);
+}
+END_TEST
+
+START_TEST(samples_whose_ends_are_lost_give_way)
+{
+    struct fields *f = fields_with(1, 1);
+    for (unsigned i = 1; i <= FIELDS_SAMPLES + 200; i++) {
+        unsigned customer = below(10);
+        fields_arrived(f, i, KIND, export_of(customer), i * MONO_S);
+        if (i > FIELDS_SAMPLES)
+            fields_ended(f, i, customer < 2 ? 1000 : 10);
+    }
+    ck_assert_str_eq(chosen(f), "json:customer");
+    fields_free(f);
+}
+END_TEST
+
 START_TEST(a_flood_is_sampled)
 {
     struct fields *f = fields_with(1, 1);
@@ -310,6 +347,8 @@ Suite *suite(void)
                                   a_field_that_stops_telling_is_dropped_or_replaced,
                                   a_field_beyond_the_candidates_gets_its_turn,
                                   a_backlog_deeper_than_the_samples_teaches,
+                                  long_jobs_that_wait_keep_their_samples,
+                                  samples_whose_ends_are_lost_give_way,
                                   a_flood_is_sampled,
                                   a_million_values_take_a_mebibyte_and_evict_no_customer,
                                   replicas_take_the_older_secret,

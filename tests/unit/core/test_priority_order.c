@@ -95,7 +95,7 @@ static void start(struct sidecar *s, uint64_t instance)
     s->pipeline = pipeline_new(&s->options, NULL);
     ck_assert(s->pipeline != NULL && pipeline_bound_waits(s->pipeline) == 0);
     s->waits = waits_new(pipeline_predictor(s->pipeline), (struct hash_seed){1, 2});
-    pipeline_set_meter(s->pipeline, &(struct witness){on_arrived, on_ended, s});
+    pipeline_set_meter(s->pipeline, &(struct witness){on_arrived, on_ended, s, NULL});
 }
 
 static void stop(struct sidecar *s)

@@ -111,6 +111,11 @@ START_TEST(a_split_kind_keeps_its_own_estimate_and_off_returns_to_it)
 }
 END_TEST
 
+static void note_value(void *ctx, struct witness_id id, uint32_t value_hash)
+{
+    *(uint32_t *)ctx = value_hash;
+}
+
 /* The whole burst is forwarded before any report, so none of its keys has a value. */
 START_TEST(the_reports_of_a_first_burst_teach_the_values)
 {
@@ -118,7 +123,9 @@ START_TEST(the_reports_of_a_first_burst_teach_the_values)
     static char ids[JOBS][ID_PRINT_BYTES];
     struct rng rng = {1};
     bool is_long[JOBS];
+    uint32_t told_to_meter = 0;
     struct pipeline *pl = pipeline_with(1);
+    pipeline_set_meter(pl, &(struct witness){.valued = note_value, .ctx = &told_to_meter});
     for (unsigned i = 0; i < JOBS; i++) {
         struct job job = export_of(is_long[i] = rng_next(&rng) % 4 == 0);
         struct decision d = decide(pl, is_long[i]);
@@ -133,6 +140,8 @@ START_TEST(the_reports_of_a_first_burst_teach_the_values)
         pipeline_report_body(pl, report, (size_t)n, 1);
     }
     ck_assert_uint_eq(pipeline_stats(pl)->reports[PIPELINE_LEARNED], JOBS);
+    struct decision last = decide(pl, is_long[JOBS - 1]);
+    ck_assert_uint_eq(told_to_meter, hash_in(&last));
     assert_values_are_known(pl);
     pipeline_free(pl);
 }
@@ -159,13 +168,15 @@ START_TEST(value_keys_never_evict_a_kind)
 }
 END_TEST
 
-START_TEST(a_waiting_job_gets_its_new_key_and_keeps_its_id)
+static void renew_three_jobs(bool is_limited)
 {
     struct pipeline *pl = pipeline_with(1);
     struct scheduler_options o = {.pipeline = pl};
     hb_broker_options_init(&o.broker);
     o.broker.order = HB_ORDER_SEPT;
     struct scheduler *s = scheduler_new(&o, NULL);
+    struct kind_limit limit = {.kind = text_of("export"), .most = 3};
+    ck_assert_int_eq(scheduler_set_limits(s, &limit, is_limited), 0);
     struct job jobs[] = {export_of(true), export_of(true), export_of(false)};
     struct scheduler_message waiting[3];
     for (size_t i = 0; i < 3; i++) {
@@ -178,17 +189,23 @@ START_TEST(a_waiting_job_gets_its_new_key_and_keeps_its_id)
     ck_assert_uint_ne(pipeline_keys_version(pl), version);
     for (size_t i = 0; i < 3; i++) {
         struct hb_message *m = scheduler_change_key(s, waiting[i].message, &jobs[i], 2);
-        ck_assert_uint_ne(value_key_hash(broker_job_of(m).key), 0);
+        ck_assert_int_eq(value_key_hash(broker_job_of(m).key) == 0, is_limited);
         ck_assert_ptr_eq(scheduler_change_key(s, m, &jobs[i], 2), m);
         ck_assert_ptr_null(hb_broker_check(scheduler_broker(s)));
     }
     for (size_t i = 0; i < 3; i++) {
         struct hb_delivery d;
         ck_assert_int_eq(hb_broker_pull(scheduler_broker(s), 1, 3, &d), HB_BROKER_OK);
-        ck_assert_uint_eq(d.id, waiting[(i + 2) % 3].id);
+        ck_assert_uint_eq(d.id, waiting[is_limited ? i : (i + 2) % 3].id);
     }
     scheduler_free(s);
     pipeline_free(pl);
+}
+
+START_TEST(a_waiting_job_gets_its_new_key_unless_it_has_a_limit)
+{
+    renew_three_jobs(false);
+    renew_three_jobs(true);
 }
 END_TEST
 
@@ -217,6 +234,11 @@ START_TEST(a_snapshot_has_version_2_only_with_a_field)
     ck_assert_uint_eq(fields_stats(pipeline_fields(next)).version, 0);
     ck_assert_int_eq(load(next, &bytes), 0);
     assert_values_are_known(next);
+    struct pipeline_rules off = rules_with(false);
+    pipeline_set_rules(next, &off);
+    buf_reset(&bytes);
+    ck_assert_int_eq(saved_encode(next, "test", 1, &bytes), 0);
+    ck_assert_mem_eq(bytes.p, "HBPREDIC\1", 9);
     buf_fini(&bytes);
     pipeline_free(pl);
     pipeline_free(next);
@@ -229,7 +251,7 @@ Suite *suite(void)
                                   a_split_kind_keeps_its_own_estimate_and_off_returns_to_it,
                                   the_reports_of_a_first_burst_teach_the_values,
                                   value_keys_never_evict_a_kind,
-                                  a_waiting_job_gets_its_new_key_and_keeps_its_id,
+                                  a_waiting_job_gets_its_new_key_unless_it_has_a_limit,
                                   a_snapshot_has_version_2_only_with_a_field,
                                   NULL};
     return suite_of("value_keys", tests);
