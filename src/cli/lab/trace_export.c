@@ -31,8 +31,9 @@ static void print_fields(const struct trace_reader *r, const struct trace_job *j
     for (struct text row = field_rows_get(trace_field_rows(r), job->fields); row.n > 0;) {
         struct text name = text_cut(&row, '\t'), value = text_cut(&row, '\t');
         putchar(',');
-        if (names || value.n > 0)
-            print_name(names ? name : value);
+        struct text cell = names ? name : value;
+        if (cell.p != NULL && cell.n > 0)
+            print_name(cell);
     }
     putchar('\n');
 }

@@ -18,7 +18,7 @@ static struct field_cell *nearest(const struct field_cells *t, uint32_t hash)
 
 struct field_cell field_cells_get(const struct field_cells *t, uint32_t hash)
 {
-    const struct field_cell *c = t->cap > 0 ? nearest(t, hash) : NULL;
+    const struct field_cell *c = t->cap >= WAYS ? nearest(t, hash) : NULL;
     return c != NULL && c->hash == hash ? *c : (struct field_cell){.hash = hash};
 }
 
@@ -40,7 +40,7 @@ void field_cells_put(struct field_cells *t, struct field_cell cell, uint32_t mos
 {
     if (t->n >= t->cap / 2 && 2 * t->cap <= most)
         grow(t);
-    if (t->cap == 0)
+    if (t->cap < WAYS)
         return;
     struct field_cell *c = nearest(t, cell.hash);
     t->n += c->n <= 0;
