@@ -57,6 +57,13 @@ static bool may_be_parted(const struct step *s, bool had_zeros)
             (s->h->decision.is_shared || c->n_swallowed > MOST_UNPROVEN_ACKS));
 }
 
+/* After a partition the queue answers before it delivers again. A job that ended in between would run a second time, so a
+ * delivery has to follow the zeros. An election brings none, and costs the whole wait. */
+static bool awaits_delivery(const struct step *s)
+{
+    return was_within(s, s->h->contact.cut_off_at, UNREACHABLE_AFTER);
+}
+
 static void note_answer(const struct step *s)
 {
     struct contact *c = &s->h->contact;
@@ -68,6 +75,8 @@ static void note_answer(const struct step *s)
     c->has_zeros = a->is_new && a->ready == 0 && a->consumers == 0 && expects_consumers(s);
     c->is_asking = c->is_late = false;
     c->n_swallowed += c->has_zeros && !had_zeros; /* a requeue, or an ack before the question */
+    if (c->has_zeros && (c->round_trips[0] < PROMPT || awaits_delivery(s)))
+        c->cut_off_at = s->now;
     if (!c->has_zeros) {
         c->silent_since = 0;
         c->n_proven = c->n_asked_about;
@@ -126,8 +135,10 @@ void contact_note(const struct step *s, bool starts_over)
         c->has_zeros = c->is_late = false;
         c->silent_since = c->is_asking ? s->now : 0;
     }
+    if (has_delivered)
+        c->cut_off_at = 0;
     if (!f->intake.link_is_up)
-        c->parted_at = c->n_swallowed = 0;
+        c->cut_off_at = c->parted_at = c->n_swallowed = 0;
     note_leftovers(s);
     if (c->parted_at != 0 && c->heard_again_at == 0 && !c->has_zeros)
         c->heard_again_at = s->now;
@@ -200,7 +211,7 @@ void contact_decide(const struct step *s, struct hold_decision *d)
     d->is_out_of_reach = c->is_lost;
     d->proves_each = proves_each(s);
     d->n_proven = c->n_proven;
-    d->pauses = (is_in_doubt || d->drops_channels) && has_jobs_at_stake(s);
+    d->pauses = (is_in_doubt || d->drops_channels || awaits_delivery(s)) && has_jobs_at_stake(s);
     /* A copy might be confirmed while the ack of its original is lost. */
     if (is_in_doubt || d->drops_channels)
         d->give_back = 0;

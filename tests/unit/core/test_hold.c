@@ -469,6 +469,29 @@ START_TEST(zeros_pause_at_once_and_renew_the_waiting_jobs_if_they_have_lasted_tw
 }
 END_TEST
 
+START_TEST(after_a_short_partition_no_job_starts_before_the_queue_delivers_again)
+{
+    serve_a_backlog(false);
+    zeros_until_ms(500, 100);
+    ck_assert(step_after_ms(100, proof)->pauses && hold.decision.renews_before == 0);
+    facts.intake.n_received++;
+    ck_assert(!step_after_ms(1, proof)->pauses);
+}
+END_TEST
+
+START_TEST(without_a_delivery_jobs_start_two_seconds_after_an_election_and_at_once_after_a_delay)
+{
+    serve_a_backlog(false);
+    zeros_until_ms(500, 100);
+    ck_assert(step_after_ms(1999, proof)->pauses);
+    ck_assert(!step_after_ms(1, proof)->pauses);
+
+    serve_a_backlog(false);
+    zeros_until_ms(500, 250);
+    ck_assert(!step_after_ms(1, proof)->pauses);
+}
+END_TEST
+
 /* A busy queue answers with zeros only after 250 ms. */
 START_TEST(beside_another_replica_a_short_partition_renews_the_waiting_jobs_too)
 {
@@ -637,6 +660,8 @@ Suite *suite(void)
         zeros_pause_at_once_and_renew_the_waiting_jobs_if_they_have_lasted_two_seconds,
         beside_another_replica_a_short_partition_renews_the_waiting_jobs_too,
         if_too_many_acks_may_be_lost_the_channel_closes_a_second_after_the_queue_is_back,
+        after_a_short_partition_no_job_starts_before_the_queue_delivers_again,
+        without_a_delivery_jobs_start_two_seconds_after_an_election_and_at_once_after_a_delay,
         after_zeros_an_unknown_consumer_may_be_a_lost_settlement_so_the_channel_closes,
         without_a_subscription_the_workers_may_get_the_held_jobs_from_rabbitmq,
         an_intake_that_is_subscribed_already_also_needs_a_count_to_hold,
