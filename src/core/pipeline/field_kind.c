@@ -8,6 +8,9 @@
 /* In jobs: what a mean duration and a score remember, what a choice needs, and how long a turn lasts. */
 enum { MEAN_MEMORY = 100, SCORE_MEMORY = 2000, LEAST_JOBS = 16, TURN = 500 };
 
+/* A busy machine can delay a job that takes no time by this much. */
+enum { INSTANT_MS = 8 };
+
 #define LEAST_SHARE 0.1F /* a kind drops its field at half of that */
 #define LEAST_LEAD  1.1F /* of a candidate that replaces the chosen one */
 #define IDLE_SHARE  0.01F
@@ -198,6 +201,7 @@ void field_kind_learn(struct field_kind *k, const struct field_sample *sample, d
         field_cells_put(cells, own, most_cells);
     }
     add_to_mean(&k->n, &k->mean, y);
+    k->n_instant = duration_ms < INSTANT_MS ? k->n_instant + 1 : 0;
     choose(k);
     if (++k->n_in_turn == TURN)
         end_turn(k);

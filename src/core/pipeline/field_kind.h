@@ -39,7 +39,8 @@ struct field_kind {
     struct key key;
     float weight; /* its claim to a place among the kinds */
     float n, mean;
-    int chosen; /* an index into `candidates`, or FIELD_NONE */
+    uint32_t n_instant; /* the latest jobs in a row that have taken next to no time */
+    int chosen;         /* an index into `candidates`, or FIELD_NONE */
     struct field_candidate *candidates;
     size_t n_candidates, cap;
 

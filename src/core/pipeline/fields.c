@@ -12,6 +12,10 @@
 
 enum { SAMPLE_BURST = 1000, WAYS = 4, MOST_WEIGHT = 100, MOST_SHARES = 16 };
 
+/* A sample costs about as much as the rest of a job's way. So after this many instant jobs in a row, which no field can tell
+ * apart, a kind is sampled only to notice a change. A prime does not fall into step with a producer's pattern. */
+enum { INSTANT_JOBS = 200, INSTANT_ONE_IN = 251 };
+
 struct fields {
     struct fields_options o;
     struct fields_stats stats;
@@ -258,11 +262,18 @@ static bool is_lost(const struct fields *f, const struct field_sample *sample)
            f->newest_arrived - sample->number > 2 * f->longest_stay;
 }
 
+static bool is_instant(const struct field_kind *k)
+{
+    return k != NULL && k->n_instant >= INSTANT_JOBS;
+}
+
 void fields_arrived(struct fields *f, uint64_t number, struct text kind, const struct job *job,
                     mono_t now)
 {
     f->newest_arrived = maximum(f->newest_arrived, number);
     if (f->burst_free_at > mono_add(now, SAMPLE_BURST * SAMPLE_EVERY))
+        return;
+    if (number % INSTANT_ONE_IN != 0 && is_instant(find(f, hash_of(f, kind))))
         return;
     struct field_sample **place = &f->samples[number % FIELDS_SAMPLES];
     if (*place != NULL ? !is_lost(f, *place) : f->n_samples >= FIELDS_SAMPLES / f->n_shares)

@@ -244,6 +244,23 @@ START_TEST(a_flood_is_sampled)
 }
 END_TEST
 
+START_TEST(instant_jobs_are_sampled_rarely_until_they_change)
+{
+    struct fields *f = fields_with(1, 1);
+    unsigned n_sampled[2] = {0};
+    teach_exports(f, 2000);
+    for (unsigned i = 1; i <= 2000; i++) {
+        unsigned customer = below(10);
+        double later_ms = customer < 2 ? 1000 : 10;
+        fields_arrived(f, i, KIND, export_of(customer), i * MONO_S);
+        n_sampled[i > 1000] += fields_ended(f, i, i > 1000 ? later_ms : 0.1) != 0;
+    }
+    ck_assert_uint_eq(n_sampled[0], 203); /* the first 200, and 251, 502 and 753 */
+    ck_assert_uint_eq(n_sampled[1], 997); /* from 1,004 on */
+    fields_free(f);
+}
+END_TEST
+
 /* ---- memory ---- */
 
 /* The sanitizers replace the allocator. */
@@ -350,6 +367,7 @@ Suite *suite(void)
                                   long_jobs_that_wait_keep_their_samples,
                                   samples_whose_ends_are_lost_give_way,
                                   a_flood_is_sampled,
+                                  instant_jobs_are_sampled_rarely_until_they_change,
                                   a_million_values_take_a_mebibyte_and_evict_no_customer,
                                   replicas_take_the_older_secret,
                                   a_merged_choice_holds_while_its_cells_are_learned_again,
