@@ -5,7 +5,8 @@ settings, and the daemon is told nothing about kinds of jobs or windows.
 
 One job in four takes 200 ms and the others 5 ms. After a warm-up that is not counted, a backlog of about six seconds is
 published at once. Latency runs from just before the publish to the end of the job. Throughput is the number of jobs divided
-by the time from the first publish to the last end. The arms celery-limit-* add a few tasks with a `rate_limit`.
+by the time from the first publish to the last end. The arms celery-limit-* add a few tasks with a `rate_limit`. In
+celery-queues-*, the worker consumes one queue of short jobs and two of long ones.
 """
 import argparse
 import dataclasses
@@ -21,9 +22,9 @@ from measure import say  # first: it finds what the tests share
 import harness
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "tests/system/frameworks"))
-from frameworks import FRAMEWORKS, PAUSING, Deployment, Framework  # noqa: E402
+from frameworks import FRAMEWORKS, ON_SORTED_QUEUES, PAUSING, Deployment, Framework  # noqa: E402
 
-ARMS = FRAMEWORKS + PAUSING
+ARMS = FRAMEWORKS + ON_SORTED_QUEUES + PAUSING
 MILLISECONDS = {"short": 5, "long": 200, "limited": 5}
 MIX = ["long", "short", "short", "short"]
 BACKLOG_MS = 6000
@@ -33,8 +34,8 @@ GIVE_UP_S = 40
 MAX_LATENCY_RATIO, MIN_THROUGHPUT_RATIO = 0.2, 0.95
 
 HEADER = f"""\
-{'':<22}{'short jobs, median ms':^32}{'jobs/s':^32}{'lost':>6}{'duplicated':>12}
-{'':<22}{'plain':>7}{'proxy':>7}{f'<= {MAX_LATENCY_RATIO}':>8}{'':<10}{'plain':>7}{'proxy':>7}{f'>= {MIN_THROUGHPUT_RATIO}':>8}"""
+{'':<24}{'short jobs, median ms':^32}{'jobs/s':^32}{'lost':>6}{'duplicated':>12}
+{'':<24}{'plain':>7}{'proxy':>7}{f'<= {MAX_LATENCY_RATIO}':>8}{'':<10}{'plain':>7}{'proxy':>7}{f'>= {MIN_THROUGHPUT_RATIO}':>8}"""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -104,11 +105,11 @@ def targets(name: str, result: dict[str, Any]) -> list[dict[str, Any]]:
 
 def row(name: str, result: dict[str, Any]) -> str:
     if "skipped" in result:
-        return f"{name:<22}skipped: {result['skipped']}"
+        return f"{name:<24}skipped: {result['skipped']}"
     plain, proxy = result["plain"], result["proxy"]
     latency, throughput, _ = (f"{t['value']:>8.3f} {'met' if t['met'] else 'NOT MET':<9}" for t in targets(name, result))
     lost, duplicated = (f"{plain[fault]}/{proxy[fault]}" for fault in ("lost", "duplicated"))
-    return (f"{name:<22}{plain['short_median_ms']:>7,.0f}{proxy['short_median_ms']:>7,.0f}{latency}"
+    return (f"{name:<24}{plain['short_median_ms']:>7,.0f}{proxy['short_median_ms']:>7,.0f}{latency}"
             f"{plain['per_s']:>7.1f}{proxy['per_s']:>7.1f}{throughput}{lost:>6}{duplicated:>12}")
 
 

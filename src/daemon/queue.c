@@ -286,7 +286,7 @@ void queue_tick(struct queue *q, mono_t now)
 }
 
 /* The jobs in the intake reach the pipeline in their order, unless they are spilled or others consume them. */
-void queue_tick_meter(struct queue *q, size_t n_queues, mono_t now)
+void queue_tick_meter(struct queue *q, size_t n_queues, struct list *meters, mono_t now)
 {
     const struct conf *conf = q->options.conf;
     const struct hold *h = &q->steering.hold;
@@ -295,10 +295,12 @@ void queue_tick_meter(struct queue *q, size_t n_queues, mono_t now)
                        !h->decision.passes;
     struct meter_facts facts = {.backlog = queue_backlog(q),
                                 .n_upstream = is_only_way ? q->backlog.in_intake : 0,
-                                .n_queues = n_queues};
+                                .n_queues = n_queues,
+                                .all = meters};
     if (queue_can_hold(q)) {
         struct proxy_slots slots = job_source_slots(q->backend->source);
         facts.slots = slots.known;
+        facts.fleet = slots.fleet;
         facts.idle_slots = slots.idle;
         facts.is_bypassed = h->count.foreign > 0;
     }

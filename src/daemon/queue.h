@@ -131,8 +131,9 @@ void queue_facts_changed(struct queue *q);
 
 /* Call it once a second. */
 void queue_tick(struct queue *q, mono_t now);
-/* Call it once a second too. The daemon's `n_queues` queues share the memory for their records of jobs. */
-void queue_tick_meter(struct queue *q, size_t n_queues, mono_t now);
+/* Call it once a second too. The daemon's `n_queues` queues share the memory for their records of jobs, and their meters
+ * find each other in `meters`. */
+void queue_tick_meter(struct queue *q, size_t n_queues, struct list *meters, mono_t now);
 /* Limits the bytes of jobs that it holds to less than intake.window_bytes. */
 void queue_set_window_bytes(struct queue *q, uint64_t bytes);
 /* Applies the options that can change while the daemon runs. */

@@ -22,6 +22,7 @@ struct consumer {
     struct rng rng;
     unsigned n_sent, n_unacked, n_waiting, n_samples;
     uint64_t turn;
+    mono_t token_at;
     struct queue_result result;
 };
 
@@ -92,14 +93,28 @@ static struct window_bounds bounds_of(const struct run *r, const struct consumer
                                   .least = is_wide ? r->m->prefetch : 0};
 }
 
-static bool can_take(const struct run *r, const struct consumer *c)
+static bool has_jobs(const struct run *r, const struct consumer *c)
 {
     double part = (double)r->now / (double)r->end;
-    if (part < c->m->from || (c->m->until > 0 && part > c->m->until))
-        return false;
+    return part >= c->m->from && (c->m->until <= 0 || part <= c->m->until);
+}
+
+static bool has_room(const struct run *r, const struct consumer *c)
+{
     if (r->control == MODEL_PLAIN)
         return c->n_unacked < r->m->prefetch;
     return window_has_room(&c->sharing.window, bounds_of(r, c)) && sharing_has_room(&c->sharing);
+}
+
+static bool can_take(const struct run *r, const struct consumer *c)
+{
+    if (!has_jobs(r, c) || !has_room(r, c))
+        return false;
+    for (const struct consumer *rival = r->consumers; rival < r->consumers + r->n; rival++)
+        if (has_jobs(r, rival) &&
+            sharing_yields(&c->sharing, &rival->sharing, has_room(r, rival), r->now))
+            return false;
+    return true;
 }
 
 static void deliver_to(struct run *r, struct consumer *c)
@@ -115,6 +130,7 @@ static void deliver_to(struct run *r, struct consumer *c)
     job->duration = (mono_t)(ns * exp(r->m->sigma * normal));
     job->flights.flights[0].kind = 2 * index + is_long;
     job->flights.flights[0].estimate = c->result.n_done < 20 ? DURATION_UNKNOWN : (mono_t)ns;
+    job->flights.expected = mono_max(job->flights.flights[0].estimate, 0);
     c->n_sent++;
     c->n_unacked++;
     c->turn = ++r->n_turns;
@@ -123,7 +139,8 @@ static void deliver_to(struct run *r, struct consumer *c)
         c->n_samples++;
     }
     sharing_delivered(&c->sharing, &job->flights, r->now);
-    schedule(&r->deliveries, job, r->now + TRIP / 2);
+    c->token_at = mono_max(c->token_at + (mono_t)(c->m->token_ms * (double)MONO_MS), r->now);
+    schedule(&r->deliveries, job, c->token_at + TRIP / 2);
 }
 
 /* The consumers take turns. */

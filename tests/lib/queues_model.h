@@ -14,6 +14,7 @@ struct model_queue {
     enum sharing_wish
         wish;         /* any other wish than WISH_NARROW gives its own window the whole prefetch */
     unsigned gathers; /* its pool starts no job until this many have arrived */
+    double token_ms;  /* a rate limit: the worker lets one job in so much time into its pool */
 };
 
 struct queues_worker {

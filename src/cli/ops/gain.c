@@ -115,6 +115,9 @@ static void print_sample(const json_t *q)
     cli_format_ms(answer_number(q, "span_ms"), span);
     printf("The latest %.0f jobs, over %s, with %.0f worker%s.\n", answer_number(q, "jobs"), span,
            answer_number(q, "workers"), answer_number(q, "workers") > 1 ? "s" : "");
+    if (answer_number(q, "compared_queues") > 1)
+        printf("These workers serve %.0f queues, so the figures cover them all.\n",
+               answer_number(q, "compared_queues"));
     if (answer_number(q, "unfinished") > 0)
         printf("%.0f of them have not finished, so both orders count only the time until now.\n",
                answer_number(q, "unfinished"));

@@ -471,6 +471,11 @@ void broker_pause(struct hb_broker *b, bool is_paused)
     broker_leave(b);
 }
 
+bool broker_has_next(const struct hb_broker *b)
+{
+    return !b->is_paused && policy_waiting(b->policy) > policy_held(b->policy);
+}
+
 int hb_broker_pull(struct hb_broker *b, uint64_t consumer, int64_t now, struct hb_delivery *out)
 {
     return pull(b, &(struct puller){consumer, b->options.lease_ns}, now, out);

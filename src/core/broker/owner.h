@@ -42,6 +42,8 @@ void broker_limit_rank_runs(struct hb_broker *b, unsigned longest_run);
 
 /* While it is paused, a pull finds no message. Everything else goes on. */
 void broker_pause(struct hb_broker *b, bool is_paused);
+/* Whether a message waits that is neither paused nor held back. */
+bool broker_has_next(const struct hb_broker *b);
 
 const struct tenants *broker_tenants(const struct hb_broker *b);
 

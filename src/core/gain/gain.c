@@ -199,7 +199,8 @@ static int replay_all(struct timeline *t, const struct waits_record *record,
                       struct gain_reserve *reserve)
 {
     struct replay_reserve seen;
-    int r = o->broker.order == HB_ORDER_SEPT ? replay_reserve(t, record, pool, o, reserve) : 0;
+    bool can_reserve = o->broker.order == HB_ORDER_SEPT && record->n_queues <= 1;
+    int r = can_reserve ? replay_reserve(t, record, pool, o, reserve) : 0;
     if (r < 0)
         return r;
     if (t->measured == GAIN_HARBINGER)
@@ -249,6 +250,7 @@ int gain_compute(const struct waits_record *record, const struct gain_options *o
     *out = (struct gain){.measured = o->measured,
                          .finding = GAIN_TOO_FEW,
                          .republishes = o->republishes,
+                         .n_queues = record->n_queues,
                          .n_jobs = t.n_finished};
     if (o->is_bypassed)
         out->finding = GAIN_BYPASSED;

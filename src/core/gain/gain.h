@@ -80,6 +80,7 @@ struct gain {
     size_t n_jobs;    /* those that are compared; without figures, those that have finished */
     size_t n_open;    /* those of them that have not finished */
     size_t n_split;   /* recorded jobs whose kinds were split by a field */
+    size_t n_queues;  /* the figures cover so many queues, which share their workers */
     unsigned workers;
     mono_t span; /* from the first arrival to the last end */
     double

@@ -20,6 +20,13 @@ struct attempt {
     uint64_t id, token;
 };
 
+/* One for each queue of the record. */
+struct line {
+    struct scheduler *scheduler;
+    size_t n_waiting;
+    mono_t used; /* worker time, or the number of jobs in FIFO */
+};
+
 struct replay {
     struct timeline *timeline;
     const struct waits_record *record;
@@ -29,7 +36,9 @@ struct replay {
     bool has_withheld;
     struct pipeline_rules rules;
     struct pipeline *pipeline;
-    struct scheduler *scheduler;
+    struct line lines[WAITS_MOST_QUEUES];
+    size_t n_lines;
+    mono_t used; /* of the line that was served last, before that job */
     struct attempt *attempts;
     struct heap busy;
     unsigned n_busy;
@@ -59,6 +68,21 @@ static struct job job_of(struct replay *r, const struct timeline_job *j)
     return job;
 }
 
+static struct line *line_of(struct replay *r, const struct timeline_job *j)
+{
+    return &r->lines[r->record->jobs[j->number].queue];
+}
+
+/* A job must be waiting. */
+static struct line *next_line(struct replay *r)
+{
+    struct line *next = r->lines;
+    for (struct line *l = r->lines + 1; l < r->lines + r->n_lines; l++)
+        if (l->n_waiting > 0 && (next->n_waiting == 0 || l->used < next->used))
+            next = l;
+    return next;
+}
+
 static mono_t next_arrival(const struct replay *r)
 {
     const struct timeline *t = r->timeline;
@@ -75,30 +99,36 @@ static int arrive(struct replay *r, mono_t now)
     struct timeline_job *j = &r->timeline->jobs[r->n_arrived++];
     struct job job = job_of(r, j);
     struct scheduler_message m = {.job = &job, .owner = j, .rank = j->rank};
-    return scheduler_submit(r->scheduler, &m, now) == HB_BROKER_OK ? 0 : ERR_NOMEM;
+    struct line *l = line_of(r, j);
+    l->n_waiting++;
+    l->used = mono_max(l->used, r->used);
+    return scheduler_submit(l->scheduler, &m, now) == HB_BROKER_OK ? 0 : ERR_NOMEM;
 }
 
 static void end(struct replay *r, mono_t now)
 {
     struct attempt *a = (struct attempt *)r->busy.top;
-    struct hb_settlement s = {.id = a->id,
-                              .token = a->token,
-                              .duration_ms =
-                                  mono_to_ms(r->timeline->jobs[a - r->attempts].duration)};
+    const struct timeline_job *j = &r->timeline->jobs[a - r->attempts];
+    struct hb_settlement s = {
+        .id = a->id, .token = a->token, .duration_ms = mono_to_ms(j->duration)};
     heap_remove(&r->busy, &a->node, is_free_before);
     r->n_busy--;
-    (void)hb_broker_ack(scheduler_broker(r->scheduler), &s, now);
+    (void)hb_broker_ack(scheduler_broker(line_of(r, j)->scheduler), &s, now);
 }
 
 /* Returns false if the reserve keeps the worker idle. */
 static bool start(struct replay *r, mono_t now)
 {
     struct hb_delivery d;
-    if (hb_broker_pull_unleased(scheduler_broker(r->scheduler), 0, now, &d) != HB_BROKER_OK)
+    struct line *l = next_line(r);
+    if (hb_broker_pull_unleased(scheduler_broker(l->scheduler), 0, now, &d) != HB_BROKER_OK)
         return false;
     struct timeline_job *j = d.owner;
     struct attempt *a = &r->attempts[j - r->timeline->jobs];
     j->started_at[r->order] = now;
+    l->n_waiting--;
+    r->used = l->used;
+    l->used += r->order == GAIN_FIFO ? 1 : j->duration;
     *a =
         (struct attempt){.free_at = now + j->duration + r->pool->gap, .id = d.id, .token = d.token};
     heap_add(&r->busy, &a->node, is_free_before);
@@ -114,19 +144,21 @@ static int step(struct replay *r, mono_t *now)
     int result = 0;
     mono_t until;
     unsigned workers = pool_workers_at(r->pool, *now, &until);
-    scheduler_set_reserve(r->scheduler, r->reserve, workers);
+    struct scheduler *first = r->lines->scheduler; /* only a single queue can have a reserve */
+    scheduler_set_reserve(first, r->reserve, r->n_lines == 1 ? workers : 0);
     while (next_end(r) <= *now)
         end(r, *now);
     while (result == 0 && next_arrival(r) <= *now)
         result = arrive(r, *now);
-    (void)hb_broker_tick(scheduler_broker(r->scheduler), *now);
+    for (size_t i = 0; i < r->n_lines; i++)
+        (void)hb_broker_tick(scheduler_broker(r->lines[i].scheduler), *now);
     while (result == 0 && r->n_busy < workers && r->n_started < r->n_arrived) {
         if (start(r, *now))
             continue;
-        if (broker_reserve(scheduler_broker(r->scheduler), *now).kept == 0)
+        if (broker_reserve(scheduler_broker(first), *now).kept == 0)
             return ERR_NOMEM;
         r->has_withheld = true;
-        until = mono_min(until, hb_broker_tick(scheduler_broker(r->scheduler), *now));
+        until = mono_min(until, hb_broker_tick(scheduler_broker(first), *now));
         break;
     }
     *now = mono_min(until, mono_min(next_arrival(r), next_end(r)));
@@ -173,9 +205,11 @@ static int make_parts(struct replay *r, const struct gain_options *o)
         hindsight_forget_singles(pipeline_predictor(r->pipeline));
     struct scheduler_options scheduler = {.pipeline = r->pipeline,
                                           .broker = broker_options_of(r, o)};
-    r->scheduler = scheduler_new(&scheduler, &err);
-    if (r->scheduler == NULL)
-        return err.code;
+    do {
+        r->lines[r->n_lines].scheduler = scheduler_new(&scheduler, &err);
+        if (r->lines[r->n_lines].scheduler == NULL)
+            return err.code;
+    } while (++r->n_lines < r->record->n_queues);
     r->attempts = calloc(r->timeline->n, sizeof *r->attempts);
     return r->attempts != NULL ? 0 : ERR_NOMEM;
 }
@@ -238,8 +272,9 @@ int replay_in_order(struct timeline *t, const struct waits_record *record, const
         result = step(&r, &now);
     if (result == 0)
         *out = (struct replay_reserve){
-            r.has_withheld, broker_reserve(scheduler_broker(r.scheduler), 0).short_below_ms};
-    scheduler_free(r.scheduler);
+            r.has_withheld, broker_reserve(scheduler_broker(r.lines->scheduler), 0).short_below_ms};
+    for (size_t i = 0; i < r.n_lines; i++)
+        scheduler_free(r.lines[i].scheduler);
     pipeline_free(r.pipeline);
     free(r.attempts);
     return result;

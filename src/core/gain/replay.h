@@ -1,6 +1,9 @@
 /* Serves a timeline's jobs in an order that was not measured. The predictor starts from the record's snapshot and a few
  * durations of each frequent kind. It learns the others only when their jobs end in the replay. gain_update_snapshot
- * may have made that snapshot a current one. */
+ * may have made that snapshot a current one.
+ *
+ * The queues of a record share the workers. They take turns in FIFO, and get equal shares of worker time in Harbinger's order
+ * (core/window/sharing.h). */
 #ifndef HARBINGER_CORE_GAIN_REPLAY_H
 #define HARBINGER_CORE_GAIN_REPLAY_H
 

@@ -1,2 +1,3 @@
-waits_lib = static_library('waits', 'kinds.c', 'marks.c', 'series.c', 'spread.c', 'staffing.c', 'waits.c', dependencies: predict_dep)
+waits_lib = static_library('waits', 'kinds.c', 'marks.c', 'record.c', 'series.c', 'spread.c', 'staffing.c', 'waits.c',
+  dependencies: predict_dep)
 waits_dep = declare_dependency(link_with: waits_lib, dependencies: predict_dep)

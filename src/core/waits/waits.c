@@ -469,7 +469,7 @@ static int copy_keys(const struct kinds *kinds, struct waits_record *out)
 int waits_copy_record(const struct waits *w, mono_t now, struct waits_record *out)
 {
     const struct checkpoint *from = w->older.job >= w->first ? &w->older : &w->newer;
-    *out = (struct waits_record){.taken_at = now, .has_backlog = w->has_backlog};
+    *out = (struct waits_record){.n_queues = 1, .taken_at = now, .has_backlog = w->has_backlog};
     if (from->job == 0)
         return 0;
     out->staffing = w->tables->staffing;
@@ -479,14 +479,8 @@ int waits_copy_record(const struct waits *w, mono_t now, struct waits_record *ou
         return ERR_NOMEM;
     for (uint64_t job = first; job <= w->last; job++)
         out->jobs[out->n_jobs++] = w->ring[job & (w->room - 1)];
+    if (first > 1 && out->n_jobs >= w->room / 4)
+        out->whole_since = out->jobs[0].arrived_at;
     return from->snapshot.n > 0 ? buf_append(&out->snapshot, from->snapshot.p, from->snapshot.n)
                                 : 0;
-}
-
-void waits_record_fini(struct waits_record *r)
-{
-    free(r->jobs);
-    free(r->keys);
-    buf_fini(&r->snapshot);
-    *r = (struct waits_record){0};
 }

@@ -19,7 +19,7 @@
 #include "core/waits/series.h"
 #include "core/waits/staffing.h"
 
-enum { WAITS_LEAST_JOBS = 512, WAITS_MOST_JOBS = 65536 };
+enum { WAITS_LEAST_JOBS = 512, WAITS_MOST_JOBS = 65536, WAITS_MOST_QUEUES = 16 };
 
 struct waits;
 
@@ -113,6 +113,7 @@ struct recorded_job {
     uint16_t kind;       /* or KINDS_NONE */
     uint8_t level, rank;
     uint8_t state; /* enum recorded_state */
+    uint8_t queue; /* in a record of several queues: below its n_queues */
     bool is_scheduled, is_passed;
     bool is_counted; /* it is in the histograms */
 };
@@ -134,7 +135,8 @@ struct waits_record {
     struct recorded_job *jobs; /* in the order of their numbers */
     size_t n_jobs;
     struct recorded_key *keys; /* by kind */
-    size_t n_keys;
+    size_t n_keys, n_queues;
+    mono_t whole_since; /* older jobs may have been forgotten; 0 if none was */
     struct buf
         snapshot; /* of the predictor before the first job, with the context ""; may be empty */
     mono_t taken_at;
@@ -152,6 +154,9 @@ struct waits_fill waits_fill(const struct waits *w);
 uint64_t waits_version(const struct waits *w);
 /* Returns 0 or ERR_NOMEM. Call waits_record_fini in either case. */
 int waits_copy_record(const struct waits *w, mono_t now, struct waits_record *out) MUST_CHECK;
+/* Adds the record of a further queue, which has the same workers. Only the time that all records cover remains. Returns 0 or
+ * ERR_NOMEM. */
+int waits_record_add(struct waits_record *r, const struct waits_record *other) MUST_CHECK;
 void waits_record_fini(struct waits_record *r);
 
 #endif

@@ -24,6 +24,15 @@ enum { COMPARED_ACKS = 4 };
 enum { TRIAL_JOBS = 6, TRIAL_SHARE = 30, FEW_HANDLERS = 4 };
 #define SHORT_TRIAL (1500 * MONO_MS)
 
+/* Queues share the worker's time if one's jobs are this many times as long as another's. The means remember so many jobs. */
+enum { DIFFERENT_LENGTH = 2, LENGTH_MEMORY = 8 };
+
+/* A handler idles for a round trip after each job unless another one waits. Only jobs of so many round trips can afford that. */
+enum { BUSY_TRIPS = 10 };
+
+/* A job that was kept back for a rate limit is remembered for this many acks. */
+enum { KEPT_JOB_MEMORY = 1000 };
+
 static struct sharing *member_at(struct list *node)
 {
     return LIST_ENTRY(node, struct sharing, sibling);
@@ -171,13 +180,88 @@ bool sharing_is_crowded(const struct sharing *s)
     return pool != s && pool->wish != WISH_ANY && !limits(pool);
 }
 
+/* ---- shares of worker time ---- */
+
+/* The group in which a consumer's time is compared. Without a verdict that is its channel, which may have one prefetch for all
+ * its consumers. */
+static const struct sharing *arena_of(const struct sharing *s)
+{
+    const struct sharing *pool = sharing_pool(s);
+    return pool != s ? pool : s->parent;
+}
+
+static bool queues_differ(const struct sharing *group)
+{
+    return group->longest > DIFFERENT_LENGTH * group->shortest;
+}
+
+/* An idle queue saves no time up for later. */
+static mono_t next_start(const struct sharing *s, const struct sharing *arena)
+{
+    return mono_max(s->used, arena->used);
+}
+
+/* A job of unknown length must not be cheap, or a backlog of them would starve the other queues. */
+static void charge(struct sharing *s, struct sharing_job *job)
+{
+    const struct sharing *arena = arena_of(s);
+    mono_t cost = job->expected;
+    mono_t start = next_start(s, arena);
+    job->charge = mono_max(cost > 0 ? cost : arena->longest, s->window.worker.round_trip);
+    s->used = start + job->charge;
+    if (cost > 0)
+        s->longest = s->shortest +=
+            (job->charge - s->shortest) / (s->shortest > 0 ? LENGTH_MEMORY : 1);
+    for (struct sharing *group = s->parent; group != NULL; group = group->parent)
+        group->used = mono_max(group->used, start);
+}
+
+/* Replaces the charge by the time that the job has taken, so that a wrong estimate starves no queue. */
+static void correct_charge(struct sharing *s, const struct sharing_job *job, mono_t now)
+{
+    const struct flight *flight = sharing_flight_in_pool(s, job);
+    if (job->charge > 0 && !sharing_acks_early(s))
+        s->used += (flight->started_at >= 0 ? now - flight->started_at
+                                            : mono_min(job->charge, now - flight->sent_at)) -
+                   job->charge;
+}
+
+/* Whether the worker has no idle handler, although the rival can take no further job. A rival that fills only a part of the
+ * pool may have handlers of its own. Jobs that wait for their early ack show a full pool, unless the worker keeps them back. */
+static bool is_busy_with(const struct sharing *pool, const struct sharing *rival)
+{
+    const struct concurrency *c = &pool->window.worker;
+    if (sharing_acks_early(rival))
+        return n_unacked(rival) > 0 && c->n_settled >= pool->keeps_jobs_until;
+    return n_unacked(rival) >= c->slots + (rival->shortest < BUSY_TRIPS * c->round_trip);
+}
+
+/* To wait for a rival that takes its job at once costs nothing. To wait for one without room keeps a long job out of the
+ * worker's buffer. The worker's silence then counts as the rival's time, so a job that hangs holds no other queue up for long. */
+bool sharing_yields(const struct sharing *s, const struct sharing *rival, bool has_room, mono_t now)
+{
+    const struct sharing *arena = arena_of(s);
+    if (arena == NULL || arena != arena_of(rival) || arena->wish == WISH_WIDE ||
+        !queues_differ(arena))
+        return false;
+    mono_t lead = next_start(s, arena) - next_start(rival, arena);
+    if (has_room || lead <= 0)
+        return lead > 0;
+    while (s->parent != arena)
+        s = s->parent;
+    return limits(arena) && s->n_compared >= COMPARED_ACKS && is_busy_with(arena, rival) &&
+           now - arena->window.stall.progress_at < lead;
+}
+
 /* ---- verdicts ---- */
 
-/* Returns the number of jobs that the members believe to be running, and brings the group's wish up to date. */
+/* Returns the number of jobs that the members believe to be running, and brings what the group knows of them up to date. */
 static uint32_t ask_members(struct sharing *group)
 {
     uint32_t running = 0;
     group->wish = WISH_ANY;
+    group->queues = 0;
+    group->shortest = group->longest = 0;
     for (struct list *node = group->members.next; node != &group->members; node = node->next) {
         struct sharing *m = member_at(node);
         uint32_t below = list_empty(&m->members) ? 0 : ask_members(m);
@@ -185,7 +269,13 @@ static uint32_t ask_members(struct sharing *group)
         running += is_pool ? m->window.worker.n_running : below;
         if (m->wish > group->wish && (m->wish != WISH_WIDE || n_unacked(m) > 0))
             group->wish = m->wish;
+        group->queues += m->queues;
+        group->longest = mono_max(group->longest, m->longest);
+        if (m->shortest > 0 && (group->shortest == 0 || m->shortest < group->shortest))
+            group->shortest = m->shortest;
     }
+    if (group->wish == WISH_ANY && queues_differ(group))
+        group->wish = WISH_NARROW;
     return running;
 }
 
@@ -259,9 +349,12 @@ static void compare(struct sharing *member, const struct sharing_job *job, unsig
     member->n_compared += member->n_compared < COMPARED_ACKS;
 }
 
-static void note_job_time(struct sharing *group, const struct sharing *consumer, mono_t took)
+static void note_job_time(struct sharing *group, const struct sharing *consumer,
+                          const struct flight *job, mono_t now)
 {
-    group->fastest = mono_min(group->fastest, took);
+    if (job->n_overtaken > 0 && now - job->overtaken_at >= WINDOW_TICK)
+        group->keeps_jobs_until = group->window.worker.n_settled + KEPT_JOB_MEMORY;
+    group->fastest = mono_min(group->fastest, now - job->sent_at);
     group->jobs_vary = group->jobs_vary || concurrency_jobs_vary(&consumer->window.worker);
 }
 
@@ -271,6 +364,9 @@ void sharing_delivered(struct sharing *s, struct sharing_job *job, mono_t now)
 {
     window_delivered(&s->window, &job->flights[0], now);
     deliver_to_groups(s, job, now);
+    job->charge = 0;
+    if (s->parent != NULL)
+        charge(s, job);
 }
 
 /* Chooses between the duration by the group's window and the one by the member's. */
@@ -294,13 +390,14 @@ mono_t sharing_acked(struct sharing *s, struct sharing_job *job, struct window_b
                      mono_t now)
 {
     unsigned level = 1;
+    correct_charge(s, job, now);
     for (struct sharing *member = s; member->parent != NULL; member = member->parent)
         compare(member, job, level++);
     mono_t ran = window_acked(&s->window, &job->flights[0], bounds, now);
     level = 1;
     for (struct sharing *group = s->parent; group != NULL; group = group->parent, level++) {
         count_time(group, now);
-        note_job_time(group, s, now - job->flights[level].sent_at);
+        note_job_time(group, s, &job->flights[level], now);
         mono_t by_group = window_acked(&group->window, &job->flights[level], bounds_of(group), now);
         ran = choose(group, job, level, by_group, ran);
         if (group->round.n > 0 && group->round.n >= group->round.length) {
@@ -313,6 +410,7 @@ mono_t sharing_acked(struct sharing *s, struct sharing_job *job, struct window_b
 
 mono_t sharing_removed(struct sharing *s, struct sharing_job *job, mono_t now)
 {
+    correct_charge(s, job, now);
     mono_t ran = window_removed(&s->window, &job->flights[0], now);
     unsigned level = 1;
     for (struct sharing *group = s->parent; group != NULL; group = group->parent, level++) {

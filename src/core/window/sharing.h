@@ -21,6 +21,10 @@
  *
  * Without a verdict, a job that was delivered behind another member's job has a duration only if no node thinks that it
  * has waited.
+ *
+ * RabbitMQ gives a worker one job of each queue in turn, so every short job waits for a long one. If the queues of a group differ
+ * in the length of their jobs, its members get equal shares of worker time instead (start-time fair queueing). A queue of short
+ * jobs rarely needs its share, so its jobs go first. A queue of long jobs keeps its share, which bounds their wait.
  */
 #ifndef HARBINGER_CORE_WINDOW_SHARING_H
 #define HARBINGER_CORE_WINDOW_SHARING_H
@@ -29,10 +33,12 @@
 
 enum { SHARING_LEVELS = 3 };
 
-/* An unacked job. The caller owns the memory, and sets `kind` and `estimate` of the first flight. */
+/* An unacked job. The caller owns the memory, and sets `expected`, and `kind` and `estimate` of the first flight. */
 struct sharing_job {
     struct flight flights[SHARING_LEVELS]; /* in its consumer's window, and in those above */
     bool is_behind[SHARING_LEVELS]; /* another member of that group had a job at its delivery */
+    mono_t expected;                /* its duration by what is known at its delivery, or 0 */
+    mono_t charge;                  /* the worker time that was counted for it */
 };
 
 enum sharing_verdict { SHARING_UNKNOWN, SHARING_SEPARATE, SHARING_SHARED };
@@ -59,6 +65,12 @@ struct sharing {
     struct list sibling;    /* parent.members, or none */
     enum sharing_wish wish; /* the caller sets a consumer's */
     uint32_t n_compared;    /* its acks that have counted in its parent's rounds, up to a few */
+    uint64_t queues; /* the caller sets a hash of a consumer's queue; a group has their sum */
+
+    /* The worker time of a consumer's jobs. A group has the most that a member had before one of its jobs. */
+    mono_t used;
+    /* The mean of a consumer's recent charges, twice, or 0. A group has the extremes among its consumers. */
+    mono_t shortest, longest;
 
     /* The rest is for groups. */
     struct list members;
@@ -71,6 +83,8 @@ struct sharing {
     mono_t fastest;         /* the least time from a delivery to its ack */
     mono_t worked;          /* the time for which it has had unacked jobs */
     mono_t worked_at;       /* `worked` counts until then */
+    uint64_t
+        keeps_jobs_until; /* until this ack, the worker counts as keeping jobs back for a rate limit */
 };
 
 /* The arguments are those of window_init. */
@@ -98,6 +112,11 @@ const struct flight *sharing_flight_in_pool(const struct sharing *s, const struc
 /* Whether it shares handlers that no common window protects. It needs its whole prefetch then, or the others would crowd
  * it out. */
 bool sharing_is_crowded(const struct sharing *s);
+
+/* Whether `s` must leave the worker's next job to `rival`, if that one's queue has a job. `has_room` says whether the rival
+ * could take it now. The answer can change with time, so ask again about every WINDOW_TICK. */
+bool sharing_yields(const struct sharing *s, const struct sharing *rival, bool has_room,
+                    mono_t now);
 
 void sharing_delivered(struct sharing *s, struct sharing_job *job, mono_t now);
 mono_t sharing_acked(struct sharing *s, struct sharing_job *job, struct window_bounds bounds,

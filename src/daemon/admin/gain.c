@@ -1,5 +1,6 @@
 #include "daemon/admin/gain.h"
 
+#include "base/num.h"
 #include "daemon/admin/json_parts.h"
 #include "daemon/admin/stats.h"
 #include "io/http/json.h"
@@ -75,8 +76,8 @@ static json_t *queue_json(struct member *m, struct replays *replays, mono_t max_
     const struct gain *g = &o->gain;
     bool has_figures = meter_gain(meter) != NULL;
     return json_pack(
-        "{s:o, s:o, s:s, s:b, s:o, s:I, s:I, s:o, s:I, s:s, s:o, s:o, s:o, s:o, s:f, s:o}", "vhost",
-        text_json(m->conf.vhost), "queue", text_json(m->conf.intake.queue), "mode",
+        "{s:o, s:o, s:s, s:b, s:o, s:I, s:I, s:o, s:I, s:s, s:o, s:o, s:o, s:o, s:f, s:o, s:I}",
+        "vhost", text_json(m->conf.vhost), "queue", text_json(m->conf.intake.queue), "mode",
         stats_mode_name(m->conf.mode), "pending", is_pending, "age_ms",
         ms_json(o->has_ended ? mono_to_ms(clock_now() - o->taken_at) : -1), "jobs",
         (json_int_t)g->n_jobs, "unfinished", (json_int_t)g->n_open, "span_ms",
@@ -86,7 +87,8 @@ static json_t *queue_json(struct member *m, struct replays *replays, mono_t max_
         has_figures ? figures_json(&g->by[GAIN_HARBINGER]) : json_null(), "kinds",
         kinds_json(meter->pipeline, g), "verdict", sentence_json(o), "idle_share",
         round(g->idle_share * 1000) / 1000, "reserve",
-        has_figures ? reserve_json(&g->reserve) : json_null());
+        has_figures ? reserve_json(&g->reserve) : json_null(), "compared_queues",
+        (json_int_t)maximum(g->n_queues, 1));
 }
 
 struct replays *gain_replays(struct daemon *d)

@@ -51,6 +51,50 @@ enum gain_order meter_measured(const struct meter *m)
     return m->mode == CONF_MODE_SHADOW ? GAIN_FIFO : GAIN_HARBINGER;
 }
 
+/* Lists the meters whose jobs are compared together, and returns their number. The list is the same for each of them. */
+static size_t list_fleet(const struct meter *m, const struct meter *out[WAITS_MOST_QUEUES])
+{
+    size_t n = 0;
+    for (struct list *node = m->fleet != 0 ? m->all->next : m->all; node != m->all;
+         node = node->next) {
+        const struct meter *other = LIST_ENTRY(node, struct meter, node);
+        if (other->fleet != m->fleet)
+            continue;
+        if (n == WAITS_MOST_QUEUES || other->mode != m->mode || other->is_bypassed) {
+            n = 0;
+            break;
+        }
+        out[n++] = other;
+    }
+    if (n == 0)
+        out[n++] = m;
+    return n;
+}
+
+static int copy_records(const struct meter *m, struct waits_record *out)
+{
+    const struct meter *fleet[WAITS_MOST_QUEUES];
+    size_t n = list_fleet(m, fleet);
+    int r = waits_copy_record(fleet[0]->waits, clock_now(), out);
+    for (size_t i = 1; r == 0 && i < n; i++) {
+        struct waits_record other;
+        r = waits_copy_record(fleet[i]->waits, clock_now(), &other);
+        if (r == 0)
+            r = waits_record_add(out, &other);
+        waits_record_fini(&other);
+    }
+    return r;
+}
+
+static uint64_t version_of(const struct meter *m)
+{
+    const struct meter *fleet[WAITS_MOST_QUEUES];
+    uint64_t version = 0;
+    for (size_t i = list_fleet(m, fleet); i-- > 0;)
+        version += waits_version(fleet[i]->waits);
+    return version;
+}
+
 /* A priority queue at RabbitMQ serves strict levels, without aging. */
 static int describe(void *ctx, struct waits_record *record, struct gain_options *o)
 {
@@ -70,7 +114,7 @@ static int describe(void *ctx, struct waits_record *record, struct gain_options 
         hb_broker_options_init(&o->broker);
     o->broker.seed[0] = random_seed();
     o->broker.seed[1] = random_seed();
-    int r = waits_copy_record(m->waits, clock_now(), record);
+    int r = copy_records(m, record);
     return r < 0 ? r : gain_update_snapshot(record, o, pipeline_predictor(m->pipeline));
 }
 
@@ -91,6 +135,8 @@ int meter_init(struct meter *m, const struct conf *conf, struct pipeline *pipeli
 
 void meter_fini(struct meter *m)
 {
+    if (m->all != NULL)
+        list_remove(&m->node);
     replay_order_reset(&m->order);
     waits_free(m->waits);
 }
@@ -103,6 +149,10 @@ static void start_over(struct meter *m)
 
 void meter_tick(struct meter *m, const struct meter_facts *facts, mono_t now)
 {
+    if (m->all == NULL)
+        list_push_back(facts->all, &m->node);
+    m->all = facts->all;
+    m->fleet = facts->fleet;
     m->priorities = facts->priorities;
     size_t n_queues = facts->n_queues > 0 ? facts->n_queues : 1;
     waits_set_limit(m->waits, m->conf->memory.gain_jobs / n_queues);
@@ -135,7 +185,7 @@ const struct gain *meter_gain(const struct meter *m)
 bool meter_refresh(struct meter *m, struct replays *replays, mono_t max_age, mono_t now)
 {
     struct replay_order *o = &m->order;
-    uint64_t version = waits_version(m->waits);
+    uint64_t version = version_of(m);
     bool is_good = o->has_ended && (now < o->rests_until || now - o->taken_at <= max_age ||
                                     (o->version == version && o->result == 0));
     if (!is_good && o->replays == NULL) {

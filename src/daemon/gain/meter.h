@@ -20,6 +20,8 @@ struct meter {
     struct queue_priorities priorities;
     struct replay_order order;
     bool is_bypassed;
+    struct list node, *all; /* the daemon's meters, from its first tick on */
+    uint64_t fleet;
 };
 
 /* What the queue tells once a second. */
@@ -27,8 +29,10 @@ struct meter_facts {
     uint64_t backlog, n_upstream;       /* see waits_tick */
     struct queue_priorities priorities; /* of the intake */
     size_t n_queues;                    /* they share the memory for records */
-    uint32_t slots, idle_slots;         /* see staffing.h */
-    bool is_bypassed;                   /* some workers do not come through Harbinger */
+    struct list *all;                   /* the same list for all of them, which their meters join */
+    uint64_t fleet; /* unless it is 0, queues with the same number share their workers */
+    uint32_t slots, idle_slots; /* see staffing.h */
+    bool is_bypassed;           /* some workers do not come through Harbinger */
 };
 
 /* The meter must not move, and the pipeline must not have had a job. Returns 0 or ERR_NOMEM. */

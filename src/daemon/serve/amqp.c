@@ -166,6 +166,13 @@ static void from_submission(struct serve_amqp *w, const struct hb_delivery *d,
     out->body = (struct text){d->payload.p, d->payload.n};
 }
 
+static mono_t estimate_now(const struct serve_amqp *w, const struct hb_lesson *lesson)
+{
+    double ms =
+        pipeline_estimate(scheduler_pipeline(w->source->scheduler), lesson->key, lesson->parent);
+    return ms > 0 ? (mono_t)(ms * (double)MONO_MS) : 0;
+}
+
 static int pull(void *ctx, uint64_t consumer, struct proxy_delivery *out)
 {
     struct serve_amqp *w = ctx;
@@ -177,6 +184,7 @@ static int pull(void *ctx, uint64_t consumer, struct proxy_delivery *out)
         return r;
     *out = (struct proxy_delivery){.id = d.id, .token = d.token, .redelivered = d.redelivered};
     note_lesson(w, &d.lesson, d.id, out);
+    out->expected = out->estimate > 0 ? out->estimate : estimate_now(w, &d.lesson);
     if (d.owner != NULL)
         from_delivery(w, d.owner, out);
     else
@@ -262,6 +270,12 @@ static bool passes_over(void *ctx, uint64_t consumer, uint32_t slots)
     const struct serve_amqp *w = ctx;
     return w->source->conf->sept.reserve != 0 &&
            broker_passes_over(broker_of(w), consumer, slots, clock_now());
+}
+
+static bool claims_slot(void *ctx)
+{
+    const struct serve_amqp *w = ctx;
+    return w->source->conf->mode == CONF_MODE_PREDICTIVE && broker_has_next(broker_of(w));
 }
 
 static uint64_t waiting(void *ctx)
@@ -479,6 +493,7 @@ int serve_amqp_new(struct listeners *l, const struct job_source *source, struct 
         .reorders = reorders,
         .keeps_prefetch = keeps_prefetch,
         .passes_over = passes_over,
+        .claims_slot = claims_slot,
         .waiting = waiting,
         .learn = learn,
         .watch = watch,

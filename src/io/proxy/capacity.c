@@ -53,9 +53,32 @@ static struct proxy_slots slots_of(const struct proxy_consumer *c)
                                 .trial = slots_on_trial(s, row.window)};
 }
 
+/* A prefetch for the whole channel is a pool too, as far as the queues are concerned. */
+static uint64_t queues_of_pool(const struct proxy_consumer *c)
+{
+    const struct sharing *own = &c->pacing->sharing, *pool = sharing_pool(own);
+    if (pool == own && own->parent != NULL && c->chan->all.asked > 0)
+        pool = own->parent;
+    return pool->queues != own->queues ? pool->queues : 0;
+}
+
+static uint64_t fleet_of(const struct proxy_queue *q)
+{
+    uint64_t fleet = 0;
+    for (struct list *node = q->consumers.next; node != &q->consumers; node = node->next) {
+        const struct proxy_consumer *c = LIST_ENTRY(node, struct proxy_consumer, of_queue);
+        if (c->pacing == NULL)
+            continue;
+        if (queues_of_pool(c) == 0 || (fleet != 0 && fleet != queues_of_pool(c)))
+            return 0;
+        fleet = queues_of_pool(c);
+    }
+    return fleet;
+}
+
 struct proxy_slots proxy_queue_slots(const struct proxy_queue *q)
 {
-    struct proxy_slots all = {0};
+    struct proxy_slots all = {.fleet = fleet_of(q)};
     bool has_waiting = proxy_queue_waiting(q) > 0;
     for (struct list *node = q->consumers.next; node != &q->consumers; node = node->next) {
         const struct proxy_consumer *c = LIST_ENTRY(node, struct proxy_consumer, of_queue);

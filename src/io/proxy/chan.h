@@ -60,7 +60,8 @@ struct proxy_consumer {
     uint64_t turn;          /* context.n_turns when it got in line */
     uint32_t load;          /* pacing_load when it took its place in the line */
     bool in_line;
-    struct list stalled; /* chan.stalled, session.stalled, session.sharers, or none */
+    struct list
+        stalled; /* chan.stalled, session.stalled, session.sharers, context.yielding, or none */
     struct chan *chan;
     struct proxy_queue *queue; /* NULL if the proxy has no record of it */
     uint64_t number;           /* for the service; ours only */

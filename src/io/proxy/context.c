@@ -13,8 +13,9 @@ void proxy_context_init(struct proxy_context *w, const struct proxy_options *o,
 {
     *w = (struct proxy_context){.options = *o, .host = *host};
     w->runtimes.seed = (struct hash_seed){o->seed[0], o->seed[1]};
-    struct list *const lists[] = {&w->returning, &w->asking,  &w->dirty, &w->purging, &w->watched,
-                                  &w->queues,    &w->pending, &w->used,  &w->offers,  &w->moving};
+    struct list *const lists[] = {&w->returning, &w->asking, &w->dirty,   &w->purging,
+                                  &w->watched,   &w->queues, &w->pending, &w->used,
+                                  &w->offers,    &w->moving, &w->yielding};
     for (size_t i = 0; i < ARRAY_SIZE(lists); i++)
         list_init(lists[i]);
     for (size_t i = 0; i < PROXY_NAME_BUCKETS; i++)

@@ -32,8 +32,9 @@ struct proxy_context {
     struct list queues; /* proxy_queue.node */
     struct list
         pending; /* proxy_queue.pending: they may have a message for a consumer that is in line */
-    struct list used;   /* proxy_queue.used: their services have been used in this turn */
-    struct list offers; /* proxy_queue.offer: the host has not heard of them yet */
+    struct list yielding; /* proxy_consumer.stalled: another queue is about to serve their worker */
+    struct list used;     /* proxy_queue.used: their services have been used in this turn */
+    struct list offers;   /* proxy_queue.offer: the host has not heard of them yet */
     struct list names[PROXY_NAME_BUCKETS]; /* queue_name.bucket */
 
     struct runtimes runtimes;

@@ -12,6 +12,7 @@
  *   its channel's window; a content, recover or   chan.stalled
  *   flow off there
  *   a window that it shares with others is full   session.sharers
+ *   another queue is to serve its worker first    context.yielding if that can be at once, or else session.sharers
  *   too much waits to be sent to its client       session.stalled
  */
 #include "io/proxy/chan.h"
@@ -60,11 +61,40 @@ static bool consumer_is_full(const struct proxy_consumer *c)
     return !c->no_ack && (c->unsettled >= chan_consumer_window(c) || !pacing_has_room(c));
 }
 
-bool chan_consumer_has_room(const struct proxy_consumer *c)
+static bool has_room(const struct proxy_consumer *c)
 {
     return c->ours && c->active && is_serving(c->chan) && !consumer_is_full(c) &&
            !channel_is_blocked(c) && pacing_has_shared_room(c) &&
            !session_is_full(c->chan->session);
+}
+
+static bool yields_to(const struct proxy_consumer *c, const struct proxy_consumer *rival)
+{
+    const struct proxy_queue *q = rival->queue;
+    return rival->pacing != NULL && q != c->queue && rival->ours && rival->active &&
+           q->service.claims_slot != NULL && q->service.claims_slot(q->service.ctx) &&
+           sharing_yields(&c->pacing->sharing, &rival->pacing->sharing, has_room(rival),
+                          q->context->now);
+}
+
+/* The consumer of another queue that is to get the worker's next job (core/window/sharing.h), or NULL. */
+static const struct proxy_consumer *rival_of(const struct proxy_consumer *c)
+{
+    const struct session *s = c->chan->session;
+    for (unsigned i = 0; s->group != NULL && c->pacing != NULL && i < s->n_channels; i++) {
+        if (s->channels[i] == NULL)
+            continue;
+        struct list *all = &s->channels[i]->consumers;
+        for (struct list *node = all->next; node != all; node = node->next)
+            if (yields_to(c, LIST_ENTRY(node, struct proxy_consumer, node)))
+                return LIST_ENTRY(node, struct proxy_consumer, node);
+    }
+    return NULL;
+}
+
+bool chan_consumer_has_room(const struct proxy_consumer *c)
+{
+    return has_room(c) && rival_of(c) == NULL;
 }
 
 /* ---- turns ---- */
@@ -149,13 +179,18 @@ bool session_drained(struct session *s)
     return any;
 }
 
-void session_wake_sharers(struct session *s)
+static void line_up_all(struct list *stalled)
 {
     struct list *node;
-    while ((node = list_first(&s->sharers)) != NULL) {
+    while ((node = list_first(stalled)) != NULL) {
         list_remove(node);
         line_up(LIST_ENTRY(node, struct proxy_consumer, stalled));
     }
+}
+
+void session_wake_sharers(struct session *s)
+{
+    line_up_all(&s->sharers);
 }
 
 bool session_is_full(const struct session *s)
@@ -178,8 +213,12 @@ static bool park(struct proxy_consumer *c)
         (c->no_ack ? list_push_front : list_push_back)(&c->chan->stalled, &c->stalled);
         return true;
     }
-    if (!pacing_has_shared_room(c)) {
-        list_push_back(&c->chan->session->sharers, &c->stalled);
+    bool is_full = !pacing_has_shared_room(c);
+    const struct proxy_consumer *rival = is_full ? NULL : rival_of(c);
+    if (is_full || rival != NULL) {
+        struct session *s = c->chan->session;
+        list_push_back(rival != NULL && has_room(rival) ? &s->context->yielding : &s->sharers,
+                       &c->stalled);
         pacing_watch(c);
         chan_wake(c->chan);
         return true;
@@ -362,10 +401,12 @@ bool proxy_context_pump(struct proxy_context *w)
         return false;
     w->is_pumping = true;
     wake_silent_services(w);
+    line_up_all(&w->yielding);
     while (n < PUMP_MOST && (node = list_first(&w->pending)) != NULL) {
         struct proxy_queue *q = LIST_ENTRY(node, struct proxy_queue, pending);
         if (serve_next(q)) {
             proxy_queue_wake(q);
+            line_up_all(&w->yielding);
             n++;
         } else {
             list_remove(node);

@@ -165,13 +165,14 @@ static struct pacing *pacing_new(struct chan *ch, const struct proxy_consumer *c
     if (p == NULL)
         return NULL;
     p->profile = c != NULL ? profile_id(c) : 0;
-    p->queue_id = c != NULL ? queue_id(c) : 0;
     p->takes_time = false;
     p->slots = (struct slots){0};
     const struct pacing_profile *known = profile_of(ch->session->context, p->profile);
-    p->is_familiar = c != NULL && known->id == p->profile && known->confirmed_on == p->queue_id;
     sharing_init(&p->sharing, known->id == p->profile ? known->slots : 1,
                  round_trip_of(ch->session));
+    p->sharing.queues = c != NULL ? queue_id(c) : 0;
+    p->is_familiar =
+        c != NULL && known->id == p->profile && known->confirmed_on == p->sharing.queues;
     return p;
 }
 
@@ -223,6 +224,7 @@ int pacing_delivered(struct chan *ch, struct tag *tag, const struct proxy_delive
     tag->job = malloc(sizeof *tag->job);
     if (tag->job == NULL)
         return ERR_NOMEM;
+    tag->job->expected = d->expected;
     tag->job->flights[0].kind = d->kind;
     tag->job->flights[0].estimate = d->estimate > 0 ? d->estimate : DURATION_UNKNOWN;
     sharing_delivered(&(*p)->sharing, tag->job, context->now);
@@ -238,8 +240,8 @@ static void note_ack(struct pacing *p, struct tag *tag, struct proxy_context *co
     p->takes_time = p->takes_time || tag->ran >= context->options.early_ack;
     const struct concurrency *pool = &sharing_pool(&p->sharing)->window.worker;
     if (c != NULL)
-        *profile_of(context, p->profile) =
-            (struct pacing_profile){p->profile, pool->slots, pool->confirmed ? p->queue_id : 0};
+        *profile_of(context, p->profile) = (struct pacing_profile){
+            p->profile, pool->slots, pool->confirmed ? p->sharing.queues : 0};
 }
 
 void pacing_settled(struct chan *ch, struct tag *tag, enum proxy_outcome outcome, uint32_t batch)

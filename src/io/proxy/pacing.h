@@ -26,7 +26,7 @@ enum { PACING_PROFILES = 64 };
 struct pacing_profile {
     uint64_t id;
     uint32_t slots;
-    uint64_t confirmed_on; /* pacing.queue_id if a probe has found no more handlers; else 0 */
+    uint64_t confirmed_on; /* its sharing.queues if a probe has found no more handlers; else 0 */
 };
 
 /* It exists from the first delivery to its consumer or channel. */
@@ -34,9 +34,8 @@ struct pacing {
     struct sharing sharing;
     struct slots slots; /* capacity.c */
     uint64_t profile;
-    uint64_t queue_id; /* a hash of its queue's name */
-    bool is_familiar;  /* its profile was confirmed on that queue when it got its first job */
-    bool takes_time;   /* an ack has come later than proxy_options.early_ack */
+    bool is_familiar; /* its profile was confirmed on that queue when it got its first job */
+    bool takes_time;  /* an ack has come later than proxy_options.early_ack */
 };
 
 /* Both accept NULL. A group must have no members left. */

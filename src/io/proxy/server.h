@@ -189,6 +189,8 @@ struct proxy_slots {
     uint32_t known; /* they have run so many jobs at once */
     uint32_t idle; /* the known slots without a job, if one waits here or inside a worker; else 0 */
     uint32_t trial; /* slots that they may have beyond the known ones */
+    /* If all its workers share their slots between the same queues, each of those has this number. Otherwise it is 0. */
+    uint64_t fleet;
     bool
         is_partial; /* a consumer is left out, because its unacked jobs do not show whether it is busy */
     bool acks_early; /* a consumer acks its jobs before the work, or not at all */

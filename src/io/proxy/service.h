@@ -28,6 +28,7 @@ struct proxy_delivery {
 
     uint64_t kind;   /* a hash of its key */
     mono_t estimate; /* of its duration; 0 if there is none */
+    mono_t expected; /* the same, but its kind may also have been learned since its arrival */
     bool not_celery; /* it is known not to be a Celery task */
 
     /* As its producer published it; valid until the next pull or settlement. */
@@ -181,6 +182,10 @@ struct proxy_service {
     /* A consumer that runs so many jobs at once has at least that many. Returns whether it must get no more for now. It
      * is asked again within WINDOW_TICK. May be NULL: no. */
     bool (*passes_over)(void *ctx, uint64_t consumer, uint32_t slots);
+
+    /* Whether a worker of several queues should keep a slot for this one, because a pull would succeed now or within a round
+     * trip. May be NULL: no. */
+    bool (*claims_slot)(void *ctx);
 
     /* Messages that wait: added to what RabbitMQ tells clients that declare the queue. May be NULL.
      */

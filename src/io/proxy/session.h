@@ -102,8 +102,9 @@ struct session {
     uint32_t n_watched;     /* passed.c */
     uint64_t delivered;
 
-    struct sharing *group;    /* pacing.c; NULL while it has had jobs of only one queue */
-    struct list sharers;      /* proxy_consumer.stalled: they wait for room in a common window */
+    struct sharing *group; /* pacing.c; NULL while it has had jobs of only one queue */
+    struct list
+        sharers; /* proxy_consumer.stalled: they wait for a common window or for another queue */
     const void *latest_queue; /* of its latest delivery; only compared */
     bool mixes_queues;        /* it has had jobs of several queues since it last had none */
 

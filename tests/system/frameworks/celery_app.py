@@ -7,6 +7,7 @@ import celery
 import kombu
 
 QUEUES = os.environ.get("JOBS_QUEUES", "celery").split(",")  # they get the jobs in turn
+SORTED = bool(os.environ.get("JOBS_SORTED"))  # the first queue then gets the short jobs, and the others get the rest
 
 app = celery.Celery("jobs", broker=os.environ["JOBS_BROKER"])
 if os.environ.get("JOBS_ACKS_LATE"):
@@ -44,7 +45,8 @@ def produce():
     for line in sys.stdin:
         kind, number, milliseconds = line.split()
         note("sent", number)
-        app.tasks[f"jobs.{kind}"].apply_async((int(number), int(milliseconds)), queue=QUEUES[int(number) % len(QUEUES)])
+        queues = (QUEUES[:1] if kind == "short" else QUEUES[1:]) if SORTED else QUEUES
+        app.tasks[f"jobs.{kind}"].apply_async((int(number), int(milliseconds)), queue=queues[int(number) % len(queues)])
 
 
 if __name__ == "__main__":

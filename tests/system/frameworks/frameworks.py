@@ -32,6 +32,7 @@ PYTHON = "/usr/bin/python3"
 BUILT = harness.BUILD / "frameworks"
 JARS = "/usr/share/java/amqp-client.jar:/usr/share/java/slf4j-api.jar:/usr/share/java/slf4j-nop.jar"
 LIMIT_S = 90
+SORTED_QUEUES = ("mail", "reports", "exports")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -47,7 +48,7 @@ class Framework:
     prepare: Callable[[], Programs]  # builds what is missing; raises harness.Skip if this machine cannot have it
     concurrency: int = 1
     queue: str = "jobs"
-    more_queues: tuple[str, ...] = ()  # job number N goes to queues[N % len(queues)]
+    more_queues: tuple[str, ...] = ()
     limited_share: float = 0  # the benchmark adds this many jobs with a rate limit for each other job
 
     @property
@@ -90,6 +91,12 @@ def _celery_on_two_queues(late_acks):
     return Programs([*one.worker, "-Q", "orders,media"], one.producer, {**one.env, "JOBS_QUEUES": "orders,media"})
 
 
+def _celery_on_sorted_queues(late_acks):
+    """One queue has the short jobs, and two have the long ones."""
+    one, queues = _celery(lambda: PYTHON, late_acks), ",".join(SORTED_QUEUES)
+    return Programs([*one.worker, "-Q", queues], one.producer, {**one.env, "JOBS_QUEUES": queues, "JOBS_SORTED": "1"})
+
+
 def _java():
     _compile(HERE / "SpringPattern.java", BUILT / "SpringPattern.class", ["javac", "-cp", JARS, "-d", BUILT])
     # The two options halve the JVM's CPU time at start-up.
@@ -130,6 +137,11 @@ BY_NAME = {framework.name: framework for framework in (*FRAMEWORKS, *PAUSING, PI
 
 ON_TWO_QUEUES = tuple(
     Framework(f"celery-two-queues-{acks}", functools.partial(_celery_on_two_queues, acks == "late-acks"), 4, "orders", ("media",))
+    for acks in ("events", "late-acks"))
+
+ON_SORTED_QUEUES = tuple(
+    Framework(f"celery-queues-{acks}", functools.partial(_celery_on_sorted_queues, acks == "late-acks"), 4,
+              SORTED_QUEUES[0], SORTED_QUEUES[1:])
     for acks in ("events", "late-acks"))
 
 

@@ -1,9 +1,10 @@
-"""The proxy finds out whether a worker's queues share its handlers.
+"""The proxy finds out whether a worker's queues share its handlers, and divides its time between them.
 
 The tests decide by what the proxy delivers and reports, not by how long that takes.
 tests/unit/core/test_sharing.c has the throughput and the durations.
 """
 import collections
+import json
 
 from listed import Site, harness, publish
 from harness import equal, wait_until
@@ -66,6 +67,30 @@ def a_job_that_never_ends_holds_up_no_other_queue():
             worker.inbox.remove(job)
             worker.channel.basic_ack(job[1].delivery_tag)
         equal({queue for queue, _, _ in worker.inbox}, set(NAMES), "the queues with jobs at the worker")
+
+
+def a_queue_of_short_jobs_gets_several_for_each_long_job_of_another():
+    """RabbitMQ would give this worker one job of each in turn. `harbinger gain` compares both queues together."""
+    with Site() as site:
+        for name in NAMES:
+            publish(site.home, site.home.declare(name), range(2000), type=name)
+        site.start([{"name": name} for name in NAMES])
+        for name in NAMES:
+            site.wait_for(name, ready=True)
+        worker, order = site.worker(*NAMES, prefetch=1), []
+
+        def has_runs_of_short_jobs():
+            queue, tag, _ = worker.take()
+            worker.connection.sleep(0.3 if queue == "b" else 0.002)
+            worker.channel.basic_ack(tag)
+            order.append(queue)
+            return sum(len(run) >= 4 for run in "".join(order).split("b")[2:-1]) >= 3
+        wait_until(has_runs_of_short_jobs, 200, lambda: f"runs of short jobs, not {''.join(order)}")
+
+        def kinds_in_gain():
+            gain = json.loads(site.daemon.http("/gain?queue=a&max_age_ms=0")[1])["queues"][0]
+            return gain["compared_queues"], sorted(kind["name"] for kind in gain["kinds"])
+        wait_until(lambda: has_runs_of_short_jobs() and kinds_in_gain() == (2, ["-/a", "-/b"]), what=kinds_in_gain)
 
 
 harness.main(globals())

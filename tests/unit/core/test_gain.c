@@ -7,6 +7,7 @@
 
 #include <math.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 enum { MOST_JOBS = 4000, MOST_WORKERS = 8 };
@@ -618,6 +619,63 @@ START_TEST(any_record_gives_sound_figures)
 }
 END_TEST
 
+/* One worker has served 40 jobs of 10 ms and 40 of 400 ms from two queues. All of them arrived at once. */
+static struct gain compare_two_queues(enum gain_order measured, mono_t whole_since)
+{
+    enum { JOBS = 40 };
+    struct waits_record records[2];
+    for (int is_long = 0; is_long <= 1; is_long++) {
+        struct waits_record *r = &records[is_long];
+        *r = (struct waits_record){.jobs = calloc(JOBS, sizeof *r->jobs),
+                                   .keys = calloc(1, sizeof *r->keys),
+                                   .n_keys = 1,
+                                   .n_queues = 1,
+                                   .whole_since = is_long ? whole_since : 0};
+        ck_assert(r->jobs != NULL && r->keys != NULL);
+        *r->keys =
+            is_long ? (struct recorded_key){3, "p\037l"} : (struct recorded_key){3, "p\037s"};
+        for (int i = 0; i < JOBS; i++) {
+            mono_t in_turn = 410 * i + (is_long ? 410 : 10),
+                   short_first = is_long ? 400 * (i + 2) : 10 * (i + 1);
+            r->jobs[r->n_jobs++] = (struct recorded_job){
+                .arrived_at = BEGIN,
+                .ended_at = BEGIN + (measured == GAIN_FIFO ? in_turn : short_first) * MONO_MS,
+                .duration_ms = is_long ? 400 : 10,
+                .state = RECORDED_FINISHED};
+        }
+    }
+    struct gain_options o = options_for(measured);
+    struct gain g;
+    ck_assert_int_eq(waits_record_add(&records[0], &records[1]), 0);
+    ck_assert_int_eq(gain_compute(&records[0], &o, &g), 0);
+    waits_record_fini(&records[0]);
+    waits_record_fini(&records[1]);
+    return g;
+}
+
+/* In turn, the mean latency is 8,205 ms. With equal shares, one long job goes before 39 of the short ones, which gives about 4,600. */
+START_TEST(queues_with_the_same_workers_are_compared_together)
+{
+    struct gain foretold = compare_two_queues(GAIN_FIFO, 0),
+                told = compare_two_queues(GAIN_HARBINGER, 0);
+    ck_assert(foretold.n_queues == 2 && foretold.n_jobs == 80 && foretold.n_kinds == 2);
+    ck_assert(foretold.workers == 1 && foretold.finding == GAIN_BETTER);
+    ck_assert_double_eq_tol(foretold.by[GAIN_FIFO].mean_ms, 8205, 1e-3);
+    ck_assert_double_eq_tol(foretold.by[GAIN_HARBINGER].mean_ms, 4600, 10);
+    ck_assert_double_eq_tol(told.by[GAIN_FIFO].mean_ms, 8205, 11); /* one short job */
+    gain_fini(&foretold);
+    gain_fini(&told);
+}
+END_TEST
+
+START_TEST(only_the_time_that_each_queues_record_covers_is_compared)
+{
+    struct gain g = compare_two_queues(GAIN_FIFO, BEGIN + 1);
+    ck_assert(g.finding == GAIN_TOO_FEW && g.n_jobs == 0);
+    gain_fini(&g);
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {the_measured_figures_are_exact,
@@ -642,6 +700,8 @@ Suite *suite(void)
                                   the_verdict_names_the_cost_of_republishing,
                                   the_verdict_says_why_there_is_no_gain,
                                   any_record_gives_sound_figures,
+                                  queues_with_the_same_workers_are_compared_together,
+                                  only_the_time_that_each_queues_record_covers_is_compared,
                                   NULL};
     return suite_of("gain", tests);
 }

@@ -212,6 +212,39 @@ static const struct queues_worker awkward[] = {
      .prefetch = 16,
      .acks_early = true,
      .looks_like_celery = true},
+    {"Celery, a rate limit on the short queue",
+     {4},
+     {{EQUAL(5), .token_ms = 100}, {EQUAL(200)}},
+     .sigma = 0.05,
+     .prefetch = 16,
+     .acks_early = true,
+     .looks_like_celery = true},
+    {"late acks, a rate limit on the short queue",
+     {4},
+     {{EQUAL(5), .token_ms = 100}, {EQUAL(200)}},
+     .sigma = 0.05,
+     .prefetch = 16},
+    {"one thread, prefetch 1, jobs of two round trips",
+     {1},
+     {{EQUAL(0.6)}, {EQUAL(20)}},
+     .sigma = 0.05,
+     .prefetch = 1,
+     .seconds = 10},
+    {"2 and 8, short and long",
+     {2, 8},
+     {{EQUAL(5)}, {.pool = 1, EQUAL(200)}},
+     .sigma = 0.05,
+     .prefetch = 100},
+    {"4 and 4, the long queue comes late",
+     {4, 4},
+     {{UNIFORM(5)}, {.pool = 1, UNIFORM(200), .from = 0.3}},
+     .sigma = 0.05,
+     .prefetch = 100},
+    {"1 and 1, short and long",
+     {1, 1},
+     {{UNIFORM(5)}, {.pool = 1, UNIFORM(200)}},
+     .sigma = 0.05,
+     .prefetch = 1},
     {"early acks, 8 and 2",
      {8, 2},
      {{MIXED}, {.pool = 1, MIXED}},
@@ -313,16 +346,48 @@ START_TEST(few_jobs_wait_inside_a_worker)
 }
 END_TEST
 
-START_TEST(backlogged_queues_get_about_as_many_jobs_done)
+static void expect_equal_time(const struct queues_worker *workers, size_t n)
 {
-    for (size_t i = 0; i < ARRAY_SIZE(sharing) * RUNS; i++) {
-        const struct queues_worker *m = &sharing[i / RUNS];
+    for (size_t i = 0; i < n * RUNS; i++) {
+        const struct queues_worker *m = &workers[i / RUNS];
         if (m->queues[1].from > 0 || m->queues[1].until > 0)
             continue;
         struct queues_result r = run(m, MODEL_GROUPS, i);
-        unsigned a = r.queues[0].n_done, b = r.queues[1].n_done;
-        ck_assert_msg(a < 2 * b && b < 2 * a, "%s: %u and %u jobs", m->name, a, b);
+        double a = r.queues[0].work_ms, b = r.queues[1].work_ms;
+        /* A consumer also keeps to its own window, which stays small for short and equal jobs in a large pool. */
+        bool is_cramped = m->handlers[0] >= 8 && m->queues[0].long_share <= 0;
+        ck_assert_msg(a < 2 * b && b < (is_cramped ? 6 : 2) * a, "%s: %.0f and %.0f ms of work",
+                      m->name, a, b);
     }
+}
+
+START_TEST(backlogged_queues_get_about_as_much_worker_time)
+{
+    expect_equal_time(sharing, ARRAY_SIZE(sharing));
+}
+END_TEST
+
+/* Plain RabbitMQ gives the short queue of each of these a fortieth of the time. */
+START_TEST(queues_of_one_kind_each_share_the_time_too)
+{
+    const struct queues_worker workers[] = {
+        {"one thread", {1}, {{UNIFORM(5)}, {UNIFORM(200)}}, .sigma = 0.05, .prefetch = 1},
+        {"two channels",
+         {1},
+         {{UNIFORM(5)}, {.channel = 1, UNIFORM(200)}},
+         .sigma = 0.05,
+         .prefetch = 10},
+        {"pool of 4", {4}, {{UNIFORM(5)}, {UNIFORM(200)}}, .sigma = 0.3, .prefetch = 16},
+        {"Celery",
+         {4},
+         {{UNIFORM(5)}, {UNIFORM(200)}, {UNIFORM(400)}},
+         .sigma = 0.05,
+         .prefetch = 16,
+         .acks_early = true,
+         .looks_like_celery = true},
+    };
+    expect_equal_time(workers, ARRAY_SIZE(workers));
+    expect_throughput(workers, ARRAY_SIZE(workers), 0.96);
 }
 END_TEST
 
@@ -389,7 +454,8 @@ Suite *suite(void)
                                   durations_are_true,
                                   windows_without_a_group_outbid_each_other,
                                   few_jobs_wait_inside_a_worker,
-                                  backlogged_queues_get_about_as_many_jobs_done,
+                                  backlogged_queues_get_about_as_much_worker_time,
+                                  queues_of_one_kind_each_share_the_time_too,
                                   a_queue_in_shadow_mode_crowds_out_no_other,
                                   early_acks_get_a_narrow_window_and_give_no_durations,
                                   groups_change_nothing_for_a_single_consumer,

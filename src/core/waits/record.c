@@ -1,0 +1,37 @@
+/* The copies of a record that a replay works on. */
+#include "base/array.h"
+#include "base/err.h"
+#include "core/waits/waits.h"
+
+#include <stdlib.h>
+
+int waits_record_add(struct waits_record *r, const struct waits_record *other)
+{
+    size_t jobs_room = r->n_jobs, keys_room = r->n_keys;
+    if (array_reserve(&r->jobs, &jobs_room, r->n_jobs + other->n_jobs, sizeof *r->jobs) < 0 ||
+        array_reserve(&r->keys, &keys_room, r->n_keys + other->n_keys, sizeof *r->keys) < 0)
+        return ERR_NOMEM;
+    for (size_t i = 0; i < other->n_jobs; i++) {
+        struct recorded_job *j = &r->jobs[r->n_jobs++];
+        *j = other->jobs[i];
+        j->queue = (uint8_t)r->n_queues;
+        j->kind = j->kind + r->n_keys < KINDS_NONE ? (uint16_t)(j->kind + r->n_keys) : KINDS_NONE;
+    }
+    for (size_t i = 0; i < other->n_keys; i++)
+        r->keys[r->n_keys++] = other->keys[i];
+    r->n_queues++;
+    r->has_backlog = r->has_backlog || other->has_backlog;
+    r->whole_since = mono_max(r->whole_since, other->whole_since);
+    for (size_t i = 0; i < r->n_jobs; i++)
+        if (r->jobs[i].arrived_at < r->whole_since)
+            r->jobs[i].state = RECORDED_DROPPED;
+    return 0;
+}
+
+void waits_record_fini(struct waits_record *r)
+{
+    free(r->jobs);
+    free(r->keys);
+    buf_fini(&r->snapshot);
+    *r = (struct waits_record){0};
+}
