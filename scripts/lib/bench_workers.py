@@ -7,6 +7,7 @@ One job in four takes 200 ms and the others 5 ms. After a warm-up that is not co
 published at once. Latency runs from just before the publish to the end of the job. Throughput is the number of jobs divided
 by the time from the first publish to the last end. The arms celery-limit-* add a few tasks with a `rate_limit`. In
 celery-queues-*, the worker consumes one queue of short jobs and two of long ones.
+The warm-up of celery-autoscale sends one job at a time, so its pool has to grow during the backlog.
 """
 import argparse
 import dataclasses
@@ -56,10 +57,17 @@ def workload(framework: Framework, milliseconds: int, min_jobs: int = 0) -> list
     return kinds
 
 
+def warm_up_bursts(framework: Framework) -> list[list[str]]:
+    if framework.autoscaled:
+        return [[kind] for kind in workload(framework, 0, MIN_WARM_UP_JOBS)]
+    return [workload(framework, WARM_UP_MS, MIN_WARM_UP_JOBS)]
+
+
 def measure(framework: Framework, proxied: bool) -> Run:
     with Deployment(framework, proxied) as deployment:
-        deployment.send(workload(framework, WARM_UP_MS, MIN_WARM_UP_JOBS), MILLISECONDS)
-        deployment.wait_done()
+        for burst in warm_up_bursts(framework):
+            deployment.send(burst, MILLISECONDS)
+            deployment.wait_done()
         for _ in range(LIMITED_WARM_UP_JOBS if framework.limited_share else 0):
             deployment.send(["limited"], MILLISECONDS)
             deployment.wait_done()

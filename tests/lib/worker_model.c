@@ -37,7 +37,9 @@ struct run {
     unsigned arrived, started;
     unsigned n_limited,
         next_limited; /* the jobs that await a token; none is older than the second */
-    mono_t token_at, wakes_at, arrival_at;
+    mono_t token_at, wakes_at, arrival_at, ack_at, backlog_at;
+    unsigned pool, forked; /* the handlers of a pool that grows: now, and from `forked_at` on */
+    mono_t forked_at;
     struct lesson lessons[LIMITED_KIND + 1];
     struct rng luck;
     struct model_result result;
@@ -53,6 +55,11 @@ static mono_t from_ms(double ms)
     return (mono_t)(ms * (double)MONO_MS);
 }
 
+static mono_t starvation(struct run *r)
+{
+    return r->m->starved_ms > 0 ? from_ms(-r->m->starved_ms * log(uniform(&r->luck))) : 0;
+}
+
 static void make_jobs(struct run *r, bool sorted, uint64_t seed)
 {
     const struct model_worker *m = r->m;
@@ -66,8 +73,9 @@ static void make_jobs(struct run *r, bool sorted, uint64_t seed)
         bool is_limited = m->limited > 0 && i % m->limited_every >= m->limited_every - m->limited;
         job->flight.kind = is_limited ? LIMITED_KIND : is_long;
         double ms = is_long && !is_limited ? m->long_ms : m->short_ms;
-        job->flight.estimate =
-            i < 8 * m->handlers ? DURATION_UNKNOWN : from_ms(ms * (1 + 49 * m->slow_share));
+        job->flight.estimate = i < (m->lone > 0 ? m->lone / 2 : 8 * m->handlers)
+                                   ? DURATION_UNKNOWN
+                                   : from_ms(ms * (1 + 49 * m->slow_share));
         ms *= m->slow_share > 0 && uniform(&rng) < m->slow_share ? 50 : 1;
         job->duration = from_ms(ms * exp(m->sigma * normal) + (i == 0 ? m->first_ms : 0));
         job->held = i < r->n / 2 && uniform(&rng) < m->hold_share;
@@ -91,7 +99,9 @@ static bool has_room(const struct run *r)
 
 static void deliver(struct run *r)
 {
-    while (r->sent < r->n && has_room(r)) {
+    while (r->sent < r->n && has_room(r) && (r->acked >= r->m->lone || r->acked == r->sent)) {
+        if (r->sent == r->m->lone)
+            r->backlog_at = r->now;
         struct model_job *job = &r->jobs[r->sent++];
         mono_t delay = r->sent % HICCUP_EVERY == 0 ? from_ms(r->m->hiccup_ms) : 0;
         job->at = r->arrival_at = mono_max(r->arrival_at, r->now + r->trip / 2 + delay);
@@ -107,7 +117,9 @@ static void deliver(struct run *r)
 static void send_ack(struct run *r, struct model_job *job)
 {
     job->stage = ACK_TRAVELS;
-    job->at = r->now + r->trip / 2;
+    if (r->ack_at <= r->now)
+        r->ack_at = r->now + starvation(r);
+    job->at = r->ack_at + r->trip / 2;
     r->acks[r->n_acks++] = (unsigned)(job - r->jobs);
 }
 
@@ -186,12 +198,26 @@ static struct model_job *next_job(struct run *r)
     }
 }
 
+static unsigned count_handlers(struct run *r)
+{
+    const struct model_worker *m = r->m;
+    if (m->fork_ms <= 0)
+        return m->later > 0 && r->finished > r->n / 3 ? m->later : m->handlers;
+    if (r->now >= r->forked_at)
+        r->pool = r->forked;
+    if (r->pool == r->forked && r->pool < m->handlers && r->running + r->waiting > r->pool) {
+        r->forked++;
+        r->forked_at = r->now + from_ms(m->fork_ms);
+    }
+    return r->pool;
+}
+
 static void start_jobs(struct run *r)
 {
     if (r->now < r->wakes_at)
         return;
     const struct model_worker *m = r->m;
-    unsigned handlers = m->later > 0 && r->finished > r->n / 3 ? m->later : m->handlers;
+    unsigned handlers = count_handlers(r);
     if (m->acks == ACKS_AFTER_READ) {
         if (r->finished == r->released &&
             (r->arrived == r->sent || r->jobs[r->arrived].at > r->now))
@@ -206,14 +232,17 @@ static void start_jobs(struct run *r)
                             ? from_ms(50 * m->long_ms)
                             : (mono_t)((double)job->duration * (1 + m->contention * r->running));
         job->stage = RUNS;
-        mono_t wake = r->running == 0 && r->now > r->finished_at ? from_ms(m->wake_ms) : 0;
+        mono_t wake =
+            r->running == 0 && r->now > r->finished_at ? from_ms(m->wake_ms) + starvation(r) : 0;
         r->waiting--;
         r->running += !job->held;
         r->ends[r->n_ends] = job;
-        r->end_at[r->n_ends++] = r->now + wake + job->duration;
+        r->end_at[r->n_ends++] = r->now + wake + job->duration + starvation(r);
         if (m->acks == ACKS_AT_START)
             send_ack(r, job);
     }
+    if (r->waiting > r->result.most_waiting)
+        r->result.most_waiting = r->waiting;
     if (r->running > 0)
         return;
     bool is_lucky = r->now == r->finished_at && uniform(&r->luck) < m->lucky;
@@ -234,8 +263,8 @@ static void step(struct run *r)
     mono_t end = r->n_ends > 0 ? r->end_at[first] : MONO_NEVER;
     mono_t arrival = r->arrived < r->sent ? r->jobs[r->arrived].at : MONO_NEVER;
     mono_t ack = r->next_ack < r->n_acks ? r->jobs[r->acks[r->next_ack]].at : MONO_NEVER;
-    mono_t timer =
-        mono_min(mono_min(if_ahead(r, r->token_at), if_ahead(r, r->wakes_at)), r->tick_at);
+    mono_t timer = mono_min(mono_min(if_ahead(r, r->token_at), if_ahead(r, r->wakes_at)),
+                            mono_min(if_ahead(r, r->forked_at), r->tick_at));
     r->now = mono_min(mono_min(mono_min(end, arrival), mono_min(ack, r->flush_at)), timer);
     if (r->now == end) {
         struct model_job *job = r->ends[first];
@@ -259,10 +288,11 @@ static void step(struct run *r)
 struct model_result model_run(const struct model_worker *m, bool windowed, bool sorted,
                               uint64_t seed)
 {
-    unsigned n = (m->rounds > 0 ? m->rounds : 400) * m->handlers;
+    unsigned n = (m->rounds > 0 ? m->rounds : 400) * m->handlers + m->lone;
     struct run r = {.m = m,
                     .windowed = windowed,
                     .n = n,
+                    .forked = 1,
                     .luck = {~seed},
                     .trip = from_ms(m->trip_ms > 0 ? m->trip_ms : 0.3),
                     .tick_at = windowed ? WINDOW_TICK : MONO_NEVER,
@@ -283,7 +313,7 @@ struct model_result model_run(const struct model_worker *m, bool windowed, bool 
         start_jobs(&r);
         step(&r);
     }
-    r.result.total_ms = mono_to_ms(r.now);
+    r.result.total_ms = mono_to_ms(r.now - r.backlog_at);
     r.result.accurate /= fmax(r.result.reported, 1);
     r.result.reported /= n;
     r.result.acks_early = r.window.acks_early;

@@ -23,9 +23,13 @@ struct model_worker {
 
     enum model_acks acks;
     unsigned batch;
-    bool gathers;      /* it starts no job until `batch` have arrived */
-    double flush_ms;   /* an incomplete batch is flushed after this time; 0: only at the end */
-    unsigned later;    /* the number of handlers after a third of the jobs; 0: no change */
+    bool gathers;    /* it starts no job until `batch` have arrived */
+    double flush_ms; /* an incomplete batch is flushed after this time; 0: only at the end */
+    unsigned later;  /* the number of handlers after a third of the jobs; 0: no change */
+    double
+        fork_ms; /* it has one handler at first, and takes this long to add one for a waiting job */
+    unsigned lone;     /* this many more jobs come first, one at a time; total_ms leaves them out */
+    double starved_ms; /* the mean of a random delay whenever it wakes, ends a job or acks */
     double first_ms;   /* added to the first job */
     double wake_ms;    /* added to a job that finds the worker without work */
     double contention; /* each other running job adds this share to a duration */
@@ -48,9 +52,10 @@ struct model_result {
     double total_ms;
     double
         waiting; /* the mean number of jobs that wait inside the worker when a job is delivered */
-    double reported; /* the share of jobs for which the window gave a duration */
-    double accurate; /* the share of those within 10 % and a round trip of the truth */
-    unsigned slots;  /* inferred at the end */
+    double reported;       /* the share of jobs for which the window gave a duration */
+    double accurate;       /* the share of those within 10 % and a round trip of the truth */
+    unsigned most_waiting; /* the most jobs that have waited inside the worker */
+    unsigned slots;        /* inferred at the end */
     bool acks_early;
 };
 

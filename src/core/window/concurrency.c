@@ -10,6 +10,9 @@ enum { HIDDEN_SLOTS = 4, MIN_EVIDENCE = 4, MIN_RANK_PERIOD = 32, LEAST_POOL = 3,
 /* Few jobs take more than this many times their estimate. */
 enum { ESTIMATE_MARGIN = 4 };
 
+/* A job may exceed the longest recent time of its kind by one part in this many. */
+enum { RECORD_MARGIN = 8 };
+
 /* Deviations of log durations: before any is measured, and the least that is believed. */
 #define FIRST_NOISE 0.15
 #define LEAST_NOISE 0.05
@@ -220,7 +223,9 @@ mono_t concurrency_longest_running(const struct concurrency *c)
 mono_t concurrency_longest_gap(const struct concurrency *c, const struct flight *job)
 {
     const struct kind_times *k = find_kind(c, job->kind);
-    mono_t by_worker = k != NULL && k->longest_fed > 0 ? k->longest_fed : MONO_NEVER;
+    mono_t by_worker = k != NULL && k->longest_fed > 0
+                           ? k->longest_fed + k->longest_fed / RECORD_MARGIN
+                           : MONO_NEVER;
     return job->estimate > 0 && job->estimate < by_worker / ESTIMATE_MARGIN
                ? ESTIMATE_MARGIN * job->estimate
                : by_worker;

@@ -9,6 +9,10 @@
 #define MOST_PATIENCE (60 * MONO_S)
 #define OVERHEAD      (25 * MONO_MS) /* an ack may take this much longer than its job */
 
+/* Only a wait of this length shows that a worker is full, because a pool needs a moment to add a handler. Jobs that take
+ * longer than this cannot tell in time whether they run. */
+#define LONG_WAIT (500 * MONO_MS)
+
 /* A delivery can be delayed by this much beyond the round trip. */
 #define LEAST_DELAY (5 * MONO_MS)
 
@@ -20,7 +24,7 @@ enum { LATE_RUN = 2, MOST_FAILED = 6, MOST_BLAMED = 128 };
  * the margin over the fastest job shrinks with its size. */
 enum { TIMER_TOLERANCE = 10, TIMER_MARGIN = 4 };
 
-/* Factors of the window per step. It grows fast if the worker is new. */
+/* Factors of the window per step. It grows fast if the worker is new or may have idle handlers. */
 enum { SLOW_GROWTH = 2, FAST_GROWTH = 4 };
 
 /* A floor has TRIAL_SILENCES to prove useful, and then lasts for a multiple of the lost time, up to a limit. */
@@ -33,9 +37,26 @@ enum { LEAD_SHARE = 20 };
 
 /* ---- stalls ---- */
 
-static bool may_have_idle_handlers(const struct concurrency *c, uint32_t share)
+/* Whether a job beyond the slots would have been acked by now if it had started at once. */
+static bool has_overdue_job(const struct concurrency *c, mono_t now)
 {
-    return c->n_settled == 0 && (share == 0 || c->n_unacked < share);
+    for (struct list *node = c->first_queued; node != &c->jobs; node = node->next) {
+        const struct flight *job = LIST_ENTRY(node, struct flight, link);
+        mono_t fastest = concurrency_fastest(c, job);
+        mono_t expected = fastest < MONO_NEVER ? fastest : job->estimate;
+        if (expected >= 0 && now - job->sent_at > 2 * expected)
+            return true;
+    }
+    return false;
+}
+
+/* A worker at long jobs is silent whether or not it could run more of them. A short job settles the question, because it is
+ * either acked or overdue. Without one, the worker gets the benefit of the doubt. */
+static bool may_have_idle_handlers(const struct stall *s, const struct concurrency *c,
+                                   uint32_t most_handlers, mono_t now)
+{
+    return c->n_unacked < most_handlers &&
+           (c->n_settled == 0 || (now - s->progress_at >= LONG_WAIT && !has_overdue_job(c, now)));
 }
 
 /* How long the worker's jobs let it be silent. */
@@ -53,27 +74,28 @@ static mono_t patience(const struct stall *s, const struct concurrency *c)
     return STEP + mono_min(2 * explained, most);
 }
 
-bool stall_is_due(struct stall *s, const struct concurrency *c, uint32_t share, mono_t now)
+bool stall_is_due(struct stall *s, const struct concurrency *c, uint32_t most_handlers, mono_t now)
 {
     if (now - s->progress_at < STEP || now < s->widen_at)
         return false;
-    if (may_have_idle_handlers(c, share))
+    if (may_have_idle_handlers(s, c, most_handlers, now))
         return true;
     if (now >= s->patient_until)
         s->patient_until = s->progress_at + patience(s, c);
     return now >= s->patient_until;
 }
 
-void stall_widen(struct stall *s, const struct concurrency *c, uint32_t share, mono_t now)
+void stall_widen(struct stall *s, const struct concurrency *c, uint32_t most_handlers, mono_t now)
 {
-    bool is_new = c->n_settled == 0;
+    bool may_idle = may_have_idle_handlers(s, c, most_handlers, now);
+    bool is_fast = may_idle || c->n_settled == 0;
     if (s->size == 0)
         s->began_with = c->n_unacked;
-    s->size = times(c->n_unacked, is_new && s->size > 0 ? FAST_GROWTH : SLOW_GROWTH);
+    s->size = times(c->n_unacked, is_fast && s->size > 0 ? FAST_GROWTH : SLOW_GROWTH);
     s->size = maximum(s->size, s->floor);
-    if (share > 0 && may_have_idle_handlers(c, share) && concurrency_longest_running(c) > 0)
-        s->size = minimum(s->size, share);
-    s->widen_at = now + (is_new ? STEP : patience(s, c) / 2);
+    if (may_idle && concurrency_longest_running(c) > 0)
+        s->size = minimum(s->size, most_handlers);
+    s->widen_at = now + (is_fast ? STEP : patience(s, c) / 2);
 }
 
 /* ---- floors ---- */
@@ -213,6 +235,8 @@ bool stall_acked(struct stall *s, const struct concurrency *c, struct stall_ack 
 {
     bool late = is_late(s, c, ack, now), is_stalled = s->size > 0;
     s->last_silence = now - s->progress_at;
+    if (c->confirmed && ack.job->started_at - ack.job->sent_at >= LONG_WAIT)
+        s->full_at = c->slots;
     if (late && !found_it_idle(s, c, ack.job))
         s->own_delay = mono_max(s->own_delay, delay_of(s, c, ack.job, now));
     if (ack.is_early)

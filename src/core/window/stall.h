@@ -8,6 +8,10 @@
  *   Stall.  While the worker is silent, the window grows with the clock until the next ack.
  *   Floor.  If a late ack is unlikely to be chance, twice the window becomes the floor, on trial. If the floor helps, it
  *           stays for 50 times the time that was lost. Trying the narrow window again thus costs about 2 % of the time.
+ *
+ * Long jobs explain a long silence, but the worker may have idle handlers all the same, or add some for the jobs that it
+ * receives. So a stall also begins after half a second, unless the worker has as many jobs as it may have handlers, or a
+ * job is overdue inside it. If the extra jobs only wait, they show where the worker is full, and the mistake is not repeated.
  */
 #ifndef HARBINGER_CORE_WINDOW_STALL_H
 #define HARBINGER_CORE_WINDOW_STALL_H
@@ -21,6 +25,7 @@ struct stall {
     mono_t patient_until; /* its jobs explain the silence until then; 0 until that is needed */
     uint32_t size;        /* the window during a stall; else 0 */
     uint32_t began_with;  /* the unacked jobs at the start of that stall */
+    uint32_t full_at;     /* the slots when a job last had to wait long for one; 0 if none has */
 
     mono_t last_silence; /* before the latest ack */
     mono_t own_delay;    /* the most that an ack has been late although its job was already there */
@@ -40,12 +45,12 @@ struct stall {
     uint32_t rank_needed; /* only an ack of this rank shows that the floor helps; 0 for any */
 };
 
-/* Whether the worker has been silent for longer than its jobs explain. Ask only while the window is full. A worker that
- * has never acked may have any number of idle handlers, so its jobs explain no silence until it has `share` of them.
- * A `share` of 0 means no limit. */
-bool stall_is_due(struct stall *s, const struct concurrency *c, uint32_t share, mono_t now);
+/* Whether the worker has been silent for longer than its jobs explain. Ask only while the window is full. With fewer
+ * than `most_handlers` jobs, it may have idle handlers. Its jobs then explain half a second at most, and nothing before its
+ * first ack. */
+bool stall_is_due(struct stall *s, const struct concurrency *c, uint32_t most_handlers, mono_t now);
 /* Begins a stall, or takes its next step. */
-void stall_widen(struct stall *s, const struct concurrency *c, uint32_t share, mono_t now);
+void stall_widen(struct stall *s, const struct concurrency *c, uint32_t most_handlers, mono_t now);
 
 struct stall_ack {
     const struct flight *job;

@@ -13,6 +13,9 @@ enum { FIRST_PROBE = 3, SLOW_START_GROWTH = 4, PROBE_GROWTH = 2 };
 /* The least number of extra jobs in a probe, and the probe itself, for workers whose acks come in clumps. */
 enum { CLUMP_PROBE_EXTRA = 3, HIDDEN_PROBE = 16 };
 
+/* A worker that has never been full may have this many handlers, however few it has shown. */
+enum { UNSEEN_HANDLERS = 16 };
+
 /* The longest pause between probes is the time of PAUSE_JOBS jobs, within these limits. */
 #define PAUSE_AT_LEAST (500 * MONO_MS)
 #define PAUSE_AT_MOST  (60 * MONO_S)
@@ -266,12 +269,27 @@ static void advance(struct window *w, struct window_bounds bounds, mono_t now)
 
 /* ---- events ---- */
 
+/* The most handlers that a silent worker is given jobs for. This bounds the jobs that are committed to it in vain. Celery derives
+ * its prefetch from the largest size of its pool, so that prefetch is only a few rounds of jobs. */
+static uint32_t most_handlers(const struct window *w, struct window_bounds bounds)
+{
+    uint32_t share = bounds.share > 0 ? bounds.share : MOST_WINDOW;
+    if (w->worker.n_settled == 0)
+        return share;
+    if (w->stall.full_at > 0)
+        return w->retesting ? 0 : w->stall.full_at;
+    bool is_celery = w->acks_early || w->n_late_signs > 0;
+    uint32_t guess = maximum(times(w->worker.slots, SLOW_START_GROWTH), UNSEEN_HANDLERS);
+    return minimum(share, is_celery ? maximum(guess, bounds.prefetch) : guess);
+}
+
 void window_tick(struct window *w, struct window_bounds bounds, mono_t now)
 {
     if (now >= w->probe_held_until)
         w->probe_held_until = 0;
     advance(w, bounds, now);
-    if (window_has_room(w, bounds) || !stall_is_due(&w->stall, &w->worker, bounds.share, now))
+    uint32_t most = most_handlers(w, bounds);
+    if (window_has_room(w, bounds) || !stall_is_due(&w->stall, &w->worker, most, now))
         return;
     /* The probe that follows a baseline may be enough to end the silence. It still counts as a stall, or a worker
      * that needs a batch would wait again at every baseline. */
@@ -280,7 +298,7 @@ void window_tick(struct window *w, struct window_bounds bounds, mono_t now)
             concurrency_set_slots(&w->worker, w->retest_slots);
         end_baseline(w, now);
     }
-    stall_widen(&w->stall, &w->worker, bounds.share, now);
+    stall_widen(&w->stall, &w->worker, most, now);
 }
 
 /* The window that has ended a stall stays as a probe, until verdicts narrow it. */

@@ -8,7 +8,7 @@
  *   Probe.        At first, and then now and again, the consumer gets more jobs, to see whether it starts
  *                 them. Each success widens the probe, so a large or growing pool is found in a few rounds.
  *   Stall.        While the window is full and no ack comes in the expected time, it grows with the clock
- *                 (stall.h). That serves large pools with long jobs, and workers that gather a batch.
+ *                 (stall.h). That serves large or autoscaled pools with long jobs, and workers that gather a batch.
  *   Floor.        A window at which the acks come late is not used again for some time (stall.h).
  *   Send-ahead.   Behind a short job the next one is delivered early, and very short jobs up to a few round
  *                 trips of work, so that the worker does not wait for the network.
@@ -31,8 +31,8 @@ enum { WINDOW_WIDE = 250 };
 struct window_bounds {
     uint32_t prefetch; /* 0 for no limit */
     uint32_t least;    /* the window is not narrower than this, unless the prefetch is */
-    uint32_t
-        share; /* the most that it gets before its first ack, while estimates explain its silence; 0 for no limit */
+    /* The most that it gets while estimates explain its silence, until it has been seen full; 0 for no limit. */
+    uint32_t share;
     uint32_t
         equal_share; /* the queue's unfinished jobs for each of its consumers; 0 if it has only this one */
 };

@@ -291,13 +291,11 @@ void pacing_watch(struct proxy_consumer *c)
         list_push_back(&c->chan->session->context->watched, &c->watched);
 }
 
-/* A new consumer at a long job is as silent as a large pool with idle handlers. If similar consumers of its queue have
+/* A consumer at a long job is as silent as a large pool with idle handlers. If similar consumers of its queue have
  * shown their concurrency, it has its jobs already. Otherwise it may take its share of the backlog, but no more. */
 static uint32_t share_of(const struct proxy_consumer *c)
 {
-    if (c->pacing->is_familiar)
-        return 1;
-    return c->pacing->sharing.window.worker.n_settled == 0 ? equal_share_of(c->queue) : 0;
+    return c->pacing->is_familiar ? 1 : equal_share_of(c->queue);
 }
 
 /* Returns whether the consumer still waits for a window that can widen. */

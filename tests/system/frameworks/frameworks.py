@@ -50,6 +50,7 @@ class Framework:
     queue: str = "jobs"
     more_queues: tuple[str, ...] = ()
     limited_share: float = 0  # the benchmark adds this many jobs with a rate limit for each other job
+    autoscaled: bool = False  # `concurrency` is the largest size of its pool, which the benchmark's warm-up keeps small
 
     @property
     def queues(self):
@@ -97,6 +98,11 @@ def _celery_on_sorted_queues(late_acks):
     return Programs([*one.worker, "-Q", queues], one.producer, {**one.env, "JOBS_QUEUES": queues, "JOBS_SORTED": "1"})
 
 
+def _autoscaled_celery():
+    worker = [PYTHON, "-m", "celery", "-A", "celery_app", "worker", "--autoscale=4,1", "-E"]
+    return Programs(worker, [PYTHON, "celery_app.py"], {"JOBS_ACKS_LATE": "1"})
+
+
 def _java():
     _compile(HERE / "SpringPattern.java", BUILT / "SpringPattern.class", ["javac", "-cp", JARS, "-d", BUILT])
     # The two options halve the JVM's CPU time at start-up.
@@ -117,6 +123,7 @@ def _nestjs():
 FRAMEWORKS = (
     *(Framework(f"celery-{version}-{acks}", functools.partial(_celery, find_python, acks == "late-acks"), 4, "celery")
       for version, find_python in (("5.2", lambda: PYTHON), ("5.6", _conda_python)) for acks in ("events", "late-acks")),
+    Framework("celery-autoscale", _autoscaled_celery, 4, "celery", autoscaled=True),
     Framework("aio-pika", lambda: _with_roles(PYTHON, "aio_pika_app.py"), concurrency=10),
     Framework("symfony", lambda: _with_roles("/usr/bin/php", "symfony_app.php"), queue="messages"),
     Framework("java", _java),

@@ -119,6 +119,18 @@ static const struct model_worker limited[] = {
     {"Celery, limits 50 in a row", 4, 100, MIXED, LIMITED(50, 1000, 200), CELERY},
 };
 
+/* Pools that meet a burst after a quiet time. Most add a handler for each job that they cannot start, as Celery's --autoscale does. */
+#define BURST(n_rounds) .sigma = 0.02, .lone = 6, .rounds = (n_rounds)
+static const struct model_worker autoscaled[] = {
+    {"autoscaled", 16, 64, EQUAL(6000), BURST(1), .fork_ms = 50},
+    {"autoscaled, ten minutes each", 16, 0, EQUAL(600000), BURST(1), .fork_ms = 50},
+    {"autoscaled, long burst", 16, 64, EQUAL(6000), BURST(40), .fork_ms = 50},
+    {"autoscaled, mixed", 16, 64, MIXED, BURST(400), .fork_ms = 50},
+    {"autoscaled Celery", 64, 256, EQUAL(6000), BURST(1), .fork_ms = 50, .looks_like_celery = true},
+    {"autoscaled Celery, early acks", 16, 64, EQUAL(6000), BURST(3), .fork_ms = 50, CELERY},
+    {"pool that was never full", 12, 100, EQUAL(6000), BURST(3)},
+};
+
 static void expect_throughput(const struct model_worker *m, double start_up_ms)
 {
     for (unsigned run = 0; run < 2 * SEEDS; run++) {
@@ -159,6 +171,26 @@ START_TEST(workers_that_pause_keep_their_throughput)
         expect_throughput(&napping[i], 0);
     for (size_t i = 0; i < ARRAY_SIZE(limited); i++)
         expect_throughput(&limited[i], 0);
+}
+END_TEST
+
+START_TEST(an_autoscaled_pool_gets_enough_to_grow_within_a_second)
+{
+    for (size_t i = 0; i < ARRAY_SIZE(autoscaled); i++)
+        expect_throughput(&autoscaled[i], 1000);
+}
+END_TEST
+
+START_TEST(a_worker_that_cannot_grow_gets_few_extra_jobs_and_only_once)
+{
+    const struct model_worker m = {"sequential", 1, 250, EQUAL(6000), BURST(200)};
+    const struct model_worker celery = {"Celery", 4, 16, EQUAL(6000), BURST(50), CELERY};
+    for (unsigned seed = 1; seed <= SEEDS; seed++) {
+        struct model_result r = model_run(&m, true, false, seed);
+        ck_assert_msg(r.most_waiting < 16 && r.waiting < 1, "%u wait at most, and later %.1f",
+                      r.most_waiting, r.waiting);
+        ck_assert_uint_le(model_run(&celery, true, false, seed).most_waiting, 4);
+    }
 }
 END_TEST
 
@@ -561,6 +593,38 @@ START_TEST(a_new_worker_gets_only_its_share_while_estimates_explain_its_silence)
 }
 END_TEST
 
+/* The worker has run two short jobs, one at a time. */
+static void start_quietly(struct window *w)
+{
+    window_init(w, 1, MONO_MS);
+    for (mono_t now = 0; now < 40 * MONO_MS; now += 20 * MONO_MS) {
+        struct flight job = {.kind = 1, .estimate = 10 * MONO_MS};
+        window_delivered(w, &job, now);
+        (void)window_acked(w, &job, (struct window_bounds){0}, now + job.estimate);
+    }
+}
+
+START_TEST(a_worker_that_was_never_full_gets_more_long_jobs_up_to_its_share)
+{
+    struct window w;
+    start_quietly(&w);
+    ck_assert_uint_eq(fill(&w, 9, MONO_S, 1400 * MONO_MS), 3);
+    ck_assert_uint_eq(fill(&w, 9, 1400 * MONO_MS, 2 * MONO_S), 9);
+    ck_assert_uint_eq(fill(&w, 0, 2 * MONO_S, 50 * MONO_S), 16);
+}
+END_TEST
+
+START_TEST(an_overdue_short_job_shows_that_more_jobs_would_only_wait)
+{
+    struct window w;
+    struct flight jobs[] = {{.estimate = 120 * MONO_S}, {.kind = 1, .estimate = 10 * MONO_MS}};
+    start_quietly(&w);
+    window_delivered(&w, &jobs[0], MONO_S);
+    window_delivered(&w, &jobs[1], MONO_S);
+    ck_assert_uint_eq(fill(&w, 0, MONO_S, 50 * MONO_S), 3);
+}
+END_TEST
+
 START_TEST(a_wide_probe_takes_only_an_equal_share_of_the_backlog)
 {
     struct window w;
@@ -579,6 +643,10 @@ Suite *suite(void)
         awkward_workers_keep_their_throughput,
         workers_that_need_a_batch_keep_their_throughput,
         workers_that_pause_keep_their_throughput,
+        an_autoscaled_pool_gets_enough_to_grow_within_a_second,
+        a_worker_that_cannot_grow_gets_few_extra_jobs_and_only_once,
+        a_worker_that_was_never_full_gets_more_long_jobs_up_to_its_share,
+        an_overdue_short_job_shows_that_more_jobs_would_only_wait,
         a_napping_worker_keeps_a_narrow_window,
         nine_in_ten_drawn_workers_keep_their_throughput,
         a_worker_with_slow_outliers_does_not_keep_its_prefetch,
