@@ -18,6 +18,7 @@ unit_tests = {
     'predictor': predict_dep,
     'sept_rule': predict_dep,
     'chain': predict_dep,
+    'instant_acks': predict_dep,
     'histogram': predict_dep,
     'snapshot': predict_dep,
     'policy': policy_dep,

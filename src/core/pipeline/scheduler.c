@@ -1,6 +1,7 @@
 #include "core/pipeline/scheduler.h"
 
 #include "core/broker/owner.h"
+#include "core/predict/instant_acks.h"
 
 #include <stdlib.h>
 
@@ -8,6 +9,8 @@ struct scheduler {
     struct scheduler_options options;
     struct hb_broker *broker;
     struct notifier available;
+    struct instant_acks instant_acks;
+    const struct hb_settlement *timed; /* the ack that scheduler_ack_timed is handling, or NULL */
 };
 
 static unsigned level_of(const struct scheduler *s, const struct decision *decision)
@@ -94,13 +97,28 @@ void scheduler_pass(struct scheduler *s, const struct job *job, mono_t waited_fo
     pipeline_witness_arrival(s->options.pipeline, out->id, job, d, now - waited_for);
 }
 
+/* The budget and the witnesses get every duration, because the worker really was busy for only that long. */
+static void learn_timed(struct scheduler *s, const struct hb_lesson *lesson, mono_t now)
+{
+    if (instant_acks_admit(&s->instant_acks, pipeline_predictor(s->options.pipeline), lesson, now))
+        pipeline_learn(s->options.pipeline, lesson, now);
+}
+
+int scheduler_ack_timed(struct scheduler *s, const struct hb_settlement *ack, mono_t now)
+{
+    s->timed = ack;
+    int r = hb_broker_ack(s->broker, ack, now);
+    s->timed = NULL;
+    return r;
+}
+
 void scheduler_end_passed(struct scheduler *s, uint64_t id, enum witness_outcome outcome,
                           const struct hb_lesson *lesson, mono_t now)
 {
     struct pipeline *pipeline = s->options.pipeline;
     pipeline_witness_outcome(pipeline, id, outcome, lesson->duration_ms, now);
     if (lesson->duration_ms >= 0 && outcome == WITNESS_OK)
-        pipeline_learn(pipeline, lesson, now);
+        learn_timed(s, lesson, now);
     else if (lesson->duration_ms >= 0 && outcome == WITNESS_ERROR)
         pipeline_learn_failure(pipeline, lesson, now);
 }
@@ -149,8 +167,11 @@ void scheduler_pause(struct scheduler *s, bool is_paused)
 
 static void learn(void *ctx, const struct hb_lesson *lesson, int64_t now)
 {
-    const struct scheduler *s = ctx;
-    pipeline_learn(s->options.pipeline, lesson, now);
+    struct scheduler *s = ctx;
+    if (s->timed != NULL)
+        learn_timed(s, lesson, now);
+    else
+        pipeline_learn(s->options.pipeline, lesson, now);
 }
 
 static void failed(void *ctx, const struct hb_lesson *lesson, int64_t now)

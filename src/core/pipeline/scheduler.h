@@ -67,6 +67,11 @@ int scheduler_submit(struct scheduler *s, struct scheduler_message *m, mono_t no
 struct hb_message *scheduler_change_key(struct scheduler *s, struct hb_message *m,
                                         const struct job *job, mono_t now) MUST_CHECK;
 
+/* Like hb_broker_ack, for a duration that the worker has not stated: it is the time until the ack. The worker may have skipped
+ * the job, so the pipeline does not learn every such duration (core/predict/instant_acks.h). */
+int scheduler_ack_timed(struct scheduler *s, const struct hb_settlement *ack,
+                        mono_t now) MUST_CHECK;
+
 /* A *passed* job goes from RabbitMQ to a worker without waiting here. The pipeline counts it and learns from it as from
  * a submitted one, and its id is from the same sequence. */
 struct scheduler_passed {
@@ -78,7 +83,7 @@ struct scheduler_passed {
 /* `waited_for` is as in struct scheduler_message. */
 void scheduler_pass(struct scheduler *s, const struct job *job, mono_t waited_for, mono_t now,
                     struct scheduler_passed *out);
-/* The lesson's duration is negative if it is not known. */
+/* The lesson's duration is timed as for scheduler_ack_timed, or negative if it is not known. */
 void scheduler_end_passed(struct scheduler *s, uint64_t id, enum witness_outcome outcome,
                           const struct hb_lesson *lesson, mono_t now);
 

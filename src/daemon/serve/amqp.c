@@ -218,7 +218,7 @@ static int settle_at_broker(const struct serve_amqp *w, const struct proxy_settl
     if (d != NULL && !s->is_blameless)
         d->returns += d->returns < UINT16_MAX;
     switch (s->outcome) {
-    case PROXY_ACK: return hb_broker_ack(broker_of(w), &h, clock_now());
+    case PROXY_ACK: return scheduler_ack_timed(w->source->scheduler, &h, clock_now());
     case PROXY_FAIL:
         h.reason = (struct hb_bytes){failed, sizeof failed - 1};
         return hb_broker_nack(broker_of(w), &h, clock_now());

@@ -253,10 +253,53 @@ START_TEST(a_passed_job_teaches_and_shares_the_numbers)
 }
 END_TEST
 
+static void serve_stated(struct fixture *x, double ms)
+{
+    submit(x, "job", NULL, 1);
+    serve(x, "job", ms, 1);
+}
+
+static void serve_timed(struct fixture *x, double ms)
+{
+    struct hb_delivery d;
+    submit(x, "job", NULL, 1);
+    ck_assert_int_eq(hb_broker_pull(scheduler_broker(x->scheduler), 1, 1, &d), HB_BROKER_OK);
+    struct hb_settlement s = {.consumer = 1, .id = d.id, .token = d.token, .duration_ms = ms};
+    ck_assert_int_eq(scheduler_ack_timed(x->scheduler, &s, 1), HB_BROKER_OK);
+}
+
+static void serve_passed(struct fixture *x, double ms)
+{
+    struct scheduler_passed passed;
+    struct job job = {.app_id = text_of("p"), .type = text_of("job"), .header = no_header};
+    scheduler_pass(x->scheduler, &job, 0, 1, &passed);
+    passed.lesson.duration_ms = ms;
+    scheduler_end_passed(x->scheduler, passed.id, WITNESS_OK, &passed.lesson, 1);
+}
+
+START_TEST(only_a_stated_duration_makes_a_long_kind_short_at_once)
+{
+    void (*const ways[])(struct fixture *, double) = {serve_timed, serve_passed, serve_stated};
+    for (size_t way = 0; way < ARRAY_SIZE(ways); way++) {
+        struct fixture x;
+        setup_by(&x, PIPELINE_PREDICTIVE, HB_RULE_SEPT);
+        for (int i = 0; i < 20; i++)
+            serve_timed(&x, 400);
+        for (int i = 0; i < 100; i++)
+            ways[way](&x, 1);
+        double estimate_ms = submit(&x, "job", NULL, 1).estimate_ms;
+        ck_assert_msg(ways[way] == serve_stated ? estimate_ms < 20 : estimate_ms > 300,
+                      "way %zu gives %g ms", way, estimate_ms);
+        teardown(&x);
+    }
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {acks_teach_the_next_decision,
                                   long_failures_teach_by_the_rule_sept,
+                                  only_a_stated_duration_makes_a_long_kind_short_at_once,
                                   owners_hear_of_the_end,
                                   a_passed_job_teaches_and_shares_the_numbers,
                                   a_producers_priority_is_a_level,
