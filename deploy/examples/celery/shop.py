@@ -3,20 +3,28 @@
     celery -A shop -b URL worker -Q orders,media -c 4 -E     runs the tasks
     python3 shop.py URL                                      sends a burst of tasks, and waits for their results
 
+The results are files in the folder shop-results beside this file, so run both commands on one machine.
+
 With `backend: rabbitmq`, add this line at the end:
 
     import harbinger_celery; harbinger_celery.use_work_queue(app, queue=["orders", "media"])
 """
 # mypy: allow-untyped-decorators
+import pathlib
 import random
 import sys
 import time
 
 import celery
-import celery.result
 
-app = celery.Celery("shop", backend="rpc://")
+RESULTS = pathlib.Path(__file__).absolute().with_name("shop-results")
+RESULTS.mkdir(exist_ok=True)
+
+app = celery.Celery("shop", backend=f"file://{RESULTS}")
 app.conf.task_routes = {"orders.*": {"queue": "orders"}, "media.*": {"queue": "media"}}
+# RabbitMQ 4.3 accepts a transient queue only if it is exclusive. Celery has these settings from version 5.6 on.
+app.conf.control_queue_exclusive = True
+app.conf.event_queue_exclusive = True
 
 
 @app.task(name="orders.confirm")
@@ -47,7 +55,9 @@ def main() -> None:
     random.shuffle(tasks)
     results = [task.delay() for task in tasks]
     print(f"Sent {len(results)} tasks. Waiting for the workers.", flush=True)
-    celery.result.ResultSet(results).join_native()  # get() would wait a second for each result that has already arrived
+    for result in results:
+        result.get(interval=0.1)
+        result.forget()
     print("All tasks are done.")
 
 
