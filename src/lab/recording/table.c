@@ -99,7 +99,8 @@ static struct text cell_of(const struct job_table *t, size_t row, int column)
     return c->cells[row] != JOB_TABLE_ABSENT ? c->values.texts[c->cells[row]] : (struct text){0};
 }
 
-uint64_t job_table_size(const struct job_table *t, size_t row, int column)
+/* Returns the cell as a size, or TRACE_NO_SIZE if it is absent, negative or no number. */
+static uint64_t job_table_size(const struct job_table *t, size_t row, int column)
 {
     struct text cell = column != JOB_TABLE_NONE ? cell_of(t, row, column) : (struct text){0};
     double v;

@@ -47,9 +47,6 @@ int job_table_put(struct job_table *t, size_t row, int column, struct text value
  * count from the first one. */
 int job_table_arrange(struct job_table *t, size_t most) MUST_CHECK;
 
-/* Returns the cell as a size, or TRACE_NO_SIZE if it is absent, negative or no number. */
-uint64_t job_table_size(const struct job_table *t, size_t row, int column);
-
 /* Returns the mean length of a body in bytes, and at least 1. The table must have a row. */
 uint64_t job_table_mean_body(const struct job_table *t);
 
