@@ -58,8 +58,8 @@ const struct command commands[] = {
      "queues and exchanges that it names. Prints each finding with its fix, and whether Harbinger\n"
      "keeps each of the intake's rules. Changes nothing. Policies and consumers are checked only\n"
      "with management.uri. With a list of queues, it checks all named entries, or the one that\n"
-     "--queue selects. It also warns about public ports that have no token or TLS, and about a\n"
-     "running daemon that does not order a queue's jobs.\n"
+     "--queue selects. It also warns about public ports that have no token or TLS, about a\n"
+     "running daemon that does not order a queue's jobs, and about Celery's task events.\n"
      "Exit status: 0 no problem, 1 a problem was found, 3 no problem was found, but the check is\n"
      "incomplete. Warnings do not change it.\n",
      cli_check_options, cli_check, true},

@@ -124,6 +124,14 @@ bool rabbit_call(struct rabbit *r, amqp_method_number_t id, void *decoded,
     return done;
 }
 
+bool rabbit_has_celery_control(struct rabbit *r)
+{
+    char name[256];
+    (void)snprintf(name, sizeof name, "%.248s.pidbox", r->conf->celery.control_exchange);
+    amqp_exchange_declare_t declare = {.exchange = lib_bytes(text_of(name)), .passive = true};
+    return rabbit_call(r, AMQP_EXCHANGE_DECLARE_METHOD, &declare, NULL, NULL);
+}
+
 int rabbit_open(struct rabbit *r, const struct conf *c)
 {
     *r = (struct rabbit){.conf = c, .base = event_base_new()};

@@ -53,6 +53,11 @@ void rabbit_close(struct rabbit *r);
 bool rabbit_call(struct rabbit *r, amqp_method_number_t id, void *decoded,
                  void (*reply)(void *ctx, const void *decoded), void *ctx) MUST_CHECK;
 
+#define RABBIT_CELERY_QUEUE "celery" /* Celery's default queue */
+
+/* Whether a Celery worker has declared its control exchange in the vhost. Also false if RabbitMQ does not show it. */
+bool rabbit_has_celery_control(struct rabbit *r);
+
 /* Runs the loop until *done, at most for so long. False: it is not done, and r->why says why. */
 bool rabbit_run(struct rabbit *r, const bool *done, mono_t limit_for) MUST_CHECK;
 

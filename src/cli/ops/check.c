@@ -47,6 +47,26 @@ static bool collect(struct rabbit *r, struct evidence *e)
     return done && !outcome.lost;
 }
 
+/* RabbitMQ does not show whether a worker sends events, so this is only a warning, once for each vhost. The workers of a work
+ * queue have the module for the sidecar, which turns the events on. */
+static void propose_events(struct rabbit *r, const struct evidence *e, json_t *warnings)
+{
+    const struct conf *c = r->conf;
+    if (c->celery.enable_events || e->probes[TRIAL_COUNT_WORK].n_consumers > 0)
+        return;
+    json_t *warning = json_pack(
+        "{s:o, s:s, s:s}", "where", json_sprintf("vhost '%s'", c->vhost), "what",
+        "Celery uses it, and by default only its task events tell how long tasks take", "fix",
+        "set celery.enable_events: true, unless the workers have -E or call use_work_queue");
+    bool is_new = true;
+    for (size_t i = 0; i < json_array_size(warnings); i++)
+        is_new = is_new && !json_equal(warning, json_array_get(warnings, i));
+    if (is_new &&
+        (strcmp(c->intake.queue, RABBIT_CELERY_QUEUE) == 0 || rabbit_has_celery_control(r)))
+        (void)json_array_append(warnings, warning);
+    json_decref(warning);
+}
+
 /* Returns whether RabbitMQ could be reached. */
 static bool check(const struct conf *c, struct verdict *v, struct hold_report *hold)
 {
@@ -65,8 +85,10 @@ static bool check(const struct conf *c, struct verdict *v, struct hold_report *h
     else
         verdict_unseen(v, "RabbitMQ", r.why.code != 0 ? r.why.msg : "it did not answer");
     bool reached = r.up || r.why.code == ERR_REFUSED;
-    if (is_collected)
+    if (is_collected) {
+        propose_events(&r, &e, hold->warnings);
         hold_report_add(hold, &r);
+    }
     rabbit_close(&r);
     evidence_fini(&e);
     return reached;

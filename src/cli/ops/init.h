@@ -16,7 +16,8 @@ struct found_queue {
 struct found_queues {
     struct found_queue *v; /* sorted by vhost and name */
     size_t n;
-    size_t n_reserved; /* reply and control queues and Harbinger's own, which are not in `v` */
+    size_t n_reserved;     /* reply and control queues and Harbinger's own, which are not in `v` */
+    size_t n_celery_signs; /* Celery's default queue, control queues and control exchange */
 };
 
 struct init_request {

@@ -58,6 +58,7 @@ static struct found_queue *add(struct found_queues *found, const char *vhost, co
 {
     struct found_queue *q = &found->v[found->n++];
     *q = (struct found_queue){.vhost = strdup(vhost), .name = strdup(name)};
+    found->n_celery_signs += strcmp(name, RABBIT_CELERY_QUEUE) == 0;
     if (conf_name_problem(vhost) != NULL || conf_name_problem(name) != NULL)
         q->left_out = "the file cannot hold its name; a match entry can cover it";
     else if (strncmp(name, "amq.", 4) == 0)
@@ -136,6 +137,7 @@ static int take_all(const struct init_request *request, const json_t *answers,
         const char *vhost = answer_text(answer, "vhost"), *name = answer_text(answer, "name");
         if (request->vhost != NULL && strcmp(vhost, request->vhost) != 0)
             continue;
+        found->n_celery_signs += strstr(name, ".pidbox") != NULL;
         if (conf_is_reserved_queue(name)) {
             found->n_reserved++;
             continue;
@@ -213,6 +215,7 @@ static int find(const struct init_request *request, struct rabbit *r, struct fou
     json_decref(answers);
     if (code < 0)
         return err_set(e, code, "%s", err_name(code));
+    found->n_celery_signs += rabbit_has_celery_control(r);
     qsort(found->v, found->n, sizeof *found->v, compare_queues);
     return 0;
 }

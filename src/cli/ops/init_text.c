@@ -164,6 +164,16 @@ static void put_proxy_listeners(struct writer *w, const struct conf *c)
            "  listen: \"\"\n");
 }
 
+/* The option changes every Celery worker in the vhost, so the file only proposes it. */
+static void put_celery(struct writer *w)
+{
+    put(w, "\n# Celery uses this RabbitMQ. By default only its task events tell how long tasks "
+           "take. To turn them\n"
+           "# on in all workers without -E, uncomment these lines. See docs/reference/celery.md.\n"
+           "# celery:\n"
+           "#   enable_events: true\n");
+}
+
 static void put_name_and_note(struct writer *w, const struct found_queue *q)
 {
     put_name(w, q->name);
@@ -267,7 +277,8 @@ static void put_proxy_steps(struct writer *w, const struct init_plan *plan, cons
         "(examples/celery)\n"
         "%s       others: connect through HAProxy (examples/haproxy)\n",
         prefix, prefix, prefix);
-    put(w, "%s  4. See what Harbinger learns: harbinger top, and harbinger keys\n", prefix);
+    put(w, "%s     Start Celery with -E: Harbinger learns the durations from its task events.\n",
+        prefix);
 }
 
 /* A worker's line is `start`, the queue, `middle`, the work queue, and `end`. Python and JavaScript read the
@@ -327,8 +338,7 @@ static void put_sidecar_steps(struct writer *w, const struct init_plan *plan, co
         "%s     The workers' user must be able to read the work queue and write to "
         "harbinger.reports.\n",
         prefix);
-    put_command(w, plan, prefix, "4. After a busy period, see the durations: harbinger keys");
-    put_command(w, plan, prefix, "   and the forecast: harbinger gain");
+    put(w, "%s     For Celery, the line also turns on the task events, as -E does.\n", prefix);
 }
 
 int init_next_steps(const struct init_plan *plan, const char *prefix, struct buf *out)
@@ -342,6 +352,15 @@ int init_next_steps(const struct init_plan *plan, const char *prefix, struct buf
         put_sidecar_steps(&w, plan, prefix);
     else
         put_proxy_steps(&w, plan, prefix);
+    if (plan->found->n_celery_signs > 0)
+        put(&w,
+            "%s     Celery uses this RabbitMQ. Instead of -E, you can uncomment "
+            "celery.enable_events in the file.\n",
+            prefix);
+    put_command(&w, plan, prefix, "4. After a busy period, see the durations: harbinger keys");
+    put_command(&w, plan, prefix, "   and the forecast: harbinger gain");
+    put(&w, "%s     The page at http://%.100s/ shows the forecast, and what waits.\n", prefix,
+        plan->request->conf->http.listen);
     put(&w, "%s  5. Set mode: predictive and send SIGHUP, so that short jobs go first.\n", prefix);
     return w.result;
 }
@@ -373,6 +392,8 @@ int init_configuration(const struct init_plan *plan, struct buf *out)
         put_http(&w, c);
     else
         put_proxy_listeners(&w, c);
+    if (plan->found->n_celery_signs > 0)
+        put_celery(&w);
     if (sole != NULL)
         put_intake(&w, sole);
     else

@@ -1,6 +1,7 @@
 """harbinger init, on a node with the management plugin."""
 import ast
 import contextlib
+import json
 import os
 import pathlib
 import re
@@ -55,7 +56,8 @@ def the_file_lists_what_can_be_reordered():
         for words in "\nmode: shadow\n", 'rpc:\n  listen: ""', "\nmanagement:", "is a stream", "single active", "exclusive":
             assert words in text, (words, text)
         assert f"with {len(names)} queues" in said and "Next steps" in said, said
-        assert "-I harbinger_celery" in said and "HAProxy" in said, said
+        for words in "-I harbinger_celery", "HAProxy", " -E", "harbinger gain", "http://127.0.0.1:9690/", "celery.enable_events":
+            assert words in said, (words, said)
         equal((v.queues(), os.listdir(folder)), (before, ["harbinger.yaml"]))
 
 
@@ -169,6 +171,31 @@ def the_sidecar_gets_only_the_queues_that_have_a_consumer():
         text = (folder / "harbinger.yaml").read_text()
         assert f'/{w.name}"\n' in text and '  queue: "jobs" # 1 consumer' in text, text
         assert f'"dead" in vhost "{w.name}": the management API shows no consumer' in text, text
+
+
+def init_and_check_propose_events_when_they_see_celery():
+    def propose(*words):
+        """Whether init does, and where check does."""
+        said = _init(folder, f"--uri={v.uri()}", "--force", *words)
+        equal("enable_events" in said, "enable_events" in path.read_text(), said)
+        return "enable_events" in said, warnings()
+
+    def warnings():
+        done = subprocess.run([str(CLI), "check", "-c", str(path), "--json"], capture_output=True, timeout=120, check=False)
+        return [one["where"] for one in json.loads(done.stdout)["warnings"] if "celery.enable_events" in one["fix"]]
+
+    with Vhost() as v, _folder() as folder:
+        path, once = folder / "harbinger.yaml", [f"vhost '{v.name}'"]
+        queues = [f"--queue={v.declare(name)}" for name in ("orders", "media")]
+        equal(propose(*queues), (False, []), "without Celery")
+        equal(propose(f"--queue={v.declare('celery')}"), (True, once), "with its default queue")
+        v.channel.exchange_declare("celery.pidbox", "fanout")
+        equal(propose(*queues), (True, once), "with its control exchange")
+        path.write_text(path.read_text().replace("# celery:\n#   enable_events", "celery:\n  enable_events"))
+        equal((len(_entries(path)), warnings()), (2, []), "with the option")
+        equal(propose("--backend=rabbitmq", queues[0]), (True, once), "for the sidecar")
+        v.channel.basic_consume(v.declare("harbinger.work"), print)
+        equal(warnings(), [], "with a worker of the work queue")
 
 
 def words_that_do_not_fit_the_backend_are_refused():
