@@ -2,47 +2,60 @@
 
 #include "core/predict/predictor_internal.h"
 
-/* An instant ack comes within AT_ONCE_MS and within a tenth of the median, which is at least LONG_MS. */
-enum { AT_ONCE_MS = 50, LONG_MS = 100, TIMES_SHORTER = 10 };
-enum { LEARNED_IN_A_ROW = 3 };
+#include <math.h>
 
+/* A key is long if it has three durations and its median reaches LONG_MS. An instant ack takes less than that, and less than a
+ * quarter of the median. The limit is generous, because a busy worker needs tens of milliseconds to skip a batch of jobs. */
+enum { LONG_MS = 100, LEAST_DURATIONS = 3, TIMES_SHORTER = 4 };
+
+/* The first acks of a series are learned, but at most one for every four durations, so that they cannot tip the median. */
+enum { LEARNED_IN_A_ROW = 3, DURATIONS_PER_LEARNED = 4 };
+
+/* A few slow jobs may have been a cold start, so the doubt lasts at most five times as long as all the key's jobs have run. */
+enum { DOUBT_PER_WORK = 5 };
 #define DOUBT_FOR (60 * MONO_S)
 
 /* A value that has no durations yet is judged by its kind, which would learn the duration too. */
-static bool is_instant(const struct hb_predictor *p, const struct hb_lesson *l, mono_t now)
+static bool is_instant(const struct hb_predictor *p, const struct hb_lesson *l, mono_t now,
+                       struct hb_key_info *known)
 {
-    struct hb_key_info info;
-    return (hb_predictor_explain(p, l->key, now, &info) ||
-            hb_predictor_explain(p, value_key_kind(l->key), now, &info)) &&
-           info.median_ms >= LONG_MS && info.median_ms > TIMES_SHORTER * l->duration_ms;
+    return (hb_predictor_explain(p, l->key, now, known) ||
+            hb_predictor_explain(p, value_key_kind(l->key), now, known)) &&
+           known->n >= LEAST_DURATIONS && known->median_ms >= LONG_MS &&
+           known->median_ms > TIMES_SHORTER * l->duration_ms;
 }
 
 /* Counts an instant ack, and returns whether it is learned. */
-static bool extend(struct instant_series *s, mono_t now)
+static bool extend(struct instant_series *s, const struct hb_key_info *known, mono_t now)
 {
-    if (++s->n <= LEARNED_IN_A_ROW)
+    if (s->n_learned < LEARNED_IN_A_ROW && s->n_learned < known->n / DURATIONS_PER_LEARNED) {
+        s->n_learned++;
         return true;
-    if (s->n == LEARNED_IN_A_ROW + 1 && now - s->doubted_at >= DOUBT_FOR)
+    }
+    if (s->n_doubted++ == 0 && now - s->doubted_at >= DOUBT_FOR)
         s->doubted_since = now;
     s->doubted_at = now;
-    return now - s->doubted_since >= DOUBT_FOR;
+    double work_ms = (double)known->n * known->median_ms;
+    return mono_to_ms(now - s->doubted_since) >=
+           fmin(mono_to_ms(DOUBT_FOR), DOUBT_PER_WORK * work_ms);
 }
 
 bool instant_acks_admit(struct instant_acks *a, const struct hb_predictor *p,
                         const struct hb_lesson *l, mono_t now)
 {
-    bool has_run = l->duration_ms >= AT_ONCE_MS;
-    if (p->options.rule != HB_RULE_SEPT || !(has_run || is_instant(p, l, now)))
+    struct hb_key_info known;
+    bool has_run = l->duration_ms >= LONG_MS;
+    if (p->options.rule != HB_RULE_SEPT || !(has_run || is_instant(p, l, now, &known)))
         return true;
     struct hash_seed seed = {p->options.seed[0], p->options.seed[1]};
     uint64_t kind = hash_bytes(&seed, l->key.p, value_key_kind(l->key).n);
     struct instant_series *s = &a->series[kind % INSTANT_ACKS_SLOTS];
     if (has_run) {
         if (s->kind == kind)
-            s->n = 0;
+            s->n_learned = s->n_doubted = 0;
         return true;
     }
     if (s->kind != kind)
         *s = (struct instant_series){.kind = kind, .doubted_at = now - DOUBT_FOR};
-    return extend(s, now);
+    return extend(s, &known, now);
 }

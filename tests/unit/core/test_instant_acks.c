@@ -75,6 +75,30 @@ START_TEST(skipped_jobs_leave_a_long_kind_long)
 }
 END_TEST
 
+/* These times are those of a real Celery worker on a busy machine. */
+START_TEST(a_few_durations_withstand_slow_and_uneven_acks)
+{
+    static const double ms[] = {7, 14, 2, 48, 62, 40, 8, 9, 23, 33};
+    struct fixture x;
+    setup(&x, HB_RULE_SEPT, 4);
+    for (int i = 0; i < 100; i++)
+        ack_many(&x, REPORT, 1, ms[i % 10], 10 * MONO_MS);
+    ck_assert_double_gt(info_of(&x, REPORT).estimate_ms, 320);
+    hb_predictor_free(x.predictor);
+}
+END_TEST
+
+START_TEST(a_slow_start_is_outgrown_within_seconds)
+{
+    struct fixture x;
+    setup(&x, HB_RULE_SEPT, 0);
+    ack_many(&x, EXPORT, 4, 150, 0);
+    ack_many(&x, EXPORT, 60, 2, 100 * MONO_MS);
+    ck_assert_double_lt(info_of(&x, EXPORT).median_ms, 5);
+    hb_predictor_free(x.predictor);
+}
+END_TEST
+
 START_TEST(a_kind_that_has_become_short_follows_within_minutes)
 {
     struct fixture x;
@@ -172,11 +196,10 @@ START_TEST(all_else_is_learned)
         int n_before;
         double before_ms, then_ms;
     } cases[] = {
-        {HB_RULE_PAPER, 50, 400, 1},
-        {HB_RULE_SEPT, 2, 400, 1},     /* only the first jobs were slow */
-        {HB_RULE_SEPT, 50, 60, 1},     /* the kind is not long */
-        {HB_RULE_SEPT, 50, 200, 40},   /* the jobs are not much shorter */
-        {HB_RULE_SEPT, 50, 60000, 50}, /* the acks do not come at once */
+        {HB_RULE_PAPER, 50, 400, 1},    {HB_RULE_SEPT, 1, 400, 1}, /* only the first job was slow */
+        {HB_RULE_SEPT, 50, 60, 1},                                 /* the kind is not long */
+        {HB_RULE_SEPT, 50, 200, 70},    /* the jobs are not much shorter */
+        {HB_RULE_SEPT, 50, 60000, 100}, /* the acks do not come at once */
     };
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         struct fixture x;
@@ -191,6 +214,8 @@ END_TEST
 Suite *suite(void)
 {
     const TTest *const tests[] = {skipped_jobs_leave_a_long_kind_long,
+                                  a_few_durations_withstand_slow_and_uneven_acks,
+                                  a_slow_start_is_outgrown_within_seconds,
                                   a_kind_that_has_become_short_follows_within_minutes,
                                   a_rare_kind_that_has_become_short_loses_one_duration,
                                   cache_hits_keep_a_fair_mean,
