@@ -30,8 +30,11 @@ enum { DIFFERENT_LENGTH = 2, LENGTH_MEMORY = 8 };
 /* A handler idles for a round trip after each job unless another one waits. Only jobs of so many round trips can afford that. */
 enum { BUSY_TRIPS = 10 };
 
-/* A job that was kept back for a rate limit is remembered for this many acks. */
-enum { KEPT_JOB_MEMORY = 1000 };
+/* A queue waits for a rival without room for at most the time of so many of its own jobs. */
+enum { MOST_HELD_JOBS = 3 };
+
+/* Celery can reorder two early acks by chance. */
+enum { KEPT_BACK_PASSES = 2 };
 
 static struct sharing *member_at(struct list *node)
 {
@@ -227,30 +230,33 @@ static void correct_charge(struct sharing *s, const struct sharing_job *job, mon
 }
 
 /* Whether the worker has no idle handler, although the rival can take no further job. A rival that fills only a part of the
- * pool may have handlers of its own. Jobs that wait for their early ack show a full pool, unless the worker keeps them back. */
-static bool is_busy_with(const struct sharing *pool, const struct sharing *rival)
+ * pool may have handlers of its own. Jobs that wait for their early ack show a full pool, unless the member's latest jobs have
+ * passed them. Then the worker may keep them back for a rate limit. */
+static bool is_busy_with(const struct sharing *pool, const struct sharing *rival,
+                         const struct sharing *member)
 {
     const struct concurrency *c = &pool->window.worker;
     if (sharing_acks_early(rival))
-        return n_unacked(rival) > 0 && c->n_settled >= pool->keeps_jobs_until;
+        return n_unacked(rival) > 0 && member->n_passes < KEPT_BACK_PASSES;
     return n_unacked(rival) >= c->slots + (rival->shortest < BUSY_TRIPS * c->round_trip);
 }
 
 /* To wait for a rival that takes its job at once costs nothing. To wait for one without room keeps a long job out of the
- * worker's buffer. The worker's silence then counts as the rival's time, so a job that hangs holds no other queue up for long. */
+ * worker's buffer. That wait has a limit, because the rival's jobs may hang. */
 bool sharing_yields(const struct sharing *s, const struct sharing *rival, bool has_room, mono_t now)
 {
     const struct sharing *arena = arena_of(s);
     if (arena == NULL || arena != arena_of(rival) || arena->wish == WISH_WIDE ||
         !queues_differ(arena))
         return false;
-    mono_t lead = next_start(s, arena) - next_start(rival, arena);
-    if (has_room || lead <= 0)
-        return lead > 0;
-    while (s->parent != arena)
-        s = s->parent;
-    return limits(arena) && s->n_compared >= COMPARED_ACKS && is_busy_with(arena, rival) &&
-           now - arena->window.stall.progress_at < lead;
+    if (next_start(s, arena) <= next_start(rival, arena))
+        return false;
+    const struct sharing *member = s;
+    while (member->parent != arena)
+        member = member->parent;
+    return has_room || (limits(arena) && member->n_compared >= COMPARED_ACKS &&
+                        is_busy_with(arena, rival, member) &&
+                        now - s->window.stall.progress_at < MOST_HELD_JOBS * s->longest);
 }
 
 /* ---- verdicts ---- */
@@ -341,6 +347,8 @@ static void compare(struct sharing *member, const struct sharing_job *job, unsig
     if (n_unacked(group) == n_unacked(member))
         return;
     uint32_t rank = concurrency_rank(&group->window.worker, &job->flights[level]);
+    bool passes = rank > concurrency_rank(&member->window.worker, &job->flights[level - 1]);
+    member->n_passes = passes ? member->n_passes + 1 : 0;
     if (r->n++ == 0)
         r->length = maximum(times(running, ROUND_FACTOR), LEAST_ROUND);
     r->running += running;
@@ -349,12 +357,9 @@ static void compare(struct sharing *member, const struct sharing_job *job, unsig
     member->n_compared += member->n_compared < COMPARED_ACKS;
 }
 
-static void note_job_time(struct sharing *group, const struct sharing *consumer,
-                          const struct flight *job, mono_t now)
+static void note_job_time(struct sharing *group, const struct sharing *consumer, mono_t took)
 {
-    if (job->n_overtaken > 0 && now - job->overtaken_at >= WINDOW_TICK)
-        group->keeps_jobs_until = group->window.worker.n_settled + KEPT_JOB_MEMORY;
-    group->fastest = mono_min(group->fastest, now - job->sent_at);
+    group->fastest = mono_min(group->fastest, took);
     group->jobs_vary = group->jobs_vary || concurrency_jobs_vary(&consumer->window.worker);
 }
 
@@ -397,7 +402,7 @@ mono_t sharing_acked(struct sharing *s, struct sharing_job *job, struct window_b
     level = 1;
     for (struct sharing *group = s->parent; group != NULL; group = group->parent, level++) {
         count_time(group, now);
-        note_job_time(group, s, &job->flights[level], now);
+        note_job_time(group, s, now - job->flights[level].sent_at);
         mono_t by_group = window_acked(&group->window, &job->flights[level], bounds_of(group), now);
         ran = choose(group, job, level, by_group, ran);
         if (group->round.n > 0 && group->round.n >= group->round.length) {

@@ -65,6 +65,7 @@ struct sharing {
     struct list sibling;    /* parent.members, or none */
     enum sharing_wish wish; /* the caller sets a consumer's */
     uint32_t n_compared;    /* its acks that have counted in its parent's rounds, up to a few */
+    uint32_t n_passes;      /* its latest acks in a row that have passed a job of another member */
     uint64_t queues; /* the caller sets a hash of a consumer's queue; a group has their sum */
 
     /* The worker time of a consumer's jobs. A group has the most that a member had before one of its jobs. */
@@ -83,8 +84,6 @@ struct sharing {
     mono_t fastest;         /* the least time from a delivery to its ack */
     mono_t worked;          /* the time for which it has had unacked jobs */
     mono_t worked_at;       /* `worked` counts until then */
-    uint64_t
-        keeps_jobs_until; /* until this ack, the worker counts as keeping jobs back for a rate limit */
 };
 
 /* The arguments are those of window_init. */
