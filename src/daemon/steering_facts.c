@@ -118,6 +118,8 @@ static struct hold_workers gather_workers(struct queue *q, const struct broker_s
         .local = now.proxy.local,
         .passed = now.proxy.passed,
         .counted = now.proxy.counted,
+        .pollers = now.proxy.pollers,
+        .newcomers = clamped(now.proxy.n_newcomers - before.n_newcomers),
         .has_exclusive = now.proxy.has_exclusive,
         .has_room = (now.proxy.has_room || now.get_was_empty) && !is_room_reserved(broker),
         .has_polled = now.proxy.n_gets != before.n_gets,

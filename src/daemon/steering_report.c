@@ -60,6 +60,10 @@ static struct words words_for(const struct queue *q, enum hold_obstacle obstacle
                                   ? STEERING_OUT_OF_REACH
                                   : "a job could not start although a worker had room",
                               "; Harbinger will try again"};
+    case HOLD_TURNOVER:
+        return (struct words){
+            "workers have left or changed the replica before they got the held jobs",
+            "; Harbinger will try again when they stay connected"};
     case HOLD_REFUSED:
         return (struct words){"RabbitMQ does not let the daemon consume the queue; its user needs "
                               "the read permission",

@@ -1,6 +1,6 @@
 /*
  * What must hold. The checks look at the models, and not at the facts that the product was given. Each invariant stands above
- * its check, with its exceptions. The first four compare the run with that on the plain queue.
+ * its check, with its exceptions. The first five compare the run with that on the plain queue.
  */
 #include "sim/rabbit.h"
 
@@ -380,6 +380,8 @@ void check_start(struct world *w, struct task *t, const struct content *seen, bo
                    NUMBER(w, tasks, t), (int)seen->exchange.n, seen->exchange.p);
     if (t->n_starts == 0 && is_local && t->is_worn && t->most_returns == w->rabbit.delivery_limit)
         t->began_spent = true;
+    if (t->n_starts == 0)
+        t->n_returns_unseen = t->most_returns;
     if (t->n_first_starts < t->n_published) {
         struct task *twin = &t[t->n_first_starts++];
         twin->was_started = true;
@@ -390,20 +392,60 @@ void check_start(struct world *w, struct task *t, const struct content *seen, bo
 }
 
 /*
+ * unmarked: workers that go from replica to replica, without another fault, find few more jobs marked as redelivered than on the
+ * plain queue: the first replica's deep window, and two windows of each replica, however often they move. On a quorum queue, a
+ * job's count is at most 3 above the highest one there, which is what `calm` allows for one fault.
+ */
+struct marks {
+    unsigned n_jobs, highest_count;
+};
+
+static struct marks marks_of(const struct world *w)
+{
+    struct marks m = {0};
+    for (const struct task *t = w->tasks; t < w->tasks + w->n_tasks; t++) {
+        m.n_jobs += t->n_returns_unseen > 0;
+        m.highest_count = (unsigned)maximum(m.highest_count, t->n_returns_unseen);
+    }
+    return m;
+}
+
+static void compare_marks(struct world *w, const struct world *plain)
+{
+    if (w->ledger.n_faults > 1 || w->faults[0].kind != FAULT_TURNOVER)
+        return;
+    struct marks own = marks_of(w), control = marks_of(plain);
+    unsigned more = largest_window(w) + 2 * w->n_replicas * w->options.window;
+    if (own.n_jobs > control.n_jobs + more)
+        world_fail(w, INVARIANT_UNMARKED,
+                   "%u jobs are marked, %u on the plain queue, and %u more may be", own.n_jobs,
+                   control.n_jobs, more);
+    if (w->rabbit.is_quorum && own.highest_count > control.highest_count + 3)
+        world_fail(w, INVARIANT_UNMARKED,
+                   "a job starts with a count of %u, and none above %u on the plain queue",
+                   own.highest_count, control.highest_count);
+}
+
+/*
  * ordered: a replica with workers holds for 0.9 of the time without a fault. It has 3 s to return after each.
  *
- * - After a foreign consumer or a stall it waits for 5 s, or twice as long as before if jobs had to go back.
- *   After a refusal it waits for its consumer's backoff.
+ * - After a foreign consumer, a stall or turnover it waits for 5 s, or twice as long as before if jobs had to go back.
+ *   Repeated turnover takes a minute. After a refusal it waits for its consumer's backoff.
  */
 static void note_setback(struct world *w, struct replica *r, const struct hold *before)
 {
     bool has_setback = r->hold.setback != HOLD_NO_OBSTACLE;
+    bool lasts = r->hold.count.foreign > 0 ||
+                 (r->hold.setback == HOLD_TURNOVER && is_recent(w, r->lost_worker_at, MONO_S));
     bool has_cost = r->n_waiting > 0 || r->hold.setback == HOLD_STALL;
     if (has_setback && before->setback == HOLD_NO_OBSTACLE)
         r->pause =
             mono_max(has_cost ? 2 * r->pause : r->pause * (before->decision.state != HOLD_HOLDING),
                      FIRST_PAUSE);
-    if (has_setback && (r->hold.count.foreign > 0 || r->hold.setback != before->setback))
+    if (r->hold.setback == HOLD_TURNOVER && before->setback != HOLD_TURNOVER &&
+        is_recent(w, before->turnover.handed_over_at, 300 * MONO_S))
+        r->pause = mono_max(r->pause, 60 * MONO_S);
+    if (has_setback && (lasts || r->hold.setback != before->setback))
         w->ledger.paused_until = mono_max(w->ledger.paused_until, w->now + r->pause);
 }
 
@@ -441,6 +483,7 @@ void check_against_plain(struct world *w, const struct world *plain)
     compare_repeats(w, plain);
     compare_waits(w, plain);
     compare_ends(w, plain);
+    compare_marks(w, plain);
     check_order(w);
 }
 

@@ -110,6 +110,18 @@ static void take_each_setback_for_costly(struct hold_facts *f)
     f->queue.spilled = f->answer.consumers > f->intake.counted + f->workers.counted;
 }
 
+static void overlook_that_workers_leave(struct hold_facts *f)
+{
+    f->workers.pollers = MAX_WORKERS;
+}
+
+static void give_up_without_workers(struct hold_facts *f)
+{
+    f->bypassed = f->bypassed || (f->workers.local + f->workers.passed + f->workers.pollers == 0 &&
+                                  !f->workers.has_bound);
+    overlook_that_workers_leave(f);
+}
+
 const struct plant plants[] = {
     {"copies-change-the-route", INVARIANT_INTACT, 1, .in_order = copy_all},
     {"copies-push-new-jobs-out", INVARIANT_NEWEST, 147, .in_order = copy_all},
@@ -117,13 +129,13 @@ const struct plant plants[] = {
     {"copies-join-the-tail", INVARIANT_PROMPT, 8, .in_order = copy_all},
     {"worn-copies-join-the-tail", INVARIANT_PROMPT, 370, .in_queue = take_all_for_worn},
     {"ack-without-confirm", INVARIANT_KEPT, 89, .in_order = copy_all, .ignores_refusals = true},
-    {"hold-returned-jobs", INVARIANT_RUN, 206, .in_order = hold_returned_jobs},
+    {"hold-returned-jobs", INVARIANT_RUN, 609, .in_order = hold_returned_jobs},
     {"give-back-before-the-cancel", INVARIANT_CALM, 1, .in_decision = give_back_before_the_cancel},
     {"keep-jobs-asleep", INVARIANT_EMPTY, 29, .in_decision = keep_jobs_asleep},
     {"forget-to-restore", INVARIANT_PROMPT, 1141, .in_decision = forget_to_restore},
     {"overlook-waiting-jobs", INVARIANT_EMPTY, 8, .in_facts = overlook_waiting_jobs},
     {"overlook-counts", INVARIANT_ONCE, 1033, .in_count = overlook_counts},
-    {"keep-stale-jobs", INVARIANT_ONCE, 2688, .in_decision = keep_stale_jobs},
+    {"keep-stale-jobs", INVARIANT_ONCE, 2946, .in_decision = keep_stale_jobs},
     {"close-on-silence", INVARIANT_ONCE, 143, .in_decision = close_on_silence},
     {"start-without-proof", INVARIANT_ONCE, 195, .in_decision = start_without_proof},
     {"never-share", INVARIANT_ONCE, 290, .in_decision = never_share},
@@ -137,5 +149,9 @@ const struct plant plants[] = {
      .in_decision = cancel_before_workers_subscribe},
     {"always-insist", INVARIANT_RECOVERS, 12, .in_decision = always_insist},
     {"always-back-off", INVARIANT_ORDERED, 63, .in_facts = take_each_setback_for_costly},
+    {"wait-for-workers-that-have-left", INVARIANT_PROMPT, 1360,
+     .in_facts = overlook_that_workers_leave},
+    {"hand-windows-over-at-each-reconnect", INVARIANT_UNMARKED, 848,
+     .in_facts = give_up_without_workers},
 };
 const size_t n_plants = ARRAY_SIZE(plants);

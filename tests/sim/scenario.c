@@ -6,6 +6,8 @@
 /* A node dies only when its replica has had time to give its jobs back. */
 #define NODE_DIES_AFTER (10 * MONO_S)
 
+enum { TURNOVER_EVERY = 16 }; /* seeds */
+
 enum scope { ONE_REPLICA, ONE_OR_ALL, EVERYWHERE };
 
 static const struct {
@@ -41,6 +43,7 @@ static const struct {
     [FAULT_CRASH_LOOP] = {"a crash loop", ONE_OR_ALL, 4, 15000},
     [FAULT_PAUSE] = {"a kind is paused", EVERYWHERE, 0, 40000},
     [FAULT_MAINTENANCE] = {"the node closes its connections for maintenance", ONE_REPLICA, 0, 0},
+    [FAULT_TURNOVER] = {"workers go from replica to replica", EVERYWHERE, 0, 0},
 };
 
 const char *fault_name(enum fault_kind kind)
@@ -247,6 +250,35 @@ static void make_faults(struct world *w)
         fault_plan(w, &w->faults[i]);
 }
 
+/* These faults are tied to the workers of one replica, which are other ones in the two runs. */
+static bool strikes_workers(enum fault_kind kind)
+{
+    return kind == FAULT_WORKERS_AWAY || kind == FAULT_NODE || kind == FAULT_FREEZE ||
+           kind == FAULT_CUT || kind == FAULT_PARTITION;
+}
+
+/* A load balancer sends each worker to the next replica whenever it has had some jobs. Any replica can be left without workers,
+ * and any worker can be the queue's last consumer. */
+static void make_turnover(struct world *w)
+{
+    unsigned n_own_workers = w->n_workers;
+    uint32_t stays_for = 1 + world_below(w, world_chance(w, 70) ? 10 : 40);
+    w->options.idle_after = 5 * MONO_S;
+    w->options.always = w->rabbit.auto_delete = false;
+    FOR_EACH_WORKER (k, w)
+        k->stays_for = k->kind == WORKER_BOUND ? 0 : stays_for;
+    TRACE(w, "WORKERS stay for %u jobs; idle_after=5s always=0 auto_delete=0", stays_for);
+    w->faults[w->n_faults++] = (struct fault){.kind = FAULT_TURNOVER,
+                                              .from = START,
+                                              .until = START + world_ms(w, 20000, 60000),
+                                              .breaks_at = MONO_NEVER};
+    enum fault_kind other = draw_kind(w);
+    if (world_chance(w, 50) && !strikes_workers(other))
+        add_fault(w, other, n_own_workers);
+    for (unsigned i = 0; i < w->n_faults; i++)
+        fault_plan(w, &w->faults[i]);
+}
+
 /* ---- jobs ---- */
 
 static void produce(struct world *w, const struct action *e)
@@ -337,16 +369,17 @@ static void make_jobs(struct world *w)
     world_at(w, w->tasks[0].due_at, (struct action){.run = produce});
 }
 
-void scenario_make(struct world *w)
+void scenario_make(struct world *w, uint64_t seed)
 {
-    w->n_replicas = world_chance(w, 45) ? 1 : 2 + world_chance(w, 30);
+    bool has_turnover = seed % TURNOVER_EVERY == 0;
+    w->n_replicas = world_chance(w, 45) && !has_turnover ? 1 : 2 + world_chance(w, 30);
     w->calm_at = START + 10 * MONO_S;
     FOR_EACH_REPLICA (r, w)
         r->latency = 50 * MONO_US + (world_chance(w, 85) ? world_ms(w, 0, 2) : world_ms(w, 2, 20));
     make_queue(w);
     make_options(w);
     make_workers(w);
-    make_faults(w);
+    (has_turnover ? make_turnover : make_faults)(w);
     make_jobs(w);
     w->options.spills = world_chance(w, 15) && w->rabbit.ttl == 0 && w->rabbit.max_length == 0;
     /* A pause matters only beside another fault. */

@@ -14,9 +14,17 @@ static struct replica *daemon_of(const struct world *w, const struct worker *k)
     return is_plain(w) ? NULL : k->replica;
 }
 
+/* It has cancelled, and reconnects when it has finished its jobs. */
+static bool has_had_enough(const struct worker *k)
+{
+    return k->stays_for > 0 && k->n_taken >= k->stays_for;
+}
+
 static bool is_passed(const struct world *w, const struct worker *k)
 {
     const struct replica *r = daemon_of(w, k);
+    if (has_had_enough(k))
+        return false;
     return r == NULL ? k->presence == WORKER_PRESENT
                      : k->kind != WORKER_BOUND && r->decision.passes;
 }
@@ -24,7 +32,7 @@ static bool is_passed(const struct world *w, const struct worker *k)
 static bool has_local_room(const struct worker *k)
 {
     return k->presence != WORKER_AWAY && k->kind != WORKER_POLLER && k->form == FORM_LOCAL &&
-           k->n_jobs < k->prefetch;
+           k->n_jobs < k->prefetch && !has_had_enough(k);
 }
 
 /* Returns NULL if the worker has left that channel. */
@@ -35,7 +43,8 @@ static struct worker *worker_of(const struct session *s)
 
 /* ---- jobs ---- */
 
-static handler poll;
+static handler poll, reconnect;
+static void move(struct world *w, struct worker *k);
 
 /* Returns whether the job has failed. */
 static bool finish(struct world *w, struct worker *k, struct task *t)
@@ -46,7 +55,9 @@ static bool finish(struct world *w, struct worker *k, struct task *t)
     *(fails ? &t->n_failed : &t->n_done) += 1;
     w->ledger.ended_at = w->ledger.offered;
     k->n_jobs--;
-    if (k->kind == WORKER_POLLER)
+    if (has_had_enough(k))
+        later(w, k, 0, (struct action){.run = reconnect, .object = k});
+    else if (k->kind == WORKER_POLLER)
         later(w, k, 0, (struct action){.run = poll, .object = k});
     else if (daemon_of(w, k) != NULL)
         workers_serve_soon(w, k->replica);
@@ -77,6 +88,9 @@ static void start(struct world *w, struct worker *k, struct task *t, const struc
     k->n_jobs++;
     check_start(w, t, seen, end.run == finish_held);
     later(w, k, t->takes, end);
+    k->n_taken += w->on[FAULT_TURNOVER] > 0;
+    if (has_had_enough(k))
+        move(w, k);
 }
 
 static bool pull(struct world *w, struct worker *k)
@@ -122,8 +136,10 @@ void worker_on_delivery(struct world *w, const struct action *e)
     d->taker->n_unsettled++;
     k->n_takers += k->is_getting;
     k->is_getting = false;
-    if (k->replica != NULL)
+    if (k->replica != NULL) {
         k->replica->seen.are_watched = true;
+        k->replica->seen.newcomers += k->n_passed++ == 0;
+    }
     start(w, k, d->entry.task, d->entry.content,
           (struct action){.run = finish_delivered, .object = d});
 }
@@ -197,6 +213,8 @@ void worker_on_cancel_ok(struct world *w, const struct action *e)
     k->n_takers -= s->n_unsettled == 0;
     k->form = FORM_LOCAL;
     move(w, k);
+    if (has_had_enough(k))
+        later(w, k, 0, (struct action){.run = reconnect, .object = k});
     if (daemon_of(w, k) != NULL) {
         workers_serve_soon(w, k->replica);
         replica_touch(w, k->replica);
@@ -213,16 +231,22 @@ void worker_on_refusal(struct world *w, const struct action *e)
 
 /* ---- coming and going ---- */
 
+static void open_channel(struct world *w, struct worker *k)
+{
+    k->session = session_new(w, &k->connection);
+    k->form = FORM_LOCAL;
+    k->connected_at = w->now;
+    k->n_taken = k->n_passed = 0;
+    if (k->kind == WORKER_POLLER)
+        later(w, k, 0, (struct action){.run = poll, .object = k});
+}
+
 static void arrive(struct world *w, struct worker *k)
 {
     k->connection.replica = k->replica;
     k->connection.worker = k;
     connection_open(w, &k->connection);
-    k->session = session_new(w, &k->connection);
-    k->form = FORM_LOCAL;
-    k->connected_at = w->now;
-    if (k->kind == WORKER_POLLER)
-        later(w, k, 0, (struct action){.run = poll, .object = k});
+    open_channel(w, k);
 }
 
 static void depart(struct world *w, struct worker *k)
@@ -232,8 +256,40 @@ static void depart(struct world *w, struct worker *k)
     k->is_getting = false;
     rabbit_send_close(w, k->session);
     k->session = NULL;
+    if (k->replica != NULL)
+        k->replica->lost_worker_at = w->now;
     if (daemon_of(w, k) != NULL && k->replica->intake != NULL)
         held_take_back(k->replica, k);
+}
+
+static struct replica *next_replica(struct world *w, struct replica *r)
+{
+    do
+        r = r + 1 < w->replicas + w->n_replicas ? r + 1 : w->replicas;
+    while (!is_plain(w) && (!r->is_running || r->is_stopping));
+    return r;
+}
+
+/* The worker counts its own jobs in either run, so this is no move for the plain queue to repeat. The model keeps the connection,
+ * so that RabbitMQ gets the last ack. */
+static void reconnect(struct world *w, const struct action *e)
+{
+    struct worker *k = e->object;
+    struct replica *from = daemon_of(w, k);
+    if (k->n_jobs > 0 || k->form != FORM_LOCAL || k->presence != WORKER_PRESENT)
+        return;
+    depart(w, k);
+    k->replica = next_replica(w, k->replica);
+    TRACE(w, "worker %d goes to replica %d", NUMBER(w, workers, k),
+          NUMBER(w, replicas, k->replica));
+    k->connection.replica = k->replica;
+    open_channel(w, k);
+    move(w, k);
+    if (from != NULL) {
+        replica_touch(w, from);
+        workers_serve_soon(w, k->replica);
+        replica_touch(w, k->replica);
+    }
 }
 
 static void set_presence(struct world *w, struct worker *k, enum presence presence)
@@ -286,7 +342,8 @@ struct hold_workers workers_facts(struct world *w, const struct replica *r)
             may_be_quorum(&w->rabbit) ? k->n_takers + k->is_getting : k->form != FORM_LOCAL;
         f.slots += has_local_room(k) ? k->prefetch - k->n_jobs : 0;
         f.has_bound = f.has_bound || k->kind == WORKER_BOUND;
-        if (k->kind != WORKER_CONSUMER)
+        f.pollers += k->kind == WORKER_POLLER;
+        if (k->kind != WORKER_CONSUMER || has_had_enough(k))
             continue;
         f.local += k->form != FORM_REAL;
         f.passed += k->form == FORM_REAL;

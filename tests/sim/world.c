@@ -166,7 +166,7 @@ static void play(struct world *w, uint64_t seed, const struct plant *plant,
     w->traces = traces;
     w->now = w->ledger.at = START;
     the_world = w;
-    scenario_make(w);
+    scenario_make(w, seed);
     world_at(w, START, (struct action){.run = look_around});
     while (!w->is_over) {
         if (++w->n_events > MAX_EVENTS)

@@ -101,7 +101,7 @@ struct task {
     bool was_started, is_worn;
     bool began_spent;  /* a replica gave it its first start when it had no delivery left */
     bool is_displaced; /* a copy has put it behind other jobs for a reason that `prompt` accepts */
-    unsigned most_returns;
+    unsigned most_returns, n_returns_unseen; /* the latter at its first start */
     double waited_until, excused_then; /* on the clocks of struct ledger, at its start or drop */
     bool follows_drop;                 /* the queue had dropped a job by then */
 };
@@ -200,6 +200,10 @@ struct worker {
     enum worker_form form;
     struct taker *taker;
     bool is_getting;
+    uint32_t
+        stays_for; /* during FAULT_TURNOVER, it goes to the next replica after so many jobs; 0 for never */
+    uint32_t n_taken,
+        n_passed; /* on this connection: the jobs that count for that, and those from RabbitMQ */
     uint32_t n_jobs;
     uint32_t n_takers; /* open subscriptions, and ended ones with unsettled deliveries */
 };
@@ -242,6 +246,7 @@ enum fault_kind {
     FAULT_CRASH_LOOP,
     FAULT_PAUSE,
     FAULT_MAINTENANCE,
+    FAULT_TURNOVER,
     N_FAULT_KINDS
 };
 
@@ -332,7 +337,7 @@ struct replica {
     mono_t retries_until; /* its consumer backs off after a refusal */
     mono_t stranger_at, hindered_at, obstructed_since;
     mono_t pause; /* that it may take after its latest setback */
-    mono_t joined_at, left_at;
+    mono_t joined_at, left_at, lost_worker_at;
     bool has_timed_out;
 };
 
@@ -345,6 +350,7 @@ struct replica {
     X(INVARIANT_ONCE, "once")             \
     X(INVARIANT_PROMPT, "prompt")         \
     X(INVARIANT_INTACT, "intact")         \
+    X(INVARIANT_UNMARKED, "unmarked")     \
     X(INVARIANT_ORDERED, "ordered")       \
     X(INVARIANT_NEWEST, "newest")         \
     X(INVARIANT_CALM, "calm")             \
@@ -467,7 +473,7 @@ void session_up(struct world *w, struct session *s, struct action e);
 void session_down(struct world *w, struct session *s, struct action e);
 
 /* scenario.c and faults.c */
-void scenario_make(struct world *w);
+void scenario_make(struct world *w, uint64_t seed);
 void fault_plan(struct world *w, struct fault *f);
 const char *fault_name(enum fault_kind kind);
 

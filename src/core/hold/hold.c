@@ -38,6 +38,7 @@ static struct peers add_up(const struct hold_replicas *r)
         const struct replica_stance *one = &r->stances[i];
         bool is_active = r->loads[i].slots > 0 || r->loads[i].held > 0;
         p.consumers = sum(p.consumers, one->consumers);
+        p.slots = sum(p.slots, r->loads[i].slots);
         p.is_uncounted = p.is_uncounted || (!one->is_told && is_active);
         p.one_insists = p.one_insists || one->insists;
         p.one_holds =
@@ -87,12 +88,13 @@ static void note_workers(const struct step *s)
         h->pulled_at = s->now;
     if (w->has_bound)
         h->bound_at = s->now;
-    if (w->has_polled || w->has_bound || w->local + w->passed > 0)
-        h->worked_at = s->now;
     if (s->f->intake.has_pinned)
         h->pinned_at = s->now;
     if (w->n_started != h->n_started)
         h->job_started_at = s->now;
+    /* A consumer can come, take a job and cancel between two steps. */
+    if (w->has_polled || w->has_bound || w->local + w->passed > 0 || h->job_started_at == s->now)
+        h->worked_at = s->now;
     h->was_watched = h->was_watched || w->are_watched;
     track(s, &h->workers_since, has_passable_workers(s));
     share_measure(&h->share, w->n_finished, w->in_flight, s->now);
@@ -347,8 +349,10 @@ static struct replica_stance stance_of(const struct step *s, const struct hold_d
     /* A count that stays blurred can hide a foreign consumer from the replicas that hold. */
     bool is_in_doubt =
         d->state == HOLD_JOINING && d->limit == 0 && has_lasted(s, s->h->joining_since, PATIENCE);
-    bool depends_on_rabbitmq =
-        (d->passes && has_passable_workers(s)) || (has_bound_workers(s) && can_consume(s));
+    /* The workers that have left this replica may be back at any moment. */
+    bool depends_on_rabbitmq = d->obstacle == HOLD_TURNOVER ||
+                               (d->passes && has_passable_workers(s)) ||
+                               (has_bound_workers(s) && can_consume(s));
     return (struct replica_stance){
         .is_told = true,
         .state = (uint8_t)d->state,

@@ -51,6 +51,7 @@ enum hold_state { HOLD_PASSING, HOLD_JOINING, HOLD_HOLDING, HOLD_LEAVING, HOLD_N
     X(HOLD_SHADOW, "shadow")         /* the mode */                                        \
     X(HOLD_FOREIGN, "foreign")       /* a consumer does not come through Harbinger */      \
     X(HOLD_STALL, "stall")           /* a job has waited although a worker had room */     \
+    X(HOLD_TURNOVER, "turnover")     /* workers leave before they get the held jobs */     \
     X(HOLD_REFUSED, "refused")       /* RabbitMQ does not let the intake subscribe */      \
     X(HOLD_REPLICA, "replica")       /* another replica passes its workers */              \
     X(HOLD_IDLE, "idle")             /* there is no worker */
@@ -117,6 +118,9 @@ struct hold_intake {
 struct hold_workers {
     uint32_t local, passed; /* consumers of the intake at the proxy, by who serves them */
     uint32_t counted;       /* the most consumers that RabbitMQ counts for the proxy's clients */
+    uint32_t pollers;       /* open channels that have used basic.get */
+    uint32_t
+        newcomers; /* workers that have got their first job from RabbitMQ since the last step */
     bool has_exclusive;
     /* A local consumer could take a job, or a basic.get has found none since the last step. */
     bool has_room;
@@ -213,12 +217,25 @@ struct contact {
     uint64_t n_swallowed; /* acks that partitions may have swallowed */
 };
 
+/* See turnover.c. */
+struct turnover {
+    uint64_t n_overtakings; /* that no finished job has made up for */
+    uint64_t n_staying;     /* workers that have come during the setback, and have not left */
+    uint64_t n_finished;    /* jobs, at the previous step */
+    uint32_t n_connected;   /* workers, at the previous step */
+    mono_t widened_at;      /* the latest time that overtakings called for the whole window */
+    mono_t left_at;         /* the latest departure of a worker */
+    mono_t alone_at;        /* the latest time that no other replica had a worker */
+    mono_t handed_over_at;  /* the latest time that a departure sent jobs to other replicas */
+};
+
 /* Only the files in core/hold change the fields. A time of 0 means never, or not now. */
 struct hold {
     struct hold_decision decision; /* the latest */
     struct headcount count;
     struct contact contact;
     struct share share;
+    struct turnover turnover;
     mono_t started_at, stepped_at;
 
     /* when each was last seen */
@@ -230,7 +247,7 @@ struct hold {
     mono_t link_down_since, unsubscribed_since, stalled_since, surplus_since, leaving_since;
     uint64_t n_started;
 
-    /* A foreign consumer or a stall is a *setback*. Joining waits until `calm_at`. */
+    /* A foreign consumer, a stall or turnover is a *setback*. Joining waits until `calm_at`. */
     enum hold_obstacle setback;
     mono_t calm_at, pause, interrupted_at;
 

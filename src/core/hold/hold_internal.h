@@ -1,6 +1,7 @@
 /*
  * What the files of the state machine share. obstacle.c finds what stands against holding, sizing.c says how many jobs to
- * hold, contact.c finds out whether the queue still hears the intake, and hold.c moves between the states.
+ * hold, contact.c finds out whether the queue still hears the intake, turnover.c whether workers stay long
+ * enough, and hold.c moves between the states.
  */
 #ifndef HARBINGER_CORE_HOLD_HOLD_INTERNAL_H
 #define HARBINGER_CORE_HOLD_HOLD_INTERNAL_H
@@ -10,6 +11,11 @@
 /* How long workers may have to wait for Harbinger before they get their jobs from RabbitMQ. */
 #define PATIENCE (5 * MONO_S)
 
+/* An interruption marks the waiting jobs as redelivered, so joining waits longer after each one that found some. */
+#define FIRST_PAUSE   (5 * MONO_S)
+#define LONGEST_PAUSE (300 * MONO_S)
+#define CALM_RESETS   (600 * MONO_S)
+
 /* The pauses between questions. The usual one ends just before the next tick. */
 #define ASK_OFTEN   (100 * MONO_MS)
 #define ASK_USUALLY (900 * MONO_MS)
@@ -17,7 +23,7 @@
 
 /* The other replicas, added up. */
 struct peers {
-    uint32_t consumers;
+    uint32_t consumers, slots;
     bool is_uncounted; /* one of them may have consumers that it has not told */
     bool one_insists, one_holds, one_stays;
     bool one_is_idle;   /* it has a free slot */
@@ -85,6 +91,11 @@ void contact_decide(const struct step *s, struct hold_decision *d);
 enum hold_obstacle obstacle_find(const struct step *s);
 /* Whether the count of consumers can keep the queue from being held. */
 bool obstacle_heeds_count(const struct step *s);
+
+/* turnover.c */
+
+/* Whether that harm begins or goes on in this step. Call it once in each step. */
+bool turnover_does_harm(const struct step *s);
 
 /* sizing.c */
 

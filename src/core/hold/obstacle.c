@@ -1,10 +1,5 @@
 #include "core/hold/hold_internal.h"
 
-/* An interruption marks the waiting jobs as redelivered, so joining waits longer after each one that found some. */
-#define FIRST_PAUSE   (5 * MONO_S)
-#define LONGEST_PAUSE (300 * MONO_S)
-#define CALM_RESETS   (600 * MONO_S)
-
 const char *hold_obstacle_name(enum hold_obstacle obstacle)
 {
 #define HOLD_OBSTACLE_NAME(name, word) [name] = (word),
@@ -58,7 +53,9 @@ static bool has_stalled(const struct step *s)
           (was_taking(s) || s->now < h->drains_until) && f->intake.link_is_up && job_waits &&
               has_room && f->workers.n_started == h->n_started);
     h->n_started = f->workers.n_started;
-    return f->workers.has_room && has_lasted(s, h->stalled_since, PATIENCE);
+    /* An intake that cannot subscribe has an obstacle of its own, which ends without a pause. */
+    return f->workers.has_room && has_lasted(s, h->stalled_since, PATIENCE) &&
+           !has_lasted(s, h->unsubscribed_since, PATIENCE);
 }
 
 static void note_setback(const struct step *s, enum hold_obstacle setback)
@@ -78,13 +75,15 @@ static void note_setback(const struct step *s, enum hold_obstacle setback)
 static enum hold_obstacle find_setback(const struct step *s)
 {
     struct hold *h = s->h;
-    if (has_lasted(s, h->interrupted_at, CALM_RESETS))
+    if (has_lasted(s, h->interrupted_at, CALM_RESETS) && h->setback != HOLD_TURNOVER)
         h->pause = 0;
-    bool stalled = has_stalled(s);
+    bool stalled = has_stalled(s), turns_over = turnover_does_harm(s);
     if (h->count.foreign > 0 && obstacle_heeds_count(s))
         note_setback(s, HOLD_FOREIGN);
     else if (stalled)
         note_setback(s, HOLD_STALL);
+    else if (turns_over)
+        note_setback(s, HOLD_TURNOVER);
     else if ((s->now >= h->calm_at && !h->contact.is_lost) ||
              (h->setback == HOLD_FOREIGN && s->o->always))
         h->setback = HOLD_NO_OBSTACLE;
@@ -127,6 +126,7 @@ enum hold_obstacle obstacle_find(const struct step *s)
         [HOLD_SHADOW] = s->o->is_shadow && !s->o->always,
         [HOLD_FOREIGN] = setback == HOLD_FOREIGN,
         [HOLD_STALL] = setback == HOLD_STALL,
+        [HOLD_TURNOVER] = setback == HOLD_TURNOVER,
         [HOLD_REFUSED] = is_refused(s),
         [HOLD_REPLICA] = s->peers.one_insists && !s->o->always,
         [HOLD_IDLE] = is_idle(s),

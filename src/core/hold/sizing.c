@@ -24,12 +24,13 @@ static uint32_t window_of(const struct step *s)
 }
 
 /* Each change replaces a subscription. So the limit rises at once, but falls only when half of it would be enough. A deep
- * window and spilling both need the whole backlog, however few the workers are. */
+ * window, spilling and workers that connect for each job all need the whole backlog, however few the workers are. */
 static uint32_t limit_for_workers(const struct step *s, uint32_t window)
 {
     const struct hold_options *o = s->o;
     uint32_t before = smaller(s->h->own_limit, window), slots = s->f->workers.slots;
-    if (o->idle_after == 0 || o->spills || window > o->window)
+    if (o->idle_after == 0 || o->spills || window > o->window ||
+        was_within(s, s->h->turnover.widened_at, CALM_RESETS))
         return window;
     if (slots == 0 && before > 0)
         return before;

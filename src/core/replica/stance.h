@@ -8,7 +8,7 @@
 struct replica_stance {
     bool is_told;       /* false for a replica of version 0.2.0, whose other fields are zero */
     uint8_t state;      /* enum hold_state */
-    bool insists;       /* its workers get their jobs from RabbitMQ for a reason of its own */
+    bool insists;       /* its workers need their jobs from RabbitMQ for a reason of its own */
     bool is_going;      /* it stops, or gives the queue up */
     uint32_t consumers; /* the most that RabbitMQ counts for its intake and its passed workers */
 };

@@ -85,7 +85,8 @@ static enum remedy remedy_for_obstacle(enum hold_obstacle obstacle)
     case HOLD_BYPASS: return END_BYPASS;
     case HOLD_DRAIN: return RESTART;
     case HOLD_FOREIGN: return LIST_CONSUMERS;
-    case HOLD_STALL: return RUN_JOBS;
+    case HOLD_STALL:
+    case HOLD_TURNOVER: return RUN_JOBS;
     default: return RUN_CHECK;
     }
 }

@@ -274,6 +274,7 @@ void chan_end_uses(struct chan *ch)
     for (struct list *node = ch->uses.next, *next; node != &ch->uses; node = next) {
         struct queue_use *use = LIST_ENTRY(node, struct queue_use, node);
         next = node->next;
+        use->queue->n_pollers -= use->n_gets > 0;
         use->queue->n_settling_uses -= use->settled_at > 0;
         if (use->settled_at > 0 && use->queue->context->shut)
             proxy_queue_touch(use->queue);

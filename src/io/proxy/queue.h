@@ -56,7 +56,8 @@ struct proxy_queue {
     uint32_t n_passed_jobs;
     uint32_t n_settling_uses; /* those with a `settled_at` */
     uint32_t n_open_gets;     /* of the intake at RabbitMQ: not answered, or not settled */
-    uint64_t n_gets, n_bound_gets, n_passed_deliveries;
+    uint32_t n_pollers;       /* uses with `n_gets` */
+    uint64_t n_gets, n_bound_gets, n_passed_deliveries, n_newcomers;
 
     mono_t ack_timeout;    /* as of the latest review */
     bool times_consumers;  /* the same; never for a classic queue */
@@ -83,7 +84,10 @@ struct queue_use {
     struct list node; /* chan.uses, the latest first */
     struct proxy_queue *queue;
     struct read_verdict verdict;
-    mono_t settled_at; /* workers.c: of its latest passed job; 0 if there was none */
+
+    /* workers.c */
+    uint64_t n_gets, n_passed_deliveries;
+    mono_t settled_at; /* of its latest passed job; 0 if there was none */
 };
 
 /* A queue as a client has named it. */

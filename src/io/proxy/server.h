@@ -168,7 +168,8 @@ struct proxy_workers {
     uint32_t passed; /* active consumers of the intake that are real ones at RabbitMQ */
     /* The most that RabbitMQ's count of the intake's consumers includes for this proxy's clients. */
     uint32_t counted;
-    uint32_t bound; /* active consumers that name the work queue: they cannot be passed */
+    uint32_t pollers; /* open channels that have sent basic.get for the intake */
+    uint32_t bound;   /* active consumers that name the work queue: they cannot be passed */
     /* RabbitMQ's own deliveries from the intake that are not settled. Once the server is shut, each passed consumer and each
      * channel that has settled such a job count as one more, because deliveries or acks may be on their way. */
     uint32_t passed_jobs;
@@ -179,6 +180,7 @@ struct proxy_workers {
     uint64_t n_gets;       /* basic.get that names the intake, passed or not */
     uint64_t n_bound_gets; /* basic.get that names the work queue */
     uint64_t n_passed_deliveries;
+    uint64_t n_newcomers; /* those of them that went to a trial, or were their channel's first */
 };
 
 /* It looks at each consumer of the queue. */

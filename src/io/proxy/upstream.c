@@ -241,7 +241,7 @@ static int number(struct call *c, char *at, struct proxy_consumer *consumer,
         ch->counted += new.is_counted;
         consumer->unsettled++;
     }
-    workers_delivered(&new, no_ack);
+    workers_delivered(ch, &new, no_ack);
     wire_put64(at, ++ch->last_tag);
     return passed_begin(c, intake, consumer, no_ack);
 }

@@ -9,6 +9,8 @@ void workers_count_get(struct named_queue named)
     if (named.kind == QUEUE_OTHER)
         return;
     struct proxy_queue *q = named.use->queue;
+    if (named.kind == QUEUE_INTAKE && named.use->n_gets++ == 0)
+        q->n_pollers++;
     q->n_gets += named.kind == QUEUE_INTAKE;
     q->n_bound_gets += named.kind == QUEUE_WORK;
     proxy_queue_touch(q);
@@ -35,11 +37,15 @@ void workers_unsubscribed(struct proxy_consumer *c)
     share->last_ended_tag = c->chan->last_tag;
 }
 
-void workers_delivered(const struct tag *tag, bool no_ack)
+void workers_delivered(struct chan *ch, const struct tag *tag, bool no_ack)
 {
     struct proxy_queue *q = tag->queue;
     if (q == NULL)
         return;
+    struct queue_use *use = chan_find_use(ch, q);
+    bool is_trial = tag->consumer != NULL && tag->consumer->trial.stage != TRIAL_NONE;
+    q->n_newcomers += is_trial || use->n_passed_deliveries == 0;
+    use->n_passed_deliveries++;
     q->n_passed_deliveries++;
     if (no_ack)
         return;
@@ -170,12 +176,14 @@ struct proxy_workers proxy_queue_workers(const struct proxy_queue *q)
     bool is_quorum = proxy_intake_needs_care(proxy_queue_describe(q));
     struct proxy_workers w = {.local = q->n_local + q->n_arriving,
                               .counted = is_quorum ? q->n_open_gets : 0,
+                              .pollers = q->n_pollers,
                               .passed_jobs =
                                   q->n_passed_jobs + (q->context->shut ? q->n_settling_uses : 0),
                               .has_exclusive = q->n_exclusive > 0,
                               .n_gets = q->n_gets,
                               .n_bound_gets = q->n_bound_gets,
-                              .n_passed_deliveries = q->n_passed_deliveries};
+                              .n_passed_deliveries = q->n_passed_deliveries,
+                              .n_newcomers = q->n_newcomers};
     for (struct list *node = q->consumers.next; node != &q->consumers; node = node->next) {
         const struct proxy_consumer *c = LIST_ENTRY(node, struct proxy_consumer, of_queue);
         bool is_active = c->active && c->chan->state == CHAN_OPEN;

@@ -19,7 +19,7 @@ void workers_get_ends(const struct awaited *a);
 void workers_unsubscribed(struct proxy_consumer *c);
 
 /* For RabbitMQ's own deliveries. Only those from an intake count. */
-void workers_delivered(const struct tag *tag, bool no_ack);
+void workers_delivered(struct chan *ch, const struct tag *tag, bool no_ack);
 void workers_settled(struct chan *ch, const struct tag *tag);
 
 /* The rest is for a stop, and concerns only served queues. */

@@ -119,4 +119,42 @@ def a_stall_passes_the_workers(stage):
     held.expect_ordering(stage, busy)
 
 
+def _fill_without_worker(stage, channels):
+    """The daemon holds the jobs 0 to 9 of JOBS, and has a window of ten for each channel."""
+    stage.declare()
+    stage.start({"intake.channels": channels, "intake.window": 10, "intake.per_worker": 10, "intake.idle_after": "1h"})
+    worker = stage.worker()
+    wait_state(stage, "holding")
+    worker.close()
+    stage.publish(range(JOBS))
+    stage.wait_held(10)
+
+
+def _connect_for_one_job(stage):
+    worker = stage.worker()
+    job = worker.take()
+    worker.channel.basic_cancel(worker.channel.consumer_tags[0])
+    job.ack()
+    worker.close()
+    return int(job.body), job.redelivered
+
+
+@proxied(CLASSIC)
+def workers_that_connect_for_each_job_get_the_held_jobs(stage):
+    _fill_without_worker(stage, channels=8)
+    equal([_connect_for_one_job(stage) for _ in range(2)], [(10, False), (11, False)], "the jobs of the first two trials")
+    stage.wait_held(JOBS - 2)
+    equal([_connect_for_one_job(stage) for _ in range(3)], [(0, False), (1, False), (2, False)], "the next jobs")
+
+
+@proxied(CLASSIC)
+def behind_a_deeper_backlog_such_workers_are_passed_to_rabbitmq(stage):
+    _fill_without_worker(stage, channels=1)
+    equal([_connect_for_one_job(stage)[0] for _ in range(16)], list(range(10, 26)), "the jobs of the trials")
+    done = [_connect_for_one_job(stage)[0]]  # the sixteenth worker may have been connected when its job was counted
+    wait_until(lambda: "obstacle=turnover" in stage.daemon.log(), what="the obstacle in the log")
+    done += map(int, stage.worker().work(JOBS - 17))
+    equal(sorted(done), [*range(10), *range(26, JOBS)], "the remaining jobs")
+
+
 harness.main(globals())

@@ -82,4 +82,17 @@ def a_replica_without_workers_takes_nothing_from_the_other():
         equal((value(first, "replicas.share"), value(first, "replicas.given_back")), (0, 0), "cap and returns")
 
 
+def jobs_do_not_wait_at_a_replica_whose_worker_has_gone_to_the_other():
+    with Group() as group:
+        first, second = (group.daemon({"intake.idle_after": "1h"}) for _ in range(2))
+        meet(first, second)
+        worker = group.worker(first)
+        wait_for(first, "hold.state", "holding")
+        worker.close()
+        group.publish(30)
+        wait_for(first, "intake.held", 30)
+        _finish(group, [group.worker(second)])
+        harness.wait_until(lambda: "obstacle=turnover" in first.log(), what="the obstacle in the log")
+
+
 harness.main(globals())

@@ -8,13 +8,13 @@ static struct hold_options options;
 static struct hold_facts facts;
 static struct replica_load peer_load;
 static struct replica_stance peer_stance;
-static uint32_t n_foreign;
+static uint32_t n_foreign, n_ready;
 static mono_t now;
 
 static void begin(void)
 {
     now = MONO_S;
-    n_foreign = 0;
+    n_foreign = n_ready = 0;
     options = (struct hold_options){.window = 4000,
                                     .deep_window = 4000,
                                     .channel_window = 1,
@@ -38,8 +38,9 @@ static const struct hold_decision *settle(void)
         w->counted = w->passed = d->passes ? n_consumers : 0;
         w->local = n_consumers - w->passed;
         uint32_t others = n_foreign + (facts.replicas.n > 0 ? peer_stance.consumers : 0);
-        facts.answer =
-            (struct hold_answer){.is_new = d->asks, .consumers = in->counted + w->counted + others};
+        facts.answer = (struct hold_answer){
+            .is_new = d->asks, .ready = n_ready, .consumers = in->counted + w->counted + others};
+        w->newcomers = 0;
     }
     return d;
 }
@@ -628,6 +629,176 @@ START_TEST(a_quorum_queue_is_held_only_as_far_as_the_workers_get_in_half_the_con
 }
 END_TEST
 
+/* ---- workers that come and go ---- */
+
+/* The intake is full, and its only worker has left. */
+static void begin_with_backlog(uint32_t ready)
+{
+    begin();
+    n_ready = ready;
+    limit_for(1);
+    facts.intake.prefetch = facts.intake.unacked = 1000;
+    facts.intake.waiting = facts.intake.startable = 1000;
+    limit_for(0);
+}
+
+/* Each worker gets one job from RabbitMQ, and leaves. */
+static const struct hold_decision *after_visits(unsigned n)
+{
+    for (; n > 0; n--) {
+        facts.workers.newcomers = 1;
+        facts.workers.has_polled = true;
+        settle();
+        facts.workers.has_polled = false;
+    }
+    return settle();
+}
+
+START_TEST(workers_that_connect_for_each_job_widen_the_intake_if_the_backlog_fits)
+{
+    begin_with_backlog(3999);
+    ck_assert_uint_eq(after_visits(1)->limit, 1000);
+    ck_assert_uint_eq(after_visits(1)->limit, 4000);
+    facts.intake.prefetch = 4000;
+    ck_assert_int_eq(after_visits(100)->state, HOLD_HOLDING);
+    facts.workers.n_finished = 2;
+    limit_for(1);
+    ck_assert_uint_eq(after_ms(599000)->limit, 4000);
+    ck_assert_uint_eq(after_ms(1000)->limit, 1000);
+}
+END_TEST
+
+START_TEST(behind_a_deeper_backlog_they_are_passed_until_they_stay_or_it_fits)
+{
+    for (int fits = 0; fits < 2; fits++) {
+        begin_with_backlog(4000);
+        ck_assert_uint_eq(after_visits(15)->limit, 1000);
+        ck_assert_int_eq(after_visits(1)->obstacle, HOLD_TURNOVER);
+        facts.intake = (struct hold_intake){.link_is_up = true};
+        for (int i = 0; i < 200; i++) {
+            ck_assert(after_ms(4000)->passes);
+            after_visits(1);
+        }
+        n_ready -= (uint32_t)fits;
+        after_ms(4000);
+        limit_for(1);
+        ck_assert_int_eq(after_visits(1 + (unsigned)fits)->obstacle, HOLD_TURNOVER);
+        ck_assert_uint_eq(after_ms(1100)->limit, fits ? 4000 : 1000);
+    }
+}
+END_TEST
+
+START_TEST(workers_that_stay_or_finish_a_held_job_are_no_turnover)
+{
+    begin_with_backlog(100);
+    facts.workers.local = facts.workers.pollers = 50;
+    ck_assert_uint_eq(after_visits(100)->limit, 1000);
+    for (int i = 0; i < 1000; i++) {
+        facts.workers.n_finished++;
+        ck_assert_uint_eq(after_visits(1)->limit, 1000);
+    }
+}
+END_TEST
+
+START_TEST(a_replica_that_its_workers_have_left_gives_up_at_once_for_an_idle_one)
+{
+    begin_with_backlog(0);
+    limit_for(1);
+    after_ms(5000);
+    add_peer((struct replica_load){.slots = 1, .held = 1});
+    after_ms(5000);
+    facts.workers.pollers = 1;
+    limit_for(0);
+    peer_load.held = 0;
+    ck_assert_int_eq(after_ms(1000)->state, HOLD_HOLDING);
+    facts.workers.pollers = 0;
+    settle();
+    ck_assert_int_eq(after_ms(99)->state, HOLD_HOLDING);
+    ck_assert_int_eq(after_ms(1)->obstacle, HOLD_TURNOVER);
+    ck_assert_uint_eq(hold.decision.give_back, 1000);
+    ck_assert(hold.decision.stance.insists);
+    ck_assert_int_eq(after_ms(5000)->obstacle, HOLD_IDLE);
+    ck_assert(!hold.decision.stance.insists);
+}
+END_TEST
+
+START_TEST(beside_a_busy_replica_it_gives_up_when_it_has_waited_in_vain_twice)
+{
+    begin_with_backlog(10000);
+    add_peer((struct replica_load){.slots = 1, .held = 1000, .waiting = 999});
+    limit_for(1);
+    after_ms(5000);
+    limit_for(0);
+    ck_assert_int_eq(after_ms(5000)->obstacle, HOLD_IDLE);
+    limit_for(1);
+    ck_assert_int_eq(after_ms(1000)->state, HOLD_HOLDING);
+    limit_for(0);
+    ck_assert_int_eq(after_ms(4900)->state, HOLD_HOLDING);
+    ck_assert_int_eq(after_ms(100)->obstacle, HOLD_TURNOVER);
+    ck_assert_int_eq(after_ms(59999)->obstacle, HOLD_TURNOVER);
+    ck_assert_int_eq(after_ms(1)->obstacle, HOLD_IDLE);
+}
+END_TEST
+
+START_TEST(it_gives_up_within_a_second_if_the_other_replica_has_just_got_its_first_worker)
+{
+    begin_with_backlog(10000);
+    add_peer((struct replica_load){.slots = 1, .held = 1000, .waiting = 999});
+    ck_assert_int_eq(after_ms(899)->state, HOLD_HOLDING);
+    ck_assert_int_eq(after_ms(1)->obstacle, HOLD_TURNOVER);
+}
+END_TEST
+
+START_TEST(a_second_handover_after_a_departure_is_turnover_only_among_few_workers)
+{
+    for (uint32_t n_left = 4; n_left <= 5; n_left++) {
+        begin_with_backlog(0);
+        facts.workers.slots = n_left;
+        add_peer((struct replica_load){.slots = 50, .held = 60, .waiting = 10, .room = 3000});
+        facts.workers.local = n_left + 1;
+        ck_assert_int_eq(after_ms(6000)->state, HOLD_HOLDING);
+        facts.workers.local = n_left;
+        ck_assert_int_eq(after_ms(1000)->state, HOLD_HOLDING);
+        facts.workers.local = n_left + 1;
+        settle();
+        facts.workers.local = n_left;
+        settle();
+        ck_assert_int_eq(after_ms(100)->obstacle, n_left == 4 ? HOLD_TURNOVER : HOLD_NO_OBSTACLE);
+    }
+}
+END_TEST
+
+START_TEST(workers_that_go_with_the_daemons_connection_are_no_turnover)
+{
+    begin_with_backlog(0);
+    facts.intake.link_is_up = false;
+    settle();
+    facts.intake.link_is_up = true;
+    add_peer((struct replica_load){.slots = 1});
+    ck_assert_int_eq(after_ms(1000)->state, HOLD_HOLDING);
+}
+END_TEST
+
+START_TEST(a_worker_that_no_step_has_seen_keeps_the_intake_awake)
+{
+    begin_with_backlog(0);
+    for (int i = 0; i < 10; i++) {
+        facts.workers.n_started++;
+        ck_assert_int_eq(after_ms(1000)->state, HOLD_HOLDING);
+    }
+}
+END_TEST
+
+START_TEST(turnover_suspends_no_pause_or_limit_of_a_kind)
+{
+    begin_with_backlog(10000);
+    facts.intake.limited = 1;
+    add_peer((struct replica_load){.slots = 1});
+    ck_assert_int_eq(after_ms(1000)->state, HOLD_HOLDING);
+    ck_assert_int_eq(after_visits(100)->state, HOLD_HOLDING);
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {
@@ -671,6 +842,16 @@ Suite *suite(void)
         jobs_that_go_back_are_not_taken_for_a_backlog_behind_the_others,
         returned_jobs_get_the_workers_slots_and_room_for_jobs_that_cannot_start,
         a_quorum_queue_is_held_only_as_far_as_the_workers_get_in_half_the_consumer_timeout,
+        workers_that_connect_for_each_job_widen_the_intake_if_the_backlog_fits,
+        behind_a_deeper_backlog_they_are_passed_until_they_stay_or_it_fits,
+        workers_that_stay_or_finish_a_held_job_are_no_turnover,
+        a_replica_that_its_workers_have_left_gives_up_at_once_for_an_idle_one,
+        beside_a_busy_replica_it_gives_up_when_it_has_waited_in_vain_twice,
+        it_gives_up_within_a_second_if_the_other_replica_has_just_got_its_first_worker,
+        a_second_handover_after_a_departure_is_turnover_only_among_few_workers,
+        workers_that_go_with_the_daemons_connection_are_no_turnover,
+        a_worker_that_no_step_has_seen_keeps_the_intake_awake,
+        turnover_suspends_no_pause_or_limit_of_a_kind,
         NULL};
     return suite_of("hold", tests);
 }

@@ -295,6 +295,33 @@ START_TEST(a_slow_poller_gets_a_held_job_after_each_one_from_behind)
 }
 END_TEST
 
+START_TEST(the_first_job_of_a_channel_and_that_of_each_trial_count_as_newcomers)
+{
+    begin(2);
+    for (uint64_t tag = 1; tag <= 2; tag++) {
+        talk.intake.passes = tag == 2;
+        get();
+        put_method(&talk_bytes, 1, AMQP_BASIC_GET_OK_METHOD, "qbssl", tag, 0U, "", "q", 0U);
+        put_content(&talk_bytes, 1, "u");
+        talk_feed(SIDE_UPSTREAM);
+        ck_assert_uint_eq(proxy_queue_workers(talk.queue).n_newcomers, 1);
+        ck_assert_uint_eq(proxy_queue_workers(talk.queue).pollers, 1);
+    }
+    talk.intake.passes = false;
+    pass_time(MONO_S);
+    consume("c", 0);
+    accept_trial();
+    talk_upstream_delivers(trial, 3, "u");
+    ck_assert_uint_eq(proxy_queue_workers(talk.queue).n_newcomers, 2);
+    put_method(&talk_bytes, 1, AMQP_CHANNEL_CLOSE_METHOD, "wsww", 200U, "", 0U, 0U);
+    talk_feed(SIDE_CLIENT);
+    put_method(&talk_bytes, 1, AMQP_CHANNEL_CLOSE_OK_METHOD, "");
+    talk_feed(SIDE_UPSTREAM);
+    ck_assert_uint_eq(proxy_queue_workers(talk.queue).pollers, 0);
+    talk_finish();
+}
+END_TEST
+
 /* ---- new credentials ---- */
 
 static void worker_updates_its_secret(const char *version, bool hears_cancel)
@@ -363,6 +390,7 @@ Suite *suite(void)
                                of_two_exclusive_consumers_on_trial_only_the_first_is_admitted,
                                a_verdict_ends_after_an_idle_second_or_ten_busy_ones,
                                a_slow_poller_gets_a_held_job_after_each_one_from_behind,
+                               the_first_job_of_a_channel_and_that_of_each_trial_count_as_newcomers,
                                an_older_rabbitmq_does_not_check_running_consumers,
                                a_client_that_hears_no_cancels_is_tried_after_its_new_secret, NULL});
     TCase *tc = tcase_create("variants");
