@@ -7,6 +7,9 @@
 
 enum { HIDDEN_SLOTS = 4, MIN_EVIDENCE = 4, MIN_RANK_PERIOD = 32, LEAST_POOL = 3, PAUSE_RATIO = 8 };
 
+/* Jobs in one read of an event loop: before a worker's acks have come apart for a while, and after that. */
+enum { LONG_READ = 8, SHORT_READ = 2 };
+
 /* Few jobs take more than this many times their estimate. */
 enum { ESTIMATE_MARGIN = 4 };
 
@@ -29,9 +32,8 @@ enum { RECORD_MARGIN = 8 };
 /* A worker whose acks come in clumps must gain this much from more jobs. */
 #define LEAST_RATIO 1.2
 
-/* An idle process can take this long to start a job. That can explain a ratio of up to WAKE_UP_RATIO. */
-#define WAKE_UP       (2 * MONO_MS)
-#define WAKE_UP_RATIO 1.5
+/* An idle process on a busy machine can take this long to start a job. */
+#define WAKE_UP (25 * MONO_MS)
 
 /* With more noise than this, ranks show the concurrency. */
 #define RANKS_SUFFICE 0.45
@@ -198,6 +200,15 @@ mono_t concurrency_longest_estimate(const struct concurrency *c)
     return longest;
 }
 
+/* The sum of the estimates of the unacked jobs, or MONO_NEVER if one has none. */
+static mono_t estimated_work(const struct concurrency *c)
+{
+    mono_t sum = 0;
+    for (struct list *node = c->jobs.next; node != &c->jobs; node = node->next)
+        sum = flight_at(node)->estimate > 0 ? mono_add(sum, flight_at(node)->estimate) : MONO_NEVER;
+    return sum;
+}
+
 mono_t concurrency_longest_running(const struct concurrency *c)
 {
     mono_t longest = 0, usual = 0;
@@ -208,14 +219,16 @@ mono_t concurrency_longest_running(const struct concurrency *c)
         longest = mono_max(longest, job->estimate);
         usual = mono_max(usual, concurrency_longest_gap(c, job) / 2);
     }
+    /* The times of a worker that holds acks back include its waits for a batch. */
+    mono_t most = c->spacing >= SPACING_SOME_CLUMPED ? estimated_work(c) : MONO_NEVER;
     /* A time far beyond the usual one may have been a pause. One job can be that slow again, but hardly all of a pool. */
     if (c->overtakes && c->n_running >= LEAST_POOL)
-        return longest / PAUSE_RATIO > usual ? usual : longest;
-    if (c->overtakes)
-        return longest;
-    /* An event loop may run the waiting jobs too before it writes an ack. */
-    return longest + (c->spacing >= SPACING_SOME_CLUMPED ? c->queued_cost
-                                                         : mono_min(c->queued_cost, 8 * longest));
+        return mono_min(longest / PAUSE_RATIO > usual ? usual : longest, most);
+    /* An event loop may run the waiting jobs too before it writes an ack. Its acks soon give it away. */
+    mono_t read = c->queued_cost;
+    if (c->spacing == SPACING_APART)
+        read = mono_min(read, (c->n_gaps < GAP_MEMORY ? LONG_READ : SHORT_READ) * longest);
+    return mono_min(c->overtakes ? longest : longest + read, most);
 }
 
 /* Either measure can include a pause. The estimate does if the worker sleeps whenever it runs out of jobs, and the time
@@ -350,6 +363,10 @@ static void add_evidence(struct concurrency *c, const struct flight *job, uint32
     if (k != NULL && k->baseline.n >= min_samples) {
         baseline = k->baseline;
         deviation = fmax(c->noise, LEAST_NOISE);
+    } else if (concurrency_clumps(c) && min_samples > 1 && job->ahead < LONG_READ &&
+               job->estimate > 0) {
+        /* A floor keeps this worker from baselines, and a pool that acks in order would never get beyond that floor. */
+        baseline.log_ns = log_of(job->estimate);
     } else if (c->n_kinds == CONCURRENCY_KINDS && c->any_kind.n >= min_samples &&
                c->spread < RANKS_SUFFICE) {
         baseline = c->any_kind;
@@ -388,10 +405,20 @@ static bool rests_on_few_jobs(const struct concurrency *c)
 }
 
 /* Every job of a baseline has had to wake the worker, but only the first job of a clump has. So short jobs appear
- * faster in clumps even if they run one after the other. A second handler would gain more than that. */
-static double least_ratio(const struct evidence *e)
+ * faster in clumps even if they run one after the other. On a busy machine, nearly all of the shortest kind's baseline
+ * is such overhead, so a second handler must gain more than that for each job. */
+static double least_ratio(const struct concurrency *c)
 {
-    return fmin(LEAST_RATIO + e->n * (double)WAKE_UP / fmax(e->observed, 1), WAKE_UP_RATIO);
+    double shortest = INFINITY, longest = 0;
+    for (unsigned i = 0; i < c->n_kinds; i++) {
+        if (c->kinds[i].baseline.n > 0) {
+            shortest = fmin(shortest, exp(c->kinds[i].baseline.log_ns));
+            longest = fmax(longest, exp(c->kinds[i].baseline.log_ns));
+        }
+    }
+    /* Without a longer kind, the baseline may as well be real work. */
+    double overhead = longest > 2 * shortest ? shortest : fmin(shortest, (double)WAKE_UP);
+    return LEAST_RATIO + c->evidence.n * overhead / fmax(c->evidence.observed, 1);
 }
 
 /* More handlers only make jobs appear faster, so the jobs that appear slower measure the noise as well. The
@@ -416,12 +443,18 @@ static enum concurrency_verdict judge(struct concurrency *c)
         c->evidence = (struct evidence){0};
         return VERDICT_NO_BASELINE;
     }
+    /* Short jobs cannot tell a pool from the overhead of a busy machine, so the probe goes on until longer ones decide. */
+    if (concurrency_clumps(c) && e->expected < e->n * (double)WAKE_UP && ratio > 2 &&
+        ratio <= least_ratio(c)) {
+        c->evidence = (struct evidence){0};
+        return VERDICT_NONE;
+    }
     /* Acks that are merely written late shift time from job to job, and leave the sum as it is. */
     if (concurrency_clumps(c))
-        is_significant = ratio > least_ratio(e) && e->unexplained < e->observed / 8;
+        is_significant = ratio > least_ratio(c) && e->unexplained < e->observed / 8;
     /* Clumps can go unnoticed on a busy machine, so the second handler must always show in the sum. */
     is_significant = is_significant &&
-                     (c->overtakes || ratio > (c->slots == 1 ? least_ratio(e) : 1 + LEAST_GAIN));
+                     (c->overtakes || ratio > (c->slots == 1 ? least_ratio(c) : 1 + LEAST_GAIN));
     if (is_significant && rests_on_few_jobs(c))
         return is_last ? confirm(c) : VERDICT_NONE;
     if (is_significant) {

@@ -22,13 +22,14 @@ enum { LATE_RUN = 2, MOST_FAILED = 6, MOST_BLAMED = 128 };
 
 /* The silences of a timer differ by less than one part in TIMER_TOLERANCE. A pool acks more often than one handler, so
  * the margin over the fastest job shrinks with its size. */
-enum { TIMER_TOLERANCE = 10, TIMER_MARGIN = 4 };
+enum { TIMER_TOLERANCE = 4, TIMER_MARGIN = 4 };
 
 /* Factors of the window per step. It grows fast if the worker is new or may have idle handlers. */
 enum { SLOW_GROWTH = 2, FAST_GROWTH = 4 };
 
-/* A floor has TRIAL_SILENCES to prove useful, and then lasts for a multiple of the lost time, up to a limit. */
-enum { TRIAL_SILENCES = 4, FLOOR_LOSSES = 50, DOUBT = 8 };
+/* A floor has TRIAL_SILENCES to prove useful, and then lasts for a multiple of the lost time, up to a limit. A pool
+ * acks so often that a few of its silences are too short a trial. */
+enum { TRIAL_SILENCES = 4, POOL_TRIAL_SILENCES = 64, FLOOR_LOSSES = 100, DOUBT = 8 };
 #define MOST_FLOOR_TIME (600 * MONO_S)
 
 /* The work that waits inside a worker with a floor: one part in this many of its pause, up to a limit. */
@@ -100,16 +101,18 @@ void stall_widen(struct stall *s, const struct concurrency *c, uint32_t most_han
 
 /* ---- floors ---- */
 
-/* One slow job looks just like a wait for a batch, so the first floor from a stall is short. */
-static void raise_floor(struct stall *s, uint32_t narrow, mono_t silence, mono_t now)
+/* A first floor may be chance, so it is shorter. From a stall it is shorter still, because one slow job looks just like a
+ * wait for a batch. */
+static void raise_floor(struct stall *s, const struct concurrency *c, uint32_t narrow, mono_t now)
 {
-    bool is_doubtful =
-        s->floor == 0 && s->size > 0 && narrow > s->began_with && s->rank_needed == 0;
+    bool is_doubtful = s->size > 0 && narrow > s->began_with && s->rank_needed == 0;
+    mono_t silence = mono_min(now - s->progress_at, MOST_PATIENCE);
+    mono_t lost = s->floor > 0 ? silence : silence / (is_doubtful ? DOUBT : 2);
     s->floor = maximum(s->floor, times(narrow, 2));
-    silence = mono_min(silence, MOST_PATIENCE);
     s->silence = mono_max(s->silence, silence);
-    s->lost = (s->has_floor ? s->lost : 0) + (is_doubtful ? silence / DOUBT : silence);
-    s->floor_until = mono_max(s->floor_until, now + TRIAL_SILENCES * silence);
+    s->lost = (s->has_floor ? s->lost : 0) + lost;
+    mono_t trial = (c->overtakes ? POOL_TRIAL_SILENCES : TRIAL_SILENCES) * silence;
+    s->floor_until = mono_max(s->floor_until, now + trial);
 }
 
 static void keep_floor(struct stall *s, mono_t now)
@@ -118,12 +121,6 @@ static void keep_floor(struct stall *s, mono_t now)
     s->lost = 0;
     if (s->rank_needed > 0)
         s->n_failed = s->rank_needed = 0;
-}
-
-static void forget_floor(struct stall *s)
-{
-    s->floor = s->rank_needed = 0;
-    s->silence = 0;
 }
 
 uint32_t stall_floor(const struct stall *s)
@@ -153,8 +150,8 @@ static bool is_late(const struct stall *s, const struct concurrency *c, struct s
 {
     mono_t silence = now - s->progress_at;
     bool is_long = silence - OVERHEAD > concurrency_longest_gap(c, ack.job);
-    return ack.is_early ? is_long && now > s->busy_until
-                        : is_long || follows_timer(s, c, ack.job, silence);
+    return (is_long || follows_timer(s, c, ack.job, silence)) &&
+           (!ack.is_early || now > s->busy_until);
 }
 
 /* Whether the job may have arrived after the worker had finished all others. */
@@ -204,8 +201,7 @@ static bool blame(struct stall *s, const struct concurrency *c, const struct fli
         return false;
     else if (s->n_late == run)
         s->rank_needed = c->n_unacked + 1;
-    raise_floor(s, narrow > 0 ? narrow : minimum(c->n_unacked, MOST_BLAMED), now - s->progress_at,
-                now);
+    raise_floor(s, c, narrow > 0 ? narrow : minimum(c->n_unacked, MOST_BLAMED), now);
     return true;
 }
 
@@ -226,8 +222,6 @@ static void note_on_time(struct stall *s, const struct concurrency *c, const str
     if (job->sent_at < s->peak_since)
         return;
     s->enough = s->enough > 0 ? minimum(s->enough, s->peak) : s->peak;
-    if (!s->has_floor && s->peak <= s->floor / 2)
-        forget_floor(s);
     restart_peak(s, now);
 }
 
@@ -240,7 +234,7 @@ bool stall_acked(struct stall *s, const struct concurrency *c, struct stall_ack 
     if (late && !found_it_idle(s, c, ack.job))
         s->own_delay = mono_max(s->own_delay, delay_of(s, c, ack.job, now));
     if (ack.is_early)
-        s->busy_until = mono_max(s->busy_until, now + 2 * ack.job->estimate);
+        s->busy_until = mono_max(s->busy_until, now + ack.job->estimate);
     s->n_late = late && (ack.was_full || is_stalled) && c->n_settled > 0 ? s->n_late + 1 : 0;
     if (late || is_stalled)
         restart_peak(s, now);
@@ -258,7 +252,8 @@ uint32_t stall_end(struct stall *s, const struct concurrency *c, mono_t now)
     s->has_floor = now < s->floor_until;
     if (!s->has_floor && s->rank_needed > 0) {
         s->n_failed += s->n_failed < MOST_FAILED;
-        forget_floor(s);
+        s->floor = s->rank_needed = 0;
+        s->silence = 0;
     }
     return n;
 }

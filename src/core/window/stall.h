@@ -6,8 +6,9 @@
  * The remedy is the same for all of them.
  *
  *   Stall.  While the worker is silent, the window grows with the clock until the next ack.
- *   Floor.  If a late ack is unlikely to be chance, twice the window becomes the floor, on trial. If the floor helps, it
- *           stays for 50 times the time that was lost. Trying the narrow window again thus costs about 2 % of the time.
+ *   Floor.  If a late ack is unlikely to be chance, twice the window becomes the floor, on trial. If the floor
+ *           helps, it stays for 100 times the time that was lost. Trying the narrow window again thus costs about 1 % of
+ *           the time. The next stall or floor begins at the old floor, because the worker's habits rarely change.
  *
  * Long jobs explain a long silence, but the worker may have idle handlers all the same, or add some for the jobs that it
  * receives. So a stall also begins after half a second, unless the worker has as many jobs as it may have handlers, or a
@@ -37,7 +38,7 @@ struct stall {
     uint32_t peak;   /* the most unacked jobs since `peak_since` */
     mono_t peak_since;
 
-    uint32_t floor; /* it is remembered after its end, until half of it has proved enough */
+    uint32_t floor; /* it is remembered after its end, unless it has failed its trial */
     bool has_floor; /* it applies */
     mono_t floor_until;
     mono_t silence;       /* the longest one that was blamed on the window */

@@ -6,19 +6,11 @@ MILLISECONDS = {"short": 1, "long": 50}
 # A busy machine adds to each duration, and the scheduler does not reorder kinds that take nearly the same time.
 MIN_RATIO = 3
 LONGEST_MS = 800
+EVENT_LOOP_LONG_MS = 100
 WARM_UP_ROUNDS = 40  # on a busy machine the acks come in clumps, and few of them give a duration
 MIN_SAMPLES = 10  # durations of each kind, so that one slow job cannot decide an estimate
 SHORT_JOBS = 5
 LONG_JOBS = 24  # for each job that the worker runs at once
-
-
-def settings_for(framework):
-    """The daemon's settings under which the order does not depend on timing.
-
-    The acks of an event loop that is starved of CPU look like those of a pool, and the inferred window then takes the backlog.
-    test_window.c checks that inference under a virtual clock, and `scripts/bench workers` on an idle machine.
-    """
-    return {"proxy.max_window": 1} if framework.name == "nestjs" else {}
 
 
 def learned(deployment, queue):
@@ -50,6 +42,23 @@ def warm_up(deployment):
     raise AssertionError(f"the two kinds were not learned from {len(deployment.kinds)} jobs: {deployment.keys()}")
 
 
+def warm_up_singly(deployment):
+    """Like warm_up, for an event loop. Its acks of a burst come in clumps, which give no durations, and which look like a pool's
+    if the machine's delays are as long as the jobs. So the jobs run one at a time, and the long ones outlast those delays.
+    """
+    milliseconds = {**MILLISECONDS, "long": EVENT_LOOP_LONG_MS}
+    for _ in range(WARM_UP_ROUNDS):
+        for kind in milliseconds:
+            deployment.send([kind], milliseconds)
+            deployment.wait_done()
+        estimates = learned(deployment, deployment.framework.queue)
+        if len(estimates) == len(milliseconds) and estimates["long"] >= MIN_RATIO * estimates["short"]:
+            return milliseconds
+        if len(estimates) == len(milliseconds):
+            milliseconds["long"] = min(2 * milliseconds["long"], LONGEST_MS)
+    raise AssertionError(f"the two kinds were not learned from {len(deployment.kinds)} jobs: {deployment.keys()}")
+
+
 def _overtake(deployment, backlog, milliseconds):
     """Publishes short jobs behind `backlog` long ones.
 
@@ -66,8 +75,8 @@ def _overtake(deployment, backlog, milliseconds):
     return sum(number in long for number in order[arrival:]), sum(number in long for number in order[last_short:])
 
 
-def check_order(deployment, milliseconds):
-    wanted = LONG_JOBS * deployment.framework.concurrency
+def check_order(deployment, milliseconds, long_jobs=LONG_JOBS):
+    wanted = long_jobs * deployment.framework.concurrency
     for backlog in (wanted, 2 * wanted, 4 * wanted, 8 * wanted):
         waiting, overtaken = _overtake(deployment, backlog, milliseconds)
         if overtaken > backlog / 2:

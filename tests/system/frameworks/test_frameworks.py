@@ -5,15 +5,19 @@ import subprocess
 import frameworks
 import harness
 from harness import equal
-from ordering import MILLISECONDS, check_order, learned, settings_for, warm_up
+from ordering import LONG_JOBS, check_order, learned, warm_up, warm_up_singly
 from workers import free_address
 
 
 def _test_of(framework):
     def test():
-        with frameworks.Deployment(framework, proxied=True, settings=settings_for(framework)) as deployment:
-            milliseconds = warm_up(deployment)
-            check_order(deployment, milliseconds)
+        with frameworks.Deployment(framework, proxied=True) as deployment:
+            if framework.name == "nestjs":  # its window is still a probe of several jobs, so the backlog is larger
+                milliseconds = warm_up_singly(deployment)
+                check_order(deployment, milliseconds, 2 * LONG_JOBS)
+            else:
+                milliseconds = warm_up(deployment)
+                check_order(deployment, milliseconds)
             deployment.finish()
             equal((deployment.lost(), deployment.duplicated()), ([], []), "lost and duplicated jobs")
             for queue in framework.queues:
@@ -21,14 +25,6 @@ def _test_of(framework):
                 print(f"# {framework.name}, queue {queue}: learned {estimates} ms for {milliseconds}", flush=True)
                 assert estimates["short"] < estimates["long"], estimates
     return test
-
-
-def _nestjs_runs_each_job_once():
-    with frameworks.Deployment(frameworks.BY_NAME["nestjs"], proxied=True) as deployment:
-        deployment.send(["long", "short", "short"] * 32, MILLISECONDS)
-        deployment.wait_done()
-        deployment.finish()
-        equal((deployment.lost(), deployment.duplicated()), ([], []), "lost and duplicated jobs")
 
 
 def _go_closes_cleanly():
@@ -45,6 +41,5 @@ def _go_closes_cleanly():
 
 
 harness.main({"a_clean_close_gives_no_error_with_go": _go_closes_cleanly,
-              "each_job_runs_once_with_nestjs_and_an_inferred_window": _nestjs_runs_each_job_once,
               **{f"short_jobs_go_first_with_{framework.name}": _test_of(framework)
                  for framework in frameworks.FRAMEWORKS + frameworks.ON_TWO_QUEUES}})

@@ -17,7 +17,7 @@ import frameworks
 import harness
 from frameworks import BY_NAME
 from harness import equal
-from ordering import MILLISECONDS, check_order, settings_for, warm_up
+from ordering import MILLISECONDS, check_order, warm_up
 from workers import free_address
 
 EXAMPLES = harness.ROOT / "deploy/examples"
@@ -50,7 +50,8 @@ class TwoAddressesOnQuorumQueue(TwoAddresses):
 
 class BehindHaproxy(frameworks.Deployment):
     def __init__(self, framework):
-        super().__init__(framework, proxied=True, settings=settings_for(framework))
+        # The order is checked after backlogs. On a starved machine, they can make an event loop look like a pool.
+        super().__init__(framework, proxied=True, settings={"proxy.max_window": 1} if framework.name == "nestjs" else {})
         self._http = free_address()
 
     def _daemon(self, stack, address):

@@ -10,7 +10,7 @@
 #define MIXED     .short_ms = 5, .long_ms = 200, .long_share = 0.25
 #define EQUAL(ms) .short_ms = (ms), .long_ms = (ms)
 
-enum { SEEDS = 3, DRAWN_WORKERS = 400 };
+enum { SEEDS = 3, DRAWN_WORKERS = 400, MOST_SLOWED = 8 };
 
 /* Workers that start jobs in order and ack each one after the work. */
 static const struct model_worker ordinary[] = {
@@ -254,7 +254,7 @@ static struct model_worker draw_worker(uint64_t seed)
 
 /* Some of the drawn workers are beyond the limits in docs/reference/frameworks.md, or finish too soon to make up for the time that
  * it takes to recognise them. */
-START_TEST(nine_in_ten_drawn_workers_keep_their_throughput)
+START_TEST(nearly_all_drawn_workers_keep_their_throughput)
 {
     unsigned n_slowed = 0;
     double sum = 0;
@@ -268,8 +268,8 @@ START_TEST(nine_in_ten_drawn_workers_keep_their_throughput)
     }
     printf("# %u of %d drawn workers are below 0.95, and the mean is %.3f\n", n_slowed,
            DRAWN_WORKERS, sum / DRAWN_WORKERS);
-    ck_assert_uint_le(n_slowed, DRAWN_WORKERS / 10);
-    ck_assert_double_ge(sum / DRAWN_WORKERS, 0.975);
+    ck_assert_uint_le(n_slowed, MOST_SLOWED);
+    ck_assert_double_ge(sum / DRAWN_WORKERS, 0.985);
 }
 END_TEST
 
@@ -331,6 +331,23 @@ START_TEST(an_event_loop_that_wakes_slowly_is_sequential)
         "event loop", 1, 0, MIXED, .sigma = 0.05, .acks = ACKS_AFTER_READ, .wake_ms = 2};
     for (unsigned run = 0; run < 2 * SEEDS; run++)
         ck_assert_uint_eq(model_run(&m, true, run % 2 == 1, 1 + run / 2).slots, 1);
+}
+END_TEST
+
+/* The delays are several times as long as a short job, so short jobs run much faster in clumps. */
+START_TEST(an_event_loop_that_is_starved_of_cpu_is_sequential)
+{
+    const struct model_worker m = {"event loop",
+                                   1,
+                                   250,
+                                   .short_ms = 1,
+                                   .long_ms = 200,
+                                   .long_share = 0.33,
+                                   .sigma = 0.01,
+                                   .acks = ACKS_AFTER_READ,
+                                   .starved_ms = 3};
+    for (unsigned seed = 1; seed <= 100; seed++)
+        ck_assert_msg(model_run(&m, true, seed % 2 == 1, seed).slots == 1, "seed %u", seed);
 }
 END_TEST
 
@@ -648,12 +665,13 @@ Suite *suite(void)
         a_worker_that_was_never_full_gets_more_long_jobs_up_to_its_share,
         an_overdue_short_job_shows_that_more_jobs_would_only_wait,
         a_napping_worker_keeps_a_narrow_window,
-        nine_in_ten_drawn_workers_keep_their_throughput,
+        nearly_all_drawn_workers_keep_their_throughput,
         a_worker_with_slow_outliers_does_not_keep_its_prefetch,
         concurrency_and_durations_are_found,
         few_jobs_wait_inside_a_worker,
         an_event_loop_with_blocking_handlers_is_sequential,
         an_event_loop_that_wakes_slowly_is_sequential,
+        an_event_loop_that_is_starved_of_cpu_is_sequential,
         a_clump_that_arrives_in_two_parts_shows_no_second_handler,
         unnoticed_clumps_show_no_second_handler,
         a_slow_first_job_shows_no_second_handler,
