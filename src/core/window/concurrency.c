@@ -409,7 +409,7 @@ static bool rests_on_few_jobs(const struct concurrency *c)
  * is such overhead, so a second handler must gain more than that for each job. */
 static double least_ratio(const struct concurrency *c)
 {
-    double shortest = INFINITY, longest = 0;
+    double shortest = HUGE_VAL, longest = 0;
     for (unsigned i = 0; i < c->n_kinds; i++) {
         if (c->kinds[i].baseline.n > 0) {
             shortest = fmin(shortest, exp(c->kinds[i].baseline.log_ns));
