@@ -124,6 +124,6 @@ static bool goes_on(const struct step *s)
 bool turnover_does_harm(const struct step *s)
 {
     note_departures(s);
-    bool has_begun = is_overtaken(s) || is_deserted(s);
-    return goes_on(s) || (has_begun && s->f->intake.limited == 0);
+    bool overtaken = is_overtaken(s);
+    return goes_on(s) || (s->f->intake.limited == 0 && (overtaken || is_deserted(s)));
 }
