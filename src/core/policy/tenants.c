@@ -1,5 +1,6 @@
 #include "core/policy/tenants.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -46,19 +47,47 @@ static struct tenant *find(const struct tenants *t, struct text name, uint64_t h
     return tenant;
 }
 
+/* Where the jobs of a name belong. */
+struct place {
+    struct tenant *tenant; /* NULL if there is none yet */
+    struct text name;
+    uint64_t hash;
+    char pool[sizeof "(pool 4294967295)"];
+};
+
+static void look_up(const struct tenants *t, struct text name, struct place *out)
+{
+    out->name = name;
+    out->hash = hash_bytes(&t->seed, name.p, name.n);
+    out->tenant = find(t, name, out->hash);
+}
+
+static void find_place(const struct tenants *t, struct text name, struct place *out)
+{
+    look_up(t, name, out);
+    if (out->tenant != NULL || t->n < TENANTS_MOST)
+        return;
+    snprintf(out->pool, sizeof out->pool, "(pool %u)", (unsigned)(out->hash % TENANTS_POOLS));
+    look_up(t, text_of(out->pool), out);
+}
+
 struct tenant *tenants_find(const struct tenants *t, struct text name)
 {
-    return find(t, name, hash_bytes(&t->seed, name.p, name.n));
+    struct place place;
+    find_place(t, name, &place);
+    return place.tenant;
 }
 
 struct tenant *tenants_join(struct tenants *t, struct text name)
 {
-    uint64_t hash = hash_bytes(&t->seed, name.p, name.n);
-    struct tenant *tenant = find(t, name, hash);
+    struct place place;
+    find_place(t, name, &place);
+    struct tenant *tenant = place.tenant;
+    name = place.name;
     if (tenant == NULL) {
         if ((t->first_free == 0 && !grow(t)) || (tenant = malloc(sizeof *tenant + name.n)) == NULL)
             return NULL;
-        *tenant = (struct tenant){.hash = hash, .id = t->first_free, .n_name = name.n};
+        *tenant = (struct tenant){.hash = place.hash, .id = t->first_free, .n_name = name.n};
         memcpy(tenant->name, name.p, name.n);
         t->first_free = t->cells[tenant->id].next_free;
         t->cells[tenant->id].tenant = tenant;

@@ -1,6 +1,9 @@
 /*
- * The tenants that have jobs here. Each has a small number for as long as it has one, and is forgotten with its last job. So
- * the table is no larger than the number of jobs. Pure.
+ * The tenants that have jobs here. Each has a small number for as long as it has one, and is forgotten with its last job. Pure.
+ *
+ * A tenant's own order of service takes about 6.5 kB, far more than a small job. So while TENANTS_MOST have jobs, further ones
+ * are divided among TENANTS_POOLS *pools* by a hash of their names, and each pool counts as one tenant. A flood among them
+ * then delays only the others in its pool.
  */
 #ifndef HARBINGER_CORE_POLICY_TENANTS_H
 #define HARBINGER_CORE_POLICY_TENANTS_H
@@ -10,6 +13,8 @@
 #include "base/text.h"
 
 #include <stdint.h>
+
+enum { TENANTS_MOST = 1024, TENANTS_POOLS = 256 };
 
 struct tenant {
     struct tenant *next; /* in its bucket */
@@ -40,7 +45,7 @@ struct tenant *tenants_join(struct tenants *t, struct text name) MUST_CHECK;
 /* Counts one job less, and frees the tenant if it was the last. */
 void tenants_leave(struct tenants *t, struct tenant *tenant);
 
-/* Each returns NULL if there is no such tenant. */
+/* Each returns NULL if there is no such tenant. The first finds the one that a job with this name would join. */
 struct tenant *tenants_find(const struct tenants *t, struct text name);
 static inline struct tenant *tenants_at(const struct tenants *t, uint32_t id)
 {

@@ -167,6 +167,30 @@ START_TEST(tenants_are_forgotten_with_their_last_job)
 }
 END_TEST
 
+START_TEST(tenants_beyond_the_limit_share_pools_and_a_flood_among_them_takes_one_turn)
+{
+    enum { TENANTS = 5000, PLACES = TENANTS_MOST + TENANTS_POOLS };
+    struct world w;
+    unsigned n_by_letter[UINT8_MAX + 1] = {0};
+    start_world(&w, HB_ORDER_SEPT);
+    for (unsigned i = 0; i < TENANTS; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "t%u", i);
+        submit(&w, name, 'l', 1);
+    }
+    submit(&w, "flood", 's', 3000);
+    ck_assert_uint_eq(broker_tenants(w.b)->n, PLACES);
+    ck_assert_uint_gt(tenants_find(broker_tenants(w.b), text_of("flood"))->n_jobs, 3000);
+    for (unsigned i = 0; i < TENANTS + 3000; i++) {
+        n_by_letter[(uint8_t)pull(&w)[0]]++;
+        settle(&w, 0, hb_broker_ack);
+        ck_assert(i >= PLACES || n_by_letter['f'] <= 1);
+    }
+    ck_assert(n_by_letter['t'] == TENANTS && broker_tenants(w.b)->n == 0);
+    end_world(&w);
+}
+END_TEST
+
 START_TEST(the_top_tenants_have_the_most_waiting_work)
 {
     struct world w;
@@ -435,6 +459,8 @@ Suite *suite(void)
     TCase *many = tcase_create("many");
     tcase_set_timeout(many, 120);
     tcase_add_test(many, tenants_are_forgotten_with_their_last_job);
+    tcase_add_test(many,
+                   tenants_beyond_the_limit_share_pools_and_a_flood_among_them_takes_one_turn);
     tcase_add_loop_test(many, no_job_is_lost_or_left_waiting_whatever_happens, 0, 12);
     suite_add_tcase(s, many);
     return s;
