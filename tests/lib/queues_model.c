@@ -103,7 +103,7 @@ static bool has_room(const struct run *r, const struct consumer *c)
 {
     if (r->control == MODEL_PLAIN)
         return c->n_unacked < r->m->prefetch;
-    return window_has_room(&c->sharing.window, bounds_of(r, c)) && sharing_has_room(&c->sharing);
+    return sharing_has_own_room(&c->sharing, bounds_of(r, c)) && sharing_has_room(&c->sharing);
 }
 
 static bool can_take(const struct run *r, const struct consumer *c)

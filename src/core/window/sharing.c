@@ -46,6 +46,11 @@ static uint32_t n_unacked(const struct sharing *s)
     return s->window.worker.n_unacked;
 }
 
+static bool queues_differ(const struct sharing *group)
+{
+    return group->longest > DIFFERENT_LENGTH * group->shortest;
+}
+
 /* ---- the tree ---- */
 
 void sharing_init(struct sharing *s, uint32_t start, mono_t round_trip)
@@ -153,6 +158,16 @@ static bool is_held_back(const struct sharing *member)
     return !window_has_room(&group->window, bounds_of(group));
 }
 
+/* A member sees only a part of the pool's jobs, so the members' own windows may add up to less than the pool. Where
+ * the queues differ, separate handlers would have shown by now, so the pool is believed instead. */
+bool sharing_has_own_room(const struct sharing *s, struct window_bounds bounds)
+{
+    const struct sharing *pool = sharing_pool(s);
+    if (limits(pool) && queues_differ(pool) && n_unacked(pool) < pool->window.worker.slots)
+        bounds.least = MOST_WINDOW;
+    return window_has_room(&s->window, bounds);
+}
+
 bool sharing_has_room(const struct sharing *s)
 {
     for (; s->parent != NULL; s = s->parent)
@@ -193,11 +208,6 @@ static const struct sharing *arena_of(const struct sharing *s)
     return pool != s ? pool : s->parent;
 }
 
-static bool queues_differ(const struct sharing *group)
-{
-    return group->longest > DIFFERENT_LENGTH * group->shortest;
-}
-
 /* An idle queue saves no time up for later. */
 static mono_t next_start(const struct sharing *s, const struct sharing *arena)
 {
@@ -229,16 +239,17 @@ static void correct_charge(struct sharing *s, const struct sharing_job *job, mon
                    job->charge;
 }
 
-/* Whether the worker has no idle handler, although the rival can take no further job. A rival that fills only a part of the
- * pool may have handlers of its own. Jobs that wait for their early ack show a full pool, unless the member's latest jobs have
- * passed them. Then the worker may keep them back for a rate limit. */
+/* Whether the worker has no idle handler, although the rival can take no further job. Jobs that wait for their early ack show
+ * that, unless the member's latest jobs have passed them. Then the worker may keep them back for a rate limit. */
 static bool is_busy_with(const struct sharing *pool, const struct sharing *rival,
                          const struct sharing *member)
 {
     const struct concurrency *c = &pool->window.worker;
     if (sharing_acks_early(rival))
         return n_unacked(rival) > 0 && member->n_passes < KEPT_BACK_PASSES;
-    return n_unacked(rival) >= c->slots + (rival->shortest < BUSY_TRIPS * c->round_trip);
+    /* A probe must be able to reach a member with handlers of its own. */
+    const struct sharing *filler = pool->window.phase == WINDOW_PROBING ? rival : pool;
+    return n_unacked(filler) >= c->slots + (rival->shortest < BUSY_TRIPS * c->round_trip);
 }
 
 /* To wait for a rival that takes its job at once costs nothing. To wait for one without room keeps a long job out of the

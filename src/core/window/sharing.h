@@ -98,7 +98,9 @@ void sharing_leave(struct sharing *s);
 void sharing_assume_early_acks(struct sharing *s);
 bool sharing_acks_early(const struct sharing *s);
 
-/* Whether the common windows above it have room. Its own window must have room too. */
+/* Whether its own window has room, or does not count because its pool has an idle handler. */
+bool sharing_has_own_room(const struct sharing *s, struct window_bounds bounds);
+/* Whether the common windows above it have room. It needs room of its own too. */
 bool sharing_has_room(const struct sharing *s);
 /* Call it about every WINDOW_TICK while they have none. */
 void sharing_tick(struct sharing *s, mono_t now);

@@ -268,7 +268,7 @@ void pacing_settled(struct chan *ch, struct tag *tag, enum proxy_outcome outcome
 
 bool pacing_has_room(const struct proxy_consumer *c)
 {
-    return c->pacing == NULL || window_has_room(&c->pacing->sharing.window, bounds_of(c));
+    return c->pacing == NULL || sharing_has_own_room(&c->pacing->sharing, bounds_of(c));
 }
 
 bool pacing_has_shared_room(const struct proxy_consumer *c)

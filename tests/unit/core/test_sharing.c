@@ -354,10 +354,7 @@ static void expect_equal_time(const struct queues_worker *workers, size_t n)
             continue;
         struct queues_result r = run(m, MODEL_GROUPS, i);
         double a = r.queues[0].work_ms, b = r.queues[1].work_ms;
-        /* A consumer also keeps to its own window, which stays small for short and equal jobs in a large pool. */
-        bool is_cramped = m->handlers[0] >= 8 && m->queues[0].long_share <= 0;
-        ck_assert_msg(a < 2 * b && b < (is_cramped ? 6 : 2) * a, "%s: %.0f and %.0f ms of work",
-                      m->name, a, b);
+        ck_assert_msg(a < 2 * b && b < 2 * a, "%s: %.0f and %.0f ms of work", m->name, a, b);
     }
 }
 
