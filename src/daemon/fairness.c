@@ -1,5 +1,7 @@
+#include "core/pipeline/key_name.h"
 #include "daemon/queue_internal.h"
 #include "daemon/serve/listeners.h"
+#include "io/os/clock.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -17,60 +19,159 @@
     "each replica applies fair.tenant and max_running to its own workers alone: divide each " \
     "limit by the number of replicas"
 
+/* After so many jobs, a name in max_running or static that none of them has had is worth a warning. */
+enum { JOBS_TO_DOUBT_A_NAME = 100 };
+
 static struct scheduler *scheduler_of(const struct queue *q)
 {
     return q->backend->source->scheduler;
 }
 
-static struct kind_override *override_of(const struct fairness *f, const char *kind)
+static struct kind_override *override_of(const struct fairness *f, struct text kind)
 {
     for (size_t i = 0; i < f->n_overrides; i++)
-        if (strcmp(f->overrides[i].kind, kind) == 0)
+        if (text_equal(text_of(f->overrides[i].kind), kind))
             return &f->overrides[i];
     return NULL;
 }
 
-static size_t list_limits(const struct queue *q, struct kind_limit *out)
+/* ---- the names of kinds ---- */
+
+/* A visit that finds the kind empties the text, and so ends the walk. */
+static bool seek_kind(void *ctx, const struct hb_key_info *info)
+{
+    struct text *kind = ctx;
+    if (text_equal(scheduler_kind_of(info->key), *kind))
+        kind->n = 0;
+    return kind->n > 0;
+}
+
+/* The census has the jobs that have arrived since the start, and the predictor those that ran before. */
+static bool has_had(const struct queue *q, struct text kind)
+{
+    const struct census_entry *e;
+    if (kind.n == 0)
+        return false;
+    for (size_t at = 0; (e = census_next(pipeline_census(q->pipeline), &at)) != NULL;)
+        if (text_equal(scheduler_kind_of((struct hb_key){e->key.raw, e->key.n}), kind))
+            return true;
+    hb_predictor_each_key(pipeline_predictor(q->pipeline), clock_now(), seek_kind, &kind);
+    return kind.n == 0;
+}
+
+static void warn_of_strange_names(const struct queue *q, const char *option,
+                                  const struct conf_labels *table)
+{
+    struct key key;
+    for (const struct conf_label *row = table->v; row < table->v + table->n; row++)
+        if (!has_had(q, text_of(row->label)) && !has_had(q, key_name_kind(row->label, &key)))
+            log_event(q->options.log, LOG_WARN, "kind.unknown",
+                      "queue=" LOG_Q " option=%s kind=" LOG_Q " fix=" LOG_Q, name_of(q), option,
+                      row->label,
+                      "no job has had this name so far: compare it with `harbinger keys`");
+}
+
+/* ---- the limits ---- */
+
+struct limit_list {
+    struct kind_limit *v;
+    struct key *keys; /* one for each row of max_running; the limits' kinds may point into them */
+    size_t n;
+};
+
+/* If several names stand for one kind, the lowest limit counts. */
+static void add_limit(struct limit_list *list, struct text kind, uint32_t most)
+{
+    size_t i = 0;
+    while (i < list->n && !text_equal(list->v[i].kind, kind))
+        i++;
+    if (i == list->n || most < list->v[i].most)
+        list->v[i] = (struct kind_limit){kind, most};
+    list->n += i == list->n;
+}
+
+static void add_row(const struct queue *q, struct limit_list *list, struct text kind, uint32_t most)
+{
+    if (most > 0 || override_of(&q->fairness, kind) == NULL)
+        add_limit(list, kind, most);
+}
+
+/* A name such as `shop/export` may be a key, or a kind with a slash in it. It limits both until a job has shown which it is. */
+static void list_limits(const struct queue *q, struct limit_list *list)
 {
     const struct fairness *f = &q->fairness;
     const struct conf_labels *table = &q->options.conf->max_running;
-    size_t n = 0;
     for (size_t i = 0; i < table->n; i++) {
-        const struct conf_label *row = &table->v[i];
-        const struct kind_override *o = override_of(f, row->label);
-        if (o == NULL || (!o->is_paused && row->level > 0))
-            out[n++] = (struct kind_limit){text_of(row->label), row->level};
+        struct text name = text_of(table->v[i].label);
+        struct text kind = key_name_kind(name.p, &list->keys[i]);
+        bool may_be_key = kind.n > 0 && !has_had(q, name);
+        if (may_be_key)
+            add_row(q, list, kind, table->v[i].level);
+        if (!may_be_key || !has_had(q, kind))
+            add_row(q, list, name, table->v[i].level);
     }
     for (size_t i = 0; i < f->n_overrides; i++)
         if (f->overrides[i].is_paused)
-            out[n++] = (struct kind_limit){text_of(f->overrides[i].kind), 0};
-    return n;
+            add_limit(list, text_of(f->overrides[i].kind), 0);
+}
+
+static void set_limits(struct queue *q)
+{
+    const struct conf *conf = q->options.conf;
+    struct fairness *f = &q->fairness;
+    struct limit_list list = {
+        .v = calloc(2 * conf->max_running.n + f->n_overrides + 1, sizeof *list.v),
+        .keys = calloc(conf->max_running.n + 1, sizeof *list.keys)};
+    f->is_stale = list.v == NULL || list.keys == NULL;
+    if (!f->is_stale) {
+        list_limits(q, &list);
+        bool applies = conf->mode != CONF_MODE_SHADOW && !f->is_lifted;
+        f->is_stale = scheduler_set_limits(scheduler_of(q), list.v, applies ? list.n : 0) < 0;
+    }
+    free(list.v);
+    free(list.keys);
 }
 
 void fairness_apply(struct queue *q)
 {
+    q->fairness.n_jobs_at_review = 0;
+    if (queue_can_hold(q))
+        set_limits(q);
+}
+
+/* A review walks all keys, so the next one waits until the number of jobs has doubled. */
+static void review_names(struct queue *q)
+{
     const struct conf *conf = q->options.conf;
-    if (!queue_can_hold(q))
+    uint64_t before = q->fairness.n_jobs_at_review, n_jobs = pipeline_stats(q->pipeline)->jobs;
+    if (n_jobs <= 2 * before && (before >= JOBS_TO_DOUBT_A_NAME || n_jobs < JOBS_TO_DOUBT_A_NAME))
         return;
-    struct kind_limit *limits =
-        calloc(conf->max_running.n + q->fairness.n_overrides + 1, sizeof *limits);
-    size_t n = limits != NULL && conf->mode != CONF_MODE_SHADOW && !q->fairness.is_lifted
-                   ? list_limits(q, limits)
-                   : 0;
-    q->fairness.is_stale = limits == NULL || scheduler_set_limits(scheduler_of(q), limits, n) < 0;
-    free(limits);
+    q->fairness.n_jobs_at_review = n_jobs;
+    if (before < JOBS_TO_DOUBT_A_NAME && n_jobs >= JOBS_TO_DOUBT_A_NAME) {
+        warn_of_strange_names(q, "max_running", &conf->max_running);
+        warn_of_strange_names(q, "static", &conf->static_levels);
+    }
+    if (conf->max_running.n > 0 && queue_can_hold(q))
+        set_limits(q);
 }
 
 /* ---- pause and resume ---- */
 
 static bool is_paused_by_table(const struct conf *conf, const char *kind)
 {
-    return conf_label_value(&conf->max_running, kind, strlen(kind)) == 0;
+    struct key key;
+    for (size_t i = 0; i < conf->max_running.n; i++) {
+        const struct conf_label *row = &conf->max_running.v[i];
+        if (row->level == 0 && (strcmp(row->label, kind) == 0 ||
+                                text_equal(key_name_kind(row->label, &key), text_of(kind))))
+            return true;
+    }
+    return false;
 }
 
 static bool is_paused(const struct queue *q, const char *kind)
 {
-    const struct kind_override *o = override_of(&q->fairness, kind);
+    const struct kind_override *o = override_of(&q->fairness, text_of(kind));
     return o != NULL ? o->is_paused : is_paused_by_table(q->options.conf, kind);
 }
 
@@ -90,7 +191,7 @@ static struct kind_override *add_override(struct fairness *f, const char kind[RO
 static void set_paused(struct queue *q, const char kind[ROLL_KIND_BYTES], bool pauses)
 {
     struct fairness *f = &q->fairness;
-    struct kind_override *o = override_of(f, kind);
+    struct kind_override *o = override_of(f, text_of(kind));
     if (o != NULL && pauses == is_paused_by_table(q->options.conf, kind))
         *o = f->overrides[--f->n_overrides];
     else if (o != NULL || (o = add_override(f, kind)) != NULL)
@@ -99,13 +200,15 @@ static void set_paused(struct queue *q, const char kind[ROLL_KIND_BYTES], bool p
         return;
     log_event(q->options.log, LOG_INFO, pauses ? "kind.paused" : "kind.resumed",
               "queue=" LOG_Q " kind=" LOG_Q, name_of(q), kind);
-    fairness_apply(q);
+    set_limits(q);
 }
 
 void fairness_obey(struct queue *q, const struct roll_call *call, struct roll_answer *answer)
 {
     struct kind_usage usage = {0};
     bool pauses = call->order == ROLL_PAUSES;
+    if (call->kind[0] != '\0' && !has_had(q, text_of(call->kind)))
+        answer->kind = ROLL_KIND_IS_STRANGE;
     if (!pauses && call->order != ROLL_RESUMES)
         return;
     if (is_paused(q, call->kind) != pauses)
@@ -131,7 +234,7 @@ void fairness_follow_hold(struct queue *q)
     if (is_lifted == q->fairness.is_lifted)
         return;
     q->fairness.is_lifted = is_lifted;
-    fairness_apply(q);
+    set_limits(q);
 }
 
 static bool limits_fill_the_window(const struct queue *q)
@@ -159,10 +262,11 @@ void fairness_tick(struct queue *q)
     struct fairness *f = &q->fairness;
     const struct conf *conf = q->options.conf;
     const struct hold *h = &q->steering.hold;
+    review_names(q);
     if (!queue_can_hold(q))
         return;
     if (f->is_stale)
-        fairness_apply(q);
+        set_limits(q);
     bool is_wanted = conf->fair.tenant.n > 0 || conf->max_running.n > 0 || f->n_overrides > 0;
     f->is_suspended =
         is_wanted && (f->is_lifted || h->count.foreign > 0 || conf->mode == CONF_MODE_SHADOW ||

@@ -19,7 +19,8 @@ struct kind_override {
 struct fairness {
     struct kind_override *overrides;
     size_t n_overrides;
-    bool is_stale; /* memory was too short to give the scheduler its limits */
+    uint64_t n_jobs_at_review; /* of the names in max_running and static; 0 after a reload */
+    bool is_stale;             /* memory was too short to give the scheduler its limits */
     bool
         is_lifted; /* the scheduler has no limits, because limited jobs would clog a queue that passes */
     bool is_suspended;  /* workers get their jobs from RabbitMQ, so neither applies */

@@ -3,6 +3,7 @@
 #include "cli/ops/caller.h"
 #include "cli/ops/commands.h"
 #include "cli/ops/spill.h"
+#include "core/pipeline/key_name.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -41,6 +42,35 @@ static bool has_effect(const struct caller *c, const struct roll_answer *a)
     return false;
 }
 
+/* Whether no replica that has answered the latest call has had a job of its kind. */
+static bool is_strange(const struct roll *roll)
+{
+    for (size_t i = 0; i < roll->n_answers; i++)
+        if (roll->answers[i].kind != ROLL_KIND_IS_STRANGE)
+            return false;
+    return true;
+}
+
+static bool call(struct caller *c, enum roll_order order)
+{
+    c->call.order = order;
+    return caller_count(c) && caller_call(c, ROLL_EXPECTS_NOTHING);
+}
+
+/* A name such as `shop/export` is a key, unless a job has had all of it as its kind. Returns false if RabbitMQ fails. */
+static bool choose_kind(struct caller *c, const char *name)
+{
+    struct key key;
+    struct text kind = key_name_kind(name, &key);
+    bool fits =
+        (size_t)snprintf(c->call.kind, sizeof c->call.kind, "%s", name) < sizeof c->call.kind;
+    if (kind.n > 0 && fits && !call(c, ROLL_LOOKS_UP))
+        return false;
+    if (kind.n > 0 && is_strange(&c->roll))
+        (void)snprintf(c->call.kind, sizeof c->call.kind, "%.*s", (int)kind.n, kind.p);
+    return true;
+}
+
 static int report(const struct caller *c)
 {
     const struct conf *conf = c->rabbit->conf;
@@ -64,6 +94,10 @@ static int report(const struct caller *c)
         ok = has_effect(c, &roll->answers[i]) && ok;
         n_running += roll->answers[i].n_of_kind;
     }
+    if (roll->n_answers > 0 && is_strange(roll))
+        fputs("harbinger: warning: no job has had this kind so far; compare it with 'harbinger "
+              "keys'\n",
+              stderr);
     if (!ok)
         return CLI_FAILED;
     queue_print(&(struct chosen_queue){.vhost = conf->vhost, .name = conf->intake.queue});
@@ -77,7 +111,7 @@ static int report(const struct caller *c)
 }
 
 static int tell_replicas(const struct conf *all, const struct conf *own, enum roll_order order,
-                         const char *kind)
+                         const char *name)
 {
     struct rabbit r;
     struct caller *c = NULL;
@@ -94,10 +128,7 @@ static int tell_replicas(const struct conf *all, const struct conf *own, enum ro
     } else if ((c = caller_new(&r, all)) == NULL) {
         code = cli_no_memory();
     } else {
-        c->call.order = order;
-        (void)snprintf(c->call.kind, sizeof c->call.kind, "%s", kind);
-        code =
-            caller_count(c) && caller_call(c, ROLL_EXPECTS_NOTHING) ? report(c) : spill_failed(&r);
+        code = choose_kind(c, name) && call(c, order) ? report(c) : spill_failed(&r);
     }
     caller_free(c);
     rabbit_close(&r);
@@ -107,18 +138,20 @@ static int tell_replicas(const struct conf *all, const struct conf *own, enum ro
 static int command(struct args *w, enum roll_order order)
 {
     struct conf all, own = {0};
+    struct key key;
     struct conf_errors errors = {0};
     if (w->n_operands > 1)
         return args_usage(w, "unexpected argument '%s'", w->operands[1]);
-    if (w->n_operands == 0 || w->operands[0][0] == '\0' ||
-        strlen(w->operands[0]) >= ROLL_KIND_BYTES)
-        return args_usage(w, "name a kind of 1 to 128 bytes: the part of a key after the producer, "
-                             "as 'harbinger keys' shows it");
+    const char *name = w->n_operands > 0 ? w->operands[0] : "";
+    size_t n_of_key = key_name_kind(name, &key).n;
+    if (name[0] == '\0' || (n_of_key > 0 ? n_of_key : strlen(name)) >= ROLL_KIND_BYTES)
+        return args_usage(w,
+                          "name a kind of 1 to 128 bytes, or a key as 'harbinger keys' shows it");
     if (rabbit_conf(w, true, &all, &errors) < 0)
         return rabbit_conf_failed(&errors);
     int code = queue_choose_one(w, &all, &own);
     if (code == CLI_OK)
-        code = tell_replicas(&all, &own, order, w->operands[0]);
+        code = tell_replicas(&all, &own, order, name);
     conf_fini(&own);
     conf_fini(&all);
     return code;

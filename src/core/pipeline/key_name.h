@@ -18,4 +18,14 @@ size_t key_name_print(const struct key *k, char out[KEY_PRINT_BYTES]);
 /* Reads a name, or the fully encoded form of key_print. Returns 0 or ERR_INVALID, like key_parse. */
 int key_name_parse(struct text name, bool families, struct key *out) MUST_CHECK;
 
+/* Reads a name as a key, and returns its kind, which points into `key`. The result is empty unless the name has both a
+ * producer and a kind. */
+static inline struct text key_name_kind(const char *name, struct key *key)
+{
+    if (key_name_parse(text_of(name), false, key) < 0)
+        return text_of("");
+    struct text rest = {key->raw, key->n};
+    return key_cut_part(&rest).n > 0 ? key_cut_part(&rest) : text_of("");
+}
+
 #endif

@@ -1,5 +1,6 @@
 #include "core/pipeline/pipeline.h"
 
+#include "core/pipeline/key_name.h"
 #include "core/pipeline/overdue.h"
 #include "core/pipeline/seen.h"
 #include "core/predict/chain.h"
@@ -184,6 +185,21 @@ static bool keeps_priority(const struct pipeline *pl, const struct job *job)
     return false;
 }
 
+/* The most specific name in the table counts: the key, the key without its size bin, or the label. */
+static int static_level_of(const struct pipeline_rules *rules, struct key key, struct text label)
+{
+    char name[KEY_PRINT_BYTES];
+    for (; memchr(key.raw, KEY_SEPARATOR, key.n) != NULL; key.n--) {
+        int level =
+            rules->static_level(rules->static_ctx, (struct text){name, key_name_print(&key, name)});
+        if (level >= 0)
+            return level;
+        while (key.raw[key.n - 1] != KEY_SEPARATOR)
+            key.n--;
+    }
+    return rules->static_level(rules->static_ctx, label);
+}
+
 void pipeline_choose_level(const struct pipeline *pl, const struct hb_prediction *p,
                            struct text label, struct decision *decision)
 {
@@ -193,7 +209,7 @@ void pipeline_choose_level(const struct pipeline *pl, const struct hb_prediction
     case PIPELINE_STATIC:
         decision->reason = PIPELINE_REASON_STATIC;
         if (pl->rules.static_level != NULL && label.n > 0)
-            by_hand = pl->rules.static_level(pl->rules.static_ctx, label);
+            by_hand = static_level_of(&pl->rules, decision->key, label);
         if (by_hand >= 0)
             decision->level = (unsigned)by_hand;
         break;

@@ -6,7 +6,16 @@
 #define ANSWER_MAGIC "HBRA"
 
 enum { MAGIC_BYTES = 4, VERSION = 1 };
-enum { BYPASSED = 1, PASSING = 2, UNORDERED = 4, BLIND = 8, OBEYED = 16, CLOCK = 32, GUARDED = 64 };
+enum {
+    BYPASSED = 1,
+    PASSING = 2,
+    UNORDERED = 4,
+    BLIND = 8,
+    OBEYED = 16,
+    CLOCK = 32,
+    GUARDED = 64,
+    STRANGE = 128
+};
 
 _Static_assert(REPLICA_MAX_PEERS < UINT8_MAX && 16 * REPLICA_MAX_PEERS + 1024 < ROLL_CALL_MAX_BYTES,
                "a call can address all replicas");
@@ -65,7 +74,7 @@ int roll_answer_put(struct buf *out, const struct roll_answer *a)
              (a->is_bypassed ? BYPASSED : 0U) | (a->is_passing ? PASSING : 0U) |
                  (a->is_unordered ? UNORDERED : 0U) | (a->is_blind ? BLIND : 0U) |
                  (a->has_obeyed ? OBEYED : 0U) | (a->clock != 0 ? CLOCK : 0U) |
-                 (a->is_guarded ? GUARDED : 0U),
+                 (a->is_guarded ? GUARDED : 0U) | (a->kind == ROLL_KIND_IS_STRANGE ? STRANGE : 0U),
              1);
     put_uint(&w, a->n_peers, 4);
     put_uint(&w, a->n_waiting, 4);
@@ -135,7 +144,8 @@ bool roll_call_read(struct text bytes, struct roll_call *out)
         return true;
     if (has_addressees(order)
             ? get_addressees(&r, out)
-            : (order == ROLL_PAUSES || order == ROLL_RESUMES) && out->kind[0] != '\0')
+            : (order == ROLL_PAUSES || order == ROLL_RESUMES || order == ROLL_LOOKS_UP) &&
+                  out->kind[0] != '\0')
         out->order = (enum roll_order)order;
     return true;
 }
@@ -153,6 +163,7 @@ bool roll_answer_read(struct text bytes, struct roll_answer *out)
     out->is_blind = flags & BLIND;
     out->has_obeyed = flags & OBEYED;
     out->is_guarded = flags & GUARDED;
+    out->kind = flags & STRANGE ? ROLL_KIND_IS_STRANGE : ROLL_KIND_MAY_EXIST;
     out->n_peers = (uint32_t)get_uint(&r, 4);
     out->n_waiting = (uint32_t)get_uint(&r, 4);
     out->n_running = (uint32_t)get_uint(&r, 4);

@@ -6,7 +6,7 @@
  *   call     "HBRC"  u8 version  u64 caller  u32 round  u8 expectation  text8 queue  [u8 order  text8 kind]
  *            [u8 count, and for each addressee  u64 id  u64 deadline]
  *   answer   "HBRA"  u8 version  u64 sender  u32 round  u8 flags (1 bypassed, 2 passing, 4 unordered, 8 blind, 16 obeyed,
- *            32 has a clock, 64 guarded)
+ *            32 has a clock, 64 guarded, 128 a strange kind)
  *            u32 peers, waiting, running  text8 instance, reports queue, state, obstacle  text16 reason  [u32 jobs of the kind]
  *            [u64 clock]
  *
@@ -37,8 +37,18 @@ enum { ROLL_CALL_MAX_BYTES = 4096, ROLL_NAME_BYTES = 256, ROLL_KIND_BYTES = 129 
 /* A replica that believes otherwise reads the marker again. It never takes the caller's word for it. */
 enum roll_expectation { ROLL_EXPECTS_NOTHING, ROLL_EXPECTS_BYPASS, ROLL_EXPECTS_NO_BYPASS };
 
-/* What a replica is to do. Pausing and resuming concern a kind of job. Purging and draining have addressees. */
-enum roll_order { ROLL_ONLY_ASKS, ROLL_PAUSES, ROLL_RESUMES, ROLL_PURGES, ROLL_DRAINS };
+/* What a replica is to do. Pausing, resuming and looking up concern a kind of job. Purging and draining have addressees. */
+enum roll_order {
+    ROLL_ONLY_ASKS,
+    ROLL_PAUSES,
+    ROLL_RESUMES,
+    ROLL_PURGES,
+    ROLL_DRAINS,
+    ROLL_LOOKS_UP
+};
+
+/* Whether a replica has had a job of the call's kind. Release 0.3.0 does not say. */
+enum roll_acquaintance { ROLL_KIND_MAY_EXIST, ROLL_KIND_IS_STRANGE };
 
 #define ROLL_OBEY_WITHIN (2 * MONO_S)
 
@@ -72,6 +82,7 @@ struct roll_answer {
     bool has_obeyed; /* the call's order */
     uint32_t
         n_of_kind; /* the running jobs of the call's kind, if that is limited; or the purged jobs */
+    enum roll_acquaintance kind;
     bool is_guarded; /* it does not purge or drain for this caller */
     uint64_t clock;  /* the sender's, when it answered; 0 if it cannot be an addressee */
     mono_t heard_at; /* on the caller's clock; it is not sent */

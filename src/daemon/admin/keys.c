@@ -159,7 +159,7 @@ static json_t *served(const struct member *m, const struct key *key, const struc
 {
     struct hb_prediction p = {.level = info->level, .reason = info->reason};
     struct text rest = {key->raw, key->n};
-    struct decision decision = {0};
+    struct decision decision = {.key = *key};
     (void)key_cut_part(&rest); /* the producer; the label is next */
     pipeline_choose_level(m->queue->pipeline, &p, key_cut_part(&rest), &decision);
     return json_pack("{s:I, s:s}", "level", (json_int_t)decision.level, "reason", decision.reason);

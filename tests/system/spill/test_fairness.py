@@ -186,6 +186,28 @@ def a_pause_reaches_all_replicas_which_go_on_with_other_jobs(stage):
     equal(done[50:], ["export"] * 50)
 
 
+@proxied(CLASSIC)
+def a_key_names_its_kind_and_a_name_that_no_job_has_had_gets_a_warning(stage):
+    stage.declare()
+    stage.start({"max_running.shop/export": 0, "max_running.exprot": 1})
+    worker, job = stage.busy_worker()
+    _submit(stage, ["export"], type="export", app_id="shop")
+    _submit(stage, ["daily"], type="reports/daily")
+    _submit(stage, ["invoice"], type="orders.invoice")
+    for name, kind in ("-/orders.invoice", "orders.invoice"), ("reports/daily", "reports/daily"):
+        said = _cli(stage, "pause", name)
+        assert f"'{kind}' is paused" in said and "no job has had" not in said, said
+    assert "no job has had this kind" in _cli(stage, "resume", "invioce")
+    _submit(stage, ["mail"] * 100, type="mail")
+    job.ack()
+    equal(set(worker.work(100)), {"mail"})
+    stage.daemon.wait_log("event=kind.unknown")
+    equal(re.findall(r"event=kind.unknown .* kind=(\S+)", stage.daemon.log().replace('"', "")), ["exprot"])
+    for name, body in ("shop/export", "export"), ("-/reports/daily", "daily"), ("orders.invoice", "invoice"):
+        _cli(stage, "resume", name)
+        equal(worker.work(1), [body])
+
+
 def a_label_may_be_in_both_tables_but_only_once_in_each():
     for limits, is_valid in ("{export: 2}", True), ("{mail: 1, mail: 2}", False):
         with tempfile.NamedTemporaryFile("w", suffix=".yaml", encoding="utf-8") as file:

@@ -39,7 +39,9 @@ static struct text no_header(const void *message, const char *name, char scratch
 
 static int level_by_hand(const void *ctx, struct text label)
 {
-    return text_equal(label, text_of("fast")) ? 0 : -1;
+    if (text_equal(label, text_of("p/shared")) || text_equal(label, text_of("q/slow")))
+        return 2;
+    return text_equal(label, text_of("fast")) || text_equal(label, text_of("shared")) ? 0 : -1;
 }
 
 static struct pipeline_options options(enum pipeline_mode mode)
@@ -215,6 +217,8 @@ START_TEST(static_follows_the_map_and_rules_switch)
     ck_assert_uint_eq(b.level, 0);
     submit(f, &b, "slow", 3);
     ck_assert_uint_eq(b.level, 1);
+    submit(f, &b, "shared", 3); /* its key goes before its label */
+    ck_assert_uint_eq(b.level, 2);
     ck_assert_str_eq(b.reason, "static");
     struct hb_predictor_stats s;
     hb_predictor_stats(pipeline_predictor(f), &s);
