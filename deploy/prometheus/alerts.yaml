@@ -138,7 +138,7 @@ groups:
       - alert: HarbingerSpilledJobsStranded
         expr: |
           (harbinger_spill_ready > 0 and (harbinger_intake_passed_through == 1 or harbinger_intake_limit == 0))
-            or (rabbitmq_queue_messages_ready{queue=~"harbinger.spill.*"} > 0
+            or (rabbitmq_queue_messages_ready{queue=~"harbinger.spill.*", queue!~".*[.]paused[0-9]"} > 0
               and rabbitmq_queue_consumers{queue=~"harbinger.spill.*"} == 0)
         for: 5m
         labels: {severity: critical}
@@ -150,8 +150,23 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}Spilling is on, but no job can be spilled."
+          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}Spilling is on or a kind is paused, but no job can be spilled."
           action: The member spill.obstacle of /status gives the reason.
+      - alert: HarbingerPauseSuspended
+        expr: harbinger_paused_kinds > 0 and harbinger_fairness_suspended == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}New jobs of a paused kind run, because workers get their jobs from RabbitMQ."
+          action: "Remove the obstacle that \"harbinger top\" shows, or stop the kind's producers."
+      # With rabbitmq_* metrics, this alert also fires while Harbinger is down.
+      - alert: HarbingerPauseForgotten
+        expr: harbinger_paused_jobs > 0 or rabbitmq_queue_messages_ready{queue=~"harbinger.spill.*[.]paused[0-9]"} > 0
+        for: 6h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ with $labels.queue }}{{ . }}: {{ end }}Jobs of a paused kind have waited for six hours."
+          action: "Run \"harbinger resume KIND\" when they may run, or again if it has left some. \"harbinger top\" lists the paused kinds."
       - alert: HarbingerDrift
         expr: harbinger_drift_alert == 1
         for: 15m

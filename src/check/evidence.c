@@ -123,10 +123,11 @@ static bool probe_spill(const struct evidence *e, enum trial trial, struct probe
                         PROBE_CONFIGURE_QUEUE, name, out);
     if (trial == TRIAL_READ_SPILL)
         return probe_if(evidence_spills(e), PROBE_READ_QUEUE, name, out);
-    unsigned first = lane > SPILL_FIRST_TENANT ? SPILL_FIRST_TENANT : 0;
-    return probe_if(e->counts_spilled &&
-                        (lane == 0 || e->probes[TRIAL_COUNT_SPILL + first].result == PROBE_GRANTED),
-                    PROBE_COUNT, name, out);
+    unsigned first = spill_first_of(lane);
+    return probe_if(
+        e->counts_spilled &&
+            (lane == first || e->probes[TRIAL_COUNT_SPILL + first].result == PROBE_GRANTED),
+        PROBE_COUNT, name, out);
 }
 
 bool evidence_probe_for(const struct evidence *e, enum trial trial, struct probe *out)

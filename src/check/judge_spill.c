@@ -18,7 +18,8 @@ static void judge_spilled_jobs(const struct judge *j, const struct judged_queue 
     }
     if (ready > 0)
         verdict_found(j->verdict, intake->where,
-                      "let harbingerd deliver them, or stop it and run 'harbinger spill restore'",
+                      "let harbingerd deliver them, after 'harbinger resume' if they are paused, "
+                      "or stop it and run 'harbinger spill restore'",
                       "has %" PRIu64 " jobs in its spill queues, which workers get only through "
                       "harbingerd with backend: harbinger",
                       ready);

@@ -196,13 +196,17 @@ const struct command commands[] = {
     {"pause", "KIND [-c FILE] [--queue NAME] [OPTION]...", "stop handing out one kind of job",
      "Every replica keeps the kind's jobs waiting, and goes on with the others. Running jobs "
      "finish.\n"
-     "The pause lasts until 'harbinger resume' or a restart; max_running makes it permanent.\n"
-     "It is no lock: workers that get their jobs from RabbitMQ get this kind too.\n"
+     "The pause is recorded in RabbitMQ, and its jobs wait in a spill queue until 'harbinger "
+     "resume'.\n"
+     "It is no lock: workers that get their jobs from RabbitMQ get the newer jobs of this kind "
+     "too.\n"
      "Exit status: 0 done, 1 it does not apply everywhere, 3 RabbitMQ could not be reached.\n",
      cli_pause_options, cli_pause, true},
     {"resume", "KIND [-c FILE] [--queue NAME] [OPTION]...", "hand out a paused kind of job again",
-     "This ends 'harbinger pause' on every replica. It also overrides a 0 in max_running, until a\n"
-     "restart. Exit status: 0 done, 1 a replica has not done it, 3 RabbitMQ could not be "
+     "This ends 'harbinger pause' on every replica, and brings the kind's jobs back in their "
+     "order,\n"
+     "also if no daemon runs. It overrides a 0 in max_running too, until a restart.\n"
+     "Exit status: 0 done, 1 a replica has not done it or jobs are left, 3 RabbitMQ could not be "
      "reached.\n",
      cli_pause_options, cli_resume, true},
     {"purge", "--yes [-c FILE] [--queue NAME] [OPTION]...",

@@ -4,7 +4,7 @@
  *
  *   harbinger.bypass ──► harbinger.bypass.QUEUE ──► itself
  *
- * The first exists while any queue of the vhost is bypassed: it is auto-delete, so it goes with its last binding. A daemon
+ * The first exists while any queue of the vhost is bypassed or has the markers of pause.h: it is auto-delete, so it goes with its last binding. A daemon
  * therefore asks one question for a vhost without a bypass, however many queues it has.
  *
  * AMQP asks for an exchange with a passive declare, and RabbitMQ logs an error if it is missing. `exchange.delete` with

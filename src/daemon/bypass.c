@@ -32,6 +32,8 @@ struct bypasses {
     struct event *timer;
     struct channel *channel;
     struct question question;
+    struct bypass *reading; /* the queue whose pauses the questions are about, or NULL */
+    struct pause_record record;
     struct list queues; /* struct bypass */
     bool must_read;     /* the vhost's marker */
     bool has_none;      /* that marker was absent, and no call has expected a bypass since */
@@ -65,6 +67,8 @@ static void settle(struct bypass *b, enum marker marker)
         log_event(b->log, LOG_INFO, "bypass.on", "queue=" LOG_Q, b->queue);
     else if (!is_on && b->is_on)
         log_event(b->log, LOG_INFO, "bypass.off", "queue=" LOG_Q, b->queue);
+    if (b->all->reading == b)
+        b->all->reading = NULL;
     b->is_known = true;
     b->is_on = b->expects_marker = is_on;
     b->is_blind = marker == MARKER_FORBIDDEN;
@@ -81,17 +85,40 @@ static void settle_vhost(struct bypasses *all, enum marker marker)
     all->has_none = marker == MARKER_ABSENT && !all->must_read && !all->question.is_overtaken;
     all->is_blind = marker == MARKER_FORBIDDEN;
     for (struct bypass *b = after(all, NULL); b != NULL; b = after(all, b)) {
-        if (marker == MARKER_PRESENT || b->is_on)
+        if (marker == MARKER_PRESENT || b->is_on || b->n_places > 0)
             b->must_read = true;
-        else if (!b->must_read)
+        else if (!b->must_read && b != all->reading)
             settle(b, marker);
     }
 }
 
-static void take_answer(struct bypasses *all, enum marker marker)
+static bool is_about_pauses(const struct bypasses *all)
+{
+    return all->question.about != NULL && all->question.about == all->reading &&
+           all->record.next != PAUSE_IS_READ;
+}
+
+static void settle_pauses(struct bypasses *all, enum marker marker, const char *words)
+{
+    struct bypass *b = all->reading;
+    if (marker == MARKER_FORBIDDEN) {
+        all->record.next = PAUSE_IS_READ;
+        b->on_pauses(b->ctx, NULL);
+        return;
+    }
+    pause_record_take(&all->record, marker == MARKER_PRESENT, words);
+    if (all->record.next == PAUSE_IS_READ) {
+        b->n_places = all->record.n_places;
+        b->on_pauses(b->ctx, &all->record);
+    }
+}
+
+static void take_answer(struct bypasses *all, enum marker marker, const char *words)
 {
     if (all->question.is_about_vhost)
         settle_vhost(all, marker);
+    else if (is_about_pauses(all))
+        settle_pauses(all, marker, words);
     else if (all->question.about != NULL)
         settle(all->question.about, marker);
     all->question = (struct question){0};
@@ -110,6 +137,8 @@ static void repeat_question(struct bypasses *all, mono_t wait)
         all->must_read = true;
     else if (all->question.about != NULL)
         all->question.about->must_read = true;
+    if (all->question.about == all->reading)
+        all->reading = NULL;
     all->question = (struct question){0};
     close_channel(all);
     timer_in(all->timer, wait);
@@ -118,19 +147,25 @@ static void repeat_question(struct bypasses *all, mono_t wait)
 static void on_reply(void *ctx, const amqp_method_t *reply)
 {
     struct bypasses *all = ctx;
-    take_answer(all, all->question.deletes ? MARKER_ABSENT : MARKER_PRESENT);
+    take_answer(all, all->question.deletes ? MARKER_ABSENT : MARKER_PRESENT, "");
 }
 
 /* A daemon that may not even ask goes on without bypasses, because its permissions may be older than that command. */
 static void take_refusal(struct bypasses *all, const struct loss *why)
 {
-    if (!all->has_warned)
+    if (is_about_pauses(all))
+        log_event(all->reading->log, LOG_WARN, "pause.unavailable",
+                  "queue=" LOG_Q " reason=" LOG_Q " effect=" LOG_Q " fix=" LOG_Q,
+                  all->reading->queue, why->text,
+                  "this daemon forgets 'harbinger pause' when it restarts",
+                  "grant configure on names that begin with " CONF_PAUSE_MARKER);
+    else if (!all->has_warned)
         log_event(link_log(all->link), LOG_WARN, "bypass.unavailable",
                   "reason=" LOG_Q " effect=" LOG_Q " fix=" LOG_Q, why->text,
                   "this daemon ignores 'harbinger bypass'",
                   "grant configure on names that begin with " CONF_BYPASS_MARKER);
-    all->has_warned = true;
-    take_answer(all, MARKER_FORBIDDEN);
+    all->has_warned = all->has_warned || !is_about_pauses(all);
+    take_answer(all, MARKER_FORBIDDEN, "");
 }
 
 static void on_closed(void *ctx, const struct loss *why)
@@ -141,9 +176,9 @@ static void on_closed(void *ctx, const struct loss *why)
     close_channel(all);
     if (!q->is_open)
         return;
-    if (code == (q->deletes ? AMQP_PRECONDITION_FAILED : AMQP_NOT_FOUND)) {
-        take_answer(all, q->deletes ? MARKER_PRESENT : MARKER_ABSENT);
-    } else if (q->deletes && code != 0) {
+    if (code == AMQP_PRECONDITION_FAILED || (code == AMQP_NOT_FOUND && !q->deletes)) {
+        take_answer(all, code == AMQP_NOT_FOUND ? MARKER_ABSENT : MARKER_PRESENT, why->text);
+    } else if (q->deletes && code != 0 && !is_about_pauses(all)) {
         all->may_delete = false;
         repeat_question(all, 0);
     } else if (code == AMQP_ACCESS_REFUSED) {
@@ -159,8 +194,12 @@ static int send_question(struct bypasses *all, const char *marker)
 {
     struct channel_options options = {.on_closed = on_closed, .ctx = all};
     amqp_exchange_delete_t unused = {.exchange = lib_bytes(text_of(marker)), .if_unused = true};
-    amqp_exchange_declare_t declare = {
-        .exchange = unused.exchange, .type = lib_bytes(text_of("fanout")), .passive = true};
+    amqp_exchange_declare_t declare = {.exchange = unused.exchange,
+                                       .type = lib_bytes(text_of("fanout")),
+                                       .durable = true,
+                                       .internal = true,
+                                       .passive = !is_about_pauses(all) ||
+                                                  all->record.next != PAUSE_READ_PART};
     int r = all->channel == NULL ? channel_new(link_conn(all->link), &options, &all->channel) : 0;
     if (r < 0)
         return r;
@@ -179,9 +218,13 @@ static void ask(struct bypasses *all, struct bypass *b)
                                       .deletes = all->may_delete && !is_passive,
                                       .is_about_vhost = b == NULL,
                                       .about = b};
-    if (b != NULL) {
+    if (is_about_pauses(all)) {
+        const struct pause_record *r = &all->record;
+        pause_record_subject(r, all->reading->queue, marker);
+        all->question.deletes =
+            all->may_delete && r->next == PAUSE_ASK_PLACE && r->n_places >= all->reading->n_places;
+    } else if (b != NULL) {
         conf_bypass_marker_name(b->queue, marker);
-        b->must_read = false;
     } else {
         all->must_read = false;
     }
@@ -226,7 +269,14 @@ static void on_timer(evutil_socket_t fd, short what, void *ctx)
         return;
     } else if (all->must_read && !list_empty(&all->queues)) {
         ask(all, NULL);
+    } else if (all->reading != NULL) {
+        ask(all, all->reading);
     } else if ((b = next_to_read(all, clock_now())) != NULL) {
+        if (b->must_read) {
+            all->reading = b;
+            all->record = (struct pause_record){0};
+        }
+        b->must_read = false;
         ask(all, b);
     } else {
         rest(all);
@@ -262,7 +312,7 @@ static bool on_call(void *ctx, const struct roll_call *call, struct roll_answer 
     struct bypasses *all = ctx;
     struct bypass *b = find(all, call->queue);
     bool expects_marker = call->expects == ROLL_EXPECTS_BYPASS;
-    if (expects_marker) { /* a glob may take that queue on later */
+    if (expects_marker || call->order == ROLL_PAUSES) { /* a glob may take that queue on later */
         all->has_none = false;
         all->question.is_overtaken = true;
     }
@@ -274,6 +324,10 @@ static bool on_call(void *ctx, const struct roll_call *call, struct roll_answer 
     if (call->expects != ROLL_EXPECTS_NOTHING && expects_marker != b->is_on) {
         b->must_read = true;
         b->expects_marker = expects_marker;
+        ask_soon(all);
+    }
+    if (call->order == ROLL_PAUSES || call->order == ROLL_RESUMES) {
+        b->must_read = true;
         ask_soon(all);
     }
     b->describe(b->ctx, call, answer);
@@ -296,10 +350,12 @@ static void on_link_down(struct link_user *u, const struct loss *why)
     all->has_none = false;
     for (struct bypass *b = after(all, NULL); b != NULL; b = after(all, b)) {
         bool was_known = b->is_known;
+        b->must_read = b->must_read || b == all->reading;
         b->is_known = false;
         if (was_known)
             b->on_change(b->ctx);
     }
+    all->reading = NULL;
 }
 
 int bypasses_new(struct link *consume, struct replicas *replicas, const struct conf *conf,
@@ -353,6 +409,8 @@ void bypass_leave(struct bypass *b)
         return;
     if (b->all->question.about == b)
         b->all->question.about = NULL;
+    if (b->all->reading == b)
+        b->all->reading = NULL;
     list_remove(&b->node);
     b->all = NULL;
 }

@@ -3,6 +3,9 @@
  * It is read after each connect, on SIGHUP, when a roll call (core/replica/roll_call.h) expects something else than the
  * daemon believes, and every few seconds while it exists. This module also answers the roll calls.
  *
+ * A queue's pauses (config/pause.h) are read just before its bypass marker, except when that is only confirmed. So a queue
+ * that waits for the marker also knows its pauses before it holds a job.
+ *
  * The markers are read once more whenever the replicas' mailbox opens. A command sets the marker before it calls, so
  * either that reading sees the marker or the call arrives.
  */
@@ -11,6 +14,7 @@
 
 #include "base/list.h"
 #include "config/conf.h"
+#include "config/pause.h"
 #include "core/replica/roll_call.h"
 #include "daemon/replicas/replicas.h"
 #include "io/amqp/link.h"
@@ -22,6 +26,8 @@ struct bypass {
     const char *queue;
     const struct log_sink *log;
     void (*on_change)(void *ctx); /* of is_known or is_on; called from the loop */
+    /* The pauses have been read. `record` is valid in the call, and NULL if RabbitMQ has refused. */
+    void (*on_pauses)(void *ctx, const struct pause_record *record);
     /* Carries out the call's order, and fills in how the queue is served. */
     void (*describe)(void *ctx, const struct roll_call *call, struct roll_answer *answer);
     void *ctx;
@@ -34,6 +40,7 @@ struct bypass {
     bool must_read, expects_marker;
     bool is_blind; /* RabbitMQ has refused the latest reading, which counts as no bypass */
     mono_t read_at;
+    unsigned n_places; /* of its pauses, at the latest reading */
 };
 
 /* Everything is borrowed. `conf` is the daemon's. Returns 0 or ERR_NOMEM. */

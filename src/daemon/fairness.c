@@ -1,3 +1,4 @@
+#include "base/num.h"
 #include "core/pipeline/key_name.h"
 #include "daemon/queue_internal.h"
 #include "daemon/serve/listeners.h"
@@ -15,6 +16,9 @@
 #define UNCOUNTED                                                                             \
     "max_running counts a job only until its ack, and some workers ack before the work: let " \
     "them ack after it (task_acks_late in Celery)"
+#define IN_WINDOW                                                                           \
+    "paused jobs wait in the window, where an obstacle or a restart would start them: see " \
+    "spill.obstacle in /status"
 #define SHARED                                                                                \
     "each replica applies fair.tenant and max_running to its own workers alone: divide each " \
     "limit by the number of replicas"
@@ -63,12 +67,14 @@ static void warn_of_strange_names(const struct queue *q, const char *option,
                                   const struct conf_labels *table)
 {
     struct key key;
-    for (const struct conf_label *row = table->v; row < table->v + table->n; row++)
+    for (size_t i = 0; i < table->n; i++) {
+        const struct conf_label *row = &table->v[i];
         if (!has_had(q, text_of(row->label)) && !has_had(q, key_name_kind(row->label, &key)))
             log_event(q->options.log, LOG_WARN, "kind.unknown",
                       "queue=" LOG_Q " option=%s kind=" LOG_Q " fix=" LOG_Q, name_of(q), option,
                       row->label,
                       "no job has had this name so far: compare it with `harbinger keys`");
+    }
 }
 
 /* ---- the limits ---- */
@@ -111,7 +117,7 @@ static void list_limits(const struct queue *q, struct limit_list *list)
             add_row(q, list, name, table->v[i].level);
     }
     for (size_t i = 0; i < f->n_overrides; i++)
-        if (f->overrides[i].is_paused)
+        if (f->overrides[i].order != ROLL_RESUMES)
             add_limit(list, text_of(f->overrides[i].kind), 0);
 }
 
@@ -125,6 +131,9 @@ static void set_limits(struct queue *q)
     f->is_stale = list.v == NULL || list.keys == NULL;
     if (!f->is_stale) {
         list_limits(q, &list);
+        f->n_paused = 0;
+        for (size_t i = 0; i < list.n; i++)
+            f->n_paused += list.v[i].most == 0;
         bool applies = conf->mode != CONF_MODE_SHADOW && !f->is_lifted;
         f->is_stale = scheduler_set_limits(scheduler_of(q), list.v, applies ? list.n : 0) < 0;
     }
@@ -172,35 +181,93 @@ static bool is_paused_by_table(const struct conf *conf, const char *kind)
 static bool is_paused(const struct queue *q, const char *kind)
 {
     const struct kind_override *o = override_of(&q->fairness, text_of(kind));
-    return o != NULL ? o->is_paused : is_paused_by_table(q->options.conf, kind);
+    return o != NULL ? o->order != ROLL_RESUMES : is_paused_by_table(q->options.conf, kind);
 }
 
-static struct kind_override *add_override(struct fairness *f, const char kind[ROLL_KIND_BYTES])
+/* Recorded pauses have room beside as many that are only in memory. Returns NULL if there is none, or memory is short. */
+static struct kind_override *add_override(struct fairness *f, const char *kind, size_t most)
 {
-    if (f->n_overrides == FAIRNESS_MAX_OVERRIDES)
-        return NULL;
-    struct kind_override *more = realloc(f->overrides, (f->n_overrides + 1) * sizeof *more);
+    struct kind_override *more =
+        f->n_overrides < most ? realloc(f->overrides, (f->n_overrides + 1) * sizeof *more) : NULL;
     if (more == NULL)
         return NULL;
     f->overrides = more;
-    memcpy(more[f->n_overrides].kind, kind, ROLL_KIND_BYTES);
-    return &more[f->n_overrides++];
+    more += f->n_overrides++;
+    *more = (struct kind_override){.order = ROLL_RESUMES, .place = PAUSE_PLACES};
+    (void)snprintf(more->kind, sizeof more->kind, "%s", kind);
+    return more;
 }
 
-/* An override that says the same as the table is dropped, so that the table counts again. */
-static void set_paused(struct queue *q, const char kind[ROLL_KIND_BYTES], bool pauses)
+static void log_change(const struct queue *q, const char *kind, bool pauses)
+{
+    log_event(q->options.log, LOG_INFO, pauses ? "kind.paused" : "kind.resumed",
+              "queue=" LOG_Q " kind=" LOG_Q, name_of(q), kind);
+}
+
+/* Returns the kind's override, or NULL if there is no room for one. */
+static struct kind_override *set_order(struct queue *q, const char *kind, enum roll_order order)
 {
     struct fairness *f = &q->fairness;
     struct kind_override *o = override_of(f, text_of(kind));
-    if (o != NULL && pauses == is_paused_by_table(q->options.conf, kind))
-        *o = f->overrides[--f->n_overrides];
-    else if (o != NULL || (o = add_override(f, kind)) != NULL)
-        o->is_paused = pauses;
-    else
-        return;
-    log_event(q->options.log, LOG_INFO, pauses ? "kind.paused" : "kind.resumed",
-              "queue=" LOG_Q " kind=" LOG_Q, name_of(q), kind);
+    bool was_paused = is_paused(q, kind);
+    if (o == NULL)
+        o = add_override(f, kind, order == ROLL_ONLY_ASKS ? 2 * PAUSE_PLACES : PAUSE_PLACES);
+    if (o == NULL)
+        return NULL;
+    o->order = order;
+    if (was_paused == (order == ROLL_RESUMES))
+        log_change(q, kind, !was_paused);
+    return o;
+}
+
+/* The jobs in a spill queue would outlive an auto-delete intake. */
+static void assign_lanes(struct queue *q)
+{
+    struct fairness *f = &q->fairness;
+    memset((void *)f->lanes.kinds, 0, sizeof f->lanes.kinds);
+    for (size_t i = 0; i < f->n_overrides && !facts_of(q)->auto_delete; i++)
+        if (f->overrides[i].order != ROLL_RESUMES && f->overrides[i].place < SPILL_PAUSED_LANES)
+            f->lanes.kinds[f->overrides[i].place] = f->overrides[i].kind;
+}
+
+static void apply_overrides(struct queue *q)
+{
+    assign_lanes(q);
     set_limits(q);
+    steering_review_soon(q);
+}
+
+static bool is_spent(const struct queue *q, const struct kind_override *o)
+{
+    return o->place == PAUSE_PLACES && o->order != ROLL_PAUSES &&
+           (o->order != ROLL_RESUMES || !is_paused_by_table(q->options.conf, o->kind));
+}
+
+/* `harbinger resume` of release 0.3.0 leaves the record as it is. So a resume that was called counts more than the record. */
+void fairness_take_record(struct queue *q, const struct pause_record *record)
+{
+    struct fairness *f = &q->fairness;
+    if (record != NULL) {
+        f->lanes.n_lanes = minimum(record->n_places, SPILL_PAUSED_LANES);
+        for (size_t i = 0; i < f->n_overrides; i++)
+            f->overrides[i].place = PAUSE_PLACES;
+    }
+    for (unsigned place = 0; record != NULL && place < record->n_places; place++) {
+        const char *kind = record->kinds[place];
+        struct kind_override *o = override_of(f, text_of(kind));
+        if (kind[0] != '\0' && (o == NULL || o->order != ROLL_RESUMES))
+            o = set_order(q, kind, ROLL_ONLY_ASKS);
+        if (o != NULL)
+            o->place = minimum(o->place, place);
+    }
+    for (size_t i = f->n_overrides; i-- > 0;) {
+        if (!is_spent(q, &f->overrides[i]))
+            continue;
+        if (f->overrides[i].order != ROLL_RESUMES)
+            log_change(q, f->overrides[i].kind, false);
+        f->overrides[i] = f->overrides[--f->n_overrides];
+    }
+    apply_overrides(q);
 }
 
 void fairness_obey(struct queue *q, const struct roll_call *call, struct roll_answer *answer)
@@ -211,8 +278,9 @@ void fairness_obey(struct queue *q, const struct roll_call *call, struct roll_an
         answer->kind = ROLL_KIND_IS_STRANGE;
     if (!pauses && call->order != ROLL_RESUMES)
         return;
-    if (is_paused(q, call->kind) != pauses)
-        set_paused(q, call->kind, pauses);
+    if (pauses || is_paused(q, call->kind))
+        set_order(q, call->kind, call->order);
+    apply_overrides(q);
     answer->has_obeyed = is_paused(q, call->kind) == pauses && !q->fairness.is_stale;
     if (broker_limit_of(scheduler_broker(scheduler_of(q)), text_of(call->kind), &usage))
         answer->n_of_kind = usage.n_running;
@@ -230,6 +298,7 @@ static bool must_be_a_wire(const struct hold_decision *d)
 
 void fairness_follow_hold(struct queue *q)
 {
+    assign_lanes(q);
     bool is_lifted = must_be_a_wire(&q->steering.hold.decision);
     if (is_lifted == q->fairness.is_lifted)
         return;
@@ -245,11 +314,25 @@ static bool limits_fill_the_window(const struct queue *q)
            jobs.held == jobs.waiting && intake_view(q->intake).is_full;
 }
 
+static bool holds_paused_jobs(const struct queue *q)
+{
+    const struct fairness *f = &q->fairness;
+    struct kind_usage usage;
+    for (size_t i = 0; i < f->n_overrides; i++)
+        if (broker_limit_of(scheduler_broker(scheduler_of(q)), text_of(f->overrides[i].kind),
+                            &usage) &&
+            usage.limit.most == 0 && usage.n_gated > 0)
+            return true;
+    return false;
+}
+
 static const char *find_advice(const struct queue *q)
 {
     bool has_limits = scheduler_has_limits(scheduler_of(q));
     if (q->fairness.is_suspended)
         return SUSPENDED;
+    if (holds_paused_jobs(q))
+        return IN_WINDOW;
     if (q->advice.deep_backlog != NULL || (has_limits && limits_fill_the_window(q)))
         return OUT_OF_REACH;
     if (has_limits && job_source_slots(q->backend->source).acks_early)

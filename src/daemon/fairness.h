@@ -1,24 +1,30 @@
 /*
- * A queue's limits for kinds of jobs: those of max_running, and what `harbinger pause` and `resume` have put in their place until
- * the daemon ends. This module also tells the operator when they or fair share do not hold.
+ * A queue's limits for kinds of jobs: those of max_running, and what `harbinger pause` and `resume` have put in their place.
+ * A pause is recorded in RabbitMQ (config/pause.h). The command's roll call applies it at once, and is all there is if the command
+ * could not record it. This module also tells the operator when they or fair share do not hold.
  */
 #ifndef HARBINGER_DAEMON_FAIRNESS_H
 #define HARBINGER_DAEMON_FAIRNESS_H
 
+#include "config/pause.h"
 #include "core/replica/roll_call.h"
+#include "daemon/spill/spill.h"
 
 struct queue;
 
-enum { FAIRNESS_MAX_OVERRIDES = 64 };
-
 struct kind_override {
     char kind[ROLL_KIND_BYTES];
-    bool is_paused; /* or else it has no limit, although max_running pauses it */
+    /* ROLL_PAUSES until the record shows the pause, and then ROLL_ONLY_ASKS. ROLL_RESUMES while the record or max_running
+     * would pause the kind. */
+    enum roll_order order;
+    unsigned place; /* in the record, or PAUSE_PLACES */
 };
 
 struct fairness {
     struct kind_override *overrides;
     size_t n_overrides;
+    uint32_t n_paused;         /* kinds, also while the limits are lifted */
+    struct spill_pauses lanes; /* its texts point into `overrides` */
     uint64_t n_jobs_at_review; /* of the names in max_running and static; 0 after a reload */
     bool is_stale;             /* memory was too short to give the scheduler its limits */
     bool
@@ -35,6 +41,8 @@ void fairness_follow_hold(struct queue *q);
 void fairness_tick(struct queue *q);
 /* Carries out the order of a roll call, and fills in the answer's part about the kind. */
 void fairness_obey(struct queue *q, const struct roll_call *call, struct roll_answer *answer);
+/* Takes a reading of the markers, or NULL if they cannot be read. */
+void fairness_take_record(struct queue *q, const struct pause_record *record);
 void fairness_fini(struct fairness *f);
 
 #endif

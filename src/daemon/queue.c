@@ -79,6 +79,7 @@ static int start_spill(struct queue *q, const struct intake_options *intake)
                               .pipeline = q->pipeline,
                               .scheduler = queue_can_hold(q) ? q->backend->source->scheduler : NULL,
                               .facts = facts_of(q),
+                              .pauses = &q->fairness.lanes,
                               .backlog = &q->backlog,
                               .has_no_queues = queue_check_shows_no_spill(q->check),
                               .intake = *intake};
@@ -130,7 +131,7 @@ static void tell_tried(struct queue *q, int result)
     q->options.on_started(q->options.ctx, result);
 }
 
-void queue_facts_changed(struct queue *q)
+static void queue_facts_changed(struct queue *q)
 {
     bool missing = facts_of(q)->missing;
     if (q->intake == NULL && !q->options.conf->is_listed)

@@ -126,8 +126,6 @@ void queue_free(struct queue *q);
 
 /* Call it whenever the consuming link has come up. It checks the topology, and the first check starts the intake. */
 void queue_connected(struct queue *q);
-/* Call it when the intake's facts have changed. */
-void queue_facts_changed(struct queue *q);
 
 /* Call it once a second. */
 void queue_tick(struct queue *q, mono_t now);

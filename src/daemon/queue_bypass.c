@@ -93,11 +93,17 @@ static void describe(void *ctx, const struct roll_call *call, struct roll_answer
                        q->options.conf->reports.queue);
 }
 
+static void on_pauses(void *ctx, const struct pause_record *record)
+{
+    fairness_take_record(ctx, record);
+}
+
 void queue_join_bypasses(struct queue *q)
 {
     q->bypass = (struct bypass){.queue = name_of(q),
                                 .log = q->options.log,
                                 .on_change = on_change,
+                                .on_pauses = on_pauses,
                                 .describe = describe,
                                 .ctx = q};
     if (queue_can_hold(q))

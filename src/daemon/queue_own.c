@@ -12,7 +12,7 @@
 /* Workers wait this long for the reports consumer. After that they are passed until it is there. */
 #define AWAIT_REPORTS_FOR (2 * MONO_S)
 
-_Static_assert(SPILL_QUEUES + 2 <= REMOVAL_MAX, "one removal covers all own queues");
+_Static_assert(SPILL_FIRST_PAUSED + 2 <= REMOVAL_MAX, "one removal covers all own queues");
 
 /* ---- the reports queue ---- */
 
@@ -179,8 +179,8 @@ bool queue_tidy(struct queue *q)
         stop_reports(q);
         add_item(&job, conf->reports.queue)->is_disposable = true;
     }
-    for (unsigned lane = 0; is_gone && q->is_leaving && conf->spill.enabled && lane < SPILL_QUEUES;
-         lane++)
+    for (unsigned lane = 0;
+         is_gone && q->is_leaving && conf->spill.enabled && lane < SPILL_FIRST_PAUSED; lane++)
         conf_spill_queue_name(conf, lane, add_item(&job, "")->queue);
     return job.n_items == 0 || removal_run(q->options.consume, &job, &q->own.removal) < 0;
 }

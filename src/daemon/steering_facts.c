@@ -63,6 +63,8 @@ static struct hold_queue gather_queue(struct queue *q, const struct spill_stats 
         .expires = f->expires,
         .spilled = queue_holds(q) ? without(spill->left, spill->limited) : spill->left,
         .cannot_restore = spill->cannot_restore || is_out_of_time(q),
+        .paused_kinds = q->options.conf->mode != CONF_MODE_SHADOW ? q->fairness.n_paused : 0,
+        .n_put_aside = spill->put_aside,
     };
 }
 

@@ -151,7 +151,7 @@ static void start_check(struct survey *s)
         check_failed(s);
 }
 
-void survey_check(struct survey *s)
+static void survey_check(struct survey *s)
 {
     stop(s);
     s->looks_first = false;

@@ -52,7 +52,6 @@ void survey_fini(struct survey *s);
 /* Call it whenever the link has come up. A queue of a list gets a look before its first check, so that nothing is
  * created for a queue that is missing or unfit. */
 void survey_connected(struct survey *s);
-void survey_check(struct survey *s);
 /* Call it from the on_prepared of `check`. */
 void survey_prepared(struct survey *s);
 /* Does nothing while a check or another look is under way. */

@@ -1,5 +1,6 @@
 """A daemon obeys the bypass markers, roll calls and replicas of release 0.3.0. The commands write what that release reads."""
 import contextlib
+import json
 import pathlib
 import struct
 import sys
@@ -48,6 +49,24 @@ def a_bypass_marker_is_obeyed_removed_and_written_alike():
 
 def the_bypass_marker_of_a_long_name_ends_in_the_same_hash():
     _assert_bypass("bypass, long name", topology.LONG_INTAKE)
+
+
+def pause_markers_are_obeyed_removed_and_written_alike():
+    stored = json.loads((pathlib.Path(__file__).parent / "pause-1" / "markers.json").read_text(encoding="utf-8"))
+    with topology.empty() as channel, contextlib.ExitStack() as stack:
+        stack.callback(harness.delete_queues, exchanges=stored["exchanges"])
+        for name, flags in stored["exchanges"].items():
+            channel.exchange_declare(name, **flags)
+        for source, destination in stored["bindings"]:
+            channel.exchange_bind(destination, source)
+        daemon = stack.enter_context(_daemon_with_a_worker(channel, stored["queue"]))
+        online.wait_until_holding(daemon)
+        harness.equal([(row["kind"], row["limit"]) for row in daemon.status()["fairness"]["limits"]], [(stored["kind"], 0)])
+        for order, kind in ("resume", stored["kind"]), ("pause", "first"), ("pause", stored["kind"]), ("resume", "first"):
+            product.harbinger(order, kind, *daemon.arguments()[1:])
+        for name, flags in stored["exchanges"].items():
+            channel.exchange_declare(name, passive=True)
+            channel.exchange_declare(name, **flags)  # RabbitMQ refuses other arguments than the command has set
 
 
 def _listen(channel, key):

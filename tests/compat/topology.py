@@ -19,7 +19,8 @@ BYPASS = V0_3.document("rabbitmq.json")["bypass"]
 def _delete():
     of_a_list = [f"{name}.{intake}" for name in (WORK, PARKED, REPORTS) for intake in (INTAKE, OTHER)]
     harness.delete_queues(INTAKE, WORK, PARKED, REPORTS, OTHER, *of_a_list, RECORDED_INTAKE, LONG_INTAKE,
-                          *harness.spill_queues(INTAKE), *harness.crowd_queues(INTAKE),
+                          *harness.spill_queues(INTAKE), *harness.crowd_queues(INTAKE), *harness.pause_queues(INTAKE),
+                          *harness.pause_queues(RECORDED_INTAKE),
                           exchanges=[REPORTS, JOBS, f"harbinger.to.{WORK}", f"harbinger.copies.{INTAKE}", *BYPASS["exchanges"]])
 
 

@@ -24,6 +24,7 @@ fuzz_targets = {
   'hostport': wire_dep,
   'http': http_dep,
   'logs': trace_dep,
+  'pause': config_dep,
   'preamble': proxy_dep,
   'key': pipeline_dep,
   'proto': rpc_world_dep,

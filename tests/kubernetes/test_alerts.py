@@ -161,6 +161,17 @@ def a_bypass():
             run(CLI, "bypass", JOBS, *scene.harbinger.arguments()[1:])
 
 
+def a_pause_and_a_worker_that_it_does_not_reach():
+    with Scene() as scene:
+        scene.start()
+        scene.holding_worker()
+        run(CLI, "pause", "export", *scene.harbinger.arguments()[1:])
+        with scene.fires("HarbingerPauseForgotten"):
+            scene.vhost.connection.channel().basic_publish("", JOBS, b"", pika.BasicProperties(type="export"))
+        with scene.fires("HarbingerPauseSuspended"):
+            scene.direct_consumer()
+
+
 def jobs_of_one_kind_without_reports():
     with Scene() as scene:
         scene.start_with_clock({"backend": "rabbitmq", "proxy.listen": ""})

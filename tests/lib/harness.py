@@ -259,6 +259,11 @@ def crowd_queues(intake):
     return [f"harbinger.spill.{intake}.{name}{number}" for name in ("tenant", "limited") for number in range(1, 5)]
 
 
+def pause_queues(intake):
+    """The spill queues of an intake's first two paused kinds."""
+    return [f"harbinger.spill.{intake}.paused{number}" for number in (1, 2)]
+
+
 def delete_queues(*queues, exchanges=()):
     with connect() as connection:
         channel = connection.channel()

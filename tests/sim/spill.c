@@ -12,7 +12,7 @@ enum intake_turn spill_divert(void *ctx, struct delivery *d, const struct job *j
     struct replica *r = ctx;
     struct rabbit *q = &w->rabbit;
     if (!w->options.spills || !replica_is_linked(w, r) || !delivery_has_tag(d) ||
-        !intake_is_crowded(r->intake) || q->n_spilled == MAX_READY)
+        delivery_was_returned(d) || !intake_is_crowded(r->intake) || q->n_spilled == MAX_READY)
         return INTAKE_SUBMIT;
     struct task *t = q->spilled[q->n_spilled++] = content_task(w, job->body);
     TRACE(w, "replica %d spills job %d", NUMBER(w, replicas, r), NUMBER(w, tasks, t));

@@ -107,6 +107,7 @@ unit_tests = {
     'conf': config_dep,
     'conf_from': config_dep,
     'conf_yaml': config_dep,
+    'pause': config_dep,
     'known_rules': config_dep,
     'step_aside': config_dep,
     'queues': config_dep,

@@ -1,6 +1,7 @@
 #include "cli/ops/marker.h"
 
-#include "config/bypass.h"
+#include <stdio.h>
+#include <string.h>
 
 enum { MAX_ATTEMPTS = 20 };
 
@@ -33,10 +34,8 @@ static bool delete_exchange(struct rabbit *r, const char *name, bool if_unused)
 
 /* The vhost's marker is tried first, so that a user who lacks the permissions for it leaves no bypass that only some
  * replicas would find. Removing a binding that does not exist changes nothing, and needs the same permissions as adding it. */
-bool marker_set(struct rabbit *r, const char *queue)
+static bool set_named(struct rabbit *r, const char *name)
 {
-    char name[CONF_MARKER_NAME_BYTES];
-    conf_bypass_marker_name(queue, name);
     amqp_exchange_unbind_t trial = {.source = lib_bytes(text_of(CONF_BYPASS_MARKER)),
                                     .destination = lib_bytes(text_of(name)),
                                     .routing_key = lib_bytes(text_of("trial"))};
@@ -46,6 +45,13 @@ bool marker_set(struct rabbit *r, const char *queue)
            declare_bound(r, name, name) && declare_bound(r, CONF_BYPASS_MARKER, name);
 }
 
+bool marker_set(struct rabbit *r, const char *queue)
+{
+    char name[CONF_MARKER_NAME_BYTES];
+    conf_bypass_marker_name(queue, name);
+    return set_named(r, name);
+}
+
 bool marker_remove(struct rabbit *r, const char *queue)
 {
     char name[CONF_MARKER_NAME_BYTES];
@@ -53,19 +59,91 @@ bool marker_remove(struct rabbit *r, const char *queue)
     return delete_exchange(r, name, false);
 }
 
+/* Without `part`, an exchange that exists with one is refused. */
+static bool declare_plain(struct rabbit *r, const char *name, bool passive, const char *part)
+{
+    amqp_table_entry_t argument = {
+        .key = lib_bytes(text_of(PAUSE_ARGUMENT)),
+        .value = {.kind = AMQP_FIELD_KIND_UTF8, .value.bytes = lib_bytes(text_of(part))}};
+    amqp_exchange_declare_t declare = {.exchange = lib_bytes(text_of(name)),
+                                       .type = lib_bytes(text_of("fanout")),
+                                       .passive = passive,
+                                       .durable = true,
+                                       .internal = true,
+                                       .arguments = {part[0] != '\0', &argument}};
+    return rabbit_call(r, AMQP_EXCHANGE_DECLARE_METHOD, &declare, NULL, NULL);
+}
+
+/* Only an exchange with a binding can be asked for by a delete. */
+static bool find(struct rabbit *r, const char *name, bool is_bound, bool *is_set)
+{
+    if (is_bound && r->conf->amqp.topology == CONF_TOPOLOGY_DECLARE) {
+        *is_set = !delete_exchange(r, name, true);
+        if (r->refused_with != AMQP_ACCESS_REFUSED)
+            return !*is_set || r->refused_with == AMQP_PRECONDITION_FAILED;
+    }
+    *is_set = declare_plain(r, name, true, "");
+    return *is_set || r->refused_with == AMQP_NOT_FOUND;
+}
+
 bool marker_read(struct rabbit *r, const char *queue, bool *is_set)
 {
     char name[CONF_MARKER_NAME_BYTES] = CONF_BYPASS_MARKER;
     if (queue != NULL)
         conf_bypass_marker_name(queue, name);
-    if (r->conf->amqp.topology == CONF_TOPOLOGY_DECLARE) {
-        *is_set = !delete_exchange(r, name, true);
-        if (r->refused_with != AMQP_ACCESS_REFUSED)
-            return !*is_set || r->refused_with == AMQP_PRECONDITION_FAILED;
+    return find(r, name, true, is_set);
+}
+
+/* ---- pauses ---- */
+
+/* A reader that crosses a resume creates the part again, without a text. That would block its place, so it is deleted. */
+bool marker_read_pauses(struct rabbit *r, struct pause_record *out)
+{
+    char name[CONF_MARKER_NAME_BYTES];
+    *out = (struct pause_record){0};
+    while (out->next != PAUSE_IS_READ) {
+        bool is_found, ok;
+        pause_record_subject(out, r->conf->intake.queue, name);
+        if (out->next == PAUSE_READ_PART) {
+            is_found = !declare_plain(r, name, false, "");
+            ok = is_found ? r->refused_with == AMQP_PRECONDITION_FAILED
+                          : delete_exchange(r, name, false);
+        } else {
+            ok = find(r, name, out->next == PAUSE_ASK_PLACE, &is_found);
+        }
+        if (!ok)
+            return false;
+        pause_record_take(out, is_found, r->why.msg);
     }
-    amqp_exchange_declare_t declare = {.exchange = lib_bytes(text_of(name)),
-                                       .type = lib_bytes(text_of("fanout")),
-                                       .passive = true};
-    *is_set = rabbit_call(r, AMQP_EXCHANGE_DECLARE_METHOD, &declare, NULL, NULL);
-    return *is_set || r->refused_with == AMQP_NOT_FOUND;
+    return true;
+}
+
+bool marker_set_pause(struct rabbit *r, unsigned place, const char *kind)
+{
+    char name[CONF_MARKER_NAME_BYTES], printed[KEY_PRINT_BYTES], part[CONF_MARKER_NAME_BYTES];
+    struct key key = {.n = strlen(kind)};
+    memcpy(key.raw, kind, key.n);
+    size_t n = key_print(&key, printed);
+    conf_pause_marker_name(r->conf->intake.queue, place, PAUSE_NO_PART, name);
+    bool ok = set_named(r, name);
+    for (size_t at = 0; ok && at <= n; at += PAUSE_PART_BYTES) {
+        conf_pause_marker_name(r->conf->intake.queue, place, (int)(at / PAUSE_PART_BYTES), name);
+        (void)snprintf(part, sizeof part, CONF_PAUSE_MARKER ".%.*s", PAUSE_PART_BYTES,
+                       printed + at);
+        ok = declare_plain(r, name, false, part);
+    }
+    return ok;
+}
+
+/* The first part goes last, because it keeps other commands from the place. */
+bool marker_remove_pause(struct rabbit *r, unsigned place, bool and_place)
+{
+    char name[CONF_MARKER_NAME_BYTES];
+    for (int part = 3 * PAUSE_KIND_BYTES / PAUSE_PART_BYTES;
+         part >= (and_place ? PAUSE_NO_PART : 0); part--) {
+        conf_pause_marker_name(r->conf->intake.queue, place, part, name);
+        if (!delete_exchange(r, name, false))
+            return false;
+    }
+    return true;
 }

@@ -1,7 +1,12 @@
-/* harbinger pause and harbinger resume: they tell every replica to stop or go on handing out one kind of job. */
+/*
+ * harbinger pause and harbinger resume: they change the record of paused kinds (config/pause.h), and then tell every replica.
+ * A replica that starts in between finds the record.
+ */
+#include "base/num.h"
 #include "cli/common/cli.h"
 #include "cli/ops/caller.h"
 #include "cli/ops/commands.h"
+#include "cli/ops/marker.h"
 #include "cli/ops/spill.h"
 #include "core/pipeline/key_name.h"
 
@@ -11,6 +16,13 @@
 const struct command_option cli_pause_options[] = {
     RABBIT_OPTIONS,
     {0},
+};
+
+struct pause {
+    struct caller *caller;
+    struct pause_record record;
+    struct err
+        unrecorded; /* why the record could not be read or written; its code is 0 otherwise */
 };
 
 /* The texts come from other processes. */
@@ -57,57 +69,203 @@ static bool call(struct caller *c, enum roll_order order)
     return caller_count(c) && caller_call(c, ROLL_EXPECTS_NOTHING);
 }
 
-/* A name such as `shop/export` is a key, unless a job has had all of it as its kind. Returns false if RabbitMQ fails. */
-static bool choose_kind(struct caller *c, const char *name)
+/* ---- the record ---- */
+
+/* Returns PAUSE_PLACES if the kind is not recorded. */
+static unsigned place_of(const struct pause_record *record, const char *kind)
 {
+    unsigned place = 0;
+    while (place < PAUSE_PLACES && strcmp(record->kinds[place], kind) != 0)
+        place++;
+    return place;
+}
+
+/* The places without a kind whose lanes still have jobs, as a set. A user who may not count them sees none. */
+static unsigned find_resumed_lanes(struct pause *p)
+{
+    unsigned lanes = 0;
+    for (unsigned place = 0; place < minimum(p->record.n_places, SPILL_PAUSED_LANES); place++) {
+        char name[CONF_QUEUE_NAME_BYTES];
+        struct queue_count count;
+        conf_spill_queue_name(p->caller->rabbit->conf, SPILL_FIRST_PAUSED + place, name);
+        if (p->record.kinds[place][0] == '\0' && spill_count_one(p->caller->rabbit, name, &count) &&
+            count.ready > 0)
+            lanes |= spill_pause_bit(SPILL_FIRST_PAUSED + place);
+    }
+    return lanes;
+}
+
+/* A place whose lane has jobs of a resumed kind is left out, because the pause would keep them there. */
+static bool record_pause(struct pause *p)
+{
+    struct rabbit *r = p->caller->rabbit;
+    const char *kind = p->caller->call.kind;
+    unsigned place = place_of(&p->record, kind);
+    if (place < PAUSE_PLACES) /* this mends the vhost's marker too */
+        return marker_set_pause(r, place, kind);
+    unsigned draining = find_resumed_lanes(p);
+    for (place = 0; place < PAUSE_PLACES; place++, draining >>= 1) {
+        if (p->record.kinds[place][0] != '\0' || draining & 1)
+            continue;
+        bool is_set = marker_set_pause(r, place, kind);
+        if ((!is_set && r->refused_with != AMQP_PRECONDITION_FAILED) ||
+            (is_set && !marker_read_pauses(r, &p->record)))
+            return false;
+        if (is_set && place_of(&p->record, kind) < PAUSE_PLACES)
+            return true;
+        if (is_set) {
+            if (marker_remove_pause(r, place, false))
+                err_set(&r->why, ERR_REFUSED,
+                        "the vhost's name is too long, so RabbitMQ does not show the record");
+            return false;
+        }
+    }
+    err_set(&r->why, ERR_REFUSED, "%d kinds are paused already", PAUSE_PLACES);
+    return false;
+}
+
+/* Two commands at once may have recorded the kind twice. */
+static bool record_resume(struct pause *p)
+{
+    for (unsigned place; (place = place_of(&p->record, p->caller->call.kind)) < PAUSE_PLACES;) {
+        if (!marker_remove_pause(p->caller->rabbit, place, false))
+            return false;
+        p->record.kinds[place][0] = '\0';
+    }
+    return true;
+}
+
+/* A name such as `shop/export` is a key, unless it is paused as it is, or a job has had all of it as its kind. Returns false if
+ * RabbitMQ fails. */
+static bool choose_kind(struct pause *p, const char *name)
+{
+    struct caller *c = p->caller;
     struct key key;
     struct text kind = key_name_kind(name, &key);
     bool fits =
         (size_t)snprintf(c->call.kind, sizeof c->call.kind, "%s", name) < sizeof c->call.kind;
-    if (kind.n > 0 && fits && !call(c, ROLL_LOOKS_UP))
+    if (kind.n == 0 || place_of(&p->record, name) < PAUSE_PLACES)
+        return true;
+    if (fits && !call(c, ROLL_LOOKS_UP))
         return false;
-    if (kind.n > 0 && is_strange(&c->roll))
+    if (is_strange(&c->roll))
         (void)snprintf(c->call.kind, sizeof c->call.kind, "%.*s", (int)kind.n, kind.p);
     return true;
 }
 
-static int report(const struct caller *c)
+/* ---- the outcome ---- */
+
+/* Says which replicas have not done it, and returns whether all have. */
+static bool has_reached_all(const struct pause *p)
 {
-    const struct conf *conf = c->rabbit->conf;
+    const struct caller *c = p->caller;
     const struct roll *roll = &c->roll;
-    bool pauses = c->call.order == ROLL_PAUSES, ok = c->problem[0] == '\0';
-    uint64_t n_running = 0;
-    if (!ok)
-        fprintf(stderr, "harbinger: %s. max_running and SIGHUP work without that\n", c->problem);
+    bool ok = false;
+    if (c->problem[0] != '\0')
+        fprintf(stderr, "harbinger: %s. %s\n", c->problem,
+                p->unrecorded.code == 0
+                    ? "The change is recorded, and SIGHUP makes a daemon read it"
+                    : "max_running and SIGHUP work without that");
     else if (roll_n_silent(roll) > 0)
         fprintf(
             stderr,
             "harbinger: %" PRIu32
             " of the queue's daemons did not answer; see their logs, and run the command again\n",
             roll_n_silent(roll));
-    else if (roll->n_answers == 0)
+    else if (roll->n_answers == 0 && p->unrecorded.code != 0)
         fputs("harbinger: no daemon serves this queue, so nothing was changed; set max_running to "
               "pause a kind from the start\n",
               stderr);
-    ok = ok && roll->n_answers > 0 && roll_n_silent(roll) == 0;
-    for (size_t i = 0; i < roll->n_answers; i++) {
+    else
+        ok = true;
+    for (size_t i = 0; i < roll->n_answers; i++)
         ok = has_effect(c, &roll->answers[i]) && ok;
+    return ok;
+}
+
+static void print_limits_of_pause(const struct pause *p)
+{
+    const struct roll *roll = &p->caller->roll;
+    unsigned place = place_of(&p->record, p->caller->call.kind);
+    char lane[CONF_QUEUE_NAME_BYTES];
+    uint64_t n_running = 0;
+    for (size_t i = 0; i < roll->n_answers; i++)
         n_running += roll->answers[i].n_of_kind;
+    if (n_running > 0)
+        printf("workers still have %" PRIu64 " of its jobs\n", n_running);
+    if (place < SPILL_PAUSED_LANES) {
+        conf_spill_queue_name(p->caller->rabbit->conf, SPILL_FIRST_PAUSED + place, lane);
+        printf("Until 'harbinger resume', harbingerd moves its jobs to the spill queue '%s', or "
+               "logs fairness.weak.\n",
+               lane);
+    } else {
+        puts("It has no spill queue, so its jobs wait in the window. A full window or a restart "
+             "can start them.");
     }
+    puts("A job can still run if it is in the queue when a worker connects, or while workers get "
+         "their jobs from RabbitMQ, as during a restart.");
+}
+
+static int report(const struct pause *p)
+{
+    const struct caller *c = p->caller;
+    const struct conf *conf = c->rabbit->conf;
+    const struct roll *roll = &c->roll;
+    bool pauses = c->call.order == ROLL_PAUSES;
+    if (p->unrecorded.code != 0)
+        fprintf(stderr,
+                "harbinger: warning: the change is not recorded in RabbitMQ, so it ends when a "
+                "daemon restarts: %s\n",
+                p->unrecorded.msg);
     if (roll->n_answers > 0 && is_strange(roll))
         fputs("harbinger: warning: no job has had this kind so far; compare it with 'harbinger "
               "keys'\n",
               stderr);
-    if (!ok)
+    if (!has_reached_all(p))
         return CLI_FAILED;
     queue_print(&(struct chosen_queue){.vhost = conf->vhost, .name = conf->intake.queue});
     fputs(": '", stdout);
     cli_print_text(c->call.kind, strlen(c->call.kind), SIZE_MAX);
-    printf("' is %s on %zu %s\n", pauses ? "paused" : "not paused", roll->n_answers,
-           roll->n_answers == 1 ? "replica" : "replicas");
-    if (pauses && n_running > 0)
-        printf("workers still have %" PRIu64 " of its jobs\n", n_running);
+    printf("' is %s", pauses ? "paused" : "not paused");
+    if (roll->n_answers > 0)
+        printf(" on %zu %s\n", roll->n_answers, roll->n_answers == 1 ? "replica" : "replicas");
+    else
+        puts(" for the next daemon; none serves this queue now");
+    if (pauses)
+        print_limits_of_pause(p);
     return CLI_OK;
+}
+
+/* ---- the command ---- */
+
+/* A replica that holds the queue takes the jobs from their lanes itself, so they need no room in the intake. */
+static int bring_back(struct pause *p)
+{
+    const struct roll *roll = &p->caller->roll;
+    for (size_t i = 0; i < roll->n_answers; i++)
+        if (strcmp(roll->answers[i].state, "holding") == 0)
+            return CLI_OK;
+    unsigned lanes = find_resumed_lanes(p);
+    return lanes != 0 ? spill_restore_resumed(p->caller->rabbit->conf, lanes) : CLI_OK;
+}
+
+/* Without the permissions for the record, the replicas still obey the call. */
+static int change(struct caller *c, enum roll_order order, const char *name)
+{
+    struct pause p = {.caller = c};
+    struct rabbit *r = c->rabbit;
+    if (!marker_read_pauses(r, &p.record)) {
+        p.unrecorded = r->why;
+        p.record = (struct pause_record){0};
+    }
+    if (!choose_kind(&p, name) || (order == ROLL_RESUMES && !record_resume(&p)))
+        return spill_failed(r);
+    if (order == ROLL_PAUSES && p.unrecorded.code == 0 && !record_pause(&p))
+        p.unrecorded = r->why;
+    if (!call(c, order))
+        return spill_failed(r);
+    int code = report(&p);
+    return code == CLI_OK && order == ROLL_RESUMES ? bring_back(&p) : code;
 }
 
 static int tell_replicas(const struct conf *all, const struct conf *own, enum roll_order order,
@@ -128,7 +286,7 @@ static int tell_replicas(const struct conf *all, const struct conf *own, enum ro
     } else if ((c = caller_new(&r, all)) == NULL) {
         code = cli_no_memory();
     } else {
-        code = choose_kind(c, name) && call(c, order) ? report(c) : spill_failed(&r);
+        code = change(c, order, name);
     }
     caller_free(c);
     rabbit_close(&r);

@@ -87,20 +87,20 @@ static bool purge_queue(struct purge *p, const char *queue, uint64_t *total)
     return rabbit_call(&p->rabbit, AMQP_QUEUE_PURGE_METHOD, &purge, on_purged, total);
 }
 
-/* The first lane exists if any does. A user who may not even see it has never spilled, unless spilling is on. */
+/* A user who may not even see the first lane has never spilled, unless spilling is on. */
 static bool purge_spilled(struct purge *p)
 {
+    struct queue_count counts[SPILL_QUEUES] = {0};
     for (unsigned lane = 0; lane < SPILL_QUEUES; lane++) {
         char name[CONF_QUEUE_NAME_BYTES];
-        struct queue_count count;
+        if (lane != spill_first_of(lane) && !counts[spill_first_of(lane)].exists)
+            continue;
         conf_spill_queue_name(&p->conf, lane, name);
-        if (!spill_count_one(&p->rabbit, name, &count))
+        if (!spill_count_one(&p->rabbit, name, &counts[lane]))
             return lane == 0 && p->rabbit.refused_with == AMQP_ACCESS_REFUSED &&
                    !p->conf.spill.enabled;
-        if ((lane == 0 || lane == SPILL_FIRST_TENANT) && !count.exists)
-            break;
-        p->has_spill_queues = true;
-        if (count.exists && !purge_queue(p, name, &p->n_spilled))
+        p->has_spill_queues = p->has_spill_queues || counts[lane].exists;
+        if (counts[lane].exists && !purge_queue(p, name, &p->n_spilled))
             return false;
     }
     return true;

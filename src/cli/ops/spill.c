@@ -3,6 +3,7 @@
 
 #include "cli/common/cli.h"
 #include "cli/ops/commands.h"
+#include "cli/ops/marker.h"
 #include "io/amqp/topology.h"
 #include "io/http/json.h"
 
@@ -37,7 +38,8 @@ bool spill_count(struct rabbit *r, struct spill_queues *out)
     *out = (struct spill_queues){0};
     for (unsigned lane = 0; lane < SPILL_QUEUES; lane++) {
         conf_spill_queue_name(r->conf, lane, out->names[lane]);
-        if (lane > SPILL_FIRST_TENANT && !out->lanes[SPILL_FIRST_TENANT].exists)
+        if (lane > SPILL_FIRST_TENANT && lane != SPILL_FIRST_PAUSED &&
+            !out->lanes[spill_first_of(lane)].exists)
             continue;
         if (!spill_count_one(r, out->names[lane], &out->lanes[lane]))
             return false;
@@ -104,6 +106,15 @@ static bool delete_if_empty(struct rabbit *r, const char *name)
     return false;
 }
 
+/* A place that is left costs only a few questions, so a user who may not remove it is not told. */
+static void remove_free_places(struct rabbit *r)
+{
+    struct pause_record record;
+    bool ok = marker_read_pauses(r, &record);
+    for (unsigned n = record.n_places; ok && n > 0 && record.kinds[n - 1][0] == '\0'; n--)
+        ok = marker_remove_pause(r, n - 1, true);
+}
+
 /* Lane 0 goes last, because a daemon looks for the others only if that one exists. */
 int spill_delete(struct rabbit *r)
 {
@@ -115,6 +126,8 @@ int spill_delete(struct rabbit *r)
         ok = !s.lanes[lane].exists || delete_if_empty(r, s.names[lane]);
         n_deleted += ok && s.lanes[lane].exists;
     }
+    if (ok)
+        remove_free_places(r);
     printf("deleted: %u spill queues\n", n_deleted);
     return ok ? CLI_OK : spill_failed(r);
 }
@@ -142,6 +155,8 @@ static void print_status(const struct chosen_queue *q, const struct conf *c,
         puts("A harbingerd consumes them, and the jobs that it holds are not counted.");
     else if (s->ready > 0)
         puts("Nobody consumes them now. Start harbingerd, or run 'harbinger spill restore'.");
+    if (s->lanes[SPILL_FIRST_PAUSED].exists)
+        puts("The jobs of a paused kind wait for 'harbinger resume'.");
 }
 
 static json_t *status_json(const struct conf *c, const struct spill_queues *s)

@@ -29,4 +29,7 @@ int spill_failed(const struct rabbit *r);
 /* Deletes the spill queues if all are empty and unused. Returns an exit code, and prints the outcome. */
 int spill_delete(struct rabbit *r) MUST_CHECK;
 
+/* As `harbinger spill restore`, but only for those lanes of paused kinds whose bit is set, from bit 0 for the first of them. */
+int spill_restore_resumed(const struct conf *conf, unsigned lanes) MUST_CHECK;
+
 #endif

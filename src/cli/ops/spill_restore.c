@@ -50,6 +50,7 @@ struct restore {
     struct copier *copier;
     struct copier_stats stats; /* as of the latest batch */
     uint16_t batch;
+    unsigned only; /* the lanes, as for spill_restore_resumed; 0 for all spill queues */
     uint64_t n_moved;
     bool is_idle; /* the copier has no job */
     char login[256];
@@ -339,8 +340,17 @@ static void restore(struct restore *r)
 
 static bool count_source(struct restore *r, struct spill_queues *out)
 {
-    return r->from_work_queue ? spill_count_work_queue(&r->rabbit, out)
-                              : spill_count(&r->rabbit, out);
+    if (r->from_work_queue)
+        return spill_count_work_queue(&r->rabbit, out);
+    bool ok = spill_count(&r->rabbit, out);
+    for (unsigned k = 0; r->only != 0 && k < SPILL_QUEUES; k++) {
+        if (r->only & spill_pause_bit(k))
+            continue;
+        out->ready -= out->lanes[k].ready;
+        out->consumers -= out->lanes[k].consumers;
+        out->lanes[k] = (struct queue_count){0};
+    }
+    return ok;
 }
 
 static int report(struct restore *r)
@@ -441,6 +451,17 @@ static int command(struct args *w, bool from_work_queue)
     if (r.rabbit.base != NULL)
         rabbit_close(&r.rabbit);
     conf_fini(&r.conf);
+    return code;
+}
+
+int spill_restore_resumed(const struct conf *conf, unsigned lanes)
+{
+    struct restore r = {.conf = *conf,
+                        .batch = USUAL_BATCH,
+                        .only = lanes}; /* it owns nothing of the configuration */
+    int code = run(&r, false);
+    if (r.rabbit.base != NULL)
+        rabbit_close(&r.rabbit);
     return code;
 }
 

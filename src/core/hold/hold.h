@@ -91,6 +91,8 @@ struct hold_queue {
     bool single_active, auto_delete, expires;
     uint64_t spilled; /* jobs that are in spill queues or on their way to or from them */
     bool cannot_restore;
+    uint32_t paused_kinds;
+    uint64_t n_put_aside; /* jobs of such kinds that have left for a spill queue; it counts up */
 };
 
 struct hold_intake {
@@ -245,7 +247,7 @@ struct hold {
     /* since when each has lasted */
     mono_t workers_since, joining_since, passing_since, changed_at;
     mono_t link_down_since, unsubscribed_since, stalled_since, surplus_since, leaving_since;
-    uint64_t n_started;
+    uint64_t n_started, n_put_aside;
 
     /* A foreign consumer, a stall or turnover is a *setback*. Joining waits until `calm_at`. */
     enum hold_obstacle setback;

@@ -49,9 +49,12 @@ static bool has_stalled(const struct step *s)
     /* A worker that polls shows its room only now and then. */
     bool has_room =
         f->workers.has_room || (h->stalled_since != 0 && was_within(s, h->polled_at, PATIENCE));
+    /* A backlog of paused jobs gives the workers nothing to do, however fast it is taken. */
+    bool sorts_out = f->queue.n_put_aside != h->n_put_aside && f->intake.startable == 0;
     track(s, &h->stalled_since,
           (was_taking(s) || s->now < h->drains_until) && f->intake.link_is_up && job_waits &&
-              has_room && f->workers.n_started == h->n_started);
+              has_room && f->workers.n_started == h->n_started && !sorts_out);
+    h->n_put_aside = f->queue.n_put_aside;
     h->n_started = f->workers.n_started;
     /* An intake that cannot subscribe has an obstacle of its own, which ends without a pause. */
     return f->workers.has_room && has_lasted(s, h->stalled_since, PATIENCE) &&
@@ -96,6 +99,9 @@ static bool is_idle(const struct step *s)
 {
     const struct hold_intake *i = &s->f->intake;
     if (s->o->idle_after == 0 || s->h->worked_at == s->now)
+        return false;
+    /* Jobs that stay in RabbitMQ call for workers, because their kind is not known. So paused ones are taken even without workers. */
+    if (was_taking(s) && s->f->queue.paused_kinds > 0 && i->startable == 0 && s->peers.slots == 0)
         return false;
     return !was_taking(s) || !(was_within(s, s->h->worked_at, s->o->idle_after) ||
                                i->awaited > i->waiting + i->returning);

@@ -125,5 +125,6 @@ bool turnover_does_harm(const struct step *s)
 {
     note_departures(s);
     bool overtaken = is_overtaken(s);
-    return goes_on(s) || (s->f->intake.limited == 0 && (overtaken || is_deserted(s)));
+    bool has_limited = s->f->intake.limited > 0 || s->f->queue.paused_kinds > 0;
+    return goes_on(s) || (!has_limited && (overtaken || is_deserted(s)));
 }

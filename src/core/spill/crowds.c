@@ -44,7 +44,7 @@ unsigned crowds_choose(const struct crowds_view *view, const struct crowd_job *j
     if (!from_intake && job->from >= SPILL_FIRST_LIMITED)
         return SPILL_NOWHERE;
     if (job->kind != 0) {
-        unsigned lane = lane_for(view, job->kind, SPILL_FIRST_LIMITED, SPILL_QUEUES);
+        unsigned lane = lane_for(view, job->kind, SPILL_FIRST_LIMITED, SPILL_FIRST_PAUSED);
         bool is_crowd = job->n_gated >= least;
         if (from_intake ? must_make_room(view, job->kind, lane, is_crowd)
                         : job->blocks_lane && job->n_gated > 0)

@@ -30,9 +30,10 @@ double spill_lane_typical_ms(unsigned lane)
 const char *spill_lane_name(unsigned lane)
 {
     static const char *const names[SPILL_QUEUES] = {
-        "8ms",     "32ms",    "128ms",    "512ms",    "2s",       "8s",      "33s",
-        "131s",    "524s",    "longer",   "unknown",  "late",     "tenant1", "tenant2",
-        "tenant3", "tenant4", "limited1", "limited2", "limited3", "limited4"};
+        "8ms",     "32ms",    "128ms",    "512ms",    "2s",       "8s",       "33s",
+        "131s",    "524s",    "longer",   "unknown",  "late",     "tenant1",  "tenant2",
+        "tenant3", "tenant4", "limited1", "limited2", "limited3", "limited4", "paused1",
+        "paused2", "paused3", "paused4",  "paused5",  "paused6",  "paused7",  "paused8"};
     return names[lane];
 }
 

@@ -28,7 +28,9 @@ enum {
     SPILL_LANES,
     SPILL_FIRST_TENANT = SPILL_LANES, /* the lanes of crowds.h follow */
     SPILL_FIRST_LIMITED = SPILL_FIRST_TENANT + 4,
-    SPILL_QUEUES = SPILL_FIRST_LIMITED + 4,
+    SPILL_FIRST_PAUSED = SPILL_FIRST_LIMITED + 4, /* each has the jobs of one paused kind */
+    SPILL_PAUSED_LANES = 8,
+    SPILL_QUEUES = SPILL_FIRST_PAUSED + SPILL_PAUSED_LANES,
     SPILL_NOWHERE = SPILL_QUEUES, /* in place of a lane: the intake, or the window */
 };
 
@@ -51,6 +53,20 @@ struct spill_job {
     mono_t arrived_at;  /* when Harbinger first received it */
     unsigned from;      /* a lane, or SPILL_NOWHERE for the intake */
 };
+
+/* The lane whose queue exists if this lane's does. A missing queue is an error in RabbitMQ's log, so that one is asked for first. */
+static inline unsigned spill_first_of(unsigned lane)
+{
+    return lane >= SPILL_FIRST_PAUSED  ? SPILL_FIRST_PAUSED
+           : lane > SPILL_FIRST_TENANT ? SPILL_FIRST_TENANT
+                                       : 0;
+}
+
+/* The lane's bit in a set of the lanes of paused kinds. It is 0 for any other lane. */
+static inline unsigned spill_pause_bit(unsigned lane)
+{
+    return lane >= SPILL_FIRST_PAUSED ? 1U << (lane - SPILL_FIRST_PAUSED) : 0;
+}
 
 /* The lane for jobs of this size: a sized lane or SPILL_UNKNOWN. */
 unsigned spill_lane_of(double estimate_ms);

@@ -134,10 +134,9 @@ static void collect_fairness(const struct queue *q, struct stats *s)
     s->fairness.is_suspended = q->fairness.is_suspended;
     s->fairness.is_weak = q->fairness.advice != NULL && !q->fairness.is_suspended;
     s->fairness.n_tenants = broker_tenants(broker)->n;
-    for (size_t i = 0; broker_limit_at(broker, i, &usage); i++) {
-        s->fairness.n_paused += usage.limit.most == 0;
+    s->fairness.n_paused = q->fairness.n_paused;
+    for (size_t i = 0; broker_limit_at(broker, i, &usage); i++)
         s->fairness.n_gated += usage.n_gated;
-    }
 }
 
 static void collect_advice(const struct queue *q, struct stats *s)

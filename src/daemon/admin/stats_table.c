@@ -138,6 +138,8 @@ const struct stat_row stats_table[] = {
         "1 while they apply only in part, because of replicas, early acks or a backlog beyond the window."),
     GAUGE("fairness.tenants", fairness.n_tenants, "harbinger_tenants", "Tenants that have jobs in Harbinger."),
     GAUGE("fairness.paused_kinds", fairness.n_paused, "harbinger_paused_kinds", "Kinds of jobs whose limit is 0."),
+    GAUGE("fairness.paused_jobs", spill.paused, "harbinger_paused_jobs",
+        "Jobs of paused kinds that wait in their spill queues for harbinger resume."),
     GAUGE("fairness.limited_jobs", fairness.n_gated, "harbinger_limited_jobs",
         "Jobs in Harbinger that wait because their kind is at its limit or paused."),
     {.path = "fairness.top_tenants", .json = stats_tenants},

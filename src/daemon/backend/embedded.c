@@ -182,7 +182,8 @@ static bool is_waiting(struct backend *backend, const struct delivery *d)
     return d->cookie != NULL && hb_broker_waits(d->cookie);
 }
 
-bool embedded_withdraw(struct backend *backend, struct delivery *d)
+/* Takes a waiting job out of the scheduler. Returns false if a worker has started it. */
+static bool embedded_withdraw(struct backend *backend, struct delivery *d)
 {
     if (!is_waiting(backend, d))
         return false;

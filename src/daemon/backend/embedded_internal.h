@@ -48,8 +48,6 @@ static inline struct hb_broker *broker_of(const struct embedded *b)
 /* embedded.c */
 
 void embedded_start_ticking(struct embedded *b);
-/* Takes a waiting job out of the scheduler. Returns false if a worker has started it. */
-bool embedded_withdraw(struct backend *backend, struct delivery *d);
 /* Withdraws the waiting jobs and ends them. Returns their number. */
 size_t embedded_end_waiting(struct embedded *b, enum delivery_reason why);
 

@@ -12,16 +12,14 @@ struct job intake_job_of(const struct delivery *d)
 
 /* ---- jobs that wait for the backend ---- */
 
-/* Returns false if the job has to wait. A job with a delivery count is not spilled, because it must not be held back. */
+/* Returns false if the job has to wait. */
 static bool offer(struct intake *i, struct delivery *d, mono_t now)
 {
     struct backend *b = i->options.backend;
     struct job job = intake_job_of(d);
     /* Read now, because submit may free a delivery that is not suspended. */
     bool suspended = delivery_is_suspended(d);
-    bool stays =
-        d->rejected || ((d->returns > 0 || d->delivery_count > 0) && i->options.origin == NULL);
-    enum intake_turn turn = i->options.divert != NULL && !stays
+    enum intake_turn turn = i->options.divert != NULL && !d->rejected
                                 ? i->options.divert(i->options.ctx, d, &job, now)
                                 : INTAKE_SUBMIT;
     if (turn != INTAKE_SUBMIT)

@@ -87,6 +87,12 @@ enum delivery_exit delivery_exit_for(const struct delivery *d, enum delivery_rea
 /* Whether the job came with a delivery count, so that it must not be held back. */
 bool delivery_goes_first(const struct delivery *d);
 
+/* Such a job must not be held back, so it is spilled only if its kind is paused. */
+static inline bool delivery_was_returned(const struct delivery *d)
+{
+    return d->returns > 0 || d->delivery_count > 0;
+}
+
 /* Whether a job that cannot start now should be ended with END_STUCK, because one more return could drop it. */
 bool delivery_must_not_wait(const struct delivery *d);
 

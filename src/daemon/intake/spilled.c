@@ -11,38 +11,55 @@ uint32_t intake_tally(const struct intake *i, unsigned tally)
 
 struct second_look {
     bool (*moves)(void *ctx, struct delivery *d, const struct job *job, mono_t now);
+    void *ctx;
     mono_t now;
+    struct list *latest; /* the job that was taken back last, or the end of the waiting jobs */
 };
 
-void delivery_offer_again(struct delivery *d)
+static mono_t arrival_of(struct list *node)
+{
+    return LIST_ENTRY(node, struct delivery, link)->received_at;
+}
+
+/* The search for the job's place starts at `near`. A channel's jobs come in order, so from one job to the next it is short. */
+static void queue_by_arrival(struct delivery *d, struct list *near)
 {
     struct list *waiting = &intake_of(d)->waiting;
     delivery_move(d, PLACE_QUEUED);
     d->queued_at = d->queued_at != 0 ? d->queued_at : d->received_at;
-    struct list *before = d->link.prev;
-    while (before != waiting &&
-           LIST_ENTRY(before, struct delivery, link)->received_at > d->received_at)
-        before = before->prev;
     list_remove(&d->link);
-    list_push_front(before, &d->link);
+    while (near != waiting && arrival_of(near) > d->received_at)
+        near = near->prev;
+    while (near->next != waiting && arrival_of(near->next) <= d->received_at)
+        near = near->next;
+    list_push_front(near, &d->link);
+}
+
+void delivery_offer_again(struct delivery *d)
+{
+    queue_by_arrival(d, intake_of(d)->waiting.prev);
 }
 
 static bool look_again(void *ctx, void *owner, mono_t since)
 {
-    const struct second_look *look = ctx;
+    struct second_look *look = ctx;
     struct delivery *d = owner;
-    if (d->place != PLACE_BACKEND || d->returns > 0 || d->delivery_count > 0)
+    if (d->place != PLACE_BACKEND)
         return true;
     struct job job = intake_job_of(d);
-    if (look->moves(intake_of(d)->options.ctx, d, &job, look->now) && delivery_take_back(d))
-        delivery_offer_again(d);
+    if (look->moves(look->ctx, d, &job, look->now) && delivery_take_back(d)) {
+        queue_by_arrival(d, look->latest);
+        look->latest = &d->link;
+    }
     return true;
 }
 
-void intake_divert_again(struct intake *i, bool (*moves)(void *ctx, struct delivery *d,
-                                                         const struct job *job, mono_t now))
+void intake_divert_again(struct intake *i,
+                         bool (*moves)(void *ctx, struct delivery *d, const struct job *job,
+                                       mono_t now),
+                         void *ctx)
 {
-    struct second_look look = {moves, clock_now()};
+    struct second_look look = {moves, ctx, clock_now(), i->waiting.prev};
     if (intake_keeps(i))
         intake_each(i, look_again, &look);
     intake_pump(i);

@@ -9,8 +9,10 @@ enum { INTAKE_TALLIES = 15 };
 /* Offers waiting deliveries to the backend until it is full. */
 void intake_pump(struct intake *i);
 /* Asks `divert` again about the jobs that wait in the backend. `moves` selects those worth asking about. */
-void intake_divert_again(struct intake *i, bool (*moves)(void *ctx, struct delivery *d,
-                                                         const struct job *job, mono_t now));
+void intake_divert_again(struct intake *i,
+                         bool (*moves)(void *ctx, struct delivery *d, const struct job *job,
+                                       mono_t now),
+                         void *ctx);
 /* For the copier of a spill queue: what to put, its `is_wanted`, and its `drop`. The last frees the delivery without a word
  * to RabbitMQ, which requeues it when the channel closes. */
 struct copier_item delivery_item(struct delivery *d);

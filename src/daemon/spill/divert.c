@@ -1,5 +1,6 @@
 #include "daemon/spill/spill_internal.h"
 
+#include "core/broker/owner.h"
 #include "core/predict/value_key.h"
 
 /* How long redelivered jobs wait for the oldest spilled jobs to show. */
@@ -112,7 +113,7 @@ static bool look(const struct spill *s, struct spill_view *view)
     bool by_bytes = intake_is_crowded_by_bytes(s->intake);
     bool any = view->is_crowded = by_bytes || intake_is_crowded(s->intake);
     bool has_no_quota = by_bytes || (view->is_crowded && are_quotas_used(s));
-    for (unsigned k = SPILL_LANES; k < SPILL_QUEUES; k++)
+    for (unsigned k = SPILL_LANES; k < SPILL_FIRST_PAUSED; k++)
         any = any || lane_has_backlog(&s->lanes[k]);
     for (unsigned k = 0; k < SPILL_LANES; k++) {
         view->lanes[k] =
@@ -166,6 +167,69 @@ static enum intake_turn send_to(struct lane *lane, struct delivery *d, const str
     return INTAKE_DIVERTED;
 }
 
+/* ---- paused kinds ---- */
+
+/* Returns the lane that the job can enter because its kind is paused, or NULL. Whatever keeps other jobs from being spilled
+ * is there to let them start in time, so it does not apply. */
+static struct lane *pause_lane_of(struct spill *s, const struct delivery *d, const struct job *job,
+                                  mono_t now)
+{
+    struct decision decision;
+    if (s->swept == 0 || d->uncopyable || d->awaits_redelivery)
+        return NULL;
+    pipeline_decide(s->o.pipeline, job, now, &decision);
+    struct text kind = scheduler_kind_of((struct hb_key){decision.key.raw, decision.key.n});
+    for (unsigned k = SPILL_FIRST_PAUSED; k < SPILL_QUEUES; k++) {
+        const char *paused = s->o.pauses->kinds[k - SPILL_FIRST_PAUSED];
+        if (s->swept & spill_pause_bit(k) && paused != NULL && text_equal(kind, text_of(paused)))
+            return &s->lanes[k];
+    }
+    return NULL;
+}
+
+/* If the job has to stay, the later ones of its kind stay behind it until the next sweep. */
+static enum intake_turn put_aside(struct lane *lane, struct delivery *d)
+{
+    struct spill *s = lane->spill;
+    enum intake_turn turn = s->draining || s->purged_at != 0
+                                ? INTAKE_SUBMIT
+                                : send_to(lane, d, &(struct spill_job){.estimate_ms = -1});
+    if (turn == INTAKE_SUBMIT)
+        s->swept &= ~spill_pause_bit(lane->index);
+    return turn;
+}
+
+static bool is_paused(void *ctx, struct delivery *d, const struct job *job, mono_t now)
+{
+    return pause_lane_of(ctx, d, job, now) != NULL;
+}
+
+/* Looking at all jobs is costly, so it is done only for a lane that has just opened, or whose kind has jobs at its gate. */
+static void sweep(struct spill *s)
+{
+    unsigned before = s->swept;
+    bool has_gated = false;
+    s->swept = 0;
+    for (unsigned k = SPILL_FIRST_PAUSED; k < SPILL_QUEUES && !s->draining && s->purged_at == 0;
+         k++) {
+        const char *kind = s->o.pauses->kinds[k - SPILL_FIRST_PAUSED];
+        struct kind_usage usage = {0};
+        if (kind == NULL || !accepts(&s->lanes[k]))
+            continue;
+        s->swept |= spill_pause_bit(k);
+        (void)broker_limit_of(scheduler_broker(s->o.scheduler), text_of(kind), &usage);
+        has_gated = has_gated || usage.n_gated > 0;
+    }
+    if (!has_gated && (s->swept & ~before) == 0)
+        return;
+    for (unsigned k = 0; k < SPILL_QUEUES; k++) /* their jobs are the older ones */
+        if (s->lanes[k].reader != NULL)
+            intake_divert_again(s->lanes[k].reader, is_paused, s);
+    intake_divert_again(s->intake, is_paused, s);
+}
+
+/* ---- other jobs ---- */
+
 /* Returns the arrival of the oldest spilled job, 0 if there is none, or MONO_NEVER if that is about to show. */
 static mono_t oldest_spilled(const struct spill *s, mono_t now)
 {
@@ -173,7 +237,7 @@ static mono_t oldest_spilled(const struct spill *s, mono_t now)
     mono_t oldest = 0;
     if (!s->store.has_counted && s->o.conf->spill.enabled && is_patient)
         return MONO_NEVER;
-    for (unsigned k = 0; s->o.backlog->spilled > 0 && k < SPILL_QUEUES; k++) {
+    for (unsigned k = 0; s->o.backlog->spilled > 0 && k < SPILL_FIRST_PAUSED; k++) {
         const struct lane *lane = &s->lanes[k];
         if (lane->oldest_at == 0 && stored(lane)->ready > 0 && is_patient)
             return MONO_NEVER;
@@ -205,6 +269,11 @@ enum intake_turn spill_divert(struct spill *s, struct delivery *d, const struct 
 {
     struct spill_view view;
     if (s == NULL)
+        return INTAKE_SUBMIT;
+    struct lane *paused = pause_lane_of(s, d, job, now);
+    if (paused != NULL)
+        return put_aside(paused, d);
+    if (delivery_was_returned(d))
         return INTAKE_SUBMIT;
     if (s->store.is_absent || s->mode != SPILL_FEEDS)
         return postpone(s, d);
@@ -246,7 +315,7 @@ enum intake_turn spill_divert(struct spill *s, struct delivery *d, const struct 
 
 static bool lacks_place(void *ctx, struct delivery *d, const struct job *job, mono_t now)
 {
-    return d->tally == 0 && !d->awaits_redelivery;
+    return d->tally == 0 && !d->awaits_redelivery && !delivery_was_returned(d);
 }
 
 /* Whether more jobs are kept than have a place. */
@@ -261,14 +330,15 @@ static bool has_overflowed(const struct spill *s)
 
 void spill_clear_overflow(struct spill *s)
 {
+    sweep(s);
     if (!is_open(s) || !is_crowded(s))
         return;
     intake_allow_transit(s->intake, transit(s));
     bool any_accepts = false;
-    for (unsigned k = 0; k < SPILL_QUEUES; k++)
+    for (unsigned k = 0; k < SPILL_FIRST_PAUSED; k++)
         any_accepts = any_accepts || accepts(&s->lanes[k]);
     if (any_accepts && has_overflowed(s))
-        intake_divert_again(s->intake, lacks_place);
+        intake_divert_again(s->intake, lacks_place, NULL);
 }
 
 /* Returns the lane that a job from this lane moves to, or SPILL_NOWHERE. */
@@ -295,7 +365,7 @@ static unsigned next_lane(struct lane *lane, const struct delivery *d, const str
 bool lane_would_move(void *ctx, struct delivery *d, const struct job *job, mono_t now)
 {
     struct spill_job judged;
-    return next_lane(ctx, d, job, now, &judged) != SPILL_NOWHERE;
+    return !delivery_was_returned(d) && next_lane(ctx, d, job, now, &judged) != SPILL_NOWHERE;
 }
 
 enum intake_turn lane_divert(void *ctx, struct delivery *d, const struct job *job, mono_t now)
@@ -308,10 +378,16 @@ enum intake_turn lane_divert(void *ctx, struct delivery *d, const struct job *jo
         delivery_end(d, END_PURGED);
         return INTAKE_DIVERTED;
     }
+    struct lane *paused = pause_lane_of(s, d, job, now);
+    if (paused != NULL)
+        return put_aside(paused, d);
     if (spill_restores(s)) {
         delivery_end(d, END_RESTORED);
         return INTAKE_DIVERTED;
     }
+    /* Stored arrival times are rounded, so they would shuffle the jobs of a burst. */
+    if (lane->index >= SPILL_FIRST_PAUSED && d->queued_at != 0)
+        d->queued_at = lane->newest_at = mono_max(d->queued_at, lane->newest_at + 1);
     if (lane->oldest_at == 0) {
         lane->oldest_at = d->received_at;
         spill_pump_soon(s);

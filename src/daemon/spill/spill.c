@@ -23,9 +23,23 @@ enum { LANE_BYTES_DIVISOR = 8, LEAST_LANE_BYTES = 4096 };
          (lane)++)                                                                           \
         if ((lane)->reader != NULL)
 
-static uint64_t ready_in(const struct spill *s, unsigned lane)
+static uint64_t stored_in(const struct spill *s, unsigned lane)
 {
     return s->store.lanes[lane].ready > 0 ? (uint64_t)s->store.lanes[lane].ready : 0;
+}
+
+/* Paused jobs are no backlog: they call for no worker, and nobody waits for them. */
+static uint64_t ready_in(const struct spill *s, unsigned lane)
+{
+    return s->store.paused & spill_pause_bit(lane) ? 0 : stored_in(s, lane);
+}
+
+static uint64_t count_paused(const struct spill *s)
+{
+    uint64_t n = 0;
+    for (unsigned k = SPILL_FIRST_PAUSED; k < SPILL_QUEUES; k++)
+        n += stored_in(s, k) - ready_in(s, k);
+    return n;
 }
 
 void spill_count(struct spill *s)
@@ -94,10 +108,10 @@ static void end_purge(struct spill *s)
 
 uint64_t spill_purge(struct spill *s)
 {
-    if (s == NULL || s->store.is_absent)
+    if (s == NULL || store_has_no_lanes(&s->store))
         return 0;
     spill_count(s);
-    uint64_t n = s->purged_at == 0 ? s->o.backlog->spilled + s->n_unconfirmed : 0;
+    uint64_t n = s->purged_at == 0 ? s->o.backlog->spilled + s->n_unconfirmed + count_paused(s) : 0;
     s->purged_at = clock_now();
     s->purge_is_sent = false;
     s->n_settled_counts = 0;
@@ -122,7 +136,11 @@ static void on_copied(void *ctx, void *delivery, enum copier_result result)
     s->n_unconfirmed--;
     s->n_published += copied;
     s->store.lanes[lane->index].ready += copied;
-    s->o.backlog->spilled += copied && s->purged_at == 0;
+    s->o.backlog->spilled +=
+        copied && s->purged_at == 0 && !(s->store.paused & spill_pause_bit(lane->index));
+    s->n_put_aside += copied && lane->index >= SPILL_FIRST_PAUSED;
+    if (!copied)
+        s->swept &= ~spill_pause_bit(lane->index);
     delivery_end(d, copied ? END_DONE : END_UNCOPIED);
     s->must_pump = s->must_pump || !copied;
     spill_pump_soon(s);
@@ -165,7 +183,8 @@ static void steer_reader(struct lane *lane)
     const struct spill *s = lane->spill;
     struct intake_order order = s->order;
     note_own_readers(lane);
-    if (s->mode == SPILL_RESTORES_UNREAD && (awaits_count(s) || lane->has_other_reader))
+    if ((s->mode == SPILL_RESTORES_UNREAD && (awaits_count(s) || lane->has_other_reader)) ||
+        s->resting & spill_pause_bit(lane->index))
         order.limit = 0;
     intake_follow(lane->reader, s->intake, s->store.lanes[lane->index].exists);
     intake_steer(lane->reader, &order);
@@ -218,10 +237,41 @@ static void steer_readers(struct spill *s)
         steer_reader(lane);
 }
 
+/* A daemon that does not hold the queue leaves the jobs of a resumed kind to `harbinger resume`, which moves them only as far
+ * as the intake has room. For the same reason it restores no such lane into an intake with a length limit. */
+static void follow_pauses(struct spill *s, enum spill_mode mode)
+{
+    const struct spill_pauses *p = s->o.pauses;
+    bool is_bounded = s->o.facts->max_length.is_set || s->o.facts->max_length_bytes.is_set;
+    unsigned paused = 0;
+    for (unsigned k = 0; k < SPILL_PAUSED_LANES; k++)
+        paused |= p->kinds[k] != NULL ? 1U << k : 0;
+    if (mode != SPILL_FEEDS && is_bounded)
+        s->resting = ~0U;
+    else
+        s->resting = mode == SPILL_FEEDS || s->mode == SPILL_FEEDS ? paused : s->resting | paused;
+    if (paused == s->store.paused && p->n_lanes == s->store.n_pause_lanes)
+        return;
+    s->store.paused = paused;
+    s->store.n_pause_lanes = p->n_lanes;
+    s->swept &= paused;
+    for (unsigned k = 0; k < SPILL_PAUSED_LANES; k++) {
+        struct store_lane *lane = &s->store.lanes[SPILL_FIRST_PAUSED + k];
+        lane->not_before = 0;
+        if (k >= p->n_lanes) { /* it has been deleted, and is not asked for again */
+            lane->exists = lane->must_purge = false;
+            lane->ready = 0;
+        }
+    }
+    spill_count(s);
+    store_look(&s->store);
+}
+
 void spill_steer(struct spill *s, enum spill_mode mode, const struct intake_order *order)
 {
     if (s == NULL || s->draining)
         return;
+    follow_pauses(s, mode);
     if (mode != s->mode) {
         s->mode = mode;
         s->mode_since = clock_now();
@@ -258,6 +308,8 @@ static void on_counted(void *ctx)
         lane->has_other_reader = s->store.lanes[lane->index].consumers > lane->own_readers;
         lane->own_readers = 0;
     }
+    if (s->swept != s->store.paused)
+        spill_clear_overflow(s);
     for (unsigned k = 0; k < SPILL_QUEUES && !s->draining; k++)
         if (ready_in(s, k) > 0)
             (void)open_reader(&s->lanes[k]); /* the next count tries again */
@@ -272,9 +324,9 @@ static void on_counted(void *ctx)
 static const char *find_obstacle(const struct spill *s)
 {
     const char *forbidden = spill_forbidden(s);
-    if (!s->o.conf->spill.enabled)
+    if (!s->o.conf->spill.enabled && s->store.paused == 0)
         return "";
-    if (forbidden != NULL)
+    if (s->o.conf->spill.enabled && forbidden != NULL)
         return forbidden;
     for (unsigned k = 0; k < SPILL_QUEUES; k++)
         if (s->lanes[k].writer != NULL && copier_problem(s->lanes[k].writer)[0] != '\0')
@@ -309,12 +361,13 @@ void spill_tick(struct spill *s, uint64_t window_bytes, mono_t now)
         if ((lane->index < SPILL_LATE ||
              (lane->index < SPILL_FIRST_LIMITED && spill_has_crowds(s))) &&
             lane_has_backlog(lane))
-            intake_divert_again(lane->reader, lane_would_move);
-        if (lane->writer != NULL && !intake_is_crowded(s->intake))
+            intake_divert_again(lane->reader, lane_would_move, lane);
+        if (lane->writer != NULL && !intake_is_crowded(s->intake) &&
+            !(s->store.paused & spill_pause_bit(lane->index)))
             copier_forget_refusal(lane->writer);
     }
-    bool is_busy =
-        s->o.backlog->spilled + spill_unacked(s) > 0 || s->purged_at != 0 || !s->store.has_counted;
+    bool is_busy = s->o.backlog->spilled + spill_unacked(s) > 0 || s->purged_at != 0 ||
+                   !s->store.has_counted || s->store.paused != 0;
     bool needs_lanes = !s->store.has_crowds && spill_has_crowds(s);
     s->store.has_crowds = spill_has_crowds(s);
     if (is_busy || needs_lanes || now - s->counted_at >= IDLE_COUNT_EVERY)
@@ -365,7 +418,7 @@ void spill_take_stock(const struct spill *s, struct inventory *inv)
     for (unsigned k = 0; s != NULL && s->purged_at == 0 && k < SPILL_QUEUES; k++) {
         double each_ms = each_ms_of(s, k);
         struct demand_cost each = each_ms >= 0 ? demand_cost_of(each_ms) : inv->mean_job;
-        if (k >= SPILL_FIRST_LIMITED && has_limits(s))
+        if (k >= SPILL_FIRST_LIMITED && k < SPILL_FIRST_PAUSED && has_limits(s))
             each = (struct demand_cost){0};
         inventory_add_pile(inv, INVENTORY_SPILLED, demand_of_waiting((double)ready_in(s, k), each));
     }
@@ -374,11 +427,14 @@ void spill_take_stock(const struct spill *s, struct inventory *inv)
 struct spill_stats spill_stats(const struct spill *s)
 {
     struct spill_stats out = {.obstacle = ""};
-    if (s == NULL || (!s->o.conf->spill.enabled && (s->store.is_absent || !s->store.has_counted)))
+    if (s == NULL ||
+        (!s->o.conf->spill.enabled && (store_has_no_lanes(&s->store) || !s->store.has_counted)))
         return out;
     out.present = true;
     out.ready = s->o.backlog->spilled;
     out.jobs = out.ready + spill_unacked(s);
+    out.paused = count_paused(s);
+    out.put_aside = s->n_put_aside;
     out.unconfirmed = s->n_unconfirmed;
     out.published = s->n_published;
     out.obstacle = s->obstacle;
@@ -392,13 +448,15 @@ struct spill_stats spill_stats(const struct spill *s)
         out.moving += stats->waiting + stats->copying;
         bool is_anothers = s->mode == SPILL_RESTORES_UNREAD && lane->has_other_reader;
         if (s->store.lanes[lane->index].exists && !view.is_lost && !is_anothers &&
-            s->purged_at == 0)
+            !(s->resting & spill_pause_bit(lane->index)) && s->purged_at == 0)
             out.left += ready_in(s, lane->index);
         if (lane->index >= SPILL_FIRST_LIMITED && has_limits(s))
             out.limited += ready_in(s, lane->index) + stats->waiting + stats->copying;
+        if (lane->writer != NULL && !(s->store.paused & spill_pause_bit(lane->index)))
+            out.left += copier_pending(lane->writer);
         out.cannot_restore = out.cannot_restore || view.cannot_copy;
     }
-    out.left += out.moving + out.unconfirmed + (awaits_count(s) ? 1 : 0);
+    out.left += out.moving + (awaits_count(s) ? 1 : 0);
     return out;
 }
 
@@ -436,6 +494,7 @@ int spill_new(const struct spill_options *o, struct intake *intake, struct spill
         return ERR_NOMEM;
     s->o = *o;
     s->intake = intake;
+    s->resting = ~0U;
     s->window_bytes = o->intake.window_bytes;
     for (unsigned k = 0; k < SPILL_QUEUES; k++)
         s->lanes[k] = (struct lane){.spill = s, .index = k};

@@ -8,6 +8,9 @@
  * a copy cannot be published, the job stays in the window, as it would without spilling. Spill queues that exist are
  * drained whether or not spilling is on. Workers at RabbitMQ cannot see them, so when no daemon holds the queue, their jobs
  * are *restored*: copied back into the intake.
+ *
+ * The jobs of a paused kind go to a lane of their own, whether or not spilling is on. That lane is neither read nor restored
+ * until the pause ends.
  */
 #ifndef HARBINGER_DAEMON_SPILL_SPILL_H
 #define HARBINGER_DAEMON_SPILL_SPILL_H
@@ -15,9 +18,15 @@
 #include "base/log.h"
 #include "config/conf.h"
 #include "core/pipeline/scheduler.h"
+#include "core/spill/lanes.h"
 #include "daemon/intake/intake.h"
 
 struct spill;
+
+struct spill_pauses {
+    unsigned n_lanes;                      /* so many lanes from SPILL_FIRST_PAUSED on may exist */
+    const char *kinds[SPILL_PAUSED_LANES]; /* the kind that waits in each, or NULL */
+};
 
 /* All of it is borrowed. */
 struct spill_options {
@@ -25,9 +34,10 @@ struct spill_options {
     const struct log_sink *log;
     struct link *consume;
     struct pipeline *pipeline;
-    struct scheduler *scheduler;     /* NULL with the rabbitmq backend */
-    const struct queue_facts *facts; /* of the intake; always current */
-    struct backlog *backlog;         /* its field `spilled` is kept current */
+    struct scheduler *scheduler;       /* NULL with the rabbitmq backend */
+    const struct queue_facts *facts;   /* of the intake; always current */
+    const struct spill_pauses *pauses; /* always current; spill_steer follows a change */
+    struct backlog *backlog;           /* its field `spilled` is kept current */
     bool has_no_queues; /* none are left from an earlier run, so RabbitMQ need not be asked */
     /* The options of the queue's intake. The lanes' intakes take its backend, its copier's options and on_idle. */
     struct intake_options intake;
@@ -38,6 +48,8 @@ struct spill_stats {
     uint64_t jobs;       /* in the spill queues, including those that Harbinger holds */
     uint64_t ready;      /* those that it does not hold */
     uint64_t held_bytes; /* of those that it holds, as they count against the window */
+    uint64_t paused;     /* jobs in the lanes of paused kinds; the other figures leave them out */
+    uint64_t put_aside;  /* jobs that have left for those lanes; it counts up */
     uint64_t unconfirmed, published, received;
     const char *obstacle; /* why no job is spilled although spilling is on, or "" */
     bool has_obstacle;

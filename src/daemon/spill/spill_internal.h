@@ -12,9 +12,10 @@ struct lane {
     unsigned index;
     struct intake *reader; /* NULL until the lane has had a job */
     struct copier *writer; /* the same, for a job from this daemon */
-    mono_t newest_at;      /* as in struct spill_lane */
-    mono_t oldest_at;      /* the arrival of the first job that came back in this mode; else 0 */
-    uint32_t own_readers;  /* the most consumers that `reader` has had since the previous count */
+    mono_t
+        newest_at; /* as in struct spill_lane; for a paused kind, of the latest job that came back */
+    mono_t oldest_at;     /* the arrival of the first job that came back in this mode; else 0 */
+    uint32_t own_readers; /* the most consumers that `reader` has had since the previous count */
     bool has_other_reader;
     uint64_t owner;    /* as in struct crowd_lane */
     double mean_ms;    /* of the estimates of its recent jobs; 0 if none has passed */
@@ -30,7 +31,10 @@ struct spill {
     bool must_pump, draining;
     uint64_t window_bytes;
     uint32_t n_unconfirmed;
-    uint64_t n_published;
+    uint64_t n_published, n_put_aside;
+    /* Sets of the lanes of paused kinds, like store.paused. */
+    unsigned swept;   /* no older job of their kind waits in the backend, so new ones may enter */
+    unsigned resting; /* they are not read */
     double mean_bytes;
     mono_t counted_at;
     enum spill_mode mode;
@@ -72,7 +76,7 @@ void crowding_claim(struct spill *s, unsigned lane, const struct crowd_job *job)
 /* The callbacks of a lane's reader, whose context is the lane. */
 enum intake_turn lane_divert(void *ctx, struct delivery *d, const struct job *job, mono_t now);
 bool lane_would_move(void *ctx, struct delivery *d, const struct job *job, mono_t now);
-/* Spills the jobs that have no place in the window or in a quota. */
+/* Spills the jobs of paused kinds that wait in the backend, and the jobs that have no place in the window or in a quota. */
 void spill_clear_overflow(struct spill *s);
 /* The lane's jobs that have not started. */
 uint64_t lane_length(const struct lane *lane);

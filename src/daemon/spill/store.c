@@ -40,9 +40,19 @@ static void on_purged(void *ctx, const amqp_method_t *reply)
     go_on(s, s->asking + 1);
 }
 
+/* The lanes of paused kinds are created without a gap. */
 static bool is_needed(const struct store *s, unsigned lane)
 {
+    if (lane >= SPILL_FIRST_PAUSED)
+        return s->paused >> (lane - SPILL_FIRST_PAUSED) != 0;
     return s->conf->spill.enabled && (lane < SPILL_FIRST_TENANT || s->has_crowds);
+}
+
+static bool may_exist(const struct store *s, unsigned lane)
+{
+    if (lane >= SPILL_FIRST_PAUSED)
+        return lane - SPILL_FIRST_PAUSED < s->n_pause_lanes;
+    return !s->is_absent && (lane < SPILL_FIRST_TENANT || !s->lacks_crowd_lanes);
 }
 
 static bool may_declare(const struct store *s)
@@ -57,7 +67,10 @@ static void note_missing(struct store *s, struct store_lane *lane, const struct 
     lane->exists = lane->differs = false;
     lane->ready = is_away ? lane->ready : 0;
     lane->not_before = was_deleted ? 0 : clock_now() + (is_away ? AWAY_FOR : REFUSED_FOR);
-    if (!is_needed(s, s->asking) && !is_away) {
+    bool is_spare = !is_needed(s, s->asking) && !is_away;
+    if (is_spare && s->asking >= SPILL_FIRST_PAUSED) {
+        lane->not_before = MONO_NEVER; /* until the pauses change */
+    } else if (is_spare) {
         s->is_absent = s->asking == 0;
         s->lacks_crowd_lanes = s->asking == SPILL_FIRST_TENANT;
     } else if (s->problem[0] == '\0' || is_away) {
@@ -129,9 +142,9 @@ static void end_round(struct store *s)
 {
     bool all_exist = true;
     for (unsigned k = 0; k < SPILL_QUEUES; k++)
-        all_exist =
-            all_exist && (s->lanes[k].exists || (k >= SPILL_FIRST_TENANT && !is_needed(s, k)));
-    if (all_exist || s->is_absent)
+        all_exist = all_exist && (s->lanes[k].exists || !may_exist(s, k) ||
+                                  (k >= SPILL_FIRST_TENANT && !is_needed(s, k)));
+    if (all_exist)
         s->problem[0] = '\0';
     s->asking = SPILL_QUEUES;
     s->has_counted = true;
@@ -144,9 +157,10 @@ static void on_next(evutil_socket_t fd, short what, void *ctx)
 {
     struct store *s = ctx;
     mono_t now = clock_now();
-    while (s->asking < SPILL_QUEUES && now < s->lanes[s->asking].not_before)
+    while (s->asking < SPILL_QUEUES &&
+           (now < s->lanes[s->asking].not_before || !may_exist(s, s->asking)))
         s->asking++;
-    if (s->asking >= (s->lacks_crowd_lanes ? SPILL_FIRST_TENANT : SPILL_QUEUES) || s->is_absent) {
+    if (s->asking >= SPILL_QUEUES) {
         end_round(s);
         return;
     }
@@ -168,7 +182,8 @@ void store_look(struct store *s)
         s->lacks_crowd_lanes = false;
         s->lanes[SPILL_FIRST_TENANT].not_before = 0;
     }
-    if (s->asking == SPILL_QUEUES && !s->is_absent && !event_pending(s->next, EV_TIMEOUT, NULL))
+    if (s->asking == SPILL_QUEUES && !store_has_no_lanes(s) &&
+        !event_pending(s->next, EV_TIMEOUT, NULL))
         go_on(s, 0);
 }
 

@@ -37,7 +37,10 @@ struct store {
         has_crowds; /* the lanes from SPILL_FIRST_TENANT on are needed; the owner keeps it current */
     bool lacks_crowd_lanes; /* they are not needed, and the first of them is missing */
     bool is_absent;         /* spilling is off, and no earlier run has left spill queues */
-    char problem[400];      /* why a spill queue is missing, or "" */
+    /* The owner keeps both current. The first so many lanes of paused kinds may exist, whatever is_absent says. Bit 0 of
+     * `paused` says that the first of them has a kind now, and so on. */
+    unsigned n_pause_lanes, paused;
+    char problem[400]; /* why a spill queue is missing, or "" */
 
     struct channel *channel;
     struct event *next;
@@ -45,6 +48,11 @@ struct store {
     enum { STORE_DECLARES, STORE_COUNTS, STORE_PURGES } request;
     bool is_waiting;
 };
+
+static inline bool store_has_no_lanes(const struct store *s)
+{
+    return s->is_absent && s->n_pause_lanes == 0;
+}
 
 /* Returns 0 or ERR_NOMEM. */
 int store_init(struct store *s) MUST_CHECK;

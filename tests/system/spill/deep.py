@@ -1,6 +1,7 @@
 """What the tests of spilling share: a stage whose small window is soon outgrown."""
 import json
 import pathlib
+import subprocess
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "rules"))
@@ -58,6 +59,14 @@ def flood(stage, bodies, exchange="", key=None, **properties):
         channel.basic_publish(exchange, key or stage.intake, str(body), pika.BasicProperties(delivery_mode=2, **properties))
     channel.tx_commit()
     channel.connection.close()
+
+
+def cli(stage, *words, code=0):
+    options = [word for name, value in stage.daemon.settings.items() for word in ("--set", f"{name}={value}")]
+    done = subprocess.run([str(harness.BUILD / "src/cli/harbinger"), *words, *options], text=True, check=False,
+                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    equal(done.returncode, code, f"exit code of {words} ({done.stdout})")
+    return done.stdout
 
 
 def spill(stage):

@@ -5,7 +5,7 @@ import subprocess
 import tempfile
 
 import deep
-from deep import CLASSIC, QUORUM, WINDOW, equal, flood, harness, numbers, proxied, wait_until
+from deep import CLASSIC, QUORUM, WINDOW, cli, equal, flood, harness, numbers, proxied, wait_until
 
 FAIR = {"fair.tenant": "[header:tenant]"}
 DEPTH = 400
@@ -22,14 +22,6 @@ def _start(stage, settings):
 
 def _fairness(stage):
     return stage.daemon.status()["fairness"]
-
-
-def _cli(stage, *words, code=0):
-    options = [word for name, value in stage.daemon.settings.items() for word in ("--set", f"{name}={value}")]
-    done = subprocess.run([str(harness.BUILD / "src/cli/harbinger"), *words, *options], text=True, check=False,
-                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-    equal(done.returncode, code, f"exit code of {words} ({done.stdout})")
-    return done.stdout
 
 
 def _submit(stage, bodies, **properties):
@@ -81,10 +73,10 @@ def _drain(worker):
 
 
 @proxied(CLASSIC)
-def a_pause_moves_spilled_jobs_out_of_the_way_and_a_restart_ends_it(stage):
+def a_pause_moves_spilled_jobs_out_of_the_way_and_a_crash_loses_none(stage):
     _start(stage, {})
     worker, job = deep.backlog(stage, DEPTH)
-    assert "'long' is paused on 1 replica" in _cli(stage, "pause", "long")
+    assert "'long' is paused on 1 replica" in cli(stage, "pause", "long")
     job.ack()
     wait_until(lambda: not any(map(stage.ready, deep.lanes(stage))), what=lambda: f"empty lanes by size: {deep.spill(stage)}")
     stage.publish(["other"], type="unheard-of")
@@ -94,6 +86,8 @@ def a_pause_moves_spilled_jobs_out_of_the_way_and_a_restart_ends_it(stage):
     stage.daemon.process.wait()
     stage.daemon.start()
     worker, seen = stage.worker(), set()
+    wait_until(lambda: stage.daemon.status()["hold"]["state"] == "holding", what="holding")
+    cli(stage, "resume", "long")
     while len(seen) < DEPTH:
         seen.add(worker.take().ack())
     equal(sorted(seen, key=int), numbers(DEPTH))
@@ -113,7 +107,7 @@ def a_pause_outlasts_the_consumer_timeout_and_uses_up_no_delivery(stage):
         intake = stage.daemon.status()["intake"]
         return intake["received"] > 20 * 6
     wait_until(has_renewed_often, 120, stage.daemon.status)
-    _cli(stage, "resume", "export")
+    cli(stage, "resume", "export")
     equal(sorted(worker.work(20), key=int), numbers(20))
     equal(stage.ready(stage.dead), 0, "dead letters")
     stage.expect_empty()
@@ -128,13 +122,14 @@ def the_operator_is_told_while_a_worker_bypasses_the_limits(stage):
     with contextlib.closing(stage.worker(uri=harness.AMQP)):
         stage.daemon.wait_log("event=fairness.suspended")
         assert "\nharbinger_fairness_suspended 1" in stage.daemon.http("/metrics")[1]
-        assert "passes its workers to RabbitMQ" in _cli(stage, "pause", "export", code=1)
+        assert "passes its workers to RabbitMQ" in cli(stage, "pause", "export", code=1)
     wait_until(lambda: stage.daemon.status()["hold"]["state"] == "holding" and not _fairness(stage)["suspended"])
-    _submit(stage, ["export"], type="export")
+    stage.publish(["export"], type="export")
+    wait_until(lambda: _fairness(stage)["paused_jobs"] == 1, what="the paused job")
     _submit(stage, ["mail"], type="mail")
     job.ack()
     equal(worker.work(1), ["mail"])
-    _cli(stage, "resume", "export")
+    cli(stage, "resume", "export")
     equal(worker.work(1), ["export"])
     equal(_fairness(stage)["limits"][0]["limit"], 1)
 
@@ -171,7 +166,7 @@ def a_pause_reaches_all_replicas_which_go_on_with_other_jobs(stage):
         daemons.append(stage.daemon)
         workers.append(stage.worker())
     wait_until(lambda: all(d.status()["hold"]["state"] == "holding" and d.status()["replicas"]["peers"] for d in daemons))
-    assert "is paused on 2 replicas" in _cli(stage, "pause", "export")
+    assert "is paused on 2 replicas" in cli(stage, "pause", "export")
     flood(stage, ["export"] * 50, type="export")
     flood(stage, ["mail"] * 50, type="mail")
     done = []
@@ -181,7 +176,7 @@ def a_pause_reaches_all_replicas_which_go_on_with_other_jobs(stage):
         return len(done) >= count
     wait_until(lambda: have_run(50) and _fairness(stage)["weak"])
     equal(done, ["mail"] * 50)
-    _cli(stage, "resume", "export")
+    cli(stage, "resume", "export")
     wait_until(lambda: have_run(100))
     equal(done[50:], ["export"] * 50)
 
@@ -195,16 +190,16 @@ def a_key_names_its_kind_and_a_name_that_no_job_has_had_gets_a_warning(stage):
     _submit(stage, ["daily"], type="reports/daily")
     _submit(stage, ["invoice"], type="orders.invoice")
     for name, kind in ("-/orders.invoice", "orders.invoice"), ("reports/daily", "reports/daily"):
-        said = _cli(stage, "pause", name)
+        said = cli(stage, "pause", name)
         assert f"'{kind}' is paused" in said and "no job has had" not in said, said
-    assert "no job has had this kind" in _cli(stage, "resume", "invioce")
+    assert "no job has had this kind" in cli(stage, "resume", "invioce")
     _submit(stage, ["mail"] * 100, type="mail")
     job.ack()
     equal(set(worker.work(100)), {"mail"})
     stage.daemon.wait_log("event=kind.unknown")
     equal(re.findall(r"event=kind.unknown .* kind=(\S+)", stage.daemon.log().replace('"', "")), ["exprot"])
     for name, body in ("shop/export", "export"), ("-/reports/daily", "daily"), ("orders.invoice", "invoice"):
-        _cli(stage, "resume", name)
+        cli(stage, "resume", name)
         equal(worker.work(1), [body])
 
 

@@ -799,6 +799,53 @@ START_TEST(turnover_suspends_no_pause_or_limit_of_a_kind)
 }
 END_TEST
 
+/* ---- paused kinds, whose jobs wait in spill queues ---- */
+
+START_TEST(turnover_suspends_no_pause_whose_jobs_are_put_aside)
+{
+    begin_with_backlog(10000);
+    facts.queue.paused_kinds = 1;
+    add_peer((struct replica_load){.slots = 1});
+    ck_assert_int_eq(after_ms(1000)->state, HOLD_HOLDING);
+    ck_assert_int_eq(after_visits(100)->state, HOLD_HOLDING);
+}
+END_TEST
+
+START_TEST(idle_workers_are_no_stall_while_paused_jobs_are_put_aside)
+{
+    for (uint32_t startable = 0; startable < 2; startable++) {
+        begin();
+        n_ready = 100000;
+        limit_for(1);
+        facts.workers.has_room = true;
+        facts.intake.startable = startable;
+        for (int i = 0; i < 7; i++) {
+            facts.queue.n_put_aside += 1000;
+            after_ms(1000);
+        }
+        ck_assert_int_eq(hold.decision.obstacle, startable > 0 ? HOLD_STALL : HOLD_NO_OBSTACLE);
+        ck_assert_int_eq(after_ms(startable > 0 ? 0 : 5200)->obstacle, HOLD_STALL);
+    }
+}
+END_TEST
+
+START_TEST(during_a_pause_it_sleeps_only_when_a_job_could_start_or_a_replica_has_workers)
+{
+    for (int has_peer = 0; has_peer < 2; has_peer++) {
+        begin();
+        facts.queue.paused_kinds = 1;
+        limit_for(1);
+        limit_for(0);
+        ck_assert_int_eq(after_ms(60000)->state, HOLD_HOLDING);
+        if (has_peer)
+            add_peer((struct replica_load){.slots = 1});
+        else
+            facts.intake.startable = 1;
+        ck_assert_int_eq(settle()->obstacle, HOLD_IDLE);
+    }
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {
@@ -852,6 +899,9 @@ Suite *suite(void)
         workers_that_go_with_the_daemons_connection_are_no_turnover,
         a_worker_that_no_step_has_seen_keeps_the_intake_awake,
         turnover_suspends_no_pause_or_limit_of_a_kind,
+        turnover_suspends_no_pause_whose_jobs_are_put_aside,
+        idle_workers_are_no_stall_while_paused_jobs_are_put_aside,
+        during_a_pause_it_sleeps_only_when_a_job_could_start_or_a_replica_has_workers,
         NULL};
     return suite_of("hold", tests);
 }

@@ -1,0 +1,121 @@
+"""A pause lasts until it is resumed, and its jobs wait where no worker consumes them. Spilling is off."""
+import json
+import time
+
+import deep
+from deep import CLASSIC, QUORUM, WINDOW, cli, equal, flood, harness, numbers, proxied, wait_until
+
+# It needs several parts in the record, and has characters that RabbitMQ's refusals could garble.
+LONG_KIND = "App\\Jobs\\Exporter's::Übersicht." + "x" * 90
+
+
+def _start(stage, arguments=None):
+    """Returns the names of the lanes."""
+    lanes = harness.pause_queues(stage.intake)
+    stage.declare(arguments)
+    stage.callback(harness.delete_queues, *lanes)
+    stage.start({**deep.SETTINGS, "spill.enabled": "false", "intake.channels": 1, "intake.window": WINDOW})
+    return lanes
+
+
+def _wait_put_aside(stage, count):
+    """Waits until RabbitMQ has read the acks too, so that no job runs twice after a crash."""
+    wait_until(lambda: stage.daemon.status()["fairness"]["paused_jobs"] == count and stage.unsettled() == 0, what=stage.daemon.status)
+
+
+def _holding_worker(stage):
+    worker = stage.worker()
+    wait_until(lambda: stage.daemon.status()["hold"]["state"] == "holding", what="holding")
+    return worker
+
+
+@proxied()
+def a_pause_outlasts_a_full_window_a_bypass_and_a_crash_and_its_jobs_come_back_in_order(stage):
+    _start(stage)
+    worker, job = stage.busy_worker()
+    flood(stage, range(WINDOW // 2), type=LONG_KIND)
+    stage.wait_held(WINDOW // 2)
+    assert "paused1" in cli(stage, "pause", LONG_KIND)
+    flood(stage, range(WINDOW // 2, 3 * WINDOW), type=LONG_KIND)
+    job.ack()
+    _wait_put_aside(stage, 3 * WINDOW)
+    equal(json.loads(stage.daemon.http("/scale")[1])["wanted_slots"], 0)
+
+    cli(stage, "bypass", stage.intake)
+    stage.publish(["passed"], type="mail")
+    equal(worker.work(1), ["passed"])
+    equal(stage.daemon.status()["fairness"]["paused_kinds"], 1)
+    cli(stage, "bypass", stage.intake, "--off")
+    worker.close()
+    _wait_put_aside(stage, 3 * WINDOW)
+    stage.daemon.kill()
+    stage.daemon.start()
+
+    worker = _holding_worker(stage)
+    stage.publish([3 * WINDOW], type=LONG_KIND)
+    stage.publish(["mail"], type="mail")
+    equal(worker.work(1), ["mail"])
+    _wait_put_aside(stage, 3 * WINDOW + 1)
+    cli(stage, "resume", LONG_KIND)
+    equal(worker.work(3 * WINDOW + 1), numbers(3 * WINDOW + 1))
+
+
+@proxied(CLASSIC)
+def without_a_daemon_a_resume_fills_the_queue_only_to_its_limit_and_leaves_other_kinds_paused(stage):
+    lanes = _start(stage, {"x-max-length": 20})
+    worker = _holding_worker(stage)
+    for kind in "export", "import":
+        cli(stage, "pause", kind)
+    for n in range(0, 30, 10):
+        stage.publish(numbers(30)[n:n + 10], type="export")
+        _wait_put_aside(stage, n + 10)
+    stage.publish(["import"], type="import")
+    _wait_put_aside(stage, 31)
+    worker.close()
+    equal(stage.daemon.stop(), 0)
+    equal(stage.ready(), 0, "restored by the stop")
+
+    assert "left: 10" in cli(stage, "resume", "export", code=1)
+    worker = stage.worker(uri=harness.AMQP)
+    equal(worker.work(20), numbers(20))
+    assert "restored: 10" in cli(stage, "resume", "export")
+    equal(worker.work(10), numbers(30)[20:])
+    equal((stage.ready(lanes[1]), stage.ready(stage.dead)), (1, 0))
+    assert "restored: 1" in cli(stage, "spill", "restore", "--delete")
+    equal(worker.work(1), ["import"])
+
+
+@proxied(QUORUM)
+def a_purge_covers_paused_jobs_and_a_ttl_keeps_running(stage):
+    _start(stage)
+    worker = _holding_worker(stage)
+    cli(stage, "pause", "export")
+    stage.publish(["purged"], type="export")
+    _wait_put_aside(stage, 1)
+    assert "purged: 1 from the spill queues" in cli(stage, "purge", "--yes")
+    _wait_put_aside(stage, 0)
+    stage.publish(["late"], type="export", expiration="500")
+    stage.publish(["kept"], type="export")
+    wait_until(lambda: stage.daemon.status()["fairness"]["paused_jobs"] > 0 and stage.unsettled() == 0)
+    time.sleep(0.5)  # the job's expiration
+    cli(stage, "resume", "export")
+    equal(worker.work(1), ["kept"])
+    wait_until(lambda: stage.ready(stage.dead) == 1, what="the expired job")
+
+
+@proxied(CLASSIC)
+def jobs_that_their_lane_refuses_stay_in_the_window_and_the_operator_is_told(stage):
+    lanes = _start(stage)
+    stage.direct.queue_declare(lanes[0], durable=True, arguments={"x-max-length": 0, "x-overflow": "reject-publish"})
+    worker = _holding_worker(stage)
+    cli(stage, "pause", "export")
+    stage.publish(numbers(5), type="export")
+    stage.publish(["mail"], type="mail")
+    equal(worker.work(1), ["mail"])
+    stage.daemon.wait_log("event=spill.paused")
+    stage.daemon.wait_log("paused jobs wait in the window")
+    cli(stage, "resume", "export")
+    equal(sorted(worker.work(5)), numbers(5))
+
+
+harness.main(globals())
