@@ -57,11 +57,11 @@ static bool may_be_parted(const struct step *s, bool had_zeros)
             (s->h->decision.is_shared || c->n_swallowed > MOST_UNPROVEN_ACKS));
 }
 
-/* After a partition the queue answers before it delivers again. A job that ended in between would run a second time, so a
- * delivery has to follow the zeros. An election brings none, and costs the whole wait. */
+/* After a partition the queue answers before it delivers again, and then serves one subscription after another. A job that
+ * ended before its redelivery would run a second time. An election brings no delivery, and costs the longest wait. */
 static bool awaits_delivery(const struct step *s)
 {
-    return was_within(s, s->h->contact.cut_off_at, UNREACHABLE_AFTER);
+    return s->now < s->h->contact.resumes_at;
 }
 
 static void note_answer(const struct step *s)
@@ -76,7 +76,7 @@ static void note_answer(const struct step *s)
     c->is_asking = c->is_late = false;
     c->n_swallowed += c->has_zeros && !had_zeros; /* a requeue, or an ack before the question */
     if (c->has_zeros && (c->round_trips[0] < PROMPT || awaits_delivery(s)))
-        c->cut_off_at = s->now;
+        c->resumes_at = s->now + UNREACHABLE_AFTER;
     if (!c->has_zeros) {
         c->silent_since = 0;
         c->n_proven = c->n_asked_about;
@@ -136,9 +136,9 @@ void contact_note(const struct step *s, bool starts_over)
         c->silent_since = c->is_asking ? s->now : 0;
     }
     if (has_delivered)
-        c->cut_off_at = 0;
+        c->resumes_at = mono_min(c->resumes_at, s->now + CATCHES_UP_IN);
     if (!f->intake.link_is_up)
-        c->cut_off_at = c->parted_at = c->n_swallowed = 0;
+        c->resumes_at = c->parted_at = c->n_swallowed = 0;
     note_leftovers(s);
     if (c->parted_at != 0 && c->heard_again_at == 0 && !c->has_zeros)
         c->heard_again_at = s->now;
@@ -199,7 +199,7 @@ static void recover(const struct step *s, struct hold_decision *d)
     } else {
         return;
     }
-    c->parted_at = 0;
+    c->parted_at = c->resumes_at = 0;
 }
 
 void contact_decide(const struct step *s, struct hold_decision *d)

@@ -210,8 +210,7 @@ struct contact {
     mono_t silent_since;   /* the first question that the queue itself has not answered */
     mono_t parted_at;      /* the latest sign that the queue may have taken the deliveries back */
     mono_t heard_again_at; /* after that sign; else 0 */
-    mono_t
-        cut_off_at; /* the latest zeros of a node that knew it lacked the queue; 0 after a delivery */
+    mono_t resumes_at;     /* after a partition, redeliveries may come until then */
     mono_t round_trips[2]; /* the latest first */
     uint64_t n_received;   /* at the previous step */
     /* Of the finished jobs, those whose acks need no proof any more, and those that the latest answer is to prove. */

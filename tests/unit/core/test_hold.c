@@ -464,18 +464,21 @@ START_TEST(zeros_pause_at_once_and_renew_the_waiting_jobs_if_they_have_lasted_tw
         mono_t latest = now;
         facts.intake.n_received++;
         ck_assert_int_eq(step_after_ms(1, due)->renews_before, lasts == 2000 ? latest : 0);
-        ck_assert(!hold.decision.pauses && !hold.decision.is_out_of_reach);
+        ck_assert(hold.decision.pauses == (lasts < 2000) && !hold.decision.is_out_of_reach);
         ck_assert_int_eq(step_after_ms(1, proof)->renews_before, 0);
     }
 }
 END_TEST
 
-START_TEST(after_a_short_partition_no_job_starts_before_the_queue_delivers_again)
+START_TEST(after_a_short_partition_no_job_starts_until_the_queue_has_delivered_again)
 {
     serve_a_backlog(false);
     zeros_until_ms(500, 100);
     ck_assert(step_after_ms(100, proof)->pauses && hold.decision.renews_before == 0);
     facts.intake.n_received++;
+    ck_assert(step_after_ms(1, proof)->pauses);
+    facts.intake.n_received++; /* through another subscription */
+    ck_assert(step_after_ms(999, proof)->pauses);
     ck_assert(!step_after_ms(1, proof)->pauses);
 }
 END_TEST
@@ -878,7 +881,7 @@ Suite *suite(void)
         zeros_pause_at_once_and_renew_the_waiting_jobs_if_they_have_lasted_two_seconds,
         beside_another_replica_a_short_partition_renews_the_waiting_jobs_too,
         if_too_many_acks_may_be_lost_the_channel_closes_a_second_after_the_queue_is_back,
-        after_a_short_partition_no_job_starts_before_the_queue_delivers_again,
+        after_a_short_partition_no_job_starts_until_the_queue_has_delivered_again,
         without_a_delivery_jobs_start_two_seconds_after_an_election_and_at_once_after_a_delay,
         after_zeros_an_unknown_consumer_may_be_a_lost_settlement_so_the_channel_closes,
         without_a_subscription_the_workers_may_get_the_held_jobs_from_rabbitmq,
