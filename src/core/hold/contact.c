@@ -47,14 +47,21 @@ static bool expects_consumers(const struct step *s)
     return c->was_subscribed && is_subscribed(s) && !f->queue.is_classic;
 }
 
+/* A refusal has no numbers, but it proves the link. */
+static bool shows_zeros(const struct step *s)
+{
+    const struct hold_answer *a = &s->f->answer;
+    return a->is_new && a->ready == 0 && a->consumers == 0 && expects_consumers(s);
+}
+
 /* An intake that is alone gets the jobs again after a short partition, and recognises them. Beside other consumers it may
- * never see them, so prompt zeros that repeat are enough. So they are if its channel may have ceased to send settlements. */
+ * never see them, so prompt zeros that repeat are enough. So is one such answer if its channel may have ceased to send settlements. */
 static bool may_be_parted(const struct step *s, bool had_zeros)
 {
     const struct contact *c = &s->h->contact;
     return has_lasted(s, c->silent_since, UNREACHABLE_AFTER) ||
-           (had_zeros && c->round_trips[0] < PROMPT &&
-            (s->h->decision.is_shared || c->n_swallowed > MOST_UNPROVEN_ACKS));
+           (c->round_trips[0] < PROMPT &&
+            ((had_zeros && s->h->decision.is_shared) || c->n_swallowed > MOST_UNPROVEN_ACKS));
 }
 
 /* After a partition the queue answers before it delivers again, and then serves one subscription after another. A job that
@@ -67,12 +74,10 @@ static bool awaits_delivery(const struct step *s)
 static void note_answer(const struct step *s)
 {
     struct contact *c = &s->h->contact;
-    const struct hold_answer *a = &s->f->answer;
     bool had_zeros = c->has_zeros;
     c->round_trips[1] = c->round_trips[0];
     c->round_trips[0] = s->now - s->h->count.asked_at;
-    /* A refusal has no numbers, but it proves the link. */
-    c->has_zeros = a->is_new && a->ready == 0 && a->consumers == 0 && expects_consumers(s);
+    c->has_zeros = shows_zeros(s);
     c->is_asking = c->is_late = false;
     c->n_swallowed += c->has_zeros && !had_zeros; /* a requeue, or an ack before the question */
     if (c->has_zeros && (c->round_trips[0] < PROMPT || awaits_delivery(s)))
@@ -122,11 +127,14 @@ void contact_note(const struct step *s, bool starts_over)
     struct contact *c = &s->h->contact;
     const struct hold_facts *f = s->f;
     bool has_delivered = f->intake.n_received != c->n_received;
-    if (c->has_zeros) /* a partition may swallow these acks, which count for as long as the channel lives */
+    bool has_answer = c->is_asking && !f->answer.is_due;
+    /* A partition may swallow these acks, which count for as long as the channel lives. */
+    bool may_swallow = c->has_zeros || (has_answer && shows_zeros(s));
+    if (may_swallow)
         c->n_swallowed += f->workers.n_finished - c->n_proven;
-    if (c->has_zeros || (has_delivered && !s->h->decision.proves_each) || !f->intake.link_is_up)
+    if (may_swallow || (has_delivered && !s->h->decision.proves_each) || !f->intake.link_is_up)
         c->n_proven = c->n_asked_about = f->workers.n_finished;
-    if (c->is_asking && !f->answer.is_due)
+    if (has_answer)
         note_answer(s);
     if (starts_over || has_delivered || f->queue.is_unchecked || f->queue.is_in_doubt ||
         (c->has_zeros && !expects_consumers(s))) {
