@@ -13,9 +13,10 @@
 #define OUT_OF_REACH                                                                              \
     "the backlog is deeper than the window, so other tenants and kinds wait behind it, and idle " \
     "workers would be passed to RabbitMQ: set spill.enabled, or see why jobs are not spilled"
-#define UNCOUNTED                                                                             \
-    "max_running counts a job only until its ack, and some workers ack before the work: let " \
-    "them ack after it (task_acks_late in Celery)"
+#define UNCOUNTED                                                                              \
+    "fair.tenant and max_running miss running jobs, because some workers ack before the work " \
+    "and do not tell of its end: start Celery with -E and heartbeats, or ack after the work "  \
+    "(task_acks_late, with proxy.celery_acks_late)"
 #define IN_WINDOW                                                                           \
     "paused jobs wait in the window, where an obstacle or a restart would start them: see " \
     "spill.obstacle in /status"
@@ -335,7 +336,7 @@ static const char *find_advice(const struct queue *q)
         return IN_WINDOW;
     if (q->advice.deep_backlog != NULL || (has_limits && limits_fill_the_window(q)))
         return OUT_OF_REACH;
-    if (has_limits && job_source_slots(q->backend->source).acks_early)
+    if (job_source_slots(q->backend->source).n_unseen > 0)
         return UNCOUNTED;
     return replica_queue_stats(q->replicas).peers > 0 ? SHARED : NULL;
 }

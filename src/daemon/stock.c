@@ -93,6 +93,26 @@ static void sum_up_held(struct stock *s, const struct queue *q, struct demand of
         s->slots = fmax(s->slots, inventory_recent_concurrency(&s->inventory));
 }
 
+/* Nothing tells when a job in a work queue has started, so a kind's oldest job counts from its arrival. That holds only while
+ * workers have jobs and reports come. Returns the number of jobs without an estimate. */
+static double age_unknown_kinds(struct stock *s, struct demand_work_queue counted)
+{
+    struct inventory *inv = &s->inventory;
+    bool has_started =
+        inv->knows_durations && counted.consumers > 0 && s->total.waiting > counted.waiting;
+    double n = 0;
+    for (struct inventory_kind *k = inv->kinds; k < inv->kinds + inv->n_kinds; k++) {
+        if (k->estimate_ms >= 0 || k->waiting <= 0)
+            continue;
+        n += k->waiting;
+        k->least_ms = has_started ? mono_to_ms(inv->now - k->oldest_at) : 0;
+    }
+    struct demand aged = forecast_own_demand(inv);
+    s->total.work_ms += aged.work_ms - s->own.work_ms;
+    s->total.slots += aged.slots - s->own.slots;
+    return n;
+}
+
 /* Without a count, as behind work.exchange, every job without a report is taken for a waiting one. */
 static void sum_up_forwarded(struct stock *s, const struct queue *q)
 {
@@ -100,7 +120,9 @@ static void sum_up_forwarded(struct stock *s, const struct queue *q)
     struct backend_stats b;
     queue_backend_stats(q, &b);
     if (b.work.depth_known) {
-        struct demand_work_queue counted = {b.work.depth.waiting, b.work.depth.consumers};
+        struct demand_work_queue counted = {b.work.depth.waiting, b.work.depth.consumers,
+                                            inventory_recent_concurrency(inv)};
+        counted.unknown = age_unknown_kinds(s, counted);
         double share = demand_share_waiting(s->total, counted);
         s->total = demand_of_work_queue(s->total, counted, inv->mean_job);
         for (size_t i = 0; i < inv->n_kinds; i++)

@@ -64,8 +64,12 @@ struct hb_broker *hb_broker_new(const struct hb_broker_options *o,
     list_init(&b->dead);
     list_init(&b->inflight.by_deadline);
     list_init(&b->inflight.unleased);
+    list_init(&b->acked.by_deadline);
+    list_init(&b->acked.unleased);
+    b->next_due = MONO_NEVER;
     b->policy = policy_for(b);
     if (b->policy != NULL && inflight_init(&b->inflight, o->seed[0] ^ o->seed[1]) &&
+        inflight_init(&b->acked, o->seed[0] ^ o->seed[1]) &&
         history_init(&b->history, o->history_entries, o->history_ns))
         return b;
     hb_broker_free(b);
@@ -83,8 +87,9 @@ void hb_broker_free(struct hb_broker *b)
         record_free(record_of(waiting));
     }
     struct attempt *a;
-    while ((a = inflight_any(&b->inflight)) != NULL) {
+    while ((a = inflight_any(&b->inflight)) != NULL || (a = inflight_any(&b->acked)) != NULL) {
         list_remove(&a->link);
+        broker_unkeep(b, a->m);
         policy_done(b->policy, &a->m->policy, -1, b->now);
         record_free(a->m);
     }
@@ -92,6 +97,7 @@ void hb_broker_free(struct hb_broker *b)
     policy_free(b->policy);
     tenants_fini(&b->tenants);
     inflight_fini(&b->inflight);
+    inflight_fini(&b->acked);
     ttl_fini(&b->ttl);
     history_fini(&b->history);
     free(b);
@@ -126,18 +132,11 @@ int broker_claim(struct hb_broker *b, uint64_t bytes, bool has_deadline)
     return HB_BROKER_OK;
 }
 
-static void unclaim(struct hb_broker *b, uint64_t bytes, bool has_deadline)
-{
-    b->count.bytes -= bytes;
-    if (has_deadline)
-        ttl_release(&b->ttl);
-}
-
 void broker_unclaim(struct hb_broker *b, struct hb_message *m)
 {
     if (m->policy.tenant != 0)
         fairness_leave(b, m);
-    unclaim(b, record_bytes(m), record_expires_at(m) != MONO_NEVER);
+    broker_release_room(b, record_bytes(m), record_expires_at(m) != MONO_NEVER);
 }
 
 /* ---- ways to wait, and out of it ---- */
@@ -279,7 +278,7 @@ int broker_submit_with(struct hb_broker *b, const struct hb_submission *s,
         if (m != NULL)
             fairness_leave(b, m);
         record_free(m);
-        unclaim(b, bytes, expires_at != MONO_NEVER);
+        broker_release_room(b, bytes, expires_at != MONO_NEVER);
         return HB_BROKER_NOMEM;
     }
     m->id = ++b->last_id;
@@ -420,10 +419,9 @@ static void deliver(struct hb_broker *b, struct hb_message *m, const struct pull
         fairness_count_running(b, m, true);
     a->consumer = to->consumer;
     a->token = ++b->last_token;
-    a->pulled_at = b->now;
+    a->pulled_at = a->runs_from = b->now;
     a->is_short = b->reserve.wanted != 0 &&
                   policy_is_short(b->policy, &m->policy, b->reserve.short_classes, b->now);
-    a->is_kept = false;
     b->count.pulled++;
     *out = (struct hb_delivery){
         .id = m->id,
@@ -445,12 +443,20 @@ static void deliver(struct hb_broker *b, struct hb_message *m, const struct pull
         b->pulled(b->judge_ctx, out->owner);
 }
 
+/* Without tenants and limits, nothing counts the running jobs. */
+static void count_due_jobs(struct hb_broker *b)
+{
+    if (b->has_ranks && b->next_due <= b->now)
+        running_start_due(b);
+}
+
 static int pull(struct hb_broker *b, const struct puller *to, int64_t now, struct hb_delivery *out)
 {
     int r = HB_BROKER_EMPTY;
     broker_see(b, now);
     (void)broker_sweep_leases(b);
     (void)broker_sweep_ttl(b, AT_PULL);
+    count_due_jobs(b);
     if (!inflight_reserve(&b->inflight)) {
         r = HB_BROKER_NOMEM;
     } else {
@@ -487,21 +493,13 @@ int hb_broker_pull_unleased(struct hb_broker *b, uint64_t consumer, int64_t now,
     return pull(b, &(struct puller){.consumer = consumer}, now, out);
 }
 
-void hb_broker_keep(struct hb_broker *b, const struct hb_delivery *d)
-{
-    struct attempt *a = inflight_find(&b->inflight, d->id);
-    if (a == NULL || a->token != d->token)
-        return;
-    a->is_kept = true;
-    policy_keep(b->policy, &a->m->policy);
-}
-
 int64_t hb_broker_tick(struct hb_broker *b, int64_t now)
 {
     broker_see(b, now);
     bool leases_left = broker_sweep_leases(b);
     bool expired_left = broker_sweep_ttl(b, AT_SWEEP);
     history_prune(&b->history, b->now, b->options.batch);
+    count_due_jobs(b);
     /* An expired message is never promoted: the order of service looks on only after the sweep. */
     mono_t next = expired_left ? b->now : policy_tick(b->policy, b->now);
     if (leases_left)
@@ -510,6 +508,8 @@ int64_t hb_broker_tick(struct hb_broker *b, int64_t now)
     if (first != NULL)
         next = mono_min(next, first->deadline);
     next = mono_min(next, reserving_tick(b));
+    if (b->has_ranks)
+        next = mono_min(next, b->next_due);
     broker_leave(b);
     next = mono_min(next, ttl_next(&b->ttl));
     /* What is left is due at once, even if the caller's clock has gone back. */

@@ -63,6 +63,8 @@ const char *hb_broker_check(const struct hb_broker *b)
     if (broken == NULL)
         broken = inflight_check(&b->inflight);
     if (broken == NULL)
+        broken = inflight_check(&b->acked);
+    if (broken == NULL)
         broken = history_check(&b->history);
     if (broken == NULL)
         broken = dead_check(b);

@@ -6,6 +6,7 @@
  *   broker.c    life, submit, withdraw, pull, tick
  *   lease.c     attempts that end by themselves, and those extended, returned or abandoned
  *   settle.c    ack, nack and reject
+ *   running.c   jobs that start after their pull, or end after their ack
  *   dead.c      death, and the letters that are kept
  *   fairness.c  tenants, and limits for kinds
  *   reserving.c the slots that are kept for short jobs
@@ -40,6 +41,8 @@ struct hb_broker {
     broker_fated *fated;
     void *judge_ctx;
     struct inflight inflight;
+    struct inflight acked; /* the jobs that still run after their ack */
+    mono_t next_due;       /* running.c looks for kept jobs that are due then */
     struct ttl ttl;
     struct history history;
     struct list dead; /* the oldest first */
@@ -57,6 +60,12 @@ struct hb_broker {
     uint64_t pulls[HB_LEVELS_MAX]; /* both as in struct hb_level_stats */
     double waited_ms[HB_LEVELS_MAX];
 };
+
+/* An initializer for an array of the lists of all jobs that workers have. */
+#define BROKER_AT_WORKERS(b)                                                      \
+    {                                                                             \
+        &(b)->inflight.by_deadline, &(b)->inflight.unleased, &(b)->acked.unleased \
+    }
 
 /* Where the end of a time to live, or of a lease, was noticed. */
 #define CHECKPOINT_MAP(X)                                                   \
@@ -88,6 +97,13 @@ static inline void broker_tell_fate(const struct hb_broker *b, const struct hb_m
         b->fated(b->events.ctx, m->id, fate, duration_ms, b->now);
 }
 
+/* Call it before a message that was handed out ends or comes back. */
+static inline void broker_unkeep(struct hb_broker *b, struct hb_message *m)
+{
+    if (m->policy.is_kept)
+        policy_keep(b->policy, &m->policy, false);
+}
+
 /* Ends a call: tells that messages came to wait. */
 void broker_leave(struct hb_broker *b);
 
@@ -110,6 +126,13 @@ struct broker_retry broker_decide_retry(struct hb_broker *b, struct hb_message *
 void broker_unclaim(struct hb_broker *b, struct hb_message *m);
 /* FULL, NOMEM (nothing is claimed then) or OK. */
 int broker_claim(struct hb_broker *b, uint64_t bytes, bool has_deadline);
+/* Undoes broker_claim. */
+static inline void broker_release_room(struct hb_broker *b, uint64_t bytes, bool has_deadline)
+{
+    b->count.bytes -= bytes;
+    if (has_deadline)
+        ttl_release(&b->ttl);
+}
 
 /* ---- lease.c ---- */
 
@@ -128,6 +151,11 @@ struct hb_message *broker_end_attempt(struct hb_broker *b, struct attempt *a,
 /* An attempt at this message has failed: it comes to wait again, or dies. */
 void broker_fail(struct hb_broker *b, struct hb_message *m, enum checkpoint where,
                  const struct hb_bytes *why);
+
+/* ---- running.c ---- */
+
+/* Counts the kept jobs that are due as running. Call it at `next_due`. */
+void running_start_due(struct hb_broker *b);
 
 /* ---- reserving.c ---- */
 

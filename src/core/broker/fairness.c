@@ -78,7 +78,7 @@ static bool make_limits(struct hb_broker *b, struct text (*kind_of)(struct hb_ke
 int broker_set_limits(struct hb_broker *b, const struct kind_limit *limits, size_t n,
                       struct text (*kind_of)(struct hb_key key))
 {
-    const struct list *const lists[] = {&b->inflight.by_deadline, &b->inflight.unleased};
+    const struct list *const lists[] = BROKER_AT_WORKERS(b);
     if (n == 0 && !b->has_limits)
         return HB_BROKER_OK;
     if ((!b->has_limits && !make_limits(b, kind_of)) || !policy_limits_set(b->policy, limits, n))

@@ -14,8 +14,8 @@ struct attempt {
     struct hb_message *m;
     uint64_t id, consumer, token;
     mono_t pulled_at, deadline; /* MONO_NEVER: no limit */
-    bool is_short;              /* for the reserve: it was expected to be when it was pulled */
-    bool is_kept;               /* its consumer keeps it until later, so it uses no slot */
+    mono_t runs_from; /* its pull, or when it is due if its consumer keeps it until later */
+    bool is_short;    /* for the reserve: it was expected to be when it was pulled */
 };
 
 struct inflight {

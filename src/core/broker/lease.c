@@ -13,6 +13,7 @@ struct hb_message *broker_end_attempt(struct hb_broker *b, struct attempt *a,
                                  .ending = ending,
                              });
     inflight_remove(&b->inflight, a);
+    broker_unkeep(b, m);
     if (m->policy.tenant != 0)
         fairness_count_running(b, m, false);
     reserving_look_again(b);
@@ -92,6 +93,7 @@ static void undo_pull(struct hb_broker *b, struct attempt *a)
 {
     struct hb_message *m = a->m;
     inflight_remove(&b->inflight, a);
+    broker_unkeep(b, m);
     fairness_count_running(b, m, false);
     m->deliveries--;
     b->count.returned++;

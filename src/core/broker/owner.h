@@ -47,7 +47,15 @@ bool broker_has_next(const struct hb_broker *b);
 
 const struct tenants *broker_tenants(const struct hb_broker *b);
 
-/* Replaces the limits on how many messages of a kind are in flight. The messages that wait for a limit count as held back.
+/* As hb_broker_keep, but the job counts as running from `due_at` on. */
+void broker_keep_until(struct hb_broker *b, const struct hb_delivery *d, int64_t due_at);
+
+/* Call it with `goes_on` right before the ack of a job that the worker has only begun. The job then counts for its tenant, its
+ * limit and the reserve until a call without `goes_on`. Other calls do nothing, and so does one for a job without an owner or
+ * while memory is short. */
+void broker_follow_run(struct hb_broker *b, uint64_t id, bool goes_on, int64_t now);
+
+/* Replaces the limits on how many messages of a kind run at once. The messages that wait for a limit count as held back.
  * `kind_of` must be the same in every call. Returns HB_BROKER_OK, or NOMEM if nothing has changed. */
 int broker_set_limits(struct hb_broker *b, const struct kind_limit *limits, size_t n,
                       struct text (*kind_of)(struct hb_key key)) MUST_CHECK;

@@ -33,16 +33,16 @@ struct usage {
 /* A short job that overruns is long from then on. `consumer` is NULL for all consumers. */
 static struct usage usage_of(const struct hb_broker *b, const uint64_t *consumer)
 {
-    const struct list *const lists[] = {&b->inflight.by_deadline, &b->inflight.unleased};
+    const struct list *const lists[] = BROKER_AT_WORKERS(b);
     mono_t limit = reserve_short_limit(&b->reserve);
     struct usage usage = {0};
     for (size_t i = 0; i < ARRAY_SIZE(lists); i++) {
         for (struct list *node = lists[i]->next; node != lists[i]; node = node->next) {
             const struct attempt *a = LIST_ENTRY(node, struct attempt, link);
-            if (a->is_kept || (consumer != NULL && a->consumer != *consumer))
+            if (a->runs_from > b->now || (consumer != NULL && a->consumer != *consumer))
                 continue;
             usage.n++;
-            usage.n_long += !a->is_short || b->now - a->pulled_at >= limit;
+            usage.n_long += !a->is_short || b->now - a->runs_from >= limit;
         }
     }
     return usage;
@@ -52,7 +52,7 @@ static struct usage usage_of(const struct hb_broker *b, const uint64_t *consumer
 static bool admits_only_short(const struct hb_broker *b, uint32_t *n_idle)
 {
     uint32_t kept = decide(b, b->now).kept;
-    if (kept == 0 || b->inflight.n < b->slots - kept)
+    if (kept == 0 || b->inflight.n + b->acked.n < b->slots - kept)
         return false;
     struct usage usage = usage_of(b, NULL);
     *n_idle = usage.n < b->slots ? b->slots - usage.n : 0;

@@ -75,15 +75,22 @@ static void tell(const struct hb_broker *b, const struct hb_message *m, double d
     event(b->events.ctx, &lesson, b->now);
 }
 
-static void finish(struct hb_broker *b, struct hb_message *m)
+/* A job that goes on keeps its record and its tenant, and running.c ends it. */
+static void finish(struct hb_broker *b, struct hb_message *m, bool goes_on)
 {
     b->count.acked++;
-    broker_unclaim(b, m);
+    if (goes_on) {
+        fairness_count_running(b, m, true);
+        broker_release_room(b, record_bytes(m), record_expires_at(m) != MONO_NEVER);
+    } else {
+        broker_unclaim(b, m);
+    }
     if (m->has_owner && b->events.ended != NULL)
         b->events.ended(
             b->events.ctx, record_owner(m),
             &(struct hb_end){.id = m->id, .how = HB_ENDED_ACKED, .failures = m->failures}, b->now);
-    record_free(m);
+    if (!goes_on)
+        record_free(m);
 }
 
 /* An owner is told that its message was handled, however late. */
@@ -98,11 +105,13 @@ static void accept_ack(struct hb_broker *b, struct attempt *a, double duration_m
         b->count.learned++;
         tell(b, m, duration_ms, b->events.learn);
     }
-    policy_done(b->policy, &m->policy, teaches ? duration_ms : -1, b->now);
+    bool goes_on = b->acked.n > 0 && inflight_find(&b->acked, m->id) != NULL;
+    if (!goes_on)
+        policy_done(b->policy, &m->policy, teaches ? duration_ms : -1, b->now);
     if (expired)
         dead_by_ttl(b, m, AT_ACK, NULL);
     else
-        finish(b, m);
+        finish(b, m, goes_on);
 }
 
 int hb_broker_ack(struct hb_broker *b, const struct hb_settlement *s, int64_t now)

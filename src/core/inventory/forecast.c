@@ -9,7 +9,19 @@
 
 static struct demand_cost cost_of(const struct inventory *inv, const struct inventory_kind *k)
 {
-    return k->estimate_ms >= 0 ? demand_cost_of(k->estimate_ms) : inv->mean_job;
+    if (k->estimate_ms >= 0)
+        return demand_cost_of(k->estimate_ms);
+    return (struct demand_cost){fmax(inv->mean_job.work_ms, k->least_ms),
+                                fmax(inv->mean_job.slots, demand_cost_of(k->least_ms).slots)};
+}
+
+/* A job of an unknown kind that stays in a worker may be a long one that runs, so it calls for a whole slot. */
+static struct demand waiting_of(const struct inventory *inv, const struct inventory_kind *k)
+{
+    struct demand d = demand_of_waiting(k->waiting, cost_of(inv, k));
+    if (k->estimate_ms < 0)
+        d.slots += k->n_may_run * (1 - cost_of(inv, k).slots);
+    return d;
 }
 
 /* The jobs of all kinds that share this kind's limit. */
@@ -18,7 +30,7 @@ static struct demand group_of(const struct inventory *inv, const struct inventor
     struct demand sum = {0};
     FOR_EACH_KIND (k, inv) {
         if (k->limit_group == member->limit_group) {
-            demand_add(&sum, demand_of_waiting(k->waiting, cost_of(inv, k)));
+            demand_add(&sum, waiting_of(inv, k));
             sum.running += k->running;
         }
     }
@@ -27,7 +39,7 @@ static struct demand group_of(const struct inventory *inv, const struct inventor
 
 static struct demand demand_of_kind(const struct inventory *inv, const struct inventory_kind *k)
 {
-    struct demand d = demand_of_waiting(k->waiting, cost_of(inv, k));
+    struct demand d = waiting_of(inv, k);
     if (k->limit == INVENTORY_NO_LIMIT)
         return d;
     struct demand group = group_of(inv, k);

@@ -104,7 +104,10 @@ static void count_waiting(struct inventory *inv, struct inventory_kind *kind, do
 void inventory_add_waiting(struct inventory *inv, const struct inventory_job *job)
 {
     const struct recorded_job *recorded = waits_job(inv->waits, job->number);
-    count_waiting(inv, kind_of(inv, job->key), value_ms(inv, job->key),
+    struct inventory_kind *kind = kind_of(inv, job->key);
+    if (kind != NULL && job->delivered_at > 0)
+        kind->n_may_run += mono_to_ms(inv->now - job->delivered_at) >= GUESSED_JOB_MS;
+    count_waiting(inv, kind, value_ms(inv, job->key),
                   recorded != NULL ? mono_min(recorded->arrived_at, job->since) : job->since);
 }
 
@@ -134,8 +137,10 @@ void inventory_add_running(struct inventory *inv, const struct inventory_job *jo
                                     .is_overdue = is_exact && mono_to_ms(inv->now - job->since) >
                                                                   own.overdue_ms};
     inv->n_running++;
-    if (kind != NULL)
+    if (kind != NULL) {
         kind->running++;
+        kind->least_ms = fmax(kind->least_ms, mono_to_ms(inv->now - job->since));
+    }
     size_t at = inv->n_listed;
     inv->n_listed += inv->n_listed < INVENTORY_RUNNING;
     for (; at > 0 && goes_before(&row, &inv->running[at - 1]); at--)

@@ -23,7 +23,10 @@ struct inventory_kind {
     /* The same, or the mean over the n_split waiting jobs whose value keys are known. */
     double estimate_ms;
     uint32_t n_split;
-    double overdue_ms; /* a job is far over its estimate after this; infinite without evidence */
+    /* These stand in while its duration is not known. */
+    double least_ms;    /* the age of its oldest running job */
+    uint32_t n_may_run; /* waiting jobs that workers have had for a while */
+    double overdue_ms;  /* a job is far over its estimate after this; infinite without evidence */
 
     /* The caller may set these before the forecast. Kinds with the same group share one limit. */
     uint32_t limit;
@@ -81,7 +84,8 @@ struct inventory {
 struct inventory_job {
     uint64_t number; /* as in core/waits/waits.h */
     struct hb_key key;
-    mono_t since; /* its arrival, or its start if it runs */
+    mono_t since;        /* its arrival, or its start if it runs */
+    mono_t delivered_at; /* of a waiting job that its worker may have started; or else 0 */
 };
 
 void inventory_init(struct inventory *inv, const struct hb_predictor *predictor,

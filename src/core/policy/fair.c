@@ -98,18 +98,6 @@ static void count_running(struct fair *f, struct share *s, bool starts)
     line_up(f, s);
 }
 
-static void take_from_worker(struct fair *f, struct policy_msg *m)
-{
-    struct share *s = f->by_tenant[m->tenant];
-    if (!m->is_kept) {
-        count_running(f, s, false);
-        return;
-    }
-    m->is_kept = false;
-    s->n_kept--;
-    line_up(f, s);
-}
-
 static void count_work(struct fair *f, const struct policy_msg *m, double sign)
 {
     if (m->tenant != 0)
@@ -227,7 +215,7 @@ static void fair_idled(struct policy *p, double ms)
 
 static void come_back(struct policy *p, struct policy_msg *m)
 {
-    take_from_worker(fair_of(p), m);
+    count_running(fair_of(p), share_of(p, m), false);
     count_work(fair_of(p), m, 1);
 }
 
@@ -243,13 +231,13 @@ static void fair_requeue(struct policy *p, struct policy_msg *m, mono_t now)
     come_back(p, m);
 }
 
-/* It does not run yet, so it must not cost its tenant a slot. */
+/* A kept message does not run yet, so it must not cost its tenant a slot. */
 static void fair_keep(struct policy *p, struct policy_msg *m)
 {
-    policy_keep(share_of(p, m)->policy, m);
-    take_from_worker(fair_of(p), m);
-    m->is_kept = true;
-    share_of(p, m)->n_kept++;
+    struct share *s = share_of(p, m);
+    policy_keep(s->policy, m, m->is_kept);
+    count_running(fair_of(p), s, !m->is_kept);
+    s->n_kept = m->is_kept ? s->n_kept + 1 : s->n_kept - 1;
 }
 
 static void fair_remove(struct policy *p, struct policy_msg *m)
@@ -275,14 +263,14 @@ static void fair_release(struct policy *p, struct policy_msg *m)
 static void fair_done(struct policy *p, struct policy_msg *m, double duration_ms, mono_t now)
 {
     policy_done(share_of(p, m)->policy, m, duration_ms, now);
-    take_from_worker(fair_of(p), m);
+    count_running(fair_of(p), share_of(p, m), false);
     leave(fair_of(p), m);
 }
 
 static void fair_drop(struct policy *p, struct policy_msg *m, mono_t now)
 {
     policy_drop(share_of(p, m)->policy, m, now);
-    take_from_worker(fair_of(p), m);
+    count_running(fair_of(p), share_of(p, m), false);
     leave(fair_of(p), m);
 }
 

@@ -257,6 +257,16 @@ static void limits_drop(struct policy *p, struct policy_msg *m, mono_t now)
     open_gate(limits_of(p), stop_running(p, m));
 }
 
+/* The worker starts a kept message when it is due, so that one counts even if the kind is at its limit. */
+static void limits_keep(struct policy *p, struct policy_msg *m)
+{
+    policy_keep(inner_of(p), m, m->is_kept);
+    if (m->is_kept)
+        open_gate(limits_of(p), stop_running(p, m));
+    else
+        policy_limits_count(p, m);
+}
+
 static void limits_remove(struct policy *p, struct policy_msg *m)
 {
     struct gate *g = gate_of(limits_of(p), m);
@@ -330,11 +340,6 @@ static bool limits_is_short(const struct policy *p, const struct policy_msg *m,
 static void limits_idled(struct policy *p, double ms)
 {
     policy_idled(inner_of(p), ms);
-}
-
-static void limits_keep(struct policy *p, struct policy_msg *m)
-{
-    policy_keep(inner_of(p), m);
 }
 
 static void limits_estimate_anew(struct policy *p)
@@ -431,7 +436,7 @@ bool policy_limits_set(struct policy *p, const struct kind_limit *limits, size_t
 void policy_limits_count(struct policy *p, const struct policy_msg *running)
 {
     struct gate *g = gate_of(limits_of(p), running);
-    if (g != NULL)
+    if (g != NULL && !running->is_kept)
         g->usage.n_running++;
 }
 

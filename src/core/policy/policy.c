@@ -82,8 +82,9 @@ void policy_put_back(struct policy *p, struct policy_msg *m)
     p->n_waiting++;
 }
 
-void policy_keep(struct policy *p, struct policy_msg *m)
+void policy_keep(struct policy *p, struct policy_msg *m, bool is_kept)
 {
+    m->is_kept = is_kept;
     if (p->ops->keep != NULL)
         p->ops->keep(p, m);
 }

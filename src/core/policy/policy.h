@@ -56,7 +56,7 @@ struct policy_msg {
     bool held : 1;          /* while it waits: it is not to be served; written by the policy */
     bool waits : 1;         /* written by the policy */
     bool is_gated : 1, has_pass : 1; /* limits.c's own */
-    bool is_kept : 1;                /* fair.c's own */
+    bool is_kept : 1;                /* written by policy_keep */
 };
 
 /* What the overtake budget keeps of a message. It lies right before the struct policy_msg where
@@ -125,8 +125,9 @@ void policy_idled(struct policy *p, double ms);
 void policy_put_back(struct policy *p, struct policy_msg *m);
 
 /* The worker to whom policy_next has just given the message keeps it until later, and takes others
- * meanwhile: it tells nothing of how many work, and how long. */
-void policy_keep(struct policy *p, struct policy_msg *m);
+ * meanwhile: it tells nothing of how many work, and how long. It counts neither for its tenant nor for its
+ * limit until a second call, with `is_kept` false, which must come before it ends or comes back. */
+void policy_keep(struct policy *p, struct policy_msg *m, bool is_kept);
 
 /* Asks for the estimates of all keys that are here again. Only the order by keys does anything. */
 void policy_estimate_anew(struct policy *p);

@@ -21,7 +21,7 @@ struct policy_ops {
                      mono_t now);
     void (*idled)(struct policy *p, double ms);
     void (*put_back)(struct policy *p, struct policy_msg *m);
-    void (*keep)(struct policy *p, struct policy_msg *m); /* NULL: not interested */
+    void (*keep)(struct policy *p, struct policy_msg *m); /* m->is_kept has changed; may be NULL */
     void (*requeue)(struct policy *p, struct policy_msg *m, mono_t now);
     void (*remove)(struct policy *p, struct policy_msg *m);
     void (*hold)(struct policy *p, struct policy_msg *m); /* these two write m->held */

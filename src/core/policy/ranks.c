@@ -119,7 +119,7 @@ static void ranks_put_back(struct policy *p, struct policy_msg *m)
 
 static void ranks_keep(struct policy *p, struct policy_msg *m)
 {
-    policy_keep(inner(p, m), m);
+    policy_keep(inner(p, m), m, m->is_kept);
 }
 
 static void ranks_requeue(struct policy *p, struct policy_msg *m, mono_t now)

@@ -171,7 +171,8 @@ void sept_set_backlog_elsewhere(struct policy *p, struct policy_backlog backlog)
 
 void sept_keep(struct policy *p, struct policy_msg *m)
 {
-    budget_keep(&((struct sept *)p)->budget, m);
+    if (m->is_kept)
+        budget_keep(&((struct sept *)p)->budget, m);
 }
 
 /* ---- what goes on ---- */

@@ -2,6 +2,9 @@
 
 #include <math.h>
 
+/* Of a work queue: the most jobs that a consumer is taken to have without proof. */
+enum { MOST_PER_CONSUMER = 64 };
+
 struct demand_cost demand_cost_of(double estimate_ms)
 {
     return (struct demand_cost){estimate_ms, fmin(estimate_ms / DEMAND_HORIZON_MS, 1)};
@@ -31,17 +34,29 @@ double demand_share_waiting(struct demand unreported, struct demand_work_queue c
     return unreported.waiting > counted.waiting ? counted.waiting / unreported.waiting : 1;
 }
 
-/* A job that has not been reported yet proves nothing, so its consumer counts as one slot. */
+/*
+ * The jobs at the workers run as far as the workers have shown slots, which is at least one for each consumer. Beyond that, jobs of
+ * an unknown kind count as running too, because no report comes before a long job's end, and the others count by their estimates.
+ * More jobs than the consumers can plausibly have mean that reports are lost.
+ */
 struct demand demand_of_work_queue(struct demand unreported, struct demand_work_queue counted,
                                    struct demand_cost mean_job)
 {
     double share = demand_share_waiting(unreported, counted);
+    double gone = fmax(unreported.waiting - counted.waiting, 0),
+           slots = fmax(counted.consumers, counted.proved);
+    double plausible =
+        counted.consumers > 0 ? fmax(MOST_PER_CONSUMER * (double)counted.consumers, slots) : 0;
+    double at_workers = fmin(gone, plausible);
     double busy =
-        counted.waiting > 0 ? counted.consumers : fmin(counted.consumers, unreported.waiting);
-    struct demand d = {.running = fmax(unreported.running, busy),
+        fmin(at_workers, gone <= plausible ? slots + (1 - share) * counted.unknown : slots);
+    struct demand d = {.running = fmax(unreported.running,
+                                       counted.waiting > 0 ? fmax(busy, counted.consumers) : busy),
                        .waiting = fmin(unreported.waiting, counted.waiting),
                        .work_ms = share * unreported.work_ms,
                        .slots = share * unreported.slots};
+    if (at_workers > busy)
+        d.slots += (at_workers - busy) * unreported.slots / unreported.waiting;
     demand_add(&d, demand_of_waiting(counted.waiting - d.waiting, mean_job));
     return d;
 }

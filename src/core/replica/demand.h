@@ -32,16 +32,18 @@ void demand_add(struct demand *sum, struct demand more);
 /* The result is at least 1 while a job may start, or a queue of very short jobs would never get its first worker. */
 double demand_wanted_slots(struct demand d);
 
-/* RabbitMQ's count of a work queue. */
+/* What is known of a work queue. */
 struct demand_work_queue {
-    uint32_t waiting, consumers;
+    uint32_t waiting, consumers; /* as RabbitMQ counts them */
+    uint32_t proved;             /* the most jobs that reports have lately shown to run at once */
+    double unknown;              /* the unreported jobs whose kinds have no estimate */
 };
 
 /*
  * The demand of a queue whose jobs go to the workers through a work queue. Of `unreported`, `waiting` counts the jobs without a
- * report, although workers have some of them and others may have expired. `running` is the concurrency that reports have proved.
+ * report, although workers have some of them and others may have expired. `running` is what the latest reports have proved.
  *
- * RabbitMQ's count decides how many jobs wait, and the unreported ones only give their mix.
+ * RabbitMQ's count decides how many jobs wait, and the unreported ones only give their mix. The workers have the others.
  */
 struct demand demand_of_work_queue(struct demand unreported, struct demand_work_queue counted,
                                    struct demand_cost mean_job);

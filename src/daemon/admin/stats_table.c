@@ -135,7 +135,7 @@ const struct stat_row stats_table[] = {
     GAUGE("fairness.suspended", fairness.is_suspended, "harbinger_fairness_suspended",
         "1 while fair.tenant, max_running or a pause is set but does not apply, because workers get their jobs from RabbitMQ."),
     GAUGE("fairness.weak", fairness.is_weak, "harbinger_fairness_weak",
-        "1 while they apply only in part, because of replicas, early acks or a backlog beyond the window."),
+        "1 while they apply only in part, because of replicas, early acks without events or a backlog beyond the window."),
     GAUGE("fairness.tenants", fairness.n_tenants, "harbinger_tenants", "Tenants that have jobs in Harbinger."),
     GAUGE("fairness.paused_kinds", fairness.n_paused, "harbinger_paused_kinds", "Kinds of jobs whose limit is 0."),
     GAUGE("fairness.paused_jobs", spill.paused, "harbinger_paused_jobs",

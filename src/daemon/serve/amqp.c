@@ -190,7 +190,7 @@ static int pull(void *ctx, uint64_t consumer, struct proxy_delivery *out)
     else
         from_submission(w, &d, out);
     if (out->due_at > 0)
-        hb_broker_keep(broker_of(w), &d);
+        broker_keep_until(broker_of(w), &d, out->due_at);
     return r;
 }
 
@@ -239,6 +239,17 @@ static int settle(void *ctx, const struct proxy_settlement *s)
     if (s->outcome != PROXY_ACK && s->outcome != PROXY_DISCARD)
         w->source->returned(w->source->ctx);
     return r;
+}
+
+static bool counts_runs(void *ctx)
+{
+    const struct serve_amqp *w = ctx;
+    return scheduler_has_tenants_or_limits(w->source->scheduler);
+}
+
+static void follow(void *ctx, uint64_t id, bool goes_on)
+{
+    broker_follow_run(broker_of(ctx), id, goes_on, clock_now());
 }
 
 static void touched(void *ctx)
@@ -496,6 +507,8 @@ int serve_amqp_new(struct listeners *l, const struct job_source *source, struct 
         .claims_slot = claims_slot,
         .waiting = waiting,
         .learn = learn,
+        .counts_runs = counts_runs,
+        .follow = follow,
         .watch = watch,
         .watched = watched,
     };

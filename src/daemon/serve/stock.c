@@ -31,6 +31,10 @@ static void add_from_proxy(void *ctx, const struct proxy_job *job)
         return;
     switch (job->state) {
     case PROXY_JOB_RUNS: inventory_add_running(t->inv, &one, job->worker, job->is_exact); break;
+    case PROXY_JOB_MAY_RUN:
+        one.delivered_at = job->since;
+        inventory_add_waiting(t->inv, &one);
+        break;
     case PROXY_JOB_WAITS: inventory_add_waiting(t->inv, &one); break;
     case PROXY_JOB_SCHEDULED: t->inv->n_scheduled++; break;
     }

@@ -3,8 +3,7 @@
 #include "io/proxy/defer.h"
 #include "io/proxy/move.h"
 
-#define LONGEST_WAIT     (2 * MONO_S)
-#define LOOK_AGAIN_AFTER (2 * MONO_MS)
+#define LONGEST_WAIT (2 * MONO_S)
 /* The service's first job follows its consume-ok. A quorum queue commits the subscription in between. */
 #define FIRST_JOB_WITHIN        (4 * MONO_MS)
 #define FIRST_QUORUM_JOB_WITHIN (25 * MONO_MS)

@@ -28,6 +28,7 @@ struct barrier_held {
     struct proxy_settlement settlement;
     struct proxy_consumer *consumer; /* NULL for basic.get */
     struct proxy_queue *queue;
+    uint64_t task;  /* as in struct tag, if the ack may have come at the task's start; or else 0 */
     bool timed_out; /* as in struct tag */
 };
 

@@ -53,6 +53,13 @@ static struct proxy_slots slots_of(const struct proxy_consumer *c)
                                 .trial = slots_on_trial(s, row.window)};
 }
 
+static bool hides_its_runs(const struct proxy_consumer *c)
+{
+    const struct session *s = c->chan->session;
+    return c->no_ack ||
+           (s->context->now < s->doubted_until && strcmp(pacing_describe(c).acks, "late") != 0);
+}
+
 /* A prefetch for the whole channel is a pool too, as far as the queues are concerned. */
 static uint64_t queues_of_pool(const struct proxy_consumer *c)
 {
@@ -87,6 +94,7 @@ struct proxy_slots proxy_queue_slots(const struct proxy_queue *q)
         struct proxy_slots own = slots_of(c);
         all.known += own.known;
         all.trial += own.trial;
+        all.n_unseen += hides_its_runs(c);
         all.idle += own.known > c->unsettled ? own.known - c->unsettled : 0;
         all.acks_early = all.acks_early || own.acks_early;
         all.is_partial = all.is_partial || own.is_partial;

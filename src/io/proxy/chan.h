@@ -31,6 +31,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
+/* A service does not say when it has subscribed or got its jobs, so a consumer that waits for it asks this often. */
+#define LOOK_AGAIN_AFTER (2 * MONO_MS)
+
 /* ---- consumers ---- */
 
 /* What RabbitMQ has of one consumer of the intake (workers.c). */
@@ -303,8 +306,6 @@ int chan_settle(struct chan *ch, struct tag *tag, enum proxy_outcome outcome,
 void chan_time_out(struct chan *ch, struct tag *tag);
 /* Forgets one of RabbitMQ's, which knows how it has ended or will be told. */
 void chan_forget(struct chan *ch, struct tag *tag, enum proxy_outcome outcome);
-/* Decides what was returned up to then: put back where its consumer has left, else a failure. */
-void chan_end_returns(struct chan *ch, mono_t until);
 /* Settles all of ours at once, whatever is published, and forgets RabbitMQ's. PROXY_PUT_BACK, or PROXY_FAIL: its
  * worker is lost, and has failed at what it had begun, as far as can be told; the rest is abandoned, and what is
  * not due yet put back. */

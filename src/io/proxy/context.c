@@ -2,17 +2,30 @@
 
 #include "io/proxy/declarations.h"
 #include "io/proxy/local.h"
+#include "io/proxy/session.h"
 
 #define TOP_BIT (UINT64_C(1) << 63)
 
 /* During an alarm RabbitMQ may not read a cancel at all. */
 #define CANCELS_WITHIN MONO_S
 
+/* The doubt outlasts the time in which the worker's next task can get lost. */
+static void on_task_ended(void *owner, uint64_t job, void *doubted)
+{
+    struct proxy_queue *q = owner;
+    struct session *s = doubted;
+    if (s != NULL)
+        s->doubted_until = mono_add(q->context->now, 2 * RUNTIMES_BELIEVED_FOR);
+    proxy_queue_touch(q);
+    q->service.follow(q->service.ctx, job, false);
+}
+
 void proxy_context_init(struct proxy_context *w, const struct proxy_options *o,
                         const struct proxy_host *host)
 {
     *w = (struct proxy_context){.options = *o, .host = *host};
     w->runtimes.seed = (struct hash_seed){o->seed[0], o->seed[1]};
+    w->runtimes.ended = on_task_ended;
     struct list *const lists[] = {&w->returning, &w->asking, &w->dirty,   &w->purging,
                                   &w->watched,   &w->queues, &w->pending, &w->used,
                                   &w->offers,    &w->moving, &w->yielding};

@@ -42,6 +42,12 @@ uint32_t chan_consumer_window(const struct proxy_consumer *c)
     return qos_window(&c->qos, o->unlimited_window, o->max_window);
 }
 
+/* So much waits for the client that nothing is injected. */
+static bool session_is_full(const struct session *s)
+{
+    return outbox_bytes(&s->out[SIDE_CLIENT]) >= s->context->options.max_connection_bytes;
+}
+
 static bool is_serving(const struct chan *ch)
 {
     return ch->state == CHAN_OPEN && ch->refusal == EVICT_NONE &&
@@ -191,11 +197,6 @@ static void line_up_all(struct list *stalled)
 void session_wake_sharers(struct session *s)
 {
     line_up_all(&s->sharers);
-}
-
-bool session_is_full(const struct session *s)
-{
-    return outbox_bytes(&s->out[SIDE_CLIENT]) >= s->context->options.max_connection_bytes;
 }
 
 /* Puts one that cannot take a message where it will be woken. False when it can. */

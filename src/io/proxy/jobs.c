@@ -2,6 +2,12 @@
 #include "io/proxy/chan.h"
 #include "io/proxy/passed.h"
 
+/* The belief in a pool's size is too low while it grows, and a retest halves it. An autoscaler must not follow that. */
+static bool fits_a_larger_pool(const struct concurrency *pool, const struct flight *job)
+{
+    return pool->slots > 1 && !pool->confirmed && job->ahead / 2 < pool->slots;
+}
+
 /* Without inference, the operator's window is the concurrency, so every job runs. */
 static void place(const struct chan *ch, const struct tag *tag, struct proxy_job *job)
 {
@@ -18,7 +24,10 @@ static void place(const struct chan *ch, const struct tag *tag, struct proxy_job
         job->is_exact = tag->kind == TAG_OURS && !tag->behind && tag->due_at == 0;
     } else {
         const struct flight *flight = sharing_flight_in_pool(&p->sharing, tag->job);
-        job->state = flight->running ? PROXY_JOB_RUNS : PROXY_JOB_WAITS;
+        job->state =
+            flight->running || fits_a_larger_pool(&sharing_pool(&p->sharing)->window.worker, flight)
+                ? PROXY_JOB_RUNS
+                : PROXY_JOB_MAY_RUN;
         job->since = mono_max(tag->at, flight->started_at);
         job->is_exact = flight->started_at != DURATION_UNKNOWN && !tag->behind &&
                         !window_hides_durations(&sharing_pool(&p->sharing)->window);

@@ -10,13 +10,20 @@
 #include <string.h>
 
 enum { MAIN_SLOTS = 8192, SAMPLE_SLOTS = 2048, ALL_SLOTS = MAIN_SLOTS + 3 * SAMPLE_SLOTS };
+enum { WAYS = 4 }; /* the neighbouring slots in which a task can be */
+
+/* Celery sends a task's ack and the event of its start in the same turn of its loop. */
+#define START_TOLD_WITHIN (2 * MONO_S)
 
 struct runtimes_entry {
-    uint64_t id; /* the task's, hashed; 0 = empty */
-    void *owner;
+    uint64_t id;        /* the task's, hashed; 0 = empty */
+    uint64_t turn;      /* a later task has a higher one */
     const void *sender; /* of the event that it has started; NULL unless it runs */
-    struct list node;   /* runtimes.running, while it runs */
-    mono_t started_at;
+    uint64_t followed;  /* its delivery's id while it is followed, or else 0 */
+    uint64_t job;       /* its latest delivery's id; 0 once that has ended */
+    void *owner, *receiver;
+    struct list node; /* runtimes.running, while it runs or is followed */
+    mono_t started_at, expected, lost_at;
     char worker[PROXY_NAME_BYTES];
     uint16_t n;
     char lesson[PROXY_LESSON_MAX];
@@ -29,7 +36,7 @@ void runtimes_fini(struct runtimes *r)
 }
 
 /*
- * A task is forgotten when another one falls on its slot. If all slots were equally likely, a backlog of a few
+ * A task is forgotten when later ones need its slot. If all slots were equally likely, a backlog of a few
  * times the table's size would overwrite every task before it ran, and nothing would be learned when it matters
  * most. So the hash sends a small sample of the tasks to tiers whose slots are rarely written:
  *
@@ -39,13 +46,60 @@ void runtimes_fini(struct runtimes *r)
  *   2      1 in 146         300,000
  *   3      1 in 1,024       2,000,000
  */
-static struct runtimes_entry *place_of(const struct runtimes *r, uint64_t task)
+static struct runtimes_entry *ways_of(const struct runtimes *r, uint64_t task)
 {
     uint64_t draw = (task >> 32) % 1024;
     size_t tier = (size_t)(draw < 64) + (draw < 8) + (draw < 1);
     if (tier == 0)
-        return &r->v[task % MAIN_SLOTS];
-    return &r->v[MAIN_SLOTS + (tier - 1) * SAMPLE_SLOTS + task % SAMPLE_SLOTS];
+        return &r->v[task * WAYS % MAIN_SLOTS];
+    return &r->v[MAIN_SLOTS + (tier - 1) * SAMPLE_SLOTS + task * WAYS % SAMPLE_SLOTS];
+}
+
+static struct runtimes_entry *find(const struct runtimes *r, uint64_t task)
+{
+    struct runtimes_entry *ways = ways_of(r, task);
+    for (size_t i = 0; i < WAYS; i++)
+        if (ways[i].id == task)
+            return &ways[i];
+    return NULL;
+}
+
+static bool is_listed(const struct runtimes_entry *e)
+{
+    return e->sender != NULL || e->followed != 0;
+}
+
+/* Returns the task's own slot, an empty one, or that of the oldest task that does not run. NULL if all of them run. */
+static struct runtimes_entry *place_for(const struct runtimes *r, uint64_t task)
+{
+    struct runtimes_entry *ways = ways_of(r, task), *best = NULL;
+    for (struct runtimes_entry *e = ways; e < ways + WAYS; e++) {
+        if (e->id == task)
+            return e;
+        if (!is_listed(e) && (best == NULL || e->turn < best->turn))
+            best = e;
+    }
+    return best;
+}
+
+static void unfollow(struct runtimes *r, struct runtimes_entry *e, void *doubted)
+{
+    uint64_t job = e->followed;
+    if (job == 0)
+        return;
+    e->followed = 0;
+    if (!is_listed(e))
+        list_remove(&e->node);
+    r->ended(e->owner, job, doubted);
+}
+
+static void stop(struct runtimes *r, struct runtimes_entry *e)
+{
+    unfollow(r, e, NULL);
+    if (is_listed(e))
+        list_remove(&e->node);
+    e->sender = NULL;
+    e->job = 0;
 }
 
 static uint64_t number_of(const struct runtimes *r, struct text task_id)
@@ -54,8 +108,11 @@ static uint64_t number_of(const struct runtimes *r, struct text task_id)
     return hash != 0 ? hash : 1;
 }
 
-static uint64_t put(struct runtimes *r, struct text task_id, struct text lesson, void *owner)
+/* A task that is delivered again is being retried, so its earlier attempt is over. */
+static uint64_t put(struct runtimes *r, struct text task_id, const struct proxy_delivery *d,
+                    void *owner)
 {
+    struct text lesson = d->lesson;
     if (task_id.n == 0 || lesson.n == 0 || lesson.n > PROXY_LESSON_MAX)
         return 0;
     if (r->v == NULL) {
@@ -64,10 +121,14 @@ static uint64_t put(struct runtimes *r, struct text task_id, struct text lesson,
             return 0;
     }
     uint64_t task = number_of(r, task_id);
-    struct runtimes_entry *e = place_of(r, task);
-    if (e->sender != NULL && e->id != task)
+    struct runtimes_entry *e = place_for(r, task);
+    if (e == NULL)
         return task;
+    stop(r, e);
     e->id = task;
+    e->turn = ++r->n_remembered;
+    e->job = d->id;
+    e->expected = d->expected;
     e->owner = owner;
     e->n = (uint16_t)lesson.n;
     memcpy(e->lesson, lesson.p, lesson.n);
@@ -76,22 +137,16 @@ static uint64_t put(struct runtimes *r, struct text task_id, struct text lesson,
 
 bool runtimes_put(struct runtimes *r, struct text task_id, struct text lesson)
 {
-    return put(r, task_id, lesson, NULL) != 0;
-}
-
-static void stop(struct runtimes_entry *e)
-{
-    if (e->sender != NULL)
-        list_remove(&e->node);
-    e->sender = NULL;
+    return put(r, task_id, &(struct proxy_delivery){.lesson = lesson}, NULL) != 0;
 }
 
 void runtimes_forget(struct runtimes *r, const void *owner)
 {
     for (size_t i = 0; r->v != NULL && i < ALL_SLOTS; i++) {
         if (r->v[i].id != 0 && r->v[i].owner == owner) {
-            stop(&r->v[i]);
-            r->v[i].id = 0;
+            if (is_listed(&r->v[i]))
+                list_remove(&r->v[i].node);
+            r->v[i] = (struct runtimes_entry){0};
         }
     }
 }
@@ -101,14 +156,14 @@ uint64_t runtimes_remember(struct runtimes *r, const struct proxy_delivery *d, v
 {
     struct props props;
     props_parse(&props, d->props);
-    return put(r, props_text(&props, PROP_CORRELATION_ID), d->lesson, owner);
+    return put(r, props_text(&props, PROP_CORRELATION_ID), d, owner);
 }
 
 /* ---- events ---- */
 
 #define KEY_HEARTBEAT "worker.heartbeat"
 
-enum event { EVENT_OTHER, EVENT_STARTED, EVENT_SUCCEEDED, EVENT_ENDED };
+enum event { EVENT_OTHER, EVENT_STARTED, EVENT_SUCCEEDED, EVENT_REVOKED, EVENT_ENDED };
 
 /* An event's type is "task-NAME", and its routing key "task.NAME". */
 static enum event event_of(struct text name, char separator)
@@ -118,7 +173,7 @@ static enum event event_of(struct text name, char separator)
         enum event event;
     } all[] = {{"succeeded", EVENT_SUCCEEDED}, {"started", EVENT_STARTED},
                {"failed", EVENT_ENDED},        {"retried", EVENT_ENDED},
-               {"rejected", EVENT_ENDED},      {"revoked", EVENT_ENDED}};
+               {"rejected", EVENT_ENDED},      {"revoked", EVENT_REVOKED}};
     if (name.n < 5 || memcmp(name.p, "task", 4) != 0 || name.p[4] != separator)
         return EVENT_OTHER;
     for (size_t i = 0; i < ARRAY_SIZE(all); i++)
@@ -140,12 +195,18 @@ static struct text member(const json_t *event, const char *name)
     return (struct text){json_string_value(value), json_string_length(value)};
 }
 
+/* Without heartbeats, a task is lost once it has run far longer than expected. */
 static void start(struct runtimes *r, struct runtimes_entry *e, struct text worker,
                   const struct runtimes_sender *from)
 {
-    stop(e);
+    if (is_listed(e))
+        list_remove(&e->node);
     e->sender = from->ctx;
     e->started_at = from->now;
+    e->lost_at =
+        mono_add(from->now, e->expected > 0 ? mono_add(3 * mono_min(e->expected, MONO_NEVER / 3),
+                                                       5 * START_TOLD_WITHIN)
+                                            : RUNTIMES_BELIEVED_FOR);
     (void)snprintf(e->worker, sizeof e->worker, "%s", worker.n > 0 ? worker.p : "Celery");
     list_push_back(&r->running, &e->node);
 }
@@ -154,6 +215,9 @@ static void start(struct runtimes *r, struct runtimes_entry *e, struct text work
  * Celery tells of no end for a task that raises Ignore or Reject, but each heartbeat counts the worker's tasks. Task events are
  * sent in batches, so only an excess that two heartbeats show is real. It is then a task that had begun by the first of them,
  * and most likely the latest such task, because earlier heartbeats have cleared the older ones.
+ *
+ * A heartbeat also vouches for the worker's other tasks. But tasks of queues that are not served can hide an excess for ever, so
+ * beside those it does so for a limited time.
  */
 static void take_pulse(struct runtimes *r, const json_t *active, const struct runtimes_sender *from)
 {
@@ -163,14 +227,17 @@ static void take_pulse(struct runtimes *r, const json_t *active, const struct ru
     for (struct list *node = r->running.next; node != &r->running; node = node->next)
         n += LIST_ENTRY(node, struct runtimes_entry, node)->sender == from->ctx;
     size_t excess = n > counted ? n - counted : 0, most = from->pulse->excess;
-    for (struct list *node = r->running.prev, *prev; node != &r->running && excess > 0 && most > 0;
-         node = prev) {
+    for (struct list *node = r->running.prev, *prev; node != &r->running; node = prev) {
         struct runtimes_entry *e = LIST_ENTRY(node, struct runtimes_entry, node);
         prev = node->prev;
-        if (e->sender == from->ctx && e->started_at <= from->pulse->at) {
-            stop(e);
+        if (e->sender != from->ctx)
+            continue;
+        if (excess > 0 && most > 0 && e->started_at <= from->pulse->at) {
+            stop(r, e);
             excess--;
             most--;
+        } else if (n >= counted || from->now - e->started_at < 10 * RUNTIMES_BELIEVED_FOR) {
+            e->lost_at = mono_max(e->lost_at, mono_add(from->now, RUNTIMES_BELIEVED_FOR));
         }
     }
     *from->pulse = (struct runtimes_pulse){from->now, excess};
@@ -185,20 +252,19 @@ static bool read_event(struct runtimes *r, const json_t *json, const struct runt
         take_pulse(r, json_object_get(json, "active"), from);
     if (event == EVENT_OTHER || id.n == 0)
         return false;
-    uint64_t task = number_of(r, id);
-    struct runtimes_entry *e = place_of(r, task);
-    if (e->id != task || (from->may_tell != NULL && !from->may_tell(from->ctx, e->owner)))
+    struct runtimes_entry *e = find(r, number_of(r, id));
+    if (e == NULL || (from->may_tell != NULL && !from->may_tell(from->ctx, e->owner)))
         return false;
     if (event == EVENT_STARTED && from->may_tell != NULL)
         start(r, e, member(json, "hostname"), from);
-    else if (event == EVENT_SUCCEEDED || e->sender == from->ctx)
-        stop(e);
+    else if (event == EVENT_SUCCEEDED || event == EVENT_REVOKED || e->sender == from->ctx)
+        stop(r, e);
     const json_t *runtime = json_object_get(json, "runtime");
     double ms = json_is_number(runtime) ? json_number_value(runtime) * 1000 : -1;
     if (event != EVENT_SUCCEEDED || !isfinite(ms) || ms < 0)
         return false;
     from->learn(from->ctx, e->owner, (struct text){e->lesson, e->n}, ms);
-    e->id = 0; /* a task succeeds once */
+    e->id = e->turn = 0; /* a task succeeds once */
     return true;
 }
 
@@ -218,20 +284,49 @@ unsigned runtimes_match(struct runtimes *r, struct text json, const struct runti
 
 /* ---- running tasks ---- */
 
+bool runtimes_follow(struct runtimes *r, uint64_t task, uint64_t job, void *receiver, mono_t now)
+{
+    struct runtimes_entry *e = find(r, task);
+    if (e == NULL || e->job != job)
+        return false;
+    if (!is_listed(e)) {
+        list_push_back(&r->running, &e->node);
+        e->lost_at = mono_add(now, START_TOLD_WITHIN);
+    }
+    e->followed = job;
+    e->receiver = receiver;
+    return true;
+}
+
+/* A lost task that has started stays listed as running, because an autoscaler must rather see too many. */
+void runtimes_review(struct runtimes *r, mono_t now)
+{
+    for (struct list *node = r->running.next, *next; r->v != NULL && node != &r->running;
+         node = next) {
+        struct runtimes_entry *e = LIST_ENTRY(node, struct runtimes_entry, node);
+        next = node->next;
+        if (e->lost_at <= now)
+            unfollow(r, e, e->receiver);
+    }
+}
+
 void runtimes_forget_sender(struct runtimes *r, const void *ctx)
 {
     for (struct list *node = r->running.next, *next; r->v != NULL && node != &r->running;
          node = next) {
         struct runtimes_entry *e = LIST_ENTRY(node, struct runtimes_entry, node);
         next = node->next;
+        if (e->receiver == ctx)
+            e->receiver = NULL;
         if (e->sender == ctx)
-            stop(e);
+            stop(r, e);
     }
 }
 
 bool runtimes_is_running(const struct runtimes *r, uint64_t task)
 {
-    return task != 0 && place_of(r, task)->id == task && place_of(r, task)->sender != NULL;
+    const struct runtimes_entry *e = task != 0 ? find(r, task) : NULL;
+    return e != NULL && e->sender != NULL;
 }
 
 void runtimes_each_running(const struct runtimes *r, const void *owner, proxy_job_fn *each,
@@ -240,7 +335,7 @@ void runtimes_each_running(const struct runtimes *r, const void *owner, proxy_jo
     for (struct list *node = r->running.next; r->v != NULL && node != &r->running;
          node = node->next) {
         const struct runtimes_entry *e = LIST_ENTRY(node, struct runtimes_entry, node);
-        if (e->owner == owner)
+        if (e->owner == owner && e->sender != NULL)
             each(ctx, &(struct proxy_job){.state = PROXY_JOB_RUNS,
                                           .worker = e->worker,
                                           .lesson = {e->lesson, e->n},

@@ -6,10 +6,13 @@
  *
  * With `backend: rabbitmq`, daemon/learn/celery_events.c reads the same events from RabbitMQ.
  *
- * The events also tell which tasks run. Nothing else does, because Celery acks a task when it starts it.
+ * The events also tell which tasks run. Nothing else does, because Celery acks a task when it starts it. For tenants
+ * and limits, an acked task can be *followed* to its end. The ack and the events come over different connections and
+ * in any order, and any event can be missing. So a task is followed only until a deadline, which each sign of life
+ * moves on, and is *lost* after that.
  *
- * Tasks are remembered in a table of fixed size. A newer task replaces the one in its slot unless that
- * one runs, and the duration of the loser is not learned.
+ * Tasks are remembered in a table of fixed size. A newer task replaces the oldest one of a few slots that does not
+ * run, and the duration of the loser is not learned.
  */
 #ifndef HARBINGER_IO_PROXY_RUNTIMES_H
 #define HARBINGER_IO_PROXY_RUNTIMES_H
@@ -39,7 +42,11 @@ struct runtimes_entry;
 struct runtimes {
     struct hash_seed seed;
     struct runtimes_entry *v; /* NULL until a task is remembered */
-    struct list running;      /* set with `v` */
+    struct list running;      /* the tasks that have started or are followed; set with `v` */
+    uint64_t n_remembered;
+    /* Is called once for each followed task, unless its owner is forgotten. `doubted` is the task's receiver if the
+     * task is lost and the receiver is still there, or else NULL. The function must not use the table. */
+    void (*ended)(void *owner, uint64_t job, void *doubted);
 };
 
 void runtimes_fini(struct runtimes *r);
@@ -75,6 +82,12 @@ struct runtimes_sender {
 /* Parses one event or a list of events. Calls `learn` for each remembered task that has succeeded, forgets that
  * task, and returns the number of such tasks. */
 unsigned runtimes_match(struct runtimes *r, struct text json, const struct runtimes_sender *from);
+
+/* `receiver` has acked the delivery `job`, for which runtimes_remember has returned `task`. Follows the task and returns true,
+ * unless it has ended or is forgotten. Call runtimes_forget_sender for the receiver in the end. */
+bool runtimes_follow(struct runtimes *r, uint64_t task, uint64_t job, void *receiver, mono_t now);
+/* Call it once a second. It gives up the followed tasks that are lost. */
+void runtimes_review(struct runtimes *r, mono_t now);
 
 /* The sender is gone or an event of it was missed, so its tasks no longer count as running. */
 void runtimes_forget_sender(struct runtimes *r, const void *ctx);

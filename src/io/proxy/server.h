@@ -121,8 +121,8 @@ const char *proxy_server_address(const struct proxy_server *s);
 /* Messages have become available: hands them to those who wait, later in this turn. Cheap. */
 void proxy_server_pump(struct proxy_server *s);
 
-/* Call it once a second. It reviews each queue, enforces the consumer timeouts, and checks that RabbitMQ can be
- * reached. */
+/* Call it once a second. It reviews each queue, enforces the consumer timeouts, gives up lost tasks, and checks that
+ * RabbitMQ can be reached. */
 void proxy_server_review(struct proxy_server *s);
 /* Offers each queue that has consumers and no service to the host again. */
 void proxy_server_offer_again(struct proxy_server *s);
@@ -191,6 +191,8 @@ struct proxy_slots {
     uint32_t known; /* they have run so many jobs at once */
     uint32_t idle; /* the known slots without a job, if one waits here or inside a worker; else 0 */
     uint32_t trial; /* slots that they may have beyond the known ones */
+    uint32_t
+        n_unseen; /* consumers that ack before the work, and whose events do not tell when a job ends */
     /* If all its workers share their slots between the same queues, each of those has this number. Otherwise it is 0. */
     uint64_t fleet;
     bool

@@ -57,7 +57,12 @@ enum { PROXY_NAME_BYTES = 96 };
 
 /* A job that a worker has. Its texts are valid until the next event. */
 struct proxy_job {
-    enum { PROXY_JOB_RUNS, PROXY_JOB_WAITS, PROXY_JOB_SCHEDULED } state;
+    enum {
+        PROXY_JOB_RUNS,
+        PROXY_JOB_WAITS,
+        PROXY_JOB_MAY_RUN, /* it waits, unless its worker has more slots than it has shown */
+        PROXY_JOB_SCHEDULED
+    } state;
     const char *worker; /* the name that the client has given itself, or else its address */
     uint64_t id;        /* of the delivery; 0 if the job is known by its lesson instead */
     struct text lesson;
@@ -194,6 +199,12 @@ struct proxy_service {
     /* A worker's own event tells how long the job of a delivery with that lesson took, which is also
      * what its ack then does not tell. May be NULL: events are not read. */
     void (*learn)(void *ctx, struct text lesson, double duration_ms);
+
+    /* Whether the service needs to know how long its jobs run after their acks. May be NULL: no, and `follow` is not used. */
+    bool (*counts_runs)(void *ctx);
+    /* With `goes_on`, the ack that comes next was sent at the start of that delivery's job. A call without it tells of the end,
+     * unless the service ends first. Such a call can also come for a job that was not said to go on. */
+    void (*follow)(void *ctx, uint64_t id, bool goes_on);
 
     /* A job from RabbitMQ has been rejected, and its copy there is misrouted (io/amqp/copy.h), so it may find no
      * dead-letter queue. `m` is borrowed. May be NULL. */

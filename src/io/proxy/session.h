@@ -111,9 +111,10 @@ struct session {
     uint16_t event_channel; /* the client sends Celery's events there: kept to be read; 0 = none */
     struct buf event;
     struct runtimes_pulse pulse;
-    struct list stalled; /* proxy_consumer.stalled: they wait for room in out[SIDE_CLIENT] */
-    struct list dirty;   /* the context's */
-    const char *why;     /* after an error: a fixed text, what that side does wrong */
+    mono_t doubted_until; /* a task that it has acked was lost, so its acks end its jobs */
+    struct list stalled;  /* proxy_consumer.stalled: they wait for room in out[SIDE_CLIENT] */
+    struct list dirty;    /* the context's */
+    const char *why;      /* after an error: a fixed text, what that side does wrong */
 };
 
 /* `local`: the client is on this machine. */
@@ -153,8 +154,6 @@ void session_jobs(const struct session *s, const char *peer, const struct proxy_
 bool session_drained(struct session *s);
 /* A common window may have room: the consumers that wait for one get in line, in the order in which they came. */
 void session_wake_sharers(struct session *s);
-/* So much waits for the client that nothing is injected. */
-bool session_is_full(const struct session *s);
 /* Takes back the deliveries of ours that have exceeded their ack timeout, as RabbitMQ does (evict.c).
  * `least` is the shortest timeout of any queue or consumer. */
 void session_enforce_timeout(struct session *s, mono_t least);

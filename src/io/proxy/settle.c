@@ -114,11 +114,24 @@ static bool is_blameless(const struct session *s, enum proxy_outcome outcome)
     return outcome == PROXY_PUT_BACK && (s->forced || session_state(s) == SESSION_ENDED);
 }
 
+/* The tasks of a doubted worker are still followed, so the doubt lasts for as long as they get lost. */
+static bool goes_on(struct session *s, const struct barrier_held *h)
+{
+    const struct proxy_service *service = &h->queue->service;
+    struct proxy_context *w = s->context;
+    return h->task != 0 && h->settlement.outcome == PROXY_ACK && service->counts_runs != NULL &&
+           service->counts_runs(service->ctx) &&
+           runtimes_follow(&w->runtimes, h->task, h->settlement.id, s, w->now) &&
+           w->now >= s->doubted_until;
+}
+
 static void settle_now(struct chan *ch, struct barrier_held *h)
 {
     h->settlement.is_blameless = is_blameless(ch->session, h->settlement.outcome);
     struct proxy_queue *q = h->queue;
     proxy_queue_touch(q);
+    if (!h->timed_out && goes_on(ch->session, h))
+        q->service.follow(q->service.ctx, h->settlement.id, true);
     QUEUE_COUNT(q, settled[h->settlement.outcome], 1);
     if (h->timed_out || q->service.settle(q->service.ctx, &h->settlement) != HB_BROKER_OK)
         QUEUE_COUNT(q, stale, 1);
@@ -140,6 +153,7 @@ static struct barrier_held held_of(const struct chan *ch, const struct tag *tag,
                        .by_nack = tag->nacked},
         .consumer = tag->consumer,
         .queue = tag->queue,
+        .task = ch->session->acks_early && !tag->not_celery ? tag->task : 0,
         .timed_out = tag->timed_out,
     };
 }
@@ -262,6 +276,32 @@ static void put_back_kept(struct chan *ch)
     }
 }
 
+static bool was_not_begun(const struct tag *tag)
+{
+    mono_t left_at = tag->consumer->left_at;
+    return left_at > 0 && tag->at - left_at < LEAVE_LASTS;
+}
+
+/* Decides what was returned up to then: put back where its consumer has left, else a failure. Failures go oldest first, so that
+ * they keep their order; then put-backs newest first. */
+static void chan_end_returns(struct chan *ch, mono_t until)
+{
+    struct tag *tag;
+    list_remove(&ch->returning);
+    for (uint64_t from = 0; (tag = tags_returned_from(&ch->tags, from)) != NULL;) {
+        from = tag->client + 1;
+        if (tag->at <= until && !was_not_begun(tag))
+            settle_tag(ch, tag, PROXY_FAIL);
+    }
+    for (uint64_t to = UINT64_MAX; (tag = tags_returned_up_to(&ch->tags, to)) != NULL;) {
+        to = tag->client - 1;
+        if (tag->at <= until)
+            settle_tag(ch, tag, PROXY_PUT_BACK);
+        else if (list_empty(&ch->returning))
+            list_push_back(&ch->session->context->returning, &ch->returning);
+    }
+}
+
 /* Workers begin in the order of delivery, so a lost one was at its oldest. It may have been at others too,
  * but most were only prefetched. One that acks before the work was at none that it has not acked. */
 static void fail_oldest(struct chan *ch)
@@ -294,31 +334,6 @@ void chan_leave(struct chan *ch, enum proxy_outcome outcome)
     ch->state = CHAN_LEAVING;
     local_channel_ends(ch);
     chan_settle_all(ch, outcome);
-}
-
-static bool was_not_begun(const struct tag *tag)
-{
-    mono_t left_at = tag->consumer->left_at;
-    return left_at > 0 && tag->at - left_at < LEAVE_LASTS;
-}
-
-/* Failures oldest first, so that they keep their order; then put-backs newest first. */
-void chan_end_returns(struct chan *ch, mono_t until)
-{
-    struct tag *tag;
-    list_remove(&ch->returning);
-    for (uint64_t from = 0; (tag = tags_returned_from(&ch->tags, from)) != NULL;) {
-        from = tag->client + 1;
-        if (tag->at <= until && !was_not_begun(tag))
-            settle_tag(ch, tag, PROXY_FAIL);
-    }
-    for (uint64_t to = UINT64_MAX; (tag = tags_returned_up_to(&ch->tags, to)) != NULL;) {
-        to = tag->client - 1;
-        if (tag->at <= until)
-            settle_tag(ch, tag, PROXY_PUT_BACK);
-        else if (list_empty(&ch->returning))
-            list_push_back(&ch->session->context->returning, &ch->returning);
-    }
 }
 
 /* All channels wait equally long, so that the list is in the order of their times. */

@@ -11,9 +11,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-/* The service does not say when it has subscribed. */
-#define LOOK_AGAIN_AFTER (2 * MONO_MS)
-
 /* The content of the table {x-priority: -1000000}. */
 static const char lowest_priority[] = "\x0ax-priorityI\xff\xf0\xbd\xc0";
 

@@ -4,6 +4,8 @@ import pathlib
 import sys
 import time
 
+import pika
+
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
 import workers  # noqa: E402
@@ -80,6 +82,62 @@ def nothing_but_the_address():
         equal(daemon.status()["intake"]["received"], 8, "through the intake, the retry as well")
         equal(daemon.stop(), 0, "exit code")
         equal(shop.run("sleep.delay(0.01).get(timeout=50)"), 0.01, "a result without Harbinger")
+
+
+GATED = """
+@app.task(name="gated")
+def gated(name):
+    with open("notes", "a") as file:
+        print(name, file=file)
+    while not os.path.exists(name):
+        time.sleep(0.02)
+    if name == "ignored":
+        raise celery.exceptions.Ignore()
+"""
+
+
+def a_limit_counts_a_task_until_its_end():
+    address = workers.free_address()
+    with Shop(GATED) as shop, Daemon({"backend": "harbinger", "intake.queue": "celery", "proxy.listen": address, "rpc.listen": "",
+                                      "max_running.gated": 2}) as daemon:
+        def expect(begun, running, waiting):
+            def seen():
+                limit, = daemon.status()["fairness"]["limits"]
+                return sorted(shop.notes()), limit["running"], limit["waiting"], daemon.status()["broker"]["proxy"]["in_flight"]
+            wait_until(lambda: seen() == (begun, running, waiting, 1), what=seen)  # only the task with a countdown is unacked
+        try:
+            shop.work(f"amqp://guest:guest@{address}//", "-E", "-c", "4", "--without-mingle", "--heartbeat-interval", "1")
+            wait_until(lambda: daemon.status()["hold"]["state"] == "holding")
+            shop.run("[gated.apply_async(['later'], countdown=3600).id] + [gated.delay(name).id for name in ('a', 'ignored', 'b', 'c', 'd')]")
+            expect(["a", "ignored"], 2, 3)
+            (shop.dir / "a").touch()
+            expect(["a", "b", "ignored"], 2, 2)
+            (shop.dir / "ignored").touch()  # only the heartbeats tell of its end
+            expect(["a", "b", "c", "ignored"], 2, 1)
+            assert "event=fairness.weak" not in daemon.log()
+        finally:
+            for name in "a", "b", "c", "d", "ignored":
+                (shop.dir / name).touch()
+        expect(["a", "b", "c", "d", "ignored"], 0, 0)
+        shop.process.terminate()  # without the proxy, it would try to reconnect for long
+        shop.process.wait(60)
+
+
+def a_worker_without_events_is_warned_of_and_blocks_no_limit():
+    address = workers.free_address()
+    with Shop(), harness.connect() as producer, \
+            Daemon({"backend": "harbinger", "intake.queue": "celery", "proxy.listen": address, "rpc.listen": "",
+                    "max_running.export": 1}) as daemon, \
+            harness.connect(f"amqp://guest:guest@{address}/%2f", client_properties={"product": "py-amqp"}) as worker:
+        acked, channel = [], worker.channel()
+        channel.queue_declare("celery", durable=True)
+        channel.basic_consume("celery", lambda _, method, *__: acked.append(channel.basic_ack(method.delivery_tag)))
+        wait_until(lambda: daemon.status()["hold"]["state"] == "holding")
+        sender = producer.channel()
+        for number in range(40):  # too many for the time limit, if each held the slot for 2 s
+            sender.basic_publish("", "celery", b"", pika.BasicProperties(correlation_id=f"t{number}", headers={"task": "export"}))
+        wait_until(lambda: worker.process_data_events(0.05) or len(acked) == 40, what=lambda: daemon.status()["fairness"])
+        daemon.wait_log("event=fairness.weak")
 
 
 def the_time_until_a_task_is_due_is_not_its_duration():

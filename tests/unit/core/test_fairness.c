@@ -96,6 +96,12 @@ static void settle(struct world *w, size_t i,
     memmove(w->names[i], w->names[w->n_running], sizeof w->names[i]);
 }
 
+static void keep(struct world *w, size_t i, mono_t until)
+{
+    struct hb_delivery d = {.id = w->running[i].id, .token = w->running[i].token};
+    broker_keep_until(w->b, &d, until);
+}
+
 static struct text whole_key(struct hb_key key)
 {
     return (struct text){key.p, key.n};
@@ -298,6 +304,62 @@ START_TEST(a_job_that_is_kept_for_later_costs_its_tenant_no_turn)
 }
 END_TEST
 
+START_TEST(a_kept_job_counts_for_its_limit_only_once_it_is_due)
+{
+    struct world w;
+    start_world(&w, HB_ORDER_SEPT);
+    limit(&w, 1);
+    submit(&w, "", 'l', 3);
+    ck_assert_str_eq(pull_some(&w, 9), "-l");
+    keep(&w, 0, 20 * MONO_S);
+    limit(&w, 1);
+    ck_assert_str_eq(pull_some(&w, 9), "-l");
+    ck_assert_int_eq(hb_broker_tick(w.b, w.now), 20 * MONO_S);
+    settle(&w, 1, hb_broker_ack);
+    w.now = 20 * MONO_S;
+    ck_assert_str_eq(pull_some(&w, 9), "");
+    settle(&w, 0, hb_broker_ack);
+    ck_assert_str_eq(pull_some(&w, 9), "-l");
+    keep(&w, 0, 40 * MONO_S);
+    end_world(&w);
+}
+END_TEST
+
+static uint64_t ack_early(struct world *w, size_t i)
+{
+    uint64_t id = w->running[i].id;
+    broker_follow_run(w->b, id, true, w->now);
+    settle(w, i, hb_broker_ack);
+    return id;
+}
+
+START_TEST(a_job_that_is_acked_at_its_start_counts_until_its_end)
+{
+    struct world w;
+    struct hb_message *handle;
+    struct hb_broker_stats stats;
+    start_world(&w, HB_ORDER_SEPT);
+    submit_one(&w, "a", 'l', 0, MONO_S, &handle);
+    ck_assert_str_eq(pull(&w), "al");
+    uint64_t id = ack_early(&w, 0);
+    hb_broker_stats(w.b, &stats);
+    ck_assert(stats.acked == 1 && stats.in_flight == 0 && stats.bytes == 0);
+    ck_assert_uint_eq(tenants_find(broker_tenants(w.b), text_of("a"))->n_running, 1);
+    limit(&w, 1);
+    submit(&w, "a", 's', 1);
+    submit(&w, "b", 's', 1);
+    submit_one(&w, "c", 'l', 0, 0, &handle);
+    ck_assert_str_eq(pull_some(&w, 9), "bs as");
+    w.n_notified = 0;
+    broker_follow_run(w.b, id, false, w.now);
+    broker_follow_run(w.b, id, false, w.now);
+    ck_assert_uint_eq(w.n_notified, 1);
+    ck_assert_str_eq(pull_some(&w, 9), "cl");
+    (void)ack_early(&w, 2);
+    end_world(&w);
+}
+END_TEST
+
 START_TEST(a_paused_job_expires_and_a_held_one_keeps_nobody_waiting)
 {
     struct world w;
@@ -450,6 +512,8 @@ Suite *suite(void)
         priorities_and_tenants_hold_at_a_limit,
         a_waiting_job_of_a_low_priority_does_not_use_up_the_limit,
         a_job_that_is_kept_for_later_costs_its_tenant_no_turn,
+        a_kept_job_counts_for_its_limit_only_once_it_is_due,
+        a_job_that_is_acked_at_its_start_counts_until_its_end,
         a_paused_job_expires_and_a_held_one_keeps_nobody_waiting,
         each_flood_gets_a_lane_and_quiet_tenants_stay,
         a_crowd_takes_over_only_a_lane_that_is_empty_or_has_no_owner,

@@ -145,8 +145,10 @@ static struct demand behind_work_queue(uint32_t waiting, uint32_t consumers, mon
 {
     take(now);
     inventory_add_unreported(&inv);
-    return demand_of_work_queue(forecast_own_demand(&inv),
-                                (struct demand_work_queue){waiting, consumers}, inv.mean_job);
+    struct demand_work_queue counted = {waiting, consumers, inventory_recent_concurrency(&inv)};
+    for (size_t i = 0; i < inv.n_kinds; i++)
+        counted.unknown += inv.kinds[i].estimate_ms < 0 ? inv.kinds[i].waiting : 0;
+    return demand_of_work_queue(forecast_own_demand(&inv), counted, inv.mean_job);
 }
 
 START_TEST(a_work_queue_is_counted_by_rabbitmq_and_lost_reports_do_not_keep_workers)
@@ -154,16 +156,46 @@ START_TEST(a_work_queue_is_counted_by_rabbitmq_and_lost_reports_do_not_keep_work
     begin();
     teach("job", 6000, 5);
     forward("job", 50, AT(0));
-    ck_assert_double_eq_tol(demand_wanted_slots(behind_work_queue(20, 3, AT(1))), 3 + 2, 1e-9);
+    ck_assert_double_eq_tol(demand_wanted_slots(behind_work_queue(20, 3, AT(1))), 3 + 2.7 + 2,
+                            1e-9);
     ck_assert_double_eq_tol(demand_wanted_slots(behind_work_queue(80, 3, AT(1))), 3 + 8, 1e-9);
     for (uint64_t job = 1; job <= 8; job++)
         waits_finished(w, job, 6000, AT(9));
     ck_assert_double_eq(behind_work_queue(0, 1, AT(10)).running, 8);
     waits_tick(w, 1, 0, AT(1200));
-    ck_assert_double_eq(demand_wanted_slots(behind_work_queue(0, 3, AT(1319))), 3);
+    ck_assert_double_eq_tol(demand_wanted_slots(behind_work_queue(0, 3, AT(1319))), 3 + 3.9, 1e-9);
     ck_assert_double_eq(demand_wanted_slots(behind_work_queue(0, 3, AT(1321))), 0);
     forward("new", 1, AT(1400));
     ck_assert_double_eq(demand_wanted_slots(behind_work_queue(0, 3, AT(4000))), 1);
+    end();
+}
+END_TEST
+
+START_TEST(unreported_jobs_of_a_new_kind_run_unless_they_are_too_many_for_the_consumers)
+{
+    begin();
+    forward("new", 12, AT(0));
+    ck_assert_double_eq(behind_work_queue(0, 3, AT(5)).running, 12);
+    ck_assert_double_eq(demand_wanted_slots(behind_work_queue(0, 0, AT(5))), 0);
+    forward("new", 400, AT(6));
+    ck_assert_double_eq(behind_work_queue(0, 3, AT(7)).running, 3);
+    end();
+}
+END_TEST
+
+START_TEST(an_unknown_kind_takes_as_long_as_its_jobs_have_run_and_may_run_inside_a_worker)
+{
+    begin();
+    teach("known", 600, 5);
+    take(AT(100));
+    add_running("new", AT(70), true);
+    add_running("known", AT(70), true);
+    add_waiting("new", 10);
+    expect_slots(2 + 5, 1e-9);
+    inventory_add_waiting(&inv, &(struct inventory_job){0, key_for("known"), AT(0), AT(90)});
+    inventory_add_waiting(&inv, &(struct inventory_job){0, key_for("new"), AT(0), AT(90)});
+    inventory_add_waiting(&inv, &(struct inventory_job){0, key_for("new"), AT(0), AT(100)});
+    expect_slots(2 + 5 + 0.01 + 1 + 0.5, 1e-9);
     end();
 }
 END_TEST
@@ -187,6 +219,8 @@ Suite *suite(void)
     const TTest *const tests[] = {
         an_unknown_job_is_a_mean_job_and_each_duration_is_cut_before_the_mean,
         kinds_share_their_limit,
+        unreported_jobs_of_a_new_kind_run_unless_they_are_too_many_for_the_consumers,
+        an_unknown_kind_takes_as_long_as_its_jobs_have_run_and_may_run_inside_a_worker,
         jobs_that_have_run_side_by_side_show_the_slots_for_a_while,
         a_short_kind_is_done_first_only_if_it_goes_first,
         jobs_beyond_the_tables_are_still_counted_and_overdue_ones_stay_listed,

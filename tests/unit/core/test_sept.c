@@ -448,7 +448,7 @@ static void keep_until_later(bool by_levels)
     for (int i = 1; i <= KEPT; i++) {
         place(p, &all[i], 10, 0);
         ck_assert_ptr_eq(policy_next(p, 0), &all[i].m);
-        policy_keep(p, &all[i].m);
+        policy_keep(p, &all[i].m, true);
         ck_assert_ptr_null(policy_check(p));
     }
     policy_put_back(p, &all[KEPT].m);

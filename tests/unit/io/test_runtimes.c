@@ -120,11 +120,135 @@ START_TEST(two_heartbeats_end_a_task_that_has_no_last_event)
 }
 END_TEST
 
+/* ---- following a task to its end ---- */
+
+/* The owner of the tasks, and also their receiver. */
+struct ends {
+    unsigned n, n_lost;
+    uint64_t job;
+};
+
+static void on_ended(void *owner, uint64_t job, void *doubted)
+{
+    struct ends *ends = owner;
+    ends->n++;
+    ends->n_lost += doubted != NULL;
+    ends->job = job;
+}
+
+/* Delivers the task t1. */
+static uint64_t deliver(struct runtimes *r, struct ends *ends, uint64_t job, mono_t expected)
+{
+    static const char props[] = {0x04, 0, 2, 't', '1'};
+    struct proxy_delivery d = {
+        .id = job, .expected = expected, .props = {props, sizeof props}, .lesson = text_of("l")};
+    return runtimes_remember(r, &d, ends);
+}
+
+START_TEST(a_task_ends_once_wherever_its_ack_falls_between_its_events)
+{
+    static const char *const events[] = {"task-started", "task-failed"};
+    char sender[] = "w";
+    for (size_t ack_before = 0; ack_before <= 2; ack_before++) {
+        struct runtimes r = {.seed = {1, 2}, .ended = on_ended};
+        struct ends ends = {0};
+        uint64_t task = deliver(&r, &ends, 7, 0);
+        for (size_t i = 0; i <= 2; i++) {
+            if (i == ack_before)
+                ck_assert_int_eq(runtimes_follow(&r, task, 7, &ends, 0), i < 2);
+            ck_assert_uint_eq(ends.n, i == 2 && ack_before < 2);
+            if (i < 2)
+                tell(&r, sender, events[i]);
+        }
+        runtimes_review(&r, MONO_NEVER - 1);
+        ck_assert(ends.n == (ack_before < 2) && ends.n_lost == 0);
+        runtimes_fini(&r);
+    }
+}
+END_TEST
+
+START_TEST(a_retry_a_revocation_and_a_closed_connection_end_a_followed_task)
+{
+    char sender[] = "w";
+    struct runtimes r = {.seed = {1, 2}, .ended = on_ended};
+    struct ends ends = {0};
+    uint64_t task = deliver(&r, &ends, 7, 0);
+    ck_assert(runtimes_follow(&r, task, 7, &ends, 0));
+    tell(&r, sender, "task-started");
+    (void)deliver(&r, &ends, 8, 0);
+    ck_assert(ends.n == 1 && ends.job == 7);
+    tell(&r, sender, "task-retried");
+    ck_assert(!runtimes_follow(&r, task, 7, &ends, 0) && runtimes_follow(&r, task, 8, &ends, 0));
+    tell(&r, sender, "task-revoked");
+    ck_assert(ends.n == 2 && ends.job == 8);
+    ck_assert(runtimes_follow(&r, deliver(&r, &ends, 9, 0), 9, &ends, 0));
+    tell(&r, sender, "task-started");
+    runtimes_forget_sender(&r, sender);
+    ck_assert(ends.n == 3 && ends.n_lost == 0);
+    ck_assert(runtimes_follow(&r, deliver(&r, &ends, 10, 0), 10, &ends, 0));
+    runtimes_forget_sender(&r, &ends);
+    runtimes_review(&r, 2 * MONO_S);
+    ck_assert(ends.n == 4 && ends.n_lost == 0); /* nobody is left to doubt */
+    runtimes_fini(&r);
+}
+END_TEST
+
+START_TEST(a_task_is_lost_without_signs_of_life)
+{
+    static const struct {
+        const char *event, *heartbeat;
+        int expected_s, lost_at_s;
+    } cases[] = {{"task-received", NULL, 0, 2},
+                 {"task-started", NULL, 0, 60},
+                 {"task-started", NULL, 100, 310},
+                 {"task-started", "{\"type\":\"worker-heartbeat\",\"active\":2}", 1, 659},
+                 {"task-started", "{\"type\":\"worker-heartbeat\",\"active\":1}", 1, 1000}};
+    char sender[] = "w";
+    for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+        struct runtimes r = {.seed = {1, 2}, .ended = on_ended};
+        struct runtimes_pulse pulse = {0};
+        struct runtimes_sender from = {sender, NULL, may_tell, 0, &pulse};
+        struct ends ends = {0};
+        uint64_t task = deliver(&r, &ends, 7, cases[i].expected_s * MONO_S);
+        ck_assert(runtimes_follow(&r, task, 7, &ends, 0));
+        tell(&r, sender, cases[i].event);
+        while (ends.n_lost == 0 && from.now < 1000 * MONO_S) {
+            from.now += MONO_S;
+            if (cases[i].heartbeat != NULL)
+                (void)runtimes_match(&r, text_of(cases[i].heartbeat), &from);
+            runtimes_review(&r, from.now);
+        }
+        ck_assert_int_eq(from.now / MONO_S, cases[i].lost_at_s);
+        ck_assert_str_eq(runtimes_is_running(&r, task) ? "task-started" : "task-received",
+                         cases[i].event);
+        runtimes_fini(&r);
+    }
+}
+END_TEST
+
+START_TEST(tasks_that_workers_have_at_once_do_not_displace_each_other)
+{
+    struct runtimes r = {.seed = {1, 2}};
+    unsigned learned = 0;
+    for (unsigned task = 0; task < 30300; task++)
+        remember(&r, task);
+    for (unsigned task = 30000; task < 30300; task++)
+        learned += succeed(&r, task);
+    ck_assert_uint_eq(learned, 300);
+    runtimes_fini(&r);
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {a_task_is_learned_once,
+                                  a_task_ends_once_wherever_its_ack_falls_between_its_events,
+                                  a_retry_a_revocation_and_a_closed_connection_end_a_followed_task,
+                                  a_task_is_lost_without_signs_of_life,
+                                  tasks_that_workers_have_at_once_do_not_displace_each_other,
                                   two_heartbeats_end_a_task_that_has_no_last_event,
                                   a_task_runs_until_its_own_worker_ends_it_or_is_gone,
-                                  the_oldest_tasks_of_a_deep_backlog_are_still_sampled, NULL};
+                                  the_oldest_tasks_of_a_deep_backlog_are_still_sampled,
+                                  NULL};
     return suite_of("runtimes", tests);
 }
