@@ -190,8 +190,8 @@ static int static_level_of(const struct pipeline_rules *rules, struct key key, s
 {
     char name[KEY_PRINT_BYTES];
     for (; memchr(key.raw, KEY_SEPARATOR, key.n) != NULL; key.n--) {
-        int level =
-            rules->static_level(rules->static_ctx, (struct text){name, key_name_print(&key, name)});
+        size_t n = key_name_print(&key, name);
+        int level = rules->static_level(rules->static_ctx, (struct text){name, n});
         if (level >= 0)
             return level;
         while (key.raw[key.n - 1] != KEY_SEPARATOR)

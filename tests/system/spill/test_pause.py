@@ -20,7 +20,8 @@ def _start(stage, arguments=None):
 
 def _wait_put_aside(stage, count):
     """Waits until RabbitMQ has read the acks too, so that no job runs twice after a crash."""
-    wait_until(lambda: stage.daemon.status()["fairness"]["paused_jobs"] == count and stage.unsettled() == 0, what=stage.daemon.status)
+    wait_until(lambda: stage.daemon.status()["fairness"]["paused_jobs"] == count and stage.unsettled() == 0,
+               what=stage.daemon.status)
 
 
 def _holding_worker(stage):
@@ -37,6 +38,7 @@ def a_pause_outlasts_a_full_window_a_bypass_and_a_crash_and_its_jobs_come_back_i
     stage.wait_held(WINDOW // 2)
     assert "paused1" in cli(stage, "pause", LONG_KIND)
     flood(stage, range(WINDOW // 2, 3 * WINDOW), type=LONG_KIND)
+    wait_until(lambda: stage.unsettled() == 1, what="only the running job in the intake")
     job.ack()
     _wait_put_aside(stage, 3 * WINDOW)
     equal(json.loads(stage.daemon.http("/scale")[1])["wanted_slots"], 0)
@@ -90,17 +92,19 @@ def a_purge_covers_paused_jobs_and_a_ttl_keeps_running(stage):
     _start(stage)
     worker = _holding_worker(stage)
     cli(stage, "pause", "export")
-    stage.publish(["purged"], type="export")
-    _wait_put_aside(stage, 1)
-    assert "purged: 1 from the spill queues" in cli(stage, "purge", "--yes")
-    _wait_put_aside(stage, 0)
-    stage.publish(["late"], type="export", expiration="500")
     stage.publish(["kept"], type="export")
-    wait_until(lambda: stage.daemon.status()["fairness"]["paused_jobs"] > 0 and stage.unsettled() == 0)
+    _wait_put_aside(stage, 1)
+    stage.publish(["late"], type="export", expiration="500")
+    wait_until(lambda: stage.unsettled() == 0, what="an empty intake")
     time.sleep(0.5)  # the job's expiration
     cli(stage, "resume", "export")
     equal(worker.work(1), ["kept"])
     wait_until(lambda: stage.ready(stage.dead) == 1, what="the expired job")
+    cli(stage, "pause", "export")
+    stage.publish(["purged"], type="export")
+    _wait_put_aside(stage, 1)
+    assert "purged: 1 from the spill queues" in cli(stage, "purge", "--yes")
+    _wait_put_aside(stage, 0)
 
 
 @proxied(CLASSIC)
