@@ -49,7 +49,11 @@ static bool is_overtaken(const struct step *s)
     if (t->n_overtakings >= n_connected(s) + OVERTAKINGS_TO_WIDEN &&
         s->h->count.ready < s->o->window)
         t->widened_at = s->now;
-    return n_new > 0 && t->n_overtakings >= n_connected(s) + OVERTAKINGS_TO_PASS;
+    if (n_new == 0 || t->n_overtakings < n_connected(s) + OVERTAKINGS_TO_PASS)
+        return false;
+    t->n_overtakings =
+        OVERTAKINGS_TO_WIDEN; /* the next time of holding needs evidence of its own */
+    return true;
 }
 
 /* Workers that go with the daemon's own connection have lost their node, and have not chosen another replica. */

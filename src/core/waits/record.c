@@ -5,6 +5,14 @@
 
 #include <stdlib.h>
 
+/* An older job that has ended since then has still kept a worker busy, as a scheduled one does. */
+static void cut_off(struct recorded_job *j, mono_t since)
+{
+    if (j->arrived_at < since && j->ended_at < since)
+        j->state = RECORDED_DROPPED;
+    j->is_scheduled = j->is_scheduled || j->arrived_at < since;
+}
+
 int waits_record_add(struct waits_record *r, const struct waits_record *other)
 {
     size_t jobs_room = r->n_jobs, keys_room = r->n_keys;
@@ -23,8 +31,7 @@ int waits_record_add(struct waits_record *r, const struct waits_record *other)
     r->has_backlog = r->has_backlog || other->has_backlog;
     r->whole_since = mono_max(r->whole_since, other->whole_since);
     for (size_t i = 0; i < r->n_jobs; i++)
-        if (r->jobs[i].arrived_at < r->whole_since)
-            r->jobs[i].state = RECORDED_DROPPED;
+        cut_off(&r->jobs[i], r->whole_since);
     return 0;
 }
 

@@ -24,8 +24,8 @@ enum { COMPARED_ACKS = 4 };
 enum { TRIAL_JOBS = 6, TRIAL_SHARE = 30, FEW_HANDLERS = 4 };
 #define SHORT_TRIAL (1500 * MONO_MS)
 
-/* Queues share the worker's time if one's jobs are this many times as long as another's. The means remember so many jobs. */
-enum { DIFFERENT_LENGTH = 2, LENGTH_MEMORY = 8 };
+/* The mean length of a consumer's jobs remembers so many of them. */
+enum { LENGTH_MEMORY = 8 };
 
 /* A handler idles for a round trip after each job unless another one waits. Only jobs of so many round trips can afford that. */
 enum { BUSY_TRIPS = 10 };
@@ -46,11 +46,6 @@ static uint32_t n_unacked(const struct sharing *s)
     return s->window.worker.n_unacked;
 }
 
-static bool queues_differ(const struct sharing *group)
-{
-    return group->longest > DIFFERENT_LENGTH * group->shortest;
-}
-
 /* ---- the tree ---- */
 
 void sharing_init(struct sharing *s, uint32_t start, mono_t round_trip)
@@ -61,10 +56,13 @@ void sharing_init(struct sharing *s, uint32_t start, mono_t round_trip)
     list_init(&s->members);
 }
 
+/* Idle time pays off the lead that a member's last job has left. */
 static void count_time(struct sharing *group, mono_t now)
 {
     if (n_unacked(group) > 0 && now > group->worked_at)
         group->worked += now - group->worked_at;
+    else if (group->worked_at != 0 && now > group->worked_at)
+        group->used += now - group->worked_at;
     group->worked_at = mono_max(group->worked_at, now);
 }
 
@@ -163,7 +161,7 @@ static bool is_held_back(const struct sharing *member)
 bool sharing_has_own_room(const struct sharing *s, struct window_bounds bounds)
 {
     const struct sharing *pool = sharing_pool(s);
-    if (limits(pool) && queues_differ(pool) && n_unacked(pool) < pool->window.worker.slots)
+    if (limits(pool) && sharing_queues_differ(pool) && n_unacked(pool) < pool->window.worker.slots)
         bounds.least = MOST_WINDOW;
     return window_has_room(&s->window, bounds);
 }
@@ -258,7 +256,7 @@ bool sharing_yields(const struct sharing *s, const struct sharing *rival, bool h
 {
     const struct sharing *arena = arena_of(s);
     if (arena == NULL || arena != arena_of(rival) || arena->wish == WISH_WIDE ||
-        !queues_differ(arena))
+        !sharing_queues_differ(arena))
         return false;
     if (next_start(s, arena) <= next_start(rival, arena))
         return false;
@@ -291,7 +289,7 @@ static uint32_t ask_members(struct sharing *group)
         if (m->shortest > 0 && (group->shortest == 0 || m->shortest < group->shortest))
             group->shortest = m->shortest;
     }
-    if (group->wish == WISH_ANY && queues_differ(group))
+    if (group->wish == WISH_ANY && sharing_queues_differ(group))
         group->wish = WISH_NARROW;
     return running;
 }

@@ -86,6 +86,12 @@ struct sharing {
     mono_t worked_at;       /* `worked` counts until then */
 };
 
+/* Whether the jobs of one queue in the group are more than twice as long as those of another. */
+static inline bool sharing_queues_differ(const struct sharing *group)
+{
+    return group->longest > 2 * group->shortest;
+}
+
 /* The arguments are those of window_init. */
 void sharing_init(struct sharing *s, uint32_t start, mono_t round_trip);
 /* Makes `s` a member of a group, which adopts its unacked jobs. Join a group to its own parent first. */

@@ -84,10 +84,12 @@ static bool yields_to(const struct proxy_consumer *c, const struct proxy_consume
 }
 
 /* The consumer of another queue that is to get the worker's next job (core/window/sharing.h), or NULL. */
-static const struct proxy_consumer *rival_of(const struct proxy_consumer *c)
+static struct proxy_consumer *rival_of(const struct proxy_consumer *c)
 {
     const struct session *s = c->chan->session;
-    for (unsigned i = 0; s->group != NULL && c->pacing != NULL && i < s->n_channels; i++) {
+    if (s->group == NULL || c->pacing == NULL || !sharing_queues_differ(s->group))
+        return NULL;
+    for (unsigned i = 0; i < s->n_channels; i++) {
         if (s->channels[i] == NULL)
             continue;
         struct list *all = &s->channels[i]->consumers;
@@ -215,11 +217,13 @@ static bool park(struct proxy_consumer *c)
         return true;
     }
     bool is_full = !pacing_has_shared_room(c);
-    const struct proxy_consumer *rival = is_full ? NULL : rival_of(c);
+    struct proxy_consumer *rival = is_full ? NULL : rival_of(c);
     if (is_full || rival != NULL) {
         struct session *s = c->chan->session;
-        list_push_back(rival != NULL && has_room(rival) ? &s->context->yielding : &s->sharers,
-                       &c->stalled);
+        bool is_brief = rival != NULL && has_room(rival);
+        list_push_back(is_brief ? &s->context->yielding : &s->sharers, &c->stalled);
+        if (is_brief)
+            chan_consumer_wake(rival); /* this consumer's ack may have made its room */
         pacing_watch(c);
         chan_wake(c->chan);
         return true;
@@ -394,25 +398,35 @@ static bool hands_out(const struct proxy_context *w)
     return !w->shut && !w->host.draining(w->host.ctx);
 }
 
-bool proxy_context_pump(struct proxy_context *w)
+/* Returns the number of deliveries. */
+static int serve_pending(struct proxy_context *w, int most)
 {
     struct list *node;
     int n = 0;
-    if (!hands_out(w))
-        return false;
-    w->is_pumping = true;
-    wake_silent_services(w);
-    line_up_all(&w->yielding);
-    while (n < PUMP_MOST && (node = list_first(&w->pending)) != NULL) {
+    while (n < most && (node = list_first(&w->pending)) != NULL) {
         struct proxy_queue *q = LIST_ENTRY(node, struct proxy_queue, pending);
         if (serve_next(q)) {
             proxy_queue_wake(q);
-            line_up_all(&w->yielding);
             n++;
         } else {
             list_remove(node);
         }
     }
+    return n;
+}
+
+bool proxy_context_pump(struct proxy_context *w)
+{
+    int n = 0, n_before;
+    if (!hands_out(w))
+        return false;
+    w->is_pumping = true;
+    wake_silent_services(w);
+    do {
+        n_before = n;
+        line_up_all(&w->yielding);
+        n += serve_pending(w, PUMP_MOST - n);
+    } while (n > n_before && n < PUMP_MOST && !list_empty(&w->yielding));
     w->is_pumping = false;
     return n == PUMP_MOST;
 }

@@ -151,7 +151,9 @@ static uint64_t queue_id(const struct proxy_consumer *c)
 {
     const uint64_t *seed = c->queue->context->options.seed;
     const char *name = c->queue->intake.text;
-    return hash_bytes(&(struct hash_seed){seed[0], seed[1]}, name, strlen(name));
+    const char *vhost = c->queue->vhost;
+    uint64_t by_vhost = hash_bytes(&(struct hash_seed){seed[0], seed[1]}, vhost, strlen(vhost));
+    return hash_bytes(&(struct hash_seed){seed[0], by_vhost}, name, strlen(name));
 }
 
 static struct pacing_profile *profile_of(struct proxy_context *context, uint64_t id)

@@ -73,17 +73,18 @@ def a_queue_of_short_jobs_gets_several_for_each_long_job_of_another():
     """RabbitMQ would give this worker one job of each in turn. `harbinger gain` compares both queues together."""
     with Site() as site:
         for name in NAMES:
-            publish(site.home, site.home.declare(name), range(2000), type=name)
+            publish(site.home, site.home.declare(name), range(3000), type=name)
         site.start([{"name": name} for name in NAMES])
         for name in NAMES:
             site.wait_for(name, ready=True)
         worker, order = site.worker(*NAMES, prefetch=1), []
 
         def has_runs_of_short_jobs():
-            queue, tag, _ = worker.take()
-            worker.connection.sleep(0.3 if queue == "b" else 0.002)
-            worker.channel.basic_ack(tag)
-            order.append(queue)
+            for _ in range(20):
+                queue, tag, _ = worker.take()
+                worker.connection.sleep(0.3 if queue == "b" else 0.002)
+                worker.channel.basic_ack(tag)
+                order.append(queue)
             return sum(len(run) >= 4 for run in "".join(order).split("b")[2:-1]) >= 3
         wait_until(has_runs_of_short_jobs, 200, lambda: f"runs of short jobs, not {''.join(order)}")
 

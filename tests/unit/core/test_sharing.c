@@ -423,6 +423,26 @@ START_TEST(groups_change_nothing_for_a_single_consumer)
 }
 END_TEST
 
+START_TEST(idle_time_pays_off_the_lead_of_a_job_that_hung)
+{
+    for (mono_t idle_s = 1; idle_s <= 1000; idle_s *= 1000) {
+        struct sharing group, mail, reports;
+        struct sharing_job hung = {.expected = 10 * MONO_MS}, report = {.expected = MONO_S};
+        mono_t now = (601 + idle_s) * MONO_S;
+        sharing_init(&group, 1, 0);
+        sharing_init(&mail, 1, 0);
+        sharing_init(&reports, 1, 0);
+        sharing_join(&mail, &group);
+        sharing_join(&reports, &group);
+        sharing_delivered(&mail, &hung, MONO_S);
+        sharing_acked(&mail, &hung, (struct window_bounds){0}, 601 * MONO_S);
+        sharing_delivered(&reports, &report, now);
+        sharing_acked(&reports, &report, (struct window_bounds){0}, now + MONO_S);
+        ck_assert_int_eq(sharing_yields(&mail, &reports, true, now + MONO_S), idle_s == 1);
+    }
+}
+END_TEST
+
 START_TEST(a_group_adopts_the_jobs_of_a_new_member)
 {
     struct sharing group, a, b;
@@ -456,6 +476,7 @@ Suite *suite(void)
                                   a_queue_in_shadow_mode_crowds_out_no_other,
                                   early_acks_get_a_narrow_window_and_give_no_durations,
                                   groups_change_nothing_for_a_single_consumer,
+                                  idle_time_pays_off_the_lead_of_a_job_that_hung,
                                   a_group_adopts_the_jobs_of_a_new_member,
                                   NULL};
     return suite_of("sharing", tests);
