@@ -39,8 +39,8 @@ struct bypasses {
     bool has_none;      /* that marker was absent, and no call has expected a bypass since */
     bool is_blind;      /* RabbitMQ has refused the latest reading of that marker */
     bool may_delete;
-    bool has_lost_link; /* since the vhost's marker was last read */
-    bool has_warned;
+    bool has_lost_link;                           /* since the vhost's marker was last read */
+    uint64_t n_bypass_refusals, n_pause_refusals; /* only the first of each is logged */
 };
 
 /* Returns the queue after `b`, the first one for NULL, or NULL at the end. */
@@ -153,18 +153,16 @@ static void on_reply(void *ctx, const amqp_method_t *reply)
 /* A daemon that may not even ask goes on without bypasses, because its permissions may be older than that command. */
 static void take_refusal(struct bypasses *all, const struct loss *why)
 {
-    if (is_about_pauses(all))
-        log_event(all->reading->log, LOG_WARN, "pause.unavailable",
-                  "queue=" LOG_Q " reason=" LOG_Q " effect=" LOG_Q " fix=" LOG_Q,
-                  all->reading->queue, why->text,
+    if (is_about_pauses(all) && all->n_pause_refusals++ == 0)
+        log_event(link_log(all->link), LOG_WARN, "pause.unavailable",
+                  "reason=" LOG_Q " effect=" LOG_Q " fix=" LOG_Q, why->text,
                   "this daemon forgets 'harbinger pause' when it restarts",
                   "grant configure on names that begin with " CONF_PAUSE_MARKER);
-    else if (!all->has_warned)
+    if (!is_about_pauses(all) && all->n_bypass_refusals++ == 0)
         log_event(link_log(all->link), LOG_WARN, "bypass.unavailable",
                   "reason=" LOG_Q " effect=" LOG_Q " fix=" LOG_Q, why->text,
                   "this daemon ignores 'harbinger bypass'",
                   "grant configure on names that begin with " CONF_BYPASS_MARKER);
-    all->has_warned = all->has_warned || !is_about_pauses(all);
     take_answer(all, MARKER_FORBIDDEN, "");
 }
 

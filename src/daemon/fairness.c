@@ -275,7 +275,10 @@ void fairness_obey(struct queue *q, const struct roll_call *call, struct roll_an
 {
     struct kind_usage usage = {0};
     bool pauses = call->order == ROLL_PAUSES;
-    if (call->kind[0] != '\0' && !has_had(q, text_of(call->kind)))
+    /* Jobs that went straight to a spill queue are in no list of keys. */
+    bool may_be_aside =
+        override_of(&q->fairness, text_of(call->kind)) != NULL && spill_stats(q->spill).paused > 0;
+    if (call->kind[0] != '\0' && !may_be_aside && !has_had(q, text_of(call->kind)))
         answer->kind = ROLL_KIND_IS_STRANGE;
     if (!pauses && call->order != ROLL_RESUMES)
         return;

@@ -291,7 +291,12 @@ static bool draw_limits(struct top *t)
                value(one, "waiting"));
         room = screen_line(&t->screen);
     }
-    return room;
+    double n_paused = value(t->now.status, "fairness.paused_jobs");
+    if (!room || !(n_paused > 0))
+        return room;
+    printf("%-*s%.0f jobs wait in RabbitMQ for 'harbinger resume'", LABEL_WIDTH, "paused",
+           n_paused);
+    return screen_line(&t->screen);
 }
 
 static bool draw_tenants(struct top *t)

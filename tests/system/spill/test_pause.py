@@ -1,5 +1,7 @@
 """A pause lasts until it is resumed, and its jobs wait where no worker consumes them. Spilling is off."""
 import json
+import re
+import subprocess
 import time
 
 import deep
@@ -41,6 +43,9 @@ def a_pause_outlasts_a_full_window_a_bypass_and_a_crash_and_its_jobs_come_back_i
     wait_until(lambda: stage.unsettled() == 1, what="only the running job in the intake")
     job.ack()
     _wait_put_aside(stage, 3 * WINDOW)
+    address = re.findall(r"event=http.up address=(\S+)", stage.daemon.log())[-1]
+    shown = subprocess.check_output([str(harness.BUILD / "src/cli/harbinger"), "status", "--http", address], text=True)
+    assert "jobs wait in RabbitMQ for 'harbinger resume'" in shown, shown
     equal(json.loads(stage.daemon.http("/scale")[1])["wanted_slots"], 0)
 
     cli(stage, "bypass", stage.intake)
@@ -58,7 +63,7 @@ def a_pause_outlasts_a_full_window_a_bypass_and_a_crash_and_its_jobs_come_back_i
     stage.publish(["mail"], type="mail")
     equal(worker.work(1), ["mail"])
     _wait_put_aside(stage, 3 * WINDOW + 1)
-    cli(stage, "resume", LONG_KIND)
+    assert "warning" not in cli(stage, "resume", LONG_KIND)
     equal(worker.work(3 * WINDOW + 1), numbers(3 * WINDOW + 1))
 
 
