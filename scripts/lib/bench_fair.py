@@ -2,7 +2,10 @@
 
 Called by scripts/bench, beside a private RabbitMQ. Eight workers with a prefetch of 1 sleep for each job. Five quiet tenants each
 send two jobs of 50 ms a second, and the flood's jobs take 20 ms. The measurement begins when the flood has been published, and
-spilled where spilling is on. In the last arm, each job of the flood has a tenant of its own.
+spilled where spilling is on. In one arm, each job of the flood has a tenant of its own.
+
+The last arm has a real Celery worker with eight processes, `-E` and its default acks. One tenant floods it with tasks of 1.5 s,
+and another sends a backlog of tasks of 0.1 s.
 """
 import argparse
 import dataclasses
@@ -16,15 +19,16 @@ import time
 from typing import Any
 
 from measure import say  # first: it finds what the tests share
+import bench_fair_celery
 import harness
 import pika
 from bench_split import Run, Worker
 from workers import free_address
 
-QUEUE = "fair-bench"
+QUEUE, CELERY_ARM = "fair-bench", "fair, Celery"
 WORKERS, QUIET_TENANTS, QUIET_PER_S = 8, 5, 2
 SECONDS = {"webhook": 0.02, "invoice": 0.05}
-MIN_THROUGHPUT_RATIO = 0.95
+MIN_THROUGHPUT_RATIO, MAX_FLOOD_PROCESSES = 0.95, 6
 FAIR = {"fair.tenant": "[header:tenant]", "spill.enabled": "true"}
 
 
@@ -87,6 +91,18 @@ def measure(arm: Arm, n_flood: int, seconds: float) -> dict[str, float]:
         harness.delete_queues(QUEUE, *harness.spill_queues(QUEUE), *harness.crowd_queues(QUEUE))
 
 
+def measure_celery(seconds: float) -> dict[str, float]:
+    address = free_address()
+    with harness.connect() as connection:
+        connection.channel().queue_declare(QUEUE, durable=True)
+    try:
+        with harness.Daemon({"backend": "harbinger", "proxy.listen": address, "rpc.listen": "", "intake.queue": QUEUE,
+                             "fair.tenant": FAIR["fair.tenant"]}):
+            return bench_fair_celery.measure(harness.AMQP, f"amqp://guest:guest@{address}//", QUEUE, seconds)
+    finally:
+        harness.delete_queues(QUEUE)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(prog="scripts/bench fair", description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
@@ -98,8 +114,10 @@ def main() -> None:
             Arm("fair, a tenant for each job", FAIR, n_flood)]
     out, results = sys.stderr if options.json else sys.stdout, {}
     for number, arm in enumerate(arms, 1):
-        say(f"{number} of {len(arms)}: {arm.name}")
+        say(f"{number} of {len(arms) + 1}: {arm.name}")
         results[arm.name] = measure(arm, n_flood, seconds)
+    say(f"{len(arms) + 1} of {len(arms) + 1}: {CELERY_ARM}")
+    shares = measure_celery(seconds)
     print(f"{'arm':<30}{'quiet median wait, ms':>24}{'busy workers':>14}{'daemon, MiB':>13}", file=out)
     for name, row in results.items():
         wait = f"{row['median_wait_ms']:.1f}" if math.isfinite(row["median_wait_ms"]) else "did not start"
@@ -108,7 +126,10 @@ def main() -> None:
     ratio = results["fair"]["busy_workers"] / results["plain"]["busy_workers"]
     print(f"\nquiet tenants' median wait: {wait_ms:.1f} ms, at most {most:.1f}: {'met' if wait_ms <= most else 'NOT MET'}",
           f"throughput, to plain: {ratio:.3f}, at least {MIN_THROUGHPUT_RATIO}: "
-          f"{'met' if ratio >= MIN_THROUGHPUT_RATIO else 'NOT MET'}", sep="\n", file=out)
+          f"{'met' if ratio >= MIN_THROUGHPUT_RATIO else 'NOT MET'}",
+          f"Celery's processes: {shares['quiet_processes']:.1f} for the quiet tenant and {shares['noisy_processes']:.1f} for the flood, "
+          f"at most {MAX_FLOOD_PROCESSES}: {'met' if shares['noisy_processes'] <= MAX_FLOOD_PROCESSES else 'NOT MET'}", sep="\n", file=out)
+    results[CELERY_ARM] = shares
     if options.json:
         print(json.dumps({name: {key: value if math.isfinite(value) else None for key, value in row.items()}
                           for name, row in results.items()}))
