@@ -118,6 +118,7 @@ def main() -> None:
         results[arm.name] = measure(arm, n_flood, seconds)
     say(f"{len(arms) + 1} of {len(arms) + 1}: {CELERY_ARM}")
     shares = measure_celery(seconds)
+    flood = shares["noisy_processes"]
     print(f"{'arm':<30}{'quiet median wait, ms':>24}{'busy workers':>14}{'daemon, MiB':>13}", file=out)
     for name, row in results.items():
         wait = f"{row['median_wait_ms']:.1f}" if math.isfinite(row["median_wait_ms"]) else "did not start"
@@ -127,8 +128,8 @@ def main() -> None:
     print(f"\nquiet tenants' median wait: {wait_ms:.1f} ms, at most {most:.1f}: {'met' if wait_ms <= most else 'NOT MET'}",
           f"throughput, to plain: {ratio:.3f}, at least {MIN_THROUGHPUT_RATIO}: "
           f"{'met' if ratio >= MIN_THROUGHPUT_RATIO else 'NOT MET'}",
-          f"Celery's processes: {shares['quiet_processes']:.1f} for the quiet tenant and {shares['noisy_processes']:.1f} for the flood, "
-          f"at most {MAX_FLOOD_PROCESSES}: {'met' if shares['noisy_processes'] <= MAX_FLOOD_PROCESSES else 'NOT MET'}", sep="\n", file=out)
+          f"Celery's processes: {shares['quiet_processes']:.1f} for the quiet tenant and {flood:.1f} for the flood, "
+          f"at most {MAX_FLOOD_PROCESSES}: {'met' if flood <= MAX_FLOOD_PROCESSES else 'NOT MET'}", sep="\n", file=out)
     results[CELERY_ARM] = shares
     if options.json:
         print(json.dumps({name: {key: value if math.isfinite(value) else None for key, value in row.items()}

@@ -1,7 +1,7 @@
 """The arm of `scripts/bench fair` with real Celery: its application, and the measurement.
 
-One worker has eight processes, `-E`, and otherwise Celery's defaults, so it acks each task at its start. One tenant floods it with
-long tasks. Another then sends a backlog of short ones, and is owed half of the processes while those wait.
+One worker has eight processes, `-E`, and otherwise Celery's defaults, so it acks each task at its start. One tenant floods it
+with long tasks. Another then sends a backlog of short ones. The measurement begins 1.5 s after the first of those has run.
 """
 import os
 import pathlib

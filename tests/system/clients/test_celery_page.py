@@ -108,7 +108,8 @@ def a_limit_counts_a_task_until_its_end():
         try:
             shop.work(f"amqp://guest:guest@{address}//", "-E", "-c", "4", "--without-mingle", "--heartbeat-interval", "1")
             wait_until(lambda: daemon.status()["hold"]["state"] == "holding")
-            shop.run("[gated.apply_async(['later'], countdown=3600).id] + [gated.delay(name).id for name in ('a', 'ignored', 'b', 'c', 'd')]")
+            shop.run("[gated.apply_async(['later'], countdown=3600).id]"
+                     " + [gated.delay(name).id for name in ('a', 'ignored', 'b', 'c', 'd')]")
             expect(["a", "ignored"], 2, 3)
             (shop.dir / "a").touch()
             expect(["a", "b", "ignored"], 2, 2)
