@@ -62,14 +62,12 @@ def other_jobs_pass_a_deep_backlog_of_a_limited_kind(stage):
     flood(stage, ["mail"] * DEPTH, type="short")
     equal(set(free.work(DEPTH)), {"mail"})
     equal([(row["kind"], row["limit"], row["running"]) for row in _fairness(stage)["limits"]], [("long", 2, 2)])
-    done = []
-    wait_until(lambda: done.extend(job.ack() for worker in workers for job in _drain(worker)) or len(done) == DEPTH)
+    done = [_next_job(workers).ack() for _ in range(DEPTH)]
     equal(sorted(done, key=int), numbers(DEPTH))
 
 
-def _drain(worker):
-    while worker.poll():
-        yield worker.take()
+def _next_job(workers):
+    return wait_until(lambda: next((worker for worker in workers if worker.poll()), None), what="a delivery").take()
 
 
 @proxied(CLASSIC)
