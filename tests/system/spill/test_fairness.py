@@ -66,6 +66,11 @@ def other_jobs_pass_a_deep_backlog_of_a_limited_kind(stage):
     equal(sorted(done, key=int), numbers(DEPTH))
 
 
+def _drain(worker):
+    while worker.poll():
+        yield worker.take()
+
+
 def _next_job(workers):
     return wait_until(lambda: next((worker for worker in workers if worker.poll()), None), what="a delivery").take()
 
