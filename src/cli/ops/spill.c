@@ -49,17 +49,6 @@ bool spill_count(struct rabbit *r, struct spill_queues *out)
     return true;
 }
 
-bool spill_count_work_queue(struct rabbit *r, struct spill_queues *out)
-{
-    *out = (struct spill_queues){.is_work_queue = true};
-    snprintf(out->names[0], sizeof out->names[0], "%s", r->conf->work.queue);
-    if (!spill_count_one(r, out->names[0], &out->lanes[0]))
-        return false;
-    out->ready = out->lanes[0].ready;
-    out->consumers = out->lanes[0].consumers;
-    return true;
-}
-
 int spill_failed(const struct rabbit *r)
 {
     cli_failed(&r->why);

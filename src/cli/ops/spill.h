@@ -21,7 +21,6 @@ struct spill_queues {
 /* These return false if RabbitMQ has refused or not answered, and r->why says why. A missing queue is no failure. */
 bool spill_count_one(struct rabbit *r, const char *queue, struct queue_count *out) MUST_CHECK;
 bool spill_count(struct rabbit *r, struct spill_queues *out) MUST_CHECK;
-bool spill_count_work_queue(struct rabbit *r, struct spill_queues *out) MUST_CHECK;
 
 /* Prints r->why, and returns the exit code for it. */
 int spill_failed(const struct rabbit *r);

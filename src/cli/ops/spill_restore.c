@@ -338,10 +338,21 @@ static void restore(struct restore *r)
 
 /* ---- the command ---- */
 
+static bool count_work_queue(struct rabbit *r, struct spill_queues *out)
+{
+    *out = (struct spill_queues){.is_work_queue = true};
+    snprintf(out->names[0], sizeof out->names[0], "%s", r->conf->work.queue);
+    if (!spill_count_one(r, out->names[0], &out->lanes[0]))
+        return false;
+    out->ready = out->lanes[0].ready;
+    out->consumers = out->lanes[0].consumers;
+    return true;
+}
+
 static bool count_source(struct restore *r, struct spill_queues *out)
 {
     if (r->from_work_queue)
-        return spill_count_work_queue(&r->rabbit, out);
+        return count_work_queue(&r->rabbit, out);
     bool ok = spill_count(&r->rabbit, out);
     for (unsigned k = 0; r->only != 0 && k < SPILL_QUEUES; k++) {
         if (r->only & spill_pause_bit(k))
