@@ -12,8 +12,8 @@
 enum { MAIN_SLOTS = 8192, SAMPLE_SLOTS = 2048, ALL_SLOTS = MAIN_SLOTS + 3 * SAMPLE_SLOTS };
 enum { WAYS = 4 }; /* the neighbouring slots in which a task can be */
 
-/* Celery sends a task's ack and the event of its start in the same turn of its loop. */
-#define START_TOLD_WITHIN (2 * MONO_S)
+/* Celery sends a task's ack and the event of its start in the same turn of its loop, but over two connections. */
+#define START_TOLD_WITHIN (5 * MONO_S)
 
 struct runtimes_entry {
     uint64_t id;        /* the task's, hashed; 0 = empty */
@@ -205,7 +205,7 @@ static void start(struct runtimes *r, struct runtimes_entry *e, struct text work
     e->started_at = from->now;
     e->lost_at =
         mono_add(from->now, e->expected > 0 ? mono_add(3 * mono_min(e->expected, MONO_NEVER / 3),
-                                                       5 * START_TOLD_WITHIN)
+                                                       2 * START_TOLD_WITHIN)
                                             : RUNTIMES_BELIEVED_FOR);
     (void)snprintf(e->worker, sizeof e->worker, "%s", worker.n > 0 ? worker.p : "Celery");
     list_push_back(&r->running, &e->node);
@@ -216,8 +216,8 @@ static void start(struct runtimes *r, struct runtimes_entry *e, struct text work
  * sent in batches, so only an excess that two heartbeats show is real. It is then a task that had begun by the first of them,
  * and most likely the latest such task, because earlier heartbeats have cleared the older ones.
  *
- * A heartbeat also vouches for the worker's other tasks. But tasks of queues that are not served can hide an excess for ever, so
- * beside those it does so for a limited time.
+ * A heartbeat also vouches for the worker's other tasks, but only for a limited time. The wrong task may have been blamed, and
+ * tasks of queues that are not served can hide an excess for ever.
  */
 static void take_pulse(struct runtimes *r, const json_t *active, const struct runtimes_sender *from)
 {
@@ -236,7 +236,8 @@ static void take_pulse(struct runtimes *r, const json_t *active, const struct ru
             stop(r, e);
             excess--;
             most--;
-        } else if (n >= counted || from->now - e->started_at < 10 * RUNTIMES_BELIEVED_FOR) {
+        } else if ((from->now - e->started_at) / 10 <
+                   mono_max(RUNTIMES_BELIEVED_FOR, e->expected)) {
             e->lost_at = mono_max(e->lost_at, mono_add(from->now, RUNTIMES_BELIEVED_FOR));
         }
     }

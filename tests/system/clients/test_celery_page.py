@@ -135,7 +135,7 @@ def a_worker_without_events_is_warned_of_and_blocks_no_limit():
         channel.basic_consume("celery", lambda _, method, *__: acked.append(channel.basic_ack(method.delivery_tag)))
         wait_until(lambda: daemon.status()["hold"]["state"] == "holding")
         sender = producer.channel()
-        for number in range(40):  # too many for the time limit, if each held the slot for 2 s
+        for number in range(40):  # too many for the time limit, if each held the slot for 5 s
             sender.basic_publish("", "celery", b"", pika.BasicProperties(correlation_id=f"t{number}", headers={"task": "export"}))
         wait_until(lambda: worker.process_data_events(0.05) or len(acked) == 40, what=lambda: daemon.status()["fairness"])
         daemon.wait_log("event=fairness.weak")

@@ -187,7 +187,7 @@ START_TEST(a_retry_a_revocation_and_a_closed_connection_end_a_followed_task)
     ck_assert(ends.n == 3 && ends.n_lost == 0);
     ck_assert(runtimes_follow(&r, deliver(&r, &ends, 10, 0), 10, &ends, 0));
     runtimes_forget_sender(&r, &ends);
-    runtimes_review(&r, 2 * MONO_S);
+    runtimes_review(&r, 5 * MONO_S);
     ck_assert(ends.n == 4 && ends.n_lost == 0); /* nobody is left to doubt */
     runtimes_fini(&r);
 }
@@ -198,11 +198,12 @@ START_TEST(a_task_is_lost_without_signs_of_life)
     static const struct {
         const char *event, *heartbeat;
         int expected_s, lost_at_s;
-    } cases[] = {{"task-received", NULL, 0, 2},
+    } cases[] = {{"task-received", NULL, 0, 5},
                  {"task-started", NULL, 0, 60},
                  {"task-started", NULL, 100, 310},
                  {"task-started", "{\"type\":\"worker-heartbeat\",\"active\":2}", 1, 659},
-                 {"task-started", "{\"type\":\"worker-heartbeat\",\"active\":1}", 1, 1000}};
+                 {"task-started", "{\"type\":\"worker-heartbeat\",\"active\":1}", 1, 659},
+                 {"task-started", "{\"type\":\"worker-heartbeat\",\"active\":1}", 90, 959}};
     char sender[] = "w";
     for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
         struct runtimes r = {.seed = {1, 2}, .ended = on_ended};
