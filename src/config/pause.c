@@ -11,7 +11,7 @@
 void conf_pause_marker_name(const char *queue, unsigned place, int part,
                             char out[CONF_MARKER_NAME_BYTES])
 {
-    int n = snprintf(out, CONF_MARKER_NAME_BYTES, CONF_PAUSE_MARKER ".1.%016" PRIx64 ".%u",
+    int n = snprintf(out, CONF_MARKER_NAME_BYTES, CONF_BYPASS_MARKER ".p1.%016" PRIx64 ".%u",
                      hash_bytes(&(struct hash_seed){0}, queue, strlen(queue)), place);
     if (part != PAUSE_NO_PART)
         (void)snprintf(out + n, CONF_MARKER_NAME_BYTES - (size_t)n, ".%d", part);
@@ -20,7 +20,7 @@ void conf_pause_marker_name(const char *queue, unsigned place, int part,
 /* Returns the length of the part, or -1 if the words show none. */
 static int append_part(struct pause_record *r, const char *words)
 {
-    size_t n_prefix = strlen(CONF_PAUSE_MARKER "."), n = strlen(r->printed);
+    size_t n_prefix = strlen(PAUSE_PART_PREFIX), n = strlen(r->printed);
     struct difference d;
     if (!difference_read(words, &d) || d.exists.n < n_prefix || n + d.exists.n >= sizeof r->printed)
         return -1;

@@ -2,9 +2,10 @@
  * The markers with which `harbinger pause` records a pause in RabbitMQ. Like those of a bypass (bypass.h) they are durable
  * exchanges, which every node has, which an alarm does not block, and which no TTL or delivery limit can remove.
  *
- *   harbinger.bypass ──► harbinger.pause.1.HASH.PLACE ──► itself
- *                        harbinger.pause.1.HASH.PLACE.PART
+ *   harbinger.bypass ──► harbinger.bypass.p1.HASH.PLACE ──► itself
+ *                        harbinger.bypass.p1.HASH.PLACE.PART
  *
+ * The names begin like those of a bypass, so that a daemon that may read bypasses needs no further permission.
  * The 1 is the format's version, and HASH stands for the queue. Each paused kind has a *place*. Places are numbered from 0 without
  * a gap, and outlast their pauses, because the first ones each have a spill queue that may still hold jobs.
  *
@@ -21,8 +22,8 @@
 #include "config/bypass.h"
 #include "core/pipeline/key.h"
 
-#define CONF_PAUSE_MARKER "harbinger.pause"
-#define PAUSE_ARGUMENT    "alternate-exchange" /* its value is CONF_PAUSE_MARKER, a dot and the part */
+#define PAUSE_PART_PREFIX "harbinger.pause."
+#define PAUSE_ARGUMENT    "alternate-exchange" /* its value is PAUSE_PART_PREFIX and the part */
 
 enum { PAUSE_PLACES = 64, PAUSE_KIND_BYTES = 129, PAUSE_PART_BYTES = 24 };
 enum { PAUSE_NO_PART = -1 };

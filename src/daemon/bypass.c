@@ -157,7 +157,7 @@ static void take_refusal(struct bypasses *all, const struct loss *why)
         log_event(link_log(all->link), LOG_WARN, "pause.unavailable",
                   "reason=" LOG_Q " effect=" LOG_Q " fix=" LOG_Q, why->text,
                   "this daemon forgets 'harbinger pause' when it restarts",
-                  "grant configure on names that begin with " CONF_PAUSE_MARKER);
+                  "grant configure on names that begin with " CONF_BYPASS_MARKER);
     if (!is_about_pauses(all) && all->n_bypass_refusals++ == 0)
         log_event(link_log(all->link), LOG_WARN, "bypass.unavailable",
                   "reason=" LOG_Q " effect=" LOG_Q " fix=" LOG_Q, why->text,

@@ -52,6 +52,9 @@ static struct hold_queue gather_queue(struct queue *q, const struct spill_stats 
         queue_step_aside_reason(q->options.conf, f, link_server_version(q->options.consume),
                                 q->aside) == NULL)
         q->aside[0] = '\0';
+    uint32_t paused_lanes = 0;
+    for (unsigned k = 0; k < SPILL_PAUSED_LANES; k++)
+        paused_lanes += q->fairness.lanes.kinds[k] != NULL;
     return (struct hold_queue){
         .is_unchecked = q->intake == NULL || queue_awaits_marker(q) || queue_reports_are_late(q) ||
                         (q->survey.in_doubt && !q->survey.unanswered),
@@ -64,6 +67,7 @@ static struct hold_queue gather_queue(struct queue *q, const struct spill_stats 
         .spilled = queue_holds(q) ? without(spill->left, spill->limited) : spill->left,
         .cannot_restore = spill->cannot_restore || is_out_of_time(q),
         .paused_kinds = q->options.conf->mode != CONF_MODE_SHADOW ? q->fairness.n_paused : 0,
+        .paused_lanes = paused_lanes,
         .n_put_aside = spill->put_aside,
     };
 }

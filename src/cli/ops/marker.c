@@ -128,8 +128,7 @@ bool marker_set_pause(struct rabbit *r, unsigned place, const char *kind)
     bool ok = set_named(r, name);
     for (size_t at = 0; ok && at <= n; at += PAUSE_PART_BYTES) {
         conf_pause_marker_name(r->conf->intake.queue, place, (int)(at / PAUSE_PART_BYTES), name);
-        (void)snprintf(part, sizeof part, CONF_PAUSE_MARKER ".%.*s", PAUSE_PART_BYTES,
-                       printed + at);
+        (void)snprintf(part, sizeof part, PAUSE_PART_PREFIX "%.*s", PAUSE_PART_BYTES, printed + at);
         ok = declare_plain(r, name, false, part);
     }
     return ok;

@@ -9,6 +9,7 @@
 #include "cli/ops/marker.h"
 #include "cli/ops/spill.h"
 #include "core/pipeline/key_name.h"
+#include "io/os/clock.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -80,22 +81,30 @@ static unsigned place_of(const struct pause_record *record, const char *kind)
     return place;
 }
 
-/* The places without a kind whose lanes still have jobs, as a set. A user who may not count them sees none. */
-static unsigned find_resumed_lanes(struct pause *p)
+/* The lanes of the places without a kind, as sets. */
+struct resumed_lanes {
+    unsigned filled; /* they have ready jobs */
+    unsigned read;   /* they have a consumer, whose jobs RabbitMQ does not count */
+};
+
+static bool count_resumed_lanes(struct pause *p, struct resumed_lanes *out)
 {
-    unsigned lanes = 0;
+    *out = (struct resumed_lanes){0};
     for (unsigned place = 0; place < minimum(p->record.n_places, SPILL_PAUSED_LANES); place++) {
         char name[CONF_QUEUE_NAME_BYTES];
         struct queue_count count;
+        if (p->record.kinds[place][0] != '\0')
+            continue;
         conf_spill_queue_name(p->caller->rabbit->conf, SPILL_FIRST_PAUSED + place, name);
-        if (p->record.kinds[place][0] == '\0' && spill_count_one(p->caller->rabbit, name, &count) &&
-            count.ready > 0)
-            lanes |= spill_pause_bit(SPILL_FIRST_PAUSED + place);
+        if (!spill_count_one(p->caller->rabbit, name, &count))
+            return false;
+        out->filled |= count.ready > 0 ? 1U << place : 0;
+        out->read |= count.consumers > 0 ? 1U << place : 0;
     }
-    return lanes;
+    return true;
 }
 
-/* A place whose lane has jobs of a resumed kind is left out, because the pause would keep them there. */
+/* A place whose lane may have jobs of a resumed kind is left out, because the pause would keep them there. */
 static bool record_pause(struct pause *p)
 {
     struct rabbit *r = p->caller->rabbit;
@@ -103,7 +112,10 @@ static bool record_pause(struct pause *p)
     unsigned place = place_of(&p->record, kind);
     if (place < PAUSE_PLACES) /* this mends the vhost's marker too */
         return marker_set_pause(r, place, kind);
-    unsigned draining = find_resumed_lanes(p);
+    struct resumed_lanes lanes;
+    if (!count_resumed_lanes(p, &lanes))
+        return false;
+    unsigned draining = lanes.filled | lanes.read;
     for (place = 0; place < PAUSE_PLACES; place++, draining >>= 1) {
         if (p->record.kinds[place][0] != '\0' || draining & 1)
             continue;
@@ -238,15 +250,25 @@ static int report(const struct pause *p)
 
 /* ---- the command ---- */
 
-/* A replica that holds the queue takes the jobs from their lanes itself, so they need no room in the intake. */
+/* A replica that holds the queue takes the jobs from their lanes itself, so they need no room in the intake. But one of release
+ * 0.3.0 does not, nor one that may not read the lanes or the record. */
 static int bring_back(struct pause *p)
 {
+    struct rabbit *r = p->caller->rabbit;
     const struct roll *roll = &p->caller->roll;
+    mono_t until = 0;
     for (size_t i = 0; i < roll->n_answers; i++)
         if (strcmp(roll->answers[i].state, "holding") == 0)
+            until = clock_now() + 2 * ROLL_OBEY_WITHIN; /* to obey, and to subscribe */
+    for (struct resumed_lanes lanes; count_resumed_lanes(p, &lanes);) {
+        unsigned left = until != 0 ? lanes.filled & ~lanes.read : lanes.filled;
+        if (left == 0)
             return CLI_OK;
-    unsigned lanes = find_resumed_lanes(p);
-    return lanes != 0 ? spill_restore_resumed(p->caller->rabbit->conf, lanes) : CLI_OK;
+        if (clock_now() >= until)
+            return spill_restore_resumed(r->conf, left);
+        clock_sleep_until(clock_now() + ROLL_OBEY_WITHIN / 50);
+    }
+    return spill_failed(r);
 }
 
 /* Without the permissions for the record, the replicas still obey the call. */

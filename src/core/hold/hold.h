@@ -92,7 +92,8 @@ struct hold_queue {
     uint64_t spilled; /* jobs that are in spill queues or on their way to or from them */
     bool cannot_restore;
     uint32_t paused_kinds;
-    uint64_t n_put_aside; /* jobs of such kinds that have left for a spill queue; it counts up */
+    uint32_t paused_lanes; /* how many of those kinds have a spill queue */
+    uint64_t n_put_aside;  /* jobs of such kinds that have left for a spill queue; it counts up */
 };
 
 struct hold_intake {
@@ -247,6 +248,7 @@ struct hold {
     mono_t workers_since, joining_since, passing_since, changed_at;
     mono_t link_down_since, unsubscribed_since, stalled_since, surplus_since, leaving_since;
     uint64_t n_started, n_put_aside;
+    uint32_t n_heeded_pauses; /* the paused lanes for which the intake has been taking */
 
     /* A foreign consumer, a stall or turnover is a *setback*. Joining waits until `calm_at`. */
     enum hold_obstacle setback;

@@ -93,15 +93,25 @@ static enum hold_obstacle find_setback(const struct step *s)
     return h->setback;
 }
 
+/* A new pause finds jobs in the intake that nobody has sorted out. But a consumer would keep a queue from expiring. */
+static bool has_new_pause(const struct step *s)
+{
+    const struct hold_queue *q = &s->f->queue;
+    if (was_taking(s) || q->paused_lanes < s->h->n_heeded_pauses)
+        s->h->n_heeded_pauses = q->paused_lanes;
+    return q->paused_lanes > s->h->n_heeded_pauses && !q->expires;
+}
+
 /* A redelivery may be that of a finished job, whose ack would be forgotten without a subscription. That of a waiting job
  * is no reason to stay, and renewals would supply such reasons for ever. */
 static bool is_idle(const struct step *s)
 {
     const struct hold_intake *i = &s->f->intake;
+    bool sorts_out = has_new_pause(s) || (was_taking(s) && s->f->queue.paused_kinds > 0);
     if (s->o->idle_after == 0 || s->h->worked_at == s->now)
         return false;
     /* Jobs that stay in RabbitMQ call for workers, because their kind is not known. So paused ones are taken even without workers. */
-    if (was_taking(s) && s->f->queue.paused_kinds > 0 && i->startable == 0 && s->peers.slots == 0)
+    if (sorts_out && i->startable == 0 && s->peers.slots == 0)
         return false;
     return !was_taking(s) || !(was_within(s, s->h->worked_at, s->o->idle_after) ||
                                i->awaited > i->waiting + i->returning);

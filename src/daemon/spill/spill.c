@@ -178,13 +178,20 @@ static void note_own_readers(struct lane *lane)
     lane->own_readers = n > lane->own_readers ? n : lane->own_readers;
 }
 
+/* A consumer tells `harbinger pause` that the lane is not free for another kind. */
+static bool is_vacated(const struct lane *lane)
+{
+    return lane->index >= SPILL_FIRST_PAUSED &&
+           stored_in(lane->spill, lane->index) + intake_stats(lane->reader)->unacked == 0;
+}
+
 static void steer_reader(struct lane *lane)
 {
     const struct spill *s = lane->spill;
     struct intake_order order = s->order;
     note_own_readers(lane);
     if ((s->mode == SPILL_RESTORES_UNREAD && (awaits_count(s) || lane->has_other_reader)) ||
-        s->resting & spill_pause_bit(lane->index))
+        s->resting & spill_pause_bit(lane->index) || is_vacated(lane))
         order.limit = 0;
     intake_follow(lane->reader, s->intake, s->store.lanes[lane->index].exists);
     intake_steer(lane->reader, &order);

@@ -11,12 +11,12 @@ from deep import CLASSIC, QUORUM, WINDOW, cli, equal, flood, harness, numbers, p
 LONG_KIND = "App\\Jobs\\Exporter's::Übersicht." + "x" * 90
 
 
-def _start(stage, arguments=None):
+def _start(stage, arguments=None, settings=None):
     """Returns the names of the lanes."""
     lanes = harness.pause_queues(stage.intake)
     stage.declare(arguments)
     stage.callback(harness.delete_queues, *lanes)
-    stage.start({**deep.SETTINGS, "spill.enabled": "false", "intake.channels": 1, "intake.window": WINDOW})
+    stage.start({**deep.SETTINGS, "spill.enabled": "false", "intake.channels": 1, "intake.window": WINDOW, **(settings or {})})
     return lanes
 
 
@@ -24,6 +24,10 @@ def _wait_put_aside(stage, count):
     """Waits until RabbitMQ has read the acks too, so that no job runs twice after a crash."""
     wait_until(lambda: stage.daemon.status()["fairness"]["paused_jobs"] == count and stage.unsettled() == 0,
                what=stage.daemon.status)
+
+
+def _wait_no_slot_wanted(stage):
+    wait_until(lambda: json.loads(stage.daemon.http("/scale")[1])["wanted_slots"] == 0, what="no wanted slot")
 
 
 def _holding_worker(stage):
@@ -46,7 +50,7 @@ def a_pause_outlasts_a_full_window_a_bypass_and_a_crash_and_its_jobs_come_back_i
     address = re.findall(r"event=http.up address=(\S+)", stage.daemon.log())[-1]
     shown = subprocess.check_output([str(harness.BUILD / "src/cli/harbinger"), "status", "--http", address], text=True)
     assert "jobs wait in RabbitMQ for 'harbinger resume'" in shown, shown
-    equal(json.loads(stage.daemon.http("/scale")[1])["wanted_slots"], 0)
+    _wait_no_slot_wanted(stage)
 
     cli(stage, "bypass", stage.intake)
     stage.publish(["passed"], type="mail")
@@ -125,6 +129,68 @@ def jobs_that_their_lane_refuses_stay_in_the_window_and_the_operator_is_told(sta
     stage.daemon.wait_log("paused jobs wait in the window")
     cli(stage, "resume", "export")
     equal(sorted(worker.work(5)), numbers(5))
+
+
+@proxied(CLASSIC)
+def a_pause_without_workers_takes_the_jobs_that_wait_already(stage):
+    _start(stage)
+    stage.publish(numbers(3), type="export")
+    cli(stage, "pause", "export")
+    _wait_put_aside(stage, 3)
+    _wait_no_slot_wanted(stage)
+
+
+@proxied(CLASSIC)
+def a_lane_goes_to_another_kind_only_when_its_resumed_jobs_have_run(stage):
+    lanes = _start(stage)
+    worker = _holding_worker(stage)
+    cli(stage, "pause", "export")
+    stage.publish(numbers(3), type="export")
+    _wait_put_aside(stage, 3)
+    cli(stage, "resume", "export")
+    wait_until(lambda: stage.ready(lanes[0]) == 0, what="the resumed jobs in the daemon")
+    assert "paused2" in cli(stage, "pause", "import")
+    equal(worker.work(3), numbers(3))
+    wait_until(lambda: stage.direct.queue_declare(lanes[0], passive=True).method.consumer_count == 0, what="an unread lane")
+    assert "paused1" in cli(stage, "pause", "mail")
+
+
+@proxied(CLASSIC)
+def a_resume_moves_the_jobs_itself_if_the_replica_that_holds_does_not_read_their_lane(stage):
+    """The daemon has no permission for names that begin with harbinger.pause, and needs none."""
+    harness.ctl("add_user", stage.intake, "secret")
+    stage.callback(harness.ctl, "delete_user", stage.intake)
+    harness.ctl("set_permissions", "-p", "/", stage.intake, "^(?!harbinger.pause)", "^(?!harbinger.pause)", "^(?!.*[.]paused1$)")
+    _start(stage, settings={"amqp.uri": harness.AMQP.replace("guest:guest", f"{stage.intake}:secret")})
+    stage.daemon.settings["amqp.uri"] = harness.AMQP  # for the commands
+    worker = _holding_worker(stage)
+    cli(stage, "pause", "export")
+    stage.publish(numbers(3), type="export")
+    _wait_put_aside(stage, 3)
+    assert "restored: 3" in cli(stage, "resume", "export")
+    equal(worker.work(3), numbers(3))
+    assert "pause.unavailable" not in stage.daemon.log()
+
+
+@proxied(CLASSIC)
+def a_resume_fails_if_it_cannot_count_the_lane(stage):
+    lanes = _start(stage)
+    equal(stage.daemon.stop(), 0)
+    cli(stage, "pause", "export")
+    stage.direct.queue_declare(lanes[0], exclusive=True)
+    stage.callback(stage.direct.queue_delete, lanes[0])
+    assert "RESOURCE_LOCKED" in cli(stage, "resume", "export", code=1)
+
+
+@proxied(CLASSIC)
+def paused_jobs_go_with_a_deleted_queue_and_the_pause_stays(stage):
+    lanes = _start(stage)
+    cli(stage, "pause", "export")
+    stage.publish(numbers(3), type="export")
+    _wait_put_aside(stage, 3)
+    stage.direct.queue_delete(stage.intake)
+    wait_until(lambda: stage.ready(lanes[0]) == 0, what="an empty lane")
+    equal(stage.daemon.status()["fairness"]["paused_kinds"], 1)
 
 
 harness.main(globals())

@@ -849,6 +849,33 @@ START_TEST(during_a_pause_it_sleeps_only_when_a_job_could_start_or_a_replica_has
 }
 END_TEST
 
+START_TEST(a_new_pause_wakes_it_until_a_job_could_start)
+{
+    begin();
+    for (uint32_t kinds = 1; kinds <= 2; kinds++) {
+        ck_assert_int_eq(after_ms(60000)->obstacle, HOLD_IDLE);
+        facts.queue.paused_kinds = facts.queue.paused_lanes = kinds;
+        ck_assert_int_eq(after_ms(60000)->state, HOLD_HOLDING);
+        ck_assert_uint_gt(hold.decision.limit, 0);
+        facts.intake.startable = 1;
+        ck_assert_int_eq(settle()->obstacle, HOLD_IDLE);
+        facts.intake.startable = 0;
+    }
+}
+END_TEST
+
+START_TEST(a_pause_does_not_wake_it_without_a_lane_or_if_the_queue_expires)
+{
+    for (int expires = 0; expires < 2; expires++) {
+        begin();
+        facts.queue.expires = expires;
+        facts.queue.paused_lanes = expires;
+        facts.queue.paused_kinds = 1;
+        ck_assert_int_eq(after_ms(1000)->obstacle, HOLD_IDLE);
+    }
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {
@@ -905,6 +932,8 @@ Suite *suite(void)
         turnover_suspends_no_pause_whose_jobs_are_put_aside,
         idle_workers_are_no_stall_while_paused_jobs_are_put_aside,
         during_a_pause_it_sleeps_only_when_a_job_could_start_or_a_replica_has_workers,
+        a_new_pause_wakes_it_until_a_job_could_start,
+        a_pause_does_not_wake_it_without_a_lane_or_if_the_queue_expires,
         NULL};
     return suite_of("hold", tests);
 }
