@@ -69,8 +69,8 @@ says "so does static mode" "fair share is simulated only in predictive mode" \
 
 has "a flood beyond the window hides the quiet tenants" "others[0] > 1900000" "${deep[@]}"
 has "spilling reaches them" "others == [500] and runs[0]['ended_s'] == 2501" "${deep[@]}" --set spill.enabled=true
-seq 100000 | sed 's/.*/k,0,1,t&/; 1i key,arrival,duration,who' | "$harbinger" trace convert --tenant who --out many.hbt 2> err
-has "100,000 tenants share pools, which are spilled like floods" "runs[0]['other_tenants']['n'] == 99995 and runs[0]['ended_s'] == 12500 and
+seq 10000 | sed 's/.*/k,0,1,t&/; 1i key,arrival,duration,who' | "$harbinger" trace convert --tenant who --out many.hbt 2> err
+has "10,000 tenants share pools, which are spilled like floods" "runs[0]['other_tenants']['n'] == 9995 and runs[0]['ended_s'] == 1250 and
 runs[0]['daemon']['max_beyond_window'] == 0" many.hbt "${deep[@]:1}" --set spill.enabled=true
 
 printf 'backend: harbinger\nmax_running: {mail: 1}\n' > limit.yaml

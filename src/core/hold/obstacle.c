@@ -93,13 +93,14 @@ static enum hold_obstacle find_setback(const struct step *s)
     return h->setback;
 }
 
-/* A new pause finds jobs in the intake that nobody has sorted out. But a consumer would keep a queue from expiring. */
-static bool has_new_pause(const struct step *s)
+/* A new pause finds jobs in the intake that nobody has sorted out, and further ones follow. But a consumer would keep a queue
+ * from expiring. */
+static bool takes_paused_jobs(const struct step *s)
 {
     const struct hold_queue *q = &s->f->queue;
     if (was_taking(s) || q->paused_lanes < s->h->n_heeded_pauses)
         s->h->n_heeded_pauses = q->paused_lanes;
-    return q->paused_lanes > s->h->n_heeded_pauses && !q->expires;
+    return q->paused_lanes > (was_taking(s) ? 0 : s->h->n_heeded_pauses) && !q->expires;
 }
 
 /* A redelivery may be that of a finished job, whose ack would be forgotten without a subscription. That of a waiting job
@@ -107,7 +108,7 @@ static bool has_new_pause(const struct step *s)
 static bool is_idle(const struct step *s)
 {
     const struct hold_intake *i = &s->f->intake;
-    bool sorts_out = has_new_pause(s) || (was_taking(s) && s->f->queue.paused_kinds > 0);
+    bool sorts_out = takes_paused_jobs(s);
     if (s->o->idle_after == 0 || s->h->worked_at == s->now)
         return false;
     /* Jobs that stay in RabbitMQ call for workers, because their kind is not known. So paused ones are taken even without workers. */

@@ -479,7 +479,7 @@ int waits_copy_record(const struct waits *w, mono_t now, struct waits_record *ou
         return ERR_NOMEM;
     for (uint64_t job = first; job <= w->last; job++)
         out->jobs[out->n_jobs++] = w->ring[job & (w->room - 1)];
-    if (first > 1 && out->n_jobs >= w->room / 4)
+    if (first > 1 && out->n_jobs > w->room / 4)
         out->whole_since = out->jobs[0].arrived_at;
     return from->snapshot.n > 0 ? buf_append(&out->snapshot, from->snapshot.p, from->snapshot.n)
                                 : 0;

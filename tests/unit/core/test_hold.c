@@ -836,7 +836,7 @@ START_TEST(during_a_pause_it_sleeps_only_when_a_job_could_start_or_a_replica_has
 {
     for (int has_peer = 0; has_peer < 2; has_peer++) {
         begin();
-        facts.queue.paused_kinds = 1;
+        facts.queue.paused_kinds = facts.queue.paused_lanes = 1;
         limit_for(1);
         limit_for(0);
         ck_assert_int_eq(after_ms(60000)->state, HOLD_HOLDING);
