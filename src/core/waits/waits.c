@@ -480,7 +480,7 @@ int waits_copy_record(const struct waits *w, mono_t now, struct waits_record *ou
     for (uint64_t job = first; job <= w->last; job++)
         out->jobs[out->n_jobs++] = w->ring[job & (w->room - 1)];
     if (first > 1 && out->n_jobs > w->room / 4)
-        out->whole_since = out->jobs[0].arrived_at;
+        out->whole_since = w->ring[first & (w->room - 1)].arrived_at;
     return from->snapshot.n > 0 ? buf_append(&out->snapshot, from->snapshot.p, from->snapshot.n)
                                 : 0;
 }
