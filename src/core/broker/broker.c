@@ -209,7 +209,8 @@ bool broker_make_ranks(struct hb_broker *b)
 {
     if (b->has_ranks)
         return true;
-    struct policy_ranks_options o = {.maker = {policy_for, b}, .longest_run = &b->longest_run};
+    struct policy_ranks_options o = {.maker = {policy_for, b, &b->wait_in_worker_ms},
+                                     .longest_run = &b->longest_run};
     struct policy *ranks = policy_ranks_new(b->policy, &o);
     if (ranks != NULL)
         b->policy = ranks;

@@ -42,6 +42,8 @@ struct hb_broker {
     void *judge_ctx;
     struct inflight inflight;
     struct inflight acked; /* the jobs that still run after their ack */
+    double
+        wait_in_worker_ms; /* a moving average of their time from delivery to ack; 0 without such jobs */
     mono_t next_due;       /* running.c looks for kept jobs that are due then */
     struct ttl ttl;
     struct history history;

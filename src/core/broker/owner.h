@@ -50,9 +50,8 @@ const struct tenants *broker_tenants(const struct hb_broker *b);
 /* As hb_broker_keep, but the job counts as running from `due_at` on. */
 void broker_keep_until(struct hb_broker *b, const struct hb_delivery *d, int64_t due_at);
 
-/* Call it with `goes_on` right before the ack of a job that the worker has only begun. The job then counts for its tenant, its
- * limit and the reserve until a call without `goes_on`. Other calls do nothing, and so does one for a job without an owner or
- * while memory is short. */
+/* Call it with `goes_on` right before the ack of a job that the worker has only begun. The job then counts as running until a
+ * call without `goes_on`. Other calls do nothing, and so does one for a job without an owner or while memory is short. */
 void broker_follow_run(struct hb_broker *b, uint64_t id, bool goes_on, int64_t now);
 
 /* Replaces the limits on how many messages of a kind run at once. The messages that wait for a limit count as held back.

@@ -48,6 +48,8 @@ void running_start_due(struct hb_broker *b)
 
 /* ---- jobs that end later ---- */
 
+enum { WAITS_AVERAGED = 16 };
+
 static void outlast_ack(struct hb_broker *b, const struct attempt *a)
 {
     if (a == NULL || !a->m->has_owner || !inflight_reserve(&b->acked))
@@ -56,12 +58,16 @@ static void outlast_ack(struct hb_broker *b, const struct attempt *a)
     run->consumer = a->consumer;
     run->runs_from = mono_min(a->runs_from, b->now);
     run->is_short = a->is_short;
+    b->wait_in_worker_ms +=
+        (mono_to_ms(b->now - run->runs_from) - b->wait_in_worker_ms) / WAITS_AVERAGED;
 }
 
 static void end_run(struct hb_broker *b, struct attempt *run)
 {
     struct hb_message *m = run->m;
     inflight_remove(&b->acked, run);
+    if (b->acked.n == 0)
+        b->wait_in_worker_ms = 0;
     reserving_look_again(b);
     policy_done(b->policy, &m->policy, -1, b->now);
     fairness_count_running(b, m, false);

@@ -4,6 +4,9 @@
  *
  * A share is freed with its last message. So a tenant that returns counts as just served, and a stream of new tenants cannot
  * starve an old one.
+ *
+ * A message that waits inside a worker counts as running too. If messages wait there for W and then run for S, only S / (S + W)
+ * of a tenant's messages hold a slot (Little's law). That is a small part for short ones, so the count is scaled by it.
  */
 #include "base/heap.h"
 #include "core/policy/policy_impl.h"
@@ -20,6 +23,7 @@ struct share {
     struct list link;      /* in `all` */
     struct policy *policy;
     uint64_t turn;
+    double running_ms, slots; /* the running messages' estimates, and the slots that they hold */
     uint32_t n_running, n_kept, n_members; /* the members wait, run or are kept for later */
     bool is_ready;
 };
@@ -65,7 +69,7 @@ static struct share *first_share(const struct fair *f)
 static bool goes_before(const struct heap_node *a, const struct heap_node *b)
 {
     const struct share *x = (const struct share *)a, *y = (const struct share *)b;
-    return x->n_running != y->n_running ? x->n_running < y->n_running : x->turn < y->turn;
+    return x->slots != y->slots ? x->slots < y->slots : x->turn < y->turn;
 }
 
 static void step_out(struct fair *f, struct share *s)
@@ -86,14 +90,27 @@ static void line_up(struct fair *f, struct share *s)
     }
 }
 
-/* A tenant counts as served until its message has ended. Tenant 0 may have running messages that were never counted. */
-static void count_running(struct fair *f, struct share *s, bool starts)
+static double slots_held(const struct share *s, double wait_ms)
 {
+    if (s->running_ms == 0)
+        return s->n_running;
+    return s->n_running * (s->running_ms / (s->running_ms + s->n_running * wait_ms));
+}
+
+/* A tenant counts as served until its message has ended. Tenant 0 may have running messages that were never counted. */
+static void count_running(struct fair *f, const struct policy_msg *m, bool starts)
+{
+    struct share *s = f->by_tenant[m->tenant];
+    double ms = fmax(m->estimate_ms, 0);
     step_out(f, s);
-    if (starts)
+    if (starts) {
         s->n_running++;
-    else
+        s->running_ms += ms;
+    } else {
         s->n_running -= s->n_running > 0;
+        s->running_ms = s->n_running > 0 ? fmax(s->running_ms - ms, 0) : 0;
+    }
+    s->slots = slots_held(s, *f->maker.wait_in_worker_ms);
     s->turn = ++f->n_turns;
     line_up(f, s);
 }
@@ -172,7 +189,7 @@ static void fair_place(struct policy *p, struct policy_msg *m, mono_t at)
 static struct policy_msg *hand_out(struct fair *f, struct policy_msg *m)
 {
     if (m != NULL) {
-        count_running(f, f->by_tenant[m->tenant], true);
+        count_running(f, m, true);
         count_work(f, m, -1);
     }
     return m;
@@ -215,7 +232,7 @@ static void fair_idled(struct policy *p, double ms)
 
 static void come_back(struct policy *p, struct policy_msg *m)
 {
-    count_running(fair_of(p), share_of(p, m), false);
+    count_running(fair_of(p), m, false);
     count_work(fair_of(p), m, 1);
 }
 
@@ -236,7 +253,7 @@ static void fair_keep(struct policy *p, struct policy_msg *m)
 {
     struct share *s = share_of(p, m);
     policy_keep(s->policy, m, m->is_kept);
-    count_running(fair_of(p), s, !m->is_kept);
+    count_running(fair_of(p), m, !m->is_kept);
     s->n_kept = m->is_kept ? s->n_kept + 1 : s->n_kept - 1;
 }
 
@@ -263,14 +280,14 @@ static void fair_release(struct policy *p, struct policy_msg *m)
 static void fair_done(struct policy *p, struct policy_msg *m, double duration_ms, mono_t now)
 {
     policy_done(share_of(p, m)->policy, m, duration_ms, now);
-    count_running(fair_of(p), share_of(p, m), false);
+    count_running(fair_of(p), m, false);
     leave(fair_of(p), m);
 }
 
 static void fair_drop(struct policy *p, struct policy_msg *m, mono_t now)
 {
     policy_drop(share_of(p, m)->policy, m, now);
-    count_running(fair_of(p), share_of(p, m), false);
+    count_running(fair_of(p), m, false);
     leave(fair_of(p), m);
 }
 

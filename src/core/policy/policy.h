@@ -197,6 +197,8 @@ struct policy *policy_fifo_new(void);
 struct policy_maker {
     struct policy *(*make)(void *ctx);
     void *ctx;
+    const double *
+        wait_in_worker_ms; /* for fair share: the usual time from a message's delivery to its start; borrowed */
 };
 
 /* Shares the workers between tenants, and orders each tenant's messages by a policy of its own. It takes over `first` as that

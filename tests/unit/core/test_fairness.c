@@ -360,6 +360,41 @@ START_TEST(a_job_that_is_acked_at_its_start_counts_until_its_end)
 }
 END_TEST
 
+/* A worker with eight slots keeps four more jobs, and acks each at its start. */
+START_TEST(jobs_that_wait_inside_a_worker_do_not_cost_their_tenant_its_share)
+{
+    enum { SLOTS = 8, KEPT = 4, STEPS = 20000 };
+    struct world w;
+    struct {
+        uint64_t id;
+        int left_ms;
+        bool is_long;
+    } slots[SLOTS] = {0};
+    struct hb_message *handle;
+    double long_slots = 0;
+    start_world(&w, HB_ORDER_FIFO);
+    for (int i = 0; i < STEPS; i++)
+        submit_one(&w, i % 50 == 0 ? "a" : "b", i % 50 == 0 ? 'l' : 's', 0, 0, &handle);
+    for (int step = 0; step < STEPS; step++, w.now += MONO_MS) {
+        for (int i = 0; i < SLOTS; i++) {
+            (void)pull_some(&w, KEPT - (unsigned)w.n_running);
+            long_slots += slots[i].is_long ? 1.0 / STEPS : 0;
+            if (--slots[i].left_ms > 0)
+                continue;
+            broker_follow_run(w.b, slots[i].id, false, w.now);
+            size_t first = 0;
+            for (size_t j = 1; j < w.n_running; j++)
+                first = w.running[j].token < w.running[first].token ? j : first;
+            slots[i].is_long = w.names[first][1] == 'l';
+            slots[i].left_ms = slots[i].is_long ? 1000 : 10;
+            slots[i].id = ack_early(&w, first);
+        }
+    }
+    ck_assert_double_eq_tol(long_slots, SLOTS / 2.0, 0.75);
+    end_world(&w);
+}
+END_TEST
+
 START_TEST(a_paused_job_expires_and_a_held_one_keeps_nobody_waiting)
 {
     struct world w;
@@ -514,6 +549,7 @@ Suite *suite(void)
         a_job_that_is_kept_for_later_costs_its_tenant_no_turn,
         a_kept_job_counts_for_its_limit_only_once_it_is_due,
         a_job_that_is_acked_at_its_start_counts_until_its_end,
+        jobs_that_wait_inside_a_worker_do_not_cost_their_tenant_its_share,
         a_paused_job_expires_and_a_held_one_keeps_nobody_waiting,
         each_flood_gets_a_lane_and_quiet_tenants_stay,
         a_crowd_takes_over_only_a_lane_that_is_empty_or_has_no_owner,
