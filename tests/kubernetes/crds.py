@@ -12,6 +12,7 @@ SPECS = {
         "groups": [{"name": str, "rules": [{"alert": str, "expr": str, "for": str, "labels": dict, "annotations": dict}]}]},
     ("keda.sh/v1alpha1", "ScaledObject"): {
         "scaleTargetRef": {"name": str}, "minReplicaCount": int, "maxReplicaCount": int, "pollingInterval": int,
+        "fallback": {"failureThreshold": int, "replicas": int, "behavior": str},
         "triggers": [{"type": str, "metricType": str, "metadata": dict, "authenticationRef": {"name": str}}]},
     ("keda.sh/v1alpha1", "TriggerAuthentication"): {"secretTargetRef": [{"parameter": str, **SECRET_KEY}]},
 }

@@ -43,7 +43,8 @@ def the_values_of_release_0_3_give_the_same_names():
 
 
 def the_daemon_accepts_the_configuration_and_finds_its_secrets():
-    values = {**WITH_TOKEN, "shutdownSeconds": 600, "config": {"broker": {"max_messages": 2000000}}}
+    values = {**WITH_TOKEN, "shutdownSeconds": 600, "config": {
+        "broker": {"max_messages": 2000000}, "management": {"uri": "http://rabbitmq:15672"}}}
     for example in *LAYOUTS, SIDECAR:
         with tempfile.TemporaryDirectory() as root:
             file = chart.config_file(render(example, values), pathlib.Path(root))
@@ -117,6 +118,40 @@ def the_notes_tell_the_workers_what_to_do():
     assert "5673" not in notes and notes.count("use_work_queue") == 2, notes
 
 
+def the_notes_give_the_proxys_workers_their_way_to_rabbitmq():
+    for example, uri, addresses in (
+            ("deployment", "amqp://harbinger@rabbitmq/", "@harbinger.shop.svc:5673/;amqp://USER:PASSWORD@rabbitmq/'"),
+            ("sidecar", ["amqps://harbinger@one:5671/shop?heartbeat=5", "amqps://harbinger@two:5671/shop"],
+             "@127.0.0.1:5673/shop;amqps://USER:PASSWORD@one:5671/shop'")):
+        notes = chart.notes(example, {"config": {"amqp": {"uri": uri}}})
+        assert f"{addresses} worker -E -I harbinger_celery" in notes, notes
+
+
+def keda_keeps_the_workers_running_while_harbinger_is_down():
+    def spec(**scaling):
+        return render(values={"autoscaling": scaling})["ScaledObject"]["spec"]
+    default = {"failureThreshold": 3, "replicas": 1, "behavior": "currentReplicasIfHigher"}
+    equal(spec()["fallback"], default, "the fallback")
+    equal(spec()["triggers"][0]["metricType"], "AverageValue", "the only type with which the fallback works without a ready pod")
+    equal(spec(fallback=None, scaledObject=None)["fallback"], default, "the fallback with values that are reused from release 0.3")
+    equal(spec(fallback={"replicas": 5, "failureThreshold": 0})["fallback"], {**default, "replicas": 5, "failureThreshold": 0})
+    assert "fallback" not in spec(fallback={"enabled": False})
+
+
+def values_pass_through_to_the_scaled_object_and_the_pod():
+    cron = {"type": "cron", "metadata": {"timezone": "UTC", "start": "0 8 * * *", "end": "0 18 * * *", "desiredReplicas": "2"}}
+    env = [{"name": "HARBINGER_MANAGEMENT_URI", "valueFrom": {"secretKeyRef": {"name": "harbinger", "key": "management"}}}]
+    parts = render(values={**WITH_TOKEN, "env": env, "podLabels": {"team": "shop"}, "autoscaling": {
+        "scaledObject": {"pollingInterval": 1, "cooldownPeriod": 0, "triggers": [cron]}}})
+    spec = parts["ScaledObject"]["spec"]
+    equal((spec["pollingInterval"], spec["cooldownPeriod"], spec["triggers"][1:]), (1, 0, [cron]))
+    equal(spec["triggers"][0]["authenticationRef"]["name"], parts["TriggerAuthentication"]["metadata"]["name"])
+    equal(container_of(parts)["env"], env)
+    deployment = parts["Deployment"]["spec"]
+    equal(deployment["template"]["metadata"]["labels"], {**deployment["selector"]["matchLabels"], "team": "shop"})
+    assert "team" not in deployment["selector"]["matchLabels"], "an upgrade cannot change a selector"
+
+
 def the_probes_replace_a_frozen_daemon_in_time():
     for example in *LAYOUTS, SIDECAR:
         container = container_of(render(example))
@@ -157,6 +192,13 @@ def wrong_values_are_refused_with_the_fix():
             (None, {}, "Set image.repository"),
             (None, {"image": {"repository": "r"}}, "Set config.amqp.uri"),
             ("deployment", {"config": {"amqp": {"uri": "amqp://user:secret@rabbitmq/"}}}, "has a password"),
+            ("deployment", {"config": {"management": {"uri": "http://me@shop:secret@rabbitmq:15672"}}}, "HARBINGER_MANAGEMENT_URI"),
+            ("deployment", {"config": {"mode": "predictve"}}, "predictive"),
+            ("deployment", {"config": {"queues": [{"name": "jobs", "mode": "shaddow"}]}}, "predictive"),
+            ("deployment", {"podLabels": {"app.kubernetes.io/name": "shop"}}, "from podLabels"),
+            ("deployment", {"autoscaling": {"scaledObject": {"minReplicaCount": 2}}}, "Set autoscaling.minReplicas"),
+            ("deployment", {"autoscaling": {"fallback": {"replicas": 51}}}, "fallback.replicas must not exceed"),
+            ("sidecar", {"autoscaling": {"scaledObject": {"cooldownPeriod": 60}}}, "Only KEDA"),
             ("deployment", {"config": {"shutdown": {"timeout": "1h"}}}, "Set shutdownSeconds"),
             ("deployment", {"config": {"intake": {"queue": "jobs"}}}, "List the queue in config.queues"),
             ("deployment", {"config": {"backend": "sidecar"}}, "backend"),

@@ -54,10 +54,13 @@ resources:
   requests: {cpu: 100m, memory: 128Mi}
 # Further mounts for Harbinger's container, such as certificates. Add their volumes to podSpec.volumes.
 volumeMounts: []
+# Environment variables for Harbinger's container, as in a pod's spec. They override `config`, and can come from a Secret.
+env: []
 
 # Further fields of the pod's spec, such as imagePullSecrets, nodeSelector, tolerations and volumes.
 podSpec: {}
 podAnnotations: {}
+podLabels: {}
 
 podDisruptionBudget:
   enabled: true
@@ -89,3 +92,12 @@ autoscaling:
   # The queue that these workers consume. The default is the sum over all queues.
   queue: ""
   vhost: ""
+  # Only for keda: the workers that run while Harbinger does not answer. It needs KEDA 2.17, and 2.19 to start them from zero.
+  # Disable it with an older KEDA, which does not know `behavior` and would also scale down to `replicas`.
+  fallback:
+    enabled: true
+    failureThreshold: 3
+    replicas: 1
+    behavior: currentReplicasIfHigher
+  # Only for keda: further fields of the ScaledObject's spec, such as cooldownPeriod and advanced. `triggers` are added to the chart's.
+  scaledObject: {}

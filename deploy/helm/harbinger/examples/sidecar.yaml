@@ -9,12 +9,13 @@ config:
     - name: celery
 worker:
   image: registry.example/shop:1.0
-  command: [celery, --app=shop, worker, --concurrency=4]
+  # The image has deploy/examples/harbinger_celery.py, which brings a worker back from its second address, RabbitMQ's.
+  command: [celery, --app=shop, worker, --concurrency=4, --task-events, --include=harbinger_celery]
   env:
     - name: PASSWORD
       valueFrom: {secretKeyRef: {name: shop, key: rabbitmq-password}}
     - name: CELERY_BROKER_URL
-      value: amqp://shop:$(PASSWORD)@127.0.0.1:5673/
+      value: amqp://shop:$(PASSWORD)@127.0.0.1:5673/;amqp://shop:$(PASSWORD)@rabbitmq/
   securityContext:
     runAsNonRoot: true
     allowPrivilegeEscalation: false

@@ -7,8 +7,17 @@
 {{- if not $config.amqp.uri -}}
   {{- fail "Set config.amqp.uri to RabbitMQ's address, such as amqp://harbinger@rabbitmq/." -}}
 {{- end -}}
-{{- if regexMatch "://[^/@]*:[^/@]+@" (toString $config.amqp.uri) -}}
-  {{- fail "config.amqp.uri has a password, which would be stored in a ConfigMap. Put it into the Secret that passwordSecret names." -}}
+{{- range $section, $advice := dict
+  "amqp" "Put it into the Secret that passwordSecret names."
+  "management" "Remove the login to use that of config.amqp.uri, or set HARBINGER_MANAGEMENT_URI from a Secret in env." -}}
+  {{- if regexMatch "://[^/]*:[^/]+@" (get (get $config $section | default dict) "uri" | toString) -}}
+    {{- fail (printf "config.%s.uri has a password, which would be stored in a ConfigMap. %s" $section $advice) -}}
+  {{- end -}}
+{{- end -}}
+{{- range $label, $_ := include "harbinger.selector" . | fromYaml -}}
+  {{- if hasKey ($.Values.podLabels | default dict) $label -}}
+    {{- fail (printf "Remove %s from podLabels. The chart selects its pods by that label." $label) -}}
+  {{- end -}}
 {{- end -}}
 {{- range $option, $advice := dict
   "proxy.listen" "The chart sets it."
@@ -58,7 +67,16 @@
 {{- else if not $scaling.target -}}
   {{- fail "Set autoscaling.target to the name of your workers' Deployment." -}}
 {{- end -}}
+{{- range $field, $value := dict "scaleTargetRef" "target" "minReplicaCount" "minReplicas" "maxReplicaCount" "maxReplicas" "fallback" "fallback" -}}
+  {{- if hasKey ($scaling.scaledObject | default dict) $field -}}
+    {{- fail (printf "Remove autoscaling.scaledObject.%s. Set autoscaling.%s instead." $field $value) -}}
+  {{- end -}}
+{{- end -}}
+{{- if gt (int (get ($scaling.fallback | default dict) "replicas")) (int $scaling.maxReplicas) -}}
+  {{- fail "autoscaling.fallback.replicas must not exceed autoscaling.maxReplicas." -}}
+{{- end -}}
 {{- if eq $scaling.kind "hpa" -}}
+  {{- if $scaling.scaledObject }}{{ fail "Only KEDA reads autoscaling.scaledObject. Remove it, or set autoscaling.kind to keda." }}{{ end -}}
   {{- if eq (int $scaling.minReplicas) 0 }}{{ fail "An HPA cannot scale to zero. Set autoscaling.kind to keda." }}{{ end -}}
   {{- if not .Values.serviceMonitor.enabled }}{{ fail "An HPA gets its metric from Prometheus. Set serviceMonitor.enabled." }}{{ end -}}
   {{- range $key := list "queue" "vhost" -}}

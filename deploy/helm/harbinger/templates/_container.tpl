@@ -6,6 +6,10 @@ httpGet: {path: {{ index . 1 }}, port: harbinger-http, scheme: {{ include "harbi
 name: harbinger
 image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
+{{- with .Values.env }}
+env:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
 ports:
   - {name: harbinger-http, containerPort: 9690}
 {{- if eq .Values.layout "sidecar" }}

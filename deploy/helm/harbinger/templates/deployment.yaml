@@ -16,6 +16,9 @@ spec:
     metadata:
       labels:
         {{- include "harbinger.selector" . | nindent 8 }}
+        {{- with .Values.podLabels }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       annotations:
         checksum/config: {{ include "harbinger.config" . | sha256sum | quote }}
         {{- with .Values.podAnnotations }}

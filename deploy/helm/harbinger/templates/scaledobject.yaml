@@ -4,6 +4,15 @@
 {{- $url := printf "%s://%s.%s.svc:9690/scale" (include "harbinger.scheme" .) (include "harbinger.name" .) .Release.Namespace -}}
 {{- with $scaling.queue }}{{ $url = print $url "?queue=" (urlquery . | replace "+" "%20") }}{{ end -}}
 {{- with $scaling.vhost }}{{ $url = print $url "&vhost=" (urlquery . | replace "+" "%20") }}{{ end -}}
+{{- /* While there are no workers, the first job waits for the next poll. */ -}}
+{{- $spec := mergeOverwrite (dict "pollingInterval" 5) (omit ($scaling.scaledObject | default dict) "triggers") -}}
+{{- /* The defaults are repeated here, because values that are reused from release 0.3 lack them. KEDA's own default behavior,
+       static, would take a busy Deployment down to `replicas`. */ -}}
+{{- $fallback := $scaling.fallback | default dict -}}
+{{- if dig "enabled" true $fallback -}}
+  {{- $defaults := dict "failureThreshold" 3 "replicas" 1 "behavior" "currentReplicasIfHigher" -}}
+  {{- $_ := set $spec "fallback" (mergeOverwrite $defaults (omit $fallback "enabled")) -}}
+{{- end -}}
 apiVersion: keda.sh/v1alpha1
 kind: ScaledObject
 metadata:
@@ -13,8 +22,7 @@ spec:
     name: {{ include "harbinger.workers" . | quote }}
   minReplicaCount: {{ int $scaling.minReplicas }}
   maxReplicaCount: {{ int $scaling.maxReplicas }}
-  # While there are no workers, the first job waits for the next poll.
-  pollingInterval: 5
+  {{- toYaml $spec | nindent 2 }}
   triggers:
     - type: metrics-api
       metricType: AverageValue
@@ -26,6 +34,11 @@ spec:
         authMode: bearer
       authenticationRef:
         name: {{ include "harbinger.name" . }}
+      {{- end }}
+    {{- with dig "scaledObject" "triggers" list $scaling }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+{{- if .Values.tokenSecret.name }}
 ---
 apiVersion: keda.sh/v1alpha1
 kind: TriggerAuthentication
@@ -34,5 +47,5 @@ metadata:
 spec:
   secretTargetRef:
     - {parameter: token, name: {{ quote .Values.tokenSecret.name }}, key: {{ quote .Values.tokenSecret.key }}}
-      {{- end }}
+{{- end }}
 {{- end }}
