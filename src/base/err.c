@@ -16,6 +16,11 @@ int err_set(struct err *e, int code, const char *fmt, ...)
     return code;
 }
 
+int err_plain(struct err *e, int code)
+{
+    return err_set(e, code, "%s", err_name(code));
+}
+
 int err_prefix(struct err *e, const char *fmt, ...)
 {
     if (e == NULL)

@@ -42,6 +42,9 @@ struct err {
  * may be NULL. */
 int err_set(struct err *e, int code, const char *fmt, ...) PRINTF_LIKE(3, 4);
 
+/* The same with the code's fixed words as the text. */
+int err_plain(struct err *e, int code);
+
 /* Puts the formatted text and ": " before the message. Keeps the code and returns it (0 when `e` is
  * NULL). */
 int err_prefix(struct err *e, const char *fmt, ...) PRINTF_LIKE(2, 3);

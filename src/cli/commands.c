@@ -16,11 +16,11 @@ const struct command commands[] = {
      "clock       the level's virtual clock, if levels share worker time by weights\n"
      "learned     durations learned from acks; only 'harbinger keys' includes Celery's events\n"
      "Only the jobs that Harbinger holds are counted, so a queue that it passes shows none.\n",
-     cli_status_options, .over_grpc = cli_status},
+     cli_status_options, .over_grpc = cli_status, .operands = OPERANDS_NONE},
     {"dlq list", "[--limit N] [--offset N] [--json]", "list the dead letters, oldest first",
      "Dead letters are jobs that were submitted over gRPC. For jobs from the intake, use\n"
      "'harbinger parked list'. Without --limit, the command lists 20.\n",
-     cli_dlq_list_options, .over_grpc = cli_dlq_list},
+     cli_dlq_list_options, .over_grpc = cli_dlq_list, .operands = OPERANDS_NONE},
     {"dlq show", "ID [--json]", "show one dead letter with its headers and payload", "",
      cli_dlq_show_options, .over_grpc = cli_dlq_show},
     {"dlq redrive", "ID | --all | --limit N",
@@ -34,7 +34,7 @@ const struct command commands[] = {
      "One daemon takes no new jobs, for any of its queues, until it is restarted. The proxy's\n"
      "workers then get their jobs from RabbitMQ. Without gRPC, the order goes through RabbitMQ.\n"
      "To switch one queue on all replicas and back, use 'harbinger bypass'.\n",
-     cli_drain_options, .over_grpc = cli_drain},
+     cli_drain_options, .over_grpc = cli_drain, .operands = OPERANDS_NONE},
     {"advise", "RECORDING [-c FILE] [--queue NAME] [OPTION]...",
      "show which recorded fields tell the jobs' durations",
      "RECORDING is the folder of harbingerd's recorder.path, or one of its files. The command\n"
@@ -62,7 +62,7 @@ const struct command commands[] = {
      "running daemon that does not order a queue's jobs, and about Celery's task events.\n"
      "Exit status: 0 no problem, 1 a problem was found, 3 no problem was found, but the check is\n"
      "incomplete. Warnings do not change it.\n",
-     cli_check_options, cli_check, true},
+     cli_check_options, cli_check, true, .operands = OPERANDS_NONE},
     {"completion", "bash | zsh", "print a shell completion script",
      "Installing Harbinger also installs both scripts.\n", cli_completion_options, cli_completion},
     {"gain", "[-c FILE] [--queue NAME] [--limit N] [--json]",
@@ -72,7 +72,7 @@ const struct command commands[] = {
      "other modes it shows what FIFO would have done.\n"
      "latency   from a job's arrival to its end\n"
      "wait      the latency without the job's own duration\n",
-     cli_gain_options, cli_gain, true},
+     cli_gain_options, cli_gain, true, .operands = OPERANDS_NONE},
     {"init", "[--backend NAME] [--uri URI] [--management URI] [--queue NAME]... [OPTION]...",
      "write a first configuration for your RabbitMQ, in shadow mode",
      "With --management the file lists the queues that exist, and with --queue those that you "
@@ -90,7 +90,7 @@ const struct command commands[] = {
      "overdue   the job has run for three times its estimate, and beyond its kind's p99\n"
      "A job that a worker has prefetched is waiting. The kinds of the rows in parentheses are not\n"
      "known. The wanted slots would start every waiting job within a minute.\n",
-     cli_jobs_options, cli_jobs, true},
+     cli_jobs_options, cli_jobs, true, .operands = OPERANDS_NONE},
     {"keys", "[-c FILE] [--queue NAME] [--sort FIELD] [--limit N] [--json | --export static]",
      "list the keys with their durations, waits and levels",
      "Without --queue, the table covers all queues, and --json and --export the first one.\n"
@@ -102,7 +102,7 @@ const struct command commands[] = {
      "level     the level that the key's next job would get in mode: predictive, and why\n"
      "--export static prints the levels as the section static of the configuration, for mode: "
      "static.\n",
-     cli_keys_options, cli_keys, true},
+     cli_keys_options, cli_keys, true, .operands = OPERANDS_NONE},
     {"lab cost", "[OPTION]...", "measure the cost per message on each broker, with empty handlers",
      "Measures throughput, latency and each process's CPU time at four rates, on plain RabbitMQ, "
      "on\n"
@@ -182,7 +182,7 @@ const struct command commands[] = {
      "Prints each job's number, id, key and reason. No job is removed, but RabbitMQ marks them as\n"
      "redelivered. With a list of queues, it covers all named entries, or the one that --queue "
      "selects.\n",
-     cli_parked_list_options, cli_parked_list, true},
+     cli_parked_list_options, cli_parked_list, true, .operands = OPERANDS_NONE},
     {"parked show", "N | ID [-c FILE] [--set KEY=VALUE]... [--json] [--yes]",
      "show one parked job with its properties, headers and payload", "", cli_parked_show_options,
      cli_parked_show, true},
@@ -218,7 +218,7 @@ const struct command commands[] = {
      "without rpc.durable stay.\n"
      "Without --yes nothing is dropped. Exit status: 0 done, 1 a step was refused, 3 RabbitMQ or\n"
      "harbingerd could not be reached. The output says what was not covered.\n",
-     cli_purge_options, cli_purge, true, .moves_jobs = true},
+     cli_purge_options, cli_purge, true, .moves_jobs = true, .operands = OPERANDS_NO_QUEUE},
     {"replay", "JOURNAL [OPTION]...", "repeat the decisions in a daemon's journal",
      "JOURNAL is the file in the daemon's journal.path. With the daemon's configuration, every "
      "decision\n"
@@ -242,7 +242,7 @@ const struct command commands[] = {
      "count the jobs in a queue's spill queues",
      "Asks RabbitMQ, so harbingerd need not run. Jobs that a daemon holds are not counted.\n"
      "With a list of queues, it covers all named entries, or the one that --queue selects.\n",
-     cli_spill_status_options, cli_spill_status, true},
+     cli_spill_status_options, cli_spill_status, true, .operands = OPERANDS_NO_QUEUE},
     {"spill restore", "[-c FILE] [--set KEY=VALUE]... [--queue NAME] [--delete] [OPTION]...",
      "move spilled jobs back into their queue, oldest first",
      "A running harbingerd does this by itself when it stops holding the queue. Use the command,\n"
@@ -251,14 +251,15 @@ const struct command commands[] = {
      "duplicate one batch. The command stops at the queue's length limit; run it again later.\n"
      "It sees a limit or a TTL that a policy sets only with management.uri.\n"
      "Exit status: 0 done, 1 jobs are left, 3 RabbitMQ could not be reached.\n",
-     cli_spill_restore_options, cli_spill_restore, true, .moves_jobs = true},
+     cli_spill_restore_options, cli_spill_restore, true, .moves_jobs = true,
+     .operands = OPERANDS_NO_QUEUE},
     {"top", "[-c FILE] [--queue NAME] [--interval SECONDS]",
      "show a live view of a running harbingerd",
      "Shows rates, waiting jobs, workers, and the keys with the most work, once a second. Press q "
      "or\n"
      "Ctrl-C to quit. If standard output is not a terminal, the screens are printed one after "
      "another.\n",
-     cli_top_options, cli_top, true},
+     cli_top_options, cli_top, true, .operands = OPERANDS_NONE},
     {"trace convert", "[--format NAME] [OPTION]... [FILE] [--out FILE]",
      "convert a job log into a trace",
      "The log may be gzipped, and its rows may be in any order. Bad and skipped rows are counted "
@@ -320,6 +321,7 @@ const struct command commands[] = {
      "loses nothing, and a kill can duplicate one batch. The command stops at the queue's length\n"
      "limit; run it again later.\n"
      "Exit status: 0 done, 1 jobs are left, 3 RabbitMQ could not be reached.\n",
-     cli_work_restore_options, cli_work_restore, true, .moves_jobs = true},
+     cli_work_restore_options, cli_work_restore, true, .moves_jobs = true,
+     .operands = OPERANDS_NO_QUEUE},
     {0},
 };

@@ -178,6 +178,11 @@ static int no_such_command(char **words, int n)
 static int call(struct args *w)
 {
     signal(SIGPIPE, SIG_IGN); /* a reader that went is an error of the output */
+    if (w->n_operands > 0 && w->command->operands != OPERANDS_ANY)
+        return args_usage(w, "unexpected argument '%s'%s", w->operands[0],
+                          w->command->operands == OPERANDS_NO_QUEUE
+                              ? ": the configuration or --queue names the queue"
+                              : "");
     return w->command->over_grpc != NULL ? server_ask(w) : w->command->run(w);
 }
 

@@ -8,12 +8,12 @@ harbinger_cli = executable('harbinger',
   'lab/simulate.c', 'lab/simulate_input.c', 'lab/simulate_notes.c', 'lab/simulate_print.c', 'lab/simulate_tenants.c',
   'lab/trace.c', 'lab/trace_convert.c',
   'lab/trace_generate.c', 'lab/trace_info.c',
-  'ops/check.c', 'ops/dlq.c', 'ops/drain.c', 'ops/init.c', 'ops/init_survey.c', 'ops/init_text.c', 'ops/keys.c',
-  'ops/keys_export.c', 'ops/parked.c', 'ops/parked_copy.c', 'ops/parked_guard.c', 'ops/parked_redrive.c',
+  'ops/ask.c', 'ops/check.c', 'ops/dlq.c', 'ops/drain.c', 'ops/init.c', 'ops/init_survey.c', 'ops/init_text.c', 'ops/keys.c',
+  'ops/parked.c', 'ops/parked_copy.c', 'ops/parked_guard.c', 'ops/parked_redrive.c',
   'ops/parked_rotate.c', 'ops/parked_show.c', 'ops/screen.c', 'ops/sender.c', 'ops/status.c', 'ops/top.c',
   'ops/spill.c', 'ops/spill_reader.c', 'ops/spill_restore.c',
-  'ops/bypass.c', 'ops/caller.c', 'ops/check_hold.c', 'ops/marker.c', 'ops/gain.c', 'ops/jobs.c', 'ops/purge.c', 'ops/unforward.c',
-  'ops/drain_call.c', 'ops/pause.c', 'ops/purge_call.c', 'ops/why.c',
+  'ops/bypass.c', 'ops/caller.c', 'ops/marker.c', 'ops/gain.c', 'ops/jobs.c', 'ops/purge.c', 'ops/unforward.c',
+  'ops/pause.c', 'ops/why.c',
   dependencies: [advise_dep, checks_dep, client_dep, config_dep, experiment_dep, http_dep, replica_dep], install: true)
 
 # The uninstalled program finds the lab's scripts as the installed one does, wherever the build folder is.

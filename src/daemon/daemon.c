@@ -327,7 +327,7 @@ struct daemon *daemon_new(const struct conf_from *from, struct conf *conf,
     struct daemon *d = calloc(1, sizeof *d);
     if (d == NULL) {
         conf_fini(conf);
-        err_set(err, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+        err_plain(err, ERR_NOMEM);
         return NULL;
     }
     d->from = *from;

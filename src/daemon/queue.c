@@ -433,7 +433,7 @@ static int make_parts(struct queue *q, struct err *err)
     if (r < 0)
         return err_set(err, r, "snapshots: %s", err_name(r));
     if (meter_init(&q->meter, o->conf, q->pipeline) < 0)
-        return err_set(err, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+        return err_plain(err, ERR_NOMEM);
     if (reads_celery_events(o->conf))
         r = celery_events_new(o->consume, o->conf->celery.event_exchange, q->pipeline,
                               &q->celery_events);
@@ -476,7 +476,7 @@ static int join_replicas(struct queue *q, struct err *err)
                                       queue_can_hold(q) ? on_replica_news : NULL,
                                       q};
     int r = replica_queue_new(q->options.replicas, &o, &q->replicas);
-    return r < 0 ? err_set(err, r, "%s", err_name(r)) : 0;
+    return r < 0 ? err_plain(err, r) : 0;
 }
 
 static int make_check(struct queue *q, struct err *err)
@@ -491,14 +491,14 @@ static int make_check(struct queue *q, struct err *err)
                                     .on_facts = on_looked,
                                     .ctx = q};
     int r = queue_check_new(&o, &q->check);
-    return r < 0 ? err_set(err, r, "%s", err_name(r)) : 0;
+    return r < 0 ? err_plain(err, r) : 0;
 }
 
 int queue_new(const struct queue_options *o, struct queue **out, struct err *err)
 {
     struct queue *q = calloc(1, sizeof *q);
     if (q == NULL)
-        return err_set(err, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+        return err_plain(err, ERR_NOMEM);
     q->options = *o;
     q->window_bytes = o->conf->intake.window_bytes;
     sm_init(&q->sm, states, QUEUE_STARTING);
@@ -514,7 +514,7 @@ int queue_new(const struct queue_options *o, struct queue **out, struct err *err
                                                      .is_fit = is_fit,
                                                      .ctx = q});
     if (r == 0 && steering_init(q) < 0)
-        r = err_set(err, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+        r = err_plain(err, ERR_NOMEM);
     if (r == 0)
         r = make_parts(q, err);
     if (r == 0)

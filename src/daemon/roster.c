@@ -251,7 +251,7 @@ int roster_init(struct roster *r, const struct roster_options *o, struct err *er
     list_init(&r->vhosts);
     r->review = timer_new(o->base, on_review, r);
     if (r->review == NULL)
-        return err_set(err, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+        return err_plain(err, ERR_NOMEM);
     if (conf_has_queues(o->conf)) {
         use_small_pages();
         return roster_add_named(r, err);

@@ -128,7 +128,7 @@ int member_add(struct roster *r, const struct conf_entry *entry, const char *vho
     struct wanted_queue wanted = {entry, vhost, name};
     struct member *m = calloc(1, sizeof *m);
     if (m == NULL)
-        return err_set(err, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+        return err_plain(err, ERR_NOMEM);
     m->roster = r;
     m->used_at = clock_now();
     list_push_back(&r->members, &m->node);

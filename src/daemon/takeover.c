@@ -208,7 +208,7 @@ void takeover_spawn(struct takeover *t)
     char **environment = environment_for_successor();
     int r = environment != NULL
                 ? spawn_detached(plan->program, plan->arguments, environment, pair[1], &err)
-                : err_set(&err, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+                : err_plain(&err, ERR_NOMEM);
     free(environment);
     close(pair[1]);
     if (r == 0) {

@@ -158,7 +158,7 @@ int vhost_open_link(struct vhost *v, const char *queue, struct link **out, struc
     struct link_options o = publishing_options(v);
     struct own_link *own = calloc(1, sizeof *own);
     if (own == NULL)
-        return err_set(err, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+        return err_plain(err, ERR_NOMEM);
     named_log_init(&own->log, v->options.log, v->conf.vhost, queue);
     o.has_many_channels = false;
     int r = link_new(v->options.base, &own->log.sink, &o, &own->link, err);
@@ -271,7 +271,7 @@ static int make_shared_parts(struct vhost *v, struct err *err)
     if (replicas_new(v->consume, v->publish, v->options.daemon_conf, v->options.instance,
                      &v->replicas) < 0 ||
         bypasses_new(v->consume, v->replicas, v->options.daemon_conf, &v->bypasses) < 0)
-        return err_set(err, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+        return err_plain(err, ERR_NOMEM);
     if (!c->celery.enable_events)
         return 0;
     int r = celery_control_new(v->publish, c->celery.control_exchange, &v->celery_control);
@@ -283,7 +283,7 @@ int vhost_new(const struct vhost_options *o, struct conf *conf, struct vhost **o
     struct vhost *v = calloc(1, sizeof *v);
     if (v == NULL) {
         conf_fini(conf);
-        return err_set(err, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+        return err_plain(err, ERR_NOMEM);
     }
     v->options = *o;
     v->conf = *conf;
@@ -298,7 +298,7 @@ int vhost_new(const struct vhost_options *o, struct conf *conf, struct vhost **o
     }
     int r = make_links(v, err);
     if (r == 0 && management_new(o->base, &v->conf, &v->management) < 0)
-        r = err_set(err, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+        r = err_plain(err, ERR_NOMEM);
     if (r == 0 && o->first == NULL)
         r = make_shared_parts(v, err);
     if (r < 0) {

@@ -15,6 +15,30 @@ const char *answer_text(const json_t *o, const char *member)
     return text != NULL ? text : "";
 }
 
+void answer_print_text(const char *before, const json_t *o, const char *member)
+{
+    const char *text = answer_text(o, member);
+    if (text[0] == '\0')
+        return;
+    fputs(before, stdout);
+    cli_print_string(text, SIZE_MAX);
+}
+
+int answer_dump(const json_t *json, size_t flags)
+{
+    int r = json_dumpf(json, stdout, flags);
+    puts("");
+    return r == 0 ? CLI_OK : CLI_FAILED;
+}
+
+const char *answer_words(const char *const pairs[][2], const char *name)
+{
+    for (size_t i = 0; pairs[i][0] != NULL; i++)
+        if (strcmp(pairs[i][0], name) == 0)
+            return pairs[i][1];
+    return name;
+}
+
 void answer_write_name(FILE *f, const char *name, const char *vhost)
 {
     fputs("queue '", f);
@@ -38,7 +62,7 @@ void answer_print_field(const char *before, const json_t *field)
     cli_format_ms(answer_number(field, "shortest_ms"), shortest);
     cli_format_ms(answer_number(field, "longest_ms"), longest);
     fputs(before, stdout);
-    cli_print_text(name, strlen(name), SIZE_MAX);
+    cli_print_string(name, SIZE_MAX);
     printf(": %s to %s, explains %.0f %%", shortest, longest,
            100 * answer_number(field, "explains"));
 }
@@ -48,8 +72,7 @@ void answer_print(const struct args *w, const json_t *answer,
 {
     const json_t *queues = json_object_get(answer, "queues");
     if (args_given(w, "json")) {
-        json_dumpf(answer, stdout, JSON_INDENT(2) | JSON_REAL_PRECISION(9));
-        puts("");
+        answer_dump(answer, JSON_INDENT(2) | JSON_REAL_PRECISION(9));
         return;
     }
     if (json_array_size(queues) == 0)

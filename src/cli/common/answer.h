@@ -11,6 +11,15 @@
 double answer_number(const json_t *o, const char *member);
 const char *answer_text(const json_t *o, const char *member);
 
+/* Prints `before` and the member's text, which is escaped. It prints nothing if the text is missing or empty. */
+void answer_print_text(const char *before, const json_t *o, const char *member);
+
+/* Prints the JSON and a newline; `flags` are those of json_dumpf. Returns an exit code, which is CLI_FAILED for NULL. */
+int answer_dump(const json_t *json, size_t flags);
+
+/* Looks a name up in pairs of a name and its words, which end with {0}. A name that is not there stands for itself. */
+const char *answer_words(const char *const pairs[][2], const char *name);
+
 /* Writes "queue 'NAME' in vhost 'VHOST'". The names are escaped, because whoever declares a queue chooses them. */
 void answer_write_name(FILE *f, const char *name, const char *vhost);
 /* The same for an element, on standard output. */

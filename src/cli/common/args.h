@@ -23,6 +23,12 @@ struct args;
 struct daemon_ports;
 struct server;
 
+enum command_operands {
+    OPERANDS_ANY, /* the command checks them itself */
+    OPERANDS_NONE,
+    OPERANDS_NO_QUEUE, /* none, and the error says how to name the queue */
+};
+
 struct command {
     const char *name; /* of one or two words */
     const char *args; /* for the usage line */
@@ -33,6 +39,7 @@ struct command {
     bool asks;                            /* a running harbingerd over HTTP, or its RabbitMQ */
     int (*over_grpc)(struct server *s);   /* instead of `run`: asks a Harbinger so */
     bool moves_jobs; /* or drops them, so a guessed configuration alone must not choose the queue */
+    enum command_operands operands;
 };
 
 /* A parsed command line. */

@@ -14,7 +14,10 @@ enum { CLI_OK = 0, CLI_FAILED = 1, CLI_USAGE = 2, CLI_UNREACHABLE = 3, CLI_NOT_F
 /* Prints bytes from outside, control characters and what is no UTF-8 as \xNN; at most `max` bytes
  * of them, then "...". Returns how many columns that takes. */
 size_t cli_print_text(const char *text, size_t n, size_t max);
-/* The same into another stream. */
+/* The same for a terminated text. */
+size_t cli_print_string(const char *text, size_t max);
+
+/* As cli_print_text, into another stream. */
 size_t cli_write_text(FILE *f, const char *text, size_t n, size_t max);
 
 /* "1.2 s", "3 min", "2 h": for people. */

@@ -148,10 +148,9 @@ int queue_choose_one(const struct args *w, const struct conf *c, struct conf *ou
 int queue_load_one(const struct args *w, bool files, struct conf *out)
 {
     struct conf all;
-    struct conf_errors errors = {0};
     *out = (struct conf){0};
-    if (rabbit_conf(w, files, &all, &errors) < 0)
-        return rabbit_conf_failed(&errors);
+    if (!rabbit_load(w, files, &all))
+        return CLI_FAILED;
     int code = queue_choose_one(w, &all, out);
     conf_fini(&all);
     return code;

@@ -36,6 +36,15 @@ int rabbit_conf_failed(const struct conf_errors *errors)
     return CLI_FAILED;
 }
 
+bool rabbit_load(const struct args *w, bool files, struct conf *out)
+{
+    struct conf_errors errors = {0};
+    if (rabbit_conf(w, files, out, &errors) == 0)
+        return true;
+    rabbit_conf_failed(&errors);
+    return false;
+}
+
 static int read_password(void *ctx, struct buf *out)
 {
     struct rabbit *r = ctx;
@@ -118,7 +127,7 @@ bool rabbit_call(struct rabbit *r, amqp_method_number_t id, void *decoded,
     if (code == 0)
         code = channel_call(ch, id, decoded, on_reply);
     if (code < 0)
-        err_set(&r->why, code, "%s", err_name(code));
+        err_plain(&r->why, code);
     bool done = code == 0 && rabbit_run(r, &call.done, ANSWER_FOR) && !call.refused;
     channel_free(ch);
     return done;
@@ -136,7 +145,7 @@ int rabbit_open(struct rabbit *r, const struct conf *c)
 {
     *r = (struct rabbit){.conf = c, .base = event_base_new()};
     if (r->base == NULL)
-        return err_set(&r->why, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+        return err_plain(&r->why, ERR_NOMEM);
     struct link_options o = {
         .name = "cli",
         .instance = c->instance[0] != '\0' ? c->instance : NULL,

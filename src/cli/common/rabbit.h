@@ -31,6 +31,9 @@ int rabbit_conf(const struct args *w, bool files, struct conf *out,
 /* Says what is wrong with it, on standard error. CLI_FAILED. */
 int rabbit_conf_failed(const struct conf_errors *errors);
 
+/* Both in one. Returns false after printing what is wrong. */
+bool rabbit_load(const struct args *w, bool files, struct conf *out) MUST_CHECK;
+
 struct rabbit {
     struct event_base *base;
     struct tls_caller tls;
@@ -45,7 +48,7 @@ struct rabbit {
 /* 0; or negative with the reason in r->why, which names the address; ERR_REFUSED: the login. Borrows the
  * configuration. rabbit_close in any case. */
 int rabbit_open(struct rabbit *r, const struct conf *c) MUST_CHECK;
-/* What was not acknowledged goes back to its queue. */
+/* What was not acknowledged goes back to its queue. A zeroed struct may be closed too. */
 void rabbit_close(struct rabbit *r);
 
 /* Calls a synchronous method on a channel of its own and waits. `reply` gets the decoded answer, which is valid in the

@@ -39,6 +39,11 @@ size_t cli_print_text(const char *text, size_t n, size_t max)
     return cli_write_text(stdout, text, n, max);
 }
 
+size_t cli_print_string(const char *text, size_t max)
+{
+    return cli_print_text(text, strlen(text), max);
+}
+
 void cli_format_age(int64_t ms, char out[32])
 {
     if (ms < 1000)

@@ -129,7 +129,7 @@ static int fail(const struct switching *s)
 
 static int fail_at_rabbitmq(const struct switching *s)
 {
-    int code = spill_failed(&s->rabbit);
+    int code = ask_failed(&s->rabbit);
     print_what_stays(s);
     return code;
 }
@@ -162,7 +162,7 @@ static bool count_spilled(struct switching *s)
     struct rabbit *r = &s->rabbit;
     struct spill_queues spill = {0};
     conf_spill_queue_name(r->conf, 0, spill.names[0]);
-    if (!spill_count_one(r, spill.names[0], &spill.lanes[0]))
+    if (!ask_count(r, spill.names[0], &spill.lanes[0]))
         return r->refused_with == AMQP_ACCESS_REFUSED && !r->conf->spill.enabled;
     bool is_counted = !spill.lanes[0].exists || spill_count(r, &spill);
     s->n_spilled = spill.ready;
@@ -206,7 +206,7 @@ static int await_replicas(struct switching *s)
 
 static int marker_failed(const struct rabbit *r)
 {
-    int code = spill_failed(r);
+    int code = ask_failed(r);
     if (r->refused_with == AMQP_ACCESS_REFUSED)
         fputs("harbinger: nothing was changed. Grant the user in amqp.uri configure, write and "
               "read on names that begin with " CONF_BYPASS_MARKER "\n",
@@ -218,7 +218,6 @@ static int switch_queue(struct switching *s, const struct conf *all, const struc
 {
     struct rabbit *r = &s->rabbit;
     const char *queue = own->intake.queue;
-    int code;
     if (own->backend == CONF_BACKEND_RABBITMQ) {
         fprintf(stderr,
                 "harbinger: '%s' has backend: rabbitmq, which cannot be bypassed. Its waiting jobs "
@@ -227,14 +226,11 @@ static int switch_queue(struct switching *s, const struct conf *all, const struc
                 queue);
         return CLI_FAILED;
     }
-    if (rabbit_open(r, own) < 0)
-        code = spill_failed(r);
-    else if ((s->caller = caller_new(r, all)) == NULL)
-        code = cli_no_memory();
-    else if (turns_on(s) ? marker_set(r, queue) : marker_remove(r, queue))
-        code = await_replicas(s);
-    else
-        code = marker_failed(r);
+    int code = caller_open(r, all, own, &s->caller);
+    if (code == CLI_OK) {
+        bool is_recorded = turns_on(s) ? marker_set(r, queue) : marker_remove(r, queue);
+        code = is_recorded ? await_replicas(s) : marker_failed(r);
+    }
     caller_free(s->caller);
     rabbit_close(r);
     buf_fini(&s->told);
@@ -310,13 +306,12 @@ int cli_bypass(struct args *w)
 {
     struct switching s = {0};
     struct conf all, own = {0};
-    struct conf_errors errors = {0};
     struct queue_choice choice;
     int code = take_arguments(w, &s);
     if (code != CLI_OK)
         return code;
-    if (rabbit_conf(w, true, &all, &errors) < 0)
-        return rabbit_conf_failed(&errors);
+    if (!rabbit_load(w, true, &all))
+        return CLI_FAILED;
     code = queue_choose(w, &all, &choice);
     if (code == CLI_OK && !args_given(w, "queue"))
         code = list(&all, &choice);

@@ -1,10 +1,11 @@
 #include "cli/ops/caller.h"
 
-#include "cli/ops/spill.h"
+#include "cli/ops/ask.h"
 #include "io/amqp/channel.h"
 #include "io/os/clock.h"
 #include "io/os/random.h"
 #include "io/amqp/uri.h"
+#include "cli/common/cli.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -123,7 +124,7 @@ bool caller_count(struct caller *c)
     struct queue_count reports;
     c->roll.round++;
     c->roll.n_answers = 0;
-    if (!spill_count_one(c->rabbit, c->roll.reports_queue, &reports))
+    if (!ask_count(c->rabbit, c->roll.reports_queue, &reports))
         return false;
     c->roll.n_consumers = reports.consumers;
     return true;
@@ -146,6 +147,11 @@ bool caller_call(struct caller *c, enum roll_expectation expects)
     return !c->rabbit->lost;
 }
 
+bool caller_round(struct caller *c)
+{
+    return caller_count(c) && caller_call(c, ROLL_EXPECTS_NOTHING);
+}
+
 bool caller_order(struct caller *c, enum roll_order order, uint64_t only)
 {
     c->call.order = order;
@@ -153,7 +159,7 @@ bool caller_order(struct caller *c, enum roll_order order, uint64_t only)
     for (size_t i = 0; i < c->roll.n_answers; i++)
         if (only == 0 || c->roll.answers[i].sender == only)
             roll_call_address(&c->call, &c->roll.answers[i], clock_now());
-    return caller_count(c) && caller_call(c, ROLL_EXPECTS_NOTHING);
+    return caller_round(c);
 }
 
 struct caller *caller_new(struct rabbit *r, const struct conf *daemon_conf)
@@ -172,6 +178,15 @@ struct caller *caller_new(struct rabbit *r, const struct conf *daemon_conf)
                        "and amqp.topology: declare",
                        off);
     return c;
+}
+
+int caller_open(struct rabbit *r, const struct conf *daemon_conf, const struct conf *own,
+                struct caller **out)
+{
+    if (rabbit_open(r, own) < 0)
+        return ask_failed(r);
+    *out = caller_new(r, daemon_conf);
+    return *out != NULL ? CLI_OK : cli_no_memory();
 }
 
 void caller_free(struct caller *c)

@@ -25,6 +25,11 @@ struct caller {
 
 /* Borrows `r`, which is open. `daemon_conf` is the whole configuration, not the queue's. Returns NULL if memory is short. */
 struct caller *caller_new(struct rabbit *r, const struct conf *daemon_conf);
+/* Connects `r` with the queue's configuration `own`, and makes a caller. Returns CLI_OK, or an exit code after printing the
+ * reason. Call rabbit_close in any case. */
+int caller_open(struct rabbit *r, const struct conf *daemon_conf, const struct conf *own,
+                struct caller **out) MUST_CHECK;
+
 /* NULL does nothing. */
 void caller_free(struct caller *c);
 
@@ -32,6 +37,9 @@ void caller_free(struct caller *c);
 bool caller_count(struct caller *c) MUST_CHECK;
 /* Calls, and waits until all who are known have answered, or for a short while. Returns false if the connection is lost. */
 bool caller_call(struct caller *c, enum roll_expectation expects) MUST_CHECK;
+/* A whole round that waits for no state: caller_count, and then caller_call. */
+bool caller_round(struct caller *c) MUST_CHECK;
+
 /* Tells the replicas that have answered the latest round to purge or drain, in a new round; with `only` other than 0, just
  * that one. The addressees are in c->call. One that has not obeyed by the return never will. Returns as caller_count. */
 bool caller_order(struct caller *c, enum roll_order order, uint64_t only) MUST_CHECK;

@@ -4,11 +4,16 @@
 #include "check/warnings.h"
 #include "cli/common/cli.h"
 #include "cli/common/rabbit.h"
-#include "cli/ops/check_hold.h"
 #include "cli/ops/commands.h"
 #include "io/http/json.h"
+#include "cli/ops/ask.h"
+#include "cli/ops/caller.h"
+#include "cli/ops/marker.h"
+#include "cli/common/answer.h"
 
 #include <string.h>
+#include <inttypes.h>
+#include <jansson.h>
 
 #define ANSWER_FOR (180 * MONO_S) /* for all questions; each has its own limit */
 
@@ -18,34 +23,95 @@ const struct command_option cli_check_options[] = {
     {0},
 };
 
-/* ---- asking ---- */
+/* ---- whether the running daemons order a queue's jobs ---- */
 
-struct outcome {
-    bool done, lost;
+/* The arrays belong to it. Their objects also have vhost and queue if the configuration has a list. */
+struct hold_report {
+    const struct conf *daemon_conf; /* borrowed */
+    json_t *states;                 /* objects: instance, state, obstacle, reason */
+    json_t *warnings;               /* objects: where, what, fix */
+    char unknown[704];              /* why some daemon's state is missing, or "" */
 };
 
-static void on_done(void *ctx, bool lost)
+static void append(json_t *to, json_t *entry, const struct conf *c)
 {
-    struct outcome *outcome = ctx;
-    *outcome = (struct outcome){true, lost};
+    if (c->is_listed) {
+        (void)json_object_set_new(entry, "vhost", text_json(c->vhost));
+        (void)json_object_set_new(entry, "queue", text_json(c->intake.queue));
+    }
+    (void)json_array_append_new(to, entry);
 }
 
-static bool collect(struct rabbit *r, struct evidence *e)
+static void warn(struct hold_report *h, const struct conf *c, const char *what, const char *fix)
 {
-    struct outcome outcome = {0};
-    struct inquiry *inquiry = NULL;
-    struct inquiry_job job = {.link = r->link,
-                              .evidence = e,
-                              .topology = true,
-                              .trials = INQUIRY_ALL_TRIALS,
-                              .done = on_done,
-                              .ctx = &outcome};
-    bool done = management_new(r->base, r->conf, &job.management) == 0 &&
-                inquiry_run(&job, &inquiry) == 0 && rabbit_run(r, &outcome.done, ANSWER_FOR);
-    inquiry_free(inquiry);
-    management_free(job.management);
-    return done && !outcome.lost;
+    char where[600];
+    (void)snprintf(where, sizeof where, c->is_listed ? "queue '%s' in vhost '%s'" : "queue '%s'",
+                   c->intake.queue, c->vhost);
+    append(h->warnings,
+           json_pack("{s:o, s:o, s:o}", "where", text_json(where), "what", text_json(what), "fix",
+                     text_json(fix)),
+           c);
 }
+
+/* A reason has the form "PROBLEM; FIX". */
+static void add_answer(struct hold_report *h, const struct conf *c, const struct roll_answer *a)
+{
+    char what[1024];
+    const char *rest = strstr(a->reason, "; ");
+    append(h->states,
+           json_pack("{s:o, s:o, s:o, s:o}", "instance", text_json(a->instance), "state",
+                     text_json(a->state), "obstacle", text_json(a->obstacle), "reason",
+                     text_json(a->reason)),
+           c);
+    if (!a->is_unordered)
+        return;
+    (void)snprintf(what, sizeof what, "the daemon '%s' does not order its jobs (%s): %.*s",
+                   a->instance, a->obstacle,
+                   (int)(rest != NULL ? (size_t)(rest - a->reason) : strlen(a->reason)), a->reason);
+    warn(h, c, what, rest != NULL ? rest + 2 : "");
+}
+
+/* A bypass that was forgotten would surprise whoever starts the daemon. */
+static void add_marker(struct hold_report *h, struct rabbit *r)
+{
+    bool has_any, is_set;
+    if (marker_read(r, NULL, &has_any) && has_any &&
+        marker_read(r, r->conf->intake.queue, &is_set) && is_set)
+        warn(h, r->conf, "a bypass is recorded for it", "run 'harbinger bypass QUEUE --off'");
+}
+
+/* After one silence no other queue is asked about, since each would wait as long. */
+static void call(struct hold_report *h, struct caller *c)
+{
+    if (h->unknown[0] != '\0' || !caller_count(c) || c->roll.n_consumers == 0 ||
+        !caller_call(c, ROLL_EXPECTS_NOTHING))
+        return;
+    uint32_t n_silent = roll_n_silent(&c->roll);
+    if (c->problem[0] != '\0')
+        (void)snprintf(h->unknown, sizeof h->unknown, "%s", c->problem);
+    else if (n_silent > 0)
+        (void)snprintf(h->unknown, sizeof h->unknown,
+                       "no answer from %" PRIu32 " of the daemons of '%s'", n_silent,
+                       c->rabbit->conf->intake.queue);
+}
+
+/* Adds the queue of r->conf. A state that cannot be learned is no finding, because the configuration may still be right. */
+static void hold_report_add(struct hold_report *h, struct rabbit *r)
+{
+    if (r->conf->backend != CONF_BACKEND_HARBINGER)
+        return;
+    struct caller *c = caller_new(r, h->daemon_conf);
+    if (c == NULL)
+        return;
+    call(h, c);
+    for (size_t i = 0; i < c->roll.n_answers; i++)
+        add_answer(h, r->conf, &c->roll.answers[i]);
+    if (c->roll.n_answers == 0 && !link_is_blocked(r->link))
+        add_marker(h, r);
+    caller_free(c);
+}
+
+/* ---- asking RabbitMQ ---- */
 
 /* RabbitMQ does not show whether a worker sends events, so this is only a warning, once for each vhost. The workers of a work
  * queue have the module for the sidecar, which turns the events on. */
@@ -74,7 +140,9 @@ static bool check(const struct conf *c, struct verdict *v, struct hold_report *h
     struct evidence e;
     evidence_init(&e, c);
     e.counts_spilled = true;
-    bool is_collected = rabbit_open(&r, c) == 0 && collect(&r, &e);
+    struct inquiry_job job = {.evidence = &e, .topology = true, .trials = INQUIRY_ALL_TRIALS};
+    bool is_collected =
+        rabbit_open(&r, c) == 0 && ask_evidence(&r, job, ANSWER_FOR) == ASK_ANSWERED;
     if (is_collected)
         judge(&e, v);
     else if (r.why.code == ERR_REFUSED)
@@ -101,26 +169,37 @@ struct column {
     const char *before, *member;
 };
 
-static void print_entries(const json_t *entries, const struct column columns[3])
+/* The last column has no member. */
+static void print_entries(const json_t *entries, const struct column *columns)
 {
     for (size_t i = 0; i < json_array_size(entries); i++) {
-        for (const struct column *c = columns; c < columns + 3 && c->member != NULL; c++) {
-            const char *text =
-                json_string_value(json_object_get(json_array_get(entries, i), c->member));
-            if (text == NULL || text[0] == '\0')
-                continue;
-            fputs(c->before, stdout);
-            cli_print_text(text, strlen(text), SIZE_MAX);
-        }
+        for (const struct column *c = columns; c->member != NULL; c++)
+            answer_print_text(c->before, json_array_get(entries, i), c->member);
+        puts("");
+    }
+}
+
+static void print_states(const struct hold_report *h)
+{
+    static const struct column state[] = {{"state: ", "state"},
+                                          {", queue ", "queue"},
+                                          {", daemon ", "instance"},
+                                          {", obstacle ", "obstacle"},
+                                          {0}};
+    print_entries(h->states, state);
+    if (h->unknown[0] != '\0') {
+        fputs("state: unknown, see 'harbinger top': ", stdout);
+        cli_print_string(h->unknown, SIZE_MAX);
         puts("");
     }
 }
 
 static void print(const struct verdict *v)
 {
-    static const struct column finding[3] = {{"", "where"}, {": ", "what"}, {"; fix: ", "fix"}};
-    static const struct column unseen[3] = {{"not checked: ", "what"}, {": ", "why"}};
-    static const struct column rule[3] = {{"rule: ", "rule"}, {": ", "state"}, {": ", "detail"}};
+    static const struct column finding[] = {{"", "where"}, {": ", "what"}, {"; fix: ", "fix"}, {0}};
+    static const struct column unseen[] = {{"not checked: ", "what"}, {": ", "why"}, {0}};
+    static const struct column rule[] = {
+        {"rule: ", "rule"}, {": ", "state"}, {": ", "detail"}, {0}};
     print_entries(v->findings, finding);
     print_entries(v->unseen, unseen);
     print_entries(v->rules, rule);
@@ -137,8 +216,8 @@ static void print_conclusion(const struct verdict *v, const char *configuration)
 
 static void print_warnings(const json_t *warnings)
 {
-    static const struct column warning[3] = {
-        {"warning: ", "where"}, {": ", "what"}, {"; fix: ", "fix"}};
+    static const struct column warning[] = {
+        {"warning: ", "where"}, {": ", "what"}, {"; fix: ", "fix"}, {0}};
     print_entries(warnings, warning);
 }
 
@@ -150,8 +229,7 @@ static void print_json(const struct verdict *v, json_t *hold, json_t *warnings,
     json_object_update(all, members);
     json_object_set(all, "hold", hold);
     json_object_set(all, "warnings", warnings);
-    json_dumpf(all, stdout, JSON_INDENT(2));
-    puts("");
+    answer_dump(all, JSON_INDENT(2));
     json_decref(members);
     json_decref(all);
 }
@@ -245,7 +323,7 @@ static int conclude(const struct args *w, const struct verdict *all, const struc
     if (args_given(w, "json")) {
         print_json(all, hold->states, warnings, configuration);
     } else {
-        hold_report_print(hold);
+        print_states(hold);
         print_warnings(warnings);
         print_conclusion(all, configuration);
     }
@@ -259,12 +337,10 @@ int cli_check(struct args *w)
     struct conf conf;
     struct conf_errors errors = {0};
     struct verdict general, all;
-    struct hold_report hold;
-    if (w->n_operands > 0)
-        return args_usage(w, "unexpected argument '%s'", w->operands[0]);
+    struct hold_report hold = {&conf, json_array(), json_array(), ""};
     verdict_init(&general);
     verdict_init(&all);
-    hold_report_init(&hold, &conf);
+
     int r = rabbit_conf(w, true, &conf, &errors);
     note_errors(r, &errors, &general);
     int code = r == 0 ? check_queues(w, &conf, &general, &all, &hold) : CLI_OK;
@@ -274,7 +350,8 @@ int cli_check(struct args *w)
         code = warnings != NULL ? conclude(w, &all, &hold, warnings) : cli_no_memory();
         json_decref(warnings);
     }
-    hold_report_fini(&hold);
+    json_decref(hold.states);
+    json_decref(hold.warnings);
     verdict_fini(&general);
     verdict_fini(&all);
     conf_fini(&conf);

@@ -9,6 +9,7 @@
 #include "client/admin.h"
 #include "io/grpc/harbinger.pb-c.h"
 #include "io/http/json.h"
+#include "cli/common/answer.h"
 
 #include <inttypes.h>
 #include <jansson.h>
@@ -61,7 +62,7 @@ static int walk(struct server *s, uint64_t offset, uint64_t limit, uint64_t *tot
     while (more && limit > 0 && offset <= INT32_MAX) {
         HarbingerRpc__InspectDlqResponse *page;
         struct hb_rpc_error e;
-        int32_t n = limit < PAGE ? (int32_t)limit : PAGE;
+        int32_t n = (int32_t)minimum(limit, PAGE);
         if (admin_inspect(s->peer, n, (int32_t)offset, &page, &e) != HB_RPC_OK)
             return server_failed(s, &e);
         *total = page->total_size;
@@ -118,7 +119,7 @@ static bool print_line(void *ctx, const HarbingerRpc__DlqEntry *d)
         json_t *one = describe(d);
         fputs(l->any ? ",\n" : "", stdout);
         l->any = true;
-        bool done = one != NULL && json_dumpf(one, stdout, JSON_COMPACT) == 0;
+        bool done = json_dumpf(one, stdout, JSON_COMPACT) == 0;
         json_decref(one);
         return done;
     }
@@ -129,7 +130,7 @@ static bool print_line(void *ctx, const HarbingerRpc__DlqEntry *d)
     cli_format_age(d->dlq_age_ms, age);
     printf("%-28s %-16s %8" PRIu32 " %10s %10zu  ", d->message_id, reason_of(d->reason),
            d->retry_count, age, d->payload.len);
-    cli_print_text(d->details, strlen(d->details), DETAILS_BYTES);
+    cli_print_string(d->details, DETAILS_BYTES);
     puts("");
     return true;
 }
@@ -139,8 +140,6 @@ int cli_dlq_list(struct server *s)
     const struct args *words = s->words;
     struct listing l = {.json = args_given(words, "json")};
     uint64_t total = 0, offset = 0, limit = DEFAULT_LIMIT;
-    if (words->n_operands > 0)
-        return args_usage(words, "unexpected argument '%s'", words->operands[0]);
     if (!args_number(words, "limit", 1, INT32_MAX, &limit) ||
         !args_number(words, "offset", 0, INT32_MAX, &offset))
         return CLI_USAGE;
@@ -169,7 +168,8 @@ const struct command_option cli_dlq_show_options[] = {
 
 struct search {
     const char *id;
-    bool json, found, failed;
+    bool json, found;
+    int code; /* of printing it */
 };
 
 static void print_entry(const HarbingerRpc__DlqEntry *d)
@@ -177,13 +177,13 @@ static void print_entry(const HarbingerRpc__DlqEntry *d)
     char age[32];
     cli_format_age(d->dlq_age_ms, age);
     printf("id        %s\nreason    %s\ndetails   ", d->message_id, reason_of(d->reason));
-    cli_print_text(d->details, strlen(d->details), SIZE_MAX);
+    cli_print_string(d->details, SIZE_MAX);
     printf("\nfailures  %" PRIu32 "\nage       %s\n", d->retry_count, age);
     for (size_t i = 0; i < d->n_headers; i++) {
         fputs("header    ", stdout);
-        cli_print_text(d->headers[i]->key, strlen(d->headers[i]->key), SIZE_MAX);
+        cli_print_string(d->headers[i]->key, SIZE_MAX);
         fputs(": ", stdout);
-        cli_print_text(d->headers[i]->value, strlen(d->headers[i]->value), SIZE_MAX);
+        cli_print_string(d->headers[i]->value, SIZE_MAX);
         puts("");
     }
     printf("payload   %zu bytes\n", d->payload.len);
@@ -202,8 +202,7 @@ static bool print_if_it(void *ctx, const HarbingerRpc__DlqEntry *d)
         return false;
     }
     json_t *one = describe(d);
-    s->failed = one == NULL || json_dumpf(one, stdout, JSON_COMPACT) != 0;
-    puts("");
+    s->code = answer_dump(one, JSON_COMPACT);
     json_decref(one);
     return false;
 }
@@ -221,7 +220,7 @@ int cli_dlq_show(struct server *s)
     if (code != CLI_OK)
         return code;
     if (it.found)
-        return it.failed ? CLI_FAILED : CLI_OK;
+        return it.code;
     fprintf(stderr, "harbinger: there is no dead letter '%s' at %s\n", it.id, s->client.address);
     return CLI_NOT_FOUND;
 }

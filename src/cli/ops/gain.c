@@ -130,7 +130,7 @@ static void print_queue(const json_t *q, size_t limit)
 {
     answer_print_name(q);
     fputs(", mode ", stdout);
-    cli_print_text(answer_text(q, "mode"), strlen(answer_text(q, "mode")), SIZE_MAX);
+    cli_print_string(answer_text(q, "mode"), SIZE_MAX);
     puts("");
     if (json_is_object(json_object_get(q, "fifo"))) {
         print_sample(q);
@@ -180,8 +180,6 @@ int cli_gain(struct args *w)
 {
     uint64_t limit = USUAL_KINDS;
     int code;
-    if (w->n_operands > 0)
-        return args_usage(w, "unexpected argument '%s'", w->operands[0]);
     if (!args_number(w, "limit", 1, MOST_KINDS, &limit))
         return CLI_USAGE;
     json_t *answer = ask(w, &code);

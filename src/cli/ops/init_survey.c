@@ -6,12 +6,11 @@
 #include "cli/common/answer.h"
 #include "cli/common/rabbit.h"
 #include "config/step_aside.h"
+#include "cli/ops/ask.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
-
-#define ANSWER_FOR (60 * MONO_S) /* the request has a shorter limit of its own */
 
 /* Without `columns` the answer has several KiB for each queue. */
 #define ALL_QUEUES                                                            \
@@ -89,8 +88,8 @@ static json_t *ask_for_queues(struct rabbit *r, struct err *e)
     if (management_new(r->base, r->conf, &api) < 0 ||
         management_ask(api, &(struct management_path){ALL_QUEUES, NULL, ""}, on_answer, &reply,
                        &call) < 0)
-        err_set(e, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
-    else if (!rabbit_run(r, &reply.done, ANSWER_FOR))
+        err_plain(e, ERR_NOMEM);
+    else if (!rabbit_run(r, &reply.done, ASK_PATIENCE))
         *e = r->why;
     else if (reply.body == NULL)
         *e = reply.why;
@@ -214,7 +213,7 @@ static int find(const struct init_request *request, struct rabbit *r, struct fou
         code = take_all(request, answers, link_server_version(r->link), found);
     json_decref(answers);
     if (code < 0)
-        return err_set(e, code, "%s", err_name(code));
+        return err_plain(e, code);
     found->n_celery_signs += rabbit_has_celery_control(r);
     qsort(found->v, found->n, sizeof *found->v, compare_queues);
     return 0;
@@ -253,6 +252,6 @@ int init_survey(const struct init_request *request, struct found_queues *out, st
         code = find(request, &r, out, e);
     rabbit_close(&r);
     if (code == 0 && try_vhosts(request->conf, out) < 0)
-        return err_set(e, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+        return err_plain(e, ERR_NOMEM);
     return code;
 }

@@ -3,6 +3,7 @@
 #include "cli/ops/init.h"
 
 #include "config/queues.h"
+#include "base/num.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -69,8 +70,7 @@ static void put_uri(struct writer *w, const char *uri, bool with_user)
     const char *authority = strstr(uri, "://") + 3, *at = end_of_login(uri);
     const char *rest = at == NULL ? authority : with_user ? at : at + 1;
     size_t n_user = at != NULL && with_user ? strcspn(authority, ":") : 0;
-    if (n_user > (size_t)(rest - authority))
-        n_user = (size_t)(rest - authority);
+    n_user = minimum(n_user, (size_t)(rest - authority));
     put(w, "\"");
     put_escaped(w, uri, (size_t)(authority - uri) + n_user, false);
     put_escaped(w, rest, strlen(rest), false);

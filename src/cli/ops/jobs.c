@@ -45,15 +45,11 @@ static void print_waiting(const json_t *row)
 
 static const char *words_for_place(const char *place)
 {
-    static const char *const words[][2] = {{"daemon", "(other jobs in Harbinger)"},
-                                           {"intake", "(still in RabbitMQ)"},
-                                           {"spilled", "(in spill queues)"},
-                                           {"work_queue", "(other jobs in the work queue)"},
-                                           {"replicas", "(at other replicas)"}};
-    for (size_t i = 0; i < ARRAY_SIZE(words); i++)
-        if (strcmp(place, words[i][0]) == 0)
-            return words[i][1];
-    return place;
+    static const char *const words[][2] = {
+        {"daemon", "(other jobs in Harbinger)"}, {"intake", "(still in RabbitMQ)"},
+        {"spilled", "(in spill queues)"},        {"work_queue", "(other jobs in the work queue)"},
+        {"replicas", "(at other replicas)"},     {0}};
+    return answer_words(words, place);
 }
 
 static void print_rest(double n_all, size_t limit)
@@ -140,8 +136,6 @@ int cli_jobs(struct args *w)
 {
     uint64_t limit = USUAL_ROWS;
     int code;
-    if (w->n_operands > 0)
-        return args_usage(w, "unexpected argument '%s'", w->operands[0]);
     if (!args_number(w, "limit", 1, MOST_ROWS, &limit))
         return CLI_USAGE;
     json_t *answer = http_get(w, "/jobs", &code);

@@ -3,11 +3,13 @@
 #include "cli/common/cli.h"
 #include "cli/common/served_queues.h"
 #include "cli/ops/commands.h"
-#include "cli/ops/keys_export.h"
+#include "cli/common/http_get.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <event2/http.h>
+#include <jansson.h>
 
 #define SORT_FIELDS "key, samples, median, p99, wait, level, class, reason or age"
 
@@ -63,12 +65,13 @@ static const struct field *find_field(const char *word)
 static json_t *sort(const json_t *keys)
 {
     size_t n = json_array_size(keys);
-    json_t **sorted = malloc((n > 0 ? n : 1) * sizeof(json_t *)), *out = json_array();
-    for (size_t i = 0; sorted != NULL && i < n; i++)
+    json_t **sorted = malloc((n + 1) * sizeof(json_t *)), *out = json_array();
+    if (sorted == NULL)
+        return out;
+    for (size_t i = 0; i < n; i++)
         sorted[i] = json_array_get(keys, i);
-    if (sorted != NULL)
-        qsort(sorted, n, sizeof *sorted, compare);
-    for (size_t i = 0; sorted != NULL && i < n; i++)
+    qsort(sorted, n, sizeof *sorted, compare);
+    for (size_t i = 0; i < n; i++)
         json_array_append(out, sorted[i]);
     free(sorted);
     return out;
@@ -90,7 +93,7 @@ static void print_key(const json_t *k, const char *rank)
     const char *reason = json_string_value(json_object_get(k, "reason"));
     char age[32];
     cli_format_age((int64_t)(answer_number(k, "age_s") * 1000), age);
-    size_t columns = cli_print_text(key, strlen(key), 60);
+    size_t columns = cli_print_string(key, 60);
     printf("%*s %9.0f ", (int)(columns < 32 ? 32 - columns : 0), "", answer_number(k, "samples"));
     if (answer_number(k, "samples") > 0)
         printf("%12.1f %12.1f", answer_number(k, "median_ms"), answer_number(k, "tail_ms"));
@@ -102,7 +105,7 @@ static void print_key(const json_t *k, const char *rank)
     print_wait(k, "wait_p99_ms");
     printf(" %9.0f  ", answer_number(k, "jobs"));
     source = source != NULL ? source : "-";
-    cli_print_text(source, strlen(source), 80);
+    cli_print_string(source, 80);
     answer_print_field("; split by ", json_object_get(k, "field"));
     puts("");
 }
@@ -113,17 +116,92 @@ static void print_ignored_labels(const json_t *ignored)
     if (source == NULL)
         return;
     printf("The labels of %.0f jobs were ignored because ", answer_number(ignored, "jobs"));
-    cli_print_text(source, strlen(source), 80);
+    cli_print_string(source, 80);
     puts(" keeps producing new values. Set key.label to a source without ids.");
 }
+
+/* ---- --export static: what was learned, as a map that could be written by hand ---- */
+
+/* The second part of PRODUCER/LABEL[/SIZE], plain; NULL when there is none. The caller frees it. */
+static char *label_of(const char *key)
+{
+    const char *slash = strchr(key, '/');
+    size_t n = slash != NULL ? strcspn(slash + 1, "/") : 0;
+    char *escaped = n > 0 ? strndup(slash + 1, n) : NULL;
+    char *plain = escaped != NULL ? evhttp_uridecode(escaped, 0, NULL) : NULL;
+    free(escaped);
+    return plain;
+}
+
+/* The map has one level for a label, whoever the producer is: that of the most durations. */
+static void add_label(json_t *labels, const char *label, const json_t *key)
+{
+    json_t *known = json_object_get(labels, label);
+    json_int_t level = json_integer_value(json_object_get(key, "level"));
+    json_int_t samples = json_integer_value(json_object_get(key, "samples"));
+    bool differ = known != NULL && json_integer_value(json_object_get(known, "level")) != level;
+    differ = differ || json_is_true(json_object_get(known, "differ"));
+    if (known == NULL || samples > json_integer_value(json_object_get(known, "samples")))
+        json_object_set_new(labels, label,
+                            json_pack("{s:I, s:I, s:b}", "level", level, "samples", samples,
+                                      "differ", (int)differ));
+    else
+        json_object_set_new(known, "differ", json_boolean(differ));
+}
+
+/* A JSON text is a YAML text. */
+static int print_label(const char *label, const json_t *entry)
+{
+    json_t *text = json_string(label);
+    char *quoted = json_dumps(text, JSON_ENCODE_ANY);
+    json_decref(text);
+    if (quoted == NULL)
+        return CLI_FAILED;
+    printf("  %s: %" JSON_INTEGER_FORMAT "%s\n", quoted,
+           json_integer_value(json_object_get(entry, "level")),
+           json_is_true(json_object_get(entry, "differ"))
+               ? " # other producers' durations say another level"
+               : "");
+    free(quoted);
+    return CLI_OK;
+}
+
+/* Prints the configuration's section `static`. Returns an exit code. */
+static int export_static(const json_t *keys)
+{
+    json_t *labels = json_object();
+    const json_t *key;
+    size_t i, n_left_out = 0;
+    int code = CLI_OK;
+    json_array_foreach(keys, i, key)
+    {
+        if (http_is_family(key))
+            continue;
+        char *label = label_of(answer_text(key, "key"));
+        if (label != NULL && strcmp(answer_text(key, "reason"), "predicted") == 0)
+            add_label(labels, label, key);
+        else
+            n_left_out++;
+        free(label);
+    }
+    puts("static:");
+    const char *label;
+    json_t *entry;
+    json_object_foreach(labels, label, entry) if (code == CLI_OK) code = print_label(label, entry);
+    if (n_left_out > 0)
+        printf("  # left out: %zu keys without a label, or without a prediction\n", n_left_out);
+    json_decref(labels);
+    return code;
+}
+
+/* ---- the command ---- */
 
 static int print(const struct args *w, const json_t *all, const json_t *keys)
 {
     if (args_given(w, "export"))
-        return keys_export_static(keys);
+        return export_static(keys);
     if (args_given(w, "json")) {
-        json_dumpf(keys, stdout, JSON_INDENT(2));
-        puts("");
+        answer_dump(keys, JSON_INDENT(2));
         return CLI_OK;
     }
     const char *rank = http_says_by_keys(all) ? "class" : "level";
@@ -173,8 +251,6 @@ int cli_keys(struct args *w)
     uint64_t limit = USUAL;
     char path[40];
     int code;
-    if (w->n_operands > 0)
-        return args_usage(w, "unexpected argument '%s'", w->operands[0]);
     if (strcmp(args_text(w, "export", "static"), "static") != 0)
         return args_usage(w, "--export: '%s' is not static", args_text(w, "export", ""));
     sorted_by = find_field(args_text(w, "sort", args_given(w, "export") ? "key" : "age"));

@@ -3,46 +3,42 @@
 #include "base/num.h"
 #include "cli/common/cli.h"
 #include "cli/ops/parked_rotate.h"
-#include "cli/ops/spill.h"
 #include "core/pipeline/id.h"
 #include "io/amqp/codec.h"
 #include "io/amqp/header_names.h"
+#include "cli/ops/ask.h"
 
 #include <inttypes.h>
 #include <string.h>
 
 #define SMALL_BODY_BYTES 4096
 
-int parked_failed(const struct parked *p)
-{
-    cli_failed(&p->rabbit.why);
-    return p->rabbit.why.code == ERR_REFUSED ? CLI_FAILED : CLI_UNREACHABLE;
-}
-
 /* The queue does not exist until a job is parked. */
-static int count(struct parked *p)
+static bool count(struct parked *p)
 {
     struct queue_count count;
-    if (spill_count_one(&p->rabbit, p->conf.parked.queue, &count)) {
+    if (ask_count(&p->rabbit, p->conf.parked.queue, &count)) {
         p->n_there = count.ready;
-        return CLI_OK;
+        return true;
     }
     /* RabbitMQ 4.2.6 and 4.3.0 answer only users with the configure permission. */
     p->n_there = PARKED_UNCOUNTED;
-    return p->rabbit.refused_with == AMQP_ACCESS_REFUSED ? CLI_OK : parked_failed(p);
+    return p->rabbit.refused_with == AMQP_ACCESS_REFUSED;
 }
 
 int parked_open(struct parked *p, const struct args *w)
 {
     int code = queue_load_one(w, true, &p->conf);
-    return code == CLI_OK ? parked_connect(p) : code;
+    return code == CLI_OK ? parked_connect(p, w) : code;
 }
 
-int parked_connect(struct parked *p)
+int parked_connect(struct parked *p, const struct args *w)
 {
     p->conf.amqp.frame_max =
         CODEC_FRAME_MOST; /* whatever was parked must fit when it is published */
-    return rabbit_open(&p->rabbit, &p->conf) < 0 ? parked_failed(p) : count(p);
+    if (rabbit_open(&p->rabbit, &p->conf) < 0 || !count(p))
+        return ask_failed(&p->rabbit);
+    return parked_choose_way(p, w);
 }
 
 void parked_close(struct parked *p)
@@ -51,8 +47,7 @@ void parked_close(struct parked *p)
         consumer_flush(p->consumer); /* else what was acknowledged last would go back as well */
     consumer_free(p->consumer);
     p->consumer = NULL;
-    if (p->rabbit.base != NULL)
-        rabbit_close(&p->rabbit);
+    rabbit_close(&p->rabbit);
     conf_fini(&p->conf);
 }
 
@@ -107,7 +102,7 @@ static void wait(struct parked *p)
     do {
         seen = p->n_seen;
         pending = p->n_pending;
-        mono_t limit = pending > 0 ? p->conf.amqp.confirm_timeout : PARKED_SILENCE_FOR;
+        mono_t limit = pending > 0 ? p->conf.amqp.confirm_timeout : ASK_SILENCE_FOR;
         if (rabbit_run(&p->rabbit, &p->over, limit) || p->rabbit.lost)
             return;
     } while (p->n_seen != seen || p->n_pending != pending);
@@ -124,7 +119,7 @@ int parked_walk(struct parked *p, const struct parked_walk *w)
         .on_down = on_consumer_down,
         .ctx = p,
     };
-    p->last = w->last < p->n_there ? w->last : p->n_there;
+    p->last = minimum(w->last, p->n_there);
     if (p->last == 0)
         return CLI_OK;
     if (p->rotates)
@@ -136,7 +131,7 @@ int parked_walk(struct parked *p, const struct parked_walk *w)
     wait(p);
     if (p->n_there == PARKED_UNCOUNTED)
         p->n_there = p->n_seen;
-    return p->rabbit.lost ? parked_failed(p) : CLI_OK;
+    return p->rabbit.lost ? ask_failed(&p->rabbit) : CLI_OK;
 }
 
 static uint64_t number_of(const char *operand)

@@ -13,6 +13,7 @@
 #include "cli/common/rabbit.h"
 #include "io/amqp/consumer.h"
 #include "io/amqp/message.h"
+#include "cli/ops/ask.h"
 
 #include <stdint.h>
 
@@ -28,9 +29,6 @@
 
 /* parked.n_there when RabbitMQ does not tell this user the queue's length. */
 #define PARKED_UNCOUNTED UINT64_MAX
-
-/* When no message has come for this long, another consumer has the rest. */
-#define PARKED_SILENCE_FOR (5 * MONO_S)
 
 struct rotation;
 
@@ -57,10 +55,10 @@ struct parked {
         "yes", NULL, "assume a classic queue if this user can neither see its type nor publish" \
     }
 
-/* CLI_OK, or an exit code with the reason said. parked_close in any case. */
+/* Connects, and chooses the way of walking. CLI_OK, or an exit code with the reason said. parked_close in any case. */
 int parked_open(struct parked *p, const struct args *w) MUST_CHECK;
 /* The same when p->conf already is one queue's configuration. */
-int parked_connect(struct parked *p) MUST_CHECK;
+int parked_connect(struct parked *p, const struct args *w) MUST_CHECK;
 
 /* Chooses the way of walking that cannot cost a message, before any is taken. CLI_OK; or, when there is none,
  * an exit code with the reason said. */
@@ -83,9 +81,6 @@ bool parked_remove(struct parked *p, struct delivery_id id);
 
 /* Runs the loop until nothing is pending, the connection is lost or amqp.confirm_timeout has passed. */
 void parked_await_pending(struct parked *p);
-
-/* Prints p->rabbit.why, and returns the exit code for it. */
-int parked_failed(const struct parked *p);
 
 /* Something that was pending is not any more. */
 void parked_settled(struct parked *p);

@@ -5,46 +5,21 @@
 #include "io/amqp/channel.h"
 #include "io/amqp/topology.h"
 
-static void on_topology(void *ctx, const struct topology_report *report)
-{
-    bool *done = ctx;
-    *done = true;
-}
-
-/* False when RabbitMQ did not answer. */
-static bool ask_type(struct parked *p, struct queue_facts *facts)
-{
-    struct topology_object queue = {
-        .kind = TOPOLOGY_QUEUE, .name = p->conf.parked.queue, .any_arguments = true};
-    bool done = false;
-    struct topology_job job = {.mode = TOPOLOGY_CHECK,
-                               .objects = &queue,
-                               .n_objects = 1,
-                               .facts = facts,
-                               .done = on_topology,
-                               .ctx = &done};
-    struct topology *t = NULL;
-    bool asked = topology_run(p->rabbit.link, &job, &t) == 0 &&
-                 rabbit_run(&p->rabbit, &done, p->conf.amqp.confirm_timeout);
-    topology_free(t);
-    return asked;
-}
-
-struct trial {
+struct attempt {
     bool done, accepted;
 };
 
 static void on_consuming(void *ctx, const amqp_method_t *reply)
 {
-    struct trial *trial = ctx;
-    trial->done = trial->accepted = true;
+    struct attempt *attempt = ctx;
+    attempt->done = attempt->accepted = true;
 }
 
 static void on_trial_closed(void *ctx, const struct loss *why)
 {
-    struct trial *trial = ctx;
-    trial->done = true;
-    trial->accepted = why->code != AMQP_NOT_IMPLEMENTED;
+    struct attempt *attempt = ctx;
+    attempt->done = true;
+    attempt->accepted = why->code != AMQP_NOT_IMPLEMENTED;
 }
 
 static void on_trial_delivery(void *ctx, uint64_t tag, bool redelivered, struct message *m)
@@ -57,11 +32,11 @@ static void on_trial_delivery(void *ctx, uint64_t tag, bool redelivered, struct 
  * refusal is left for the walk to report. */
 static bool is_surely_quorum(struct parked *p)
 {
-    struct trial trial = {.accepted = true};
+    struct attempt attempt = {.accepted = true};
     struct channel_options o = {.max_message_bytes = PARKED_MAX_BYTES,
                                 .on_closed = on_trial_closed,
                                 .on_delivery = on_trial_delivery,
-                                .ctx = &trial};
+                                .ctx = &attempt};
     amqp_basic_qos_t qos = {.prefetch_count = 1, .global = true};
     amqp_basic_consume_t consume = {.queue = lib_bytes(text_of(p->conf.parked.queue))};
     struct conn *conn = link_conn(p->rabbit.link);
@@ -69,10 +44,10 @@ static bool is_surely_quorum(struct parked *p)
     if (conn != NULL && channel_new(conn, &o, &ch) == 0 &&
         channel_call(ch, AMQP_BASIC_QOS_METHOD, &qos, NULL) == 0 &&
         channel_call(ch, AMQP_BASIC_CONSUME_METHOD, &consume, on_consuming) == 0 &&
-        !rabbit_run(&p->rabbit, &trial.done, p->conf.amqp.confirm_timeout))
-        trial.accepted = false;
+        !rabbit_run(&p->rabbit, &attempt.done, p->conf.amqp.confirm_timeout))
+        attempt.accepted = false;
     channel_free(ch);
-    return !trial.accepted;
+    return !attempt.accepted;
 }
 
 /* A connection that has published during an alarm is blocked, and the trial's message must be back in its
@@ -100,8 +75,8 @@ int parked_choose_way(struct parked *p, const struct args *w)
     struct err why = {0};
     if (p->n_there == 0)
         return CLI_OK;
-    if (!ask_type(p, &facts))
-        return parked_failed(p);
+    if (!ask_facts(&p->rabbit, p->conf.parked.queue, &facts))
+        return ask_failed(&p->rabbit);
     if (facts.type == TOPOLOGY_CLASSIC || facts.type == TOPOLOGY_STREAM)
         return CLI_OK;
     p->rotates = sender_can_publish(&p->rabbit, p->conf.parked.queue, &why);
@@ -110,8 +85,8 @@ int parked_choose_way(struct parked *p, const struct args *w)
     if (facts.type == TOPOLOGY_QUORUM || !args_given(w, "yes"))
         return refuse(p, facts.type == TOPOLOGY_QUORUM, &why);
     if (!reconnect(p))
-        return parked_failed(p);
+        return ask_failed(&p->rabbit);
     if (is_surely_quorum(p))
         return refuse(p, true, &why);
-    return reconnect(p) ? CLI_OK : parked_failed(p);
+    return reconnect(p) ? CLI_OK : ask_failed(&p->rabbit);
 }

@@ -11,6 +11,7 @@
 #include "io/amqp/copier.h"
 #include "io/amqp/header_names.h"
 #include "io/amqp/uri.h"
+#include "base/num.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -57,8 +58,7 @@ struct redrive {
 /* No more than are under way now: the others would fare the same. */
 static void stop(struct redrive *r)
 {
-    if (r->p.last > r->p.n_seen)
-        r->p.last = r->p.n_seen;
+    r->p.last = minimum(r->p.last, r->p.n_seen);
 }
 
 static bool goes_elsewhere(const struct redrive *r, const struct job *job)
@@ -271,7 +271,7 @@ static bool open_copier(struct redrive *r)
     }
     int code = copier_new(&o, &events, &r->copier);
     if (code < 0)
-        err_set(&r->p.rabbit.why, code, "%s", err_name(code));
+        err_plain(&r->p.rabbit.why, code);
     return code == 0;
 }
 
@@ -319,14 +319,12 @@ int cli_parked_redrive(struct args *w)
     r.p.each = redrive_one;
     r.p.ctx = &r;
     int code = parked_open(&r.p, w);
-    if (code == CLI_OK)
-        code = parked_choose_way(&r.p, w);
+
     if (code == CLI_OK)
         code = run(&r);
     stop(&r); /* what else is delivered until the end goes back */
     copier_free(r.copier, release);
-    if (r.p.rabbit.link != NULL)
-        remove_detour(&r);
+    remove_detour(&r);
     parked_close(&r.p);
     return code;
 }

@@ -4,6 +4,7 @@
 #include "cli/ops/parked_copy.h"
 #include "cli/ops/sender.h"
 #include "io/amqp/channel.h"
+#include "base/num.h"
 
 #include <inttypes.h>
 #include <signal.h>
@@ -88,7 +89,7 @@ static bool take(struct rotation *r, uint16_t count)
         return false;
     while (r->n < r->n_wanted && !r->exhausted) {
         r->arrived = false;
-        r->exhausted = !rabbit_run(rabbit, &r->arrived, PARKED_SILENCE_FOR);
+        r->exhausted = !rabbit_run(rabbit, &r->arrived, ASK_SILENCE_FOR);
     }
     r->answered = false;
     return !rabbit->lost &&
@@ -105,7 +106,7 @@ static bool take_batch(struct rotation *r)
 {
     while (has_more(r) && r->bytes < BATCH_BYTES && r->n + TAKE_AT_ONCE <= PARKED_MAX) {
         uint64_t left = r->p->n_there - r->n_taken;
-        if (!take(r, left < TAKE_AT_ONCE ? (uint16_t)left : TAKE_AT_ONCE))
+        if (!take(r, (uint16_t)minimum(left, TAKE_AT_ONCE)))
             return false;
     }
     /* Without a count, a second batch could not tell the copies from the rest. */
@@ -228,7 +229,7 @@ static void put_batch_back(struct rotation *r, bool removes)
 {
     struct parked *p = r->p;
     for (r->group = 0; r->group < r->n && !p->rabbit.lost; r->group = r->group_end) {
-        r->group_end = r->n - r->group > PARKED_GROUP ? r->group + PARKED_GROUP : r->n;
+        r->group_end = minimum(r->group + PARKED_GROUP, r->n);
         if (removes && p->n_seen < p->last) {
             show(r, r->group, r->group_end);
             parked_await_pending(p);
@@ -314,5 +315,5 @@ int parked_rotate(struct parked *p, bool removes)
     buf_fini(&r.props);
     free(r.batch);
     int code = report(&r);
-    return done ? code : parked_failed(p);
+    return done ? code : ask_failed(&p->rabbit);
 }

@@ -5,6 +5,7 @@
 #include "core/pipeline/key_name.h"
 #include "io/amqp/header_names.h"
 #include "io/http/json.h"
+#include "cli/common/answer.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -161,9 +162,7 @@ static int list_queue(struct listing *l, const struct conf *all, const struct ch
     }
     int code = queue_conf(all, q, &v.p.conf);
     if (code == CLI_OK)
-        code = parked_connect(&v.p);
-    if (code == CLI_OK)
-        code = parked_choose_way(&v.p, l->words);
+        code = parked_connect(&v.p, l->words);
     if (code == CLI_OK)
         code = parked_walk(&v.p, &walk);
     note_queue(l, q, &v, code == CLI_OK);
@@ -176,8 +175,7 @@ static void print_json(const struct listing *l, bool with_queues)
     json_t *o = json_pack("{s:O, s:I}", "messages", l->messages, "total", (json_int_t)l->total);
     if (with_queues)
         json_object_set(o, "queues", l->queues);
-    json_dumpf(o, stdout, JSON_INDENT(2));
-    puts("");
+    answer_dump(o, JSON_INDENT(2));
     json_decref(o);
 }
 
@@ -206,14 +204,11 @@ int cli_parked_list(struct args *w)
 {
     struct listing l = {.words = w, .limit = DEFAULT_LIMIT, .json = args_given(w, "json")};
     struct conf all;
-    struct conf_errors errors = {0};
     struct queue_choice choice;
-    if (w->n_operands > 0)
-        return args_usage(w, "unexpected argument '%s'", w->operands[0]);
     if (!args_number(w, "limit", 1, PARKED_MAX, &l.limit))
         return CLI_USAGE;
-    if (rabbit_conf(w, true, &all, &errors) < 0)
-        return rabbit_conf_failed(&errors);
+    if (!rabbit_load(w, true, &all))
+        return CLI_FAILED;
     l.messages = json_array();
     l.queues = json_array();
     int code = queue_choose(w, &all, &choice);
@@ -247,7 +242,7 @@ static void print_message(const struct message *m)
         fputs("header            ", stdout);
         cli_print_text(h.name.p, h.name.n, SIZE_MAX);
         fputs(": ", stdout);
-        cli_print_text(value, strlen(value), SIZE_MAX);
+        cli_print_string(value, SIZE_MAX);
         puts("");
     }
     printf("payload           %" PRIu32 " bytes\n", m->n_body);
@@ -263,8 +258,7 @@ static void show_one(void *ctx, uint64_t number, struct delivery_id id, const st
         v->p.last = number;
         if (v->json) {
             json_t *o = describe(number, m, true);
-            json_dumpf(o, stdout, JSON_INDENT(2));
-            puts("");
+            answer_dump(o, JSON_INDENT(2));
             json_decref(o);
         } else {
             print_message(m);
@@ -283,8 +277,7 @@ int cli_parked_show(struct args *w)
     v.p.ctx = &v;
     struct parked_walk walk = parked_walk_to(v.operand);
     int code = parked_open(&v.p, w);
-    if (code == CLI_OK)
-        code = parked_choose_way(&v.p, w);
+
     if (code == CLI_OK)
         code = parked_walk(&v.p, &walk);
     if (code == CLI_OK && !v.found)

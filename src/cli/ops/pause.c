@@ -67,7 +67,7 @@ static bool is_strange(const struct roll *roll)
 static bool call(struct caller *c, enum roll_order order)
 {
     c->call.order = order;
-    return caller_count(c) && caller_call(c, ROLL_EXPECTS_NOTHING);
+    return caller_round(c);
 }
 
 /* ---- the record ---- */
@@ -96,7 +96,7 @@ static bool count_resumed_lanes(struct pause *p, struct resumed_lanes *out)
         if (p->record.kinds[place][0] != '\0')
             continue;
         conf_spill_queue_name(p->caller->rabbit->conf, SPILL_FIRST_PAUSED + place, name);
-        if (!spill_count_one(p->caller->rabbit, name, &count))
+        if (!ask_count(p->caller->rabbit, name, &count))
             return false;
         out->filled |= count.ready > 0 ? 1U << place : 0;
         out->read |= count.consumers > 0 ? 1U << place : 0;
@@ -237,7 +237,7 @@ static int report(const struct pause *p)
         return CLI_FAILED;
     queue_print(&(struct chosen_queue){.vhost = conf->vhost, .name = conf->intake.queue});
     fputs(": '", stdout);
-    cli_print_text(c->call.kind, strlen(c->call.kind), SIZE_MAX);
+    cli_print_string(c->call.kind, SIZE_MAX);
     printf("' is %s", pauses ? "paused" : "not paused");
     if (roll->n_answers > 0)
         printf(" on %zu %s\n", roll->n_answers, roll->n_answers == 1 ? "replica" : "replicas");
@@ -268,7 +268,7 @@ static int bring_back(struct pause *p)
             return spill_restore_resumed(r->conf, left);
         clock_sleep_until(clock_now() + ROLL_OBEY_WITHIN / 50);
     }
-    return spill_failed(r);
+    return ask_failed(r);
 }
 
 /* Without the permissions for the record, the replicas still obey the call. */
@@ -281,11 +281,11 @@ static int change(struct caller *c, enum roll_order order, const char *name)
         p.record = (struct pause_record){0};
     }
     if (!choose_kind(&p, name) || (order == ROLL_RESUMES && !record_resume(&p)))
-        return spill_failed(r);
+        return ask_failed(r);
     if (order == ROLL_PAUSES && p.unrecorded.code == 0 && !record_pause(&p))
         p.unrecorded = r->why;
     if (!call(c, order))
-        return spill_failed(r);
+        return ask_failed(r);
     int code = report(&p);
     return code == CLI_OK && order == ROLL_RESUMES ? bring_back(&p) : code;
 }
@@ -295,7 +295,6 @@ static int tell_replicas(const struct conf *all, const struct conf *own, enum ro
 {
     struct rabbit r;
     struct caller *c = NULL;
-    int code;
     if (own->backend == CONF_BACKEND_RABBITMQ) {
         fprintf(stderr,
                 "harbinger: '%s' has backend: rabbitmq, where RabbitMQ chooses each worker's next "
@@ -303,13 +302,9 @@ static int tell_replicas(const struct conf *all, const struct conf *own, enum ro
                 own->intake.queue);
         return CLI_FAILED;
     }
-    if (rabbit_open(&r, own) < 0) {
-        code = spill_failed(&r);
-    } else if ((c = caller_new(&r, all)) == NULL) {
-        code = cli_no_memory();
-    } else {
+    int code = caller_open(&r, all, own, &c);
+    if (code == CLI_OK)
         code = change(c, order, name);
-    }
     caller_free(c);
     rabbit_close(&r);
     return code;
@@ -319,7 +314,6 @@ static int command(struct args *w, enum roll_order order)
 {
     struct conf all, own = {0};
     struct key key;
-    struct conf_errors errors = {0};
     if (w->n_operands > 1)
         return args_usage(w, "unexpected argument '%s'", w->operands[1]);
     const char *name = w->n_operands > 0 ? w->operands[0] : "";
@@ -327,8 +321,8 @@ static int command(struct args *w, enum roll_order order)
     if (name[0] == '\0' || (n_of_key > 0 ? n_of_key : strlen(name)) >= ROLL_KIND_BYTES)
         return args_usage(w,
                           "name a kind of 1 to 128 bytes, or a key as 'harbinger keys' shows it");
-    if (rabbit_conf(w, true, &all, &errors) < 0)
-        return rabbit_conf_failed(&errors);
+    if (!rabbit_load(w, true, &all))
+        return CLI_FAILED;
     int code = queue_choose_one(w, &all, &own);
     if (code == CLI_OK)
         code = tell_replicas(&all, &own, order, name);

@@ -10,15 +10,18 @@
 #include "cli/common/grpc.h"
 #include "cli/common/rabbit.h"
 #include "cli/ops/commands.h"
-#include "cli/ops/purge_call.h"
 #include "cli/ops/spill.h"
 #include "client/admin.h"
 #include "io/http/json.h"
 #include "io/os/clock.h"
+#include "base/num.h"
+#include "cli/ops/caller.h"
+#include "cli/common/answer.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <stdarg.h>
 
 #define HELD_JOBS "the jobs that harbingerd holds"
 
@@ -62,7 +65,7 @@ static void not_covered(struct purge *p, const char *what, const char *why)
     if (p->prints_json)
         return;
     printf("not covered: %s: ", what);
-    cli_print_text(why, strlen(why), SIZE_MAX);
+    cli_print_string(why, SIZE_MAX);
     putchar('\n');
 }
 
@@ -71,7 +74,7 @@ static void not_covered(struct purge *p, const char *what, const char *why)
 static int rabbit_failed(struct purge *p, const char *what)
 {
     not_covered(p, what, p->rabbit.why.msg);
-    return p->rabbit.why.code == ERR_REFUSED ? CLI_FAILED : CLI_UNREACHABLE;
+    return ask_exit_code(&p->rabbit);
 }
 
 static void on_purged(void *ctx, const void *decoded)
@@ -96,7 +99,7 @@ static bool purge_spilled(struct purge *p)
         if (lane != spill_first_of(lane) && !counts[spill_first_of(lane)].exists)
             continue;
         conf_spill_queue_name(&p->conf, lane, name);
-        if (!spill_count_one(&p->rabbit, name, &counts[lane]))
+        if (!ask_count(&p->rabbit, name, &counts[lane]))
             return lane == 0 && p->rabbit.refused_with == AMQP_ACCESS_REFUSED &&
                    !p->conf.spill.enabled;
         p->has_spill_queues = p->has_spill_queues || counts[lane].exists;
@@ -120,6 +123,87 @@ static int purge_work(struct purge *p)
     not_covered(p, "jobs that harbingerd was about to forward",
                 "if the work queue was full, run this command again");
     return CLI_OK;
+}
+
+/* ---- the roll call, which tells all replicas to drop the jobs that they hold ---- */
+
+struct purge_call {
+    struct rabbit
+        rabbit; /* a connection of its own, because a resource alarm blocks one that publishes */
+    struct caller *caller;
+    uint64_t n_dropped;
+    size_t n_obeyed; /* the most replicas that have obeyed one order */
+    int code;        /* CLI_OK, unless a daemon may still hold jobs */
+    char why[800];   /* the first reason for that, with the fix */
+};
+
+static void fail(struct purge_call *p, int code, const char *fmt, ...) PRINTF_LIKE(3, 4);
+
+static void fail(struct purge_call *p, int code, const char *fmt, ...)
+{
+    va_list ap;
+    if (p->code != CLI_OK)
+        return;
+    p->code = code;
+    va_start(ap, fmt);
+    (void)vsnprintf(p->why, sizeof p->why, fmt, ap);
+    va_end(ap);
+}
+
+static void fail_at_rabbitmq(struct purge_call *p)
+{
+    fail(p, ask_exit_code(&p->rabbit), "%s", p->rabbit.why.msg);
+}
+
+/* Connects, and asks who serves the queue. Both configurations are borrowed; `all` is the daemon's. */
+static void purge_call_init(struct purge_call *p, const struct conf *all, const struct conf *own)
+{
+    bool is_open = rabbit_open(&p->rabbit, own) == 0;
+    struct caller *c = p->caller = is_open ? caller_new(&p->rabbit, all) : NULL;
+    if (is_open && c == NULL)
+        fail(p, CLI_FAILED, "%s", err_name(ERR_NOMEM));
+    else if (!is_open || !caller_round(c))
+        fail_at_rabbitmq(p);
+    else if (c->problem[0] != '\0')
+        fail(p, CLI_UNREACHABLE, "%s", c->problem);
+    else if (roll_n_silent(&c->roll) > 0)
+        fail(p, CLI_UNREACHABLE,
+             "%" PRIu32
+             " of the queue's daemons did not answer; they are frozen or older than this "
+             "command. See their logs, and run the command again",
+             roll_n_silent(&c->roll));
+}
+
+static bool has_obeyed(struct purge_call *p, const struct roll_answer *a)
+{
+    if (a == NULL || !a->has_obeyed) {
+        if (a != NULL && a->is_guarded)
+            fail(p, CLI_FAILED,
+                 "'%s' has admin.token_file or another RabbitMQ user; use that user, or --connect "
+                 "and --token-file",
+                 a->instance);
+        return false;
+    }
+    p->n_dropped += a->n_of_kind;
+    return true;
+}
+
+/* Has the replicas that answered the previous call drop their jobs. It may be repeated. */
+static void purge_call_order(struct purge_call *p)
+{
+    struct caller *c = p->caller;
+    size_t n_known = c != NULL ? c->roll.n_answers : 0, n_obeyed = 0;
+    if (n_known == 0)
+        return;
+    if (!caller_order(c, ROLL_PURGES, 0))
+        fail_at_rabbitmq(p);
+    for (size_t i = 0; i < c->call.n_to; i++)
+        n_obeyed += has_obeyed(p, roll_find(&c->roll, c->call.to[i].id));
+    if (n_obeyed < n_known)
+        fail(p, CLI_UNREACHABLE,
+             "%zu of the queue's daemons did not confirm the purge in time; run the command again",
+             n_known - n_obeyed);
+    p->n_obeyed = maximum(n_obeyed, p->n_obeyed);
 }
 
 /* ---- the daemon ---- */
@@ -190,7 +274,8 @@ static int purge_held(struct purge *p)
     int again = call.n_obeyed > 0 ? purge_again(p, &call) : CLI_OK;
     int code =
         call.n_obeyed == 0 && p->server.peer != NULL ? purge_over_grpc(p) : report_call(p, &call);
-    purge_call_fini(&call);
+    caller_free(call.caller);
+    rabbit_close(&call.rabbit);
     return code != CLI_OK ? code : again;
 }
 
@@ -221,8 +306,8 @@ static int purge_and_report(struct purge *p)
     int code = purge_stages(p);
     rabbit_close(&p->rabbit);
     json_object_set_new(p->result, "complete", json_boolean(code == CLI_OK));
-    if (p->prints_json && json_dumpf(p->result, stdout, 0) == 0)
-        putchar('\n');
+    if (p->prints_json)
+        answer_dump(p->result, 0);
     json_decref(p->result);
     if (code != CLI_OK)
         fputs("harbinger: the purge is incomplete\n", stderr);
@@ -245,13 +330,8 @@ static int run(struct purge *p)
 int cli_purge(struct args *w)
 {
     struct purge p = {.words = w, .server.words = w, .prints_json = args_given(w, "json")};
-    struct conf_errors errors = {0};
-    if (w->n_operands > 0)
-        return args_usage(w,
-                          "unexpected argument '%s': the configuration or --queue names the queue",
-                          w->operands[0]);
-    if (rabbit_conf(w, true, &p.all, &errors) < 0)
-        return rabbit_conf_failed(&errors);
+    if (!rabbit_load(w, true, &p.all))
+        return CLI_FAILED;
     int code = queue_choose_one(w, &p.all, &p.conf);
     if (code == CLI_OK)
         code = run(&p);

@@ -1,6 +1,7 @@
 #include "cli/ops/screen.h"
 
 #include "io/os/clock.h"
+#include "base/compiler.h"
 
 #include <limits.h>
 #include <poll.h>
@@ -30,7 +31,7 @@ void screen_open(struct screen *s)
 {
     static const int signals[] = {SIGINT, SIGTERM, SIGHUP};
     struct sigaction action = {.sa_handler = on_signal};
-    for (size_t i = 0; i < sizeof signals / sizeof signals[0]; i++)
+    for (size_t i = 0; i < ARRAY_SIZE(signals); i++)
         sigaction(signals[i], &action, NULL);
     *s = (struct screen){.terminal = isatty(STDOUT_FILENO) == 1};
     s->keyboard = s->terminal && tcgetattr(STDIN_FILENO, &s->before) == 0;

@@ -64,7 +64,7 @@ bool sender_can_publish(struct rabbit *r, const char *queue, struct err *why)
     bool has_news = false;
     bool can = canary_new(r->link, on_canary, &has_news, &canary) == 0;
     if (!can)
-        err_set(why, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+        err_plain(why, ERR_NOMEM);
     while (can && !canary_is_clear(canary, text_of(""), text_of(queue))) {
         has_news = false;
         can = sender_await(r, &has_news, why);
@@ -96,7 +96,7 @@ bool sender_open(struct sender *s, struct rabbit *r, uint32_t window)
     };
     int code = publisher_new(r->link, &o, &s->publisher);
     if (code < 0)
-        err_set(&s->why, code, "%s", err_name(code));
+        err_plain(&s->why, code);
     else
         sender_await(r, &s->up, &s->why);
     return s->up;
@@ -120,7 +120,7 @@ int sender_send(struct sender *s, const struct publish *what, enum sent *result)
     } else if (r == PUBLISHER_TOO_BIG) {
         err_set(&s->why, ERR_REFUSED, "the headers do not fit into a frame of amqp.frame_max");
     } else if (r < 0) {
-        err_set(&s->why, r, "%s", err_name(r));
+        err_plain(&s->why, r);
     }
     return r;
 }

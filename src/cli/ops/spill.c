@@ -4,8 +4,8 @@
 #include "cli/common/cli.h"
 #include "cli/ops/commands.h"
 #include "cli/ops/marker.h"
-#include "io/amqp/topology.h"
 #include "io/http/json.h"
+#include "cli/common/answer.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -18,21 +18,6 @@ const struct command_option cli_spill_status_options[] = {
 
 /* ---- counting ---- */
 
-static void on_count(void *ctx, const void *decoded)
-{
-    const amqp_queue_declare_ok_t *ok = decoded;
-    *(struct queue_count *)ctx = (struct queue_count){true, ok->message_count, ok->consumer_count};
-}
-
-/* RabbitMQ also answers 404 for a queue whose node is down. Such a queue may well hold jobs. */
-bool spill_count_one(struct rabbit *r, const char *queue, struct queue_count *out)
-{
-    amqp_queue_declare_t declare = {.queue = lib_bytes(text_of(queue)), .passive = true};
-    *out = (struct queue_count){0};
-    return rabbit_call(r, AMQP_QUEUE_DECLARE_METHOD, &declare, on_count, out) ||
-           (r->refused_with == AMQP_NOT_FOUND && strstr(r->why.msg, "- no queue '") != NULL);
-}
-
 bool spill_count(struct rabbit *r, struct spill_queues *out)
 {
     *out = (struct spill_queues){0};
@@ -41,7 +26,7 @@ bool spill_count(struct rabbit *r, struct spill_queues *out)
         if (lane > SPILL_FIRST_TENANT && lane != SPILL_FIRST_PAUSED &&
             !out->lanes[spill_first_of(lane)].exists)
             continue;
-        if (!spill_count_one(r, out->names[lane], &out->lanes[lane]))
+        if (!ask_count(r, out->names[lane], &out->lanes[lane]))
             return false;
         out->ready += out->lanes[lane].ready;
         out->consumers += out->lanes[lane].consumers;
@@ -49,45 +34,17 @@ bool spill_count(struct rabbit *r, struct spill_queues *out)
     return true;
 }
 
-int spill_failed(const struct rabbit *r)
-{
-    cli_failed(&r->why);
-    return r->why.code == ERR_REFUSED ? CLI_FAILED : CLI_UNREACHABLE;
-}
-
 /* ---- deleting ---- */
-
-static void on_topology(void *ctx, const struct topology_report *report)
-{
-    *(bool *)ctx = true;
-}
-
-static bool is_classic(struct rabbit *r, const char *name)
-{
-    struct topology_object queue = {.kind = TOPOLOGY_QUEUE, .name = name, .any_arguments = true};
-    struct queue_facts facts = {0};
-    bool done = false;
-    struct topology_job job = {.mode = TOPOLOGY_CHECK,
-                               .objects = &queue,
-                               .n_objects = 1,
-                               .facts = &facts,
-                               .done = on_topology,
-                               .ctx = &done};
-    struct topology *t = NULL;
-    bool asked =
-        topology_run(r->link, &job, &t) == 0 && rabbit_run(r, &done, r->conf->amqp.confirm_timeout);
-    topology_free(t);
-    return asked && facts.type == TOPOLOGY_CLASSIC;
-}
 
 /* A quorum queue supports neither if-empty nor if-unused, so it is counted right before it is deleted. */
 static bool delete_if_empty(struct rabbit *r, const char *name)
 {
-    bool conditional = is_classic(r, name);
+    struct queue_facts facts = {0};
+    bool conditional = ask_facts(r, name, &facts) && facts.type == TOPOLOGY_CLASSIC;
     amqp_queue_delete_t request = {
         .queue = lib_bytes(text_of(name)), .if_unused = conditional, .if_empty = conditional};
     struct queue_count count;
-    if (!spill_count_one(r, name, &count))
+    if (!ask_count(r, name, &count))
         return false;
     if (count.ready == 0 && count.consumers == 0)
         return rabbit_call(r, AMQP_QUEUE_DELETE_METHOD, &request, NULL, NULL);
@@ -118,7 +75,7 @@ int spill_delete(struct rabbit *r)
     if (ok)
         remove_free_places(r);
     printf("deleted: %u spill queues\n", n_deleted);
-    return ok ? CLI_OK : spill_failed(r);
+    return ok ? CLI_OK : ask_failed(r);
 }
 
 /* ---- status ---- */
@@ -137,7 +94,7 @@ static void print_status(const struct chosen_queue *q, const struct conf *c,
             printf("%10s  %9s  %s\n", "ready", "consumers", "spill queue");
         has_header = true;
         printf("%10" PRIu32 "  %9" PRIu32 "  ", s->lanes[lane].ready, s->lanes[lane].consumers);
-        cli_print_text(s->names[lane], strlen(s->names[lane]), SIZE_MAX);
+        cli_print_string(s->names[lane], SIZE_MAX);
         putchar('\n');
     }
     if (s->consumers > 0)
@@ -176,7 +133,7 @@ static int add_status(struct status *status, const struct conf *all, const struc
     if (code != CLI_OK)
         return code;
     if (rabbit_open(&r, &c) < 0 || !spill_count(&r, &s))
-        code = spill_failed(&r);
+        code = ask_failed(&r);
     else if (status->queues == NULL)
         print_status(q, &c, &s);
     else if (json_array_append_new(status->queues, status_json(&c, &s)) < 0)
@@ -201,8 +158,7 @@ static int show_status(const struct args *w, const struct conf *all,
     if (code == CLI_OK && status.queues != NULL) {
         json_t *result =
             json_pack("{s:I, s:O}", "ready", (json_int_t)status.ready, "queues", status.queues);
-        if (json_dumpf(result, stdout, 0) == 0)
-            putchar('\n');
+        answer_dump(result, 0);
         json_decref(result);
     }
     json_decref(status.queues);
@@ -212,14 +168,9 @@ static int show_status(const struct args *w, const struct conf *all,
 int cli_spill_status(struct args *w)
 {
     struct conf all;
-    struct conf_errors errors = {0};
     struct queue_choice choice;
-    if (w->n_operands > 0)
-        return args_usage(w,
-                          "unexpected argument '%s': the configuration or --queue names the queue",
-                          w->operands[0]);
-    if (rabbit_conf(w, true, &all, &errors) < 0)
-        return rabbit_conf_failed(&errors);
+    if (!rabbit_load(w, true, &all))
+        return CLI_FAILED;
     int code = queue_choose(w, &all, &choice);
     if (code == CLI_OK)
         code = show_status(w, &all, &choice);

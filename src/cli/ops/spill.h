@@ -2,14 +2,9 @@
 #ifndef HARBINGER_CLI_OPS_SPILL_H
 #define HARBINGER_CLI_OPS_SPILL_H
 
-#include "cli/common/rabbit.h"
+#include "cli/ops/ask.h"
 #include "config/spill.h"
 #include "core/spill/lanes.h"
-
-struct queue_count {
-    bool exists;
-    uint32_t ready, consumers;
-};
 
 struct spill_queues {
     char names[SPILL_QUEUES][CONF_QUEUE_NAME_BYTES];
@@ -18,12 +13,8 @@ struct spill_queues {
     bool is_work_queue;        /* it stands in as the only lane */
 };
 
-/* These return false if RabbitMQ has refused or not answered, and r->why says why. A missing queue is no failure. */
-bool spill_count_one(struct rabbit *r, const char *queue, struct queue_count *out) MUST_CHECK;
+/* Returns as ask_count. */
 bool spill_count(struct rabbit *r, struct spill_queues *out) MUST_CHECK;
-
-/* Prints r->why, and returns the exit code for it. */
-int spill_failed(const struct rabbit *r);
 
 /* Deletes the spill queues if all are empty and unused. Returns an exit code, and prints the outcome. */
 int spill_delete(struct rabbit *r) MUST_CHECK;

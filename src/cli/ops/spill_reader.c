@@ -5,9 +5,6 @@
 
 #include <stdlib.h>
 
-/* When no job has come for this long, the rest was purged. */
-#define SILENCE_FOR (5 * MONO_S)
-
 struct lane {
     struct spill_reader *reader;
     const char *name;
@@ -160,7 +157,7 @@ bool spill_reader_fill(struct spill_reader *s)
 {
     if (!await_replies(s))
         return false;
-    if (wait_while(s, awaits_jobs, SILENCE_FOR))
+    if (wait_while(s, awaits_jobs, ASK_SILENCE_FOR))
         return true;
     FOR_EACH_LANE (l, s)
         if (awaits_jobs(l))

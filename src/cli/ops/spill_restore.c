@@ -18,12 +18,11 @@
 #include "io/amqp/header_names.h"
 #include "io/amqp/uri.h"
 #include "io/os/clock.h"
+#include "io/os/timer.h"
 
 #include <inttypes.h>
 #include <signal.h>
 #include <unistd.h>
-
-#define INQUIRY_FOR (60 * MONO_S)
 
 enum { USUAL_BATCH = 100, LARGEST_BATCH = 1000 };
 
@@ -67,11 +66,6 @@ struct restore {
 
 /* ---- the intake's rules ---- */
 
-static void on_inquired(void *ctx, bool lost)
-{
-    *(bool *)ctx = true;
-}
-
 static void take_rules(struct restore *r, const struct evidence *e)
 {
     struct settings s;
@@ -94,24 +88,15 @@ static void take_rules(struct restore *r, const struct evidence *e)
 static bool learn_rules(struct restore *r)
 {
     struct evidence e;
-    struct inquiry *inquiry = NULL;
-    bool done = false;
+
     evidence_init(&e, &r->conf);
-    struct inquiry_job job = {.link = r->rabbit.link,
-                              .evidence = &e,
-                              .topology = true,
-                              .own_queues = true,
-                              .done = on_inquired,
-                              .ctx = &done};
-    bool learned = management_new(r->rabbit.base, &r->conf, &job.management) == 0 &&
-                   inquiry_run(&job, &inquiry) == 0 && rabbit_run(&r->rabbit, &done, INQUIRY_FOR) &&
-                   e.has_topology;
+    struct inquiry_job job = {.evidence = &e, .topology = true, .own_queues = true};
+    bool learned = ask_evidence(&r->rabbit, job, ASK_PATIENCE) != ASK_UNANSWERED && e.has_topology;
     if (learned)
         take_rules(r, &e);
     else
         err_set(&r->why, ERR_LOST, "RabbitMQ has not shown the queue's rules");
-    inquiry_free(inquiry);
-    management_free(job.management);
+
     evidence_fini(&e);
     return learned;
 }
@@ -127,7 +112,7 @@ static bool stop(struct restore *r, const struct err *why)
 
 static bool stop_without_memory(struct restore *r)
 {
-    err_set(&r->why, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+    err_plain(&r->why, ERR_NOMEM);
     return false;
 }
 
@@ -142,7 +127,7 @@ static bool stop_when_full(struct restore *r, const char *limit)
 static bool measure_room(struct restore *r)
 {
     struct queue_number jobs = r->facts.max_length, bytes = r->facts.max_length_bytes;
-    if (!spill_count_one(&r->rabbit, r->conf.intake.queue, &r->count))
+    if (!ask_count(&r->rabbit, r->conf.intake.queue, &r->count))
         return stop(r, &r->rabbit.why);
     if (!r->count.exists) {
         err_set(&r->why, ERR_REFUSED, "the queue does not exist; declare it first");
@@ -306,8 +291,7 @@ static void move_all(struct restore *r)
         continue;
     spill_reader_free(r->reader);
     for (size_t i = 0; i < ARRAY_SIZE(signals); i++)
-        if (signals[i] != NULL)
-            event_free(signals[i]);
+        timer_free(signals[i]);
 }
 
 /* Nothing is consumed until publishing is known to work, because a quorum queue counts each return. */
@@ -342,7 +326,7 @@ static bool count_work_queue(struct rabbit *r, struct spill_queues *out)
 {
     *out = (struct spill_queues){.is_work_queue = true};
     snprintf(out->names[0], sizeof out->names[0], "%s", r->conf->work.queue);
-    if (!spill_count_one(r, out->names[0], &out->lanes[0]))
+    if (!ask_count(r, out->names[0], &out->lanes[0]))
         return false;
     out->ready = out->lanes[0].ready;
     out->consumers = out->lanes[0].consumers;
@@ -379,7 +363,7 @@ static int report(struct restore *r)
                r->stats.n_other_user);
     if (r->why.code == 0 && r->n_moved + left > 0) {
         if (!count_source(r, &now))
-            return spill_failed(&r->rabbit);
+            return ask_failed(&r->rabbit);
         left = now.ready;
         if (left > 0)
             err_set(&r->why, ERR_REFUSED,
@@ -399,7 +383,7 @@ static bool find_users(struct restore *r)
 {
     struct queue_count reports = {0};
     bool may_forward = r->from_work_queue && r->conf.backend == CONF_BACKEND_RABBITMQ;
-    if (may_forward && !spill_count_one(&r->rabbit, r->conf.reports.queue, &reports))
+    if (may_forward && !ask_count(&r->rabbit, r->conf.reports.queue, &reports))
         return false;
     if (reports.consumers > 0)
         err_set(&r->why, ERR_REFUSED,
@@ -433,7 +417,7 @@ static int run(struct restore *r, bool deletes)
         return cli_failed(&r->why);
     }
     if (rabbit_open(&r->rabbit, &r->conf) < 0 || !count_source(r, &r->queues) || !find_users(r))
-        return spill_failed(&r->rabbit);
+        return ask_failed(&r->rabbit);
     if (r->why.code != 0)
         return cli_failed(&r->why);
     if (r->queues.ready > 0)
@@ -448,10 +432,6 @@ static int command(struct args *w, bool from_work_queue)
                         .ignores_limit = args_given(w, "ignore-limit")};
     const char *given = args_text(w, "batch", NULL);
     uint64_t batch = USUAL_BATCH;
-    if (w->n_operands > 0)
-        return args_usage(w,
-                          "unexpected argument '%s': the configuration or --queue names the queue",
-                          w->operands[0]);
     if (given != NULL &&
         (num_parse_u64(given, strlen(given), &batch) < 0 || batch == 0 || batch > LARGEST_BATCH))
         return args_usage(w, "--batch: expected a number from 1 to %d", LARGEST_BATCH);
@@ -459,8 +439,7 @@ static int command(struct args *w, bool from_work_queue)
     int code = queue_load_one(w, true, &r.conf);
     if (code == CLI_OK)
         code = run(&r, !from_work_queue && args_given(w, "delete"));
-    if (r.rabbit.base != NULL)
-        rabbit_close(&r.rabbit);
+    rabbit_close(&r.rabbit);
     conf_fini(&r.conf);
     return code;
 }
@@ -471,8 +450,7 @@ int spill_restore_resumed(const struct conf *conf, unsigned lanes)
                         .batch = USUAL_BATCH,
                         .only = lanes}; /* it owns nothing of the configuration */
     int code = run(&r, false);
-    if (r.rabbit.base != NULL)
-        rabbit_close(&r.rabbit);
+    rabbit_close(&r.rabbit);
     return code;
 }
 

@@ -7,6 +7,7 @@
 #include "cli/ops/top.h"
 #include "client/admin.h"
 #include "io/os/clock.h"
+#include "cli/common/answer.h"
 
 #include <inttypes.h>
 #include <jansson.h>
@@ -68,10 +69,9 @@ static int print_json(const HarbingerRpc__StatsResponse *s)
         json_object_set_new(all, "hold",
                             json_pack("{s:s, s:s, s:s}", "state", s->hold_state, "obstacle",
                                       s->hold_obstacle, "reason", s->hold_reason));
-    int r = all != NULL ? json_dumpf(all, stdout, JSON_COMPACT) : -1;
-    puts("");
+    int code = answer_dump(all, JSON_COMPACT);
     json_decref(all);
-    return r == 0 ? CLI_OK : CLI_FAILED;
+    return code;
 }
 
 static void print_level(size_t number, const HarbingerRpc__LevelStats *l)
@@ -86,7 +86,7 @@ static void print_level(size_t number, const HarbingerRpc__LevelStats *l)
 /* What a client says of itself, in a column. */
 static void print_text(size_t width, const char *text)
 {
-    size_t columns = cli_print_text(text, strlen(text), 63);
+    size_t columns = cli_print_string(text, 63);
     printf("%*s", (int)(columns < width ? width - columns + 1 : 1), "");
 }
 
@@ -121,9 +121,9 @@ static void print_line(const char *label, const char *text, const char *obstacle
     if (text[0] == '\0')
         return;
     fputs(label, stdout);
-    cli_print_text(text, strlen(text), SIZE_MAX);
+    cli_print_string(text, SIZE_MAX);
     fputs(obstacle[0] != '\0' ? ", obstacle " : "", stdout);
-    cli_print_text(obstacle, strlen(obstacle), SIZE_MAX);
+    cli_print_string(obstacle, SIZE_MAX);
     puts("");
 }
 
@@ -153,10 +153,8 @@ static int over_http(const struct args *w)
     struct err e = {0};
     if (args_given(w, "json")) {
         json_t *status = http_try_queue(w, "/status", &code, &e);
-        if (status != NULL) {
-            json_dumpf(status, stdout, JSON_COMPACT);
-            puts("");
-        }
+        if (status != NULL)
+            answer_dump(status, JSON_COMPACT);
         json_decref(status);
     } else {
         code = top_once(w, &e);
@@ -234,8 +232,6 @@ int cli_status(struct server *s)
 {
     const struct args *w = s->words;
     mono_t every;
-    if (w->n_operands > 0)
-        return args_usage(w, "unexpected argument '%s'", w->operands[0]);
     if (!take_watch(w, &every))
         return CLI_USAGE;
     int code = choose_port(s);

@@ -543,8 +543,6 @@ int cli_top(struct args *w)
 {
     struct top t = {.words = w};
     uint64_t interval = 1;
-    if (w->n_operands > 0)
-        return args_usage(w, "unexpected argument '%s'", w->operands[0]);
     if (!args_number(w, "interval", 1, 3600, &interval) || queue_options_check(w) != CLI_OK)
         return CLI_USAGE;
     int code = look(&t);

@@ -18,9 +18,7 @@ const struct command_option cli_why_options[] = {
 /* What stands behind the words of HB_REASON_MAP. */
 static const char *explain(const char *reason)
 {
-    static const struct {
-        const char *reason, *words;
-    } all[] = {
+    static const char *const all[][2] = {
         {"predicted", "from its own durations"},
         {"unready", "too few durations are known yet, of all keys together"},
         {"cold_key", "too few durations of this key are known"},
@@ -30,11 +28,9 @@ static const char *explain(const char *reason)
         {"invalid_key", "it is not a valid key"},
         {"family", "from its producer's latest durations, because the key itself is not known"},
         {"pooled", "from the durations of all keys: neither it nor its producer is known"},
+        {0},
     };
-    for (size_t i = 0; i < ARRAY_SIZE(all); i++)
-        if (strcmp(all[i].reason, reason) == 0)
-            return all[i].words;
-    return reason;
+    return answer_words(all, reason);
 }
 
 static const char *explain_estimate(const json_t *o)
@@ -59,7 +55,7 @@ static void print_chain(const json_t *chain)
         const char *name = http_key_name(link);
         double n = answer_number(link, "samples");
         printf("            %.4g ms for ", answer_number(link, "estimate_ms"));
-        cli_print_text(name, strlen(name), 1000);
+        cli_print_string(name, 1000);
         if (n > 0)
             printf(" (%.4g ms from %.0f duration%s)\n", answer_number(link, "own_ms"), n,
                    n > 1 ? "s" : "");
@@ -103,9 +99,7 @@ static const char *order_words(double dial, double least)
 /* What stands behind the words of RESERVE_STATE_MAP. */
 static const char *why_not_kept(const char *state)
 {
-    static const struct {
-        const char *state, *words;
-    } all[] = {
+    static const char *const all[][2] = {
         {"unknown_slots", "Harbinger does not serve all workers, or cannot count their slots"},
         {"few_slots", "the workers have too few"},
         {"learning", "the estimates have not proved right yet"},
@@ -114,11 +108,9 @@ static const char *why_not_kept(const char *state)
         {"load", "long jobs need them all to keep up"},
         {"backlog", "too much work waits"},
         {"budget", "the oldest job has been delayed enough"},
+        {0},
     };
-    for (size_t i = 0; i < ARRAY_SIZE(all); i++)
-        if (strcmp(all[i].state, state) == 0)
-            return all[i].words;
-    return state;
+    return answer_words(all, state);
 }
 
 static void print_reserve(const json_t *r)
@@ -164,7 +156,7 @@ static void print_head(const json_t *o)
     const char *key = http_key_name(o);
     const json_t *served = json_object_get(o, "served");
     bool by_hand = strcmp(answer_text(served, "reason"), "static") == 0;
-    cli_print_text(key, strlen(key), 1000);
+    cli_print_string(key, 1000);
     if (http_says_by_keys(o))
         printf(": class %.0f\n", answer_number(o, "class"));
     else
@@ -205,7 +197,7 @@ static void print(const json_t *o)
     const char *source = answer_text(o, "source");
     if (source[0] != '\0') {
         printf("source      ");
-        cli_print_text(source, strlen(source), 80);
+        cli_print_string(source, 80);
         puts("");
     }
     printf("estimate    ");
@@ -255,12 +247,10 @@ static int ask_all(const struct args *w, const json_t *queues, const char *path,
 
 static void print_answer(const struct args *w, const json_t *answer)
 {
-    if (args_given(w, "json")) {
-        json_dumpf(answer, stdout, JSON_INDENT(2));
-        puts("");
-    } else {
+    if (args_given(w, "json"))
+        answer_dump(answer, JSON_INDENT(2));
+    else
         print(answer);
-    }
 }
 
 /* The JSON has room for one queue. A key that no queue has seen gets only the first queue's answer, too. */

@@ -391,7 +391,7 @@ static int replace_predictor(struct replica_queue *q, const struct bulletin_summ
         r = snapshot_decode(pipeline_predictor(q->pipeline), context.p, clock_now(), s->snapshot.p,
                             s->snapshot.n, loaded, err);
     else
-        err_set(err, r, "%s", err_name(r));
+        err_plain(err, r);
     buf_fini(&context);
     if (r != 0) {
         free(marks);

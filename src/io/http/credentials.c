@@ -20,7 +20,7 @@ static int read_pem(const char *path, struct buf *out, struct err *e)
 {
     char *room = buf_extend(out, MAX_PEM_BYTES);
     if (room == NULL)
-        return err_set(e, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+        return err_plain(e, ERR_NOMEM);
     FILE *file = fopen(path, "re");
     if (file == NULL)
         return err_set(e, ERR_SYSTEM, "'%s' cannot be read: %s", path, strerror(errno));

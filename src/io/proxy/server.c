@@ -261,7 +261,7 @@ static int copy_hosts(struct proxy_server *s, const struct proxy_options *o, str
     if (!names)
         return 0;
     s->dns = resolver_new(s->base);
-    return s->dns != NULL ? 0 : err_set(e, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+    return s->dns != NULL ? 0 : err_plain(e, ERR_NOMEM);
 }
 
 int proxy_server_reload(struct proxy_server *s, struct err *e)
@@ -294,7 +294,7 @@ int proxy_server_new(struct event_base *base, const struct proxy_options *o,
 {
     struct proxy_server *s = calloc(1, sizeof *s);
     if (s == NULL)
-        return err_set(e, ERR_NOMEM, "%s", err_name(ERR_NOMEM));
+        return err_plain(e, ERR_NOMEM);
     struct proxy_options options = with_defaults(o);
     s->base = base;
     proxy_context_init(&s->context, &options, host);
@@ -306,7 +306,7 @@ int proxy_server_new(struct event_base *base, const struct proxy_options *o,
     s->resume = timer_new(base, on_resume, s);
     int r = s->end_of_turn && s->due && s->resume ? 0 : ERR_NOMEM;
     if (r < 0)
-        err_set(e, r, "%s", err_name(r));
+        err_plain(e, r);
     else
         r = copy_hosts(s, o, e);
     if (r == 0)

@@ -1,0 +1,77 @@
+#include "cli/ops/ask.h"
+
+#include "cli/common/cli.h"
+
+#include <string.h>
+
+static void on_count(void *ctx, const void *decoded)
+{
+    const amqp_queue_declare_ok_t *ok = decoded;
+    *(struct queue_count *)ctx = (struct queue_count){true, ok->message_count, ok->consumer_count};
+}
+
+/* RabbitMQ also answers 404 for a queue whose node is down. Such a queue may well hold jobs. */
+bool ask_count(struct rabbit *r, const char *queue, struct queue_count *out)
+{
+    amqp_queue_declare_t declare = {.queue = lib_bytes(text_of(queue)), .passive = true};
+    *out = (struct queue_count){0};
+    return rabbit_call(r, AMQP_QUEUE_DECLARE_METHOD, &declare, on_count, out) ||
+           (r->refused_with == AMQP_NOT_FOUND && strstr(r->why.msg, "- no queue '") != NULL);
+}
+
+static void on_topology(void *ctx, const struct topology_report *report)
+{
+    *(bool *)ctx = true;
+}
+
+bool ask_facts(struct rabbit *r, const char *queue, struct queue_facts *out)
+{
+    struct topology_object object = {.kind = TOPOLOGY_QUEUE, .name = queue, .any_arguments = true};
+    bool done = false;
+    struct topology_job job = {.mode = TOPOLOGY_CHECK,
+                               .objects = &object,
+                               .n_objects = 1,
+                               .facts = out,
+                               .done = on_topology,
+                               .ctx = &done};
+    struct topology *t = NULL;
+    bool asked =
+        topology_run(r->link, &job, &t) == 0 && rabbit_run(r, &done, r->conf->amqp.confirm_timeout);
+    topology_free(t);
+    return asked;
+}
+
+struct outcome {
+    bool done;
+    enum ask_end end;
+};
+
+static void on_inquired(void *ctx, bool lost)
+{
+    *(struct outcome *)ctx = (struct outcome){true, lost ? ASK_LOST : ASK_ANSWERED};
+}
+
+enum ask_end ask_evidence(struct rabbit *r, struct inquiry_job job, mono_t limit_for)
+{
+    struct outcome outcome = {0};
+    struct inquiry *inquiry = NULL;
+    job.link = r->link;
+    job.done = on_inquired;
+    job.ctx = &outcome;
+    bool done = management_new(r->base, r->conf, &job.management) == 0 &&
+                inquiry_run(&job, &inquiry) == 0 && rabbit_run(r, &outcome.done, limit_for);
+    inquiry_free(inquiry);
+    management_free(job.management);
+    return done ? outcome.end : ASK_UNANSWERED;
+}
+
+int ask_exit_code(const struct rabbit *r)
+{
+    return r->why.code == ERR_REFUSED ? CLI_FAILED : CLI_UNREACHABLE;
+}
+
+int ask_failed(const struct rabbit *r)
+{
+    cli_failed(&r->why);
+    return ask_exit_code(r);
+}
