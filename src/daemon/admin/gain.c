@@ -30,12 +30,8 @@ static json_t *kind_json(struct pipeline *pl, const struct gain_kind *kind)
 static json_t *kinds_json(struct pipeline *pl, const struct gain *g)
 {
     json_t *kinds = json_array();
-    for (size_t i = 0; i < g->n_kinds; i++) {
-        if (json_array_append_new(kinds, kind_json(pl, &g->kinds[i])) < 0) {
-            json_decref(kinds);
-            return NULL;
-        }
-    }
+    for (size_t i = 0; i < g->n_kinds; i++)
+        rows_append(&kinds, kind_json(pl, &g->kinds[i]));
     return kinds;
 }
 
@@ -103,13 +99,9 @@ json_t *gain_page(struct daemon *d, struct member *only, mono_t max_age)
     if (gain_replays(d) == NULL)
         return NULL;
     json_t *queues = json_array();
-    FOR_EACH_MEMBER (m, &d->roster) {
-        if ((only == NULL || m == only) &&
-            json_array_append_new(queues, queue_json(m, d->replays, max_age)) < 0) {
-            json_decref(queues);
-            return NULL;
-        }
-    }
+    FOR_EACH_MEMBER (m, &d->roster)
+        if (only == NULL || m == only)
+            rows_append(&queues, queue_json(m, d->replays, max_age));
     return json_pack("{s:o}", "queues", queues);
 }
 
@@ -131,10 +123,7 @@ static json_t *points_json(const struct series *s)
             "{s:I, s:I, s:o, s:o}", "at", (json_int_t)((at + to_unix) / MONO_S), "backlog",
             (json_int_t)p.backlog, "short", group_json(&p.groups[SERIES_SHORT]), "long",
             group_json(&p.groups[SERIES_LONG]));
-        if (json_array_append_new(points, point) < 0) {
-            json_decref(points);
-            return NULL;
-        }
+        rows_append(&points, point);
     }
     return points;
 }

@@ -32,15 +32,6 @@ static json_t *work_json(const struct inventory *inv, double work_ms)
     return ms_json(inv->knows_durations || work_ms <= 0 ? work_ms : -1);
 }
 
-/* Takes the reference to `row`. After a failure, *all is NULL. */
-static void append(json_t **all, json_t *row)
-{
-    if (json_array_append_new(*all, row) < 0) {
-        json_decref(*all);
-        *all = NULL;
-    }
-}
-
 /* ---- /jobs ---- */
 
 static json_t *kind_json(const struct stock *s, const struct inventory_kind *k)
@@ -61,7 +52,7 @@ static json_t *kinds_json(const struct stock *s, size_t *n_omitted)
     size_t n = forecast_rank_kinds(&s->inventory, kinds);
     json_t *all = json_array();
     for (size_t i = 0; i < n && i < MOST_KINDS; i++)
-        append(&all, kind_json(s, kinds[i]));
+        rows_append(&all, kind_json(s, kinds[i]));
     *n_omitted = n > MOST_KINDS ? n - MOST_KINDS : 0;
     return all;
 }
@@ -77,10 +68,10 @@ static json_t *piles_json(const struct inventory *inv)
     for (size_t i = 0; i < INVENTORY_PLACES; i++) {
         const struct inventory_pile *p = &inv->piles[i];
         if (p->demand.waiting >= 0.5)
-            append(&all, json_pack("{s:s, s:o, s:o, s:o}", "place", names[i], "waiting",
-                                   count_json(p->demand.waiting), "oldest_ms",
-                                   age_json(inv, p->oldest_at), "work_ms",
-                                   work_json(inv, p->demand.work_ms)));
+            rows_append(&all, json_pack("{s:s, s:o, s:o, s:o}", "place", names[i], "waiting",
+                                        count_json(p->demand.waiting), "oldest_ms",
+                                        age_json(inv, p->oldest_at), "work_ms",
+                                        work_json(inv, p->demand.work_ms)));
     }
     return all;
 }
@@ -89,11 +80,11 @@ static json_t *running_json(const struct inventory *inv)
 {
     json_t *all = json_array();
     for (const struct inventory_running *r = inv->running; r < inv->running + inv->n_listed; r++)
-        append(&all,
-               json_pack("{s:o, s:o, s:o, s:o, s:o, s:b}", "key", key_json(r->key, key_print),
-                         "name", key_json(r->key, key_name_print), "worker", text_json(r->worker),
-                         "elapsed_ms", age_json(inv, r->started_at), "estimate_ms",
-                         ms_json(r->estimate_ms), "overdue", (int)r->is_overdue));
+        rows_append(
+            &all, json_pack("{s:o, s:o, s:o, s:o, s:o, s:b}", "key", key_json(r->key, key_print),
+                            "name", key_json(r->key, key_name_print), "worker",
+                            text_json(r->worker), "elapsed_ms", age_json(inv, r->started_at),
+                            "estimate_ms", ms_json(r->estimate_ms), "overdue", (int)r->is_overdue));
     return all;
 }
 
@@ -130,7 +121,7 @@ json_t *jobs_page(const struct daemon *d, const struct member *only)
     json_t *queues = json_array();
     FOR_EACH_MEMBER (m, &d->roster)
         if (only == NULL || m == only)
-            append(&queues, jobs_of_queue(m));
+            rows_append(&queues, jobs_of_queue(m));
     return json_pack("{s:o}", "queues", queues);
 }
 

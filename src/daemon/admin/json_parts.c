@@ -19,6 +19,14 @@ const char *key_text(struct hb_key key, key_printer *print, char out[KEY_PRINT_B
     return out;
 }
 
+void rows_append(json_t **all, json_t *row)
+{
+    if (json_array_append_new(*all, row) < 0) {
+        json_decref(*all);
+        *all = NULL;
+    }
+}
+
 json_t *field_json(const struct field_info *field)
 {
     return json_pack("{s:o, s:f, s:o, s:o}", "name", text_json(field->name), "explains",

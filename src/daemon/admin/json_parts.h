@@ -12,6 +12,9 @@
 /* A negative time is not known, and becomes null. */
 json_t *ms_json(double ms);
 
+/* Appends to an array, and takes the reference to `row`. After a failure, *all is NULL. */
+void rows_append(json_t **all, json_t *row);
+
 /* key_print or key_name_print. */
 typedef size_t key_printer(const struct key *k, char out[KEY_PRINT_BYTES]);
 

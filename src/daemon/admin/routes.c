@@ -12,27 +12,26 @@
 
 #include <stdlib.h>
 
-/* Appends `json` and releases it. Returns 0 or ERR_NOMEM, also if `json` is NULL. */
-static int append_json(struct buf *body, json_t *json)
+/* Appends `json` and releases it. Returns `status`, or ERR_NOMEM, also if `json` is NULL. */
+static int reply(struct buf *body, int status, json_t *json)
 {
-    char *text = json != NULL ? json_dumps(json, JSON_INDENT(2) | JSON_REAL_PRECISION(9)) : NULL;
+    char *text = json_dumps(json, JSON_INDENT(2) | JSON_REAL_PRECISION(9));
     int r = text != NULL ? buf_printf(body, "%s\n", text) : ERR_NOMEM;
     free(text);
     json_decref(json);
-    return r;
+    return r < 0 ? r : status;
 }
 
 /* ---- which queue ---- */
 
 static int refuse(struct buf *body, int status, const char *text)
 {
-    int r = append_json(body, json_pack("{s:s}", "error", text));
-    return r < 0 ? r : status;
+    return reply(body, status, json_pack("{s:s}", "error", text));
 }
 
 struct choice {
     struct member *member; /* NULL if the daemon has no queue */
-    bool is_named;         /* the query has chosen it */
+    struct member *named;  /* the same if the query has chosen it, or else NULL */
 };
 
 /* Reads `queue` and `vhost` from the query. The default is the first queue. Returns 0, or what the route returns. */
@@ -43,12 +42,13 @@ static int choose(const struct daemon *d, struct text query, struct choice *out,
          has_vhost = http_query(query, "vhost", &vhost);
     size_t n =
         roster_find(&d->roster, has_vhost ? vhost.p : NULL, has_name ? name.p : NULL, &out->member);
-    out->is_named = has_name || has_vhost;
+    bool is_named = has_name || has_vhost;
+    out->named = is_named ? out->member : NULL;
     buf_fini(&name);
     buf_fini(&vhost);
     if (n > 1)
         return refuse(body, 400, "several queues match; name both, as in ?queue=NAME&vhost=VHOST");
-    return n == 0 && out->is_named
+    return n == 0 && is_named
                ? refuse(body, 404, "the daemon has no such queue; /status lists its queues")
                : 0;
 }
@@ -76,7 +76,7 @@ static int fill_readyz(void *ctx, struct text query, struct buf *body)
     int refused = choose(ctx, query, &c, body);
     if (refused != 0)
         return refused;
-    const char *obstacle = c.is_named ? member_not_ready(c.member) : daemon_not_ready(ctx);
+    const char *obstacle = c.named != NULL ? member_not_ready(c.named) : daemon_not_ready(ctx);
     int r = buf_printf(body, "%s\n", obstacle[0] == '\0' ? "ok" : obstacle);
     return r < 0 ? r : obstacle[0] == '\0' ? 200 : 503;
 }
@@ -111,8 +111,7 @@ static int fill_status(void *ctx, struct text query, struct buf *body)
         return refused;
     struct stats s;
     stats_collect(ctx, c.member, &s);
-    int r = append_json(body, stats_json(&s, ""));
-    return r < 0 ? r : 200;
+    return reply(body, 200, stats_json(&s, ""));
 }
 
 /* Leaves *number as it is if the query lacks the parameter. Returns false if its value is no whole number. */
@@ -134,8 +133,7 @@ static int fill_keys(void *ctx, struct text query, struct buf *body)
     uint64_t limit = 1000;
     if (!query_number(query, "limit", &limit))
         return refuse(body, 400, "limit must be a whole number, as in /keys?limit=1000");
-    int r = append_json(body, keys_list(c.member, limit));
-    return r < 0 ? r : 200;
+    return reply(body, 200, keys_list(c.member, limit));
 }
 
 static int fill_gain(void *ctx, struct text query, struct buf *body)
@@ -147,9 +145,7 @@ static int fill_gain(void *ctx, struct text query, struct buf *body)
     uint64_t max_age_ms = 10000;
     if (!query_number(query, "max_age_ms", &max_age_ms) || max_age_ms > UINT32_MAX)
         return refuse(body, 400, "max_age_ms must be a whole number, as in /gain?max_age_ms=10000");
-    int r = append_json(body,
-                        gain_page(ctx, c.is_named ? c.member : NULL, (mono_t)max_age_ms * MONO_MS));
-    return r < 0 ? r : 200;
+    return reply(body, 200, gain_page(ctx, c.named, (mono_t)max_age_ms * MONO_MS));
 }
 
 static int fill_waits(void *ctx, struct text query, struct buf *body)
@@ -158,8 +154,7 @@ static int fill_waits(void *ctx, struct text query, struct buf *body)
     int refused = choose_one(ctx, query, &c, body);
     if (refused != 0)
         return refused;
-    int r = append_json(body, waits_page(c.member));
-    return r < 0 ? r : 200;
+    return reply(body, 200, waits_page(c.member));
 }
 
 static int fill_jobs(void *ctx, struct text query, struct buf *body)
@@ -168,8 +163,7 @@ static int fill_jobs(void *ctx, struct text query, struct buf *body)
     int refused = choose(ctx, query, &c, body);
     if (refused != 0)
         return refused;
-    int r = append_json(body, jobs_page(ctx, c.is_named ? c.member : NULL));
-    return r < 0 ? r : 200;
+    return reply(body, 200, jobs_page(ctx, c.named));
 }
 
 /* An autoscaler keeps its workers after an error, but would remove them for a figure that is too low. */
@@ -183,15 +177,15 @@ static int fill_scale(void *ctx, struct text query, struct buf *body)
     if (c.member == NULL)
         return refuse(body, 503,
                       "the daemon serves no queue yet; to scale from zero, list the queue by name");
-    json_t *page = scale_page(ctx, c.is_named ? c.member : NULL, &unknown);
-    if (unknown != NULL) {
-        json_decref(page);
-        page = json_pack(
-            "{s:s, s:o, s:o}", "error", "RabbitMQ has not counted the jobs of this queue", "vhost",
-            text_json(unknown->conf.vhost), "queue", text_json(unknown->conf.intake.queue));
-    }
-    int r = append_json(body, page);
-    return r < 0 ? r : unknown != NULL ? 503 : 200;
+    json_t *page = scale_page(ctx, c.named, &unknown);
+    if (unknown == NULL)
+        return reply(body, 200, page);
+    json_decref(page);
+    return reply(body, 503,
+                 json_pack("{s:s, s:o, s:o}", "error",
+                           "RabbitMQ has not counted the jobs of this queue", "vhost",
+                           text_json(unknown->conf.vhost), "queue",
+                           text_json(unknown->conf.intake.queue)));
 }
 
 static int fill_why(void *ctx, struct text query, struct buf *body)
@@ -203,10 +197,10 @@ static int fill_why(void *ctx, struct text query, struct buf *body)
     struct buf key = {0};
     bool asked = http_query(query, "key", &key);
     int r = asked
-                ? append_json(body, keys_explain(c.member, text_of(key.p)))
+                ? reply(body, 200, keys_explain(c.member, text_of(key.p)))
                 : buf_printf(body, "{\"error\": \"name a key, as in /why?key=PRODUCER/LABEL\"}\n");
     buf_fini(&key);
-    return r < 0 ? r : asked ? 200 : 400;
+    return r < 0 || asked ? r : 400;
 }
 
 /* The web page asks every few seconds, so this JSON has no indentation. */
@@ -216,7 +210,7 @@ static int fill_overview(void *ctx, struct text query, struct buf *body)
     int refused = choose(ctx, query, &c, body);
     if (refused != 0)
         return refused;
-    json_t *overview = overview_json(ctx, c.is_named ? c.member : NULL);
+    json_t *overview = overview_json(ctx, c.named);
     char *text = json_dumps(overview, JSON_COMPACT | JSON_REAL_PRECISION(9));
     int r = text != NULL ? buf_append(body, text, strlen(text)) : ERR_NOMEM;
     free(text);

@@ -47,9 +47,7 @@ int stats_collect_jobs(struct daemon *d, struct member *m, struct stats *s)
     if (stock == NULL)
         return ERR_NOMEM;
     size_t share = ALL_KINDS / d->roster.n_members;
-    s->jobs.most_kinds = share < LEAST_KINDS        ? LEAST_KINDS
-                         : share > STATS_MOST_KINDS ? STATS_MOST_KINDS
-                                                    : share;
+    s->jobs.most_kinds = minimum(maximum(share, LEAST_KINDS), STATS_MOST_KINDS);
     s->jobs.waits = m->queue->meter.waits;
     stock_take(stock, m->queue, clock_now());
     collect_stock(stock, s);
@@ -99,14 +97,9 @@ void stats_kind_wait_p99(const struct stats *s, struct metrics *m)
     write_waits(s, m, 0.99);
 }
 
-static size_t count_orders(const struct stats *s)
-{
-    return GAIN_ORDERS;
-}
-
-static const char *name_orders(const struct stats *s, size_t index, char scratch[STAT_NAME_BYTES])
+static const char *name_orders(const struct stats *s, size_t index)
 {
     return index == GAIN_FIFO ? "fifo" : "harbinger";
 }
 
-const struct stat_axis stats_orders = {"order", count_orders, name_orders};
+const struct stat_axis stats_orders = {"order", name_orders, GAIN_ORDERS};

@@ -15,139 +15,80 @@ static size_t count_levels(const struct stats *s)
     return s->conf.levels;
 }
 
-static const char *name_levels(const struct stats *s, size_t index, char scratch[STAT_NAME_BYTES])
-{
-    snprintf(scratch, STAT_NAME_BYTES, "%zu", index);
-    return scratch;
-}
-
-const struct stat_axis stats_levels = {"level", count_levels, name_levels};
+const struct stat_axis stats_levels = {"level", .count = count_levels};
 
 static size_t count_boundaries(const struct stats *s)
 {
     return s->n_boundaries;
 }
 
-static const char *name_boundaries(const struct stats *s, size_t index,
-                                   char scratch[STAT_NAME_BYTES])
-{
-    snprintf(scratch, STAT_NAME_BYTES, "%zu", index + 1);
-    return scratch;
-}
+const struct stat_axis stats_boundaries = {"level", .count = count_boundaries, .first = 1};
 
-const struct stat_axis stats_boundaries = {"level", count_boundaries, name_boundaries};
-
-static size_t count_links(const struct stats *s)
-{
-    return STATS_N_LINKS;
-}
-
-static const char *name_links(const struct stats *s, size_t index, char scratch[STAT_NAME_BYTES])
+static const char *name_links(const struct stats *s, size_t index)
 {
     return s->links[index].name;
 }
 
-const struct stat_axis stats_links = {"link", count_links, name_links};
+const struct stat_axis stats_links = {"link", name_links, STATS_N_LINKS};
 
-static size_t count_modes(const struct stats *s)
-{
-    return STATS_N_MODES;
-}
-
-static const char *name_modes(const struct stats *s, size_t index, char scratch[STAT_NAME_BYTES])
+static const char *name_modes(const struct stats *s, size_t index)
 {
     return stats_mode_name(index);
 }
 
-const struct stat_axis stats_modes = {"mode", count_modes, name_modes};
+const struct stat_axis stats_modes = {"mode", name_modes, STATS_N_MODES};
 
-static size_t count_hold_states(const struct stats *s)
-{
-    return HOLD_N_STATES;
-}
-
-static const char *name_hold_states(const struct stats *s, size_t index,
-                                    char scratch[STAT_NAME_BYTES])
+static const char *name_hold_states(const struct stats *s, size_t index)
 {
     return hold_state_name((enum hold_state)index);
 }
 
-const struct stat_axis stats_hold_states = {"state", count_hold_states, name_hold_states};
+const struct stat_axis stats_hold_states = {"state", name_hold_states, HOLD_N_STATES};
 
 /* The axis leaves HOLD_NO_OBSTACLE out. */
-static size_t count_hold_obstacles(const struct stats *s)
-{
-    return HOLD_N_OBSTACLES - 1;
-}
-
-static const char *name_hold_obstacles(const struct stats *s, size_t index,
-                                       char scratch[STAT_NAME_BYTES])
+static const char *name_hold_obstacles(const struct stats *s, size_t index)
 {
     return hold_obstacle_name((enum hold_obstacle)(index + 1));
 }
 
-const struct stat_axis stats_hold_obstacles = {"obstacle", count_hold_obstacles,
-                                               name_hold_obstacles};
+const struct stat_axis stats_hold_obstacles = {"obstacle", name_hold_obstacles,
+                                               HOLD_N_OBSTACLES - 1};
 
-static size_t count_dead_reasons(const struct stats *s)
-{
-    return HB_N_DEAD_REASONS;
-}
-
-static const char *name_dead_reasons(const struct stats *s, size_t index,
-                                     char scratch[STAT_NAME_BYTES])
+static const char *name_dead_reasons(const struct stats *s, size_t index)
 {
     return hb_dead_reason_name((enum hb_dead_reason)index);
 }
 
-const struct stat_axis stats_dead_reasons = {"reason", count_dead_reasons, name_dead_reasons};
+const struct stat_axis stats_dead_reasons = {"reason", name_dead_reasons, HB_N_DEAD_REASONS};
 
-static size_t count_grpc_statuses(const struct stats *s)
-{
-    return ARRAY_SIZE(s->listeners.grpc.calls);
-}
-
-static const char *name_grpc_statuses(const struct stats *s, size_t index,
-                                      char scratch[STAT_NAME_BYTES])
+static const char *name_grpc_statuses(const struct stats *s, size_t index)
 {
     return grpc_status_name((unsigned)index);
 }
 
-const struct stat_axis stats_grpc_statuses = {"status", count_grpc_statuses, name_grpc_statuses};
+const struct stat_axis stats_grpc_statuses = {
+    "status", name_grpc_statuses, ARRAY_SIZE(((struct stats *)NULL)->listeners.grpc.calls)};
 
-static size_t count_report_results(const struct stats *s)
-{
-    return PIPELINE_N_RESULTS;
-}
-
-static const char *name_report_results(const struct stats *s, size_t index,
-                                       char scratch[STAT_NAME_BYTES])
+static const char *name_report_results(const struct stats *s, size_t index)
 {
     return pipeline_report_result_name((enum pipeline_report_result)index);
 }
 
-const struct stat_axis stats_report_results = {"result", count_report_results, name_report_results};
+const struct stat_axis stats_report_results = {"result", name_report_results, PIPELINE_N_RESULTS};
 
-static size_t count_prediction_reasons(const struct stats *s)
-{
-    return HB_N_REASONS;
-}
-
-static const char *name_prediction_reasons(const struct stats *s, size_t index,
-                                           char scratch[STAT_NAME_BYTES])
+static const char *name_prediction_reasons(const struct stats *s, size_t index)
 {
     return hb_reason_name((enum hb_reason)index);
 }
 
-const struct stat_axis stats_prediction_reasons = {"reason", count_prediction_reasons,
-                                                   name_prediction_reasons};
+const struct stat_axis stats_prediction_reasons = {"reason", name_prediction_reasons, HB_N_REASONS};
 
 static size_t count_advice(const struct stats *s)
 {
     return s->n_advice;
 }
 
-const struct stat_axis stats_pieces_of_advice = {NULL, count_advice, name_levels};
+const struct stat_axis stats_pieces_of_advice = {.count = count_advice};
 
 /* ---- metrics ---- */
 

@@ -5,14 +5,14 @@
 #include "daemon/admin/stats.h"
 #include "io/http/metrics.h"
 
-enum { STAT_NAME_BYTES = 24 };
-
 /* Repeats a row for each element of an array, such as the levels. */
 struct stat_axis {
     const char *label;
+    /* The element's label value, and its member name in JSON. Without it, the elements are numbered from `first`. */
+    const char *(*name)(const struct stats *s, size_t index);
+    size_t n; /* elements, unless `count` is set */
     size_t (*count)(const struct stats *s);
-    /* The element's label value, and its member name in JSON. */
-    const char *(*name)(const struct stats *s, size_t index, char scratch[STAT_NAME_BYTES]);
+    size_t first;
 };
 
 enum stat_kind { STAT_NONE, STAT_BOOL, STAT_COUNT, STAT_REAL, STAT_TEXT };

@@ -29,6 +29,22 @@ static bool is_present(const struct stats *s, const struct stat_row *section)
     return section->field.kind == STAT_NONE || *(const bool *)address_of(s, section, 0);
 }
 
+static size_t count_of(const struct stat_axis *axis, const struct stats *s)
+{
+    return axis->count != NULL ? axis->count(s) : axis->n;
+}
+
+enum { STAT_NAME_BYTES = 24 };
+
+static const char *name_of(const struct stat_axis *axis, const struct stats *s, size_t index,
+                           char scratch[STAT_NAME_BYTES])
+{
+    if (axis->name != NULL)
+        return axis->name(s, index);
+    snprintf(scratch, STAT_NAME_BYTES, "%zu", axis->first + index);
+    return scratch;
+}
+
 /* ---- Prometheus ---- */
 
 static void write_sample(struct metrics *m, const struct stat_row *row, const void *p,
@@ -48,9 +64,10 @@ static void write_samples(struct metrics *m, const struct stats *s, const struct
     if (row->samples != NULL) {
         row->samples(s, m);
     } else if (row->axis != NULL) {
-        for (size_t i = 0; i < row->axis->count(s); i++)
-            write_sample(m, row, address_of(s, row, i),
-                         (struct metrics_label){row->axis->label, row->axis->name(s, i, scratch)});
+        for (size_t i = 0; i < count_of(row->axis, s); i++)
+            write_sample(
+                m, row, address_of(s, row, i),
+                (struct metrics_label){row->axis->label, name_of(row->axis, s, i, scratch)});
     } else if (row->label == NULL) {
         write_sample(m, row, address_of(s, row, 0), (struct metrics_label){0});
     }
@@ -172,9 +189,9 @@ static bool put_row(json_t *root, const struct stats *s, const struct stat_row *
     const char *array = strstr(row->path, ".#");
     bool ok = array == NULL ||
               put(root, row->path, (size_t)(array - row->path), (struct element){0}, json_array());
-    for (size_t i = 0; ok && i < row->axis->count(s); i++) {
+    for (size_t i = 0; ok && i < count_of(row->axis, s); i++) {
         char scratch[STAT_NAME_BYTES];
-        struct element element = {i, row->axis->name(s, i, scratch)};
+        struct element element = {i, name_of(row->axis, s, i, scratch)};
         ok = put(root, row->path, n, element, json_at(&row->field, address_of(s, row, i)));
     }
     return ok;
