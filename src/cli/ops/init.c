@@ -26,6 +26,7 @@ const struct command_option cli_init_options[] = {
     {"queue", "NAME", "list this queue; may be repeated [all]", 0, true},
     {"vhost", "NAME", "look only at this vhost"},
     {"listen", "ADDRESS:PORT", "where workers will connect to the proxy [" USUAL_LISTEN "]"},
+    {"http", "ADDRESS:PORT", "where the web page and the metrics will be [127.0.0.1:9690]"},
     {"out", "FILE", "the file to write, or - for standard output [" USUAL_OUT "]", 'o'},
     {"force", NULL, "replace the file, and its password file, if they exist"},
     {0},
@@ -49,6 +50,7 @@ static const struct {
     {"uri", "amqp.uri"},         {"password-file", "amqp.password_file"},
     {"ca-file", "amqp.ca_file"}, {"management", "management.uri"},
     {"listen", "proxy.listen"},  {"backend", "backend"},
+    {"http", "http.listen"},
 };
 
 /* Only the variables that say how to reach RabbitMQ count; the rest belongs to some other configuration. */
@@ -294,6 +296,8 @@ static int check_words(const struct args *w)
         return args_usage(w, "--out: expected the name of a file, or -");
     if (args_text(w, "listen", USUAL_LISTEN)[0] == '\0')
         return args_usage(w, "--listen: expected an address such as " USUAL_LISTEN);
+    if (args_text(w, "http", "default")[0] == '\0')
+        return args_usage(w, "--http: expected an address such as 127.0.0.1:9690");
     for (size_t i = 0; i < w->n_repeated; i++)
         if (conf_name_problem(w->repeated[i]) != NULL)
             return args_usage(w, "--queue: the name %s", conf_name_problem(w->repeated[i]));

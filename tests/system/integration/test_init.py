@@ -210,6 +210,16 @@ def words_that_do_not_fit_the_backend_are_refused():
         equal(_init(folder, f"--uri={v.uri()}", "--out=-", "--backend=harbinger"), _init(folder, f"--uri={v.uri()}", "--out=-"))
 
 
+def the_http_port_can_be_chosen():
+    with Vhost() as v, _folder() as folder:
+        for backend in "harbinger", "rabbitmq":
+            words = f"--uri={v.uri()}", f"--backend={backend}", f"--queue={v.declare('jobs')}", "--out=-"
+            text = _init(folder, *words, "--http=127.0.0.1:9700")
+            assert 'http:\n  listen: "127.0.0.1:9700"' in text and "http://127.0.0.1:9700/" in text and "9690" not in text, text
+        for wrong in "", "9700":
+            assert "--http: " in _init(folder, f"--uri={v.uri()}", f"--http={wrong}", code=2)
+
+
 def no_file_is_replaced_unasked():
     with Vhost() as v, _folder() as folder:
         uri = f"--uri={v.uri(v.user('.*', '.*', '.*', password='secret'), 'secret')}"

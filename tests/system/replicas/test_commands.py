@@ -25,8 +25,8 @@ class Setup(Group):
             self.vhost.declare(name, arguments)
         self.file, self.http = self.folder / "harbinger.yaml", workers.free_address()
         uri = self.vhost.uri(self.vhost.user(".*", ".*", ".*", password="secret"), "secret")
-        self.run("init", "--uri", uri, "--listen", workers.free_address(), *(f"--queue={name}" for name in listed))
-        self.edit("127.0.0.1:9690", self.http)
+        self.run("init", "--uri", uri, "--listen", workers.free_address(), "--http", self.http,
+                 *(f"--queue={name}" for name in listed))
         for key, value in changes.items():
             self.edit(re.search(rf"^{key}: .*", self.file.read_text(), re.M)[0], f"{key}: {value}")
 
