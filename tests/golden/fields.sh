@@ -16,6 +16,21 @@ result "a trace without fields keeps version 1" "$(printf 'HBTRACE\1' | cmp -n 8
 "$harbinger" trace convert frozen.csv --fields customer,plan --out none.hbt 2> err
 result "a missing column is named" "$(grep -q "no column 'plan'" err || cat err)$(find . -name none.hbt)"
 
+# The first file is how release 0.3.0 exports these names. Its apostrophes belong to them.
+cat > formulas.csv << 'END'
+key,arrival,duration,producer,size,tenant,"=field"
+"=SUM(1+1)",0.000000,1.000000,"+a",,"@b","-2+""3"",4"
+"'=SUM(1+1)",1.000000,1.000000,"'",,"-/=c","-5"
+"-/kind",2.000000,1.000000,"-",,,"a=b"
+END
+convert_formulas() { "$harbinger" trace convert "$1.csv" --producer producer --tenant tenant --fields '=field' --out "$1.hbt" 2> err; }
+convert_formulas formulas
+"$harbinger" trace export formulas.hbt > marked.csv
+sed -E "s/(^|,)\"([=+@]|-2)/\\1\"'\\t\\2/g" formulas.csv > expected.csv
+same "what a spreadsheet would evaluate is marked as text, and nothing else is" expected.csv marked.csv
+convert_formulas marked
+same "and is read back exactly" formulas.hbt marked.hbt
+
 # One job in five has no customer, and is long.
 python3 -c 'import random
 random.seed(1)

@@ -1,17 +1,29 @@
 /* harbinger trace export: prints the jobs of a trace as CSV, for other programs. */
 #include "cli/common/cli.h"
 #include "cli/lab/trace.h"
+#include "lab/trace/csv.h"
+#include "lab/trace/value.h"
 
 #include <inttypes.h>
+#include <string.h>
 
 const struct command_option cli_trace_export_options[] = {
     {0},
 };
 
+/* Whether a spreadsheet would evaluate the name. A number is no formula, and neither is a key without a producer, "-" or
+ * "-/KIND", so other programs get those as they are. */
+static bool is_formula(struct text name)
+{
+    double number;
+    return strchr("=+-@", name.p[0]) != NULL && value_plain(name, &number) < 0 &&
+           !text_equal(text_cut(&name, '/'), text_of("-"));
+}
+
 /* Names are always quoted. They contain no control characters, so each job stays on one line. */
 static void print_name(struct text name)
 {
-    putchar('"');
+    fputs(is_formula(name) ? "\"" CSV_TEXT_MARK : "\"", stdout);
     for (size_t i = 0; i < name.n; i++) {
         if (name.p[i] == '"')
             putchar('"');

@@ -44,6 +44,8 @@ int csv_scan(struct text line, char separator, bool in_quotes)
 static struct text unquote(char **out, const char *p, const char *end)
 {
     const char *first = *out;
+    if (end - p > 2 && memcmp(p, CSV_TEXT_MARK, 2) == 0)
+        p += 2;
     for (; p < end; p += *p == '"' ? 2 : 1)
         *(*out)++ = *p;
     return (struct text){first, (size_t)(*out - first)};

@@ -10,6 +10,10 @@
 enum { CSV_FIELDS_MAX = 1024 };
 enum { CSV_OPEN = 1 };
 
+/* At the start of a quoted field, this makes a spreadsheet take the field as text, and csv_split drops it. An apostrophe alone
+ * would do for the spreadsheet, but a name may begin with one. No name has a tab, so no name is mistaken for the mark. */
+#define CSV_TEXT_MARK "'\t"
+
 struct csv {
     struct text fields[CSV_FIELDS_MAX]; /* in the row, or in `unquoted` */
     size_t n;                           /* fields beyond the limit are not there */
