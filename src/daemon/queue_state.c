@@ -68,8 +68,8 @@ static const char *why_not_running(const struct queue *q)
     return q->survey.problem[0] != '\0' ? q->survey.problem : sm_name(&q->sm);
 }
 
-/* Without a connection of its own, the daemon needs some sign that workers can reach RabbitMQ. With proxy.upstream, the proxy
- * checks that itself. */
+/* Without a connection of its own, the daemon needs some sign that workers can reach RabbitMQ. A refusal is one, and with
+ * proxy.upstream the proxy checks it itself. Connected workers are none, because their heartbeats may be longer. */
 bool queue_is_a_wire(const struct queue *q)
 {
     const struct conf *conf = q->options.conf;
@@ -79,8 +79,7 @@ bool queue_is_a_wire(const struct queue *q)
         return false;
     if (link_is_up(q->options.consume))
         return q->intake != NULL && !q->was_missing && !queue_lacks_stand_in(q);
-    return link_is_refused(q->options.consume) || q->steering.workers.passed > 0 ||
-           conf->proxy.upstream[0] != '\0';
+    return link_is_refused(q->options.consume) || conf->proxy.upstream[0] != '\0';
 }
 
 /* A cause is reported before its effects: without a connection, for example, parking fails too. */

@@ -188,18 +188,30 @@ static bool awaits_its_workers(const struct member *m)
            job_source_proxy_stats(m->queue->backend->source) != NULL;
 }
 
+/* A worker can bring up a queue that a glob matches, so such a queue's own troubles must not make the daemon unready. */
+static const char *matched_not_ready(const struct roster *r)
+{
+    const char *reason = "";
+    FOR_EACH_MEMBER (m, r) {
+        reason = link_down_reason(m->vhost->consume);
+        if (reason[0] == '\0' || link_is_refused(m->vhost->consume) || queue_is_a_wire(m->queue))
+            return "";
+    }
+    return reason;
+}
+
 const char *roster_not_ready(const struct roster *r)
 {
-    const char *first = "";
+    const char *first = NULL;
     FOR_EACH_MEMBER (m, r) {
         if (m->queue->options.is_matched || m->queue->is_leaving)
             continue;
         const char *reason = member_not_ready(m);
         if (reason[0] == '\0' || awaits_its_workers(m))
             return "";
-        first = first[0] != '\0' ? first : reason;
+        first = first != NULL ? first : reason;
     }
-    return first;
+    return first != NULL ? first : matched_not_ready(r);
 }
 
 /* ---- stopping ---- */

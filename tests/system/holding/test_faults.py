@@ -27,6 +27,21 @@ def no_held_job_starts_while_the_link_is_cut(stage):
 
 
 @proxied(CLASSIC)
+def a_connected_worker_does_not_keep_a_cut_off_daemon_ready(stage):
+    link = stage.enter_context(Proxy(harness.amqp_port()))
+    stage.declare()
+    stage.start({"mode": "shadow", "amqp.heartbeat": "2s"}, uri=link.uri())
+    stage.busy_worker()
+    link("hold all both")
+    try:
+        wait_until(lambda: stage.daemon.status()["links"]["consume"]["losses"], what="the missed heartbeats")
+        equal((stage.daemon.status()["hold"]["passed_workers"], stage.daemon.http("/readyz")[0]), (1, 503), "workers, and /readyz")
+    finally:
+        link("resume all both")
+    stage.wait_readyz(200)
+
+
+@proxied(CLASSIC)
 def a_long_cut_makes_the_daemon_unready_and_copies_no_job(stage):
     link, worker = _cut(stage)
     stage.wait_readyz(503, "does not answer")

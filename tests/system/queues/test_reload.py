@@ -1,7 +1,17 @@
 """Queues join and leave a running daemon, by SIGHUP and by globs, and their workers do not notice."""
 from listed import Site, harness, publish
+import proxy
 import rpc
 from harness import equal, wait_until
+
+
+def a_daemon_with_only_globs_is_not_ready_without_rabbitmq():
+    with Site() as site:
+        with proxy.Proxy(harness.amqp_port()) as path:
+            daemon = site.start([{"match": "reports.*"}], uri=site.home.uri(port=path.port))
+            equal(daemon.http("/readyz")[0], 200)
+        wait_until(lambda: "cannot reach RabbitMQ" in daemon.http("/readyz")[1], what="the reason in /readyz")
+        equal(daemon.http("/readyz")[0], 503)
 
 
 def a_glob_takes_on_what_workers_consume():
