@@ -8,6 +8,7 @@
 #define LEAST_CHANGE  0.05 /* a smaller change of the mean latency is within the replay's error */
 #define LEAST_WAIT_MS 5.0
 #define LEAST_SPREAD  0.2
+#define LEAST_TAIL    0.25 /* a p99 rests on few jobs */
 #define LEAST_IDLE    0.02
 
 enum { NAME_BYTES = 80, TIME_BYTES = 24 };
@@ -103,6 +104,18 @@ static void tell_worse(const struct gain *g, char out[GAIN_VERDICT_BYTES])
                  rise);
 }
 
+/* A mean that falls or hardly moves can hide long jobs that wait far longer. */
+static void add_tail(const struct gain *g, char out[GAIN_VERDICT_BYTES])
+{
+    char from[TIME_BYTES], to[TIME_BYTES];
+    double fifo_ms = g->by[GAIN_FIFO].p99_ms, ordered_ms = g->by[GAIN_HARBINGER].p99_ms;
+    size_t n = strlen(out);
+    if (ordered_ms - fifo_ms >= fmax(LEAST_TAIL * fifo_ms, LEAST_WAIT_MS))
+        snprintf(out + n, GAIN_VERDICT_BYTES - n, " The p99 latency %s from %s to %s.",
+                 g->measured == GAIN_FIFO ? "would rise" : "has risen", time_text(fifo_ms, from),
+                 time_text(ordered_ms, to));
+}
+
 void gain_verdict(const struct gain *g, char out[GAIN_VERDICT_BYTES])
 {
     char wait[TIME_BYTES];
@@ -136,15 +149,16 @@ void gain_verdict(const struct gain *g, char out[GAIN_VERDICT_BYTES])
                  "from long ones (see key.fields), so ordering gains nothing.");
         break;
     case GAIN_SMALL:
-        snprintf(
-            out, GAIN_VERDICT_BYTES,
-            "Ordering %s the mean latency by less than %.0f %%, because short jobs rarely wait "
-            "behind jobs that are known to be longer.",
-            is_forecast ? "would change" : "has changed", 100 * LEAST_CHANGE);
+        snprintf(out, GAIN_VERDICT_BYTES,
+                 "Ordering %s the mean latency by less than %.0f %%, because short jobs gain "
+                 "little, or no more than long ones lose.",
+                 is_forecast ? "would change" : "has changed", 100 * LEAST_CHANGE);
         break;
     case GAIN_WORSE: tell_worse(g, out); break;
     case GAIN_BETTER: tell_better(g, out); break;
     }
+    if (gain_has_figures(g))
+        add_tail(g, out);
     size_t n = strlen(out);
     if (g->republishes && g->finding == GAIN_BETTER)
         snprintf(out + n, GAIN_VERDICT_BYTES - n,

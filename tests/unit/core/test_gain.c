@@ -547,6 +547,21 @@ START_TEST(the_verdict_names_the_gain_and_who_pays)
 }
 END_TEST
 
+START_TEST(the_verdict_tells_of_a_longer_tail_whatever_the_mean_does)
+{
+    char verdict[GAIN_VERDICT_BYTES];
+    for (struct gain g = {.finding = GAIN_ALIKE}; g.finding <= GAIN_WORSE; g.finding++) {
+        g.by[GAIN_FIFO] = (struct gain_figures){.mean_ms = 100, .p99_ms = 1000};
+        g.by[GAIN_HARBINGER] = (struct gain_figures){.mean_ms = 98, .p99_ms = 1200};
+        gain_verdict(&g, verdict);
+        ck_assert_ptr_null(strstr(verdict, "p99"));
+        g.by[GAIN_HARBINGER].p99_ms = 3090;
+        gain_verdict(&g, verdict);
+        ck_assert_ptr_nonnull(strstr(verdict, "The p99 latency would rise from 1.0 s to 3.1 s."));
+    }
+}
+END_TEST
+
 START_TEST(the_verdict_names_the_cost_of_republishing)
 {
     char verdict[GAIN_VERDICT_BYTES];
@@ -698,6 +713,7 @@ Suite *suite(void)
                                   priorities_hold_in_both_orders,
                                   the_verdict_names_the_gain_and_who_pays,
                                   the_verdict_names_the_cost_of_republishing,
+                                  the_verdict_tells_of_a_longer_tail_whatever_the_mean_does,
                                   the_verdict_says_why_there_is_no_gain,
                                   any_record_gives_sound_figures,
                                   queues_with_the_same_workers_are_compared_together,
