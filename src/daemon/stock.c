@@ -163,5 +163,8 @@ void stock_take(struct stock *out, const struct queue *q, mono_t now)
     struct forecast_workers workers = {.own_slots = fmax(out->slots, here),
                                        .shortest_first = out->is_ordered};
     out->slots = workers.all_slots = workers.own_slots + out->total.running - here;
+    double seen_slots = workers.own_slots / (out->sees_workers ? 1 : out->n_peers + 1);
+    if (!forecast_has_slots(inv, out->total, seen_slots))
+        workers.own_slots = workers.all_slots = 0;
     out->done_in_ms = forecast_finish(inv, out->total, workers);
 }

@@ -60,6 +60,54 @@ struct demand forecast_own_demand(const struct inventory *inv)
     return sum;
 }
 
+/* ---- the pace ---- */
+
+#define LEAST_BUSY 0.75
+enum { PACE_JOBS = 512 };
+
+static mono_t backlog_since(const struct inventory *inv)
+{
+    mono_t since = inv->piles[INVENTORY_INTAKE].oldest_at;
+    FOR_EACH_KIND (k, inv)
+        since = mono_min(since, k->oldest_at);
+    return since;
+}
+
+static double slots_within_limits(const struct inventory *inv, struct demand total)
+{
+    double n = total.waiting + total.running;
+    FOR_EACH_KIND (k, inv)
+        n -= fmax(k->waiting + k->running - k->limit, 0);
+    return n;
+}
+
+/* The span reaches from the first start to the last end of the jobs that have run since the oldest waiting one came. Not every
+ * running job is seen, so each slot is granted a mean job beyond the work that is known. */
+bool forecast_has_slots(const struct inventory *inv, struct demand total, double slots)
+{
+    mono_t since = backlog_since(inv), first = MONO_NEVER, last = 0;
+    double busy_ms = slots * inv->mean_job.work_ms;
+    const struct recorded_job *j;
+    for (uint64_t number = waits_last(inv->waits), n = 0;
+         n < PACE_JOBS && (j = waits_job(inv->waits, number)) != NULL; number--) {
+        if (j->duration_ms < 0 || j->ended_at <= since)
+            continue;
+        mono_t start = mono_max(j->ended_at - (mono_t)((double)j->duration_ms * MONO_MS), since);
+        first = mono_min(first, start);
+        last = mono_max(last, j->ended_at);
+        busy_ms += mono_to_ms(j->ended_at - start);
+        n++;
+    }
+    if (last == 0)
+        return true;
+    for (size_t i = 0; i < inv->n_listed; i++)
+        busy_ms += fmax(mono_to_ms(last - mono_max(inv->running[i].started_at, first)), 0);
+    return busy_ms >=
+           LEAST_BUSY * fmin(slots, slots_within_limits(inv, total)) * mono_to_ms(last - first);
+}
+
+/* ---- the finish ---- */
+
 /* A kind is done when the work before it and its own have gone through the slots, but not before its own limit allows, and not
  * sooner than one of its jobs takes. */
 static double done_in_ms(const struct inventory *inv, const struct inventory_kind *kind,

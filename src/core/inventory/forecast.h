@@ -13,6 +13,10 @@ struct forecast_workers {
     bool shortest_first;
 };
 
+/* Whether the jobs of the present backlog have kept these slots busy. A forecast would be too early otherwise, as when the
+ * workers also serve other queues. */
+bool forecast_has_slots(const struct inventory *inv, struct demand total, double slots);
+
 /* Sets the kinds' work_ms and done_in_ms. Returns the time until all of `total` is done. It is negative if that cannot be told,
  * because no duration is known or no worker is there. */
 double forecast_finish(struct inventory *inv, struct demand total, struct forecast_workers workers);

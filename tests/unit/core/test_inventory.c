@@ -214,11 +214,37 @@ START_TEST(jobs_that_have_run_side_by_side_show_the_slots_for_a_while)
 }
 END_TEST
 
+/* Ten jobs of a second have ended, one in every `period` seconds, while others waited. */
+static bool has_slots(int period, double slots, uint32_t limit)
+{
+    begin();
+    teach("job", 1000, 5);
+    forward("job", 10, AT(0));
+    for (int job = 1; job <= 10; job++)
+        waits_finished(w, (uint64_t)job, 1000, AT(job * (mono_t)period));
+    take(AT(100));
+    add_waiting("job", 20);
+    inv.kinds[0].limit = limit;
+    bool has = forecast_has_slots(&inv, forecast_own_demand(&inv), slots);
+    end();
+    return has;
+}
+
+START_TEST(there_is_no_forecast_while_the_workers_spend_their_time_elsewhere)
+{
+    ck_assert(has_slots(1, 1, INVENTORY_NO_LIMIT));
+    ck_assert(!has_slots(3, 1, INVENTORY_NO_LIMIT));
+    ck_assert(!has_slots(1, 2, INVENTORY_NO_LIMIT));
+    ck_assert(has_slots(1, 2, 1));
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {
         an_unknown_job_is_a_mean_job_and_each_duration_is_cut_before_the_mean,
         kinds_share_their_limit,
+        there_is_no_forecast_while_the_workers_spend_their_time_elsewhere,
         unreported_jobs_of_a_new_kind_run_unless_they_are_too_many_for_the_consumers,
         an_unknown_kind_takes_as_long_as_its_jobs_have_run_and_may_run_inside_a_worker,
         jobs_that_have_run_side_by_side_show_the_slots_for_a_while,
