@@ -1,3 +1,4 @@
+#include "base/num.h"
 #include "daemon/queue_internal.h"
 #include "daemon/serve/listeners.h"
 #include "io/os/clock.h"
@@ -187,12 +188,27 @@ static void size_for_forwarding(struct queue *q)
 
 /* ---- events ---- */
 
+static uint64_t jobs_seen(const struct queue *q)
+{
+    return (q->intake != NULL ? intake_stats(q->intake)->received : 0) +
+           q->steering.workers.n_passed_deliveries;
+}
+
+uint64_t steering_arrivals(const struct queue *q)
+{
+    return maximum(jobs_seen(q), q->steering.n_arrived);
+}
+
 void steering_review(struct queue *q)
 {
+    bool has_count = q->steering.has_new_answer;
     if (queue_can_hold(q))
         step(q);
     else
         size_for_forwarding(q);
+    /* Beside an older count, the jobs that have left RabbitMQ since then would pass for arrivals. */
+    if (has_count || q->backlog.in_intake == 0)
+        q->steering.n_arrived = jobs_seen(q) + q->backlog.in_intake;
 }
 
 void steering_review_soon(void *ctx)

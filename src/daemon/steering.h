@@ -20,6 +20,7 @@ struct steering {
     struct event *timer;
     struct queue_depth *depth; /* asks for the intake's messages and consumers */
     bool has_new_answer;
+    uint64_t n_arrived;           /* as of the latest answer */
     struct proxy_workers workers; /* at the latest step */
     bool has_drained_intake;
 
@@ -36,6 +37,8 @@ void steering_fini(struct queue *q);
 
 /* Applies the latest facts. Do not call it from a callback of the broker. */
 void steering_review(struct queue *q);
+/* The jobs that have reached the queue since the start, including those that are still in RabbitMQ. */
+uint64_t steering_arrivals(const struct queue *q);
 /* The same at the end of this turn of the event loop. It may be called from anywhere. `ctx` is the queue. */
 void steering_review_soon(void *ctx);
 /* Workers have pulled or settled. `ctx` is the queue. */

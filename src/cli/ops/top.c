@@ -112,10 +112,12 @@ static bool has_list(const struct top *t)
     return at(t->now.status, "memory_limit") != NULL;
 }
 
-/* The jobs of passed workers never reach the intake. */
+/* A daemon of release 0.3.0 tells only the jobs that it has seen. */
 static double received(const json_t *queue)
 {
-    return value(queue, "received") + value(queue, "hold.passed_deliveries");
+    return at(queue, "arrived") != NULL
+               ? value(queue, "arrived")
+               : value(queue, "received") + value(queue, "hold.passed_deliveries");
 }
 
 static double received_before(const struct top *t, const json_t *queue)
@@ -254,7 +256,8 @@ static bool draw_head(struct top *t)
     }
     draw_hold(t);
     draw_backlog(t);
-    printf("a second    in %.1f, out %.1f, learned %.1f", rate_of(t, "intake.received"),
+    printf("a second    in %.1f, out %.1f, learned %.1f",
+           rate_of(t, at(s, "arrived") != NULL ? "arrived" : "intake.received"),
            rate_of(t, ours ? "broker.acked" : "work.confirmed"), rate_of(t, "predictor.learned"));
     screen_line(&t->screen);
     printf("held        %.0f messages, %.0f KiB; %.0f %s", value(s, "intake.held"),

@@ -75,11 +75,10 @@ static json_t *row_json(const struct stats *s)
     const struct backend_stats *b = &s->backend;
     uint64_t workers =
         b->broker.present ? s->served.consumers + s->hold.passed_workers : b->work.depth.consumers;
-    uint64_t received = s->intake.totals.received + s->hold.passed_deliveries;
     return json_pack("{s:o, s:o, s:s, s:s, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:o}", "vhost",
                      text_json(s->vhost), "queue", text_json(s->conf.intake.queue), "backend",
                      s->backend_name, "mode", s->mode, "ready", (int)s->queue_ready,
-                     "passed_through", (int)s->intake.passes, "received", (json_int_t)received,
+                     "passed_through", (int)s->intake.passes, "received", (json_int_t)s->arrived,
                      "backlog", (json_int_t)s->backlog, "workers", (json_int_t)workers, "parked",
                      (json_int_t)b->parking.parked, "warnings", (json_int_t)warnings_count(s),
                      "hold", stats_hold(s));

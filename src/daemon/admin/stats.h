@@ -103,6 +103,7 @@ struct stats {
         uint64_t n_gated;
     } fairness;
     struct spill_stats spill;
+    uint64_t arrived;
     uint64_t backlog; /* waiting jobs: held, in the intake and spilled */
     struct backend_stats backend;
     size_t work_retries; /* jobs that wait to be published again, including suspects */

@@ -102,6 +102,7 @@ static void collect_queue(const struct queue *q, struct stats *s)
     queue_backend_stats(q, &s->backend);
     s->spill = spill_stats(q->spill);
     s->backlog = queue_backlog(q);
+    s->arrived = steering_arrivals(q);
     s->waits = waits_totals(q->meter.waits);
     s->gain_record = waits_fill(q->meter.waits);
     s->work_retries = s->backend.work.n_resend + s->backend.work.n_suspects;

@@ -200,7 +200,7 @@ static json_t *queue_summary(const struct stats *s)
     char id[17];
     (void)snprintf(id, sizeof id, "%016" PRIx64, s->replicas.id);
     return json_pack("{s:o, s:o, s:s, s:s, s:s, s:b, s:o, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:I, "
-                     "s:I, s:I, s:o, s:s}",
+                     "s:I, s:I, s:o, s:s, s:I}",
                      "vhost", text_json(s->vhost), "name", text_json(s->conf.intake.queue),
                      "backend", s->backend_name, "mode", s->mode, "state", s->queue_state, "ready",
                      (int)s->queue_ready, "obstacle", text_json(s->queue_not_ready), "matched",
@@ -210,7 +210,8 @@ static json_t *queue_summary(const struct stats *s)
                      (json_int_t)workers, "held_bytes", (json_int_t)s->intake.totals.unacked_bytes,
                      "keys", (json_int_t)s->predictor.keys, "warnings",
                      (json_int_t)s->n_advice + (json_int_t)s->check.n_findings, "backlog",
-                     (json_int_t)s->backlog, "hold", stats_hold(s), "replica_id", id);
+                     (json_int_t)s->backlog, "hold", stats_hold(s), "replica_id", id, "arrived",
+                     (json_int_t)s->arrived);
 }
 
 json_t *stats_queues(const struct stats *s)

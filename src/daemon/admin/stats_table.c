@@ -114,6 +114,7 @@ const struct stat_row stats_table[] = {
         "Limit on harbinger_intake_held_bytes, excluding the jobs that workers have."),
     GAUGE("intake.at_workers_bytes", intake.totals.in_hand_bytes, "harbinger_intake_at_workers_bytes",
         "Bytes of the held jobs that workers have."),
+    STATUS("arrived", arrived),
     GAUGE("backlog", backlog, "harbinger_backlog_jobs",
         "Jobs that wait for a worker, in Harbinger and in RabbitMQ. To scale workers, use harbinger_wanted_slots."),
 

@@ -47,6 +47,7 @@ void workers_delivered(struct chan *ch, const struct tag *tag, bool no_ack)
     q->n_newcomers += is_trial || use->n_passed_deliveries == 0;
     use->n_passed_deliveries++;
     q->n_passed_deliveries++;
+    ch->session->delivered++;
     if (no_ack)
         return;
     q->n_passed_jobs++;

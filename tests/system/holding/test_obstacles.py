@@ -53,6 +53,16 @@ def a_worker_that_comes_after_a_foreign_consumer_is_passed_before_any_job_is_hel
 
 
 @proxied(CLASSIC)
+def arrivals_and_deliveries_are_told_apart_in_shadow_mode(stage):
+    stage.declare()
+    stage.start({"mode": "shadow"})
+    stage.busy_worker()
+    stage.publish(range(JOBS))
+    wait_until(lambda: stage.daemon.status()["arrived"] == JOBS + 1, what=lambda: f"{stage.daemon.status()['arrived']} arrivals")
+    equal([client["delivered"] for client in stage.daemon.status()["broker"]["proxy"]["clients"]], [1], "jobs delivered")
+
+
+@proxied(CLASSIC)
 def hold_always_ignores_a_foreign_consumer(stage):
     stage.declare()
     stage.start({"intake.hold": "always"})

@@ -40,7 +40,7 @@ function updateRates(now) {
   rates = new Map();
   for (const queue of now.queues) {
     const received = before.get(queryOf(queue));
-    if (received !== undefined && received <= queue.received) rates.set(queryOf(queue), (queue.received - received) / seconds);
+    if (received !== undefined) rates.set(queryOf(queue), Math.max(queue.received - received, 0) / seconds);
   }
 }
 
