@@ -3,7 +3,7 @@ subdir('admin/web')
 daemon_lib = static_library('daemon',
   'advice.c', 'daemon.c', 'fairness.c', 'logfile.c', 'queue.c', 'queue_check.c', 'memory_shares.c', 'named_log.c', 'reload.c',
   'queue_own.c', 'queue_state.c', 'queue_intake.c', 'losses.c', 'steering.c', 'steering_facts.c', 'steering_report.c',
-  'open_files.c', 'roster.c', 'roster_list.c', 'roster_member.c', 'survey.c', 'takeover.c', 'vhost.c',
+  'open_files.c', 'roster.c', 'survey.c', 'takeover.c', 'vhost.c',
   'admin/keys.c', 'admin/routes.c', 'admin/stats_collect.c', 'admin/stats_parts.c', 'admin/stats_table.c',
   'admin/stats_fairness.c', 'admin/stats_write.c',
   'admin/overview.c', 'bypass.c', 'queue_bypass.c', 'parked_depth.c', web_files_c,

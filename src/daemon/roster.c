@@ -1,6 +1,6 @@
 #include "config/queues.h"
 #include "daemon/memory_shares.h"
-#include "daemon/roster_internal.h"
+#include "daemon/roster.h"
 #include "daemon/serve/listeners.h"
 #include "io/os/clock.h"
 #include "io/os/timer.h"
@@ -8,13 +8,24 @@
 #include <event2/event.h>
 #include <stdlib.h>
 #include <sys/prctl.h>
+#include <string.h>
+#include <stdio.h>
 
 /* The daemon counts as started when no further queue has tried to start for this long. */
 #define AWAIT_STRAGGLERS_FOR (3 * MONO_S)
 
+/* A matched queue stays this long without a worker, so that it keeps what it has learned across a deployment. */
+#define KEEP_UNUSED_FOR (600 * MONO_S)
+
 static struct vhost *vhost_at(struct list *node)
 {
     return LIST_ENTRY(node, struct vhost, node);
+}
+
+/* Looks at the end of this turn for queues and vhosts that are done. */
+static void roster_review_soon(struct roster *r)
+{
+    timer_soon(r->review);
 }
 
 /* ---- starting ---- */
@@ -33,7 +44,7 @@ static bool all_have_tried(const struct roster *r)
     return true;
 }
 
-void roster_note_try(struct roster *r, int result)
+static void roster_note_try(struct roster *r, int result)
 {
     r->tried_at = clock_now();
     if (r->state == ROSTER_STARTING && all_have_tried(r))
@@ -47,6 +58,392 @@ void roster_start(struct roster *r)
         vhost_start(vhost_at(node));
     if (r->n_members == 0)
         tell_started(r, 0);
+}
+
+/* ---- a member's vhost ---- */
+
+static void on_connected(void *ctx, struct vhost *v)
+{
+    const struct roster *r = ctx;
+    FOR_EACH_MEMBER (m, r)
+        if (m->vhost == v)
+            queue_connected(m->queue);
+}
+
+static void on_closed(void *ctx)
+{
+    roster_review_soon(ctx);
+}
+
+struct wanted_queue {
+    const struct conf_entry *entry;
+    const char *vhost, *name;
+};
+
+static int resolve(const struct roster *r, const struct wanted_queue *w, struct conf *out,
+                   struct err *err)
+{
+    struct conf_errors errors = {0};
+    int result = conf_for_queue(r->options.conf, w->entry, w->vhost, w->name, out, &errors);
+    return result < 0 ? err_set(err, result, "%s", errors.line[0]) : 0;
+}
+
+static struct vhost *first_pair(const struct roster *r, const char *name)
+{
+    for (struct list *node = r->vhosts.next; node != &r->vhosts; node = node->next) {
+        struct vhost *v = vhost_at(node);
+        if (!v->is_closing && strcmp(v->conf.vhost, name) == 0)
+            return v;
+    }
+    return NULL;
+}
+
+static int join_vhost(struct member *m, const struct wanted_queue *w, struct err *err)
+{
+    struct roster *r = m->roster;
+    for (struct list *node = r->vhosts.next; m->vhost == NULL && node != &r->vhosts;
+         node = node->next)
+        if (vhost_has_room_for(vhost_at(node), &m->conf))
+            m->vhost = vhost_at(node);
+    if (m->vhost == NULL) {
+        struct conf conf;
+        struct vhost_options o = {.base = r->options.base,
+                                  .log = r->options.log,
+                                  .instance = r->options.instance,
+                                  .daemon_conf = r->options.conf,
+                                  .first = first_pair(r, m->conf.vhost),
+                                  .on_connected = on_connected,
+                                  .on_closed = on_closed,
+                                  .ctx = r};
+        if (resolve(r, w, &conf, err) < 0 || vhost_new(&o, &conf, &m->vhost, err) < 0)
+            return err->code;
+        list_push_back(&r->vhosts, &m->vhost->node);
+    }
+    vhost_enter(m->vhost, &m->conf);
+    m->publish = m->vhost->publish;
+    bool publishes_much =
+        m->conf.backend == CONF_BACKEND_RABBITMQ || m->conf.rpc.durable || m->conf.spill.enabled;
+    if (!m->conf.is_listed || !publishes_much)
+        return 0;
+    return vhost_open_link(m->vhost, w->name, &m->publish, err);
+}
+
+/* ---- a member's queue ---- */
+
+static void on_started(void *ctx, int result)
+{
+    const struct member *m = ctx;
+    roster_note_try(m->roster, m->conf.is_listed ? 0 : result);
+}
+
+static void on_idle(void *ctx)
+{
+    struct member *m = ctx;
+    m->is_idle = true;
+    roster_review_soon(m->roster);
+}
+
+static int make_queue(struct member *m, bool is_matched, struct err *err)
+{
+    struct queue_options o = {
+        .conf = &m->conf,
+        .log = &m->log.sink,
+        .consume = m->vhost->consume,
+        .publish = m->publish,
+        .listeners = m->roster->options.listeners,
+        .management = m->vhost->management,
+        .replicas = m->vhost->replicas,
+        .bypasses = m->vhost->bypasses,
+        .recorder = m->roster->options.recorder,
+        .is_matched = is_matched,
+        .on_started = on_started,
+        .on_idle = on_idle,
+        .ctx = m,
+    };
+    return queue_new(&o, &m->queue, err);
+}
+
+static void start(struct member *m)
+{
+    if (m->roster->intakes_stopped)
+        queue_stop_intake(m->queue);
+    if (m->roster->state == ROSTER_NEW)
+        return;
+    log_event(&m->log.sink, LOG_INFO, "queue.added", "by=%s",
+              m->queue->options.is_matched ? "match" : "name");
+    vhost_start(m->vhost);
+    if (link_is_up(m->vhost->consume))
+        queue_connected(m->queue);
+}
+
+static void member_free(struct member *m)
+{
+    list_remove(&m->node);
+    m->roster->n_members--;
+    queue_free(m->queue);
+    if (m->vhost != NULL) {
+        vhost_close_link(m->vhost, m->publish);
+        vhost_exit(m->vhost, &m->conf);
+    }
+    conf_fini(&m->conf);
+    free(m);
+}
+
+/* `entry` is NULL without a list. Returns 0, or a negative code with `err` set. */
+static int member_add(struct roster *r, const struct conf_entry *entry, const char *vhost,
+                      const char *name, struct err *err)
+{
+    struct wanted_queue wanted = {entry, vhost, name};
+    struct member *m = calloc(1, sizeof *m);
+    if (m == NULL)
+        return err_plain(err, ERR_NOMEM);
+    m->roster = r;
+    m->used_at = clock_now();
+    list_push_back(&r->members, &m->node);
+    r->n_members++;
+    named_log_init(&m->log, r->options.log, entry != NULL ? vhost : NULL, name);
+    if (resolve(r, &wanted, &m->conf, err) < 0 || join_vhost(m, &wanted, err) < 0 ||
+        make_queue(m, entry != NULL && entry->match != NULL, err) < 0) {
+        member_free(m);
+        return err->code;
+    }
+    start(m);
+    return 0;
+}
+
+/* ---- a member's end ---- */
+
+static void member_leave(struct member *m, const char *reason)
+{
+    if (m->queue->sm.state == QUEUE_STOPPING)
+        return;
+    log_event(&m->log.sink, LOG_INFO, "queue.leaving", "reason=" LOG_Q " held=%zu", reason,
+              queue_unacked(m->queue));
+    if (m->queue->backend->source != NULL)
+        m->queue->backend->source->may_return = !m->queue->is_unfit;
+    queue_leave(m->queue);
+    roster_review_soon(m->roster);
+}
+
+/* Whether it is drained and no worker has any of its jobs. Jobs that were submitted over gRPC have no delivery, so the intake
+ * does not wait for them. */
+static bool member_is_done(const struct member *m)
+{
+    struct backend_stats backend;
+    const struct queue *q = m->queue;
+    /* A stop closes the connections of passed workers, so it waits for their jobs too. */
+    if (q->sm.state != QUEUE_STOPPING || job_source_unanswered(q->backend->source) > 0 ||
+        (!q->is_leaving && job_source_workers(q->backend->source).passed_jobs > 0) ||
+        (q->intake != NULL && (!m->is_idle || queue_unacked(q) > 0)))
+        return false;
+    const struct proxy_stats *proxy = job_source_proxy_stats(q->backend->source);
+    queue_backend_stats(q, &backend);
+    return !q->is_leaving ||
+           (backend.broker.totals.in_flight == 0 && (proxy == NULL || proxy->in_flight == 0));
+}
+
+const char *member_not_ready(const struct member *m)
+{
+    const char *down = link_down_reason(m->vhost->consume);
+    if (queue_is_a_wire(m->queue))
+        return "";
+    return down[0] != '\0' ? down : queue_not_ready(m->queue);
+}
+
+/* ---- finding a queue ---- */
+
+static bool fits(const char *wanted, const char *name)
+{
+    return wanted == NULL || strcmp(wanted, name) == 0;
+}
+
+size_t roster_find(const struct roster *r, const char *vhost, const char *name, struct member **out)
+{
+    size_t n = 0;
+    *out = NULL;
+    FOR_EACH_MEMBER (m, r)
+        if (fits(name, m->conf.intake.queue) && fits(vhost, m->conf.vhost) && n++ == 0)
+            *out = m;
+    return vhost == NULL && name == NULL ? n > 0 : n;
+}
+
+/* ---- named queues ---- */
+
+/* If memory is too short for the calculation, the shares stay as they are. */
+static void roster_divide_memory(struct roster *r)
+{
+    size_t i = 0;
+    if (!conf_has_queues(r->options.conf) || r->n_members == 0)
+        return;
+    struct memory_claim *claims = calloc(r->n_members, sizeof *claims);
+    if (claims == NULL)
+        return;
+    FOR_EACH_MEMBER (m, r) {
+        claims[i++] = (struct memory_claim){.held = queue_counted_bytes(m->queue),
+                                            .most = m->conf.intake.window_bytes};
+    }
+    memory_divide(claims, r->n_members, r->options.conf->memory.limit);
+    i = 0;
+    FOR_EACH_MEMBER (m, r)
+        queue_set_window_bytes(m->queue, claims[i++].share);
+    free(claims);
+}
+
+static void name_default(struct roster *r)
+{
+    const struct conf *c = r->options.conf;
+    for (size_t i = 0; r->default_queue[0] == '\0' && i < c->queues.n; i++) {
+        const struct conf_entry *e = &c->queues.v[i];
+        if (e->name == NULL || conf_entry_backend(c, e) != CONF_BACKEND_HARBINGER)
+            continue;
+        (void)snprintf(r->default_vhost, sizeof r->default_vhost, "%s", e->vhost);
+        (void)snprintf(r->default_queue, sizeof r->default_queue, "%s", e->name);
+    }
+}
+
+/* The default for gRPC is the first named queue that the listeners serve. It stays the same until the daemon ends, or a
+ * reload would give connected workers another queue's jobs. */
+static void roster_choose_default(struct roster *r)
+{
+    struct member *m;
+    name_default(r);
+    if (conf_has_queues(r->options.conf))
+        roster_find(r, r->default_vhost, r->default_queue, &m);
+    else
+        roster_find(r, NULL, NULL, &m);
+    listeners_set_default(r->options.listeners, m != NULL ? m->queue->backend->source : NULL);
+}
+
+static void log_failure(const struct roster *r, const char *vhost, const char *name,
+                        const struct err *err)
+{
+    log_event(r->options.log, LOG_ERROR, "queue.failed",
+              "vhost=" LOG_Q " queue=" LOG_Q " reason=" LOG_Q, vhost, name, err->msg);
+}
+
+/* Adds each named queue that the roster lacks. With `err` it stops at the first failure; without, it logs each. */
+static int roster_add_named(struct roster *r, struct err *err)
+{
+    const struct conf_entries *entries = &r->options.conf->queues;
+    r->lacks_members = false;
+    for (size_t i = 0; i < entries->n; i++) {
+        const struct conf_entry *e = &entries->v[i];
+        struct member *m;
+        struct err own = {0};
+        if (e->name == NULL)
+            continue;
+        if (roster_find(r, e->vhost, e->name, &m) > 0) {
+            r->lacks_members = r->lacks_members || m->queue->is_leaving;
+        } else if (member_add(r, e, e->vhost, e->name, err != NULL ? err : &own) < 0) {
+            if (err != NULL)
+                return err->code;
+            log_failure(r, e->vhost, e->name, &own);
+        }
+    }
+    roster_choose_default(r);
+    roster_divide_memory(r);
+    return 0;
+}
+
+/* ---- matched queues ---- */
+
+static bool takes_queues(const struct roster *r)
+{
+    return r->state == ROSTER_STARTING || r->state == ROSTER_RUNNING;
+}
+
+void roster_offer(struct roster *r, const char *vhost, const char *name)
+{
+    const struct conf_entry *e = conf_entry_for(r->options.conf, vhost, name);
+    struct member *m;
+    struct err err = {0};
+    if (!takes_queues(r) || e == NULL || e->match == NULL || roster_find(r, vhost, name, &m) > 0)
+        return;
+    if (r->n_members >= CONF_MAX_QUEUES)
+        err_set(&err, ERR_INVALID, "the daemon has %d queues already, so RabbitMQ serves this one",
+                CONF_MAX_QUEUES);
+    if (err.code < 0 || member_add(r, e, vhost, name, &err) < 0)
+        log_failure(r, vhost, name, &err);
+    else
+        roster_divide_memory(r);
+}
+
+/* Lets a matched queue leave if there is no reason to keep it. */
+static void roster_review_matched(struct member *m, mono_t now)
+{
+    const struct job_source *source = m->queue->backend->source;
+    struct backend_stats backend;
+    queue_backend_stats(m->queue, &backend);
+    uint64_t n_uses = backend.broker.totals.pulled + backend.broker.totals.submitted;
+    const struct hold *h = &m->queue->steering.hold;
+    if (n_uses != m->n_uses || h->worked_at > m->used_at || job_source_has_consumers(source))
+        m->used_at = now;
+    m->n_uses = n_uses;
+    if (m->queue->is_unfit)
+        member_leave(m, m->queue->aside);
+    else if (m->queue->was_missing)
+        member_leave(m, "it has been deleted");
+    else if (now - m->used_at >= KEEP_UNUSED_FOR)
+        member_leave(m, "it has no workers");
+}
+
+/* ---- reloading ---- */
+
+/* The daemon has logged the changes outside the list. conf_reload swaps the values that it takes over, so the same
+ * options still differ afterwards. Returns whether one of them waits for a restart. */
+static bool log_changes(const struct member *m, const struct conf *fresh, bool taken)
+{
+    struct conf_change changes[CONF_MAX_OPTIONS];
+    size_t n = m->conf.is_listed ? conf_diff(&m->conf, fresh, changes) : 0;
+    bool waits = false;
+    for (size_t i = 0; i < n; i++) {
+        bool now = taken && changes[i].reloadable;
+        log_event(&m->log.sink, now ? LOG_INFO : LOG_WARN, "reload.change", "key=%s effect=" LOG_Q,
+                  changes[i].key, now ? "now" : "at the next start");
+        waits = waits || !now;
+    }
+    return waits;
+}
+
+static bool reload_member(struct member *m, const struct conf_entry *e)
+{
+    struct conf fresh;
+    struct conf_errors errors = {0};
+    bool waits = true;
+    int r = conf_for_queue(m->roster->options.conf, e, m->conf.vhost, m->conf.intake.queue, &fresh,
+                           &errors);
+    if (r == 0) {
+        r = conf_reload(&m->conf, &fresh, &errors);
+        waits = log_changes(m, &fresh, r == 0);
+        conf_fini(&fresh);
+    }
+    if (r < 0)
+        log_event(&m->log.sink, LOG_ERROR, "reload.error", "text=" LOG_Q, errors.line[0]);
+    queue_reload(m->queue);
+    return waits;
+}
+
+bool roster_reload(struct roster *r)
+{
+    bool waits = false;
+    for (struct list *node = r->vhosts.next; node != &r->vhosts; node = node->next)
+        vhost_reload(vhost_at(node));
+    FOR_EACH_MEMBER (m, r) {
+        const struct conf_entry *e =
+            conf_entry_for(r->options.conf, m->conf.vhost, m->conf.intake.queue);
+        m->log.sink.level = r->options.log->level;
+        if (m->conf.is_listed && e == NULL) {
+            member_leave(m, "no entry covers it any more");
+        } else if (!m->queue->is_leaving) {
+            m->queue->options.is_matched = e != NULL && e->match != NULL;
+            waits = reload_member(m, e) || waits;
+        }
+    }
+    if (takes_queues(r)) {
+        roster_add_named(r, NULL);
+        listeners_offer_again(r->options.listeners);
+    }
+    return waits;
 }
 
 /* ---- queues and vhosts that are done ---- */
@@ -117,32 +514,7 @@ static void on_review(evutil_socket_t fd, short what, void *ctx)
     }
 }
 
-void roster_review_soon(struct roster *r)
-{
-    timer_soon(r->review);
-}
-
 /* ---- running ---- */
-
-/* If memory is too short for the calculation, the shares stay as they are. */
-void roster_divide_memory(struct roster *r)
-{
-    size_t i = 0;
-    if (!conf_has_queues(r->options.conf) || r->n_members == 0)
-        return;
-    struct memory_claim *claims = calloc(r->n_members, sizeof *claims);
-    if (claims == NULL)
-        return;
-    FOR_EACH_MEMBER (m, r) {
-        claims[i++] = (struct memory_claim){.held = queue_counted_bytes(m->queue),
-                                            .most = m->conf.intake.window_bytes};
-    }
-    memory_divide(claims, r->n_members, r->options.conf->memory.limit);
-    i = 0;
-    FOR_EACH_MEMBER (m, r)
-        queue_set_window_bytes(m->queue, claims[i++].share);
-    free(claims);
-}
 
 void roster_tick(struct roster *r, mono_t now)
 {

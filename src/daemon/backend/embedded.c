@@ -443,8 +443,3 @@ int embedded_new(const struct backend_context *context, struct backend **out, st
     *out = &b->backend;
     return 0;
 }
-
-struct scheduler *embedded_scheduler(struct backend *backend)
-{
-    return embedded_of(backend)->scheduler;
-}

@@ -22,7 +22,4 @@
 int embedded_new(const struct backend_context *context, struct backend **out,
                  struct err *err) MUST_CHECK;
 
-/* `backend` must come from embedded_new. */
-struct scheduler *embedded_scheduler(struct backend *backend);
-
 #endif

@@ -1,5 +1,5 @@
 /* What the files of a connection share: conn.c (its life, turns and deadlines), connect.c,
- * conn_tls.c, socket.c, and handshake.c (what is said on channel 0). */
+ * socket.c, and handshake.c (what is said on channel 0). */
 #ifndef HARBINGER_IO_AMQP_CONN_INTERNAL_H
 #define HARBINGER_IO_AMQP_CONN_INTERNAL_H
 
@@ -96,15 +96,6 @@ void conn_adopt_socket(struct conn *c, int fd);
 void conn_connect(struct conn *c);
 /* Frees the connector and the resolver. */
 void conn_stop_connecting(struct conn *c);
-
-/* conn_tls.c: returns a bufferevent that owns `fd` and runs the TLS handshake on it. Returns NULL
- * when out of memory; the caller then still owns `fd`. */
-struct bufferevent *conn_secure(struct conn *c, int fd) MUST_CHECK;
-/* Why TLS ended it: false when it did not. */
-bool conn_tls_failed(struct conn *c);
-
-/* Without TLS: the first that came is a TLS alert, so the other end expected TLS. */
-bool conn_meets_tls(const struct conn *c);
 
 /* handshake.c: a method on channel 0. Returns 0, ERR_PROTOCOL or ERR_NOMEM. */
 int conn_handle(struct conn *c, const struct codec_frame *frame) MUST_CHECK;

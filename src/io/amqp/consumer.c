@@ -2,8 +2,13 @@
 
 #include "base/err.h"
 #include "io/amqp/conn.h"
-#include "io/amqp/consumer_internal.h"
 #include "io/os/clock.h"
+#include "base/num.h"
+#include "io/amqp/backoff.h"
+#include "io/amqp/channel.h"
+#include "io/amqp/life.h"
+#include "io/amqp/subscriptions.h"
+#include "io/os/timer.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -20,6 +25,44 @@ enum { ACK_PART = 8 };
 
 /* With quorum care, each STEP sends this many single requeues, or one nack for as many and a part of the others. */
 enum { REQUEUES_PER_STEP = 8, REQUEUE_PART = 16 };
+
+/* For the answers to channel.open, basic.qos and basic.consume, or to basic.cancel. */
+#define ANSWER_LIMIT (30 * MONO_S)
+
+/* With quorum care: a subscription is quiet when no delivery, settlement or subscription has passed for
+ * QUIET_FOR. A steady trickle never is, so it is cancelled after QUIET_LIMIT in any case; the messages
+ * of a trickle have not been returned before. */
+#define QUIET_FOR   (100 * MONO_MS)
+#define QUIET_LIMIT (500 * MONO_MS)
+
+/* The time between two looks at cancels and requeues that wait. */
+#define STEP (20 * MONO_MS)
+
+struct consumer {
+    struct link_user user;
+    struct life life;
+    struct link *link;
+    struct consumer_options o; /* texts are copied below */
+    uint16_t prefetch;         /* wanted unless paused, at most o.prefetch */
+    char queue[256];
+    struct channel *ch; /* NULL: down */
+    struct subscriptions subs;
+    struct settle settle;
+    unsigned n_calls;     /* subscriptions and cancels that RabbitMQ has not answered */
+    uint32_t n_cancelled; /* at most so many cancelled subscriptions have unacked deliveries */
+    mono_t older_until;   /* acks wait for older ones; 0: none does */
+    mono_t active_at;     /* with quorum care: the latest delivery, settlement or subscription */
+    mono_t surplus_since; /* a subscription has waited to be cancelled since; 0: none waits */
+    struct backoff backoff;
+    struct event *timer; /* down: the next attempt; else the limit of the answers */
+    struct event *step;  /* looks again at cancels and requeues that wait */
+    bool want_paused, down_told;
+    bool up_said; /* since it was down: a full window pauses and resumes it many times a second */
+    bool quorum_care;
+    bool
+        vacating; /* the owner has been told on_down, but the channel is still open; see on_cancel */
+    bool minimal; /* see consumer_delivery_is_minimal */
+};
 
 /* Off the link and the loop, at once: the owner may free the link next, while the memory here waits
  * for the stack. */
@@ -39,7 +82,8 @@ static void release(struct consumer *c)
     free(c);
 }
 
-void consumer_leave(struct consumer *c)
+/* Pairs with life_enter, and frees the consumer if its owner did so meanwhile. */
+static void consumer_leave(struct consumer *c)
 {
     if (life_leave(&c->life))
         release(c);
@@ -53,6 +97,239 @@ void consumer_free(struct consumer *c)
     shut(c);
     if (life_end(&c->life))
         release(c);
+}
+
+static void consumer_note_activity(struct consumer *c)
+{
+    if (c->quorum_care)
+        c->active_at = clock_now();
+}
+
+/* Gives the channel up. on_down follows from the loop. */
+static void consumer_end_here(struct consumer *c, enum loss_kind kind, const char *text)
+{
+    struct loss why = {.kind = kind};
+    snprintf(why.text, sizeof why.text, "%s", text);
+    if (c->ch != NULL)
+        channel_abort(c->ch, &why);
+}
+
+/* Requeues all that RabbitMQ has delivered on the channel, whether it has arrived or not. */
+static void consumer_requeue_all(struct consumer *c)
+{
+    amqp_basic_nack_t all = {.multiple = true, .requeue = true};
+    consumer_note_activity(c);
+    if (channel_send(c->ch, AMQP_BASIC_NACK_METHOD, &all) < 0)
+        consumer_end_here(c, LOSS_NOMEM, "a requeue found no memory");
+}
+
+/* Subscribing and cancelling as subscriptions.c plans it, and receiving. */
+
+static uint16_t wanted_prefetch(const struct consumer *c)
+{
+    return c->want_paused || c->vacating ? 0 : c->prefetch;
+}
+
+static void consumer_step_soon(struct consumer *c)
+{
+    if (!evtimer_pending(c->step, NULL))
+        timer_in(c->step, STEP);
+}
+
+static amqp_bytes_t tag_of(const struct subscription *sub, char out[32])
+{
+    snprintf(out, 32, CONSUMER_TAG_PREFIX "%u", sub->serial);
+    return lib_bytes(text_of(out));
+}
+
+/* NULL for a tag that is not, or no longer, one of ours. */
+static struct subscription *subscription_of(struct consumer *c, struct text tag)
+{
+    const size_t skip = sizeof CONSUMER_TAG_PREFIX - 1;
+    uint64_t serial;
+    if (tag.n <= skip || num_parse_u64(tag.p + skip, tag.n - skip, &serial) < 0)
+        return NULL;
+    return subscriptions_find(&c->subs, (uint32_t)serial);
+}
+
+static int call(struct consumer *c, amqp_method_number_t id, void *decoded,
+                void (*done)(void *ctx, const amqp_method_t *reply))
+{
+    if (c->n_calls++ == 0)
+        timer_in(c->timer, ANSWER_LIMIT);
+    return channel_call(c->ch, id, decoded, done);
+}
+
+static void answered(struct consumer *c)
+{
+    if (--c->n_calls > 0)
+        timer_in(c->timer, ANSWER_LIMIT);
+    else
+        evtimer_del(c->timer);
+    channel_want_flush(c->ch); /* settlements may have waited for this answer */
+}
+
+static void tell_up(struct consumer *c)
+{
+    backoff_up(&c->backoff, clock_now());
+    c->down_told = false;
+    log_event(link_log(c->link), c->up_said ? LOG_DEBUG : LOG_INFO, "consumer.up",
+              "queue=%s prefetch=%u", c->queue, c->prefetch);
+    c->up_said = true;
+    if (c->o.on_up != NULL)
+        c->o.on_up(c->o.ctx);
+}
+
+static void on_subscribed(void *ctx, const amqp_method_t *reply)
+{
+    struct consumer *c = ctx;
+    const amqp_basic_consume_ok_t *ok = reply->decoded;
+    struct subscription *sub = subscription_of(c, lib_text(ok->consumer_tag));
+    if (sub == NULL) {
+        consumer_end_here(c, LOSS_PROTOCOL, "consume-ok for another consumer tag");
+        return;
+    }
+    bool was_up = subscriptions_are_up(&c->subs);
+    life_enter(&c->life);
+    sub->confirmed = true;
+    consumer_note_activity(c);
+    answered(c);
+    if (!was_up && !c->vacating)
+        tell_up(c);
+    consumer_leave(c);
+}
+
+static void on_cancelled(void *ctx, const amqp_method_t *reply)
+{
+    struct consumer *c = ctx;
+    const amqp_basic_cancel_ok_t *ok = reply->decoded;
+    struct subscription *sub = subscription_of(c, lib_text(ok->consumer_tag));
+    if (sub == NULL) {
+        consumer_end_here(c, LOSS_PROTOCOL, "cancel-ok for another consumer tag");
+        return;
+    }
+    subscriptions_remove(&c->subs, sub);
+    c->n_cancelled++;
+    answered(c);
+    if (c->vacating && c->subs.n == 0) {
+        consumer_requeue_all(c);
+        timer_in(c->timer, QUIET_FOR);
+    }
+}
+
+/* The broker holds a subscription to the prefetch that its channel had at basic.consume. */
+static int subscribe(struct consumer *c, const struct subscription *sub)
+{
+    char tag[32];
+    amqp_basic_qos_t qos = {.prefetch_count = sub->prefetch};
+    amqp_basic_consume_t consume = {
+        .queue = lib_bytes(text_of(c->queue)),
+        .consumer_tag = tag_of(sub, tag),
+    };
+    int r = channel_call(c->ch, AMQP_BASIC_QOS_METHOD, &qos, NULL);
+    return r < 0 ? r : call(c, AMQP_BASIC_CONSUME_METHOD, &consume, on_subscribed);
+}
+
+/* Whether no delivery can be in flight to the subscription, as far as a client can tell. */
+static bool has_gone_quiet(const struct consumer *c, const struct subscription *sub, mono_t now)
+{
+    if (!c->vacating && settle_unacked_of(&c->settle, sub->serial) >= sub->prefetch)
+        return true;
+    return sub->confirmed &&
+           (now - c->active_at >= QUIET_FOR || now - c->surplus_since >= QUIET_LIMIT);
+}
+
+static int cancel_surplus(struct consumer *c)
+{
+    mono_t now = clock_now();
+    bool waits = false;
+    if (c->surplus_since == 0)
+        c->surplus_since = now;
+    for (unsigned i = c->subs.n; i-- > 0;) {
+        struct subscription *sub = &c->subs.v[i];
+        if (!subscriptions_may_cancel(&c->subs, sub, wanted_prefetch(c)))
+            continue;
+        if (c->quorum_care && !has_gone_quiet(c, sub, now)) {
+            waits = true;
+            continue;
+        }
+        char tag[32];
+        amqp_basic_cancel_t cancel = {.consumer_tag = tag_of(sub, tag)};
+        sub->cancelling = true;
+        int r = call(c, AMQP_BASIC_CANCEL_METHOD, &cancel, on_cancelled);
+        if (r < 0)
+            return r;
+    }
+    if (waits)
+        consumer_step_soon(c);
+    else
+        c->surplus_since = 0;
+    return 0;
+}
+
+/* A subscription is being cancelled, or waits to be. Settlements wait meanwhile. */
+static bool consumer_is_cancelling(const struct consumer *c)
+{
+    for (unsigned i = 0; i < c->subs.n; i++)
+        if (c->subs.v[i].cancelling)
+            return true;
+    return c->surplus_since != 0;
+}
+
+static uint32_t count_orphans(const struct consumer *c)
+{
+    uint32_t n = settle_unacked(&c->settle);
+    for (unsigned i = 0; i < c->subs.n; i++)
+        n -= settle_unacked_of(&c->settle, c->subs.v[i].serial);
+    return n;
+}
+
+uint32_t consumer_counted(struct consumer *c)
+{
+    uint32_t orphans = c->n_cancelled > 0 && c->quorum_care ? count_orphans(c) : 0;
+    if (orphans < c->n_cancelled && !c->vacating)
+        c->n_cancelled = orphans;
+    return subscriptions_count(&c->subs).most + c->n_cancelled;
+}
+
+/* Subscribes and cancels until the subscriptions add up to the wanted prefetch. */
+static void consumer_adjust(struct consumer *c, bool any_room)
+{
+    if (c->ch == NULL || subscriptions_match(&c->subs, wanted_prefetch(c)))
+        return;
+    c->subs.quota = link_consumer_quota(c->link);
+    struct subscriptions_goal goal = {wanted_prefetch(c), count_orphans(c), any_room};
+    const struct subscription *added = subscriptions_plan(&c->subs, &goal);
+    if ((added != NULL && subscribe(c, added) < 0) || cancel_surplus(c) < 0)
+        consumer_end_here(c, LOSS_NOMEM, "changing the prefetch");
+}
+
+static void consumer_on_delivery(void *ctx, uint64_t tag, bool redelivered, struct message *m)
+{
+    struct consumer *c = ctx;
+    struct subscription *sub = subscription_of(c, channel_consumer_tag(c->ch));
+    struct delivery_id id = {0};
+    if (c->vacating) {
+        message_free(m);
+        return;
+    }
+    int r = settle_add(&c->settle, tag, &id);
+    if (r != 0) {
+        message_free(m);
+        if (r == ERR_NOMEM)
+            consumer_end_here(c, LOSS_NOMEM, "a delivery");
+        else
+            consumer_end_here(c, LOSS_PROTOCOL, "more deliveries than the prefetch allows");
+        return;
+    }
+    settle_set_source(&c->settle, id, sub != NULL ? sub->serial : 0);
+    if (sub != NULL)
+        subscriptions_note_delivery(&c->subs, sub);
+    c->minimal = sub == &c->subs.v[0] && sub->prefetch == 1;
+    consumer_note_activity(c);
+    life_enter(&c->life);
+    c->o.on_delivery(c->o.ctx, id, redelivered, m);
+    consumer_leave(c);
 }
 
 /* Ends. */
@@ -134,22 +411,6 @@ static void on_cancel(void *ctx)
         go_down(c, &why);
     }
     consumer_leave(c);
-}
-
-void consumer_requeue_all(struct consumer *c)
-{
-    amqp_basic_nack_t all = {.multiple = true, .requeue = true};
-    consumer_note_activity(c);
-    if (channel_send(c->ch, AMQP_BASIC_NACK_METHOD, &all) < 0)
-        consumer_end_here(c, LOSS_NOMEM, "a requeue found no memory");
-}
-
-void consumer_end_here(struct consumer *c, enum loss_kind kind, const char *text)
-{
-    struct loss why = {.kind = kind};
-    snprintf(why.text, sizeof why.text, "%s", text);
-    if (c->ch != NULL)
-        channel_abort(c->ch, &why);
 }
 
 /* Settling. */

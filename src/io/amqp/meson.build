@@ -1,7 +1,7 @@
 amqp_uses = [net_dep, dep_event_openssl, dep_rabbitmq]
 amqp_lib = static_library('amqp',
-  'backoff.c', 'canary.c', 'channel.c', 'codec.c', 'confirms.c', 'conn.c', 'conn_tls.c', 'connect.c', 'consumer.c',
-  'consumer_subscribe.c', 'copier.c', 'copy.c', 'deaths.c',
+  'backoff.c', 'canary.c', 'channel.c', 'codec.c', 'confirms.c', 'conn.c', 'connect.c', 'consumer.c',
+  'copier.c', 'copy.c', 'deaths.c',
   'declare.c', 'handshake.c', 'header.c', 'inbox.c', 'link.c', 'loss.c', 'message.c', 'probe.c', 'props.c',
   'publisher.c', 'queue_facts.c', 'server_version.c', 'settle.c', 'shape.c', 'socket.c', 'subscriptions.c',
   'removal.c', 'topology.c', 'uri.c',

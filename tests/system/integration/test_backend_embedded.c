@@ -33,7 +33,7 @@ static void on_idle(void *ctx)
 
 static struct hb_broker *broker(struct rig *r)
 {
-    return scheduler_broker(embedded_scheduler(r->backend));
+    return scheduler_broker(r->backend->source->scheduler);
 }
 
 static struct hb_broker_stats stats(struct rig *r)
